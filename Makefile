@@ -26,11 +26,11 @@ test: ## all but the long tests
 test-race:
 	go test -race ./...
 
-test-repeat: ## tests again and again in random order, to find those that fail by chance: make test-repeat PKG=./internal/gossip
+test-repeat: ## tests again and again in random order, to find those that fail by chance: make test-repeat PKG=./internal/cluster/gossip
 	go test -count=$(COUNT) -shuffle=on -timeout 60m $(PKG)
 
 test-long: ## the long tests too, for longer than continuous integration runs them: more logins, more faults, ten million ACL decisions
-	LICTOR_LONG=soak go test -count=1 -timeout 60m ./internal/acl ./internal/fsm ./internal/raftnode
+	LICTOR_LONG=soak go test -count=1 -timeout 60m ./internal/model/acl ./internal/cluster/fsm ./internal/cluster/raftnode
 	LICTOR_LONG=soak go test -count=1 -timeout 60m -p 1 ./test/...
 
 compat: ## clients that others have published against our consul; needs the network for what they consist of

@@ -6,8 +6,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/lictor/lictor/internal/cli"
-	"github.com/lictor/lictor/internal/ecs"
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/task"
 )
 
 func main() {
@@ -15,5 +15,5 @@ func main() {
 	if filepath.Base(os.Args[0]) == "consul-dataplane" { // the name in the published Terraform modules
 		args = append([]string{"dataplane"}, args...)
 	}
-	os.Exit(cli.Run(context.Background(), ecs.OSEnv(), ecs.Root(), args))
+	os.Exit(command.Run(context.Background(), task.OSEnv(), task.Root(), args))
 }

@@ -5,10 +5,10 @@ import (
 	"context"
 	"os"
 
-	"github.com/lictor/lictor/internal/cli"
 	"github.com/lictor/lictor/internal/cli/consul"
+	"github.com/lictor/lictor/internal/lib/command"
 )
 
 func main() {
-	os.Exit(cli.Run(context.Background(), cli.OSEnv(), consul.Root(), os.Args[1:]))
+	os.Exit(command.Run(context.Background(), command.OSEnv(), consul.Root(), os.Args[1:]))
 }

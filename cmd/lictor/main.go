@@ -8,14 +8,14 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/lictor/lictor/internal/cli"
 	"github.com/lictor/lictor/internal/cli/consul"
-	"github.com/lictor/lictor/internal/cli/mesh"
+	"github.com/lictor/lictor/internal/cli/consul/mesh"
+	"github.com/lictor/lictor/internal/cli/lictor/doctor"
+	"github.com/lictor/lictor/internal/cli/lictor/setup"
+	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
 	"github.com/lictor/lictor/internal/dev"
-	"github.com/lictor/lictor/internal/ecs"
-	"github.com/lictor/lictor/internal/operator/doctor"
-	"github.com/lictor/lictor/internal/operator/setup"
-	"github.com/lictor/lictor/internal/operator/taskdefinition"
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/task"
 )
 
 func main() {
@@ -32,22 +32,22 @@ func main() {
 func run(name string, args []string) int {
 	switch name {
 	case "consul":
-		return cli.Run(context.Background(), cli.OSEnv(), consul.Root(), args)
+		return command.Run(context.Background(), command.OSEnv(), consul.Root(), args)
 	case "consul-ecs":
-		return cli.Run(context.Background(), ecs.OSEnv(), ecs.Root(), args)
+		return command.Run(context.Background(), task.OSEnv(), task.Root(), args)
 	default:
-		return cli.Run(context.Background(), cli.OSEnv(), root(), args)
+		return command.Run(context.Background(), command.OSEnv(), root(), args)
 	}
 }
 
 // root returns lictor's commands, including consul and consul-ecs for help, completion and the manual. These two have
 // separate roots, since their exit codes and signals differ.
-func root() *cli.Command {
-	return &cli.Command{
+func root() *command.Command {
+	return &command.Command{
 		Name:  "lictor",
 		Short: "A secure service mesh for AWS ECS",
-		Sub: []*cli.Command{
-			dev.Command(ecs.Root),
+		Sub: []*command.Command{
+			dev.Command(task.Root),
 			dev.Service(),
 			dev.Proxy(),
 			setup.Command(),
@@ -55,10 +55,10 @@ func root() *cli.Command {
 			doctor.Command(),
 			mesh.Explain(),
 			consul.Root(),
-			ecs.Root(),
-			cli.Completion("lictor", root),
-			cli.Manual(func() []*cli.Command { return []*cli.Command{root(), consul.Root(), ecs.Root()} }),
-			cli.VersionCommand(),
+			task.Root(),
+			command.Completion("lictor", root),
+			command.Manual(func() []*command.Command { return []*command.Command{root(), consul.Root(), task.Root()} }),
+			command.VersionCommand(),
 		},
 	}
 }

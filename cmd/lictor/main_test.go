@@ -7,20 +7,20 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lictor/lictor/internal/cli"
+	"github.com/lictor/lictor/internal/lib/command"
 )
 
 // TestExamples_Parse checks the examples in the help: every command with arguments has at least two, and its flags accept
 // them.
 func TestExamples_Parse(t *testing.T) {
-	left := cli.Examples()
-	check := func(path string, c *cli.Command) {
+	left := command.Examples()
+	check := func(path string, c *command.Command) {
 		lines := strings.Split(left[path], "\n")
 		if left[path] == "" && c.Args == "" {
 			return
 		}
 		if len(lines) < 2 {
-			t.Errorf("%s has no two examples in internal/cli/examples.go", path)
+			t.Errorf("%s has no two examples in internal/lib/command/examples.go", path)
 		}
 		for _, line := range lines {
 			args, found := exampleArgs(line, path)
@@ -38,8 +38,8 @@ func TestExamples_Parse(t *testing.T) {
 		}
 		delete(left, path)
 	}
-	var walk func(path string, c *cli.Command)
-	walk = func(path string, c *cli.Command) {
+	var walk func(path string, c *command.Command)
+	walk = func(path string, c *command.Command) {
 		if c.Run != nil {
 			check(path, c)
 		}

@@ -19,14 +19,14 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/iam/types"
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/awsapi"
-	"github.com/lictor/lictor/internal/awslocal"
-	"github.com/lictor/lictor/internal/cli"
-	"github.com/lictor/lictor/internal/ecs"
-	"github.com/lictor/lictor/internal/operator"
-	"github.com/lictor/lictor/internal/operator/doctor"
-	"github.com/lictor/lictor/test/localserver"
-	"github.com/lictor/lictor/test/long"
+	"github.com/lictor/lictor/internal/cli/lictor"
+	"github.com/lictor/lictor/internal/cli/lictor/doctor"
+	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/lib/awsapi"
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/task"
+	"github.com/lictor/lictor/test/support/localserver"
+	"github.com/lictor/lictor/test/support/long"
 )
 
 const (
@@ -168,7 +168,7 @@ func TestPermissions_AllNeeded(t *testing.T) {
 		"CONSUL_HTTP_ADDR": p.server.URL(), "CONSUL_CACERT": p.server.Files.CA, "CONSUL_HTTP_TOKEN": localserver.Management,
 	})
 	var out bytes.Buffer
-	cli.Run(t.Context(), &cli.Env{Out: &out, Err: &out, Getenv: os.Getenv}, &cli.Command{Name: "lictor", Sub: []*cli.Command{doctor.Command()}}, []string{"doctor", "-role", "web"})
+	command.Run(t.Context(), &command.Env{Out: &out, Err: &out, Getenv: os.Getenv}, &command.Command{Name: "lictor", Sub: []*command.Command{doctor.Command()}}, []string{"doctor", "-role", "web"})
 
 	for _, action := range documentedActions(t) {
 		if _, used := actions.Load(action); !used && exceptions[action] == "" {
@@ -206,7 +206,7 @@ func (p *permissionsTest) signedLogin(web string) {
 	if err != nil {
 		p.Fatal(err)
 	}
-	role := p.role("signed", "/consul-ecs/", "web", `{"Version": "2012-10-17", "Statement": [`+operator.TokenStatement+`]}`)
+	role := p.role("signed", "/consul-ecs/", "web", `{"Version": "2012-10-17", "Statement": [`+lictor.TokenStatement+`]}`)
 	if code := <-p.start(p.Context(), role, "arn:aws:iam::"+account+":role/execution", "task", web, "mesh-init"); code != 0 {
 		p.Fatalf("signed: exit code %d", code)
 	}
@@ -278,12 +278,12 @@ func (p *permissionsTest) execution(name, module, variables string) string {
 }
 
 // start runs a container of a task with a command of consul-ecs, and returns its exit code.
-func (p *permissionsTest) start(ctx context.Context, role, execution, module, variables, command string) <-chan int {
+func (p *permissionsTest) start(ctx context.Context, role, execution, module, variables, subcommand string) <-chan int {
 	p.Helper()
 	containers := plain(p.T, read(p.T, module).locals(variables)["containers"]).([]any)
 	i := slices.IndexFunc(containers, func(c any) bool {
 		words, _ := c.(map[string]any)["command"].([]any)
-		return slices.Contains(words, any(command))
+		return slices.Contains(words, any(subcommand))
 	})
 	spec := awslocal.TaskSpec{Role: role, Cluster: "prod", Family: role[strings.LastIndexByte(role, '/')+1:], Region: ecsRegion, Tags: map[string]string{"consul.hashicorp.com/mesh": "true"}}
 	registration := map[string]any{
@@ -300,11 +300,11 @@ func (p *permissionsTest) start(ctx context.Context, role, execution, module, va
 	if err != nil {
 		p.Fatal(err)
 	}
-	task, err := p.aws.StartTask(spec)
+	running, err := p.aws.StartTask(spec)
 	if err != nil {
 		p.Fatal(err)
 	}
-	environment := map[string]string{"ECS_CONTAINER_METADATA_URI_V4": task.MetadataURI, "AWS_CONTAINER_CREDENTIALS_FULL_URI": task.CredentialsURI}
+	environment := map[string]string{"ECS_CONTAINER_METADATA_URI_V4": running.MetadataURI, "AWS_CONTAINER_CREDENTIALS_FULL_URI": running.CredentialsURI}
 	c := containers[i].(map[string]any)
 	for _, variable := range c["environment"].([]any) {
 		v := variable.(map[string]any)
@@ -312,7 +312,7 @@ func (p *permissionsTest) start(ctx context.Context, role, execution, module, va
 	}
 	for _, secret := range c["secrets"].([]any) {
 		s := secret.(map[string]any)
-		value, err := p.aws.SecretFor(execution, task.ID, ecsRegion, s["valueFrom"].(string))
+		value, err := p.aws.SecretFor(execution, running.ID, ecsRegion, s["valueFrom"].(string))
 		if err != nil {
 			p.Fatal(err)
 		}
@@ -323,16 +323,16 @@ func (p *permissionsTest) start(ctx context.Context, role, execution, module, va
 	code := make(chan int, 1)
 	configured := make(chan struct{}) // the AWS SDK has read its variables, which the next container replaces
 	once := sync.OnceFunc(func() { close(configured) })
-	env := &cli.Env{Out: &log, Err: &log, Getenv: func(name string) string {
+	env := &command.Env{Out: &log, Err: &log, Getenv: func(name string) string {
 		if name == "AWS_ENDPOINT_URL" {
 			once()
 		}
 		return environment[name]
 	}}
 	go func() {
-		result := cli.Run(ctx, env, ecs.Root(), []string{command})
+		result := command.Run(ctx, env, task.Root(), []string{subcommand})
 		if result != 0 {
-			p.Logf("%s: %s", command, &log)
+			p.Logf("%s: %s", subcommand, &log)
 		}
 		code <- result
 		once()

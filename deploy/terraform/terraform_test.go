@@ -20,12 +20,12 @@ import (
 	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/zclconf/go-cty/cty"
 
-	"github.com/lictor/lictor/internal/ca"
-	"github.com/lictor/lictor/internal/cli"
 	"github.com/lictor/lictor/internal/cli/consul"
-	"github.com/lictor/lictor/internal/ecsconfig"
-	"github.com/lictor/lictor/internal/operator/taskdefinition"
-	"github.com/lictor/lictor/internal/spawn"
+	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
+	"github.com/lictor/lictor/internal/dev/agentproc"
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/model/ca"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
 
 var modules = []string{"servers", "controller", "task", "gateway", "execution", "example"}
@@ -46,12 +46,12 @@ func TestFilesAreFormatted(t *testing.T) {
 	}
 }
 
-// command runs one of our commands.
-func command(t *testing.T, in string, root *cli.Command, args ...string) string {
+// runCommand runs one of our commands.
+func runCommand(t *testing.T, in string, root *command.Command, args ...string) string {
 	t.Helper()
 	var out, complaints bytes.Buffer
-	env := &cli.Env{In: strings.NewReader(in), Out: &out, Err: &complaints, Getenv: func(string) string { return "" }}
-	if code := cli.Run(t.Context(), env, root, args); code != 0 || complaints.Len() > 0 {
+	env := &command.Env{In: strings.NewReader(in), Out: &out, Err: &complaints, Getenv: func(string) string { return "" }}
+	if code := command.Run(t.Context(), env, root, args); code != 0 || complaints.Len() > 0 {
 		t.Fatalf("%q: exit code %d: %s", args, code, &complaints)
 	}
 	return out.String()
@@ -106,7 +106,7 @@ func TestTaskDefinitions_EqualLictorCommand(t *testing.T) {
 				ContainerDefinitions any
 				Tags                 []struct{ Key, Value string }
 			}
-			if err := json.Unmarshal([]byte(command(t, in, taskdefinition.Command(), args...)), &want); err != nil {
+			if err := json.Unmarshal([]byte(runCommand(t, in, taskdefinition.Command(), args...)), &want); err != nil {
 				t.Fatal(err)
 			}
 			m := read(t, tc.module)
@@ -196,7 +196,7 @@ func TestServers_Configuration(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	files := spawn.Files{CA: filepath.Join(dir, "ca.pem"), Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem")}
+	files := agentproc.Files{CA: filepath.Join(dir, "ca.pem"), Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem")}
 	if err := files.WriteCertificate(authority, ca.ServerNames{Node: "server-1"}, time.Hour); err != nil {
 		t.Fatal(err)
 	}
@@ -210,7 +210,7 @@ func TestServers_Configuration(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if out := command(t, "", consul.Root(), "validate", server, secrets); out != "Configuration is valid!\n" {
+	if out := runCommand(t, "", consul.Root(), "validate", server, secrets); out != "Configuration is valid!\n" {
 		t.Error(out)
 	}
 }

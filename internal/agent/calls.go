@@ -2,33 +2,47 @@ package agent
 
 import (
 	"context"
-	"errors"
-	"net/http"
-	"slices"
+	"sync"
 
-	"github.com/lictor/lictor/internal/calls"
-	"github.com/lictor/lictor/internal/denial"
+	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/cluster/autopilot"
+	"github.com/lictor/lictor/internal/mesh/callstats"
 )
 
-// maxReported limits the pairs in a report. The ones with the latest calls are kept.
-const maxReported = 1024
+// knownCalls returns the sources of the call counters of all agents.
+func (s *server) knownCalls() *configapi.Calls {
+	return &configapi.Calls{
+		History: &s.calls, Node: s.cfg.NodeName, Collector: &callstats.Collector{Request: s.changes.RequestCalls}, Others: s.remoteCalls,
+		Members: s.gossip.Members, Recorded: &callstats.Series{},
+	}
+}
 
-// ReportCalls sends the call counts of this agent to a server that requested them. Errors are ignored, since the server
-// does not wait for missing reports.
-func (s Servers) ReportCalls(ctx context.Context, addr, node string, figures []calls.Counts) {
-	if len(figures) > maxReported {
-		slices.SortFunc(figures, func(a, b calls.Counts) int { return b.Last.Compare(a.Last) })
-		figures = figures[:maxReported]
+// remoteCalls requests the call counters known to all other servers and their client agents.
+func (s *server) remoteCalls(ctx context.Context) (found []callstats.AgentCounts) {
+	var mu sync.Mutex
+	var requests sync.WaitGroup
+	for _, m := range s.servers() {
+		if m.ID == s.nodeID || m.Status != autopilot.Alive {
+			continue
+		}
+		requests.Go(func() {
+			answers, err := s.forward.Calls(ctx, m.Address)
+			if err != nil {
+				return // the response lists the missing agents
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			found = append(found, answers...)
+		})
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	var out any
-	send := func(figures []calls.Counts) error {
-		_, err := call(ctx, s.Client, addr, http.MethodPost, "/internal/connect/calls", http.Header{}, calls.AgentCounts{Node: node, Figures: figures}, &out)
-		return err
+	requests.Wait()
+	return found
+}
+
+// recordTraffic records the traffic of all services while this server leads.
+func (s *server) recordTraffic(ctx context.Context) error {
+	if !s.mesh.signs.Off {
+		s.mesh.authorizes.Intentions.RecordTraffic(ctx, s.mesh.calls, s.raft.IsLeader)
 	}
-	var answer *denial.Error
-	if err := send(figures); errors.As(err, &answer) && answer.Code == http.StatusBadRequest {
-		_ = send(calls.WithoutTraffic(figures))
-	}
+	return nil
 }

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/lictor/lictor/internal/oneconn"
+	"github.com/lictor/lictor/internal/dev/oneconn"
 )
 
 const (

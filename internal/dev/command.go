@@ -13,15 +13,15 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/lictor/lictor/internal/cli"
-	"github.com/lictor/lictor/internal/job"
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/procgroup"
 )
 
 // Command returns the lictor dev command. ecs returns the consul-ecs command.
-func Command(ecs func() *cli.Command) *cli.Command {
+func Command(ecs func() *command.Command) *command.Command {
 	opts := Options{ECS: ecs}
 	var tour bool
-	return &cli.Command{
+	return &command.Command{
 		Name:  "dev",
 		Short: "Runs the whole system on this machine",
 		Long: `Starts a local AWS and a cluster of servers with mutual TLS, encrypted gossip and
@@ -54,14 +54,14 @@ A change of an intention has an effect within a second. On a busy machine the st
 			fs.IntVar(&opts.HTTPSPort, "https-port", 0, "port of the HTTPS API; by default 8501, or a free one where it is taken")
 			fs.IntVar(&opts.DNSPort, "dns-port", 0, "port of DNS; by default 8600, or a free one where it is taken")
 		},
-		Run: func(ctx context.Context, env *cli.Env, args []string) error {
+		Run: func(ctx context.Context, env *command.Env, args []string) error {
 			if len(args) > 0 {
 				return errors.New("Should have no non-flag arguments.")
 			}
 			if opts.NoTour = !tour; opts.NoTour && opts.Once {
 				return errors.New("-once ends after the tour, which -tour=false leaves out: use one of them.")
 			}
-			ctx, stop := job.Context(ctx)
+			ctx, stop := procgroup.Context(ctx)
 			defer stop()
 			broken := make(chan os.Signal, 1) // SIGPIPE would end the process immediately; now the write returns an error instead
 			signal.Notify(broken, syscall.SIGPIPE)

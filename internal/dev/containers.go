@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/lictor/lictor/internal/awslocal"
-	"github.com/lictor/lictor/internal/awslocal/taskdef"
-	"github.com/lictor/lictor/internal/awslocal/taskrun"
+	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
+	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 )
 
 // containerService is an ECS service with one task, which runs in containers.

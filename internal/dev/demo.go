@@ -17,8 +17,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/lictor/lictor/internal/cli"
-	"github.com/lictor/lictor/internal/shell"
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/shellquote"
 )
 
 // demoService is the application of lictor dev. Requests for / get a response, requests for /NAME are forwarded to the
@@ -28,17 +28,17 @@ type demoService struct {
 }
 
 // Service returns the lictor demo-service command.
-func Service() *cli.Command {
+func Service() *command.Command {
 	s := &demoService{}
 	var sick string
-	return &cli.Command{
+	return &command.Command{
 		Name: "demo-service", Args: "ADDRESS", Short: "Answers on an address, as the applications of lictor dev",
 		Flags: func(fs *flag.FlagSet) {
 			fs.StringVar(&s.name, "name", "demo-service", "who says hello")
 			fs.StringVar(&sick, "healthy-unless", "", "serve nothing, but succeed if the service at ADDRESS answers and there is no such `file`")
 			fs.StringVar(&s.upstream, "upstream", "", "a service that is called at an address for whoever asks for /NAME, as `NAME=ADDRESS`")
 		},
-		Run: func(ctx context.Context, _ *cli.Env, args []string) error {
+		Run: func(ctx context.Context, _ *command.Env, args []string) error {
 			if len(args) != 1 {
 				return errors.New("exactly one ADDRESS is required, such as 127.0.0.1:9090")
 			}
@@ -90,15 +90,15 @@ func (s *demoService) handler() http.Handler {
 }
 
 // Proxy returns the lictor demo-proxy command.
-func Proxy() *cli.Command {
+func Proxy() *command.Command {
 	var bootstrap string
-	return &cli.Command{
+	return &command.Command{
 		Name: "demo-proxy", Short: "Runs the built-in proxy with what Envoy would start with, as the sidecars of lictor dev",
 		Flags: func(fs *flag.FlagSet) {
 			fs.StringVar(&bootstrap, "config-path", "", "`file` that consul-ecs mesh-init wrote for Envoy, beside the service token")
 			fs.Bool("allow-unknown-static-fields", false, "accepted, as Envoy does")
 		},
-		Run: func(_ context.Context, env *cli.Env, _ []string) error {
+		Run: func(_ context.Context, env *command.Env, _ []string) error {
 			args, err := proxyArgs(bootstrap)
 			if err != nil {
 				return err
@@ -107,7 +107,7 @@ func Proxy() *cli.Command {
 			if err != nil {
 				return err
 			}
-			fmt.Fprintln(env.Out, shell.Command(args...))
+			fmt.Fprintln(env.Out, shellquote.Command(args...))
 			return syscall.Exec(consul, args, os.Environ())
 		},
 	}

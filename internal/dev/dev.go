@@ -14,10 +14,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lictor/lictor/internal/awslocal"
-	"github.com/lictor/lictor/internal/awslocal/taskrun"
-	"github.com/lictor/lictor/internal/cli"
-	"github.com/lictor/lictor/internal/logging"
+	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/logging"
 )
 
 // Options configures lictor dev. The zero value runs all steps on the default ports and then keeps the system running.
@@ -33,8 +33,8 @@ type Options struct {
 	NoTour    bool   // start the tasks without the tour
 	Peer      bool   // start a second cluster as a peer of the first
 	Color     bool
-	ECS       func() *cli.Command // consul-ecs, for health checks in this process; nil starts a process for each
-	Width     func() int          // returns the current number of columns of the terminal
+	ECS       func() *command.Command // consul-ecs, for health checks in this process; nil starts a process for each
+	Width     func() int              // returns the current number of columns of the terminal
 	Out       io.Writer
 }
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lictor/lictor/internal/awslocal/taskrun"
+	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 )
 
 // startDocker prepares containers, where opts.Docker is set or an engine on this machine answers at host, which is DOCKER_HOST.

@@ -14,10 +14,10 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/awslocal/taskdef"
-	"github.com/lictor/lictor/internal/awslocal/taskrun"
-	"github.com/lictor/lictor/internal/envoy"
-	"github.com/lictor/lictor/internal/freeport"
+	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
+	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
+	"github.com/lictor/lictor/internal/dev/freeport"
+	"github.com/lictor/lictor/internal/model/envoyconfig"
 )
 
 // Names of the containers that are not the application.
@@ -193,7 +193,7 @@ func (w *world) adaptDefinition(s *service, text string) (*taskdef.Definition, e
 			c.HealthCheck.Command[len(c.HealthCheck.Command)-1] = loopback(s.http)
 		case sidecarProxy:
 			if w.envoy {
-				own := fmt.Sprintf(envoyAdmin, s.admin, envoy.AdminKey, loopback(s.admin))
+				own := fmt.Sprintf(envoyAdmin, s.admin, envoyconfig.AdminKey, loopback(s.admin))
 				c.Command = append(c.Command, "--config-yaml", own, "--disable-hot-restart", "--concurrency", "1")
 				continue
 			}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/lictor/lictor/internal/envoy"
+	"github.com/lictor/lictor/internal/model/envoyconfig"
 )
 
 func TestUntil_TimeIsUpDuringCheck(t *testing.T) {
@@ -50,7 +50,7 @@ func TestAdaptDefinition_EnvoyAdminAddress(t *testing.T) {
 	} else if err := json.Unmarshal([]byte(command[i+1]), &own); err != nil {
 		t.Fatal(err)
 	}
-	if own.Admin.Address.SocketAddress.PortValue != s.admin || own.Node.Metadata[envoy.AdminKey] != "127.0.0.1:19017" {
+	if own.Admin.Address.SocketAddress.PortValue != s.admin || own.Node.Metadata[envoyconfig.AdminKey] != "127.0.0.1:19017" {
 		t.Errorf("got %+v", own)
 	}
 }

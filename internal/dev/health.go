@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lictor/lictor/internal/cli"
+	"github.com/lictor/lictor/internal/lib/command"
 )
 
 // healthChecks are the beginnings of the health checks of the tasks, without the directory of the program.
@@ -19,12 +19,12 @@ var healthChecks = [][]string{
 
 // runHealthCheck runs a command in this process if it is one of healthChecks, and reports whether it is. A process for each
 // check would take 25 ms of processor time.
-func (w *world) runHealthCheck(ctx context.Context, env, command []string) (known bool, err error) {
-	words := append([]string{filepath.Base(command[0])}, command[1:]...)
+func (w *world) runHealthCheck(ctx context.Context, env, argv []string) (known bool, err error) {
+	words := append([]string{filepath.Base(argv[0])}, argv[1:]...)
 	if !slices.ContainsFunc(healthChecks, func(c []string) bool { return len(words) >= len(c) && slices.Equal(words[:len(c)], c) }) {
 		return false, nil
 	}
-	root := &cli.Command{Name: "lictor", Sub: []*cli.Command{Service()}}
+	root := &command.Command{Name: "lictor", Sub: []*command.Command{Service()}}
 	if words[0] != root.Name {
 		if w.opts.ECS == nil {
 			return false, nil
@@ -39,8 +39,8 @@ func (w *world) runHealthCheck(ctx context.Context, env, command []string) (know
 		}
 		return ""
 	}
-	if code := cli.Run(ctx, &cli.Env{In: strings.NewReader(""), Out: io.Discard, Err: io.Discard, Getenv: getenv}, root, words[1:]); code != 0 {
-		return true, cli.ExitCode(code)
+	if code := command.Run(ctx, &command.Env{In: strings.NewReader(""), Out: io.Discard, Err: io.Discard, Getenv: getenv}, root, words[1:]); code != 0 {
+		return true, command.ExitCode(code)
 	}
 	return true, nil
 }

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/lictor/lictor/internal/cli"
+	"github.com/lictor/lictor/internal/lib/command"
 )
 
 func TestRunHealthCheck(t *testing.T) {
@@ -20,14 +20,14 @@ func TestRunHealthCheck(t *testing.T) {
 	if err := os.WriteFile(sick, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	agentAddr := func(_ context.Context, env *cli.Env, args []string) error {
+	agentAddr := func(_ context.Context, env *command.Env, args []string) error {
 		if env.Getenv("CONSUL_HTTP_ADDR") != args[0] {
-			return cli.ExitCode(2)
+			return command.ExitCode(2)
 		}
 		return nil
 	}
-	ecs := func() *cli.Command {
-		return &cli.Command{Name: "consul-ecs", Sub: []*cli.Command{{Name: "net-dial", Run: agentAddr}}}
+	ecs := func() *command.Command {
+		return &command.Command{Name: "consul-ecs", Sub: []*command.Command{{Name: "net-dial", Run: agentAddr}}}
 	}
 	address := l.Addr().String()
 	for _, tc := range []struct {

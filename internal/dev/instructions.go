@@ -7,8 +7,8 @@ import (
 	"os"
 	"strings"
 
-	"github.com/lictor/lictor/internal/awslocal/taskdef"
-	"github.com/lictor/lictor/internal/shell"
+	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
+	"github.com/lictor/lictor/internal/lib/shellquote"
 )
 
 // createTasks prepares the tasks as the tour does, without its checks.
@@ -63,7 +63,7 @@ func (w *world) printAccess() error {
 	if w.opts.NoTour {
 		next = "Three services follow."
 	}
-	_, err := fmt.Fprintf(w.opts.Out, access, w.page(), w.management.Reveal(), shell.Command(".", w.file("env")), next)
+	_, err := fmt.Fprintf(w.opts.Out, access, w.page(), w.management.Reveal(), shellquote.Command(".", w.file("env")), next)
 	return err
 }
 
@@ -90,16 +90,16 @@ func (w *world) printInstructions() error {
 	if err := w.writeEnv("task.env", taskEnv); err != nil {
 		return err
 	}
-	web, operator, login := w.services[0], shell.Command(".", w.file("env")), w.login(t, clientMethod, w.file("client-token"))
+	web, operator, login := w.services[0], shellquote.Command(".", w.file("env")), w.login(t, clientMethod, w.file("client-token"))
 	more := fmt.Appendf(nil, more,
 		w.https(), loopback(w.servers[0].http), loopback(w.servers[0].dns), w.management.Reveal(), w.dir, w.logOf(w.servers[0]),
 		operator,
 		web.application(), web.toUpstream(), w.light.application(),
-		restartDelay, shell.Command(w.pidFile(w.servers[len(w.servers)-1])),
-		shell.Command(".", w.file("task.env")),
-		shell.Command(append([]string{"consul"}, login...)...),
-		shell.Command("consul", "acl", "token", "read", "-self", "-token-file", w.file("client-token")),
-		shell.Command("consul", "logout", "-token-file", w.file("client-token")),
+		restartDelay, shellquote.Command(w.pidFile(w.servers[len(w.servers)-1])),
+		shellquote.Command(".", w.file("task.env")),
+		shellquote.Command(append([]string{"consul"}, login...)...),
+		shellquote.Command("consul", "acl", "token", "read", "-self", "-token-file", w.file("client-token")),
+		shellquote.Command("consul", "logout", "-token-file", w.file("client-token")),
 		account, emptyPartition, demoNamespace)
 	if err := os.WriteFile(w.file("try.txt"), more, 0o600); err != nil {
 		return err
@@ -119,10 +119,10 @@ func (w *world) printInstructions() error {
 // PATH.
 func (w *world) writeEnv(name string, pairs []string) error {
 	var text strings.Builder
-	fmt.Fprintf(&text, "export PATH=%s:\"$PATH\"\n", shell.Command(w.tools.bin))
+	fmt.Fprintf(&text, "export PATH=%s:\"$PATH\"\n", shellquote.Command(w.tools.bin))
 	for _, pair := range pairs {
 		name, value, _ := strings.Cut(pair, "=")
-		fmt.Fprintf(&text, "export %s=%s\n", name, shell.Command(value))
+		fmt.Fprintf(&text, "export %s=%s\n", name, shellquote.Command(value))
 	}
 	return os.WriteFile(w.file(name), []byte(text.String()), 0o600)
 }

@@ -14,9 +14,9 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/freeport"
-	"github.com/lictor/lictor/internal/shell"
-	"github.com/lictor/lictor/internal/spawn"
+	"github.com/lictor/lictor/internal/dev/agentproc"
+	"github.com/lictor/lictor/internal/dev/freeport"
+	"github.com/lictor/lictor/internal/lib/shellquote"
 )
 
 // peerDatacenter is the datacenter of the second cluster, and its name as a peer.
@@ -26,8 +26,8 @@ const peerDatacenter = "dc2"
 // gateway of the second.
 type peerCluster struct {
 	*world
-	programs []*spawn.Process // applications, proxies and the gateway, of both clusters
-	upstream string           // address at which cart calls stock
+	programs []*agentproc.Process // applications, proxies and the gateway, of both clusters
+	upstream string               // address at which cart calls stock
 }
 
 // runPeer starts a second cluster, peers it with the first, and checks calls from one to the other. Both clusters use the
@@ -208,7 +208,7 @@ func (p *peerCluster) run(name string, env []string, program string, args ...str
 	cmd := exec.Command(filepath.Join(p.tools.bin, program), args...)
 	cmd.Env = append(os.Environ(), env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // as in startAgent
-	process := &spawn.Process{Cmd: cmd, Copy: log, Keep: 15}
+	process := &agentproc.Process{Cmd: cmd, Copy: log, Keep: 15}
 	if err := process.Start(); err != nil {
 		return errors.Join(err, log.Close())
 	}
@@ -228,7 +228,7 @@ func (p *peerCluster) close() {
 
 // instructions returns what to try with the second cluster.
 func (p *peerCluster) instructions() string {
-	return fmt.Sprintf(peerInstructions, p.upstream, shell.Command(".", p.file("env")))
+	return fmt.Sprintf(peerInstructions, p.upstream, shellquote.Command(".", p.file("env")))
 }
 
 const peerInstructions = `

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/lictor/lictor/internal/spawn"
+	"github.com/lictor/lictor/internal/dev/agentproc"
 )
 
 // tools runs user commands as child processes. The commands are links to the running program.
@@ -131,7 +131,7 @@ func clearEnv() {
 }
 
 // startAgent starts consul agent, appends its output to logFile, and returns when the agent is ready.
-func (t tools) startAgent(ctx context.Context, logFile string, env []string, args ...string) (*spawn.Process, error) {
+func (t tools) startAgent(ctx context.Context, logFile string, env []string, args ...string) (*agentproc.Process, error) {
 	log, err := os.OpenFile(logFile, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
 		return nil, err
@@ -140,12 +140,12 @@ func (t tools) startAgent(ctx context.Context, logFile string, env []string, arg
 	// With several processors Go wakes more than one thread for each timer, of which idle servers have many.
 	cmd.Env = slices.Concat([]string{"GOMAXPROCS=1"}, os.Environ(), env)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C is sent to this process only, which stops the agents in order
-	p := &spawn.Process{Cmd: cmd, Copy: log, Keep: 15}
+	p := &agentproc.Process{Cmd: cmd, Copy: log, Keep: 15}
 	if err := p.Start(); err != nil {
 		return nil, errors.Join(err, log.Close())
 	}
 	defer context.AfterFunc(ctx, p.Kill)()
-	if err := p.Await(spawn.Ready, 1); err != nil {
+	if err := p.Await(agentproc.Ready, 1); err != nil {
 		p.Kill()
 		return nil, errors.Join(ctx.Err(), err)
 	}
@@ -153,7 +153,7 @@ func (t tools) startAgent(ctx context.Context, logFile string, env []string, arg
 }
 
 // end stops an agent and waits for its exit, at most ten seconds.
-func end(p *spawn.Process) {
+func end(p *agentproc.Process) {
 	_ = p.Cmd.Process.Signal(syscall.SIGTERM)
 	select {
 	case <-p.Done:

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/lictor/lictor/internal/freeport"
-	"github.com/lictor/lictor/internal/spawn"
+	"github.com/lictor/lictor/internal/dev/agentproc"
+	"github.com/lictor/lictor/internal/dev/freeport"
 )
 
 // restartDelay is the time between the end of a server and its restart. Another server becomes the leader meanwhile.
@@ -76,7 +76,7 @@ func (w *world) startServers(ctx context.Context) (string, error) {
 	}
 	started := make(chan error, len(w.servers))
 	for _, n := range w.servers {
-		server := spawn.Server{
+		server := agentproc.Server{
 			Name: n.name, Files: w.filesOf(n), Expect: len(w.servers), Join: w.joinAddrs(),
 			GossipKey: w.gossipKey, Management: w.management, DNS: w.management, RaftMultiplier: 3, // longer timeouts, since all servers share one machine
 			More: fmt.Sprintf(settings, cmp.Or(w.datacenter, "dc1"), w.pidFile(n), n.dns, n.http, n.https, n.server, n.serf, n.grpcTLS),
@@ -104,7 +104,7 @@ func (w *world) startServers(ctx context.Context) (string, error) {
 // runServer runs a server until ctx ends. It sends the result of the first start to started. If the server ends later,
 // runServer restarts the server, for trials of a failover; with -once a later end is an error.
 func (w *world) runServer(ctx context.Context, n *node, started chan<- error) {
-	start := func() (*spawn.Process, error) {
+	start := func() (*agentproc.Process, error) {
 		return w.tools.startAgent(ctx, w.logOf(n), w.awsEndpoints(), "-config-file", w.filesOf(n).Config)
 	}
 	process, err := start()

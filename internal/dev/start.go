@@ -6,11 +6,11 @@ import (
 	"os"
 	"time"
 
-	"github.com/lictor/lictor/internal/awslocal"
-	"github.com/lictor/lictor/internal/ca"
-	"github.com/lictor/lictor/internal/logging"
-	"github.com/lictor/lictor/internal/spawn"
-	"github.com/lictor/lictor/internal/uuid"
+	"github.com/lictor/lictor/internal/dev/agentproc"
+	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/uuid"
+	"github.com/lictor/lictor/internal/model/ca"
 )
 
 const certificateTTL = 90 * 24 * time.Hour
@@ -56,7 +56,7 @@ func (w *world) startAWS(ctx context.Context) (string, error) {
 
 // makeSecrets creates the certificates and the gossip key, as consul tls and consul keygen do.
 func (w *world) makeSecrets(context.Context) (string, error) {
-	w.gossipKey, w.management = spawn.NewGossipKey(), logging.Secret(uuid.New())
+	w.gossipKey, w.management = agentproc.NewGossipKey(), logging.Secret(uuid.New())
 	authority, err := ca.NewAgentCA(time.Now(), certificateTTL)
 	if err != nil {
 		return "", err
@@ -73,8 +73,8 @@ func (w *world) makeSecrets(context.Context) (string, error) {
 	return "server.dc1.consul, 256 bits", nil
 }
 
-func (w *world) filesOf(n *node) spawn.Files {
-	return spawn.Files{
+func (w *world) filesOf(n *node) agentproc.Files {
+	return agentproc.Files{
 		Config: w.file(n.name + ".hcl"), Data: w.file("data-" + n.name), CA: w.caFile(),
 		Cert: w.file(n.name + ".pem"), Key: w.file(n.name + "-key.pem"),
 	}

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lictor/lictor/internal/freeport"
+	"github.com/lictor/lictor/internal/dev/freeport"
 )
 
 const (

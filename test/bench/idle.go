@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/lictor/lictor/internal/freeport"
-	"github.com/lictor/lictor/internal/spawn"
+	"github.com/lictor/lictor/internal/dev/agentproc"
+	"github.com/lictor/lictor/internal/dev/freeport"
 )
 
 const (
@@ -97,7 +97,7 @@ func devIdle(lictor string) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
-	p := &spawn.Process{Keep: 20, Cmd: exec.Command(lictor, "dev", "-tour=false",
+	p := &agentproc.Process{Keep: 20, Cmd: exec.Command(lictor, "dev", "-tour=false",
 		"-http-port", strconv.Itoa(ports[0]), "-https-port", strconv.Itoa(ports[1]), "-dns-port", strconv.Itoa(ports[2]))}
 	if err := p.Start(); err != nil {
 		return 0, err

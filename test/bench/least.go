@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/lictor/lictor/internal/freeport"
+	"github.com/lictor/lictor/internal/dev/freeport"
 )
 
 // least starts two Envoys with a minimal configuration: mutual TLS, and a rule that allows calls from web to api.

@@ -7,9 +7,9 @@ import (
 	"net/http"
 	"os"
 
-	"github.com/lictor/lictor/internal/awsiam"
-	"github.com/lictor/lictor/internal/awslocal"
-	"github.com/lictor/lictor/internal/logging"
+	"github.com/lictor/lictor/internal/auth/awsiam"
+	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/lib/logging"
 )
 
 // startAWS starts a local AWS in this process, for the servers that start afterwards.

@@ -28,8 +28,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/lictor/lictor/internal/awslocal"
-	"github.com/lictor/lictor/test/cluster"
+	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/test/support/cluster"
 )
 
 func main() {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/test/cluster"
+	"github.com/lictor/lictor/test/support/cluster"
 )
 
 // Sizes of what one cluster exports to the other.

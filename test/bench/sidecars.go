@@ -16,8 +16,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lictor/lictor/internal/freeport"
-	"github.com/lictor/lictor/test/cluster"
+	"github.com/lictor/lictor/internal/dev/freeport"
+	"github.com/lictor/lictor/test/support/cluster"
 )
 
 // sidecarCalls is the number of requests through a task's proxy, each over a new connection, before its memory is

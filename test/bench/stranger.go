@@ -12,8 +12,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lictor/lictor/internal/resource"
-	"github.com/lictor/lictor/internal/rest"
+	"github.com/lictor/lictor/internal/agent/routes"
+	"github.com/lictor/lictor/internal/api/httpserver"
 )
 
 // Load of unauthenticated clients: the connections per address, and the time for each request.
@@ -41,7 +41,7 @@ func measureStrangers(ctx context.Context, s *process, r *report) error {
 	if err != nil {
 		return err
 	}
-	for _, route := range rest.Public((&resource.All{}).Subjects()) {
+	for _, route := range httpserver.Public((&routes.All{}).Subjects()) {
 		var worst cost
 		for name, text := range strangeRequests(route) {
 			c, err := s.ask(ctx, text)
@@ -65,7 +65,7 @@ func measureStrangers(ctx context.Context, s *process, r *report) error {
 }
 
 // strangeRequests returns the variants of requests for a route, by name.
-func strangeRequests(route rest.Route) map[string][]byte {
+func strangeRequests(route httpserver.Route) map[string][]byte {
 	path := strangerPaths.Replace(route.Path)
 	for start := strings.IndexByte(path, '{'); start >= 0; start = strings.IndexByte(path, '{') {
 		path = path[:start] + "x" + path[start+strings.IndexByte(path[start:], '}')+1:]

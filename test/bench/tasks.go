@@ -14,13 +14,13 @@ import (
 	"github.com/hashicorp/consul/proto-public/pbdataplane"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/lictor/lictor/internal/awsiam"
-	"github.com/lictor/lictor/internal/awslocal"
-	"github.com/lictor/lictor/internal/awslocal/taskdef"
-	"github.com/lictor/lictor/internal/awslocal/taskrun"
-	"github.com/lictor/lictor/test/cluster"
-	"github.com/lictor/lictor/test/ecstask"
-	"github.com/lictor/lictor/test/xdsreader"
+	"github.com/lictor/lictor/internal/auth/awsiam"
+	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
+	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
+	"github.com/lictor/lictor/test/support/cluster"
+	"github.com/lictor/lictor/test/support/ecstask"
+	"github.com/lictor/lictor/test/support/xdsreader"
 )
 
 const (

@@ -10,10 +10,10 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/cli"
+	"github.com/lictor/lictor/internal/auth/jwt/jwttest"
 	"github.com/lictor/lictor/internal/cli/consul"
-	"github.com/lictor/lictor/internal/jwt/jwttest"
-	"github.com/lictor/lictor/internal/testkit"
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/test/support/testkit"
 )
 
 // Terraform and similar tools create an auth method of type kubernetes whose API server cannot be reached, expect all
@@ -107,10 +107,10 @@ func TestJWTLogin(t *testing.T) {
 	}
 	explain := func() string {
 		var out strings.Builder
-		env := &cli.Env{In: strings.NewReader(""), Out: &out, Err: &out, Getenv: func(name string) string {
+		env := &command.Env{In: strings.NewReader(""), Out: &out, Err: &out, Getenv: func(name string) string {
 			return map[string]string{"CONSUL_HTTP_ADDR": w.addr, "CONSUL_HTTP_TOKEN": management}[name]
 		}}
-		cli.Run(t.Context(), env, consul.Root(), []string{
+		command.Run(t.Context(), env, consul.Root(), []string{
 			"acl", "auth-method", "explain", "-name=spiffe", "-identity=value.workload=spiffe://shop.test/api", "-identity=value.service=api",
 		})
 		return out.String()

@@ -17,9 +17,9 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/cli"
+	"github.com/lictor/lictor/internal/auth/jwt/jwttest"
 	"github.com/lictor/lictor/internal/cli/consul"
-	"github.com/lictor/lictor/internal/jwt/jwttest"
+	"github.com/lictor/lictor/internal/lib/command"
 )
 
 // loginResult is the result of a login in the browser.
@@ -34,7 +34,7 @@ type loginResult struct {
 func (w *world) logIn(issuer *jwttest.Issuer, method, listen string) loginResult {
 	w.t.Helper()
 	sink := filepath.Join(w.t.TempDir(), "token")
-	env := &cli.Env{In: strings.NewReader(""), Out: io.Discard, Getenv: func(name string) string {
+	env := &command.Env{In: strings.NewReader(""), Out: io.Discard, Getenv: func(name string) string {
 		return map[string]string{"CONSUL_HTTP_ADDR": w.addr, "BROWSER": "/nonexistent/browser"}[name]
 	}}
 	read, write := io.Pipe()
@@ -43,7 +43,7 @@ func (w *world) logIn(issuer *jwttest.Issuer, method, listen string) loginResult
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		s.code = cli.Run(context.Background(), env, consul.Root(), []string{
+		s.code = command.Run(context.Background(), env, consul.Root(), []string{
 			"login", "-type=oidc", "-method", method, "-oidc-callback-listen-addr", listen, "-token-sink-file", sink, "-meta", "from=laptop",
 		})
 		write.Close()

@@ -7,8 +7,8 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/awsiam"
-	"github.com/lictor/lictor/internal/awslocal"
+	"github.com/lictor/lictor/internal/auth/awsiam"
+	"github.com/lictor/lictor/internal/dev/awslocal"
 )
 
 // bearer returns the bearer token of a task with an IAM role.

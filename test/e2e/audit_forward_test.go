@@ -17,8 +17,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 
-	"github.com/lictor/lictor/test/long"
-	"github.com/lictor/lictor/test/xdsreader"
+	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/xdsreader"
 )
 
 // auditStanza is copied from Consul's documentation.

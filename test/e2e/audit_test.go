@@ -19,8 +19,8 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/lictor/lictor/internal/audit"
-	"github.com/lictor/lictor/test/long"
+	"github.com/lictor/lictor/internal/api/audit"
+	"github.com/lictor/lictor/test/support/long"
 )
 
 const anonymous = "00000000-0000-0000-0000-000000000002"

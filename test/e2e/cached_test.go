@@ -9,8 +9,8 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/testkit"
-	local "github.com/lictor/lictor/test/cluster"
+	local "github.com/lictor/lictor/test/support/cluster"
+	"github.com/lictor/lictor/test/support/testkit"
 )
 
 // All servers are killed and started again. The command and the published client get the last result from a client

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/internal/awslocal/taskrun"
+	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 )
 
 // callInterval limits the load of a callLog.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/freeport"
-	"github.com/lictor/lictor/test/long"
+	"github.com/lictor/lictor/internal/dev/freeport"
+	"github.com/lictor/lictor/test/support/long"
 )
 
 // subject is the target of a health check, which can fail and recover.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lictor/lictor/test/long"
+	"github.com/lictor/lictor/test/support/long"
 )
 
 // The test starts a client agent like the start script in Consul's documentation: it logs in with the CA, the gossip

@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/test/long"
+	"github.com/lictor/lictor/test/support/long"
 )
 
 // The test saves a snapshot on one server and restores the snapshot through another server, in the same and in a new

@@ -18,8 +18,8 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/ca"
-	"github.com/lictor/lictor/internal/spawn"
+	"github.com/lictor/lictor/internal/dev/agentproc"
+	"github.com/lictor/lictor/internal/model/ca"
 )
 
 // cluster is a set of server and client processes, each on its own host, with TLS, encrypted gossip, the default policy
@@ -78,7 +78,7 @@ func prepareClusterIn(t *testing.T, n network, servers, agents int) *cluster {
 	t.Helper()
 	c := &cluster{
 		t: t, dir: t.TempDir(), network: n,
-		key: spawn.NewGossipKey().Reveal(), management: "5c1f0b4e-9a3d-4c55-8f0e-1d2c3b4a5968",
+		key: agentproc.NewGossipKey().Reveal(), management: "5c1f0b4e-9a3d-4c55-8f0e-1d2c3b4a5968",
 	}
 	var err error
 	if c.authority, err = ca.NewAgentCA(time.Now(), time.Hour); err != nil {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/lictor/lictor/test/long"
+	"github.com/lictor/lictor/test/support/long"
 )
 
 // binaries is the directory of the built commands.

@@ -17,10 +17,10 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/awslocal/taskdef"
-	"github.com/lictor/lictor/internal/awslocal/taskrun"
-	"github.com/lictor/lictor/test/realenvoy"
-	"github.com/lictor/lictor/test/relay"
+	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
+	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
+	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/relay"
 )
 
 // Names of services in the published ECS examples.

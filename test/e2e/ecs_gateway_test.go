@@ -14,9 +14,9 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/awslocal/taskrun"
-	"github.com/lictor/lictor/test/long"
-	"github.com/lictor/lictor/test/realenvoy"
+	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
+	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/realenvoy"
 )
 
 // The test combines the public ECS examples for an API gateway and a terminating gateway: external calls are

@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/internal/awslocal"
-	"github.com/lictor/lictor/internal/awslocal/taskdef"
-	"github.com/lictor/lictor/internal/awslocal/taskrun"
-	"github.com/lictor/lictor/test/long"
+	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
+	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
+	"github.com/lictor/lictor/test/support/long"
 )
 
 // Names of the tasks' secrets, as in Consul's documentation.

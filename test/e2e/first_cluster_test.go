@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/internal/awslocal"
-	"github.com/lictor/lictor/internal/awslocal/taskrun"
-	"github.com/lictor/lictor/test/long"
+	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
+	"github.com/lictor/lictor/test/support/long"
 )
 
 // pageTime is the time limit for a page. The aws command starts some thirty times, which takes minutes on a busy

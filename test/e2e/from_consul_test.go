@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lictor/lictor/internal/freeport"
-	"github.com/lictor/lictor/internal/spawn"
-	"github.com/lictor/lictor/test/long"
+	"github.com/lictor/lictor/internal/dev/agentproc"
+	"github.com/lictor/lictor/internal/dev/freeport"
+	"github.com/lictor/lictor/test/support/long"
 )
 
 // The test copies the data of one cluster to another with the commands of docs/from-consul.md.
@@ -174,7 +174,7 @@ func aPublishedServer(t *testing.T, program string) *serverFiles {
 	if err := os.WriteFile(file, config, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	p := &spawn.Process{Cmd: exec.Command(program, "agent", "-dev", "-config-file", file)}
+	p := &agentproc.Process{Cmd: exec.Command(program, "agent", "-dev", "-config-file", file)}
 	if err := p.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -5,8 +5,8 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/test/long"
-	"github.com/lictor/lictor/test/realenvoy"
+	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/realenvoy"
 )
 
 // The public ECS example for a terminating gateway with transparent proxies: a task without configured upstreams calls

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/internal/freeport"
-	"github.com/lictor/lictor/test/long"
-	"github.com/lictor/lictor/test/realenvoy"
+	"github.com/lictor/lictor/internal/dev/freeport"
+	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/realenvoy"
 )
 
 // One command registers and starts a gateway. Then a service of the mesh calls an external service through the gateway.

@@ -17,8 +17,8 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/awsiam"
-	"github.com/lictor/lictor/test/long"
+	"github.com/lictor/lictor/internal/auth/awsiam"
+	"github.com/lictor/lictor/test/support/long"
 )
 
 const (

@@ -15,9 +15,9 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/ca"
-	"github.com/lictor/lictor/internal/spawn"
-	"github.com/lictor/lictor/test/long"
+	"github.com/lictor/lictor/internal/dev/agentproc"
+	"github.com/lictor/lictor/internal/model/ca"
+	"github.com/lictor/lictor/test/support/long"
 )
 
 // The test makes agents join that the cluster has to reject, and checks the logged reasons.
@@ -107,7 +107,7 @@ func (h *host) saysWhy(t *testing.T, text string) {
 func otherGossipKey(t *testing.T, c *cluster, h *host) {
 	right := c.key
 	token := c.agentToken(h)
-	c.key = spawn.NewGossipKey().Reveal()
+	c.key = agentproc.NewGossipKey().Reveal()
 	c.writeAgent(h, token, "")
 	c.key = right
 	if _, err := h.launch(); err != nil {

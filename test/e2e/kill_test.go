@@ -15,8 +15,8 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/awsiam"
-	"github.com/lictor/lictor/test/long"
+	"github.com/lictor/lictor/internal/auth/awsiam"
+	"github.com/lictor/lictor/test/support/long"
 )
 
 // The test kills the server with SIGKILL at random times while workers log in and out. After each restart all

@@ -22,10 +22,10 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/awsiam"
-	"github.com/lictor/lictor/internal/logging"
-	"github.com/lictor/lictor/internal/spawn"
-	"github.com/lictor/lictor/test/long"
+	"github.com/lictor/lictor/internal/auth/awsiam"
+	"github.com/lictor/lictor/internal/dev/agentproc"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/test/support/long"
 )
 
 var inRaft = []string{"raft/*", "raft/*/*", "raft/*/*/*"}
@@ -89,7 +89,7 @@ func newServerWithSecrets(t *testing.T) (*loadedServer, secretsByKind) {
 	if b.files, err = newServerFiles(t.TempDir()); err != nil {
 		t.Fatal(err)
 	}
-	key := spawn.NewGossipKey().Reveal()
+	key := agentproc.NewGossipKey().Reveal()
 	extra := filepath.Join(b.files.dir, "extra.hcl")
 	config := fmt.Sprintf(`encrypt = %q
 log_level = "TRACE"

@@ -18,9 +18,9 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/spawn"
-	"github.com/lictor/lictor/internal/uuid"
-	"github.com/lictor/lictor/test/long"
+	"github.com/lictor/lictor/internal/dev/agentproc"
+	"github.com/lictor/lictor/internal/lib/uuid"
+	"github.com/lictor/lictor/test/support/long"
 )
 
 // newSecret creates a secret of a kind.
@@ -128,7 +128,7 @@ func (b *loadedServer) useSecretsOfOperators(v secretsByKind, client *api.Client
 		"BoundIAMPrincipalARNs": []string{"arn:aws:iam::123456789012:role/x"}, "ServerIDHeaderValue": v.newSecret("auth method's config"),
 	}}, nil)
 	must("auth method", err)
-	second := spawn.NewGossipKey().Reveal()
+	second := agentproc.NewGossipKey().Reveal()
 	v.add("gossip key", second)
 	must("keyring", client.Operator().KeyringInstall(second, nil))
 	must("check", client.Agent().CheckRegister(&api.AgentCheckRegistration{ID: "h", Name: "h", AgentServiceCheck: api.AgentServiceCheck{

@@ -14,11 +14,11 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/authmethod"
-	"github.com/lictor/lictor/internal/awsiam"
-	"github.com/lictor/lictor/internal/awslocal"
-	"github.com/lictor/lictor/internal/logging"
-	"github.com/lictor/lictor/internal/sleep"
+	"github.com/lictor/lictor/internal/auth/awsiam"
+	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/lib/backoff"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/model/authmethod"
 )
 
 // Request limits of an account. AWS documents limits of STS, by region, but none for IAM: all remaining runs use 20.
@@ -160,7 +160,7 @@ func (f *fleet) task(number int) error {
 		Region: region, ServerIDHeaderValue: serverID, IncludeEntity: true, Self: &awsiam.CallerCache{},
 		AccessKeyID: keys.AccessKeyId, SecretAccessKey: logging.Secret(keys.SecretAccessKey), SessionToken: logging.Secret(keys.Token),
 	}
-	for wait := (sleep.Backoff{First: time.Second, Last: 30 * time.Second}); ; {
+	for wait := (backoff.Backoff{First: time.Second, Last: 30 * time.Second}); ; {
 		if err = try(ctx, servers, in); err == nil || !wait.Wait(ctx) {
 			return err
 		}

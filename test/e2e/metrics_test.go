@@ -19,8 +19,8 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
-	"github.com/lictor/lictor/internal/logging"
-	"github.com/lictor/lictor/test/long"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/test/support/long"
 )
 
 // scrape returns a server's metrics.

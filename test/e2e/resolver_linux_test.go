@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/test/long"
+	"github.com/lictor/lictor/test/support/long"
 )
 
 // glibc resolves names with an agent on port 53, and through systemd-resolved, configured as in the manual.

@@ -9,9 +9,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/lictor/lictor/internal/ca"
-	"github.com/lictor/lictor/internal/freeport"
-	"github.com/lictor/lictor/internal/spawn"
+	"github.com/lictor/lictor/internal/dev/agentproc"
+	"github.com/lictor/lictor/internal/dev/freeport"
+	"github.com/lictor/lictor/internal/model/ca"
 )
 
 // processTimeout is the timeout for the end of a process.
@@ -86,7 +86,7 @@ acl {
 }
 
 // server is a running consul agent.
-type server struct{ *spawn.Process }
+type server struct{ *agentproc.Process }
 
 // startServer starts the built consul and waits until its listeners are open.
 func startServer(f *serverFiles, env []string, configs ...string) (*server, error) {
@@ -103,7 +103,7 @@ func startAgent(dir string, env []string, args ...string) (*server, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := s.Await(spawn.Ready, 1); err != nil {
+	if err := s.Await(agentproc.Ready, 1); err != nil {
 		s.Kill()
 		return nil, err
 	}
@@ -115,7 +115,7 @@ func launchAgent(dir string, env []string, args ...string) (*server, error) {
 	cmd := exec.Command(filepath.Join(binaries, "consul"), append([]string{"agent"}, args...)...)
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), env...)
-	s := &server{&spawn.Process{Cmd: cmd}}
+	s := &server{&agentproc.Process{Cmd: cmd}}
 	if err := s.Start(); err != nil {
 		return nil, err
 	}

@@ -18,11 +18,11 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/awsiam"
-	"github.com/lictor/lictor/internal/awslocal"
-	"github.com/lictor/lictor/internal/logging"
-	"github.com/lictor/lictor/internal/sleep"
-	"github.com/lictor/lictor/test/long"
+	"github.com/lictor/lictor/internal/auth/awsiam"
+	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/lib/backoff"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/test/support/long"
 )
 
 const (
@@ -266,7 +266,7 @@ func TestLogins_SharedSourceAddress(t *testing.T) {
 				if resp, err := b.login(client, "refused"); err == nil && resp.StatusCode == http.StatusOK {
 					t.Error("a bad login was accepted")
 				}
-				sleep.For(ctx, 100*time.Millisecond) // like a client between retries
+				backoff.For(ctx, 100*time.Millisecond) // like a client between retries
 			}
 		})
 	}

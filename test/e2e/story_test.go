@@ -11,7 +11,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/lictor/lictor/internal/freeport"
+	"github.com/lictor/lictor/internal/dev/freeport"
 )
 
 // scriptState is the state of one script.

@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/internal/logging"
+	"github.com/lictor/lictor/internal/lib/logging"
 )
 
 // loadClientsNice is the priority of the overloading clients, which would normally run on different machines.

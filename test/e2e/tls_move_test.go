@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/internal/spawn"
-	"github.com/lictor/lictor/test/long"
+	"github.com/lictor/lictor/internal/dev/agentproc"
+	"github.com/lictor/lictor/test/support/long"
 )
 
 // The settings of Consul's guide for a cluster without TLS, in its three steps.
@@ -103,7 +103,7 @@ type tlsMove struct {
 
 func newTLSMove(t *testing.T) *tlsMove {
 	t.Helper()
-	c := &cluster{t: t, dir: t.TempDir(), network: newNetwork(t, 5), key: spawn.NewGossipKey().Reveal()}
+	c := &cluster{t: t, dir: t.TempDir(), network: newNetwork(t, 5), key: agentproc.NewGossipKey().Reveal()}
 	m := &tlsMove{t: t, cluster: c, written: map[string]bool{}}
 	for i := range 5 {
 		name, role := fmt.Sprintf("server%d", i+1), "server = true\nbootstrap_expect = 3\n"+stableServers

@@ -17,8 +17,8 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/test/long"
-	"github.com/lictor/lictor/test/realenvoy"
+	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/realenvoy"
 )
 
 // Hosts of a cluster with transparent proxies.

@@ -14,10 +14,10 @@ import (
 	"github.com/hashicorp/consul-server-connection-manager/discovery"
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/test/cluster"
-	"github.com/lictor/lictor/test/ecstask"
-	"github.com/lictor/lictor/test/long"
-	"github.com/lictor/lictor/test/xdsreader"
+	"github.com/lictor/lictor/test/support/cluster"
+	"github.com/lictor/lictor/test/support/ecstask"
+	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/xdsreader"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/test/cluster"
+	"github.com/lictor/lictor/test/support/cluster"
 )
 
 // Consistency modes of a read, as query parameters.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/test/long"
+	"github.com/lictor/lictor/test/support/long"
 )
 
 // minRequests is the number of successful requests required after a fault.

@@ -9,12 +9,12 @@ import (
 	"github.com/hashicorp/consul-server-connection-manager/discovery"
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/awsiam"
-	"github.com/lictor/lictor/internal/awslocal"
-	"github.com/lictor/lictor/test/cluster"
-	"github.com/lictor/lictor/test/ecstask"
-	"github.com/lictor/lictor/test/long"
-	"github.com/lictor/lictor/test/xdsreader"
+	"github.com/lictor/lictor/internal/auth/awsiam"
+	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/test/support/cluster"
+	"github.com/lictor/lictor/test/support/ecstask"
+	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/xdsreader"
 )
 
 // dataplaneClient is a process of a task without a client agent, which connects with the published client.

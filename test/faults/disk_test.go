@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/test/cluster"
-	"github.com/lictor/lictor/test/long"
+	"github.com/lictor/lictor/test/support/cluster"
+	"github.com/lictor/lictor/test/support/long"
 )
 
 const (

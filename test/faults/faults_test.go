@@ -14,8 +14,8 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/test/cluster"
-	"github.com/lictor/lictor/test/long"
+	"github.com/lictor/lictor/test/support/cluster"
+	"github.com/lictor/lictor/test/support/long"
 )
 
 // Two builds of the same source with different build dates.
@@ -43,7 +43,7 @@ func run(m *testing.M, dir string) int {
 	}
 	oldBinary, newBinary = filepath.Join(dir, "consul-old"), filepath.Join(dir, "consul-new")
 	for path, date := range map[string]string{oldBinary: oldBuild, newBinary: newBuild} {
-		if err := cluster.Build(path, "-s -w -X github.com/lictor/lictor/internal/version.BuildDate="+date); err != nil {
+		if err := cluster.Build(path, "-s -w -X github.com/lictor/lictor/internal/lib/version.BuildDate="+date); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			return 1
 		}

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/test/cluster"
-	"github.com/lictor/lictor/test/long"
+	"github.com/lictor/lictor/test/support/cluster"
+	"github.com/lictor/lictor/test/support/long"
 )
 
 // idleTime is how long an idle cluster must not write to its log.

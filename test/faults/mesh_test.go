@@ -24,11 +24,11 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/lictor/lictor/internal/freeport"
-	"github.com/lictor/lictor/internal/oneconn"
-	"github.com/lictor/lictor/test/cluster"
-	"github.com/lictor/lictor/test/long"
-	"github.com/lictor/lictor/test/xdsreader"
+	"github.com/lictor/lictor/internal/dev/freeport"
+	"github.com/lictor/lictor/internal/dev/oneconn"
+	"github.com/lictor/lictor/test/support/cluster"
+	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/xdsreader"
 )
 
 const (

@@ -16,10 +16,10 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/lictor/lictor/internal/spawn"
-	"github.com/lictor/lictor/test/cluster"
-	"github.com/lictor/lictor/test/long"
-	"github.com/lictor/lictor/test/xdsreader"
+	"github.com/lictor/lictor/internal/dev/agentproc"
+	"github.com/lictor/lictor/test/support/cluster"
+	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/xdsreader"
 )
 
 // outageDuration is how long all servers are stopped.
@@ -77,7 +77,7 @@ func outage(t *testing.T, c *cluster.Cluster, do func(*cluster.Agent)) {
 		must(t, s.Launch())
 	}
 	for _, s := range c.Servers {
-		must(t, s.Await(spawn.Ready, 1)) // a leader can exist before the last server listens
+		must(t, s.Await(agentproc.Ready, 1)) // a leader can exist before the last server listens
 	}
 	_, err := c.AwaitLeader(since, nil)
 	must(t, err)

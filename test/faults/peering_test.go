@@ -19,13 +19,13 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/cli"
 	"github.com/lictor/lictor/internal/cli/consul"
-	"github.com/lictor/lictor/internal/freeport"
-	"github.com/lictor/lictor/test/cluster"
-	"github.com/lictor/lictor/test/localserver"
-	"github.com/lictor/lictor/test/long"
-	"github.com/lictor/lictor/test/relay"
+	"github.com/lictor/lictor/internal/dev/freeport"
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/test/support/cluster"
+	"github.com/lictor/lictor/test/support/localserver"
+	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/relay"
 )
 
 const (
@@ -321,8 +321,8 @@ func localPeer(t *testing.T) *peerSide {
 		ended := make(chan struct{})
 		go func() {
 			defer close(ended)
-			e := &cli.Env{In: strings.NewReader(""), Out: io.Discard, Err: io.Discard, Getenv: func(name string) string { return env[name] }}
-			if code := cli.Run(ctx, e, consul.Root(), append([]string{"connect", "proxy"}, args...)); code != 0 {
+			e := &command.Env{In: strings.NewReader(""), Out: io.Discard, Err: io.Discard, Getenv: func(name string) string { return env[name] }}
+			if code := command.Run(ctx, e, consul.Root(), append([]string{"connect", "proxy"}, args...)); code != 0 {
 				t.Errorf("the proxy %v ended with %d", args, code)
 			}
 		}()

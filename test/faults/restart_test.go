@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/test/long"
+	"github.com/lictor/lictor/test/support/long"
 )
 
 // The test kills a client agent and starts it again: the service stays passing in the catalog. If the application ends

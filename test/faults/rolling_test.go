@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/internal/ca"
-	"github.com/lictor/lictor/test/cluster"
-	"github.com/lictor/lictor/test/long"
+	"github.com/lictor/lictor/internal/model/ca"
+	"github.com/lictor/lictor/test/support/cluster"
+	"github.com/lictor/lictor/test/support/long"
 )
 
 // openTime is how long a server without a response must have kept the connection open to count as accepting it.

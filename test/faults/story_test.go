@@ -19,12 +19,12 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/awslocal/taskrun"
-	"github.com/lictor/lictor/internal/ca"
-	"github.com/lictor/lictor/internal/freeport"
-	"github.com/lictor/lictor/test/cluster"
-	"github.com/lictor/lictor/test/ecstask"
-	"github.com/lictor/lictor/test/long"
+	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
+	"github.com/lictor/lictor/internal/dev/freeport"
+	"github.com/lictor/lictor/internal/model/ca"
+	"github.com/lictor/lictor/test/support/cluster"
+	"github.com/lictor/lictor/test/support/ecstask"
+	"github.com/lictor/lictor/test/support/long"
 )
 
 // Ten tasks of three services with calls in a circle: web calls api, api calls shop, shop calls web.

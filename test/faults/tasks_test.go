@@ -12,12 +12,12 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/awslocal"
-	"github.com/lictor/lictor/internal/awslocal/taskdef"
-	"github.com/lictor/lictor/internal/awslocal/taskrun"
-	"github.com/lictor/lictor/test/cluster"
-	"github.com/lictor/lictor/test/ecstask"
-	"github.com/lictor/lictor/test/long"
+	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
+	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
+	"github.com/lictor/lictor/test/support/cluster"
+	"github.com/lictor/lictor/test/support/ecstask"
+	"github.com/lictor/lictor/test/support/long"
 )
 
 // startTasks starts web and api as tasks without a client agent, and waits for a successful call.

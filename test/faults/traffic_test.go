@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/test/cluster"
+	"github.com/lictor/lictor/test/support/cluster"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lictor/lictor/test/cluster"
-	"github.com/lictor/lictor/test/long"
+	"github.com/lictor/lictor/test/support/cluster"
+	"github.com/lictor/lictor/test/support/long"
 )
 
 // The settings of the public guide for TLS in a running cluster, with auto_encrypt and without.

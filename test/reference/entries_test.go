@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lictor/lictor/internal/configentry"
+	"github.com/lictor/lictor/internal/model/configentry"
 )
 
 // fieldValues are some of each type: a field takes at least one of them.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lictor/lictor/test/localserver"
+	"github.com/lictor/lictor/test/support/localserver"
 )
 
 // fieldTable sends each field of a request body to a server, with the value null, which changes nothing. Unknown fields

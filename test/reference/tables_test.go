@@ -10,11 +10,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lictor/lictor/internal/cli"
+	"github.com/lictor/lictor/internal/agent/config"
+	"github.com/lictor/lictor/internal/agent/routes"
+	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/cli/consul"
-	"github.com/lictor/lictor/internal/config"
-	"github.com/lictor/lictor/internal/resource"
-	"github.com/lictor/lictor/internal/rest"
+	"github.com/lictor/lictor/internal/lib/command"
 )
 
 var flagInHelp = regexp.MustCompile(`(?m)^  -(\S+)`)
@@ -33,22 +33,22 @@ func commandTables(t *testing.T) (commands, flags *table) {
 				names = append(names, name)
 			}
 		}
-		command := line[0]
-		if command[0] == '+' {
-			groups[command] = names
+		path := line[0]
+		if path[0] == '+' {
+			groups[path] = names
 			continue
 		}
 		var help bytes.Buffer
-		env := &cli.Env{Out: &help, Err: io.Discard, Getenv: func(string) string { return "" }}
-		code := cli.Run(t.Context(), env, consul.Root(), append(strings.Fields(command), "-h"))
-		exists := code == 0 && strings.HasPrefix(help.String(), "Usage: consul "+command)
-		commands.add(command, exists)
+		env := &command.Env{Out: &help, Err: io.Discard, Getenv: func(string) string { return "" }}
+		code := command.Run(t.Context(), env, consul.Root(), append(strings.Fields(path), "-h"))
+		exists := code == 0 && strings.HasPrefix(help.String(), "Usage: consul "+path)
+		commands.add(path, exists)
 		inHelp := map[string]bool{}
 		for _, match := range flagInHelp.FindAllStringSubmatch(help.String(), -1) {
 			inHelp[match[1]] = true
 		}
 		for _, name := range names {
-			flags.add(command+" -"+name, inHelp[name])
+			flags.add(path+" -"+name, inHelp[name])
 		}
 	}
 	return commands, flags
@@ -56,19 +56,19 @@ func commandTables(t *testing.T) (commands, flags *table) {
 
 // routeTables compares the routes with the route table, and their query parameters with the strings in the packages that
 // answer them.
-func routeTables(t *testing.T, s *source) (routes, parameters *table) {
+func routeTables(t *testing.T, s *source) (paths, parameters *table) {
 	t.Helper()
-	routes, parameters = newTable("route"), newTable("parameter")
-	all := rest.Public((&resource.All{}).Subjects())
+	paths, parameters = newTable("route"), newTable("parameter")
+	all := httpserver.Public((&routes.All{}).Subjects())
 	for _, line := range lines(t, "routes.txt") {
 		method, path, _ := strings.Cut(line[0], " ")
-		at := slices.IndexFunc(all, func(r rest.Route) bool { return r.Method == method && samePath(r.Path, "/v1"+path) })
-		routes.add(line[0], at >= 0)
+		at := slices.IndexFunc(all, func(r httpserver.Route) bool { return r.Method == method && samePath(r.Path, "/v1"+path) })
+		paths.add(line[0], at >= 0)
 		for name := range strings.FieldsSeq(strings.Join(line[1:], " ")) {
 			parameters.add(line[0]+"?"+name, at >= 0 && s.readsParameter(all[at].Path, name))
 		}
 	}
-	return routes, parameters
+	return paths, parameters
 }
 
 // samePath reports whether a pattern of the route table is for a documented path, such as /v1/kv/:key.

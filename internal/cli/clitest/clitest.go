@@ -17,18 +17,18 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/lictor/lictor/internal/cli"
+	"github.com/lictor/lictor/internal/lib/command"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files in testdata")
 
 // tree returns the default command line of an Environment.
-var tree func() *cli.Command
+var tree func() *command.Command
 
 // Main runs the tests of a package with the given commands. It clears the CONSUL_ variables, because the API client
 // reads the environment of the process.
-func Main(m *testing.M, commands func() []*cli.Command) {
-	tree = func() *cli.Command { return &cli.Command{Name: "consul", Sub: commands()} }
+func Main(m *testing.M, commands func() []*command.Command) {
+	tree = func() *command.Command { return &command.Command{Name: "consul", Sub: commands()} }
 	for _, pair := range os.Environ() {
 		if name, _, _ := strings.Cut(pair, "="); strings.HasPrefix(name, "CONSUL_") {
 			os.Unsetenv(name)
@@ -109,7 +109,7 @@ type Result struct {
 
 // Environment is the environment of a command in a test.
 type Environment struct {
-	Root  *cli.Command // the command line of Main if nil
+	Root  *command.Command // the command line of Main if nil
 	Stdin string
 	Env   map[string]string
 }
@@ -121,11 +121,11 @@ func (w Environment) Run(t *testing.T, args ...string) Result {
 		root = tree()
 	}
 	var out, errs bytes.Buffer
-	env := &cli.Env{
+	env := &command.Env{
 		In: strings.NewReader(w.Stdin), Out: &out, Err: &errs,
 		Getenv: func(name string) string { return w.Env[name] },
 	}
-	code := cli.Run(context.Background(), env, root, args)
+	code := command.Run(context.Background(), env, root, args)
 	return Result{code, out.String(), errs.String()}
 }
 

@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/lictor/lictor/internal/cli"
 	"github.com/lictor/lictor/internal/cli/clitest"
+	"github.com/lictor/lictor/internal/lib/command"
 )
 
 const (
@@ -221,8 +221,8 @@ func TestWatch_ContinuesAfterWebhookError(t *testing.T) {
 	}))
 	defer server.Close()
 	var out, errs bytes.Buffer
-	env := &cli.Env{In: strings.NewReader(""), Out: &out, Err: &errs, Getenv: func(string) string { return "" }}
-	if code := cli.Run(ctx, env, Root(), []string{"watch", "-http-addr", server.URL, "-type", "services", server.URL}); code != 0 || told.Load() < 2 {
+	env := &command.Env{In: strings.NewReader(""), Out: &out, Err: &errs, Getenv: func(string) string { return "" }}
+	if code := command.Run(ctx, env, Root(), []string{"watch", "-http-addr", server.URL, "-type", "services", server.URL}); code != 0 || told.Load() < 2 {
 		t.Errorf("exit code %d after %d changes: %s", code, told.Load(), errs.String())
 	}
 }

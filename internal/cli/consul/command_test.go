@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lictor/lictor/internal/cli"
 	"github.com/lictor/lictor/internal/cli/clitest"
+	"github.com/lictor/lictor/internal/lib/command"
 )
 
 func TestDispatch(t *testing.T) {
@@ -59,7 +59,7 @@ func TestDispatch(t *testing.T) {
 }
 
 func TestRoot_ExtraCommandsLast(t *testing.T) {
-	root := Root(&cli.Command{Name: "extra", Short: "Something more"})
+	root := Root(&command.Command{Name: "extra", Short: "Something more"})
 	if last := root.Sub[len(root.Sub)-1]; last.Name != "extra" {
 		t.Errorf("the last command is %s", last.Name)
 	}
@@ -67,8 +67,8 @@ func TestRoot_ExtraCommandsLast(t *testing.T) {
 
 // Each command and flag has a description, and names in a group are unique.
 func TestCommands_Complete(t *testing.T) {
-	var walk func(c *cli.Command, path string)
-	walk = func(c *cli.Command, path string) {
+	var walk func(c *command.Command, path string)
+	walk = func(c *command.Command, path string) {
 		if c.Short == "" || strings.HasSuffix(c.Short, ".") {
 			t.Errorf("%s: Short is %q", path, c.Short)
 		}
@@ -188,8 +188,8 @@ func TestCompletion_Canceled(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	var out bytes.Buffer
-	env := &cli.Env{Out: &out, Err: io.Discard, Getenv: func(string) string { return "" }}
-	if code := cli.Run(ctx, env, Root(), []string{"completion", "words", "kv", "get", "-http-addr", api.URL, "-datacenter", ""}); code != 0 || out.Len() > 0 {
+	env := &command.Env{Out: &out, Err: io.Discard, Getenv: func(string) string { return "" }}
+	if code := command.Run(ctx, env, Root(), []string{"completion", "words", "kv", "get", "-http-addr", api.URL, "-datacenter", ""}); code != 0 || out.Len() > 0 {
 		t.Errorf("exit code %d: %s", code, &out)
 	}
 }

@@ -8,12 +8,12 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/lictor/lictor/internal/authmethod"
-	"github.com/lictor/lictor/internal/awsiam"
-	"github.com/lictor/lictor/internal/cli"
-	"github.com/lictor/lictor/internal/cli/acl"
+	"github.com/lictor/lictor/internal/auth/awsiam"
 	"github.com/lictor/lictor/internal/cli/clitest"
-	"github.com/lictor/lictor/internal/logging"
+	"github.com/lictor/lictor/internal/cli/consul/acl"
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/model/authmethod"
 )
 
 // These are the commands of the guide for a secure installation on ECS, with values for the placeholders, and their
@@ -93,7 +93,7 @@ func TestGuide_TaskDefinition(t *testing.T) {
 	signed := func(context.Context, awsiam.BearerInput, authmethod.RequiredAudience) (logging.Secret, string, error) {
 		return "signed", "", nil
 	}
-	w := clitest.Environment{Root: &cli.Command{Name: "consul", Sub: acl.Commands(signed)}}
+	w := clitest.Environment{Root: &command.Command{Name: "consul", Sub: acl.Commands(signed)}}
 	for _, args := range [][]string{
 		{"login", "-http-addr", server.URL, "-ca-file", ca, "-partition", "ecs", "-type", "aws-iam", "-method", "iam-ecs-client-token",
 			"-meta", "consul.hashicorp.com/task-id=1a2b", "-meta", "consul.hashicorp.com/cluster=arn:aws:ecs:us-west-2:000000000000:cluster/c",

@@ -8,12 +8,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lictor/lictor/internal/agent/routes/routestest"
 	"github.com/lictor/lictor/internal/cli/clitest"
-	"github.com/lictor/lictor/internal/resource/resttest"
 )
 
 func TestListCommands_WithoutPermission(t *testing.T) {
-	w := resttest.NewWorld(t)
+	w := routestest.NewWorld(t)
 	w.Must("PUT", "/v1/catalog/register", `{"Node":"n","Address":"10.0.0.1","Service":{"Service":"web"}}`, nil)
 	w.Must("PUT", "/v1/connect/intentions/exact?source=web&destination=api", `{"Action":"allow"}`, nil)
 	var token struct{ SecretID string }
@@ -23,7 +23,7 @@ func TestListCommands_WithoutPermission(t *testing.T) {
 	for _, c := range []struct {
 		name, token, want string
 	}{
-		{"a token with all permissions", resttest.Management, ""},
+		{"a token with all permissions", routestest.Management, ""},
 		{"no token", "", "The request had no token, so it may read little or nothing: set CONSUL_HTTP_TOKEN.\n"},
 		{"a token without permissions", token.SecretID, "There are results that this token may not read.\n"},
 	} {

@@ -8,12 +8,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lictor/lictor/internal/authmethod"
-	"github.com/lictor/lictor/internal/awsiam"
-	"github.com/lictor/lictor/internal/cli"
-	"github.com/lictor/lictor/internal/cli/acl"
+	"github.com/lictor/lictor/internal/auth/awsiam"
 	"github.com/lictor/lictor/internal/cli/clitest"
-	"github.com/lictor/lictor/internal/logging"
+	"github.com/lictor/lictor/internal/cli/consul/acl"
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/model/authmethod"
 )
 
 const (
@@ -70,7 +70,7 @@ func TestAuthMethodExplain(t *testing.T) {
 func TestAuthMethodExplain_AWS(t *testing.T) {
 	api := clitest.NewAPI(t, clitest.Answers{"POST /v1/acl/login/explain": allowedSteps})
 	w := api.At()
-	w.Root = &cli.Command{Name: "consul", Sub: acl.Commands(func(context.Context, awsiam.BearerInput, authmethod.RequiredAudience) (logging.Secret, string, error) {
+	w.Root = &command.Command{Name: "consul", Sub: acl.Commands(func(context.Context, awsiam.BearerInput, authmethod.RequiredAudience) (logging.Secret, string, error) {
 		return "signed", "", nil
 	})}
 	if got := w.Run(t, "acl", "auth-method", "explain", "-name", "ecs", "-aws-auto-bearer-token"); got.Code != 0 {

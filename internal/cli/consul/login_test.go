@@ -9,12 +9,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lictor/lictor/internal/authmethod"
-	"github.com/lictor/lictor/internal/awsiam"
-	"github.com/lictor/lictor/internal/cli"
-	"github.com/lictor/lictor/internal/cli/acl"
+	"github.com/lictor/lictor/internal/auth/awsiam"
 	"github.com/lictor/lictor/internal/cli/clitest"
-	"github.com/lictor/lictor/internal/logging"
+	"github.com/lictor/lictor/internal/cli/consul/acl"
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/model/authmethod"
 )
 
 const loginToken = `{"AccessorID":"a","SecretID":"c1b1f7d2-0000-0000-0000-000000000001","Description":"token created via login"}`
@@ -22,7 +22,7 @@ const loginToken = `{"AccessorID":"a","SecretID":"c1b1f7d2-0000-0000-0000-000000
 // loginWorld returns a command line whose login command creates bearer tokens with bearer.
 func loginWorld(api *clitest.API, bearer acl.BearerFunc) clitest.Environment {
 	w := api.At()
-	w.Root = &cli.Command{Name: "consul", Sub: acl.Commands(bearer)}
+	w.Root = &command.Command{Name: "consul", Sub: acl.Commands(bearer)}
 	return w
 }
 

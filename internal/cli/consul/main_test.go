@@ -3,8 +3,8 @@ package consul
 import (
 	"testing"
 
-	"github.com/lictor/lictor/internal/cli"
 	"github.com/lictor/lictor/internal/cli/clitest"
+	"github.com/lictor/lictor/internal/lib/command"
 )
 
-func TestMain(m *testing.M) { clitest.Main(m, func() []*cli.Command { return Root().Sub }) }
+func TestMain(m *testing.M) { clitest.Main(m, func() []*command.Command { return Root().Sub }) }

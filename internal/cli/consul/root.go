@@ -5,29 +5,29 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/lictor/lictor/internal/awsiam"
-	"github.com/lictor/lictor/internal/cli"
-	"github.com/lictor/lictor/internal/cli/acl"
-	"github.com/lictor/lictor/internal/cli/agent"
-	"github.com/lictor/lictor/internal/cli/catalog"
-	"github.com/lictor/lictor/internal/cli/kv"
-	"github.com/lictor/lictor/internal/cli/mesh"
-	"github.com/lictor/lictor/internal/cli/operator"
-	"github.com/lictor/lictor/internal/cli/peering"
-	"github.com/lictor/lictor/internal/cli/tenancy"
-	"github.com/lictor/lictor/internal/cli/tls"
-	"github.com/lictor/lictor/internal/cli/troubleshoot"
-	"github.com/lictor/lictor/internal/daemon"
+	"github.com/lictor/lictor/internal/agent"
+	"github.com/lictor/lictor/internal/auth/awsiam"
+	"github.com/lictor/lictor/internal/cli/consul/acl"
+	agentcmd "github.com/lictor/lictor/internal/cli/consul/agent"
+	"github.com/lictor/lictor/internal/cli/consul/catalog"
+	"github.com/lictor/lictor/internal/cli/consul/kv"
+	"github.com/lictor/lictor/internal/cli/consul/mesh"
+	"github.com/lictor/lictor/internal/cli/consul/operator"
+	"github.com/lictor/lictor/internal/cli/consul/peering"
+	"github.com/lictor/lictor/internal/cli/consul/tenancy"
+	"github.com/lictor/lictor/internal/cli/consul/tls"
+	"github.com/lictor/lictor/internal/cli/consul/troubleshoot"
+	"github.com/lictor/lictor/internal/lib/command"
 )
 
 // completion is the alternative to Consul's command that changes the start-up file of a shell.
 const completion = "have your shell read what `consul completion SHELL` prints"
 
 // Root returns the consul command with all groups, followed by the extra commands.
-func Root(extra ...*cli.Command) *cli.Command {
+func Root(extra ...*command.Command) *command.Command {
 	all := slices.Concat(
 		acl.Commands(awsiam.NewLoginToken),
-		agent.Commands(daemon.Run),
+		agentcmd.Commands(agent.Run),
 		catalog.Commands(),
 		kv.Commands(),
 		mesh.Commands(),
@@ -35,10 +35,10 @@ func Root(extra ...*cli.Command) *cli.Command {
 		peering.Commands(),
 		tenancy.Commands(),
 		troubleshoot.Commands(),
-		[]*cli.Command{cli.Completion("consul", func() *cli.Command { return Root(extra...) }), tls.Command(), cli.VersionCommand()},
+		[]*command.Command{command.Completion("consul", func() *command.Command { return Root(extra...) }), tls.Command(), command.VersionCommand()},
 	)
-	slices.SortFunc(all, func(a, b *cli.Command) int { return cmp.Compare(a.Name, b.Name) })
-	return &cli.Command{
+	slices.SortFunc(all, func(a, b *command.Command) int { return cmp.Compare(a.Name, b.Name) })
+	return &command.Command{
 		Name:  "consul",
 		Short: "Run an agent, or operate the one that is running",
 		Sub:   append(all, extra...),

@@ -58,7 +58,7 @@ than it needs.
 ## What those tests do not cover
 
 The module has no tests of roles, binding rules, templated policies, logins and logouts, expanded tokens, and admin partitions. Our
-own tests cover them with the same client: ` + "`internal/rest`" + `, ` + "`test/compat`" + ` and ` + "`test/e2e`" + `.
+own tests cover them with the same client: ` + "`internal/api/httpserver`" + `, ` + "`test/compat`" + ` and ` + "`test/e2e`" + `.
 
 Where a decision of ours differs from what a client may expect, it is recorded: a request that breaks a rule is a 400 and not a 500
 ([0002](decisions/0002-status-of-invalid-requests.md)). None of those tests depends on it.

@@ -26,7 +26,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/lictor/lictor/internal/envoy"
+	"github.com/lictor/lictor/internal/model/envoyconfig"
 )
 
 // settings is what the tests need of consul-dataplane.json.
@@ -125,10 +125,10 @@ func (s *settings) envoy(ctx context.Context, p *pbdataplane.GetEnvoyBootstrapPa
 	if err != nil {
 		return err
 	}
-	bootstrap, err := envoy.Bootstrap{
+	bootstrap, err := envoyconfig.Bootstrap{
 		ID: s.Proxy.ID, Cluster: p.GetIdentity(), Namespace: p.GetNamespace(), Partition: p.GetPartition(), Datacenter: p.GetDatacenter(), NodeName: p.GetNodeName(),
 		Admin: netip.MustParseAddrPort("127.0.0.1:19000"), Ready: netip.AddrPortFrom(ready, uint16(s.Envoy.ReadyBindPort)),
-		Agent: envoy.Agent{Addr: xds}, Config: p.GetConfig().AsMap(), Getenv: os.Getenv,
+		Agent: envoyconfig.Agent{Addr: xds}, Config: p.GetConfig().AsMap(), Getenv: os.Getenv,
 	}.JSON()
 	if err != nil {
 		return err

@@ -1,0 +1,39 @@
+package agent
+
+import (
+	"strings"
+
+	"github.com/lictor/lictor/internal/agent/routes"
+	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/api/v1/attentionapi"
+	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/api/v1/loginapi"
+	"github.com/lictor/lictor/internal/cluster/gossip"
+)
+
+// attention returns the API for problems that need attention, with the sources outside of the state.
+func (s *server) attention(backend *operation.Backend, all *loginapi.Logins) attentionapi.API {
+	return attentionapi.API{
+		Backend: backend, DeniedLogins: routes.DeniedLogins(all), AutopilotState: s.autopilot.State, CanRead: configapi.Reads, Certificates: s.expiring, AcceptsPlaintext: s.acceptsPlaintext, Versions: s.releases,
+	}
+}
+
+// expiring returns the expiration of this server's certificates.
+func (s *server) expiring() []attentionapi.ExpiringCertificate {
+	var found []attentionapi.ExpiringCertificate
+	for _, c := range s.ownCertificates() {
+		found = append(found, attentionapi.ExpiringCertificate{What: c.Name, Ends: c.NotAfter})
+	}
+	return found
+}
+
+// releases returns the names of the living agents by version.
+func (s *server) releases() map[string][]string {
+	found := map[string][]string{}
+	for _, m := range s.gossip.Members() {
+		if release, _, _ := strings.Cut(m.Tags["build"], ":"); m.Status == gossip.Alive {
+			found[release] = append(found[release], m.Name)
+		}
+	}
+	return found
+}

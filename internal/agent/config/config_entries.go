@@ -1,0 +1,69 @@
+package config
+
+import (
+	"fmt"
+
+	"github.com/lictor/lictor/internal/lib/strict"
+	"github.com/lictor/lictor/internal/lib/textfile"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+var entryFields = []field{
+	{key: "config_entries.bootstrap", reload: true, kind: objects, into: func(c *conf) any { return &c.BootstrapEntries },
+		note: "Config entries that a server makes when it begins to lead, where they are missing."},
+	{key: "default_intention_policy", into: func(c *conf) any { return &c.DefaultIntentionPolicy }, defNote: "acl.default_policy, or allow without ACLs",
+		note: "Default for connections between services without an intention: allow or deny."},
+}
+
+// appendEntries appends the config entries of a list of objects.
+func appendEntries(to *[]configentry.Entry, list []any) error {
+	for i, object := range list {
+		e, err := configEntry(object)
+		if err != nil {
+			return fmt.Errorf("entry %d: %w", i+1, err)
+		}
+		*to = append(*to, *e)
+	}
+	return nil
+}
+
+// configEntry returns the normalized entry in a parsed object.
+func configEntry(object any) (*configentry.Entry, error) {
+	e, err := configentry.Decode(strict.Plain(object).(map[string]any))
+	if err != nil {
+		return nil, err
+	}
+	parse := tenancy.Parse
+	if e.Kind == configentry.KindServiceIntentions {
+		parse = tenancy.ParseWildcard
+	}
+	if e.Scope, err = parse(e.Partition, e.Namespace); err != nil {
+		return nil, err
+	}
+	return e, e.Normalize()
+}
+
+// EntryText parses a file with a config entry, HCL or JSON. Only keys and types are checked; servers validate the rest.
+func EntryText(text []byte) (*configentry.Entry, error) {
+	if len(text) > maxFileBytes {
+		return nil, fmt.Errorf("the file is larger than %d bytes", maxFileBytes)
+	}
+	text, err := textfile.Decode(text)
+	if err != nil {
+		return nil, err
+	}
+	object, err := parseHCL(text) // also parses JSON
+	if err != nil {
+		return nil, err
+	}
+	return configentry.Decode(strict.Plain(object).(map[string]any))
+}
+
+func checkIntentionPolicy(policy string) error {
+	switch policy {
+	case "", "allow", "deny":
+		return nil
+	}
+	return fmt.Errorf("default_intention_policy: unsupported policy %q: it is allow or deny", policy)
+}

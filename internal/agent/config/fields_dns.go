@@ -1,0 +1,117 @@
+package config
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lictor/lictor/internal/agent"
+)
+
+var dnsFields = checkedDNS([]field{
+	{key: "alt_domain", reload: true, flag: "alt-domain", into: func(c *conf) any { return &c.DNS.AltDomain },
+		note: "A second `domain` of DNS."},
+	{key: "recursors", address: anyList, reload: true, flag: "recursor", kind: list, into: func(c *conf) any { return &c.DNS.Recursors },
+		note: "`Address` of a DNS server for other domains; without one such queries are refused. Templates are allowed."},
+	{key: "dns_config.allow_stale", reload: true, kind: boolean, def: "true", into: func(c *conf) any { return &c.DNS.AllowStale },
+		note: "Answer from the agent's cache, which is updated with the catalog, and from servers that may be behind the leader. If false, each query is sent to the servers."},
+	{key: "dns_config.max_stale", reload: true, kind: duration, def: "87600h", into: func(c *conf) any { return &c.DNS.MaxStale },
+		note: "How old answers may be: the time since the last contact with the leader on a server, with any server on a client agent."},
+	{key: "dns_config.use_cache", reload: true, kind: boolean, def: "false", into: func(c *conf) any { return &c.DNS.UseCache },
+		note: "Let dns_config.cache_max_age count."},
+	{key: "dns_config.cache_max_age", reload: true, kind: duration, def: "0s", into: func(c *conf) any { return &c.DNS.CacheMaxAge },
+		note: "The same as dns_config.max_stale; the lower one counts. 0 is none."},
+	{key: "dns_config.node_ttl", reload: true, kind: duration, def: "0s", into: func(c *conf) any { return &c.DNS.NodeTTL },
+		note: "How long answers about nodes may be kept."},
+	{key: "dns_config.service_ttl", reload: true, kind: table, into: func(c *conf) any { return &c.DNS.TTLs },
+		note: "How long answers about services may be kept, by name; prefix* and * are patterns."},
+	{key: "dns_config.only_passing", reload: true, kind: boolean, def: "false", into: func(c *conf) any { return &c.DNS.OnlyPassing },
+		note: "Leave out instances with a warning too."},
+	{key: "dns_config.prefer_namespace", reload: true, kind: boolean, def: "false", into: func(c *conf) any { return &c.DNS.PreferNamespace },
+		note: "A single label behind the service is its namespace, not the datacenter."},
+	{key: "dns_config.enable_truncate", reload: true, kind: boolean, def: "false", into: func(c *conf) any { return &c.DNS.Truncate },
+		note: "Set the truncated flag in responses with omitted records, so that resolvers repeat the query over TCP."},
+	{key: "dns_config.udp_answer_limit", reload: true, kind: integer, def: "3", into: func(c *conf) any { return &c.DNS.UDPAnswerLimit },
+		note: "Maximum number of records in responses over UDP without EDNS; 0 is as many as fit."},
+	{key: "dns_config.a_record_limit", reload: true, kind: integer, def: "0", into: func(c *conf) any { return &c.DNS.ARecordLimit },
+		note: "Addresses of an answer; 0 is all."},
+	{key: "dns_config.disable_compression", reload: true, kind: boolean, def: "false", into: func(c *conf) any { return &c.DNS.NoCompression },
+		note: "Write every name out."},
+	{key: "dns_config.enable_additional_node_meta_txt", reload: true, kind: boolean, def: "true", into: func(c *conf) any { return &c.DNS.NodeMeta },
+		note: "Add TXT records with the metadata of nodes to responses about nodes and responses with SRV records."},
+	{key: "dns_config.recursor_strategy", reload: true, def: "sequential", into: func(c *conf) any { return &c.DNS.Strategy },
+		note: "Order of the recursors: sequential or random."},
+	{key: "dns_config.recursor_timeout", reload: true, kind: duration, def: "2s", into: func(c *conf) any { return &c.DNS.RecursorTimeout },
+		note: "How long each of them may take."},
+	{key: "dns_config.soa.refresh", reload: true, kind: integer, def: "3600", into: func(c *conf) any { return &c.DNS.SOA.Refresh },
+		note: "Seconds after which secondary servers look for news."},
+	{key: "dns_config.soa.retry", reload: true, kind: integer, def: "600", into: func(c *conf) any { return &c.DNS.SOA.Retry },
+		note: "Seconds until they try again."},
+	{key: "dns_config.soa.expire", reload: true, kind: integer, def: "86400", into: func(c *conf) any { return &c.DNS.SOA.Expire },
+		note: "Seconds after which secondary servers stop answering for the zone (EXPIRE)."},
+	{key: "dns_config.soa.min_ttl", reload: true, kind: integer, def: "0", into: func(c *conf) any { return &c.DNS.SOA.MinTTL },
+		note: "Seconds for which it may be kept that a name does not exist."},
+})
+
+// checkedDNS adds the check of each field's kind.
+func checkedDNS(fields []field) []field {
+	for i := range fields {
+		switch f := &fields[i]; {
+		case f.kind == duration:
+			f.check = checkDuration
+		case f.kind == integer:
+			f.check = func(v any) error {
+				if n := v.(int64); n < 0 || n > math.MaxInt32 {
+					return fmt.Errorf("%d is not between 0 and %d", n, math.MaxInt32)
+				}
+				return nil
+			}
+		case f.key == "dns_config.recursor_strategy":
+			f.check = func(v any) error {
+				if v != "sequential" && v != "random" {
+					return fmt.Errorf("%q is neither sequential nor random", v)
+				}
+				return nil
+			}
+		}
+	}
+	return fields
+}
+
+func checkDuration(v any) error {
+	switch d, err := time.ParseDuration(v.(string)); {
+	case err != nil:
+		return fmt.Errorf("invalid duration: %q", v)
+	case d < 0:
+		return fmt.Errorf("%s is negative", d)
+	}
+	return nil
+}
+
+// deriveDNS fills in DNS settings, and returns warnings about TTLs without an effect.
+func deriveDNS(d *agent.DNS) (warnings []string) {
+	d.AltDomain = strings.Trim(d.AltDomain, ".")
+	d.ServiceTTL = map[string]time.Duration{}
+	for _, name := range slices.Sorted(maps.Keys(d.TTLs)) {
+		if err := checkDuration(d.TTLs[name]); err != nil {
+			warnings = append(warnings, fmt.Sprintf("dns_config.service_ttl[%s] has no effect: %v", name, err))
+			continue
+		}
+		d.ServiceTTL[strings.ToLower(name)], _ = time.ParseDuration(d.TTLs[name])
+	}
+	d.RandomRecursors = d.Strategy == "random"
+	if d.UseCache && d.CacheMaxAge > 0 {
+		d.MaxStale = min(d.MaxStale, d.CacheMaxAge)
+	}
+	for i, at := range d.Recursors {
+		if _, _, err := net.SplitHostPort(at); err != nil {
+			at = net.JoinHostPort(strings.Trim(at, "[]"), "53")
+		}
+		d.Recursors[i] = at
+	}
+	return warnings
+}

@@ -1,0 +1,59 @@
+package connect
+
+import (
+	"context"
+	"time"
+
+	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/lib/backoff"
+)
+
+// Follow calls use with the leaf of a service immediately and after each change, until ctx is done. Then it returns
+// nil, otherwise the error that ended the updates. Temporary errors are retried. q.Caller is not required.
+func (l *Leafs) Follow(ctx context.Context, q configapi.LeafRead, use func(configapi.Leaf)) error {
+	var held *leafEntry // prevents eviction between two reads
+	defer func() {
+		if held != nil {
+			l.release(held)
+		}
+	}()
+	pause := backoff.Backoff{First: 100 * time.Millisecond, Last: 15 * time.Second}
+	for {
+		var leaf configapi.Leaf
+		next, err := l.hold(ctx, &q)
+		if err == nil {
+			if held != nil {
+				l.release(held)
+			}
+			held = next
+			q.Caller, err = l.Resolve(ctx, q.Token)
+		}
+		if err == nil {
+			leaf, _, _, err = l.Leaf(ctx, q)
+		}
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case retryable(err):
+			pause.Wait(ctx)
+			continue
+		case err != nil:
+			return err
+		}
+		pause.Reset()
+		if leaf.ModifyIndex == q.MinIndex {
+			continue
+		}
+		q.MinIndex = leaf.ModifyIndex
+		use(leaf)
+	}
+}
+
+// hold returns the entry for q, which needs a call of release.
+func (l *Leafs) hold(ctx context.Context, q *configapi.LeafRead) (*leafEntry, error) {
+	id, err := l.key(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	return l.acquire(id), nil
+}

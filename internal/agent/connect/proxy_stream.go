@@ -1,0 +1,142 @@
+package connect
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"log/slog"
+	"net/http"
+	"reflect"
+	"sync"
+	"time"
+
+	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/lib/backoff"
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/catalog"
+)
+
+// ProxyStreams receives the configurations of this agent's proxies from servers, with a stream per proxy. All fields
+// are required.
+type ProxyStreams struct {
+	Servers  Servers
+	Services proxycfg.Services
+	Log      *slog.Logger
+}
+
+// Follow has the contract of Proxies.Follow, without leafs. If a server fails, the next one is used. An error response
+// that denies access ends Follow.
+func (a *ProxyStreams) Follow(ctx context.Context, p proxycfg.Proxy, authorize func(catalog.Service) error, receive func(*proxycfg.Snapshot)) error {
+	var reading sync.WaitGroup
+	defer reading.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stop := func() {}
+	defer func() { stop() }()
+	var refused chan error // error of the current reader
+	var before *catalog.Service
+	for ctx.Err() == nil {
+		changed := a.Services.Changed()
+		now, err := p.Registration(a.Services)
+		switch {
+		case errs.KindOf(err) == errs.NotFound: // after a deregistration the last registration stays in effect, as in mesh.ProxyFeed
+		case err != nil:
+			return err
+		case before == nil || !reflect.DeepEqual(before, &now):
+			stop()
+			reading.Wait()
+			if now.Identity() == "" {
+				return proxycfg.ErrNoProxy
+			}
+			if err := authorize(now); err != nil {
+				return err
+			}
+			before = &now
+			one, end := context.WithCancel(ctx)
+			no := make(chan error, 1)
+			stop, refused = end, no
+			reading.Go(func() {
+				if err := a.read(one, p, now, receive); err != nil {
+					no <- err
+				}
+			})
+		}
+		select {
+		case <-changed:
+		case err := <-refused:
+			return err
+		case <-ctx.Done():
+		}
+	}
+	return nil
+}
+
+// read reads snapshots from one server after the other, until ctx is done or a server denies access.
+func (a *ProxyStreams) read(ctx context.Context, p proxycfg.Proxy, s catalog.Service, receive func(*proxycfg.Snapshot)) error {
+	pause := backoff.Backoff{First: 100 * time.Millisecond, Last: time.Second} // short, since denials do not take effect in the meantime
+	for ctx.Err() == nil {
+		err := error(errNoServers)
+		for _, addr := range a.Servers.Addrs() {
+			received := false
+			err = a.readFrom(ctx, addr, p.Token, s, func(s *proxycfg.Snapshot) {
+				received = true
+				pause.Reset()
+				receive(s)
+			})
+			if ctx.Err() != nil {
+				return nil
+			}
+			if no := withKind(err); errs.KindOf(no) == errs.Denied {
+				return no
+			}
+			if received {
+				break // start again, since the preferred server may have changed
+			}
+		}
+		a.Log.Warn("failed to read a proxy's configuration from servers", "proxy", p.ID, logging.Err, err)
+		pause.Wait(ctx)
+	}
+	return nil
+}
+
+// readFrom reads the stream of a server until it ends.
+func (a *ProxyStreams) readFrom(ctx context.Context, addr string, token logging.Secret, s catalog.Service, receive func(*proxycfg.Snapshot)) error {
+	header := http.Header{}
+	if token != "" {
+		header.Set("X-Consul-Token", token.Reveal())
+	}
+	res, err := send(ctx, a.Servers.Client, addr, http.MethodPost, "/internal/connect/proxy", header, configapi.ProxyRequest{Service: s})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = res.Body.Close() }()
+	latest := make(chan *proxycfg.Snapshot, 1) // a slow proxy gets only the latest of the snapshots received in the meantime
+	var receiving sync.WaitGroup
+	defer receiving.Wait()
+	defer close(latest)
+	receiving.Go(func() {
+		for next := range latest {
+			if ctx.Err() == nil {
+				receive(next)
+			}
+		}
+	})
+	lines := json.NewDecoder(res.Body)
+	for {
+		next := &proxycfg.Snapshot{}
+		if err := lines.Decode(next); err != nil {
+			if errors.Is(err, io.EOF) {
+				return errStreamEnded
+			}
+			return err
+		}
+		select {
+		case <-latest:
+		default:
+		}
+		latest <- next
+	}
+}

@@ -1,0 +1,77 @@
+package connect
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/lictor/lictor/internal/auth/denial"
+	"github.com/lictor/lictor/internal/lib/errs"
+)
+
+// serverResponses are responses by server address.
+type serverResponses map[string]func(ctx context.Context) (*http.Response, error)
+
+func (d serverResponses) Do(ctx context.Context, addr string, _ *http.Request) (*http.Response, error) {
+	return d[addr](ctx)
+}
+
+func blockUntilDone(ctx context.Context) (*http.Response, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func fails(context.Context) (*http.Response, error) { return nil, errRefused }
+
+func answers(context.Context) (*http.Response, error) { return respondJSON("yes"), nil }
+
+func refuseConnection(context.Context) (*http.Response, error) {
+	return respond(http.StatusForbidden, "ACL not found"), nil
+}
+
+func TestServers_SlowServer(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		behave []func(context.Context) (*http.Response, error)
+		kind   errs.Kind
+		status int // of an error response; 0 means none
+	}{
+		{name: "the first answers", behave: []func(context.Context) (*http.Response, error){answers, blockUntilDone}},
+		{name: "the first hangs", behave: []func(context.Context) (*http.Response, error){blockUntilDone, answers}},
+		{name: "all but the last hang or fail", behave: []func(context.Context) (*http.Response, error){blockUntilDone, fails, blockUntilDone, answers}},
+		{name: "the first hangs and the next refuses", behave: []func(context.Context) (*http.Response, error){blockUntilDone, refuseConnection}, status: http.StatusForbidden},
+		{name: "all fail", behave: []func(context.Context) (*http.Response, error){fails, fails}, kind: errs.Unavailable},
+		{name: "no server", kind: errs.Unavailable},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				client := serverResponses{}
+				var addrs []string
+				for i, f := range c.behave {
+					addr := string(rune('a' + i))
+					addrs, client[addr] = append(addrs, addr), f
+				}
+				ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+				defer cancel()
+				began := time.Now()
+				var out string
+				err := Servers{Client: client, Addrs: func() []string { return addrs }}.request(ctx, http.MethodPost, "/", nil, &out)
+				var no *denial.Error
+				switch {
+				case c.status != 0 && (!errors.As(err, &no) || no.Code != c.status):
+					t.Fatalf("got %v, want status %d", err, c.status)
+				case c.status == 0 && c.kind == 0 && (err != nil || out != "yes"):
+					t.Fatalf("got %q, %v", out, err)
+				case c.kind != 0 && errs.KindOf(err) != c.kind:
+					t.Fatalf("got %v, want kind %v", err, c.kind)
+				}
+				if took := time.Since(began); took >= requestTimeout {
+					t.Errorf("took %v: the request waited for a server that hangs", took)
+				}
+			})
+		})
+	}
+}

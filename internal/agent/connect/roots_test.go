@@ -1,0 +1,60 @@
+package connect
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/model/acl"
+)
+
+// Restored roots may have any index, also the same as before.
+func TestRoots_RestoredSnapshot(t *testing.T) {
+	for _, index := range []uint64{99, 100, 101} {
+		synctest.Test(t, func(t *testing.T) {
+			roots := func(id string) configapi.CARootList {
+				return configapi.CARootList{ActiveRootID: id, Roots: []configapi.CARoot{{ID: id, ModifyIndex: 7}}}
+			}
+			r := &Roots{}
+			r.set(roots("before"), 100)
+			got := make(chan string, 1)
+			go func() {
+				list, _, err := r.List(t.Context(), acl.Caller{}, operation.Read{MinIndex: 100})
+				if err != nil {
+					t.Error(err)
+				}
+				got <- list.ActiveRootID
+			}()
+			synctest.Wait()
+			r.set(roots("restored"), index)
+			synctest.Wait()
+			select {
+			case id := <-got:
+				if id != "restored" {
+					t.Errorf("received %q at index %d", id, index)
+				}
+			default:
+				t.Errorf("nothing received at index %d", index)
+				<-got
+			}
+		})
+	}
+}
+
+func TestLeafs_SignedDuringRestore(t *testing.T) {
+	inMesh(t, func(t *testing.T, s *meshServer, l *Leafs) {
+		synctest.Wait() // until the roots are received
+		s.before = func() {
+			s.before = nil
+			l.setRoots(configapi.CARootList{ActiveRootID: "restored", TrustDomain: s.root.TrustDomain}, s.index-1)
+		}
+		q := s.read("web", "web")
+		mustLeaf(t, l, q)
+		time.Sleep(leafJitter) // fake clock of the synctest bubble
+		if _, _, hit, err := l.Leaf(t.Context(), q); err != nil || hit {
+			t.Errorf("it is used further: hit %v, %v", hit, err)
+		}
+	})
+}

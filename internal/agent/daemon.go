@@ -1,0 +1,43 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"os"
+
+	"github.com/lictor/lictor/internal/lib/systemd"
+)
+
+// Options are the parameters of an agent besides its configuration.
+type Options struct {
+	Log      *slog.Logger
+	SetLevel func(level string) error // applies a reloaded log level; may be nil
+	Reload   func() (Config, error)   // reads the configuration again; may be nil
+	Files    func() []string          // returns the configuration files; may be nil
+	Signals  <-chan os.Signal         // SIGHUP reloads, SIGINT and SIGTERM stop; may be nil
+	Ready    func()                   // called once all listeners serve requests; may be nil
+	Service  systemd.Service          // notified when the agent is ready, reloads and stops
+}
+
+// ErrStopped is returned by Run if a signal has stopped the agent without a graceful leave. The process then exits with
+// status 1.
+var ErrStopped = errors.New("stopped without leaving")
+
+// Run runs an agent until it leaves, is stopped or fails. It returns nil after a graceful leave and after the end of
+// ctx, ErrStopped after a signal configured not to leave, and otherwise the error.
+func Run(ctx context.Context, cfg Config, opts Options) error {
+	if cfg.Server {
+		defer manageHeap()()
+		s, err := newServer(cfg, opts)
+		if err != nil {
+			return err
+		}
+		return s.run(ctx, s)
+	}
+	c, err := newClient(ctx, cfg, opts)
+	if err != nil {
+		return err
+	}
+	return c.run(ctx, c)
+}

@@ -1,0 +1,71 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+
+	"github.com/lictor/lictor/internal/cluster/autojoin"
+	"github.com/lictor/lictor/internal/cluster/fsm"
+	"github.com/lictor/lictor/internal/cluster/gossip"
+	"github.com/lictor/lictor/internal/lib/version"
+)
+
+// openGossip starts gossip, which makes this agent visible to others.
+func (b *base) openGossip() error {
+	cfg := b.cfg
+	var err error
+	b.gossip, err = gossip.Open(gossip.Config{
+		NodeName:   cfg.NodeName,
+		NodeID:     b.nodeID,
+		Datacenter: cfg.Datacenter,
+		Partition:  cfg.Partition,
+		Server:     cfg.Server,
+		Tags: gossip.Tags{
+			Build:            version.Consul + ":",
+			ACLs:             cfg.ACL.Enabled,
+			Bootstrap:        cfg.Bootstrap,
+			Expect:           cfg.BootstrapExpect,
+			UseTLS:           b.tls.AcceptsTLS(),
+			ServerPort:       cfg.Ports.Server,
+			GRPCPort:         cfg.Ports.GRPC,
+			GRPCTLSPort:      cfg.Ports.GRPCTLS,
+			FormatVersion:    fsm.FormatVersion(),
+			ReconnectTimeout: cfg.AdvertiseReconn,
+		},
+		BindAddr:         cmp.Or(cfg.SerfLANAddr, cfg.BindAddr),
+		AdvertiseAddr:    cfg.AdvertiseAddr,
+		Port:             cfg.Ports.SerfLAN,
+		DataDir:          cfg.DataDir,
+		Key:              cfg.Encrypt,
+		VerifyIncoming:   cfg.EncryptVerifyIn,
+		VerifyOutgoing:   cfg.EncryptVerifyOut,
+		DisableKeyring:   cfg.DisableKeyring,
+		NoCoordinates:    cfg.NoCoordinates,
+		RejoinAfterLeave: cfg.RejoinAfterLeave,
+		Allowed:          prefixes(cfg.SerfLANAllowed),
+		Discover:         b.clouds.Addrs,
+		ReceiveEvent:     b.userEvents(),
+		ReconnectTimeout: cfg.ReconnectTimeout,
+		Fast:             cfg.Dev,
+		Timing:           cfg.GossipLAN,
+		Log:              b.log,
+	})
+	if err != nil {
+		return fmt.Errorf("gossip: %w", err)
+	}
+	return nil
+}
+
+// join joins the cluster through retry_join. It retries until the first success, or until the maximum number of
+// attempts, which stops the agent.
+func (b *base) join(ctx context.Context) error {
+	if len(b.cfg.RetryJoin) == 0 {
+		return nil
+	}
+	b.log.Info("Retry join is supported for the following discovery methods",
+		slog.String("cluster", "LAN"), slog.String("discovery_methods", strings.Join(autojoin.Providers(), " ")))
+	return b.gossip.RetryJoin(ctx, b.cfg.RetryJoin, b.cfg.RetryInterval, b.cfg.RetryMax)
+}

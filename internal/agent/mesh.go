@@ -1,0 +1,104 @@
+package agent
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/lictor/lictor/internal/agent/connect"
+	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/cluster/leader"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/ca"
+)
+
+// mesh reports whether servers have a mesh CA.
+func (c *Config) mesh() bool { return c.ConnectEnabled || c.AutoEncrypt.AllowTLS }
+
+// meshCA returns the initial configuration of the mesh CA, or nil.
+func (s *server) meshCA() *leader.MeshCA {
+	if !s.cfg.mesh() {
+		return nil
+	}
+	initial := s.cfg.MeshCA
+	if initial.Provider == "" {
+		initial.Config = ca.DefaultConfig()
+	}
+	return &leader.MeshCA{Providers: ca.BuiltInProviders(), Initial: initial}
+}
+
+// serverMesh implements the service mesh on a server, which signs certificates and also serves its own proxies.
+type serverMesh struct {
+	leafs      *connect.Leafs
+	signs      *configapi.Leafs
+	authorizes *configapi.ConnectAuthorizes
+	proxies    *configapi.Proxies
+	calls      *configapi.Calls
+	*connect.Proxies
+}
+
+func (s *server) openMesh(backend *operation.Backend, intentions *configapi.Intentions) {
+	off := !s.cfg.mesh()
+	s.roots = &configapi.CARoots{Backend: backend, Off: off}
+	s.mesh = &serverMesh{
+		signs:      &configapi.Leafs{Backend: backend, Providers: ca.BuiltInProviders(), Datacenter: s.cfg.Datacenter, Off: off},
+		authorizes: &configapi.ConnectAuthorizes{Intentions: intentions, Off: off},
+		calls:      s.knownCalls(),
+	}
+	s.mesh.leafs = &connect.Leafs{
+		Roots: s.roots, Resolve: backend.Resolver.Resolve, Changed: s.changes.Changed, Datacenter: s.cfg.Datacenter,
+		Sign: func(ctx context.Context, token logging.Secret, req configapi.LeafRequest) (*configapi.LeafAnswer, error) {
+			caller, err := backend.Resolver.Resolve(ctx, token)
+			if err != nil {
+				return nil, err
+			}
+			return s.mesh.signs.Sign(ctx, caller, req)
+		},
+	}
+}
+
+// openProxies creates the source of proxy configurations.
+func (m *serverMesh) openProxies(log *slog.Logger) {
+	m.Proxies = &connect.Proxies{Servers: m.proxies, Leafs: m.leafs, Log: log}
+}
+
+// Leaf implements mesh.Mesh.
+func (m *serverMesh) Leaf(ctx context.Context, q configapi.LeafRead) (configapi.Leaf, time.Duration, bool, error) {
+	if m.signs.Off {
+		return configapi.Leaf{}, 0, false, configapi.ErrNoMesh
+	}
+	return m.leafs.Leaf(ctx, q)
+}
+
+// run updates the leaf certificates of this agent after changes of the roots.
+func (m *serverMesh) run(ctx context.Context) error {
+	if m.signs.Off {
+		return nil
+	}
+	return m.leafs.Run(ctx)
+}
+
+// Authorize implements mesh.Mesh.
+func (m *serverMesh) Authorize(ctx context.Context, caller acl.Caller, _ logging.Secret, c configapi.ConnectAuthorize) (*configapi.ConnectDecision, error) {
+	return m.authorizes.Authorize(ctx, caller, c)
+}
+
+// clientMesh implements the service mesh on a client agent, which sends signing and authorization requests to servers.
+type clientMesh struct {
+	connect.Mesh
+	leafs *connect.Leafs
+	*connect.Proxies
+}
+
+func newClientMesh(c *client, servers connect.Servers) *clientMesh {
+	m := &clientMesh{Mesh: connect.Mesh{Servers: servers}}
+	m.leafs = &connect.Leafs{Sign: m.SignLeaf, Roots: c.roots, Resolve: c.resolver.Resolve, Changed: c.resolver.Changed, Datacenter: c.cfg.Datacenter}
+	return m
+}
+
+// Leaf implements mesh.Mesh.
+func (m *clientMesh) Leaf(ctx context.Context, q configapi.LeafRead) (configapi.Leaf, time.Duration, bool, error) {
+	return m.leafs.Leaf(ctx, q)
+}

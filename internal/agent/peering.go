@@ -1,0 +1,88 @@
+package agent
+
+import (
+	"crypto/tls"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/lictor/lictor/internal/cluster/peerstream"
+	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/model/ca"
+	"github.com/lictor/lictor/internal/model/peering"
+)
+
+// openPeerings returns the connections to other clusters, nil if they are off or there is no mesh CA.
+func (s *server) openPeerings() *peerstream.Streams {
+	if !s.cfg.PeeringEnabled || !s.cfg.mesh() {
+		return nil
+	}
+	return &peerstream.Streams{Store: s.store, Raft: s.raft, Datacenter: s.cfg.Datacenter, Log: logging.Named(s.log, "peering")}
+}
+
+// peeringCertificate is the certificate of a server for other clusters. The server signs it with the mesh CA, so peering
+// needs no configured certificate. It is made and renewed when a connection needs it.
+type peeringCertificate struct {
+	store      *state.Store
+	datacenter string
+
+	mu      sync.Mutex
+	root    string // ID of the root that has signed
+	renewAt time.Time
+	current *tls.Config // nil before the first connection
+}
+
+// name returns the name of this cluster's servers for other clusters, and "" before there is a mesh CA.
+func (c *peeringCertificate) name() string {
+	root, err := c.store.Read().ActiveCARoot(nil)
+	if err != nil || root == nil {
+		return ""
+	}
+	return peering.ServerName(c.datacenter, root.TrustDomain)
+}
+
+// config returns the configuration for a connection of another cluster, and nil for other connections.
+func (c *peeringCertificate) config(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	if !strings.HasPrefix(strings.ToLower(hello.ServerName), "server.") { // most connections
+		return nil, nil
+	}
+	tx := c.store.Read()
+	root, err := tx.ActiveCARoot(nil)
+	if err != nil || root == nil {
+		return nil, err
+	}
+	name := peering.ServerName(c.datacenter, root.TrustDomain)
+	if !strings.EqualFold(hello.ServerName, name) {
+		return nil, nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	if c.current != nil && c.root == root.ID && now.Before(c.renewAt) {
+		return c.current, nil
+	}
+	settings, err := tx.CAConfig(nil)
+	if err != nil {
+		return nil, err
+	}
+	provider, err := ca.BuiltInProviders().Of(root)
+	if err != nil {
+		return nil, err
+	}
+	csr, key, err := ca.NewCSR()
+	if err != nil {
+		return nil, err
+	}
+	leaf, err := ca.Signer{Provider: provider, Root: root, TTL: settings.LeafCertTTL}.SignServer(hello.Context(), csr, name, now)
+	if err != nil {
+		return nil, err
+	}
+	pair, err := tls.X509KeyPair([]byte(leaf.Chain), []byte(key.Reveal()))
+	if err != nil {
+		return nil, err
+	}
+	c.current = &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12, NextProtos: []string{"h2"}}
+	c.root, c.renewAt = root.ID, now.Add(leaf.NotAfter.Sub(now)/2)
+	return c.current, nil
+}

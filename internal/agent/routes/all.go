@@ -1,0 +1,50 @@
+// Package routes combines the handlers of all resources of the API.
+package routes
+
+import (
+	"slices"
+
+	"github.com/lictor/lictor/internal/agent/localapi"
+	"github.com/lictor/lictor/internal/api/grpcserver"
+	"github.com/lictor/lictor/internal/api/httpserver"
+	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/api/v1/aclapi"
+	"github.com/lictor/lictor/internal/api/v1/attentionapi"
+	"github.com/lictor/lictor/internal/api/v1/catalogapi"
+	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/api/v1/historyapi"
+	"github.com/lictor/lictor/internal/api/v1/kvapi"
+	"github.com/lictor/lictor/internal/api/v1/loginapi"
+	"github.com/lictor/lictor/internal/api/v1/operatorapi"
+	"github.com/lictor/lictor/internal/api/v1/peeringapi"
+	"github.com/lictor/lictor/internal/api/v1/queryapi"
+)
+
+// All has the handlers of an agent. On client agents, handlers for forwarded requests are nil.
+type All struct {
+	Backend   *operation.Backend // for resources without other dependencies
+	Access    aclapi.API
+	Logins    loginapi.API
+	Keys      kvapi.API
+	Discovery catalogapi.API
+	Mesh      configapi.API
+	Node      localapi.API
+	Cluster   operatorapi.API
+	Attention attentionapi.API
+	History   historyapi.API
+	Peerings  peeringapi.API
+}
+
+// Calls returns the additional gRPC methods of servers.
+func (a *All) Calls() []grpcserver.Method {
+	return slices.Concat(a.Logins.Calls(), a.Discovery.Calls(), a.Cluster.Calls())
+}
+
+// Subjects returns the resources for the route table.
+func (a *All) Subjects() []httpserver.Subject {
+	return []httpserver.Subject{
+		a.Access.Subject(), a.Logins.Subject(), a.Keys.Subject(), a.Discovery.Subject(), a.Mesh.Subject(), a.Node.Subject(),
+		a.Cluster.Subject(), a.Attention.Subject(), a.History.Subject(), a.Peerings.Subject(),
+		(&queryapi.API{Backend: a.Backend, Catalog: a.Discovery.Catalog}).Subject(),
+	}
+}

@@ -1,0 +1,233 @@
+package agent
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+
+	"github.com/lictor/lictor/internal/cluster/serverport"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/textfile"
+	"github.com/lictor/lictor/internal/model/ca"
+)
+
+// certificates has the key pair and trusted roots of a listener. A reload replaces them for new connections.
+type certificates struct {
+	current atomic.Pointer[tls.Config]
+}
+
+// load reads and uses the files of c. After an error the current certificates stay.
+func (s *certificates) load(c TLSListener) error {
+	cfg, err := s.read(c)
+	if err == nil {
+		s.current.Store(cfg)
+	}
+	return err
+}
+
+// read reads the files of c without using them.
+func (s *certificates) read(c TLSListener) (*tls.Config, error) {
+	cfg, err := serverTLS(c)
+	if err != nil {
+		return nil, err
+	}
+	if old := s.current.Load(); old != nil && len(old.Certificates) > 0 && len(cfg.Certificates) == 0 {
+		return nil, errors.New("cert_file and key_file cannot be taken away from a listener that has them")
+	}
+	return cfg, nil
+}
+
+// replace uses what read has returned, nil keeps the current certificates. keepCAs keeps the CAs of clients.
+func (s *certificates) replace(next *tls.Config, keepCAs bool) {
+	if next == nil {
+		return
+	}
+	if old := s.current.Load(); old != nil && keepCAs {
+		next.ClientCAs = old.ClientCAs
+	}
+	s.current.Store(next)
+}
+
+// loaded reports whether a key pair is set.
+func (s *certificates) loaded() bool { return s.current.Load() != nil }
+
+// use sets a key pair that is not in a file, with the other settings of c.
+func (s *certificates) use(pair ca.Pair, c TLSListener) error {
+	loaded, err := tls.X509KeyPair(pair.Cert, []byte(pair.Key.Reveal()))
+	if err != nil {
+		return err
+	}
+	cfg, err := listenerTLS(c, loaded)
+	if err != nil {
+		return err
+	}
+	s.current.Store(cfg)
+	return nil
+}
+
+// config returns a tls.Config that uses the current certificates after each reload.
+func (s *certificates) config() *tls.Config { return s.configWith(nil) }
+
+// configWith is config, where connections with a name known to others have its configuration. Without a certificate only
+// these are accepted.
+func (s *certificates) configWith(others *peeringCertificate) *tls.Config {
+	first := &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"h2"}}
+	if s.loaded() {
+		first = s.current.Load().Clone()
+	}
+	first.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		if others != nil {
+			if cfg, err := others.config(hello); cfg != nil || err != nil {
+				return cfg, err
+			}
+		}
+		if !s.loaded() {
+			return nil, errNoCertificate
+		}
+		return s.current.Load(), nil
+	}
+	return first
+}
+
+var errNoCertificate = errors.New("only other clusters can use this port, since it has no certificate (tls.grpc.cert_file)")
+
+// serverTLS returns the TLS configuration of a listener. Without a certificate every handshake fails until a reload
+// adds one.
+func serverTLS(c TLSListener) (*tls.Config, error) {
+	if c.CertFile == "" && c.KeyFile == "" {
+		return listenerTLS(c)
+	}
+	pair, err := KeyPair(c)
+	if err != nil {
+		return nil, fmt.Errorf("load certificate and key: %w", err)
+	}
+	return listenerTLS(c, pair)
+}
+
+// KeyPair reads the certificate and key of a listener.
+func KeyPair(c TLSListener) (tls.Certificate, error) {
+	cert, err := textfile.ReadPEM(c.CertFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	key, err := textfile.ReadPEM(c.KeyFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(cert, key)
+}
+
+func listenerTLS(c TLSListener, pairs ...tls.Certificate) (*tls.Config, error) {
+	cfg := &tls.Config{Certificates: pairs, NextProtos: []string{"h2", "http/1.1"}}
+	var err error
+	if cfg.MinVersion, err = serverport.MinVersion(c.MinVersion); err != nil {
+		return nil, err
+	}
+	if cfg.CipherSuites, err = serverport.CipherSuites(c.CipherSuites); err != nil {
+		return nil, err
+	}
+	if !c.VerifyIncoming {
+		return cfg, nil
+	}
+	if cfg.ClientCAs, err = loadRoots(c); err != nil {
+		return nil, err
+	}
+	cfg.ClientAuth = tls.RequireAndVerifyClientCert
+	return cfg, nil
+}
+
+// CAFiles returns ca_file and the .pem, .crt and .cer files in ca_path.
+func CAFiles(c TLSListener) ([]string, error) {
+	var files []string
+	if c.CAFile != "" {
+		files = append(files, c.CAFile)
+	}
+	if c.CAPath == "" {
+		return files, nil
+	}
+	entries, err := os.ReadDir(c.CAPath)
+	if err != nil {
+		return nil, fmt.Errorf("Error loading from %s: %w", c.CAPath, err)
+	}
+	for _, entry := range entries {
+		if ext := strings.ToLower(filepath.Ext(entry.Name())); ext == ".pem" || ext == ".crt" || ext == ".cer" {
+			files = append(files, filepath.Join(c.CAPath, entry.Name()))
+		}
+	}
+	return files, nil
+}
+
+// loadRoots reads the trusted CAs of a listener.
+func loadRoots(c TLSListener) (*x509.CertPool, error) {
+	files, err := CAFiles(c)
+	if err != nil {
+		return nil, err
+	}
+	if len(files) == 0 {
+		return nil, fmt.Errorf("VerifyIncoming set but no CA certificates were provided")
+	}
+	roots := x509.NewCertPool()
+	for _, file := range files {
+		pem, err := textfile.ReadPEM(file)
+		if err != nil {
+			return nil, fmt.Errorf("Error loading from %s: %w", file, err)
+		}
+		if !roots.AppendCertsFromPEM(pem) {
+			return nil, fmt.Errorf("Error loading from %s: no certificate found", file)
+		}
+	}
+	return roots, nil
+}
+
+// rpcTLS reads the files of tls.internal_rpc.
+func rpcTLS(c Config) (serverport.TLSConfig, error) {
+	rpc := c.TLS.InternalRPC
+	cfg := serverport.TLSConfig{
+		VerifyIncoming: rpc.VerifyIncoming, VerifyOutgoing: rpc.VerifyOutgoing, VerifyServerHostname: rpc.VerifyServerHostname,
+		Datacenter: c.Datacenter, Domain: c.Domain, MinVersion: rpc.MinVersion, CipherSuites: rpc.CipherSuites,
+	}
+	files, err := CAFiles(rpc)
+	if err != nil {
+		return cfg, err
+	}
+	for _, file := range files {
+		pem, err := textfile.ReadPEM(file)
+		if err != nil {
+			return cfg, fmt.Errorf("Error loading from %s: %w", file, err)
+		}
+		cfg.CAs = append(cfg.CAs, pem)
+	}
+	if rpc.CertFile == "" && rpc.KeyFile == "" {
+		return cfg, nil
+	}
+	if cfg.Cert, err = textfile.ReadPEM(rpc.CertFile); err != nil {
+		return cfg, fmt.Errorf("cert_file: %w", err)
+	}
+	key, err := textfile.ReadPEM(rpc.KeyFile)
+	cfg.Key = logging.Secret(key)
+	if err != nil {
+		return cfg, fmt.Errorf("key_file: %w", err)
+	}
+	return cfg, nil
+}
+
+// warnServerPort logs what the TLS settings of the server port leave unprotected, or what others will refuse.
+func (s *server) warnServerPort() {
+	if s.acceptsPlaintext() {
+		s.log.Warn("the server port accepts plaintext, and whoever reaches it can act as a server: once all agents use TLS, set tls.internal_rpc.verify_incoming",
+			slog.Int("port", s.cfg.Ports.Server))
+	}
+	if s.tls.AcceptsTLS() && !s.tls.IsServerCertificate() {
+		s.log.Warn("other servers will refuse the certificate of tls.internal_rpc: it needs the name of a server, and a CA in ca_file",
+			slog.String("name", "server."+s.cfg.Datacenter+"."+s.cfg.Domain))
+	}
+}
+
+// acceptsPlaintext reports whether the server port accepts plaintext, except on a server for development.
+func (s *server) acceptsPlaintext() bool { return !s.cfg.Dev && s.tls.AcceptsPlaintext() }

@@ -1,0 +1,134 @@
+package objects
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/agent/ui/frame"
+	"github.com/lictor/lictor/internal/lib/shellquote"
+)
+
+var intentions = kind{
+	singular: "intention", plural: "intentions", group: "Mesh", columns: []string{"Source and destination", "Action", "Precedence", "Description"},
+	list: func(r *frame.Request) ([]row, error) {
+		all, _, err := r.Client.Connect().Intentions(r.Follow())
+		return rowsOf(all, func(i *api.Intention) row {
+			return row{intentionID(i), []string{
+				shortName(r, i.SourcePartition, i.SourceNS, i.SourceName) + " → " + shortName(r, i.DestinationPartition, i.DestinationNS, i.DestinationName),
+				action(i), strconv.Itoa(i.Precedence), i.Description,
+			}}
+		}), err
+	},
+	read:  readIntention,
+	write: writeIntention,
+	remove: func(r *frame.Request, id string) error {
+		source, destination, _ := strings.Cut(id, ">")
+		_, err := r.Client.Connect().IntentionDeleteExact(source, destination, nil)
+		return frame.NamePermission(err, "intention:write", destination)
+	},
+}
+
+// intentionID returns the ID of an intention for addresses: the full names of source and destination.
+func intentionID(i *api.Intention) string {
+	return fullName(i.SourcePartition, i.SourceNS, i.SourceName) + ">" + fullName(i.DestinationPartition, i.DestinationNS, i.DestinationName)
+}
+
+// fullName returns the name of a service with partition and namespace.
+func fullName(partition, namespace, name string) string {
+	return cmp.Or(partition, "default") + "/" + cmp.Or(namespace, "default") + "/" + name
+}
+
+// shortName returns the shortest name of a service on the current page: with the partition if the page shows another one,
+// and with the namespace if that is not "default".
+func shortName(r *frame.Request, partition, namespace, name string) string {
+	if partition = cmp.Or(partition, "default"); partition != cmp.Or(r.Get("partition"), "default") {
+		return partition + "/" + cmp.Or(namespace, "default") + "/" + name
+	}
+	if namespace = cmp.Or(namespace, "default"); namespace != "default" {
+		return namespace + "/" + name
+	}
+	return name
+}
+
+func action(i *api.Intention) string {
+	if len(i.Permissions) > 0 {
+		return "by L7 permissions"
+	}
+	return string(i.Action)
+}
+
+func readIntention(r *frame.Request, id string) (*object, error) {
+	i := &api.Intention{SourceName: r.Get("source"), DestinationName: r.Get("destination")}
+	t := &object{}
+	if id == "" {
+		t.Fields = []field{
+			{Name: "source", Label: "Source", Value: i.SourceName, Required: true, Note: "A service, namespace/service, or * for all"},
+			{Name: "destination", Label: "Destination", Value: i.DestinationName, Required: true},
+		}
+	} else {
+		source, destination, _ := strings.Cut(id, ">")
+		var err error
+		if i, _, err = r.Client.Connect().IntentionGetExact(source, destination, r.Follow()); i == nil || err != nil {
+			return nil, frame.NamePermission(err, "intention:read", destination)
+		}
+		from, to := shortName(r, i.SourcePartition, i.SourceNS, i.SourceName), shortName(r, i.DestinationPartition, i.DestinationNS, i.DestinationName)
+		t.Name, t.Index = from+" → "+to, i.ModifyIndex
+		t.Properties = []property{{"Source", from}, {"Destination", to}, {"Precedence", strconv.Itoa(i.Precedence) + " of 9; the highest matching precedence applies"}, {"Changed", formatTime(&i.UpdatedAt)}}
+	}
+	if len(i.Permissions) > 0 {
+		t.ReadOnly = "This intention has L7 permissions. Edit them in the config entry: " +
+			shellquote.Command("consul", "config", "read", "-kind", api.ServiceIntentions, "-name", i.DestinationName)
+		return t, nil
+	}
+	t.Fields = append(t.Fields,
+		field{Name: "action", Label: "Action", Value: string(i.Action), Choice: []string{"allow", "deny"}},
+		field{Name: "description", Label: "Description", Value: i.Description})
+	return t, nil
+}
+
+func writeIntention(r *frame.Request, id string) (string, error) {
+	connect := r.Client.Connect()
+	put := func(i *api.Intention, w *api.WriteOptions) (*api.Intention, *api.WriteMeta, error) {
+		meta, err := connect.IntentionUpsert(i, w)
+		return i, meta, err
+	}
+	made, err := storage[api.Intention]{
+		"intention", func(id string, q *api.QueryOptions) (*api.Intention, *api.QueryMeta, error) {
+			source, destination, _ := strings.Cut(id, ">")
+			return connect.IntentionGetExact(source, destination, q)
+		}, func(i *api.Intention) uint64 { return i.ModifyIndex }, put, put,
+	}.save(r, id, func(i *api.Intention) error {
+		if id == "" {
+			i.SourcePartition, i.SourceNS, i.SourceName = parseServiceName(r, value(r, "source"))
+			i.DestinationPartition, i.DestinationNS, i.DestinationName = parseServiceName(r, value(r, "destination"))
+			if there, _, err := connect.IntentionGetExact(fullName(i.SourcePartition, i.SourceNS, i.SourceName), fullName(i.DestinationPartition, i.DestinationNS, i.DestinationName), nil); err != nil {
+				return err
+			} else if there != nil {
+				return frame.Conflict("An intention with this source and destination already exists, with the action " + action(there) + ". Edit that intention.")
+			}
+		}
+		i.Action, i.Description = api.IntentionAction(value(r, "action")), value(r, "description")
+		return nil
+	})
+	if err != nil {
+		_, destination, _ := strings.Cut(id, ">")
+		return "", frame.NamePermission(err, "intention:write", cmp.Or(destination, value(r, "destination")))
+	}
+	return intentionID(made), nil
+}
+
+// parseServiceName parses service, namespace/service or partition/namespace/service. Missing parts are those of the page.
+func parseServiceName(r *frame.Request, text string) (partition, namespace, name string) {
+	parts := strings.Split(text, "/")
+	name, partition, namespace = parts[len(parts)-1], r.Get("partition"), r.Get("ns")
+	if len(parts) > 1 {
+		namespace = parts[len(parts)-2]
+	}
+	if len(parts) > 2 {
+		partition = strings.Join(parts[:len(parts)-2], "/") // the API refuses a partition with a slash
+	}
+	return partition, namespace, name
+}

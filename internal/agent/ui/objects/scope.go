@@ -1,0 +1,36 @@
+package objects
+
+import (
+	"cmp"
+
+	"github.com/lictor/lictor/internal/agent/ui/frame"
+	"github.com/lictor/lictor/internal/auth/denial"
+)
+
+// scopePage is the data of places.html, where the user selects a partition and a namespace.
+type scopePage struct {
+	Partition              string
+	Partitions, Namespaces []string
+	Problem                string // error if the lists are incomplete
+}
+
+func showScopes(r *frame.Request) (any, error) {
+	p := scopePage{Partition: cmp.Or(r.Get("partition"), "default")}
+	some, _, err := r.Client.Partitions().List(r.Context(), nil)
+	if denial.TokenUnknown(err) {
+		return nil, err
+	} else if err != nil {
+		p.Problem = frame.ErrorText(err)
+	}
+	for _, one := range some {
+		p.Partitions = append(p.Partitions, one.Name)
+	}
+	names, _, err := r.Client.Namespaces().List(r.Follow())
+	if err != nil {
+		p.Problem = frame.ErrorText(err)
+	}
+	for _, one := range names {
+		p.Namespaces = append(p.Namespaces, one.Name)
+	}
+	return p, nil
+}

@@ -1,0 +1,221 @@
+package objects
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/agent/ui/frame"
+	"github.com/lictor/lictor/internal/agent/ui/traffic"
+	"github.com/lictor/lictor/internal/model/ca"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// Health counts instances, or services, by status.
+type Health struct {
+	All    int
+	States []state // the worst first, without zeros
+}
+
+type state struct {
+	Status string
+	Count  int
+}
+
+// HealthOf returns the counts by status as Health.
+func HealthOf(counts map[string]int) Health {
+	var h Health
+	for _, status := range statuses {
+		if n := counts[status]; n > 0 {
+			h.All += n
+			h.States = append(h.States, state{status, n})
+		}
+	}
+	return h
+}
+
+func healthOf(instances []*api.ServiceEntry) Health {
+	counts := map[string]int{}
+	for _, i := range instances {
+		counts[i.Checks.AggregatedStatus()]++
+	}
+	return HealthOf(counts)
+}
+
+// servicePage is the data of service.html.
+type servicePage struct {
+	Health
+	failureReasons
+	Name       string
+	Properties []property
+	Instances  *list[*api.ServiceEntry]
+	Upstreams  []string
+	Intentions []*api.Intention
+	Otherwise  string // decision for sources without an intention, "" if unknown or if there is one for all
+	Dashboard  string // address, "" for none
+	Chain      []chainStep
+	Traffic    *traffic.History // of the calls to the service
+	Past       *ChangeHistory
+	Problems   []string // errors of reads
+
+	r *frame.Request
+}
+
+func showService(r *frame.Request) (any, error) {
+	name := r.Get("name")
+	r.Title = name
+	if err := r.FollowAny(func(q *api.QueryOptions) error {
+		_, _, err := r.Client.Health().Service(frame.Segment(name), "", false, q)
+		return err
+	}, func(q *api.QueryOptions) error {
+		if _, err := ReadChanges(r, name, q); err != nil {
+			<-q.Context().Done() // without permission for the changes, only the instances update the page
+		}
+		return nil
+	}); err != nil {
+		return nil, err
+	}
+	instances, _, err := r.Client.Health().Service(frame.Segment(name), "", false, r.Follow())
+	if err != nil {
+		return nil, err
+	}
+	proxies, _, failed := r.Client.Health().Connect(frame.Segment(name), "", false, nil)
+	instances = withSidecars(instances, proxies)
+	slices.SortStableFunc(instances, func(a, b *api.ServiceEntry) int { return statusRank(a.Checks) - statusRank(b.Checks) })
+	p := servicePage{r: r, Name: name, Health: healthOf(instances)}
+	p.Dashboard = r.DashboardLink(cmp.Or(r.Get("partition"), tenancy.DefaultName), cmp.Or(r.Get("ns"), tenancy.DefaultName), name)
+	p.Instances = paginate(r, instances, func(i *api.ServiceEntry) string {
+		return strings.Join(append([]string{i.Service.ID, i.Service.Address, i.Node.Node, i.Node.Address, i.Checks.AggregatedStatus()}, i.Service.Tags...), " ")
+	}, "name", name)
+	said := func(err error) {
+		if text := frame.Missing(err); text != "" && !slices.Contains(p.Problems, text) { // without the accessor ID in the error: the page is shared
+			p.Problems = append(p.Problems, text)
+		}
+	}
+	said(failed)
+	p.Upstreams = upstreams(r, proxies)
+	if len(proxies) > 0 {
+		roots, _, err := r.Client.Connect().CARoots(nil)
+		said(err)
+		p.Properties = certificate(proxies[0], name, roots)
+	}
+	matched, _, err := r.Client.Connect().IntentionMatch(&api.IntentionMatch{By: api.IntentionMatchDestination, Names: []string{name}}, nil)
+	said(err)
+	if p.Intentions = matched[name]; err == nil {
+		p.Otherwise, err = defaultDecision(r, name, p.Intentions)
+		said(err)
+	}
+	chain, _, err := r.Client.DiscoveryChain().Get(frame.Segment(name), nil, nil)
+	said(err)
+	if chain != nil && chain.Chain != nil {
+		p.Chain = describeChain(r, chain.Chain)
+	}
+	p.Traffic, err = traffic.ReadHistory(r, name)
+	said(err)
+	p.Past, err = ReadChanges(r, name, (&api.QueryOptions{}).WithContext(r.Context()))
+	said(err)
+	return p, nil
+}
+
+// withSidecars adds the checks of each sidecar to the instance that it represents, which does not work without it. A sidecar
+// without such an instance is an instance itself, as in the list of services.
+func withSidecars(instances, proxies []*api.ServiceEntry) []*api.ServiceEntry {
+	type key struct{ node, id string }
+	of := map[key]*api.ServiceEntry{}
+	for _, i := range instances {
+		of[key{i.Node.Node, i.Service.ID}] = i
+	}
+	for _, p := range proxies {
+		if p.Service.Proxy == nil || p.Service.Kind != api.ServiceKindConnectProxy {
+			continue
+		}
+		if i := of[key{p.Node.Node, p.Service.Proxy.DestinationServiceID}]; i != nil {
+			for _, c := range p.Checks {
+				if c.ServiceID != "" { // the instance has those of the node
+					i.Checks = append(i.Checks, c)
+				}
+			}
+		} else {
+			instances = append(instances, p)
+		}
+	}
+	return instances
+}
+
+// defaultDecision returns whether calls from a service without an intention are allowed, "" if an intention covers all
+// services.
+func defaultDecision(r *frame.Request, name string, known []*api.Intention) (string, error) {
+	source := "other"
+	for _, i := range known {
+		if i.SourceName == "*" {
+			return "", nil
+		}
+		source += "-" + i.SourceName // is longer than the name of each source
+	}
+	allowed, _, err := r.Client.Connect().IntentionCheck(&api.IntentionCheck{Source: source[:min(len(source), 256)], Destination: name}, nil)
+	switch {
+	case err != nil:
+		return "", err
+	case allowed:
+		return "allowed by default", nil
+	}
+	return "denied by default", nil
+}
+
+// statusRank returns the sort key of an instance: the worst status first.
+func statusRank(checks api.HealthChecks) int {
+	return slices.Index(statuses, checks.AggregatedStatus())
+}
+
+// certificate returns the SPIFFE ID of a service and the active CA root. Proxies renew leaf certificates themselves.
+func certificate(proxy *api.ServiceEntry, name string, roots *api.CARootList) []property {
+	if roots == nil || len(roots.Roots) == 0 {
+		return nil
+	}
+	id := ca.ServiceID{TrustDomain: roots.TrustDomain, Datacenter: proxy.Node.Datacenter, Service: name, Scope: tenancy.Scope{
+		Partition: cmp.Or(proxy.Service.Partition, tenancy.DefaultName), Namespace: cmp.Or(proxy.Service.Namespace, tenancy.DefaultName),
+	}}
+	facts := []property{{"Certificate", id.URI().String()}}
+	for _, root := range roots.Roots {
+		if root.Active {
+			facts = append(facts, property{"Signed by", root.Name + ", until " + formatTime(root.NotAfter)})
+		}
+	}
+	return facts
+}
+
+// upstreams returns the distinct upstreams of a service's sidecar proxies.
+func upstreams(r *frame.Request, proxies []*api.ServiceEntry) []string {
+	var names []string
+	for _, p := range proxies {
+		if p.Service.Proxy == nil {
+			continue
+		}
+		for _, u := range p.Service.Proxy.Upstreams {
+			name := shortName(r, cmp.Or(u.DestinationPartition, p.Service.Partition), cmp.Or(u.DestinationNamespace, p.Service.Namespace), u.DestinationName)
+			if u.DestinationPeer != "" {
+				name = u.DestinationName + " of peer " + u.DestinationPeer
+			}
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// FormatTime formats a time.
+func (servicePage) FormatTime(t time.Time) string { return formatTime(&t) }
+
+// IntentionID returns the ID of an intention for addresses.
+func (servicePage) IntentionID(i *api.Intention) string { return intentionID(i) }
+
+// Source returns the name of an intention's source.
+func (p servicePage) Source(i *api.Intention) string {
+	return shortName(p.r, i.SourcePartition, i.SourceNS, i.SourceName)
+}
+
+// Action returns the action of an intention.
+func (servicePage) Action(i *api.Intention) string { return action(i) }

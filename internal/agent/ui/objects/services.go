@@ -1,0 +1,77 @@
+package objects
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/lictor/lictor/internal/agent/ui/frame"
+)
+
+// serviceList is the data of services.html.
+type serviceList struct {
+	*list[*ServiceSummary]
+	Health, Tag, Sort string // filters and order; "" is any, and by health
+	AllNamespaces     bool
+	Tags              []string // for the filter
+	Hidden            bool     // the token may not read all
+	NoHealth          bool     // servers of an earlier release do not report the health
+}
+
+// Statuses returns the options for the filter by health.
+func (serviceList) Statuses() []string { return statuses }
+
+// maxTags is the maximum number of tags to select from.
+const maxTags = 200
+
+func showServices(r *frame.Request) (any, error) {
+	l := serviceList{Health: r.Get("health"), Tag: r.Get("tag"), Sort: r.Get("sort"), AllNamespaces: r.Get("all") != ""}
+	namespace := r.Get("ns")
+	if l.AllNamespaces {
+		namespace = "*"
+	}
+	all, complete, err := ReadServices(r, namespace, r.Follow())
+	if frame.IsNotFound(err) {
+		l.NoHealth = true
+		all, err = readServiceNames(r)
+	}
+	if err != nil {
+		return nil, err
+	}
+	l.Hidden = !complete && !l.NoHealth
+	tags := map[string]bool{}
+	all = slices.DeleteFunc(all, func(s *ServiceSummary) bool {
+		for _, tag := range s.Tags {
+			tags[tag] = true
+		}
+		return l.Health != "" && s.counts()[l.Health] == 0 || l.Tag != "" && !slices.Contains(s.Tags, l.Tag)
+	})
+	l.Tags = slices.Sorted(maps.Keys(tags))
+	l.Tags = l.Tags[:min(maxTags, len(l.Tags))]
+	if l.Sort == "" {
+		slices.SortStableFunc(all, func(a, b *ServiceSummary) int { return cmp.Compare(a.rank(), b.rank()) })
+	}
+	l.list = paginate(r, all, func(s *ServiceSummary) string {
+		return strings.Join(append([]string{s.Name, s.Namespace, s.Kind}, s.Tags...), " ")
+	}, "health", l.Health, "tag", l.Tag, "sort", l.Sort, "all", r.Get("all"))
+	return l, nil
+}
+
+// rank orders services by health: first those without a healthy instance, then by the worst instance.
+func (s *ServiceSummary) rank() int {
+	if s.Failing() {
+		return -1
+	}
+	return slices.Index(statuses, s.Status())
+}
+
+// readServiceNames returns the services of the page's namespace without their health.
+func readServiceNames(r *frame.Request) ([]*ServiceSummary, error) {
+	services, _, err := r.Client.Catalog().Services(r.Follow())
+	var all []*ServiceSummary
+	for _, name := range slices.Sorted(maps.Keys(services)) {
+		all = append(all, &ServiceSummary{Name: name, Namespace: cmp.Or(r.Get("ns"), "default"), Tags: services[name]})
+	}
+	return all, err
+}

@@ -1,0 +1,67 @@
+package objects
+
+import (
+	"cmp"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/agent/ui/frame"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// ServiceSummary is a service with its instances by health, as returned by /v1/health/services.
+type ServiceSummary struct {
+	Name, Kind, Namespace, Partition string
+	Tags                             []string
+	Mesh                             bool
+	Instances                        int
+	catalog.InstanceCounts
+}
+
+// Statuses of instances, the worst first.
+var statuses = []string{api.HealthMaint, api.HealthCritical, api.HealthWarning, api.HealthPassing}
+
+func (s *ServiceSummary) counts() map[string]int {
+	return map[string]int{api.HealthMaint: s.Maintenance, api.HealthCritical: s.Critical, api.HealthWarning: s.Warning, api.HealthPassing: s.Passing}
+}
+
+// Status returns the worst status of the instances.
+func (s *ServiceSummary) Status() string {
+	counts := s.counts()
+	for _, status := range statuses {
+		if counts[status] > 0 {
+			return status
+		}
+	}
+	return ""
+}
+
+// Failing reports whether the service has no instance that receives requests.
+func (s *ServiceSummary) Failing() bool { return s.Passing+s.Warning == 0 }
+
+// Health returns the instances by status.
+func (s *ServiceSummary) Health() Health { return HealthOf(s.counts()) }
+
+// SumHealth returns the instances of all services by status, and the services by their worst instance.
+func SumHealth(all []*ServiceSummary) (instances, services Health) {
+	byInstance, byService := map[string]int{}, map[string]int{}
+	for _, s := range all {
+		for status, n := range s.counts() {
+			byInstance[status] += n
+		}
+		byService[s.Status()]++
+	}
+	return HealthOf(byInstance), HealthOf(byService)
+}
+
+// ReadServices returns the services of a namespace, or of all namespaces of the page's partition ("*"). complete reports
+// whether the token may read all.
+func ReadServices(r *frame.Request, namespace string, q *api.QueryOptions) (all []*ServiceSummary, complete bool, err error) {
+	q.Namespace = cmp.Or(namespace, tenancy.DefaultName)
+	meta, err := r.Client.Raw().Query("/v1/health/services", &all, q)
+	if err != nil {
+		return nil, false, err
+	}
+	return all, !meta.ResultsFilteredByACLs, nil
+}

@@ -1,0 +1,136 @@
+package objects
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"net/url"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/agent/ui/frame"
+	"github.com/lictor/lictor/internal/lib/logging"
+)
+
+var tokens = kind{
+	singular: "token", plural: "tokens", group: "Access", columns: []string{"Token", "Grants", "Expires"},
+	listPart: listTokens,
+	read: func(r *frame.Request, id string) (*object, error) {
+		t := &api.ACLToken{}
+		if id != "" {
+			var err error
+			if id == r.Accessor() { // needs no permission
+				t, _, err = r.Client.ACL().TokenReadSelf(nil)
+			} else {
+				t, _, err = r.Client.ACL().TokenRead(id, r.Follow())
+			}
+			if t == nil || err != nil {
+				return nil, err
+			}
+		}
+		shown := &object{
+			Index: t.ModifyIndex, Secret: id != "" && id != r.Accessor(),
+			Properties: []property{
+				{"Accessor", t.AccessorID}, {"Auth method", t.AuthMethod}, {"Templated policies", templateNames(t.TemplatedPolicies)},
+				{"Expires", formatTime(t.ExpirationTime)},
+			},
+			Fields: []field{{Name: "description", Label: "Description", Value: t.Description}},
+		}
+		if id != "" {
+			shown.Name = tokenName(t.Description, t.AccessorID)
+			shown.Properties = append(shown.Properties, property{"Created", formatTime(&t.CreateTime)})
+		}
+		shown.Fields = append(shown.Fields, grantFields(r, t.Policies, t.ServiceIdentities, t.NodeIdentities)...)
+		names, failed := roleNames(r)
+		shown.Fields = append(shown.Fields, withOptions(field{Name: "roles", Label: "Roles", Value: linkNames(t.Roles, "\n"), Lines: 2, Note: "Names, one per line"}, names, failed))
+		if id == "" {
+			shown.Fields = append(shown.Fields, field{Name: "ttl", Label: "Expires after", Note: "Such as 8h; empty for no expiration"})
+		}
+		return shown, nil
+	},
+	write: writeToken,
+	remove: func(r *frame.Request, id string) error {
+		_, err := r.Client.ACL().TokenDelete(id, nil)
+		return err
+	},
+}
+
+// listTokens returns one page of the tokens. Every ECS task may have a token, so there can be too many to read all.
+func listTokens(r *frame.Request) (*list[row], error) {
+	return paginateQuery(r, "/v1/acl/tokens", url.Values{}, func(t api.ACLTokenListEntry) (row, string) {
+		one := row{t.AccessorID, []string{
+			tokenName(t.Description, t.AccessorID), describeGrants(t.Policies, t.Roles, t.ServiceIdentities, t.NodeIdentities, t.TemplatedPolicies), formatTime(t.ExpirationTime),
+		}}
+		return one, one.text() + " " + t.Description
+	})
+}
+
+func writeToken(r *frame.Request, id string) (string, error) {
+	acl := r.Client.ACL()
+	made, err := storage[api.ACLToken]{
+		"token", acl.TokenRead, func(t *api.ACLToken) uint64 { return t.ModifyIndex }, acl.TokenCreate, acl.TokenUpdate,
+	}.save(r, id, func(t *api.ACLToken) (err error) {
+		t.Description, t.Policies, t.Roles = value(r, "description"), links(r, "policies"), links(r, "roles")
+		t.ServiceIdentities, t.NodeIdentities = serviceIdentities(r), nodeIdentities(r)
+		t.ExpirationTTL, err = duration(r, "ttl", "Expires after")
+		return err
+	})
+	if err != nil {
+		return "", err
+	}
+	return made.AccessorID, nil
+}
+
+// duration parses the duration in a field, 0 if the field is empty.
+func duration(r *frame.Request, name, label string) (time.Duration, error) {
+	text := value(r, name)
+	if text == "" {
+		return 0, nil
+	}
+	d, err := time.ParseDuration(text)
+	if err != nil {
+		return 0, frame.Invalid("“" + label + "” has to be a duration such as 30m or 8h.")
+	}
+	return d, nil
+}
+
+// showSecret returns the secret of a token in the response to a form. The secret is in no address, so the browser's
+// history does not have it.
+func showSecret(r *frame.Request, id string) error {
+	if id == r.Accessor() {
+		return frame.Invalid("This is the token that you are logged in with, so its secret is not shown.")
+	}
+	t, _, err := r.Client.ACL().TokenRead(id, nil)
+	if err != nil {
+		return err
+	}
+	if t.SecretID == logging.Hidden {
+		return frame.Denied("Viewing this secret requires acl:write and all permissions of the token itself.")
+	}
+	r.Result = t.SecretID
+	return nil
+}
+
+func tokenName(description, accessor string) string {
+	var meta map[string]string
+	if text, made := strings.CutPrefix(description, "token created via login: "); !made || json.Unmarshal([]byte(text), &meta) != nil {
+		return cmp.Or(description, accessor)
+	}
+	name := "Login"
+	for _, key := range slices.Sorted(maps.Keys(meta)) {
+		name += ", " + path.Base(key) + " " + path.Base(meta[key]) // of an ARN or a path, the last element differs
+	}
+	return name
+}
+
+// formatTime formats a time, "" for none.
+func formatTime(t *time.Time) string {
+	if t == nil || t.IsZero() {
+		return ""
+	}
+	return t.UTC().Format("2006-01-02 15:04 UTC")
+}

@@ -1,0 +1,188 @@
+package overview
+
+import (
+	"fmt"
+	"net/url"
+	"strings"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/agent/ui/frame"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// callPage is the data of call.html: the calls from one service to another.
+type callPage struct {
+	*call
+	To      string
+	Ago     string // time since the last call, in words
+	Minute  string // traffic of the last minute, in words
+	Changes []change
+	Order   []callOrder // instances, in the order in which the calls reach them
+}
+
+// change is a possible change of the intention, with its effect on the calls of the last hour.
+type change struct {
+	Effect  string // effect
+	Denies  bool
+	Buttons []button
+}
+
+// button is a button: the form value and the label.
+type button struct{ Do, Name string }
+
+// callEnds returns the source and the destination in the address.
+func callEnds(r *frame.Request) (source, destination configentry.Service, err error) {
+	read := func(name string) configentry.Service {
+		s, ok := parseServiceName(r.Get(name))
+		if !ok {
+			err = frame.Invalid("The address has no valid " + name + " service.")
+		}
+		return s
+	}
+	source, destination = read("source"), read("destination")
+	return source, destination, err
+}
+
+// parseServiceName parses partition/namespace/service.
+func parseServiceName(full string) (s configentry.Service, ok bool) {
+	parts := strings.SplitN(full, "/", 3)
+	if len(parts) != 3 || parts[2] == "" {
+		return s, false
+	}
+	return configentry.Service{Name: parts[2], Scope: tenancy.Scope{Partition: parts[0], Namespace: parts[1]}}, true
+}
+
+func showCall(r *frame.Request) (any, error) {
+	source, destination, err := callEnds(r)
+	if err != nil {
+		return nil, err
+	}
+	r.Title = shortName(r, source) + " calls " + shortName(r, destination)
+	var found serviceMap
+	var explained struct{ Order []callOrder }
+	readMap := func(q *api.QueryOptions) error {
+		_, err := r.Client.Raw().Query("/v1/connect/map", &found, frame.WithQuery(q, url.Values{"service": {fullName(destination)}}))
+		return err
+	}
+	explain := func(q *api.QueryOptions) error {
+		_, err := r.Client.Raw().Query("/v1/connect/explain", &explained, frame.WithQuery(q, url.Values{"source": {fullName(source)}, "destination": {fullName(destination)}}))
+		return err
+	}
+	reads := []func(*api.QueryOptions) error{readMap, explain}
+	if source.Name == tenancy.Wildcard {
+		reads = reads[:1]
+	}
+	if err := r.FollowAny(reads...); err != nil {
+		return nil, err
+	}
+	for _, read := range reads {
+		if err := read(r.Follow()); err != nil {
+			return nil, err
+		}
+	}
+	for _, c := range found.Calls {
+		if strings.EqualFold(fullName(c.Source), fullName(source)) && strings.EqualFold(fullName(c.Destination), fullName(destination)) {
+			found := &callPage{call: c, To: shortName(r, destination), Changes: changes(c), Order: explained.Order, Ago: "not in the last hour"}
+			if !c.Last.IsZero() {
+				found.Ago = r.Ago(c.Last)
+			}
+			if !found.AnySource() {
+				found.Minute = describeTraffic(&c.Traffic, !c.Last.IsZero()).Traffic
+			}
+			return found, nil
+		}
+	}
+	return nil, frame.NotFound("call or intention", source.String()+" → "+destination.String())
+}
+
+// changes returns the possible changes of the intention between two services.
+func changes(c *call) []change {
+	if c.Intention == "requests" {
+		return nil // allow or deny would replace the permissions
+	}
+	refuse := change{Effect: "This would not have denied any call in the last hour.", Denies: true}
+	if n := c.AllowedCalls(); n > 0 {
+		refuse.Effect = fmt.Sprintf("This would have denied %s in the last hour.", pluralize(n, "call"))
+	} else if c.State == "used" {
+		refuse.Effect = "This closes an open connection."
+	}
+	admit := change{Effect: "This would not have allowed any denied call in the last hour."}
+	if n := c.DeniedCalls(); n > 0 {
+		admit.Effect = fmt.Sprintf("This would have allowed %s that was denied in the last hour.", pluralize(n, "call"))
+		if n > 1 {
+			admit.Effect = fmt.Sprintf("This would have allowed %d calls that were denied in the last hour.", n)
+		}
+	}
+	other, back := &admit, button{"remove", "Delete the intention"}
+	if c.Open {
+		other = &refuse
+		other.Buttons = []button{{"deny", "Deny these calls"}}
+	} else {
+		other.Buttons = []button{{"allow", "Allow these calls"}}
+	}
+	switch {
+	case c.Intention == "":
+		return []change{*other}
+	case c.Open != c.Otherwise:
+		other.Buttons = append(other.Buttons, back)
+		return []change{*other}
+	}
+	return []change{*other, {Effect: "Without this intention, the result for these calls is the same.", Buttons: []button{back}}}
+}
+
+func pluralize(n uint64, what string) string {
+	if n == 1 {
+		return "1 " + what
+	}
+	return fmt.Sprintf("%d %ss", n, what)
+}
+
+// AllowedCalls returns the number of allowed calls in the last hour. It includes calls of other services that the same intention
+// allowed.
+func (c *call) AllowedCalls() uint64 { return c.Allowed + c.Others.Allowed }
+
+// DeniedCalls returns the number of denied calls in the last hour.
+func (c *call) DeniedCalls() uint64 { return c.Denied + c.Others.Denied }
+
+// DestinationID returns the full name of the destination.
+func (c *callPage) DestinationID() string { return fullName(c.Destination) }
+
+// AnySource reports whether the page is about an intention for any service.
+func (c *callPage) AnySource() bool { return c.Source.Name == tenancy.Wildcard }
+
+// IntentionID returns the ID of the intention, for addresses.
+func (c *callPage) IntentionID() string { return fullName(c.Source) + ">" + fullName(c.Destination) }
+
+// StateText returns the state in words.
+func (c *callPage) StateText() string { return stateTexts[c.State] }
+
+func changeCall(r *frame.Request) (next string, err error) {
+	source, destination, err := callEnds(r)
+	if err != nil {
+		return "", err
+	}
+	do, write := r.PostForm.Get("do"), (&api.WriteOptions{}).WithContext(r.Context())
+	now, _, err := r.Client.Connect().IntentionGetExact(fullName(source), fullName(destination), queryOptions(r))
+	switch {
+	case err != nil:
+		return "", frame.NamePermission(err, "intention:write", destination.Name)
+	case now != nil && len(now.Permissions) > 0: // allow or deny would replace the permissions
+		return "", frame.Conflict("The intention has L7 permissions now, so it was not changed.")
+	case do == "remove":
+		_, err = r.Client.Connect().IntentionDeleteExact(fullName(source), fullName(destination), write)
+	case do == "allow" || do == "deny":
+		if now == nil {
+			now = &api.Intention{
+				SourceName: source.Name, SourceNS: source.Namespace, SourcePartition: source.Partition,
+				DestinationName: destination.Name, DestinationNS: destination.Namespace, DestinationPartition: destination.Partition,
+			}
+		}
+		now.Action = api.IntentionAction(do)
+		_, err = r.Client.Connect().IntentionUpsert(now, write)
+	default:
+		err = frame.Invalid("The form has no valid action.")
+	}
+	return r.Link("map", "service", fullName(destination)), frame.NamePermission(err, "intention:write", destination.Name)
+}

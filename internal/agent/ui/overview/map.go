@@ -1,0 +1,328 @@
+package overview
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/lictor/lictor/internal/agent/ui/frame"
+	"github.com/lictor/lictor/internal/agent/ui/objects"
+	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// Limits of the map.
+const (
+	maxServices = 60
+	maxRows     = 220
+	maxFound    = 20 // services in a search result
+)
+
+// mapRefresh is how old rates and health on an open map can be. Other changes update the map immediately.
+const mapRefresh = 10 * time.Second
+
+// call is the calls from one service to another, as returned by /v1/connect/map.
+type call struct {
+	callstats.Counts
+	State     string
+	Open      bool
+	By        string
+	Intention string
+	Otherwise bool
+	Others    struct{ Allowed, Denied uint64 }
+}
+
+// callSums counts pairs of services by the state of their calls, and has their traffic.
+type callSums struct {
+	Used, Unused, Denied, Closed int
+	Unmeasured                   int
+	Traffic                      callstats.Traffic
+}
+
+// callEnd is a group or a service.
+type callEnd struct {
+	Group   string
+	Service configentry.Service
+}
+
+// serviceMap is the response of /v1/connect/map.
+type serviceMap struct {
+	Services []struct {
+		configentry.Service
+		catalog.InstanceCounts
+	}
+	Calls  []*call
+	Groups []struct {
+		Name     string
+		Services int
+		catalog.InstanceCounts
+		callSums
+	}
+	Between []struct {
+		Source, Destination callEnd
+		callSums
+	}
+	Silent []string
+}
+
+// stateTexts describes each state.
+var stateTexts = map[string]string{
+	"used": "allowed and used", "unused": "allowed, never used", "denied": "denied, and tried", "closed": "denied",
+}
+
+// box is a service or a group on the map. The script of the map reads its fields from the list of services.
+type box struct {
+	ID    string // unique, and the same in later versions of the page
+	Name  string // short name
+	Note  string // number of services of a group; may be empty
+	Link  string
+	Group bool
+	// Status is the worst status of the instances, "" if it is unknown. Health describes it.
+	Status, Health string
+}
+
+func (b *box) setHealth(h catalog.InstanceCounts) {
+	all := h.Passing + h.Warning + h.Critical + h.Maintenance
+	switch {
+	case all == 0:
+		b.Health = "no visible instances"
+	case h.Maintenance > 0:
+		b.Status, b.Health = "maintenance", fmt.Sprintf("%d of %d in maintenance", h.Maintenance, all)
+	case h.Critical > 0:
+		b.Status, b.Health = "critical", fmt.Sprintf("%d of %d critical", h.Critical, all)
+	case h.Warning > 0:
+		b.Status, b.Health = "warning", fmt.Sprintf("%d of %d with a warning", h.Warning, all)
+	default:
+		b.Status, b.Health = "passing", fmt.Sprintf("%d healthy", all)
+	}
+}
+
+// row is a row of the table of calls. The script of the map draws a line for it.
+type row struct {
+	Source, Destination  *box
+	State, Details, Link string
+	trafficText
+	weight float64
+}
+
+// StateText returns the state in words.
+func (r *row) StateText() string { return stateTexts[r.State] }
+
+// mapPage is the data of map.html.
+type mapPage struct {
+	Boxes          []*box
+	Rows           []*row
+	All            int    // number of rows without the limit
+	Service, Group string // selected service or group, "" for all
+	Grouped        bool
+	Silent         []string
+	Find           string // search text
+	Found          []*box // services with the search text in their name
+	FoundAll       int    // number of services found without the limit
+
+	boxes map[string]*box
+}
+
+func showMap(r *frame.Request) (any, error) {
+	query := url.Values{"most": {strconv.Itoa(maxServices)}}
+	for _, name := range []string{"service", "group"} {
+		if value := r.Get(name); value != "" {
+			query.Set(name, value)
+		}
+	}
+	options := r.Follow()
+	options.WaitTime = min(options.WaitTime, mapRefresh)
+	namespace := r.Get("ns")
+	if r.Get("all") != "" {
+		namespace = tenancy.Wildcard
+		options.Namespace = namespace
+	}
+	var found serviceMap
+	if _, err := r.Client.Raw().Query("/v1/connect/map", &found, frame.WithQuery(options, query)); err != nil {
+		return nil, err
+	}
+	m := &mapPage{Group: r.Get("group"), Grouped: len(found.Groups) > 0, Silent: found.Silent, Find: strings.TrimSpace(r.Get("find")), boxes: map[string]*box{}}
+	if name := r.Get("service"); name != "" {
+		m.Service = name
+		if s, ok := parseServiceName(name); ok {
+			m.Service = shortName(r, s)
+			m.service(r, s)
+		}
+	} else {
+		for i := range found.Services {
+			m.service(r, found.Services[i].Service)
+		}
+	}
+	for i := range found.Groups {
+		if g := &found.Groups[i]; g.Name != m.Group {
+			b := m.group(r, g.Name)
+			b.Note = pluralize(uint64(g.Services), "service")
+			b.setHealth(g.InstanceCounts)
+		}
+	}
+	m.fill(r, &found)
+	for i := range found.Services {
+		if b := m.boxes[serviceID(found.Services[i].Service)]; b != nil {
+			b.setHealth(found.Services[i].InstanceCounts)
+		}
+	}
+	m.Boxes = slices.SortedFunc(maps.Values(m.boxes), func(a, b *box) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID)) })
+	return m, m.search(r, namespace)
+}
+
+// search finds services by name, also in groups that are not open.
+func (m *mapPage) search(r *frame.Request, namespace string) error {
+	if m.Find == "" {
+		return nil
+	}
+	services, _, err := objects.ReadServices(r, namespace, queryOptions(r))
+	if err != nil {
+		return err
+	}
+	for _, s := range services {
+		if !strings.Contains(strings.ToLower(s.Name), strings.ToLower(m.Find)) {
+			continue
+		}
+		if m.FoundAll++; m.FoundAll <= maxFound {
+			m.Found = append(m.Found, serviceBox(r, configentry.Service{Name: s.Name, Scope: tenancy.Scope{Partition: s.Partition, Namespace: s.Namespace}}))
+		}
+	}
+	return nil
+}
+
+// fill creates the rows: denied calls first, then by the number of calls.
+func (m *mapPage) fill(r *frame.Request, found *serviceMap) {
+	for _, c := range found.Calls {
+		m.Rows = append(m.Rows, &row{
+			Source: m.service(r, c.Source), Destination: m.service(r, c.Destination), State: c.State, Details: c.describe(), weight: c.weight(),
+			trafficText: describeTraffic(&c.Traffic, !c.Last.IsZero() && c.Source.Name != tenancy.Wildcard),
+			Link:        r.Link("call", "source", fullName(c.Source), "destination", fullName(c.Destination)),
+		})
+	}
+	for i := range found.Between {
+		b := &found.Between[i]
+		line := &row{
+			Source: m.end(r, b.Source), Destination: m.end(r, b.Destination), State: b.state(), Details: b.describe(), weight: float64(b.Denied<<40 + b.Used),
+			trafficText: describeTraffic(&b.Traffic, b.Unmeasured > 0),
+		}
+		if line.Link = line.Destination.Link; b.Destination.Group == "" {
+			line.Link = line.Source.Link
+		}
+		m.Rows = append(m.Rows, line)
+	}
+	slices.SortStableFunc(m.Rows, func(a, b *row) int { return cmp.Compare(b.weight, a.weight) })
+	m.All = len(m.Rows)
+	m.Rows = m.Rows[:min(maxRows, m.All)]
+}
+
+func (m *mapPage) end(r *frame.Request, e callEnd) *box {
+	if e.Group != "" {
+		return m.group(r, e.Group)
+	}
+	return m.service(r, e.Service)
+}
+
+func (m *mapPage) group(r *frame.Request, name string) *box {
+	id := "group:" + name
+	if m.boxes[id] == nil {
+		m.boxes[id] = &box{ID: id, Name: name, Link: mapLink(r, "group", name), Group: true}
+	}
+	return m.boxes[id]
+}
+
+func (m *mapPage) service(r *frame.Request, s configentry.Service) *box {
+	id := serviceID(s)
+	if m.boxes[id] == nil {
+		m.boxes[id] = serviceBox(r, s)
+	}
+	return m.boxes[id]
+}
+
+// mapLink returns the address of another part of the map.
+func mapLink(r *frame.Request, pairs ...any) string {
+	return r.Link("map", append(pairs, "all", r.Get("all"))...)
+}
+
+func serviceID(s configentry.Service) string { return "service:" + strings.ToLower(fullName(s)) }
+
+func serviceBox(r *frame.Request, s configentry.Service) *box {
+	if s.Name == tenancy.Wildcard {
+		return &box{ID: serviceID(s), Name: "any service", Link: mapLink(r)}
+	}
+	return &box{ID: serviceID(s), Name: shortName(r, s), Link: mapLink(r, "service", fullName(s))}
+}
+
+// shortName returns the name of a service without the partition of the page.
+func shortName(r *frame.Request, s configentry.Service) string {
+	if s.Partition != cmp.Or(r.Get("partition"), tenancy.DefaultName) {
+		return fullName(s)
+	}
+	s.Partition = tenancy.DefaultName
+	return s.String()
+}
+
+// fullName returns partition/namespace/service.
+func fullName(s configentry.Service) string { return s.Partition + "/" + s.Namespace + "/" + s.Name }
+
+func (s *callSums) state() string {
+	switch {
+	case s.Denied > 0:
+		return "denied"
+	case s.Used > 0:
+		return "used"
+	case s.Unused > 0:
+		return "unused"
+	}
+	return "closed"
+}
+
+func (s *callSums) describe() string {
+	var parts []string
+	for _, p := range []struct {
+		n    int
+		what string
+	}{{s.Denied, "denied and tried"}, {s.Used, "used"}, {s.Unused, "never used"}, {s.Closed, "denied"}} {
+		if p.n > 0 {
+			parts = append(parts, fmt.Sprintf("%d %s", p.n, p.what))
+		}
+	}
+	text := "pairs of services: " + strings.Join(parts, ", ")
+	if s.Unmeasured > 0 && s.Traffic.Seconds > 0 {
+		text += fmt.Sprintf("; no figures from the proxies of %d", s.Unmeasured)
+	}
+	return text
+}
+
+// describe describes the calls of the last hour.
+func (c *call) describe() string {
+	switch {
+	case c.Last.IsZero():
+		return "no calls in the last hour"
+	case c.Others.Allowed+c.Others.Denied > 0:
+		return fmt.Sprintf("%s of the last hour, which also have their own line", pluralize(c.Others.Allowed+c.Others.Denied, "call"))
+	case c.State == "closed":
+		return fmt.Sprintf("%d allowed earlier in the last hour", c.Allowed)
+	case c.Allowed > 0 && c.Denied > 0:
+		return fmt.Sprintf("%d allowed and %d denied in the last hour", c.Allowed, c.Denied)
+	case c.Denied > 0:
+		return fmt.Sprintf("%d denied in the last hour", c.Denied)
+	case c.Allowed > 0:
+		return fmt.Sprintf("%d in the last hour", c.Allowed)
+	}
+	return "a connection is open"
+}
+
+func (c *call) weight() float64 {
+	w := float64(c.Allowed)
+	if c.State == "denied" {
+		w += 1 << 60
+	}
+	return w
+}

@@ -1,0 +1,55 @@
+package overview
+
+import (
+	"github.com/lictor/lictor/internal/agent/ui/frame"
+	"github.com/lictor/lictor/internal/agent/ui/traffic"
+	"github.com/lictor/lictor/internal/mesh/callstats"
+)
+
+// requests is the traffic of all services, as returned by /v1/connect/traffic.
+type requests struct {
+	callstats.Traffic
+	Denied     uint64
+	Unmeasured int
+	Failing    []failing
+	Hidden     bool
+	Silent     []string
+	Missing    string `json:"-"`
+}
+
+// failing is a service with errors.
+type failing struct {
+	Name, Namespace, Partition string
+	Errors, Calls              uint64
+}
+
+func (q *requests) read(r *frame.Request) error {
+	_, err := r.Client.Raw().Query("/v1/connect/traffic", q, queryOptions(r))
+	q.Missing = frame.Missing(err)
+	return err
+}
+
+// Rate returns the calls a second.
+func (q *requests) Rate() string {
+	return traffic.FormatRate(float64(q.Requests+q.Connections)/q.Seconds) + "/s"
+}
+
+// ErrorRate returns the percentage of errors, "" without errors.
+func (q *requests) ErrorRate() string {
+	if q.Errors == 0 {
+		return ""
+	}
+	return traffic.FormatErrors(q.Errors, q.Requests+q.Connections)
+}
+
+// Latency returns the latency that 95% of the requests did not exceed, "" if it was not measured.
+func (q *requests) Latency() string {
+	ms, ok := q.Traffic.Latency.Quantile(0.95)
+	if !ok {
+		return ""
+	}
+	return traffic.FormatLatency(ms)
+}
+
+// ErrorRate returns the percentage of errors.
+func (f failing) ErrorRate() string { return traffic.FormatErrors(f.Errors, f.Calls) }

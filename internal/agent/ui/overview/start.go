@@ -1,0 +1,251 @@
+package overview
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/agent/ui/frame"
+	"github.com/lictor/lictor/internal/agent/ui/objects"
+	"github.com/lictor/lictor/internal/agent/ui/traffic"
+	"github.com/lictor/lictor/internal/auth/denial"
+)
+
+// startPage is the data of start.html. Each part has its own error, so that the page also works without a leader.
+type startPage struct {
+	Servers     servers
+	Services    services
+	Requests    requests
+	Expirations expirations
+	Changes     *objects.ChangeHistory
+	NoChanges   string // reason why Changes is missing
+	Traffic     *traffic.History
+	NoTraffic   string // reason why Traffic is missing
+
+	Problems   []*problems // kinds with problems
+	Denied     []*problems // kinds that the token may not read
+	Others     []otherPartition
+	NoProblems string // reason why Problems are missing
+}
+
+// servers is the state of the servers.
+type servers struct {
+	Healthy, All int
+	Leader       string // name, "" if there is none
+	Tolerance    int    // number of servers that may fail
+	Failing      []string
+	Missing      string
+}
+
+// Note describes the tolerance for failures.
+func (s *servers) Note() string {
+	switch {
+	case len(s.Failing) > 0:
+		return "not healthy: " + strings.Join(s.Failing, ", ")
+	case s.All == 1:
+		return "a single server: no failover"
+	}
+	return "failure tolerance: " + strconv.Itoa(s.Tolerance)
+}
+
+// Status returns the state as the status of a check.
+func (s *servers) Status() string {
+	switch {
+	case s.Leader == "":
+		return api.HealthCritical
+	case len(s.Failing) > 0 || s.All > 1 && s.Tolerance == 0:
+		return api.HealthWarning
+	}
+	return api.HealthPassing
+}
+
+func (s *servers) read(r *frame.Request) error {
+	state, err := r.Client.Operator().AutopilotState(queryOptions(r))
+	if err != nil {
+		s.Missing = frame.Missing(err)
+		if !denial.TokenUnknown(err) {
+			if leader, failed := r.Client.Status().LeaderWithQueryOptions(queryOptions(r)); failed == nil { // needs no permission
+				s.Leader = leader
+			}
+		}
+		return err
+	}
+	s.All, s.Tolerance = len(state.Servers), state.FailureTolerance
+	for id, one := range state.Servers {
+		if id == state.Leader {
+			s.Leader = one.Name
+		}
+		if one.Healthy {
+			s.Healthy++
+		} else {
+			s.Failing = append(s.Failing, one.Name)
+		}
+	}
+	slices.Sort(s.Failing)
+	return nil
+}
+
+// services has the services and instances of the partition by health.
+type services struct {
+	Instances, Services objects.Health            // services count by their worst instance
+	Down                []*objects.ServiceSummary // services without a healthy instance
+	Complete            bool                      // the token may read all
+	Missing             string
+}
+
+// maxDown is the maximum number of listed services without a healthy instance.
+const maxDown = 5
+
+// FirstDown returns the listed services without a healthy instance.
+func (s *services) FirstDown() []*objects.ServiceSummary { return s.Down[:min(maxDown, len(s.Down))] }
+
+// Others returns the number of services without a healthy instance that are not listed.
+func (s *services) Others() int { return len(s.Down) - len(s.FirstDown()) }
+
+func (s *services) read(r *frame.Request, q *api.QueryOptions) error {
+	all, complete, err := objects.ReadServices(r, "*", q)
+	if err != nil {
+		s.Missing = frame.Missing(err)
+		return err
+	}
+	s.Complete = complete
+	s.Instances, s.Services = objects.SumHealth(all)
+	for _, one := range all {
+		if one.Failing() {
+			s.Down = append(s.Down, one)
+		}
+	}
+	return nil
+}
+
+// expirations is what expires next, as returned by /v1/operator/expirations.
+type expirations struct {
+	Next []struct {
+		What, Token, Namespace, Partition string
+		Ends                              time.Time
+	}
+	Needs      []string
+	Incomplete bool
+	Missing    string `json:"-"`
+
+	now time.Time
+}
+
+// shownExpirations is the number of expirations on the page.
+const shownExpirations = 5
+
+// First returns the expirations on the page.
+func (e *expirations) First() any { return e.Next[:min(shownExpirations, len(e.Next))] }
+
+// Remaining describes the time until t.
+func (e *expirations) Remaining(t time.Time) string {
+	switch left := t.Sub(e.now); {
+	case left <= 0:
+		return "expired"
+	case left < time.Hour:
+		return fmt.Sprintf("in %d minutes", int(left.Minutes()))
+	case left < 48*time.Hour:
+		return fmt.Sprintf("in %d hours", int(left.Hours()))
+	case left < 730*24*time.Hour:
+		return fmt.Sprintf("in %d days", int(left.Hours()/24))
+	default:
+		return fmt.Sprintf("in %d years", int(left.Hours()/24/365))
+	}
+}
+
+// Soon returns the status of an expiration at t.
+func (e *expirations) Soon(t time.Time) string {
+	switch left := t.Sub(e.now); {
+	case left < 24*time.Hour:
+		return api.HealthCritical
+	case left < 7*24*time.Hour:
+		return api.HealthWarning
+	}
+	return "none"
+}
+
+func (e *expirations) read(r *frame.Request) error {
+	_, err := r.Client.Raw().Query("/v1/operator/expirations", e, queryOptions(r))
+	e.Missing, e.now = frame.Missing(err), r.Now()
+	return err
+}
+
+func showStart(r *frame.Request) (any, error) {
+	if name := r.Get("partition"); name != "" { // a partition that does not exist would have no problems
+		if found, _, err := r.Client.Partitions().Read(r.Context(), name, nil); err == nil && found == nil {
+			return nil, frame.NotFound("partition", name)
+		}
+	}
+	var ignored startPage
+	if err := r.FollowAny(
+		frame.FollowPart(func(q *api.QueryOptions) error { return ignored.readProblems(r, q) }),
+		frame.FollowPart(func(q *api.QueryOptions) error { return new(services).read(r, q) }),
+		frame.FollowPart(func(q *api.QueryOptions) error { _, err := objects.ReadChanges(r, "", allNamespaces(q)); return err }),
+	); err != nil {
+		return nil, err
+	}
+	p := &startPage{}
+	r.FollowErrors()
+	parts := []func() error{
+		func() error { return p.readProblems(r, r.Follow()) },
+		func() error { return p.Servers.read(r) },
+		func() error { return p.Services.read(r, r.Follow()) },
+		func() error { return p.Requests.read(r) },
+		func() error { return p.Expirations.read(r) },
+		func() (err error) {
+			p.Changes, err = objects.ReadChanges(r, "", allNamespaces(r.Follow()))
+			p.NoChanges = frame.Missing(err)
+			return err
+		},
+		func() (err error) {
+			p.Traffic, err = traffic.ReadHistory(r, "")
+			p.NoTraffic = frame.Missing(err)
+			return err
+		},
+		func() error { p.Others = findOthers(r); return nil },
+	}
+	errs := make([]error, len(parts))
+	var all sync.WaitGroup
+	for i, read := range parts {
+		all.Go(func() { errs[i] = read() })
+	}
+	all.Wait()
+	for _, err := range errs {
+		if err != nil && denial.TokenUnknown(err) {
+			return nil, err
+		}
+	}
+	return p, nil
+}
+
+func allNamespaces(q *api.QueryOptions) *api.QueryOptions {
+	q.Namespace = "*"
+	return q
+}
+
+func (p *startPage) readProblems(r *frame.Request, q *api.QueryOptions) error {
+	var all []*problems
+	if _, err := r.Client.Raw().Query("/v1/operator/attention", &all, q); err != nil {
+		p.NoProblems = frame.Missing(err)
+		return err
+	}
+	for _, c := range all {
+		for n, i := range c.Items {
+			i.link, i.id = linkTo(r, i), c.Kind+"-"+strconv.Itoa(n)
+		}
+		if c.Count > 0 {
+			p.Problems = append(p.Problems, c)
+		}
+		if c.Needs != "" {
+			p.Denied = append(p.Denied, c)
+		}
+	}
+	slices.SortStableFunc(p.Problems, func(a, b *problems) int { return cmp.Compare(a.rank(), b.rank()) })
+	return nil
+}

@@ -1,0 +1,158 @@
+package traffic
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/agent/ui/frame"
+	"github.com/lictor/lictor/internal/mesh/callstats"
+)
+
+// History is the traffic of the last hour, as returned by /v1/connect/traffic/history.
+type History struct {
+	Start   time.Time
+	Minutes []*callstats.Traffic // nil is an unknown minute
+	Hidden  bool
+}
+
+// ReadHistory returns the traffic to a service, or without a name to all services of the page's partition.
+func ReadHistory(r *frame.Request, service string) (*History, error) {
+	path := "/v1/connect/traffic/history"
+	if service != "" {
+		path += "/" + frame.Segment(service)
+	}
+	var found History
+	_, err := r.Client.Raw().Query(path, &found, (&api.QueryOptions{}).WithContext(r.Context()))
+	if err != nil {
+		return nil, err
+	}
+	return &found, nil
+}
+
+// Graph is a value over time. It is drawn with a unit for each minute horizontally, and graphHeight units vertically.
+type Graph struct {
+	Name        string
+	Now, Peak   string // formatted values; Peak has its time
+	Line, Area  string // data of SVG paths
+	Description string // text alternative
+}
+
+// Gap is a number of unknown minutes.
+type Gap struct{ Start, Minutes int }
+
+const graphHeight = 40
+
+// Note describes what is missing, or says why there are no graphs. It may be empty.
+func (h *History) Note() string {
+	known, used := 0, false
+	for _, m := range h.Minutes {
+		if m != nil {
+			known++
+			used = used || m.Requests+m.Connections > 0
+		}
+	}
+	switch {
+	case known == 0:
+		return "There are no figures of the last hour yet. The leader records them every minute. Proxies of an earlier release report none."
+	case !used && known == len(h.Minutes):
+		return "No calls in the last hour."
+	case !used && known == 1:
+		return "No calls in the one minute of the last hour that is known."
+	case !used:
+		return fmt.Sprintf("No calls in the %d minutes of the last hour that are known.", known)
+	case known < len(h.Minutes):
+		return "Shaded times are unknown: the leader keeps the figures in memory, from its election on."
+	}
+	return ""
+}
+
+// Gaps returns the unknown minutes.
+func (h *History) Gaps() (gaps []Gap) {
+	for i, m := range h.Minutes {
+		switch {
+		case m != nil:
+		case i > 0 && h.Minutes[i-1] == nil:
+			gaps[len(gaps)-1].Minutes++
+		default:
+			gaps = append(gaps, Gap{i, 1})
+		}
+	}
+	return gaps
+}
+
+// Times returns the labels of the time axis.
+func (h *History) Times() []string {
+	length := time.Duration(len(h.Minutes)) * time.Minute
+	return []string{clock(h.Start), clock(h.Start.Add(length / 2)), clock(h.Start.Add(length)) + " UTC"}
+}
+
+func clock(t time.Time) string { return t.UTC().Format("15:04") }
+
+// Graphs returns the graphs of requests, errors and latency, without those that have no values. Without calls there are
+// none.
+func (h *History) Graphs() (graphs []Graph) {
+	used := false
+	for _, one := range []struct {
+		name   string
+		value  func(*callstats.Traffic) (n float64, ok bool)
+		format func(float64) string
+		top    float64 // lowest upper end of the axis
+	}{
+		{"Requests", func(t *callstats.Traffic) (float64, bool) {
+			return float64(t.Requests+t.Connections) / t.Seconds, true
+		}, func(n float64) string { return FormatRate(n) + "/s" }, 0},
+		{"Errors", func(t *callstats.Traffic) (float64, bool) {
+			return float64(t.Errors) / float64(max(t.Requests+t.Connections, 1)), true
+		}, formatPart, 0.05},
+		{"Latency", func(t *callstats.Traffic) (float64, bool) { return t.Latency.Quantile(0.95) }, FormatLatency, 10},
+	} {
+		values := make([]float64, len(h.Minutes))
+		peak := -1
+		for i, m := range h.Minutes {
+			values[i] = math.NaN()
+			if m == nil {
+				continue
+			}
+			if n, ok := one.value(m); ok {
+				values[i] = n
+				if peak < 0 || n > values[peak] {
+					peak = i
+				}
+			}
+		}
+		if used = used || peak >= 0 && values[peak] > 0; !used || peak < 0 {
+			continue
+		}
+		graphs = append(graphs, h.graph(one.name, values, peak, max(one.top, values[peak]), one.format))
+	}
+	return graphs
+}
+
+func (h *History) graph(name string, values []float64, peak int, top float64, format func(float64) string) Graph {
+	g := Graph{Name: name, Peak: "highest " + format(values[peak]) + " at " + clock(h.Start.Add(time.Duration(peak)*time.Minute)), Now: "none"}
+	if last := values[len(values)-1]; !math.IsNaN(last) {
+		g.Now = format(last)
+	}
+	var line, area strings.Builder
+	y := func(i int) float64 { return graphHeight - 1 - values[i]/top*(graphHeight-4) }
+	for i := 0; i < len(values); i++ {
+		if math.IsNaN(values[i]) {
+			continue
+		}
+		fmt.Fprintf(&line, "M%d %.1f", i, y(i))
+		fmt.Fprintf(&area, "M%d %dL%d %.1f", i, graphHeight, i, y(i))
+		for ; i < len(values) && !math.IsNaN(values[i]); i++ {
+			fmt.Fprintf(&line, "L%d.5 %.1f", i, y(i))
+			fmt.Fprintf(&area, "L%d.5 %.1f", i, y(i))
+		}
+		fmt.Fprintf(&line, "H%d", i)
+		fmt.Fprintf(&area, "H%dV%dZ", i, graphHeight)
+	}
+	g.Line, g.Area = line.String(), area.String()
+	g.Description = fmt.Sprintf("%s in the last hour: %s in the last minute, %s UTC", name, g.Now, g.Peak)
+	return g
+}

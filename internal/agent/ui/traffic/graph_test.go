@@ -1,0 +1,62 @@
+package traffic
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lictor/lictor/internal/mesh/callstats"
+)
+
+// minutes returns a minute of traffic for each character: "-" is unknown, a digit the requests a second.
+func minutes(text string) *History {
+	h := &History{Start: time.Date(2030, 1, 2, 11, 58, 0, 0, time.UTC)}
+	for _, c := range text {
+		var m *callstats.Traffic
+		if c != '-' {
+			m = &callstats.Traffic{Seconds: 60, Requests: 60 * uint64(c-'0')}
+			if m.Requests > 0 {
+				m.Latency.Add(20, m.Requests)
+			}
+		}
+		h.Minutes = append(h.Minutes, m)
+	}
+	return h
+}
+
+func TestHistory_Graphs(t *testing.T) {
+	for _, c := range []struct{ name, minutes, requests, latency, note string }{
+		{"complete", "1284", "M0 34.5L0.5 34.5L1.5 30.0L2.5 3.0L3.5 21.0H4", "M0 3.0", ""},
+		{"unknown minutes are no zeros", "-1-02", "M1 21.0L1.5 21.0H2M3 39.0L3.5 39.0L4.5 3.0H5", "M1 3.0L1.5 3.0H2M4", "Shaded times are unknown"},
+		{"no calls", "0000", "", "", "No calls in the last hour."},
+		{"no calls that are known", "--00", "", "", "No calls in the 2 minutes of the last hour that are known."},
+		{"a minute without calls", "---0", "", "", "No calls in the one minute of the last hour that is known."},
+		{"nothing recorded", "----", "", "", "There are no figures of the last hour yet."},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			h := minutes(c.minutes)
+			if note := h.Note(); !strings.HasPrefix(note, c.note) || c.note == "" && note != "" {
+				t.Errorf("note %q", note)
+			}
+			graphs := h.Graphs()
+			if c.requests == "" {
+				if len(graphs) > 0 {
+					t.Errorf("got %+v", graphs)
+				}
+				return
+			}
+			if len(graphs) != 3 {
+				t.Fatalf("got %+v", graphs)
+			}
+			if graphs[0].Line != c.requests {
+				t.Errorf("requests: got %s, want %s", graphs[0].Line, c.requests)
+			}
+			if !strings.HasPrefix(graphs[2].Line, c.latency) {
+				t.Errorf("latency: got %s, want %s", graphs[2].Line, c.latency)
+			}
+		})
+	}
+	if got, want := minutes("1294").Graphs()[0].Description, "Requests in the last hour: 4/s in the last minute, highest 9/s at 12:00 UTC"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

@@ -1,0 +1,112 @@
+package ui_test
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lictor/lictor/internal/agent/routes/routestest"
+	"github.com/lictor/lictor/internal/agent/ui"
+	"github.com/lictor/lictor/internal/api/httpserver"
+	"github.com/lictor/lictor/internal/lib/inprocess"
+)
+
+// site is an agent with ACLs and a UI, and a client with the cookie of a browser.
+type site struct {
+	*routestest.World
+	t      testing.TB
+	cookie string
+	now    time.Time
+
+	dashboard string // URL template
+
+	// All fields may be nil. earlier changes queries to the API to the interpretation of an earlier release, missing
+	// reports routes, and hidden is a header, that the release does not have, and failure is the response to every
+	// request.
+	earlier func(url.Values)
+	missing func(path string) bool
+	hidden  string
+	failure func(http.ResponseWriter)
+}
+
+func newSite(t testing.TB, change ...func(*routestest.Served)) *site {
+	begun := time.Now()
+	s := &site{t: t, now: begun, dashboard: "https://grafana.example/d/x?var-service={{Service.Name}}&ns={{ Service.Namespace }}&dc={{Datacenter}}"}
+	s.World = routestest.NewWorld(t, append([]func(*routestest.Served){func(a *routestest.Served) {
+		a.UI = httpserver.UI{Path: "/ui/", Serve: func(api http.Handler) http.Handler {
+			asked := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if s.earlier != nil {
+					q := r.URL.Query()
+					s.earlier(q)
+					r.URL.RawQuery = q.Encode()
+				}
+				switch {
+				case s.failure != nil:
+					s.failure(w)
+					return
+				case s.missing != nil && s.missing(r.URL.Path):
+					http.NotFound(w, r)
+					return
+				}
+				api.ServeHTTP(withoutHeader{w, s.hidden}, r)
+			})
+			return ui.New(ui.Config{
+				Dashboard: s.dashboard, Path: "/ui/", API: &inprocess.Transport{Handler: asked}, ACLs: true, Datacenter: "dc1", NodeName: "n1",
+				Now: func() time.Time { return s.now.Add(time.Since(begun)) },
+			})
+		}}
+	}}, change...)...)
+	return s
+}
+
+// withoutHeader removes a header from a response.
+type withoutHeader struct {
+	http.ResponseWriter
+	name string
+}
+
+func (w withoutHeader) WriteHeader(code int) {
+	w.Header().Del(w.name)
+	w.ResponseWriter.WriteHeader(code)
+}
+
+func (w withoutHeader) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+func (s *site) get(target string, headers ...string) *httptest.ResponseRecorder {
+	return s.Call("GET", target, "", append(headers, "Cookie: "+s.cookie)...)
+}
+
+// post sends a form with the headers of a browser on a page of the same site.
+func (s *site) post(target string, form url.Values, headers ...string) *httptest.ResponseRecorder {
+	same := []string{"Content-Type: application/x-www-form-urlencoded", "Sec-Fetch-Site: same-origin", "Cookie: " + s.cookie}
+	return s.Call("POST", target, form.Encode(), append(same, headers...)...)
+}
+
+func (s *site) logIn(secret string) {
+	s.t.Helper()
+	rec := s.post("/ui/login", url.Values{"secret": {secret}, "next": {"/ui/nodes"}})
+	if rec.Code != http.StatusSeeOther || rec.Header().Get("Location") != "/ui/nodes" {
+		s.t.Fatalf("login: %d %s %s", rec.Code, rec.Header(), rec.Body)
+	}
+	c := rec.Result().Cookies()[0]
+	if !c.HttpOnly || c.SameSite != http.SameSiteStrictMode || c.Path != "/ui/" || secret != "" && strings.Contains(c.Value, secret) {
+		s.t.Errorf("cookie %v", c)
+	}
+	s.cookie = c.Name + "=" + c.Value
+}
+
+func expectPage(t testing.TB, rec *httptest.ResponseRecorder, code int, texts ...string) {
+	t.Helper()
+	_, content, _ := strings.Cut(rec.Body.String(), "<main")
+	if rec.Code != code {
+		t.Errorf("status %d, not %d: %s", rec.Code, code, content)
+	}
+	for _, text := range texts {
+		if !strings.Contains(rec.Body.String(), text) {
+			t.Errorf("no %q in %s", text, content)
+		}
+	}
+}

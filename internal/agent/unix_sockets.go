@@ -1,0 +1,67 @@
+package agent
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/user"
+	"strconv"
+)
+
+// apply sets the owner and permissions of a socket. Both are tried even if one fails.
+func (s UnixSockets) apply(path string) error { return errors.Join(s.chown(path), s.chmod(path)) }
+
+func (s UnixSockets) chown(path string) error {
+	uid, err := idOf(s.User, func(name string) (string, error) {
+		u, err := user.Lookup(name)
+		if err != nil {
+			return "", err
+		}
+		return u.Uid, nil
+	})
+	if err != nil {
+		return fmt.Errorf("unix_sockets.user: %w", err)
+	}
+	gid, err := idOf(s.Group, func(name string) (string, error) {
+		g, err := user.LookupGroup(name)
+		if err != nil {
+			return "", err
+		}
+		return g.Gid, nil
+	})
+	if err != nil {
+		return fmt.Errorf("unix_sockets.group: %w", err)
+	}
+	if uid >= 0 || gid >= 0 {
+		if err := os.Chown(path, uid, gid); err != nil {
+			return fmt.Errorf("unix_sockets: %w", err)
+		}
+	}
+	return nil
+}
+
+func (s UnixSockets) chmod(path string) error {
+	if s.Mode == "" {
+		return nil
+	}
+	mode, err := strconv.ParseUint(s.Mode, 8, 9)
+	if err != nil {
+		return fmt.Errorf("unix_sockets.mode must be octal, such as 0660, not %q", s.Mode)
+	}
+	return os.Chmod(path, os.FileMode(mode))
+}
+
+// idOf returns the ID of a user or group given by name or ID, -1 for "" to keep the current one.
+func idOf(name string, lookup func(string) (string, error)) (int, error) {
+	if name == "" {
+		return -1, nil
+	}
+	if id, err := strconv.Atoi(name); err == nil {
+		return id, nil
+	}
+	id, err := lookup(name)
+	if err != nil {
+		return 0, err
+	}
+	return strconv.Atoi(id)
+}

@@ -1,0 +1,72 @@
+package apitest
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
+
+	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/cluster/fsm"
+	"github.com/lictor/lictor/internal/model/ca"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// MeshRoot creates a root of the mesh CA and makes it active.
+func (w *World) MeshRoot() ca.Root {
+	w.T.Helper()
+	root := Must(ca.BuiltIn{}.NewRoot(Ctx, ca.RootSpec{Settings: ca.Settings{Config: ca.DefaultConfig(), ClusterID: MeshCluster}, Now: w.Clock}))(w.T)
+	active := ""
+	if old := Must(w.State.Read().ActiveCARoot(nil))(w.T); old != nil {
+		active = old.ID
+	}
+	w.Propose(fsm.CARootSet{Root: root, IfActive: active})
+	return root
+}
+
+func (w *World) AutoEncrypts() *configapi.AutoEncrypts {
+	return &configapi.AutoEncrypts{
+		Backend: w.Backend, Allowed: true, Datacenter: "dc1", Domain: "consul", Providers: ca.BuiltInProviders(),
+		TLS: func() ([]string, bool) { return []string{"the configured CA"}, true },
+	}
+}
+
+func (w *World) SignRequest(node string) configapi.SignRequest {
+	w.T.Helper()
+	csr, _, err := ca.NewCSR()
+	if err != nil {
+		w.T.Fatal(err)
+	}
+	return configapi.SignRequest{CSR: string(csr), NodeName: node, Datacenter: "dc1", Scope: tenancy.Default}
+}
+
+func (w *World) CaConfigs() *configapi.CAConfigs {
+	return &configapi.CAConfigs{Backend: w.Backend, Providers: ca.BuiltInProviders()}
+}
+
+// RotateCA activates another root with an operator's key.
+func (w *World) RotateCA() {
+	w.T.Helper()
+	key := Must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(w.T)
+	der := Must(x509.MarshalECPrivateKey(key))(w.T)
+	text := pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: der})
+	if err := w.CaConfigs().Set(Ctx, w.Root, configapi.CAConfig{Provider: "consul", Config: map[string]any{"PrivateKey": string(text)}}); err != nil {
+		w.T.Fatal(err)
+	}
+}
+
+func (w *World) Roots() configapi.CARootList {
+	w.T.Helper()
+	return Must(configapi.ListCARoots(w.State.Read(), nil))(w.T)
+}
+
+func (w *World) Leafs() *configapi.Leafs {
+	return &configapi.Leafs{Backend: w.Backend, Providers: ca.BuiltInProviders(), Datacenter: "dc1"}
+}
+
+func (w *World) Connections() *configapi.ConnectAuthorizes {
+	return &configapi.ConnectAuthorizes{Intentions: &configapi.Intentions{Backend: w.Backend}}
+}
+
+const MeshCluster = "0f1e2d3c-0000-4000-8000-000000000001"

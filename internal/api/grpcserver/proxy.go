@@ -1,0 +1,73 @@
+package grpcserver
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// ProxyRequest identifies a proxy in the catalog without an agent.
+type ProxyRequest struct {
+	ID        string
+	Node      string // node of the registration
+	Namespace string // "" means default
+	Partition string // "" means default
+	// CSR is a certificate signing request in PEM, for an EC P-256 key of the proxy. Names in it are ignored: the
+	// server sets the service in the leaf.
+	CSR string
+}
+
+// ProxyMethod returns the method that sends configurations to a proxy without an agent. The client sends a ProxyRequest,
+// and receives a proxycfg.Snapshot immediately and after each change, both as JSON. When the call ends, the proxy keeps
+// its configuration and calls the same or another server again. A single proxycfg.Retention has to process the
+// snapshots of all these calls.
+func ProxyMethod() Method {
+	return Stream("/lictor.mesh.ProxyService/Follow", "service:write on the service that the proxy stands in for", "proxy.follow", followProxy)
+}
+
+// ReportMethod returns the method for the call counts of such a proxy. It is handled by the route for proxies with an
+// agent.
+func ReportMethod() Method {
+	return Unary("/lictor.mesh.ProxyService/Report", "token: the route decides what it may tell", "proxy.report",
+		func(c *Call, r *callstats.Report) (*bool, error) {
+			done := new(bool)
+			return done, c.ViaHTTP(http.MethodPut, "/v1/agent/connect/calls", c.Token, r, done)
+		})
+}
+
+// followProxy sends configurations to a proxy in the catalog until the call ends or the token loses its permission.
+func followProxy(c *Call, r *ProxyRequest) error {
+	c.SetAuditFields(map[string]string{"proxy_id": r.ID, "node": r.Node, "partition": orDefault(r.Partition), "namespace": orDefault(r.Namespace)})
+	if r.ID == "" || r.Node == "" || r.CSR == "" {
+		return errs.New(errs.Invalid, "ID, Node and CSR are required")
+	}
+	scope, err := tenancy.Parse(r.Partition, r.Namespace)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := c.untilStopping()
+	defer cancel(nil)
+	p := proxycfg.Proxy{ID: r.ID, Node: r.Node, Scope: scope, Token: c.Token, CSR: r.CSR}
+	authorize := func(s catalog.Service) error {
+		caller, err := c.lookUp(ctx) // looked up again, since the token may have received the permission while the registration was awaited
+		if err != nil {
+			return err
+		}
+		return caller.Require(scope, acl.ServiceWrite, s.Identity())
+	}
+	err = c.api.follow(ctx, p, authorize, func(s *proxycfg.Snapshot) {
+		if err := c.SendMsg(s); err != nil {
+			cancel(err)
+		}
+	})
+	if err == nil {
+		err = context.Cause(ctx)
+	}
+	return err
+}

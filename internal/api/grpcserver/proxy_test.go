@@ -1,0 +1,113 @@
+package grpcserver
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	core "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	discovery "github.com/envoyproxy/go-control-plane/envoy/service/discovery/v3"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/mesh/xds"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/catalog"
+)
+
+// source is a Source for a single proxy.
+type source func(ctx context.Context, authorize func(catalog.Service) error, tell func(*proxycfg.Snapshot)) error
+
+func (f source) Follow(ctx context.Context, _ proxycfg.Proxy, authorize func(catalog.Service) error, tell func(*proxycfg.Snapshot)) error {
+	return f(ctx, authorize, tell)
+}
+
+// callOnce makes a call with a single request, and returns the status of the response.
+func callOnce(t *testing.T, conn *grpc.ClientConn, method string, request, answer any) codes.Code {
+	t.Helper()
+	stream, err := conn.NewStream(with(t, "good"), &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, method)
+	if err == nil {
+		_ = stream.SendMsg(request) // errors are reported by the response
+		err = stream.RecvMsg(answer)
+	}
+	return status.Code(err)
+}
+
+func TestFollowProxy_PermissionAddedLater(t *testing.T) {
+	var given atomic.Bool
+	resolver := resolverFunc(func(context.Context, logging.Secret) (acl.Caller, error) {
+		if given.Load() {
+			return acl.Caller{AccessorID: "a", Authorizer: acl.AllowAll()}, nil
+		}
+		return acl.Caller{AccessorID: "a", Authorizer: acl.Compile(nil, nil, acl.Defaults{})}, nil
+	})
+	conn := serveRows(t, &API{Resolver: resolver, Rows: []Method{ProxyMethod()}, Source: source(func(_ context.Context, authorize func(catalog.Service) error, tell func(*proxycfg.Snapshot)) error {
+		given.Store(true)
+		if err := authorize(catalog.Service{Service: "web"}); err != nil {
+			return err
+		}
+		tell(&proxycfg.Snapshot{})
+		return nil
+	})})
+	if code := callOnce(t, conn, "/lictor.mesh.ProxyService/Follow", &ProxyRequest{ID: "p", Node: "n", CSR: "c"}, &proxycfg.Snapshot{}); code != codes.OK {
+		t.Errorf("answered %v", code)
+	}
+}
+
+func TestStream_PanicDuringBuild(t *testing.T) {
+	conn := serveRows(t, &API{Resolver: resolverFunc(everyToken), Source: source(func(_ context.Context, _ func(catalog.Service) error, tell func(*proxycfg.Snapshot)) error {
+		tell(nil) // an invalid snapshot
+		panic("odd")
+	})})
+	first := &discovery.DeltaDiscoveryRequest{Node: &core.Node{Id: "p"}, TypeUrl: string(xds.Cluster)}
+	if code := callOnce(t, conn, xdsService+"DeltaAggregatedResources", first, &discovery.DeltaDiscoveryResponse{}); code != codes.Internal {
+		t.Errorf("answered %v", code)
+	}
+}
+
+// While a stream ends because of its token, requests get no more configuration.
+func TestStream_RequestDuringEnd(t *testing.T) {
+	replaced, ending, end := make(chan struct{}), make(chan struct{}), make(chan struct{})
+	conn := serveRows(t, &API{
+		Resolver: resolverFunc(everyToken),
+		Changed:  func() <-chan struct{} { return replaced },
+		DefaultToken: func() logging.Secret {
+			select {
+			case <-replaced:
+				return "another"
+			default:
+				return "good"
+			}
+		},
+		Source: source(func(ctx context.Context, authorize func(catalog.Service) error, tell func(*proxycfg.Snapshot)) error {
+			web := catalog.Service{Kind: catalog.KindConnectProxy, Proxy: catalog.Proxy{DestinationServiceName: "web"}}
+			if err := authorize(web); err != nil {
+				return err
+			}
+			tell(&proxycfg.Snapshot{Proxy: web, TrustDomain: "td.consul"})
+			<-ctx.Done()
+			close(ending)
+			<-end
+			return nil
+		}),
+	})
+	stream, err := discovery.NewAggregatedDiscoveryServiceClient(conn).DeltaAggregatedResources(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = stream.Send(&discovery.DeltaDiscoveryRequest{Node: &core.Node{Id: "p"}, TypeUrl: string(xds.Cluster)}) // Recv returns the same error
+	if _, err := stream.Recv(); err != nil {
+		t.Fatal(err)
+	}
+	close(replaced)
+	<-ending
+	_ = stream.Send(&discovery.DeltaDiscoveryRequest{TypeUrl: string(xds.Listener)})
+	time.AfterFunc(50*time.Millisecond, func() { close(end) })
+	if r, err := stream.Recv(); status.Code(err) != codes.Unavailable {
+		t.Errorf("%v, error %v", r, err)
+	}
+}

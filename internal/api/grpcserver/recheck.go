@@ -1,0 +1,94 @@
+package grpcserver
+
+import (
+	"context"
+	"time"
+
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/model/acl"
+)
+
+// recheckInterval is how often permissions are checked without a notification.
+const recheckInterval = 30 * time.Second
+
+// Ended returns a channel for the reason to end a long call: the token was revoked, allow returned an error for the
+// caller's current permissions, or the agent stops. Failed lookups do not end the call. The checks stop when ctx is
+// done.
+func (c *Call) Ended(ctx context.Context, allow func(acl.Caller) error) <-chan error {
+	end := make(chan error, 1)
+	go func() {
+		if err := c.untilDenied(ctx, allow); err != nil {
+			end <- err
+		}
+	}()
+	return end
+}
+
+// untilDenied returns the reason described at Ended, and nil when ctx is done.
+func (c *Call) untilDenied(ctx context.Context, allow func(acl.Caller) error) error {
+	caller := c.Caller
+	for {
+		changed, replaced := c.rightsChanged(), c.tokenReplaced()
+		now, err := c.recheck(ctx, allow)
+		if err != nil {
+			return err
+		}
+		if now.Authorizer != nil {
+			caller = now
+		}
+		timer := time.NewTimer(untilRecheck(caller))
+		select {
+		case <-changed:
+		case <-replaced:
+		case <-timer.C:
+		case <-c.stopping.Done():
+			return errStopping
+		case <-ctx.Done():
+			return nil
+		}
+		timer.Stop()
+	}
+}
+
+func (c *Call) rightsChanged() <-chan struct{} {
+	if c.api.Changed == nil {
+		return nil
+	}
+	return c.api.Changed()
+}
+
+// tokenReplaced returns a channel closed when the agent's default token changes, if the call depends on it.
+func (c *Call) tokenReplaced() <-chan struct{} {
+	if c.sent != "" || c.api.DefaultTokenContext == nil {
+		return nil
+	}
+	return c.api.DefaultTokenContext().Done()
+}
+
+// untilRecheck returns the time until the next check, at the latest when the token expires.
+func untilRecheck(caller acl.Caller) time.Duration {
+	if caller.Token != nil && caller.Token.ExpirationTime != nil {
+		return min(recheckInterval, max(0, time.Until(*caller.Token.ExpirationTime))+time.Second)
+	}
+	return recheckInterval
+}
+
+// recheck returns the current caller, and an error if the call has to end.
+func (c *Call) recheck(ctx context.Context, allow func(acl.Caller) error) (acl.Caller, error) {
+	if c.sent == "" && !c.api.tokenFor("").Equal(c.Token) {
+		return acl.Caller{}, errs.New(errs.Unavailable, "the agent's default token has changed: connect again")
+	}
+	caller, err := c.lookUp(ctx)
+	if err == nil {
+		err = allow(caller)
+	}
+	switch errs.KindOf(err) {
+	case errs.Denied, errs.Unauthorized:
+		return caller, err
+	}
+	if err != nil {
+		c.api.Log.Debug("the token of a call could not be verified", "method", c.row.Method, logging.Err, err)
+	}
+	return caller, nil
+}

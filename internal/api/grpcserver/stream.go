@@ -1,0 +1,352 @@
+package grpcserver
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	core "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	discovery "github.com/envoyproxy/go-control-plane/envoy/service/discovery/v3"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/mesh/xds"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/envoyconfig"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// maxDetail limits a logged error message from a proxy, in bytes.
+const maxDetail = 1024
+
+// Rejected resources are sent again after a delay: for example, a port in use may be free later. The delay grows from
+// firstRetry to lastRetry.
+const (
+	firstRetry = time.Second
+	lastRetry  = 30 * time.Second
+)
+
+// xdsService is the incremental variant of Envoy's ADS.
+const xdsService = "/envoy.service.discovery.v3.AggregatedDiscoveryService/"
+
+// DefaultMethods returns the methods of every agent.
+func DefaultMethods() []Method {
+	return []Method{
+		{Method: xdsService + "DeltaAggregatedResources", Permission: "service:write on the service that the proxy stands in for", Operation: "xds.stream", serve: func(c *Call) error {
+			return (&stream{Call: c, started: time.Now()}).serve()
+		}},
+		{Method: xdsService + "StreamAggregatedResources", Permission: "none: there is only the incremental form", serve: func(*Call) error {
+			return status.Error(codes.Unknown, "not implemented")
+		}},
+	}
+}
+
+// stream serves a proxy. Changes are sent by the goroutine that watches the configuration, and responses to requests by the
+// one that reads them.
+type stream struct {
+	*Call
+	proxy             proxycfg.Proxy
+	version           xds.Version
+	internalListeners bool                            // the proxy supports internal listeners
+	current           atomic.Pointer[catalog.Service] // the current registration; nil at first
+	ctx               context.Context                 // done after end
+	end               context.CancelCauseFunc         // ends the stream
+	retry             *time.Timer                     // sends rejected resources again
+
+	mu              sync.Mutex // guards the fields below; held while responses are sent
+	delta           delta
+	builder         xds.Builder
+	snapshot        *proxycfg.Snapshot // the latest; nil at first
+	retryWait       time.Duration      // until rejected resources are sent again
+	loggedRejection string             // the last logged error from the proxy
+	loggedError     string             // the last logged build error
+	noLocality      bool               // the warning that the proxy has no locality was logged
+	started         time.Time          // start of the stream; zero after the first build
+}
+
+// serve handles requests until the proxy or the server ends the stream, or the token loses its permission.
+func (s *stream) serve() error {
+	ctx, end := s.untilStopping()
+	defer end(nil)
+	s.ctx, s.end = ctx, end
+	first := &discovery.DeltaDiscoveryRequest{}
+	err := s.first(first)
+	if err == nil {
+		err = s.identify(first.Node)
+	}
+	if err != nil {
+		return err
+	}
+	s.builder = xds.Builder{Version: s.version, Internal: s.internalListeners, Share: s.api.part, ShareCommon: s.api.commonResources}
+	s.retryWait, s.retry = firstRetry, time.AfterFunc(lastRetry, s.sendRejected)
+	s.retry.Stop()
+	defer s.retry.Stop()
+	if err := s.request(first); err != nil {
+		return err
+	}
+	defer s.countCalls(ctx, first.Node)()
+	go s.receive()
+	if s.sent == "" { // the permissions of an explicit token are checked by Source.Follow, see mesh.ProxyFeed
+		go s.recheckToken(ctx)
+	}
+	if err := s.watchConfig(ctx); err != nil {
+		end(err)
+	}
+	<-ctx.Done()
+	return context.Cause(ctx)
+}
+
+// locked runs work while no other goroutine sends responses, unless the stream ends. An error of work ends it.
+func (s *stream) locked(work func() error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ctx.Err() != nil {
+		return
+	}
+	var err error
+	func() {
+		defer s.api.recovered(s.row.Method, &err)
+		err = work()
+	}()
+	if err != nil {
+		s.end(err)
+	}
+}
+
+// countCalls starts the collection of call counts from a proxy on this machine, until stop is called.
+func (s *stream) countCalls(ctx context.Context, n *core.Node) (stop func()) {
+	admin, err := netip.ParseAddrPort(n.GetMetadata().GetFields()[envoyconfig.AdminKey].GetStringValue())
+	from, remote := netip.ParseAddrPort(remoteOf(ctx))
+	if s.api.Calls == nil || err != nil || remote != nil || !admin.Addr().IsLoopback() || !from.Addr().IsLoopback() {
+		return func() {}
+	}
+	e := &callstats.Envoy{Admin: admin, Own: func() (configentry.Service, bool) {
+		p := s.current.Load()
+		switch {
+		case p == nil:
+			return configentry.Service{}, false
+		case p.Kind.CallsServices():
+			return configentry.Service{Name: p.Service, Scope: p.Scope}, true
+		}
+		return configentry.Service{Name: p.Proxy.DestinationServiceName, Scope: p.Scope}, p.Proxy.DestinationServiceName != ""
+	}}
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		e.Run(ctx, func(found []callstats.Counts) { s.api.Calls(found...) })
+	}()
+	return func() {
+		cancel()
+		<-done
+	}
+}
+
+// receive processes requests until the stream ends, except for those that only acknowledge a response.
+func (s *stream) receive() {
+	var subscribed []xds.Type
+	r := &discovery.DeltaDiscoveryRequest{}
+	for {
+		if err := s.RecvMsg(r); err != nil {
+			s.end(err)
+			return
+		}
+		t := xds.Type(r.TypeUrl)
+		known := slices.Contains(subscribed, t)
+		if known && r.ErrorDetail == nil && len(r.ResourceNamesSubscribe)+len(r.ResourceNamesUnsubscribe) == 0 {
+			continue
+		}
+		if !known && slices.Contains(xds.Types(), t) {
+			subscribed = append(subscribed, t)
+		}
+		s.locked(func() error {
+			if err := s.request(r); err != nil {
+				return err
+			}
+			return s.send()
+		})
+	}
+}
+
+// identify reads the proxy's identity from the first request. The token's permission is checked later, when the proxy
+// is registered.
+func (s *stream) identify(n *core.Node) error {
+	s.SetAuditFields(namesOf(n))
+	if n.GetId() == "" {
+		return errs.New(errs.Invalid, "the first request must have the proxy's ID as node.id")
+	}
+	s.version = xds.VersionOf(n)
+	if s.version.Before(xds.Oldest) {
+		return errs.Errorf(errs.Invalid, "Envoy %s is too old and is not supported by Consul", s.version)
+	}
+	fields := n.GetMetadata().GetFields()
+	s.internalListeners = fields[envoyconfig.InternalKey].GetBoolValue()
+	own := orDefault(s.api.Partition)
+	scope, err := tenancy.Parse(orText(fields["partition"].GetStringValue(), own), fields["namespace"].GetStringValue())
+	if err != nil {
+		return err
+	}
+	s.proxy = proxycfg.Proxy{ID: n.Id, Scope: scope, Token: s.Token}
+	if s.api.Server {
+		s.proxy.Node = fields["node_name"].GetStringValue()
+	}
+	if scope.Partition != own && s.proxy.Node == "" {
+		return errs.Errorf(errs.Invalid, "this agent is not in partition %q", scope.Partition)
+	}
+	return nil
+}
+
+// namesOf returns the names that identify a proxy in audit events.
+func namesOf(n *core.Node) map[string]string {
+	if n == nil {
+		return nil
+	}
+	fields := n.GetMetadata().GetFields()
+	return map[string]string{
+		"proxy_id":  n.Id,
+		"partition": orDefault(fields["partition"].GetStringValue()),
+		"namespace": orDefault(fields["namespace"].GetStringValue()),
+	}
+}
+
+func orDefault(name string) string { return orText(name, tenancy.DefaultName) }
+
+func orText(text, fallback string) string {
+	if text == "" {
+		return fallback
+	}
+	return text
+}
+
+// recheckToken ends the stream when the agent's own token loses its permission.
+func (s *stream) recheckToken(ctx context.Context) {
+	if err := s.untilDenied(ctx, func(caller acl.Caller) error {
+		if p := s.current.Load(); p != nil {
+			return s.allow(caller, p)
+		}
+		return nil
+	}); err != nil {
+		s.end(err)
+	}
+}
+
+// allow returns errs.Denied unless the caller has write permission for the proxy's service.
+func (s *stream) allow(caller acl.Caller, p *catalog.Service) error {
+	return caller.Require(s.proxy.Scope, acl.ServiceWrite, p.Identity())
+}
+
+// watchConfig sends the changes of the proxy's configuration until ctx is done.
+func (s *stream) watchConfig(ctx context.Context) error {
+	authorize := func(p catalog.Service) error {
+		caller, err := s.lookUp(ctx)
+		if err == nil {
+			err = s.allow(caller, &p)
+		}
+		if err != nil {
+			return err
+		}
+		s.current.Store(&p)
+		return nil
+	}
+	return s.api.follow(ctx, s.proxy, authorize, func(snapshot *proxycfg.Snapshot) {
+		s.locked(func() error {
+			s.snapshot = snapshot
+			s.build()
+			return s.send()
+		})
+	})
+}
+
+// build builds the resources of the latest snapshot. s.mu must be held.
+func (s *stream) build() {
+	resources, err := s.resources()
+	if text := errorText(err); text != s.loggedError {
+		s.loggedError = text
+		if err != nil {
+			s.api.Log.Warn("some resources of the proxy are invalid", "proxy", s.proxy.ID, logging.Err, err)
+		}
+	}
+	if !s.noLocality && s.snapshot.LacksLocality() {
+		s.noLocality = true
+		s.api.Log.Warn(proxycfg.NoLocality, "proxy", s.proxy.ID)
+	}
+	if resources == nil {
+		return // the proxy keeps its resources
+	}
+	if !s.started.IsZero() {
+		s.api.Metrics.Since("xds.server.streamStart", s.started)
+		s.started = time.Time{}
+	}
+	s.retryWait = firstRetry
+	s.delta.update(resources)
+}
+
+func (s *stream) resources() (made xds.Resources, err error) {
+	defer s.api.recovered(s.row.Method, &err)
+	return s.builder.Build(s.snapshot)
+}
+
+// rebuild builds the resources again if the proxy rejected custom Envoy configuration, which is then left out. s.mu must be
+// held.
+func (s *stream) rebuild(complaint string) {
+	if s.snapshot != nil && s.builder.Rejected(complaint) {
+		s.build()
+	}
+}
+
+func errorText(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
+}
+
+// sendRejected sends the rejected resources again.
+func (s *stream) sendRejected() {
+	s.locked(func() error {
+		s.retryWait = min(2*s.retryWait, lastRetry)
+		s.delta.retry()
+		return s.send()
+	})
+}
+
+// request processes a request. Unsupported types get no response.
+func (s *stream) request(r *discovery.DeltaDiscoveryRequest) error {
+	t := xds.Type(r.TypeUrl)
+	if !slices.Contains(xds.Types(), t) {
+		return nil
+	}
+	err := s.delta.request(t, r)
+	if r.ErrorDetail != nil {
+		detail := cut(strings.ToValidUTF8(r.ErrorDetail.Message, "\uFFFD"), maxDetail)
+		if detail != s.loggedRejection {
+			s.api.Log.Warn("the proxy rejected its configuration", "proxy", s.proxy.ID, "type", r.TypeUrl, "nonce", cut(r.ResponseNonce, 16), logging.Err, detail)
+		}
+		s.loggedRejection = detail
+		s.retry.Reset(s.retryWait)
+		s.rebuild(detail)
+	}
+	return err
+}
+
+func cut(text string, n int) string { return text[:min(len(text), n)] }
+
+// send sends all pending responses.
+func (s *stream) send() error {
+	for _, r := range s.delta.responses() {
+		if err := s.SendMsg(r); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,65 @@
+package httpserver
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/strict"
+	"github.com/lictor/lictor/internal/lib/textfile"
+)
+
+// shape limits the structure of bodies. Real requests are far below this depth.
+var shape = strict.JSON{Depth: 32, AnyCase: true}
+
+// jsonScanner is a value with a fast way to read its usual JSON, see strict.ScanObject. ScanJSON returns false and leaves
+// the value unchanged for all JSON that it does not support, and for invalid JSON.
+type jsonScanner interface {
+	ScanJSON(text string) bool
+}
+
+// DecodeJSON decodes data, a single JSON value, into v. It rejects everything that two parsers could interpret
+// differently: unknown fields, duplicate keys (ignoring case, as field names do), and data after the value. The error
+// is errs.Invalid with the text "<what>: <reason>"; the reason is "EOF" for an empty body.
+func DecodeJSON(what string, data []byte, v any) error {
+	if s, ok := v.(jsonScanner); ok && s.ScanJSON(string(data)) {
+		return nil
+	}
+	data, err := textfile.Decode(data)
+	if err == nil {
+		err = shape.Check(data)
+	}
+	if err == nil {
+		err = withJSONTypes(strict.Decode(data, v))
+	}
+	if err != nil {
+		return errs.Errorf(errs.Invalid, "%s: %w", what, err)
+	}
+	return nil
+}
+
+// withJSONTypes replaces Go types in errors of encoding/json by JSON types.
+func withJSONTypes(err error) error {
+	var wrong *json.UnmarshalTypeError
+	if !errors.As(err, &wrong) {
+		return err
+	}
+	where := "a value"
+	if field := wrong.Field[strings.LastIndexByte(wrong.Field, '.')+1:]; field != "" {
+		where = "the field " + field
+	}
+	kind := wrong.Type.Kind().String()
+	switch wrong.Type.Kind() {
+	case reflect.Struct, reflect.Map:
+		kind = "object"
+	case reflect.Slice:
+		kind = "array"
+		if wrong.Type.Elem().Kind() == reflect.Uint8 { // in base64
+			kind = "string"
+		}
+	}
+	return fmt.Errorf("json: cannot unmarshal %s into %s of type %s", wrong.Value, where, kind)
+}

@@ -1,0 +1,163 @@
+package httpserver_test
+
+import (
+	"encoding/json"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/lictor/lictor/internal/agent/local"
+	"github.com/lictor/lictor/internal/api/httpserver"
+	"github.com/lictor/lictor/internal/lib/errs"
+)
+
+type sample struct {
+	Name  string
+	Count int
+	List  []sample          `json:",omitempty"`
+	Meta  map[string]string `json:",omitempty"`
+	Any   any               `json:",omitempty"`
+}
+
+func TestDecodeJSON(t *testing.T) {
+	for _, c := range []struct{ name, body, err string }{
+		{name: "a plain object", body: `{"Name":"a","Count":1}`},
+		{name: "field names in any capitals", body: `{"name":"a","COUNT":1}`},
+		{name: "space around the value", body: " \n{} \t\r\n"},
+		{name: "null", body: `null`},
+		{name: "a byte order mark", body: "\uFEFF{}"},
+		{name: "UTF-16, as Windows saves it", body: "\xFF\xFE{\x00}\x00"},
+		{name: "Windows-1252", body: "{\"Name\":\"Zo\xEB\"}",
+			err: "Token decoding failed: line 1 is not in UTF-8 but in another encoding, such as Windows-1252: save the file as UTF-8"},
+		{name: "nested objects with the same keys", body: `{"Name":"a","List":[{"Name":"b"},{"Name":"c"}]}`},
+		{name: "an empty body", body: ``, err: "Token decoding failed: EOF"},
+		{name: "only space", body: `  `, err: "Token decoding failed: EOF"},
+		{name: "half an object", body: `{"Name":`, err: "Token decoding failed: unexpected EOF"},
+		{name: "an unknown field", body: `{"Nope":1}`, err: `Token decoding failed: json: unknown field "Nope"`},
+		{name: "an unknown field further in", body: `{"List":[{"Nope":1}]}`, err: `Token decoding failed: json: unknown field "Nope" in List[0]`},
+		{name: "the same key twice", body: `{"Name":"a","Name":"b"}`, err: `Token decoding failed: json: duplicate key "Name"`},
+		{name: "a duplicate key in different case", body: `{"Name":"a","nAME":"b"}`, err: `Token decoding failed: json: duplicate key "nAME"`},
+		{name: "the same key in letters that fold", body: `{"List":[],"Liſt":[]}`, err: `Token decoding failed: json: duplicate key "Liſt"`},
+		{name: "the same key escaped", body: `{"Name":"a","N\u0061me":"b"}`, err: `Token decoding failed: json: duplicate key "Name"`},
+		{name: "the same key in a free object", body: `{"Meta":{"a":"1","a":"2"}}`, err: `Token decoding failed: json: duplicate key "a"`},
+		{name: "the same key after an object", body: `{"Any":{},"Any":1}`, err: `Token decoding failed: json: duplicate key "Any"`},
+		{name: "a second value", body: `{} {}`, err: "Token decoding failed: json: data after the value"},
+		{name: "rubbish after the value", body: `{}x`, err: "Token decoding failed: json: data after the value"},
+		{name: "a bracket after the value", body: `{}]`, err: "Token decoding failed: json: data after the value"},
+		{name: "no JSON", body: `hello`, err: "Token decoding failed: invalid character 'h' looking for beginning of value"},
+		{name: "the wrong kind of value", body: `{"Count":"one"}`, err: "Token decoding failed: json: cannot unmarshal string into the field Count of type int"},
+		{name: "a list for an object", body: `[]`, err: "Token decoding failed: json: cannot unmarshal array into a value of type object"},
+		{name: "an object for a list", body: `{"List":{}}`, err: "Token decoding failed: json: cannot unmarshal object into the field List of type array"},
+		{name: "a number too large", body: `{"Count":1e999}`, err: "Token decoding failed: json: cannot unmarshal number 1e999 into the field Count of type int"},
+		{name: "as deep as allowed", body: `{"Any":` + strings.Repeat("[", httpserver.MaxDepth-1) + strings.Repeat("]", httpserver.MaxDepth-1) + `}`},
+		{name: "above the maximum depth", body: `{"Any":` + strings.Repeat("[", httpserver.MaxDepth) + strings.Repeat("]", httpserver.MaxDepth) + `}`,
+			err: "Token decoding failed: json: nested more than 32 levels deep"},
+		{name: "very deep and never closed", body: strings.Repeat(`{"a":`, 100_000),
+			err: "Token decoding failed: json: nested more than 32 levels deep"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			var v sample
+			err := httpserver.DecodeJSON("Token decoding failed", []byte(c.body), &v)
+			if c.err == "" {
+				if err != nil {
+					t.Fatalf("refused: %v", err)
+				}
+				return
+			}
+			if err == nil || err.Error() != c.err {
+				t.Fatalf("got  %v\nwant %s", err, c.err)
+			}
+			if errs.KindOf(err) != errs.Invalid {
+				t.Fatalf("kind %v", errs.KindOf(err))
+			}
+		})
+	}
+}
+
+// FuzzDecodeJSON checks decoded texts with a second, recursive parser: valid JSON, no duplicate keys, limited depth.
+func FuzzDecodeJSON(f *testing.F) {
+	for _, seed := range []string{
+		`{"Name":"a","Count":1,"List":[{"Name":"b"}],"Meta":{"k":"v"},"Any":[1,2.5,null,true,"x"]}`,
+		`{"Name":"a","name":"b"}`, `{"Meta":{"a":"","A":""}}`, `[[[[[[]]]]]]`, `{"Any":{"a":{"a":{}}}}`,
+		``, `null`, `{}{}`, `{"Name":"\ud800"}`, "{\"\xff\":1,\"\xfe\":2}", `{"Liſt":1,"List":2}`, `{"a":1,}`,
+	} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, data []byte) {
+		var free any
+		if err := httpserver.DecodeJSON("x", data, &free); err != nil {
+			var v sample
+			if httpserver.DecodeJSON("x", data, &v) == nil {
+				t.Fatalf("typed decoding accepts what free decoding refuses: %v", err)
+			}
+			return
+		}
+		if !json.Valid(data) {
+			t.Fatal("accepted what is no JSON")
+		}
+		if depth(free) > httpserver.MaxDepth {
+			t.Fatal("accepted what is too deep")
+		}
+		if err := foldedTwice(free); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+func depth(v any) int {
+	deepest := 0
+	switch v := v.(type) {
+	case map[string]any:
+		for _, child := range v {
+			deepest = max(deepest, depth(child))
+		}
+	case []any:
+		for _, child := range v {
+			deepest = max(deepest, depth(child))
+		}
+	default:
+		return 0
+	}
+	return deepest + 1
+}
+
+func foldedTwice(v any) error {
+	switch v := v.(type) {
+	case map[string]any:
+		var seen []string
+		for key, child := range v {
+			for _, other := range seen {
+				if strings.EqualFold(key, other) {
+					return errors.New("accepted a key twice: " + key)
+				}
+			}
+			seen = append(seen, key)
+			if err := foldedTwice(child); err != nil {
+				return err
+			}
+		}
+	case []any:
+		for _, child := range v {
+			if err := foldedTwice(child); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func FuzzCamelCase(f *testing.F) {
+	for _, seed := range []string{`{}`, `[]`, `{"tagged_addresses":{"a_b":{"port":1}}}`, `{"a":[[{"b":null}]]}`, `{"connect":{"sidecar_service":{}}}`, `{"Name":"a","name":"b"}`} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, data []byte) {
+		once, err := httpserver.CamelCase(data, &local.ServiceDefinition{})
+		if err != nil || !json.Valid(data) || httpserver.CheckShape(data) != nil {
+			return
+		}
+		again, err := httpserver.CamelCase(once, &local.ServiceDefinition{})
+		if err != nil || string(again) != string(once) {
+			t.Errorf("%s becomes %s, then %s (%v)", data, once, again, err)
+		}
+	})
+}

@@ -1,0 +1,149 @@
+package httpserver
+
+import (
+	"compress/gzip"
+	"io"
+	"net/http"
+
+	"github.com/lictor/lictor/internal/lib/limit"
+)
+
+// flushBytes is the amount of encoded data after which a response is sent in parts. Shorter responses are encoded
+// completely.
+const flushBytes = 128 << 10
+
+// FlushFunc is called with the encoded part of a response, which it can send, and returns the buffer for the rest.
+type FlushFunc func([]byte) []byte
+
+// NoFlush is a FlushFunc that sends nothing.
+func NoFlush(b []byte) []byte { return b }
+
+// streamWriter writes a long response while it is encoded, to bound the memory of concurrent responses.
+type streamWriter struct {
+	w            http.ResponseWriter
+	code         int
+	gzip, pretty bool
+
+	out io.Writer    // nil until something was sent
+	zip *gzip.Writer // nil without gzip
+}
+
+func (p *streamWriter) flush(b []byte) []byte {
+	if len(b) < flushBytes {
+		return b
+	}
+	if p.out == nil {
+		p.start()
+	}
+	_, _ = p.out.Write(b) // a closed connection is no error
+	return b[:0]
+}
+
+func (p *streamWriter) start() {
+	limit.StartResponse(p.w)
+	p.out = p.w
+	if p.gzip {
+		p.w.Header().Set("Content-Encoding", "gzip")
+		p.zip, _ = gzips.Get().(*gzip.Writer)
+		p.zip.Reset(p.w)
+		p.out = p.zip
+	}
+	p.w.WriteHeader(p.code)
+	if p.pretty {
+		p.out = &indenter{w: p.out}
+	}
+}
+
+// finish writes the rest. After an error it aborts the connection, so that the response does not appear complete.
+func (p *streamWriter) finish(rest []byte, err error) {
+	if err != nil {
+		panic(http.ErrAbortHandler)
+	}
+	if p.pretty {
+		rest = append(rest, '\n')
+	}
+	_, _ = p.out.Write(rest)
+	if p.zip != nil {
+		_ = p.zip.Close()
+		gzips.Put(p.zip)
+	}
+}
+
+// indenter indents compact JSON with four spaces, like json.Indent.
+type indenter struct {
+	w       io.Writer
+	out     []byte
+	depth   int
+	opened  bool // the last byte opened an object or array
+	quoted  bool
+	escaped bool
+}
+
+// Write implements io.Writer.
+func (i *indenter) Write(p []byte) (int, error) {
+	i.out = i.out[:0]
+	for _, c := range p {
+		ends := !i.quoted && (c == '}' || c == ']')
+		if ends {
+			i.depth--
+		}
+		if i.opened != ends { // empty objects and arrays stay on one line
+			i.line()
+		}
+		i.opened = false
+		i.out = append(i.out, c)
+		switch {
+		case i.escaped:
+			i.escaped = false
+		case i.quoted:
+			i.escaped, i.quoted = c == '\\', c != '"'
+		case c == '"':
+			i.quoted = true
+		case c == '{', c == '[':
+			i.opened = true
+			i.depth++
+		case c == ',':
+			i.line()
+		case c == ':':
+			i.out = append(i.out, ' ')
+		}
+	}
+	_, err := i.w.Write(i.out)
+	return len(p), err
+}
+
+func (i *indenter) line() {
+	i.out = append(i.out, '\n')
+	for range i.depth {
+		i.out = append(i.out, "    "...)
+	}
+}
+
+// jsonAppender is a response with its own encoder, for frequent lists. The result equals that of encoding/json, several
+// times as fast.
+type jsonAppender interface {
+	// AppendJSON appends the JSON of the response and calls part between elements. Encoding free-form data can fail.
+	AppendJSON(b []byte, part FlushFunc) ([]byte, error)
+}
+
+// sharedBody is a response encoded once for many clients.
+type sharedBody interface {
+	Body() ([]byte, error)
+	Gzipped() ([]byte, error)
+}
+
+// AppendList appends a list as JSON, using one for each element, and calls part between elements.
+func AppendList[E any](b []byte, list []E, part FlushFunc, one func([]byte, E) ([]byte, error)) ([]byte, error) {
+	b = append(b, '[')
+	for i, e := range list {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		var err error
+		if b, err = one(b, e); err != nil {
+			return nil, err
+		}
+		b = part(b)
+	}
+	return append(b, ']'), nil
+}

@@ -1,0 +1,277 @@
+package operation
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-memdb"
+
+	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/telemetry"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// Sizes of the resolver's caches. A token needs some hundred bytes, an authorizer a few kilobytes, shared by all tokens
+// with the same permissions.
+const (
+	cachedTokens      = 32768
+	cachedAuthorizers = 4096
+	cachedRules       = 4096
+)
+
+var errNotBootstrapped = errs.Errorf(errs.Denied,
+	"ACL system must be bootstrapped before making any requests that require authorization: %w", acl.ErrNotFound)
+
+// Resolver resolves a secret to a caller: the token, and an authorizer compiled from all linked policies. Cache keys
+// contain hashes of the content, so nothing has to be invalidated and no change is missed. Set the fields before the
+// first use.
+type Resolver struct {
+	Store              Reader
+	Now                func() time.Time      // nil is time.Now
+	Enabled            bool                  // false: everything is allowed
+	DefaultPolicyAllow bool                  // default policy, used where no rule matches
+	DownPolicy         string                // only returned with expanded tokens
+	Datacenter         string                // policies limited to other datacenters are ignored
+	NodeName           string                // of this agent
+	Recovery           func() logging.Secret // this agent's recovery token; nil or "" is none
+
+	// CatchUp returns once Store contains every token issued before the call (see Consistency), or errs.Unavailable. It
+	// is called before rejecting an unknown secret, so that a valid token is never rejected. nil: Store is always up to
+	// date.
+	CatchUp func(ctx context.Context) error
+	// Applied returns the last applied index. nil: the index is derived from the tables.
+	Applied func() uint64
+	Metrics *telemetry.Metrics // may be nil
+
+	once        sync.Once
+	tokens      *Cache[logging.Secret, resolved]
+	authorizers *Cache[contentKey, *acl.Authorizer]
+	rules       *Cache[rulesKey, *acl.Rules]
+
+	hits, misses atomic.Uint64 // of the token cache; see Stats
+}
+
+// Stats returns the hits and misses of the token cache.
+func (r *Resolver) Stats() (hits, misses uint64) { return r.hits.Load(), r.misses.Load() }
+
+// resolved is a cached caller. It is valid while the row of the token is unchanged and no table with permissions has a
+// newer index. Both are certain if the state still has the same version.
+type resolved struct {
+	caller       acl.Caller
+	content      contentKey // of the authorizer
+	rights       uint64
+	stateVersion uint64 // state.Tx.Version
+}
+
+// isCurrent reports whether r was resolved from the same state as tx, and the token has not expired.
+func (r *resolved) isCurrent(tx *state.Tx, now time.Time) bool {
+	return r.stateVersion != 0 && r.stateVersion == tx.Version() && !r.caller.Token.Expired(now)
+}
+
+func (r *Resolver) init() {
+	r.once.Do(func() {
+		r.tokens = NewCache[logging.Secret, resolved](cachedTokens)
+		r.authorizers = NewCache[contentKey, *acl.Authorizer](cachedAuthorizers)
+		r.rules = NewCache[rulesKey, *acl.Rules](cachedRules)
+	})
+}
+
+// ACLs reports whether ACLs are enabled, and whether the default policy is allow.
+func (r *Resolver) ACLs() (enabled, defaultAllow bool) { return r.Enabled, r.DefaultPolicyAllow }
+
+// Resolve returns the caller for a secret; "" is the anonymous token. It returns acl.ErrNotFound, or an error wrapping
+// it, for an unknown or expired token, and errs.Unavailable if this server cannot catch up.
+func (r *Resolver) Resolve(ctx context.Context, secret logging.Secret) (acl.Caller, error) {
+	if !r.Enabled {
+		return acl.Caller{Authorizer: acl.AllowAll()}, nil
+	}
+	if secret == "" {
+		return r.resolve(r.Store.Latest(), nil, acl.AnonymousSecret)
+	}
+	if r.Recovery != nil {
+		if own := r.Recovery(); own != "" && own.Equal(secret) {
+			return RecoveryCaller(r.NodeName, tenancy.DefaultName, r.DefaultPolicyAllow)
+		}
+	}
+	caller, err := r.resolve(r.Store.Latest(), nil, secret)
+	if r.CatchUp == nil || !errors.Is(err, acl.ErrNotFound) {
+		return caller, err
+	}
+	begun, outcome := time.Now(), "unavailable"
+	defer func() {
+		r.Metrics.Since("acl.token.catch_up", begun, telemetry.Label{Name: "outcome", Value: outcome})
+	}()
+	if err := r.CatchUp(ctx); err != nil {
+		return acl.Caller{}, err
+	}
+	caller, err = r.resolve(r.Store.Latest(), nil, secret)
+	outcome = "unknown"
+	if err == nil {
+		outcome = "found"
+	}
+	return caller, err
+}
+
+// EnsureToken ensures that Store contains the token of a secret if the token exists.
+func (r *Resolver) EnsureToken(ctx context.Context, secret logging.Secret) error {
+	if r.CatchUp == nil || secret == "" {
+		return nil
+	}
+	t, err := r.Token(r.Store.Latest(), nil, secret)
+	if err != nil || t != nil && !t.Expired(r.now()) {
+		return err
+	}
+	return r.CatchUp(ctx)
+}
+
+// Refresh returns the caller with the current permissions in tx, and adds their watch channels to ws. Callers without a
+// stored token are returned unchanged.
+func (r *Resolver) Refresh(tx *state.Tx, ws memdb.WatchSet, caller acl.Caller) (acl.Caller, error) {
+	if caller.Token == nil {
+		return caller, nil
+	}
+	now, err := r.resolve(tx, ws, caller.Token.SecretID)
+	now.PermissionChecked = caller.PermissionChecked
+	return now, err
+}
+
+// Watch adds the watch channels of the caller's permissions in tx to ws.
+func (r *Resolver) Watch(tx *state.Tx, ws memdb.WatchSet, caller acl.Caller) error {
+	if caller.Token == nil {
+		return nil
+	}
+	if _, err := tx.Token(ws, caller.Token.Scope, caller.Token.AccessorID); err != nil {
+		return err
+	}
+	return tx.WatchPermissions(ws)
+}
+
+func (r *Resolver) resolve(tx *state.Tx, ws memdb.WatchSet, secret logging.Secret) (acl.Caller, error) {
+	caller, err := r.caller(tx, ws, secret)
+	if caller.Uses != nil {
+		caller.Uses.At(time.Now())
+	}
+	return caller, err
+}
+
+func (r *Resolver) caller(tx *state.Tx, ws memdb.WatchSet, secret logging.Secret) (acl.Caller, error) {
+	r.init()
+	c, known := r.tokens.Get(secret)
+	if known && ws == nil && c.isCurrent(tx, r.now()) {
+		r.hits.Add(1)
+		return c.caller, nil
+	}
+	t, err := r.Token(tx, ws, secret)
+	if err != nil {
+		return acl.Caller{}, err
+	}
+	if t == nil || t.Expired(r.now()) {
+		return r.unknownSecret(tx, secret)
+	}
+	rights := tx.LastIndex(rightsTables...)
+	if ws != nil {
+		if err := tx.WatchPermissions(ws); err != nil {
+			return acl.Caller{}, err
+		}
+	}
+	if known && c.caller.Token == t && c.rights == rights {
+		r.hits.Add(1)
+		if c.stateVersion = tx.Version(); c.stateVersion != 0 {
+			r.tokens.Put(t.SecretID, c)
+		}
+		return c.caller, nil
+	}
+	r.misses.Add(1)
+	if deleted, err := namespaceDeleted(tx, t); err != nil || deleted {
+		if err != nil {
+			return acl.Caller{}, err
+		}
+		return r.unknownSecret(tx, secret)
+	}
+	a, content, err := r.authorizer(tx, t, &c)
+	if err != nil {
+		return acl.Caller{}, err
+	}
+	uses := c.caller.Uses
+	if uses == nil {
+		uses = &acl.Uses{}
+	}
+	c = resolved{
+		caller:  acl.Caller{AccessorID: t.AccessorID, Token: t, Authorizer: a, Uses: uses},
+		content: content, rights: rights, stateVersion: tx.Version(),
+	}
+	r.tokens.Put(t.SecretID, c)
+	return c.caller, nil
+}
+
+// Uses returns the recorded uses of a token on this server since a time.
+func (r *Resolver) Uses(t *acl.Token, since time.Time) []acl.Use {
+	r.init()
+	if c, known := r.tokens.Get(t.SecretID); known && c.caller.Uses != nil {
+		return c.caller.Uses.Since(since, time.Now()) // times were recorded by this clock
+	}
+	return nil
+}
+
+// Token returns the token of a secret in tx, or nil; the token may have expired. For a cached secret the lookup uses
+// the accessor, which is cheaper.
+func (r *Resolver) Token(tx *state.Tx, ws memdb.WatchSet, secret logging.Secret) (*acl.Token, error) {
+	r.init()
+	if c, ok := r.tokens.Get(secret); ok {
+		if ws == nil && c.isCurrent(tx, r.now()) {
+			return c.caller.Token, nil
+		}
+		t, err := tx.Token(ws, c.caller.Token.Scope, c.caller.Token.AccessorID)
+		if err != nil || t != nil && t.SecretID.Equal(secret) {
+			return t, err
+		}
+	}
+	return tx.TokenBySecret(ws, secret)
+}
+
+// namespaceDeleted reports whether the namespace of t is marked for deletion, which invalidates t.
+func namespaceDeleted(tx *state.Tx, t *acl.Token) (bool, error) {
+	n, err := tx.Namespace(nil, t.Partition, t.Namespace)
+	return n != nil && n.DeletedAt != nil, err
+}
+
+// unknownSecret returns the result for a secret without a token. The anonymous token is allowed to be missing until the
+// leader has created it.
+func (r *Resolver) unknownSecret(tx *state.Tx, secret logging.Secret) (acl.Caller, error) {
+	if secret == acl.AnonymousSecret {
+		a := acl.Compile(nil, nil, acl.Defaults{Allow: r.DefaultPolicyAllow})
+		a.Key = r.authorizerKey((&rights{}).key())
+		return acl.Caller{AccessorID: acl.AnonymousAccessor, Authorizer: a}, nil
+	}
+	if _, done := tx.Bootstrap(); !done {
+		return acl.Caller{}, errNotBootstrapped
+	}
+	return acl.Caller{}, acl.ErrNotFound
+}
+
+// RecoveryCaller returns the caller for the recovery token of an agent. node and partition are the agent's,
+// defaultAllow is the default policy.
+func RecoveryCaller(node, partition string, defaultAllow bool) (acl.Caller, error) {
+	rules, err := acl.AgentRecoveryRules(node)
+	if err != nil {
+		return acl.Caller{}, err
+	}
+	own := []acl.Grant{{Rules: rules, Scope: tenancy.Scope{Partition: partition, Namespace: tenancy.DefaultName}}}
+	return acl.Caller{
+		AccessorID: "agent-recovery:" + node,
+		Authorizer: acl.Compile(own, nil, acl.Defaults{Allow: defaultAllow}),
+	}, nil
+}
+
+func (r *Resolver) now() time.Time {
+	if r.Now == nil {
+		return time.Now()
+	}
+	return r.Now()
+}

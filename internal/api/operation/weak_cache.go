@@ -1,0 +1,38 @@
+package operation
+
+import (
+	"sync"
+	"weak"
+)
+
+// maxSharedValues bounds the number of values in a WeakCache.
+const maxSharedValues = 4096
+
+// WeakCache is a cache with weak pointers: values derived from the state are cached as long as a caller uses them. When a
+// change wakes thousands of blocking queries, their common result is computed once. Keys must contain every input of
+// the value; values are read-only. The zero value is empty.
+type WeakCache[K comparable, V any] struct {
+	once   sync.Once
+	values *Cache[K, weak.Pointer[V]]
+}
+
+// Get returns the value of k, calling make if the value is not cached.
+func (s *WeakCache[K, V]) Get(k K, make func() (*V, error)) (*V, error) {
+	return s.Refresh(k, func(*V) bool { return true }, func(*V) (*V, error) { return make() })
+}
+
+// Refresh is Get for values that become invalid. make gets the invalid value, or nil if the value is not cached.
+func (s *WeakCache[K, V]) Refresh(k K, valid func(*V) bool, make func(old *V) (*V, error)) (*V, error) {
+	s.once.Do(func() { s.values = NewCache[K, weak.Pointer[V]](maxSharedValues) })
+	var old *V
+	if kept, ok := s.values.Get(k); ok {
+		if old = kept.Value(); old != nil && valid(old) {
+			return old, nil
+		}
+	}
+	v, err := make(old)
+	if err == nil {
+		s.values.Put(k, weak.Make(v))
+	}
+	return v, err
+}

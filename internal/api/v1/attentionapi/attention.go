@@ -1,0 +1,159 @@
+// Package attentionapi lists the problems of a cluster that an operator should solve, with a solution for each.
+package attentionapi
+
+import (
+	"context"
+	"time"
+
+	"github.com/hashicorp/go-memdb"
+
+	"github.com/lictor/lictor/internal/api/httpserver"
+	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/cluster/autopilot"
+	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// Severity is the severity of a problem.
+type Severity string
+
+// Severities.
+const (
+	Warning Severity = "warning" // a problem may follow
+	Failure Severity = "error"   // there is a problem
+)
+
+// Item is a problem. The texts never contain secrets.
+type Item struct {
+	Severity Severity
+	What     string
+	Remedy   string
+	Command  string `json:",omitempty"` // solves or explains the problem
+	About    string `json:",omitempty"` // kind of the affected object: service, node, login, token or entry
+	Name     string `json:",omitempty"` // of the affected object, or the ID of a login
+	tenancy.Scope
+	Times int       `json:",omitempty"` // number of occurrences; 0 for a single one
+	Last  time.Time `json:",omitzero"`  // time of the last occurrence
+}
+
+// Concern lists the problems of a kind.
+type Concern struct {
+	Kind  string
+	Count int    // of all problems
+	Items []Item // the first problems
+	Needs string `json:",omitempty"` // missing permission of the caller for this list
+}
+
+// Kinds of problems, in the order of the response.
+const (
+	Logins       = "logins"
+	Servers      = "servers"
+	Certificates = "certificates"
+	Proxies      = "proxies"
+	Checks       = "checks"
+	Peerings     = "peerings"
+	Tokens       = "tokens"
+	Versions     = "versions"
+	Settings     = "settings"
+)
+
+// maxItems is the maximum number of items per kind.
+const maxItems = 50
+
+// add counts an item, and appends it below the maximum number.
+func (c *Concern) add(i Item) {
+	if c.Count++; len(c.Items) < maxItems {
+		c.Items = append(c.Items, i)
+	}
+}
+
+// DeniedLogin is a denied login.
+type DeniedLogin struct {
+	ID, AuthMethod, Principal, Reason, Change string
+	Command                                   string // command for Change; may be empty
+	tenancy.Scope
+	Time     time.Time
+	Accepted func(context.Context) bool // reports whether the current binding rules would accept the login; nil for no
+}
+
+// ExpiringCertificate is a certificate of this server, with its purpose.
+type ExpiringCertificate struct {
+	What string
+	Ends time.Time
+}
+
+// API serves the list of problems. All fields are required, and refer to this server, which is the leader.
+type API struct {
+	*operation.Backend
+	DeniedLogins   func(caller acl.Caller, s tenancy.Scope) []DeniedLogin // denied logins of the last hour that the caller may read, the newest first
+	AutopilotState func() (autopilot.State, bool)
+	Certificates   func() []ExpiringCertificate
+	Versions       func() map[string][]string // names of all agents, by version
+	CanRead        func(caller acl.Caller, e *configentry.Entry) bool
+
+	AcceptsPlaintext func() bool // whether the server port accepts plaintext
+}
+
+// Subject returns the route.
+func (a *API) Subject() httpserver.Subject {
+	return httpserver.Subject{Routes: []httpserver.Route{
+		httpserver.Get("/v1/operator/attention", httpserver.OnLeader, "token: tells of each kind what the token may see", "operator.attention", a.attention, httpserver.NoNamespace),
+		httpserver.Get("/v1/operator/expirations", httpserver.OnLeader, "token: lists what the token may read, and names missing permissions", "operator.expirations", a.expirations, httpserver.NoNamespace),
+	}}
+}
+
+// attention handles GET /v1/operator/attention.
+func (a *API) attention(r *httpserver.Request) (any, error) {
+	return r.Answer(a.Attention(r.Context(), r.Caller, r.Scope.Partition, r.Read))
+}
+
+// request is the state of a request.
+type request struct {
+	*API
+	tx     *state.Tx
+	ws     memdb.WatchSet
+	caller acl.Caller
+	scope  tenancy.Scope // all namespaces of the partition
+	now    time.Time
+	ctx    context.Context //nolint:containedctx // of the one request that a look is for
+
+	failing []criticalCheck
+}
+
+// Attention returns the problems of a partition that the caller may read. Kinds without problems have a count of 0.
+func (a *API) Attention(ctx context.Context, caller acl.Caller, partition string, r operation.Read) ([]*Concern, operation.Meta, error) {
+	var out []*Concern
+	meta, err := a.Block(ctx, caller, r, func(caller acl.Caller, tx *state.Tx, ws memdb.WatchSet) (uint64, error) {
+		l := &request{ctx: ctx, API: a, tx: tx, ws: ws, caller: caller, scope: tenancy.Scope{Partition: partition, Namespace: tenancy.Wildcard}, now: a.Time()}
+		if err := l.findFailing(); err != nil {
+			return 0, err
+		}
+		out = nil
+		for _, kind := range []struct {
+			name string
+			find func(*Concern) error
+		}{
+			{Logins, l.logins}, {Servers, l.servers}, {Certificates, l.certificates}, {Proxies, l.proxies}, {Checks, l.checks}, {Peerings, l.peerings},
+			{Tokens, l.tokens}, {Versions, l.versions}, {Settings, l.settings},
+		} {
+			c := &Concern{Kind: kind.name, Items: []Item{}}
+			if err := kind.find(c); err != nil {
+				return 0, err
+			}
+			out = append(out, c)
+		}
+		return tx.LastIndex(state.TableChecks, state.TableConfigEntries, state.TableCARoots, state.TablePeerings), nil
+	})
+	return out, meta, err
+}
+
+// hasPermission reports whether the caller has a permission, and otherwise stores the missing permission in c.
+func (l *request) hasPermission(c *Concern, s tenancy.Scope, p acl.Permission) bool {
+	if l.caller.Allowed(s, p, "") {
+		return true
+	}
+	c.Needs = p.String()
+	return false
+}

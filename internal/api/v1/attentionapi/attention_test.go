@@ -1,0 +1,219 @@
+package attentionapi_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lictor/lictor/internal/api/apitest"
+	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/api/v1/attentionapi"
+	"github.com/lictor/lictor/internal/cluster/autopilot"
+	"github.com/lictor/lictor/internal/cluster/fsm"
+	"github.com/lictor/lictor/internal/lib/shellquote/shelltest"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/peering"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// healthyAPI returns the API of a cluster without problems.
+func healthyAPI(w *apitest.World) *attentionapi.API {
+	return &attentionapi.API{
+		Backend: w.Backend, DeniedLogins: func(acl.Caller, tenancy.Scope) []attentionapi.DeniedLogin { return nil },
+		AutopilotState: func() (autopilot.State, bool) { return servers(true, true, true), true },
+		Certificates: func() []attentionapi.ExpiringCertificate {
+			return []attentionapi.ExpiringCertificate{{What: "of HTTPS", Ends: w.Clock.Add(365 * 24 * time.Hour)}}
+		},
+		Versions: func() map[string][]string { return map[string][]string{"1.22.0": {"a", "b", "c"}} },
+		CanRead:  func(acl.Caller, *configentry.Entry) bool { return true },
+
+		AcceptsPlaintext: func() bool { return false },
+	}
+}
+
+func servers(voters ...bool) autopilot.State {
+	var s autopilot.State
+	for i, voter := range voters {
+		s.Servers = append(s.Servers, autopilot.Server{Member: autopilot.Member{Name: fmt.Sprint("s", i+1)}, Voter: voter, Peer: true, Healthy: true})
+	}
+	return s
+}
+
+func TestAttention_Kinds(t *testing.T) {
+	peer := func(state peering.State) func(*apitest.World, *attentionapi.API) {
+		return func(w *apitest.World, _ *attentionapi.API) {
+			w.Propose(fsm.PeeringSet{Peering: peering.Peering{ID: "1", Name: "dc2", State: state, Scope: tenancy.Default}})
+			w.Propose(fsm.PeeringSet{Peering: peering.Peering{ID: "2", Name: "dc3", State: peering.Active, Scope: tenancy.Default}})
+		}
+	}
+	check := func(service string, kind catalog.Kind) func(*apitest.World, *attentionapi.API) {
+		return func(w *apitest.World, _ *attentionapi.API) {
+			i := &catalog.Instance{Service: catalog.Service{ID: service, Service: service, Kind: kind, Scope: tenancy.Default}}
+			i.Proxy.DestinationServiceName = "web"
+			w.Propose(fsm.Register{Node: catalog.Node{Node: "n1", Scope: tenancy.Default}, Instance: i, Checks: []catalog.Check{
+				{CheckID: "c", Name: "alive", ServiceID: service, Status: catalog.Critical, Output: "refused\nby peer", Scope: tenancy.Default},
+			}})
+		}
+	}
+	for _, c := range []struct {
+		name   string
+		change func(*apitest.World, *attentionapi.API)
+		want   string // kind, severity and fields of the item; "" for none
+	}{
+		{"nothing", func(*apitest.World, *attentionapi.API) {}, ""},
+		{"a login that is refused again and again", func(w *apitest.World, a *attentionapi.API) {
+			a.DeniedLogins = func(acl.Caller, tenancy.Scope) []attentionapi.DeniedLogin {
+				one := attentionapi.DeniedLogin{ID: "id2", AuthMethod: "ecs", Principal: "role/web", Reason: "no rule", Change: "make one"}
+				return []attentionapi.DeniedLogin{one, one}
+			}
+		}, "logins error role/web was refused by ecs: no rule → make one: consul acl auth-method explain -login-id id2"},
+		{"a login that rules accept by now", func(_ *apitest.World, a *attentionapi.API) {
+			a.DeniedLogins = func(acl.Caller, tenancy.Scope) []attentionapi.DeniedLogin {
+				one := attentionapi.DeniedLogin{ID: "id2", AuthMethod: "ecs", Principal: "role/web", Reason: "no rule", Accepted: func(context.Context) bool { return true }}
+				return []attentionapi.DeniedLogin{one, one}
+			}
+		}, ""},
+		{"a login that AWS refuses", func(w *apitest.World, a *attentionapi.API) {
+			a.DeniedLogins = func(acl.Caller, tenancy.Scope) []attentionapi.DeniedLogin {
+				return []attentionapi.DeniedLogin{{ID: "id2", AuthMethod: "ecs", Reason: "received error code 403: <ErrorResponse><Error><Code>AccessDenied</Code>\n<Message>not authorized</Message></Error></ErrorResponse>"}}
+			}
+		}, "logins error A login with an unknown identity was refused by ecs: received error code 403: not authorized → "},
+		{"a server without a vote", func(_ *apitest.World, a *attentionapi.API) {
+			a.AutopilotState = func() (autopilot.State, bool) { return servers(true, true, false), true }
+		}, "servers warning Server s3 has no vote"},
+		{"no server may fail", func(_ *apitest.World, a *attentionapi.API) {
+			a.AutopilotState = func() (autopilot.State, bool) { return servers(true, true), true }
+		}, "servers warning None of 2 servers may fail"},
+		{"a server port in the clear", func(_ *apitest.World, a *attentionapi.API) {
+			a.AcceptsPlaintext = func() bool { return true }
+		}, "certificates warning This server's port for agents accepts plaintext"},
+		{"a certificate that ends", func(w *apitest.World, a *attentionapi.API) {
+			a.Certificates = func() []attentionapi.ExpiringCertificate {
+				return []attentionapi.ExpiringCertificate{{What: "of HTTPS", Ends: w.Clock.Add(time.Hour)}}
+			}
+		}, "certificates warning This server's certificate of HTTPS ends at "},
+		{"a certificate that has ended", func(w *apitest.World, a *attentionapi.API) {
+			a.Certificates = func() []attentionapi.ExpiringCertificate {
+				return []attentionapi.ExpiringCertificate{{What: "of HTTPS", Ends: w.Clock.Add(-time.Hour)}}
+			}
+		}, "certificates error This server's certificate of HTTPS has ended at "},
+		{"a critical service", check("web", ""), `checks error web on n1 is critical by "alive": refused → `},
+		{"a proxy that does not work", check("web-proxy", catalog.KindConnectProxy), "proxies error The proxy of web on n1 does not work: refused → "},
+		{"a peer that does not answer", peer(peering.Failing), "peerings error Peer dc2 does not answer, so its services are critical → see whether"},
+		{"a peer that is gone", peer(peering.Terminated), "peerings error Peer dc2 has deleted the connection, so its services are gone → delete the peering here too"},
+		{"a token that ends", func(w *apitest.World, _ *attentionapi.API) {
+			ends := w.Clock.Add(48 * time.Hour)
+			w.Token(tenancy.Default, acl.Token{Description: "CI", ExpirationTime: &ends})
+		}, "tokens warning Token "},
+		{"releases that differ", func(_ *apitest.World, a *attentionapi.API) {
+			a.Versions = func() map[string][]string { return map[string][]string{"1.22.0": {"a", "b"}, "1.21.0": {"c"}} }
+		}, "versions warning 1 of the agents run 1.21.0, most run 1.22.0: c"},
+		{"a setting without effect", func(w *apitest.World, _ *attentionapi.API) {
+			entry := configentry.Entry{Kind: configentry.KindServiceDefaults, Name: "web", Scope: tenancy.Default, ServiceDefaults: &configentry.ServiceDefaults{Expose: configentry.Expose{Checks: true}}}
+			w.Propose(fsm.ConfigEntrySet{Entry: entry})
+		}, "settings warning service-defaults/web: Expose.Checks has no effect"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := apitest.NewWorld(t)
+			a := healthyAPI(w)
+			c.change(w, a)
+			all, _, err := a.Attention(apitest.Ctx, w.Root, tenancy.DefaultName, operation.Read{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			got := ""
+			for _, concern := range all {
+				if concern.Count != len(concern.Items) || concern.Needs != "" {
+					t.Errorf("%+v", concern)
+				}
+				for _, i := range concern.Items {
+					got += fmt.Sprintf("%s %s %s → %s: %s\n", concern.Kind, i.Severity, i.What, i.Remedy, i.Command)
+				}
+			}
+			if !strings.HasPrefix(got, c.want) || (c.want == "") != (got == "") || strings.Count(got, "\n") > 1 {
+				t.Errorf("got %s, want %s", got, c.want)
+			}
+		})
+	}
+}
+
+func TestAttention_CommandsQuoteNames(t *testing.T) {
+	for _, name := range shelltest.Names {
+		w := apitest.NewWorld(t)
+		entry := configentry.Entry{Kind: configentry.KindServiceDefaults, Name: name, Scope: tenancy.Default, ServiceDefaults: &configentry.ServiceDefaults{Expose: configentry.Expose{Checks: true}}}
+		w.Propose(fsm.ConfigEntrySet{Entry: entry})
+		all, _, err := healthyAPI(w).Attention(apitest.Ctx, w.Root, tenancy.DefaultName, operation.Read{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		found := 0
+		for _, concern := range all {
+			for _, i := range concern.Items {
+				found++
+				if got, want := shelltest.Arguments(t, i.Command), []string{"config", "read", "-kind", "service-defaults", "-name", name}; !slices.Equal(got, want) {
+					t.Errorf("%s has the arguments %q, want %q", i.Command, got, want)
+				}
+			}
+		}
+		if found != 1 {
+			t.Errorf("%q: %d items", name, found)
+		}
+	}
+}
+
+func TestAttention_MissingPermission(t *testing.T) {
+	w := apitest.NewWorld(t)
+	all, _, err := healthyAPI(w).Attention(apitest.Ctx, w.Caller(tenancy.Default, `key "a" { policy = "read" }`), tenancy.DefaultName, operation.Read{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	needs := ""
+	for _, c := range all {
+		needs += " " + c.Kind + "=" + c.Needs
+	}
+	if needs != " logins=acl:read servers=operator:read certificates=operator:read proxies= checks= peerings=peering:read tokens=acl:read versions=operator:read settings=" {
+		t.Error(needs)
+	}
+}
+
+// The items of a service with many instances must not displace the items of other services.
+func TestAttention_ManyInstances(t *testing.T) {
+	w := apitest.NewWorld(t)
+	for i := range 60 {
+		w.Propose(critical("checkout", fmt.Sprintf("a%02d", i)))
+	}
+	w.Propose(critical("web", "z1"))
+	w.Propose(critical("web", "z2"))
+	w.Propose(critical("", "z3"))
+	all, _, err := healthyAPI(w).Attention(apitest.Ctx, w.Root, tenancy.DefaultName, operation.Read{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range all {
+		if c.Kind != attentionapi.Checks {
+			continue
+		}
+		first := ""
+		for _, i := range c.Items[:4] {
+			first += i.Name + " "
+		}
+		if c.Count != 63 || len(c.Items) != 50 || first != "checkout web z3 checkout " {
+			t.Errorf("%d checks, %d told: %s", c.Count, len(c.Items), first)
+		}
+	}
+}
+
+func critical(service, node string) fsm.Register {
+	r := fsm.Register{Node: catalog.Node{Node: node, Scope: tenancy.Default}, Checks: []catalog.Check{
+		{CheckID: "c", Name: "alive", ServiceID: service, Status: catalog.Critical, Scope: tenancy.Default},
+	}}
+	if service != "" {
+		r.Instance = &catalog.Instance{Service: catalog.Service{ID: service, Service: service, Scope: tenancy.Default}}
+	}
+	return r
+}

@@ -1,0 +1,304 @@
+package attentionapi
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lictor/lictor/internal/lib/awsapi"
+	"github.com/lictor/lictor/internal/lib/shellquote"
+	"github.com/lictor/lictor/internal/mesh/envoyvalidate"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/peering"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// Remaining validity at which certificates and tokens are reported.
+const (
+	certificateNotice = 30 * 24 * time.Hour
+	tokenNotice       = 7 * 24 * time.Hour
+)
+
+// logins reports denied logins of the last hour. Repeated attempts are one item.
+func (l *request) logins(c *Concern) error {
+	if !l.Resolver.Enabled {
+		return nil
+	}
+	type same struct{ method, principal, reason string }
+	known := map[same]int{}
+	for _, r := range l.DeniedLogins(l.caller, l.scope) {
+		key := same{r.AuthMethod, r.Principal, r.Reason}
+		if at, again := known[key]; again {
+			if at >= 0 && at < len(c.Items) {
+				c.Items[at].Times++
+			}
+			continue
+		}
+		if c.Count < maxItems && r.Accepted != nil && r.Accepted(l.ctx) { // the rules were changed after the denial
+			known[key] = -1
+			continue
+		}
+		known[key] = c.Count
+		c.add(Item{
+			Severity: Failure, What: fmt.Sprintf("%s was refused by %s: %s", cmp.Or(r.Principal, "A login with an unknown identity"), r.AuthMethod, firstLine(awsapi.ErrorMessage(r.Reason))),
+			Remedy: cmp.Or(r.Change, "see the reason"), Command: cmp.Or(r.Command, shellquote.Command("consul", "acl", "auth-method", "explain", "-login-id", r.ID)),
+			About: "login", Name: r.ID, Scope: r.Scope, Times: 1, Last: r.Time,
+		})
+	}
+	if c.Count == 0 {
+		l.hasPermission(c, l.scope.PartitionRoot(), acl.ACLRead)
+	}
+	return nil
+}
+
+// servers reports unhealthy servers.
+func (l *request) servers(c *Concern) error {
+	if !l.hasPermission(c, tenancy.Default, acl.OperatorRead) {
+		return nil
+	}
+	s, ok := l.AutopilotState()
+	if !ok {
+		return nil // a new leader has no health data yet
+	}
+	for i := range s.Servers {
+		one := &s.Servers[i]
+		item := Item{Severity: Failure, Command: "consul operator autopilot state", About: "node", Name: one.Name, Scope: tenancy.Default}
+		switch {
+		case one.Log.Trouble != "":
+			item.What, item.Remedy = fmt.Sprintf("Server %s has a problem: %s", one.Name, one.Log.Trouble), "look at its log"
+		case !one.Healthy:
+			item.What, item.Remedy = fmt.Sprintf("Server %s is not healthy: it is %s, or behind", one.Name, one.Status), "see its log; if it will not return, remove it"
+		case !one.Voter:
+			item.Severity = Warning
+			item.What, item.Remedy = fmt.Sprintf("Server %s has no vote", one.Name), "it becomes a voter after the stabilization time"
+		default:
+			continue
+		}
+		c.add(item)
+	}
+	if len(s.Servers) > 1 && s.FailureTolerance() == 0 && c.Count == 0 {
+		c.add(Item{Severity: Warning, What: fmt.Sprintf("None of %d servers may fail", len(s.Servers)), Remedy: "run three or five servers", Scope: tenancy.Default})
+	}
+	return nil
+}
+
+// certificates reports expiring certificates: the roots of the mesh CA, which are public, and the certificates of this
+// server. A server port without TLS is part of them.
+func (l *request) certificates(c *Concern) error {
+	rootEnd, err := activeRootEnd(l.tx, l.ws)
+	if err != nil {
+		return err
+	}
+	ends := func(what, remedy, command string, at time.Time) {
+		left := at.Sub(l.now)
+		if at.IsZero() || left >= certificateNotice {
+			return
+		}
+		severity, says := Warning, "ends at "
+		if left <= 0 {
+			severity, says = Failure, "has ended at "
+		}
+		c.add(Item{Severity: severity, What: what + " " + says + at.UTC().Format(time.RFC3339), Remedy: remedy, Command: command, Scope: tenancy.Default, Last: at.UTC()})
+	}
+	ends("The root of the mesh CA", "rotate the root: docs/certificates.md", "consul connect ca set-config -config-file FILE", rootEnd)
+	if l.hasPermission(c, tenancy.Default, acl.OperatorRead) {
+		for _, e := range l.Certificates() {
+			ends("This server's certificate "+e.What, "replace the file, and reload", "consul reload", e.Ends)
+		}
+		if l.AcceptsPlaintext() {
+			c.add(Item{
+				Severity: Warning, What: "This server's port for agents accepts plaintext, and whoever reaches it can act as a server",
+				Remedy: "once all agents use TLS, set tls.internal_rpc.verify_incoming: docs/cluster.md", Scope: tenancy.Default,
+			})
+		}
+	}
+	return nil
+}
+
+// proxies reports critical checks of proxies.
+func (l *request) proxies(c *Concern) error { return l.critical(c, true) }
+
+// checks reports all other critical checks.
+func (l *request) checks(c *Concern) error { return l.critical(c, false) }
+
+// peerings reports connections to other clusters that are lost, or that the other cluster has deleted.
+func (l *request) peerings(c *Concern) error {
+	if !l.hasPermission(c, l.scope.PartitionRoot(), acl.PeeringRead) {
+		return nil
+	}
+	all, err := l.tx.Peerings(l.ws, l.scope.Partition)
+	for _, p := range all {
+		item := Item{Severity: Failure, About: "peering", Name: p.Name, Scope: p.Scope}
+		switch p.State {
+		case peering.Failing:
+			item.What, item.Remedy = fmt.Sprintf("Peer %s does not answer, so its services are critical", p.Name), "see whether the servers of the other cluster run and can be reached; it is called again until it answers"
+			item.Command = shellquote.Command("consul", "peering", "read", "-name", p.Name)
+		case peering.Terminated:
+			item.What, item.Remedy = fmt.Sprintf("Peer %s has deleted the connection, so its services are gone", p.Name), "delete the peering here too, or establish it again with a new token"
+			item.Command = shellquote.Command("consul", "peering", "delete", "-name", p.Name)
+		default:
+			continue
+		}
+		c.add(item)
+	}
+	return err
+}
+
+// criticalCheck is a critical check visible to the caller.
+type criticalCheck struct {
+	*catalog.Check
+	proxiedService string // service of the checked proxy; "" for other checks
+}
+
+func (l *request) findFailing() error {
+	all, err := l.tx.ChecksInState(l.ws, l.scope, catalog.Critical)
+	if err != nil {
+		return err
+	}
+	for _, one := range all {
+		if !l.caller.Allowed(one.Scope, acl.NodeRead, one.Node) || one.ServiceID != "" && !l.caller.Allowed(one.Scope, acl.ServiceRead, one.ServiceName) {
+			continue
+		}
+		found := criticalCheck{Check: one}
+		if one.ServiceID != "" {
+			i, err := l.tx.Instance(nil, one.Scope, one.Node, one.ServiceID)
+			if err != nil {
+				return err
+			}
+			if i != nil && i.Kind == catalog.KindConnectProxy {
+				found.proxiedService = i.Proxy.DestinationServiceName
+			}
+		}
+		l.failing = append(l.failing, found)
+	}
+	interleave(l.failing)
+	return nil
+}
+
+// interleave orders the checks so that each service and node appears once before any appears again. Otherwise a large
+// service could fill the whole list.
+func interleave(all []criticalCheck) {
+	type about struct {
+		in            tenancy.Scope
+		service, node string
+	}
+	turns, seen := map[*catalog.Check]int{}, map[about]int{}
+	for _, one := range all {
+		of := about{in: one.Scope, service: one.ServiceName}
+		if one.ServiceID == "" {
+			of.node = one.Node
+		}
+		turns[one.Check] = seen[of]
+		seen[of]++
+	}
+	slices.SortStableFunc(all, func(a, b criticalCheck) int { return turns[a.Check] - turns[b.Check] })
+}
+
+func (l *request) critical(c *Concern, proxies bool) error {
+	for _, one := range l.failing {
+		service := one.proxiedService
+		if (service != "") != proxies {
+			continue
+		}
+		item := Item{Severity: Failure, About: "node", Name: one.Node, Scope: one.Scope, Remedy: "look at what the check says, and at the log of the task"}
+		says := firstLine(one.Output)
+		switch {
+		case proxies:
+			item.About, item.Name = "service", service
+			item.What = fmt.Sprintf("The proxy of %s on %s does not work: %s", service, one.Node, says)
+			item.Remedy = "look at the log of the proxy's container"
+		case one.ServiceID != "":
+			item.About, item.Name = "service", one.ServiceName
+			item.What = fmt.Sprintf("%s on %s is critical by %q: %s", one.ServiceName, one.Node, cmp.Or(one.Name, one.CheckID), says)
+		default:
+			item.What = fmt.Sprintf("Node %s is critical by %q: %s", one.Node, cmp.Or(one.Name, one.CheckID), says)
+		}
+		c.add(item)
+	}
+	return nil
+}
+
+// firstLine returns the first line of a check's output, shortened if necessary.
+func firstLine(output string) string {
+	line, _, _ := strings.Cut(strings.TrimSpace(output), "\n")
+	if len(line) > 200 {
+		line = strings.ToValidUTF8(line[:200], "") + "…"
+	}
+	return cmp.Or(line, "no output")
+}
+
+// maxExpiring is the maximum number of checked tokens.
+const maxExpiring = 10_000
+
+// tokens reports expiring tokens, except tokens of logins, which are renewed automatically.
+func (l *request) tokens(c *Concern) error {
+	if !l.Resolver.Enabled || !l.hasPermission(c, l.scope.PartitionRoot(), acl.ACLRead) {
+		return nil
+	}
+	soon, err := l.tx.TokensExpiring(l.now.Add(tokenNotice), maxExpiring)
+	if err != nil {
+		return err
+	}
+	for _, t := range soon {
+		if t.AuthMethod != "" || t.Partition != l.scope.Partition || !l.caller.Allowed(t.Scope, acl.ACLRead, "") || t.Expired(l.now) {
+			continue
+		}
+		c.add(Item{
+			Severity: Warning, What: fmt.Sprintf("Token %s (%s) ends at %s", t.AccessorID, cmp.Or(t.Description, "no description"), t.ExpirationTime.UTC().Format(time.RFC3339)),
+			Remedy: "replace the token", Command: shellquote.Command("consul", "acl", "token", "clone", "-accessor-id", t.AccessorID),
+			About: "token", Name: t.AccessorID, Scope: t.Scope, Last: t.ExpirationTime.UTC(),
+		})
+	}
+	return nil
+}
+
+// versions reports agents with another version than most.
+func (l *request) versions(c *Concern) error {
+	if !l.hasPermission(c, tenancy.Default, acl.OperatorRead) {
+		return nil
+	}
+	all := l.Versions()
+	releases := slices.SortedFunc(maps.Keys(all), func(a, b string) int { return cmp.Or(len(all[b])-len(all[a]), cmp.Compare(a, b)) })
+	for _, release := range releases[min(1, len(releases)):] {
+		names := all[release]
+		some := strings.Join(names[:min(5, len(names))], ", ")
+		if len(names) > 5 {
+			some += ", …"
+		}
+		c.add(Item{
+			Severity: Warning, What: fmt.Sprintf("%d of the agents run %s, most run %s: %s", len(names), release, releases[0], some),
+			Remedy: "upgrade all agents to the same release: docs/upgrades.md", Command: "consul members", Scope: tenancy.Default,
+		})
+	}
+	return nil
+}
+
+// settings reports settings of config entries without effect.
+func (l *request) settings(c *Concern) error {
+	for _, kind := range configentry.Kinds() {
+		entries, err := l.tx.ConfigEntries(l.ws, kind, l.scope)
+		if err != nil {
+			return err
+		}
+		for _, e := range entries {
+			if !l.CanRead(l.caller, e) {
+				continue
+			}
+			at := Item{Command: shellquote.Command("consul", "config", "read", "-kind", string(e.Kind), "-name", e.Name), About: "entry", Name: string(e.Kind) + "/" + e.Name, Scope: e.Scope}
+			if err := envoyvalidate.Entry(e); err != nil {
+				at.Severity, at.What, at.Remedy = Failure, fmt.Sprintf("%s/%s: %v", e.Kind, e.Name, err), "correct the setting: proxies cannot apply it"
+				c.add(at)
+			}
+			for _, idle := range e.Warnings() {
+				at.Severity, at.What, at.Remedy = Warning, fmt.Sprintf("%s/%s: %s", e.Kind, e.Name, idle), "remove the setting"
+				c.add(at)
+			}
+		}
+	}
+	return nil
+}

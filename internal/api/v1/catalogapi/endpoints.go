@@ -1,0 +1,106 @@
+package catalogapi
+
+import (
+	"cmp"
+	"context"
+	"net/netip"
+	"slices"
+
+	"github.com/hashicorp/go-memdb"
+
+	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/lib/filter"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// endpointsKey identifies a cached list of endpoints.
+type endpointsKey struct {
+	content    <-chan struct{}
+	index      uint64
+	authorizer *acl.Authorizer
+	importer   string
+	scope      tenancy.Scope
+	name       string
+	subset     configentry.ResolverSubset
+	outside    bool
+}
+
+// Endpoints returns the mesh addresses of a service's instances in a subset, filtered by the caller's permissions, and
+// adds the rows read to ws. Callers with the same permissions share the result. The partition of s can be the text of an
+// upstream or a config entry, which cannot name services of peers.
+func (e *Catalog) Endpoints(caller acl.Caller, tx *state.Tx, ws memdb.WatchSet, s configentry.Service, subset configentry.ResolverSubset) (*proxycfg.Endpoints, error) {
+	if s.IsImported() {
+		return &proxycfg.Endpoints{}, nil
+	}
+	return e.endpointsOf(ws, subset, &view{Find: &Find{Scope: s.Scope, Name: s.Name, Connect: true, Passing: subset.OnlyPassing}, caller: caller, tx: tx, subset: true})
+}
+
+// DirectEndpoints is Endpoints for where the service itself listens, outside the mesh. An address may be the name of a host.
+func (e *Catalog) DirectEndpoints(caller acl.Caller, tx *state.Tx, ws memdb.WatchSet, s configentry.Service) (*proxycfg.Endpoints, error) {
+	return e.endpointsOf(ws, configentry.ResolverSubset{}, &view{Find: &Find{Scope: s.Scope, Name: s.Name}, caller: caller, tx: tx})
+}
+
+func (e *Catalog) endpointsOf(ws memdb.WatchSet, subset configentry.ResolverSubset, v *view) (*proxycfg.Endpoints, error) {
+	v.filter, _ = filter.NewSearch(context.Background(), subset.Filter, catalog.ServiceHealth{}, false) // the error comes with the first instance
+	index, err := v.watchInstances(ws)
+	if err != nil {
+		return nil, err
+	}
+	k := endpointsKey{v.tx.RestoredCh(), index, v.caller.Authorizer, v.importingPartition(), v.Scope, tenancy.Fold(v.Name), subset, !v.Connect}
+	return e.endpoints.Get(k, func() (*proxycfg.Endpoints, error) {
+		found := &HealthAnswer{}
+		if err := found.find(v); err != nil {
+			return nil, err
+		}
+		return &proxycfg.Endpoints{List: endpointList(found.Rows), Index: index, Hidden: v.hidden}, nil
+	})
+}
+
+// endpointList returns where instances are, always in the same order.
+func endpointList(found []catalog.ServiceHealth) []proxycfg.Endpoint {
+	out := make([]proxycfg.Endpoint, 0, len(found))
+	for _, e := range found {
+		p := proxycfg.Endpoint{Address: cmp.Or(e.Service.Address, e.Node.Address), Port: e.Service.Port, Weight: e.Service.Weights.Passing, Locality: e.Locality()}
+		switch catalog.WorstStatus(e.Checks) {
+		case catalog.Passing:
+			p.Healthy = true
+		case catalog.Warning:
+			p.Healthy, p.Weight = true, e.Service.Weights.Warning
+		}
+		p.Own = serviceAddresses(&e)
+		if t := e.Service.Proxy.TransparentProxy; t != nil && t.DialedDirectly {
+			p.Dialed = p.Own
+		}
+		out = append(out, p)
+	}
+	slices.SortFunc(out, func(a, b proxycfg.Endpoint) int {
+		return cmp.Or(cmp.Compare(a.Address, b.Address), cmp.Compare(a.Port, b.Port), cmp.Compare(a.Weight, b.Weight))
+	})
+	return out
+}
+
+// serviceAddresses returns the addresses of a sidecar's service, as in DNS responses.
+func serviceAddresses(e *catalog.ServiceHealth) (out []netip.AddrPort) {
+	if e.Service.Kind != catalog.KindConnectProxy || e.Service.Proxy.LocalServicePort == 0 {
+		return nil
+	}
+	all := []string{cmp.Or(e.Service.Address, e.Node.Address)}
+	for _, tag := range catalog.LANTags {
+		if e.Service.Address != "" {
+			all = append(all, e.Service.TaggedAddresses[tag].Address)
+		} else {
+			all = append(all, e.Node.TaggedAddresses[tag])
+		}
+	}
+	for _, text := range all {
+		ip, err := netip.ParseAddr(text)
+		if at := netip.AddrPortFrom(ip.Unmap(), uint16(e.Service.Proxy.LocalServicePort)); err == nil && ip.Zone() == "" && !slices.Contains(out, at) {
+			out = append(out, at)
+		}
+	}
+	return out
+}

@@ -1,0 +1,6 @@
+package catalogapi
+
+// Internals for the tests in package discovery_test.
+var ErrUnfinished = errUnfinished
+var JoinKey = joinKey
+var RoundTrip = roundTrip

@@ -1,0 +1,133 @@
+package catalogapi
+
+import (
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/lictor/lictor/internal/api/httpserver"
+	"github.com/lictor/lictor/internal/lib/jsonappend"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// BenchmarkDecodeJSON decodes a registration.
+func BenchmarkDecodeJSON(b *testing.B) {
+	body := []byte(`{"Node":"node-1","Address":"10.0.0.1","NodeMeta":{"rack":"r1"},"Service":{"ID":"svc-1-1","Service":"svc-1","Port":8080,` +
+		`"Tags":["v1","primary"],"Meta":{"version":"1"}},"Check":{"CheckID":"svc-1-1","Name":"alive","ServiceID":"svc-1-1","Status":"passing","Output":"ok"}}`)
+	b.ReportAllocs()
+	for b.Loop() {
+		var v registerBody
+		if err := httpserver.DecodeJSON("x", body, &v); err != nil {
+			b.Fatal(err)
+		}
+	}
+}
+
+// The hand-written encoding has the same fields and values as encoding/json.
+func TestJSON_EqualsEncodingJSON(t *testing.T) {
+	var n catalog.Node
+	var s catalog.Service
+	var c catalog.Check
+	fillAll(reflect.ValueOf(&n).Elem(), 1)
+	fillAll(reflect.ValueOf(&s).Elem(), 1)
+	fillAll(reflect.ValueOf(&c).Elem(), 1)
+	own, err := healthList{{Node: &n, Service: &s, Checks: []*catalog.Check{&c}}}.AppendJSON(nil, httpserver.NoFlush)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []struct{ Node, Service, Checks any }
+	if err := json.Unmarshal(own, &got); err != nil {
+		t.Fatal(err)
+	}
+	asMap := func(v any) map[string]any {
+		text, err := json.Marshal(v)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var m map[string]any
+		if err := json.Unmarshal(text, &m); err != nil {
+			t.Fatal(err)
+		}
+		return m
+	}
+	node, service, one := asMap(n), asMap(s), asMap(c)
+	delete(node, "Namespace")
+	service["PeerName"] = ""
+	definition := one["Definition"].(map[string]any)
+	for _, key := range []string{"Interval", "Timeout", "DeregisterCriticalServiceAfter"} {
+		definition[key] = time.Duration(definition[key].(float64)).String()
+	}
+	for _, pair := range [][2]any{{got[0].Node, node}, {got[0].Service, service}, {got[0].Checks, []any{one}}} {
+		if !reflect.DeepEqual(pair[0], pair[1]) {
+			t.Errorf("got  %v\nwant %v", pair[0], pair[1])
+		}
+	}
+	for _, text := range []string{"", "plain", `q"uo\te`, "<&>", "tab\t", "ü", "\u2028", "\xff", "\x7f"} {
+		want, _ := json.Marshal(text)
+		if got := string(jsonappend.String(nil, text)); got != string(want) && text != "\x7f" {
+			t.Errorf("%q is %s, want %s", text, got, want)
+		}
+	}
+}
+
+// BenchmarkHealthEncoding compares with encoding/json.
+func BenchmarkHealthEncoding(b *testing.B) {
+	row := catalog.ServiceHealth{
+		Node:    &catalog.Node{Node: "n1", Address: "10.0.0.1", Datacenter: "dc1", TaggedAddresses: map[string]string{"lan": "10.0.0.1", "wan": "10.0.0.1"}, Scope: tenancy.Default},
+		Service: &catalog.Service{ID: "web", Service: "web", Tags: []string{"v1"}, Port: 80, Scope: tenancy.Default},
+		Checks:  []*catalog.Check{{Node: "n1", CheckID: "serfHealth", Status: "passing", Scope: tenancy.Default}, {Node: "n1", CheckID: "web", Status: "passing", Scope: tenancy.Default}},
+	}
+	list := slices.Repeat([]catalog.ServiceHealth{row}, 10)
+	b.Run("own", func(b *testing.B) {
+		b.ReportAllocs()
+		var buffer []byte
+		for b.Loop() {
+			buffer, _ = healthList(list).AppendJSON(buffer[:0], httpserver.NoFlush)
+		}
+	})
+	b.Run("encoding/json", func(b *testing.B) {
+		b.ReportAllocs()
+		for b.Loop() {
+			_, _ = json.Marshal(list)
+		}
+	})
+}
+
+// fillAll sets every field to something with special characters.
+func fillAll(v reflect.Value, n int) {
+	switch v.Kind() {
+	case reflect.Pointer:
+		v.Set(reflect.New(v.Type().Elem()))
+		fillAll(v.Elem(), n)
+	case reflect.Struct:
+		for i := range v.NumField() {
+			fillAll(v.Field(i), n+i)
+		}
+	case reflect.Slice:
+		v.Set(reflect.MakeSlice(v.Type(), 2, 2))
+		fillAll(v.Index(0), n)
+		fillAll(v.Index(1), n+1)
+	case reflect.Map:
+		v.Set(reflect.MakeMap(v.Type()))
+		for i := range 12 {
+			key, value := reflect.New(v.Type().Key()).Elem(), reflect.New(v.Type().Elem()).Elem()
+			fillAll(key, n+i)
+			fillAll(value, n+i)
+			v.SetMapIndex(key, value)
+		}
+	case reflect.Interface:
+		v.Set(reflect.ValueOf("any"))
+	case reflect.String:
+		v.SetString(fmt.Sprint("<ü> & \"", n))
+	case reflect.Bool:
+		v.SetBool(true)
+	case reflect.Int, reflect.Int64:
+		v.SetInt(int64(n))
+	case reflect.Uint64:
+		v.SetUint(uint64(n))
+	}
+}

@@ -1,0 +1,187 @@
+package configapi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/hashicorp/go-memdb"
+
+	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/cluster/fsm"
+	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/lib/filter"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// ConfigEntries are the operations on config entries. The permission depends on the kind: service or intention on the
+// entry's name, or mesh.
+type ConfigEntries struct{ *operation.Backend }
+
+// ConfigEntryRead selects an entry, or without a name all entries of a kind. Only for intentions the namespace may be
+// "*": for the entry of all namespaces, and for lists.
+type ConfigEntryRead struct {
+	tenancy.Scope
+	Kind   configentry.Kind
+	Name   string
+	Filter string // filter expression for a list
+	operation.Read
+}
+
+// mayEntry reports whether the caller may read or write an entry; lacks is the missing permission, if any.
+func mayEntry(caller acl.Caller, k configentry.Kind, s tenancy.Scope, name string, access acl.Access) error {
+	s = k.ScopeFor(s)
+	p := acl.Permission{Access: access}
+	switch needs := k.Needs(); {
+	case needs == configentry.NeedsService, needs == configentry.NeedsGateway && access == acl.Read:
+		p.Resource = acl.Service
+	case needs == configentry.NeedsIntentions:
+		p.Resource = acl.Intention
+	default:
+		p.Resource, name = acl.Mesh, ""
+		if access == acl.Read && needs == configentry.NeedsMesh {
+			caller.SkipCheck() // every service of the mesh depends on these entries
+			return nil
+		}
+	}
+	return caller.Require(s, p, name)
+}
+
+// Reads reports whether the caller may read an entry.
+func Reads(caller acl.Caller, e *configentry.Entry) bool {
+	return mayEntry(caller, e.Kind, e.Scope, e.Name, acl.Read) == nil
+}
+
+// Get returns an entry, nil if it does not exist.
+func (e *ConfigEntries) Get(ctx context.Context, caller acl.Caller, req ConfigEntryRead) (*configentry.Entry, operation.Meta, error) {
+	var out *configentry.Entry
+	meta, err := e.Block(ctx, caller, req.Read, func(caller acl.Caller, tx *state.Tx, ws memdb.WatchSet) (index uint64, err error) {
+		if err := mayEntry(caller, req.Kind, req.Scope, req.Name, acl.Read); err != nil {
+			return 0, err
+		}
+		if out, index, err = tx.ConfigEntry(ws, req.Kind, req.Scope, req.Name); err != nil {
+			return 0, err
+		}
+		shown := viewFor(caller, tx, ws)
+		out, err = shown.entry(out)
+		return max(index, shown.index), err
+	})
+	return out, meta, err
+}
+
+// List returns the entries of a kind that the caller may read, by name.
+func (e *ConfigEntries) List(ctx context.Context, caller acl.Caller, req ConfigEntryRead) ([]*configentry.Entry, operation.Meta, error) {
+	expression, err := filter.NewSearch(ctx, req.Filter, (&configentry.Entry{Kind: req.Kind}).View(), caller.Authorizer.AnyIn(req.Scope))
+	if err != nil {
+		return nil, operation.Meta{}, err
+	}
+	var out []*configentry.Entry
+	hidden := false
+	meta, err := e.Block(ctx, caller, req.Read, func(caller acl.Caller, tx *state.Tx, ws memdb.WatchSet) (uint64, error) {
+		rows, err := tx.ConfigEntries(ws, req.Kind, req.Scope)
+		caller.SkipCheck() // an empty list needs no permission
+		out = make([]*configentry.Entry, 0, len(rows))
+		hidden = false
+		view := viewFor(caller, tx, ws)
+		for _, row := range rows {
+			if mayEntry(caller, row.Kind, row.Scope, row.Name, acl.Read) != nil {
+				hidden = true
+				continue
+			}
+			if row, err = view.entry(row); err != nil {
+				return 0, err
+			}
+			shown := *row
+			if expression.All() || expression.Match(shown.View()) {
+				out = append(out, row)
+			}
+		}
+		return tx.LastIndex(state.TableConfigEntries, state.TableNamespaces), cmp.Or(err, expression.Err())
+	})
+	meta.FilteredByACLs = hidden && !caller.Anonymous()
+	return out, meta, err
+}
+
+// Set creates or replaces an entry, and normalizes it. With cas, Set only writes if the stored entry has this
+// ModifyIndex, 0 if there is none, and reports whether it did.
+func (e *ConfigEntries) Set(ctx context.Context, caller acl.Caller, entry configentry.Entry, cas *uint64) (done bool, err error) {
+	if err := mayEntry(caller, entry.Kind, entry.Scope, entry.Name, acl.Write); err != nil {
+		return false, err
+	}
+	if err := entry.CheckPatternCost(); err != nil {
+		return false, err
+	}
+	if err := entry.Normalize(); err != nil {
+		return false, err
+	}
+	for _, r := range entry.LinkedEntries() { // a certificate's key or a gateway's requests may belong to another partition
+		if at := r.Of(entry.Scope).Scope; at.Partition != entry.Partition {
+			if err := caller.Require(at, acl.MeshWrite, ""); err != nil {
+				return false, err
+			}
+		}
+	}
+	cmd := fsm.ConfigEntrySet{Entry: entry, Compare: cas != nil}
+	if cas != nil {
+		cmd.IfIndex = *cas
+	}
+	return e.casResult(e.Raft.Propose(ctx, cmd))
+}
+
+// Delete removes an entry. With cas, it does so only if the entry has this ModifyIndex, and reports whether it did.
+func (e *ConfigEntries) Delete(ctx context.Context, caller acl.Caller, req ConfigEntryRead, cas *uint64) (done bool, err error) {
+	if err := mayEntry(caller, req.Kind, req.Scope, req.Name, acl.Write); err != nil {
+		return false, err
+	}
+	cmd := fsm.ConfigEntryDelete{Kind: req.Kind, Scope: req.Kind.ScopeFor(req.Scope), Name: req.Name, Compare: cas != nil}
+	if cas != nil {
+		cmd.IfIndex = *cas
+	}
+	return e.casResult(e.Raft.Propose(ctx, cmd))
+}
+
+func (e *ConfigEntries) casResult(_ uint64, err error) (bool, error) {
+	if errors.Is(err, fsm.ErrChanged) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// ExportedService is a service of a partition with its consumers. Its JSON is the API's.
+type ExportedService struct {
+	Service   string
+	Partition string `json:",omitempty"` // "" is default
+	Namespace string `json:",omitempty"` // "" is default
+	Consumers struct {
+		Peers      []string `json:",omitempty"`
+		Partitions []string `json:",omitempty"`
+	}
+}
+
+// Exported returns the exported services of a partition, by name. It needs mesh:read.
+func (e *ConfigEntries) Exported(ctx context.Context, caller acl.Caller, s tenancy.Scope, r operation.Read) ([]ExportedService, operation.Meta, error) {
+	var out []ExportedService
+	meta, err := e.Block(ctx, caller, r, func(caller acl.Caller, tx *state.Tx, ws memdb.WatchSet) (uint64, error) {
+		if err := caller.Require(s, acl.MeshRead, ""); err != nil {
+			return 0, err
+		}
+		out = []ExportedService{}
+		exports, index, err := tx.Exports(ws, s.Partition)
+		for _, x := range exports {
+			shown := ExportedService{Service: x.Name, Partition: tenancy.OmitDefault(x.Partition), Namespace: tenancy.OmitDefault(x.Namespace)}
+			for _, c := range x.Consumers {
+				switch {
+				case c.Peer != "":
+					shown.Consumers.Peers = append(shown.Consumers.Peers, c.Peer)
+				case c.Partition != "":
+					shown.Consumers.Partitions = append(shown.Consumers.Partitions, c.Partition)
+				}
+			}
+			out = append(out, shown)
+		}
+		return index, err
+	})
+	return out, meta, err
+}

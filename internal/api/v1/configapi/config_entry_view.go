@@ -1,0 +1,39 @@
+package configapi
+
+import (
+	"github.com/hashicorp/go-memdb"
+
+	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/mesh/gateway"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/configentry"
+)
+
+// entryViewer adds the status to entries and removes secrets that the caller may not read.
+type entryViewer struct {
+	caller  acl.Caller
+	entries gateway.Entries
+	index   uint64 // highest index of the entries that a status depends on
+}
+
+func viewFor(caller acl.Caller, tx *state.Tx, ws memdb.WatchSet) *entryViewer {
+	s := &entryViewer{caller: caller}
+	s.entries = operation.ConfigEntries(tx, ws, func(index uint64) { s.index = max(s.index, index) })
+	return s
+}
+
+// entry returns e with its status, or without its private key if the caller may not write the entry.
+func (s *entryViewer) entry(e *configentry.Entry) (*configentry.Entry, error) {
+	if e == nil {
+		return nil, nil
+	}
+	if shown := e.Redacted(); shown != e && !s.caller.Allowed(e.Scope, acl.MeshWrite, "") {
+		return shown, nil
+	}
+	if !e.Kind.HasStatus() {
+		return e, nil
+	}
+	status, err := s.entries.Status(e)
+	return e.WithStatus(status), err
+}

@@ -1,0 +1,125 @@
+package configapi
+
+import (
+	"context"
+	"net/url"
+
+	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/mesh/intention"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/ca"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// ConnectAuthorizes authorizes connections between two services. Both fields are required.
+type ConnectAuthorizes struct {
+	Intentions *Intentions
+	Off        bool // the service mesh is
+}
+
+// ConnectAuthorize is a connection to the service Target of a scope, with the client's certificate.
+type ConnectAuthorize struct {
+	Target           string
+	ClientCertURI    string
+	ClientCertSerial string
+	tenancy.Scope
+}
+
+// ConnectDecision is the answer, and why.
+type ConnectDecision struct {
+	Authorized bool
+	Reason     string
+}
+
+// Check returns the client's service, or errs.Invalid for an invalid request.
+func (c *ConnectAuthorize) Check() (source ca.ServiceID, err error) {
+	if c.Target == "" {
+		return source, errs.New(errs.Invalid, "Target service must be specified")
+	}
+	uri, err := url.Parse(c.ClientCertURI)
+	if err != nil {
+		return source, errNoIdentifier
+	}
+	if source, err = ca.ParseServiceID(uri); err != nil {
+		return source, errNoIdentifier
+	}
+	return source, nil
+}
+
+var errNoIdentifier = errs.New(errs.Invalid, "ClientCertURI not a valid Connect identifier")
+
+// Authorize applies the intentions, or the default policy if none matches. Clients of another trust domain are denied,
+// unless the target is exported to that cluster.
+// It needs service:write on the target.
+func (e *ConnectAuthorizes) Authorize(ctx context.Context, caller acl.Caller, c ConnectAuthorize) (*ConnectDecision, error) {
+	source, err := c.Check()
+	if err != nil {
+		return nil, err
+	}
+	b := e.Intentions.Backend
+	if b.WaitConsistent != nil {
+		if err := b.WaitConsistent(ctx, operation.Read{}); err != nil {
+			return nil, err
+		}
+	}
+	tx := b.Store.Read()
+	if caller, err = b.Resolver.Refresh(tx, nil, caller); err != nil {
+		return nil, err
+	}
+	if err := caller.Require(c.Scope, acl.ServiceWrite, c.Target); err != nil {
+		return nil, err
+	}
+	if e.Off {
+		return nil, ErrNoMesh
+	}
+	root, err := tx.ActiveCARoot(nil)
+	if err != nil {
+		return nil, err
+	}
+	if root == nil {
+		return nil, errNoRoot
+	}
+	if source.TrustDomain != root.TrustDomain {
+		from, err := callerInPeer(tx, source, c.Scope, c.Target)
+		if err != nil {
+			return nil, err
+		}
+		if from != nil {
+			return e.evaluateIntentions(tx, *from, configentry.Service{Name: c.Target, Scope: c.Scope})
+		}
+		return &ConnectDecision{Reason: "The client's certificate is of trust domain " + source.TrustDomain + ", not of this cluster's"}, nil
+	}
+	return e.evaluateIntentions(tx, configentry.Service{Name: source.Service, Scope: source.Scope}, configentry.Service{Name: c.Target, Scope: c.Scope})
+}
+
+// callerInPeer returns a service of a peered cluster as the source of intentions, nil if the target is not exported there.
+func callerInPeer(tx *state.Tx, source ca.ServiceID, to tenancy.Scope, target string) (*configentry.Service, error) {
+	rows, err := tx.Peerings(nil, to.Partition)
+	if err != nil {
+		return nil, err
+	}
+	for _, row := range rows {
+		p := peerOf(row)
+		if p == nil || p.TrustDomain != source.TrustDomain || p.Partition != source.Partition {
+			continue
+		}
+		exports, _, err := tx.ExportRules(nil, to.Partition)
+		if err != nil || exports == nil || !exports.ExportsToPeer(to, target, p.Name) {
+			return nil, err
+		}
+		return &configentry.Service{Name: source.Service, Scope: tenancy.Scope{Namespace: source.Namespace}, Peer: p.Name}, nil
+	}
+	return nil, nil
+}
+
+func (e *ConnectAuthorizes) evaluateIntentions(tx *state.Tx, from, to configentry.Service) (*ConnectDecision, error) {
+	rules, err := IntentionsTo(tx, to)
+	if err != nil {
+		return nil, err
+	}
+	d := intention.Evaluate(from, to, rules, e.Intentions.DefaultAllow())
+	return &ConnectDecision{Authorized: d.Allowed, Reason: d.Reason()}, nil
+}

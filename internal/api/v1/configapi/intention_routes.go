@@ -1,0 +1,295 @@
+package configapi
+
+import (
+	"cmp"
+	"strings"
+	"time"
+
+	"github.com/lictor/lictor/internal/api/httpserver"
+	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/mesh/intention"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+func (a *API) intentionRoutes() []httpserver.Route {
+	return []httpserver.Route{
+		httpserver.Get("/v1/connect/intentions", httpserver.OnServer, "intention:read", "intention.list", a.intentionList, httpserver.AnyNamespace),
+		httpserver.Post("/v1/connect/intentions", httpserver.OnLeader, "intention:write", "intention.create", a.intentionCreate),
+		httpserver.Get("/v1/connect/intentions/exact", httpserver.OnServer, "intention:read", "intention.read", a.intentionGet),
+		httpserver.Put("/v1/connect/intentions/exact", httpserver.OnLeader, "intention:write", "intention.write", a.intentionPut),
+		httpserver.Delete("/v1/connect/intentions/exact", httpserver.OnLeader, "intention:write", "intention.delete", a.intentionDelete),
+		httpserver.Get("/v1/connect/intentions/match", httpserver.OnServer, "intention:read", "intention.match", a.intentionMatch, httpserver.RefreshedCache),
+		httpserver.Get("/v1/connect/intentions/check", httpserver.OnServer, "service:read", "intention.check", a.intentionCheck),
+		httpserver.Get("/v1/connect/intentions/{intention}", httpserver.OnServer, "intention:read", "intention.read", a.intentionByID),
+		httpserver.Put("/v1/connect/intentions/{intention}", httpserver.OnLeader, "intention:write", "intention.update", a.intentionUpdate),
+		httpserver.Delete("/v1/connect/intentions/{intention}", httpserver.OnLeader, "intention:write", "intention.delete", a.intentionDeleteByID),
+	}
+}
+
+// maxNames is how many services may be matched at once.
+const maxNames = 100
+
+var errNoIntention = errs.New(errs.NotFound, "Intention not found")
+
+// intentionBody is an intention in a request. Read-only and obsolete fields are accepted and ignored.
+type intentionBody struct {
+	ID                                                   string
+	Description                                          string
+	SourceNS, SourceName, SourcePartition, SourcePeer    string
+	SourceSamenessGroup                                  string
+	DestinationNS, DestinationName, DestinationPartition string
+	SourceType                                           string
+	Action                                               configentry.Action
+	Permissions                                          []configentry.Permission
+	JWT                                                  *configentry.JWTRequirement
+	DefaultAddr                                          string
+	DefaultPort                                          int
+	Meta                                                 map[string]string
+	Precedence                                           int
+	CreatedAt, UpdatedAt                                 time.Time
+	Hash                                                 []byte
+	CreateIndex, ModifyIndex                             uint64
+}
+
+// decodeIntention reads the body.
+func decodeIntention(r *httpserver.Request) (intentionBody, error) {
+	var b intentionBody
+	if err := r.DecodeAnyCase("Failed to decode request body", &b); err != nil {
+		return b, err
+	}
+	if b.SourceType != "" && b.SourceType != configentry.SourceConsul {
+		return b, errs.Errorf(errs.Invalid, "unsupported SourceType: %q", b.SourceType)
+	}
+	if b.JWT != nil {
+		return b, errs.New(errs.Invalid, "JWT counts for all intentions of the destination: leave it out to keep it, or change it in the service-intentions entry")
+	}
+	return b, nil
+}
+
+// source returns the source entry for the callers in at, with the body's action, permissions and description.
+func (b *intentionBody) source(at configentry.Service) configentry.Source {
+	if b.SourceSamenessGroup != "" && b.SourcePartition == "" {
+		at.Partition = "" // the group has the partitions
+	}
+	return configentry.Source{
+		Name: at.Name, Namespace: at.Namespace, Partition: at.Partition, Peer: at.Peer, SamenessGroup: b.SourceSamenessGroup,
+		Action: b.Action, Permissions: b.Permissions, Description: b.Description, Type: configentry.SourceConsul,
+	}
+}
+
+// pairOf returns the source and destination in the body; missing scopes are those of the request.
+func pairOf(r *httpserver.Request, b *intentionBody) (source, destination configentry.Service, err error) {
+	if source, err = endOf(r, b.SourcePartition, b.SourceNS, b.SourceName); err != nil {
+		return source, destination, err
+	}
+	if source.Peer = b.SourcePeer; source.Peer != "" {
+		if b.SourcePartition != "" {
+			return source, destination, errs.New(errs.Invalid, "SourcePeer and SourcePartition cannot both be set")
+		}
+		source.Partition = ""
+	}
+	destination, err = endOf(r, b.DestinationPartition, b.DestinationNS, b.DestinationName)
+	return source, destination, err
+}
+
+// endOf returns a service and completes its scope. With another partition, the request's namespace is ignored.
+func endOf(r *httpserver.Request, partition, namespace, name string) (configentry.Service, error) {
+	s := tenancy.Scope{Partition: cmp.Or(partition, r.Scope.Partition), Namespace: namespace}
+	if namespace == "" && strings.EqualFold(s.Partition, r.Scope.Partition) {
+		s.Namespace = r.Scope.Namespace
+	}
+	scope, err := tenancy.ParseWildcard(s.Partition, s.Namespace)
+	return configentry.Service{Name: name, Scope: scope}, err
+}
+
+// endIn returns the service in a query parameter: name, namespace/name or partition/namespace/name.
+func endIn(r *httpserver.Request, parameter, text string) (configentry.Service, error) {
+	if text == "" {
+		return configentry.Service{}, errs.Errorf(errs.Invalid, "required query parameter '%s' not set", parameter)
+	}
+	switch parts := strings.Split(text, "/"); len(parts) {
+	case 1:
+		return endOf(r, "", "", parts[0])
+	case 2:
+		return endOf(r, "", parts[0], parts[1])
+	case 3:
+		return endOf(r, parts[0], parts[1], parts[2])
+	}
+	return configentry.Service{}, errs.Errorf(errs.Invalid, "'%s' is invalid: it can contain at most two '/'", parameter)
+}
+
+// exactPair returns the source and destination in the query. With source-peer the source is in another cluster.
+func exactPair(r *httpserver.Request) (source, destination configentry.Service, err error) {
+	if source, err = endIn(r, "source", r.Query.Get("source")); err != nil {
+		return source, destination, err
+	}
+	if peer := r.Query.Get("source-peer"); peer != "" {
+		source.Peer, source.Partition = tenancy.Fold(peer), ""
+	}
+	destination, err = endIn(r, "destination", r.Query.Get("destination"))
+	return source, destination, err
+}
+
+// sourceGroup returns the sameness group of the source in the query, "" if there is none. The published client has the long
+// name.
+func sourceGroup(r *httpserver.Request) string {
+	return cmp.Or(r.Query.Get("sg"), r.Query.Get("sameness-group"))
+}
+
+// intentionList handles GET /v1/connect/intentions.
+func (a *API) intentionList(r *httpserver.Request) (any, error) {
+	list, meta, err := a.Intentions.List(r.Context(), r.Caller, IntentionList{Scope: r.Scope, Filter: r.Query.Get("filter"), Read: r.Read})
+	return r.Answer(list, meta, err)
+}
+
+// intentionCreate handles POST /v1/connect/intentions.
+func (a *API) intentionCreate(r *httpserver.Request) (any, error) {
+	b, err := decodeIntention(r)
+	if err != nil {
+		return nil, err
+	}
+	if b.ID != "" {
+		return nil, errs.New(errs.Invalid, "ID must be empty when creating a new intention")
+	}
+	from, to, err := pairOf(r, &b)
+	if err != nil {
+		return nil, err
+	}
+	s := b.source(from)
+	s.LegacyMeta = b.Meta
+	id, err := a.Intentions.Create(r.Context(), r.Caller, to, s)
+	return struct{ ID string }{id}, err
+}
+
+// intentionGet handles GET /v1/connect/intentions/exact.
+func (a *API) intentionGet(r *httpserver.Request) (any, error) {
+	from, to, err := exactPair(r)
+	if err != nil {
+		return nil, err
+	}
+	i, meta, err := a.Intentions.Get(r.Context(), r.Caller, IntentionRead{Source: from, Destination: to, SamenessGroup: sourceGroup(r), Read: r.Read})
+	return showIntention(r, i, meta, err)
+}
+
+// showIntention returns an intention, or 404.
+func showIntention(r *httpserver.Request, i *intention.Intention, m operation.Meta, err error) (any, error) {
+	if err == nil && i == nil {
+		r.Meta = &m
+		return nil, errNoIntention
+	}
+	return r.Answer(i, m, err)
+}
+
+// intentionPut handles PUT /v1/connect/intentions/exact. Source and destination are those of the query; the body's are
+// ignored.
+func (a *API) intentionPut(r *httpserver.Request) (any, error) {
+	from, to, err := exactPair(r)
+	if err != nil {
+		return nil, err
+	}
+	b, err := decodeIntention(r)
+	if err != nil {
+		return nil, err
+	}
+	switch {
+	case len(b.Meta) > 0:
+		return nil, errs.New(errs.Invalid, "Meta must not be specified")
+	case b.SourcePeer != "":
+		from.Peer, from.Partition = b.SourcePeer, ""
+	}
+	b.SourceSamenessGroup = cmp.Or(b.SourceSamenessGroup, sourceGroup(r))
+	cas, err := r.CheckAndSet()
+	if err != nil {
+		return nil, err
+	}
+	return true, a.Intentions.Put(r.Context(), r.Caller, to, b.source(from), cas)
+}
+
+// intentionDelete handles DELETE /v1/connect/intentions/exact.
+func (a *API) intentionDelete(r *httpserver.Request) (any, error) {
+	from, to, err := exactPair(r)
+	if err != nil {
+		return nil, err
+	}
+	return true, a.Intentions.Delete(r.Context(), r.Caller, from, to, sourceGroup(r))
+}
+
+// intentionMatch handles GET /v1/connect/intentions/match.
+func (a *API) intentionMatch(r *httpserver.Request) (any, error) {
+	req := IntentionMatch{By: intention.By(r.Query.Get("by")), Read: r.Read}
+	names := r.Query["name"]
+	switch {
+	case req.By == "":
+		return nil, errs.New(errs.Invalid, "required query parameter 'by' not set")
+	case req.By != intention.BySource && req.By != intention.ByDestination:
+		return nil, errs.New(errs.Invalid, "'by' parameter must be one of 'source' or 'destination'")
+	case len(names) == 0:
+		return nil, errs.New(errs.Invalid, "required query parameter 'name' not set")
+	case len(names) > maxNames:
+		return nil, errs.Errorf(errs.Invalid, "more than %d names", maxNames)
+	}
+	for _, name := range names {
+		s, err := endIn(r, "name", name)
+		if err != nil {
+			return nil, err
+		}
+		req.Services = append(req.Services, s)
+	}
+	lists, meta, err := a.Intentions.Match(r.Context(), r.Caller, req)
+	r.Reply.Set("X-Consul-Default-Acl-Policy", string(a.defaultIntention())) // the decision for connections without an intention
+	byName := map[string][]intention.Intention{}
+	for i := range lists {
+		byName[names[i]] = lists[i]
+	}
+	return httpserver.CatalogAnswer(r, byName, meta, err)
+}
+
+// defaultIntention returns the action for connections without an intention.
+func (a *API) defaultIntention() configentry.Action {
+	if a.Intentions.DefaultAllow() {
+		return configentry.Allow
+	}
+	return configentry.Deny
+}
+
+// intentionCheck handles GET /v1/connect/intentions/check.
+func (a *API) intentionCheck(r *httpserver.Request) (any, error) {
+	from, to, err := exactPair(r)
+	if err != nil {
+		return nil, err
+	}
+	if kind := r.Query.Get("source-type"); kind != "" && kind != configentry.SourceConsul {
+		return nil, errs.Errorf(errs.Invalid, "unsupported SourceType: %q", kind)
+	}
+	d, meta, err := a.Intentions.Check(r.Context(), r.Caller, IntentionRead{Source: from, Destination: to, Read: r.Read})
+	return r.Answer(struct{ Allowed bool }{d.Allowed}, meta, err)
+}
+
+// intentionByID handles GET /v1/connect/intentions/:id.
+func (a *API) intentionByID(r *httpserver.Request) (any, error) {
+	i, meta, err := a.Intentions.ByID(r.Context(), r.Caller, r.PathValue("intention"), r.Read)
+	return showIntention(r, i, meta, err)
+}
+
+// intentionUpdate handles PUT /v1/connect/intentions/:id.
+func (a *API) intentionUpdate(r *httpserver.Request) (any, error) {
+	b, err := decodeIntention(r)
+	if err != nil {
+		return nil, err
+	}
+	from, to, err := pairOf(r, &b)
+	if err != nil {
+		return nil, err
+	}
+	s := b.source(from)
+	s.LegacyMeta = b.Meta
+	id := r.PathValue("intention")
+	return struct{ ID string }{id}, a.Intentions.Update(r.Context(), r.Caller, id, to, s)
+}
+
+// intentionDeleteByID handles DELETE /v1/connect/intentions/:id.
+func (a *API) intentionDeleteByID(r *httpserver.Request) (any, error) {
+	return true, a.Intentions.DeleteByID(r.Context(), r.Caller, r.PathValue("intention"))
+}

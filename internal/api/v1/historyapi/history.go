@@ -1,0 +1,182 @@
+// Package historyapi records the latest changes of services, for the web UI and the API. Each server keeps them in memory,
+// since the state has neither times nor deleted objects.
+package historyapi
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-memdb"
+
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// Change is a change of an instance, check, intention or config entry.
+type Change struct {
+	Index uint64
+	Time  time.Time // by the leader's clock
+	Kind  string    // "instance", "check", "intention", or the kind of the config entry
+	Name  string    // ID of the instance, name of the check or entry, or source of the intention
+	Node  string    `json:",omitempty"` // of an instance or check
+	// Now is the status of a check, or the action of an intention ("requests" if it has permissions); for all other
+	// objects "there" after the creation, or "changed". After a deletion Now is "gone".
+	Now string
+	// Service, Namespace and Partition are set in a list for all services. Service is in lower case; "" is a change of a node.
+	Service   string `json:",omitempty"`
+	Namespace string `json:",omitempty"`
+	Partition string `json:",omitempty"`
+
+	service string // in lower case; "*" for all services of the namespace, "" for a check of the node
+	scope   tenancy.Scope
+	// repeated marks changes that follow from a change of a service: of sidecar instances and of alias checks.
+	repeated bool
+}
+
+// Values of Change.Now for objects without a status.
+const (
+	created = "there"
+	deleted = "gone"
+	changed = "changed"
+)
+
+const (
+	maxChanges = 4096 // maximum number of recorded changes
+	maxName    = 200  // bytes; longer names are cut
+	maxKey     = 512  // bytes; changes with a longer service or node name are not recorded
+)
+
+// History records the latest changes. The zero value is empty.
+type History struct {
+	mu      sync.Mutex // guards the fields below
+	since   time.Time  // all changes since then are recorded; zero before the first
+	last    []*Change  // ring buffer: change n is at n modulo maxChanges; a change is never modified
+	next    int        // number of the next change
+	changed chan struct{}
+}
+
+// Observe records the changes of a committed write. It is a state.Observer.
+func (h *History) Observe(index uint64, at time.Time, rows memdb.Changes) {
+	var found []Change
+	for _, row := range rows {
+		found = append(found, changesOf(row)...)
+	}
+	found = slices.DeleteFunc(found, func(c Change) bool { return max(len(c.service), len(c.Node)) > maxKey || c.scope.IsImported() })
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if len(rows) == 0 { // a snapshot was restored
+		h.since, h.last, h.next = time.Time{}, nil, 0
+		return
+	}
+	if h.since.IsZero() {
+		h.since = at
+	}
+	for _, c := range found {
+		c.Index, c.Time, c.Name = index, at.UTC(), strings.Clone(strings.ToValidUTF8(c.Name[:min(len(c.Name), maxName)], "")) // Clone releases the memory of the longer string
+		if len(h.last) < maxChanges {
+			h.last = append(h.last, &c)
+		} else {
+			h.since = h.last[h.next%maxChanges].Time
+			h.last[h.next%maxChanges] = &c
+		}
+		h.next++
+	}
+	if len(found) > 0 && h.changed != nil {
+		close(h.changed)
+		h.changed = nil
+	}
+}
+
+func changesOf(row memdb.Change) []Change {
+	switch it := currentOrDeleted(row).(type) {
+	case *catalog.Instance:
+		return instanceChanges(row, it)
+	case *catalog.Check:
+		was, _ := row.Before.(*catalog.Check)
+		now, _ := row.After.(*catalog.Check)
+		if was == nil && it.Status != catalog.Critical || now == nil || was != nil && was.Status == now.Status {
+			return nil // new checks without a failure and deleted checks are not reported
+		}
+		return []Change{{Kind: "check", Name: it.Name, Node: it.Node, Now: it.Status, service: tenancy.Fold(it.ServiceName), scope: it.Scope, repeated: it.Type == "alias"}}
+	case *configentry.Entry:
+		if it.ServiceIntentions != nil {
+			return intentionChanges(row, it)
+		}
+		c := Change{Kind: string(it.Kind), Name: it.Name, Now: changed, service: tenancy.Fold(it.Name), scope: it.Scope}
+		if row.Created() {
+			c.Now = created
+		} else if row.Deleted() {
+			c.Now = deleted
+		}
+		return []Change{c}
+	}
+	return nil
+}
+
+// currentOrDeleted returns a row after the change, or before the deletion.
+func currentOrDeleted(row memdb.Change) any {
+	if row.Deleted() {
+		return row.Before
+	}
+	return row.After
+}
+
+func instanceChanges(row memdb.Change, i *catalog.Instance) []Change {
+	c := Change{Kind: "instance", Name: i.ID, Node: i.Node, Now: created, service: tenancy.Fold(i.Service.Service), scope: i.Scope, repeated: i.Kind == catalog.KindConnectProxy}
+	before, _ := row.Before.(*catalog.Instance)
+	switch {
+	case row.Deleted():
+		c.Now = deleted
+	case before != nil && tenancy.Fold(before.Service.Service) != c.service:
+		left := c
+		left.Now, left.service = deleted, tenancy.Fold(before.Service.Service)
+		return []Change{left, c}
+	case before != nil:
+		c.Now = changed
+	}
+	return []Change{c}
+}
+
+// intentionChanges returns a change for each source with another action.
+func intentionChanges(row memdb.Change, e *configentry.Entry) (found []Change) {
+	before, _ := row.Before.(*configentry.Entry)
+	after, _ := row.After.(*configentry.Entry)
+	was, now := actionsOf(before), actionsOf(after)
+	for name := range was {
+		if now[name] == "" {
+			now[name] = deleted
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(now)) {
+		if was[name] != now[name] {
+			found = append(found, Change{Kind: "intention", Name: name, Now: now[name], service: tenancy.Fold(e.Name), scope: e.Scope})
+		}
+	}
+	return found
+}
+
+// actionsOf returns the action for each source in a service-intentions entry. e may be nil.
+func actionsOf(e *configentry.Entry) map[string]string {
+	actions := map[string]string{}
+	if e == nil {
+		return actions
+	}
+	for i := range e.ServiceIntentions.Sources {
+		s := &e.ServiceIntentions.Sources[i]
+		name := s.Partition + "/" + s.Namespace + "/" + s.Name
+		if s.Partition == e.Partition { // omit the partition
+			name = configentry.Service{Name: s.Name, Scope: tenancy.Scope{Partition: tenancy.DefaultName, Namespace: s.Namespace}}.String()
+		}
+		if s.Peer != "" {
+			name = s.Name + " of peer " + s.Peer
+		}
+		if actions[name] = string(s.Action); s.Action == "" {
+			actions[name] = "requests"
+		}
+	}
+	return actions
+}

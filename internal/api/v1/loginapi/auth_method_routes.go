@@ -1,0 +1,53 @@
+package loginapi
+
+import (
+	"github.com/lictor/lictor/internal/api/httpserver"
+	"github.com/lictor/lictor/internal/model/authmethod"
+)
+
+func (a *API) authMethodRoutes() []httpserver.Route {
+	return []httpserver.Route{
+		httpserver.Put("/v1/acl/auth-method", httpserver.OnLeader, "acl:write", "acl.auth_method.set", a.authMethodSet),
+		httpserver.Get("/v1/acl/auth-method/{auth_method}", httpserver.OnServer, "acl:read", "acl.auth_method.read", a.authMethodRead),
+		httpserver.Put("/v1/acl/auth-method/{auth_method}", httpserver.OnLeader, "acl:write", "acl.auth_method.set", a.authMethodSet),
+		httpserver.Delete("/v1/acl/auth-method/{auth_method}", httpserver.OnLeader, "acl:write", "acl.auth_method.delete", a.authMethodDelete),
+		httpserver.Get("/v1/acl/auth-methods", httpserver.OnServer, "acl:read", "acl.auth_method.list", a.authMethodList, httpserver.AnyNamespace),
+	}
+}
+
+// authMethodSet handles PUT /v1/acl/auth-method and /v1/acl/auth-method/:name.
+func (a *API) authMethodSet(r *httpserver.Request) (any, error) {
+	var m authmethod.Method
+	if err := r.DecodeScoped("AuthMethod decoding failed", &m, &m.Scope); err != nil {
+		return nil, err
+	}
+	cas, err := r.CheckAndSet()
+	if err != nil {
+		return nil, err
+	}
+	stored, err := a.AuthMethods.Set(r.Context(), r.Caller, r.PathValue("auth_method"), m, cas)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := stored.TokenName(); err != nil {
+		r.Warn([]string{"the tokens of this auth method have no names: invalid TokenNameFormat: " + err.Error()})
+	}
+	return stored, nil
+}
+
+// authMethodRead handles GET /v1/acl/auth-method/:name.
+func (a *API) authMethodRead(r *httpserver.Request) (any, error) {
+	return r.Answer(a.AuthMethods.Read(r.Context(), r.Caller, AuthMethodRead{
+		Scope: r.Scope, Name: r.PathValue("auth_method"), Read: r.Read,
+	}))
+}
+
+// authMethodDelete handles DELETE /v1/acl/auth-method/:name.
+func (a *API) authMethodDelete(r *httpserver.Request) (any, error) {
+	return true, a.AuthMethods.Delete(r.Context(), r.Caller, r.Scope, r.PathValue("auth_method"))
+}
+
+// authMethodList handles GET /v1/acl/auth-methods.
+func (a *API) authMethodList(r *httpserver.Request) (any, error) {
+	return r.Answer(a.AuthMethods.List(r.Context(), r.Caller, AuthMethodList{Scope: r.Scope, Read: r.Read}))
+}

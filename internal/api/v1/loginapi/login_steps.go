@@ -1,0 +1,295 @@
+package loginapi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/lib/awsapi"
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/authmethod"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// Limits on the recorded steps of a login.
+const (
+	maxRules = 256
+	maxText  = 2048 // bytes
+)
+
+// LoginSteps are the steps of a login up to an error. They contain no secrets.
+type LoginSteps struct {
+	AuthMethod string
+	Type       string `json:",omitempty"`
+	tenancy.Scope
+	Allowed        bool
+	Reason         string            `json:",omitempty"` // why the login was denied
+	Change         string            `json:",omitempty"` // a possible solution, if known
+	Command        string            `json:",omitempty"` // command for Change
+	Principal      string            `json:",omitempty"` // verified principal of the login, if not trusted by the auth method
+	Trusted        []string          `json:",omitempty"` // trusted principals of the auth method, for an untrusted principal
+	Issuer         *IssuerStep       `json:",omitempty"` // dry runs only: problems of the issuer
+	Identity       *LoginIdentity    `json:",omitempty"` // nil without a verified identity
+	NamespaceRules []NamespaceStep   `json:",omitempty"` // in order, up to the first match
+	BindingRules   []BindingStep     `json:",omitempty"`
+	Omitted        int               `json:",omitempty"` // number of binding rules not shown
+	Gains          *LoginPermissions `json:",omitempty"` // nil if the login was denied
+
+	rules    []*authmethod.BindingRule // binding rules to show
+	bound    bool                      // whether the rules accepted the login, and the reason of the denial is different
+	settings map[string]any            // settings that the auth method needs, see authmethod.Hint
+}
+
+// IssuerStep describes a problem of the external server behind an auth method.
+type IssuerStep struct {
+	Error      string `json:",omitempty"` // why it is unavailable
+	ClockAhead string `json:",omitempty"` // clock difference to this server as a duration; negative if the issuer is behind
+}
+
+// clockOff is the minimum clock difference to report.
+const clockOff = 10 * time.Second
+
+// checkIssuer tests the issuer of the auth method.
+func (x *LoginSteps) checkIssuer(ctx context.Context, v authmethod.Verifier) {
+	if c, ok := v.(authmethod.Checker); ok {
+		if err := c.Check(ctx); err != nil {
+			x.Issuer = &IssuerStep{Error: clip(err.Error())}
+			return
+		}
+	}
+	if c, ok := v.(authmethod.ClockChecker); ok && c.ClockOffset().Abs() >= clockOff {
+		x.Issuer = &IssuerStep{ClockAhead: c.ClockOffset().String()}
+	}
+}
+
+// LoginIdentity is the identity of a login.
+type LoginIdentity struct {
+	Principal string            `json:",omitempty"`
+	UniqueID  string            `json:",omitempty"`
+	Account   string            `json:",omitempty"`
+	Values    map[string]string // values for selectors and templates, by name; lists are separated by commas
+	// ProofUsedBy is the accessor of the token that an earlier login received for the same bearer token.
+	ProofUsedBy string `json:",omitempty"`
+	// Selector is a suggested selector for this identity. Others describes other matching identities, "" for none.
+	Selector string `json:",omitempty"`
+	Others   string `json:",omitempty"`
+}
+
+// NamespaceStep is an evaluated namespace rule.
+type NamespaceStep struct {
+	Selector      string
+	BindNamespace string
+	Matches       bool
+	Namespace     string `json:",omitempty"` // resulting namespace
+	Error         string `json:",omitempty"`
+}
+
+// BindingStep is an evaluated binding rule.
+type BindingStep struct {
+	ID       string
+	Selector string
+	BindType string
+	BindName string
+	Matches  bool
+	Name     string `json:",omitempty"` // BindName with the values of the identity
+	Variable string `json:",omitempty"` // variable of a templated policy, likewise
+	Missing  bool   `json:",omitempty"` // the role or policy does not exist, so the rule has no effect
+	Beyond   bool   `json:",omitempty"` // the role has a built-in policy, which only auth methods in the default namespace can grant
+	Error    string `json:",omitempty"`
+}
+
+// LoginPermissions are the permissions of the login's token.
+type LoginPermissions struct {
+	tenancy.Scope
+	Policies          []acl.Link            `json:",omitempty"`
+	Roles             []acl.Link            `json:",omitempty"`
+	ServiceIdentities []acl.ServiceIdentity `json:",omitempty"`
+	NodeIdentities    []acl.NodeIdentity    `json:",omitempty"`
+	TemplatedPolicies []acl.TemplatedPolicy `json:",omitempty"`
+	Local             bool
+	ExpirationTime    *time.Time `json:",omitempty"`
+}
+
+// setIdentity records the identity.
+func (x *LoginSteps) setIdentity(tx *state.Tx, id authmethod.Identity) error {
+	x.Identity = &LoginIdentity{Principal: id.Principal, UniqueID: id.UniqueID, Account: id.Account, Values: map[string]string{}}
+	for name, value := range id.Attributes {
+		x.Identity.setValue(name, value)
+	}
+	maps.Copy(x.Identity.Values, id.Variables)
+	x.Identity.Selector, x.Identity.Others = id.ExactSelector()
+	used, err := tx.LoginProof(nil, id.Proof)
+	if used != nil && id.Proof != "" {
+		x.Identity.ProofUsedBy = used.AccessorID
+	}
+	return err
+}
+
+func (i *LoginIdentity) setValue(name string, value any) {
+	switch value := value.(type) {
+	case string:
+		i.Values[name] = value
+	case []string:
+		i.Values[name] = strings.Join(value, ",")
+	case map[string]string:
+		for key, v := range value {
+			i.Values[name+"."+key] = v
+		}
+	case map[string][]string:
+		for key, v := range value {
+			i.Values[name+"."+key] = strings.Join(v, ",")
+		}
+	}
+}
+
+// chooseNamespace returns the namespace of the token: from the identity or a namespace rule, else own.
+func (x *LoginSteps) chooseNamespace(rules *authmethod.Rules, id authmethod.Identity, own string) (string, error) {
+	return rules.ChooseNamespace(id, cmp.Or(id.Namespace, own), func(r authmethod.NamespaceRule, name string, match bool, err error) {
+		step := NamespaceStep{Selector: r.Selector, BindNamespace: r.BindNamespace, Matches: match, Namespace: name}
+		if err != nil {
+			step.Error = err.Error()
+			x.Change = fmt.Sprintf("namespace rule %d has to match others only, or the identity needs another value in %s",
+				len(x.NamespaceRules)+1, r.BindNamespace)
+		}
+		x.NamespaceRules = append(x.NamespaceRules, step)
+	})
+}
+
+// bind returns the links of the matching binding rules and records the evaluated rules. s is the scope of the roles and
+// policies.
+func (x *LoginSteps) bind(tx *state.Tx, rules *authmethod.Rules, id authmethod.Identity, s tenancy.Scope) (authmethod.Bindings, error) {
+	all := rules.Binding()
+	if len(all) == 0 {
+		x.Change = "the auth method needs a binding rule"
+		x.Command = x.bindingRuleCommand()
+	}
+	x.rules = all[:min(len(all), maxRules)]
+	x.Omitted = len(all) - len(x.rules)
+	var unread error // error of reading the state
+	failed := false
+	bound, err := rules.Bind(id, func(i int, links authmethod.Bindings, match bool, err error) {
+		r := all[i]
+		if err != nil && !failed {
+			failed = true
+			x.Change = fmt.Sprintf("binding rule %s has to match others only, or the identity needs another value in %s", r.ID, r.BindName)
+			x.Command = x.tagCommand(r.BindName)
+		}
+		if i >= len(x.rules) {
+			return
+		}
+		step := newBindingStep(r)
+		step.Matches = match
+		if err != nil {
+			step.Error = err.Error()
+		} else {
+			unread = errors.Join(unread, step.name(tx, links, r.Scope, s))
+		}
+		x.BindingRules = append(x.BindingRules, step)
+	})
+	return bound, cmp.Or(unread, err)
+}
+
+func newBindingStep(r *authmethod.BindingRule) BindingStep {
+	return BindingStep{ID: r.ID, Selector: r.Selector, BindType: r.BindType, BindName: r.BindName}
+}
+
+// complete returns x with all binding rules, including those without evaluation because they cannot match the identity.
+// For denied logins only the evaluated rules are stored.
+func (x *LoginSteps) complete() LoginSteps {
+	out, evaluated := *x, x.BindingRules
+	out.BindingRules = make([]BindingStep, 0, len(x.rules))
+	for _, r := range x.rules {
+		if len(evaluated) > 0 && evaluated[0].ID == r.ID {
+			out.BindingRules, evaluated = append(out.BindingRules, evaluated[0]), evaluated[1:]
+			continue
+		}
+		out.BindingRules = append(out.BindingRules, newBindingStep(r))
+	}
+	return out
+}
+
+// name records the resulting name of a rule, and whether the role or policy exists in s. method is the scope of the
+// auth method.
+func (b *BindingStep) name(tx *state.Tx, links authmethod.Bindings, method, s tenancy.Scope) error {
+	for _, names := range [][]string{links.Services, links.Nodes} {
+		for _, name := range names {
+			b.Name = name
+		}
+	}
+	for _, t := range links.TemplatedPolicies {
+		b.Name, b.Variable = t.Template, t.Name
+	}
+	for _, name := range links.Roles {
+		r, exceedsMethod, err := boundRole(tx, method, s, name)
+		if err != nil {
+			return err
+		}
+		b.Name, b.Missing, b.Beyond = name, r == nil && !exceedsMethod, exceedsMethod
+	}
+	for _, name := range links.Policies {
+		p, err := tx.PolicyByName(nil, s, name)
+		if err != nil {
+			return err
+		}
+		b.Name, b.Missing = name, p == nil
+	}
+	return nil
+}
+
+// explainNoLinks records how a login without any links could get one.
+func (x *LoginSteps) explainNoLinks(s tenancy.Scope) {
+	for _, b := range x.BindingRules {
+		if b.Missing {
+			x.Change = fmt.Sprintf("namespace %q needs a %s named %q", s.Namespace, b.BindType, b.Name)
+			return
+		}
+		if b.Beyond {
+			x.Change = fmt.Sprintf("role %q has to do without built-in policies, or the auth method has to be one of the default namespace", b.Name)
+			return
+		}
+	}
+	if x.Change == "" {
+		x.Change = "a binding rule has to match the identity"
+		x.Command = x.bindingRuleCommand()
+		for _, r := range x.rules {
+			if command := x.tagCommand(r.BindName); command != "" {
+				x.Change, x.Command = "the role or user needs a tag for "+r.BindName+", or a binding rule has to match the identity", command
+				return
+			}
+		}
+	}
+}
+
+// setDenied records the reason for denying the login.
+func (x *LoginSteps) setDenied(err error) {
+	x.Allowed, x.Gains = false, nil
+	x.Reason = "internal error"
+	if errs.KindOf(err) != errs.Internal {
+		x.Reason = clip(awsapi.ErrorMessage(err.Error()))
+	}
+	x.AuthMethod = clip(x.AuthMethod)
+}
+
+// setAllowed records the permissions of the login.
+func (x *LoginSteps) setAllowed(t acl.Token) {
+	x.Allowed = true
+	x.Gains = &LoginPermissions{
+		Scope: t.Scope, Policies: t.Policies, Roles: t.Roles, ServiceIdentities: t.ServiceIdentities,
+		NodeIdentities: t.NodeIdentities, TemplatedPolicies: t.TemplatedPolicies, Local: t.Local, ExpirationTime: t.ExpirationTime,
+	}
+}
+
+// clip shortens long text.
+func clip(text string) string {
+	if len(text) > maxText {
+		return strings.ToValidUTF8(text[:maxText], "") + "… (" + strconv.Itoa(len(text)) + " bytes)"
+	}
+	return text
+}

@@ -1,0 +1,54 @@
+package awsiam
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/shellquote"
+	"github.com/lictor/lictor/internal/model/authmethod"
+)
+
+// notTrusted returns the error for a principal without a matching entry. STS does not return paths, so an entry with a
+// path needs entity details; the error mentions it.
+func (s *settings) notTrusted(arn string, p principal) error {
+	hint := authmethod.Hint{Principal: arn, Trusted: s.BoundIAMPrincipalARNs}
+	named := func(bound string) bool {
+		b, err := parseARN(bound)
+		return err == nil && b.canonical() == p.canonical() && b.canonical() != bound
+	}
+	if !s.EnableIAMEntityDetails && slices.ContainsFunc(s.BoundIAMPrincipalARNs, named) {
+		hint.Change, hint.Config = "the auth method needs EnableIAMEntityDetails=true", map[string]any{"EnableIAMEntityDetails": true}
+		return authmethod.WithHint(errs.Errorf(errs.Denied,
+			"IAM principal %s is not trusted: BoundIAMPrincipalARNs has it with its path, which needs EnableIAMEntityDetails=true", arn), hint)
+	}
+	ofAccount := func(bound string) bool { return strings.HasPrefix(bound, "arn:"+p.partition+":iam::"+p.account+":") }
+	if slices.ContainsFunc(s.BoundIAMPrincipalARNs, ofAccount) {
+		hint.Change = "log in with a role trusted by the auth method, for example by path, or add this role to the auth method"
+		hint.Config = map[string]any{"BoundIAMPrincipalARNs": []string{arn}}
+	} else { // anybody with an AWS account can try to log in, so a command that trusts them would be a trap
+		hint.Change = "log in with a role that the auth method trusts; this one belongs to another AWS account"
+	}
+	return authmethod.WithHint(errs.Errorf(errs.Denied, "IAM principal %s is not trusted", arn), hint)
+}
+
+// entityDenied adds a hint to the error of an IAM request that AWS refused because p may not read itself. Other errors
+// are unchanged.
+func entityDenied(err error, p principal) error {
+	if errs.KindOf(err) != errs.Denied || !strings.Contains(err.Error(), "<Code>AccessDenied</Code>") {
+		return err
+	}
+	action, command, name := actionGetRole, "put-role-policy", "--role-name"
+	if p.kind == "user" {
+		action, command, name = actionGetUser, "put-user-policy", "--user-name"
+	}
+	own := "arn:" + p.partition + ":iam::" + p.account + ":" + p.kind + "/"
+	policy, _ := json.Marshal(map[string]any{"Version": "2012-10-17", "Statement": []any{map[string]any{ // strings only, so it cannot fail
+		"Effect": "Allow", "Action": "iam:" + action, "Resource": []string{own + p.name, own + "*/" + p.name}, // with and without a path
+	}}})
+	return authmethod.WithHint(err, authmethod.Hint{
+		Principal: p.canonical(), Change: "the " + p.kind + " needs the permission iam:" + action + " on itself",
+		Command: shellquote.Command("aws", "iam", command, name, p.name, "--policy-name", "consul-login", "--policy-document", string(policy)),
+	})
+}

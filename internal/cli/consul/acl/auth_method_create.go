@@ -1,0 +1,130 @@
+package acl
+
+import (
+	"encoding/json"
+	"flag"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/command"
+)
+
+// authMethodBody has the flags for the fields of an auth method, except name and type.
+type authMethodBody struct {
+	method                         api.ACLAuthMethod // fields that flags set directly
+	config                         string
+	kubeHost, kubeCA, kubeJWT      string
+	ruleSelector, ruleNamespace    string
+	flags                          *flag.FlagSet
+	hasConfig, hasKube, hasNSRules bool
+}
+
+func (a *authMethodBody) register(fs *flag.FlagSet) {
+	a.flags = fs
+	fs.StringVar(&a.method.Description, "description", "", "what the method is for, in your own `words`")
+	fs.StringVar(&a.method.DisplayName, "display-name", "", "`name` to show to people")
+	fs.DurationVar(&a.method.MaxTokenTTL, "max-token-ttl", 0, "`duration` after which the token of a login expires, such as 8h; 0 is never")
+	fs.StringVar(&a.method.TokenLocality, "token-locality", "", "`kind` of token that a login makes: local or global")
+	fs.StringVar(&a.method.TokenNameFormat, "token-name-format", "", "`template` for the names of tokens, such as '${auth_method_type}-${auth_method_name}'")
+	fs.StringVar(&a.config, "config", "", "the type's configuration in `JSON`; @file reads a file and - standard input")
+	fs.StringVar(&a.kubeHost, "kubernetes-host", "", "`address` of the Kubernetes API server, for the type kubernetes")
+	fs.StringVar(&a.kubeCA, "kubernetes-ca-cert", "", "`PEM` of its CA certificate; @file reads a file and - standard input")
+	fs.StringVar(&a.kubeJWT, "kubernetes-service-account-jwt", "", "`token` of a service account that may review tokens")
+	fs.StringVar(&a.ruleSelector, "namespace-rule-selector", "", "`expression` that selects the logins with a token in "+
+		"-namespace-rule-bind-namespace")
+	fs.StringVar(&a.ruleNamespace, "namespace-rule-bind-namespace", "", "`namespace` of the token of a login that "+
+		"-namespace-rule-selector selects; may hold ${variables}")
+}
+
+// load reads the files in the flags and sets the remaining fields of a.method.
+func (a *authMethodBody) load(env *command.Env) error {
+	a.hasConfig = command.IsSet(a.flags, "config")
+	a.hasKube = command.IsSet(a.flags, "kubernetes-host", "kubernetes-ca-cert", "kubernetes-service-account-jwt")
+	a.hasNSRules = command.IsSet(a.flags, "namespace-rule-selector", "namespace-rule-bind-namespace")
+
+	if a.hasNSRules {
+		for _, name := range []string{"namespace-rule-selector", "namespace-rule-bind-namespace"} {
+			if !command.IsSet(a.flags, name) {
+				return command.UsageErrorf("Missing required '-%s' flag", name)
+			}
+		}
+		a.method.NamespaceRules = []*api.ACLAuthMethodNamespaceRule{
+			{Selector: a.ruleSelector, BindNamespace: a.ruleNamespace},
+		}
+	}
+	var err error
+	if a.kubeCA, err = command.Load(env, a.kubeCA); err != nil {
+		return command.Errorf("Error loading Kubernetes CA certificate: %w", err)
+	}
+	text, err := command.Load(env, a.config)
+	if err != nil {
+		return command.Errorf("Error loading configuration file: %w", err)
+	}
+	if text != "" {
+		if err := json.Unmarshal([]byte(text), &a.method.Config); err != nil {
+			return command.Errorf("Error parsing JSON configuration file: %w", err)
+		}
+	}
+	return nil
+}
+
+// kubernetes sets the flags of type kubernetes in config. Other fields stay.
+func (a *authMethodBody) kubernetes(config map[string]any) map[string]any {
+	if config == nil {
+		config = map[string]any{}
+	}
+	for key, value := range map[string]string{"Host": a.kubeHost, "CACert": a.kubeCA, "ServiceAccountJWT": a.kubeJWT} {
+		if value != "" {
+			config[key] = value
+		}
+	}
+	return config
+}
+
+// newAuthMethod has the flags of a new auth method.
+func newAuthMethod() newObject[api.ACLAuthMethod] {
+	var name, kind string
+	var body authMethodBody
+	return newObject[api.ACLAuthMethod]{
+		flags: func(fs *flag.FlagSet) {
+			fs.StringVar(&name, "name", "", "auth method's `name` (required)")
+			fs.StringVar(&kind, "type", "", "auth method's `type`, such as aws-iam (required)")
+			body.register(fs)
+		},
+		object: func(env *command.Env) (*api.ACLAuthMethod, error) {
+			switch {
+			case name == "":
+				return nil, command.UsageErrorf("Missing required '-name' flag")
+			case kind == "":
+				return nil, command.UsageErrorf("Missing required '-type' flag")
+			}
+			if err := body.load(env); err != nil {
+				return nil, err
+			}
+			method := body.method
+			method.Name, method.Type = name, kind
+			if kind == "kubernetes" && !body.hasConfig {
+				if err := body.requireKubernetes(); err != nil {
+					return nil, err
+				}
+			}
+			if body.hasKube {
+				method.Config = body.kubernetes(method.Config)
+			}
+			return &method, nil
+		},
+	}
+}
+
+func (a *authMethodBody) requireKubernetes() error {
+	for _, f := range []struct{ name, value string }{
+		{"kubernetes-host", a.kubeHost},
+		{"kubernetes-ca-cert", a.kubeCA},
+		{"kubernetes-service-account-jwt", a.kubeJWT},
+	} {
+		if f.value == "" {
+			return command.UsageErrorf("Missing required '-%s' flag", f.name)
+		}
+	}
+	return nil
+}

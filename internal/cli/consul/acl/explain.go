@@ -1,0 +1,114 @@
+package acl
+
+import (
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+
+	"github.com/lictor/lictor/internal/lib/command"
+)
+
+// explanation is the response of the API: whether a token has a permission, and why.
+type explanation struct {
+	AccessorID                string
+	Resource, Access, Segment string
+	Namespace, Partition      string
+	Allow                     bool
+	Reason, Change            string
+	Rules                     []struct {
+		PolicyID, Policy                      string
+		PolicyNamespace, PolicyPartition, Via string
+		Rule, Grants                          string
+		Line, Column                          int
+		Decides                               bool
+	}
+}
+
+func aclExplain() *command.Command {
+	var b command.Base
+	var ref tokenRef
+	var self bool
+	var resource, access, segment string
+	return &command.Command{
+		Name: "explain", Short: "Say whether a token may do something, and which rule decides",
+		Long: "Everybody may ask about their own token with -self; any other one needs acl:read where the token lives.\n" +
+			"-namespace and -partition say where it would be done.",
+		Flags: func(fs *flag.FlagSet) {
+			b.Scoped(fs)
+			b.FormatFlag(fs)
+			fs.StringVar(&ref.accessor, "accessor-id", "", "token's `accessor` ID, the beginning of it, or the word anonymous")
+			fs.BoolVar(&self, "self", false, "explain the token that the command sends")
+			fs.StringVar(&resource, "resource", "", "`word` of the rule language, such as service or key (required)")
+			fs.StringVar(&access, "access", "", "read, list, write or write-prefix, the requested `access` (required)")
+			fs.StringVar(&segment, "segment", "", "`name` of the service, key, node and so on; none for resources without one")
+		},
+		Run: func(ctx context.Context, env *command.Env, _ []string) error {
+			switch {
+			case self == (ref.accessor != ""):
+				return command.UsageErrorf("Must specify either the -accessor-id parameter or -self")
+			case resource == "":
+				return command.UsageErrorf("Missing required '-resource' flag")
+			case access == "":
+				return command.UsageErrorf("Missing required '-access' flag")
+			}
+			client, err := b.Open(env)
+			if err != nil {
+				return err
+			}
+			body := map[string]string{"Resource": resource, "Access": access, "Segment": segment}
+			if !self {
+				if body["AccessorID"], err = ref.resolve(env, client, b.Read(ctx), missingAccessor); err != nil {
+					return err
+				}
+			}
+			var answer json.RawMessage
+			if _, err := b.Raw(ctx, env, command.Call{Method: http.MethodPost, Path: "/v1/acl/explain", Body: body}, &answer); err != nil {
+				return command.Errorf("Error explaining: %w", err)
+			}
+			var x explanation
+			if err := json.Unmarshal(answer, &x); err != nil {
+				return err
+			}
+			return b.Print(env.Out, answer, command.JSONIndent, func(w io.Writer) { x.write(w) })
+		},
+	}
+}
+
+func (x *explanation) write(w io.Writer) {
+	out := command.NewBlock(w, 14)
+	out.Line("AccessorID", x.AccessorID)
+	permission := x.Resource + ":" + x.Access
+	if x.Segment != "" {
+		permission += " on " + strconv.Quote(x.Segment)
+	}
+	out.Line("Permission", permission)
+	out.Tenancy(x.Partition, x.Namespace)
+	answer := "denied"
+	if x.Allow {
+		answer = "allowed"
+	}
+	out.Line("Answer", answer)
+	out.Line("Reason", x.Reason)
+	out.LineIf("To change it", x.Change)
+	if len(x.Rules) == 0 {
+		return
+	}
+	fmt.Fprintln(w, "Rules:")
+	for _, r := range x.Rules {
+		effect := "decides"
+		if !r.Decides {
+			effect = "is overruled"
+		}
+		command.Fprintf(w, "   %s grants %s and %s\n", r.Rule, r.Grants, effect)
+		from := r.Policy
+		if r.PolicyID != "" {
+			from += " (" + r.PolicyID + ")"
+		}
+		command.Fprintf(w, "      %s in %s/%s, line %d, column %d\n", from, r.PolicyPartition, r.PolicyNamespace, r.Line, r.Column)
+		command.Fprintf(w, "      through %s\n", r.Via)
+	}
+}

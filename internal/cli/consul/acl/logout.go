@@ -1,0 +1,24 @@
+package acl
+
+import (
+	"context"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/command"
+)
+
+func logout() *command.Command {
+	var b command.Base
+	return &command.Command{
+		Name: "logout", Short: "Destroy the token of a login",
+		Long:  "The token is the one that the command sends: -token-file, -token or the environment.",
+		Flags: b.Scoped,
+		Run: b.RunWithClient(func(ctx context.Context, env *command.Env, client *api.Client) error {
+			if _, err := client.ACL().Logout(b.Write(ctx)); err != nil {
+				return command.Errorf("Error destroying token: %w", err)
+			}
+			return nil
+		}),
+	}
+}

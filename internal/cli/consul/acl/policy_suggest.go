@@ -1,0 +1,146 @@
+package acl
+
+import (
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/lictor/lictor/internal/lib/backoff"
+	"github.com/lictor/lictor/internal/lib/command"
+)
+
+// suggestion is the response of the API: a policy with the permissions that a token has used.
+type suggestion struct {
+	AccessorID string
+	Rules      string
+	Denied     []use
+	Unused     []struct{ Policy, Via, Rule, Grants string }
+	Silent     int
+}
+
+// use is a permission that requests needed.
+type use struct {
+	AccessorID, Resource, Access, Segment string
+	Namespace, Partition                  string
+	Last                                  time.Time
+}
+
+func (u *use) String() string {
+	text := u.Resource + ":" + u.Access
+	if u.Segment != "" {
+		text += fmt.Sprintf(" on %q", u.Segment)
+	}
+	return text + " in " + u.Partition + "/" + u.Namespace
+}
+
+func aclPolicySuggest() *command.Command {
+	var b command.Base
+	var ref tokenRef
+	var watch time.Duration
+	return &command.Command{
+		Name: "suggest", Short: "Propose the smallest policy that allows what a token is used for",
+		Long: "Servers remember for an hour what each token was asked for. The output is a policy's rules, with what the token has and has not used,\n" +
+			"and what it was denied, as comments:\n\n" +
+			"  consul acl policy suggest -accessor-id 0f3c -for 10m > web.hcl\n  consul acl policy create -name web -rules @web.hcl",
+		Flags: func(fs *flag.FlagSet) {
+			b.Scoped(fs)
+			b.FormatFlag(fs)
+			fs.StringVar(&ref.accessor, "accessor-id", "", "token's `accessor` ID, the beginning of it, or the word anonymous (required)")
+			fs.DurationVar(&watch, "for", 0, "`time` to watch the token first, at most an hour; without it the last hour counts")
+		},
+		Run: func(ctx context.Context, env *command.Env, _ []string) error {
+			switch {
+			case ref.accessor == "":
+				return command.UsageErrorf("Missing required '-accessor-id' flag")
+			case watch < 0 || watch > time.Hour:
+				return command.UsageErrorf("-for must be from 0s to 1h")
+			}
+			client, err := b.Open(env)
+			if err != nil {
+				return err
+			}
+			accessor, err := ref.resolve(env, client, b.Read(ctx), missingAccessor)
+			if err != nil {
+				return err
+			}
+			since := time.Now().Add(-time.Hour)
+			if watch > 0 {
+				since = time.Now()
+				command.Fprintf(env.Err, "Watching token %s for %v: use it now as it is to be used.\n", accessor, watch)
+				if !backoff.For(ctx, watch) {
+					return ctx.Err()
+				}
+			}
+			var answer json.RawMessage
+			call := command.Call{
+				Method: http.MethodGet, Path: "/v1/acl/token/" + accessor + "/suggestion", Query: url.Values{"since": {since.UTC().Format(time.RFC3339)}},
+			}
+			if _, err := b.Raw(ctx, env, call, &answer); err != nil {
+				return command.Errorf("Error suggesting a policy: %w", err)
+			}
+			var s suggestion
+			if err := json.Unmarshal(answer, &s); err != nil {
+				return err
+			}
+			warnSilent(env, s.Silent)
+			return b.Print(env.Out, answer, command.JSONIndent, s.write)
+		},
+	}
+}
+
+// write prints the rules, with explanations as comments.
+func (s *suggestion) write(w io.Writer) {
+	if s.Rules == "" {
+		fmt.Fprintln(w, "# The token was not used for anything that needs a permission.")
+	}
+	command.Fprintf(w, "%s", command.Lines(s.Rules))
+	for i, r := range s.Unused {
+		if i == 0 {
+			fmt.Fprintln(w, "\n# Allowed today and not used:")
+		}
+		command.Fprintf(w, "#   %s = %q, of %s\n", r.Rule, r.Grants, r.Policy)
+	}
+	for i := range s.Denied {
+		if i == 0 {
+			fmt.Fprintln(w, "\n# Asked for and denied:")
+		}
+		command.Fprintf(w, "#   %s\n", s.Denied[i].String())
+	}
+}
+
+func warnSilent(env *command.Env, servers int) {
+	if servers > 0 {
+		command.Fprintf(env.Err, "%d servers did not answer: what they decided is missing.\n", servers)
+	}
+}
+
+// preview prints the requests of the last hour that a changed policy would have denied.
+func preview(ctx context.Context, env *command.Env, b *command.Base, id string, policy any) error {
+	var answer json.RawMessage
+	if _, err := b.Raw(ctx, env, command.Call{Method: http.MethodPost, Path: "/v1/acl/policy-preview/" + id, Body: policy}, &answer); err != nil {
+		return command.Errorf("Error comparing the policy: %w", err)
+	}
+	var p struct {
+		Refused        []use
+		Tokens, Silent int
+	}
+	if err := json.Unmarshal(answer, &p); err != nil {
+		return err
+	}
+	warnSilent(env, p.Silent)
+	return b.Print(env.Out, answer, command.JSONIndent, func(w io.Writer) {
+		if len(p.Refused) == 0 {
+			command.Fprintf(w, "The policy would deny no request of the last hour. Tokens with this policy: %d\n", p.Tokens)
+			return
+		}
+		fmt.Fprintln(w, "Would be refused, of what was done in the last hour:")
+		for i := range p.Refused {
+			command.Fprintf(w, "  token %s: %s, last at %s\n", p.Refused[i].AccessorID, p.Refused[i].String(), p.Refused[i].Last.Format("15:04"))
+		}
+	})
+}

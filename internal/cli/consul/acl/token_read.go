@@ -1,0 +1,60 @@
+package acl
+
+import (
+	"context"
+	"flag"
+	"io"
+
+	"github.com/lictor/lictor/internal/lib/command"
+)
+
+func aclTokenRead() *command.Command {
+	var b command.Base
+	var ref tokenRef
+	var self, expanded bool
+	return &command.Command{
+		Name: "read", Short: "Show one token",
+		Long: "With -self, that is the token of the command itself.",
+		Flags: func(fs *flag.FlagSet) {
+			b.Scoped(fs)
+			b.FormatFlag(fs)
+			b.MetaFlag(fs, "meta")
+			ref.flags(fs)
+			fs.BoolVar(&self, "self", false, "show the token that the command sends")
+			fs.BoolVar(&expanded, "expanded", false, "also show the rules that the token's links amount to")
+		},
+		Run: func(ctx context.Context, env *command.Env, _ []string) error {
+			if self && expanded {
+				return command.Errorf("Cannot use both -expanded and -self. " +
+					"Instead, use -expanded and -accessor-id=<accessor id>.")
+			}
+			client, err := b.Open(env)
+			if err != nil {
+				return err
+			}
+			if self {
+				token, _, err := client.ACL().TokenReadSelf(b.Read(ctx))
+				if err != nil {
+					return command.Errorf("Error reading token: %w", err)
+				}
+				return b.Print(env.Out, token, command.JSONIndent, func(w io.Writer) { writeToken(w, token, b.Meta) })
+			}
+			accessor, err := ref.resolve(env, client, b.Read(ctx), missingAccessor)
+			if err != nil {
+				return err
+			}
+			if expanded {
+				token, _, err := client.ACL().TokenReadExpanded(accessor, b.Read(ctx))
+				if err != nil {
+					return command.Errorf("Error reading token %q: %w", accessor, err)
+				}
+				return b.Print(env.Out, token, command.JSONIndent, func(w io.Writer) { writeExpanded(w, token, b.Meta) })
+			}
+			token, _, err := client.ACL().TokenRead(accessor, b.Read(ctx))
+			if err != nil {
+				return command.Errorf("Error reading token %q: %w", accessor, err)
+			}
+			return b.Print(env.Out, token, command.JSONIndent, func(w io.Writer) { writeToken(w, token, b.Meta) })
+		},
+	}
+}

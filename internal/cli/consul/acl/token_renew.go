@@ -1,0 +1,39 @@
+package acl
+
+import (
+	"context"
+	"flag"
+	"io"
+	"net/http"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/command"
+)
+
+func aclTokenRenew() *command.Command {
+	var b command.Base
+	return &command.Command{
+		Name: "renew", Short: "Give the token of a login more time",
+		Long: "The token is the one that the command sends, with -token-file or in another way. Its secret stays the same.\n" +
+			"The auth method limits the lifetime including renewals; after that, log in again.",
+		Flags: func(fs *flag.FlagSet) {
+			b.Scoped(fs)
+			b.FormatFlag(fs)
+			b.MetaFlag(fs, "meta")
+		},
+		Run: func(ctx context.Context, env *command.Env, args []string) error {
+			if len(args) > 0 {
+				return command.Errorf("Should have no non-flag arguments.")
+			}
+			if err := b.Check(); err != nil {
+				return err
+			}
+			var token api.ACLToken
+			if _, err := b.Raw(ctx, env, command.Call{Method: http.MethodPost, Path: "/v1/acl/token/renew"}, &token); err != nil {
+				return command.Errorf("Error renewing token: %w", err)
+			}
+			return b.Print(env.Out, &token, command.JSONIndent, func(w io.Writer) { writeToken(w, &token, b.Meta) })
+		},
+	}
+}

@@ -1,0 +1,39 @@
+package agent
+
+import (
+	"context"
+	"flag"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/command"
+)
+
+func forceLeave() *command.Command {
+	var b command.Base
+	var opts api.ForceLeaveOpts
+	var partition string
+	return &command.Command{
+		Name: "force-leave", Args: "NODE", Short: "Make a failed agent one that has left",
+		Flags: func(fs *flag.FlagSet) {
+			b.Client(fs)
+			fs.BoolVar(&opts.Prune, "prune", false, "remove it from the list of members at once")
+			fs.BoolVar(&opts.WAN, "wan", false, "the name is a server's and ends in its datacenter, as members -wan shows it")
+			fs.StringVar(&partition, "partition", "", "admin `partition` of the agent; also CONSUL_PARTITION")
+		},
+		Run: func(ctx context.Context, env *command.Env, args []string) error {
+			if len(args) != 1 {
+				return command.UsageErrorf("A single node name must be specified to force leave.")
+			}
+			b.Partition = partition
+			client, err := b.Open(env)
+			if err != nil {
+				return err
+			}
+			if err := client.Agent().ForceLeaveOptions(args[0], opts, b.Read(ctx)); err != nil {
+				return command.Errorf("Error force leaving: %w", err)
+			}
+			return nil
+		},
+	}
+}

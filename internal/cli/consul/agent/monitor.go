@@ -1,0 +1,52 @@
+package agent
+
+import (
+	"bufio"
+	"context"
+	"flag"
+	"net/http"
+	"net/url"
+
+	"github.com/lictor/lictor/internal/lib/command"
+)
+
+func monitor() *command.Command {
+	var b command.Base
+	var level string
+	var asJSON bool
+	return &command.Command{
+		Name: "monitor", Short: "Show the log of an agent as it is written",
+		Long: "It runs until it is interrupted or the agent ends. The level may be another than that of the agent's own log.",
+		Flags: func(fs *flag.FlagSet) {
+			b.Client(fs)
+			fs.StringVar(&level, "log-level", "INFO", "least important `level` of messages shown: TRACE, DEBUG, INFO, WARN or ERROR")
+			fs.BoolVar(&asJSON, "log-json", false, "show a JSON object a line")
+		},
+		Run: func(ctx context.Context, env *command.Env, args []string) error {
+			if err := command.NoArguments(args); err != nil {
+				return err
+			}
+			in := command.Call{Method: http.MethodGet, Path: "/v1/agent/monitor", Query: url.Values{"loglevel": {level}}}
+			if asJSON {
+				in.Query.Set("logjson", "true")
+			}
+			answer, err := b.Stream(ctx, env, in)
+			if err != nil {
+				return command.Errorf("Error starting monitor: %w", err)
+			}
+			defer answer.Close()
+			lines := bufio.NewScanner(answer)
+			lines.Buffer(nil, maxLine)
+			for lines.Scan() {
+				command.Fprintf(env.Out, "%s\n", lines.Bytes())
+			}
+			if err := lines.Err(); err != nil && ctx.Err() == nil {
+				return command.Errorf("Error reading the log: %w", err)
+			}
+			return nil
+		},
+	}
+}
+
+// maxLine is the maximum length of a log line in bytes.
+const maxLine = 1 << 20

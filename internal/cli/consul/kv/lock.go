@@ -1,0 +1,182 @@
+package kv
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/procgroup"
+)
+
+const (
+	exitChildFailed  command.ExitCode = 2           // with -child-exit-code
+	monitorRetryTime                  = time.Second // interval for checking the lock after an error
+	childStop                         = 5 * time.Second
+)
+
+// lockFlags has the flags of consul lock.
+type lockFlags struct {
+	command.Base
+	holders            int
+	name               string
+	timeout            time.Duration
+	try                time.Duration
+	retries            int
+	childExit          bool
+	passStdin, inShell bool
+	verbose            bool
+}
+
+func (f *lockFlags) register(fs *flag.FlagSet) {
+	f.Server(fs)
+	f.Tenancy(fs)
+	fs.IntVar(&f.holders, "n", 1, "`number` of those who may hold the lock at once; the same for all of them")
+	fs.StringVar(&f.name, "name", "", "`name` of the session; made from the command if empty")
+	fs.DurationVar(&f.timeout, "timeout", 0, "`time` to wait for the lock; 0 is for ever")
+	fs.DurationVar(&f.try, "try", 0, "older spelling of -timeout")
+	fs.IntVar(&f.retries, "monitor-retry", 3, "`number` of times that the lock may fail to be seen, as while a leader is elected, before it counts as lost")
+	fs.BoolVar(&f.childExit, "child-exit-code", false, "exit with 2 if the command fails or cannot be started")
+	fs.BoolVar(&f.passStdin, "pass-stdin", false, "give the command this one's standard input")
+	fs.BoolVar(&f.inShell, "shell", true, "run the command in a shell")
+	fs.BoolVar(&f.verbose, "verbose", false, "say what happens")
+}
+
+func lock() *command.Command {
+	f := &lockFlags{}
+	return &command.Command{
+		Name: "lock", Args: "PREFIX COMMAND...", Short: "Run a command while a lock is held",
+		Long: "The lock is the key PREFIX/.lock. When the lock is lost or this command is interrupted, the command is ended with everything " +
+			"that it has started. The lock is released when the command ends; what it leaves running by itself has no lock. " +
+			"CONSUL_LOCK_HELD=true is in its environment.",
+		Flags: f.register,
+		Run: func(ctx context.Context, env *command.Env, args []string) error {
+			switch {
+			case len(args) < 2:
+				return command.Errorf("Key prefix and child command must be specified")
+			case f.holders <= 0:
+				return command.Errorf("Lock holder limit must be positive")
+			case f.timeout < 0 || f.try < 0:
+				return command.Errorf("Timeout must be positive")
+			}
+			f.timeout = cmp.Or(f.timeout, f.try)
+			f.Wait = max(f.timeout, command.MaxWait) // one blocking query may wait until the timeout
+			client, err := f.Open(env)
+			if err != nil {
+				return err
+			}
+			l, err := f.make(client, strings.TrimSuffix(strings.TrimPrefix(args[0], "/"), "/"), args[1:])
+			if err != nil {
+				return command.Errorf("Lock setup failed: %w", err)
+			}
+			ctx, stop := procgroup.Context(ctx)
+			defer stop()
+			return f.hold(ctx, env, l, args[1:])
+		},
+	}
+}
+
+// heldLock is a lock or a semaphore.
+type heldLock struct {
+	lock            func(stop <-chan struct{}) (lost <-chan struct{}, err error)
+	unlock, destroy func() error
+	inUse           error // error of destroy if the lock has other holders
+}
+
+func (f *lockFlags) make(client *api.Client, prefix string, command []string) (heldLock, error) {
+	name := cmp.Or(f.name, fmt.Sprintf("Consul lock for '%s' at '%s'", strings.Join(command, " "), prefix))
+	if f.holders == 1 {
+		l, err := client.LockOpts(&api.LockOptions{
+			Key: prefix + "/.lock", SessionName: name, MonitorRetries: f.retries, MonitorRetryTime: monitorRetryTime,
+			LockTryOnce: f.timeout > 0, LockWaitTime: f.timeout,
+		})
+		if err != nil {
+			return heldLock{}, err
+		}
+		return heldLock{l.Lock, l.Unlock, l.Destroy, api.ErrLockInUse}, nil
+	}
+	s, err := client.SemaphoreOpts(&api.SemaphoreOptions{
+		Prefix: prefix, Limit: f.holders, SessionName: name, MonitorRetries: f.retries, MonitorRetryTime: monitorRetryTime,
+		SemaphoreTryOnce: f.timeout > 0, SemaphoreWaitTime: f.timeout,
+	})
+	if err != nil {
+		return heldLock{}, err
+	}
+	return heldLock{s.Acquire, s.Release, s.Destroy, api.ErrSemaphoreInUse}, nil
+}
+
+// hold acquires the lock, runs the command and releases the lock.
+func (f *lockFlags) hold(ctx context.Context, env *command.Env, l heldLock, argv []string) error {
+	f.logf(env, "Attempting lock acquisition")
+	lost, err := l.lock(ctx.Done())
+	switch {
+	case err != nil:
+		return command.Errorf("Lock acquisition failed: %w", err)
+	case lost == nil && ctx.Err() != nil:
+		return command.Errorf("Shutdown triggered during lock acquisition")
+	case lost == nil:
+		return command.Errorf("Lock acquisition timed out")
+	}
+	failed := f.runChild(ctx, env, argv, lost)
+	if failed != nil {
+		command.Fprintf(env.Err, "Error running handler: %v\n", failed)
+	}
+	if err := l.unlock(); err != nil {
+		return command.Errorf("Lock release failed: %w", err)
+	}
+	f.logf(env, "Lock released")
+	if err := l.destroy(); err != nil && !errors.Is(err, l.inUse) {
+		return command.Errorf("Lock cleanup failed: %w", err)
+	}
+	switch {
+	case errors.Is(failed, errLockLost):
+		return command.ExitCode(command.ExitFailure)
+	case f.childExit && failed != nil:
+		return exitChildFailed
+	}
+	return nil
+}
+
+var errLockLost = errors.New("the lock was lost")
+
+// runChild runs the command until it exits, the lock is lost or ctx ends. Then it stops all processes of the command.
+func (f *lockFlags) runChild(ctx context.Context, env *command.Env, command []string, lost <-chan struct{}) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go func() {
+		select {
+		case <-lost:
+			cancel(errLockLost)
+		case <-ctx.Done():
+		}
+	}()
+	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
+	if f.inShell {
+		cmd = exec.CommandContext(ctx, cmp.Or(env.Getenv("SHELL"), "/bin/sh"), "-c", strings.Join(command, " "))
+	}
+	cmd.Env = append(os.Environ(), "CONSUL_LOCK_HELD=true")
+	cmd.Stdout, cmd.Stderr = env.RawOut(), env.Err
+	if f.passStdin {
+		cmd.Stdin = env.In
+	}
+	f.logf(env, "Starting handler '%s'", strings.Join(command, " "))
+	err := procgroup.Run(ctx, cmd, childStop)
+	if errors.Is(context.Cause(ctx), errLockLost) {
+		return errLockLost
+	}
+	return err
+}
+
+func (f *lockFlags) logf(env *command.Env, format string, args ...any) {
+	if f.verbose {
+		command.Fprintf(env.Out, format+"\n", args...)
+	}
+}

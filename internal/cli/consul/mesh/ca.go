@@ -1,0 +1,85 @@
+package mesh
+
+import (
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/strict"
+)
+
+func connectCA() *command.Command {
+	return &command.Command{
+		Name: "ca", Short: "Look at the mesh CA, and configure it",
+		Sub: []*command.Command{connectCAGetConfig(), connectCASetConfig()},
+	}
+}
+
+func connectCAGetConfig() *command.Command {
+	var b command.Base
+	return &command.Command{
+		Name: "get-config", Short: "Show the configuration of the mesh CA as JSON",
+		Flags: func(fs *flag.FlagSet) { b.Server(fs) },
+		Run: b.RunWithClient(func(ctx context.Context, env *command.Env, client *api.Client) error {
+			c, _, err := client.Connect().CAGetConfig(b.Read(ctx))
+			if err != nil {
+				return command.Errorf("Error querying CA configuration: %w", err)
+			}
+			text, err := json.MarshalIndent(c, "", "\t")
+			if err != nil {
+				return command.Errorf("Error formatting CA configuration: %w", err)
+			}
+			fmt.Fprintln(env.Out, string(text))
+			return nil
+		}),
+	}
+}
+
+func connectCASetConfig() *command.Command {
+	var b command.Base
+	var path string
+	var force bool
+	return &command.Command{
+		Name: "set-config", Short: "Configure the mesh CA",
+		Long: "FILE is JSON as get-config prints it. What it leaves out has its default. Another key, kind of key, certificate or provider " +
+			"makes another root: the one before signs it, and stays trusted until nothing that it has signed is in use.",
+		Flags: func(fs *flag.FlagSet) {
+			b.Server(fs)
+			fs.StringVar(&path, "config-file", "", "`file` with the configuration, or - for standard input")
+			fs.BoolVar(&force, "force-without-cross-signing", false, "do not cross-sign the new root with the old root: connections may fail until all proxies have the new root")
+		},
+		Run: func(ctx context.Context, env *command.Env, args []string) error {
+			if err := command.NoArguments(args); err != nil {
+				return err
+			}
+			if path == "" {
+				return command.UsageErrorf("The -config-file flag is required")
+			}
+			text, err := command.LoadFile(env, path)
+			if err != nil {
+				return command.Errorf("Error reading config file: %w", err)
+			}
+			var c api.CAConfig
+			if _, err := (strict.JSON{Depth: strict.MaxDepth}).Read([]byte(text)); err != nil {
+				return command.Errorf("Error parsing config file: %w", err)
+			}
+			if err := strict.Decode([]byte(text), &c); err != nil {
+				return command.Errorf("Error parsing config file: %w", err)
+			}
+			c.ForceWithoutCrossSigning = c.ForceWithoutCrossSigning || force
+			client, err := b.Open(env)
+			if err != nil {
+				return err
+			}
+			if _, err := client.Connect().CASetConfig(&c, b.Write(ctx)); err != nil {
+				return command.Errorf("Error setting CA configuration: %w", err)
+			}
+			fmt.Fprintln(env.Out, "Configuration updated!")
+			return nil
+		},
+	}
+}

@@ -1,0 +1,219 @@
+package mesh
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+
+	"github.com/lictor/lictor/internal/agent/config"
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/model/configentry"
+)
+
+// configGroup has the commands for config entries.
+func configGroup() *command.Command {
+	return &command.Command{
+		Name: "config", Short: "Read and write config entries",
+		Sub: []*command.Command{configDelete(), configList(), configRead(), configWrite()},
+	}
+}
+
+// compare has the flags for check-and-set writes.
+type compare struct {
+	cas   bool
+	index uint64
+}
+
+func (c *compare) register(fs *flag.FlagSet) {
+	fs.BoolVar(&c.cas, "cas", false, "write only if the entry still has the index -modify-index")
+	fs.Uint64Var(&c.index, "modify-index", 0, "`index` of the entry's last change, with -cas")
+}
+
+func (c *compare) query() url.Values {
+	if !c.cas {
+		return nil
+	}
+	return url.Values{"cas": {strconv.FormatUint(c.index, 10)}}
+}
+
+// entryFile parses the config entry in a file, or on standard input for "-".
+func entryFile(env *command.Env, path string) (*configentry.Entry, error) {
+	text, err := command.LoadFile(env, path)
+	if err != nil {
+		return nil, command.Errorf("Failed to load data: %w", err)
+	}
+	entry, err := config.EntryText([]byte(text))
+	if err != nil {
+		return nil, command.Errorf("Failed to decode config entry input: %w", err)
+	}
+	if entry.Kind == configentry.KindMesh {
+		entry.Name = cmp.Or(entry.Name, configentry.MeshName)
+	}
+	return entry, nil
+}
+
+func configWrite() *command.Command {
+	var b command.Base
+	var c compare
+	return &command.Command{
+		Name: "write", Args: "FILE|-", Short: "Create or replace a config entry",
+		Long: "FILE holds one entry, in HCL or JSON, with keys in CamelCase or snake_case. With -cas and no -modify-index the entry " +
+			"is written only if there is none yet.",
+		Flags: func(fs *flag.FlagSet) {
+			b.Server(fs)
+			b.Tenancy(fs)
+			c.register(fs)
+		},
+		Run: func(ctx context.Context, env *command.Env, args []string) error {
+			if len(args) != 1 {
+				return command.UsageErrorf("Must provide exactly one positional argument to specify the config entry to write")
+			}
+			entry, err := entryFile(env, args[0])
+			if err != nil {
+				return err
+			}
+			name := fmt.Sprintf("%s/%s", entry.Kind, entry.Name)
+			done := false
+			header, err := b.Raw(ctx, env, command.Call{Method: http.MethodPut, Path: "/v1/config", Query: c.query(), Body: entry.View()}, &done)
+			switch {
+			case err != nil:
+				return command.Errorf("Error writing config entry %s: %w", name, err)
+			case !done:
+				return command.Errorf("Config entry not updated: %s", name)
+			}
+			command.Fprintf(env.Out, "Config entry written: %s\n", name)
+			command.PrintWarnings(env, header)
+			return nil
+		},
+	}
+}
+
+func configRead() *command.Command {
+	var b command.Base
+	var kind, name string
+	return &command.Command{
+		Name: "read", Short: "Show a config entry as JSON",
+		Flags: func(fs *flag.FlagSet) {
+			b.Server(fs)
+			b.Tenancy(fs)
+			fs.StringVar(&kind, "kind", "", "`kind` of the entry")
+			fs.StringVar(&name, "name", "", "`name` of the entry")
+		},
+		Run: func(ctx context.Context, env *command.Env, _ []string) error {
+			switch "" {
+			case kind:
+				return command.UsageErrorf("Must specify the -kind parameter")
+			case name:
+				return command.UsageErrorf("Must specify the -name parameter")
+			}
+			client, err := b.Open(env)
+			if err != nil {
+				return err
+			}
+			entry, _, err := client.ConfigEntries().Get(kind, name, b.Conn.Read(ctx))
+			if err != nil {
+				return command.Errorf("Error reading config entry %s/%s: %w", kind, name, err)
+			}
+			text, err := json.MarshalIndent(entry, "", "    ")
+			if err != nil {
+				return command.Errorf("Failed to encode output data: %w", err)
+			}
+			fmt.Fprintln(env.Out, string(text))
+			return nil
+		},
+	}
+}
+
+func configList() *command.Command {
+	var b command.Base
+	var kind, filter string
+	return &command.Command{
+		Name: "list", Short: "List the names of the config entries of a kind",
+		Flags: func(fs *flag.FlagSet) {
+			b.Server(fs)
+			b.Tenancy(fs)
+			fs.StringVar(&kind, "kind", "", "`kind` of the entries")
+			fs.StringVar(&filter, "filter", "", "`expression` that selects entries")
+		},
+		Run: func(ctx context.Context, env *command.Env, _ []string) error {
+			if kind == "" {
+				return command.UsageErrorf("Must specify the -kind parameter")
+			}
+			client, err := b.Open(env)
+			if err != nil {
+				return err
+			}
+			q := b.Conn.Read(ctx)
+			q.Filter = filter
+			list, _, err := client.ConfigEntries().List(kind, q)
+			if err != nil {
+				return command.Errorf("Error listing config entries for kind %q: %w", kind, err)
+			}
+			for _, entry := range list {
+				command.Fprintf(env.Out, "%s\n", entry.GetName())
+			}
+			return nil
+		},
+	}
+}
+
+func configDelete() *command.Command {
+	var b command.Base
+	var c compare
+	var kind, name, file string
+	return &command.Command{
+		Name: "delete", Short: "Delete a config entry",
+		Flags: func(fs *flag.FlagSet) {
+			b.Server(fs)
+			b.Tenancy(fs)
+			c.register(fs)
+			fs.StringVar(&kind, "kind", "", "`kind` of the entry")
+			fs.StringVar(&name, "name", "", "`name` of the entry")
+			fs.StringVar(&file, "filename", "", "`file` with an entry, in place of -kind and -name")
+		},
+		Run: func(ctx context.Context, env *command.Env, _ []string) error {
+			switch {
+			case file != "" && cmp.Or(kind, name) != "":
+				return command.UsageErrorf("filename can't be used with kind or name")
+			case file == "" && kind == "":
+				return command.UsageErrorf("Must specify the -kind or -filename parameter")
+			case file == "" && name == "":
+				return command.UsageErrorf("Must specify the -name parameter")
+			case c.cas && c.index == 0:
+				return command.UsageErrorf("Must specify a -modify-index greater than 0 with -cas")
+			case !c.cas && c.index > 0:
+				return command.UsageErrorf("Cannot specify -modify-index without -cas")
+			}
+			if file != "" {
+				entry, err := entryFile(env, file)
+				if err != nil {
+					return err
+				}
+				kind, name = string(entry.Kind), entry.Name
+			}
+			client, err := b.Open(env)
+			if err != nil {
+				return err
+			}
+			entries, done := client.ConfigEntries(), true
+			if c.cas {
+				done, _, err = entries.DeleteCAS(kind, name, c.index, b.Write(ctx))
+			} else {
+				_, err = entries.Delete(kind, name, b.Write(ctx))
+			}
+			switch {
+			case err != nil:
+				return command.Errorf("Error deleting config entry %s/%s: %w", kind, name, err)
+			case !done:
+				return command.Errorf("Config entry not deleted: %s/%s", kind, name)
+			}
+			command.Fprintf(env.Out, "Config entry deleted: %s/%s\n", kind, name)
+			return nil
+		},
+	}
+}

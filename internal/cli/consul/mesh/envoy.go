@@ -1,0 +1,167 @@
+package mesh
+
+import (
+	"cmp"
+	"context"
+	"flag"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/mesh/envoyvalidate"
+	"github.com/lictor/lictor/internal/model/envoyconfig"
+)
+
+// runEnvoy is the type of execEnvoy, which tests replace.
+type runEnvoy func(env *command.Env, binary string, bootstrap []byte, args []string) error
+
+// envoyFlags has the flags of consul connect envoy.
+type envoyFlags struct {
+	command.Base
+	proxyRef
+	nodeName string
+	gateway  gatewayFlags
+
+	bootstrap                    bool
+	binary, version              string
+	adminBind, adminLog          string
+	grpcAddr, grpcCA, grpcCAPath string
+	readyAddress                 string
+	readyPort                    int
+	noCentral, omitOld           bool
+	anyVersion, explain          bool
+	backendPort, scrapePath      string
+	promCA, promCAPath           string
+	promCert, promKey            string
+}
+
+func (f *envoyFlags) register(fs *flag.FlagSet) {
+	f.Client(fs)
+	f.Tenancy(fs)
+	f.proxyRef.flags(fs)
+	fs.StringVar(&f.nodeName, "node-name", "", "`name` of the node that the proxy is registered on, if that is not the agent's")
+	f.gateway.register(fs)
+	fs.BoolVar(&f.bootstrap, "bootstrap", false, "print Envoy's configuration in place of running Envoy. It holds the token: keep it secret")
+	fs.StringVar(&f.binary, "envoy-binary", "", "`path` of Envoy; it is looked up in PATH if empty")
+	fs.StringVar(&f.version, "envoy-version", "", "`version` of the Envoy that -bootstrap is for; that of -envoy-binary, or of Envoy in PATH, if empty")
+	fs.StringVar(&f.adminBind, "admin-bind", "localhost:19000", "`address:port` of Envoy's own API, which has no access control")
+	fs.StringVar(&f.adminLog, "admin-access-log-path", "/dev/null", "`file` that requests of that API are logged to")
+	fs.StringVar(&f.grpcAddr, "grpc-addr", "", "`address` of the agent's gRPC: host:port, https://host:port or unix:///path; also CONSUL_GRPC_ADDR (default what the agent says)")
+	fs.StringVar(&f.grpcCA, "grpc-ca-file", "", "PEM `file` of the CA that signed the certificate of the agent's gRPC; also CONSUL_GRPC_CACERT, and without both -ca-file")
+	fs.StringVar(&f.grpcCAPath, "grpc-ca-path", "", "`directory` of such files; also CONSUL_GRPC_CAPATH, and without both -ca-path")
+	fs.StringVar(&f.readyAddress, "envoy-ready-bind-address", "", "IP `address` that /ready is answered at; needs -envoy-ready-bind-port")
+	fs.IntVar(&f.readyPort, "envoy-ready-bind-port", 0, "`port` that /ready is answered at")
+	fs.BoolVar(&f.noCentral, "no-central-config", false, "do not read the proxy's configuration from the agent")
+	fs.BoolVar(&f.omitOld, "omit-deprecated-tags", false, "leave out the names that the tags of statistics had at first")
+	fs.BoolVar(&f.anyVersion, "ignore-envoy-compatibility", false, "run Envoy whatever its version is")
+	fs.BoolVar(&f.explain, "enable-config-gen-logging", false, "print the sources of the configuration on stderr")
+	fs.StringVar(&f.backendPort, "prometheus-backend-port", "", "`port` of 127.0.0.1 that Prometheus is answered from in place of Envoy")
+	fs.StringVar(&f.scrapePath, "prometheus-scrape-path", "/metrics", "`path` that Prometheus is answered at")
+	fs.StringVar(&f.promCA, "prometheus-ca-file", "", "PEM `file` of the CA that signs Prometheus's certificate")
+	fs.StringVar(&f.promCAPath, "prometheus-ca-path", "", "`directory` of such files")
+	fs.StringVar(&f.promCert, "prometheus-cert-file", "", "PEM `file` of the certificate that Prometheus is shown")
+	fs.StringVar(&f.promKey, "prometheus-key-file", "", "PEM `file` of its key")
+}
+
+func connectEnvoy(run runEnvoy) *command.Command {
+	f := &envoyFlags{}
+	return &command.Command{
+		Name: "envoy", Args: "[-- ENVOY_OPTIONS...]", Short: "Run Envoy as a proxy of the mesh, or print what it starts with",
+		Long:  "The proxy has to be registered with the agent, except for a gateway with -register. Options after -- are Envoy's own.",
+		Flags: f.register,
+		Run: func(ctx context.Context, env *command.Env, args []string) error {
+			f.orEnv(env)
+			client, err := f.Open(env)
+			if err != nil {
+				return err
+			}
+			proxy, err := f.proxy(ctx, client)
+			if err != nil {
+				return err
+			}
+			binary, version, err := f.findEnvoy(ctx)
+			if !f.bootstrap {
+				if err == nil && !f.anyVersion {
+					err = checkVersion(client, version)
+				}
+				if err != nil {
+					return err
+				}
+			}
+			b, err := f.describe(ctx, env, client, proxy)
+			if err != nil {
+				return err
+			}
+			b.Recent = !isOlder(cmp.Or(f.version, version), fullBootstrapVersion)
+			text, err := b.JSON()
+			if text == nil {
+				return command.Errorf("Error generating the bootstrap configuration: %w", err)
+			}
+			if err != nil {
+				command.Fprintf(env.Err, "Envoy starts without what is wrong in the proxy's configuration: %v\n", err)
+			}
+			if f.explain {
+				command.Fprintf(env.Err, "proxy %s, cluster %s, xDS from %s%s\n", b.ID, b.Cluster, b.Agent.Socket, b.Agent.Addr)
+			}
+			if f.bootstrap {
+				_, err := env.Out.Write(text)
+				return err
+			}
+			return run(env, binary, text, args)
+		},
+	}
+}
+
+// describe collects the values for the bootstrap configuration.
+func (f *envoyFlags) describe(ctx context.Context, env *command.Env, client *api.Client, proxy envoyProxy) (envoyconfig.Bootstrap, error) {
+	b := envoyconfig.Bootstrap{
+		Read: envoyvalidate.Read,
+		ID:   proxy.id, Cluster: proxy.cluster, Namespace: proxy.namespace, Partition: proxy.partition,
+		Datacenter: proxy.datacenter, NodeName: f.nodeName,
+		AdminAccessLog: f.adminLog, DeprecatedTags: !f.omitOld, Config: proxy.config, Defaults: proxy.defaults, Getenv: env.Getenv,
+	}
+	token, err := f.Secret(env)
+	if err != nil {
+		return b, command.Errorf("Error connecting to Consul agent: %w", err)
+	}
+	b.Token = logging.Secret(token)
+	if b.Admin, err = resolveAddress(f.adminBind); err != nil {
+		return b, command.Errorf("Invalid admin bind address: %w", err)
+	}
+	if b.Agent, err = f.agentAddress(ctx, env, client, proxy.id); err != nil {
+		return b, err
+	}
+	if (f.readyAddress == "") != (f.readyPort == 0) {
+		return b, command.Errorf("-envoy-ready-bind-address and -envoy-ready-bind-port must be set together")
+	}
+	if f.readyPort != 0 {
+		if b.Ready, err = resolveAddress(joinPort(f.readyAddress, f.readyPort)); err != nil {
+			return b, command.Errorf("Invalid ready bind address: %w", err)
+		}
+	}
+	b.Prometheus, err = f.prometheus()
+	return b, err
+}
+
+// prometheus returns the settings of the Prometheus listener.
+func (f *envoyFlags) prometheus() (envoyconfig.Prometheus, error) {
+	p := envoyconfig.Prometheus{Path: f.scrapePath, CertFile: f.promCert, KeyFile: f.promKey}
+	if f.backendPort != "" {
+		port, err := parsePort(f.backendPort)
+		if err != nil {
+			return p, command.Errorf("Invalid -prometheus-backend-port: %w", err)
+		}
+		p.BackendPort = port
+	}
+	ca := f.promCA != "" || f.promCAPath != ""
+	if !ca && f.promCert == "" && f.promKey == "" {
+		return p, nil
+	}
+	if !ca || f.promCert == "" || f.promKey == "" {
+		return p, command.Errorf("Must provide a CA (-prometheus-ca-file or -prometheus-ca-path), -prometheus-cert-file, and -prometheus-key-file to enable TLS for prometheus metrics")
+	}
+	var err error
+	p.CAPEM, err = readCAs(f.promCA, f.promCAPath)
+	return p, err
+}

@@ -1,0 +1,240 @@
+package mesh
+
+import (
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/lictor/lictor/internal/lib/command"
+)
+
+// explanation is the response of /v1/connect/explain: the path of a request through the mesh.
+type explanation struct {
+	Source, Destination, Protocol string
+	Arrives, Unknown              bool
+	Unregistered, SameName        []string
+	Reason, Change                string
+	Routes                        []struct {
+		Route   int
+		Matches bool
+		Why, To string
+	}
+	Ends []struct {
+		Share   float32
+		Targets []explanationTarget
+	}
+	Order []callOrder
+}
+
+// callOrder has the instances in the order in which calls reach them.
+type callOrder struct {
+	Calls string // which ones
+	Steps []struct {
+		Service, Subset, Why string
+		Instances            []explainedInstance
+		Serves               bool
+	}
+}
+
+type explainedInstance struct {
+	Address      string
+	Port, Weight int
+	Healthy      bool
+}
+
+func (i explainedInstance) String() string {
+	state := "critical"
+	if i.Healthy {
+		state = "healthy"
+	}
+	return fmt.Sprintf("%s:%d %s", i.Address, i.Port, state)
+}
+
+type explanationTarget struct {
+	Service, Subset, Filter          string
+	Instances                        []explainedInstance
+	Hidden, Serves, Allowed, Unknown bool
+	Reason, Change                   string
+}
+
+// Explain returns the explain command, which consul connect and lictor share.
+func Explain() *command.Command {
+	var b command.Base
+	var method, query, peer string
+	var headers command.ListFlag
+	var jwt bool
+	return &command.Command{
+		Name: "explain", Args: "SRC DST [PATH]", Short: "Say where a request from one service to another goes, and why",
+		Long: "It shows the routes that the request is compared with, the subsets and instances that it may come to, who takes over,\n" +
+			"and the intention that decides there. Nothing is sent.\n\n" +
+			"The exit code is 0 if the request arrives, 1 if it is denied or nobody is there to take it, and 2 if that could not\n" +
+			"be found out. The token needs service:read on both services, and shows what it may read.",
+		Flags: func(fs *flag.FlagSet) {
+			b.Scoped(fs)
+			b.FormatFlag(fs)
+			fs.StringVar(&method, "method", "GET", "`method` of the request")
+			fs.StringVar(&query, "query", "", "`query` of the request, such as a=1&b=2; it may also stand in PATH")
+			fs.Var(&headers, "header", "`Name:value` of a header of the request; repeat for more")
+			fs.StringVar(&peer, "source-peer", "", "`name` of the peered cluster that SRC is in")
+			fs.BoolVar(&jwt, "jwt", false, "the request has all required JSON web tokens")
+		},
+		Run: func(ctx context.Context, env *command.Env, args []string) error {
+			if len(args) != 2 && len(args) != 3 {
+				return checkFailed(env, command.Errorf("Error: command requires two or three arguments: src, dst and a path"))
+			}
+			if err := b.Check(); err != nil {
+				return checkFailed(env, err)
+			}
+			asked := url.Values{"source": args[:1], "destination": args[1:2], "path": args[2:], "method": {method}, "header": headers}
+			if query != "" {
+				asked["query"] = []string{query}
+			}
+			if peer != "" {
+				asked["source-peer"] = []string{peer}
+			}
+			if jwt {
+				asked["jwt"] = []string{""}
+			}
+			var answer json.RawMessage
+			var x explanation
+			_, err := b.Raw(ctx, env, command.Call{Method: http.MethodGet, Path: "/v1/connect/explain", Query: asked}, &answer)
+			if err == nil {
+				err = json.Unmarshal(answer, &x)
+			}
+			if err != nil {
+				return checkFailed(env, command.Errorf("Error explaining the request: %w", err))
+			}
+			if err := b.Print(env.Out, answer, command.JSONIndent, func(w io.Writer) { x.write(w) }); err != nil {
+				return err
+			}
+			switch {
+			case x.Unknown:
+				return command.ExitCode(exitCheckFailed)
+			case !x.Arrives:
+				return command.ExitCode(command.ExitFailure)
+			}
+			return nil
+		},
+	}
+}
+
+// checkFailed prints err and returns exit code 2, since exit code 1 means that the request is denied.
+func checkFailed(env *command.Env, err error) error {
+	command.Fprintf(env.Err, "%v\n", err)
+	return command.ExitCode(exitCheckFailed)
+}
+
+func (x *explanation) write(w io.Writer) {
+	out := command.NewBlock(w, 14)
+	out.Line("Request", x.Source+" => "+x.Destination+" ("+x.Protocol+")")
+	answer := "does not arrive"
+	switch {
+	case x.Arrives:
+		answer = "arrives"
+	case x.Unknown:
+		answer = "not known"
+	}
+	out.Line("Answer", answer)
+	out.Line("Reason", x.Reason)
+	out.LineIf("To change it", x.Change)
+	if len(x.Unregistered) > 0 {
+		text := "nothing is registered as " + strings.Join(x.Unregistered, " or ")
+		if len(x.SameName) > 0 {
+			text += ", but there is " + strings.Join(x.SameName, ", ")
+		}
+		out.Line("Misspelt?", text)
+	}
+	if len(x.Routes) > 0 {
+		fmt.Fprintln(w, "Routes, of which the first that matches counts:")
+	}
+	for _, r := range x.Routes {
+		if r.Matches {
+			command.Fprintf(w, "   %d  matches and leads to %s\n", r.Route, r.To)
+		} else {
+			command.Fprintf(w, "   %d  does not match: %s\n", r.Route, r.Why)
+		}
+	}
+	for _, end := range x.Ends {
+		share := "All such requests"
+		if end.Share < 100 {
+			share = fmt.Sprintf("%v %% of such requests", end.Share)
+		}
+		command.Fprintf(w, "%s go to the first of these services with a healthy instance:\n", share)
+		for i, t := range end.Targets {
+			t.write(w, i)
+		}
+	}
+	for _, o := range x.Order {
+		o.write(w)
+	}
+}
+
+func (o *callOrder) write(w io.Writer) {
+	command.Fprintf(w, "%s go to the first of these with a healthy instance:\n", o.Calls)
+	for _, s := range o.Steps {
+		mark, at := " ", "no instance"
+		if s.Serves {
+			mark = ">"
+		}
+		if len(s.Instances) > 0 {
+			var all []string
+			for _, i := range s.Instances {
+				all = append(all, i.String())
+			}
+			at = strings.Join(all, ", ")
+		}
+		command.Fprintf(w, " %s %s: %s\n      %s\n", mark, subsetOf(s.Service, s.Subset), at, s.Why)
+	}
+}
+
+func subsetOf(service, subset string) string {
+	if subset != "" {
+		service += " subset " + subset
+	}
+	return service
+}
+
+func (t *explanationTarget) write(w io.Writer, place int) {
+	name, healthy := subsetOf(t.Service, t.Subset), 0
+	if t.Filter != "" {
+		name += " (" + t.Filter + ")"
+	}
+	if place > 0 {
+		name = "or else " + name
+	}
+	var all []string
+	for _, i := range t.Instances {
+		if i.Healthy {
+			healthy++
+		}
+		all = append(all, i.String())
+	}
+	mark := " "
+	if t.Serves {
+		mark = ">"
+	}
+	command.Fprintf(w, " %s %s\n", mark, name)
+	command.Fprintf(w, "      %d of %d instances healthy", healthy, len(all))
+	if len(all) > 0 {
+		command.Fprintf(w, ": %s", strings.Join(all, ", "))
+	}
+	if t.Hidden {
+		fmt.Fprint(w, "; there are more that the token may not read")
+	}
+	decision := "denied"
+	switch {
+	case t.Allowed:
+		decision = "allowed"
+	case t.Unknown:
+		decision = "not known"
+	}
+	command.Fprintf(w, "\n      %s: %s\n", decision, t.Reason)
+	if t.Change != "" {
+		command.Fprintf(w, "      to change it: %s\n", t.Change)
+	}
+}

@@ -1,0 +1,274 @@
+package mesh
+
+import (
+	"cmp"
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+func intention() *command.Command {
+	return &command.Command{
+		Name: "intention", Short: "Say who may connect to whom in the service mesh",
+		Sub: []*command.Command{intentionCheck(), intentionCreate(), intentionDelete(), intentionGet(), intentionList(), intentionMatch()},
+	}
+}
+
+// exitCheckFailed is the exit code of a check that failed; 1 means denied.
+const exitCheckFailed = 2
+
+// serviceRef is a service in an argument: name, namespace/name or partition/namespace/name.
+type serviceRef struct{ partition, namespace, name string }
+
+func parseEnd(arg string) (serviceRef, error) {
+	parts := strings.Split(arg, "/")
+	if len(parts) > 3 {
+		return serviceRef{}, command.Errorf("%q can contain at most two '/'", arg)
+	}
+	parts = append(make([]string, 3-len(parts)), parts...)
+	return serviceRef{parts[0], parts[1], parts[2]}, nil
+}
+
+func intentionCheck() *command.Command {
+	var c command.Conn
+	var peer string
+	return &command.Command{
+		Name: "check", Args: "SRC DST", Short: "Say whether a connection between two services is allowed",
+		Long: "The exit code is 0 if it is allowed, 1 if it is denied, and 2 if that could not be found out. An intention with permissions, which decides by request, does not allow the connection as a whole.",
+		Flags: func(fs *flag.FlagSet) {
+			c.Scoped(fs)
+			fs.StringVar(&peer, "source-peer", "", "`name` of the peered cluster that SRC is in")
+		},
+		Run: func(ctx context.Context, env *command.Env, args []string) error {
+			allowed, err := mayConnect(ctx, env, &c, peer, args)
+			if err != nil {
+				command.Fprintf(env.Err, "%v\n", err)
+				return command.ExitCode(exitCheckFailed)
+			}
+			if !allowed {
+				fmt.Fprintln(env.Out, "Denied")
+				return command.ExitCode(command.ExitFailure)
+			}
+			fmt.Fprintln(env.Out, "Allowed")
+			return nil
+		},
+	}
+}
+
+func mayConnect(ctx context.Context, env *command.Env, c *command.Conn, peer string, args []string) (bool, error) {
+	if len(args) != 2 {
+		return false, command.Errorf("Error: command requires exactly two arguments: src and dst")
+	}
+	asked := url.Values{"source": args[:1], "destination": args[1:], "source-type": {string(api.IntentionSourceConsul)}}
+	if peer != "" { // the client's IntentionCheck has no field for it
+		asked.Set("source-peer", peer)
+	}
+	var answer struct{ Allowed bool }
+	if _, err := c.Raw(ctx, env, command.Call{Method: http.MethodGet, Path: "/v1/connect/intentions/check", Query: asked}, &answer); err != nil {
+		return false, command.Errorf("Error checking the connection: %w", err)
+	}
+	return answer.Allowed, nil
+}
+
+func intentionList() *command.Command {
+	var c command.Base
+	return &command.Command{
+		Name: "list", Short: "List intentions, in the order in which they count",
+		Flags: func(fs *flag.FlagSet) {
+			c.Scoped(fs)
+			c.FormatFlag(fs)
+		},
+		Run: c.RunWithClientNoArguments(func(ctx context.Context, env *command.Env, client *api.Client) error {
+			list, _, err := client.Connect().Intentions(c.Read(ctx))
+			if err != nil {
+				return command.Errorf("Failed to retrieve the intentions list: %w", err)
+			}
+			if c.JSON() {
+				return command.PrintList(env, list)
+			}
+			if len(list) == 0 {
+				fmt.Fprintln(env.Err, "There are no intentions.")
+				return nil
+			}
+			table := tabwriter.NewWriter(env.Out, 0, 0, 2, ' ', 0)
+			fmt.Fprintln(table, "ID\tSource\tAction\tDestination\tPrecedence")
+			for _, i := range list {
+				command.Fprintf(table, "%s\t%s\t%s\t%s\t%d\n", i.ID, sourceOf(i), intentionAction(i), destinationOf(i), i.Precedence)
+			}
+			return table.Flush()
+		}),
+	}
+}
+
+// sourceOf and destinationOf return the services of an intention, without default partition and namespace.
+func sourceOf(i *api.Intention) string { return endOf(i.SourcePartition, i.SourceNS, i.SourceName) }
+
+func destinationOf(i *api.Intention) string {
+	return endOf(i.DestinationPartition, i.DestinationNS, i.DestinationName)
+}
+
+func endOf(partition, namespace, name string) string {
+	namespace = cmp.Or(namespace, api.IntentionDefaultNamespace)
+	switch {
+	case partition != "" && partition != tenancy.DefaultName:
+		return partition + "/" + namespace + "/" + name
+	case namespace != api.IntentionDefaultNamespace:
+		return namespace + "/" + name
+	}
+	return name
+}
+
+// describe returns an intention on one line.
+func describe(i *api.Intention) string {
+	return fmt.Sprintf("%s => %s (%s)", sourceOf(i), destinationOf(i), intentionAction(i))
+}
+
+// intentionAction returns the action of an intention in one word.
+func intentionAction(i *api.Intention) string {
+	switch n := len(i.Permissions); n {
+	case 0:
+		return string(i.Action)
+	case 1:
+		return "1 permission"
+	default:
+		return fmt.Sprintf("%d permissions", n)
+	}
+}
+
+func intentionMatch() *command.Command {
+	var c command.Conn
+	var source, destination bool
+	return &command.Command{
+		Name: "match", Args: "NAME", Short: "List the intentions about a service, in the order in which they count",
+		Flags: func(fs *flag.FlagSet) {
+			c.Scoped(fs)
+			fs.BoolVar(&source, "source", false, "those about connections that the service makes")
+			fs.BoolVar(&destination, "destination", false, "those about connections to the service; the default")
+		},
+		Run: func(ctx context.Context, env *command.Env, args []string) error {
+			switch {
+			case len(args) != 1:
+				return command.Errorf("Error: command requires exactly one argument: src or dst")
+			case source && destination:
+				return command.Errorf("Error: only one of -source or -destination may be specified")
+			}
+			client, err := c.Open(env)
+			if err != nil {
+				return err
+			}
+			by := api.IntentionMatchDestination
+			if source {
+				by = api.IntentionMatchSource
+			}
+			found, _, err := client.Connect().IntentionMatch(&api.IntentionMatch{By: by, Names: args}, c.Read(ctx))
+			if err != nil {
+				return command.Errorf("Error matching the connection: %w", err)
+			}
+			for _, i := range found[args[0]] {
+				command.Fprintf(env.Out, "%s\n", describe(i))
+			}
+			return nil
+		},
+	}
+}
+
+func intentionGet() *command.Command {
+	var c command.Conn
+	return &command.Command{
+		Name: "get", Args: "SRC DST | ID", Short: "Show an intention", Flags: c.Scoped,
+		Run: func(ctx context.Context, env *command.Env, args []string) error {
+			client, err := c.Open(env)
+			if err != nil {
+				return err
+			}
+			i, err := findIntention(client, args, c.Read(ctx))
+			if err != nil {
+				return err
+			}
+			showIntention(env.Out, i)
+			return nil
+		},
+	}
+}
+
+// findIntention returns the intention with a source and a destination, or with an ID.
+func findIntention(client *api.Client, args []string, q *api.QueryOptions) (i *api.Intention, err error) {
+	missing := ""
+	switch len(args) {
+	case 1:
+		//lint:ignore SA1019 an intention with an ID is reached by that alone
+		i, _, err = client.Connect().IntentionGet(args[0], q)
+		missing = fmt.Sprintf("ID %q", args[0])
+	case 2:
+		i, _, err = client.Connect().IntentionGetExact(args[0], args[1], q)
+		missing = fmt.Sprintf("source %q and destination %q", args[0], args[1])
+	default:
+		return nil, command.Errorf("Error: command requires exactly 1 or 2 arguments: the ID, or the source and the destination")
+	}
+	switch {
+	case err != nil:
+		return nil, command.Errorf("Error: %w", err)
+	case i == nil:
+		return nil, command.Errorf("Intention not found with %s", missing)
+	}
+	return i, nil
+}
+
+func showIntention(w io.Writer, i *api.Intention) {
+	line := func(label string, value any) { command.Fprintf(w, "%-13s %v\n", label+":", value) }
+	line("Source", sourceOf(i))
+	line("Destination", destinationOf(i))
+	line("Action", intentionAction(i))
+	if i.ID != "" {
+		line("ID", i.ID)
+	}
+	if i.Description != "" {
+		line("Description", i.Description)
+	}
+	for _, key := range slices.Sorted(maps.Keys(i.Meta)) {
+		line("Meta["+key+"]", i.Meta[key])
+	}
+	if !i.CreatedAt.IsZero() {
+		line("Created At", i.CreatedAt.UTC().Format(time.RFC850))
+	}
+}
+
+func intentionDelete() *command.Command {
+	var c command.Conn
+	return &command.Command{
+		Name: "delete", Args: "SRC DST | ID", Short: "Delete an intention", Flags: c.Scoped,
+		Run: func(ctx context.Context, env *command.Env, args []string) error {
+			client, err := c.Open(env)
+			if err != nil {
+				return err
+			}
+			switch len(args) {
+			case 1:
+				//lint:ignore SA1019 an intention with an ID is reached by that alone
+				_, err = client.Connect().IntentionDelete(args[0], c.Write(ctx))
+			case 2:
+				_, err = client.Connect().IntentionDeleteExact(args[0], args[1], c.Write(ctx))
+			default:
+				return command.Errorf("Error: command requires exactly 1 or 2 arguments: the ID, or the source and the destination")
+			}
+			if err != nil {
+				return command.Errorf("Error deleting the intention: %w", err)
+			}
+			fmt.Fprintln(env.Out, "Intention deleted.")
+			return nil
+		},
+	}
+}

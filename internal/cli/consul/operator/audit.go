@@ -1,0 +1,55 @@
+package operator
+
+import (
+	"context"
+	"flag"
+	"fmt"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/command"
+)
+
+// operatorAudit has the commands for the audit log of an agent.
+func operatorAudit() *command.Command {
+	return &command.Command{
+		Name: "audit", Short: "Ask an agent about its audit trail",
+		Sub: []*command.Command{operatorAuditHash()},
+	}
+}
+
+// operatorAuditHash is consul operator audit hash.
+func operatorAuditHash() *command.Command {
+	var b command.Base
+	var input, match string
+	return &command.Command{
+		Name: "hash", Short: "Show what stands for a secret in the agent's audit trail",
+		Flags: func(fs *flag.FlagSet) {
+			b.Server(fs)
+			fs.StringVar(&input, "input", "", "the `text` to hash")
+			fs.StringVar(&match, "hash-to-match", "", "`hash` from the audit trail to compare with; the exit code is 1 if it is of another text")
+		},
+		Run: func(ctx context.Context, env *command.Env, _ []string) error {
+			if input == "" {
+				return command.Errorf("Missing -input")
+			}
+			client, err := b.Open(env)
+			if err != nil {
+				return err
+			}
+			answer, err := client.Operator().AuditHash(&api.AuditHashRequest{Input: input}, b.Read(ctx))
+			if err != nil {
+				return command.Errorf("Error hashing the input: %w", err)
+			}
+			fmt.Fprintln(env.Out, answer.Hash)
+			if match == "" {
+				return nil
+			}
+			if match != answer.Hash {
+				return command.Errorf("The hashes differ")
+			}
+			fmt.Fprintln(env.Out, "The hashes match")
+			return nil
+		},
+	}
+}

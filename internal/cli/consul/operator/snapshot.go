@@ -1,0 +1,162 @@
+package operator
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/atomicfile"
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/procgroup"
+)
+
+// snapshotTimeout is the timeout for saving or restoring a snapshot.
+const snapshotTimeout = 15 * time.Minute
+
+func snapshots() *command.Command {
+	return &command.Command{
+		Name: "snapshot", Short: "Save the state of the servers, restore it, look into it",
+		Sub: []*command.Command{snapshotAgent(), snapshotDecode(), snapshotInspect(), snapshotRestore(), snapshotSave()},
+	}
+}
+
+// oneFile returns the only positional argument.
+func oneFile(args []string) (string, error) {
+	switch len(args) {
+	case 0:
+		return "", command.Errorf("Missing FILE argument")
+	case 1:
+		return args[0], nil
+	}
+	return "", command.Errorf("Too many arguments (expected 1, got %d)", len(args))
+}
+
+func snapshotSave() *command.Command {
+	var b command.Base
+	var suffix string
+	return &command.Command{
+		Name: "save", Args: "FILE", Short: "Save the state of the servers to a file",
+		Long: "The file holds every token's secret. It is written under another name until it is verified.",
+		Flags: func(fs *flag.FlagSet) {
+			b.Server(fs)
+			fs.StringVar(&suffix, "append-filename", "", "what to put into the file's name, separated by commas: any `of` version, dc, node, status")
+		},
+		Run: func(ctx context.Context, env *command.Env, args []string) error {
+			file, err := oneFile(args)
+			if err != nil {
+				return err
+			}
+			ctx, stop := procgroup.Context(ctx) // an interrupt removes the incomplete file
+			defer stop()
+			b.Answer = snapshotTimeout
+			client, err := b.Open(env)
+			if err != nil {
+				return err
+			}
+			if file, err = appendToName(client, file, suffix); err != nil {
+				return command.Errorf("Error saving snapshot: %w", err)
+			}
+			index, err := saveSnapshot(env, client, b.Read(ctx), file)
+			if err != nil {
+				return command.Errorf("Error saving snapshot: %w", err)
+			}
+			command.Fprintf(env.Out, "Saved and verified snapshot to index %d\n", index)
+			return nil
+		},
+	}
+}
+
+// appendToName inserts the values that suffix selects before the extension of the file name.
+func appendToName(client *api.Client, file, suffix string) (string, error) {
+	if suffix == "" {
+		return file, nil
+	}
+	self, err := client.Agent().Self()
+	if err != nil {
+		return "", err
+	}
+	status := "follower"
+	if stats, _ := self["Stats"]["consul"].(map[string]any); stats["leader"] == "true" {
+		status = "leader"
+	}
+	values := map[string]any{
+		"version": self["Config"]["Version"], "dc": self["Config"]["Datacenter"], "node": self["Config"]["NodeName"], "status": status,
+	}
+	extension := filepath.Ext(file)
+	name := strings.TrimSuffix(file, extension)
+	for part := range strings.SplitSeq(suffix, ",") {
+		value, known := values[strings.TrimSpace(part)]
+		if !known {
+			return "", command.Errorf("-append-filename supports version, dc, node and status, not %q", part)
+		}
+		name += fmt.Sprintf("-%v", value)
+	}
+	return name + extension, nil
+}
+
+// saveSnapshot writes a snapshot to file. The file is created only after the snapshot is complete and verified.
+func saveSnapshot(env *command.Env, client *api.Client, q *api.QueryOptions, file string) (index uint64, err error) {
+	tmp, err := atomicfile.Create(file)
+	if err != nil {
+		return 0, err
+	}
+	defer tmp.Close()
+	content, _, err := client.Snapshot().Save(q)
+	if err != nil {
+		return 0, err
+	}
+	defer content.Close()
+	if _, err := io.Copy(tmp, reportProgress(env.Err, "Received", content, 0)); err != nil {
+		return 0, err
+	}
+	if _, err := tmp.Seek(0, io.SeekStart); err != nil {
+		return 0, err
+	}
+	about, err := inspect(tmp.File, nil)
+	if err != nil {
+		return 0, command.Errorf("the snapshot that was received is not sound: %w", err)
+	}
+	return about.Meta.Index, tmp.Commit(0o600, true)
+}
+
+func snapshotRestore() *command.Command {
+	var b command.Base
+	return &command.Command{
+		Name: "restore", Args: "FILE", Short: "Replace the state of the servers by that in a file",
+		Long: "Everything that the servers hold is replaced, tokens and policies too: afterwards the tokens of the file count. " +
+			"The file is refused as a whole if it was cut or altered.",
+		Flags: func(fs *flag.FlagSet) { b.Server(fs) },
+		Run: func(ctx context.Context, env *command.Env, args []string) error {
+			name, err := oneFile(args)
+			if err != nil {
+				return err
+			}
+			b.Answer = snapshotTimeout
+			client, err := b.Open(env)
+			if err != nil {
+				return err
+			}
+			file, err := os.Open(name)
+			if err != nil {
+				return command.Errorf("Error opening snapshot file: %w", err)
+			}
+			defer file.Close()
+			info, err := file.Stat()
+			if err != nil {
+				return command.Errorf("Error opening snapshot file: %w", err)
+			}
+			if err := client.Snapshot().Restore(b.Write(ctx), reportProgress(env.Err, "Sent", file, info.Size())); err != nil {
+				return command.Errorf("Error restoring snapshot: %w", err)
+			}
+			fmt.Fprintln(env.Out, "Restored snapshot")
+			return nil
+		},
+	}
+}

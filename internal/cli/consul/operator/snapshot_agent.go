@@ -1,0 +1,208 @@
+package operator
+
+import (
+	"context"
+	"flag"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/fields"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/procgroup"
+	"github.com/lictor/lictor/internal/lib/textfile"
+	"github.com/lictor/lictor/internal/lib/uuid"
+)
+
+// agentConfig is the block snapshot_agent of a configuration file. The names are those of Consul's.
+type agentConfig struct {
+	HTTPAddr, Token, Datacenter                      string
+	CAFile, CAPath, CertFile, KeyFile, TLSServerName string
+	LicensePath                                      string // without effect: there is no license
+	Login                                            snapshotLogin
+	Log                                              struct {
+		Level          string
+		EnableSyslog   bool
+		SyslogFacility string
+	}
+	Snapshot     snapshotSettings
+	LocalStorage struct{ Path string }
+	AWSStorage   awsStorage
+}
+
+// snapshotSettings is the block snapshot.
+type snapshotSettings struct {
+	Interval         time.Duration // 0 is a single snapshot
+	Retain           int           // 0 keeps all
+	Stale            bool
+	Service          string
+	DeregisterAfter  time.Duration
+	LockKey          string
+	MaxFailures      int
+	LocalScratchPath string
+}
+
+// awsStorage is the block aws_storage.
+type awsStorage struct {
+	AccessKeyID, SecretAccessKey, SessionToken  string
+	RoleARN, RoleSessionName                    string
+	WebIdentityTokenFile, STSEndpoint           string
+	S3Region, S3Bucket, S3KeyPrefix, S3Endpoint string
+	S3ForcePathStyle, S3ServerSideEncryption    bool
+	S3EnableKMS                                 bool
+	S3KMSKey                                    string
+	S3StaticSnapshotName                        string
+}
+
+func snapshotAgent() *command.Command {
+	var b command.Base
+	var files, directories command.ListFlag
+	meta := command.PairsFlag{Sep: "="}
+	var flags *flag.FlagSet
+	c := agentConfig{}
+	return &command.Command{
+		Name: "agent", Short: "Save the state of the servers at intervals, to a directory or to S3",
+		Long: "Of several such agents one saves: the one that holds the lock. Each registers itself as a service, with a check that is " +
+			"critical while it cannot save. Without -aws-s3-bucket the snapshots are files in -local-path.",
+		Flags: func(fs *flag.FlagSet) {
+			flags = fs
+			b.Server(fs)
+			fs.Var(&files, "config-file", "`file` with a snapshot_agent block, JSON or HCL; may be repeated. Flags come first")
+			fs.Var(&directories, "config-dir", "`directory` of such files; may be repeated")
+			fs.Var(&meta, "login-meta", "`key=value` for the description of the token of a login; may be repeated")
+			c.register(fs)
+		},
+		Run: func(ctx context.Context, env *command.Env, args []string) error {
+			if len(args) > 0 {
+				return command.Errorf("Too many arguments (expected 0, got %d)", len(args))
+			}
+			if err := c.load(flags, files, directories); err != nil {
+				return err
+			}
+			if meta.Pairs != nil {
+				c.Login.Meta = meta.Pairs
+			}
+			if err := c.Login.check(); err != nil {
+				return err
+			}
+			log, closer, err := openSnapshotLog(env, logging.Config{Level: c.Log.Level, Syslog: c.Log.EnableSyslog, SyslogFacility: c.Log.SyslogFacility})
+			if err != nil {
+				return err
+			}
+			defer closer.Close()
+			ctx, stop := procgroup.Context(ctx)
+			defer stop()
+			b.Answer, b.Wait = snapshotTimeout, command.MaxWait
+			to, err := c.storage(ctx)
+			if err != nil {
+				return command.Errorf("Error opening storage: %w", err)
+			}
+			read := b.Read(ctx)
+			read.AllowStale = read.AllowStale || c.Snapshot.Stale
+			s := saver{snapshotSettings: c.Snapshot, env: env, read: read, to: to, log: log, id: c.Snapshot.Service + "-" + uuid.New()}
+			for {
+				in, err := c.Login.open(ctx, env, &b, flags)
+				if err != nil {
+					return err
+				}
+				if err := s.runIn(ctx, in); err != nil || c.Snapshot.Interval == 0 || ctx.Err() != nil {
+					return err
+				}
+			}
+		},
+	}
+}
+
+func (c *agentConfig) register(fs *flag.FlagSet) {
+	s, a := &c.Snapshot, &c.AWSStorage
+	c.Login.register(fs)
+	fs.StringVar(&c.Log.Level, "log-level", "INFO", "lowest `level` that is logged: INFO, WARN or ERROR")
+	fs.BoolVar(&c.Log.EnableSyslog, "syslog", false, "log to syslog as well")
+	fs.StringVar(&c.Log.SyslogFacility, "syslog-facility", "LOCAL0", "`facility` of syslog")
+	fs.DurationVar(&s.Interval, "interval", time.Hour, "`time` between snapshots; 0 saves one and ends")
+	fs.IntVar(&s.Retain, "retain", 30, "`number` of snapshots to keep; 0 keeps all")
+	fs.IntVar(&s.MaxFailures, "max-failures", 3, "`number` of failures in a row after which another agent gets the lock")
+	fs.StringVar(&s.LockKey, "lock-key", "consul-snapshot/lock", "`key` of the lock")
+	fs.StringVar(&s.Service, "service", "consul-snapshot", "`name` of the service that the agent registers")
+	fs.DurationVar(&s.DeregisterAfter, "deregister-after", 72*time.Hour, "`time` after which the service of a dead agent is removed")
+	fs.StringVar(&s.LocalScratchPath, "local-scratch-path", "", "`directory` for a snapshot until it is in S3; that for temporary files if empty")
+	fs.StringVar(&c.LocalStorage.Path, "local-path", ".", "`directory` for snapshots")
+	fs.StringVar(&a.S3Bucket, "aws-s3-bucket", "", "`name` of a bucket for snapshots, in place of -local-path")
+	fs.StringVar(&a.S3Region, "aws-s3-region", "", "`region` of the bucket; that of the environment if empty")
+	fs.StringVar(&a.S3KeyPrefix, "aws-s3-key-prefix", "consul-snapshot", "`prefix` of the objects' keys")
+	fs.StringVar(&a.S3Endpoint, "aws-s3-endpoint", "", "`URL` of another service with the API of S3")
+	fs.BoolVar(&a.S3ForcePathStyle, "aws-s3-force-path-style", false, "put the bucket into the path, not into the host name")
+	fs.BoolVar(&a.S3ServerSideEncryption, "aws-s3-server-side-encryption", false, "have S3 encrypt snapshots with its own keys")
+	fs.BoolVar(&a.S3EnableKMS, "aws-s3-enable-kms", false, "have S3 encrypt snapshots with a key of KMS")
+	fs.StringVar(&a.S3KMSKey, "aws-s3-kms-key", "", "`ID` of that key; the account's default key if empty")
+	fs.StringVar(&a.S3StaticSnapshotName, "aws-s3-static-snapshot-name", "", "`name` of a single object that each snapshot replaces, for buckets with versions")
+	fs.StringVar(&a.AccessKeyID, "aws-access-key-id", "", "`ID` of an AWS access key; else the credentials of the environment or the task")
+	fs.StringVar(&a.SecretAccessKey, "aws-secret-access-key", "", "its `secret`")
+	fs.StringVar(&a.SessionToken, "aws-session-token", "", "its session `token`, if it is a temporary one")
+	fs.StringVar(&a.RoleARN, "aws-role-arn", "", "`ARN` of a role to assume for S3")
+	fs.StringVar(&a.RoleSessionName, "aws-role-session-name", "", "`name` of the session with that role")
+	fs.StringVar(&a.WebIdentityTokenFile, "aws-web-identity-token-file", "", "`file` with a web identity token to assume the role with; else with the other credentials")
+	fs.StringVar(&a.STSEndpoint, "aws-sts-endpoint", "", "`URL` of STS, where roles are assumed; the region's if empty")
+	fs.String("aws-iam-endpoint", "", "") // accepted without effect: nothing is asked of IAM
+}
+
+// connection returns the settings of files that are flags of every command, by flag.
+func (c *agentConfig) connection() map[string]string {
+	return map[string]string{
+		"http-addr": c.HTTPAddr, "token": c.Token, "datacenter": c.Datacenter, "ca-file": c.CAFile, "ca-path": c.CAPath,
+		"client-cert": c.CertFile, "client-key": c.KeyFile, "tls-server-name": c.TLSServerName,
+	}
+}
+
+// load reads the configuration files. Flags of the command line take precedence.
+func (c *agentConfig) load(flags *flag.FlagSet, files, directories []string) error {
+	given := map[string]string{}
+	flags.Visit(func(f *flag.Flag) { given[f.Name] = f.Value.String() })
+	for _, dir := range directories {
+		entries, err := os.ReadDir(dir)
+		if err != nil {
+			return command.Errorf("Error reading -config-dir: %w", err)
+		}
+		for _, e := range entries {
+			if slices.Contains([]string{".json", ".hcl"}, strings.ToLower(filepath.Ext(e.Name()))) {
+				files = append(files, filepath.Join(dir, e.Name()))
+			}
+		}
+	}
+	for _, name := range files {
+		text, err := textfile.Read(name)
+		if err != nil {
+			return command.Errorf("Error reading configuration: %w", err)
+		}
+		of := struct{ SnapshotAgent agentConfig }{*c}
+		if err := fields.File(text, &of); err != nil {
+			return command.Errorf("Error in %s: %w", name, err)
+		}
+		*c = of.SnapshotAgent
+	}
+	for name, value := range c.connection() {
+		if _, set := given[name]; !set && value != "" {
+			given[name] = value
+		}
+	}
+	for _, repeated := range []string{"config-file", "config-dir", "login-meta"} {
+		delete(given, repeated)
+	}
+	for name, value := range given {
+		if err := flags.Set(name, value); err != nil {
+			return command.Errorf("-%s: %w", name, err)
+		}
+	}
+	switch s := c.Snapshot; {
+	case s.Interval < 0:
+		return command.Errorf("The interval cannot be negative")
+	case s.Retain < 0:
+		return command.Errorf("The number of snapshots to retain cannot be negative")
+	case s.MaxFailures < 1:
+		return command.Errorf("The maximum number of failures must be positive")
+	}
+	return nil
+}

@@ -1,0 +1,12 @@
+package tls
+
+import (
+	"testing"
+
+	"github.com/lictor/lictor/internal/cli/clitest"
+	"github.com/lictor/lictor/internal/lib/command"
+)
+
+func TestMain(m *testing.M) {
+	clitest.Main(m, func() []*command.Command { return []*command.Command{Command()} })
+}

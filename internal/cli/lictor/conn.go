@@ -1,0 +1,53 @@
+// Package lictor contains what lictor's own commands for ECS have in common: they prepare a cluster, write task
+// definitions, and diagnose problems.
+package lictor
+
+import (
+	"flag"
+	"fmt"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/auth/denial"
+	"github.com/lictor/lictor/internal/lib/apiclient"
+	"github.com/lictor/lictor/internal/task/aclsetup"
+)
+
+// Conn holds the flags for the connection to the servers. Defaults come from the environment (CONSUL_HTTP_ADDR and so
+// on), as for consul.
+type Conn struct{ Addr, Token, tokenFile, caFile, serverName string }
+
+func (c *Conn) Register(fs *flag.FlagSet) {
+	fs.StringVar(&c.Addr, "http-addr", "", "`address` of the servers' API; also CONSUL_HTTP_ADDR")
+	fs.StringVar(&c.Token, "token", "", "`secret` of the token to use; also CONSUL_HTTP_TOKEN")
+	fs.StringVar(&c.tokenFile, "token-file", "", "`file` with the secret of the token to use; also CONSUL_HTTP_TOKEN_FILE")
+	fs.StringVar(&c.caFile, "ca-file", "", "`file` with the CA certificate of the API; also CONSUL_CACERT")
+	fs.StringVar(&c.serverName, "tls-server-name", "", "`name` to find in the API's certificate; also CONSUL_TLS_SERVER_NAME")
+}
+
+// Override overrides config with the flags that are set.
+func (c *Conn) Override(config *api.Config) {
+	if c.Addr != "" {
+		config.Address = c.Addr
+	}
+	if c.Token != "" || c.tokenFile != "" {
+		config.Token, config.TokenFile = c.Token, c.tokenFile
+	}
+	if c.caFile != "" {
+		config.TLSConfig.CAFile = c.caFile
+	}
+	if c.serverName != "" {
+		config.TLSConfig.Address = c.serverName
+	}
+}
+
+func (c *Conn) Open() (*api.Client, error) {
+	config := aclsetup.Config()
+	c.Override(config)
+	client, err := apiclient.Open(config)
+	if err != nil {
+		return nil, fmt.Errorf("connecting to the servers: %w", err)
+	}
+	config.HttpClient.Transport = denial.Transport{RoundTripper: config.HttpClient.Transport}
+	return client, nil
+}

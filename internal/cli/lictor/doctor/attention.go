@@ -1,0 +1,64 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/api/v1/attentionapi"
+)
+
+// shownItems is the number of items of a kind listed in a finding.
+const shownItems = 5
+
+// checkAttention reports the servers' list of problems. Servers and settings have separate checks. Problems of other
+// tasks are no errors of the checked task.
+func (d *doctor) checkAttention(ctx context.Context, f *findings) {
+	if d.serversDown(f) {
+		return
+	}
+	query := url.Values{}
+	if d.partition != "" {
+		query.Set("partition", d.partition)
+	}
+	var all []*attentionapi.Concern
+	_, err := d.servers.call(ctx, http.MethodGet, "/v1/operator/attention", query, nil, &all)
+	var status api.StatusError
+	switch {
+	case errors.As(err, &status) && status.Code == http.StatusNotFound:
+		f.addSkipped("the servers are too old for this check")
+		return
+	case err != nil:
+		what, remedy := explain(err)
+		f.addError(remedy, "%s", what)
+		return
+	}
+	for _, c := range all {
+		if c.Kind == attentionapi.Servers || c.Kind == attentionapi.Settings {
+			continue
+		}
+		if c.Needs != "" {
+			f.addSkipped("%s: the token may not see them: %s", c.Kind, c.Needs)
+		}
+		for _, i := range c.Items[:min(shownItems, len(c.Items))] {
+			remedy := i.Remedy
+			if i.Command != "" {
+				remedy += ": " + i.Command
+			}
+			what := i.What
+			if c.Kind == attentionapi.Logins {
+				what += ", last " + d.at(i.Last)
+			}
+			f.addWarning(remedy, "%s", what)
+		}
+		if more := c.Count - shownItems; more > 0 {
+			f.addWarning("look at the start page of the web UI", "%s: %d more", c.Kind, more)
+		}
+	}
+	if len(f.list) == 0 {
+		f.addOK("no login was refused in the last hour, no check is critical, and nothing is about to end")
+	}
+}

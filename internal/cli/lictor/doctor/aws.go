@@ -1,0 +1,406 @@
+package doctor
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/aws/arn"
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
+	awsconfig "github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/service/iam"
+	"github.com/aws/aws-sdk-go-v2/service/iam/types"
+	"github.com/aws/aws-sdk-go-v2/service/sts"
+	"github.com/aws/smithy-go"
+	"github.com/aws/smithy-go/logging"
+
+	"github.com/lictor/lictor/internal/cli/lictor"
+	"github.com/lictor/lictor/internal/lib/shellquote"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/task/aclsetup"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+)
+
+// awsAccount holds the AWS clients and the identity of the credentials.
+type awsAccount struct {
+	config aws.Config
+	clocks *clockMeter
+	arn    string // of the caller
+	own    string // name of the caller's role, if the caller has assumed one
+}
+
+// taskRole is a task role in IAM.
+type taskRole struct {
+	arn, path, name, id, account string
+	tags                         map[string]string
+	trust                        string // trust policy
+	partition                    string // where the role's tasks log in
+	cannotReadItself, cannotSign bool   // the role lacks iam:GetRole on itself, or sts:GetWebIdentityToken
+}
+
+const tasksPrincipal = "ecs-tasks.amazonaws.com"
+
+// checkCredentials reads the caller's identity from STS.
+func (d *doctor) checkCredentials(ctx context.Context, f *findings) {
+	side := &awsAccount{clocks: &clockMeter{now: d.now}}
+	var err error
+	if side.config, err = awsconfig.LoadDefaultConfig(ctx, awsconfig.WithLogger(logging.Nop{})); err != nil {
+		f.addError("correct the AWS configuration", "%v", err)
+		return
+	}
+	if side.config.HTTPClient == nil {
+		side.config.HTTPClient = awshttp.NewBuildableClient()
+	}
+	side.config.HTTPClient = &clockMeasurer{side.config.HTTPClient, side.clocks}
+	if _, err := side.config.Credentials.Retrieve(ctx); err != nil {
+		switch {
+		case d.task != nil:
+			f.addError("give the task definition a taskRoleArn", "there are no AWS credentials: %v", err)
+		case d.role != "":
+			f.addError("set AWS_PROFILE, or log in to AWS", "there are no AWS credentials: %v", err)
+		default:
+			f.addSkipped("there are no AWS credentials")
+		}
+		return
+	}
+	if side.config.Region = d.awsRegion(side.config.Region); side.config.Region == "" {
+		f.addError("set AWS_REGION, or give -region", "the AWS region is not known")
+		return
+	}
+	d.aws = side // also after an error, since later checks use its clock
+	who, err := sts.NewFromConfig(side.config).GetCallerIdentity(ctx, &sts.GetCallerIdentityInput{})
+	if err != nil {
+		what, remedy := explain(err)
+		f.addError(remedy, "sts:GetCallerIdentity in %s: %s", side.config.Region, what)
+		return
+	}
+	side.arn = aws.ToString(who.Arn)
+	if parts := strings.Split(side.arn, "/"); len(parts) == 3 && strings.Contains(parts[0], ":sts:") {
+		side.own = parts[1]
+	}
+	f.addOK("the credentials belong to %s", side.arn)
+	if d.task != nil && side.own == "" {
+		f.addError("remove access keys from the task's environment, and give the task definition a taskRoleArn", "these are not the credentials of a task role")
+	}
+}
+
+func (d *doctor) awsRegion(configured string) string {
+	regions := []string{d.region, configured}
+	if d.task != nil {
+		if own, err := d.task.Region(); err == nil {
+			regions = append(regions, own)
+		}
+	}
+	if i := slices.IndexFunc(regions, func(r string) bool { return r != "" }); i >= 0 {
+		return regions[i]
+	}
+	return ""
+}
+
+// checkRole reads the task role from IAM, as the servers do for a login. On a workstation it reads the roles of all
+// deployments.
+func (d *doctor) checkRole(ctx context.Context, f *findings) {
+	if d.aws == nil || d.aws.arn == "" {
+		f.addSkipped("no AWS credentials")
+		return
+	}
+	if len(d.deployments) > 0 {
+		d.checkDeployedRoles(ctx, f)
+		return
+	}
+	name := d.role
+	if name == "" {
+		name = d.aws.own
+	}
+	if name == "" {
+		f.addSkipped("the credentials are not those of a role: name a task's with -role")
+		return
+	}
+	r := d.readRole(ctx, f, name)
+	if r == nil {
+		return
+	}
+	if name == d.aws.own {
+		f.addOK("role %s may iam:GetRole itself", name)
+	} else {
+		d.checkPermissions(ctx, f, r)
+	}
+	d.checkRolePath(f, r)
+	d.checkRoleTags(f, r)
+	checkTrust(f, name, r.trust)
+}
+
+// readRole returns nil and adds a finding if the role cannot be read.
+func (d *doctor) readRole(ctx context.Context, f *findings, name string) *taskRole {
+	out, err := iam.NewFromConfig(d.aws.config).GetRole(ctx, &iam.GetRoleInput{RoleName: &name})
+	if err != nil {
+		d.reportRoleError(f, name, name == d.aws.own, err)
+		return nil
+	}
+	r := &taskRole{
+		arn: aws.ToString(out.Role.Arn), path: aws.ToString(out.Role.Path), name: name, id: aws.ToString(out.Role.RoleId), tags: map[string]string{},
+		trust: aws.ToString(out.Role.AssumeRolePolicyDocument), partition: d.partition,
+	}
+	if parts := strings.Split(r.arn, ":"); len(parts) == 6 {
+		r.account = parts[4]
+	}
+	for _, t := range out.Role.Tags {
+		r.tags[aws.ToString(t.Key)] = aws.ToString(t.Value)
+	}
+	d.roles = append(d.roles, r)
+	return r
+}
+
+// checkDeployedRoles compares each task's role with its service.
+func (d *doctor) checkDeployedRoles(ctx context.Context, f *findings) {
+	seen := map[string]bool{}
+	for i, one := range d.deployments {
+		if d.expired(ctx, f, len(d.deployments)-i) {
+			break
+		}
+		if one.config == nil || !one.config.ConsulLogin.Enabled {
+			continue
+		}
+		service, role := one.registered(), one.role()
+		account := strings.Split(one.task.TaskARN, ":")[4]
+		right := "lictor task-definition -task-role arn:" + strings.Split(one.task.TaskARN, ":")[1] + ":iam::" + account + ":role" + d.rolePath + orNone(d.role, orNone(service, "ROLE"))
+		switch {
+		case role == "":
+			f.addError(right, "%s has no task role, with which it would log in", one.name())
+			continue
+		case seen[role+" "+service]:
+			continue
+		}
+		seen[role+" "+service] = true
+		r := d.readRole(ctx, f, role)
+		if r == nil {
+			continue
+		}
+		if d.role != "" && role != d.role && !strings.EqualFold(r.tags[aclsetup.TagServiceName], service) { // -role can be the name of a service
+			f.addError(right, "%s has the task role %s, not %s", one.name(), role, d.role)
+			continue
+		}
+		r.partition, _ = one.config.Scope()
+		if !strings.HasPrefix(r.path, d.rolePath) && d.deniesRole(ctx, r) {
+			f.addError("create a role with --path "+d.rolePath+" and the tag "+aclsetup.TagServiceName+"="+orNone(service, "SERVICE")+", and give it to lictor task-definition as -task-role",
+				"role %s is at %s, and the servers trust roles at %s: a role cannot be moved", role, r.path, d.rolePath)
+			continue
+		}
+		d.checkPermissions(ctx, f, r)
+		d.checkRolePath(f, r)
+		if other := r.tags[aclsetup.TagServiceName]; d.hasRole(role, other) && !strings.EqualFold(other, service) {
+			f.addError(right, "%s has the task role %s, which is for the service %q", one.name(), role, other)
+		} else {
+			_, namespace := one.config.Scope()
+			compareTags(f, r, service, namespace, one.gatewayKind())
+		}
+		checkTrust(f, role, r.trust)
+	}
+	if len(f.list) == 0 {
+		f.addOK("no task logs in with its role")
+	}
+}
+
+// hasRole reports whether tasks of a service have the role.
+func (d *doctor) hasRole(role, service string) bool {
+	return service != "" && slices.ContainsFunc(d.deployments, func(one *deployment) bool { return one.role() == role && strings.EqualFold(one.registered(), service) })
+}
+
+// checkPermissions simulates the role's policies. A login needs iam:GetRole for a signed request, or
+// sts:GetWebIdentityToken.
+func (d *doctor) checkPermissions(ctx context.Context, f *findings, r *taskRole) {
+	out, err := iam.NewFromConfig(d.aws.config).SimulatePrincipalPolicy(ctx, &iam.SimulatePrincipalPolicyInput{
+		PolicySourceArn: &r.arn, ActionNames: []string{"iam:GetRole", "sts:GetWebIdentityToken"}, ResourceArns: []string{r.arn},
+	})
+	if err != nil {
+		what, _ := explain(err)
+		f.addSkipped("whether role %s may iam:GetRole itself, which takes iam:SimulatePrincipalPolicy: %s", r.name, what)
+		return
+	}
+	for _, e := range out.EvaluationResults {
+		if e.EvalDecision == types.PolicyEvaluationDecisionTypeAllowed {
+			continue
+		}
+		switch aws.ToString(e.EvalActionName) {
+		case "iam:GetRole":
+			r.cannotReadItself = true
+		default:
+			r.cannotSign = true
+		}
+	}
+	switch {
+	case r.cannotReadItself && r.cannotSign:
+		f.addError(allowGetRole(r.arn), "role %s may not iam:GetRole itself, so that no login with a signed request succeeds", r.name)
+	case !r.cannotReadItself:
+		f.addOK("role %s may iam:GetRole itself", r.name)
+	}
+}
+
+// allowGetRole returns the command to permit iam:GetRole of a role on its own ARN.
+func allowGetRole(arn string) string {
+	return allow(taskmeta.ResourceName(arn), "consul-login", `{"Effect":"Allow","Action":"iam:GetRole","Resource":"`+arn+`"}`)
+}
+
+// allow returns the command to add a policy with statements to a role. A policy with the same name is replaced, so
+// different permissions need different names.
+func allow(role, policy string, statements ...string) string {
+	return shellquote.Command("aws", "iam", "put-role-policy", "--role-name", role, "--policy-name", policy,
+		"--policy-document", `{"Version":"2012-10-17","Statement":[`+strings.Join(statements, ",")+`]}`)
+}
+
+func (d *doctor) reportRoleError(f *findings, name string, own bool, err error) {
+	what, remedy := explain(err)
+	var refused smithy.APIError
+	switch {
+	case d.tasksDenied && lictor.IsErrorCode(err, "NoSuchEntity"):
+		f.addSkipped("there is no role %s, and the role of a service of this name is in its task definition", name)
+	case !errors.As(err, &refused) || !strings.HasPrefix(refused.ErrorCode(), "AccessDenied"):
+		f.addError(remedy, "iam:GetRole of %s: %s", name, what)
+	case own:
+		caller, _ := arn.Parse(d.aws.arn) // STS has returned a valid ARN
+		f.addError(allowGetRole("arn:"+caller.Partition+":iam::"+caller.AccountID+":role"+d.rolePath+name),
+			"role %s may not iam:GetRole itself, so that no login with a signed request succeeds", name)
+	default:
+		f.addSkipped("role %s: these credentials may not iam:GetRole it", name)
+	}
+}
+
+func (d *doctor) checkRolePath(f *findings, r *taskRole) {
+	if !strings.HasPrefix(r.path, d.rolePath) {
+		f.addWarning("make the role anew with --path "+d.rolePath+", or say -role-path", "role %s is at %s, not at %s", r.name, r.path, d.rolePath)
+		return
+	}
+	f.addOK("role %s is at %s", r.name, r.path)
+}
+
+func (d *doctor) checkRoleTags(f *findings, r *taskRole) {
+	service, namespace := "", ""
+	if d.config != nil {
+		service, namespace = d.config.Service.Name, d.config.Service.Namespace
+		if service == "" && d.task != nil && d.config.Gateway == nil {
+			service = lictor.ServiceName(d.task.Family)
+		}
+	}
+	compareTags(f, r, service, namespace, "")
+}
+
+// compareTags compares a role's tags with the service, the namespace and the kind of gateway of its task. The servers
+// ignore the case of names, not that of keys and kinds.
+func compareTags(f *findings, r *taskRole, service, namespace, gateway string) {
+	compare := func(key, want, what string) {
+		have := r.tags[key]
+		remedy := shellquote.Command("aws", "iam", "tag-role", "--role-name", r.name, "--tags", "Key="+key+",Value="+orNone(want, strings.ToUpper(what)))
+		for other, value := range r.tags {
+			if have == "" && strings.EqualFold(other, key) {
+				f.addError(shellquote.Command("aws", "iam", "untag-role", "--role-name", r.name, "--tag-keys", other)+" && "+
+					shellquote.Command("aws", "iam", "tag-role", "--role-name", r.name, "--tags", "Key="+key+",Value="+value),
+					"role %s has the tag %s with capitals: the servers look for %s", r.name, other, key)
+				return
+			}
+		}
+		switch {
+		case have == "" && (what == "service" || want != "" && want != "default"):
+			f.addError(remedy, "role %s has no tag %s", r.name, key)
+		case have != "" && want != "" && (!strings.EqualFold(have, want) || what == "kind" && have != want):
+			f.addError(remedy, "the tag %s of role %s is %q, and the task registers in %s %q", key, r.name, have, what, want)
+		case have != "":
+			f.addOK("role %s is for the %s %q", r.name, what, have)
+		}
+	}
+	compare(aclsetup.TagServiceName, service, "service")
+	compare(aclsetup.TagNamespace, namespace, "namespace")
+	if gateway != "" {
+		compare(aclsetup.TagGatewayKind, gateway, "kind")
+	}
+}
+
+// oneOrMore is a list in an IAM policy, which may be a single string.
+type oneOrMore []string
+
+func (l *oneOrMore) UnmarshalJSON(text []byte) error {
+	if len(text) > 0 && text[0] == '[' {
+		return json.Unmarshal(text, (*[]string)(l))
+	}
+	var one string
+	err := json.Unmarshal(text, &one)
+	*l = oneOrMore{one}
+	return err
+}
+
+// trusted lists the principals of a trust policy, each as type:name.
+type trusted []string
+
+func (t *trusted) UnmarshalJSON(text []byte) error {
+	var everybody string
+	if json.Unmarshal(text, &everybody) == nil {
+		*t = trusted{"AWS:" + everybody}
+		return nil
+	}
+	var byType map[string]oneOrMore
+	if err := json.Unmarshal(text, &byType); err != nil {
+		return err
+	}
+	for _, kind := range slices.Sorted(maps.Keys(byType)) {
+		for _, name := range byType[kind] {
+			*t = append(*t, kind+":"+name)
+		}
+	}
+	return nil
+}
+
+// checkTrust checks the principals that may assume a role, since they choose the session name, and the session name
+// identifies a task.
+func checkTrust(f *findings, name, document string) {
+	text, err := url.PathUnescape(document)
+	if err != nil || document == "" {
+		return
+	}
+	type statement struct {
+		Effect    string
+		Principal trusted
+	}
+	var policy struct{ Statement json.RawMessage }
+	var list []statement
+	if err := json.Unmarshal([]byte(text), &policy); err != nil {
+		return
+	}
+	if json.Unmarshal(policy.Statement, &list) != nil {
+		list = make([]statement, 1)
+		if json.Unmarshal(policy.Statement, &list[0]) != nil {
+			return
+		}
+	}
+	tasks, others := false, []string{}
+	for _, s := range list {
+		for _, who := range s.Principal {
+			switch {
+			case s.Effect != "Allow":
+			case who == "Service:"+tasksPrincipal:
+				tasks = true
+			default:
+				others = append(others, who)
+			}
+		}
+	}
+	switch {
+	case !tasks:
+		f.addError("let "+tasksPrincipal+" assume the role in its trust policy", "role %s cannot be that of a task", name)
+	case len(others) > 0:
+		f.addWarning("let only "+tasksPrincipal+" assume the role: others choose the name of their session, and so which task they are, and with sts:TagSession the tags that tokens of AWS prove", "role %s can be assumed by %s, too", name, firstItems(others))
+	default:
+		f.addOK("only tasks can have role %s", name)
+	}
+}
+
+// loginConfig returns the task's login settings, the zero value on a workstation.
+func (d *doctor) loginConfig() ecsconfig.Login {
+	if d.config == nil {
+		return ecsconfig.Login{}
+	}
+	return d.config.ConsulLogin
+}

@@ -1,0 +1,252 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/agent/localapi"
+)
+
+// Clock offsets. AWS rejects signatures with an offset of five minutes, some services of fifteen.
+const (
+	clockWarning = time.Minute
+	clockError   = 4 * time.Minute
+)
+
+// checkServers reads the leader's address, which needs no token.
+func (d *doctor) checkServers(ctx context.Context, f *findings) {
+	if d.servers == nil {
+		return
+	}
+	leader, err := d.servers.client.Status().LeaderWithQueryOptions(queryOptions(ctx))
+	if err != nil {
+		what, remedy := explain(err)
+		f.addError(remedy, "%s: %s", d.servers.url, what)
+		return
+	}
+	d.servers.up = true
+	if leader == "" {
+		f.addError("look at the log of the servers: more than half of them have to reach each other", "%s answers, and there is no leader", d.servers.url)
+		return
+	}
+	f.addOK("%s answers; the leader is %s", d.servers.url, leader)
+	if d.servers.url.Scheme == "http" && !d.local(d.servers) {
+		f.addWarning("use https://, port 8501", "%s: tokens pass the network in the clear", d.servers.url)
+	}
+	d.checkToken(ctx, f)
+}
+
+// serversDown skips a check if the servers do not respond, which checkServers has reported.
+func (d *doctor) serversDown(f *findings) bool {
+	down := d.servers == nil || !d.servers.up
+	if down {
+		f.addSkipped("the servers do not answer")
+	}
+	return down
+}
+
+func (d *doctor) local(e *endpoint) bool {
+	host := e.url.Hostname()
+	return host == "localhost" || host == "::1" || strings.HasPrefix(host, "127.")
+}
+
+// checkToken reports the accessor and the expiry of the token.
+func (d *doctor) checkToken(ctx context.Context, f *findings) {
+	token, _, err := d.servers.client.ACL().TokenReadSelf(queryOptions(ctx))
+	switch {
+	case aclsOff(err):
+		f.addSkipped("ACLs are off")
+	case d.servers.token == "" && d.config == nil:
+		f.addError("export CONSUL_HTTP_TOKEN, or give -token-file", "there is no token, without which most cannot be looked at")
+	case d.servers.token == "":
+		f.addSkipped("no token: what needs one is skipped")
+	case err != nil:
+		what, remedy := explain(err)
+		f.addError(remedy, "the token: %s", what)
+	case token.ExpirationTime != nil && token.ExpirationTime.Before(d.now()):
+		f.addError("log in again", "token %s has expired at %s", token.AccessorID, token.ExpirationTime.Format(time.RFC3339))
+	default:
+		f.addOK("token %s, %s", token.AccessorID, orNone(token.Description, "no description"))
+	}
+}
+
+func orNone(s, none string) string {
+	if s == "" {
+		return none
+	}
+	return s
+}
+
+// checkAgent checks the task's agent, and its state in the cluster.
+func (d *doctor) checkAgent(ctx context.Context, f *findings) {
+	if d.agent == nil {
+		f.addSkipped("no agent to look at: give one with -agent-addr")
+		return
+	}
+	leader, err := d.agent.client.Status().LeaderWithQueryOptions(queryOptions(ctx))
+	switch {
+	case err != nil:
+		what, remedy := explain(err)
+		f.addError(remedy, "%s: %s", d.agent.url, what)
+		return
+	case leader == "":
+		f.addError("look at the agent's log: retry_join, the gossip key, and the CA have to be the servers'", "%s responds, and has no leader", d.agent.url)
+		return
+	}
+	f.addOK("%s responds and has a leader", d.agent.url)
+	name := ""
+	var self struct {
+		Config struct{ NodeName string }
+		Stats  map[string]map[string]string
+	}
+	if _, err := d.agent.call(ctx, http.MethodGet, "/v1/agent/self", nil, nil, &self); err == nil {
+		name = self.Config.NodeName
+		lacking := self.Stats[localapi.StatsNames]
+		for _, asked := range slices.Sorted(maps.Keys(lacking)) {
+			f.addWarning("give the agent a token with it, as acl.tokens.dns: docs/dns.md", "DNS has no answer for %s: the token lacks a permission: %s", asked, lacking[asked])
+		}
+	} else if d.task != nil {
+		name = d.task.ID()
+	}
+	d.checkMembers(ctx, f, name)
+	d.checkNode(ctx, f, name)
+}
+
+// Member states of serf.
+const (
+	memberAlive  = 1
+	memberFailed = 4
+)
+
+func (d *doctor) checkMembers(ctx context.Context, f *findings, name string) {
+	var members []api.AgentMember
+	_, err := d.agent.call(ctx, http.MethodGet, "/v1/agent/members", nil, nil, &members)
+	if denied(err) || err == nil && len(members) == 0 {
+		f.addSkipped("members: the token may not see them")
+		return
+	}
+	if err != nil {
+		what, remedy := explain(err)
+		f.addError(remedy, "members: %s", what)
+		return
+	}
+	var failed []string
+	for _, m := range members {
+		switch {
+		case m.Name == name && m.Status != memberAlive:
+			f.addError("look at the agent's log, and at port 8301, TCP and UDP, in security groups", "the agent %s is not an alive member", name)
+		case m.Status == memberFailed:
+			failed = append(failed, m.Name)
+		}
+	}
+	if len(failed) > 0 {
+		f.addWarning("look at them; consul force-leave removes those that will not come back", "%s failed, of %d: %s", plural(len(failed), "member"), len(members), firstItems(failed))
+		return
+	}
+	f.addOK("%s, none of them failed", plural(len(members), "member"))
+}
+
+// plural returns a number and a noun in its plural form if necessary.
+func plural(n int, what string) string {
+	if n == 1 {
+		return "1 " + what
+	}
+	return fmt.Sprintf("%d %ss", n, what)
+}
+
+// firstItems returns the first items of a list as text.
+func firstItems(list []string) string {
+	const most = 5
+	if len(list) > most {
+		return strings.Join(list[:most], ", ") + ", …"
+	}
+	return strings.Join(list, ", ")
+}
+
+func (d *doctor) checkNode(ctx context.Context, f *findings, name string) {
+	if name == "" {
+		return
+	}
+	checks, _, err := d.agent.client.Health().Node(name, queryOptions(ctx))
+	if err != nil || len(checks) == 0 {
+		f.addSkipped("node %s: it is not in the catalog, or the token may not see it", name)
+		return
+	}
+	for _, c := range checks {
+		switch c.Status {
+		case api.HealthCritical:
+			f.addError("see the output of the check: /v1/health/node/"+name, "check %q of node %s is critical", c.Name, name)
+		case api.HealthWarning:
+			f.addWarning("see the output of the check: /v1/health/node/"+name, "check %q of node %s is in warning", c.Name, name)
+		}
+	}
+	f.addOK("node %s is in the catalog with %s", name, plural(len(checks), "check"))
+}
+
+func (d *doctor) checkAutopilot(ctx context.Context, f *findings) {
+	if d.serversDown(f) {
+		return
+	}
+	health, err := d.servers.client.Operator().AutopilotServerHealth(queryOptions(ctx))
+	switch {
+	case denied(err):
+		f.addSkipped("the token may not see it: operator:read")
+		return
+	case err != nil:
+		what, remedy := explain(err)
+		f.addError(remedy, "%s", what)
+		return
+	}
+	var sick []string
+	for _, s := range health.Servers {
+		if !s.Healthy {
+			sick = append(sick, s.Name)
+		}
+	}
+	switch {
+	case !health.Healthy:
+		f.addError("look at the log of these servers; for details: consul operator autopilot state", "not all servers are healthy: %s", orNone(firstItems(sick), "none is named"))
+	case health.FailureTolerance == 0:
+		f.addWarning("run three or five servers", "%s, healthy, of which none may fail", plural(len(health.Servers), "server"))
+	default:
+		f.addOK("%s, healthy, of which %d may fail", plural(len(health.Servers), "server"), health.FailureTolerance)
+	}
+}
+
+// checkClock compares the local clock with those of the servers and of STS, from the responses to earlier checks.
+func (d *doctor) checkClock(_ context.Context, f *findings) {
+	compare := func(who string, c *clockMeter) {
+		ahead, known := c.clockOffset()
+		if !known {
+			f.addSkipped("%s did not return its time", who)
+			return
+		}
+		way, off := "ahead of", ahead
+		if ahead < 0 {
+			way, off = "behind", -ahead
+		}
+		shown := off.Round(10 * time.Second) // the Date header has a resolution of one second
+		const remedy = "set the clock; let chrony or the Amazon Time Sync Service keep it"
+		switch {
+		case off >= clockError:
+			f.addError(remedy, "the clock here is %s %s that of %s", shown, way, who)
+		case off >= clockWarning:
+			f.addWarning(remedy, "the clock here is %s %s that of %s", shown, way, who)
+		default:
+			f.addOK("the clock here is that of %s", who)
+		}
+	}
+	if d.servers != nil {
+		compare("the servers", d.servers.clocks)
+	}
+	if d.aws != nil {
+		compare("AWS", d.aws.clocks)
+	}
+}

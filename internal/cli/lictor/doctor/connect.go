@@ -1,0 +1,305 @@
+package doctor
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/smithy-go"
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/auth/denial"
+	"github.com/lictor/lictor/internal/lib/apiclient"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/task/dataplane"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+)
+
+// endpoint is the HTTP API of the servers or of an agent.
+type endpoint struct {
+	client *api.Client
+	http   *http.Client
+	url    *url.URL
+	tls    api.TLSConfig
+	token  logging.Secret
+	clocks *clockMeter
+	up     bool // a request was successful
+}
+
+// connectServers connects to the address from the flags, the task's configuration or the environment, in this order.
+func (d *doctor) connectServers(ctx context.Context) (*endpoint, error) {
+	config := api.DefaultConfig()
+	if c := d.config; c != nil && c.ConsulHTTPAddr != "" {
+		config.Address = c.ConsulHTTPAddr
+		if c.ConsulCACertFile != "" {
+			config.TLSConfig.CAFile = c.ConsulCACertFile
+		}
+		if c.HTTPSCA != "" {
+			config.TLSConfig.CAFile, config.TLSConfig.CAPem = "", []byte(c.HTTPSCA)
+		}
+		if s := c.ConsulServers; s != nil {
+			config.TLSConfig.Address = cmp.Or(s.HTTP.TLSServerName, config.TLSConfig.Address)
+			if strings.HasPrefix(s.Hosts, ecsconfig.ExecHosts) {
+				found, err := dataplane.Resolve(ctx, s.Hosts, s.HTTP.Port)
+				if err != nil {
+					return nil, fmt.Errorf("consulServers.hosts: %w", err)
+				}
+				scheme, _, _ := strings.Cut(c.ConsulHTTPAddr, "://")
+				config.Address = scheme + "://" + found[0]
+			}
+		}
+	}
+	return d.connect(config, d.conn.Addr, "service-token")
+}
+
+// withoutAgent reports whether the task has no client agent.
+func (d *doctor) withoutAgent() bool { return d.dataplane || d.config != nil && d.config.Dataplane }
+
+// connectAgent returns nil if there is no agent to check.
+func (d *doctor) connectAgent() (*endpoint, error) {
+	if d.agentAddr == "" && (d.task == nil || d.withoutAgent()) {
+		return nil, nil
+	}
+	return d.connect(api.DefaultConfig(), d.agentAddr, "client-token")
+}
+
+// connect connects to addr with the settings of config, overridden by flags. In a task without a configured token it
+// reads tokenFile.
+func (d *doctor) connect(config *api.Config, addr, tokenFile string) (*endpoint, error) {
+	flags := d.conn
+	flags.Addr = addr
+	flags.Override(config)
+	if own := d.bootstrapFile(tokenFile); own != "" && config.Token == "" && config.TokenFile == "" {
+		config.TokenFile = own
+	}
+	if err := apiclient.Read(config); err != nil {
+		return nil, err
+	}
+	e := &endpoint{tls: config.TLSConfig, token: logging.Secret(config.Token), clocks: &clockMeter{now: d.now}}
+	var err error
+	if e.url, err = apiURL(config); err != nil {
+		return nil, err
+	}
+	if e.http, err = api.NewHttpClient(config.Transport, config.TLSConfig); err != nil {
+		return nil, err
+	}
+	e.http = &http.Client{Transport: denial.Transport{RoundTripper: e.clocks.measure(e.http.Transport, func(*http.Request) bool { return true })}}
+	config.HttpClient = e.http
+	e.client, err = api.NewClient(config)
+	return e, err
+}
+
+func apiURL(config *api.Config) (*url.URL, error) {
+	addr := config.Address
+	if !strings.Contains(addr, "://") {
+		addr = config.Scheme + "://" + addr
+	}
+	u, err := url.Parse(addr)
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+		return nil, fmt.Errorf("%q is not the URL of an API", addr)
+	}
+	if config.Scheme == "https" {
+		u.Scheme = "https"
+	}
+	return u, nil
+}
+
+func queryOptions(ctx context.Context) *api.QueryOptions {
+	return (&api.QueryOptions{}).WithContext(ctx)
+}
+
+const maxAnswer = 64 << 20
+
+// call sends a request for which the Consul API client has no function. Any response but 200 is returned as an
+// api.StatusError.
+func (e *endpoint) call(ctx context.Context, method, path string, query url.Values, in, out any) (http.Header, error) {
+	var body io.Reader
+	if in != nil {
+		text, err := json.Marshal(in)
+		if err != nil {
+			return nil, err
+		}
+		body = bytes.NewReader(text)
+	}
+	u := e.url.JoinPath(path)
+	u.RawQuery = query.Encode()
+	req, err := http.NewRequestWithContext(ctx, method, u.String(), body)
+	if err != nil {
+		return nil, err
+	}
+	if e.token != "" {
+		req.Header.Set("X-Consul-Token", e.token.Reveal())
+	}
+	res, err := e.http.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	defer res.Body.Close()
+	text, err := io.ReadAll(io.LimitReader(res.Body, maxAnswer))
+	if err != nil {
+		return nil, err
+	}
+	if res.StatusCode != http.StatusOK {
+		return nil, api.StatusError{Code: res.StatusCode, Body: string(text)}
+	}
+	return res.Header, json.Unmarshal(text, out)
+}
+
+// clockMeter measures the offset of the local clock from the Date header of responses.
+type clockMeter struct {
+	now func() time.Time
+
+	mu     sync.Mutex // guards the fields below
+	known  bool
+	offset time.Duration // of the local clock; positive if it is fast
+}
+
+// measure measures the offset with the responses to all requests for which counts returns true.
+func (c *clockMeter) measure(next http.RoundTripper, counts func(*http.Request) bool) http.RoundTripper {
+	return roundTripper(func(req *http.Request) (*http.Response, error) {
+		before := c.now()
+		res, err := next.RoundTrip(req)
+		if err != nil || !counts(req) {
+			return res, err
+		}
+		took := c.now().Sub(before)
+		if date, err := http.ParseTime(res.Header.Get("Date")); err == nil {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			c.known, c.offset = true, before.Add(took/2).Sub(date.Add(time.Second/2)) // half of the resolution of Date
+		}
+		return res, nil
+	})
+}
+
+func (c *clockMeter) clockOffset() (time.Duration, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.offset, c.known
+}
+
+// clockMeasurer is an HTTP client for the AWS SDK that measures the clock offset.
+type clockMeasurer struct {
+	client aws.HTTPClient
+	clocks *clockMeter
+}
+
+// Do measures only with signed requests: others are for the metadata service of this machine.
+func (w *clockMeasurer) Do(req *http.Request) (*http.Response, error) {
+	signed := func(req *http.Request) bool { return strings.HasPrefix(req.Header.Get("Authorization"), "AWS4-HMAC-") }
+	return w.clocks.measure(roundTripper(w.client.Do), signed).RoundTrip(req)
+}
+
+type roundTripper func(*http.Request) (*http.Response, error)
+
+func (f roundTripper) RoundTrip(req *http.Request) (*http.Response, error) { return f(req) }
+
+// denied reports whether the token lacks a permission.
+func denied(err error) bool {
+	var status api.StatusError
+	return errors.As(err, &status) && status.Code == http.StatusForbidden
+}
+
+func aclsOff(err error) bool {
+	var status api.StatusError
+	return errors.As(err, &status) && status.Code == http.StatusUnauthorized && strings.Contains(status.Body, "ACL support disabled")
+}
+
+// Descriptions of connection errors by explain.
+const (
+	connectionRefused = "connection refused"
+	noAnswer          = "no answer in time"
+)
+
+// explain describes an error and suggests a solution.
+func explain(err error) (what, remedy string) {
+	var (
+		unknown  x509.UnknownAuthorityError
+		invalid  x509.CertificateInvalidError
+		hostname x509.HostnameError
+		record   tls.RecordHeaderError
+		dns      *net.DNSError
+		timeout  net.Error
+		status   api.StatusError
+	)
+	what = err.Error()
+	switch {
+	case errors.As(err, &unknown):
+		return "its certificate is of a CA that is not trusted here", "give the CA certificate with -ca-file, CONSUL_CACERT or consulCACertFile"
+	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
+		return explainExpired(invalid.Cert)
+	case errors.As(err, &hostname):
+		return what, "use a name that the certificate has, or give one with -tls-server-name"
+	case errors.As(err, &record), strings.Contains(what, "server gave HTTP response to HTTPS client"):
+		return "no TLS on this port", "use http:// and its port, 8500, or the port for HTTPS, 8501"
+	case errors.As(err, &dns):
+		return "the name " + dns.Name + " is not known", "look at the address and at the resolver of the network"
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return connectionRefused, "start it, or look at the address and the port"
+	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &timeout) && timeout.Timeout():
+		return noAnswer, "look at security groups and routes, or wait longer with -timeout"
+	case errors.As(err, &status):
+		return explainStatus(status)
+	}
+	return explainAWS(err, what)
+}
+
+func explainExpired(c *x509.Certificate) (what, remedy string) {
+	const renew = "make a new one with consul tls cert create -server, put it into the servers' cert_file, and run consul reload"
+	if c == nil || time.Now().After(c.NotAfter) {
+		what = "its certificate has expired"
+		if c != nil {
+			what += " at " + c.NotAfter.UTC().Format(time.RFC3339)
+		}
+		return what, renew
+	}
+	return "its certificate is not valid before " + c.NotBefore.UTC().Format(time.RFC3339), "look at the clock here and on the servers"
+}
+
+func explainStatus(err api.StatusError) (what, remedy string) {
+	what = fmt.Sprintf("status %d: %.300s", err.Code, err.Body)
+	switch {
+	case err.Code == http.StatusForbidden && strings.Contains(err.Body, "ACL not found"):
+		return what, "the token is gone: log in again, or give another one"
+	case err.Code == http.StatusForbidden:
+		return what, "give a token that may, with -token-file"
+	case err.Code == http.StatusBadRequest && strings.Contains(err.Body, "HTTP request to an HTTPS server"):
+		return what, "use https://"
+	case err.Code >= http.StatusInternalServerError:
+		return what, "look at the log of the servers"
+	}
+	return what, "look at the log of who answered"
+}
+
+func explainAWS(err error, what string) (string, string) {
+	var refused smithy.APIError
+	if !errors.As(err, &refused) {
+		return what, "look at the network and the settings"
+	}
+	what = refused.ErrorCode() + ": " + refused.ErrorMessage()
+	switch refused.ErrorCode() {
+	case "ExpiredToken", "ExpiredTokenException", "InvalidClientTokenId", "UnrecognizedClientException":
+		return what, "get new credentials"
+	case "SignatureDoesNotMatch", "RequestExpired", "RequestTimeTooSkewed":
+		return what, "look at the clock and at the secret access key"
+	case "AccessDenied", "AccessDeniedException":
+		return what, "allow it in the policy of the role"
+	case "Throttling", "ThrottlingException", "RequestLimitExceeded":
+		return what, "do it again later; ask AWS for a higher limit if tasks suffer"
+	}
+	return what, "see the documentation of AWS for this error"
+}

@@ -1,0 +1,95 @@
+package doctor
+
+import (
+	"crypto/tls"
+	"net"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+)
+
+func TestCheckDataplanes_ClientCertificates(t *testing.T) {
+	c := newTestTask(t, "api")
+	for _, i := range []struct {
+		name    string
+		auth    tls.ClientAuthType
+		version uint16
+		want    string
+	}{
+		{"required from all clients", tls.RequireAndVerifyClientCert, tls.VersionTLS13, "set tls.grpc.verify_incoming = false on the servers"},
+		{"in the older version", tls.RequireAndVerifyClientCert, tls.VersionTLS12, "set tls.grpc.verify_incoming = false on the servers"},
+		{"not required", tls.NoClientCert, tls.VersionTLS13, "serves tasks without a client agent"},
+	} {
+		t.Run(i.name, func(t *testing.T) {
+			secure := httptest.NewUnstartedServer(c)
+			secure.TLS = &tls.Config{ClientAuth: i.auth, MaxVersion: i.version, NextProtos: []string{"h2"}}
+			secure.StartTLS()
+			defer secure.Close()
+			port := secure.Listener.Addr().(*net.TCPAddr).Port
+			c.answers["/v1/agent/self"] = map[string]any{"xDS": map[string]any{"Ports": map[string]any{"TLS": port}}}
+			list, printed, _ := c.runDoctor()
+			if !slices.ContainsFunc(list, func(f finding) bool {
+				return f.Check == "dataplanes" && f.Severity == okay && strings.Contains(f.What, i.want)
+			}) {
+				t.Errorf("found %s", printed)
+			}
+		})
+	}
+}
+
+func TestDoctor_TaskWithoutAgent(t *testing.T) {
+	c := newTestTask(t, "api")
+	at, err := url.Parse(c.servers.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	port, err := strconv.Atoi(at.Port())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range []string{"service-token", "client-token", "consul-ca-cert.pem"} {
+		if err := os.Remove(filepath.Join(c.dir, file)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Setenv("CONSUL_HTTP_TOKEN", secretOfTask)
+	t.Setenv("CONSUL_HTTP_ADDR", "127.0.0.1:1")
+	t.Setenv("CONSUL_GOSSIP_ENCRYPTION_KEY", "")
+	delete(c.answers, "/v1/acl/auth-method/iam-ecs-client-token")
+	c.args = []string{"-agent-addr="}
+	delete(c.config, "consulHTTPAddr")
+	c.config["transparentProxy"] = map[string]any{"enabled": false}
+	for _, hosts := range []string{"127.0.0.1", "exec=echo 127.0.0.1"} {
+		c.config["consulServers"] = map[string]any{
+			"hosts": hosts, "defaults": map[string]any{"tls": false}, "http": map[string]any{"https": false, "port": port},
+		}
+		list, printed, _ := c.runDoctor()
+		for _, f := range list {
+			if f.Severity == failure || f.Severity == warning {
+				t.Errorf("%s: %+v", hosts, f)
+			}
+		}
+		if !strings.Contains(printed, "iam-ecs-service-token") {
+			t.Errorf("%s: nothing about the auth method: %s", hosts, printed)
+		}
+	}
+}
+
+func TestCheckDataplanes_ServerName(t *testing.T) {
+	for kind, more := range map[string]string{"with an agent": "", "without": `,"transparentProxy":{"enabled":false}`} {
+		config, err := ecsconfig.Parse([]byte(`{"bootstrapDir":"/consul","consulServers":{"hosts":"127.0.0.1","defaults":{"tlsServerName":"server.dc1.consul"}}` + more + `}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if e, err := (&doctor{config: config}).connectServers(t.Context()); err != nil || e.tls.Address != "server.dc1.consul" {
+			t.Errorf("%s: %+v, %v", kind, e, err)
+		}
+	}
+}

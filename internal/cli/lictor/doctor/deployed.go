@@ -1,0 +1,335 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/shellquote"
+	"github.com/lictor/lictor/internal/task/aclsetup"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+)
+
+// dialTimeout limits the time for each port, because a security group may block some ports.
+const dialTimeout = 3 * time.Second
+
+// checkSettings connects to the servers with the settings of each task, but from this machine.
+func (d *doctor) checkSettings(ctx context.Context, f *findings) {
+	seen := map[string]bool{}
+	for i, one := range d.deployments {
+		if d.expired(ctx, f, len(d.deployments)-i) {
+			break
+		}
+		c := one.config
+		if c == nil || c.ConsulHTTPAddr == "" {
+			continue
+		}
+		u, err := url.Parse(c.ConsulHTTPAddr)
+		if err != nil || c.ConsulServers != nil && strings.HasPrefix(c.ConsulServers.Hosts, ecsconfig.ExecHosts) {
+			f.addSkipped("%s finds its servers with a command, which is not run here", one.name())
+			continue
+		}
+		d.checkPartition(ctx, f, one)
+		if d.servers != nil && d.servers.up && !c.ConsulLogin.Enabled && one.values[tokenVariable] == "" && d.needsTokens(ctx) {
+			f.addError("set consulLogin.enabled in "+ecsconfig.EnvironmentVariable+": lictor task-definition does so without -login=false", "%s does not log in, and the servers require tokens", one.name())
+		}
+		name := ""
+		if c.ConsulServers != nil {
+			name = c.ConsulServers.HTTP.TLSServerName
+		}
+		key := c.ConsulHTTPAddr + " " + name + " " + one.values[httpsCA]
+		if seen[key] {
+			continue
+		}
+		seen[key] = true
+		api := taskEndpoint{one: one, addr: hostPort(u), secure: u.Scheme == "https", name: name, ca: httpsCA, port: "HTTPS"}
+		if !d.checkEndpoint(ctx, f, api) {
+			continue
+		}
+		d.checkCluster(ctx, f, one, api, u)
+		if s := c.ConsulServers; c.Dataplane && s != nil {
+			addr := net.JoinHostPort(u.Hostname(), strconv.Itoa(s.GRPC.Port))
+			d.checkEndpoint(ctx, f, taskEndpoint{one: one, addr: addr, secure: s.GRPC.Secure(), name: s.GRPC.TLSServerName, ca: grpcCA, port: "gRPC"})
+		}
+	}
+	if len(f.list) == 0 {
+		f.addSkipped("no task to look at")
+	}
+}
+
+func hostPort(u *url.URL) string {
+	port := u.Port()
+	if port == "" {
+		port = map[string]string{"http": "80", "https": "443"}[u.Scheme]
+	}
+	return net.JoinHostPort(u.Hostname(), port)
+}
+
+// needsTokens reports whether the servers deny requests without a token.
+func (d *doctor) needsTokens(ctx context.Context) bool {
+	_, _, err := d.servers.client.ACL().TokenReadSelf(queryOptions(ctx))
+	return !aclsOff(err)
+}
+
+// checkPartition checks that the task's admin partition exists.
+func (d *doctor) checkPartition(ctx context.Context, f *findings, one *deployment) {
+	partition, _ := one.config.Scope()
+	if partition == "" || partition == "default" || d.servers == nil || !d.servers.up {
+		return
+	}
+	found, _, err := d.servers.client.Partitions().Read(ctx, partition, queryOptions(ctx))
+	switch {
+	case aclsetup.IsMissing(err), err == nil && found == nil:
+		f.addError(shellquote.Command("consul", "partition", "create", "-name", partition)+", then lictor setup with it, or correct partition in the task definition",
+			"%s is to register in partition %s, which does not exist", one.name(), partition)
+	case denied(err):
+		f.addSkipped("partition %s: the token may not see it", partition)
+	}
+}
+
+// taskEndpoint is a server port that a task connects to.
+type taskEndpoint struct {
+	one    *deployment
+	addr   string
+	secure bool
+	name   string // server name in the certificate, if it differs from addr
+	ca     string // variable with the CA certificate
+	port   string // protocol of the port
+}
+
+func (e taskEndpoint) config() *tls.Config {
+	c := &tls.Config{ServerName: e.name, NextProtos: []string{"h2", "http/1.1"}}
+	if pem := e.one.values[e.ca]; pem != "" {
+		c.RootCAs = x509.NewCertPool()
+		c.RootCAs.AppendCertsFromPEM([]byte(pem))
+	}
+	return c
+}
+
+// checkEndpoint reports whether a task with these settings can connect.
+func (d *doctor) checkEndpoint(ctx context.Context, f *findings, e taskEndpoint) bool {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	var conn net.Conn
+	var err error
+	if e.secure {
+		conn, err = (&tls.Dialer{Config: e.config()}).DialContext(ctx, "tcp", e.addr)
+	} else {
+		conn, err = new(net.Dialer).DialContext(ctx, "tcp", e.addr)
+	}
+	if err == nil {
+		_ = conn.Close()
+		f.addOK("%s gets a connection to %s of the servers at %s", e.one.name(), e.port, e.addr)
+		return true
+	}
+	var unknown x509.UnknownAuthorityError
+	var hostname x509.HostnameError
+	var dns *net.DNSError
+	_, port, _ := net.SplitHostPort(e.addr)
+	what, remedy := explain(err)
+	switch {
+	case errors.As(err, &unknown):
+		d.wrongAuthority(f, e)
+	case errors.As(err, &hostname):
+		names := append(slices.Clone(hostname.Certificate.DNSNames), addresses(hostname.Certificate.IPAddresses)...)
+		f.addError("set tlsServerName of consulServers in "+ecsconfig.EnvironmentVariable+" to one of these names, or the server_addr of lictor task-definition",
+			"%s expects the name %s in the certificate of %s, which is for %s", e.one.name(), hostname.Host, e.addr, firstItems(names))
+	case errors.As(err, &dns) && e.one.proxyRuns(): // it starts after the task has reached the servers
+		f.addSkipped("%s finds the servers at %s, a name that is not known here", e.one.name(), dns.Name)
+	case errors.As(err, &dns):
+		f.addError("set server_addr of lictor task-definition to the address of the servers; a name of a private zone is known only in its VPC", "%s looks for the servers at %s, a name that does not exist here", e.one.name(), dns.Name)
+	case what == noAnswer:
+		f.addError("aws ec2 authorize-security-group-ingress --group-id GROUP-OF-THE-SERVERS --protocol tcp --port "+port+" --source-group GROUP-OF-THE-TASKS",
+			"%s cannot connect to %s of the servers: %s does not answer", e.one.name(), e.port, e.addr)
+	case what == connectionRefused:
+		f.addError("correct server_addr or grpc_port of lictor task-definition, or open the port on the servers: ports { https = 8501, grpc_tls = 8503 }",
+			"%s cannot connect to %s of the servers: nothing listens at %s", e.one.name(), e.port, e.addr)
+	default:
+		f.addError(remedy, "%s cannot connect to %s of the servers at %s: %s", e.one.name(), e.port, e.addr, what)
+	}
+	return false
+}
+
+func addresses(ips []net.IP) (list []string) {
+	for _, ip := range ips {
+		list = append(list, ip.String())
+	}
+	return list
+}
+
+// wrongAuthority names the secret whose CA has not signed the server's certificate.
+func (d *doctor) wrongAuthority(f *findings, e taskEndpoint) {
+	for _, c := range e.one.definition.ContainerDefinitions {
+		for _, s := range c.Secrets {
+			if s.Name == e.ca && e.one.values[e.ca] == "" {
+				f.addSkipped("whether %s trusts the CA of %s: its secret %s cannot be read", e.one.name(), e.addr, s.ValueFrom)
+				return
+			}
+			if s.Name == e.ca {
+				f.addError(shellquote.Command("aws", "secretsmanager", "put-secret-value", "--secret-id", s.ValueFrom, "--secret-string")+" file://consul-agent-ca.pem, then start the tasks again",
+					"the secret %s holds the certificate of another CA than that of the servers at %s", s.ValueFrom, e.addr)
+				return
+			}
+		}
+	}
+	f.addError("set https_ca_secret of lictor task-definition", "%s has no certificate of the CA of the servers at %s", e.one.name(), e.addr)
+}
+
+// checkCluster checks by the trust domain that the task and the operator use the same cluster.
+func (d *doctor) checkCluster(ctx context.Context, f *findings, one *deployment, e taskEndpoint, u *url.URL) {
+	if d.servers == nil || !d.servers.up {
+		return
+	}
+	client := &http.Client{Transport: &http.Transport{TLSClientConfig: e.config(), ForceAttemptHTTP2: true, DisableKeepAlives: true}, Timeout: dialTimeout}
+	own, err := trustDomain(ctx, d.servers.http, d.servers.url)
+	theirs, err2 := trustDomain(ctx, client, u)
+	if err != nil || err2 != nil || own == "" || theirs == "" || own == theirs {
+		return
+	}
+	f.addError("set server_addr of lictor task-definition to "+d.servers.url.String()+", or CONSUL_HTTP_ADDR to "+one.config.ConsulHTTPAddr,
+		"%s registers with another cluster, at %s, than the one at %s", one.name(), one.config.ConsulHTTPAddr, d.servers.url)
+}
+
+func trustDomain(ctx context.Context, client *http.Client, u *url.URL) (string, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.JoinPath("/v1/connect/ca/roots").String(), nil)
+	if err != nil {
+		return "", err
+	}
+	res, err := client.Do(req)
+	if err != nil {
+		return "", err
+	}
+	defer res.Body.Close()
+	var roots struct{ TrustDomain string }
+	return roots.TrustDomain, json.NewDecoder(http.MaxBytesReader(nil, res.Body, maxCertificates)).Decode(&roots)
+}
+
+// checkServices checks the tasks' registrations in the catalog, the proxies and the intentions for upstreams.
+func (d *doctor) checkServices(ctx context.Context, f *findings) {
+	if d.serversDown(f) {
+		return
+	}
+	for i, one := range d.deployments {
+		if d.expired(ctx, f, len(d.deployments)-i) {
+			break
+		}
+		name := one.service()
+		if name == "" {
+			continue
+		}
+		if one.stopped() {
+			if cause := one.stopCause(); cause.exited {
+				f.addError(cause.remedy, "no task of %s runs in ECS cluster %s: the last one stopped %s: %s", one.definition.Family, one.cluster, d.at(one.task.stopped()), cause.what)
+			}
+			continue
+		}
+		if d.checkProxy(ctx, f, one, name) {
+			d.checkUpstreams(ctx, f, one, name)
+		}
+	}
+	if len(f.list) == 0 {
+		f.addOK("no task of a service runs")
+	}
+}
+
+// proxies are the container names of sidecar proxies.
+var proxies = []string{"consul-dataplane", "sidecar-proxy"}
+
+func (d *deployment) proxyRuns() bool {
+	return slices.ContainsFunc(d.task.Containers, func(c ecsContainer) bool { return slices.Contains(proxies, c.Name) && c.LastStatus == "RUNNING" })
+}
+
+// checkProxy reports whether the task's proxy accepts connections.
+func (d *doctor) checkProxy(ctx context.Context, f *findings, one *deployment, service string) bool {
+	for _, c := range one.task.Containers {
+		if !slices.Contains(proxies, c.Name) || c.LastStatus == "RUNNING" && c.HealthStatus != "UNHEALTHY" {
+			continue
+		}
+		if c.LastStatus == "RUNNING" {
+			f.addError(one.logs(c.Name), "the proxy of task %s of %s is not healthy", one.task.id(), service)
+			return false
+		}
+		waits, container := "", c.Name
+		for _, init := range one.task.Containers {
+			if strings.HasSuffix(init.Name, "mesh-init") && (init.ExitCode == nil || *init.ExitCode != 0) {
+				waits, container = ": container "+init.Name+" has not registered it yet", init.Name
+			}
+		}
+		f.addError(one.logs(container), "the proxy of task %s of %s has not started%s", one.task.id(), service, waits)
+		return false
+	}
+	q := queryOptions(ctx)
+	q.Partition, q.Namespace = one.config.Scope()
+	found, meta, err := d.servers.client.Health().Service(service, "", false, q)
+	if err != nil {
+		what, remedy := explain(err)
+		f.addError(remedy, "service %s: %s", service, what)
+		return false
+	}
+	i := slices.IndexFunc(found, func(e *api.ServiceEntry) bool { return strings.Contains(e.Service.ID+e.Node.Node, one.task.id()) })
+	switch {
+	case i < 0 && (meta.ResultsFilteredByACLs || d.servers.token == ""):
+		f.addSkipped("service %s: the token may not see it", service)
+		return false
+	case i < 0:
+		f.addError(one.logs(initContainer(one)), "task %s of %s runs and is not in the catalog", one.task.id(), service)
+		return false
+	}
+	for _, c := range found[i].Checks {
+		if c.Status == api.HealthCritical {
+			f.addError(one.logs(one.definition.ContainerDefinitions[0].Name), "check %q of task %s of %s is critical: %s", c.Name, one.task.id(), service, truncate(cmp.Or(c.Output, "it has no output")))
+			return false
+		}
+	}
+	f.addOK("%s is in the catalog, and all its checks pass", service)
+	return true
+}
+
+func initContainer(one *deployment) string {
+	for _, c := range one.definition.ContainerDefinitions {
+		if strings.HasSuffix(c.Name, "mesh-init") {
+			return c.Name
+		}
+	}
+	return ""
+}
+
+// checkUpstreams checks the intentions from a service to the upstreams.
+func (d *doctor) checkUpstreams(ctx context.Context, f *findings, one *deployment, service string) {
+	for _, u := range one.config.Proxy.Upstreams {
+		if u.Datacenter != "" || u.DestinationPeer != "" || u.DestinationType == "prepared_query" {
+			continue
+		}
+		q := queryOptions(ctx)
+		q.Partition, q.Namespace = one.config.Scope()
+		destination := u.DestinationName
+		if u.DestinationNamespace != "" {
+			destination = u.DestinationNamespace + "/" + destination
+		}
+		if u.DestinationPartition != "" {
+			destination = u.DestinationPartition + "/" + destination
+		}
+		allowed, _, err := d.servers.client.Connect().IntentionCheck(&api.IntentionCheck{Source: service, Destination: destination}, q)
+		switch {
+		case err != nil:
+			what, _ := explain(err)
+			f.addSkipped("whether %s may call %s: %s", service, destination, what)
+		case !allowed:
+			f.addError(shellquote.Command("consul", "intention", "create", "-allow", service, destination), "%s cannot call %s: no intention allows it", service, destination)
+		default:
+			f.addOK("%s may call %s", service, destination)
+		}
+	}
+}

@@ -1,0 +1,358 @@
+// Package doctor implements lictor doctor, a diagnosis of the cluster and the tasks.
+package doctor
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/lictor/lictor/internal/cli/lictor"
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/task/aclsetup"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+)
+
+// severity is the severity of a finding.
+type severity string
+
+// Severities. A check is skipped if it cannot be done.
+const (
+	okay    severity = "ok"
+	warning severity = "warning"
+	failure severity = "error"
+	skipped severity = "skipped"
+)
+
+// warningCode is the exit code for warnings without errors.
+const warningCode = 2
+
+// allTasks is the factor for the timeout of checks that read all tasks: AWS returns about twenty definitions or roles a
+// second.
+const allTasks = 12
+
+// finding is the result of a check. It never contains secrets.
+type finding struct {
+	Check    string
+	Severity severity
+	What     string
+	Remedy   string `json:",omitempty"`
+	Detail   string `json:",omitempty"` // original text of AWS
+}
+
+// findings collects the results of a check.
+type findings struct {
+	check string
+	list  []finding
+}
+
+func (f *findings) add(s severity, remedy, format string, args ...any) {
+	oneLine := strings.NewReplacer("\n", " ", "\r", " ", "\t", " ")
+	f.list = append(f.list, finding{Check: f.check, Severity: s, What: oneLine.Replace(fmt.Sprintf(format, args...)), Remedy: oneLine.Replace(remedy)})
+}
+
+func (f *findings) addOK(format string, args ...any)      { f.add(okay, "", format, args...) }
+func (f *findings) addSkipped(format string, args ...any) { f.add(skipped, "", format, args...) }
+
+// addDetail adds the original text of AWS to the last finding.
+func (f *findings) addDetail(text string) { f.list[len(f.list)-1].Detail = text }
+
+func (f *findings) addWarning(remedy, format string, args ...any) {
+	f.add(warning, remedy, format, args...)
+}
+func (f *findings) addError(remedy, format string, args ...any) {
+	f.add(failure, remedy, format, args...)
+}
+
+// doctorOptions holds the flags.
+type doctorOptions struct {
+	conn          lictor.Conn
+	agentAddr     string
+	format        string
+	all           bool
+	timeout       time.Duration
+	region        string
+	cluster       string
+	role          string
+	rolePath      string
+	partition     string
+	clientMethod  string
+	serviceMethod string
+	certificates  []string
+	expiresWithin time.Duration
+	gossipKeyFile string
+	compareGossip bool
+	minStaleAge   time.Duration
+}
+
+func (o *doctorOptions) register(fs *flag.FlagSet) {
+	o.conn.Register(fs)
+	fs.StringVar(&o.agentAddr, "agent-addr", "", "`address` of the task's agent; in a task 127.0.0.1:8500, elsewhere none")
+	fs.StringVar(&o.format, "format", "pretty", "output `format`: pretty or json")
+	fs.BoolVar(&o.all, "all", false, "print all findings, not only the errors, or without errors the warnings")
+	fs.DurationVar(&o.timeout, "timeout", 10*time.Second, "how long each check may take; those of all tasks may take "+strconv.Itoa(allTasks)+" times as long")
+	fs.StringVar(&o.region, "region", "", "AWS `region`; that of the AWS configuration or of the task if empty")
+	fs.StringVar(&o.cluster, "cluster", "", "`name` or ARN of the ECS cluster whose tasks to look at; all if empty, or in a task its own")
+	fs.StringVar(&o.role, "role", "", "`name` of the task role or the service to look at; all tasks of ECS if empty, or in a task its own")
+	fs.StringVar(&o.rolePath, "role-path", "/consul-ecs/", "`path` that task roles have")
+	fs.StringVar(&o.partition, "partition", "", "admin `partition` of the auth methods; that of the task if empty")
+	fs.StringVar(&o.clientMethod, "client-method", aclsetup.DefaultClientMethod, "`name` of the auth method for client tokens")
+	fs.StringVar(&o.serviceMethod, "service-method", "", "`name` of the auth method for service tokens; the task's, or "+aclsetup.DefaultServiceMethod)
+	fs.Func("certificate", "`file` with certificates to look at; repeat for more", func(file string) error {
+		o.certificates = append(o.certificates, file)
+		return nil
+	})
+	fs.DurationVar(&o.expiresWithin, "expires-within", 30*24*time.Hour, "warn of certificates that end so soon")
+	fs.StringVar(&o.gossipKeyFile, "gossip-key-file", "", "`file` with the gossip key; the variable CONSUL_GOSSIP_ENCRYPTION_KEY if empty")
+	fs.BoolVar(&o.compareGossip, "compare-gossip-key", false, "compare the gossip key with the cluster's, for which the token needs keyring:read")
+	fs.DurationVar(&o.minStaleAge, "gone-for", time.Hour, "how old a token of a task that is gone has to be to be called stale")
+}
+
+// Command returns lictor doctor.
+func Command() *command.Command {
+	var o doctorOptions
+	return &command.Command{
+		Name: "doctor", Short: "Find out what is wrong with a task or a cluster",
+		Long: "Run it on a workstation to check the tasks of a role or a service in ECS, with their definitions and secrets, or\n" +
+			"all of them without -role. In a task's container it checks that task, with its settings from\n" +
+			"CONSUL_ECS_CONFIG_JSON and the task's metadata. It changes nothing. What the token or the credentials may\n" +
+			"not read is skipped.\n\n" +
+			"The exit code is 0 if all is well, 1 if there are errors, 2 if there are only warnings.",
+		Flags: o.register,
+		Run: func(ctx context.Context, env *command.Env, args []string) error {
+			if len(args) > 0 {
+				return errors.New("Should have no non-flag arguments.")
+			}
+			if o.format != "pretty" && o.format != "json" {
+				return fmt.Errorf("Unknown format: %s", o.format)
+			}
+			d := &doctor{doctorOptions: o, env: env, now: time.Now}
+			return d.run(ctx)
+		},
+	}
+}
+
+// doctor is a run of all checks, with intermediate results for later checks.
+type doctor struct {
+	doctorOptions
+	env     *command.Env
+	now     func() time.Time
+	config  *ecsconfig.Config // nil on a workstation
+	task    *taskmeta.Task    // nil on a workstation
+	servers *endpoint
+	agent   *endpoint   // nil without an agent
+	aws     *awsAccount // nil without credentials
+	roles   []*taskRole // without unreadable roles
+	signed  []string    // auth methods that accept tokens signed by AWS
+
+	tasks       map[string][]*ecsTask      // by ECS cluster and status
+	definitions map[string]*taskDefinition // by ARN
+	deployments []*deployment              // the checked deployments; only on a workstation
+	tasksDenied bool                       // the list of tasks is incomplete
+	dataplane   bool                       // the tasks have no client agent
+}
+
+// check is a check. A check that does not apply adds no finding.
+type check struct {
+	name    string
+	run     func(ctx context.Context, f *findings)
+	outside bool // only on a workstation: a task may not read other tasks
+}
+
+func (d *doctor) checks() []check {
+	return []check{
+		{"task", d.checkTask, false},
+		{"servers", d.checkServers, false},
+		{"agent", d.checkAgent, false},
+		{"credentials", d.checkCredentials, false},
+		{"clock", d.checkClock, false},
+		{"ECS", d.checkECS, true},
+		{"role", d.checkRole, false},
+		{"tags", d.checkTags, false},
+		{"secrets", d.checkSecrets, true},
+		{"network", d.checkNetwork, true},
+		{"settings", d.checkSettings, true},
+		{"certificates", d.checkCertificates, false},
+		{"dataplanes", d.checkDataplanes, false},
+		{"gossip key", d.checkGossipKey, false},
+		{"auth methods", d.checkMethods, false},
+		{"issuers", d.checkIssuers, false},
+		{"login", d.checkLogin, false},
+		{"services", d.checkServices, true},
+		{"tokens", d.checkTokens, false},
+		{"autopilot", d.checkAutopilot, false},
+		{"config entries", d.checkEntries, false},
+		{"attention", d.checkAttention, false},
+	}
+}
+
+// run runs all checks and shows their progress.
+func (d *doctor) run(ctx context.Context) error {
+	var all []finding
+	inTask := d.env.Getenv(taskmeta.EnvironmentVariable) != "" || d.env.Getenv(ecsconfig.EnvironmentVariable) != ""
+	checks := slices.DeleteFunc(d.checks(), func(c check) bool { return c.outside && inTask })
+	for i, c := range checks {
+		command.Fprintf(d.env.Err, "[%d/%d] %s\n", i+1, len(checks), c.name)
+		f := &findings{check: c.name}
+		timeout := d.timeout
+		if c.outside || len(d.deployments) > 0 {
+			timeout *= allTasks
+		}
+		bounded, cancel := context.WithTimeout(ctx, timeout)
+		c.run(bounded, f)
+		cancel()
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if d.format == "pretty" && d.all {
+			showFindings(d.env.Out, f.list)
+		}
+		all = append(all, f.list...)
+	}
+	return d.summary(all)
+}
+
+func showFindings(w io.Writer, list []finding) {
+	for _, f := range list {
+		command.Fprintf(w, "%-8s %s: %s\n", f.Severity, f.Check, f.What)
+		if f.Remedy != "" {
+			command.Fprintf(w, "         → %s\n", f.Remedy)
+		}
+		if f.Detail != "" {
+			command.Fprintf(w, "         AWS: %s\n", f.Detail)
+		}
+	}
+}
+
+// problems returns the errors, without any the warnings, and without these the skipped checks. The first one should be solved
+// first: the checks are ordered, so that problems can cause findings of later checks.
+func problems(all []finding) []finding {
+	for _, s := range []severity{failure, warning, skipped} {
+		some := slices.DeleteFunc(slices.Clone(all), func(f finding) bool { return f.Severity != s })
+		if len(some) > 0 {
+			return some
+		}
+	}
+	return nil
+}
+
+func (d *doctor) summary(all []finding) error {
+	count := func(s severity) (n int) {
+		for _, f := range all {
+			if f.Severity == s {
+				n++
+			}
+		}
+		return n
+	}
+	errs, warnings := count(failure), count(warning)
+	if d.format == "json" {
+		text, err := json.MarshalIndent(map[string]any{"Findings": all, "Errors": errs, "Warnings": warnings}, "", "  ")
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(d.env.Out, "%s\n", text)
+	} else {
+		if !d.all {
+			d.showProblems(all)
+		}
+		command.Fprintf(d.env.Out, "\n%s, %s, %d ok, %d skipped\n", plural(errs, "error"), plural(warnings, "warning"), count(okay), count(skipped))
+	}
+	switch {
+	case errs > 0:
+		return command.ExitCode(1)
+	case warnings > 0:
+		return command.ExitCode(warningCode)
+	}
+	return nil
+}
+
+// showProblems prints the cause first, then possible consequences.
+func (d *doctor) showProblems(all []finding) {
+	list := problems(all)
+	for i := range list {
+		list[i].Detail = ""
+	}
+	if len(list) < 2 || list[0].Severity != failure {
+		showFindings(d.env.Out, list)
+		return
+	}
+	showFindings(d.env.Out, list[:1])
+	command.Fprintf(d.env.Out, "\nThis may follow from it:\n")
+	showFindings(d.env.Out, list[1:])
+}
+
+// checkTask detects whether the command runs in a task, and connects to the task's servers and agent.
+func (d *doctor) checkTask(ctx context.Context, f *findings) {
+	d.readTask(ctx, f)
+	if d.serviceMethod == "" {
+		d.serviceMethod = aclsetup.DefaultServiceMethod
+		if d.config != nil {
+			d.serviceMethod = d.config.ConsulLogin.Method
+		}
+	}
+	if d.partition == "" && d.config != nil {
+		flags := d.config.ConsulLogin.ExtraLoginFlags
+		if i := slices.Index(flags, "-partition"); i >= 0 && i+1 < len(flags) {
+			d.partition = flags[i+1]
+		}
+		if d.withoutAgent() {
+			d.partition, _ = d.config.Scope()
+		}
+	}
+	var err error
+	if d.servers, err = d.connectServers(ctx); err != nil {
+		what, remedy := explain(err)
+		f.addError(remedy, "the settings of the servers: %s", what)
+	}
+	if d.agent, err = d.connectAgent(); err != nil {
+		what, remedy := explain(err)
+		f.addError(remedy, "the settings of the agent: %s", what)
+	}
+}
+
+func (d *doctor) readTask(ctx context.Context, f *findings) {
+	var err error
+	if d.env.Getenv(ecsconfig.EnvironmentVariable) != "" {
+		if d.config, err = ecsconfig.FromEnv(d.env.Getenv); err != nil {
+			f.addError("correct what is named; docs/ecs-config.schema.json says what there is", "%s: %v", ecsconfig.EnvironmentVariable, err)
+		} else {
+			f.addOK("%s is valid", ecsconfig.EnvironmentVariable)
+		}
+	}
+	metadata, err := taskmeta.FromEnv(d.env.Getenv)
+	if err != nil {
+		if d.config != nil {
+			f.addWarning("run it in a container of the task: ECS sets the variable", "%v", err)
+		} else {
+			f.addOK("this is no ECS task: what follows is seen from here")
+		}
+		return
+	}
+	if d.task, err = metadata.Task(ctx); err != nil {
+		f.addError("use the platform version 1.4.0 or later, or an ECS agent 1.39.0 or later", "the task's metadata: %v", err)
+		return
+	}
+	f.addOK("task %s of %s", d.task.ID(), d.task.Family)
+}
+
+// bootstrapFile returns the path of a file in the task's bootstrap directory, "" if it does not exist.
+func (d *doctor) bootstrapFile(name string) string {
+	if d.config == nil {
+		return ""
+	}
+	file := filepath.Join(d.config.BootstrapDir, name)
+	if _, err := os.Stat(file); err != nil {
+		return ""
+	}
+	return file
+}

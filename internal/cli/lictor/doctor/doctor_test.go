@@ -1,0 +1,578 @@
+package doctor
+
+import (
+	"bytes"
+	"context"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/lictor/lictor/internal/cli/lictor"
+	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/task/aclsetup"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+	"github.com/lictor/lictor/test/support/testkit"
+)
+
+const (
+	secretOfTask = "9b1f3c57-secret-of-the-task"
+	gossipKey    = "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s="
+	shortTaskARN = "arn:aws:iam::123456789012:role/consul-ecs/*"
+)
+
+// testTask is a healthy task: one fake API for servers and agent, and a local AWS.
+type testTask struct {
+	t       *testing.T
+	dir     string
+	servers *httptest.Server
+	aws     *awslocal.Server
+	task    awslocal.Task
+	config  map[string]any
+	args    []string
+	now     func() time.Time
+
+	mu      sync.Mutex
+	answers map[string]any // by path; nil never answers
+}
+
+// errorResponse is an error response.
+type errorResponse struct {
+	code int
+	text string
+}
+
+func newTestTask(t *testing.T, role string) *testTask {
+	c := &testTask{t: t, dir: t.TempDir(), now: time.Now}
+	c.servers = httptest.NewServer(c)
+	t.Cleanup(c.servers.Close)
+	fixture := awslocal.Demo()
+	for i := range fixture.Accounts[0].Roles {
+		r := &fixture.Accounts[0].Roles[i]
+		r.Trust.AWS = nil
+		r.Permissions = append(r.Permissions, awslocal.Permission{Action: []string{"ecs:ListTasks", "ecs:Describe*"}, Resource: []string{"*"}})
+	}
+	if role == "operable" {
+		role = "api"
+		fixture = awslocal.Demo()
+	}
+	var err error
+	if c.aws, err = awslocal.New(fixture, awslocal.Options{}); err == nil {
+		err = c.aws.Start(t.Context(), "")
+	}
+	if err == nil {
+		t.Cleanup(func() { _ = c.aws.Close() })
+		c.task, err = c.aws.StartTask(awslocal.TaskSpec{Role: role, Family: "Api", Region: "us-west-2", Tags: map[string]string{ecsconfig.TagMesh: "true"}})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.environment()
+	c.config = map[string]any{
+		"bootstrapDir": c.dir, "consulHTTPAddr": c.servers.URL, "consulLogin": map[string]any{"enabled": true}, "service": map[string]any{"port": 80},
+	}
+	c.write("service-token", secretOfTask)
+	c.write("client-token", secretOfTask)
+	c.write("consul-ca-cert.pem", string(certificate(t, time.Now().Add(365*24*time.Hour), true)))
+	c.healthy()
+	return c
+}
+
+// environment sets the environment of a task and removes all other variables.
+func (c *testTask) environment() {
+	for _, pair := range os.Environ() {
+		if name, _, _ := strings.Cut(pair, "="); strings.HasPrefix(name, "AWS_") || strings.HasPrefix(name, "CONSUL_") {
+			c.t.Setenv(name, "") // t restores the variable after the test
+			os.Unsetenv(name)
+		}
+	}
+	for name, value := range map[string]string{
+		"AWS_CONTAINER_CREDENTIALS_FULL_URI": c.task.CredentialsURI, "AWS_ENDPOINT_URL": c.aws.URL(), "AWS_MAX_ATTEMPTS": "1",
+		"AWS_CONFIG_FILE": os.DevNull, "AWS_SHARED_CREDENTIALS_FILE": os.DevNull, "AWS_EC2_METADATA_DISABLED": "true",
+		"CONSUL_HTTP_ADDR": c.servers.URL, "CONSUL_GOSSIP_ENCRYPTION_KEY": gossipKey, taskmeta.EnvironmentVariable: c.task.MetadataURI,
+	} {
+		c.t.Setenv(name, value)
+	}
+}
+
+func (c *testTask) healthy() {
+	method := func(name string, tags ...string) any {
+		return map[string]any{"Name": name, "Type": "aws-iam", "MaxTokenTTL": "1h0m0s", "Config": map[string]any{
+			"BoundIAMPrincipalArns": []string{shortTaskARN}, "EnableIAMEntityDetails": true, "IAMEntityTags": tags,
+		}}
+	}
+	c.answers = map[string]any{
+		"/v1/status/leader":                         "10.0.0.1:8300",
+		"/v1/acl/token/self":                        map[string]any{"AccessorID": "6f0c", "Description": "mine"},
+		"/v1/agent/self":                            map[string]any{"Config": map[string]any{"NodeName": c.task.ID}},
+		"/v1/agent/members":                         []any{map[string]any{"Name": c.task.ID, "Status": 1}, map[string]any{"Name": "server", "Status": 1}},
+		"/v1/health/node/" + c.task.ID:              []any{map[string]any{"Name": "Serf Health Status", "Status": "passing"}},
+		"/v1/operator/autopilot/health":             map[string]any{"Healthy": true, "FailureTolerance": 1, "Servers": []any{map[string]any{"Name": "server", "Healthy": true}}},
+		"/v1/acl/auth-method/iam-ecs-client-token":  method("iam-ecs-client-token"),
+		"/v1/acl/auth-method/iam-ecs-service-token": method("iam-ecs-service-token", aclsetup.TagServiceName),
+		"/v1/operator/attention":                    []any{map[string]any{"Kind": "logins", "Items": []any{}}},
+		"/v1/config/proxy-defaults":                 []any{},
+		"/v1/config/service-defaults":               []any{map[string]any{"Kind": "service-defaults", "Name": "api", "Protocol": "http"}},
+		"/v1/config/mesh":                           []any{},
+		"/v1/config/service-router":                 []any{},
+		"/v1/config/service-splitter":               []any{},
+		"/v1/config/service-resolver":               []any{},
+		"/v1/config/jwt-provider":                   []any{},
+		"/v1/config/ingress-gateway":                []any{},
+		"/v1/config/api-gateway":                    []any{},
+		"/v1/config/http-route":                     []any{},
+		"/v1/config/tcp-route":                      []any{},
+		"/v1/agent/services":                        map[string]any{},
+		"/v1/acl/auth-methods":                      []any{map[string]any{"Name": "iam-ecs-client-token", "Type": "aws-iam"}},
+		"/v1/acl/binding-rules":                     []any{map[string]any{"BindType": "role", "BindName": "clients"}},
+		"/v1/acl/role/name/clients":                 map[string]any{"ID": "1", "Name": "clients"},
+		"/v1/acl/login/explain":                     map[string]any{"Allowed": true, "Gains": map[string]any{"ServiceIdentities": []any{map[string]any{"ServiceName": "api"}}}},
+		"/v1/acl/tokens":                            []any{c.token("live", c.task.ID, nil), map[string]any{"AccessorID": "other", "Description": "by hand"}},
+		"/v1/health/state/any":                      []any{map[string]any{"Node": c.task.ID, "ServiceID": "api-" + c.task.ID + "-sidecar-proxy"}},
+		"/v1/namespaces":                            []any{map[string]any{"Name": "default"}, map[string]any{"Name": "team"}},
+		"/v1/operator/keyring":                      []any{map[string]any{"Keys": map[string]int{gossipKey: 3}, "PrimaryKeys": map[string]int{gossipKey: 3}}},
+	}
+}
+
+// token returns a token from a login two days ago.
+func (c *testTask) token(accessor, task string, expires *time.Time) map[string]any {
+	return map[string]any{
+		"AccessorID": accessor, "AuthMethod": "iam-ecs-client-token", "CreateTime": time.Now().Add(-48 * time.Hour), "ExpirationTime": expires,
+		"Description": loginPrefix + `{"consul.hashicorp.com/task-id":"` + task + `"}`,
+	}
+}
+
+func (c *testTask) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	c.mu.Lock()
+	answer, known := c.answers[r.URL.Path]
+	c.mu.Unlock()
+	switch a := answer.(type) {
+	case nil:
+		if !known {
+			w.WriteHeader(http.StatusNotFound)
+			return
+		}
+		<-r.Context().Done() // never answers
+	case errorResponse:
+		w.WriteHeader(a.code)
+		_, _ = io.WriteString(w, a.text)
+	default:
+		_ = json.NewEncoder(w).Encode(a)
+	}
+}
+
+func (c *testTask) write(name, content string) {
+	c.t.Helper()
+	if err := os.WriteFile(filepath.Join(c.dir, name), []byte(content), 0o600); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// runDoctor runs all checks and returns their findings.
+func (c *testTask) runDoctor() (list []finding, printed string, err error) {
+	c.t.Helper()
+	if c.config != nil {
+		text, err := json.Marshal(c.config)
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		c.t.Setenv(ecsconfig.EnvironmentVariable, string(text))
+	}
+	d := &doctor{env: &command.Env{Getenv: os.Getenv}, now: c.now}
+	fs := flag.NewFlagSet("doctor", flag.ContinueOnError)
+	d.register(fs)
+	if err := fs.Parse(append([]string{"-format=json", "-agent-addr", c.servers.URL}, c.args...)); err != nil {
+		c.t.Fatal(err)
+	}
+	var out, progress bytes.Buffer
+	d.env.Out, d.env.Err = &out, &progress
+	err = d.run(c.t.Context())
+	var result struct{ Findings []finding }
+	if wrong := json.Unmarshal(out.Bytes(), &result); wrong != nil {
+		c.t.Fatalf("%v: %s", wrong, out.String())
+	}
+	return result.Findings, out.String() + progress.String(), err
+}
+
+func certificate(t *testing.T, notAfter time.Time, authority bool) []byte {
+	t.Helper()
+	certificate, _ := testkit.PEM(t, testkit.Certificate(t, x509.Certificate{
+		Subject: pkix.Name{CommonName: "Our CA"}, NotBefore: notAfter.Add(-400 * 24 * time.Hour), NotAfter: notAfter, IsCA: authority, BasicConstraintsValid: true,
+	}, nil))
+	return []byte(certificate)
+}
+
+func TestDoctor_HealthyTask(t *testing.T) {
+	c := newTestTask(t, "api")
+	c.args = []string{"-compare-gossip-key"}
+	list, printed, err := c.runDoctor()
+	for _, f := range list {
+		if f.Severity != okay {
+			t.Errorf("%+v", f)
+		}
+	}
+	if err != nil || len(list) < 20 {
+		t.Errorf("%v; %d findings: %+v", err, len(list), list)
+	}
+	for _, check := range (&doctor{}).checks() {
+		if !check.outside && !slices.ContainsFunc(list, func(f finding) bool { return f.Check == check.name }) {
+			t.Errorf("%s found nothing", check.name)
+		}
+	}
+	for _, secret := range []string{secretOfTask, gossipKey} {
+		if strings.Contains(printed, secret) {
+			t.Errorf("prints the secret %s", secret)
+		}
+	}
+	if !strings.Contains(printed, "[1/17] task\n") || !strings.Contains(printed, "[17/17] attention\n") {
+		t.Errorf("no progress in %s", printed)
+	}
+}
+
+// problem is a problem with the expected finding.
+type problem struct {
+	name     string
+	role     string // "" for api
+	cause    func(c *testTask)
+	severity severity
+	check    string
+	what     string
+	remedy   string
+}
+
+func (i problem) examine(t *testing.T) {
+	role := i.role
+	if role == "" {
+		role = "api"
+	}
+	c := newTestTask(t, role)
+	if i.cause != nil {
+		i.cause(c)
+	}
+	list, printed, err := c.runDoctor()
+	if !slices.ContainsFunc(list, func(f finding) bool {
+		return f.Severity == i.severity && f.Check == i.check && strings.Contains(f.What, i.what) && strings.Contains(f.Remedy, i.remedy)
+	}) {
+		t.Errorf("%s %s %q is not in %s", i.severity, i.check, i.what, printed)
+	}
+	for _, f := range list {
+		if (f.Severity == warning || f.Severity == failure) && f.Remedy == "" {
+			t.Errorf("no remedy: %+v", f)
+		}
+	}
+	var code command.ExitCode
+	if i.severity == failure && (!errors.As(err, &code) || code != 1) {
+		t.Errorf("ends with %v", err)
+	}
+}
+
+// respondWith replaces the servers' response for a path.
+func respondWith(path string, with any) func(*testTask) {
+	return func(c *testTask) { c.answers[strings.Replace(path, "<task>", c.task.ID, 1)] = with }
+}
+
+func TestDoctor_ClusterProblems(t *testing.T) {
+	const permission = "Permission denied: token with AccessorID '6f0c' lacks permission"
+	no := errorResponse{403, permission}
+	members := func(own, other int) func(*testTask) {
+		return func(c *testTask) {
+			c.answers["/v1/agent/members"] = []any{map[string]any{"Name": c.task.ID, "Status": own}, map[string]any{"Name": "gone", "Status": other}}
+		}
+	}
+	for _, i := range []problem{
+		{"no leader", "", respondWith("/v1/status/leader", ""), failure, "servers", "there is no leader", "log of the servers"},
+		{"an agent without a leader", "", respondWith("/v1/status/leader", ""), failure, "agent", "has no leader", "retry_join"},
+		{"servers in trouble", "", respondWith("/v1/status/leader", errorResponse{500, "No cluster leader"}), failure, "servers", "status 500: No cluster leader", ""},
+		{"connection refused", "", func(c *testTask) { c.config["consulHTTPAddr"] = "http://127.0.0.1:1" }, failure, "servers", "connection refused", "port"},
+		{"HTTPS to an HTTP port", "", func(c *testTask) { c.config["consulHTTPAddr"] = "https" + strings.TrimPrefix(c.servers.URL, "http") }, failure, "servers", "no TLS on this port", "http://"},
+		{"an invalid address", "", func(c *testTask) { c.config["consulHTTPAddr"] = "ftp://x" }, failure, "task", "is not the URL of an API", ""},
+		{"no response", "", func(c *testTask) {
+			c.answers["/v1/status/leader"] = nil
+			c.args = []string{"-timeout=300ms"}
+		}, failure, "servers", "no answer in time", "-timeout"},
+		{"an unknown token", "", respondWith("/v1/acl/token/self", errorResponse{403, "ACL not found"}), failure, "servers", "the token: status 403: ACL not found", "log in again"},
+		{"an expired token", "", respondWith("/v1/acl/token/self", map[string]any{"AccessorID": "6f0c", "ExpirationTime": "2001-01-01T00:00:00Z"}), failure, "servers", "token 6f0c has expired", ""},
+		{"a failed member", "", members(1, 4), warning, "agent", "1 member failed, of 2: gone", "force-leave"},
+		{"an agent that is no member", "", members(4, 1), failure, "agent", "is not an alive member", "8301"},
+		{"a node in the dark", "", respondWith("/v1/health/node/<task>", []any{map[string]any{"Name": "Serf Health Status", "Status": "critical"}}), failure, "agent", `check "Serf Health Status" of node`, "/v1/health/node/"},
+		{"members without permission", "", respondWith("/v1/agent/members", no), skipped, "agent", "members: the token may not see them", ""},
+		{"a name without a permission", "", respondWith("/v1/agent/self", map[string]any{"Stats": map[string]any{"dns_lacking": map[string]any{"web.service.consul": `service:read on "web"`}}}),
+			warning, "agent", `DNS has no answer for web.service.consul: the token lacks a permission: service:read on "web"`, "acl.tokens.dns"},
+		{"servers that are not healthy", "", respondWith("/v1/operator/autopilot/health", map[string]any{"Healthy": false, "Servers": []any{map[string]any{"Name": "s2"}}}), failure, "autopilot", "not all servers are healthy: s2", ""},
+		{"servers of which none may fail", "", respondWith("/v1/operator/autopilot/health", map[string]any{"Healthy": true, "FailureTolerance": 0, "Servers": []any{map[string]any{"Name": "s", "Healthy": true}}}), warning, "autopilot", "1 server, healthy, of which none may fail", "three or five"},
+		{"an invalid Envoy text", "", respondWith("/v1/config/proxy-defaults", []any{map[string]any{"Kind": "proxy-defaults", "Name": "global",
+			"Config": map[string]any{"envoy_public_listener_json": "{"}}}), failure, "config entries", "envoy_public_listener_json", "remove the setting"},
+		{"a field without effect", "", respondWith("/v1/config/service-defaults", []any{map[string]any{"Kind": "service-defaults", "Name": "api", "Expose": map[string]any{"Checks": true}}}),
+			warning, "config entries", "service-defaults/api: Expose.Checks has no effect", "remove the setting"},
+		{"an invalid Envoy text of a proxy", "", respondWith("/v1/agent/services", map[string]any{"api-proxy": map[string]any{"Kind": "connect-proxy", "ID": "api-proxy",
+			"Proxy": map[string]any{"Config": map[string]any{"envoy_local_cluster_json": "{"}}}}), failure, "config entries", "api-proxy: Invalid Proxy.Config: envoy_local_cluster_json", "register it again"},
+		{"config entries without permission", "", respondWith("/v1/config/mesh", no), skipped, "config entries", "mesh: ", ""},
+		{"reported problems", "", respondWith("/v1/operator/attention", []any{map[string]any{"Kind": "logins", "Count": 1, "Items": []any{map[string]any{
+			"Severity": "error", "What": "role/web was refused by ecs: no rule", "Remedy": "make one", "Command": "consul acl auth-method explain -login-id x"}}}}),
+			warning, "attention", "role/web was refused by ecs: no rule", "make one: consul acl auth-method explain -login-id x"},
+		{"reported problems without permission", "", respondWith("/v1/operator/attention", []any{map[string]any{"Kind": "tokens", "Needs": "acl:read"}}),
+			skipped, "attention", "tokens: the token may not see them: acl:read", ""},
+		{"autopilot without permission", "", respondWith("/v1/operator/autopilot/health", no), skipped, "autopilot", "operator:read", ""},
+	} {
+		t.Run(i.name, i.examine)
+	}
+}
+
+func TestDoctor_LoginProblems(t *testing.T) {
+	const client, service = "/v1/acl/auth-method/iam-ecs-client-token", "/v1/acl/auth-method/iam-ecs-service-token"
+	method := func(kind string, config map[string]any) any {
+		return map[string]any{"Name": "iam-ecs-service-token", "Type": kind, "Config": config}
+	}
+	no := errorResponse{403, "Permission denied: lacks permission 'acl:read'"}
+	past := time.Now().Add(-time.Hour)
+	sso := func(what, value string) func(*testTask) {
+		return func(c *testTask) {
+			c.answers["/v1/acl/auth-methods"] = []any{map[string]any{"Name": "sso", "Type": "oidc"}, map[string]any{"Name": "ecs", "Type": "aws-iam"}}
+			c.answers["/v1/acl/login/explain"] = map[string]any{"Allowed": true, "Issuer": map[string]any{what: value}}
+		}
+	}
+	for _, i := range []problem{
+		{"no auth method", "", respondWith(client, errorResponse{404, ""}), failure, "auth methods", "there is no auth method iam-ecs-client-token", "lictor setup"},
+		{"auth methods without permission", "", respondWith(client, no), skipped, "auth methods", "acl:read", ""},
+		{"an auth method of another type", "", respondWith(service, method("jwt", nil)), failure, "auth methods", "is of type jwt", ""},
+		{"an auth method for other roles", "", respondWith(service, method("aws-iam", map[string]any{"BoundIAMPrincipalARNs": []string{"arn:aws:iam::123456789012:role/x/*"}, "EnableIAMEntityDetails": true})), failure, "auth methods", "not arn:aws:iam::123456789012:role/consul-ecs/api", "lictor setup"},
+		{"an auth method that reads no tag", "", respondWith(service, method("aws-iam", map[string]any{"BoundIAMPrincipalARNs": []string{shortTaskARN}, "EnableIAMEntityDetails": true})), failure, "auth methods", "does not read the tag", ""},
+		{"no binding rules", "", respondWith("/v1/acl/binding-rules", []any{}), failure, "auth methods", "has no binding rule", ""},
+		{"a binding rule for a missing role", "", respondWith("/v1/acl/role/name/clients", errorResponse{403, "ACL not found"}), failure, "auth methods", `gives the role "clients", which there is not`, ""},
+		{"servers without ACLs", "", respondWith(client, errorResponse{401, "ACL support disabled"}), failure, "auth methods", "the servers have no ACLs", ""},
+		{"a login that is refused", "", respondWith("/v1/acl/login/explain", map[string]any{"Reason": "no rule matches", "Change": "add a rule"}), failure, "login", "would be refused: no rule matches", "add a rule"},
+		{"an issuer that does not answer", "", sso("Error", "status 503"), failure, "issuers", "auth method sso: the servers cannot reach its issuer: status 503", "address"},
+		{"an issuer with another time", "", sso("ClockAhead", "-5m0s"), failure, "issuers", "the clock of its issuer is 5m0s behind that of the servers", "chrony"},
+		{"an issuer with almost the same time", "", sso("ClockAhead", "1m30s"), warning, "issuers", "1m30s ahead of that of the servers", "chrony"},
+		{"an issuer that answers", "", sso("", ""), okay, "issuers", "auth method sso: its issuer answers the servers", ""},
+		{"a login that may not be tried", "", respondWith("/v1/acl/login/explain", no), skipped, "login", "acl:write", ""},
+		{"tokens of stopped tasks", "", func(c *testTask) {
+			c.answers["/v1/acl/tokens"] = []any{c.token("left", strings.Repeat("a", 32), nil), c.token("live", c.task.ID, nil)}
+		}, warning, "tokens", "1 token without an end whose task is gone", "-accessor-id left"},
+		{"tokens that have expired", "", func(c *testTask) {
+			c.answers["/v1/acl/tokens"] = []any{c.token("old", c.task.ID, &past)}
+		}, warning, "tokens", "1 token expired and still there", "leader"},
+		{"nodes without permission", "", respondWith("/v1/health/state/any", no), skipped, "tokens", "may not see all nodes", ""},
+		{"namespaces without permission", "", respondWith("/v1/namespaces", no), skipped, "tokens", "may not see all nodes", ""},
+		{"tokens without permission", "", respondWith("/v1/acl/tokens", no), skipped, "tokens", "acl:read", ""},
+	} {
+		t.Run(i.name, i.examine)
+	}
+}
+
+func TestDoctor_TaskProblems(t *testing.T) {
+	soon := time.Now().Add(7 * 24 * time.Hour)
+	file := func(content func(t *testing.T) []byte) func(*testTask) {
+		return func(c *testTask) { c.write("consul-ca-cert.pem", string(content(c.t))) }
+	}
+	ahead := func(d time.Duration) func(*testTask) {
+		return func(c *testTask) { c.now = func() time.Time { return time.Now().Add(d) } }
+	}
+	ring := func(keys, primary map[string]int) func(*testTask) {
+		return func(c *testTask) {
+			c.args = []string{"-compare-gossip-key"}
+			c.answers["/v1/operator/keyring"] = []any{map[string]any{"Keys": keys, "PrimaryKeys": primary}}
+		}
+	}
+	for _, i := range []problem{
+		{"a configuration that is wrong", "", func(c *testTask) { c.config["sidecar"] = true }, failure, "task", "Additional property sidecar is not allowed", "ecs-config.schema.json"},
+		{"no metadata", "", func(c *testTask) { c.t.Setenv(taskmeta.EnvironmentVariable, "") }, warning, "task", "env var not set", "container of the task"},
+		{"metadata that does not answer", "", func(c *testTask) { c.t.Setenv(taskmeta.EnvironmentVariable, "http://127.0.0.1:1") }, failure, "task", "the task's metadata: ", "platform version"},
+		{"no credentials", "", func(c *testTask) { c.t.Setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", "") }, failure, "credentials", "there are no AWS credentials", "taskRoleArn"},
+		{"credentials of a user", "", func(c *testTask) {
+			c.t.Setenv("AWS_ACCESS_KEY_ID", awslocal.DemoAccessKey)
+			c.t.Setenv("AWS_SECRET_ACCESS_KEY", awslocal.DemoSecret)
+		}, failure, "credentials", "not the credentials of a task role", "access keys"},
+		{"credentials unknown to AWS", "", func(c *testTask) {
+			c.t.Setenv("AWS_ACCESS_KEY_ID", "AKIAUNKNOWN000000000")
+			c.t.Setenv("AWS_SECRET_ACCESS_KEY", "x")
+		}, failure, "credentials", "InvalidClientTokenId", "new credentials"},
+		{"a role without iam:GetRole on itself", "no-getrole", nil, failure, "role", "may not iam:GetRole itself", `"Action":"iam:GetRole","Resource":"arn:aws:iam::123456789012:role/consul-ecs/no-getrole"`},
+		{"a role without a tag", "untagged", nil, failure, "role", "has no tag consul.hashicorp.com.service-name", "Value=api"},
+		{"a role at another path", "outsider", nil, warning, "role", "role outsider is at /other/", "--path /consul-ecs/"},
+		{"a role for another service", "web", nil, failure, "role", `is "web", and the task registers in service "api"`, "Value=api"},
+		{"a role that others can have", "operable", nil, warning, "role", "can be assumed by AWS:arn:aws:iam::123456789012:user/operator, too", "session"},
+		{"tasks without the tags of their definition", "", addUntaggedTasks, warning, "tags", "tasks of shop:1 do not have its tags", "--service shop --propagate-tags TASK_DEFINITION"},
+		{"tasks without permission", "operable", nil, skipped, "tags", "ecs:ListTasks", ""},
+		{"a clock that is wrong", "", ahead(10 * time.Minute), failure, "clock", "10m0s ahead of that of the servers", "chrony"},
+		{"a clock that is behind AWS's", "", ahead(-10 * time.Minute), failure, "clock", "10m0s behind that of AWS", "chrony"},
+		{"a clock that is inexact", "", ahead(2 * time.Minute), warning, "clock", "2m0s ahead of that of AWS", "chrony"},
+		{"a CA that ends soon", "", file(func(t *testing.T) []byte { return certificate(t, soon, true) }), warning, "certificates", "Our CA expires at", "renew"},
+		{"a CA that has ended", "", file(func(t *testing.T) []byte { return certificate(t, time.Now().Add(-time.Hour), true) }), failure, "certificates", "Our CA has expired at", "renew"},
+		{"a CA that has not begun", "", file(func(t *testing.T) []byte { return certificate(t, time.Now().Add(450*24*time.Hour), true) }), failure, "certificates", "Our CA is not valid before", "clock"},
+		{"a CA that is none", "", file(func(t *testing.T) []byte { return certificate(t, soon, false) }), failure, "certificates", "is not the certificate of a CA", ""},
+		{"a CA that is no certificate", "", file(func(*testing.T) []byte { return []byte("hello") }), failure, "certificates", "holds no certificate", "secret"},
+		{"a certificate that is broken", "", file(func(*testing.T) []byte {
+			return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: []byte("x")})
+		}), failure, "certificates", "malformed certificate", ""},
+		{"an invalid gossip key", "", func(c *testTask) { c.t.Setenv("CONSUL_GOSSIP_ENCRYPTION_KEY", "c2hvcnQ=") }, failure, "gossip key", "not 16, 24 or 32 bytes", "keygen"},
+		{"a gossip key of another cluster", "", ring(map[string]int{"other": 1}, nil), failure, "gossip key", "the gossip key is not in the cluster's keyring", "primary key"},
+		{"a gossip key of yesterday", "", ring(map[string]int{gossipKey: 1}, map[string]int{"other": 1}), warning, "gossip key", "is not the primary key", "primary key"},
+		{"a keyring without permission", "", func(c *testTask) {
+			c.args = []string{"-compare-gossip-key"}
+			c.answers["/v1/operator/keyring"] = errorResponse{403, "Permission denied"}
+		}, skipped, "gossip key", "keyring:read", ""},
+	} {
+		t.Run(i.name, i.examine)
+	}
+}
+
+func TestCheckCertificates_Servers(t *testing.T) {
+	c := newTestTask(t, "api")
+	secure := httptest.NewTLSServer(c)
+	t.Cleanup(secure.Close)
+	c.config["consulHTTPAddr"] = secure.URL
+	list, printed, _ := c.runDoctor()
+	if !slices.ContainsFunc(list, func(f finding) bool { return strings.Contains(f.What, "a CA that is not trusted here") }) {
+		t.Errorf("an unknown CA is trusted: %s", printed)
+	}
+	c.write("https.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: secure.Certificate().Raw})))
+	c.config["consulCACertFile"] = filepath.Join(c.dir, "https.pem")
+	list, printed, err := c.runDoctor()
+	shown := strings.TrimPrefix(secure.URL, "https://")
+	if err != nil || !slices.ContainsFunc(list, func(f finding) bool { return f.Severity == okay && strings.HasPrefix(f.What, shown+": ") }) {
+		t.Errorf("%v: %s", err, printed)
+	}
+	c.args = []string{"-expires-within=900000h"}
+	if _, _, err = c.runDoctor(); !errors.Is(err, command.ExitCode(warningCode)) {
+		t.Errorf("warnings end with %v", err)
+	}
+	c.args = []string{"-tls-server-name=elsewhere.test"}
+	if list, printed, _ = c.runDoctor(); !slices.ContainsFunc(list, func(f finding) bool { return strings.Contains(f.Remedy, "-tls-server-name") }) {
+		t.Errorf("a wrong name is right: %s", printed)
+	}
+}
+
+// A workstation has no task, the credentials of a user, and -role.
+func TestDoctor_Workstation(t *testing.T) {
+	c := newTestTask(t, "api")
+	for _, name := range []string{taskmeta.EnvironmentVariable, "AWS_CONTAINER_CREDENTIALS_FULL_URI", "CONSUL_GOSSIP_ENCRYPTION_KEY"} {
+		os.Unsetenv(name)
+	}
+	t.Setenv("AWS_ACCESS_KEY_ID", awslocal.DemoAccessKey)
+	t.Setenv("AWS_SECRET_ACCESS_KEY", awslocal.DemoSecret)
+	t.Setenv("AWS_REGION", "us-west-2")
+	t.Setenv("AWS_CA_BUNDLE", filepath.Join(c.dir, "consul-ca-cert.pem"))
+	c.config = nil
+	c.args = []string{"-role=api", "-token=" + secretOfTask, "-http-addr=" + c.servers.URL}
+	list, printed, err := c.runDoctor()
+	if !errors.Is(err, command.ExitCode(warningCode)) || strings.Contains(printed, secretOfTask) { // the task has no definition
+		t.Errorf("%v: %s", err, printed)
+	}
+	for _, want := range []string{"this is no ECS task", "role api is for the service", "a login with iam-ecs-client-token would succeed"} {
+		if !slices.ContainsFunc(list, func(f finding) bool { return strings.Contains(f.What, want) }) {
+			t.Errorf("%q is not in %s", want, printed)
+		}
+	}
+	respondWith("/v1/acl/auth-method/iam-ecs-client-token", errorResponse{404, ""})(c)
+	if list, printed, _ = c.runDoctor(); !slices.ContainsFunc(list, func(f finding) bool { return strings.Contains(f.Remedy, "-partition") }) {
+		t.Errorf("nobody learns that the method may be in another partition: %s", printed)
+	}
+}
+
+func TestCheckTokens_Pages(t *testing.T) {
+	pages := map[string]string{"": "two", "two": ""}
+	ts := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		after := r.URL.Query().Get("after")
+		next, known := pages[after]
+		if strings.HasPrefix(r.URL.Path, "/v1/health/state/") {
+			fmt.Fprint(w, "[]")
+			return
+		}
+		if r.URL.Path == "/v1/namespaces" { // like a version without namespaces
+			w.WriteHeader(http.StatusNotFound)
+			return
+		}
+		if !known || r.URL.Query().Get("limit") != tokenPage || r.Header.Get("X-Consul-Token") != secretOfTask {
+			t.Errorf("asks for %s", r.URL)
+		}
+		w.Header().Set("X-Lictor-Next-Page", next)
+		fmt.Fprintf(w, `[{"AccessorID":"%s","AuthMethod":"m","CreateTime":"2001-01-01T00:00:00Z"}]`, after)
+	}))
+	defer ts.Close()
+	d := &doctor{env: &command.Env{Getenv: func(string) string { return "" }}, now: time.Now}
+	d.conn = lictor.Conn{Addr: ts.URL, Token: secretOfTask}
+	var err error
+	if d.servers, err = d.connectServers(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	d.servers.up = true
+	f := &findings{}
+	d.checkTokens(t.Context(), f)
+	if len(f.list) != 1 || f.list[0].What != "2 tokens, of which logins made 2" {
+		t.Errorf("found %+v", f.list)
+	}
+}
+
+func TestShowFindings(t *testing.T) {
+	var out bytes.Buffer
+	f := &findings{check: "clock"}
+	f.addOK("fine")
+	f.addError("set\nit", "it is %d", 5)
+	showFindings(&out, f.list)
+	if want := "ok       clock: fine\nerror    clock: it is 5\n         → set it\n"; out.String() != want {
+		t.Errorf("got\n%s", out.String())
+	}
+}
+
+func TestShowProblems(t *testing.T) {
+	f := &findings{check: "ECS"}
+	f.addOK("fine")
+	f.addSkipped("no permission")
+	f.addWarning("wait", "late")
+	warned := f.list
+	f.addError("start it", "it stopped")
+	f.addDetail("raw text")
+	stopped := f.list
+	f.addError("", "it is gone")
+	for _, tc := range []struct {
+		name string
+		list []finding
+		want string
+	}{
+		{"nothing", f.list[:1], ""},
+		{"a skipped check", f.list[:2], "skipped  ECS: no permission\n"},
+		{"a warning", warned, "warning  ECS: late\n         → wait\n"},
+		{"an error", stopped, "error    ECS: it stopped\n         → start it\n"},
+		{"two errors", f.list, "error    ECS: it stopped\n         → start it\n\nThis may follow from it:\nerror    ECS: it is gone\n"},
+	} {
+		var out bytes.Buffer
+		(&doctor{env: &command.Env{Out: &out}}).showProblems(tc.list)
+		if out.String() != tc.want {
+			t.Errorf("%s: got\n%s", tc.name, &out)
+		}
+	}
+}
+
+func TestDoctor_InvalidFlags(t *testing.T) {
+	for _, c := range []struct {
+		args []string
+		want string
+	}{
+		{[]string{"now"}, "Should have no non-flag arguments."},
+		{[]string{"-format=xml"}, "Unknown format: xml"},
+	} {
+		var out, complaint bytes.Buffer
+		env := &command.Env{Out: &out, Err: &complaint, Getenv: os.Getenv}
+		root := &command.Command{Name: "lictor", Sub: []*command.Command{Command()}}
+		code := command.Run(context.Background(), env, root, append([]string{"doctor"}, c.args...))
+		if code != 1 || !strings.Contains(complaint.String(), c.want) {
+			t.Errorf("%v: exit code %d, %s", c.args, code, complaint.String())
+		}
+	}
+}

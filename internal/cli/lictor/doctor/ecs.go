@@ -1,0 +1,387 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws/arn"
+	"github.com/aws/smithy-go"
+
+	"github.com/lictor/lictor/internal/cli/lictor"
+	"github.com/lictor/lictor/internal/lib/awsapi"
+	"github.com/lictor/lictor/internal/lib/shellquote"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+)
+
+// deployment is a task definition of the mesh with a running task, or else with the last stopped task.
+type deployment struct {
+	cluster    string // name
+	task       *ecsTask
+	definition taskDefinition
+	config     *ecsconfig.Config
+	values     map[string]string // readable secrets of the mesh, by variable
+}
+
+// taskDefinition is a task definition in the format of the ECS API.
+type taskDefinition struct {
+	TaskDefinitionARN, Family     string
+	Revision                      int
+	TaskRoleARN, ExecutionRoleARN string
+	ContainerDefinitions          []containerDefinition
+	tags                          []tag
+}
+
+type containerDefinition struct {
+	Name, Image      string
+	Command          []string
+	Environment      []struct{ Name, Value string }
+	Secrets          []struct{ Name, ValueFrom string }
+	LogConfiguration struct {
+		LogDriver string
+		Options   map[string]string
+	}
+}
+
+// stopped reports whether all tasks have stopped.
+func (d *deployment) stopped() bool { return !d.task.stopped().IsZero() }
+
+// complete reports whether the last task has stopped as intended: a user stopped the task or scaled its service, or a
+// job was successful.
+func (d *deployment) complete() bool {
+	switch {
+	case !d.stopped():
+		return false
+	case d.task.StopCode == "UserInitiated", strings.HasPrefix(d.task.StoppedReason, "Scaling activity initiated by"):
+		return true
+	case d.task.StopCode != "EssentialContainerExited", strings.HasPrefix(d.task.Group, "service:"):
+		return false
+	}
+	return d.stopCause().exited && !slices.ContainsFunc(d.task.Containers, func(c ecsContainer) bool {
+		return c.ExitCode != nil && !slices.Contains([]int{0, 128 + int(syscall.SIGKILL), 128 + int(syscall.SIGTERM)}, *c.ExitCode) // ECS sends these signals to the remaining containers
+	})
+}
+
+// name returns family:revision for messages.
+func (d *deployment) name() string {
+	return fmt.Sprintf("%s:%d", d.definition.Family, d.definition.Revision)
+}
+
+// controller reports whether the task runs consul-ecs controller, which cleans up after killed tasks.
+func (d *deployment) controller() bool {
+	return d.config != nil && d.config.Controller != nil || slices.ContainsFunc(d.definition.ContainerDefinitions, func(c containerDefinition) bool {
+		return slices.Contains(c.Command, "acl-controller")
+	})
+}
+
+// service returns the name of the task's service, "" for gateways and the controller.
+func (d *deployment) service() string {
+	if d.config == nil || d.config.Gateway != nil || d.controller() {
+		return ""
+	}
+	return cmp.Or(d.config.Service.Name, lictor.ServiceName(d.definition.Family))
+}
+
+// registered returns the name that the task registers, of a service or a gateway.
+func (d *deployment) registered() string {
+	if d.config != nil && d.config.Gateway != nil {
+		return cmp.Or(d.config.Gateway.Name, lictor.ServiceName(d.definition.Family))
+	}
+	return d.service()
+}
+
+// gatewayKind returns the kind of a gateway without a client agent, as needed for the gateway's token.
+func (d *deployment) gatewayKind() string {
+	if d.config == nil || d.config.Gateway == nil || !d.config.Dataplane {
+		return ""
+	}
+	return d.config.Gateway.Kind
+}
+
+// role returns the name of the task role.
+func (d *deployment) role() string {
+	return taskmeta.ResourceName(d.definition.TaskRoleARN)
+}
+
+// logs returns a command that prints the log of a container.
+func (d *deployment) logs(container string) string {
+	for _, c := range d.definition.ContainerDefinitions {
+		if o := c.LogConfiguration.Options; c.Name == container && o["awslogs-group"] != "" {
+			stream := o["awslogs-stream-prefix"] + "/" + container + "/" + d.task.id()
+			return shellquote.Command("aws", "logs", "tail", o["awslogs-group"], "--log-stream-names", stream)
+		}
+	}
+	return "give container " + container + " a logConfiguration, and read there what it says"
+}
+
+// checkECS reads the tasks of the mesh from ECS, and reports stopped ones with the reason.
+func (d *doctor) checkECS(ctx context.Context, f *findings) {
+	if d.aws == nil || d.aws.arn == "" {
+		f.addSkipped("no AWS credentials")
+		return
+	}
+	client, err := awsapi.New(ctx, d.aws.config, "ecs", os.Getenv("AWS_ENDPOINT_URL_ECS"))
+	var clusters []string
+	if err == nil {
+		clusters, err = d.clusters(ctx, client)
+	}
+	var unread []string
+	for _, cluster := range clusters {
+		if err != nil {
+			break
+		}
+		if err = d.findDeployments(ctx, client, cluster); accessDenied(err) { // permissions can differ by cluster
+			unread, err = append(unread, "in ECS cluster "+cluster), nil
+		}
+	}
+	if accessDenied(err) {
+		unread, err = []string{"in " + d.aws.config.Region}, nil
+	}
+	if err != nil {
+		what, remedy := explain(err)
+		f.addError(remedy, "the tasks of ECS in %s: %s", d.aws.config.Region, what)
+		d.deployments = nil
+		return
+	}
+	if d.tasksDenied = len(unread) > 0; d.tasksDenied {
+		f.addSkipped("these credentials may not look at tasks %s: that takes ecs:ListClusters, ecs:ListTasks, ecs:DescribeTasks and ecs:DescribeTaskDefinition", firstItems(unread))
+	}
+	controllers := d.selectDeployments()
+	if len(d.deployments) == 0 {
+		if !d.tasksDenied {
+			d.noTasks(ctx, f, clusters)
+		}
+		return
+	}
+	if d.role == "" {
+		d.deployments = slices.DeleteFunc(d.deployments, func(one *deployment) bool {
+			if one.complete() {
+				f.addOK("no task of %s runs in ECS cluster %s: the last one stopped %s: %s", one.definition.Family, one.cluster, d.at(one.task.stopped()), one.task.StoppedReason)
+			}
+			return one.complete()
+		})
+	}
+	checked := map[string]bool{}
+	for _, one := range d.deployments {
+		d.checkTaskState(f, one)
+		if one.config != nil && one.config.Dataplane && !checked[one.cluster] {
+			checked[one.cluster] = true
+			d.checkController(f, one.cluster, controllers[one.cluster])
+		}
+	}
+	if len(d.deployments) > 0 {
+		d.useSettings()
+	}
+}
+
+func accessDenied(err error) bool {
+	var refused smithy.APIError
+	return errors.As(err, &refused) && strings.HasPrefix(refused.ErrorCode(), "AccessDenied")
+}
+
+// clusters returns the names of the ECS clusters to check.
+func (d *doctor) clusters(ctx context.Context, ecs *awsapi.Service) ([]string, error) {
+	if d.cluster != "" {
+		return []string{taskmeta.ResourceName(d.cluster)}, nil
+	}
+	var names []string
+	in := map[string]any{}
+	for {
+		var page struct {
+			ClusterARNs []string
+			NextToken   string
+		}
+		if err := ecs.JSON(ctx, awsapi.ECS+"ListClusters", in, &page); err != nil {
+			return nil, err
+		}
+		for _, a := range page.ClusterARNs {
+			names = append(names, taskmeta.ResourceName(a))
+		}
+		if page.NextToken == "" {
+			return names, nil
+		}
+		in["nextToken"] = page.NextToken
+	}
+}
+
+// findDeployments adds a deployment for each task family of the mesh in a cluster.
+func (d *doctor) findDeployments(ctx context.Context, ecs *awsapi.Service, cluster string) error {
+	newest := map[string]*deployment{}
+	for _, status := range []string{"RUNNING", "STOPPED"} {
+		tasks, err := d.tasksOf(ctx, ecs, cluster, status)
+		if err != nil {
+			return err
+		}
+		for _, t := range tasks {
+			family := t.family()
+			have := newest[family]
+			if have == nil {
+				have = &deployment{cluster: cluster, task: t}
+				newest[family] = have
+			}
+			if cmp.Or(cmp.Compare(t.rank(), have.task.rank()), cmp.Compare(t.CreatedAt, have.task.CreatedAt)) > 0 {
+				have.task = t
+			}
+		}
+	}
+	for _, family := range slices.Sorted(maps.Keys(newest)) {
+		one := newest[family]
+		definition, err := d.definition(ctx, ecs, one.task.TaskDefinitionARN)
+		if err != nil {
+			return err
+		}
+		one.definition = *definition
+		for _, c := range definition.ContainerDefinitions {
+			for _, e := range c.Environment {
+				if e.Name == ecsconfig.EnvironmentVariable && one.config == nil {
+					one.config, _ = ecsconfig.Parse([]byte(e.Value)) // mesh-init reports an invalid configuration and exits
+				}
+			}
+		}
+		if one.config != nil || one.controller() {
+			d.deployments = append(d.deployments, one)
+		}
+	}
+	return nil
+}
+
+// definition reads a task definition once. A deleted one is empty.
+func (d *doctor) definition(ctx context.Context, ecs *awsapi.Service, arn string) (*taskDefinition, error) {
+	if known := d.definitions[arn]; known != nil {
+		return known, nil
+	}
+	var out struct {
+		TaskDefinition taskDefinition
+		Tags           []tag
+	}
+	err := ecs.JSON(ctx, awsapi.ECS+"DescribeTaskDefinition", map[string]any{"taskDefinition": arn, "include": []string{"TAGS"}}, &out)
+	if err != nil && !lictor.IsErrorCode(err, "ClientException") {
+		return nil, err
+	}
+	out.TaskDefinition.tags = out.Tags
+	if d.definitions == nil {
+		d.definitions = map[string]*taskDefinition{}
+	}
+	d.definitions[arn] = &out.TaskDefinition
+	return &out.TaskDefinition, nil
+}
+
+// expired reports whether the time for a check is over, and adds a finding with the number of unchecked tasks.
+func (d *doctor) expired(ctx context.Context, f *findings, left int) bool {
+	if ctx.Err() == nil {
+		return false
+	}
+	f.addSkipped("%s: there was no time left; -role looks at one service, and -timeout allows more", plural(left, "task definition"))
+	return true
+}
+
+// selectDeployments keeps the deployments that -role selects, and returns the controllers by cluster.
+func (d *doctor) selectDeployments() (controllers map[string]*deployment) {
+	controllers = map[string]*deployment{}
+	var selected []*deployment
+	for _, one := range d.deployments {
+		if one.controller() {
+			if have := controllers[one.cluster]; have == nil || have.stopped() && !one.stopped() {
+				controllers[one.cluster] = one
+			}
+			continue
+		}
+		if d.role == "" || one.role() == d.role || one.registered() == d.role || lictor.ServiceName(one.definition.Family) == d.role {
+			selected = append(selected, one)
+		}
+	}
+	d.deployments = selected
+	return controllers
+}
+
+// useSettings selects the ECS cluster and the auth methods of the first deployment for later checks.
+func (d *doctor) useSettings() {
+	c := d.deployments[0].config
+	if d.cluster == "" {
+		d.cluster = d.deployments[0].cluster
+	}
+	if c == nil {
+		return
+	}
+	d.serviceMethod = c.ConsulLogin.Method
+	d.dataplane = c.Dataplane
+	if d.partition == "" {
+		d.partition, _ = c.Scope()
+	}
+}
+
+// noTasks adds a finding if there are no tasks, with the region where tasks run according to the catalog.
+func (d *doctor) noTasks(ctx context.Context, f *findings, clusters []string) {
+	what := "task of the mesh"
+	if d.role != "" {
+		what = "task of " + d.role
+	}
+	region := d.aws.config.Region
+	if other := d.otherRegion(ctx); other != "" {
+		f.addError("lictor doctor -region "+other, "no %s is in %s: tasks of this cluster run in %s", what, region, other)
+		return
+	}
+	where := "in " + region + ", where no ECS cluster has tasks"
+	if len(clusters) > 0 {
+		where = "in ECS " + firstItems(clusters) + " in " + region
+	}
+	if d.role == "" {
+		f.addOK("no %s runs %s, nor has one stopped in the last hour", what, where)
+		return
+	}
+	f.addWarning("start one with aws ecs run-task, or say where it is with -region and -cluster", "no %s runs %s, nor has one stopped in the last hour", what, where)
+}
+
+// otherRegion returns the region of the tasks in the catalog, "" if tasks run in this region. Node names contain the
+// region.
+func (d *doctor) otherRegion(ctx context.Context) string {
+	if d.servers == nil || !d.servers.up {
+		return ""
+	}
+	nodes, _, err := d.servers.client.Catalog().Nodes(queryOptions(ctx))
+	if err != nil {
+		return ""
+	}
+	other := ""
+	for _, n := range nodes {
+		a, err := arn.Parse(n.Node)
+		if err != nil || a.Service != "ecs" {
+			continue
+		}
+		if a.Region == d.aws.config.Region {
+			return ""
+		}
+		other = a.Region
+	}
+	return other
+}
+
+// checkController checks that the ECS cluster has a running controller, required by tasks without a client agent.
+func (d *doctor) checkController(f *findings, cluster string, c *deployment) {
+	const needed = "makes the auth method and the node of tasks, and removes what killed ones leave"
+	switch {
+	case c == nil:
+		f.addError("lictor task-definition -kind controller, then aws ecs run-task --cluster "+shellquote.Quote(cluster),
+			"no controller runs in ECS cluster %s, nor has one stopped in the last hour: it %s", cluster, needed)
+	case c.stopped():
+		cause := c.stopCause()
+		f.addError(cmp.Or(cause.remedy, shellquote.Command("aws", "ecs", "run-task", "--cluster", cluster, "--task-definition", c.name())+", with the network configuration of before"),
+			"the controller of ECS cluster %s stopped %s: %s", cluster, d.at(c.task.stopped()), cause.what)
+		f.addDetail(cause.detail)
+	default:
+		f.addOK("the controller of ECS cluster %s runs", cluster)
+	}
+}
+
+// at formats a time for messages.
+func (d *doctor) at(t time.Time) string {
+	return fmt.Sprintf("at %s, %s ago", t.UTC().Format(time.RFC3339), max(0, d.now().Sub(t)).Round(time.Second))
+}

@@ -1,0 +1,78 @@
+package doctor
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/mesh/envoyvalidate"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/envoyconfig"
+)
+
+// checkEntries reports invalid proxy settings, which released versions have accepted or agents' files contain, and
+// settings without effect.
+func (d *doctor) checkEntries(ctx context.Context, f *findings) {
+	if d.serversDown(f) {
+		return
+	}
+	n, q := 0, queryOptions(ctx)
+	q.Partition = d.partition
+	for _, kind := range []configentry.Kind{
+		configentry.KindProxyDefaults, configentry.KindServiceDefaults, configentry.KindMesh,
+		configentry.KindServiceRouter, configentry.KindServiceSplitter, configentry.KindServiceResolver, configentry.KindJWTProvider,
+		configentry.KindIngressGateway, configentry.KindAPIGateway, configentry.KindHTTPRoute, configentry.KindTCPRoute,
+	} {
+		var all []json.RawMessage
+		if _, err := d.servers.client.Raw().Query("/v1/config/"+string(kind), &all, q); err != nil {
+			what, _ := explain(err)
+			f.addSkipped("%s: %s", kind, what)
+			continue
+		}
+		for _, text := range all {
+			n++
+			entry, err := configentry.DecodeJSON(text)
+			if err == nil {
+				err = envoyvalidate.Entry(entry)
+			}
+			if err != nil {
+				f.addError("correct or remove the setting: proxies cannot apply it", "%s: %v", kind, err)
+				continue
+			}
+			for _, idle := range entry.Warnings() {
+				f.addWarning("remove the setting", "%s/%s: %s", kind, entry.Name, idle)
+			}
+		}
+	}
+	f.addOK("%d of them looked at", n)
+	d.checkProxies(ctx, f)
+}
+
+// checkProxies is checkEntries for the proxies of the task's agent.
+func (d *doctor) checkProxies(ctx context.Context, f *findings) {
+	if d.agent == nil {
+		return
+	}
+	all, err := d.agent.client.Agent().ServicesWithFilterOpts("Kind == `"+string(api.ServiceKindConnectProxy)+"`", queryOptions(ctx))
+	if err != nil {
+		f.addSkipped("proxies of the agent: the token may not see them, or it does not answer")
+		return
+	}
+	for _, s := range all {
+		if s.Proxy == nil {
+			continue
+		}
+		proxy := catalog.Proxy{Config: s.Proxy.Config}
+		for _, u := range s.Proxy.Upstreams {
+			proxy.Upstreams = append(proxy.Upstreams, catalog.Upstream{Config: u.Config})
+		}
+		if err := envoyvalidate.Proxy(&catalog.Service{Proxy: proxy}); err != nil {
+			f.addError("register it again without: it works as if that were not there", "%s: %v", s.ID, err)
+		}
+		for _, idle := range envoyconfig.UnusedKeys(s.Proxy.Config) {
+			f.addWarning("register it again without", "%s: %s", s.ID, idle)
+		}
+	}
+}

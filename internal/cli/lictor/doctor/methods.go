@@ -1,0 +1,288 @@
+package doctor
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/auth/awsiam"
+	"github.com/lictor/lictor/internal/lib/shellquote"
+	"github.com/lictor/lictor/internal/task/aclsetup"
+)
+
+const setUp = "set it up with lictor setup"
+
+func (d *doctor) inPartition(ctx context.Context) *api.QueryOptions {
+	opts := queryOptions(ctx)
+	opts.Partition = d.partition
+	return opts
+}
+
+// methods returns the auth methods of the task: two with a client agent.
+func (d *doctor) methods() []string {
+	if d.withoutAgent() {
+		return []string{d.serviceMethod}
+	}
+	return []string{d.clientMethod, d.serviceMethod}
+}
+
+// checkMethods checks that both auth methods exist and trust the task role.
+func (d *doctor) checkMethods(ctx context.Context, f *findings) {
+	if d.serversDown(f) {
+		return
+	}
+	for _, name := range d.methods() {
+		method, _, err := d.servers.client.ACL().AuthMethodRead(name, d.inPartition(ctx))
+		switch {
+		case aclsOff(err):
+			if d.loginConfig().Enabled {
+				f.addError("switch ACLs on, or consulLogin.enabled off", "the task is to log in, and the servers have no ACLs")
+			} else {
+				f.addSkipped("ACLs are off")
+			}
+			return
+		case aclsetup.IsMissing(err), err == nil && method == nil:
+			remedy := setUp
+			if d.partition == "" && d.config == nil { // the tasks' partition is unknown on a workstation
+				remedy += ", or set the partition of the tasks with -partition"
+			}
+			f.addError(remedy, "there is no auth method %s", name)
+			continue
+		case denied(err):
+			f.addSkipped("the token may not see auth methods: acl:read")
+			return
+		case err != nil:
+			what, remedy := explain(err)
+			f.addError(remedy, "auth method %s: %s", name, what)
+			return
+		}
+		issuers := d.checkMethod(f, method)
+		d.checkRules(ctx, f, name)
+		if len(issuers) > 0 {
+			d.signed = append(d.signed, name)
+			d.checkSigned(ctx, f, name, issuers)
+		}
+	}
+}
+
+// checkMethod checks an auth method and returns the trusted issuers.
+func (d *doctor) checkMethod(f *findings, m *api.ACLAuthMethod) (issuers []string) {
+	if m.Type != "aws-iam" {
+		f.addError(setUp, "auth method %s is of type %s, not aws-iam", m.Name, m.Type)
+		return nil
+	}
+	config, err := methodConfigOf(m)
+	if err != nil {
+		f.addError(setUp, "auth method %s: its configuration cannot be read: %v", m.Name, err)
+		return nil
+	}
+	if m.Name == d.serviceMethod && !contains(config.IAMEntityTags, aclsetup.TagServiceName) {
+		f.addError(setUp, "auth method %s does not read the tag %s", m.Name, aclsetup.TagServiceName)
+	}
+	lasts := "without end"
+	if m.MaxTokenTTL > 0 {
+		lasts = "for " + m.MaxTokenTTL.String()
+	}
+	if len(d.roles) == 0 {
+		f.addOK("auth method %s trusts %s; its tokens last %s", m.Name, firstItems(config.BoundIAMPrincipalARNs), lasts)
+	}
+	for _, r := range d.roles {
+		switch {
+		case r.partition != d.partition: // the role logs in with another auth method
+		case !trusts(config.BoundIAMPrincipalARNs, config.EnableIAMEntityDetails, r.arn):
+			f.addError("add the role to the file of lictor setup, or move it to a trusted path", "auth method %s trusts %s, not %s", m.Name, firstItems(config.BoundIAMPrincipalARNs), r.arn)
+		case r.cannotReadItself && len(config.WebIdentityIssuers) == 0:
+			f.addError(allowGetRole(r.arn), "auth method %s needs a signed iam:GetRole, which role %s may not do", m.Name, r.name)
+		default:
+			f.addOK("auth method %s trusts %s; its tokens last %s", m.Name, r.arn, lasts)
+		}
+	}
+	return config.WebIdentityIssuers
+}
+
+// methodConfig has the settings of an aws-iam method that the checks use.
+type methodConfig struct {
+	BoundIAMPrincipalARNs  []string
+	EnableIAMEntityDetails bool
+	IAMEntityTags          []string
+	WebIdentityIssuers     []string
+}
+
+func methodConfigOf(m *api.ACLAuthMethod) (config methodConfig, err error) {
+	text, err := json.Marshal(m.Config)
+	if err == nil {
+		err = json.Unmarshal(text, &config)
+	}
+	return config, err
+}
+
+// deniesRole reports whether the auth method of the tasks exists and does not trust a role.
+func (d *doctor) deniesRole(ctx context.Context, r *taskRole) bool {
+	if d.servers == nil || !d.servers.up {
+		return false
+	}
+	q := queryOptions(ctx)
+	q.Partition = r.partition
+	m, _, err := d.servers.client.ACL().AuthMethodRead(d.serviceMethod, q)
+	if err != nil || m == nil || m.Type != "aws-iam" {
+		return false
+	}
+	config, err := methodConfigOf(m)
+	return err == nil && !trusts(config.BoundIAMPrincipalARNs, config.EnableIAMEntityDetails, r.arn)
+}
+
+func contains(list []string, s string) bool {
+	for _, one := range list {
+		if one == s {
+			return true
+		}
+	}
+	return false
+}
+
+// trusts reports whether one of the bound ARNs matches arn.
+func trusts(bound []string, details bool, arn string) bool {
+	for _, b := range bound {
+		prefix, wildcard := strings.CutSuffix(b, "*")
+		if b == arn || wildcard && details && strings.HasPrefix(arn, prefix) {
+			return true
+		}
+	}
+	return false
+}
+
+func (d *doctor) checkRules(ctx context.Context, f *findings, method string) {
+	rules, _, err := d.servers.client.ACL().BindingRuleList(method, d.inPartition(ctx))
+	if err != nil {
+		what, remedy := explain(err)
+		f.addError(remedy, "binding rules of %s: %s", method, what)
+		return
+	}
+	if len(rules) == 0 {
+		f.addError(setUp, "auth method %s has no binding rule, so that every login is refused", method)
+		return
+	}
+	for _, r := range rules {
+		if r.BindType != api.BindingRuleBindTypeRole || strings.Contains(r.BindName, "${") {
+			continue
+		}
+		role, _, err := d.servers.client.ACL().RoleReadByName(r.BindName, d.inPartition(ctx))
+		if aclsetup.IsMissing(err) || err == nil && role == nil {
+			f.addError(setUp, "a binding rule of %s gives the role %q, which there is not", method, r.BindName)
+			return
+		}
+	}
+	f.addOK("auth method %s has %s", method, plural(len(rules), "binding rule"))
+}
+
+// checkLogin simulates a login on the servers, without creating a token.
+func (d *doctor) checkLogin(ctx context.Context, f *findings) {
+	if d.serversDown(f) {
+		return
+	}
+	if d.servers.token == "" {
+		f.addSkipped("a dry run needs a token with acl:write")
+		return
+	}
+	own := d.aws != nil && d.aws.own != "" && (d.role == "" || d.role == d.aws.own) && len(d.deployments) == 0
+	if !own && len(d.roles) == 0 {
+		f.addSkipped("a dry run needs the credentials of a task role, or one that is named with -role")
+		return
+	}
+	for _, name := range d.methods() {
+		body := map[string]any{"AuthMethod": name}
+		if own {
+			l := d.loginConfig()
+			bearer, err := awsiam.NewBearerToken(ctx, awsiam.BearerInput{
+				Region: d.aws.config.Region, STSEndpoint: l.STSEndpoint, ServerIDHeaderValue: l.ServerIDHeaderValue, IncludeEntity: true,
+			})
+			if err != nil {
+				what, remedy := explain(err)
+				f.addError(remedy, "making a bearer token: %s", what)
+				return
+			}
+			body["BearerToken"] = bearer.Reveal()
+			if !d.dryRun(ctx, f, name, d.partition, body) {
+				return
+			}
+			continue
+		}
+		for _, r := range d.roles {
+			body["Identity"] = r.identity(name == d.serviceMethod)
+			if !d.dryRun(ctx, f, name, r.partition, body) {
+				return
+			}
+		}
+	}
+}
+
+// identity returns the attributes that a login of the role proves, with an invented task ID.
+func (r *taskRole) identity(withTags bool) map[string]string {
+	values := map[string]string{
+		"entity_name": r.name, "entity_id": r.id, "entity_path": r.path, "account_id": r.account, "session_name": strings.Repeat("0", 32),
+	}
+	if withTags {
+		values["entity_tags."+aclsetup.TagServiceName] = r.tags[aclsetup.TagServiceName]
+	}
+	return values
+}
+
+// dryRun simulates a login. The result is false if all logins would fail for the same reason.
+func (d *doctor) dryRun(ctx context.Context, f *findings, name, partition string, body map[string]any) bool {
+	query := url.Values{}
+	if partition != "" {
+		query.Set("partition", partition)
+	}
+	var steps struct {
+		Allowed        bool
+		Reason, Change string
+		Command        string // command for Change
+		Gains          *api.ACLToken
+	}
+	_, err := d.servers.call(ctx, http.MethodPost, "/v1/acl/login/explain", query, body, &steps)
+	switch {
+	case denied(err), aclsOff(err):
+		f.addSkipped("a dry run needs a token with acl:write")
+		return false
+	case err != nil:
+		what, remedy := explain(err)
+		f.addError(remedy, "the dry run of a login with %s: %s", name, what)
+		return true
+	case !steps.Allowed:
+		remedy := orNone(steps.Change, shellquote.Command("consul", "acl", "auth-method", "explain", "-name", name)+" says more")
+		if steps.Command != "" {
+			remedy += ": " + steps.Command
+		}
+		f.addError(remedy, "a login with %s would be refused: %s", name, steps.Reason)
+		return true
+	}
+	f.addOK("a login with %s would succeed%s", name, gains(steps.Gains))
+	return true
+}
+
+func gains(token *api.ACLToken) string {
+	if token == nil {
+		return ""
+	}
+	var list []string
+	for _, s := range token.ServiceIdentities {
+		list = append(list, "service "+s.ServiceName)
+	}
+	for _, r := range token.Roles {
+		list = append(list, "role "+r.Name)
+	}
+	for _, p := range token.Policies {
+		list = append(list, "policy "+p.Name)
+	}
+	if len(token.NodeIdentities) > 0 {
+		list = append(list, "its own node")
+	}
+	if len(list) == 0 {
+		return ""
+	}
+	return " and give " + firstItems(list)
+}

@@ -1,0 +1,167 @@
+package doctor
+
+import (
+	"encoding/json"
+	"net/url"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/credentials"
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/lib/awsapi"
+	"github.com/lictor/lictor/test/support/localserver"
+)
+
+// ec2 sends a request of the operator to the local AWS, and returns the ID of a created group.
+func (s *testSite) ec2(action string, form url.Values) string {
+	s.t.Helper()
+	client, err := awsapi.New(s.t.Context(), aws.Config{
+		Region: ecsRegion, Credentials: credentials.NewStaticCredentialsProvider(awslocal.DemoAccessKey, awslocal.DemoSecret, ""),
+	}, "ec2", s.aws.URL())
+	var out struct {
+		ID string `xml:"groupId"`
+	}
+	if err == nil {
+		err = client.EC2(s.t.Context(), action, form, &out)
+	}
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return out.ID
+}
+
+// group creates a security group with rules for TCP ports, open to the default group.
+func (s *testSite) group(name string, ports ...int) string {
+	s.t.Helper()
+	id := s.ec2("CreateSecurityGroup", url.Values{"GroupName": {name}, "GroupDescription": {name}})
+	for _, port := range ports {
+		s.cure("aws ec2 authorize-security-group-ingress --group-id " + id + " --protocol tcp --port " + strconv.Itoa(port) + " --source-group sg-0defa0170000000001")
+	}
+	return id
+}
+
+// cure executes an aws command for a new rule in a security group.
+func (s *testSite) cure(command string) {
+	s.t.Helper()
+	words := strings.Fields(command)
+	flags := map[string]string{}
+	for i := 3; i+1 < len(words); i += 2 {
+		flags[words[i]] = words[i+1]
+	}
+	action := map[string]string{"authorize-security-group-ingress": "AuthorizeSecurityGroupIngress", "authorize-security-group-egress": "AuthorizeSecurityGroupEgress"}[words[2]]
+	s.ec2(action, url.Values{
+		"GroupId": {flags["--group-id"]}, "IpPermissions.1.IpProtocol": {flags["--protocol"]}, "IpPermissions.1.FromPort": {flags["--port"]},
+		"IpPermissions.1.ToPort": {flags["--port"]}, "IpPermissions.1.Groups.1.GroupId": {flags["--source-group"]},
+	})
+}
+
+// TestDoctor_SecurityGroups closes ports, and opens them with the commands of the findings.
+func TestDoctor_SecurityGroups(t *testing.T) {
+	server := localserver.Start(t)
+	setUpACLs(t, server)
+	serverTask := func(s *testSite, group string) {
+		s.t.Helper()
+		task, err := s.aws.StartTask(awslocal.TaskSpec{Role: "outsider", Cluster: ecsCluster, Family: "consul-server", Region: ecsRegion, IPv4: "127.0.0.1"})
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		s.aws.SetSecurityGroups(task.ID, group)
+	}
+	for _, tc := range []struct {
+		name   string
+		define []string
+		then   func(*testSite)
+		what   []string // errors, in this order
+	}{
+		{name: "all open", then: func(s *testSite) { serverTask(s, s.group("servers", server.HTTPS, server.GRPC)) }},
+		{name: "servers elsewhere"},
+		{name: "gRPC of the servers", then: func(s *testSite) { serverTask(s, s.group("servers", server.HTTPS)) },
+			what: []string{"web:1 cannot connect to gRPC of the servers at 127.0.0.1:" + strconv.Itoa(server.GRPC)}},
+		{name: "both ports of the servers", then: func(s *testSite) { serverTask(s, s.group("servers")) },
+			what: []string{"cannot connect to HTTPS of the servers", "cannot connect to gRPC of the servers"}},
+		{name: "the way out", then: func(s *testSite) {
+			serverTask(s, s.group("servers", server.HTTPS, server.GRPC))
+			id := s.group("tasks")
+			s.ec2("RevokeSecurityGroupEgress", url.Values{"GroupId": {id}, "IpPermissions.1.IpProtocol": {"-1"}, "IpPermissions.1.IpRanges.1.CidrIp": {"0.0.0.0/0"}})
+			s.aws.SetSecurityGroups(s.tasks["web"].ID, id)
+		}, what: []string{"has no egress rule", "has no rule that admits it", "has no egress rule", "has no rule that admits it"}},
+		{name: "the proxy of an upstream", then: func(s *testSite) {
+			s.aws.SetSecurityGroups(s.tasks["api"].ID, s.group("api", 9090))
+			node := strings.Split(s.tasks["api"].ARN, ":task/")[0] + ":cluster/" + ecsCluster
+			if _, err := server.Client(s.t).Catalog().Register(&api.CatalogRegistration{Node: node, Address: "127.0.0.1", Service: &api.AgentService{
+				Kind: api.ServiceKindConnectProxy, ID: "api-proxy", Service: "api-sidecar-proxy", Address: "10.0.0.11", Port: 20000, Proxy: &api.AgentServiceConnectProxyConfig{DestinationServiceName: "api"},
+			}}, nil); err != nil {
+				s.t.Fatal(err)
+			}
+		}, what: []string{"web:1 cannot connect to the proxy of api at 10.0.0.11:20000"}},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			s := newSite(t, server, &misconfiguration{then: tc.then})
+			errorsOf := func() (all []finding) {
+				list, printed := s.runDoctor()
+				for _, f := range list {
+					if f.Check == "network" && f.Severity == failure {
+						all = append(all, f)
+					}
+				}
+				if got := problems(list)[0]; len(all) > 0 && got != all[0] {
+					t.Errorf("the first problem is %+v in %s", got, printed)
+				}
+				return all
+			}
+			found := errorsOf()
+			for i, f := range found {
+				if i >= len(tc.what) || !strings.Contains(f.What, tc.what[i]) {
+					t.Errorf("%+v", f)
+				}
+				s.cure(f.Remedy)
+			}
+			if len(found) != len(tc.what) {
+				t.Errorf("%d errors, not %d", len(found), len(tc.what))
+			}
+			if left := errorsOf(); len(left) > 0 {
+				t.Errorf("after the cure: %+v", left)
+			}
+		})
+	}
+}
+
+func TestDoctor_SecurityGroupsDenied(t *testing.T) {
+	server := localserver.Start(t)
+	setUpACLs(t, server)
+	m := misconfiguration{args: []string{}, account: func(f *awslocal.Fixture) {
+		p := &f.Accounts[0].Users[0].Permissions[0]
+		p.Action = append([]string{}, p.Action...)
+		for i, action := range p.Action {
+			if strings.HasPrefix(action, "ec2:") {
+				p.Action[i] = "ec2:DescribeSubnets"
+			}
+		}
+	}}
+	list, _ := newSite(t, server, &m).runDoctor()
+	text, err := json.Marshal(list)
+	if err != nil || strings.Count(string(text), "ec2:DescribeNetworkInterfaces and ec2:DescribeSecurityGroups") != 1 {
+		t.Errorf("%v: %s", err, text)
+	}
+	if p := problems(list)[0]; p.Check != "autopilot" {
+		t.Errorf("%+v", p)
+	}
+}
+
+// TestNetwork_SameAddressInAnotherVPC finds the server of the task's own VPC.
+func TestNetwork_SameAddressInAnotherVPC(t *testing.T) {
+	n := network{interfaces: []networkInterface{
+		{ID: "eni-1", VPC: "vpc-staging", Addresses: []string{"10.0.0.1"}, Groups: []string{"sg-1"}},
+		{ID: "eni-2", VPC: "vpc-prod", Addresses: []string{"10.0.0.1"}, Groups: []string{"sg-2"}},
+	}}
+	if got := n.peer(&networkInterface{VPC: "vpc-prod"}, "10.0.0.1"); got == nil || got.ID != "eni-2" {
+		t.Errorf("got %+v", got)
+	}
+	if got := n.peer(&networkInterface{VPC: "vpc-test"}, "10.0.0.1"); got != nil {
+		t.Errorf("got %+v", got)
+	}
+}

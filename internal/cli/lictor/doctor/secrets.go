@@ -1,0 +1,138 @@
+package doctor
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/lictor/lictor/internal/cli/lictor"
+	"github.com/lictor/lictor/internal/lib/awsapi"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/shellquote"
+)
+
+// Variables of mesh tasks with values from secrets.
+const (
+	gossipVariable = "CONSUL_GOSSIP_ENCRYPTION_KEY"
+	tokenVariable  = "CONSUL_HTTP_TOKEN"
+	agentCA        = "CONSUL_CACERT_PEM"
+	httpsCA        = "CONSUL_HTTPS_CACERT_PEM"
+	grpcCA         = "CONSUL_GRPC_CACERT_PEM"
+)
+
+// checkSecrets reads the secrets of the mesh in task definitions. Secrets of the application are not read.
+func (d *doctor) checkSecrets(ctx context.Context, f *findings) {
+	if len(d.deployments) == 0 {
+		f.addSkipped("no task to look at")
+		return
+	}
+	read := map[string]string{}
+	for i, one := range d.deployments {
+		if d.expired(ctx, f, len(d.deployments)-i) {
+			break
+		}
+		one.values = map[string]string{}
+		for _, c := range one.definition.ContainerDefinitions {
+			for _, s := range c.Secrets {
+				if !slices.Contains([]string{gossipVariable, tokenVariable, agentCA, httpsCA, grpcCA}, s.Name) {
+					continue
+				}
+				value, known := read[s.ValueFrom]
+				if !known {
+					value = d.readSecret(ctx, f, one, s.ValueFrom)
+					read[s.ValueFrom] = value
+					d.checkSecret(ctx, f, s.Name, s.ValueFrom, value)
+				}
+				one.values[s.Name] = value
+			}
+		}
+	}
+	if len(f.list) == 0 {
+		f.addOK("the tasks read none")
+	}
+}
+
+// readSecret returns the value that ECS passes to a container. Without a value it adds a finding and returns "".
+func (d *doctor) readSecret(ctx context.Context, f *findings, one *deployment, from string) string {
+	parts := strings.Split(from, ":")
+	store := "ssm"
+	if len(parts) >= 7 && parts[0] == "arn" {
+		store = parts[2]
+		if region := strings.Split(one.task.TaskARN, ":")[3]; parts[3] != region {
+			f.addError("lictor setup in "+region+", and its secret in the task definition", "the secret %s is in %s, and the task %s runs in %s", from, parts[3], one.name(), region)
+			return ""
+		}
+	}
+	var value string
+	var err error
+	if store == "secretsmanager" {
+		value, err = d.readSecretsManager(ctx, parts)
+	} else {
+		var out struct{ Parameter struct{ Value string } }
+		var client *awsapi.Service
+		if client, err = awsapi.New(ctx, d.aws.config, "ssm", os.Getenv("AWS_ENDPOINT_URL_SSM")); err == nil {
+			err = client.JSON(ctx, awsapi.SSM+"GetParameter", map[string]any{"Name": from, "WithDecryption": true}, &out)
+		}
+		value = out.Parameter.Value
+	}
+	set := shellquote.Command("aws", "secretsmanager", "put-secret-value", "--secret-id", from, "--secret-string") + " VALUE"
+	switch {
+	case lictor.IsErrorCode(err, "AccessDeniedException"):
+		f.addSkipped("%s: these credentials may not read it", from)
+	case lictor.IsErrorCode(err, "ParameterNotFound"):
+		f.addError(setUp, "there is no parameter %s", from)
+	case lictor.IsErrorCode(err, "ResourceNotFoundException") && strings.Contains(err.Error(), missingValue), err == nil && value == "":
+		f.addError(set, "the secret %s has no value", from)
+	case lictor.IsErrorCode(err, "ResourceNotFoundException"):
+		f.addError(setUp, "there is no secret %s", from)
+	case err != nil:
+		what, remedy := explain(err)
+		f.addError(remedy, "the secret %s: %s", from, what)
+	}
+	return value
+}
+
+// readSecretsManager reads a secret. Its ARN has seven parts, optionally followed by a JSON key, a version stage and a
+// version ID.
+func (d *doctor) readSecretsManager(ctx context.Context, parts []string) (string, error) {
+	client, err := awsapi.New(ctx, d.aws.config, "secretsmanager", os.Getenv("AWS_ENDPOINT_URL_SECRETS_MANAGER"))
+	if err != nil {
+		return "", err
+	}
+	parts = append(parts, "", "", "")
+	in := map[string]any{"SecretId": strings.Join(parts[:7], ":")}
+	if parts[8] != "" {
+		in["VersionStage"] = parts[8]
+	}
+	if parts[9] != "" {
+		in["VersionId"] = parts[9]
+	}
+	var out struct{ SecretString string }
+	if err := client.JSON(ctx, "secretsmanager.GetSecretValue", in, &out); err != nil || parts[7] == "" {
+		return out.SecretString, err
+	}
+	var object map[string]string
+	_ = json.Unmarshal([]byte(out.SecretString), &object) // an invalid object has no value for the key
+	return object[parts[7]], nil
+}
+
+// checkSecret checks the format of a variable's value.
+func (d *doctor) checkSecret(ctx context.Context, f *findings, variable, from, value string) {
+	switch {
+	case value == "":
+	case variable == gossipVariable:
+		key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(value))
+		if err != nil || !slices.Contains([]int{16, 24, 32}, len(key)) {
+			f.addError("put the text of consul keygen there, which the servers have", "the secret %s is not a gossip key", from)
+		} else if !d.serversDown(f) {
+			d.compareKey(ctx, f, logging.Secret(strings.TrimSpace(value)))
+		}
+	case variable == tokenVariable:
+		f.addOK("the secret %s has a value", from)
+	default:
+		d.checkPEM(f, "the secret "+from, []byte(value), true)
+	}
+}

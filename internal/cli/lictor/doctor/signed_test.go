@@ -1,0 +1,70 @@
+package doctor
+
+import (
+	"testing"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/credentials"
+	"github.com/aws/aws-sdk-go-v2/service/iam"
+
+	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/task/aclsetup"
+)
+
+func TestCheckSigned_Problems(t *testing.T) {
+	// makes the service method trust an issuer, by default the account's own if on is set
+	signed := func(on bool, issuer string, wanted any) func(c *testTask) {
+		return func(c *testTask) {
+			if on {
+				own := enableIssuer(c)
+				if issuer == "" {
+					issuer = own
+				}
+			}
+			c.answers["/v1/acl/auth-method/iam-ecs-service-token"] = map[string]any{"Name": "iam-ecs-service-token", "Type": "aws-iam", "Config": map[string]any{
+				"BoundIAMPrincipalARNs": []string{shortTaskARN}, "EnableIAMEntityDetails": true, "IAMEntityTags": []string{aclsetup.TagServiceName},
+				"WebIdentityIssuers": []string{issuer},
+			}}
+			c.answers["/v1/acl/login-audience/iam-ecs-service-token"] = wanted
+		}
+	}
+	asOperator := func(cause func(*testTask)) func(*testTask) {
+		return func(c *testTask) {
+			cause(c)
+			c.t.Setenv("AWS_ACCESS_KEY_ID", awslocal.DemoAccessKey)
+			c.t.Setenv("AWS_SECRET_ACCESS_KEY", awslocal.DemoSecret)
+		}
+	}
+	wanted := map[string]any{"Audience": "lictor:test"}
+	const other = "https://other.tokens.sts.global.api.aws"
+	for _, i := range []problem{
+		{"none", "", signed(true, "", wanted), okay, "auth methods", "AWS signs logins with iam-ecs-service-token", ""},
+		{"an account that issues none", "", signed(false, other, wanted), failure, "auth methods", "the account issues no tokens", "aws iam enable-outbound-web-identity-federation"},
+		{"an account that issues none, seen by an operator", "", asOperator(signed(false, other, wanted)), failure, "auth methods", "the account issues no tokens", "aws iam enable-outbound-web-identity-federation"},
+		{"another issuer", "", signed(true, other, wanted), failure, "auth methods", "does not take tokens of the account's issuer http://127.0.0.1", "to issuers in the file of lictor setup"},
+		{"another issuer, seen by an operator", "", asOperator(signed(true, other, wanted)), failure, "auth methods", "does not take tokens of the account's issuer http://127.0.0.1", "to issuers in the file of lictor setup"},
+		{"a role without the permission", "no-getrole", signed(true, "", wanted), failure, "auth methods", "may not sts:GetWebIdentityToken", `"Action":"sts:GetWebIdentityToken"`},
+		{"servers with another time than AWS", "", func(c *testTask) {
+			signed(true, "", wanted)(c)
+			c.answers["/v1/acl/auth-methods"] = []any{map[string]any{"Name": "iam-ecs-service-token", "Type": "aws-iam"}}
+			c.answers["/v1/acl/login/explain"] = map[string]any{"Allowed": true, "Issuer": map[string]any{"ClockAhead": "5m0s"}}
+		}, failure, "issuers", "the clock of its issuer is 5m0s ahead of that of the servers", "chrony"},
+		{"rules that need more", "", signed(true, "", map[string]any{"Reason": "the rules need more"}), warning, "auth methods", "takes signed requests alone: the rules need more", "session_name"},
+		{"servers without a leader", "", signed(true, "", errorResponse{500, "No cluster leader"}), failure, "auth methods", "whom tokens for iam-ecs-service-token have to be for", ""},
+	} {
+		t.Run(i.name, i.examine)
+	}
+}
+
+// enableIssuer makes the test account issue tokens, and returns its issuer.
+func enableIssuer(c *testTask) string {
+	c.t.Helper()
+	operator := iam.New(iam.Options{
+		Region: "us-west-2", BaseEndpoint: aws.String(c.aws.URL()), Credentials: credentials.NewStaticCredentialsProvider(awslocal.DemoAccessKey, awslocal.DemoSecret, ""),
+	})
+	out, err := operator.EnableOutboundWebIdentityFederation(c.t.Context(), &iam.EnableOutboundWebIdentityFederationInput{})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return aws.ToString(out.IssuerIdentifier)
+}

@@ -1,0 +1,212 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/lictor/lictor/internal/lib/shellquote"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
+)
+
+// stopCause is the reason for the end of a task, from the ECS API.
+type stopCause struct {
+	what   string
+	remedy string // "" if the task only has to be started again
+	exited bool   // a container exited for a reason in its log
+	detail string // text of ECS, unless included in what
+}
+
+// stopReason maps an error text of ECS to a cause.
+type stopReason struct {
+	all          []string // the text contains all of these
+	any          []string // and at least one of these, unless empty
+	what, remedy string   // templates: words in capitals are replaced with values from the text or the definition
+}
+
+const (
+	noRoute      = "its subnet has no way out to the internet or to AWS"
+	routeRemedy  = `run it with assignPublicIp=ENABLED in a public subnet, or add a NAT gateway or VPC endpoints to the subnet`
+	attachPolicy = "aws iam attach-role-policy --role-name ROLE --policy-arn arn:aws:iam::aws:policy/service-role/AmazonECSTaskExecutionRolePolicy"
+	noImage      = "CannotPull" // prefix of CannotPullContainerError, CannotPullImageManifestError and CannotPullECRContainerError
+	noResource   = "ResourceInitializationError"
+	missingValue = "can't find the specified secret value"
+)
+
+// timeouts are the texts of ECS for timeouts.
+var timeouts = []string{"i/o timeout", "context deadline exceeded", "request canceled", "RequestCanceled", "connection issue", "no route to host", "network configuration"}
+
+// stopReasons are the documented errors for stopped tasks. The first match is used.
+var stopReasons = []stopReason{
+	{[]string{noImage}, timeouts, "the image IMAGE cannot be pulled: " + noRoute, routeRemedy},
+	{[]string{noImage}, []string{"AccessDenied", "not authorized", "access denied", "403 Forbidden"}, "the image IMAGE cannot be pulled: the execution role ROLE may not read it", attachPolicy},
+	{[]string{noImage}, []string{"platform", "architecture"}, "the image IMAGE is not for the processor architecture of the task", "lictor task-definition -arch arm64 or -arch amd64, as the image has it"},
+	{[]string{noImage}, []string{"not found", "manifest unknown", "does not exist"}, "the image IMAGE does not exist", "push it with crane push, or correct its name in the task definition"},
+	{[]string{noImage}, nil, "the image IMAGE cannot be pulled: TEXT", "correct what ECS names"},
+	{[]string{noResource, "log group does not exist"}, nil, "its log group GROUP does not exist", "aws logs create-log-group --log-group-name GROUP"},
+	{[]string{noResource, missingValue}, nil, "the secret SECRET has no value", "aws secretsmanager put-secret-value --secret-id SECRET --secret-string VALUE"},
+	{[]string{noResource, "can't find the specified secret"}, nil, "the secret SECRET does not exist", "CREATE, or correct the ARN in the task definition"},
+	{[]string{noResource}, []string{"perform: logs:CreateLogGroup"}, "the execution role ROLE may not ACTION", "aws logs create-log-group --log-group-name GROUP"},
+	{[]string{noResource}, []string{"perform: ecr:", "perform: logs:"}, "the execution role ROLE may not ACTION", attachPolicy},
+	{[]string{noResource}, []string{"perform: kms:", "Access to KMS is not allowed"}, "the execution role ROLE may not decrypt the secret SECRET", "permit the role kms:Decrypt with the KMS key of the secret"},
+	{[]string{noResource}, []string{"AccessDenied", "not authorized"}, "the execution role ROLE may not read the secret SECRET", "PERMIT"},
+	{[]string{noResource}, timeouts, noRoute + ", so that ECS cannot read its secrets or log in to the registry", routeRemedy},
+	{[]string{"OutOfMemoryError"}, nil, "a container needed more memory than it may have", "lictor task-definition -memory MIB, with more than before"},
+	{[]string{"failed ELB health checks"}, nil, "the load balancer found it unhealthy", "look at the health check of the target group, and at healthCheckGracePeriodSeconds of the ECS service"},
+}
+
+// secretARN matches the ARN of a secret or parameter in a text of ECS.
+var secretARN = regexp.MustCompile(`arn:[a-z-]+:(secretsmanager|ssm):[a-z0-9-]+:[0-9]{12}:[A-Za-z0-9/_+=.@:-]*[A-Za-z0-9/_+=.@-]`)
+
+// deniedAction matches the denied action in an error of AWS.
+var deniedAction = regexp.MustCompile(`perform: ([a-z0-9-]+:[A-Za-z]+)`)
+
+// stopCause returns the reason for the end of the task. The reason of a container is preferred, since it is more
+// specific.
+func (d *deployment) stopCause() stopCause {
+	text, image := d.task.StoppedReason, ""
+	for _, c := range d.task.Containers {
+		if c.Reason != "" {
+			text += " " + c.Reason
+		}
+		if strings.Contains(c.Reason, noImage) {
+			image = d.container(c.Name).Image
+		}
+	}
+	for _, r := range stopReasons {
+		has := func(part string) bool { return strings.Contains(text, part) }
+		if slices.ContainsFunc(r.all, func(part string) bool { return !has(part) }) || len(r.any) > 0 && !slices.ContainsFunc(r.any, has) {
+			continue
+		}
+		group := ""
+		for _, c := range d.definition.ContainerDefinitions {
+			group = cmp.Or(group, c.LogConfiguration.Options["awslogs-group"])
+		}
+		role := d.definition.ExecutionRoleARN
+		action := ""
+		if found := deniedAction.FindStringSubmatch(text); found != nil {
+			action = found[1]
+		}
+		secret := cmp.Or(secretARN.FindString(text), d.onlySecret())
+		_, name, _ := strings.Cut(secret, ":secret:")
+		create := "aws secretsmanager create-secret --name " + cmp.Or(name, "NAME") + " --secret-string VALUE"
+		if d.meshSecret(secret) {
+			create = "create it with lictor setup"
+		}
+		named := strings.NewReplacer(
+			"ACTION", action,
+			"IMAGE", cmp.Or(image, "of a container"), "SECRET", cmp.Or(secret, "that ECS reads"), "CREATE", create, "PERMIT", d.allowSecrets(secret),
+			"GROUP", cmp.Or(group, "that its definition names"), "ROLE", cmp.Or(taskmeta.ResourceName(role), "that its definition lacks"),
+			"TEXT", truncate(text),
+		)
+		return stopCause{what: named.Replace(r.what), remedy: named.Replace(r.remedy), detail: truncate(text)}
+	}
+	for _, c := range d.task.Containers {
+		if c.ExitCode != nil && *c.ExitCode != 0 {
+			return stopCause{what: fmt.Sprintf("its container %s ended with exit code %d", c.Name, *c.ExitCode), remedy: d.logs(c.Name), exited: true}
+		}
+	}
+	return stopCause{what: cmp.Or(truncate(strings.TrimSpace(text)), "ECS gives no reason"), exited: d.task.StopCode == "EssentialContainerExited"}
+}
+
+// secrets returns the secrets of all containers by variable.
+func (d *deployment) secrets() map[string]string {
+	all := map[string]string{}
+	for _, c := range d.definition.ContainerDefinitions {
+		for _, s := range c.Secrets {
+			all[s.Name] = s.ValueFrom
+		}
+	}
+	return all
+}
+
+// onlySecret returns the secret of the task, "" if there are none or several.
+func (d *deployment) onlySecret() string {
+	if all := unique(slices.Collect(maps.Values(d.secrets()))); len(all) == 1 {
+		return all[0]
+	}
+	return ""
+}
+
+// allowSecrets returns the command to permit reading the secrets of the task, and the secret in the error of ECS, to
+// the execution role. ECS names only the first unreadable secret, so the command permits all secrets at once.
+func (d *deployment) allowSecrets(named string) string {
+	names := []string{named}
+	for _, c := range d.definition.ContainerDefinitions {
+		for _, s := range c.Secrets {
+			names = append(names, s.ValueFrom)
+		}
+	}
+	var secrets, parameters []string
+	for _, name := range unique(names) {
+		switch parts := strings.Split(name, ":"); {
+		case len(parts) >= 7 && parts[2] == "secretsmanager": // a JSON key, a stage and a version may follow
+			arn := strings.Join(parts[:7], ":")
+			secrets = append(secrets, arn, arn+"-??????") // ARNs without the six random characters are valid, too
+		case len(parts) >= 6:
+			parameters = append(parameters, name)
+		case name != "": // a parameter in the region of the task
+			task := strings.Split(d.task.TaskARN+":::::", ":")
+			parameters = append(parameters, strings.Join([]string{"arn", task[1], "ssm", task[3], task[4], "parameter/" + strings.TrimPrefix(name, "/")}, ":"))
+		}
+	}
+	var statements []string
+	for _, s := range []struct {
+		action string
+		arns   []string
+	}{{"secretsmanager:GetSecretValue", secrets}, {"ssm:GetParameters", parameters}} {
+		if len(s.arns) > 0 {
+			statements = append(statements, `{"Effect":"Allow","Action":"`+s.action+`","Resource":["`+strings.Join(unique(s.arns), `","`)+`"]}`)
+		}
+	}
+	const longest = 128                               // of a policy's name
+	policy := "consul-secrets-" + d.definition.Family // other tasks may have the same execution role
+	return allow(taskmeta.ResourceName(d.definition.ExecutionRoleARN), policy[:min(len(policy), longest)], statements...)
+}
+
+// meshSecret reports whether lictor setup creates the secret.
+func (d *deployment) meshSecret(arn string) bool {
+	for name, from := range d.secrets() {
+		if from == arn && slices.Contains([]string{gossipVariable, agentCA, httpsCA, grpcCA}, name) {
+			return true
+		}
+	}
+	return false
+}
+
+func (d *deployment) container(name string) containerDefinition {
+	for _, c := range d.definition.ContainerDefinitions {
+		if c.Name == name {
+			return c
+		}
+	}
+	return containerDefinition{}
+}
+
+// truncate shortens an error text of AWS.
+func truncate(text string) string {
+	const most = 300
+	if len(text) > most {
+		return text[:most] + "…"
+	}
+	return text
+}
+
+// checkTaskState reports whether a task runs. A container that exited by itself is reported by checkServices, unless an
+// earlier check finds the reason.
+func (d *doctor) checkTaskState(f *findings, one *deployment) {
+	if !one.stopped() {
+		f.addOK("a task of %s is %s in ECS cluster %s", one.name(), one.task.LastStatus, one.cluster)
+		return
+	}
+	cause := one.stopCause()
+	if cause.exited {
+		return
+	}
+	start := shellquote.Command("aws", "ecs", "run-task", "--cluster", one.cluster, "--task-definition", one.name()) + ", with the network configuration of before"
+	f.addError(cmp.Or(cause.remedy, start), "no task of %s runs in ECS cluster %s: the last one stopped %s: %s", one.definition.Family, one.cluster, d.at(one.task.stopped()), cause.what)
+	f.addDetail(cause.detail)
+}

@@ -1,0 +1,169 @@
+package doctor
+
+import (
+	"context"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lictor/lictor/internal/lib/awsapi"
+	"github.com/lictor/lictor/internal/lib/shellquote"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+)
+
+// checkTags reports running tasks of the mesh without the tags of their definition. acl-controller creates the
+// namespaces in these tags. ECS copies tags only if the service or task is started with propagateTags.
+func (d *doctor) checkTags(ctx context.Context, f *findings) {
+	if d.cluster == "" && d.task != nil {
+		d.cluster = d.task.Cluster
+	}
+	switch {
+	case d.aws == nil || d.aws.arn == "":
+		f.addSkipped("no AWS credentials")
+		return
+	case d.cluster == "":
+		f.addSkipped("name the ECS cluster of the tasks with -cluster")
+		return
+	}
+	tagged, others := 0, map[string]*ecsTask{} // by definition
+	client, err := awsapi.New(ctx, d.aws.config, "ecs", os.Getenv("AWS_ENDPOINT_URL_ECS"))
+	if err == nil {
+		var running []*ecsTask
+		running, err = d.tasksOf(ctx, client, d.cluster, "RUNNING")
+		for _, t := range running {
+			if hasMeshTag(t.Tags) {
+				tagged++
+			} else {
+				others[t.TaskDefinitionARN] = t
+			}
+		}
+	}
+	lost := 0
+	for _, definition := range slices.Sorted(maps.Keys(others)) {
+		if err != nil {
+			break
+		}
+		var found *taskDefinition
+		if found, err = d.definition(ctx, client, definition); err == nil && hasMeshTag(found.tags) {
+			lost++
+			f.addWarning(propagate(d.cluster, others[definition]), "tasks of %s do not have its tags", taskmeta.ResourceName(definition))
+		}
+	}
+	switch {
+	case accessDenied(err):
+		f.addSkipped("these credentials may not look at the tasks of cluster %s: that takes ecs:ListTasks, ecs:DescribeTasks and ecs:DescribeTaskDefinition", d.cluster)
+	case err != nil:
+		what, remedy := explain(err)
+		f.addError(remedy, "the tasks of cluster %s: %s", d.cluster, what)
+	case lost == 0:
+		f.addOK("%s of the mesh in cluster %s, with the tags of their definitions", plural(tagged, "task"), d.cluster)
+	}
+}
+
+type tag struct{ Key, Value string }
+
+// ecsTask is a task in the format of the ECS API. Times are seconds since 1970, 0 for none.
+type ecsTask struct {
+	TaskARN, TaskDefinitionARN, Group   string
+	LastStatus, StoppedReason, StopCode string
+	CreatedAt, StoppingAt, StoppedAt    float64
+	Containers                          []ecsContainer
+	Tags                                []tag
+	Attachments                         []struct {
+		Details []struct{ Name, Value string }
+	}
+}
+
+type ecsContainer struct {
+	Name, LastStatus, HealthStatus, Reason string
+	ExitCode                               *int
+}
+
+func (t *ecsTask) id() string { return taskmeta.ResourceName(t.TaskARN) }
+
+// stopped returns when ECS began to stop the task, the zero time for a running one.
+func (t *ecsTask) stopped() time.Time {
+	if at := max(t.StoppingAt, t.StoppedAt); at > 0 {
+		return time.UnixMilli(int64(at * 1000))
+	}
+	return time.Time{}
+}
+
+// rank ranks the tasks of a family: running tasks first, then stopped tasks. A task that ECS has started after a
+// stopped task has no result until the first container runs.
+func (t *ecsTask) rank() int {
+	switch {
+	case !t.stopped().IsZero():
+		return 1
+	case t.LastStatus == "RUNNING", slices.ContainsFunc(t.Containers, func(c ecsContainer) bool { return c.LastStatus != "PENDING" && c.LastStatus != "" }):
+		return 2
+	}
+	return 0
+}
+
+// networkInterface returns the ID of the task's network interface, "" for none.
+func (t *ecsTask) networkInterface() string {
+	for _, a := range t.Attachments {
+		for _, d := range a.Details {
+			if d.Name == "networkInterfaceId" {
+				return d.Value
+			}
+		}
+	}
+	return ""
+}
+
+// family returns the family of the task definition.
+func (t *ecsTask) family() string {
+	name, _, _ := strings.Cut(taskmeta.ResourceName(t.TaskDefinitionARN), ":")
+	return name
+}
+
+// tasksOf returns the tasks of a cluster with the desired status RUNNING or STOPPED. ECS lists stopped tasks for an
+// hour.
+func (d *doctor) tasksOf(ctx context.Context, ecs *awsapi.Service, cluster, status string) (tasks []*ecsTask, err error) {
+	key := cluster + " " + status
+	if known, ok := d.tasks[key]; ok {
+		return known, nil
+	}
+	in := map[string]any{"cluster": cluster, "desiredStatus": status}
+	for {
+		var page struct {
+			TaskARNs  []string
+			NextToken string
+		}
+		if err := ecs.JSON(ctx, awsapi.ECS+"ListTasks", in, &page); err != nil {
+			return nil, err
+		}
+		var described struct{ Tasks []*ecsTask }
+		if len(page.TaskARNs) > 0 {
+			input := map[string]any{"cluster": cluster, "tasks": page.TaskARNs, "include": []string{"TAGS"}}
+			if err := ecs.JSON(ctx, awsapi.ECS+"DescribeTasks", input, &described); err != nil {
+				return nil, err
+			}
+		}
+		tasks = append(tasks, described.Tasks...)
+		if page.NextToken == "" {
+			break
+		}
+		in["nextToken"] = page.NextToken
+	}
+	if d.tasks == nil {
+		d.tasks = map[string][]*ecsTask{}
+	}
+	d.tasks[key] = tasks
+	return tasks, nil
+}
+
+func hasMeshTag(tags []tag) bool { return slices.Contains(tags, tag{ecsconfig.TagMesh, "true"}) }
+
+// propagate returns the command or setting that makes ECS copy tags to new tasks like t.
+func propagate(cluster string, t *ecsTask) string {
+	if service, ok := strings.CutPrefix(t.Group, "service:"); ok {
+		return shellquote.Command("aws", "ecs", "update-service", "--cluster", cluster, "--service", service, "--propagate-tags", "TASK_DEFINITION", "--force-new-deployment")
+	}
+	return "run them with --propagate-tags TASK_DEFINITION"
+}

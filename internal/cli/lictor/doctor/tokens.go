@@ -1,0 +1,152 @@
+package doctor
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/shellquote"
+	"github.com/lictor/lictor/internal/task/aclsetup"
+)
+
+const (
+	tokenPage    = "1000"
+	maxTokens    = 200_000 // limit of checked tokens
+	loginPrefix  = "token created via login: "
+	expiredGrace = 5 * time.Minute // time in which the leader deletes expired tokens
+)
+
+// taskID matches task IDs in the current and the old format.
+var taskID = regexp.MustCompile(`[0-9a-f]{32}|[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}`)
+
+// checkTokens reports tokens of missing logouts: tokens of stopped tasks, and expired tokens.
+func (d *doctor) checkTokens(ctx context.Context, f *findings) {
+	if d.serversDown(f) {
+		return
+	}
+	if d.servers.token == "" {
+		f.addSkipped("the list needs a token with acl:read")
+		return
+	}
+	running, complete, err := d.runningTasks(ctx)
+	if err != nil {
+		what, remedy := explain(err)
+		f.addError(remedy, "tasks in the catalog: %s", what)
+		return
+	}
+	var logins, stale, expired int
+	first := ""
+	seen, err := d.eachToken(ctx, func(t *api.ACLTokenListEntry) {
+		task, ok := loginTask(t)
+		if !ok {
+			return
+		}
+		logins++
+		switch {
+		case t.ExpirationTime != nil && d.now().Sub(*t.ExpirationTime) > expiredGrace:
+			expired++
+		case t.ExpirationTime == nil && task != "" && !running[task] && d.now().Sub(t.CreateTime) > d.minStaleAge:
+			stale++
+			first = orNone(first, t.AccessorID)
+		}
+	})
+	switch {
+	case denied(err), aclsOff(err):
+		f.addSkipped("the list needs a token with acl:read")
+		return
+	case err != nil:
+		what, remedy := explain(err)
+		f.addError(remedy, "the list: %s", what)
+		return
+	}
+	if expired > 0 {
+		f.addWarning("look at the log of the leader, which removes them", "%s expired and still there", plural(expired, "token"))
+	}
+	switch {
+	case !complete:
+		f.addSkipped("tokens of tasks that are gone: the token may not see all nodes and services")
+	case stale > 0:
+		f.addWarning("run consul-ecs acl-controller, or let tokens end with token_ttl of lictor setup; "+shellquote.Command("consul", "acl", "token", "delete", "-accessor-id", first)+" removes the first",
+			"%s without an end whose task is gone", plural(stale, "token"))
+	}
+	f.addOK("%s, of which logins made %d", plural(seen, "token"), logins)
+}
+
+// loginTask returns the task ID of a token from a login, "" if the token has none, and false for other tokens.
+func loginTask(t *api.ACLTokenListEntry) (string, bool) {
+	text, ok := strings.CutPrefix(t.Description, loginPrefix)
+	if !ok {
+		return "", t.AuthMethod != ""
+	}
+	var meta map[string]string
+	if json.Unmarshal([]byte(text), &meta) != nil {
+		return "", true
+	}
+	return meta[aclsetup.MetaTask], true
+}
+
+// runningTasks returns the IDs of all tasks in the catalog, from the names of nodes and the IDs of services in all
+// namespaces. complete is false if the token cannot read all of them.
+func (d *doctor) runningTasks(ctx context.Context) (ids map[string]bool, complete bool, err error) {
+	spaces, seen, err := d.servers.client.Namespaces().List(d.inPartition(ctx))
+	switch {
+	case denied(err):
+		return nil, false, nil
+	case aclsetup.IsMissing(err): // servers without namespaces
+		spaces = []*api.Namespace{{}}
+	case err != nil:
+		return nil, false, err
+	}
+	ids, complete = map[string]bool{}, seen == nil || !seen.ResultsFilteredByACLs
+	for _, space := range spaces {
+		opts := d.inPartition(ctx)
+		opts.Namespace = space.Name
+		checks, meta, err := d.servers.client.Health().State(api.HealthAny, opts)
+		if denied(err) {
+			return nil, false, nil
+		}
+		if err != nil {
+			return nil, false, err
+		}
+		complete = complete && !meta.ResultsFilteredByACLs
+		for _, c := range checks {
+			for _, text := range []string{c.Node, c.ServiceID} {
+				for _, id := range taskID.FindAllString(text, -1) {
+					ids[id] = true
+				}
+			}
+		}
+	}
+	return ids, complete, nil
+}
+
+// eachToken calls see for each token of the partition and returns the number of tokens. If the servers support
+// pagination, it reads one page at a time.
+func (d *doctor) eachToken(ctx context.Context, see func(*api.ACLTokenListEntry)) (int, error) {
+	query := url.Values{"limit": {tokenPage}, "ns": {"*"}}
+	if d.partition != "" {
+		query.Set("partition", d.partition)
+	}
+	for seen := 0; ; {
+		var page []*api.ACLTokenListEntry
+		header, err := d.servers.call(ctx, http.MethodGet, "/v1/acl/tokens", query, nil, &page)
+		if err != nil {
+			return seen, err
+		}
+		for _, t := range page {
+			see(t)
+		}
+		seen += len(page)
+		next := header.Get("X-Lictor-Next-Page")
+		if next == "" || len(page) == 0 || seen >= maxTokens {
+			return seen, nil
+		}
+		query.Set("after", next)
+	}
+}

@@ -1,0 +1,163 @@
+package setup
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lictor/lictor/internal/lib/fields"
+	"github.com/lictor/lictor/internal/lib/textfile"
+	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/internal/task/aclsetup"
+)
+
+// Policies for a task's client token.
+const (
+	ownNode   = "own-node"  // write access only to the task's own node
+	documents = "documents" // write access to all nodes, as in Consul's documentation
+)
+
+// Stores for secrets.
+const (
+	secretsManager = "secretsmanager"
+	parameterStore = "ssm"
+)
+
+const maxSetupFile = 64 << 10
+
+// SetupFile is the configuration of lictor setup, in HCL or JSON.
+type SetupFile struct {
+	Accounts     []string       `json:"accounts"`      // AWS accounts whose task roles are trusted
+	RolePath     string         `json:"role_path"`     // path of trusted roles; "" is /consul-ecs/
+	Region       string         `json:"region"`        // of the secrets; its AWS partition is also that of the accounts
+	Partition    string         `json:"partition"`     // admin partition of the tasks; "" is default
+	Namespaces   bool           `json:"namespaces"`    // a tag of the task role selects the namespace
+	ClientPolicy string         `json:"client_policy"` // "own-node" or "documents"
+	TokenTTL     string         `json:"token_ttl"`     // of login tokens, which tasks renew; "" is unlimited
+	SingleUse    bool           `json:"single_use"`    // each signature is accepted for one login only
+	Issuers      *[]string      `json:"issuers"`       // trusted issuers of the accounts' tokens; nil leaves them unchanged
+	Names        aclsetup.Names `json:"names"`         // "" is the default name
+	Secrets      *Secrets       `json:"secrets"`       // nil leaves secrets unchanged
+
+	ttl      time.Duration
+	regional bool // Region is set in the file
+}
+
+// Secrets configures the secrets that tasks need to connect to the servers.
+type Secrets struct {
+	Store         string `json:"store"`  // "secretsmanager" or "ssm"
+	Prefix        string `json:"prefix"` // of the names: <prefix>-ca-cert, -https-ca-cert, -gossip-key
+	CAFile        string `json:"ca_file"`
+	HTTPSCAFile   string `json:"https_ca_file"`
+	GossipKeyFile string `json:"gossip_key_file"`
+}
+
+// ReadSetupFile reads and validates a file and sets defaults. Errors contain the name of the setting.
+func ReadSetupFile(name string) (*SetupFile, error) {
+	info, err := os.Stat(name)
+	if err != nil {
+		return nil, err
+	}
+	if info.Size() > maxSetupFile {
+		return nil, fmt.Errorf("%s: longer than %d bytes", name, maxSetupFile)
+	}
+	text, err := textfile.Read(name)
+	if err != nil {
+		return nil, err
+	}
+	f, err := parseSetup(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return f, nil
+}
+
+func parseSetup(text []byte) (*SetupFile, error) {
+	f := &SetupFile{}
+	err := fields.File(text, f)
+	if err != nil && strings.Contains(err.Error(), "illegal octal number") { // HCL parses numbers with a leading 0 as octal
+		return nil, fmt.Errorf("%w: put an account that begins with 0 in quotes", err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	f.fill()
+	return f, f.check()
+}
+
+func (f *SetupFile) fill() {
+	set := func(to *string, value string) {
+		if *to == "" {
+			*to = value
+		}
+	}
+	f.regional = f.Region != ""
+	set(&f.RolePath, aclsetup.DefaultRolePath)
+	set(&f.ClientPolicy, ownNode)
+	f.Names = f.Names.OrDefault()
+	if f.Secrets != nil {
+		set(&f.Secrets.Store, secretsManager)
+		set(&f.Secrets.Prefix, "consul")
+	}
+}
+
+var (
+	account  = regexp.MustCompile(`^[0-9]{12}$`)
+	rolePath = regexp.MustCompile(`^/([!-~]+/)?$`)
+	prefix   = regexp.MustCompile(`^[A-Za-z0-9/_+=.@-]+$`)
+
+	// A parameter's name is one word or an absolute path. AWS reserves some words.
+	parameterPrefix = regexp.MustCompile(`^(/[A-Za-z0-9/_.-]*|[A-Za-z0-9_.-]+)$`)
+	parameterOfAWS  = regexp.MustCompile(`^(?i)/?(aws|ssm)`)
+)
+
+func (f *SetupFile) check() error {
+	if len(f.Accounts) == 0 {
+		return errors.New("accounts: at least one AWS account is required")
+	}
+	for _, id := range f.Accounts {
+		if !account.MatchString(id) {
+			return fmt.Errorf("accounts: %q is not an AWS account: 12 digits, in quotes", id)
+		}
+	}
+	if !rolePath.MatchString(f.RolePath) {
+		return fmt.Errorf("role_path: %q does not begin and end with a slash", f.RolePath)
+	}
+	if f.ClientPolicy != ownNode && f.ClientPolicy != documents {
+		return fmt.Errorf("client_policy: %q is neither %q nor %q", f.ClientPolicy, ownNode, documents)
+	}
+	if f.Partition != "" {
+		if err := tenancy.ValidatePartition(f.Partition); err != nil {
+			return fmt.Errorf("partition: %w", err)
+		}
+	}
+	if f.TokenTTL != "" {
+		var err error
+		if f.ttl, err = time.ParseDuration(f.TokenTTL); err != nil || f.ttl < time.Minute || f.ttl > 24*time.Hour {
+			return fmt.Errorf("token_ttl: %q is not a duration from 1m to 24h", f.TokenTTL)
+		}
+	}
+	for _, issuer := range f.issuers() {
+		if u, err := url.Parse(issuer); err != nil || u.Host == "" {
+			return fmt.Errorf("issuers: %q is not a URL", issuer)
+		}
+	}
+	if s := f.Secrets; s != nil {
+		switch {
+		case !slices.Contains([]string{secretsManager, parameterStore}, s.Store):
+			return fmt.Errorf("secrets.store: %q is neither %q nor %q", s.Store, secretsManager, parameterStore)
+		case !prefix.MatchString(s.Prefix):
+			return fmt.Errorf("secrets.prefix: %q cannot begin the name of a secret", s.Prefix)
+		case s.Store == parameterStore && (!parameterPrefix.MatchString(s.Prefix) || parameterOfAWS.MatchString(s.Prefix)):
+			return fmt.Errorf("secrets.prefix: %q cannot begin the name of a parameter", s.Prefix)
+		case s.CAFile == "" && s.HTTPSCAFile == "" && s.GossipKeyFile == "":
+			return errors.New("secrets: names no file")
+		}
+	}
+	return nil
+}

@@ -1,0 +1,47 @@
+package setup
+
+import (
+	"context"
+	"slices"
+
+	awsconfig "github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/smithy-go/logging"
+
+	"github.com/lictor/lictor/internal/cli/lictor"
+)
+
+// issuers returns the issuers of the file, never nil.
+func (f *SetupFile) issuers() []string {
+	if f.Issuers == nil {
+		return []string{}
+	}
+	return append([]string{}, *f.Issuers...)
+}
+
+// issuerNotes returns notes about other requirements for logins with tokens signed by AWS. It reads the AWS account if
+// there are credentials.
+func (f *SetupFile) issuerNotes(ctx context.Context) (notes []string) {
+	if len(f.issuers()) == 0 {
+		return nil
+	}
+	notes = append(notes, "Task roles need in their policy: "+lictor.TokenStatement)
+	if f.ClientPolicy == ownNode {
+		notes = append(notes, "Logins with "+f.Names.ClientMethod+` keep the signed request: client_policy = "own-node" needs the name of the session, which the tokens of AWS do not prove.`)
+	}
+	config, err := awsconfig.LoadDefaultConfig(ctx, awsconfig.WithLogger(logging.Nop{}), awsconfig.WithRegion(f.Region))
+	if err != nil {
+		return notes
+	}
+	if _, err := config.Credentials.Retrieve(ctx); err != nil {
+		return notes
+	}
+	switch issuer, err := lictor.Issuer(ctx, config); {
+	case err != nil:
+		notes = append(notes, "Whether the AWS account issues tokens cannot be seen: "+err.Error())
+	case issuer == "":
+		notes = append(notes, "The AWS account issues no tokens yet: "+lictor.EnableIssuer)
+	case !slices.Contains(f.issuers(), issuer):
+		notes = append(notes, "The issuer of the AWS account is missing in issuers: "+issuer)
+	}
+	return notes
+}

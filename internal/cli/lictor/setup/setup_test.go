@@ -1,0 +1,169 @@
+package setup
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/hashicorp/hcl/v2/hclwrite"
+
+	"github.com/lictor/lictor/internal/cli/clitest"
+	"github.com/lictor/lictor/internal/lib/command"
+)
+
+func TestReadSetupFile_Invalid(t *testing.T) {
+	const accounts = `accounts = ["123456789012"]` + "\n"
+	tests := []struct{ name, text, want string }{
+		{"nothing", ``, "accounts: at least one AWS account is required"},
+		{"no account", `accounts = ["12"]`, `accounts: "12" is not an AWS account: 12 digits, in quotes`},
+		{"an account that HCL takes for a wrong octal number", `accounts = [012345678901]`, `illegal octal number: put an account that begins with 0 in quotes`},
+		{"an account that HCL takes for an octal number", `accounts = [012345670123]`, `is not an AWS account: 12 digits, in quotes`},
+		{"an unknown setting", accounts + `colour = "red"`, `invalid config key "colour"`},
+		{"a setting of the wrong type", accounts + `namespaces = "perhaps"`, "namespaces"},
+		{"half a path", accounts + `role_path = "consul-ecs"`, `role_path: "consul-ecs" does not begin and end with a slash`},
+		{"another policy", accounts + `client_policy = "all"`, `client_policy: "all" is neither "own-node" nor "documents"`},
+		{"a partition with a space", accounts + `partition = "a b"`, "partition: "},
+		{"a life of a second", accounts + `token_ttl = "1s"`, `token_ttl: "1s" is not a duration from 1m to 24h`},
+		{"secrets of nothing", accounts + `secrets { prefix = "x" }`, "secrets: names no file"},
+		{"another store", accounts + `secrets { store = "vault" ca_file = "x" }`, `secrets.store: "vault" is neither`},
+		{"a prefix with a space", accounts + `secrets { prefix = "a b" ca_file = "x" }`, `secrets.prefix: "a b" cannot begin`},
+		{"a path of parameters without a root", accounts + `secrets { store = "ssm" prefix = "my/consul" ca_file = "x" }`, `secrets.prefix: "my/consul" cannot begin the name of a parameter`},
+		{"a parameter with a sign for secrets alone", accounts + `secrets { store = "ssm" prefix = "a+b" ca_file = "x" }`, `secrets.prefix: "a+b" cannot begin the name of a parameter`},
+		{"a parameter of AWS", accounts + `secrets { store = "ssm" prefix = "/AWS/consul" ca_file = "x" }`, `secrets.prefix: "/AWS/consul" cannot begin the name of a parameter`},
+		{"secrets twice", accounts + `secrets { ca_file = "x" } secrets { ca_file = "y" }`, "secrets: expected an object, got a list of 2"},
+		{"accounts twice", accounts + `accounts = ["210987654321"]`, `duplicate key "accounts"`},
+		{"accounts twice in JSON", `{"accounts": ["123456789012"], "accounts": ["210987654321"]}`, `duplicate key "accounts"`},
+		{"no HCL", `{`, ""},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			f, err := parseSetup([]byte(tc.text))
+			if err == nil || !strings.Contains(err.Error(), tc.want) {
+				t.Errorf("got %+v, %v; want …%s…", f, err, tc.want)
+			}
+		})
+	}
+}
+
+func TestReadSetupFile_TrailingComma(t *testing.T) {
+	if f, err := parseSetup([]byte(`{"accounts": ["123456789012"],}`)); err != nil || len(f.Accounts) != 1 {
+		t.Errorf("%+v, %v", f, err)
+	}
+}
+
+// An empty list disables logins with tokens signed by AWS. Without the setting they are unchanged.
+func TestIssuers_EmptyOrMissing(t *testing.T) {
+	for text, want := range map[string]any{``: nil, `issuers = []`: []string{}, `issuers = ["https://a"]`: []string{"https://a"}} {
+		f, err := parseSetup([]byte(`accounts = ["123456789012"] client_policy = "documents" ` + text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range f.resources().Methods {
+			if got := m.Config["WebIdentityIssuers"]; !reflect.DeepEqual(got, want) {
+				t.Errorf("%q: %s has %#v", text, m.Name, got)
+			}
+		}
+	}
+}
+
+func TestTerraform(t *testing.T) {
+	tests := []struct{ name, text string }{
+		{"least", `{"accounts": ["123456789012"]}`},
+		{"full", `
+accounts      = ["123456789012", "210987654321"]
+role_path     = "/consul-ecs/"
+partition     = "team-a"
+namespaces    = true
+client_policy = "documents"
+token_ttl     = "1h"
+single_use    = true
+names { client_method = "clients" }
+secrets {
+  prefix = "my-consul"
+  ca_file = "consul-agent-ca.pem"
+  https_ca_file = "consul-agent-ca.pem"
+  gossip_key_file = "gossip.key"
+}`},
+		{"default", `accounts = ["123456789012"] partition = "default" region = "eu-central-1" secrets { ca_file = "ca.pem" }`}, // without a resource that cannot be destroyed
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			f, err := parseSetup([]byte(tc.text))
+			if err != nil {
+				t.Fatal(err)
+			}
+			clitest.Golden(t, tc.name+".tf", f.terraform())
+			if text := f.terraform(); string(hclwrite.Format([]byte(text))) != text {
+				t.Errorf("terraform fmt would change\n%s", text)
+			}
+		})
+	}
+}
+
+func TestResources_AWSPartition(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "setup.hcl")
+	for _, tc := range []struct{ region, environment, want string }{
+		{"", "", "arn:aws:iam::"},
+		{"eu-west-1", "us-gov-west-1", "arn:aws:iam::"},
+		{"us-gov-west-1", "", "arn:aws-us-gov:iam::"},
+		{"", "cn-north-1", "arn:aws-cn:iam::"},
+		{"eusc-de-east-1", "", "arn:aws-eusc:iam::"},
+	} {
+		for _, name := range []string{"AWS_DEFAULT_REGION", "AWS_PROFILE"} {
+			t.Setenv(name, "")
+		}
+		t.Setenv("AWS_CONFIG_FILE", os.DevNull)
+		t.Setenv("AWS_REGION", tc.environment)
+		if err := os.WriteFile(file, []byte(`accounts = ["123456789012"] region = "`+tc.region+`"`), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		var out, complaints bytes.Buffer
+		env := &command.Env{Out: &out, Err: &complaints, Getenv: os.Getenv}
+		if code := command.Run(t.Context(), env, Command(), []string{"-terraform", "-", file}); code != 0 || !strings.Contains(out.String(), tc.want+"123456789012:role/consul-ecs/*") {
+			t.Errorf("%+v: exit code %d, %s%s", tc, code, complaints.String(), out.String())
+		}
+	}
+}
+
+func FuzzSetupFile(f *testing.F) {
+	f.Add([]byte(`accounts = ["123456789012"]` + "\nsecrets { ca_file = \"x\" }"))
+	f.Add([]byte(`{"accounts": ["123456789012"], "token_ttl": "1h"}`))
+	f.Fuzz(func(t *testing.T, text []byte) {
+		if s, err := parseSetup(text); err == nil && len(s.Accounts) == 0 {
+			t.Errorf("%q trusts nobody", text)
+		}
+	})
+}
+
+func TestTerraform_MatchesThePlan(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "setup.hcl")
+	if err := os.WriteFile(file, []byte(`accounts = ["123456789012"]`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, flag := range []string{"-destroy", "-plan", "-yes"} {
+		var out, complaints bytes.Buffer
+		env := &command.Env{Out: &out, Err: &complaints, Getenv: func(string) string { return "" }}
+		code := command.Run(t.Context(), env, Command(), []string{"-terraform", "-", flag, file})
+		if code != 1 || out.Len() > 0 || !strings.Contains(complaints.String(), "-terraform changes nothing") {
+			t.Errorf("%s: %d %q %q", flag, code, out.String(), complaints.String())
+		}
+	}
+}
+
+func TestQuote_TerraformReadsTheSameText(t *testing.T) {
+	for _, text := range []string{"web", `a"b\c`, "${path.cwd}", "%{if true}", "$${a}", "a\nb\a\b\v\x1b\x7f", "\u202e日本", "'"} {
+		expr, wrong := hclsyntax.ParseExpression([]byte(quote(text)), "", hcl.InitialPos)
+		if wrong.HasErrors() {
+			t.Errorf("%s: %v", quote(text), wrong)
+			continue
+		}
+		if got, wrong := expr.Value(nil); wrong.HasErrors() || got.AsString() != text {
+			t.Errorf("%s is %#v, want %q, %v", quote(text), got, text, wrong)
+		}
+	}
+}

@@ -1,0 +1,356 @@
+package taskdefinition
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+)
+
+// container is a container that is added to the definition, in the format of the ECS API.
+type container struct {
+	Name              string           `json:"name"`
+	Image             string           `json:"image"`
+	Essential         bool             `json:"essential"`
+	User              string           `json:"user,omitempty"`
+	EntryPoint        []string         `json:"entryPoint,omitempty"`
+	Command           []string         `json:"command,omitempty"`
+	MemoryReservation int              `json:"memoryReservation,omitempty"`
+	Environment       []variable       `json:"environment,omitempty"`
+	Secrets           []secretVariable `json:"secrets,omitempty"`
+	MountPoints       []mount          `json:"mountPoints,omitempty"`
+	DependsOn         []dependency     `json:"dependsOn,omitempty"`
+	HealthCheck       *containerHealth `json:"healthCheck,omitempty"`
+	LinuxParameters   *linuxParameters `json:"linuxParameters,omitempty"`
+	Ulimits           []ulimit         `json:"ulimits,omitempty"`
+	StopTimeout       int              `json:"stopTimeout,omitempty"`
+	LogConfiguration  *object          `json:"logConfiguration,omitempty"`
+}
+
+type variable struct {
+	Name  string `json:"name"`
+	Value string `json:"value"`
+}
+
+type secretVariable struct {
+	Name      string `json:"name"`
+	ValueFrom string `json:"valueFrom"`
+}
+
+type mount struct {
+	SourceVolume  string `json:"sourceVolume"`
+	ContainerPath string `json:"containerPath"`
+	ReadOnly      bool   `json:"readOnly"`
+}
+
+// containerHealth is a health check. Times are in seconds.
+type containerHealth struct {
+	Command     []string `json:"command"`
+	Interval    int      `json:"interval"`
+	Timeout     int      `json:"timeout"`
+	Retries     int      `json:"retries"`
+	StartPeriod int      `json:"startPeriod"`
+}
+
+type linuxParameters struct {
+	InitProcessEnabled bool          `json:"initProcessEnabled"`
+	Capabilities       *capabilities `json:"capabilities,omitempty"`
+}
+
+type capabilities struct {
+	Add []string `json:"add"`
+}
+
+type ulimit struct {
+	Name      string `json:"name"`
+	SoftLimit int    `json:"softLimit"`
+	HardLimit int    `json:"hardLimit"`
+}
+
+// Memory reservations in MiB, for tasks on EC2 without a memory limit.
+const (
+	clientMemory = 128
+	proxyMemory  = 96
+	helperMemory = 48
+)
+
+const openFiles = 1 << 20 // open file limit for a proxy with many connections
+
+// secretSetting is a secret of the task: the setting, the variable, and the ARN.
+type secretSetting struct{ setting, variable, value string }
+
+func (d *decorator) secrets() []secretSetting {
+	if d.Kind == dataplaneKind {
+		return []secretSetting{
+			{"ca_secret", "CONSUL_GRPC_CACERT_PEM", d.CASecret}, {"https_ca_secret", "CONSUL_HTTPS_CACERT_PEM", d.HTTPSCASecret},
+			{"token_secret", "CONSUL_HTTP_TOKEN", d.TokenSecret},
+		}
+	}
+	return []secretSetting{
+		{"ca_secret", "CONSUL_CACERT_PEM", d.CASecret},
+		{"https_ca_secret", "CONSUL_HTTPS_CACERT_PEM", d.HTTPSCASecret},
+		{"gossip_key_secret", "CONSUL_GOSSIP_ENCRYPTION_KEY", d.GossipSecret},
+	}
+}
+
+// addContainers adds the mesh's containers after the user's.
+func (d *decorator) addContainers() error {
+	config, err := d.configJSON()
+	if err != nil {
+		return err
+	}
+	var added []container
+	if d.Kind == dataplaneKind {
+		added = d.dataplaneContainers(config)
+	} else if added, err = d.agentContainers(config); err != nil {
+		return err
+	}
+	logs, err := d.logConfiguration()
+	if err != nil {
+		return err
+	}
+	all := make([]any, 0, len(d.containers)+len(added))
+	for _, c := range d.containers {
+		all = append(all, c)
+	}
+	for _, c := range added {
+		c.LogConfiguration = logs
+		if d.def.has("memory") {
+			c.MemoryReservation = 0 // the task has a limit for all containers
+		}
+		all = append(all, c)
+	}
+	d.def.set("containerDefinitions", all)
+	return nil
+}
+
+// agentContainers returns the containers of a task with a client agent.
+func (d *decorator) agentContainers(config string) ([]container, error) {
+	agent, err := d.client(config)
+	added := []container{d.meshInit(config), agent, d.proxy()}
+	if d.loggingIn() || len(d.HealthSync) > 0 {
+		added = append(added, d.healthSync(config))
+	}
+	return added, err
+}
+
+// logs returns a logConfiguration for the log group.
+func (d *decorator) logs() *object {
+	var o object
+	o.set("logDriver", "awslogs")
+	o.set("options", struct {
+		Group  string `json:"awslogs-group"`
+		Region string `json:"awslogs-region"`
+		Prefix string `json:"awslogs-stream-prefix"`
+	}{d.LogGroup, d.Region, d.def.text("family")})
+	return &o
+}
+
+// addLogs sets the log group of the user's containers without a logConfiguration.
+func (d *decorator) addLogs() error {
+	for i := range d.containers {
+		if d.LogGroup != "" && !d.containers[i].has("logConfiguration") {
+			d.containers[i].set("logConfiguration", d.logs())
+		}
+	}
+	return nil
+}
+
+// logConfiguration returns the application's logConfiguration for the added containers, so that all logs of a task are
+// in one place.
+func (d *decorator) logConfiguration() (*object, error) {
+	for _, c := range d.containers {
+		if c.text("name") != d.Apps[0] || !c.has("logConfiguration") {
+			continue
+		}
+		var logs object
+		return &logs, c.get("logConfiguration", &logs)
+	}
+	return nil, nil
+}
+
+func (d *decorator) meshInit(config string) container {
+	c := container{
+		Name: meshInit, Image: d.ConsulECSImage, Command: []string{"mesh-init"}, MemoryReservation: helperMemory,
+		Environment:     []variable{{ecsconfig.EnvironmentVariable, config}},
+		MountPoints:     []mount{{dataVolume, dataDir, false}},
+		LinuxParameters: &linuxParameters{InitProcessEnabled: true},
+	}
+	if d.Script {
+		c.MountPoints = append(c.MountPoints, mount{binaryVolume, binaryDir, true})
+	}
+	return c
+}
+
+// client returns the container of the client agent.
+func (d *decorator) client(config string) (container, error) {
+	c := container{
+		Name: consulClient, Image: d.ConsulImage, MemoryReservation: clientMemory, StopTimeout: defaultStop,
+		MountPoints: []mount{{dataVolume, dataDir, false}},
+		HealthCheck: &containerHealth{Interval: 10, Timeout: 5, Retries: 5, StartPeriod: 60},
+	}
+	if d.Datacenter != "" {
+		c.Environment = append(c.Environment, variable{"CONSUL_DATACENTER", d.Datacenter})
+	}
+	for _, s := range d.secrets() {
+		switch {
+		case s.value == "":
+		case d.FollowSecrets:
+			c.Environment = append(c.Environment, variable{strings.TrimSuffix(s.variable, "_PEM") + "_ARN", s.value})
+		default:
+			c.Secrets = append(c.Secrets, secretVariable{s.variable, s.value})
+		}
+	}
+	if d.Script {
+		script, err := d.startScript()
+		if err != nil {
+			return c, err
+		}
+		c.EntryPoint, c.Command = []string{"/bin/sh", "-ec"}, []string{script}
+		c.MountPoints = append(c.MountPoints, mount{binaryVolume, binaryDir, false})
+		c.HealthCheck.Command = []string{"CMD-SHELL", "curl -sf http://127.0.0.1:8500/v1/status/leader | grep -q :"}
+		return c, nil
+	}
+	c.Environment = append([]variable{{ecsconfig.EnvironmentVariable, config}}, c.Environment...)
+	c.EntryPoint, c.Command = []string{"consul-ecs"}, []string{"client"}
+	if d.loggingIn() {
+		c.Command = append(c.Command, "-method", d.ClientMethod)
+	}
+	if d.Partition != "" {
+		c.Command = append(c.Command, "-partition", d.Partition)
+	}
+	for _, addr := range d.RetryJoin {
+		c.Command = append(c.Command, "-retry-join", addr)
+	}
+	c.HealthCheck.Command = []string{"CMD", "consul-ecs", "client", "-check"}
+	return c, nil
+}
+
+// stopAfterApps returns a stopTimeout that is longer than the application's by this number of seconds, up to the limit
+// of ECS.
+func (d *decorator) stopAfterApps(seconds int) int {
+	stop := defaultStop
+	for _, c := range d.containers {
+		stop = max(stop, stopTimeout(c))
+	}
+	return min(stop+seconds, d.maxStop())
+}
+
+// proxy returns the container of Envoy. ECS kills Envoy after the application.
+func (d *decorator) proxy() container {
+	return container{
+		Name: sidecarProxy, Image: d.EnvoyImage, MemoryReservation: proxyMemory,
+		EntryPoint:  []string{copiedBinary, "envoy-entrypoint"},
+		Command:     []string{"envoy", "--config-path", dataDir + "/envoy-bootstrap.json"},
+		MountPoints: []mount{{dataVolume, dataDir, true}},
+		DependsOn:   []dependency{{meshInit, "SUCCESS"}},
+		HealthCheck: &containerHealth{
+			Command:  []string{"CMD", copiedBinary, "net-dial", "127.0.0.1:" + strconv.Itoa(d.PublicPort)},
+			Interval: 5, Timeout: 5, Retries: 10, StartPeriod: 60,
+		},
+		Ulimits:     []ulimit{{"nofile", openFiles, openFiles}},
+		StopTimeout: d.stopAfterApps(10),
+	}
+}
+
+// healthSync returns the container that syncs health checks. It writes renewed tokens to the volume. In a task without
+// an agent it deregisters the service and logs out after the proxy has stopped.
+func (d *decorator) healthSync(config string) container {
+	return container{
+		Name: healthSync, Image: d.ConsulECSImage, Command: []string{"health-sync"}, MemoryReservation: helperMemory,
+		Environment: []variable{{ecsconfig.EnvironmentVariable, config}},
+		MountPoints: []mount{{dataVolume, dataDir, !d.loggingIn()}},
+		DependsOn:   []dependency{{meshInit, "SUCCESS"}},
+		StopTimeout: d.stopAfterApps(40),
+	}
+}
+
+// taskConfig is the part of CONSUL_ECS_CONFIG_JSON that a decorated task needs.
+type taskConfig struct {
+	BootstrapDir         string         `json:"bootstrapDir"`
+	LogLevel             string         `json:"logLevel,omitempty"`
+	ConsulHTTPAddr       string         `json:"consulHTTPAddr,omitempty"`
+	ConsulCACertFile     string         `json:"consulCACertFile,omitempty"`
+	ConsulServers        *configServers `json:"consulServers,omitempty"`
+	ConsulLogin          *configLogin   `json:"consulLogin,omitempty"`
+	HealthSyncContainers []string       `json:"healthSyncContainers,omitempty"`
+	Service              configService  `json:"service"`
+	Proxy                configProxy    `json:"proxy"`
+	TransparentProxy     *configSwitch  `json:"transparentProxy,omitempty"`
+}
+
+type configLogin struct {
+	Enabled         bool     `json:"enabled"`
+	Method          string   `json:"method"`
+	ExtraLoginFlags []string `json:"extraLoginFlags,omitempty"`
+}
+
+type configService struct {
+	Name      string            `json:"name"`
+	Port      int               `json:"port"`
+	Tags      []string          `json:"tags,omitempty"`
+	Meta      map[string]string `json:"meta,omitempty"`
+	Namespace string            `json:"namespace,omitempty"`
+	Partition string            `json:"partition,omitempty"`
+}
+
+type configProxy struct {
+	PublicListenerPort int        `json:"publicListenerPort,omitempty"`
+	Upstreams          []upstream `json:"upstreams,omitempty"`
+}
+
+type upstream struct {
+	DestinationName      string `json:"destinationName"`
+	DestinationNamespace string `json:"destinationNamespace,omitempty"`
+	DestinationPartition string `json:"destinationPartition,omitempty"`
+	Datacenter           string `json:"datacenter,omitempty"`
+	LocalBindPort        int    `json:"localBindPort"`
+}
+
+func (d *decorator) configJSON() (string, error) {
+	c := taskConfig{
+		BootstrapDir: dataDir, LogLevel: strings.ToUpper(d.LogLevel), ConsulHTTPAddr: d.ServerAddr, HealthSyncContainers: d.HealthSync,
+		Service: configService{Name: d.Service, Port: *d.Port, Tags: d.Tags, Namespace: d.Namespace, Partition: d.Partition},
+	}
+	for _, pair := range d.Meta {
+		key, value, ok := strings.Cut(pair, "=")
+		if !ok || key == "" {
+			return "", fmt.Errorf("meta: %q is not key=value", pair)
+		}
+		if c.Service.Meta == nil {
+			c.Service.Meta = map[string]string{}
+		}
+		c.Service.Meta[key] = value
+	}
+	if d.HTTPSCASecret != "" && d.Kind != dataplaneKind {
+		c.ConsulCACertFile = dataDir + "/consul-https-ca-cert.pem"
+	}
+	if d.loggingIn() {
+		c.ConsulLogin = &configLogin{Enabled: true, Method: d.ServiceMethod}
+		if d.Partition != "" && d.Kind != dataplaneKind {
+			c.ConsulLogin.ExtraLoginFlags = []string{"-partition", d.Partition}
+		}
+	}
+	if d.PublicPort != ecsconfig.DefaultPublicPort {
+		c.Proxy.PublicListenerPort = d.PublicPort
+	}
+	if d.Kind == dataplaneKind {
+		c.ConsulHTTPAddr, c.ConsulServers, c.TransparentProxy = "", d.servers(), &configSwitch{Enabled: d.Transparent}
+		if d.Transparent {
+			c.TransparentProxy.ConsulDNS = &configSwitch{Enabled: true}
+		}
+	}
+	for _, text := range d.Upstreams {
+		u, err := parseUpstream(text)
+		if err != nil {
+			return "", err
+		}
+		c.Proxy.Upstreams = append(c.Proxy.Upstreams, u)
+	}
+	text := string(rawJSON(c))
+	if _, err := ecsconfig.Parse([]byte(text)); err != nil {
+		return "", fmt.Errorf("%s: %w", ecsconfig.EnvironmentVariable, err)
+	}
+	return text, nil
+}

@@ -1,0 +1,62 @@
+package taskdefinition
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/lictor/lictor/internal/task/aclsetup"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+)
+
+// controllerKind is the task that runs consul-ecs controller, without an application.
+const controllerKind = "controller"
+
+type controllerConfig struct {
+	BootstrapDir  string         `json:"bootstrapDir"`
+	LogLevel      string         `json:"logLevel,omitempty"`
+	ConsulServers *configServers `json:"consulServers"`
+	Controller    struct {
+		RolePath          string `json:"iamRolePath"`
+		PartitionsEnabled bool   `json:"partitionsEnabled"`
+		Partition         string `json:"partition,omitempty"`
+	} `json:"controller"`
+}
+
+// controller returns the task definition of the controller.
+func controller(s taskSettings) ([]byte, error) {
+	s.Kind = dataplaneKind // the controller connects to the servers like a task without a client agent
+	s.CPU, s.Memory = cmp.Or(s.CPU, "256"), cmp.Or(s.Memory, "512")
+	d := decorator{taskSettings: s}
+	d.def.set("family", "consul-ecs-controller")
+	if s.TokenSecret == "" {
+		return nil, errors.New("token_secret: required: the controller makes auth methods and removes tokens with it")
+	}
+	for _, step := range []func() error{d.fill, d.checkTask, d.checkServers, d.checkSecrets, d.setPlacement} {
+		if err := step(); err != nil {
+			return nil, err
+		}
+	}
+	config := controllerConfig{BootstrapDir: dataDir, LogLevel: strings.ToUpper(d.LogLevel), ConsulServers: d.servers()}
+	config.Controller.RolePath = cmp.Or(s.RolePath, aclsetup.DefaultRolePath)
+	config.Controller.PartitionsEnabled, config.Controller.Partition = d.Partition != "", d.Partition
+	text := string(rawJSON(config))
+	if _, err := ecsconfig.Parse([]byte(text)); err != nil {
+		return nil, fmt.Errorf("%s: %w", ecsconfig.EnvironmentVariable, err)
+	}
+	c := container{
+		Name: "consul-ecs-controller", Image: d.ConsulECSImage, Essential: true, Command: []string{"controller"},
+		Environment: []variable{{ecsconfig.EnvironmentVariable, text}},
+	}
+	if d.LogGroup != "" {
+		c.LogConfiguration = d.logs()
+	}
+	for _, secret := range d.secrets() {
+		if secret.value != "" {
+			c.Secrets = append(c.Secrets, secretVariable{secret.variable, secret.value})
+		}
+	}
+	d.def.set("containerDefinitions", []container{c})
+	return indented(d.def)
+}

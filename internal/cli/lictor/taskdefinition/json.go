@@ -1,0 +1,116 @@
+package taskdefinition
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
+)
+
+// object is a JSON object that keeps the order of its members, and the exact text of unchanged members, so that a
+// user's file changes as little as possible.
+type object []member
+
+type member struct {
+	key   string
+	value json.RawMessage
+}
+
+// UnmarshalJSON decodes an object. A duplicate key is an error.
+func (o *object) UnmarshalJSON(text []byte) error {
+	dec := json.NewDecoder(bytes.NewReader(text))
+	if open, err := dec.Token(); err != nil || open != json.Delim('{') {
+		return fmt.Errorf("%.20q is not an object", text)
+	}
+	*o = object{}
+	for dec.More() {
+		token, err := dec.Token()
+		if err != nil {
+			return err
+		}
+		m := member{}
+		m.key, _ = token.(string) // keys are always strings
+		if err := dec.Decode(&m.value); err != nil {
+			return err
+		}
+		if o.index(m.key) >= 0 {
+			return fmt.Errorf("%s: given twice", m.key)
+		}
+		*o = append(*o, m)
+	}
+	return nil
+}
+
+// MarshalJSON encodes the members in their order.
+func (o object) MarshalJSON() ([]byte, error) {
+	var b bytes.Buffer
+	b.WriteByte('{')
+	for i, m := range o {
+		if i > 0 {
+			b.WriteByte(',')
+		}
+		b.Write(rawJSON(m.key))
+		b.WriteByte(':')
+		b.Write(m.value)
+	}
+	b.WriteByte('}')
+	return b.Bytes(), nil
+}
+
+func (o object) index(key string) int {
+	return slices.IndexFunc(o, func(m member) bool { return m.key == key })
+}
+
+// has reports whether the key exists and is not null.
+func (o object) has(key string) bool {
+	i := o.index(key)
+	return i >= 0 && string(o[i].value) != "null"
+}
+
+// get decodes the value of key into v. Without the key v is unchanged.
+func (o object) get(key string, v any) error {
+	if !o.has(key) {
+		return nil
+	}
+	if err := json.Unmarshal(o[o.index(key)].value, v); err != nil {
+		err = fmt.Errorf("%s: %w", key, taskdef.TypeError(err))
+		if key != "name" && o.text("name") != "" {
+			err = fmt.Errorf("%q: %w", o.text("name"), err)
+		}
+		return err
+	}
+	return nil
+}
+
+// set replaces the value of key, or appends the member.
+func (o *object) set(key string, v any) {
+	if i := o.index(key); i >= 0 {
+		(*o)[i].value = rawJSON(v)
+		return
+	}
+	*o = append(*o, member{key, rawJSON(v)})
+}
+
+func (o *object) remove(keys ...string) {
+	*o = slices.DeleteFunc(*o, func(m member) bool { return slices.Contains(keys, m.key) })
+}
+
+// text returns the string at key, "" if there is none.
+func (o object) text(key string) string {
+	var s string
+	_ = o.get(key, &s) // other types count as ""
+	return s
+}
+
+// rawJSON encodes v without escaping < > &. All types of this package can be encoded.
+func rawJSON(v any) json.RawMessage {
+	var b bytes.Buffer
+	enc := json.NewEncoder(&b)
+	enc.SetEscapeHTML(false)
+	if err := enc.Encode(v); err != nil {
+		panic(fmt.Sprintf("encoding %T: %v", v, err))
+	}
+	return bytes.TrimSuffix(b.Bytes(), []byte("\n"))
+}

@@ -1,0 +1,138 @@
+// Package taskdefinition implements lictor task-definition, which writes ECS task definitions and adds the mesh's
+// containers to existing ones.
+package taskdefinition
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"unicode/utf8"
+
+	"github.com/lictor/lictor/internal/cli/lictor"
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/strict"
+	"github.com/lictor/lictor/internal/lib/textfile"
+)
+
+// maxTaskDefinition is the size limit of the input in bytes. ECS accepts 64 KiB without white space.
+const maxTaskDefinition = 1 << 20
+
+// Command returns lictor task-definition.
+func Command() *command.Command {
+	flags := flagValues{}
+	var config, out string
+	return &command.Command{
+		Name: "task-definition", Args: "FILE|-", Short: "Put a task of ECS into the mesh",
+		Long: "FILE is a task definition as aws ecs register-task-definition takes it, or describe-task-definition prints\n" +
+			"it; - is the standard input. It comes back with what the mesh needs: the containers consul-ecs-mesh-init,\n" +
+			"consul-client, sidecar-proxy and consul-ecs-health-sync, their volumes, secrets and health checks,\n" +
+			"the tags of the task, and an application that waits for its proxy. Everything else stays as it is. What\n" +
+			"was decorated before is decorated anew.\n\n" +
+			"Settings are flags, or stand in a file of -config, in HCL or JSON; flags count before the file:\n\n" +
+			"  service           = \"shop\"\n" +
+			"  upstreams         = [\"stock:1234\"]\n" +
+			"  server_addr       = \"https://consul.internal:8501\"\n" +
+			"  retry_join        = [\"consul.internal\"]\n" +
+			"  ca_secret         = \"arn:aws:secretsmanager:…:secret:consul-ca-cert\"\n" +
+			"  https_ca_secret   = \"arn:aws:secretsmanager:…:secret:consul-ca-cert\"\n" +
+			"  gossip_key_secret = \"arn:aws:secretsmanager:…:secret:consul-gossip-key\"\n" +
+			"  consul_image      = \"123456789012.dkr.ecr.us-east-1.amazonaws.com/consul:0.1.0\"\n" +
+			"  consul_ecs_image  = \"123456789012.dkr.ecr.us-east-1.amazonaws.com/consul-ecs:0.1.0\"",
+		Flags: func(fs *flag.FlagSet) {
+			fs.StringVar(&config, "config", "", "`file` with settings")
+			fs.StringVar(&out, "o", "-", "`file` to write to; - is the standard output")
+			flags.register(fs)
+		},
+		Run: func(_ context.Context, env *command.Env, args []string) error {
+			settings, err := flags.settings(config)
+			if err != nil {
+				return err
+			}
+			made, err := define(env, args, *settings)
+			if err != nil {
+				return err
+			}
+			if out != "-" {
+				return os.WriteFile(out, made, 0o644)
+			}
+			_, err = env.Out.Write(made)
+			return err
+		},
+	}
+}
+
+// define returns the controller's task definition, or the decorated definition from args.
+func define(env *command.Env, args []string, s taskSettings) ([]byte, error) {
+	s.Region = cmp.Or(s.Region, env.Getenv("AWS_REGION"), env.Getenv("AWS_DEFAULT_REGION"))
+	switch {
+	case s.Kind == controllerKind && len(args) > 0:
+		return nil, errors.New("-kind controller takes no FILE")
+	case s.Kind == controllerKind:
+		return controller(s)
+	case len(args) != 1:
+		return nil, command.UsageErrorf("exactly one FILE is required, or - for the standard input")
+	case s.TokenSecret != "" || s.RolePath != "":
+		return nil, errors.New("token_secret, role_path: only -kind controller has them")
+	}
+	text, err := readInput(env, args[0])
+	if err != nil {
+		return nil, err
+	}
+	decorated, notes, err := decorate(text, s)
+	for _, note := range notes {
+		command.Fprintf(env.Err, "Note: %s\n", note)
+	}
+	return decorated, err
+}
+
+func readInput(env *command.Env, name string) ([]byte, error) {
+	var raw []byte
+	var err error
+	if name == "-" {
+		raw, err = lictor.ReadAtMost(env.In, "the standard input", maxTaskDefinition)
+	} else {
+		raw, err = lictor.ReadBounded(name, maxTaskDefinition)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return textfile.Decode(raw)
+}
+
+// decorate adds the mesh's containers and settings to a task definition. Notes are for the operator.
+func decorate(text []byte, s taskSettings) (out []byte, notes []string, err error) {
+	if !utf8.Valid(text) {
+		return nil, nil, errors.New("the task definition: not UTF-8")
+	}
+	d := decorator{taskSettings: s}
+	text = strict.RemoveComments(text)
+	if _, err = strict.JSONFile(text); err == nil { // its errors have a line number
+		err = json.Unmarshal(text, &d.def)
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("the task definition: %w", err)
+	}
+	for _, step := range []func() error{
+		d.unwrap, d.undecorate, d.fill, d.check, d.addLogs, d.decorateTask, d.decorateApps, d.addContainers, d.checkLimits,
+	} {
+		if err := step(); err != nil {
+			return nil, nil, err
+		}
+	}
+	out, err = indented(d.def)
+	return out, d.notes, err
+}
+
+func indented(def object) ([]byte, error) {
+	var b bytes.Buffer
+	enc := json.NewEncoder(&b)
+	enc.SetEscapeHTML(false)
+	enc.SetIndent("", "  ")
+	err := enc.Encode(def)
+	return b.Bytes(), err
+}

@@ -1,0 +1,62 @@
+package autopilot
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+
+	"github.com/lictor/lictor/internal/lib/logging"
+)
+
+// StatsCollector requests the raft log statistics of all servers.
+type StatsCollector struct {
+	Self   string       // ID of this server
+	Local  func() Stats // of this server
+	Remote func(ctx context.Context, address string) (Stats, error)
+	Log    *slog.Logger // logs once per server why its statistics are missing; nil disables logging
+
+	mu     sync.Mutex
+	logged map[string]bool // IDs of servers already logged
+}
+
+// Collect requests the statistics of all living members in parallel, and returns the responses received before the end of
+// ctx, by ID. A response with another ID than the member's is ignored.
+func (a *StatsCollector) Collect(ctx context.Context, members []Member) map[string]Stats {
+	var mu sync.Mutex
+	responses := map[string]Stats{a.Self: a.Local()}
+	var requests sync.WaitGroup
+	for _, m := range members {
+		if m.Status != Alive || m.ID == "" || m.ID == a.Self || m.Address == "" {
+			continue
+		}
+		requests.Go(func() {
+			stats, err := a.Remote(ctx, m.Address)
+			if err == nil && stats.ID != m.ID {
+				err = fmt.Errorf("its node id is %q", stats.ID)
+			}
+			if a.record(m, err); err != nil {
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			responses[m.ID] = stats
+		})
+	}
+	requests.Wait()
+	return responses
+}
+
+// record logs the first failure of a server.
+func (a *StatsCollector) record(m Member, err error) {
+	a.mu.Lock()
+	previous := a.logged[m.ID]
+	if a.logged == nil {
+		a.logged = map[string]bool{}
+	}
+	a.logged[m.ID] = err != nil
+	a.mu.Unlock()
+	if err != nil && !previous && a.Log != nil {
+		a.Log.Warn("a server in gossip does not respond as a member of this cluster", "server", m.Name, "address", m.Address, logging.Err, err)
+	}
+}

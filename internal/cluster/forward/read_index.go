@@ -1,0 +1,105 @@
+package forward
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+
+	"github.com/lictor/lictor/internal/cluster/autopilot"
+	"github.com/lictor/lictor/internal/cluster/raftnode"
+	"github.com/lictor/lictor/internal/cluster/serverport"
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// ReadIndex requests the index to apply before a read from the leader: by its lease, or with verify confirmed by a
+// majority. It returns raftnode.ErrNoLeader if the server is not the leader.
+func (f *Forwarder) ReadIndex(ctx context.Context, leader string, verify bool) (raftnode.Commitment, error) {
+	u := &url.URL{Path: "/internal/read-index"}
+	if verify {
+		u.RawQuery = "verify"
+	}
+	var answer raftnode.Commitment
+	if err := f.get(ctx, leader, u, &answer); err != nil {
+		return answer, fmt.Errorf("request the read index: %w", err)
+	}
+	if answer.Index == 0 {
+		return answer, errs.New(errs.Unavailable, "request the read index: unusable answer")
+	}
+	return answer, nil
+}
+
+// LogStats requests the state of the raft log from the server at addr.
+func (f *Forwarder) LogStats(ctx context.Context, addr string) (autopilot.Stats, error) {
+	var stats autopilot.Stats
+	if err := f.get(ctx, addr, &url.URL{Path: "/internal/raft-log"}, &stats); err != nil {
+		return autopilot.Stats{}, fmt.Errorf("request the log: %w", err)
+	}
+	return stats, nil
+}
+
+// HasCapacity requests whether the server at addr accepts further gRPC connections.
+func (f *Forwarder) HasCapacity(ctx context.Context, addr string) (has bool, err error) {
+	err = f.get(ctx, addr, &url.URL{Path: "/internal/room"}, &has)
+	return has, err
+}
+
+// ProxyStreams requests the number of proxies that the server at addr configures. It is nil if the server does not serve
+// proxies.
+func (f *Forwarder) ProxyStreams(ctx context.Context, addr string) (n *int, err error) {
+	err = f.get(ctx, addr, &url.URL{Path: "/internal/proxy-streams"}, &n)
+	return n, err
+}
+
+const (
+	maxSmallResponse = 4 << 10 // bytes
+	maxListResponse  = 8 << 20
+	maxCallsResponse = 64 << 20
+)
+
+// TokenUses requests the recorded uses of tokens in s from the server at addr, by accessor. secret is the caller's
+// token.
+func (f *Forwarder) TokenUses(ctx context.Context, addr string, secret logging.Secret, s tenancy.Scope, accessors []string) (map[string][]acl.Use, error) {
+	var uses map[string][]acl.Use
+	query := url.Values{"accessor": accessors, "partition": {s.Partition}, "ns": {s.Namespace}}
+	err := f.getWith(ctx, addr, &url.URL{Path: "/v1/acl/uses", RawQuery: query.Encode()}, http.Header{"X-Consul-Token": {secret.Reveal()}}, &uses, maxListResponse)
+	return uses, err
+}
+
+// Calls requests the call counters known to the server at addr and its connected client agents.
+func (f *Forwarder) Calls(ctx context.Context, addr string) (answers []callstats.AgentCounts, err error) {
+	err = f.getWith(ctx, addr, &url.URL{Path: "/internal/connect/calls"}, http.Header{}, &answers, maxCallsResponse)
+	return answers, err
+}
+
+// get decodes the response of a server into v. It returns raftnode.ErrNoLeader if the server had to be the leader.
+func (f *Forwarder) get(ctx context.Context, addr string, u *url.URL, v any) error {
+	return f.getWith(ctx, addr, u, http.Header{}, v, maxSmallResponse)
+}
+
+func (f *Forwarder) getWith(ctx context.Context, addr string, u *url.URL, header http.Header, v any, limit int64) error {
+	res, err := f.Client.Do(ctx, addr, &http.Request{Method: http.MethodGet, URL: u, Header: header})
+	if err != nil {
+		return err
+	}
+	defer res.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(res.Body, limit))
+	switch {
+	case err != nil:
+		return errs.Errorf(errs.Unavailable, "%w", err)
+	case res.Header.Get(serverport.NotAppliedHeader) != "":
+		return raftnode.ErrNoLeader
+	case res.StatusCode != http.StatusOK:
+		return errs.Errorf(errs.Unavailable, "%s: %s", res.Status, body)
+	}
+	if err := json.Unmarshal(body, v); err != nil {
+		return errs.Errorf(errs.Unavailable, "unusable answer %q", body)
+	}
+	return nil
+}

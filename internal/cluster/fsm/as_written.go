@@ -1,0 +1,50 @@
+package fsm
+
+import "github.com/lictor/lictor/internal/model/acl"
+
+// VersionAsWritten is the format version of values returned as written by clients, in addition to the normalized
+// values: ca.Config.Written, acl.Token.ExpirationOffset and tenancy.Partition.DisableGossip. Older servers drop these
+// fields, so commands contain them only when every server has this version.
+const VersionAsWritten = 132
+
+// VersionTokenNames is the format version of acl.Token.Name and authmethod.Method.TokenNameFormat, which older servers drop.
+const VersionTokenNames = 139
+
+func init() {
+	reserve(VersionAsWritten, "values as clients wrote them")
+	reserve(VersionTokenNames, "names of tokens")
+}
+
+// tokensVersion returns the format version that a server needs to keep all of tokens.
+func tokensVersion(tokens ...acl.Token) uint64 {
+	number := uint64(0)
+	for _, t := range tokens {
+		if t.Name != "" {
+			return VersionTokenNames
+		}
+		if t.ExpirationOffset != 0 {
+			number = VersionAsWritten
+		}
+	}
+	return number
+}
+
+func (c TokenSet) minVersion() uint64     { return tokensVersion(c.Token) }
+func (c TokenLogin) minVersion() uint64   { return tokensVersion(c.Token) }
+func (c Login) minVersion() uint64        { return tokensVersion(c.Token) }
+func (c ACLBootstrap) minVersion() uint64 { return tokensVersion(c.Token) }
+func (c ACLInit) minVersion() uint64      { return tokensVersion(c.Tokens...) }
+
+func (c CASet) minVersion() uint64 {
+	if c.Config.Written != nil {
+		return VersionAsWritten
+	}
+	return 0
+}
+
+func (c PartitionSet) minVersion() uint64 {
+	if c.Partition.DisableGossip {
+		return VersionAsWritten
+	}
+	return 0
+}

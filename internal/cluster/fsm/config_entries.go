@@ -1,0 +1,295 @@
+package fsm
+
+import (
+	"time"
+
+	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/mesh/envoyvalidate"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+func init() {
+	register(commands{
+		100: ConfigEntrySet{},
+		101: ConfigEntryDelete{},
+		102: IntentionSet{},
+		103: IntentionDelete{},
+	})
+	for kind, number := range entryKinds {
+		if number > 0 {
+			reserve(number, string(kind))
+		}
+	}
+	reserve(versionSecretKeys, "jwt-providers with secret keys")
+	reserve(versionServiceLocality, "service-defaults with PrioritizeByLocality")
+}
+
+// versionSecretKeys is the minimum format version of servers to store a jwt-provider with secret (symmetric) keys.
+// Older servers return these keys to every reader.
+const versionSecretKeys = 128
+
+// versionServiceLocality is the minimum format version of servers to store service-defaults with PrioritizeByLocality.
+const versionServiceLocality = 137
+
+// entryKinds maps each kind of config entry to the format version that a server needs to store the kind; 0 for the
+// kinds of the first release.
+var entryKinds = map[configentry.Kind]uint64{
+	configentry.KindServiceDefaults:   0,
+	configentry.KindProxyDefaults:     0,
+	configentry.KindServiceIntentions: 0,
+	configentry.KindMesh:              0,
+	configentry.KindExportedServices:  0,
+	configentry.KindServiceRouter:     116,
+	configentry.KindServiceSplitter:   117,
+	configentry.KindServiceResolver:   118,
+	configentry.KindJWTProvider:       121,
+	configentry.KindSamenessGroup:     138,
+
+	configentry.KindTerminatingGateway:    120,
+	configentry.KindIngressGateway:        122,
+	configentry.KindAPIGateway:            123,
+	configentry.KindHTTPRoute:             124,
+	configentry.KindTCPRoute:              125,
+	configentry.KindInlineCertificate:     126,
+	configentry.KindFileSystemCertificate: 127,
+}
+
+// ConfigEntrySet creates or replaces an entry, which must be normalised (configentry.Entry.Normalize). With Compare the
+// stored entry must have the ModifyIndex IfIndex, 0 if there is none.
+type ConfigEntrySet struct {
+	Entry   configentry.Entry
+	Compare bool
+	IfIndex uint64
+}
+
+// Apply implements Command. If the comparison fails and the content differs from the stored entry, Apply returns
+// ErrChanged. It returns errs.Invalid if the scope does not exist or the mesh entry forbids the content.
+func (c ConfigEntrySet) Apply(tx *state.Tx) error {
+	e := c.Entry
+	old, _, err := tx.ConfigEntry(nil, e.Kind, e.Scope, e.Name)
+	if err != nil {
+		return err
+	}
+	if err := checkEntryScope(tx, e.Scope); err != nil {
+		return err
+	}
+	if e.Kind == configentry.KindServiceIntentions {
+		keepLegacy(&e, old)
+	}
+	if c.Compare && indexOf(old) != c.IfIndex && (old == nil || old.Hash() != e.Hash()) {
+		return ErrChanged
+	}
+	if err := checkPermissive(tx, &e); err != nil {
+		return err
+	}
+	if err := checkGroups(tx, &e); err != nil {
+		return err
+	}
+	return tx.PutConfigEntry(e)
+}
+
+func (c ConfigEntrySet) precheck(tx *state.Tx) error {
+	if err := envoyvalidate.AccessEntry(&c.Entry); err != nil {
+		return err
+	}
+	if err := checkProvidersExist(tx, c.Entry.Scope, c.Entry.JWTProviders()); err != nil {
+		return err
+	}
+	if err := checkEntryName(tx, &c.Entry); err != nil {
+		return err
+	}
+	return checkChains(tx, &c.Entry, &c.Entry)
+}
+
+func (c ConfigEntrySet) minVersion() uint64 {
+	if c.Entry.SecretKeys() {
+		return versionSecretKeys
+	}
+	if d := c.Entry.ServiceDefaults; d != nil && d.PrioritizeByLocality != nil {
+		return versionServiceLocality
+	}
+	groups := requiredGroups(&c.Entry)
+	if c.Entry.Written != nil {
+		groups = append(groups, c.Entry.Written.Groups...)
+	}
+	return max(entryKinds[c.Entry.Kind], providersVersion(c.Entry.JWTProviders()), groupsVersion(groups...))
+}
+
+func indexOf(e *configentry.Entry) uint64 {
+	if e == nil {
+		return 0
+	}
+	return e.ModifyIndex
+}
+
+// checkEntryScope is CheckScope with support for the namespace wildcard, which stands for all namespaces of a
+// partition.
+func checkEntryScope(tx *state.Tx, s tenancy.Scope) error {
+	if s.Namespace == tenancy.Wildcard {
+		s = s.PartitionRoot()
+	}
+	return tx.CheckScope(s)
+}
+
+// checkPermissive rejects permissive mutual TLS, which accepts connections without TLS, unless allowed in the mesh
+// entry.
+func checkPermissive(tx *state.Tx, e *configentry.Entry) error {
+	permissive := e.ServiceDefaults != nil && e.ServiceDefaults.MutualTLSMode == "permissive" ||
+		e.ProxyDefaults != nil && e.ProxyDefaults.MutualTLSMode == "permissive"
+	if !permissive {
+		return nil
+	}
+	mesh, _, err := tx.ConfigEntry(nil, configentry.KindMesh, e.Scope, configentry.MeshName)
+	if err == nil && (mesh == nil || !mesh.Mesh.AllowEnablingPermissiveMutualTLS) {
+		err = errs.New(errs.Invalid, `MutualTLSMode cannot be "permissive": the mesh config entry does not have AllowEnablingPermissiveMutualTLS`)
+	}
+	return err
+}
+
+// keepLegacy copies the legacy fields (ID, Meta, times) of sources from old to the same sources in e, and clears these
+// fields in all new sources: only IntentionSet assigns an ID. Sources of old without legacy fields are removed first to
+// keep the search short, since later log entries wait meanwhile.
+func keepLegacy(e, old *configentry.Entry) {
+	old = withLegacy(old)
+	for i := range e.ServiceIntentions.Sources {
+		s := &e.ServiceIntentions.Sources[i]
+		s.LegacyID, s.LegacyMeta, s.LegacyCreated, s.LegacyUpdated = "", nil, nil, nil
+		if was := old.Source(s.Service()); was != nil {
+			s.LegacyID, s.LegacyMeta, s.LegacyCreated, s.LegacyUpdated = was.LegacyID, was.LegacyMeta, was.LegacyCreated, was.LegacyUpdated
+		}
+	}
+}
+
+// withLegacy returns an entry that contains only the sources of e with legacy fields, nil if e is nil.
+func withLegacy(e *configentry.Entry) *configentry.Entry {
+	if e == nil {
+		return nil
+	}
+	made := &configentry.ServiceIntentions{}
+	for _, s := range e.ServiceIntentions.Sources {
+		if s.LegacyID != "" || s.LegacyMeta != nil || s.LegacyCreated != nil || s.LegacyUpdated != nil {
+			made.Sources = append(made.Sources, s)
+		}
+	}
+	return &configentry.Entry{ServiceIntentions: made}
+}
+
+// ConfigEntryDelete removes an entry if present; with Compare, only if it has the ModifyIndex IfIndex.
+type ConfigEntryDelete struct {
+	Kind    configentry.Kind
+	Scope   tenancy.Scope
+	Name    string
+	Compare bool
+	IfIndex uint64
+}
+
+func (c ConfigEntryDelete) precheck(tx *state.Tx) error {
+	if c.Kind == configentry.KindJWTProvider {
+		return checkProviderUnused(tx, c.Scope, c.Name)
+	}
+	return checkChains(tx, &configentry.Entry{Kind: c.Kind, Name: c.Name, Scope: c.Scope}, nil)
+}
+
+// Apply implements Command and returns ErrChanged if the comparison fails.
+func (c ConfigEntryDelete) Apply(tx *state.Tx) error {
+	old, _, err := tx.ConfigEntry(nil, c.Kind, c.Scope, c.Name)
+	if err != nil {
+		return err
+	}
+	if c.Compare && (old == nil || old.ModifyIndex != c.IfIndex) {
+		return ErrChanged
+	}
+	if c.Kind == configentry.KindSamenessGroup && old != nil {
+		if err := checkGroupUnused(tx, c.Scope, c.Name); err != nil {
+			return err
+		}
+	}
+	return tx.DeleteConfigEntry(c.Kind, c.Scope, c.Name)
+}
+
+// IntentionSet creates or replaces a source in the service-intentions of a destination, and creates the entry if
+// necessary. The source for the same callers is replaced, or with IfID the source with this ID. Source must be
+// normalised, which makes it equal to its stored form. A new source has an unused ID, or "".
+type IntentionSet struct {
+	Destination configentry.Service
+	Source      configentry.Source
+	Create      bool   // fail if the source exists
+	IfID        string // ID of the replaced source, or ""
+	Now         time.Time
+}
+
+func (c IntentionSet) minVersion() uint64 {
+	return max(providersVersion(c.Source.JWTProviders()), groupsVersion(c.Source.SamenessGroup))
+}
+
+// Apply implements Command and returns errs.Invalid if the source exists already, is not valid, or has an unknown
+// scope, and ErrChanged if the destination has no source with the ID IfID.
+func (c IntentionSet) Apply(tx *state.Tx) error {
+	d := c.Destination
+	old, _, err := tx.ConfigEntry(nil, configentry.KindServiceIntentions, d.Scope, d.Name)
+	if err != nil {
+		return err
+	}
+	if err := checkEntryScope(tx, d.Scope); err != nil {
+		return err
+	}
+	s := c.Source
+	was := old.Source(s.Service())
+	if c.IfID != "" {
+		if was = old.SourceByID(c.IfID); was == nil {
+			return ErrChanged
+		}
+	}
+	if c.Create {
+		was = nil
+	}
+	switch {
+	case was != nil:
+		s.LegacyID, s.LegacyCreated, s.LegacyUpdated = was.LegacyID, was.LegacyCreated, was.LegacyUpdated
+		if c.IfID == "" {
+			s.LegacyMeta = was.LegacyMeta
+		}
+	case s.LegacyID != "":
+		s.LegacyCreated = &c.Now
+	}
+	e := old.WithSource(d, s, was)
+	if err := e.Normalize(); err != nil {
+		return err
+	}
+	if err := checkGroups(tx, e); err != nil {
+		return err
+	}
+	if s.LegacyID != "" && (old == nil || old.Hash() != e.Hash()) {
+		at := e.Source(s.Service())
+		if at == nil { // the proposed source was not in its stored form
+			at = e.SourceByID(s.LegacyID)
+		}
+		at.LegacyUpdated = &c.Now
+	}
+	return tx.PutConfigEntry(*e)
+}
+
+// IntentionDelete removes a source from the service-intentions of a destination; the entry is deleted with its last
+// source. With IfID the source must have this ID.
+type IntentionDelete struct {
+	Destination configentry.Service
+	Source      configentry.Service
+	IfID        string
+}
+
+// Apply implements Command. Deleting a missing source is no error.
+func (c IntentionDelete) Apply(tx *state.Tx) error {
+	d := c.Destination
+	old, _, err := tx.ConfigEntry(nil, configentry.KindServiceIntentions, d.Scope, d.Name)
+	was := old.Source(c.Source)
+	if err != nil || was == nil || c.IfID != "" && was.LegacyID != c.IfID {
+		return err
+	}
+	e := old.WithoutSource(c.Source)
+	if e == nil {
+		return tx.DeleteConfigEntry(configentry.KindServiceIntentions, d.Scope, d.Name)
+	}
+	return tx.PutConfigEntry(*e)
+}

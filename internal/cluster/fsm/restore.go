@@ -1,0 +1,63 @@
+package fsm
+
+import (
+	"fmt"
+	"io"
+
+	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/authmethod"
+	"github.com/lictor/lictor/internal/model/ca"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// Restore implements raft.FSM. The content of the store is replaced in one step after the whole snapshot was read and
+// its checksum verified. After an error the store is unchanged.
+func (f *FSM) Restore(r io.ReadCloser) error {
+	_, err := f.restore(r)
+	return err
+}
+
+// restore implements Restore and returns the format version (see FormatVersion) that a server needs to restore the
+// snapshot.
+func (f *FSM) restore(r io.Reader) (number uint64, err error) {
+	next := f.store.Restore()
+	err = eachRow(r, func(in *rowRecord) error {
+		number = max(number, in.kind, rowVersion(in.row))
+		return next.Put(in.row)
+	})
+	if err == nil {
+		err = next.Commit()
+	}
+	if err != nil {
+		next.Abort()
+		return 0, fmt.Errorf("restore snapshot: %w", err)
+	}
+	return number, nil
+}
+
+// rowVersion returns the minimum format version of servers to store a row without loss, which is the version of the
+// command for this row.
+func rowVersion(row any) uint64 {
+	switch r := row.(type) {
+	case *acl.Token:
+		return tokensVersion(*r)
+	case *tenancy.Partition:
+		return PartitionSet{Partition: *r}.minVersion()
+	case *ca.Config:
+		return CASet{Config: *r}.minVersion()
+	case *state.Meta:
+		if r.DerivedIPs {
+			return versionDerivedIPs
+		}
+	case *authmethod.Method:
+		return AuthMethodSet{Method: *r}.minVersion()
+	case *catalog.Instance:
+		return Register{Instance: r}.minVersion()
+	case *configentry.Entry:
+		return ConfigEntrySet{Entry: *r}.minVersion()
+	}
+	return 0
+}

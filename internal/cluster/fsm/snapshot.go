@@ -1,0 +1,103 @@
+package fsm
+
+import (
+	"bufio"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/lib/telemetry"
+)
+
+// A snapshot consists of a magic string and a format byte; records of kind, length and msgpack row; kind 0 and the
+// number of records; and the SHA-256 of all preceding bytes. Kinds and lengths are uvarints.
+const (
+	snapshotMagic  = "lictor snapshot\n"
+	snapshotFormat = 1
+	maxRecordBytes = 1 << 30 // far above the possible size of a row, see maxSharedRowBytes
+)
+
+// IsSnapshot reports whether r begins with the magic string of a snapshot, in any format version.
+func IsSnapshot(r io.Reader) bool {
+	head := make([]byte, len(snapshotMagic))
+	_, err := io.ReadFull(r, head)
+	return err == nil && string(head) == snapshotMagic
+}
+
+// Record kinds without a table. The kind of a row is state.Table.Number.
+const (
+	endKind  = 0
+	metaKind = 9 // a state.Meta
+)
+
+func newRow(kind uint64) (any, error) {
+	if kind == metaKind {
+		return new(state.Meta), nil
+	}
+	if t := state.TableNumber(kind); t != nil {
+		return t.NewRow(), nil
+	}
+	return nil, checkKind(kind)
+}
+
+// checkKind returns an error for a kind that this version does not know.
+func checkKind(kind uint64) error {
+	if kind == metaKind || state.TableNumber(kind) != nil {
+		return nil
+	}
+	return fmt.Errorf("unknown record kind %d: the snapshot was written by a newer version", kind)
+}
+
+// Snapshot implements raft.FSM and is cheap, since the captured view is immutable.
+func (f *FSM) Snapshot() (raft.FSMSnapshot, error) { return snapshot{f.store.Read(), f.Metrics}, nil }
+
+type snapshot struct {
+	tx      *state.Tx
+	metrics *telemetry.Metrics
+}
+
+// Release implements raft.FSMSnapshot.
+func (snapshot) Release() {}
+
+// Persist implements raft.FSMSnapshot.
+func (s snapshot) Persist(sink raft.SnapshotSink) error {
+	defer s.metrics.Since("fsm.persist", time.Now())
+	if err := WriteSnapshot(sink, s.tx); err != nil {
+		return errors.Join(err, sink.Cancel())
+	}
+	return sink.Close()
+}
+
+// WriteSnapshot writes everything in tx to w.
+func WriteSnapshot(w io.Writer, tx *state.Tx) error {
+	buf := bufio.NewWriterSize(w, 64<<10)
+	sum := sha256.New()
+	out := &recordWriter{w: io.MultiWriter(buf, sum)}
+	out.bytes(append([]byte(snapshotMagic), snapshotFormat))
+	out.record(metaKind, tx.Meta())
+	for _, t := range state.Tables() {
+		rows, err := tx.Rows(t)
+		if err != nil {
+			out.err = err
+			break
+		}
+		for row := range rows {
+			if out.record(t.Number, row); out.err != nil {
+				break
+			}
+		}
+	}
+	out.flush()
+	out.bytes(binary.AppendUvarint([]byte{endKind}, out.count))
+	out.bytes(sum.Sum(nil))
+	if out.err != nil {
+		return out.err
+	}
+	return buf.Flush()
+}

@@ -1,0 +1,39 @@
+package peerstream
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/model/peering"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// ownsIdentity reports whether the trust domain in r belongs to the cluster of p alone. Otherwise certificates of that peer
+// could name services of this cluster or of another peer: clusters have the same one if they were configured with the same
+// connect.ca_config.cluster_id. Two peerings with one cluster have to be with different partitions, which are part of the
+// names: anybody can present the roots of another cluster beside its own.
+func ownsIdentity(tx *state.Tx, p *peering.Peering, r *peering.Remote) (bool, error) {
+	root, err := tx.ActiveCARoot(nil)
+	if err != nil || root != nil && strings.EqualFold(root.TrustDomain, r.TrustDomain) {
+		return false, err
+	}
+	all, err := tx.AllPeerings(nil)
+	for _, other := range all {
+		if other.ID == p.ID || !strings.EqualFold(other.Remote.TrustDomain, r.TrustDomain) || len(other.Remote.Roots) == 0 {
+			continue
+		}
+		ended := other.State == peering.Deleting || other.State == peering.Terminated
+		same := other.Partition == p.Partition && partitionOf(&other.Remote) == partitionOf(r)
+		known := func(root string) bool { return slices.Contains(r.Roots, root) }
+		if same && !ended || !slices.ContainsFunc(other.Remote.Roots, known) {
+			return false, err
+		}
+	}
+	return true, err
+}
+
+func partitionOf(r *peering.Remote) string {
+	return cmp.Or(tenancy.Fold(r.Partition), tenancy.DefaultName)
+}

@@ -1,0 +1,188 @@
+package raftnode
+
+import (
+	"bufio"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"io"
+	"os"
+
+	"github.com/hashicorp/raft"
+	wal "github.com/hashicorp/raft-wal"
+
+	"github.com/lictor/lictor/internal/cluster/fsm"
+)
+
+// Format of a segment: a header, then frames with a kind, a number and a payload padded to eight bytes. A commit frame
+// ends each write, and its number is the checksum of the write. raft-wal itself checks only the last checksum.
+const (
+	segmentHeader = 32
+	frameHeader   = 8
+
+	frameEntry  = 1
+	frameIndex  = 2
+	frameCommit = 3
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// segmentContent describes the complete writes in a segment.
+type segmentContent struct {
+	entries         uint64
+	end             int64               // end of the last complete write
+	term            uint64              // of the last entry
+	indexStart      uint64              // position of the index in a full segment, else 0
+	servers         *raft.Configuration // latest configuration; nil if there is none
+	commands        bool                // there are commands
+	fromThisProgram bool                // the first command was written by this program
+	gap             bool                // a complete write follows a damaged one, which a crash cannot cause
+}
+
+// readSegment reads the segment at path up to its end or an unreadable position. The first entries, as many as unused,
+// were deleted and may be damaged.
+func readSegment(path string, unused uint64) (segmentContent, error) {
+	return (&segmentReader{unused: unused}).open(path)
+}
+
+// readCommand reads a segment up to its first command.
+func readCommand(path string) (segmentContent, error) {
+	return (&segmentReader{firstCommand: true}).open(path)
+}
+
+func (s *segmentReader) open(path string) (segmentContent, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return segmentContent{}, err
+	}
+	defer f.Close()
+	s.in = bufio.NewReaderSize(f, 1<<20)
+	err = s.read()
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, errNoFrame) {
+		err = nil
+	}
+	return s.complete, err
+}
+
+var errNoFrame = errors.New("there is no frame")
+
+type segmentReader struct {
+	unused       uint64
+	firstCommand bool // stop after the first command
+	in           *bufio.Reader
+	buf          []byte
+	at           uint64
+	sum          uint32         // checksum of the current write so far
+	pending      segmentContent // content including the current write
+	complete     segmentContent
+	broken       bool
+}
+
+func (s *segmentReader) read() error {
+	if _, err := s.readBytes(segmentHeader); err != nil {
+		return err
+	}
+	for {
+		head, err := s.in.Peek(frameHeader)
+		if err != nil {
+			return err
+		}
+		kind, number := head[0], binary.LittleEndian.Uint32(head[4:])
+		if kind == frameCommit {
+			if s.commit(number); s.complete.gap || s.firstCommand && s.complete.commands {
+				return nil
+			}
+			continue
+		}
+		if kind != frameEntry && kind != frameIndex || number > maxFrame {
+			return errNoFrame
+		}
+		start := s.at + frameHeader
+		frame, err := s.readBytes(frameHeader + (int(number)+7)/8*8)
+		if err != nil {
+			return err
+		}
+		if kind == frameIndex {
+			s.pending.indexStart = start
+		} else if err := s.pending.add(frame[frameHeader : frameHeader+number]); err != nil && s.pending.entries > s.unused {
+			s.broken = true
+		}
+	}
+}
+
+// maxFrame is larger than any frame of raft-wal.
+const maxFrame = 256 << 20
+
+// readBytes returns the next n bytes, valid until the next call.
+func (s *segmentReader) readBytes(n int) ([]byte, error) {
+	if cap(s.buf) < n {
+		s.buf = make([]byte, n)
+	}
+	data := s.buf[:n]
+	if _, err := io.ReadFull(s.in, data); err != nil {
+		return nil, err
+	}
+	s.at += uint64(n)
+	s.sum = crc32.Update(s.sum, castagnoli, data)
+	return data, nil
+}
+
+// commit handles the end of a write.
+func (s *segmentReader) commit(sum uint32) {
+	switch {
+	case sum != s.sum && s.pending.entries > s.unused:
+		s.broken = true
+	case s.broken:
+		s.complete.gap = true
+	default:
+		s.complete = s.pending
+		s.complete.end = int64(s.at) + frameHeader
+	}
+	_, _ = s.in.Discard(frameHeader) // already read by Peek
+	s.at += frameHeader
+	s.sum = 0
+}
+
+var errNoEntry = errors.New("there is no log entry")
+
+// add processes an entry. The libraries panic on damaged entries.
+func (c *segmentContent) add(data []byte) (err error) {
+	c.entries++
+	defer func() {
+		if recover() != nil {
+			err = errNoEntry
+		}
+	}()
+	if term, command := commandTerm(data); command && c.commands {
+		c.term = term
+		return nil
+	}
+	var l raft.Log
+	if err := (&wal.BinaryCodec{}).Decode(data, &l); err != nil {
+		return err
+	}
+	c.term = l.Term
+	switch l.Type {
+	case raft.LogConfiguration:
+		servers := raft.DecodeConfiguration(l.Data)
+		c.servers = &servers
+	case raft.LogCommand:
+		c.fromThisProgram = c.fromThisProgram || !c.commands && fsm.IsEntry(l.Data)
+		c.commands = true
+	}
+	return nil
+}
+
+// commandTerm returns the term of an entry and whether it is a command. Unlike the codec of raft-wal it copies no data, which
+// is all that most entries are read for.
+func commandTerm(data []byte) (term uint64, command bool) {
+	var head [3]uint64 // index, term and type
+	for i := range head {
+		value, n := binary.Uvarint(data)
+		if n <= 0 {
+			return 0, false
+		}
+		head[i], data = value, data[n:]
+	}
+	return head[1], raft.LogType(head[2]) == raft.LogCommand
+}

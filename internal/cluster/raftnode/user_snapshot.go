@@ -1,0 +1,63 @@
+package raftnode
+
+import (
+	"context"
+	"errors"
+	"io"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/lictor/lictor/internal/lib/errs"
+)
+
+// SaveSnapshot takes a snapshot of the applied state. It returns the metadata and the content, meta.Size bytes; the
+// caller closes content. It works on every server, even without a leader.
+func (n *Node) SaveSnapshot(ctx context.Context) (meta *raft.SnapshotMeta, content io.ReadCloser, err error) {
+	var f raft.SnapshotFuture
+	err = withContext(ctx, func() error {
+		f = n.raft.Snapshot()
+		return f.Error()
+	})
+	if err != nil {
+		return nil, nil, asSnapshotError("take a snapshot", err)
+	}
+	if meta, content, err = f.Open(); err != nil {
+		return nil, nil, asSnapshotError("open the snapshot", err)
+	}
+	return meta, content, nil
+}
+
+// Restore replaces the state of the whole cluster by a snapshot of this or another cluster; the servers stay the same.
+// It returns after a majority has the snapshot, or ErrNoLeader on a follower. The content must be verified before,
+// since an invalid snapshot ends the process. raft does nothing else while reading content, so content must not come
+// from the network. If ctx ends first, the snapshot may still be restored.
+func (n *Node) Restore(ctx context.Context, meta *raft.SnapshotMeta, content io.Reader) error {
+	return asSnapshotError("restore the snapshot", withContext(ctx, func() error { return n.raft.Restore(meta, content, 0) }))
+}
+
+// withContext returns the result of do, or the error of ctx if it ends first.
+func withContext(ctx context.Context, do func() error) error {
+	done := make(chan error, 1)
+	go func() { done <- do() }()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// asSnapshotError converts an error of raft to ErrNoLeader, ErrLeadershipLost or errs.Unavailable.
+func asSnapshotError(what string, err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrRaftShutdown):
+		return ErrNoLeader
+	case errors.Is(err, raft.ErrLeadershipLost): // during the operation
+		return ErrLeadershipLost
+	case errors.Is(err, raft.ErrNothingNewToSnapshot):
+		return errs.New(errs.Unavailable, "there is no data for a snapshot yet")
+	}
+	return errs.Errorf(errs.Unavailable, "%s: %w", what, err)
+}

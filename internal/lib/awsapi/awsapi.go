@@ -1,0 +1,199 @@
+// Package awsapi sends single requests to AWS services. It uses the signer and the credential chain of the AWS SDK, but
+// not the SDK's clients: their types for whole services compile for minutes, and add megabytes to every task.
+package awsapi
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+	"github.com/aws/smithy-go"
+
+	"github.com/lictor/lictor/internal/lib/backoff"
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/version"
+)
+
+const (
+	callTime = 10 * time.Second
+	maxBytes = 8 << 20
+	tries    = 3
+	maxSkew  = 4 * time.Minute // clock offset; AWS rejects signatures with an offset of five minutes
+)
+
+// Prefixes of the services' action names.
+const (
+	ECS = "AmazonEC2ContainerServiceV20141113."
+	SSM = "AmazonSSM."
+)
+
+// Service is an AWS service in a region. It is safe for concurrent use.
+type Service struct {
+	cfg         aws.Config
+	name        string // in signatures
+	endpoint    string
+	clockOffset atomic.Int64 // clock offset of the service as a time.Duration; 0 for small offsets
+}
+
+// New returns a service, such as ecs, in the region of cfg. Without an endpoint it uses the endpoint in cfg, or the
+// default of the SDK.
+func New(ctx context.Context, cfg aws.Config, name, endpoint string) (*Service, error) {
+	s := &Service{cfg: cfg, name: name, endpoint: cmp.Or(endpoint, aws.ToString(cfg.BaseEndpoint))}
+	if s.endpoint != "" {
+		return s, nil
+	}
+	var err error
+	s.endpoint, err = endpointURL(ctx, cfg, name)
+	return s, err
+}
+
+// JSON sends a request in the JSON 1.1 protocol. target is the action with the service's prefix. It returns
+// errs.Throttled for a throttled request, and errs.Denied for a rejected one. The error code is available with
+// errors.As and smithy.APIError.
+func (s *Service) JSON(ctx context.Context, target string, input, output any) error {
+	body, err := json.Marshal(input)
+	if err != nil {
+		return err
+	}
+	_, action, _ := strings.Cut(target, ".")
+	answer, err := s.call(ctx, action, body, http.Header{"Content-Type": {"application/x-amz-json-1.1"}, "X-Amz-Target": {target}})
+	if err != nil {
+		return err
+	}
+	if len(answer) == 0 { // SSM responds to the deletion of a parameter without a body
+		return nil
+	}
+	if err := json.Unmarshal(answer, output); err != nil {
+		return errs.Errorf(errs.Unavailable, "%s: %w", action, err)
+	}
+	return nil
+}
+
+// EC2 sends a request in the protocol of EC2: a form, with an XML response. It returns the errors of JSON.
+func (s *Service) EC2(ctx context.Context, action string, form url.Values, output any) error {
+	form.Set("Action", action)
+	form.Set("Version", "2016-11-15")
+	answer, err := s.call(ctx, action, []byte(form.Encode()), http.Header{"Content-Type": {"application/x-www-form-urlencoded; charset=utf-8"}})
+	if err != nil {
+		return err
+	}
+	if err := xml.Unmarshal(answer, output); err != nil {
+		return errs.Errorf(errs.Unavailable, "%s: %w", action, err)
+	}
+	return nil
+}
+
+// call sends a request and retries after temporary errors.
+func (s *Service) call(ctx context.Context, action string, body []byte, header http.Header) ([]byte, error) {
+	pause := backoff.Backoff{First: 200 * time.Millisecond, Last: 2 * time.Second}
+	for try := 1; ; try++ {
+		answer, again, err := s.send(ctx, body, header.Clone())
+		if err == nil {
+			return answer, nil
+		}
+		if try == tries || !again || !pause.Wait(ctx) {
+			return nil, fmt.Errorf("%s: %w", action, err)
+		}
+	}
+}
+
+// send sends a request once. again reports whether a retry can help.
+func (s *Service) send(ctx context.Context, body []byte, header http.Header) (answer []byte, again bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, callTime)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, s.endpoint, bytes.NewReader(body))
+	if err != nil {
+		return nil, false, err
+	}
+	req.Header = header
+	sum := sha256.Sum256(body)
+	return s.do(req, hex.EncodeToString(sum[:]))
+}
+
+// do signs and sends a request. sum is the SHA-256 of the body.
+func (s *Service) do(req *http.Request, sum string, options ...func(*v4.SignerOptions)) (answer []byte, again bool, err error) {
+	ctx := req.Context()
+	req.Header.Set("User-Agent", "lictor/"+version.Lictor)
+	if s.cfg.Credentials == nil {
+		return nil, false, errors.New("no AWS credentials found")
+	}
+	creds, err := s.cfg.Credentials.Retrieve(ctx)
+	if err != nil {
+		return nil, false, fmt.Errorf("no AWS credentials found: %w", err)
+	}
+	at := time.Now().Add(time.Duration(s.clockOffset.Load()))
+	if err := v4.NewSigner().SignHTTP(ctx, creds, req, sum, s.name, s.cfg.Region, at, options...); err != nil {
+		return nil, false, err
+	}
+	var client aws.HTTPClient = http.DefaultClient
+	if s.cfg.HTTPClient != nil {
+		client = s.cfg.HTTPClient
+	}
+	res, err := client.Do(req)
+	if err != nil {
+		return nil, true, errs.Errorf(errs.Unavailable, "%w", err)
+	}
+	defer res.Body.Close()
+	answer, err = io.ReadAll(io.LimitReader(res.Body, maxBytes))
+	if err != nil {
+		return nil, true, errs.Errorf(errs.Unavailable, "%w", err)
+	}
+	if res.StatusCode != http.StatusOK && res.StatusCode != http.StatusNoContent {
+		err = responseError(res, answer)
+		return nil, res.StatusCode >= http.StatusInternalServerError || errs.KindOf(err) == errs.Throttled || s.setClock(res), err
+	}
+	return answer, false, nil
+}
+
+// setClock stores the clock offset from a response, and reports whether the signature had another one.
+func (s *Service) setClock(res *http.Response) bool {
+	at, err := http.ParseTime(res.Header.Get("Date"))
+	ahead := time.Until(at)
+	if err != nil || (ahead-time.Duration(s.clockOffset.Load())).Abs() < maxSkew {
+		return false
+	}
+	s.clockOffset.Store(int64(ahead))
+	return true
+}
+
+// responseError decodes an error response of JSON 1.1 or EC2. For other formats it returns the status.
+func responseError(res *http.Response, answer []byte) error {
+	apiErr := &smithy.GenericAPIError{Code: res.Status}
+	var asJSON struct {
+		Type    string `json:"__type"`
+		Message string `json:"message"`
+	}
+	var asXML struct { // S3 has no list of errors
+		Code      string `xml:"Errors>Error>Code"`
+		Message   string `xml:"Errors>Error>Message"`
+		S3Code    string `xml:"Code"`
+		S3Message string `xml:"Message"`
+	}
+	if json.Unmarshal(answer, &asJSON) == nil && asJSON.Type != "" {
+		apiErr.Code, apiErr.Message = asJSON.Type[strings.LastIndexByte(asJSON.Type, '#')+1:], asJSON.Message
+	} else if xml.Unmarshal(answer, &asXML) == nil && cmp.Or(asXML.Code, asXML.S3Code) != "" {
+		apiErr.Code, apiErr.Message = cmp.Or(asXML.Code, asXML.S3Code), cmp.Or(asXML.Message, asXML.S3Message)
+	}
+	kind := errs.Unavailable
+	switch code := apiErr.Code; {
+	case strings.Contains(code, "Throttl"), strings.Contains(code, "TooManyRequests"), code == "RequestLimitExceeded", code == "SlowDown":
+		kind = errs.Throttled
+	case strings.Contains(code, "AccessDenied"), code == "UnauthorizedOperation":
+		kind = errs.Denied
+	}
+	return errs.Errorf(kind, "%w", apiErr)
+}

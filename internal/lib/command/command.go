@@ -1,0 +1,276 @@
+// Package command runs the command line: a tree of commands based on package flag. A command parses its flags, calls the
+// API with the published client and prints the result to Env.Out and errors to Env.Err. Texts, layouts and exit codes
+// of consul commands must not change, because scripts match them. The commands are in the subpackages, one for each
+// group.
+package command
+
+import (
+	"cmp"
+	"context"
+	"crypto/x509"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/lictor/lictor/internal/lib/strict"
+	"github.com/lictor/lictor/internal/lib/textfile"
+)
+
+// Command is a command if Run is set, else a group of the commands in Sub.
+type Command struct {
+	Name  string
+	Args  string // positional arguments in the usage, such as "[FILE|-]"
+	Short string // one line without a period
+	Long  string // paragraphs of the usage; may be empty
+
+	Flags     func(*flag.FlagSet)
+	FlagError string // prefix of errors about flags
+	// Run executes the command with the positional arguments. The text of an error is printed unchanged. The exit code
+	// is 1 unless the error is or wraps an ExitCode.
+	Run func(ctx context.Context, env *Env, args []string) error
+
+	Sub []*Command
+	// Absent has the Consul commands of this group that do not exist here, each with an alternative.
+	Absent map[string]string
+}
+
+// Env is the environment of a command: streams, variables and signals.
+type Env struct {
+	In       io.Reader
+	Out, Err io.Writer
+	// Getenv reads an environment variable. If the result is empty, the API client reads the environment of the
+	// process.
+	Getenv func(string) string
+	// Signals receives the signals of the process, for commands that forward signals to a child; may be nil.
+	Signals <-chan os.Signal
+}
+
+// OSEnv returns the environment of the process.
+func OSEnv() *Env {
+	return &Env{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Getenv: textfile.Getenv}
+}
+
+// ExitCode is an error without a message that sets the exit code.
+type ExitCode int
+
+func (c ExitCode) Error() string { return fmt.Sprintf("exit code %d", int(c)) }
+
+// usageError is an error that is printed together with the command's usage: on Env.Err, or on Env.Out if usageOnOut is
+// set.
+type usageError struct {
+	text       string
+	usageOnOut bool
+}
+
+func (e *usageError) Error() string { return e.text }
+
+// UsageErrorf returns an error that is printed together with the command's usage.
+func UsageErrorf(format string, args ...any) error {
+	return &usageError{text: fmt.Sprintf(format, args...)}
+}
+
+// UsageErrorOnOutf is UsageErrorf for commands that print the usage to Env.Out.
+func UsageErrorOnOutf(format string, args ...any) error {
+	return &usageError{text: fmt.Sprintf(format, args...), usageOnOut: true}
+}
+
+// Errorf is fmt.Errorf for errors written as sentences, which linters would reject.
+func Errorf(format string, args ...any) error {
+	return fmt.Errorf(format, args...)
+}
+
+const (
+	ExitFailure        = 1
+	exitUnknownCommand = 127 // for the first word only; an unknown word in a group returns ExitFailure
+)
+
+// Run runs the command that args select in root and returns the exit code. An incomplete output is an error.
+func Run(ctx context.Context, env *Env, root *Command, args []string) int {
+	if len(args) > 0 {
+		switch args[0] {
+		case "-v", "-version", "--version":
+			args = append([]string{"version"}, args[1:]...)
+		}
+	}
+	out := &output{Writer: env.Out}
+	checked := *env
+	checked.Out = out
+	code := root.dispatch(ctx, &checked, root.Name, exitUnknownCommand, args)
+	note, err := out.result()
+	if note != "" && !readTogether(env.Out, env.Err) {
+		fmt.Fprintln(env.Err, note)
+	}
+	if err != nil && code == 0 {
+		Fprintf(env.Err, "The output is incomplete: %v\n", err)
+		return ExitFailure
+	}
+	return code
+}
+
+// dispatch runs c, the command for the words in path. The exit code for an unknown subcommand is unknown.
+func (c *Command) dispatch(ctx context.Context, env *Env, path string, unknown int, args []string) int {
+	if c.Run != nil {
+		return c.execute(ctx, env, path, args)
+	}
+	if len(args) == 0 {
+		c.usage(env.Err, path, nil)
+		return unknown
+	}
+	switch args[0] {
+	case "-h", "-help", "--help":
+		c.usage(env.Out, path, nil)
+		return 0
+	case "help":
+		return c.dispatch(ctx, env, path, unknown, append(args[1:len(args):len(args)], "-h"))
+	}
+	for _, sub := range c.Sub {
+		if sub.Name == args[0] {
+			return sub.dispatch(ctx, env, path+" "+sub.Name, ExitFailure, args[1:])
+		}
+	}
+	if instead := c.Absent[args[0]]; instead != "" {
+		fmt.Fprintf(env.Err, "%s %s is not there: %s\n", path, args[0], instead)
+		return ExitFailure
+	}
+	var names []string
+	for _, sub := range c.Sub {
+		names = append(names, sub.Name)
+	}
+	fmt.Fprintf(env.Err, "%s has no command %q%s\n\n", path, args[0], cmp.Or(strict.Suggest(args[0], names...), "."))
+	fmt.Fprintf(env.Err, "%s\n%s -h lists the commands.\n", groupUsageLine(path), path)
+	return unknown
+}
+
+// execute parses the flags of c and runs it.
+func (c *Command) execute(ctx context.Context, env *Env, path string, args []string) int {
+	fs := c.flagSet()
+	if err := parseFlags(fs, args); errors.Is(err, flag.ErrHelp) {
+		c.usage(env.Out, path, fs)
+		return 0
+	} else if err != nil {
+		Fprintf(env.Err, "%s%v\n\n%s", c.FlagError, err, Lines(c.shortUsage(path, fs)))
+		return ExitFailure
+	}
+
+	err := c.Run(ctx, env, fs.Args())
+	var code ExitCode
+	var wrong *usageError
+	switch {
+	case err == nil:
+		return 0
+	case errors.As(err, &code):
+		return int(code)
+	case errors.As(err, &wrong):
+		if wrong.usageOnOut {
+			c.usage(env.Out, path, fs)
+			Fprintf(env.Err, "%v\n", err)
+			return ExitFailure
+		}
+		Fprintf(env.Err, "%v\n\n%s", err, Lines(c.shortUsage(path, fs)))
+		return ExitFailure
+	}
+	Fprintf(env.Err, "%v\n", err)
+	if unknown := (x509.UnknownAuthorityError{}); errors.As(err, &unknown) {
+		fmt.Fprintln(env.Err, "CONSUL_CACERT, or -ca-file, names the file of the CA that signed the server's certificate.")
+	}
+	return ExitFailure
+}
+
+// flagSet returns the flags of c. Package flag prints no errors or usage by itself.
+func (c *Command) flagSet() *flag.FlagSet {
+	fs := flag.NewFlagSet(c.Name, flag.ContinueOnError)
+	fs.SetOutput(io.Discard)
+	if c.Flags != nil {
+		c.Flags(fs)
+	}
+	return fs
+}
+
+// usage prints the description and the flags of c. fs is nil for a group.
+func (c *Command) usage(w io.Writer, path string, fs *flag.FlagSet) {
+	if fs == nil {
+		c.groupUsage(w, path)
+		return
+	}
+	own, common := splitFlags(fs)
+	fmt.Fprintf(w, "%s\n\n  %s.\n", c.usageLine(path, fs), c.Short)
+	if c.Long != "" {
+		fmt.Fprintf(w, "\n%s", Indent("  ", strings.TrimSpace(c.Long)+"\n"))
+	}
+	if lines := examples[path]; lines != "" {
+		fmt.Fprintf(w, "\nExamples:\n\n%s", Indent("  ", lines+"\n"))
+	}
+	printFlags(w, "Options", own)
+	printFlags(w, "Options for reaching the API", common)
+}
+
+// usageLine returns the first line of the usage.
+func (c *Command) usageLine(path string, fs *flag.FlagSet) string {
+	options := ""
+	fs.VisitAll(func(*flag.Flag) { options = " [options]" })
+	return strings.TrimSpace("Usage: " + path + options + " " + c.Args)
+}
+
+// shortUsage is printed after an error, without the flags, since a long list would hide the error.
+func (c *Command) shortUsage(path string, fs *flag.FlagSet) string {
+	return c.usageLine(path, fs) + "\n" + path + " -h lists the options.\n"
+}
+
+// splitFlags separates the flags of a command from the common flags for the API connection. Flags without a usage are
+// accepted for compatibility and not shown.
+func splitFlags(fs *flag.FlagSet) (own, common []*flag.Flag) {
+	fs.VisitAll(func(f *flag.Flag) {
+		switch {
+		case f.Usage == "":
+		case connectionFlags[f.Name] && fs.Lookup("http-addr") != nil:
+			common = append(common, f)
+		default:
+			own = append(own, f)
+		}
+	})
+	return own, common
+}
+
+func groupUsageLine(path string) string {
+	return "Usage: " + path + " <command> [options] [arguments]"
+}
+
+func (c *Command) groupUsage(w io.Writer, path string) {
+	fmt.Fprintf(w, "%s\n\n  %s.\n", groupUsageLine(path), c.Short)
+	if c.Long != "" {
+		fmt.Fprintf(w, "\n%s", Indent("  ", strings.TrimSpace(c.Long)+"\n"))
+	}
+	width := 0
+	for _, sub := range c.Sub {
+		width = max(width, len(sub.Name))
+	}
+	fmt.Fprint(w, "\nCommands:\n\n")
+	for _, sub := range c.Sub {
+		fmt.Fprintf(w, "  %-*s  %s\n", width, sub.Name, sub.Short)
+	}
+}
+
+func printFlags(w io.Writer, title string, flags []*flag.Flag) {
+	if len(flags) == 0 {
+		return
+	}
+	fmt.Fprintf(w, "\n%s:\n\n", title)
+	for _, f := range flags {
+		value, usage := describe(f)
+		fmt.Fprintf(w, "  %s\n        %s\n", strings.TrimSpace("-"+f.Name+" "+value), usage)
+	}
+}
+
+// describe returns the name of f's value, "" for a bool, and the description with the default.
+func describe(f *flag.Flag) (value, usage string) {
+	value, usage = flag.UnquoteUsage(f)
+	switch f.DefValue {
+	case "", "0", "0s", "false":
+	default:
+		usage += " (default " + f.DefValue + ")"
+	}
+	return value, usage
+}

@@ -1,0 +1,194 @@
+package command
+
+import (
+	"cmp"
+	"context"
+	"flag"
+	"net"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/apiclient"
+	"github.com/lictor/lictor/internal/lib/textfile"
+)
+
+const (
+	dialTimeout = 30 * time.Second
+	// ResponseTimeout is the default timeout for the first byte of a response. It is much longer than a leader election.
+	ResponseTimeout = 90 * time.Second
+	// MaxWait is the maximum wait of a blocking query.
+	MaxWait = time.Minute
+)
+
+// Conn has the flags for the API connection: address, TLS and token. For an empty flag the environment variable
+// applies, then the default.
+type Conn struct {
+	Addr, token, tokenFile                      string
+	CAFile, CAPath, clientCert, clientKey, name string
+	datacenter                                  string
+	Stale                                       bool
+	Namespace, Partition                        string
+
+	Answer time.Duration // timeout for the first byte of a response; 0 is ResponseTimeout
+	// Wait is the wait time of blocking queries. It extends the response timeout. Commands with blocking queries have
+	// to set it, because the default of the server is unknown.
+	Wait time.Duration
+}
+
+// connectionFlags are the flags that the usage lists separately.
+var connectionFlags = map[string]bool{
+	"http-addr": true, "token": true, "token-file": true, "ca-file": true, "ca-path": true,
+	"client-cert": true, "client-key": true, "tls-server-name": true, "datacenter": true, "stale": true,
+	"namespace": true, "partition": true,
+}
+
+// Client registers the flags of all commands that call the API.
+func (c *Conn) Client(fs *flag.FlagSet) {
+	fs.StringVar(&c.Addr, "http-addr", "", "`address` of the agent or server: host:port, http://, https:// or unix:///path; "+
+		"also CONSUL_HTTP_ADDR (default http://127.0.0.1:8500)")
+	fs.StringVar(&c.token, "token", "", "ACL token's `secret`; also CONSUL_HTTP_TOKEN")
+	fs.StringVar(&c.tokenFile, "token-file", "", "`file` that holds the ACL token's secret, before -token; also CONSUL_HTTP_TOKEN_FILE")
+	fs.StringVar(&c.CAFile, "ca-file", "", "PEM `file` of the CA that signed the server's certificate; also CONSUL_CACERT")
+	fs.StringVar(&c.CAPath, "ca-path", "", "`directory` of such files; also CONSUL_CAPATH")
+	fs.StringVar(&c.clientCert, "client-cert", "", "PEM `file` of the client certificate to show; also CONSUL_CLIENT_CERT")
+	fs.StringVar(&c.clientKey, "client-key", "", "PEM `file` of its key; also CONSUL_CLIENT_KEY")
+	fs.StringVar(&c.name, "tls-server-name", "", "`name` that the server's certificate must carry; also CONSUL_TLS_SERVER_NAME")
+}
+
+// Server registers the flags of commands whose requests an agent forwards to a server.
+func (c *Conn) Server(fs *flag.FlagSet) {
+	c.Client(fs)
+	fs.StringVar(&c.datacenter, "datacenter", "", "`name` of the datacenter; the agent's own if empty")
+	fs.BoolVar(&c.Stale, "stale", false, "allow any server to respond to a read, also if it is behind the leader")
+}
+
+// Tenancy registers -namespace and -partition.
+func (c *Conn) Tenancy(fs *flag.FlagSet) {
+	fs.StringVar(&c.Namespace, "namespace", "", "`namespace` to work in; also CONSUL_NAMESPACE")
+	c.TenancyPartition(fs)
+}
+
+// Scoped registers the flags of commands for objects in a namespace.
+func (c *Conn) Scoped(fs *flag.FlagSet) {
+	c.Server(fs)
+	c.Tenancy(fs)
+}
+
+// TenancyPartition registers -partition without -namespace.
+func (c *Conn) TenancyPartition(fs *flag.FlagSet) {
+	fs.StringVar(&c.Partition, "partition", "", "admin `partition` to work in; also CONSUL_PARTITION")
+}
+
+// Open returns an API client. It does not connect yet.
+func (c *Conn) Open(env *Env) (*api.Client, error) {
+	config, err := c.Config(env)
+	if err != nil {
+		return nil, Errorf("Error connecting to Consul agent: %w", err)
+	}
+	client, err := apiclient.Open(config)
+	if err != nil {
+		return nil, Errorf("Error connecting to Consul agent: %w", err)
+	}
+	config.HttpClient.Transport = &filterNotes{config.HttpClient.Transport, env, config.Token}
+	return client, nil
+}
+
+func (c *Conn) Config(env *Env) (*api.Config, error) {
+	or := func(flag, name, otherwise string) string {
+		if flag != "" {
+			return flag
+		}
+		if v := env.Getenv(name); v != "" {
+			return v
+		}
+		return otherwise
+	}
+	token, err := c.Secret(env)
+	if err != nil {
+		return nil, err
+	}
+	config := &api.Config{
+		Address:    strings.TrimSuffix(or(c.Addr, api.HTTPAddrEnvName, "127.0.0.1:8500"), "/"),
+		Scheme:     "http",
+		Datacenter: c.datacenter,
+		Token:      token,
+		Namespace:  or(c.Namespace, api.HTTPNamespaceEnvName, ""),
+		Partition:  or(c.Partition, api.HTTPPartitionEnvName, ""),
+		WaitTime:   c.Wait,
+		Transport: &http.Transport{
+			Proxy:                 http.ProxyFromEnvironment,
+			DialContext:           (&net.Dialer{Timeout: dialTimeout}).DialContext,
+			TLSHandshakeTimeout:   dialTimeout,
+			ResponseHeaderTimeout: cmp.Or(c.Answer, ResponseTimeout) + c.Wait + c.Wait/16, // servers add up to 1/16 of the wait time
+		},
+		TLSConfig: api.TLSConfig{
+			Address:  or(c.name, api.HTTPTLSServerName, ""),
+			CAFile:   or(c.CAFile, api.HTTPCAFile, ""),
+			CAPath:   or(c.CAPath, api.HTTPCAPath, ""),
+			CertFile: or(c.clientCert, api.HTTPClientCert, ""),
+			KeyFile:  or(c.clientKey, api.HTTPClientKey, ""),
+		},
+	}
+	// The API client would read an invalid value as false: it would send tokens without TLS, or not verify
+	// certificates.
+	for name, set := range map[string]func(on bool){
+		api.HTTPSSLEnvName: func(on bool) {
+			if on {
+				config.Scheme = "https"
+			}
+		},
+		api.HTTPSSLVerifyEnvName: func(on bool) { config.TLSConfig.InsecureSkipVerify = !on },
+	} {
+		if text := env.Getenv(name); text != "" {
+			on, err := strconv.ParseBool(text)
+			if err != nil {
+				return nil, Errorf("%s is neither true nor false: %q", name, text)
+			}
+			set(on)
+		}
+	}
+	if auth := env.Getenv(api.HTTPAuthEnvName); auth != "" {
+		user, password, _ := strings.Cut(auth, ":")
+		config.HttpAuth = &api.HttpBasicAuth{Username: user, Password: password}
+	}
+	return config, nil
+}
+
+// Secret returns the token for requests: the first non-empty value of -token-file, -token, CONSUL_HTTP_TOKEN_FILE and
+// CONSUL_HTTP_TOKEN.
+func (c *Conn) Secret(env *Env) (string, error) {
+	read := func(file string) (string, error) {
+		if file == "" {
+			return "", nil
+		}
+		token, err := textfile.ReadToken(file)
+		if err != nil {
+			return "", Errorf("Error loading token file %s : %w", file, err)
+		}
+		return token, nil
+	}
+	if token, err := read(c.tokenFile); err != nil || token != "" {
+		return token, err
+	}
+	if c.token != "" {
+		return c.token, nil
+	}
+	if token, err := read(env.Getenv(api.HTTPTokenFileEnvName)); err != nil || token != "" {
+		return token, err
+	}
+	return env.Getenv(api.HTTPTokenEnvName), nil
+}
+
+// Read returns the options of a read.
+func (c *Conn) Read(ctx context.Context) *api.QueryOptions {
+	return (&api.QueryOptions{AllowStale: c.Stale}).WithContext(ctx)
+}
+
+// Write returns the options of a write.
+func (c *Conn) Write(ctx context.Context) *api.WriteOptions {
+	return (&api.WriteOptions{}).WithContext(ctx)
+}

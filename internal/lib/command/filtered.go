@@ -1,0 +1,35 @@
+package command
+
+import (
+	"net/http"
+	"strings"
+
+	"github.com/hashicorp/consul/api"
+)
+
+// emptyList is the maximum Content-Length of an empty JSON list: "null" and a line break.
+const emptyList = 5
+
+// filterNotes prints a note if the response lacks results that the token may not read. Without the note the cluster
+// would seem to be empty.
+type filterNotes struct {
+	http.RoundTripper
+	env   *Env
+	token string
+}
+
+// RoundTrip implements http.RoundTripper.
+func (f *filterNotes) RoundTrip(req *http.Request) (*http.Response, error) {
+	res, err := f.RoundTripper.RoundTrip(req)
+	login := strings.HasPrefix(req.URL.Path, "/v1/acl/login") // needs no token
+	if err != nil || login || req.Method != http.MethodGet || res.ContentLength < 0 || res.ContentLength > emptyList {
+		return res, err
+	}
+	switch {
+	case f.token == "" && res.Header.Get("X-Consul-Default-Acl-Policy") == "deny": // responses to anonymous requests have no X-Consul-Results-Filtered-By-Acls
+		f.env.Note("The request had no token, so it may read little or nothing: set " + api.HTTPTokenEnvName + ".")
+	case res.Header.Get("X-Consul-Results-Filtered-By-Acls") == "true":
+		f.env.Note("There are results that this token may not read.")
+	}
+	return res, nil
+}

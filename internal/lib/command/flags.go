@@ -1,0 +1,58 @@
+package command
+
+import (
+	"flag"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/lictor/lictor/internal/lib/strict"
+)
+
+// parseFlags parses args. Errors name the type of a flag's value, and the closest flag for a misspelled name.
+func parseFlags(fs *flag.FlagSet, args []string) error {
+	err := fs.Parse(args)
+	if err == nil {
+		return checkHyphen(fs)
+	}
+	text := err.Error()
+	if name, unknown := strings.CutPrefix(text, "flag provided but not defined: -"); unknown {
+		var names []string
+		fs.VisitAll(func(f *flag.Flag) { names = append(names, f.Name) })
+		if near := strict.Suggest(name, names...); near != "" {
+			return Errorf("%s%s", text, strings.Replace(near, "is it ", "is it -", 1))
+		}
+	}
+	if before, ok := strings.CutSuffix(text, ": parse error"); ok {
+		if f := fs.Lookup(before[strings.LastIndex(before, " -")+2:]); f != nil {
+			return Errorf("%s%s", text, valueSyntax(f.Value))
+		}
+	}
+	return err
+}
+
+// valueSyntax describes the syntax of a flag's values.
+func valueSyntax(v flag.Value) string {
+	got, _ := v.(flag.Getter)
+	if got == nil {
+		return ""
+	}
+	switch got.Get().(type) {
+	case time.Duration:
+		return ": a duration has a unit, as in 10s or 1h30m"
+	case bool:
+		return ": it is true or false"
+	}
+	return ": it is not a whole number"
+}
+
+// checkHyphen returns an error for a flag that begins with a dash such as – instead of a hyphen, as in text copied from
+// a web page.
+func checkHyphen(fs *flag.FlagSet) error {
+	text := strings.TrimLeft(fs.Arg(0), "‐‑‒–—−")
+	name, _, _ := strings.Cut(text, "=")
+	if text == fs.Arg(0) || fs.Lookup(strings.TrimLeft(name, "-")) == nil {
+		return nil
+	}
+	return fmt.Errorf("%s begins with a dash, not with a hyphen: write -%s", fs.Arg(0), text)
+}

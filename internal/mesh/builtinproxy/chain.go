@@ -1,0 +1,101 @@
+package builtinproxy
+
+import (
+	"crypto/tls"
+	"math"
+	"slices"
+
+	"github.com/lictor/lictor/internal/mesh/discoverychain"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/ca"
+)
+
+// weightedTarget receives a share of an upstream's connections. Connections go to the first subset in failover with a
+// healthy instance.
+type weightedTarget struct {
+	weight   float64
+	failover []instances
+}
+
+// instances are the healthy instances of a service or subset.
+type instances struct {
+	service ca.ServiceID
+	tls     *tls.Config // verifies the identity of the instance
+	groups  [][]string  // addresses, the nearest first; see proxycfg.ByLocality
+	traffic *traffic
+}
+
+// next returns the addresses to try for the connection with a sequence number: the nearest group in turn, then the others.
+// Instances that have stopped are healthy until their checks fail, so one attempt is reserved for each further group.
+func (i *instances) next(number uint64) (all []string) {
+	for n, group := range i.groups {
+		at, free := int(number%uint64(len(group))), maxAttempts-len(all)-(len(i.groups)-n-1)
+		inTurn := slices.Concat(group[at:], group[:at])
+		all = append(all, inTurn[:min(len(inTurn), free)]...)
+	}
+	return all
+}
+
+// targets returns the weighted targets of an upstream's discovery chain, nil without a chain. Routes match requests,
+// which this proxy does not parse: all connections use the default route.
+func (u *upstream) targets(s *proxycfg.Upstream) *[]weightedTarget {
+	if s.Chain == nil {
+		return nil
+	}
+	id := s.Chain.StartNode
+	if n := s.Chain.Nodes[id]; n.Type == discoverychain.Router {
+		u.routesWarning.Do(func() { u.log.Warn("routes have no effect without Envoy") })
+		id = n.Routes[len(n.Routes)-1].NextNode
+	}
+	splits := s.Chain.Nodes[id].Splits
+	if splits == nil {
+		splits = []discoverychain.Split{{Weight: 100, NextNode: id}}
+	}
+	var all []weightedTarget
+	for _, split := range splits {
+		end, w := s.Chain.Nodes[split.NextNode].Resolver, weightedTarget{weight: float64(split.Weight)}
+		targets := []string{end.Target}
+		if end.Failover != nil {
+			targets = append(targets, end.Failover.Targets...)
+		}
+		for _, id := range targets {
+			t := s.Chain.Targets[id]
+			to := newDestination(t)
+			external := ""
+			if t.External {
+				external = t.SNI
+			}
+			config := u.proxy.identity.clientTLS(to.id, t.ServiceSubset, external)
+			if to, remote := s.Remote[id]; remote {
+				config = u.proxy.identity.peerTLS(&to, t.Namespace, t.Service)
+			}
+			w.failover = append(w.failover, *u.newInstances(to, config, s.Targets[id].List, s.TargetLocality(t)))
+		}
+		all = append(all, w)
+	}
+	return &all
+}
+
+// pickInstances returns the instances for the connection with a sequence number. Consecutive numbers are spread over
+// the targets in proportion to the weights. Without a healthy instance the result has no addresses.
+func pickInstances(all []weightedTarget, number uint64) instances {
+	total := 0.0
+	for _, w := range all {
+		total += w.weight
+	}
+	_, at := math.Modf(float64(number%(1<<32)) * (math.Phi - 1))
+	at *= total
+	chosen := all[len(all)-1]
+	for _, w := range all {
+		if at -= w.weight; at < 0 {
+			chosen = w
+			break
+		}
+	}
+	for _, end := range chosen.failover {
+		if len(end.groups) > 0 {
+			return end
+		}
+	}
+	return chosen.failover[0]
+}

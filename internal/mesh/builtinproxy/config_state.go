@@ -1,0 +1,251 @@
+package builtinproxy
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"net"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// configState holds the latest snapshot and the derived settings.
+type configState struct {
+	updating sync.Mutex // serializes updates; guards the fields up to expiry
+	received *proxycfg.Snapshot
+	memory   proxycfg.Retention
+	expiry   *time.Timer // applies received again when memory stops keeping instances that servers have lost; may be nil
+
+	mu       sync.Mutex // guards the fields below
+	settings Settings
+	snapshot *proxycfg.Snapshot // nil before the first snapshot
+	closed   bool               // the public listener is closed for good
+	changed  chan struct{}      // closed on the next change; nil if nothing waits for it
+}
+
+func (t *configState) update(f func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	f()
+	if t.changed != nil {
+		close(t.changed)
+		t.changed = nil
+	}
+}
+
+// current returns the latest snapshot and a channel closed on the next change.
+func (t *configState) current() (last *proxycfg.Snapshot, next <-chan struct{}) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.changed == nil {
+		t.changed = make(chan struct{})
+	}
+	return t.snapshot, t.changed
+}
+
+// currentSettings returns the settings to apply and a channel closed on the next change.
+func (t *configState) currentSettings() (Settings, <-chan struct{}) {
+	_, next := t.current()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := t.settings
+	if t.closed {
+		s.Public = nil
+	}
+	return s, next
+}
+
+// draining reports whether the public listener is closed for good.
+func (t *configState) draining() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.closed
+}
+
+// stopTimer stops the expiry timer.
+func (t *configState) stopTimer() {
+	t.updating.Lock()
+	defer t.updating.Unlock()
+	if t.expiry != nil {
+		t.expiry.Stop()
+	}
+}
+
+// FromSnapshot returns the settings of the sidecar in a snapshot.
+func FromSnapshot(s *proxycfg.Snapshot) (Settings, error) {
+	text, err := json.Marshal(&s.Proxy) // the same JSON as an agent's registration
+	if err != nil {
+		return Settings{}, err
+	}
+	var registered api.AgentService
+	if err := json.Unmarshal(text, &registered); err != nil {
+		return Settings{}, err
+	}
+	settings, err := FromRegistration(&registered)
+	settings.OutboundListenerPort = proxycfg.OutboundPort(&s.Proxy.Proxy)
+	return settings, err
+}
+
+// SetSnapshot applies a snapshot. The snapshot's leaf must include the private key; without a leaf the current leaf stays.
+// Invalid settings are logged and leave the current settings in place. A snapshot for another service is an error and
+// not applied at all.
+func (p *Proxy) SetSnapshot(s *proxycfg.Snapshot) error {
+	p.state.updating.Lock()
+	defer p.state.updating.Unlock()
+	return p.applySnapshot(s)
+}
+
+// applySnapshot is SetSnapshot with p.state.updating held.
+func (p *Proxy) applySnapshot(s *proxycfg.Snapshot) error {
+	service := configentry.Service{Name: s.Proxy.Proxy.DestinationServiceName, Scope: s.Proxy.Scope}
+	if own := p.cfg.Settings; !tenancy.SameName(service.Name, own.Service) || service.Scope != own.Scope && !p.cfg.Fixed { // with Fixed the namespace and partition may come from the token
+		return errOtherService
+	}
+	p.state.received = s
+	s = p.state.memory.Apply(s)
+	p.scheduleExpiry()
+	if p.cfg.Settings.MeshGateway == nil {
+		p.identity.update(s)
+	}
+	p.authorizer.setRules(service, s.Rules, s.Importers)
+	if s.LacksLocality() {
+		p.noLocality.Do(func() { p.cfg.Log.Warn(proxycfg.NoLocality) })
+	}
+	settings, err := FromSnapshot(s)
+	if err != nil && !p.cfg.Fixed {
+		p.cfg.Log.Error("invalid proxy configuration", logging.Err, err)
+	}
+	p.state.update(func() {
+		p.state.snapshot = s
+		if err == nil && !p.cfg.Fixed {
+			p.state.settings = settings
+		}
+	})
+	p.identity.signalReady(p.cfg.Settings.MeshGateway != nil)
+	return nil
+}
+
+// scheduleExpiry applies the same snapshot again when memory stops keeping lost instances. p.state.updating must be
+// held.
+func (p *Proxy) scheduleExpiry() {
+	t := &p.state
+	if t.expiry != nil {
+		t.expiry.Stop()
+	}
+	if at := t.memory.NextExpiry(); !at.IsZero() {
+		same := t.received
+		t.expiry = time.AfterFunc(time.Until(at), func() {
+			t.updating.Lock()
+			defer t.updating.Unlock()
+			if t.received == same {
+				_ = p.applySnapshot(same) // succeeded before with the same snapshot
+			}
+		})
+	}
+}
+
+var errOtherService = errors.New("the service of a running proxy cannot be changed")
+
+// Revoke closes all connections and rejects new ones until SetSnapshot provides another leaf. It is for a proxy whose token
+// was denied.
+func (p *Proxy) Revoke() {
+	p.state.updating.Lock()
+	p.state.received = nil // the expiry timer must not apply it again
+	p.state.updating.Unlock()
+	p.identity.revoked.Store(true)
+	if n := p.connections.closeIf(func(*connection) bool { return true }); n > 0 {
+		p.cfg.Log.Warn("connections closed: the proxy's token may not act for the service any more", "connections", n)
+	}
+}
+
+// ClosePublicListener closes the public listener. Open connections stay, and upstream listeners continue.
+func (p *Proxy) ClosePublicListener() { p.state.update(func() { p.state.closed = true }) }
+
+// watchConfig updates the instances after each snapshot until ctx ends.
+func (u *upstream) watchConfig(ctx context.Context) {
+	for {
+		last, next := u.proxy.state.current()
+		if last != nil {
+			u.update(u.configIn(last))
+		}
+		select {
+		case <-next:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// configIn returns the configuration of the upstream in a snapshot, nil if there is none.
+func (u *upstream) configIn(s *proxycfg.Snapshot) *proxycfg.Upstream {
+	for i := range s.Upstreams {
+		other := &s.Upstreams[i]
+		if other.DestinationName != u.Service || other.Scope != u.Scope || other.Datacenter != u.Datacenter || !tenancy.SameName(other.DestinationPeer, u.Peer) {
+			continue
+		}
+		return other // several upstreams with the same destination have the same instances
+	}
+	return nil
+}
+
+// update replaces the instances and the discovery chain. A nil configuration means that there are no instances.
+func (u *upstream) update(s *proxycfg.Upstream) {
+	if s == nil {
+		s = &proxycfg.Upstream{}
+	}
+	targets := u.targets(s)
+	if targets == nil {
+		u.instances.Store(u.directInstances(s)) // before connect can use it
+	}
+	u.chainTargets.Store(targets)
+	u.readyOnce.Do(func() { close(u.ready) })
+}
+
+// directInstances returns the instances of the service itself, without a discovery chain.
+func (u *upstream) directInstances(s *proxycfg.Upstream) *instances {
+	to := destination{u.destination, "", u.Peer}
+	if u.Peer == "" {
+		return u.newInstances(to, u.proxy.identity.clientTLS(u.destination, "", s.ExternalSNI), s.Endpoints, s.Locality)
+	}
+	peer, known := s.Remote[""]
+	if !known {
+		return u.newInstances(to, nil, nil, nil) // the clusters are not peered
+	}
+	return u.newInstances(to, u.proxy.identity.peerTLS(&peer, u.Scope.Namespace, u.Service), s.Endpoints, s.Locality)
+}
+
+// newInstances returns the healthy instances among the endpoints of a destination.
+func (u *upstream) newInstances(to destination, config *tls.Config, endpoints []proxycfg.Endpoint, proxy *catalog.Locality) *instances {
+	own := destination{u.destination, "", u.Peer}
+	return &instances{to.id, config, healthyGroups(endpoints, proxy), u.proxy.metrics.get(trafficKey{outbound, own, to})}
+}
+
+// healthyGroups returns the addresses of healthy endpoints, grouped by their distance from the locality of the proxy.
+func healthyGroups(all []proxycfg.Endpoint, proxy *catalog.Locality) (groups [][]string) {
+	for _, group := range proxycfg.ByLocality(all, proxy) {
+		if healthy := healthyAddresses(group); len(healthy) > 0 {
+			groups = append(groups, healthy)
+		}
+	}
+	return groups
+}
+
+func healthyAddresses(all []proxycfg.Endpoint) []string {
+	addresses := []string{}
+	for _, e := range all {
+		if e.AcceptsCalls() {
+			addresses = append(addresses, net.JoinHostPort(e.Address, strconv.Itoa(e.Port)))
+		}
+	}
+	return addresses
+}

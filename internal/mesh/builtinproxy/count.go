@@ -1,0 +1,85 @@
+package builtinproxy
+
+import (
+	"context"
+	"time"
+
+	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/mesh/intention"
+	"github.com/lictor/lictor/internal/model/ca"
+	"github.com/lictor/lictor/internal/model/configentry"
+)
+
+// openReportInterval is how often open connections are counted as recent use.
+const openReportInterval = callstats.Retention / 4
+
+// countConnection counts an allowed or denied connection for Config.Report.
+func (p *Proxy) countConnection(source source, d intention.Decision) {
+	if p.counter == nil {
+		return
+	}
+	f := callstats.Counts{Pair: p.pair(source), Last: p.cfg.Now().UTC()}
+	if d.Allowed {
+		f.Allowed = 1
+	} else {
+		f.Denied, f.LastDenied, f.Reason = 1, f.Last, d.Reason()
+	}
+	p.counter.Add(f)
+}
+
+func (p *Proxy) pair(source source) callstats.Pair {
+	to := p.authorizer.destination()
+	return callstats.Pair{Source: source.service(to.Scope), Destination: to}
+}
+
+// countCalls counts a connection to service to, and returns a function that counts the calls on the connection. It returns
+// nil without Config.Report.
+func (u *upstream) countCalls(to ca.ServiceID) func(callstats.Traffic) {
+	if u.proxy.counter == nil {
+		return nil
+	}
+	u.proxy.counter.Add(callstats.Counts{Pair: u.pairTo(to), Made: 1, Last: u.proxy.cfg.Now().UTC()})
+	return func(t callstats.Traffic) {
+		u.isHTTP.Store(t.Requests > 0)
+		u.proxy.counter.AddTraffic(u.pairTo(to), u.proxy.cfg.Now().UTC(), t)
+	}
+}
+
+// countFailure counts a connection to a service that could not be established. Its protocol is unknown, so it counts like
+// the last one.
+func (u *upstream) countFailure(to ca.ServiceID) {
+	if u.proxy.counter == nil {
+		return
+	}
+	t := callstats.Traffic{Connections: 1, Errors: 1}
+	if u.isHTTP.Load() {
+		t = callstats.Traffic{Requests: 1, Errors: 1}
+	}
+	u.proxy.counter.AddTraffic(u.pairTo(to), u.proxy.cfg.Now().UTC(), t)
+}
+
+// pairTo returns the pair of the proxy's own service and a called service.
+func (u *upstream) pairTo(to ca.ServiceID) callstats.Pair {
+	own := u.proxy.identity.leaf.Load().id
+	called := configentry.Service{Name: to.Service, Scope: to.Scope}
+	if to == u.destination {
+		called.Peer = u.Peer
+	}
+	return callstats.Pair{Source: configentry.Service{Name: own.Service, Scope: own.Scope}, Destination: called}
+}
+
+// countOpenConnections reports connections that stay open as recent use, until ctx ends.
+func (p *Proxy) countOpenConnections(ctx context.Context) {
+	tick := time.NewTicker(openReportInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+		for source := range p.connections.sources() {
+			p.counter.Add(callstats.Counts{Pair: p.pair(source), Last: p.cfg.Now().UTC()})
+		}
+	}
+}

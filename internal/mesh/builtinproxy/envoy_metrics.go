@@ -1,0 +1,200 @@
+package builtinproxy
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"maps"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/mesh/discoverychain"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/ca"
+	"github.com/lictor/lictor/internal/model/envoyconfig"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// destination is a called service, or a subset of it. The zero value is the local service.
+type destination struct {
+	id     ca.ServiceID
+	subset string
+	peer   string // the peering with the service's cluster, "" for this cluster
+}
+
+// newDestination returns the destination for a target of a discovery chain.
+func newDestination(t *discoverychain.Target) destination {
+	return destination{ca.ServiceID{Datacenter: t.Datacenter, Service: t.Service, Scope: t.Scope()}, t.ServiceSubset, t.Peer}
+}
+
+// String returns the name that Envoy's metrics have for the destination.
+func (d destination) String() string {
+	parts := []string{ca.SubsetName(d.subset, d.id.Service), d.id.Namespace}
+	if d.peer != "" {
+		return strings.Join(append(parts, d.id.Partition, d.peer), ".")
+	}
+	if d.id.Partition != tenancy.DefaultName {
+		parts = append(parts, d.id.Partition)
+	}
+	return strings.Join(append(parts, d.id.Datacenter), ".")
+}
+
+var labelEscapes = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
+
+// labels returns labels with their values, without the braces.
+func labels(pairs ...string) string {
+	var b strings.Builder
+	for i := 0; i < len(pairs); i += 2 {
+		b.WriteString(pairs[i] + `="` + labelEscapes.Replace(pairs[i+1]) + `",`)
+	}
+	return strings.TrimSuffix(b.String(), ",")
+}
+
+// envoyCluster returns the labels of Envoy's metrics for a called service.
+func envoyCluster(source string, d destination) string {
+	if d == (destination{}) {
+		return source + "," + labels("envoy_cluster_name", "local_app")
+	}
+	d.id.Service = envoyconfig.StatName(d.id.Service)
+	datacenter, partition := d.id.Datacenter, d.id.Partition
+	if d.peer != "" {
+		datacenter = ""
+	} else if partition == tenancy.DefaultName {
+		partition = ""
+	}
+	return source + "," + labels("envoy_cluster_name", cmp.Or(d.subset, d.id.Service), "consul_destination_service", d.id.Service, "consul_destination_service_subset", d.subset,
+		"consul_destination_namespace", d.id.Namespace, "consul_destination_partition", partition, "consul_destination_datacenter", datacenter,
+		"consul_destination_peer", d.peer, "consul_destination_target", d.String())
+}
+
+// envoyListener returns the labels of Envoy's metrics for a listener, whose name is the value of the label prefix.
+func envoyListener(source, prefix string, k *trafficKey) string {
+	if k.direction == inbound {
+		return source + "," + labels(prefix, "public_listener")
+	}
+	to := k.service
+	about := labels("consul_upstream_service", envoyconfig.StatName(to.id.Service), "consul_upstream_namespace", to.id.Namespace)
+	if to.peer != "" {
+		return source + "," + labels(prefix, "upstream_peered") + "," + about + "," + labels("consul_upstream_peer", to.peer)
+	}
+	return source + "," + labels(prefix, "upstream") + "," + about + "," + labels("consul_upstream_partition", to.id.Partition, "consul_upstream_datacenter", to.id.Datacenter)
+}
+
+// writeEnvoyMetrics writes the metrics of a sidecar under Envoy's names, so that dashboards work with both. A mesh gateway
+// has none.
+func (p *Proxy) writeEnvoyMetrics(e *exposition) {
+	leaf := p.identity.leaf.Load()
+	if leaf == nil {
+		return
+	}
+	own := leaf.id
+	source := labels("local_cluster", own.Service, "consul_source_service", own.Service, "consul_source_namespace", own.Namespace,
+		"consul_source_partition", own.Partition, "consul_source_datacenter", own.Datacenter)
+	p.writeEnvoyServer(e, source)
+
+	cluster := func(k *trafficKey) string { return envoyCluster(source, k.destination) }
+	listener := func(k *trafficKey) string { return envoyListener(source, "envoy_tcp_prefix", k) }
+	for _, m := range []struct {
+		name, kind string
+		labels     func(*trafficKey) string
+		value      func(*traffic) int64
+	}{
+		{"cluster_upstream_cx_total", "counter", cluster, func(t *traffic) int64 { return t.forwarded.Load() }},
+		{"cluster_upstream_cx_active", "gauge", cluster, func(t *traffic) int64 { return t.open.Load() }},
+		{"cluster_upstream_cx_connect_fail", "counter", cluster, func(t *traffic) int64 { return t.unreachable.Load() }},
+		{"cluster_upstream_cx_none_healthy", "counter", cluster, func(t *traffic) int64 { return t.noInstance.Load() }},
+		{"cluster_upstream_cx_rx_bytes_total", "counter", cluster, func(t *traffic) int64 { return t.sent.Load() }},
+		{"cluster_upstream_cx_tx_bytes_total", "counter", cluster, func(t *traffic) int64 { return t.received.Load() }},
+		{"tcp_downstream_cx_total", "counter", listener, func(t *traffic) int64 { return t.forwarded.Load() }},
+		{"tcp_downstream_cx_rx_bytes_total", "counter", listener, func(t *traffic) int64 { return t.received.Load() }},
+		{"tcp_downstream_cx_tx_bytes_total", "counter", listener, func(t *traffic) int64 { return t.sent.Load() }},
+	} {
+		e.describe("envoy_"+m.name, m.kind, "As in Envoy.")
+		e.writeSums("envoy_"+m.name, m.labels, m.value)
+	}
+	p.writeEnvoyMembership(e, source)
+	e.writeEnvoyRequests(source)
+}
+
+// writeEnvoyMembership writes the numbers of instances of the called services.
+func (p *Proxy) writeEnvoyMembership(e *exposition, source string) {
+	s, _ := p.state.current()
+	total, healthy := map[string]int64{}, map[string]int64{}
+	add := func(d destination, list []proxycfg.Endpoint) {
+		l := envoyCluster(source, d)
+		total[l], healthy[l] = int64(len(list)), int64(len(healthyAddresses(list)))
+	}
+	for _, u := range slices.Concat(s.Upstreams, s.Virtual) {
+		if u.Chain == nil {
+			id := ca.ServiceID{Datacenter: cmp.Or(u.Datacenter, s.Datacenter), Service: u.DestinationName, Scope: u.Scope}
+			add(destination{id, "", u.DestinationPeer}, u.Endpoints)
+			continue
+		}
+		for name, t := range u.Chain.Targets {
+			add(newDestination(t), u.Targets[name].List)
+		}
+	}
+	e.describe("envoy_cluster_membership_total", "gauge", "As in Envoy.")
+	e.write("envoy_cluster_membership_total", total)
+	e.describe("envoy_cluster_membership_healthy", "gauge", "As in Envoy.")
+	e.write("envoy_cluster_membership_healthy", healthy)
+}
+
+// writeEnvoyRequests writes the metrics of HTTP requests. Services without any have none.
+func (e *exposition) writeEnvoyRequests(source string) {
+	http := &exposition{e.Writer, maps.Clone(e.counters)}
+	maps.DeleteFunc(http.counters, func(_ trafficKey, t *traffic) bool { return t.requests.total() == 0 })
+	for prefix, labelsOf := range map[string]func(*trafficKey) string{
+		"envoy_cluster_upstream_rq": func(k *trafficKey) string { return envoyCluster(source, k.destination) },
+		"envoy_http_downstream_rq":  func(k *trafficKey) string { return envoyListener(source, "envoy_http_conn_manager_prefix", k) },
+	} {
+		with := func(pairs ...string) func(*trafficKey) string {
+			return func(k *trafficKey) string {
+				return strings.TrimSuffix(labelsOf(k)+","+labels(pairs...), ",")
+			}
+		}
+		http.describe(prefix+"_total", "counter", "As in Envoy.")
+		http.writeSums(prefix+"_total", with(), func(t *traffic) int64 { return t.requests.total() })
+		http.describe(prefix+"_xx", "counter", "As in Envoy.")
+		for class := 1; class <= 5; class++ {
+			http.writeSums(prefix+"_xx", with("envoy_response_code_class", strconv.Itoa(class)), func(t *traffic) int64 { return t.requests.byClass[class].Load() })
+		}
+		http.describe(prefix+"_time", "histogram", "As in Envoy.")
+		for i := range len(callstats.LatencyBounds) + 1 {
+			bound := "+Inf"
+			if i < len(callstats.LatencyBounds) {
+				bound = strconv.FormatFloat(callstats.LatencyBounds[i], 'g', -1, 64)
+			}
+			http.writeSums(prefix+"_time_bucket", with("le", bound), func(t *traffic) int64 { return t.requests.within(i) })
+		}
+		http.writeSums(prefix+"_time_sum", with(), func(t *traffic) int64 { return t.requests.duration.Load() / int64(time.Millisecond) })
+		http.writeSums(prefix+"_time_count", with(), func(t *traffic) int64 { return t.requests.within(len(callstats.LatencyBounds)) })
+	}
+	const active = "envoy_http_downstream_cx_active"
+	http.describe(active, "gauge", "As in Envoy.")
+	listener := func(k *trafficKey) string { return envoyListener(source, "envoy_http_conn_manager_prefix", k) }
+	http.writeSums(active, listener, func(t *traffic) int64 { return t.requests.open.Load() })
+}
+
+// writeEnvoyServer writes the metrics of the process.
+func (p *Proxy) writeEnvoyServer(w io.Writer, labels string) {
+	var memory runtime.MemStats
+	runtime.ReadMemStats(&memory)
+	live := uint64(1)
+	if p.state.draining() {
+		live = 0
+	}
+	for _, m := range []struct {
+		name  string
+		value uint64
+	}{
+		{"live", live}, {"uptime", uint64(p.cfg.Now().Sub(p.started) / time.Second)},
+		{"memory_allocated", memory.HeapAlloc}, {"memory_heap_size", memory.HeapSys},
+	} {
+		fmt.Fprintf(w, "# TYPE envoy_server_%s gauge\nenvoy_server_%[1]s{%s} %d\n", m.name, labels, m.value)
+	}
+}

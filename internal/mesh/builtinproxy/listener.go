@@ -1,0 +1,238 @@
+package builtinproxy
+
+import (
+	"container/list"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/lictor/lictor/internal/lib/backoff"
+)
+
+// listener accepts connections until closed. Fields other than done are used only by the goroutine of Proxy.Run.
+type listener struct {
+	net.Listener
+	done     chan struct{} // closed when no more connections are accepted
+	settings any           // a Public or an Upstream; nil for other listeners
+	update   func(any)     // applies changed settings without closing the listener
+	stop     func()        // stops the goroutine that updates the settings; may be nil
+}
+
+// listen opens an address and calls serve for each connection in a new goroutine.
+func (p *Proxy) listen(at Address, serve func(net.Conn)) (*listener, error) {
+	if err := removeSocket(at); err != nil {
+		return nil, err
+	}
+	open, err := net.Listen(at.family(), at.Addr)
+	if err != nil {
+		return nil, err
+	}
+	if at.Network == "unix" && at.Mode != 0 {
+		if err := os.Chmod(at.Addr, at.Mode); err != nil {
+			return nil, errors.Join(err, open.Close())
+		}
+	}
+	l := &listener{Listener: open, done: make(chan struct{})}
+	p.tasks.Go(func() {
+		defer close(l.done)
+		l.accept(func(conn net.Conn) { p.tasks.Go(func() { serve(conn) }) })
+	})
+	return l, nil
+}
+
+// connectionLimit limits the number of concurrent connections. The zero value is ready to use.
+type connectionLimit struct{ open atomic.Int64 }
+
+// serve calls serve for a connection, or closes the connection if max are already open. With max 0 there is no limit.
+func (l *connectionLimit) serve(max int, conn net.Conn, serve func(net.Conn)) {
+	defer l.open.Add(-1)
+	if n := l.open.Add(1); max > 0 && n > int64(max) {
+		_ = conn.Close()
+		return
+	}
+	serve(conn)
+}
+
+// removeSocket removes the Unix socket of an earlier process.
+func removeSocket(at Address) error {
+	if at.Network != "unix" {
+		return nil
+	}
+	info, err := os.Lstat(at.Addr)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil:
+		return err
+	case info.Mode().Type() != fs.ModeSocket:
+		return fmt.Errorf("%s exists and is not a socket", at.Addr)
+	}
+	return os.Remove(at.Addr)
+}
+
+// accept calls serve for each connection until the listener is closed. Errors, such as too many open files, are
+// retried.
+func (l *listener) accept(serve func(net.Conn)) {
+	pause := backoff.Backoff{First: time.Millisecond, Last: time.Second}
+	for {
+		conn, err := l.Accept()
+		if errors.Is(err, net.ErrClosed) {
+			return
+		}
+		if err != nil {
+			pause.Wait(context.Background())
+			continue
+		}
+		pause.Reset()
+		serve(conn)
+	}
+}
+
+// close closes the listener and returns once no more connections are accepted.
+func (l *listener) close() {
+	_ = l.Close()
+	<-l.done
+	if l.stop != nil {
+		l.stop()
+	}
+}
+
+// connections is the set of open connections. The zero value is ready to use.
+type connections struct {
+	mu      sync.Mutex // guards the fields below
+	open    map[*connection]struct{}
+	waiting []chan struct{} // closed once no connection is open
+	closed  bool            // new connections are aborted
+}
+
+// connection is an open connection.
+type connection struct {
+	source source // the authenticated client of the service; empty before authentication and for connections to an upstream
+	abort  func() // safe to call at any time
+}
+
+// add adds a connection until done is called. After closeAll the connection is aborted.
+func (c *connections) add(conn *connection) (done func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		conn.abort()
+	}
+	if c.open == nil {
+		c.open = map[*connection]struct{}{}
+	}
+	c.open[conn] = struct{}{}
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		delete(c.open, conn)
+		if len(c.open) == 0 {
+			for _, wake := range c.waiting {
+				close(wake)
+			}
+			c.waiting = nil
+		}
+	}
+}
+
+// setSource sets the authenticated source of a connection.
+func (c *connections) setSource(conn *connection, source source) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	conn.source = source
+}
+
+// idle returns a channel that is closed once no connection is open.
+func (c *connections) idle() <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	wake := make(chan struct{})
+	if len(c.open) == 0 {
+		close(wake)
+		return wake
+	}
+	c.waiting = append(c.waiting, wake)
+	return wake
+}
+
+func (c *connections) count() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.open)
+}
+
+// sources returns the authenticated sources of the open connections.
+func (c *connections) sources() map[source]struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	found := map[source]struct{}{}
+	for conn := range c.open {
+		if conn.source != (source{}) {
+			found[conn.source] = struct{}{}
+		}
+	}
+	return found
+}
+
+// closeFrom closes all connections of a source and returns their number.
+func (c *connections) closeFrom(source source) int {
+	return c.closeIf(func(conn *connection) bool { return conn.source == source })
+}
+
+// closeAll closes all connections, and aborts any added later.
+func (c *connections) closeAll() {
+	c.mu.Lock()
+	c.closed = true
+	c.mu.Unlock()
+	c.closeIf(func(*connection) bool { return true })
+}
+
+func (c *connections) closeIf(is func(*connection) bool) int {
+	c.mu.Lock()
+	var found []*connection
+	for conn := range c.open {
+		if is(conn) {
+			found = append(found, conn)
+		}
+	}
+	c.mu.Unlock()
+	for _, conn := range found {
+		conn.abort()
+	}
+	return len(found)
+}
+
+// pendingHandshakes holds the connections before the TLS handshake is complete. Above the limit the oldest is closed: a
+// handshake of a real client takes only milliseconds.
+type pendingHandshakes struct {
+	limit int
+
+	mu    sync.Mutex // guards conns
+	conns list.List  // elements are net.Conn, the oldest first
+}
+
+// add adds a connection until leave is called.
+func (l *pendingHandshakes) add(conn net.Conn) (leave func()) {
+	l.mu.Lock()
+	at := l.conns.PushBack(conn)
+	var oldest *list.Element
+	if l.conns.Len() > l.limit {
+		oldest = l.conns.Front()
+		l.conns.Remove(oldest)
+	}
+	l.mu.Unlock()
+	if oldest != nil {
+		_ = oldest.Value.(net.Conn).Close()
+	}
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.conns.Remove(at) // no effect if the connection was closed as the oldest
+	}
+}

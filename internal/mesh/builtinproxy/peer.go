@@ -1,0 +1,125 @@
+package builtinproxy
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/mesh/intention"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/ca"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// source is an authenticated client of the service.
+type source struct {
+	ca.ServiceID
+	peer string // the peering with the cluster of the client; "" in this cluster
+}
+
+// service returns the client as it is named in the service's partition.
+func (s source) service(own tenancy.Scope) configentry.Service {
+	out := configentry.Service{Name: s.Service, Scope: s.Scope, Peer: s.peer}
+	if s.peer != "" {
+		out.Partition = own.Partition
+	}
+	return out
+}
+
+// peerIntentions returns the intentions for clients in the cluster of s, as they would be there.
+func peerIntentions(all []intention.Intention, s source) (out []intention.Intention) {
+	for _, i := range all {
+		if tenancy.SameName(i.SourcePeer, s.peer) {
+			i.SourcePeer, i.SourcePartition = "", s.Partition
+			out = append(out, i)
+		}
+	}
+	return out
+}
+
+// importer is another cluster whose services may call this one.
+type importer struct {
+	name, partition string // of the peering here, and of its partition there
+	roots           *roots
+}
+
+// updateImporters replaces the clusters that may call the service, by the server name that their services use.
+func (i *identity) updateImporters(s *proxycfg.Snapshot) {
+	old := map[string]importer{}
+	if last := i.importers.Load(); last != nil {
+		old = *last
+	}
+	next := map[string]importer{}
+	own := ca.ServiceID{TrustDomain: s.TrustDomain, Datacenter: s.Datacenter, Service: tenancy.Fold(s.Proxy.Proxy.DestinationServiceName), Scope: s.Proxy.Scope}
+	for n := range s.Importers {
+		p := &s.Importers[n]
+		if p.ByRequest {
+			continue // only Envoy distinguishes the callers of requests
+		}
+		name := strings.ToLower(own.PeerServerName(p.Name))
+		r := old[name].roots
+		if r == nil || r.trustDomain != p.TrustDomain || !slices.Equal(r.pem, p.Roots) {
+			var err error
+			if r, err = parseRoots(p.TrustDomain, p.Roots); err != nil {
+				i.log.Error("invalid CA roots of another cluster", "peer", p.Name, logging.Err, err)
+				continue
+			}
+		}
+		next[name] = importer{p.Name, p.Partition, r}
+	}
+	i.importers.Store(&next)
+}
+
+// client returns the client of a connection to the service. The server name tells the cluster, and only that cluster's
+// roots count for the certificate.
+func (i *identity) client(s tls.ConnectionState) (source, error) {
+	if all := i.importers.Load(); all != nil {
+		if p, ok := (*all)[strings.ToLower(s.ServerName)]; ok {
+			id, err := i.verify(p.roots, s.PeerCertificates, x509.ExtKeyUsageClientAuth)
+			if err == nil && id.Partition != p.partition {
+				err = fmt.Errorf("the certificate is of partition %s, not of %s, which is peered", id.Partition, p.partition)
+			}
+			return source{id, p.name}, err
+		}
+	}
+	id, err := i.verify(i.roots.Load(), s.PeerCertificates, x509.ExtKeyUsageClientAuth)
+	return source{ServiceID: id}, err
+}
+
+// peerTLS returns the TLS configuration for connections to a service of another cluster, which its mesh gateways forward.
+func (i *identity) peerTLS(to *proxycfg.PeerService, namespace, service string) *tls.Config {
+	want := to.Identity(namespace, service).URI().String()
+	pool := x509.NewCertPool()
+	for _, root := range to.Roots {
+		pool.AppendCertsFromPEM([]byte(root))
+	}
+	config := i.outgoingTLS(to.ServerName(namespace, service))
+	config.VerifyConnection = func(s tls.ConnectionState) error {
+		if i.revoked.Load() {
+			return errRevoked
+		}
+		if len(s.PeerCertificates) == 0 {
+			return errors.New("no certificate was presented")
+		}
+		intermediates := x509.NewCertPool()
+		for _, cert := range s.PeerCertificates[1:] {
+			intermediates.AddCert(cert)
+		}
+		cert := s.PeerCertificates[0]
+		if _, err := cert.Verify(x509.VerifyOptions{
+			Roots: pool, Intermediates: intermediates, CurrentTime: i.now(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+		}); err != nil {
+			return err
+		}
+		if len(cert.URIs) != 1 || !strings.EqualFold(cert.URIs[0].String(), want) {
+			return fmt.Errorf("the instance is %v, not %s", cert.URIs, want)
+		}
+		return nil
+	}
+	return config
+}

@@ -1,0 +1,148 @@
+package builtinproxy
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"github.com/lictor/lictor/internal/lib/logging"
+)
+
+// maxHandshakes limits the concurrent TLS handshakes of a listener.
+const maxHandshakes = 256
+
+// public is the listener for connections to the local service.
+type public struct {
+	settings   atomic.Pointer[Public]
+	limit      connectionLimit
+	proxy      *Proxy
+	tls        *tls.Config
+	handshakes pendingHandshakes
+	log        *slog.Logger
+	logLimit   logLimiter
+
+	traffic *traffic
+}
+
+func (p *Proxy) listenPublic(ctx context.Context, s Public) (*listener, error) {
+	in := &public{proxy: p, tls: p.identity.serverTLS(), handshakes: pendingHandshakes{limit: maxHandshakes}, log: p.cfg.Log}
+	in.settings.Store(&s)
+	about := p.authorizer.destination()
+	in.traffic = p.metrics.get(inboundKey(about.Name, about.Scope))
+	l, err := p.listen(s.Bind, func(conn net.Conn) {
+		in.limit.serve(in.settings.Load().MaxConnections, conn, func(conn net.Conn) { in.serve(ctx, conn) })
+	})
+	if err != nil {
+		return nil, listenError(PublicListener, err)
+	}
+	l.update = func(next any) {
+		s := next.(Public)
+		in.settings.Store(&s)
+	}
+	p.logListener(PublicListener, l)
+	return l, nil
+}
+
+// serve handles a connection until the end.
+func (in *public) serve(ctx context.Context, raw net.Conn) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	conn := &connection{abort: func() {
+		cancel()
+		relayConn{raw: raw}.abort()
+	}}
+	defer in.proxy.connections.add(conn)()
+	remote, source, err := in.handshake(ctx, raw)
+	if err != nil {
+		_ = raw.Close()
+		in.logHandshakeError(raw, err)
+		return
+	}
+	in.proxy.connections.setSource(conn, source) // before the decision, so that a change of intentions during the decision closes the connection
+	local, err := in.connect(ctx, source)
+	if err != nil {
+		_ = remote.Close()
+		in.log.Info("connection refused", "source", source.URI(), "address", raw.RemoteAddr(), logging.Err, err)
+		return
+	}
+	if in.proxy.metrics.served.Load() {
+		in.traffic.relayRequests(in.proxy.cfg.Now, remote, local, nil)
+	} else {
+		in.traffic.relay(remote, local)
+	}
+}
+
+// handshake performs the TLS handshake within limits of time and bytes, and returns the client.
+func (in *public) handshake(ctx context.Context, raw net.Conn) (relayConn, source, error) {
+	defer in.handshakes.add(raw)()
+	ctx, cancel := context.WithTimeout(ctx, in.settings.Load().HandshakeTimeout)
+	defer cancel()
+	carrier := &handshakeConn{Conn: raw, remaining: maxHandshake}
+	conn := tls.Server(carrier, restrictTLS(in.tls, in.proxy.identity.tlsSettings.Load().incoming))
+	if err := conn.HandshakeContext(ctx); err != nil {
+		return relayConn{}, source{}, err
+	}
+	carrier.removeLimit()
+	client, err := in.proxy.identity.client(conn.ConnectionState()) // again, and cached: VerifyConnection returns only an error
+	return relayConn{conn, carrier}, client, err
+}
+
+// connect checks the intentions for source and connects to the local service.
+func (in *public) connect(ctx context.Context, source source) (relayConn, error) {
+	d := in.proxy.authorizer.authorize(source)
+	in.proxy.countConnection(source, d)
+	if !d.Allowed {
+		in.traffic.denied.Add(1)
+		return relayConn{}, errors.New(d.Reason())
+	}
+	local, err := in.dial(ctx)
+	if err != nil {
+		in.traffic.failed.Add(1)
+		in.traffic.unreachable.Add(1)
+	}
+	return local, err
+}
+
+// dial connects to the local service. After a failure, dial tries the new address if the settings have changed.
+func (in *public) dial(ctx context.Context) (relayConn, error) {
+	for {
+		s := in.settings.Load()
+		local, err := dial(ctx, s.Local, s.ConnectTimeout)
+		switch {
+		case ctx.Err() != nil: // denied during the dial: the service must not receive data of the client
+			if err == nil {
+				local.abort()
+			}
+			return relayConn{}, errClosedEarly
+		case err == nil || in.settings.Load().Local == s.Local:
+			return local, err
+		}
+	}
+}
+
+var errClosedEarly = errors.New("the connection was closed before the service answered")
+
+// logHandshakeError logs a failed handshake, rate limited because any client can cause such errors. A connection closed
+// without data, as by a TCP health check, is not an error.
+func (in *public) logHandshakeError(conn net.Conn, err error) {
+	if errors.Is(err, io.EOF) {
+		return
+	}
+	in.traffic.failed.Add(1)
+	if in.logLimit.allow(in.proxy.cfg.Now()) {
+		in.log.Warn("handshake failed", "address", conn.RemoteAddr(), logging.Err, err)
+	}
+}
+
+// logLimiter allows one log line a second.
+type logLimiter struct{ next atomic.Int64 }
+
+func (q *logLimiter) allow(now time.Time) bool {
+	next := q.next.Load()
+	return now.UnixNano() >= next && q.next.CompareAndSwap(next, now.Add(time.Second).UnixNano())
+}

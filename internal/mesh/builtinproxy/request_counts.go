@@ -1,0 +1,69 @@
+package builtinproxy
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/lictor/lictor/internal/mesh/callstats"
+)
+
+// requestCounts counts the HTTP/1 requests on connections.
+type requestCounts struct {
+	open     atomic.Int64                                   // open connections with requests
+	byClass  [6]atomic.Int64                                // responses by the first digit of the status
+	latency  [len(callstats.LatencyBounds) + 1]atomic.Int64 // responses by latency, as in calls.Latencies
+	duration atomic.Int64                                   // sum of the latencies in nanoseconds
+}
+
+// add counts a response. Like Envoy, it counts a request without a valid response as status 5xx.
+func (c *requestCounts) add(status int, latency *callstats.Latencies, took time.Duration) {
+	class := status / 100
+	if class < 1 || class >= len(c.byClass) {
+		class = 5
+	}
+	c.byClass[class].Add(1)
+	for i, n := range latency {
+		if n > 0 {
+			c.latency[i].Add(int64(n))
+			c.duration.Add(int64(took))
+		}
+	}
+}
+
+// within returns the number of responses within the latency bound at an index, and all after the last bound.
+func (c *requestCounts) within(bound int) (sum int64) {
+	for i := range bound + 1 {
+		sum += c.latency[i].Load()
+	}
+	return sum
+}
+
+// total returns the number of requests.
+func (c *requestCounts) total() (sum int64) {
+	for i := range c.byClass {
+		sum += c.byClass[i].Load()
+	}
+	return sum
+}
+
+// relayRequests is relay with metrics of the requests. report receives the calls and may be nil.
+func (t *traffic) relayRequests(now func() time.Time, client, server relayConn, report func(callstats.Traffic)) {
+	var isHTTP atomic.Bool
+	m := &requestMeter{now: now, report: func(c callstats.Traffic, status int, took time.Duration) {
+		if c.Requests > 0 {
+			if !isHTTP.Swap(true) {
+				t.requests.open.Add(1)
+			}
+			t.requests.add(status, &c.Latency, took)
+		}
+		if report != nil {
+			report(c)
+		}
+	}}
+	defer func() {
+		if isHTTP.Load() {
+			t.requests.open.Add(-1)
+		}
+	}()
+	t.relay(m.meter(client, server))
+}

@@ -1,0 +1,75 @@
+package builtinproxy
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lictor/lictor/internal/mesh/callstats"
+)
+
+// Data begins with > from the client and with < from the server; a sign alone closes the side.
+func TestRequestMeter(t *testing.T) {
+	const get, ok = "> GET / HTTP/1.1\r\n\r\n", "< HTTP/1.1 200 OK\r\n\r\n"
+	for _, c := range []struct {
+		name string
+		data []string
+		want callstats.Traffic
+	}{
+		{"two requests", []string{get, ok, get, "< HTTP/1.1 503 Service Unavailable\r\n"}, callstats.Traffic{Requests: 2, Errors: 1}},
+		{"a body in parts", []string{"> POST /a HTTP/1.1\r\n\r\n", "> GET is no request here", ok, "< rest", "< of it"}, callstats.Traffic{Requests: 1}},
+		{"a response before the end of the request", []string{"> POST / HTTP/1.1\r\n", "< HTTP/1.1 413 Too Large\r\n", "> more\n", "> of it"}, callstats.Traffic{Requests: 1}},
+		{"the client waits for 100 Continue", []string{"> PUT / HTTP/1.1\r\n", "< HTTP/1.1 100 Continue\r\n\r\n", "> body", ok}, callstats.Traffic{Requests: 1}},
+		{"100 Continue with the response", []string{"> PUT / HTTP/1.1\r\n", "< HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 103 Early Hints\r\n\r\nHTTP/1.1 200 OK\r\n", "<"}, callstats.Traffic{Requests: 1}},
+		{"pipelined requests", []string{get, ok, get, "< rest of the first response", "< HTTP/1.1 200 OK\r\n"}, callstats.Traffic{Requests: 2}},
+		{"no HTTP response", []string{get, "< hello"}, callstats.Traffic{Requests: 1, Errors: 1}},
+		{"a long request line", []string{"> GET /" + strings.Repeat("x", 99), "> x HTTP/1.1\r\n\r\n", ok}, callstats.Traffic{Requests: 1}},
+		{"no response", []string{get, "<"}, callstats.Traffic{Requests: 1, Errors: 1}},
+		{"the client gives up", []string{get, ">", "<"}, callstats.Traffic{}},
+		{"the client closes its side first", []string{get, ">", ok, "<"}, callstats.Traffic{Requests: 1}},
+		{"an idle connection is closed", []string{get, ok, "<", ">"}, callstats.Traffic{Requests: 1}},
+		{"a websocket", []string{get, "< HTTP/1.1 101 Switching Protocols\r\n", get, ok}, callstats.Traffic{Requests: 1}},
+		{"HTTP/2", []string{"> PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "< frames", "> frames"}, callstats.Traffic{Connections: 1}},
+		{"the server sends first", []string{"< 220 ready\r\n", "> HELO me\r\n", "< 250 ok"}, callstats.Traffic{Connections: 1}},
+		{"another protocol", []string{"> *1\r\n$4\r\nPING\r\n", "< +PONG"}, callstats.Traffic{Connections: 1}},
+		{"no data", []string{">", "<"}, callstats.Traffic{}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			now, got := time.Unix(0, 0), callstats.Traffic{}
+			m := &requestMeter{now: func() time.Time { return now }, report: func(t callstats.Traffic, _ int, _ time.Duration) { got.Add(&t) }}
+			for _, d := range c.data {
+				if len(d) == 1 {
+					m.end(d == ">")
+					continue
+				}
+				now = now.Add(20 * time.Millisecond)
+				if d[0] == '>' {
+					m.clientData([]byte(d[2:]))
+				} else {
+					m.serverData([]byte(d[2:]))
+				}
+			}
+			measured := got.Latency
+			if got.Latency = (callstats.Latencies{}); got != c.want {
+				t.Errorf("got %+v, want %+v", got, c.want)
+			}
+			if ms, some := measured.Quantile(1); some && ms != 25 || !some && c.want.Requests > c.want.Errors {
+				t.Errorf("latencies %v", measured)
+			}
+		})
+	}
+}
+
+// A request that is sent before the end of the last response has no status line of its own, and is no failure.
+func TestRequestMeter_StatusOfPipelinedRequest(t *testing.T) {
+	var got []int
+	m := &requestMeter{now: time.Now, report: func(_ callstats.Traffic, status int, _ time.Duration) { got = append(got, status) }}
+	m.clientData([]byte("GET / HTTP/1.1\r\n\r\n"))
+	m.serverData([]byte("HTTP/1.1 404 Not Found\r\n"))
+	m.clientData([]byte("GET / HTTP/1.1\r\n\r\n"))
+	m.serverData([]byte("rest of the first response"))
+	if !slices.Equal(got, []int{404, 200}) {
+		t.Errorf("got %v", got)
+	}
+}

@@ -1,0 +1,289 @@
+package builtinproxy
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"math"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// Settings configure the listeners of a proxy.
+type Settings struct {
+	Service              string // the service that the proxy represents
+	Scope                tenancy.Scope
+	Public               *Public // nil: no listener for connections to the service
+	Upstreams            []Upstream
+	MeshGateway          *Address // of the listener of a mesh gateway, which has none of the others
+	OutboundListenerPort int      // port that outgoing connections are redirected to; 0 disables the transparent proxy
+	Metrics              string   // host:port of the metrics listener; "" disables it
+	NeedEnvoy            []string // configured settings that have no effect without Envoy
+}
+
+// Public configures the listener for connections to the service.
+type Public struct {
+	Bind             Address
+	Local            Address       // of the service
+	ConnectTimeout   time.Duration // to the service
+	HandshakeTimeout time.Duration // of the client
+	MaxConnections   int           // concurrent connections; 0 is unlimited
+}
+
+// Upstream configures a listener for the local service and the destination service.
+type Upstream struct {
+	Service        string
+	Scope          tenancy.Scope
+	Datacenter     string // "" means the proxy's datacenter
+	Peer           string // the peering with the service's cluster, in Scope.Partition; "" is this cluster
+	Bind           Address
+	ConnectTimeout time.Duration // to an instance, including the handshake
+	MaxConnections int           // concurrent connections; 0 is unlimited
+}
+
+// Name returns the name of the upstream in logs.
+func (u Upstream) Name() string { return u.Service + ":" + u.Bind.Addr }
+
+// Address is a TCP or Unix address to listen at or connect to.
+type Address struct {
+	Network string // "tcp" or "unix"
+	Addr    string // host:port, or a path
+	Mode    fs.FileMode
+}
+
+// family returns the network for net.Listen: 0.0.0.0 listens on IPv4 only.
+func (a Address) family() string {
+	host, _, _ := net.SplitHostPort(a.Addr)
+	if ip := net.ParseIP(host); a.Network == "tcp" && ip != nil && ip.To4() != nil {
+		return "tcp4"
+	}
+	return a.Network
+}
+
+// Default timeouts.
+const (
+	defaultLocalConnect = time.Second
+	defaultHandshake    = 10 * time.Second
+	defaultConnect      = 10 * time.Second
+)
+
+// TCP returns a TCP address.
+func TCP(host string, port int) Address {
+	return Address{Network: "tcp", Addr: net.JoinHostPort(host, strconv.Itoa(port))}
+}
+
+// NewPublic returns a public listener with default timeouts.
+func NewPublic(bind, local Address) *Public {
+	return &Public{Bind: bind, Local: local, ConnectTimeout: defaultLocalConnect, HandshakeTimeout: defaultHandshake}
+}
+
+// NewUpstream returns an upstream with the default timeout.
+func NewUpstream(service string, scope tenancy.Scope, bind Address) Upstream {
+	return Upstream{Service: service, Scope: scope, Bind: bind, ConnectTimeout: defaultConnect}
+}
+
+// ErrGateway is returned for the registration of a gateway other than a mesh gateway.
+var ErrGateway = errors.New("service is not a Connect proxy but a gateway, which needs Envoy")
+
+// FromRegistration returns the settings of a registered sidecar or mesh gateway, or an error that names the invalid field.
+func FromRegistration(s *api.AgentService) (Settings, error) {
+	if s.Kind == api.ServiceKindMeshGateway {
+		return meshGatewaySettings(s)
+	}
+	if strings.HasSuffix(string(s.Kind), "-gateway") {
+		return Settings{}, ErrGateway
+	}
+	if s.Kind != api.ServiceKindConnectProxy || s.Proxy == nil {
+		return Settings{}, errors.New("service is not a Connect proxy")
+	}
+	scope, err := tenancy.Parse(s.Partition, s.Namespace)
+	if err != nil {
+		return Settings{}, err
+	}
+	out := Settings{Service: s.Proxy.DestinationServiceName, Scope: scope, NeedEnvoy: needEnvoy(s.Proxy)}
+	if out.Public, err = parsePublic(s); err != nil {
+		return out, err
+	}
+	if at, ok := s.Proxy.Config[metricsKey].(string); ok {
+		out.Metrics = at
+	}
+	binds := map[Address]bool{out.Public.Bind: true}
+	for i := range s.Proxy.Upstreams {
+		u := &s.Proxy.Upstreams[i]
+		if u.LocalBindPort == 0 && u.LocalBindSocketPath == "" {
+			continue // the upstream only carries settings and has no listener
+		}
+		up, err := parseUpstream(u, scope)
+		if err != nil {
+			return out, fmt.Errorf("upstream %q: %w", u.DestinationName, err)
+		}
+		if binds[up.Bind] {
+			return out, fmt.Errorf("upstream %q: there are two listeners at %s", u.DestinationName, up.Bind.Addr)
+		}
+		binds[up.Bind] = true
+		out.Upstreams = append(out.Upstreams, up)
+	}
+	return out, nil
+}
+
+// meshGatewaySettings returns the settings of a mesh gateway, which listens at its registered address.
+func meshGatewaySettings(s *api.AgentService) (Settings, error) {
+	scope, err := tenancy.Parse(s.Partition, s.Namespace)
+	if err != nil {
+		return Settings{}, err
+	}
+	at := TCP(cmp.Or(s.Address, "0.0.0.0"), s.Port)
+	out := Settings{Scope: scope, MeshGateway: &at}
+	if s.Proxy == nil {
+		return out, nil
+	}
+	out.NeedEnvoy = needEnvoy(s.Proxy)
+	out.Metrics, _ = s.Proxy.Config[metricsKey].(string)
+	return out, nil
+}
+
+func parsePublic(s *api.AgentService) (*Public, error) {
+	c := configReader{values: s.Proxy.Config}
+	p := &Public{
+		Bind:             TCP(c.text("bind_address", cmp.Or(s.Address, "0.0.0.0")), c.port("bind_port", s.Port)),
+		ConnectTimeout:   c.milliseconds("local_connect_timeout_ms", defaultLocalConnect),
+		HandshakeTimeout: c.milliseconds("handshake_timeout_ms", defaultHandshake),
+		MaxConnections:   int(c.upTo("max_inbound_connections", 0, math.MaxInt32)),
+	}
+	p.Local = TCP(cmp.Or(s.Proxy.LocalServiceAddress, "127.0.0.1"), s.Proxy.LocalServicePort)
+	if s.Proxy.LocalServiceSocketPath != "" {
+		p.Local = Address{Network: "unix", Addr: s.Proxy.LocalServiceSocketPath}
+	}
+	if address := c.text("local_service_address", ""); address != "" {
+		p.Local = Address{Network: "tcp", Addr: address}
+	}
+	return p, c.err
+}
+
+func parseUpstream(u *api.Upstream, own tenancy.Scope) (Upstream, error) {
+	if u.DestinationType != "" && u.DestinationType != api.UpstreamDestTypeService {
+		return Upstream{}, fmt.Errorf("a destination of type %q needs Envoy", u.DestinationType)
+	}
+	scope, err := tenancy.Parse(cmp.Or(u.DestinationPartition, own.Partition), cmp.Or(u.DestinationNamespace, own.Namespace))
+	if err != nil {
+		return Upstream{}, err
+	}
+	c := configReader{values: u.Config}
+	up := Upstream{
+		Service: u.DestinationName, Scope: scope, Datacenter: u.Datacenter, Peer: u.DestinationPeer,
+		Bind:           TCP(cmp.Or(u.LocalBindAddress, "127.0.0.1"), u.LocalBindPort),
+		ConnectTimeout: c.milliseconds("connect_timeout_ms", defaultConnect),
+	}
+	if limits, ok := u.Config["limits"].(map[string]any); ok {
+		l := configReader{values: limits}
+		up.MaxConnections = int(l.upTo("max_connections", 0, math.MaxInt32))
+		c.err = cmp.Or(c.err, l.err)
+	}
+	if u.LocalBindSocketPath != "" {
+		up.Bind = Address{Network: "unix", Addr: u.LocalBindSocketPath}
+		if u.LocalBindSocketMode != "" {
+			mode, err := strconv.ParseUint(u.LocalBindSocketMode, 8, 32)
+			if err != nil || mode > uint64(fs.ModePerm) {
+				return up, fmt.Errorf("%q is not a valid socket mode", u.LocalBindSocketMode)
+			}
+			up.Bind.Mode = fs.FileMode(mode)
+		}
+	}
+	return up, c.err
+}
+
+// The supported keys in the config maps of a proxy and of an upstream.
+var (
+	proxyKeys = []string{"protocol", "bind_address", "bind_port", "local_service_address", "local_connect_timeout_ms", "handshake_timeout_ms",
+		"max_inbound_connections", metricsKey}
+	upstreamKeys = []string{"protocol", "connect_timeout_ms", "limits"}
+)
+
+// needEnvoy returns the configured settings without effect in this proxy.
+func needEnvoy(p *api.AgentServiceConnectProxyConfig) []string {
+	var out []string
+	add := func(at string, config map[string]any, supported []string) {
+		for _, key := range slices.Sorted(maps.Keys(config)) {
+			if !slices.Contains(supported, key) {
+				out = append(out, at+key)
+			}
+		}
+	}
+	add("", p.Config, proxyKeys)
+	for _, u := range p.Upstreams {
+		add("upstream "+u.DestinationName+": ", u.Config, upstreamKeys)
+	}
+	if p.AccessLogs != nil && p.AccessLogs.Enabled {
+		out = append(out, "AccessLogs")
+	}
+	return out
+}
+
+// configReader reads the config map of a registration, and keeps the first error.
+type configReader struct {
+	values map[string]any
+	err    error
+}
+
+func (c *configReader) invalid(key string, value any) {
+	if c.err == nil {
+		c.err = fmt.Errorf("the value of %s cannot be used: %v", key, value)
+	}
+}
+
+// text returns the string at key, or a default.
+func (c *configReader) text(key, fallback string) string {
+	switch v := c.values[key].(type) {
+	case nil:
+		return fallback
+	case string:
+		return cmp.Or(v, fallback)
+	default:
+		c.invalid(key, v)
+		return fallback
+	}
+}
+
+// port returns the port number at key, or a default if it is missing or 0. Numbers may be written as strings.
+func (c *configReader) port(key string, fallback int) int {
+	return int(c.upTo(key, float64(fallback), math.MaxUint16))
+}
+
+// milliseconds returns the duration at key, or a default if it is missing or 0.
+func (c *configReader) milliseconds(key string, fallback time.Duration) time.Duration {
+	ms := c.upTo(key, float64(fallback.Milliseconds()), float64(time.Hour.Milliseconds()))
+	return time.Duration(ms) * time.Millisecond
+}
+
+func (c *configReader) upTo(key string, fallback, highest float64) float64 {
+	n := 0.0
+	switch v := c.values[key].(type) {
+	case nil:
+	case float64:
+		n = v
+	case int:
+		n = float64(v)
+	case string:
+		parsed, err := strconv.ParseUint(v, 10, 32)
+		if err != nil {
+			c.invalid(key, v)
+		}
+		n = float64(parsed)
+	default:
+		c.invalid(key, v)
+	}
+	if n < 0 || n > highest || n != math.Trunc(n) {
+		c.invalid(key, c.values[key])
+		n = 0
+	}
+	return cmp.Or(n, fallback)
+}

@@ -1,0 +1,118 @@
+package builtinproxy
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"sync"
+	"syscall"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+)
+
+// transparentListener serves connections of the local service redirected by iptables. Connections to a virtual IP or
+// the address of a mesh instance go through the mesh; all others are passed through to the original destination.
+type transparentListener struct {
+	proxy    *Proxy
+	logLimit logLimiter
+
+	mu        sync.Mutex // guards the fields below
+	snapshot  *proxycfg.Snapshot
+	upstreams map[netip.AddrPort]*virtualUpstream // by virtual IP with port 0, or by the address of an instance; built from snapshot
+}
+
+// virtualUpstream is a service called by virtual IP, or an instance called by address.
+type virtualUpstream struct {
+	*upstream
+	limit connectionLimit
+}
+
+func (p *Proxy) listenTransparent(work context.Context, at Address) (*listener, error) {
+	l, err := p.listen(at, func(conn net.Conn) { p.transparent.serve(work, conn) })
+	if errors.Is(err, syscall.EADDRNOTAVAIL) || errors.Is(err, syscall.EAFNOSUPPORT) {
+		return nil, nil // without IPv6 there are no IPv6 connections to redirect
+	}
+	if err != nil {
+		return nil, listenError("outbound listener", err)
+	}
+	p.logListener("outbound listener", l)
+	return l, nil
+}
+
+// serve handles a connection until the end.
+func (c *transparentListener) serve(work context.Context, conn net.Conn) {
+	at, err := originalDestination(conn)
+	if err != nil || at.String() == conn.LocalAddr().String() { // a direct connection, not a redirected one
+		plainConn(conn).abort()
+		return
+	}
+	to, meshOnly := c.find(at)
+	switch {
+	case to != nil:
+		to.limit.serve(to.MaxConnections, conn, func(conn net.Conn) { to.serve(work, conn) })
+	case meshOnly || proxycfg.VirtualIPs.Contains(at.Addr()):
+		plainConn(conn).abort()
+		if c.logLimit.allow(c.proxy.cfg.Now()) {
+			c.proxy.cfg.Log.Warn("connection refused: no mesh service is reachable at this address", "destination", at)
+		}
+	default:
+		c.passThrough(work, conn, at)
+	}
+}
+
+// passThrough connects to the original destination outside the mesh.
+func (c *transparentListener) passThrough(work context.Context, conn net.Conn, at netip.AddrPort) {
+	local := plainConn(conn)
+	defer c.proxy.connections.add(&connection{abort: local.abort})()
+	remote, err := dial(work, Address{Network: "tcp", Addr: at.String()}, defaultConnect)
+	if err != nil {
+		local.abort()
+		return
+	}
+	new(traffic).relay(local, remote)
+}
+
+// find returns the upstream for an original destination, nil if there is none, and whether only mesh destinations are
+// allowed.
+func (c *transparentListener) find(at netip.AddrPort) (to *virtualUpstream, meshOnly bool) {
+	last, _ := c.proxy.state.current()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.snapshot != last {
+		c.update(last)
+	}
+	return cmp.Or(c.upstreams[netip.AddrPortFrom(at.Addr(), 0)], c.upstreams[at]), last.MeshOnly()
+}
+
+// update builds the destinations from a snapshot. c.mu must be held.
+func (c *transparentListener) update(s *proxycfg.Snapshot) {
+	before := c.upstreams
+	c.snapshot, c.upstreams = s, make(map[netip.AddrPort]*virtualUpstream, len(s.Virtual))
+	add := func(at netip.AddrPort, u *proxycfg.Upstream) {
+		settings, err := parseUpstream(&api.Upstream{DestinationName: u.DestinationName, DestinationPeer: u.DestinationPeer, Config: u.Config}, u.Scope)
+		if err != nil {
+			c.proxy.cfg.Log.Error("invalid upstream settings", "service", u.DestinationName, logging.Err, err)
+			return
+		}
+		to := before[at]
+		if to == nil || to.Upstream != settings {
+			to = &virtualUpstream{upstream: c.proxy.newUpstream(settings)}
+		}
+		to.update(u)
+		c.upstreams[at] = to
+	}
+	for i := range s.Virtual {
+		if ip, err := netip.ParseAddr(s.Virtual[i].VirtualIP); err == nil {
+			add(netip.AddrPortFrom(ip, 0), &s.Virtual[i])
+		}
+	}
+	for _, d := range s.DirectInstances() {
+		d.Endpoints[0].Healthy, d.Endpoints[0].Weight = true, 1 // a client that calls an instance directly has chosen it, whatever its checks say
+		add(d.At, &d.Upstream)
+	}
+}

@@ -1,0 +1,100 @@
+package callstats
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+)
+
+// AgentCounts has the counts of an agent.
+type AgentCounts struct {
+	Node    string // name of the agent's node
+	Figures []Counts
+}
+
+// cacheTime is how long collected answers are reused, since open pages poll all the time.
+const cacheTime = 2 * time.Second
+
+// Collector collects call counts from connected agents. Ask is required.
+type Collector struct {
+	Request func() // requests counts from all connected agents
+
+	mu     sync.Mutex // guards the fields below
+	agents map[string]int
+	last   *collection // the latest collection; nil before the first
+}
+
+// collection is a single request to all agents.
+type collection struct {
+	started time.Time
+	waiting map[string]bool
+	answers []AgentCounts
+	done    chan struct{} // closed when all agents have answered
+}
+
+// Register registers a connected agent until leave is called.
+func (d *Collector) Register(node string) (leave func()) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.agents == nil {
+		d.agents = map[string]int{}
+	}
+	d.agents[node]++
+	return func() {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if d.agents[node]--; d.agents[node] == 0 {
+			delete(d.agents, node)
+			d.received(node)
+		}
+	}
+}
+
+// received marks an agent as finished. d.mu must be held.
+func (d *Collector) received(node string) {
+	r := d.last
+	if r == nil || !r.waiting[node] {
+		return
+	}
+	delete(r.waiting, node)
+	if len(r.waiting) == 0 {
+		close(r.done)
+	}
+}
+
+// Receive receives the answer of an agent. Unexpected answers are ignored.
+func (d *Collector) Receive(a AgentCounts) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.last != nil && d.last.waiting[a.Node] {
+		d.last.answers = append(d.last.answers, a)
+		d.received(a.Node)
+	}
+}
+
+// Collect returns the answers of all agents received before ctx is done. Concurrent callers share a collection.
+func (d *Collector) Collect(ctx context.Context) []AgentCounts {
+	d.mu.Lock()
+	r := d.last
+	if r == nil || time.Since(r.started) > cacheTime {
+		r = &collection{started: time.Now(), waiting: map[string]bool{}, done: make(chan struct{})}
+		for node := range d.agents {
+			r.waiting[node] = true
+		}
+		d.last = r
+		if len(r.waiting) == 0 {
+			close(r.done)
+		} else {
+			d.Request()
+		}
+	}
+	d.mu.Unlock()
+	select {
+	case <-r.done:
+	case <-ctx.Done():
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.Clone(r.answers)
+}

@@ -1,0 +1,121 @@
+package callstats
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/lictor/lictor/internal/lib/backoff"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+const (
+	reportDelay = 2 * time.Second // calls are collected for this time before a report
+	maxPending  = 1024            // pairs waiting for the next report
+)
+
+// Report is a proxy's report to the agent.
+type Report struct {
+	Service string // the service represented by the proxy
+	tenancy.Scope
+	Calls []Counts // since the last report
+}
+
+// Counter collects the counts of a proxy between two reports. It is idle while there are no calls.
+type Counter struct {
+	mu      sync.Mutex // guards pending
+	pending map[Pair]*Counts
+	began   time.Time // when pending had its first call
+	wake    chan struct{}
+}
+
+// NewCounter returns an empty Counter.
+func NewCounter() *Counter {
+	return &Counter{pending: map[Pair]*Counts{}, wake: make(chan struct{}, 1)}
+}
+
+// Add counts calls.
+func (t *Counter) Add(f Counts) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if at := t.at(f.Pair); at != nil {
+		at.Add(&f)
+	}
+}
+
+// AddTraffic counts measured calls of the proxy's service.
+func (t *Counter) AddTraffic(p Pair, now time.Time, calls Traffic) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if at := t.at(p); at != nil {
+		calls.Seconds = reportDelay.Seconds()
+		at.Traffic.Add(&calls)
+		at.Last = now
+	}
+}
+
+// at returns the pending counts of a pair, or nil if there are too many pairs. t.mu must be held.
+func (t *Counter) at(p Pair) *Counts {
+	if at := t.pending[p]; at != nil {
+		return at
+	}
+	if len(t.pending) >= maxPending {
+		return nil
+	}
+	at := &Counts{Pair: p}
+	t.pending[p] = at
+	if len(t.pending) == 1 {
+		t.began = time.Now()
+		select {
+		case t.wake <- struct{}{}:
+		default:
+		}
+	}
+	return at
+}
+
+func (t *Counter) take() (all []Counts, began time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	all = make([]Counts, 0, len(t.pending))
+	for _, f := range t.pending {
+		if f.Traffic.Seconds > 0 {
+			f.Traffic.Seconds = max(f.Traffic.Seconds, time.Since(t.began).Seconds())
+		}
+		all = append(all, *f)
+	}
+	clear(t.pending)
+	return all, t.began
+}
+
+// restore adds counts again that could not be reported.
+func (t *Counter) restore(all []Counts, began time.Time) {
+	for _, f := range all {
+		t.Add(f)
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.began = began
+}
+
+// Run reports the counts until ctx ends. After an error, the counts are included in the next report.
+func (t *Counter) Run(ctx context.Context, report func(context.Context, []Counts) error) {
+	pause := backoff.Backoff{First: reportDelay, Last: time.Minute}
+	for {
+		select {
+		case <-t.wake:
+		case <-ctx.Done():
+			return
+		}
+		if !backoff.For(ctx, reportDelay) {
+			return
+		}
+		all, began := t.take()
+		if err := report(ctx, all); err == nil {
+			pause.Reset()
+			continue
+		}
+		t.restore(all, began)
+		pause.Wait(ctx)
+	}
+}

@@ -1,0 +1,35 @@
+package discoverychain
+
+import "github.com/lictor/lictor/internal/model/configentry"
+
+// TracedRoute is a route that was compared with a request.
+type TracedRoute struct {
+	Route int    // index in the router's list
+	Why   string // why the request does not match; "" for the matching route
+}
+
+// Destination is a destination of requests.
+type Destination struct {
+	*Node         // a resolver
+	Share float32 // in percent
+}
+
+// Trace returns the compared routes and the destinations for requests like r.
+func (c *Chain) Trace(r *configentry.Request) (tried []TracedRoute, ends []Destination) {
+	at := c.Nodes[c.StartNode]
+	for i, route := range at.Routes {
+		why := route.Definition.Match.Mismatch(r)
+		tried = append(tried, TracedRoute{i, why})
+		if why == "" {
+			at = c.Nodes[route.NextNode]
+			break
+		}
+	}
+	if at.Resolver != nil {
+		return tried, []Destination{{at, 100}}
+	}
+	for _, s := range at.Splits {
+		ends = append(ends, Destination{c.Nodes[s.NextNode], s.Weight})
+	}
+	return tried, ends
+}

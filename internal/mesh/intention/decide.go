@@ -1,0 +1,64 @@
+package intention
+
+import (
+	"github.com/lictor/lictor/internal/model/configentry"
+)
+
+// Decision is the decision of intentions about a connection.
+type Decision struct {
+	Allowed bool
+	By      *Intention // deciding intention; nil is the default
+}
+
+// Evaluate returns whether source may connect to destination, by the matching intention with the highest precedence, or
+// defaultAllow if none matches. An intention with Permissions or a JWT decides about requests and does not allow the
+// whole connection. At equal precedence, deny wins. intentions may be in any order and include other services.
+func Evaluate(source, destination configentry.Service, intentions []Intention, defaultAllow bool) Decision {
+	out := Decision{Allowed: defaultAllow}
+	for n := range intentions {
+		i := &intentions[n]
+		if !i.Source().Covers(source) || !i.Destination().Covers(destination) {
+			continue
+		}
+		allows := i.Action == configentry.Allow && !i.ByRequest()
+		if out.By == nil || i.Precedence > out.By.Precedence || i.Precedence == out.By.Precedence && !allows {
+			out = Decision{Allowed: allows, By: i}
+		}
+	}
+	return out
+}
+
+// Reason describes the decision in Consul's words.
+func (d Decision) Reason() string {
+	switch {
+	case d.By == nil:
+		return "Default behavior configured by ACLs"
+	case d.By.ByRequest():
+		return "Matched L7 intention: " + d.By.String()
+	}
+	return "Matched L4 intention: " + d.By.String()
+}
+
+// By is the end of an intention for a match.
+type By string
+
+// The ends.
+const (
+	BySource      By = "source"
+	ByDestination By = "destination"
+)
+
+// Match returns the intentions with s as source or destination, in order of precedence.
+func Match(intentions []Intention, by By, s configentry.Service) []Intention {
+	var found []Intention
+	for n := range intentions {
+		end := intentions[n].Source()
+		if by == ByDestination {
+			end = intentions[n].Destination()
+		}
+		if end.Covers(s) {
+			found = append(found, intentions[n])
+		}
+	}
+	return Sorted(found)
+}

@@ -1,0 +1,94 @@
+// Package intention evaluates service-intentions for connections and requests.
+package intention
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// Intention is a source of a service-intentions entry with its destination. Its JSON is that of the older endpoints.
+type Intention struct {
+	ID                   string `json:",omitempty"` // a UUID, for intentions that were created by ID
+	Description          string `json:",omitempty"`
+	SourceNS             string
+	SourceName           string
+	SourcePartition      string `json:",omitempty"`
+	SourcePeer           string `json:",omitempty"`
+	SourceSamenessGroup  string `json:",omitempty"`
+	DestinationNS        string
+	DestinationName      string
+	DestinationPartition string `json:",omitempty"`
+	SourceType           string
+	Action               configentry.Action          `json:",omitempty"`
+	Permissions          []configentry.Permission    `json:",omitempty"`
+	JWT                  *configentry.JWTRequirement `json:",omitempty"` // of the entry: allowed requests need this token
+	Meta                 map[string]string           `json:",omitempty"`
+	Precedence           int
+	CreatedAt            *time.Time `json:",omitempty"`
+	UpdatedAt            *time.Time `json:",omitempty"`
+	CreateIndex          uint64
+	ModifyIndex          uint64
+}
+
+// Of returns a source of the service-intentions entry e with its destination.
+func Of(e *configentry.Entry, s *configentry.Source) Intention {
+	return Intention{
+		ID: s.LegacyID, Description: s.Description, SourceNS: s.Namespace, SourceName: s.Name,
+		SourcePartition: tenancy.OmitDefault(s.Partition), SourcePeer: s.Peer, SourceSamenessGroup: s.SamenessGroup,
+		DestinationNS: e.Namespace, DestinationName: e.Name, DestinationPartition: tenancy.OmitDefault(e.Partition),
+		SourceType: s.Type, Action: s.Action, Permissions: s.Permissions, JWT: e.ServiceIntentions.JWT, Meta: s.LegacyMeta, Precedence: s.Precedence,
+		CreatedAt: s.LegacyCreated, UpdatedAt: s.LegacyUpdated, CreateIndex: e.CreateIndex, ModifyIndex: e.ModifyIndex,
+	}
+}
+
+// All returns all intentions of entries of the kind service-intentions, in order.
+func All(entries ...*configentry.Entry) []Intention {
+	var all []Intention
+	for _, e := range entries {
+		for i := range e.ServiceIntentions.Sources {
+			all = append(all, Of(e, &e.ServiceIntentions.Sources[i]))
+		}
+	}
+	return Sorted(all)
+}
+
+// Sorted sorts intentions by falling precedence, then by name.
+func Sorted(all []Intention) []Intention {
+	slices.SortStableFunc(all, func(a, b Intention) int {
+		as, ad, bs, bd := a.Source(), a.Destination(), b.Source(), b.Destination()
+		return cmp.Or(-cmp.Compare(a.Precedence, b.Precedence), ad.Compare(bd), as.Compare(bs))
+	})
+	return all
+}
+
+// Source returns the callers of i, possibly with wildcards.
+func (i *Intention) Source() configentry.Service {
+	s := configentry.Service{Name: i.SourceName, Scope: tenancy.Scope{Partition: i.SourcePartition, Namespace: i.SourceNS}, Peer: i.SourcePeer}
+	if s.Peer == "" {
+		s.Partition = cmp.Or(s.Partition, tenancy.DefaultName)
+	}
+	return s
+}
+
+// Destination returns the destination of i, possibly with wildcards.
+func (i *Intention) Destination() configentry.Service {
+	return configentry.Service{Name: i.DestinationName, Scope: tenancy.Scope{Partition: cmp.Or(i.DestinationPartition, tenancy.DefaultName), Namespace: i.DestinationNS}}
+}
+
+// String describes i as the reason of a decision.
+func (i *Intention) String() string {
+	action := strings.ToUpper(string(i.Action))
+	if len(i.Permissions) > 0 {
+		action = fmt.Sprintf("%d PERMISSIONS", len(i.Permissions))
+	} else if i.ByRequest() {
+		action += " with a JWT"
+	}
+	return fmt.Sprintf("%s/%s => %s/%s (Precedence: %d, Action: %s)",
+		i.SourceNS, i.SourceName, i.DestinationNS, i.DestinationName, i.Precedence, action)
+}

@@ -1,0 +1,40 @@
+package proxycfg
+
+import (
+	"slices"
+
+	"github.com/lictor/lictor/internal/mesh/discoverychain"
+	"github.com/lictor/lictor/internal/model/catalog"
+)
+
+// ByLocality groups endpoints in the order in which the calls of a proxy reach them: those in the zone of the proxy, those
+// in its region, and the rest. A group gets calls only while no endpoint of the groups before it is healthy. Groups can be
+// empty. For a proxy without a locality there is one group.
+func ByLocality(list []Endpoint, proxy *catalog.Locality) [][]Endpoint {
+	if proxy == nil || *proxy == (catalog.Locality{}) {
+		return [][]Endpoint{list}
+	}
+	groups := make([][]Endpoint, catalog.Distances)
+	for _, e := range list {
+		at := proxy.Distance(e.Locality)
+		groups[at] = append(groups[at], e)
+	}
+	return groups
+}
+
+// TargetLocality returns the locality of the proxy if calls to a target of Chain prefer instances near the proxy, and nil
+// otherwise.
+func (u *Upstream) TargetLocality(t *discoverychain.Target) *catalog.Locality {
+	if t.PrioritizeByLocality == nil {
+		return nil
+	}
+	return u.Locality
+}
+
+// NoLocality is the log message for LacksLocality.
+const NoLocality = "PrioritizeByLocality has no effect: the proxy has no locality"
+
+// LacksLocality reports whether calls should prefer near instances, but the locality of the proxy is unknown.
+func (s *Snapshot) LacksLocality() bool {
+	return slices.ContainsFunc(slices.Concat(s.Upstreams, s.Virtual), func(u Upstream) bool { return u.PrioritizeByLocality && u.Locality == nil })
+}

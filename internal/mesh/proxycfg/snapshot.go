@@ -1,0 +1,141 @@
+// Package proxycfg collects the configuration of a proxy: its registration, certificates, intentions, and the instances
+// of its upstreams. Each change results in a new Snapshot, limited to the permissions of the proxy's token.
+package proxycfg
+
+import (
+	"net/netip"
+	"strings"
+
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/mesh/discoverychain"
+	"github.com/lictor/lictor/internal/mesh/gateway"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// Snapshot is the complete configuration of a proxy at a point in time. It is immutable. Servers send it as JSON,
+// without the private key, which they do not have.
+type Snapshot struct {
+	Proxy       catalog.Service // merged with central defaults
+	Datacenter  string
+	TrustDomain string
+	Leaf        Leaf
+	Roots       []string // PEM of each trusted root, the active one first
+
+	Rules     // for callers of the proxy's service
+	Upstreams []Upstream
+	Mesh      *configentry.Mesh // nil if not configured
+	// Virtual are the services that a transparent proxy can reach by virtual IP.
+	Virtual []Upstream `json:",omitempty"`
+	// VirtualIndex is the state index of Virtual, see Retention. Servers of earlier releases do not set it.
+	VirtualIndex uint64 `json:",omitempty"`
+	// LinkedService are the services represented by a terminating gateway.
+	Linked []LinkedService `json:",omitempty"`
+	// Ports are the listener ports of an ingress or API gateway. The destination services are in Upstreams.
+	Ports []gateway.Port `json:",omitempty"`
+	// Gateways are the mesh gateways of other partitions, by partition, for a mesh gateway.
+	Gateways map[string]Endpoints `json:",omitempty"`
+	// GatewaysIndex is the state index for partitions without gateways, see Retention.
+	GatewaysIndex uint64 `json:",omitempty"`
+	// Importers are the peers that may call the proxy's service. For a mesh gateway they are all peers of its partition.
+	Importers []Peer `json:",omitempty"`
+	// PeerExports are the services that a mesh gateway offers to Importers. With a protocol other than TCP, the gateway's
+	// own certificate is in Linked, as that of a service without a name.
+	PeerExports []PeerExport `json:",omitempty"`
+	// PeerServers are the destinations of control traffic between clusters, for a mesh gateway.
+	PeerServers []PeerServers `json:",omitempty"`
+
+	// State identifies the state of this server that the snapshot is from: until the state is replaced, its indexes do not
+	// decrease. It is nil for a snapshot from another server.
+	State <-chan struct{} `json:"-"`
+
+	// Common is the same snapshot without the fields of the instance: one value for all sidecars that differ only in
+	// those. It is nil where the configuration is not shared.
+	Common *Snapshot `json:"-"`
+}
+
+// OfInstance returns the configuration of a registered sidecar with a common configuration. Only the ID, the addresses
+// and other fields that do not affect the rest are its own.
+func (s *Snapshot) OfInstance(registered *catalog.Service) *Snapshot {
+	out := *s
+	out.Common, out.Proxy = s, *registered
+	out.Proxy.Proxy = s.Proxy.Proxy
+	out.Proxy.Proxy.DestinationServiceID = registered.Proxy.DestinationServiceID
+	return &out
+}
+
+// WithoutInstance returns a registered sidecar without the fields set by OfInstance.
+func WithoutInstance(registered *catalog.Service) *catalog.Service {
+	out := &catalog.Service{Kind: registered.Kind, Scope: registered.Scope, Proxy: registered.Proxy, Locality: registered.Locality}
+	out.Proxy.DestinationServiceID = ""
+	return out
+}
+
+// Leaf is the certificate of a proxy.
+type Leaf struct {
+	Chain string         // PEM: the leaf and the intermediates; "" if not signed yet: the previous one stays valid
+	Key   logging.Secret `json:"-"` // PEM
+}
+
+// Upstream is a destination of the proxy's service.
+type Upstream struct {
+	catalog.Upstream               // merged with central defaults
+	Scope            tenancy.Scope // of the service, complete
+	Protocol         string        // "tcp", "http", "http2" or "grpc"
+	Endpoints        []Endpoint    // of the service itself, in a fixed order
+	Index            uint64        // state index of Endpoints, see Retention
+	Hidden           bool          // the token may not read all endpoints
+	VirtualIP        string        `json:",omitempty"` // of the service; only in Snapshot.Virtual
+
+	ExternalSNI string                   `json:",omitempty"` // replaces the service's SNI
+	Outside     *configentry.Destination `json:",omitempty"` // address of a service outside the mesh, from service-defaults
+
+	PrioritizeByLocality bool              `json:",omitempty"` // calls prefer near instances; with a Chain, those to some of its targets
+	Locality             *catalog.Locality `json:",omitempty"` // of the proxy; nil if it is unknown, or if no calls prefer near instances
+
+	Chain   *discoverychain.Chain `json:",omitempty"` // nil: connect to Endpoints
+	Targets map[string]Endpoints  `json:",omitempty"` // endpoints by target ID of Chain
+	// Remote has the destinations in other clusters, by target ID of Chain; "" is the service itself without a Chain.
+	Remote map[string]PeerService `json:",omitempty"`
+}
+
+// Endpoint is the address of an instance for proxies.
+type Endpoint struct {
+	Address string // IP address
+	Port    int
+	Weight  int // for the current health
+	Healthy bool
+	// Locality is that of the instance, else of its node. It is empty if unknown.
+	Locality catalog.Locality `json:",omitzero"`
+	// Dialed are the service's own addresses, if direct calls are allowed in addition to the virtual IP.
+	Dialed []netip.AddrPort `json:",omitempty"`
+	Own    []netip.AddrPort `json:"-"` // the same addresses, whether or not direct calls are allowed
+}
+
+// AcceptsCalls reports whether calls may reach the endpoint. A weight of 0 excludes it.
+func (e *Endpoint) AcceptsCalls() bool { return e.Healthy && e.Weight > 0 }
+
+// Endpoints are the endpoints of a service or subset at a point in time, shared by many proxies.
+type Endpoints struct {
+	List   []Endpoint
+	Index  uint64 // state index of List
+	Hidden bool   // the token may not read all endpoints
+}
+
+// The supported protocols. All others are treated as TCP.
+const (
+	TCP   = "tcp"
+	HTTP  = "http"
+	HTTP2 = "http2"
+	GRPC  = "grpc"
+)
+
+// ProtocolOf returns the protocol for a configured name in any case.
+func ProtocolOf(name string) string {
+	switch name = strings.ToLower(strings.TrimSpace(name)); name {
+	case HTTP, HTTP2, GRPC:
+		return name
+	}
+	return TCP
+}

@@ -1,0 +1,254 @@
+package xds
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"net"
+	"net/netip"
+	"strconv"
+
+	cluster "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
+	core "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	endpoint "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
+	upstreams "github.com/envoyproxy/go-control-plane/envoy/extensions/upstreams/http/v3"
+	"google.golang.org/protobuf/types/known/anypb"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/lictor/lictor/internal/mesh/envoyvalidate"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/envoyconfig"
+)
+
+// httpOptions is the key of a cluster's HTTP options.
+const httpOptions = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions"
+
+// localClusterName returns the name of localCluster.
+func (b *builder) localClusterName() (string, error) {
+	if b.linked != nil {
+		return b.linkedName, nil
+	}
+	if b.config.LocalCluster == "" {
+		return localApp, nil
+	}
+	c, err := b.localCluster()
+	return c.GetName(), err
+}
+
+// localCluster returns the cluster of the local service.
+func (b *builder) localCluster() (*cluster.Cluster, error) {
+	if b.config.LocalCluster != "" {
+		c := &cluster.Cluster{}
+		if err := envoyvalidate.Unmarshal(b.config.LocalCluster, c); err != nil {
+			return nil, fmt.Errorf("envoy_local_cluster_json: %w", err)
+		}
+		return c, nil
+	}
+	p := &b.Proxy.Proxy
+	at := pipeAddress(p.LocalServiceSocketPath)
+	if p.LocalServiceSocketPath == "" {
+		at = socketAddress(cmp.Or(p.LocalServiceAddress, "127.0.0.1"), p.LocalServicePort)
+	}
+	c := &cluster.Cluster{
+		Name:                 localApp,
+		ClusterDiscoveryType: &cluster.Cluster_Type{Type: cluster.Cluster_STATIC},
+		ConnectTimeout:       durationpb.New(milliseconds(b.config.LocalConnectTimeoutMs, connectTimeout)),
+		LoadAssignment: &endpoint.ClusterLoadAssignment{
+			ClusterName: localApp,
+			Endpoints: []*endpoint.LocalityLbEndpoints{{LbEndpoints: []*endpoint.LbEndpoint{{
+				HostIdentifier: &endpoint.LbEndpoint_Endpoint{Endpoint: &endpoint.Endpoint{Address: at}},
+			}}}},
+		},
+	}
+	if _, err := netip.ParseAddr(cmp.Or(p.LocalServiceAddress, "127.0.0.1")); err != nil && p.LocalServiceSocketPath == "" {
+		resolveByDNS(c, cluster.Cluster_STRICT_DNS)
+	} else if !b.checksRequests() {
+		assignment, rules := c.LoadAssignment, b.ruleMetadata()
+		if b.separateRules() {
+			b.addLegacyRules(rules)
+		} else {
+			c.CommonLbConfig = disablePanic()
+		}
+		if err := attachRules(assignment, rules); err != nil {
+			return nil, err
+		}
+		c.ClusterDiscoveryType, c.LoadAssignment = &cluster.Cluster_Type{Type: cluster.Cluster_EDS}, nil
+		c.EdsClusterConfig = &cluster.Cluster_EdsClusterConfig{EdsConfig: b.adsSource()}
+		if err := b.add(Endpoint, localApp, assignment); err != nil {
+			return nil, err
+		}
+	}
+	var limits envoyconfig.Limits
+	if n := b.config.MaxInboundConnections; n > 0 {
+		limit := uint32(min(n, math.MaxInt32))
+		limits.MaxConnections = &limit
+	}
+	c.CircuitBreakers = circuitBreakers(limits)
+	if b.separateRules() && c.GetType() == cluster.Cluster_EDS {
+		c.CircuitBreakers.Thresholds[0].MaxRetries = nil // Envoy's default, as in older releases: see addLegacyRules. TCP connections are not retried
+	}
+	return c, useHTTP2(c, b.protocol())
+}
+
+// resolveByDNS makes a cluster resolve hostnames. IPv4 is preferred: few services on localhost listen at ::1, and few
+// AWS networks route IPv6.
+func resolveByDNS(c *cluster.Cluster, discovery cluster.Cluster_DiscoveryType) {
+	c.ClusterDiscoveryType, c.DnsLookupFamily = &cluster.Cluster_Type{Type: discovery}, cluster.Cluster_V4_PREFERRED
+}
+
+// resolveHostnames makes a cluster resolve the hostnames of a destination's endpoints, which EDS does not support. It
+// reports whether there are any.
+func resolveHostnames(c *cluster.Cluster, d *destination, endpoints *endpoint.ClusterLoadAssignment) bool {
+	if !d.allowHostnames || c.GetType() != cluster.Cluster_EDS || !hasHostname(d.endpoints) {
+		return false
+	}
+	resolveByDNS(c, cluster.Cluster_STRICT_DNS)
+	c.EdsClusterConfig, c.LoadAssignment = nil, endpoints
+	return true
+}
+
+// upstreamCluster returns the cluster of an upstream's destination in the mesh.
+func (b *builder) upstreamCluster(d *destination, settings *envoyconfig.UpstreamSettings) (*cluster.Cluster, error) {
+	c, err := b.clusterWithoutTLS(d, settings)
+	if err == nil {
+		c.TransportSocket, err = b.upstreamTLS(d)
+	}
+	return c, err
+}
+
+// clusterWithoutTLS returns the cluster of a destination, with endpoints from EDS and without TLS.
+func (b *builder) clusterWithoutTLS(d *destination, settings *envoyconfig.UpstreamSettings) (*cluster.Cluster, error) {
+	c := &cluster.Cluster{
+		Name:                 d.name,
+		AltStatName:          d.stat,
+		ClusterDiscoveryType: &cluster.Cluster_Type{Type: cluster.Cluster_EDS},
+		EdsClusterConfig:     &cluster.Cluster_EdsClusterConfig{EdsConfig: b.adsSource()},
+		ConnectTimeout:       durationpb.New(milliseconds(settings.ConnectTimeoutMs, d.connectTimeout)),
+		CommonLbConfig:       disablePanic(),
+		CircuitBreakers:      circuitBreakers(settings.Limits),
+		OutlierDetection:     outlierDetection(settings.PassiveHealthCheck, d.locality != nil),
+
+		PerConnectionBufferLimitBytes: b.edgeBufferLimit(d.protocol),
+		UpstreamConnectionOptions:     &cluster.UpstreamConnectionOptions{TcpKeepalive: keepalive()},
+	}
+	setLoadBalancer(c, d.loadBalancer)
+	if settings.Cluster != "" {
+		c = &cluster.Cluster{}
+		if err := envoyvalidate.Unmarshal(settings.Cluster, c); err != nil {
+			return nil, fmt.Errorf("envoy_cluster_json: %w", err)
+		}
+		c.Name = d.name // referred to by listeners and endpoints
+		return c, nil
+	}
+	return c, useHTTP2(c, d.protocol)
+}
+
+// keepalive detects dead peers, and keeps idle connections open in load balancers and NAT gateways of AWS, where the
+// timeout is 350 s.
+func keepalive() *core.TcpKeepalive { return &core.TcpKeepalive{KeepaliveTime: wrapperspb.UInt32(300)} }
+
+// useHTTP2 enables HTTP/2 for the protocols http2 and grpc.
+func useHTTP2(c *cluster.Cluster, protocol string) error {
+	if protocol != proxycfg.HTTP2 && protocol != proxycfg.GRPC {
+		return nil
+	}
+	options, err := pack(&upstreams.HttpProtocolOptions{
+		UpstreamProtocolOptions: &upstreams.HttpProtocolOptions_ExplicitHttpConfig_{
+			ExplicitHttpConfig: &upstreams.HttpProtocolOptions_ExplicitHttpConfig{
+				ProtocolConfig: &upstreams.HttpProtocolOptions_ExplicitHttpConfig_Http2ProtocolOptions{
+					Http2ProtocolOptions: unlimitedStreams(),
+				},
+			},
+		},
+	})
+	c.TypedExtensionProtocolOptions = map[string]*anypb.Any{httpOptions: options}
+	return err
+}
+
+// unlimitedStreams removes the limit of concurrent HTTP/2 streams. Since Envoy 1.36 the default is 1,024.
+func unlimitedStreams() *core.Http2ProtocolOptions {
+	return &core.Http2ProtocolOptions{MaxConcurrentStreams: wrapperspb.UInt32(math.MaxInt32)}
+}
+
+// circuitBreakers returns the limits of a cluster. Missing limits are unlimited: Envoy's defaults are 3 concurrent
+// retries and 1,024 connections and requests. Route settings limit the retries of a request, and max_requests includes
+// retries.
+func circuitBreakers(l envoyconfig.Limits) *cluster.CircuitBreakers {
+	limit := uint32(math.MaxUint32)
+	return &cluster.CircuitBreakers{Thresholds: []*cluster.CircuitBreakers_Thresholds{{
+		MaxConnections:     uint32Value(cmp.Or(l.MaxConnections, &limit)),
+		MaxPendingRequests: uint32Value(cmp.Or(l.MaxPendingRequests, &limit)),
+		MaxRequests:        uint32Value(cmp.Or(l.MaxConcurrentRequests, &limit)),
+		MaxRetries:         uint32Value(&limit),
+	}}}
+}
+
+func uint32Value(n *uint32) *wrapperspb.UInt32Value {
+	if n == nil {
+		return nil
+	}
+	return wrapperspb.UInt32(*n)
+}
+
+// loadAssignment returns the endpoints of a destination, with a priority for each group of proxycfg.ByLocality. Critical
+// instances are included as unhealthy. Invalid addresses are left out and returned as an error.
+func loadAssignment(d *destination) (*endpoint.ClusterLoadAssignment, error) {
+	out := &endpoint.ClusterLoadAssignment{ClusterName: d.name, Policy: &endpoint.ClusterLoadAssignment_Policy{
+		OverprovisioningFactor: wrapperspb.UInt32(math.MaxUint32), // the next priority starts only without any healthy instance
+	}}
+	usable, invalid := usableEndpoints(d)
+	for priority, group := range proxycfg.ByLocality(usable, d.locality) {
+		all := &endpoint.LocalityLbEndpoints{Priority: uint32(priority)}
+		for _, e := range group {
+			status := core.HealthStatus_HEALTHY
+			if !e.AcceptsCalls() {
+				status = core.HealthStatus_UNHEALTHY
+			}
+			all.LbEndpoints = append(all.LbEndpoints, &endpoint.LbEndpoint{
+				HostIdentifier: &endpoint.LbEndpoint_Endpoint{Endpoint: &endpoint.Endpoint{Address: socketAddress(e.Address, e.Port)}},
+				HealthStatus:   status, LoadBalancingWeight: wrapperspb.UInt32(uint32(min(max(e.Weight, 1), math.MaxUint16))),
+			})
+		}
+		out.Endpoints = append(out.Endpoints, all)
+	}
+	return out, invalid
+}
+
+// usableEndpoints returns the endpoints of a destination that Envoy accepts: it rejects the whole assignment for a single
+// invalid address. For instances with the same address Envoy uses the first, so only the healthy one is kept; the other
+// is of a node that had the address before.
+func usableEndpoints(d *destination) (usable []proxycfg.Endpoint, invalid error) {
+	at := map[string]int{}
+	for _, e := range d.endpoints {
+		ip, err := netip.ParseAddr(e.Address)
+		host := ip.String()
+		if err != nil && d.allowHostnames && configentry.IsHost(e.Address) {
+			host, err = e.Address, nil
+		}
+		if err != nil || ip.Zone() != "" || e.Port < 1 || e.Port > math.MaxUint16 {
+			invalid = fmt.Errorf("an instance has the invalid address %q, port %d", e.Address, e.Port)
+			continue
+		}
+		e.Address = host
+		address := net.JoinHostPort(host, strconv.Itoa(e.Port))
+		if i, known := at[address]; !known {
+			at[address], usable = len(usable), append(usable, e)
+		} else if e.AcceptsCalls() {
+			usable[i] = e
+		}
+	}
+	return usable, invalid
+}
+
+// socketAddress returns a TCP address. A listener at :: accepts IPv4 too.
+func socketAddress(host string, port int) *core.Address {
+	return &core.Address{Address: &core.Address_SocketAddress{SocketAddress: &core.SocketAddress{
+		Address: host, PortSpecifier: &core.SocketAddress_PortValue{PortValue: portValue(port)}, Ipv4Compat: host == "::",
+	}}}
+}
+
+func pipeAddress(path string) *core.Address {
+	return &core.Address{Address: &core.Address_Pipe{Pipe: &core.Pipe{Path: path}}}
+}

@@ -1,0 +1,170 @@
+package xds
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	cluster "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
+	aggregate "github.com/envoyproxy/go-control-plane/envoy/extensions/clusters/aggregate/v3"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/lictor/lictor/internal/mesh/discoverychain"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/ca"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/envoyconfig"
+)
+
+// destination is the target of a cluster: a service or a subset.
+type destination struct {
+	name           string // of the cluster
+	stat           string // cluster name in statistics
+	sni            string // server name in TLS
+	identity       string // certificate URI of the instances
+	protocol       string
+	endpoints      []proxycfg.Endpoint
+	locality       *catalog.Locality // of the proxy, if calls prefer near endpoints; otherwise nil
+	connectTimeout time.Duration
+	loadBalancer   *configentry.LoadBalancer // nil means round robin
+	allowHostnames bool                      // endpoints may have hostnames
+	roots          string                    // secret with the roots for the instances' certificates; "" is that of the own mesh CA
+}
+
+// destinations returns all possible destinations of an upstream.
+func (b *builder) destinations(u *proxycfg.Upstream) (all []destination) {
+	if u.Chain == nil && u.DestinationPeer != "" {
+		to := peerDestination(u, "", u.DestinationName, u.DestinationPeer)
+		to.endpoints, to.connectTimeout = u.Endpoints, connectTimeout
+		return []destination{to}
+	}
+	if u.Chain == nil {
+		to := upstreamID(b.Snapshot, u)
+		return []destination{{
+			name: to.ServerName(""), stat: statName(to, ""), sni: cmp.Or(u.ExternalSNI, to.ServerName("")), identity: to.URI().String(),
+			protocol: u.Protocol, endpoints: u.Endpoints, locality: u.Locality, connectTimeout: connectTimeout,
+		}}
+	}
+	balancers := loadBalancers(u.Chain)
+	for _, id := range slices.Sorted(maps.Keys(u.Chain.Targets)) {
+		t := u.Chain.Targets[id]
+		if _, known := u.Remote[id]; known {
+			to := peerDestination(u, id, t.Service, t.Peer)
+			to.name = targetName(t)
+			to.endpoints, to.connectTimeout, to.loadBalancer = u.Targets[id].List, time.Duration(t.ConnectTimeout), balancers[id]
+			all = append(all, to)
+			continue
+		}
+		all = append(all, destination{
+			name: targetName(t), stat: b.targetStatName(t), sni: cmp.Or(t.SNI, targetName(t)), identity: b.targetID(t).URI().String(), protocol: u.Protocol, endpoints: u.Targets[id].List, locality: u.TargetLocality(t),
+			connectTimeout: time.Duration(t.ConnectTimeout), loadBalancer: balancers[id],
+		})
+	}
+	return all
+}
+
+// loadBalancers returns the load balancing policy for each target of a chain. A failover target without a resolver node
+// in the chain has the policy of the failed target.
+func loadBalancers(c *discoverychain.Chain) map[string]*configentry.LoadBalancer {
+	out, own := map[string]*configentry.LoadBalancer{}, map[string]*configentry.LoadBalancer{}
+	for _, id := range slices.Sorted(maps.Keys(c.Nodes)) {
+		n := c.Nodes[id]
+		if n.Resolver == nil {
+			continue
+		}
+		own[n.Resolver.Target] = n.LoadBalancer
+		if n.Resolver.Failover != nil {
+			for _, other := range n.Resolver.Failover.Targets {
+				out[other] = n.LoadBalancer
+			}
+		}
+	}
+	maps.Copy(out, own)
+	return out
+}
+
+// targetName returns the cluster name of a target. Targets in unknown clusters have no name and no instances.
+func targetName(t *discoverychain.Target) string { return cmp.Or(t.Name, t.ID) }
+
+func (b *builder) targetID(t *discoverychain.Target) ca.ServiceID {
+	return serviceID(b.Snapshot, configentry.Service{Name: t.Service, Scope: t.Scope()}, t.Datacenter)
+}
+
+// targetStatName returns the name of a target's cluster in statistics.
+func (b *builder) targetStatName(t *discoverychain.Target) string {
+	if t.Name == "" {
+		return t.ID
+	}
+	if t.Peer != "" {
+		return t.Name
+	}
+	return statName(b.targetID(t), t.ServiceSubset)
+}
+
+// defaultCluster returns the cluster for connections of an upstream, "" if the chain has routes or splits.
+func (b *builder) defaultCluster(u *proxycfg.Upstream) string {
+	if u.Chain == nil {
+		return clusterName(b.Snapshot, u)
+	}
+	if n := u.Chain.Nodes[u.Chain.StartNode]; n.Resolver != nil {
+		return resolverCluster(u.Chain, n.Resolver)
+	}
+	return ""
+}
+
+// isReachable reports whether the cluster or the routes of an upstream exist.
+func (b *builder) isReachable(u *proxycfg.Upstream) bool {
+	kind, name := Cluster, b.defaultCluster(u)
+	if u.Chain != nil && u.Protocol != proxycfg.TCP {
+		kind, name = Route, listenerName(u)
+	}
+	_, made := b.out[kind][name]
+	return made
+}
+
+// resolverCluster returns the cluster name of a resolver.
+func resolverCluster(c *discoverychain.Chain, r *discoverychain.Resolved) string {
+	name := targetName(c.Targets[r.Target])
+	if r.Failover != nil {
+		return "failover~" + name
+	}
+	return name
+}
+
+// failoverClusters adds aggregate clusters, which use the first member with a healthy instance. A single cluster with
+// priorities is not possible, since each service has its own certificates.
+func (b *builder) failoverClusters(u *proxycfg.Upstream, settings *envoyconfig.UpstreamSettings) error {
+	for _, n := range u.Chain.Nodes {
+		if n.Resolver == nil || n.Resolver.Failover == nil {
+			continue
+		}
+		inOrder := &aggregate.ClusterConfig{}
+		for _, id := range append([]string{n.Resolver.Target}, n.Resolver.Failover.Targets...) {
+			inOrder.Clusters = append(inOrder.Clusters, targetName(u.Chain.Targets[id]))
+		}
+		config, err := pack(inOrder)
+		if err != nil {
+			return err
+		}
+		c := &cluster.Cluster{
+			Name:        resolverCluster(u.Chain, n.Resolver),
+			AltStatName: b.targetStatName(u.Chain.Targets[n.Resolver.Target]),
+			ClusterDiscoveryType: &cluster.Cluster_ClusterType{ClusterType: &cluster.Cluster_CustomClusterType{
+				Name: "envoy.clusters.aggregate", TypedConfig: config,
+			}},
+			ConnectTimeout:  durationpb.New(milliseconds(settings.ConnectTimeoutMs, time.Duration(n.Resolver.ConnectTimeout))),
+			LbPolicy:        cluster.Cluster_CLUSTER_PROVIDED,
+			CommonLbConfig:  disablePanic(),
+			CircuitBreakers: circuitBreakers(settings.Limits),
+		}
+		if err := useHTTP2(c, u.Protocol); err != nil {
+			return err
+		}
+		if err := b.add(Cluster, c.Name, c); err != nil {
+			return err
+		}
+	}
+	return nil
+}

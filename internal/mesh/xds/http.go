@@ -1,0 +1,200 @@
+package xds
+
+import (
+	"errors"
+
+	core "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	rbac "github.com/envoyproxy/go-control-plane/envoy/config/rbac/v3"
+	route "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
+	bridge "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/grpc_http1_bridge/v3"
+	grpcstats "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/grpc_stats/v3"
+	jwt "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/jwt_authn/v3"
+	ratelimit "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/local_ratelimit/v3"
+	httprbac "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/rbac/v3"
+	router "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/router/v3"
+	manager "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
+	"google.golang.org/protobuf/types/known/anypb"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/configentry"
+)
+
+const (
+	filterHTTPRBAC   = "envoy.filters.http.rbac"
+	maxHeadersKB     = 8192 // Envoy's maximum
+	defaultHeadersKB = 60   // Envoy's default
+)
+
+// publicManager returns the HTTP connection manager for callers. Paths are normalized before intentions are checked,
+// and forwarded in the normalized form.
+func (b *builder) publicManager() (*manager.HttpConnectionManager, error) {
+	filters, err := b.publicFilters()
+	if err != nil {
+		return nil, err
+	}
+	name := b.qualified(publicListener)
+	m := connectionManager(name, name, name, nil, filters)
+	m.RouteSpecifier = b.rdsConfig(name)
+	m.ForwardClientCertDetails = manager.HttpConnectionManager_APPEND_FORWARD
+	m.SetCurrentClientCertDetails = &manager.HttpConnectionManager_SetCurrentClientCertDetails{
+		Subject: wrapperspb.Bool(true), Cert: true, Dns: true, Uri: true, // without the chain, since its length grows with CA rotations
+	}
+	if b.Mesh != nil && b.Mesh.HTTP != nil && b.Mesh.HTTP.SanitizeXForwardedClientCert {
+		m.ForwardClientCertDetails = manager.HttpConnectionManager_SANITIZE_SET
+	}
+	b.normalize(m)
+	if n := b.config.MaxRequestHeadersKB; n > 0 {
+		m.MaxRequestHeadersKb = wrapperspb.UInt32(uint32(min(n, maxHeadersKB)))
+	}
+	return m, nil
+}
+
+// publicRoutes adds the routes with the intentions for requests, and the TCP proxy configuration. Both are separate
+// resources, so that a change does not close connections.
+func (b *builder) publicRoutes(local string) error {
+	if b.protocol() == proxycfg.TCP {
+		p, err := b.publicTCP()
+		if err := errors.Join(err, b.addTCPProxy(b.qualified(publicListener), p)); err != nil {
+			return err
+		}
+	}
+	action := routeTo(local)
+	if ms := b.config.LocalRequestTimeoutMs; ms != nil && *ms > 0 {
+		action.Timeout = durationpb.New(milliseconds(*ms, 0))
+	}
+	if ms := b.config.LocalIdleTimeoutMs; ms != nil && *ms > 0 {
+		action.IdleTimeout = durationpb.New(milliseconds(*ms, 0))
+	}
+	if b.linked != nil && !b.linked.TLS.DisableAutoHostRewrite && hasHostname(b.linked.Endpoints) {
+		action.HostRewriteSpecifier = &route.RouteAction_AutoHostRewrite{AutoHostRewrite: wrapperspb.Bool(true)}
+	}
+	name := b.qualified(publicListener)
+	routes := connectionManager(name, name, name, action, nil).GetRouteConfig()
+	if b.linked != nil {
+		routes.VirtualHosts[0].RetryPolicy = connectRetries()
+	}
+	decision, err := pack(&httprbac.RBACPerRoute{Rbac: &httprbac.RBAC{Rules: b.rules()}})
+	if err != nil {
+		return err
+	}
+	routes.VirtualHosts[0].TypedPerFilterConfig = map[string]*anypb.Any{filterHTTPRBAC: decision}
+	if len(b.JWTProviders) > 0 {
+		needed, err := pack(&jwt.PerRouteConfig{RequirementSpecifier: &jwt.PerRouteConfig_RequirementName{RequirementName: b.jwtRequirementName()}})
+		if err != nil {
+			return err
+		}
+		routes.VirtualHosts[0].TypedPerFilterConfig[b.qualified(filterJWT)] = needed
+		if err := b.jwksClusters(); err != nil {
+			return err
+		}
+	}
+	if err := b.addJWTConfig(); err != nil {
+		return err
+	}
+	if b.Mesh != nil && b.Mesh.ValidateClusters {
+		routes.ValidateClusters = wrapperspb.Bool(true)
+	}
+	if err := b.addRateLimits(routes.VirtualHosts[0]); err != nil {
+		return err
+	}
+	return b.add(Route, routes.Name, routes)
+}
+
+// normalize sets the path normalization of the mesh config entry, so that gateway routes and intentions match the same
+// path.
+func (b *builder) normalize(m *manager.HttpConnectionManager) {
+	n := &configentry.RequestNormalization{}
+	if b.Mesh != nil && b.Mesh.HTTP != nil && b.Mesh.HTTP.Incoming != nil && b.Mesh.HTTP.Incoming.RequestNormalization != nil {
+		n = b.Mesh.HTTP.Incoming.RequestNormalization
+	}
+	m.NormalizePath = wrapperspb.Bool(!n.InsecureDisablePathNormalization)
+	m.MergeSlashes = n.MergeSlashes
+	m.PathWithEscapedSlashesAction = manager.HttpConnectionManager_PathWithEscapedSlashesAction(
+		manager.HttpConnectionManager_PathWithEscapedSlashesAction_value[n.PathWithEscapedSlashesAction])
+	if n.HeadersWithUnderscoresAction != "" {
+		m.CommonHttpProtocolOptions = &core.HttpProtocolOptions{
+			HeadersWithUnderscoresAction: core.HttpProtocolOptions_HeadersWithUnderscoresAction(
+				core.HttpProtocolOptions_HeadersWithUnderscoresAction_value[n.HeadersWithUnderscoresAction]),
+		}
+	}
+}
+
+// upstreamManager returns the HTTP connection manager for requests of the local service to an upstream.
+func (b *builder) upstreamManager(u *proxycfg.Upstream) (*manager.HttpConnectionManager, error) {
+	c := &httpFilters{}
+	if u.Protocol == proxycfg.GRPC {
+		c.addGRPC(true)
+	}
+	c.add("envoy.filters.http.router", &router.Router{})
+	m := connectionManager(listenerStatName(b.Snapshot, u), "", "", nil, c.filters)
+	m.RouteSpecifier = b.rdsConfig(listenerName(u))
+	return m, c.err
+}
+
+// rdsConfig loads routes over RDS, so that a change does not replace the listener and close connections.
+func (b *builder) rdsConfig(name string) *manager.HttpConnectionManager_Rds {
+	return &manager.HttpConnectionManager_Rds{Rds: &manager.Rds{ConfigSource: b.adsSource(), RouteConfigName: name}}
+}
+
+// routeTo returns the action for a cluster, without Envoy's default timeout of 15 s.
+func routeTo(cluster string) *route.RouteAction {
+	return &route.RouteAction{ClusterSpecifier: &route.RouteAction_Cluster{Cluster: cluster}, Timeout: &durationpb.Duration{}}
+}
+
+// connectionManager returns an HTTP connection manager with a single route.
+func connectionManager(stat, name, host string, action *route.RouteAction, filters []*manager.HttpFilter) *manager.HttpConnectionManager {
+	return &manager.HttpConnectionManager{
+		StatPrefix:  stat,
+		HttpFilters: filters,
+		RouteSpecifier: &manager.HttpConnectionManager_RouteConfig{RouteConfig: &route.RouteConfiguration{
+			Name: name,
+			VirtualHosts: []*route.VirtualHost{{
+				Name: host, Domains: []string{"*"},
+				Routes: []*route.Route{{
+					Match:  &route.RouteMatch{PathSpecifier: &route.RouteMatch_Prefix{Prefix: "/"}},
+					Action: &route.Route_Route{Route: action},
+				}},
+			}},
+		}},
+		StreamIdleTimeout: &durationpb.Duration{}, // no timeout; Envoy's default is 5 minutes
+		UpgradeConfigs:    []*manager.HttpConnectionManager_UpgradeConfig{{UpgradeType: "websocket"}},
+	}
+}
+
+// publicFilters returns the HTTP filters of the public listener. The filters that can deny a request come first.
+func (b *builder) publicFilters() ([]*manager.HttpFilter, error) {
+	c := &httpFilters{}
+	b.addJWTFilter(c)
+	c.add(filterHTTPRBAC, &httprbac.RBAC{Rules: &rbac.RBAC{}})         // denies all requests; routes override the rules
+	c.add(filterRate, &ratelimit.LocalRateLimit{StatPrefix: statRate}) // no limit; routes override the settings
+	if b.protocol() == proxycfg.GRPC {
+		c.addGRPC(false)
+	}
+	c.add("envoy.filters.http.router", &router.Router{})
+	return c.filters, c.err
+}
+
+// httpFilters collects filters. err is the first error.
+type httpFilters struct {
+	filters []*manager.HttpFilter
+	err     error
+}
+
+func (c *httpFilters) add(name string, m message) {
+	body, err := pack(m)
+	if c.err == nil {
+		c.err = err
+	}
+	c.filters = append(c.filters, &manager.HttpFilter{Name: name, ConfigType: &manager.HttpFilter_TypedConfig{TypedConfig: body}})
+}
+
+// addGRPC adds the filters for gRPC. Statistics per method are only for trusted clients: Envoy keeps a counter for
+// every method name in a request.
+func (c *httpFilters) addGRPC(methods bool) {
+	c.add("envoy.filters.http.grpc_http1_bridge", &bridge.Config{})
+	c.add("envoy.filters.http.grpc_stats", &grpcstats.FilterConfig{
+		PerMethodStatSpecifier: &grpcstats.FilterConfig_StatsForAllMethods{StatsForAllMethods: wrapperspb.Bool(methods)},
+	})
+}

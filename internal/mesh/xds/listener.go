@@ -1,0 +1,341 @@
+package xds
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"net/netip"
+	"strconv"
+
+	cluster "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
+	core "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	listener "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
+	connlimit "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/connection_limit/v3"
+	netrbac "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/rbac/v3"
+	tcpproxy "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/tcp_proxy/v3"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/lictor/lictor/internal/mesh/envoyvalidate"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/envoyconfig"
+)
+
+// Names of network filters.
+const (
+	filterRBAC      = "envoy.filters.network.rbac"
+	filterConnLimit = "envoy.filters.network.connection_limit"
+	filterTCP       = "envoy.filters.network.tcp_proxy"
+	filterHTTP      = "envoy.filters.network.http_connection_manager"
+	statAuthz       = "connect_authz"
+)
+
+// inbound adds the public listener and the cluster of the local service. Intentions are in separate resources from the
+// listener, since each instance has its own listener.
+func (b *builder) inbound(proxy catalog.Service) error {
+	b.config, _ = b.settings(proxy.Proxy.Config) // Build reports the error
+	all := b.publicListenerInput(&proxy)
+	all.Rules = b.Rules
+	if err := b.cached(localServicePart, *all, (*builder).localService); err != nil || b.parent.commonOnly {
+		return err
+	}
+	return b.instanceListener(proxy)
+}
+
+// publicListenerInput returns what the public listener depends on, except its address and port.
+func (b *builder) publicListenerInput(proxy *catalog.Service) *proxycfg.Snapshot {
+	out := &proxycfg.Snapshot{Proxy: *anyInstance(proxy), Datacenter: b.Datacenter, TrustDomain: b.TrustDomain, Mesh: b.Mesh}
+	out.Importers = withoutRoots(b.Importers)
+	if b.version.Before(filterDiscovery) {
+		out.JWTProviders = b.JWTProviders
+	}
+	return out
+}
+
+func (b *builder) instanceListener(proxy catalog.Service) error {
+	own := b.publicListenerInput(&proxy)
+	own.Proxy.Address, own.Proxy.Port = proxy.Address, proxy.Port
+	return b.cached("public listener", *own, func(b *builder) error {
+		l, err := b.publicListener()
+		if err != nil {
+			return err
+		}
+		return errors.Join(b.permissive(l), b.add(Listener, l.Name, l))
+	})
+}
+
+// localService adds the cluster of the local service and the rules for its callers.
+func (b *builder) localService() error {
+	for n := range b.Intentions {
+		i := &b.Intentions[n]
+		if err := (&configentry.Source{Name: i.SourceName, Permissions: i.Permissions}).CheckPermissions(); err != nil {
+			b.errs = append(b.errs, fmt.Errorf("an intention is only partly applied: %w", err))
+		}
+	}
+	if b.hasRateLimits() && !b.checksRequests() {
+		b.errs = append(b.errs, errors.New("RateLimits have no effect: they require an HTTP protocol and no custom public listener"))
+	}
+	if len(b.Importers) > 0 && b.checksRequests() && b.Mesh != nil && b.Mesh.HTTP != nil && b.Mesh.HTTP.SanitizeXForwardedClientCert {
+		b.errs = append(b.errs, errors.New("requests from peers are denied: SanitizeXForwardedClientCert of the mesh entry removes the header that identifies the callers"))
+	}
+	local, err := b.localCluster()
+	if err != nil {
+		return err
+	}
+	if err := b.add(Cluster, local.Name, local); err != nil {
+		return err
+	}
+	if b.separateRules() {
+		if err := b.rulesCluster(local.Name); err != nil {
+			return err
+		}
+	}
+	if b.config.PublicListener != "" {
+		return nil
+	}
+	return b.publicRoutes(local.Name) // with TCP also needed by connections from before the protocol changed
+}
+
+// protocol returns the protocol of the local service.
+func (b *builder) protocol() string { return proxycfg.ProtocolOf(b.config.Protocol) }
+
+// publicListener returns the listener for callers allowed by intentions.
+func (b *builder) publicListener() (*listener.Listener, error) {
+	l := emptyPublicListener(&b.config, &b.Proxy)
+	if b.config.PublicListener != "" {
+		return b.customPublicListener(l.Name)
+	}
+	l.TrafficDirection = core.TrafficDirection_INBOUND
+	if !b.version.Before(listenerKeepalive) {
+		l.TcpKeepalive = keepalive()
+	}
+	balanceConnections(l, b.config.BalanceInboundConnections)
+	var filters []*listener.Filter
+	if n := b.config.MaxInboundConnections; n > 0 && b.checksRequests() { // for TCP the local cluster has the limit
+		limit, err := filter(filterConnLimit, &connlimit.ConnectionLimit{
+			StatPrefix: "inbound_connection_limit", MaxConnections: wrapperspb.UInt64(uint64(min(n, math.MaxInt32))),
+		})
+		if err != nil {
+			return nil, err
+		}
+		filters = append(filters, limit)
+	}
+	last, err := b.inboundFilter()
+	if err != nil {
+		return nil, err
+	}
+	chain := &listener.FilterChain{Filters: append(filters, last)}
+	l.FilterChains = []*listener.FilterChain{chain}
+	return l, errors.Join(b.peerChains(l), b.secureChain(chain))
+}
+
+// emptyPublicListener returns the public listener with its name and address only.
+func emptyPublicListener(config *envoyconfig.Settings, proxy *catalog.Service) *listener.Listener {
+	address := cmp.Or(config.BindAddress, proxy.Address, "0.0.0.0")
+	port := cmp.Or(config.BindPort, proxy.Port)
+	if _, err := netip.ParseAddr(address); err != nil {
+		address = "0.0.0.0" // clients use the hostname, the proxy listens at all addresses
+	}
+	return &listener.Listener{Name: publicListener + ":" + address + ":" + strconv.Itoa(port), Address: socketAddress(address, port)}
+}
+
+// checksRequests reports whether intentions apply to each HTTP request instead of connections.
+func (b *builder) checksRequests() bool {
+	return b.protocol() != proxycfg.TCP && b.config.PublicListener == ""
+}
+
+// secureChain adds mutual TLS and, for TCP, the RBAC filter to a filter chain.
+func (b *builder) secureChain(chain *listener.FilterChain) error {
+	var err error
+	chain.TransportSocketConnectTimeout = b.handshakeTimeout()
+	if chain.TransportSocket, err = b.publicTLS(b.protocol()); err != nil || b.checksRequests() {
+		return err
+	}
+	filterConfig, err := filter(filterRBAC, &netrbac.RBAC{
+		StatPrefix: statAuthz, Rules: b.connectionRules(b.separateRules()), EnforcementType: netrbac.RBAC_CONTINUOUS,
+	})
+	if err != nil {
+		return err
+	}
+	chain.Filters = append([]*listener.Filter{filterConfig}, chain.Filters...)
+	return nil
+}
+
+// customPublicListener returns the public listener of the registration. All filters are allowed, after mutual TLS and
+// intentions.
+func (b *builder) customPublicListener(name string) (*listener.Listener, error) {
+	l := &listener.Listener{}
+	if err := envoyvalidate.Unmarshal(b.config.PublicListener, l); err != nil {
+		return nil, fmt.Errorf("envoy_public_listener_json: %w", err)
+	}
+	l.Name = cmp.Or(l.Name, name)
+	chains := l.FilterChains
+	if l.DefaultFilterChain != nil {
+		chains = append(chains[:len(chains):len(chains)], l.DefaultFilterChain)
+	}
+	if len(chains) == 0 {
+		return nil, errors.New("envoy_public_listener_json: filter_chains is empty")
+	}
+	for _, chain := range chains {
+		if err := b.secureChain(chain); err != nil {
+			return nil, err
+		}
+	}
+	return l, nil
+}
+
+// inboundFilter returns the filter that forwards connections or requests to the local service.
+func (b *builder) inboundFilter() (*listener.Filter, error) {
+	if b.protocol() == proxycfg.TCP {
+		p, err := b.publicTCP()
+		if err != nil {
+			return nil, err
+		}
+		return b.tcpFilter(b.qualified(publicListener), p)
+	}
+	manager, err := b.publicManager()
+	if err != nil {
+		return nil, err
+	}
+	return b.httpFilter(manager)
+}
+
+// publicTCP returns the TCP proxy to the local service.
+func (b *builder) publicTCP() (*tcpproxy.TcpProxy, error) {
+	to, err := b.connectionCluster()
+	if b.linked != nil && !b.separateRules() {
+		return b.tcpToInstances(b.qualified(publicListener), to), err
+	}
+	return b.tcpToCluster(b.qualified(publicListener), to), err
+}
+
+// outbound adds the listener, clusters and routes of an upstream.
+func (b *builder) outbound(u *proxycfg.Upstream) error {
+	settings, err := b.upstreamClusters(u)
+	if err != nil {
+		return err
+	}
+	l, err := b.upstreamListener(u, settings)
+	if err != nil {
+		return err
+	}
+	return b.add(Listener, l.Name, l)
+}
+
+// upstreamClusters adds the clusters, endpoints and routes of an upstream, and returns the upstream's settings.
+func (b *builder) upstreamClusters(u *proxycfg.Upstream) (*envoyconfig.UpstreamSettings, error) {
+	if u.DestinationType != "" && u.DestinationType != "service" {
+		return nil, fmt.Errorf("upstreams of type %q are not served", u.DestinationType)
+	}
+	settings := &envoyconfig.UpstreamSettings{}
+	if err := envoyconfig.Decode(u.Config, settings); err != nil {
+		b.errs = append(b.errs, fmt.Errorf("config of upstream %q: %w", u.DestinationName, err))
+	}
+	if b.withoutCustom {
+		settings.Listener, settings.Cluster = "", ""
+	}
+	if err := b.peerRoots(u.Remote); err != nil {
+		return nil, err
+	}
+	for _, d := range b.destinations(u) {
+		c, err := b.upstreamCluster(&d, settings)
+		if err != nil {
+			return nil, err
+		}
+		endpoints, invalid := loadAssignment(&d)
+		if invalid != nil {
+			b.errs = append(b.errs, fmt.Errorf("upstream %q: %w", u.DestinationName, invalid))
+		}
+		resolveHostnames(c, &d, endpoints)
+		if err := b.add(Cluster, c.Name, c); err != nil {
+			return nil, err
+		}
+		if c.GetType() != cluster.Cluster_EDS || c.GetEdsClusterConfig().GetServiceName() != "" {
+			continue // a custom cluster without EDS never requests endpoints
+		}
+		if err := b.add(Endpoint, c.Name, endpoints); err != nil {
+			return nil, err
+		}
+	}
+	if u.Chain == nil {
+		if b.common.Kind != catalog.KindConnectProxy {
+			return settings, nil // gateways add their own routes
+		}
+		return settings, b.upstreamRoutes(u)
+	}
+	return settings, errors.Join(b.failoverClusters(u, settings), b.upstreamRoutes(u))
+}
+
+// upstreamListener returns the listener for connections of the local service to an upstream.
+func (b *builder) upstreamListener(u *proxycfg.Upstream, settings *envoyconfig.UpstreamSettings) (*listener.Listener, error) {
+	name := listenerName(u)
+	at, err := bindAddress(u)
+	if err != nil {
+		return nil, err
+	}
+	if settings.Listener != "" {
+		l := &listener.Listener{}
+		if err := envoyvalidate.Unmarshal(settings.Listener, l); err != nil {
+			return nil, fmt.Errorf("envoy_listener_json: %w", err)
+		}
+		l.Name = cmp.Or(l.Name, name)
+		return l, nil
+	}
+	l := &listener.Listener{Name: name, Address: at, TrafficDirection: core.TrafficDirection_OUTBOUND}
+	balanceConnections(l, settings.BalanceOutboundConnections)
+	last, err := b.upstreamFilter(u)
+	l.FilterChains = []*listener.FilterChain{{Filters: []*listener.Filter{last}}}
+	return l, err
+}
+
+func (b *builder) upstreamFilter(u *proxycfg.Upstream) (*listener.Filter, error) {
+	if u.Protocol == proxycfg.TCP {
+		return b.tcpFilter(listenerName(u), b.upstreamTCP(u))
+	}
+	manager, err := b.upstreamManager(u)
+	if err != nil {
+		return nil, err
+	}
+	return b.httpFilter(manager)
+}
+
+// upstreamTCP returns the TCP proxy to an upstream.
+func (b *builder) upstreamTCP(u *proxycfg.Upstream) *tcpproxy.TcpProxy {
+	return b.tcpToInstances(listenerStatName(b.Snapshot, u), b.defaultCluster(u))
+}
+
+func bindAddress(u *proxycfg.Upstream) (*core.Address, error) {
+	if u.LocalBindPort > 0 {
+		return socketAddress(cmp.Or(u.LocalBindAddress, "127.0.0.1"), u.LocalBindPort), nil
+	}
+	if u.LocalBindSocketPath == "" {
+		return nil, errors.New("neither LocalBindPort nor LocalBindSocketPath is set")
+	}
+	at := pipeAddress(u.LocalBindSocketPath)
+	if u.LocalBindSocketMode != "" {
+		mode, err := strconv.ParseUint(u.LocalBindSocketMode, 8, 32)
+		if err != nil {
+			return nil, fmt.Errorf("LocalBindSocketMode %q is not an octal number", u.LocalBindSocketMode)
+		}
+		at.GetPipe().Mode = uint32(mode)
+	}
+	return at, nil
+}
+
+func filter(name string, m message) (*listener.Filter, error) {
+	body, err := pack(m)
+	return &listener.Filter{Name: name, ConfigType: &listener.Filter_TypedConfig{TypedConfig: body}}, err
+}
+
+// balanceConnections distributes connections evenly over Envoy's worker threads, if configured.
+func balanceConnections(l *listener.Listener, how string) {
+	if how == envoyconfig.ExactBalance {
+		l.ConnectionBalanceConfig = &listener.Listener_ConnectionBalanceConfig{
+			BalanceType: &listener.Listener_ConnectionBalanceConfig_ExactBalance_{
+				ExactBalance: &listener.Listener_ConnectionBalanceConfig_ExactBalance{},
+			},
+		}
+	}
+}

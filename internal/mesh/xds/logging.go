@@ -1,0 +1,88 @@
+package xds
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	accesslog "github.com/envoyproxy/go-control-plane/envoy/config/accesslog/v3"
+	core "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	listener "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
+	manager "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
+	matcher "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
+	envoytype "github.com/envoyproxy/go-control-plane/envoy/type/v3"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/lictor/lictor/internal/mesh/envoyvalidate"
+	"github.com/lictor/lictor/internal/model/envoyconfig"
+)
+
+// readLogging reads the settings for access logs and tracing. Invalid settings are reported and left out, since a
+// service works without them.
+func (b *builder) readLogging() {
+	var logs envoyconfig.AccessLogs
+	err := envoyconfig.Decode(b.Proxy.Proxy.AccessLogs, &logs)
+	log, invalid := envoyvalidate.AccessLog(logs)
+	if err != nil || invalid != nil {
+		b.errs = append(b.errs, fmt.Errorf("AccessLogs: %w", errors.Join(err, invalid)))
+	}
+	if log != nil {
+		b.logs, b.logsUnmatched = []*accesslog.AccessLog{log}, !logs.DisableListenerLogs
+	}
+	if text := b.config.ListenerTracing; text != "" {
+		tracing := &manager.HttpConnectionManager_Tracing{}
+		if err := envoyvalidate.Unmarshal(text, tracing); err != nil {
+			b.errs = append(b.errs, fmt.Errorf("envoy_listener_tracing_json: %w", err))
+			return
+		}
+		b.tracing = tracing
+	}
+}
+
+// httpFilter returns the network filter of an HTTP connection manager.
+func (b *builder) httpFilter(m *manager.HttpConnectionManager) (*listener.Filter, error) {
+	m.AccessLog, m.Tracing = b.logs, b.tracing
+	if m.Tracing == nil { // the tracer of envoy_tracing_json traces only requests that ask for it; by default Envoy would sample all
+		m.Tracing = &manager.HttpConnectionManager_Tracing{RandomSampling: &envoytype.Percent{}}
+	}
+	if m.CommonHttpProtocolOptions == nil {
+		m.CommonHttpProtocolOptions = &core.HttpProtocolOptions{}
+	}
+	if m.StreamIdleTimeout.AsDuration() == 0 { // also no idle timeout for connections: if client and server close after Envoy's default of an hour at the same time, a request is lost
+		m.CommonHttpProtocolOptions.IdleTimeout = &durationpb.Duration{}
+	}
+	m.HttpProtocolOptions = b.http1Options()
+	if m.Http2ProtocolOptions == nil {
+		m.Http2ProtocolOptions = unlimitedStreams()
+	}
+	return filter(filterHTTP, m)
+}
+
+// http1Options accepts HTTP/1.0 requests and ignores upgrades to unknown protocols. By default Envoy rejects both.
+func (b *builder) http1Options() *core.Http1ProtocolOptions {
+	out := &core.Http1ProtocolOptions{AcceptHttp_10: true, DefaultHostForHttp_10: "localhost"}
+	if b.version.Before(ignoredUpgrades) {
+		return out
+	}
+	for _, protocol := range []string{"TLS/", "HTTP/"} { // all registered protocols except WebSocket and h2c, which Envoy handles by default
+		out.IgnoreHttp_11Upgrade = append(out.IgnoreHttp_11Upgrade, &matcher.StringMatcher{
+			MatchPattern: &matcher.StringMatcher_Prefix{Prefix: protocol}, IgnoreCase: true,
+		})
+	}
+	return out
+}
+
+// logUnmatched makes a listener log connections without a matching filter chain. Listeners with a chain for all
+// connections get no log, since a change of the log settings would replace the listener.
+func (b *builder) logUnmatched(l *listener.Listener) {
+	matchesAll := func(c *listener.FilterChain) bool { return proto.Size(c.FilterChainMatch) == 0 }
+	if !b.logsUnmatched || l.DefaultFilterChain != nil || slices.ContainsFunc(l.FilterChains, matchesAll) {
+		return
+	}
+	log := proto.Clone(b.logs[0]).(*accesslog.AccessLog)
+	log.Filter = &accesslog.AccessLogFilter{FilterSpecifier: &accesslog.AccessLogFilter_ResponseFlagFilter{
+		ResponseFlagFilter: &accesslog.ResponseFlagFilter{Flags: []string{"NR"}},
+	}}
+	l.AccessLog = []*accesslog.AccessLog{log}
+}

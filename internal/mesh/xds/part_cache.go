@@ -1,0 +1,76 @@
+package xds
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"reflect"
+
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/catalog"
+)
+
+// Part is a group of resources, possibly shared by several proxies. It is immutable.
+type Part struct {
+	out  Resources
+	errs []error // warnings: the resources are valid
+	err  error   // reason for missing resources
+}
+
+// PartKey is a hash of a part's inputs.
+type PartKey [sha256.Size]byte
+
+// inputs are all values that affect a part.
+type inputs struct {
+	Name     string
+	Version  Version
+	Plain    bool
+	Internal bool             // see Builder.Internal
+	Common   *catalog.Service // for the settings in builder
+	Input    proxycfg.Snapshot
+}
+
+// cachedPart is a part with its inputs.
+type cachedPart struct {
+	inputs
+	*Part
+}
+
+// cached adds the resources returned by make. make gets only the snapshot in input, and is called only after a change
+// of input, once for all proxies with equal inputs. name identifies the part within a proxy.
+func (b *builder) cached(name string, input proxycfg.Snapshot, make func(*builder) error) error {
+	now := &cachedPart{inputs: inputs{name, b.version, b.withoutCustom, b.parent.Internal, b.common, input}}
+	if last := b.parent.previous[name]; last != nil && reflect.DeepEqual(&last.inputs, &now.inputs) {
+		now = last
+	} else {
+		now.Part = b.parent.shareOrBuild(&now.inputs, func() *Part {
+			own := b.newPart()
+			own.Snapshot = &now.Input
+			err := make(own)
+			return &Part{own.out, own.errs, err}
+		})
+	}
+	b.parent.current[name] = now
+	if now.err == nil {
+		b.merge(now.out, now.errs)
+	}
+	return now.err
+}
+
+// shareOrBuild returns the shared part for equal inputs, or the result of work.
+func (m *Builder) shareOrBuild(from *inputs, work func() *Part) *Part {
+	if m.Share == nil {
+		return work()
+	}
+	text, err := json.Marshal(from)
+	if err != nil {
+		return work()
+	}
+	return m.Share(sha256.Sum256(text), work)
+}
+
+// anyInstance returns the settings common to all instances of a proxy.
+func anyInstance(p *catalog.Service) *catalog.Service {
+	out := &catalog.Service{Kind: p.Kind, Scope: p.Scope, Proxy: p.Proxy}
+	out.Proxy.DestinationServiceID, out.Proxy.Upstreams, out.Proxy.Expose = "", nil, catalog.Expose{}
+	return out
+}

@@ -1,0 +1,255 @@
+// Package xds converts a proxycfg.Snapshot to the resources of Envoy's v3 API. Conversion is deterministic: equal
+// snapshots result in equal resources and versions. Every message is checked with Envoy's validation rules.
+package xds
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+
+	accesslog "github.com/envoyproxy/go-control-plane/envoy/config/accesslog/v3"
+	manager "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
+	discovery "github.com/envoyproxy/go-control-plane/envoy/service/discovery/v3"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/anypb"
+
+	"github.com/lictor/lictor/internal/lib/ownstack"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/envoyconfig"
+)
+
+// Type is the type URL of a resource.
+type Type string
+
+const urlPrefix = "type.googleapis.com/"
+
+// The supported resource types.
+const (
+	Cluster  Type = urlPrefix + "envoy.config.cluster.v3.Cluster"
+	Endpoint Type = urlPrefix + "envoy.config.endpoint.v3.ClusterLoadAssignment"
+	Listener Type = urlPrefix + "envoy.config.listener.v3.Listener"
+	Route    Type = urlPrefix + "envoy.config.route.v3.RouteConfiguration"
+	Secret   Type = urlPrefix + "envoy.extensions.transport_sockets.tls.v3.Secret"
+	Filter   Type = urlPrefix + "envoy.config.core.v3.TypedExtensionConfig"
+)
+
+// Types returns all types in the order of transmission.
+func Types() []Type { return []Type{Secret, Cluster, Endpoint, Filter, Listener, Route} }
+
+// Resource is an encoded resource. Version is a hash of Body.
+type Resource struct {
+	Name    string
+	Version string
+	Body    *anypb.Any
+	// Element is the resource as an element of DeltaDiscoveryResponse.resources, for all proxies that share it.
+	Element []byte
+}
+
+// Resources are all resources of a proxy, by type and name.
+type Resources map[Type]map[string]Resource
+
+func (all Resources) put(t Type, r Resource) {
+	if all[t] == nil {
+		all[t] = map[string]Resource{}
+	}
+	all[t][r.Name] = r
+}
+
+// message is a generated message with Envoy's validation rules.
+type message interface {
+	proto.Message
+	ValidateAll() error
+}
+
+// Builder converts the snapshots of a proxy. If new settings are invalid, the last valid settings stay in effect.
+type Builder struct {
+	Version  Version // of Envoy
+	Internal bool    // the proxy supports internal listeners
+	// Share returns the result of work, or a cached result of another proxy with the same key. Nil disables sharing.
+	Share func(key PartKey, work func() *Part) *Part
+	// ShareCommon is Share for the resources of proxycfg.Snapshot.Common.
+	ShareCommon func(key CommonKey, work func() *Common) *Common
+
+	commonOnly        bool                   // leave out the resources of the instance
+	common            *Common                // of the last snapshot, used or not: a cache may hold it weakly
+	instance          *instanceResources     // of the last Build with common resources; otherwise nil
+	previous, current map[string]*cachedPart // parts by name
+	local             map[string]catalog.Service
+	exposed           map[string][]catalog.ExposePath
+	upstreams         map[string]*proxycfg.Upstream
+	custom            map[string]customConfig // by resource name
+	customText        bool                    // there was custom configuration, valid or not
+	rejected          map[string]string       // rejected custom configuration by part
+}
+
+// builder converts a single snapshot.
+type builder struct {
+	*proxycfg.Snapshot
+	parent        *Builder
+	common        *catalog.Service // settings shared by all instances of the proxy
+	version       Version
+	config        envoyconfig.Settings
+	withoutCustom bool                                   // without custom Envoy configuration
+	logs          []*accesslog.AccessLog                 // for connections and requests
+	logsUnmatched bool                                   // also log connections without a matching filter chain
+	linked        *proxycfg.LinkedService                // the service represented by a terminating gateway; nil for a sidecar
+	linkedName    string                                 // name of the linked service's cluster
+	peer          *proxycfg.Peer                         // the cluster of the callers, see forPeer; nil for callers in the mesh
+	consumers     *anypb.Any                             // the RBAC rules of a mesh gateway's routes for peers; nil for other routes
+	tracing       *manager.HttpConnectionManager_Tracing // nil disables tracing
+	out           Resources
+	errs          []error
+}
+
+// Build returns the resources for s. Invalid parts keep the last valid state, or are left out, and are reported in the
+// error; all other resources are complete.
+func (m *Builder) Build(s *proxycfg.Snapshot) (Resources, error) {
+	if out := m.buildShared(s); out != nil {
+		return out, nil
+	}
+	var out Resources
+	var err error
+	ownstack.Run(func() { out, err = m.build(s) })
+	return out, err
+}
+
+// build is Build for a proxy that shares at most parts of its resources.
+func (m *Builder) build(s *proxycfg.Snapshot) (Resources, error) {
+	m.previous, m.current, m.custom = m.current, map[string]*cachedPart{}, map[string]customConfig{}
+	b := m.newBuilder(s)
+	switch s.Proxy.Kind {
+	case catalog.KindConnectProxy:
+		b.sidecar()
+	case catalog.KindTerminatingGateway:
+		b.terminatingGateway()
+	case catalog.KindIngressGateway, catalog.KindAPIGateway:
+		b.ingressGateway()
+	case catalog.KindMeshGateway:
+		b.meshGateway()
+	}
+	return b.out, errors.Join(b.errs...) // not nil for other kinds: Envoy waits for a response, even without resources
+}
+
+// newBuilder returns a builder for s with the settings of the proxy.
+func (m *Builder) newBuilder(s *proxycfg.Snapshot) *builder {
+	b := (&builder{Snapshot: s, parent: m, common: anyInstance(&s.Proxy), version: m.Version}).newPart()
+	var err error
+	if b.config, err = b.settings(s.Proxy.Proxy.Config); err != nil {
+		b.errs = append(b.errs, fmt.Errorf("proxy config: %w", err))
+	}
+	b.readLogging()
+	return b
+}
+
+// settings decodes a proxy's Config.
+func (b *builder) settings(config map[string]any) (out envoyconfig.Settings, err error) {
+	err = envoyconfig.Decode(config, &out)
+	if b.withoutCustom {
+		out.PublicListener, out.LocalCluster = "", ""
+	}
+	return out, err
+}
+
+// newPart returns a builder for the same proxy, without resources.
+func (b *builder) newPart() *builder {
+	own := *b
+	own.out, own.errs = Resources{}, nil
+	return &own
+}
+
+// buildPart adds the resources of a part for the new settings or, if invalid, for the last valid ones, and records the
+// valid settings in worked. If both are invalid, custom Envoy configuration is left out, so that the service stays
+// available.
+func buildPart[S any](b *builder, name string, settings S, before, worked map[string]S, make func(*builder, S) error) {
+	all := []S{settings}
+	if last, known := before[name]; known {
+		all = append(all, last)
+	}
+	var firstErr error
+	for _, plain := range []bool{false, true} {
+		for _, s := range all {
+			own, err := b.newPart(), errCustomRejected
+			own.withoutCustom = plain
+			text := customText(s)
+			b.parent.customText = b.parent.customText || text != ""
+			if plain || text == "" || b.parent.rejected[name] != text {
+				err = make(own, s)
+			}
+			if err == nil {
+				if text != "" && !plain {
+					b.parent.recordCustom(customConfig{name, text}, own.out)
+				}
+				worked[name] = s
+				b.merge(own.out, own.errs)
+				return
+			}
+			if firstErr == nil {
+				firstErr = err
+				b.errs = append(b.errs, fmt.Errorf("%s: %w", name, err))
+			}
+		}
+	}
+}
+
+// merge adds the resources of a part. For equal names the first resource stays: two upstreams may share a cluster.
+func (b *builder) merge(out Resources, errs []error) {
+	b.errs = append(b.errs, errs...)
+	for kind, byName := range out {
+		for name, r := range byName {
+			if _, exists := b.out[kind][name]; !exists {
+				b.out.put(kind, r)
+			}
+		}
+	}
+}
+
+// add encodes a message as a resource.
+func (b *builder) add(t Type, name string, m message) error {
+	if b.version.Before(optionalRegexEngine) {
+		if err := setRegexEngines(m); err != nil {
+			return err
+		}
+	}
+	body, err := pack(m)
+	if err != nil {
+		return err
+	}
+	if body.TypeUrl != string(t) {
+		return fmt.Errorf("type is %s, not %s", body.TypeUrl, t)
+	}
+	r, err := newResource(name, body)
+	if err == nil {
+		b.out.put(t, r)
+	}
+	return err
+}
+
+func newResource(name string, body *anypb.Any) (Resource, error) {
+	sum := sha256.Sum256(body.Value)
+	r := Resource{Name: name, Version: hex.EncodeToString(sum[:]), Body: body}
+	var err error
+	r.Element, err = element(r)
+	return r, err
+}
+
+// element returns r.Element. r.Body then uses the same memory.
+func element(r Resource) ([]byte, error) {
+	text, err := proto.Marshal(&discovery.DeltaDiscoveryResponse{Resources: []*discovery.Resource{{Name: r.Name, Version: r.Version, Resource: r.Body}}})
+	if at := bytes.Index(text, r.Body.Value); err == nil && at >= 0 {
+		r.Body.Value = text[at:][:len(r.Body.Value):len(r.Body.Value)]
+	}
+	return text, err
+}
+
+// pack validates a message and encodes it deterministically.
+func pack(m message) (*anypb.Any, error) {
+	if err := m.ValidateAll(); err != nil {
+		return nil, err
+	}
+	body := &anypb.Any{}
+	err := anypb.MarshalFrom(body, m, proto.MarshalOptions{Deterministic: true})
+	return body, err
+}

@@ -1,0 +1,84 @@
+package xds
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+
+	cluster "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
+	core "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	endpoint "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
+	listener "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
+	envoytype "github.com/envoyproxy/go-control-plane/envoy/type/v3"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/lictor/lictor/internal/model/envoyconfig"
+)
+
+// separateRules reports whether connections reach the service through a separate cluster, with the current rules in the
+// endpoint's metadata. A change of any other cluster creates new endpoints, and open connections would keep the old
+// rules. Custom listeners refer to the cluster of the local service instead.
+func (b *builder) separateRules() bool { return b.parent.Internal && b.config.PublicListener == "" }
+
+// connectionCluster returns the name of the cluster for TCP connections.
+func (b *builder) connectionCluster() (string, error) {
+	name, err := b.localClusterName()
+	if b.separateRules() {
+		name = rulesPrefix + name
+	}
+	return name, err
+}
+
+// rulesCluster adds a cluster that forwards to another cluster through an internal listener, with the current rules in
+// the endpoint's metadata. The cluster settings must stay the same in all later releases.
+func (b *builder) rulesCluster(to string) error {
+	name := rulesPrefix + to
+	forward := b.newPart()
+	forward.logs = nil // the first listener already logs the connection
+	proxy := forward.tcpToCluster(name, to)
+	if b.linked != nil {
+		proxy = forward.tcpToInstances(name, to)
+	}
+	last, err := filter(filterTCP, proxy)
+	if err != nil {
+		return err
+	}
+	l := &listener.Listener{
+		Name: name, FilterChains: []*listener.FilterChain{{Filters: []*listener.Filter{last}}},
+		ListenerSpecifier: &listener.Listener_InternalListener{InternalListener: &listener.Listener_InternalListenerConfig{}},
+	}
+	address := &core.Address{Address: &core.Address_EnvoyInternalAddress{EnvoyInternalAddress: &core.EnvoyInternalAddress{
+		AddressNameSpecifier: &core.EnvoyInternalAddress_ServerListenerName{ServerListenerName: name},
+	}}}
+	c := &cluster.Cluster{
+		Name: name, AltStatName: name, ConnectTimeout: durationpb.New(connectTimeout), CircuitBreakers: circuitBreakers(envoyconfig.Limits{}),
+		ClusterDiscoveryType: &cluster.Cluster_Type{Type: cluster.Cluster_EDS},
+		EdsClusterConfig:     &cluster.Cluster_EdsClusterConfig{EdsConfig: newADSSource()},
+		CommonLbConfig:       &cluster.Cluster_CommonLbConfig{HealthyPanicThreshold: &envoytype.Percent{}},
+	}
+	endpoints := &endpoint.ClusterLoadAssignment{ClusterName: name, Endpoints: []*endpoint.LocalityLbEndpoints{{LbEndpoints: []*endpoint.LbEndpoint{{
+		HostIdentifier: &endpoint.LbEndpoint_Endpoint{Endpoint: &endpoint.Endpoint{Address: address}},
+	}}}}}
+	return errors.Join(attachRules(endpoints, b.ruleMetadata()), b.add(Listener, name, l), b.add(Cluster, name, c), b.add(Endpoint, name, endpoints))
+}
+
+// attachRules sets the metadata of all endpoints to the current rules, and adds an unused endpoint with the same
+// metadata. Envoy frees replaced metadata while worker threads may still evaluate the rules. Endpoints with equal
+// metadata share one object, and each thread keeps a removed endpoint until the end of the evaluation. The address of
+// the unused endpoint therefore changes with the rules.
+func attachRules(endpoints *endpoint.ClusterLoadAssignment, rules *core.Metadata) error {
+	text, err := proto.MarshalOptions{Deterministic: true}.Marshal(rules)
+	if err != nil {
+		return err
+	}
+	all := endpoints.Endpoints[0]
+	for _, e := range all.LbEndpoints {
+		e.Metadata = rules
+	}
+	all.LbEndpoints = append(all.LbEndpoints, &endpoint.LbEndpoint{
+		HostIdentifier: &endpoint.LbEndpoint_Endpoint{Endpoint: &endpoint.Endpoint{Address: pipeAddress(fmt.Sprintf("unused-%x", sha256.Sum256(text)))}},
+		Metadata:       rules, HealthStatus: core.HealthStatus_UNHEALTHY,
+	})
+	return nil
+}

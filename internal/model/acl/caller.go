@@ -1,0 +1,100 @@
+package acl
+
+import (
+	"fmt"
+	"sync/atomic"
+
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// ErrNotFound is the error for an unknown secret, and ErrNoSuch is part of the errors about other missing objects.
+// Clients match their texts.
+var (
+	ErrNotFound = errs.New(errs.Denied, "ACL not found")
+	ErrNoSuch   = errs.New(errs.Denied, "ACL not found")
+
+	// ErrLost is ErrNotFound for a token that was valid before an outage. The servers may have been rebuilt without
+	// data.
+	ErrLost = fmt.Errorf("%w: servers came back without this token", ErrNotFound)
+)
+
+// ErrDisabled is the answer of every ACL operation where ACLs are off.
+var ErrDisabled = errs.New(errs.Unauthorized, "ACL support disabled")
+
+// Caller is the identity and the permissions of a request. Operations have a Caller as their first argument after the
+// context, so that no operation omits the permission check.
+type Caller struct {
+	AccessorID string      // of the token, or a name such as "agent-recovery:n1"
+	Token      *Token      // nil for callers without a stored token; read-only
+	Authorizer *Authorizer // never nil; decides
+	Uses       *Uses       // records permission checks; nil records nothing
+
+	// PermissionChecked is set to true by the first permission check of the request. The HTTP and gRPC layers provide the variable,
+	// to find operations without a check.
+	PermissionChecked *atomic.Bool
+}
+
+// Anonymous reports whether the request had no token.
+func (c Caller) Anonymous() bool { return c.AccessorID == AnonymousAccessor }
+
+// Allowed reports whether c has p on segment in s. Segment is "" for resources without names (acl, operator, keyring,
+// mesh, peering).
+func (c Caller) Allowed(s tenancy.Scope, p Permission, segment string) bool {
+	if c.PermissionChecked != nil {
+		c.PermissionChecked.Store(true)
+	}
+	allowed := c.Authorizer.Allowed(s, p, segment)
+	if c.Uses != nil {
+		c.Uses.note(s, p, segment, allowed)
+	}
+	return allowed
+}
+
+// RequireSome returns nil if c has p on any name and any permission in the namespace of s, otherwise the error for an
+// object in s. Lookups by a random ID call it for an unknown ID: a caller who may have had p on a deleted object gets
+// "not found", all others the same error as for an existing object.
+func (c Caller) RequireSome(s tenancy.Scope, p Permission) error {
+	c.SkipCheck()
+	if c.Authorizer.AllowedSome(p) && c.Authorizer.AnyIn(s) {
+		return nil
+	}
+	return c.Denial(s, p, "")
+}
+
+// SkipCheck marks the permissions of the request as checked if its response needs none. Unlike Allowed it records no
+// use.
+func (c Caller) SkipCheck() {
+	if c.PermissionChecked != nil {
+		c.PermissionChecked.Store(true)
+	}
+}
+
+// Require is Allowed with an error of kind errs.Denied. The error has Consul's text.
+func (c Caller) Require(s tenancy.Scope, p Permission, segment string) error {
+	if c.Allowed(s, p, segment) {
+		return nil
+	}
+	return c.Denial(s, p, segment)
+}
+
+// Denial returns the error of Require for a missing permission p. The error names segment, which is "" if c may not
+// know of the object.
+func (c Caller) Denial(s tenancy.Scope, p Permission, segment string) error {
+	subject, note := fmt.Sprintf("token with AccessorID '%s'", c.AccessorID), ""
+	if c.Anonymous() {
+		subject = "anonymous token"
+		note = ". The anonymous token is used implicitly when a request does not specify a token."
+	}
+	on := ""
+	if segment != "" {
+		on = fmt.Sprintf(" on %q", segment)
+	}
+	if s = s.Importing(); s.Partition != tenancy.DefaultName {
+		on += fmt.Sprintf(" in partition %q", s.Partition)
+	}
+	if s.Namespace != tenancy.DefaultName {
+		on += fmt.Sprintf(" in namespace %q", s.Namespace)
+	}
+	return errs.Errorf(errs.Denied, "Permission denied: %s lacks permission '%s'%s%s", subject, p, on, note)
+}

@@ -1,0 +1,60 @@
+package authmethod
+
+import (
+	"errors"
+	"reflect"
+	"sort"
+	"strings"
+
+	"github.com/mitchellh/mapstructure"
+
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/logging"
+)
+
+// DecodeConfig decodes a method's Config into the struct that into points to. Keys match field names in any case,
+// strings are converted to numbers, and a single value to a list. It returns errs.Invalid for unknown keys, and for
+// keys that differ only in case.
+func DecodeConfig(config map[string]any, into any) error {
+	if err := checkRepeats(config); err != nil {
+		return err
+	}
+	dec, err := mapstructure.NewDecoder(&mapstructure.DecoderConfig{
+		Result:           into,
+		DecodeHook:       plainSecret,
+		WeaklyTypedInput: true,
+		ErrorUnused:      true,
+	})
+	if err != nil {
+		return err
+	}
+	if err := dec.Decode(config); err != nil {
+		return errs.Errorf(errs.Invalid, "error decoding config: %w", err)
+	}
+	return nil
+}
+
+// plainSecret rejects secrets other than strings, since the error of the decoder would contain the value.
+func plainSecret(from, to reflect.Type, value any) (any, error) {
+	if to == reflect.TypeFor[logging.Secret]() && from.Kind() != reflect.String {
+		return nil, errors.New("a secret is text")
+	}
+	return value, nil
+}
+
+func checkRepeats(config map[string]any) error {
+	keys := make([]string, 0, len(config))
+	for k := range config {
+		keys = append(keys, k)
+	}
+	sort.Strings(keys)
+	seen := make(map[string]string, len(keys))
+	for _, k := range keys {
+		folded := strings.ToLower(strings.ToUpper(k)) // equal for all keys equal under strings.EqualFold
+		if other, ok := seen[folded]; ok {
+			return errs.Errorf(errs.Invalid, "error decoding config: %q and %q are the same key", other, k)
+		}
+		seen[folded] = k
+	}
+	return nil
+}

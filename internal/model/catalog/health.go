@@ -1,0 +1,60 @@
+package catalog
+
+import (
+	"cmp"
+
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// ServiceHealth is an instance with its node, its own checks and the node's checks, by ID. All are shared and
+// read-only.
+type ServiceHealth struct {
+	Node    *Node
+	Service *Service
+	Checks  []*Check
+}
+
+// Locality returns the locality of the instance, or else of its node.
+func (h *ServiceHealth) Locality() Locality {
+	if at := cmp.Or(h.Service.Locality, h.Node.Locality); at != nil {
+		return *at
+	}
+	return Locality{}
+}
+
+// MarshalJSON returns the API's JSON, for lists inside other objects.
+func (h ServiceHealth) MarshalJSON() ([]byte, error) {
+	b := AppendNode([]byte(`{"Node":`), h.Node)
+	b, err := AppendService(append(b, `,"Service":`...), h.Service)
+	if err != nil {
+		return nil, err
+	}
+	b = append(b, `,"Checks":[`...)
+	for i, c := range h.Checks {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		if b, err = AppendCheck(b, c); err != nil {
+			return nil, err
+		}
+	}
+	return append(b, "]}"...), nil
+}
+
+// GroupQuery selects the member of a sameness group in which DNS finds a service: the first with a healthy instance that
+// matches. The zero value is the service's own partition or peer.
+type GroupQuery struct {
+	Name    string // of the group, which needs DefaultForFailover
+	Tag     string // of the instance, "" for any
+	Passing bool   // without warnings
+}
+
+// InstanceQuery selects the instances of a service.
+type InstanceQuery struct {
+	tenancy.Scope
+	Service string
+	Connect bool     // mesh endpoints of the service instead of its instances
+	Near    string   // a node name: results are sorted by distance to this node, if the caller may read it
+	AtAgent bool     // Near is the agent that received the request, which needs no permission
+	From    Locality // instances near it come first; empty: in any order
+}

@@ -1,0 +1,119 @@
+package configentry
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rsa"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"path"
+	"strings"
+
+	"github.com/lictor/lictor/internal/lib/logging"
+)
+
+// InlineCertificate is a certificate that gateways present to clients, with its private key. Only callers with write
+// permission can read the key.
+type InlineCertificate struct {
+	Certificate string         // PEM, the leaf first
+	PrivateKey  logging.Secret // PEM
+}
+
+// FileSystemCertificate has the paths of a certificate and its private key on the gateway's machine.
+type FileSystemCertificate struct {
+	Certificate string `json:",omitempty"`
+	PrivateKey  string `json:",omitempty"`
+}
+
+const (
+	maxPEM = 256 << 10 // of a chain: more than any authority gives
+
+	leastRSA, mostRSA = 2048, 8192 // bits of a key; Envoy takes none below, and a handshake above takes long
+)
+
+func (c *InlineCertificate) normalize(*Entry) {}
+
+func (c *InlineCertificate) check(e *Entry, wrong *problems) {
+	checkServiceName(e, wrong)
+	if len(c.Certificate) > maxPEM || len(c.PrivateKey) > maxPEM {
+		wrong.add("Certificate and PrivateKey must not be longer than %d bytes", maxPEM)
+		return
+	}
+	pair, err := tls.X509KeyPair([]byte(c.Certificate), []byte(c.PrivateKey.Reveal()))
+	if err != nil {
+		c.reportLoadError(err, wrong)
+		return
+	}
+	if !onlyCertificates(c.Certificate) {
+		wrong.add("Certificate must have whole certificates alone: others see it, and proxies refuse a chain of which a part is broken")
+	}
+	switch key := pair.Leaf.PublicKey.(type) {
+	case *rsa.PublicKey:
+		wrong.inRange("the bits of an RSA key", key.N.BitLen(), leastRSA, mostRSA)
+	case *ecdsa.PublicKey:
+		if key.Curve == elliptic.P224() {
+			wrong.add("PrivateKey: proxies take keys of the curves P-256, P-384 and P-521, not P-224")
+		}
+	}
+}
+
+// onlyCertificates reports whether every PEM block of a text is a certificate.
+func onlyCertificates(text string) bool {
+	for range strings.Count(text, "-----BEGIN") {
+		block, rest := pem.Decode([]byte(text))
+		if block == nil || block.Type != "CERTIFICATE" {
+			return false
+		}
+		if _, err := x509.ParseCertificate(block.Bytes); err != nil {
+			return false
+		}
+		text = string(rest)
+	}
+	return true
+}
+
+// reportLoadError reports a certificate and key that cannot be loaded, with advice for files as common tools write them.
+func (c *InlineCertificate) reportLoadError(err error, wrong *problems) {
+	const content = "%s is not PEM: it needs the content of a file, with -----BEGIN at the start of a line and nothing before it, no byte order mark either"
+	first, _ := pem.Decode([]byte(c.Certificate))
+	key, _ := pem.Decode([]byte(c.PrivateKey.Reveal()))
+	if first == nil {
+		wrong.add(content, "Certificate")
+	}
+	switch {
+	case key == nil:
+		wrong.add(content, "PrivateKey")
+	case key.Type == "ENCRYPTED PRIVATE KEY" || key.Headers["DEK-Info"] != "":
+		wrong.add("PrivateKey is encrypted: write it without its passphrase, as openssl pkey -in FILE does")
+	case first != nil:
+		wrong.add("Certificate and PrivateKey are no pair, or the certificate of the key is not the first: %v", err)
+	}
+}
+
+func (c *FileSystemCertificate) normalize(*Entry) {}
+
+func (c *FileSystemCertificate) check(e *Entry, wrong *problems) {
+	checkServiceName(e, wrong)
+	for field, name := range map[string]string{"Certificate": c.Certificate, "PrivateKey": c.PrivateKey} {
+		if !path.IsAbs(name) {
+			wrong.add("%s must be the whole path of a file on the gateway's machine, not %q", field, name)
+		}
+	}
+}
+
+// Redacted returns e for callers with read but without write permission; e itself if it has no secret.
+func (e *Entry) Redacted() *Entry {
+	out := *e
+	switch {
+	case e.InlineCertificate != nil:
+		out.InlineCertificate = &InlineCertificate{Certificate: e.InlineCertificate.Certificate}
+	case e.SecretKeys():
+		provider := *e.JWTProvider
+		provider.JSONWebKeySet = &JSONWebKeySet{Local: &LocalJWKS{}}
+		out.JWTProvider = &provider
+	default:
+		return e
+	}
+	return &out
+}

@@ -1,0 +1,79 @@
+package configentry
+
+import (
+	"strings"
+
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/fields"
+	"github.com/lictor/lictor/internal/lib/strict"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// commonFields has the common fields of an entry in a request. Indexes and hash are accepted, since clients may send back an
+// entry as they read it, and ignored.
+type commonFields struct {
+	Kind        string
+	Name        string
+	Meta        map[string]string
+	Namespace   string
+	Partition   string
+	CreateIndex uint64
+	ModifyIndex uint64
+	Hash        uint64
+}
+
+// maxList is how many elements a list may have.
+const maxList = 2 * MaxSources
+
+// DecodeJSON is Decode for the text of an object.
+func DecodeJSON(text []byte) (*Entry, error) {
+	tree, err := strict.JSON{Depth: 32}.Read(text)
+	if err != nil {
+		return nil, errs.Errorf(errs.Invalid, "%w", err)
+	}
+	object, ok := strict.Plain(tree).(map[string]any)
+	if !ok {
+		return nil, errs.New(errs.Invalid, "Payload is not an object")
+	}
+	return Decode(object)
+}
+
+// Decode builds an entry from an object as decoded by encoding/json: of string, bool, float64, []any and
+// map[string]any. A single object is accepted in place of a list of objects. Keys are in CamelCase or in snake_case.
+// Missing parts of the scope stay empty, and the caller has to call Normalize. Decode returns errs.Invalid for unknown
+// keys and wrong types.
+func Decode(object map[string]any) (*Entry, error) {
+	var raw any
+	for key, value := range object {
+		if strings.EqualFold(key, "kind") {
+			raw = value
+		}
+	}
+	if raw == nil {
+		return nil, errs.New(errs.Invalid, "Payload does not contain a kind/Kind key at the top level")
+	}
+	name, ok := raw.(string)
+	if !ok {
+		return nil, errs.New(errs.Invalid, "Kind value in payload is not a string")
+	}
+	kind, err := ParseKind(strings.TrimSpace(name))
+	if err != nil {
+		return nil, err
+	}
+	var common commonFields
+	e := &Entry{Kind: kind}
+	wrong := problems(fields.Fill(object, maxList, &common, e.content()))
+	if name := strings.ToLower(common.Namespace); kind.ScopeFor(tenancy.Scope{Namespace: name}).Namespace != name && name != "" {
+		wrong.add("Namespace must be %q for kind %q", tenancy.DefaultName, kind)
+	}
+	if err := wrong.all(); err != nil {
+		return nil, err
+	}
+	e.Name, e.Meta = strings.TrimSpace(common.Name), common.Meta
+	e.Namespace, e.Partition = strings.ToLower(common.Namespace), strings.ToLower(common.Partition)
+	e.Written = e.newWritten(tenancy.Scope{Namespace: common.Namespace, Partition: common.Partition})
+	if kind == KindExportedServices && e.Partition == "" {
+		e.Partition = strings.ToLower(e.Name) // the name is the partition's
+	}
+	return e, nil
+}

@@ -1,0 +1,163 @@
+package configentry
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// ExportedServices are the services of a partition that other partitions or clusters may use. The name of the entry is
+// the partition's.
+type ExportedServices struct {
+	Services []ExportedService `json:",omitempty"`
+}
+
+// ExportedService is an exported service, or with the name "*" all services of a namespace.
+type ExportedService struct {
+	Name      string
+	Namespace string     `json:",omitempty"` // "*" is all
+	Consumers []Consumer `json:",omitempty"`
+}
+
+// Consumer may use an exported service: exactly one field is set.
+type Consumer struct {
+	Partition     string `json:",omitempty"`
+	Peer          string `json:",omitempty"`
+	SamenessGroup string `json:",omitempty"` // stands for all its members
+}
+
+func (x *ExportedServices) normalize(e *Entry) {
+	e.Name = strings.ToLower(e.Name)
+	for i := range x.Services {
+		s := &x.Services[i]
+		s.Namespace = strings.ToLower(s.Namespace)
+		if s.Namespace == "" {
+			s.Namespace = tenancy.DefaultName
+		}
+		for j := range s.Consumers {
+			s.Consumers[j].Partition = strings.ToLower(s.Consumers[j].Partition)
+		}
+	}
+}
+
+func (x *ExportedServices) check(e *Entry, wrong *problems) {
+	if e.Name == "" {
+		wrong.add("Name is required")
+	} else if e.Name != e.Partition {
+		wrong.add("exported-services name must be the name of its partition, %q, not %q", e.Partition, e.Name)
+	}
+	for i, s := range x.Services {
+		at := fmt.Sprintf("Services[%d]", i)
+		if s.Name == "" {
+			wrong.add("%s: service name cannot be empty", at)
+		}
+		if s.Namespace == tenancy.Wildcard && s.Name != tenancy.Wildcard {
+			wrong.add("%s: all namespaces can only be exported with the name \"*\"", at)
+		}
+		if len(s.Consumers) == 0 {
+			wrong.add("%s: must have at least one consumer", at)
+		}
+		for j, c := range s.Consumers {
+			c.check(fmt.Sprintf("%s.Consumers[%d]", at, j), e.Partition, wrong)
+		}
+	}
+}
+
+func (c Consumer) check(at, own string, wrong *problems) {
+	if c.Partition != tenancy.Wildcard {
+		wrong.partition(at, c.Partition)
+	}
+	given := 0
+	for _, name := range []string{c.Partition, c.Peer, c.SamenessGroup} {
+		if name != "" {
+			given++
+		}
+		if name == tenancy.Wildcard {
+			wrong.add("%s: exporting to all partitions or peers (wildcard) is not supported", at)
+		}
+	}
+	switch {
+	case given != 1:
+		wrong.add("%s: must define exactly one of Peer, Partition, or SamenessGroup", at)
+	case c.Partition != "" && c.Partition == own:
+		wrong.add("%s: a service cannot be exported to its own partition", at)
+	}
+}
+
+// Exports reports whether x exports a service of s to a partition.
+func (x *ExportedServices) Exports(s tenancy.Scope, service, to string) bool {
+	for i := range x.Services {
+		e := &x.Services[i]
+		if e.covers(s, service) && slices.ContainsFunc(e.Consumers, func(c Consumer) bool { return c.Partition == to }) {
+			return true
+		}
+	}
+	return false
+}
+
+// ExportsToPeer reports whether x exports a service of s to another cluster. The servers' own service never is exported.
+func (x *ExportedServices) ExportsToPeer(s tenancy.Scope, service, peer string) bool {
+	if tenancy.SameName(service, "consul") {
+		return false
+	}
+	for i := range x.Services {
+		e := &x.Services[i]
+		if e.covers(s, service) && slices.ContainsFunc(e.Consumers, func(c Consumer) bool { return c.Peer != "" && tenancy.SameName(c.Peer, peer) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// covers reports whether e is about a service of s. "*" does not stand for the servers' own.
+func (e *ExportedService) covers(s tenancy.Scope, service string) bool {
+	if e.Namespace != tenancy.Wildcard && e.Namespace != s.Namespace {
+		return false
+	}
+	if e.Name == tenancy.Wildcard {
+		return !tenancy.SameName(service, "consul")
+	}
+	return tenancy.SameName(e.Name, service)
+}
+
+// Export is an exported service with its consumers.
+type Export struct {
+	Service
+	Consumers []Consumer // each once
+}
+
+// Resolve returns the services exported by x, of a partition, by name: the named services, and for wildcards the
+// matching services in known.
+func (x *ExportedServices) Resolve(partition string, known []Service) []Export {
+	var all []Export
+	for i := range x.Services {
+		e := &x.Services[i]
+		if e.Name != tenancy.Wildcard {
+			all = addExport(all, Service{Name: e.Name, Scope: tenancy.Scope{Partition: partition, Namespace: e.Namespace}}, e.Consumers)
+			continue
+		}
+		for _, s := range known {
+			if e.covers(s.Scope, s.Name) {
+				all = addExport(all, s, e.Consumers)
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b Export) int { return a.Service.Compare(b.Service) })
+	return all
+}
+
+func addExport(all []Export, s Service, to []Consumer) []Export {
+	at := slices.IndexFunc(all, func(x Export) bool { return x.Scope == s.Scope && tenancy.SameName(x.Name, s.Name) })
+	if at < 0 {
+		at = len(all)
+		all = append(all, Export{Service: s})
+	}
+	for _, c := range to {
+		if !slices.Contains(all[at].Consumers, c) {
+			all[at].Consumers = append(all[at].Consumers, c)
+		}
+	}
+	return all
+}

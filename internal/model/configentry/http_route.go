@@ -1,0 +1,288 @@
+package configentry
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/lictor/lictor/internal/lib/jsontype"
+)
+
+// HTTPRoute routes requests from listeners of API gateways to services.
+type HTTPRoute struct {
+	Parents   []Reference // API gateways, or with a SectionName a listener of a gateway
+	Rules     []HTTPRule  // the most specific match counts
+	Hostnames []string    // none is all of the listener
+	Status    Status
+}
+
+// HTTPRule sends requests that match any of Matches to Services. Without matches it applies to all requests.
+type HTTPRule struct {
+	Filters         HTTPFilters
+	ResponseFilters HTTPResponseFilters
+	Matches         []HTTPMatch
+	Services        []HTTPService
+}
+
+// HTTPFilters modify requests.
+type HTTPFilters struct {
+	Headers       []HeaderModifier
+	URLRewrite    *URLRewrite      `json:",omitempty"`
+	RetryFilter   *RetryFilter     `json:",omitempty"`
+	TimeoutFilter *TimeoutFilter   `json:",omitempty"`
+	JWT           *JWTRequirement  `json:",omitempty"`
+	ExtProc       []ExternalFilter `json:",omitempty"`
+	ExtAuthz      *ExternalAuthz   `json:",omitempty"`
+}
+
+// ExternalFilter configures the extension builtin/ext-proc for a rule.
+type ExternalFilter struct {
+	StatPrefix string             `json:",omitempty"`
+	Mode       string             `json:",omitempty"`
+	Overrides  *ExternalOverrides `json:",omitempty"`
+}
+
+// ExternalOverrides replaces settings of the extension for a rule.
+type ExternalOverrides struct {
+	Processing *struct{ Request, Response *ExternalDirection } `json:",omitempty"`
+}
+
+// ExternalDirection selects the parts of a message that the external processor receives.
+type ExternalDirection struct {
+	HeadersMode  string `json:",omitempty"`
+	BodyMode     string `json:",omitempty"`
+	TrailersMode string `json:",omitempty"`
+	MaxBodyBytes int    `json:",omitempty"`
+}
+
+// HTTPResponseFilters modify responses.
+type HTTPResponseFilters struct{ Headers []HeaderModifier }
+
+// URLRewrite replaces the matched part of a path.
+type URLRewrite struct{ Path string }
+
+// RetryFilter says when requests are sent again.
+type RetryFilter struct {
+	NumRetries            int
+	RetryOn               []string
+	RetryOnStatusCodes    []int
+	RetryOnConnectFailure bool
+}
+
+// TimeoutFilter bounds how long requests take. 0 is no bound.
+type TimeoutFilter struct{ RequestTimeout, IdleTimeout time.Duration }
+
+// HTTPMatch matches requests that satisfy all conditions.
+type HTTPMatch struct {
+	Headers []HTTPValueMatch
+	Method  string
+	Path    HTTPPathMatch
+	Query   []HTTPValueMatch
+}
+
+// HTTPPathMatch is "exact", "prefix" or "regex".
+type HTTPPathMatch struct{ Match, Value string }
+
+// HTTPValueMatch matches a header ("exact", "prefix", "suffix", "regex" or "present") or a parameter of the query ("exact",
+// "regex" or "present").
+type HTTPValueMatch struct {
+	Match  string
+	Name   string
+	Value  string
+	Invert bool `json:",omitempty"` // of a header
+}
+
+// HTTPService is a service with a share of the requests, by weight.
+type HTTPService struct {
+	Name            string
+	Weight          int // 0 is 1
+	Filters         HTTPFilters
+	ResponseFilters HTTPResponseFilters
+	TLS             *GatewayServiceTLS `json:",omitempty"`
+	Limits          *UpstreamLimits    `json:",omitempty"`
+	Partition       string             `json:",omitempty"`
+	Namespace       string             `json:",omitempty"`
+}
+
+// maxWeight keeps the sum of the weights of a rule within Envoy's limit.
+const maxWeight = 1_000_000
+
+func (r *HTTPRoute) normalize(*Entry) {
+	r.Status = Status{}
+	for i := range r.Rules {
+		for j := range r.Rules[i].Matches {
+			m := &r.Rules[i].Matches[j]
+			m.Method = strings.ToUpper(m.Method)
+		}
+		for j := range r.Rules[i].Services {
+			if s := &r.Rules[i].Services[j]; s.Weight <= 0 {
+				s.Weight = 1
+			}
+		}
+	}
+}
+
+func (r *HTTPRoute) check(e *Entry, wrong *problems) {
+	checkServiceName(e, wrong)
+	checkParents(r.Parents, wrong)
+	hosts := map[string]bool{}
+	for _, host := range r.Hostnames {
+		checkHost("Hostnames", host, wrong)
+		checkOnce(hosts, strings.ToLower(host), wrong, "Hostnames: %q is there twice", host)
+	}
+	for i := range r.Rules {
+		rule, at := &r.Rules[i], fmt.Sprintf("Rules[%d]", i)
+		for j := range rule.Matches {
+			rule.Matches[j].check(fmt.Sprintf("%s.Matches[%d]", at, j), wrong)
+		}
+		for j := range rule.Services {
+			rule.Services[j].check(fmt.Sprintf("%s.Services[%d]", at, j), len(rule.Services) > 1, wrong)
+		}
+		rule.Filters.JWT.check(at+".Filters.JWT", wrong)
+		for _, way := range rule.ServiceRoutes() {
+			way.Match.HTTP.check(at, wrong)
+			way.Destination.check(at, way.Match, wrong)
+		}
+	}
+}
+
+// checkParents reports invalid parents of a route.
+func checkParents(parents []Reference, wrong *problems) {
+	seen := map[Reference]bool{}
+	for i, p := range parents {
+		if p.Kind != "" && Kind(p.Kind) != KindAPIGateway || p.Name == "" {
+			wrong.add("Parents[%d]: a route binds to an %s, by its Name", i, KindAPIGateway)
+		}
+		p.Kind = string(KindAPIGateway)
+		checkOnce(seen, p, wrong, "Parents[%d]: route parents must be unique", i)
+	}
+}
+
+func (m *HTTPMatch) check(at string, wrong *problems) {
+	wrong.oneOf(at+".Path.Match", m.Path.Match, "", "exact", "prefix", "regex")
+	for i, h := range m.Headers {
+		wrong.oneOf(fmt.Sprintf("%s.Headers[%d].Match", at, i), h.Match, "exact", "prefix", "suffix", "regex", "present")
+	}
+	for i, q := range m.Query {
+		wrong.oneOf(fmt.Sprintf("%s.Query[%d].Match", at, i), q.Match, "exact", "regex", "present")
+		if q.Invert {
+			wrong.add("%s.Query[%d]: only a header's match can be inverted", at, i)
+		}
+	}
+	wrong.oneOf(at+".Method", m.Method, "", "CONNECT", "DELETE", "GET", "HEAD", "OPTIONS", "PATCH", "POST", "PUT", "TRACE")
+}
+
+func (s *HTTPService) check(at string, shares bool, wrong *problems) {
+	if s.Name == "" || s.Name == "*" {
+		wrong.add("%s: it needs the Name of one service", at)
+	}
+	wrong.partition(at, s.Partition)
+	wrong.inRange(at+".Weight", s.Weight, 0, maxWeight)
+	s.Limits.check(at+".Limits.", wrong)
+	s.TLS.checkUnsupported(at, wrong)
+	f := &s.Filters
+	if f.JWT != nil {
+		wrong.add("%s.Filters.JWT counts for all services of a rule: write it in the Filters of the rule", at)
+	}
+	if shares && (f.URLRewrite != nil || f.RetryFilter != nil || f.TimeoutFilter != nil) {
+		wrong.add("%s.Filters: URLRewrite, RetryFilter and TimeoutFilter count for all services of a rule: write them in the Filters of the rule", at)
+	}
+	modifier(f.Headers).check(at+".Filters.Headers", wrong)
+	modifier(s.ResponseFilters.Headers).check(at+".ResponseFilters.Headers", wrong)
+}
+
+// checkUnsupported complains about a certificate of a service behind a route.
+func (t *GatewayServiceTLS) checkUnsupported(at string, wrong *problems) {
+	if t != nil && t.SDS != nil {
+		wrong.add("%s.TLS.SDS: a service behind a route has no certificate of its own: give its hosts a listener with one", at)
+	}
+}
+
+// ServiceRoutes returns r as routes of a service-router, one for each match. Header changes of r's services are part of the
+// splits.
+func (r *HTTPRule) ServiceRoutes() []ServiceRoute {
+	to := &RouteDestination{RequestHeaders: modifier(r.Filters.Headers), ResponseHeaders: modifier(r.ResponseFilters.Headers)}
+	filters := []*HTTPFilters{&r.Filters}
+	if len(r.Services) == 1 {
+		filters = append(filters, &r.Services[0].Filters)
+	}
+	for _, f := range filters {
+		if f.URLRewrite != nil {
+			to.PrefixRewrite = "/" + strings.TrimPrefix(f.URLRewrite.Path, "/")
+		}
+		if t := f.TimeoutFilter; t != nil {
+			to.RequestTimeout, to.IdleTimeout = jsontype.Duration(t.RequestTimeout), jsontype.Duration(t.IdleTimeout)
+		}
+		if t := f.RetryFilter; t != nil {
+			to.NumRetries, to.RetryOn, to.RetryOnStatusCodes, to.RetryOnConnectFailure = t.NumRetries, t.RetryOn, t.RetryOnStatusCodes, t.RetryOnConnectFailure
+		}
+	}
+	matches := r.Matches
+	if len(matches) == 0 {
+		matches = []HTTPMatch{{}}
+	}
+	out := make([]ServiceRoute, len(matches))
+	for i := range matches {
+		out[i] = ServiceRoute{Match: &RouteMatch{HTTP: matches[i].http()}, Destination: to}
+	}
+	return out
+}
+
+// http returns m as a match of a service-router.
+func (m *HTTPMatch) http() *RouteHTTPMatch {
+	out := &RouteHTTPMatch{}
+	switch m.Path.Match {
+	case "exact":
+		out.PathExact = m.Path.Value
+	case "regex":
+		out.PathRegex = m.Path.Value
+	default:
+		out.PathPrefix = m.Path.Value
+	}
+	if m.Path.Value == "" {
+		out.PathPrefix = "/"
+	}
+	if m.Method != "" {
+		out.Methods = []string{m.Method}
+	}
+	for _, h := range m.Headers {
+		one := RouteHeader{Name: h.Name, Invert: h.Invert, Present: h.Match == "present"}
+		switch h.Match {
+		case "exact":
+			one.Exact = h.Value
+		case "prefix":
+			one.Prefix = h.Value
+		case "suffix":
+			one.Suffix = h.Value
+		case "regex":
+			one.Regex = h.Value
+		}
+		out.Header = append(out.Header, one)
+	}
+	for _, q := range m.Query {
+		one := RouteQueryParam{Name: q.Name, Present: q.Match == "present"}
+		switch q.Match {
+		case "exact":
+			one.Exact = q.Value
+		case "regex":
+			one.Regex = q.Value
+		}
+		out.QueryParam = append(out.QueryParam, one)
+	}
+	return out
+}
+
+// RequestHeaders returns the changes of request headers for s, and ResponseHeaders of response headers.
+func (s *HTTPService) RequestHeaders() *HeaderModifier { return modifier(s.Filters.Headers) }
+
+// ResponseHeaders is described at RequestHeaders.
+func (s *HTTPService) ResponseHeaders() *HeaderModifier { return modifier(s.ResponseFilters.Headers) }
+
+// modifier merges a list of header modifiers; nil if the list is empty.
+func modifier(all []HeaderModifier) *HeaderModifier {
+	var out *HeaderModifier
+	for i := range all {
+		out = out.And(&all[i])
+	}
+	return out
+}

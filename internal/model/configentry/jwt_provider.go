@@ -1,0 +1,284 @@
+package configentry
+
+import (
+	"cmp"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"math"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/net/http/httpguts"
+
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// JWTProvider configures the validation of JSON web tokens, and where requests have the token. Intentions refer to a
+// provider by name (JWTRequirement). Durations are nanoseconds in JSON, and may be written as text.
+type JWTProvider struct {
+	JSONWebKeySet    *JSONWebKeySet  `json:",omitempty"`
+	Issuer           string          `json:",omitempty"` // "" is any
+	Audiences        []string        `json:",omitempty"` // a token needs at least one of them; empty accepts any audience
+	Locations        []JWTLocation   `json:",omitempty"` // none is a bearer token in Authorization, or the parameter access_token
+	Forwarding       *JWTForwarding  `json:",omitempty"`
+	ClockSkewSeconds int             `json:",omitempty"` // 0 is DefaultClockSkew
+	CacheConfig      *JWTCacheConfig `json:",omitempty"`
+}
+
+// Defaults of a jwt-provider.
+const (
+	DefaultClockSkew     = 30 // seconds
+	DefaultCacheDuration = 5 * time.Minute
+	DefaultFetchTimeout  = 5 * time.Second
+)
+
+const maxHost = 253 // bytes of a name in DNS
+
+// JSONWebKeySet is the source of the keys for signatures: exactly one field is set.
+type JSONWebKeySet struct {
+	Local  *LocalJWKS  `json:",omitempty"`
+	Remote *RemoteJWKS `json:",omitempty"`
+}
+
+// LocalJWKS are keys in the entry or in a file of the proxy's machine: exactly one field is set.
+type LocalJWKS struct {
+	JWKS     logging.Secret `json:",omitempty"` // the key set in base64; it may include private keys
+	Filename string         `json:",omitempty"` // on the machine of each proxy
+}
+
+// RemoteJWKS are keys that proxies fetch.
+type RemoteJWKS struct {
+	URI                 string           `json:",omitempty"`
+	RequestTimeoutMs    int              `json:",omitempty"` // 0 is DefaultFetchTimeout
+	CacheDuration       time.Duration    `json:",omitempty"` // 0 is DefaultCacheDuration
+	FetchAsynchronously bool             `json:",omitempty"` // with the first request; else a proxy takes none before
+	UseSNI              bool             `json:",omitempty"` // proxies always do
+	RetryPolicy         *JWKSRetryPolicy `json:",omitempty"`
+	JWKSCluster         *JWKSCluster     `json:",omitempty"`
+}
+
+// JWKSRetryPolicy says how often keys are asked for again.
+type JWKSRetryPolicy struct {
+	NumRetries         int                 `json:",omitempty"`
+	RetryPolicyBackOff *RetryPolicyBackOff `json:",omitempty"`
+}
+
+// RetryPolicyBackOff is how long a proxy waits in between.
+type RetryPolicyBackOff struct {
+	BaseInterval time.Duration `json:",omitempty"`
+	MaxInterval  time.Duration `json:",omitempty"`
+}
+
+// JWKSCluster configures the Envoy cluster of the JWKS server.
+type JWKSCluster struct {
+	DiscoveryType   string              `json:",omitempty"` // "" is STRICT_DNS
+	TLSCertificates *JWKSTLSCertificate `json:",omitempty"`
+	ConnectTimeout  time.Duration       `json:",omitempty"`
+}
+
+// JWKSTLSCertificate configures the validation of the JWKS server's certificate.
+type JWKSTLSCertificate struct {
+	CaCertificateProviderInstance *JWKSCertProvider `json:",omitempty"`
+	TrustedCA                     *JWKSTrustedCA    `json:",omitempty"`
+}
+
+// JWKSCertProvider names a certificate provider of Envoy, which no proxy has.
+type JWKSCertProvider struct {
+	InstanceName    string `json:",omitempty"`
+	CertificateName string `json:",omitempty"`
+}
+
+// JWKSTrustedCA is the CA of the JWKS server: exactly one field is set.
+type JWKSTrustedCA struct {
+	Filename            string `json:",omitempty"` // on the machine of each proxy
+	EnvironmentVariable string `json:",omitempty"` // of each proxy
+	InlineString        string `json:",omitempty"` // PEM
+	InlineBytes         string `json:",omitempty"` // PEM in base64
+}
+
+// JWTLocation is the place of the token in a request: exactly one field is set.
+type JWTLocation struct {
+	Header     *JWTHeader     `json:",omitempty"`
+	QueryParam *JWTQueryParam `json:",omitempty"`
+	Cookie     *JWTCookie     `json:",omitempty"`
+}
+
+// JWTHeader is a header with a token.
+type JWTHeader struct {
+	Name        string `json:",omitempty"`
+	ValuePrefix string `json:",omitempty"` // text before the token, such as "Bearer "
+	Forward     bool   `json:",omitempty"` // forward the token to the service
+}
+
+// JWTQueryParam is a parameter with a token.
+type JWTQueryParam struct {
+	Name string `json:",omitempty"`
+}
+
+// JWTCookie is a cookie with a token.
+type JWTCookie struct {
+	Name string `json:",omitempty"`
+}
+
+// JWTForwarding sends the token's payload to the service in a separate header.
+type JWTForwarding struct {
+	HeaderName              string `json:",omitempty"`
+	PadForwardPayloadHeader bool   `json:",omitempty"` // add padding to the base64 text
+}
+
+// JWTCacheConfig has proxies remember good tokens.
+type JWTCacheConfig struct {
+	Size int `json:",omitempty"` // how many; 0 is none
+}
+
+func (p *JWTProvider) normalize(*Entry) {
+	p.ClockSkewSeconds = cmp.Or(p.ClockSkewSeconds, DefaultClockSkew)
+}
+
+func (p *JWTProvider) check(e *Entry, wrong *problems) {
+	switch e.Name {
+	case "":
+		wrong.add("Name is required")
+	case tenancy.Wildcard:
+		wrong.add("a jwt-provider cannot have the name %q: in intentions that is any of them", e.Name)
+	}
+	switch set := p.JSONWebKeySet; {
+	case set == nil || (set.Local == nil) == (set.Remote == nil):
+		wrong.add("must specify exactly one of Local or Remote JSON Web key set")
+	case set.Local != nil:
+		set.Local.check(wrong)
+	default:
+		set.Remote.check("JSONWebKeySet.Remote", wrong)
+	}
+	p.checkLocations(wrong)
+	if f := p.Forwarding; f != nil && !httpguts.ValidHeaderFieldName(f.HeaderName) {
+		wrong.add("Forwarding.HeaderName: %q is not the name of a header", f.HeaderName)
+	}
+	wrong.inRange("ClockSkewSeconds", p.ClockSkewSeconds, 0, math.MaxInt32)
+	if p.CacheConfig != nil {
+		wrong.inRange("CacheConfig.Size", p.CacheConfig.Size, 0, math.MaxInt32)
+	}
+}
+
+func (l *LocalJWKS) check(wrong *problems) {
+	text := l.JWKS.Reveal()
+	if count(text, l.Filename) != 1 {
+		wrong.add("must specify exactly one of String or filename for local keyset")
+	}
+	if _, err := base64.StdEncoding.DecodeString(text); err != nil {
+		said := err.Error()
+		if strings.HasPrefix(strings.TrimSpace(text), "{") {
+			said = "it is the JSON itself"
+		} else if _, err := base64.RawURLEncoding.DecodeString(strings.TrimRight(text, "=")); err == nil {
+			said = "it has the alphabet of URLs, or lacks its padding"
+		}
+		wrong.add("JWKS must be a valid base64-encoded string, as base64 FILE prints it: %s", said)
+	}
+}
+
+// Secret reports whether l may have keys for signing tokens: symmetric or private keys.
+func (l *LocalJWKS) Secret() bool {
+	var set map[string]any
+	text, err := base64.StdEncoding.DecodeString(l.JWKS.Reveal())
+	if err != nil || json.Unmarshal(text, &set) != nil {
+		return l.JWKS != ""
+	}
+	keys, _ := set["keys"].([]any)
+	return slices.ContainsFunc(keys, func(one any) bool {
+		key, _ := one.(map[string]any)
+		return key["k"] != nil || key["d"] != nil
+	})
+}
+
+// SecretKeys reports whether e is a jwt-provider with symmetric or private keys.
+func (e *Entry) SecretKeys() bool {
+	return e.JWTProvider != nil && e.JWTProvider.JSONWebKeySet != nil && e.JWTProvider.JSONWebKeySet.Local != nil && e.JWTProvider.JSONWebKeySet.Local.Secret()
+}
+
+func (p *JWTProvider) checkLocations(wrong *problems) {
+	forwards := map[bool]bool{}
+	for i, l := range p.Locations {
+		at, given := fmt.Sprintf("Locations[%d]", i), 0
+		if h := l.Header; h != nil {
+			given++
+			forwards[h.Forward] = true
+			if !httpguts.ValidHeaderFieldName(h.Name) || !httpguts.ValidHeaderFieldValue(h.ValuePrefix) {
+				wrong.add("%s.Header: %q with a value that begins with %q cannot be sent", at, h.Name, h.ValuePrefix)
+			}
+		}
+		var names []string
+		if l.QueryParam != nil {
+			names = append(names, l.QueryParam.Name)
+		}
+		if l.Cookie != nil {
+			names = append(names, l.Cookie.Name)
+		}
+		if slices.Contains(names, "") {
+			wrong.add("%s: a QueryParam or Cookie needs a Name", at)
+		}
+		given += len(names)
+		if given != 1 {
+			wrong.add("%s: must set exactly one of: JWT header, query param or cookie", at)
+		}
+	}
+	if len(forwards) > 1 {
+		wrong.add("Locations: Forward must be the same in all headers: proxies forward all tokens of a provider, or none")
+	}
+}
+
+func (r *RemoteJWKS) check(at string, wrong *problems) {
+	if u, err := url.ParseRequestURI(r.URI); err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" || u.User != nil {
+		wrong.add("%s.URI: %q is no URL of HTTP", at, r.URI)
+	} else if port, err := strconv.Atoi(cmp.Or(u.Port(), "443")); err != nil || port < 1 || port > math.MaxUint16 || len(u.Hostname()) > maxHost {
+		wrong.add("%s.URI: no host can have the address %q", at, u.Host)
+	}
+	wrong.inRange(at+".RequestTimeoutMs", r.RequestTimeoutMs, 0, math.MaxInt32)
+	wrong.duration(at+".CacheDuration", r.CacheDuration)
+	if p := r.RetryPolicy; p != nil {
+		wrong.inRange(at+".RetryPolicy.NumRetries", p.NumRetries, 0, math.MaxInt32)
+		if b := p.RetryPolicyBackOff; b != nil {
+			wrong.duration(at+".RetryPolicy.RetryPolicyBackOff.BaseInterval", b.BaseInterval)
+			wrong.duration(at+".RetryPolicy.RetryPolicyBackOff.MaxInterval", b.MaxInterval)
+			if b.MaxInterval > 0 && b.MaxInterval < cmp.Or(b.BaseInterval, time.Second) {
+				wrong.add("%s.RetryPolicy.RetryPolicyBackOff.MaxInterval must not be below BaseInterval, which is 1s where it is not set", at)
+			}
+		}
+	}
+	r.JWKSCluster.check(at+".JWKSCluster", wrong)
+}
+
+// duration reports a duration that Envoy does not support; 0 is not set.
+func (p *problems) duration(what string, d time.Duration) {
+	if d != 0 && d < time.Millisecond {
+		p.add("%s must be at least 1ms, not %v", what, d)
+	}
+}
+
+func (c *JWKSCluster) check(at string, wrong *problems) {
+	if c == nil {
+		return
+	}
+	if slices.Contains([]string{"EDS", "ORIGINAL_DST"}, c.DiscoveryType) {
+		wrong.add("%s.DiscoveryType %s leads nowhere: the keys are at the host of URI, for which there is STRICT_DNS", at, c.DiscoveryType)
+	} else {
+		wrong.oneOf(at+".DiscoveryType", c.DiscoveryType, "", "STRICT_DNS", "LOGICAL_DNS", "STATIC")
+	}
+	wrong.duration(at+".ConnectTimeout", c.ConnectTimeout)
+	t := c.TLSCertificates
+	if t == nil {
+		return
+	}
+	if t.CaCertificateProviderInstance != nil {
+		wrong.add("%s.TLSCertificates.CaCertificateProviderInstance: Envoy has no such providers; use TrustedCA", at)
+	}
+	if ca := t.TrustedCA; ca == nil || count(ca.Filename, ca.EnvironmentVariable, ca.InlineString, ca.InlineBytes) != 1 {
+		wrong.add("%s.TLSCertificates.TrustedCA must have exactly one of Filename, EnvironmentVariable, InlineString or InlineBytes", at)
+	} else if _, err := base64.StdEncoding.DecodeString(ca.InlineBytes); err != nil {
+		wrong.add("%s.TLSCertificates.TrustedCA.InlineBytes: %v", at, err)
+	}
+}

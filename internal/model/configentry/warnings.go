@@ -1,0 +1,177 @@
+package configentry
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/lictor/lictor/internal/model/envoyconfig"
+)
+
+// Why something has no effect.
+const (
+	noExtensions = "extensions are not applied yet"
+)
+
+// warnings collects warnings about fields that are set and have no effect.
+type warnings []string
+
+func (f *warnings) add(set bool, field, why string) {
+	if set {
+		*f = append(*f, fmt.Sprintf("%s has no effect: %s", field, why))
+	}
+}
+
+// addProtocol adds a warning for a protocol that proxies do not support.
+func (f *warnings) addProtocol(field, name string) {
+	f.add(name != "" && !slices.Contains(protocols, protocolName(name)), field,
+		fmt.Sprintf("%q is none of %s, and counts as tcp", name, strings.Join(protocols, ", ")))
+}
+
+// Warnings returns a warning, with the reason, for each field of an entry that has no effect. Writes return these warnings
+// to the client.
+func (e *Entry) Warnings() []string {
+	f := &warnings{}
+	switch {
+	case e.ServiceDefaults != nil:
+		e.ServiceDefaults.warn(f)
+	case e.ProxyDefaults != nil:
+		e.ProxyDefaults.warn(f)
+	case e.Mesh != nil:
+		e.Mesh.warn(f)
+	case e.ServiceRouter != nil:
+		e.ServiceRouter.warn(f)
+	case e.ServiceSplitter != nil:
+		e.ServiceSplitter.warn(f, e)
+	case e.ServiceResolver != nil:
+		e.ServiceResolver.warn(f)
+	case e.APIGateway != nil:
+		e.APIGateway.warn(f)
+	case e.HTTPRoute != nil:
+		e.HTTPRoute.warn(f)
+	}
+	return *f
+}
+
+func (d *ServiceDefaults) warn(f *warnings) {
+	warnModes(f, d.Expose, d.EnvoyExtensions)
+	f.addProtocol("Protocol", d.Protocol)
+	f.add(d.RateLimits != nil && d.Protocol == "tcp", "RateLimits", "they apply to HTTP requests, and the service's protocol is TCP")
+	if u := d.UpstreamConfig; u != nil {
+		if u.Defaults != nil {
+			f.addProtocol("UpstreamConfig.Defaults.Protocol", u.Defaults.Protocol)
+		}
+		for i, o := range u.Overrides {
+			f.addProtocol(fmt.Sprintf("UpstreamConfig.Overrides[%d].Protocol", i), o.Protocol)
+		}
+	}
+}
+
+func (d *ProxyDefaults) warn(f *warnings) {
+	warnModes(f, d.Expose, d.EnvoyExtensions)
+	d.FailoverPolicy.warn("FailoverPolicy", f)
+	protocol, _ := envoyconfig.NormalizeKeys(d.Config)["protocol"].(string)
+	f.addProtocol("Config.protocol", protocol)
+	for _, text := range envoyconfig.UnusedKeys(d.Config) {
+		*f = append(*f, "Config: "+text)
+	}
+}
+
+func warnModes(f *warnings, x Expose, extensions []EnvoyExtension) {
+	f.add(x.Checks, "Expose.Checks", "this is a setting of the proxy's registration")
+	f.add(len(extensions) > 0, "EnvoyExtensions", noExtensions)
+}
+
+func (m *Mesh) warn(f *warnings) {
+	if m.TLS == nil || m.TLS.Incoming == nil || m.TLS.Outgoing == nil {
+		return
+	}
+	in, out := m.TLS.Incoming, m.TLS.Outgoing
+	if versionAbove(in.TLSMinVersion, out.TLSMaxVersion) || versionAbove(out.TLSMinVersion, in.TLSMaxVersion) {
+		*f = append(*f, "no service of the partition can call another: TLS.Incoming and TLS.Outgoing have no version in common")
+	}
+}
+
+func (r *ServiceRouter) warn(f *warnings) {
+	for i := range r.Routes {
+		if d := r.Routes[i].Destination; d != nil {
+			f.add(d.NumRetries > 0 && !d.RetryOnConnectFailure && len(d.RetryOn)+len(d.RetryOnStatusCodes) == 0,
+				fmt.Sprintf("Routes[%d].Destination.NumRetries", i), "there are no retry conditions")
+		}
+	}
+}
+
+// warn reports splits with the same destination as an earlier split, also if the spelling differs.
+func (s *ServiceSplitter) warn(f *warnings, e *Entry) {
+	type destination struct {
+		Service
+		subset string
+	}
+	seen := map[destination]int{}
+	for i, split := range s.Splits {
+		to := destination{e.Destination().Referenced(split.Service, split.Namespace, split.Partition).lowerName(), split.ServiceSubset}
+		if first, again := seen[to]; again {
+			*f = append(*f, fmt.Sprintf("Splits[%d] has the same destination as Splits[%d]: their weights are added", i, first))
+			continue
+		}
+		seen[to] = i
+	}
+}
+
+func (r *ServiceResolver) warn(f *warnings) {
+	if r.Redirect != nil {
+		f.add(r.DefaultSubset != "" && r.Redirect.ServiceSubset == "", "DefaultSubset", "Redirect applies to all calls")
+		r.Redirect.warn(f, "Redirect")
+	}
+	for _, subset := range slices.Sorted(maps.Keys(r.Failover)) {
+		to, at := r.Failover[subset], fmt.Sprintf("Failover[%q]", subset)
+		f.addDatacenters(len(to.Datacenters) > 0, at+".Datacenters")
+		to.Policy.warn(at+".Policy", f)
+		for i := range to.Targets {
+			to.Targets[i].warn(f, fmt.Sprintf("%s.Targets[%d]", at, i))
+		}
+	}
+}
+
+func (t *ResolverTarget) warn(f *warnings, at string) {
+	f.addDatacenters(t.Datacenter != "", at+".Datacenter")
+}
+
+// addDatacenters adds a warning for a field with datacenters.
+func (f *warnings) addDatacenters(set bool, field string) {
+	if set {
+		*f = append(*f, field+" finds instances of this datacenter alone: others are not served yet")
+	}
+}
+
+func (g *APIGateway) warn(f *warnings) {
+	f.add(g.TLS.Enabled, "TLS.Enabled", "a listener uses TLS if it has a certificate")
+	f.add(g.ExtAuthz != nil, "ExtAuthz", noExtensions)
+}
+
+func (r *HTTPRoute) warn(f *warnings) {
+	for i := range r.Rules {
+		rule, at := &r.Rules[i], fmt.Sprintf("Rules[%d]", i)
+		rule.Filters.warn(f, at)
+		weighted := slices.ContainsFunc(rule.Services, func(s HTTPService) bool { return s.Weight > 0 })
+		for j := range rule.Services {
+			s, at := &rule.Services[j], fmt.Sprintf("%s.Services[%d]", at, j)
+			s.Filters.warn(f, at)
+			if weighted && s.Weight <= 0 {
+				*f = append(*f, at+".Weight is 1, which is the least: leave out a service that is to get nothing")
+			}
+		}
+	}
+}
+
+func (x *HTTPFilters) warn(f *warnings, at string) {
+	f.add(len(x.ExtProc) > 0, at+".Filters.ExtProc", noExtensions)
+	f.add(x.ExtAuthz != nil, at+".Filters.ExtAuthz", noExtensions)
+}
+
+// versionAbove reports whether a minimum version is higher than a maximum version. An empty version or TLS_AUTO is never
+// higher.
+func versionAbove(least, most string) bool {
+	return slices.Index(tlsVersions, most) > 0 && slices.Index(tlsVersions, least) > slices.Index(tlsVersions, most)
+}

@@ -1,0 +1,107 @@
+// Package peering is the domain of cluster peering: connections between a partition of this cluster and a partition of
+// another one, and the services that each exports to the other. It has no I/O and no clock.
+package peering
+
+import (
+	"net"
+	"strconv"
+	"time"
+
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// State is the state of a peering. The API has the same texts.
+type State string
+
+// The states.
+const (
+	Pending      State = "PENDING"      // the token is made, and nobody has used it
+	Establishing State = "ESTABLISHING" // this cluster has the token and has not connected yet
+	Active       State = "ACTIVE"
+	Failing      State = "FAILING"    // the stream is lost for longer than FailingAfter
+	Deleting     State = "DELETING"   // the imported services are being removed, then the peering
+	Terminated   State = "TERMINATED" // the other cluster has deleted the peering
+)
+
+// Times of the stream.
+const (
+	Heartbeat    = 15 * time.Second // a message at least this often, in both directions
+	FailingAfter = 60 * time.Second // without a message a peering is FAILING, and its imported instances are critical
+)
+
+// Version is the version of the protocol between clusters. Both sides use the lower of their versions.
+const Version = 1
+
+// Peering is a connection to a partition of another cluster. The name is unique in the partition of this cluster.
+type Peering struct {
+	ID   string // a UUID of this cluster's choice
+	Name string // in lower case: a DNS label
+	tenancy.Scope
+	Meta      map[string]string
+	State     State
+	DeletedAt *time.Time // set while Deleting
+
+	PeerID string // the ID of the same peering in the other cluster; the dialer has it from the token
+	Dialer *Dialer
+	// TokenHash is the hash of the secret in the last token, until it is used. ConnectedHash is that of the secret that
+	// the connected dialer has chosen. Both are empty in the cluster that dials.
+	TokenHash, ConnectedHash []byte
+	Remote                   Remote
+
+	CreateIndex uint64
+	ModifyIndex uint64
+}
+
+// ImportedScope returns the scope of everything that is imported over p, in all namespaces.
+func (p *Peering) ImportedScope() tenancy.Scope {
+	return tenancy.Scope{Partition: p.Partition, Namespace: tenancy.Wildcard}.Imported(p.Name)
+}
+
+// Dialer is what the cluster that dials needs for a connection.
+type Dialer struct {
+	CA              []string       // PEM of the roots for the servers' certificates
+	ServerName      string         // in these certificates, and the SNI
+	Addresses       []string       // of the other cluster's servers or gateways, "host:port"; updated over the stream
+	ManualAddresses []string       // given with the token: they take precedence and last
+	TokenSecret     logging.Secret // from the token: sent until the other cluster has accepted Secret
+	Secret          logging.Secret // chosen by this cluster, for all connections
+}
+
+// Remote is what the other cluster says about itself over the stream.
+type Remote struct {
+	Datacenter  string
+	Partition   string
+	Region      string
+	Zone        string
+	PeerName    string    // the other cluster's name for this one, which is part of the SNI of its services
+	TrustDomain string    // of its mesh CA
+	Roots       []string  // PEM of its mesh CA's roots
+	Gateways    []Address // of its mesh gateways, for clients outside its network
+}
+
+// Address is where a mesh gateway accepts connections. Host is an IP address or a name.
+type Address struct {
+	Host string
+	Port int
+}
+
+// String returns "host:port".
+func (a Address) String() string { return net.JoinHostPort(a.Host, strconv.Itoa(a.Port)) }
+
+// Import is a service that a peer exports to this cluster. Its nodes, instances and checks are in the catalog, in the
+// same scope, which is one of tenancy.Scope.Imported.
+type Import struct {
+	Name string
+	tenancy.Scope
+	Protocol    string // "tcp", "http", "http2" or "grpc", by the exporter's config entries
+	Revision    string // of the content, for the other side of the stream; "" asks for the whole service again
+	CreateIndex uint64
+	ModifyIndex uint64
+}
+
+// Status is the state of the stream of a peering. Only the leader has it.
+type Status struct {
+	Imported, Exported                   []string // names of services, sorted
+	LastHeartbeat, LastReceive, LastSend *time.Time
+}

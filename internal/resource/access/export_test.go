@@ -1,7 +1,0 @@
-package access
-
-// Internals for the tests in package access_test.
-type NamespaceBody = namespaceBody
-type PartitionBody = partitionBody
-
-var TenancyLinks = tenancyLinks

@@ -1,6 +1,0 @@
-package discovery
-
-// Internals for the tests in package discovery_test.
-var ErrUnfinished = errUnfinished
-var JoinKey = joinKey
-var RoundTrip = roundTrip

@@ -1,0 +1,232 @@
+package task
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/backoff"
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/task/aclsetup"
+)
+
+// reconcileInterval is the interval for deleting tokens of stopped tasks.
+const reconcileInterval = 10 * time.Second
+
+// deniedTimeout is the time for which the controller retries denied requests. Then the controller exits, and ECS starts
+// a new task with the current value of the token's secret. Restarted servers have no tokens before the election of a
+// leader.
+const deniedTimeout = time.Minute
+
+// controller runs the commands acl-controller and controller. The latter has a configuration file. It creates the auth
+// methods, rules and policies for the logins of tasks, and deletes tokens and services of tasks that stopped without a
+// logout.
+type controller struct {
+	inTask
+	consul     *api.Client
+	tasks      taskLister
+	interval   time.Duration
+	denied     time.Duration // deniedTimeout; shorter in tests
+	clusterARN string
+	accountID  string
+	rolePath   string   // path of the trusted IAM roles, without leading and trailing slash; "" trusts all
+	partition  string   // "" without partitions
+	repaired   bool     // nothing left to repair; see repairConflicts
+	withRole   []string // namespaces with the role for terminating gateways
+	domain     string   // trust domain of the servers; "" if unknown or without a mesh CA
+}
+
+func aclController() *command.Command {
+	c := &controller{interval: reconcileInterval, denied: deniedTimeout}
+	var partitions bool
+	var level string
+	return &command.Command{
+		Name:  "acl-controller",
+		Short: "Set up auth methods and rules, and remove tokens of tasks that are gone",
+		Flags: func(fs *flag.FlagSet) {
+			fs.StringVar(&c.rolePath, "iam-role-path", "", "`path` of the IAM roles to trust; every role if empty")
+			fs.BoolVar(&partitions, "partitions-enabled", false, "tasks and their objects are in an admin partition")
+			fs.StringVar(&c.partition, "partition", "", "admin `partition` of the tasks; default if empty")
+			fs.StringVar(&level, "log-level", "INFO", "least important `level` of messages")
+		},
+		Run: func(ctx context.Context, env *command.Env, args []string) (err error) {
+			if err := noArguments(args); err != nil {
+				return err
+			}
+			switch {
+			case c.partition != "" && !partitions:
+				return errors.New("partition flag provided without partitions-enabled flag")
+			case partitions && c.partition == "":
+				c.partition = "default"
+			}
+			c.rolePath, c.getenv = strings.Trim(c.rolePath, "/"), env.Getenv
+			if c.log, err = newLog(env, level); err != nil {
+				return err
+			}
+			return c.control(ctx, env)
+		},
+	}
+}
+
+// control creates and maintains the objects for tasks until SIGTERM, with retries while the servers are unreachable.
+func (c *controller) control(ctx context.Context, env *command.Env) error {
+	ctx, stop := untilTerminated(ctx, env)
+	defer stop()
+	if err := c.connect(ctx); err != nil {
+		return err
+	}
+	if err := c.setUpFirst(ctx); err != nil && ctx.Err() == nil {
+		return err
+	}
+	c.run(ctx)
+	return nil
+}
+
+// setUpFirst repeats setUp until success, or until the servers have denied all requests for c.denied.
+func (c *controller) setUpFirst(ctx context.Context) error {
+	ctx, end := context.WithCancel(ctx)
+	defer end()
+	var since time.Time
+	return retry(ctx, c.log, "ACLs cannot be set up yet", func(ctx context.Context) error {
+		err := c.setUp(ctx)
+		if classOf(err) != refused {
+			since = time.Time{}
+			return err
+		}
+		if since.IsZero() {
+			since = time.Now()
+		}
+		if time.Since(since) >= c.denied {
+			end()
+		}
+		return err
+	})
+}
+
+// connect reads the metadata of the controller's task and creates the clients for AWS and Consul.
+func (c *controller) connect(ctx context.Context) error {
+	if err := c.readTask(ctx); err != nil {
+		return err
+	}
+	var err error
+	if c.clusterARN, err = c.task.ClusterARN(); err != nil {
+		return err
+	}
+	if c.accountID, err = c.task.Account(); err != nil {
+		return err
+	}
+	region, err := c.region()
+	if err != nil {
+		return err
+	}
+	if c.tasks, err = newECSAPI(ctx, c.getenv, region, c.clusterARN); err != nil {
+		return err
+	}
+	if c.config != nil {
+		c.consul, err = serverClient(c.config, c.environmentToken())
+		return err
+	}
+	config := aclsetup.Config()
+	if pem := c.getenv("CONSUL_CACERT_PEM"); pem != "" {
+		config.TLSConfig.CAPem = []byte(pem)
+	}
+	c.consul, err = newClient(config)
+	return err
+}
+
+// setUp creates missing objects for logins.
+func (c *controller) setUp(ctx context.Context) error {
+	var self map[string]map[string]any
+	if _, err := c.consul.Raw().Query("/v1/agent/self", &self, (&api.QueryOptions{}).WithContext(ctx)); err != nil {
+		return fmt.Errorf("reading the configuration of the servers: %w", err)
+	}
+	want := c.resources()
+	if !isPrimary(self) {
+		want.AnonymousReads = nil
+	}
+	plan, err := want.Plan(ctx, c.consul)
+	if err != nil {
+		return err
+	}
+	if err := c.apply(ctx, plan); err != nil || c.config == nil {
+		return err
+	}
+	return c.registerNode(ctx)
+}
+
+// checkTrustDomain runs setUp again if the trust domain has changed: the servers were rebuilt without data, so all objects for
+// logins are missing.
+func (c *controller) checkTrustDomain(ctx context.Context) error {
+	roots, _, err := c.consul.Agent().ConnectCARoots((&api.QueryOptions{}).WithContext(ctx))
+	if err != nil || roots.TrustDomain == c.domain {
+		return nil // there is no trust domain without a mesh CA
+	}
+	if c.domain != "" {
+		c.log.Warn("the servers have lost their data: all that tasks need is made again")
+		if err := c.setUp(ctx); err != nil {
+			return err
+		}
+		c.repaired, c.withRole = false, nil
+	}
+	c.domain = roots.TrustDomain
+	return nil
+}
+
+// repairConflicts repairs conflicts between controllers that start at the same time. It adds this account again to
+// overwritten auth methods, and removes duplicate binding rules. The repair ends after a run without changes: a later
+// removal of the account was made by an operator.
+func (c *controller) repairConflicts(ctx context.Context) error {
+	if c.repaired {
+		return nil
+	}
+	want := c.resources()
+	plan, err := aclsetup.Resources{Methods: want.Methods, ShareMethods: true}.Plan(ctx, c.consul)
+	if err != nil {
+		return err
+	}
+	duplicates, err := want.Duplicates(ctx, c.consul)
+	if err != nil {
+		return err
+	}
+	plan = append(plan, duplicates...)
+	c.repaired = len(plan) == 0
+	return c.apply(ctx, slices.DeleteFunc(plan, func(change aclsetup.Change) bool { return change.Action == aclsetup.Create }))
+}
+
+func (c *controller) apply(ctx context.Context, plan []aclsetup.Change) error {
+	return aclsetup.Apply(ctx, plan, func(change aclsetup.Change) { c.log.Info("ACLs set up", "change", change.String()) })
+}
+
+// isPrimary reports whether the servers belong to the primary datacenter, where ACLs are written.
+func isPrimary(self map[string]map[string]any) bool {
+	own := self["Config"]["Datacenter"]
+	primary := self["Config"]["PrimaryDatacenter"]
+	if primary == nil {
+		primary = self["DebugConfig"]["PrimaryDatacenter"]
+	}
+	return primary == nil || primary == "" || own == primary
+}
+
+// run deletes tokens and services of stopped tasks and maintains the objects for logins, until ctx is done.
+func (c *controller) run(ctx context.Context) {
+	pause, wait := backoffs[throttled], c.interval
+	for backoff.For(ctx, wait) {
+		wait = c.interval
+		err := errors.Join(c.checkTrustDomain(ctx), c.repairConflicts(ctx), c.reconcile(ctx))
+		if err == nil || ctx.Err() != nil {
+			pause.Reset()
+			continue
+		}
+		c.log.Error("error during reconcile", logging.Err, err)
+		if classOf(err) == throttled {
+			wait += pause.Next()
+		}
+	}
+}

@@ -1,0 +1,54 @@
+package task
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/task/aclsetup"
+)
+
+const crossNamespace = "cross-namespace-read"
+
+// resources returns the ACL objects for logins of tasks.
+func (c *controller) resources() aclsetup.Resources {
+	trusted := fmt.Sprintf("arn:%s:iam::%s:role/%s", strings.SplitN(c.clusterARN, ":", 3)[1], c.accountID, strings.TrimPrefix(c.rolePath+"/*", "/"))
+	t := aclsetup.Tasks{Names: aclsetup.Names{}.OrDefault(), Partition: c.partition, Trusted: []string{trusted}}
+	services := t.ServiceMethod()
+	services.Config["IAMEntityTags"] = []string{aclsetup.TagServiceName, aclsetup.TagNamespace}
+	if c.partition != "" {
+		services.NamespaceRules = aclsetup.NamespaceRules()
+	}
+	r := aclsetup.Resources{
+		Methods:        []api.ACLAuthMethod{services},
+		Rules:          []api.ACLBindingRule{t.ServiceRule()},
+		AnonymousReads: &api.ACLPolicy{Name: "anonymous-token-policy", Description: "Anonymous token Policy", Rules: c.anonymousRules()},
+		KeepPolicies:   true,
+		ShareMethods:   true,
+	}
+	if c.config == nil {
+		r.Policies, r.Roles = []api.ACLPolicy{t.ClientPolicy()}, []api.ACLRole{t.ClientRole()}
+		r.Methods, r.Rules = []api.ACLAuthMethod{t.ClientMethod(), services}, []api.ACLBindingRule{t.ClientRule(), t.ServiceRule()}
+	} else {
+		services.Config["IAMEntityTags"] = []string{aclsetup.TagGatewayKind, aclsetup.TagNamespace, aclsetup.TagServiceName}
+		r.Policies, r.Roles, r.MoreRules = c.gatewayPolicies(), c.gatewayRoles(), c.gatewayRules()
+	}
+	if c.partition != "" {
+		r.Partition = &api.Partition{Name: c.partition}
+		r.Policies = append(r.Policies, api.ACLPolicy{
+			Name: crossNamespace, Description: "Allow service and node reads across namespaces within the partition", Partition: c.partition,
+			Rules: fmt.Sprintf("partition %q {\n  namespace_prefix \"\" {\n    node_prefix \"\" {\n      policy = \"read\"\n    }\n"+
+				"    service_prefix \"\" {\n      policy = \"read\"\n    }\n  }\n}\n", c.partition),
+		})
+	}
+	return r
+}
+
+func (c *controller) anonymousRules() string {
+	if c.partition == "" {
+		return "node_prefix \"\" {\n  policy = \"read\"\n}\nservice_prefix \"\" {\n  policy = \"read\"\n}\n"
+	}
+	return "partition_prefix \"\" {\n  namespace_prefix \"\" {\n    node_prefix \"\" {\n      policy = \"read\"\n    }\n" +
+		"    service_prefix \"\" {\n      policy = \"read\"\n    }\n  }\n}\n"
+}

@@ -1,0 +1,264 @@
+package task
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/internal/task/aclsetup"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+	"github.com/lictor/lictor/test/support/testkit"
+)
+
+const clusterARN = "arn:aws:ecs:us-west-2:123456789012:cluster/prod"
+
+// A tag of the IAM role selects the namespace of the token, even if partitions are not enabled.
+func TestController_DeletesTokensInAllNamespaces(t *testing.T) {
+	w := newWorld(t)
+	w.answer = func(r *http.Request, _ string) (int, any) {
+		ns := r.URL.Query().Get("ns")
+		switch {
+		case r.URL.Path == "/v1/namespaces":
+			return 200, []any{map[string]any{"Name": "closed"}, map[string]any{"Name": "default"}, map[string]any{"Name": "team"}}
+		case ns == "closed":
+			return 403, "Permission denied"
+		case r.Method == http.MethodGet:
+			token := loginToken("in-"+ns, "t1", clusterARN)
+			token["Namespace"] = ns
+			return 200, []any{token}
+		case !strings.HasSuffix(r.URL.Path, "/in-"+ns):
+			t.Errorf("%s in namespace %q", r.URL.Path, ns)
+		}
+		return 200, true
+	}
+	consul, err := newClient(api.DefaultConfig())
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := &controller{inTask: inTask{log: w.logger()}, consul: consul, tasks: runningTasks{}, clusterARN: clusterARN}
+	if err := c.reconcile(t.Context()); err == nil || !strings.Contains(err.Error(), `listing tokens of namespace "closed"`) {
+		t.Errorf("got %v", err)
+	}
+	got := slices.DeleteFunc(w.requestList(), func(request string) bool { return !strings.HasPrefix(request, "DELETE") })
+	if !slices.Equal(got, []string{"DELETE /v1/acl/token/in-default  ", "DELETE /v1/acl/token/in-team  "}) {
+		t.Errorf("got %q", got)
+	}
+}
+
+// runningTasks is a taskLister with a fixed list.
+type runningTasks []string
+
+func (r runningTasks) running(ctx context.Context) ([]ecsTask, error) {
+	var list []ecsTask
+	for _, id := range r {
+		list = append(list, ecsTask{id: id})
+	}
+	return list, ctx.Err()
+}
+
+func (r runningTasks) ended(ctx context.Context, ids []string) ([]string, error) {
+	return slices.DeleteFunc(ids, func(id string) bool { return slices.Contains(r, id) }), ctx.Err()
+}
+
+// loginToken returns a token with the login metadata of a task.
+func loginToken(accessor, task, cluster string) map[string]any {
+	return map[string]any{"AccessorID": accessor, "AuthMethod": "iam-ecs-client-token", "Description": fmt.Sprintf(
+		`token created via login: {"consul.hashicorp.com/cluster":%q,"consul.hashicorp.com/task-id":%q}`, cluster, task)}
+}
+
+func TestController_DeletesTokensOfStoppedTasks(t *testing.T) {
+	w := newWorld(t)
+	copied := loginToken("copied", "t2", clusterARN)
+	delete(copied, "AuthMethod")
+	w.answer = func(r *http.Request, _ string) (int, any) {
+		if r.URL.Path == "/v1/namespaces" {
+			return 404, ""
+		}
+		if r.Method == http.MethodGet {
+			return 200, []any{
+				loginToken("runs", "t1", clusterARN), loginToken("gone", "t2", clusterARN), loginToken("gone too", "t3", clusterARN),
+				loginToken("elsewhere", "t2", "arn:aws:ecs:us-west-2:123456789012:cluster/other"), loginToken("nobody's", "", clusterARN),
+				copied,
+				map[string]any{"AccessorID": "plain", "Description": "made by hand"},
+				map[string]any{"AccessorID": "odd", "Description": "token created via login: {"},
+			}
+		}
+		if strings.HasSuffix(r.URL.Path, "gone too") {
+			return 500, "No cluster leader"
+		}
+		return 200, true
+	}
+	consul, err := newClient(api.DefaultConfig())
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := &controller{inTask: inTask{log: w.logger()}, consul: consul, tasks: runningTasks{"t1"}, clusterARN: clusterARN}
+	err = c.reconcile(t.Context())
+	if err == nil || !strings.Contains(err.Error(), "deleting token gone too") {
+		t.Errorf("got %v", err)
+	}
+	want := []string{"DELETE /v1/acl/token/gone  ", "DELETE /v1/acl/token/gone too  "}
+	if got := w.requestList()[2:]; !slices.Equal(got, want) {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestController_Flags(t *testing.T) {
+	w := newWorld(t)
+	for _, tc := range []struct{ args, want string }{
+		{"-partition x", "partition flag provided without partitions-enabled flag"},
+		{"-log-level nope", "Invalid log level"},
+		{"more", "unexpected argument: more"},
+		{"-nope", "flag provided but not defined"},
+	} {
+		w.log = &testkit.Buffer{}
+		code := command.Run(t.Context(), w.env("", nil), Root(), append([]string{"acl-controller"}, strings.Fields(tc.args)...))
+		if code != 1 || !strings.Contains(w.log.String(), tc.want) {
+			t.Errorf("%s: exit code %d, %s", tc.args, code, w.log)
+		}
+	}
+}
+
+// Accounts share the auth methods. A controller with an outdated copy removes the account of another controller.
+func TestController_ConcurrentStart(t *testing.T) {
+	w := newWorld(t)
+	methods := map[string]any{}
+	w.answer = func(r *http.Request, body string) (int, any) {
+		name := r.URL.Path[strings.LastIndexByte(r.URL.Path, '/')+1:]
+		if r.Method == http.MethodPut {
+			var method map[string]any
+			if err := json.Unmarshal([]byte(body), &method); err != nil {
+				t.Error(err)
+			}
+			name = method["Name"].(string)
+			methods[name] = method
+		}
+		if methods[name] == nil {
+			return 404, "ACL not found"
+		}
+		return 200, methods[name]
+	}
+	consul, err := newClient(api.DefaultConfig())
+	if err != nil {
+		t.Fatal(err)
+	}
+	var both []*controller
+	var plans [][]aclsetup.Change
+	for _, account := range []string{"111111111111", "222222222222"} {
+		c := &controller{inTask: inTask{log: w.logger()}, consul: consul, clusterARN: clusterARN, accountID: account}
+		if err := c.repairConflicts(t.Context()); err != nil || len(methods) != 0 {
+			t.Fatalf("methods that nobody has made: %v, %v", methods, err)
+		}
+		plan, err := aclsetup.Resources{Methods: c.resources().Methods, ShareMethods: true}.Plan(t.Context(), consul)
+		if err != nil {
+			t.Fatal(err)
+		}
+		both, plans = append(both, c), append(plans, plan)
+	}
+	for i, c := range both {
+		if err := c.apply(t.Context(), plans[i]); err != nil {
+			t.Fatal(err)
+		}
+	}
+	pass := func() {
+		for _, c := range both {
+			if err := c.repairConflicts(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	pass()
+	for name, method := range methods {
+		if text := fmt.Sprint(method); !strings.Contains(text, "111111111111") || !strings.Contains(text, "222222222222") {
+			t.Errorf("%s: %s", name, text)
+		}
+	}
+	pass() // both have read the methods again
+	for _, method := range methods {
+		method.(map[string]any)["Config"].(map[string]any)["BoundIAMPrincipalARNs"] = []any{"arn:aws:iam::222222222222:role/*"}
+	}
+	pass()
+	for name, method := range methods {
+		if text := fmt.Sprint(method); strings.Contains(text, "111111111111") {
+			t.Errorf("%s trusts an account again that an operator has taken away: %s", name, text)
+		}
+	}
+}
+
+func TestController_Resources(t *testing.T) {
+	dataplanes := inTask{config: &ecsconfig.Config{Dataplane: true}}
+	for name, c := range map[string]controller{
+		"plain":                {clusterARN: clusterARN, accountID: "123456789012"},
+		"partition":            {clusterARN: clusterARN, accountID: "123456789012", rolePath: "consul-ecs", partition: "team-a"},
+		"dataplanes":           {inTask: dataplanes, clusterARN: clusterARN, accountID: "123456789012", rolePath: "consul-ecs"},
+		"dataplanes_partition": {inTask: dataplanes, clusterARN: clusterARN, accountID: "123456789012", rolePath: "consul-ecs", partition: "team-a"},
+	} {
+		r := c.resources()
+		if c.config != nil {
+			scope := tenancy.Scope{Partition: cmp.Or(c.partition, tenancy.DefaultName), Namespace: tenancy.DefaultName}
+			for _, p := range r.Policies {
+				rules, err := acl.ParseRules(p.Rules)
+				if err == nil {
+					err = rules.Check(scope)
+				}
+				if err != nil {
+					t.Errorf("%s: %v in\n%s", p.Name, err, p.Rules)
+				}
+			}
+		}
+		got, err := json.MarshalIndent(r, "", "  ")
+		if err != nil {
+			t.Fatal(err)
+		}
+		golden(t, "controller_"+name+".json", append(got, '\n'))
+	}
+}
+
+func TestController_WaitsForServers(t *testing.T) {
+	w := newWorld(t)
+	refusals := 3
+	w.answer = func(r *http.Request, _ string) (int, any) {
+		if refusals > 0 {
+			refusals--
+			return 500, "No cluster leader"
+		}
+		if r.URL.Path == "/v1/agent/self" {
+			return 200, map[string]any{}
+		}
+		return 404, "ACL not found"
+	}
+	signals := make(chan os.Signal, 1)
+	code := make(chan int)
+	go func() { code <- command.Run(t.Context(), w.env("", signals), Root(), []string{"acl-controller"}) }()
+	for !strings.HasPrefix(w.next(), "GET /v1/acl/policy/") {
+	}
+	signals <- syscall.SIGTERM
+	if got := <-code; got != 0 {
+		t.Errorf("exit code %d, %s", got, w.log)
+	}
+}
+
+func TestController_DeniedToken(t *testing.T) {
+	w := newWorld(t)
+	w.answer = func(*http.Request, string) (int, any) { return 403, "ACL not found" }
+	consul, err := newClient(api.DefaultConfig())
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := &controller{inTask: inTask{log: w.logger()}, consul: consul, clusterARN: clusterARN}
+	if err := c.setUpFirst(t.Context()); err == nil || !strings.Contains(err.Error(), "ACL not found") {
+		t.Errorf("the first setup ends with %v", err)
+	}
+}

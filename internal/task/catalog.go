@@ -1,0 +1,70 @@
+package task
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/hashicorp/consul/api"
+)
+
+// dataplaneContainer is the name of the proxy container in a task without a client agent.
+const dataplaneContainer = "consul-dataplane"
+
+// syncedCheck is the type of checks whose status health-sync sets.
+const syncedCheck = "consul-ecs-health-check"
+
+// catalogEntries returns the registrations of a task without a client agent: its service and the sidecar proxy, or a
+// gateway. All tasks of an ECS cluster share one node with the name of the cluster.
+func (t *inTask) catalogEntries() ([]*api.CatalogRegistration, error) {
+	node, err := t.task.ClusterARN()
+	if err != nil {
+		return nil, err
+	}
+	r, err := t.registration()
+	if err != nil {
+		return nil, err
+	}
+	var entries []*api.CatalogRegistration
+	for _, s := range []*api.AgentServiceRegistration{r.service, r.proxy} {
+		if s != nil {
+			entries = append(entries, t.catalogEntry(node, s))
+		}
+	}
+	return entries, nil
+}
+
+func (t *inTask) catalogEntry(node string, r *api.AgentServiceRegistration) *api.CatalogRegistration {
+	ip := t.task.NodeIP()
+	s := &api.AgentService{
+		Kind: r.Kind, ID: r.ID, Service: r.Name, Tags: r.Tags, Meta: r.Meta, Port: r.Port, Address: cmp.Or(r.Address, ip),
+		TaggedAddresses: r.TaggedAddresses, Weights: api.AgentWeights{Passing: 1, Warning: 1}, EnableTagOverride: r.EnableTagOverride,
+		Proxy: r.Proxy, Namespace: r.Namespace, Partition: r.Partition, Locality: r.Locality,
+	}
+	if r.Weights != nil {
+		s.Weights = *r.Weights
+	}
+	entry := &api.CatalogRegistration{
+		Node: node, NodeMeta: syntheticNode, Address: ip, SkipNodeUpdate: true, Service: s, Partition: r.Partition,
+	}
+	for _, container := range t.synced(s) {
+		entry.Checks = append(entry.Checks, &api.HealthCheck{
+			Node: node, CheckID: s.ID + "-" + container, Name: "health of container " + container, Type: syncedCheck,
+			Status: api.HealthCritical, Output: "not known yet",
+			Notes:     fmt.Sprintf("consul-ecs health-sync reports the ECS health status of the container %s here.", container),
+			ServiceID: s.ID, ServiceName: s.Service, Namespace: s.Namespace, Partition: s.Partition,
+		})
+	}
+	return entry
+}
+
+// syntheticNode is the metadata of a node that is not a machine.
+var syntheticNode = map[string]string{"synthetic-node": "true"}
+
+// synced returns the containers whose health determines the checks of a service, in the order of the checks.
+func (t *inTask) synced(s *api.AgentService) []string {
+	if s.Kind != api.ServiceKindTypical {
+		return []string{dataplaneContainer}
+	}
+	return slices.Concat(t.config.HealthSyncContainers, []string{dataplaneContainer})
+}

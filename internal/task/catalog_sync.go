@@ -1,0 +1,333 @@
+package task
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/auth/denial"
+	"github.com/lictor/lictor/internal/lib/backoff"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/memory"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
+)
+
+// catalogSync is health-sync for a task without a client agent. It updates the checks in the catalog.
+type catalogSync struct {
+	inTask
+	waits         backoff.Backoff // between reads of the metadata
+	checkInterval time.Duration   // interval for checking whether the catalog still has the task
+	removal       time.Duration   // timeout of the deregistration, and of the logout
+	entries       []*api.CatalogRegistration
+	sent          map[string]string // last ECS status sent to the servers, by check
+	returned      chan struct{}     // receives at the end of an outage, after which the servers may have lost the task
+
+	mu      sync.Mutex // guards token and servers, which a login replaces
+	token   logging.Secret
+	servers *api.Client
+}
+
+func newCatalogSync(in inTask) *catalogSync {
+	return &catalogSync{
+		inTask: in, waits: metadataWaits, checkInterval: recheckInterval, removal: removalTimeout, sent: map[string]string{}, returned: make(chan struct{}, 1),
+	}
+}
+
+// run reports the health of containers until SIGTERM. Then all checks become critical, and after the end of the
+// dataplane the task is deregistered.
+func (s *catalogSync) run(ctx context.Context, signals <-chan os.Signal) error {
+	healthy, terminated := context.WithCancel(ctx)
+	defer terminated()
+	go s.awaitTerm(healthy, signals, terminated)
+	if err := s.connect(healthy); err != nil && healthy.Err() == nil {
+		return err
+	}
+	if s.servers == nil { // SIGTERM before the login: the registrations of mesh-init still have to be removed
+		if err := s.connect(ctx); err != nil {
+			return err
+		}
+	}
+	living, end := context.WithCancel(ctx)
+	defer end()
+	var renewing sync.WaitGroup
+	if s.logsIn() {
+		r := &renewal{inTask: s.inTask, methods: map[string]string{}, held: s.secret, use: s.use}
+		renewing.Go(func() { r.renewLoop(living, inMemory) })
+	}
+	renewing.Go(func() { s.watchOutages(living) })
+	renewing.Go(func() { memory.KeepUnmapped(living) })
+	s.reportHealth(healthy)
+	s.drain(ctx)
+	end()
+	renewing.Wait() // a renewal after the logout would create a new token
+	return s.shutdown(ctx)
+}
+
+// connect reads the task metadata and logs in.
+func (s *catalogSync) connect(ctx context.Context) error {
+	if err := s.readTask(ctx); err != nil {
+		return err
+	}
+	var err error
+	if s.entries, err = s.catalogEntries(); err != nil {
+		return err
+	}
+	return s.login(ctx)
+}
+
+// login obtains a token for the requests to servers.
+func (s *catalogSync) login(ctx context.Context) error {
+	token := s.environmentToken()
+	if s.logsIn() {
+		request, err := s.request(inMemory)
+		if err != nil {
+			return err
+		}
+		if token, err = s.loginWithRetry(ctx, request, nil); err != nil {
+			return err
+		}
+	}
+	return s.use(ctx, inMemory, token)
+}
+
+// use sets the token for further requests.
+func (s *catalogSync) use(_ context.Context, _ string, token logging.Secret) error {
+	servers, err := serverClient(s.config, token)
+	if err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.token, s.servers = token, servers
+	return nil
+}
+
+// loginIfTokenUnknown logs in if failed is the error for an unknown token, and registers the task if missing in the
+// catalog: the servers may have been restored to a state from before the login.
+func (s *catalogSync) loginIfTokenUnknown(ctx context.Context, failed error) {
+	if !denial.TokenUnknown(failed) || !s.logsIn() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, updateTimeout)
+	defer cancel()
+	err := s.login(ctx)
+	if err == nil {
+		err = s.restore(ctx)
+	}
+	if err != nil {
+		s.log.Warn("the servers have lost the task's token, and it is not back yet", logging.Err, err)
+	}
+}
+
+func (s *catalogSync) secret() logging.Secret {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.token
+}
+
+func (s *catalogSync) client() *api.Client {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.servers
+}
+
+// watchOutages makes reportHealth check the task's registration at the end of each outage of the servers.
+func (s *catalogSync) watchOutages(ctx context.Context) {
+	servers, err := serverClient(s.config, "")
+	if err != nil {
+		return // every request fails with this error and logs it
+	}
+	watchOutages(ctx, servers, s.log, func() {
+		select {
+		case s.returned <- struct{}{}:
+		default: // a check is already pending
+		}
+	})
+}
+
+// reportHealth sends changes of the containers' health to the servers, until ctx is done.
+func (s *catalogSync) reportHealth(ctx context.Context) {
+	looked, due := time.Now(), false
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.returned:
+			due = true
+		case <-time.After(s.waits.Next()):
+		}
+		var err error
+		if due || time.Since(looked) >= s.checkInterval {
+			if err = s.restore(ctx); err == nil {
+				looked, due = time.Now(), false
+			}
+		}
+		task, taskErr := s.metadata.Task(ctx)
+		if taskErr == nil && ctx.Err() == nil {
+			// ctx must not cancel an update, because a canceled update could be applied after the next one.
+			taskErr = s.sendChecks(context.WithoutCancel(ctx), func(container string) string { return healthOf(task, container) })
+			if !allHealthy(task, append([]string{dataplaneContainer}, s.config.HealthSyncContainers...)) {
+				s.waits.Reset() // poll fast while the task is unhealthy
+			}
+		}
+		if err = errors.Join(err, taskErr); err != nil && ctx.Err() == nil {
+			s.log.Warn("failed to update Consul health status", logging.Err, err)
+			s.loginIfTokenUnknown(ctx, err)
+		}
+	}
+}
+
+// restore registers the task again if a check is missing in the catalog: after an accidental deregistration, or after
+// the servers were restored to an older state. A client agent does the same.
+func (s *catalogSync) restore(ctx context.Context) error {
+	var reads api.TxnOps
+	for _, e := range s.entries {
+		for _, c := range e.Checks {
+			key := api.HealthCheck{Node: c.Node, CheckID: c.CheckID, Namespace: c.Namespace, Partition: c.Partition}
+			reads = append(reads, &api.TxnOp{Check: &api.CheckTxnOp{Verb: api.CheckGet, Check: key}})
+		}
+	}
+	reading, cancel := context.WithTimeout(ctx, updateTimeout) // a server that does not respond must not delay updates
+	defer cancel()
+	_, err := s.client().Raw().Write("/v1/txn", reads, nil, s.writeOptions(reading))
+	var missing api.StatusError
+	if !errors.As(err, &missing) || missing.Code != http.StatusConflict {
+		return err
+	}
+	// ctx must not cancel a registration either: applied late, it would reset the checks to passing.
+	ctx, end := context.WithTimeout(context.WithoutCancel(ctx), updateTimeout)
+	defer end()
+	for _, e := range s.entries {
+		if _, err := s.client().Catalog().Register(s.withStatus(e), s.writeOptions(ctx)); err != nil {
+			return err
+		}
+		s.log.Warn("the catalog had lost the task, which is registered again", "id", e.Service.ID)
+	}
+	return nil
+}
+
+// withStatus returns the registration with the last sent status of its checks. The initial status would be critical.
+func (s *catalogSync) withStatus(e *api.CatalogRegistration) *api.CatalogRegistration {
+	now := *e
+	now.Checks = make(api.HealthChecks, len(e.Checks))
+	for i, c := range e.Checks {
+		check := *c
+		if status, known := s.sent[c.CheckID]; known {
+			setStatus(&check, status)
+		}
+		now.Checks[i] = &check
+	}
+	return &now
+}
+
+// setStatus sets the status of a check from the ECS health status.
+func setStatus(check *api.HealthCheck, health string) {
+	check.Status = api.HealthCritical
+	if health == taskmeta.Healthy {
+		check.Status = api.HealthPassing
+	}
+	check.Output = fmt.Sprintf("ECS health status is %q for container %q", health, check.CheckID)
+}
+
+const unhealthy = "UNHEALTHY"
+
+// healthOf returns the ECS health status of a container. A missing container is unhealthy.
+func healthOf(task *taskmeta.Task, container string) string {
+	if c := task.Container(container); c != nil {
+		return c.Health.Status
+	}
+	return unhealthy
+}
+
+// sendChecks sends all changed checks in one request. If a container of the application is unhealthy, the check of the
+// dataplane becomes critical too, because the dataplane has no working destination.
+func (s *catalogSync) sendChecks(ctx context.Context, health func(container string) string) error {
+	var changed api.HealthChecks
+	sent := map[string]string{}
+	for _, e := range s.entries {
+		for i, container := range s.synced(e.Service) {
+			status := health(container)
+			if container == dataplaneContainer && slices.ContainsFunc(s.config.HealthSyncContainers, func(c string) bool { return health(c) != taskmeta.Healthy }) {
+				status = unhealthy
+			}
+			check := *e.Checks[i]
+			if last, told := s.sent[check.CheckID]; told && last == status {
+				continue
+			}
+			sent[check.CheckID] = status
+			setStatus(&check, status)
+			changed = append(changed, &check)
+		}
+	}
+	if len(changed) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, updateTimeout)
+	defer cancel()
+	update := &api.CatalogRegistration{Node: s.entries[0].Node, Partition: s.entries[0].Partition, SkipNodeUpdate: true, Checks: changed}
+	if _, err := s.client().Catalog().Register(update, s.writeOptions(ctx)); err != nil {
+		for id := range sent {
+			delete(s.sent, id) // the servers may have applied the update
+		}
+		return err
+	}
+	for id, status := range sent {
+		s.sent[id] = status
+		s.log.Info("container health check updated in Consul", "check", id, "status", status)
+	}
+	return nil
+}
+
+// drain sets all checks to critical, so that the task gets no new requests, and waits until the dataplane has stopped.
+// Until then the application can still call its upstreams.
+func (s *catalogSync) drain(ctx context.Context) {
+	s.log.Info("waiting for the dataplane to stop")
+	s.waits.Reset()
+	for {
+		if err := s.sendChecks(ctx, func(string) string { return unhealthy }); err != nil {
+			s.log.Warn("failed to set Consul health status to critical", logging.Err, err)
+			s.loginIfTokenUnknown(ctx, err)
+		}
+		task, err := s.metadata.Task(ctx)
+		if err != nil {
+			s.log.Error("unable to get task metadata", logging.Err, err)
+		} else if c := task.Container(dataplaneContainer); c == nil || c.KnownStatus == taskmeta.Stopped {
+			return
+		}
+		if !s.waits.Wait(ctx) {
+			return
+		}
+	}
+}
+
+// shutdown removes the service and the proxy from the catalog and logs out. The deregistration has its own timeout, so
+// that the logout is always tried: the controller can remove leftover services, but a leftover token could register the
+// task again.
+func (s *catalogSync) shutdown(ctx context.Context) error {
+	ctx = context.WithoutCancel(ctx)
+	err := s.retryFor(ctx, s.removal, "deregistration", s.deregister)
+	if s.logsIn() {
+		err = errors.Join(err, s.retryFor(ctx, s.removal, "logout", func(ctx context.Context) error { return endToken(ctx, s.client()) }))
+	}
+	return err
+}
+
+func (s *catalogSync) deregister(ctx context.Context) error {
+	var failed []error
+	for _, e := range s.entries {
+		service := &api.CatalogDeregistration{Node: e.Node, ServiceID: e.Service.ID, Partition: e.Partition, Namespace: e.Service.Namespace}
+		if _, err := s.client().Catalog().Deregister(service, s.writeOptions(ctx)); err != nil {
+			failed = append(failed, fmt.Errorf("deregistration of %s: %w", e.Service.ID, err))
+			continue
+		}
+		s.log.Info("deregistered", "id", e.Service.ID)
+	}
+	return errors.Join(failed...)
+}

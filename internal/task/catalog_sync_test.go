@@ -1,0 +1,303 @@
+package task
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/lictor/lictor/internal/lib/backoff"
+	"github.com/lictor/lictor/internal/lib/command"
+)
+
+// summarizeRequest returns the checks in a request in a short form.
+func summarizeRequest(request string) string {
+	head, body, _ := strings.Cut(request, " {")
+	var update struct {
+		SkipNodeUpdate bool
+		ServiceID      string
+		Checks         []struct{ CheckID, Status, ServiceID string }
+	}
+	if json.Unmarshal([]byte("{"+body), &update) != nil {
+		return strings.TrimSpace(head)
+	}
+	short := strings.TrimSpace(head + " " + strings.TrimSuffix(update.ServiceID, "-0123abcd"))
+	for _, c := range update.Checks {
+		short += fmt.Sprintf(" %s=%s", strings.TrimPrefix(c.CheckID, "shop-0123abcd-"), c.Status)
+	}
+	return short
+}
+
+func TestHealthSync_WithoutAgent(t *testing.T) {
+	w := newWorld(t)
+	w.answer = func(r *http.Request, _ string) (int, any) {
+		if r.URL.Path == "/v1/acl/login" {
+			return 200, map[string]any{"SecretID": "made"}
+		}
+		return 200, map[string]any{} // a token without expiration
+	}
+	w.set("app", "UNKNOWN")
+	w.set(dataplaneContainer, "HEALTHY")
+	signals := make(chan os.Signal, 1)
+	env := w.env(w.dataplaneConfig(w.login()+`,"service":{"name":"shop","port":80},"healthSyncContainers":["app"]`), signals)
+	done := make(chan int, 1)
+	go func() { done <- command.Run(t.Context(), env, Root(), []string{"health-sync"}) }()
+	expect := func(want ...string) {
+		t.Helper()
+		for _, want := range want {
+			got := summarizeRequest(w.next())
+			for strings.HasPrefix(got, "GET /v1/acl/token/self") || strings.HasPrefix(got, "GET /v1/connect/ca/roots") { // reads of the token renewal and of the outage detection
+				got = summarizeRequest(w.next())
+			}
+			if got != want {
+				t.Fatalf("got %q, want %q; log:\n%s", got, want, w.log)
+			}
+		}
+	}
+	expect("POST /v1/acl/login",
+		"PUT /v1/catalog/register made app=critical consul-dataplane=critical sidecar-proxy-consul-dataplane=critical")
+	w.set("app", "HEALTHY")
+	expect("PUT /v1/catalog/register made app=passing consul-dataplane=passing sidecar-proxy-consul-dataplane=passing")
+	signals <- syscall.SIGTERM
+	expect("PUT /v1/catalog/register made app=critical consul-dataplane=critical sidecar-proxy-consul-dataplane=critical")
+	w.mu.Lock()
+	w.stopped = true
+	w.mu.Unlock()
+	expect("PUT /v1/catalog/deregister made shop", "PUT /v1/catalog/deregister made shop-0123abcd-sidecar-proxy", "POST /v1/acl/logout made")
+	if code := <-done; code != 0 {
+		t.Errorf("exit code %d:\n%s", code, w.log)
+	}
+}
+
+// SIGTERM may arrive before health-sync has read the metadata, when mesh-init has already registered the task.
+func TestHealthSync_StoppedImmediately(t *testing.T) {
+	w := newWorld(t)
+	w.silent = -1
+	w.stopped = true
+	signals := make(chan os.Signal, 1)
+	env := w.env(w.dataplaneConfig(`,"gateway":{"kind":"mesh-gateway","name":"edge"}`), signals)
+	done := make(chan int, 1)
+	go func() { done <- command.Run(t.Context(), env, Root(), []string{"health-sync"}) }()
+	w.next()
+	signals <- syscall.SIGTERM
+	w.mu.Lock()
+	w.silent = 0
+	w.mu.Unlock()
+	if code := <-done; code != 0 {
+		t.Errorf("exit code %d:\n%s", code, w.log)
+	}
+	all := w.requestList()
+	if last := summarizeRequest(all[len(all)-1]); last != "PUT /v1/catalog/deregister  edge" {
+		t.Errorf("got %q", last)
+	}
+}
+
+func TestHealthSync_LostRegistration(t *testing.T) {
+	w := newWorld(t)
+	lost := false
+	w.answer = func(r *http.Request, body string) (int, any) {
+		if r.URL.Path != "/v1/txn" {
+			return 200, true
+		}
+		for _, check := range []string{"shop-0123abcd-consul-dataplane", "shop-0123abcd-sidecar-proxy-consul-dataplane"} {
+			if !strings.Contains(body, `"get"`) || !strings.Contains(body, check) {
+				t.Errorf("%s does not read %s", body, check)
+			}
+		}
+		if lost {
+			return 409, map[string]any{"Errors": []any{map[string]any{"OpIndex": 0, "What": "check not found"}}}
+		}
+		return 200, map[string]any{}
+	}
+	s := newCatalogSync(inTask{config: w.config(w.dataplaneConfig(`,"service":{"name":"shop","port":80}`)), log: w.logger(), getenv: w.env("", nil).Getenv})
+	if err := s.connect(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	healthy := func(string) string { return "HEALTHY" }
+	const update = "PUT /v1/catalog/register consul-dataplane=passing sidecar-proxy-consul-dataplane=passing"
+	for _, step := range []struct {
+		name string
+		lost bool
+		want []string // expected writes
+	}{
+		{"at the start", false, []string{update}},
+		{"nothing has changed", false, nil},
+		{"the catalog is empty", true, []string{
+			"PUT /v1/catalog/register consul-dataplane=passing", "PUT /v1/catalog/register sidecar-proxy-consul-dataplane=passing",
+		}},
+	} {
+		lost = step.lost
+		before := len(w.requestList())
+		if err := errors.Join(s.restore(t.Context()), s.sendChecks(t.Context(), healthy)); err != nil {
+			t.Fatal(err)
+		}
+		var got []string
+		for _, request := range w.requestList()[before:] {
+			if !strings.HasPrefix(request, "PUT /v1/txn") {
+				got = append(got, strings.Join(strings.Fields(summarizeRequest(request)), " "))
+			}
+		}
+		if !slices.Equal(got, step.want) {
+			t.Errorf("%s: got %q, want %q", step.name, got, step.want)
+		}
+	}
+}
+
+// The task checks the catalog at the end of the outage, not only at the next interval.
+func TestHealthSync_ServersRebuiltWithoutData(t *testing.T) {
+	w := newWorld(t)
+	var rebuilt atomic.Bool
+	w.answer = func(r *http.Request, _ string) (int, any) {
+		switch {
+		case r.URL.Path == "/v1/connect/ca/roots" && rebuilt.CompareAndSwap(false, true):
+			return 500, "no leader"
+		case r.URL.Path == "/v1/txn" && rebuilt.Load():
+			return 409, map[string]any{}
+		}
+		return 200, map[string]any{}
+	}
+	s := newCatalogSync(inTask{config: w.config(w.dataplaneConfig(`,"service":{"name":"shop","port":80}`)), log: w.logger(), getenv: w.env("", nil).Getenv})
+	s.waits, s.checkInterval = backoff.Backoff{First: time.Millisecond, Last: time.Millisecond}, time.Hour
+	if err := s.connect(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	var tasks sync.WaitGroup
+	tasks.Go(func() { s.watchOutages(ctx) })
+	tasks.Go(func() { s.reportHealth(ctx) })
+	for !strings.HasPrefix(w.next(), "PUT /v1/txn") {
+	}
+	for !strings.HasPrefix(w.next(), "PUT /v1/catalog/register") {
+	}
+	stop()
+	tasks.Wait()
+}
+
+// Servers can be restored to a state from before the login of the task.
+func TestHealthSync_TokenLostByServers(t *testing.T) {
+	w := newWorld(t)
+	logins := 0
+	w.answer = func(r *http.Request, _ string) (int, any) {
+		switch {
+		case r.URL.Path == "/v1/acl/login":
+			logins++
+			return 200, map[string]any{"SecretID": fmt.Sprint("token-", logins)}
+		case r.Header.Get("X-Consul-Token") == "token-1":
+			return 403, "ACL not found"
+		case r.URL.Path == "/v1/txn":
+			return 409, map[string]any{}
+		}
+		return 200, true
+	}
+	config := w.config(w.dataplaneConfig(w.login() + `,"service":{"name":"shop","port":80}`))
+	s := newCatalogSync(inTask{config: config, log: w.logger(), getenv: w.env("", nil).Getenv})
+	s.waits, s.checkInterval = backoff.Backoff{First: time.Millisecond, Last: time.Millisecond}, 0
+	if err := s.connect(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		s.reportHealth(ctx)
+	}()
+	for !strings.HasPrefix(w.next(), "PUT /v1/catalog/register token-2") {
+	}
+	stop()
+	<-done
+}
+
+func TestHealthSync_LogoutAfterDeniedDeregistration(t *testing.T) {
+	w := newWorld(t)
+	w.answer = func(r *http.Request, _ string) (int, any) {
+		if r.URL.Path == "/v1/catalog/deregister" {
+			return 403, "Permission denied"
+		}
+		return 200, map[string]any{"SecretID": "made"}
+	}
+	config := w.config(w.dataplaneConfig(w.login() + `,"service":{"name":"shop","port":80}`))
+	s := newCatalogSync(inTask{config: config, log: w.logger(), getenv: w.env("", nil).Getenv})
+	s.removal = 100 * time.Millisecond
+	if err := s.connect(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.shutdown(t.Context()); err == nil || !strings.Contains(err.Error(), "deregistration of shop-0123abcd: ") {
+		t.Errorf("got %v", err)
+	}
+	if all := w.requestList(); !slices.ContainsFunc(all, func(r string) bool { return summarizeRequest(r) == "POST /v1/acl/logout made" }) {
+		t.Errorf("no logout in %q", all)
+	}
+}
+
+// A failed update may have been applied, so the last status on the servers is unknown.
+func TestHealthSync_UpdateWithoutAnAnswer(t *testing.T) {
+	w := newWorld(t)
+	fails, lost := false, false
+	w.answer = func(r *http.Request, _ string) (int, any) {
+		switch {
+		case fails && r.URL.Path == "/v1/catalog/register":
+			return 500, "timeout"
+		case lost && r.URL.Path == "/v1/txn":
+			return 409, map[string]any{}
+		}
+		return 200, true
+	}
+	s := newCatalogSync(inTask{config: w.config(w.dataplaneConfig(`,"service":{"name":"shop","port":80}`)), log: w.logger(), getenv: w.env("", nil).Getenv})
+	if err := s.connect(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	tell := func(health string) error { return s.sendChecks(t.Context(), func(string) string { return health }) }
+	last := func() string {
+		all := w.requestList()
+		return strings.Join(strings.Fields(summarizeRequest(all[len(all)-1])), " ")
+	}
+	fail := func() {
+		t.Helper()
+		fails = true
+		if err := tell(unhealthy); err == nil {
+			t.Fatal("the update succeeds")
+		}
+		fails = false
+	}
+	if err := tell("HEALTHY"); err != nil {
+		t.Fatal(err)
+	}
+	fail()
+	const passing = "PUT /v1/catalog/register consul-dataplane=passing sidecar-proxy-consul-dataplane=passing"
+	if err := tell("HEALTHY"); err != nil || last() != passing {
+		t.Errorf("healthy again: the last request is %q, %v", last(), err)
+	}
+	fail()
+	lost = true
+	if err := s.restore(t.Context()); err != nil || last() != "PUT /v1/catalog/register sidecar-proxy-consul-dataplane=critical" {
+		t.Errorf("an unhealthy task that the catalog has lost: the last request is %q, %v", last(), err)
+	}
+}
+
+func TestHealthSync_SIGTERMWhileTheTaskIsRegisteredAgain(t *testing.T) {
+	w := newWorld(t)
+	ctx, stop := context.WithCancel(t.Context())
+	w.answer = func(r *http.Request, _ string) (int, any) {
+		if r.URL.Path == "/v1/txn" {
+			return 409, map[string]any{}
+		}
+		stop()
+		return 200, true
+	}
+	s := newCatalogSync(inTask{config: w.config(w.dataplaneConfig(`,"service":{"name":"shop","port":80}`)), log: w.logger(), getenv: w.env("", nil).Getenv})
+	if err := s.connect(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.restore(ctx); err != nil {
+		t.Errorf("a registration is canceled, which a server may apply later: %v", err)
+	}
+}

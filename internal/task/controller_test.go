@@ -1,0 +1,225 @@
+package task
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/task/aclsetup"
+	"github.com/lictor/lictor/test/support/testkit"
+)
+
+func TestController_DeregistersStoppedTasks(t *testing.T) {
+	w := newWorld(t)
+	w.answer = func(r *http.Request, _ string) (int, any) {
+		of := func(id, task string) any { return map[string]any{"ID": id, "Meta": map[string]string{"task-id": task}} }
+		switch ns := r.URL.Query().Get("ns"); {
+		case r.URL.Path == "/v1/namespaces":
+			return 200, []any{map[string]any{"Name": "default"}, map[string]any{"Name": "empty"}}
+		case r.URL.Path == "/v1/catalog/node-services/"+clusterARN && ns == "default":
+			return 200, map[string]any{"Services": []any{of("runs", "t1"), of("gone", "t2"), of("by hand", "")}}
+		case strings.HasPrefix(r.URL.Path, "/v1/catalog/node-services/"):
+			return 200, "null"
+		case r.URL.Path == "/v1/acl/tokens":
+			return 200, []any{}
+		}
+		return 200, true
+	}
+	config := w.config(w.dataplaneConfig(""))
+	consul, err := serverClient(config, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := &controller{inTask: inTask{log: w.logger(), config: config}, consul: consul, tasks: runningTasks{"t1"}, clusterARN: clusterARN}
+	if err := c.reconcile(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	got := slices.DeleteFunc(w.requestList(), func(request string) bool { return strings.HasPrefix(request, "GET") })
+	if len(got) != 1 || !strings.HasPrefix(got[0], "PUT /v1/catalog/deregister") || !strings.Contains(got[0], `"ServiceID":"gone"`) || !strings.Contains(got[0], `"Namespace":"default"`) {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestCommands_WrongKindOfTask(t *testing.T) {
+	w := newWorld(t)
+	for _, tc := range []struct{ config, args, want string }{
+		{w.dataplaneConfig(""), "client", "a task without a client agent, by its transparentProxy"},
+		{`{"bootstrapDir":"/consul"}`, "controller", "consulServers and controller are required; for tasks with a client agent there is acl-controller"},
+		{w.dataplaneConfig(`,"controller":{"partition":"p"}`), "controller", "controller.partition needs controller.partitionsEnabled"},
+		{w.dataplaneConfig(""), "controller more", "unexpected argument: more"},
+	} {
+		w.log = &testkit.Buffer{}
+		if code := command.Run(t.Context(), w.env(tc.config, nil), Root(), strings.Fields(tc.args)); code != 1 || !strings.Contains(w.log.String(), tc.want) {
+			t.Errorf("exit code %d, %s", code, w.log)
+		}
+	}
+}
+
+// A token gets its permissions from the binding rules at login. Accounts may log in only after all rules exist.
+func TestController_RulesBeforeTrustedAccounts(t *testing.T) {
+	const services, other = aclsetup.DefaultServiceMethod, "arn:aws:iam::999999999999:role/*"
+	method := func(arns ...string) map[string]any {
+		return map[string]any{"Name": services, "Type": "aws-iam", "Config": map[string]any{"BoundIAMPrincipalARNs": arns, "EnableIAMEntityDetails": true}}
+	}
+	service := map[string]any{"ID": "1", "AuthMethod": services, "BindType": "service", "BindName": "${entity_tags.consul.hashicorp.com.service-name}"}
+	for name, c := range map[string]struct {
+		agents bool
+		method map[string]any
+		rules  []map[string]any
+		want   int // number of rules at the end
+	}{
+		"the first controller":                   {want: 5},
+		"the first one, of tasks with agents":    {agents: true, want: 2},
+		"beside another account":                 {method: method(other), rules: []map[string]any{service}, want: 5},
+		"after one that ended in the middle":     {method: method("arn:aws:iam::000000000000:role/nobody"), rules: []map[string]any{{"ID": "2", "AuthMethod": services, "BindType": "role", "BindName": gatewayRole("mesh-gateway")}}, want: 5},
+		"where an operator has rules of his own": {method: method(other), rules: []map[string]any{{"ID": "1", "AuthMethod": services, "BindType": "role", "BindName": "ours"}}, want: 5},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			methods, rules, trusted := map[string]map[string]any{}, c.rules, 0
+			if c.method != nil {
+				methods[services] = c.method
+			}
+			w.answer = func(r *http.Request, body string) (int, any) {
+				var sent map[string]any
+				_ = json.Unmarshal([]byte(body), &sent)
+				of, isMethod := strings.CutPrefix(r.URL.Path, "/v1/acl/auth-method/")
+				switch {
+				case r.Method == http.MethodPut && strings.HasPrefix(r.URL.Path, "/v1/acl/auth-method"):
+					if strings.Contains(body, "123456789012") {
+						if trusted++; len(rules) != c.want {
+							t.Errorf("%s trusts the account with %d rules: %s", sent["Name"], len(rules), body)
+						}
+					}
+					methods[sent["Name"].(string)] = sent
+				case r.Method == http.MethodPut && r.URL.Path == "/v1/acl/binding-rule":
+					rules = append(rules, sent)
+					if m := methods[services]; m != nil { // an operator changes the method at the same time
+						m["Config"].(map[string]any)["WebIdentityIssuers"] = []any{"ours"}
+					}
+				case r.URL.Path == "/v1/acl/binding-rules":
+					return 200, slices.DeleteFunc(slices.Clone(rules), func(rule map[string]any) bool { return rule["AuthMethod"] != r.URL.Query().Get("authmethod") })
+				case isMethod && methods[of] != nil:
+					return 200, methods[of]
+				case r.Method == http.MethodGet && (isMethod || strings.HasPrefix(r.URL.Path, "/v1/acl/role/") || strings.HasPrefix(r.URL.Path, "/v1/acl/policy/")):
+					return 404, "ACL not found"
+				case strings.HasPrefix(r.URL.Path, "/v1/acl/token/"):
+					return 200, map[string]any{"AccessorID": "anonymous"}
+				}
+				return 200, map[string]any{}
+			}
+			consul, err := newClient(api.DefaultConfig())
+			if err != nil {
+				t.Fatal(err)
+			}
+			in := inTask{log: w.logger(), config: w.config(w.dataplaneConfig("")), task: &taskmeta.Task{}}
+			if c.agents {
+				in.config = nil
+			}
+			if err := (&controller{inTask: in, consul: consul, clusterARN: clusterARN, accountID: "123456789012"}).setUp(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			text := fmt.Sprint(methods)
+			if trusted == 0 || !strings.Contains(text, "ours") || strings.Contains(text, "nobody") || c.method != nil && strings.Contains(fmt.Sprint(c.method), other) != strings.Contains(text, other) {
+				t.Errorf("in the end: %s", text)
+			}
+		})
+	}
+}
+
+func TestController_RebuiltServers(t *testing.T) {
+	w := newWorld(t)
+	domain, code, methods := "one.consul", 200, map[string]any{}
+	w.answer = func(r *http.Request, body string) (int, any) {
+		name := r.URL.Path[strings.LastIndexByte(r.URL.Path, '/')+1:]
+		switch {
+		case strings.HasPrefix(r.URL.Path, "/v1/acl/auth-method") && r.Method == http.MethodPut:
+			var method map[string]any
+			_ = json.Unmarshal([]byte(body), &method)
+			methods[method["Name"].(string)] = method
+		case methods[name] != nil:
+			return 200, methods[name]
+		case strings.HasPrefix(r.URL.Path, "/v1/agent/connect/ca/roots"):
+			return code, map[string]any{"TrustDomain": domain}
+		case strings.HasPrefix(r.URL.Path, "/v1/acl/token/"):
+			return 200, map[string]any{"AccessorID": "anonymous"}
+		case r.URL.Path == "/v1/acl/binding-rules":
+			return 200, []any{}
+		case strings.HasPrefix(r.URL.Path, "/v1/acl/") && r.Method == http.MethodGet:
+			return 404, "ACL not found"
+		}
+		return 200, map[string]any{}
+	}
+	consul, err := newClient(api.DefaultConfig())
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := &controller{inTask: inTask{log: w.logger(), task: &taskmeta.Task{}}, consul: consul, clusterARN: clusterARN, accountID: "123456789012"}
+	for _, step := range []struct {
+		domain string
+		code   int
+		made   bool
+	}{{"one.consul", 200, false}, {"one.consul", 200, false}, {"", 500, false}, {"two.consul", 200, true}, {"two.consul", 200, false}} {
+		domain, code = step.domain, step.code
+		before := len(w.requestList())
+		if err := c.checkTrustDomain(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		made := slices.ContainsFunc(w.requestList()[before:], func(request string) bool { return strings.HasPrefix(request, "PUT /v1/acl/auth-method") })
+		if made != step.made {
+			t.Errorf("%+v: %q", step, w.requestList()[before:])
+		}
+	}
+}
+
+func TestController_RoleOfGatewaysInOtherNamespaces(t *testing.T) {
+	w := newWorld(t)
+	w.answer = func(r *http.Request, _ string) (int, any) {
+		switch {
+		case r.URL.Path == "/v1/namespaces":
+			return 200, []any{map[string]any{"Name": "default"}, map[string]any{"Name": "team"}}
+		case r.URL.Path == "/v1/acl/tokens":
+			return 200, []any{}
+		case strings.HasPrefix(r.URL.Path, "/v1/acl/role/name/"):
+			return 404, "ACL not found"
+		case r.URL.Path == "/v1/acl/role" && (r.URL.Query().Get("ns") != "team" || r.URL.Query().Get("partition") != "p"):
+			t.Errorf("a role in %s", r.URL)
+		}
+		return 200, map[string]any{"Name": "default"}
+	}
+	config := w.config(w.dataplaneConfig(""))
+	consul, err := serverClient(config, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := &controller{inTask: inTask{log: w.logger(), config: config}, consul: consul, tasks: runningTasks{}, clusterARN: clusterARN, partition: "p"}
+	for range 2 {
+		if err := c.reconcile(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var got []string
+	for _, request := range w.requestList() {
+		if _, body, ok := strings.Cut(request, "PUT /v1/acl/role "); ok {
+			var role api.ACLRole
+			if err := json.Unmarshal([]byte(body), &role); err != nil {
+				t.Fatal(err)
+			}
+			text := role.Name
+			for _, p := range role.Policies {
+				text += " " + p.Name
+			}
+			got = append(got, text)
+		}
+	}
+	if want := []string{"consul-ecs-terminating-gateway-role"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

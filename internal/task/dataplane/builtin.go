@@ -1,0 +1,234 @@
+package dataplane
+
+import (
+	"cmp"
+	"context"
+	"crypto/x509"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy"
+	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/ca"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/configentry"
+)
+
+// builtIn is the built-in proxy. It continues with the last configuration while no server can be reached.
+type builtIn struct {
+	*dataplane
+	ready func()
+	fail  func(error) // stops the proxy with an error
+
+	mu      sync.Mutex          // guards the fields below
+	expires *time.Timer         // stops the proxy when its certificate expires
+	proxy   *builtinproxy.Proxy // nil until the first snapshot with a certificate
+	started chan struct{}       // closed when proxy is set
+	probes  *http.Server        // configured /ready; nil before the proxy is ready, or without a port for readiness
+}
+
+// run implements sidecar.
+func (b *builtIn) run(ctx context.Context, ready func()) error {
+	work, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	b.ready, b.fail, b.started = ready, fail, make(chan struct{})
+	defer b.stopReadiness()
+	following, stop := context.WithCancel(context.WithoutCancel(ctx)) // the configuration is needed until the last connection is drained
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	defer stop()
+	tasks.Go(func() { fail(b.watchConfig(following)) })
+	select {
+	case <-b.started:
+	case <-work.Done():
+		return failure(work)
+	}
+	defer b.stopExpiry()
+	if err := b.proxy.Run(work); err != nil {
+		return err
+	}
+	return failure(work)
+}
+
+// startReadiness opens the port for readiness probes, once the proxy accepts connections.
+func (b *builtIn) startReadiness() {
+	e := b.config.Envoy
+	if e.ReadyBindPort != 0 {
+		at, err := net.Listen("tcp", net.JoinHostPort(cmp.Or(e.ReadyBindAddress, "127.0.0.1"), strconv.Itoa(e.ReadyBindPort)))
+		if err != nil {
+			b.fail(err)
+			return
+		}
+		mux := http.NewServeMux()
+		mux.HandleFunc("/ready", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "LIVE\n") })
+		b.probes = &http.Server{Handler: mux, ReadHeaderTimeout: dialTimeout}
+		go func() { _ = b.probes.Serve(at) }() // ends with stopReadiness
+	}
+	b.ready()
+}
+
+func (b *builtIn) stopReadiness() {
+	if b.probes != nil {
+		_ = b.probes.Close()
+	}
+}
+
+// failure returns the cause of a cancelled context, nil after a normal shutdown.
+func failure(ctx context.Context) error {
+	if cause := context.Cause(ctx); cause != context.Canceled {
+		return cause
+	}
+	return nil
+}
+
+// drain implements sidecar.
+func (b *builtIn) drain(context.Context) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.proxy != nil {
+		b.proxy.ClosePublicListener()
+	}
+	return nil
+}
+
+// watchConfig applies the configuration from servers until ctx ends.
+func (b *builtIn) watchConfig(ctx context.Context) error {
+	if b.config.Proxy.NodeName == "" { // the stream of the configuration needs the node's name, not its ID
+		p, err := b.parameters(ctx)
+		if err != nil {
+			return err
+		}
+		b.config.Proxy.NodeName = p.nodeName
+	}
+	return b.repeat(ctx, request{name: "the proxy's configuration", send: b.receiveConfig})
+}
+
+// configured reports whether the proxy has received a configuration.
+func (b *builtIn) configured() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.proxy != nil
+}
+
+// revoke closes the proxy's connections until a server sends a configuration again.
+func (b *builtIn) revoke() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.proxy != nil {
+		b.proxy.Revoke()
+	}
+}
+
+// receiveConfig applies the snapshots of a server until the stream ends. Each stream has a new private key, which is
+// never sent.
+func (b *builtIn) receiveConfig(ctx context.Context, session *session, token logging.Secret) (received bool, err error) {
+	if b.configured() {
+		b.servers.awaitRecovered(ctx)
+	}
+	csr, key, err := ca.NewCSR()
+	if err != nil {
+		return false, err
+	}
+	p := b.config.Proxy
+	request, err := json.Marshal(struct{ ID, Node, Namespace, Partition, CSR string }{p.ID, p.NodeName, p.Namespace, p.Partition, string(csr)})
+	if err != nil {
+		return false, err
+	}
+	stream, err := session.open(ctx, followMethod, "application/grpc+json", token, request)
+	if err != nil {
+		return false, err
+	}
+	defer stream.close()
+	defer context.AfterFunc(session.ctx, stream.cancel)()
+	for {
+		message, err := stream.next()
+		if err != nil {
+			return received, streamError(err)
+		}
+		snapshot := &proxycfg.Snapshot{}
+		if err := json.Unmarshal(message, snapshot); err != nil {
+			return received, errs.Errorf(errs.Unavailable, "invalid configuration from the server: %w", err)
+		}
+		snapshot.Leaf.Key = key
+		received = true
+		b.applySnapshot(snapshot)
+	}
+}
+
+// applySnapshot applies a snapshot, and starts the proxy with the first snapshot with a certificate.
+func (b *builtIn) applySnapshot(snapshot *proxycfg.Snapshot) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.proxy == nil {
+		if snapshot.Leaf.Chain == "" && snapshot.Proxy.Kind != catalog.KindMeshGateway {
+			return // a later snapshot has a certificate
+		}
+		settings, err := builtinproxy.FromSnapshot(snapshot)
+		if errors.Is(err, builtinproxy.ErrGateway) {
+			err = fmt.Errorf("%w: run this container with Envoy's image, which is consul_dataplane_image in the published Terraform modules, or set -envoy-executable-path", err)
+		}
+		if err != nil {
+			b.fail(err)
+			return
+		}
+		b.proxy = builtinproxy.New(builtinproxy.Config{
+			Settings: settings, Log: b.log, Serving: b.startReadiness, Report: func(ctx context.Context, counters []callstats.Counts) error {
+				return b.report(ctx, configentry.Service{Name: settings.Service, Scope: settings.Scope}, counters)
+			}, Drain: time.Duration(b.config.Envoy.DrainTimeSeconds) * time.Second,
+		})
+		defer close(b.started)
+	}
+	if err := b.proxy.SetSnapshot(snapshot); err != nil {
+		b.log.Error("the proxy's new configuration cannot be used", logging.Err, err)
+		return
+	}
+	if snapshot.Leaf.Chain != "" {
+		b.setExpiry(snapshot.Leaf.Chain)
+	}
+}
+
+var errExpired = errs.New(errs.Unavailable, "the proxy's certificate has expired, and no server has given another")
+
+// setExpiry stops the proxy when its certificate expires, unless a newer certificate arrives first. b.mu is held.
+func (b *builtIn) setExpiry(chain string) {
+	block, _ := pem.Decode([]byte(chain))
+	if block == nil {
+		return // the proxy has logged the error
+	}
+	leaf, err := x509.ParseCertificate(block.Bytes)
+	if err != nil {
+		return
+	}
+	if b.expires != nil {
+		b.expires.Stop()
+	}
+	b.expires = time.AfterFunc(time.Until(leaf.NotAfter), func() {
+		if time.Now().Before(leaf.NotAfter) { // the clock was set back
+			b.mu.Lock()
+			defer b.mu.Unlock()
+			b.setExpiry(chain)
+			return
+		}
+		b.fail(errExpired)
+	})
+}
+
+// stopExpiry stops the timer of the certificate.
+func (b *builtIn) stopExpiry() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.expires != nil {
+		b.expires.Stop()
+	}
+}

@@ -1,0 +1,273 @@
+package dataplane
+
+import (
+	"cmp"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"net/netip"
+	"os"
+	"strconv"
+	"time"
+
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/strict"
+	"github.com/lictor/lictor/internal/lib/textfile"
+)
+
+// Config is the configuration of a dataplane. Its JSON is the format of the configuration file. Keys match without
+// regard to case, and unknown keys are ignored.
+type Config struct {
+	Mode   string
+	Consul struct {
+		Addresses           string
+		GRPCPort            int
+		ServerWatchDisabled bool
+		TLS                 TLS
+		Credentials         struct {
+			Type   string
+			Static struct{ Token logging.Secret }
+			Login  Login
+		}
+	}
+	Proxy, Service Instance // Service has the older names of the fields of Proxy
+	XDSServer      Bind
+	DNSServer      Bind
+	Envoy          Envoy
+	Logging        struct {
+		LogLevel string
+		LogJSON  bool
+	}
+	Telemetry struct {
+		UseCentralConfig bool
+		Prometheus       Prometheus
+	}
+}
+
+// TLS configures the connections to the servers.
+type TLS struct {
+	Disabled           bool
+	CACertsPath        string
+	ServerName         string
+	TLSServerName      string // the key that mesh-init writes for ServerName
+	CertFile, KeyFile  string
+	InsecureSkipVerify bool
+}
+
+// Login configures the login with an auth method.
+type Login struct {
+	AuthMethod, Namespace, Partition, Datacenter string
+
+	BearerToken     logging.Secret
+	BearerTokenPath string
+	Meta            map[string]string
+}
+
+// Instance identifies the proxy in the catalog.
+type Instance struct {
+	NodeName, NodeID     string
+	ID, IDPath           string
+	ServiceID            string // the older name of ID
+	ServiceIDPath        string
+	Namespace, Partition string
+}
+
+// Bind is the address of a listener.
+type Bind struct {
+	BindAddress string
+	BindPort    int
+}
+
+// Envoy configures the proxy, including the built-in proxy.
+type Envoy struct {
+	ExecutablePath                string // empty for the built-in proxy
+	AdminBindAddress              string
+	AdminBindPort                 int
+	ReadyBindAddress              string
+	ReadyBindPort                 int
+	Concurrency                   int
+	DrainTimeSeconds              int
+	DrainStrategy                 string
+	ShutdownDrainListenersEnabled bool
+	ShutdownGracePeriodSeconds    int
+	StartupGracePeriodSeconds     int
+	GracefulAddr                  string
+	GracefulPort                  int
+	GracefulShutdownPath          string
+	GracefulStartupPath           string
+	DumpEnvoyConfigOnExitEnabled  bool
+}
+
+// Prometheus configures the metrics for Prometheus.
+type Prometheus struct {
+	RetentionTime                  duration
+	CACertsPath, CertFile, KeyFile string
+	ServiceMetricsURL              string
+	ScrapePath                     string
+	MergePort                      int
+}
+
+// duration is a time.Duration encoded as text in JSON.
+type duration time.Duration
+
+func (d *duration) UnmarshalText(text []byte) error {
+	parsed, err := time.ParseDuration(string(text))
+	*d = duration(parsed)
+	return err
+}
+
+// defaults returns the configuration with all default values.
+func defaults() *Config {
+	c := &Config{Mode: sidecarMode, XDSServer: Bind{BindAddress: "127.0.0.1"}, DNSServer: Bind{"127.0.0.1", -1}}
+	c.Consul.GRPCPort = 8502
+	c.Logging.LogLevel = "info"
+	c.Telemetry.UseCentralConfig = true
+	c.Telemetry.Prometheus = Prometheus{RetentionTime: duration(time.Minute), ScrapePath: "/metrics", MergePort: 20100}
+	c.Envoy = Envoy{
+		AdminBindAddress: "127.0.0.1", AdminBindPort: 19000, Concurrency: 2, DrainTimeSeconds: 30, DrainStrategy: "immediate",
+		GracefulAddr: "127.0.0.1", GracefulPort: 20300, GracefulShutdownPath: "/graceful_shutdown", GracefulStartupPath: "/graceful_startup",
+	}
+	return c
+}
+
+// flagValues has the flags of a command line in order.
+type flagValues struct {
+	file  string
+	flags []struct{ name, text string }
+}
+
+func (g *flagValues) register(fs *flag.FlagSet) {
+	fs.StringVar(&g.file, "config-file", "", "`file` with settings, in JSON; the environment counts before it, and flags before both")
+	for _, o := range defaults().options() {
+		note := func(text string) error {
+			g.flags = append(g.flags, struct{ name, text string }{o.flag, text})
+			return o.set(text)
+		}
+		if _, ok := o.target.(*bool); ok {
+			fs.BoolFunc(o.flag, o.usage, note)
+		} else {
+			fs.Func(o.flag, o.usage, note)
+		}
+	}
+}
+
+const (
+	maxFile  = 1 << 20 // size limit of the file in bytes
+	maxDepth = 16
+)
+
+// config merges all settings: flags override the environment, which overrides the file.
+func (g *flagValues) config(getenv func(string) string) (*Config, error) {
+	c := defaults()
+	if g.file != "" {
+		if err := c.read(g.file); err != nil {
+			return nil, fmt.Errorf("%s: %w", g.file, err)
+		}
+	}
+	byFlag := map[string]option{}
+	for _, o := range c.options() {
+		byFlag[o.flag] = o
+		for _, name := range o.variables() {
+			if text := getenv(name); text != "" {
+				if err := o.set(text); err != nil {
+					return nil, fmt.Errorf("%s: %w", name, err)
+				}
+			}
+		}
+	}
+	for _, f := range g.flags {
+		if err := byFlag[f.name].set(f.text); err != nil {
+			return nil, fmt.Errorf("-%s: %w", f.name, err)
+		}
+	}
+	return c, c.complete()
+}
+
+func (c *Config) read(file string) error {
+	info, err := os.Stat(file)
+	if err != nil {
+		return err
+	}
+	if info.Size() > maxFile {
+		return errs.Errorf(errs.Invalid, "longer than %d bytes", maxFile)
+	}
+	text, err := textfile.Read(file)
+	if err != nil {
+		return err
+	}
+	if err := (strict.JSON{Depth: maxDepth, AnyCase: true}).Check([]byte(text)); err != nil {
+		return err
+	}
+	return json.Unmarshal([]byte(text), c)
+}
+
+const sidecarMode = "sidecar"
+
+// complete applies the older names of settings and reads the file with the proxy's ID. It returns an error for an
+// invalid configuration.
+func (c *Config) complete() error {
+	if c.Proxy == (Instance{}) {
+		c.Proxy = c.Service
+		c.Proxy.ID, c.Proxy.IDPath = cmp.Or(c.Service.ServiceID, c.Service.ID), cmp.Or(c.Service.ServiceIDPath, c.Service.IDPath)
+	}
+	if c.Proxy.ID == "" && c.Proxy.IDPath != "" {
+		id, err := textfile.ReadToken(c.Proxy.IDPath)
+		if err != nil {
+			return err
+		}
+		c.Proxy.ID = id
+	}
+	c.Consul.TLS.ServerName = cmp.Or(c.Consul.TLS.ServerName, c.Consul.TLS.TLSServerName)
+	credentials := &c.Consul.Credentials
+	for _, wrong := range []struct {
+		is   bool
+		text string
+	}{
+		{c.Mode != sidecarMode, "-mode: only " + sidecarMode + " is there, not " + strconv.Quote(c.Mode)},
+		{c.Consul.Addresses == "", "-addresses: required: where the servers are"},
+		{c.Proxy.ID == "", "-proxy-id: required"},
+		{c.Proxy.NodeName == "" && c.Proxy.NodeID == "", "-proxy-node-name: required"},
+		{credentials.Type != "" && credentials.Type != static && credentials.Type != login, "-credential-type: " + strconv.Quote(credentials.Type) + " is neither static nor login"},
+		{credentials.Type == login && credentials.Login.AuthMethod == "", "-login-auth-method: required"},
+		{credentials.Type == login && credentials.Login.BearerToken == "" && credentials.Login.BearerTokenPath == "", "-login-bearer-token or -login-bearer-token-path: required"},
+		{!isLocal(c.XDSServer.BindAddress), "-xds-bind-addr: not an address of this machine alone"},
+		{c.DNSServer.BindPort > 0 && !isLocal(c.DNSServer.BindAddress), "-consul-dns-bind-addr: not an address of this machine alone"},
+	} {
+		if wrong.is {
+			return errs.New(errs.Invalid, wrong.text)
+		}
+	}
+	return nil
+}
+
+// Types of credentials.
+const (
+	static = "static"
+	login  = "login"
+)
+
+func isLocal(address string) bool {
+	ip, err := netip.ParseAddr(address)
+	return err == nil && ip.IsLoopback()
+}
+
+// unusedFlags returns the flags of settings that have a value but no effect.
+func (c *Config) unusedFlags() []string {
+	prometheus, builtIn := c.Telemetry.Prometheus, c.Envoy.ExecutablePath == ""
+	var names []string
+	for _, s := range []struct {
+		flag  string
+		given bool
+	}{
+		{"telemetry-prom-service-metrics-url", prometheus.ServiceMetricsURL != ""},
+		{"telemetry-prom-ca-certs-path", prometheus.CACertsPath != ""},
+		{"telemetry-prom-cert-file", prometheus.CertFile != "" && builtIn},
+		{"dump-envoy-config-on-exit", c.Envoy.DumpEnvoyConfigOnExitEnabled},
+	} {
+		if s.given {
+			names = append(names, s.flag)
+		}
+	}
+	return names
+}

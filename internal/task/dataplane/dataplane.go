@@ -1,0 +1,227 @@
+// Package dataplane implements consul-ecs dataplane: it runs the proxy of a task without a client agent. The proxy's
+// configuration comes from the servers over gRPC.
+package dataplane
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/lictor/lictor/internal/lib/backoff"
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/memory"
+)
+
+// Command returns consul-ecs dataplane. After SIGTERM the command calls stopped, then shuts down; stopped may be nil.
+func Command(stopped func(context.Context, *command.Env, *slog.Logger)) *command.Command {
+	var flags flagValues
+	return &command.Command{
+		Name: "dataplane", Args: "[-- argument of Envoy...]", Short: "Run the task's proxy without a client agent",
+		Long: "It logs in with the servers and has them tell what the proxy must know. Flags, the environment (DP_…) and the\n" +
+			"file of -config-file are those of consul-dataplane. It exits with 1 when it cannot serve.",
+		Flags: flags.register,
+		Run: func(ctx context.Context, env *command.Env, args []string) error {
+			config, err := flags.config(env.Getenv)
+			if err != nil {
+				return err
+			}
+			log, _, _, err := logging.New(logging.Config{Level: config.Logging.LogLevel, JSON: config.Logging.LogJSON}, env.Err)
+			if err != nil {
+				return err
+			}
+			log = logging.Named(log, "dataplane")
+			for _, name := range config.unusedFlags() {
+				log.Warn("a setting has no effect", "flag", name)
+			}
+			d, err := newDataplane(config, env.Getenv, log)
+			if err != nil {
+				return err
+			}
+			ctx, stop := context.WithCancel(ctx)
+			defer stop()
+			go awaitSignal(ctx, env, log, stopped, stop)
+			if err := d.run(ctx, args); err != nil {
+				log.Error("the dataplane ends: it cannot serve", logging.Err, err)
+				return command.ExitCode(1)
+			}
+			log.Info("the dataplane has ended")
+			return nil
+		},
+	}
+}
+
+// awaitSignal calls stop after SIGTERM or an interrupt.
+func awaitSignal(ctx context.Context, env *command.Env, log *slog.Logger, stopped func(context.Context, *command.Env, *slog.Logger), stop func()) {
+	defer stop()
+	for {
+		select {
+		case sig := <-env.Signals:
+			switch sig {
+			case syscall.SIGTERM:
+				if stopped != nil {
+					stopped(ctx, env, log)
+				}
+				return
+			case os.Interrupt:
+				return
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// sidecar is the proxy: built-in or Envoy.
+type sidecar interface {
+	// run serves until ctx ends, and calls ready once the proxy accepts connections. It returns an error if the proxy
+	// fails.
+	run(ctx context.Context, ready func()) error
+	// drain stops accepting connections of the mesh.
+	drain(ctx context.Context) error
+}
+
+// dataplane is a running dataplane with a proxy.
+type dataplane struct {
+	config      *Config
+	getenv      func(string) string
+	log         *slog.Logger
+	credentials *credentials
+	servers     *servers
+	proxy       sidecar
+	ready       chan struct{} // closed once the proxy serves
+}
+
+func newDataplane(config *Config, getenv func(string) string, log *slog.Logger) (*dataplane, error) {
+	d := &dataplane{config: config, getenv: getenv, log: log, ready: make(chan struct{}), credentials: newCredentials(config, log)}
+	var err error
+	d.servers, err = newServers(config, d.credentials, log)
+	return d, err
+}
+
+// run serves until ctx ends. It returns an error if the proxy cannot serve.
+func (d *dataplane) run(ctx context.Context, args []string) error {
+	if d.config.Envoy.ExecutablePath != "" {
+		d.proxy = &envoyProcess{dataplane: d, args: args}
+	} else {
+		builtIn := &builtIn{dataplane: d}
+		d.proxy, d.servers.revoked = builtIn, builtIn.revoke
+	}
+	work, fail := context.WithCancelCause(ctx)
+	connected, leave := context.WithCancel(context.WithoutCancel(ctx)) // the proxy needs a server until its last connection is closed
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	defer leave()
+	tasks.Go(func() { d.servers.run(connected) })
+	tasks.Go(func() { memory.KeepUnmapped(connected) })
+	closing, err := d.serveLifecycle(work, fail)
+	if err != nil {
+		return err
+	}
+	defer closing()
+	if d.config.DNSServer.BindPort >= 0 {
+		closing, err := d.serveDNS(connected)
+		if err != nil {
+			return err
+		}
+		defer closing()
+	}
+	err = d.proxy.run(work, sync.OnceFunc(func() {
+		d.log.Info("the proxy is ready")
+		close(d.ready)
+	}))
+	if work.Err() != nil {
+		err = failure(work) // errors after the cancellation are a consequence of it
+	}
+	d.logout(connected)
+	return err
+}
+
+// logout logs the token out if a server can be reached.
+func (d *dataplane) logout(ctx context.Context) {
+	if d.credentials.AuthMethod == "" || d.credentials.current() == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, logoutTimeout)
+	defer cancel()
+	session, err := d.servers.session(ctx)
+	if err == nil {
+		err = d.credentials.logout(ctx, session.conn)
+	}
+	if err != nil {
+		d.log.Warn("the token could not be logged out", logging.Err, err)
+	}
+}
+
+// request is a request that is repeated until a server has answered.
+type request struct {
+	name string // for the log
+	// send sends the request to one server, and reports whether the server has answered with a message.
+	send func(context.Context, *session, logging.Secret) (answered bool, err error)
+}
+
+// minDeniedAge is the minimum age of a token before a denial causes another login: the binding rules that grant the
+// permission may be newer than the token.
+const minDeniedAge = time.Minute
+
+// repeat sends a request until a server responds without an error, or ctx ends. Denied requests are repeated, too:
+// servers that were rebuilt without data deny all requests until their auth methods and binding rules are restored.
+func (d *dataplane) repeat(ctx context.Context, r request) error {
+	pause := backoff.Backoff{First: 100 * time.Millisecond, Last: 5 * time.Second}
+	deleted := false // the token was deleted after a server had answered a request with it
+	for {
+		session, err := d.servers.session(ctx)
+		if err != nil {
+			return err
+		}
+		token := d.credentials.current()
+		answered, err := r.send(ctx, session, token)
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		if answered {
+			pause.Reset()
+		}
+		session.handleError(err)
+		session.streamEnded(answered, err)
+		revoked := false
+		switch errs.KindOf(err) {
+		case errs.Denied:
+			revoked = true
+			d.credentials.replaceDenied(ctx, session.conn, token)
+		case errs.Unauthorized:
+			// Rebuilt servers do not have the token either, but have never accepted a request with the token.
+			deleted = deleted || answered
+			if _, failed := d.credentials.replace(ctx, session.conn, token); failed != nil {
+				err = failed
+				revoked = deleted && errs.KindOf(failed) == errs.Denied
+			} else {
+				deleted = false
+			}
+		}
+		if revoked {
+			d.servers.revoke()
+		}
+		wait := pause.Next()
+		d.log.Warn("a server has not answered, the request is repeated", "about", r.name, logging.Err, err, "retry_in", wait.Round(time.Millisecond))
+		backoff.For(ctx, wait)
+	}
+}
+
+// parameters reads the proxy's registration from a server. The registration may arrive there later than this request.
+func (d *dataplane) parameters(ctx context.Context) (p *parameters, err error) {
+	err = d.repeat(ctx, request{name: "the proxy's parameters", send: func(ctx context.Context, session *session, token logging.Secret) (bool, error) {
+		ctx, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+		answer, err := session.call(ctx, bootstrapMethod, token, encodeInstance(d.config.Proxy))
+		if err == nil {
+			p, err = decodeParameters(answer)
+		}
+		return err == nil, err
+	}})
+	return p, err
+}

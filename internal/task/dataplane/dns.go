@@ -1,0 +1,160 @@
+package dataplane
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"io"
+	"net"
+	"slices"
+	"strconv"
+	"time"
+
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/lictor/lictor/internal/lib/backoff"
+	"github.com/lictor/lictor/internal/lib/logging"
+)
+
+const (
+	queryTimeout = 10 * time.Second // for a query; resolvers retry sooner
+	idleTimeout  = 10 * time.Second // until a connection without a query is closed
+	maxQueries   = 64               // limit of concurrent queries over UDP, and of connections over TCP
+	maxQuery     = 4096             // size limit of a query over UDP, in bytes
+	headerSize   = 12               // bytes of the header of a DNS message
+	nameError    = 3                // the response code NXDOMAIN
+)
+
+// Protocols of a query, as in the servers' DNS service.
+const (
+	overTCP = 1
+	overUDP = 2
+)
+
+// serveDNS forwards the application's DNS queries to the servers with the task's token, until closing is called.
+func (d *dataplane) serveDNS(ctx context.Context) (closing func(), err error) {
+	at := net.JoinHostPort(d.config.DNSServer.BindAddress, strconv.Itoa(d.config.DNSServer.BindPort))
+	packets, err := net.ListenPacket("udp", at)
+	if err != nil {
+		return nil, err
+	}
+	conns, err := net.Listen("tcp", packets.LocalAddr().String())
+	if err != nil {
+		_ = packets.Close()
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	go d.answerPackets(ctx, packets)
+	go d.answerConns(ctx, conns)
+	d.log.Info("serving DNS", "address", packets.LocalAddr())
+	return func() {
+		cancel()
+		_, _ = packets.Close(), conns.Close()
+	}, nil
+}
+
+func (d *dataplane) answerConns(ctx context.Context, conns net.Listener) {
+	turns, pause := make(chan struct{}, maxQueries), backoff.Backoff{First: 10 * time.Millisecond, Last: time.Second}
+	for {
+		conn, err := conns.Accept()
+		if errors.Is(err, net.ErrClosed) {
+			return
+		}
+		if err != nil { // for example too many open files
+			pause.Wait(ctx)
+			continue
+		}
+		pause.Reset()
+		turns <- struct{}{}
+		go func() {
+			defer func() { <-turns }()
+			defer conn.Close()
+			d.answerConn(ctx, conn)
+		}()
+	}
+}
+
+func (d *dataplane) answerPackets(ctx context.Context, packets net.PacketConn) {
+	turns, packet := make(chan struct{}, maxQueries), make([]byte, maxQuery)
+	for {
+		n, from, err := packets.ReadFrom(packet)
+		if err != nil {
+			return // closed
+		}
+		if n < headerSize || packet[2]&0x80 != 0 { // responses are ignored, or two servers could answer each other in an endless loop
+			continue
+		}
+		question := slices.Clone(packet[:n])
+		turns <- struct{}{}
+		go func() {
+			defer func() { <-turns }()
+			if answer := d.query(ctx, question, overUDP); answer != nil {
+				_, _ = packets.WriteTo(answer, from)
+			}
+		}()
+	}
+}
+
+// answerConn answers the queries of a TCP connection in order. A length precedes each message.
+func (d *dataplane) answerConn(ctx context.Context, conn net.Conn) {
+	for {
+		_ = conn.SetDeadline(time.Now().Add(idleTimeout))
+		var size [2]byte
+		if _, err := io.ReadFull(conn, size[:]); err != nil {
+			return
+		}
+		question := make([]byte, binary.BigEndian.Uint16(size[:]))
+		if _, err := io.ReadFull(conn, question); err != nil {
+			return
+		}
+		answer := d.query(ctx, question, overTCP)
+		if answer == nil || len(answer) > 1<<16-1 {
+			return
+		}
+		_ = conn.SetDeadline(time.Now().Add(idleTimeout))
+		if _, err := conn.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(answer))), answer...)); err != nil {
+			return
+		}
+	}
+}
+
+// query returns a server's response to a query, nil after an error.
+func (d *dataplane) query(ctx context.Context, question []byte, over uint64) (answer []byte) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	session, err := d.servers.sessionOrFail(ctx)
+	if err != nil {
+		return serverFailure(question)
+	}
+	request := protowire.AppendBytes(protowire.AppendTag(nil, 1, protowire.BytesType), question)
+	request = protowire.AppendVarint(protowire.AppendTag(request, 2, protowire.VarintType), over)
+	message, err := session.call(ctx, queryMethod, d.credentials.current(), request)
+	if err == nil {
+		err = fields(message, func(field protowire.Number, text []byte, _ uint64) error {
+			if field == 1 {
+				answer = text
+			}
+			return nil
+		})
+	}
+	if err != nil {
+		session.handleError(err)
+		d.log.Warn("a DNS query has failed", logging.Err, err)
+	}
+	if d.servers.untilRecovered() > 0 && len(answer) >= headerSize && answer[3]&0x0f == nameError {
+		return serverFailure(question) // resolvers would cache that the name does not exist
+	}
+	return answer
+}
+
+// serverFailure returns a SERVFAIL response, so that the resolver tries the next name server at once: most names looked
+// up by applications are not Consul's.
+func serverFailure(question []byte) []byte {
+	if len(question) < headerSize {
+		return nil
+	}
+	response := slices.Clone(question)
+	response[2] = response[2]&0x79 | 0x80 // a response; the operation code and the RD flag of the query are kept
+	response[3] = response[3]&0x10 | 2    // SERVFAIL
+	return response
+}

@@ -1,0 +1,66 @@
+package dataplane
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/lictor/lictor/internal/lib/backoff"
+	"github.com/lictor/lictor/internal/lib/logging"
+)
+
+// serveLifecycle serves the HTTP endpoints for the start and shutdown of the proxy, until closing is called.
+func (d *dataplane) serveLifecycle(ctx context.Context, stop func(error)) (closing func(), err error) {
+	e := d.config.Envoy
+	at, err := net.Listen("tcp", net.JoinHostPort(e.GracefulAddr, strconv.Itoa(e.GracefulPort)))
+	if err != nil {
+		return nil, err
+	}
+	mux := http.NewServeMux()
+	mux.HandleFunc(e.GracefulStartupPath, func(http.ResponseWriter, *http.Request) {
+		timeout, cancel := context.WithTimeout(ctx, time.Duration(e.StartupGracePeriodSeconds)*time.Second)
+		defer cancel()
+		select {
+		case <-d.ready:
+		case <-timeout.Done():
+		}
+	})
+	requested := make(chan struct{}, 1)
+	mux.HandleFunc(e.GracefulShutdownPath, func(http.ResponseWriter, *http.Request) {
+		select {
+		case requested <- struct{}{}:
+		default: // the shutdown has begun
+		}
+	})
+	server := &http.Server{Handler: mux, ReadHeaderTimeout: dialTimeout}
+	go func() {
+		if err := server.Serve(at); !errors.Is(err, http.ErrServerClosed) {
+			stop(err)
+		}
+	}()
+	go func() {
+		select {
+		case <-requested:
+			d.shutDown(ctx)
+			stop(context.Canceled)
+		case <-ctx.Done():
+		}
+	}()
+	return func() { _ = server.Close() }, nil
+}
+
+// shutDown waits for the grace period, in which the application can finish. With -shutdown-drain-listeners the proxy
+// accepts no connections during this period.
+func (d *dataplane) shutDown(ctx context.Context) {
+	grace := time.Duration(d.config.Envoy.ShutdownGracePeriodSeconds) * time.Second
+	d.log.Info("a shutdown was requested", "grace_period", grace)
+	if d.config.Envoy.ShutdownDrainListenersEnabled {
+		if err := d.proxy.drain(ctx); err != nil {
+			d.log.Warn("the proxy still takes connections", logging.Err, err)
+		}
+	}
+	backoff.For(ctx, grace)
+}

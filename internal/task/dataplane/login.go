@@ -1,0 +1,176 @@
+package dataplane
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/lictor/lictor/internal/auth/awsiam"
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/textfile"
+)
+
+const (
+	callTimeout   = 30 * time.Second // for a login or another unary call; a server may wait for replication before it answers
+	logoutTimeout = 5 * time.Second  // for a logout
+)
+
+// credentials holds the dataplane's token, and replaces an invalid token with another login.
+type credentials struct {
+	Login
+	static logging.Secret // the token without a login
+	log    *slog.Logger
+	resign func(context.Context, logging.Secret) (logging.Secret, error)
+
+	loginMu   sync.Mutex // held during a login or logout; guards loggedOut
+	loggedOut bool       // logged out
+
+	mu        sync.Mutex // guards the fields below
+	token     logging.Secret
+	used      bool      // the configured bearer token has been used, so an AWS one has to be signed again
+	loginTime time.Time // time of the login
+}
+
+func newCredentials(c *Config, log *slog.Logger) *credentials {
+	k := &credentials{log: log, resign: awsiam.Resign}
+	switch c.Consul.Credentials.Type {
+	case static:
+		k.static, k.token = c.Consul.Credentials.Static.Token, c.Consul.Credentials.Static.Token
+	case login:
+		k.Login = c.Consul.Credentials.Login
+	}
+	return k
+}
+
+func (k *credentials) current() logging.Secret {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.token
+}
+
+// replace returns a new token instead of old, an invalid token or "" before the first login. Concurrent callers share a
+// login.
+func (k *credentials) replace(ctx context.Context, l *conn, old logging.Secret) (logging.Secret, error) {
+	k.loginMu.Lock()
+	defer k.loginMu.Unlock()
+	if now := k.current(); now != old {
+		return now, nil
+	}
+	if k.loggedOut {
+		return "", errs.New(errs.Unavailable, "logged out")
+	}
+	if k.AuthMethod == "" {
+		if old != "" {
+			return "", errs.New(errs.Denied, "the token is no longer valid, and no login is configured")
+		}
+		return "", nil
+	}
+	token, err := k.login(ctx, l)
+	if err != nil {
+		return "", err
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.token, k.used, k.loginTime = token, true, time.Now()
+	return token, nil
+}
+
+// replaceDenied logs in again and logs the old token out, unless the old token is recent: permissions may have been
+// granted after its login.
+func (k *credentials) replaceDenied(ctx context.Context, l *conn, old logging.Secret) {
+	k.mu.Lock()
+	recent := time.Since(k.loginTime) < minDeniedAge
+	k.mu.Unlock()
+	if k.AuthMethod == "" || recent {
+		return
+	}
+	if _, err := k.replace(ctx, l, old); err != nil {
+		k.log.Warn("the token has no permission, and the login for another one has failed", logging.Err, err)
+		return
+	}
+	if err := logoutToken(ctx, l, old); err != nil {
+		k.log.Warn("the replaced token could not be logged out", logging.Err, err)
+	}
+}
+
+func (k *credentials) login(ctx context.Context, l *conn) (logging.Secret, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	bearer, err := k.bearer(ctx)
+	if err != nil {
+		return "", err
+	}
+	answer, err := l.call(ctx, loginMethod, "", encodeLogin(k.Login, bearer))
+	if err != nil {
+		k.mu.Lock()
+		k.used = k.used || isRejected(err) // the bearer token may have expired
+		k.mu.Unlock()
+		return "", errs.Errorf(errs.KindOf(err), "login: %w", err)
+	}
+	token, err := decodeToken(answer)
+	if err == nil {
+		k.log.Info("logged in", "server", l.address)
+	}
+	return token, err
+}
+
+// bearer returns the bearer token for a login. The first login uses the configured bearer token. Later logins sign an
+// AWS request again, since a signature is valid for minutes only. All other bearer tokens are read again from the file,
+// which may have been renewed.
+func (k *credentials) bearer(ctx context.Context) (logging.Secret, error) {
+	given := k.BearerToken
+	if k.BearerTokenPath != "" {
+		text, err := textfile.ReadToken(k.BearerTokenPath)
+		if err != nil {
+			return "", err
+		}
+		given = logging.Secret(text)
+	}
+	k.mu.Lock()
+	again := k.used
+	k.mu.Unlock()
+	if !again {
+		return given, nil
+	}
+	signed, err := k.resign(ctx, given)
+	if err != nil {
+		if errs.KindOf(err) != errs.Invalid {
+			k.log.Warn("the login could not be signed again", logging.Err, err)
+		}
+		return given, nil
+	}
+	return signed, nil
+}
+
+// logout ends the token of the last login. No login is possible afterwards.
+func (k *credentials) logout(ctx context.Context, l *conn) error {
+	k.loginMu.Lock()
+	defer k.loginMu.Unlock()
+	k.loggedOut = true
+	return logoutToken(ctx, l, k.current())
+}
+
+func logoutToken(ctx context.Context, l *conn, token logging.Secret) error {
+	ctx, cancel := context.WithTimeout(ctx, logoutTimeout)
+	defer cancel()
+	_, err := l.call(ctx, logoutMethod, token, appendText(nil, 1, token.Reveal()))
+	if isRejected(err) {
+		return nil // the token was deleted before
+	}
+	return err
+}
+
+// isRejected reports whether a server has rejected the request itself, so that a retry with another server is useless.
+func isRejected(err error) bool {
+	if err == nil || errors.Is(err, context.Canceled) {
+		return false
+	}
+	switch errs.KindOf(err) {
+	case errs.Denied, errs.Unauthorized, errs.Invalid, errs.NotFound:
+		return true
+	}
+	return false
+}

@@ -1,0 +1,413 @@
+package dataplane
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"io/fs"
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"net/netip"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/lictor/lictor/internal/lib/backoff"
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/textfile"
+)
+
+const (
+	dialTimeout   = 5 * time.Second  // for a connection and the first calls on it
+	pingInterval  = 30 * time.Second // on an idle connection
+	pingTimeout   = 15 * time.Second
+	checkInterval = time.Minute     // interval of health checks where the server does not send the list of servers
+	stableTime    = time.Minute     // a connection that lasted this long resets the backoff
+	failoverTime  = 5 * time.Second // enough to connect to another available server
+
+	// recoveryTime is the time for which the proxy keeps the configuration after rebuilt servers rejected the token,
+	// since all tasks need time to log in and register again.
+	recoveryTime = 30 * time.Second
+)
+
+// servers keeps a connection to one server, and connects to another server when the connection is lost.
+type servers struct {
+	config      *Config
+	credentials *credentials
+	log         *slog.Logger
+	tls         *tls.Config // nil without TLS
+	revoked     func()      // called when servers have revoked the token or its permission; may be nil
+
+	known        []string      // addresses from the last list of servers; used only by run
+	recoveryTime time.Duration // recoveryTime, except in tests
+
+	mu        sync.Mutex // guards the fields below
+	current   *session   // nil without a connection
+	lost      time.Time  // when the last connection ended
+	recovered time.Time  // when rebuilt servers should have all registrations again
+	changed   chan struct{}
+}
+
+// session is the current connection to a server.
+type session struct {
+	*conn
+	ctx          context.Context
+	end          context.CancelCauseFunc
+	emptyStreams atomic.Int32 // consecutive configuration streams that the server ended without a message
+}
+
+// maxEmptyStreams is the limit for emptyStreams, after which another server is used.
+const maxEmptyStreams = 3
+
+func newServers(c *Config, k *credentials, log *slog.Logger) (*servers, error) {
+	s := &servers{config: c, credentials: k, log: log, recoveryTime: recoveryTime, changed: make(chan struct{}), lost: time.Now()}
+	if c.Consul.TLS.Disabled {
+		return s, nil
+	}
+	var err error
+	s.tls, err = c.Consul.TLS.client(c.Consul.Addresses)
+	return s, err
+}
+
+// client returns the TLS configuration for the servers. Without a configured server name their certificates must be
+// valid for name.
+func (t TLS) client(name string) (*tls.Config, error) {
+	c := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: t.ServerName, InsecureSkipVerify: t.InsecureSkipVerify}
+	if c.ServerName == "" && !strings.HasPrefix(name, commandPrefix) {
+		c.ServerName = name
+	}
+	if t.CACertsPath != "" {
+		var err error
+		if c.RootCAs, err = readCAs(t.CACertsPath); err != nil {
+			return nil, err
+		}
+	}
+	if t.CertFile != "" {
+		pair, err := tls.LoadX509KeyPair(t.CertFile, t.KeyFile)
+		if err != nil {
+			return nil, err
+		}
+		c.Certificates = []tls.Certificate{pair}
+	}
+	return c, nil
+}
+
+// readCAs reads the certificates of a file, or of all files in a directory.
+func readCAs(path string) (*x509.CertPool, error) {
+	pool := x509.NewCertPool()
+	return pool, filepath.WalkDir(path, func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		text, err := textfile.ReadPEM(name)
+		if err == nil && !pool.AppendCertsFromPEM(text) {
+			err = errs.Errorf(errs.Invalid, "%s: no certificate", name)
+		}
+		return err
+	})
+}
+
+// run keeps a connection to a server until ctx ends. It also retries after a denied login: the servers may have been
+// rebuilt without data, and the proxy keeps its configuration meanwhile.
+func (s *servers) run(ctx context.Context) {
+	pause := backoff.Backoff{First: 100 * time.Millisecond, Last: 10 * time.Second}
+	last := ""
+	for ctx.Err() == nil {
+		began := time.Now()
+		for left := s.addresses(ctx, last); len(left) > 0 && time.Since(began) < stableTime; { // after stableTime the list of servers is read again
+			address, err := FirstReachable(ctx, left)
+			if err == nil {
+				last = address
+				left = slices.DeleteFunc(left, func(a string) bool { return a == address })
+				err = s.use(ctx, address)
+			} else {
+				left = nil
+			}
+			switch {
+			case ctx.Err() != nil:
+				return
+			case isRejected(err):
+				s.log.Error("the server denies access, other servers and logins are tried until one is accepted", "server", address, logging.Err, err)
+			case address != "":
+				s.log.Warn("the connection to the server has ended", "server", address, logging.Err, err)
+			default:
+				s.log.Warn("no server can be reached", logging.Err, err)
+			}
+		}
+		if time.Since(began) > stableTime {
+			pause.Reset()
+		}
+		pause.Wait(ctx)
+	}
+}
+
+// addresses returns the addresses of all servers in random order, which distributes dataplanes over the servers. The
+// last used address is at the end.
+func (s *servers) addresses(ctx context.Context, last string) []string {
+	found, err := Resolve(ctx, s.config.Consul.Addresses, s.config.Consul.GRPCPort)
+	if err != nil {
+		s.log.Error("the servers' addresses cannot be found", logging.Err, err)
+	}
+	all := slices.Clone(s.known)
+	for _, address := range found {
+		if !slices.Contains(all, address) {
+			all = append(all, address)
+		}
+	}
+	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	if i := slices.Index(all, last); i >= 0 {
+		all = append(slices.Delete(all, i, i+1), last)
+	}
+	return all
+}
+
+const commandPrefix = "exec="
+
+// Resolve returns the addresses of the servers. hosts is a DNS name, an IP address, or exec= and a command that prints
+// addresses.
+func Resolve(ctx context.Context, hosts string, port int) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	var ips []string
+	if command, ok := strings.CutPrefix(hosts, commandPrefix); ok {
+		words := strings.Fields(command)
+		if len(words) == 0 {
+			return nil, errs.New(errs.Invalid, "exec= has no command")
+		}
+		printed, err := exec.CommandContext(ctx, words[0], words[1:]...).Output()
+		if err != nil {
+			return nil, errs.Errorf(errs.Unavailable, "%s: %w", words[0], err)
+		}
+		ips = strings.Fields(string(printed))
+	} else {
+		found, err := net.DefaultResolver.LookupNetIP(ctx, "ip", hosts)
+		if err != nil {
+			return nil, err
+		}
+		for _, ip := range found {
+			ips = append(ips, ip.Unmap().String())
+		}
+	}
+	if all := withPort(ips, port); len(all) > 0 {
+		return all, nil
+	}
+	return nil, errs.Errorf(errs.Unavailable, "%s gives no address", hosts)
+}
+
+// withPort adds the port to each IP address, and skips invalid addresses.
+func withPort(ips []string, port int) []string {
+	var all []string
+	for _, text := range ips {
+		if ip, err := netip.ParseAddr(text); err == nil {
+			all = append(all, netip.AddrPortFrom(ip, uint16(port)).String())
+		}
+	}
+	return all
+}
+
+// use works with one server until the connection is lost, and returns the reason.
+func (s *servers) use(ctx context.Context, address string) error {
+	ctx, end := context.WithCancelCause(ctx)
+	defer end(nil)
+	l := s.newConn(address)
+	defer l.http.CloseIdleConnections()
+	features, err := s.connect(ctx, l)
+	if err != nil {
+		return err
+	}
+	s.log.Info("connected to a server", "server", address)
+	s.set(&session{conn: l, ctx: ctx, end: end})
+	defer s.set(nil)
+	if features[featureWatchServers] && !s.config.Consul.ServerWatchDisabled {
+		err = s.watchServers(ctx, l)
+	} else {
+		err = s.checkServer(ctx, l)
+	}
+	if cause := context.Cause(ctx); cause != nil {
+		err = cause
+	}
+	return err
+}
+
+// newConn returns a connection to a server, which is opened by the first call.
+func (s *servers) newConn(address string) *conn {
+	only := new(http.Protocols)
+	l := &conn{address: address, proxy: s.config.Proxy, http: &http.Transport{
+		Protocols: only, TLSClientConfig: s.tls.Clone(), TLSHandshakeTimeout: dialTimeout,
+		HTTP2:              &http.HTTP2Config{SendPingTimeout: pingInterval, PingTimeout: pingTimeout},
+		DialContext:        (&net.Dialer{Timeout: dialTimeout}).DialContext,
+		DisableCompression: true,
+	}}
+	if s.tls == nil {
+		only.SetUnencryptedHTTP2(true)
+		l.url = "http://" + address
+	} else {
+		only.SetHTTP2(true)
+		l.url = "https://" + address
+	}
+	return l
+}
+
+// connect logs in if there is no valid token, and returns the features of the server.
+func (s *servers) connect(ctx context.Context, l *conn) (map[uint64]bool, error) {
+	token := s.credentials.current()
+	if token == "" {
+		var err error
+		if token, err = s.credentials.replace(ctx, l, ""); err != nil {
+			return nil, err
+		}
+	}
+	answer, err := s.features(ctx, l, token)
+	if errs.KindOf(err) == errs.Unauthorized {
+		if token, err = s.credentials.replace(ctx, l, token); err != nil {
+			return nil, err
+		}
+		s.log.Warn("the token of this task is unknown to the servers, the proxy keeps its configuration for some time", "for", s.recoveryTime)
+		s.mu.Lock()
+		s.recovered = time.Now().Add(s.recoveryTime)
+		s.mu.Unlock()
+		answer, err = s.features(ctx, l, token)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return decodeFeatures(answer)
+}
+
+func (s *servers) features(ctx context.Context, l *conn, token logging.Secret) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	return l.call(ctx, featuresMethod, token, nil)
+}
+
+// watchServers updates the list of servers until the stream ends.
+func (s *servers) watchServers(ctx context.Context, l *conn) error {
+	for accepted := true; ; accepted = false { // connect has used the first token
+		token := s.credentials.current()
+		received, err := s.receiveServers(ctx, l, token)
+		if !accepted && !received || errs.KindOf(err) != errs.Unauthorized {
+			return err
+		}
+		// The server has accepted the token before, so the token was deleted. Other requests may see only a closed
+		// connection, as after the loss of a server.
+		if _, err := s.credentials.replace(ctx, l, token); err != nil {
+			if errs.KindOf(err) == errs.Denied {
+				s.revoke()
+			}
+			return err
+		}
+	}
+}
+
+func (s *servers) revoke() {
+	if s.revoked != nil {
+		s.revoked()
+	}
+}
+
+// receiveServers is watchServers with one token, and reports whether the server has accepted the token.
+func (s *servers) receiveServers(ctx context.Context, l *conn, token logging.Secret) (received bool, err error) {
+	stream, err := l.open(ctx, watchMethod, "application/grpc", token, nil)
+	if err != nil {
+		return false, err
+	}
+	defer stream.close()
+	for {
+		message, err := stream.next()
+		if err != nil {
+			return received, streamError(err)
+		}
+		ips, err := decodeServers(message)
+		if err != nil {
+			return received, err
+		}
+		received = true
+		if known := withPort(ips, s.config.Consul.GRPCPort); len(known) > 0 {
+			s.log.Debug("received the list of servers", "servers", known)
+			s.known = known
+		}
+	}
+}
+
+// checkServer checks the server every minute until a check fails.
+func (s *servers) checkServer(ctx context.Context, l *conn) error {
+	for backoff.For(ctx, checkInterval) {
+		if _, err := s.connect(ctx, l); err != nil {
+			return err
+		}
+	}
+	return ctx.Err()
+}
+
+// untilRecovered returns how long rebuilt servers may still lack registrations.
+func (s *servers) untilRecovered() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return max(0, time.Until(s.recovered))
+}
+
+// awaitRecovered waits until rebuilt servers should have all registrations again.
+func (s *servers) awaitRecovered(ctx context.Context) { backoff.For(ctx, s.untilRecovered()) }
+
+func (s *servers) set(current *session) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.current, s.lost = current, time.Now()
+	close(s.changed)
+	s.changed = make(chan struct{})
+}
+
+// session waits for a connection to a server.
+func (s *servers) session(ctx context.Context) (*session, error) {
+	for {
+		s.mu.Lock()
+		current, changed := s.current, s.changed
+		s.mu.Unlock()
+		if current != nil && current.ctx.Err() == nil {
+			return current, nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// sessionOrFail is session for callers with a fallback: after failoverTime without a server the result is an error.
+func (s *servers) sessionOrFail(ctx context.Context) (*session, error) {
+	s.mu.Lock()
+	until := time.Now().Add(failoverTime)
+	if s.current == nil {
+		until = s.lost.Add(failoverTime)
+	}
+	s.mu.Unlock()
+	ctx, cancel := context.WithDeadline(ctx, until)
+	defer cancel()
+	return s.session(ctx)
+}
+
+// handleError handles the error of a call. After an overload, or without the method on this server, it switches to the
+// next server.
+func (s *session) handleError(err error) {
+	if kind := errs.KindOf(err); kind == errs.Throttled || kind == errs.Invalid {
+		s.end(err)
+	}
+}
+
+// streamEnded records the end of a configuration stream. After several streams without a message, the next server is
+// used, since this server may be partitioned from the cluster without noticing.
+func (s *session) streamEnded(received bool, err error) {
+	if received {
+		s.emptyStreams.Store(0)
+	} else if errs.KindOf(err) == errs.Unavailable && s.emptyStreams.Add(1) >= maxEmptyStreams {
+		s.end(err)
+	}
+}

@@ -1,0 +1,173 @@
+package task
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/atomicfile"
+	"github.com/lictor/lictor/internal/lib/logging"
+)
+
+// Files in bootstrapDir of a task without a client agent.
+const (
+	dataplaneFile = "consul-dataplane.json"
+	grpcCAFile    = "consul-grpc-ca-cert.pem"
+)
+
+// logsIn reports whether a task without a client agent has to log in. A token in the environment makes the login
+// unnecessary.
+func (t *inTask) logsIn() bool {
+	return t.config.ConsulLogin.Enabled && t.environmentToken() == ""
+}
+
+func (t *inTask) environmentToken() logging.Secret {
+	return logging.Secret(strings.TrimSpace(t.getenv(api.HTTPTokenEnvName)))
+}
+
+// initDataplane registers a task without a client agent with the servers and writes the dataplane's configuration. The
+// last step is the logout.
+func (m *initializer) initDataplane(ctx context.Context) error {
+	m.token = m.environmentToken()
+	if m.logsIn() {
+		request, err := m.request(inMemory)
+		if err != nil {
+			return err
+		}
+		if m.token, err = m.loginWithRetry(ctx, request, nil); err != nil {
+			return err
+		}
+	}
+	servers, err := serverClient(m.config, m.token)
+	if err != nil {
+		return err
+	}
+	if m.logsIn() {
+		defer m.leave(ctx, servers)
+	}
+	entries, err := m.catalogEntries()
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if err := m.enter(ctx, servers, e); err != nil {
+			return err
+		}
+	}
+	if r := m.config.Service.NetworkResilienceConfig; r.Enabled && m.config.Gateway == nil {
+		if err := m.detectOutliers(ctx, servers, entries[0].Service.Service, r.OutlierDetection); err != nil {
+			return err
+		}
+	}
+	own := entries[len(entries)-1]
+	if m.config.Transparent() {
+		if m.rules, err = m.redirection(ctx, servers, own); err != nil {
+			return err
+		}
+	}
+	if err := m.writeDataplane(ctx, own); err != nil {
+		return err
+	}
+	return m.copyBinary(ctx)
+}
+
+func (m *initializer) enter(ctx context.Context, servers *api.Client, e *api.CatalogRegistration) error {
+	err := retry(ctx, m.log, "registration of "+e.Service.ID, func(ctx context.Context) error {
+		_, err := servers.Catalog().Register(e, m.writeOptions(ctx))
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("registration of %s: %w", e.Service.ID, err)
+	}
+	m.log.Info("registered", "service", e.Service.Service, "id", e.Service.ID)
+	return nil
+}
+
+// writeOptions returns write options with the partition and namespace of the task.
+func (t *inTask) writeOptions(ctx context.Context) *api.WriteOptions {
+	partition, namespace := t.config.Scope()
+	return (&api.WriteOptions{Partition: partition, Namespace: namespace}).WithContext(ctx)
+}
+
+// leave logs out. After an error, the controller deletes the token when the task has stopped.
+func (m *initializer) leave(ctx context.Context, servers *api.Client) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), updateTimeout)
+	defer cancel()
+	if err := endToken(ctx, servers); err != nil {
+		m.log.Warn("the token of the registration is left", logging.Err, err)
+	}
+}
+
+// writeDataplane writes the dataplane's configuration. The file contains credentials for one login. All users of the
+// volume can read the file, but only the containers of the task can mount the volume.
+func (m *initializer) writeDataplane(ctx context.Context, proxy *api.CatalogRegistration) error {
+	s := m.config.ConsulServers
+	type object = map[string]any
+	tls := object{"disabled": !s.GRPC.Secure()}
+	if s.GRPC.Secure() {
+		ca, err := m.grpcCA()
+		if err != nil {
+			return err
+		}
+		tls["caCertsPath"], tls["tlsServerName"] = ca, s.GRPC.TLSServerName
+		if s.GRPC.TLSServerName != "" {
+			tls["serverName"] = s.GRPC.TLSServerName // the published dataplane reads serverName, but the published mesh-init does not write it
+		}
+	}
+	consul := object{"addresses": s.Hosts, "grpcPort": s.GRPC.Port, "serverWatchDisabled": s.SkipServerWatch, "tls": tls}
+	if m.config.ConsulLogin.Enabled {
+		request, err := m.request(inMemory)
+		if err != nil {
+			return err
+		}
+		var bearer logging.Secret
+		err = retry(ctx, m.log, "login of the dataplane", func(ctx context.Context) error {
+			servers, err := serverClient(m.config, "")
+			if err == nil {
+				bearer, err = request.bearerToken(ctx, request.wanted(ctx, servers))
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		consul["credentials"] = object{"type": "login", "login": object{
+			"authMethod": request.method, "partition": request.partition, "datacenter": request.datacenter,
+			"bearerToken": bearer.Reveal(), "meta": request.meta,
+		}}
+	}
+	all := object{
+		"consul":    consul,
+		"proxy":     object{"nodeName": proxy.Node, "id": proxy.Service.ID, "namespace": proxy.Service.Namespace, "partition": proxy.Partition},
+		"xdsServer": object{"bindAddress": "127.0.0.1"},
+		"envoy":     object{"readyBindAddress": "127.0.0.1", "readyBindPort": m.config.ReadyPort()},
+		"logging":   object{"logLevel": m.config.LogLevel},
+	}
+	if m.rules != nil && m.rules.ConsulDNSPort != 0 {
+		all["dnsServer"] = object{"bindAddress": m.rules.ConsulDNSIP, "bindPort": m.rules.ConsulDNSPort}
+	}
+	content, err := json.Marshal(all)
+	if err != nil {
+		return err
+	}
+	file := filepath.Join(m.config.BootstrapDir, dataplaneFile)
+	if err := atomicfile.Write(file, 0o444, false, bytes.NewReader(content)); err != nil {
+		return err
+	}
+	m.log.Info("dataplane config written", "file", file)
+	return nil
+}
+
+// grpcCA returns the path of the CA certificate for gRPC, "" for the system's CA certificates.
+func (m *initializer) grpcCA() (string, error) {
+	if m.config.GRPCCA == "" {
+		return m.config.ConsulServers.GRPC.CACertFile, nil
+	}
+	file := filepath.Join(m.config.BootstrapDir, grpcCAFile)
+	return file, atomicfile.Write(file, 0o444, false, strings.NewReader(m.config.GRPCCA))
+}

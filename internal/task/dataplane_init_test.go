@@ -1,0 +1,309 @@
+package task
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/consul/sdk/iptables"
+
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+)
+
+// dataplaneConfig returns the configuration of a task without a client agent that uses w as server. more has additional
+// JSON members.
+func (w *world) dataplaneConfig(more string) string {
+	at, err := url.Parse(w.url)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return fmt.Sprintf(`{"bootstrapDir":%q,"consulServers":{"hosts":%q,"defaults":{"tls":false},"http":{"https":false,"port":%s}},"transparentProxy":{"enabled":false}%s}`,
+		w.dir, at.Hostname(), at.Port(), more)
+}
+
+// login returns the JSON for a login with credentials in the environment, which sends no requests to AWS.
+func (w *world) login() string {
+	w.t.Setenv("AWS_ACCESS_KEY_ID", "AKIDEXAMPLE")
+	w.t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+	return `,"consulLogin":{"enabled":true,"includeEntity":false,"meta":{"team":"x"}}`
+}
+
+func TestMeshInit_RegistrationWithoutAgent(t *testing.T) {
+	const servers = `"bootstrapDir":"/consul","consulServers":{"hosts":"s"},"transparentProxy":{"enabled":false}`
+	full := `{"consulServers":{"hosts":"s"},"transparentProxy":{"enabled":false},` + strings.TrimPrefix(fullConfig, "{")
+	full = full[:strings.Index(full, `"checks":[{"checkId"`)] + `"tags":["b"]},` + full[strings.Index(full, `"proxy":{"publicListenerPort"`):]
+	full = strings.Replace(full, `"tags":["a"],`, "", 1)
+	task := &taskmeta.Task{Cluster: "prod", TaskARN: taskARN, Family: "Shop", AvailabilityZone: "us-west-2a", Containers: []taskmeta.Container{
+		{Name: "app", Networks: []taskmeta.Network{{IPv4Addresses: []string{"10.0.3.17"}}}},
+	}}
+	for _, tc := range []struct{ name, config, region string }{
+		{"least", `{` + servers + `}`, ""},
+		{"full", full, "us-west-2"},
+		{"health_sync", `{` + servers + `,"service":{"port":80},"healthSyncContainers":["app","web"]}`, ""},
+		{"gateway", `{` + servers + `,"healthSyncContainers":[],"gateway":{"kind":"api-gateway","lanAddress":{"address":"","port":8443},"partition":"p","namespace":"default"}}`, ""},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			in := inTask{config: newWorld(t).config(tc.config), task: task, getenv: func(string) string { return tc.region }}
+			entries, err := in.catalogEntries()
+			if err != nil {
+				t.Fatal(err)
+			}
+			got, err := json.MarshalIndent(entries, "", "  ")
+			if err != nil {
+				t.Fatal(err)
+			}
+			golden(t, "catalog_"+tc.name+".json", append(got, '\n'))
+		})
+	}
+}
+
+func TestMeshInit_WithoutAgent(t *testing.T) {
+	w := newWorld(t)
+	down := 2
+	w.answer = func(r *http.Request, _ string) (int, any) {
+		if r.URL.Path == "/v1/acl/login" {
+			return 200, map[string]any{"SecretID": "made"}
+		}
+		if r.URL.Path == "/v1/acl/logout" {
+			return 200, true // in any partition and namespace
+		}
+		if r.URL.Query().Get("partition") != "p1" || r.URL.Query().Get("ns") != "n1" {
+			t.Errorf("%s is about another place", r.URL)
+		}
+		if down--; down >= 0 {
+			return http.StatusInternalServerError, "No cluster leader"
+		}
+		return 200, true
+	}
+	config := w.dataplaneConfig(w.login() + `,"service":{"name":"shop","port":80,"partition":"p1","namespace":"n1"}`)
+	w.t.Setenv("CONSUL_NAMESPACE", "")
+	if code := command.Run(t.Context(), w.env(config, nil), Root(), []string{"mesh-init"}); code != 0 {
+		t.Fatalf("exit code %d:\n%s", code, w.log)
+	}
+	var steps []string
+	for _, request := range w.requestList() {
+		words := strings.Fields(request)
+		steps = append(steps, strings.Join(words[:min(3, len(words))], " "))
+	}
+	steps[0], _, _ = strings.Cut(steps[0], " {")
+	const register = "PUT /v1/catalog/register made"
+	if want := []string{"POST /v1/acl/login", register, register, register, register, "POST /v1/acl/logout made"}; !slices.Equal(steps, want) {
+		t.Errorf("got %q, want %q", steps, want) // including two failures
+	}
+
+	text, err := os.ReadFile(filepath.Join(w.dir, "consul-dataplane.json"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var file struct {
+		Consul struct {
+			Credentials struct {
+				Login struct{ BearerToken string }
+			}
+		}
+	}
+	if err := json.Unmarshal(text, &file); err != nil || !strings.Contains(file.Consul.Credentials.Login.BearerToken, "iam_request_url") {
+		t.Errorf("bearer token %q, %v", file.Consul.Credentials.Login.BearerToken, err)
+	}
+	bearer, _ := json.Marshal(file.Consul.Credentials.Login.BearerToken)
+	got := strings.Replace(string(text), string(bearer), `"…"`, 1)
+	const want = `{"consul":{"addresses":"127.0.0.1","credentials":{"login":{"authMethod":"iam-ecs-service-token","bearerToken":"…","datacenter":"",` +
+		`"meta":{"consul.hashicorp.com/cluster":"arn:aws:ecs:us-west-2:123456789012:cluster/prod","consul.hashicorp.com/task-id":"0123abcd","team":"x"},"partition":"p1"},"type":"login"},` +
+		`"grpcPort":8503,"serverWatchDisabled":false,"tls":{"disabled":true}},"envoy":{"readyBindAddress":"127.0.0.1","readyBindPort":22000},"logging":{"logLevel":"INFO"},` +
+		`"proxy":{"id":"shop-0123abcd-sidecar-proxy","namespace":"n1","nodeName":"arn:aws:ecs:us-west-2:123456789012:cluster/prod","partition":"p1"},"xdsServer":{"bindAddress":"127.0.0.1"}}`
+	if got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
+	}
+	for name, mode := range map[string]os.FileMode{"consul-dataplane.json": 0o444, "consul-ecs": 0o755} { // each container may have a different user
+		if info, err := os.Stat(filepath.Join(w.dir, name)); err != nil || info.Mode() != mode {
+			t.Errorf("%s: %v, %v", name, info, err)
+		}
+	}
+}
+
+func TestMeshInit_ServersForDataplane(t *testing.T) {
+	for _, tc := range []struct{ name, servers, pem, want string }{
+		{"CA in a variable", `"defaults":{"tlsServerName":"server.dc1.consul"}`, "the CA", `"tls":{"caCertsPath":"DIR/consul-grpc-ca-cert.pem","disabled":false,"serverName":"server.dc1.consul","tlsServerName":"server.dc1.consul"}`},
+		{"CA in a file", `"grpc":{"caCertFile":"/ca.pem"}`, "", `"tls":{"caCertsPath":"/ca.pem","disabled":false,"tlsServerName":""}`},
+	} {
+		w := newWorld(t)
+		m := &initializer{inTask: inTask{config: w.config(`{"bootstrapDir":"` + w.dir + `","consulServers":{"hosts":"s",` + tc.servers + `},"transparentProxy":{}}`), log: w.logger(), getenv: os.Getenv}}
+		m.config.GRPCCA = tc.pem
+		m.task = &taskmeta.Task{Cluster: "prod", TaskARN: taskARN}
+		entries, err := m.catalogEntries()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := m.writeDataplane(t.Context(), entries[1]); err != nil {
+			t.Fatal(err)
+		}
+		text, err := os.ReadFile(filepath.Join(w.dir, dataplaneFile))
+		if err != nil || !strings.Contains(string(text), strings.Replace(tc.want, "DIR", w.dir, 1)) {
+			t.Errorf("%s: %s, %v", tc.name, text, err)
+		}
+	}
+}
+
+func TestMeshInit_TransparentProxy(t *testing.T) {
+	const most = `{"consulDNS":{"enabled":true},"excludeInboundPorts":[9000],"excludeOutboundPorts":[443],"excludeOutboundCIDRs":["10.1.2.3/8"," 10.0.0.0/8"],"excludeUIDs":["7"]}`
+	least := iptables.Config{
+		ProxyUserID: "5995", ProxyInboundPort: 20000, ProxyOutboundPort: 15002, ExcludeInboundPorts: []string{"9102"}, ExcludeUIDs: []string{"5996"}, ExcludeOutboundCIDRs: linkLocal,
+	}
+	full := least
+	full.ExcludeInboundPorts, full.ExcludeOutboundPorts = []string{"9000", "9102"}, []string{"443"}
+	full.ExcludeOutboundCIDRs, full.ExcludeUIDs, full.ConsulDNSIP, full.ConsulDNSPort = append(slices.Clone(linkLocal), "10.0.0.0/8"), []string{"5996", "7"}, "127.0.0.1", 8600
+	for _, tc := range []struct {
+		said, dns string
+		want      *iptables.Config
+	}{
+		{`{"enabled":false}`, "", nil},
+		{`{}`, "", &least},
+		{most, `"dnsServer":{"bindAddress":"127.0.0.1","bindPort":8600}`, &full},
+	} {
+		w := newWorld(t)
+		w.answer = func(r *http.Request, _ string) (int, any) {
+			if r.Method == http.MethodPut {
+				return 200, true
+			}
+			if !r.URL.Query().Has("merge-central-config") {
+				t.Errorf("asked %s", r.URL)
+			}
+			return 200, json.RawMessage(`{"Services":[{"Kind":"connect-proxy","Service":"p","Port":20000,"Proxy":{"DestinationServiceName":"s",
+				"TransparentProxy":{"OutboundListenerPort":15002},"Config":{"envoy_prometheus_bind_addr":"0.0.0.0:9102"}}}]}`)
+		}
+		var got *iptables.Config
+		resolver := filepath.Join(w.dir, "resolv.conf")
+		if err := os.WriteFile(resolver, []byte("nameserver 10.0.0.2\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		config := strings.Replace(w.dataplaneConfig(""), `{"enabled":false}`, tc.said, 1)
+		m := &initializer{
+			inTask: inTask{config: w.config(config), log: w.logger(), getenv: func(string) string { return "" }, task: &taskmeta.Task{Cluster: "prod", TaskARN: taskARN, Family: "s"}},
+			host:   host{func(rules iptables.Config) error { got = &rules; return nil }, resolver},
+		}
+		err := m.initDataplane(t.Context())
+		for range 2 {
+			if err == nil && m.rules != nil {
+				err = m.redirect(m.rules)
+			}
+		}
+		if err != nil || !reflect.DeepEqual(got, tc.want) {
+			t.Errorf("%s: %v, redirected by %+v, want %+v", tc.said, err, got, tc.want)
+		}
+		if text, err := os.ReadFile(filepath.Join(w.dir, dataplaneFile)); err != nil || !strings.Contains(string(text), tc.dns) || strings.Contains(string(text), "dnsServer") != (tc.dns != "") {
+			t.Errorf("%s: the dataplane hears %s, %v", tc.said, text, err)
+		}
+		want := "nameserver 10.0.0.2\n"
+		if tc.said == most {
+			want = "nameserver 127.0.0.1\n" + want
+		}
+		if text, err := os.ReadFile(resolver); err != nil || string(text) != want {
+			t.Errorf("%s: the resolver asks %q, %v", tc.said, text, err)
+		}
+		registered := strings.Join(w.requestList(), "\n")
+		if strings.Contains(registered, `"Mode":"transparent"`) != (tc.want != nil) {
+			t.Errorf("%s: registered %s", tc.said, registered)
+		}
+	}
+}
+
+func TestMeshInit_TransparentProxyOnFargate(t *testing.T) {
+	w := newWorld(t)
+	off := w.dataplaneConfig("")
+	on := strings.Replace(off, `"enabled":false`, ``, 1) // default of the published client
+	gateway := strings.Replace(off, `,"transparentProxy":{"enabled":false}`, `,"gateway":{"kind":"api-gateway"}`, 1)
+	for _, tc := range []struct {
+		config, launch string
+		refused        bool
+	}{{off, "FARGATE", false}, {on, "FARGATE", true}, {on, "EC2", false}, {gateway, "FARGATE", false}, {`{"bootstrapDir":"/consul"}`, "FARGATE", false}} {
+		err := (&inTask{config: w.config(tc.config), task: &taskmeta.Task{LaunchType: tc.launch}}).canRedirect()
+		if (err != nil) != tc.refused || tc.refused && !strings.Contains(err.Error(), "Fargate grants no container NET_ADMIN") {
+			t.Errorf("%s on %s: %v", tc.config, tc.launch, err)
+		}
+	}
+}
+
+func TestMeshInit_InvalidExclusions(t *testing.T) {
+	w := newWorld(t)
+	for _, tc := range []struct{ said, want string }{
+		{`"excludeInboundPorts":[70000]`, `transparentProxy.excludeInboundPorts: "70000" is no port`},
+		{`"excludeOutboundPorts":[0]`, `transparentProxy.excludeOutboundPorts: "0" is no port`},
+		{`"excludeOutboundCIDRs":["fe80::1%eth0"]`, `transparentProxy.excludeOutboundCIDRs: "fe80::1%eth0" is no network`},
+		{`"excludeUIDs":["-1"]`, `transparentProxy.excludeUIDs: "-1" is no ID of a user`},
+	} {
+		config := strings.Replace(w.dataplaneConfig(""), `"enabled":false`, tc.said, 1)
+		if code := command.Run(t.Context(), w.env(config, nil), Root(), []string{"mesh-init"}); code == 0 || !strings.Contains(w.log.String(), tc.want) {
+			t.Errorf("%s: exit code %d: %s", tc.said, code, w.log)
+		}
+	}
+	if asked := w.requestList(); len(asked) > 0 {
+		t.Errorf("servers were asked %q", asked)
+	}
+}
+
+func TestMeshInit_TokenInEnvironment(t *testing.T) {
+	w := newWorld(t)
+	env := w.env(w.dataplaneConfig(w.login()), nil)
+	vars := env.Getenv
+	env.Getenv = func(name string) string {
+		if name == "CONSUL_HTTP_TOKEN" {
+			return "given\n"
+		}
+		return vars(name)
+	}
+	if code := command.Run(t.Context(), env, Root(), []string{"mesh-init"}); code != 0 {
+		t.Fatalf("exit code %d:\n%s", code, w.log)
+	}
+	for _, request := range w.requestList() {
+		if !strings.HasPrefix(request, "PUT /v1/catalog/register given ") {
+			t.Errorf("%.60s", request)
+		}
+	}
+}
+
+func TestMeshInit_PassiveHealthCheck(t *testing.T) {
+	const have = `{"Kind":"service-defaults","Name":"shop","Protocol":"http","ModifyIndex":7%s}`
+	for _, tc := range []struct{ name, there, want string }{
+		{"no entry yet", "", `"PassiveHealthCheck":{"EnforcingConsecutiveGatewayFailure":100,"Interval":10000000000,"MaxEjectionPercent":50,"MaxFailures":3}`},
+		{"an entry without such a check", fmt.Sprintf(have, ""), `"Protocol":"http"`},
+		{"existing passive health check", fmt.Sprintf(have, `,"UpstreamConfig":{"Defaults":{"PassiveHealthCheck":{"MaxFailures":9}}}`), ""},
+	} {
+		w := newWorld(t)
+		written, lost := "", true
+		w.answer = func(r *http.Request, body string) (int, any) {
+			switch {
+			case r.Method == http.MethodPut:
+				var entry any
+				_ = json.Unmarshal([]byte(body), &entry)
+				sorted, _ := json.Marshal(entry)
+				written = string(sorted)
+				lost = !lost
+				return 200, lost // simulates a concurrent write during the first attempt
+			case tc.there == "":
+				return 404, "Config entry not found"
+			}
+			return 200, tc.there
+		}
+		m := &initializer{inTask: inTask{config: w.config(w.dataplaneConfig("")), log: w.logger()}}
+		servers, err := serverClient(m.config, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		three := uint32(3)
+		if err := m.detectOutliers(t.Context(), servers, "shop", ecsconfig.OutlierDetection{MaxFailures: &three}); err != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(written, tc.want) || (tc.want == "") != (written == "") {
+			t.Errorf("%s: written %s", tc.name, written)
+		}
+	}
+}

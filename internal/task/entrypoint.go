@@ -1,0 +1,190 @@
+package task
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/lictor/lictor/internal/lib/backoff"
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
+)
+
+// helpers has the names of the containers that are not part of the application.
+var helpers = []string{"consul-client", "sidecar-proxy", dataplaneContainer, "consul-ecs-health-sync", "consul-ecs-mesh-init"}
+
+// entrypoint runs a child process and delays its termination after SIGTERM.
+type entrypoint struct {
+	log     *slog.Logger
+	signals <-chan os.Signal
+	child   *exec.Cmd
+	// ready blocks until the child may be terminated and returns true. It returns false if the child must not be
+	// terminated, or if ctx is done.
+	ready func(ctx context.Context) bool
+	// forwardMore forwards the second and later SIGTERMs to the child.
+	forwardMore bool
+}
+
+// entrypointCommand returns a command whose arguments are the child's command. run sets the fields specific to an
+// entrypoint.
+func entrypointCommand(name, short string, flags func(*flag.FlagSet), run func(context.Context, *command.Env, *entrypoint) error) *command.Command {
+	var level string
+	return &command.Command{
+		Name: name, Args: "command [argument...]", Short: short,
+		Flags: func(fs *flag.FlagSet) {
+			fs.StringVar(&level, "log-level", "INFO", "least important `level` of messages")
+			if flags != nil {
+				flags(fs)
+			}
+		},
+		Run: func(ctx context.Context, env *command.Env, args []string) error {
+			if len(args) == 0 {
+				return errors.New("command is required")
+			}
+			log, err := newLog(env, level)
+			if err != nil {
+				return err
+			}
+			child := exec.Command(args[0], args[1:]...)
+			child.Stdin, child.Stdout, child.Stderr = os.Stdin, env.RawOut(), env.Err
+			child.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+			return run(ctx, env, &entrypoint{log: logging.Named(log, "consul-ecs"), signals: env.Signals, child: child})
+		},
+	}
+}
+
+// appEntrypoint runs the application and delays SIGTERM, so that callers remove the instance before the end.
+func appEntrypoint() *command.Command {
+	var delay time.Duration
+	flags := func(fs *flag.FlagSet) {
+		fs.DurationVar(&delay, "shutdown-delay", 0, "how long the application goes on after SIGTERM")
+	}
+	return entrypointCommand("app-entrypoint", "Run the application and delay its end", flags, func(ctx context.Context, _ *command.Env, e *entrypoint) error {
+		e.forwardMore = true
+		e.ready = func(ctx context.Context) bool {
+			if delay <= 0 {
+				return false // as the published command: the first SIGTERM only starts the delay
+			}
+			e.log.Info(fmt.Sprintf("received sigterm. waiting %s before terminating application.", delay))
+			return backoff.For(ctx, delay)
+		}
+		return e.run(ctx)
+	})
+}
+
+// envoyEntrypoint runs Envoy until all containers of the application have stopped. Containers that may stop after Envoy
+// are not waited for: ECS would kill Envoy at the timeout.
+func envoyEntrypoint() *command.Command {
+	return entrypointCommand("envoy-entrypoint", "Run Envoy until the application has stopped", nil, func(ctx context.Context, env *command.Env, e *entrypoint) error {
+		metadata, err := taskmeta.FromEnv(env.Getenv)
+		if err != nil {
+			return err
+		}
+		if err := e.replaceMissingDataplane(); err != nil {
+			return err
+		}
+		// The bootstrap is for all releases of Envoy, but releases before 1.28 do not support all its fields.
+		const unknown = "--allow-unknown-static-fields"
+		if filepath.Base(e.child.Path) == "envoy" && !slices.Contains(e.child.Args, unknown) {
+			e.child.Args = append(e.child.Args, unknown)
+		}
+		e.ready = func(ctx context.Context) bool {
+			e.log.Info("waiting for application container(s) to stop")
+			waits := metadataWaits
+			for !applicationStopped(ctx, metadata, e.log) {
+				if !waits.Wait(ctx) {
+					return false
+				}
+			}
+			e.log.Info("application container(s) have stopped, terminating envoy")
+			return true
+		}
+		return e.run(ctx)
+	})
+}
+
+// replaceMissingDataplane runs this program's dataplane with Envoy if the image has no consul-dataplane. The published
+// Terraform modules run consul-dataplane in consul_dataplane_image, which can then be an Envoy image.
+func (e *entrypoint) replaceMissingDataplane() error {
+	if e.child.Args[0] != dataplaneContainer || !errors.Is(e.child.Err, exec.ErrNotFound) {
+		return nil
+	}
+	own, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	e.child.Path, e.child.Err = own, nil
+	e.child.Args = append([]string{own, "dataplane", "-envoy-executable-path", "envoy"}, e.child.Args[1:]...)
+	return nil
+}
+
+// applicationStopped ignores a response without containers: a complete response contains at least this container.
+func applicationStopped(ctx context.Context, metadata *taskmeta.Client, log *slog.Logger) bool {
+	task, err := metadata.Task(ctx)
+	if err != nil {
+		log.Error("unable to get task metadata", logging.Err, err)
+		return false
+	}
+	return len(task.Containers) > 0 && !slices.ContainsFunc(task.Containers, func(c taskmeta.Container) bool {
+		return !c.OfECS() && !c.LogRouter() && !slices.Contains(helpers, c.Name) && (c.DesiredStatus != taskmeta.Stopped || c.KnownStatus != taskmeta.Stopped)
+	})
+}
+
+// run waits for the child and returns the exit code, 255 after a signal.
+func (e *entrypoint) run(ctx context.Context) error {
+	if err := e.child.Start(); err != nil {
+		e.log.Error("starting process", logging.Err, err)
+		return command.ExitCode(1)
+	}
+	running, ended := context.WithCancel(ctx)
+	go func() {
+		_ = e.child.Wait() // the result is in ProcessState
+		ended()
+	}()
+	e.serve(running)
+	if code := e.child.ProcessState.ExitCode(); code != 0 {
+		return command.ExitCode(code & 0xff)
+	}
+	return nil
+}
+
+// serve forwards signals until the child has exited.
+func (e *entrypoint) serve(ctx context.Context) {
+	terminated := false
+	terminate := make(chan struct{}, 1)
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-terminate:
+			e.terminate()
+		case sig := <-e.signals:
+			switch {
+			case sig == syscall.SIGCHLD || sig == syscall.SIGURG:
+			case sig != syscall.SIGTERM || terminated && e.forwardMore:
+				_ = e.child.Process.Signal(sig) // fails if the child has exited
+			case !terminated:
+				terminated = true
+				go func() {
+					if e.ready(ctx) {
+						terminate <- struct{}{}
+					}
+				}()
+			}
+		}
+	}
+}
+
+// terminate sends SIGTERM to the child's process group.
+func (e *entrypoint) terminate() {
+	_ = syscall.Kill(-e.child.Process.Pid, syscall.SIGTERM) // fails if the processes have exited
+}

@@ -1,0 +1,128 @@
+package task
+
+import (
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/lictor/lictor/internal/lib/backoff"
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
+)
+
+// await waits until the log contains text.
+func (w *world) await(text string) {
+	w.t.Helper()
+	for !strings.Contains(w.log.String(), text) {
+		if !backoff.For(w.t.Context(), 1e6) {
+			w.t.Fatalf("%q never comes:\n%s", text, w.log)
+		}
+	}
+}
+
+func (w *world) start(signals <-chan os.Signal, args ...string) <-chan int {
+	code := make(chan int, 1)
+	go func() { code <- command.Run(w.t.Context(), w.env("", signals), Root(), args) }()
+	return code
+}
+
+const child = `trap 'echo got TERM; exit 7' TERM; trap 'echo got HUP' HUP; echo up; while :; do sleep 0.01; done`
+
+func TestAppEntrypoint_ExitCode(t *testing.T) {
+	for script, want := range map[string]int{"exit 0": 0, "exit 3": 3, "kill -KILL $$": 255} {
+		w := newWorld(t)
+		if got := <-w.start(nil, "app-entrypoint", "sh", "-c", script); got != want {
+			t.Errorf("%q: exit code %d, want %d", script, got, want)
+		}
+	}
+	w := newWorld(t)
+	if got := <-w.start(nil, "app-entrypoint", "/nope"); got != 1 || !strings.Contains(w.log.String(), "consul-ecs: starting process: error=") {
+		t.Errorf("exit code %d:\n%s", got, w.log)
+	}
+}
+
+func TestAppEntrypoint_ShutdownDelay(t *testing.T) {
+	w := newWorld(t)
+	signals := make(chan os.Signal, 1)
+	code := w.start(signals, "app-entrypoint", "-shutdown-delay", "30ms", "sh", "-c", child)
+	w.await("up")
+	signals <- syscall.SIGHUP
+	w.await("got HUP")
+	signals <- syscall.SIGTERM
+	w.await("received sigterm. waiting 30ms before terminating application.")
+	if got := <-code; got != 7 || !strings.Contains(w.log.String(), "got TERM") {
+		t.Errorf("exit code %d:\n%s", got, w.log)
+	}
+}
+
+func TestAppEntrypoint_SecondSignal(t *testing.T) {
+	w := newWorld(t)
+	signals := make(chan os.Signal, 1)
+	code := w.start(signals, "app-entrypoint", "-shutdown-delay", "1h", "sh", "-c", child)
+	w.await("up")
+	signals <- syscall.SIGTERM
+	w.await("received sigterm")
+	signals <- syscall.SIGTERM
+	if got := <-code; got != 7 {
+		t.Errorf("exit code %d", got)
+	}
+}
+
+func TestEnvoyEntrypoint_EmptyMetadata(t *testing.T) {
+	ts := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "{}") }))
+	defer ts.Close()
+	if applicationStopped(t.Context(), &taskmeta.Client{URI: ts.URL}, slog.New(slog.DiscardHandler)) {
+		t.Error("nothing was said of the application")
+	}
+}
+
+func TestEnvoyEntrypoint_StopsAfterApplication(t *testing.T) {
+	w := newWorld(t)
+	w.set("app", "HEALTHY")
+	w.set("consul-client", "")
+	w.set("log_router", "")
+	signals := make(chan os.Signal, 1)
+	code := w.start(signals, "envoy-entrypoint", "sh", "-c", child)
+	w.await("up")
+	signals <- syscall.SIGTERM
+	w.await("waiting for application container(s) to stop")
+	if strings.Contains(w.log.String(), "got TERM") {
+		t.Error("Envoy was terminated while the application runs")
+	}
+	w.mu.Lock()
+	w.stopped = true
+	w.mu.Unlock()
+	if got := <-code; got != 7 || !strings.Contains(w.log.String(), "application container(s) have stopped, terminating envoy") {
+		t.Errorf("exit code %d:\n%s", got, w.log)
+	}
+}
+
+func TestEnvoyEntrypoint_UnknownFieldsFlag(t *testing.T) {
+	w := newWorld(t)
+	path := filepath.Join(w.dir, "envoy")
+	if err := os.WriteFile(path, []byte("#!/bin/sh\necho \"called with $*\"\n"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for _, args := range [][]string{{"--config-path", "x"}, {"--config-path", "x", "--allow-unknown-static-fields"}} {
+		code := <-w.start(nil, append([]string{"envoy-entrypoint", path}, args...)...)
+		if want := "called with --config-path x --allow-unknown-static-fields\n"; code != 0 || !strings.HasSuffix(w.log.String(), want) {
+			t.Errorf("exit code %d:\n%s", code, w.log)
+		}
+	}
+}
+
+// The published Terraform modules run consul-dataplane, which Envoy's image does not contain.
+func TestEnvoyEntrypoint_ImageWithoutDataplane(t *testing.T) {
+	w := newWorld(t)
+	t.Setenv("PATH", w.dir)
+	code := <-w.start(nil, "envoy-entrypoint", "consul-dataplane", "-config-file", "x")
+	if want := "called with dataplane -envoy-executable-path envoy -config-file x\n"; code != 0 || !strings.HasSuffix(w.log.String(), want) {
+		t.Errorf("exit code %d:\n%s", code, w.log)
+	}
+}

@@ -1,0 +1,228 @@
+package task
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/backoff"
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/memory"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
+)
+
+// metadataWaits are the pauses between reads of the task metadata. The ECS agent of an EC2 instance accepts 40 requests
+// per second for metadata and credentials of all its tasks (ECS_TASK_METADATA_RPS_LIMIT) and rejects others with status
+// 429.
+var metadataWaits = backoff.Backoff{First: 2 * time.Second, Last: 5 * time.Second}
+
+const (
+	updateTimeout  = 5 * time.Second  // timeout of an update of checks
+	removalTimeout = 10 * time.Second // timeout of the logout, and of the deregistration; the sum is less than the default stopTimeout of ECS
+)
+
+// syncer is health-sync for a task with a client agent.
+type syncer struct {
+	inTask
+	waits backoff.Backoff // between reads of the metadata
+
+	mu    sync.Mutex // guards agent, which changes with the token
+	agent *api.Client
+
+	sent map[string]string // last ECS status sent to the agent, by container
+}
+
+// healthSync reports the health of containers until SIGTERM. Then it sets all checks to critical and logs out the
+// tokens of the task.
+func healthSync(ctx context.Context, env *command.Env, args []string) error {
+	if err := noArguments(args); err != nil {
+		return err
+	}
+	in, err := configured(env)
+	if err != nil {
+		return err
+	}
+	if in.config.Dataplane {
+		return newCatalogSync(in).run(ctx, env.Signals)
+	}
+	s := &syncer{inTask: in, waits: metadataWaits, sent: map[string]string{}}
+	if err := s.connect(); err != nil {
+		return err
+	}
+	running, stop := context.WithCancel(ctx)
+	defer stop()
+	go s.awaitTerm(running, env.Signals, stop)
+	if err := s.readTask(running); err != nil {
+		if running.Err() == nil {
+			return err
+		}
+		return s.shutdown(ctx)
+	}
+	var renewing sync.WaitGroup
+	if s.config.ConsulLogin.Enabled {
+		r := s.renewal()
+		renewing.Go(func() { r.run(running) })
+	}
+	renewing.Go(func() { memory.KeepUnmapped(running) })
+	s.reportHealth(running)
+	renewing.Wait() // a renewal after the logout would create a new token
+	return s.shutdown(ctx)
+}
+
+// awaitTerm calls stop at the first SIGTERM. SIGINT ends the process as usual.
+func (t *inTask) awaitTerm(ctx context.Context, signals <-chan os.Signal, stop func()) {
+	for {
+		select {
+		case sig := <-signals:
+			switch sig {
+			case syscall.SIGTERM:
+				t.log.Info("signal received, draining", "signal", sig.String())
+				stop()
+				return
+			case syscall.SIGINT:
+				os.Exit(1)
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// connect creates the client for the agent with the current service token.
+func (s *syncer) connect() error {
+	var token logging.Secret
+	if s.config.ConsulLogin.Enabled {
+		var err error
+		if token, err = readToken(s.config.BootstrapDir, serviceTokenFile); err != nil {
+			return fmt.Errorf("constructing consul client: %w", err)
+		}
+	}
+	agent, err := agentClient(token)
+	if err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.agent = agent
+	return nil
+}
+
+// reportHealth sends changes of the containers' health to the agent, until ctx is done.
+func (s *syncer) reportHealth(ctx context.Context) {
+	if len(s.config.HealthSyncContainers) == 0 {
+		<-ctx.Done()
+		return
+	}
+	s.reportTask(ctx, s.task) // read at the start
+	for s.waits.Wait(ctx) {
+		task, err := s.metadata.Task(ctx)
+		if err != nil {
+			s.log.Error("unable to get task metadata", logging.Err, err)
+			continue
+		}
+		s.reportTask(ctx, task)
+	}
+}
+
+func (s *syncer) reportTask(ctx context.Context, task *taskmeta.Task) {
+	for _, name := range s.config.HealthSyncContainers {
+		if ctx.Err() == nil {
+			s.reportContainer(ctx, name, task.Container(name))
+		}
+	}
+	if !allHealthy(task, s.config.HealthSyncContainers) {
+		s.waits.Reset() // poll fast while the task is unhealthy
+	}
+}
+
+// allHealthy reports whether the ECS status of all containers is HEALTHY.
+func allHealthy(task *taskmeta.Task, containers []string) bool {
+	return !slices.ContainsFunc(containers, func(name string) bool { return healthOf(task, name) != taskmeta.Healthy })
+}
+
+// reportContainer sends the changed health of a container to the agent. A missing container is unhealthy.
+func (s *syncer) reportContainer(ctx context.Context, name string, c *taskmeta.Container) {
+	health := taskmeta.Health{Status: "UNHEALTHY"}
+	if c != nil {
+		health = c.Health
+	}
+	if last, sent := s.sent[name]; sent && last == health.Status {
+		return
+	}
+	status := api.HealthCritical
+	if health.Status == taskmeta.Healthy {
+		status = api.HealthPassing
+	}
+	// ctx must not cancel an update: a canceled update could be applied after shutdown has set the checks to critical.
+	if err := s.update(context.WithoutCancel(ctx), name, status, health.Status); err != nil {
+		delete(s.sent, name) // the agent may have applied the update
+		s.log.Warn("failed to update Consul health status", "container", name, logging.Err, err)
+		return
+	}
+	s.sent[name] = health.Status
+	if c == nil {
+		s.log.Info("container health check updated in Consul for missing container", "container", name)
+		return
+	}
+	s.log.Info("container health check updated in Consul",
+		"name", name, "status", health.Status, "statusSince", health.StatusSince, "exitCode", health.ExitCode)
+}
+
+func (s *syncer) update(ctx context.Context, container, status, seen string) error {
+	ctx, cancel := context.WithTimeout(ctx, updateTimeout)
+	defer cancel()
+	id := syncCheckID(serviceID(s.config, s.task), container)
+	s.mu.Lock()
+	agent := s.agent
+	s.mu.Unlock()
+	output := fmt.Sprintf("ECS health status is %q for task %q", seen, id)
+	opts := (&api.QueryOptions{Namespace: s.config.Service.Namespace, Partition: s.config.Service.Partition}).WithContext(ctx)
+	return agent.Agent().UpdateTTLOpts(id, output, status, opts)
+}
+
+// shutdown sets every check to critical and logs out the service token and then the agent's token. The agent leaves at
+// the same time and may reject updates, so the updates have a timeout that leaves time for the logouts.
+func (s *syncer) shutdown(ctx context.Context) error {
+	ctx = context.WithoutCancel(ctx)
+	if s.task != nil { // without the metadata, no check was updated
+		s.makeCritical(ctx)
+	}
+	return s.logOut(ctx)
+}
+
+func (s *syncer) makeCritical(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, updateTimeout)
+	defer cancel()
+	for _, name := range s.config.HealthSyncContainers {
+		if err := s.update(ctx, name, api.HealthCritical, api.HealthCritical); err != nil {
+			s.log.Warn("failed to set Consul health status to critical", "container", name, logging.Err, err)
+			continue
+		}
+		s.log.Info("set Consul health status to critical", "container", name)
+	}
+}
+
+// logOut logs out the service token and the agent's token.
+func (s *syncer) logOut(ctx context.Context) error {
+	if !s.config.ConsulLogin.Enabled {
+		return nil
+	}
+	var failed []error
+	for _, file := range []string{serviceTokenFile, clientTokenFile} {
+		err := s.retryFor(ctx, removalTimeout, "logout", func(ctx context.Context) error { return logout(ctx, s.config, file) })
+		if err == nil {
+			s.log.Info("logged out", "file", file)
+			continue
+		}
+		failed = append(failed, err)
+	}
+	return errors.Join(failed...)
+}

@@ -1,0 +1,258 @@
+package task
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/auth/awsiam"
+	"github.com/lictor/lictor/internal/auth/denial"
+	"github.com/lictor/lictor/internal/lib/atomicfile"
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/textfile"
+	"github.com/lictor/lictor/internal/model/authmethod"
+	"github.com/lictor/lictor/internal/task/aclsetup"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+)
+
+// loginRequest describes a login with the task's IAM role.
+type loginRequest struct {
+	method               string
+	namespace, partition string
+	datacenter           string
+	meta                 map[string]string
+	aws                  awsiam.BearerInput
+	file                 string      // file for the token's secret; "" keeps it in memory
+	mode                 os.FileMode // mode of file
+	servers              servers     // servers in extraLoginFlags
+	log                  *slog.Logger
+}
+
+// servers is the address, CA file and TLS server name of the servers. Empty fields use the configuration.
+type servers struct{ addr, caFile, name string }
+
+// use sets the servers in the configuration, so that renewals and the logout use the same servers as the login.
+func (s servers) use(c *ecsconfig.Config) {
+	c.ConsulHTTPAddr, c.ConsulCACertFile = cmp.Or(s.addr, c.ConsulHTTPAddr), cmp.Or(s.caFile, c.ConsulCACertFile)
+	if s.name != "" {
+		said := ecsconfig.Servers{}
+		if c.ConsulServers != nil {
+			said = *c.ConsulServers
+		}
+		said.HTTP.TLSServerName = s.name
+		c.ConsulServers = &said
+	}
+}
+
+// inMemory is the file name for a token without a file. In a task without a client agent, each container logs in and
+// keeps its own token.
+const inMemory = ""
+
+// request returns the login in the task's configuration. The token's secret is written to file. extraLoginFlags
+// override the configuration, except the auth method and the file of the agent's token. An unknown flag is
+// errs.Invalid.
+func (t *inTask) request(file string) (loginRequest, error) {
+	region, err := t.region()
+	if err != nil {
+		return loginRequest{}, err
+	}
+	l := t.config.ConsulLogin
+	cluster := t.task.Cluster
+	if arn, err := t.task.ClusterARN(); err == nil {
+		cluster = arn // also matches if the cluster was configured with its short name
+	}
+	r := loginRequest{
+		log:        t.log,
+		method:     l.Method,
+		datacenter: l.Datacenter,
+		meta:       map[string]string{aclsetup.MetaTask: t.task.ID(), aclsetup.MetaCluster: cluster},
+		aws: awsiam.BearerInput{
+			Region: region, STSEndpoint: l.STSEndpoint, ServerIDHeaderValue: l.ServerIDHeaderValue,
+			IncludeEntity: l.IncludeEntity == nil || *l.IncludeEntity,
+			Self:          &awsiam.CallerCache{}, // caches the identity, so that retries after throttling send fewer requests
+		},
+		file: filepath.Join(t.config.BootstrapDir, serviceTokenFile),
+		mode: 0o600,
+	}
+	maps.Copy(r.meta, l.Meta)
+	if l.Region != "" {
+		r.aws.Region = l.Region
+	}
+	err = r.extra(l.ExtraLoginFlags)
+	if t.config.Dataplane {
+		r.file = inMemory
+		r.partition, _ = t.config.Scope()
+	}
+	if file == clientTokenFile {
+		r.method, r.mode = aclsetup.DefaultClientMethod, 0o644 // readable for health-sync, which logs out
+		r.file = filepath.Join(t.config.BootstrapDir, clientTokenFile)
+	}
+	return r, err
+}
+
+// extra applies flags of consul login.
+func (r *loginRequest) extra(args []string) error {
+	fs := flag.NewFlagSet("consulLogin.extraLoginFlags", flag.ContinueOnError)
+	fs.SetOutput(io.Discard)
+	fs.StringVar(&r.method, "method", r.method, "")
+	fs.StringVar(&r.partition, "partition", r.partition, "")
+	fs.StringVar(&r.namespace, "namespace", r.namespace, "")
+	fs.StringVar(&r.datacenter, "datacenter", r.datacenter, "")
+	fs.StringVar(&r.file, "token-sink-file", r.file, "")
+	fs.StringVar(&r.aws.Region, "aws-region", r.aws.Region, "")
+	fs.StringVar(&r.aws.STSEndpoint, "aws-sts-endpoint", r.aws.STSEndpoint, "")
+	fs.StringVar(&r.aws.ServerIDHeaderValue, "aws-server-id-header-value", r.aws.ServerIDHeaderValue, "")
+	fs.StringVar(&r.aws.AccessKeyID, "aws-access-key-id", r.aws.AccessKeyID, "")
+	fs.Func("aws-secret-access-key", "", func(text string) error { r.aws.SecretAccessKey = logging.Secret(text); return nil })
+	fs.Func("aws-session-token", "", func(text string) error { r.aws.SessionToken = logging.Secret(text); return nil })
+	fs.StringVar(&r.servers.addr, "http-addr", "", "")
+	fs.StringVar(&r.servers.caFile, "ca-file", "", "")
+	fs.StringVar(&r.servers.name, "tls-server-name", "", "")
+	fs.BoolVar(&r.aws.IncludeEntity, "aws-include-entity", r.aws.IncludeEntity, "")
+	fs.Bool("aws-auto-bearer-token", true, "") // always true
+	fs.String("type", "", "")                  // accepted and ignored
+	fs.Func("meta", "", func(pair string) error {
+		key, value, ok := strings.Cut(pair, "=")
+		if !ok {
+			return fmt.Errorf("%q is not key=value", pair)
+		}
+		r.meta[key] = value
+		return nil
+	})
+	if err := fs.Parse(args); err != nil {
+		return errs.Errorf(errs.Invalid, "invalid config: consulLogin.extraLoginFlags: %w", err)
+	}
+	if fs.NArg() > 0 {
+		return errs.Errorf(errs.Invalid, "invalid config: consulLogin.extraLoginFlags: unexpected argument %q", fs.Arg(0))
+	}
+	return nil
+}
+
+// bearerToken creates the bearer token for a login: a token signed by AWS if the servers require one and the task's role
+// permits it, else a signed request.
+func (r loginRequest) bearerToken(ctx context.Context, wanted authmethod.RequiredAudience) (logging.Secret, error) {
+	bearer, instead, err := awsiam.NewLoginToken(ctx, r.aws, wanted)
+	if instead != "" {
+		r.log.Info("logging in with a signed request, not with a token that AWS signs", "reason", instead)
+	}
+	if errs.KindOf(err) == errs.Invalid { // credentials may be missing for a moment after the start
+		err = errs.Errorf(errs.Unavailable, "%w", err)
+	}
+	return bearer, err
+}
+
+// wanted returns the servers' requirements for bearer tokens. Older servers do not report any.
+func (r loginRequest) wanted(ctx context.Context, servers *api.Client) (w authmethod.RequiredAudience) {
+	opts := &api.QueryOptions{Namespace: r.namespace, Partition: r.partition, Datacenter: r.datacenter}
+	if _, err := servers.Raw().Query("/v1/acl/login-audience/"+url.PathEscape(r.method), &w, opts.WithContext(ctx)); err != nil {
+		return authmethod.RequiredAudience{}
+	}
+	return w
+}
+
+// login logs in once and writes the token's secret to r.file.
+func (r loginRequest) login(ctx context.Context, servers *api.Client) (*api.ACLToken, error) {
+	bearer, err := r.bearerToken(ctx, r.wanted(ctx, servers))
+	if err != nil {
+		return nil, err
+	}
+	params := &api.ACLLoginParams{AuthMethod: r.method, BearerToken: bearer.Reveal(), Meta: r.meta}
+	opts := &api.WriteOptions{Namespace: r.namespace, Partition: r.partition, Datacenter: r.datacenter}
+	token, _, err := servers.ACL().Login(params, opts.WithContext(ctx))
+	if err != nil || r.file == inMemory {
+		return token, err
+	}
+	if err := atomicfile.Write(r.file, r.mode, false, strings.NewReader(token.SecretID)); err != nil {
+		undo := &api.WriteOptions{Token: token.SecretID}
+		_, err2 := servers.ACL().Logout(undo.WithContext(context.WithoutCancel(ctx)))
+		return nil, errs.Errorf(errs.Invalid, "writing the token: %w", errors.Join(err, err2))
+	}
+	return token, nil
+}
+
+// loginWithRetry logs in until it succeeds, fails permanently or ctx is done. After a restart, a container uses the token
+// in its file if that is still valid. If servers is nil, it connects to the configured servers as soon as their CA file
+// exists.
+func (t *inTask) loginWithRetry(ctx context.Context, r loginRequest, servers *api.Client) (logging.Secret, error) {
+	var token *api.ACLToken
+	var held logging.Secret
+	err := retry(ctx, t.log, "login", func(ctx context.Context) (err error) {
+		if servers == nil {
+			if servers, err = serverClient(t.config, ""); err != nil {
+				return err
+			}
+		}
+		if held, err = t.validToken(ctx, r.file); held != "" || err != nil {
+			return err
+		}
+		token, err = r.login(ctx, servers)
+		return err
+	})
+	if err != nil {
+		return "", fmt.Errorf("login: %w", err)
+	}
+	if held != "" {
+		t.log.Info("the token of the login before the restart is still valid")
+		return held, nil
+	}
+	t.log.Info("login success")
+	return secretOf(token), nil
+}
+
+// validToken returns the token in a file, "" if there is none or the servers reject it.
+func (t *inTask) validToken(ctx context.Context, file string) (logging.Secret, error) {
+	if file == inMemory {
+		return "", nil
+	}
+	text, err := textfile.ReadToken(file)
+	if err != nil || text == "" {
+		return "", nil // the login creates the file
+	}
+	secret := logging.Secret(text)
+	servers, err := serverClient(t.config, secret)
+	if err != nil {
+		return "", err
+	}
+	_, _, err = servers.ACL().TokenReadSelf((&api.QueryOptions{}).WithContext(ctx))
+	if class := classOf(err); err != nil && (class == refused || class == permanent) {
+		return "", nil
+	}
+	return secret, err
+}
+
+// logout logs out the token in a file.
+func logout(ctx context.Context, c *ecsconfig.Config, file string) error {
+	secret, err := readToken(c.BootstrapDir, file)
+	if err != nil {
+		return errs.Errorf(errs.Invalid, "creating client for logout: %w", err)
+	}
+	servers, err := serverClient(c, secret)
+	if err != nil {
+		return err
+	}
+	return endToken(ctx, servers)
+}
+
+// endToken logs out the client's own token. It ignores an error if the token does not exist any more.
+func endToken(ctx context.Context, servers *api.Client) error {
+	_, err := servers.ACL().Logout((&api.WriteOptions{}).WithContext(ctx))
+	if err != nil && !denial.TokenUnknown(err) {
+		return fmt.Errorf("logout failed: %w", err)
+	}
+	return nil
+}
+
+// secretOf returns the secret of a token.
+func secretOf(t *api.ACLToken) logging.Secret { return logging.Secret(t.SecretID) }

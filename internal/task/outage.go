@@ -1,0 +1,77 @@
+package task
+
+import (
+	"context"
+	"log/slog"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/backoff"
+	"github.com/lictor/lictor/internal/lib/logging"
+)
+
+const (
+	// outageWait is the wait time of the blocking query that detects outages. Load balancers close requests after a
+	// minute.
+	outageWait = 45 * time.Second
+	// maxReturnDelay is the maximum random delay after an outage, so that tasks do not send requests at the same time.
+	maxReturnDelay = time.Second
+)
+
+// outages notifies waiting goroutines at the end of an outage.
+type outages struct {
+	mu   sync.Mutex
+	next chan struct{} // closed at the end of the next outage; nil without waiting goroutines
+}
+
+// ended returns a channel that is closed at the end of the next outage. For a nil outages, the channel is nil.
+func (o *outages) ended() <-chan struct{} {
+	if o == nil {
+		return nil
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.next == nil {
+		o.next = make(chan struct{})
+	}
+	return o.next
+}
+
+func (o *outages) end() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.next != nil {
+		close(o.next)
+		o.next = nil
+	}
+}
+
+// watchOutages calls returned each time the servers respond again after an outage, since they may have been rebuilt
+// without the registrations and tokens of tasks. It ends with ctx. One blocking query is always open, for the roots of
+// the mesh CA: reading the roots needs no permission, and changes are rare.
+func watchOutages(ctx context.Context, servers *api.Client, log *slog.Logger, returned func()) {
+	pause := backoff.Backoff{First: 100 * time.Millisecond, Last: 2 * time.Second}
+	index, lost := uint64(0), false
+	for ctx.Err() == nil {
+		began := time.Now()
+		opts := &api.QueryOptions{WaitIndex: index, WaitTime: outageWait}
+		_, meta, err := servers.Connect().CARoots(opts.WithContext(ctx))
+		if err != nil {
+			if !lost && ctx.Err() == nil {
+				log.Info("the connection to the servers is lost", logging.Err, err)
+			}
+			index, lost = 0, true
+			pause.Wait(ctx)
+			continue
+		}
+		pause.Reset()
+		if index = meta.LastIndex; lost && backoff.For(ctx, rand.N(maxReturnDelay)) {
+			returned()
+		}
+		lost = false
+		backoff.For(ctx, time.Until(began.Add(time.Second))) // at most one request per second to servers without blocking queries
+	}
+}

@@ -1,0 +1,58 @@
+package task
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/task/aclsetup"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+)
+
+// detectOutliers enables passive health checks for callers of a service, unless configured in the service-defaults.
+func (m *initializer) detectOutliers(ctx context.Context, servers *api.Client, service string, o ecsconfig.OutlierDetection) error {
+	partition, namespace := m.config.Scope()
+	return retry(ctx, m.log, "service-defaults", func(ctx context.Context) error {
+		entry := &api.ServiceConfigEntry{Kind: api.ServiceDefaults, Name: service, Partition: partition, Namespace: namespace}
+		have, _, err := servers.ConfigEntries().Get(api.ServiceDefaults, service, (&api.QueryOptions{Partition: partition, Namespace: namespace}).WithContext(ctx))
+		if there, ok := have.(*api.ServiceConfigEntry); ok && err == nil {
+			entry = there
+		} else if !aclsetup.IsMissing(err) {
+			return fmt.Errorf("reading the service-defaults of %s: %w", service, err)
+		}
+		if entry.UpstreamConfig == nil {
+			entry.UpstreamConfig = &api.UpstreamConfiguration{}
+		}
+		if entry.UpstreamConfig.Defaults == nil {
+			entry.UpstreamConfig.Defaults = &api.UpstreamConfig{}
+		}
+		if entry.UpstreamConfig.Defaults.PassiveHealthCheck != nil {
+			return nil
+		}
+		entry.UpstreamConfig.Defaults.PassiveHealthCheck = passiveCheck(o)
+		written, _, err := servers.ConfigEntries().CAS(entry, entry.ModifyIndex, m.writeOptions(ctx))
+		if err == nil && !written {
+			err = errors.New("they were changed by another client")
+		}
+		return err
+	})
+}
+
+func passiveCheck(o ecsconfig.OutlierDetection) *api.PassiveHealthCheck {
+	return &api.PassiveHealthCheck{
+		Interval: *or(o.Interval, 10*time.Second), MaxFailures: *or(o.MaxFailures, 5),
+		EnforcingConsecutive5xx: o.EnforcingConsecutive5xx, Consecutive5xx: o.Consecutive5xx,
+		EnforcingConsecutiveGatewayFailure: or(o.EnforcingConsecutiveGatewayFailure, 100), ConsecutiveGatewayFailure: o.ConsecutiveGatewayFailure,
+		MaxEjectionPercent: or(o.MaxEjectionPercent, 50),
+	}
+}
+
+func or[T any](given *T, otherwise T) *T {
+	if given != nil {
+		return given
+	}
+	return &otherwise
+}

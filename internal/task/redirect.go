@@ -1,0 +1,140 @@
+package task
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/hashicorp/consul/api"
+	"github.com/hashicorp/consul/sdk/iptables"
+
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy"
+	"github.com/lictor/lictor/internal/mesh/redirect"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+)
+
+// User IDs of containers whose traffic is not redirected, as in the task definitions.
+const (
+	dataplaneUser  = "5995"
+	healthSyncUser = "5996"
+)
+
+// linkLocal has the link-local address ranges of AWS, such as those of the task metadata and credentials.
+var linkLocal = []string{"169.254.0.0/16", "fd00:ec2::/32"}
+
+const (
+	localDNS     = "127.0.0.1" // DNS server in the task
+	localDNSPort = 8600
+)
+
+// host has the network settings that redirection changes for all containers of the task.
+type host struct {
+	apply    func(iptables.Config) error
+	resolver string // path of resolv.conf, which the containers share
+}
+
+func ownHost() host {
+	return host{redirect.Apply, "/etc/resolv.conf"}
+}
+
+// canRedirect returns an error if the configuration requires redirection and the task does not support it, as on Fargate.
+func (t *inTask) canRedirect() error {
+	if !t.config.Transparent() {
+		return nil
+	}
+	if t.task.LaunchType == "FARGATE" {
+		return errs.New(errs.Invalid, "invalid config: transparentProxy: Fargate grants no container NET_ADMIN, which redirection of the task's traffic needs, and it is on "+
+			"unless enabled is false: turn it off, and name in proxy.upstreams what the application calls")
+	}
+	_, err := t.exclusions()
+	return err
+}
+
+// exclusions returns the exclusions in the configuration.
+func (t *inTask) exclusions() (iptables.Config, error) {
+	c := cmp.Or(t.config.TransparentProxy, &ecsconfig.TransparentProxy{})
+	rules, err := redirect.Read(iptables.Config{
+		ProxyUserID: dataplaneUser, ExcludeUIDs: append([]string{healthSyncUser}, c.ExcludeUIDs...),
+		ExcludeInboundPorts: texts(c.ExcludeInboundPorts), ExcludeOutboundPorts: texts(c.ExcludeOutboundPorts),
+		ExcludeOutboundCIDRs: slices.Concat(linkLocal, c.ExcludeOutboundCIDRs),
+	}, redirect.Names{InboundPorts: "excludeInboundPorts", OutboundPorts: "excludeOutboundPorts", Networks: "excludeOutboundCIDRs", Users: "excludeUIDs"})
+	if err != nil {
+		return rules, errs.Errorf(errs.Invalid, "invalid config: transparentProxy.%w", err)
+	}
+	if c.ConsulDNS.Enabled {
+		rules.ConsulDNSIP, rules.ConsulDNSPort = localDNS, localDNSPort
+	}
+	return rules, nil
+}
+
+// redirection returns the iptables rules for the configuration and the proxy's registration, merged with config
+// entries.
+func (m *initializer) redirection(ctx context.Context, servers *api.Client, registered *api.CatalogRegistration) (*iptables.Config, error) {
+	partition, namespace := m.config.Scope()
+	var own *api.AgentService
+	err := retry(ctx, m.log, "the proxy's configuration", func(ctx context.Context) error {
+		found, _, err := servers.Catalog().NodeServiceList(registered.Node, (&api.QueryOptions{
+			Partition: partition, Namespace: namespace, MergeCentralConfig: true, Filter: fmt.Sprintf("ID == %q", registered.Service.ID),
+		}).WithContext(ctx))
+		if err != nil {
+			return err
+		}
+		if found == nil || len(found.Services) != 1 {
+			return errors.New("it is not in the catalog")
+		}
+		own = found.Services[0]
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	rules, err := m.exclusions()
+	if err != nil {
+		return nil, err
+	}
+	rules, err = builtinproxy.RedirectRules(own, rules)
+	return &rules, err
+}
+
+func texts(ports []int) (out []string) {
+	for _, port := range ports {
+		out = append(out, strconv.Itoa(port))
+	}
+	return out
+}
+
+// redirect applies the rules. This has to be the last step: later connections of this process would go to the proxy,
+// which does not run yet.
+func (m *initializer) redirect(rules *iptables.Config) error {
+	if err := m.host.apply(*rules); errors.Is(err, exec.ErrNotFound) {
+		return fmt.Errorf("transparentProxy: the image of this container needs iptables: %w", err)
+	} else if err != nil {
+		return fmt.Errorf("transparentProxy: the container has to run as root with NET_ADMIN: %w", err)
+	}
+	if rules.ConsulDNSPort != 0 {
+		if err := prependResolver(m.host.resolver, localDNS); err != nil {
+			return fmt.Errorf("transparentProxy.consulDNS: %w", err)
+		}
+	}
+	m.log.Info("the task's traffic goes through its proxy", "inbound_port", rules.ProxyInboundPort)
+	return nil
+}
+
+// prependResolver inserts a name server at the beginning of resolv.conf. The file is written in place, because each
+// container mounts the file.
+func prependResolver(file, server string) error {
+	text, err := os.ReadFile(file)
+	line := "nameserver " + server + "\n"
+	if err != nil || strings.HasPrefix(string(text), line) {
+		return err
+	}
+	return os.WriteFile(file, bytes.Join([][]byte{[]byte(line), text}, nil), 0o644)
+}

@@ -1,0 +1,210 @@
+package task
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/auth/denial"
+	"github.com/lictor/lictor/internal/lib/backoff"
+	"github.com/lictor/lictor/internal/lib/logging"
+)
+
+const (
+	recheckInterval = time.Minute // for a token without expiration, or after an error
+	renewEarly      = 3           // a token is renewed after 1/renewEarly of its lifetime
+)
+
+// renewal renews the expiring tokens of the task. If a token cannot be renewed, because its maximum lifetime is over or
+// the servers do not support renewals, the task logs in again while the old token is still valid.
+type renewal struct {
+	inTask
+
+	mu      sync.Mutex        // guards methods
+	methods map[string]string // auth method of each token, by file
+
+	held   func() logging.Secret // returns the token in memory
+	outage *outages              // tokens are checked after an outage; nil for none
+
+	// use is called after a login, with the file of the new token and its secret.
+	use func(ctx context.Context, file string, token logging.Secret) error
+}
+
+func (s *syncer) renewal() *renewal {
+	return &renewal{inTask: s.inTask, methods: map[string]string{}, use: s.useToken, outage: &outages{}}
+}
+
+// useToken replaces a token. A new service token is used by this process and in the registrations, with which the agent
+// writes to the catalog. A new client token is set in the agent.
+func (s *syncer) useToken(ctx context.Context, file string, token logging.Secret) error {
+	agent, err := agentClient(token)
+	if err != nil {
+		return err
+	}
+	if file == serviceTokenFile {
+		return errors.Join(s.connect(), s.register(ctx, agent))
+	}
+	_, err = agent.Agent().UpdateAgentACLToken(token.Reveal(), (&api.WriteOptions{}).WithContext(ctx))
+	return err
+}
+
+// register repeats the registrations of mesh-init. The agent keeps the status of the checks.
+func (s *syncer) register(ctx context.Context, agent *api.Client) error {
+	r, err := s.registration()
+	if err != nil {
+		return err
+	}
+	for _, one := range []*api.AgentServiceRegistration{r.service, r.proxy} {
+		if one == nil {
+			continue
+		}
+		if err := agent.Agent().ServiceRegisterOpts(one, api.ServiceRegisterOpts{}.WithContext(ctx)); err != nil {
+			return fmt.Errorf("registration of %s: %w", one.ID, err)
+		}
+	}
+	return nil
+}
+
+// run renews the tokens until ctx is done.
+func (r *renewal) run(ctx context.Context) {
+	var both sync.WaitGroup
+	if servers, err := serverClient(r.config, ""); err == nil { // otherwise each renewal fails and logs the error
+		both.Go(func() { watchOutages(ctx, servers, r.log, r.outage.end) })
+	}
+	for _, file := range []string{serviceTokenFile, clientTokenFile} {
+		both.Go(func() { r.renewLoop(ctx, file) })
+	}
+	both.Wait()
+}
+
+// renewLoop renews the token in a file until ctx is done.
+func (r *renewal) renewLoop(ctx context.Context, file string) {
+	pause := backoff.Backoff{First: time.Second, Last: 10 * time.Second}
+	for {
+		returned := r.outage.ended()
+		wait, err := r.renewIfDue(ctx, file)
+		if err != nil && ctx.Err() == nil {
+			wait = pause.Next()
+			r.log.Warn("the token could not be renewed", "file", file, logging.Err, err, "retry_in", wait.Round(time.Millisecond))
+		} else {
+			pause.Reset()
+		}
+		next := time.NewTimer(wait)
+		select {
+		case <-next.C:
+		case <-returned:
+		case <-ctx.Done():
+		}
+		next.Stop()
+		if ctx.Err() != nil {
+			return
+		}
+	}
+}
+
+func (r *renewal) secret(file string) (logging.Secret, error) {
+	if file == inMemory {
+		return r.held(), nil
+	}
+	return readToken(r.config.BootstrapDir, file)
+}
+
+// renewIfDue renews the token in a file if necessary, and returns the time until the next check.
+func (r *renewal) renewIfDue(ctx context.Context, file string) (time.Duration, error) {
+	secret, err := r.secret(file)
+	if errors.Is(err, os.ErrNotExist) {
+		return recheckInterval, nil // there is no agent token in a task without a client agent
+	}
+	if err != nil {
+		return 0, err
+	}
+	servers, clock, err := serverClientWithClock(r.config, secret)
+	if err != nil {
+		return 0, err
+	}
+	token, _, err := servers.ACL().TokenReadSelf((&api.QueryOptions{}).WithContext(ctx))
+	if denial.TokenUnknown(err) {
+		return r.loginAgain(ctx, servers, file)
+	}
+	if err != nil {
+		return 0, err
+	}
+	r.mu.Lock()
+	r.methods[file] = token.AuthMethod
+	r.mu.Unlock()
+	if token.ExpirationTime == nil {
+		return recheckInterval, nil
+	}
+	life := token.ExpirationTime.Sub(token.CreateTime)
+	if token.ExpirationTTL > 0 {
+		life = token.ExpirationTTL
+	}
+	if left := clock.until(*token.ExpirationTime); left > life-life/renewEarly {
+		return left - (life - life/renewEarly) + rand.N(life/10+1), nil
+	}
+	renewed, err := renew(ctx, servers)
+	if errors.Is(err, errNotRenewable) {
+		return r.loginAgain(ctx, servers, file)
+	}
+	if err != nil {
+		return 0, err
+	}
+	left := clock.until(*renewed.ExpirationTime)
+	r.log.Info("token renewed", "file", file, "expires_in", left.Round(time.Second))
+	return max(left/renewEarly, time.Second), nil
+}
+
+// errNotRenewable means that a new login is necessary.
+var errNotRenewable = errors.New("the token cannot be renewed")
+
+// renew renews the client's own token.
+func renew(ctx context.Context, servers *api.Client) (*api.ACLToken, error) {
+	var token api.ACLToken
+	_, err := servers.Raw().Write("/v1/acl/token/renew", nil, &token, (&api.WriteOptions{}).WithContext(ctx))
+	var status api.StatusError
+	if errors.As(err, &status) {
+		switch status.Code {
+		case http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed:
+			return nil, fmt.Errorf("%w: %w", errNotRenewable, err)
+		}
+	}
+	if err == nil && token.ExpirationTime == nil {
+		return nil, errNotRenewable
+	}
+	return &token, err
+}
+
+// loginAgain replaces the token in a file with a new login, and returns the time until the next check. The old token
+// stays valid until its expiration.
+func (r *renewal) loginAgain(ctx context.Context, servers *api.Client, file string) (time.Duration, error) {
+	request, err := r.request(file)
+	if err != nil {
+		return 0, err
+	}
+	r.mu.Lock()
+	if method := r.methods[file]; method != "" {
+		request.method = method
+	}
+	r.mu.Unlock()
+	token, err := request.login(ctx, servers)
+	if err != nil {
+		return 0, fmt.Errorf("login: %w", err)
+	}
+	r.log.Info("logged in again", "file", file)
+	wait := recheckInterval
+	if token.ExpirationTime != nil {
+		wait = max(token.ExpirationTime.Sub(token.CreateTime)/renewEarly, time.Second)
+	}
+	using, cancel := context.WithTimeout(ctx, wait) // after that time, the next attempt or a newer token follows
+	defer cancel()
+	return wait, retry(using, r.log, "the new token is not used yet", func(ctx context.Context) error {
+		return r.use(ctx, file, secretOf(token))
+	})
+}

@@ -1,0 +1,182 @@
+// Package ecstask runs ECS tasks that have no client agent beside the servers of a test: the containers that consul-ecs has in
+// such a task, as processes of this machine. They are all at 127.0.0.1, so that each task has ports of its own.
+package ecstask
+
+import (
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
+	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
+	"github.com/lictor/lictor/internal/dev/freeport"
+	"github.com/lictor/lictor/test/support/cluster"
+)
+
+const (
+	Method   = "iam-ecs-service-token"        // the auth method of tasks
+	MetaTask = "consul.hashicorp.com/task-id" // which task logs in
+	Region   = "us-west-2"
+	Node     = "arn:aws:ecs:" + Region + ":" + awslocal.DemoAccount + ":cluster/" + ecsCluster // of the catalog, which all tasks share
+	RolePath = "arn:aws:iam::" + awslocal.DemoAccount + ":role/consul-ecs/"                    // of roles that may log in
+
+	ecsCluster = "shop"
+)
+
+// The containers of a task besides its application.
+const (
+	MeshInit   = "consul-ecs-mesh-init"
+	Dataplane  = "consul-dataplane"
+	HealthSync = "consul-ecs-health-sync"
+)
+
+// Controller is the container of the controller's task.
+const Controller = "consul-ecs-controller"
+
+// SetUp lets tasks log in, each as the service that its role is named for, and makes their node.
+func SetUp(client *api.Client) error {
+	_, _, err := client.ACL().AuthMethodCreate(&api.ACLAuthMethod{Name: Method, Type: "aws-iam", MaxTokenTTL: time.Hour, Config: map[string]any{
+		"BoundIAMPrincipalARNs": []string{RolePath + "*"}, "EnableIAMEntityDetails": true, "LeaseMetaKey": MetaTask,
+	}}, nil)
+	if err != nil {
+		return err
+	}
+	rule := &api.ACLBindingRule{AuthMethod: Method, BindType: api.BindingRuleBindTypeService, BindName: "${entity_name}"}
+	if _, _, err := client.ACL().BindingRuleCreate(rule, nil); err != nil {
+		return err
+	}
+	_, err = client.Catalog().Register(&api.CatalogRegistration{Node: Node, Address: "127.0.0.1", NodeMeta: map[string]string{"synthetic-node": "true"}}, nil)
+	return err
+}
+
+// ECS runs tasks.
+type ECS struct {
+	*taskrun.Runner
+	dir, hosts string
+	servers    cluster.Ports
+	ports      []int // that no task has yet
+}
+
+const taskPorts = 5
+
+// New returns an ECS of a started local AWS, whose tasks register with the servers of c. What it keeps is in dir, with a
+// consul-ecs that it builds. It is to be closed. There is room for a number of tasks, whose health checks run each interval.
+func New(dir string, aws *awslocal.Server, c *cluster.Cluster, tasks int, interval time.Duration) (*ECS, error) {
+	ports, err := freeport.Take(taskPorts * tasks) // at once: a port that nobody has opened yet could be given out again
+	if err != nil {
+		return nil, err
+	}
+	if err := cluster.BuildCommand("consul-ecs", filepath.Join(dir, "consul-ecs"), "-s -w"); err != nil {
+		return nil, err
+	}
+	runner, err := taskrun.New(aws, taskrun.Options{Dir: dir, HealthInterval: interval, Images: map[string]taskrun.Image{"consul-ecs": {Path: []string{dir}}}})
+	return &ECS{runner, dir, c.Hosts(), c.Ports, ports}, err
+}
+
+// Service is what a task runs.
+type Service struct {
+	Name     string // also of its role
+	Port     int    // of the application, which the task itself does not have
+	Upstream string // the service that it calls
+	Envoy    string // a program that is the proxy; "" is the built-in one
+}
+
+// Run starts the task of a service, and returns where its application calls the upstream. Containers start once placed is
+// closed; nil is at once.
+func (e *ECS) Run(s Service, placed <-chan struct{}) (task *taskrun.Task, upstream string, err error) {
+	if len(e.ports) < taskPorts {
+		return nil, "", errors.New("there is no room for another task")
+	}
+	public, ready, lifecycle, calls, admin := e.ports[0], e.ports[1], e.ports[2], e.ports[3], e.ports[4]
+	e.ports = e.ports[taskPorts:]
+	dir, err := os.MkdirTemp(e.dir, s.Name+"-")
+	if err != nil {
+		return nil, "", err
+	}
+	type object = map[string]any
+	config, err := json.Marshal(object{
+		"bootstrapDir":     dir,
+		"consulLogin":      object{"enabled": true, "method": Method},
+		"consulServers":    object{"hosts": e.hosts, "http": object{"port": e.servers.HTTP, "https": false}, "grpc": object{"port": e.servers.GRPC, "tls": false}},
+		"service":          object{"name": s.Name, "port": s.Port},
+		"transparentProxy": object{"enabled": false},
+		"proxy": object{
+			"publicListenerPort": public, "healthCheckPort": ready, "config": object{"bind_address": "127.0.0.1"},
+			"upstreams": []any{object{"destinationName": s.Upstream, "localBindPort": calls}},
+		},
+	})
+	if err != nil {
+		return nil, "", err
+	}
+	d := definition(s.Name, dir, ready, lifecycle)
+	if s.Envoy != "" {
+		proxy := &d.Containers[slices.IndexFunc(d.Containers, func(c taskdef.Container) bool { return c.Name == Dataplane })]
+		proxy.Command = append(proxy.Command, "-envoy-executable-path", s.Envoy, "-envoy-admin-bind-port", strconv.Itoa(admin), "-envoy-concurrency", "1")
+	}
+	task, err = e.Runner.Run(taskrun.Spec{
+		Definition: d, Cluster: ecsCluster, Region: Region, Start: placed,
+		Environment: []string{"CONSUL_ECS_CONFIG_JSON=" + string(config)},
+	})
+	return task, "127.0.0.1:" + strconv.Itoa(calls), err
+}
+
+// RunController starts the controller of the ECS cluster, which SetUp replaces in tests without one.
+func (e *ECS) RunController(token string) (*taskrun.Task, error) {
+	type object = map[string]any
+	config, err := json.Marshal(object{
+		"bootstrapDir":  e.dir,
+		"consulServers": object{"hosts": e.hosts, "http": object{"port": e.servers.HTTP, "https": false}, "grpc": object{"port": e.servers.GRPC, "tls": false}},
+		"controller":    object{"iamRolePath": "/consul-ecs/"},
+	})
+	if err != nil {
+		return nil, err
+	}
+	return e.Runner.Run(taskrun.Spec{
+		Definition: &taskdef.Definition{
+			Family: Controller, TaskRoleARN: "arn:aws:iam::" + awslocal.DemoAccount + ":role/controller",
+			Containers: []taskdef.Container{{Name: Controller, Image: "consul-ecs", Command: []string{"consul-ecs", "controller"}}},
+		},
+		Cluster: ecsCluster, Region: Region,
+		Environment: []string{"CONSUL_ECS_CONFIG_JSON=" + string(config), "CONSUL_HTTP_TOKEN=" + token},
+	})
+}
+
+// definition is the task of a service whose application runs elsewhere.
+func definition(service, dir string, ready, lifecycle int) *taskdef.Definition {
+	const image = "consul-ecs"
+	no := false
+	initialized := []taskdef.Dependency{{Container: MeshInit, Condition: taskdef.ConditionSuccess}}
+	return &taskdef.Definition{
+		Family: service, TaskRoleARN: RolePath + service,
+		Containers: []taskdef.Container{
+			{Name: "app", Command: []string{"sleep", "infinity"}},
+			{Name: MeshInit, Image: image, Essential: &no, Command: []string{"consul-ecs", "mesh-init"}},
+			{
+				Name: Dataplane, Image: image, DependsOn: initialized,
+				Command: []string{
+					"consul-ecs", "dataplane", "-config-file", filepath.Join(dir, "consul-dataplane.json"), "-graceful-port", strconv.Itoa(lifecycle),
+				},
+				HealthCheck: &taskdef.HealthCheck{Command: []string{"CMD", "consul-ecs", "net-dial", "127.0.0.1:" + strconv.Itoa(ready)}, Retries: 10, Timeout: 30},
+			},
+			{Name: HealthSync, Image: image, DependsOn: initialized, Command: []string{"consul-ecs", "health-sync"}},
+		},
+	}
+}
+
+// Ended returns an error unless the containers of a task that has stopped have ended as they should.
+func Ended(task *taskrun.Task) error {
+	var failed error
+	for _, name := range []string{MeshInit, Dataplane, HealthSync} {
+		if c := task.Container(name); c.ExitCode != 0 || c.Reason != "" {
+			failed = errors.Join(failed, errors.New(name+" has failed: "+c.Reason+"\n"+task.Log(name)))
+		}
+	}
+	return failed
+}
