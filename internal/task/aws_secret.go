@@ -8,6 +8,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
 // secretReader reads secrets from Secrets Manager and SSM by ARN.
@@ -95,7 +96,7 @@ func (s *secretReader) api(ctx context.Context, region, service, variable string
 	if a := s.byARN[key]; a != nil {
 		return a, nil
 	}
-	a, err := openAWS(ctx, s.getenv, region, service, variable)
+	a, err := taskenv.OpenAWS(ctx, s.getenv, region, service, variable)
 	if err != nil {
 		return nil, err
 	}

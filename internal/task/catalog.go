@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
 // dataplaneContainer is the name of the proxy container in a task without a client agent.
@@ -17,7 +19,7 @@ const syncedCheck = "consul-ecs-health-check"
 // catalogEntries returns the registrations of a task without a client agent: its service and the sidecar proxy, or a
 // gateway. All tasks of an ECS cluster share one node with the name of the cluster.
 func (t *inTask) catalogEntries() ([]*api.CatalogRegistration, error) {
-	node, err := t.task.ClusterARN()
+	node, err := t.Task.ClusterARN()
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +37,7 @@ func (t *inTask) catalogEntries() ([]*api.CatalogRegistration, error) {
 }
 
 func (t *inTask) catalogEntry(node string, r *api.AgentServiceRegistration) *api.CatalogRegistration {
-	ip := t.task.NodeIP()
+	ip := t.Task.NodeIP()
 	s := &api.AgentService{
 		Kind: r.Kind, ID: r.ID, Service: r.Name, Tags: r.Tags, Meta: r.Meta, Port: r.Port, Address: cmp.Or(r.Address, ip),
 		TaggedAddresses: r.TaggedAddresses, Weights: api.AgentWeights{Passing: 1, Warning: 1}, EnableTagOverride: r.EnableTagOverride,
@@ -45,7 +47,7 @@ func (t *inTask) catalogEntry(node string, r *api.AgentServiceRegistration) *api
 		s.Weights = *r.Weights
 	}
 	entry := &api.CatalogRegistration{
-		Node: node, NodeMeta: syntheticNode, Address: ip, SkipNodeUpdate: true, Service: s, Partition: r.Partition,
+		Node: node, NodeMeta: taskenv.SyntheticNode, Address: ip, SkipNodeUpdate: true, Service: s, Partition: r.Partition,
 	}
 	for _, container := range t.synced(s) {
 		entry.Checks = append(entry.Checks, &api.HealthCheck{
@@ -58,13 +60,10 @@ func (t *inTask) catalogEntry(node string, r *api.AgentServiceRegistration) *api
 	return entry
 }
 
-// syntheticNode is the metadata of a node that is not a machine.
-var syntheticNode = map[string]string{"synthetic-node": "true"}
-
 // synced returns the containers whose health determines the checks of a service, in the order of the checks.
 func (t *inTask) synced(s *api.AgentService) []string {
 	if s.Kind != api.ServiceKindTypical {
 		return []string{dataplaneContainer}
 	}
-	return slices.Concat(t.config.HealthSyncContainers, []string{dataplaneContainer})
+	return slices.Concat(t.Config.HealthSyncContainers, []string{dataplaneContainer})
 }

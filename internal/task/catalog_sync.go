@@ -17,6 +17,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/memory"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
 // catalogSync is health-sync for a task without a client agent. It updates the checks in the catalog.
@@ -72,7 +73,7 @@ func (s *catalogSync) run(ctx context.Context, signals <-chan os.Signal) error {
 
 // connect reads the task metadata and logs in.
 func (s *catalogSync) connect(ctx context.Context) error {
-	if err := s.readTask(ctx); err != nil {
+	if err := s.ReadTask(ctx); err != nil {
 		return err
 	}
 	var err error
@@ -84,7 +85,7 @@ func (s *catalogSync) connect(ctx context.Context) error {
 
 // login obtains a token for the requests to servers.
 func (s *catalogSync) login(ctx context.Context) error {
-	token := s.environmentToken()
+	token := s.Token()
 	if s.logsIn() {
 		request, err := s.request(inMemory)
 		if err != nil {
@@ -99,7 +100,7 @@ func (s *catalogSync) login(ctx context.Context) error {
 
 // use sets the token for further requests.
 func (s *catalogSync) use(_ context.Context, _ string, token logging.Secret) error {
-	servers, err := serverClient(s.config, token)
+	servers, err := taskenv.ServerClient(s.Config, token)
 	if err != nil {
 		return err
 	}
@@ -122,7 +123,7 @@ func (s *catalogSync) loginIfTokenUnknown(ctx context.Context, failed error) {
 		err = s.restore(ctx)
 	}
 	if err != nil {
-		s.log.Warn("the servers have lost the task's token, and it is not back yet", logging.Err, err)
+		s.Log.Warn("the servers have lost the task's token, and it is not back yet", logging.Err, err)
 	}
 }
 
@@ -140,11 +141,11 @@ func (s *catalogSync) client() *api.Client {
 
 // watchOutages makes reportHealth check the task's registration at the end of each outage of the servers.
 func (s *catalogSync) watchOutages(ctx context.Context) {
-	servers, err := serverClient(s.config, "")
+	servers, err := taskenv.ServerClient(s.Config, "")
 	if err != nil {
 		return // every request fails with this error and logs it
 	}
-	watchOutages(ctx, servers, s.log, func() {
+	watchOutages(ctx, servers, s.Log, func() {
 		select {
 		case s.returned <- struct{}{}:
 		default: // a check is already pending
@@ -169,16 +170,16 @@ func (s *catalogSync) reportHealth(ctx context.Context) {
 				looked, due = time.Now(), false
 			}
 		}
-		task, taskErr := s.metadata.Task(ctx)
+		task, taskErr := s.Metadata.Task(ctx)
 		if taskErr == nil && ctx.Err() == nil {
 			// ctx must not cancel an update, because a canceled update could be applied after the next one.
 			taskErr = s.sendChecks(context.WithoutCancel(ctx), func(container string) string { return healthOf(task, container) })
-			if !allHealthy(task, append([]string{dataplaneContainer}, s.config.HealthSyncContainers...)) {
+			if !allHealthy(task, append([]string{dataplaneContainer}, s.Config.HealthSyncContainers...)) {
 				s.waits.Reset() // poll fast while the task is unhealthy
 			}
 		}
 		if err = errors.Join(err, taskErr); err != nil && ctx.Err() == nil {
-			s.log.Warn("failed to update Consul health status", logging.Err, err)
+			s.Log.Warn("failed to update Consul health status", logging.Err, err)
 			s.loginIfTokenUnknown(ctx, err)
 		}
 	}
@@ -208,7 +209,7 @@ func (s *catalogSync) restore(ctx context.Context) error {
 		if _, err := s.client().Catalog().Register(s.withStatus(e), s.writeOptions(ctx)); err != nil {
 			return err
 		}
-		s.log.Warn("the catalog had lost the task, which is registered again", "id", e.Service.ID)
+		s.Log.Warn("the catalog had lost the task, which is registered again", "id", e.Service.ID)
 	}
 	return nil
 }
@@ -254,7 +255,7 @@ func (s *catalogSync) sendChecks(ctx context.Context, health func(container stri
 	for _, e := range s.entries {
 		for i, container := range s.synced(e.Service) {
 			status := health(container)
-			if container == dataplaneContainer && slices.ContainsFunc(s.config.HealthSyncContainers, func(c string) bool { return health(c) != taskmeta.Healthy }) {
+			if container == dataplaneContainer && slices.ContainsFunc(s.Config.HealthSyncContainers, func(c string) bool { return health(c) != taskmeta.Healthy }) {
 				status = unhealthy
 			}
 			check := *e.Checks[i]
@@ -280,7 +281,7 @@ func (s *catalogSync) sendChecks(ctx context.Context, health func(container stri
 	}
 	for id, status := range sent {
 		s.sent[id] = status
-		s.log.Info("container health check updated in Consul", "check", id, "status", status)
+		s.Log.Info("container health check updated in Consul", "check", id, "status", status)
 	}
 	return nil
 }
@@ -288,16 +289,16 @@ func (s *catalogSync) sendChecks(ctx context.Context, health func(container stri
 // drain sets all checks to critical, so that the task gets no new requests, and waits until the dataplane has stopped.
 // Until then the application can still call its upstreams.
 func (s *catalogSync) drain(ctx context.Context) {
-	s.log.Info("waiting for the dataplane to stop")
+	s.Log.Info("waiting for the dataplane to stop")
 	s.waits.Reset()
 	for {
 		if err := s.sendChecks(ctx, func(string) string { return unhealthy }); err != nil {
-			s.log.Warn("failed to set Consul health status to critical", logging.Err, err)
+			s.Log.Warn("failed to set Consul health status to critical", logging.Err, err)
 			s.loginIfTokenUnknown(ctx, err)
 		}
-		task, err := s.metadata.Task(ctx)
+		task, err := s.Metadata.Task(ctx)
 		if err != nil {
-			s.log.Error("unable to get task metadata", logging.Err, err)
+			s.Log.Error("unable to get task metadata", logging.Err, err)
 		} else if c := task.Container(dataplaneContainer); c == nil || c.KnownStatus == taskmeta.Stopped {
 			return
 		}
@@ -312,9 +313,9 @@ func (s *catalogSync) drain(ctx context.Context) {
 // task again.
 func (s *catalogSync) shutdown(ctx context.Context) error {
 	ctx = context.WithoutCancel(ctx)
-	err := s.retryFor(ctx, s.removal, "deregistration", s.deregister)
+	err := s.RetryFor(ctx, s.removal, "deregistration", s.deregister)
 	if s.logsIn() {
-		err = errors.Join(err, s.retryFor(ctx, s.removal, "logout", func(ctx context.Context) error { return endToken(ctx, s.client()) }))
+		err = errors.Join(err, s.RetryFor(ctx, s.removal, "logout", func(ctx context.Context) error { return endToken(ctx, s.client()) }))
 	}
 	return err
 }
@@ -327,7 +328,7 @@ func (s *catalogSync) deregister(ctx context.Context) error {
 			failed = append(failed, fmt.Errorf("deregistration of %s: %w", e.Service.ID, err))
 			continue
 		}
-		s.log.Info("deregistered", "id", e.Service.ID)
+		s.Log.Info("deregistered", "id", e.Service.ID)
 	}
 	return errors.Join(failed...)
 }

@@ -17,6 +17,8 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/task/taskenv"
+	"github.com/lictor/lictor/internal/task/tasktest"
 )
 
 // summarizeRequest returns the checks in a request in a short form.
@@ -38,73 +40,73 @@ func summarizeRequest(request string) string {
 }
 
 func TestHealthSync_WithoutAgent(t *testing.T) {
-	w := newWorld(t)
-	w.answer = func(r *http.Request, _ string) (int, any) {
+	w := tasktest.New(t)
+	w.Answer = func(r *http.Request, _ string) (int, any) {
 		if r.URL.Path == "/v1/acl/login" {
 			return 200, map[string]any{"SecretID": "made"}
 		}
 		return 200, map[string]any{} // a token without expiration
 	}
-	w.set("app", "UNKNOWN")
-	w.set(dataplaneContainer, "HEALTHY")
+	w.Set("app", "UNKNOWN")
+	w.Set(dataplaneContainer, "HEALTHY")
 	signals := make(chan os.Signal, 1)
-	env := w.env(w.dataplaneConfig(w.login()+`,"service":{"name":"shop","port":80},"healthSyncContainers":["app"]`), signals)
+	env := w.Env(w.DataplaneConfig(loginJSON(w)+`,"service":{"name":"shop","port":80},"healthSyncContainers":["app"]`), signals)
 	done := make(chan int, 1)
 	go func() { done <- command.Run(t.Context(), env, Root(), []string{"health-sync"}) }()
 	expect := func(want ...string) {
 		t.Helper()
 		for _, want := range want {
-			got := summarizeRequest(w.next())
+			got := summarizeRequest(w.Next())
 			for strings.HasPrefix(got, "GET /v1/acl/token/self") || strings.HasPrefix(got, "GET /v1/connect/ca/roots") { // reads of the token renewal and of the outage detection
-				got = summarizeRequest(w.next())
+				got = summarizeRequest(w.Next())
 			}
 			if got != want {
-				t.Fatalf("got %q, want %q; log:\n%s", got, want, w.log)
+				t.Fatalf("got %q, want %q; log:\n%s", got, want, w.Log)
 			}
 		}
 	}
 	expect("POST /v1/acl/login",
 		"PUT /v1/catalog/register made app=critical consul-dataplane=critical sidecar-proxy-consul-dataplane=critical")
-	w.set("app", "HEALTHY")
+	w.Set("app", "HEALTHY")
 	expect("PUT /v1/catalog/register made app=passing consul-dataplane=passing sidecar-proxy-consul-dataplane=passing")
 	signals <- syscall.SIGTERM
 	expect("PUT /v1/catalog/register made app=critical consul-dataplane=critical sidecar-proxy-consul-dataplane=critical")
-	w.mu.Lock()
-	w.stopped = true
-	w.mu.Unlock()
+	w.Mu.Lock()
+	w.Stopped = true
+	w.Mu.Unlock()
 	expect("PUT /v1/catalog/deregister made shop", "PUT /v1/catalog/deregister made shop-0123abcd-sidecar-proxy", "POST /v1/acl/logout made")
 	if code := <-done; code != 0 {
-		t.Errorf("exit code %d:\n%s", code, w.log)
+		t.Errorf("exit code %d:\n%s", code, w.Log)
 	}
 }
 
 // SIGTERM may arrive before health-sync has read the metadata, when mesh-init has already registered the task.
 func TestHealthSync_StoppedImmediately(t *testing.T) {
-	w := newWorld(t)
-	w.silent = -1
-	w.stopped = true
+	w := tasktest.New(t)
+	w.Silent = -1
+	w.Stopped = true
 	signals := make(chan os.Signal, 1)
-	env := w.env(w.dataplaneConfig(`,"gateway":{"kind":"mesh-gateway","name":"edge"}`), signals)
+	env := w.Env(w.DataplaneConfig(`,"gateway":{"kind":"mesh-gateway","name":"edge"}`), signals)
 	done := make(chan int, 1)
 	go func() { done <- command.Run(t.Context(), env, Root(), []string{"health-sync"}) }()
-	w.next()
+	w.Next()
 	signals <- syscall.SIGTERM
-	w.mu.Lock()
-	w.silent = 0
-	w.mu.Unlock()
+	w.Mu.Lock()
+	w.Silent = 0
+	w.Mu.Unlock()
 	if code := <-done; code != 0 {
-		t.Errorf("exit code %d:\n%s", code, w.log)
+		t.Errorf("exit code %d:\n%s", code, w.Log)
 	}
-	all := w.requestList()
+	all := w.RequestList()
 	if last := summarizeRequest(all[len(all)-1]); last != "PUT /v1/catalog/deregister  edge" {
 		t.Errorf("got %q", last)
 	}
 }
 
 func TestHealthSync_LostRegistration(t *testing.T) {
-	w := newWorld(t)
+	w := tasktest.New(t)
 	lost := false
-	w.answer = func(r *http.Request, body string) (int, any) {
+	w.Answer = func(r *http.Request, body string) (int, any) {
 		if r.URL.Path != "/v1/txn" {
 			return 200, true
 		}
@@ -118,7 +120,7 @@ func TestHealthSync_LostRegistration(t *testing.T) {
 		}
 		return 200, map[string]any{}
 	}
-	s := newCatalogSync(inTask{config: w.config(w.dataplaneConfig(`,"service":{"name":"shop","port":80}`)), log: w.logger(), getenv: w.env("", nil).Getenv})
+	s := newCatalogSync(inTask{taskenv.Env{Config: w.Config(w.DataplaneConfig(`,"service":{"name":"shop","port":80}`)), Log: w.Logger(), Getenv: w.Env("", nil).Getenv}})
 	if err := s.connect(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -136,12 +138,12 @@ func TestHealthSync_LostRegistration(t *testing.T) {
 		}},
 	} {
 		lost = step.lost
-		before := len(w.requestList())
+		before := len(w.RequestList())
 		if err := errors.Join(s.restore(t.Context()), s.sendChecks(t.Context(), healthy)); err != nil {
 			t.Fatal(err)
 		}
 		var got []string
-		for _, request := range w.requestList()[before:] {
+		for _, request := range w.RequestList()[before:] {
 			if !strings.HasPrefix(request, "PUT /v1/txn") {
 				got = append(got, strings.Join(strings.Fields(summarizeRequest(request)), " "))
 			}
@@ -154,9 +156,9 @@ func TestHealthSync_LostRegistration(t *testing.T) {
 
 // The task checks the catalog at the end of the outage, not only at the next interval.
 func TestHealthSync_ServersRebuiltWithoutData(t *testing.T) {
-	w := newWorld(t)
+	w := tasktest.New(t)
 	var rebuilt atomic.Bool
-	w.answer = func(r *http.Request, _ string) (int, any) {
+	w.Answer = func(r *http.Request, _ string) (int, any) {
 		switch {
 		case r.URL.Path == "/v1/connect/ca/roots" && rebuilt.CompareAndSwap(false, true):
 			return 500, "no leader"
@@ -165,7 +167,7 @@ func TestHealthSync_ServersRebuiltWithoutData(t *testing.T) {
 		}
 		return 200, map[string]any{}
 	}
-	s := newCatalogSync(inTask{config: w.config(w.dataplaneConfig(`,"service":{"name":"shop","port":80}`)), log: w.logger(), getenv: w.env("", nil).Getenv})
+	s := newCatalogSync(inTask{taskenv.Env{Config: w.Config(w.DataplaneConfig(`,"service":{"name":"shop","port":80}`)), Log: w.Logger(), Getenv: w.Env("", nil).Getenv}})
 	s.waits, s.checkInterval = backoff.Backoff{First: time.Millisecond, Last: time.Millisecond}, time.Hour
 	if err := s.connect(t.Context()); err != nil {
 		t.Fatal(err)
@@ -174,9 +176,9 @@ func TestHealthSync_ServersRebuiltWithoutData(t *testing.T) {
 	var tasks sync.WaitGroup
 	tasks.Go(func() { s.watchOutages(ctx) })
 	tasks.Go(func() { s.reportHealth(ctx) })
-	for !strings.HasPrefix(w.next(), "PUT /v1/txn") {
+	for !strings.HasPrefix(w.Next(), "PUT /v1/txn") {
 	}
-	for !strings.HasPrefix(w.next(), "PUT /v1/catalog/register") {
+	for !strings.HasPrefix(w.Next(), "PUT /v1/catalog/register") {
 	}
 	stop()
 	tasks.Wait()
@@ -184,9 +186,9 @@ func TestHealthSync_ServersRebuiltWithoutData(t *testing.T) {
 
 // Servers can be restored to a state from before the login of the task.
 func TestHealthSync_TokenLostByServers(t *testing.T) {
-	w := newWorld(t)
+	w := tasktest.New(t)
 	logins := 0
-	w.answer = func(r *http.Request, _ string) (int, any) {
+	w.Answer = func(r *http.Request, _ string) (int, any) {
 		switch {
 		case r.URL.Path == "/v1/acl/login":
 			logins++
@@ -198,8 +200,8 @@ func TestHealthSync_TokenLostByServers(t *testing.T) {
 		}
 		return 200, true
 	}
-	config := w.config(w.dataplaneConfig(w.login() + `,"service":{"name":"shop","port":80}`))
-	s := newCatalogSync(inTask{config: config, log: w.logger(), getenv: w.env("", nil).Getenv})
+	config := w.Config(w.DataplaneConfig(loginJSON(w) + `,"service":{"name":"shop","port":80}`))
+	s := newCatalogSync(inTask{taskenv.Env{Config: config, Log: w.Logger(), Getenv: w.Env("", nil).Getenv}})
 	s.waits, s.checkInterval = backoff.Backoff{First: time.Millisecond, Last: time.Millisecond}, 0
 	if err := s.connect(t.Context()); err != nil {
 		t.Fatal(err)
@@ -210,22 +212,22 @@ func TestHealthSync_TokenLostByServers(t *testing.T) {
 		defer close(done)
 		s.reportHealth(ctx)
 	}()
-	for !strings.HasPrefix(w.next(), "PUT /v1/catalog/register token-2") {
+	for !strings.HasPrefix(w.Next(), "PUT /v1/catalog/register token-2") {
 	}
 	stop()
 	<-done
 }
 
 func TestHealthSync_LogoutAfterDeniedDeregistration(t *testing.T) {
-	w := newWorld(t)
-	w.answer = func(r *http.Request, _ string) (int, any) {
+	w := tasktest.New(t)
+	w.Answer = func(r *http.Request, _ string) (int, any) {
 		if r.URL.Path == "/v1/catalog/deregister" {
 			return 403, "Permission denied"
 		}
 		return 200, map[string]any{"SecretID": "made"}
 	}
-	config := w.config(w.dataplaneConfig(w.login() + `,"service":{"name":"shop","port":80}`))
-	s := newCatalogSync(inTask{config: config, log: w.logger(), getenv: w.env("", nil).Getenv})
+	config := w.Config(w.DataplaneConfig(loginJSON(w) + `,"service":{"name":"shop","port":80}`))
+	s := newCatalogSync(inTask{taskenv.Env{Config: config, Log: w.Logger(), Getenv: w.Env("", nil).Getenv}})
 	s.removal = 100 * time.Millisecond
 	if err := s.connect(t.Context()); err != nil {
 		t.Fatal(err)
@@ -233,16 +235,16 @@ func TestHealthSync_LogoutAfterDeniedDeregistration(t *testing.T) {
 	if err := s.shutdown(t.Context()); err == nil || !strings.Contains(err.Error(), "deregistration of shop-0123abcd: ") {
 		t.Errorf("got %v", err)
 	}
-	if all := w.requestList(); !slices.ContainsFunc(all, func(r string) bool { return summarizeRequest(r) == "POST /v1/acl/logout made" }) {
+	if all := w.RequestList(); !slices.ContainsFunc(all, func(r string) bool { return summarizeRequest(r) == "POST /v1/acl/logout made" }) {
 		t.Errorf("no logout in %q", all)
 	}
 }
 
 // A failed update may have been applied, so the last status on the servers is unknown.
 func TestHealthSync_UpdateWithoutAnAnswer(t *testing.T) {
-	w := newWorld(t)
+	w := tasktest.New(t)
 	fails, lost := false, false
-	w.answer = func(r *http.Request, _ string) (int, any) {
+	w.Answer = func(r *http.Request, _ string) (int, any) {
 		switch {
 		case fails && r.URL.Path == "/v1/catalog/register":
 			return 500, "timeout"
@@ -251,13 +253,13 @@ func TestHealthSync_UpdateWithoutAnAnswer(t *testing.T) {
 		}
 		return 200, true
 	}
-	s := newCatalogSync(inTask{config: w.config(w.dataplaneConfig(`,"service":{"name":"shop","port":80}`)), log: w.logger(), getenv: w.env("", nil).Getenv})
+	s := newCatalogSync(inTask{taskenv.Env{Config: w.Config(w.DataplaneConfig(`,"service":{"name":"shop","port":80}`)), Log: w.Logger(), Getenv: w.Env("", nil).Getenv}})
 	if err := s.connect(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	tell := func(health string) error { return s.sendChecks(t.Context(), func(string) string { return health }) }
 	last := func() string {
-		all := w.requestList()
+		all := w.RequestList()
 		return strings.Join(strings.Fields(summarizeRequest(all[len(all)-1])), " ")
 	}
 	fail := func() {
@@ -284,16 +286,16 @@ func TestHealthSync_UpdateWithoutAnAnswer(t *testing.T) {
 }
 
 func TestHealthSync_SIGTERMWhileTheTaskIsRegisteredAgain(t *testing.T) {
-	w := newWorld(t)
+	w := tasktest.New(t)
 	ctx, stop := context.WithCancel(t.Context())
-	w.answer = func(r *http.Request, _ string) (int, any) {
+	w.Answer = func(r *http.Request, _ string) (int, any) {
 		if r.URL.Path == "/v1/txn" {
 			return 409, map[string]any{}
 		}
 		stop()
 		return 200, true
 	}
-	s := newCatalogSync(inTask{config: w.config(w.dataplaneConfig(`,"service":{"name":"shop","port":80}`)), log: w.logger(), getenv: w.env("", nil).Getenv})
+	s := newCatalogSync(inTask{taskenv.Env{Config: w.Config(w.DataplaneConfig(`,"service":{"name":"shop","port":80}`)), Log: w.Logger(), Getenv: w.Env("", nil).Getenv}})
 	if err := s.connect(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/task/aclsetup"
+	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
 // Files of the agent in bootstrapDir, with the names in the documentation.
@@ -65,7 +66,7 @@ func client() *command.Command {
 			fs.Func("config-file", "further configuration `file` of the agent, which counts before what is written here; repeat for more", list(&c.extra))
 		},
 		Run: func(ctx context.Context, env *command.Env, args []string) error {
-			if err := noArguments(args); err != nil {
+			if err := taskenv.NoArguments(args); err != nil {
 				return err
 			}
 			if check {
@@ -92,7 +93,7 @@ func list(to *[]string) func(string) error {
 func agentReady(ctx context.Context, env *command.Env) error {
 	config := api.DefaultConfig()
 	config.Address = cmp.Or(env.Getenv("CONSUL_HTTP_ADDR"), config.Address) // lictor dev checks the agents of several tasks
-	agent, err := newClient(config)
+	agent, err := taskenv.NewClient(config)
 	if err != nil {
 		return err
 	}
@@ -109,23 +110,23 @@ func (c *clientRun) prepare(ctx context.Context, env *command.Env) error {
 	if c.inTask, err = configured(env); err != nil {
 		return err
 	}
-	if c.config.Dataplane {
+	if c.Config.Dataplane {
 		return errs.New(errs.Invalid, "invalid config: this is a task without a client agent, by its transparentProxy, its controller or the kind of its gateway")
 	}
-	ctx, stop := untilTerminated(ctx, env)
+	ctx, stop := taskenv.UntilTerminated(ctx, env)
 	defer stop()
-	if err := c.readTask(ctx); err != nil {
+	if err := c.ReadTask(ctx); err != nil {
 		return err
 	}
 	var own *taskmeta.Container
-	if err := retry(ctx, c.log, "unable to get container metadata", func(ctx context.Context) (err error) {
-		own, err = c.metadata.Container(ctx)
+	if err := taskenv.Retry(ctx, c.Log, "unable to get container metadata", func(ctx context.Context) (err error) {
+		own, err = c.Metadata.Container(ctx)
 		return err
 	}); err != nil {
 		return err
 	}
-	c.ip = cmp.Or(own.IP(), c.task.NodeIP())
-	if err := retry(ctx, c.log, "reading secrets", func(ctx context.Context) error {
+	c.ip = cmp.Or(own.IP(), c.Task.NodeIP())
+	if err := taskenv.Retry(ctx, c.Log, "reading secrets", func(ctx context.Context) error {
 		_, err := c.readSecrets(ctx)
 		return err
 	}); err != nil {
@@ -137,7 +138,7 @@ func (c *clientRun) prepare(ctx context.Context, env *command.Env) error {
 	return atomicfile.Write(c.file(agentDefaults), 0o600, false, strings.NewReader(c.agentConfig()))
 }
 
-func (c *clientRun) file(name string) string { return filepath.Join(c.config.BootstrapDir, name) }
+func (c *clientRun) file(name string) string { return filepath.Join(c.Config.BootstrapDir, name) }
 
 // caFiles has the variables with CA certificates and the file for each. If the name ends in _ARN instead of _PEM, the
 // variable has the ARN of a secret.
@@ -172,20 +173,20 @@ func (c *clientRun) readSecrets(ctx context.Context) (changed bool, err error) {
 }
 
 func (c *clientRun) secret(ctx context.Context, variable, byARN string) (logging.Secret, error) {
-	if arn := c.getenv(byARN); arn != "" {
+	if arn := c.Getenv(byARN); arn != "" {
 		secret, err := c.secrets.read(ctx, arn)
 		if err != nil {
 			return "", fmt.Errorf("%s: %w", byARN, err)
 		}
 		return secret, nil
 	}
-	return logging.Secret(c.getenv(variable)), nil
+	return logging.Secret(c.Getenv(variable)), nil
 }
 
 // followsSecrets reports whether a secret is read by ARN and can change while the agent runs.
 func (c *clientRun) followsSecrets() bool {
 	for _, ca := range caFiles {
-		if c.getenv(strings.TrimSuffix(ca.variable, "_PEM")+"_ARN") != "" {
+		if c.Getenv(strings.TrimSuffix(ca.variable, "_PEM")+"_ARN") != "" {
 			return true
 		}
 	}
@@ -194,10 +195,10 @@ func (c *clientRun) followsSecrets() bool {
 
 // login obtains the agent's token.
 func (c *clientRun) login(ctx context.Context) error {
-	if !c.config.ConsulLogin.Enabled {
+	if !c.Config.ConsulLogin.Enabled {
 		return nil
 	}
-	request, err := c.request(clientTokenFile)
+	request, err := c.request(taskenv.ClientTokenFile)
 	if err != nil {
 		return err
 	}
@@ -206,7 +207,7 @@ func (c *clientRun) login(ctx context.Context) error {
 		request.partition = c.partition
 	}
 	c.partition = request.partition
-	servers, err := serverClient(c.config, "")
+	servers, err := taskenv.ServerClient(c.Config, "")
 	if err != nil {
 		return err
 	}
@@ -217,7 +218,7 @@ func (c *clientRun) login(ctx context.Context) error {
 // agentConfig returns agent-defaults.hcl as in the documentation.
 func (c *clientRun) agentConfig() string {
 	datacenter := c.datacenter
-	for _, or := range []string{c.getenv("CONSUL_DATACENTER"), "dc1"} {
+	for _, or := range []string{c.Getenv("CONSUL_DATACENTER"), "dc1"} {
 		if datacenter == "" {
 			datacenter = or
 		}
@@ -229,7 +230,7 @@ func (c *clientRun) agentConfig() string {
 	line("advertise_reconnect_timeout = \"15m\"")
 	line("client_addr = \"0.0.0.0\"")
 	line("datacenter = %q", datacenter)
-	line("node_name = %q", c.task.ID()) // same value as session_name in the login
+	line("node_name = %q", c.Task.ID()) // same value as session_name in the login
 	line("enable_central_service_config = true")
 	line("leave_on_terminate = true")
 	line("ports {\n  grpc = 8502\n}")
@@ -272,7 +273,7 @@ func (c *clientRun) start(ctx context.Context, env *command.Env) error {
 	child := exec.Command(binary, args[1:]...)
 	child.Stdout, child.Stderr = env.RawOut(), env.Err
 	child.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	e := &entrypoint{log: c.log, signals: env.Signals, child: child, forwardMore: true, ready: func(context.Context) bool { return true }}
+	e := &entrypoint{log: c.Log, signals: env.Signals, child: child, forwardMore: true, ready: func(context.Context) bool { return true }}
 	following, stop := context.WithCancel(ctx)
 	defer stop()
 	go c.follow(following, child)
@@ -285,10 +286,10 @@ func (c *clientRun) follow(ctx context.Context, child *exec.Cmd) {
 	for backoff.For(ctx, c.interval) {
 		changed, err := c.readSecrets(ctx)
 		if err != nil && ctx.Err() == nil {
-			c.log.Error("reading secrets", logging.Err, err)
+			c.Log.Error("reading secrets", logging.Err, err)
 		}
 		if changed && child.Process != nil {
-			c.log.Info("a CA certificate has changed, the agent reads it again")
+			c.Log.Info("a CA certificate has changed, the agent reads it again")
 			_ = child.Process.Signal(syscall.SIGHUP) // fails if the agent has ended
 		}
 	}

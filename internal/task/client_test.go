@@ -17,6 +17,8 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/task/taskenv"
+	"github.com/lictor/lictor/internal/task/tasktest"
 )
 
 // secretsOf serves mock versions of Secrets Manager and SSM, with values by ARN.
@@ -51,24 +53,24 @@ const (
 	gossipARN = "arn:aws:ssm:us-west-2:123456789012:parameter/gossip"
 )
 
-func (w *world) clientRun(vars map[string]string) *clientRun {
+func newClientRun(w *tasktest.World, vars map[string]string) *clientRun {
 	getenv := func(name string) string { return vars[name] }
 	return &clientRun{
-		inTask: inTask{
-			config: w.config(fmt.Sprintf(`{"bootstrapDir":%q}`, w.dir)), log: w.logger(), getenv: getenv,
-			task: &taskmeta.Task{Cluster: "prod", TaskARN: taskARN},
-		},
+		inTask: inTask{taskenv.Env{
+			Config: w.Config(fmt.Sprintf(`{"bootstrapDir":%q}`, w.Dir)), Log: w.Logger(), Getenv: getenv,
+			Task: &taskmeta.Task{Cluster: "prod", TaskARN: tasktest.TaskARN},
+		}},
 		secrets: &secretReader{getenv: getenv}, ip: "10.0.3.17", interval: time.Millisecond,
 	}
 }
 
 func TestAgent_Configuration(t *testing.T) {
-	w := newWorld(t)
-	c := w.clientRun(map[string]string{"CONSUL_DATACENTER": "dc2"})
-	c.config.BootstrapDir = "testdata/ca" // contains the CA file
+	w := tasktest.New(t)
+	c := newClientRun(w, map[string]string{"CONSUL_DATACENTER": "dc2"})
+	c.Config.BootstrapDir = "testdata/ca" // contains the CA file
 	c.token, c.gossipKey, c.partition, c.retryJoin = "secret-id", "a2V5", "team-a", []string{"provider=aws tag_key=role tag_value=consul-server"}
-	golden(t, "agent_full.hcl", []byte(c.agentConfig()))
-	golden(t, "agent_least.hcl", []byte(w.clientRun(nil).agentConfig()))
+	tasktest.Golden(t, "agent_full.hcl", []byte(c.agentConfig()))
+	tasktest.Golden(t, "agent_least.hcl", []byte(newClientRun(w, nil).agentConfig()))
 }
 
 func TestSecrets_ARNForms(t *testing.T) {
@@ -88,9 +90,9 @@ func TestSecrets_ARNForms(t *testing.T) {
 }
 
 func TestSecrets_Sources(t *testing.T) {
-	w := newWorld(t)
+	w := tasktest.New(t)
 	url := secretsOf(t, func(arn string) string { return map[string]string{caARN: "CERT\n\n", gossipARN: "a2V5"}[arn] })
-	c := w.clientRun(map[string]string{
+	c := newClientRun(w, map[string]string{
 		"AWS_ENDPOINT_URL": url, "CONSUL_CACERT_ARN": caARN, "CONSUL_HTTPS_CACERT_PEM": "HTTPS CERT", "CONSUL_GOSSIP_ENCRYPTION_KEY_ARN": gossipARN,
 	})
 	changed, err := c.readSecrets(t.Context())
@@ -98,7 +100,7 @@ func TestSecrets_Sources(t *testing.T) {
 		t.Fatalf("changed %v, %v", changed, err)
 	}
 	for file, want := range map[string]string{rpcCAFile: "CERT\n", httpsCAFile: "HTTPS CERT\n"} {
-		if got, err := os.ReadFile(filepath.Join(w.dir, file)); err != nil || string(got) != want {
+		if got, err := os.ReadFile(filepath.Join(w.Dir, file)); err != nil || string(got) != want {
 			t.Errorf("%s: %q, %v", file, got, err)
 		}
 	}
@@ -110,7 +112,7 @@ func TestSecrets_Sources(t *testing.T) {
 		"arn:aws:s3:us-west-2:123456789012:x":                        "neither a secret of Secrets Manager nor a parameter of SSM",
 		"ca":                                                         "is not the ARN of a secret",
 	} {
-		c := w.clientRun(map[string]string{"AWS_ENDPOINT_URL": url, "CONSUL_CACERT_ARN": arn})
+		c := newClientRun(w, map[string]string{"AWS_ENDPOINT_URL": url, "CONSUL_CACERT_ARN": arn})
 		if _, err := c.readSecrets(t.Context()); err == nil || !strings.Contains(err.Error(), want) || !strings.HasPrefix(err.Error(), "CONSUL_CACERT_ARN: ") {
 			t.Errorf("%s: %v", arn, err)
 		}
@@ -119,7 +121,7 @@ func TestSecrets_Sources(t *testing.T) {
 
 // The running agent reloads a changed CA certificate.
 func TestClient_ReloadsChangedCA(t *testing.T) {
-	w := newWorld(t)
+	w := tasktest.New(t)
 	answers := make(chan string, 1)
 	answers <- "FIRST"
 	value := "FIRST"
@@ -130,17 +132,17 @@ func TestClient_ReloadsChangedCA(t *testing.T) {
 		}
 		return value
 	})
-	c := w.clientRun(map[string]string{"AWS_ENDPOINT_URL": url, "CONSUL_CACERT_ARN": caARN})
+	c := newClientRun(w, map[string]string{"AWS_ENDPOINT_URL": url, "CONSUL_CACERT_ARN": caARN})
 	if _, err := c.readSecrets(t.Context()); err != nil || !c.followsSecrets() {
 		t.Fatal(err)
 	}
 	child := exec.Command("sh", "-c", `trap 'exit 5' HUP; echo up; while :; do sleep 0.01; done`)
 	child.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	child.Stdout = w.log
+	child.Stdout = w.Log
 	if err := child.Start(); err != nil {
 		t.Fatal(err)
 	}
-	w.await("up")
+	awaitLog(w, "up")
 	ctx, stop := context.WithCancel(t.Context())
 	var following sync.WaitGroup
 	following.Go(func() { c.follow(ctx, child) })
@@ -151,16 +153,16 @@ func TestClient_ReloadsChangedCA(t *testing.T) {
 	if code := child.ProcessState.ExitCode(); code != 5 {
 		t.Errorf("the agent ended with %d", code)
 	}
-	if got, err := os.ReadFile(filepath.Join(w.dir, rpcCAFile)); err != nil || string(got) != "SECOND\n" {
+	if got, err := os.ReadFile(filepath.Join(w.Dir, rpcCAFile)); err != nil || string(got) != "SECOND\n" {
 		t.Errorf("the file holds %q, %v", got, err)
 	}
 }
 
 func TestAgent_HealthCheck(t *testing.T) {
 	for leader, code := range map[string]int{`"10.0.0.4:8300"`: 0, `""`: 1} {
-		w := newWorld(t)
-		w.answer = func(*http.Request, string) (int, any) { return 200, leader }
-		if got := command.Run(t.Context(), w.env("", nil), Root(), []string{"client", "-check"}); got != code {
+		w := tasktest.New(t)
+		w.Answer = func(*http.Request, string) (int, any) { return 200, leader }
+		if got := command.Run(t.Context(), w.Env("", nil), Root(), []string{"client", "-check"}); got != code {
 			t.Errorf("leader %s: exit code %d", leader, got)
 		}
 	}

@@ -8,6 +8,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/task/taskenv"
+	"github.com/lictor/lictor/internal/task/tasktest"
 )
 
 // deadlines is a RoundTripper that records the timeouts of requests and fails.
@@ -24,15 +27,15 @@ func (d deadlines) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // A host can fail without closing its connections.
 func TestClient_TimeoutWithoutResponse(t *testing.T) {
-	w := newWorld(t)
+	w := tasktest.New(t)
 	seen := deadlines{}
 	config := api.DefaultConfig()
 	config.HttpClient = &http.Client{Transport: seen}
-	servers, err := newClient(config)
+	servers, err := taskenv.NewClient(config)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := newCatalogSync(inTask{config: w.config(w.dataplaneConfig(`,"service":{"name":"shop","port":80}`)), log: w.logger(), getenv: w.env("", nil).Getenv})
+	s := newCatalogSync(inTask{taskenv.Env{Config: w.Config(w.DataplaneConfig(`,"service":{"name":"shop","port":80}`)), Log: w.Logger(), Getenv: w.Env("", nil).Getenv}})
 	if err := s.connect(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -42,8 +45,8 @@ func TestClient_TimeoutWithoutResponse(t *testing.T) {
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	config.HttpClient.Transport = stopping{seen, stop}
-	watchOutages(ctx, servers, w.logger(), func() {})
-	for path, most := range map[string]time.Duration{"/v1/txn": updateTimeout, "/v1/connect/ca/roots": requestTimeout} {
+	watchOutages(ctx, servers, w.Logger(), func() {})
+	for path, most := range map[string]time.Duration{"/v1/txn": updateTimeout, "/v1/connect/ca/roots": taskenv.RequestTimeout} {
 		if got := seen[path]; got <= 0 || got > most {
 			t.Errorf("%s may take %v, want %v", path, got, most)
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/atomicfile"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
 // Files in bootstrapDir of a task without a client agent.
@@ -23,17 +24,13 @@ const (
 // logsIn reports whether a task without a client agent has to log in. A token in the environment makes the login
 // unnecessary.
 func (t *inTask) logsIn() bool {
-	return t.config.ConsulLogin.Enabled && t.environmentToken() == ""
-}
-
-func (t *inTask) environmentToken() logging.Secret {
-	return logging.Secret(strings.TrimSpace(t.getenv(api.HTTPTokenEnvName)))
+	return t.Config.ConsulLogin.Enabled && t.Token() == ""
 }
 
 // initDataplane registers a task without a client agent with the servers and writes the dataplane's configuration. The
 // last step is the logout.
 func (m *initializer) initDataplane(ctx context.Context) error {
-	m.token = m.environmentToken()
+	m.token = m.Token()
 	if m.logsIn() {
 		request, err := m.request(inMemory)
 		if err != nil {
@@ -43,7 +40,7 @@ func (m *initializer) initDataplane(ctx context.Context) error {
 			return err
 		}
 	}
-	servers, err := serverClient(m.config, m.token)
+	servers, err := taskenv.ServerClient(m.Config, m.token)
 	if err != nil {
 		return err
 	}
@@ -59,13 +56,13 @@ func (m *initializer) initDataplane(ctx context.Context) error {
 			return err
 		}
 	}
-	if r := m.config.Service.NetworkResilienceConfig; r.Enabled && m.config.Gateway == nil {
+	if r := m.Config.Service.NetworkResilienceConfig; r.Enabled && m.Config.Gateway == nil {
 		if err := m.detectOutliers(ctx, servers, entries[0].Service.Service, r.OutlierDetection); err != nil {
 			return err
 		}
 	}
 	own := entries[len(entries)-1]
-	if m.config.Transparent() {
+	if m.Config.Transparent() {
 		if m.rules, err = m.redirection(ctx, servers, own); err != nil {
 			return err
 		}
@@ -77,20 +74,20 @@ func (m *initializer) initDataplane(ctx context.Context) error {
 }
 
 func (m *initializer) enter(ctx context.Context, servers *api.Client, e *api.CatalogRegistration) error {
-	err := retry(ctx, m.log, "registration of "+e.Service.ID, func(ctx context.Context) error {
+	err := taskenv.Retry(ctx, m.Log, "registration of "+e.Service.ID, func(ctx context.Context) error {
 		_, err := servers.Catalog().Register(e, m.writeOptions(ctx))
 		return err
 	})
 	if err != nil {
 		return fmt.Errorf("registration of %s: %w", e.Service.ID, err)
 	}
-	m.log.Info("registered", "service", e.Service.Service, "id", e.Service.ID)
+	m.Log.Info("registered", "service", e.Service.Service, "id", e.Service.ID)
 	return nil
 }
 
 // writeOptions returns write options with the partition and namespace of the task.
 func (t *inTask) writeOptions(ctx context.Context) *api.WriteOptions {
-	partition, namespace := t.config.Scope()
+	partition, namespace := t.Config.Scope()
 	return (&api.WriteOptions{Partition: partition, Namespace: namespace}).WithContext(ctx)
 }
 
@@ -99,14 +96,14 @@ func (m *initializer) leave(ctx context.Context, servers *api.Client) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), updateTimeout)
 	defer cancel()
 	if err := endToken(ctx, servers); err != nil {
-		m.log.Warn("the token of the registration is left", logging.Err, err)
+		m.Log.Warn("the token of the registration is left", logging.Err, err)
 	}
 }
 
 // writeDataplane writes the dataplane's configuration. The file contains credentials for one login. All users of the
 // volume can read the file, but only the containers of the task can mount the volume.
 func (m *initializer) writeDataplane(ctx context.Context, proxy *api.CatalogRegistration) error {
-	s := m.config.ConsulServers
+	s := m.Config.ConsulServers
 	type object = map[string]any
 	tls := object{"disabled": !s.GRPC.Secure()}
 	if s.GRPC.Secure() {
@@ -120,14 +117,14 @@ func (m *initializer) writeDataplane(ctx context.Context, proxy *api.CatalogRegi
 		}
 	}
 	consul := object{"addresses": s.Hosts, "grpcPort": s.GRPC.Port, "serverWatchDisabled": s.SkipServerWatch, "tls": tls}
-	if m.config.ConsulLogin.Enabled {
+	if m.Config.ConsulLogin.Enabled {
 		request, err := m.request(inMemory)
 		if err != nil {
 			return err
 		}
 		var bearer logging.Secret
-		err = retry(ctx, m.log, "login of the dataplane", func(ctx context.Context) error {
-			servers, err := serverClient(m.config, "")
+		err = taskenv.Retry(ctx, m.Log, "login of the dataplane", func(ctx context.Context) error {
+			servers, err := taskenv.ServerClient(m.Config, "")
 			if err == nil {
 				bearer, err = request.bearerToken(ctx, request.wanted(ctx, servers))
 			}
@@ -145,8 +142,8 @@ func (m *initializer) writeDataplane(ctx context.Context, proxy *api.CatalogRegi
 		"consul":    consul,
 		"proxy":     object{"nodeName": proxy.Node, "id": proxy.Service.ID, "namespace": proxy.Service.Namespace, "partition": proxy.Partition},
 		"xdsServer": object{"bindAddress": "127.0.0.1"},
-		"envoy":     object{"readyBindAddress": "127.0.0.1", "readyBindPort": m.config.ReadyPort()},
-		"logging":   object{"logLevel": m.config.LogLevel},
+		"envoy":     object{"readyBindAddress": "127.0.0.1", "readyBindPort": m.Config.ReadyPort()},
+		"logging":   object{"logLevel": m.Config.LogLevel},
 	}
 	if m.rules != nil && m.rules.ConsulDNSPort != 0 {
 		all["dnsServer"] = object{"bindAddress": m.rules.ConsulDNSIP, "bindPort": m.rules.ConsulDNSPort}
@@ -155,19 +152,19 @@ func (m *initializer) writeDataplane(ctx context.Context, proxy *api.CatalogRegi
 	if err != nil {
 		return err
 	}
-	file := filepath.Join(m.config.BootstrapDir, dataplaneFile)
+	file := filepath.Join(m.Config.BootstrapDir, dataplaneFile)
 	if err := atomicfile.Write(file, 0o444, false, bytes.NewReader(content)); err != nil {
 		return err
 	}
-	m.log.Info("dataplane config written", "file", file)
+	m.Log.Info("dataplane config written", "file", file)
 	return nil
 }
 
 // grpcCA returns the path of the CA certificate for gRPC, "" for the system's CA certificates.
 func (m *initializer) grpcCA() (string, error) {
-	if m.config.GRPCCA == "" {
-		return m.config.ConsulServers.GRPC.CACertFile, nil
+	if m.Config.GRPCCA == "" {
+		return m.Config.ConsulServers.GRPC.CACertFile, nil
 	}
-	file := filepath.Join(m.config.BootstrapDir, grpcCAFile)
-	return file, atomicfile.Write(file, 0o444, false, strings.NewReader(m.config.GRPCCA))
+	file := filepath.Join(m.Config.BootstrapDir, grpcCAFile)
+	return file, atomicfile.Write(file, 0o444, false, strings.NewReader(m.Config.GRPCCA))
 }

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -17,23 +16,14 @@ import (
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
+	"github.com/lictor/lictor/internal/task/taskenv"
+	"github.com/lictor/lictor/internal/task/tasktest"
 )
 
-// dataplaneConfig returns the configuration of a task without a client agent that uses w as server. more has additional
-// JSON members.
-func (w *world) dataplaneConfig(more string) string {
-	at, err := url.Parse(w.url)
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	return fmt.Sprintf(`{"bootstrapDir":%q,"consulServers":{"hosts":%q,"defaults":{"tls":false},"http":{"https":false,"port":%s}},"transparentProxy":{"enabled":false}%s}`,
-		w.dir, at.Hostname(), at.Port(), more)
-}
-
-// login returns the JSON for a login with credentials in the environment, which sends no requests to AWS.
-func (w *world) login() string {
-	w.t.Setenv("AWS_ACCESS_KEY_ID", "AKIDEXAMPLE")
-	w.t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+// loginJSON returns the JSON for a login with credentials in the environment, which sends no requests to AWS.
+func loginJSON(w *tasktest.World) string {
+	w.T.Setenv("AWS_ACCESS_KEY_ID", "AKIDEXAMPLE")
+	w.T.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
 	return `,"consulLogin":{"enabled":true,"includeEntity":false,"meta":{"team":"x"}}`
 }
 
@@ -42,7 +32,7 @@ func TestMeshInit_RegistrationWithoutAgent(t *testing.T) {
 	full := `{"consulServers":{"hosts":"s"},"transparentProxy":{"enabled":false},` + strings.TrimPrefix(fullConfig, "{")
 	full = full[:strings.Index(full, `"checks":[{"checkId"`)] + `"tags":["b"]},` + full[strings.Index(full, `"proxy":{"publicListenerPort"`):]
 	full = strings.Replace(full, `"tags":["a"],`, "", 1)
-	task := &taskmeta.Task{Cluster: "prod", TaskARN: taskARN, Family: "Shop", AvailabilityZone: "us-west-2a", Containers: []taskmeta.Container{
+	task := &taskmeta.Task{Cluster: "prod", TaskARN: tasktest.TaskARN, Family: "Shop", AvailabilityZone: "us-west-2a", Containers: []taskmeta.Container{
 		{Name: "app", Networks: []taskmeta.Network{{IPv4Addresses: []string{"10.0.3.17"}}}},
 	}}
 	for _, tc := range []struct{ name, config, region string }{
@@ -52,7 +42,7 @@ func TestMeshInit_RegistrationWithoutAgent(t *testing.T) {
 		{"gateway", `{` + servers + `,"healthSyncContainers":[],"gateway":{"kind":"api-gateway","lanAddress":{"address":"","port":8443},"partition":"p","namespace":"default"}}`, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			in := inTask{config: newWorld(t).config(tc.config), task: task, getenv: func(string) string { return tc.region }}
+			in := inTask{taskenv.Env{Config: tasktest.New(t).Config(tc.config), Task: task, Getenv: func(string) string { return tc.region }}}
 			entries, err := in.catalogEntries()
 			if err != nil {
 				t.Fatal(err)
@@ -61,15 +51,15 @@ func TestMeshInit_RegistrationWithoutAgent(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			golden(t, "catalog_"+tc.name+".json", append(got, '\n'))
+			tasktest.Golden(t, "catalog_"+tc.name+".json", append(got, '\n'))
 		})
 	}
 }
 
 func TestMeshInit_WithoutAgent(t *testing.T) {
-	w := newWorld(t)
+	w := tasktest.New(t)
 	down := 2
-	w.answer = func(r *http.Request, _ string) (int, any) {
+	w.Answer = func(r *http.Request, _ string) (int, any) {
 		if r.URL.Path == "/v1/acl/login" {
 			return 200, map[string]any{"SecretID": "made"}
 		}
@@ -84,13 +74,13 @@ func TestMeshInit_WithoutAgent(t *testing.T) {
 		}
 		return 200, true
 	}
-	config := w.dataplaneConfig(w.login() + `,"service":{"name":"shop","port":80,"partition":"p1","namespace":"n1"}`)
-	w.t.Setenv("CONSUL_NAMESPACE", "")
-	if code := command.Run(t.Context(), w.env(config, nil), Root(), []string{"mesh-init"}); code != 0 {
-		t.Fatalf("exit code %d:\n%s", code, w.log)
+	config := w.DataplaneConfig(loginJSON(w) + `,"service":{"name":"shop","port":80,"partition":"p1","namespace":"n1"}`)
+	w.T.Setenv("CONSUL_NAMESPACE", "")
+	if code := command.Run(t.Context(), w.Env(config, nil), Root(), []string{"mesh-init"}); code != 0 {
+		t.Fatalf("exit code %d:\n%s", code, w.Log)
 	}
 	var steps []string
-	for _, request := range w.requestList() {
+	for _, request := range w.RequestList() {
 		words := strings.Fields(request)
 		steps = append(steps, strings.Join(words[:min(3, len(words))], " "))
 	}
@@ -100,7 +90,7 @@ func TestMeshInit_WithoutAgent(t *testing.T) {
 		t.Errorf("got %q, want %q", steps, want) // including two failures
 	}
 
-	text, err := os.ReadFile(filepath.Join(w.dir, "consul-dataplane.json"))
+	text, err := os.ReadFile(filepath.Join(w.Dir, "consul-dataplane.json"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,7 +114,7 @@ func TestMeshInit_WithoutAgent(t *testing.T) {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 	for name, mode := range map[string]os.FileMode{"consul-dataplane.json": 0o444, "consul-ecs": 0o755} { // each container may have a different user
-		if info, err := os.Stat(filepath.Join(w.dir, name)); err != nil || info.Mode() != mode {
+		if info, err := os.Stat(filepath.Join(w.Dir, name)); err != nil || info.Mode() != mode {
 			t.Errorf("%s: %v, %v", name, info, err)
 		}
 	}
@@ -135,10 +125,10 @@ func TestMeshInit_ServersForDataplane(t *testing.T) {
 		{"CA in a variable", `"defaults":{"tlsServerName":"server.dc1.consul"}`, "the CA", `"tls":{"caCertsPath":"DIR/consul-grpc-ca-cert.pem","disabled":false,"serverName":"server.dc1.consul","tlsServerName":"server.dc1.consul"}`},
 		{"CA in a file", `"grpc":{"caCertFile":"/ca.pem"}`, "", `"tls":{"caCertsPath":"/ca.pem","disabled":false,"tlsServerName":""}`},
 	} {
-		w := newWorld(t)
-		m := &initializer{inTask: inTask{config: w.config(`{"bootstrapDir":"` + w.dir + `","consulServers":{"hosts":"s",` + tc.servers + `},"transparentProxy":{}}`), log: w.logger(), getenv: os.Getenv}}
-		m.config.GRPCCA = tc.pem
-		m.task = &taskmeta.Task{Cluster: "prod", TaskARN: taskARN}
+		w := tasktest.New(t)
+		m := &initializer{inTask: inTask{taskenv.Env{Config: w.Config(`{"bootstrapDir":"` + w.Dir + `","consulServers":{"hosts":"s",` + tc.servers + `},"transparentProxy":{}}`), Log: w.Logger(), Getenv: os.Getenv}}}
+		m.Config.GRPCCA = tc.pem
+		m.Task = &taskmeta.Task{Cluster: "prod", TaskARN: tasktest.TaskARN}
 		entries, err := m.catalogEntries()
 		if err != nil {
 			t.Fatal(err)
@@ -146,8 +136,8 @@ func TestMeshInit_ServersForDataplane(t *testing.T) {
 		if err := m.writeDataplane(t.Context(), entries[1]); err != nil {
 			t.Fatal(err)
 		}
-		text, err := os.ReadFile(filepath.Join(w.dir, dataplaneFile))
-		if err != nil || !strings.Contains(string(text), strings.Replace(tc.want, "DIR", w.dir, 1)) {
+		text, err := os.ReadFile(filepath.Join(w.Dir, dataplaneFile))
+		if err != nil || !strings.Contains(string(text), strings.Replace(tc.want, "DIR", w.Dir, 1)) {
 			t.Errorf("%s: %s, %v", tc.name, text, err)
 		}
 	}
@@ -169,8 +159,8 @@ func TestMeshInit_TransparentProxy(t *testing.T) {
 		{`{}`, "", &least},
 		{most, `"dnsServer":{"bindAddress":"127.0.0.1","bindPort":8600}`, &full},
 	} {
-		w := newWorld(t)
-		w.answer = func(r *http.Request, _ string) (int, any) {
+		w := tasktest.New(t)
+		w.Answer = func(r *http.Request, _ string) (int, any) {
 			if r.Method == http.MethodPut {
 				return 200, true
 			}
@@ -181,13 +171,13 @@ func TestMeshInit_TransparentProxy(t *testing.T) {
 				"TransparentProxy":{"OutboundListenerPort":15002},"Config":{"envoy_prometheus_bind_addr":"0.0.0.0:9102"}}}]}`)
 		}
 		var got *iptables.Config
-		resolver := filepath.Join(w.dir, "resolv.conf")
+		resolver := filepath.Join(w.Dir, "resolv.conf")
 		if err := os.WriteFile(resolver, []byte("nameserver 10.0.0.2\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		config := strings.Replace(w.dataplaneConfig(""), `{"enabled":false}`, tc.said, 1)
+		config := strings.Replace(w.DataplaneConfig(""), `{"enabled":false}`, tc.said, 1)
 		m := &initializer{
-			inTask: inTask{config: w.config(config), log: w.logger(), getenv: func(string) string { return "" }, task: &taskmeta.Task{Cluster: "prod", TaskARN: taskARN, Family: "s"}},
+			inTask: inTask{taskenv.Env{Config: w.Config(config), Log: w.Logger(), Getenv: func(string) string { return "" }, Task: &taskmeta.Task{Cluster: "prod", TaskARN: tasktest.TaskARN, Family: "s"}}},
 			host:   host{func(rules iptables.Config) error { got = &rules; return nil }, resolver},
 		}
 		err := m.initDataplane(t.Context())
@@ -199,7 +189,7 @@ func TestMeshInit_TransparentProxy(t *testing.T) {
 		if err != nil || !reflect.DeepEqual(got, tc.want) {
 			t.Errorf("%s: %v, redirected by %+v, want %+v", tc.said, err, got, tc.want)
 		}
-		if text, err := os.ReadFile(filepath.Join(w.dir, dataplaneFile)); err != nil || !strings.Contains(string(text), tc.dns) || strings.Contains(string(text), "dnsServer") != (tc.dns != "") {
+		if text, err := os.ReadFile(filepath.Join(w.Dir, dataplaneFile)); err != nil || !strings.Contains(string(text), tc.dns) || strings.Contains(string(text), "dnsServer") != (tc.dns != "") {
 			t.Errorf("%s: the dataplane hears %s, %v", tc.said, text, err)
 		}
 		want := "nameserver 10.0.0.2\n"
@@ -209,7 +199,7 @@ func TestMeshInit_TransparentProxy(t *testing.T) {
 		if text, err := os.ReadFile(resolver); err != nil || string(text) != want {
 			t.Errorf("%s: the resolver asks %q, %v", tc.said, text, err)
 		}
-		registered := strings.Join(w.requestList(), "\n")
+		registered := strings.Join(w.RequestList(), "\n")
 		if strings.Contains(registered, `"Mode":"transparent"`) != (tc.want != nil) {
 			t.Errorf("%s: registered %s", tc.said, registered)
 		}
@@ -217,15 +207,15 @@ func TestMeshInit_TransparentProxy(t *testing.T) {
 }
 
 func TestMeshInit_TransparentProxyOnFargate(t *testing.T) {
-	w := newWorld(t)
-	off := w.dataplaneConfig("")
+	w := tasktest.New(t)
+	off := w.DataplaneConfig("")
 	on := strings.Replace(off, `"enabled":false`, ``, 1) // default of the published client
 	gateway := strings.Replace(off, `,"transparentProxy":{"enabled":false}`, `,"gateway":{"kind":"api-gateway"}`, 1)
 	for _, tc := range []struct {
 		config, launch string
 		refused        bool
 	}{{off, "FARGATE", false}, {on, "FARGATE", true}, {on, "EC2", false}, {gateway, "FARGATE", false}, {`{"bootstrapDir":"/consul"}`, "FARGATE", false}} {
-		err := (&inTask{config: w.config(tc.config), task: &taskmeta.Task{LaunchType: tc.launch}}).canRedirect()
+		err := (&inTask{taskenv.Env{Config: w.Config(tc.config), Task: &taskmeta.Task{LaunchType: tc.launch}}}).canRedirect()
 		if (err != nil) != tc.refused || tc.refused && !strings.Contains(err.Error(), "Fargate grants no container NET_ADMIN") {
 			t.Errorf("%s on %s: %v", tc.config, tc.launch, err)
 		}
@@ -233,26 +223,26 @@ func TestMeshInit_TransparentProxyOnFargate(t *testing.T) {
 }
 
 func TestMeshInit_InvalidExclusions(t *testing.T) {
-	w := newWorld(t)
+	w := tasktest.New(t)
 	for _, tc := range []struct{ said, want string }{
 		{`"excludeInboundPorts":[70000]`, `transparentProxy.excludeInboundPorts: "70000" is no port`},
 		{`"excludeOutboundPorts":[0]`, `transparentProxy.excludeOutboundPorts: "0" is no port`},
 		{`"excludeOutboundCIDRs":["fe80::1%eth0"]`, `transparentProxy.excludeOutboundCIDRs: "fe80::1%eth0" is no network`},
 		{`"excludeUIDs":["-1"]`, `transparentProxy.excludeUIDs: "-1" is no ID of a user`},
 	} {
-		config := strings.Replace(w.dataplaneConfig(""), `"enabled":false`, tc.said, 1)
-		if code := command.Run(t.Context(), w.env(config, nil), Root(), []string{"mesh-init"}); code == 0 || !strings.Contains(w.log.String(), tc.want) {
-			t.Errorf("%s: exit code %d: %s", tc.said, code, w.log)
+		config := strings.Replace(w.DataplaneConfig(""), `"enabled":false`, tc.said, 1)
+		if code := command.Run(t.Context(), w.Env(config, nil), Root(), []string{"mesh-init"}); code == 0 || !strings.Contains(w.Log.String(), tc.want) {
+			t.Errorf("%s: exit code %d: %s", tc.said, code, w.Log)
 		}
 	}
-	if asked := w.requestList(); len(asked) > 0 {
+	if asked := w.RequestList(); len(asked) > 0 {
 		t.Errorf("servers were asked %q", asked)
 	}
 }
 
 func TestMeshInit_TokenInEnvironment(t *testing.T) {
-	w := newWorld(t)
-	env := w.env(w.dataplaneConfig(w.login()), nil)
+	w := tasktest.New(t)
+	env := w.Env(w.DataplaneConfig(loginJSON(w)), nil)
 	vars := env.Getenv
 	env.Getenv = func(name string) string {
 		if name == "CONSUL_HTTP_TOKEN" {
@@ -261,9 +251,9 @@ func TestMeshInit_TokenInEnvironment(t *testing.T) {
 		return vars(name)
 	}
 	if code := command.Run(t.Context(), env, Root(), []string{"mesh-init"}); code != 0 {
-		t.Fatalf("exit code %d:\n%s", code, w.log)
+		t.Fatalf("exit code %d:\n%s", code, w.Log)
 	}
-	for _, request := range w.requestList() {
+	for _, request := range w.RequestList() {
 		if !strings.HasPrefix(request, "PUT /v1/catalog/register given ") {
 			t.Errorf("%.60s", request)
 		}
@@ -277,9 +267,9 @@ func TestMeshInit_PassiveHealthCheck(t *testing.T) {
 		{"an entry without such a check", fmt.Sprintf(have, ""), `"Protocol":"http"`},
 		{"existing passive health check", fmt.Sprintf(have, `,"UpstreamConfig":{"Defaults":{"PassiveHealthCheck":{"MaxFailures":9}}}`), ""},
 	} {
-		w := newWorld(t)
+		w := tasktest.New(t)
 		written, lost := "", true
-		w.answer = func(r *http.Request, body string) (int, any) {
+		w.Answer = func(r *http.Request, body string) (int, any) {
 			switch {
 			case r.Method == http.MethodPut:
 				var entry any
@@ -293,8 +283,8 @@ func TestMeshInit_PassiveHealthCheck(t *testing.T) {
 			}
 			return 200, tc.there
 		}
-		m := &initializer{inTask: inTask{config: w.config(w.dataplaneConfig("")), log: w.logger()}}
-		servers, err := serverClient(m.config, "")
+		m := &initializer{inTask: inTask{taskenv.Env{Config: w.Config(w.DataplaneConfig("")), Log: w.Logger()}}}
+		servers, err := taskenv.ServerClient(m.Config, "")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
 // helpers has the names of the containers that are not part of the application.
@@ -50,7 +51,7 @@ func entrypointCommand(name, short string, flags func(*flag.FlagSet), run func(c
 			if len(args) == 0 {
 				return errors.New("command is required")
 			}
-			log, err := newLog(env, level)
+			log, err := taskenv.NewLog(env, level)
 			if err != nil {
 				return err
 			}

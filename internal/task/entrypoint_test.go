@@ -14,21 +14,22 @@ import (
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/task/tasktest"
 )
 
-// await waits until the log contains text.
-func (w *world) await(text string) {
-	w.t.Helper()
-	for !strings.Contains(w.log.String(), text) {
-		if !backoff.For(w.t.Context(), 1e6) {
-			w.t.Fatalf("%q never comes:\n%s", text, w.log)
+// awaitLog waits until the log contains text.
+func awaitLog(w *tasktest.World, text string) {
+	w.T.Helper()
+	for !strings.Contains(w.Log.String(), text) {
+		if !backoff.For(w.T.Context(), 1e6) {
+			w.T.Fatalf("%q never comes:\n%s", text, w.Log)
 		}
 	}
 }
 
-func (w *world) start(signals <-chan os.Signal, args ...string) <-chan int {
+func startCommand(w *tasktest.World, signals <-chan os.Signal, args ...string) <-chan int {
 	code := make(chan int, 1)
-	go func() { code <- command.Run(w.t.Context(), w.env("", signals), Root(), args) }()
+	go func() { code <- command.Run(w.T.Context(), w.Env("", signals), Root(), args) }()
 	return code
 }
 
@@ -36,38 +37,38 @@ const child = `trap 'echo got TERM; exit 7' TERM; trap 'echo got HUP' HUP; echo 
 
 func TestAppEntrypoint_ExitCode(t *testing.T) {
 	for script, want := range map[string]int{"exit 0": 0, "exit 3": 3, "kill -KILL $$": 255} {
-		w := newWorld(t)
-		if got := <-w.start(nil, "app-entrypoint", "sh", "-c", script); got != want {
+		w := tasktest.New(t)
+		if got := <-startCommand(w, nil, "app-entrypoint", "sh", "-c", script); got != want {
 			t.Errorf("%q: exit code %d, want %d", script, got, want)
 		}
 	}
-	w := newWorld(t)
-	if got := <-w.start(nil, "app-entrypoint", "/nope"); got != 1 || !strings.Contains(w.log.String(), "consul-ecs: starting process: error=") {
-		t.Errorf("exit code %d:\n%s", got, w.log)
+	w := tasktest.New(t)
+	if got := <-startCommand(w, nil, "app-entrypoint", "/nope"); got != 1 || !strings.Contains(w.Log.String(), "consul-ecs: starting process: error=") {
+		t.Errorf("exit code %d:\n%s", got, w.Log)
 	}
 }
 
 func TestAppEntrypoint_ShutdownDelay(t *testing.T) {
-	w := newWorld(t)
+	w := tasktest.New(t)
 	signals := make(chan os.Signal, 1)
-	code := w.start(signals, "app-entrypoint", "-shutdown-delay", "30ms", "sh", "-c", child)
-	w.await("up")
+	code := startCommand(w, signals, "app-entrypoint", "-shutdown-delay", "30ms", "sh", "-c", child)
+	awaitLog(w, "up")
 	signals <- syscall.SIGHUP
-	w.await("got HUP")
+	awaitLog(w, "got HUP")
 	signals <- syscall.SIGTERM
-	w.await("received sigterm. waiting 30ms before terminating application.")
-	if got := <-code; got != 7 || !strings.Contains(w.log.String(), "got TERM") {
-		t.Errorf("exit code %d:\n%s", got, w.log)
+	awaitLog(w, "received sigterm. waiting 30ms before terminating application.")
+	if got := <-code; got != 7 || !strings.Contains(w.Log.String(), "got TERM") {
+		t.Errorf("exit code %d:\n%s", got, w.Log)
 	}
 }
 
 func TestAppEntrypoint_SecondSignal(t *testing.T) {
-	w := newWorld(t)
+	w := tasktest.New(t)
 	signals := make(chan os.Signal, 1)
-	code := w.start(signals, "app-entrypoint", "-shutdown-delay", "1h", "sh", "-c", child)
-	w.await("up")
+	code := startCommand(w, signals, "app-entrypoint", "-shutdown-delay", "1h", "sh", "-c", child)
+	awaitLog(w, "up")
 	signals <- syscall.SIGTERM
-	w.await("received sigterm")
+	awaitLog(w, "received sigterm")
 	signals <- syscall.SIGTERM
 	if got := <-code; got != 7 {
 		t.Errorf("exit code %d", got)
@@ -83,46 +84,46 @@ func TestEnvoyEntrypoint_EmptyMetadata(t *testing.T) {
 }
 
 func TestEnvoyEntrypoint_StopsAfterApplication(t *testing.T) {
-	w := newWorld(t)
-	w.set("app", "HEALTHY")
-	w.set("consul-client", "")
-	w.set("log_router", "")
+	w := tasktest.New(t)
+	w.Set("app", "HEALTHY")
+	w.Set("consul-client", "")
+	w.Set("log_router", "")
 	signals := make(chan os.Signal, 1)
-	code := w.start(signals, "envoy-entrypoint", "sh", "-c", child)
-	w.await("up")
+	code := startCommand(w, signals, "envoy-entrypoint", "sh", "-c", child)
+	awaitLog(w, "up")
 	signals <- syscall.SIGTERM
-	w.await("waiting for application container(s) to stop")
-	if strings.Contains(w.log.String(), "got TERM") {
+	awaitLog(w, "waiting for application container(s) to stop")
+	if strings.Contains(w.Log.String(), "got TERM") {
 		t.Error("Envoy was terminated while the application runs")
 	}
-	w.mu.Lock()
-	w.stopped = true
-	w.mu.Unlock()
-	if got := <-code; got != 7 || !strings.Contains(w.log.String(), "application container(s) have stopped, terminating envoy") {
-		t.Errorf("exit code %d:\n%s", got, w.log)
+	w.Mu.Lock()
+	w.Stopped = true
+	w.Mu.Unlock()
+	if got := <-code; got != 7 || !strings.Contains(w.Log.String(), "application container(s) have stopped, terminating envoy") {
+		t.Errorf("exit code %d:\n%s", got, w.Log)
 	}
 }
 
 func TestEnvoyEntrypoint_UnknownFieldsFlag(t *testing.T) {
-	w := newWorld(t)
-	path := filepath.Join(w.dir, "envoy")
+	w := tasktest.New(t)
+	path := filepath.Join(w.Dir, "envoy")
 	if err := os.WriteFile(path, []byte("#!/bin/sh\necho \"called with $*\"\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	for _, args := range [][]string{{"--config-path", "x"}, {"--config-path", "x", "--allow-unknown-static-fields"}} {
-		code := <-w.start(nil, append([]string{"envoy-entrypoint", path}, args...)...)
-		if want := "called with --config-path x --allow-unknown-static-fields\n"; code != 0 || !strings.HasSuffix(w.log.String(), want) {
-			t.Errorf("exit code %d:\n%s", code, w.log)
+		code := <-startCommand(w, nil, append([]string{"envoy-entrypoint", path}, args...)...)
+		if want := "called with --config-path x --allow-unknown-static-fields\n"; code != 0 || !strings.HasSuffix(w.Log.String(), want) {
+			t.Errorf("exit code %d:\n%s", code, w.Log)
 		}
 	}
 }
 
 // The published Terraform modules run consul-dataplane, which Envoy's image does not contain.
 func TestEnvoyEntrypoint_ImageWithoutDataplane(t *testing.T) {
-	w := newWorld(t)
-	t.Setenv("PATH", w.dir)
-	code := <-w.start(nil, "envoy-entrypoint", "consul-dataplane", "-config-file", "x")
-	if want := "called with dataplane -envoy-executable-path envoy -config-file x\n"; code != 0 || !strings.HasSuffix(w.log.String(), want) {
-		t.Errorf("exit code %d:\n%s", code, w.log)
+	w := tasktest.New(t)
+	t.Setenv("PATH", w.Dir)
+	code := <-startCommand(w, nil, "envoy-entrypoint", "consul-dataplane", "-config-file", "x")
+	if want := "called with dataplane -envoy-executable-path envoy -config-file x\n"; code != 0 || !strings.HasSuffix(w.Log.String(), want) {
+		t.Errorf("exit code %d:\n%s", code, w.Log)
 	}
 }

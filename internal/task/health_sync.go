@@ -17,6 +17,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/memory"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
 // metadataWaits are the pauses between reads of the task metadata. The ECS agent of an EC2 instance accepts 40 requests
@@ -43,14 +44,14 @@ type syncer struct {
 // healthSync reports the health of containers until SIGTERM. Then it sets all checks to critical and logs out the
 // tokens of the task.
 func healthSync(ctx context.Context, env *command.Env, args []string) error {
-	if err := noArguments(args); err != nil {
+	if err := taskenv.NoArguments(args); err != nil {
 		return err
 	}
 	in, err := configured(env)
 	if err != nil {
 		return err
 	}
-	if in.config.Dataplane {
+	if in.Config.Dataplane {
 		return newCatalogSync(in).run(ctx, env.Signals)
 	}
 	s := &syncer{inTask: in, waits: metadataWaits, sent: map[string]string{}}
@@ -60,14 +61,14 @@ func healthSync(ctx context.Context, env *command.Env, args []string) error {
 	running, stop := context.WithCancel(ctx)
 	defer stop()
 	go s.awaitTerm(running, env.Signals, stop)
-	if err := s.readTask(running); err != nil {
+	if err := s.ReadTask(running); err != nil {
 		if running.Err() == nil {
 			return err
 		}
 		return s.shutdown(ctx)
 	}
 	var renewing sync.WaitGroup
-	if s.config.ConsulLogin.Enabled {
+	if s.Config.ConsulLogin.Enabled {
 		r := s.renewal()
 		renewing.Go(func() { r.run(running) })
 	}
@@ -84,7 +85,7 @@ func (t *inTask) awaitTerm(ctx context.Context, signals <-chan os.Signal, stop f
 		case sig := <-signals:
 			switch sig {
 			case syscall.SIGTERM:
-				t.log.Info("signal received, draining", "signal", sig.String())
+				t.Log.Info("signal received, draining", "signal", sig.String())
 				stop()
 				return
 			case syscall.SIGINT:
@@ -99,13 +100,13 @@ func (t *inTask) awaitTerm(ctx context.Context, signals <-chan os.Signal, stop f
 // connect creates the client for the agent with the current service token.
 func (s *syncer) connect() error {
 	var token logging.Secret
-	if s.config.ConsulLogin.Enabled {
+	if s.Config.ConsulLogin.Enabled {
 		var err error
-		if token, err = readToken(s.config.BootstrapDir, serviceTokenFile); err != nil {
+		if token, err = taskenv.ReadToken(s.Config.BootstrapDir, taskenv.ServiceTokenFile); err != nil {
 			return fmt.Errorf("constructing consul client: %w", err)
 		}
 	}
-	agent, err := agentClient(token)
+	agent, err := taskenv.AgentClient(token)
 	if err != nil {
 		return err
 	}
@@ -117,15 +118,15 @@ func (s *syncer) connect() error {
 
 // reportHealth sends changes of the containers' health to the agent, until ctx is done.
 func (s *syncer) reportHealth(ctx context.Context) {
-	if len(s.config.HealthSyncContainers) == 0 {
+	if len(s.Config.HealthSyncContainers) == 0 {
 		<-ctx.Done()
 		return
 	}
-	s.reportTask(ctx, s.task) // read at the start
+	s.reportTask(ctx, s.Task) // read at the start
 	for s.waits.Wait(ctx) {
-		task, err := s.metadata.Task(ctx)
+		task, err := s.Metadata.Task(ctx)
 		if err != nil {
-			s.log.Error("unable to get task metadata", logging.Err, err)
+			s.Log.Error("unable to get task metadata", logging.Err, err)
 			continue
 		}
 		s.reportTask(ctx, task)
@@ -133,12 +134,12 @@ func (s *syncer) reportHealth(ctx context.Context) {
 }
 
 func (s *syncer) reportTask(ctx context.Context, task *taskmeta.Task) {
-	for _, name := range s.config.HealthSyncContainers {
+	for _, name := range s.Config.HealthSyncContainers {
 		if ctx.Err() == nil {
 			s.reportContainer(ctx, name, task.Container(name))
 		}
 	}
-	if !allHealthy(task, s.config.HealthSyncContainers) {
+	if !allHealthy(task, s.Config.HealthSyncContainers) {
 		s.waits.Reset() // poll fast while the task is unhealthy
 	}
 }
@@ -164,27 +165,27 @@ func (s *syncer) reportContainer(ctx context.Context, name string, c *taskmeta.C
 	// ctx must not cancel an update: a canceled update could be applied after shutdown has set the checks to critical.
 	if err := s.update(context.WithoutCancel(ctx), name, status, health.Status); err != nil {
 		delete(s.sent, name) // the agent may have applied the update
-		s.log.Warn("failed to update Consul health status", "container", name, logging.Err, err)
+		s.Log.Warn("failed to update Consul health status", "container", name, logging.Err, err)
 		return
 	}
 	s.sent[name] = health.Status
 	if c == nil {
-		s.log.Info("container health check updated in Consul for missing container", "container", name)
+		s.Log.Info("container health check updated in Consul for missing container", "container", name)
 		return
 	}
-	s.log.Info("container health check updated in Consul",
+	s.Log.Info("container health check updated in Consul",
 		"name", name, "status", health.Status, "statusSince", health.StatusSince, "exitCode", health.ExitCode)
 }
 
 func (s *syncer) update(ctx context.Context, container, status, seen string) error {
 	ctx, cancel := context.WithTimeout(ctx, updateTimeout)
 	defer cancel()
-	id := syncCheckID(serviceID(s.config, s.task), container)
+	id := syncCheckID(serviceID(s.Config, s.Task), container)
 	s.mu.Lock()
 	agent := s.agent
 	s.mu.Unlock()
 	output := fmt.Sprintf("ECS health status is %q for task %q", seen, id)
-	opts := (&api.QueryOptions{Namespace: s.config.Service.Namespace, Partition: s.config.Service.Partition}).WithContext(ctx)
+	opts := (&api.QueryOptions{Namespace: s.Config.Service.Namespace, Partition: s.Config.Service.Partition}).WithContext(ctx)
 	return agent.Agent().UpdateTTLOpts(id, output, status, opts)
 }
 
@@ -192,7 +193,7 @@ func (s *syncer) update(ctx context.Context, container, status, seen string) err
 // the same time and may reject updates, so the updates have a timeout that leaves time for the logouts.
 func (s *syncer) shutdown(ctx context.Context) error {
 	ctx = context.WithoutCancel(ctx)
-	if s.task != nil { // without the metadata, no check was updated
+	if s.Task != nil { // without the metadata, no check was updated
 		s.makeCritical(ctx)
 	}
 	return s.logOut(ctx)
@@ -201,25 +202,25 @@ func (s *syncer) shutdown(ctx context.Context) error {
 func (s *syncer) makeCritical(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, updateTimeout)
 	defer cancel()
-	for _, name := range s.config.HealthSyncContainers {
+	for _, name := range s.Config.HealthSyncContainers {
 		if err := s.update(ctx, name, api.HealthCritical, api.HealthCritical); err != nil {
-			s.log.Warn("failed to set Consul health status to critical", "container", name, logging.Err, err)
+			s.Log.Warn("failed to set Consul health status to critical", "container", name, logging.Err, err)
 			continue
 		}
-		s.log.Info("set Consul health status to critical", "container", name)
+		s.Log.Info("set Consul health status to critical", "container", name)
 	}
 }
 
 // logOut logs out the service token and the agent's token.
 func (s *syncer) logOut(ctx context.Context) error {
-	if !s.config.ConsulLogin.Enabled {
+	if !s.Config.ConsulLogin.Enabled {
 		return nil
 	}
 	var failed []error
-	for _, file := range []string{serviceTokenFile, clientTokenFile} {
-		err := s.retryFor(ctx, removalTimeout, "logout", func(ctx context.Context) error { return logout(ctx, s.config, file) })
+	for _, file := range []string{taskenv.ServiceTokenFile, taskenv.ClientTokenFile} {
+		err := s.RetryFor(ctx, removalTimeout, "logout", func(ctx context.Context) error { return logout(ctx, s.Config, file) })
 		if err == nil {
-			s.log.Info("logged out", "file", file)
+			s.Log.Info("logged out", "file", file)
 			continue
 		}
 		failed = append(failed, err)

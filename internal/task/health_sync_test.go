@@ -15,18 +15,20 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/task/taskenv"
+	"github.com/lictor/lictor/internal/task/tasktest"
 )
 
-func (w *world) syncer(configuration string) *syncer {
-	w.t.Helper()
-	in := inTask{config: w.config(configuration), metadata: w.metadata(), log: w.logger(), getenv: func(string) string { return "" }}
+func newTestSyncer(w *tasktest.World, configuration string) *syncer {
+	w.T.Helper()
+	in := inTask{taskenv.Env{Config: w.Config(configuration), Metadata: w.Metadata(), Log: w.Logger(), Getenv: func(string) string { return "" }}}
 	s := &syncer{inTask: in, waits: backoff.Backoff{First: time.Millisecond, Last: time.Millisecond}, sent: map[string]string{}}
 	var err error
-	if s.task, err = s.metadata.Task(w.t.Context()); err != nil {
-		w.t.Fatal(err)
+	if s.Task, err = s.Metadata.Task(w.T.Context()); err != nil {
+		w.T.Fatal(err)
 	}
 	if err := s.connect(); err != nil {
-		w.t.Fatal(err)
+		w.T.Fatal(err)
 	}
 	return s
 }
@@ -38,57 +40,57 @@ func healthRequest(container, status, seen string) string {
 }
 
 func TestHealthSync_ContainerHealth(t *testing.T) {
-	w := newWorld(t)
-	w.set("app", "UNKNOWN")
-	s := w.syncer(`{"bootstrapDir":"/c","healthSyncContainers":["app","late"]}`)
+	w := tasktest.New(t)
+	w.Set("app", "UNKNOWN")
+	s := newTestSyncer(w, `{"bootstrapDir":"/c","healthSyncContainers":["app","late"]}`)
 	done := make(chan struct{})
-	ctx, stop := untilTerminated(t.Context(), &command.Env{})
+	ctx, stop := taskenv.UntilTerminated(t.Context(), &command.Env{})
 	go func() {
 		s.reportHealth(ctx)
 		close(done)
 	}()
 	expect := func(what, want string) {
 		t.Helper()
-		if got := w.next(); got != want {
+		if got := w.Next(); got != want {
 			t.Errorf("%s:\ngot  %s\nwant %s", what, got, want)
 		}
 	}
 	expect("an unknown health is critical", healthRequest("app", "critical", "UNKNOWN"))
 	expect("a container that is not there is critical, and said so once", healthRequest("late", "critical", "UNHEALTHY"))
-	w.set("app", "HEALTHY")
+	w.Set("app", "HEALTHY")
 	expect("healthy", healthRequest("app", "passing", "HEALTHY"))
-	w.set("late", "HEALTHY")
+	w.Set("late", "HEALTHY")
 	expect("it has started", healthRequest("late", "passing", "HEALTHY"))
-	w.set("app", "UNHEALTHY")
+	w.Set("app", "UNHEALTHY")
 	expect("unhealthy", healthRequest("app", "critical", "UNHEALTHY"))
 	stop()
 	<-done
 }
 
 func TestHealthSync_RetriesUpdate(t *testing.T) {
-	w := newWorld(t)
-	w.set("app", "HEALTHY")
+	w := tasktest.New(t)
+	w.Set("app", "HEALTHY")
 	var failures atomic.Int32
-	w.answer = func(*http.Request, string) (int, any) {
+	w.Answer = func(*http.Request, string) (int, any) {
 		if failures.Add(1) <= 2 {
 			return http.StatusInternalServerError, "down"
 		}
 		return http.StatusOK, nil
 	}
-	s := w.syncer(`{"bootstrapDir":"/c","healthSyncContainers":["app"]}`)
+	s := newTestSyncer(w, `{"bootstrapDir":"/c","healthSyncContainers":["app"]}`)
 	done := make(chan struct{})
-	ctx, stop := untilTerminated(t.Context(), &command.Env{})
+	ctx, stop := taskenv.UntilTerminated(t.Context(), &command.Env{})
 	go func() {
 		s.reportHealth(ctx)
 		close(done)
 	}()
 	for range 3 {
-		if got := w.next(); got != healthRequest("app", "passing", "HEALTHY") {
+		if got := w.Next(); got != healthRequest("app", "passing", "HEALTHY") {
 			t.Errorf("got %s", got)
 		}
 	}
-	w.set("app", "UNKNOWN") // the third attempt succeeded, so only a change is sent
-	if got := w.next(); got != healthRequest("app", "critical", "UNKNOWN") {
+	w.Set("app", "UNKNOWN") // the third attempt succeeded, so only a change is sent
+	if got := w.Next(); got != healthRequest("app", "critical", "UNKNOWN") {
 		t.Errorf("got %s", got)
 	}
 	stop()
@@ -98,18 +100,18 @@ func TestHealthSync_RetriesUpdate(t *testing.T) {
 // A pending update has to be complete before the checks become critical. Applied later, the update would set the checks
 // to passing again.
 func TestHealthSync_PendingUpdateAtShutdown(t *testing.T) {
-	w := newWorld(t)
-	w.set("app", "HEALTHY")
-	s := w.syncer(`{"bootstrapDir":"/c","healthSyncContainers":["app"]}`)
+	w := tasktest.New(t)
+	w.Set("app", "HEALTHY")
+	s := newTestSyncer(w, `{"bootstrapDir":"/c","healthSyncContainers":["app"]}`)
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	w.answer = func(*http.Request, string) (int, any) {
+	w.Answer = func(*http.Request, string) (int, any) {
 		stop()
 		return http.StatusOK, nil
 	}
 	s.reportHealth(ctx)
 	if s.sent["app"] != "HEALTHY" {
-		t.Errorf("the agent was told %q; log:\n%s", s.sent, w.log)
+		t.Errorf("the agent was told %q; log:\n%s", s.sent, w.Log)
 	}
 }
 
@@ -126,12 +128,12 @@ func TestHealthSync_Shutdown(t *testing.T) {
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			w := newWorld(t)
-			w.set("app", "HEALTHY")
-			w.write(serviceTokenFile, "svc\n")
-			w.write(clientTokenFile, "cli")
+			w := tasktest.New(t)
+			w.Set("app", "HEALTHY")
+			w.Write(taskenv.ServiceTokenFile, "svc\n")
+			w.Write(taskenv.ClientTokenFile, "cli")
 			answers := tc.logouts
-			w.answer = func(r *http.Request, _ string) (int, any) {
+			w.Answer = func(r *http.Request, _ string) (int, any) {
 				switch r.URL.Path {
 				case "/v1/acl/logout":
 					code := answers[0]
@@ -143,18 +145,18 @@ func TestHealthSync_Shutdown(t *testing.T) {
 				return http.StatusOK, nil
 			}
 			signals := make(chan os.Signal, 1)
-			env := w.env(fmt.Sprintf(`{"bootstrapDir":%q,"healthSyncContainers":["app"],"consulLogin":{"enabled":true}}`, w.dir), signals)
+			env := w.Env(fmt.Sprintf(`{"bootstrapDir":%q,"healthSyncContainers":["app"],"consulLogin":{"enabled":true}}`, w.Dir), signals)
 			code := make(chan int)
 			go func() { code <- command.Run(t.Context(), env, Root(), []string{"health-sync"}) }()
-			for !strings.Contains(w.next(), `"Status":"passing"`) {
+			for !strings.Contains(w.Next(), `"Status":"passing"`) {
 			}
 			signals <- syscall.SIGTERM
 			if got := <-code; got != tc.code {
-				t.Errorf("exit code %d:\n%s", got, w.log)
+				t.Errorf("exit code %d:\n%s", got, w.Log)
 			}
 			var after []string
 			critical := false
-			for _, r := range w.requestList() {
+			for _, r := range w.RequestList() {
 				if strings.Contains(r, `"Status":"critical"`) {
 					critical = true
 				}
@@ -173,51 +175,51 @@ func TestHealthSync_Shutdown(t *testing.T) {
 }
 
 func TestHealthSync_DelayedMetadata(t *testing.T) {
-	w := newWorld(t)
-	w.set("app", "HEALTHY")
-	w.silent = 2
+	w := tasktest.New(t)
+	w.Set("app", "HEALTHY")
+	w.Silent = 2
 	signals := make(chan os.Signal, 1)
-	env := w.env(fmt.Sprintf(`{"bootstrapDir":%q,"healthSyncContainers":["app"]}`, w.dir), signals)
+	env := w.Env(fmt.Sprintf(`{"bootstrapDir":%q,"healthSyncContainers":["app"]}`, w.Dir), signals)
 	code := make(chan int)
 	go func() { code <- command.Run(t.Context(), env, Root(), []string{"health-sync"}) }()
 	for _, want := range []string{"no metadata", "no metadata", healthRequest("app", "passing", "HEALTHY")} {
-		if got := w.next(); got != want {
+		if got := w.Next(); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
 	signals <- syscall.SIGTERM
 	if got := <-code; got != 0 {
-		t.Errorf("exit code %d:\n%s", got, w.log)
+		t.Errorf("exit code %d:\n%s", got, w.Log)
 	}
 }
 
 func TestHealthSync_StoppedBeforeMetadata(t *testing.T) {
-	w := newWorld(t)
-	w.silent = -1
-	w.write(serviceTokenFile, "svc")
-	w.write(clientTokenFile, "cli")
+	w := tasktest.New(t)
+	w.Silent = -1
+	w.Write(taskenv.ServiceTokenFile, "svc")
+	w.Write(taskenv.ClientTokenFile, "cli")
 	signals := make(chan os.Signal, 1)
-	env := w.env(fmt.Sprintf(`{"bootstrapDir":%q,"healthSyncContainers":["app"],"consulLogin":{"enabled":true}}`, w.dir), signals)
+	env := w.Env(fmt.Sprintf(`{"bootstrapDir":%q,"healthSyncContainers":["app"],"consulLogin":{"enabled":true}}`, w.Dir), signals)
 	code := make(chan int)
 	go func() { code <- command.Run(t.Context(), env, Root(), []string{"health-sync"}) }()
-	w.next()
+	w.Next()
 	signals <- syscall.SIGTERM
 	if got := <-code; got != 0 {
-		t.Errorf("exit code %d:\n%s", got, w.log)
+		t.Errorf("exit code %d:\n%s", got, w.Log)
 	}
 	for _, token := range []string{"svc", "cli"} {
-		if !slices.ContainsFunc(w.requestList(), func(r string) bool {
+		if !slices.ContainsFunc(w.RequestList(), func(r string) bool {
 			return strings.HasPrefix(r, "POST /v1/acl/logout "+token) || strings.HasPrefix(r, "PUT /v1/acl/logout "+token)
 		}) {
-			t.Errorf("no logout of %s in %q", token, w.requestList())
+			t.Errorf("no logout of %s in %q", token, w.RequestList())
 		}
 	}
 }
 
 func TestHealthSync_LogoutWithoutTokenFile(t *testing.T) {
-	w := newWorld(t)
-	w.write(serviceTokenFile, "svc")
-	s := w.syncer(fmt.Sprintf(`{"bootstrapDir":%q,"consulLogin":{"enabled":true}}`, w.dir))
+	w := tasktest.New(t)
+	w.Write(taskenv.ServiceTokenFile, "svc")
+	s := newTestSyncer(w, fmt.Sprintf(`{"bootstrapDir":%q,"consulLogin":{"enabled":true}}`, w.Dir))
 	err := s.shutdown(t.Context())
 	if err == nil || !strings.Contains(err.Error(), "creating client for logout: ") || strings.Count(err.Error(), "\n") != 0 {
 		t.Errorf("got %v", err)
@@ -253,9 +255,9 @@ func TestHealthSync_RenewsTokens(t *testing.T) {
 	t.Setenv("AWS_CONFIG_FILE", filepath.Join(t.TempDir(), "none"))
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			w := newWorld(t)
-			w.write(serviceTokenFile, "svc")
-			w.answer = func(r *http.Request, _ string) (int, any) {
+			w := tasktest.New(t)
+			w.Write(taskenv.ServiceTokenFile, "svc")
+			w.Answer = func(r *http.Request, _ string) (int, any) {
 				if r.URL.Path == "/v1/acl/token/self" {
 					return 200, tc.self
 				}
@@ -264,13 +266,13 @@ func TestHealthSync_RenewsTokens(t *testing.T) {
 				}
 				return 200, token(-40*time.Minute, time.Hour)
 			}
-			s := w.syncer(fmt.Sprintf(`{"bootstrapDir":%q,"consulLogin":{"enabled":true}}`, w.dir))
-			wait, err := s.renewal().renewIfDue(t.Context(), serviceTokenFile)
+			s := newTestSyncer(w, fmt.Sprintf(`{"bootstrapDir":%q,"consulLogin":{"enabled":true}}`, w.Dir))
+			wait, err := s.renewal().renewIfDue(t.Context(), taskenv.ServiceTokenFile)
 			if tc.err == "" && (err != nil || wait < tc.least) || tc.err != "" && (err == nil || !strings.Contains(err.Error(), tc.err)) {
 				t.Errorf("look again in %v, %v", wait, err)
 			}
-			if len(w.requestList()) != tc.requests {
-				t.Errorf("%d requests: %q", len(w.requestList()), w.requestList())
+			if len(w.RequestList()) != tc.requests {
+				t.Errorf("%d requests: %q", len(w.RequestList()), w.RequestList())
 			}
 		})
 	}
@@ -280,10 +282,10 @@ func TestHealthSync_RenewsTokens(t *testing.T) {
 func TestRenewal_LoginWithTheSameMethod(t *testing.T) {
 	t.Setenv("AWS_ACCESS_KEY_ID", "AKIAEXAMPLE")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
-	w := newWorld(t)
-	w.write(serviceTokenFile, "svc")
-	w.write(clientTokenFile, "old")
-	w.answer = func(r *http.Request, body string) (int, any) {
+	w := tasktest.New(t)
+	w.Write(taskenv.ServiceTokenFile, "svc")
+	w.Write(taskenv.ClientTokenFile, "old")
+	w.Answer = func(r *http.Request, body string) (int, any) {
 		switch r.URL.Path {
 		case "/v1/acl/token/self":
 			now := time.Now()
@@ -298,11 +300,11 @@ func TestRenewal_LoginWithTheSameMethod(t *testing.T) {
 		}
 		return 200, nil
 	}
-	s := w.syncer(fmt.Sprintf(`{"bootstrapDir":%q,"consulLogin":{"enabled":true,"includeEntity":false}}`, w.dir))
-	if _, err := s.renewal().renewIfDue(t.Context(), clientTokenFile); err != nil {
+	s := newTestSyncer(w, fmt.Sprintf(`{"bootstrapDir":%q,"consulLogin":{"enabled":true,"includeEntity":false}}`, w.Dir))
+	if _, err := s.renewal().renewIfDue(t.Context(), taskenv.ClientTokenFile); err != nil {
 		t.Fatal(err)
 	}
-	if token, err := readToken(w.dir, clientTokenFile); err != nil || token.Reveal() != "new" {
+	if token, err := taskenv.ReadToken(w.Dir, taskenv.ClientTokenFile); err != nil || token.Reveal() != "new" {
 		t.Errorf("the file has another token: %v", err)
 	}
 }
@@ -311,12 +313,12 @@ func TestRenewal_LoginWithTheSameMethod(t *testing.T) {
 func TestRenewal_SetsTheAgentToken(t *testing.T) {
 	t.Setenv("AWS_ACCESS_KEY_ID", "AKIAEXAMPLE")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
-	w := newWorld(t)
-	w.write(serviceTokenFile, "svc")
-	w.write(clientTokenFile, "old")
+	w := tasktest.New(t)
+	w.Write(taskenv.ServiceTokenFile, "svc")
+	w.Write(taskenv.ClientTokenFile, "old")
 	const away = 3 // number of failed requests to the agent
 	asked := 0
-	w.answer = func(r *http.Request, body string) (int, any) {
+	w.Answer = func(r *http.Request, body string) (int, any) {
 		created := time.Now()
 		switch r.URL.Path {
 		case "/v1/acl/token/self":
@@ -334,10 +336,10 @@ func TestRenewal_SetsTheAgentToken(t *testing.T) {
 		}
 		return http.StatusOK, map[string]any{"SecretID": "new", "CreateTime": created, "ExpirationTime": created.Add(time.Hour)}
 	}
-	s := w.syncer(fmt.Sprintf(`{"bootstrapDir":%q,"consulLogin":{"enabled":true,"includeEntity":false}}`, w.dir))
+	s := newTestSyncer(w, fmt.Sprintf(`{"bootstrapDir":%q,"consulLogin":{"enabled":true,"includeEntity":false}}`, w.Dir))
 	r := s.renewal()
 	for {
-		if wait, err := r.renewIfDue(t.Context(), clientTokenFile); err == nil {
+		if wait, err := r.renewIfDue(t.Context(), taskenv.ClientTokenFile); err == nil {
 			if asked != away+1 {
 				t.Errorf("the agent was asked %d times, and the token is looked at again in %v", asked, wait)
 			}
@@ -363,11 +365,11 @@ func TestRenewal_WrongClock(t *testing.T) {
 		{"the task's is behind, an old token", -24 * time.Hour, life / 2, 1},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			w := newWorld(t)
-			w.clockOffset = tc.behind
-			w.write(serviceTokenFile, "svc")
+			w := tasktest.New(t)
+			w.ClockOffset = tc.behind
+			w.Write(taskenv.ServiceTokenFile, "svc")
 			logins, registered := 0, 0
-			w.answer = func(r *http.Request, _ string) (int, any) {
+			w.Answer = func(r *http.Request, _ string) (int, any) {
 				created := time.Now().Add(-tc.behind)
 				switch r.URL.Path {
 				case "/v1/acl/login":
@@ -384,8 +386,8 @@ func TestRenewal_WrongClock(t *testing.T) {
 				}
 				return http.StatusOK, map[string]any{"SecretID": "new", "CreateTime": created, "ExpirationTime": created.Add(life)}
 			}
-			s := w.syncer(fmt.Sprintf(`{"bootstrapDir":%q,"consulLogin":{"enabled":true,"includeEntity":false}}`, w.dir))
-			wait, err := s.renewal().renewIfDue(t.Context(), serviceTokenFile)
+			s := newTestSyncer(w, fmt.Sprintf(`{"bootstrapDir":%q,"consulLogin":{"enabled":true,"includeEntity":false}}`, w.Dir))
+			wait, err := s.renewal().renewIfDue(t.Context(), taskenv.ServiceTokenFile)
 			if err != nil || wait < life/4 || wait > life/2 || logins != tc.logins || registered != 2*logins {
 				t.Errorf("%d logins, %d registrations, look again in %v, %v", logins, registered, wait, err)
 			}

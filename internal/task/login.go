@@ -25,6 +25,7 @@ import (
 	"github.com/lictor/lictor/internal/model/authmethod"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
+	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
 // loginRequest describes a login with the task's IAM role.
@@ -64,26 +65,26 @@ const inMemory = ""
 // override the configuration, except the auth method and the file of the agent's token. An unknown flag is
 // errs.Invalid.
 func (t *inTask) request(file string) (loginRequest, error) {
-	region, err := t.region()
+	region, err := t.Region()
 	if err != nil {
 		return loginRequest{}, err
 	}
-	l := t.config.ConsulLogin
-	cluster := t.task.Cluster
-	if arn, err := t.task.ClusterARN(); err == nil {
+	l := t.Config.ConsulLogin
+	cluster := t.Task.Cluster
+	if arn, err := t.Task.ClusterARN(); err == nil {
 		cluster = arn // also matches if the cluster was configured with its short name
 	}
 	r := loginRequest{
-		log:        t.log,
+		log:        t.Log,
 		method:     l.Method,
 		datacenter: l.Datacenter,
-		meta:       map[string]string{aclsetup.MetaTask: t.task.ID(), aclsetup.MetaCluster: cluster},
+		meta:       map[string]string{aclsetup.MetaTask: t.Task.ID(), aclsetup.MetaCluster: cluster},
 		aws: awsiam.BearerInput{
 			Region: region, STSEndpoint: l.STSEndpoint, ServerIDHeaderValue: l.ServerIDHeaderValue,
 			IncludeEntity: l.IncludeEntity == nil || *l.IncludeEntity,
 			Self:          &awsiam.CallerCache{}, // caches the identity, so that retries after throttling send fewer requests
 		},
-		file: filepath.Join(t.config.BootstrapDir, serviceTokenFile),
+		file: filepath.Join(t.Config.BootstrapDir, taskenv.ServiceTokenFile),
 		mode: 0o600,
 	}
 	maps.Copy(r.meta, l.Meta)
@@ -91,13 +92,13 @@ func (t *inTask) request(file string) (loginRequest, error) {
 		r.aws.Region = l.Region
 	}
 	err = r.extra(l.ExtraLoginFlags)
-	if t.config.Dataplane {
+	if t.Config.Dataplane {
 		r.file = inMemory
-		r.partition, _ = t.config.Scope()
+		r.partition, _ = t.Config.Scope()
 	}
-	if file == clientTokenFile {
+	if file == taskenv.ClientTokenFile {
 		r.method, r.mode = aclsetup.DefaultClientMethod, 0o644 // readable for health-sync, which logs out
-		r.file = filepath.Join(t.config.BootstrapDir, clientTokenFile)
+		r.file = filepath.Join(t.Config.BootstrapDir, taskenv.ClientTokenFile)
 	}
 	return r, err
 }
@@ -188,9 +189,9 @@ func (r loginRequest) login(ctx context.Context, servers *api.Client) (*api.ACLT
 func (t *inTask) loginWithRetry(ctx context.Context, r loginRequest, servers *api.Client) (logging.Secret, error) {
 	var token *api.ACLToken
 	var held logging.Secret
-	err := retry(ctx, t.log, "login", func(ctx context.Context) (err error) {
+	err := taskenv.Retry(ctx, t.Log, "login", func(ctx context.Context) (err error) {
 		if servers == nil {
-			if servers, err = serverClient(t.config, ""); err != nil {
+			if servers, err = taskenv.ServerClient(t.Config, ""); err != nil {
 				return err
 			}
 		}
@@ -204,10 +205,10 @@ func (t *inTask) loginWithRetry(ctx context.Context, r loginRequest, servers *ap
 		return "", fmt.Errorf("login: %w", err)
 	}
 	if held != "" {
-		t.log.Info("the token of the login before the restart is still valid")
+		t.Log.Info("the token of the login before the restart is still valid")
 		return held, nil
 	}
-	t.log.Info("login success")
+	t.Log.Info("login success")
 	return secretOf(token), nil
 }
 
@@ -221,12 +222,12 @@ func (t *inTask) validToken(ctx context.Context, file string) (logging.Secret, e
 		return "", nil // the login creates the file
 	}
 	secret := logging.Secret(text)
-	servers, err := serverClient(t.config, secret)
+	servers, err := taskenv.ServerClient(t.Config, secret)
 	if err != nil {
 		return "", err
 	}
 	_, _, err = servers.ACL().TokenReadSelf((&api.QueryOptions{}).WithContext(ctx))
-	if class := classOf(err); err != nil && (class == refused || class == permanent) {
+	if class := taskenv.ClassOf(err); err != nil && (class == taskenv.Refused || class == taskenv.Permanent) {
 		return "", nil
 	}
 	return secret, err
@@ -234,11 +235,11 @@ func (t *inTask) validToken(ctx context.Context, file string) (logging.Secret, e
 
 // logout logs out the token in a file.
 func logout(ctx context.Context, c *ecsconfig.Config, file string) error {
-	secret, err := readToken(c.BootstrapDir, file)
+	secret, err := taskenv.ReadToken(c.BootstrapDir, file)
 	if err != nil {
 		return errs.Errorf(errs.Invalid, "creating client for logout: %w", err)
 	}
-	servers, err := serverClient(c, secret)
+	servers, err := taskenv.ServerClient(c, secret)
 	if err != nil {
 		return err
 	}

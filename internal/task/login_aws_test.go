@@ -14,6 +14,7 @@ import (
 
 	"github.com/lictor/lictor/internal/auth/awsiam"
 	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/task/tasktest"
 )
 
 // TestLogin_TokenSignedByAWS logs in with an account that does not issue signed tokens, and with one that does.
@@ -37,10 +38,10 @@ func TestLogin_TokenSignedByAWS(t *testing.T) {
 	} {
 		t.Setenv(name, value)
 	}
-	w := newWorld(t)
-	w.wanted = `{"Audience":"lictor:test"}`
+	w := tasktest.New(t)
+	w.Wanted = `{"Audience":"lictor:test"}`
 	var sent []string
-	w.answer = func(_ *http.Request, body string) (int, any) {
+	w.Answer = func(_ *http.Request, body string) (int, any) {
 		var login api.ACLLoginParams
 		if err := json.Unmarshal([]byte(body), &login); err != nil {
 			t.Error(err)
@@ -48,11 +49,11 @@ func TestLogin_TokenSignedByAWS(t *testing.T) {
 		sent = append(sent, login.BearerToken)
 		return http.StatusOK, api.ACLToken{SecretID: "made"}
 	}
-	servers, err := api.NewClient(&api.Config{Address: w.url})
+	servers, err := api.NewClient(&api.Config{Address: w.URL})
 	if err != nil {
 		t.Fatal(err)
 	}
-	request := loginRequest{method: "ecs", aws: awsiam.BearerInput{Region: "us-east-1", IncludeEntity: true, Self: &awsiam.CallerCache{}}, log: w.logger()}
+	request := loginRequest{method: "ecs", aws: awsiam.BearerInput{Region: "us-east-1", IncludeEntity: true, Self: &awsiam.CallerCache{}}, log: w.Logger()}
 	login := func() {
 		t.Helper()
 		if _, err := request.login(t.Context(), servers); err != nil {
@@ -60,8 +61,8 @@ func TestLogin_TokenSignedByAWS(t *testing.T) {
 		}
 	}
 	login()
-	if !strings.HasPrefix(sent[0], "{") || !strings.Contains(w.log.String(), "OutboundWebIdentityFederationDisabled") {
-		t.Errorf("sent %.20s…; log:\n%s", sent[0], w.log)
+	if !strings.HasPrefix(sent[0], "{") || !strings.Contains(w.Log.String(), "OutboundWebIdentityFederationDisabled") {
+		t.Errorf("sent %.20s…; log:\n%s", sent[0], w.Log)
 	}
 	operator := iam.New(iam.Options{
 		Region: "us-east-1", BaseEndpoint: aws.String(local.URL()),

@@ -23,6 +23,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/envoyconfig"
+	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
 const (
@@ -42,23 +43,23 @@ type initializer struct {
 // meshInit logs in, registers the task's service and proxy with the agent, and writes the configuration of the other
 // containers into the shared volume.
 func meshInit(ctx context.Context, env *command.Env, args []string) error {
-	if err := noArguments(args); err != nil {
+	if err := taskenv.NoArguments(args); err != nil {
 		return err
 	}
 	in, err := configured(env)
 	if err != nil {
 		return err
 	}
-	ctx, stop := untilTerminated(ctx, env)
+	ctx, stop := taskenv.UntilTerminated(ctx, env)
 	defer stop()
-	if err := in.readTask(ctx); err != nil {
+	if err := in.ReadTask(ctx); err != nil {
 		return err
 	}
 	if err := in.canRedirect(); err != nil {
 		return err
 	}
 	m := &initializer{inTask: in, host: ownHost()}
-	if in.config.Dataplane {
+	if in.Config.Dataplane {
 		if err := m.initDataplane(ctx); err != nil || m.rules == nil {
 			return err
 		}
@@ -74,10 +75,10 @@ func meshInit(ctx context.Context, env *command.Env, args []string) error {
 
 // login obtains the service token and waits until the servers can read it.
 func (m *initializer) login(ctx context.Context) error {
-	if !m.config.ConsulLogin.Enabled {
+	if !m.Config.ConsulLogin.Enabled {
 		return nil
 	}
-	request, err := m.request(serviceTokenFile)
+	request, err := m.request(taskenv.ServiceTokenFile)
 	if err != nil {
 		return err
 	}
@@ -90,17 +91,17 @@ func (m *initializer) login(ctx context.Context) error {
 // readTokenStale reads the token with a stale read. On published Consul servers, a new token may be missing on
 // followers for a moment.
 func (m *initializer) readTokenStale(ctx context.Context) error {
-	servers, err := serverClient(m.config, m.token)
+	servers, err := taskenv.ServerClient(m.Config, m.token)
 	if err != nil {
 		return err
 	}
-	m.log.Info("Checking that the ACL token exists when reading it in the stale consistency mode")
+	m.Log.Info("Checking that the ACL token exists when reading it in the stale consistency mode")
 	for range tokenReads {
 		if _, _, err = servers.ACL().TokenReadSelf((&api.QueryOptions{AllowStale: true}).WithContext(ctx)); err == nil {
-			m.log.Info("Successfully read ACL token from the server")
+			m.Log.Info("Successfully read ACL token from the server")
 			return nil
 		}
-		m.log.Debug("Unable to read ACL token; retrying", logging.Err, err)
+		m.Log.Debug("Unable to read ACL token; retrying", logging.Err, err)
 		if !backoff.For(ctx, tokenReadWait) {
 			break
 		}
@@ -110,7 +111,7 @@ func (m *initializer) readTokenStale(ctx context.Context) error {
 
 // register registers the service and its proxy. Requests are retried until the agent responds.
 func (m *initializer) register(ctx context.Context) error {
-	agent, err := agentClient(m.token)
+	agent, err := taskenv.AgentClient(m.token)
 	if err != nil {
 		return err
 	}
@@ -119,24 +120,24 @@ func (m *initializer) register(ctx context.Context) error {
 		return err
 	}
 	if r.service != nil {
-		m.log.Info("registering service")
+		m.Log.Info("registering service")
 		if err := m.put(ctx, agent, "service", r.service); err != nil {
 			return err
 		}
 	}
-	m.log.Info("registering proxy", "kind", string(r.proxy.Kind))
+	m.Log.Info("registering proxy", "kind", string(r.proxy.Kind))
 	return m.put(ctx, agent, "proxy", r.proxy)
 }
 
 func (m *initializer) put(ctx context.Context, agent *api.Client, what string, r *api.AgentServiceRegistration) error {
 	opts := api.ServiceRegisterOpts{ReplaceExistingChecks: true}.WithContext(ctx)
-	err := retry(ctx, m.log, what+" registration", func(context.Context) error {
+	err := taskenv.Retry(ctx, m.Log, what+" registration", func(context.Context) error {
 		return agent.Agent().ServiceRegisterOpts(r, opts)
 	})
 	if err != nil {
 		return fmt.Errorf("%s registration: %w", what, err)
 	}
-	m.log.Info(what+" registered successfully", "name", r.Name, "id", r.ID)
+	m.Log.Info(what+" registered successfully", "name", r.Name, "id", r.ID)
 	return nil
 }
 
@@ -147,7 +148,7 @@ func (m *initializer) writeBootstrap(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	addr, err := grpcAddr(m.getenv("CONSUL_GRPC_ADDR"))
+	addr, err := grpcAddr(m.Getenv("CONSUL_GRPC_ADDR"))
 	if err != nil {
 		return err
 	}
@@ -155,12 +156,12 @@ func (m *initializer) writeBootstrap(ctx context.Context) error {
 		ID: r.proxy.ID, Cluster: r.proxy.Proxy.DestinationServiceName,
 		Namespace: r.proxy.Namespace, Partition: r.proxy.Partition,
 		Admin: netip.MustParseAddrPort("127.0.0.1:19000"), Agent: envoyconfig.Agent{Addr: addr}, Token: m.token,
-		DeprecatedTags: true, Recent: true, Config: r.proxy.Proxy.Config, Getenv: m.getenv,
+		DeprecatedTags: true, Recent: true, Config: r.proxy.Proxy.Config, Getenv: m.Getenv,
 	}
 	if r.service == nil {
 		b.Cluster = string(r.proxy.Kind)
 	}
-	agent, err := agentClient(m.token)
+	agent, err := taskenv.AgentClient(m.token)
 	if err != nil {
 		return err
 	}
@@ -184,23 +185,23 @@ func (m *initializer) writeBootstrap(ctx context.Context) error {
 		return fmt.Errorf("envoy bootstrap config: %w", err)
 	}
 	if err != nil {
-		m.log.Error("envoy starts without what is wrong in its configuration", logging.Err, err)
+		m.Log.Error("envoy starts without what is wrong in its configuration", logging.Err, err)
 	}
-	file := filepath.Join(m.config.BootstrapDir, bootstrapFile)
+	file := filepath.Join(m.Config.BootstrapDir, taskenv.BootstrapFile)
 	if err := atomicfile.Write(file, 0o444, false, bytes.NewReader(content)); err != nil {
 		return err
 	}
-	m.log.Info("envoy bootstrap config written", "file", file)
+	m.Log.Info("envoy bootstrap config written", "file", file)
 	return nil
 }
 
 // readOptional reads an optional part of the bootstrap from the servers. Without permission, Envoy starts without it.
 func (m *initializer) readOptional(ctx context.Context, what string, read func(context.Context) error) error {
-	return retry(ctx, m.log, "reading "+what, func(ctx context.Context) error {
+	return taskenv.Retry(ctx, m.Log, "reading "+what, func(ctx context.Context) error {
 		err := read(ctx)
 		var status api.StatusError
 		if errors.As(err, &status) && status.Code < http.StatusInternalServerError && status.Code != http.StatusTooManyRequests {
-			m.log.Error(what+" cannot be read", logging.Err, err)
+			m.Log.Error(what+" cannot be read", logging.Err, err)
 			return nil
 		}
 		return err
@@ -241,10 +242,10 @@ func (m *initializer) copyBinary(context.Context) error {
 		return err
 	}
 	defer from.Close()
-	file := filepath.Join(m.config.BootstrapDir, binaryFile)
+	file := filepath.Join(m.Config.BootstrapDir, taskenv.BinaryFile)
 	if err := atomicfile.Write(file, 0o755, false, from); err != nil {
 		return err
 	}
-	m.log.Info("copied binary", "file", file)
+	m.Log.Info("copied binary", "file", file)
 	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"net/http"
 	"os"
@@ -19,27 +18,9 @@ import (
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/task/aclsetup"
+	"github.com/lictor/lictor/internal/task/taskenv"
+	"github.com/lictor/lictor/internal/task/tasktest"
 )
-
-var update = flag.Bool("update", false, "rewrite testdata")
-
-// golden compares got with a file of testdata.
-func golden(t *testing.T, name string, got []byte) {
-	t.Helper()
-	file := filepath.Join("testdata", name)
-	if *update {
-		if err := errors.Join(os.MkdirAll("testdata", 0o755), os.WriteFile(file, got, 0o644)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	want, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if string(got) != string(want) {
-		t.Errorf("differs from %s; run with -update and read the difference:\n%s", file, got)
-	}
-}
 
 const fullConfig = `{"bootstrapDir":"/consul","service":{"name":"shop","port":9090,"tags":["a"],"meta":{"team":"x","source":"mine"},
 "enableTagOverride":true,"weights":{"passing":3,"warning":2},"namespace":"ns1","partition":"p1",
@@ -56,13 +37,13 @@ func TestRegistrations(t *testing.T) {
 		{"gateway", `{"bootstrapDir":"/consul","gateway":{"kind":"mesh-gateway"}}`},
 		{"gateway_addresses", `{"bootstrapDir":"/consul","gateway":{"kind":"mesh-gateway","name":"gw","lanAddress":{"address":"10.1.1.1","port":1},"wanAddress":{"address":"1.2.3.4"},"meta":{"a":"b"},"tags":["t"],"proxy":{"config":{"x":1}}}}`},
 	}
-	task := &taskmeta.Task{Cluster: "prod", TaskARN: taskARN, Family: "Shop", Containers: []taskmeta.Container{
+	task := &taskmeta.Task{Cluster: "prod", TaskARN: tasktest.TaskARN, Family: "Shop", Containers: []taskmeta.Container{
 		{Name: "app", Networks: []taskmeta.Network{{IPv4Addresses: []string{"10.0.3.17"}}}},
 	}}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			w := newWorld(t)
-			r, err := newRegistration(w.config(tc.config), task)
+			w := tasktest.New(t)
+			r, err := newRegistration(w.Config(tc.config), task)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -70,13 +51,13 @@ func TestRegistrations(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			golden(t, "registration_"+tc.name+".json", append(got, '\n'))
+			tasktest.Golden(t, "registration_"+tc.name+".json", append(got, '\n'))
 		})
 	}
 }
 
 func TestMeshInit_ProxyAddress(t *testing.T) {
-	w := newWorld(t)
+	w := tasktest.New(t)
 	for _, tc := range []struct {
 		name, config string
 		network      taskmeta.Network
@@ -87,8 +68,8 @@ func TestMeshInit_ProxyAddress(t *testing.T) {
 		{"IPv6 alone", `{}`, taskmeta.Network{IPv6Addresses: []string{"2001:db8::17"}}, "::"},
 		{"IPv6 only, with a configured address", `{"bind_address":"2001:db8::17"}`, taskmeta.Network{IPv6Addresses: []string{"2001:db8::17"}}, "2001:db8::17"},
 	} {
-		task := &taskmeta.Task{TaskARN: taskARN, Family: "shop", Containers: []taskmeta.Container{{Networks: []taskmeta.Network{tc.network}}}}
-		r, err := newRegistration(w.config(`{"bootstrapDir":"/c","proxy":{"config":`+tc.config+`}}`), task)
+		task := &taskmeta.Task{TaskARN: tasktest.TaskARN, Family: "shop", Containers: []taskmeta.Container{{Networks: []taskmeta.Network{tc.network}}}}
+		r, err := newRegistration(w.Config(`{"bootstrapDir":"/c","proxy":{"config":`+tc.config+`}}`), task)
 		if err != nil || r.proxy.Proxy.Config["bind_address"] != tc.want {
 			t.Errorf("%s: %v, %v", tc.name, r.proxy.Proxy.Config, err)
 		}
@@ -96,18 +77,18 @@ func TestMeshInit_ProxyAddress(t *testing.T) {
 }
 
 func TestMeshInit_InvalidCheckDuration(t *testing.T) {
-	w := newWorld(t)
-	c := w.config(`{"bootstrapDir":"/c","service":{"port":1,"checks":[{"ttl":"soon"}]}}`)
-	_, err := newRegistration(c, &taskmeta.Task{TaskARN: taskARN})
+	w := tasktest.New(t)
+	c := w.Config(`{"bootstrapDir":"/c","service":{"port":1,"checks":[{"ttl":"soon"}]}}`)
+	_, err := newRegistration(c, &taskmeta.Task{TaskARN: tasktest.TaskARN})
 	if err == nil || !strings.Contains(err.Error(), "invalid config: service.checks: ttl: ") {
 		t.Errorf("got %v", err)
 	}
 }
 
 func TestMeshInit_WithoutLogin(t *testing.T) {
-	w := newWorld(t)
+	w := tasktest.New(t)
 	down := 2
-	w.answer = func(r *http.Request, _ string) (int, any) {
+	w.Answer = func(r *http.Request, _ string) (int, any) {
 		if down--; down >= 0 {
 			return http.StatusInternalServerError, "No known Consul servers"
 		}
@@ -119,20 +100,20 @@ func TestMeshInit_WithoutLogin(t *testing.T) {
 		}
 		return http.StatusOK, nil
 	}
-	env := w.env(fmt.Sprintf(`{"bootstrapDir":%q,"service":{"port":80},"healthSyncContainers":["app"]}`, w.dir), nil)
+	env := w.Env(fmt.Sprintf(`{"bootstrapDir":%q,"service":{"port":80},"healthSyncContainers":["app"]}`, w.Dir), nil)
 	if code := command.Run(t.Context(), env, Root(), []string{"mesh-init"}); code != 0 {
-		t.Fatalf("exit code %d:\n%s", code, w.log)
+		t.Fatalf("exit code %d:\n%s", code, w.Log)
 	}
-	if n := len(w.requestList()); n != 6 { // including two failures
-		t.Fatalf("%d requests: %q", n, w.requestList())
+	if n := len(w.RequestList()); n != 6 { // including two failures
+		t.Fatalf("%d requests: %q", n, w.RequestList())
 	}
-	for _, r := range w.requestList()[:4] {
+	for _, r := range w.RequestList()[:4] {
 		if !strings.HasPrefix(r, "PUT /v1/agent/service/register ") {
 			t.Errorf("request %s", r)
 		}
 	}
-	for file, mode := range map[string]os.FileMode{bootstrapFile: 0o444, binaryFile: 0o755} {
-		info, err := os.Stat(filepath.Join(w.dir, file))
+	for file, mode := range map[string]os.FileMode{taskenv.BootstrapFile: 0o444, taskenv.BinaryFile: 0o755} {
+		info, err := os.Stat(filepath.Join(w.Dir, file))
 		if err != nil || info.Mode().Perm() != mode {
 			t.Errorf("%s: %v, %v", file, info, err)
 		}
@@ -142,8 +123,8 @@ func TestMeshInit_WithoutLogin(t *testing.T) {
 		"registering proxy: kind=connect-proxy", "proxy registered successfully: name=shop-sidecar-proxy id=shop-0123abcd-sidecar-proxy",
 		"envoy bootstrap config written: file=", "copied binary: file=",
 	} {
-		if !strings.Contains(w.log.String(), line) {
-			t.Errorf("%q is not in the log:\n%s", line, w.log)
+		if !strings.Contains(w.Log.String(), line) {
+			t.Errorf("%q is not in the log:\n%s", line, w.Log)
 		}
 	}
 	var b struct {
@@ -153,7 +134,7 @@ func TestMeshInit_WithoutLogin(t *testing.T) {
 			Tags []statsTag `json:"stats_tags"`
 		} `json:"stats_config"`
 	}
-	content, err := os.ReadFile(filepath.Join(w.dir, bootstrapFile))
+	content, err := os.ReadFile(filepath.Join(w.Dir, taskenv.BootstrapFile))
 	if err := errors.Join(err, json.Unmarshal(content, &b)); err != nil || b.Node.ID != "shop-0123abcd-sidecar-proxy" || b.Node.Cluster != "shop" {
 		t.Errorf("bootstrap of %+v, %v", b.Node, err)
 	}
@@ -180,11 +161,11 @@ func (f onWrite) Write(line []byte) (int, error) {
 }
 
 func TestMeshInit_WaitsForCACertificate(t *testing.T) {
-	w := newWorld(t)
+	w := tasktest.New(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	env := w.env(fmt.Sprintf(`{"bootstrapDir":%q,"consulHTTPAddr":"https://127.0.0.1:1","consulCACertFile":%q,"consulLogin":{"enabled":true}}`,
-		w.dir, filepath.Join(w.dir, "not-there-yet.pem")), nil)
+	env := w.Env(fmt.Sprintf(`{"bootstrapDir":%q,"consulHTTPAddr":"https://127.0.0.1:1","consulCACertFile":%q,"consulLogin":{"enabled":true}}`,
+		w.Dir, filepath.Join(w.Dir, "not-there-yet.pem")), nil)
 	again := false
 	env.Err = onWrite(func(line string) {
 		if strings.Contains(line, "not-there-yet.pem") && strings.Contains(line, "retry_in") {
@@ -198,12 +179,12 @@ func TestMeshInit_WaitsForCACertificate(t *testing.T) {
 }
 
 func TestMeshInit_LoginFlags(t *testing.T) {
-	w := newWorld(t)
-	task := &taskmeta.Task{Cluster: "prod", TaskARN: taskARN}
+	w := tasktest.New(t)
+	task := &taskmeta.Task{Cluster: "prod", TaskARN: tasktest.TaskARN}
 	login := func(flags ...string) (loginRequest, error) {
 		text, _ := json.Marshal(flags)
-		config := w.config(fmt.Sprintf(`{"bootstrapDir":"/consul","consulLogin":{"enabled":true,"extraLoginFlags":%s}}`, text))
-		return (&inTask{config: config, task: task, getenv: func(string) string { return "" }}).request(serviceTokenFile)
+		config := w.Config(fmt.Sprintf(`{"bootstrapDir":"/consul","consulLogin":{"enabled":true,"extraLoginFlags":%s}}`, text))
+		return (&inTask{taskenv.Env{Config: config, Task: task, Getenv: func(string) string { return "" }}}).request(taskenv.ServiceTokenFile)
 	}
 	plain, err := login()
 	if err != nil {
@@ -237,25 +218,25 @@ func TestMeshInit_LoginFlags(t *testing.T) {
 
 // Renewals and the logout use the servers in extraLoginFlags.
 func TestLogin_ServersInExtraFlags(t *testing.T) {
-	w := newWorld(t)
+	w := tasktest.New(t)
 	for _, c := range []struct{ name, config, addr, caFile, serverName string }{
 		{"as configured", `"extraLoginFlags":["-partition","p"]`, "https://a:8501", "/a.pem", ""},
 		{"with flags", `"extraLoginFlags":["-http-addr","https://b:8501","-ca-file=/b.pem","-tls-server-name","b"]`, "https://b:8501", "/b.pem", "b"},
 	} {
-		env := w.env(`{"bootstrapDir":"/consul","consulHTTPAddr":"https://a:8501","consulCACertFile":"/a.pem","consulLogin":{"enabled":true,`+c.config+`}}`, nil)
+		env := w.Env(`{"bootstrapDir":"/consul","consulHTTPAddr":"https://a:8501","consulCACertFile":"/a.pem","consulLogin":{"enabled":true,`+c.config+`}}`, nil)
 		in, err := configured(env)
 		if err != nil {
 			t.Fatal(err)
 		}
 		name := ""
-		if s := in.config.ConsulServers; s != nil {
+		if s := in.Config.ConsulServers; s != nil {
 			name = s.HTTP.TLSServerName
 		}
-		if in.config.ConsulHTTPAddr != c.addr || in.config.ConsulCACertFile != c.caFile || name != c.serverName {
-			t.Errorf("%s: %s %s %s", c.name, in.config.ConsulHTTPAddr, in.config.ConsulCACertFile, name)
+		if in.Config.ConsulHTTPAddr != c.addr || in.Config.ConsulCACertFile != c.caFile || name != c.serverName {
+			t.Errorf("%s: %s %s %s", c.name, in.Config.ConsulHTTPAddr, in.Config.ConsulCACertFile, name)
 		}
 	}
-	env := w.env(`{"bootstrapDir":"/consul","consulLogin":{"enabled":true,"extraLoginFlags":["-nope"]}}`, nil)
+	env := w.Env(`{"bootstrapDir":"/consul","consulLogin":{"enabled":true,"extraLoginFlags":["-nope"]}}`, nil)
 	if _, err := configured(env); err == nil || !strings.Contains(err.Error(), "consulLogin.extraLoginFlags: flag provided but not defined: -nope") {
 		t.Errorf("%v", err)
 	}
@@ -266,20 +247,20 @@ func TestLogin_RetriedErrors(t *testing.T) {
 	tests := []struct {
 		name string
 		err  error
-		want class
+		want taskenv.Class
 	}{
-		{"connection refused", errors.New("connection refused"), temporary},
-		{"no leader", status(500, "No cluster leader"), temporary},
-		{"AWS throttles the server", status(403, "Throttling: Rate exceeded"), throttled},
-		{"the server throttles", status(429, "rate limit"), throttled},
-		{"missing auth method", status(403, `ACL not found: auth method "x" not found`), refused},
-		{"a registration that is invalid", status(400, "upstreams: two have the local_bind_port 1234"), permanent},
-		{"too large request", status(413, "Request body too large"), permanent},
-		{"a namespace that the controller has not created yet", status(400, `Namespace "team-1" does not exist`), refused},
-		{"a slow connection", status(400, "Failed to read request body"), temporary},
+		{"connection refused", errors.New("connection refused"), taskenv.Temporary},
+		{"no leader", status(500, "No cluster leader"), taskenv.Temporary},
+		{"AWS throttles the server", status(403, "Throttling: Rate exceeded"), taskenv.Throttled},
+		{"the server throttles", status(429, "rate limit"), taskenv.Throttled},
+		{"missing auth method", status(403, `ACL not found: auth method "x" not found`), taskenv.Refused},
+		{"a registration that is invalid", status(400, "upstreams: two have the local_bind_port 1234"), taskenv.Permanent},
+		{"too large request", status(413, "Request body too large"), taskenv.Permanent},
+		{"a namespace that the controller has not created yet", status(400, `Namespace "team-1" does not exist`), taskenv.Refused},
+		{"a slow connection", status(400, "Failed to read request body"), taskenv.Temporary},
 	}
 	for _, tc := range tests {
-		if got := classOf(tc.err); got != tc.want {
+		if got := taskenv.ClassOf(tc.err); got != tc.want {
 			t.Errorf("%s: class %d, want %d", tc.name, got, tc.want)
 		}
 	}
@@ -298,57 +279,57 @@ func TestLoginWithRetry_AfterARestart(t *testing.T) {
 		{"a valid token", "held", 200, "held"},
 		{"a token that has ended", "held", 403, "new"},
 	} {
-		w := newWorld(t)
+		w := tasktest.New(t)
 		if tc.held != "" {
-			w.write(serviceTokenFile, tc.held)
+			w.Write(taskenv.ServiceTokenFile, tc.held)
 		}
-		w.answer = func(r *http.Request, _ string) (int, any) {
+		w.Answer = func(r *http.Request, _ string) (int, any) {
 			if r.URL.Path == "/v1/acl/login" {
 				return 200, map[string]any{"SecretID": "new"}
 			}
 			return tc.code, map[string]any{}
 		}
-		config := w.config(fmt.Sprintf(`{"bootstrapDir":%q,"consulLogin":{"enabled":true,"includeEntity":false}}`, w.dir))
-		in := inTask{config: config, log: w.logger(), task: &taskmeta.Task{TaskARN: taskARN}, getenv: func(string) string { return "" }}
-		request, err := in.request(serviceTokenFile)
+		config := w.Config(fmt.Sprintf(`{"bootstrapDir":%q,"consulLogin":{"enabled":true,"includeEntity":false}}`, w.Dir))
+		in := inTask{taskenv.Env{Config: config, Log: w.Logger(), Task: &taskmeta.Task{TaskARN: tasktest.TaskARN}, Getenv: func(string) string { return "" }}}
+		request, err := in.request(taskenv.ServiceTokenFile)
 		if err != nil {
 			t.Fatal(err)
 		}
 		token, err := in.loginWithRetry(t.Context(), request, nil)
-		if inFile, _ := readToken(w.dir, serviceTokenFile); err != nil || token.Reveal() != tc.want || inFile != token {
-			t.Errorf("%s: another token, %v; log:\n%s", tc.name, err, w.log)
+		if inFile, _ := taskenv.ReadToken(w.Dir, taskenv.ServiceTokenFile); err != nil || token.Reveal() != tc.want || inFile != token {
+			t.Errorf("%s: another token, %v; log:\n%s", tc.name, err, w.Log)
 		}
 	}
 }
 
 func TestMeshInit_EndsWithTheReasonOfAnInvalidRegistration(t *testing.T) {
 	const reason = "Invalid service: two upstreams have the port 1234"
-	for name, config := range map[string]func(w *world) string{
-		"with an agent": func(w *world) string {
-			return fmt.Sprintf(`{"bootstrapDir":%q,"service":{"name":"shop","port":80}}`, w.dir)
+	for name, config := range map[string]func(w *tasktest.World) string{
+		"with an agent": func(w *tasktest.World) string {
+			return fmt.Sprintf(`{"bootstrapDir":%q,"service":{"name":"shop","port":80}}`, w.Dir)
 		},
-		"without an agent": func(w *world) string { return w.dataplaneConfig(`,"service":{"name":"shop","port":80}`) },
+		"without an agent": func(w *tasktest.World) string { return w.DataplaneConfig(`,"service":{"name":"shop","port":80}`) },
 	} {
-		w := newWorld(t)
-		w.answer = func(*http.Request, string) (int, any) { return 400, reason }
-		if code := command.Run(t.Context(), w.env(config(w), nil), Root(), []string{"mesh-init"}); code != 1 || !strings.Contains(w.log.String(), reason) || len(w.requestList()) != 1 {
-			t.Errorf("%s: exit code %d after %q; log:\n%s", name, code, w.requestList(), w.log)
+		w := tasktest.New(t)
+		w.Answer = func(*http.Request, string) (int, any) { return 400, reason }
+		if code := command.Run(t.Context(), w.Env(config(w), nil), Root(), []string{"mesh-init"}); code != 1 || !strings.Contains(w.Log.String(), reason) || len(w.RequestList()) != 1 {
+			t.Errorf("%s: exit code %d after %q; log:\n%s", name, code, w.RequestList(), w.Log)
 		}
 	}
 }
 
 func TestRegistration_Locality(t *testing.T) {
-	w := newWorld(t)
+	w := tasktest.New(t)
 	for _, test := range []struct {
 		env, arn string
 		want     *api.Locality
 	}{
-		{"eu-west-1", taskARN, &api.Locality{Region: "eu-west-1", Zone: "eu-west-1a"}},
-		{"", taskARN, &api.Locality{Region: "us-west-2", Zone: "eu-west-1a"}},
+		{"eu-west-1", tasktest.TaskARN, &api.Locality{Region: "eu-west-1", Zone: "eu-west-1a"}},
+		{"", tasktest.TaskARN, &api.Locality{Region: "us-west-2", Zone: "eu-west-1a"}},
 		{"", "task", nil},
 	} {
-		in := inTask{config: w.config(`{"bootstrapDir":"/c","service":{"port":80}}`), getenv: func(name string) string { return map[string]string{"AWS_REGION": test.env}[name] },
-			task: &taskmeta.Task{TaskARN: test.arn, Family: "shop", AvailabilityZone: "eu-west-1a"}}
+		in := inTask{taskenv.Env{Config: w.Config(`{"bootstrapDir":"/c","service":{"port":80}}`), Getenv: func(name string) string { return map[string]string{"AWS_REGION": test.env}[name] },
+			Task: &taskmeta.Task{TaskARN: test.arn, Family: "shop", AvailabilityZone: "eu-west-1a"}}}
 		r, err := in.registration()
 		if err != nil || !reflect.DeepEqual(r.service.Locality, test.want) || !reflect.DeepEqual(r.proxy.Locality, test.want) {
 			t.Errorf("%+v: %v, %v, %v", test, r.service.Locality, r.proxy.Locality, err)

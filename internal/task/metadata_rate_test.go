@@ -13,6 +13,8 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
+	"github.com/lictor/lictor/internal/task/taskenv"
+	"github.com/lictor/lictor/internal/task/tasktest"
 )
 
 // countedMetadata serves the metadata of a healthy task and counts requests.
@@ -32,7 +34,7 @@ func TestHealthSync_MetadataReadsOfManyTasks(t *testing.T) {
 	container := func(name string) map[string]any {
 		return map[string]any{"Name": name, "KnownStatus": "RUNNING", "Health": map[string]any{"status": "HEALTHY"}}
 	}
-	text, err := json.Marshal(map[string]any{"TaskARN": taskARN, "Cluster": "prod", "Containers": []any{container("app"), container(dataplaneContainer)}})
+	text, err := json.Marshal(map[string]any{"TaskARN": tasktest.TaskARN, "Cluster": "prod", "Containers": []any{container("app"), container(dataplaneContainer)}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,11 +42,11 @@ func TestHealthSync_MetadataReadsOfManyTasks(t *testing.T) {
 		metadata := &countedMetadata{text: string(text)}
 		log := slog.New(slog.DiscardHandler)
 		for i := range tasks {
-			in := inTask{
-				config: &ecsconfig.Config{HealthSyncContainers: []string{"app"}}, log: log,
-				metadata: &taskmeta.Client{URI: "http://metadata", HTTP: &http.Client{Transport: metadata}},
-			}
-			if in.task, err = in.metadata.Task(t.Context()); err != nil {
+			in := inTask{taskenv.Env{
+				Config: &ecsconfig.Config{HealthSyncContainers: []string{"app"}}, Log: log,
+				Metadata: &taskmeta.Client{URI: "http://metadata", HTTP: &http.Client{Transport: metadata}},
+			}}
+			if in.Task, err = in.Metadata.Task(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			if i%2 == 0 {

@@ -8,14 +8,17 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/lictor/lictor/internal/task/taskenv"
+	"github.com/lictor/lictor/internal/task/tasktest"
 )
 
 // At the end of an outage, a task with a client agent checks its tokens immediately, not only at the next renewal.
 func TestRenewal_ServersRebuiltWithoutData(t *testing.T) {
-	w := newWorld(t)
-	w.write(serviceTokenFile, "svc")
+	w := tasktest.New(t)
+	w.Write(taskenv.ServiceTokenFile, "svc")
 	var looks, rebuilt atomic.Int32
-	w.answer = func(r *http.Request, _ string) (int, any) {
+	w.Answer = func(r *http.Request, _ string) (int, any) {
 		switch {
 		case r.URL.Path == "/v1/connect/ca/roots" && looks.Load() > 0 && rebuilt.CompareAndSwap(0, 1):
 			return http.StatusInternalServerError, "no leader"
@@ -24,12 +27,12 @@ func TestRenewal_ServersRebuiltWithoutData(t *testing.T) {
 		}
 		return http.StatusOK, map[string]any{"SecretID": "svc"}
 	}
-	s := w.syncer(fmt.Sprintf(`{"bootstrapDir":%q,"consulLogin":{"enabled":true}}`, w.dir))
+	s := newTestSyncer(w, fmt.Sprintf(`{"bootstrapDir":%q,"consulLogin":{"enabled":true}}`, w.Dir))
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { s.renewal().run(ctx) })
 	for looks.Load() < 2 {
-		if request := w.next(); strings.HasPrefix(request, "PUT") {
+		if request := w.Next(); strings.HasPrefix(request, "PUT") {
 			t.Errorf("unexpected %s", request)
 		}
 	}

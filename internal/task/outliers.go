@@ -10,12 +10,13 @@ import (
 
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
+	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
 // detectOutliers enables passive health checks for callers of a service, unless configured in the service-defaults.
 func (m *initializer) detectOutliers(ctx context.Context, servers *api.Client, service string, o ecsconfig.OutlierDetection) error {
-	partition, namespace := m.config.Scope()
-	return retry(ctx, m.log, "service-defaults", func(ctx context.Context) error {
+	partition, namespace := m.Config.Scope()
+	return taskenv.Retry(ctx, m.Log, "service-defaults", func(ctx context.Context) error {
 		entry := &api.ServiceConfigEntry{Kind: api.ServiceDefaults, Name: service, Partition: partition, Namespace: namespace}
 		have, _, err := servers.ConfigEntries().Get(api.ServiceDefaults, service, (&api.QueryOptions{Partition: partition, Namespace: namespace}).WithContext(ctx))
 		if there, ok := have.(*api.ServiceConfigEntry); ok && err == nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/lictor/lictor/internal/mesh/builtinproxy"
 	"github.com/lictor/lictor/internal/mesh/redirect"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
+	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
 // User IDs of containers whose traffic is not redirected, as in the task definitions.
@@ -47,10 +48,10 @@ func ownHost() host {
 
 // canRedirect returns an error if the configuration requires redirection and the task does not support it, as on Fargate.
 func (t *inTask) canRedirect() error {
-	if !t.config.Transparent() {
+	if !t.Config.Transparent() {
 		return nil
 	}
-	if t.task.LaunchType == "FARGATE" {
+	if t.Task.LaunchType == "FARGATE" {
 		return errs.New(errs.Invalid, "invalid config: transparentProxy: Fargate grants no container NET_ADMIN, which redirection of the task's traffic needs, and it is on "+
 			"unless enabled is false: turn it off, and name in proxy.upstreams what the application calls")
 	}
@@ -60,7 +61,7 @@ func (t *inTask) canRedirect() error {
 
 // exclusions returns the exclusions in the configuration.
 func (t *inTask) exclusions() (iptables.Config, error) {
-	c := cmp.Or(t.config.TransparentProxy, &ecsconfig.TransparentProxy{})
+	c := cmp.Or(t.Config.TransparentProxy, &ecsconfig.TransparentProxy{})
 	rules, err := redirect.Read(iptables.Config{
 		ProxyUserID: dataplaneUser, ExcludeUIDs: append([]string{healthSyncUser}, c.ExcludeUIDs...),
 		ExcludeInboundPorts: texts(c.ExcludeInboundPorts), ExcludeOutboundPorts: texts(c.ExcludeOutboundPorts),
@@ -78,9 +79,9 @@ func (t *inTask) exclusions() (iptables.Config, error) {
 // redirection returns the iptables rules for the configuration and the proxy's registration, merged with config
 // entries.
 func (m *initializer) redirection(ctx context.Context, servers *api.Client, registered *api.CatalogRegistration) (*iptables.Config, error) {
-	partition, namespace := m.config.Scope()
+	partition, namespace := m.Config.Scope()
 	var own *api.AgentService
-	err := retry(ctx, m.log, "the proxy's configuration", func(ctx context.Context) error {
+	err := taskenv.Retry(ctx, m.Log, "the proxy's configuration", func(ctx context.Context) error {
 		found, _, err := servers.Catalog().NodeServiceList(registered.Node, (&api.QueryOptions{
 			Partition: partition, Namespace: namespace, MergeCentralConfig: true, Filter: fmt.Sprintf("ID == %q", registered.Service.ID),
 		}).WithContext(ctx))
@@ -124,7 +125,7 @@ func (m *initializer) redirect(rules *iptables.Config) error {
 			return fmt.Errorf("transparentProxy.consulDNS: %w", err)
 		}
 	}
-	m.log.Info("the task's traffic goes through its proxy", "inbound_port", rules.ProxyInboundPort)
+	m.Log.Info("the task's traffic goes through its proxy", "inbound_port", rules.ProxyInboundPort)
 	return nil
 }
 

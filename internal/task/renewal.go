@@ -15,6 +15,7 @@ import (
 	"github.com/lictor/lictor/internal/auth/denial"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
 const (
@@ -44,11 +45,11 @@ func (s *syncer) renewal() *renewal {
 // useToken replaces a token. A new service token is used by this process and in the registrations, with which the agent
 // writes to the catalog. A new client token is set in the agent.
 func (s *syncer) useToken(ctx context.Context, file string, token logging.Secret) error {
-	agent, err := agentClient(token)
+	agent, err := taskenv.AgentClient(token)
 	if err != nil {
 		return err
 	}
-	if file == serviceTokenFile {
+	if file == taskenv.ServiceTokenFile {
 		return errors.Join(s.connect(), s.register(ctx, agent))
 	}
 	_, err = agent.Agent().UpdateAgentACLToken(token.Reveal(), (&api.WriteOptions{}).WithContext(ctx))
@@ -75,10 +76,10 @@ func (s *syncer) register(ctx context.Context, agent *api.Client) error {
 // run renews the tokens until ctx is done.
 func (r *renewal) run(ctx context.Context) {
 	var both sync.WaitGroup
-	if servers, err := serverClient(r.config, ""); err == nil { // otherwise each renewal fails and logs the error
-		both.Go(func() { watchOutages(ctx, servers, r.log, r.outage.end) })
+	if servers, err := taskenv.ServerClient(r.Config, ""); err == nil { // otherwise each renewal fails and logs the error
+		both.Go(func() { watchOutages(ctx, servers, r.Log, r.outage.end) })
 	}
-	for _, file := range []string{serviceTokenFile, clientTokenFile} {
+	for _, file := range []string{taskenv.ServiceTokenFile, taskenv.ClientTokenFile} {
 		both.Go(func() { r.renewLoop(ctx, file) })
 	}
 	both.Wait()
@@ -92,7 +93,7 @@ func (r *renewal) renewLoop(ctx context.Context, file string) {
 		wait, err := r.renewIfDue(ctx, file)
 		if err != nil && ctx.Err() == nil {
 			wait = pause.Next()
-			r.log.Warn("the token could not be renewed", "file", file, logging.Err, err, "retry_in", wait.Round(time.Millisecond))
+			r.Log.Warn("the token could not be renewed", "file", file, logging.Err, err, "retry_in", wait.Round(time.Millisecond))
 		} else {
 			pause.Reset()
 		}
@@ -113,7 +114,7 @@ func (r *renewal) secret(file string) (logging.Secret, error) {
 	if file == inMemory {
 		return r.held(), nil
 	}
-	return readToken(r.config.BootstrapDir, file)
+	return taskenv.ReadToken(r.Config.BootstrapDir, file)
 }
 
 // renewIfDue renews the token in a file if necessary, and returns the time until the next check.
@@ -125,7 +126,7 @@ func (r *renewal) renewIfDue(ctx context.Context, file string) (time.Duration, e
 	if err != nil {
 		return 0, err
 	}
-	servers, clock, err := serverClientWithClock(r.config, secret)
+	servers, clock, err := taskenv.ServerClientWithClock(r.Config, secret)
 	if err != nil {
 		return 0, err
 	}
@@ -146,7 +147,7 @@ func (r *renewal) renewIfDue(ctx context.Context, file string) (time.Duration, e
 	if token.ExpirationTTL > 0 {
 		life = token.ExpirationTTL
 	}
-	if left := clock.until(*token.ExpirationTime); left > life-life/renewEarly {
+	if left := clock.Until(*token.ExpirationTime); left > life-life/renewEarly {
 		return left - (life - life/renewEarly) + rand.N(life/10+1), nil
 	}
 	renewed, err := renew(ctx, servers)
@@ -156,8 +157,8 @@ func (r *renewal) renewIfDue(ctx context.Context, file string) (time.Duration, e
 	if err != nil {
 		return 0, err
 	}
-	left := clock.until(*renewed.ExpirationTime)
-	r.log.Info("token renewed", "file", file, "expires_in", left.Round(time.Second))
+	left := clock.Until(*renewed.ExpirationTime)
+	r.Log.Info("token renewed", "file", file, "expires_in", left.Round(time.Second))
 	return max(left/renewEarly, time.Second), nil
 }
 
@@ -197,14 +198,14 @@ func (r *renewal) loginAgain(ctx context.Context, servers *api.Client, file stri
 	if err != nil {
 		return 0, fmt.Errorf("login: %w", err)
 	}
-	r.log.Info("logged in again", "file", file)
+	r.Log.Info("logged in again", "file", file)
 	wait := recheckInterval
 	if token.ExpirationTime != nil {
 		wait = max(token.ExpirationTime.Sub(token.CreateTime)/renewEarly, time.Second)
 	}
 	using, cancel := context.WithTimeout(ctx, wait) // after that time, the next attempt or a newer token follows
 	defer cancel()
-	return wait, retry(using, r.log, "the new token is not used yet", func(ctx context.Context) error {
+	return wait, taskenv.Retry(using, r.Log, "the new token is not used yet", func(ctx context.Context) error {
 		return r.use(ctx, file, secretOf(token))
 	})
 }

@@ -1,4 +1,4 @@
-package task
+package taskenv
 
 import (
 	"cmp"
@@ -9,9 +9,9 @@ import (
 	"github.com/lictor/lictor/internal/lib/awsapi"
 )
 
-// openAWS returns a client for an AWS service. It finds credentials in the same order as the AWS SDK. AWS_ENDPOINT_URL
+// OpenAWS returns a client for an AWS service. It finds credentials in the same order as the AWS SDK. AWS_ENDPOINT_URL
 // and AWS_ENDPOINT_URL_<variable> replace the endpoint.
-func openAWS(ctx context.Context, getenv func(string) string, region, service, variable string) (*awsapi.Service, error) {
+func OpenAWS(ctx context.Context, getenv func(string) string, region, service, variable string) (*awsapi.Service, error) {
 	cfg, err := awsconfig.LoadDefaultConfig(ctx, awsconfig.WithRegion(region))
 	if err != nil {
 		return nil, err

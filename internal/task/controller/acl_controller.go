@@ -1,4 +1,4 @@
-package task
+package controller
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/task/aclsetup"
+	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
 // reconcileInterval is the interval for deleting tokens of stopped tasks.
@@ -29,7 +30,7 @@ const deniedTimeout = time.Minute
 // methods, rules and policies for the logins of tasks, and deletes tokens and services of tasks that stopped without a
 // logout.
 type controller struct {
-	inTask
+	taskenv.Env
 	consul     *api.Client
 	tasks      taskLister
 	interval   time.Duration
@@ -43,7 +44,7 @@ type controller struct {
 	domain     string   // trust domain of the servers; "" if unknown or without a mesh CA
 }
 
-func aclController() *command.Command {
+func ACLCommand() *command.Command {
 	c := &controller{interval: reconcileInterval, denied: deniedTimeout}
 	var partitions bool
 	var level string
@@ -57,7 +58,7 @@ func aclController() *command.Command {
 			fs.StringVar(&level, "log-level", "INFO", "least important `level` of messages")
 		},
 		Run: func(ctx context.Context, env *command.Env, args []string) (err error) {
-			if err := noArguments(args); err != nil {
+			if err := taskenv.NoArguments(args); err != nil {
 				return err
 			}
 			switch {
@@ -66,8 +67,8 @@ func aclController() *command.Command {
 			case partitions && c.partition == "":
 				c.partition = "default"
 			}
-			c.rolePath, c.getenv = strings.Trim(c.rolePath, "/"), env.Getenv
-			if c.log, err = newLog(env, level); err != nil {
+			c.rolePath, c.Getenv = strings.Trim(c.rolePath, "/"), env.Getenv
+			if c.Log, err = taskenv.NewLog(env, level); err != nil {
 				return err
 			}
 			return c.control(ctx, env)
@@ -77,7 +78,7 @@ func aclController() *command.Command {
 
 // control creates and maintains the objects for tasks until SIGTERM, with retries while the servers are unreachable.
 func (c *controller) control(ctx context.Context, env *command.Env) error {
-	ctx, stop := untilTerminated(ctx, env)
+	ctx, stop := taskenv.UntilTerminated(ctx, env)
 	defer stop()
 	if err := c.connect(ctx); err != nil {
 		return err
@@ -94,9 +95,9 @@ func (c *controller) setUpFirst(ctx context.Context) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	var since time.Time
-	return retry(ctx, c.log, "ACLs cannot be set up yet", func(ctx context.Context) error {
+	return taskenv.Retry(ctx, c.Log, "ACLs cannot be set up yet", func(ctx context.Context) error {
 		err := c.setUp(ctx)
-		if classOf(err) != refused {
+		if taskenv.ClassOf(err) != taskenv.Refused {
 			since = time.Time{}
 			return err
 		}
@@ -112,32 +113,32 @@ func (c *controller) setUpFirst(ctx context.Context) error {
 
 // connect reads the metadata of the controller's task and creates the clients for AWS and Consul.
 func (c *controller) connect(ctx context.Context) error {
-	if err := c.readTask(ctx); err != nil {
+	if err := c.ReadTask(ctx); err != nil {
 		return err
 	}
 	var err error
-	if c.clusterARN, err = c.task.ClusterARN(); err != nil {
+	if c.clusterARN, err = c.Task.ClusterARN(); err != nil {
 		return err
 	}
-	if c.accountID, err = c.task.Account(); err != nil {
+	if c.accountID, err = c.Task.Account(); err != nil {
 		return err
 	}
-	region, err := c.region()
+	region, err := c.Region()
 	if err != nil {
 		return err
 	}
-	if c.tasks, err = newECSAPI(ctx, c.getenv, region, c.clusterARN); err != nil {
+	if c.tasks, err = newECSAPI(ctx, c.Getenv, region, c.clusterARN); err != nil {
 		return err
 	}
-	if c.config != nil {
-		c.consul, err = serverClient(c.config, c.environmentToken())
+	if c.Config != nil {
+		c.consul, err = taskenv.ServerClient(c.Config, c.Token())
 		return err
 	}
 	config := aclsetup.Config()
-	if pem := c.getenv("CONSUL_CACERT_PEM"); pem != "" {
+	if pem := c.Getenv("CONSUL_CACERT_PEM"); pem != "" {
 		config.TLSConfig.CAPem = []byte(pem)
 	}
-	c.consul, err = newClient(config)
+	c.consul, err = taskenv.NewClient(config)
 	return err
 }
 
@@ -155,7 +156,7 @@ func (c *controller) setUp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := c.apply(ctx, plan); err != nil || c.config == nil {
+	if err := c.apply(ctx, plan); err != nil || c.Config == nil {
 		return err
 	}
 	return c.registerNode(ctx)
@@ -169,7 +170,7 @@ func (c *controller) checkTrustDomain(ctx context.Context) error {
 		return nil // there is no trust domain without a mesh CA
 	}
 	if c.domain != "" {
-		c.log.Warn("the servers have lost their data: all that tasks need is made again")
+		c.Log.Warn("the servers have lost their data: all that tasks need is made again")
 		if err := c.setUp(ctx); err != nil {
 			return err
 		}
@@ -201,7 +202,7 @@ func (c *controller) repairConflicts(ctx context.Context) error {
 }
 
 func (c *controller) apply(ctx context.Context, plan []aclsetup.Change) error {
-	return aclsetup.Apply(ctx, plan, func(change aclsetup.Change) { c.log.Info("ACLs set up", "change", change.String()) })
+	return aclsetup.Apply(ctx, plan, func(change aclsetup.Change) { c.Log.Info("ACLs set up", "change", change.String()) })
 }
 
 // isPrimary reports whether the servers belong to the primary datacenter, where ACLs are written.
@@ -216,7 +217,7 @@ func isPrimary(self map[string]map[string]any) bool {
 
 // run deletes tokens and services of stopped tasks and maintains the objects for logins, until ctx is done.
 func (c *controller) run(ctx context.Context) {
-	pause, wait := backoffs[throttled], c.interval
+	pause, wait := taskenv.Backoffs[taskenv.Throttled], c.interval
 	for backoff.For(ctx, wait) {
 		wait = c.interval
 		err := errors.Join(c.checkTrustDomain(ctx), c.repairConflicts(ctx), c.reconcile(ctx))
@@ -224,8 +225,8 @@ func (c *controller) run(ctx context.Context) {
 			pause.Reset()
 			continue
 		}
-		c.log.Error("error during reconcile", logging.Err, err)
-		if classOf(err) == throttled {
+		c.Log.Error("error during reconcile", logging.Err, err)
+		if taskenv.ClassOf(err) == taskenv.Throttled {
 			wait += pause.Next()
 		}
 	}

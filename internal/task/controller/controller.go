@@ -1,4 +1,6 @@
-package task
+// Package controller is consul-ecs controller and acl-controller. It runs once in an ECS cluster, sets up the auth methods,
+// and removes the tokens and registrations that stopped tasks have left.
+package controller
 
 import (
 	"cmp"
@@ -13,6 +15,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/internal/task/aclsetup"
+	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
 const (
@@ -24,23 +27,23 @@ const (
 // dataplaneController is the controller command, for tasks without a client agent. The settings come from the
 // configuration file, in contrast to acl-controller with flags.
 func dataplaneController(ctx context.Context, env *command.Env, args []string) error {
-	if err := noArguments(args); err != nil {
+	if err := taskenv.NoArguments(args); err != nil {
 		return err
 	}
-	in, err := configured(env)
+	in, err := taskenv.Load(env)
 	if err != nil {
 		return err
 	}
-	settings := in.config.Controller
+	settings := in.Config.Controller
 	switch {
-	case !in.config.Dataplane || settings == nil:
+	case !in.Config.Dataplane || settings == nil:
 		return errs.New(errs.Invalid, "invalid config: consulServers and controller are required; for tasks with a client agent there is acl-controller")
 	case settings.Partition != "" && !settings.PartitionsEnabled:
 		return errs.New(errs.Invalid, "invalid config: controller.partition needs controller.partitionsEnabled")
 	case settings.PartitionsEnabled:
 		settings.Partition = cmp.Or(settings.Partition, "default")
 	}
-	c := &controller{inTask: in, interval: reconcileInterval, denied: deniedTimeout, partition: settings.Partition}
+	c := &controller{Env: in, interval: reconcileInterval, denied: deniedTimeout, partition: settings.Partition}
 	c.rolePath = cmp.Or(strings.Trim(settings.IAMRolePath, "/"), defaultRolePath)
 	return c.control(ctx, env)
 }
@@ -96,7 +99,7 @@ func (c *controller) gatewayRoles() []api.ACLRole {
 // Operators add these permissions to the role. Other gateways only read services, which the policy
 // cross-namespace-read permits.
 func (c *controller) ensureGatewayRole(ctx context.Context, namespace string) error {
-	if c.config == nil || namespace == tenancy.DefaultName || slices.Contains(c.withRole, namespace) {
+	if c.Config == nil || namespace == tenancy.DefaultName || slices.Contains(c.withRole, namespace) {
 		return nil
 	}
 	role := c.gatewayRoles()[slices.IndexFunc(c.gateways(), func(g gatewayKind) bool { return g.kind == terminatingGateway })]
@@ -130,7 +133,7 @@ func (c *controller) gatewayRules() []api.ACLBindingRule {
 
 // registerNode registers the node of the ECS cluster, which tasks without a client agent share.
 func (c *controller) registerNode(ctx context.Context) error {
-	node := &api.CatalogRegistration{Node: c.clusterARN, NodeMeta: syntheticNode, Address: c.task.NodeIP(), Partition: c.partition}
+	node := &api.CatalogRegistration{Node: c.clusterARN, NodeMeta: taskenv.SyntheticNode, Address: c.Task.NodeIP(), Partition: c.partition}
 	if _, err := c.consul.Catalog().Register(node, (&api.WriteOptions{Partition: c.partition}).WithContext(ctx)); err != nil {
 		return fmt.Errorf("registering the node of the ECS cluster: %w", err)
 	}
@@ -142,7 +145,7 @@ type taskService struct{ id, task, namespace string }
 
 // services returns the services of tasks without a client agent.
 func (c *controller) services(ctx context.Context, namespaces []string) ([]taskService, error) {
-	if c.config == nil {
+	if c.Config == nil {
 		return nil, nil
 	}
 	var all []taskService
@@ -170,6 +173,13 @@ func (c *controller) deregister(ctx context.Context, s taskService) error {
 	if _, err := c.consul.Catalog().Deregister(deregistration, (&api.WriteOptions{}).WithContext(ctx)); err != nil {
 		return fmt.Errorf("deregistering %s: %w", s.id, err)
 	}
-	c.log.Info("service deregistered", "id", s.id, "task", s.task)
+	c.Log.Info("service deregistered", "id", s.id, "task", s.task)
 	return nil
+}
+
+// Command returns consul-ecs controller.
+func Command() *command.Command {
+	return &command.Command{
+		Name: "controller", Short: "Set up what tasks without a client agent need, and remove what they leave", Run: dataplaneController,
+	}
 }

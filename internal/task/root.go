@@ -1,17 +1,17 @@
-// Package task is the consul-ecs command, run in ECS tasks next to the application. The binary has to be small, because
-// every task copies the binary. Servers and agents are used through the published API client.
+// Package task is the consul-ecs command, which runs in ECS tasks beside the application: mesh-init logs in and registers
+// the task, and health-sync reports its health, and deregisters it and logs out when it stops. Every task copies the
+// binary, so it has to be small. Servers and agents are used through the published API client.
 package task
 
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"os"
 	"os/signal"
 
 	"github.com/lictor/lictor/internal/lib/command"
-	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/version"
+	"github.com/lictor/lictor/internal/task/controller"
 	"github.com/lictor/lictor/internal/task/dataplane"
 )
 
@@ -30,11 +30,11 @@ func Root() *command.Command {
 		Name:  "consul-ecs",
 		Short: "What runs inside an ECS task, beside the application",
 		Sub: []*command.Command{
-			aclController(),
+			controller.ACLCommand(),
 			appEntrypoint(),
 			client(),
 			command.Completion("consul-ecs", Root),
-			{Name: "controller", Short: "Set up what tasks without a client agent need, and remove what they leave", Run: dataplaneController},
+			controller.Command(),
 			dataplane.Command(untilApplicationStopped),
 			envoyEntrypoint(),
 			{Name: "health-sync", Short: "Report the health of containers, and log out at the end", Run: healthSync},
@@ -48,18 +48,4 @@ func Root() *command.Command {
 func printVersion(_ context.Context, env *command.Env, _ []string) error {
 	_, err := fmt.Fprintf(env.Out, "consul-ecs v%s\n", version.Lictor)
 	return err
-}
-
-// noArguments returns an error if there are arguments.
-func noArguments(args []string) error {
-	if len(args) > 0 {
-		return fmt.Errorf("unexpected argument: %s", args[0])
-	}
-	return nil
-}
-
-// newLog returns a logger that writes to stderr.
-func newLog(env *command.Env, level string) (*slog.Logger, error) {
-	log, _, _, err := logging.New(logging.Config{Level: level}, env.Err)
-	return log, err
 }

@@ -1,4 +1,4 @@
-package task
+package controller
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
+	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
 const (
@@ -37,7 +38,7 @@ type ecsAPI struct {
 }
 
 func newECSAPI(ctx context.Context, getenv func(string) string, region, cluster string) (*ecsAPI, error) {
-	a, err := openAWS(ctx, getenv, region, "ecs", "ECS")
+	a, err := taskenv.OpenAWS(ctx, getenv, region, "ecs", "ECS")
 	return &ecsAPI{aws: a, cluster: cluster, now: time.Now, missing: map[string]time.Time{}, tagged: map[string]ecsTask{}}, err
 }
 

@@ -1,4 +1,4 @@
-package task
+package taskenv
 
 import (
 	"fmt"
@@ -20,8 +20,8 @@ type clock struct {
 	offset atomic.Int64 // task's clock minus servers' clock, in nanoseconds
 }
 
-// serverClientWithClock returns a serverClient and a clock updated by the responses.
-func serverClientWithClock(c *ecsconfig.Config, token logging.Secret) (*api.Client, *clock, error) {
+// ServerClientWithClock returns a serverClient and a clock updated by the responses.
+func ServerClientWithClock(c *ecsconfig.Config, token logging.Secret) (*api.Client, *clock, error) {
 	config := serverSettings(c, token)
 	if err := apiclient.Read(config); err != nil {
 		return nil, nil, fmt.Errorf("constructing consul client: %w", err)
@@ -33,7 +33,7 @@ func serverClientWithClock(c *ecsconfig.Config, token logging.Secret) (*api.Clie
 	clock := &clock{RoundTripper: client.Transport}
 	client.Transport = clock
 	config.HttpClient = client
-	servers, err := newClient(config)
+	servers, err := NewClient(config)
 	return servers, clock, err
 }
 
@@ -48,7 +48,7 @@ func (c *clock) RoundTrip(r *http.Request) (*http.Response, error) {
 	return answer, err
 }
 
-// until returns the time until t on the servers' clock.
-func (c *clock) until(t time.Time) time.Duration {
+// Until returns the time until t on the servers' clock.
+func (c *clock) Until(t time.Time) time.Duration {
 	return time.Until(t) + time.Duration(c.offset.Load())
 }

@@ -1,4 +1,4 @@
-package task
+package taskenv
 
 import (
 	"cmp"
@@ -19,25 +19,25 @@ import (
 
 // Files in bootstrapDir, which the containers of a task share.
 const (
-	serviceTokenFile = "service-token"
-	clientTokenFile  = "client-token"
-	bootstrapFile    = "envoy-bootstrap.json"
-	binaryFile       = "consul-ecs"
+	ServiceTokenFile = "service-token"
+	ClientTokenFile  = "client-token"
+	BootstrapFile    = "envoy-bootstrap.json"
+	BinaryFile       = "consul-ecs"
 )
 
-// agentClient returns a client for the task's own agent, with the settings in the environment. An empty token uses the
+// AgentClient returns a client for the task's own agent, with the settings in the environment. An empty token uses the
 // token in the environment.
-func agentClient(token logging.Secret) (*api.Client, error) {
+func AgentClient(token logging.Secret) (*api.Client, error) {
 	config := api.DefaultConfig()
 	if token != "" {
 		config.Token = token.Reveal()
 	}
-	return newClient(config)
+	return NewClient(config)
 }
 
-// serverClient returns a client for the configured servers, or for the agent if none are configured.
-func serverClient(c *ecsconfig.Config, token logging.Secret) (*api.Client, error) {
-	client, _, err := serverClientWithClock(c, token)
+// ServerClient returns a client for the configured servers, or for the agent if none are configured.
+func ServerClient(c *ecsconfig.Config, token logging.Secret) (*api.Client, error) {
+	client, _, err := ServerClientWithClock(c, token)
 	return client, err
 }
 
@@ -62,22 +62,22 @@ func serverSettings(c *ecsconfig.Config, token logging.Secret) *api.Config {
 	return config
 }
 
-// requestTimeout is the timeout of each request. A host can fail without closing connections, and TCP detects the
+// RequestTimeout is the timeout of each request. A host can fail without closing connections, and TCP detects the
 // failure only after minutes. The longest requests wait for outageWait plus up to 1/16 added by servers.
-const requestTimeout = time.Minute
+const RequestTimeout = time.Minute
 
-func newClient(config *api.Config) (*api.Client, error) {
+func NewClient(config *api.Config) (*api.Client, error) {
 	client, err := apiclient.Open(config)
 	if err != nil {
 		return nil, fmt.Errorf("constructing consul client: %w", err)
 	}
-	config.HttpClient.Timeout = requestTimeout
+	config.HttpClient.Timeout = RequestTimeout
 	config.HttpClient.Transport = denial.Transport{RoundTripper: config.HttpClient.Transport}
 	return client, nil
 }
 
-// readToken returns the trimmed content of a token file.
-func readToken(dir, name string) (logging.Secret, error) {
+// ReadToken returns the trimmed content of a token file.
+func ReadToken(dir, name string) (logging.Secret, error) {
 	secret, err := textfile.ReadToken(filepath.Join(dir, name))
 	if err != nil {
 		return "", err

@@ -1,4 +1,4 @@
-package task
+package controller
 
 import (
 	"encoding/json"
@@ -13,12 +13,13 @@ import (
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/task/aclsetup"
-	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/internal/task/taskenv"
+	"github.com/lictor/lictor/internal/task/tasktest"
 )
 
 func TestController_DeregistersStoppedTasks(t *testing.T) {
-	w := newWorld(t)
-	w.answer = func(r *http.Request, _ string) (int, any) {
+	w := tasktest.New(t)
+	w.Answer = func(r *http.Request, _ string) (int, any) {
 		of := func(id, task string) any { return map[string]any{"ID": id, "Meta": map[string]string{"task-id": task}} }
 		switch ns := r.URL.Query().Get("ns"); {
 		case r.URL.Path == "/v1/namespaces":
@@ -32,33 +33,18 @@ func TestController_DeregistersStoppedTasks(t *testing.T) {
 		}
 		return 200, true
 	}
-	config := w.config(w.dataplaneConfig(""))
-	consul, err := serverClient(config, "")
+	config := w.Config(w.DataplaneConfig(""))
+	consul, err := taskenv.ServerClient(config, "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &controller{inTask: inTask{log: w.logger(), config: config}, consul: consul, tasks: runningTasks{"t1"}, clusterARN: clusterARN}
+	c := &controller{Env: taskenv.Env{Log: w.Logger(), Config: config}, consul: consul, tasks: runningTasks{"t1"}, clusterARN: clusterARN}
 	if err := c.reconcile(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	got := slices.DeleteFunc(w.requestList(), func(request string) bool { return strings.HasPrefix(request, "GET") })
+	got := slices.DeleteFunc(w.RequestList(), func(request string) bool { return strings.HasPrefix(request, "GET") })
 	if len(got) != 1 || !strings.HasPrefix(got[0], "PUT /v1/catalog/deregister") || !strings.Contains(got[0], `"ServiceID":"gone"`) || !strings.Contains(got[0], `"Namespace":"default"`) {
 		t.Errorf("got %q", got)
-	}
-}
-
-func TestCommands_WrongKindOfTask(t *testing.T) {
-	w := newWorld(t)
-	for _, tc := range []struct{ config, args, want string }{
-		{w.dataplaneConfig(""), "client", "a task without a client agent, by its transparentProxy"},
-		{`{"bootstrapDir":"/consul"}`, "controller", "consulServers and controller are required; for tasks with a client agent there is acl-controller"},
-		{w.dataplaneConfig(`,"controller":{"partition":"p"}`), "controller", "controller.partition needs controller.partitionsEnabled"},
-		{w.dataplaneConfig(""), "controller more", "unexpected argument: more"},
-	} {
-		w.log = &testkit.Buffer{}
-		if code := command.Run(t.Context(), w.env(tc.config, nil), Root(), strings.Fields(tc.args)); code != 1 || !strings.Contains(w.log.String(), tc.want) {
-			t.Errorf("exit code %d, %s", code, w.log)
-		}
 	}
 }
 
@@ -82,12 +68,12 @@ func TestController_RulesBeforeTrustedAccounts(t *testing.T) {
 		"where an operator has rules of his own": {method: method(other), rules: []map[string]any{{"ID": "1", "AuthMethod": services, "BindType": "role", "BindName": "ours"}}, want: 5},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t)
+			w := tasktest.New(t)
 			methods, rules, trusted := map[string]map[string]any{}, c.rules, 0
 			if c.method != nil {
 				methods[services] = c.method
 			}
-			w.answer = func(r *http.Request, body string) (int, any) {
+			w.Answer = func(r *http.Request, body string) (int, any) {
 				var sent map[string]any
 				_ = json.Unmarshal([]byte(body), &sent)
 				of, isMethod := strings.CutPrefix(r.URL.Path, "/v1/acl/auth-method/")
@@ -115,15 +101,15 @@ func TestController_RulesBeforeTrustedAccounts(t *testing.T) {
 				}
 				return 200, map[string]any{}
 			}
-			consul, err := newClient(api.DefaultConfig())
+			consul, err := taskenv.NewClient(api.DefaultConfig())
 			if err != nil {
 				t.Fatal(err)
 			}
-			in := inTask{log: w.logger(), config: w.config(w.dataplaneConfig("")), task: &taskmeta.Task{}}
+			in := taskenv.Env{Log: w.Logger(), Config: w.Config(w.DataplaneConfig("")), Task: &taskmeta.Task{}}
 			if c.agents {
-				in.config = nil
+				in.Config = nil
 			}
-			if err := (&controller{inTask: in, consul: consul, clusterARN: clusterARN, accountID: "123456789012"}).setUp(t.Context()); err != nil {
+			if err := (&controller{Env: in, consul: consul, clusterARN: clusterARN, accountID: "123456789012"}).setUp(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			text := fmt.Sprint(methods)
@@ -135,9 +121,9 @@ func TestController_RulesBeforeTrustedAccounts(t *testing.T) {
 }
 
 func TestController_RebuiltServers(t *testing.T) {
-	w := newWorld(t)
+	w := tasktest.New(t)
 	domain, code, methods := "one.consul", 200, map[string]any{}
-	w.answer = func(r *http.Request, body string) (int, any) {
+	w.Answer = func(r *http.Request, body string) (int, any) {
 		name := r.URL.Path[strings.LastIndexByte(r.URL.Path, '/')+1:]
 		switch {
 		case strings.HasPrefix(r.URL.Path, "/v1/acl/auth-method") && r.Method == http.MethodPut:
@@ -157,31 +143,31 @@ func TestController_RebuiltServers(t *testing.T) {
 		}
 		return 200, map[string]any{}
 	}
-	consul, err := newClient(api.DefaultConfig())
+	consul, err := taskenv.NewClient(api.DefaultConfig())
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &controller{inTask: inTask{log: w.logger(), task: &taskmeta.Task{}}, consul: consul, clusterARN: clusterARN, accountID: "123456789012"}
+	c := &controller{Env: taskenv.Env{Log: w.Logger(), Task: &taskmeta.Task{}}, consul: consul, clusterARN: clusterARN, accountID: "123456789012"}
 	for _, step := range []struct {
 		domain string
 		code   int
 		made   bool
 	}{{"one.consul", 200, false}, {"one.consul", 200, false}, {"", 500, false}, {"two.consul", 200, true}, {"two.consul", 200, false}} {
 		domain, code = step.domain, step.code
-		before := len(w.requestList())
+		before := len(w.RequestList())
 		if err := c.checkTrustDomain(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		made := slices.ContainsFunc(w.requestList()[before:], func(request string) bool { return strings.HasPrefix(request, "PUT /v1/acl/auth-method") })
+		made := slices.ContainsFunc(w.RequestList()[before:], func(request string) bool { return strings.HasPrefix(request, "PUT /v1/acl/auth-method") })
 		if made != step.made {
-			t.Errorf("%+v: %q", step, w.requestList()[before:])
+			t.Errorf("%+v: %q", step, w.RequestList()[before:])
 		}
 	}
 }
 
 func TestController_RoleOfGatewaysInOtherNamespaces(t *testing.T) {
-	w := newWorld(t)
-	w.answer = func(r *http.Request, _ string) (int, any) {
+	w := tasktest.New(t)
+	w.Answer = func(r *http.Request, _ string) (int, any) {
 		switch {
 		case r.URL.Path == "/v1/namespaces":
 			return 200, []any{map[string]any{"Name": "default"}, map[string]any{"Name": "team"}}
@@ -194,19 +180,19 @@ func TestController_RoleOfGatewaysInOtherNamespaces(t *testing.T) {
 		}
 		return 200, map[string]any{"Name": "default"}
 	}
-	config := w.config(w.dataplaneConfig(""))
-	consul, err := serverClient(config, "")
+	config := w.Config(w.DataplaneConfig(""))
+	consul, err := taskenv.ServerClient(config, "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &controller{inTask: inTask{log: w.logger(), config: config}, consul: consul, tasks: runningTasks{}, clusterARN: clusterARN, partition: "p"}
+	c := &controller{Env: taskenv.Env{Log: w.Logger(), Config: config}, consul: consul, tasks: runningTasks{}, clusterARN: clusterARN, partition: "p"}
 	for range 2 {
 		if err := c.reconcile(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
 	var got []string
-	for _, request := range w.requestList() {
+	for _, request := range w.RequestList() {
 		if _, body, ok := strings.Cut(request, "PUT /v1/acl/role "); ok {
 			var role api.ACLRole
 			if err := json.Unmarshal([]byte(body), &role); err != nil {
@@ -222,4 +208,8 @@ func TestController_RoleOfGatewaysInOtherNamespaces(t *testing.T) {
 	if want := []string{"consul-ecs-terminating-gateway-role"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
+}
+
+func root() *command.Command {
+	return &command.Command{Name: "consul-ecs", Sub: []*command.Command{ACLCommand(), Command()}}
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/task/tasktest"
+	"github.com/lictor/lictor/test/support/testkit"
 )
 
 func TestRun(t *testing.T) {
@@ -45,5 +47,20 @@ func TestRun(t *testing.T) {
 				t.Errorf("stderr %q", complaints.String())
 			}
 		})
+	}
+}
+
+func TestCommands_WrongKindOfTask(t *testing.T) {
+	w := tasktest.New(t)
+	for _, tc := range []struct{ config, args, want string }{
+		{w.DataplaneConfig(""), "client", "a task without a client agent, by its transparentProxy"},
+		{`{"bootstrapDir":"/consul"}`, "controller", "consulServers and controller are required; for tasks with a client agent there is acl-controller"},
+		{w.DataplaneConfig(`,"controller":{"partition":"p"}`), "controller", "controller.partition needs controller.partitionsEnabled"},
+		{w.DataplaneConfig(""), "controller more", "unexpected argument: more"},
+	} {
+		w.Log = &testkit.Buffer{}
+		if code := command.Run(t.Context(), w.Env(tc.config, nil), Root(), strings.Fields(tc.args)); code != 1 || !strings.Contains(w.Log.String(), tc.want) {
+			t.Errorf("exit code %d, %s", code, w.Log)
+		}
 	}
 }

@@ -1,4 +1,4 @@
-package task
+package controller
 
 import (
 	"fmt"
@@ -27,7 +27,7 @@ func (c *controller) resources() aclsetup.Resources {
 		KeepPolicies:   true,
 		ShareMethods:   true,
 	}
-	if c.config == nil {
+	if c.Config == nil {
 		r.Policies, r.Roles = []api.ACLPolicy{t.ClientPolicy()}, []api.ACLRole{t.ClientRole()}
 		r.Methods, r.Rules = []api.ACLAuthMethod{t.ClientMethod(), services}, []api.ACLBindingRule{t.ClientRule(), t.ServiceRule()}
 	} else {

@@ -1,4 +1,4 @@
-package task
+package taskenv
 
 import (
 	"context"
@@ -7,8 +7,8 @@ import (
 	"github.com/lictor/lictor/internal/lib/command"
 )
 
-// untilTerminated returns a context that is canceled by the first SIGTERM or SIGINT.
-func untilTerminated(ctx context.Context, env *command.Env) (context.Context, context.CancelFunc) {
+// UntilTerminated returns a context that is canceled by the first SIGTERM or SIGINT.
+func UntilTerminated(ctx context.Context, env *command.Env) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
 		for {

@@ -1,4 +1,4 @@
-package task
+package controller
 
 import (
 	"fmt"
@@ -13,6 +13,8 @@ import (
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
+	"github.com/lictor/lictor/internal/task/taskenv"
+	"github.com/lictor/lictor/internal/task/tasktest"
 )
 
 // cluster is an ECS cluster in the local AWS mock, with an ecsAPI for it.
@@ -176,11 +178,11 @@ func TestRunningTasks_ReadsTagsOnce(t *testing.T) {
 
 // ECS copies the tags of a task definition to the task only with propagateTags.
 func TestReconcile_TokenOfATaskWithoutTags(t *testing.T) {
-	w, c := newWorld(t), newCluster(t)
+	w, c := tasktest.New(t), newCluster(t)
 	runs, ended, young := c.start(nil), c.start(nil), c.start(nil)
 	c.aws.StopTask(ended)
 	c.aws.HideTask(young, true)
-	w.answer = func(r *http.Request, _ string) (int, any) {
+	w.Answer = func(r *http.Request, _ string) (int, any) {
 		switch {
 		case r.URL.Path == "/v1/namespaces":
 			return 404, "" // servers without namespaces
@@ -189,15 +191,15 @@ func TestReconcile_TokenOfATaskWithoutTags(t *testing.T) {
 		}
 		return 200, true
 	}
-	consul, err := newClient(api.DefaultConfig())
+	consul, err := taskenv.NewClient(api.DefaultConfig())
 	if err != nil {
 		t.Fatal(err)
 	}
-	controller := &controller{inTask: inTask{log: w.logger()}, consul: consul, tasks: c.ecs, clusterARN: clusterARN}
+	controller := &controller{Env: taskenv.Env{Log: w.Logger()}, consul: consul, tasks: c.ecs, clusterARN: clusterARN}
 	if err := controller.reconcile(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := fmt.Sprintf("%q", w.requestList()[2:]), `["DELETE /v1/acl/token/ended  "]`; got != want {
+	if got, want := fmt.Sprintf("%q", w.RequestList()[2:]), `["DELETE /v1/acl/token/ended  "]`; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

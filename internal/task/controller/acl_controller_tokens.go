@@ -1,4 +1,4 @@
-package task
+package controller
 
 import (
 	"context"
@@ -63,7 +63,7 @@ func (c *controller) reconcile(ctx context.Context) error {
 			failed = append(failed, fmt.Errorf("deleting token %s: %w", t.AccessorID, err))
 			continue
 		}
-		c.log.Info("token deleted successfully", "accessor_id", t.AccessorID, "task", task)
+		c.Log.Info("token deleted successfully", "accessor_id", t.AccessorID, "task", task)
 	}
 	return errors.Join(failed...)
 }
@@ -149,7 +149,7 @@ func (c *controller) ensureNamespaces(ctx context.Context, have []string) error 
 			continue
 		}
 		have = append(have, t.namespace)
-		c.log.Info("namespace created", "namespace", t.namespace)
+		c.Log.Info("namespace created", "namespace", t.namespace)
 		failed = append(failed, c.ensureGatewayRole(ctx, t.namespace))
 	}
 	return errors.Join(append(failed, c.defaultNamespaceReads(ctx))...)

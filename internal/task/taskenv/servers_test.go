@@ -1,4 +1,4 @@
-package task
+package taskenv
 
 import (
 	"context"
@@ -110,7 +110,7 @@ func TestServerClient_CAFileWithBOM(t *testing.T) {
 	if err := os.WriteFile(file, append([]byte("\uFEFF"), ca...), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	servers, err := serverClient(&ecsconfig.Config{ConsulHTTPAddr: srv.URL, ConsulCACertFile: file}, "")
+	servers, err := ServerClient(&ecsconfig.Config{ConsulHTTPAddr: srv.URL, ConsulCACertFile: file}, "")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package task
+package controller
 
 import (
 	"cmp"
@@ -19,6 +19,8 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
+	"github.com/lictor/lictor/internal/task/taskenv"
+	"github.com/lictor/lictor/internal/task/tasktest"
 	"github.com/lictor/lictor/test/support/testkit"
 )
 
@@ -26,8 +28,8 @@ const clusterARN = "arn:aws:ecs:us-west-2:123456789012:cluster/prod"
 
 // A tag of the IAM role selects the namespace of the token, even if partitions are not enabled.
 func TestController_DeletesTokensInAllNamespaces(t *testing.T) {
-	w := newWorld(t)
-	w.answer = func(r *http.Request, _ string) (int, any) {
+	w := tasktest.New(t)
+	w.Answer = func(r *http.Request, _ string) (int, any) {
 		ns := r.URL.Query().Get("ns")
 		switch {
 		case r.URL.Path == "/v1/namespaces":
@@ -43,15 +45,15 @@ func TestController_DeletesTokensInAllNamespaces(t *testing.T) {
 		}
 		return 200, true
 	}
-	consul, err := newClient(api.DefaultConfig())
+	consul, err := taskenv.NewClient(api.DefaultConfig())
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &controller{inTask: inTask{log: w.logger()}, consul: consul, tasks: runningTasks{}, clusterARN: clusterARN}
+	c := &controller{Env: taskenv.Env{Log: w.Logger()}, consul: consul, tasks: runningTasks{}, clusterARN: clusterARN}
 	if err := c.reconcile(t.Context()); err == nil || !strings.Contains(err.Error(), `listing tokens of namespace "closed"`) {
 		t.Errorf("got %v", err)
 	}
-	got := slices.DeleteFunc(w.requestList(), func(request string) bool { return !strings.HasPrefix(request, "DELETE") })
+	got := slices.DeleteFunc(w.RequestList(), func(request string) bool { return !strings.HasPrefix(request, "DELETE") })
 	if !slices.Equal(got, []string{"DELETE /v1/acl/token/in-default  ", "DELETE /v1/acl/token/in-team  "}) {
 		t.Errorf("got %q", got)
 	}
@@ -79,10 +81,10 @@ func loginToken(accessor, task, cluster string) map[string]any {
 }
 
 func TestController_DeletesTokensOfStoppedTasks(t *testing.T) {
-	w := newWorld(t)
+	w := tasktest.New(t)
 	copied := loginToken("copied", "t2", clusterARN)
 	delete(copied, "AuthMethod")
-	w.answer = func(r *http.Request, _ string) (int, any) {
+	w.Answer = func(r *http.Request, _ string) (int, any) {
 		if r.URL.Path == "/v1/namespaces" {
 			return 404, ""
 		}
@@ -100,42 +102,42 @@ func TestController_DeletesTokensOfStoppedTasks(t *testing.T) {
 		}
 		return 200, true
 	}
-	consul, err := newClient(api.DefaultConfig())
+	consul, err := taskenv.NewClient(api.DefaultConfig())
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &controller{inTask: inTask{log: w.logger()}, consul: consul, tasks: runningTasks{"t1"}, clusterARN: clusterARN}
+	c := &controller{Env: taskenv.Env{Log: w.Logger()}, consul: consul, tasks: runningTasks{"t1"}, clusterARN: clusterARN}
 	err = c.reconcile(t.Context())
 	if err == nil || !strings.Contains(err.Error(), "deleting token gone too") {
 		t.Errorf("got %v", err)
 	}
 	want := []string{"DELETE /v1/acl/token/gone  ", "DELETE /v1/acl/token/gone too  "}
-	if got := w.requestList()[2:]; !slices.Equal(got, want) {
+	if got := w.RequestList()[2:]; !slices.Equal(got, want) {
 		t.Errorf("got %q", got)
 	}
 }
 
 func TestController_Flags(t *testing.T) {
-	w := newWorld(t)
+	w := tasktest.New(t)
 	for _, tc := range []struct{ args, want string }{
 		{"-partition x", "partition flag provided without partitions-enabled flag"},
 		{"-log-level nope", "Invalid log level"},
 		{"more", "unexpected argument: more"},
 		{"-nope", "flag provided but not defined"},
 	} {
-		w.log = &testkit.Buffer{}
-		code := command.Run(t.Context(), w.env("", nil), Root(), append([]string{"acl-controller"}, strings.Fields(tc.args)...))
-		if code != 1 || !strings.Contains(w.log.String(), tc.want) {
-			t.Errorf("%s: exit code %d, %s", tc.args, code, w.log)
+		w.Log = &testkit.Buffer{}
+		code := command.Run(t.Context(), w.Env("", nil), root(), append([]string{"acl-controller"}, strings.Fields(tc.args)...))
+		if code != 1 || !strings.Contains(w.Log.String(), tc.want) {
+			t.Errorf("%s: exit code %d, %s", tc.args, code, w.Log)
 		}
 	}
 }
 
 // Accounts share the auth methods. A controller with an outdated copy removes the account of another controller.
 func TestController_ConcurrentStart(t *testing.T) {
-	w := newWorld(t)
+	w := tasktest.New(t)
 	methods := map[string]any{}
-	w.answer = func(r *http.Request, body string) (int, any) {
+	w.Answer = func(r *http.Request, body string) (int, any) {
 		name := r.URL.Path[strings.LastIndexByte(r.URL.Path, '/')+1:]
 		if r.Method == http.MethodPut {
 			var method map[string]any
@@ -150,14 +152,14 @@ func TestController_ConcurrentStart(t *testing.T) {
 		}
 		return 200, methods[name]
 	}
-	consul, err := newClient(api.DefaultConfig())
+	consul, err := taskenv.NewClient(api.DefaultConfig())
 	if err != nil {
 		t.Fatal(err)
 	}
 	var both []*controller
 	var plans [][]aclsetup.Change
 	for _, account := range []string{"111111111111", "222222222222"} {
-		c := &controller{inTask: inTask{log: w.logger()}, consul: consul, clusterARN: clusterARN, accountID: account}
+		c := &controller{Env: taskenv.Env{Log: w.Logger()}, consul: consul, clusterARN: clusterARN, accountID: account}
 		if err := c.repairConflicts(t.Context()); err != nil || len(methods) != 0 {
 			t.Fatalf("methods that nobody has made: %v, %v", methods, err)
 		}
@@ -198,15 +200,15 @@ func TestController_ConcurrentStart(t *testing.T) {
 }
 
 func TestController_Resources(t *testing.T) {
-	dataplanes := inTask{config: &ecsconfig.Config{Dataplane: true}}
+	dataplanes := taskenv.Env{Config: &ecsconfig.Config{Dataplane: true}}
 	for name, c := range map[string]controller{
 		"plain":                {clusterARN: clusterARN, accountID: "123456789012"},
 		"partition":            {clusterARN: clusterARN, accountID: "123456789012", rolePath: "consul-ecs", partition: "team-a"},
-		"dataplanes":           {inTask: dataplanes, clusterARN: clusterARN, accountID: "123456789012", rolePath: "consul-ecs"},
-		"dataplanes_partition": {inTask: dataplanes, clusterARN: clusterARN, accountID: "123456789012", rolePath: "consul-ecs", partition: "team-a"},
+		"dataplanes":           {Env: dataplanes, clusterARN: clusterARN, accountID: "123456789012", rolePath: "consul-ecs"},
+		"dataplanes_partition": {Env: dataplanes, clusterARN: clusterARN, accountID: "123456789012", rolePath: "consul-ecs", partition: "team-a"},
 	} {
 		r := c.resources()
-		if c.config != nil {
+		if c.Config != nil {
 			scope := tenancy.Scope{Partition: cmp.Or(c.partition, tenancy.DefaultName), Namespace: tenancy.DefaultName}
 			for _, p := range r.Policies {
 				rules, err := acl.ParseRules(p.Rules)
@@ -222,14 +224,14 @@ func TestController_Resources(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		golden(t, "controller_"+name+".json", append(got, '\n'))
+		tasktest.Golden(t, "controller_"+name+".json", append(got, '\n'))
 	}
 }
 
 func TestController_WaitsForServers(t *testing.T) {
-	w := newWorld(t)
+	w := tasktest.New(t)
 	refusals := 3
-	w.answer = func(r *http.Request, _ string) (int, any) {
+	w.Answer = func(r *http.Request, _ string) (int, any) {
 		if refusals > 0 {
 			refusals--
 			return 500, "No cluster leader"
@@ -241,23 +243,23 @@ func TestController_WaitsForServers(t *testing.T) {
 	}
 	signals := make(chan os.Signal, 1)
 	code := make(chan int)
-	go func() { code <- command.Run(t.Context(), w.env("", signals), Root(), []string{"acl-controller"}) }()
-	for !strings.HasPrefix(w.next(), "GET /v1/acl/policy/") {
+	go func() { code <- command.Run(t.Context(), w.Env("", signals), root(), []string{"acl-controller"}) }()
+	for !strings.HasPrefix(w.Next(), "GET /v1/acl/policy/") {
 	}
 	signals <- syscall.SIGTERM
 	if got := <-code; got != 0 {
-		t.Errorf("exit code %d, %s", got, w.log)
+		t.Errorf("exit code %d, %s", got, w.Log)
 	}
 }
 
 func TestController_DeniedToken(t *testing.T) {
-	w := newWorld(t)
-	w.answer = func(*http.Request, string) (int, any) { return 403, "ACL not found" }
-	consul, err := newClient(api.DefaultConfig())
+	w := tasktest.New(t)
+	w.Answer = func(*http.Request, string) (int, any) { return 403, "ACL not found" }
+	consul, err := taskenv.NewClient(api.DefaultConfig())
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &controller{inTask: inTask{log: w.logger()}, consul: consul, clusterARN: clusterARN}
+	c := &controller{Env: taskenv.Env{Log: w.Logger()}, consul: consul, clusterARN: clusterARN}
 	if err := c.setUpFirst(t.Context()); err == nil || !strings.Contains(err.Error(), "ACL not found") {
 		t.Errorf("the first setup ends with %v", err)
 	}

@@ -1,0 +1,79 @@
+// Package taskenv has what all commands in an ECS task need: the configuration, task metadata, clients of Consul and AWS,
+// and retries.
+package taskenv
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+)
+
+// Env has the configuration, the log and the metadata client of a command in a task.
+type Env struct {
+	Config   *ecsconfig.Config // nil for commands with flags instead
+	Log      *slog.Logger
+	Getenv   func(string) string
+	Metadata *taskmeta.Client // set by readTask, like task
+	Task     *taskmeta.Task
+}
+
+// Load reads the task's configuration and creates the logger.
+func Load(env *command.Env) (Env, error) {
+	config, err := ecsconfig.FromEnv(env.Getenv)
+	if err != nil {
+		return Env{}, err
+	}
+	log, err := NewLog(env, config.LogLevel)
+	return Env{Config: config, Log: log, Getenv: env.Getenv}, err
+}
+
+// ReadTask reads the metadata of the current task. It retries until ctx is done, because the endpoint is slow while
+// many tasks of a machine start.
+func (t *Env) ReadTask(ctx context.Context) error {
+	var err error
+	if t.Metadata, err = taskmeta.FromEnv(t.Getenv); err != nil {
+		return err
+	}
+	return Retry(ctx, t.Log, "unable to get task metadata", func(ctx context.Context) (err error) {
+		t.Task, err = t.Metadata.Task(ctx)
+		return err
+	})
+}
+
+// Region returns the AWS region in the environment, or in the task's ARN.
+func (t *Env) Region() (string, error) {
+	if region := t.Getenv("AWS_REGION"); region != "" {
+		return region, nil
+	}
+	return t.Task.Region()
+}
+
+// Token returns the token in CONSUL_HTTP_TOKEN.
+func (t *Env) Token() logging.Secret {
+	return logging.Secret(strings.TrimSpace(t.Getenv(api.HTTPTokenEnvName)))
+}
+
+// NoArguments returns an error if there are arguments.
+func NoArguments(args []string) error {
+	if len(args) > 0 {
+		return fmt.Errorf("unexpected argument: %s", args[0])
+	}
+	return nil
+}
+
+// NewLog returns a logger that writes to stderr.
+func NewLog(env *command.Env, level string) (*slog.Logger, error) {
+	log, _, _, err := logging.New(logging.Config{Level: level}, env.Err)
+	return log, err
+}
+
+// SyntheticNode is the metadata of a node that is not a machine.
+var SyntheticNode = map[string]string{"synthetic-node": "true"}

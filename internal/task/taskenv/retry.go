@@ -1,0 +1,93 @@
+package taskenv
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/backoff"
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/logging"
+)
+
+// Class groups errors by the delay until the next attempt.
+type Class uint8
+
+const (
+	Temporary Class = iota // something is not available yet: retry soon
+	Throttled              // too many requests: retry later
+	Refused                // an operator has to change something: retry rarely
+	Permanent              // another attempt would return the same error
+)
+
+// Backoffs has the delays for each class of errors. Callers use a copy.
+var Backoffs = [...]backoff.Backoff{
+	Temporary: {First: 100 * time.Millisecond, Last: 5 * time.Second},
+	Throttled: {First: time.Second, Last: 30 * time.Second},
+	Refused:   {First: time.Second, Last: 30 * time.Second},
+}
+
+// Retry calls try until success, a permanent failure or the end of ctx, and returns the last error. Each failure is
+// logged with the text complaint.
+func Retry(ctx context.Context, log *slog.Logger, complaint string, try func(context.Context) error) error {
+	pauses := Backoffs
+	for {
+		err := try(ctx)
+		if err == nil {
+			return nil
+		}
+		c := ClassOf(err)
+		if c == Permanent || ctx.Err() != nil {
+			return err
+		}
+		wait := pauses[c].Next()
+		log.Error(complaint, logging.Err, err, "retry_in", wait.Round(time.Millisecond))
+		if !backoff.For(ctx, wait) {
+			return err
+		}
+	}
+}
+
+// RetryFor is retry with a timeout.
+func (t *Env) RetryFor(ctx context.Context, d time.Duration, complaint string, try func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, d)
+	defer cancel()
+	return Retry(ctx, t.Log, complaint, try)
+}
+
+func ClassOf(err error) Class {
+	var status api.StatusError
+	if errors.As(err, &status) {
+		return classOfStatus(status)
+	}
+	switch errs.KindOf(err) {
+	case errs.Throttled:
+		return Throttled
+	case errs.Invalid:
+		return Permanent
+	case errs.Denied:
+		return Refused
+	}
+	return Temporary
+}
+
+func classOfStatus(err api.StatusError) Class {
+	switch {
+	case err.Code == http.StatusTooManyRequests || strings.Contains(err.Body, "Throttling") || strings.Contains(err.Body, "rate limit"):
+		return Throttled
+	case err.Code == http.StatusBadRequest && strings.Contains(err.Body, "Failed to read request body"):
+		return Temporary // timeout of a slow connection
+	case err.Code == http.StatusBadRequest && strings.Contains(err.Body, "does not exist"):
+		return Refused // the namespace or partition may not have been created yet
+	case err.Code == http.StatusBadRequest, err.Code == http.StatusRequestEntityTooLarge:
+		return Permanent
+	case err.Code == http.StatusForbidden, err.Code == http.StatusUnauthorized:
+		return Refused
+	}
+	return Temporary
+}
