@@ -12,6 +12,8 @@ import (
 	"github.com/lictor/lictor/internal/agent/localapi"
 	"github.com/lictor/lictor/internal/agent/readcache"
 	"github.com/lictor/lictor/internal/agent/routes"
+	"github.com/lictor/lictor/internal/agent/servers"
+	"github.com/lictor/lictor/internal/agent/tokens"
 	"github.com/lictor/lictor/internal/api/v1/catalogapi"
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/api/v1/operatorapi"
@@ -28,7 +30,7 @@ type client struct {
 	auto     *connect.AutoEncrypt // nil without auto_encrypt
 	roots    *connect.Roots
 	mesh     *clientMesh
-	resolver *connect.Resolver
+	resolver *tokens.Resolver
 	reads    *readcache.Cache
 	open     chan struct{} // closed from the start, since the listeners are sufficient
 }
@@ -56,10 +58,10 @@ func (c *client) start(ctx context.Context) error {
 	if err := writeNodeID(c.cfg.DataDir, c.nodeID); err != nil { // even beside the raft log of a former server
 		return err
 	}
-	servers := connect.Servers{Client: c.peers, Addrs: c.serverAddrs}
-	c.roots = &connect.Roots{Servers: servers, Log: c.log}
-	c.resolver = &connect.Resolver{
-		Servers:            servers,
+	pool := servers.Pool{Client: c.peers, Addrs: c.serverAddrs}
+	c.roots = &connect.Roots{Servers: pool, Log: c.log}
+	c.resolver = &tokens.Resolver{
+		Servers:            pool,
 		Enabled:            c.cfg.ACL.Enabled,
 		DefaultPolicyAllow: c.cfg.ACL.DefaultPolicy == "allow",
 		DownPolicy:         c.cfg.ACL.DownPolicy,
@@ -73,14 +75,14 @@ func (c *client) start(ctx context.Context) error {
 		RoleTTL:            c.cfg.ACL.RoleTTL,
 	}
 	c.resolver.SendCalls = func(ctx context.Context, addr string) {
-		servers.ReportCalls(ctx, addr, c.cfg.NodeName, c.calls.Counts())
+		pool.ReportCalls(ctx, addr, c.cfg.NodeName, c.calls.Counts())
 	}
 	c.replaced = c.resolver.ReplaceToken
 	c.metrics.OnRead(c.observeResolver)
 	if err := c.requestCertificate(ctx); err != nil {
 		return err
 	}
-	c.mesh = newClientMesh(c, servers)
+	c.mesh = newClientMesh(c, pool)
 	if err := c.openGossip(); err != nil {
 		return err
 	}
@@ -89,7 +91,7 @@ func (c *client) start(ctx context.Context) error {
 	}
 	c.resolver.RegistrationsLost = c.local.Compare
 	c.mesh.Proxies = &connect.Proxies{
-		Servers: &connect.ProxyStreams{Servers: servers, Services: ownProxies{c.local}, Log: c.log}, Leafs: c.mesh.leafs,
+		Servers: &connect.ProxyStreams{Servers: pool, Services: ownProxies{c.local}, Log: c.log}, Leafs: c.mesh.leafs,
 		VerifyUnknown: c.resolver.VerifyUnknown, Log: logging.Named(c.log, "proxies"),
 	}
 	api := c.httpAPI(&routes.All{

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/agent/connect"
+	"github.com/lictor/lictor/internal/agent/servers"
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/cluster/leader"
@@ -92,7 +93,7 @@ type clientMesh struct {
 	*connect.Proxies
 }
 
-func newClientMesh(c *client, servers connect.Servers) *clientMesh {
+func newClientMesh(c *client, servers servers.Pool) *clientMesh {
 	m := &clientMesh{Mesh: connect.Mesh{Servers: servers}}
 	m.leafs = &connect.Leafs{Sign: m.SignLeaf, Roots: c.roots, Resolve: c.resolver.Resolve, Changed: c.resolver.Changed, Datacenter: c.cfg.Datacenter}
 	return m

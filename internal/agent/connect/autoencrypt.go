@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lictor/lictor/internal/agent/servers"
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/cluster/serverport"
 	"github.com/lictor/lictor/internal/lib/backoff"
@@ -59,7 +60,7 @@ type Certificates struct {
 type AutoEncrypt struct {
 	// Client must not present the agent's certificate: servers reject connections with expired certificates or an
 	// unknown root. The agent is authenticated by its token.
-	Client Client
+	Client servers.Client
 
 	RetryJoin  []string                                                     // hosts and "provider=…"; ports are ignored
 	ServerPort int                                                          // the agent's own ports.server
@@ -205,7 +206,7 @@ func (a *AutoEncrypt) sign(ctx context.Context, addr string, csr []byte, key log
 	if a.Partition != "" {
 		path += "?partition=" + url.QueryEscape(a.Partition)
 	}
-	if _, err := call(ctx, a.Client, addr, http.MethodPost, path, header, req, &answer); err != nil {
+	if _, err := servers.Call(ctx, a.Client, addr, http.MethodPost, path, header, req, &answer); err != nil {
 		return err
 	}
 	got := Certificates{

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lictor/lictor/internal/agent/servers"
+	"github.com/lictor/lictor/internal/agent/servers/serverstest"
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/cluster/serverport"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -38,7 +40,7 @@ func TestAutoEncrypt_ServerPort(t *testing.T) {
 		t.Fatal(err)
 	}
 	out := &testkit.Buffer{}
-	port, err := serverport.Listen("127.0.0.1:0", server, loggerTo(out))
+	port, err := serverport.Listen("127.0.0.1:0", server, serverstest.LoggerTo(out))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +63,7 @@ func TestAutoEncrypt_ServerPort(t *testing.T) {
 		})
 	})
 	mux.HandleFunc("/who", func(w http.ResponseWriter, r *http.Request) { _ = json.NewEncoder(w).Encode(serverport.IdentityOf(r)) })
-	stop := run(t, func(ctx context.Context) error { return port.Serve(ctx, mux) })
+	stop := serverstest.Run(t, func(ctx context.Context) error { return port.Serve(ctx, mux) })
 	defer stop()
 
 	mine := serverport.TLSConfig{CAs: [][]byte{authority.Cert}, VerifyOutgoing: true, Datacenter: "dc1"}
@@ -73,17 +75,17 @@ func TestAutoEncrypt_ServerPort(t *testing.T) {
 	number, _ := strconv.Atoi(text)
 	a := &AutoEncrypt{
 		Client: bootstrap, RetryJoin: []string{host}, ServerPort: number, NodeName: "n1", Datacenter: "dc1",
-		Token: func() logging.Secret { return "" }, Log: loggerTo(out),
+		Token: func() logging.Secret { return "" }, Log: serverstest.LoggerTo(out),
 		Use: func(o Certificates) error { return full.SetMesh(o.ManualRoots, &o.Pair) },
 	}
 	var who serverport.Identity
-	if _, err := call(t.Context(), normal, port.Addr().String(), http.MethodGet, "/who", nil, nil, &who); err == nil {
+	if _, err := servers.Call(t.Context(), normal, port.Addr().String(), http.MethodGet, "/who", nil, nil, &who); err == nil {
 		t.Errorf("without a certificate the server answers %+v", who)
 	}
 	if !a.attempt(t.Context()) {
 		t.Fatalf("no certificate: %s", out)
 	}
-	if _, err := call(t.Context(), normal, port.Addr().String(), http.MethodGet, "/who", nil, nil, &who); err != nil {
+	if _, err := servers.Call(t.Context(), normal, port.Addr().String(), http.MethodGet, "/who", nil, nil, &who); err != nil {
 		t.Fatal(err)
 	}
 	if who.Kind != serverport.Agent || who.Node != "n1" {

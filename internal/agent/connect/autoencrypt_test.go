@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/lictor/lictor/internal/agent/servers/serverstest"
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/cluster/serverport"
@@ -30,7 +31,7 @@ const clusterID = "0f1e2d3c-0000-4000-8000-000000000001"
 
 // signer simulates servers that sign certificates. Its fields are guarded by the cluster's mu.
 type signer struct {
-	*cluster
+	*serverstest.Cluster
 	root   ca.Root
 	index  uint64
 	forge  func(*configapi.SignAnswer) // modifies responses of the server at forger
@@ -40,20 +41,20 @@ type signer struct {
 }
 
 func newSigner(t testing.TB) *signer {
-	s := &signer{cluster: newCluster(t), woken: make(chan struct{})}
+	s := &signer{Cluster: serverstest.New(t), woken: make(chan struct{})}
 	s.rotate()
-	s.handle = s.serve
+	s.Handle = s.serve
 	return s
 }
 
 // rotate activates a new root.
 func (s *signer) rotate() {
-	root, err := ca.BuiltIn{}.NewRoot(s.t.Context(), ca.RootSpec{Settings: ca.Settings{Config: ca.DefaultConfig(), ClusterID: clusterID}, Now: time.Now()})
+	root, err := ca.BuiltIn{}.NewRoot(s.T.Context(), ca.RootSpec{Settings: ca.Settings{Config: ca.DefaultConfig(), ClusterID: clusterID}, Now: time.Now()})
 	if err != nil {
-		s.t.Fatal(err)
+		s.T.Fatal(err)
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.Mu.Lock()
+	defer s.Mu.Unlock()
 	s.root = root
 	s.index += 5
 	close(s.woken)
@@ -74,35 +75,35 @@ func (s *signer) serve(addr string, r *http.Request) *http.Response {
 	case "/v1/connect/ca/roots":
 		return s.roots(r)
 	}
-	return respond(http.StatusNotFound, "no such path")
+	return serverstest.Respond(http.StatusNotFound, "no such path")
 }
 
 func (s *signer) sign(addr string, r *http.Request) *http.Response {
 	var req configapi.SignRequest
 	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
-		return respond(http.StatusBadRequest, err.Error())
+		return serverstest.Respond(http.StatusBadRequest, err.Error())
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.Mu.Lock()
+	defer s.Mu.Unlock()
 	s.tokens = append(s.tokens, r.Header.Get("X-Consul-Token"))
 	id := ca.AgentID{TrustDomain: s.root.TrustDomain, Partition: req.Partition, Datacenter: req.Datacenter, Node: req.NodeName}
 	cert, err := ca.Signer{Provider: ca.BuiltIn{}, Root: &s.root}.SignAgent(r.Context(), []byte(req.CSR), ca.AgentNames{ID: id, DNS: req.DNSSAN, IPs: req.IPSAN}, time.Now())
 	if err != nil {
-		return respond(http.StatusBadRequest, err.Error())
+		return serverstest.Respond(http.StatusBadRequest, err.Error())
 	}
 	a := configapi.SignAnswer{Certificate: cert.Chain, Mesh: s.list(), ManualCARoots: []string{"manual"}, VerifyServerHostname: true}
 	if s.forge != nil && addr == s.forger {
 		s.forge(&a)
 	}
-	return respondJSON(a)
+	return serverstest.RespondJSON(a)
 }
 
 // roots responds to a blocking query.
 func (s *signer) roots(r *http.Request) *http.Response {
 	for {
-		s.mu.Lock()
-		res, index, woken := respondJSON(s.list()), s.index, s.woken
-		s.mu.Unlock()
+		s.Mu.Lock()
+		res, index, woken := serverstest.RespondJSON(s.list()), s.index, s.woken
+		s.Mu.Unlock()
 		res.Header.Set("X-Consul-Index", strconv.FormatUint(index, 10))
 		if r.URL.Query().Get("index") != strconv.FormatUint(index, 10) {
 			return res
@@ -112,7 +113,7 @@ func (s *signer) roots(r *http.Request) *http.Response {
 		case <-time.After(rootsWait):
 			return res
 		case <-r.Context().Done():
-			return respond(http.StatusServiceUnavailable, "")
+			return serverstest.Respond(http.StatusServiceUnavailable, "")
 		}
 	}
 }
@@ -127,7 +128,7 @@ type client struct {
 
 func newClient(s *signer) *client {
 	c := &client{log: &testkit.Buffer{}}
-	roots := &Roots{Servers: s.servers(), Log: loggerTo(c.log)}
+	roots := &Roots{Servers: s.Pool(), Log: serverstest.LoggerTo(c.log)}
 	c.AutoEncrypt = &AutoEncrypt{
 		Client: s, RetryJoin: []string{"10.0.0.1"}, ServerPort: 8300, NodeName: "n1", Datacenter: "dc1",
 		DNSSAN: []string{"n1.example.com"}, IPSAN: []net.IP{net.IPv4(10, 0, 0, 7)},
@@ -138,7 +139,7 @@ func newClient(s *signer) *client {
 			c.all = append(c.all, o)
 			return nil
 		},
-		Roots: roots, Log: loggerTo(c.log),
+		Roots: roots, Log: serverstest.LoggerTo(c.log),
 		Now: func() time.Time { return time.Now().Round(0).Add(time.Duration(c.jump.Load())) },
 	}
 	return c
@@ -158,7 +159,7 @@ func newClientWithCertificate(t testing.TB, s *signer) (c *client, stop func()) 
 	if err := c.RequestCertificate(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	one, two := run(t, c.Roots.Run), run(t, c.Run)
+	one, two := serverstest.Run(t, c.Roots.Run), serverstest.Run(t, c.Run)
 	synctest.Wait()
 	return c, func() { one(); two() }
 }
@@ -207,13 +208,13 @@ func TestAutoEncrypt_MissingNames(t *testing.T) {
 func TestAutoEncrypt_Retries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSigner(t)
-		s.down[""] = true
+		s.Down[""] = true
 		c := newClient(s)
 		done := make(chan error)
 		go func() { done <- c.RequestCertificate(t.Context()) }()
 		backoff.For(t.Context(), time.Hour)
 		synctest.Wait()
-		tries := s.count(serverport.SignPath)
+		tries := s.Count(serverport.SignPath)
 		if tries < 60 || tries > 200 {
 			t.Errorf("%d tries in an hour", tries)
 		}
@@ -225,7 +226,7 @@ func TestAutoEncrypt_Retries(t *testing.T) {
 				t.Errorf("the log does not say %s", line)
 			}
 		}
-		s.with(func(c *cluster) { c.down[""] = false })
+		s.With(func(c *serverstest.Cluster) { c.Down[""] = false })
 		if err := <-done; err != nil || len(c.got()) != 1 {
 			t.Errorf("got %v, %d certificates", err, len(c.got()))
 		}
@@ -235,7 +236,7 @@ func TestAutoEncrypt_Retries(t *testing.T) {
 func TestAutoEncrypt_Interrupted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSigner(t)
-		s.down[""] = true
+		s.Down[""] = true
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		err := newClient(s).RequestCertificate(ctx)
@@ -342,7 +343,7 @@ func TestAutoEncrypt_ClockStep(t *testing.T) {
 				backoff.For(t.Context(), 3*time.Hour)
 				stop()
 				c.jump.Store(int64(tc.jump))
-				defer run(t, c.Run)()
+				defer serverstest.Run(t, c.Run)()
 				backoff.For(t.Context(), 2*clockInterval)
 				synctest.Wait()
 				want := 1
@@ -381,12 +382,12 @@ func TestAutoEncrypt_ExpiredDuringOutage(t *testing.T) {
 		s := newSigner(t)
 		c, stop := newClientWithCertificate(t, s)
 		defer stop()
-		s.with(func(c *cluster) { c.down[""] = true })
+		s.With(func(c *serverstest.Cluster) { c.Down[""] = true })
 		backoff.For(t.Context(), 75*time.Hour)
 		if len(c.got()) != 1 {
 			t.Fatalf("%d certificates", len(c.got()))
 		}
-		s.with(func(c *cluster) { c.down[""] = false })
+		s.With(func(c *serverstest.Cluster) { c.Down[""] = false })
 		backoff.For(t.Context(), 2*maxRetryWait)
 		synctest.Wait()
 		if len(c.got()) != 2 || !c.got()[1].NotAfter.After(time.Now().Add(71*time.Hour)) {
@@ -419,7 +420,7 @@ func TestAutoEncrypt_RejectedCertificate(t *testing.T) {
 		s := newSigner(t)
 		c, stop := newClientWithCertificate(t, s)
 		defer stop()
-		c.Roots.recordRejection(errRefused) // a refused TCP connection is not a rejected certificate
+		c.Roots.recordRejection(serverstest.ErrRefused) // a refused TCP connection is not a rejected certificate
 		synctest.Wait()
 		if len(c.got()) != 1 {
 			t.Fatalf("%d certificates after an outage", len(c.got()))
@@ -488,11 +489,11 @@ func TestAutoEncrypt_UseFails(t *testing.T) {
 func TestRoots_FollowServers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSigner(t)
-		r := &Roots{Servers: s.servers(), Log: loggerTo(&testkit.Buffer{})}
+		r := &Roots{Servers: s.Pool(), Log: serverstest.LoggerTo(&testkit.Buffer{})}
 		if _, _, err := r.List(t.Context(), acl.Caller{}, operation.Read{}); err == nil {
 			t.Error("roots before any server was asked")
 		}
-		defer run(t, r.Run)()
+		defer serverstest.Run(t, r.Run)()
 		synctest.Wait()
 		list, m, err := r.List(t.Context(), acl.Caller{}, operation.Read{})
 		if err != nil || list.ActiveRootID != s.root.ID || m.Index != 5 {
@@ -508,7 +509,7 @@ func TestRoots_FollowServers(t *testing.T) {
 			t.Errorf("got %+v, %+v, %v", list, m, err)
 		}
 		backoff.For(t.Context(), 24*time.Hour)
-		if n := s.count("/v1/connect/ca/roots"); n > 24*14 {
+		if n := s.Count("/v1/connect/ca/roots"); n > 24*14 {
 			t.Errorf("%d questions in a day", n)
 		}
 	})

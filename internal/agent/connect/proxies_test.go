@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lictor/lictor/internal/agent/servers/serverstest"
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -76,7 +77,7 @@ func (r *registry) Changed() <-chan struct{} {
 
 // watchedProxy is a proxy of an agent with the servers s1 and s2.
 type watchedProxy struct {
-	*cluster
+	*serverstest.Cluster
 	mesh      *meshServer
 	registry  *registry
 	asked     chan *snapshotServer
@@ -85,8 +86,8 @@ type watchedProxy struct {
 }
 
 func follow(t *testing.T, csr string) *watchedProxy {
-	f := &watchedProxy{cluster: newCluster(t), mesh: newMeshServer(t), registry: &registry{changed: make(chan struct{}), missing: make(chan struct{}, 1)}, asked: make(chan *snapshotServer, 10), snapshots: make(chan *proxycfg.Snapshot, 10), ended: make(chan error, 1)}
-	f.handle = func(addr string, r *http.Request) *http.Response {
+	f := &watchedProxy{Cluster: serverstest.New(t), mesh: newMeshServer(t), registry: &registry{changed: make(chan struct{}), missing: make(chan struct{}, 1)}, asked: make(chan *snapshotServer, 10), snapshots: make(chan *proxycfg.Snapshot, 10), ended: make(chan error, 1)}
+	f.Handle = func(addr string, r *http.Request) *http.Response {
 		lines, w := io.Pipe()
 		s := &snapshotServer{addr: addr, token: r.Header.Get("X-Consul-Token"), lines: w}
 		if err := json.NewDecoder(r.Body).Decode(&s.request); err != nil {
@@ -99,7 +100,7 @@ func follow(t *testing.T, csr string) *watchedProxy {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	log := slog.New(slog.DiscardHandler)
 	a := &Proxies{
-		Servers: &ProxyStreams{Servers: f.servers("s1", "s2"), Services: f.registry, Log: log}, Leafs: f.mesh.leafs(ctx), Log: log,
+		Servers: &ProxyStreams{Servers: f.Pool("s1", "s2"), Services: f.registry, Log: log}, Leafs: f.mesh.leafs(ctx), Log: log,
 		VerifyUnknown: func(_ context.Context, token logging.Secret) error {
 			if token != "web" {
 				t.Errorf("verified %q", token.Reveal())
@@ -144,9 +145,9 @@ func TestProxies_ServerFails(t *testing.T) {
 	if s := <-f.snapshots; s.Leaf.Chain == "" || s.Leaf.Key == "" || len(s.Upstreams[0].Endpoints) != 1 {
 		t.Errorf("received %+v", s)
 	}
-	f.mu.Lock()
-	f.down["s1"] = true
-	f.mu.Unlock()
+	f.Mu.Lock()
+	f.Down["s1"] = true
+	f.Mu.Unlock()
 	_ = first.lines.Close()
 	second := <-f.asked
 	second.send(t, snapshotWith(3)) // the server lost its data
@@ -237,7 +238,7 @@ func TestProxies_OwnKey(t *testing.T) {
 func TestProxies_TokenUnknownToAServer(t *testing.T) {
 	for name, deny := range map[string]func(*watchedProxy){
 		"for the configuration": func(f *watchedProxy) {
-			f.handle = func(string, *http.Request) *http.Response {
+			f.Handle = func(string, *http.Request) *http.Response {
 				return &http.Response{StatusCode: http.StatusForbidden, Header: http.Header{}, Body: io.NopCloser(strings.NewReader(acl.ErrNotFound.Error()))}
 			}
 		},

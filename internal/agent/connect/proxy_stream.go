@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lictor/lictor/internal/agent/servers"
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/errs"
@@ -22,7 +23,7 @@ import (
 // ProxyStreams receives the configurations of this agent's proxies from servers, with a stream per proxy. All fields
 // are required.
 type ProxyStreams struct {
-	Servers  Servers
+	Servers  servers.Pool
 	Services proxycfg.Services
 	Log      *slog.Logger
 }
@@ -78,7 +79,7 @@ func (a *ProxyStreams) Follow(ctx context.Context, p proxycfg.Proxy, authorize f
 func (a *ProxyStreams) read(ctx context.Context, p proxycfg.Proxy, s catalog.Service, receive func(*proxycfg.Snapshot)) error {
 	pause := backoff.Backoff{First: 100 * time.Millisecond, Last: time.Second} // short, since denials do not take effect in the meantime
 	for ctx.Err() == nil {
-		err := error(errNoServers)
+		err := error(servers.ErrNoServers)
 		for _, addr := range a.Servers.Addrs() {
 			received := false
 			err = a.readFrom(ctx, addr, p.Token, s, func(s *proxycfg.Snapshot) {
@@ -89,7 +90,7 @@ func (a *ProxyStreams) read(ctx context.Context, p proxycfg.Proxy, s catalog.Ser
 			if ctx.Err() != nil {
 				return nil
 			}
-			if no := withKind(err); errs.KindOf(no) == errs.Denied {
+			if no := servers.WithKind(err); errs.KindOf(no) == errs.Denied {
 				return no
 			}
 			if received {
@@ -108,7 +109,7 @@ func (a *ProxyStreams) readFrom(ctx context.Context, addr string, token logging.
 	if token != "" {
 		header.Set("X-Consul-Token", token.Reveal())
 	}
-	res, err := send(ctx, a.Servers.Client, addr, http.MethodPost, "/internal/connect/proxy", header, configapi.ProxyRequest{Service: s})
+	res, err := servers.Send(ctx, a.Servers.Client, addr, http.MethodPost, "/internal/connect/proxy", header, configapi.ProxyRequest{Service: s})
 	if err != nil {
 		return err
 	}
@@ -129,7 +130,7 @@ func (a *ProxyStreams) readFrom(ctx context.Context, addr string, token logging.
 		next := &proxycfg.Snapshot{}
 		if err := lines.Decode(next); err != nil {
 			if errors.Is(err, io.EOF) {
-				return errStreamEnded
+				return servers.ErrStreamEnded
 			}
 			return err
 		}

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lictor/lictor/internal/agent/servers"
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/lib/backoff"
@@ -29,7 +30,7 @@ const (
 
 // Roots keeps the roots of the mesh CA up to date by blocking queries. Servers and Log are required.
 type Roots struct {
-	Servers Servers
+	Servers servers.Pool
 	Log     *slog.Logger
 
 	mu       sync.Mutex // guards the fields below
@@ -59,7 +60,7 @@ func (r *Roots) Run(ctx context.Context) error {
 // poll sends a blocking query to one server after the other until one responds, and returns the new index. After an
 // error the index starts again at 0, since rebuilt servers have lower indexes.
 func (r *Roots) poll(ctx context.Context, index uint64) (uint64, error) {
-	err := errNoServers
+	err := servers.ErrNoServers
 	for _, addr := range r.Servers.Addrs() {
 		if index, err = r.pollServer(ctx, addr, index); err == nil || ctx.Err() != nil {
 			return index, err
@@ -73,7 +74,7 @@ func (r *Roots) pollServer(ctx context.Context, addr string, index uint64) (uint
 	defer cancel()
 	path := fmt.Sprintf("/v1/connect/ca/roots?index=%d&wait=%s", index, rootsWait)
 	var list configapi.CARootList
-	header, err := call(ctx, r.Servers.Client, addr, http.MethodGet, path, nil, nil, &list)
+	header, err := servers.Call(ctx, r.Servers.Client, addr, http.MethodGet, path, nil, nil, &list)
 	if err != nil {
 		r.recordRejection(err)
 		return 0, err

@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/lictor/lictor/internal/agent/servers"
+	"github.com/lictor/lictor/internal/agent/servers/serverstest"
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 )
 
@@ -36,11 +38,11 @@ func TestRoots_RebuiltServers(t *testing.T) {
 				<-ctx.Done()
 				return nil, ctx.Err()
 			}
-			res := respondJSON(configapi.CARootList{ActiveRootID: root, Roots: []configapi.CARoot{{ID: root}}})
+			res := serverstest.RespondJSON(configapi.CARootList{ActiveRootID: root, Roots: []configapi.CARoot{{ID: root}}})
 			res.Header.Set("X-Consul-Index", index)
 			return res, nil
 		})
-		r := &Roots{Servers: Servers{Client: ask, Addrs: func() []string { return []string{"s1"} }}, Log: slog.New(slog.DiscardHandler)}
+		r := &Roots{Servers: servers.Pool{Client: ask, Addrs: func() []string { return []string{"s1"} }}, Log: slog.New(slog.DiscardHandler)}
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		go func() { _ = r.Run(ctx) }()

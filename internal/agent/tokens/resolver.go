@@ -1,4 +1,5 @@
-package connect
+// Package tokens resolves tokens on client agents: it caches what servers return, and applies the changes that they push.
+package tokens
 
 import (
 	"cmp"
@@ -8,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lictor/lictor/internal/agent/servers"
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -45,7 +47,7 @@ const (
 // tokens are verified for each request. Unknown tokens are never cached. Set the fields before the first use. Fields
 // described with a meaning for their zero value are optional.
 type Resolver struct {
-	Servers            Servers
+	Servers            servers.Pool
 	Enabled            bool   // false allows all requests
 	DefaultPolicyAllow bool   // applies without a matching rule
 	DownPolicy         string // "" means DownExtendCache

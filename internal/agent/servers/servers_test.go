@@ -1,4 +1,4 @@
-package connect
+package servers_test
 
 import (
 	"context"
@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/lictor/lictor/internal/agent/servers"
+	"github.com/lictor/lictor/internal/agent/servers/serverstest"
 	"github.com/lictor/lictor/internal/auth/denial"
 	"github.com/lictor/lictor/internal/lib/errs"
 )
@@ -24,12 +26,12 @@ func blockUntilDone(ctx context.Context) (*http.Response, error) {
 	return nil, ctx.Err()
 }
 
-func fails(context.Context) (*http.Response, error) { return nil, errRefused }
+func fails(context.Context) (*http.Response, error) { return nil, serverstest.ErrRefused }
 
-func answers(context.Context) (*http.Response, error) { return respondJSON("yes"), nil }
+func answers(context.Context) (*http.Response, error) { return serverstest.RespondJSON("yes"), nil }
 
 func refuseConnection(context.Context) (*http.Response, error) {
-	return respond(http.StatusForbidden, "ACL not found"), nil
+	return serverstest.Respond(http.StatusForbidden, "ACL not found"), nil
 }
 
 func TestServers_SlowServer(t *testing.T) {
@@ -54,11 +56,11 @@ func TestServers_SlowServer(t *testing.T) {
 					addr := string(rune('a' + i))
 					addrs, client[addr] = append(addrs, addr), f
 				}
-				ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+				ctx, cancel := context.WithTimeout(context.Background(), servers.RequestTimeout)
 				defer cancel()
 				began := time.Now()
 				var out string
-				err := Servers{Client: client, Addrs: func() []string { return addrs }}.request(ctx, http.MethodPost, "/", nil, &out)
+				err := servers.Pool{Client: client, Addrs: func() []string { return addrs }}.Request(ctx, http.MethodPost, "/", nil, &out)
 				var no *denial.Error
 				switch {
 				case c.status != 0 && (!errors.As(err, &no) || no.Code != c.status):
@@ -68,7 +70,7 @@ func TestServers_SlowServer(t *testing.T) {
 				case c.kind != 0 && errs.KindOf(err) != c.kind:
 					t.Fatalf("got %v, want kind %v", err, c.kind)
 				}
-				if took := time.Since(began); took >= requestTimeout {
+				if took := time.Since(began); took >= servers.RequestTimeout {
 					t.Errorf("took %v: the request waited for a server that hangs", took)
 				}
 			})

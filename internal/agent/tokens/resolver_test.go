@@ -1,4 +1,4 @@
-package connect
+package tokens
 
 import (
 	"context"
@@ -14,6 +14,8 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/agent/servers"
+	"github.com/lictor/lictor/internal/agent/servers/serverstest"
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/auth/denial"
 	"github.com/lictor/lictor/internal/lib/backoff"
@@ -30,14 +32,14 @@ const (
 )
 
 // newResolver returns a Resolver for c with logs in out.
-func newResolver(c *cluster, policy string, out *testkit.Buffer) *Resolver {
-	return &Resolver{Servers: c.servers(), Enabled: true, DownPolicy: policy, NodeName: "n1", Log: loggerTo(out)}
+func newResolver(c *serverstest.Cluster, policy string, out *testkit.Buffer) *Resolver {
+	return &Resolver{Servers: c.Pool(), Enabled: true, DownPolicy: policy, NodeName: "n1", Log: serverstest.LoggerTo(out)}
 }
 
 // newConnectedResolver is newResolver with a connection for notifications, until stop is called.
-func newConnectedResolver(t testing.TB, c *cluster, policy string) (r *Resolver, stop func()) {
+func newConnectedResolver(t testing.TB, c *serverstest.Cluster, policy string) (r *Resolver, stop func()) {
 	r = newResolver(c, policy, &testkit.Buffer{})
-	stop = run(t, r.Run)
+	stop = serverstest.Run(t, r.Run)
 	synctest.Wait()
 	return r, stop
 }
@@ -69,20 +71,20 @@ const resolvePath = "/internal/acl/resolve"
 
 func TestResolver_TTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
-		c.set("s", mayRead)
+		c := serverstest.New(t)
+		c.Set("s", mayRead)
 		r, stop := newConnectedResolver(t, c, DownExtendCache)
 		defer stop()
 		r.TokenTTL, r.PolicyTTL = time.Minute, 20*time.Second
 		wantMay(t, r, "s")
 		backoff.For(t.Context(), 19*time.Second)
 		wantMay(t, r, "s")
-		if n := c.count(resolvePath); n != 1 {
+		if n := c.Count(resolvePath); n != 1 {
 			t.Errorf("%d questions within the shortest time", n)
 		}
 		backoff.For(t.Context(), 2*time.Second)
 		wantMay(t, r, "s")
-		if n := c.count(resolvePath); n != 2 {
+		if n := c.Count(resolvePath); n != 2 {
 			t.Errorf("%d questions after it", n)
 		}
 		if err := may(t, r, "s", acl.AgentWrite); err == nil || !strings.Contains(err.Error(), "accessor-s") {
@@ -93,12 +95,12 @@ func TestResolver_TTL(t *testing.T) {
 
 func TestResolver_NotFoundIsNotCached(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
+		c := serverstest.New(t)
 		r, stop := newConnectedResolver(t, c, DownExtendCache)
 		defer stop()
 		wantNotFound(t, r, "s")
 		wantNotFound(t, r, "s")
-		c.set("s", mayRead)
+		c.Set("s", mayRead)
 		wantMay(t, r, "s")
 	})
 }
@@ -121,13 +123,13 @@ func TestResolver_DownPolicies(t *testing.T) {
 	for _, tc := range tests {
 		t.Run("policy "+tc.policy, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := newCluster(t)
-				c.set("known", mayRead)
-				c.set("new", mayRead)
+				c := serverstest.New(t)
+				c.Set("known", mayRead)
+				c.Set("new", mayRead)
 				r, stop := newConnectedResolver(t, c, tc.policy)
 				defer stop()
 				wantMay(t, r, "known")
-				c.with(func(c *cluster) { c.down[""] = true })
+				c.With(func(c *serverstest.Cluster) { c.Down[""] = true })
 				backoff.For(t.Context(), time.Hour)
 				for secret, want := range map[string]string{"known": tc.known, "new": tc.new, "": tc.new} {
 					got := ""
@@ -138,7 +140,7 @@ func TestResolver_DownPolicies(t *testing.T) {
 						t.Errorf("%q: got %q", secret, got)
 					}
 				}
-				c.with(func(c *cluster) { c.down[""] = false })
+				c.With(func(c *serverstest.Cluster) { c.Down[""] = false })
 				backoff.For(t.Context(), 10*time.Second)
 				wantMay(t, r, "known")
 				wantMay(t, r, "new")
@@ -151,19 +153,19 @@ func TestResolver_RevokedToken(t *testing.T) {
 	for _, policy := range []string{DownExtendCache, DownAsyncCache, DownDeny, DownAllow} {
 		t.Run(policy, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := newCluster(t)
-				c.set("s", mayRead)
-				c.set("other", mayRead)
+				c := serverstest.New(t)
+				c.Set("s", mayRead)
+				c.Set("other", mayRead)
 				r, stop := newConnectedResolver(t, c, policy)
 				defer stop()
 				wantMay(t, r, "s")
 				wantMay(t, r, "other")
-				c.revoke("s")
+				c.Revoke("s")
 				synctest.Wait()
 				wantNotFound(t, r, "s")
-				before := c.count(resolvePath)
+				before := c.Count(resolvePath)
 				wantMay(t, r, "other")
-				if c.count(resolvePath) != before {
+				if c.Count(resolvePath) != before {
 					t.Error("another token was asked about again")
 				}
 			})
@@ -174,17 +176,17 @@ func TestResolver_RevokedToken(t *testing.T) {
 // Proxies continue with tokens unknown to rebuilt servers, but not with deleted ones.
 func TestResolver_LostTokens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
-		c.set("s", mayRead)
-		c.set("deleted", mayRead)
+		c := serverstest.New(t)
+		c.Set("s", mayRead)
+		c.Set("deleted", mayRead)
 		r, stop := newConnectedResolver(t, c, DownExtendCache)
 		defer stop()
 		wantMay(t, r, "s")
 		wantMay(t, r, "deleted")
-		c.revoke("deleted")
-		c.with(func(c *cluster) {
-			delete(c.tokens, "s")
-			c.notify(operation.Change{Kind: operation.ChangeAll})
+		c.Revoke("deleted")
+		c.With(func(c *serverstest.Cluster) {
+			delete(c.Tokens, "s")
+			c.Notify(operation.Change{Kind: operation.ChangeAll})
 		})
 		synctest.Wait()
 		for secret, lost := range map[string]bool{"s": true, "deleted": false, "unknown": false} {
@@ -194,12 +196,12 @@ func TestResolver_LostTokens(t *testing.T) {
 				}
 			}
 		}
-		c.set("s", mayRead)
+		c.Set("s", mayRead)
 		wantMay(t, r, "s")
 		if err := r.VerifyUnknown(t.Context(), "s"); errs.KindOf(err) != errs.Unavailable {
 			t.Errorf("a token that other servers know: %v", err)
 		}
-		c.revoke("s")
+		c.Revoke("s")
 		synctest.Wait()
 		for _, err := range []error{may(t, r, "s", acl.AgentRead), r.VerifyUnknown(t.Context(), "s")} {
 			if !errors.Is(err, acl.ErrNotFound) || errors.Is(err, acl.ErrLost) {
@@ -213,36 +215,36 @@ func TestResolver_LostTokens(t *testing.T) {
 // reported as a single change.
 func TestResolver_MissedDeletion(t *testing.T) {
 	for name, c := range map[string]struct {
-		change func(*cluster)
+		change func(*serverstest.Cluster)
 		lost   bool
 	}{
-		"the stream was down": {func(c *cluster) {
-			delete(c.tokens, "s")
-			close(c.streams[0].lines)
+		"the stream was down": {func(c *serverstest.Cluster) {
+			delete(c.Tokens, "s")
+			close(c.Streams[0].Lines)
 		}, false},
-		"the deletion is among many changes": {func(c *cluster) {
-			delete(c.tokens, "s")
-			c.index++
-			c.notify(operation.Change{Kind: operation.ChangeAll, Index: c.index})
+		"the deletion is among many changes": {func(c *serverstest.Cluster) {
+			delete(c.Tokens, "s")
+			c.Index++
+			c.Notify(operation.Change{Kind: operation.ChangeAll, Index: c.Index})
 		}, false},
-		"the servers were rebuilt": {func(c *cluster) {
-			delete(c.tokens, "s")
-			c.created, c.index = time.Now(), 1
-			close(c.streams[0].lines)
+		"the servers were rebuilt": {func(c *serverstest.Cluster) {
+			delete(c.Tokens, "s")
+			c.Created, c.Index = time.Now(), 1
+			close(c.Streams[0].Lines)
 		}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				servers := newCluster(t)
-				servers.set("s", mayRead)
+				servers := serverstest.New(t)
+				servers.Set("s", mayRead)
 				r, stop := newConnectedResolver(t, servers, DownExtendCache)
 				defer stop()
 				wantMay(t, r, "s")
-				servers.set("successor", mayRead)
+				servers.Set("successor", mayRead)
 				wantMay(t, r, "successor")
 				r.ReplaceToken("s", "successor")
 				backoff.For(t.Context(), time.Second)
-				servers.with(c.change)
+				servers.With(c.change)
 				synctest.Wait()
 				for range 2 {
 					if err := may(t, r, "s", acl.AgentRead); !errors.Is(err, acl.ErrNotFound) || errors.Is(err, acl.ErrLost) != c.lost {
@@ -260,13 +262,13 @@ func TestResolver_MissedDeletion(t *testing.T) {
 // A running proxy keeps its first token. If servers have lost it, the token of the new registration replaces it.
 func TestResolver_ReplacedToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
-		c.set("first", mayRead)
+		c := serverstest.New(t)
+		c.Set("first", mayRead)
 		r, stop := newConnectedResolver(t, c, DownExtendCache)
 		defer stop()
 		wantMay(t, r, "first")
 		replace := func(old, now logging.Secret) { // registers the service again with the token now
-			c.set(now.Reveal(), mayRead)
+			c.Set(now.Reveal(), mayRead)
 			wantMay(t, r, now.Reveal())
 			r.ReplaceToken(old, now)
 		}
@@ -275,9 +277,9 @@ func TestResolver_ReplacedToken(t *testing.T) {
 			t.Errorf("a token that is valid is replaced by %s", got.Reveal())
 		}
 		lose := func(secret string) {
-			c.with(func(c *cluster) {
-				delete(c.tokens, logging.Secret(secret))
-				c.notify(operation.Change{Kind: operation.ChangeAll})
+			c.With(func(c *serverstest.Cluster) {
+				delete(c.Tokens, logging.Secret(secret))
+				c.Notify(operation.Change{Kind: operation.ChangeAll})
 			})
 			synctest.Wait()
 			wantNotFound(t, r, secret)
@@ -292,7 +294,7 @@ func TestResolver_ReplacedToken(t *testing.T) {
 		if got := r.CurrentToken("first"); got != "third" {
 			t.Errorf("after another loss it is replaced by %s", got.Reveal())
 		}
-		c.set("operator", mayAll)
+		c.Set("operator", mayAll)
 		if err := may(t, r, "operator", acl.AgentWrite); err != nil {
 			t.Fatal(err)
 		}
@@ -300,8 +302,8 @@ func TestResolver_ReplacedToken(t *testing.T) {
 		if got := r.CurrentToken("first"); got != "third" {
 			t.Errorf("a proxy gets the permissions of %s, whose token registered its service again", got.Reveal())
 		}
-		c.set("first", mayRead)
-		c.revoke("first")
+		c.Set("first", mayRead)
+		c.Revoke("first")
 		synctest.Wait()
 		wantNotFound(t, r, "first")
 	})
@@ -311,22 +313,22 @@ func TestResolver_ChangedPermissions(t *testing.T) {
 	for _, policy := range []string{DownExtendCache, DownAsyncCache} {
 		t.Run(policy, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := newCluster(t)
-				c.set("s", mayAll)
+				c := serverstest.New(t)
+				c.Set("s", mayAll)
 				r, stop := newConnectedResolver(t, c, policy)
 				defer stop()
 				if err := may(t, r, "s", acl.AgentWrite); err != nil {
 					t.Fatal(err)
 				}
-				c.set("s", mayRead)
+				c.Set("s", mayRead)
 				synctest.Wait()
 				if err := may(t, r, "s", acl.AgentWrite); err == nil {
 					t.Error("the old rights count after the token changed")
 				}
-				c.with(func(c *cluster) {
-					c.index++
-					c.tokens["s"].Grants[0].Rules = mayAll
-					c.notify(operation.Change{Kind: operation.ChangeAll, Index: c.index})
+				c.With(func(c *serverstest.Cluster) {
+					c.Index++
+					c.Tokens["s"].Grants[0].Rules = mayAll
+					c.Notify(operation.Change{Kind: operation.ChangeAll, Index: c.Index})
 				})
 				synctest.Wait()
 				if err := may(t, r, "s", acl.AgentWrite); err != nil {
@@ -339,23 +341,23 @@ func TestResolver_ChangedPermissions(t *testing.T) {
 
 // Without notifications, revoked tokens are rejected because each request is verified.
 func TestResolver_Disconnected(t *testing.T) {
-	lose := map[string]func(*cluster){
-		"ends": func(c *cluster) {
-			c.with(func(c *cluster) { c.mute = true; close(c.streams[0].lines) })
+	lose := map[string]func(*serverstest.Cluster){
+		"ends": func(c *serverstest.Cluster) {
+			c.With(func(c *serverstest.Cluster) { c.Mute = true; close(c.Streams[0].Lines) })
 		},
-		"falls silent": func(c *cluster) { c.with(func(c *cluster) { c.mute = true }) },
+		"falls silent": func(c *serverstest.Cluster) { c.With(func(c *serverstest.Cluster) { c.Mute = true }) },
 	}
 	for _, policy := range []string{DownExtendCache, DownAsyncCache} {
 		for how, lost := range lose {
 			t.Run(policy+" "+how, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					c := newCluster(t)
-					c.set("s", mayRead)
+					c := serverstest.New(t)
+					c.Set("s", mayRead)
 					r, stop := newConnectedResolver(t, c, policy)
 					defer stop()
 					wantMay(t, r, "s")
 					lost(c)
-					c.revoke("s")
+					c.Revoke("s")
 					backoff.For(t.Context(), time.Second)
 					wantNotFound(t, r, "s")
 				})
@@ -366,21 +368,21 @@ func TestResolver_Disconnected(t *testing.T) {
 
 func TestResolver_WithoutNotifications(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
-		c.set("s", mayRead)
+		c := serverstest.New(t)
+		c.Set("s", mayRead)
 		r := newResolver(c, DownExtendCache, &testkit.Buffer{})
 		for range 5 {
 			wantMay(t, r, "s")
 		}
-		if n := c.count(resolvePath); n != 5 {
+		if n := c.Count(resolvePath); n != 5 {
 			t.Errorf("%d questions for 5 requests", n)
 		}
-		defer run(t, r.Run)()
+		defer serverstest.Run(t, r.Run)()
 		synctest.Wait()
 		for range 5 {
 			wantMay(t, r, "s")
 		}
-		if n := c.count(resolvePath); n != 6 {
+		if n := c.Count(resolvePath); n != 6 {
 			t.Errorf("%d lookups with notifications", n)
 		}
 	})
@@ -388,26 +390,26 @@ func TestResolver_WithoutNotifications(t *testing.T) {
 
 func TestResolver_NextServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
-		c.set("s", mayRead)
+		c := serverstest.New(t)
+		c.Set("s", mayRead)
 		log := &testkit.Buffer{}
 		r := newResolver(c, DownExtendCache, log)
-		r.Servers = c.servers("s1:8300", "s2:8300")
-		defer run(t, r.Run)()
+		r.Servers = c.Pool("s1:8300", "s2:8300")
+		defer serverstest.Run(t, r.Run)()
 		synctest.Wait()
 		wantMay(t, r, "s")
-		c.with(func(c *cluster) { c.down["s1:8300"] = true })
+		c.With(func(c *serverstest.Cluster) { c.Down["s1:8300"] = true })
 		backoff.For(t.Context(), time.Second)
-		before := c.count(resolvePath)
+		before := c.Count(resolvePath)
 		wantMay(t, r, "s")
 		wantMay(t, r, "s")
-		if n := c.count(resolvePath) - before; n != 2 { // s1 fails, s2 responds and sends notifications
+		if n := c.Count(resolvePath) - before; n != 2 { // s1 fails, s2 responds and sends notifications
 			t.Errorf("%d questions", n)
 		}
 		if text := log.String(); !strings.Contains(text, "connected to ACL notifications again") {
 			t.Errorf("the log does not say that it is over: %s", text)
 		}
-		c.revoke("s")
+		c.Revoke("s")
 		synctest.Wait()
 		wantNotFound(t, r, "s")
 	})
@@ -416,22 +418,22 @@ func TestResolver_NextServer(t *testing.T) {
 // Registrations may be missing on servers that were rebuilt or restored from a snapshot.
 func TestResolver_RebuiltServers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
+		c := serverstest.New(t)
 		r := newResolver(c, DownExtendCache, &testkit.Buffer{})
 		var times atomic.Int32
 		r.RegistrationsLost = func() { times.Add(1) }
-		defer run(t, r.Run)()
+		defer serverstest.Run(t, r.Run)()
 		for _, step := range []struct {
 			what string
-			do   func(*cluster)
+			do   func(*serverstest.Cluster)
 			want int32
 		}{
-			{"a first server", func(*cluster) {}, 1},
-			{"a policy", func(c *cluster) { c.notify(operation.Change{Kind: operation.ChangeAll, Index: 11}) }, 1},
-			{"a snapshot", func(c *cluster) { c.notify(operation.Change{Kind: operation.ChangeAll}) }, 2},
-			{"recovered servers", func(c *cluster) { close(c.streams[0].lines) }, 3},
+			{"a first server", func(*serverstest.Cluster) {}, 1},
+			{"a policy", func(c *serverstest.Cluster) { c.Notify(operation.Change{Kind: operation.ChangeAll, Index: 11}) }, 1},
+			{"a snapshot", func(c *serverstest.Cluster) { c.Notify(operation.Change{Kind: operation.ChangeAll}) }, 2},
+			{"recovered servers", func(c *serverstest.Cluster) { close(c.Streams[0].Lines) }, 3},
 		} {
-			c.with(step.do)
+			c.With(step.do)
 			backoff.For(t.Context(), time.Second)
 			if got := times.Load(); got != step.want {
 				t.Errorf("%s: noticed %d times, want %d", step.what, got, step.want)
@@ -442,22 +444,22 @@ func TestResolver_RebuiltServers(t *testing.T) {
 
 func TestResolver_AsyncCache(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
-		c.set("s", mayRead)
+		c := serverstest.New(t)
+		c.Set("s", mayRead)
 		r, stop := newConnectedResolver(t, c, DownAsyncCache)
 		defer stop()
 		wantMay(t, r, "s")
 		backoff.For(t.Context(), time.Minute)
 		gate := make(chan struct{})
-		c.with(func(c *cluster) { c.gate = gate })
+		c.With(func(c *serverstest.Cluster) { c.Gate = gate })
 		began := time.Now()
 		wantMay(t, r, "s")
 		if waited := time.Since(began); waited > 0 {
 			t.Errorf("it waited %v for a server to say the same again", waited)
 		}
-		c.with(func(c *cluster) {
-			c.index++
-			c.notify(operation.Change{Kind: operation.ChangeAll, Index: c.index})
+		c.With(func(c *serverstest.Cluster) {
+			c.Index++
+			c.Notify(operation.Change{Kind: operation.ChangeAll, Index: c.Index})
 		})
 		synctest.Wait()
 		began = time.Now()
@@ -467,10 +469,10 @@ func TestResolver_AsyncCache(t *testing.T) {
 		}
 		close(gate)
 		backoff.For(t.Context(), time.Second)
-		before := c.count(resolvePath)
+		before := c.Count(resolvePath)
 		wantMay(t, r, "s")
 		wantMay(t, r, "s")
-		if n := c.count(resolvePath) - before; n > 1 {
+		if n := c.Count(resolvePath) - before; n > 1 {
 			t.Errorf("%d questions after the answer", n)
 		}
 	})
@@ -478,16 +480,16 @@ func TestResolver_AsyncCache(t *testing.T) {
 
 func TestResolver_RevokedDuringLookup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
-		c.set("s", mayRead)
+		c := serverstest.New(t)
+		c.Set("s", mayRead)
 		r, stop := newConnectedResolver(t, c, DownExtendCache)
 		defer stop()
 		gate := make(chan struct{})
-		c.with(func(c *cluster) { c.gate = gate })
+		c.With(func(c *serverstest.Cluster) { c.Gate = gate })
 		got := make(chan error)
 		go func() { got <- may(t, r, "s", acl.AgentRead) }()
 		synctest.Wait() // the server has read its state
-		c.revoke("s")
+		c.Revoke("s")
 		synctest.Wait() // the agent has received the notification
 		close(gate)
 		if err := <-got; !errors.Is(err, acl.ErrNotFound) {
@@ -498,22 +500,22 @@ func TestResolver_RevokedDuringLookup(t *testing.T) {
 }
 
 func TestResolver_ChangedDuringLookup(t *testing.T) {
-	for how, change := range map[string]func(*cluster){
-		"a token is changed": func(c *cluster) { c.set("s", mayRead) },
-		"a snapshot is restored": func(c *cluster) {
-			c.with(func(c *cluster) { c.mute = true })
-			c.set("s", mayRead)
-			c.with(func(c *cluster) { c.mute = false; c.notify(operation.Change{Kind: operation.ChangeAll}) })
+	for how, change := range map[string]func(*serverstest.Cluster){
+		"a token is changed": func(c *serverstest.Cluster) { c.Set("s", mayRead) },
+		"a snapshot is restored": func(c *serverstest.Cluster) {
+			c.With(func(c *serverstest.Cluster) { c.Mute = true })
+			c.Set("s", mayRead)
+			c.With(func(c *serverstest.Cluster) { c.Mute = false; c.Notify(operation.Change{Kind: operation.ChangeAll}) })
 		},
 	} {
 		t.Run(how, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := newCluster(t)
-				c.set("s", mayAll)
+				c := serverstest.New(t)
+				c.Set("s", mayAll)
 				r, stop := newConnectedResolver(t, c, DownExtendCache)
 				defer stop()
 				gate := make(chan struct{})
-				c.with(func(c *cluster) { c.gate = gate })
+				c.With(func(c *serverstest.Cluster) { c.Gate = gate })
 				got := make(chan error)
 				go func() { got <- may(t, r, "s", acl.AgentWrite) }()
 				synctest.Wait()
@@ -534,15 +536,15 @@ func TestResolver_ChangedDuringLookup(t *testing.T) {
 // A request that joins an earlier lookup is not denied if its token was created in the meantime.
 func TestResolver_CreatedDuringLookup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
+		c := serverstest.New(t)
 		r, stop := newConnectedResolver(t, c, DownExtendCache)
 		defer stop()
 		gate := make(chan struct{})
-		c.with(func(c *cluster) { c.gate = gate })
+		c.With(func(c *serverstest.Cluster) { c.Gate = gate })
 		early, late := make(chan error), make(chan error)
 		go func() { early <- may(t, r, "s", acl.AgentRead) }()
 		synctest.Wait()
-		c.set("s", mayRead)
+		c.Set("s", mayRead)
 		go func() { late <- may(t, r, "s", acl.AgentRead) }()
 		synctest.Wait()
 		close(gate)
@@ -557,18 +559,18 @@ func TestResolver_CreatedDuringLookup(t *testing.T) {
 
 func TestResolver_ExpiredToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
+		c := serverstest.New(t)
 		ends := time.Now().Add(5 * time.Second)
-		c.set("s", mayRead).ExpirationTime = &ends
+		c.Set("s", mayRead).ExpirationTime = &ends
 		r, stop := newConnectedResolver(t, c, DownExtendCache)
 		defer stop()
 		wantMay(t, r, "s")
 		backoff.For(t.Context(), 6*time.Second)
 		wantMay(t, r, "s") // this agent's clock may be ahead
-		if n := c.count(resolvePath); n != 2 {
+		if n := c.Count(resolvePath); n != 2 {
 			t.Errorf("%d questions", n)
 		}
-		c.with(func(c *cluster) { c.down[""] = true })
+		c.With(func(c *serverstest.Cluster) { c.Down[""] = true })
 		if err := may(t, r, "s", acl.AgentRead); err == nil {
 			t.Error("an expired token works while no server can be asked")
 		}
@@ -577,15 +579,15 @@ func TestResolver_ExpiredToken(t *testing.T) {
 
 func TestResolver_LeaderElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
-		c.set("s", mayRead)
+		c := serverstest.New(t)
+		c.Set("s", mayRead)
 		r, stop := newConnectedResolver(t, c, DownExtendCache)
 		defer stop()
-		c.with(func(c *cluster) { c.failure = "No cluster leader" })
+		c.With(func(c *serverstest.Cluster) { c.Failure = "No cluster leader" })
 		got := make(chan error)
 		go func() { got <- may(t, r, "s", acl.AgentRead) }()
 		backoff.For(t.Context(), 4*time.Second)
-		c.with(func(c *cluster) { c.failure = "" })
+		c.With(func(c *serverstest.Cluster) { c.Failure = "" })
 		if err := <-got; err != nil {
 			t.Error(err)
 		}
@@ -594,10 +596,10 @@ func TestResolver_LeaderElection(t *testing.T) {
 
 func TestResolver_LongOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
+		c := serverstest.New(t)
 		r, stop := newConnectedResolver(t, c, DownExtendCache)
 		defer stop()
-		c.with(func(c *cluster) { c.down[""] = true })
+		c.With(func(c *serverstest.Cluster) { c.Down[""] = true })
 		began := time.Now()
 		_ = may(t, r, "s", acl.AgentRead)
 		if held := time.Since(began); held != defaultHold {
@@ -613,8 +615,8 @@ func TestResolver_LongOutage(t *testing.T) {
 
 func TestResolver_RequestCancelled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
-		c.with(func(c *cluster) { c.down[""] = true })
+		c := serverstest.New(t)
+		c.With(func(c *serverstest.Cluster) { c.Down[""] = true })
 		r := newResolver(c, DownExtendCache, &testkit.Buffer{})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -626,7 +628,7 @@ func TestResolver_RequestCancelled(t *testing.T) {
 
 func TestResolver_WithoutServers(t *testing.T) {
 	t.Run("the recovery token works on this agent", func(t *testing.T) {
-		r := newResolver(newCluster(t), DownExtendCache, &testkit.Buffer{})
+		r := newResolver(serverstest.New(t), DownExtendCache, &testkit.Buffer{})
 		r.Recovery = func() logging.Secret { return "recovery" }
 		r.Servers.Addrs = func() []string { return nil }
 		for _, p := range []acl.Permission{acl.AgentRead, acl.AgentWrite, acl.NodeRead} {
@@ -639,7 +641,7 @@ func TestResolver_WithoutServers(t *testing.T) {
 		}
 	})
 	t.Run("the recovery token of an agent in a partition works there alone", func(t *testing.T) {
-		r := newResolver(newCluster(t), DownExtendCache, &testkit.Buffer{})
+		r := newResolver(serverstest.New(t), DownExtendCache, &testkit.Buffer{})
 		r.Partition, r.Recovery = "pay", func() logging.Secret { return "recovery" }
 		who, err := r.Resolve(t.Context(), "recovery")
 		if err != nil {
@@ -661,10 +663,10 @@ func TestResolver_WithoutServers(t *testing.T) {
 	})
 	t.Run("no recovery token is not the empty one", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			c := newCluster(t)
+			c := serverstest.New(t)
 			r := newResolver(c, DownExtendCache, &testkit.Buffer{})
 			r.Recovery = func() logging.Secret { return "" }
-			c.set(acl.AnonymousSecret, "")
+			c.Set(acl.AnonymousSecret, "")
 			if err := may(t, r, "", acl.AgentWrite); err == nil || !strings.Contains(err.Error(), "accessor-anonymous") {
 				t.Errorf("got %v", err)
 			}
@@ -679,7 +681,7 @@ func answered(code int, text string) error {
 
 func TestResolver_ErrorText(t *testing.T) {
 	const text = "ACL system must be bootstrapped before making any requests that require authorization: ACL not found"
-	for _, convert := range []func(error) error{notFound, withKind} {
+	for _, convert := range []func(error) error{servers.TokenNotFound, servers.WithKind} {
 		err := convert(answered(http.StatusForbidden, text))
 		if err == nil || err.Error() != text || !errors.Is(err, acl.ErrNotFound) || errs.KindOf(err) != errs.Denied {
 			t.Errorf("got %v", err)
@@ -688,9 +690,9 @@ func TestResolver_ErrorText(t *testing.T) {
 	for _, other := range []error{
 		answered(http.StatusForbidden, "Permission denied"),
 		answered(http.StatusInternalServerError, "ACL not found"),
-		errRefused,
+		serverstest.ErrRefused,
 	} {
-		if err := notFound(other); err != nil {
+		if err := servers.TokenNotFound(other); err != nil {
 			t.Errorf("%v is taken for %v", other, err)
 		}
 	}
@@ -698,12 +700,12 @@ func TestResolver_ErrorText(t *testing.T) {
 
 func TestResolver_CacheSize(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
+		c := serverstest.New(t)
 		r, stop := newConnectedResolver(t, c, DownExtendCache)
 		defer stop()
 		for i := range maxCached + 100 {
 			secret := fmt.Sprint("s", i)
-			c.set(secret, mayRead)
+			c.Set(secret, mayRead)
 			wantMay(t, r, secret)
 		}
 		if n := len(r.cache); n != maxCached {
@@ -730,14 +732,14 @@ func TestResolver_ManyChangesDuringLookup(t *testing.T) {
 
 func TestCVE_2026_16326_PermissionsOfAnotherToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
+		c := serverstest.New(t)
 		const tokens = 20
 		for i := range tokens {
-			c.set(fmt.Sprint("s", i), mayRead)
+			c.Set(fmt.Sprint("s", i), mayRead)
 		}
 		out := &testkit.Buffer{}
 		r := newResolver(c, DownExtendCache, out)
-		stop := run(t, r.Run)
+		stop := serverstest.Run(t, r.Run)
 		var callers sync.WaitGroup
 		for i := range tokens {
 			callers.Go(func() {
@@ -753,7 +755,7 @@ func TestCVE_2026_16326_PermissionsOfAnotherToken(t *testing.T) {
 		}
 		callers.Go(func() {
 			for i := range 200 {
-				c.set(fmt.Sprint("s", i%tokens), mayRead)
+				c.Set(fmt.Sprint("s", i%tokens), mayRead)
 			}
 		})
 		callers.Wait()

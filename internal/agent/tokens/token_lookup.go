@@ -1,15 +1,14 @@
-package connect
+package tokens
 
 import (
 	"context"
 	"crypto/sha256"
 	"errors"
 	"net/http"
-	"strings"
 	"time"
 
+	"github.com/lictor/lictor/internal/agent/servers"
 	"github.com/lictor/lictor/internal/api/operation"
-	"github.com/lictor/lictor/internal/auth/denial"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/acl"
@@ -93,15 +92,15 @@ func (r *Resolver) runLookup(f *lookup, key secretKey, secret logging.Secret) {
 	var err error
 	select {
 	case r.lookupSlots <- struct{}{}:
-		err = r.Servers.request(ctx, http.MethodPost, "/internal/acl/resolve", operation.ResolveRequest{Secret: secret}, &answer)
+		err = r.Servers.Request(ctx, http.MethodPost, "/internal/acl/resolve", operation.ResolveRequest{Secret: secret}, &answer)
 		<-r.lookupSlots
 	case <-ctx.Done():
-		err = errNoServers
+		err = servers.ErrNoServers
 	}
 	v := lookupResult{answered: true}
 	if err == nil {
 		v.caller, v.err = r.compileCaller(secret, &answer)
-	} else if v.err = notFound(err); v.err == nil {
+	} else if v.err = servers.TokenNotFound(err); v.err == nil {
 		v = lookupResult{}
 		r.Log.Debug("token lookup failed", "error", err)
 	} else if v.lost, err = r.wasLost(ctx, key); err != nil {
@@ -157,7 +156,7 @@ func (r *Resolver) wasLost(ctx context.Context, key secretKey) (bool, error) {
 		return restored, nil
 	}
 	var anonymous operation.ResolveResponse // created by servers together with their data
-	if err := r.Servers.request(ctx, http.MethodPost, "/internal/acl/resolve", operation.ResolveRequest{}, &anonymous); err != nil {
+	if err := r.Servers.Request(ctx, http.MethodPost, "/internal/acl/resolve", operation.ResolveRequest{}, &anonymous); err != nil {
 		return false, err
 	}
 	return anonymous.CreateTime == nil || anonymous.CreateTime.After(k.caller.Token.CreateTime), nil
@@ -202,17 +201,4 @@ func (f *lookup) addChange(c operation.Change) {
 		f.changes = append(f.changes[:0], operation.Change{Kind: operation.ChangeAll, Index: c.Index})
 	}
 	f.changes = append(f.changes, c)
-}
-
-// notFound returns an error with the server's text if the server does not know the token, otherwise nil.
-func notFound(err error) error {
-	var no *denial.Error
-	if !errors.As(err, &no) || !denial.TokenUnknown(err) {
-		return nil
-	}
-	before := strings.TrimSuffix(no.Body, acl.ErrNotFound.Error())
-	if before == "" {
-		return acl.ErrNotFound
-	}
-	return errs.Errorf(errs.Denied, "%s%w", before, acl.ErrNotFound)
 }

@@ -1,4 +1,4 @@
-package connect
+package tokens
 
 import (
 	"crypto/sha256"

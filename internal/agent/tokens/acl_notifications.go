@@ -1,4 +1,4 @@
-package connect
+package tokens
 
 import (
 	"bufio"
@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lictor/lictor/internal/agent/servers"
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/lib/backoff"
 )
@@ -19,7 +20,6 @@ import (
 const maxChange = 64 << 10 // bytes of a line
 
 var (
-	errStreamEnded  = errors.New("the server ended the stream")
 	errStreamSilent = errors.New("the server stopped sending")
 )
 
@@ -57,9 +57,9 @@ func (r *Resolver) readChanges(ctx context.Context, addr string) (received bool,
 	if r.SendCalls != nil {
 		path += "?calls=" + url.QueryEscape(r.NodeName)
 	}
-	silence := time.AfterFunc(requestTimeout, func() { cancel(errStreamSilent) })
+	silence := time.AfterFunc(servers.RequestTimeout, func() { cancel(errStreamSilent) })
 	defer silence.Stop()
-	res, err := send(ctx, r.Servers.Client, addr, http.MethodGet, path, nil, nil)
+	res, err := servers.Send(ctx, r.Servers.Client, addr, http.MethodGet, path, nil, nil)
 	if err != nil {
 		return false, err
 	}
@@ -95,7 +95,7 @@ func (r *Resolver) readChanges(ctx context.Context, addr string) (received bool,
 	if err := lines.Err(); err != nil {
 		return received, err
 	}
-	return received, errStreamEnded
+	return received, servers.ErrStreamEnded
 }
 
 // applyChange processes a notification. The first one of a stream invalidates all cached tokens, since earlier changes

@@ -1,0 +1,214 @@
+// Package servers sends the requests of a client agent to the server port, to the next server if one fails or is slow.
+package servers
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"time"
+
+	"slices"
+
+	"github.com/lictor/lictor/internal/auth/denial"
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/model/acl"
+)
+
+// Client sends a request to the server port at addr, in the form "ip:port". It is implemented by peer.Client.
+type Client interface {
+	Do(ctx context.Context, addr string, req *http.Request) (*http.Response, error)
+}
+
+const (
+	RequestTimeout  = 2 * time.Second        // for a single server
+	nextServerDelay = 100 * time.Millisecond // delay before the request is also sent to the next server
+	maxResponse     = 4 << 20                // bytes
+	maxError        = 4 << 10
+)
+
+// Pool sends requests to the servers of the cluster.
+type Pool struct {
+	Client Client
+	Addrs  func() []string // server ports, in order of preference
+}
+
+var ErrNoServers = errs.New(errs.Unavailable, "No known Consul servers")
+
+// isFinal reports whether every server would return the same error.
+func isFinal(no *denial.Error) bool {
+	return no.Code >= 400 && no.Code < 500 && no.Code != http.StatusTooManyRequests
+}
+
+// Request sends a request to servers until one responds, and decodes the response into out. After an error or a delay
+// the request is also sent to the next server, since slow responses would delay revocations. So requests must not
+// change anything. If all servers fail, the error is errs.Unavailable; final errors of a server are returned unchanged.
+func (s Pool) Request(ctx context.Context, method, path string, body, out any) error {
+	return s.RequestAs(ctx, "", method, path, body, out)
+}
+
+// RequestAs is request with a caller's token.
+func (s Pool) RequestAs(ctx context.Context, token logging.Secret, method, path string, body, out any) error {
+	header := http.Header{}
+	if token != "" {
+		header.Set("X-Consul-Token", token.Reveal())
+	}
+	addrs := s.Addrs()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	type outcome struct {
+		data json.RawMessage
+		err  error
+	}
+	outcomes := make(chan outcome, len(addrs))
+	next := func(addr string) {
+		try, cancel := context.WithTimeout(ctx, RequestTimeout)
+		defer cancel()
+		var o outcome
+		_, o.err = Call(try, s.Client, addr, method, path, header, body, &o.data)
+		outcomes <- o
+	}
+	slow := time.NewTicker(nextServerDelay)
+	defer slow.Stop()
+	err := ErrNoServers
+	for active := 0; ; {
+		if len(addrs) > 0 {
+			go next(addrs[0])
+			addrs = addrs[1:]
+			active++
+		}
+		if active == 0 {
+			return errs.Errorf(errs.Unavailable, "%s: %w", path, err)
+		}
+		select {
+		case o := <-outcomes:
+			active--
+			var no *denial.Error
+			switch err = o.err; {
+			case err == nil:
+				return json.Unmarshal(o.data, out)
+			case errors.As(err, &no) && isFinal(no):
+				return err
+			}
+		case <-slow.C:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// Call sends a JSON request to a server, decodes the response into out and returns the response header.
+func Call(ctx context.Context, c Client, addr, method, path string, header http.Header, body, out any) (http.Header, error) {
+	res, err := Send(ctx, c, addr, method, path, header, body)
+	if err != nil {
+		return nil, err
+	}
+	defer drain(res.Body)
+	data, err := io.ReadAll(io.LimitReader(res.Body, maxResponse+1))
+	if err != nil {
+		return nil, err
+	}
+	if len(data) > maxResponse {
+		return nil, fmt.Errorf("the response exceeds %d bytes", maxResponse)
+	}
+	return res.Header, json.Unmarshal(data, out)
+}
+
+// Send sends a request. Responses with another status than 200 are errors. The caller closes the body.
+func Send(ctx context.Context, c Client, addr, method, path string, header http.Header, body any) (*http.Response, error) {
+	var content io.Reader
+	if body != nil {
+		data, err := json.Marshal(body)
+		if err != nil {
+			return nil, err
+		}
+		content = bytes.NewReader(data)
+	}
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+addr+path, content)
+	if err != nil {
+		return nil, err
+	}
+	for name, values := range header {
+		req.Header[name] = values
+	}
+	res, err := c.Do(ctx, addr, req)
+	if err != nil {
+		return nil, err
+	}
+	if res.StatusCode != http.StatusOK {
+		defer drain(res.Body)
+		return nil, denial.Read(res)
+	}
+	return res, nil
+}
+
+// drain reads the rest of a short body before closing it, so that the connection can be reused.
+func drain(body io.ReadCloser) {
+	_, _ = io.CopyN(io.Discard, body, maxError)
+	_ = body.Close()
+}
+
+// ErrStreamEnded is returned when a server closes a stream without an error.
+var ErrStreamEnded = errors.New("the server ended the stream")
+
+// TokenNotFound returns an error with the server's text if the server does not know the token, otherwise nil.
+func TokenNotFound(err error) error {
+	var no *denial.Error
+	if !errors.As(err, &no) || !denial.TokenUnknown(err) {
+		return nil
+	}
+	before := strings.TrimSuffix(no.Body, acl.ErrNotFound.Error())
+	if before == "" {
+		return acl.ErrNotFound
+	}
+	return errs.Errorf(errs.Denied, "%s%w", before, acl.ErrNotFound)
+}
+
+// WithKind converts the error response of a server to an error with a kind, and for an unknown token to acl.ErrNotFound.
+func WithKind(err error) error {
+	if no := TokenNotFound(err); no != nil {
+		return no
+	}
+	var no *denial.Error
+	if !errors.As(err, &no) {
+		return err
+	}
+	switch no.Code {
+	case http.StatusBadRequest:
+		return errs.New(errs.Invalid, no.Body)
+	case http.StatusForbidden:
+		return errs.New(errs.Denied, no.Body)
+	case http.StatusTooManyRequests:
+		return errs.New(errs.Throttled, no.Body)
+	}
+	return err
+}
+
+// maxReported limits the pairs in a report. The ones with the latest calls are kept.
+const maxReported = 1024
+
+// ReportCalls sends the call counts of this agent to a server that requested them. Errors are ignored, since the server
+// does not wait for missing reports.
+func (s Pool) ReportCalls(ctx context.Context, addr, node string, figures []callstats.Counts) {
+	if len(figures) > maxReported {
+		slices.SortFunc(figures, func(a, b callstats.Counts) int { return b.Last.Compare(a.Last) })
+		figures = figures[:maxReported]
+	}
+	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
+	defer cancel()
+	var out any
+	send := func(figures []callstats.Counts) error {
+		_, err := Call(ctx, s.Client, addr, http.MethodPost, "/internal/connect/calls", http.Header{}, callstats.AgentCounts{Node: node, Figures: figures}, &out)
+		return err
+	}
+	var answer *denial.Error
+	if err := send(figures); errors.As(err, &answer) && answer.Code == http.StatusBadRequest {
+		_ = send(callstats.WithoutTraffic(figures))
+	}
+}
