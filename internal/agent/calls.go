@@ -4,14 +4,14 @@ import (
 	"context"
 	"sync"
 
-	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/api/v1/trafficapi"
 	"github.com/lictor/lictor/internal/cluster/autopilot"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 )
 
 // knownCalls returns the sources of the call counters of all agents.
-func (s *server) knownCalls() *configapi.Calls {
-	return &configapi.Calls{
+func (s *server) knownCalls() *trafficapi.Calls {
+	return &trafficapi.Calls{
 		History: &s.calls, Node: s.cfg.NodeName, Collector: &callstats.Collector{Request: s.changes.RequestCalls}, Others: s.remoteCalls,
 		Members: s.gossip.Members, Recorded: &callstats.Series{},
 	}
@@ -42,7 +42,7 @@ func (s *server) remoteCalls(ctx context.Context) (found []callstats.AgentCounts
 // recordTraffic records the traffic of all services while this server leads.
 func (s *server) recordTraffic(ctx context.Context) error {
 	if !s.mesh.signs.Off {
-		s.mesh.authorizes.Intentions.RecordTraffic(ctx, s.mesh.calls, s.raft.IsLeader)
+		trafficapi.Graph{Intentions: s.mesh.authorizes.Intentions}.RecordTraffic(ctx, s.mesh.calls, s.raft.IsLeader)
 	}
 	return nil
 }

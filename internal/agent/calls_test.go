@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/api/v1/trafficapi"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -34,7 +34,7 @@ func TestServiceMap_ClientAgents(t *testing.T) {
 	}
 	for i, client := range clients {
 		testkit.Eventually(t, "requests to both agents", func() bool {
-			var found configapi.ServiceMap
+			var found trafficapi.ServiceMap
 			if _, err := client.Raw().Query("/v1/connect/map", &found, &api.QueryOptions{}); err != nil {
 				t.Fatal(err)
 			}
@@ -69,7 +69,7 @@ func TestServiceMap_Dataplanes(t *testing.T) {
 			}
 		})
 	}
-	var found configapi.ServiceMap
+	var found trafficapi.ServiceMap
 	_, err := m.client.Raw().Query("/v1/connect/map", &found, &api.QueryOptions{})
 	m.must(err)
 	if len(found.Calls) != 1 || found.Calls[0].Denied != 2 || found.Calls[0].State != "denied" {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/localapi"
 	"github.com/lictor/lictor/internal/api/operation"
-	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/model/acl"
 )
@@ -53,7 +53,7 @@ func (b *base) ownCertificates() []localapi.Certificate {
 
 // rootLister returns the roots of the mesh CA. It is implemented by agent.Roots and mesh.CARoots.
 type rootLister interface {
-	List(ctx context.Context, caller acl.Caller, r operation.Read) (configapi.CARootList, operation.Meta, error)
+	List(ctx context.Context, caller acl.Caller, r operation.Read) (caapi.CARootList, operation.Meta, error)
 }
 
 // certificatesWith returns the function for the route about certificates: those of this agent, of the mesh CA and of

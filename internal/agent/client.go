@@ -14,9 +14,12 @@ import (
 	"github.com/lictor/lictor/internal/agent/routes"
 	"github.com/lictor/lictor/internal/agent/servers"
 	"github.com/lictor/lictor/internal/agent/tokens"
+	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/api/v1/catalogapi"
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/api/v1/operatorapi"
+	"github.com/lictor/lictor/internal/api/v1/proxyapi"
+	"github.com/lictor/lictor/internal/api/v1/trafficapi"
 	"github.com/lictor/lictor/internal/cluster/forward"
 	"github.com/lictor/lictor/internal/cluster/gossip"
 	"github.com/lictor/lictor/internal/cluster/serverport"
@@ -96,7 +99,10 @@ func (c *client) start(ctx context.Context) error {
 	}
 	api := c.httpAPI(&routes.All{
 		Discovery: catalogapi.API{Gossip: c.gossip},
-		Mesh:      configapi.API{CARoots: c.roots, Mesh: c.mesh, Calls: &configapi.Calls{History: &c.calls, Node: c.cfg.NodeName}},
+		Mesh:      configapi.API{Agent: c.mesh},
+		CA:        caapi.API{CARoots: c.roots, Agent: c.mesh},
+		Proxies:   proxyapi.API{Agent: c.mesh},
+		Traffic:   trafficapi.API{Calls: &trafficapi.Calls{History: &c.calls, Node: c.cfg.NodeName}},
 		Node:      c.nodeAPI(c.agentAPI()),
 		Cluster:   operatorapi.API{Gossip: c.gossip},
 	})

@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/api/v1/trafficapi"
 	"github.com/lictor/lictor/internal/model/envoyconfig"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
@@ -20,7 +20,7 @@ func TestServiceMap_Envoy(t *testing.T) {
 	m.setIntention("web", "api", api.IntentionActionAllow)
 	testkit.Eventually(t, "calls through both Envoys to be on the map", func() bool {
 		httpStatus(url)
-		var found configapi.ServiceMap
+		var found trafficapi.ServiceMap
 		if _, err := m.client.Raw().Query("/v1/connect/map", &found, &api.QueryOptions{}); err != nil {
 			t.Fatal(err)
 		}
@@ -42,7 +42,7 @@ func TestServiceMap_IngressGateway(t *testing.T) {
 	m.envoy(envoyconfig.Bootstrap{ID: "edge", Cluster: "edge", Token: management})
 	testkit.Eventually(t, "calls of the gateway to be on the map", func() bool {
 		httpStatus("http://" + onLoopback(port))
-		var found configapi.ServiceMap
+		var found trafficapi.ServiceMap
 		if _, err := m.client.Raw().Query("/v1/connect/map", &found, &api.QueryOptions{}); err != nil {
 			t.Fatal(err)
 		}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/api/v1/trafficapi"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/realenvoy"
@@ -49,7 +49,7 @@ func TestServiceMap_TrafficOfLoad(t *testing.T) {
 			c.start(m, "web", 1, api.Upstream{DestinationName: "api", LocalBindPort: upstream}, api.Upstream{DestinationName: "nobody", LocalBindPort: unreachable})
 			url := "http://" + onLoopback(upstream)
 			measured := func(destination string) callstats.Traffic {
-				var found configapi.ServiceMap
+				var found trafficapi.ServiceMap
 				if _, err := m.client.Raw().Query("/v1/connect/map", &found, &api.QueryOptions{}); err != nil {
 					t.Fatal(err)
 				}

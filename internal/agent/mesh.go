@@ -8,7 +8,10 @@ import (
 	"github.com/lictor/lictor/internal/agent/connect"
 	"github.com/lictor/lictor/internal/agent/servers"
 	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/api/v1/proxyapi"
+	"github.com/lictor/lictor/internal/api/v1/trafficapi"
 	"github.com/lictor/lictor/internal/cluster/leader"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/acl"
@@ -33,24 +36,24 @@ func (s *server) meshCA() *leader.MeshCA {
 // serverMesh implements the service mesh on a server, which signs certificates and also serves its own proxies.
 type serverMesh struct {
 	leafs      *connect.Leafs
-	signs      *configapi.Leafs
+	signs      *caapi.Leafs
 	authorizes *configapi.ConnectAuthorizes
-	proxies    *configapi.Proxies
-	calls      *configapi.Calls
+	proxies    *proxyapi.Proxies
+	calls      *trafficapi.Calls
 	*connect.Proxies
 }
 
 func (s *server) openMesh(backend *operation.Backend, intentions *configapi.Intentions) {
 	off := !s.cfg.mesh()
-	s.roots = &configapi.CARoots{Backend: backend, Off: off}
+	s.roots = &caapi.CARoots{Backend: backend, Off: off}
 	s.mesh = &serverMesh{
-		signs:      &configapi.Leafs{Backend: backend, Providers: ca.BuiltInProviders(), Datacenter: s.cfg.Datacenter, Off: off},
+		signs:      &caapi.Leafs{Backend: backend, Providers: ca.BuiltInProviders(), Datacenter: s.cfg.Datacenter, Off: off},
 		authorizes: &configapi.ConnectAuthorizes{Intentions: intentions, Off: off},
 		calls:      s.knownCalls(),
 	}
 	s.mesh.leafs = &connect.Leafs{
 		Roots: s.roots, Resolve: backend.Resolver.Resolve, Changed: s.changes.Changed, Datacenter: s.cfg.Datacenter,
-		Sign: func(ctx context.Context, token logging.Secret, req configapi.LeafRequest) (*configapi.LeafAnswer, error) {
+		Sign: func(ctx context.Context, token logging.Secret, req caapi.LeafRequest) (*caapi.LeafAnswer, error) {
 			caller, err := backend.Resolver.Resolve(ctx, token)
 			if err != nil {
 				return nil, err
@@ -66,9 +69,9 @@ func (m *serverMesh) openProxies(log *slog.Logger) {
 }
 
 // Leaf implements mesh.Mesh.
-func (m *serverMesh) Leaf(ctx context.Context, q configapi.LeafRead) (configapi.Leaf, time.Duration, bool, error) {
+func (m *serverMesh) Leaf(ctx context.Context, q caapi.LeafRead) (caapi.Leaf, time.Duration, bool, error) {
 	if m.signs.Off {
-		return configapi.Leaf{}, 0, false, configapi.ErrNoMesh
+		return caapi.Leaf{}, 0, false, ca.ErrNoMesh
 	}
 	return m.leafs.Leaf(ctx, q)
 }
@@ -100,6 +103,6 @@ func newClientMesh(c *client, servers servers.Pool) *clientMesh {
 }
 
 // Leaf implements mesh.Mesh.
-func (m *clientMesh) Leaf(ctx context.Context, q configapi.LeafRead) (configapi.Leaf, time.Duration, bool, error) {
+func (m *clientMesh) Leaf(ctx context.Context, q caapi.LeafRead) (caapi.Leaf, time.Duration, bool, error) {
 	return m.leafs.Leaf(ctx, q)
 }

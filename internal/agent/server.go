@@ -11,7 +11,7 @@ import (
 
 	"github.com/lictor/lictor/internal/api/grpcserver"
 	"github.com/lictor/lictor/internal/api/operation"
-	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/api/v1/loginapi"
 	"github.com/lictor/lictor/internal/cluster/autopilot"
 	"github.com/lictor/lictor/internal/cluster/forward"
@@ -36,7 +36,7 @@ type server struct {
 	consistency    *operation.Consistency
 	changes        *operation.Changes
 	methods        *loginapi.AuthMethods
-	roots          *configapi.CARoots
+	roots          *caapi.CARoots
 	mesh           *serverMesh
 	statsCollector *autopilot.StatsCollector
 	autopilot      *leader.Autopilot

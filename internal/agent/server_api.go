@@ -20,6 +20,7 @@ import (
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/api/v1/aclapi"
+	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/api/v1/catalogapi"
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/api/v1/historyapi"
@@ -27,6 +28,8 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/loginapi"
 	"github.com/lictor/lictor/internal/api/v1/operatorapi"
 	"github.com/lictor/lictor/internal/api/v1/peeringapi"
+	"github.com/lictor/lictor/internal/api/v1/proxyapi"
+	"github.com/lictor/lictor/internal/api/v1/trafficapi"
 	"github.com/lictor/lictor/internal/auth/awsiam"
 	"github.com/lictor/lictor/internal/auth/jwt"
 	"github.com/lictor/lictor/internal/auth/kubernetes"
@@ -134,7 +137,7 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 	catalog := &catalogapi.Catalog{
 		Backend: backend, Datacenter: s.cfg.Datacenter, Coordinates: s.gossip.Coordinates, DuplicateID: s.gossip.DuplicateOf,
 	}
-	s.mesh.proxies = &configapi.Proxies{
+	s.mesh.proxies = &proxyapi.Proxies{
 		Backend: backend, Intentions: intentions, Datacenter: s.cfg.Datacenter, Catalog: catalog, Node: s.cfg.NodeName, Local: ownProxies{s.local},
 		Stale: s.changes.Stale, Off: !s.cfg.mesh(),
 	}
@@ -171,17 +174,17 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 			Names: s.names,
 		},
 		Mesh: configapi.API{
-			Entries:      &configapi.ConfigEntries{Backend: backend},
-			Intentions:   intentions,
+			Entries: &configapi.ConfigEntries{Backend: backend}, Intentions: intentions, Agent: s.mesh, Authorizes: s.mesh.authorizes,
+		},
+		CA: caapi.API{
 			CARoots:      s.roots,
-			CAConfigs:    &configapi.CAConfigs{Backend: backend, Providers: ca.BuiltInProviders(), Off: !s.cfg.mesh()},
-			Mesh:         s.mesh,
+			CAConfigs:    &caapi.CAConfigs{Backend: backend, Providers: ca.BuiltInProviders(), Off: !s.cfg.mesh()},
+			Agent:        s.mesh,
 			AutoEncrypts: s.autoEncrypts(backend),
 			Leafs:        s.mesh.signs,
-			Authorizes:   s.mesh.authorizes,
-			Proxies:      s.mesh.proxies,
-			Calls:        s.mesh.calls,
 		},
+		Proxies:   proxyapi.API{Agent: s.mesh, Proxies: s.mesh.proxies},
+		Traffic:   trafficapi.API{Graph: trafficapi.Graph{Intentions: intentions}, Calls: s.mesh.calls},
 		Node:      s.nodeAPI(agent),
 		Attention: s.attention(backend, logged),
 		History:   historyapi.API{Backend: backend, History: past},
@@ -252,8 +255,8 @@ func (s *server) remoteUses(ctx context.Context, secret logging.Secret, at tenan
 func (s *server) servers() []autopilot.Member { return leader.ServerMembers(s.gossip.Members()) }
 
 // autoEncrypts returns the operations to issue certificates and the configured CA to client agents.
-func (s *server) autoEncrypts(backend *operation.Backend) *configapi.AutoEncrypts {
-	return &configapi.AutoEncrypts{
+func (s *server) autoEncrypts(backend *operation.Backend) *caapi.AutoEncrypts {
+	return &caapi.AutoEncrypts{
 		Backend: backend, Allowed: s.cfg.AutoEncrypt.AllowTLS, Datacenter: s.cfg.Datacenter, Domain: s.cfg.Domain,
 		Providers: ca.BuiltInProviders(),
 		TLS: func() (roots []string, verifyServerHostname bool) {

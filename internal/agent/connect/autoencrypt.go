@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/agent/servers"
-	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/cluster/serverport"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/errs"
@@ -197,11 +197,11 @@ func (a *AutoEncrypt) sign(ctx context.Context, addr string, csr []byte, key log
 	if token := a.Token(); token != "" {
 		header.Set("X-Consul-Token", token.Reveal())
 	}
-	req := configapi.SignRequest{
+	req := caapi.SignRequest{
 		CSR: string(csr), NodeName: a.NodeName, Datacenter: a.Datacenter, DNSSAN: a.DNSSAN, IPSAN: a.IPSAN,
 		Scope: tenancy.Scope{Partition: a.Partition},
 	}
-	var answer configapi.SignAnswer
+	var answer caapi.SignAnswer
 	path := serverport.SignPath
 	if a.Partition != "" {
 		path += "?partition=" + url.QueryEscape(a.Partition)
@@ -257,7 +257,7 @@ func (a *AutoEncrypt) verify(got Certificates, trustDomain string) (*x509.Certif
 }
 
 // scheduleRenewal sets the time of the next renewal. The lifetime starts now, whatever this agent's clock says.
-func (a *AutoEncrypt) scheduleRenewal(leaf *x509.Certificate, mesh configapi.CARootList) {
+func (a *AutoEncrypt) scheduleRenewal(leaf *x509.Certificate, mesh caapi.CARootList) {
 	now := a.now()
 	life := leaf.NotAfter.Sub(leaf.NotBefore)
 	if names := a.missingNames(leaf); len(names) > 0 {

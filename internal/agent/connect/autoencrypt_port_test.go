@@ -11,7 +11,7 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/servers"
 	"github.com/lictor/lictor/internal/agent/servers/serverstest"
-	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/cluster/serverport"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/ca"
@@ -46,7 +46,7 @@ func TestAutoEncrypt_ServerPort(t *testing.T) {
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc(serverport.SignPath, func(w http.ResponseWriter, r *http.Request) {
-		var req configapi.SignRequest
+		var req caapi.SignRequest
 		if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
 			t.Error(err)
 		}
@@ -55,10 +55,10 @@ func TestAutoEncrypt_ServerPort(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-		_ = json.NewEncoder(w).Encode(configapi.SignAnswer{
+		_ = json.NewEncoder(w).Encode(caapi.SignAnswer{
 			Certificate: cert.Chain, ManualCARoots: []string{string(authority.Cert)},
-			Mesh: configapi.CARootList{
-				ActiveRootID: root.ID, TrustDomain: root.TrustDomain, Roots: []configapi.CARoot{{ID: root.ID, RootCert: root.RootCert}},
+			Mesh: caapi.CARootList{
+				ActiveRootID: root.ID, TrustDomain: root.TrustDomain, Roots: []caapi.CARoot{{ID: root.ID, RootCert: root.RootCert}},
 			},
 		})
 	})

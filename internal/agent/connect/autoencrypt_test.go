@@ -18,7 +18,7 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/servers/serverstest"
 	"github.com/lictor/lictor/internal/api/operation"
-	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/cluster/serverport"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -34,7 +34,7 @@ type signer struct {
 	*serverstest.Cluster
 	root   ca.Root
 	index  uint64
-	forge  func(*configapi.SignAnswer) // modifies responses of the server at forger
+	forge  func(*caapi.SignAnswer) // modifies responses of the server at forger
 	forger string
 	tokens []string // tokens of all requests
 	woken  chan struct{}
@@ -61,10 +61,10 @@ func (s *signer) rotate() {
 	s.woken = make(chan struct{})
 }
 
-func (s *signer) list() configapi.CARootList {
-	return configapi.CARootList{
+func (s *signer) list() caapi.CARootList {
+	return caapi.CARootList{
 		ActiveRootID: s.root.ID, TrustDomain: s.root.TrustDomain,
-		Roots: []configapi.CARoot{{ID: s.root.ID, RootCert: s.root.RootCert, Active: true}},
+		Roots: []caapi.CARoot{{ID: s.root.ID, RootCert: s.root.RootCert, Active: true}},
 	}
 }
 
@@ -79,7 +79,7 @@ func (s *signer) serve(addr string, r *http.Request) *http.Response {
 }
 
 func (s *signer) sign(addr string, r *http.Request) *http.Response {
-	var req configapi.SignRequest
+	var req caapi.SignRequest
 	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
 		return serverstest.Respond(http.StatusBadRequest, err.Error())
 	}
@@ -91,7 +91,7 @@ func (s *signer) sign(addr string, r *http.Request) *http.Response {
 	if err != nil {
 		return serverstest.Respond(http.StatusBadRequest, err.Error())
 	}
-	a := configapi.SignAnswer{Certificate: cert.Chain, Mesh: s.list(), ManualCARoots: []string{"manual"}, VerifyServerHostname: true}
+	a := caapi.SignAnswer{Certificate: cert.Chain, Mesh: s.list(), ManualCARoots: []string{"manual"}, VerifyServerHostname: true}
 	if s.forge != nil && addr == s.forger {
 		s.forge(&a)
 	}
@@ -198,7 +198,7 @@ func TestAutoEncrypt_MissingNames(t *testing.T) {
 		}
 		leaf := &x509.Certificate{DNSNames: []string{"localhost", "n1"}, IPAddresses: []net.IP{net.IPv4(10, 0, 0, 1)}}
 		c.DNSSAN, c.IPSAN = []string{"n1", "n2"}, []net.IP{net.IPv4(10, 0, 0, 1), net.IPv4(10, 0, 0, 2)}
-		c.scheduleRenewal(leaf, configapi.CARootList{})
+		c.scheduleRenewal(leaf, caapi.CARootList{})
 		if !strings.Contains(c.log.String(), `names="[n2 10.0.0.2]"`) {
 			t.Errorf("the log says %s", c.log.String())
 		}
@@ -451,20 +451,20 @@ func TestAttack_CertificateOfAnotherAgent(t *testing.T) {
 		}
 		return cert.Chain
 	}
-	tests := map[string]func(*testing.T, *signer, *configapi.SignAnswer){
-		"nothing":         func(_ *testing.T, _ *signer, a *configapi.SignAnswer) { *a = configapi.SignAnswer{} },
-		"no certificate":  func(_ *testing.T, _ *signer, a *configapi.SignAnswer) { a.Certificate = "hello" },
-		"another's key":   func(t *testing.T, s *signer, a *configapi.SignAnswer) { a.Certificate = signed(t, s.root, "n1") },
-		"no roots":        func(_ *testing.T, _ *signer, a *configapi.SignAnswer) { a.Mesh.Roots = nil },
-		"foreign roots":   func(_ *testing.T, _ *signer, a *configapi.SignAnswer) { a.Mesh.Roots[0].RootCert = other.RootCert },
-		"foreign domain":  func(_ *testing.T, _ *signer, a *configapi.SignAnswer) { a.Mesh.TrustDomain = other.TrustDomain },
-		"the root itself": func(_ *testing.T, s *signer, a *configapi.SignAnswer) { a.Certificate = s.root.RootCert },
+	tests := map[string]func(*testing.T, *signer, *caapi.SignAnswer){
+		"nothing":         func(_ *testing.T, _ *signer, a *caapi.SignAnswer) { *a = caapi.SignAnswer{} },
+		"no certificate":  func(_ *testing.T, _ *signer, a *caapi.SignAnswer) { a.Certificate = "hello" },
+		"another's key":   func(t *testing.T, s *signer, a *caapi.SignAnswer) { a.Certificate = signed(t, s.root, "n1") },
+		"no roots":        func(_ *testing.T, _ *signer, a *caapi.SignAnswer) { a.Mesh.Roots = nil },
+		"foreign roots":   func(_ *testing.T, _ *signer, a *caapi.SignAnswer) { a.Mesh.Roots[0].RootCert = other.RootCert },
+		"foreign domain":  func(_ *testing.T, _ *signer, a *caapi.SignAnswer) { a.Mesh.TrustDomain = other.TrustDomain },
+		"the root itself": func(_ *testing.T, s *signer, a *caapi.SignAnswer) { a.Certificate = s.root.RootCert },
 	}
 	for name, forge := range tests {
 		t.Run(name, func(t *testing.T) {
 			s := newSigner(t)
 			s.forger = "10.0.0.1:8300"
-			s.forge = func(a *configapi.SignAnswer) { forge(t, s, a) }
+			s.forge = func(a *caapi.SignAnswer) { forge(t, s, a) }
 			c := newClient(s)
 			if c.attempt(t.Context()) || len(c.got()) > 0 || !strings.Contains(c.log.String(), "does not match the request") {
 				t.Fatalf("it was taken: %s", c.log)

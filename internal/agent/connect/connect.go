@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"github.com/lictor/lictor/internal/agent/servers"
+	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/acl"
@@ -17,8 +18,8 @@ type Mesh struct{ Servers servers.Pool }
 
 // SignLeaf requests the leaf of a service. It returns errs.Throttled or errs.Unavailable for temporary errors, and
 // other errors of the server with their kind.
-func (m Mesh) SignLeaf(ctx context.Context, token logging.Secret, req configapi.LeafRequest) (*configapi.LeafAnswer, error) {
-	var answer configapi.LeafAnswer
+func (m Mesh) SignLeaf(ctx context.Context, token logging.Secret, req caapi.LeafRequest) (*caapi.LeafAnswer, error) {
+	var answer caapi.LeafAnswer
 	if err := m.Servers.RequestAs(ctx, token, http.MethodPost, "/internal/connect/sign", req, &answer); err != nil {
 		return nil, servers.WithKind(err)
 	}

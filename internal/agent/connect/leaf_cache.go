@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/agent/localapi"
-	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -30,8 +30,8 @@ type leafKey struct {
 // leafEntry is the cached leaf of a service, guarded by Leafs.mu.
 type leafEntry struct {
 	id       leafKey
-	leaf     *configapi.Leaf // nil if not signed yet; immutable
-	rootID   string          // issuer of the leaf
+	leaf     *caapi.Leaf // nil if not signed yet; immutable
+	rootID   string      // issuer of the leaf
 	received time.Time
 	renewAt  time.Time // renewal time
 	expires  time.Time // expiry, counted from received
@@ -98,7 +98,7 @@ func (l *Leafs) evict() {
 
 // leafView is the state of an entry for a caller.
 type leafView struct {
-	leaf     *configapi.Leaf // nil without a valid leaf
+	leaf     *caapi.Leaf // nil without a valid leaf
 	age      time.Duration
 	due      bool          // a renewal is due, or there is no leaf
 	signing  bool          // another caller is requesting a leaf
@@ -208,10 +208,10 @@ func (l *Leafs) Certificates() (all []localapi.Certificate) {
 }
 
 // sign requests a leaf and verifies it. Without a CSR in id it generates a key.
-func (l *Leafs) sign(ctx context.Context, id leafKey, token logging.Secret) (*configapi.Leaf, *configapi.LeafAnswer, error) {
+func (l *Leafs) sign(ctx context.Context, id leafKey, token logging.Secret) (*caapi.Leaf, *caapi.LeafAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, leafSignTimeout)
 	defer cancel()
-	req, key := configapi.LeafRequest{CSR: id.csr, For: id.ServiceID}, logging.Secret("")
+	req, key := caapi.LeafRequest{CSR: id.csr, For: id.ServiceID}, logging.Secret("")
 	if id.csr == "" {
 		csr, made, err := ca.NewCSR(id.URI())
 		if err != nil {
@@ -228,7 +228,7 @@ func (l *Leafs) sign(ctx context.Context, id leafKey, token logging.Secret) (*co
 	if err := checkLeaf(answer.CertPEM, key, id.URI().String()); err != nil {
 		return nil, nil, fmt.Errorf("the leaf does not match the request: %w", err)
 	}
-	return &configapi.Leaf{
+	return &caapi.Leaf{
 		SerialNumber: answer.SerialNumber, CertPEM: answer.CertPEM, PrivateKeyPEM: key,
 		Service: answer.Service, ServiceURI: answer.ServiceURI,
 		ValidAfter: answer.ValidAfter, ValidBefore: answer.ValidBefore,

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/lib/errs"
 )
 
@@ -36,8 +36,8 @@ func TestLeafs_ClockChanged(t *testing.T) {
 				l := &Leafs{Sign: s.sign, Roots: s, Resolve: s.resolve, Datacenter: "dc1",
 					Now: func() time.Time { return time.Now().Round(0).Add(time.Duration(ahead.Load())) }}
 				go func() { _ = l.Run(ctx) }()
-				followed := make(chan configapi.Leaf, 10)
-				go func() { _ = l.Follow(ctx, s.read("web", "web"), func(leaf configapi.Leaf) { followed <- leaf }) }()
+				followed := make(chan caapi.Leaf, 10)
+				go func() { _ = l.Follow(ctx, s.read("web", "web"), func(leaf caapi.Leaf) { followed <- leaf }) }()
 				synctest.Wait()
 				time.Sleep(10 * time.Second) // fake clock of the synctest bubble
 				ahead.Add(int64(tc.jump))

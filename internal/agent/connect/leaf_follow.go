@@ -4,13 +4,13 @@ import (
 	"context"
 	"time"
 
-	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/lib/backoff"
 )
 
 // Follow calls use with the leaf of a service immediately and after each change, until ctx is done. Then it returns
 // nil, otherwise the error that ended the updates. Temporary errors are retried. q.Caller is not required.
-func (l *Leafs) Follow(ctx context.Context, q configapi.LeafRead, use func(configapi.Leaf)) error {
+func (l *Leafs) Follow(ctx context.Context, q caapi.LeafRead, use func(caapi.Leaf)) error {
 	var held *leafEntry // prevents eviction between two reads
 	defer func() {
 		if held != nil {
@@ -19,7 +19,7 @@ func (l *Leafs) Follow(ctx context.Context, q configapi.LeafRead, use func(confi
 	}()
 	pause := backoff.Backoff{First: 100 * time.Millisecond, Last: 15 * time.Second}
 	for {
-		var leaf configapi.Leaf
+		var leaf caapi.Leaf
 		next, err := l.hold(ctx, &q)
 		if err == nil {
 			if held != nil {
@@ -50,7 +50,7 @@ func (l *Leafs) Follow(ctx context.Context, q configapi.LeafRead, use func(confi
 }
 
 // hold returns the entry for q, which needs a call of release.
-func (l *Leafs) hold(ctx context.Context, q *configapi.LeafRead) (*leafEntry, error) {
+func (l *Leafs) hold(ctx context.Context, q *caapi.LeafRead) (*leafEntry, error) {
 	id, err := l.key(ctx, q)
 	if err != nil {
 		return nil, err

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/api/operation"
-	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/ca"
 )
@@ -16,7 +16,7 @@ import (
 // waits for a leaf with a higher index, up to the maximum wait. While servers cannot sign, a leaf due for renewal is
 // returned until it expires. The caller needs the permission for the leaf, also at the end of a wait. Errors are the
 // same as from mesh.Leafs.
-func (l *Leafs) Leaf(ctx context.Context, q configapi.LeafRead) (leaf configapi.Leaf, age time.Duration, hit bool, err error) {
+func (l *Leafs) Leaf(ctx context.Context, q caapi.LeafRead) (leaf caapi.Leaf, age time.Duration, hit bool, err error) {
 	if err := q.Authorize(q.Caller); err != nil {
 		return leaf, 0, false, err
 	}
@@ -34,7 +34,7 @@ func (l *Leafs) Leaf(ctx context.Context, q configapi.LeafRead) (leaf configapi.
 }
 
 // key returns the cache key for a request.
-func (l *Leafs) key(ctx context.Context, q *configapi.LeafRead) (leafKey, error) {
+func (l *Leafs) key(ctx context.Context, q *caapi.LeafRead) (leafKey, error) {
 	id := leafKey{ca.ServiceID{Datacenter: l.Datacenter, Service: q.Service, Scope: q.Scope, MeshGateway: q.Service == ""}, q.CSR}
 	if err := id.Check(); err != nil {
 		return id, err
@@ -45,7 +45,7 @@ func (l *Leafs) key(ctx context.Context, q *configapi.LeafRead) (leafKey, error)
 }
 
 // await returns a view with a leaf. After each wait the caller's permission is checked again.
-func (l *Leafs) await(ctx context.Context, e *leafEntry, id leafKey, q configapi.LeafRead) (v leafView, hit bool, err error) {
+func (l *Leafs) await(ctx context.Context, e *leafEntry, id leafKey, q caapi.LeafRead) (v leafView, hit bool, err error) {
 	ends, cancel := context.WithTimeout(ctx, leafWait(q.Read))
 	defer cancel()
 	var failed error
@@ -75,7 +75,7 @@ var errNoLeaf = errs.New(errs.Unavailable, "no leaf was signed in time")
 
 // wait returns when the entry may have changed. It returns an error if the caller has no permission before or after the
 // wait.
-func (l *Leafs) wait(ctx, ends context.Context, q *configapi.LeafRead, v leafView) error {
+func (l *Leafs) wait(ctx, ends context.Context, q *caapi.LeafRead, v leafView) error {
 	var rights <-chan struct{}
 	if l.Changed != nil && !q.Watched {
 		rights = l.Changed()
@@ -98,7 +98,7 @@ func (l *Leafs) wait(ctx, ends context.Context, q *configapi.LeafRead, v leafVie
 }
 
 // authorize looks up the caller again and checks the permission.
-func (l *Leafs) authorize(ctx context.Context, q *configapi.LeafRead) error {
+func (l *Leafs) authorize(ctx context.Context, q *caapi.LeafRead) error {
 	now, err := l.Resolve(ctx, q.Token)
 	if err != nil {
 		return err

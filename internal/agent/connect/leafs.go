@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/api/operation"
-	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -31,10 +31,10 @@ const (
 // of a caller. Set the fields before the first use.
 type Leafs struct {
 	// Sign requests a signature from a server with a caller's token.
-	Sign func(ctx context.Context, token logging.Secret, req configapi.LeafRequest) (*configapi.LeafAnswer, error)
+	Sign func(ctx context.Context, token logging.Secret, req caapi.LeafRequest) (*caapi.LeafAnswer, error)
 	// Roots returns the roots of the mesh CA and waits for changes.
 	Roots interface {
-		List(ctx context.Context, caller acl.Caller, r operation.Read) (configapi.CARootList, operation.Meta, error)
+		List(ctx context.Context, caller acl.Caller, r operation.Read) (caapi.CARootList, operation.Meta, error)
 	}
 	// Resolve returns the caller for a token.
 	Resolve func(ctx context.Context, token logging.Secret) (acl.Caller, error)
@@ -110,7 +110,7 @@ func (l *Leafs) checkClock() time.Time {
 	return now
 }
 
-func (l *Leafs) setRoots(list configapi.CARootList, index uint64) {
+func (l *Leafs) setRoots(list caapi.CARootList, index uint64) {
 	if list.ActiveRootID == "" {
 		return
 	}

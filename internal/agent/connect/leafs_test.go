@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/api/operation"
-	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/acl"
@@ -66,10 +66,10 @@ func (s *meshServer) rotate() {
 }
 
 // List is a blocking query for the roots.
-func (s *meshServer) List(ctx context.Context, _ acl.Caller, r operation.Read) (configapi.CARootList, operation.Meta, error) {
+func (s *meshServer) List(ctx context.Context, _ acl.Caller, r operation.Read) (caapi.CARootList, operation.Meta, error) {
 	for {
 		s.mu.Lock()
-		list := configapi.CARootList{ActiveRootID: s.root.ID, TrustDomain: s.root.TrustDomain}
+		list := caapi.CARootList{ActiveRootID: s.root.ID, TrustDomain: s.root.TrustDomain}
 		index, woken := s.index, s.woken
 		s.mu.Unlock()
 		if index > r.MinIndex {
@@ -96,7 +96,7 @@ func (s *meshServer) resolve(_ context.Context, token logging.Secret) (acl.Calle
 	return acl.Caller{AccessorID: token.Reveal(), Authorizer: acl.Compile([]acl.Grant{{Rules: rules, Scope: tenancy.Default}}, nil, acl.Defaults{})}, nil
 }
 
-func (s *meshServer) sign(ctx context.Context, token logging.Secret, req configapi.LeafRequest) (*configapi.LeafAnswer, error) {
+func (s *meshServer) sign(ctx context.Context, token logging.Secret, req caapi.LeafRequest) (*caapi.LeafAnswer, error) {
 	if s.before != nil {
 		s.before()
 	}
@@ -124,7 +124,7 @@ func (s *meshServer) sign(ctx context.Context, token logging.Secret, req configa
 		s.forge(&csr)
 	}
 	leaf, err := ca.Signer{Provider: ca.BuiltIn{}, Root: &s.root, TTL: s.life}.SignService(ctx, csr, time.Now())
-	return &configapi.LeafAnswer{
+	return &caapi.LeafAnswer{
 		CertPEM: leaf.Chain, SerialNumber: leaf.Serial, Service: csr.ID.Service, ServiceURI: csr.ID.URI().String(),
 		ValidAfter: leaf.NotBefore, ValidBefore: leaf.NotAfter, RootID: s.root.ID, Index: s.index,
 	}, err
@@ -149,12 +149,12 @@ func (s *meshServer) leafs(ctx context.Context) *Leafs {
 	return l
 }
 
-func (s *meshServer) read(service, token string) configapi.LeafRead {
+func (s *meshServer) read(service, token string) caapi.LeafRead {
 	who, err := s.resolve(context.Background(), logging.Secret(token))
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	return configapi.LeafRead{Caller: who, Token: logging.Secret(token), Service: service, Scope: tenancy.Default}
+	return caapi.LeafRead{Caller: who, Token: logging.Secret(token), Service: service, Scope: tenancy.Default}
 }
 
 // inMesh runs test in a synctest bubble with a server and an agent.
@@ -168,7 +168,7 @@ func inMesh(t *testing.T, test func(t *testing.T, s *meshServer, l *Leafs)) {
 	})
 }
 
-func mustLeaf(t *testing.T, l *Leafs, q configapi.LeafRead) configapi.Leaf {
+func mustLeaf(t *testing.T, l *Leafs, q caapi.LeafRead) caapi.Leaf {
 	t.Helper()
 	leaf, _, _, err := l.Leaf(t.Context(), q)
 	if err != nil {
@@ -303,7 +303,7 @@ func TestLeafs_NewerRoot(t *testing.T) {
 		if _, _, hit, err := l.Leaf(t.Context(), q); err != nil || !hit || s.times() != 2 {
 			t.Errorf("hit %v after %d, %v", hit, s.times(), err)
 		}
-		l.setRoots(configapi.CARootList{ActiveRootID: "newer", TrustDomain: s.root.TrustDomain}, s.index+1)
+		l.setRoots(caapi.CARootList{ActiveRootID: "newer", TrustDomain: s.root.TrustDomain}, s.index+1)
 		time.Sleep(leafJitter) // fake clock of the synctest bubble
 		if _, _, hit, err := l.Leaf(t.Context(), q); err != nil || hit {
 			t.Errorf("after the root changed: hit %v, %v", hit, err)
@@ -488,7 +488,7 @@ func TestLeafs_WithoutRoots(t *testing.T) {
 			got <- err
 		}()
 		synctest.Wait()
-		l.setRoots(configapi.CARootList{ActiveRootID: s.root.ID, TrustDomain: s.root.TrustDomain}, 5)
+		l.setRoots(caapi.CARootList{ActiveRootID: s.root.ID, TrustDomain: s.root.TrustDomain}, 5)
 		if err := <-got; err != nil {
 			t.Error(err)
 		}

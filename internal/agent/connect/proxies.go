@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/acl"
@@ -106,9 +106,9 @@ func (f *proxyWatch) watchLeaf(ctx context.Context, service string) {
 	}
 	ctx, f.stopLeaf = context.WithCancel(ctx)
 	f.service, f.leaf, f.snapshot = service, proxycfg.Leaf{}, nil
-	q := configapi.LeafRead{Token: f.proxy.Token, Service: service, Scope: f.proxy.Scope, CSR: f.proxy.CSR, Watched: true}
+	q := caapi.LeafRead{Token: f.proxy.Token, Service: service, Scope: f.proxy.Scope, CSR: f.proxy.CSR, Watched: true}
 	f.leafs.Go(func() {
-		err := f.Leafs.Follow(ctx, q, func(l configapi.Leaf) {
+		err := f.Leafs.Follow(ctx, q, func(l caapi.Leaf) {
 			f.mu.Lock()
 			defer f.mu.Unlock()
 			if ctx.Err() == nil {

@@ -13,7 +13,8 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/agent/servers/serverstest"
-	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/api/v1/caapi"
+	"github.com/lictor/lictor/internal/api/v1/proxyapi"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/mesh/intention"
@@ -28,7 +29,7 @@ import (
 // snapshotServer is a server that sends snapshots.
 type snapshotServer struct {
 	addr    string
-	request configapi.ProxyRequest
+	request proxyapi.ProxyRequest
 	token   string
 	lines   *io.PipeWriter
 }
@@ -282,9 +283,9 @@ func TestProxies_OwnKeyIsRemoved(t *testing.T) {
 	m := newMeshServer(t)
 	l := m.leafs(ctx)
 	follows, leave := context.WithCancel(ctx)
-	q := configapi.LeafRead{Token: "web", Service: "web", Scope: tenancy.Default, CSR: string(csr), Watched: true}
+	q := caapi.LeafRead{Token: "web", Service: "web", Scope: tenancy.Default, CSR: string(csr), Watched: true}
 	renewed := 0
-	if err := l.Follow(follows, q, func(configapi.Leaf) {
+	if err := l.Follow(follows, q, func(caapi.Leaf) {
 		if renewed++; renewed == 1 {
 			m.rotate()
 		} else {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -45,7 +45,7 @@ func (f *proxyWatch) watchLinkedLeaf(ctx context.Context, s configentry.Service)
 	l := &linkedLeaf{}
 	ctx, l.stop = context.WithCancel(ctx)
 	f.leafs.Go(func() {
-		err := f.Leafs.Follow(ctx, configapi.LeafRead{Token: f.proxy.Token, Service: s.Name, Scope: s.Scope, Watched: true}, func(leaf configapi.Leaf) {
+		err := f.Leafs.Follow(ctx, caapi.LeafRead{Token: f.proxy.Token, Service: s.Name, Scope: s.Scope, Watched: true}, func(leaf caapi.Leaf) {
 			f.mu.Lock()
 			defer f.mu.Unlock()
 			l.Leaf = proxycfg.Leaf{Chain: leaf.CertPEM, Key: leaf.PrivateKeyPEM}

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/agent/servers"
-	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/api/v1/proxyapi"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -109,7 +109,7 @@ func (a *ProxyStreams) readFrom(ctx context.Context, addr string, token logging.
 	if token != "" {
 		header.Set("X-Consul-Token", token.Reveal())
 	}
-	res, err := servers.Send(ctx, a.Servers.Client, addr, http.MethodPost, "/internal/connect/proxy", header, configapi.ProxyRequest{Service: s})
+	res, err := servers.Send(ctx, a.Servers.Client, addr, http.MethodPost, "/internal/connect/proxy", header, proxyapi.ProxyRequest{Service: s})
 	if err != nil {
 		return err
 	}

@@ -15,7 +15,7 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/servers"
 	"github.com/lictor/lictor/internal/api/operation"
-	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/acl"
@@ -34,7 +34,7 @@ type Roots struct {
 	Log     *slog.Logger
 
 	mu       sync.Mutex // guards the fields below
-	list     configapi.CARootList
+	list     caapi.CARootList
 	index    uint64        // index of list on the servers; 0 before the first response
 	changed  chan struct{} // closed on the next change; may be nil
 	rejected chan struct{} // capacity 1; may be nil
@@ -73,7 +73,7 @@ func (r *Roots) pollServer(ctx context.Context, addr string, index uint64) (uint
 	ctx, cancel := context.WithTimeout(ctx, rootsWait+rootsWait/16+rootsTimeoutMargin)
 	defer cancel()
 	path := fmt.Sprintf("/v1/connect/ca/roots?index=%d&wait=%s", index, rootsWait)
-	var list configapi.CARootList
+	var list caapi.CARootList
 	header, err := servers.Call(ctx, r.Servers.Client, addr, http.MethodGet, path, nil, nil, &list)
 	if err != nil {
 		r.recordRejection(err)
@@ -87,7 +87,7 @@ func (r *Roots) pollServer(ctx context.Context, addr string, index uint64) (uint
 }
 
 // set stores the roots with the index on the server, 1 if unknown.
-func (r *Roots) set(list configapi.CARootList, index uint64) {
+func (r *Roots) set(list caapi.CARootList, index uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	same := r.index > 0 && reflect.DeepEqual(list, r.list) // not compared by index: restored roots may have the same
@@ -129,7 +129,7 @@ func (r *Roots) rejections() <-chan struct{} {
 }
 
 // current returns the latest roots and a channel closed on the next change.
-func (r *Roots) current() (configapi.CARootList, uint64, <-chan struct{}) {
+func (r *Roots) current() (caapi.CARootList, uint64, <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.changed == nil {
@@ -140,7 +140,7 @@ func (r *Roots) current() (configapi.CARootList, uint64, <-chan struct{}) {
 
 // List has the contract of mesh.CARoots, and returns the cached roots. Before the first response it returns
 // errs.Unavailable.
-func (r *Roots) List(ctx context.Context, _ acl.Caller, read operation.Read) (configapi.CARootList, operation.Meta, error) {
+func (r *Roots) List(ctx context.Context, _ acl.Caller, read operation.Read) (caapi.CARootList, operation.Meta, error) {
 	wait := min(cmp.Or(read.MaxWait, rootsWait), maxWait)
 	if read.MinIndex == 0 {
 		wait = initialWait
@@ -157,10 +157,10 @@ func (r *Roots) List(ctx context.Context, _ acl.Caller, read operation.Read) (co
 			read.MinIndex = 0 // changed roots are returned whatever their index: restored ones may have a lower one
 		case <-ends.Done():
 			if ctx.Err() != nil {
-				return configapi.CARootList{}, operation.Meta{}, ctx.Err()
+				return caapi.CARootList{}, operation.Meta{}, ctx.Err()
 			}
 			if index == 0 {
-				return configapi.CARootList{}, operation.Meta{}, errs.New(errs.Unavailable, "the roots of the mesh CA are not known yet")
+				return caapi.CARootList{}, operation.Meta{}, errs.New(errs.Unavailable, "the roots of the mesh CA are not known yet")
 			}
 		}
 	}

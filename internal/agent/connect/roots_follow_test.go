@@ -11,7 +11,7 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/servers"
 	"github.com/lictor/lictor/internal/agent/servers/serverstest"
-	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/api/v1/caapi"
 )
 
 // clientFunc is a function as Client.
@@ -38,7 +38,7 @@ func TestRoots_RebuiltServers(t *testing.T) {
 				<-ctx.Done()
 				return nil, ctx.Err()
 			}
-			res := serverstest.RespondJSON(configapi.CARootList{ActiveRootID: root, Roots: []configapi.CARoot{{ID: root}}})
+			res := serverstest.RespondJSON(caapi.CARootList{ActiveRootID: root, Roots: []caapi.CARoot{{ID: root}}})
 			res.Header.Set("X-Consul-Index", index)
 			return res, nil
 		})

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/api/operation"
-	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/model/acl"
 )
 
@@ -14,8 +14,8 @@ import (
 func TestRoots_RestoredSnapshot(t *testing.T) {
 	for _, index := range []uint64{99, 100, 101} {
 		synctest.Test(t, func(t *testing.T) {
-			roots := func(id string) configapi.CARootList {
-				return configapi.CARootList{ActiveRootID: id, Roots: []configapi.CARoot{{ID: id, ModifyIndex: 7}}}
+			roots := func(id string) caapi.CARootList {
+				return caapi.CARootList{ActiveRootID: id, Roots: []caapi.CARoot{{ID: id, ModifyIndex: 7}}}
 			}
 			r := &Roots{}
 			r.set(roots("before"), 100)
@@ -48,7 +48,7 @@ func TestLeafs_SignedDuringRestore(t *testing.T) {
 		synctest.Wait() // until the roots are received
 		s.before = func() {
 			s.before = nil
-			l.setRoots(configapi.CARootList{ActiveRootID: "restored", TrustDomain: s.root.TrustDomain}, s.index-1)
+			l.setRoots(caapi.CARootList{ActiveRootID: "restored", TrustDomain: s.root.TrustDomain}, s.index-1)
 		}
 		q := s.read("web", "web")
 		mustLeaf(t, l, q)

@@ -10,6 +10,7 @@ import (
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/api/v1/aclapi"
 	"github.com/lictor/lictor/internal/api/v1/attentionapi"
+	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/api/v1/catalogapi"
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/api/v1/historyapi"
@@ -17,7 +18,9 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/loginapi"
 	"github.com/lictor/lictor/internal/api/v1/operatorapi"
 	"github.com/lictor/lictor/internal/api/v1/peeringapi"
+	"github.com/lictor/lictor/internal/api/v1/proxyapi"
 	"github.com/lictor/lictor/internal/api/v1/queryapi"
+	"github.com/lictor/lictor/internal/api/v1/trafficapi"
 )
 
 // All has the handlers of an agent. On client agents, handlers for forwarded requests are nil.
@@ -28,6 +31,9 @@ type All struct {
 	Keys      kvapi.API
 	Discovery catalogapi.API
 	Mesh      configapi.API
+	CA        caapi.API
+	Proxies   proxyapi.API
+	Traffic   trafficapi.API
 	Node      localapi.API
 	Cluster   operatorapi.API
 	Attention attentionapi.API
@@ -43,7 +49,8 @@ func (a *All) Calls() []grpcserver.Method {
 // Subjects returns the resources for the route table.
 func (a *All) Subjects() []httpserver.Subject {
 	return []httpserver.Subject{
-		a.Access.Subject(), a.Logins.Subject(), a.Keys.Subject(), a.Discovery.Subject(), a.Mesh.Subject(), a.Node.Subject(),
+		a.Access.Subject(), a.Logins.Subject(), a.Keys.Subject(), a.Discovery.Subject(),
+		a.Mesh.Subject(), a.CA.Subject(), a.Proxies.Subject(), a.Traffic.Subject(), a.Node.Subject(),
 		a.Cluster.Subject(), a.Attention.Subject(), a.History.Subject(), a.Peerings.Subject(),
 		(&queryapi.API{Backend: a.Backend, Catalog: a.Discovery.Catalog}).Subject(),
 	}

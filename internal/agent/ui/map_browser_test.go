@@ -22,13 +22,13 @@ func (s *site) reportTraffic(source, destination string, requests, errors uint64
 	f := callstats.Counts{Pair: callstats.Pair{Source: end(source), Destination: end(destination)}, Made: requests, Last: time.Now()}
 	f.Traffic = callstats.Traffic{Seconds: 60, Requests: requests, Errors: errors}
 	f.Traffic.Latency.Add(ms, requests)
-	s.API.Mesh.Calls.History.Add(f)
+	s.API.Traffic.Calls.History.Add(f)
 }
 
 // stopTrafficClock keeps reported traffic on the map, with the same rates, however long the test takes.
 func (s *site) stopTrafficClock() {
 	now := time.Unix(1_800_000_000, 0)
-	s.API.Mesh.Calls.History.Now = func() time.Time { return now }
+	s.API.Traffic.Calls.History.Now = func() time.Time { return now }
 }
 
 func (s *site) registerService(name, status string) {

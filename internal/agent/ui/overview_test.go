@@ -23,7 +23,7 @@ func (s *site) reportCalls(source, destination string, allowed, denied uint64) {
 	if denied > 0 {
 		f.LastDenied, f.Reason = f.Last, "Matched L4 intention"
 	}
-	s.API.Mesh.Calls.History.Add(f)
+	s.API.Traffic.Calls.History.Add(f)
 }
 
 func TestStartPage_Problems(t *testing.T) {

@@ -14,9 +14,9 @@ import (
 func (s *site) reportExactTraffic(source, destination string, t callstats.Traffic) {
 	end := func(name string) configentry.Service { return configentry.Service{Name: name, Scope: tenancy.Default} }
 	now := time.Now()
-	s.API.Mesh.Calls.History.Now = func() time.Time { return now }
-	s.API.Mesh.Calls.History.Add(callstats.Counts{Pair: callstats.Pair{Source: end(source), Destination: end(destination)}, Last: now, Traffic: t})
-	s.API.Mesh.Calls.History.Now = func() time.Time { return now.Add(20 * time.Second) } // the window ends before the current reports
+	s.API.Traffic.Calls.History.Now = func() time.Time { return now }
+	s.API.Traffic.Calls.History.Add(callstats.Counts{Pair: callstats.Pair{Source: end(source), Destination: end(destination)}, Last: now, Traffic: t})
+	s.API.Traffic.Calls.History.Now = func() time.Time { return now.Add(20 * time.Second) } // the window ends before the current reports
 }
 
 func TestStartPage_Requests(t *testing.T) {

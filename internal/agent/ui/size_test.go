@@ -83,6 +83,6 @@ func (s *site) recordHour(services int) {
 			}
 			all[i].Destination, all[i].Traffic = configentry.Service{Name: teamService(i), Scope: tenancy.Default}, t
 		}
-		s.API.Mesh.Calls.Recorded.Add(now.Add(time.Duration(minute-59)*time.Minute), all, true)
+		s.API.Traffic.Calls.Recorded.Add(now.Add(time.Duration(minute-59)*time.Minute), all, true)
 	}
 }

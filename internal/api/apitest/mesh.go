@@ -6,7 +6,9 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"encoding/pem"
+	"net/url"
 
+	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/model/ca"
@@ -25,24 +27,24 @@ func (w *World) MeshRoot() ca.Root {
 	return root
 }
 
-func (w *World) AutoEncrypts() *configapi.AutoEncrypts {
-	return &configapi.AutoEncrypts{
+func (w *World) AutoEncrypts() *caapi.AutoEncrypts {
+	return &caapi.AutoEncrypts{
 		Backend: w.Backend, Allowed: true, Datacenter: "dc1", Domain: "consul", Providers: ca.BuiltInProviders(),
 		TLS: func() ([]string, bool) { return []string{"the configured CA"}, true },
 	}
 }
 
-func (w *World) SignRequest(node string) configapi.SignRequest {
+func (w *World) SignRequest(node string) caapi.SignRequest {
 	w.T.Helper()
 	csr, _, err := ca.NewCSR()
 	if err != nil {
 		w.T.Fatal(err)
 	}
-	return configapi.SignRequest{CSR: string(csr), NodeName: node, Datacenter: "dc1", Scope: tenancy.Default}
+	return caapi.SignRequest{CSR: string(csr), NodeName: node, Datacenter: "dc1", Scope: tenancy.Default}
 }
 
-func (w *World) CaConfigs() *configapi.CAConfigs {
-	return &configapi.CAConfigs{Backend: w.Backend, Providers: ca.BuiltInProviders()}
+func (w *World) CaConfigs() *caapi.CAConfigs {
+	return &caapi.CAConfigs{Backend: w.Backend, Providers: ca.BuiltInProviders()}
 }
 
 // RotateCA activates another root with an operator's key.
@@ -51,18 +53,18 @@ func (w *World) RotateCA() {
 	key := Must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(w.T)
 	der := Must(x509.MarshalECPrivateKey(key))(w.T)
 	text := pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: der})
-	if err := w.CaConfigs().Set(Ctx, w.Root, configapi.CAConfig{Provider: "consul", Config: map[string]any{"PrivateKey": string(text)}}); err != nil {
+	if err := w.CaConfigs().Set(Ctx, w.Root, caapi.CAConfig{Provider: "consul", Config: map[string]any{"PrivateKey": string(text)}}); err != nil {
 		w.T.Fatal(err)
 	}
 }
 
-func (w *World) Roots() configapi.CARootList {
+func (w *World) Roots() caapi.CARootList {
 	w.T.Helper()
-	return Must(configapi.ListCARoots(w.State.Read(), nil))(w.T)
+	return Must(caapi.ListCARoots(w.State.Read(), nil))(w.T)
 }
 
-func (w *World) Leafs() *configapi.Leafs {
-	return &configapi.Leafs{Backend: w.Backend, Providers: ca.BuiltInProviders(), Datacenter: "dc1"}
+func (w *World) Leafs() *caapi.Leafs {
+	return &caapi.Leafs{Backend: w.Backend, Providers: ca.BuiltInProviders(), Datacenter: "dc1"}
 }
 
 func (w *World) Connections() *configapi.ConnectAuthorizes {
@@ -70,3 +72,13 @@ func (w *World) Connections() *configapi.ConnectAuthorizes {
 }
 
 const MeshCluster = "0f1e2d3c-0000-4000-8000-000000000001"
+
+// ServiceURI returns the identity of a service in the mesh of a World.
+func ServiceURI(s tenancy.Scope, service string) *url.URL {
+	return ca.ServiceID{TrustDomain: MeshCluster + ".consul", Datacenter: "dc1", Service: service, Scope: s}.URI()
+}
+
+// FromWeb returns a connection from the service web to target.
+func FromWeb(target string) configapi.ConnectAuthorize {
+	return configapi.ConnectAuthorize{Target: target, ClientCertURI: ServiceURI(tenancy.Default, "web").String(), ClientCertSerial: "09", Scope: tenancy.Default}
+}

@@ -102,3 +102,9 @@ func checkKeyType(kind string, bits int) error {
 func invalidConfig(format string, args ...any) error {
 	return errs.Errorf(errs.Invalid, "error configuring provider: "+format, args...)
 }
+
+// ErrNoMesh is the error of all mesh operations if the service mesh is off.
+var ErrNoMesh = errs.New(errs.Invalid, "Connect must be enabled in order to use this endpoint")
+
+// ErrNoRoot is returned until the leader has created the first root.
+var ErrNoRoot = errs.New(errs.Unavailable, "the mesh CA has no root yet")

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/api/v1/operatorapi"
 	"github.com/lictor/lictor/internal/cluster/autopilot"
@@ -39,16 +40,16 @@ func (noStreams) Dial(context.Context, *peering.Peering) error {
 // FakeMesh returns a fixed leaf certificate for each service.
 type FakeMesh struct {
 	connections configapi.ConnectAuthorizes
-	LastRead    configapi.LeafRead
+	LastRead    caapi.LeafRead
 	Hit         bool
 }
 
-func (m *FakeMesh) Leaf(_ context.Context, q configapi.LeafRead) (configapi.Leaf, time.Duration, bool, error) {
+func (m *FakeMesh) Leaf(_ context.Context, q caapi.LeafRead) (caapi.Leaf, time.Duration, bool, error) {
 	m.LastRead = q
 	if err := q.Caller.Require(q.Scope, acl.ServiceWrite, q.Service); err != nil {
-		return configapi.Leaf{}, 0, false, err
+		return caapi.Leaf{}, 0, false, err
 	}
-	return configapi.Leaf{
+	return caapi.Leaf{
 		SerialNumber: "09", CertPEM: "-----BEGIN", PrivateKeyPEM: "-----BEGIN EC PRIVATE KEY", Service: q.Service,
 		ServiceURI: "spiffe://u.consul/ns/default/dc/dc1/svc/" + q.Service, CreateIndex: 41, ModifyIndex: 41,
 	}, 90 * time.Second, m.Hit, nil

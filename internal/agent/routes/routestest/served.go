@@ -23,6 +23,7 @@ import (
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/api/v1/aclapi"
 	"github.com/lictor/lictor/internal/api/v1/attentionapi"
+	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/api/v1/catalogapi"
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/api/v1/historyapi"
@@ -30,6 +31,8 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/loginapi"
 	"github.com/lictor/lictor/internal/api/v1/operatorapi"
 	"github.com/lictor/lictor/internal/api/v1/peeringapi"
+	"github.com/lictor/lictor/internal/api/v1/proxyapi"
+	"github.com/lictor/lictor/internal/api/v1/trafficapi"
 	"github.com/lictor/lictor/internal/cluster/autopilot"
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/cluster/gossip"
@@ -173,6 +176,8 @@ func NewEmptyWorld(t testing.TB, change ...func(*Served)) *World {
 	b := &operation.Backend{Store: st, Raft: w.Raft, Resolver: resolver}
 	verifiers := &loginapi.Verifiers{Types: []authmethod.Type{passwords{}}}
 	all := &loginapi.Logins{Backend: b, Verifiers: verifiers}
+	intentions := &configapi.Intentions{Backend: b}
+	mesh := &FakeMesh{connections: configapi.ConnectAuthorizes{Intentions: &configapi.Intentions{Backend: b}}}
 	w.API = &Served{
 		API: httpserver.API{
 			Resolver: resolver, Datacenter: "dc1", NodeName: "n1", UI: noPages, Log: slog.New(slog.NewTextHandler(w.Log, nil)),
@@ -198,13 +203,14 @@ func NewEmptyWorld(t testing.TB, change ...func(*Served)) *World {
 			Discovery: catalogapi.API{
 				Catalog: &catalogapi.Catalog{Backend: b, Datacenter: "dc1"}, Coordinates: &catalogapi.Coordinates{Backend: b},
 			},
-			Mesh: configapi.API{
-				Entries:    &configapi.ConfigEntries{Backend: b},
-				Intentions: &configapi.Intentions{Backend: b},
-				CARoots:    &configapi.CARoots{Backend: b},
-				CAConfigs:  &configapi.CAConfigs{Backend: b, Providers: ca.BuiltInProviders()},
-				Mesh:       &FakeMesh{connections: configapi.ConnectAuthorizes{Intentions: &configapi.Intentions{Backend: b}}},
-				Calls: &configapi.Calls{
+			Mesh: configapi.API{Entries: &configapi.ConfigEntries{Backend: b}, Intentions: intentions, Agent: mesh},
+			CA: caapi.API{
+				CARoots: &caapi.CARoots{Backend: b}, CAConfigs: &caapi.CAConfigs{Backend: b, Providers: ca.BuiltInProviders()}, Agent: mesh,
+			},
+			Proxies: proxyapi.API{Agent: mesh},
+			Traffic: trafficapi.API{
+				Graph: trafficapi.Graph{Intentions: intentions},
+				Calls: &trafficapi.Calls{
 					History: &callstats.History{}, Node: "n1", Collector: &callstats.Collector{}, Others: func(context.Context) []callstats.AgentCounts { return nil },
 					Members: func() []gossip.Member { return nil }, Recorded: &callstats.Series{},
 				},
@@ -238,7 +244,7 @@ func NewEmptyWorld(t testing.TB, change ...func(*Served)) *World {
 	}
 	w.API.OwnToken = func() logging.Secret { return w.API.Node.Agent.Tokens.Get(localapi.TokenDefault) }
 	w.API.OwnTokenContext = func() context.Context { return w.API.Node.Agent.Tokens.Context(localapi.TokenDefault) }
-	w.API.Mesh.Proxies = &configapi.Proxies{
+	w.API.Proxies.Proxies = &proxyapi.Proxies{
 		Backend: b, Intentions: w.API.Mesh.Intentions, Datacenter: "dc1", Catalog: w.API.Discovery.Catalog, Stale: (&operation.Changes{}).Stale,
 	}
 	st.Observe(w.API.History.History.Observe)

@@ -1,6 +1,7 @@
 package configapi
 
 import (
+	"cmp"
 	"context"
 	"net/url"
 
@@ -8,9 +9,11 @@ import (
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/mesh/intention"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/peering"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -73,14 +76,14 @@ func (e *ConnectAuthorizes) Authorize(ctx context.Context, caller acl.Caller, c 
 		return nil, err
 	}
 	if e.Off {
-		return nil, ErrNoMesh
+		return nil, ca.ErrNoMesh
 	}
 	root, err := tx.ActiveCARoot(nil)
 	if err != nil {
 		return nil, err
 	}
 	if root == nil {
-		return nil, errNoRoot
+		return nil, ca.ErrNoRoot
 	}
 	if source.TrustDomain != root.TrustDomain {
 		from, err := callerInPeer(tx, source, c.Scope, c.Target)
@@ -102,7 +105,7 @@ func callerInPeer(tx *state.Tx, source ca.ServiceID, to tenancy.Scope, target st
 		return nil, err
 	}
 	for _, row := range rows {
-		p := peerOf(row)
+		p := PeerOf(row)
 		if p == nil || p.TrustDomain != source.TrustDomain || p.Partition != source.Partition {
 			continue
 		}
@@ -122,4 +125,15 @@ func (e *ConnectAuthorizes) evaluateIntentions(tx *state.Tx, from, to configentr
 	}
 	d := intention.Evaluate(from, to, rules, e.Intentions.DefaultAllow())
 	return &ConnectDecision{Authorized: d.Allowed, Reason: d.Reason()}, nil
+}
+
+// PeerOf returns a peering in the form for proxies, nil if the other cluster is not known yet or has no access any more.
+func PeerOf(p *peering.Peering) *proxycfg.Peer {
+	if p == nil || p.State == peering.Deleting || p.State == peering.Terminated || p.Remote.TrustDomain == "" || len(p.Remote.Roots) == 0 {
+		return nil
+	}
+	return &proxycfg.Peer{
+		Name: tenancy.Fold(p.Name), RemoteName: tenancy.Fold(p.Remote.PeerName), TrustDomain: p.Remote.TrustDomain, Datacenter: p.Remote.Datacenter,
+		Partition: cmp.Or(p.Remote.Partition, tenancy.DefaultName), Roots: p.Remote.Roots,
+	}
 }

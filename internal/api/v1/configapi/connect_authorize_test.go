@@ -12,23 +12,19 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-func fromWeb(target string) configapi.ConnectAuthorize {
-	return configapi.ConnectAuthorize{Target: target, ClientCertURI: serviceURI(tenancy.Default, "web").String(), ClientCertSerial: "09", Scope: tenancy.Default}
-}
-
 func TestAuthorize_DefaultPolicy(t *testing.T) {
 	w := apitest.NewWorld(t)
 	w.MeshRoot()
 	caller := w.Caller(tenancy.Default, `service "db" { policy = "write" }`)
 	for _, allow := range []bool{false, true} {
 		w.Resolver.DefaultPolicyAllow = allow
-		d := apitest.Must(w.Connections().Authorize(apitest.Ctx, caller, fromWeb("db")))(t)
+		d := apitest.Must(w.Connections().Authorize(apitest.Ctx, caller, apitest.FromWeb("db")))(t)
 		if d.Authorized != allow || d.Reason != "Default behavior configured by ACLs" {
 			t.Errorf("where the default is %v: %+v", allow, d)
 		}
 	}
 	w.Resolver.Enabled, w.Resolver.DefaultPolicyAllow = false, false
-	if d := apitest.Must(w.Connections().Authorize(apitest.Ctx, acl.Caller{Authorizer: acl.AllowAll()}, fromWeb("db")))(t); !d.Authorized {
+	if d := apitest.Must(w.Connections().Authorize(apitest.Ctx, acl.Caller{Authorizer: acl.AllowAll()}, apitest.FromWeb("db")))(t); !d.Authorized {
 		t.Errorf("without ACLs: %+v", d)
 	}
 }
@@ -44,7 +40,7 @@ func TestAuthorize_Intentions(t *testing.T) {
 	if err := e.Intentions.Put(apitest.Ctx, w.Root, db, source("web"), nil); err != nil {
 		t.Fatal(err)
 	}
-	d := apitest.Must(e.Authorize(apitest.Ctx, w.Root, fromWeb("db")))(t)
+	d := apitest.Must(e.Authorize(apitest.Ctx, w.Root, apitest.FromWeb("db")))(t)
 	if !d.Authorized || d.Reason != "Matched L4 intention: default/web => default/db (Precedence: 9, Action: ALLOW)" {
 		t.Errorf("got %+v", d)
 	}
@@ -53,11 +49,11 @@ func TestAuthorize_Intentions(t *testing.T) {
 	if err := e.Intentions.Put(apitest.Ctx, w.Root, db, denied, nil); err != nil {
 		t.Fatal(err)
 	}
-	d = apitest.Must(e.Authorize(apitest.Ctx, w.Root, fromWeb("db")))(t)
+	d = apitest.Must(e.Authorize(apitest.Ctx, w.Root, apitest.FromWeb("db")))(t)
 	if d.Authorized || d.Reason != "Matched L4 intention: default/web => default/db (Precedence: 9, Action: DENY)" {
 		t.Errorf("got %+v", d)
 	}
-	if d := apitest.Must(e.Authorize(apitest.Ctx, w.Root, fromWeb("cache")))(t); d.Reason != "Default behavior configured by ACLs" {
+	if d := apitest.Must(e.Authorize(apitest.Ctx, w.Root, apitest.FromWeb("cache")))(t); d.Reason != "Default behavior configured by ACLs" {
 		t.Errorf("another service: %+v", d)
 	}
 }
@@ -66,7 +62,7 @@ func TestCVE_2021_32574_OtherTrustDomain(t *testing.T) {
 	w := apitest.NewWorld(t)
 	w.MeshRoot()
 	w.Resolver.DefaultPolicyAllow = true
-	c := fromWeb("db")
+	c := apitest.FromWeb("db")
 	c.ClientCertURI = strings.Replace(c.ClientCertURI, apitest.MeshCluster, "ffffffff-0000-4000-8000-000000000001", 1)
 	d := apitest.Must(w.Connections().Authorize(apitest.Ctx, w.Root, c))(t)
 	if d.Authorized || !strings.Contains(d.Reason, "trust domain ffffffff-") {
@@ -80,7 +76,7 @@ func TestAuthorize_Permissions(t *testing.T) {
 	caller := w.Caller(tenancy.Default, `service "db" { policy = "write" }`)
 	team := w.In("default", "team")
 	with := func(change func(*configapi.ConnectAuthorize)) configapi.ConnectAuthorize {
-		c := fromWeb("db")
+		c := apitest.FromWeb("db")
 		change(&c)
 		return c
 	}
@@ -90,8 +86,8 @@ func TestAuthorize_Permissions(t *testing.T) {
 		kind errs.Kind
 		says string
 	}{
-		{"no target", fromWeb(""), errs.Invalid, "Target service must be specified"},
-		{"another's target", fromWeb("db2"), errs.Denied, `'service:write' on "db2"`},
+		{"no target", apitest.FromWeb(""), errs.Invalid, "Target service must be specified"},
+		{"another's target", apitest.FromWeb("db2"), errs.Denied, `'service:write' on "db2"`},
 		{"a target elsewhere", with(func(c *configapi.ConnectAuthorize) { c.Scope = team }), errs.Denied, `in namespace "team"`},
 		{"no certificate", with(func(c *configapi.ConnectAuthorize) { c.ClientCertURI = "" }), errs.Invalid, "ClientCertURI not a valid Connect identifier"},
 		{"no URI", with(func(c *configapi.ConnectAuthorize) { c.ClientCertURI = "%zz" }), errs.Invalid, "ClientCertURI not a valid Connect identifier"},
@@ -108,9 +104,9 @@ func TestAuthorize_Permissions(t *testing.T) {
 func TestAuthorize_MeshOff(t *testing.T) {
 	w := apitest.NewWorld(t)
 	e := w.Connections()
-	_, err := e.Authorize(apitest.Ctx, w.Root, fromWeb("db"))
+	_, err := e.Authorize(apitest.Ctx, w.Root, apitest.FromWeb("db"))
 	apitest.WantError(t, err, errs.Unavailable, "the mesh CA has no root yet")
 	e.Off = true
-	_, err = e.Authorize(apitest.Ctx, w.Root, fromWeb("db"))
+	_, err = e.Authorize(apitest.Ctx, w.Root, apitest.FromWeb("db"))
 	apitest.WantError(t, err, errs.Invalid, "Connect must be enabled in order to use this endpoint")
 }

@@ -81,7 +81,7 @@ func (b *intentionBody) source(at configentry.Service) configentry.Source {
 
 // pairOf returns the source and destination in the body; missing scopes are those of the request.
 func pairOf(r *httpserver.Request, b *intentionBody) (source, destination configentry.Service, err error) {
-	if source, err = endOf(r, b.SourcePartition, b.SourceNS, b.SourceName); err != nil {
+	if source, err = EndOf(r, b.SourcePartition, b.SourceNS, b.SourceName); err != nil {
 		return source, destination, err
 	}
 	if source.Peer = b.SourcePeer; source.Peer != "" {
@@ -90,12 +90,12 @@ func pairOf(r *httpserver.Request, b *intentionBody) (source, destination config
 		}
 		source.Partition = ""
 	}
-	destination, err = endOf(r, b.DestinationPartition, b.DestinationNS, b.DestinationName)
+	destination, err = EndOf(r, b.DestinationPartition, b.DestinationNS, b.DestinationName)
 	return source, destination, err
 }
 
-// endOf returns a service and completes its scope. With another partition, the request's namespace is ignored.
-func endOf(r *httpserver.Request, partition, namespace, name string) (configentry.Service, error) {
+// EndOf returns a service and completes its scope. With another partition, the request's namespace is ignored.
+func EndOf(r *httpserver.Request, partition, namespace, name string) (configentry.Service, error) {
 	s := tenancy.Scope{Partition: cmp.Or(partition, r.Scope.Partition), Namespace: namespace}
 	if namespace == "" && strings.EqualFold(s.Partition, r.Scope.Partition) {
 		s.Namespace = r.Scope.Namespace
@@ -104,31 +104,31 @@ func endOf(r *httpserver.Request, partition, namespace, name string) (configentr
 	return configentry.Service{Name: name, Scope: scope}, err
 }
 
-// endIn returns the service in a query parameter: name, namespace/name or partition/namespace/name.
-func endIn(r *httpserver.Request, parameter, text string) (configentry.Service, error) {
+// EndIn returns the service in a query parameter: name, namespace/name or partition/namespace/name.
+func EndIn(r *httpserver.Request, parameter, text string) (configentry.Service, error) {
 	if text == "" {
 		return configentry.Service{}, errs.Errorf(errs.Invalid, "required query parameter '%s' not set", parameter)
 	}
 	switch parts := strings.Split(text, "/"); len(parts) {
 	case 1:
-		return endOf(r, "", "", parts[0])
+		return EndOf(r, "", "", parts[0])
 	case 2:
-		return endOf(r, "", parts[0], parts[1])
+		return EndOf(r, "", parts[0], parts[1])
 	case 3:
-		return endOf(r, parts[0], parts[1], parts[2])
+		return EndOf(r, parts[0], parts[1], parts[2])
 	}
 	return configentry.Service{}, errs.Errorf(errs.Invalid, "'%s' is invalid: it can contain at most two '/'", parameter)
 }
 
-// exactPair returns the source and destination in the query. With source-peer the source is in another cluster.
-func exactPair(r *httpserver.Request) (source, destination configentry.Service, err error) {
-	if source, err = endIn(r, "source", r.Query.Get("source")); err != nil {
+// ExactPair returns the source and destination in the query. With source-peer the source is in another cluster.
+func ExactPair(r *httpserver.Request) (source, destination configentry.Service, err error) {
+	if source, err = EndIn(r, "source", r.Query.Get("source")); err != nil {
 		return source, destination, err
 	}
 	if peer := r.Query.Get("source-peer"); peer != "" {
 		source.Peer, source.Partition = tenancy.Fold(peer), ""
 	}
-	destination, err = endIn(r, "destination", r.Query.Get("destination"))
+	destination, err = EndIn(r, "destination", r.Query.Get("destination"))
 	return source, destination, err
 }
 
@@ -165,7 +165,7 @@ func (a *API) intentionCreate(r *httpserver.Request) (any, error) {
 
 // intentionGet handles GET /v1/connect/intentions/exact.
 func (a *API) intentionGet(r *httpserver.Request) (any, error) {
-	from, to, err := exactPair(r)
+	from, to, err := ExactPair(r)
 	if err != nil {
 		return nil, err
 	}
@@ -185,7 +185,7 @@ func showIntention(r *httpserver.Request, i *intention.Intention, m operation.Me
 // intentionPut handles PUT /v1/connect/intentions/exact. Source and destination are those of the query; the body's are
 // ignored.
 func (a *API) intentionPut(r *httpserver.Request) (any, error) {
-	from, to, err := exactPair(r)
+	from, to, err := ExactPair(r)
 	if err != nil {
 		return nil, err
 	}
@@ -209,7 +209,7 @@ func (a *API) intentionPut(r *httpserver.Request) (any, error) {
 
 // intentionDelete handles DELETE /v1/connect/intentions/exact.
 func (a *API) intentionDelete(r *httpserver.Request) (any, error) {
-	from, to, err := exactPair(r)
+	from, to, err := ExactPair(r)
 	if err != nil {
 		return nil, err
 	}
@@ -231,7 +231,7 @@ func (a *API) intentionMatch(r *httpserver.Request) (any, error) {
 		return nil, errs.Errorf(errs.Invalid, "more than %d names", maxNames)
 	}
 	for _, name := range names {
-		s, err := endIn(r, "name", name)
+		s, err := EndIn(r, "name", name)
 		if err != nil {
 			return nil, err
 		}
@@ -256,7 +256,7 @@ func (a *API) defaultIntention() configentry.Action {
 
 // intentionCheck handles GET /v1/connect/intentions/check.
 func (a *API) intentionCheck(r *httpserver.Request) (any, error) {
-	from, to, err := exactPair(r)
+	from, to, err := ExactPair(r)
 	if err != nil {
 		return nil, err
 	}

@@ -1,4 +1,4 @@
-// Package configapi holds the operations and routes of the service mesh: config entries, intentions, the CA and leafs.
+// Package configapi holds the operations and routes of config entries, intentions and discovery chains.
 package configapi
 
 import (
@@ -7,24 +7,18 @@ import (
 	"github.com/lictor/lictor/internal/api/httpserver"
 )
 
-// API serves the routes of config entries, intentions, the mesh CA and leafs.
+// API serves the routes of config entries and intentions.
 type API struct {
-	Entries      *ConfigEntries
-	Intentions   *Intentions
-	CARoots      RootLister
-	CAConfigs    *CAConfigs
-	Mesh         Mesh
-	AutoEncrypts *AutoEncrypts
-	Leafs        *Leafs
-	Authorizes   *ConnectAuthorizes
-	Proxies      *Proxies
-	Calls        *Calls
+	Entries    *ConfigEntries
+	Intentions *Intentions
+	Agent      ConnectionAuthorizer
+	Authorizes *ConnectAuthorizes
 }
 
-// Subject returns the routes of the mesh.
+// Subject returns the routes of config entries and intentions.
 func (a *API) Subject() httpserver.Subject {
 	return httpserver.Subject{
-		Routes:   slices.Concat(a.connectRoutes(), a.configEntryRoutes(), a.chainRoutes(), a.intentionRoutes(), a.callRoutes(), a.explainRoutes()),
+		Routes:   slices.Concat(a.authorizeRoutes(), a.configEntryRoutes(), a.chainRoutes(), a.intentionRoutes()),
 		Internal: a.internalRoutes(),
 		Missing: map[string]string{
 			"entry_kind": "Missing config entry kind",

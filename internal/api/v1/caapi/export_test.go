@@ -1,0 +1,22 @@
+package caapi
+
+import (
+	"context"
+
+	"github.com/lictor/lictor/internal/model/ca"
+)
+
+// Waiting returns how many requests wait for a signing slot.
+func (e *Leafs) Waiting() int {
+	_, waiting, _ := e.limit.slots.Stats()
+	return waiting
+}
+
+// Enter takes the turn of a request for a service.
+func (e *Leafs) Enter(ctx context.Context, service string) (done func(), err error) {
+	_, config, err := caSigner(e.Store.Read(), e.Providers)
+	if err != nil {
+		return nil, err
+	}
+	return e.limit.enter(ctx, config, ca.ServiceID{Service: service})
+}

@@ -1,0 +1,378 @@
+package proxyapi
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/go-memdb"
+
+	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/lib/shellquote"
+	"github.com/lictor/lictor/internal/mesh/discoverychain"
+	"github.com/lictor/lictor/internal/mesh/intention"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+const maxSameName = 10 // services in Explanation.SameName
+
+// Explain requests the route of an HTTP request or connection between two services, with the reasons.
+type Explain struct {
+	Source, Destination configentry.Service
+	Request             configentry.Request
+	JWT                 bool // assume a valid token for every JWT requirement
+	operation.Read
+}
+
+// Explanation is the answer.
+type Explanation struct {
+	Source, Destination string
+	Protocol            string
+	Arrives             bool               // allowed and served at every possible destination
+	Unknown             bool               `json:",omitempty"` // the token may not read the intentions or instances
+	Unregistered        []string           `json:",omitempty"` // source or destination without an instance of this name
+	SameName            []string           `json:",omitempty"` // services with the name of an unregistered one, in other namespaces and partitions
+	Reason              string             // why
+	Change              string             `json:",omitempty"` // the change that would let the request arrive
+	Routes              []RouteExplanation // of the service-router, up to the matching route
+	Ends                []SplitExplanation // possible destinations
+	Order               []CallOrder        // instances in the order in which calls reach them
+}
+
+// RouteExplanation is the result of matching the request with a route.
+type RouteExplanation struct {
+	Route   int // index in the service-router; the index after the last route is the destination itself
+	Matches bool
+	Why     string `json:",omitempty"` // reason for a mismatch
+	To      string `json:",omitempty"` // service and subset of the route
+}
+
+// SplitExplanation is a branch of a traffic split.
+type SplitExplanation struct {
+	Share   float32             // in percent
+	Targets []TargetExplanation // the first with a healthy instance gets the request
+}
+
+// TargetExplanation has the instances of a target and the decision of the target's intentions.
+type TargetExplanation struct {
+	ID        string // in the discovery chain
+	Service   string
+	Subset    string `json:",omitempty"`
+	Filter    string `json:",omitempty"` // of the subset
+	Instances []proxycfg.Endpoint
+	Hidden    bool `json:",omitempty"` // the token may not read all instances
+	Serves    bool // receives the request
+	Allowed   bool
+	Unknown   bool `json:",omitempty"` // the token may not read the intentions
+	Reason    string
+	Tokens    []configentry.JWTRequirement `json:",omitempty"` // required JSON web tokens, all of them
+	Change    string                       `json:",omitempty"` // the change that would allow the request
+}
+
+// Explain follows a request with the configuration of the source's proxy and the intentions of the destination. It
+// needs service:read on both services, and intention:read on all possible targets.
+func (e *Proxies) Explain(ctx context.Context, caller acl.Caller, req Explain) (*Explanation, operation.Meta, error) {
+	var out *Explanation
+	meta, err := e.Block(ctx, caller, req.Read, func(caller acl.Caller, tx *state.Tx, ws memdb.WatchSet) (index uint64, err error) {
+		ends := []configentry.Service{req.Destination, req.Source}
+		if req.Source.Peer != "" {
+			ends = ends[:1]
+		}
+		for _, s := range ends {
+			if err := caller.Require(s.Scope, acl.ServiceRead, s.Name); err != nil {
+				return 0, err
+			}
+		}
+		x := &explainer{proxyView: &proxyView{Proxies: e, tx: tx, ws: ws, caller: caller}, Explain: &req}
+		out, err = x.explain()
+		return max(x.index, tx.LastIndex(state.TableConfigEntries, state.TableCARoots)), err
+	})
+	return out, meta, err
+}
+
+type explainer struct {
+	*proxyView
+	*Explain
+	index uint64 // of the instances
+}
+
+func (x *explainer) explain() (*Explanation, error) {
+	var err error
+	if x.roots, err = x.findRoots(); err != nil {
+		return nil, err
+	}
+	called, err := x.destination()
+	if err != nil {
+		return nil, err
+	}
+	source := x.Source.String()
+	if x.Source.Peer != "" {
+		source += " of peer " + x.Source.Peer
+	}
+	out := &Explanation{Source: source, Destination: x.Destination.String(), Protocol: called.Protocol, Routes: []RouteExplanation{}}
+	tried, ends := called.Chain.Trace(&x.Request)
+	for _, t := range tried {
+		to := called.Chain.Nodes[called.Chain.StartNode].Routes[t.Route].Definition.Destination
+		route := RouteExplanation{Route: t.Route, Matches: t.Why == "", Why: t.Why, To: x.Destination.String()}
+		if to != nil {
+			route.To = subsetOf(x.Destination.Referenced(to.Service, to.Namespace, to.Partition).String(), to.ServiceSubset)
+		}
+		out.Routes = append(out.Routes, route)
+	}
+	for _, end := range ends {
+		found := SplitExplanation{Share: end.Share}
+		for _, id := range targetIDs(end.Resolver) {
+			t, err := x.target(called.Chain.Targets[id], called.Targets[id])
+			if err != nil {
+				return nil, err
+			}
+			t.Serves = t.healthy() > 0 && !slices.ContainsFunc(found.Targets, func(before TargetExplanation) bool { return before.Serves })
+			found.Targets = append(found.Targets, *t)
+		}
+		out.Ends = append(out.Ends, found)
+	}
+	out.setResult()
+	if out.Order, err = x.order(); err != nil {
+		return nil, err
+	}
+	return out, x.findUnregistered(out)
+}
+
+// findUnregistered finds names that may be misspelled. A destination may exist only in config entries, so it is checked
+// only if no instance gets the requests.
+func (x *explainer) findUnregistered(out *Explanation) error {
+	ends := []configentry.Service{x.Source, x.Destination}
+	if slices.ContainsFunc(out.Order, func(o CallOrder) bool { return slices.ContainsFunc(o.Steps, func(s CallStep) bool { return s.Serves }) }) {
+		ends = ends[:1]
+	}
+	if x.Source.Peer != "" {
+		ends = ends[1:]
+	}
+	for _, s := range ends {
+		index, err := x.tx.WatchService(x.ws, s.Scope, s.Name)
+		if err != nil {
+			return err
+		}
+		x.index = max(x.index, index)
+		if name, err := x.tx.ServiceName(s.Scope, s.Name); err != nil {
+			return err
+		} else if name == nil {
+			out.Unregistered = append(out.Unregistered, s.String())
+			if err := x.findSameName(out, s.Name); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// findSameName finds services in any namespace that the token may read. A missing namespace or partition is a frequent
+// mistake.
+func (x *explainer) findSameName(out *Explanation, service string) error {
+	partitions, err := x.tx.Partitions(nil)
+	if err != nil {
+		return err
+	}
+	for _, p := range partitions {
+		namespaces, err := x.tx.Namespaces(nil, p.Name)
+		if err != nil {
+			return err
+		}
+		for _, n := range namespaces {
+			s := configentry.Service{Name: service, Scope: tenancy.Scope{Partition: p.Name, Namespace: n.Name}}
+			if len(out.SameName) == maxSameName || !x.caller.Allowed(s.Scope, acl.ServiceRead, s.Name) {
+				continue
+			}
+			if name, err := x.tx.ServiceName(s.Scope, s.Name); err != nil {
+				return err
+			} else if name != nil && !slices.Contains(out.SameName, s.String()) {
+				out.SameName = append(out.SameName, s.String())
+			}
+		}
+	}
+	return nil
+}
+
+func subsetOf(service, subset string) string {
+	return strings.TrimSuffix(service+" subset "+subset, " subset ")
+}
+
+// destination returns the destination as an upstream of the source's proxy, always with a discovery chain.
+func (x *explainer) destination() (*proxycfg.Upstream, error) {
+	to, from := x.Destination, x.Source.Scope
+	if x.Source.Peer != "" {
+		from, x.kind = to.Scope, catalog.KindMeshGateway // it distributes the requests
+	}
+	x.partition = from.Partition
+	source, err := proxycfg.WithDefaults(catalog.Service{Kind: catalog.KindConnectProxy, Scope: from, Proxy: catalog.Proxy{
+		DestinationServiceName: x.Source.Name,
+		Upstreams:              []catalog.Upstream{{DestinationName: to.Name, DestinationNamespace: to.Namespace, DestinationPartition: to.Partition}},
+	}}, x.entry, x.reads)
+	if err != nil {
+		return nil, err
+	}
+	u, err := x.upstream(&source.Proxy.Upstreams[0], from)
+	if err != nil {
+		return nil, err
+	}
+	return &u, x.completeChain(&u, to)
+}
+
+// target returns the instances of a target and the decision of its intentions.
+func (x *explainer) target(t *discoverychain.Target, there proxycfg.Endpoints) (*TargetExplanation, error) {
+	x.index = max(x.index, there.Index)
+	to := configentry.Service{Name: t.Service, Scope: t.Scope(), Peer: t.Peer}
+	out := &TargetExplanation{ID: t.ID, Service: targetName(t), Subset: t.ServiceSubset, Filter: t.Subset.Filter, Instances: append([]proxycfg.Endpoint{}, there.List...), Hidden: there.Hidden}
+	if t.Peer != "" {
+		out.Unknown, out.Reason = true, "the intentions of that cluster decide"
+		out.Change = "ask there, with the source's peer"
+		return out, nil
+	}
+	if t.Datacenter != x.Datacenter {
+		out.Reason = "it is in another datacenter, which is not served"
+		return out, nil
+	}
+	if !x.caller.Allowed(to.Scope, acl.IntentionRead, to.Name) {
+		out.Unknown, out.Reason = true, fmt.Sprintf("the token may not read the intentions of %s", to)
+		out.Change = "the token needs intention:read on it"
+		return out, nil
+	}
+	entries, _, err := x.tx.IntentionsTo(x.ws, to.Scope, to.Name)
+	if err != nil {
+		return nil, err
+	}
+	own, err := proxycfg.WithDefaults(catalog.Service{Kind: catalog.KindConnectProxy, Scope: to.Scope, Proxy: catalog.Proxy{DestinationServiceName: to.Name}}, x.entry, x.reads)
+	if err != nil {
+		return nil, err
+	}
+	protocol, _ := own.Proxy.Config["protocol"].(string)
+	x.evaluateIntentions(out, to, intention.All(entries...), proxycfg.ProtocolOf(protocol))
+	return out, nil
+}
+
+func (x *explainer) evaluateIntentions(out *TargetExplanation, to configentry.Service, intentions []intention.Intention, protocol string) {
+	defaultAllow := x.Intentions.DefaultAllow()
+	whole := intention.Evaluate(x.Source, to, intentions, defaultAllow)
+	out.Allowed, out.Reason = whole.Allowed, whole.Reason()
+	switch {
+	case whole.By == nil && !whole.Allowed:
+		out.Change = allowCommand(x.Source, to)
+	case whole.By == nil || !whole.By.ByRequest():
+		if !whole.Allowed {
+			out.Change = fmt.Sprintf("the intention %s => %s has to allow: %s",
+				shellquote.Command(whole.By.Source().String()), shellquote.Command(whole.By.Destination().String()), allowCommand(x.Source, to, "-replace"))
+		}
+	case protocol == proxycfg.TCP:
+		out.Reason += fmt.Sprintf("; %s uses TCP, without checks of requests", to)
+		out.Change = fmt.Sprintf("service-defaults of %s needs Protocol = \"http\"", to)
+	default:
+		x.evaluateRequest(out, to, intentions, defaultAllow)
+	}
+}
+
+// allowCommand returns the command for an allow intention.
+func allowCommand(source, destination configentry.Service, flags ...string) string {
+	if source.Peer != "" { // the command cannot name a peer
+		return fmt.Sprintf("the service-intentions of %s need a source with Name = %q, Peer = %q and Action = \"allow\"", destination, source.Name, source.Peer)
+	}
+	words := append([]string{"consul", "intention", "create"}, flags...)
+	return shellquote.Command(append(append(words, "-allow"), shellquote.Positional(source.String(), destination.String())...)...)
+}
+
+// evaluateRequest is evaluateIntentions for intentions with request conditions.
+func (x *explainer) evaluateRequest(out *TargetExplanation, to configentry.Service, intentions []intention.Intention, defaultAllow bool) {
+	with := func(tokens bool) intention.RequestDecision {
+		return intention.EvaluateRequest(x.Source, to, intentions, defaultAllow, &x.Request, func(*configentry.JWTRequirement) bool { return tokens })
+	}
+	d, best := with(x.JWT), with(true)
+	out.Allowed = d.Allowed
+	if best.Allowed {
+		out.Tokens = best.Tokens
+	}
+	if d.Permission >= 0 {
+		out.Reason += fmt.Sprintf(": Permissions[%d] is the first about the request, and its action is %s", d.Permission, d.By.Permissions[d.Permission].Action)
+	} else if len(d.By.Permissions) > 0 {
+		out.Reason += ": none of its permissions is about the request"
+	}
+	switch {
+	case d.Allowed:
+	case best.Allowed:
+		out.Reason += ", without a token"
+		out.Change = "the request has to have a JSON web token" + tokensText(best.Tokens)
+	default:
+		out.Change = fmt.Sprintf("the intention %s => %s needs a permission that allows %s %s before any that denies it", d.By.Source(), d.By.Destination(), x.Request.Method, x.Request.Path)
+	}
+}
+
+// tokensText describes the required tokens.
+func tokensText(all []configentry.JWTRequirement) string {
+	var parts []string
+	for _, r := range all {
+		var any []string
+		for _, p := range r.Providers {
+			text := "of " + p.Name
+			if p.Name == "*" {
+				text = "of any jwt-provider"
+			}
+			for _, c := range p.VerifyClaims {
+				text += fmt.Sprintf(" with %s = %q", strings.Join(c.Path, "."), c.Value)
+			}
+			any = append(any, text)
+		}
+		parts = append(parts, strings.Join(any, " or "))
+	}
+	return strings.TrimSuffix(" "+strings.Join(parts, ", and one "), " ")
+}
+
+func (t *TargetExplanation) healthy() (n int) {
+	for _, i := range t.Instances {
+		if i.AcceptsCalls() {
+			n++
+		}
+	}
+	return n
+}
+
+// setResult sets the result for the whole request. A denial at any branch takes precedence over an unknown decision.
+func (e *Explanation) setResult() {
+	e.Arrives = true
+	for _, end := range e.Ends {
+		if end.Share == 0 {
+			continue
+		}
+		t := end.outcome()
+		switch {
+		case t.Allowed:
+			e.Reason = cmp.Or(e.Reason, t.Reason)
+		case !t.Unknown:
+			e.Arrives, e.Unknown, e.Reason, e.Change = false, false, t.Reason, t.Change
+			return
+		case !e.Unknown:
+			e.Arrives, e.Unknown, e.Reason, e.Change = false, true, t.Reason, t.Change
+		}
+	}
+}
+
+// outcome returns the serving target, or the reason why there is none.
+func (e *SplitExplanation) outcome() TargetExplanation {
+	for _, t := range e.Targets {
+		if t.Serves {
+			return t
+		}
+		if t.Hidden {
+			return TargetExplanation{Unknown: true, Reason: "the token may not read the instances of " + subsetOf(t.Service, t.Subset), Change: "the token needs service:read and node:read"}
+		}
+	}
+	first := subsetOf(e.Targets[0].Service, e.Targets[0].Subset)
+	if len(e.Targets[0].Instances) == 0 {
+		return TargetExplanation{Reason: "no instance of " + first + " is in the mesh", Change: "an instance of " + first + " has to be registered with a sidecar proxy, or a service-resolver has to name a failover"}
+	}
+	return TargetExplanation{Reason: "no instance of " + first + " is healthy", Change: "an instance of " + first + " has to pass its checks, or a service-resolver has to name a failover"}
+}

@@ -1,0 +1,112 @@
+package proxyapi
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/lictor/lictor/internal/api/httpserver"
+	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+func (a *API) explainRoutes() []httpserver.Route {
+	return []httpserver.Route{
+		httpserver.Get("/v1/connect/explain", httpserver.OnServer, "service:read", "connect.explain", a.explain),
+	}
+}
+
+// explain handles GET /v1/connect/explain. The query has source, destination, path, method, query, jwt, and any number
+// of header=Name:value.
+func (a *API) explain(r *httpserver.Request) (any, error) {
+	from, to, err := configapi.ExactPair(r)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range []configentry.Service{from, to} {
+		if s.Name == tenancy.Wildcard || s.Namespace == tenancy.Wildcard {
+			return nil, errs.Errorf(errs.Invalid, "a request is from one service to another, and %s is any", s)
+		}
+	}
+	req := Explain{Source: from, Destination: to, JWT: r.Query.Has("jwt"), Read: r.Read}
+	if req.Request, err = parseRequest(r.Query.Get("method"), r.Query.Get("path"), r.Query.Get("query"), r.Query["header"]); err != nil {
+		return nil, err
+	}
+	found, meta, err := a.Proxies.Explain(r.Context(), r.Caller, req)
+	return r.Answer(found, meta, err)
+}
+
+// parseRequest returns a request in the form that proxies match.
+func parseRequest(method, path, query string, headers []string) (configentry.Request, error) {
+	out := configentry.Request{Method: strings.ToUpper(method), Path: path, Query: query, Header: map[string]string{}}
+	if out.Method == "" {
+		out.Method = "GET"
+	}
+	if out.Path == "" {
+		out.Path = "/"
+	}
+	if path, query, found := strings.Cut(out.Path, "?"); found {
+		out.Path, out.Query = path, strings.Trim(query+"&"+out.Query, "&")
+	}
+	switch {
+	case out.Path[0] != '/':
+		return out, errs.Errorf(errs.Invalid, "path must begin with a slash: %q", out.Path)
+	case normalizePath(out.Path) != out.Path:
+		return out, errs.Errorf(errs.Invalid, "path must be in its normal form, which proxies give it: %q, not %q", normalizePath(out.Path), out.Path)
+	}
+	for _, h := range headers {
+		name, value, found := strings.Cut(h, ":")
+		if !found {
+			return out, errs.Errorf(errs.Invalid, "header must be Name:value, not %q", h)
+		}
+		name, value = strings.ToLower(strings.TrimSpace(name)), strings.TrimSpace(value)
+		if before, twice := out.Header[name]; twice {
+			value = before + "," + value // Envoy joins repeated headers
+		}
+		out.Header[name] = value
+	}
+	return out, nil
+}
+
+// normalizePath normalizes a path like Envoy: unreserved characters are unescaped, all others escaped, and dot segments
+// removed.
+func normalizePath(path string) string {
+	var out strings.Builder
+	for i := 0; i < len(path); i++ {
+		c := path[i]
+		if c == '%' && i+2 < len(path) {
+			if code, err := strconv.ParseUint(path[i+1:i+3], 16, 8); err == nil && unreserved(byte(code)) {
+				c, i = byte(code), i+2
+			}
+		}
+		switch {
+		case c == '\\':
+			out.WriteByte('/')
+		case c <= ' ' || c >= 0x7f || strings.IndexByte("\"#<>^`{|}", c) >= 0:
+			fmt.Fprintf(&out, "%%%02X", c)
+		default:
+			out.WriteByte(c)
+		}
+	}
+	var kept []string
+	parts := strings.Split(out.String()[1:], "/")
+	for i, part := range parts {
+		if part != "." && part != ".." {
+			kept = append(kept, part)
+			continue
+		}
+		if part == ".." && len(kept) > 0 {
+			kept = kept[:len(kept)-1]
+		}
+		if i == len(parts)-1 {
+			kept = append(kept, "")
+		}
+	}
+	return "/" + strings.Join(kept, "/")
+}
+
+func unreserved(c byte) bool {
+	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || strings.IndexByte("-._~", c) >= 0
+}

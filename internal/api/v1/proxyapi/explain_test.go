@@ -1,0 +1,140 @@
+package proxyapi_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lictor/lictor/internal/api/apitest"
+	"github.com/lictor/lictor/internal/api/v1/catalogapi"
+	"github.com/lictor/lictor/internal/api/v1/proxyapi"
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/shellquote"
+	"github.com/lictor/lictor/internal/lib/shellquote/shelltest"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+func (w *proxied) explain(caller acl.Caller, from, to, path string, jwt bool) (*proxyapi.Explanation, error) {
+	x, meta, err := w.proxies.Explain(apitest.Ctx, caller, proxyapi.Explain{
+		Source: configentry.Service{Name: from, Scope: tenancy.Default}, Destination: configentry.Service{Name: to, Scope: tenancy.Default},
+		Request: configentry.Request{Method: "GET", Path: path}, JWT: jwt,
+	})
+	if err == nil && meta.Index == 0 {
+		w.T.Error("an answer without an index")
+	}
+	return x, err
+}
+
+// Names of services and intentions must not inject shell commands into the suggested command.
+func TestExplain_CommandsQuoteNames(t *testing.T) {
+	w := newProxied(t)
+	w.instance("n1", "10.0.0.1", "api", catalog.Passing)
+	for _, name := range shelltest.Names {
+		x, err := w.explain(w.Root, name, "api", "/", false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		want := append([]string{"intention", "create", "-allow"}, shellquote.Positional(name, "api")...)
+		if got := shelltest.Arguments(t, x.Change); !slices.Equal(got, want) {
+			t.Errorf("%s has the arguments %q, want %q", x.Change, got, want)
+		}
+	}
+	w.Set(tenancy.Default, `{"Kind":"service-intentions","Name":"api","Sources":[{"Name":"*","Action":"deny"}]}`)
+	x, err := w.explain(w.Root, "a; touch made", "api", "/", false)
+	if err != nil || !strings.HasSuffix(x.Change, ": consul intention create -replace -allow 'a; touch made' api") {
+		t.Errorf("to change it: %s, %v", x.Change, err)
+	}
+}
+
+// An unregistered name is often one of another namespace or partition.
+func TestExplain_SameNameElsewhere(t *testing.T) {
+	w := newProxied(t)
+	for i, s := range []tenancy.Scope{w.In("default", "team-1"), w.In("east", "default")} {
+		w.catalog.Register(catalogapi.Registration{
+			Scope: s, Node: catalog.Node{Node: fmt.Sprint("n", i), Address: "10.0.0.1"},
+			Service: &catalog.Service{ID: "api", Service: "api", Port: 80, Scope: s},
+		})
+	}
+	for rules, want := range map[string][]string{
+		`namespace_prefix "" { service_prefix "" { policy = "read" } }`: {"team-1/api"},
+		`service_prefix "" { policy = "read" }`:                         nil,
+	} {
+		if x, err := w.explain(w.Caller(tenancy.Default, rules), "web", "api", "/", false); err != nil || !slices.Equal(x.SameName, want) {
+			t.Errorf("%s: %+v, %v", rules, x, err)
+		}
+	}
+	if x, err := w.explain(w.Root, "web", "api", "/", false); err != nil || !slices.Equal(x.SameName, []string{"team-1/api", "east/default/api"}) {
+		t.Errorf("management: %+v, %v", x, err)
+	}
+}
+
+func TestExplain_Request(t *testing.T) {
+	w := newProxied(t)
+	w.instance("n1", "10.0.0.1", "api", catalog.Passing)
+	w.instance("n2", "10.0.0.2", "api", catalog.Critical)
+	w.instance("n3", "10.0.0.3", "spare", catalog.Passing)
+	w.Set(tenancy.Default, `{"Kind":"jwt-provider","Name":"okta","JSONWebKeySet":{"Remote":{"URI":"https://okta.example/keys"}}}`)
+	check := func(from, to, path string, jwt, arrives bool, reason, change string) *proxyapi.Explanation {
+		t.Helper()
+		x, err := w.explain(w.Root, from, to, path, jwt)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if x.Arrives != arrives || !strings.Contains(x.Reason, reason) || !strings.Contains(x.Change, change) || (x.Change == "") != arrives {
+			t.Errorf("%s => %s%s: arrives %v because %q; to change it: %q", from, to, path, x.Arrives, x.Reason, x.Change)
+		}
+		return x
+	}
+	check("web", "api", "/", false, false, "Default behavior", "consul intention create -allow web api")
+	w.Set(tenancy.Default, `{"Kind":"service-intentions","Name":"api","Sources":[{"Name":"web","Action":"allow"},{"Name":"*","Action":"deny"}]}`)
+	check("web", "api", "/", false, true, "default/web => default/api (Precedence: 9, Action: ALLOW)", "")
+	check("db", "api", "/", false, false, "default/* => default/api (Precedence: 8, Action: DENY)", "consul intention create -replace -allow db api")
+	check("web", "nobody", "/", false, false, "no instance of nobody is in the mesh", "has to be registered with a sidecar")
+	if x := check("wbe", "apii", "/", false, false, "", ""); !slices.Equal(x.Unregistered, []string{"wbe", "apii"}) || x.SameName != nil {
+		t.Errorf("misspelt: %q, %q", x.Unregistered, x.SameName)
+	}
+
+	w.Set(tenancy.Default, `{"Kind":"service-intentions","Name":"api","Sources":[{"Name":"web","Permissions":[
+		{"Action":"deny","HTTP":{"PathPrefix":"/secret"}},{"Action":"allow","HTTP":{"PathPrefix":"/admin"},"JWT":{"Providers":[{"Name":"okta","VerifyClaims":[{"Path":["role"],"Value":"admin"}]}]}},
+		{"Action":"allow","HTTP":{"PathPrefix":"/a"}}]}]}`)
+	check("web", "api", "/a", false, false, "api uses TCP", `Protocol = "http"`)
+	w.Set(tenancy.Default, `{"Kind":"proxy-defaults","Name":"global","Config":{"protocol":"http"}}`)
+	check("web", "api", "/a", false, true, "Permissions[2]", "")
+	check("web", "api", "/admin", false, true, "Permissions[2]", "") // allowed by the next permission
+	check("web", "api", "/admin", true, true, "Permissions[1]", "")
+	check("web", "api", "/secret", true, false, "Permissions[0]", "needs a permission that allows GET /secret before")
+	check("web", "api", "/x", false, false, "none of its permissions", "needs a permission that allows GET /x")
+	w.Set(tenancy.Default, `{"Kind":"service-intentions","Name":"spare","Sources":[{"Name":"web","Action":"allow"}],"JWT":{"Providers":[{"Name":"okta"}]}}`)
+	check("web", "spare", "/", false, false, "without a token", "a JSON web token of okta")
+	check("web", "spare", "/", true, true, "with a JWT", "")
+
+	w.Set(tenancy.Default, `{"Kind":"service-resolver","Name":"api","Subsets":{"gone":{"Filter":"Node.Node == n2"},"here":{}},"Failover":{"gone":{"Service":"spare"}}}`)
+	w.Set(tenancy.Default, `{"Kind":"service-splitter","Name":"api","Splits":[{"Weight":90,"ServiceSubset":"here"},{"Weight":10,"ServiceSubset":"gone"}]}`)
+	w.Set(tenancy.Default, `{"Kind":"service-router","Name":"api","Routes":[{"Match":{"HTTP":{"PathExact":"/b"}}},{"Match":{"HTTP":{"PathPrefix":"/a","Methods":["GET"]}},"Destination":{"ServiceSubset":"gone"}}]}`)
+	x := check("web", "api", "/a", true, true, "web => default/spare", "")
+	if len(x.Routes) != 2 || x.Routes[0].Why != `the path "/a" is not "/b"` || !x.Routes[1].Matches || x.Routes[1].To != "api subset gone" {
+		t.Errorf("routes %+v", x.Routes)
+	}
+	if len(x.Ends) != 1 || len(x.Ends[0].Targets) != 2 || x.Ends[0].Targets[0].Serves || !x.Ends[0].Targets[1].Serves || len(x.Ends[0].Targets[0].Instances) != 1 {
+		t.Errorf("ends %+v", x.Ends)
+	}
+	if x := check("web", "api", "/b", true, false, "none of its permissions", ""); len(x.Ends) != 2 || x.Ends[0].Share != 90 || x.Ends[1].Targets[0].Subset != "gone" {
+		t.Errorf("ends %+v", x.Ends)
+	}
+
+	if _, err := w.explain(w.Caller(tenancy.Default, `service "web" { policy = "read" }`), "web", "api", "/", false); errs.KindOf(err) != errs.Denied {
+		t.Errorf("whoever may not read api: %v", err)
+	}
+	few := w.Caller(tenancy.Default, `service "web" { policy = "read" } service "api" { policy = "read" intentions = "deny" }`)
+	if x, err := w.explain(few, "web", "api", "/a", false); err != nil || x.Arrives || !x.Unknown || !strings.Contains(x.Reason, "may not read the instances") || strings.Contains(x.Ends[0].Targets[0].Reason, "Permissions") {
+		t.Errorf("a token that may read little: %+v, %v", x, err)
+	}
+	few = w.Caller(tenancy.Default, `service "web" { policy = "read" } service "api" { policy = "read" intentions = "deny" } node_prefix "" { policy = "read" }`)
+	if x, err := w.explain(few, "web", "api", "/b", false); err != nil || x.Arrives || !x.Unknown || !strings.Contains(x.Reason, "may not read") {
+		t.Errorf("a token that may not read intentions: %+v, %v", x, err)
+	}
+}

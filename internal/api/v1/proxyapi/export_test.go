@@ -1,0 +1,18 @@
+package proxyapi
+
+import (
+	"github.com/hashicorp/go-memdb"
+
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/acl"
+)
+
+// Unshared returns the current snapshot of a registered proxy, computed for this proxy only.
+func (e *Proxies) Unshared(caller acl.Caller, p proxycfg.Proxy) (*proxycfg.Snapshot, error) {
+	tx, ws := e.Store.Read(), memdb.NewWatchSet()
+	registered, err := e.registered(p)(tx, ws)
+	if err != nil {
+		return nil, err
+	}
+	return (&proxyView{Proxies: e, tx: tx, ws: ws, caller: caller}).snapshot(registered)
+}

@@ -1,0 +1,100 @@
+package proxyapi
+
+import (
+	"context"
+	"errors"
+
+	"github.com/hashicorp/go-memdb"
+
+	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/ca"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// Proxies computes the configuration of proxies, without leaf certificates. Each proxy has a watch on this server's
+// state, and reads with its own token. All fields are required.
+type Proxies struct {
+	*operation.Backend
+	Intentions *configapi.Intentions
+	Datacenter string
+	Catalog    interface {
+		// Endpoints returns the mesh addresses of a service's instances in a subset, filtered by the permissions of
+		// caller, and adds the rows read to ws.
+		Endpoints(caller acl.Caller, tx *state.Tx, ws memdb.WatchSet, s configentry.Service, subset configentry.ResolverSubset) (*proxycfg.Endpoints, error)
+		// Places is Endpoints for where the service itself listens, outside the mesh.
+		DirectEndpoints(caller acl.Caller, tx *state.Tx, ws memdb.WatchSet, s configentry.Service) (*proxycfg.Endpoints, error)
+	}
+	Node  string                 // of this agent
+	Local proxycfg.Services      // services registered with this agent
+	Stale func() <-chan struct{} // closed when this server may be out of date
+	Off   bool                   // the service mesh is off, so there is no CA
+
+	sharedRoots    operation.WeakCache[rootsKey, proxyRoots]
+	sharedRules    operation.WeakCache[rulesKey, proxycfg.Rules]
+	sharedCallable operation.WeakCache[callableKey, callable]
+	sharedChains   operation.WeakCache[chainKey, proxyChain]
+	sharedSidecars operation.WeakCache[sidecarKey, sidecarConfig]
+}
+
+// Follow calls send with a snapshot of p, without a leaf, once it is complete, and after each change. It waits until p
+// is registered; after a deregistration it continues with the last registration, so that intentions apply to
+// connections that are still open. authorize is called with the registration, and again after each change of the
+// registration, before the next snapshot. Follow returns nil when ctx is done, otherwise the error of authorize or of
+// ProxyFeed.Next.
+func (e *Proxies) Follow(ctx context.Context, p proxycfg.Proxy, authorize func(catalog.Service) error, send func(*proxycfg.Snapshot)) error {
+	caller, err := e.Resolver.Resolve(ctx, p.Token)
+	if err != nil {
+		return err
+	}
+	f := e.newFeed(caller, e.registered(p))
+	f.authorize = authorize
+	for {
+		err := f.next(ctx, send)
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case errors.Is(err, ca.ErrNoRoot): // wait for the first root
+		case err != nil:
+			return err
+		}
+	}
+}
+
+// Feed returns the configuration stream of a proxy that is registered as s with another agent.
+func (e *Proxies) Feed(caller acl.Caller, s catalog.Service) *ProxyFeed {
+	return e.newFeed(caller, func(*state.Tx, memdb.WatchSet) (*catalog.Service, error) { return &s, nil })
+}
+
+func (e *Proxies) newFeed(caller acl.Caller, registered registration) *ProxyFeed {
+	return &ProxyFeed{Proxies: e, caller: caller, registered: registered, authorize: func(catalog.Service) error { return nil }}
+}
+
+// registration returns the registration of a proxy, nil if it is not registered, and adds a watch for changes to ws.
+type registration func(tx *state.Tx, ws memdb.WatchSet) (*catalog.Service, error)
+
+func (e *Proxies) registered(p proxycfg.Proxy) registration {
+	if p.Node != "" && (p.Scope.Partition != tenancy.DefaultName || !tenancy.SameName(p.Node, e.Node)) { // servers are in the default partition
+		return func(tx *state.Tx, ws memdb.WatchSet) (*catalog.Service, error) {
+			i, err := tx.Instance(ws, p.Scope, p.Node, p.ID)
+			if i == nil {
+				return nil, err
+			}
+			return withNodeLocality(tx, ws, i)
+		}
+	}
+	return func(_ *state.Tx, ws memdb.WatchSet) (*catalog.Service, error) {
+		ws.Add(e.Local.Changed())
+		s, err := p.Registration(e.Local)
+		if errs.KindOf(err) == errs.NotFound {
+			return nil, nil
+		}
+		return &s, err
+	}
+}

@@ -1,0 +1,178 @@
+package proxyapi
+
+import (
+	"context"
+	"reflect"
+	"time"
+
+	"github.com/hashicorp/go-memdb"
+
+	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/lib/backoff"
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/ownstack"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/ca"
+	"github.com/lictor/lictor/internal/model/catalog"
+)
+
+// minInterval is the minimum time between two snapshots: frequent changes are combined.
+const minInterval = 20 * time.Millisecond
+
+// ProxyFeed is the configuration stream of a proxy.
+type ProxyFeed struct {
+	*Proxies
+	caller     acl.Caller
+	registered registration
+	authorize  func(catalog.Service) error
+
+	ws         memdb.WatchSet   // rows read for the last snapshot, without those of sidecar; nil before the first
+	read       time.Time        // time of the last snapshot
+	stale      <-chan struct{}  // closed when this server may be out of date; of the last snapshot
+	authorized *catalog.Service // the last authorized registration; nil before the first
+	settings   settingsHash     // of authorized
+	sent       *proxycfg.Snapshot
+	sentTo     *catalog.Service // authorized at the time of sent
+	shared     *proxyView       // keeps values alive that other proxies share
+	sidecar    *sidecarConfig   // the shared configuration of a sidecar; otherwise nil
+	uses       *acl.Uses        // of the token, as long as the stream is open
+}
+
+var errStale = errs.New(errs.Unavailable, "this server may be out of date: use another server")
+
+// Next waits for a snapshot that differs from the last one. It needs service:write on the proxy's service and
+// intention:read, checked for each snapshot. It returns proxycfg.ErrNoProxy for an instance that is not a proxy,
+// errs.Unavailable if this server may be out of date, and ctx's error when ctx is done.
+func (f *ProxyFeed) Next(ctx context.Context) (*proxycfg.Snapshot, error) {
+	if err := f.next(ctx, func(*proxycfg.Snapshot) {}); err != nil {
+		return nil, err
+	}
+	return f.sent, nil
+}
+
+// next is Next, and calls send with the snapshot.
+func (f *ProxyFeed) next(ctx context.Context, send func(*proxycfg.Snapshot)) error {
+	if f.ws == nil {
+		if f.Off {
+			return ca.ErrNoMesh
+		}
+		if f.uses == nil {
+			var end func()
+			f.uses, end = f.caller.Uses.Open()
+			context.AfterFunc(ctx, end)
+		}
+		if f.WaitConsistent != nil {
+			if err := f.WaitConsistent(ctx, operation.Read{}); err != nil {
+				return err
+			}
+		}
+	}
+	for {
+		if f.ws != nil {
+			if err := f.wait(ctx); err != nil {
+				return err
+			}
+		}
+		s, err := f.snapshot()
+		if err != nil {
+			return err
+		}
+		if s != nil && ctx.Err() == nil {
+			f.sent, f.sentTo = s, f.authorized
+			send(s)
+			return nil
+		}
+	}
+}
+
+// wait returns when there may be something new.
+func (f *ProxyFeed) wait(ctx context.Context) error {
+	if t := f.caller.Token; t != nil && t.ExpirationTime != nil {
+		over := make(chan struct{})
+		defer time.AfterFunc(t.ExpirationTime.Sub(f.Time()), func() { close(over) }).Stop()
+		f.ws.Add(over)
+		defer delete(f.ws, over)
+	}
+	if f.sidecar != nil {
+		f.ws.Add(f.sidecar.changed)
+		defer delete(f.ws, f.sidecar.changed)
+	}
+	if err := f.ws.WatchCtx(ctx); err != nil {
+		return err
+	}
+	select {
+	case <-f.stale:
+		return errStale
+	default:
+	}
+	if rest := minInterval - time.Since(f.read); rest > 0 {
+		backoff.For(ctx, rest)
+	}
+	return ctx.Err()
+}
+
+// snapshot returns the current snapshot, nil if it equals the last one and before the first registration. It fails once the
+// token is revoked, which ends the stream.
+func (f *ProxyFeed) snapshot() (*proxycfg.Snapshot, error) {
+	f.read = time.Now()
+	if f.sidecar != nil && unchanged(f.ws) { // only the shared configuration has changed
+		tx := f.Store.Latest()
+		now, err := f.Resolver.Refresh(tx, nil, f.caller) // tx may be newer than unchanged
+		if err != nil {
+			return nil, err
+		}
+		if now.Authorizer == f.caller.Authorizer {
+			return f.sidecarSnapshot(tx)
+		}
+	}
+	var s *proxycfg.Snapshot
+	var err error
+	ownstack.Run(func() { s, err = f.newSnapshot() })
+	return s, err
+}
+
+// newSnapshot is snapshot after a change of the proxy's own rows.
+func (f *ProxyFeed) newSnapshot() (*proxycfg.Snapshot, error) {
+	f.ws, f.stale = memdb.NewWatchSet(), f.Stale()
+	f.ws.Add(f.stale)
+	f.ws.Add(f.Store.RestoredCh())
+	tx := f.Store.Read()
+	now, err := f.registered(tx, f.ws)
+	if err != nil {
+		return nil, err
+	}
+	if f.caller, err = f.Resolver.Refresh(tx, f.ws, f.caller); err != nil {
+		return nil, err
+	}
+	f.caller.Uses = f.uses
+	if now == nil {
+		now = f.authorized // after its deregistration a proxy may still have open connections, and intentions apply to them
+	}
+	if now == nil {
+		return nil, nil
+	}
+	if now.Identity() == "" {
+		return nil, proxycfg.ErrNoProxy
+	}
+	if err := f.caller.Require(now.Scope, acl.ServiceWrite, now.Identity()); err != nil {
+		return nil, err
+	}
+	if f.authorized == nil || !reflect.DeepEqual(f.authorized, now) {
+		if err := f.authorize(*now); err != nil {
+			return nil, err
+		}
+		f.authorized, f.settings = now, hashSettings(now)
+	}
+	if f.settings != (settingsHash{}) {
+		return f.sidecarSnapshot(tx)
+	}
+	f.sidecar = nil
+	v := &proxyView{Proxies: f.Proxies, tx: tx, ws: f.ws, caller: f.caller, last: f.sent}
+	s, err := v.snapshot(now)
+	v.tx, v.ws, v.last, f.shared = nil, nil, nil, v
+	if err != nil || reflect.DeepEqual(s, f.sent) {
+		return nil, err
+	}
+	return s, nil
+}

@@ -1,0 +1,140 @@
+package proxyapi
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// peerGateway adds what a mesh gateway needs for other clusters: the gateways there, the services exported to them, and
+// the servers of both sides.
+func (v *proxyView) peerGateway(s *proxycfg.Snapshot, exports []configentry.Export) error {
+	rows, err := v.tx.Peerings(v.ws, s.Proxy.Partition)
+	if err != nil {
+		return err
+	}
+	known := map[string]bool{}
+	for _, row := range rows {
+		if p := configapi.PeerOf(row); p != nil {
+			p.Gateways, known[p.Name] = remoteGateways(row), true
+			s.Importers = append(s.Importers, *p)
+		}
+	}
+	for _, x := range exports {
+		var peers []string
+		for _, c := range x.Consumers {
+			if name := tenancy.Fold(c.Peer); known[name] && !tenancy.SameName(x.Name, catalog.ServersName) {
+				peers = append(peers, name)
+			}
+		}
+		if len(peers) == 0 {
+			continue
+		}
+		u, err := v.peerExport(x.Service)
+		if errs.KindOf(err) == errs.Invalid {
+			continue // writes reject contradicting entries, so this is rare
+		}
+		if err != nil {
+			return err
+		}
+		s.PeerExports = append(s.PeerExports, proxycfg.PeerExport{Upstream: *u, Peers: peers})
+		if u.Protocol != proxycfg.TCP && s.Linked == nil {
+			own := tenancy.Scope{Partition: s.Proxy.Partition, Namespace: tenancy.DefaultName}
+			s.Linked = []proxycfg.LinkedService{{Upstream: proxycfg.Upstream{Scope: own}, Denied: !v.caller.Allowed(own, acl.MeshWrite, "")}}
+		}
+	}
+	if s.Proxy.Partition != tenancy.DefaultName || s.Mesh == nil || s.Mesh.Peering == nil || !s.Mesh.Peering.PeerThroughMeshGateways {
+		return nil
+	}
+	return v.peerServers(s)
+}
+
+// peerExport returns an exported service with its instances. Requests are distributed by the config entries of the
+// service, so with a protocol other than TCP it has a discovery chain.
+func (v *proxyView) peerExport(s configentry.Service) (*proxycfg.Upstream, error) {
+	protocol, err := configentry.ProtocolOf(func(k configentry.Kind, in tenancy.Scope, name string) (*configentry.Entry, error) {
+		e, _, err := v.tx.ConfigEntry(v.ws, k, in, name)
+		return e, err
+	}, s)
+	if err != nil {
+		return nil, err
+	}
+	to := catalog.Upstream{DestinationName: s.Name, DestinationNamespace: s.Namespace, DestinationPartition: s.Partition, Config: map[string]any{"protocol": protocol}}
+	if proxycfg.ProtocolOf(protocol) != proxycfg.TCP {
+		u, err := v.upstream(&to, s.Scope)
+		if err != nil {
+			return nil, err
+		}
+		return &u, v.completeChain(&u, s)
+	}
+	found, err := v.instances(s, configentry.ResolverSubset{})
+	if err != nil {
+		return nil, err
+	}
+	return &proxycfg.Upstream{Upstream: to, Scope: s.Scope, Protocol: proxycfg.TCP, Endpoints: found.List, Index: found.Index, Hidden: found.Hidden}, nil
+}
+
+// completeChain adds the default discovery chain to an upstream without a chain.
+func (v *proxyView) completeChain(u *proxycfg.Upstream, to configentry.Service) error {
+	if u.Chain != nil {
+		return nil
+	}
+	made, err := v.compile(chainKey{service: to, protocol: u.Protocol, trustDomain: v.roots.trustDomain})
+	if err != nil {
+		return err
+	}
+	u.Chain, u.Targets = made.Chain, map[string]proxycfg.Endpoints{}
+	for id := range made.Targets {
+		u.Targets[id] = proxycfg.Endpoints{List: u.Endpoints, Index: u.Index, Hidden: u.Hidden}
+	}
+	return nil
+}
+
+// peerServers adds the servers of this cluster, for other clusters, and the servers of those that this cluster dials.
+func (v *proxyView) peerServers(s *proxycfg.Snapshot) error {
+	own := proxycfg.PeerServers{ServerName: "server." + v.Datacenter + ".peering." + s.TrustDomain}
+	servers, err := v.tx.ServiceInstances(v.ws, tenancy.Default, catalog.ServersName)
+	if err != nil {
+		return err
+	}
+	for _, i := range servers {
+		node, err := v.tx.Node(v.ws, tenancy.DefaultName, i.Node)
+		if err != nil {
+			return err
+		}
+		if port, _ := strconv.Atoi(i.Meta["grpc_tls_port"]); port > 0 && node != nil {
+			own.Endpoints = append(own.Endpoints, proxycfg.Endpoint{Address: cmp.Or(i.Address, node.Address), Port: port, Weight: 1, Healthy: true})
+		}
+	}
+	s.PeerServers = []proxycfg.PeerServers{own}
+	all, err := v.tx.AllPeerings(v.ws)
+	if err != nil {
+		return err
+	}
+	for _, p := range all {
+		if p.Dialer == nil || p.Dialer.ServerName == "" || slices.ContainsFunc(s.PeerServers, func(o proxycfg.PeerServers) bool { return strings.EqualFold(o.ServerName, p.Dialer.ServerName) }) {
+			continue
+		}
+		to := proxycfg.PeerServers{ServerName: p.Dialer.ServerName}
+		addresses := p.Dialer.ManualAddresses
+		if len(addresses) == 0 {
+			addresses = p.Dialer.Addresses
+		}
+		for _, address := range addresses {
+			if e, ok := peerEndpoint(address); ok {
+				to.Endpoints = append(to.Endpoints, e)
+			}
+		}
+		s.PeerServers = append(s.PeerServers, to)
+	}
+	return nil
+}

@@ -1,0 +1,55 @@
+package proxyapi
+
+import (
+	"github.com/lictor/lictor/internal/api/httpserver"
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/limit"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/ca"
+	"github.com/lictor/lictor/internal/model/catalog"
+)
+
+// agentProxy handles GET /v1/agent/connect/proxy, the configuration stream for proxies without gRPC: a snapshot per
+// line, one after each change. The response starts after the proxy is registered. It ends when the token loses its
+// permission: the next request then gets the error.
+func (a *API) agentProxy(r *httpserver.Request) (any, error) {
+	request := proxycfg.ReadRequest(r.Query)
+	if request.ID == "" && request.Service == "" {
+		return nil, errs.New(errs.Invalid, "id or service is required")
+	}
+	ctx := limit.WithSource(r.Context(), r.Source()) // ends with the answer
+	snapshots, ended := make(chan *proxycfg.Snapshot), make(chan struct{})
+	var followErr error
+	go func() {
+		defer close(ended)
+		followErr = a.Agent.Follow(ctx, request.Proxy(r.Scope, r.Token), func(s catalog.Service) error {
+			if err := r.Caller.Require(s.Scope, acl.ServiceWrite, s.Identity()); err != nil {
+				return err
+			}
+			_, err := (ca.ServiceID{}).ReadCSR([]byte(request.CSR))
+			return err
+		}, func(s *proxycfg.Snapshot) {
+			select {
+			case snapshots <- s:
+			case <-ctx.Done():
+			}
+		})
+	}()
+	select {
+	case <-ended:
+		return nil, followErr
+	case first := <-snapshots:
+		return httpserver.Lines(first, func() (*proxycfg.Snapshot, error) {
+			select {
+			case next := <-snapshots:
+				return next, nil
+			case <-ended:
+				return nil, errEnded
+			}
+		}), nil
+	}
+}
+
+// errEnded ends a stream whose proxy lost its registration or permission.
+var errEnded = errs.New(errs.Unavailable, "the configuration stream has ended")

@@ -1,0 +1,234 @@
+package proxyapi
+
+import (
+	"cmp"
+
+	"github.com/hashicorp/go-memdb"
+
+	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/mesh/intention"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/ca"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// proxyView is a consistent view of the state with the permissions of a proxy. Reads are added to ws.
+type proxyView struct {
+	*Proxies
+	tx     *state.Tx
+	ws     memdb.WatchSet
+	caller acl.Caller
+
+	kind                   catalog.Kind      // of the proxy
+	partition, gatewayMode string            // of the proxy: its partition, and the mesh gateway mode for other partitions
+	locality               *catalog.Locality // of the proxy; may be nil
+
+	defaultGroups map[string]*configentry.SamenessGroup // by partition
+
+	last *proxycfg.Snapshot // last snapshot of the proxy; nil before the first
+
+	// Values shared with other proxies. The caches have weak pointers, so these fields keep the values alive.
+	roots     *proxyRoots
+	rules     []*proxycfg.Rules
+	called    *callable
+	endpoints []*proxycfg.Endpoints
+	chains    []*proxyChain
+}
+
+// proxyRoots are the roots of the mesh CA, shared by all proxies.
+type proxyRoots struct {
+	trustDomain string
+	list        []string // PEM, the active root first
+}
+
+type rootsKey struct {
+	content <-chan struct{}
+	index   uint64
+}
+
+type rulesKey struct {
+	rootsKey
+	scope   tenancy.Scope
+	service string
+}
+
+// snapshot returns the configuration of a registered proxy or gateway, without leaf certificates.
+func (v *proxyView) snapshot(registered *catalog.Service) (*proxycfg.Snapshot, error) {
+	var err error
+	if v.roots, err = v.findRoots(); err != nil {
+		return nil, err
+	}
+	if v.roots.trustDomain == "" {
+		return nil, ca.ErrNoRoot
+	}
+	mesh, err := v.entry(configentry.KindMesh, registered.Scope, configentry.MeshName)
+	if err != nil {
+		return nil, err
+	}
+	s := &proxycfg.Snapshot{Datacenter: v.Datacenter, TrustDomain: v.roots.trustDomain, Roots: v.roots.list, Mesh: mesh.Mesh, State: v.tx.RestoredCh()}
+	if s.Proxy, err = proxycfg.WithDefaults(*registered, v.entry, v.reads); err != nil {
+		return nil, err
+	}
+	v.kind, v.locality = registered.Kind, registered.Locality
+	v.partition, v.gatewayMode = s.Proxy.Partition, s.Proxy.Proxy.MeshGateway.Mode
+	switch registered.Kind {
+	case catalog.KindConnectProxy:
+		err = v.sidecar(s, registered)
+	case catalog.KindTerminatingGateway:
+		err = v.terminatingGateway(s)
+	case catalog.KindIngressGateway:
+		err = v.gatewayListeners(s, configentry.KindIngressGateway)
+	case catalog.KindAPIGateway:
+		err = v.gatewayListeners(s, configentry.KindAPIGateway)
+	case catalog.KindMeshGateway:
+		err = v.meshGateway(s)
+	}
+	return s, err // other gateways have no further configuration
+}
+
+// sidecar adds the intentions of the proxy's service and the endpoints of its upstreams.
+func (v *proxyView) sidecar(s *proxycfg.Snapshot, registered *catalog.Service) (err error) {
+	service := configentry.Service{Name: registered.Proxy.DestinationServiceName, Scope: registered.Scope}
+	rules, err := v.findRules(service)
+	if err != nil {
+		return err
+	}
+	s.Rules = *rules
+	protocol, _ := s.Proxy.Proxy.Config["protocol"].(string)
+	if s.Importers, err = v.importers(service, proxycfg.ProtocolOf(protocol)); err != nil {
+		return err
+	}
+	transparent := proxycfg.OutboundPort(&s.Proxy.Proxy) > 0
+	if transparent {
+		s.VirtualIndex = v.tx.LastIndex(state.TableVirtualIPs, state.TableConfigEntries, state.TablePartitions)
+		if s.Virtual, err = v.virtualUpstreams(registered, service); err != nil {
+			return err
+		}
+	}
+	s.Upstreams = make([]proxycfg.Upstream, 0, len(s.Proxy.Proxy.Upstreams))
+	for i := range s.Proxy.Proxy.Upstreams {
+		u := &s.Proxy.Proxy.Upstreams[i]
+		if transparent && (v.isLocal(u) || u.DestinationPeer != "") && u.LocalBindPort == 0 && u.LocalBindSocketPath == "" {
+			continue // with a transparent proxy it is reachable by virtual IP only
+		}
+		found, err := v.upstream(u, service.Scope)
+		if err != nil {
+			return err
+		}
+		s.Upstreams = append(s.Upstreams, found)
+	}
+	return nil
+}
+
+func (v *proxyView) findRoots() (*proxyRoots, error) {
+	rows, err := v.tx.CARoots(v.ws)
+	if err != nil {
+		return nil, err
+	}
+	return v.sharedRoots.Get(rootsKey{v.tx.RestoredCh(), v.tx.LastIndex(state.TableCARoots)}, func() (*proxyRoots, error) {
+		out := &proxyRoots{}
+		for _, r := range rows {
+			if r.Active {
+				out.trustDomain, out.list = r.TrustDomain, append([]string{r.RootCert}, out.list...)
+			} else {
+				out.list = append(out.list, r.RootCert)
+			}
+		}
+		return out, nil
+	})
+}
+
+// findRules returns the intentions of a service. It needs intention:read on the service.
+func (v *proxyView) findRules(s configentry.Service) (*proxycfg.Rules, error) {
+	if err := v.caller.Require(s.Scope, acl.IntentionRead, s.Name); err != nil {
+		return nil, err
+	}
+	entries, index, err := v.tx.IntentionsTo(v.ws, s.Scope, s.Name)
+	if err != nil {
+		return nil, err
+	}
+	var tokens []string
+	for _, e := range entries {
+		tokens = append(tokens, e.JWTProviders()...)
+	}
+	providers, changed, err := v.tx.JWTProviders(v.ws, s.Scope, tokens)
+	if err != nil {
+		return nil, err
+	}
+	index = max(index, changed)
+	found, err := v.sharedRules.Get(rulesKey{rootsKey{v.tx.RestoredCh(), index}, s.Scope, tenancy.Fold(s.Name)}, func() (*proxycfg.Rules, error) {
+		defaultAllow := v.Intentions.DefaultAllow()
+		return &proxycfg.Rules{
+			Intentions: intention.Enforced(intention.All(entries...), defaultAllow), DefaultAllow: defaultAllow, JWTProviders: providers,
+		}, nil
+	})
+	v.rules = append(v.rules, found)
+	return found, err
+}
+
+// findEntry implements configentry.Lookup.
+func (v *proxyView) findEntry(k configentry.Kind, s tenancy.Scope, name string) (*configentry.Entry, error) {
+	e, _, err := v.tx.ConfigEntry(v.ws, k, s, name)
+	return e, err
+}
+
+// entry implements proxycfg.Entries.
+func (v *proxyView) entry(k configentry.Kind, s tenancy.Scope, name string) (*configentry.Entry, error) {
+	e, err := v.findEntry(k, s, name)
+	if e == nil {
+		e = &configentry.Entry{}
+	}
+	return e, err
+}
+
+func (v *proxyView) reads(s configentry.Service) bool {
+	return v.caller.Allowed(s.Scope, acl.ServiceRead, s.Name)
+}
+
+// upstream returns an upstream with its endpoints. An upstream in another datacenter, or with a prepared query, has no
+// endpoints.
+func (v *proxyView) upstream(u *catalog.Upstream, from tenancy.Scope) (proxycfg.Upstream, error) {
+	to := proxycfg.Destination(u, from)
+	protocol, _ := u.Config["protocol"].(string)
+	out := proxycfg.Upstream{Upstream: *u, Scope: to.Scope, Protocol: proxycfg.ProtocolOf(protocol)}
+	if to.Peer != "" {
+		out.Scope.Partition = cmp.Or(tenancy.Fold(u.DestinationPartition), from.Partition)
+		return out, v.peerUpstream(&out)
+	}
+	if !v.isLocal(u) {
+		return out, nil
+	}
+	found, err := v.reachableEndpoints(to, configentry.ResolverSubset{}, u.MeshGateway.Mode)
+	if err != nil {
+		return out, err
+	}
+	out.Endpoints, out.Index, out.Hidden = found.List, found.Index, found.Hidden
+	if !v.reads(to) {
+		return out, nil
+	}
+	if err := v.addDestination(&out, to); err != nil {
+		return out, err
+	}
+	if err := v.addChain(&out, to); err != nil {
+		return out, err
+	}
+	return out, v.addLocality(&out, to)
+}
+
+// addDestination adds the Destination in the service-defaults of a service outside the mesh.
+func (v *proxyView) addDestination(u *proxycfg.Upstream, s configentry.Service) error {
+	own, err := v.entry(configentry.KindServiceDefaults, s.Scope, s.Name)
+	if d := own.ServiceDefaults; d != nil {
+		u.ExternalSNI, u.Outside = d.ExternalSNI, d.Destination
+	}
+	return err
+}
+
+func (v *proxyView) instances(of configentry.Service, subset configentry.ResolverSubset) (*proxycfg.Endpoints, error) {
+	found, err := v.Catalog.Endpoints(v.caller, v.tx, v.ws, of, subset)
+	v.endpoints = append(v.endpoints, found)
+	return found, err
+}

@@ -1,0 +1,54 @@
+// Package proxyapi computes the configuration of each proxy from the state, streams it, and explains where a request goes.
+package proxyapi
+
+import (
+	"context"
+
+	"github.com/lictor/lictor/internal/api/httpserver"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/catalog"
+)
+
+// Follower streams the configuration of this agent's proxies.
+type Follower interface {
+	// Follow calls send with the configuration snapshot of a proxy, immediately and after each change, once authorize
+	// has accepted the registration. It returns nil when ctx is done, otherwise the error that ended the stream.
+	Follow(ctx context.Context, p proxycfg.Proxy, authorize func(catalog.Service) error, send func(*proxycfg.Snapshot)) error
+}
+
+// API serves the configuration of proxies, and explains where it sends a request.
+type API struct {
+	Agent   Follower
+	Proxies *Proxies
+}
+
+// Subject returns the routes of proxies.
+func (a *API) Subject() httpserver.Subject {
+	return httpserver.Subject{
+		Routes: append(a.explainRoutes(),
+			httpserver.Get("/v1/agent/connect/proxy", httpserver.Local, "service:write", "agent.connect.proxy", a.agentProxy, httpserver.LocalNamespace, httpserver.FromProxy),
+		),
+		Internal: []httpserver.Route{
+			httpserver.Post("/internal/connect/proxy", httpserver.Local, "service:write", "internal.connect.proxy", a.followProxy, httpserver.AnyPartition|httpserver.FromAgent|httpserver.EntryBody),
+		},
+	}
+}
+
+// ProxyRequest requests the configuration of a proxy that is registered with the requesting agent.
+type ProxyRequest struct{ Service catalog.Service }
+
+// followProxy handles POST /internal/connect/proxy. The response has a configuration snapshot per line, without a leaf:
+// the current one, then one after each change. It ends when this server may be out of date, or when the token loses its
+// permission: the next request then gets the error.
+func (a *API) followProxy(r *httpserver.Request) (any, error) {
+	var req ProxyRequest
+	if err := r.DecodeScoped("Request decode failed", &req, &req.Service.Scope); err != nil {
+		return nil, err
+	}
+	feed := a.Proxies.Feed(r.Caller, req.Service)
+	first, err := feed.Next(r.Context())
+	if err != nil {
+		return nil, err
+	}
+	return httpserver.Lines(first, func() (*proxycfg.Snapshot, error) { return feed.Next(r.Context()) }), nil
+}

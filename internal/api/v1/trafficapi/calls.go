@@ -1,0 +1,122 @@
+package trafficapi
+
+import (
+	"context"
+	"time"
+
+	"github.com/lictor/lictor/internal/api/httpserver"
+	"github.com/lictor/lictor/internal/cluster/gossip"
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// Calls collects call counters between services: of this agent and, on a server, of all agents. Book and Node are
+// required; servers need all fields.
+type Calls struct {
+	History *callstats.History
+	Node    string // this agent
+
+	Collector *callstats.Collector                              // client agents connected to this server
+	Others    func(ctx context.Context) []callstats.AgentCounts // counters of the other servers and their client agents
+	Members   func() []gossip.Member                            // all agents
+	Recorded  *callstats.Series                                 // traffic of the last hour, while this server leads
+}
+
+// Timeouts for the counters of an agent, and for the collected counters of another server.
+const (
+	agentTimeout  = 1500 * time.Millisecond
+	serverTimeout = agentTimeout + 500*time.Millisecond
+)
+
+// Report adds the counters in a proxy's report. It needs service:write on the proxy's service, and rejects counters for
+// other services.
+func (c *Calls) Report(caller acl.Caller, r callstats.Report) error {
+	if err := caller.Require(r.Scope, acl.ServiceWrite, r.Service); err != nil {
+		return err
+	}
+	own := func(s configentry.Service) bool { return s.Scope == r.Scope && tenancy.SameName(s.Name, r.Service) }
+	for i := range r.Calls {
+		f := &r.Calls[i]
+		counted := f.Allowed > 0 || f.Denied > 0
+		if counted && !own(f.Destination) || (f.Made > 0 || f.Traffic.Seconds > 0) && !own(f.Source) || !own(f.Source) && !own(f.Destination) {
+			return errs.Errorf(errs.Invalid, "%s => %s is no call that the proxy of %s counts", f.Source, f.Destination, r.Service)
+		}
+	}
+	c.History.Add(r.Calls...)
+	return nil
+}
+
+// Local returns the counters of this agent and, on a server, of its connected client agents.
+func (c *Calls) Local(ctx context.Context) []callstats.AgentCounts {
+	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
+	defer cancel()
+	var found []callstats.AgentCounts
+	if c.Collector != nil {
+		found = c.Collector.Collect(ctx)
+	}
+	return append(found, callstats.AgentCounts{Node: c.Node, Figures: c.History.Counts()})
+}
+
+// merged returns the merged counters of all agents, and the agents without a response.
+func (c *Calls) merged(ctx context.Context) (all []callstats.Counts, silent []gossip.Member) {
+	ctx, cancel := context.WithTimeout(ctx, serverTimeout)
+	defer cancel()
+	others := make(chan []callstats.AgentCounts, 1)
+	go func() { others <- c.Others(ctx) }()
+	answers := c.Local(ctx)
+	answers = append(answers, <-others...)
+	responded, lists := map[string]bool{}, make([][]callstats.Counts, len(answers))
+	for i, a := range answers {
+		responded[a.Node], lists[i] = true, a.Figures
+	}
+	for _, m := range c.Members() {
+		if m.Status == gossip.Alive && !responded[m.Name] {
+			silent = append(silent, m)
+		}
+	}
+	return callstats.Merge(lists...), silent
+}
+
+// collect returns the merged counters of all agents, and the names of the agents of a partition without a response, if the
+// caller may read these nodes.
+func (c *Calls) collect(ctx context.Context, caller acl.Caller, partition string) (all []callstats.Counts, silent []string) {
+	all, members := c.merged(ctx)
+	silent = []string{}
+	for _, m := range members {
+		in := tenancy.Scope{Partition: m.Partition, Namespace: tenancy.DefaultName}
+		if (m.Server || m.Partition == partition) && caller.Allowed(in, acl.NodeRead, m.Name) {
+			silent = append(silent, m.Name)
+		}
+	}
+	return all, silent
+}
+
+// reportCalls handles PUT /v1/agent/connect/calls.
+func (a *API) reportCalls(r *httpserver.Request) (any, error) {
+	var body callstats.Report
+	if err := r.Decode(httpserver.DecodeFailed, &body); err != nil {
+		return nil, err
+	}
+	if err := r.LocalScope(&body.Scope); err != nil {
+		return nil, err
+	}
+	return true, a.Calls.Report(r.Caller, body)
+}
+
+// takeCalls handles POST /internal/connect/calls: a client agent sends the counters that this server requested.
+func (a *API) takeCalls(r *httpserver.Request) (any, error) {
+	var body callstats.AgentCounts
+	if err := r.Decode(httpserver.DecodeFailed, &body); err != nil {
+		return nil, err
+	}
+	a.Calls.Collector.Receive(body)
+	return true, nil
+}
+
+// localCalls handles GET /internal/connect/calls, a request from another server.
+func (a *API) localCalls(r *httpserver.Request) (any, error) {
+	return a.Calls.Local(r.Context()), nil
+}

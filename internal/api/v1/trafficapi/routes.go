@@ -1,0 +1,33 @@
+// Package trafficapi holds the operations and routes of observed calls: reports of proxies, their history, the service map.
+package trafficapi
+
+import (
+	"github.com/lictor/lictor/internal/api/httpserver"
+	"github.com/lictor/lictor/internal/api/v1/configapi"
+)
+
+// Graph combines the calls that proxies report with the intentions about them.
+type Graph struct{ *configapi.Intentions }
+
+// API serves the counts of calls, and the map of services.
+type API struct {
+	Graph Graph
+	Calls *Calls
+}
+
+// Subject returns the routes of calls and of the map.
+func (a *API) Subject() httpserver.Subject {
+	return httpserver.Subject{
+		Routes: []httpserver.Route{
+			httpserver.Put("/v1/agent/connect/calls", httpserver.Local, "service:write", "agent.connect.calls", a.reportCalls, httpserver.LocalNamespace|httpserver.AnyPartition|httpserver.EntryBody),
+			httpserver.Get("/v1/connect/map", httpserver.OnServer, "intention:read", "connect.map", a.serviceMap, httpserver.AnyNamespace),
+			httpserver.Get("/v1/connect/traffic", httpserver.OnServer, "intention:read", "connect.traffic", a.traffic, httpserver.NoNamespace),
+			httpserver.Get("/v1/connect/traffic/history", httpserver.OnLeader, "intention:read", "connect.traffic.history.list", a.trafficHistory, httpserver.NoNamespace),
+			httpserver.Get("/v1/connect/traffic/history/{service...}", httpserver.OnLeader, "service:read, intention:read", "connect.traffic.history", a.trafficHistory),
+		},
+		Internal: []httpserver.Route{
+			httpserver.Get("/internal/connect/calls", httpserver.Local, "none: whoever asks shows of it what its callers may see", "internal.connect.calls", a.localCalls, httpserver.FromAgent),
+			httpserver.Post("/internal/connect/calls", httpserver.Local, "none: an agent says what it was asked for", "internal.connect.calls.answer", a.takeCalls, httpserver.FromAgent|httpserver.EntryBody),
+		},
+	}
+}

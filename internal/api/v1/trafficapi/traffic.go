@@ -1,0 +1,98 @@
+package trafficapi
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/hashicorp/go-memdb"
+
+	"github.com/lictor/lictor/internal/api/httpserver"
+	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/configentry"
+)
+
+// Traffic is the sum of the calls to all services of a partition that the caller may read.
+type Traffic struct {
+	callstats.Traffic            // of the last minute; without Seconds, no proxy has measured calls
+	Denied            uint64     // calls that proxies denied in the last hour
+	Unmeasured        int        // pairs of services with calls in the last hour whose proxies measure nothing
+	Failing           []Failures // the services with the most errors in the last minute
+	Hidden            bool       // there are calls that the caller may not read
+	Silent            []string   // agents that the caller may read and that did not return their counters in time
+}
+
+// Failures are the errors of calls to a service.
+type Failures struct {
+	configentry.Service
+	Errors, Calls uint64
+}
+
+// maxFailing is the maximum number of services in Traffic.Failing.
+const maxFailing = 5
+
+// Traffic returns the traffic of a partition. Calls need service:read and intention:read on
+// the called service.
+func (e Graph) Traffic(ctx context.Context, caller acl.Caller, known *Calls, partition string, r operation.Read) (*Traffic, operation.Meta, error) {
+	caller.SkipCheck() // the sum of nothing needs no permission
+	r.MinIndex = 0
+	var out *Traffic
+	meta, err := e.Block(ctx, caller, r, func(caller acl.Caller, tx *state.Tx, _ memdb.WatchSet) (uint64, error) {
+		figures, silent := known.collect(ctx, caller, partition)
+		figures, err := withoutSubsets(tx, figures)
+		if err != nil {
+			return 0, err
+		}
+		out = sumTraffic(figures, partition, func(s configentry.Service) bool { return mayReadCalls(caller, s) })
+		out.Silent = silent
+		return tx.LastIndex(state.TableConfigEntries), nil
+	})
+	return out, meta, err
+}
+
+func sumTraffic(figures []callstats.Counts, partition string, mayRead func(configentry.Service) bool) *Traffic {
+	out := &Traffic{Failing: []Failures{}}
+	failing := map[configentry.Service]*Failures{}
+	for i := range figures {
+		f := &figures[i]
+		if f.Destination.Partition != partition {
+			continue
+		}
+		if !mayRead(f.Destination) {
+			out.Hidden = true
+			continue
+		}
+		out.Denied += f.Denied
+		if f.Traffic.Seconds == 0 {
+			if f.Made+f.Allowed > 0 {
+				out.Unmeasured++
+			}
+			continue
+		}
+		out.Traffic.Add(&f.Traffic)
+		to := folded(f.Destination)
+		if failing[to] == nil {
+			failing[to] = &Failures{Service: f.Destination}
+		}
+		failing[to].Errors += f.Traffic.Errors
+		failing[to].Calls += f.Traffic.Requests + f.Traffic.Connections
+	}
+	for _, f := range failing {
+		if f.Errors > 0 {
+			out.Failing = append(out.Failing, *f)
+		}
+	}
+	slices.SortFunc(out.Failing, func(a, b Failures) int {
+		return cmp.Or(cmp.Compare(b.Errors, a.Errors), a.Service.Compare(b.Service))
+	})
+	out.Failing = out.Failing[:min(len(out.Failing), maxFailing)]
+	return out
+}
+
+// traffic handles GET /v1/connect/traffic.
+func (a *API) traffic(r *httpserver.Request) (any, error) {
+	return r.Answer(a.Graph.Traffic(r.Context(), r.Caller, a.Calls, r.Scope.Partition, r.Read))
+}

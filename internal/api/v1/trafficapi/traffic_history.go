@@ -1,0 +1,86 @@
+package trafficapi
+
+import (
+	"context"
+	"time"
+
+	"github.com/hashicorp/go-memdb"
+
+	"github.com/lictor/lictor/internal/api/httpserver"
+	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/lib/backoff"
+	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/configentry"
+)
+
+// TrafficHistory is the traffic of the last hour by minute, as the leader has recorded it in memory. Minutes before its
+// election are unknown.
+type TrafficHistory struct {
+	Start   time.Time            // of the first minute
+	Minutes []*callstats.Traffic // nil is an unknown minute
+	Hidden  bool                 // there are calls that the caller may not read
+}
+
+// mayReadCalls reports whether the caller may read the calls to a service, as on the map.
+func mayReadCalls(caller acl.Caller, to configentry.Service) bool {
+	return caller.Allowed(to.Scope, acl.ServiceRead, to.Name) && caller.Allowed(to.Scope, acl.IntentionRead, to.Name)
+}
+
+// TrafficHistory returns the traffic of the last hour to a service, or without a name to all services of its partition that
+// the caller may read. A service needs service:read and intention:read.
+func (e Graph) TrafficHistory(ctx context.Context, caller acl.Caller, known *Calls, to configentry.Service, r operation.Read) (*TrafficHistory, operation.Meta, error) {
+	r.MinIndex = 0
+	var out *TrafficHistory
+	meta, err := e.Block(ctx, caller, r, func(caller acl.Caller, _ *state.Tx, _ memdb.WatchSet) (uint64, error) {
+		include := func(s configentry.Service) bool { return s == folded(to) }
+		if out = (&TrafficHistory{}); to.Name == "" {
+			caller.SkipCheck() // the sum of nothing needs no permission
+			include = func(s configentry.Service) bool {
+				if s.Partition != to.Partition {
+					return false
+				}
+				readable := mayReadCalls(caller, s)
+				out.Hidden = out.Hidden || !readable
+				return readable
+			}
+		} else {
+			for _, p := range []acl.Permission{acl.ServiceRead, acl.IntentionRead} {
+				if err := caller.Require(to.Scope, p, to.Name); err != nil {
+					return 0, err
+				}
+			}
+		}
+		out.Start, out.Minutes = known.Recorded.Sum(e.Time(), include)
+		return 1, nil
+	})
+	return out, meta, err
+}
+
+// recordDelay is the time after a full minute at which its traffic is recorded. Agents keep traffic by slots of ten seconds,
+// and the middle of a slot tolerates the differences of their clocks.
+const recordDelay = 5 * time.Second
+
+// RecordTraffic records the traffic of all services every minute while this server leads.
+func (e Graph) RecordTraffic(ctx context.Context, known *Calls, leads func() bool) {
+	for {
+		now := e.Time()
+		if !backoff.For(ctx, now.Truncate(time.Minute).Add(time.Minute+recordDelay).Sub(now)) {
+			return
+		}
+		if !leads() {
+			continue
+		}
+		now = e.Time()
+		figures, silent := known.merged(ctx)
+		if figures, err := withoutSubsets(e.Store.Read(), figures); err == nil { // otherwise the minute stays unknown
+			known.Recorded.Add(now, figures, len(silent) == 0)
+		}
+	}
+}
+
+// trafficHistory handles GET /v1/connect/traffic/history.
+func (a *API) trafficHistory(r *httpserver.Request) (any, error) {
+	return r.Answer(a.Graph.TrafficHistory(r.Context(), r.Caller, a.Calls, configentry.Service{Name: r.PathValue("service"), Scope: r.Scope}, r.Read))
+}
