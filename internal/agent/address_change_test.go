@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/dev/freeport"
 	"github.com/lictor/lictor/test/support/testkit"
 )
@@ -20,11 +21,11 @@ func TestServers_NewAddresses(t *testing.T) {
 	for _, tc := range []struct {
 		name    string
 		servers int
-		move    func(t *testing.T, cfgs []Config)
+		move    func(t *testing.T, cfgs []config.Config)
 	}{
 		{"all new", 3, newPorts},
 		{"a single server", 1, newPorts},
-		{"each has that of the next", 3, func(_ *testing.T, cfgs []Config) {
+		{"each has that of the next", 3, func(_ *testing.T, cfgs []config.Config) {
 			first := cfgs[0].Ports
 			for i := range cfgs[1:] {
 				cfgs[i].Ports.Server, cfgs[i].Ports.SerfLAN = cfgs[i+1].Ports.Server, cfgs[i+1].Ports.SerfLAN
@@ -69,7 +70,7 @@ func TestServers_NewAddresses(t *testing.T) {
 	}
 }
 
-func newPorts(t *testing.T, cfgs []Config) {
+func newPorts(t *testing.T, cfgs []config.Config) {
 	for i := range cfgs {
 		ports, err := freeport.Take(2)
 		if err != nil {

@@ -1,29 +1,16 @@
 package agent
 
 import (
-	"os"
 	"path/filepath"
 	"strconv"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/api/audit"
 	"github.com/lictor/lictor/internal/lib/logging"
 )
 
-// Enforced is the delivery guarantee of a sink that must record every operation.
-const Enforced = "enforced"
-
-// Sink returns the configuration of the sink for the audit log.
-func (s AuditSink) Sink() audit.Sink {
-	mode, _ := strconv.ParseUint(s.Mode, 8, 32) // "" is the default
-	return audit.Sink{
-		Name: s.Name, Type: s.Type, Path: s.Path, Enforced: s.DeliveryGuarantee == Enforced,
-		Include: s.Include, Exclude: s.Exclude,
-		Mode: os.FileMode(mode), RotateBytes: s.RotateBytes, RotateDuration: s.RotateDuration, MaxFiles: s.RotateMaxFiles,
-	}
-}
-
 // openAudit opens the audit log, nil if disabled.
-func openAudit(cfg Config, opts Options) (*audit.Log, error) {
+func openAudit(cfg config.Config, opts Options) (*audit.Log, error) {
 	if !cfg.Audit.Enabled {
 		return nil, nil
 	}

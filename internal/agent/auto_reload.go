@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/logging"
 )
@@ -50,7 +51,7 @@ func (b *base) fileState() string {
 		return ""
 	}
 	files, own := b.opts.Files(), b.current.Load().TLS
-	for _, l := range []TLSListener{own.InternalRPC, own.HTTPS, own.GRPC} {
+	for _, l := range []config.TLSListener{own.InternalRPC, own.HTTPS, own.GRPC} {
 		files = append(files, l.CertFile, l.KeyFile)
 	}
 	var state strings.Builder
@@ -63,8 +64,8 @@ func (b *base) fileState() string {
 }
 
 // keepTrust keeps the settings of old about which peers are trusted, and reports whether next has others.
-func keepTrust(next *TLS, old TLS) (changed bool) {
-	for _, l := range []struct{ next, old *TLSListener }{{&next.InternalRPC, &old.InternalRPC}, {&next.HTTPS, &old.HTTPS}, {&next.GRPC, &old.GRPC}} {
+func keepTrust(next *config.TLS, old config.TLS) (changed bool) {
+	for _, l := range []struct{ next, old *config.TLSListener }{{&next.InternalRPC, &old.InternalRPC}, {&next.HTTPS, &old.HTTPS}, {&next.GRPC, &old.GRPC}} {
 		kept := *l.next
 		kept.CAFile, kept.CAPath = l.old.CAFile, l.old.CAPath
 		kept.VerifyIncoming, kept.VerifyOutgoing, kept.VerifyServerHostname = l.old.VerifyIncoming, l.old.VerifyOutgoing, l.old.VerifyServerHostname

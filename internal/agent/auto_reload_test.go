@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/cluster/serverport"
 	"github.com/lictor/lictor/test/support/testkit"
 )
@@ -20,7 +21,7 @@ func TestAutoReload(t *testing.T) {
 	cfg := testConfig(t)
 	cfg.TLS.InternalRPC, cfg.AutoReloadConfig = writeRPC(t, dir, old, old), true
 	file := filepath.Join(dir, "agent.hcl")
-	read := func() (Config, error) {
+	read := func() (config.Config, error) {
 		text, err := os.ReadFile(file)
 		changed := cfg
 		changed.NodeMeta = map[string]string{"rack": string(text)}
@@ -59,18 +60,18 @@ func TestAutoReload(t *testing.T) {
 }
 
 func TestKeepTrust(t *testing.T) {
-	old := TLS{InternalRPC: TLSListener{CAFile: "ca.pem", CertFile: "old.pem", VerifyIncoming: true}}
+	old := config.TLS{InternalRPC: config.TLSListener{CAFile: "ca.pem", CertFile: "old.pem", VerifyIncoming: true}}
 	for _, tc := range []struct {
 		name    string
-		next    TLSListener
+		next    config.TLSListener
 		changed bool
 	}{
-		{"another certificate", TLSListener{CAFile: "ca.pem", CertFile: "new.pem", VerifyIncoming: true}, false},
-		{"another CA", TLSListener{CAFile: "other.pem", CertFile: "new.pem", VerifyIncoming: true}, true},
-		{"no verification", TLSListener{CAFile: "ca.pem", CertFile: "new.pem"}, true},
+		{"another certificate", config.TLSListener{CAFile: "ca.pem", CertFile: "new.pem", VerifyIncoming: true}, false},
+		{"another CA", config.TLSListener{CAFile: "other.pem", CertFile: "new.pem", VerifyIncoming: true}, true},
+		{"no verification", config.TLSListener{CAFile: "ca.pem", CertFile: "new.pem"}, true},
 	} {
-		next := TLS{InternalRPC: tc.next}
-		want := TLSListener{CAFile: "ca.pem", CertFile: "new.pem", VerifyIncoming: true}
+		next := config.TLS{InternalRPC: tc.next}
+		want := config.TLSListener{CAFile: "ca.pem", CertFile: "new.pem", VerifyIncoming: true}
 		if changed := keepTrust(&next, old); changed != tc.changed || !reflect.DeepEqual(next.InternalRPC, want) {
 			t.Errorf("%s: changed %v, %+v", tc.name, changed, next.InternalRPC)
 		}

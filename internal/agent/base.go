@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/agent/hostinfo"
 	"github.com/lictor/lictor/internal/agent/local"
 	"github.com/lictor/lictor/internal/agent/localapi"
@@ -30,8 +31,8 @@ import (
 
 // base is the common part of servers and client agents.
 type base struct {
-	cfg      Config                 // configuration at the start
-	current  atomic.Pointer[Config] // last reloaded configuration
+	cfg      config.Config                 // configuration at the start
+	current  atomic.Pointer[config.Config] // last reloaded configuration
 	opts     Options
 	log      *slog.Logger
 	throttle logging.Throttle // limits log lines caused by untrusted clients
@@ -66,15 +67,15 @@ type base struct {
 	othersHaveCapacity func(ctx context.Context) bool // whether another server accepts further gRPC connections; nil is no
 	names              *dnsserver.Server
 	dns                []*dnsserver.Listener
-	public             http.Handler                             // handler of the listeners
-	verifyServerName   atomic.Bool                              // verify_server_hostname, as received through auto_encrypt
-	perClient          []func(int)                              // set limits.http_max_conns_per_client on each listener
-	reloaded           func(Config, serverport.TLSConfig) error // applies the reloadable settings of the role; may be nil
-	leave              chan struct{}                            // receives a request to leave
-	watchesChanged     chan struct{}                            // receives a value if a reload has changed the watches
-	left               chan struct{}                            // closed after leaving, or when the agent stops without leaving
-	reloadMu           sync.Mutex                               // held during a reload
-	loadedFiles        string                                   // state of the files at the last reload, guarded by reloadMu; see fileState
+	public             http.Handler                                    // handler of the listeners
+	verifyServerName   atomic.Bool                                     // verify_server_hostname, as received through auto_encrypt
+	perClient          []func(int)                                     // set limits.http_max_conns_per_client on each listener
+	reloaded           func(config.Config, serverport.TLSConfig) error // applies the reloadable settings of the role; may be nil
+	leave              chan struct{}                                   // receives a request to leave
+	watchesChanged     chan struct{}                                   // receives a value if a reload has changed the watches
+	left               chan struct{}                                   // closed after leaving, or when the agent stops without leaving
+	reloadMu           sync.Mutex                                      // held during a reload
+	loadedFiles        string                                          // state of the files at the last reload, guarded by reloadMu; see fileState
 }
 
 // role is the part specific to servers or client agents.
@@ -93,7 +94,7 @@ type role interface {
 	close() error
 }
 
-func newBase(cfg Config, opts Options) (*base, error) {
+func newBase(cfg config.Config, opts Options) (*base, error) {
 	b := &base{cfg: cfg, opts: opts, log: logging.Named(opts.Log, "agent"), leave: make(chan struct{}, 1), left: make(chan struct{}), watchesChanged: make(chan struct{}, 1)}
 	b.current.Store(&cfg)
 	b.loadedFiles = b.fileState()
@@ -146,7 +147,7 @@ func (b *base) agent(role stats) localapi.Agent {
 		Metrics: b.metrics,
 		DataDir: b.cfg.DataDir,
 
-		CertificateThresholds: b.cfg.Telemetry.Certificates.thresholds(),
+		CertificateThresholds: certificateThresholds(b.cfg.Telemetry.Certificates),
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/test/support/testkit"
 )
 
@@ -23,14 +24,14 @@ const (
 // cachedReads reads service names through a client agent, with the token reader and the published client.
 type cachedReads struct {
 	t       *testing.T
-	servers []Config
-	agent   Config
+	servers []config.Config
+	agent   config.Config
 	client  *api.Client
 	running *running // the client agent
 }
 
 // startCachedReads starts a client agent whose requests wait up to hold for a server, and creates the token.
-func startCachedReads(t *testing.T, servers []Config, hold time.Duration) *cachedReads {
+func startCachedReads(t *testing.T, servers []config.Config, hold time.Duration) *cachedReads {
 	c := &cachedReads{t: t, servers: servers, agent: testConfig(t)}
 	c.agent.NodeName, c.agent.Server, c.agent.Bootstrap = "task1", false, false
 	c.agent.RetryJoin, c.agent.Encrypt = servers[0].RetryJoin, servers[0].Encrypt
@@ -39,7 +40,7 @@ func startCachedReads(t *testing.T, servers []Config, hold time.Duration) *cache
 		c.agent.RetryJoin = []string{fmt.Sprintf("127.0.0.1:%d", servers[0].Ports.SerfLAN)}
 	}
 	c.agent.RetryInterval, c.agent.HTTP.UseCache, c.agent.RPCHold = 100*time.Millisecond, true, hold
-	c.running = start(t, c.agent, func() (Config, error) { return c.agent, nil })
+	c.running = start(t, c.agent, func() (config.Config, error) { return c.agent, nil })
 	var err error
 	c.client, err = api.NewClient(&api.Config{Address: fmt.Sprintf("127.0.0.1:%d", c.agent.Ports.HTTP), Token: reader})
 	if err != nil {
@@ -181,7 +182,7 @@ func TestCached_RebuiltServers(t *testing.T) {
 	t.Parallel()
 	server := testConfig(t)
 	r := start(t, server, nil)
-	c := startCachedReads(t, []Config{server}, 2*time.Second)
+	c := startCachedReads(t, []config.Config{server}, 2*time.Second)
 	for _, name := range []string{"web", "web-a", "web-b", "web-c"} {
 		c.register(name)
 	}
@@ -242,7 +243,7 @@ func TestCached_FirstReads(t *testing.T) {
 	t.Parallel()
 	server := testConfig(t)
 	r := start(t, server, nil)
-	c := startCachedReads(t, []Config{server}, 2*time.Minute)
+	c := startCachedReads(t, []config.Config{server}, 2*time.Minute)
 	c.register("web")
 	c.register("web-api")
 	c.reads("web", "web-api")
@@ -286,7 +287,7 @@ func TestCached_Full(t *testing.T) {
 	t.Parallel()
 	server := testConfig(t)
 	start(t, server, nil)
-	c := startCachedReads(t, []Config{server}, 2*time.Second)
+	c := startCachedReads(t, []config.Config{server}, 2*time.Second)
 	c.register("web")
 	c.reads("web")
 	blocked := c.wait()

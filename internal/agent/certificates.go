@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/agent/localapi"
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/api/v1/caapi"
@@ -11,15 +12,7 @@ import (
 	"github.com/lictor/lictor/internal/model/acl"
 )
 
-// CertificateTelemetry is the telemetry.certificate stanza.
-type CertificateTelemetry struct {
-	Enabled          bool
-	CriticalDays     int
-	WarningDays      int
-	ExcludeAutomatic bool // leave out certificates that agents renew
-}
-
-func (t CertificateTelemetry) thresholds() localapi.CertificateThresholds {
+func certificateThresholds(t config.CertificateTelemetry) localapi.CertificateThresholds {
 	return localapi.CertificateThresholds{Critical: t.CriticalDays, Warning: t.WarningDays}
 }
 
@@ -28,7 +21,7 @@ func (b *base) ownCertificates() []localapi.Certificate {
 	cfg := b.current.Load()
 	own, authority := b.tls.Expiry()
 	var all []localapi.Certificate
-	add := func(name, subtype string, from TLSListener, ends time.Time, automatic bool) {
+	add := func(name, subtype string, from config.TLSListener, ends time.Time, automatic bool) {
 		if !ends.IsZero() {
 			all = append(all, localapi.Certificate{
 				ID: subtype, Name: name, Type: localapi.AgentCertificate, Subtype: subtype, Path: from.CertFile, NotAfter: ends, Automatic: automatic,
@@ -38,10 +31,10 @@ func (b *base) ownCertificates() []localapi.Certificate {
 	auto := cfg.AutoEncrypt.TLS
 	rpc := cfg.TLS.InternalRPC
 	add("between agents", "internal_rpc", rpc, own, auto && rpc.CertFile == "")
-	add("of the CA between agents", "internal_rpc_ca", TLSListener{CertFile: rpc.CAFile}, authority, false)
+	add("of the CA between agents", "internal_rpc_ca", config.TLSListener{CertFile: rpc.CAFile}, authority, false)
 	for _, l := range []struct {
 		name, subtype string
-		from          TLSListener
+		from          config.TLSListener
 		certificates  *certificates
 	}{{"of HTTPS", "https", cfg.TLS.HTTPS, &b.https}, {"of gRPC", "grpc", cfg.TLS.GRPC, &b.grpcTLS}} {
 		if loaded := l.certificates.current.Load(); loaded != nil && len(loaded.Certificates) > 0 && loaded.Certificates[0].Leaf != nil {
@@ -97,7 +90,7 @@ func (b *base) warnExpiring(ctx context.Context) error {
 	}
 	for {
 		for _, c := range b.ownCertificates() {
-			if limits.thresholds().NeedsWarning(c, time.Now()) {
+			if certificateThresholds(limits).NeedsWarning(c, time.Now()) {
 				b.log.Warn("a certificate expires soon: replace the file, and reload", "certificate", c.Name, "file", c.Path, "ends", c.NotAfter.UTC().Format(time.RFC3339))
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/agent/check"
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/test/support/testkit"
 )
 
@@ -29,7 +30,7 @@ func TestChecks_WithTheAgentsCertificate(t *testing.T) {
 			t.Parallel()
 			cfg := testConfig(t)
 			cfg.TLS.InternalRPC, cfg.AgentTLSForChecks = writeRPC(t, t.TempDir(), authority, authority), tc.on
-			pair, err := KeyPair(cfg.TLS.InternalRPC)
+			pair, err := config.KeyPair(cfg.TLS.InternalRPC)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -8,6 +8,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/agent/connect"
 	"github.com/lictor/lictor/internal/agent/localapi"
 	"github.com/lictor/lictor/internal/agent/readcache"
@@ -40,7 +41,7 @@ type client struct {
 
 // newClient opens a client agent. With auto_encrypt it waits for its first certificate, without a timeout, until a
 // signal arrives.
-func newClient(ctx context.Context, cfg Config, opts Options) (*client, error) {
+func newClient(ctx context.Context, cfg config.Config, opts Options) (*client, error) {
 	if err := cfg.ACL.Check(); err != nil {
 		return nil, fmt.Errorf("Failed to start Consul client: %w", err)
 	}
@@ -144,7 +145,7 @@ func (c *client) requestCertificate(ctx context.Context) error {
 		return err
 	}
 	c.bare = serverport.NewClient(bare)
-	c.reloaded = func(_ Config, rpc serverport.TLSConfig) error { // otherwise renewals would fail on servers with a new CA
+	c.reloaded = func(_ config.Config, rpc serverport.TLSConfig) error { // otherwise renewals would fail on servers with a new CA
 		return bare.Update(rpc)
 	}
 	c.auto = &connect.AutoEncrypt{

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/lib/uuid"
 	"github.com/lictor/lictor/test/support/testkit"
 )
@@ -21,7 +22,7 @@ func TestClientAgent_CopiedDataDirectory(t *testing.T) {
 	t.Parallel()
 	server := testConfig(t)
 	start(t, server, nil)
-	client := func(addr string) Config {
+	client := func(addr string) config.Config {
 		cfg := testConfig(t)
 		cfg.NodeName, cfg.Server, cfg.Bootstrap, cfg.SkipLeaveOnInt = "task1", false, false, true
 		cfg.BindAddr, cfg.AdvertiseAddr = addr, addr

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/agent/check"
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/cluster/autopilot"
 	"github.com/lictor/lictor/internal/dev/freeport"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -38,16 +39,16 @@ func TestMain(m *testing.M) {
 }
 
 // testConfig returns the configuration of a server on free ports of loopback.
-func testConfig(t *testing.T) Config {
+func testConfig(t *testing.T) config.Config {
 	t.Helper()
-	return Config{
+	return config.Config{
 		NodeName: "srv1", Datacenter: "dc1", PrimaryDatacenter: "dc1", Domain: "consul",
 		DataDir: t.TempDir(), Server: true, Bootstrap: true,
 		BindAddr: "127.0.0.1", AdvertiseAddr: "127.0.0.1", ClientAddrs: []string{"127.0.0.1"},
-		Ports: Ports{HTTP: freePort(t), HTTPS: -1, Server: freePort(t), SerfLAN: freePort(t)},
-		ACL: ACL{
+		Ports: config.Ports{HTTP: freePort(t), HTTPS: -1, Server: freePort(t), SerfLAN: freePort(t)},
+		ACL: config.ACL{
 			Enabled: true, DefaultPolicy: "deny", DownPolicy: "extend-cache",
-			Tokens: ACLTokens{InitialManagement: management},
+			Tokens: config.ACLTokens{InitialManagement: management},
 		},
 		SkipLeaveOnInt: true,
 	}
@@ -70,7 +71,7 @@ type running struct {
 }
 
 // launch runs an agent until the end of the test and does not wait for it.
-func launch(t *testing.T, cfg Config, opts Options) *running {
+func launch(t *testing.T, cfg config.Config, opts Options) *running {
 	t.Helper()
 	r := &running{signals: make(chan os.Signal, 2), done: make(chan error, 1), log: &testkit.Buffer{}}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -88,7 +89,7 @@ func launch(t *testing.T, cfg Config, opts Options) *running {
 }
 
 // start runs an agent, returns once it serves requests, and stops it at the end of the test.
-func start(t *testing.T, cfg Config, reload func() (Config, error)) *running {
+func start(t *testing.T, cfg config.Config, reload func() (config.Config, error)) *running {
 	t.Helper()
 	ready := make(chan struct{})
 	r := launch(t, cfg, Options{Reload: reload, Ready: func() { close(ready) }})
@@ -104,7 +105,7 @@ func start(t *testing.T, cfg Config, reload func() (Config, error)) *running {
 }
 
 // awaitLeader waits until an agent knows a leader. On a busy machine an agent can report readiness without one.
-func awaitLeader(t *testing.T, cfg Config) {
+func awaitLeader(t *testing.T, cfg config.Config) {
 	t.Helper()
 	testkit.Eventually(t, cfg.NodeName+" knows a leader", func() bool {
 		status, _ := call(t, cfg, http.MethodGet, "/v1/acl/token/self", "")
@@ -136,13 +137,13 @@ func TestSignals(t *testing.T) {
 	tests := []struct {
 		name   string
 		signal os.Signal
-		change func(*Config)
+		change func(*config.Config)
 		left   bool
 	}{
-		{"SIGTERM stops a server without a leave", syscall.SIGTERM, func(*Config) {}, false},
-		{"SIGTERM with leave_on_terminate", syscall.SIGTERM, func(c *Config) { c.LeaveOnTerminate = true }, true},
-		{"SIGINT stops a server without a leave", os.Interrupt, func(*Config) {}, false},
-		{"SIGINT without skip_leave_on_interrupt", os.Interrupt, func(c *Config) { c.SkipLeaveOnInt = false }, true},
+		{"SIGTERM stops a server without a leave", syscall.SIGTERM, func(*config.Config) {}, false},
+		{"SIGTERM with leave_on_terminate", syscall.SIGTERM, func(c *config.Config) { c.LeaveOnTerminate = true }, true},
+		{"SIGINT stops a server without a leave", os.Interrupt, func(*config.Config) {}, false},
+		{"SIGINT without skip_leave_on_interrupt", os.Interrupt, func(c *config.Config) { c.SkipLeaveOnInt = false }, true},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
@@ -177,7 +178,7 @@ func TestRestart_KeepsData(t *testing.T) {
 func TestStart_DataDirectoryInUse(t *testing.T) {
 	cfg := testConfig(t)
 	start(t, cfg, nil)
-	cfg.Ports = Ports{HTTP: freePort(t), HTTPS: -1, Server: freePort(t), SerfLAN: freePort(t)}
+	cfg.Ports = config.Ports{HTTP: freePort(t), HTTPS: -1, Server: freePort(t), SerfLAN: freePort(t)}
 	err := Run(context.Background(), cfg, Options{Log: slog.New(slog.DiscardHandler)})
 	if err == nil || !strings.Contains(err.Error(), "in use") {
 		t.Errorf("Run returned %v", err)
@@ -187,16 +188,18 @@ func TestStart_DataDirectoryInUse(t *testing.T) {
 func TestStart_InvalidConfig(t *testing.T) {
 	tests := []struct {
 		name   string
-		change func(*Config)
+		change func(*config.Config)
 		want   string
 	}{
-		{"an invalid address for auto_encrypt", func(c *Config) { c.Server, c.AutoEncrypt = false, AutoEncrypt{TLS: true, IPSAN: []string{"x"}} }, `auto_encrypt.ip_san: "x" is not an IP address`},
-		{"an unknown default policy", func(c *Config) { c.ACL.DefaultPolicy = "x" }, "Unsupported default ACL policy: x"},
-		{"an unknown down policy", func(c *Config) { c.ACL.DownPolicy = "x" }, "Unsupported down ACL policy: x"},
-		{"HTTPS with a missing certificate", func(c *Config) {
-			c.Ports.HTTPS, c.TLS.HTTPS = freePort(t), TLSListener{CertFile: "/missing.pem", KeyFile: "/missing.pem"}
+		{"an invalid address for auto_encrypt", func(c *config.Config) {
+			c.Server, c.AutoEncrypt = false, config.AutoEncrypt{TLS: true, IPSAN: []string{"x"}}
+		}, `auto_encrypt.ip_san: "x" is not an IP address`},
+		{"an unknown default policy", func(c *config.Config) { c.ACL.DefaultPolicy = "x" }, "Unsupported default ACL policy: x"},
+		{"an unknown down policy", func(c *config.Config) { c.ACL.DownPolicy = "x" }, "Unsupported down ACL policy: x"},
+		{"HTTPS with a missing certificate", func(c *config.Config) {
+			c.Ports.HTTPS, c.TLS.HTTPS = freePort(t), config.TLSListener{CertFile: "/missing.pem", KeyFile: "/missing.pem"}
 		}, "load certificate and key: open /missing.pem"},
-		{"a node id that is no UUID", func(c *Config) { c.NodeID = "x" }, `node_id: "x" is not a UUID`},
+		{"a node id that is no UUID", func(c *config.Config) { c.NodeID = "x" }, `node_id: "x" is not a UUID`},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
@@ -211,7 +214,7 @@ func TestStart_InvalidConfig(t *testing.T) {
 }
 
 // certFiles writes a server certificate of a new CA.
-func certFiles(t *testing.T, dir string) (TLSListener, *http.Client) {
+func certFiles(t *testing.T, dir string) (config.TLSListener, *http.Client) {
 	t.Helper()
 	now := time.Now()
 	authority, err := ca.NewAgentCA(now, time.Hour)
@@ -222,7 +225,7 @@ func certFiles(t *testing.T, dir string) (TLSListener, *http.Client) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	files := TLSListener{CertFile: filepath.Join(dir, "cert.pem"), KeyFile: filepath.Join(dir, "key.pem")}
+	files := config.TLSListener{CertFile: filepath.Join(dir, "cert.pem"), KeyFile: filepath.Join(dir, "key.pem")}
 	for path, content := range map[string]string{files.CertFile: string(pair.Cert), files.KeyFile: pair.Key.Reveal()} {
 		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
@@ -241,7 +244,7 @@ func TestReload_FirstHTTPSCertificate(t *testing.T) {
 	cfg.Ports.HTTPS = freePort(t)
 	files, client := certFiles(t, t.TempDir())
 	next := cfg
-	r := start(t, cfg, func() (Config, error) { return next, nil })
+	r := start(t, cfg, func() (config.Config, error) { return next, nil })
 	url := fmt.Sprintf("https://localhost:%d/v1/status/leader", cfg.Ports.HTTPS)
 	if resp, err := client.Get(url); err == nil {
 		resp.Body.Close()
@@ -270,7 +273,7 @@ func TestReload_FirstHTTPSCertificate(t *testing.T) {
 	if status, body := get(t, client, url, ""); status != http.StatusOK {
 		t.Errorf("with a certificate: %d %s", status, body)
 	}
-	next.TLS.HTTPS = TLSListener{}
+	next.TLS.HTTPS = config.TLSListener{}
 	if err := reload(); err == nil || !strings.Contains(err.Error(), "cannot be taken away") {
 		t.Errorf("taking the certificate away: %v", err)
 	}
@@ -288,7 +291,7 @@ func TestReload_CertificateAndTokens(t *testing.T) {
 	cfg.TLS.HTTPS, cfg.TLS.GRPC = files, files
 	next := cfg
 	next.ACL.Tokens.Default = management
-	r := start(t, cfg, func() (Config, error) { return next, nil })
+	r := start(t, cfg, func() (config.Config, error) { return next, nil })
 	url := fmt.Sprintf("https://localhost:%d/v1/acl/policies", cfg.Ports.HTTPS)
 	if status, body := get(t, before, url, ""); status != http.StatusForbidden {
 		t.Fatalf("without a token: %d %s", status, body)
@@ -400,10 +403,10 @@ func TestSelf_JoinAddress(t *testing.T) {
 
 // Nomad needs these fields for DNS and the service mesh.
 func TestSelf_DebugConfigForNomad(t *testing.T) {
-	cfg := &Config{ClientAddrs: []string{"127.0.0.1"}, Ports: Ports{DNS: 8600, GRPC: 8502, GRPCTLS: 8503}}
+	cfg := &config.Config{ClientAddrs: []string{"127.0.0.1"}, Ports: config.Ports{DNS: 8600, GRPC: 8502, GRPCTLS: 8503}}
 	got := debugConfig(cfg)
 	want := []string{"tcp://127.0.0.1:8600", "udp://127.0.0.1:8600"}
-	if !slices.Equal(got["DNSAddrs"].([]string), want) || got["DNSPort"] != 8600 || got["ConnectEnabled"] != cfg.mesh() || got["GRPCPort"] != 8502 || got["GRPCTLSPort"] != 8503 {
+	if !slices.Equal(got["DNSAddrs"].([]string), want) || got["DNSPort"] != 8600 || got["ConnectEnabled"] != cfg.MeshEnabled() || got["GRPCPort"] != 8502 || got["GRPCTLSPort"] != 8503 {
 		t.Errorf("got %v", got)
 	}
 	cfg.Ports.DNS = -1

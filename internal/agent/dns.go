@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/agent/local"
 	"github.com/lictor/lictor/internal/agent/localapi"
 	"github.com/lictor/lictor/internal/api/dnsserver"
@@ -34,7 +35,7 @@ func (b *base) openDNSServer() error {
 }
 
 // dnsConfig returns the DNS configuration, including settings outside of dns_config, which need a restart.
-func (b *base) dnsConfig(d DNS) dnsserver.Config {
+func (b *base) dnsConfig(d config.DNS) dnsserver.Config {
 	cfg := d.Config
 	cfg.Domain, cfg.Datacenter = b.cfg.Domain, b.cfg.Datacenter
 	cfg.Locality = b.cfg.Locality

@@ -19,6 +19,7 @@ import (
 	"github.com/hashicorp/consul/api"
 	mdns "github.com/miekg/dns"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/agent/localapi"
 	"github.com/lictor/lictor/internal/api/dnsserver"
 	"github.com/lictor/lictor/test/support/long"
@@ -27,7 +28,7 @@ import (
 
 // startNames starts a server with DNS. The returned function sends a query and returns the answers, sorted and without
 // TTLs.
-func startNames(t *testing.T, change func(*Config)) (Config, func(question string, edns uint16) (*mdns.Msg, string)) {
+func startNames(t *testing.T, change func(*config.Config)) (config.Config, func(question string, edns uint16) (*mdns.Msg, string)) {
 	t.Helper()
 	cfg := testConfig(t)
 	cfg.Ports.DNS = freePort(t)
@@ -158,7 +159,7 @@ func TestDNS_Reference(t *testing.T) {
 }
 
 func TestDNS_ResponseSize(t *testing.T) {
-	cfg, ask := startNames(t, func(cfg *Config) { cfg.DNS.Truncate = true })
+	cfg, ask := startNames(t, func(cfg *config.Config) { cfg.DNS.Truncate = true })
 	for i := range 60 {
 		must(t, cfg, "PUT", "/v1/catalog/register", fmt.Sprintf(`{"Node":"a-node-with-a-long-name-%d","Address":"10.1.0.%d","Service":{"Service":"web","Port":%d}}`, i, i+1, i+1))
 	}
@@ -196,7 +197,7 @@ func TestDNS_CatalogChanges(t *testing.T) {
 }
 
 func TestDNS_AgentPermissions(t *testing.T) {
-	cfg, ask := startNames(t, func(cfg *Config) { cfg.ACL.Tokens.DNS = "" })
+	cfg, ask := startNames(t, func(cfg *config.Config) { cfg.ACL.Tokens.DNS = "" })
 	must(t, cfg, "PUT", "/v1/catalog/register", `{"Node":"n","Address":"10.1.0.1","Service":{"Service":"web","Port":80}}`)
 	must(t, cfg, "POST", "/v1/query", `{"Name":"geo","Service":{"Service":"web"}}`)
 	lacking := func() map[string]string {
@@ -246,7 +247,7 @@ func TestDNS_Recursors(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	cfg, ask := startNames(t, func(cfg *Config) {
+	cfg, ask := startNames(t, func(cfg *config.Config) {
 		cfg.DNS.Recursors = []string{silent.LocalAddr().String(), packets.LocalAddr().String()}
 		cfg.DNS.RecursorTimeout = 100 * time.Millisecond
 	})
@@ -298,7 +299,7 @@ func TestDNS_VirtualNamesWithoutProxies(t *testing.T) {
 	server, agent := testConfig(t), testConfig(t)
 	agent.NodeName, agent.Server, agent.Bootstrap, agent.Ports.Server = "task1", false, false, server.Ports.Server
 	agent.RetryJoin = []string{fmt.Sprintf("127.0.0.1:%d", server.Ports.SerfLAN)}
-	for _, cfg := range []*Config{&server, &agent} {
+	for _, cfg := range []*config.Config{&server, &agent} {
 		cfg.Ports.DNS, cfg.ACL.Tokens.DNS, cfg.DNS.Config = freePort(t), management, dnsserver.Config{AllowStale: true, MaxStale: time.Hour}
 		start(t, *cfg, nil)
 	}
@@ -310,7 +311,7 @@ func TestDNS_VirtualNamesWithoutProxies(t *testing.T) {
 	must(t, server, "PUT", "/v1/catalog/register", `{"Node":"n","Address":"10.1.0.1","Service":{"Service":"plain"}}`)
 	for _, name := range []string{"outside.virtual.consul.", "old.virtual.team.ns.east.ap.consul."} {
 		found := map[string]bool{}
-		for _, cfg := range []Config{server, agent} {
+		for _, cfg := range []config.Config{server, agent} {
 			testkit.Eventually(t, name, func() bool {
 				said, err := mdns.Exchange(new(mdns.Msg).SetQuestion(name, mdns.TypeA), fmt.Sprintf("127.0.0.1:%d", cfg.Ports.DNS))
 				if err != nil || len(said.Answer) != 1 {
@@ -325,7 +326,7 @@ func TestDNS_VirtualNamesWithoutProxies(t *testing.T) {
 		}
 	}
 	for name, code := range map[string]int{"plain.virtual.consul.": mdns.RcodeSuccess, "nobody.virtual.consul.": mdns.RcodeNameError} {
-		for _, cfg := range []Config{server, agent} {
+		for _, cfg := range []config.Config{server, agent} {
 			said, _, err := (&mdns.Client{Timeout: soon}).Exchange(new(mdns.Msg).SetQuestion(name, mdns.TypeA), fmt.Sprintf("127.0.0.1:%d", cfg.Ports.DNS))
 			if err != nil || said.Rcode != code || len(said.Answer) > 0 {
 				t.Errorf("%s: %v, %v", name, said, err)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
 )
@@ -62,7 +63,7 @@ func (m *meshAgent) callContinuously(url string) (lost func() int) {
 
 func TestEnvoy_DiscoveryChains(t *testing.T) {
 	realenvoy.Path(t)
-	m := startMesh(t, func(c *Config) { c.DefaultIntentionPolicy = "allow" })
+	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.write(&api.ProxyConfigEntry{Kind: api.ProxyDefaults, Name: "global", Config: map[string]any{"protocol": "http"}})
 	for _, version := range []string{"v1", "v2"} {
 		m.sidecarOf(api.AgentServiceRegistration{ID: "api-" + version, Name: "api", Port: namedHTTPServer(t, version), Meta: map[string]string{"version": version}},
@@ -116,7 +117,7 @@ func TestEnvoy_DiscoveryChains(t *testing.T) {
 
 func TestEnvoy_DiscoveryChainsOfTCP(t *testing.T) {
 	realenvoy.Path(t)
-	m := startMesh(t, func(c *Config) { c.DefaultIntentionPolicy = "allow" })
+	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.write(&api.ServiceResolverConfigEntry{Kind: api.ServiceResolver, Name: "old", Redirect: &api.ServiceResolverRedirect{Service: "db"}})
 	m.write(&api.ServiceResolverConfigEntry{Kind: api.ServiceResolver, Name: "db", Failover: map[string]api.ServiceResolverFailover{"*": {Service: "spare"}}})
 	m.sidecar("spare", greetingServer(t))

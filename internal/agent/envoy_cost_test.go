@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
 )
@@ -20,7 +21,7 @@ import (
 // with large headers.
 func TestEnvoy_ForwardedClientCertificate(t *testing.T) {
 	realenvoy.Path(t)
-	m := startMesh(t, func(c *Config) { c.DefaultIntentionPolicy = "allow" })
+	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.setProtocol("api", "http")
 	for _, bits := range []int{384, 256} {
 		m.rotate(bits)
@@ -55,7 +56,7 @@ func TestEnvoy_ForwardedClientCertificate(t *testing.T) {
 // Dashboards find a proxy's metrics by these names and tags.
 func TestEnvoy_MetricsForDashboards(t *testing.T) {
 	realenvoy.Path(t)
-	m := startMesh(t, func(c *Config) { c.DefaultIntentionPolicy = "allow" })
+	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.write(&api.ProxyConfigEntry{Kind: api.ProxyDefaults, Name: "global", Config: map[string]any{"protocol": "http"}})
 	m.sidecar("api", helloServer(t))
 	upstream := freePort(t)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/envoyconfig"
 	"github.com/lictor/lictor/test/support/realenvoy"
@@ -137,7 +138,7 @@ func inlineCertificate(t *testing.T, name, host string) (*x509.Certificate, *api
 
 func TestEnvoy_APIGatewayCertificates(t *testing.T) {
 	realenvoy.Path(t)
-	m := startMesh(t, func(c *Config) { c.DefaultIntentionPolicy = "allow" })
+	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.setProtocol("web", "http")
 	m.sidecar("web", namedHTTPServer(t, "web"))
 	m.sidecar("db", greetingServer(t))
@@ -194,7 +195,7 @@ func TestEnvoy_APIGatewayCertificates(t *testing.T) {
 
 func TestEnvoy_IngressGateway(t *testing.T) {
 	realenvoy.Path(t)
-	m := startMesh(t, func(c *Config) { c.DefaultIntentionPolicy = "allow" })
+	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	for _, name := range []string{"web", "api"} {
 		m.setProtocol(name, "http")
 		m.sidecar(name, namedHTTPServer(t, name))

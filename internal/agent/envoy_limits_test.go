@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
 )
@@ -20,7 +21,7 @@ import (
 // 1,024 concurrent requests. The configuration must disable them.
 func TestEnvoy_DefaultLimits(t *testing.T) {
 	realenvoy.Path(t)
-	m := startMesh(t, func(c *Config) { c.DefaultIntentionPolicy = "allow" })
+	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	silent := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
 	t.Cleanup(silent.Close)
 	port := silent.Listener.Addr().(*net.TCPAddr).Port

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/model/envoyconfig"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
@@ -33,7 +34,7 @@ func nameAt(address string) string {
 // A service can have the same name as a subset of another service.
 func TestEnvoy_ServiceNamedLikeASubset(t *testing.T) {
 	realenvoy.Path(t)
-	m := startMesh(t, func(c *Config) { c.DefaultIntentionPolicy = "allow" })
+	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	_, _, err := m.client.Partitions().Create(m.ctx, &api.Partition{Name: team}, nil)
 	m.must(err)
 	consumers := []api.ServiceConsumer{{Partition: "default"}}

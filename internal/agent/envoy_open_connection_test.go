@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
 )
@@ -23,7 +24,7 @@ import (
 // closes connections of replaced listeners after its drain time, an hour by default and a second here.
 func TestEnvoy_OpenConnectionDuringUnrelatedChanges(t *testing.T) {
 	realenvoy.Path(t)
-	m := startMesh(t, func(c *Config) { c.DefaultIntentionPolicy = "allow" })
+	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.setProtocol("api", "http")
 	callees := map[string]sidecar{"db": m.sidecar("db", greetingServer(t)), "api": m.sidecar("api", upgradeServer(t))}
 	callers, held := map[string]sidecar{}, map[string]net.Conn{}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/auth/jwt/jwttest"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
@@ -200,7 +201,7 @@ func (s sidecar) draining() (sum int) {
 // A denial closes the open connections of the caller, and no others, after any earlier change.
 func TestEnvoy_DeniedAfterAnotherChange(t *testing.T) {
 	realenvoy.Path(t)
-	m := startMesh(t, func(c *Config) { c.DefaultIntentionPolicy = "allow" })
+	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.drainTime = "600"
 	m.outside("mail", "localhost", greetingServer(t))
 	m.outside("ldap", "127.0.0.1", greetingServer(t))
@@ -281,7 +282,7 @@ func TestEnvoy_DeniedAfterAnotherChange(t *testing.T) {
 // Names count in any case and in any length, and wildcards in any namespace.
 func TestEnvoy_DeniedByAWildcard(t *testing.T) {
 	realenvoy.Path(t)
-	m := startMesh(t, func(c *Config) { c.DefaultIntentionPolicy = "allow" })
+	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	db := m.sidecar("db", greetingServer(t))
 	_, _, err := m.client.Namespaces().Create(&api.Namespace{Name: "team"}, nil)
 	m.must(err)
@@ -315,7 +316,7 @@ func TestEnvoy_DeniedByAWildcard(t *testing.T) {
 // Envoy frees replaced rules while worker threads may still evaluate them.
 func TestEnvoy_RulesReplacedUnderLoad(t *testing.T) {
 	realenvoy.Path(t)
-	m := startMesh(t, func(c *Config) { c.DefaultIntentionPolicy = "allow" })
+	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	db := m.sidecar("db", greetingServer(t))
 	var busy []openConn
 	for _, name := range []string{"web", "Web"} {
@@ -335,7 +336,7 @@ func TestEnvoy_RulesReplacedUnderLoad(t *testing.T) {
 // What changes about requests counts for the next one on an open connection, and no request that is allowed fails.
 func TestEnvoy_ChangesOnAnOpenConnection(t *testing.T) {
 	realenvoy.Path(t)
-	m := startMesh(t, func(c *Config) { c.DefaultIntentionPolicy = "allow" })
+	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.drainTime = "600"
 	protocols := map[string]string{"api": "http", "app": "http", "rpc": "grpc"}
 	for service, protocol := range protocols {
@@ -416,7 +417,7 @@ func TestEnvoy_ChangesOnAnOpenConnection(t *testing.T) {
 // TCP connections outlive listeners and clusters that a change replaces, and still end when they are denied.
 func TestEnvoy_OpenTCPConnectionAfterTheDrainTime(t *testing.T) {
 	realenvoy.Path(t)
-	m := startMesh(t, func(c *Config) { c.DefaultIntentionPolicy = "allow" })
+	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.sidecar("spare", greetingServer(t))
 	m.sidecar("other", greetingServer(t))
 	port := map[string]int{"web": freePort(t), "edge": freePort(t)}
@@ -484,7 +485,7 @@ func TestEnvoy_OpenTCPConnectionAfterTheDrainTime(t *testing.T) {
 
 func TestEnvoy_PlaintextConnectionWithStrictTLS(t *testing.T) {
 	realenvoy.Path(t)
-	m := startMesh(t, func(c *Config) { c.DefaultIntentionPolicy = "allow" })
+	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.drainTime = "600"
 	m.write(&api.MeshConfigEntry{AllowEnablingPermissiveMutualTLS: true})
 	mode := func(mode api.MutualTLSMode) {
@@ -511,7 +512,7 @@ func TestEnvoy_PlaintextConnectionWithStrictTLS(t *testing.T) {
 // Applications keep their connections to the sidecar while the clusters of an upstream are renamed.
 func TestEnvoy_CallsDuringClusterChanges(t *testing.T) {
 	realenvoy.Path(t)
-	m := startMesh(t, func(c *Config) { c.DefaultIntentionPolicy = "allow" })
+	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.drainTime = "600"
 	m.setProtocol("api", "http")
 	m.sidecar("api", namedHTTPServer(t, "api"))
@@ -546,7 +547,7 @@ func TestEnvoy_CallsDuringClusterChanges(t *testing.T) {
 // A caller can have open connections to the TCP listener of a service whose protocol has become HTTP.
 func TestEnvoy_DeniedHTTPRequestOverTCPListener(t *testing.T) {
 	realenvoy.Path(t)
-	m := startMesh(t, func(c *Config) { c.DefaultIntentionPolicy = "allow" })
+	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.drainTime = "600"
 	callee := m.sidecar("api", namedHTTPServer(t, "api"))
 	good, bad := m.caller("web", "").client(callee.public, "", ""), m.caller("job", "").client(callee.public, "", "")
@@ -566,7 +567,7 @@ func TestEnvoy_DeniedHTTPRequestOverTCPListener(t *testing.T) {
 
 func TestEnvoy_JWTRequiredOnAnOpenConnection(t *testing.T) {
 	realenvoy.Path(t)
-	m := startMesh(t, func(c *Config) { c.DefaultIntentionPolicy = "allow" })
+	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.drainTime = "600"
 	m.setProtocol("api", "http")
 	m.sidecar("api", namedHTTPServer(t, "api"))

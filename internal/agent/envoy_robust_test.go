@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/agent/localapi"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
@@ -20,7 +21,7 @@ import (
 // the mesh.
 func TestEnvoy_PortInUse(t *testing.T) {
 	realenvoy.Path(t)
-	m := startMesh(t, func(c *Config) { c.DefaultIntentionPolicy = "allow" })
+	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.sidecar("db", greetingServer(t))
 	busy, err := net.Listen("tcp", onLoopback(0))
 	m.must(err)
@@ -55,7 +56,7 @@ func TestEnvoy_ReconnectToTheAgent(t *testing.T) {
 
 func TestSelf_SupportedEnvoyReleases(t *testing.T) {
 	var port int
-	m := startMesh(t, func(c *Config) { port = c.Ports.HTTP })
+	m := startMesh(t, func(c *config.Config) { port = c.Ports.HTTP })
 	m.register()
 	self, err := m.client.Agent().Self()
 	m.must(err)

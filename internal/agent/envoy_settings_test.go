@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
 )
@@ -23,7 +24,7 @@ func (m *meshAgent) write(e api.ConfigEntry) {
 
 func TestEnvoy_TLS13Only(t *testing.T) {
 	realenvoy.Path(t)
-	m := startMesh(t, func(c *Config) { c.DefaultIntentionPolicy = "allow" })
+	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.setProtocol("api", "http")
 	m.write(&api.MeshConfigEntry{TLS: &api.MeshTLSConfig{Incoming: &api.MeshDirectionalTLSConfig{TLSMinVersion: "TLSv1_3"}}})
 	url := "http://" + m.calls("api", helloServer(t))
@@ -33,7 +34,7 @@ func TestEnvoy_TLS13Only(t *testing.T) {
 // Configurations in Envoy's own format work in all common notations, even with filters unknown to Consul.
 func TestEnvoy_CustomJSON(t *testing.T) {
 	realenvoy.Path(t)
-	m := startMesh(t, func(c *Config) { c.DefaultIntentionPolicy = "allow" })
+	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	port := helloServer(t)
 	public := freePort(t)
 	m.sidecarAt("api", port, public, api.AgentServiceConnectProxyConfig{Config: map[string]any{
@@ -93,7 +94,7 @@ func TestEnvoy_ConfigEntryFields(t *testing.T) {
 // An error that only Envoy can detect does not stop a service: the invalid part is left out.
 func TestEnvoy_InvalidCustomJSON(t *testing.T) {
 	realenvoy.Path(t)
-	m := startMesh(t, func(c *Config) { c.DefaultIntentionPolicy = "allow" })
+	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.setProtocol("api", "http")
 	port, public := helloServer(t), freePort(t)
 	m.sidecarAt("api", port, public, api.AgentServiceConnectProxyConfig{Config: map[string]any{

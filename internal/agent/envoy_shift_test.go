@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
@@ -58,7 +59,7 @@ func (l *load) of(answer string) int {
 // percent.
 func TestEnvoy_WeightedSubsets(t *testing.T) {
 	realenvoy.Path(t)
-	m := startMesh(t, func(c *Config) { c.DefaultIntentionPolicy = "allow" })
+	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.write(&api.ProxyConfigEntry{Kind: api.ProxyDefaults, Name: "global", Config: map[string]any{"protocol": "http"}})
 	for _, color := range []string{"blue", "green"} {
 		m.sidecarOf(api.AgentServiceRegistration{ID: "api-" + color, Name: "api", Port: namedHTTPServer(t, color), Meta: map[string]string{"color": color}},
@@ -116,7 +117,7 @@ func TestEnvoy_WeightedSubsets(t *testing.T) {
 // TestEnvoy_SubsetFailover measures the time until the failover.
 func TestEnvoy_SubsetFailover(t *testing.T) {
 	realenvoy.Path(t)
-	m := startMesh(t, func(c *Config) { c.DefaultIntentionPolicy = "allow" })
+	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.write(&api.ProxyConfigEntry{Kind: api.ProxyDefaults, Name: "global", Config: map[string]any{"protocol": "http"}})
 	ids := []string{"api-1", "api-2"}
 	for _, id := range ids {

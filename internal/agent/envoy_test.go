@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/model/envoyconfig"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
@@ -203,7 +204,7 @@ func TestEnvoy_DeniedTCP(t *testing.T) {
 	for _, c := range []struct{ policy, address string }{{"deny", ""}, {"allow", ""}, {"deny", "localhost"}, {"deny", "a socket"}} {
 		policy := c.policy
 		t.Run("where the default is to "+policy+" "+c.address, func(t *testing.T) {
-			m := startMesh(t, func(c *Config) { c.DefaultIntentionPolicy = policy })
+			m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = policy })
 			port, at := greetingServer(t), api.AgentServiceConnectProxyConfig{LocalServiceAddress: c.address}
 			if c.address == "a socket" {
 				at = api.AgentServiceConnectProxyConfig{LocalServiceSocketPath: filepath.Join(t.TempDir(), "s")}

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/lictor/lictor/internal/agent/config"
 )
 
 func TestCheckLastRun(t *testing.T) {
@@ -38,13 +40,13 @@ func TestCheckLastRun(t *testing.T) {
 
 func TestTaggedAddresses(t *testing.T) {
 	for _, tc := range []struct {
-		cfg  Config
+		cfg  config.Config
 		want string
 	}{
-		{Config{AdvertiseAddr: "192.0.2.1"}, "lan=192.0.2.1 lan_ipv4=192.0.2.1 lan_ipv6="},
-		{Config{AdvertiseAddr: "2001:db8::1"}, "lan=2001:db8::1 lan_ipv4= lan_ipv6=2001:db8::1"},
-		{Config{AdvertiseAddr: "192.0.2.1", AdvertiseIPv6: "2001:db8::1"}, "lan=192.0.2.1 lan_ipv4=192.0.2.1 lan_ipv6=2001:db8::1"},
-		{Config{AdvertiseAddr: "192.0.2.1", AdvertiseIPv4: "192.0.2.2"}, "lan=192.0.2.1 lan_ipv4=192.0.2.2 lan_ipv6="},
+		{config.Config{AdvertiseAddr: "192.0.2.1"}, "lan=192.0.2.1 lan_ipv4=192.0.2.1 lan_ipv6="},
+		{config.Config{AdvertiseAddr: "2001:db8::1"}, "lan=2001:db8::1 lan_ipv4= lan_ipv6=2001:db8::1"},
+		{config.Config{AdvertiseAddr: "192.0.2.1", AdvertiseIPv6: "2001:db8::1"}, "lan=192.0.2.1 lan_ipv4=192.0.2.1 lan_ipv6=2001:db8::1"},
+		{config.Config{AdvertiseAddr: "192.0.2.1", AdvertiseIPv4: "192.0.2.2"}, "lan=192.0.2.1 lan_ipv4=192.0.2.2 lan_ipv6="},
 	} {
 		got := taggedAddresses(&tc.cfg)
 		if text := "lan=" + got["lan"] + " lan_ipv4=" + got["lan_ipv4"] + " lan_ipv6=" + got["lan_ipv6"]; text != tc.want || got["wan_ipv6"] != got["lan_ipv6"] {

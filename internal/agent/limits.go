@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/api/v1/loginapi"
@@ -15,7 +16,7 @@ import (
 const defaultBurst = 1000 // default of limits.rpc_max_burst
 
 // rates returns the rate limits for served and forwarded requests.
-func rates(l Limits) httpserver.Rates {
+func rates(l config.Limits) httpserver.Rates {
 	r := httpserver.Rates{Forwarded: &limit.Rate{PerSecond: l.RPCRate, Burst: cmp.Or(l.RPCMaxBurst, defaultBurst)}}
 	if l.RequestMode == "" || l.RequestMode == "disabled" {
 		return r

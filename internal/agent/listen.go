@@ -155,7 +155,7 @@ func (b *base) listen(addr string, port int, protocol string) (net.Listener, err
 		return nil, fmt.Errorf("listen for %s: %w", protocol, err)
 	}
 	if path, ok := strings.CutPrefix(addr, "unix://"); ok {
-		if err := b.cfg.UnixSockets.apply(path); err != nil { // unix_sockets had no effect in the first release, so errors are only logged
+		if err := setSocketPermissions(b.cfg.UnixSockets, path); err != nil { // unix_sockets had no effect in the first release, so errors are only logged
 			b.log.Error("unix_sockets has no effect", slog.String("path", path), slog.Any(logging.Err, err))
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"net"
 
-	"github.com/lictor/lictor/internal/agent/check"
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/agent/local"
 	"github.com/lictor/lictor/internal/agent/localapi"
 	"github.com/lictor/lictor/internal/lib/inprocess"
@@ -14,16 +14,6 @@ import (
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
-
-// Local returns the configuration for local services and checks.
-func (c *Config) Local() local.Config {
-	return local.Config{
-		Locality: c.locality(),
-		NodeName: c.NodeName, Datacenter: c.Datacenter, Partition: c.Partition, Server: c.Server, DataDir: c.DataDir,
-		SidecarPorts: c.SidecarPorts, ExposePorts: c.ExposePorts, CheckUpdates: c.CheckUpdates,
-		RemoteScripts: c.EnableScripts, LocalScripts: c.EnableLocalScripts, Check: check.Options{OutputMax: c.CheckOutputMax},
-	}
-}
 
 // openLocal loads the services and checks of this agent: those registered before a restart, and those in the
 // configuration. On a server, stored returns its node in the catalog.
@@ -70,21 +60,13 @@ func (b *base) node() catalog.Node {
 		ID: b.nodeID, Node: b.cfg.NodeName, Address: b.cfg.AdvertiseAddr, Datacenter: b.cfg.Datacenter,
 		TaggedAddresses: taggedAddresses(&b.cfg),
 		Meta:            nodeMeta(cfg),
-		Locality:        b.cfg.locality(),
+		Locality:        b.cfg.OwnLocality(),
 		Scope:           tenancy.Scope{Partition: b.cfg.Partition, Namespace: tenancy.DefaultName},
 	}
 }
 
-// locality returns where the node is, nil if that is not configured.
-func (c *Config) locality() *catalog.Locality {
-	if c.Locality == (catalog.Locality{}) {
-		return nil
-	}
-	return &c.Locality
-}
-
 // taggedAddresses returns the addresses of the node by network and family.
-func taggedAddresses(cfg *Config) map[string]string {
+func taggedAddresses(cfg *config.Config) map[string]string {
 	addr, v4, v6 := cfg.AdvertiseAddr, cfg.AdvertiseIPv4, cfg.AdvertiseIPv6
 	if ip := net.ParseIP(addr); ip != nil && ip.To4() == nil {
 		v6 = cmp.Or(v6, addr)
@@ -101,7 +83,7 @@ func taggedAddresses(cfg *Config) map[string]string {
 }
 
 // nodeMeta returns the configured and built-in metadata of the node.
-func nodeMeta(cfg *Config) map[string]string {
+func nodeMeta(cfg *config.Config) map[string]string {
 	meta := map[string]string{"consul-network-segment": "", "consul-version": version.Consul}
 	maps.Copy(meta, cfg.NodeMeta)
 	return meta

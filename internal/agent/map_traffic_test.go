@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/api/v1/trafficapi"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/test/support/long"
@@ -36,7 +37,7 @@ func TestServiceMap_TrafficOfLoad(t *testing.T) {
 				realenvoy.Path(t)
 			}
 			long.Test(t) // the map shows calls 10 to 20 seconds later
-			m := startMesh(t, func(c *Config) { c.DefaultIntentionPolicy = "allow" })
+			m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 			m.setProtocol("api", "http")
 			callee := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				if r.URL.Path == "/broken" {

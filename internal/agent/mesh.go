@@ -18,12 +18,9 @@ import (
 	"github.com/lictor/lictor/internal/model/ca"
 )
 
-// mesh reports whether servers have a mesh CA.
-func (c *Config) mesh() bool { return c.ConnectEnabled || c.AutoEncrypt.AllowTLS }
-
 // meshCA returns the initial configuration of the mesh CA, or nil.
 func (s *server) meshCA() *leader.MeshCA {
-	if !s.cfg.mesh() {
+	if !s.cfg.MeshEnabled() {
 		return nil
 	}
 	initial := s.cfg.MeshCA
@@ -44,7 +41,7 @@ type serverMesh struct {
 }
 
 func (s *server) openMesh(backend *operation.Backend, intentions *configapi.Intentions) {
-	off := !s.cfg.mesh()
+	off := !s.cfg.MeshEnabled()
 	s.roots = &caapi.CARoots{Backend: backend, Off: off}
 	s.mesh = &serverMesh{
 		signs:      &caapi.Leafs{Backend: backend, Providers: ca.BuiltInProviders(), Datacenter: s.cfg.Datacenter, Off: off},

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/test/support/testkit"
 )
 
@@ -28,7 +29,7 @@ func TestStart_ClientAgentCertificates(t *testing.T) {
 	agent.Encrypt, agent.EncryptVerifyIn, agent.EncryptVerifyOut = servers[0].Encrypt, true, true
 	agent.RetryJoin = servers[0].RetryJoin
 	agent.Ports.Server = servers[0].Ports.Server
-	agent.TLS.InternalRPC = TLSListener{CAFile: servers[0].TLS.InternalRPC.CAFile, VerifyOutgoing: true, VerifyServerHostname: true}
+	agent.TLS.InternalRPC = config.TLSListener{CAFile: servers[0].TLS.InternalRPC.CAFile, VerifyOutgoing: true, VerifyServerHostname: true}
 	client := start(t, agent, nil)
 
 	for _, r := range all {

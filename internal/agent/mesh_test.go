@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/test/support/testkit"
@@ -19,7 +20,7 @@ import (
 
 // meshAgents starts a server with TLS and a client agent with a certificate from auto_encrypt. It returns both
 // configurations and clients.
-func meshAgents(t *testing.T, change ...func(agent *Config)) (cfgs [2]Config, clients [2]*api.Client) {
+func meshAgents(t *testing.T, change ...func(agent *config.Config)) (cfgs [2]config.Config, clients [2]*api.Client) {
 	t.Helper()
 	authority := newAuthority(t)
 	server, agent := testConfig(t), testConfig(t)
@@ -29,11 +30,11 @@ func meshAgents(t *testing.T, change ...func(agent *Config)) (cfgs [2]Config, cl
 	agent.ACL.Tokens.Agent = management
 	agent.RetryJoin = []string{fmt.Sprintf("127.0.0.1:%d", server.Ports.SerfLAN)}
 	agent.Ports.Server = server.Ports.Server
-	agent.TLS.InternalRPC = TLSListener{CAFile: server.TLS.InternalRPC.CAFile, VerifyOutgoing: true, VerifyServerHostname: true}
+	agent.TLS.InternalRPC = config.TLSListener{CAFile: server.TLS.InternalRPC.CAFile, VerifyOutgoing: true, VerifyServerHostname: true}
 	for _, c := range change {
 		c(&agent)
 	}
-	cfgs = [2]Config{server, agent}
+	cfgs = [2]config.Config{server, agent}
 	for i, cfg := range cfgs {
 		start(t, cfg, nil)
 		c, err := api.NewClient(&api.Config{Address: fmt.Sprintf("127.0.0.1:%d", cfg.Ports.HTTP), Token: management})

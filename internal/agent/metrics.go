@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/agent/hostinfo"
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/cluster/state"
@@ -32,7 +33,7 @@ var initialCounters = []string{
 // openMetrics creates the metrics of this agent and its libraries.
 func (b *base) openMetrics() error {
 	cfg := telemetry.Config{
-		Prefix: b.cfg.Telemetry.Prefix, Filter: b.cfg.Telemetry.filter(), Retention: b.cfg.Telemetry.PrometheusRetention,
+		Prefix: b.cfg.Telemetry.Prefix, Filter: metricsFilter(b.cfg.Telemetry), Retention: b.cfg.Telemetry.PrometheusRetention,
 	}
 	if !b.cfg.Telemetry.DisableHostname {
 		var err error
@@ -47,13 +48,13 @@ func (b *base) openMetrics() error {
 	return b.metrics.FromLibraries()
 }
 
-// filter returns the filter for prefix_filter and filter_default. Without rules all metrics are kept.
-func (t Telemetry) filter() telemetry.Filter {
+// metricsFilter returns the filter for prefix_filter and filter_default. Without rules all metrics are kept.
+func metricsFilter(t config.Telemetry) telemetry.Filter {
 	return telemetry.Filter{Rules: t.PrefixFilter, DropOthers: !t.FilterDefault && len(t.PrefixFilter) > 0}
 }
 
-// targets returns the servers to which metrics are sent.
-func (t Telemetry) targets() []telemetry.Target {
+// metricsTargets returns the servers to which metrics are sent.
+func metricsTargets(t config.Telemetry) []telemetry.Target {
 	var all []telemetry.Target
 	if t.StatsD != "" {
 		all = append(all, telemetry.Target{Network: "udp", Address: t.StatsD})
@@ -73,7 +74,7 @@ func (t Telemetry) targets() []telemetry.Target {
 
 // sendMetrics sends metrics to the configured servers until ctx ends.
 func (b *base) sendMetrics(ctx context.Context) error {
-	if targets := b.cfg.Telemetry.targets(); len(targets) > 0 {
+	if targets := metricsTargets(b.cfg.Telemetry); len(targets) > 0 {
 		b.metrics.Push(ctx, b.log, targets...)
 	}
 	return nil

@@ -17,6 +17,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/catalog"
@@ -35,7 +36,7 @@ type peeredMesh struct {
 	gateway int // port
 }
 
-func startPeered(t *testing.T, name string, change ...func(*Config)) *peeredMesh {
+func startPeered(t *testing.T, name string, change ...func(*config.Config)) *peeredMesh {
 	t.Helper()
 	cfg := testConfig(t)
 	cfg.ConnectEnabled, cfg.Ports.GRPC = true, freePort(t)

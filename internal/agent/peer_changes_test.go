@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/peering"
@@ -48,7 +49,7 @@ func TestPeers_OpenConnections(t *testing.T) {
 				if !builtIn {
 					realenvoy.Path(t)
 				}
-				shop, east := startPeered(t, "shop", func(c *Config) { c.ACL.DefaultPolicy = policy }), startPeered(t, "east")
+				shop, east := startPeered(t, "shop", func(c *config.Config) { c.ACL.DefaultPolicy = policy }), startPeered(t, "east")
 				shop.drainTime = "600"
 				restore := func() {
 					shop.exports([]string{"east"}, "api")
@@ -105,7 +106,7 @@ func TestEnvoyPeers_PooledRequests(t *testing.T) {
 
 func endPooledRequests(t *testing.T, policy string) {
 	realenvoy.Path(t)
-	shop, east, west := startPeered(t, "shop", func(c *Config) { c.ACL.DefaultPolicy = policy }), startPeered(t, "east"), startPeered(t, "west")
+	shop, east, west := startPeered(t, "shop", func(c *config.Config) { c.ACL.DefaultPolicy = policy }), startPeered(t, "east"), startPeered(t, "west")
 	shop.drainTime = "600" // a replaced listener does not end the connections
 	shop.setProtocol("api", "http")
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, "api") }))

@@ -15,7 +15,7 @@ import (
 
 // openPeerings returns the connections to other clusters, nil if they are off or there is no mesh CA.
 func (s *server) openPeerings() *peerstream.Streams {
-	if !s.cfg.PeeringEnabled || !s.cfg.mesh() {
+	if !s.cfg.PeeringEnabled || !s.cfg.MeshEnabled() {
 		return nil
 	}
 	return &peerstream.Streams{Store: s.store, Raft: s.raft, Datacenter: s.cfg.Datacenter, Log: logging.Named(s.log, "peering")}

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -104,9 +105,9 @@ func awaitImport(t *testing.T, s *server, state peering.State, critical int) *pe
 
 // Releases without peering did not open ports.grpc_tls without a certificate, so its default can be in use.
 func TestPeering_PortInUse(t *testing.T) {
-	for name, inUse := range map[string]func(*testing.T, *Config){
-		"by HTTP": func(_ *testing.T, c *Config) { c.Ports.GRPCTLS = c.Ports.HTTP },
-		"by another program": func(t *testing.T, c *Config) {
+	for name, inUse := range map[string]func(*testing.T, *config.Config){
+		"by HTTP": func(_ *testing.T, c *config.Config) { c.Ports.GRPCTLS = c.Ports.HTTP },
+		"by another program": func(t *testing.T, c *config.Config) {
 			l, err := net.Listen("tcp", "127.0.0.1:0")
 			if err != nil {
 				t.Fatal(err)
@@ -293,7 +294,7 @@ func TestPeering_LeaderStops(t *testing.T) {
 			return strings.Contains(text, `"Service":"`+service+`"`)
 		})
 	}
-	register := func(via Config, service string) {
+	register := func(via config.Config, service string) {
 		t.Helper()
 		must(t, via, http.MethodPut, "/v1/catalog/register", fmt.Sprintf(`{"Node": "n1", "Address": "10.0.0.1", "Service": {"Service": %q, "Port": 80}}`, service))
 	}

@@ -9,6 +9,7 @@ import (
 
 	mdns "github.com/miekg/dns"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/api/dnsserver"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -21,7 +22,7 @@ func TestReload_Settings(t *testing.T) {
 	cfg.Ports.DNS = freePort(t)
 	cfg.ACL.Tokens.DNS = management
 	cfg.DNS.Config = dnsserver.Config{AllowStale: true, MaxStale: time.Hour, ServiceTTL: map[string]time.Duration{"*": time.Second}}
-	cfg.Fixed = map[string]Setting{
+	cfg.Fixed = map[string]config.Setting{
 		"datacenter": {Value: "dc1", Explicit: true}, "primary_datacenter": {Value: "dc1"}, "ports.http": {Value: 1}, "domain": {Value: "consul", Explicit: true},
 	}
 	next := cfg
@@ -36,11 +37,11 @@ func TestReload_Settings(t *testing.T) {
 		t.Fatal(err)
 	}
 	next.BootstrapEntries = []configentry.Entry{*entry}
-	next.Fixed = map[string]Setting{
+	next.Fixed = map[string]config.Setting{
 		"datacenter": {Value: "dc2", Explicit: true}, "primary_datacenter": {Value: "dc2"}, "ports.http": {Value: 2, Explicit: true},
 		"domain": {Value: "consul", Explicit: true}, "audit.sink[a].path": {Value: "a.log", Explicit: true},
 	}
-	r := start(t, cfg, func() (Config, error) { return next, nil })
+	r := start(t, cfg, func() (config.Config, error) { return next, nil })
 	must(t, cfg, http.MethodPut, "/v1/agent/service/register", `{"Name":"web","Address":"10.0.0.1","Check":{"CheckID":"alive","TTL":"1h","Status":"passing"}}`)
 	ttl := func() uint32 {
 		q := new(mdns.Msg).SetQuestion("web.service.consul.", mdns.TypeA)

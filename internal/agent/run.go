@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/memory"
@@ -275,7 +276,7 @@ func (b *base) reloadLocked(automatic bool) (needRestart []string, err error) {
 	for _, set := range b.perClient {
 		set(next.Limits.HTTPMaxConnsPerClient)
 	}
-	b.metrics.SetFilter(next.Telemetry.filter())
+	b.metrics.SetFilter(metricsFilter(next.Telemetry))
 	if b.reloaded != nil {
 		if err := b.reloaded(next, configured); err != nil {
 			return nil, err
@@ -284,7 +285,7 @@ func (b *base) reloadLocked(automatic bool) (needRestart []string, err error) {
 	b.names.Configure(b.dnsConfig(next.DNS))
 	old := b.current.Swap(&next)
 	b.changeWatches(old, &next)
-	b.applyTokens(old.ACL.Tokens.byKind(), next.ACL.Tokens.byKind())
+	b.applyTokens(tokensByKind(old.ACL.Tokens), tokensByKind(next.ACL.Tokens))
 	if err := b.loadLocal(); err != nil {
 		return nil, err
 	}
@@ -301,7 +302,7 @@ func (b *base) reloadLocked(automatic bool) (needRestart []string, err error) {
 
 // changed returns the sorted names of different settings. Defaults that have changed only because of another setting
 // are left out.
-func changed(old, next map[string]Setting) []string {
+func changed(old, next map[string]config.Setting) []string {
 	var names []string
 	for name, was := range old {
 		if now := next[name]; (was.Explicit || now.Explicit) && !reflect.DeepEqual(was.Value, now.Value) {

@@ -6,13 +6,14 @@ import (
 	"runtime"
 	"strconv"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/agent/localapi"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/version"
 )
 
 // running returns the effective configuration: that of the start, with the reloaded values shown in /v1/agent/self.
-func (b *base) running() *Config {
+func (b *base) running() *config.Config {
 	cfg, reloaded := b.cfg, b.current.Load()
 	cfg.ACL.Tokens, cfg.LeaveOnTerminate, cfg.NodeMeta = reloaded.ACL.Tokens, reloaded.LeaveOnTerminate, reloaded.NodeMeta
 	return &cfg
@@ -49,7 +50,7 @@ func (b *base) self(role stats) localapi.Self {
 }
 
 // stats returns all sections of consul info, including those of the role.
-func (b *base) stats(cfg *Config, sections map[string]map[string]string) map[string]map[string]string {
+func (b *base) stats(cfg *config.Config, sections map[string]map[string]string) map[string]map[string]string {
 	services, checks, ttls, monitors := b.local.Counts()
 	sections["agent"] = map[string]string{
 		"services": strconv.Itoa(services), "checks": strconv.Itoa(checks),
@@ -75,7 +76,7 @@ func (b *base) stats(cfg *Config, sections map[string]map[string]string) map[str
 }
 
 // debugConfig returns the fields of DebugConfig that tools use. Configured tokens are shown as "hidden".
-func debugConfig(cfg *Config) map[string]any {
+func debugConfig(cfg *config.Config) map[string]any {
 	tokens := cfg.ACL.Tokens
 	return map[string]any{
 		"ACLsEnabled":            cfg.ACL.Enabled,
@@ -93,7 +94,7 @@ func debugConfig(cfg *Config) map[string]any {
 		"Bootstrap":              cfg.Bootstrap,
 		"BootstrapExpect":        cfg.BootstrapExpect,
 		"ClientAddrs":            cfg.ClientAddrs,
-		"ConnectEnabled":         cfg.mesh(),
+		"ConnectEnabled":         cfg.MeshEnabled(),
 		"DNSAddrs":               dnsAddrs(cfg), // used by Nomad for the DNS queries of its tasks
 		"DNSPort":                cfg.Ports.DNS,
 		"DataDir":                cfg.DataDir,
@@ -118,7 +119,7 @@ func debugConfig(cfg *Config) map[string]any {
 }
 
 // dnsAddrs returns the DNS addresses as tcp:// and udp:// URLs.
-func dnsAddrs(cfg *Config) []string {
+func dnsAddrs(cfg *config.Config) []string {
 	all := []string{}
 	if cfg.Ports.DNS <= 0 {
 		return all

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/api/grpcserver"
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/api/v1/caapi"
@@ -55,7 +56,7 @@ type server struct {
 
 // newServer opens all parts that can fail: data directory, server port, raft log, gossip, listeners. Only raft is
 // running afterwards.
-func newServer(cfg Config, opts Options) (*server, error) {
+func newServer(cfg config.Config, opts Options) (*server, error) {
 	if err := cfg.ACL.Check(); err != nil {
 		return nil, fmt.Errorf("Failed to start Consul server: %w", err)
 	}
@@ -123,7 +124,7 @@ func (s *server) open() error {
 	if err := writeNodeID(cfg.DataDir, s.nodeID); err != nil {
 		return err
 	}
-	s.reloaded = func(next Config, _ serverport.TLSConfig) error {
+	s.reloaded = func(next config.Config, _ serverport.TLSConfig) error {
 		s.warnServerPort()
 		if err := s.raft.ConfigureSnapshots(next.SnapshotThreshold, next.SnapshotInterval, next.TrailingLogs); err != nil {
 			return err
@@ -171,21 +172,6 @@ func (s *server) advertise() *net.TCPAddr {
 // isSingleServer reports whether this server can create a cluster by itself.
 func (s *server) isSingleServer() bool {
 	return s.cfg.Bootstrap || s.cfg.BootstrapExpect == 1 || s.cfg.Dev
-}
-
-// Check rejects unknown default and down policies.
-func (c ACL) Check() error {
-	switch c.DefaultPolicy {
-	case "allow", "deny":
-	default:
-		return fmt.Errorf("Unsupported default ACL policy: %s", c.DefaultPolicy)
-	}
-	switch c.DownPolicy {
-	case "allow", "deny", "extend-cache", "async-cache":
-		return nil
-	default:
-		return fmt.Errorf("Unsupported down ACL policy: %s", c.DownPolicy)
-	}
 }
 
 func (s *server) tasks() []task {

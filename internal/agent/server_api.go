@@ -139,7 +139,7 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 	}
 	s.mesh.proxies = &proxyapi.Proxies{
 		Backend: backend, Intentions: intentions, Datacenter: s.cfg.Datacenter, Catalog: catalog, Node: s.cfg.NodeName, Local: ownProxies{s.local},
-		Stale: s.changes.Stale, Off: !s.cfg.mesh(),
+		Stale: s.changes.Stale, Off: !s.cfg.MeshEnabled(),
 	}
 	s.mesh.openProxies(logging.Named(s.log, "proxies"))
 	logged := s.logins(backend, verifiers)
@@ -178,7 +178,7 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 		},
 		CA: caapi.API{
 			CARoots:      s.roots,
-			CAConfigs:    &caapi.CAConfigs{Backend: backend, Providers: ca.BuiltInProviders(), Off: !s.cfg.mesh()},
+			CAConfigs:    &caapi.CAConfigs{Backend: backend, Providers: ca.BuiltInProviders(), Off: !s.cfg.MeshEnabled()},
 			Agent:        s.mesh,
 			AutoEncrypts: s.autoEncrypts(backend),
 			Leafs:        s.mesh.signs,
@@ -189,7 +189,7 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 		Attention: s.attention(backend, logged),
 		History:   historyapi.API{Backend: backend, History: past},
 		Peerings: peeringapi.API{
-			Backend: backend, Streams: s.peerings, Datacenter: s.cfg.Datacenter, Off: !s.cfg.PeeringEnabled, NoMesh: !s.cfg.mesh(),
+			Backend: backend, Streams: s.peerings, Datacenter: s.cfg.Datacenter, Off: !s.cfg.PeeringEnabled, NoMesh: !s.cfg.MeshEnabled(),
 		},
 		Cluster: operatorapi.API{
 			RaftServers:   &operatorapi.RaftServers{Backend: backend, Peers: s.raft, Members: s.servers, StatsCollector: s.statsCollector},

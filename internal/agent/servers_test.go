@@ -16,15 +16,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/cluster/serverport"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/test/support/testkit"
 )
 
 // threeServers returns configurations that form a cluster.
-func threeServers(t *testing.T) []Config {
+func threeServers(t *testing.T) []config.Config {
 	t.Helper()
-	cfgs := make([]Config, 3)
+	cfgs := make([]config.Config, 3)
 	for i := range cfgs {
 		cfg := testConfig(t)
 		cfg.NodeName, cfg.Bootstrap, cfg.BootstrapExpect = fmt.Sprintf("srv%d", i+1), false, len(cfgs)
@@ -41,7 +42,7 @@ func threeServers(t *testing.T) []Config {
 }
 
 // startAll starts agents that depend on each other, and returns once all serve requests.
-func startAll(t *testing.T, cfgs []Config) []*running {
+func startAll(t *testing.T, cfgs []config.Config) []*running {
 	t.Helper()
 	all := make([]*running, len(cfgs))
 	ready := make(chan struct{}, len(cfgs))
@@ -65,7 +66,7 @@ func startAll(t *testing.T, cfgs []Config) []*running {
 }
 
 // call sends a request with the management token to an agent's API.
-func call(t *testing.T, cfg Config, method, path, body string) (int, string) {
+func call(t *testing.T, cfg config.Config, method, path, body string) (int, string) {
 	t.Helper()
 	req, err := http.NewRequest(method, fmt.Sprintf("http://127.0.0.1:%d%s", cfg.Ports.HTTP, path), strings.NewReader(body))
 	if err != nil {
@@ -85,7 +86,7 @@ func call(t *testing.T, cfg Config, method, path, body string) (int, string) {
 }
 
 // must is call for requests that must succeed. They are repeated during a change of the leader.
-func must(t *testing.T, cfg Config, method, path, body string) string {
+func must(t *testing.T, cfg config.Config, method, path, body string) string {
 	t.Helper()
 	var status int
 	var text string
@@ -100,7 +101,7 @@ func must(t *testing.T, cfg Config, method, path, body string) string {
 }
 
 // put writes a key, also during a change of the leader.
-func put(t *testing.T, cfg Config, key string) {
+func put(t *testing.T, cfg config.Config, key string) {
 	t.Helper()
 	testkit.Eventually(t, "a leader writes "+key, func() bool {
 		status, text := call(t, cfg, http.MethodPut, "/v1/kv/"+key, "x")
@@ -112,7 +113,7 @@ func put(t *testing.T, cfg Config, key string) {
 }
 
 // raftNames returns the names of the servers in the raft configuration and of the leader, as known to a server.
-func raftNames(t *testing.T, cfg Config) (names []string, leader string) {
+func raftNames(t *testing.T, cfg config.Config) (names []string, leader string) {
 	t.Helper()
 	var answer struct {
 		Servers []struct {
@@ -234,7 +235,7 @@ func TestPeersJSON_LostMajority(t *testing.T) {
 		t.Errorf("a file about others: %v", err)
 	}
 	write(strings.TrimSpace(string(id)))
-	startAll(t, []Config{left})
+	startAll(t, []config.Config{left})
 	must(t, left, http.MethodGet, "/v1/kv/kept?consistent", "")
 	must(t, left, http.MethodPut, "/v1/kv/after", "x")
 	if names, leader := raftNames(t, left); len(names) != 1 || leader != left.NodeName {
@@ -246,7 +247,7 @@ func TestPeersJSON_LostMajority(t *testing.T) {
 }
 
 // writeRPC writes the certificate files of a server port: a certificate signed by authority, and the trusted CAs.
-func writeRPC(t *testing.T, dir string, authority *ca.AgentCA, trusted ...*ca.AgentCA) TLSListener {
+func writeRPC(t *testing.T, dir string, authority *ca.AgentCA, trusted ...*ca.AgentCA) config.TLSListener {
 	t.Helper()
 	pair, err := authority.Server(ca.ServerNames{Datacenter: "dc1", Domain: "consul"}, time.Now(), time.Hour)
 	if err != nil {
@@ -256,7 +257,7 @@ func writeRPC(t *testing.T, dir string, authority *ca.AgentCA, trusted ...*ca.Ag
 	for _, a := range trusted {
 		bundle = append(bundle, a.Cert...)
 	}
-	files := TLSListener{
+	files := config.TLSListener{
 		CAFile: filepath.Join(dir, "ca.pem"), CertFile: filepath.Join(dir, "rpc.pem"), KeyFile: filepath.Join(dir, "rpc-key.pem"),
 		VerifyIncoming: true, VerifyOutgoing: true, VerifyServerHostname: true,
 	}
@@ -287,7 +288,7 @@ func peerOf(t *testing.T, authority *ca.AgentCA, trusted *ca.AgentCA) *serverpor
 	return c
 }
 
-func askPort(t *testing.T, c *serverport.Client, cfg Config, path string) (*http.Response, error) {
+func askPort(t *testing.T, c *serverport.Client, cfg config.Config, path string) (*http.Response, error) {
 	t.Helper()
 	req := (&http.Request{Method: http.MethodGet, URL: &url.URL{Path: path}, Header: http.Header{}}).WithContext(t.Context())
 	return c.Do(t.Context(), fmt.Sprintf("127.0.0.1:%d", cfg.Ports.Server), req)
@@ -300,7 +301,7 @@ func TestReload_ServerPortConnections(t *testing.T) {
 	cfg.TLS.InternalRPC = writeRPC(t, dir, old, old)
 	reloaded := cfg
 	reloaded.NodeMeta = map[string]string{"rack": "7"}
-	start(t, cfg, func() (Config, error) { return reloaded, nil })
+	start(t, cfg, func() (config.Config, error) { return reloaded, nil })
 
 	stream, err := askPort(t, peerOf(t, old, old), cfg, "/internal/acl/changes")
 	if err != nil {

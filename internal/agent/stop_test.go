@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/cluster/serverport"
 	"github.com/lictor/lictor/internal/model/ca"
 )
@@ -79,7 +80,7 @@ func TestReload_CAForRenewals(t *testing.T) {
 	cfg := testConfig(t)
 	cfg.Server, cfg.Bootstrap = false, false
 	cfg.AutoEncrypt.TLS = true
-	cfg.TLS.InternalRPC = TLSListener{CAFile: bundle, VerifyOutgoing: true}
+	cfg.TLS.InternalRPC = config.TLSListener{CAFile: bundle, VerifyOutgoing: true}
 	b, err := newBase(cfg, Options{Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/lib/systemd"
 )
 
@@ -31,7 +32,7 @@ func TestSystemd_Notifications(t *testing.T) {
 	}
 	cfg := testConfig(t)
 	r := launch(t, cfg, Options{
-		Reload: func() (Config, error) { return cfg, nil },
+		Reload: func() (config.Config, error) { return cfg, nil },
 		Service: systemd.FromEnv(func(name string) string {
 			return map[string]string{"NOTIFY_SOCKET": socket}[name]
 		}),

@@ -6,11 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
-	"path/filepath"
-	"strings"
 	"sync/atomic"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/cluster/serverport"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/textfile"
@@ -23,7 +21,7 @@ type certificates struct {
 }
 
 // load reads and uses the files of c. After an error the current certificates stay.
-func (s *certificates) load(c TLSListener) error {
+func (s *certificates) load(c config.TLSListener) error {
 	cfg, err := s.read(c)
 	if err == nil {
 		s.current.Store(cfg)
@@ -32,7 +30,7 @@ func (s *certificates) load(c TLSListener) error {
 }
 
 // read reads the files of c without using them.
-func (s *certificates) read(c TLSListener) (*tls.Config, error) {
+func (s *certificates) read(c config.TLSListener) (*tls.Config, error) {
 	cfg, err := serverTLS(c)
 	if err != nil {
 		return nil, err
@@ -58,7 +56,7 @@ func (s *certificates) replace(next *tls.Config, keepCAs bool) {
 func (s *certificates) loaded() bool { return s.current.Load() != nil }
 
 // use sets a key pair that is not in a file, with the other settings of c.
-func (s *certificates) use(pair ca.Pair, c TLSListener) error {
+func (s *certificates) use(pair ca.Pair, c config.TLSListener) error {
 	loaded, err := tls.X509KeyPair(pair.Cert, []byte(pair.Key.Reveal()))
 	if err != nil {
 		return err
@@ -99,31 +97,18 @@ var errNoCertificate = errors.New("only other clusters can use this port, since 
 
 // serverTLS returns the TLS configuration of a listener. Without a certificate every handshake fails until a reload
 // adds one.
-func serverTLS(c TLSListener) (*tls.Config, error) {
+func serverTLS(c config.TLSListener) (*tls.Config, error) {
 	if c.CertFile == "" && c.KeyFile == "" {
 		return listenerTLS(c)
 	}
-	pair, err := KeyPair(c)
+	pair, err := config.KeyPair(c)
 	if err != nil {
 		return nil, fmt.Errorf("load certificate and key: %w", err)
 	}
 	return listenerTLS(c, pair)
 }
 
-// KeyPair reads the certificate and key of a listener.
-func KeyPair(c TLSListener) (tls.Certificate, error) {
-	cert, err := textfile.ReadPEM(c.CertFile)
-	if err != nil {
-		return tls.Certificate{}, err
-	}
-	key, err := textfile.ReadPEM(c.KeyFile)
-	if err != nil {
-		return tls.Certificate{}, err
-	}
-	return tls.X509KeyPair(cert, key)
-}
-
-func listenerTLS(c TLSListener, pairs ...tls.Certificate) (*tls.Config, error) {
+func listenerTLS(c config.TLSListener, pairs ...tls.Certificate) (*tls.Config, error) {
 	cfg := &tls.Config{Certificates: pairs, NextProtos: []string{"h2", "http/1.1"}}
 	var err error
 	if cfg.MinVersion, err = serverport.MinVersion(c.MinVersion); err != nil {
@@ -142,30 +127,9 @@ func listenerTLS(c TLSListener, pairs ...tls.Certificate) (*tls.Config, error) {
 	return cfg, nil
 }
 
-// CAFiles returns ca_file and the .pem, .crt and .cer files in ca_path.
-func CAFiles(c TLSListener) ([]string, error) {
-	var files []string
-	if c.CAFile != "" {
-		files = append(files, c.CAFile)
-	}
-	if c.CAPath == "" {
-		return files, nil
-	}
-	entries, err := os.ReadDir(c.CAPath)
-	if err != nil {
-		return nil, fmt.Errorf("Error loading from %s: %w", c.CAPath, err)
-	}
-	for _, entry := range entries {
-		if ext := strings.ToLower(filepath.Ext(entry.Name())); ext == ".pem" || ext == ".crt" || ext == ".cer" {
-			files = append(files, filepath.Join(c.CAPath, entry.Name()))
-		}
-	}
-	return files, nil
-}
-
 // loadRoots reads the trusted CAs of a listener.
-func loadRoots(c TLSListener) (*x509.CertPool, error) {
-	files, err := CAFiles(c)
+func loadRoots(c config.TLSListener) (*x509.CertPool, error) {
+	files, err := config.CAFiles(c)
 	if err != nil {
 		return nil, err
 	}
@@ -186,13 +150,13 @@ func loadRoots(c TLSListener) (*x509.CertPool, error) {
 }
 
 // rpcTLS reads the files of tls.internal_rpc.
-func rpcTLS(c Config) (serverport.TLSConfig, error) {
+func rpcTLS(c config.Config) (serverport.TLSConfig, error) {
 	rpc := c.TLS.InternalRPC
 	cfg := serverport.TLSConfig{
 		VerifyIncoming: rpc.VerifyIncoming, VerifyOutgoing: rpc.VerifyOutgoing, VerifyServerHostname: rpc.VerifyServerHostname,
 		Datacenter: c.Datacenter, Domain: c.Domain, MinVersion: rpc.MinVersion, CipherSuites: rpc.CipherSuites,
 	}
-	files, err := CAFiles(rpc)
+	files, err := config.CAFiles(rpc)
 	if err != nil {
 		return cfg, err
 	}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/agent/localapi"
 	"github.com/lictor/lictor/internal/lib/atomicfile"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -43,8 +44,8 @@ func (f tokenFile) load() (map[string]logging.Secret, error) {
 }
 
 // agentTokens returns the tokens at the start. Stored tokens have precedence over the configuration.
-func agentTokens(cfg Config) (*localapi.AgentTokens, error) {
-	configured := cfg.ACL.Tokens.byKind()
+func agentTokens(cfg config.Config) (*localapi.AgentTokens, error) {
+	configured := tokensByKind(cfg.ACL.Tokens)
 	if !cfg.ACL.TokenPersistence || cfg.DataDir == "" {
 		return localapi.NewAgentTokens(configured, nil, nil), nil
 	}
@@ -56,8 +57,8 @@ func agentTokens(cfg Config) (*localapi.AgentTokens, error) {
 	return localapi.NewAgentTokens(configured, kept, file), nil
 }
 
-// byKind returns the tokens by their names in the API.
-func (t ACLTokens) byKind() map[string]logging.Secret {
+// tokensByKind returns the tokens by their names in the API.
+func tokensByKind(t config.ACLTokens) map[string]logging.Secret {
 	return map[string]logging.Secret{
 		localapi.TokenDefault:      t.Default,
 		localapi.TokenAgent:        t.Agent,

@@ -6,12 +6,16 @@ import (
 	"os"
 	"os/user"
 	"strconv"
+
+	"github.com/lictor/lictor/internal/agent/config"
 )
 
-// apply sets the owner and permissions of a socket. Both are tried even if one fails.
-func (s UnixSockets) apply(path string) error { return errors.Join(s.chown(path), s.chmod(path)) }
+// setSocketPermissions sets the owner and permissions of a socket. Both are tried even if one fails.
+func setSocketPermissions(s config.UnixSockets, path string) error {
+	return errors.Join(chownSocket(s, path), chmodSocket(s, path))
+}
 
-func (s UnixSockets) chown(path string) error {
+func chownSocket(s config.UnixSockets, path string) error {
 	uid, err := idOf(s.User, func(name string) (string, error) {
 		u, err := user.Lookup(name)
 		if err != nil {
@@ -40,7 +44,7 @@ func (s UnixSockets) chown(path string) error {
 	return nil
 }
 
-func (s UnixSockets) chmod(path string) error {
+func chmodSocket(s config.UnixSockets, path string) error {
 	if s.Mode == "" {
 		return nil
 	}

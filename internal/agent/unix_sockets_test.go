@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/lictor/lictor/internal/agent/config"
 )
 
 func TestUnixSockets_Permissions(t *testing.T) {
@@ -15,16 +17,16 @@ func TestUnixSockets_Permissions(t *testing.T) {
 	}
 	defer l.Close()
 	for _, c := range []struct {
-		sockets UnixSockets
+		sockets config.UnixSockets
 		want    os.FileMode
 		wrong   bool
 	}{
-		{UnixSockets{Mode: "0600"}, 0o600, false},
-		{UnixSockets{Mode: "rw"}, 0o600, true},
-		{UnixSockets{User: "nobody-has-this-name", Mode: "0640"}, 0o640, true},
-		{UnixSockets{Group: "nobody-has-this-name", Mode: "0660"}, 0o660, true},
+		{config.UnixSockets{Mode: "0600"}, 0o600, false},
+		{config.UnixSockets{Mode: "rw"}, 0o600, true},
+		{config.UnixSockets{User: "nobody-has-this-name", Mode: "0640"}, 0o640, true},
+		{config.UnixSockets{Group: "nobody-has-this-name", Mode: "0660"}, 0o660, true},
 	} {
-		err := c.sockets.apply(path)
+		err := setSocketPermissions(c.sockets, path)
 		info, statErr := os.Stat(path)
 		if statErr != nil || (err != nil) != c.wrong || info.Mode().Perm() != c.want {
 			t.Errorf("%+v: %v, %v, %v", c.sockets, info.Mode(), err, statErr)

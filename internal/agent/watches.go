@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/agent/local"
 	"github.com/lictor/lictor/internal/agent/watch"
 	"github.com/lictor/lictor/internal/lib/inprocess"
@@ -22,7 +23,7 @@ func (b *base) runWatches(ctx context.Context) error {
 	}
 	log := logging.Named(b.log, "watch")
 	type started struct {
-		Watch
+		config.Watch
 		stop context.CancelFunc
 	}
 	var running []started
@@ -31,7 +32,7 @@ func (b *base) runWatches(ctx context.Context) error {
 	for {
 		added := slices.Clone(b.current.Load().Watches)
 		running = slices.DeleteFunc(running, func(s started) bool {
-			i := slices.IndexFunc(added, func(w Watch) bool { return reflect.DeepEqual(w, s.Watch) })
+			i := slices.IndexFunc(added, func(w config.Watch) bool { return reflect.DeepEqual(w, s.Watch) })
 			if i < 0 {
 				s.stop()
 				return true
@@ -43,7 +44,7 @@ func (b *base) runWatches(ctx context.Context) error {
 			follow, stop := context.WithCancel(ctx)
 			running = append(running, started{w, stop})
 			all.Go(func() {
-				w.Run(follow, client, log, func(c watch.Change) { w.runHandler(ctx, log, c) })
+				w.Run(follow, client, log, func(c watch.Change) { runWatchHandler(ctx, w, log, c) })
 			})
 		}
 		select {
@@ -54,8 +55,8 @@ func (b *base) runWatches(ctx context.Context) error {
 	}
 }
 
-// runHandler runs the handler and logs its output.
-func (w Watch) runHandler(ctx context.Context, log *slog.Logger, c watch.Change) {
+// runWatchHandler runs the handler and logs its output.
+func runWatchHandler(ctx context.Context, w config.Watch, log *slog.Logger, c watch.Change) {
 	var output head
 	w.Out, w.Err = &output, &output
 	err := w.Handle(ctx, c)
@@ -68,7 +69,7 @@ func (w Watch) runHandler(ctx context.Context, log *slog.Logger, c watch.Change)
 }
 
 // changeWatches notifies runWatches of changed watches after a reload.
-func (b *base) changeWatches(old, next *Config) {
+func (b *base) changeWatches(old, next *config.Config) {
 	if reflect.DeepEqual(old.Watches, next.Watches) {
 		return
 	}

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/agent/watch"
 	"github.com/lictor/lictor/test/support/testkit"
 )
@@ -13,15 +14,15 @@ import (
 func TestWatches_HandlerDuringAReload(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name string) string { return filepath.Join(dir, name) }
-	handler := func(name string) Watch { // waits for a file, then creates one
+	handler := func(name string) config.Watch { // waits for a file, then creates one
 		script := `touch "$1.began"; while [ ! -e "$1.go" ]; do sleep 0.01; done; touch "$1.ended"`
-		return Watch{Query: watch.Query{Type: "services"}, Handler: watch.Handler{Args: []string{"sh", "-c", script, "sh", file(name)}}}
+		return config.Watch{Query: watch.Query{Type: "services"}, Handler: watch.Handler{Args: []string{"sh", "-c", script, "sh", file(name)}}}
 	}
 	cfg := testConfig(t)
-	cfg.Watches = []Watch{handler("kept"), handler("removed")}
+	cfg.Watches = []config.Watch{handler("kept"), handler("removed")}
 	next := cfg
-	next.Watches = []Watch{handler("kept"), handler("added")}
-	start(t, cfg, func() (Config, error) { return next, nil })
+	next.Watches = []config.Watch{handler("kept"), handler("added")}
+	start(t, cfg, func() (config.Config, error) { return next, nil })
 	exists := func(name string) {
 		testkit.Eventually(t, name, func() bool {
 			_, err := os.Stat(file(name))

@@ -5,12 +5,13 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/test/support/xdsreader"
 )
 
 // A proxy is notified of changed permissions of its token without a change of an instance.
 func TestXDS_UpstreamPermissions(t *testing.T) {
-	cfgs, _ := meshAgents(t, func(c *Config) { c.Ports.GRPC = freePort(t) })
+	cfgs, _ := meshAgents(t, func(c *config.Config) { c.Ports.GRPC = freePort(t) })
 	m := dialMesh(t, cfgs[1], nil)
 	m.register()
 	m.instance("10.0.0.1", api.HealthPassing)

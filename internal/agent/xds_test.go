@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/test/support/testkit"
 	"github.com/lictor/lictor/test/support/xdsreader"
 )
@@ -41,7 +42,7 @@ type meshAgent struct {
 	drainTime string // of started Envoys, in seconds
 }
 
-func startMesh(t *testing.T, change ...func(*Config)) *meshAgent {
+func startMesh(t *testing.T, change ...func(*config.Config)) *meshAgent {
 	cfg := testConfig(t)
 	cfg.ConnectEnabled, cfg.Ports.GRPC = true, freePort(t)
 	for _, c := range change {
@@ -52,7 +53,7 @@ func startMesh(t *testing.T, change ...func(*Config)) *meshAgent {
 }
 
 // dialMesh connects to a running agent; log may be nil.
-func dialMesh(t *testing.T, cfg Config, log *testkit.Buffer) *meshAgent {
+func dialMesh(t *testing.T, cfg config.Config, log *testkit.Buffer) *meshAgent {
 	m := &meshAgent{T: t, address: fmt.Sprintf("127.0.0.1:%d", cfg.Ports.HTTP), grpc: fmt.Sprintf("127.0.0.1:%d", cfg.Ports.GRPC), log: log, drainTime: "1"}
 	var err error
 	if m.client, err = api.NewClient(&api.Config{Address: fmt.Sprintf("127.0.0.1:%d", cfg.Ports.HTTP), Token: management}); err != nil {
@@ -307,7 +308,7 @@ func TestXDS_InvalidRequests(t *testing.T) {
 
 // Without an intention, the default intention policy applies, which can differ from the default ACL policy.
 func TestXDS_DefaultIntentionPolicy(t *testing.T) {
-	m := startMesh(t, func(c *Config) { c.DefaultIntentionPolicy = "allow" }) // with ACLs the default is to deny
+	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" }) // with ACLs the default is to deny
 	m.register()
 	r := m.read(xdsreader.Proxy{ID: "web-sidecar-proxy", Token: m.token().SecretID})
 	m.sees(r, "nobody denied", func() {}, func(s xdsreader.State) bool {
@@ -318,7 +319,7 @@ func TestXDS_DefaultIntentionPolicy(t *testing.T) {
 // A client agent forwards configurations from servers, and serves them over TLS with its certificate from auto_encrypt.
 // Its own default policy has no effect on connections.
 func TestXDS_ClientAgent(t *testing.T) {
-	cfgs, clients := meshAgents(t, func(c *Config) {
+	cfgs, clients := meshAgents(t, func(c *config.Config) {
 		c.Ports.GRPC, c.Ports.GRPCTLS, c.TLS.GRPC.UseAutoCert = freePort(t), freePort(t), true
 		c.ACL.DefaultPolicy = "allow"
 	})
@@ -363,8 +364,8 @@ func TestSelf_XDSPorts(t *testing.T) {
 
 func TestXDS_Audit(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.json")
-	m := startMesh(t, func(c *Config) {
-		c.Audit = Audit{Enabled: true, Sinks: []AuditSink{{Name: "file", Type: "file", Format: "json", Path: path, DeliveryGuarantee: Enforced}}}
+	m := startMesh(t, func(c *config.Config) {
+		c.Audit = config.Audit{Enabled: true, Sinks: []config.AuditSink{{Name: "file", Type: "file", Format: "json", Path: path, DeliveryGuarantee: config.Enforced}}}
 	})
 	m.register()
 	weak, _, err := m.client.ACL().TokenCreate(&api.ACLToken{}, nil)

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
-	"github.com/lictor/lictor/internal/agent"
+	"github.com/lictor/lictor/internal/agent/config"
 )
 
 // Tasks without a client agent log in over gRPC. The audit log contains these logins like those over HTTP.
@@ -25,7 +25,7 @@ func TestGRPCLogin(t *testing.T) {
 	w.stop()
 	trail := filepath.Join(t.TempDir(), "audit.json")
 	w.cfg.Ports.GRPC = freePort(t)
-	w.cfg.Audit = agent.Audit{Enabled: true, Sinks: []agent.AuditSink{{Name: "file", Type: "file", Format: "json", Path: trail, DeliveryGuarantee: "best-effort"}}}
+	w.cfg.Audit = config.Audit{Enabled: true, Sinks: []config.AuditSink{{Name: "file", Type: "file", Format: "json", Path: trail, DeliveryGuarantee: "best-effort"}}}
 	w.start()
 	setUp(t, w.client(management, "", "").ACL())
 	conn := mustOne(grpc.NewClient(net.JoinHostPort("127.0.0.1", strconv.Itoa(w.cfg.Ports.GRPC)), grpc.WithTransportCredentials(insecure.NewCredentials())))(t)

@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/agent"
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/dev/freeport"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -28,7 +29,7 @@ const management = "9b3f6f0e-0a51-4c55-8f0e-1d2c3b4a5968"
 type world struct {
 	t    *testing.T
 	aws  *awslocal.Server
-	cfg  agent.Config
+	cfg  config.Config
 	addr string
 	stop func()
 }
@@ -46,14 +47,14 @@ func newWorld(t *testing.T, secret logging.Secret) *world {
 	t.Cleanup(func() { _ = aws.Close() })
 	t.Setenv("AWS_ENDPOINT_URL_STS", aws.URL())
 	t.Setenv("AWS_ENDPOINT_URL_IAM", aws.URL())
-	ports := agent.Ports{HTTP: freePort(t), HTTPS: -1, DNS: -1, GRPC: -1, GRPCTLS: -1, Server: freePort(t), SerfLAN: freePort(t), SerfWAN: -1}
-	w := &world{t: t, aws: aws, addr: net.JoinHostPort("127.0.0.1", strconv.Itoa(ports.HTTP)), cfg: agent.Config{
+	ports := config.Ports{HTTP: freePort(t), HTTPS: -1, DNS: -1, GRPC: -1, GRPCTLS: -1, Server: freePort(t), SerfLAN: freePort(t), SerfWAN: -1}
+	w := &world{t: t, aws: aws, addr: net.JoinHostPort("127.0.0.1", strconv.Itoa(ports.HTTP)), cfg: config.Config{
 		NodeName: "srv1", Datacenter: "dc1", PrimaryDatacenter: "dc1", Domain: "consul",
 		DataDir: t.TempDir(), Server: true, Bootstrap: true, Ports: ports,
 		BindAddr: "127.0.0.1", AdvertiseAddr: "127.0.0.1", ClientAddrs: []string{"127.0.0.1"},
-		ACL: agent.ACL{
+		ACL: config.ACL{
 			Enabled: true, DefaultPolicy: "deny", DownPolicy: "extend-cache",
-			Tokens: agent.ACLTokens{InitialManagement: secret},
+			Tokens: config.ACLTokens{InitialManagement: secret},
 		},
 	}}
 	w.start()

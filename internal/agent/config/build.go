@@ -9,24 +9,23 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lictor/lictor/internal/agent"
 	"github.com/lictor/lictor/internal/model/ca"
 )
 
 // build converts merged settings to a Config, with every default filled in, and returns warnings about values without
 // an effect. Errors of single settings are collected and returned as problems.
-func build(given values, s Sources) (agent.Config, []string, error) {
+func build(given values, s Sources) (Config, []string, error) {
 	all := values{}
 	if s.Dev {
 		dev, _, err := parse("-dev", "hcl", []byte(devSettings))
 		if err != nil {
-			return agent.Config{}, nil, err
+			return Config{}, nil, err
 		}
 		all = dev
 	}
 	all.merge(given)
 
-	c := agent.Config{Dev: s.Dev}
+	c := Config{Dev: s.Dev}
 	var wrong problems
 	var warnings []string
 	for i := range fields {
@@ -60,19 +59,19 @@ func build(given values, s Sources) (agent.Config, []string, error) {
 }
 
 // fixed returns the settings of c that a reload does not change.
-func fixed(c *agent.Config, given values) map[string]agent.Setting {
-	all := map[string]agent.Setting{}
+func fixed(c *Config, given values) map[string]Setting {
+	all := map[string]Setting{}
 	for i := range fields {
 		f := &fields[i]
 		if f.reload || f.into == nil || f.missingFeature != "" {
 			continue
 		}
 		_, ok := given[f.key]
-		all[f.key] = agent.Setting{Value: stored(f.into(c)), Explicit: ok}
+		all[f.key] = Setting{Value: stored(f.into(c)), Explicit: ok}
 	}
 	for key, s := range given {
 		if s.field.inSink != nil {
-			all[key] = agent.Setting{Value: s.value, Explicit: true}
+			all[key] = Setting{Value: s.value, Explicit: true}
 		}
 	}
 	return all
@@ -107,8 +106,8 @@ func valueOf(f *field, all values) (v any, ok bool) {
 }
 
 // sinks builds the audit sinks, sorted by name.
-func sinks(all values, wrong *problems) []agent.AuditSink {
-	byName := map[string]*agent.AuditSink{}
+func sinks(all values, wrong *problems) []AuditSink {
+	byName := map[string]*AuditSink{}
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		s := all[key]
 		if s.field.inSink == nil {
@@ -117,21 +116,21 @@ func sinks(all values, wrong *problems) []agent.AuditSink {
 		_, label, _ := strings.Cut(key, "[")
 		label = label[:strings.LastIndex(label, "]")]
 		if byName[label] == nil {
-			byName[label] = &agent.AuditSink{}
+			byName[label] = &AuditSink{}
 		}
 		if err := assign(s.field.inSink(byName[label]), s.value); err != nil {
 			wrong.add("%s: %v", key, err)
 		}
 		byName[label].Name = label
 	}
-	var list []agent.AuditSink
+	var list []AuditSink
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		list = append(list, *byName[name])
 	}
 	return list
 }
 
-func checkPorts(p agent.Ports, wrong *problems) {
+func checkPorts(p Ports, wrong *problems) {
 	for _, port := range []struct {
 		name   string
 		number int
@@ -146,7 +145,7 @@ func checkPorts(p agent.Ports, wrong *problems) {
 }
 
 // derive fills in the defaults that depend on other settings or on the machine.
-func derive(c *agent.Config, all values, host Host) (err error) {
+func derive(c *Config, all values, host Host) (err error) {
 	unset := func(key string) bool { _, ok := all[key]; return !ok }
 	if c.NodeName == "" {
 		if c.NodeName, err = host.name(); err != nil {
@@ -197,7 +196,7 @@ func derive(c *agent.Config, all values, host Host) (err error) {
 
 // advertise sets the advertised address: the bind address, or the machine's only private address if every address is
 // bound.
-func advertise(c *agent.Config, host Host) (err error) {
+func advertise(c *Config, host Host) (err error) {
 	if c.AdvertiseAddr != "" {
 		return nil
 	}

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lictor/lictor/internal/agent"
 	"github.com/lictor/lictor/internal/lib/textfile"
 )
 
@@ -43,19 +42,19 @@ ui_config { enabled = true }
 
 // Load reads and merges all sources, validates the result, and returns it with warnings for the operator. Errors have
 // Consul's texts; none includes a secret.
-func Load(s Sources) (agent.Config, []string, error) {
+func Load(s Sources) (Config, []string, error) {
 	given, warnings, err := s.merged()
 	if err != nil {
-		return agent.Config{}, nil, err
+		return Config{}, nil, err
 	}
 	cfg, unused, err := build(given, s)
 	if err != nil {
-		return agent.Config{}, nil, err
+		return Config{}, nil, err
 	}
 	warnings = append(append(warnings, ineffectiveSettings(given)...), unused...)
 	more, err := validate(&cfg, given, s.Host)
 	if err != nil {
-		return agent.Config{}, nil, err
+		return Config{}, nil, err
 	}
 	cfg.Fixed = fixed(&cfg, given)
 	return cfg, append(warnings, more...), nil

@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lictor/lictor/internal/agent"
 	"github.com/lictor/lictor/internal/model/configentry"
 )
 
@@ -60,7 +59,7 @@ func FuzzEntryText(f *testing.F) {
 }
 
 // loadText loads a configuration with a single file.
-func loadText(t *testing.T, name, text string) (agent.Config, error) {
+func loadText(t *testing.T, name, text string) (Config, error) {
 	t.Helper()
 	c, _, err := Load(sources(t, "-data-dir", "/d", "-config-dir", write(t, map[string]string{name: text})))
 	return c, err

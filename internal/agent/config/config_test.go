@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/internal/agent"
 	"github.com/lictor/lictor/internal/agent/local"
 	"github.com/lictor/lictor/internal/api/dnsserver"
 	"github.com/lictor/lictor/internal/cluster/autopilot"
@@ -55,7 +54,7 @@ func sources(t testing.TB, args ...string) Sources {
 }
 
 // load loads a valid configuration.
-func load(t testing.TB, args ...string) (agent.Config, []string) {
+func load(t testing.TB, args ...string) (Config, []string) {
 	t.Helper()
 	c, warnings, err := Load(sources(t, args...))
 	if err != nil {
@@ -69,10 +68,10 @@ func TestLoad_ClientDefaults(t *testing.T) {
 	if len(warnings) > 0 {
 		t.Errorf("warnings %q", warnings)
 	}
-	want := agent.Config{
+	want := Config{
 		NodeName: "host1", Datacenter: "dc1", PrimaryDatacenter: "dc1", Domain: "consul", DataDir: "/d",
 		BindAddr: "0.0.0.0", AdvertiseAddr: "10.0.3.17", ClientAddrs: []string{"127.0.0.1"},
-		Ports:         agent.Ports{DNS: 8600, HTTP: 8500, HTTPS: -1, GRPC: -1, GRPCTLS: -1, SerfLAN: 8301, SerfWAN: 8302, Server: 8300},
+		Ports:         Ports{DNS: 8600, HTTP: 8500, HTTPS: -1, GRPC: -1, GRPCTLS: -1, SerfLAN: 8301, SerfWAN: 8302, Server: 8300},
 		RetryInterval: 30 * time.Second, ReconnectTimeout: 72 * time.Hour, LeaveOnTerminate: true, CentralSvcConfig: true, ConnectEnabled: true, PeeringEnabled: true, MeshCA: ca.Settings{Config: ca.DefaultConfig()},
 		DefaultQueryTime: 300 * time.Second, MaxQueryTime: 600 * time.Second, UIPath: "/ui/", EncryptVerifyIn: true, EncryptVerifyOut: true,
 		SnapshotThreshold: 16384, SnapshotInterval: 30 * time.Second, TrailingLogs: 10000, RPCHold: 7 * time.Second, LeaveDrainTime: 5 * time.Second,
@@ -83,16 +82,16 @@ func TestLoad_ClientDefaults(t *testing.T) {
 	want.ExposePorts = local.Ports{Min: 21500, Max: 21755}
 	want.ACL.DefaultPolicy, want.ACL.DownPolicy = "allow", "extend-cache"
 	want.ACL.TokenTTL, want.ACL.PolicyTTL, want.ACL.RoleTTL = 30*time.Second, 30*time.Second, 30*time.Second
-	for _, l := range []*agent.TLSListener{&want.TLS.InternalRPC, &want.TLS.HTTPS, &want.TLS.GRPC} {
+	for _, l := range []*TLSListener{&want.TLS.InternalRPC, &want.TLS.HTTPS, &want.TLS.GRPC} {
 		l.MinVersion = "TLSv1_2"
 	}
-	want.Limits = agent.Limits{HTTPMaxConnsPerClient: 200, GRPCMaxStreams: 32768, HTTPSHandshakeTimeout: 5 * time.Second, KVMaxValueSize: 512 << 10, TxnMaxReqLen: 512 << 10, RPCHandshakeTimeout: 5 * time.Second,
+	want.Limits = Limits{HTTPMaxConnsPerClient: 200, GRPCMaxStreams: 32768, HTTPSHandshakeTimeout: 5 * time.Second, KVMaxValueSize: 512 << 10, TxnMaxReqLen: 512 << 10, RPCHandshakeTimeout: 5 * time.Second,
 		RPCMaxBurst: 1000, RPCClientTimeout: time.Minute, RequestMode: "disabled", ReadRate: -1, WriteRate: -1, SourceReadRate: -1, SourceWriteRate: -1,
 		LoginsVerifying: 64, LoginsWaiting: 2048, LoginsWait: 10 * time.Second, LoginSourceRate: -1, LoginMethodRate: -1}
-	want.HTTP = agent.HTTP{UseCache: true, ReadTimeout: 10 * time.Second, WriteTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute}
+	want.HTTP = HTTP{UseCache: true, ReadTimeout: 10 * time.Second, WriteTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute}
 	want.Cache.FetchBurst = 2
-	want.Telemetry = agent.Telemetry{Prefix: "consul", FilterDefault: true, Certificates: agent.CertificateTelemetry{Enabled: true, CriticalDays: 7, WarningDays: 30}}
-	want.DNS = agent.DNS{Strategy: "sequential", Config: dnsserver.Config{
+	want.Telemetry = Telemetry{Prefix: "consul", FilterDefault: true, Certificates: CertificateTelemetry{Enabled: true, CriticalDays: 7, WarningDays: 30}}
+	want.DNS = DNS{Strategy: "sequential", Config: dnsserver.Config{
 		AllowStale: true, MaxStale: 87600 * time.Hour, UDPAnswerLimit: 3, NodeMeta: true, RecursorTimeout: 2 * time.Second,
 		ServiceTTL: map[string]time.Duration{}, SOA: dnsserver.SOA{Refresh: 3600, Retry: 600, Expire: 86400},
 	}}
@@ -137,32 +136,32 @@ func TestLoad_MergeOrder(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		args []string
-		got  func(c agent.Config) any
+		got  func(c Config) any
 		want any
 	}{
 		{"the last file's scalar wins", []string{"-config-file", at("1.hcl"), "-config-dir", at("d")},
-			func(c agent.Config) any { return c.NodeName }, "B"},
+			func(c Config) any { return c.NodeName }, "B"},
 		{"files and directories keep the command line's order", []string{"-config-dir", at("d"), "-config-file", at("1.hcl")},
-			func(c agent.Config) any { return c.NodeName }, "A"},
+			func(c Config) any { return c.NodeName }, "A"},
 		{"in a directory the last name wins", []string{"-config-dir", at("d")},
-			func(c agent.Config) any { return c.Log.Level }, "warn"},
+			func(c Config) any { return c.Log.Level }, "warn"},
 		{"a flag overrides a file in any position", []string{"-node", "F", "-config-file", at("1.hcl")},
-			func(c agent.Config) any { return c.NodeName }, "F"},
+			func(c Config) any { return c.NodeName }, "F"},
 		{"a fragment wins over a flag", []string{"-hcl", `node_name = "H"`, "-node", "F", "-config-file", at("1.hcl")},
-			func(c agent.Config) any { return c.NodeName }, "H"},
+			func(c Config) any { return c.NodeName }, "H"},
 		{"the last fragment has precedence, also JSON", []string{"-hcl", `node_name = "H"`, "-hcl", `{"node_name": "J"}`},
-			func(c agent.Config) any { return c.NodeName }, "J"},
+			func(c Config) any { return c.NodeName }, "J"},
 		{"lists are appended, flags first", []string{"-config-file", at("1.hcl"), "-config-dir", at("d"), "-retry-join", "10.0.0.9", "-join", "10.0.0.8"},
-			func(c agent.Config) any { return c.RetryJoin }, []string{"10.0.0.9", "10.0.0.8", "10.0.0.1", "10.0.0.2"}},
+			func(c Config) any { return c.RetryJoin }, []string{"10.0.0.9", "10.0.0.8", "10.0.0.1", "10.0.0.2"}},
 		{"maps are merged, later keys win", []string{"-config-file", at("1.hcl"), "-config-dir", at("d"), "-config-file", at("2.hcl"), "-node-meta", "d:4:5"},
-			func(c agent.Config) any { return c.NodeMeta }, map[string]string{"a": "1", "b": "2", "c": "3", "d": "4:5"}},
+			func(c Config) any { return c.NodeMeta }, map[string]string{"a": "1", "b": "2", "c": "3", "d": "4:5"}},
 		{"blocks are merged field by field", []string{"-config-file", at("1.hcl"), "-config-dir", at("d")},
-			func(c agent.Config) any {
+			func(c Config) any {
 				return []string{c.ACL.Tokens.Agent.Reveal(), c.ACL.Tokens.Default.Reveal()}
 			}, []string{"x", "y"}},
 		{"an attribute may be a block in another file", []string{"-hcl", `acl = { enabled = true }`, "-hcl", `acl { default_policy = "deny" }`},
-			func(c agent.Config) any { return []any{c.ACL.Enabled, c.ACL.DefaultPolicy} }, []any{true, "deny"}},
-		{"no file at all", nil, func(c agent.Config) any { return c.NodeName }, "host1"},
+			func(c Config) any { return []any{c.ACL.Enabled, c.ACL.DefaultPolicy} }, []any{true, "deny"}},
+		{"no file at all", nil, func(c Config) any { return c.NodeName }, "host1"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c, _ := load(t, append([]string{"-data-dir", "/d"}, tc.args...)...)
@@ -229,21 +228,21 @@ func mustRead(t testing.TB, path string) string {
 func TestLoad_DeprecatedKeys(t *testing.T) {
 	for _, tc := range []struct {
 		name, text, warning string
-		got                 func(c agent.Config) any
+		got                 func(c Config) any
 		want                any
 	}{
 		{"a token's old name", `acl { tokens { master = "m" } }`, "The 'acl.tokens.master' field is deprecated. Use the 'acl.tokens.initial_management' field instead.",
-			func(c agent.Config) any { return c.ACL.Tokens.InitialManagement.Reveal() }, "m"},
+			func(c Config) any { return c.ACL.Tokens.InitialManagement.Reveal() }, "m"},
 		{"the new name has precedence in the same file", `acl { tokens { initial_management = "new" master = "old" } }`, "The 'acl.tokens.master' field is deprecated. Use the 'acl.tokens.initial_management' field instead.",
-			func(c agent.Config) any { return c.ACL.Tokens.InitialManagement.Reveal() }, "new"},
+			func(c Config) any { return c.ACL.Tokens.InitialManagement.Reveal() }, "new"},
 		{"both names of a list count", `retry_join = ["new"] start_join = ["old"]`, "The 'start_join' field is deprecated. Use the 'retry_join' field instead.",
-			func(c agent.Config) any { return c.RetryJoin }, []string{"old", "new"}},
+			func(c Config) any { return c.RetryJoin }, []string{"old", "new"}},
 		{"top-level TLS", `tls_min_version = "tls13"`, "The 'tls_min_version' field is deprecated. Use the 'tls.defaults.tls_min_version' field instead.",
-			func(c agent.Config) any { return []string{c.TLS.HTTPS.MinVersion, c.TLS.InternalRPC.MinVersion} }, []string{"TLSv1_3", "TLSv1_3"}},
+			func(c Config) any { return []string{c.TLS.HTTPS.MinVersion, c.TLS.InternalRPC.MinVersion} }, []string{"TLSv1_3", "TLSv1_3"}},
 		{"a key without a successor", `acl_enforce_version_8 = false`, `config key "acl_enforce_version_8" is deprecated and should be removed`,
-			func(c agent.Config) any { return c.ACL.Enabled }, false},
+			func(c Config) any { return c.ACL.Enabled }, false},
 		{"a TTL", `acl_ttl = "1m"`, "The 'acl_ttl' field is deprecated. Use the 'acl.token_ttl' field instead.",
-			func(c agent.Config) any { return c.ACL.TokenTTL }, time.Minute},
+			func(c Config) any { return c.ACL.TokenTTL }, time.Minute},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c, warnings := load(t, "-data-dir=/d", "-hcl", tc.text)

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/internal/agent"
 	"github.com/lictor/lictor/internal/agent/check"
 	"github.com/lictor/lictor/internal/agent/local"
 	"github.com/lictor/lictor/internal/agent/watch"
@@ -110,7 +109,7 @@ func TestLoad_Watches(t *testing.T) {
 		{ type = "service" service = "shop" tag = "a" passingonly = true args = ["/bin/reload", "x"] token = "s" },
 		{ type = "checks" state = "critical" handler = "mail ops" },
 		{ type = "key" key = "a" handler_type = "http" http_handler_config { path = "https://x/y" timeout = "3s" header { A = ["b"] } tls_skip_verify = true } }]`)
-	want := []agent.Watch{
+	want := []Watch{
 		{Query: watch.Query{Type: "service", Service: "shop", Tags: []string{"a"}, PassingOnly: true, Token: "s"}, Handler: watch.Handler{Args: []string{"/bin/reload", "x"}}},
 		{Query: watch.Query{Type: "checks", State: "critical"}, Handler: watch.Handler{Args: []string{"mail ops"}, Shell: "/bin/sh"}},
 		{Query: watch.Query{Type: "key", Key: "a"}, Handler: watch.Handler{URL: "https://x/y", Timeout: 3 * time.Second, Header: map[string][]string{"A": {"b"}}, TLSSkipVerify: true}},

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/internal/agent"
 	"github.com/lictor/lictor/test/support/testkit"
 )
 
@@ -27,20 +26,20 @@ func TestLoad_ECSTask(t *testing.T) {
 	dir := write(t, map[string]string{"agent-defaults.hcl": text})
 	c, warnings := load(t, "-data-dir", "/consul/data", "-config-file", filepath.Join(dir, "agent-defaults.hcl"))
 	for name, pair := range map[string][2]any{
-		"addresses":      {c.Addresses, agent.Addresses{DNS: []string{"127.0.0.1"}, HTTP: []string{"127.0.0.1"}, GRPC: []string{"127.0.0.1"}}},
+		"addresses":      {c.Addresses, Addresses{DNS: []string{"127.0.0.1"}, HTTP: []string{"127.0.0.1"}, GRPC: []string{"127.0.0.1"}}},
 		"advertise_addr": {c.AdvertiseAddr, "10.0.3.17"},
 		"reconnect":      {c.AdvertiseReconn, 15 * time.Minute},
 		"client_addr":    {c.ClientAddrs, []string{"0.0.0.0"}},
 		"leave":          {c.LeaveOnTerminate, true},
 		"ports.grpc":     {c.Ports.GRPC, 8502},
 		"retry_join":     {c.RetryJoin, []string{"provider=aws tag_key=role tag_value=consul-server"}},
-		"auto_encrypt":   {c.AutoEncrypt, agent.AutoEncrypt{TLS: true, IPSAN: []string{"10.0.3.17"}}},
-		"tls":            {c.TLS.InternalRPC, agent.TLSListener{CAFile: ca, MinVersion: "TLSv1_2", VerifyOutgoing: true}},
+		"auto_encrypt":   {c.AutoEncrypt, AutoEncrypt{TLS: true, IPSAN: []string{"10.0.3.17"}}},
+		"tls":            {c.TLS.InternalRPC, TLSListener{CAFile: ca, MinVersion: "TLSv1_2", VerifyOutgoing: true}},
 		"acl":            {[]any{c.ACL.Enabled, c.ACL.DefaultPolicy, c.ACL.DownPolicy}, []any{true, "deny", "async-cache"}},
 		"agent token":    {c.ACL.Tokens.Agent.Reveal(), "1b1c7d8e-0000-4000-8000-000000000001"},
 		"partition":      {c.Partition, "part-1"},
 		"warnings":       {len(warnings), 0},
-		"audit": {c.Audit, agent.Audit{Enabled: true, Sinks: []agent.AuditSink{
+		"audit": {c.Audit, Audit{Enabled: true, Sinks: []AuditSink{
 			{Name: "stdout", Type: "file", Format: "json", Path: "/dev/stdout", DeliveryGuarantee: "best-effort"}}}},
 	} {
 		if !reflect.DeepEqual(pair[0], pair[1]) {
@@ -66,7 +65,7 @@ func TestLoad_PublishedECSModule(t *testing.T) {
 	if c.ACL.Tokens.InitialManagement.Reveal() != "m" || c.ACL.Tokens.Agent.Reveal() != "a" || c.ACL.DefaultPolicy != "deny" {
 		t.Errorf("ACL: %+v", c.ACL)
 	}
-	rpc := agent.TLSListener{CAFile: cert, CertFile: cert, KeyFile: key, MinVersion: "TLSv1_2", VerifyIncoming: true, VerifyOutgoing: true, VerifyServerHostname: true}
+	rpc := TLSListener{CAFile: cert, CertFile: cert, KeyFile: key, MinVersion: "TLSv1_2", VerifyIncoming: true, VerifyOutgoing: true, VerifyServerHostname: true}
 	if !reflect.DeepEqual(c.TLS.InternalRPC, rpc) || c.TLS.HTTPS.VerifyIncoming || c.TLS.HTTPS.CertFile != cert {
 		t.Errorf("TLS: %+v", c.TLS)
 	}
@@ -80,7 +79,7 @@ func TestLoad_AuditAsJSON(t *testing.T) {
 		"-hcl", `{"audit":{"enabled":true,"sink":{"b":{"type":"file","format":"json","path":"/b.json","delivery_guarantee":"best-effort","rotate_bytes":1000,"rotate_max_files":2},`+
 			`"a":{"type":"file","format":"json","path":"/dev/stdout","delivery_guarantee":"best-effort"}}}}`,
 		"-hcl", `audit { sink "a" { mode = "0640" } sink "b" { rotate_duration = "24h" } }`)
-	want := []agent.AuditSink{
+	want := []AuditSink{
 		{Name: "a", Type: "file", Format: "json", Path: "/dev/stdout", DeliveryGuarantee: "best-effort", Mode: "0640"},
 		{Name: "b", Type: "file", Format: "json", Path: "/b.json", DeliveryGuarantee: "best-effort", RotateBytes: 1000, RotateMaxFiles: 2, RotateDuration: 24 * time.Hour},
 	}
@@ -97,7 +96,7 @@ func TestLoad_PublishedTestServer(t *testing.T) {
 		"bootstrap":          {c.Bootstrap, true},
 		"initial management": {c.ACL.Tokens.InitialManagement.Reveal(), "root"},
 		"agent recovery":     {c.ACL.Tokens.AgentRecovery.Reveal(), "towel"},
-		"ports":              {c.Ports, agent.Ports{DNS: 21001, HTTP: 21002, HTTPS: 21003, SerfLAN: 21004, SerfWAN: 21005, Server: 21006, GRPC: 21007, GRPCTLS: 21008}},
+		"ports":              {c.Ports, Ports{DNS: 21001, HTTP: 21002, HTTPS: 21003, SerfLAN: 21004, SerfWAN: 21005, Server: 21006, GRPC: 21007, GRPCTLS: 21008}},
 		"skip leave":         {c.SkipLeaveOnInt, true},
 	} {
 		if !reflect.DeepEqual(pair[0], pair[1]) {

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lictor/lictor/internal/agent"
 	"github.com/lictor/lictor/internal/agent/check"
 	"github.com/lictor/lictor/internal/agent/local"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -33,8 +32,8 @@ type field struct {
 	// settings that an earlier release accepted without an effect, and so with any value.
 	check func(v any) error
 
-	into   func(*agent.Config) any    // where the value goes: a pointer, or several as []any
-	inSink func(*agent.AuditSink) any // for the fields of audit.sink[*]
+	into   func(*Config) any    // where the value goes: a pointer, or several as []any
+	inSink func(*AuditSink) any // for the fields of audit.sink[*]
 
 	defines reflect.Type // struct type for objects; nil keeps the parsed objects
 
@@ -87,7 +86,7 @@ func (f *field) secret() bool {
 	if f.into == nil {
 		return strings.Contains(f.key, "token") || strings.Contains(f.key, "secret")
 	}
-	_, ok := f.into(&agent.Config{}).(*logging.Secret)
+	_, ok := f.into(&Config{}).(*logging.Secret)
 	return ok
 }
 
@@ -166,7 +165,7 @@ func assign(p, v any) error {
 		*p = appendDefined(*p, v)
 	case *[]check.Definition:
 		*p = appendDefined(*p, v)
-	case *[]agent.Watch:
+	case *[]Watch:
 		for _, e := range v.([]any) {
 			w, err := e.(*watchBlock).watch()
 			if err != nil {

@@ -2,12 +2,10 @@ package config
 
 import (
 	"slices"
-
-	"github.com/lictor/lictor/internal/agent"
 )
 
 // conf makes the tables readable.
-type conf = agent.Config
+type conf = Config
 
 // fields is every setting an agent knows.
 var fields = slices.Concat(agentFields, networkFields, dnsFields, accessFields, tlsFields(), httpFields, limitFields, telemetryFields, logFields, auditFields,
@@ -131,7 +129,7 @@ var logFields = []field{
 		note: "Facility of syslog messages."},
 }
 
-type sink = agent.AuditSink
+type sink = AuditSink
 
 var auditFields = []field{
 	{key: "audit.enabled", kind: boolean, def: "false", into: func(c *conf) any { return &c.Audit.Enabled },

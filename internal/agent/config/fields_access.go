@@ -1,7 +1,5 @@
 package config
 
-import "github.com/lictor/lictor/internal/agent"
-
 var accessFields = []field{
 	{key: "acl.enabled", kind: boolean, def: "false", into: func(c *conf) any { return &c.ACL.Enabled },
 		note: "Check permissions."},
@@ -40,7 +38,7 @@ var accessFields = []field{
 // tlsFields returns the fields of the tls stanza: equal fields in defaults and for each protocol, which come later in
 // the table and override the defaults.
 func tlsFields() []field {
-	type listener = agent.TLSListener
+	type listener = TLSListener
 	sections := []struct {
 		name string
 		of   func(*conf) []*listener

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/lictor/lictor/internal/agent"
 )
 
 var dnsFields = checkedDNS([]field{
@@ -93,7 +91,7 @@ func checkDuration(v any) error {
 }
 
 // deriveDNS fills in DNS settings, and returns warnings about TTLs without an effect.
-func deriveDNS(d *agent.DNS) (warnings []string) {
+func deriveDNS(d *DNS) (warnings []string) {
 	d.AltDomain = strings.Trim(d.AltDomain, ".")
 	d.ServiceTTL = map[string]time.Duration{}
 	for _, name := range slices.Sorted(maps.Keys(d.TTLs)) {

@@ -9,7 +9,6 @@ import (
 	"time"
 	"unicode/utf16"
 
-	"github.com/lictor/lictor/internal/agent"
 	"github.com/lictor/lictor/test/support/testkit"
 )
 
@@ -103,7 +102,7 @@ func TestLoad_ExpiredCertificates(t *testing.T) {
 
 func TestLoad_UnixSocketOwners(t *testing.T) {
 	c, _ := load(t, "-data-dir=/d", "-hcl", `unix_sockets { user = "0" group = "root" mode = "0660" }`)
-	if want := (agent.UnixSockets{User: "0", Group: "root", Mode: "0660"}); c.UnixSockets != want {
+	if want := (UnixSockets{User: "0", Group: "root", Mode: "0660"}); c.UnixSockets != want {
 		t.Errorf("got %+v", c.UnixSockets)
 	}
 }

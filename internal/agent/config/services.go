@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/lictor/lictor/internal/agent"
 	"github.com/lictor/lictor/internal/agent/local"
 )
 
@@ -40,7 +39,7 @@ func Services(name, format string, text []byte) ([]local.ServiceDefinition, erro
 }
 
 // checkServices returns the error with which an agent would reject the services and checks.
-func checkServices(c *agent.Config) error {
+func checkServices(c *Config) error {
 	if p := c.SidecarPorts; p.Min > p.Max {
 		return fmt.Errorf("ports.sidecar_min_port: %d is above ports.sidecar_max_port: %d", p.Min, p.Max)
 	}

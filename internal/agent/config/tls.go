@@ -9,16 +9,15 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lictor/lictor/internal/agent"
 	"github.com/lictor/lictor/internal/lib/textfile"
 )
 
 // checkTLS reads every file in the tls stanza, so that a wrong path is an error at the start and not at the first
 // connection.
-func checkTLS(c *agent.Config) error {
+func checkTLS(c *Config) error {
 	for _, section := range []struct {
 		name string
-		l    agent.TLSListener
+		l    TLSListener
 	}{{"internal_rpc", c.TLS.InternalRPC}, {"https", c.TLS.HTTPS}, {"grpc", c.TLS.GRPC}} {
 		if err := checkListener(section.name, section.l, c.AutoEncrypt.TLS); err != nil {
 			return err
@@ -28,7 +27,7 @@ func checkTLS(c *agent.Config) error {
 }
 
 // checkListener checks a section. With auto_encrypt, the certificate may still be missing.
-func checkListener(name string, l agent.TLSListener, auto bool) error {
+func checkListener(name string, l TLSListener, auto bool) error {
 	switch l.MinVersion {
 	case "TLSv1_0", "TLSv1_1", "TLSv1_2", "TLSv1_3":
 	default:
@@ -47,7 +46,7 @@ func checkListener(name string, l agent.TLSListener, auto bool) error {
 		return fmt.Errorf("tls.%s: cert_file and key_file must both be given, or neither", name)
 	}
 	if l.CertFile != "" {
-		if _, err := agent.KeyPair(l); err != nil {
+		if _, err := KeyPair(l); err != nil {
 			return fmt.Errorf("Failed to load cert/key pair: %w", err)
 		}
 	}
@@ -64,8 +63,8 @@ func checkListener(name string, l agent.TLSListener, auto bool) error {
 }
 
 // loadCAs reads the certificates of ca_file and of ca_path.
-func loadCAs(l agent.TLSListener) error {
-	files, err := agent.CAFiles(l)
+func loadCAs(l TLSListener) error {
+	files, err := CAFiles(l)
 	if err != nil {
 		return err
 	}
@@ -82,10 +81,10 @@ func loadCAs(l agent.TLSListener) error {
 }
 
 // expired returns the files with expired certificates at now: the agent's own certificate, or all trusted certificates.
-func expired(c *agent.Config, now time.Time) []string {
+func expired(c *Config, now time.Time) []string {
 	var warnings []string
-	for _, l := range []agent.TLSListener{c.TLS.InternalRPC, c.TLS.HTTPS, c.TLS.GRPC} {
-		files, _ := agent.CAFiles(l) // checkTLS has told of errors
+	for _, l := range []TLSListener{c.TLS.InternalRPC, c.TLS.HTTPS, c.TLS.GRPC} {
+		files, _ := CAFiles(l) // checkTLS has told of errors
 		if l.CertFile != "" {
 			files = append(files, l.CertFile)
 		}

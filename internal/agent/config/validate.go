@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lictor/lictor/internal/agent"
 	"github.com/lictor/lictor/internal/api/audit"
 	"github.com/lictor/lictor/internal/cluster/autojoin"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -21,10 +20,10 @@ import (
 
 // validate runs the checks that involve several settings, in the order in which operators fix errors, and returns the
 // first error. It returns warnings for doubtful settings, and applies bootstrap_expect = 1.
-func validate(c *agent.Config, given values, host Host) (warnings []string, err error) {
-	for _, check := range []func(*agent.Config) error{
+func validate(c *Config, given values, host Host) (warnings []string, err error) {
+	for _, check := range []func(*Config) error{
 		checkNode, checkACL, checkBootstrap, checkRole, checkAudit, checkTLS, checkHTTP, checkLimits, checkTelemetry, checkAutopilot, checkRaft, checkGossip, checkServices,
-		func(c *agent.Config) error { return advertise(c, host) }, checkAddresses, // last: their errors may have other causes than the files
+		func(c *Config) error { return advertise(c, host) }, checkAddresses, // last: their errors may have other causes than the files
 	} {
 		if err := check(c); err != nil {
 			return nil, err
@@ -73,7 +72,7 @@ var (
 // minSnapshotInterval is the minimum of package raftnode.
 const minSnapshotInterval = 5 * time.Millisecond
 
-func checkNode(c *agent.Config) error {
+func checkNode(c *Config) error {
 	switch {
 	case c.DataDir == "" && !c.Dev:
 		return errors.New("data_dir cannot be empty")
@@ -103,7 +102,7 @@ func checkNode(c *agent.Config) error {
 	return err
 }
 
-func checkACL(c *agent.Config) error { return c.ACL.Check() }
+func checkACL(c *Config) error { return c.ACL.Check() }
 
 // checkMeta checks a node's metadata.
 func checkMeta(meta map[string]string) error {
@@ -136,7 +135,7 @@ func checkMeta(meta map[string]string) error {
 	return nil
 }
 
-func checkAddresses(c *agent.Config) error {
+func checkAddresses(c *Config) error {
 	if c.BindAddr == "" {
 		return errors.New("bind_addr cannot be empty")
 	}
@@ -161,7 +160,7 @@ func checkAddresses(c *agent.Config) error {
 	return nil
 }
 
-func checkBootstrap(c *agent.Config) error {
+func checkBootstrap(c *Config) error {
 	switch {
 	case c.BootstrapExpect < 0:
 		return fmt.Errorf("bootstrap_expect cannot be negative: %d", c.BootstrapExpect)
@@ -176,7 +175,7 @@ func checkBootstrap(c *agent.Config) error {
 }
 
 // checkRole rejects settings that only the other kind of agent supports.
-func checkRole(c *agent.Config) error {
+func checkRole(c *Config) error {
 	switch {
 	case c.AutoEncrypt.AllowTLS && !c.Server:
 		return errors.New("auto_encrypt.allow_tls can only be used on a server.")
@@ -191,7 +190,7 @@ func checkRole(c *agent.Config) error {
 }
 
 // checkAudit rejects invalid audit sinks.
-func checkAudit(c *agent.Config) error {
+func checkAudit(c *Config) error {
 	if !c.Audit.Enabled {
 		return nil
 	}
@@ -218,13 +217,13 @@ func checkAudit(c *agent.Config) error {
 	return nil
 }
 
-func checkSink(s agent.AuditSink) error {
+func checkSink(s AuditSink) error {
 	for _, f := range []struct {
 		key, got string
 		want     []string
 	}{
 		{"type", s.Type, []string{audit.TypeFile, audit.TypeSyslog}}, {"format", s.Format, []string{"json"}},
-		{"delivery_guarantee", s.DeliveryGuarantee, []string{"best-effort", agent.Enforced}},
+		{"delivery_guarantee", s.DeliveryGuarantee, []string{"best-effort", Enforced}},
 	} {
 		if !slices.Contains(f.want, f.got) {
 			return fmt.Errorf("%s must be \"%s\", not %q", f.key, strings.Join(f.want, `" or "`), f.got)
@@ -270,7 +269,7 @@ func checkDashboards(v any) error {
 	return nil
 }
 
-func checkHTTP(c *agent.Config) error {
+func checkHTTP(c *Config) error {
 	if err := checkNetworks("http_config.allow_write_http_from", c.HTTP.AllowWriteHTTPFrom); err != nil {
 		return err
 	}
@@ -285,7 +284,7 @@ func checkHTTP(c *agent.Config) error {
 	return nil
 }
 
-func checkLimits(c *agent.Config) error {
+func checkLimits(c *Config) error {
 	l := c.Limits
 	switch {
 	case tooLarge(l.KVMaxValueSize), tooLarge(l.TxnMaxReqLen):
@@ -312,7 +311,7 @@ func checkStatsD(v any) error {
 	return err
 }
 
-func checkTelemetry(c *agent.Config) error {
+func checkTelemetry(c *Config) error {
 	for _, rule := range c.Telemetry.PrefixFilter {
 		if len(rule) < 2 || rule[0] != '+' && rule[0] != '-' {
 			return fmt.Errorf("telemetry.prefix_filter: a rule begins with + or -: %q", rule)
@@ -334,7 +333,7 @@ func checkNetworks(key string, cidrs []string) error {
 }
 
 // checkRaft applies the rules of performance and raft_snapshot_*.
-func checkRaft(c *agent.Config) error {
+func checkRaft(c *Config) error {
 	switch {
 	case c.RaftMultiplier < 0 || c.RaftMultiplier > 10: // 0 is the default, for old files
 		return fmt.Errorf("performance.raft_multiplier must be between 0 and 10, not %d", c.RaftMultiplier)
@@ -344,14 +343,14 @@ func checkRaft(c *agent.Config) error {
 	return nil
 }
 
-func checkGossip(c *agent.Config) error {
+func checkGossip(c *Config) error {
 	if err := c.GossipLAN.Validate(); err != nil {
 		return fmt.Errorf("gossip_lan.%w", err)
 	}
 	return nil
 }
 
-func bootstrapWarnings(c *agent.Config) []string {
+func bootstrapWarnings(c *Config) []string {
 	switch expect := c.BootstrapExpect; {
 	case c.Dev:
 		return nil
@@ -367,7 +366,7 @@ func bootstrapWarnings(c *agent.Config) []string {
 	return nil
 }
 
-func checkAutopilot(c *agent.Config) error { return c.Autopilot.Validate() }
+func checkAutopilot(c *Config) error { return c.Autopilot.Validate() }
 
 // maxValueSize is the limit for a value in a log entry.
 const maxValueSize = 7 << 20

@@ -6,7 +6,6 @@ import (
 	"os"
 	"time"
 
-	"github.com/lictor/lictor/internal/agent"
 	"github.com/lictor/lictor/internal/agent/watch"
 	"github.com/lictor/lictor/internal/lib/logging"
 )
@@ -32,12 +31,12 @@ type watchBlock struct {
 }
 
 // watch validates the block and returns the watch for the agent.
-func (b *watchBlock) watch() (agent.Watch, error) {
+func (b *watchBlock) watch() (Watch, error) {
 	tags, err := stringList(b.Tag)
 	if err != nil {
-		return agent.Watch{}, fmt.Errorf("tag: %w", err)
+		return Watch{}, fmt.Errorf("tag: %w", err)
 	}
-	var w agent.Watch
+	var w Watch
 	w.Query = watch.Query{
 		Datacenter: b.Datacenter, Token: b.Token, Type: b.Type, Key: b.Key, Prefix: b.Prefix, Service: b.Service, ServiceID: b.ServiceID, State: b.State, Name: b.Name,
 		Filter: b.Filter, Tags: tags, PassingOnly: b.PassingOnly, Stale: b.Stale,

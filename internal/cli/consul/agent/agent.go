@@ -23,7 +23,7 @@ import (
 )
 
 // runDaemon is the type of daemon.Run, which tests replace.
-type runDaemon func(context.Context, agent.Config, agent.Options) error
+type runDaemon func(context.Context, config.Config, agent.Options) error
 
 // agent is consul agent: it reads the configuration, prints the banner and runs the agent until it leaves or is
 // stopped.
@@ -72,7 +72,7 @@ func runAgent(ctx context.Context, env *command.Env, from config.Sources, run ru
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGUSR1)
 	defer signal.Stop(signals)
 	code := runLogged(ctx, run, log, cfg, agent.Options{
-		Log: base, SetLevel: level.Set, Signals: signals, Reload: func() (agent.Config, error) { return reloadConfig(from, log) },
+		Log: base, SetLevel: level.Set, Signals: signals, Reload: func() (config.Config, error) { return reloadConfig(from, log) },
 		Files:   from.Files,
 		Service: systemd.FromEnv(env.Getenv),
 	})
@@ -86,7 +86,7 @@ func runAgent(ctx context.Context, env *command.Env, from config.Sources, run ru
 }
 
 // runLogged runs the agent and returns the exit code of the process.
-func runLogged(ctx context.Context, run runDaemon, log *slog.Logger, cfg agent.Config, opts agent.Options) (code int) {
+func runLogged(ctx context.Context, run runDaemon, log *slog.Logger, cfg config.Config, opts agent.Options) (code int) {
 	var ready atomic.Bool
 	opts.Ready = func() { ready.Store(true) }
 	err := run(ctx, cfg, opts)
@@ -105,7 +105,7 @@ func runLogged(ctx context.Context, run runDaemon, log *slog.Logger, cfg agent.C
 }
 
 // reloadConfig reads the configuration again from the same sources.
-func reloadConfig(from config.Sources, log *slog.Logger) (agent.Config, error) {
+func reloadConfig(from config.Sources, log *slog.Logger) (config.Config, error) {
 	cfg, warnings, err := config.Load(from)
 	for _, w := range warnings {
 		log.Warn(w)
@@ -123,7 +123,7 @@ func writePid(path string) (remove func() error, err error) {
 }
 
 // openPorts lists the ports of the API. It omits Unix sockets, and gRPC with TLS if there is no certificate.
-func openPorts(c agent.Config) string {
+func openPorts(c config.Config) string {
 	grpcTLS := c.Ports.GRPCTLS
 	if own := c.TLS.GRPC; own.CertFile == "" && !(own.UseAutoCert && c.AutoEncrypt.TLS) {
 		grpcTLS = -1
@@ -146,7 +146,7 @@ func openPorts(c agent.Config) string {
 }
 
 // printBanner prints the main settings of the agent. The labels are right-aligned.
-func printBanner(w io.Writer, c agent.Config) {
+func printBanner(w io.Writer, c config.Config) {
 	line := func(label, format string, args ...any) {
 		command.Fprintf(w, "%22s: %s\n", label, fmt.Sprintf(format, args...))
 	}

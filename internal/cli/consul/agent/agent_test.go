@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/internal/agent"
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/cli/clitest"
 	"github.com/lictor/lictor/internal/lib/command"
 )
@@ -39,7 +40,7 @@ func TestBanner(t *testing.T) {
 		{"agent_client", []string{"-retry-join", "10.0.0.1", "-hcl", `auto_encrypt { tls = true } ports { dns = 8600 }`}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			w := agentWorld(func(_ context.Context, _ agent.Config, o agent.Options) error {
+			w := agentWorld(func(_ context.Context, _ config.Config, o agent.Options) error {
 				o.Ready()
 				return nil
 			})
@@ -61,11 +62,11 @@ func TestAgent_ExitCodes(t *testing.T) {
 		last  string
 		nolog string
 	}{
-		{"end without an error", func(context.Context, agent.Config, agent.Options) error { return nil }, 0, "[INFO]  agent: Exit code: code=0\n", "[ERROR]"},
-		{"signal", func(context.Context, agent.Config, agent.Options) error { return agent.ErrStopped }, 1, "[INFO]  agent: Exit code: code=1\n", "[ERROR]"},
-		{"start error", func(context.Context, agent.Config, agent.Options) error { return errors.New("port taken") }, 1,
+		{"end without an error", func(context.Context, config.Config, agent.Options) error { return nil }, 0, "[INFO]  agent: Exit code: code=0\n", "[ERROR]"},
+		{"signal", func(context.Context, config.Config, agent.Options) error { return agent.ErrStopped }, 1, "[INFO]  agent: Exit code: code=1\n", "[ERROR]"},
+		{"start error", func(context.Context, config.Config, agent.Options) error { return errors.New("port taken") }, 1,
 			"[ERROR] agent: Error starting agent: error=\"port taken\"\n[INFO]  agent: Exit code: code=1\n", "Error running"},
-		{"later error", func(_ context.Context, _ agent.Config, o agent.Options) error {
+		{"later error", func(_ context.Context, _ config.Config, o agent.Options) error {
 			o.Ready()
 			return errors.New("disk full")
 		}, 1, "[ERROR] agent: Error running agent: error=\"disk full\"\n[INFO]  agent: Exit code: code=1\n", "Error starting"},
@@ -90,7 +91,7 @@ func TestAgent_FullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer full.Close()
-	w := agentWorld(func(context.Context, agent.Config, agent.Options) error { return nil })
+	w := agentWorld(func(context.Context, config.Config, agent.Options) error { return nil })
 	env := &command.Env{Out: full, Err: io.Discard, Getenv: func(string) string { return "" }}
 	if code := command.Run(t.Context(), env, w.Root, []string{"agent", "-dev"}); code != 0 {
 		t.Errorf("exit code %d", code)
@@ -98,7 +99,7 @@ func TestAgent_FullDisk(t *testing.T) {
 }
 
 func TestAgent_WarnsOfLocalConfigInTheEnvironment(t *testing.T) {
-	w := agentWorld(func(context.Context, agent.Config, agent.Options) error { return nil })
+	w := agentWorld(func(context.Context, config.Config, agent.Options) error { return nil })
 	w.Env = map[string]string{"CONSUL_LOCAL_CONFIG": "{}"}
 	if got := w.Run(t, "agent", "-dev"); !strings.Contains(got.Out, "CONSUL_LOCAL_CONFIG has no effect") {
 		t.Errorf("printed %s", got.Out)
@@ -122,7 +123,7 @@ func TestAgent_Errors(t *testing.T) {
 		{"arguments", []string{"-dev", "extra"}, "==> unexpected arguments: extra\n"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			w := agentWorld(func(context.Context, agent.Config, agent.Options) error {
+			w := agentWorld(func(context.Context, config.Config, agent.Options) error {
 				t.Error("the agent ran")
 				return nil
 			})
@@ -141,7 +142,7 @@ func TestAgent_Errors(t *testing.T) {
 func TestReload_SameSources(t *testing.T) {
 	file := clitest.File(t, "a.hcl", `log_level = "error"`)
 	pid := filepath.Join(t.TempDir(), "pid")
-	w := agentWorld(func(_ context.Context, cfg agent.Config, o agent.Options) error {
+	w := agentWorld(func(_ context.Context, cfg config.Config, o agent.Options) error {
 		if text, err := os.ReadFile(pid); err != nil || string(text) != strconv.Itoa(os.Getpid()) {
 			t.Errorf("pid file: %q, %v", text, err)
 		}

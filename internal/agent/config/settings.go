@@ -1,6 +1,4 @@
-// Package agent assembles an agent from its parts and runs it: listeners, raft, the leader's tasks, signals, reload
-// and leave.
-package agent
+package config
 
 import (
 	"time"
@@ -17,7 +15,7 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 )
 
-// Config is the complete configuration of an agent, merged and validated by package config.
+// Config is the complete configuration of an agent, merged and validated.
 type Config struct {
 	NodeName          string
 	NodeID            string // a UUID; "" for the ID in the data directory, created on the first start
@@ -278,3 +276,14 @@ type Telemetry struct {
 
 	Certificates CertificateTelemetry
 }
+
+// CertificateTelemetry is the telemetry.certificate stanza.
+type CertificateTelemetry struct {
+	Enabled          bool
+	CriticalDays     int
+	WarningDays      int
+	ExcludeAutomatic bool // leave out certificates that agents renew
+}
+
+// Enforced is the delivery guarantee of a sink that must record every operation.
+const Enforced = "enforced"
