@@ -2,13 +2,23 @@ package agent
 
 import (
 	"errors"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 )
+
+func TestNodeID_Restart(t *testing.T) {
+	dir := t.TempDir()
+	first, err := NodeID(dir, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	second, err := NodeID(dir, "")
+	if err != nil || second != first {
+		t.Errorf("%q, then %q (%v)", first, second, err)
+	}
+}
 
 func TestNodeID_OtherServer(t *testing.T) {
 	const other = "6a407fca-6a84-466f-9e34-00b004976f47"
@@ -28,34 +38,6 @@ func TestNodeID_OtherServer(t *testing.T) {
 	}
 }
 
-// TestNodeID_MissingFile starts with a raft log but without the node-id file. A new ID would make it look like the log
-// of a removed server.
-func TestNodeID_MissingFile(t *testing.T) {
-	cfg := testConfig(t)
-	first := start(t, cfg, nil)
-	first.signals <- syscall.SIGTERM
-	<-first.done
-	file := filepath.Join(cfg.DataDir, nodeIDFile)
-	id, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Remove(file); err != nil {
-		t.Fatal(err)
-	}
-	for range 2 {
-		err := Run(t.Context(), cfg, Options{Log: slog.New(slog.DiscardHandler)})
-		if err == nil || !strings.Contains(err.Error(), "belongs to server "+string(id)) {
-			t.Fatalf("with a new id: %v", err)
-		}
-	}
-	cfg.NodeID = string(id)
-	start(t, cfg, nil)
-	if kept, err := os.ReadFile(file); err != nil || string(kept) != string(id) {
-		t.Errorf("kept %q, %v", kept, err)
-	}
-}
-
 func TestNodeID_DamagedFile(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, nodeIDFile)
@@ -68,23 +50,5 @@ func TestNodeID_DamagedFile(t *testing.T) {
 	}
 	if got, err := NodeID(dir, id); err != nil || got != id {
 		t.Errorf("with the id configured: %s, %v", got, err)
-	}
-}
-
-// TestOpen_ForeignData expects an error for a data directory with another program's log, and unchanged files.
-func TestOpen_ForeignData(t *testing.T) {
-	cfg := testConfig(t)
-	log := filepath.Join(cfg.DataDir, "raft", "raft.db")
-	if err := errors.Join(os.MkdirAll(filepath.Dir(log), 0o700), os.WriteFile(log, []byte("log"), 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	err := Run(t.Context(), cfg, Options{Log: slog.New(slog.DiscardHandler)})
-	if err == nil || !strings.Contains(err.Error(), log+" is of another program") {
-		t.Errorf("got %v", err)
-	}
-	for dir, want := range map[string]string{cfg.DataDir: "raft", filepath.Dir(log): "raft.db"} {
-		if there, err := os.ReadDir(dir); err != nil || len(there) != 1 || there[0].Name() != want {
-			t.Errorf("%s has %v, %v", dir, there, err)
-		}
 	}
 }

@@ -1,0 +1,124 @@
+package integration
+
+import (
+	"encoding/json"
+	"fmt"
+	"math"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/agent/config"
+	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/testkit"
+)
+
+// Envoy has default limits: 15 s for a request, 5 minutes for an idle stream, an hour for an idle TCP connection, and
+// 1,024 concurrent requests. The configuration must disable them.
+func TestEnvoy_DefaultLimits(t *testing.T) {
+	realenvoy.Path(t)
+	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
+	silent := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
+	t.Cleanup(silent.Close)
+	port := silent.Listener.Addr().(*net.TCPAddr).Port
+	m.write(&api.ServiceConfigEntry{Kind: api.ServiceDefaults, Name: "api", Protocol: "http",
+		Expose: api.ExposeConfig{Paths: []api.ExposePath{{Path: "/health", LocalPathPort: port, ListenerPort: freePort(t)}}}})
+	upstream := freePort(t)
+	sidecars := map[string]sidecar{
+		"db": m.sidecar("db", greetingServer(t)), "api": m.sidecar("api", port),
+		"web": m.sidecar("web", 1, api.Upstream{DestinationName: "api", LocalBindPort: upstream}, api.Upstream{DestinationName: "db", LocalBindPort: freePort(t)}),
+	}
+	limits := map[string]int{}
+	for name, listeners := range map[string]int{"db": 1, "api": 2, "web": 3} {
+		s := sidecars[name]
+		testkit.Eventually(t, name+" is configured", func() bool { return s.listens(t, listeners) })
+		eachObject(s.config(t), func(o map[string]any) {
+			kind, _ := o["@type"].(string)
+			none := func(what string, has, want any) {
+				if limits[what]++; has != want {
+					t.Errorf("%s has %v as its %s", name, has, what)
+				}
+			}
+			switch kind = kind[strings.LastIndexByte(kind, '.')+1:]; {
+			case kind == "HttpConnectionManager":
+				none("time of a stream without a word", o["stream_idle_timeout"], "0s")
+				common, _ := o["common_http_protocol_options"].(map[string]any)
+				none("time of a connection without a request", common["idle_timeout"], "0s")
+			case kind == "TcpProxy":
+				none("time of a connection without a word", o["idle_timeout"], "0s")
+			case kind == "Cluster" && o["name"] != "local_agent":
+				breakers, _ := o["circuit_breakers"].(map[string]any)
+				thresholds, _ := breakers["thresholds"].([]any)
+				if len(thresholds) != 1 {
+					t.Fatalf("%s has thresholds %v", name, thresholds)
+				}
+				for _, key := range []string{"max_connections", "max_pending_requests", "max_requests"} {
+					none(key, thresholds[0].(map[string]any)[key], float64(math.MaxUint32))
+				}
+			}
+			if to, ok := o["route"].(map[string]any); ok {
+				none("time of a request", to["timeout"], "0s")
+			}
+		})
+	}
+	for what, least := range map[string]int{"time of a stream without a word": 3, "time of a connection without a word": 2, "max_requests": 5, "time of a request": 3} {
+		if limits[what] < least {
+			t.Errorf("%s: seen in %d places", what, limits[what])
+		}
+	}
+
+	m.write(&api.ProxyConfigEntry{Kind: api.ProxyDefaults, Name: "global", Config: map[string]any{"local_request_timeout_ms": 50}})
+	testkit.Eventually(t, "the user's limit in api's request", func() bool {
+		told := false
+		eachObject(sidecars["api"].config(t), func(o map[string]any) { told = told || o["timeout"] == "0.050s" })
+		return told
+	})
+	if got := httpStatus("http://" + onLoopback(upstream)); got != http.StatusGatewayTimeout {
+		t.Errorf("a request that takes longer than the user said gets %d", got)
+	}
+}
+
+// listens reports whether Envoy accepts connections and has the expected number of listeners, without the internal
+// listener of a sidecar. Before Envoy is ready, the number includes listeners without routes.
+func (s sidecar) listens(t *testing.T, listeners int) bool {
+	c, err := net.DialTimeout("tcp", s.admin, soon)
+	if err != nil {
+		return false
+	}
+	_ = c.Close()
+	return httpStatus("http://"+s.admin+"/ready") == http.StatusOK && s.stats(t, "total_listeners_active") == fmt.Sprintf("listener_manager.total_listeners_active: %d\n", listeners+1)
+}
+
+// config returns Envoy's current configuration.
+func (s sidecar) config(t *testing.T) any {
+	t.Helper()
+	r, err := http.Get("http://" + s.admin + "/config_dump")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Body.Close()
+	var all any
+	if err := json.NewDecoder(r.Body).Decode(&all); err != nil {
+		t.Fatal(err)
+	}
+	return all
+}
+
+// eachObject calls f with each object in a document.
+func eachObject(in any, f func(map[string]any)) {
+	switch in := in.(type) {
+	case []any:
+		for _, e := range in {
+			eachObject(e, f)
+		}
+	case map[string]any:
+		f(in)
+		for _, e := range in {
+			eachObject(e, f)
+		}
+	}
+}

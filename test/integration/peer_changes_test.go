@@ -1,0 +1,155 @@
+package integration
+
+import (
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/agent/config"
+	"github.com/lictor/lictor/internal/cluster/fsm"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/peering"
+	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/testkit"
+)
+
+// forget deletes the peering to another cluster, which has no imported services.
+func (m *peeredMesh) forget(other *peeredMesh) {
+	m.Helper()
+	p, err := m.server.Store.Read().Peering(nil, "default", other.name)
+	m.must(err)
+	deleted := *p
+	deleted.State = peering.Deleting
+	m.propose(fsm.PeeringSet{Peering: deleted, IfIndex: p.ModifyIndex})
+}
+
+// replace writes a peering with another cluster by the name of a known one.
+func (m *peeredMesh) replace(other *peeredMesh) {
+	m.Helper()
+	p, err := m.server.Store.Read().Peering(nil, "default", other.name)
+	m.must(err)
+	next := *p
+	next.Remote.TrustDomain = "44444444-2222-3333-4444-555555555555.consul"
+	m.propose(fsm.PeeringSet{Peering: next, IfIndex: p.ModifyIndex})
+}
+
+// Whoever may not call any more loses open connections too: after a change of intentions or exports, and with the peering.
+func TestPeers_OpenConnections(t *testing.T) {
+	for _, builtIn := range []bool{true, false} {
+		for _, policy := range []string{"deny", "allow"} {
+			name := "Envoy"
+			if builtIn {
+				name = "built-in proxy"
+			}
+			t.Run(name+", "+policy+" by default", func(t *testing.T) {
+				if !builtIn {
+					realenvoy.Path(t)
+				}
+				shop, east := startPeered(t, "shop", func(c *config.Config) { c.ACL.DefaultPolicy = policy }), startPeered(t, "east")
+				shop.drainTime = "600"
+				restore := func() {
+					shop.exports([]string{"east"}, "api")
+					shop.intend("api", fromPeer("east", "web", api.IntentionActionAllow))
+					shop.knows(east)
+				}
+				restore()
+				if builtIn {
+					shop.builtIn("api", greetingServer(t))
+				} else {
+					shop.sidecar("api", greetingServer(t))
+				}
+				shop.startGateway(builtIn)
+				east.knows(shop)
+				east.imports(shop, "api", "tcp", catalog.Passing)
+				at := east.caller(builtIn, "web", shop, "api", "")
+				for _, c := range []struct {
+					name string
+					end  func()
+				}{
+					{"a deny intention", func() { shop.intend("api", fromPeer("east", "web", api.IntentionActionDeny)) }},
+					{"a withdrawn export", func() { shop.exports([]string{"other"}, "api") }},
+					{"a deleted peering", func() { shop.forget(east) }},
+					{"a peering with another cluster by this name", func() { shop.replace(east) }},
+				} {
+					var open net.Conn
+					testkit.Eventually(t, "a connection before "+c.name, func() bool {
+						conn, first := greeting(t, at)
+						open = conn
+						return first == "hello"
+					})
+					c.end()
+					testkit.Eventually(t, c.name+" closes the open connection", func() bool { return !echoes(open) })
+					// Threads of Envoy apply a change one after the other: one can still accept a connection, and then closes it too.
+					for last, first := greeting(t, at); first != ""; last, first = greeting(t, at) {
+						if builtIn {
+							t.Fatalf("after %s a caller gets %q", c.name, first)
+						}
+						testkit.Eventually(t, c.name+" closes the last connection", func() bool { return !echoes(last) })
+					}
+					restore()
+				}
+			})
+		}
+	}
+}
+
+// The same for requests over connections that clients and proxies keep open.
+func TestEnvoyPeers_PooledRequests(t *testing.T) {
+	for _, policy := range []string{"deny", "allow"} {
+		t.Run(policy+" by default", func(t *testing.T) { endPooledRequests(t, policy) })
+	}
+}
+
+func endPooledRequests(t *testing.T, policy string) {
+	realenvoy.Path(t)
+	shop, east, west := startPeered(t, "shop", func(c *config.Config) { c.ACL.DefaultPolicy = policy }), startPeered(t, "east"), startPeered(t, "west")
+	shop.drainTime = "600" // a replaced listener does not end the connections
+	shop.setProtocol("api", "http")
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, "api") }))
+	t.Cleanup(s.Close)
+	restore := func() {
+		shop.exports([]string{"east", "west"}, "api")
+		shop.intend("api", fromPeer("east", "web", api.IntentionActionAllow))
+		shop.knows(east)
+		shop.knows(west)
+	}
+	restore()
+	shop.sidecar("api", s.Listener.Addr().(*net.TCPAddr).Port)
+	shop.startGateway(false)
+	east.knows(shop)
+	east.imports(shop, "api", "http", catalog.Passing)
+	at := east.caller(false, "web", shop, "api", "")
+	client := http.Client{Timeout: soon}
+	answers := func() bool {
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+at, nil)
+		shop.must(err)
+		answer, err := client.Do(r)
+		if err != nil {
+			return false
+		}
+		defer answer.Body.Close()
+		_, _ = io.Copy(io.Discard, answer.Body) // so that the connection is used again
+		return answer.StatusCode == http.StatusOK
+	}
+	for _, c := range []struct {
+		name string
+		end  func()
+	}{
+		{"a deny intention", func() { shop.intend("api", fromPeer("east", "web", api.IntentionActionDeny)) }},
+		{"an export to another peer alone", func() { shop.exports([]string{"west"}, "api") }},
+		{"a deleted peering", func() { shop.forget(east) }},
+		{"the end of all peerings", func() { shop.forget(west); shop.forget(east) }},
+	} {
+		testkit.Eventually(t, "an answer before "+c.name, answers)
+		c.end()
+		testkit.Eventually(t, c.name+" ends the calls", func() bool { return !answers() })
+		restore()
+	}
+	east.rotateRoots()
+	shop.knows(east)
+	testkit.Eventually(t, "an answer after a rotation of the roots", answers)
+}

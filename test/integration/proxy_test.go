@@ -1,0 +1,147 @@
+package integration
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/mesh/builtinproxy"
+	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/testkit"
+)
+
+// builtIn registers a service on a port with a sidecar, and starts the sidecar as a built-in proxy.
+func (m *meshAgent) builtIn(name string, port int, upstreams ...api.Upstream) {
+	m.Helper()
+	m.must(m.client.Agent().ServiceRegister(&api.AgentServiceRegistration{Name: name, Port: port, Connect: &api.AgentServiceConnect{
+		SidecarService: &api.AgentServiceRegistration{
+			Address: "127.0.0.1", Port: freePort(m.T), Checks: api.AgentServiceChecks{{Name: "lives", AliasService: name}},
+			Proxy: &api.AgentServiceConnectProxyConfig{Upstreams: upstreams},
+		},
+	}}))
+	m.runBuiltIn(name+"-sidecar-proxy", name)
+}
+
+// runBuiltIn runs the built-in proxy for a registered sidecar of a service, or a mesh gateway.
+func (m *meshAgent) runBuiltIn(id, name string) {
+	m.Helper()
+	registered, _, err := m.client.Agent().Service(id, nil)
+	m.must(err)
+	settings, err := builtinproxy.FromRegistration(registered)
+	m.must(err)
+	report := func(_ context.Context, counts []callstats.Counts) error {
+		_, err := m.client.Raw().Write("/v1/agent/connect/calls", callstats.Report{Service: name, Scope: tenancy.Default, Calls: counts}, nil, nil)
+		return err
+	}
+	p := builtinproxy.New(builtinproxy.Config{Settings: settings, Drain: time.Millisecond, Log: slog.New(slog.DiscardHandler), Report: report, Agent: func(ctx context.Context, csr string) (io.ReadCloser, error) {
+		request := proxycfg.Request{ID: id, CSR: csr}
+		r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+m.address+"/v1/agent/connect/proxy?"+request.Query().Encode(), nil)
+		if err != nil {
+			return nil, err
+		}
+		r.Header.Set("X-Consul-Token", management)
+		answer, err := http.DefaultClient.Do(r)
+		if err != nil {
+			return nil, err
+		}
+		return answer.Body, nil
+	}})
+	ctx, stop := context.WithCancel(m.ctx)
+	ended := make(chan error, 1)
+	go func() { ended <- p.Run(ctx) }()
+	m.Cleanup(func() {
+		stop()
+		if err := <-ended; err != nil {
+			m.Errorf("the proxy of %s: %v", name, err)
+		}
+	})
+}
+
+// deniesWeb allows web and job to call db, denies web, and checks that this ends web's connection alone. before is called between.
+func (m *meshAgent) deniesWeb(callers map[string]int, before func()) {
+	m.Helper()
+	connections := map[string]net.Conn{}
+	for name, port := range callers {
+		m.setIntention(name, "db", api.IntentionActionAllow)
+		testkit.Eventually(m.T, name+" connects", func() bool {
+			conn, first := greeting(m.T, onLoopback(port))
+			connections[name] = conn
+			return first == "hello"
+		})
+	}
+	before()
+	m.setIntention("web", "db", api.IntentionActionDeny)
+	began := time.Now()
+	testkit.Eventually(m.T, "the denied connection ends", func() bool { return !echoes(connections["web"]) })
+	m.Logf("it ended after %v", time.Since(began))
+	if !echoes(connections["job"]) {
+		m.Error("an allowed connection has ended")
+	}
+}
+
+func TestProxy_DeregisteredServiceClosesDeniedConnections(t *testing.T) {
+	m := startMesh(t)
+	m.builtIn("db", greetingServer(t))
+	callers := map[string]int{"web": freePort(t), "job": freePort(t)}
+	for name, port := range callers {
+		m.builtIn(name, 1, api.Upstream{DestinationName: "db", LocalBindPort: port})
+	}
+	m.deniesWeb(callers, func() {
+		m.must(m.client.Agent().ServiceDeregister("db-sidecar-proxy"))
+		m.must(m.client.Agent().ServiceDeregister("db"))
+	})
+}
+
+func TestEnvoy_TerminatingGatewayClosesConnectionsOfBuiltInProxies(t *testing.T) {
+	realenvoy.Path(t)
+	for _, link := range []string{"db", "*"} {
+		for _, gone := range []bool{false, true} {
+			t.Run(fmt.Sprintf("linked by %s, deregistered %v", link, gone), func(t *testing.T) {
+				m := startMesh(t)
+				m.outside("db", "127.0.0.1", greetingServer(t))
+				m.write(&api.TerminatingGatewayConfigEntry{Kind: api.TerminatingGateway, Name: "out", Services: []api.LinkedService{{Name: link}}})
+				m.terminating("out", `service "db" { policy = "write" }`)
+				callers := map[string]int{"web": freePort(t), "job": freePort(t)}
+				for name, port := range callers {
+					m.builtIn(name, 1, api.Upstream{DestinationName: "db", LocalBindPort: port})
+				}
+				m.deniesWeb(callers, func() {
+					if gone {
+						_, err := m.client.Catalog().Deregister(&api.CatalogDeregistration{Node: "db_node"}, nil)
+						m.must(err)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestAgent_RefusesLongServiceNames(t *testing.T) {
+	m := startMesh(t)
+	name := strings.Repeat("n", 64)
+	refused := func(what string, err error) {
+		t.Helper()
+		if err == nil || !strings.Contains(err.Error(), "400") || !strings.Contains(err.Error(), "at most 63") {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+	register := func() error {
+		return m.client.Agent().ServiceRegister(&api.AgentServiceRegistration{Name: name, Port: 1})
+	}
+	refused("by the agent", register())
+	_, err := m.client.Catalog().Register(&api.CatalogRegistration{Node: "n", Address: "127.0.0.1", Service: &api.AgentService{Service: name}}, nil)
+	refused("by the catalog", err)
+	_, _, err = m.client.ConfigEntries().Set(&api.ServiceConfigEntry{Kind: api.ServiceDefaults, Name: name}, nil)
+	refused("as a config entry", err)
+}
