@@ -6,8 +6,6 @@ import (
 	"net/url"
 	"strconv"
 	"time"
-
-	"github.com/lictor/lictor/internal/dev/awslocal/canonical"
 )
 
 type tag struct{ Key, Value string }
@@ -70,7 +68,7 @@ func (s *Server) getRole(who caller, params url.Values) (any, *apiError) {
 func (i *identity) detail() roleDetail {
 	return roleDetail{
 		Path:                     i.path,
-		AssumeRolePolicyDocument: canonical.Encode(i.trustPolicy()),
+		AssumeRolePolicyDocument: uriEncode(i.trustPolicy()),
 		MaxSessionDuration:       int(maxSession.Seconds()),
 		RoleID:                   i.id,
 		RoleName:                 i.name,

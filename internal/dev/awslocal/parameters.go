@@ -4,8 +4,6 @@ import (
 	"encoding/base64"
 	"net/http"
 	"strings"
-
-	"github.com/lictor/lictor/internal/dev/awslocal/canonical"
 )
 
 const maxParameters = 10 // maximum for GetParameters
@@ -85,7 +83,7 @@ func (s *Server) parameter(who caller, action, ref string, decrypt bool) (*param
 		newest := found.latest()
 		p := &parameter{found.name, "SecureString", newest.value, newest.number, newest.at, found.arn, "text"}
 		if !decrypt {
-			p.Value = base64.StdEncoding.EncodeToString([]byte(canonical.Hash([]byte(newest.id + newest.value))))
+			p.Value = base64.StdEncoding.EncodeToString([]byte(sha256Hex([]byte(newest.id + newest.value))))
 		}
 		return p, nil
 	}

@@ -10,8 +10,6 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
-
-	"github.com/lictor/lictor/internal/dev/awslocal/canonical"
 )
 
 func start(t *testing.T, f Fixture, o Options) *Server {
@@ -88,7 +86,7 @@ func unsigned(t *testing.T, s *Server, body string) *http.Request {
 // sign signs r with the AWS SDK.
 func sign(t *testing.T, r *http.Request, body string, key aws.Credentials, service string, at time.Time) *http.Request {
 	t.Helper()
-	err := v4.NewSigner().SignHTTP(context.Background(), key, r, canonical.Hash([]byte(body)), service, "us-west-2", at)
+	err := v4.NewSigner().SignHTTP(context.Background(), key, r, sha256Hex([]byte(body)), service, "us-west-2", at)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -148,7 +146,7 @@ func TestSignature_Invalid(t *testing.T) {
 		{"an unsigned x-amz- header", with(func(r *http.Request) { r.Header.Set("X-Amz-Extra", "x") }), 403, "SignatureDoesNotMatch"},
 		{"a missing signed header", auth("host;", "host;missing;"), 403, "SignatureDoesNotMatch"},
 		{"the host not signed", auth("host;", ""), 403, "SignatureDoesNotMatch"},
-		{"a false body hash", before(func(r *http.Request) { r.Header.Set("X-Amz-Content-Sha256", canonical.Hash([]byte("x"))) }), 403, "SignatureDoesNotMatch"},
+		{"a false body hash", before(func(r *http.Request) { r.Header.Set("X-Amz-Content-Sha256", sha256Hex([]byte("x"))) }), 403, "SignatureDoesNotMatch"},
 		{"an unsigned payload", before(func(r *http.Request) { r.Header.Set("X-Amz-Content-Sha256", "UNSIGNED-PAYLOAD") }), 403, "SignatureDoesNotMatch"},
 		{"16 minutes old", signed(demoKey, "sts", now.Add(-16*time.Minute)), 403, "SignatureDoesNotMatch"},
 		{"16 minutes in the future", signed(demoKey, "sts", now.Add(16*time.Minute)), 403, "SignatureDoesNotMatch"},

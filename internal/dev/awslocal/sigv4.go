@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/lictor/lictor/internal/dev/awslocal/canonical"
 )
 
 const (
@@ -169,15 +167,15 @@ func isService(name string) bool {
 // verify computes the signature of r and its body with secret and compares it. It returns false for a missing signed
 // header or a wrong body hash.
 func (g signature) verify(r *http.Request, body []byte, secret string) bool {
-	hash := canonical.Hash(body)
+	hash := sha256Hex(body)
 	if stated := r.Header.Get("X-Amz-Content-Sha256"); stated != "" && stated != hash {
 		return false
 	}
-	text, ok := canonical.Request(r, g.headers, hash)
+	text, ok := canonicalRequest(r, g.headers, hash)
 	if !ok {
 		return false
 	}
-	text = algorithm + "\n" + r.Header.Get("X-Amz-Date") + "\n" + g.scope() + "\n" + canonical.Hash([]byte(text))
+	text = algorithm + "\n" + r.Header.Get("X-Amz-Date") + "\n" + g.scope() + "\n" + sha256Hex([]byte(text))
 	mac := hmacSHA256(signingKey(secret, g.date, g.region, g.service), text)
 	return subtle.ConstantTimeCompare(mac, g.mac) == 1
 }

@@ -7,8 +7,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/lictor/lictor/internal/dev/awslocal/canonical"
 )
 
 const validMAC = "5d672d79c15b13162d9279b0855cfba6789a8edb4c82c400e06b5924a6f2b5d7"
@@ -24,8 +22,8 @@ func TestSignature_ExampleOfAWS(t *testing.T) {
 		t.Fatal(err.message)
 	}
 	const secret = "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY"
-	text, ok := canonical.Request(r, g.headers, canonical.Hash(nil))
-	if got, want := canonical.Hash([]byte(text)), "f536975d06c0309214f805bb90ccff089219ecd68b2577efef23edd43b7e1a59"; !ok || got != want {
+	text, ok := canonicalRequest(r, g.headers, sha256Hex(nil))
+	if got, want := sha256Hex([]byte(text)), "f536975d06c0309214f805bb90ccff089219ecd68b2577efef23edd43b7e1a59"; !ok || got != want {
 		t.Errorf("canonical request %q has hash %s, want %s", text, got, want)
 	}
 	if got, want := hex.EncodeToString(signingKey(secret, g.date, g.region, g.service)), "c4afb1cc5771d871763a393e44b703571b55cc28424d1a5e86da6ed3c154a4b9"; got != want {

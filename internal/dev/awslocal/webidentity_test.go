@@ -17,7 +17,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sts/types"
 	"github.com/go-jose/go-jose/v4"
 
-	"github.com/lictor/lictor/internal/dev/awslocal/canonical"
 	"github.com/lictor/lictor/test/support/long"
 )
 
@@ -262,7 +261,7 @@ func TestWebIdentityToken_GlobalEndpoint(t *testing.T) {
 	r.Host = globalSTS
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	creds := aws.Credentials{AccessKeyID: DemoAccessKey, SecretAccessKey: DemoSecret}
-	if err := v4.NewSigner().SignHTTP(t.Context(), creds, r, canonical.Hash([]byte(body)), "sts", "us-east-1", time.Now()); err != nil {
+	if err := v4.NewSigner().SignHTTP(t.Context(), creds, r, sha256Hex([]byte(body)), "sts", "us-east-1", time.Now()); err != nil {
 		t.Fatal(err)
 	}
 	resp, err := http.DefaultClient.Do(r)

@@ -1,5 +1,4 @@
-// Package canonical creates the canonical requests of AWS Signature Version 4.
-package canonical
+package awslocal
 
 import (
 	"crypto/sha256"
@@ -13,10 +12,10 @@ import (
 	"strings"
 )
 
-// Request returns the canonical request, and false if a signed header is missing.
-func Request(r *http.Request, signed []string, bodyHash string) (string, bool) {
+// canonicalRequest returns the canonical request, and false if a signed header is missing.
+func canonicalRequest(r *http.Request, signed []string, bodyHash string) (string, bool) {
 	var b strings.Builder
-	b.WriteString(r.Method + "\n" + Path(r.URL) + "\n" + Query(r.URL.Query()) + "\n")
+	b.WriteString(r.Method + "\n" + canonicalPath(r.URL) + "\n" + canonicalQuery(r.URL.Query()) + "\n")
 	for _, name := range signed {
 		values := r.Header.Values(name)
 		switch {
@@ -41,21 +40,21 @@ func Request(r *http.Request, signed []string, bodyHash string) (string, bool) {
 	return b.String(), true
 }
 
-// Path returns the normalized path, encoded twice as for all services except S3.
-func Path(u *url.URL) string {
+// canonicalPath returns the normalized path, encoded twice as for all services except S3.
+func canonicalPath(u *url.URL) string {
 	p := u.EscapedPath()
 	clean := path.Clean("/" + p)
 	if strings.HasSuffix(p, "/") && clean != "/" {
 		clean += "/"
 	}
-	return strings.ReplaceAll(Encode(clean), "%2F", "/")
+	return strings.ReplaceAll(uriEncode(clean), "%2F", "/")
 }
 
-// Query returns the query sorted by encoded name. Names must be unique.
-func Query(query url.Values) string {
+// canonicalQuery returns the query sorted by encoded name. Names must be unique.
+func canonicalQuery(query url.Values) string {
 	encoded := make(map[string]string, len(query))
 	for key := range query {
-		encoded[Encode(key)] = Encode(query.Get(key))
+		encoded[uriEncode(key)] = uriEncode(query.Get(key))
 	}
 	pairs := slices.Sorted(maps.Keys(encoded))
 	for i, key := range pairs {
@@ -64,13 +63,13 @@ func Query(query url.Values) string {
 	return strings.Join(pairs, "&")
 }
 
-// Encode percent-encodes all characters except the unreserved ones of RFC 3986.
-func Encode(s string) string {
+// uriEncode percent-encodes all characters except the unreserved ones of RFC 3986.
+func uriEncode(s string) string {
 	return strings.ReplaceAll(strings.ReplaceAll(url.QueryEscape(s), "+", "%20"), "%7E", "~")
 }
 
-// Hash returns the SHA-256 of data in hexadecimal.
-func Hash(data []byte) string {
+// sha256Hex returns the SHA-256 of data in hexadecimal.
+func sha256Hex(data []byte) string {
 	sum := sha256.Sum256(data)
 	return hex.EncodeToString(sum[:])
 }

@@ -1,11 +1,11 @@
-package canonical
+package awslocal
 
 import (
 	"net/url"
 	"testing"
 )
 
-func TestPath(t *testing.T) {
+func TestCanonicalPath(t *testing.T) {
 	tests := []struct{ path, want string }{
 		{"", "/"},
 		{"/", "/"},
@@ -24,15 +24,15 @@ func TestPath(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := Path(u); got != tt.want {
+		if got := canonicalPath(u); got != tt.want {
 			t.Errorf("%q: got %q, want %q", tt.path, got, tt.want)
 		}
 	}
 }
 
-func TestQuery(t *testing.T) {
+func TestCanonicalQuery(t *testing.T) {
 	query := url.Values{"b": {"x y"}, "a-b": {"/"}, "a": {"~*"}, "A": {""}}
-	if got, want := Query(query), "A=&a=~%2A&a-b=%2F&b=x%20y"; got != want {
+	if got, want := canonicalQuery(query), "A=&a=~%2A&a-b=%2F&b=x%20y"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
