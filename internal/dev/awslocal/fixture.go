@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lictor/lictor/internal/dev/awslocal/jsonkeys"
+	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
 )
 
 const (
@@ -91,7 +91,7 @@ func Load(r io.Reader) (Fixture, error) {
 	if len(data) > maxFixture {
 		return Fixture{}, fmt.Errorf("fixture is larger than %d bytes", maxFixture)
 	}
-	if err := jsonkeys.Check(data); err != nil {
+	if err := taskdef.CheckKeys(data); err != nil {
 		return Fixture{}, fmt.Errorf("fixture: %w", err)
 	}
 	var f Fixture

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lictor/lictor/internal/dev/awslocal/jsonkeys"
+	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
 )
 
 type createRoleResult struct {
@@ -128,7 +128,7 @@ type statement struct {
 
 // parsePolicy parses an IAM policy. Unsupported parts, such as other conditions and Deny statements, are errors.
 func parsePolicy(document string) ([]statement, error) {
-	if err := jsonkeys.Check([]byte(document)); err != nil {
+	if err := taskdef.CheckKeys([]byte(document)); err != nil {
 		return nil, err
 	}
 	var p struct {

@@ -10,8 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/lictor/lictor/internal/dev/awslocal/jsonkeys"
 )
 
 // Launch types.
@@ -168,7 +166,7 @@ func Parse(data []byte) (*Definition, error) {
 	if len(data) > maxDefinition {
 		return nil, fmt.Errorf("task definition is larger than %d bytes", maxDefinition)
 	}
-	if err := jsonkeys.Check(data); err != nil {
+	if err := CheckKeys(data); err != nil {
 		return nil, fmt.Errorf("task definition: %w", err)
 	}
 	var d Definition

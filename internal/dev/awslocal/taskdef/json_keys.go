@@ -1,5 +1,4 @@
-// Package jsonkeys detects repeated keys in JSON, which encoding/json accepts.
-package jsonkeys
+package taskdef
 
 import (
 	"bytes"
@@ -8,14 +7,14 @@ import (
 	"strings"
 )
 
-const maxDepth = 12
+const maxJSONDepth = 12
 
-// Check returns an error for repeated keys and for deep nesting in the first JSON value of data.
-func Check(data []byte) error {
-	return check(json.NewDecoder(bytes.NewReader(data)), "", 0)
+// CheckKeys returns an error for repeated keys and for deep nesting in the first JSON value of data.
+func CheckKeys(data []byte) error {
+	return checkKeys(json.NewDecoder(bytes.NewReader(data)), "", 0)
 }
 
-func check(d *json.Decoder, at string, depth int) error {
+func checkKeys(d *json.Decoder, at string, depth int) error {
 	token, err := d.Token()
 	if err != nil {
 		return err
@@ -24,8 +23,8 @@ func check(d *json.Decoder, at string, depth int) error {
 	if !ok {
 		return nil
 	}
-	if depth == maxDepth {
-		return fmt.Errorf("%s: nested deeper than %d", at, maxDepth)
+	if depth == maxJSONDepth {
+		return fmt.Errorf("%s: nested deeper than %d", at, maxJSONDepth)
 	}
 	seen := map[string]bool{}
 	for i := 0; d.More(); i++ {
@@ -44,7 +43,7 @@ func check(d *json.Decoder, at string, depth int) error {
 			}
 			seen[folded] = true
 		}
-		if err := check(d, in, depth+1); err != nil {
+		if err := checkKeys(d, in, depth+1); err != nil {
 			return err
 		}
 	}
