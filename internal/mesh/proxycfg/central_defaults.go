@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/lib/jsontype"
-	"github.com/lictor/lictor/internal/mesh/central"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/envoyconfig"
@@ -32,7 +31,7 @@ func WithDefaults(s catalog.Service, entries Entries, reads func(configentry.Ser
 	if err != nil {
 		return s, err
 	}
-	c := central.Resolve(s.Scope, defaults.ProxyDefaults, own.ServiceDefaults)
+	c := ResolveCentral(s.Scope, defaults.ProxyDefaults, own.ServiceDefaults)
 	if err := applyDefaults(&s.Proxy, c); err != nil {
 		return s, err
 	}
@@ -63,7 +62,7 @@ func Destination(u *catalog.Upstream, s tenancy.Scope) configentry.Service {
 }
 
 // applyDefaults adds central defaults for missing settings.
-func applyDefaults(p *catalog.Proxy, c central.Defaults) error {
+func applyDefaults(p *catalog.Proxy, c Central) error {
 	p.Config = mergeConfig(c.Config, p.Config)
 	p.Mode = cmp.Or(p.Mode, c.Mode)
 	p.MeshGateway.Mode = cmp.Or(p.MeshGateway.Mode, c.MeshGateway.Mode)

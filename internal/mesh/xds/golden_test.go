@@ -15,7 +15,6 @@ import (
 
 	"google.golang.org/protobuf/encoding/protojson"
 
-	"github.com/lictor/lictor/internal/mesh/central"
 	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/catalog"
@@ -235,7 +234,7 @@ var golden = []struct {
 		u.Datacenter = "dc2"
 	})))},
 	{name: "http with rates, logs and traces", snapshot: shop(allowed, configured("protocol", "http"), configured("xds_fetch_timeout_ms", 0),
-		configured("rate_limits", central.RateLimits(&configentry.RateLimits{InstanceLevel: configentry.InstanceRateLimits{RequestsPerSecond: 100, RequestsMaxBurst: 200,
+		configured("rate_limits", proxycfg.RateLimitConfig(&configentry.RateLimits{InstanceLevel: configentry.InstanceRateLimits{RequestsPerSecond: 100, RequestsMaxBurst: 200,
 			Routes: []configentry.RouteRateLimits{{PathPrefix: "/slow", RequestsPerSecond: 1}, {PathRegex: "/[0-9]+", RequestsPerSecond: 2}, {PathExact: "/", RequestsPerSecond: 3}}}})),
 		configured("envoy_listener_tracing_json", `{"@type":"type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager.Tracing",
 			"random_sampling":{"value":10},"custom_tags":[{"tag":"a","literal":{"value":"b"}}]}`),

@@ -4,7 +4,6 @@ import (
 	"maps"
 
 	"github.com/lictor/lictor/internal/api/operation"
-	"github.com/lictor/lictor/internal/mesh/central"
 	"github.com/lictor/lictor/internal/mesh/gateway"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/catalog"
@@ -37,7 +36,7 @@ func (v *proxyView) gatewayListeners(s *proxycfg.Snapshot, k configentry.Kind) e
 	s.Upstreams = make([]proxycfg.Upstream, len(called))
 	for i := range called {
 		u := &as.Proxy.Upstreams[i]
-		if own := central.Limits(called[i].Limits); len(own) > 0 {
+		if own := proxycfg.LimitConfig(called[i].Limits); len(own) > 0 {
 			u.Config = maps.Clone(u.Config)
 			if u.Config == nil {
 				u.Config = map[string]any{}

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/cluster/state"
-	"github.com/lictor/lictor/internal/mesh/central"
 	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/catalog"
@@ -93,7 +92,7 @@ func (v *proxyView) directEndpoints(u *proxycfg.Upstream) ([]proxycfg.Endpoint, 
 		return nil, err
 	}
 	all, err := v.entry(configentry.KindProxyDefaults, u.Scope, configentry.GlobalName)
-	if err != nil || !central.Resolve(u.Scope, all.ProxyDefaults, own.ServiceDefaults).TransparentProxy.DialedDirectly {
+	if err != nil || !proxycfg.ResolveCentral(u.Scope, all.ProxyDefaults, own.ServiceDefaults).TransparentProxy.DialedDirectly {
 		return u.Endpoints, err
 	}
 	list := slices.Clone(u.Endpoints) // the list is shared

@@ -1,4 +1,4 @@
-package central
+package proxycfg
 
 import (
 	"encoding/json"
@@ -42,14 +42,14 @@ func entry(t *testing.T, text string) *configentry.Entry {
 	return e
 }
 
-func TestResolve(t *testing.T) {
+func TestResolveCentral(t *testing.T) {
 	proxy := entry(t, allProxies).ProxyDefaults
 	service := entry(t, web).ServiceDefaults
-	none := Resolve(tenancy.Default, nil, nil)
+	none := ResolveCentral(tenancy.Default, nil, nil)
 	if text := asJSON(t, none); text != `{"Config":null,"Mode":"","TransparentProxy":{},"MutualTLSMode":"","MeshGateway":{},"Expose":{},"AccessLogs":null,"EnvoyExtensions":null}` {
 		t.Error(text)
 	}
-	all := Resolve(tenancy.Default, proxy, nil)
+	all := ResolveCentral(tenancy.Default, proxy, nil)
 	if all.Mode != "direct" || all.MeshGateway.Mode != "remote" || all.Config["protocol"] != "http" || all.AccessLogs == nil {
 		t.Errorf("%+v", all)
 	}
@@ -63,10 +63,10 @@ func TestResolve(t *testing.T) {
 	if got, err := configentry.ProtocolOf(find, configentry.Service{Name: "web"}); got != "grpc" || err != nil {
 		t.Errorf("in capitals, all services speak %q, %v", got, err)
 	}
-	if got := Resolve(tenancy.Default, loud.ProxyDefaults, service).Config; got["protocol"] != "http" || got["Protocol"] != nil {
+	if got := ResolveCentral(tenancy.Default, loud.ProxyDefaults, service).Config; got["protocol"] != "http" || got["Protocol"] != nil {
 		t.Errorf("in capitals, the protocol of all is beside that of the service: %v", got)
 	}
-	own := Resolve(tenancy.Default, proxy, service)
+	own := ResolveCentral(tenancy.Default, proxy, service)
 	if own.Mode != "transparent" || own.MeshGateway.Mode != "local" || own.TransparentProxy.OutboundListenerPort != 15001 || !own.Expose.Checks || len(own.EnvoyExtensions) != 1 {
 		t.Errorf("%+v", own)
 	}
@@ -80,7 +80,7 @@ func TestResolve(t *testing.T) {
 	}
 }
 
-func TestDefaults_Upstream(t *testing.T) {
+func TestCentral_Upstream(t *testing.T) {
 	proxy := entry(t, allProxies).ProxyDefaults
 	service := entry(t, web).ServiceDefaults
 	db := &configentry.ServiceDefaults{Protocol: "grpc"}
@@ -91,16 +91,16 @@ func TestDefaults_Upstream(t *testing.T) {
 		`"enforcing_consecutive_gateway_failure":1,"interval":"10s","max_ejection_percent":50,"max_failures":5}`
 	for _, c := range []struct {
 		name    string
-		central Defaults
+		central Central
 		to      configentry.Service
 		own     *configentry.ServiceDefaults
 		want    string
 	}{
-		{"nothing", Resolve(tenancy.Default, nil, nil), at("default", "default", "db"), nil, `{"Config":null,"MeshGateway":{}}`},
-		{"the protocol of all proxies", Resolve(tenancy.Default, proxy, nil), at("default", "default", "db"), nil, `{"Config":{"protocol":"http"},"MeshGateway":{}}`},
-		{"the upstream's own protocol", Resolve(tenancy.Default, proxy, nil), at("default", "default", "db"), db, `{"Config":{"protocol":"grpc"},"MeshGateway":{}}`},
-		{"all upstreams", Resolve(tenancy.Default, nil, service), at("default", "default", "db"), db, `{"Config":{` + passive + `,"protocol":"grpc"},"MeshGateway":{"Mode":"none"}}`},
-		{"one upstream", Resolve(tenancy.Default, nil, service), at("east", "n", "DB"), db, `{"Config":{"balance_outbound_connections":"exact_balance","connect_timeout_ms":100,` +
+		{"nothing", ResolveCentral(tenancy.Default, nil, nil), at("default", "default", "db"), nil, `{"Config":null,"MeshGateway":{}}`},
+		{"the protocol of all proxies", ResolveCentral(tenancy.Default, proxy, nil), at("default", "default", "db"), nil, `{"Config":{"protocol":"http"},"MeshGateway":{}}`},
+		{"the upstream's own protocol", ResolveCentral(tenancy.Default, proxy, nil), at("default", "default", "db"), db, `{"Config":{"protocol":"grpc"},"MeshGateway":{}}`},
+		{"all upstreams", ResolveCentral(tenancy.Default, nil, service), at("default", "default", "db"), db, `{"Config":{` + passive + `,"protocol":"grpc"},"MeshGateway":{"Mode":"none"}}`},
+		{"one upstream", ResolveCentral(tenancy.Default, nil, service), at("east", "n", "DB"), db, `{"Config":{"balance_outbound_connections":"exact_balance","connect_timeout_ms":100,` +
 			`"envoy_cluster_json":"{}","envoy_listener_json":"{}","limits":{"max_concurrent_requests":3,"max_connections":1,"max_pending_requests":2},` +
 			`"passive_health_check":{"interval":"5s","max_failures":2},"protocol":"tcp"},"MeshGateway":{"Mode":"none"}}`},
 	} {

@@ -1,5 +1,4 @@
-// Package central merges the config entries that apply to the proxies of a service.
-package central
+package proxycfg
 
 import (
 	"cmp"
@@ -13,9 +12,9 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// Defaults are the merged settings from config entries for the proxies of one service. The proxy's registration
+// Central has the merged settings from config entries for the proxies of one service. The proxy's registration
 // overrides them.
-type Defaults struct {
+type Central struct {
 	Config           map[string]any // in the format of the proxy's Config (docs/proxy-settings.md); may be nil
 	Mode             string
 	TransparentProxy configentry.TransparentProxy
@@ -30,9 +29,9 @@ type Defaults struct {
 	scope     tenancy.Scope // scope of the service
 }
 
-// Resolve merges proxy-defaults with the service-defaults of a service in s, which override them. Both may be nil.
-func Resolve(s tenancy.Scope, proxy *configentry.ProxyDefaults, service *configentry.ServiceDefaults) Defaults {
-	c := Defaults{scope: s}
+// ResolveCentral merges proxy-defaults with the service-defaults of a service in s, which override them. Both may be nil.
+func ResolveCentral(s tenancy.Scope, proxy *configentry.ProxyDefaults, service *configentry.ServiceDefaults) Central {
+	c := Central{scope: s}
 	if proxy != nil {
 		c.Config = maps.Clone(envoyconfig.NormalizeKeys(proxy.Config))
 		c.Mode, c.MutualTLSMode, c.MeshGateway = proxy.Mode, proxy.MutualTLSMode, proxy.MeshGateway
@@ -50,7 +49,7 @@ func Resolve(s tenancy.Scope, proxy *configentry.ProxyDefaults, service *confige
 }
 
 // add overrides c with the service-defaults.
-func (c *Defaults) add(service *configentry.ServiceDefaults) {
+func (c *Central) add(service *configentry.ServiceDefaults) {
 	c.Mode = cmp.Or(service.Mode, c.Mode)
 	c.MutualTLSMode = cmp.Or(service.MutualTLSMode, c.MutualTLSMode)
 	c.MeshGateway = cmp.Or(service.MeshGateway, c.MeshGateway)
@@ -71,12 +70,12 @@ func (c *Defaults) add(service *configentry.ServiceDefaults) {
 		set(&c.Config, "max_request_headers_kb", *service.MaxRequestHeadersKB)
 	}
 	if service.RateLimits != nil {
-		set(&c.Config, "rate_limits", RateLimits(service.RateLimits))
+		set(&c.Config, "rate_limits", RateLimitConfig(service.RateLimits))
 	}
 }
 
-// RateLimits converts l to the format of a proxy's Config.
-func RateLimits(l *configentry.RateLimits) map[string]any {
+// RateLimitConfig converts l to the format of a proxy's Config.
+func RateLimitConfig(l *configentry.RateLimits) map[string]any {
 	rate := func(perSecond, burst int) map[string]any {
 		return map[string]any{"requests_per_second": float64(perSecond), "requests_max_burst": float64(burst)}
 	}
@@ -104,8 +103,8 @@ func set[V int | string | map[string]any](config *map[string]any, key string, va
 	}
 }
 
-// Upstream is the merged settings from config entries for an upstream.
-type Upstream struct {
+// CentralUpstream is the merged settings from config entries for an upstream.
+type CentralUpstream struct {
 	Config      map[string]any          // in the format of the upstream's Config (docs/proxy-settings.md); may be nil
 	MeshGateway configentry.MeshGateway // Mode "" uses the proxy's mode
 }
@@ -113,8 +112,8 @@ type Upstream struct {
 // Upstream merges the settings for an upstream. In ascending precedence: the protocol from the upstream's own
 // service-defaults (own, may be nil), the calling service's defaults for all upstreams, and its overrides for this
 // upstream.
-func (c Defaults) Upstream(to configentry.Service, own *configentry.ServiceDefaults) Upstream {
-	var u Upstream
+func (c Central) Upstream(to configentry.Service, own *configentry.ServiceDefaults) CentralUpstream {
+	var u CentralUpstream
 	set(&u.Config, "protocol", c.protocol)
 	if own != nil {
 		set(&u.Config, "protocol", own.Protocol)
@@ -139,7 +138,7 @@ func matchesUpstream(u *configentry.UpstreamConfig, to configentry.Service, home
 	return u.Peer != "" || cmp.Or(strings.ToLower(u.Namespace), home.Namespace) == to.Namespace && cmp.Or(strings.ToLower(u.Partition), home.Partition) == to.Partition
 }
 
-func (u *Upstream) add(c *configentry.UpstreamConfig) {
+func (u *CentralUpstream) add(c *configentry.UpstreamConfig) {
 	if c == nil {
 		return
 	}
@@ -158,15 +157,15 @@ func (u *Upstream) add(c *configentry.UpstreamConfig) {
 	u.health(c.PassiveHealthCheck)
 }
 
-// Limits converts l, which may be nil, to the format of an upstream's Config.
-func Limits(l *configentry.UpstreamLimits) map[string]any {
-	u := &Upstream{}
+// LimitConfig converts l, which may be nil, to the format of an upstream's Config.
+func LimitConfig(l *configentry.UpstreamLimits) map[string]any {
+	u := &CentralUpstream{}
 	u.add(&configentry.UpstreamConfig{Limits: l})
 	return u.Config
 }
 
 // group sets a key to an object with all numbers that are not nil.
-func (u *Upstream) group(key string, numbers map[string]*int) map[string]any {
+func (u *CentralUpstream) group(key string, numbers map[string]*int) map[string]any {
 	out := map[string]any{}
 	for name, n := range numbers {
 		if n != nil {
@@ -180,7 +179,7 @@ func (u *Upstream) group(key string, numbers map[string]*int) map[string]any {
 	return out
 }
 
-func (u *Upstream) health(c *configentry.PassiveHealthCheck) {
+func (u *CentralUpstream) health(c *configentry.PassiveHealthCheck) {
 	if c == nil {
 		return
 	}
