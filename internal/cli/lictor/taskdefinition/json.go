@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
+	"github.com/lictor/lictor/internal/lib/strict"
 )
 
 // object is a JSON object that keeps the order of its members, and the exact text of unchanged members, so that a
@@ -75,7 +75,7 @@ func (o object) get(key string, v any) error {
 		return nil
 	}
 	if err := json.Unmarshal(o[o.index(key)].value, v); err != nil {
-		err = fmt.Errorf("%s: %w", key, taskdef.TypeError(err))
+		err = fmt.Errorf("%s: %w", key, strict.TypeError(err))
 		if key != "name" && o.text("name") != "" {
 			err = fmt.Errorf("%q: %w", o.text("name"), err)
 		}
