@@ -32,6 +32,7 @@ type containerMetadata struct {
 	DesiredStatus string
 	KnownStatus   string
 	ExitCode      *int `json:",omitempty"`
+	RestartCount  int  `json:",omitempty"`
 	CreatedAt     time.Time
 	StartedAt     time.Time
 	FinishedAt    *time.Time `json:",omitempty"`
@@ -148,6 +149,7 @@ func (t *task) container(i int) containerMetadata {
 		Labels:        t.labels(c.Name),
 		DesiredStatus: c.Desired,
 		KnownStatus:   c.Known,
+		RestartCount:  c.Restarts,
 		CreatedAt:     t.created,
 		StartedAt:     c.started,
 		Type:          "NORMAL",

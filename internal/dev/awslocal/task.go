@@ -76,6 +76,7 @@ type Container struct {
 	Health   string // Healthy, Unhealthy, Unknown, or "" without a health check
 	ExitCode int    // for a stopped container
 	Reason   string // reason for the stop in addition to the exit code; may be empty
+	Restarts int    // by its restart policy
 
 	started, finished, healthSince time.Time
 }

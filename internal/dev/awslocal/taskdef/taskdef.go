@@ -84,6 +84,8 @@ type Container struct {
 	StartTimeout     *int         `json:"startTimeout"` // timeout for the dependencies in seconds; default is no timeout
 	StopTimeout      *int         `json:"stopTimeout"`  // seconds from SIGTERM to SIGKILL; default is 30
 
+	RestartPolicy *RestartPolicy `json:"restartPolicy,omitempty"`
+
 	// The fields below apply to containers of a Docker engine only.
 	User                   string          `json:"user"`
 	Memory                 int             `json:"memory"`            // limit in MiB
@@ -314,6 +316,9 @@ func (c *Container) validate(volumes map[string]bool) error {
 	}
 	if t := c.StartTimeout; t != nil && *t < 2 {
 		return fmt.Errorf("startTimeout %d is below 2", *t)
+	}
+	if err := c.RestartPolicy.validate(); err != nil {
+		return err
 	}
 	if c.HealthCheck != nil {
 		return c.HealthCheck.validate()

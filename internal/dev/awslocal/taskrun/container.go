@@ -1,6 +1,7 @@
 package taskrun
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -105,7 +106,7 @@ func (t *Task) runContainer(c *container) {
 		t.begin(fmt.Sprintf("Container %s cannot start: %s", c.definition.Name, err), "TaskFailedToStart")
 		return
 	}
-	code, reason, err := t.runToEnd(c)
+	code, reason, err := t.runWithRestarts(c)
 	if err != nil {
 		reason = err.Error()
 	}
@@ -115,6 +116,25 @@ func (t *Task) runContainer(c *container) {
 		t.begin(reason, "TaskFailedToStart")
 	case c.definition.IsEssential():
 		t.begin("Essential container in task exited", "EssentialContainerExited")
+	}
+}
+
+// runWithRestarts runs the container until its restart policy permits no further restart.
+func (t *Task) runWithRestarts(c *container) (code int, reason string, err error) {
+	policy := c.definition.RestartPolicy
+	for {
+		started := time.Now()
+		code, reason, err = t.runToEnd(c)
+		if err != nil || !policy.Restarts(code) || time.Since(started) < cmp.Or(t.runner.options.RestartPeriod, policy.Period()) ||
+			t.Container(c.definition.Name).Desired == awslocal.Stopped {
+			return code, reason, err
+		}
+		t.change(c, func(s *awslocal.Container) {
+			s.Restarts++
+			if s.Health != "" {
+				s.Health = awslocal.Unknown
+			}
+		})
 	}
 }
 

@@ -213,6 +213,13 @@ func (t *Task) Kill() {
 	t.begin("Task killed", "TerminationNotice")
 }
 
+// KillContainer kills the processes of a running container with SIGKILL, like the kernel when memory runs out.
+func (t *Task) KillContainer(name string) {
+	if c := t.find(name); c != nil {
+		t.signal(c, running.kill)
+	}
+}
+
 // begin starts the stop of the task, unless it is already stopping.
 func (t *Task) begin(reason, code string) {
 	t.mu.Lock()

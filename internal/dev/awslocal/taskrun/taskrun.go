@@ -41,6 +41,8 @@ type Options struct {
 	Environment []string         // NAME=value for all containers; task definitions override it
 	Forward     []string         // TCP addresses of this machine, such as 127.0.0.1:8501, available at the same address in the Network of each task
 
+	// RestartPeriod replaces the restartAttemptPeriod of every restart policy unless it is 0.
+	RestartPeriod time.Duration
 	// HealthInterval replaces the interval of every health check unless it is 0.
 	HealthInterval time.Duration
 	// HealthBackoff increases the interval up to the interval in the task definition while the health of a container
