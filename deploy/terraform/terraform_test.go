@@ -147,6 +147,9 @@ func TestGateways_Configuration(t *testing.T) {
 			if g := c.Gateway; !c.Dataplane || g == nil || g.Kind != tc.kind || g.Name != "edge" || !reflect.DeepEqual(g.WANAddress, tc.wan) {
 				t.Errorf("%+v", g)
 			}
+			if sync := containers[2].(map[string]any); sync["essential"] != true || sync["restartPolicy"] == nil {
+				t.Errorf("health-sync = %v, want it to be essential, with a restart policy", sync)
+			}
 			var ports []any
 			for _, mapping := range containers[1].(map[string]any)["portMappings"].([]any) {
 				ports = append(ports, mapping.(map[string]any)["containerPort"])
@@ -173,6 +176,9 @@ func readConfig(t *testing.T, containers any) any {
 		list, _ := c.(map[string]any)["environment"].([]any)
 		for _, variable := range list {
 			v := variable.(map[string]any)
+			if v["name"] != ecsconfig.EnvironmentVariable {
+				continue
+			}
 			var config any
 			if err := json.Unmarshal([]byte(v["value"].(string)), &config); err != nil {
 				t.Fatal(err)

@@ -126,7 +126,7 @@ func (w *world) createDefinition(ctx context.Context, name, namespace, upstream 
 		"-execution-role", "arn:aws:iam::" + account + ":role/execution",
 		"-partition", demoPartition, "-namespace", namespace,
 		"-port", strconv.Itoa(s.port), "-public-listener-port", strconv.Itoa(s.public),
-		"-server-addr", "https://" + w.https(),
+		"-server-addr", "https://" + w.https(), "-shutdown-delay", "0s", // tasks stop at once
 		"-ca-secret", secret + "consul-ca-cert", "-https-ca-secret", secret + "consul-ca-cert", "-gossip-key-secret", secret + "consul-gossip-key",
 		"-consul-image", "consul", "-consul-ecs-image", "consul-ecs", "-envoy-image", "envoy",
 	}
@@ -188,6 +188,7 @@ func (w *world) adaptDefinition(s *service, text string) (*taskdef.Definition, e
 		switch c.Name {
 		case consulClient:
 			c.Command = append(c.Command, "-config-file", extra)
+			c.HealthCheck.Command = []string{"CMD", "consul-ecs", "client", "-check"} // finds the agent's port, and waits for the join
 		case dataplane:
 			c.Command = append(c.Command, s.dataplanePorts()...)
 			c.HealthCheck.Command[len(c.HealthCheck.Command)-1] = loopback(s.http)

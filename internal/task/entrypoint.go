@@ -20,9 +20,6 @@ import (
 	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
-// helpers has the names of the containers that are not part of the application.
-var helpers = []string{"consul-client", "sidecar-proxy", dataplaneContainer, "consul-ecs-health-sync", "consul-ecs-mesh-init"}
-
 // entrypoint runs a child process and delays its termination after SIGTERM.
 type entrypoint struct {
 	log     *slog.Logger
@@ -86,8 +83,7 @@ func appEntrypoint() *command.Command {
 // are not waited for: ECS would kill Envoy at the timeout.
 func envoyEntrypoint() *command.Command {
 	return entrypointCommand("envoy-entrypoint", "Run Envoy until the application has stopped", nil, func(ctx context.Context, env *command.Env, e *entrypoint) error {
-		metadata, err := taskmeta.FromEnv(env.Getenv)
-		if err != nil {
+		if _, err := taskmeta.FromEnv(env.Getenv); err != nil {
 			return err
 		}
 		if err := e.replaceMissingDataplane(); err != nil {
@@ -99,12 +95,8 @@ func envoyEntrypoint() *command.Command {
 			e.child.Args = append(e.child.Args, unknown)
 		}
 		e.ready = func(ctx context.Context) bool {
-			e.log.Info("waiting for application container(s) to stop")
-			waits := metadataWaits
-			for !applicationStopped(ctx, metadata, e.log) {
-				if !waits.Wait(ctx) {
-					return false
-				}
+			if untilApplicationStopped(ctx, env, e.log); ctx.Err() != nil {
+				return false
 			}
 			e.log.Info("application container(s) have stopped, terminating envoy")
 			return true
@@ -126,18 +118,6 @@ func (e *entrypoint) replaceMissingDataplane() error {
 	e.child.Path, e.child.Err = own, nil
 	e.child.Args = append([]string{own, "dataplane", "-envoy-executable-path", "envoy"}, e.child.Args[1:]...)
 	return nil
-}
-
-// applicationStopped ignores a response without containers: a complete response contains at least this container.
-func applicationStopped(ctx context.Context, metadata *taskmeta.Client, log *slog.Logger) bool {
-	task, err := metadata.Task(ctx)
-	if err != nil {
-		log.Error("unable to get task metadata", logging.Err, err)
-		return false
-	}
-	return len(task.Containers) > 0 && !slices.ContainsFunc(task.Containers, func(c taskmeta.Container) bool {
-		return !c.OfECS() && !c.LogRouter() && !slices.Contains(helpers, c.Name) && (c.DesiredStatus != taskmeta.Stopped || c.KnownStatus != taskmeta.Stopped)
-	})
 }
 
 // run waits for the child and returns the exit code, 255 after a signal.

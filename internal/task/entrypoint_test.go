@@ -1,10 +1,6 @@
 package task
 
 import (
-	"io"
-	"log/slog"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,7 +9,6 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/command"
-	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/task/tasktest"
 )
 
@@ -72,14 +67,6 @@ func TestAppEntrypoint_SecondSignal(t *testing.T) {
 	signals <- syscall.SIGTERM
 	if got := <-code; got != 7 {
 		t.Errorf("exit code %d", got)
-	}
-}
-
-func TestEnvoyEntrypoint_EmptyMetadata(t *testing.T) {
-	ts := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "{}") }))
-	defer ts.Close()
-	if applicationStopped(t.Context(), &taskmeta.Client{URI: ts.URL}, slog.New(slog.DiscardHandler)) {
-		t.Error("nothing was said of the application")
 	}
 }
 

@@ -36,6 +36,7 @@ func Root() *command.Command {
 			command.Completion("consul-ecs", Root),
 			controller.Command(),
 			dataplane.Command(untilApplicationStopped),
+			drainCommand(),
 			envoyEntrypoint(),
 			{Name: "health-sync", Short: "Report the health of containers, and log out at the end", Run: healthSync},
 			{Name: "mesh-init", Short: "Log in, register the service and its proxy, and write what the proxy starts with", Run: meshInit},

@@ -82,13 +82,15 @@ locals {
     merge(local.logs, {
       name        = "consul-ecs-health-sync"
       image       = var.mesh.consul_ecs_image
-      essential   = false
+      essential   = true
       command     = ["health-sync"]
       environment = local.environment
       secrets     = local.https_ca
       mountPoints = [merge(local.data, { readOnly = true })]
       dependsOn   = local.initialized
       stopTimeout = 70 # it logs out once the proxy has stopped
+
+      restartPolicy = { enabled = true, ignoredExitCodes = [0], restartAttemptPeriod = 60 }
     }),
   ]
 

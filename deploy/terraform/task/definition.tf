@@ -82,6 +82,7 @@ locals {
       essential   = true
       entryPoint  = ["/consul/consul-ecs", "dataplane"]
       command     = concat(["-config-file", "/consul/consul-dataplane.json"], var.envoy_image == null ? [] : ["-envoy-executable-path", "envoy"])
+      environment = [{ name = "CONSUL_ECS_APP_CONTAINERS", value = join(",", local.apps) }]
       mountPoints = [merge(local.data, { readOnly = true })]
       dependsOn   = local.initialized
       healthCheck = {
@@ -97,19 +98,30 @@ locals {
     {
       name        = "consul-ecs-health-sync"
       image       = var.mesh.consul_ecs_image
-      essential   = false
+      essential   = true
       command     = ["health-sync"]
       environment = local.environment
       secrets     = local.https_ca
       mountPoints = [merge(local.data, { readOnly = true })]
       dependsOn   = local.initialized
       stopTimeout = min(local.stop + 40, local.most) # it logs out once the proxy has stopped
+
+      restartPolicy = { enabled = true, ignoredExitCodes = [0], restartAttemptPeriod = 60 }
     },
   ]
 
+  # ECS stops it before the application, so that callers have removed the instance by then. A task has at most 10 containers.
+  drain = [for c in [{
+    name      = "consul-ecs-drain"
+    image     = var.mesh.consul_ecs_image
+    essential = false
+    command   = ["drain"]
+    dependsOn = [for name in local.apps : { containerName = name, condition = "START" }]
+  }] : c if local.port != 0 && length(local.given) + length(local.helpers) < 10]
+
   containers = concat(
     [for c in local.given : merge(c, { for key, value in { dependsOn = concat(try(c.dependsOn, []), local.ready) } : key => value if contains(local.apps, c.name) })],
-    [for c in local.helpers : merge({ for key, value in c : key => value if key != "secrets" || try(length(value), 1) > 0 }, { for key, value in local.logs : key => value[0] })],
+    [for c in concat(local.helpers, local.drain) : merge({ for key, value in c : key => value if key != "secrets" || try(length(value), 1) > 0 }, { for key, value in local.logs : key => value[0] })],
   )
 
   # What the execution role reads.

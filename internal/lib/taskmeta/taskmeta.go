@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"regexp"
 	"strings"
 	"time"
 
@@ -83,18 +84,20 @@ type Network struct {
 	PrivateDNSName string
 }
 
-// OfECS reports whether ECS has added the container, for example the pause container with the task's network on EC2,
-// which stops last.
+// OfECS reports whether ECS has added the container: the pause container with the task's network on EC2, or the agent
+// of Service Connect or GuardDuty. They stop last.
 func (c *Container) OfECS() bool {
-	return c.Type != "" && c.Type != "NORMAL" || strings.HasPrefix(c.Name, "~internal~")
+	return c.Type != "" && c.Type != "NORMAL" || strings.HasPrefix(c.Name, "~internal~") ||
+		strings.HasPrefix(c.Name, "ecs-service-connect-") || strings.HasPrefix(c.Name, "aws-guardduty-agent-")
 }
 
 // LogRouter reports whether the container receives the logs of the others. ECS stops it after them. The metadata has no
-// such field, so the image or the name in AWS's examples is used.
+// such field, so this is a guess from the image and the name.
 func (c *Container) LogRouter() bool {
-	image := c.Image[strings.LastIndexByte(c.Image, '/')+1:]
-	return strings.Contains(image, "fluent-bit") || strings.Contains(image, "fluentd") || c.Name == "log_router"
+	return logRouter.MatchString(c.Name) || logRouter.MatchString(ResourceName(c.Image))
 }
+
+var logRouter = regexp.MustCompile(`(?i)fluent[-_]?bit|fluentd|firelens|(^|[-_])log[-_]?router`)
 
 // IP returns the container's address, preferably IPv4, or "" without any.
 func (c *Container) IP() string {

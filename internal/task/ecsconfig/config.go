@@ -18,6 +18,10 @@ import (
 // EnvironmentVariable is the variable with the configuration in the task's containers.
 const EnvironmentVariable = "CONSUL_ECS_CONFIG_JSON"
 
+// ApplicationVariable is the variable of the proxy's container with the names of the application's containers, separated
+// by commas. It is not part of the configuration, since older images of consul-ecs reject unknown settings.
+const ApplicationVariable = "CONSUL_ECS_APP_CONTAINERS"
+
 // Tags of an ECS task. TagMesh has the value "true" for tasks of the mesh.
 const (
 	TagMesh        = "consul.hashicorp.com/mesh"

@@ -13,6 +13,7 @@ type container struct {
 	Name              string           `json:"name"`
 	Image             string           `json:"image"`
 	Essential         bool             `json:"essential"`
+	RestartPolicy     *restartPolicy   `json:"restartPolicy,omitempty"`
 	User              string           `json:"user,omitempty"`
 	EntryPoint        []string         `json:"entryPoint,omitempty"`
 	Command           []string         `json:"command,omitempty"`
@@ -26,6 +27,13 @@ type container struct {
 	Ulimits           []ulimit         `json:"ulimits,omitempty"`
 	StopTimeout       int              `json:"stopTimeout,omitempty"`
 	LogConfiguration  *object          `json:"logConfiguration,omitempty"`
+}
+
+// restartPolicy makes ECS restart a container that has run for RestartAttemptPeriod seconds.
+type restartPolicy struct {
+	Enabled              bool  `json:"enabled"`
+	IgnoredExitCodes     []int `json:"ignoredExitCodes"`
+	RestartAttemptPeriod int   `json:"restartAttemptPeriod"`
 }
 
 type variable struct {
@@ -73,6 +81,7 @@ const (
 	clientMemory = 128
 	proxyMemory  = 96
 	helperMemory = 48
+	drainMemory  = 16
 )
 
 const openFiles = 1 << 20 // open file limit for a proxy with many connections
@@ -106,6 +115,9 @@ func (d *decorator) addContainers() error {
 	} else if added, err = d.agentContainers(config); err != nil {
 		return err
 	}
+	if *d.Port != 0 && d.ShutdownDelay == "" {
+		added = d.addIfRoom(added, d.drain(), "calls can fail while a task stops, unless shutdown_delay is set")
+	}
 	logs, err := d.logConfiguration()
 	if err != nil {
 		return err
@@ -131,8 +143,29 @@ func (d *decorator) agentContainers(config string) ([]container, error) {
 	added := []container{d.meshInit(config), agent, d.proxy()}
 	if d.loggingIn() || len(d.HealthSync) > 0 {
 		added = append(added, d.healthSync(config))
+	} else if *d.Port != 0 {
+		added = d.addIfRoom(added, d.healthSync(config), "the application's port is checked for calls through the mesh only")
 	}
 	return added, err
+}
+
+// addIfRoom adds an optional container unless the task would have too many for ECS.
+func (d *decorator) addIfRoom(added []container, c container, consequence string) []container {
+	if len(d.containers)+len(added) >= maxContainers {
+		d.notes = append(d.notes, fmt.Sprintf("container %q is left out, because ECS takes %d: %s", c.Name, maxContainers, consequence))
+		return added
+	}
+	return append(added, c)
+}
+
+// drain returns the container that delays the application's SIGTERM until callers have removed the instance. ECS stops
+// containers in the reverse order of their dependencies.
+func (d *decorator) drain() container {
+	c := container{Name: drain, Image: d.ConsulECSImage, Command: []string{"drain"}, MemoryReservation: drainMemory}
+	for _, app := range d.Apps {
+		c.DependsOn = append(c.DependsOn, dependency{app, "START"})
+	}
+	return c
 }
 
 // logs returns a logConfiguration for the log group.
@@ -183,12 +216,13 @@ func (d *decorator) meshInit(config string) container {
 	return c
 }
 
-// client returns the container of the client agent.
+// client returns the container of the client agent. Its health check must not depend on the servers: ECS replaces a task
+// with an unhealthy essential container, and would replace all tasks in an outage.
 func (d *decorator) client(config string) (container, error) {
 	c := container{
-		Name: consulClient, Image: d.ConsulImage, MemoryReservation: clientMemory, StopTimeout: defaultStop,
+		Name: consulClient, Image: d.ConsulImage, Essential: true, MemoryReservation: clientMemory, StopTimeout: defaultStop,
 		MountPoints: []mount{{dataVolume, dataDir, false}},
-		HealthCheck: &containerHealth{Interval: 10, Timeout: 5, Retries: 5, StartPeriod: 60},
+		HealthCheck: &containerHealth{Interval: 10, Timeout: 5, Retries: 5, StartPeriod: 300},
 	}
 	if d.Datacenter != "" {
 		c.Environment = append(c.Environment, variable{"CONSUL_DATACENTER", d.Datacenter})
@@ -209,7 +243,7 @@ func (d *decorator) client(config string) (container, error) {
 		}
 		c.EntryPoint, c.Command = []string{"/bin/sh", "-ec"}, []string{script}
 		c.MountPoints = append(c.MountPoints, mount{binaryVolume, binaryDir, false})
-		c.HealthCheck.Command = []string{"CMD-SHELL", "curl -sf http://127.0.0.1:8500/v1/status/leader | grep -q :"}
+		c.HealthCheck.Command = []string{"CMD-SHELL", "curl -s -o /dev/null http://127.0.0.1:8500/"}
 		return c, nil
 	}
 	c.Environment = append([]variable{{ecsconfig.EnvironmentVariable, config}}, c.Environment...)
@@ -223,7 +257,7 @@ func (d *decorator) client(config string) (container, error) {
 	for _, addr := range d.RetryJoin {
 		c.Command = append(c.Command, "-retry-join", addr)
 	}
-	c.HealthCheck.Command = []string{"CMD", "consul-ecs", "client", "-check"}
+	c.HealthCheck.Command = []string{"CMD", "consul-ecs", "net-dial", "127.0.0.1:8500"}
 	return c, nil
 }
 
@@ -240,7 +274,8 @@ func (d *decorator) stopAfterApps(seconds int) int {
 // proxy returns the container of Envoy. ECS kills Envoy after the application.
 func (d *decorator) proxy() container {
 	return container{
-		Name: sidecarProxy, Image: d.EnvoyImage, MemoryReservation: proxyMemory,
+		Name: sidecarProxy, Image: d.EnvoyImage, Essential: true, MemoryReservation: proxyMemory,
+		Environment: []variable{{ecsconfig.ApplicationVariable, strings.Join(d.Apps, ",")}},
 		EntryPoint:  []string{copiedBinary, "envoy-entrypoint"},
 		Command:     []string{"envoy", "--config-path", dataDir + "/envoy-bootstrap.json"},
 		MountPoints: []mount{{dataVolume, dataDir, true}},
@@ -255,10 +290,12 @@ func (d *decorator) proxy() container {
 }
 
 // healthSync returns the container that syncs health checks. It writes renewed tokens to the volume. In a task without
-// an agent it deregisters the service and logs out after the proxy has stopped.
+// an agent it deregisters the service and logs out after the proxy has stopped. It carries no calls, so a restart
+// is enough after a failure. After the exit code 0 it has logged out, and the task has to end.
 func (d *decorator) healthSync(config string) container {
 	return container{
 		Name: healthSync, Image: d.ConsulECSImage, Command: []string{"health-sync"}, MemoryReservation: helperMemory,
+		Essential: true, RestartPolicy: &restartPolicy{Enabled: true, IgnoredExitCodes: []int{0}, RestartAttemptPeriod: 60},
 		Environment: []variable{{ecsconfig.EnvironmentVariable, config}},
 		MountPoints: []mount{{dataVolume, dataDir, !d.loggingIn()}},
 		DependsOn:   []dependency{{meshInit, "SUCCESS"}},

@@ -54,8 +54,7 @@ func (d *decorator) servers() *configServers {
 	return s
 }
 
-// dataplaneContainers returns the containers of a task without a client agent. The dataplane container is essential: if the
-// dataplane cannot serve, the task stops and ECS starts another one.
+// dataplaneContainers returns the containers of a task without a client agent.
 func (d *decorator) dataplaneContainers(config string) []container {
 	first, last := d.meshInit(config), d.healthSync(config)
 	last.MountPoints[0].ReadOnly = true
@@ -68,7 +67,7 @@ func (d *decorator) dataplaneContainers(config string) []container {
 		last.Secrets = []secretVariable{{"CONSUL_HTTPS_CACERT_PEM", d.HTTPSCASecret}}
 	}
 	proxy := d.proxy()
-	proxy.Name, proxy.Image, proxy.Essential, proxy.MemoryReservation = dataplane, d.ConsulECSImage, true, dataplaneMemory
+	proxy.Name, proxy.Image, proxy.MemoryReservation = dataplane, d.ConsulECSImage, dataplaneMemory
 	proxy.EntryPoint = []string{copiedBinary, "dataplane"}
 	proxy.Command = []string{"-config-file", dataDir + "/consul-dataplane.json"}
 	if d.EnvoyImage != "" {

@@ -20,6 +20,7 @@ const (
 	sidecarProxy = "sidecar-proxy"
 	dataplane    = "consul-dataplane"
 	healthSync   = "consul-ecs-health-sync"
+	drain        = "consul-ecs-drain"
 	dataVolume   = "consul_data"
 	binaryVolume = "consul_binary"
 	dataDir      = "/consul"
@@ -28,7 +29,7 @@ const (
 )
 
 var (
-	helperNames = []string{meshInit, consulClient, sidecarProxy, dataplane, healthSync}
+	helperNames = []string{meshInit, consulClient, sidecarProxy, dataplane, healthSync, drain}
 	taskTags    = []string{ecsconfig.TagMesh, ecsconfig.TagServiceName, ecsconfig.TagPartition, ecsconfig.TagNamespace}
 	// readOnly lists the fields of describe-task-definition that register-task-definition rejects.
 	readOnly = []string{

@@ -30,7 +30,7 @@ func Command() *command.Command {
 		Name: "task-definition", Args: "FILE|-", Short: "Put a task of ECS into the mesh",
 		Long: "FILE is a task definition as aws ecs register-task-definition takes it, or describe-task-definition prints\n" +
 			"it; - is the standard input. It comes back with what the mesh needs: the containers consul-ecs-mesh-init,\n" +
-			"consul-client, sidecar-proxy and consul-ecs-health-sync, their volumes, secrets and health checks,\n" +
+			"consul-client, sidecar-proxy, consul-ecs-health-sync and consul-ecs-drain, their volumes, secrets and health checks,\n" +
 			"the tags of the task, and an application that waits for its proxy. Everything else stays as it is. What\n" +
 			"was decorated before is decorated anew.\n\n" +
 			"Settings are flags, or stand in a file of -config, in HCL or JSON; flags count before the file:\n\n" +

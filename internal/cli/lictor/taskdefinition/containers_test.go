@@ -1,0 +1,88 @@
+package taskdefinition
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+)
+
+// generated returns the containers of a task with the application web and more containers, by name, and the notes.
+func generated(t *testing.T, more string, args ...string) (map[string]taskdef.Container, string) {
+	t.Helper()
+	in := `{"family":"web","cpu":"256","memory":"512","containerDefinitions":[{"name":"web","image":"w"}` + more + `]}`
+	roles := kindArgs{"-task-role=arn:aws:iam::123456789012:role/t", "-execution-role=arn:aws:iam::123456789012:role/e"}
+	out, notes, code := decorateCommand(in, append(roles, args...).list()...)
+	if code != 0 {
+		t.Fatalf("%q: exit code %d: %s", args, code, notes)
+	}
+	d, err := taskdef.Parse([]byte(out))
+	if err != nil {
+		t.Fatal(err)
+	}
+	byName := map[string]taskdef.Container{}
+	for _, c := range d.Containers {
+		byName[c.Name] = c
+	}
+	return byName, notes
+}
+
+func TestContainers_HelpersAreEssential(t *testing.T) {
+	for _, args := range [][]string{{"-kind=client"}, {"-script"}, {"-login=false"}, {"-kind=dataplane"}} {
+		all, _ := generated(t, "", append(args, "-port=80")...)
+		for name, c := range all {
+			if want := name != meshInit && name != drain; c.IsEssential() != want {
+				t.Errorf("%q: %s is essential: %v, want %v", args, name, c.IsEssential(), want)
+			}
+		}
+		if p := all[healthSync].RestartPolicy; !p.Restarts(137) || p.Restarts(0) {
+			t.Errorf("%q: restart policy of health-sync = %+v, want a restart after failures only", args, p)
+		}
+		if c, ok := all[consulClient]; ok {
+			if check := strings.Join(c.HealthCheck.Command, " "); strings.Contains(check, "leader") || strings.Contains(check, "-check") {
+				t.Errorf("%q: the agent's health check %q fails while the servers are down", args, check)
+			}
+		}
+	}
+}
+
+func TestContainers_ProxyKnowsTheApplication(t *testing.T) {
+	const more = `,{"name":"cron","image":"c"},{"name":"firelens_log_router","image":"private/r","firelensConfiguration":{"type":"fluentbit"}}`
+	for kind, proxy := range map[string]string{"client": sidecarProxy, "dataplane": dataplane} {
+		all, _ := generated(t, more, "-kind="+kind, "-app=web", "-app=cron")
+		want := taskdef.NameValue{Name: ecsconfig.ApplicationVariable, Value: "web,cron"}
+		if got := all[proxy].Environment; !slices.Contains(got, want) {
+			t.Errorf("environment of %s = %v, want %v", proxy, got, want)
+		}
+	}
+}
+
+func TestContainers_Drain(t *testing.T) {
+	var six string
+	for i := range 6 {
+		six += fmt.Sprintf(`,{"name":"side%d","image":"s"}`, i)
+	}
+	for _, tc := range []struct {
+		name, more, args string
+		added, noted     bool
+	}{
+		{"a service", "", "-port=80", true, false},
+		{"without an agent", "", "-port=80 -kind=dataplane", true, false},
+		{"a worker gets no calls", "", "-port=0", false, false},
+		{"the user has chosen a delay", "", "-port=80 -shutdown-delay=0s", false, false},
+		{"ten containers without it", six, "-port=80 -kind=dataplane", false, true},
+		{"ten containers without it and health-sync", six, "-port=80 -login=false", false, true},
+	} {
+		all, notes := generated(t, tc.more, append(strings.Fields(tc.args), "-app=web")...)
+		c, added := all[drain]
+		if added != tc.added || strings.Contains(notes, drain+`" is left out`) != tc.noted {
+			t.Errorf("%s: added = %v, want %v; notes: %s", tc.name, added, tc.added, notes)
+		}
+		if want := []taskdef.Dependency{{Container: "web", Condition: taskdef.ConditionStart}}; added && !slices.Equal(c.DependsOn, want) {
+			t.Errorf("%s: dependsOn = %v, want %v", tc.name, c.DependsOn, want)
+		}
+	}
+}

@@ -1,0 +1,56 @@
+package task
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"strings"
+
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+)
+
+// agentContainer is the name of the client agent's container.
+const agentContainer = "consul-client"
+
+// helpers has the names of the mesh's containers.
+var helpers = []string{
+	agentContainer, "sidecar-proxy", dataplaneContainer, "consul-ecs-health-sync", "consul-ecs-mesh-init", "consul-ecs-drain",
+}
+
+// untilApplicationStopped waits until all containers of the application have stopped and the proxy is no longer needed.
+// Outside of a task there is no wait.
+func untilApplicationStopped(ctx context.Context, env *command.Env, log *slog.Logger) {
+	metadata, err := taskmeta.FromEnv(env.Getenv)
+	if err != nil {
+		log.Info("nobody is waited for", logging.Err, err)
+		return
+	}
+	apps := strings.FieldsFunc(env.Getenv(ecsconfig.ApplicationVariable), func(r rune) bool { return r == ',' || r == ' ' })
+	log.Info("waiting for application container(s) to stop")
+	for waits := metadataWaits; ; {
+		task, err := metadata.Task(ctx)
+		if err != nil {
+			log.Error("unable to get task metadata", logging.Err, err)
+		} else if applicationStopped(task, apps) {
+			return
+		}
+		if !waits.Wait(ctx) {
+			return
+		}
+	}
+}
+
+// applicationStopped reports whether none of the containers apps runs. Without names, the application is every container
+// that is not known to stop after the proxy. A response without containers is incomplete: it lacks even this one.
+func applicationStopped(task *taskmeta.Task, apps []string) bool {
+	return len(task.Containers) > 0 && !slices.ContainsFunc(task.Containers, func(c taskmeta.Container) bool {
+		if len(apps) > 0 {
+			return slices.Contains(apps, c.Name) && c.KnownStatus != taskmeta.Stopped
+		}
+		stopped := c.DesiredStatus == taskmeta.Stopped && c.KnownStatus == taskmeta.Stopped
+		return !stopped && !c.OfECS() && !c.LogRouter() && !slices.Contains(helpers, c.Name)
+	})
+}

@@ -1,0 +1,68 @@
+package task
+
+import (
+	"log/slog"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+	"github.com/lictor/lictor/internal/task/tasktest"
+)
+
+func TestApplicationStopped(t *testing.T) {
+	for _, tc := range []struct {
+		name, apps, running string
+		want                bool
+	}{
+		{"the application runs", "app", "app", false},
+		{"one of two runs", "app cron", "cron", false},
+		{"a router with any name", "app", "shipper ecs-service-connect-Ab1", true},
+		{"an application with the name of a router", "log_router", "log_router", false},
+		{"an application that never started", "late", "shipper", true},
+		{"without names: an unknown container", "", "shipper", false},
+		{"without names: a name that only contains that of a router", "", "catalog-router", false},
+		{"without names: routers", "", "firelens_log_router log-router FireLens fluentbit", true},
+		{"without names: containers of AWS", "", "ecs-service-connect-Ab1 aws-guardduty-agent-Ab1", true},
+		{"without names: helpers", "", "consul-client consul-ecs-drain", true},
+	} {
+		task := &taskmeta.Task{Containers: []taskmeta.Container{{Name: "done", DesiredStatus: taskmeta.Stopped, KnownStatus: taskmeta.Stopped}}}
+		for name := range strings.FieldsSeq(tc.running) {
+			task.Containers = append(task.Containers, taskmeta.Container{
+				Name: name, Image: "registry.example/private:1", Type: "NORMAL", DesiredStatus: taskmeta.Stopped, KnownStatus: taskmeta.Running,
+			})
+		}
+		if got := applicationStopped(task, strings.Fields(tc.apps)); got != tc.want {
+			t.Errorf("%s: applicationStopped() = %v, want %v", tc.name, got, tc.want)
+		}
+	}
+	if applicationStopped(&taskmeta.Task{}, []string{"app"}) {
+		t.Error("applicationStopped() = true for a response without containers")
+	}
+}
+
+func TestUntilApplicationStopped_NamesInEnvironment(t *testing.T) {
+	w := tasktest.New(t)
+	w.Set("app", "")
+	w.Set("shipper", "") // runs on
+	w.Stopped = true
+	vars := map[string]string{taskmeta.EnvironmentVariable: w.Metadata().URI, ecsconfig.ApplicationVariable: "cron, app"}
+	untilApplicationStopped(t.Context(), &command.Env{Getenv: func(name string) string { return vars[name] }}, slog.New(slog.DiscardHandler))
+}
+
+func TestDrain_ExitsAfterDelay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		signals := make(chan os.Signal, 1)
+		time.AfterFunc(time.Minute, func() { signals <- syscall.SIGTERM })
+		start := time.Now()
+		code := command.Run(t.Context(), &command.Env{Signals: signals}, Root(), []string{"drain"})
+		if took, want := time.Since(start), time.Minute+3*time.Second; code != 0 || took != want {
+			t.Errorf("drain exits with %d after %v, want 0 after %v", code, took, want)
+		}
+	})
+}

@@ -1,0 +1,33 @@
+package task
+
+import (
+	"context"
+	"flag"
+	"time"
+
+	"github.com/lictor/lictor/internal/lib/backoff"
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/task/taskenv"
+)
+
+// drainCommand exits some time after SIGTERM. Its container depends on the application, so ECS stops the application
+// only then, and callers have removed the instance meanwhile. Unlike app-entrypoint it needs no change of the application.
+func drainCommand() *command.Command {
+	var delay time.Duration
+	return &command.Command{
+		Name: "drain", Short: "Delay the stop of the containers that this one depends on",
+		Flags: func(fs *flag.FlagSet) {
+			fs.DurationVar(&delay, "delay", 3*time.Second, "`time` from SIGTERM to the exit")
+		},
+		Run: func(ctx context.Context, env *command.Env, args []string) error {
+			if err := taskenv.NoArguments(args); err != nil {
+				return err
+			}
+			running, stop := taskenv.UntilTerminated(ctx, env)
+			defer stop()
+			<-running.Done()
+			backoff.For(ctx, delay)
+			return nil
+		},
+	}
+}
