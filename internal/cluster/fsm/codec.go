@@ -11,7 +11,8 @@ import (
 )
 
 // handle encodes log entries and snapshots: msgpack maps keyed by Go field names, independent of JSON names. Decoding
-// ignores unknown fields and leaves missing fields zero.
+// ignores unknown fields and leaves missing fields zero. It decodes all values of a map of structs into the same memory, so
+// structs with lists, maps or pointers are stored in maps as pointers.
 var handle = newHandle()
 
 // maxNesting bounds the nesting of decoded values. Encoding has no such limit.
@@ -65,57 +66,28 @@ type encoder struct {
 // maxKeptOutput is the size above which the memory of an output is not used again.
 const maxKeptOutput = 64 << 10
 
-// marshal encodes v with handle, or like handle.
+// marshal encodes v with handle.
 func marshal(v any) ([]byte, error) {
 	e := encoders.Get().(*encoder)
-	var err error
-	if e.out, err = e.append(e.out[:0], v); err != nil {
+	e.ResetBytes(&e.out)
+	if err := e.Encode(v); err != nil {
 		return nil, err // e is not used again
 	}
 	out := bytes.Clone(e.out)
-	e.release()
-	return out, nil
-}
-
-// append appends v to out, as encoded by marshal.
-func (e *encoder) append(out []byte, v any) ([]byte, error) {
-	begin := len(out)
-	out, done := encodeFast(out, v)
-	if done {
-		return out, nil
-	}
-	encoded := []byte{}
-	e.ResetBytes(&encoded)
-	err := e.Encode(v)
-	e.ResetBytes(&[]byte{}) // releases encoded
-	return append(out[:begin], encoded...), err
-}
-
-// release makes e available for other values.
-func (e *encoder) release() {
 	if cap(e.out) <= maxKeptOutput {
 		encoders.Put(e)
 	}
+	return out, nil
 }
 
 // unmarshal decodes the output of marshal into v, a pointer to an empty value.
 func unmarshal(data []byte, v any) error {
-	if decodeFast(data, v) {
-		return nil
-	}
-	_, err := decodeSlow(data, v)
-	return err
-}
-
-// decodeSlow decodes the first value in data with handle and returns its length.
-func decodeSlow(data []byte, v any) (int, error) {
 	d := decoders.Get().(*codec.Decoder)
 	d.ResetBytes(data[:len(data):len(data)])
 	if err := d.Decode(v); err != nil {
-		return 0, err // d is not used again
+		return err // d is not used again
 	}
-	n := d.NumBytesRead()
 	d.ResetBytes([]byte{}) // releases data
 	decoders.Put(d)
-	return n, nil
+	return nil
 }

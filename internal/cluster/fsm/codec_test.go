@@ -133,10 +133,9 @@ func reencode(t *testing.T, c Command) Command {
 	return got[0]
 }
 
-// handle decodes all values of such a map into the same memory.
-func TestCodec_MapOfStructs(t *testing.T) {
+func TestCodec_SeveralFailovers(t *testing.T) {
 	want := ConfigEntrySet{Entry: configentry.Entry{Kind: configentry.KindServiceResolver, Name: "api"}}
-	want.Entry.ServiceResolver = &configentry.ServiceResolver{Failover: map[string]configentry.ServiceFailover{
+	want.Entry.ServiceResolver = &configentry.ServiceResolver{Failover: map[string]*configentry.ServiceFailover{
 		"v1": {Datacenters: []string{"dc2", "dc3"}}, "v2": {Datacenters: []string{"dc4"}}, "v3": {Service: "other"},
 	}}
 	got := reencode(t, want)

@@ -127,6 +127,9 @@ func addFields(to map[string]string, t reflect.Type) {
 		for _, f := range encoded(t) {
 			if name := fieldName(t, f); to[name] == "" {
 				to[name] = strings.ReplaceAll(f.Type.String(), " ", "")
+				if f.Type.Kind() == reflect.Map { // a pointer as its value is encoded like the value
+					to[name] = strings.Replace(to[name], "]*", "]", 1)
+				}
 				addFields(to, f.Type)
 			}
 		}

@@ -35,19 +35,15 @@ func (b *batch) encode() {
 // snapshot. A row shorter than maxNesting bytes can be neither too large nor nested too deeply, so the check is
 // skipped.
 func appendRecord(out []byte, kind uint64, row any) ([]byte, error) {
-	e := encoders.Get().(*encoder)
-	var err error
-	if e.out, err = e.append(e.out[:0], row); err != nil {
-		return nil, fmt.Errorf("write snapshot: %T: %w", row, err) // e is not used again
+	body, err := marshal(row)
+	if err == nil && len(body) > maxNesting {
+		_, err = readRow(kind, body)
 	}
-	defer e.release()
-	if len(e.out) > maxNesting {
-		if _, err := readRow(kind, e.out); err != nil {
-			return nil, fmt.Errorf("write snapshot: %T: %w", row, err)
-		}
+	if err != nil {
+		return nil, fmt.Errorf("write snapshot: %T: %w", row, err)
 	}
-	out = binary.AppendUvarint(binary.AppendUvarint(out, kind), uint64(len(e.out)))
-	return append(out, e.out...), nil
+	out = binary.AppendUvarint(binary.AppendUvarint(out, kind), uint64(len(body)))
+	return append(out, body...), nil
 }
 
 // recordWriter writes records and keeps the first error.

@@ -237,6 +237,9 @@ func (d *decoder) pairs(at string, raw any, into reflect.Value) {
 		}
 		value := reflect.New(into.Type().Elem()).Elem()
 		d.value(dotted(at, key), raw, value)
+		if value.Kind() == reflect.Pointer && value.IsNil() { // null is an empty value, as in a map without pointers
+			value.Set(reflect.New(value.Type().Elem()))
+		}
 		out.SetMapIndex(reflect.ValueOf(key), value)
 	}
 	into.Set(out)

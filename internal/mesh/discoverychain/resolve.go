@@ -171,14 +171,10 @@ func failoverOf(t *Target, e *configentry.ServiceResolver) *configentry.ServiceF
 	if e == nil {
 		return nil
 	}
-	f, found := e.Failover[t.ServiceSubset]
-	if !found || t.ServiceSubset == "" {
-		f, found = e.Failover["*"]
+	if f := e.Failover[t.ServiceSubset]; f != nil && t.ServiceSubset != "" {
+		return f
 	}
-	if !found {
-		return nil
-	}
-	return &f
+	return e.Failover["*"]
 }
 
 func (c *compiler) addTarget(t *Target, timeout jsontype.Duration) error {

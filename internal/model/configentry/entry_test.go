@@ -257,6 +257,7 @@ func TestDecode_Invalid(t *testing.T) {
 		{"a source twice in a sameness group", sources(`{"Name":"a","SamenessGroup":"g","Action":"deny"},{"Name":"a","SamenessGroup":"G","Action":"allow"}`), "more than once"},
 		{"a rate limit", `{"Kind":"control-plane-request-limit","Name":"global"}`, "limits.request_limits"},
 		{"a redirect to a partition and a sameness group", `{"Kind":"service-resolver","Name":"a","Redirect":{"Service":"b","Partition":"east","SamenessGroup":"g"}}`, "SamenessGroup cannot be set with"},
+		{"a failover of null", `{"Kind":"service-resolver","Name":"a","Failover":{"*":null}}`, "one of Service, ServiceSubset"},
 		{"failover to datacenters and a sameness group", `{"Kind":"service-resolver","Name":"a","Failover":{"*":{"Datacenters":["dc2"],"SamenessGroup":"g"}}}`, "SamenessGroup cannot be set with Datacenters"},
 		{"failover to targets and a sameness group", `{"Kind":"service-resolver","Name":"a","Failover":{"*":{"Targets":[{"Service":"b"}],"SamenessGroup":"g"}}}`, "Targets cannot be set with other"},
 		{"failover target with a sameness group", `{"Kind":"service-resolver","Name":"a","Failover":{"*":{"Targets":[{"SamenessGroup":"g"}]}}}`, "is that of the failover"},

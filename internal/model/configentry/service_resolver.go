@@ -13,14 +13,14 @@ import (
 
 // ServiceResolver selects the instances of a service for its callers.
 type ServiceResolver struct {
-	DefaultSubset        string                     `json:",omitempty"`
-	Subsets              map[string]ResolverSubset  `json:",omitempty"`
-	Redirect             *ResolverTarget            `json:",omitempty"`
-	Failover             map[string]ServiceFailover `json:",omitempty"` // by subset; "*" is for subsets without an own failover
-	ConnectTimeout       jsontype.Duration          `json:",omitempty"`
-	RequestTimeout       jsontype.Duration          `json:",omitempty"`
-	PrioritizeByLocality *PrioritizeByLocality      `json:",omitempty"`
-	LoadBalancer         *LoadBalancer              `json:",omitempty"`
+	DefaultSubset        string                      `json:",omitempty"`
+	Subsets              map[string]ResolverSubset   `json:",omitempty"`
+	Redirect             *ResolverTarget             `json:",omitempty"`
+	Failover             map[string]*ServiceFailover `json:",omitempty"` // by subset; "*" is for subsets without their own
+	ConnectTimeout       jsontype.Duration           `json:",omitempty"`
+	RequestTimeout       jsontype.Duration           `json:",omitempty"`
+	PrioritizeByLocality *PrioritizeByLocality       `json:",omitempty"`
+	LoadBalancer         *LoadBalancer               `json:",omitempty"`
 }
 
 // ResolverSubset are some of the instances.
