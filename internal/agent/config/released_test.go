@@ -33,14 +33,17 @@ func TestLoad_IneffectiveSettings(t *testing.T) {
 	}
 }
 
-// The files for agents of earlier releases in .ci/released have every documented setting of these releases.
+// The files for agents of earlier releases in test/upgrade have every documented setting of these releases.
 func TestLoad_EverySettingOfEarlierReleases(t *testing.T) {
 	cert, key := certificate(t)
 	dir := t.TempDir()
 	cas := write(t, map[string]string{"ca.pem": mustRead(t, cert)})
 	const socket = "unix:///run/consul" // part of a list with spaces as separators: dir may have a space
 	values := strings.NewReplacer("unix://@DIR@", socket, "@DIR@", dir, "@IP@", "127.0.0.1", "@ID@", "00000000-0000-0000-0000-000000000001", "@CA@", cert, "@CAS@", cas, "@CERT@", cert, "@KEY@", key)
-	for _, names := range [][]string{{"agent", "server"}, {"agent", "server", "1353c8e"}, {"agent", "client"}, {"agent", "client", "1353c8e"}} {
+	for _, names := range [][]string{
+		{"agent", "server"}, {"agent", "server", "1353c8e"}, {"agent", "server", "1353c8e", "033c1a6"},
+		{"agent", "client"}, {"agent", "client", "1353c8e"}, {"agent", "client", "1353c8e", "033c1a6"},
+	} {
 		var args []string
 		for _, name := range names {
 			text, err := os.ReadFile("testdata/released/" + name + ".hcl")

@@ -28,6 +28,8 @@ type Agent struct {
 	GRPCTLS string // host:port of a server with Config.Peering
 	Server  bool
 
+	ConfigFiles []string // for the next start; at first the agent's own file. Later files override earlier ones
+
 	ports           Ports
 	bind, advertise string
 	streams         int                    // see Config.FirstStreams
@@ -52,7 +54,10 @@ func (a *Agent) Advertised() string { return net.JoinHostPort(a.advertise, fmt.S
 
 // Launch starts the agent without waiting.
 func (a *Agent) Launch() error {
-	cmd := exec.Command(*a.binary.Load(), "agent", "-config-file", a.files().Config)
+	cmd := exec.Command(*a.binary.Load(), "agent")
+	for _, file := range a.ConfigFiles {
+		cmd.Args = append(cmd.Args, "-config-file", file)
+	}
 	cmd.Dir = a.Dir
 	cmd.Env = append(os.Environ(), "CONSUL_HTTP_ADDR=", "CONSUL_HTTP_TOKEN=")
 	a.mu.Lock()

@@ -106,6 +106,7 @@ func (c *Cluster) agent(cfg Config, name string, at int, server bool) *Agent {
 	if name == "srv1" {
 		a.streams = cfg.FirstStreams
 	}
+	a.ConfigFiles = []string{a.files().Config}
 	a.Use(cfg.Binary)
 	return a
 }
@@ -173,6 +174,10 @@ func (c *Cluster) places(a *Agent) string {
 	if a.Server { // advertised addresses
 		http, grpc = a.bind+" "+a.advertise, a.advertise
 	}
+	streams := "" // the first release does not have the setting
+	if a.streams > 0 {
+		streams = fmt.Sprintf("grpc_max_streams = %d", a.streams)
+	}
 	return fmt.Sprintf(`bind_addr = %q
 advertise_addr = %q
 client_addr = %q
@@ -182,10 +187,10 @@ addresses {
 }
 limits {
   http_max_conns_per_client = 4096
-  grpc_max_streams          = %d
+  %s
 }
 ports { http = %d grpc = %d server = %d serf_lan = %d grpc_tls = %d serf_wan = -1 dns = -1 }
-`, a.bind, a.advertise, a.bind, http, grpc, a.streams, c.Ports.HTTP, c.Ports.GRPC, c.Ports.server, c.Ports.serf, grpcTLS)
+`, a.bind, a.advertise, a.bind, http, grpc, streams, c.Ports.HTTP, c.Ports.GRPC, c.Ports.server, c.Ports.serf, grpcTLS)
 }
 
 // Hosts returns the servers' addresses for tasks without a client agent: a command that prints them. Ports.HTTP and

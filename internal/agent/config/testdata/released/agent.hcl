@@ -1,6 +1,6 @@
 # Every setting that ea99f54 documents, for all agents; server.hcl and client.hcl have those of one kind of agent, and
-# 1353c8e.hcl those that came with that release. Settings that had no effect then have values that make no sense now.
-# .ci/released replaces @DIR@, @IP@, @ID@, @CA@, @CAS@, @CERT@ and @KEY@.
+# COMMIT.hcl those that came with a later release. Settings that had no effect then have values that make no sense now.
+# test/upgrade replaces @DIR@, @IP@, @ID@, @CA@, @CAS@, @CERT@ and @KEY@.
 data_dir = "@DIR@"
 datacenter = "dc1"
 primary_datacenter = "another"

@@ -1,0 +1,159 @@
+package upgrade
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/lictor/lictor/internal/dev/agentproc"
+	"github.com/lictor/lictor/internal/model/ca"
+	"github.com/lictor/lictor/test/support/cluster"
+)
+
+// The data in the archives refers to these secrets, and to the names and addresses in hosts with the default ports.
+const (
+	archiveToken     = "11111111-2222-3333-4444-555555555555"
+	archiveGossipKey = "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY="
+)
+
+// hosts are the agents of a site, by the name of their data directory.
+var hosts = map[string]struct{ node, ip string }{
+	"server":   {"srv1", "127.88.50.1"},
+	"restored": {"srv2", "127.88.50.2"}, // not in archives
+	"peer":     {"srv4", "127.88.50.4"}, // the only server of another cluster
+	"client":   {"cli11", "127.88.50.11"},
+}
+
+const clientConfig = `node_name = %q
+data_dir = %q
+retry_join = [%q]
+retry_interval = "1s"
+encrypt = %q
+auto_encrypt { tls = true }
+tls { defaults { ca_file = %q, verify_outgoing = true } }
+acl {
+  enabled = true
+  default_policy = "deny"
+  enable_token_persistence = true
+  tokens { agent = %q }
+}
+`
+
+// site runs agents on a directory with the layout of an archive.
+type site struct {
+	t           *testing.T
+	dir, binary string
+	files       agentproc.Files // the CA, and the certificate of all servers
+}
+
+// reserveAddresses waits until no other test on this machine uses the addresses in hosts.
+func reserveAddresses(t *testing.T) {
+	t.Helper()
+	for tick := time.Tick(time.Second); ; <-tick {
+		lock, err := net.Listen("tcp", "127.88.50.254:8300")
+		if err == nil {
+			t.Cleanup(func() { _ = lock.Close() })
+			return
+		}
+		if !errors.Is(err, syscall.EADDRINUSE) {
+			t.Fatal(err)
+		}
+	}
+}
+
+// newSite unpacks an archive, if one is given, into a new directory.
+func newSite(t *testing.T, binary, archive string) *site {
+	t.Helper()
+	certs := t.TempDir()
+	s := &site{t: t, dir: t.TempDir(), binary: binary, files: agentproc.Files{
+		Config: filepath.Join(certs, "agent.hcl"),
+		CA:     filepath.Join(certs, "ca.pem"), Cert: filepath.Join(certs, "cert.pem"), Key: filepath.Join(certs, "key.pem"),
+	}}
+	authority, err := cluster.NewCA()
+	must(t, err)
+	must(t, os.WriteFile(s.files.CA, authority.Cert, 0o600))
+	must(t, s.files.WriteCertificate(authority, ca.ServerNames{}, time.Hour))
+	if archive != "" {
+		must(t, run(".", "tar", "-xzf", archive, "--no-same-owner", "-C", s.dir))
+	}
+	return s
+}
+
+func (s *site) path(name string) string { return filepath.Join(s.dir, name) }
+
+func (s *site) read(name string) []byte {
+	s.t.Helper()
+	data, err := os.ReadFile(s.path(name))
+	must(s.t, err)
+	return data
+}
+
+// agent is a running agent of a site.
+type agent struct {
+	client
+	*agentproc.Process
+}
+
+// start starts one of hosts and waits until it accepts writes.
+func (s *site) start(name string) agent {
+	s.t.Helper()
+	host, files := hosts[name], s.files
+	files.Data = s.path(name)
+	if name == "client" {
+		config := fmt.Sprintf(clientConfig, host.node, files.Data, hosts["server"].ip, archiveGossipKey, files.CA, archiveToken)
+		must(s.t, os.WriteFile(files.Config, []byte(config), 0o600))
+	} else {
+		server := agentproc.Server{Name: host.node, Files: files, Expect: 1, GossipKey: archiveGossipKey, Management: archiveToken}
+		must(s.t, server.WriteConfig())
+	}
+	a := agent{
+		client:  client{addr: host.ip + ":8500", token: archiveToken},
+		Process: &agentproc.Process{Cmd: exec.Command(s.binary, "agent", "-config-file", files.Config, "-bind", host.ip, "-client", host.ip)},
+	}
+	must(s.t, a.Start())
+	s.t.Cleanup(func() {
+		a.Kill()
+		if s.t.Failed() {
+			s.t.Logf("%s printed:\n%s", name, a.Log())
+		}
+	})
+	must(s.t, a.Await(agentproc.Ready, 1))
+	a.awaitWritable(s.t)
+	return a
+}
+
+// stop sends SIGTERM and waits for the exit.
+func (s *site) stop(a agent) {
+	s.t.Helper()
+	must(s.t, a.Cmd.Process.Signal(syscall.SIGTERM))
+	must(s.t, a.News.Await("the exit of the agent", func() (bool, error) { return a.Exited(), nil }))
+}
+
+// command returns a consul command for an agent.
+func (s *site) command(a agent, args ...string) *exec.Cmd {
+	cmd := exec.Command(s.binary, args...)
+	cmd.Env = []string{"CONSUL_HTTP_ADDR=" + a.addr, "CONSUL_HTTP_TOKEN=" + a.token}
+	return cmd
+}
+
+func (s *site) run(cmd *exec.Cmd) {
+	s.t.Helper()
+	if out, err := cmd.CombinedOutput(); err != nil {
+		s.t.Fatalf("%s: %v\n%s", cmd, err, out)
+	}
+}
+
+// awaitSync waits until the client agent has synchronized its services with the catalog.
+func (s *site) awaitSync(clientAgent, server agent) {
+	s.t.Helper()
+	must(s.t, clientAgent.put("agent/service/register", `{"Name": "probe"}`))
+	await(s.t, "register a service", func() error { return server.count("catalog/service/probe", 1) })
+	must(s.t, clientAgent.put("agent/service/deregister/probe", ""))
+	await(s.t, "deregister a service", func() error { return server.count("catalog/service/probe", 0) })
+}

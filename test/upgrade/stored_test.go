@@ -1,0 +1,141 @@
+package upgrade
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/lictor/lictor/test/support/long"
+)
+
+// Responses that differ where the client agent and the peer do not run, and also in a restored cluster.
+var (
+	differsAlone    = regexp.MustCompile(`^/operator/keyring|^/peerings.*/State:|^/health/\S*peer=.*/Status:`)
+	differsRestored = regexp.MustCompile(differsAlone.String() + `|/(Modify|Create)Index:`)
+)
+
+func archivePath(release string) string { return "testdata/data-" + release + ".tar.gz" }
+
+func TestStoredData(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	reserveAddresses(t)
+	for _, release := range releases {
+		t.Run(release, func(t *testing.T) { testArchive(t, archivePath(release)) })
+	}
+}
+
+// testArchive opens the data of an archive in three ways.
+func testArchive(t *testing.T, archive string) {
+	t.Run("data directories", func(t *testing.T) { testDataDirectories(t, newSite(t, currentBinary, archive)) })
+	t.Run("log alone", func(t *testing.T) { // the last snapshot covers the whole log: without it every command is applied
+		s := newSite(t, currentBinary, archive)
+		must(t, os.RemoveAll(s.path("server/raft/snapshots")))
+		s.awaitRecorded(s.start("server"), "expected.json", differsAlone)
+	})
+	t.Run("snapshot restore", func(t *testing.T) {
+		s := newSite(t, currentBinary, archive)
+		server := s.start("restored")
+		s.run(s.command(server, "snapshot", "restore", s.path("all.snap")))
+		server.awaitWritable(t)
+		s.awaitRecorded(server, "expected.json", differsRestored)
+	})
+}
+
+func testDataDirectories(t *testing.T, s *site) {
+	var peer agent
+	if _, err := os.Stat(s.path("peer")); err == nil {
+		peer = s.start("peer")
+	}
+	server, clientAgent := s.start("server"), s.start("client")
+	s.awaitSync(clientAgent, server)
+	s.awaitRecorded(server, "expected.json", nil)
+	s.stop(server)
+	server = s.start("server")
+	s.awaitRecorded(server, "expected.json", nil)
+
+	const secret = "aaaaaaaa-0000-0000-0000-00000000000"
+	for i, token := range []string{secret + "1", secret + "2", secret + "3", strings.TrimSpace(string(s.read("login-token")))} {
+		if err := (client{server.addr, token}).get("acl/token/self", new(any)); err != nil {
+			t.Errorf("SAFETY: stored token %d is denied: %v", i+1, err)
+		}
+	}
+	testLockHeld(t, server)
+	must(t, server.get("agent/connect/ca/leaf/web", new(any)))
+	testClientAgent(t, s, clientAgent)
+	if peer.Process != nil {
+		testPeering(t, s, server, peer)
+	}
+	testVirtualAddress(t, server)
+}
+
+func testLockHeld(t *testing.T, server agent) {
+	var session struct{ ID string }
+	must(t, server.call(http.MethodPut, "session/create", `{"NodeChecks": []}`, &session))
+	var acquired bool
+	must(t, server.call(http.MethodPut, "kv/lock?acquire="+session.ID, "other", &acquired))
+	if acquired {
+		t.Error("SAFETY: a second session has acquired the stored lock")
+	}
+}
+
+func testClientAgent(t *testing.T, s *site, a agent) {
+	for path, file := range map[string]string{"agent/services": "agent-services.json", "agent/checks": "agent-checks.json"} {
+		var want any
+		must(t, json.Unmarshal(s.read(file), &want))
+		await(t, "SAFETY: the client agent has lost data", func() error { // the output of a check may need its first run
+			if lost := missing(want, a.mustGet(t, path), "/"+path); len(lost) > 0 {
+				return errors.New(strings.Join(lost, "\n"))
+			}
+			return nil
+		})
+	}
+	await(t, "write with the stored default token", func() error { return client{addr: a.addr}.put("kv/app/by-default-token", "x") })
+}
+
+// registerFresh registers a mesh service that no archive has.
+func registerFresh(a agent) error {
+	return a.put("catalog/register",
+		`{"Node": "new", "Address": "127.0.0.7", "Service": {"Service": "fresh", "Port": 1, "Connect": {"Native": true}}}`)
+}
+
+// testPeering tests that the stored peering connects again, and that a peering token of the release is valid.
+func testPeering(t *testing.T, s *site, server, peer agent) {
+	s.awaitRecorded(peer, "expected-peer.json", nil)
+	must(t, registerFresh(peer))
+	await(t, "import from the stored peering", func() error { return server.count("health/service/fresh?peer=east", 1) })
+
+	request := fmt.Sprintf(`{"PeerName": "far", "PeeringToken": %q}`, strings.TrimSpace(string(s.read("peering-token"))))
+	must(t, server.call(http.MethodPost, "peering/establish?partition=part1", request, new(any)))
+	await(t, "peer with the stored token", func() error {
+		var peering struct{ State string }
+		if err := peer.get("peering/unused", &peering); err != nil || peering.State == "ACTIVE" {
+			return err
+		}
+		return errors.New("state is " + peering.State)
+	})
+}
+
+// testVirtualAddress tests that a new service gets the address that is derived from its name. The leader turns that on some
+// time after an upgrade from 1353c8e or older.
+func testVirtualAddress(t *testing.T, server agent) {
+	await(t, "virtual address of a new service", func() error {
+		var instances []struct {
+			ServiceTaggedAddresses map[string]struct{ Address string }
+		}
+		err := errors.Join(
+			server.put("catalog/deregister", `{"Node": "new"}`), registerFresh(server), server.get("catalog/service/fresh", &instances))
+		if err != nil {
+			return err
+		}
+		if want := "240.239.150.151"; len(instances) != 1 || instances[0].ServiceTaggedAddresses["consul-virtual"].Address != want {
+			return fmt.Errorf("got %v, want %s", instances, want)
+		}
+		return nil
+	})
+}
