@@ -1,11 +1,12 @@
-# The habits of working here. `go run ./cmd/lictor dev` and `go test ./...` need none of this.
-STATICCHECK = honnef.co/go/tools/cmd/staticcheck@v0.8.2
-GOVULNCHECK = golang.org/x/vuln/cmd/govulncheck@latest
+# Shortcuts. `go run ./cmd/lictor dev` and `go test ./...` need none of this.
 FUZZTIME ?= 30s
 COUNT ?= 100
 PKG ?= ./...
 
-.PHONY: build dist dev-docker test test-race test-repeat test-long compat bench fuzz fmt lint vuln check
+.PHONY: help build dist dev-docker test test-race test-repeat test-long compat bench fuzz fmt lint vuln check ci
+
+help: ## list the targets
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 build: ## stripped binaries in bin/
 	go build -trimpath -ldflags '-s -w' -o bin/ ./cmd/...
@@ -23,7 +24,7 @@ dev-docker: ## the images for this machine, and lictor dev with containers of th
 test: ## all but the long tests
 	go test ./...
 
-test-race:
+test-race: ## the same with the race detector
 	go test -race ./...
 
 test-repeat: ## tests again and again in random order, to find those that fail by chance: make test-repeat PKG=./internal/cluster/gossip
@@ -37,26 +38,24 @@ compat: ## clients that others have published against our consul; needs the netw
 	go run ./test/compat/clienttests
 	go run ./test/compat/thirdparty
 
-bench:
+bench: ## the benchmarks, and the figures of docs/performance.md
 	go test -run '^$$' -bench . -benchmem ./internal/...
 	go run ./test/bench
 
 fuzz: ## each fuzz target for FUZZTIME
-	@grep -rlE '^func Fuzz' --include='*_test.go' internal | while read -r f; do \
-		for t in $$(sed -nE 's/^func (Fuzz[A-Za-z0-9_]*)\(.*/\1/p' $$f); do \
-			echo "== $$t"; go test -run '^$$' -fuzz "^$$t\$$" -fuzztime $(FUZZTIME) ./$$(dirname $$f) || exit 1; \
-		done; \
-	done
+	.ci/fuzz $(FUZZTIME)
 
-fmt:
+fmt: ## format the Go files
 	gofmt -w $$(git ls-files '*.go')
 
-lint:
-	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); exit 1; }
-	go vet ./...
-	go run $(STATICCHECK) ./...
+lint: ## the linters; needs micromamba
+	.ci/run lint
 
-vuln: ## needs the vulnerability database over the network
-	go run $(GOVULNCHECK) ./...
+vuln: ## govulncheck; needs the vulnerability database over the network
+	.ci/run vuln
 
-check: lint test-race vuln
+check: ## lint and the unit tests, before every commit
+	.ci/run lint unit
+
+ci: ## everything that a change has to pass; needs root on Debian
+	.ci/run

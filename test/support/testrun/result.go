@@ -1,0 +1,133 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+)
+
+// event is a line of go test -json.
+type event struct{ Action, Package, Test, Output string }
+
+// testID names what can be retried: a test function with all its subtests, which may depend on each other, or one script.
+type testID struct{ pkg, name string }
+
+func (id testID) String() string { return id.pkg + " " + id.name }
+
+// scripts is the test function whose subtests are independent testscript files.
+const scripts = "TestScripts"
+
+func (e event) id() testID {
+	parts := strings.Split(e.Test, "/")
+	if parts[0] == scripts && len(parts) > 1 {
+		return testID{e.Package, scripts + "/" + parts[1]}
+	}
+	return testID{e.Package, parts[0]}
+}
+
+// result is the outcome of one go test.
+type result struct {
+	passed    map[testID]bool
+	retryable []testID
+	problems  []error // failures that are final
+}
+
+// goTest runs go test, and prints the closing line of each package and the output of what has failed.
+func (r runner) goTest(args []string) (*result, error) {
+	cmd := exec.Command("go", append([]string{"test", "-json", "-count=1"}, args...)...)
+	cmd.Dir, cmd.Stderr = r.dir, os.Stderr
+	stdout, err := cmd.StdoutPipe()
+	if err != nil {
+		return nil, err
+	}
+	if err := cmd.Start(); err != nil {
+		return nil, err
+	}
+	res := &result{passed: map[testID]bool{}}
+	readErr := r.read(stdout, res)
+	_, _ = io.Copy(io.Discard, stdout) // after an error, so that go test can exit
+	err = cmd.Wait()
+	switch failed := len(res.retryable)+len(res.problems) > 0; {
+	case readErr != nil:
+		return nil, fmt.Errorf("read the output of go test: %w", readErr)
+	case err != nil && (!failed || cmd.ProcessState.ExitCode() != 1):
+		return nil, fmt.Errorf("go test: %w", err)
+	case !failed && len(res.passed) == 0:
+		return nil, errors.New("no test has run")
+	}
+	return res, nil
+}
+
+func (r runner) read(stdout io.Reader, res *result) error {
+	running := map[string][]event{} // by package
+	for decoder := json.NewDecoder(stdout); decoder.More(); {
+		var e event
+		if err := decoder.Decode(&e); err != nil {
+			return err
+		}
+		switch {
+		case e.Package == "": // of the build
+			fmt.Fprint(r.out, e.Output)
+		case e.Test == "" && slices.Contains([]string{"pass", "fail", "skip"}, e.Action):
+			r.report(e, running[e.Package], res)
+			delete(running, e.Package)
+		default:
+			running[e.Package] = append(running[e.Package], e)
+		}
+	}
+	return nil
+}
+
+// report prints the outcome of a package and adds it to res.
+func (r runner) report(end event, events []event, res *result) {
+	quiet := map[string]bool{} // tests whose output is not printed
+	var failed []testID
+	for _, e := range events {
+		switch e.Action {
+		case "pass":
+			quiet[e.Test], res.passed[e.id()] = true, true
+		case "skip":
+			if quiet[e.Test] = r.allowSkips; !r.allowSkips {
+				res.problems = append(res.problems, fmt.Errorf("%s %s was skipped: its job has to install what it needs", e.Package, e.Test))
+			}
+		case "fail":
+			// A test function ends after its subtests.
+			covered := func(id testID) bool { return id == e.id() || strings.HasPrefix(id.name, e.Test+"/") }
+			if !slices.ContainsFunc(failed, covered) {
+				failed = append(failed, e.id())
+			}
+		}
+	}
+	var output strings.Builder
+	race, finished := false, false
+	for _, e := range events {
+		race = race || strings.Contains(e.Output, "WARNING: DATA RACE")
+		finished = finished || e.Test == "" && e.Output == "FAIL\n" // missing after a panic or a timeout: other tests have not run
+		noise := strings.HasPrefix(e.Output, "=== ") || e.Test == "" && end.Action != "fail" && !strings.HasPrefix(e.Output, "ok ")
+		if !quiet[e.Test] && !noise {
+			output.WriteString(e.Output)
+		}
+	}
+	fmt.Fprint(r.out, output.String())
+
+	reason := ""
+	switch {
+	case race:
+		reason = "a data race"
+	case end.Action != "fail":
+		return
+	case strings.Contains(output.String(), "SAFETY:"):
+		reason = "a safety assertion"
+	case !finished || len(failed) == 0:
+		reason = "a build error, panic, timeout or exit"
+	default:
+		res.retryable = append(res.retryable, failed...)
+		return
+	}
+	res.problems = append(res.problems, fmt.Errorf("%s failed and is not retried after %s: %v", end.Package, reason, failed))
+}
