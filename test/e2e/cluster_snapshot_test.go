@@ -45,7 +45,7 @@ func TestSnapshot_OtherServer(t *testing.T) {
 			t.Errorf("status %d, %v: %s", status, err, answer)
 		}
 		if p, _, err := acls.PolicyReadByName("kept", nil); err != nil || p != nil {
-			t.Fatalf("a refused snapshot changed the state: %v, %v", p, err)
+			t.Fatalf("SAFETY: a refused snapshot changed the state: %v, %v", p, err)
 		}
 	}
 	for i := range 8 {

@@ -273,7 +273,7 @@ func (r *guaranteeRun) refused(what string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.refusals = append(r.refusals, what)
-	r.t.Error(what)
+	r.t.Error("SAFETY: " + what)
 }
 
 // logout logs out on any host and returns the time of the acknowledgement.
@@ -347,7 +347,7 @@ func (r *guaranteeRun) verify() {
 			err := retry(10*time.Millisecond, func(ctx context.Context) error {
 				status, answer, err := p.ask(ctx, http.MethodGet, "/v1/acl/token/self?stale", secret, "")
 				if err == nil && status == http.StatusOK {
-					r.t.Errorf("%s takes a token that was logged out: %s", p.name, answer)
+					r.t.Errorf("SAFETY: %s takes a token that was logged out: %s", p.name, answer)
 					return nil
 				}
 				if err == nil && status != http.StatusForbidden {

@@ -77,7 +77,7 @@ func (c *cluster) outsider(t *testing.T, h *host) {
 	case err != nil:
 		t.Fatal(err)
 	case addr != "":
-		t.Errorf("%s is a member", h.name)
+		t.Errorf("SAFETY: %s is a member", h.name)
 	}
 }
 
@@ -144,7 +144,7 @@ func otherDatacenter(t *testing.T, c *cluster, h *host) {
 		t.Error(err)
 	}
 	if now := c.replicating(t); !slices.Equal(now, before) {
-		t.Errorf("the servers that replicate are now %v", now)
+		t.Errorf("SAFETY: the servers that replicate are now %v", now)
 	}
 	h.kill()
 }
@@ -178,7 +178,7 @@ func clientCertificate(t *testing.T, c *cluster, h *host) {
 		}
 		_ = conn.Close()
 		if protocol == "raft" && err == nil {
-			t.Error("a client agent may replicate")
+			t.Error("SAFETY: a client agent may replicate")
 		}
 		if protocol == "h2" && err != nil {
 			t.Errorf("a client agent may not send requests: %v", err)
@@ -247,7 +247,7 @@ func ownCluster(t *testing.T, c *cluster, h *host) {
 	}
 	h.saysWhy(t, "is part of another cluster and is not added to this one")
 	if now := c.replicating(t); !slices.Equal(now, before) {
-		t.Errorf("the servers that replicate are now %v", now)
+		t.Errorf("SAFETY: the servers that replicate are now %v", now)
 	}
 	h.kill()
 }
@@ -272,10 +272,10 @@ func copiedData(t *testing.T, c *cluster, h *host) {
 	h.saysWhy(t, "another agent has this one's node id")
 	c.outsider(t, h)
 	if now := c.replicating(t); !slices.Equal(now, before) {
-		t.Errorf("the servers that replicate are now %v", now)
+		t.Errorf("SAFETY: the servers that replicate are now %v", now)
 	}
 	if strings.Contains(h.running().Log(), "cluster leadership acquired") {
-		t.Error("the copy leads")
+		t.Error("SAFETY: the copy leads")
 	}
 	h.kill()
 }

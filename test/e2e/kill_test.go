@@ -236,12 +236,12 @@ func (r *killRun) verify() {
 	r.t.Helper()
 	for secret := range r.alive {
 		if status, err := r.ask(http.MethodGet, "/v1/acl/token/self", secret); err != nil || status != http.StatusOK {
-			r.t.Fatalf("an acknowledged token is lost: status %d, %v", status, err)
+			r.t.Fatalf("SAFETY: an acknowledged token is lost: status %d, %v", status, err)
 		}
 	}
 	for secret := range r.gone {
 		if status, err := r.ask(http.MethodGet, "/v1/acl/token/self", secret); err != nil || status != http.StatusForbidden {
-			r.t.Fatalf("a token that was logged out works again: status %d, %v", status, err)
+			r.t.Fatalf("SAFETY: a token that was logged out works again: status %d, %v", status, err)
 		}
 	}
 	stored, err := r.files.loginTokens()
@@ -250,7 +250,7 @@ func (r *killRun) verify() {
 	}
 	for _, secret := range stored {
 		if r.gone[secret] {
-			r.t.Fatal("a token that was logged out is stored")
+			r.t.Fatal("SAFETY: a token that was logged out is stored")
 		}
 	}
 }

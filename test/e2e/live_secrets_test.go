@@ -155,7 +155,7 @@ func (b *loadedServer) useSecrets(v secretsByKind) {
 		}, api.ServiceRegisterOpts{Token: created.SecretID})
 	}
 	if err == nil || !strings.Contains(err.Error(), "403") {
-		t.Fatalf("a token without a permission registers a service: %v", err)
+		t.Fatalf("SAFETY: a token without a permission registers a service: %v", err)
 	}
 	if err := of.Agent().ServiceRegister(&api.AgentServiceRegistration{Name: "s", Check: &api.AgentServiceCheck{TTL: "1h", CheckID: "c"}}); err != nil {
 		t.Fatal(err)

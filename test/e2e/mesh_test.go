@@ -39,6 +39,9 @@ func cmdReaches(ts *testscript.TestScript, neg bool, args []string) {
 			return
 		}
 		if time.Now().After(deadline) {
+			if neg {
+				ts.Fatalf("SAFETY: after %v %s is still reachable: %q", processTimeout, args[0], text)
+			}
 			ts.Fatalf("after %v %s answers %q, %v", processTimeout, args[0], text, err)
 		}
 		<-tick.C
@@ -76,7 +79,7 @@ func cmdHold(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	ts.Check(s.held.SetReadDeadline(time.Now().Add(processTimeout)))
 	if n, err := s.held.Read(make([]byte, 1)); err == nil || isTimeout(err) {
-		ts.Fatalf("the connection goes on: %d bytes, %v", n, err)
+		ts.Fatalf("SAFETY: the connection goes on: %d bytes, %v", n, err)
 	}
 }
 

@@ -278,7 +278,7 @@ func TestTransparentProxy_Tasks(t *testing.T) {
 			w.calls("http://["+w.addr6(serverHost)+"]", "somebody else")
 			for _, addr := range []string{w.addr(apiHost), w.addr6(apiHost)} {
 				if conn, err := w.dial(serverHost, net.JoinHostPort(addr, "8080")); err == nil && strings.Contains(plainResponse(conn), "the api") {
-					t.Errorf("the application is reached past its proxy at %s", addr)
+					t.Errorf("SAFETY: the application is reached past its proxy at %s", addr)
 				}
 			}
 			intend(api.IntentionActionAllow)

@@ -132,6 +132,15 @@ func unavailable(err error) bool {
 	return errors.As(err, &slow) && slow.Timeout()
 }
 
+// failedCall names the failure of a call that intentions allow. A proxy denies a call by closing the connection or with a
+// status, so only a timeout may be due to a busy machine.
+func failedCall(err error) string {
+	if slow, ok := errors.AsType[net.Error](err); ok && slow.Timeout() {
+		return "an allowed call timed out"
+	}
+	return "SAFETY: an allowed call failed"
+}
+
 // must fails the test after an error of the test setup.
 func must(t *testing.T, err error) {
 	t.Helper()

@@ -111,7 +111,7 @@ func (h *history) linearizable(timeout time.Duration) error {
 	for name, ops := range byRegister {
 		switch porcupine.CheckOperationsTimeout(oneRegister, prepare(ops), max(time.Until(deadline), time.Millisecond)) {
 		case porcupine.Illegal:
-			return fmt.Errorf("register %s: %d operations are not linearizable", name, len(ops))
+			return fmt.Errorf("SAFETY: register %s: %d operations are not linearizable", name, len(ops))
 		case porcupine.Unknown:
 			return fmt.Errorf("register %s: %d operations: %w", name, len(ops), errUndecided)
 		case porcupine.Ok:

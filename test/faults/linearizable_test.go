@@ -350,7 +350,7 @@ func (r *registerTest) isolateOldLeader(begin, end func(*cluster.Agent) error) e
 			switch {
 			case err != nil:
 			case got != value:
-				r.t.Errorf("%s, left behind, answered %s after %s was acknowledged", old.Name, got, value)
+				r.t.Errorf("SAFETY: %s, left behind, answered %s after %s was acknowledged", old.Name, got, value)
 			default:
 				r.probesAnswered++
 			}
@@ -383,7 +383,7 @@ func (r *registerTest) readAll() {
 			})
 			for _, name := range r.created {
 				if !there[name] {
-					r.t.Errorf("%s: an acknowledged creation is lost: %s", s.Name, name)
+					r.t.Errorf("SAFETY: %s: an acknowledged creation is lost: %s", s.Name, name)
 				}
 			}
 		}

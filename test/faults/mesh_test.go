@@ -330,7 +330,7 @@ func (m *mesh) traffic() (stop func()) {
 				}
 				if err := m.call(client); err != nil {
 					m.failed.Add(1)
-					m.t.Errorf("a call failed: %v", err)
+					m.t.Errorf("%s: %v", failedCall(err), err)
 					if i == 0 {
 						return // closes the connection
 					}

@@ -293,7 +293,7 @@ func (p *peers) interrupt(duration time.Duration) {
 func (p *peers) report() {
 	p.t.Helper()
 	if n := p.answers.Load(); n > 0 || p.intruder.Load() == 0 {
-		p.t.Errorf("%d of %d denied calls were answered", n, p.intruder.Load())
+		p.t.Errorf("SAFETY: %d of %d denied calls were answered", n, p.intruder.Load())
 	}
 	p.t.Logf("%d denied calls, none answered", p.intruder.Load())
 }

@@ -117,7 +117,7 @@ func changeCA(t *testing.T, c *cluster.Cluster) {
 			t.Errorf("%s still has a certificate of the old CA", s.Name)
 		}
 		if acceptsServer(t, s, next, c.CA, requestTimeout) {
-			t.Errorf("%s takes a server whose certificate is of the old CA", s.Name)
+			t.Errorf("SAFETY: %s takes a server whose certificate is of the old CA", s.Name)
 		}
 		if !acceptsServer(t, s, next, next, openTime) {
 			t.Errorf("%s does not take a server whose certificate is of the new CA", s.Name)

@@ -109,7 +109,7 @@ func (s *rebuildTest) denyAll() {
 	for _, task := range s.tasks {
 		await(s.t, func() error {
 			if s.once(client, task) == nil {
-				return errors.New("a denied call succeeds: " + task.name)
+				return errors.New("SAFETY: a denied call succeeds: " + task.name)
 			}
 			return nil
 		})
@@ -357,7 +357,7 @@ func (s *rebuildTest) call() {
 				if err := s.once(client, task); err != nil {
 					s.failed.Add(1)
 					s.mu.Lock()
-					s.errors[fmt.Sprintf("%s: %v", task.name, cause(err))]++
+					s.errors[fmt.Sprintf("%s: %s: %v", failedCall(err), task.name, cause(err))]++
 					s.mu.Unlock()
 				}
 			}

@@ -283,7 +283,7 @@ func (tr *traffic) verify() {
 				return err
 			})
 			if got != w.last && (w.open == "" || got != w.open) {
-				tr.t.Errorf("%s: %s is %q, not %q which was acknowledged", s.Name, w.own.name, got, w.last)
+				tr.t.Errorf("SAFETY: %s: %s is %q, not %q which was acknowledged", s.Name, w.own.name, got, w.last)
 			}
 		}
 		c.close()

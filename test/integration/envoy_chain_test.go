@@ -105,7 +105,7 @@ func TestEnvoy_DiscoveryChains(t *testing.T) {
 	}
 
 	if n := lost(); n > 0 {
-		t.Errorf("%d calls got no answer while entries were written", n)
+		t.Errorf("SAFETY: %d calls got no answer while entries were written", n)
 	}
 	resolver.Failover = map[string]api.ServiceResolverFailover{"v1": {Targets: []api.ServiceResolverFailoverTarget{{Service: "nobody"}, {Service: "spare"}}}}
 	m.write(resolver)

@@ -99,7 +99,7 @@ func TestEnvoy_APIGateway(t *testing.T) {
 	m.write(shared)
 	testkit.Eventually(t, "all calls go to one server", func() bool { return responseOf(caller, url) == "server-two /v2 new" })
 	if n := lost(); n > 0 {
-		t.Errorf("%d calls got no answer while routes were written", n)
+		t.Errorf("SAFETY: %d calls got no answer while routes were written", n)
 	}
 	m.setIntention("api-gateway", "client", api.IntentionActionDeny)
 	testkit.Eventually(t, "an intention denies the gateway", func() bool { return httpStatus(url+"/ui") == http.StatusForbidden })
@@ -189,7 +189,7 @@ func TestEnvoy_APIGatewayCertificates(t *testing.T) {
 		return answer == "web / " && serial != before
 	})
 	if lost > 0 {
-		t.Errorf("%d calls got no answer while the certificate changed", lost)
+		t.Errorf("SAFETY: %d calls got no answer while the certificate changed", lost)
 	}
 }
 

@@ -84,7 +84,7 @@ func TestEnvoy_JWTs(t *testing.T) {
 		{"one for another service", okta.Sign(t, map[string]any{"aud": "db", "exp": later}), http.StatusForbidden},
 	} {
 		if got := ask("/", bearer(c.token)...); got != c.status {
-			t.Errorf("a token that is %s: %d, want %d", c.name, got, c.status)
+			t.Errorf("SAFETY: a token that is %s: %d, want %d", c.name, got, c.status)
 		}
 	}
 
@@ -117,7 +117,7 @@ func TestEnvoy_JWTs(t *testing.T) {
 		{"/", both, http.StatusForbidden},
 	} {
 		if got := ask(c.path, c.header...); got != c.status {
-			t.Errorf("%s with %d headers: %d, want %d", c.path, len(c.header)/2, got, c.status)
+			t.Errorf("SAFETY: %s with %d headers: %d, want %d", c.path, len(c.header)/2, got, c.status)
 		}
 	}
 }
@@ -152,7 +152,7 @@ func TestEnvoy_APIGatewayJWTs(t *testing.T) {
 		status      int
 	}{{"/", "", http.StatusUnauthorized}, {"/", "x", http.StatusUnauthorized}, {"/admin", "", http.StatusUnauthorized}, {"/admin", guest, http.StatusForbidden}, {"/admin", admin, http.StatusOK}} {
 		if got := m.status(url+c.path, bearer(c.token)...); got != c.status {
-			t.Errorf("%s with the token %q: %d, want %d", c.path, c.token, got, c.status)
+			t.Errorf("SAFETY: %s with the token %q: %d, want %d", c.path, c.token, got, c.status)
 		}
 	}
 	door.Listeners[0].Override = &api.APIGatewayPolicy{JWT: &api.APIGatewayJWTRequirement{Providers: needs("guest")}}

@@ -110,7 +110,7 @@ func TestEnvoy_WeightedSubsets(t *testing.T) {
 		}
 	}
 	if lost := calls.of(""); lost > 0 {
-		t.Errorf("%d calls got no answer beside %d that did", lost, total)
+		t.Errorf("SAFETY: %d calls got no answer beside %d that did", lost, total)
 	}
 }
 

@@ -236,12 +236,12 @@ func TestEnvoy_DeniedTCP(t *testing.T) {
 			testkit.Eventually(t, "no response for web", func() bool { _, first := greeting(t, upstreams["web"]); return first == "" })
 			for range 20 {
 				if _, first := greeting(t, upstreams["web"]); first != "" {
-					t.Fatalf("web is denied and hears %q", first)
+					t.Fatalf("SAFETY: web is denied and hears %q", first)
 				}
 			}
 			db.drained(t)
 			if !echoes(held["job"]) {
-				t.Error("the connection of another caller has ended")
+				t.Error("SAFETY: the connection of another caller has ended")
 			}
 		})
 	}
@@ -309,6 +309,6 @@ func TestEnvoy_DeregisteredServiceClosesDeniedConnections(t *testing.T) {
 	testkit.Eventually(t, "the denied connection ends", func() bool { return !echoes(connections["web"]) })
 	t.Logf("it ended after %v", time.Since(began))
 	if !echoes(connections["job"]) {
-		t.Error("an allowed connection has ended")
+		t.Error("SAFETY: an allowed connection has ended")
 	}
 }

@@ -188,7 +188,7 @@ func callByTCP(t *testing.T, builtIn bool) {
 	testkit.Eventually(t, "an open connection of a denied caller is closed", func() bool { return !echoes(open) })
 	calls(denied, "hello")
 	if _, first := greeting(t, remote); first != "" {
-		t.Errorf("a denied caller gets %q", first)
+		t.Errorf("SAFETY: a denied caller gets %q", first)
 	}
 	shop.exports([]string{"east"}, "api")
 	calls(denied, "")

@@ -83,7 +83,7 @@ func TestApply_SameStateOnTwoServers(t *testing.T) {
 			rest = rest[n:]
 		}
 		if got, want := restarted.dump(t)+restarted.counters(t), steady.dump(t)+steady.counters(t); got != want {
-			t.Fatalf("after entry %d they differ:\n%s", l.Index, firstDifference(got, want))
+			t.Fatalf("SAFETY: after entry %d they differ:\n%s", l.Index, firstDifference(got, want))
 		}
 	}
 	for _, kind := range order {

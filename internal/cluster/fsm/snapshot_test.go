@@ -158,14 +158,14 @@ func loadRecorded(t *testing.T, dir string, history [][]Command) {
 		}
 	}
 	if got := replayed.dump(t); got != string(want) {
-		t.Errorf("the log gives\n%s\nwant\n%s", got, want)
+		t.Errorf("SAFETY: the log gives\n%s\nwant\n%s", got, want)
 	}
 	restored := newMachine()
 	if err := restored.Restore(io.NopCloser(bytes.NewReader(snap))); err != nil {
 		t.Fatal(err)
 	}
 	if got := restored.dump(t); got != string(want) {
-		t.Errorf("the snapshot gives\n%s\nwant\n%s", got, want)
+		t.Errorf("SAFETY: the snapshot gives\n%s\nwant\n%s", got, want)
 	}
 }
 

@@ -283,7 +283,7 @@ func TestCluster_AddAndRemoveServers(t *testing.T) {
 		}
 		c.eventually("c leads", c.servers["c"].IsLeader)
 		if !c.servers["c"].has(t, 1) {
-			t.Error("a write is lost")
+			t.Error("SAFETY: a write is lost")
 		}
 		if _, err := b.Propose(t.Context(), numbered(2)); !errors.Is(err, ErrNoLeader) {
 			t.Errorf("a leader that was removed: %v", err)
@@ -502,7 +502,7 @@ func TestPeersFile_LostMajority(t *testing.T) {
 		b := c.open("b")
 		b.lead(t)
 		if !b.has(t, 1) {
-			t.Error("an acknowledged write is lost")
+			t.Error("SAFETY: an acknowledged write is lost")
 		}
 		b.propose(t, numbered(2))
 		if _, err := os.Stat(file); !errors.Is(err, os.ErrNotExist) {
@@ -514,7 +514,7 @@ func TestPeersFile_LostMajority(t *testing.T) {
 		}
 		b.lead(t)
 		if !b.has(t, 1) || !b.has(t, 2) {
-			t.Error("a write is lost after the recovery")
+			t.Error("SAFETY: a write is lost after the recovery")
 		}
 
 		empty := filepath.Join(t.TempDir(), "raft")

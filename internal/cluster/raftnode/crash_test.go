@@ -117,7 +117,7 @@ func TestOpen_AfterKill(t *testing.T) {
 		s := start(t, Config{DataDir: dir})
 		for i := range acked {
 			if !s.has(t, i) {
-				t.Fatalf("round %d: write %d was acknowledged and is lost", round, i)
+				t.Fatalf("SAFETY: round %d: write %d was acknowledged and is lost", round, i)
 			}
 		}
 		if err := s.Close(); err != nil {
@@ -162,7 +162,7 @@ func TestOpen_TornRecord(t *testing.T) {
 			for n := range 5 {
 				// Only the incomplete record may be missing.
 				if torn := n == 4 && i == 2; !s.has(t, n) && !torn {
-					t.Errorf("write %d is lost", n)
+					t.Errorf("SAFETY: write %d is lost", n)
 				}
 			}
 			s.propose(t, numbered(10))
@@ -170,7 +170,7 @@ func TestOpen_TornRecord(t *testing.T) {
 				t.Fatal(err)
 			}
 			if s = start(t, Config{DataDir: dir}); !s.has(t, 10) || !s.has(t, 3) {
-				t.Error("what was written after the recovery is lost")
+				t.Error("SAFETY: what was written after the recovery is lost")
 			}
 		})
 	}
@@ -247,7 +247,7 @@ func TestOpen_DamagedSnapshot(t *testing.T) {
 	}
 	s = start(t, Config{DataDir: dir})
 	if !s.has(t, 0) || !s.has(t, 1) || s.store.Read().LastIndex(state.TablePolicies) != index {
-		t.Error("something is lost")
+		t.Error("SAFETY: something is lost")
 	}
 }
 

@@ -207,7 +207,7 @@ func TestDamage_VoteWithLostEntries(t *testing.T) {
 			time.Sleep(10 * testHeartbeat) // in synctest time
 			for id, s := range c.servers {
 				if s.isRaftLeader() {
-					t.Fatalf("%s leads without what was acknowledged", id)
+					t.Fatalf("SAFETY: %s leads without what was acknowledged", id)
 				}
 			}
 		}

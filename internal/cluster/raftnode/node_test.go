@@ -224,7 +224,7 @@ func TestPropose_Batches(t *testing.T) {
 	}
 	for i := range writers * each {
 		if !s.has(t, i) {
-			t.Errorf("write %d is lost", i)
+			t.Errorf("SAFETY: write %d is lost", i)
 		}
 	}
 }
@@ -370,7 +370,7 @@ func TestPropose_CanceledInABatch(t *testing.T) {
 		t.Errorf("not cancelled: %v", err)
 	}
 	if !s.has(t, 1) || !s.has(t, 3) {
-		t.Error("what was written is lost")
+		t.Error("SAFETY: what was written is lost")
 	}
 	g.set(nil, nil)
 	if _, err := s.Propose(ctx, numbered(4)); errs.KindOf(err) != errs.Unavailable || s.has(t, 4) {
@@ -400,7 +400,7 @@ func TestPropose_FullDisk(t *testing.T) {
 		s.lead(t) // there is space again: the server is elected
 		s.propose(t, numbered(4))
 		if s.has(t, 2) || s.has(t, 3) || !s.has(t, 4) {
-			t.Error("a refused write is there, or an acknowledged one is not")
+			t.Error("SAFETY: a refused write is there, or an acknowledged one is not")
 		}
 	})
 }

@@ -101,7 +101,7 @@ func TestClose_SnapshotForTheNextStart(t *testing.T) {
 	s := start(t, Config{DataDir: dir})
 	for i := range next {
 		if !s.has(t, i) {
-			t.Fatalf("command %d of %d is lost", i, next)
+			t.Fatalf("SAFETY: command %d of %d is lost", i, next)
 		}
 	}
 }

@@ -48,7 +48,7 @@ func TestOpen_CrashBetweenSegments(t *testing.T) {
 		writes++
 		for i := range writes {
 			if !s.has(t, i) {
-				t.Fatalf("write %d of %d is lost", i, writes)
+				t.Fatalf("SAFETY: write %d of %d is lost", i, writes)
 			}
 		}
 		if err := s.Close(); err != nil {

@@ -64,7 +64,7 @@ func TestRestore_OtherServer(t *testing.T) {
 				t.Error("nobody was told")
 			}
 			if !bytes.Equal(s.content(t), want) {
-				t.Error("the tables differ")
+				t.Error("SAFETY: the tables differ")
 			}
 			if index := s.propose(t, numbered(78)); index <= meta.Index {
 				t.Errorf("the next write is at %d, the snapshot was at %d", index, meta.Index)
@@ -77,7 +77,7 @@ func TestRestore_OtherServer(t *testing.T) {
 				t.Fatal(err)
 			}
 			if again := start(t, cfg); !bytes.Equal(again.content(t), want) {
-				t.Error("the tables differ after a restart")
+				t.Error("SAFETY: the tables differ after a restart")
 			}
 		})
 	}
@@ -92,10 +92,10 @@ func TestRestore_EarlierState(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !s.has(t, 1) || s.has(t, 2) {
-		t.Error("this is not the state of the snapshot")
+		t.Error("SAFETY: this is not the state of the snapshot")
 	}
 	if index := s.propose(t, numbered(3)); index <= last {
-		t.Errorf("index %d is used twice, after %d", index, last)
+		t.Errorf("SAFETY: index %d is used twice, after %d", index, last)
 	}
 }
 
@@ -144,7 +144,7 @@ func TestSaveSnapshot_Timeout(t *testing.T) {
 		_ = end.CloseWithError(errors.New("gone"))
 		s.propose(t, numbered(2))
 		if !s.has(t, 1) {
-			t.Error("half a snapshot was restored")
+			t.Error("SAFETY: half a snapshot was restored")
 		}
 	})
 }

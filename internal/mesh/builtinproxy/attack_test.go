@@ -199,7 +199,7 @@ func TestAttack_CachedLeafExpires(t *testing.T) {
 	web := a.certificate(serviceID("web"), time.Hour)
 	for range 2 {
 		if !letIn(web) {
-			t.Fatal("an allowed client is denied")
+			t.Fatal("SAFETY: an allowed client is denied")
 		}
 	}
 	server := a.certWith(func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth} })

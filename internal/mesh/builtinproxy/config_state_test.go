@@ -119,17 +119,17 @@ func TestProxy_SnapshotsWithoutAgent(t *testing.T) {
 		s.Intentions = []intention.Intention{denial("web", "api")}
 	})))
 	if _, err := conn.Read(make([]byte, 1)); err == nil {
-		t.Error("a connection outlives the intention that denies it")
+		t.Error("SAFETY: a connection outlives the intention that denies it")
 	}
 	if works() {
-		t.Error("a denied call arrives")
+		t.Error("SAFETY: a denied call arrives")
 	}
 	a.must(api.SetSnapshot(about(allow)))
 	testkit.Eventually(t, "a call to arrive again", works)
 
 	api.Revoke()
 	if works() {
-		t.Error("a call arrives at a proxy whose token counts no more")
+		t.Error("SAFETY: a call arrives at a proxy whose token counts no more")
 	}
 	a.must(api.SetSnapshot(about(allow)))
 	testkit.Eventually(t, "a call to arrive with another leaf", works)

@@ -56,7 +56,7 @@ func TestPeer_Call(t *testing.T) {
 		return len(api.proxy.authorizer.rules.Intentions) == 1
 	})
 	if !calls() {
-		t.Error("an intention for the local web denies that of another cluster")
+		t.Error("SAFETY: an intention for the local web denies that of another cluster")
 	}
 	// The other cluster's roots count only for callers with its server name.
 	local := serviceID("api")

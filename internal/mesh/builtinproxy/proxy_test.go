@@ -258,7 +258,7 @@ func TestIntention_OpenConnectionsDuringOutage(t *testing.T) {
 	p.agent.setDown(true)
 	testkit.Eventually(t, "the change in the proxy", func() bool { return strings.Contains(p.api.log.String(), "the agent does not answer") })
 	if got, err := call(p.web.at["api"], "x"); err != nil || got != "xapi" {
-		t.Errorf("a client allowed before gets %q, %v", got, err)
+		t.Errorf("SAFETY: a client allowed before gets %q, %v", got, err)
 	}
 }
 

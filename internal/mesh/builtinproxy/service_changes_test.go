@@ -109,7 +109,7 @@ func TestProxy_IntentionChangeWithOpenConnections(t *testing.T) {
 				c.service.resume()
 				for _, conns := range []map[string]*client{idle, inUse, waiting, handshake} {
 					if err := conns["job"].checkAnswer(); err != nil {
-						t.Errorf("%s, which is allowed: %v", conns["job"].label, err)
+						t.Errorf("SAFETY: %s, which is allowed: %v", conns["job"].label, err)
 					}
 				}
 				for _, conn := range []*client{waiting[denied], handshake[denied]} {
@@ -350,7 +350,7 @@ func (c *client) awaitEnd() {
 		}
 	}
 	if err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
-		c.t.Errorf("%s, which is denied, goes on: %v", c.label, err)
+		c.t.Errorf("SAFETY: %s, which is denied, goes on: %v", c.label, err)
 	}
 }
 

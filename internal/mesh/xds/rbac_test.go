@@ -314,10 +314,10 @@ func TestAttack_RequestWithoutRequiredJWT(t *testing.T) {
 			configentry.Permission{Action: configentry.Allow, HTTP: &configentry.HTTPPermission{PathPrefix: "/a"}, JWT: okta})} {
 			s := shop(intended(intention.Enforced([]intention.Intention{i}, defaultAllow)...), func(s *proxycfg.Snapshot) { s.DefaultAllow = defaultAllow })
 			if allows(rules(s), request{uri: uri, path: "/a"}) || mayConnect(s, uri) {
-				t.Errorf("default allow %v: a request without a token is allowed", defaultAllow)
+				t.Errorf("SAFETY: default allow %v: a request without a token is allowed", defaultAllow)
 			}
 			if !allows(rules(s), request{uri: uri, path: "/a", tokens: map[string]map[string]any{"okta": {}}}) {
-				t.Errorf("default allow %v: a request with a token is denied", defaultAllow)
+				t.Errorf("SAFETY: default allow %v: a request with a token is denied", defaultAllow)
 			}
 		}
 	}
@@ -337,7 +337,7 @@ func TestAttack_CallerNameInAnotherCase(t *testing.T) {
 		uri := "spiffe://" + trustDomain + "/ns/default/dc/dc1/svc/" + name
 		for _, s := range []*proxycfg.Snapshot{denied, permitted} {
 			if allows(rules(s), request{uri: uri}) || mayConnect(s, uri) {
-				t.Errorf("%s may call where web is denied", name)
+				t.Errorf("SAFETY: %s may call where web is denied", name)
 			}
 		}
 	}
