@@ -285,7 +285,7 @@ func (b Bootstrap) renderTemplate(c config) ([]byte, error) {
 		values[name] = string(text)
 	}
 	var out bytes.Buffer
-	if err := c.template.execute(&out, values); err != nil {
+	if err := c.template.Execute(&out, values); err != nil {
 		return nil, err
 	}
 	if !json.Valid(out.Bytes()) {

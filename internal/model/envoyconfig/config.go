@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"text/template"
 
 	"github.com/lictor/lictor/internal/lib/strict"
 )
@@ -22,7 +23,7 @@ type config struct {
 	statsConfig       any // replaces the default; nil for the default
 	tracing           any
 	logs              []any              // of the admin API
-	template          *bootstrapTemplate // replaces the whole document; nil for the default
+	template          *template.Template // replaces the whole document; nil for the default
 }
 
 // readConfig reads the keys below and ignores others. Invalid values are left out and named in the error.
@@ -160,7 +161,7 @@ func (r *reader) message(key string, out *any, kind string) {
 // maxTemplate limits the size of a template in bytes, since the parser is recursive.
 const maxTemplate = 64 << 10
 
-func (r *reader) template(key string, out **bootstrapTemplate) {
+func (r *reader) template(key string, out **template.Template) {
 	var s string
 	if r.text(key, &s); s == "" {
 		return
@@ -169,7 +170,7 @@ func (r *reader) template(key string, out **bootstrapTemplate) {
 		r.fail(key, "it is longer than %d bytes", maxTemplate)
 		return
 	}
-	t, err := parseTemplate(key, s)
+	t, err := template.New(key).Option("missingkey=error").Parse(s)
 	if err != nil {
 		r.fail(key, "%w", err)
 		return
