@@ -38,6 +38,11 @@ func TestParse_Invalid(t *testing.T) {
 		{"empty directory", `{"bootstrapDir":""}`, `bootstrapDir: String length must be greater than or equal to 1`},
 		{"unknown key", `{"bootstrapDir":"/c","foo":1}`, `(root): Additional property foo is not allowed`},
 		{"a key in snake_case", `{"bootstrapDir":"/c","consul_login":{}}`, `(root): Additional property consul_login is not allowed: is it consulLogin?`},
+		{"a misspelled key of an upstream", `{"bootstrapDir":"/c","proxy":{"upstreams":[{"destinationName":"a","localBindPort":1,"dataCentre":""}]}}`,
+			`proxy.upstreams.0: Additional property dataCentre is not allowed: is it datacenter?`},
+		{"a misspelled key behind two references", `{"bootstrapDir":"/c","proxy":{"upstreams":[{"meshGateway":{"Mode":"local"}}]}}`,
+			`proxy.upstreams.0.meshGateway: Additional property Mode is not allowed: is it mode?`},
+		{"a key like a template", `{"bootstrapDir":"/c","{{.a}} <%s>":1}`, `(root): Additional property {{.a}} <%s> is not allowed`},
 		{"a service without port", `{"bootstrapDir":"/c","service":{}}`, `service: port is required`},
 		{"a wrong type", `{"bootstrapDir":"/c","service":{"port":"1"}}`, `service.port: Invalid type. Expected: integer, given: string`},
 		{"half a port", `{"bootstrapDir":"/c","service":{"port":80.5}}`, `service.port: Invalid type. Expected: integer, given: number`},
@@ -68,6 +73,18 @@ func TestParse_Invalid(t *testing.T) {
 				t.Errorf("kind %v", errs.KindOf(err))
 			}
 		})
+	}
+}
+
+// The library finds errors in the random order of maps.
+func TestParse_ErrorOrder(t *testing.T) {
+	const want = "invalid config: 4 errors occurred:\n\t* (root): Additional property x is not allowed\n" +
+		"\t* (root): Additional property y is not allowed\n\t* bootstrapDir: Invalid type. Expected: string, given: integer\n" +
+		"\t* service: port is required\n\n"
+	for range 10 {
+		if _, err := from(`{"y":1,"service":{},"x":1,"bootstrapDir":1}`); err == nil || err.Error() != want {
+			t.Fatalf("got %q\nwant %q", err, want)
+		}
 	}
 }
 
