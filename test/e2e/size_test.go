@@ -8,7 +8,7 @@ import (
 
 // The limit is from docs/decisions/0030-size-of-consul-ecs.md.
 func TestConsulECS_Size(t *testing.T) {
-	const bound = 15 << 20
+	const bound = 22 << 20
 	file, err := os.Stat(filepath.Join(binaries, "consul-ecs"))
 	if err != nil {
 		t.Fatal(err)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/x509"
-	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -14,6 +13,8 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"google.golang.org/grpc"
 
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -109,7 +110,7 @@ func (b *builtIn) watchConfig(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		b.config.Proxy.NodeName = p.nodeName
+		b.config.Proxy.NodeName = p.NodeName
 	}
 	return b.repeat(ctx, request{name: "the proxy's configuration", send: b.receiveConfig})
 }
@@ -141,29 +142,14 @@ func (b *builtIn) receiveConfig(ctx context.Context, session *session, token log
 		return false, err
 	}
 	p := b.config.Proxy
-	request, err := json.Marshal(struct{ ID, Node, Namespace, Partition, CSR string }{p.ID, p.NodeName, p.Namespace, p.Partition, string(csr)})
-	if err != nil {
-		return false, err
-	}
-	stream, err := session.open(ctx, followMethod, "application/grpc+json", token, request)
-	if err != nil {
-		return false, err
-	}
-	defer stream.close()
-	defer context.AfterFunc(session.ctx, stream.cancel)()
-	for {
-		message, err := stream.next()
-		if err != nil {
-			return received, streamError(err)
-		}
-		snapshot := &proxycfg.Snapshot{}
-		if err := json.Unmarshal(message, snapshot); err != nil {
-			return received, errs.Errorf(errs.Unavailable, "invalid configuration from the server: %w", err)
-		}
+	request := struct{ ID, Node, Namespace, Partition, CSR string }{p.ID, p.NodeName, p.Namespace, p.Partition, string(csr)}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(session.ctx, cancel)()
+	return watch(ctx, session.conn, followMethod, token, request, func(snapshot *proxycfg.Snapshot) {
 		snapshot.Leaf.Key = key
-		received = true
 		b.applySnapshot(snapshot)
-	}
+	}, grpc.ForceCodec(jsonCodec{}))
 }
 
 // applySnapshot applies a snapshot, and starts the proxy with the first snapshot with a certificate.

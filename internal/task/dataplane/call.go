@@ -1,143 +1,158 @@
 package dataplane
 
 import (
-	"bytes"
 	"context"
-	"encoding/binary"
+	"crypto/tls"
+	"encoding/json"
 	"errors"
 	"io"
-	"net/http"
-	"net/url"
-	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/consul/proto-public/pbacl"
+	"github.com/hashicorp/consul/proto-public/pbdataplane"
+	"github.com/hashicorp/consul/proto-public/pbdns"
+	"github.com/hashicorp/consul/proto-public/pbserverdiscovery"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/codes"
+	grpccredentials "google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
 )
 
-const tokenHeader = "X-Consul-Token"
+// gRPC methods of the servers.
+const (
+	loginMethod     = pbacl.ACLService_Login_FullMethodName
+	logoutMethod    = pbacl.ACLService_Logout_FullMethodName
+	featuresMethod  = pbdataplane.DataplaneService_GetSupportedDataplaneFeatures_FullMethodName
+	bootstrapMethod = pbdataplane.DataplaneService_GetEnvoyBootstrapParams_FullMethodName
+	watchMethod     = pbserverdiscovery.ServerDiscoveryService_WatchServers_FullMethodName
+	queryMethod     = pbdns.DNSService_Query_FullMethodName
+	followMethod    = "/lictor.mesh.ProxyService/Follow"
+	reportMethod    = "/lictor.mesh.ProxyService/Report"
+)
 
-// maxMessage is the limit in bytes of a response: the configuration of a proxy with many upstreams is large.
-const maxMessage = 50 << 20
+const (
+	tokenHeader  = "x-consul-token"
+	maxMessage   = 50 << 20         // bytes; the configuration of a proxy with many upstreams is large
+	pingInterval = 30 * time.Second // on an idle connection
+	pingTimeout  = 15 * time.Second
+)
 
-// conn is an HTTP/2 connection to one server for gRPC calls. Messages are encoded by the caller.
+// conn is a gRPC connection to one server. Its errors have a kind of package errs.
 type conn struct {
 	address string
-	url     string // scheme and authority for all calls
-	http    *http.Transport
-	proxy   Instance // the proxy; each call has the proxy's namespace and partition, which DNS queries need
+	client  *grpc.ClientConn
+	proxy   Instance     // each call has the proxy's namespace and partition, which DNS queries need
+	users   atomic.Int32 // the caller of newConn, and unary calls in progress
+}
+
+// newConn returns a connection that is opened by the first call. tlsConfig is nil without TLS. The caller must call
+// release.
+func newConn(address string, tlsConfig *tls.Config, proxy Instance) (*conn, error) {
+	transport := insecure.NewCredentials()
+	if tlsConfig != nil {
+		transport = grpccredentials.NewTLS(tlsConfig)
+	}
+	reconnect := backoff.DefaultConfig
+	reconnect.MaxDelay = failoverTime
+	client, err := grpc.NewClient("passthrough:///"+address,
+		grpc.WithTransportCredentials(transport),
+		grpc.WithNoProxy(), // HTTPS_PROXY of a task is meant for the internet
+		grpc.WithConnectParams(grpc.ConnectParams{Backoff: reconnect, MinConnectTimeout: 2 * dialTimeout}), // TCP and TLS
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingInterval, Timeout: pingTimeout, PermitWithoutStream: true}),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage)),
+	)
+	if err != nil {
+		return nil, err
+	}
+	c := &conn{address: address, client: client, proxy: proxy}
+	c.users.Add(1)
+	return c, nil
+}
+
+// release closes the connection after the unary calls in progress, so that a change of servers loses no login and no
+// DNS response.
+func (c *conn) release() {
+	if c.users.Add(-1) == 0 {
+		_ = c.client.Close() // fails only if it is closed already
+	}
+}
+
+// withMetadata adds the metadata of a call to ctx.
+func (c *conn) withMetadata(ctx context.Context, token logging.Secret) context.Context {
+	md := metadata.Pairs("x-consul-namespace", c.proxy.Namespace, "x-consul-partition", c.proxy.Partition)
+	if token != "" {
+		md.Set(tokenHeader, token.Reveal())
+	}
+	return metadata.NewOutgoingContext(ctx, md)
 }
 
 // call makes a unary call.
-func (l *conn) call(ctx context.Context, method string, token logging.Secret, request []byte) ([]byte, error) {
-	s, err := l.open(ctx, method, "application/grpc", token, request)
-	if err != nil {
-		return nil, err
-	}
-	defer s.close()
-	answer, err := s.next()
-	if err != nil {
-		return nil, err
-	}
-	if _, err := s.next(); err != io.EOF {
-		return nil, err
-	}
-	return answer, nil
+func (c *conn) call(ctx context.Context, method string, token logging.Secret, request, response any, options ...grpc.CallOption) error {
+	c.users.Add(1)
+	defer c.release()
+	return callError(c.client.Invoke(c.withMetadata(ctx, token), method, request, response, options...))
 }
 
-// open starts a call with a stream of responses. The caller must close the stream.
-func (l *conn) open(ctx context.Context, method, contentType string, token logging.Secret, request []byte) (*stream, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	framed := append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(request))), request...)
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, l.url+method, bytes.NewReader(framed))
+// watch calls handle with each response of a stream that should stay open, and returns why the stream has ended.
+// received reports whether there was a response.
+func watch[R any](
+	ctx context.Context, c *conn, method string, token logging.Secret, request any, handle func(*R), options ...grpc.CallOption,
+) (received bool, err error) {
+	ctx, cancel := context.WithCancel(c.withMetadata(ctx, token))
+	defer cancel()
+	stream, err := c.client.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, method, options...)
 	if err != nil {
-		cancel()
-		return nil, err
+		return false, callError(err)
 	}
-	r.Header = http.Header{
-		"Content-Type": {contentType}, "Te": {"trailers"}, "X-Consul-Namespace": {l.proxy.Namespace}, "X-Consul-Partition": {l.proxy.Partition},
+	if err := stream.SendMsg(request); err != nil && !errors.Is(err, io.EOF) { // after io.EOF, RecvMsg returns the status
+		return false, callError(err)
 	}
-	if token != "" {
-		r.Header.Set(tokenHeader, token.Reveal())
+	for ; ; received = true {
+		response := new(R)
+		if err := stream.RecvMsg(response); err != nil {
+			return received, callError(err)
+		}
+		handle(response)
 	}
-	answer, err := l.http.RoundTrip(r)
-	if err != nil {
-		cancel()
-		return nil, errs.Errorf(errs.Unavailable, "%s: %w", l.address, err)
-	}
-	s := &stream{answer: answer, cancel: cancel}
-	if answer.StatusCode != http.StatusOK {
-		s.close()
-		return nil, errs.Errorf(errs.Unavailable, "%s: no gRPC response: %s", l.address, answer.Status)
-	}
-	return s, nil
-}
-
-// stream is the response to a call, with any number of messages.
-type stream struct {
-	answer *http.Response
-	cancel context.CancelFunc
-}
-
-func (s *stream) close() {
-	s.cancel()
-	_ = s.answer.Body.Close()
-}
-
-// next returns the next message, and io.EOF after the last one if the call was successful.
-func (s *stream) next() ([]byte, error) {
-	var head [5]byte
-	if _, err := io.ReadFull(s.answer.Body, head[:]); err == io.EOF {
-		return nil, s.status()
-	} else if err != nil {
-		return nil, errs.Errorf(errs.Unavailable, "%w", err)
-	}
-	size := binary.BigEndian.Uint32(head[1:])
-	if head[0] != 0 || size > maxMessage {
-		return nil, errs.New(errs.Invalid, "the server has sent an invalid gRPC frame")
-	}
-	message := make([]byte, size)
-	if _, err := io.ReadFull(s.answer.Body, message); err != nil {
-		return nil, errs.Errorf(errs.Unavailable, "%w", err)
-	}
-	return message, nil
 }
 
 // errorKinds maps gRPC codes to kinds of errors. All other codes are errs.Internal.
-var errorKinds = map[int]errs.Kind{
-	1: errs.Unavailable, 3: errs.Invalid, 4: errs.Unavailable, 5: errs.NotFound, 7: errs.Denied, 8: errs.Throttled,
-	10: errs.Conflict, 12: errs.Invalid, 14: errs.Unavailable, 16: errs.Unauthorized,
+var errorKinds = map[codes.Code]errs.Kind{
+	codes.Canceled: errs.Unavailable, codes.DeadlineExceeded: errs.Unavailable, codes.Unavailable: errs.Unavailable,
+	codes.InvalidArgument: errs.Invalid, codes.Unimplemented: errs.Invalid, codes.NotFound: errs.NotFound,
+	codes.PermissionDenied: errs.Denied, codes.Unauthenticated: errs.Unauthorized,
+	codes.ResourceExhausted: errs.Throttled, codes.Aborted: errs.Conflict,
 }
 
-// grpcStatus returns the gRPC code and message at the end of the call.
-func (s *stream) grpcStatus() (code, text string) {
-	from := s.answer.Trailer
-	if from.Get("Grpc-Status") == "" {
-		from = s.answer.Header // a response without messages has headers only
-	}
-	return from.Get("Grpc-Status"), from.Get("Grpc-Message")
-}
-
-// status returns the error of the call, io.EOF for success.
-func (s *stream) status() error {
-	status, message := s.grpcStatus()
-	code, err := strconv.Atoi(status)
+// callError converts an error of gRPC to an error with a kind.
+func callError(err error) error {
+	s := status.Convert(err)
 	switch {
-	case err != nil:
-		return errs.New(errs.Unavailable, "the server has ended the call without a gRPC status")
-	case code == 0:
-		return io.EOF
+	case err == nil:
+		return nil
+	case errors.Is(err, io.EOF):
+		return errs.New(errs.Unavailable, "the server has ended the stream")
+	case strings.Contains(s.Message(), "unexpected HTTP status code"):
+		// gRPC derives a code from the HTTP status, but the 403 of a load balancer must not count as a revoked token.
+		return errs.New(errs.Unavailable, "no gRPC response: "+s.Message())
+	case s.Message() == "":
+		return errs.New(errorKinds[s.Code()], "gRPC code "+s.Code().String())
 	}
-	text, err := url.PathUnescape(message)
-	if err != nil || text == "" {
-		text = "gRPC code " + status
-	}
-	return errs.New(errorKinds[code], text)
+	return errs.New(errorKinds[s.Code()], s.Message())
 }
 
-// streamError turns the normal end of a stream into an error, for streams that should stay open.
-func streamError(err error) error {
-	if errors.Is(err, io.EOF) {
-		return errs.New(errs.Unavailable, "the server has ended the stream")
-	}
-	return err
-}
+// jsonCodec encodes the messages of lictor.mesh.ProxyService.
+type jsonCodec struct{}
+
+func (jsonCodec) Name() string                       { return "json" }
+func (jsonCodec) Marshal(m any) ([]byte, error)      { return json.Marshal(m) }
+func (jsonCodec) Unmarshal(data []byte, m any) error { return json.Unmarshal(data, m) }

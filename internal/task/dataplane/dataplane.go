@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/hashicorp/consul/proto-public/pbdataplane"
+
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/errs"
@@ -213,15 +215,23 @@ func (d *dataplane) repeat(ctx context.Context, r request) error {
 }
 
 // parameters reads the proxy's registration from a server. The registration may arrive there later than this request.
-func (d *dataplane) parameters(ctx context.Context) (p *parameters, err error) {
-	err = d.repeat(ctx, request{name: "the proxy's parameters", send: func(ctx context.Context, session *session, token logging.Secret) (bool, error) {
+func (d *dataplane) parameters(ctx context.Context) (*pbdataplane.GetEnvoyBootstrapParamsResponse, error) {
+	p := d.config.Proxy
+	params := &pbdataplane.GetEnvoyBootstrapParamsRequest{
+		NodeSpec: &pbdataplane.GetEnvoyBootstrapParamsRequest_NodeName{NodeName: p.NodeName},
+		ProxyId:  p.ID, Partition: p.Partition, Namespace: p.Namespace,
+	}
+	//lint:ignore SA1019 older servers of Consul know only this field
+	params.ServiceId = p.ID
+	if p.NodeID != "" {
+		params.NodeSpec = &pbdataplane.GetEnvoyBootstrapParamsRequest_NodeId{NodeId: p.NodeID}
+	}
+	response := &pbdataplane.GetEnvoyBootstrapParamsResponse{}
+	send := func(ctx context.Context, session *session, token logging.Secret) (bool, error) {
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
-		answer, err := session.call(ctx, bootstrapMethod, token, encodeInstance(d.config.Proxy))
-		if err == nil {
-			p, err = decodeParameters(answer)
-		}
+		err := session.call(ctx, bootstrapMethod, token, params, response)
 		return err == nil, err
-	}})
-	return p, err
+	}
+	return response, d.repeat(ctx, request{name: "the proxy's parameters", send: send})
 }

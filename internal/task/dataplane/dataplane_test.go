@@ -228,12 +228,7 @@ func TestDataplane_ServerWithoutLeader(t *testing.T) {
 		r.awaitReady()
 		envoy := r.envoy()
 		testkit.Eventually(t, "an answer to Envoy", func() bool {
-			s, err := envoy.open(t.Context(), xdsMethod, "application/grpc", "", []byte("hello"))
-			if err != nil {
-				return false
-			}
-			defer s.close()
-			_, err = s.next()
+			_, _, err := exchangeXDS(t.Context(), envoy, "hello")
 			return err == nil
 		})
 	}
@@ -284,11 +279,8 @@ func TestDataplane_MissingRegistrationsAfterRebuild(t *testing.T) {
 	testkit.Eventually(t, "a connection after another login", func() bool { return strings.Count(r.log.String(), "connected to a server") == 2 })
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	if stream, err := r.envoy().open(ctx, xdsMethod, "application/grpc", "", []byte("hello")); err == nil {
-		defer stream.close()
-		if got, err := stream.next(); err == nil {
-			t.Errorf("Envoy gets %q", got)
-		}
+	if _, got, err := exchangeXDS(ctx, r.envoy(), "hello"); err == nil {
+		t.Errorf("Envoy gets %q", got)
 	}
 	if err := c.call(); err != nil {
 		t.Errorf("the built-in proxy has another configuration: %v", err)

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"time"
 
-	"google.golang.org/protobuf/encoding/protowire"
+	"github.com/hashicorp/consul/proto-public/pbdns"
 
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -27,8 +27,8 @@ const (
 
 // Protocols of a query, as in the servers' DNS service.
 const (
-	overTCP = 1
-	overUDP = 2
+	overTCP = pbdns.Protocol_PROTOCOL_TCP
+	overUDP = pbdns.Protocol_PROTOCOL_UDP
 )
 
 // serveDNS forwards the application's DNS queries to the servers with the task's token, until closing is called.
@@ -119,24 +119,16 @@ func (d *dataplane) answerConn(ctx context.Context, conn net.Conn) {
 }
 
 // query returns a server's response to a query, nil after an error.
-func (d *dataplane) query(ctx context.Context, question []byte, over uint64) (answer []byte) {
+func (d *dataplane) query(ctx context.Context, question []byte, over pbdns.Protocol) (answer []byte) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	session, err := d.servers.sessionOrFail(ctx)
 	if err != nil {
 		return serverFailure(question)
 	}
-	request := protowire.AppendBytes(protowire.AppendTag(nil, 1, protowire.BytesType), question)
-	request = protowire.AppendVarint(protowire.AppendTag(request, 2, protowire.VarintType), over)
-	message, err := session.call(ctx, queryMethod, d.credentials.current(), request)
-	if err == nil {
-		err = fields(message, func(field protowire.Number, text []byte, _ uint64) error {
-			if field == 1 {
-				answer = text
-			}
-			return nil
-		})
-	}
+	response := &pbdns.QueryResponse{}
+	err = session.call(ctx, queryMethod, d.credentials.current(), &pbdns.QueryRequest{Msg: question, Protocol: over}, response)
+	answer = response.Msg
 	if err != nil {
 		session.handleError(err)
 		d.log.Warn("a DNS query has failed", logging.Err, err)

@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,11 +40,9 @@ func (c *envoyProcess) run(ctx context.Context, ready func()) error {
 	if err != nil {
 		return err
 	}
-	protocols := new(http.Protocols)
-	protocols.SetUnencryptedHTTP2(true)
-	server := &http.Server{Handler: xds{c.servers}, Protocols: protocols, ReadHeaderTimeout: dialTimeout}
-	defer server.Close()
-	go func() { _ = server.Serve(at) }() // ends with Close
+	server := newXDSServer(c.servers)
+	defer server.Stop()
+	go func() { _ = server.Serve(at) }() // ends with Stop
 	bootstrap, err := c.bootstrap(ctx, at.Addr().(*net.TCPAddr).AddrPort())
 	if err != nil {
 		return err
@@ -141,16 +140,18 @@ func (c *envoyProcess) bootstrap(ctx context.Context, at netip.AddrPort) ([]byte
 	if err != nil {
 		return nil, err
 	}
-	scope, err := tenancy.Parse(p.partition, p.namespace)
+	scope, err := tenancy.Parse(p.Partition, p.Namespace)
 	if err != nil {
 		return nil, err
 	}
-	c.service = configentry.Service{Name: p.service, Scope: scope}
+	//lint:ignore SA1019 older servers of Consul set only this field
+	name := cmp.Or(p.Identity, p.Service)
+	c.service = configentry.Service{Name: name, Scope: scope}
 	e, prometheus := c.config.Envoy, c.config.Telemetry.Prometheus
 	b := envoyconfig.Bootstrap{
-		ID: c.config.Proxy.ID, Cluster: p.service, Namespace: p.namespace, Partition: p.partition, Datacenter: p.datacenter, NodeName: p.nodeName,
+		ID: c.config.Proxy.ID, Cluster: name, Namespace: p.Namespace, Partition: p.Partition, Datacenter: p.Datacenter, NodeName: p.NodeName,
 		Agent:  envoyconfig.Agent{Addr: at},
-		Config: p.config, Getenv: c.getenv, DeprecatedTags: true, Internal: true,
+		Config: p.Config.AsMap(), Getenv: c.getenv, DeprecatedTags: true, Internal: true,
 		Prometheus: envoyconfig.Prometheus{Path: prometheus.ScrapePath, CertFile: prometheus.CertFile, KeyFile: prometheus.KeyFile},
 	}
 	if !c.config.Telemetry.UseCentralConfig {

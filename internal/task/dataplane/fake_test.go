@@ -1,10 +1,9 @@
 package dataplane
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"crypto/x509"
-	"encoding/json"
 	"encoding/pem"
 	"fmt"
 	"log/slog"
@@ -18,11 +17,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/consul/proto-public/pbacl"
+	"github.com/hashicorp/consul/proto-public/pbdataplane"
+	"github.com/hashicorp/consul/proto-public/pbdns"
+	"github.com/hashicorp/consul/proto-public/pbserverdiscovery"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/lictor/lictor/internal/dev/freeport"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -65,16 +69,21 @@ type server struct {
 	cutOff  string // the method that fails as without a leader
 }
 
-// message is an encoded message, which gRPC sends unchanged.
-type message struct{ bytes []byte }
+// serverCodec encodes like real servers: protobuf for generated messages, and JSON for the others.
+type serverCodec struct{ jsonCodec }
 
-type plainCodec struct{}
+func (c serverCodec) Marshal(m any) ([]byte, error) {
+	if m, ok := m.(proto.Message); ok {
+		return proto.Marshal(m)
+	}
+	return c.jsonCodec.Marshal(m)
+}
 
-func (plainCodec) Name() string                  { return "plain" }
-func (plainCodec) Marshal(m any) ([]byte, error) { return m.(*message).bytes, nil }
-func (plainCodec) Unmarshal(data []byte, m any) error {
-	m.(*message).bytes = bytes.Clone(data)
-	return nil
+func (c serverCodec) Unmarshal(data []byte, m any) error {
+	if m, ok := m.(proto.Message); ok {
+		return proto.Unmarshal(data, m)
+	}
+	return c.jsonCodec.Unmarshal(data, m)
 }
 
 func newCluster(t *testing.T) *cluster {
@@ -105,7 +114,7 @@ func (c *cluster) startCutOff(ip string, port int, method string) *server {
 	}
 	c.change(func() { c.ips = append(c.ips, ip) })
 	s := &server{cluster: c, address: l.Addr().(*net.TCPAddr).AddrPort(), cutOff: method}
-	s.grpc = grpc.NewServer(grpc.ForceServerCodec(plainCodec{}), grpc.UnknownServiceHandler(s.answer))
+	s.grpc = grpc.NewServer(grpc.ForceServerCodec(serverCodec{}), grpc.MaxRecvMsgSize(maxMessage), grpc.UnknownServiceHandler(s.answer))
 	go func() { _ = s.grpc.Serve(l) }()
 	c.t.Cleanup(s.grpc.Stop)
 	return s
@@ -152,93 +161,81 @@ func (s *server) answer(_ any, stream grpc.ServerStream) error {
 	if method == s.cutOff {
 		return status.Error(codes.Unavailable, "no leader")
 	}
-	var in message
-	if err := stream.RecvMsg(&in); err != nil {
-		return err
-	}
 	switch method {
 	case loginMethod:
-		return stream.SendMsg(s.login(in.bytes))
+		return unary(stream, s.login)
 	case logoutMethod:
-		s.change(func() {
-			_ = fields(in.bytes, func(_ protowire.Number, token []byte, _ uint64) error { delete(s.tokens, string(token)); return nil })
+		return unary(stream, func(r *pbacl.LogoutRequest) any {
+			s.change(func() { delete(s.tokens, r.Token) })
+			return &pbacl.LogoutResponse{}
 		})
-		return stream.SendMsg(&message{})
 	case featuresMethod:
-		var all []byte
-		for _, feature := range []uint64{featureWatchServers, featureBootstrap} {
-			one := protowire.AppendVarint(protowire.AppendTag(nil, 1, protowire.VarintType), feature)
-			one = protowire.AppendVarint(protowire.AppendTag(one, 2, protowire.VarintType), 1)
-			all = protowire.AppendBytes(protowire.AppendTag(all, 1, protowire.BytesType), one)
-		}
-		return stream.SendMsg(&message{all})
+		return stream.SendMsg(&pbdataplane.GetSupportedDataplaneFeaturesResponse{SupportedDataplaneFeatures: []*pbdataplane.DataplaneFeatureSupport{
+			{FeatureName: pbdataplane.DataplaneFeatures_DATAPLANE_FEATURES_WATCH_SERVERS, Supported: true},
+		}})
 	case watchMethod:
-		return s.repeat(stream, method, func() *message {
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			var all []byte
-			for _, ip := range s.ips {
-				all = protowire.AppendBytes(protowire.AppendTag(all, 1, protowire.BytesType), appendText(nil, 2, ip))
-			}
-			return &message{all}
-		})
+		return s.repeat(stream, method, s.list)
 	case bootstrapMethod:
-		return stream.SendMsg(&message{appendText(nil, 8, "n")})
+		return stream.SendMsg(&pbdataplane.GetEnvoyBootstrapParamsResponse{NodeName: "n"})
 	case followMethod:
 		var r struct{ ID, Node, CSR string }
-		if err := json.Unmarshal(in.bytes, &r); err != nil {
+		if err := stream.RecvMsg(&r); err != nil {
 			return err
 		}
 		if r.Node != "n" {
 			return status.Error(codes.InvalidArgument, "unknown node")
 		}
-		return s.repeat(stream, method, func() *message { return s.snapshot(r.ID, r.CSR) })
+		return s.repeat(stream, method, func() any { return s.snapshot(r.ID, r.CSR) })
 	case queryMethod:
-		_ = fields(in.bytes, func(field protowire.Number, text []byte, number uint64) error {
-			if field == 1 {
-				in.bytes = append([]byte("answer to "), text...)
-			} else {
-				in.bytes = fmt.Appendf(in.bytes, " over %d", number)
-			}
-			return nil
-		})
-		s.mu.Lock()
-		if s.names != "" {
-			in.bytes = []byte(s.names)
-		}
-		s.mu.Unlock()
-		return stream.SendMsg(&message{protowire.AppendBytes(protowire.AppendTag(nil, 1, protowire.BytesType), in.bytes)})
+		return unary(stream, s.query)
 	case xdsMethod:
-		for {
-			if err := stream.SendMsg(&message{append([]byte("you said "), in.bytes...)}); err != nil {
+		for in := new(wrapperspb.StringValue); stream.RecvMsg(in) == nil; {
+			if err := stream.SendMsg(wrapperspb.String("you said " + in.Value)); err != nil {
 				return err
 			}
-			if err := stream.RecvMsg(&in); err != nil {
-				return status.Error(codes.Aborted, "that was all: 100 %")
-			}
 		}
+		return status.Error(codes.Aborted, "that was all: 100 %")
 	}
 	return status.Error(codes.Unimplemented, method)
 }
 
+func unary[R any](stream grpc.ServerStream, handle func(*R) any) error {
+	request := new(R)
+	if err := stream.RecvMsg(request); err != nil {
+		return err
+	}
+	return stream.SendMsg(handle(request))
+}
+
 // login accepts any bearer token.
-func (s *server) login(in []byte) *message {
+func (s *server) login(r *pbacl.LoginRequest) any {
 	var secret string
 	s.change(func() {
-		_ = fields(in, func(field protowire.Number, text []byte, _ uint64) error {
-			if field == 2 {
-				s.logins = append(s.logins, string(text))
-			}
-			return nil
-		})
+		s.logins = append(s.logins, r.BearerToken)
 		secret = fmt.Sprintf("token-%d", len(s.logins))
 		s.tokens[secret] = true
 	})
-	return &message{protowire.AppendBytes(protowire.AppendTag(nil, 1, protowire.BytesType), appendText(nil, 2, secret))}
+	return &pbacl.LoginResponse{Token: &pbacl.LoginToken{SecretId: secret}}
+}
+
+func (s *server) list() any {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	list := &pbserverdiscovery.WatchServersResponse{}
+	for _, ip := range s.ips {
+		list.Servers = append(list.Servers, &pbserverdiscovery.Server{Address: ip})
+	}
+	return list
+}
+
+func (s *server) query(r *pbdns.QueryRequest) any {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return &pbdns.QueryResponse{Msg: []byte(cmp.Or(s.names, fmt.Sprintf("answer to %s over %d", r.Msg, r.Protocol)))}
 }
 
 // repeat sends a message now and after each change, until the call is denied or ends.
-func (s *server) repeat(stream grpc.ServerStream, method string, say func() *message) error {
+func (s *server) repeat(stream grpc.ServerStream, method string, say func() any) error {
 	for {
 		if err := s.check(stream.Context(), method); err != nil {
 			return err
@@ -261,21 +258,17 @@ func (s *server) repeat(stream grpc.ServerStream, method string, say func() *mes
 }
 
 // snapshot is the configuration of the sidecar of web.
-func (s *server) snapshot(id, csr string) *message {
+func (s *server) snapshot(id, csr string) *proxycfg.Snapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	signed := s.sign(csr)
-	text, err := json.Marshal(&proxycfg.Snapshot{
+	return &proxycfg.Snapshot{
 		Proxy: catalog.Service{
 			Kind: s.kind, ID: id, Service: id, Address: "127.0.0.1", Port: s.public, Scope: tenancy.Default,
 			Proxy: catalog.Proxy{DestinationServiceName: "web", LocalServicePort: s.service},
 		},
 		Datacenter: "dc1", TrustDomain: trustDomain, Leaf: proxycfg.Leaf{Chain: signed}, Roots: []string{s.leafs.RootCert}, Rules: s.rules,
-	})
-	if err != nil {
-		s.t.Error(err)
 	}
-	return &message{text}
 }
 
 const trustDomain = "d9a1a5c4-0000-4000-8000-000000000001.consul"

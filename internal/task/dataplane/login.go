@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hashicorp/consul/proto-public/pbacl"
+
 	"github.com/lictor/lictor/internal/auth/awsiam"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -103,18 +105,23 @@ func (k *credentials) login(ctx context.Context, l *conn) (logging.Secret, error
 	if err != nil {
 		return "", err
 	}
-	answer, err := l.call(ctx, loginMethod, "", encodeLogin(k.Login, bearer))
+	response := &pbacl.LoginResponse{}
+	err = l.call(ctx, loginMethod, "", &pbacl.LoginRequest{
+		AuthMethod: k.AuthMethod, BearerToken: bearer.Reveal(), Meta: k.Meta,
+		Namespace: k.Namespace, Partition: k.Partition, Datacenter: k.Datacenter,
+	}, response)
 	if err != nil {
 		k.mu.Lock()
 		k.used = k.used || isRejected(err) // the bearer token may have expired
 		k.mu.Unlock()
 		return "", errs.Errorf(errs.KindOf(err), "login: %w", err)
 	}
-	token, err := decodeToken(answer)
-	if err == nil {
-		k.log.Info("logged in", "server", l.address)
+	token := logging.Secret(response.GetToken().GetSecretId())
+	if token == "" {
+		return "", errs.New(errs.Internal, "login: the response has no token")
 	}
-	return token, err
+	k.log.Info("logged in", "server", l.address)
+	return token, nil
 }
 
 // bearer returns the bearer token for a login. The first login uses the configured bearer token. Later logins sign an
@@ -156,7 +163,7 @@ func (k *credentials) logout(ctx context.Context, l *conn) error {
 func logoutToken(ctx context.Context, l *conn, token logging.Secret) error {
 	ctx, cancel := context.WithTimeout(ctx, logoutTimeout)
 	defer cancel()
-	_, err := l.call(ctx, logoutMethod, token, appendText(nil, 1, token.Reveal()))
+	err := l.call(ctx, logoutMethod, token, &pbacl.LogoutRequest{Token: token.Reveal()}, &pbacl.LogoutResponse{})
 	if isRejected(err) {
 		return nil // the token was deleted before
 	}

@@ -2,7 +2,8 @@ package dataplane
 
 import (
 	"context"
-	"encoding/json"
+
+	"google.golang.org/grpc"
 
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/mesh/callstats"
@@ -18,16 +19,9 @@ func (d *dataplane) report(ctx context.Context, own configentry.Service, counter
 	if err != nil {
 		return err
 	}
-	request, err := json.Marshal(callstats.Report{Service: own.Name, Scope: own.Scope, Calls: counters})
-	if err != nil {
-		return err
-	}
-	answer, err := session.open(ctx, reportMethod, "application/grpc+json", d.credentials.current(), request)
-	if err != nil {
-		return err
-	}
-	defer answer.close()
-	if _, err = answer.next(); errs.KindOf(err) == errs.Invalid {
+	report := callstats.Report{Service: own.Name, Scope: own.Scope, Calls: counters}
+	err = session.call(ctx, reportMethod, d.credentials.current(), report, new(any), grpc.ForceCodec(jsonCodec{}))
+	if errs.KindOf(err) == errs.Invalid {
 		return nil
 	}
 	return err

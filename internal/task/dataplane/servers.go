@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
-	"net/http"
 	"net/netip"
 	"os/exec"
 	"path/filepath"
@@ -18,6 +17,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/consul/proto-public/pbdataplane"
+	"github.com/hashicorp/consul/proto-public/pbserverdiscovery"
+
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -25,9 +27,7 @@ import (
 )
 
 const (
-	dialTimeout   = 5 * time.Second  // for a connection and the first calls on it
-	pingInterval  = 30 * time.Second // on an idle connection
-	pingTimeout   = 15 * time.Second
+	dialTimeout   = 5 * time.Second // for a connection and the first calls on it
 	checkInterval = time.Minute     // interval of health checks where the server does not send the list of servers
 	stableTime    = time.Minute     // a connection that lasted this long resets the backoff
 	failoverTime  = 5 * time.Second // enough to connect to another available server
@@ -216,16 +216,19 @@ func withPort(ips []string, port int) []string {
 func (s *servers) use(ctx context.Context, address string) error {
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
-	l := s.newConn(address)
-	defer l.http.CloseIdleConnections()
-	features, err := s.connect(ctx, l)
+	l, err := newConn(address, s.tls, s.config.Proxy)
+	if err != nil {
+		return err
+	}
+	defer l.release()
+	canWatch, err := s.connect(ctx, l)
 	if err != nil {
 		return err
 	}
 	s.log.Info("connected to a server", "server", address)
 	s.set(&session{conn: l, ctx: ctx, end: end})
 	defer s.set(nil)
-	if features[featureWatchServers] && !s.config.Consul.ServerWatchDisabled {
+	if canWatch && !s.config.Consul.ServerWatchDisabled {
 		err = s.watchServers(ctx, l)
 	} else {
 		err = s.checkServer(ctx, l)
@@ -236,55 +239,36 @@ func (s *servers) use(ctx context.Context, address string) error {
 	return err
 }
 
-// newConn returns a connection to a server, which is opened by the first call.
-func (s *servers) newConn(address string) *conn {
-	only := new(http.Protocols)
-	l := &conn{address: address, proxy: s.config.Proxy, http: &http.Transport{
-		Protocols: only, TLSClientConfig: s.tls.Clone(), TLSHandshakeTimeout: dialTimeout,
-		HTTP2:              &http.HTTP2Config{SendPingTimeout: pingInterval, PingTimeout: pingTimeout},
-		DialContext:        (&net.Dialer{Timeout: dialTimeout}).DialContext,
-		DisableCompression: true,
-	}}
-	if s.tls == nil {
-		only.SetUnencryptedHTTP2(true)
-		l.url = "http://" + address
-	} else {
-		only.SetHTTP2(true)
-		l.url = "https://" + address
-	}
-	return l
-}
-
-// connect logs in if there is no valid token, and returns the features of the server.
-func (s *servers) connect(ctx context.Context, l *conn) (map[uint64]bool, error) {
+// connect logs in if there is no valid token, and reports whether the server can send the list of servers.
+func (s *servers) connect(ctx context.Context, l *conn) (canWatch bool, err error) {
 	token := s.credentials.current()
 	if token == "" {
-		var err error
 		if token, err = s.credentials.replace(ctx, l, ""); err != nil {
-			return nil, err
+			return false, err
 		}
 	}
-	answer, err := s.features(ctx, l, token)
-	if errs.KindOf(err) == errs.Unauthorized {
-		if token, err = s.credentials.replace(ctx, l, token); err != nil {
-			return nil, err
-		}
-		s.log.Warn("the token of this task is unknown to the servers, the proxy keeps its configuration for some time", "for", s.recoveryTime)
-		s.mu.Lock()
-		s.recovered = time.Now().Add(s.recoveryTime)
-		s.mu.Unlock()
-		answer, err = s.features(ctx, l, token)
+	canWatch, err = supportsWatch(ctx, l, token)
+	if errs.KindOf(err) != errs.Unauthorized {
+		return canWatch, err
 	}
-	if err != nil {
-		return nil, err
+	if token, err = s.credentials.replace(ctx, l, token); err != nil {
+		return false, err
 	}
-	return decodeFeatures(answer)
+	s.log.Warn("the token of this task is unknown to the servers, the proxy keeps its configuration for some time", "for", s.recoveryTime)
+	s.mu.Lock()
+	s.recovered = time.Now().Add(s.recoveryTime)
+	s.mu.Unlock()
+	return supportsWatch(ctx, l, token)
 }
 
-func (s *servers) features(ctx context.Context, l *conn, token logging.Secret) ([]byte, error) {
+func supportsWatch(ctx context.Context, l *conn, token logging.Secret) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	return l.call(ctx, featuresMethod, token, nil)
+	response := &pbdataplane.GetSupportedDataplaneFeaturesResponse{}
+	err := l.call(ctx, featuresMethod, token, &pbdataplane.GetSupportedDataplaneFeaturesRequest{}, response)
+	return slices.ContainsFunc(response.SupportedDataplaneFeatures, func(f *pbdataplane.DataplaneFeatureSupport) bool {
+		return f.FeatureName == pbdataplane.DataplaneFeatures_DATAPLANE_FEATURES_WATCH_SERVERS && f.Supported
+	}), err
 }
 
 // watchServers updates the list of servers until the stream ends.
@@ -314,26 +298,16 @@ func (s *servers) revoke() {
 
 // receiveServers is watchServers with one token, and reports whether the server has accepted the token.
 func (s *servers) receiveServers(ctx context.Context, l *conn, token logging.Secret) (received bool, err error) {
-	stream, err := l.open(ctx, watchMethod, "application/grpc", token, nil)
-	if err != nil {
-		return false, err
-	}
-	defer stream.close()
-	for {
-		message, err := stream.next()
-		if err != nil {
-			return received, streamError(err)
+	return watch(ctx, l, watchMethod, token, &pbserverdiscovery.WatchServersRequest{}, func(list *pbserverdiscovery.WatchServersResponse) {
+		var ips []string
+		for _, server := range list.Servers {
+			ips = append(ips, server.Address)
 		}
-		ips, err := decodeServers(message)
-		if err != nil {
-			return received, err
-		}
-		received = true
 		if known := withPort(ips, s.config.Consul.GRPCPort); len(known) > 0 {
 			s.log.Debug("received the list of servers", "servers", known)
 			s.known = known
 		}
-	}
+	})
 }
 
 // checkServer checks the server every minute until a check fails.

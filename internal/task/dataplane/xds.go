@@ -2,104 +2,106 @@ package dataplane
 
 import (
 	"context"
+	"errors"
 	"io"
-	"net/http"
-	"net/url"
-	"strconv"
+	"math"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
 )
 
-// gRPC codes in responses to Envoy.
 const (
-	codeUnimplemented = 12
-	codeUnavailable   = 14
+	xdsService = "envoy.service.discovery.v3.AggregatedDiscoveryService"
+	xdsStream  = "DeltaAggregatedResources"
+	xdsMethod  = "/" + xdsService + "/" + xdsStream
 )
 
-// xds forwards Envoy's xDS stream to the current server, with the current token. When the stream ends, Envoy keeps the
-// configuration and opens a new stream.
-type xds struct{ *servers }
+// xdsMessage is a message of xDS in either direction. Protobuf keeps unknown fields, so the message is forwarded
+// unchanged without linking Envoy's types.
+type xdsMessage = emptypb.Empty
 
-func (x xds) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	w.Header().Set("Content-Type", "application/grpc")
-	if r.URL.Path != xdsMethod {
-		endCall(w, codeUnimplemented, "unknown method "+r.URL.Path)
-		return
-	}
-	if _, err := x.session(r.Context()); err != nil {
-		return
-	}
-	x.awaitRecovered(r.Context())
-	session, err := x.session(r.Context())
-	if err != nil {
-		return
-	}
-	ctx, cancel := context.WithCancel(r.Context())
+// newXDSServer returns the gRPC server that Envoy connects to.
+func newXDSServer(s *servers) *grpc.Server {
+	server := grpc.NewServer(
+		grpc.MaxRecvMsgSize(maxMessage),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Millisecond, PermitWithoutStream: true}), // a custom bootstrap may ping
+	)
+	server.RegisterService(&grpc.ServiceDesc{ServiceName: xdsService, Streams: []grpc.StreamDesc{{
+		StreamName: xdsStream, ClientStreams: true, ServerStreams: true,
+		Handler: func(_ any, envoy grpc.ServerStream) error { return s.forwardXDS(envoy) },
+	}}}, nil)
+	return server
+}
+
+// forwardXDS forwards Envoy's xDS stream to the current server, with the current token. When the stream ends, Envoy
+// keeps the configuration and opens a new stream.
+func (s *servers) forwardXDS(envoy grpc.ServerStream) error {
+	ctx, cancel := context.WithCancel(envoy.Context())
 	defer cancel()
-	defer context.AfterFunc(session.ctx, cancel)()
-	token := x.credentials.current()
-	answer, received, err := session.forward(ctx, w, r.Body, token)
-	if err != nil {
-		endCall(w, codeUnavailable, err.Error())
-		return
+	if _, err := s.session(ctx); err != nil {
+		return err
 	}
-	err = answer.status()
+	s.awaitRecovered(ctx)
+	session, err := s.session(ctx)
+	if err != nil {
+		return err
+	}
+	defer context.AfterFunc(session.ctx, cancel)()
+	token := s.credentials.current()
+	received, result := session.forward(ctx, envoy, token)
+	if ctx.Err() != nil {
+		return status.Error(codes.Unavailable, "the connection to the server has ended")
+	}
+	if errors.Is(result, io.EOF) {
+		result = nil
+	}
+	err = callError(result)
 	session.handleError(err)
 	session.streamEnded(received, err)
 	switch errs.KindOf(err) {
 	case errs.Denied:
-		x.credentials.replaceDenied(ctx, session.conn, token)
+		s.credentials.replaceDenied(ctx, session.conn, token)
 	case errs.Unauthorized:
-		if _, err := x.credentials.replace(ctx, session.conn, token); err != nil {
-			x.log.Warn("Envoy's token is unknown to the servers, and a new login has failed", logging.Err, err)
+		if _, err := s.credentials.replace(ctx, session.conn, token); err != nil {
+			s.log.Warn("Envoy's token is unknown to the servers, and a new login has failed", logging.Err, err)
 		}
 	}
-	code, text := answer.grpcStatus()
-	w.Header().Set(http.TrailerPrefix+"Grpc-Status", code)
-	w.Header().Set(http.TrailerPrefix+"Grpc-Message", text)
+	return result
 }
 
-// forward forwards both directions of the stream until the server ends the stream, and reports whether the server has
-// sent anything.
-func (l *conn) forward(ctx context.Context, to http.ResponseWriter, from io.Reader, token logging.Secret) (ended *stream, received bool, err error) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, l.url+xdsMethod, from)
+// forward forwards both directions of the stream until the server ends it, and reports whether the server has sent
+// anything.
+func (c *conn) forward(ctx context.Context, envoy grpc.ServerStream, token logging.Secret) (received bool, err error) {
+	server, err := c.client.NewStream(metadata.AppendToOutgoingContext(ctx, tokenHeader, token.Reveal()),
+		&grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, xdsMethod, grpc.MaxCallRecvMsgSize(math.MaxInt32))
 	if err != nil {
-		return nil, received, err
+		return false, err
 	}
-	r.Header = http.Header{"Content-Type": {"application/grpc"}, "Te": {"trailers"}, tokenHeader: {token.Reveal()}}
-	answer, err := l.http.RoundTrip(r)
-	if err != nil {
-		return nil, received, err
-	}
-	defer answer.Body.Close()
-	flush := http.NewResponseController(to)
-	if err := flush.Flush(); err != nil {
-		return nil, received, err
-	}
-	buffer := make([]byte, 16<<10)
-	for {
-		n, err := answer.Body.Read(buffer)
-		if n > 0 {
-			received = true
-			if _, err := to.Write(buffer[:n]); err != nil {
-				return nil, received, err
-			}
-			if err := flush.Flush(); err != nil {
-				return nil, received, err
-			}
+	go func() { // ends with Envoy's stream, when the handler returns
+		if _, err := copyMessages(server.SendMsg, envoy.RecvMsg); errors.Is(err, io.EOF) {
+			_ = server.CloseSend() // never fails
 		}
-		if err == io.EOF {
-			return &stream{answer: answer}, received, nil
-		}
-		if err != nil {
-			return nil, received, err
-		}
-	}
+	}()
+	return copyMessages(envoy.SendMsg, server.RecvMsg)
 }
 
-// endCall ends a gRPC call with a code.
-func endCall(w http.ResponseWriter, code int, text string) {
-	w.Header().Set(http.TrailerPrefix+"Grpc-Status", strconv.Itoa(code))
-	w.Header().Set(http.TrailerPrefix+"Grpc-Message", url.PathEscape(text))
+// copyMessages sends each received message until either fails, and reports whether there was one.
+func copyMessages(send, receive func(any) error) (received bool, err error) {
+	for ; ; received = true {
+		message := new(xdsMessage)
+		if err := receive(message); err != nil {
+			return received, err
+		}
+		if err := send(message); err != nil {
+			return true, err
+		}
+	}
 }

@@ -1,25 +1,51 @@
 package dataplane
 
 import (
-	"net/http"
-	"net/http/httptest"
+	"context"
+	"math"
+	"net"
 	"strings"
 	"testing"
 
-	"github.com/lictor/lictor/internal/lib/errs"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/lictor/lictor/test/support/testkit"
 )
 
 // envoy returns a connection to the dataplane's xDS server, like Envoy's.
-func (r *running) envoy() *conn {
-	both := new(http.Protocols)
-	both.SetUnencryptedHTTP2(true)
-	here := httptest.NewUnstartedServer(xds{r.servers})
-	here.Config.Protocols = both
-	here.Start()
-	r.t.Cleanup(here.Close)
-	envoy := &conn{url: here.URL, http: &http.Transport{Protocols: both}}
-	r.t.Cleanup(envoy.http.CloseIdleConnections)
+func (r *running) envoy() *grpc.ClientConn {
+	r.t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	server := newXDSServer(r.servers)
+	go func() { _ = server.Serve(l) }()
+	r.t.Cleanup(server.Stop)
+	envoy, err := grpc.NewClient(l.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	r.t.Cleanup(func() { _ = envoy.Close() })
 	return envoy
+}
+
+// exchangeXDS opens a stream, sends a message and returns the first response.
+func exchangeXDS(ctx context.Context, envoy *grpc.ClientConn, message string) (grpc.ClientStream, string, error) {
+	stream, err := envoy.NewStream(metadata.AppendToOutgoingContext(ctx, tokenHeader, "a token that is ignored"),
+		&grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, xdsMethod, grpc.MaxCallRecvMsgSize(math.MaxInt32))
+	if err != nil {
+		return nil, "", err
+	}
+	_ = stream.SendMsg(wrapperspb.String(message)) // RecvMsg returns the error
+	response := &wrapperspb.StringValue{}
+	err = stream.RecvMsg(response)
+	return stream, response.Value, err
 }
 
 func TestEnvoyStream_Forwarded(t *testing.T) {
@@ -28,20 +54,41 @@ func TestEnvoyStream_Forwarded(t *testing.T) {
 	r := c.run(c.start("127.0.0.1", 0), func(*Config) {})
 	r.awaitReady()
 	envoy := r.envoy()
-	s, err := envoy.open(t.Context(), xdsMethod, "application/grpc", "a token that does not count", []byte("hello"))
+	for _, message := range []string{"hello", strings.Repeat("x", 5<<20)} { // gRPC's default limit is 4 MiB
+		stream, got, err := exchangeXDS(t.Context(), envoy, message)
+		if err != nil || got != "you said "+message {
+			t.Fatalf("Envoy receives %.20q, %v", got, err)
+		}
+		_ = stream.CloseSend()
+		if s := status.Convert(stream.RecvMsg(new(xdsMessage))); s.Code() != codes.Aborted || s.Message() != "that was all: 100 %" {
+			t.Errorf("the stream ends with %v, want the server's status", s)
+		}
+	}
+	if err := envoy.Invoke(t.Context(), "/"+xdsService+"/Other", new(xdsMessage), new(xdsMessage)); status.Code(err) != codes.Unimplemented {
+		t.Errorf("another call ends with %v, want Unimplemented", err)
+	}
+}
+
+func TestEnvoyStream_ServerStops(t *testing.T) {
+	c := newCluster(t)
+	c.serve()
+	s := c.start("127.0.0.1", 0)
+	r := c.run(s, func(*Config) {})
+	r.awaitReady()
+	envoy := r.envoy()
+	stream, _, err := exchangeXDS(t.Context(), envoy, "hello")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer s.close()
-	if got, err := s.next(); err != nil || string(got) != "you said hello" {
-		t.Errorf("Envoy hears %q, %v", got, err)
+	s.grpc.Stop()
+	if err := stream.RecvMsg(new(xdsMessage)); status.Code(err) != codes.Unavailable {
+		t.Errorf("the stream ends with %v, want Unavailable", err)
 	}
-	if _, err := s.next(); errs.KindOf(err) != errs.Conflict || err.Error() != "that was all: 100 %" {
-		t.Errorf("the stream ends with %v", err)
-	}
-	if _, err := envoy.call(t.Context(), "/envoy.service.other", "", nil); err == nil || !strings.Contains(err.Error(), "unknown method") {
-		t.Errorf("another call ends with %v", err)
-	}
+	c.start("127.0.0.1", int(s.address.Port()))
+	testkit.Eventually(t, "a stream to the restarted server", func() bool {
+		_, _, err := exchangeXDS(t.Context(), envoy, "hello")
+		return err == nil
+	})
 }
 
 func TestEnvoyStream_PermissionAddedAfterLogin(t *testing.T) {
@@ -50,12 +97,7 @@ func TestEnvoyStream_PermissionAddedAfterLogin(t *testing.T) {
 	r := c.run(c.start("127.0.0.1", 0), func(*Config) {})
 	r.awaitReady()
 	c.denyOldLogin(r, xdsMethod)
-	s, err := r.envoy().open(t.Context(), xdsMethod, "application/grpc", "", []byte("hello"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.close()
-	if _, err := s.next(); errs.KindOf(err) != errs.Denied {
+	if _, _, err := exchangeXDS(t.Context(), r.envoy(), "hello"); status.Code(err) != codes.PermissionDenied {
 		t.Errorf("the stream ends with %v", err)
 	}
 	if c.count() != 2 {

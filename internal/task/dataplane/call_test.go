@@ -1,0 +1,69 @@
+package dataplane
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
+	"google.golang.org/protobuf/types/known/emptypb"
+
+	"github.com/lictor/lictor/internal/lib/errs"
+)
+
+// A load balancer in front of the servers, or a wrong port, must not look like a revoked token.
+func TestCall_HTTPError(t *testing.T) {
+	for _, tc := range []struct {
+		code             int
+		serverName, want string
+	}{
+		{http.StatusUnauthorized, "example.com", "no gRPC response"},
+		{http.StatusForbidden, "example.com", "no gRPC response"},
+		{http.StatusNotFound, "", "no gRPC response"},
+		{http.StatusOK, "server.dc1.consul", "not server.dc1.consul"},
+	} {
+		web := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "no", tc.code) }))
+		web.EnableHTTP2 = true
+		web.StartTLS()
+		defer web.Close()
+		roots := x509.NewCertPool()
+		roots.AddCert(web.Certificate())
+		c, err := newConn(web.Listener.Addr().String(), &tls.Config{RootCAs: roots, ServerName: tc.serverName}, Instance{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.release()
+		_, err = supportsWatch(t.Context(), c, "token")
+		if errs.KindOf(err) != errs.Unavailable || !strings.Contains(err.Error(), tc.want) {
+			t.Errorf("HTTP %d: %v of kind %v, want Unavailable and %q", tc.code, err, errs.KindOf(err), tc.want)
+		}
+	}
+}
+
+func TestCall_ReleasedDuringCall(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := newConn(l.Addr().String(), nil, Instance{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
+		c.release()
+		return stream.SendMsg(&emptypb.Empty{})
+	}))
+	go func() { _ = server.Serve(l) }()
+	defer server.Stop()
+	if err := c.call(t.Context(), queryMethod, "", &emptypb.Empty{}, &emptypb.Empty{}); err != nil {
+		t.Errorf("call() = %v, want the response", err)
+	}
+	if state := c.client.GetState(); state != connectivity.Shutdown {
+		t.Errorf("the connection is %v after the call, want it closed", state)
+	}
+}
