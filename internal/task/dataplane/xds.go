@@ -12,7 +12,6 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -24,15 +23,24 @@ const (
 	xdsMethod  = "/" + xdsService + "/" + xdsStream
 )
 
-// xdsMessage is a message of xDS in either direction. Protobuf keeps unknown fields, so the message is forwarded
-// unchanged without linking Envoy's types.
-type xdsMessage = emptypb.Empty
+// rawCodec passes messages, of type *[]byte, unchanged, so that Envoy's types need not be linked. Decoding them as
+// unknown fields would work too, but the protobuf codec takes buffers of 1 MiB for Envoy's requests: 5 MiB per task.
+type rawCodec struct{}
+
+func (rawCodec) Name() string                  { return "proto" }
+func (rawCodec) Marshal(m any) ([]byte, error) { return *m.(*[]byte), nil }
+
+func (rawCodec) Unmarshal(data []byte, m any) error {
+	*m.(*[]byte) = data // gRPC has copied it
+	return nil
+}
 
 // newXDSServer returns the gRPC server that Envoy connects to.
 func newXDSServer(s *servers) *grpc.Server {
 	server := grpc.NewServer(
-		grpc.MaxRecvMsgSize(maxMessage),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Millisecond, PermitWithoutStream: true}), // a custom bootstrap may ping
+		grpc.ForceServerCodec(rawCodec{}), grpc.MaxRecvMsgSize(maxMessage),
+		// A custom bootstrap configuration may enable pings at any interval.
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Millisecond, PermitWithoutStream: true}),
 	)
 	server.RegisterService(&grpc.ServiceDesc{ServiceName: xdsService, Streams: []grpc.StreamDesc{{
 		StreamName: xdsStream, ClientStreams: true, ServerStreams: true,
@@ -81,7 +89,7 @@ func (s *servers) forwardXDS(envoy grpc.ServerStream) error {
 // anything.
 func (c *conn) forward(ctx context.Context, envoy grpc.ServerStream, token logging.Secret) (received bool, err error) {
 	server, err := c.client.NewStream(metadata.AppendToOutgoingContext(ctx, tokenHeader, token.Reveal()),
-		&grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, xdsMethod, grpc.MaxCallRecvMsgSize(math.MaxInt32))
+		&grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, xdsMethod, grpc.ForceCodec(rawCodec{}), grpc.MaxCallRecvMsgSize(math.MaxInt32))
 	if err != nil {
 		return false, err
 	}
@@ -96,7 +104,7 @@ func (c *conn) forward(ctx context.Context, envoy grpc.ServerStream, token loggi
 // copyMessages sends each received message until either fails, and reports whether there was one.
 func copyMessages(send, receive func(any) error) (received bool, err error) {
 	for ; ; received = true {
-		message := new(xdsMessage)
+		message := new([]byte)
 		if err := receive(message); err != nil {
 			return received, err
 		}

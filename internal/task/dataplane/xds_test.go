@@ -60,11 +60,11 @@ func TestEnvoyStream_Forwarded(t *testing.T) {
 			t.Fatalf("Envoy receives %.20q, %v", got, err)
 		}
 		_ = stream.CloseSend()
-		if s := status.Convert(stream.RecvMsg(new(xdsMessage))); s.Code() != codes.Aborted || s.Message() != "that was all: 100 %" {
+		if s := status.Convert(stream.RecvMsg(new(wrapperspb.StringValue))); s.Code() != codes.Aborted || s.Message() != "that was all: 100 %" {
 			t.Errorf("the stream ends with %v, want the server's status", s)
 		}
 	}
-	if err := envoy.Invoke(t.Context(), "/"+xdsService+"/Other", new(xdsMessage), new(xdsMessage)); status.Code(err) != codes.Unimplemented {
+	if err := envoy.Invoke(t.Context(), "/"+xdsService+"/Other", new(wrapperspb.StringValue), new(wrapperspb.StringValue)); status.Code(err) != codes.Unimplemented {
 		t.Errorf("another call ends with %v, want Unimplemented", err)
 	}
 }
@@ -81,7 +81,7 @@ func TestEnvoyStream_ServerStops(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.grpc.Stop()
-	if err := stream.RecvMsg(new(xdsMessage)); status.Code(err) != codes.Unavailable {
+	if err := stream.RecvMsg(new(wrapperspb.StringValue)); status.Code(err) != codes.Unavailable {
 		t.Errorf("the stream ends with %v, want Unavailable", err)
 	}
 	c.start("127.0.0.1", int(s.address.Port()))
