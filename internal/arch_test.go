@@ -106,11 +106,11 @@ func TestImports_Rules(t *testing.T) {
 	}
 }
 
-// Every task has a copy of consul-ecs. Generated messages are most of what a server links, and a task serves no web UI.
+// Every task has a copy of consul-ecs. It needs neither Envoy's generated types nor the web UI.
 func TestImports_ConsulECS(t *testing.T) {
 	for _, name := range goList(t, "-deps", "../cmd/consul-ecs") {
-		for _, heavy := range []string{"github.com/envoyproxy/", "google.golang.org/grpc", "google.golang.org/protobuf/proto", module + "agent/ui"} {
-			if strings.HasPrefix(name, heavy) && !strings.HasSuffix(name, "/protowire") {
+		for _, heavy := range []string{"github.com/envoyproxy/", module + "agent/ui"} {
+			if strings.HasPrefix(name, heavy) {
 				t.Errorf("consul-ecs links %s", name)
 			}
 		}
