@@ -121,12 +121,6 @@ func (s *Service) send(ctx context.Context, body []byte, header http.Header) (an
 	}
 	req.Header = header
 	sum := sha256.Sum256(body)
-	return s.do(req, hex.EncodeToString(sum[:]))
-}
-
-// do signs and sends a request. sum is the SHA-256 of the body.
-func (s *Service) do(req *http.Request, sum string, options ...func(*v4.SignerOptions)) (answer []byte, again bool, err error) {
-	ctx := req.Context()
 	req.Header.Set("User-Agent", "lictor/"+version.Lictor)
 	if s.cfg.Credentials == nil {
 		return nil, false, errors.New("no AWS credentials found")
@@ -136,7 +130,7 @@ func (s *Service) do(req *http.Request, sum string, options ...func(*v4.SignerOp
 		return nil, false, fmt.Errorf("no AWS credentials found: %w", err)
 	}
 	at := time.Now().Add(time.Duration(s.clockOffset.Load()))
-	if err := v4.NewSigner().SignHTTP(ctx, creds, req, sum, s.name, s.cfg.Region, at, options...); err != nil {
+	if err := v4.NewSigner().SignHTTP(ctx, creds, req, hex.EncodeToString(sum[:]), s.name, s.cfg.Region, at); err != nil {
 		return nil, false, err
 	}
 	var client aws.HTTPClient = http.DefaultClient
@@ -152,7 +146,7 @@ func (s *Service) do(req *http.Request, sum string, options ...func(*v4.SignerOp
 	if err != nil {
 		return nil, true, errs.Errorf(errs.Unavailable, "%w", err)
 	}
-	if res.StatusCode != http.StatusOK && res.StatusCode != http.StatusNoContent {
+	if res.StatusCode != http.StatusOK {
 		err = responseError(res, answer)
 		return nil, res.StatusCode >= http.StatusInternalServerError || errs.KindOf(err) == errs.Throttled || s.setClock(res), err
 	}
@@ -177,20 +171,18 @@ func responseError(res *http.Response, answer []byte) error {
 		Type    string `json:"__type"`
 		Message string `json:"message"`
 	}
-	var asXML struct { // S3 has no list of errors
-		Code      string `xml:"Errors>Error>Code"`
-		Message   string `xml:"Errors>Error>Message"`
-		S3Code    string `xml:"Code"`
-		S3Message string `xml:"Message"`
+	var asXML struct {
+		Code    string `xml:"Errors>Error>Code"`
+		Message string `xml:"Errors>Error>Message"`
 	}
 	if json.Unmarshal(answer, &asJSON) == nil && asJSON.Type != "" {
 		apiErr.Code, apiErr.Message = asJSON.Type[strings.LastIndexByte(asJSON.Type, '#')+1:], asJSON.Message
-	} else if xml.Unmarshal(answer, &asXML) == nil && cmp.Or(asXML.Code, asXML.S3Code) != "" {
-		apiErr.Code, apiErr.Message = cmp.Or(asXML.Code, asXML.S3Code), cmp.Or(asXML.Message, asXML.S3Message)
+	} else if xml.Unmarshal(answer, &asXML) == nil && asXML.Code != "" {
+		apiErr.Code, apiErr.Message = asXML.Code, asXML.Message
 	}
 	kind := errs.Unavailable
 	switch code := apiErr.Code; {
-	case strings.Contains(code, "Throttl"), strings.Contains(code, "TooManyRequests"), code == "RequestLimitExceeded", code == "SlowDown":
+	case strings.Contains(code, "Throttl"), strings.Contains(code, "TooManyRequests"), code == "RequestLimitExceeded":
 		kind = errs.Throttled
 	case strings.Contains(code, "AccessDenied"), code == "UnauthorizedOperation":
 		kind = errs.Denied

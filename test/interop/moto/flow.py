@@ -212,6 +212,12 @@ class Flow:
         s3.download_file(bucket, saved["Key"], os.path.join(self.dir, "backup.snap"))
         assert "Index" in self.run("consul", "snapshot", "inspect", "backup.snap")
 
+        key = self.aws("kms").create_key()["KeyMetadata"]["KeyId"]
+        self.run("consul", "snapshot", "agent", "-interval", "0", "-aws-s3-bucket", bucket, "-aws-s3-region", self.region,
+                 "-aws-s3-endpoint", self.moto, "-aws-s3-static-snapshot-name", "last.snap", "-aws-s3-kms-key", key)
+        stored = s3.head_object(Bucket=bucket, Key="consul-snapshot/last.snap")
+        assert stored["ServerSideEncryption"] == "aws:kms" and key in stored["SSEKMSKeyId"], stored
+
     def lives(self, secret):
         try:
             self.run("consul", "acl", "token", "read", "-self", CONSUL_HTTP_TOKEN=secret)

@@ -137,7 +137,7 @@ func (c *agentConfig) register(fs *flag.FlagSet) {
 	fs.BoolVar(&a.S3ForcePathStyle, "aws-s3-force-path-style", false, "put the bucket into the path, not into the host name")
 	fs.BoolVar(&a.S3ServerSideEncryption, "aws-s3-server-side-encryption", false, "have S3 encrypt snapshots with its own keys")
 	fs.BoolVar(&a.S3EnableKMS, "aws-s3-enable-kms", false, "have S3 encrypt snapshots with a key of KMS")
-	fs.StringVar(&a.S3KMSKey, "aws-s3-kms-key", "", "`ID` of that key; the account's default key if empty")
+	fs.StringVar(&a.S3KMSKey, "aws-s3-kms-key", "", "`ID` of that key, implies -aws-s3-enable-kms; the account's default key if empty")
 	fs.StringVar(&a.S3StaticSnapshotName, "aws-s3-static-snapshot-name", "", "`name` of a single object that each snapshot replaces, for buckets with versions")
 	fs.StringVar(&a.AccessKeyID, "aws-access-key-id", "", "`ID` of an AWS access key; else the credentials of the environment or the task")
 	fs.StringVar(&a.SecretAccessKey, "aws-secret-access-key", "", "its `secret`")

@@ -82,6 +82,7 @@ func TestSnapshotAgent_Errors(t *testing.T) {
 		{[]string{"-login-bearer-token", "x"}, "Missing -login-auth-method"},
 		{[]string{"-login-auth-method", "x"}, "needs either -login-bearer-token or"},
 		{[]string{"-config-file", wrong}, `invalid config key "snapshot_agent.snapshot.intervall"`},
+		{[]string{"-aws-s3-bucket", "b", "-aws-s3-region", "eu-west-1", "-aws-s3-endpoint", "minio:9000"}, `"minio:9000", is no URL`},
 		{[]string{"-config-dir", filepath.Join(dir, "none")}, "no such file"},
 		{[]string{"-interval", "0", "-local-path", dir}, "Error saving snapshot"},
 	} {
