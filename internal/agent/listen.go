@@ -3,7 +3,6 @@ package agent
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -15,7 +14,6 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/api/httpserver"
-	"github.com/lictor/lictor/internal/lib/httpconn"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/telemetry"
 )
@@ -24,7 +22,7 @@ import (
 type listener struct {
 	net.Listener
 	protocol string // "http" or "https"
-	server   *httpconn.Server
+	server   *http.Server
 	cut      context.CancelFunc // cancels all read requests
 	end      context.CancelFunc // cancels all requests
 }
@@ -109,16 +107,14 @@ func (b *base) openProtocol(protocol string, addrs []string, port int, handler h
 		}
 		life, end := context.WithCancel(context.Background())
 		reads, cut := context.WithCancel(life)
-		own := httpserver.NewServer(finishWrites(reads, life, handler), limits, b.log)
-		own.BaseContext = func(net.Listener) context.Context { return reads }
+		server := httpserver.NewServer(finishWrites(reads, life, handler), limits, b.log)
+		server.BaseContext = func(net.Listener) context.Context { return reads }
 		limited := httpserver.NewListener(l, limits)
 		b.perClient = append(b.perClient, limited.SetMaxConnsPerClient)
 		l = limited
 		if protocol == "https" {
-			l = tls.NewListener(l, b.https.config())
+			l = httpserver.NewTLSListener(l, b.https.config(), b.cfg.Limits.HTTPSHandshakeTimeout)
 		}
-		server := httpconn.New(own)
-		server.HandshakeTimeout = b.cfg.Limits.HTTPSHandshakeTimeout
 		b.listeners = append(b.listeners, &listener{Listener: l, protocol: protocol, server: server, cut: cut, end: end})
 	}
 	return nil

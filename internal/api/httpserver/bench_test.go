@@ -14,7 +14,6 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
 	"github.com/lictor/lictor/internal/api/httpserver"
-	"github.com/lictor/lictor/internal/lib/httpconn"
 )
 
 // BenchmarkTokenSelf is a token that reads itself, from the handler to the state.
@@ -83,7 +82,7 @@ func BenchmarkKVPut(b *testing.B) {
 // benchmarkConnections reads over 64 connections that are kept alive.
 func benchmarkConnections(b *testing.B, h http.Handler, secret string) {
 	const connections = 64
-	server := httpconn.New(httpserver.NewServer(h, httpserver.Limits{}, slog.New(slog.DiscardHandler)))
+	server := httpserver.NewServer(h, httpserver.Limits{}, slog.New(slog.DiscardHandler))
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		b.Fatal(err)

@@ -103,15 +103,6 @@ func (a *API) checkRates(req *http.Request, row *Route) error {
 	return err
 }
 
-// limitsReads reports whether reads on a server have a rate limit.
-func (a *API) limitsReads() bool {
-	if a.Limits == nil {
-		return false
-	}
-	rates := a.Limits.rates.Load()
-	return rates.Read.Limited() || rates.SourceRead.Limited()
-}
-
 // CallRate counts a gRPC read against the rate limits, like checkRates for HTTP.
 func (a *API) CallRate(source, operation string) error {
 	if a.Limits == nil || !a.Server {
@@ -229,12 +220,7 @@ func stopMetering(r *Request) {
 			b.authenticated = true
 		}
 	}
-	releaseConn(r.Context())
-}
-
-// releaseConn stops counting the connection of ctx.
-func releaseConn(ctx context.Context) {
-	if c, ok := ctx.Value(connKey{}).(*limitedConn); ok {
+	if c, ok := r.Context().Value(connKey{}).(*limitedConn); ok {
 		c.once.Do(c.free)
 	}
 }

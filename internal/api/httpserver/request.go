@@ -2,7 +2,6 @@ package httpserver
 
 import (
 	"cmp"
-	"context"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -36,9 +35,8 @@ type Request struct {
 	Filtered bool            // a list without an index was filtered by permissions
 
 	row               *Route
-	permissionChecked atomic.Bool                            // a permission of the caller was checked
-	inQuery           tenancy.Scope                          // scope in the query alone
-	same              func(context.Context, acl.Caller) bool // see Repeat
+	permissionChecked atomic.Bool   // a permission of the caller was checked
+	inQuery           tenancy.Scope // scope in the query alone
 	maxBody           int64
 	bodySetting       string // setting for maxBody, "" for none
 }

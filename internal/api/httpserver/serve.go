@@ -76,9 +76,6 @@ func (a *API) finish(w http.ResponseWriter, req *http.Request, row *Route, r *Re
 	case forwarded:
 		return "forwarded"
 	}
-	if r.same != nil {
-		a.repeat(w, r)
-	}
 	a.writeResponse(w, r, response)
 	return "ok"
 }

@@ -2,14 +2,13 @@ package httpserver
 
 import (
 	"context"
-	"errors"
+	"crypto/tls"
 	"io"
 	"log/slog"
 	"net"
 	"net/http"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/limit"
@@ -46,7 +45,8 @@ func NewServer(h http.Handler, limits Limits, log *slog.Logger) *http.Server {
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)
-	return &http.Server{
+	unused := &unusedConns{conns: map[net.Conn]struct{}{}}
+	server := &http.Server{
 		Handler:           limit.WithResponseTime(discardBodies(h), limits.ResponseTimeout),
 		ReadHeaderTimeout: orDefault(limits.HeaderTimeout, defaultHeaderTimeout),
 		IdleTimeout:       orDefault(limits.IdleTimeout, defaultIdleTimeout),
@@ -55,11 +55,16 @@ func NewServer(h http.Handler, limits Limits, log *slog.Logger) *http.Server {
 		Protocols:         protocols,
 		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: streamsPerConn, MaxReceiveBufferPerStream: maxLoginBody},
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
-		ConnState:         markRequestStarted,
 		ConnContext:       withConn,
+		ConnState: func(conn net.Conn, state http.ConnState) {
+			markRequestStarted(conn, state)
+			unused.track(conn, state)
+		},
 
 		DisableGeneralOptionsHandler: true, // its responses would not be audited
 	}
+	server.RegisterOnShutdown(unused.close)
+	return server
 }
 
 func orDefault[T int | time.Duration](value, otherwise T) T {
@@ -144,10 +149,10 @@ func withConn(ctx context.Context, conn net.Conn) context.Context {
 	return ctx
 }
 
-// innerConn returns the connection below TLS, and below the data that was already read.
+// innerConn returns the connection below TLS.
 func innerConn(conn net.Conn) net.Conn {
-	if outer, ok := conn.(interface{ NetConn() net.Conn }); ok {
-		return outer.NetConn()
+	if secure, ok := conn.(*tls.Conn); ok {
+		return secure.NetConn()
 	}
 	return conn
 }
@@ -180,13 +185,4 @@ func (c *limitedConn) Close() error {
 	}
 	c.once.Do(c.free)
 	return c.Conn.Close()
-}
-
-// SyscallConn implements syscall.Conn.
-func (c *limitedConn) SyscallConn() (syscall.RawConn, error) {
-	inner, ok := c.Conn.(syscall.Conn)
-	if !ok {
-		return nil, errors.ErrUnsupported
-	}
-	return inner.SyscallConn()
 }

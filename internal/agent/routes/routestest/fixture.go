@@ -19,7 +19,6 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/cluster/serverport"
-	"github.com/lictor/lictor/internal/lib/httpconn"
 	"github.com/lictor/lictor/internal/model/ca"
 )
 
@@ -188,7 +187,7 @@ func (w *World) Listen(limits httpserver.Limits) string {
 	if err != nil {
 		w.T.Fatal(err)
 	}
-	srv := httpconn.New(httpserver.NewServer(w.Handler, limits, w.API.Log))
+	srv := httpserver.NewServer(w.Handler, limits, w.API.Log)
 	done := make(chan error, 1)
 	go func() { done <- srv.Serve(httpserver.NewListener(l, limits)) }()
 	w.T.Cleanup(func() {

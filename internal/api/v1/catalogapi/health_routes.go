@@ -3,7 +3,6 @@ package catalogapi
 import (
 	"cmp"
 	"context"
-	"weak"
 
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/api/operation"
@@ -73,19 +72,6 @@ func (a *API) serviceHealth(r *httpserver.Request, counters *queryMetrics) (any,
 	answer, meta, err := a.Catalog.sortedHealth(r.Context(), r.Caller, f)
 	if err == nil {
 		a.Catalog.queries.add(counters, f, len(answer.Rows) > 0)
-	}
-	if err == nil && f.MinIndex == 0 && f.Near == "" && f.Filter == "" && f.SamenessGroup == "" {
-		sent := weak.Make(answer) // which can be long, while its compressed text is short
-		find := *f
-		find.mayNear = nil // it refers to this request
-		r.Repeat(func(ctx context.Context, caller acl.Caller) bool {
-			again, m, err := a.Catalog.ServiceHealth(ctx, caller, find)
-			if err != nil || again != sent.Value() || m != meta {
-				return false
-			}
-			a.Catalog.queries.add(counters, &find, len(again.Rows) > 0)
-			return true
-		})
 	}
 	return httpserver.CatalogAnswer(r, sharedHealth{answer}, meta, err)
 }

@@ -1,20 +1,17 @@
 package kvapi
 
 import (
-	"context"
 	"encoding/base64"
 	"net/http"
 	"strconv"
 	"unicode"
 	"unicode/utf8"
-	"weak"
 
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/jsonappend"
-	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/kv"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -75,11 +72,6 @@ func (a *API) kvGet(r *httpserver.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	sent := weak.Make(p) // the value can be long, while its compressed text is short
-	r.Repeat(func(ctx context.Context, caller acl.Caller) bool {
-		again, m, err := a.KVs.Get(ctx, caller, req)
-		return err == nil && again == sent.Value() && m == meta
-	})
 	if p != nil && r.Query.Has("raw") {
 		r.Reply.Set("Content-Security-Policy", "sandbox")
 		return foundKey(r, httpserver.Document{ContentType: "text/plain", Text: string(p.Value)}, meta, true)
