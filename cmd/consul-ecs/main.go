@@ -7,10 +7,12 @@ import (
 	"path/filepath"
 
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/memlimit"
 	"github.com/lictor/lictor/internal/task"
 )
 
 func main() {
+	memlimit.SetFromCgroup()
 	args := os.Args[1:]
 	if filepath.Base(os.Args[0]) == "consul-dataplane" { // the name in the published Terraform modules
 		args = append([]string{"dataplane"}, args...)

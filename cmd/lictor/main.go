@@ -15,10 +15,12 @@ import (
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
 	"github.com/lictor/lictor/internal/dev"
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/memlimit"
 	"github.com/lictor/lictor/internal/task"
 )
 
 func main() {
+	memlimit.SetFromCgroup()
 	name, args := filepath.Base(os.Args[0]), os.Args[1:]
 	if name != "consul" && name != "consul-ecs" {
 		name = "lictor"

@@ -42,7 +42,6 @@ var ErrStopped = errors.New("stopped without leaving")
 // ctx, ErrStopped after a signal configured not to leave, and otherwise the error.
 func Run(ctx context.Context, cfg config.Config, opts Options) error {
 	if cfg.Server {
-		defer manageHeap()()
 		s, err := newServer(cfg, opts)
 		if err != nil {
 			return err

@@ -16,7 +16,6 @@ import (
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/logging"
-	"github.com/lictor/lictor/internal/lib/memory"
 )
 
 const (
@@ -36,10 +35,6 @@ func (b *base) run(ctx context.Context, r role) error {
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
 	tasks := append(r.tasks(), task{"watches", b.runWatches}, task{"watchdog", b.opts.Service.Run}, task{"names", b.names.Run}, task{"metrics", b.sendMetrics}, task{"certificates", b.warnExpiring}, task{"files", b.reloadChangedFiles})
-	tasks = append(tasks, task{"memory", func(ctx context.Context) error {
-		memory.KeepUnmapped(ctx)
-		return nil
-	}})
 	for _, l := range b.listeners {
 		tasks = append(tasks, task{l.protocol, l.serve})
 	}

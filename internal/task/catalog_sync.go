@@ -15,7 +15,6 @@ import (
 	"github.com/lictor/lictor/internal/auth/denial"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/logging"
-	"github.com/lictor/lictor/internal/lib/memory"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/task/taskenv"
 )
@@ -63,7 +62,6 @@ func (s *catalogSync) run(ctx context.Context, signals <-chan os.Signal) error {
 		renewing.Go(func() { r.renewLoop(living, inMemory) })
 	}
 	renewing.Go(func() { s.watchOutages(living) })
-	renewing.Go(func() { memory.KeepUnmapped(living) })
 	s.reportHealth(healthy)
 	s.drain(ctx)
 	end()

@@ -15,7 +15,6 @@ import (
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/logging"
-	"github.com/lictor/lictor/internal/lib/memory"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/task/taskenv"
 )
@@ -72,7 +71,6 @@ func healthSync(ctx context.Context, env *command.Env, args []string) error {
 		r := s.renewal()
 		renewing.Go(func() { r.run(running) })
 	}
-	renewing.Go(func() { memory.KeepUnmapped(running) })
 	s.reportHealth(running)
 	renewing.Wait() // a renewal after the logout would create a new token
 	return s.shutdown(ctx)

@@ -52,7 +52,7 @@ func newLoadedServer(t *testing.T) *loadedServer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	srv, err := startServer(files, append(a.environ(), "GOMEMLIMIT="))
+	srv, err := startServer(files, append(a.environ(), "GOMEMLIMIT=off"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -56,6 +56,12 @@ type Task struct {
 	AvailabilityZone string
 	LaunchType       string
 	Containers       []Container // without containers that have not started
+	Limits           Limits
+}
+
+// Limits are the limits of all containers of a task together.
+type Limits struct {
+	Memory float64 // MiB; 0 without a limit
 }
 
 // Container is one container of a task.

@@ -16,7 +16,6 @@ import (
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
-	"github.com/lictor/lictor/internal/lib/memory"
 )
 
 // Command returns consul-ecs dataplane. After SIGTERM the command calls stopped, then shuts down; stopped may be nil.
@@ -119,7 +118,6 @@ func (d *dataplane) run(ctx context.Context, args []string) error {
 	defer tasks.Wait()
 	defer leave()
 	tasks.Go(func() { d.servers.run(connected) })
-	tasks.Go(func() { memory.KeepUnmapped(connected) })
 	closing, err := d.serveLifecycle(work, fail)
 	if err != nil {
 		return err

@@ -18,6 +18,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/memlimit"
 	"github.com/lictor/lictor/internal/lib/systemd"
 	release "github.com/lictor/lictor/internal/lib/version"
 )
@@ -71,6 +72,9 @@ func runAgent(ctx context.Context, env *command.Env, from config.Sources, run ru
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGUSR1)
 	defer signal.Stop(signals)
+	if cfg.Server {
+		limitServerMemory(ctx, env, log)
+	}
 	code := runLogged(ctx, run, log, cfg, agent.Options{
 		Log: base, SetLevel: level.Set, Signals: signals, Reload: func() (config.Config, error) { return reloadConfig(from, log) },
 		Files:   from.Files,
@@ -83,6 +87,17 @@ func runAgent(ctx context.Context, env *command.Env, from config.Sources, run ru
 		return command.ExitCode(code)
 	}
 	return nil
+}
+
+// limitServerMemory applies the memory limit of an ECS task, and logs the result. Other processes share their task with
+// an application and stay far below its limit.
+func limitServerMemory(ctx context.Context, env *command.Env, log *slog.Logger) {
+	if err := memlimit.SetFromTask(ctx, env.Getenv); err != nil {
+		log.Warn("cannot derive GOMEMLIMIT from the ECS task: set it in the environment", slog.Any(logging.Err, err))
+	}
+	if limit, ok := memlimit.Current(); ok {
+		log.Info("memory limit of the Go runtime", slog.Int64("gomemlimit_mib", limit>>20))
+	}
 }
 
 // runLogged runs the agent and returns the exit code of the process.
