@@ -15,19 +15,10 @@ import (
 // shape limits the structure of bodies. Real requests are far below this depth.
 var shape = strict.JSON{Depth: 32, AnyCase: true}
 
-// jsonScanner is a value with a fast way to read its usual JSON, see strict.ScanObject. ScanJSON returns false and leaves
-// the value unchanged for all JSON that it does not support, and for invalid JSON.
-type jsonScanner interface {
-	ScanJSON(text string) bool
-}
-
 // DecodeJSON decodes data, a single JSON value, into v. It rejects everything that two parsers could interpret
 // differently: unknown fields, duplicate keys (ignoring case, as field names do), and data after the value. The error
 // is errs.Invalid with the text "<what>: <reason>"; the reason is "EOF" for an empty body.
 func DecodeJSON(what string, data []byte, v any) error {
-	if s, ok := v.(jsonScanner); ok && s.ScanJSON(string(data)) {
-		return nil
-	}
 	data, err := textfile.Decode(data)
 	if err == nil {
 		err = shape.Check(data)

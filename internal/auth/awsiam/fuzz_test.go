@@ -1,14 +1,10 @@
 package awsiam
 
 import (
-	"encoding/base64"
 	"encoding/json"
-	"reflect"
 	"strings"
 	"testing"
 	"unicode/utf8"
-
-	"pgregory.net/rapid"
 
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -28,7 +24,6 @@ func FuzzBearerToken(f *testing.F) {
 	f.Add(`[[[[[[`)
 	v := open(f, detailed(), newFakeAWS())
 	f.Fuzz(func(t *testing.T, token string) {
-		checkBearer(t, token)
 		l, err := v.parse(logging.Secret(token))
 		if err != nil {
 			if k := errs.KindOf(err); k != errs.Invalid && k != errs.Denied {
@@ -45,60 +40,6 @@ func FuzzBearerToken(f *testing.F) {
 	})
 }
 
-// checkHeaders compares the result of scanHeaders with that of encoding/json.
-func checkHeaders(t interface{ Fatalf(string, ...any) }, text string) {
-	if got, ok := scanHeaders(text); ok {
-		if want, err := decodeAnyHeaders([]byte(text)); err != nil || !reflect.DeepEqual(got, want) {
-			t.Fatalf("scanned %q, decoded %q, %v: %s", got, want, err, text)
-		}
-	}
-}
-
-// checkBearer compares the result of scanBearer with that of encoding/json.
-func checkBearer(t interface{ Fatalf(string, ...any) }, text string) {
-	if got, ok := scanBearer(text); ok {
-		var want bearerToken
-		if err := decodeJSON([]byte(text), &want); err != nil || got != want {
-			t.Fatalf("scanned %q, decoded %q, %v: %s", got, want, err, text)
-		}
-	}
-}
-
-// TestScan_ChangedToken changes a valid token in random places.
-func TestScan_ChangedToken(t *testing.T) {
-	token := mustBuild(t, builderFor("ecs-task-web")).Reveal()
-	var outer bearerToken
-	if err := json.Unmarshal([]byte(token), &outer); err != nil {
-		t.Fatal(err)
-	}
-	text, err := base64.StdEncoding.DecodeString(outer.Headers)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, ok := scanHeaders(string(text)); !ok {
-		t.Errorf("the headers need encoding/json: %s", text)
-	}
-	if _, ok := scanBearer(token); !ok {
-		t.Errorf("the token needs encoding/json: %s", token)
-	}
-	pieces := []string{
-		"", `"`, "a", "A", " ", ",", ":", "{", "}", "[", "]", `\`, `\u0026`, "é", "\x00", "null", `[]`, `"",`, `"a","b"`, `"A":["a"],`, `"host":["a"],`,
-		`"X-Amz-Date":[],`, `"x-amz-date":["a"],`, `"iam_request_url":"a",`, `"IAM_request_url":"a",`, `"other":"a",`, `"iam_request_body":"",`,
-	}
-	rapid.Check(t, func(t *rapid.T) {
-		change := func(text string) string {
-			at := rapid.IntRange(0, len(text)).Draw(t, "at")
-			if near := strings.IndexAny(text[at:], `"{}`); near >= 0 && rapid.Bool().Draw(t, "beside a quote") {
-				at += near
-			}
-			removed := min(rapid.IntRange(0, 2).Draw(t, "removed"), len(text)-at)
-			return text[:at] + rapid.SampledFrom(pieces).Draw(t, "piece") + text[at+removed:]
-		}
-		checkHeaders(t, change(string(text)))
-		checkBearer(t, change(token))
-	})
-}
-
 // FuzzHeadersAndBody changes the content inside of the base64.
 func FuzzHeadersAndBody(f *testing.F) {
 	f.Add("https://sts.amazonaws.com/", `{"Authorization":["a"],"authorization":["b"]}`, "Action=GetCallerIdentity&Version=2011-06-15")
@@ -106,7 +47,6 @@ func FuzzHeadersAndBody(f *testing.F) {
 	f.Add("//", `{"A":null}`, "&&=")
 	v := open(f, detailed(), newFakeAWS())
 	f.Fuzz(func(t *testing.T, url, headers, body string) {
-		checkHeaders(t, headers)
 		token := forge(t, func(p *parts) { p.url, p.raw, p.body = url, headers, body })
 		l, err := v.parse(token)
 		if err == nil && (l.sts.body != "Action=GetCallerIdentity&Version=2011-06-15" && l.sts.body != "Version=2011-06-15&Action=GetCallerIdentity") {
@@ -173,7 +113,6 @@ func FuzzAnswer(f *testing.F) {
 	f.Add(roleResponse)
 	f.Add(userResponse)
 	f.Fuzz(func(t *testing.T, body string) {
-		checkScans(t, body)
 		if caller, err := parseIdentity([]byte(body)); err == nil && !utf8.ValidString(caller.arn) {
 			t.Errorf("got ARN %q", caller.arn)
 		}

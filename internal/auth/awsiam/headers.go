@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/lib/errs"
-	"github.com/lictor/lictor/internal/lib/strict"
 )
 
 // headers are the headers signed by a caller, by canonical name.
@@ -29,19 +28,8 @@ var signable = []string{
 
 func canonical(name string) string { return textproto.CanonicalMIMEHeaderKey(name) }
 
-// headerCapacity is the largest number of headers for which a map has 16 places. Clients sign at most 13.
-const headerCapacity = 14
-
 // decodeHeaders decodes a JSON object with lists of strings. Duplicate names, ignoring case, are an error.
-func decodeHeaders(text string) (headers, error) {
-	if h, ok := scanHeaders(text); ok {
-		return h, nil
-	}
-	return decodeAnyHeaders([]byte(text))
-}
-
-// decodeAnyHeaders is decodeHeaders with encoding/json.
-func decodeAnyHeaders(data []byte) (headers, error) {
+func decodeHeaders(data []byte) (headers, error) {
 	var in map[string][]string
 	if err := decodeJSON(data, &in); err != nil {
 		return nil, err
@@ -51,24 +39,6 @@ func decodeAnyHeaders(data []byte) (headers, error) {
 		h[canonical(name)] = values
 	}
 	return h, nil
-}
-
-// scanHeaders is decodeHeaders for headers as clients usually encode them. It returns false for all others.
-func scanHeaders(text string) (headers, bool) {
-	h := make(headers, headerCapacity)
-	rest, ok := strict.ScanObject(text, func(name, text string) (rest string, ok bool) {
-		name = canonical(name)
-		if _, repeated := h[name]; repeated || !containsOnly(name, isHeaderNameByte) {
-			return "", false
-		}
-		h[name], rest, ok = strict.ScanStrings(text)
-		return rest, ok
-	})
-	return h, ok && rest == ""
-}
-
-func isHeaderNameByte(c byte) bool {
-	return c == '-' || '0' <= c && c <= '9' || 'a' <= c|0x20 && c|0x20 <= 'z'
 }
 
 // one returns the value of a header with exactly one value. name is in the spelling of error messages.
@@ -105,7 +75,7 @@ func (h headers) entityRequest(iam service) (*signedRequest, error) {
 			return nil, err
 		}
 	}
-	inner, err := decodeHeaders(values[2])
+	inner, err := decodeHeaders([]byte(values[2]))
 	if err != nil {
 		return nil, errs.Errorf(errs.Invalid, "%w", err)
 	}

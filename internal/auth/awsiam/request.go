@@ -176,7 +176,7 @@ func (r *signedRequest) seal(service string, bound, allowed []string, now time.T
 	if err := r.checkDate(now); err != nil {
 		return err
 	}
-	r.send = make(http.Header, headerCapacity)
+	r.send = http.Header{}
 	r.send["User-Agent"], r.send["Content-Type"], r.send["Authorization"] = []string{"lictor"}, []string{formType}, []string{r.auth.String()}
 	r.send["X-Idempotency-Key"] = nil // not sent: net/http repeats the request if AWS has closed an idle connection
 	for _, lower := range r.auth.signedHeaders {

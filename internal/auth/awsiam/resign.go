@@ -57,7 +57,7 @@ func readBearer(data []byte) (b bearerBuilder, err error) {
 	if err != nil {
 		return b, err
 	}
-	h, err := decodeHeaders(string(text))
+	h, err := decodeHeaders(text)
 	if err != nil {
 		return b, err
 	}

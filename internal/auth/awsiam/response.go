@@ -41,14 +41,6 @@ type iamEntity struct {
 
 // parseIdentity parses the response of GetCallerIdentity.
 func parseIdentity(body []byte) (identity, error) {
-	if id, ok := scanIdentity(body); ok {
-		return id, nil
-	}
-	return decodeIdentity(body)
-}
-
-// decodeIdentity is parseIdentity with encoding/xml.
-func decodeIdentity(body []byte) (identity, error) {
 	var response stsResponse
 	if err := decodeXML(body, "GetCallerIdentityResponse", &response); err != nil {
 		return identity{}, errParsing("STS response")
@@ -63,48 +55,8 @@ func decodeIdentity(body []byte) (identity, error) {
 	return identity{r.Arn[0], r.UserId[0], r.Account[0]}, nil
 }
 
-// scannedField is the text of an element, and how often it was found. An element with children counts twice.
-type scannedField struct {
-	text string
-	n    int
-}
-
-func (f *scannedField) add(text []byte) {
-	f.text = string(text)
-	if f.n++; text == nil {
-		f.n++
-	}
-}
-
-// scanIdentity is parseIdentity for responses in the usual form. It returns false for all others.
-func scanIdentity(body []byte) (identity, bool) {
-	var results int
-	var arn, userID, account scannedField
-	ok := scanXML(body, func(path, text []byte) {
-		switch string(path) {
-		case "GetCallerIdentityResponse>GetCallerIdentityResult":
-			results++
-		case "GetCallerIdentityResponse>GetCallerIdentityResult>Arn":
-			arn.add(text)
-		case "GetCallerIdentityResponse>GetCallerIdentityResult>UserId":
-			userID.add(text)
-		case "GetCallerIdentityResponse>GetCallerIdentityResult>Account":
-			account.add(text)
-		}
-	})
-	return identity{arn.text, userID.text, account.text}, ok && results == 1 && arn.n == 1 && userID.n == 1 && account.n == 1
-}
-
 // parseEntity parses the response of action, GetRole or GetUser.
 func parseEntity(body []byte, action string) (entity, error) {
-	if e, ok := scanEntity(body, action); ok {
-		return e, nil
-	}
-	return decodeEntity(body, action)
-}
-
-// decodeEntity is parseEntity with encoding/xml.
-func decodeEntity(body []byte, action string) (entity, error) {
 	var response iamResponse
 	if err := decodeXML(body, action+"Response", &response); err != nil {
 		return entity{}, errParsing("IAM response: body of GetRole or GetUser is invalid")
@@ -136,43 +88,6 @@ func decodeEntity(body []byte, action string) (entity, error) {
 	}
 	e.arn, e.path, e.id = f.Arn[0], f.Path[0], ids[0]
 	return e, nil
-}
-
-// scanEntity is parseEntity for responses in the usual form. It returns false for all others.
-func scanEntity(body []byte, action string) (entity, bool) {
-	top, idName := "GetRoleResponse>GetRoleResult>Role", ">RoleId"
-	if action == actionGetUser {
-		top, idName = "GetUserResponse>GetUserResult>User", ">UserId"
-	}
-	var entities, members int
-	var arn, path, id, key, value scannedField
-	tags := map[string]string{}
-	ok := scanXML(body, func(at, text []byte) {
-		name, inside := bytes.CutPrefix(at, []byte(top))
-		if !inside {
-			return
-		}
-		switch string(name) {
-		case "":
-			entities++
-		case ">Arn":
-			arn.add(text)
-		case ">Path":
-			path.add(text)
-		case idName:
-			id.add(text)
-		case ">Tags>member>Key":
-			key.add(text)
-		case ">Tags>member>Value":
-			value.add(text)
-		case ">Tags>member":
-			if members++; key.n == members && value.n == members {
-				tags[key.text] = value.text
-			}
-		}
-	})
-	return entity{arn: arn.text, path: path.text, id: id.text, tags: tags},
-		ok && entities == 1 && arn.n == 1 && path.n == 1 && id.n == 1 && len(tags) == members && key.n == members && value.n == members
 }
 
 func single(lists ...[]string) bool {

@@ -97,12 +97,9 @@ func unwrap(text string, sts service) (target *url.URL, body string, header head
 	fail := func(err error) (*url.URL, string, headers, error) {
 		return nil, "", nil, errs.Errorf(errs.Invalid, "invalid token: %w", err)
 	}
-	outer, ok := scanBearer(text)
-	if !ok {
-		outer = bearerToken{}
-		if err := decodeJSON([]byte(text), &outer); err != nil {
-			return fail(err)
-		}
+	var outer bearerToken
+	if err := decodeJSON([]byte(text), &outer); err != nil {
+		return fail(err)
 	}
 	var parts [3][]byte
 	for i, text := range []string{outer.URL, outer.Headers, outer.Body} {
@@ -110,7 +107,7 @@ func unwrap(text string, sts service) (target *url.URL, body string, header head
 			return fail(err)
 		}
 	}
-	if header, err = decodeHeaders(string(parts[1])); err != nil {
+	if header, err = decodeHeaders(parts[1]); err != nil {
 		return fail(err)
 	}
 	if target, err = parseTarget(string(parts[0])); err != nil {
@@ -123,29 +120,6 @@ func unwrap(text string, sts service) (target *url.URL, body string, header head
 		return nil, "", nil, err
 	}
 	return target, string(parts[2]), header, nil
-}
-
-// scanBearer decodes a bearer token as clients usually encode it. It returns false for all others.
-func scanBearer(text string) (outer bearerToken, ok bool) {
-	rest, ok := strict.ScanObject(text, func(name, text string) (rest string, ok bool) {
-		var field *string
-		switch name {
-		case "iam_http_request_method":
-			field = &outer.Method
-		case "iam_request_body":
-			field = &outer.Body
-		case "iam_request_headers":
-			field = &outer.Headers
-		case "iam_request_url":
-			field = &outer.URL
-		default:
-			return "", false
-		}
-		repeated := *field != ""
-		*field, rest, ok = strict.ScanString(text)
-		return rest, ok && !repeated && *field != ""
-	})
-	return outer, ok && rest == ""
 }
 
 // parseTarget parses a signed URL. queryOf checks its query.

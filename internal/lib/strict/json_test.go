@@ -76,7 +76,7 @@ func TestPlain(t *testing.T) {
 	}
 }
 
-// FuzzJSON checks that text for which plain is true has no errors, that the Scan functions agree with encoding/json, that Read and Check agree about valid JSON, and that
+// FuzzJSON checks that text for which plain is true has no errors, that Read and Check agree about valid JSON, and that
 // Tidy does not change it.
 func FuzzJSON(f *testing.F) {
 	for _, seed := range []string{
@@ -86,7 +86,6 @@ func FuzzJSON(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		checkScan(t, string(text))
 		j := JSON{Depth: 4}
 		read, err := j.Read(text)
 		var free any
