@@ -84,6 +84,9 @@ func (a *API) writeResponse(w http.ResponseWriter, r *Request, v any) {
 	h["Content-Type"] = valueJSON
 	long := &streamWriter{w: w, code: code, gzip: AcceptsGzip(r.Header), pretty: a.Dev || r.Query.Has("pretty")}
 	body, err := encode(buffer, v, long.flush)
+	if err == nil && long.out == nil && long.pretty && len(body) >= flushBytes { // a shared body is not copied for each client
+		long.start()
+	}
 	if long.out != nil {
 		long.finish(body, err)
 		return

@@ -4,6 +4,7 @@ import (
 	"compress/gzip"
 	"io"
 	"net/http"
+	"slices"
 
 	"github.com/lictor/lictor/internal/lib/limit"
 )
@@ -59,10 +60,10 @@ func (p *streamWriter) finish(rest []byte, err error) {
 	if err != nil {
 		panic(http.ErrAbortHandler)
 	}
-	if p.pretty {
-		rest = append(rest, '\n')
-	}
 	_, _ = p.out.Write(rest)
+	if p.pretty {
+		_, _ = p.out.Write([]byte{'\n'}) // rest can be shared
+	}
 	if p.zip != nil {
 		_ = p.zip.Close()
 		gzips.Put(p.zip)
@@ -79,8 +80,21 @@ type indenter struct {
 	escaped bool
 }
 
+// indentBytes is the amount of input that is indented at a time, which bounds the buffer.
+const indentBytes = 16 << 10
+
 // Write implements io.Writer.
-func (i *indenter) Write(p []byte) (int, error) {
+func (i *indenter) Write(p []byte) (n int, err error) {
+	for part := range slices.Chunk(p, indentBytes) {
+		if err := i.writePart(part); err != nil {
+			return n, err
+		}
+		n += len(part)
+	}
+	return n, nil
+}
+
+func (i *indenter) writePart(p []byte) error {
 	i.out = i.out[:0]
 	for _, c := range p {
 		ends := !i.quoted && (c == '}' || c == ']')
@@ -109,7 +123,7 @@ func (i *indenter) Write(p []byte) (int, error) {
 		}
 	}
 	_, err := i.w.Write(i.out)
-	return len(p), err
+	return err
 }
 
 func (i *indenter) line() {
