@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"strings"
@@ -37,17 +39,14 @@ func (e envoys) measure(ctx context.Context, s *process, r *report) error {
 	if e.envoy == "" {
 		return errors.New("no Envoy is given")
 	}
-	app, err := startFloor()
-	if err != nil {
-		return err
-	}
-	defer app.stop()
+	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, value) }))
+	defer app.Close()
 	ports, err := freeport.Take(2)
 	if err != nil {
 		return err
 	}
 	public, upstream := ports[0], ports[1]
-	_, port, _ := net.SplitHostPort(app.addr)
+	_, port, _ := net.SplitHostPort(app.Listener.Addr().String())
 	for _, write := range [][2]string{
 		{"/v1/config", `{"Kind":"proxy-defaults","Name":"global","Config":{"protocol":"http"}}`},
 		{"/v1/connect/intentions/exact?source=web&destination=api", `{"Action":"allow"}`},
@@ -76,7 +75,7 @@ func (e envoys) measure(ctx context.Context, s *process, r *report) error {
 				return err
 			}
 		}
-		if err := e.compare(ctx, s, r, what, app.addr, upstream); err != nil {
+		if err := e.compare(ctx, s, r, what, app.Listener.Addr().String(), upstream); err != nil {
 			return fmt.Errorf("%s: %w", what, err)
 		}
 	}

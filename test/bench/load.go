@@ -36,7 +36,7 @@ func each(ctx context.Context, addr string, workers, n int, step func(c *conn, i
 // registration returns the request body for instance i of one of several services, with its own node and check.
 func registration(i, names int, output string) string {
 	node, name := i%nodes, i%names
-	return fmt.Sprintf(`{"Node":"node-%d","Address":"10.0.%d.%d","NodeMeta":{"rack":"r%d"},`+
+	return fmt.Sprintf(`{"Node":"node-%d","Address":"127.1.%d.%d","NodeMeta":{"rack":"r%d"},`+
 		`"Service":{"ID":"svc-%d-%d","Service":"svc-%d","Port":8080,"Tags":["v1","primary"],"Meta":{"version":"1"}},`+
 		`"Check":{"CheckID":"svc-%d-%d","Name":"alive","ServiceID":"svc-%d-%d","Status":"passing","Output":%q}}`,
 		node, node/250, node%250, node%10, name, i, name, name, i, name, i, output)

@@ -32,7 +32,7 @@ func startAWS(ctx context.Context) (*awslocal.Server, error) {
 }
 
 // measureLogins logs different tasks in, the same ones with each build.
-func (b *bench) measureLogins(ctx context.Context, floor *process) error {
+func (b *bench) measureLogins(ctx context.Context) error {
 	bodies := make([][]byte, loginsEach*b.rounds)
 	for i := range bodies {
 		bearer, err := taskBearer(ctx, b.aws)
@@ -58,10 +58,6 @@ func (b *bench) measureLogins(ctx context.Context, floor *process) error {
 	}
 	round := make([]int, len(b.sides))
 	return b.alternate(func(i int, s *side) error {
-		bare, err := perRequest(ctx, floor, [][]byte{request(http.MethodGet, "/", "")})
-		if err != nil {
-			return err
-		}
 		now := bodies[loginsEach*round[i]:][:loginsEach]
 		round[i]++
 		return s.server.while("login", func() error {
@@ -76,7 +72,7 @@ func (b *bench) measureLogins(ctx context.Context, floor *process) error {
 				return err
 			}
 			after, err := s.server.cpu()
-			s.add("login", float64((after-before).Microseconds())/loginsEach/bare)
+			s.add("login", float64((after-before).Microseconds())/loginsEach)
 			return err
 		})
 	})

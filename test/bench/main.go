@@ -1,7 +1,6 @@
-// Command bench compares the cost of a consul server, as its clients cause it, with that of a bare net/http handler in
-// the same run, and prints a table with the goals. Results depend on the machine, their ratios hardly. With -against it
-// measures another build in alternating rounds, so that other load on the machine affects both; the same build on both
-// sides shows the noise. It runs only on Linux, since it reads the resources of processes from /proc.
+// Command bench measures the CPU time and the private memory of a consul server under the requests of its clients. With
+// -against it measures another build in alternating rounds, so that other load on the machine affects both; the same
+// build on both sides shows the noise. It runs only on Linux, since it reads the resources of processes from /proc.
 //
 //	go run ./test/bench                          # builds consul and measures it
 //	go run ./test/bench -against old/consul      # beside another build
@@ -16,7 +15,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -33,13 +31,6 @@ import (
 )
 
 func main() {
-	if len(os.Args) == 2 && os.Args[1] == floorArg {
-		if err := serveFloor(os.Stdout); err != nil {
-			fmt.Fprintln(os.Stderr, "bench:", err)
-			os.Exit(1)
-		}
-		return
-	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := run(ctx, os.Args[1:], os.Stdout); err != nil {
@@ -48,7 +39,7 @@ func main() {
 	}
 }
 
-// Sizes for which the goals are defined.
+// Sizes of the measured state and load.
 const (
 	nodes       = 500
 	services    = 5000
@@ -72,7 +63,7 @@ type bench struct {
 func run(ctx context.Context, args []string, out io.Writer) error {
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	binary := flags.String("binary", "", "`path` of the consul to measure; empty builds ours")
-	against := flags.String("against", "", "`path` of another consul to measure beside it; a lictor in the same directory is measured too")
+	against := flags.String("against", "", "`path` of another consul to measure beside it")
 	profiles := flags.String("profiles", "", "`directory` for profiles of the server, which cost some of its time")
 	only := flags.String("only", "", "`list` of lines of the table, or of strangers, names, envoys, sidecars, peers and tasks")
 	plot := flags.String("plot", "", "SVG `file` for the cost against the size, instead of the table")
@@ -100,7 +91,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	}
 	if *binary == "" {
 		*binary = filepath.Join(dir, "consul")
-		if err := errors.Join(cluster.Build(*binary, "-s -w"), cluster.BuildCommand("lictor", filepath.Join(dir, "lictor"), "-s -w")); err != nil {
+		if err := cluster.Build(*binary, "-s -w"); err != nil {
 			return err
 		}
 	}
@@ -171,15 +162,12 @@ func (b *bench) measure(ctx context.Context, out io.Writer) (err error) {
 		measure func(context.Context) error
 		server  bool // uses a server with services, which ends afterwards
 	}{
-		{[]string{"login", "least", "socket", "self", "key", "keys", "write", "health"}, b.measureRequests, true},
+		{[]string{"login", "self", "key", "keys", "write", "health"}, b.measureRequests, true},
 		{[]string{"blocked", "watchers", "watchers-clients"}, b.measureWatchers, true},
-		{[]string{"least-watchers", "least-blocked"}, b.measureLeastWatchers, false},
 		{[]string{"instances"}, b.measureInstances, false},
 		{[]string{"proxies", "proxies-clients", "configured", "proxy"}, b.measureProxies, false},
-		{[]string{"streams", "streams-clients", "stream"}, b.measureStreams, false},
 		{[]string{"register", "memory", "log", "restart", "restarted"}, b.measureState, false},
-		{[]string{"agent", "agent-private"}, b.measureAgent, true},
-		{[]string{"dev"}, b.measureDev, false},
+		{[]string{"agent"}, b.measureAgent, true},
 	} {
 		if !slices.ContainsFunc(g.lines, b.chosen) {
 			continue

@@ -35,7 +35,7 @@ type answering struct{ dir string }
 
 func nameOf(i int) string { return fmt.Sprintf("one-%d.service.consul.", i) }
 
-func addressOf(i int) string { return fmt.Sprintf("10.%d.%d.%d", 1+i/250/250, i/250%250, i%250+1) }
+func addressOf(i int) string { return fmt.Sprintf("127.%d.%d.%d", 1+i/250/250, i/250%250, i%250+1) }
 
 func (n answering) measure(ctx context.Context, s *process, r *report) error {
 	if err := each(ctx, s.addr, loaders, services, func(c *conn, i int) error {
@@ -53,11 +53,11 @@ func (n answering) measure(ctx context.Context, s *process, r *report) error {
 	if err := n.beside(ctx, unbound, ours, r); err != nil {
 		return err
 	}
-	_, resident, err := s.memory()
+	private, err := s.memory()
 	if err != nil {
 		return err
 	}
-	r.row("resident memory of the server after these questions", "", "%d MiB", resident>>20)
+	r.row("private memory of the server after these questions", "", "%d MiB", private>>20)
 	return n.changing(ctx, ours, r)
 }
 
@@ -253,7 +253,7 @@ func (n answering) changing(ctx context.Context, s *resolver, r *report) error {
 	}
 	defer c.Close()
 	register := func(node int) error {
-		_, err := c.do("PUT", "/v1/catalog/register", fmt.Sprintf(`{"Node":"moving-%d","Address":"10.200.0.%d","Service":{"Service":"moving","Port":80}}`, node, node))
+		_, err := c.do("PUT", "/v1/catalog/register", fmt.Sprintf(`{"Node":"moving-%d","Address":"127.200.0.%d","Service":{"Service":"moving","Port":80}}`, node, node))
 		return err
 	}
 	if err := register(1); err != nil {

@@ -75,16 +75,16 @@ func (p peers) measure(ctx context.Context, _ *process, r *report) error {
 	}
 	r.row(fmt.Sprintf("a peer has %d services with %d instances", exportedServices, exportedServices*exportedInstances), "", "after %.1f s", took.Seconds())
 	for i, name := range []string{"exporter", "importer"} {
-		r.row("the "+name+": processor time; resident memory before and after", "", "%.1f s; %d and %d MiB",
-			(after[i].cpu - before[i].cpu).Seconds(), before[i].resident>>20, after[i].resident>>20)
+		r.row("the "+name+": processor time; private memory before and after", "", "%.1f s; %d and %d MiB",
+			(after[i].cpu - before[i].cpu).Seconds(), before[i].private>>20, after[i].private>>20)
 	}
 	return p.changes(ctx, from, to, r)
 }
 
 // usage has the resources of a server.
 type usage struct {
-	cpu      time.Duration
-	resident int
+	cpu     time.Duration
+	private int
 }
 
 func usageOf(servers []*peerServer) ([]usage, error) {
@@ -92,7 +92,7 @@ func usageOf(servers []*peerServer) ([]usage, error) {
 	for i, s := range servers {
 		var err error
 		if all[i].cpu, err = s.cpu(); err == nil {
-			_, all[i].resident, err = s.memory()
+			all[i].private, err = s.memory()
 		}
 		if err != nil {
 			return nil, err

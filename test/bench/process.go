@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"io"
@@ -27,8 +26,6 @@ type process struct {
 	addr string // host:port of HTTP
 	grpc string // of gRPC
 	dns  string // of DNS
-
-	socket string // of the minimal handler: see serveSocket
 
 	profiles string // directory for profiles; empty for none
 }
@@ -153,33 +150,11 @@ func (p *process) stop() {
 	_ = p.cmd.Wait()
 }
 
-// startFloor starts this program as a minimal HTTP handler.
-func startFloor() (*process, error) {
-	self, err := os.Executable()
-	if err != nil {
-		return nil, err
-	}
-	p := &process{cmd: exec.Command(self, floorArg)}
-	out, err := p.cmd.StdoutPipe()
-	if err != nil {
-		return nil, err
-	}
-	if err := p.cmd.Start(); err != nil {
-		return nil, err
-	}
-	line, err := bufio.NewReader(out).ReadString('\n')
-	if err != nil {
-		return p, err
-	}
-	_, err = fmt.Sscan(line, &p.addr, &p.grpc, &p.socket)
-	return p, err
-}
-
 // cpu returns the total processor time of the process.
-func (p *process) cpu() (time.Duration, error) { return timesOf(p.cmd.Process.Pid, 2) }
+func (p *process) cpu() (time.Duration, error) { return cpuTime(p.cmd.Process.Pid) }
 
-// timesOf returns the sum of the first fields of utime, stime, cutime and cstime, see proc(5).
-func timesOf(pid, fields int) (time.Duration, error) {
+// cpuTime returns the sum of utime and stime of a process, see proc(5).
+func cpuTime(pid int) (time.Duration, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return 0, err
@@ -190,7 +165,7 @@ func timesOf(pid, fields int) (time.Duration, error) {
 		return 0, fmt.Errorf("stat of the process has %d fields", len(all))
 	}
 	ticks := 0
-	for _, f := range all[11:][:fields] {
+	for _, f := range all[11:13] {
 		n, err := strconv.Atoi(f)
 		if err != nil {
 			return 0, err
@@ -201,10 +176,16 @@ func timesOf(pid, fields int) (time.Duration, error) {
 	return time.Duration(ticks) * tick, nil
 }
 
-// memory returns the anonymous memory, without mapped files, and the whole resident memory, in bytes.
-func (p *process) memory() (anonymous, resident int, err error) {
-	all, err := p.status("RssAnon", "VmRSS")
-	return all[0], all[1], err
+// memory returns the private memory in bytes: without mapped files such as the executable, which the kernel can reclaim.
+func (p *process) memory() (int, error) {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
+	if err != nil {
+		return 0, err
+	}
+	_, rest, _ := strings.Cut(string(text), "\nRssAnon:")
+	var kib int
+	_, err = fmt.Sscan(rest, &kib)
+	return kib << 10, err
 }
 
 // liveMemory returns the size of all objects and stacks in bytes, without garbage: how much of that is resident depends on the time since
@@ -236,25 +217,6 @@ func (p *process) liveMemory() (sum int, err error) {
 		sum += size
 	}
 	return sum, nil
-}
-
-// peak returns the maximum resident memory in bytes.
-func (p *process) peak() (int, error) {
-	all, err := p.status("VmHWM")
-	return all[0], err
-}
-
-// status returns sizes from /proc/<pid>/status in bytes.
-func (p *process) status(names ...string) ([]int, error) {
-	all := make([]int, len(names))
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
-	for i, name := range names {
-		_, rest, _ := strings.Cut(string(text), "\n"+name+":")
-		line, _, _ := strings.Cut(rest, "\n")
-		n, _ := strconv.Atoi(strings.TrimSpace(strings.TrimSuffix(strings.TrimSpace(line), " kB")))
-		all[i] = n << 10
-	}
-	return all, err
 }
 
 // machineLoad describes the other load on the machine.

@@ -80,7 +80,7 @@ func (m *mesh) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	before, _, err := p.memory()
+	before, err := p.memory()
 	if err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func (m *mesh) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	after, _, err := p.memory()
+	after, err := p.memory()
 	m.startCPU, m.startMemory = started-spent, after-before
 	return err
 }
@@ -156,7 +156,7 @@ func (m *mesh) change(ctx context.Context) (out update, err error) {
 	if err != nil {
 		return out, err
 	}
-	own, err := timesOf(os.Getpid(), 2)
+	own, err := cpuTime(os.Getpid())
 	if err != nil {
 		return out, err
 	}
@@ -172,7 +172,7 @@ func (m *mesh) change(ctx context.Context) (out update, err error) {
 	if err != nil {
 		return out, err
 	}
-	ownAfter, err := timesOf(os.Getpid(), 2)
+	ownAfter, err := cpuTime(os.Getpid())
 	out.server, out.clients = after-before, ownAfter-own
 	return out, err
 }
@@ -231,33 +231,6 @@ func (m *mesh) profile(ctx context.Context) error {
 	})
 }
 
-// measureStreams is measureProxies for a bare gRPC server.
-func (b *bench) measureStreams(ctx context.Context) error {
-	p, err := startFloor()
-	if err != nil {
-		return err
-	}
-	defer p.stop()
-	m := newMesh(p, b.proxies)
-	defer m.close()
-	if err := m.start(ctx); err != nil {
-		return err
-	}
-	for _, s := range b.sides {
-		s.add("stream", float64(m.startMemory)/float64(b.proxies)/1024)
-	}
-	for range b.rounds {
-		u, err := m.change(ctx)
-		if err != nil {
-			return err
-		}
-		for _, s := range b.sides {
-			s.addUpdate("streams", u)
-		}
-	}
-	return nil
-}
-
 func (s *side) addUpdate(line string, u update) {
 	s.add(line, u.took.Seconds())
 	s.cpu[line] = append(s.cpu[line], u.server.Seconds())
@@ -274,8 +247,8 @@ func (m *mesh) register(ctx context.Context) error {
 		m.tokens[i] = token.SecretID
 	}
 	return each(ctx, m.p.addr, loaders, m.proxies, func(c *conn, i int) error {
-		_, err := c.do(http.MethodPut, "/v1/catalog/register", fmt.Sprintf(`{"Node":%q,"Address":"10.0.0.1","SkipNodeUpdate":%v,"Service":{"Kind":"connect-proxy",
-			"ID":"proxy-%d","Service":"%s-sidecar-proxy","Address":"10.1.%d.%d","Port":20000,"Proxy":{"DestinationServiceName":%q,"LocalServicePort":8080,
+		_, err := c.do(http.MethodPut, "/v1/catalog/register", fmt.Sprintf(`{"Node":%q,"Address":"127.0.0.1","SkipNodeUpdate":%v,"Service":{"Kind":"connect-proxy",
+			"ID":"proxy-%d","Service":"%s-sidecar-proxy","Address":"127.2.%d.%d","Port":20000,"Proxy":{"DestinationServiceName":%q,"LocalServicePort":8080,
 			"Upstreams":[{"DestinationName":%q,"LocalBindPort":9001},{"DestinationName":%q,"LocalBindPort":9002}]}}}`,
 			meshNode, i > 0, i, m.name(i), i/250, i%250, m.name(i), m.name(i+1), m.name(i+2)))
 		return err

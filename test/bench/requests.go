@@ -50,27 +50,11 @@ func inTurn(tokens []string, request func(i int, token string) []byte) [][]byte 
 	return all
 }
 
-// measureRequests compares the processor time of requests with that of the bare handler, which is measured before each
-// build in each round.
-func (b *bench) measureRequests(ctx context.Context) error {
-	floor, err := startFloor()
-	if err != nil {
-		return err
-	}
-	defer floor.stop()
+// measureRequests measures the CPU time of the server for each kind of request.
+func (b *bench) measureRequests(ctx context.Context) (err error) {
 	if b.chosen("login") {
-		if err := b.measureLogins(ctx, floor); err != nil {
+		if err := b.measureLogins(ctx); err != nil {
 			return fmt.Errorf("login: %w", err)
-		}
-	}
-	if b.chosen("least") {
-		if err := b.measureLeastLogin(ctx, floor); err != nil {
-			return fmt.Errorf("least: %w", err)
-		}
-	}
-	if b.chosen("socket") {
-		if err := b.measureSocket(ctx, floor); err != nil {
-			return fmt.Errorf("socket: %w", err)
 		}
 	}
 	if !slices.ContainsFunc(kinds, func(k kind) bool { return b.chosen(k.line) }) {
@@ -97,37 +81,14 @@ func (b *bench) measureRequests(ctx context.Context) error {
 			}
 		}
 		if err := b.alternate(func(i int, s *side) error {
-			bare, err := perRequest(ctx, floor, [][]byte{request(http.MethodGet, "/", "")})
-			if err != nil {
-				return err
-			}
 			return s.server.while(k.line, func() error {
 				took, err := perRequest(ctx, s.server, requests[i])
-				s.add(k.line, took/bare)
+				s.add(k.line, took)
 				return err
 			})
 		}); err != nil {
 			return fmt.Errorf("%s: %w", k.line, err)
 		}
-	}
-	return nil
-}
-
-// measureSocket measures serveSocket. The figure is that of the first build.
-func (b *bench) measureSocket(ctx context.Context, floor *process) error {
-	socket := *floor
-	socket.addr = floor.socket
-	all := [][]byte{request(http.MethodGet, "/", "")}
-	for range b.rounds {
-		bare, err := perRequest(ctx, floor, all)
-		if err != nil {
-			return err
-		}
-		took, err := perRequest(ctx, &socket, all)
-		if err != nil {
-			return err
-		}
-		b.sides[0].add("socket", took/bare)
 	}
 	return nil
 }

@@ -76,23 +76,23 @@ func (s sidecars) measure(ctx context.Context, server *process, r *report) error
 			continue
 		}
 		b := &beside{sidecars: s, ctx: ctx, server: server, agent: k.agent, dir: filepath.Join(s.dir, "task-"+strconv.Itoa(i))}
-		resident, private, err := b.run(k.start)
+		private, err := b.run(k.start)
 		if err != nil {
 			return fmt.Errorf("%s: %w", k.name, err)
 		}
-		r.row("memory beside an application: "+k.name, k.target, "%.1f MiB resident, %.1f of them private", resident, private)
+		r.row("private memory beside an application: "+k.name, k.target, "%.1f MiB", private)
 	}
 	return nil
 }
 
-// run starts a task, calls the task's service through the proxy, and returns the memory of all processes in MiB.
-func (b *beside) run(start func(*beside) error) (resident, private float64, err error) {
+// run starts a task, calls the task's service through the proxy, and returns the private memory of all processes in MiB.
+func (b *beside) run(start func(*beside) error) (private float64, err error) {
 	defer b.stop()
 	if err := os.MkdirAll(b.dir, 0o700); err != nil {
-		return 0, 0, err
+		return 0, err
 	}
 	if b.ports, err = freeport.Take(9); err != nil {
-		return 0, 0, err
+		return 0, err
 	}
 	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "hello") }))
 	defer app.Close()
@@ -120,20 +120,20 @@ func (b *beside) run(start func(*beside) error) (resident, private float64, err 
 		"CONSUL_ECS_CONFIG_JSON=" + b.config(app.Listener.Addr().(*net.TCPAddr).Port),
 	}
 	if err := start(b); err != nil {
-		return 0, 0, err
+		return 0, err
 	}
 	if err := b.call(); err != nil {
-		return 0, 0, err
+		return 0, err
 	}
-	time.Sleep(15 * time.Second) // until the memory of the requests is released
+	time.Sleep(quietTime)
 	for _, p := range b.processes {
-		r, a, err := memoryOf(p.Process.Pid)
+		own, err := memoryOf(p.Process.Pid)
 		if err != nil {
-			return 0, 0, err
+			return 0, err
 		}
-		resident, private = resident+r, private+a
+		private += own
 	}
-	return resident, private, nil
+	return private, nil
 }
 
 // Ports of a task.
@@ -230,17 +230,17 @@ func (b *beside) call() error {
 	return nil
 }
 
-// memoryOf returns the memory of a process and its child processes in MiB.
-func memoryOf(pid int) (resident, private float64, err error) {
+// memoryOf returns the private memory of a process and its child processes in MiB.
+func memoryOf(pid int) (private float64, err error) {
 	for _, member := range family(pid) {
 		p := &process{cmd: &exec.Cmd{Process: &os.Process{Pid: member}}}
-		anonymous, all, err := p.memory()
+		own, err := p.memory()
 		if err != nil {
-			return 0, 0, err
+			return 0, err
 		}
-		resident, private = resident+float64(all)/(1<<20), private+float64(anonymous)/(1<<20)
+		private += float64(own) / (1 << 20)
 	}
-	return resident, private, nil
+	return private, nil
 }
 
 // family returns a process and its child processes.

@@ -76,28 +76,20 @@ func (s *side) restarts(ctx context.Context) error {
 	return s.addMemory(ctx, p, "restarted")
 }
 
-// quietTime is the time without requests before memory is measured. After ten seconds servers return unused memory to the system.
+// quietTime is the time without requests before memory is measured.
 const quietTime = 15 * time.Second
 
-// settleMemory waits until a server has returned its unused memory.
-func settleMemory(ctx context.Context, p *process) error {
+// addMemory adds the private memory of an idle agent.
+func (s *side) addMemory(ctx context.Context, p *process, line string) error {
+	time.Sleep(quietTime)
 	if err := settle(ctx, p); err != nil {
 		return err
 	}
-	time.Sleep(quietTime)
-	return settle(ctx, p)
-}
-
-// addMemory adds the resident memory of an idle server.
-func (s *side) addMemory(ctx context.Context, p *process, line string) error {
-	if err := settleMemory(ctx, p); err != nil {
-		return err
-	}
-	_, resident, err := p.memory()
-	s.add(line, float64(resident)/(1<<20))
+	private, err := p.memory()
 	if err != nil {
 		return err
 	}
+	s.add(line, float64(private)/(1<<20))
 	return p.profile(line, "heap")
 }
 

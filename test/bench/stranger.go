@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 	"sync"
 	"time"
@@ -31,13 +30,13 @@ var strangerPaths = strings.NewReplacer("{node}", "node-1", "{service}", "svc-1"
 type cost struct {
 	shape, status string
 	cpu           time.Duration
-	memory        int // maximum resident memory over all variants
+	memory        int // private memory after a variant, the maximum of all
 }
 
 // measureStrangers sends requests without a token to each route over 200 concurrent connections, in variants that are
 // expensive for a server.
 func measureStrangers(ctx context.Context, s *process, r *report) error {
-	_, idle, err := s.memory()
+	idle, err := s.memory()
 	if err != nil {
 		return err
 	}
@@ -97,9 +96,6 @@ func strangeRequests(route httpserver.Route) map[string][]byte {
 
 // ask repeats a request over all connections concurrently for a while.
 func (p *process) ask(ctx context.Context, text []byte) (c cost, err error) {
-	if err := os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", p.cmd.Process.Pid), []byte("5"), 0); err != nil { // resets the maximum
-		return c, err
-	}
 	began, err := p.cpu()
 	if err != nil {
 		return c, err
@@ -127,7 +123,7 @@ func (p *process) ask(ctx context.Context, text []byte) (c cost, err error) {
 		return c, err
 	}
 	c.cpu = (ended - began) / time.Duration(answers)
-	c.memory, err = p.peak()
+	c.memory, err = p.memory()
 	return c, err
 }
 

@@ -86,11 +86,11 @@ func (b *tasks) measure(ctx context.Context, r *report) error {
 	}
 	r.row("entries of the raft log in "+b.idle.String()+" while all are idle", "0", "%d", written)
 	for _, s := range b.cluster.Servers {
-		resident, private, err := memoryOf(s.PID())
+		private, err := memoryOf(s.PID())
 		if err != nil {
 			return err
 		}
-		r.row("memory of "+s.Name, "", "%.0f MiB resident, %.0f of them private", resident, private)
+		r.row("private memory of "+s.Name, "", "%.0f MiB", private)
 	}
 	return nil
 }

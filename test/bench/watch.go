@@ -68,7 +68,7 @@ func (c *crowd) wake(ctx context.Context, output string) (out update, err error)
 	if err != nil {
 		return out, err
 	}
-	own, err := timesOf(os.Getpid(), 2)
+	own, err := cpuTime(os.Getpid())
 	if err != nil {
 		return out, err
 	}
@@ -98,7 +98,7 @@ func (c *crowd) wake(ctx context.Context, output string) (out update, err error)
 	if err != nil {
 		return out, err
 	}
-	ownAfter, err := timesOf(os.Getpid(), 2)
+	ownAfter, err := cpuTime(os.Getpid())
 	out.server, out.clients = after-before, ownAfter-own
 	return out, err
 }
