@@ -1,4 +1,4 @@
-// Package internal_test checks the rules that span packages: imports, and the tests that docs/attacks.md names.
+// Package internal_test checks what spans packages: the rules of imports, and the names that docs use.
 package internal_test
 
 import (
