@@ -44,7 +44,7 @@ func (b *base) ownCertificates() []localapi.Certificate {
 	return all
 }
 
-// rootLister returns the roots of the mesh CA. It is implemented by agent.Roots and mesh.CARoots.
+// rootLister returns the roots of the mesh CA. It is implemented by connect.Roots and caapi.CARoots.
 type rootLister interface {
 	List(ctx context.Context, caller acl.Caller, r operation.Read) (caapi.CARootList, operation.Meta, error)
 }

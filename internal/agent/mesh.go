@@ -65,7 +65,7 @@ func (m *serverMesh) openProxies(log *slog.Logger) {
 	m.Proxies = &connect.Proxies{Servers: m.proxies, Leafs: m.leafs, Log: log}
 }
 
-// Leaf implements mesh.Mesh.
+// Leaf implements caapi.LeafCache.
 func (m *serverMesh) Leaf(ctx context.Context, q caapi.LeafRead) (caapi.Leaf, time.Duration, bool, error) {
 	if m.signs.Off {
 		return caapi.Leaf{}, 0, false, ca.ErrNoMesh
@@ -81,7 +81,7 @@ func (m *serverMesh) run(ctx context.Context) error {
 	return m.leafs.Run(ctx)
 }
 
-// Authorize implements mesh.Mesh.
+// Authorize implements configapi.ConnectionAuthorizer.
 func (m *serverMesh) Authorize(ctx context.Context, caller acl.Caller, _ logging.Secret, c configapi.ConnectAuthorize) (*configapi.ConnectDecision, error) {
 	return m.authorizes.Authorize(ctx, caller, c)
 }
@@ -99,7 +99,7 @@ func newClientMesh(c *client, servers servers.Pool) *clientMesh {
 	return m
 }
 
-// Leaf implements mesh.Mesh.
+// Leaf implements caapi.LeafCache.
 func (m *clientMesh) Leaf(ctx context.Context, q caapi.LeafRead) (caapi.Leaf, time.Duration, bool, error) {
 	return m.leafs.Leaf(ctx, q)
 }

@@ -1,4 +1,4 @@
-// Package config converts configuration files and flags to the daemon.Config of an agent. All settings are in a single
+// Package config converts configuration files and flags to the Config of an agent. All settings are in a single
 // table (field) for parsing, merging, flags and the reference page.
 package config
 

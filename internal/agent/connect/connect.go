@@ -26,7 +26,7 @@ func (m Mesh) SignLeaf(ctx context.Context, token logging.Secret, req caapi.Leaf
 	return &answer, nil
 }
 
-// Authorize requests a decision about a connection (see mesh.ConnectAuthorizes).
+// Authorize requests a decision about a connection (see configapi.ConnectAuthorizes).
 func (m Mesh) Authorize(ctx context.Context, caller acl.Caller, token logging.Secret, c configapi.ConnectAuthorize) (*configapi.ConnectDecision, error) {
 	if _, err := c.Check(); err != nil {
 		return nil, err

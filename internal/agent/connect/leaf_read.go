@@ -15,7 +15,7 @@ import (
 // Leaf returns the leaf of a service with its index and age; hit reports whether it was cached. With a MinIndex it
 // waits for a leaf with a higher index, up to the maximum wait. While servers cannot sign, a leaf due for renewal is
 // returned until it expires. The caller needs the permission for the leaf, also at the end of a wait. Errors are the
-// same as from mesh.Leafs.
+// same as from caapi.Leafs.
 func (l *Leafs) Leaf(ctx context.Context, q caapi.LeafRead) (leaf caapi.Leaf, age time.Duration, hit bool, err error) {
 	if err := q.Authorize(q.Caller); err != nil {
 		return leaf, 0, false, err

@@ -138,7 +138,7 @@ func (r *Roots) current() (caapi.CARootList, uint64, <-chan struct{}) {
 	return r.list, r.index, r.changed
 }
 
-// List has the contract of mesh.CARoots, and returns the cached roots. Before the first response it returns
+// List has the contract of caapi.CARoots, and returns the cached roots. Before the first response it returns
 // errs.Unavailable.
 func (r *Roots) List(ctx context.Context, _ acl.Caller, read operation.Read) (caapi.CARootList, operation.Meta, error) {
 	wait := min(cmp.Or(read.MaxWait, rootsWait), maxWait)

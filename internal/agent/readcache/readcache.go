@@ -24,7 +24,7 @@ const (
 
 // Cache has the last responses to reads with ?cached. An entry belongs to one token, and is served only while the token has the
 // permissions that the response was made for. Entries of most routes are updated with blocking queries until nobody has
-// used them for idleTime; the response stays for rest.MaxCacheAge.
+// used them for idleTime; the response stays for httpserver.MaxCacheAge.
 type Cache struct {
 	Servers *forward.Forwarder
 	Metrics *telemetry.Metrics

@@ -29,10 +29,10 @@ const (
 type query struct {
 	key       key
 	request   *http.Request // for servers
-	refreshed bool          // see rest.Request.IsRefreshed
-	public    bool          // see rest.Request.IsPublic
+	refreshed bool          // see httpserver.Request.IsRefreshed
+	public    bool          // see httpserver.Request.IsPublic
 
-	maxAge, staleIfError time.Duration // see rest.Request.CacheControl; without effect if refreshed
+	maxAge, staleIfError time.Duration // see httpserver.Request.CacheControl; without effect if refreshed
 }
 
 // servedHeaders are the headers on which a response depends, besides the token.
@@ -88,7 +88,7 @@ func (q *query) needsServer(v found) bool {
 	return v.response == nil || v.age > q.maxAge || q.refreshed && !v.refreshed
 }
 
-// Serve implements rest.ReadCache.
+// Serve implements httpserver.ReadCache.
 func (c *Cache) Serve(w http.ResponseWriter, r *httpserver.Request) error {
 	q, err := newQuery(r)
 	if err != nil {

@@ -21,7 +21,7 @@ import (
 	"github.com/lictor/lictor/internal/model/acl"
 )
 
-// Client sends a request to the server port at addr, in the form "ip:port". It is implemented by peer.Client.
+// Client sends a request to the server port at addr, in the form "ip:port". It is implemented by serverport.Client.
 type Client interface {
 	Do(ctx context.Context, addr string, req *http.Request) (*http.Response, error)
 }

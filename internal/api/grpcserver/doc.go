@@ -1,4 +1,4 @@
-// Package grpcserver is the gRPC API: a table of methods, with authentication, limits and audit events as in package rest
+// Package grpcserver is the gRPC API: a table of methods, with authentication, limits and audit events as in package httpserver
 // for HTTP routes. Its own methods serve xDS to proxies, with Envoy's incremental v3 API. Each stream serves one proxy
 // registered with this agent.
 //

@@ -22,7 +22,7 @@ import (
 // firstMessageTimeout limits the time until the first message of a call.
 const firstMessageTimeout = 15 * time.Second
 
-// Method is a gRPC method, like rest.Route for HTTP. Permission describes the required permission in the same way. The
+// Method is a gRPC method, like httpserver.Route for HTTP. Permission describes the required permission in the same way. The
 // prefix "none: " means that the caller is not looked up, and "token: " that any valid token is sufficient. Calls
 // without a token are accepted too if the anonymous token may write a service, since dataplanes without a token depend
 // on it.

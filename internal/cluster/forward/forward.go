@@ -31,7 +31,7 @@ const (
 // ErrNoServers is returned by a client agent without a known server. Clients match its text.
 var ErrNoServers = errs.New(errs.Unavailable, "No known Consul servers")
 
-// Client sends a request to the server port at an address. Its errors wrap peer.ErrNotSent if the server did not process
+// Client sends a request to the server port at an address. Its errors wrap serverport.ErrNotSent if the server did not process
 // the request.
 type Client interface {
 	Do(ctx context.Context, addr string, req *http.Request) (*http.Response, error)

@@ -290,7 +290,7 @@ func (d *decoder) number(at string, raw any, into reflect.Value) {
 	}
 }
 
-// duration fills a time.Duration from text such as "5s", or from a number as in wire.Bare.
+// duration fills a time.Duration from text such as "5s", or from a number as in jsontype.Bare.
 func (d *decoder) duration(at string, raw any, into reflect.Value) {
 	if text, ok := raw.(string); ok {
 		length, err := time.ParseDuration(strings.TrimSpace(text))

@@ -11,7 +11,7 @@ import (
 type requestCounts struct {
 	open     atomic.Int64                                   // open connections with requests
 	byClass  [6]atomic.Int64                                // responses by the first digit of the status
-	latency  [len(callstats.LatencyBounds) + 1]atomic.Int64 // responses by latency, as in calls.Latencies
+	latency  [len(callstats.LatencyBounds) + 1]atomic.Int64 // responses by latency, as in callstats.Latencies
 	duration atomic.Int64                                   // sum of the latencies in nanoseconds
 }
 

@@ -23,7 +23,7 @@ import (
 	release "github.com/lictor/lictor/internal/lib/version"
 )
 
-// runDaemon is the type of daemon.Run, which tests replace.
+// runDaemon is the type of agent.Run, which tests replace.
 type runDaemon func(context.Context, config.Config, agent.Options) error
 
 // agent is consul agent: it reads the configuration, prints the banner and runs the agent until it leaves or is

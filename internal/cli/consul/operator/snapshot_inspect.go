@@ -146,7 +146,7 @@ func writeSnapshot(w io.Writer, s *snapshotInfo) {
 	if s.StatsKV != nil {
 		writeStats(table, "Key Name", s.StatsKV)
 	}
-	_ = table.Flush() // cli.Env reports write errors
+	_ = table.Flush() // command.Env reports write errors
 }
 
 func writeStats(table io.Writer, title string, stats []snapshotStat) {
