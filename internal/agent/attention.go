@@ -27,11 +27,11 @@ func (s *server) expiring() []attentionapi.ExpiringCertificate {
 	return found
 }
 
-// releases returns the names of the living agents by version.
+// releases returns the names of the living agents by their version of Lictor, whatever the commit.
 func (s *server) releases() map[string][]string {
 	found := map[string][]string{}
 	for _, m := range s.gossip.Members() {
-		if release, _, _ := strings.Cut(m.Tags["build"], ":"); m.Status == gossip.Alive {
+		if release, _, _ := strings.Cut(m.LictorVersion(), "+"); m.Status == gossip.Alive {
 			found[release] = append(found[release], m.Name)
 		}
 	}

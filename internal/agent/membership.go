@@ -25,6 +25,7 @@ func (b *base) openGossip() error {
 		Server:     cfg.Server,
 		Tags: gossip.Tags{
 			Build:            version.Consul + ":",
+			Lictor:           version.Full(),
 			ACLs:             cfg.ACL.Enabled,
 			Bootstrap:        cfg.Bootstrap,
 			Expect:           cfg.BootstrapExpect,

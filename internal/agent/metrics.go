@@ -95,6 +95,8 @@ func (b *base) logMetrics() {
 func (b *base) observe() {
 	m := b.metrics
 	m.Gauge("version", 1, telemetry.Label{Name: "version", Value: version.Consul}, telemetry.Label{Name: "pre_release", Value: ""})
+	m.Gauge("lictor_version", 1,
+		telemetry.Label{Name: "version", Value: version.Lictor}, telemetry.Label{Name: "commit", Value: version.Revision()})
 	cert, root := b.tls.Expiry()
 	b.expiry("agent.tls.cert.expiry", cert)
 	b.expiry("agent.tls.ca.expiry", root)

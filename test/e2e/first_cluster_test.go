@@ -11,6 +11,7 @@ import (
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
+	"github.com/lictor/lictor/internal/lib/version"
 	"github.com/lictor/lictor/test/support/long"
 )
 
@@ -26,10 +27,10 @@ func TestFirstCluster(t *testing.T) {
 	t.Parallel()
 	const registry = newAccountID + ".dkr.ecr." + region + ".amazonaws.com/"
 	w := newECS(t, "", taskrun.Options{HealthInterval: time.Second, Images: map[string]taskrun.Image{
-		registry + "consul-ecs:0.1.0": {
+		registry + "consul-ecs:" + version.Lictor: {
 			EntryPoint: []string{"/bin/consul-ecs"}, Files: map[string]string{"/bin/consul-ecs": filepath.Join(binaries, "consul-ecs")},
 		},
-		registry + "lictor:0.1.0": {Files: map[string]string{"/usr/local/bin/lictor": filepath.Join(binaries, "lictor")}},
+		registry + "lictor:" + version.Lictor: {Files: map[string]string{"/usr/local/bin/lictor": filepath.Join(binaries, "lictor")}},
 	}}, "aws", "bash", "curl", "jq")
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "consul-agent-ca.pem"), w.authority.Cert, 0o600); err != nil {

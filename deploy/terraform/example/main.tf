@@ -38,8 +38,8 @@ module "servers" {
   subnets                = local.subnets
   clients                = [local.network]
   assign_public_ip       = true # the default VPC has no other way out
-  consul_image           = "${local.images}/consul:0.1.0"
-  consul_ecs_image       = "${local.images}/consul-ecs:0.1.0"
+  consul_image           = "${local.images}/consul:0.2.0"
+  consul_ecs_image       = "${local.images}/consul-ecs:0.2.0"
   create_execution_roles = true
   secrets = {
     ca_cert          = "${local.secrets}consul-ca-cert"
@@ -101,7 +101,7 @@ module "service" {
   assign_public_ip = true
   containers = [{
     name         = each.key
-    image        = "${local.images}/lictor:0.1.0"
+    image        = "${local.images}/lictor:0.2.0"
     essential    = true
     portMappings = [{ containerPort = 9090 }]
     entryPoint   = ["lictor", "demo-service"]

@@ -36,7 +36,8 @@ type Member struct {
 	ID        string
 	Name      string // of the node
 	Address   string // host:port of the server port
-	Version   string
+	Version   string // of Consul, as clients compare it
+	Lictor    string // version and commit
 	Status    Status
 	Expect    int  // bootstrap_expect; 0 is none
 	Bootstrap bool // bootstrap: the server creates a cluster alone

@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"cmp"
 	"strconv"
 	"time"
 
@@ -16,7 +17,8 @@ type Tags struct {
 	Partition  string
 	Segment    string
 	Server     bool
-	Build      string // empty means this release
+	Build      string // version of Consul that clients compare; empty means that of this release
+	Lictor     string // see version.Full; empty before 0.2.0
 
 	// For servers:
 	ACLs          bool
@@ -56,6 +58,9 @@ func (t Tags) encode() map[string]string {
 	if t.Build == "" {
 		m["build"] = version.Consul + ":"
 	}
+	if t.Lictor != "" {
+		m["lictor"] = t.Lictor
+	}
 	if !t.Server {
 		if t.ReconnectTimeout > 0 {
 			m["rc_tm"] = t.ReconnectTimeout.String()
@@ -88,7 +93,7 @@ func parseTags(m map[string]string) Tags {
 	applies, _ := strconv.ParseUint(m["ft_log"], 10, 64)
 	return Tags{
 		NodeID: m["id"], Datacenter: m["dc"], Partition: orDefault(m["ap"]), Segment: m["segment"],
-		Server: m["role"] == roleServer, Build: m["build"],
+		Server: m["role"] == roleServer, Build: m["build"], Lictor: m["lictor"],
 		ACLs: m["acls"] == "1", Bootstrap: m["bootstrap"] == "1", UseTLS: m["use_tls"] == "1",
 		Expect: parseCount(m["expect"]), FormatVersion: applies,
 		ServerPort: parsePort(m["port"]), GRPCPort: parsePort(m["grpc_port"]),
@@ -123,3 +128,6 @@ func orDefault(partition string) string {
 	}
 	return partition
 }
+
+// LictorVersion returns the version of Lictor that the member runs, with the commit if the member knows it.
+func (m Member) LictorVersion() string { return cmp.Or(m.Tags["lictor"], version.Untagged) }

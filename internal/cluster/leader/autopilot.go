@@ -186,7 +186,7 @@ func ServerMembers(all []gossip.Member) []autopilot.Member {
 		version, _, _ := strings.Cut(m.Tags["build"], ":")
 		servers = append(servers, autopilot.Member{
 			ID: m.ID, Name: m.Name, Address: m.ServerAddr, Version: version, Status: autopilot.Status(m.Status),
-			Expect: m.Expect, Bootstrap: m.Bootstrap, FormatVersion: m.FormatVersion,
+			Lictor: m.LictorVersion(), Expect: m.Expect, Bootstrap: m.Bootstrap, FormatVersion: m.FormatVersion,
 		})
 	}
 	return servers

@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/lictor/lictor/internal/lib/version"
 )
 
 // tree returns a program with a group, and a second program.
@@ -45,7 +47,7 @@ func TestManual(t *testing.T) {
 	if pages, err := os.ReadDir(dir); err != nil || len(pages) != 4 {
 		t.Errorf("%v, %v: one page for each program, and for each of its commands", pages, err)
 	}
-	if got, want := read("tool.1"), `.TH "TOOL" 1 "1970-01-01" "Lictor 0.1.0"
+	if got, want := read("tool.1"), `.TH "TOOL" 1 "1970-01-01" "Lictor `+version.Lictor+`"
 .SH NAME
 tool \- Do things
 .SH SYNOPSIS
@@ -63,7 +65,7 @@ Something else.
 `; got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
-	if got, want := read("tool-key.1"), `.TH "TOOL\-KEY" 1 "1970-01-01" "Lictor 0.1.0"
+	if got, want := read("tool-key.1"), `.TH "TOOL\-KEY" 1 "1970-01-01" "Lictor `+version.Lictor+`"
 .SH NAME
 tool\-key \- Work with keys
 .SH SYNOPSIS

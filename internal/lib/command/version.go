@@ -24,7 +24,7 @@ func VersionCommand() *Command {
 			if err := p.Check(); err != nil {
 				return err
 			}
-			info := versionInfo{Version: release.Consul, Revision: "lictor-" + release.Lictor, BuildDate: release.BuildDate}
+			info := versionInfo{Version: release.Consul, Revision: "lictor-" + release.Full(), BuildDate: release.BuildDate}
 			info.RPC.Default, info.RPC.Min, info.RPC.Max = release.ProtocolDefault, release.ProtocolMin, release.ProtocolMax
 			return p.Print(env.Out, info, JSONNarrow, func(w io.Writer) {
 				fmt.Fprintf(w, "Consul v%s\nLictor v%s\n", info.Version, release.Lictor)

@@ -11,7 +11,9 @@ const (
 	// Consul is the version of Consul that is reported to clients and scripts.
 	Consul = "1.16.0"
 	// Lictor is the version of this program.
-	Lictor = "0.1.0"
+	Lictor = "0.2.0"
+	// Untagged is the version of agents that do not gossip theirs: every release before 0.2.0 called itself so.
+	Untagged = "0.1.0"
 )
 
 // Versions of the agents' protocol.
@@ -30,10 +32,24 @@ var commit string
 
 // Revision returns the commit of this build, "" if it is unknown, as in tests.
 func Revision() string {
-	if info, ok := debug.ReadBuildInfo(); ok && commit == "" {
-		return revisionOf(info.Main.Version)
+	info, ok := debug.ReadBuildInfo()
+	if !ok || commit != "" {
+		return commit
 	}
-	return commit
+	for _, setting := range info.Settings {
+		if setting.Key == "vcs.revision" { // built in a clone
+			return setting.Value[:min(12, len(setting.Value))]
+		}
+	}
+	return revisionOf(info.Main.Version)
+}
+
+// Full returns the version of this build with its commit, such as 0.2.0+0123456789ab.
+func Full() string {
+	if revision := Revision(); revision != "" {
+		return Lictor + "+" + revision
+	}
+	return Lictor
 }
 
 // revisionOf returns the commit in a pseudo-version such as v0.0.0-20260102030405-0123456789ab.

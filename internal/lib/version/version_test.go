@@ -1,6 +1,11 @@
 package version
 
-import "testing"
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"testing"
+)
 
 func TestRevision(t *testing.T) {
 	for module, want := range map[string]string{
@@ -14,5 +19,31 @@ func TestRevision(t *testing.T) {
 		if got := revisionOf(module); got != want {
 			t.Errorf("%s: %q, not %q", module, got, want)
 		}
+	}
+}
+
+// The manual and the examples pin our images, as users should. A new version must reach all of them.
+func TestLictor_ImageTagsInExamples(t *testing.T) {
+	imageTag := regexp.MustCompile(`\b(?:consul|consul-ecs|lictor):(?:\$\{VERSION:-)?(0\.\d+\.\d+)`)
+	found := 0
+	for _, pattern := range []string{"README.md", "docs/*.md", "deploy/*.yaml", "deploy/terraform/*.md", "deploy/terraform/*/*.tf"} {
+		files, err := filepath.Glob("../../../" + pattern)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, file := range files {
+			text, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, match := range imageTag.FindAllStringSubmatch(string(text), -1) {
+				if found++; match[1] != Lictor {
+					t.Errorf("%s has %s, want the tag %s", file, match[0], Lictor)
+				}
+			}
+		}
+	}
+	if found == 0 {
+		t.Error("found no image in the examples")
 	}
 }

@@ -192,13 +192,13 @@ provider "aws" {
             registered = ecs.describe_task_definition(taskDefinition=family, include=["TAGS"])
             terraforms = registered["taskDefinition"]
             flags = [
-                "-server-addr=https://server.consul.internal:8501", "-https-ca-secret=" + SECRETS + "consul-ca-cert", "-consul-ecs-image=" + IMAGES + "consul-ecs:0.1.0",
+                "-server-addr=https://server.consul.internal:8501", "-https-ca-secret=" + SECRETS + "consul-ca-cert", "-consul-ecs-image=" + IMAGES + "consul-ecs:0.2.0",
                 "-log-group=/ecs/consul-server", "-region=" + REGION, "-execution-role=" + terraforms["executionRoleArn"], "-task-role=" + terraforms["taskRoleArn"]]
             if upstreams is None:
                 text = self.run("lictor", "task-definition", "-kind=controller", "-token-secret=" + SECRETS + "consul-management-token", *flags)
             else:
                 application = {
-                    "name": family, "image": IMAGES + "lictor:0.1.0", "essential": True, "portMappings": [{"containerPort": 9090}], "entryPoint": ["lictor", "demo-service"],
+                    "name": family, "image": IMAGES + "lictor:0.2.0", "essential": True, "portMappings": [{"containerPort": 9090}], "entryPoint": ["lictor", "demo-service"],
                     "command": ["-name", family, "-upstream", "api=127.0.0.1:1234", "0.0.0.0:9090"]}
                 text = self.run("lictor", "task-definition", "-kind=dataplane", *flags, *upstreams, "-", given=json.dumps({
                     "family": family, "cpu": "256", "memory": "512", "containerDefinitions": [application],

@@ -40,6 +40,7 @@ type servers struct {
 	Leader       string // name, "" if there is none
 	Tolerance    int    // number of servers that may fail
 	Failing      []string
+	Versions     map[string]int // number of servers by their version of Lictor
 	Missing      string
 }
 
@@ -77,7 +78,11 @@ func (s *servers) read(r *frame.Request) error {
 		return err
 	}
 	s.All, s.Tolerance = len(state.Servers), state.FailureTolerance
+	s.Versions = map[string]int{}
 	for id, one := range state.Servers {
+		if version := one.Meta["lictor-version"]; version != "" { // a leader before 0.2.0 sends none
+			s.Versions[version]++
+		}
 		if id == state.Leader {
 			s.Leader = one.Name
 		}

@@ -272,7 +272,7 @@ func (l *request) versions(c *Concern) error {
 		}
 		c.add(Item{
 			Severity: Warning, What: fmt.Sprintf("%d of the agents run %s, most run %s: %s", len(names), release, releases[0], some),
-			Remedy: "upgrade all agents to the same release: docs/upgrades.md", Command: "consul members", Scope: tenancy.Default,
+			Remedy: "upgrade all agents to the same release: docs/upgrades.md", Command: "consul members -detailed", Scope: tenancy.Default,
 		})
 	}
 	return nil

@@ -148,7 +148,8 @@ func (e *Autopilots) State(caller acl.Caller) (*AutopilotState, error) {
 		out.Servers[one.ID] = ServerState{
 			ID: one.ID, Name: one.Name, Address: one.Address, NodeStatus: one.Status.String(), Version: one.Version,
 			LastContact: durationText(one.Log.LastContact), LastTerm: one.Log.LastTerm, LastIndex: one.Log.LastIndex,
-			Healthy: one.Healthy, StableSince: one.StableSince.UTC(), Status: one.Role(), Meta: map[string]string{"consul-network-segment": "", "consul-version": one.Version}, NodeType: "voter",
+			Healthy: one.Healthy, StableSince: one.StableSince.UTC(), Status: one.Role(), NodeType: "voter",
+			Meta:    map[string]string{"consul-network-segment": "", "consul-version": one.Version, "lictor-version": one.Lictor},
 			Trouble: one.Log.Trouble,
 		}
 	}

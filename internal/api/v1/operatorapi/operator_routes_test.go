@@ -144,7 +144,7 @@ func TestAutopilot_HealthPublishedClient(t *testing.T) {
 	s2 := state.Servers["s2"]
 	if !state.Healthy || state.Leader != "s1" || !slices.Equal(state.Voters, []string{"s1", "s2"}) || len(state.Servers) != 2 ||
 		s2.Status != api.AutopilotServerVoter || s2.NodeStatus != "alive" || s2.NodeType != api.AutopilotTypeVoter ||
-		s2.Meta["consul-version"] != "1.2.3" || s2.LastContact.Duration() != 20*time.Millisecond {
+		s2.Meta["consul-version"] != "1.2.3" || s2.Meta["lictor-version"] != "0.2.0+abc" || s2.LastContact.Duration() != 20*time.Millisecond {
 		t.Errorf("%+v", state)
 	}
 }

@@ -41,8 +41,8 @@ func Command() *command.Command {
 			"  ca_secret         = \"arn:aws:secretsmanager:…:secret:consul-ca-cert\"\n" +
 			"  https_ca_secret   = \"arn:aws:secretsmanager:…:secret:consul-ca-cert\"\n" +
 			"  gossip_key_secret = \"arn:aws:secretsmanager:…:secret:consul-gossip-key\"\n" +
-			"  consul_image      = \"123456789012.dkr.ecr.us-east-1.amazonaws.com/consul:0.1.0\"\n" +
-			"  consul_ecs_image  = \"123456789012.dkr.ecr.us-east-1.amazonaws.com/consul-ecs:0.1.0\"",
+			"  consul_image      = \"123456789012.dkr.ecr.us-east-1.amazonaws.com/consul:0.2.0\"\n" +
+			"  consul_ecs_image  = \"123456789012.dkr.ecr.us-east-1.amazonaws.com/consul-ecs:0.2.0\"",
 		Flags: func(fs *flag.FlagSet) {
 			fs.StringVar(&config, "config", "", "`file` with settings")
 			fs.StringVar(&out, "o", "-", "`file` to write to; - is the standard output")
