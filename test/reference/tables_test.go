@@ -82,7 +82,7 @@ func samePath(pattern, path string) bool {
 // readsParameter reports whether the package with a route, or the basis of all routes, has the name of a parameter.
 func (s *source) readsParameter(path, name string) bool {
 	for dir, texts := range s.byDir {
-		if (texts[path] || filepath.Base(dir) == "rest") && texts[name] {
+		if (texts[path] || filepath.Base(dir) == "httpserver") && texts[name] {
 			return true
 		}
 	}
