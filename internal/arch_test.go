@@ -48,8 +48,8 @@ func importError(pkg, imported string) string {
 	if from != to && !slices.Contains(layers[from], to) {
 		return from + " may not import " + to
 	}
-	if strings.HasPrefix(pkg, "dev/awslocal") && !strings.HasPrefix(imported, "dev/awslocal") {
-		return "the local AWS shares no code with its clients"
+	if strings.HasPrefix(pkg, "dev/awslocal") && !strings.HasPrefix(imported, "dev/awslocal") && imported != "lib/taskdef" {
+		return "the local AWS shares no code with its clients, except the rules of task definitions (decision 0047)"
 	}
 	for _, parent := range subjectParents {
 		if strings.HasPrefix(pkg, parent) && strings.HasPrefix(imported, parent) && subjectImports[pkg] != imported {
@@ -90,7 +90,8 @@ func TestImports_Rules(t *testing.T) {
 	}{
 		{"internal/mesh/xds", "internal/model/catalog", true},
 		{"internal/model/catalog", "internal/mesh/xds", false},
-		{"internal/cli/lictor/taskdefinition", "internal/dev/awslocal/taskdef", false},
+		{"internal/cli/lictor/taskdefinition", "internal/dev/awslocal", false},
+		{"internal/dev/awslocal", "internal/lib/taskdef", true},
 		{"internal/cli/consul", "internal/cli/consul/kv", true},
 		{"internal/cli/consul/kv", "internal/cli/consul/acl", false},
 		{"internal/api/v1/proxyapi", "internal/api/v1/configapi", true},

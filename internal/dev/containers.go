@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
-	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
+	"github.com/lictor/lictor/internal/lib/taskdef"
 )
 
 // containerService is an ECS service with one task, which runs in containers.

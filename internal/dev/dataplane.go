@@ -10,8 +10,8 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
+	"github.com/lictor/lictor/internal/lib/taskdef"
 )
 
 // runDataplaneTask runs a task without a client agent, from start to end. The task calls api.

@@ -14,9 +14,9 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/dev/freeport"
+	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/internal/model/envoyconfig"
 )
 

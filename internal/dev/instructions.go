@@ -7,8 +7,8 @@ import (
 	"os"
 	"strings"
 
-	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
 	"github.com/lictor/lictor/internal/lib/shellquote"
+	"github.com/lictor/lictor/internal/lib/taskdef"
 )
 
 // createTasks prepares the tasks as the tour does, without its checks.

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
-	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/taskdef"
 )
 
 // task is an ECS task whose containers run user commands.

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
-	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
+	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/test/support/long"
 )
 
@@ -139,9 +139,9 @@ func isolation(programs []string) (*taskrun.Network, error) {
 func images() map[string]taskrun.Image {
 	binary := func(name string) string { return filepath.Join(binaries, name) }
 	return map[string]taskrun.Image{
-		"consul": {Files: map[string]string{"/bin/consul": binary("consul"), "/bin/consul-ecs": binary("consul-ecs")}},
+		"consul": {User: "65532", Files: map[string]string{"/bin/consul": binary("consul"), "/bin/consul-ecs": binary("consul-ecs")}},
 		"consul-ecs": {
-			EntryPoint: []string{"/bin/consul-ecs"}, Path: []string{"/bin/consul-inject"},
+			User: "65532", EntryPoint: []string{"/bin/consul-ecs"}, Path: []string{"/bin/consul-inject"},
 			Files: map[string]string{"/bin/consul-ecs": binary("consul-ecs")},
 		},
 		"envoy": {Files: map[string]string{"/usr/local/bin/envoy": binary("standin"), "/usr/local/bin/nc": binary("standin")}},

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
+	"github.com/lictor/lictor/internal/lib/taskdef"
 )
 
 func TestTaskDefinition_RegisteredAndDescribed(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
+	"github.com/lictor/lictor/internal/lib/taskdef"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
+	"github.com/lictor/lictor/internal/lib/taskdef"
 )
 
 type createRoleResult struct {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
+	"github.com/lictor/lictor/internal/lib/taskdef"
 )
 
 // taskMetadata is the task response of the metadata endpoint, version 4.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
+	"github.com/lictor/lictor/internal/lib/taskdef"
 )
 
 // Statuses of tasks, containers and health checks.

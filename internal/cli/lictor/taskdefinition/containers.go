@@ -5,28 +5,30 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
 
 // container is a container that is added to the definition, in the format of the ECS API.
 type container struct {
-	Name              string           `json:"name"`
-	Image             string           `json:"image"`
-	Essential         bool             `json:"essential"`
-	RestartPolicy     *restartPolicy   `json:"restartPolicy,omitempty"`
-	User              string           `json:"user,omitempty"`
-	EntryPoint        []string         `json:"entryPoint,omitempty"`
-	Command           []string         `json:"command,omitempty"`
-	MemoryReservation int              `json:"memoryReservation,omitempty"`
-	Environment       []variable       `json:"environment,omitempty"`
-	Secrets           []secretVariable `json:"secrets,omitempty"`
-	MountPoints       []mount          `json:"mountPoints,omitempty"`
-	DependsOn         []dependency     `json:"dependsOn,omitempty"`
-	HealthCheck       *containerHealth `json:"healthCheck,omitempty"`
-	LinuxParameters   *linuxParameters `json:"linuxParameters,omitempty"`
-	Ulimits           []ulimit         `json:"ulimits,omitempty"`
-	StopTimeout       int              `json:"stopTimeout,omitempty"`
-	LogConfiguration  *object          `json:"logConfiguration,omitempty"`
+	Name              string                  `json:"name"`
+	Image             string                  `json:"image"`
+	Essential         bool                    `json:"essential"`
+	RestartPolicy     *restartPolicy          `json:"restartPolicy,omitempty"`
+	User              string                  `json:"user,omitempty"`
+	EntryPoint        []string                `json:"entryPoint,omitempty"`
+	Command           []string                `json:"command,omitempty"`
+	MemoryReservation int                     `json:"memoryReservation,omitempty"`
+	Environment       []variable              `json:"environment,omitempty"`
+	Secrets           []secretVariable        `json:"secrets,omitempty"`
+	MountPoints       []mount                 `json:"mountPoints,omitempty"`
+	DependsOn         []dependency            `json:"dependsOn,omitempty"`
+	HealthCheck       *containerHealth        `json:"healthCheck,omitempty"`
+	LinuxParameters   *linuxParameters        `json:"linuxParameters,omitempty"`
+	Ulimits           []ulimit                `json:"ulimits,omitempty"`
+	SystemControls    []taskdef.SystemControl `json:"systemControls,omitempty"`
+	StopTimeout       int                     `json:"stopTimeout,omitempty"`
+	LogConfiguration  *object                 `json:"logConfiguration,omitempty"`
 }
 
 // restartPolicy makes ECS restart a container that has run for RestartAttemptPeriod seconds.
@@ -152,7 +154,7 @@ func (d *decorator) agentContainers(config string) ([]container, error) {
 // addIfRoom adds an optional container unless the task would have too many for ECS.
 func (d *decorator) addIfRoom(added []container, c container, consequence string) []container {
 	if len(d.containers)+len(added) >= maxContainers {
-		d.notes = append(d.notes, fmt.Sprintf("container %q is left out, because ECS takes %d: %s", c.Name, maxContainers, consequence))
+		d.note("container %q is left out, because ECS takes %d: %s", c.Name, maxContainers, consequence)
 		return added
 	}
 	return append(added, c)
@@ -185,6 +187,7 @@ func (d *decorator) addLogs() error {
 	for i := range d.containers {
 		if d.LogGroup != "" && !d.containers[i].has("logConfiguration") {
 			d.containers[i].set("logConfiguration", d.logs())
+			d.note("container %q: set a logConfiguration for the log group %s", d.containers[i].text("name"), d.LogGroup)
 		}
 	}
 	return nil
@@ -209,6 +212,9 @@ func (d *decorator) meshInit(config string) container {
 		Environment:     []variable{{ecsconfig.EnvironmentVariable, config}},
 		MountPoints:     []mount{{dataVolume, dataDir, false}},
 		LinuxParameters: &linuxParameters{InitProcessEnabled: true},
+	}
+	if d.inherited != nil {
+		c.Environment = append(c.Environment, variable{inheritedVariable, string(rawJSON(d.inherited))})
 	}
 	if d.Script {
 		c.MountPoints = append(c.MountPoints, mount{binaryVolume, binaryDir, true})
@@ -286,6 +292,8 @@ func (d *decorator) proxy() container {
 		},
 		Ulimits:     []ulimit{{"nofile", openFiles, openFiles}},
 		StopTimeout: d.stopAfterApps(10),
+
+		SystemControls: d.proxyControls,
 	}
 }
 
@@ -299,7 +307,7 @@ func (d *decorator) healthSync(config string) container {
 		Environment: []variable{{ecsconfig.EnvironmentVariable, config}},
 		MountPoints: []mount{{dataVolume, dataDir, !d.loggingIn()}},
 		DependsOn:   []dependency{{meshInit, "SUCCESS"}},
-		StopTimeout: d.stopAfterApps(40),
+		StopTimeout: d.stopAfterApps(healthSyncStop),
 	}
 }
 
@@ -337,14 +345,6 @@ type configProxy struct {
 	Upstreams          []upstream `json:"upstreams,omitempty"`
 }
 
-type upstream struct {
-	DestinationName      string `json:"destinationName"`
-	DestinationNamespace string `json:"destinationNamespace,omitempty"`
-	DestinationPartition string `json:"destinationPartition,omitempty"`
-	Datacenter           string `json:"datacenter,omitempty"`
-	LocalBindPort        int    `json:"localBindPort"`
-}
-
 func (d *decorator) configJSON() (string, error) {
 	c := taskConfig{
 		BootstrapDir: dataDir, LogLevel: strings.ToUpper(d.LogLevel), ConsulHTTPAddr: d.ServerAddr, HealthSyncContainers: d.HealthSync,
@@ -373,19 +373,18 @@ func (d *decorator) configJSON() (string, error) {
 		c.Proxy.PublicListenerPort = d.PublicPort
 	}
 	if d.Kind == dataplaneKind {
-		c.ConsulHTTPAddr, c.ConsulServers, c.TransparentProxy = "", d.servers(), &configSwitch{Enabled: d.Transparent}
-		if d.Transparent {
+		c.ConsulHTTPAddr, c.ConsulServers, c.TransparentProxy = "", d.servers(), &configSwitch{Enabled: d.transparent()}
+		if d.transparent() {
 			c.TransparentProxy.ConsulDNS = &configSwitch{Enabled: true}
 		}
 	}
-	for _, text := range d.Upstreams {
-		u, err := parseUpstream(text)
-		if err != nil {
-			return "", err
-		}
-		c.Proxy.Upstreams = append(c.Proxy.Upstreams, u)
+	c.Proxy.Upstreams = d.upstreams
+	merged, err := d.mergeInherited(rawJSON(c))
+	if err != nil {
+		return "", err
 	}
-	text := string(rawJSON(c))
+	d.noteChanges(merged)
+	text := string(merged)
 	if _, err := ecsconfig.Parse([]byte(text)); err != nil {
 		return "", fmt.Errorf("%s: %w", ecsconfig.EnvironmentVariable, err)
 	}

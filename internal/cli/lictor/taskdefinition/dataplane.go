@@ -12,12 +12,12 @@ const (
 )
 
 const (
-	readyPort       = 22000 // port for readiness probes of the proxy
-	dataplaneMemory = 32    // in MiB, without Envoy
+	defaultReadyPort = 22000 // port for readiness probes of the proxy
+	dataplaneMemory  = 32    // in MiB, without Envoy
 )
 
-// dataplanePorts are the ports of Envoy's admin API, the lifecycle API and readiness probes.
-var dataplanePorts = []int{19000, 20300, readyPort}
+// dataplanePorts are the ports of Envoy's admin API and the lifecycle API.
+var dataplanePorts = []int{19000, 20300}
 
 // configServers configures the servers of a task without a client agent.
 type configServers struct {
@@ -74,8 +74,8 @@ func (d *decorator) dataplaneContainers(config string) []container {
 		proxy.Image, proxy.MemoryReservation = d.EnvoyImage, dataplaneMemory+proxyMemory
 		proxy.Command = append(proxy.Command, "-envoy-executable-path", "envoy")
 	}
-	proxy.HealthCheck.Command[len(proxy.HealthCheck.Command)-1] = "127.0.0.1:" + strconv.Itoa(readyPort)
-	if d.Transparent { // the redirect rules exclude these containers by user ID
+	proxy.HealthCheck.Command[len(proxy.HealthCheck.Command)-1] = "127.0.0.1:" + strconv.Itoa(d.readyPort)
+	if d.transparent() { // the redirect rules exclude these containers by user ID
 		first.User, first.LinuxParameters.Capabilities = "0", &capabilities{[]string{"NET_ADMIN"}}
 		proxy.User, last.User = "5995", "5996"
 	}

@@ -114,3 +114,76 @@ func rawJSON(v any) json.RawMessage {
 	}
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n"))
 }
+
+// appendTo appends values to the list at key.
+func appendTo(o *object, key string, values ...any) error {
+	var list []json.RawMessage
+	if err := o.get(key, &list); err != nil {
+		return err
+	}
+	for _, v := range values {
+		list = append(list, rawJSON(v))
+	}
+	o.set(key, list)
+	return nil
+}
+
+// removeInPlace is removeFrom for a list that is appended to later. It keeps an empty list, and so the order of keys.
+func removeInPlace(o *object, key string, unwanted func(object) bool) error {
+	var list []object
+	err := o.get(key, &list)
+	if err == nil && list != nil {
+		o.set(key, slices.DeleteFunc(list, unwanted))
+	}
+	return err
+}
+
+// removeFrom removes elements from the list at key, and removes an empty list.
+func removeFrom(o *object, key string, unwanted func(object) bool) error {
+	var list []object
+	if err := o.get(key, &list); err != nil {
+		return err
+	}
+	kept := slices.DeleteFunc(slices.Clone(list), unwanted)
+	switch {
+	case len(kept) == len(list):
+	case len(kept) == 0:
+		o.remove(key)
+	default:
+		o.set(key, kept)
+	}
+	return nil
+}
+
+// isEmpty reports whether prune leaves nothing of a value.
+func isEmpty(text json.RawMessage) bool {
+	var value any
+	return json.Unmarshal(text, &value) == nil && prune(value) == nil
+}
+
+// prune removes null, false, "", empty lists and empty objects from a decoded value. It returns nil if nothing is left.
+func prune(value any) any {
+	switch v := value.(type) {
+	case map[string]any:
+		for key := range v {
+			if v[key] = prune(v[key]); v[key] == nil {
+				delete(v, key)
+			}
+		}
+		if len(v) == 0 {
+			return nil
+		}
+	case []any:
+		for i := range v {
+			v[i] = prune(v[i])
+		}
+		if len(v) == 0 {
+			return nil
+		}
+	case string, bool:
+		if v == "" || v == false {
+			return nil
+		}
+	}
+	return value
+}

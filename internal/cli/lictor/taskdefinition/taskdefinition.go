@@ -9,13 +9,10 @@ import (
 	"encoding/json"
 	"errors"
 	"flag"
-	"fmt"
 	"os"
-	"unicode/utf8"
 
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/lib/command"
-	"github.com/lictor/lictor/internal/lib/strict"
 	"github.com/lictor/lictor/internal/lib/textfile"
 )
 
@@ -31,8 +28,9 @@ func Command() *command.Command {
 		Long: "FILE is a task definition as aws ecs register-task-definition takes it, or describe-task-definition prints\n" +
 			"it; - is the standard input. It comes back with what the mesh needs: the containers consul-ecs-mesh-init,\n" +
 			"consul-client, sidecar-proxy, consul-ecs-health-sync and consul-ecs-drain, their volumes, secrets and health checks,\n" +
-			"the tags of the task, and an application that waits for its proxy. Everything else stays as it is. What\n" +
-			"was decorated before is decorated anew.\n\n" +
+			"the tags of the task, and an application that waits for its proxy. What was decorated before is decorated\n" +
+			"anew; the settings of consul-ecs are kept, and App Mesh is removed. Notes on the standard error list what\n" +
+			"else was removed, changed or assumed.\n\n" +
 			"Settings are flags, or stand in a file of -config, in HCL or JSON; flags count before the file:\n\n" +
 			"  service           = \"shop\"\n" +
 			"  upstreams         = [\"stock:1234\"]\n" +
@@ -106,19 +104,13 @@ func readInput(env *command.Env, name string) ([]byte, error) {
 
 // decorate adds the mesh's containers and settings to a task definition. Notes are for the operator.
 func decorate(text []byte, s taskSettings) (out []byte, notes []string, err error) {
-	if !utf8.Valid(text) {
-		return nil, nil, errors.New("the task definition: not UTF-8")
-	}
 	d := decorator{taskSettings: s}
-	text = strict.RemoveComments(text)
-	if _, err = strict.JSONFile(text); err == nil { // its errors have a line number
-		err = json.Unmarshal(text, &d.def)
-	}
-	if err != nil {
-		return nil, nil, fmt.Errorf("the task definition: %w", err)
+	if err := d.read(text); err != nil {
+		return nil, nil, err
 	}
 	for _, step := range []func() error{
-		d.unwrap, d.undecorate, d.fill, d.check, d.addLogs, d.decorateTask, d.decorateApps, d.addContainers, d.checkLimits,
+		d.normalize, d.undecorate, d.inherit, d.fill, d.check, d.allowLowPorts, d.addLogs, d.decorateTask, d.completeContainers,
+		d.decorateApps, d.addContainers, d.checkLimits, d.notePlaceholders,
 	} {
 		if err := step(); err != nil {
 			return nil, nil, err

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
-	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
+	"github.com/lictor/lictor/internal/lib/taskdef"
 )
 
 const (
@@ -146,6 +146,11 @@ func (t *Task) runToEnd(c *container) (code int, reason string, err error) {
 		return 0, "", err
 	}
 	defer log.Close()
+	if t.host != nil {
+		if err := t.host.setControls(c.definition.SystemControls); err != nil {
+			return 0, "", fmt.Errorf("CannotStartContainerError: %w", err)
+		}
+	}
 	// The container itself may read this status immediately.
 	t.change(c, func(s *awslocal.Container) { s.Known = awslocal.Running })
 	start := t.startProcess

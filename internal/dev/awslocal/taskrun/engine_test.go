@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
+	"github.com/lictor/lictor/internal/lib/taskdef"
 )
 
 // TestFindImage_SameTitle checks that a newer image of Consul with the same title is ignored, and an image whose tag another

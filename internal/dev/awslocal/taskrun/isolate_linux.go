@@ -2,6 +2,7 @@ package taskrun
 
 import (
 	"bufio"
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -33,7 +34,15 @@ func (t *Task) enter(c *container) (*containerThread, error) {
 	if err := os.MkdirAll(scratch, 0o700); err != nil {
 		return nil, err
 	}
-	return newContainerThread(func() error { return t.host.enter(scratch, mounts) })
+	return newContainerThread(func() error {
+		if user, _, _ := strings.Cut(cmp.Or(c.definition.User, c.image.User, "0"), ":"); user != "0" && user != "root" {
+			// The processes are root, but like other users they cannot bind low ports.
+			if err := unix.Prctl(unix.PR_CAPBSET_DROP, unix.CAP_NET_BIND_SERVICE, 0, 0, 0); err != nil {
+				return fmt.Errorf("drop CAP_NET_BIND_SERVICE: %w", err)
+			}
+		}
+		return t.host.enter(scratch, mounts)
+	})
 }
 
 // enter moves the calling thread into the network and UTS namespaces of the host, and gives it a new root directory

@@ -2,6 +2,7 @@ package taskrun
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -11,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
-	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
+	"github.com/lictor/lictor/internal/lib/taskdef"
 )
 
 // Isolated tasks provide everything that the start-up script of the guide uses.
@@ -79,6 +80,54 @@ func TestIsolatedTasks(t *testing.T) {
 			t.Errorf("the agent's process is %q, want 1", got)
 		}
 	}
+}
+
+// As on Fargate, only root binds ports below 1024, unless a container of the task has the kernel parameter.
+func TestLowPorts(t *testing.T) {
+	t.Parallel()
+	n := network(t)
+	if n == nil {
+		t.Skip("tasks cannot be isolated on this machine")
+	}
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := newWorld(t, Options{Network: n})
+	w.runner.options.Images["listener"] = Image{
+		User: "65532", Files: map[string]string{"/bin/listener": self}, Environment: []string{listenVariable + "=127.0.0.1:80"},
+		EntryPoint: []string{"/bin/listener"},
+	}
+	for fields, allowed := range map[string]bool{
+		``: false, `,"user":"5995:0"`: false, `,"user":"0"`: true,
+		`,"systemControls":[{"namespace":"net.ipv4.ip_unprivileged_port_start","value":"81"}]`: false,
+		`,"systemControls":[{"namespace":"net.ipv4.ip_unprivileged_port_start","value":"0"}]`:  true,
+	} {
+		task, err := w.runner.Run(Spec{Definition: w.parse(`"containerDefinitions":[{"name":"a","image":"listener"` + fields + `}]`), Region: region})
+		if err != nil {
+			t.Fatal(err)
+		}
+		<-task.Done()
+		want := map[bool]string{true: "listening", false: "permission denied"}[allowed]
+		if got := task.Log("a"); !strings.Contains(got, want) {
+			t.Errorf("container with %s wrote %q, want %q", fields, got, want)
+		}
+	}
+}
+
+// listenVariable makes the test binary listen on an address and exit.
+const listenVariable = "TASKRUN_TEST_LISTEN"
+
+func TestMain(m *testing.M) {
+	if addr := os.Getenv(listenVariable); addr != "" {
+		if _, err := new(net.ListenConfig).Listen(context.Background(), "tcp", addr); err != nil {
+			fmt.Println(err)
+			os.Exit(1)
+		}
+		fmt.Println("listening")
+		return
+	}
+	m.Run()
 }
 
 // connected listens on an address of a host and connects to it with dial.

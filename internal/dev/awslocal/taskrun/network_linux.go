@@ -8,12 +8,14 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"sync"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/lib/taskdef"
 )
 
 // endpointAddr is the address of the ECS credential and metadata endpoints.
@@ -232,11 +234,30 @@ func (n *Network) join(region string, open func(*host) (*os.File, error)) (*host
 			"route add "+n.prefix+"0.0/16 via "+n.routerAddr()+" dev eth0 src "+h.addr,
 			"route add 240.0.0.0/4 via "+n.routerAddr()+" dev eth0 src "+h.addr) // iptables redirects virtual addresses only if there is a route
 	}
+	if err == nil { // Docker allows all users to bind low ports, but ECS does not
+		err = h.setControls([]taskdef.SystemControl{{Namespace: taskdef.UnprivilegedPortStart, Value: "1024"}})
+	}
 	if err != nil {
 		h.close()
 		return nil, err
 	}
 	return h, nil
+}
+
+var networkControl = regexp.MustCompile(`^net(\.[a-z0-9_-]+)+$`)
+
+// setControls sets the kernel parameters of the host's network. Those of other namespaces are skipped.
+func (h *host) setControls(controls []taskdef.SystemControl) error {
+	for _, c := range controls {
+		if !networkControl.MatchString(c.Namespace) {
+			continue
+		}
+		file := "/proc/sys/" + strings.ReplaceAll(c.Namespace, ".", "/")
+		if err := in(h.ns, func() error { return os.WriteFile(file, []byte(c.Value), 0o600) }); err != nil {
+			return fmt.Errorf("systemControls: %w", err)
+		}
+	}
+	return nil
 }
 
 // Close removes this machine's link to the network. All tasks must have ended.

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"net"
 	"os"
+
+	"github.com/lictor/lictor/internal/lib/taskdef"
 )
 
 const endpointAddr = "169.254.170.2"
@@ -36,6 +38,8 @@ func (n *Network) join(string, func(*host) (*os.File, error)) (*host, error) {
 }
 
 func (h *host) listen(string) (net.Listener, error) { return nil, ErrIsolation }
+
+func (h *host) setControls([]taskdef.SystemControl) error { return ErrIsolation }
 
 func (h *host) close() {}
 

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
+	"github.com/lictor/lictor/internal/lib/taskdef"
 )
 
 const (

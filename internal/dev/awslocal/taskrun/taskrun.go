@@ -26,7 +26,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
-	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
+	"github.com/lictor/lictor/internal/lib/taskdef"
 )
 
 // ErrIsolation is the error of NewNetwork if the machine does not support namespaces for tasks.
@@ -54,13 +54,14 @@ type Options struct {
 }
 
 // Image has the defaults and files of an image. With an Engine, the fields override the values of the engine's image;
-// Environment and Path are ignored.
+// Environment, Path and User are ignored.
 type Image struct {
 	Name        string            // image of the Engine; default is the name in the task definition
 	EntryPoint  []string          // for containers without an entry point in the task definition
 	Command     []string          // for containers without a command and an entry point in the task definition
 	Environment []string          // NAME=value
 	Path        []string          // directories of this machine at the beginning of PATH
+	User        string            // for containers without a user in the task definition; default is root
 	Files       map[string]string // files of this machine by path in the container; for isolated tasks only
 }
 

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -18,7 +19,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ecs"
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
-	"github.com/lictor/lictor/internal/dev/awslocal/taskdef"
+	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/test/support/long"
 )
 
@@ -131,7 +132,9 @@ func (w *world) run(containers string) (*Task, string) {
 		volume = `{"name":"v","host":{"sourcePath":"` + path + `"}}`
 	}
 	containers = strings.ReplaceAll(containers, "$V", strings.ReplaceAll(path, " ", `\\ `)) // escaped for the shell, and for JSON
-	containers = strings.ReplaceAll(containers, `"name"`, `"image":"sh","mountPoints":[{"sourceVolume":"v","containerPath":"`+path+`"}],"name"`)
+	// The names of containers are in lower case, and those of variables are not.
+	containers = regexp.MustCompile(`"name":"[a-z]`).ReplaceAllString(containers,
+		`"image":"sh","mountPoints":[{"sourceVolume":"v","containerPath":"`+path+`"}],$0`)
 	t, err := w.runner.Run(Spec{
 		Definition: w.parse(`"volumes":[` + volume + `],"containerDefinitions":[` + containers + `]`), Cluster: "prod", Region: region,
 		Environment: []string{"TASK=task", "OWN=task"},

@@ -15,6 +15,7 @@ func TestParse(t *testing.T) {
 	}
 	const app = `{"name":"app","image":"i"}`
 	side := func(fields string) string { return `{"name":"side","image":"i","essential":false` + fields + `}` }
+	fargate := func(fields string) string { return strings.Replace(definition, `"essential":true`, fields, 1) }
 	tests := []struct{ name, json, want string }{
 		{"the least", with(app), ""},
 		{"all of Fargate", definition, ""},
@@ -48,6 +49,26 @@ func TestParse(t *testing.T) {
 		{"health of a container without a check", with(app + "," + side(`,"dependsOn":[{"containerName":"app","condition":"HEALTHY"}]`)), "which has no healthCheck"},
 		{"success of an essential container", with(app + "," + side(`,"dependsOn":[{"containerName":"app","condition":"SUCCESS"}]`)), "which is essential"},
 		{"a circle", with(app + "," + side(`,"dependsOn":[{"containerName":"side","condition":"START"}]`)), "in a circle"},
+		{"an unknown nested parameter", with(`{"name":"a","image":"i","portMappings":[{"port":1}]}`), `"containerDefinitions[0].portMappings[0].port"`},
+		{"a nested wrong type", with(`{"name":"a","image":"i","stopTimeout":"n/a"}`), `container "a": containerDefinitions[0].stopTimeout has to be a number`},
+		{"a missing member", with(`{"name":"a","image":"i","ulimits":[{"name":"nofile"}]}`), "ulimits[0].softLimit is required"},
+		{"null members", with(`{"name":"a","image":"i","links":null}`), ""},
+		{"links in bridge mode", with(app + "," + side(`,"links":["app"]`)), ""},
+		{"links with awsvpc", fargate(`"links":["a"]`), `networkMode=awsvpc: container "shop": links`},
+		{"a host name with awsvpc", fargate(`"hostname":"a"`), "hostname: remove it"},
+		{"a host port with awsvpc", fargate(`"portMappings":[{"containerPort":80,"hostPort":81}]`), "hostPort 81"},
+		{"a reversed range", fargate(`"portMappings":[{"containerPortRange":"9-8"}]`), `containerPortRange "9-8"`},
+		{"privileged on Fargate", fargate(`"privileged":true`), `not supported on Fargate: container "shop": privileged`},
+		{"a capability on Fargate", fargate(`"linuxParameters":{"capabilities":{"add":["SYS_PTRACE","NET_ADMIN"]}}`), `"shop": the capability NET_ADMIN`},
+		{"a log driver on Fargate", fargate(`"logConfiguration":{"logDriver":"gelf"}`), "logDriver gelf"},
+		{"awslogs without a role", fargate(`"logConfiguration":{"logDriver":"awslogs","options":{"awslogs-stream-prefix":"a"}}`), "executionRoleArn"},
+		{"FireLens without a router", fargate(`"logConfiguration":{"logDriver":"awsfirelens"}`), "firelensConfiguration"},
+		{"a size that Fargate lacks", strings.Replace(definition, "512", "4096", 1), "with cpu 256 Fargate has"},
+		{"a size with units", strings.NewReplacer("256", "1 vCPU", "512", "3GB").Replace(definition), ""},
+		{"a container larger than its task", fargate(`"memory":1024`), "more than the task's 512"},
+		{"more CPU than the task", fargate(`"cpu":512`), "more than the task's 256"},
+		{"no memory on EC2", `{"family":"f","requiresCompatibilities":["EC2"],"containerDefinitions":[` + app + `]}`, "memoryReservation is required"},
+		{"a reserved tag", strings.Replace(definition, `"cpu"`, `"tags":[{"key":"aws:a"}],"cpu"`, 1), "reserved"},
 		{"too long", strings.Repeat(" ", maxDefinition+1), "larger than"},
 	}
 	for _, tt := range tests {

@@ -2,7 +2,6 @@ package taskdef
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -34,8 +33,6 @@ func (p *RestartPolicy) Period() time.Duration {
 func (p *RestartPolicy) validate() error {
 	switch {
 	case p == nil:
-	case p.Enabled == nil:
-		return errors.New("restartPolicy: enabled is required")
 	case len(p.IgnoredExitCodes) > maxIgnoredExitCodes:
 		return fmt.Errorf("restartPolicy: more than %d ignoredExitCodes", maxIgnoredExitCodes)
 	case p.Period() < minRestartPeriod*time.Second || p.Period() > maxRestartPeriod*time.Second:

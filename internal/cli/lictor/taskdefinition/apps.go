@@ -1,0 +1,202 @@
+package taskdefinition
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lictor/lictor/internal/lib/taskdef"
+)
+
+// agentImage matches the images of agents for logs, metrics, traces and security. The Terraform module task has the
+// same pattern.
+var agentImage = regexp.MustCompile(`(^|/)(datadog/agent|datadoghq/agent|datadoghq[.]com/agent|datadog-agent|cws-instrumentation|` +
+	`aws-xray-daemon|aws-otel-collector|opentelemetry-collector(-contrib)?|splunk-otel-collector|cloudwatch-agent|aws-for-fluent-bit|` +
+	`fluent-bit|fluentd|nri-ecs|newrelic/infrastructure(-bundle)?|jaeger-agent|grafana/(agent|alloy)|ecs-exporter|amazon-ssm-agent|` +
+	`falcon-sensor)(:|@|$)`)
+
+// isAgent reports whether a container is known to serve the application, and not to be part of it.
+func isAgent(c taskdef.Container) bool { return c.Firelens != nil || agentImage.MatchString(c.Image) }
+
+// container returns the user's container with a name, the zero value if there is none.
+func (d *decorator) container(name string) taskdef.Container {
+	if i := slices.IndexFunc(d.given.Containers, func(c taskdef.Container) bool { return c.Name == name }); i >= 0 {
+		return d.given.Containers[i]
+	}
+	return taskdef.Container{}
+}
+
+// beforeLogRouter returns the log routers and all containers that they depend on.
+func (d *decorator) beforeLogRouter() []string {
+	var names []string
+	for _, c := range d.given.Containers {
+		if c.Firelens != nil {
+			names = append(names, c.Name)
+		}
+	}
+	for i := 0; i < len(names); i++ {
+		for _, dep := range d.container(names[i]).DependsOn {
+			if !slices.Contains(names, dep.Container) {
+				names = append(names, dep.Container)
+			}
+		}
+	}
+	return names
+}
+
+// findApps sets the application's containers and those whose health is reported, unless they are settings.
+func (d *decorator) findApps() {
+	var apps, agents, others, synced []string
+	early := d.beforeLogRouter()
+	for _, c := range d.given.Containers {
+		switch {
+		case slices.Contains(early, c.Name):
+			others = append(others, c.Name)
+		case isAgent(c):
+			agents = append(agents, c.Name)
+		default:
+			apps = append(apps, c.Name)
+		}
+		if c.IsEssential() && c.HealthCheck != nil {
+			synced = append(synced, c.Name)
+		}
+	}
+	if len(d.Apps) == 0 {
+		if d.Apps = apps; len(apps) == 0 { // a collector that is a service of its own
+			d.Apps, agents = agents, nil
+		}
+		if others = append(others, agents...); len(others) > 0 {
+			d.note("assumed that the application is %s, and that %s can run without the mesh; -app overrides that",
+				strings.Join(d.Apps, ", "), strings.Join(others, ", "))
+		}
+	}
+	switch {
+	case slices.Equal(d.HealthSync, []string{none}):
+		d.HealthSync = nil
+	case len(d.HealthSync) == 0:
+		d.HealthSync = synced
+	}
+}
+
+func (d *decorator) checkContainers() error {
+	if len(d.Apps) == 0 {
+		return errors.New("apps: no container is the application: name it with -app")
+	}
+	for _, name := range d.Apps {
+		switch c := d.container(name); {
+		case c.Name == "":
+			return fmt.Errorf("apps: there is no container %q", name)
+		case slices.Contains(d.beforeLogRouter(), name) && d.container(d.Apps[0]).Log.Driver == "awsfirelens":
+			return fmt.Errorf("apps: container %q cannot wait for the proxy, which waits for the log router: leave it out", name)
+		}
+	}
+	for _, name := range d.HealthSync {
+		switch c := d.container(name); {
+		case c.Name == "":
+			return fmt.Errorf("health_sync: there is no container %q", name)
+		case c.HealthCheck == nil:
+			return fmt.Errorf("health_sync: container %q has no healthCheck", name)
+		}
+	}
+	for _, c := range d.containers {
+		if stop, most := stopTimeout(c), d.maxStop(); stop > most {
+			return fmt.Errorf("container %q: stopTimeout: %d is more than %d, the most with %s", c.text("name"), stop, most, d.LaunchType)
+		}
+		if user, _, _ := strings.Cut(c.text("user"), ":"); d.transparent() && (user == "5995" || user == "5996") {
+			return fmt.Errorf("container %q: user: traffic of the user %s is not redirected to the proxy: choose another", c.text("name"), user)
+		}
+	}
+	return nil
+}
+
+type dependency struct {
+	ContainerName string `json:"containerName"`
+	Condition     string `json:"condition"`
+}
+
+// decorateApps makes the application's containers start after the proxy. With a delay they also ignore SIGTERM for that
+// time.
+func (d *decorator) decorateApps() error {
+	proxy := sidecarProxy
+	if d.Kind == dataplaneKind {
+		proxy = dataplane
+	}
+	var delayed bool
+	var skipped error
+	for i, given := range d.given.Containers {
+		if !slices.Contains(d.Apps, given.Name) {
+			continue
+		}
+		c := &d.containers[i]
+		if err := appendTo(c, "dependsOn", dependency{meshInit, "SUCCESS"}, dependency{proxy, "HEALTHY"}); err != nil {
+			return err
+		}
+		if d.delay == 0 || d.runsToCompletion(given.Name) {
+			continue
+		}
+		switch err := unknownProgram(given); {
+		case err == nil:
+			delayed = true
+			if err := d.delayShutdown(c, given); err != nil {
+				return err
+			}
+		case mapsPort(given, *d.Port):
+			return fmt.Errorf("shutdown_delay: %w", err)
+		default:
+			skipped = err
+			d.note("left without the shutdown delay: %s", err)
+		}
+	}
+	if !delayed && skipped != nil {
+		return fmt.Errorf("shutdown_delay: %w", skipped)
+	}
+	return nil
+}
+
+// runsToCompletion reports whether another container waits for the end of this one.
+func (d *decorator) runsToCompletion(name string) bool {
+	return slices.ContainsFunc(d.given.Containers, func(c taskdef.Container) bool {
+		return slices.Contains(c.DependsOn, taskdef.Dependency{Container: name, Condition: taskdef.ConditionSuccess}) ||
+			slices.Contains(c.DependsOn, taskdef.Dependency{Container: name, Condition: taskdef.ConditionComplete})
+	})
+}
+
+// unknownProgram returns an error if only its image has the program of a container. app-entrypoint replaces that.
+func unknownProgram(c taskdef.Container) error {
+	const remedy = "set entryPoint to the program that it runs"
+	switch {
+	case len(c.EntryPoint) > 0:
+		return nil
+	case len(c.Command) == 0:
+		return fmt.Errorf("container %q has neither entryPoint nor command: %s", c.Name, remedy)
+	}
+	first := c.Command[0]
+	if strings.HasPrefix(first, "-") || strings.ContainsAny(first, " =") ||
+		slices.Contains([]string{".yaml", ".yml", ".json", ".toml", ".conf", ".jar"}, path.Ext(first)) {
+		return fmt.Errorf("the command of container %q has only arguments for the ENTRYPOINT of its image: %s", c.Name, remedy)
+	}
+	return nil
+}
+
+func (d *decorator) delayShutdown(c *object, given taskdef.Container) error {
+	if stop := stopTimeout(*c); d.delay >= time.Duration(stop)*time.Second {
+		return fmt.Errorf("shutdown_delay: container %q is killed after %ds: its stopTimeout has to be longer than %s", given.Name, stop, d.delay)
+	}
+	if len(given.EntryPoint) == 0 {
+		d.note("container %q has a command and no entryPoint: an ENTRYPOINT of its image no longer counts", given.Name)
+	} else {
+		d.note("container %q: put consul-ecs app-entrypoint before its entryPoint, for the shutdown delay", given.Name)
+	}
+	c.set("entryPoint", append([]string{copiedBinary, "app-entrypoint", "-shutdown-delay", d.delay.String()}, given.EntryPoint...))
+	switch i := slices.IndexFunc(given.MountPoints, func(m taskdef.MountPoint) bool { return path.Clean(m.Path) == dataDir }); {
+	case i < 0:
+		return appendTo(c, "mountPoints", mount{dataVolume, dataDir, true})
+	case given.MountPoints[i].Volume != dataVolume:
+		return fmt.Errorf("shutdown_delay: container %q has a volume at %s, which the mesh needs: mount it elsewhere", given.Name, dataDir)
+	}
+	return nil
+}

@@ -1,0 +1,227 @@
+package taskdefinition
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/lictor/lictor/internal/lib/strict"
+	"github.com/lictor/lictor/internal/lib/taskdef"
+)
+
+const describeCommand = "aws ecs describe-task-definition --task-definition FAMILY --include TAGS --output json"
+
+// otherFormats are formats in which teams keep task definitions. The first match applies.
+var otherFormats = []struct {
+	pattern *regexp.Regexp
+	name    string
+}{
+	{regexp.MustCompile(`\A\s*\{[\s\S]*(AWSTemplateFormatVersion|AWS::ECS::|"Resources"\s*:)`), "a CloudFormation template"},
+	{regexp.MustCompile(`AWSTemplateFormatVersion|AWS::ECS::|(?m)^Resources:`), "a CloudFormation template in YAML"},
+	{regexp.MustCompile(`"ContainerDefinitions"\s*:`), "the properties of a CloudFormation resource"},
+	{regexp.MustCompile(`aws_ecs_task_definition|"terraform_version"|container_definitions"?\s*[=:]|(?m)^(resource|module) "`), "Terraform"},
+	{regexp.MustCompile(`\A\s*\[\s*\{`), "a list of containers, like container_definitions in Terraform"},
+	{regexp.MustCompile(`AWSEBDockerrunVersion`), "a Dockerrun file of Elastic Beanstalk"},
+	{regexp.MustCompile(`\A\s*\{\s*"(services?|tasks|serviceName)"\s*:`), "a description of ECS services or tasks"},
+	{regexp.MustCompile(`(?m)^type:.*(Service|Job)`), "a Copilot manifest in YAML"},
+	{regexp.MustCompile(`(?m)^services:`), "a Compose file in YAML"},
+	{regexp.MustCompile(`\A(\s*#.*\n)*\s*(---|-? ?"?[\w.-]+"?:\s)`), "YAML"},
+}
+
+// formatError returns an error that names the format of text, or nil if it is not one of otherFormats.
+func formatError(text []byte) error {
+	for _, f := range otherFormats {
+		if f.pattern.Match(text) {
+			return fmt.Errorf("the input is %s, not a task definition in JSON; get that of the deployed task with: %s", f.name, describeCommand)
+		}
+	}
+	return nil
+}
+
+var templateSyntax = regexp.MustCompile(`\$\{[^}]*\}|\{\{[^}]*\}\}|<[A-Za-z_][\w -]*>`)
+
+// read parses the input, which is a task definition or the output of describe-task-definition.
+func (d *decorator) read(text []byte) error {
+	if !utf8.Valid(text) {
+		return errors.New("the task definition: not UTF-8")
+	}
+	plain := strict.RemoveComments(bytes.Clone(text))
+	_, err := strict.JSONFile(plain) // its errors have a line number
+	if err == nil {
+		err = json.Unmarshal(plain, &d.def)
+	}
+	if !d.def.has("family") && !d.def.has("taskDefinition") && (err == nil || !bytes.Contains(plain, []byte(`"containerDefinitions"`))) {
+		if other := formatError(text); other != nil {
+			return other
+		}
+	}
+	if placeholder := templateSyntax.Find(plain); err != nil && placeholder != nil {
+		return fmt.Errorf("the task definition: %w; if %.40s belongs to a template, render that first", err, placeholder)
+	}
+	if err != nil {
+		return fmt.Errorf("the task definition: %w", err)
+	}
+	if !bytes.Equal(plain, text) {
+		d.note("removed comments and trailing commas, which JSON does not have")
+	}
+	return d.unwrap()
+}
+
+// readOnly lists the fields of describe-task-definition that register-task-definition rejects.
+var readOnly = []string{
+	"taskDefinitionArn", "revision", "status", "requiresAttributes", "compatibilities", "registeredAt",
+	"registeredBy", "deregisteredAt", "deleteRequestedAt",
+}
+
+// unwrap extracts the definition from the output of describe-task-definition.
+func (d *decorator) unwrap() error {
+	if d.def.has("taskDefinition") {
+		var inner object
+		if err := d.def.get("taskDefinition", &inner); err != nil {
+			return fmt.Errorf("%w; get a task definition with: %s", err, describeCommand)
+		}
+		if i := d.def.index("tags"); i >= 0 && !inner.has("tags") {
+			inner.set("tags", d.def[i].value)
+		}
+		d.def = inner
+	}
+	if err := d.def.get("compatibilities", &d.compatibilities); err != nil {
+		return err
+	}
+	if found := slices.DeleteFunc(slices.Clone(readOnly), func(key string) bool { return d.def.index(key) < 0 }); len(found) > 0 {
+		d.def.remove(found...)
+		d.note("removed what ECS sets at the registration: %s", strings.Join(found, ", "))
+	}
+	return nil
+}
+
+// normalize corrects what Terraform and the console accept, and the AWS command line does not.
+func (d *decorator) normalize() error {
+	if err := d.normalizeObject("", &d.def, taskdef.Request); err != nil {
+		return err
+	}
+	if d.nulls > 0 {
+		d.note("removed the fields that are null (%d): the AWS command line rejects them", d.nulls)
+	}
+	if _, err := taskdef.Decode(rawJSON(d.def)); err != nil {
+		return err
+	}
+	if d.def.text("family") == "" {
+		return errors.New("family: required")
+	}
+	err := removeInPlace(&d.def, "tags", func(tag object) bool {
+		reserved := strings.HasPrefix(strings.ToLower(tag.text("key")), "aws:")
+		if reserved {
+			d.note("removed the tag %s: only AWS can set it", tag.text("key"))
+		}
+		return reserved
+	})
+	return errors.Join(err, d.def.get("containerDefinitions", &d.containers))
+}
+
+func (d *decorator) normalizeObject(path string, o *object, shape *taskdef.Shape) error {
+	var kept object
+	for _, m := range *o {
+		if string(m.value) == "null" {
+			d.nulls++
+			continue
+		}
+		inner := shape.Element
+		if shape.Kind == taskdef.Structure {
+			key, err := d.parameterName(path, m.key, shape)
+			if err != nil {
+				return err
+			}
+			if key == "" {
+				continue
+			}
+			if key != m.key && o.has(key) || kept.has(key) {
+				return fmt.Errorf("%s%s: given twice, in different spellings", path, key)
+			}
+			m.key, inner = key, shape.Members[key]
+		}
+		var err error
+		if inner != nil {
+			if m.value, err = d.normalizeValue(path+m.key, m.value, inner); err != nil {
+				return err
+			}
+		}
+		kept = append(kept, m)
+	}
+	*o = kept
+	return nil
+}
+
+// misplaced has parameters of services and of the console, which are often found in task definitions.
+var misplaced = []string{"launchType", "networkConfiguration", "serviceConnectConfiguration", "attributes", "statusString"}
+
+// parameterName returns the name of a parameter as ECS spells it, or "" if it has to be removed.
+func (d *decorator) parameterName(path, key string, shape *taskdef.Shape) (string, error) {
+	if shape.Members[key] != nil {
+		return key, nil
+	}
+	for _, name := range shape.Names {
+		if strings.EqualFold(strings.ReplaceAll(key, "_", ""), name) {
+			d.note("renamed %s%s to %s, as ECS spells it", path, key, name)
+			return name, nil
+		}
+	}
+	ofContainer := taskdef.Request.Members["containerDefinitions"].Element.Members
+	if taskdef.Request.Members[key] != nil || ofContainer[key] != nil || slices.Contains(misplaced, key) || slices.Contains(readOnly, key) {
+		d.note("removed %s%s: ECS has no such parameter in this place", path, key)
+		return "", nil
+	}
+	if suggestion := strict.Suggest(key, shape.Names...); suggestion != "" {
+		return "", fmt.Errorf("the task definition: unknown key %q%s", path+key, suggestion)
+	}
+	d.note("kept the unknown parameter %s%s: unless it is new in ECS, remove it before the registration", path, key)
+	return key, nil
+}
+
+// normalizeValue returns the value to write. A value of another type than its shape is left to taskdef.Decode.
+func (d *decorator) normalizeValue(path string, value json.RawMessage, shape *taskdef.Shape) (json.RawMessage, error) {
+	var o object
+	var list []json.RawMessage
+	switch {
+	case shape.Kind == taskdef.String && !bytes.ContainsAny(value[:1], `"[{n`):
+		d.note("put the value of %s in quotes: ECS expects a string", path)
+		return rawJSON(string(value)), nil
+	case len(shape.Enum) > 0:
+		for _, known := range shape.Enum {
+			if quoted := rawJSON(known); bytes.EqualFold(quoted, value) && !bytes.Equal(quoted, value) {
+				d.note("changed %s from %s to %s, as ECS spells it", path, value, quoted)
+				return quoted, nil
+			}
+		}
+	case shape.Kind == taskdef.List && json.Unmarshal(value, &list) == nil:
+		for i := range list {
+			var err error
+			if list[i], err = d.normalizeValue(fmt.Sprintf("%s[%d]", path, i), list[i], shape.Element); err != nil {
+				return nil, err
+			}
+		}
+		return rawJSON(list), nil
+	case (shape.Kind == taskdef.Structure || shape.Kind == taskdef.Map) && json.Unmarshal(value, &o) == nil:
+		err := d.normalizeObject(path+".", &o, shape)
+		return rawJSON(o), err
+	}
+	return value, nil
+}
+
+// notePlaceholders names the placeholders that a pipeline has to replace before the registration.
+func (d *decorator) notePlaceholders() error {
+	texts := []string{d.def.text("taskRoleArn"), d.def.text("executionRoleArn")}
+	for _, c := range d.given.Containers {
+		texts = append(texts, c.Image, c.Log.Options["awslogs-group"], c.Log.Options["awslogs-region"])
+	}
+	if found := templateSyntax.FindAllString(strings.Join(texts, "\n"), -1); len(found) > 0 {
+		slices.Sort(found)
+		d.note("kept placeholders, which have to be replaced before the registration: %s", strings.Join(slices.Compact(found), ", "))
+	}
+	return nil
+}

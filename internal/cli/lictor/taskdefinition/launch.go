@@ -1,0 +1,182 @@
+package taskdefinition
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/lictor/lictor/internal/lib/taskdef"
+)
+
+// Launch types.
+const (
+	fargate  = "FARGATE"
+	ec2      = "EC2"
+	managed  = "MANAGED_INSTANCES"
+	external = "EXTERNAL" // ECS Anywhere
+)
+
+// findLaunchType sets the launch type, unless it is a setting.
+func (d *decorator) findLaunchType() {
+	d.LaunchType = strings.ToUpper(d.LaunchType)
+	for _, known := range []string{fargate, ec2, managed, external} { // the most restrictive launch type is used
+		if slices.Contains(d.given.RequiresCompatibilities, known) {
+			d.LaunchType = cmp.Or(d.LaunchType, known)
+		}
+	}
+	if d.LaunchType != "" {
+		return
+	}
+	d.LaunchType = ec2
+	reason := "the task has neither cpu nor memory, which Fargate requires"
+	switch problems := d.given.FargateProblems(); {
+	case len(d.compatibilities) > 0 && !slices.Contains(d.compatibilities, fargate):
+		reason = "its compatibilities are " + strings.Join(d.compatibilities, ", ")
+		if slices.Contains(d.compatibilities, managed) && !slices.Contains(d.compatibilities, ec2) {
+			d.LaunchType = managed
+		}
+	case len(problems) > 0:
+		reason = "Fargate does not support " + strings.Join(problems, "; ")
+	case d.given.NetworkMode == "" && len(d.given.AWSVPCProblems()) > 0:
+		reason = "it has settings of the network mode bridge"
+	case d.CPU+d.Memory+d.given.CPU+d.given.Memory != "":
+		d.LaunchType, reason = fargate, "the definition has no requiresCompatibilities"
+	}
+	d.note("assumed the launch type %s: %s; -launch-type overrides that", d.LaunchType, reason)
+}
+
+var windowsImage = regexp.MustCompile(`mcr\.microsoft\.com/windows|windowsservercore|nanoserver`)
+
+// checkPlacement returns an error for a definition that cannot run with awsvpc on Linux, or with its launch type.
+func (d *decorator) checkPlacement() error {
+	if d.LaunchType == external || slices.Contains(d.given.RequiresCompatibilities, external) {
+		return errors.New("requiresCompatibilities: EXTERNAL: external instances (ECS Anywhere) do not have the network mode awsvpc, " +
+			"which tasks in the mesh need: remove EXTERNAL, and run the task on EC2 or Fargate")
+	}
+	if !slices.Contains([]string{fargate, ec2, managed}, d.LaunchType) {
+		return fmt.Errorf("launch_type: %q is none of %s, %s and %s", d.LaunchType, fargate, ec2, managed)
+	}
+	if err := cmp.Or(d.checkLinux(), d.checkNetworkMode()); err != nil || d.LaunchType != fargate {
+		return err
+	}
+	if problems := d.given.FargateProblems(); len(problems) > 0 {
+		return fmt.Errorf("launch_type: Fargate does not support these settings; remove them, or use -launch-type EC2:%s", bullets(problems))
+	}
+	size := taskdef.Definition{CPU: cmp.Or(d.CPU, d.given.CPU), Memory: cmp.Or(d.Memory, d.given.Memory)}
+	if size.CPU == "" || size.Memory == "" {
+		return errors.New("cpu, memory: Fargate requires both; the smallest that works is 256 and 512")
+	}
+	return size.FargateSizeError()
+}
+
+func bullets(lines []string) string { return "\n  " + strings.Join(lines, "\n  ") }
+
+func (d *decorator) checkLinux() error {
+	const remedy = "only LINUX works; reach a Windows service through a terminating gateway"
+	var platform struct{ OperatingSystemFamily string }
+	if err := d.def.get("runtimePlatform", &platform); err != nil {
+		return err
+	}
+	if os := platform.OperatingSystemFamily; os != "" && os != "LINUX" {
+		return fmt.Errorf("runtimePlatform.operatingSystemFamily: %q: %s", os, remedy)
+	}
+	for _, c := range d.given.Containers {
+		if windowsImage.MatchString(c.Image) || slices.ContainsFunc(c.MountPoints, func(m taskdef.MountPoint) bool { return strings.Contains(m.Path, `:\`) }) {
+			return fmt.Errorf("container %q is for Windows: %s", c.Name, remedy)
+		}
+	}
+	return nil
+}
+
+func (d *decorator) checkNetworkMode() error {
+	mode, problems := d.given.NetworkMode, d.given.AWSVPCProblems()
+	if mode != "" && mode != "awsvpc" {
+		problems = append([]string{"set networkMode to awsvpc", serviceChange}, problems...)
+		return fmt.Errorf("networkMode: %q: tasks in the mesh need awsvpc:%s", mode, bullets(problems))
+	}
+	if len(problems) > 0 {
+		return fmt.Errorf("networkMode: tasks in the mesh need awsvpc, which does not support these settings:%s", bullets(problems))
+	}
+	return nil
+}
+
+const serviceChange = "the ECS service needs a networkConfiguration, and its target groups the type ip"
+
+// setPlacement sets the launch type, the roles and the size of the task.
+func (d *decorator) setPlacement() error {
+	if !d.def.has("networkMode") {
+		d.note("set networkMode to awsvpc, where the default is bridge: %s", serviceChange)
+	}
+	d.def.set("networkMode", "awsvpc")
+	if !slices.Contains(d.given.RequiresCompatibilities, d.LaunchType) || d.LaunchType != fargate && d.fargateOverridden() {
+		d.replace(&d.def, "requiresCompatibilities", []string{d.LaunchType})
+	}
+	for _, s := range []struct{ key, value string }{
+		{"taskRoleArn", d.TaskRole}, {"executionRoleArn", d.ExecutionRole}, {"cpu", d.CPU}, {"memory", d.Memory},
+	} {
+		if s.value != "" {
+			d.replace(&d.def, s.key, s.value)
+		}
+	}
+	if d.Arch != "" {
+		var platform object
+		if err := d.def.get("runtimePlatform", &platform); err != nil {
+			return err
+		}
+		d.replace(&platform, "cpuArchitecture", d.Arch)
+		if !platform.has("operatingSystemFamily") {
+			platform.set("operatingSystemFamily", "LINUX")
+		}
+		d.def.set("runtimePlatform", platform)
+	}
+	return nil
+}
+
+// fargateOverridden reports whether the definition requires Fargate, and the result has settings that Fargate rejects.
+func (d *decorator) fargateOverridden() bool {
+	return slices.Contains(d.given.RequiresCompatibilities, fargate) &&
+		(d.transparent() || len(d.given.FargateProblems()) > 0 || d.stopAfterApps(healthSyncStop) > fargateMaxStop)
+}
+
+// replace sets a value, with a note if there was another one.
+func (d *decorator) replace(o *object, key string, value any) {
+	if old := o.index(key); old >= 0 && !isEmpty((*o)[old].value) && string((*o)[old].value) != string(rawJSON(value)) {
+		d.note("changed %s from %s to %s", key, (*o)[old].value, rawJSON(value))
+	}
+	o.set(key, value)
+}
+
+const appMemory = 128 // reservation in MiB for a container without one
+
+// completeContainers corrects settings of the user's containers that the network mode or the launch type rejects.
+func (d *decorator) completeContainers() error {
+	for i, given := range d.given.Containers {
+		c := &d.containers[i]
+		if !d.def.has("memory") && given.Memory == 0 && given.MemoryReservation == 0 {
+			c.set("memoryReservation", appMemory)
+			d.note("container %q: set memoryReservation to %d MiB: ECS requires one in a task without memory", given.Name, appMemory)
+		}
+		var mappings []object
+		var logs, options object
+		if err := errors.Join(c.get("portMappings", &mappings), c.get("logConfiguration", &logs), logs.get("options", &options)); err != nil {
+			return err
+		}
+		for j, m := range given.PortMappings {
+			if m.HostPort == 0 && mappings[j].has("hostPort") {
+				mappings[j].remove("hostPort")
+				c.set("portMappings", mappings)
+				d.note("container %q: removed the hostPort 0: awsvpc has no dynamic ports", given.Name)
+			}
+		}
+		if d.LaunchType == fargate && given.Log.Driver == "awslogs" && options.text("awslogs-stream-prefix") == "" {
+			options.set("awslogs-stream-prefix", d.given.Family)
+			logs.set("options", options)
+			c.set("logConfiguration", logs)
+			d.note("container %q: set awslogs-stream-prefix to %q: Fargate requires one", given.Name, d.given.Family)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,167 @@
+package taskdefinition
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/lictor/lictor/internal/lib/taskdef"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+)
+
+const controlPlane = "consul-ecs-control-plane" // mesh-init and health-sync in consul-ecs 0.7
+
+// imageName returns the last element of an image's repository.
+func imageName(image string) string {
+	image, _, _ = strings.Cut(image, "@")
+	name, _, _ := strings.Cut(path.Base(image), ":")
+	return name
+}
+
+// isHelper reports whether a container belongs to Lictor or consul-ecs. Definitions that are written by hand have
+// other names than the modules.
+func isHelper(c taskdef.Container) bool {
+	return c.Name != sidecarProxy && slices.Contains(helperNames, c.Name) || c.Name == controlPlane ||
+		slices.Contains([]string{"consul-ecs", "consul-dataplane"}, imageName(c.Image)) && !slices.Contains(c.EntryPoint, "app-entrypoint") ||
+		slices.Contains(c.EntryPoint, "envoy-entrypoint")
+}
+
+// decodeGiven updates d.given after a change of d.containers.
+func (d *decorator) decodeGiven() error {
+	d.def.set("containerDefinitions", d.containers)
+	given, err := taskdef.Decode(rawJSON(d.def))
+	if err == nil {
+		d.given = *given
+	}
+	return err
+}
+
+// undecorate removes everything that an earlier run or consul-ecs has added, and App Mesh.
+func (d *decorator) undecorate() error {
+	if err := d.decodeGiven(); err != nil {
+		return err
+	}
+	var helpers []taskdef.Container
+	var names []string
+	inMesh := slices.ContainsFunc(d.given.Containers, isHelper)
+	for i, c := range d.given.Containers {
+		switch {
+		case c.Name == "":
+			return fmt.Errorf("containerDefinitions[%d].name: required", i)
+		case c.Name == sidecarProxy && !inMesh:
+			return fmt.Errorf("container %q: the mesh's proxy has this name: rename the container", c.Name)
+		case c.Name == sidecarProxy, isHelper(c):
+			helpers, names = append(helpers, c), append(names, c.Name)
+		}
+	}
+	if inMesh {
+		d.note("replaced the containers %s; changes that were made to them are not kept", strings.Join(names, ", "))
+	}
+	if err := d.readEarlier(helpers); err != nil {
+		return err
+	}
+	appMesh, err := d.removeAppMesh()
+	if err != nil {
+		return err
+	}
+	if err := d.removeContainers(append(names, appMesh...)); err != nil {
+		return err
+	}
+	if len(d.containers) == 0 || len(appMesh) > 0 && !slices.ContainsFunc(d.given.Containers, func(c taskdef.Container) bool { return !isAgent(c) }) {
+		return errors.New("containerDefinitions: no container of an application; for a gateway use the Terraform module gateway")
+	}
+	if err := d.removeVolumes(); err != nil {
+		return err
+	}
+	return removeInPlace(&d.def, "tags", func(t object) bool { return slices.Contains(taskTags, t.text("key")) })
+}
+
+// removeAppMesh removes the proxyConfiguration, and returns the names of App Mesh's proxies. With its redirect the
+// mesh's containers cannot connect before App Mesh's Envoy runs, and calls do not reach the new proxy.
+func (d *decorator) removeAppMesh() ([]string, error) {
+	var config struct{ ContainerName string }
+	if err := d.def.get("proxyConfiguration", &config); err != nil {
+		return nil, err
+	}
+	var names []string
+	for _, c := range d.given.Containers {
+		if c.Name == config.ContainerName || imageName(c.Image) == "aws-appmesh-envoy" {
+			names = append(names, c.Name)
+			d.note("removed the container %q, the Envoy of App Mesh: name the virtual services that the application calls in -upstream", c.Name)
+		}
+	}
+	if d.def.has("proxyConfiguration") {
+		d.def.remove("proxyConfiguration")
+		d.note("removed the proxyConfiguration of App Mesh")
+	}
+	return names, nil
+}
+
+// removeContainers removes containers, and the references to them and to their binary.
+func (d *decorator) removeContainers(names []string) error {
+	d.containers = slices.DeleteFunc(d.containers, func(c object) bool { return slices.Contains(names, c.text("name")) })
+	removed := slices.Concat(names, helperNames, []string{controlPlane})
+	for i := range d.containers {
+		c := &d.containers[i]
+		err := errors.Join(
+			removeFrom(c, "dependsOn", func(o object) bool { return slices.Contains(removed, o.text("containerName")) }),
+			removeFrom(c, "volumesFrom", func(o object) bool { return slices.Contains(names, o.text("sourceContainer")) }),
+			removeEntrypoint(c),
+		)
+		if err != nil {
+			return err
+		}
+	}
+	return d.decodeGiven()
+}
+
+// removeVolumes removes the mesh's volumes, which decorateTask adds again where they are needed.
+func (d *decorator) removeVolumes() error {
+	return removeInPlace(&d.def, "volumes", func(v object) bool {
+		name := v.text("name")
+		v = slices.Clone(v)
+		v.remove("name")
+		return (name == dataVolume || name == binaryVolume) && isEmpty(rawJSON(v))
+	})
+}
+
+// splitEntrypoint returns the delay of app-entrypoint, and the rest of an entry point. found is false without it.
+func splitEntrypoint(entry []string) (delay string, rest []string, found bool) {
+	if len(entry) < 2 || path.Base(entry[0]) != path.Base(copiedBinary) || entry[1] != "app-entrypoint" {
+		return "", entry, false
+	}
+	rest = entry[2:]
+	if len(rest) == 0 {
+		return "", nil, true
+	}
+	switch flag, value, joined := strings.Cut(rest[0], "="); {
+	case strings.TrimLeft(flag, "-") != "shutdown-delay":
+	case joined:
+		return value, rest[1:], true
+	case len(rest) > 1:
+		return rest[1], rest[2:], true
+	}
+	return "", rest, true
+}
+
+// removeEntrypoint removes app-entrypoint and its mount from a container.
+func removeEntrypoint(c *object) error {
+	var entry []string
+	if err := c.get("entryPoint", &entry); err != nil {
+		return err
+	}
+	_, entry, found := splitEntrypoint(entry)
+	switch {
+	case !found:
+		return nil
+	case len(entry) == 0:
+		c.remove("entryPoint")
+	default:
+		c.set("entryPoint", entry)
+	}
+	return removeFrom(c, "mountPoints", func(m object) bool { return m.text("sourceVolume") == dataVolume })
+}
+
+var taskTags = []string{ecsconfig.TagMesh, ecsconfig.TagServiceName, ecsconfig.TagPartition, ecsconfig.TagNamespace}
