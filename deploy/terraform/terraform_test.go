@@ -51,7 +51,7 @@ func runCommand(t *testing.T, in string, root *command.Command, args ...string) 
 	t.Helper()
 	var out, complaints bytes.Buffer
 	env := &command.Env{In: strings.NewReader(in), Out: &out, Err: &complaints, Getenv: func(string) string { return "" }}
-	if code := command.Run(t.Context(), env, root, args); code != 0 || complaints.Len() > 0 {
+	if code := command.Run(t.Context(), env, root, args); code != 0 || strings.Count(complaints.String(), "\n") != strings.Count(complaints.String(), "Note: ") {
 		t.Fatalf("%q: exit code %d: %s", args, code, &complaints)
 	}
 	return out.String()
@@ -67,7 +67,11 @@ const (
 	slow   = `[{"name": "web", "image": "web:1", "stopTimeout": 300, "portMappings": [{"containerPort": 9090}]}]`
 	nulls  = `[{"name": "web", "image": "web:1", "essential": null, "healthCheck": null, "firelensConfiguration": null, "logConfiguration": null, "dependsOn": null, "portMappings": [{"containerPort": 9090}]},
 		{"name": "cron", "image": "c", "essential": false, "portMappings": null}]`
-	several = `[{"name": "log", "image": "l", "firelensConfiguration": {"type": "fluentbit"}, "logConfiguration": {"logDriver": "awslogs"}},
+	agents = `[{"name": "dd", "image": "public.ecr.aws/datadog/agent:7", "portMappings": [{"containerPort": 8126}]},
+		{"name": "fetch", "image": "f", "essential": false},
+		{"name": "log", "image": "l", "firelensConfiguration": {"type": "fluentbit"}, "dependsOn": [{"containerName": "fetch", "condition": "SUCCESS"}]},
+		{"name": "web", "image": "web:1", "portMappings": [{"containerPort": 9090}, {"containerPort": 2000, "protocol": "udp"}]}]`
+	several = `[{"name": "log", "image": "l", "firelensConfiguration": {"type": "fluentbit"}, "logConfiguration": {"logDriver": "splunk"}},
 		{"name": "shop", "image": "s", "essential": true, "healthCheck": {"command": ["CMD", "true"]}, "logConfiguration": {"logDriver": "awsfirelens", "options": {"Name": "x"}},
 		 "dependsOn": [{"containerName": "log", "condition": "START"}], "portMappings": [{"containerPort": 80}, {"containerPort": 81}]},
 		{"name": "cron", "image": "c", "essential": false, "healthCheck": {"command": ["CMD", "true"]}}]`
@@ -88,6 +92,13 @@ func TestTaskDefinitions_EqualLictorCommand(t *testing.T) {
 			"Shop", several,
 			append(secured, "-kind=dataplane", "-service=store", "-port=80", "-upstream=stock:1234", "-upstream=paint.art.team-a:1235:dc2", "-tag=v1",
 				"-meta=team=shop", "-partition=team-a", "-namespace=art", "-envoy-image=envoy:1"),
+		},
+		{
+			"peers, a low port and agents", "task",
+			secure + `, "family": "web", "upstreams": ["a.east.peer:80", "b.art.east.peer:1235", "c.svc.east.peer:1236", "d.svc.art.ns.peer.ap:1237"]`,
+			"web", agents,
+			append(secured, "-kind=dataplane", "-upstream=a.east.peer:80", "-upstream=b.art.east.peer:1235", "-upstream=c.svc.east.peer:1236",
+				"-upstream=d.svc.art.ns.peer.ap:1237"),
 		},
 		{"without TLS, in a namespace", "task", open + `, "family": "Web", "namespace": "art"`, "Web", simple, []string{"-kind=dataplane", "-server-addr=http://10.0.0.7", "-grpc-port=9502", "-namespace=art"}},
 		{"on EC2", "task", secure + `, "family": "web", "launch_type": "EC2"`, "web", slow, append(secured, "-kind=dataplane", "-launch-type=EC2")},
@@ -155,6 +166,10 @@ func TestGateways_Configuration(t *testing.T) {
 				ports = append(ports, mapping.(map[string]any)["containerPort"])
 			}
 			same(t, ports, tc.ports)
+			_, allowed := containers[1].(map[string]any)["systemControls"]
+			if want := slices.Contains(ports, any(80.)); allowed != want {
+				t.Errorf("systemControls for the ports %v: %v, want %v", ports, allowed, want)
+			}
 		})
 	}
 }

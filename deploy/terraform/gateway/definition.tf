@@ -49,6 +49,11 @@ locals {
     options   = { "awslogs-group" = var.mesh.log_group, "awslogs-region" = split(":", var.cluster)[3], "awslogs-stream-prefix" = var.family }
   } } : key => value if var.mesh.log_group != null }
 
+  # On ECS only root may listen below 1024.
+  low_ports = { for key, value in {
+    systemControls = [{ namespace = "net.ipv4.ip_unprivileged_port_start", value = "0" }]
+  } : key => value if min(local.ports...) < 1024 }
+
   containers = [
     merge(local.logs, {
       name            = "consul-ecs-mesh-init"
@@ -60,7 +65,7 @@ locals {
       mountPoints     = [merge(local.data, { readOnly = false })]
       linuxParameters = { initProcessEnabled = true }
     }),
-    merge(local.logs, {
+    merge(local.logs, local.low_ports, {
       name         = "consul-dataplane"
       image        = var.envoy_image
       essential    = true

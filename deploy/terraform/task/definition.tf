@@ -12,14 +12,21 @@ locals {
 
   service    = coalesce(var.service, lower(var.family))
   partitions = var.partition != null || var.namespace != null
-  ports      = distinct(flatten([for c in local.given : [for m in try(c.portMappings, []) : m.containerPort]]))
-  port       = var.port != null ? var.port : (length(local.ports) == 1 ? local.ports[0] : 0)
+  ports      = distinct(flatten([for c in local.given : [for m in try(c.portMappings, []) : m.containerPort if can(m.containerPort) && try(m.protocol, "") != "udp"]]))
+  app_ports  = distinct(flatten([for c in local.given : [for m in try(c.portMappings, []) : m.containerPort if can(m.containerPort) && try(m.protocol, "") != "udp"] if contains(local.apps, c.name)]))
+  port       = var.port != null ? var.port : (length(local.app_ports) == 1 ? local.app_ports[0] : 0)
   listening  = concat([19000, 20000, 20300, 22000], distinct(concat(local.ports, [for port in [var.port] : port if port != null])), local.upstreams[*].localBindPort)
-  apps       = [for c in local.given : c.name if !can(c.firelensConfiguration)]
+  apps       = length(local.others) > 0 ? local.others : [for c in local.candidates : c.name]
   most       = var.launch_type == "FARGATE" ? 120 : 2147483647 # seconds that ECS waits for a container
   stop       = max(30, [for c in local.given : try(c.stopTimeout, 30)]...)
   synced     = [for c in local.given : c.name if can(c.healthCheck) && try(c.essential, true)]
   logs       = { for c in local.given : "logConfiguration" => c.logConfiguration... if c.name == local.apps[0] && contains(keys(c), "logConfiguration") }
+
+  # Log routers, what they wait for, and agents for monitoring are not the application.
+  agent_image = "(^|/)(datadog/agent|datadoghq/agent|datadoghq[.]com/agent|datadog-agent|cws-instrumentation|aws-xray-daemon|aws-otel-collector|opentelemetry-collector(-contrib)?|splunk-otel-collector|cloudwatch-agent|aws-for-fluent-bit|fluent-bit|fluentd|nri-ecs|newrelic/infrastructure(-bundle)?|jaeger-agent|grafana/(agent|alloy)|ecs-exporter|amazon-ssm-agent|falcon-sensor)(:|@|$)"
+  early       = flatten([for c in local.given : concat([c.name], [for d in try(c.dependsOn, []) : d.containerName]) if can(c.firelensConfiguration)])
+  candidates  = [for c in local.given : c if !contains(concat([""], local.early), c.name)]
+  others      = [for c in local.candidates : c.name if !can(regex(local.agent_image, c.image))]
 
   https_ca = var.mesh.https_ca_secret == null ? [] : [{ name = "CONSUL_HTTPS_CACERT_PEM", valueFrom = var.mesh.https_ca_secret }]
   grpc_ca  = [for arn in compact([var.mesh.ca_secret, var.mesh.https_ca_secret]) : { name = "CONSUL_GRPC_CACERT_PEM", valueFrom = arn }]
@@ -52,13 +59,24 @@ locals {
     transparentProxy = { enabled = false }
   } : key => value if value != null }
 
-  upstreams = [for u in var.upstreams : { for key, value in {
-    destinationName      = split(".", split(":", u)[0])[0]
-    destinationNamespace = try(split(".", split(":", u)[0])[1], null)
-    destinationPartition = try(split(".", split(":", u)[0])[2], null)
-    datacenter           = try(split(":", u)[2], null)
-    localBindPort        = tonumber(split(":", u)[1])
+  upstream_parts = [for u in var.upstreams : try(
+    regex("^(?P<name>[^.:]+)(?:[.]svc|[.](?P<ns>[^.:]+))?[.](?P<peer>[^.:]+)[.]peer:(?P<port>[0-9]+)$", u),
+    regex("^(?P<name>[^.:]+)(?:[.](?P<ns>[^.:]+)(?:[.](?P<ap>[^.:]+))?)?:(?P<port>[0-9]+)(?::(?P<dc>[^:]+))?$", u),
+    regex("^(?P<name>[^.:]+)[.]svc(?:[.](?P<ns>[^.:]+)[.]ns)?(?:[.](?P<ap>[^.:]+)[.]ap|[.](?P<peer>[^.:]+)[.]peer|[.](?P<dc>[^.:]+)[.]dc)?:(?P<port>[0-9]+)$", u),
+  )]
+  upstreams = [for u in local.upstream_parts : { for key, value in {
+    destinationName      = u.name
+    destinationNamespace = u.ns
+    destinationPartition = try(u.ap, null)
+    destinationPeer      = try(u.peer, null)
+    datacenter           = try(u.dc, null)
+    localBindPort        = tonumber(u.port)
   } : key => value if value != null }]
+
+  # The proxy is not root, and on ECS only root may listen below 1024.
+  low_ports = { for key, value in {
+    systemControls = [{ namespace = "net.ipv4.ip_unprivileged_port_start", value = "0" }]
+  } : key => value if min(1024, local.upstreams[*].localBindPort...) < 1024 }
 
   environment = [{ name = "CONSUL_ECS_CONFIG_JSON", value = jsonencode(local.config) }]
   data        = { sourceVolume = "consul_data", containerPath = "/consul" }
@@ -76,7 +94,7 @@ locals {
       mountPoints     = [merge(local.data, { readOnly = false })]
       linuxParameters = { initProcessEnabled = true }
     },
-    {
+    merge(local.low_ports, {
       name        = "consul-dataplane"
       image       = coalesce(var.envoy_image, var.mesh.consul_ecs_image)
       essential   = true
@@ -94,7 +112,7 @@ locals {
       }
       ulimits     = [{ name = "nofile", softLimit = 1048576, hardLimit = 1048576 }]
       stopTimeout = min(local.stop + 10, local.most)
-    },
+    }),
     {
       name        = "consul-ecs-health-sync"
       image       = var.mesh.consul_ecs_image

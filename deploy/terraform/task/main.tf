@@ -97,7 +97,7 @@ resource "aws_ecs_task_definition" "task" {
 
   lifecycle {
     precondition {
-      condition     = var.port != null || length(local.ports) <= 1
+      condition     = var.port != null || length(local.app_ports) <= 1
       error_message = "The application has several port mappings: say which port is the service's."
     }
 

@@ -44,19 +44,19 @@ variable "service" {
 }
 
 variable "port" {
-  description = "Port that the application listens on. Without one it is that of the only port mapping, and 0 if there is none."
+  description = "Port that the application listens on. Without one it is that of the application's only TCP port mapping, and 0 if there is none."
   type        = number
   default     = null
 }
 
 variable "upstreams" {
-  description = "What the application calls at localhost, as name[.namespace[.partition]]:port[:datacenter]."
+  description = "What the application calls at localhost, as name[.namespace[.partition]]:port[:datacenter], or name[.namespace].PEER.peer:port for the service of a peer."
   type        = list(string)
   default     = []
 
   validation {
-    condition     = length([for u in var.upstreams : u if !can(regex("^[^.:]+([.][^.:]+){0,2}:[0-9]+(:[^:]+)?$", u))]) == 0
-    error_message = "An upstream is name[.namespace[.partition]]:port[:datacenter]."
+    condition     = length([for u in var.upstreams : u if can(regex("^[^.]+[.].+[.]peer:[0-9]+:", u)) || !can(regex("^[^.:]+(([.][^.:]+){0,2}:[0-9]+(:[^:]+)?|([.][^.:]+){2}[.]peer:[0-9]+|[.]svc([.][^.:]+[.]ns)?([.][^.:]+[.](ap|peer|dc))?:[0-9]+)$", u))]) == 0
+    error_message = "An upstream is name[.namespace[.partition]]:port[:datacenter] or name[.namespace].PEER.peer:port."
   }
 }
 
