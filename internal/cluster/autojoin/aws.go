@@ -34,7 +34,7 @@ func findAWS(ctx context.Context, settings map[string]string) ([]string, error) 
 		return nil, err
 	}
 	if settings["service"] == "ecs" {
-		ecs, err := awsapi.New(ctx, cfg, "ecs", cmp.Or(settings["endpoint"], os.Getenv("AWS_ENDPOINT_URL_ECS")))
+		ecs, err := awsapi.NewECS(ctx, cfg, settings["endpoint"])
 		if err != nil {
 			return nil, err
 		}
@@ -102,77 +102,25 @@ func instances(ctx context.Context, ec2 *awsapi.Service, settings map[string]str
 	}
 }
 
-// maxDescribed is the maximum number of tasks in a request of DescribeTasks.
-const maxDescribed = 100
-
 // tasks returns the private addresses of running ECS tasks with the tag.
-func tasks(ctx context.Context, ecs *awsapi.Service, settings map[string]string) (addrs []string, err error) {
+func tasks(ctx context.Context, ecs awsapi.ECSClient, settings map[string]string) (addrs []string, err error) {
 	clusters := []string{settings["ecs_cluster"]}
 	if clusters[0] == "" {
-		if clusters, err = list(ctx, ecs, "ListClusters", map[string]any{}); err != nil {
+		if clusters, err = ecs.ListClusters(ctx); err != nil {
 			return nil, err
 		}
 	}
+	tag := awsapi.Tag{Key: settings["tag_key"], Value: settings["tag_value"]}
 	for _, cluster := range clusters {
-		which := map[string]any{"cluster": cluster, "desiredStatus": taskmeta.Running}
-		if family := settings["ecs_family"]; family != "" {
-			which["family"] = family
-		}
-		arns, err := list(ctx, ecs, "ListTasks", which)
+		found, err := ecs.Tasks(ctx, awsapi.TaskFilter{Cluster: cluster, DesiredStatus: taskmeta.Running, Family: settings["ecs_family"]})
 		if err != nil {
 			return nil, err
 		}
-		for some := range slices.Chunk(arns, maxDescribed) {
-			var described struct{ Tasks []task }
-			input := map[string]any{"cluster": cluster, "tasks": some, "include": []string{"TAGS"}}
-			if err := ecs.JSON(ctx, awsapi.ECS+"DescribeTasks", input, &described); err != nil {
-				return nil, err
-			}
-			for _, t := range described.Tasks {
-				if t.DesiredStatus == taskmeta.Running && slices.Contains(t.Tags, tag{settings["tag_key"], settings["tag_value"]}) {
-					addrs = append(addrs, t.addresses()...)
-				}
+		for _, t := range found {
+			if addr := t.Attachment("privateIPv4Address"); addr != "" && t.DesiredStatus == taskmeta.Running && slices.Contains(t.Tags, tag) {
+				addrs = append(addrs, addr)
 			}
 		}
 	}
 	return addrs, nil
-}
-
-// list returns the ARNs on all pages of a list action.
-func list(ctx context.Context, ecs *awsapi.Service, action string, input map[string]any) (arns []string, err error) {
-	for {
-		var page struct {
-			ClusterARNs, TaskARNs []string
-			NextToken             string
-		}
-		if err := ecs.JSON(ctx, awsapi.ECS+action, input, &page); err != nil {
-			return nil, err
-		}
-		arns = append(append(arns, page.ClusterARNs...), page.TaskARNs...)
-		if page.NextToken == "" {
-			return arns, nil
-		}
-		input["nextToken"] = page.NextToken
-	}
-}
-
-type tag struct{ Key, Value string }
-
-type task struct {
-	DesiredStatus string
-	Tags          []tag
-	Attachments   []struct {
-		Details []struct{ Name, Value string }
-	}
-}
-
-func (t *task) addresses() []string {
-	for _, a := range t.Attachments {
-		for _, d := range a.Details {
-			if d.Name == "privateIPv4Address" {
-				return []string{d.Value}
-			}
-		}
-	}
-	return nil
 }

@@ -13,8 +13,6 @@ import (
 )
 
 const (
-	batchSize = 100 // maximum number of tasks in a request of DescribeTasks and in a response of ListTasks
-
 	// missingTime is how long ECS has to return MISSING for a task until the task counts as stopped. The API is
 	// eventually consistent: AWS recommends waiting up to five minutes for a new task. A stopped task is returned for
 	// an hour.
@@ -27,7 +25,7 @@ const (
 
 // ecsAPI reads the tasks of a cluster from ECS. It caches results, because ECS limits the request rate of an account.
 type ecsAPI struct {
-	aws     *awsapi.Service
+	aws     awsapi.ECSClient
 	cluster string // ARN
 	now     func() time.Time
 
@@ -39,22 +37,14 @@ type ecsAPI struct {
 
 func newECSAPI(ctx context.Context, getenv func(string) string, region, cluster string) (*ecsAPI, error) {
 	a, err := taskenv.OpenAWS(ctx, getenv, region, "ecs", "ECS")
-	return &ecsAPI{aws: a, cluster: cluster, now: time.Now, missing: map[string]time.Time{}, tagged: map[string]ecsTask{}}, err
+	return &ecsAPI{aws: awsapi.ECSClient{Service: a}, cluster: cluster, now: time.Now, tagged: map[string]ecsTask{}}, err
 }
 
 // running returns the tasks with desired status RUNNING, with their partition and namespace.
 func (e *ecsAPI) running(ctx context.Context) ([]ecsTask, error) {
-	var ids []string
-	next := ""
-	for {
-		page, err := e.list(ctx, taskmeta.Running, next)
-		if err != nil {
-			return nil, err
-		}
-		ids = append(ids, page.ids()...)
-		if next = page.NextToken; next == "" {
-			break
-		}
+	ids, _, err := e.list(ctx, taskmeta.Running, 0)
+	if err != nil {
+		return nil, err
 	}
 	tagged := map[string]ecsTask{}
 	if e.now().Sub(e.tagsRead) < fullInterval {
@@ -63,14 +53,12 @@ func (e *ecsAPI) running(ctx context.Context) ([]ecsTask, error) {
 		e.tagsRead = e.now()
 	}
 	added := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { _, ok := tagged[id]; return ok })
-	for batch := range slices.Chunk(added, batchSize) {
-		response, err := e.describe(ctx, batch, "TAGS")
-		if err != nil {
-			return nil, err
-		}
-		for _, t := range response.Tasks {
-			tagged[taskmeta.ResourceName(t.TaskARN)] = t.task()
-		}
+	described, _, err := e.aws.DescribeTasks(ctx, e.cluster, added, "TAGS")
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range described {
+		tagged[taskmeta.ResourceName(t.TaskARN)] = newECSTask(t)
 	}
 	e.tagged = map[string]ecsTask{}
 	var found []ecsTask
@@ -101,29 +89,24 @@ func (e *ecsAPI) ended(ctx context.Context, ids []string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	described, missingARNs, err := e.aws.DescribeTasks(ctx, e.cluster, candidates)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range described {
+		if t.LastStatus == taskmeta.Stopped {
+			ended = append(ended, taskmeta.ResourceName(t.TaskARN))
+		}
+	}
 	missing := map[string]time.Time{}
-	for batch := range slices.Chunk(candidates, batchSize) {
-		response, err := e.describe(ctx, batch)
-		if err != nil {
-			return nil, err
+	for _, arn := range missingARNs {
+		id := taskmeta.ResourceName(arn)
+		since, ok := e.missing[id]
+		if !ok {
+			since = e.now()
 		}
-		for _, t := range response.Tasks {
-			if t.LastStatus == taskmeta.Stopped {
-				ended = append(ended, taskmeta.ResourceName(t.TaskARN))
-			}
-		}
-		for _, f := range response.Failures {
-			if f.Reason != "MISSING" {
-				continue
-			}
-			id := taskmeta.ResourceName(f.ARN)
-			since, ok := e.missing[id]
-			if !ok {
-				since = e.now()
-			}
-			if missing[id] = since; e.now().Sub(since) >= missingTime {
-				ended = append(ended, id)
-			}
+		if missing[id] = since; e.now().Sub(since) >= missingTime {
+			ended = append(ended, id)
 		}
 	}
 	if all {
@@ -135,68 +118,28 @@ func (e *ecsAPI) ended(ctx context.Context, ids []string) ([]string, error) {
 // stopped returns the tasks in ids with status stopped in ListTasks. The result is all ids if DescribeTasks needs no
 // more requests for them, or if a full read is due.
 func (e *ecsAPI) stopped(ctx context.Context, ids []string) (candidates []string, all bool, err error) {
-	if len(ids) <= batchSize || e.now().Sub(e.described) >= fullInterval {
+	if len(ids) <= awsapi.ECSBatch || e.now().Sub(e.described) >= fullInterval {
 		return ids, true, nil
 	}
-	listed, next := map[string]bool{}, ""
-	for range len(ids) / batchSize {
-		page, err := e.list(ctx, taskmeta.Stopped, next)
-		if err != nil {
-			return nil, false, err
-		}
-		for _, id := range page.ids() {
-			listed[id] = true
-		}
-		if next = page.NextToken; next == "" {
-			return slices.DeleteFunc(ids, func(id string) bool { return !listed[id] }), false, nil
-		}
+	listed, complete, err := e.list(ctx, taskmeta.Stopped, len(ids)/awsapi.ECSBatch)
+	if err != nil || !complete {
+		return ids, true, err
 	}
-	return ids, true, nil
+	slices.Sort(listed)
+	return slices.DeleteFunc(ids, func(id string) bool { _, found := slices.BinarySearch(listed, id); return !found }), false, nil
 }
 
-// taskPage is the response of ListTasks.
-type taskPage struct {
-	TaskARNs  []string `json:"taskArns"`
-	NextToken string   `json:"nextToken"`
-}
-
-func (p taskPage) ids() []string {
-	ids := make([]string, len(p.TaskARNs))
-	for i, arn := range p.TaskARNs {
-		ids[i] = taskmeta.ResourceName(arn)
+// list returns the IDs of tasks, from at most maxPages responses unless that is 0.
+func (e *ecsAPI) list(ctx context.Context, desiredStatus string, maxPages int) (ids []string, complete bool, err error) {
+	arns, complete, err := e.aws.ListTasks(ctx, awsapi.TaskFilter{Cluster: e.cluster, DesiredStatus: desiredStatus, MaxPages: maxPages})
+	for _, arn := range arns {
+		ids = append(ids, taskmeta.ResourceName(arn))
 	}
-	return ids
+	return ids, complete, err
 }
 
-func (e *ecsAPI) list(ctx context.Context, desiredStatus, next string) (page taskPage, err error) {
-	input := map[string]any{"cluster": e.cluster, "desiredStatus": desiredStatus}
-	if next != "" {
-		input["nextToken"] = next
-	}
-	return page, e.aws.JSON(ctx, awsapi.ECS+"ListTasks", input, &page)
-}
-
-// describedTasks is the response of DescribeTasks.
-type describedTasks struct {
-	Tasks    []describedTask
-	Failures []struct{ ARN, Reason string }
-}
-
-type describedTask struct {
-	TaskARN, LastStatus string
-	Tags                []struct{ Key, Value string }
-}
-
-func (e *ecsAPI) describe(ctx context.Context, tasks []string, include ...string) (described describedTasks, err error) {
-	input := map[string]any{"cluster": e.cluster, "tasks": tasks}
-	if len(include) > 0 {
-		input["include"] = include
-	}
-	return described, e.aws.JSON(ctx, awsapi.ECS+"DescribeTasks", input, &described)
-}
-
-// task returns the task with its tags. Tags are missing unless the service or the caller of RunTask sets propagateTags.
-func (t describedTask) task() ecsTask {
+// newECSTask returns a task with its tags. Tags are missing unless the service or the caller of RunTask sets propagateTags.
+func newECSTask(t *awsapi.Task) ecsTask {
 	tags := map[string]string{}
 	for _, tag := range t.Tags {
 		tags[tag.Key] = tag.Value

@@ -17,6 +17,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/shellquote"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
@@ -248,7 +249,9 @@ func (d *doctor) checkServices(ctx context.Context, f *findings) {
 var proxies = []string{"consul-dataplane", "sidecar-proxy"}
 
 func (d *deployment) proxyRuns() bool {
-	return slices.ContainsFunc(d.task.Containers, func(c ecsContainer) bool { return slices.Contains(proxies, c.Name) && c.LastStatus == "RUNNING" })
+	return slices.ContainsFunc(d.task.Containers, func(c awsapi.Container) bool {
+		return slices.Contains(proxies, c.Name) && c.LastStatus == "RUNNING"
+	})
 }
 
 // checkProxy reports whether the task's proxy accepts connections.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"syscall"
@@ -37,7 +36,7 @@ type taskDefinition struct {
 	Revision                      int
 	TaskRoleARN, ExecutionRoleARN string
 	ContainerDefinitions          []containerDefinition
-	tags                          []tag
+	tags                          []awsapi.Tag
 }
 
 type containerDefinition struct {
@@ -65,7 +64,7 @@ func (d *deployment) complete() bool {
 	case d.task.StopCode != "EssentialContainerExited", strings.HasPrefix(d.task.Group, "service:"):
 		return false
 	}
-	return d.stopCause().exited && !slices.ContainsFunc(d.task.Containers, func(c ecsContainer) bool {
+	return d.stopCause().exited && !slices.ContainsFunc(d.task.Containers, func(c awsapi.Container) bool {
 		return c.ExitCode != nil && !slices.Contains([]int{0, 128 + int(syscall.SIGKILL), 128 + int(syscall.SIGTERM)}, *c.ExitCode) // ECS sends these signals to the remaining containers
 	})
 }
@@ -128,7 +127,7 @@ func (d *doctor) checkECS(ctx context.Context, f *findings) {
 		f.addSkipped("no AWS credentials")
 		return
 	}
-	client, err := awsapi.New(ctx, d.aws.config, "ecs", os.Getenv("AWS_ENDPOINT_URL_ECS"))
+	client, err := awsapi.NewECS(ctx, d.aws.config, "")
 	var clusters []string
 	if err == nil {
 		clusters, err = d.clusters(ctx, client)
@@ -188,32 +187,19 @@ func accessDenied(err error) bool {
 }
 
 // clusters returns the names of the ECS clusters to check.
-func (d *doctor) clusters(ctx context.Context, ecs *awsapi.Service) ([]string, error) {
+func (d *doctor) clusters(ctx context.Context, ecs awsapi.ECSClient) ([]string, error) {
 	if d.cluster != "" {
 		return []string{taskmeta.ResourceName(d.cluster)}, nil
 	}
-	var names []string
-	in := map[string]any{}
-	for {
-		var page struct {
-			ClusterARNs []string
-			NextToken   string
-		}
-		if err := ecs.JSON(ctx, awsapi.ECS+"ListClusters", in, &page); err != nil {
-			return nil, err
-		}
-		for _, a := range page.ClusterARNs {
-			names = append(names, taskmeta.ResourceName(a))
-		}
-		if page.NextToken == "" {
-			return names, nil
-		}
-		in["nextToken"] = page.NextToken
+	names, err := ecs.ListClusters(ctx)
+	for i, arn := range names {
+		names[i] = taskmeta.ResourceName(arn)
 	}
+	return names, err
 }
 
 // findDeployments adds a deployment for each task family of the mesh in a cluster.
-func (d *doctor) findDeployments(ctx context.Context, ecs *awsapi.Service, cluster string) error {
+func (d *doctor) findDeployments(ctx context.Context, ecs awsapi.ECSClient, cluster string) error {
 	newest := map[string]*deployment{}
 	for _, status := range []string{"RUNNING", "STOPPED"} {
 		tasks, err := d.tasksOf(ctx, ecs, cluster, status)
@@ -254,24 +240,21 @@ func (d *doctor) findDeployments(ctx context.Context, ecs *awsapi.Service, clust
 }
 
 // definition reads a task definition once. A deleted one is empty.
-func (d *doctor) definition(ctx context.Context, ecs *awsapi.Service, arn string) (*taskDefinition, error) {
+func (d *doctor) definition(ctx context.Context, ecs awsapi.ECSClient, arn string) (*taskDefinition, error) {
 	if known := d.definitions[arn]; known != nil {
 		return known, nil
 	}
-	var out struct {
-		TaskDefinition taskDefinition
-		Tags           []tag
-	}
-	err := ecs.JSON(ctx, awsapi.ECS+"DescribeTaskDefinition", map[string]any{"taskDefinition": arn, "include": []string{"TAGS"}}, &out)
+	definition := &taskDefinition{}
+	tags, err := ecs.DescribeTaskDefinition(ctx, arn, definition)
 	if err != nil && !lictor.IsErrorCode(err, "ClientException") {
 		return nil, err
 	}
-	out.TaskDefinition.tags = out.Tags
+	definition.tags = tags
 	if d.definitions == nil {
 		d.definitions = map[string]*taskDefinition{}
 	}
-	d.definitions[arn] = &out.TaskDefinition
-	return &out.TaskDefinition, nil
+	d.definitions[arn] = definition
+	return definition, nil
 }
 
 // expired reports whether the time for a check is over, and adds a finding with the number of unchecked tasks.

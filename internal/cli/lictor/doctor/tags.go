@@ -3,7 +3,6 @@ package doctor
 import (
 	"context"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -29,7 +28,7 @@ func (d *doctor) checkTags(ctx context.Context, f *findings) {
 		return
 	}
 	tagged, others := 0, map[string]*ecsTask{} // by definition
-	client, err := awsapi.New(ctx, d.aws.config, "ecs", os.Getenv("AWS_ENDPOINT_URL_ECS"))
+	client, err := awsapi.NewECS(ctx, d.aws.config, "")
 	if err == nil {
 		var running []*ecsTask
 		running, err = d.tasksOf(ctx, client, d.cluster, "RUNNING")
@@ -63,24 +62,8 @@ func (d *doctor) checkTags(ctx context.Context, f *findings) {
 	}
 }
 
-type tag struct{ Key, Value string }
-
-// ecsTask is a task in the format of the ECS API. Times are seconds since 1970, 0 for none.
-type ecsTask struct {
-	TaskARN, TaskDefinitionARN, Group   string
-	LastStatus, StoppedReason, StopCode string
-	CreatedAt, StoppingAt, StoppedAt    float64
-	Containers                          []ecsContainer
-	Tags                                []tag
-	Attachments                         []struct {
-		Details []struct{ Name, Value string }
-	}
-}
-
-type ecsContainer struct {
-	Name, LastStatus, HealthStatus, Reason string
-	ExitCode                               *int
-}
+// ecsTask is a task of the ECS API, with the methods that checks need.
+type ecsTask awsapi.Task
 
 func (t *ecsTask) id() string { return taskmeta.ResourceName(t.TaskARN) }
 
@@ -98,7 +81,8 @@ func (t *ecsTask) rank() int {
 	switch {
 	case !t.stopped().IsZero():
 		return 1
-	case t.LastStatus == "RUNNING", slices.ContainsFunc(t.Containers, func(c ecsContainer) bool { return c.LastStatus != "PENDING" && c.LastStatus != "" }):
+	case t.LastStatus == "RUNNING",
+		slices.ContainsFunc(t.Containers, func(c awsapi.Container) bool { return c.LastStatus != "PENDING" && c.LastStatus != "" }):
 		return 2
 	}
 	return 0
@@ -106,14 +90,7 @@ func (t *ecsTask) rank() int {
 
 // networkInterface returns the ID of the task's network interface, "" for none.
 func (t *ecsTask) networkInterface() string {
-	for _, a := range t.Attachments {
-		for _, d := range a.Details {
-			if d.Name == "networkInterfaceId" {
-				return d.Value
-			}
-		}
-	}
-	return ""
+	return (*awsapi.Task)(t).Attachment("networkInterfaceId")
 }
 
 // family returns the family of the task definition.
@@ -124,32 +101,17 @@ func (t *ecsTask) family() string {
 
 // tasksOf returns the tasks of a cluster with the desired status RUNNING or STOPPED. ECS lists stopped tasks for an
 // hour.
-func (d *doctor) tasksOf(ctx context.Context, ecs *awsapi.Service, cluster, status string) (tasks []*ecsTask, err error) {
+func (d *doctor) tasksOf(ctx context.Context, ecs awsapi.ECSClient, cluster, status string) (tasks []*ecsTask, err error) {
 	key := cluster + " " + status
 	if known, ok := d.tasks[key]; ok {
 		return known, nil
 	}
-	in := map[string]any{"cluster": cluster, "desiredStatus": status}
-	for {
-		var page struct {
-			TaskARNs  []string
-			NextToken string
-		}
-		if err := ecs.JSON(ctx, awsapi.ECS+"ListTasks", in, &page); err != nil {
-			return nil, err
-		}
-		var described struct{ Tasks []*ecsTask }
-		if len(page.TaskARNs) > 0 {
-			input := map[string]any{"cluster": cluster, "tasks": page.TaskARNs, "include": []string{"TAGS"}}
-			if err := ecs.JSON(ctx, awsapi.ECS+"DescribeTasks", input, &described); err != nil {
-				return nil, err
-			}
-		}
-		tasks = append(tasks, described.Tasks...)
-		if page.NextToken == "" {
-			break
-		}
-		in["nextToken"] = page.NextToken
+	found, err := ecs.Tasks(ctx, awsapi.TaskFilter{Cluster: cluster, DesiredStatus: status})
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range found {
+		tasks = append(tasks, (*ecsTask)(t))
 	}
 	if d.tasks == nil {
 		d.tasks = map[string][]*ecsTask{}
@@ -158,7 +120,9 @@ func (d *doctor) tasksOf(ctx context.Context, ecs *awsapi.Service, cluster, stat
 	return tasks, nil
 }
 
-func hasMeshTag(tags []tag) bool { return slices.Contains(tags, tag{ecsconfig.TagMesh, "true"}) }
+func hasMeshTag(tags []awsapi.Tag) bool {
+	return slices.Contains(tags, awsapi.Tag{Key: ecsconfig.TagMesh, Value: "true"})
+}
 
 // propagate returns the command or setting that makes ECS copy tags to new tasks like t.
 func propagate(cluster string, t *ecsTask) string {
