@@ -170,9 +170,11 @@ func (s *server) answer(_ any, stream grpc.ServerStream) error {
 			return &pbacl.LogoutResponse{}
 		})
 	case featuresMethod:
-		return stream.SendMsg(&pbdataplane.GetSupportedDataplaneFeaturesResponse{SupportedDataplaneFeatures: []*pbdataplane.DataplaneFeatureSupport{
-			{FeatureName: pbdataplane.DataplaneFeatures_DATAPLANE_FEATURES_WATCH_SERVERS, Supported: true},
-		}})
+		return stream.SendMsg(&pbdataplane.GetSupportedDataplaneFeaturesResponse{
+			SupportedDataplaneFeatures: []*pbdataplane.DataplaneFeatureSupport{
+				{FeatureName: pbdataplane.DataplaneFeatures_DATAPLANE_FEATURES_WATCH_SERVERS, Supported: true},
+			},
+		})
 	case watchMethod:
 		return s.repeat(stream, method, s.list)
 	case bootstrapMethod:

@@ -89,7 +89,8 @@ func (s *servers) forwardXDS(envoy grpc.ServerStream) error {
 // anything.
 func (c *conn) forward(ctx context.Context, envoy grpc.ServerStream, token logging.Secret) (received bool, err error) {
 	server, err := c.client.NewStream(metadata.AppendToOutgoingContext(ctx, tokenHeader, token.Reveal()),
-		&grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, xdsMethod, grpc.ForceCodec(rawCodec{}), grpc.MaxCallRecvMsgSize(math.MaxInt32))
+		&grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, xdsMethod,
+		grpc.ForceCodec(rawCodec{}), grpc.MaxCallRecvMsgSize(math.MaxInt32))
 	if err != nil {
 		return false, err
 	}

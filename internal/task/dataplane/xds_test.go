@@ -64,7 +64,8 @@ func TestEnvoyStream_Forwarded(t *testing.T) {
 			t.Errorf("the stream ends with %v, want the server's status", s)
 		}
 	}
-	if err := envoy.Invoke(t.Context(), "/"+xdsService+"/Other", new(wrapperspb.StringValue), new(wrapperspb.StringValue)); status.Code(err) != codes.Unimplemented {
+	err := envoy.Invoke(t.Context(), "/"+xdsService+"/Other", new(wrapperspb.StringValue), new(wrapperspb.StringValue))
+	if status.Code(err) != codes.Unimplemented {
 		t.Errorf("another call ends with %v, want Unimplemented", err)
 	}
 }

@@ -38,7 +38,7 @@ func TestParse_Invalid(t *testing.T) {
 		{"empty directory", `{"bootstrapDir":""}`, `bootstrapDir: String length must be greater than or equal to 1`},
 		{"unknown key", `{"bootstrapDir":"/c","foo":1}`, `(root): Additional property foo is not allowed`},
 		{"a key in snake_case", `{"bootstrapDir":"/c","consul_login":{}}`, `(root): Additional property consul_login is not allowed: is it consulLogin?`},
-		{"a misspelled key of an upstream", `{"bootstrapDir":"/c","proxy":{"upstreams":[{"destinationName":"a","localBindPort":1,"dataCentre":""}]}}`,
+		{"a misspelled key of an upstream", `{"bootstrapDir":"/c","proxy":{"upstreams":[{"dataCentre":""}]}}`,
 			`proxy.upstreams.0: Additional property dataCentre is not allowed: is it datacenter?`},
 		{"a misspelled key of a check", `{"bootstrapDir":"/c","service":{"port":1,"checks":[{},{"intervall":"1s"}]}}`,
 			`service.checks.1: Additional property intervall is not allowed: is it interval?`},

@@ -246,7 +246,9 @@ func TestSnapshot_Errors(t *testing.T) {
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			got := clitest.NewAPI(t, tc.play).Run(t, append([]string{"snapshot"}, clitest.Split(tc.command, "CUT", cut, "ALTERED", altered, "TEXT", text, "ALONE", alone, "OF_CONSUL", state, "CONSUL", "../../../cluster/snapshot/testdata/consul.snap")...)...)
+			args := clitest.Split(tc.command, "CUT", cut, "ALTERED", altered, "TEXT", text, "ALONE", alone,
+				"OF_CONSUL", state, "CONSUL", "../../../cluster/snapshot/testdata/consul.snap")
+			got := clitest.NewAPI(t, tc.play).Run(t, append([]string{"snapshot"}, args...)...)
 			if got.Code != 1 || got.Out != "" || !strings.HasPrefix(got.Err, tc.err) {
 				t.Errorf("exit code %d, stdout %q, stderr\n%s", got.Code, got.Out, got.Err)
 			}
