@@ -62,7 +62,8 @@ func (c *client) start(ctx context.Context) error {
 	if err := writeNodeID(c.cfg.DataDir, c.nodeID); err != nil { // even beside the raft log of a former server
 		return err
 	}
-	pool := servers.Pool{Client: c.peers, Addrs: c.serverAddrs}
+	forwarder := &forward.Forwarder{Client: c.peers, Servers: c.serverAddrs, Hold: c.cfg.RPCHold, Timeout: c.responseTimeout}
+	pool := servers.NewPool(c.peers, c.serverAddrs, &forwarder.Choice)
 	c.roots = &connect.Roots{Servers: pool, Log: c.log}
 	c.resolver = &tokens.Resolver{
 		Servers:            pool,
@@ -83,7 +84,7 @@ func (c *client) start(ctx context.Context) error {
 	}
 	c.replaced = c.resolver.ReplaceToken
 	c.metrics.OnRead(c.observeResolver)
-	if err := c.requestCertificate(ctx); err != nil {
+	if err := c.requestCertificate(ctx, pool.Addrs); err != nil {
 		return err
 	}
 	c.mesh = newClientMesh(c, pool)
@@ -109,7 +110,6 @@ func (c *client) start(ctx context.Context) error {
 	})
 	api.Resolver, api.Changed, api.ProxyToken = c.resolver, c.resolver.Changed, c.resolver.CurrentToken
 	c.names.Resolve = c.resolver.Resolve
-	forwarder := &forward.Forwarder{Client: c.peers, Servers: c.serverAddrs, Hold: c.cfg.RPCHold, Timeout: c.responseTimeout}
 	c.reads = &readcache.Cache{Servers: forwarder, Metrics: c.metrics, FetchRate: c.cfg.Cache.FetchRate, FetchBurst: c.cfg.Cache.FetchBurst}
 	for _, name := range []string{"cache.fetch_success", "cache.fetch_error", "cache.bypass", "cache.evict_expired"} {
 		c.metrics.CountTo(name, 0) // as initialCounters
@@ -132,7 +132,7 @@ func (c *client) agentAPI() localapi.Agent {
 }
 
 // requestCertificate obtains the certificate through auto_encrypt, unless a signal arrives first.
-func (c *client) requestCertificate(ctx context.Context) error {
+func (c *client) requestCertificate(ctx context.Context, known func() []string) error {
 	if !c.cfg.AutoEncrypt.TLS {
 		return nil
 	}
@@ -153,7 +153,7 @@ func (c *client) requestCertificate(ctx context.Context) error {
 		RetryJoin:  c.cfg.RetryJoin,
 		ServerPort: c.cfg.Ports.Server,
 		Discover:   c.clouds.Addrs,
-		Servers:    c.serverAddrs,
+		Servers:    known,
 		NodeName:   c.cfg.NodeName,
 		Datacenter: c.cfg.Datacenter,
 		Partition:  c.cfg.Partition,

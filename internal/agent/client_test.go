@@ -40,7 +40,7 @@ func TestReload_CAForRenewals(t *testing.T) {
 	c := &client{base: b}
 	stopped, cancel := context.WithCancel(t.Context())
 	cancel()
-	_ = c.requestCertificate(stopped) // creates the client
+	_ = c.requestCertificate(stopped, c.serverAddrs) // creates the client
 	defer c.bare.Close()
 
 	addr := servePort(t, next)

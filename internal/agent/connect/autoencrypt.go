@@ -23,6 +23,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/serverchoice"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -66,7 +67,7 @@ type AutoEncrypt struct {
 	ServerPort int                                                          // the agent's own ports.server
 	Discover   func(ctx context.Context, entry string) ([]string, error)    // for "provider=…"; nil supports no provider
 	Lookup     func(ctx context.Context, name string) ([]netip.Addr, error) // nil uses the system's resolver
-	Servers    func() []string                                              // server ports known from gossip; nil means none
+	Servers    func() []string                                              // server ports known from gossip, by preference; may be nil
 
 	NodeName   string
 	Datacenter string
@@ -79,6 +80,8 @@ type AutoEncrypt struct {
 	Roots *Roots                   // receives the roots and reports changes; may be nil
 	Log   *slog.Logger
 	Now   func() time.Time // nil means time.Now
+
+	choice serverchoice.Choice // among the addresses of RetryJoin
 
 	mu      sync.Mutex // guards the fields below
 	renewAt time.Time  // by Now
@@ -183,6 +186,7 @@ func (a *AutoEncrypt) attempt(ctx context.Context) bool {
 		if ctx.Err() != nil {
 			return false
 		}
+		a.choice.Failed(addr)
 		a.Log.Error("AutoEncrypt.Sign RPC failed", "addr", addr, "error", err)
 	}
 	a.Log.Error("No servers successfully responded to the auto-encrypt request")
@@ -299,27 +303,15 @@ func (a *AutoEncrypt) now() time.Time {
 	return a.Now()
 }
 
-// addrs returns the server ports without duplicates: first the ones known from gossip, both groups in random order.
+// addrs returns the server ports without duplicates, in order of preference: first the ones known from gossip.
 func (a *AutoEncrypt) addrs(ctx context.Context) []string {
-	var known []string
+	var known, found []string
 	if a.Servers != nil {
-		known = shuffled(a.Servers())
+		known = a.Servers()
 	}
-	var found []string
 	for _, host := range a.hosts(ctx) {
 		found = append(found, a.resolve(ctx, host)...)
 	}
-	var all []string
-	for _, addr := range append(known, shuffled(found)...) {
-		if !slices.Contains(all, addr) {
-			all = append(all, addr)
-		}
-	}
-	return all
-}
-
-func shuffled(addrs []string) []string {
-	addrs = slices.Clone(addrs)
-	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
-	return addrs
+	found = slices.DeleteFunc(found, func(addr string) bool { return slices.Contains(known, addr) })
+	return slices.Concat(known, a.choice.Order(found))
 }

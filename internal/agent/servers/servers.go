@@ -9,14 +9,14 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
-
-	"slices"
 
 	"github.com/lictor/lictor/internal/auth/denial"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/serverchoice"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/acl"
 )
@@ -37,6 +37,24 @@ const (
 type Pool struct {
 	Client Client
 	Addrs  func() []string // server ports, in order of preference
+}
+
+// NewPool returns a pool of the known servers in the order of choice, which records the requests without a response.
+func NewPool(client Client, known func() []string, choice *serverchoice.Choice) Pool {
+	return Pool{Client: recordingClient{client, choice}, Addrs: func() []string { return choice.Order(known()) }}
+}
+
+type recordingClient struct {
+	Client
+	choice *serverchoice.Choice
+}
+
+func (c recordingClient) Do(ctx context.Context, addr string, req *http.Request) (*http.Response, error) {
+	res, err := c.Client.Do(ctx, addr, req)
+	if err != nil && !errors.Is(ctx.Err(), context.Canceled) {
+		c.choice.Failed(addr)
+	}
+	return res, err
 }
 
 var ErrNoServers = errs.New(errs.Unavailable, "No known Consul servers")
@@ -60,47 +78,32 @@ func (s Pool) RequestAs(ctx context.Context, token logging.Secret, method, path 
 		header.Set("X-Consul-Token", token.Reveal())
 	}
 	addrs := s.Addrs()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	type outcome struct {
+	if len(addrs) == 0 {
+		return errs.Errorf(errs.Unavailable, "%s: %w", path, ErrNoServers)
+	}
+	type response struct {
 		data json.RawMessage
-		err  error
+		err  error // final
 	}
-	outcomes := make(chan outcome, len(addrs))
-	next := func(addr string) {
-		try, cancel := context.WithTimeout(ctx, RequestTimeout)
+	first, failed := serverchoice.First(ctx, addrs, nextServerDelay, func(ctx context.Context, addr string) (response, error) {
+		ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 		defer cancel()
-		var o outcome
-		_, o.err = Call(try, s.Client, addr, method, path, header, body, &o.data)
-		outcomes <- o
+		var r response
+		_, r.err = Call(ctx, s.Client, addr, method, path, header, body, &r.data)
+		if no := (*denial.Error)(nil); errors.As(r.err, &no) && isFinal(no) {
+			return r, nil
+		}
+		return r, r.err
+	})
+	switch {
+	case len(failed) > 0 && ctx.Err() != nil:
+		return ctx.Err()
+	case len(failed) > 0:
+		return errs.Errorf(errs.Unavailable, "%s: %w", path, failed[len(failed)-1])
+	case first.err != nil:
+		return first.err
 	}
-	slow := time.NewTicker(nextServerDelay)
-	defer slow.Stop()
-	err := ErrNoServers
-	for active := 0; ; {
-		if len(addrs) > 0 {
-			go next(addrs[0])
-			addrs = addrs[1:]
-			active++
-		}
-		if active == 0 {
-			return errs.Errorf(errs.Unavailable, "%s: %w", path, err)
-		}
-		select {
-		case o := <-outcomes:
-			active--
-			var no *denial.Error
-			switch err = o.err; {
-			case err == nil:
-				return json.Unmarshal(o.data, out)
-			case errors.As(err, &no) && isFinal(no):
-				return err
-			}
-		case <-slow.C:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
+	return json.Unmarshal(first.data, out)
 }
 
 // Call sends a JSON request to a server, decodes the response into out and returns the response header.

@@ -12,6 +12,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/servers/serverstest"
 	"github.com/lictor/lictor/internal/auth/denial"
 	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/serverchoice"
 )
 
 // serverResponses are responses by server address.
@@ -75,5 +76,21 @@ func TestServers_SlowServer(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// Forwarded requests share the choice, so each kind of request avoids a server that has failed for another kind.
+func TestPool_FailedServerLast(t *testing.T) {
+	cluster, choice := serverstest.New(t), &serverchoice.Choice{}
+	pool := servers.NewPool(cluster, func() []string { return []string{"s1", "s2", "s3"} }, choice)
+	first := pool.Addrs()[0]
+	cluster.With(func(c *serverstest.Cluster) { c.Down[first] = true })
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := servers.Call(canceled, pool.Client, first, http.MethodGet, "/", nil, nil, nil); err == nil || pool.Addrs()[0] != first {
+		t.Errorf("Addrs() = %q after a canceled request (%v), want %s first", pool.Addrs(), err, first)
+	}
+	if _, err := servers.Call(t.Context(), pool.Client, first, http.MethodGet, "/", nil, nil, nil); err == nil || pool.Addrs()[2] != first {
+		t.Errorf("Addrs() = %q after a failed request (%v), want %s last", pool.Addrs(), err, first)
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/lictor/lictor/internal/cluster/serverport"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/serverchoice"
 )
 
 const (
@@ -46,15 +47,13 @@ type Forwarder struct {
 	Leader func() (addr string, self bool)
 	// IsStale reports that this server cannot catch up, and the leader has to respond. nil means never.
 	IsStale func() bool
-	// Servers returns the addresses of the servers for a client agent, which uses the same responding server for
-	// minutes.
+	// Servers returns the addresses of the servers for a client agent, and Choice selects among them.
 	Servers func() []string
+	Choice  serverchoice.Choice
 
 	Hold time.Duration // maximum wait for a leader or server; 0 is 7 seconds
 	// Timeout returns the maximum wait for a response, which is longer for a blocking query; 0 or nil is unlimited.
 	Timeout func(blocking bool) time.Duration
-
-	choice serverChoice
 }
 
 // Forward forwards r and writes the response. done is false if this agent can respond itself. An error must be returned
@@ -240,7 +239,7 @@ func (t *attempt) send(ctx context.Context) (*http.Response, error) {
 	}
 	ended := t.once && errors.Is(context.Cause(ctx), context.Canceled) // the result is not needed any more
 	if err != nil && !ended || err == nil && t.notApplied(res) {
-		t.choice.markFailed(addr)
+		t.Choice.Failed(addr)
 		if t.failed == nil {
 			t.failed = map[string]bool{}
 		}
@@ -268,7 +267,7 @@ func (t *attempt) target() (string, error) {
 	if len(t.failed) >= len(servers) {
 		clear(t.failed)
 	}
-	return t.choice.pick(servers, t.failed), nil
+	return t.Choice.Order(servers)[0], nil
 }
 
 // notApplied reports whether the server requests a retry.

@@ -6,10 +6,6 @@ import (
 	"crypto/x509"
 	"io/fs"
 	"log/slog"
-	"math/rand/v2"
-	"net"
-	"net/netip"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -23,6 +19,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/serverchoice"
 	"github.com/lictor/lictor/internal/lib/textfile"
 )
 
@@ -45,6 +42,7 @@ type servers struct {
 	tls         *tls.Config // nil without TLS
 	revoked     func()      // called when servers have revoked the token or its permission; may be nil
 
+	choice       serverchoice.Choice
 	known        []string      // addresses from the last list of servers; used only by run
 	recoveryTime time.Duration // recoveryTime, except in tests
 
@@ -80,7 +78,7 @@ func newServers(c *Config, k *credentials, log *slog.Logger) (*servers, error) {
 // valid for name.
 func (t TLS) client(name string) (*tls.Config, error) {
 	c := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: t.ServerName, InsecureSkipVerify: t.InsecureSkipVerify}
-	if c.ServerName == "" && !strings.HasPrefix(name, commandPrefix) {
+	if c.ServerName == "" && !strings.HasPrefix(name, serverchoice.ExecPrefix) {
 		c.ServerName = name
 	}
 	if t.CACertsPath != "" {
@@ -118,15 +116,14 @@ func readCAs(path string) (*x509.CertPool, error) {
 // rebuilt without data, and the proxy keeps its configuration meanwhile.
 func (s *servers) run(ctx context.Context) {
 	pause := backoff.Backoff{First: 100 * time.Millisecond, Last: 10 * time.Second}
-	last := ""
 	for ctx.Err() == nil {
 		began := time.Now()
-		for left := s.addresses(ctx, last); len(left) > 0 && time.Since(began) < stableTime; { // after stableTime the list of servers is read again
-			address, err := FirstReachable(ctx, left)
+		for left := s.addresses(ctx); len(left) > 0 && time.Since(began) < stableTime; { // after stableTime the list of servers is read again
+			address, err := serverchoice.FirstReachable(ctx, left)
 			if err == nil {
-				last = address
 				left = slices.DeleteFunc(left, func(a string) bool { return a == address })
 				err = s.use(ctx, address)
+				s.choice.Failed(address)
 			} else {
 				left = nil
 			}
@@ -148,68 +145,13 @@ func (s *servers) run(ctx context.Context) {
 	}
 }
 
-// addresses returns the addresses of all servers in random order, which distributes dataplanes over the servers. The
-// last used address is at the end.
-func (s *servers) addresses(ctx context.Context, last string) []string {
-	found, err := Resolve(ctx, s.config.Consul.Addresses, s.config.Consul.GRPCPort)
+// addresses returns the addresses of all servers, in order of preference.
+func (s *servers) addresses(ctx context.Context) []string {
+	found, err := serverchoice.Resolve(ctx, s.config.Consul.Addresses, s.config.Consul.GRPCPort)
 	if err != nil {
 		s.log.Error("the servers' addresses cannot be found", logging.Err, err)
 	}
-	all := slices.Clone(s.known)
-	for _, address := range found {
-		if !slices.Contains(all, address) {
-			all = append(all, address)
-		}
-	}
-	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
-	if i := slices.Index(all, last); i >= 0 {
-		all = append(slices.Delete(all, i, i+1), last)
-	}
-	return all
-}
-
-const commandPrefix = "exec="
-
-// Resolve returns the addresses of the servers. hosts is a DNS name, an IP address, or exec= and a command that prints
-// addresses.
-func Resolve(ctx context.Context, hosts string, port int) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
-	defer cancel()
-	var ips []string
-	if command, ok := strings.CutPrefix(hosts, commandPrefix); ok {
-		words := strings.Fields(command)
-		if len(words) == 0 {
-			return nil, errs.New(errs.Invalid, "exec= has no command")
-		}
-		printed, err := exec.CommandContext(ctx, words[0], words[1:]...).Output()
-		if err != nil {
-			return nil, errs.Errorf(errs.Unavailable, "%s: %w", words[0], err)
-		}
-		ips = strings.Fields(string(printed))
-	} else {
-		found, err := net.DefaultResolver.LookupNetIP(ctx, "ip", hosts)
-		if err != nil {
-			return nil, err
-		}
-		for _, ip := range found {
-			ips = append(ips, ip.Unmap().String())
-		}
-	}
-	if all := withPort(ips, port); len(all) > 0 {
-		return all, nil
-	}
-	return nil, errs.Errorf(errs.Unavailable, "%s gives no address", hosts)
-}
-
-// withPort adds the port to each IP address, and skips invalid addresses.
-func withPort(ips []string, port int) []string {
-	var all []string
-	for _, text := range ips {
-		if ip, err := netip.ParseAddr(text); err == nil {
-			all = append(all, netip.AddrPortFrom(ip, uint16(port)).String())
-		}
-	}
-	return all
+	return s.choice.Order(append(found, s.known...))
 }
 
 // use works with one server until the connection is lost, and returns the reason.
@@ -303,7 +245,7 @@ func (s *servers) receiveServers(ctx context.Context, l *conn, token logging.Sec
 		for _, server := range list.Servers {
 			ips = append(ips, server.Address)
 		}
-		if known := withPort(ips, s.config.Consul.GRPCPort); len(known) > 0 {
+		if known := serverchoice.WithPort(ips, s.config.Consul.GRPCPort); len(known) > 0 {
 			s.log.Debug("received the list of servers", "servers", known)
 			s.known = known
 		}

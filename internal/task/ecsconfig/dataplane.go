@@ -6,10 +6,12 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/lictor/lictor/internal/lib/serverchoice"
 )
 
 // ExecHosts is the prefix of hosts for a command that prints the servers' addresses.
-const ExecHosts = "exec="
+const ExecHosts = serverchoice.ExecPrefix
 
 // Default ports of the servers, and of the proxy's readiness probes.
 const (

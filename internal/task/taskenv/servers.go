@@ -3,14 +3,12 @@ package taskenv
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
-	"slices"
 	"strconv"
 	"sync"
 	"time"
 
-	"github.com/lictor/lictor/internal/task/dataplane"
+	"github.com/lictor/lictor/internal/lib/serverchoice"
 )
 
 const (
@@ -27,14 +25,15 @@ type finder struct {
 	find           func(ctx context.Context, hosts string, port int) ([]string, error)
 	firstReachable func(ctx context.Context, addrs []string) (string, error)
 
-	mu       sync.Mutex // guards last, answered and failed
+	choice serverchoice.Choice
+
+	mu       sync.Mutex // guards last and answered
 	last     string     // address of the last server that responded; "" for none
 	answered time.Time  // time of that response
-	failed   []string   // addresses with failed requests since the last response
 }
 
 func newFinder(hosts string, next http.RoundTripper) *finder {
-	return &finder{RoundTripper: next, hosts: hosts, find: dataplane.Resolve, firstReachable: dataplane.FirstReachable}
+	return &finder{RoundTripper: next, hosts: hosts, find: serverchoice.Resolve, firstReachable: serverchoice.FirstReachable}
 }
 
 // RoundTrip implements http.RoundTripper. Failed requests are not repeated, because only the caller can decide whether
@@ -58,7 +57,7 @@ func (f *finder) RoundTrip(r *http.Request) (*http.Response, error) {
 // server returns the address of a server that accepts connections.
 func (f *finder) server(ctx context.Context, port int) (string, error) {
 	f.mu.Lock()
-	last, recent, failed := f.last, time.Since(f.answered) < recentTime, slices.Clone(f.failed)
+	last, recent := f.last, time.Since(f.answered) < recentTime
 	f.mu.Unlock()
 	if last != "" {
 		if recent {
@@ -69,15 +68,13 @@ func (f *finder) server(ctx context.Context, port int) (string, error) {
 		if _, err := f.firstReachable(short, []string{last}); err == nil {
 			return last, nil
 		}
-		failed = append(failed, last)
+		f.choice.Failed(last)
 	}
 	found, err := f.find(ctx, f.hosts, port)
 	if err != nil {
 		return "", fmt.Errorf("looking for servers: %w", err)
 	}
-	rand.Shuffle(len(found), func(i, j int) { found[i], found[j] = found[j], found[i] })
-	slices.SortStableFunc(found, func(a, b string) int { return slices.Index(failed, a) - slices.Index(failed, b) })
-	addr, err := f.firstReachable(ctx, found)
+	addr, err := f.firstReachable(ctx, f.choice.Order(found))
 	if err != nil {
 		return "", fmt.Errorf("no server can be reached: %w", err)
 	}
@@ -89,10 +86,10 @@ func (f *finder) note(addr string, answered bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if answered {
-		f.last, f.answered, f.failed = addr, time.Now(), nil
+		f.last, f.answered = addr, time.Now()
 		return
 	}
-	f.failed = append(slices.DeleteFunc(f.failed, func(other string) bool { return other == addr }), addr)
+	f.choice.Failed(addr)
 	if f.last == addr {
 		f.last = ""
 	}

@@ -25,7 +25,7 @@ import (
 	"github.com/lictor/lictor/internal/auth/denial"
 	"github.com/lictor/lictor/internal/lib/apiclient"
 	"github.com/lictor/lictor/internal/lib/logging"
-	"github.com/lictor/lictor/internal/task/dataplane"
+	"github.com/lictor/lictor/internal/lib/serverchoice"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
 
@@ -54,7 +54,7 @@ func (d *doctor) connectServers(ctx context.Context) (*endpoint, error) {
 		if s := c.ConsulServers; s != nil {
 			config.TLSConfig.Address = cmp.Or(s.HTTP.TLSServerName, config.TLSConfig.Address)
 			if strings.HasPrefix(s.Hosts, ecsconfig.ExecHosts) {
-				found, err := dataplane.Resolve(ctx, s.Hosts, s.HTTP.Port)
+				found, err := serverchoice.Resolve(ctx, s.Hosts, s.HTTP.Port)
 				if err != nil {
 					return nil, fmt.Errorf("consulServers.hosts: %w", err)
 				}

@@ -1,0 +1,66 @@
+package serverchoice
+
+import (
+	"context"
+	"errors"
+	"net"
+	"time"
+)
+
+const (
+	dialTimeout   = 2 * time.Second        // for one TCP connection
+	nextDialDelay = 150 * time.Millisecond // until the next address is dialed as well
+)
+
+var errNoAddress = errors.New("no address of a server")
+
+// First returns the first successful result of try, and cancels the other calls. It starts with the first address, and
+// adds the next one after an error or after delay, so that unresponsive servers cost little time. Without a success it
+// returns at least one error: those of try in the order of their arrival, or that of ctx.
+func First[T any](ctx context.Context, addrs []string, delay time.Duration, try func(context.Context, string) (T, error)) (T, []error) {
+	var none T
+	if len(addrs) == 0 {
+		return none, []error{errNoAddress}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	type result struct {
+		value T
+		err   error
+	}
+	results := make(chan result, len(addrs))
+	var failed []error
+	for next := 0; len(failed) < len(addrs); next++ {
+		var slow <-chan time.Time
+		if next < len(addrs) {
+			slow = time.After(delay)
+			go func(addr string) {
+				value, err := try(ctx, addr)
+				results <- result{value, err}
+			}(addrs[next])
+		}
+		select {
+		case r := <-results:
+			if r.err == nil {
+				return r.value, nil
+			}
+			failed = append(failed, r.err)
+		case <-slow:
+		case <-ctx.Done():
+			return none, []error{ctx.Err()}
+		}
+	}
+	return none, failed
+}
+
+// FirstReachable returns the first address that accepts a TCP connection.
+func FirstReachable(ctx context.Context, addrs []string) (string, error) {
+	addr, failed := First(ctx, addrs, nextDialDelay, func(ctx context.Context, addr string) (string, error) {
+		conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", addr)
+		if err == nil {
+			_ = conn.Close()
+		}
+		return addr, err
+	})
+	return addr, errors.Join(failed...)
+}

@@ -1,0 +1,59 @@
+package serverchoice
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"os/exec"
+	"strings"
+	"time"
+
+	"github.com/lictor/lictor/internal/lib/errs"
+)
+
+// ExecPrefix is the prefix of hosts for a command that prints the servers' addresses.
+const ExecPrefix = "exec="
+
+const resolveTimeout = 5 * time.Second
+
+// Resolve returns the addresses of the servers. hosts is a DNS name, an IP address, or exec= and a command that prints
+// addresses.
+func Resolve(ctx context.Context, hosts string, port int) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
+	defer cancel()
+	var ips []string
+	if command, ok := strings.CutPrefix(hosts, ExecPrefix); ok {
+		words := strings.Fields(command)
+		if len(words) == 0 {
+			return nil, errs.New(errs.Invalid, "exec= has no command")
+		}
+		printed, err := exec.CommandContext(ctx, words[0], words[1:]...).Output()
+		if err != nil {
+			return nil, errs.Errorf(errs.Unavailable, "%s: %w", words[0], err)
+		}
+		ips = strings.Fields(string(printed))
+	} else {
+		found, err := net.DefaultResolver.LookupNetIP(ctx, "ip", hosts)
+		if err != nil {
+			return nil, err
+		}
+		for _, ip := range found {
+			ips = append(ips, ip.Unmap().String())
+		}
+	}
+	if all := WithPort(ips, port); len(all) > 0 {
+		return all, nil
+	}
+	return nil, errs.Errorf(errs.Unavailable, "%s gives no address", hosts)
+}
+
+// WithPort adds the port to each IP address, and skips invalid addresses.
+func WithPort(ips []string, port int) []string {
+	var all []string
+	for _, text := range ips {
+		if ip, err := netip.ParseAddr(text); err == nil {
+			all = append(all, netip.AddrPortFrom(ip, uint16(port)).String())
+		}
+	}
+	return all
+}
