@@ -22,6 +22,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} stops working when one more server fails"
+      - alert: LictorStatesDiffer
+        expr: sum by (job) (increase(consul_state_mismatch[30m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "a server of {{ $labels.job }} had another state than the others"
+          description: "The leader's log names the server. consul operator raft verify shows whether it is repaired."
       - alert: LictorLeaderChanges
         expr: sum by (job) (increase(consul_raft_state_leader[1h])) > 3
         labels: {severity: warning}

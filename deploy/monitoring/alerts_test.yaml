@@ -10,6 +10,7 @@ tests:
       - {series: 'consul_server_isLeader{job="c", instance="b"}', values: 0x180}
       - {series: 'consul_autopilot_healthy{job="c", instance="a"}', values: 1x180}
       - {series: 'consul_autopilot_failure_tolerance{job="c", instance="a"}', values: 1x180}
+      - {series: 'consul_state_mismatch{job="c", instance="a"}', values: 0x180}
       - {series: 'consul_raft_state_leader{job="c", instance="a"}', values: 1x180}
       - {series: 'consul_raft_commitTime_sum{job="c", instance="a"}', values: 0+120x180}
       - {series: 'consul_raft_commitTime_count{job="c", instance="a"}', values: 0+10x180}
@@ -36,6 +37,21 @@ tests:
       - {series: 'envoy_cluster_membership_total{consul_source_service="web", consul_destination_service="scaled-to-zero"}', values: 0x180}
     promql_expr_test:
       - {expr: 'ALERTS', eval_time: 3h, exp_samples: []}
+  - name: a server whose state differed once
+    interval: 1m
+    input_series:
+      - {series: 'consul_state_mismatch{job="c", instance="a"}', values: 0x10 1x60}
+      - {series: 'consul_state_mismatch{job="c", instance="b"}', values: 0x70}
+    alert_rule_test:
+      - {alertname: LictorStatesDiffer, eval_time: 10m, exp_alerts: []}
+      - alertname: LictorStatesDiffer
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: c}
+            exp_annotations:
+              summary: a server of c had another state than the others
+              description: The leader's log names the server. consul operator raft verify shows whether it is repaired.
+      - {alertname: LictorStatesDiffer, eval_time: 1h, exp_alerts: []}
   - name: a server alone, idle since a slow start
     interval: 1m
     input_series:

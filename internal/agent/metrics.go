@@ -191,6 +191,8 @@ func boolValue(b bool) float64 {
 func (s *server) observeServer(backend *operation.Backend) {
 	m := s.metrics
 	m.Gauge("server.isLeader", boolValue(s.raft.IsLeader()))
+	m.CountTo("state.mismatch", float64(s.states.Mismatches()))
+	m.Gauge("state.repairing", boolValue(s.states.Err() != nil))
 	applied, last := s.raft.Indexes()
 	m.Gauge("raft.applied_index", float64(applied))
 	m.Gauge("raft.last_index", float64(last))

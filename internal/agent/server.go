@@ -22,6 +22,7 @@ import (
 	"github.com/lictor/lictor/internal/cluster/raftnode"
 	"github.com/lictor/lictor/internal/cluster/serverport"
 	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/cluster/statecheck"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -33,6 +34,7 @@ type server struct {
 	store          *state.Store
 	port           *serverport.Listener
 	raft           *raftnode.Node
+	states         *statecheck.Checker
 	forward        *forward.Forwarder
 	consistency    *operation.Consistency
 	changes        *operation.Changes
@@ -121,6 +123,7 @@ func (s *server) open() error {
 	if err != nil {
 		return fmt.Errorf("Failed to start Consul server: %w", err)
 	}
+	s.states = s.newStateChecker(machine)
 	if err := writeNodeID(cfg.DataDir, s.nodeID); err != nil {
 		return err
 	}
@@ -178,6 +181,7 @@ func (s *server) tasks() []task {
 	return []task{
 		{"server port", func(ctx context.Context) error { return s.port.Serve(ctx, s.api.peer) }},
 		{"leader", s.leader.Run},
+		{"state repair", s.states.Run},
 		{"gossip", s.gossip.Run},
 		{"members", s.watchMembers},
 		{"local", s.local.Run},
@@ -219,11 +223,14 @@ func (s *server) route() (addr string, self bool) {
 	if s.hasLeft.Load() {
 		return s.otherServer(), false
 	}
-	return s.raft.Route()
+	addr, self = s.raft.Route()
+	return addr, self && s.states.Err() == nil
 }
 
 // isStale reports that this server cannot answer any read itself.
-func (s *server) isStale() bool { return s.hasLeft.Load() || s.raft.BlockedByDisk() }
+func (s *server) isStale() bool {
+	return s.hasLeft.Load() || s.raft.BlockedByDisk() || s.states.Err() != nil
+}
 
 // otherServer returns the address of another living server, or "".
 func (s *server) otherServer() string {

@@ -53,6 +53,8 @@ type serverAPI struct{ public, peer http.Handler }
 func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 	s.forward = &forward.Forwarder{Client: s.peers, Leader: s.route, IsStale: s.isStale, Hold: s.cfg.RPCHold, Timeout: s.responseTimeout}
 	s.consistency = &operation.Consistency{Raft: s.raft, LeaderCommitment: s.forward.ReadIndex, Hold: s.cfg.RPCHold, Metrics: s.metrics}
+	s.consistency.CheckState = s.states.Err
+	replica := checkedRaft{s.raft, s.states}
 	s.changes = &operation.Changes{CatchUp: s.consistency.CatchUp}
 	past, delays := &historyapi.History{}, leader.NewLockDelays()
 	s.peerings = s.openPeerings()
@@ -68,7 +70,7 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 		}
 	})
 	s.othersHaveCapacity = s.requestCapacity
-	s.statsCollector = &autopilot.StatsCollector{Self: s.nodeID, Local: s.raft.LogStats, Remote: s.forward.LogStats, Log: logging.Named(s.log, "server")}
+	s.statsCollector = &autopilot.StatsCollector{Self: s.nodeID, Local: replica.LogStats, Remote: s.forward.LogStats, Log: logging.Named(s.log, "server")}
 	s.autopilot = &leader.Autopilot{
 		Peers: s.raft, Members: s.gossip.Members, Changed: s.members, StatsCollector: s.statsCollector, Initial: s.cfg.Autopilot,
 		SetContactThreshold: s.raft.SetContactThreshold,
@@ -91,6 +93,7 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 		Resolver:           resolver,
 		WaitConsistent:     s.consistency.WaitConsistent,
 		Contact:            s.contact,
+		CheckState:         s.states.Err,
 		CheckFormatVersion: s.autopilot.CheckFormatVersion,
 		DefaultWait:        s.cfg.DefaultQueryTime,
 		MaxWait:            s.cfg.MaxQueryTime,
@@ -118,6 +121,7 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 		Autopilot:         s.autopilot,
 		Renewals:          &kv.Renewals{},
 		LockDelays:        delays,
+		CompareStates:     s.states.Lead,
 		Nodes:             &leader.Nodes{Members: s.gossip.Members, Answers: s.gossip.IsReachable, Changed: s.nodes, Datacenter: s.cfg.Datacenter},
 		Began:             sync.OnceFunc(func() { close(s.initialized) }),
 	}
@@ -199,7 +203,8 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 			Servers:       s.gossip,
 			HasCapacity:   s.hasCapacity,
 			ProxyStreams:  s.proxyStreams,
-			Raft:          s.raft,
+			Raft:          replica,
+			States:        s.states,
 			Resolver:      resolver,
 			Changes:       s.changes,
 			CallCollector: s.mesh.calls.Collector,
@@ -326,7 +331,7 @@ func (s *server) canRead() bool {
 		return false
 	}
 	addr, _ := s.raft.Leader()
-	return addr != ""
+	return addr != "" && s.states.Err() == nil
 }
 
 // contact reports whether a leader is known, and the time since the last contact.

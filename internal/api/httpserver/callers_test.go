@@ -300,6 +300,7 @@ var expectations = []expectation{
 	{row: "GET /v1/operator/raft/configuration", answers: only(`200 {"Servers"`)},
 	{row: "DELETE /v1/operator/raft/peer", query: "id=s3", answers: only("200 $")},
 	{row: "POST /v1/operator/raft/transfer-leader", answers: only(`200 {"Success":true}`)},
+	{row: "POST /v1/operator/raft/verify", answers: only(`200 {"Index":9,"Equal":true`)},
 	{row: "GET /v1/operator/autopilot/configuration", answers: only(`200 {`)},
 	{row: "PUT /v1/operator/autopilot/configuration", answers: only("200 true$")},
 	{row: "GET /v1/operator/autopilot/health", answers: only(`200 {`)},
@@ -311,6 +312,9 @@ var expectations = []expectation{
 	{row: "GET /internal/read-index", answers: sameForAll(`200 {"Index":7`)},
 	{row: "GET /internal/raft-log", answers: sameForAll(`200 {`)},
 	{row: "GET /internal/proxy-streams", answers: sameForAll(`200 null`)},
+	{row: "GET /internal/state/hash", query: "at=9", answers: sameForAll(`200 {"ID":"a"`)},
+	{row: "POST /internal/state/verdict", answers: sameForAll("200 $")},
+	{row: "POST /internal/state/snapshot", answers: sameForAll("200 ")},
 	{row: "GET /internal/room", answers: sameForAll(`200 false`)},
 	{row: "GET /internal/servers", answers: sameForAll(`200 [{"ID":"a"`)},
 	{row: "POST " + serverport.SignPath, body: `{"CSR":"x","NodeName":"n2","Datacenter":"dc1"}`, rules: `node "n2" { policy = "write" }`, lacks: `'node:write' on "n2"`,
@@ -429,6 +433,9 @@ func (c *fixture) request(h http.Handler, row httpserver.Route, e expectation, w
 	kind := serverport.Unidentified
 	if row.Options()&httpserver.FromAgent != 0 {
 		kind = serverport.Agent
+	}
+	if row.Options()&httpserver.FromServer != 0 {
+		kind = serverport.Server
 	}
 	rec := httptest.NewRecorder()
 	h.ServeHTTP(rec, routestest.OnPort(r, kind))

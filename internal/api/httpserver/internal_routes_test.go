@@ -30,7 +30,7 @@ func TestInternalRoutes_WithoutACertificate(t *testing.T) {
 		if rec.Code != http.StatusForbidden {
 			t.Errorf("%s %s for nobody: %d %s", row.Method, row.Path, rec.Code, rec.Body)
 		}
-		if !strings.Contains(row.Path, "auto-encrypt") && row.Options()&httpserver.FromAgent == 0 {
+		if !strings.Contains(row.Path, "auto-encrypt") && row.Options()&(httpserver.FromAgent|httpserver.FromServer) == 0 {
 			t.Errorf("%s %s demands no certificate", row.Method, row.Path)
 		}
 	}
@@ -38,6 +38,17 @@ func TestInternalRoutes_WithoutACertificate(t *testing.T) {
 		rec := routestest.CallPort(port, serverport.Server, row.Method, routestest.Parts.Replace(row.Path), "")
 		if unknown := rec.Code == http.StatusNotFound && strings.HasPrefix(rec.Body.String(), "Invalid URL path: "); unknown != (row.Target == httpserver.Local) && !sharesPath(row) {
 			t.Errorf("%s %s, served by the %s, is unknown on the server port: %v", row.Method, row.Path, row.Target, unknown)
+		}
+	}
+}
+
+func TestInternalRoutes_StateOnlyForServers(t *testing.T) {
+	_, _, port := routestest.NewPort(t)
+	for path, method := range map[string]string{"hash?at=1": "GET", "verdict": "POST", "snapshot": "POST"} {
+		for kind, want := range map[serverport.Kind]int{serverport.Agent: http.StatusForbidden, serverport.Server: http.StatusOK} {
+			if rec := routestest.CallPort(port, kind, method, "/internal/state/"+path, "{}"); rec.Code != want {
+				t.Errorf("%s %s for a %s: %d %s, want %d", method, path, kind, rec.Code, rec.Body, want)
+			}
 		}
 	}
 }

@@ -13,7 +13,10 @@ import (
 	"github.com/lictor/lictor/internal/lib/errs"
 )
 
-var errNotPeer = errs.New(errs.Denied, "Permission denied: this needs the certificate of an agent of this datacenter")
+var (
+	errNotPeer   = errs.New(errs.Denied, "Permission denied: this needs the certificate of an agent of this datacenter")
+	errNotServer = errs.New(errs.Denied, "Permission denied: this needs the certificate of a server of this datacenter")
+)
 
 // PeerHandler returns the handler for the server port: the internal routes, and every public route that other agents
 // forward. Settings for the public ports do not apply here; the forwarding agent has applied its own.
@@ -62,6 +65,9 @@ func forwardedFor(r *http.Request) netip.Addr {
 
 // allowsPeer reports whether the certificate of the sender permits the route.
 func (r *Route) allowsPeer(req *http.Request) bool {
+	if r.options&FromServer != 0 {
+		return serverport.IdentityOf(req).Kind == serverport.Server
+	}
 	return r.options&FromAgent == 0 || serverport.IdentityOf(req).Kind >= serverport.Agent
 }
 

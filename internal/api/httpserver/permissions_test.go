@@ -220,7 +220,11 @@ func (c *fixture) newRequest(d permissionCase, secret string, loud bool) *http.R
 func (c *fixture) outcomeOf(d permissionCase, secret string, loud bool) (verdict, answer string) {
 	r, h := c.newRequest(d, secret, loud), c.Handler
 	if strings.Contains(d.route, " /internal/") {
-		r, h = routestest.OnPort(r, serverport.Agent), c.port
+		kind := serverport.Agent
+		if strings.HasPrefix(r.URL.Path, "/internal/state/") {
+			kind = serverport.Server
+		}
+		r, h = routestest.OnPort(r, kind), c.port
 	}
 	if strings.HasSuffix(d.route, "/internal/acl/changes") { // the first part arrives at once
 		ctx, cancel := context.WithCancel(r.Context())

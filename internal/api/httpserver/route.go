@@ -67,6 +67,7 @@ const (
 	LockRead                           // clients watch their locks with it: see retryableWriter
 	SimpleCache                        // ?cached returns a response of any age that Cache-Control permits
 	RefreshedCache                     // ?cached returns a response that client agents keep up to date
+	FromServer                         // requires the certificate of a server of this datacenter
 )
 
 // Get returns a GET route.

@@ -97,6 +97,9 @@ func (w retryableWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter 
 // checkAccess checks the certificate, the client address and the rate limits.
 func (a *API) checkAccess(req *http.Request, row *Route) error {
 	if !row.allowsPeer(req) {
+		if row.options&FromServer != 0 {
+			return errNotServer
+		}
 		return errNotPeer
 	}
 	if row.Method != http.MethodGet && !a.writeAllowed(req) {

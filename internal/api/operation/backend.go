@@ -50,6 +50,8 @@ type Backend struct {
 	WaitConsistent func(ctx context.Context, r Read) error
 	// Contact reports whether a leader is known, and the time since the last contact. nil: known, just now.
 	Contact func() (knownLeader bool, last time.Duration)
+	// CheckState is Consistency.CheckState.
+	CheckState func() error
 	// CheckFormatVersion is fsm.FSM.Others. nil: all servers support every version.
 	CheckFormatVersion func(number uint64) error
 

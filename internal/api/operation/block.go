@@ -82,8 +82,11 @@ func (b *Backend) readOnce(caller acl.Caller, r Read, q query) (Meta, error) {
 }
 
 // TooStale reports whether the state of this server may be older than limit: the last contact with the leader was longer
-// ago, or there was none since the start.
+// ago, or there was none since the start. A state that is known to be wrong is too stale for any limit.
 func (b *Backend) TooStale(limit time.Duration) bool {
+	if b.CheckState != nil && b.CheckState() != nil {
+		return true
+	}
 	if limit == 0 || b.Contact == nil {
 		return false
 	}

@@ -41,6 +41,9 @@ type Consistency struct {
 	// nil on a single server.
 	LeaderCommitment func(ctx context.Context, leader string, verify bool) (raftnode.Commitment, error)
 
+	// CheckState returns errs.Unavailable while the local store is known to be wrong; may be nil.
+	CheckState func() error
+
 	Hold    time.Duration      // maximum wait for a leader; 0 is 7 seconds
 	Metrics *telemetry.Metrics // may be nil
 
@@ -74,7 +77,7 @@ func WithShortWait(ctx context.Context) context.Context {
 // wait retries until it succeeds or the time is over. A leader with a valid lease is fresh at once, since it has
 // applied every acknowledged write.
 func (c *Consistency) wait(ctx context.Context, verify bool) error {
-	if _, self := c.Raft.Route(); self && !verify {
+	if _, self := c.Raft.Route(); self && !verify && c.checkState() == nil {
 		if _, err := c.Raft.LeaseIndex(ctx); err == nil {
 			return nil
 		}
@@ -108,7 +111,17 @@ func (c *Consistency) try(ctx context.Context, verify bool) error {
 	if err != nil {
 		return err
 	}
-	return c.Raft.WaitApplied(ctx, index)
+	if err := c.Raft.WaitApplied(ctx, index); err != nil {
+		return err
+	}
+	return c.checkState()
+}
+
+func (c *Consistency) checkState() error {
+	if c.CheckState == nil {
+		return nil
+	}
+	return c.CheckState()
 }
 
 // index returns the index to apply before the read.

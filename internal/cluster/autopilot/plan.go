@@ -40,7 +40,7 @@ type Step struct {
 // nonvoters. They become voters after being healthy for ServerStabilizationTime, or at once while the cluster has fewer
 // voters than at its creation.
 func (c Config) Next(s State, peers []Peer) (Step, bool) {
-	for _, rule := range []func(State, []Peer) (Step, bool){transferLeadership, c.remove, move, add, c.promote} {
+	for _, rule := range []func(State, []Peer) (Step, bool){transferLeadership, c.remove, removeOldFormat, move, add, c.promote} {
 		if step, due := rule(s, peers); due {
 			return step, true
 		}

@@ -63,6 +63,8 @@ type Stats struct {
 	LastIndex   uint64        // of the last log entry; 0 for an empty log
 	Peers       []string      // IDs of the servers in its raft configuration
 	Trouble     string        // a problem, such as a full disk; "" for none
+
+	FormatVersion uint64 // see fsm.FormatVersion; 0 from releases that report it only in gossip
 }
 
 // Server is the combined information about a server.
@@ -106,6 +108,8 @@ type State struct {
 	At      time.Time
 	Leader  string   // its ID
 	Servers []Server // peers and living members, sorted by ID
+
+	FormatInUse uint64 // see fsm.FormatInUse
 }
 
 // Server returns the server with an ID, or nil.
@@ -137,10 +141,10 @@ func (s *State) PeerBelowFormat(number uint64) *Server {
 	return &s.Servers[i]
 }
 
-// HasOldFormat reports whether s has a lower format version than every peer. The leader does not add such a server,
-// because the log could fail to apply or produce a different state.
+// HasOldFormat reports whether s has a lower format version than every peer, or than the one in use. The leader does not add such
+// a server, because the log could fail to apply or produce a different state.
 func (s *Server) HasOldFormat(among State) bool {
-	return !s.Peer && among.PeerBelowFormat(s.FormatVersion+1) == nil
+	return !s.Peer && (among.PeerBelowFormat(s.FormatVersion+1) == nil || s.IsBelowFormat(among.FormatInUse))
 }
 
 // Voters returns the IDs of the voters.
@@ -179,11 +183,14 @@ type statsJSON struct {
 	LastIndex   uint64
 	Peers       []string `json:",omitempty"`
 	Trouble     string   `json:",omitempty"`
+
+	FormatVersion uint64 `json:",omitempty"`
 }
 
 // MarshalJSON implements json.Marshaler.
 func (s Stats) MarshalJSON() ([]byte, error) {
 	out := statsJSON{ID: s.ID, LastContact: "never", LastTerm: s.LastTerm, LastIndex: s.LastIndex, Peers: s.Peers, Trouble: s.Trouble}
+	out.FormatVersion = s.FormatVersion
 	if s.LastContact != Never {
 		out.LastContact = s.LastContact.String()
 	}
@@ -197,6 +204,7 @@ func (s *Stats) UnmarshalJSON(data []byte) error {
 		return err
 	}
 	*s = Stats{ID: in.ID, LastContact: Never, LastTerm: in.LastTerm, LastIndex: in.LastIndex, Peers: in.Peers, Trouble: in.Trouble}
+	s.FormatVersion = in.FormatVersion
 	if in.LastContact == "never" {
 		return nil
 	}

@@ -197,6 +197,9 @@ func TestApply_InvalidCommands(t *testing.T) {
 		one, other := start(), start()
 		for _, kind := range slices.Sorted(maps.Keys(kinds)) { // the order matters: each command finds what the earlier ones left
 			for _, c := range []Command{kinds[kind], filled(t, kinds[kind])} {
+				if raise, ok := c.(FormatRaise); ok && raise.Version > FormatVersion() {
+					continue // has to stop the server
+				}
 				before := one.dump(t)
 				got, want := one.apply(t, c)[0], other.apply(t, c)[0]
 				if (got == nil) != (want == nil) || one.dump(t) != other.dump(t) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/test/support/long"
 )
@@ -85,6 +86,9 @@ func TestApply_SameStateOnTwoServers(t *testing.T) {
 		if got, want := restarted.dump(t)+restarted.counters(t), steady.dump(t)+steady.counters(t); got != want {
 			t.Fatalf("SAFETY: after entry %d they differ:\n%s", l.Index, firstDifference(got, want))
 		}
+		if tables := restarted.hashes(t).Diff(steady.hashes(t)); len(tables) > 0 {
+			t.Fatalf("SAFETY: after entry %d the hashes of %q differ", l.Index, tables)
+		}
 	}
 	for _, kind := range order {
 		if succeeded[kind] == 0 {
@@ -102,6 +106,15 @@ func pickKind(r *random, order []uint64) uint64 {
 			return kind
 		}
 	}
+}
+
+func (m *machine) hashes(t testing.TB) state.Hashes {
+	t.Helper()
+	hashes, err := m.Read().Hash(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return hashes
 }
 
 // counters returns the state outside of snapshots, as text.

@@ -4,6 +4,7 @@ package fsm
 
 import (
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -38,6 +39,10 @@ type FSM struct {
 	CheckFormatVersion func(number uint64) error
 	Metrics            *telemetry.Metrics // may be nil
 
+	// Inherited is set when the end of an upgrade is applied, and cleared by whoever compares the state with that of other servers.
+	// Until then it may differ without a fault: older releases have dropped fields from their snapshots that the log contains.
+	Inherited atomic.Bool
+
 	store    *state.Store
 	times    times
 	commands decoder
@@ -45,6 +50,12 @@ type FSM struct {
 
 // New returns the state machine of store s. Nothing else may write to s.
 func New(s *state.Store) *FSM { return &FSM{store: s, commands: decoder{}} }
+
+// Read returns a view of the current state.
+func (f *FSM) Read() *state.Tx { return f.store.Read() }
+
+// ReplaceWith replaces the state by that of other, which may not be used afterwards.
+func (f *FSM) ReplaceWith(other *FSM) { f.store.ReplaceWith(other.store) }
 
 // Apply applies the commands of a log entry and returns an Applied. An unknown command causes a panic, because the
 // state of this server would differ from then on.
@@ -55,6 +66,9 @@ func (f *FSM) ApplyAll(logs ...*raft.Log) []Applied {
 	entries, results := make([]state.Entry, len(logs)), make([]Applied, len(logs))
 	for i, l := range logs {
 		cmds, err := f.commands.decode(l.Data)
+		if err == nil {
+			err = f.noteFormat(cmds)
+		}
 		if err != nil {
 			panic(fmt.Sprintf("log entry %d: %v", l.Index, err))
 		}

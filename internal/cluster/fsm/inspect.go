@@ -66,12 +66,13 @@ func Inspect(r io.Reader, pair func(key string, bytes int64)) ([]Content, error)
 		add(t.Number, t.Name)
 	}
 	add(metaKind, "meta")
+	add(versionFormatInUse, "meta")
 	return out, nil
 }
 
 // Rows calls do with each row of a snapshot and the name of its table.
 func Rows(r io.Reader, do func(table string, row any) error) error {
-	names := map[uint64]string{metaKind: "meta"}
+	names := map[uint64]string{metaKind: "meta", versionFormatInUse: "meta"}
 	for _, t := range state.Tables() {
 		names[t.Number] = t.Name
 	}

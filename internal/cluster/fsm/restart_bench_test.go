@@ -7,7 +7,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
-	"runtime"
 	"slices"
 	"testing"
 
@@ -98,5 +97,11 @@ func BenchmarkRestart(b *testing.B) {
 			b.Fatal(err)
 		}
 	})
-	runtime.KeepAlive(m)
+	b.Run("hash", func(b *testing.B) { // which every server computes once a minute
+		began := processorTime()
+		for b.Loop() {
+			m.hashes(b)
+		}
+		b.ReportMetric(float64((processorTime()-began).Milliseconds())/float64(b.N), "cpu-ms/op")
+	})
 }

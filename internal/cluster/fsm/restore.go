@@ -26,6 +26,11 @@ func (f *FSM) restore(r io.Reader) (number uint64, err error) {
 	next := f.store.Restore()
 	err = eachRow(r, func(in *rowRecord) error {
 		number = max(number, in.kind, rowVersion(in.row))
+		if meta, ok := in.row.(*state.Meta); ok {
+			if err := checkFormat(meta.Format); err != nil {
+				return err
+			}
+		}
 		return next.Put(in.row)
 	})
 	if err == nil {
@@ -50,8 +55,9 @@ func rowVersion(row any) uint64 {
 		return CASet{Config: *r}.minVersion()
 	case *state.Meta:
 		if r.DerivedIPs {
-			return versionDerivedIPs
+			return max(r.Format, versionDerivedIPs)
 		}
+		return r.Format
 	case *authmethod.Method:
 		return AuthMethodSet{Method: *r}.minVersion()
 	case *catalog.Instance:

@@ -33,11 +33,14 @@ func IsSnapshot(r io.Reader) bool {
 // Record kinds without a table. The kind of a row is state.Table.Number.
 const (
 	endKind  = 0
-	metaKind = 9 // a state.Meta
+	metaKind = 9 // a state.Meta without a Format
 )
 
+// isMeta reports whether records of a kind are a state.Meta.
+func isMeta(kind uint64) bool { return kind == metaKind || kind == versionFormatInUse }
+
 func newRow(kind uint64) (any, error) {
-	if kind == metaKind {
+	if isMeta(kind) {
 		return new(state.Meta), nil
 	}
 	if t := state.TableNumber(kind); t != nil {
@@ -48,7 +51,7 @@ func newRow(kind uint64) (any, error) {
 
 // checkKind returns an error for a kind that this version does not know.
 func checkKind(kind uint64) error {
-	if kind == metaKind || state.TableNumber(kind) != nil {
+	if isMeta(kind) || state.TableNumber(kind) != nil {
 		return nil
 	}
 	return fmt.Errorf("unknown record kind %d: the snapshot was written by a newer version", kind)
@@ -80,7 +83,11 @@ func WriteSnapshot(w io.Writer, tx *state.Tx) error {
 	sum := sha256.New()
 	out := &recordWriter{w: io.MultiWriter(buf, sum)}
 	out.bytes(append([]byte(snapshotMagic), snapshotFormat))
-	out.record(metaKind, tx.Meta())
+	if meta := tx.Meta(); meta.Format == 0 {
+		out.record(metaKind, meta)
+	} else {
+		out.record(versionFormatInUse, meta)
+	}
 	for _, t := range state.Tables() {
 		rows, err := tx.Rows(t)
 		if err != nil {

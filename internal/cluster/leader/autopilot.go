@@ -108,6 +108,7 @@ func (l *Leader) checkServers(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
+		state.FormatInUse = fsm.FormatInUse(l.Store.Read())
 		a.state.Store(&state)
 		l.logRejected(state, peers)
 		step, due := config.Next(state, peers)
@@ -133,6 +134,8 @@ func (l *Leader) logRejected(state autopilot.State, peers []autopilot.Peer) {
 		switch {
 		case server.IsForeign(peers):
 			reason = "a server is part of another cluster and is not added to this one: it needs an empty data directory"
+		case server.IsBelowFormat(state.FormatInUse):
+			reason = "a server is of an older release than the data of the cluster and cannot be a member: it has to be upgraded"
 		case server.Answered && server.HasOldFormat(state):
 			reason = "a server is of an older release than all others and is not added: it has to be upgraded"
 		}

@@ -73,7 +73,7 @@ func (c *cluster) gossip(id string, status gossip.Status) {
 	c.mu.Lock()
 	c.members = slices.DeleteFunc(c.members, func(m gossip.Member) bool { return m.ID == id })
 	c.members = append(c.members, gossip.Member{
-		ID: id, Name: "node-" + id, Server: true, ServerAddr: addressOf(id), Status: status, Expect: 3,
+		ID: id, Name: "node-" + id, Server: true, ServerAddr: addressOf(id), Status: status, Expect: 3, FormatVersion: fsm.FormatVersion(),
 		Tags: map[string]string{"build": "1.2.3:abc"},
 	})
 	c.mu.Unlock()

@@ -62,6 +62,10 @@ type Leader struct {
 	LockDelays        *LockDelays    // nil ends lock delays by the time of day
 	Peerings          Peerings       // nil without connections to other clusters
 	Began             func()         // called after the initial objects of a term exist; may be nil
+
+	// CompareStates runs until its context is done, once every server has the format of this release. With nil the format is not
+	// recorded either.
+	CompareStates func(context.Context)
 }
 
 // Run runs the tasks whenever this server is the leader, until ctx is done.
@@ -109,6 +113,10 @@ func (l *Leader) term(ctx context.Context) (leads bool) {
 func (l *Leader) lead(ctx context.Context) {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
+	if l.CompareStates != nil {
+		_ = l.raiseFormat(ctx) // before the first write of a new cluster; compareStates retries
+		tasks.Go(func() { l.compareStates(ctx) })
+	}
 	if err := l.deriveVirtualIPs(ctx); err != nil { // before the first registrations of a new cluster
 		tasks.Go(func() { l.retry(ctx, "virtual IPs are not derived from names yet", l.deriveVirtualIPs) })
 	}

@@ -74,6 +74,7 @@ func (p *progress) wait(ctx context.Context, index uint64) error {
 type machine struct {
 	*fsm.FSM
 	progress        *progress
+	views           *views
 	trigger         *snapshotTrigger
 	replay          *replay
 	onConfiguration func(raft.Configuration) // called with each committed configuration
@@ -125,6 +126,8 @@ func (m machine) Snapshot() (raft.FSMSnapshot, error) {
 // Restore implements raft.FSM for snapshots opened through snapshotStore.
 func (m machine) Restore(r io.ReadCloser) error {
 	m.replay.flush()
+	m.views.mu.Lock()
+	defer m.views.mu.Unlock()
 	from := snapshotMeta(r)
 	if err := m.FSM.Restore(r); err != nil {
 		return err

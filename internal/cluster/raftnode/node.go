@@ -33,6 +33,7 @@ type Node struct {
 	started   atomic.Bool // the field raft is set
 
 	progress    *progress
+	views       views
 	acks        *acks
 	trigger     *snapshotTrigger
 	replay      *replay
@@ -112,9 +113,9 @@ func (n *Node) start(f *fsm.FSM) error {
 	n.fsm = f
 	st := n.storage
 	n.trigger = newSnapshotTrigger(conf)
-	local := machine{FSM: f, progress: n.progress, trigger: n.trigger, onConfiguration: n.recordVoters}
+	local := machine{FSM: f, progress: n.progress, views: &n.views, trigger: n.trigger, onConfiguration: n.recordVoters}
 	var err error
-	if n.replay, err = newReplay(st, local.applyAll); err != nil {
+	if n.replay, err = newReplay(st, local.apply); err != nil {
 		return fmt.Errorf("read the log: %w", err)
 	}
 	local.replay = n.replay

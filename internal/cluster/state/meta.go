@@ -15,6 +15,7 @@ type meta struct {
 	tombstones   uint64   // number of tombstones
 	lastPruned   uint64   // index of the last deletion with a removed tombstone
 	entryDeleted uint64   // index of the last deletion of a config entry
+	format       uint64   // see Format
 }
 
 var metaTable = store.NewTable("meta", func(*meta) (tenancy.Scope, string) { return tenancy.Default, "" })
@@ -83,5 +84,15 @@ func (tx *Tx) Bootstrap() (index uint64, done bool) {
 func (tx *Tx) SetBootstrapped() error {
 	m := tx.meta()
 	m.bootstrap = tx.index
+	return tx.putMeta(m)
+}
+
+// Format returns the format version that every server has to support, 0 before RaiseFormat.
+func (tx *Tx) Format() uint64 { return tx.meta().format }
+
+// RaiseFormat raises the result of Format to version.
+func (tx *Tx) RaiseFormat(version uint64) error {
+	m := tx.meta()
+	m.format = max(m.format, version)
 	return tx.putMeta(m)
 }

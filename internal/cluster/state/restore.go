@@ -15,12 +15,14 @@ type Meta struct {
 	DerivedIPs bool              `codec:",omitempty"` // virtual IPs are derived from names
 	Forgotten  uint64            // index of the last deletion of a key with a removed tombstone
 	EntryGone  uint64            // index of the last deletion of a config entry
+	Format     uint64            `json:",omitempty" codec:",omitempty"` // see Tx.Format
 }
 
 // Meta returns the part of a snapshot that is not in a table.
 func (tx *Tx) Meta() *Meta {
 	m := tx.meta()
 	out := &Meta{Changed: map[string]uint64{}, Bootstrap: m.bootstrap, VirtualIP: m.virtualIP, DerivedIPs: m.derivedIPs, Forgotten: m.lastPruned, EntryGone: m.entryDeleted}
+	out.Format = m.format
 	for _, t := range tables {
 		out.Changed[t.Name] = m.lastChange(t)
 	}
@@ -64,6 +66,7 @@ func (r *Restore) Put(row any) error {
 
 func (r *Restore) putMeta(in *Meta) error {
 	m := meta{bootstrap: in.Bootstrap, virtualIP: in.VirtualIP, derivedIPs: in.DerivedIPs, lastPruned: in.Forgotten, entryDeleted: in.EntryGone}
+	m.format = in.Format
 	for _, t := range tables {
 		m.change(t, in.Changed[t.Name])
 	}
@@ -87,6 +90,12 @@ func (r *Restore) Commit() error {
 	r.store.replace(r.content)
 	r.store.replaced()
 	return nil
+}
+
+// ReplaceWith replaces the content by that of other, like a restored snapshot. other may not be used afterwards.
+func (s *Store) ReplaceWith(other *Store) {
+	s.replace(other.content.Load())
+	s.replaced()
 }
 
 // replace makes c the content.

@@ -19,6 +19,7 @@ import (
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/cluster/raftnode"
 	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/cluster/statecheck"
 	"github.com/lictor/lictor/internal/cluster/userevent"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -182,7 +183,25 @@ func addOperator(a *Served, b *operation.Backend) *threeServers {
 	p := newThreeServers()
 	a.Cluster.RaftServers = &operatorapi.RaftServers{Backend: b, Peers: p, Members: p.Members, StatsCollector: p.statsCollector()}
 	a.Cluster.Autopilots = &operatorapi.Autopilots{Backend: b, AutopilotState: p.look}
+	a.Cluster.States = equalStates{}
 	return p
+}
+
+// equalStates finds no difference between the servers.
+type equalStates struct{}
+
+func (equalStates) Compare(context.Context) (*statecheck.Report, error) {
+	return &statecheck.Report{Index: 9, Equal: true}, nil
+}
+
+func (equalStates) Hash(context.Context, uint64) (statecheck.Response, error) {
+	return statecheck.Response{ID: "a"}, nil
+}
+
+func (equalStates) Accept(statecheck.Verdict) {}
+
+func (equalStates) Snapshot(context.Context, statecheck.SnapshotRequest) (*state.Tx, uint64, error) {
+	return state.New().Read(), 9, nil
 }
 
 // savedState creates and restores snapshots of a store.

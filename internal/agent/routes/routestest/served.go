@@ -37,6 +37,7 @@ import (
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/cluster/gossip"
 	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/cluster/statecheck"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/mesh/callstats"
@@ -219,6 +220,7 @@ func NewEmptyWorld(t testing.TB, change ...func(*Served)) *World {
 			Peerings: peeringapi.API{Backend: b, Datacenter: "dc1", Streams: noStreams{}},
 			Attention: attentionapi.API{
 				Backend: b, DeniedLogins: routes.DeniedLogins(all), AutopilotState: func() (autopilot.State, bool) { return autopilot.State{}, false }, CanRead: configapi.Reads,
+				StateReport:  func() *statecheck.Report { return nil },
 				Certificates: func() []attentionapi.ExpiringCertificate { return nil }, Versions: func() map[string][]string { return nil },
 				AcceptsPlaintext: func() bool { return false },
 			},

@@ -11,6 +11,7 @@ import (
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/cluster/autopilot"
 	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/cluster/statecheck"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -89,6 +90,7 @@ type API struct {
 	*operation.Backend
 	DeniedLogins   func(caller acl.Caller, s tenancy.Scope) []DeniedLogin // denied logins of the last hour that the caller may read, the newest first
 	AutopilotState func() (autopilot.State, bool)
+	StateReport    func() *statecheck.Report // the last comparison of the servers' states; nil for none
 	Certificates   func() []ExpiringCertificate
 	Versions       func() map[string][]string // names of all agents, by version
 	CanRead        func(caller acl.Caller, e *configentry.Entry) bool

@@ -13,6 +13,7 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/attentionapi"
 	"github.com/lictor/lictor/internal/cluster/autopilot"
 	"github.com/lictor/lictor/internal/cluster/fsm"
+	"github.com/lictor/lictor/internal/cluster/statecheck"
 	"github.com/lictor/lictor/internal/lib/shellquote/shelltest"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
@@ -33,6 +34,7 @@ func healthyAPI(w *apitest.World) *attentionapi.API {
 		CanRead:  func(acl.Caller, *configentry.Entry) bool { return true },
 
 		AcceptsPlaintext: func() bool { return false },
+		StateReport:      func() *statecheck.Report { return nil },
 	}
 }
 
@@ -49,6 +51,12 @@ func TestAttention_Kinds(t *testing.T) {
 		return func(w *apitest.World, _ *attentionapi.API) {
 			w.Propose(fsm.PeeringSet{Peering: peering.Peering{ID: "1", Name: "dc2", State: state, Scope: tenancy.Default}})
 			w.Propose(fsm.PeeringSet{Peering: peering.Peering{ID: "2", Name: "dc3", State: peering.Active, Scope: tenancy.Default}})
+		}
+	}
+	compared := func(status statecheck.Status, mismatch time.Duration) func(*apitest.World, *attentionapi.API) {
+		return func(w *apitest.World, a *attentionapi.API) {
+			s := statecheck.Server{Node: "s2", Status: status, Tables: []string{"kv"}, LastMismatch: w.Clock.Add(-mismatch)}
+			a.StateReport = func() *statecheck.Report { return &statecheck.Report{Servers: []statecheck.Server{s}} }
 		}
 	}
 	check := func(service string, kind catalog.Kind) func(*apitest.World, *attentionapi.API) {
@@ -86,6 +94,14 @@ func TestAttention_Kinds(t *testing.T) {
 		{"a server without a vote", func(_ *apitest.World, a *attentionapi.API) {
 			a.AutopilotState = func() (autopilot.State, bool) { return servers(true, true, false), true }
 		}, "servers warning Server s3 has no vote"},
+		{"a repaired server", compared(statecheck.Equal, time.Hour), "servers warning The state of server s2 differed"},
+		{"a server that was repaired long ago", compared(statecheck.Equal, 48*time.Hour), ""},
+		{"states without a majority", compared(statecheck.Conflict, 48*time.Hour), "servers error The state of server s2 differs in kv"},
+		{"a server after a rollback", func(_ *apitest.World, a *attentionapi.API) {
+			s := servers(true, true, true)
+			s.FormatInUse, s.Servers[2].Answered = 140, true
+			a.AutopilotState = func() (autopilot.State, bool) { return s, true }
+		}, "servers error Server s3 is of an older release than the data of the cluster → upgrade it"},
 		{"no server may fail", func(_ *apitest.World, a *attentionapi.API) {
 			a.AutopilotState = func() (autopilot.State, bool) { return servers(true, true), true }
 		}, "servers warning None of 2 servers may fail"},

@@ -61,6 +61,7 @@ func (l *request) servers(c *Concern) error {
 	if !l.hasPermission(c, tenancy.Default, acl.OperatorRead) {
 		return nil
 	}
+	l.states(c)
 	s, ok := l.AutopilotState()
 	if !ok {
 		return nil // a new leader has no health data yet
@@ -71,6 +72,8 @@ func (l *request) servers(c *Concern) error {
 		switch {
 		case one.Log.Trouble != "":
 			item.What, item.Remedy = fmt.Sprintf("Server %s has a problem: %s", one.Name, one.Log.Trouble), "look at its log"
+		case one.IsBelowFormat(s.FormatInUse):
+			item.What, item.Remedy = fmt.Sprintf("Server %s is of an older release than the data of the cluster", one.Name), "upgrade it"
 		case !one.Healthy:
 			item.What, item.Remedy = fmt.Sprintf("Server %s is not healthy: it is %s, or behind", one.Name, one.Status), "see its log; if it will not return, remove it"
 		case !one.Voter:

@@ -15,6 +15,7 @@ type API struct {
 	RaftServers   *RaftServers
 	Autopilots    *Autopilots
 	Snapshots     *Snapshots
+	States        States
 	Gossip        Keyring
 	Servers       Servers
 	HasCapacity   func() bool // for callers of gRPC; nil is no
@@ -29,6 +30,6 @@ type API struct {
 func (a *API) Subject() httpserver.Subject {
 	return httpserver.Subject{
 		Routes:   slices.Concat(a.keyringRoutes(), a.snapshotRoutes(), a.operatorRoutes(), a.auditRoutes()),
-		Internal: a.internalRoutes(),
+		Internal: slices.Concat(a.internalRoutes(), a.stateRoutes()),
 	}
 }

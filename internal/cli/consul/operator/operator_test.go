@@ -32,6 +32,9 @@ func TestOperatorOutput(t *testing.T) {
 		{"raft_remove_peer_address", "operator raft remove-peer -address 10.0.0.3:8300", clitest.Answers{"DELETE /v1/operator/raft/peer?address=10.0.0.3%3A8300": " "}},
 		{"raft_transfer_leader", "operator raft transfer-leader", clitest.Answers{"POST /v1/operator/raft/transfer-leader": `{"Success":true}`}},
 		{"raft_transfer_leader", "operator raft transfer-leader -id 10b7", clitest.Answers{"POST /v1/operator/raft/transfer-leader?id=10b7": `{"Success":true}`}},
+		{"raft_verify", "operator raft verify", clitest.Answers{"POST /v1/operator/raft/verify": `{"Index":42,"Equal":true,"Servers":[
+			{"ID":"10b7","Node":"srv1","Voter":true,"Status":"equal","Hash":"9f86d081884c7d659a2feaa0c55ad015"},
+			{"ID":"1fd5","Node":"srv2","Status":"equal","Hash":"9f86d081884c7d659a2feaa0c55ad015"}]}`}},
 		{"autopilot_get_config", "operator autopilot get-config", clitest.Answers{"GET /v1/operator/autopilot/configuration": autopilotPlayed}},
 		{"autopilot_state", "operator autopilot state", clitest.Answers{"GET /v1/operator/autopilot/state": statePlayed}},
 		{"autopilot_state_json", "operator autopilot state -format json", clitest.Answers{"GET /v1/operator/autopilot/state": statePlayed}},
@@ -64,6 +67,20 @@ func TestAutopilotSetConfig_KeepsOtherSettings(t *testing.T) {
 			t.Errorf("%s: %+v", tc.flags, got)
 		}
 		api.Body(t, put, tc.body)
+	}
+}
+
+func TestRaftVerify_NotEqual(t *testing.T) {
+	for server, want := range map[string]string{
+		`{"Status":"different","Tables":["kv","meta"]}`:     "differs in kv, meta",
+		`{"Status":"repairing"}`:                            "A server is being repaired",
+		`{"Status":"conflict"}`:                             "consul snapshot save -stale",
+		`{"Status":"unknown","Error":"connection refused"}`: "connection refused",
+	} {
+		api := clitest.NewAPI(t, clitest.Answers{"POST /v1/operator/raft/verify": `{"Index":42,"Servers":[` + server + `]}`})
+		if got := api.Run(t, "operator", "raft", "verify"); got.Code != 1 || !strings.Contains(got.Out, want) {
+			t.Errorf("%s: %+v, want exit code 1 and %q", server, got, want)
+		}
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 func operatorRaft() *command.Command {
 	return &command.Command{
 		Name: "raft", Short: "Look after the servers that replicate",
-		Sub: []*command.Command{operatorRaftListPeers(), operatorRaftRemovePeer(), operatorRaftTransferLeader()},
+		Sub: []*command.Command{operatorRaftListPeers(), operatorRaftRemovePeer(), operatorRaftTransferLeader(), operatorRaftVerify()},
 	}
 }
 

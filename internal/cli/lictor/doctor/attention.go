@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"slices"
 
 	"github.com/hashicorp/consul/api"
 
@@ -14,8 +15,8 @@ import (
 // shownItems is the number of items of a kind listed in a finding.
 const shownItems = 5
 
-// checkAttention reports the servers' list of problems. Servers and settings have separate checks. Problems of other
-// tasks are no errors of the checked task.
+// checkAttention reports the servers' list of problems. The health of servers and settings have separate checks. Problems
+// of other tasks are no errors of the checked task.
 func (d *doctor) checkAttention(ctx context.Context, f *findings) {
 	if d.serversDown(f) {
 		return
@@ -37,8 +38,12 @@ func (d *doctor) checkAttention(ctx context.Context, f *findings) {
 		return
 	}
 	for _, c := range all {
-		if c.Kind == attentionapi.Servers || c.Kind == attentionapi.Settings {
+		if c.Kind == attentionapi.Settings {
 			continue
+		}
+		if c.Kind == attentionapi.Servers {
+			c.Items = slices.DeleteFunc(c.Items, func(i attentionapi.Item) bool { return i.Command != attentionapi.VerifyCommand })
+			c.Count, c.Needs = len(c.Items), ""
 		}
 		if c.Needs != "" {
 			f.addSkipped("%s: the token may not see them: %s", c.Kind, c.Needs)

@@ -1,0 +1,40 @@
+package attentionapi
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/lictor/lictor/internal/cluster/statecheck"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// VerifyCommand is the Command of each Item about different states of servers.
+const VerifyCommand = "consul operator raft verify"
+
+// mismatchNotice is how long a server is reported after its state was replaced.
+const mismatchNotice = 24 * time.Hour
+
+// states reports the differences that the last comparison of the servers' states knew of.
+func (l *request) states(c *Concern) {
+	report := l.StateReport()
+	if report == nil {
+		return
+	}
+	for _, s := range report.Servers {
+		item := Item{Command: VerifyCommand, About: "node", Name: s.Node, Scope: tenancy.Default}
+		switch {
+		case s.Status == statecheck.Conflict && len(s.Tables) > 0:
+			item.Severity = Failure
+			item.What = fmt.Sprintf("The state of server %s differs in %s, and no state has a majority", s.Node, strings.Join(s.Tables, ", "))
+			item.Remedy = "restore a snapshot of the server with the right state: docs/data.md"
+		case l.now.Sub(s.LastMismatch) < mismatchNotice:
+			item.Severity, item.Last = Warning, s.LastMismatch
+			item.What = fmt.Sprintf("The state of server %s differed from that of the majority", s.Node)
+			item.Remedy = "the server repairs itself; check its memory and disk, and report the difference with the leader's log"
+		default:
+			continue
+		}
+		c.add(item)
+	}
+}
