@@ -77,6 +77,8 @@ type machine struct {
 	views           *views
 	trigger         *snapshotTrigger
 	replay          *replay
+	base            *logBase
+	logs            raft.LogStore
 	onConfiguration func(raft.Configuration) // called with each committed configuration
 }
 
@@ -120,6 +122,7 @@ func (m machine) applyAll(logs []*raft.Log) []any {
 func (m machine) Snapshot() (raft.FSMSnapshot, error) {
 	m.replay.flush()
 	m.trigger.reset()
+	m.base.advance(m.progress.last())
 	return m.FSM.Snapshot()
 }
 
@@ -134,6 +137,8 @@ func (m machine) Restore(r io.ReadCloser) error {
 	}
 	if from != nil {
 		m.progress.advance(from.Index, from.Term)
+		m.base.advance(from.Index, from.Term)
+		_ = dropObsolete(m.logs, m.base.load()) // after a failure the leader sends the snapshot again, see isObsolete
 		m.onConfiguration(from.Configuration)
 	}
 	return nil

@@ -16,8 +16,6 @@ type Server struct {
 	Voter   bool
 }
 
-var errNoPeer = errs.New(errs.Invalid, "cannot find peer")
-
 // Configuration returns the servers of the cluster known to this server, and the index of the log entry with this
 // configuration, 0 if unknown.
 func (n *Node) Configuration() (servers []Server, index uint64) {
@@ -81,35 +79,6 @@ func (n *Node) RemoveServer(ctx context.Context, id string) error {
 	return n.wait(ctx, func() raft.Future { return n.raft.RemoveServer(raft.ServerID(id), 0, 0) })
 }
 
-// TransferLeadership makes another voter the leader: the server with the given ID, or for "" the one with the most
-// recent log. It returns errs.Invalid without a suitable server, ErrNoLeader on a follower, and errs.Unavailable if the
-// transfer fails in time; this server then remains the leader.
-func (n *Node) TransferLeadership(ctx context.Context, id string) error {
-	term := n.leadingTerm()
-	if term == 0 {
-		return ErrNoLeader
-	}
-	servers := n.servers()
-	at := slices.IndexFunc(servers, func(s raft.Server) bool {
-		return s.Suffrage == raft.Voter && s.ID != n.id() && (id == "" || string(s.ID) == id)
-	})
-	if at < 0 {
-		return errNoPeer
-	}
-	if n.disk.isBlocked() { // raft would start the transfer too late, after the lease was given up for nothing: see stepDownOnDiskTimeout
-		return errs.Errorf(errs.Unavailable, "cannot transfer leadership: %w", errDiskTimeout)
-	}
-	n.transferred.Store(term)
-	n.transferring.Add(1)
-	defer n.transferring.Add(-1)
-	return n.wait(ctx, func() raft.Future {
-		if id == "" {
-			return n.raft.LeadershipTransfer()
-		}
-		return n.raft.LeadershipTransferToServer(servers[at].ID, servers[at].Address)
-	})
-}
-
 // Route returns the destination of a write: self if this server leads, else the address of the leader, "" if unknown.
 // During a leadership transfer there is no destination, since the old leader rejects writes.
 func (n *Node) Route() (addr string, self bool) {
@@ -127,5 +96,3 @@ func (n *Node) id() raft.ServerID { return raft.ServerID(n.cfg.ID) }
 
 // servers returns the configured servers, which must not be modified.
 func (n *Node) servers() []raft.Server { return n.raft.GetConfiguration().Configuration().Servers }
-
-func (n *Node) isRaftLeader() bool { return n.raft.State() == raft.Leader }

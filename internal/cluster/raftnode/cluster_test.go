@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,9 @@ type cluster struct {
 
 	segmentSize int
 	free        func(dir string) (uint64, error)
+	network     *pipeNetwork             // replaces links if set
+	heartbeats  map[string]time.Duration // timeouts other than testHeartbeat
+	trailing    uint64                   // TrailingLogs; 0 is 1
 	hanging     hanging
 	said        output
 }
@@ -104,10 +108,14 @@ func (c *cluster) tryOpen(id string) (*server, error) {
 	_, link := raft.NewInmemTransportWithTimeout(raft.ServerAddress("addr-"+id), testHeartbeat)
 	link.Connect(link.LocalAddr(), link)
 	c.links[id] = link
+	var transport raft.Transport = link
+	if c.network != nil {
+		transport = Network(c.network.listen(id), nil, slog.New(slog.DiscardHandler))
+	}
 	store := state.New()
 	n, err := Open(Config{
-		ID: id, Addr: "addr-" + id, DataDir: c.dirs[id], Transport: link,
-		HeartbeatTimeout: testHeartbeat, TrailingLogs: 1, segmentSize: c.segmentSize, free: c.free,
+		ID: id, Addr: "addr-" + id, DataDir: c.dirs[id], Transport: transport,
+		HeartbeatTimeout: cmp.Or(c.heartbeats[id], testHeartbeat), TrailingLogs: max(1, c.trailing), segmentSize: c.segmentSize, free: c.free,
 		touch:  func() { c.hanging.wait(id) },
 		Logger: slog.New(slog.NewTextHandler(&c.said, nil)),
 	}, fsm.New(store))
@@ -139,6 +147,9 @@ func (c *cluster) isolate(id string) {
 func (c *cluster) stop(id string) {
 	c.t.Helper()
 	c.isolate(id)
+	if c.network != nil {
+		_ = c.network.listeners[id].Close()
+	}
 	if err := c.servers[id].Close(); err != nil {
 		c.t.Fatal(err)
 	}

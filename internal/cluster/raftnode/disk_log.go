@@ -29,6 +29,12 @@ type diskLog struct {
 	disk   *disk // set before the first write of raft
 }
 
+var _ raft.MonotonicLogStore = (*diskLog)(nil)
+
+// IsMonotonic returns false although the log can have no gaps; dropObsolete prevents them. raft would clear the whole log
+// for a snapshot but remember its last index, and then reject for ever the entries that it cannot compare.
+func (d *diskLog) IsMonotonic() bool { return false }
+
 // StoreLog implements raft.LogStore.
 func (d *diskLog) StoreLog(l *raft.Log) error { return d.StoreLogs([]*raft.Log{l}) }
 
@@ -54,6 +60,10 @@ func (d *diskLog) GetLog(index uint64, l *raft.Log) error {
 		*l = *kept
 		return nil
 	}
+	// raft-wal still returns deleted entries of its last segment. They may conflict with a snapshot that replaced them.
+	if first, err := d.FirstIndex(); err == nil && index < first {
+		return raft.ErrLogNotFound
+	}
 	return d.WAL.GetLog(index, l)
 }
 
@@ -63,7 +73,7 @@ func (d *diskLog) DeleteRange(low, high uint64) error {
 		d.recent[i].Store(nil)
 	}
 	last, err := d.LastIndex()
-	if err != nil {
+	if err != nil || last == 0 {
 		return err
 	}
 	if low <= last && high >= last { // entries are removed from the end: the marker first, then the log

@@ -65,6 +65,14 @@ type transport struct {
 	raft.Transport
 	pipelines pipelines
 	acks      *acks
+	appends   appends
+	gate      termGate
+	base      *logBase
+
+	electionTimeout  time.Duration
+	inState          func(raft.RaftState, uint64) bool       // see Node.inState
+	isObsolete       func(*raft.InstallSnapshotRequest) bool // see Node.isObsolete
+	noCampaignBefore atomic.Pointer[time.Time]               // no election is started before this time; may be nil
 
 	idleInterval  atomic.Int64             // maximum nanoseconds between requests of a pipeline
 	noVoteBefore  time.Time                // no votes before this time; set before open
@@ -80,8 +88,9 @@ type transport struct {
 
 func newTransport(inner raft.Transport, a *acks) *transport {
 	t := &transport{
-		Transport: inner, acks: a, rpcs: make(chan raft.RPC), stop: make(chan struct{}),
+		Transport: inner, acks: a, base: &logBase{}, rpcs: make(chan raft.RPC), stop: make(chan struct{}),
 		recovering: func() bool { return false }, diskResponds: func() bool { return true },
+		inState: func(raft.RaftState, uint64) bool { return true },
 	}
 	t.stepDown.Store(newStepDown())
 	return t
@@ -109,11 +118,17 @@ func (t *transport) receive() {
 			if t.rejectVote(rpc) {
 				continue
 			}
-			if _, asks := rpc.Command.(*raft.RequestPreVoteRequest); asks {
+			next := t.takePendingCommit(rpc)
+			switch req := rpc.Command.(type) {
+			case *raft.RequestPreVoteRequest:
 				t.receiving.Go(func() { t.handlePreVote(rpc) })
 				continue
+			case *raft.InstallSnapshotRequest:
+				t.receiveSnapshot(rpc, req)
+				continue
+			case *raft.AppendEntriesRequest:
+				rpc.Command = adjustAppend(*req, t.base.load())
 			}
-			next := t.takePendingCommit(rpc)
 			t.inject(addCandidateID(rpc), t.stop)
 			if next != nil {
 				t.inject(withoutResponse(next), t.stop)
@@ -190,10 +205,15 @@ func (t *transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, req *
 	if err := t.checkLeading(); err != nil {
 		return err
 	}
+	// The heartbeats of a former leader continue while its replication waits, up to 10 s, and would prevent an election.
+	if req.PrevLogEntry == 0 && len(req.Entries) == 0 && !t.inState(raft.Leader, req.Term) {
+		return errSteppedDown
+	}
 	sent := time.Now()
 	err := t.Transport.AppendEntries(id, to, req, resp)
 	if err == nil && resp.Success && resp.Term == req.Term {
 		t.acks.record(id, req.Term, sent)
+		t.appends.record(id, req)
 	}
 	return err
 }
@@ -224,6 +244,9 @@ type votingTransport struct {
 func (t votingTransport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	if t.recovering() {
 		return errRecovering
+	}
+	if until := t.noCampaignBefore.Load(); until != nil && time.Now().Before(*until) {
+		return errStalled
 	}
 	if !t.diskResponds() {
 		return errDiskTimeout

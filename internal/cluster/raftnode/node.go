@@ -37,11 +37,19 @@ type Node struct {
 	acks        *acks
 	trigger     *snapshotTrigger
 	replay      *replay
+	base        *logBase
 	lease       time.Duration
 	term        atomic.Uint64 // term of this leader after applying all earlier entries; 0 for a follower
 	transferred atomic.Uint64 // term in which this server started a leadership transfer
 
 	transferring atomic.Int32 // leadership transfers in progress
+
+	writing        atomic.Int32  // writes submitted to raft and not completed
+	completed      atomic.Uint64 // writes completed, successfully or not
+	restoring      atomic.Int32  // calls of raft's Restore in progress
+	transferBlocks atomic.Bool   // raft rejects the current write because of a leadership transfer
+	failure        error         // set before failed is closed
+	failed         chan struct{}
 
 	queue    chan *proposal
 	notify   chan bool // leadership changes from raft
@@ -87,6 +95,7 @@ func newNode(cfg Config, st *storage) *Node {
 		stop:        make(chan struct{}),
 		raftStopped: make(chan struct{}),
 		stopped:     make(chan struct{}),
+		failed:      make(chan struct{}),
 	}
 	n.space = &space{dir: cfg.DataDir, free: cfg.free, log: cfg.logger(), disk: n.disk}
 	if l, ok := st.logs.(*diskLog); ok {
@@ -103,6 +112,8 @@ func newNode(cfg Config, st *storage) *Node {
 	}
 	n.transport = newTransport(inner, n.acks)
 	n.transport.recovering, n.transport.diskResponds = n.recovering, n.diskResponds
+	n.transport.inState, n.transport.isObsolete = n.inState, n.isObsolete
+	n.base, n.transport.electionTimeout = n.transport.base, cfg.heartbeat()
 	return n
 }
 
@@ -113,7 +124,9 @@ func (n *Node) start(f *fsm.FSM) error {
 	n.fsm = f
 	st := n.storage
 	n.trigger = newSnapshotTrigger(conf)
-	local := machine{FSM: f, progress: n.progress, views: &n.views, trigger: n.trigger, onConfiguration: n.recordVoters}
+	local := machine{
+		FSM: f, progress: n.progress, views: &n.views, trigger: n.trigger, base: n.base, logs: st.logs, onConfiguration: n.recordVoters,
+	}
 	var err error
 	if n.replay, err = newReplay(st, local.apply); err != nil {
 		return fmt.Errorf("read the log: %w", err)
@@ -137,7 +150,8 @@ func (n *Node) start(f *fsm.FSM) error {
 		}
 	}
 	n.transport.open()
-	if n.raft, err = raft.NewRaft(conf, local, st.logs, st.stable, snapshotStore{st.snapshots}, n.transport.raft()); err != nil {
+	stable := gatedStore{st.stable, &n.transport.gate}
+	if n.raft, err = raft.NewRaft(conf, local, st.logs, stable, snapshotStore{st.snapshots}, n.transport.raft()); err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
 	n.started.Store(true)
@@ -156,6 +170,7 @@ func (n *Node) start(f *fsm.FSM) error {
 	tasks.Go(n.commitLoop)
 	tasks.Go(n.watchLeadership)
 	tasks.Go(n.stepDownOnDiskTimeout)
+	tasks.Go(n.watchProgress)
 	tasks.Go(n.snapshotLoop)
 	if len(servers) == 1 && member == nil {
 		tasks.Go(n.campaign)
@@ -229,20 +244,10 @@ func (n *Node) watchLeadership() {
 func (n *Node) beginTerm() uint64 {
 	defer metrics.MeasureSince([]string{"leader", "barrier"}, time.Now())
 	term := n.raft.CurrentTerm()
-	begun := n.call(context.Background(), func() raft.Future { return n.raft.Apply(fsm.Join(), 0) })
-	if begun != nil || n.raft.CurrentTerm() != term {
+	if n.commitEmpty() != nil || n.raft.CurrentTerm() != term {
 		return 0
 	}
 	return term
-}
-
-// Run waits for ctx and then closes n.
-func (n *Node) Run(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-	case <-n.stop:
-	}
-	return n.Close()
 }
 
 // Close stops replication and releases the data directory. Acknowledged writes are on disk. Waiting proposals return
@@ -250,11 +255,18 @@ func (n *Node) Run(ctx context.Context) error {
 func (n *Node) Close() error { return n.close() }
 
 func (n *Node) shutdown() error {
-	n.snapshotOnShutdown()
+	stuck := n.isStuck()
+	if !stuck {
+		n.snapshotOnShutdown()
+	}
 	close(n.stop)
 	n.cancel()
 	ended := n.raft.Shutdown()
 	n.transport.pipelines.close()
+	if stuck { // raft would never stop; the exit of the process releases the files
+		close(n.raftStopped)
+		return n.transport.close()
+	}
 	err := ended.Error()
 	n.replay.flush()
 	close(n.raftStopped)
@@ -309,7 +321,7 @@ func (n *Node) Peers() []string {
 // message so far; Leader distinguishes the two.
 func (n *Node) LastContact() time.Duration {
 	last := n.raft.LastContact()
-	if n.raft.State() == raft.Leader || last.IsZero() {
+	if n.isRaftLeader() || last.IsZero() {
 		return 0
 	}
 	return time.Since(last)

@@ -431,13 +431,9 @@ func TestPropose_NoLeader(t *testing.T) {
 	}
 }
 
-func TestRun_Canceled(t *testing.T) {
+func TestClose_Leader(t *testing.T) {
 	s := start(t, Config{DataDir: t.TempDir()})
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error)
-	go func() { done <- s.Run(ctx) }()
-	cancel()
-	if err := <-done; err != nil {
+	if err := s.Close(); err != nil {
 		t.Error(err)
 	}
 	if s.IsLeader() {

@@ -8,8 +8,7 @@ import (
 )
 
 // pipelines are the open pipelines of a transport. On shutdown raft waits for its replication goroutines, and these can
-// block forever on a full pipeline whose responses are no longer read after a follower has seen a newer term. Closing
-// the pipelines unblocks them.
+// block on a full pipeline. Closing the pipelines unblocks them.
 type pipelines struct {
 	mu     sync.Mutex
 	closed bool
@@ -49,6 +48,8 @@ func (p *pipelines) close() {
 type pipeline struct {
 	raft.AppendPipeline
 	transport  *transport
+	responses  chan raft.AppendFuture
+	closed     chan struct{}
 	called     time.Time // time of the last call of AppendEntries
 	sent       time.Time // time of the last request
 	sentCommit uint64    // commit index in the last request
@@ -60,12 +61,38 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddres
 	if err != nil {
 		return nil, err
 	}
-	p := &pipeline{AppendPipeline: opened, transport: t}
+	p := &pipeline{AppendPipeline: opened, transport: t, responses: make(chan raft.AppendFuture), closed: make(chan struct{})}
 	if !t.pipelines.add(p) {
 		_ = opened.Close()
 		return nil, raft.ErrPipelineShutdown
 	}
+	go p.forwardResponses(id)
 	return p, nil
+}
+
+// Consumer implements raft.AppendPipeline.
+func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.responses }
+
+// forwardResponses passes the responses to raft, and closes the connection at the first failure. raft reads no further
+// response then but may send further requests, and would block for ever on the full pipeline.
+func (p *pipeline) forwardResponses(id raft.ServerID) {
+	for {
+		select {
+		case future := <-p.AppendPipeline.Consumer():
+			if future.Error() == nil && future.Response().Success {
+				p.transport.appends.record(id, future.Request())
+			} else {
+				_ = p.AppendPipeline.Close()
+			}
+			select {
+			case p.responses <- future:
+			case <-p.closed:
+				return
+			}
+		case <-p.closed:
+			return
+		}
+	}
 }
 
 // SetContactThreshold sets the time without a message after which a follower counts as unhealthy. A longer one than by
@@ -83,7 +110,7 @@ func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 		return nil, err
 	}
 	now := time.Now()
-	idle := now.Sub(p.called) >= commitTimeout
+	idle := now.Sub(p.called) >= commitTimeout && p.transport.appends.awaited.Load() == 0
 	p.called = now
 	if idle && len(req.Entries) == 0 && req.LeaderCommitIndex == p.sentCommit && now.Sub(p.sent) < time.Duration(p.transport.idleInterval.Load()) {
 		return nil, nil
@@ -92,8 +119,9 @@ func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 	return p.AppendPipeline.AppendEntries(req, resp)
 }
 
-// Close implements raft.AppendPipeline.
+// Close implements raft.AppendPipeline. raft calls it once.
 func (p *pipeline) Close() error {
+	close(p.closed)
 	p.transport.pipelines.remove(p)
 	return p.AppendPipeline.Close()
 }

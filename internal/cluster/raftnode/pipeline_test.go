@@ -28,6 +28,8 @@ func (p *fullPipeline) AppendEntries(*raft.AppendEntriesRequest, *raft.AppendEnt
 	return nil, raft.ErrPipelineShutdown
 }
 
+func (p *fullPipeline) Consumer() <-chan raft.AppendFuture { return nil }
+
 func (p *fullPipeline) Close() error {
 	p.close()
 	return nil

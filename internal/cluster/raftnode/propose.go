@@ -92,7 +92,9 @@ func (n *Node) commitLoop() {
 	for {
 		select {
 		case p := <-n.queue:
-			n.commitBatch(n.collectBatch(p))
+			if n.commitBatch(n.collectBatch(p)) {
+				_ = n.commitEmpty() // lets watchProgress see a transfer that never ends
+			}
 		case <-n.stop:
 			return
 		}
@@ -127,8 +129,10 @@ func (n *Node) collectBatch(first *proposal) []*proposal {
 
 // commitBatch replicates batch and sends each proposer the outcome. The batch becomes one log entry, except that an
 // entry ends after each command with a result: the result refers to the index of the entry, so no later command may
-// change the state at the same index. raft still writes the entries together.
-func (n *Node) commitBatch(batch []*proposal) {
+// change the state at the same index. raft still writes the entries together. It reports whether raft rejected an entry
+// because of a leadership transfer.
+func (n *Node) commitBatch(batch []*proposal) (transferring bool) {
+	defer n.beginWrite()()
 	type entry struct {
 		raft.ApplyFuture
 		data []byte
@@ -163,6 +167,7 @@ func (n *Node) commitBatch(batch []*proposal) {
 		}
 		if err != nil {
 			n.failBatch(e.of, err)
+			transferring = transferring || errors.Is(err, raft.ErrLeadershipTransferInProgress)
 			continue
 		}
 		applied := e.Response().(fsm.Applied)
@@ -170,6 +175,7 @@ func (n *Node) commitBatch(batch []*proposal) {
 			p.done <- outcome{index: e.Index(), answer: applied.Answers[i], err: applied.Errors[i]}
 		}
 	}
+	return transferring
 }
 
 // completed is a future with a known result.
@@ -181,12 +187,10 @@ func (k completed) Error() error { return k.err }
 // call submits a request to raft and returns the result, or the error of ctx. After a stepDown it returns
 // raft.ErrNotLeader without submitting.
 func (n *Node) call(ctx context.Context, submit func() raft.Future) error {
-	select {
-	case <-n.transport.stepDown.Load().started:
+	if n.transport.stepDown.Load().isStarted() {
 		return raft.ErrNotLeader
-	default:
-		return n.waitFuture(ctx, submit)
 	}
+	return n.waitFuture(ctx, submit)
 }
 
 // waitFuture waits for a request that may already be submitted. raft never responds to requests submitted during its

@@ -2,20 +2,34 @@ package raftnode
 
 import (
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 )
 
-// stepDown tracks the period between giving up leadership because the disk hangs and raft noticing it.
+// stepDown tracks the period between giving up leadership and raft noticing it.
 type stepDown struct {
 	started chan struct{} // closed when this server gives up leadership
+	start   func()        // closes started
 	done    chan struct{} // closed when raft has noticed the loss of leadership
 }
 
-func newStepDown() *stepDown { return &stepDown{make(chan struct{}), make(chan struct{})} }
+func newStepDown() *stepDown {
+	started := make(chan struct{})
+	return &stepDown{started: started, start: sync.OnceFunc(func() { close(started) }), done: make(chan struct{})}
+}
 
-var errSteppedDown = errors.New("this server gave up leadership because its disk hung")
+func (s *stepDown) isStarted() bool {
+	select {
+	case <-s.started:
+		return true
+	default:
+		return false
+	}
+}
+
+var errSteppedDown = errors.New("this server gave up leadership")
 
 // stepDownOnDiskTimeout gives up leadership while the disk hangs, so that another server can be elected. raft's
 // heartbeats do not depend on the disk and would prevent an election. If no other server can be elected, this server
@@ -31,7 +45,7 @@ func (n *Node) stepDownOnDiskTimeout() {
 			y, next := n.transport.stepDown.Load(), time.After(n.lease)
 			if n.canBeReplaced() {
 				n.log.Error("the disk hangs: this server gives up leadership", "dir", n.cfg.DataDir)
-				close(y.started)
+				y.start()
 				next = nil
 			}
 			select {
@@ -104,41 +118,12 @@ func (n *Node) header() raft.RPCHeader {
 // checkLeading returns an error for requests of a leader after a stepDown. It blocks until raft has noticed, because
 // raft would retry in a tight loop.
 func (t *transport) checkLeading() error {
-	y := t.stepDown.Load()
-	select {
-	case <-y.started:
+	if y := t.stepDown.Load(); y.isStarted() {
 		<-y.done
 		return errSteppedDown
-	default:
-		return nil
 	}
+	return nil
 }
 
 // endStepDown ends the current stepDown.
 func (t *transport) endStepDown() { close(t.stepDown.Swap(newStepDown()).done) }
-
-// leader is a server claiming leadership of a term.
-type leader struct {
-	term uint64
-	id   raft.ServerID
-	addr raft.ServerAddress
-}
-
-// recordLeader records the sender of an AppendEntries request as the leader of its term.
-func (t *transport) recordLeader(rpc raft.RPC) {
-	req, ok := rpc.Command.(*raft.AppendEntriesRequest)
-	if !ok {
-		return
-	}
-	if last := t.knownLeader.Load(); last == nil || req.Term > last.term {
-		t.knownLeader.Store(&leader{req.Term, raft.ServerID(req.ID), t.DecodePeer(req.Addr)})
-	}
-}
-
-// SetHeartbeatHandler implements raft.Transport. Over a network heartbeats bypass raft's queue.
-func (t *transport) SetHeartbeatHandler(handle func(raft.RPC)) {
-	t.Transport.SetHeartbeatHandler(func(rpc raft.RPC) {
-		t.recordLeader(rpc)
-		handle(rpc)
-	})
-}

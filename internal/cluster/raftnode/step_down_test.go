@@ -86,7 +86,7 @@ func TestStepDown_DiskOfTheLeader(t *testing.T) {
 		if _, err := old.LeaseIndex(t.Context()); !errors.Is(err, ErrNoLeader) {
 			t.Errorf("a read of a server that leads no more: %v", err)
 		}
-		old.transport.recordLeader(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: next.header(), Term: next.raft.CurrentTerm()}}) // as over a network
+		old.transport.recordLeader(&raft.AppendEntriesRequest{RPCHeader: next.header(), Term: next.raft.CurrentTerm()}) // as over a network
 		if addr, self := old.Route(); self || addr != "addr-"+next.cfg.ID || !old.BlockedByDisk() {
 			t.Errorf("it sends requests to %q, %v", addr, self)
 		}

@@ -49,6 +49,9 @@ func TestTransferLeadership_SlowFollower(t *testing.T) {
 		if err := leader.TransferLeadership(t.Context(), next.cfg.ID); errs.KindOf(err) != errs.Unavailable {
 			t.Errorf("got %v", err)
 		}
+		if leader.raft.LeadershipTransferToServer(next.id(), next.addr()).Error() == nil { // as if the disk had hung a moment later
+			t.Error("a server without all entries took over")
+		}
 		end()
 		c.eventually("the follower has all entries", func() bool { return next.has(t, 2) })
 	})

@@ -18,6 +18,14 @@ func (n *Node) SaveSnapshot(ctx context.Context) (meta *raft.SnapshotMeta, conte
 		f = n.raft.Snapshot()
 		return f.Error()
 	})
+	if errors.Is(err, raft.ErrNothingNewToSnapshot) { // nothing was applied since the start, which restored a snapshot
+		stored, _ := n.storage.snapshots.List() // newest first; without any, err applies
+		for _, s := range stored {
+			if meta, content, err := n.storage.snapshots.Open(s.ID); err == nil {
+				return meta, content, nil
+			}
+		}
+	}
 	if err != nil {
 		return nil, nil, asSnapshotError("take a snapshot", err)
 	}
@@ -32,7 +40,11 @@ func (n *Node) SaveSnapshot(ctx context.Context) (meta *raft.SnapshotMeta, conte
 // since an invalid snapshot ends the process. raft does nothing else while reading content, so content must not come
 // from the network. If ctx ends first, the snapshot may still be restored.
 func (n *Node) Restore(ctx context.Context, meta *raft.SnapshotMeta, content io.Reader) error {
-	return asSnapshotError("restore the snapshot", withContext(ctx, func() error { return n.raft.Restore(meta, content, 0) }))
+	return asSnapshotError("restore the snapshot", withContext(ctx, func() error {
+		n.restoring.Add(1)
+		defer n.restoring.Add(-1)
+		return n.raft.Restore(meta, content, 0)
+	}))
 }
 
 // withContext returns the result of do, or the error of ctx if it ends first.
