@@ -195,6 +195,8 @@ func TestNext_Changes(t *testing.T) {
 			[]Server{s1, server("s2"), server("s3", lost(Failed, 0)), server("s4", newServer, noResponse, at("10.0.0.3:8300"))}, nil, ""},
 		{"the leader too", []Server{server("s1", isLeader, at("10.0.0.9:8300")), server("s2"), server("s3")}, nil, "move s1 10.0.0.9:8300"},
 		{"a leader in trouble hands over", []Server{server("s1", isLeader, withProblem), server("s2", unhealthy), server("s3"), server("s4", left)}, nil, "lead s3 10.0.0.3:8300"},
+		{"to the server with the most entries",
+			[]Server{server("s1", isLeader, withProblem), server("s2"), server("s3", func(s *Server) { s.Log.LastIndex++ })}, nil, "lead s3 10.0.0.3:8300"},
 		{"no transfer to an unhealthy server", []Server{server("s1", isLeader, withProblem), server("s2", unhealthy), server("s3", unhealthy)}, nil, ""},
 		{"no transfer to a server without a vote", []Server{server("s1", isLeader, withProblem), server("s2", unhealthy), server("s3", unhealthy), server("s4", nonvoter, recentlyHealthy)}, nil, ""},
 		{"removals precede additions", []Server{s1, server("s2"), server("s3", left), server("s4", newServer)}, nil, "remove s3 10.0.0.3:8300"},

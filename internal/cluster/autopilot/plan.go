@@ -48,18 +48,23 @@ func (c Config) Next(s State, peers []Peer) (Step, bool) {
 	return Step{}, false
 }
 
-// transferLeadership returns a healthy voter if the leader reports a problem.
+// transferLeadership returns the healthy voter with the most entries if the leader reports a problem. A voter that
+// receives only heartbeats can be healthy, and would be refused as a target at every check.
 func transferLeadership(s State, _ []Peer) (Step, bool) {
 	leader := s.Server(s.Leader)
 	if leader == nil || leader.Log.Trouble == "" {
 		return Step{}, false
 	}
+	var target *Server
 	for i := range s.Servers {
-		if server := &s.Servers[i]; server.Voter && server.Healthy {
-			return Step{Lead, Peer{ID: server.ID, Address: server.Address, Voter: true}, "of the leader: " + leader.Log.Trouble}, true
+		if server := &s.Servers[i]; server.Voter && server.Healthy && (target == nil || server.Log.LastIndex > target.Log.LastIndex) {
+			target = server
 		}
 	}
-	return Step{}, false
+	if target == nil {
+		return Step{}, false
+	}
+	return Step{Lead, Peer{ID: target.ID, Address: target.Address, Voter: true}, "of the leader: " + leader.Log.Trouble}, true
 }
 
 // remove returns a server that left, is dead, or has lost its address to another server.
