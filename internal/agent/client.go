@@ -226,7 +226,7 @@ func (c *client) tasks() []task {
 		{"gossip", c.gossip.Run},
 		{"members", c.watchServers},
 		{"local", c.local.Run},
-		{"join", c.join},
+		{"join", c.joinServers},
 		{"servers", func(ctx context.Context) error { return c.gossip.FindServers(ctx, c.cfg.RetryJoin) }},
 		{"tokens", c.resolver.Run},
 		{"mesh roots", c.roots.Run},

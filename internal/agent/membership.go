@@ -61,12 +61,33 @@ func (b *base) openGossip() error {
 }
 
 // join joins the cluster through retry_join. It retries until the first success, or until the maximum number of
-// attempts, which stops the agent.
-func (b *base) join(ctx context.Context) error {
+// attempts, which stops the agent. After that it joins again whenever connected reports false.
+func (b *base) join(ctx context.Context, connected func() bool) error {
 	if len(b.cfg.RetryJoin) == 0 {
 		return nil
 	}
 	b.log.Info("Retry join is supported for the following discovery methods",
 		slog.String("cluster", "LAN"), slog.String("discovery_methods", strings.Join(autojoin.Providers(), " ")))
-	return b.gossip.RetryJoin(ctx, b.cfg.RetryJoin, b.cfg.RetryInterval, b.cfg.RetryMax)
+	if err := b.gossip.RetryJoin(ctx, b.cfg.RetryJoin, b.cfg.RetryInterval, b.cfg.RetryMax); err != nil {
+		return err
+	}
+	b.gossip.KeepJoining(ctx, b.cfg.RetryJoin, b.cfg.RetryInterval, connected)
+	return nil
+}
+
+// joinLeader joins for as long as this server knows no leader.
+func (s *server) joinLeader(ctx context.Context) error {
+	return s.join(ctx, func() bool {
+		addr, _ := s.raft.Leader()
+		return addr != ""
+	})
+}
+
+// joinServers joins until this agent has seen a server. From then on FindServers searches, at a rate that suits large clusters.
+func (c *client) joinServers(ctx context.Context) error {
+	seen := false
+	return c.join(ctx, func() bool {
+		seen = seen || len(c.gossip.Servers()) > 0
+		return seen
+	})
 }

@@ -37,7 +37,7 @@ func (g *Gossip) FindServers(ctx context.Context, entries []string) error {
 			if attempts++; connected && attempts == 1 {
 				g.log.Warn("no server responds: searching for servers")
 			}
-			if connected && attempts%discoverInterval == cloudFirst { // before the first contact RetryJoin does this
+			if connected && attempts%discoverInterval == cloudFirst { // before the first contact RetryJoin and KeepJoining do this
 				g.find(ctx, g.discover(ctx, entries))
 			} else {
 				g.find(ctx, addresses)

@@ -12,10 +12,14 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-multierror"
+	"github.com/hashicorp/serf/serf"
 
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/logging"
 )
+
+// firstRejoin is about as long as an election after the start.
+const firstRejoin = 2 * time.Second
 
 // errRetriesExhausted stops the agent after the configured number of attempts.
 var errRetriesExhausted = errors.New("agent: max join LAN retry exhausted, exiting")
@@ -173,6 +177,17 @@ func (g *Gossip) RetryJoin(ctx context.Context, addrs []string, interval time.Du
 		g.log.Warn("Join cluster failed, will retry", cluster, slog.String("retry_interval", interval.String()), slog.Any(logging.Err, err))
 		if !backoff.For(ctx, interval) {
 			return nil
+		}
+	}
+}
+
+// KeepJoining joins through addrs whenever connected reports false, until ctx ends. A successful join may have reached only
+// this agent or a part of the cluster, because DNS and cloud APIs list new servers late. The waits grow up to interval.
+func (g *Gossip) KeepJoining(ctx context.Context, addrs []string, interval time.Duration, connected func() bool) {
+	waits := backoff.Backoff{First: firstRejoin, Last: max(interval, firstRejoin)}
+	for waits.Wait(ctx) {
+		if !connected() && g.serf.State() == serf.SerfAlive {
+			_, _ = g.joinOnce(ctx, addrs) // logs the result
 		}
 	}
 }

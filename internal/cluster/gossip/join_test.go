@@ -7,6 +7,8 @@ import (
 	"net"
 	"net/netip"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -158,6 +160,28 @@ func TestRetryJoin_ServerStartsLater(t *testing.T) {
 		}
 		from += i
 	}
+}
+
+// Cloud Map lists a new server before the others.
+func TestKeepJoining_NameResolvesToItself(t *testing.T) {
+	t.Parallel()
+	var listed atomic.Pointer[[]string]
+	other := start(t, "other", asServer)
+	server := start(t, "server", asServer, func(c *Config) {
+		c.Discover = func(context.Context, string) ([]string, error) { return *listed.Load(), nil }
+	})
+	listed.Store(&[]string{server.Addr().String()})
+	entries := []string{"provider=aws"}
+	if err := server.RetryJoin(t.Context(), entries, time.Hour, 1); err != nil {
+		t.Fatalf("RetryJoin() of a single server = %v", err)
+	}
+	listed.Store(&[]string{server.Addr().String(), other.Addr().String()})
+	ctx, cancel := context.WithCancel(t.Context())
+	var joining sync.WaitGroup
+	defer joining.Wait()
+	defer cancel()
+	joining.Go(func() { server.KeepJoining(ctx, entries, time.Hour, func() bool { return len(server.Servers()) > 1 }) })
+	other.awaitEvent(0, Join, "server")
 }
 
 func TestRetryJoin_Limit(t *testing.T) {
