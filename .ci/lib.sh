@@ -106,11 +106,7 @@ use_long_tests() {
 # go_test runs tests with the retry rules of test/support/testrun. A skipped test fails, unless -allow-skips comes first.
 go_test() { # [-allow-skips] PACKAGE... [-- FLAG...]
 	section go test "$@"
-	CGO_ENABLED=0 go build -o "$tools/testrun.$BASHPID" ./test/support/testrun
-	local code=0
-	"$tools/testrun.$BASHPID" -flaky "${LICTOR_CI_FLAKY:-/dev/stdout}" "$@" || code=$?
-	rm "$tools/testrun.$BASHPID"
-	return $code
+	go run ./test/support/testrun -flaky "${LICTOR_CI_FLAKY:-/dev/stdout}" "$@"
 }
 
 # race_test is go_test with the race detector.
