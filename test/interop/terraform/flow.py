@@ -215,7 +215,8 @@ def plain(answer):
     definition["containerDefinitions"].sort(key=lambda container: container["name"])
     for container in definition["containerDefinitions"]:
         for variable in container["environment"]:
-            variable["value"] = json.loads(variable["value"])
+            if variable["name"] == "CONSUL_ECS_CONFIG_JSON":
+                variable["value"] = json.loads(variable["value"])
     for volume in definition["volumes"]:
         volume.setdefault("configuredAtLaunch", False)
     return json.dumps([definition, answer["tags"]], sort_keys=True, indent=1).splitlines()
