@@ -101,7 +101,7 @@ func (c ImportSet) Apply(tx *state.Tx) error {
 	if err := c.put(tx, s); err != nil {
 		return err
 	}
-	if err := c.removeOld(tx, old); err != nil {
+	if err := tx.DeleteTogether(func() error { return c.removeOld(tx, old) }); err != nil {
 		return err
 	}
 	if len(c.Instances) == 0 {

@@ -147,6 +147,18 @@ func (tx *Tx) DeleteInstance(s tenancy.Scope, node, id string) error {
 	return tx.instanceChanged(old, nil)
 }
 
+// deleteInstances removes instances with their checks.
+func (tx *Tx) deleteInstances(rows []*catalog.Instance) error {
+	return tx.DeleteTogether(func() error {
+		for _, i := range rows {
+			if err := tx.DeleteInstance(i.Scope, i.Node, i.ID); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
 // instanceChanged updates the service names, marks, counters and virtual IPs after an instance changed. old or now may
 // be nil.
 func (tx *Tx) instanceChanged(old, now *catalog.Instance) error {

@@ -119,15 +119,13 @@ func (tx *Tx) clearNode(n *catalog.Node, limit int) (removed int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	for _, i := range inside {
-		if removed == limit {
-			return removed, nil
-		}
-		if err := tx.DeleteInstance(i.Scope, i.Node, i.ID); err != nil {
-			return removed, err
-		}
-		removed++
+	if limit >= 0 {
+		inside = inside[:min(len(inside), limit)]
 	}
+	if err := tx.deleteInstances(inside); err != nil {
+		return 0, err
+	}
+	removed = len(inside)
 	left, err := checks.rows.By(tx.db, nil, checksByNode, n.Scope, fold(n.Node))
 	if err != nil {
 		return removed, err

@@ -86,12 +86,10 @@ func (tx *Tx) removeMethods(s tenancy.Scope, limit int) (int, error) {
 // removeInstances removes instances with their checks.
 func (tx *Tx) removeInstances(s tenancy.Scope, limit int) (int, error) {
 	rows, err := firstRows(tx, instances, s, limit)
-	for _, i := range rows {
-		if err := tx.DeleteInstance(s, i.Node, i.ID); err != nil {
-			return 0, err
-		}
+	if err != nil {
+		return 0, err
 	}
-	return len(rows), err
+	return len(rows), tx.deleteInstances(rows)
 }
 
 // removeChecks removes the remaining checks: node checks, in a partition's default namespace.

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/hashicorp/go-memdb"
@@ -61,10 +62,25 @@ func (tx *Tx) addToNames(i *catalog.Instance) error {
 	}
 	next := *old
 	next.Kind = i.Kind
-	next.Tags = append(slices.Clone(old.Tags), i.Tags...)
-	slices.Sort(next.Tags)
-	next.Tags = slices.Compact(next.Tags)
+	next.Tags = mergeTags(old.Tags, i.Tags)
 	return serviceNames.put(tx, next)
+}
+
+// mergeTags returns a copy of sorted with the tags that it lacks. It does not sort the whole list again, which has a tag
+// for each instance where tasks tag themselves.
+func mergeTags(sorted, tags []string) []string {
+	if len(tags) == 0 {
+		return sorted
+	}
+	merged := make([]string, 0, len(sorted)+len(tags))
+	for _, tag := range slices.Compact(slices.Sorted(slices.Values(tags))) {
+		n, found := slices.BinarySearch(sorted, tag)
+		merged, sorted = append(merged, sorted[:n]...), sorted[n:]
+		if !found {
+			merged = append(merged, tag)
+		}
+	}
+	return append(merged, sorted...)
 }
 
 // hasTag reports whether sorted tags contain tag.
@@ -139,11 +155,48 @@ func without(tags, others []string) map[string]bool {
 	return left
 }
 
-// dropTags removes from a service name the tags in gone that no instance has any more. It changes gone.
-func (tx *Tx) dropTags(s tenancy.Scope, service string, removed map[string]bool) error {
-	if len(removed) == 0 {
-		return nil
+// serviceKey identifies a service; name is in lower case.
+type serviceKey struct {
+	scope tenancy.Scope
+	name  string
+}
+
+// DeleteTogether runs deletions of instances, and then updates the tags of each service once instead of once for each
+// instance. The result is the same. deletions must not put instances or read the tags of service names.
+func (tx *Tx) DeleteTogether(deletions func() error) error {
+	if tx.droppedTags != nil {
+		return deletions()
 	}
+	dropped := map[serviceKey]map[string]bool{}
+	tx.droppedTags = dropped
+	defer func() { tx.droppedTags = nil }() // also after a panic, since tx may run further steps
+	if err := deletions(); err != nil {
+		return err
+	}
+	for service, tags := range dropped { // in any order: each changes only its own row
+		if err := tx.dropUnusedTags(service.scope, service.name, tags); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// dropTags is dropUnusedTags, which DeleteTogether defers.
+func (tx *Tx) dropTags(s tenancy.Scope, service string, removed map[string]bool) error {
+	switch key := (serviceKey{s, service}); {
+	case len(removed) == 0:
+	case tx.droppedTags == nil:
+		return tx.dropUnusedTags(s, service, removed)
+	case tx.droppedTags[key] == nil:
+		tx.droppedTags[key] = removed
+	default:
+		maps.Copy(tx.droppedTags[key], removed)
+	}
+	return nil
+}
+
+// dropUnusedTags removes from a service name the tags in removed that no instance has any more. It changes removed.
+func (tx *Tx) dropUnusedTags(s tenancy.Scope, service string, removed map[string]bool) error {
 	left, err := instances.rows.ByFrom(tx.db, nil, instancesByService, s, service, "")
 	if err != nil {
 		return err

@@ -102,6 +102,8 @@ type Tx struct {
 	index    uint64
 	at       time.Time
 	writes   int
+
+	droppedTags map[serviceKey]map[string]bool // tags of deleted instances; nil outside DeleteTogether
 }
 
 // RestoredCh is Store.RestoredCh of the content of a read-only Tx. Two reads with the same channel and the same index
