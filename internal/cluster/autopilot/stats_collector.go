@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -44,6 +46,11 @@ func (a *StatsCollector) Collect(ctx context.Context, members []Member) map[stri
 		})
 	}
 	requests.Wait()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	maps.DeleteFunc(a.logged, func(id string, _ bool) bool {
+		return !slices.ContainsFunc(members, func(m Member) bool { return m.ID == id })
+	})
 	return responses
 }
 

@@ -63,7 +63,7 @@ func (l *Leader) reconcile(ctx context.Context) {
 // reconciler has the state of a term.
 type reconciler struct {
 	*Leader
-	seen                map[nodeName]bool      // members seen in this term
+	seen                map[nodeName]bool      // members seen in this term; nil after keepUnknownUntil
 	addressDiffersSince map[nodeName]time.Time // nodes whose address differs from their member's, since when
 	keepUnknownUntil    time.Time              // end of unknownNodeTime
 }
@@ -78,11 +78,16 @@ func (r *reconciler) reconcileAll(ctx context.Context, changed memdb.WatchSet) e
 	if err != nil {
 		return err
 	}
+	if !r.now().Before(r.keepUnknownUntil) {
+		r.seen = nil
+	}
 	for _, m := range members {
 		if m.Status == gossip.None {
 			continue
 		}
-		r.seen[nameOf(m)] = true
+		if r.seen != nil {
+			r.seen[nameOf(m)] = true
+		}
 		if m.Status != gossip.Left {
 			present[nameOf(m)] = true
 		}
@@ -93,6 +98,7 @@ func (r *reconciler) reconcileAll(ctx context.Context, changed memdb.WatchSet) e
 			return err
 		}
 	}
+	maps.DeleteFunc(r.addressDiffersSince, func(name nodeName, _ time.Time) bool { return !present[name] })
 	for _, p := range partitions {
 		if p.DeletedAt != nil {
 			continue

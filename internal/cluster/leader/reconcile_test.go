@@ -383,3 +383,24 @@ func TestReconcile_AgentWithANewAddress(t *testing.T) {
 		s.wantCatalog("once nobody answers", "srv1+consul=passing web=critical")
 	})
 }
+
+func TestReconcile_ForgetsFormerMembers(t *testing.T) {
+	s, p := newServer(t), &pool{}
+	s.Nodes = &Nodes{Members: p.Members, Answers: p.answers, Datacenter: "dc1"}
+	r := reconciler{Leader: s.Leader, seen: map[nodeName]bool{}, addressDiffersSince: map[nodeName]time.Time{}, keepUnknownUntil: time.Now()}
+	for i := range 10 {
+		m := member(fmt.Sprint("t", i), gossip.Alive)
+		m.Addr = "127.0.0.1"
+		moved, gone := m, m
+		moved.Addr, gone.Status = "127.0.0.2", gossip.None
+		for _, m := range []gossip.Member{m, moved, gone} {
+			p.update(m)
+			if err := r.reconcileAll(t.Context(), nil); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	if len(r.seen) > 0 || len(r.addressDiffersSince) > 0 {
+		t.Errorf("without members the leader keeps %v and %v", r.seen, r.addressDiffersSince)
+	}
+}
