@@ -108,11 +108,18 @@ func (e *Catalog) ChecksInState(ctx context.Context, caller acl.Caller, f Find) 
 		if v.noPermissions() {
 			return nil, v.tx.LastIndex(state.TableChecks), nil
 		}
+		index := v.tx.LastIndex(state.TableChecks)
+		if len(f.NodeMeta) > 0 {
+			if _, err := v.tx.Nodes(ws, f.Partition); err != nil {
+				return nil, 0, err
+			}
+			index = max(index, v.tx.LastIndex(state.TableNodes))
+		}
 		rows, err := v.tx.ChecksInState(ws, f.Scope, status)
 		if f.Name == catalog.Maintenance {
 			rows = slices.DeleteFunc(rows, func(c *catalog.Check) bool { return !c.IsMaintenance() })
 		}
-		return rows, v.tx.LastIndex(state.TableChecks), err
+		return rows, index, err
 	})
 }
 
