@@ -51,12 +51,11 @@ func (p *problems) oneOf(what, value string, allowed ...string) {
 	p.add("invalid %s: %q: it is one of %s", what, value, strings.TrimPrefix(strings.Join(allowed, ", "), ", "))
 }
 
-// partition reports a name that no partition can have. Such a name could be that of a peer's services.
+// partition reports a name that would address the services imported from a peer. Other names that no partition can have
+// cause a warning, since earlier releases accepted them.
 func (p *problems) partition(at, name string) {
-	if name != "" {
-		if err := tenancy.ValidatePartition(strings.ToLower(name)); err != nil {
-			p.add("%s.Partition: %v", at, err)
-		}
+	if (tenancy.Scope{Partition: name}).IsImported() {
+		p.add("%s.Partition: %v", at, tenancy.ValidatePartition(strings.ToLower(name)))
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/model/envoyconfig"
+	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
 // Why something has no effect.
@@ -27,6 +28,14 @@ func (f *warnings) add(set bool, field, why string) {
 func (f *warnings) addProtocol(field, name string) {
 	f.add(name != "" && !slices.Contains(protocols, protocolName(name)), field,
 		fmt.Sprintf("%q is none of %s, and counts as tcp", name, strings.Join(protocols, ", ")))
+}
+
+// addPartition adds a warning for a name that no partition can have.
+func (f *warnings) addPartition(at, name string) {
+	if name != "" && tenancy.ValidatePartition(strings.ToLower(name)) != nil {
+		*f = append(*f, fmt.Sprintf("%s.Partition matches nothing: no partition can be named %q. "+
+			"A name has at most 63 letters, digits and inner '-', and begins with a letter", at, name))
+	}
 }
 
 // Warnings returns a warning, with the reason, for each field of an entry that has no effect. Writes return these warnings
@@ -50,6 +59,12 @@ func (e *Entry) Warnings() []string {
 		e.APIGateway.warn(f)
 	case e.HTTPRoute != nil:
 		e.HTTPRoute.warn(f)
+	case e.TCPRoute != nil:
+		e.TCPRoute.warn(f)
+	case e.IngressGateway != nil:
+		e.IngressGateway.warn(f)
+	case e.ExportedServices != nil:
+		e.ExportedServices.warn(f)
 	}
 	return *f
 }
@@ -64,6 +79,7 @@ func (d *ServiceDefaults) warn(f *warnings) {
 		}
 		for i, o := range u.Overrides {
 			f.addProtocol(fmt.Sprintf("UpstreamConfig.Overrides[%d].Protocol", i), o.Protocol)
+			f.addPartition(fmt.Sprintf("UpstreamConfig.Overrides[%d]", i), o.Partition)
 		}
 	}
 }
@@ -98,6 +114,7 @@ func (r *ServiceRouter) warn(f *warnings) {
 		if d := r.Routes[i].Destination; d != nil {
 			f.add(d.NumRetries > 0 && !d.RetryOnConnectFailure && len(d.RetryOn)+len(d.RetryOnStatusCodes) == 0,
 				fmt.Sprintf("Routes[%d].Destination.NumRetries", i), "there are no retry conditions")
+			f.addPartition(fmt.Sprintf("Routes[%d].Destination", i), d.Partition)
 		}
 	}
 }
@@ -110,6 +127,7 @@ func (s *ServiceSplitter) warn(f *warnings, e *Entry) {
 	}
 	seen := map[destination]int{}
 	for i, split := range s.Splits {
+		f.addPartition(fmt.Sprintf("Splits[%d]", i), split.Partition)
 		to := destination{e.Destination().Referenced(split.Service, split.Namespace, split.Partition).lowerName(), split.ServiceSubset}
 		if first, again := seen[to]; again {
 			*f = append(*f, fmt.Sprintf("Splits[%d] has the same destination as Splits[%d]: their weights are added", i, first))
@@ -136,6 +154,7 @@ func (r *ServiceResolver) warn(f *warnings) {
 
 func (t *ResolverTarget) warn(f *warnings, at string) {
 	f.addDatacenters(t.Datacenter != "", at+".Datacenter")
+	f.addPartition(at, t.Partition)
 }
 
 // addDatacenters adds a warning for a field with datacenters.
@@ -158,9 +177,32 @@ func (r *HTTPRoute) warn(f *warnings) {
 		for j := range rule.Services {
 			s, at := &rule.Services[j], fmt.Sprintf("%s.Services[%d]", at, j)
 			s.Filters.warn(f, at)
+			f.addPartition(at, s.Partition)
 			if weighted && s.Weight <= 0 {
 				*f = append(*f, at+".Weight is 1, which is the least: leave out a service that is to get nothing")
 			}
+		}
+	}
+}
+
+func (r *TCPRoute) warn(f *warnings) {
+	for i := range r.Services {
+		f.addPartition(fmt.Sprintf("Services[%d]", i), r.Services[i].Partition)
+	}
+}
+
+func (g *IngressGateway) warn(f *warnings) {
+	for i := range g.Listeners {
+		for j := range g.Listeners[i].Services {
+			f.addPartition(fmt.Sprintf("Listeners[%d].Services[%d]", i, j), g.Listeners[i].Services[j].Partition)
+		}
+	}
+}
+
+func (x *ExportedServices) warn(f *warnings) {
+	for i := range x.Services {
+		for j, c := range x.Services[i].Consumers {
+			f.addPartition(fmt.Sprintf("Services[%d].Consumers[%d]", i, j), c.Partition)
 		}
 	}
 }
