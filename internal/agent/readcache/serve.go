@@ -39,13 +39,10 @@ type query struct {
 var servedHeaders = []string{"X-Consul-Namespace", "X-Consul-Partition", httpserver.AgentHeader}
 
 // newQuery returns the query of a request.
-func newQuery(r *httpserver.Request) (*query, error) {
+func newQuery(r *httpserver.Request) *query {
 	q := &query{refreshed: r.IsRefreshed(), public: r.IsPublic(), maxAge: httpserver.MaxCacheAge, staleIfError: httpserver.MaxCacheAge}
 	if !q.refreshed {
-		var err error
-		if q.maxAge, q.staleIfError, err = r.CacheControl(); err != nil {
-			return nil, err
-		}
+		q.maxAge, q.staleIfError = r.CacheControl()
 	}
 	params := url.Values{"cached": {""}}
 	for name, values := range r.Query {
@@ -80,7 +77,7 @@ func newQuery(r *httpserver.Request) (*query, error) {
 	if r.Token != "" {
 		q.request.Header.Set("X-Consul-Token", r.Token.Reveal())
 	}
-	return q, nil
+	return q
 }
 
 // needsServer reports whether a server has to respond, instead of v.
@@ -90,15 +87,13 @@ func (q *query) needsServer(v found) bool {
 
 // Serve implements httpserver.ReadCache.
 func (c *Cache) Serve(w http.ResponseWriter, r *httpserver.Request) error {
-	q, err := newQuery(r)
-	if err != nil {
-		return err
-	}
+	q := newQuery(r)
 	v := c.find(q, r)
 	if q.needsServer(v) {
 		ctx, cancel := context.WithCancel(r.Context())
 		defer cancel()
 		var other *http.Response
+		var err error
 		if v, other, err = c.fetchOrFallback(ctx, cancel, r, q, v); err != nil {
 			return err
 		}

@@ -40,8 +40,9 @@ func (r *Request) IsRefreshed() bool { return r.row.options&RefreshedCache != 0 
 // IsPublic reports whether the response to r is the same for every caller.
 func (r *Request) IsPublic() bool { return !r.row.needsToken() }
 
-// CacheControl returns the maximum age of a cached response, and the one that applies while no server responds.
-func (r *Request) CacheControl() (maxAge, staleIfError time.Duration, err error) {
+// CacheControl returns the maximum age of a cached response, and the one that applies while no server responds. An
+// invalid age counts as 0, as RFC 9111 recommends.
+func (r *Request) CacheControl() (maxAge, staleIfError time.Duration) {
 	maxAge = MaxCacheAge
 	revalidate := false
 	directives := strings.FieldsFunc(strings.Join(r.Header.Values("Cache-Control"), ","), func(c rune) bool { return c == ',' || c == ' ' })
@@ -60,14 +61,14 @@ func (r *Request) CacheControl() (maxAge, staleIfError time.Duration, err error)
 		}
 		seconds, err := strconv.ParseUint(value, 10, 32)
 		if err != nil {
-			return 0, 0, errs.Errorf(errs.Invalid, "Invalid Cache-Control: %q", d)
+			seconds = 0
 		}
 		*limit = min(time.Duration(seconds)*time.Second, MaxCacheAge)
 	}
 	if revalidate {
 		maxAge = 0
 	}
-	return maxAge, staleIfError, nil
+	return maxAge, staleIfError
 }
 
 // handleCached calls the handler for a read with ?cached. A server uses its own tables, also without a leader. Client agents
@@ -80,10 +81,7 @@ func (a *API) handleCached(r *Request) (any, error) {
 		r.Read.Stale = true
 		return r.row.handle(r)
 	}
-	maxAge, staleIfError, err := r.CacheControl()
-	if err != nil {
-		return nil, err
-	}
+	maxAge, staleIfError := r.CacheControl()
 	limit := max(maxAge, staleIfError)
 	if limit > 0 {
 		r.Request = r.WithContext(operation.WithShortWait(r.Context()))

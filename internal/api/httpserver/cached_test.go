@@ -36,6 +36,8 @@ func TestCached_ServerWithoutLeader(t *testing.T) {
 		{"/v1/query/web/execute?cached", "max-age=10 stale-if-error=30", http.StatusOK},
 		{"/v1/query/web/execute?cached", "must-revalidate", http.StatusInternalServerError},
 		{"/v1/query/web/execute?cached", "must-revalidate, stale-if-error=30", http.StatusOK},
+		{"/v1/query/web/execute?cached", "max-age=30.5", http.StatusInternalServerError},
+		{"/v1/query/web/execute?cached", "max-age=30.5, stale-if-error=30", http.StatusOK},
 		{"/v1/query/web/execute", "", http.StatusInternalServerError},
 	} {
 		rec := w.Call("GET", test.target, "", routestest.AsManagement, "Cache-Control: "+test.control)
