@@ -50,6 +50,7 @@ type module struct {
 	t      *testing.T
 	name   string
 	blocks []*hclsyntax.Block
+	state  map[string]cty.Value // resources in addition to given
 }
 
 func read(t *testing.T, name string) *module {
@@ -140,7 +141,7 @@ func (m *module) locals(given string) map[string]cty.Value {
 			if !ready(expr, done) {
 				continue
 			}
-			value, problems := expr.Value(evaluation(variables, done))
+			value, problems := expr.Value(m.evaluation(variables, done))
 			if problems.HasErrors() {
 				m.t.Fatalf("%s: local.%s: %v", m.name, name, problems)
 			}
@@ -154,16 +155,17 @@ func (m *module) locals(given string) map[string]cty.Value {
 	return done
 }
 
-func evaluation(variables cty.Value, locals map[string]cty.Value) *hcl.EvalContext {
+func (m *module) evaluation(variables cty.Value, locals map[string]cty.Value) *hcl.EvalContext {
 	all := map[string]cty.Value{"var": variables, "local": cty.ObjectVal(locals)}
 	maps.Copy(all, given)
+	maps.Copy(all, m.state)
 	return &hcl.EvalContext{Functions: functions, Variables: all}
 }
 
 // policies returns the policies of a module's roles, with the ARN of the role.
 func (m *module) policies(variables, role string) (all []string) {
 	m.t.Helper()
-	context := evaluation(m.variables(variables), m.locals(variables))
+	context := m.evaluation(m.variables(variables), m.locals(variables))
 	one := object("arn", cty.StringVal(role))
 	for _, body := range m.named("resource") {
 		policy := body.Attributes["policy"]

@@ -266,7 +266,8 @@ func (p *permissionsTest) role(name, path, service string, policies ...string) s
 func (p *permissionsTest) execution(name, module, variables string) string {
 	p.Helper()
 	m := read(p.T, module)
-	value, problems := m.named("module")["execution"].Attributes["secrets"].Expr.Value(evaluation(m.variables(variables), m.locals(variables)))
+	attribute := m.named("module")["execution"].Attributes["secrets"]
+	value, problems := attribute.Expr.Value(m.evaluation(m.variables(variables), m.locals(variables)))
 	if problems.HasErrors() {
 		p.Fatal(problems)
 	}

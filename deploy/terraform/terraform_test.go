@@ -204,9 +204,12 @@ func readConfig(t *testing.T, containers any) any {
 	return containers
 }
 
+const serverVariables = `"consul_image": "consul:1", "clients": ["10.0.0.0/16"],
+	"secrets": {"ca_cert": "a", "server_cert": "b", "server_key": "c", "gossip_key": "d", "management_token": "e"}`
+
 // TestServers_Configuration runs consul validate on the servers' configuration.
 func TestServers_Configuration(t *testing.T) {
-	locals := read(t, "servers").locals(`{` + place + `"consul_image": "consul:1", "secrets": {"ca_cert": "a", "server_cert": "b", "server_key": "c", "gossip_key": "d", "management_token": "e"}, "clients": ["10.0.0.0/16"]}`)
+	locals := read(t, "servers").locals("{" + place + serverVariables + "}")
 	containers := plain(t, locals["containers"]).([]any)
 	if len(containers) != 3 {
 		t.Fatalf("%d servers", len(containers))
@@ -233,6 +236,37 @@ func TestServers_Configuration(t *testing.T) {
 	}
 	if out := runCommand(t, "", consul.Root(), "validate", server, secrets); out != "Configuration is valid!\n" {
 		t.Error(out)
+	}
+}
+
+// A change of the servers' task definitions replaces all servers at once, so no upgrade of the module may cause one.
+func TestServers_Logs(t *testing.T) {
+	created := cty.MapVal(map[string]cty.Value{"lictor:logs": cty.StringVal("optional")})
+	for _, tc := range []struct {
+		name, variable string
+		groupTags      cty.Value
+		want           bool
+	}{
+		{"a new cluster, or one from before the log group", "", created, false},
+		{"a cluster from when servers always used awslogs", "", cty.NullVal(cty.Map(cty.String)), true},
+		{"the same after a refresh", "", cty.MapValEmpty(cty.String), true},
+		{"switched on", `"cloudwatch_logs": true, `, created, true},
+		{"switched off", `"cloudwatch_logs": false, `, cty.MapValEmpty(cty.String), false},
+	} {
+		m := read(t, "servers")
+		group := cty.ObjectVal(map[string]cty.Value{"name": cty.StringVal("/ecs/consul-server"), "tags": tc.groupTags})
+		m.state = map[string]cty.Value{"aws_cloudwatch_log_group": object("consul", group)}
+		variables := "{" + place + tc.variable + serverVariables + "}"
+		locals := m.locals(variables)
+		for _, container := range plain(t, locals["containers"]).([]any) {
+			if _, got := container.(map[string]any)["logConfiguration"]; got != tc.want {
+				t.Errorf("%s: a server has a logConfiguration: %v, want %v", tc.name, got, tc.want)
+			}
+		}
+		mesh, problems := m.named("output")["mesh"].Attributes["value"].Expr.Value(m.evaluation(m.variables(variables), locals))
+		if problems.HasErrors() || mesh.GetAttr("log_group").IsNull() == tc.want {
+			t.Errorf("%s: mesh = %#v, %v; want a log_group: %v", tc.name, mesh, problems, tc.want)
+		}
 	}
 }
 

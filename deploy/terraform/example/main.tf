@@ -41,6 +41,7 @@ module "servers" {
   consul_image           = "${local.images}/consul:0.2.0"
   consul_ecs_image       = "${local.images}/consul-ecs:0.2.0"
   create_execution_roles = true
+  cloudwatch_logs        = true
   secrets = {
     ca_cert          = "${local.secrets}consul-ca-cert"
     server_cert      = "${local.secrets}consul-server-cert"

@@ -3,6 +3,13 @@ locals {
   files     = "/tmp/consul"
   log_group = "/ecs/${var.name}"
 
+  # By default a cluster stays as it was created, since a change replaces all servers at once.
+  logs = coalesce(var.cloudwatch_logs, try(!contains(keys(merge({}, aws_cloudwatch_log_group.consul.tags)), "lictor:logs"), false))
+  log_configuration = { for key, value in { logConfiguration = {
+    logDriver = "awslogs"
+    options   = { "awslogs-group" = local.log_group, "awslogs-region" = split(":", var.cluster)[3], "awslogs-stream-prefix" = var.name }
+  } } : key => value if local.logs }
+
   # What is secret comes from the environment.
   config = {
     server           = true
@@ -34,7 +41,7 @@ locals {
     exec consul agent -config-file server.json -config-file secrets.json -node "$NODE"
   EOT
 
-  containers = [for i in range(var.servers) : {
+  containers = [for i in range(var.servers) : merge(local.log_configuration, {
     name        = "consul"
     image       = var.consul_image
     essential   = true
@@ -53,9 +60,5 @@ locals {
     healthCheck = { command = ["CMD", "curl", "-s", "http://127.0.0.1:8500/v1/status/leader"], interval = 10, timeout = 5, retries = 5, startPeriod = 60 }
     ulimits     = [{ name = "nofile", softLimit = 1048576, hardLimit = 1048576 }]
     stopTimeout = 60
-    logConfiguration = {
-      logDriver = "awslogs"
-      options   = { "awslogs-group" = local.log_group, "awslogs-region" = split(":", var.cluster)[3], "awslogs-stream-prefix" = var.name }
-    }
-  }]
+  })]
 }

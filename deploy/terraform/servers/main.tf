@@ -1,7 +1,15 @@
-# Servers write their log there, and the tasks of the output mesh theirs.
+# With cloudwatch_logs, servers write their log there, and the tasks of the output mesh theirs. It exists without that too, so
+# that switching it off deletes no logs.
 resource "aws_cloudwatch_log_group" "consul" {
   name              = local.log_group
   retention_in_days = var.log_days
+
+  # A group without this tag is from the release in which servers always used awslogs. It never gets the tag: see local.logs.
+  tags = { "lictor:logs" = "optional" }
+
+  lifecycle {
+    ignore_changes = [tags["lictor:logs"]]
+  }
 }
 
 resource "aws_service_discovery_private_dns_namespace" "consul" {

@@ -11,7 +11,7 @@ output "mesh" {
     execution_role        = var.execution_role
     consul_ecs_image      = var.consul_ecs_image
     create_execution_role = var.create_execution_roles
-    log_group             = aws_cloudwatch_log_group.consul.name
+    log_group             = local.logs ? aws_cloudwatch_log_group.consul.name : null
   }
 }
 

@@ -113,6 +113,12 @@ variable "memory" {
   default     = 2048
 }
 
+variable "cloudwatch_logs" {
+  description = "Whether servers and the tasks of the output mesh log to CloudWatch Logs. An execution_role needs logs:CreateLogStream and logs:PutLogEvents for it. The default is false, except for clusters created while the module always used awslogs. A change replaces all servers: see docs/upgrades.md."
+  type        = bool
+  default     = null
+}
+
 variable "log_days" {
   description = "How many days CloudWatch Logs keeps what servers and tasks write: 1, 3, 5, 7, 14, 30, 60, 90 and so on."
   type        = number
