@@ -56,10 +56,23 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 	s.consistency.CheckState = s.states.Err
 	replica := checkedRaft{s.raft, s.states}
 	s.changes = &operation.Changes{CatchUp: s.consistency.CatchUp}
+	resolver := &operation.Resolver{
+		Store:              s.store,
+		CatchUp:            s.consistency.CatchUp,
+		Applied:            s.raft.Applied,
+		Enabled:            s.cfg.ACL.Enabled,
+		DefaultPolicyAllow: s.cfg.ACL.DefaultPolicy == "allow",
+		DownPolicy:         s.cfg.ACL.DownPolicy,
+		Datacenter:         s.cfg.Datacenter,
+		NodeName:           s.cfg.NodeName,
+		Recovery:           func() logging.Secret { return s.tokens.Get(localapi.TokenRecovery) },
+		Metrics:            s.metrics,
+	}
 	past, delays := &historyapi.History{}, leader.NewLockDelays()
 	s.peerings = s.openPeerings()
 	s.store.Observe(func(index uint64, at time.Time, rows memdb.Changes) {
 		s.changes.Observe(index, at, rows)
+		resolver.Observe(index, at, rows)
 		past.Observe(index, at, rows)
 		delays.Observe(index, at, rows)
 		if s.peerings != nil {
@@ -74,18 +87,6 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 	s.autopilot = &leader.Autopilot{
 		Peers: s.raft, Members: s.gossip.Members, Changed: s.members, StatsCollector: s.statsCollector, Initial: s.cfg.Autopilot,
 		SetContactThreshold: s.raft.SetContactThreshold,
-	}
-	resolver := &operation.Resolver{
-		Store:              s.store,
-		CatchUp:            s.consistency.CatchUp,
-		Applied:            s.raft.Applied,
-		Enabled:            s.cfg.ACL.Enabled,
-		DefaultPolicyAllow: s.cfg.ACL.DefaultPolicy == "allow",
-		DownPolicy:         s.cfg.ACL.DownPolicy,
-		Datacenter:         s.cfg.Datacenter,
-		NodeName:           s.cfg.NodeName,
-		Recovery:           func() logging.Secret { return s.tokens.Get(localapi.TokenRecovery) },
-		Metrics:            s.metrics,
 	}
 	backend := &operation.Backend{
 		Store:              s.store,
@@ -139,7 +140,7 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 		return addr
 	}
 	catalog := &catalogapi.Catalog{
-		Backend: backend, Datacenter: s.cfg.Datacenter, Coordinates: s.gossip.Coordinates, DuplicateID: s.gossip.DuplicateOf,
+		Backend: backend, Datacenter: s.cfg.Datacenter, Coordinates: s.gossip.Coordinates, DuplicateID: s.gossip.DuplicateOf, Metrics: s.metrics,
 	}
 	s.mesh.proxies = &proxyapi.Proxies{
 		Backend: backend, Intentions: intentions, Datacenter: s.cfg.Datacenter, Catalog: catalog, Node: s.cfg.NodeName, Local: ownProxies{s.local},
@@ -213,10 +214,7 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 	a := s.httpAPI(&all)
 	a.Resolver, a.Changed, a.Forward, a.Server, a.Leads = resolver, s.changes.Changed, s.forward, true, s.raft.IsLeader
 	s.names.Resolve, s.names.Tables = resolver.Resolve, &catalogapi.Names{Catalog: catalog, MaxStale: s.cfg.DNS.MaxStale}
-	s.metrics.OnRead(func() {
-		s.observeServer(backend)
-		catalog.ObserveQueries(s.metrics)
-	})
+	s.metrics.OnRead(func() { s.observeServer(backend) })
 	s.own.Handler = a.OwnHandler()
 	s.api = serverAPI{public: a.Handler(), peer: a.PeerHandler()}
 	return a, all.Calls()

@@ -56,7 +56,7 @@ func BenchmarkResolveCold(b *testing.B) {
 	b.ReportAllocs()
 	b.ResetTimer()
 	for i := range b.N {
-		if i%len(secrets) == 0 { // parsed policies stay cached, as on a server
+		if i%len(secrets) == 0 {
 			r.ClearTokens()
 		}
 		w.Resolve(secrets[i%len(secrets)])

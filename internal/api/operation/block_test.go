@@ -3,6 +3,7 @@ package operation_test
 import (
 	"context"
 	"errors"
+	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -271,8 +272,8 @@ func TestBlock_PermissionsChanged(t *testing.T) {
 		{"a policy of other tokens", func(w *apitest.World, _ *acl.Policy, _ *acl.Role, _ *acl.Token) {
 			w.Policy(tenancy.Default, "other", `node_prefix "" { policy = "read" }`)
 		}, time.Minute},
-		{"a policy of more tokens than the cache holds", func(w *apitest.World, _ *acl.Policy, _ *acl.Role, _ *acl.Token) {
-			w.Resolver.LimitPermissionCaches(1)
+		{"a policy of other tokens, after a garbage collection", func(w *apitest.World, _ *acl.Policy, _ *acl.Role, _ *acl.Token) {
+			runtime.GC()
 			w.Policy(tenancy.Default, "other", `node_prefix "" { policy = "read" }`)
 		}, time.Minute},
 	} {

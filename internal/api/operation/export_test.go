@@ -1,9 +1,6 @@
 package operation
 
-import (
-	"github.com/lictor/lictor/internal/lib/logging"
-	"github.com/lictor/lictor/internal/model/acl"
-)
+import "github.com/lictor/lictor/internal/lib/logging"
 
 // CachedTokens returns the number of cached tokens.
 func (r *Resolver) CachedTokens() int {
@@ -14,15 +11,9 @@ func (r *Resolver) CachedTokens() int {
 	return n
 }
 
-// ClearTokens empties the token cache, but not the cache of compiled policies.
+// ClearTokens empties the token cache.
 func (r *Resolver) ClearTokens() {
 	r.tokens = NewCache[logging.Secret, resolved](cachedTokens)
-	r.LimitPermissionCaches(cachedAuthorizers)
-}
-
-// LimitPermissionCaches empties the caches of permissions and limits them to n.
-func (r *Resolver) LimitPermissionCaches(n int) {
-	r.authorizers = NewCache[contentKey, *acl.Authorizer](n)
 }
 
 // Unexported names for the tests.

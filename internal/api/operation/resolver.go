@@ -17,13 +17,9 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// Sizes of the resolver's caches. A token needs some hundred bytes, an authorizer a few kilobytes, shared by all tokens
-// with the same permissions.
-const (
-	cachedTokens      = 32768
-	cachedAuthorizers = 4096
-	cachedRules       = 4096
-)
+// cachedTokens is the size of the token cache. A token needs some hundred bytes, an authorizer a few kilobytes, shared by
+// all tokens with the same permissions.
+const cachedTokens = 32768
 
 var errNotBootstrapped = errs.Errorf(errs.Denied,
 	"ACL system must be bootstrapped before making any requests that require authorization: %w", acl.ErrNotFound)
@@ -51,8 +47,8 @@ type Resolver struct {
 
 	once        sync.Once
 	tokens      *Cache[logging.Secret, resolved]
-	authorizers *Cache[contentKey, *acl.Authorizer]
-	rules       *Cache[rulesKey, *acl.Rules]
+	permissions WeakCache[contentKey, permissions] // of cached tokens
+	rules       WeakCache[rulesKey, acl.Rules]     // of their policies
 
 	hits, misses atomic.Uint64 // of the token cache; see Stats
 }
@@ -64,7 +60,7 @@ func (r *Resolver) Stats() (hits, misses uint64) { return r.hits.Load(), r.misse
 // newer index. Both are certain if the state still has the same version.
 type resolved struct {
 	caller       acl.Caller
-	content      contentKey // of the authorizer
+	permissions  *permissions
 	rights       uint64
 	stateVersion uint64 // state.Tx.Version
 }
@@ -75,11 +71,35 @@ func (r *resolved) isCurrent(tx *state.Tx, now time.Time) bool {
 }
 
 func (r *Resolver) init() {
-	r.once.Do(func() {
-		r.tokens = NewCache[logging.Secret, resolved](cachedTokens)
-		r.authorizers = NewCache[contentKey, *acl.Authorizer](cachedAuthorizers)
-		r.rules = NewCache[rulesKey, *acl.Rules](cachedRules)
-	})
+	r.once.Do(func() { r.tokens = NewCache[logging.Secret, resolved](cachedTokens) })
+}
+
+// Observe removes deleted tokens from the cache, to free their memory. It is a state.Observer.
+func (r *Resolver) Observe(_ uint64, _ time.Time, rows memdb.Changes) {
+	r.init()
+	if len(rows) == 0 { // a snapshot was restored
+		r.tokens.DeleteFunc(func(_ logging.Secret, c resolved) bool { return r.isDeleted(c) })
+	}
+	for _, row := range rows {
+		if t, ok := row.Before.(*acl.Token); ok {
+			r.tokens.DeleteIf(t.SecretID, r.isDeleted)
+		}
+	}
+}
+
+// isDeleted reports whether the token of c is missing in the latest state.
+func (r *Resolver) isDeleted(c resolved) bool {
+	cached := c.caller.Token
+	t, err := r.Store.Latest().Token(nil, cached.Scope, cached.AccessorID)
+	return err != nil || t == nil || !t.SecretID.Equal(cached.SecretID)
+}
+
+// cache stores a caller that was resolved from tx.
+func (r *Resolver) cache(tx *state.Tx, c resolved) {
+	r.tokens.Put(c.caller.Token.SecretID, c)
+	if tx != r.Store.Latest() { // Observe may have seen the deletion of the token before Put
+		r.tokens.DeleteIf(c.caller.Token.SecretID, r.isDeleted)
+	}
 }
 
 // ACLs reports whether ACLs are enabled, and whether the default policy is allow.
@@ -183,7 +203,7 @@ func (r *Resolver) caller(tx *state.Tx, ws memdb.WatchSet, secret logging.Secret
 	if known && c.caller.Token == t && c.rights == rights {
 		r.hits.Add(1)
 		if c.stateVersion = tx.Version(); c.stateVersion != 0 {
-			r.tokens.Put(t.SecretID, c)
+			r.cache(tx, c)
 		}
 		return c.caller, nil
 	}
@@ -194,7 +214,7 @@ func (r *Resolver) caller(tx *state.Tx, ws memdb.WatchSet, secret logging.Secret
 		}
 		return r.unknownSecret(tx, secret)
 	}
-	a, content, err := r.authorizer(tx, t, &c)
+	p, err := r.permissionsOf(tx, t, c.permissions)
 	if err != nil {
 		return acl.Caller{}, err
 	}
@@ -203,10 +223,10 @@ func (r *Resolver) caller(tx *state.Tx, ws memdb.WatchSet, secret logging.Secret
 		uses = &acl.Uses{}
 	}
 	c = resolved{
-		caller:  acl.Caller{AccessorID: t.AccessorID, Token: t, Authorizer: a, Uses: uses},
-		content: content, rights: rights, stateVersion: tx.Version(),
+		caller:      acl.Caller{AccessorID: t.AccessorID, Token: t, Authorizer: p.authorizer, Uses: uses},
+		permissions: p, rights: rights, stateVersion: tx.Version(),
 	}
-	r.tokens.Put(t.SecretID, c)
+	r.cache(tx, c)
 	return c.caller, nil
 }
 

@@ -151,32 +151,40 @@ func (g *ruleCollector) add(s source) {
 	}
 }
 
-// authorizer returns the authorizer of t and the hash of its content. With unchanged content the previous authorizer is
-// returned, since a new pointer ends blocking queries.
-func (r *Resolver) authorizer(tx *state.Tx, t *acl.Token, before *resolved) (*acl.Authorizer, contentKey, error) {
+// permissions are the compiled rights of all tokens with the same contentKey.
+type permissions struct {
+	content    contentKey
+	authorizer *acl.Authorizer
+	policies   []*acl.Rules // keeps them in Resolver.rules, for tokens that differ only in an identity
+}
+
+// permissionsOf returns the permissions of t. With unchanged content they are before, which may be nil, since a new
+// authorizer ends blocking queries.
+func (r *Resolver) permissionsOf(tx *state.Tx, t *acl.Token, before *permissions) (*permissions, error) {
 	all, err := r.collectRights(tx, t, true)
 	if err != nil {
-		return nil, contentKey{}, err
+		return nil, err
 	}
 	key := all.key()
-	if key == before.content {
-		return before.caller.Authorizer, key, nil
+	if before != nil && key == before.content {
+		return before, nil
 	}
-	if a, ok := r.authorizers.Get(key); ok {
-		return a, key, nil
-	}
-	own, err := r.grants(all.own)
-	if err != nil {
-		return nil, key, err
-	}
-	defaults, err := r.grants(all.defaults)
-	if err != nil {
-		return nil, key, err
-	}
-	a := acl.Compile(own, defaults, acl.Defaults{Allow: r.DefaultPolicyAllow})
-	a.Key = r.authorizerKey(key)
-	r.authorizers.Put(key, a)
-	return a, key, nil
+	return r.permissions.Get(key, func() (*permissions, error) {
+		sources := slices.Concat(all.own, all.defaults)
+		grants, err := r.grants(sources)
+		if err != nil {
+			return nil, err
+		}
+		p := &permissions{content: key}
+		p.authorizer = acl.Compile(grants[:len(all.own)], grants[len(all.own):], acl.Defaults{Allow: r.DefaultPolicyAllow})
+		p.authorizer.Key = r.authorizerKey(key)
+		for i, s := range sources {
+			if s.kind == 'p' {
+				p.policies = append(p.policies, grants[i].Rules)
+			}
+		}
+		return p, nil
+	})
 }
 
 // authorizerKey returns acl.Authorizer.Key for a token's permissions.
@@ -190,7 +198,7 @@ func (r *Resolver) PermissionsKey(secret logging.Secret) (string, error) {
 	tx := r.Store.Latest()
 	if _, err := r.caller(tx, nil, secret); err == nil { // now the token is cached
 		if c, ok := r.tokens.Get(secret); ok && c.isCurrent(tx, r.now()) {
-			return r.permissionsKey(c.content, c.rights, c.caller.Token), nil
+			return r.permissionsKey(c.permissions.content, c.rights, c.caller.Token), nil
 		}
 	}
 	t, err := r.Token(tx, nil, secret) // such as a token of a deleted namespace
@@ -256,18 +264,23 @@ func writeUint(h hash.Hash, n uint64) {
 func (r *Resolver) grants(sources []source) ([]acl.Grant, error) {
 	out := make([]acl.Grant, 0, len(sources))
 	for _, s := range sources {
-		rules, ok := r.rules.Get(s.rulesKey)
-		if !ok {
-			p, err := s.policy()
-			if err != nil {
-				return nil, fmt.Errorf("%s: %v", s.name, err)
-			}
-			if rules, err = acl.ParseRules(p.Rules); err != nil {
-				return nil, fmt.Errorf("policy %s: %v", p.Name, err)
-			}
-			r.rules.Put(s.rulesKey, rules)
+		rules, err := r.rules.Get(s.rulesKey, s.parse)
+		if err != nil {
+			return nil, err
 		}
 		out = append(out, acl.Grant{Rules: rules, Scope: s.scope})
 	}
 	return out, nil
+}
+
+func (s source) parse() (*acl.Rules, error) {
+	p, err := s.policy()
+	if err != nil {
+		return nil, fmt.Errorf("%s: %v", s.name, err)
+	}
+	rules, err := acl.ParseRules(p.Rules)
+	if err != nil {
+		return nil, fmt.Errorf("policy %s: %v", p.Name, err)
+	}
+	return rules, nil
 }

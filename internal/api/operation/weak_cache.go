@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"runtime"
 	"sync"
 	"weak"
 )
@@ -10,7 +11,7 @@ const maxSharedValues = 4096
 
 // WeakCache is a cache with weak pointers: values derived from the state are cached as long as a caller uses them. When a
 // change wakes thousands of blocking queries, their common result is computed once. Keys must contain every input of
-// the value; values are read-only. The zero value is empty.
+// the value, and are removed once the value was freed; values are read-only. The zero value is empty.
 type WeakCache[K comparable, V any] struct {
 	once   sync.Once
 	values *Cache[K, weak.Pointer[V]]
@@ -33,6 +34,20 @@ func (s *WeakCache[K, V]) Refresh(k K, valid func(*V) bool, make func(old *V) (*
 	v, err := make(old)
 	if err == nil {
 		s.values.Put(k, weak.Make(v))
+		if v != nil && v != old {
+			runtime.AddCleanup(v, removeFreed[K, V], weakEntry[K, V]{s.values, k})
+		}
 	}
 	return v, err
+}
+
+// weakEntry is a key with its cache. It must not refer to the owner of the WeakCache, which may refer to the value.
+type weakEntry[K comparable, V any] struct {
+	values *Cache[K, weak.Pointer[V]]
+	key    K
+}
+
+// removeFreed removes an entry unless it has a newer value. Keys can be large: some have an authorizer.
+func removeFreed[K comparable, V any](e weakEntry[K, V]) {
+	e.values.DeleteIf(e.key, func(p weak.Pointer[V]) bool { return p.Value() == nil })
 }

@@ -31,11 +31,28 @@ func (s sink) SetGaugeWithLabels(key []string, v float32, labels []metrics.Label
 }
 
 func (s sink) IncrCounterWithLabels(key []string, v float32, labels []metrics.Label) {
-	s.to.Count(strings.Join(key, "."), float64(v), ownLabels(labels)...)
+	s.observe(counter, key, v, labels)
 }
 
 func (s sink) AddSampleWithLabels(key []string, v float32, labels []metrics.Label) {
-	s.to.Sample(strings.Join(key, "."), float64(v), ownLabels(labels)...)
+	s.observe(sample, key, v, labels)
+}
+
+// The libraries put the names of user events and the IDs of servers into the names of metrics.
+var (
+	eventSeries  = &Group{Max: 256}
+	serverSeries = &Group{Max: 256}
+)
+
+func (s sink) observe(k kind, key []string, v float32, labels []metrics.Label) {
+	switch name := strings.Join(key, "."); {
+	case strings.HasPrefix(name, "serf.events."):
+		s.to.observeIn(eventSeries, k, name, float64(v), ownLabels(labels))
+	case strings.HasPrefix(name, "raft.replication."):
+		s.to.observeIn(serverSeries, k, name, float64(v), ownLabels(labels))
+	default:
+		s.to.observe(k, name, float64(v), ownLabels(labels))
+	}
 }
 
 func ownLabels(labels []metrics.Label) []Label {

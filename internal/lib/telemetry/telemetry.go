@@ -3,6 +3,7 @@
 package telemetry
 
 import (
+	"container/list"
 	"math"
 	"runtime"
 	"slices"
@@ -15,7 +16,7 @@ import (
 const (
 	// Interval is the aggregation interval of counters and samples in a Summary.
 	Interval = 10 * time.Second
-	// maxSeries is the maximum number of series; further ones are ignored.
+	// maxSeries is the maximum number of series outside a Group; further ones are ignored.
 	maxSeries = 4096
 )
 
@@ -42,7 +43,8 @@ type Metrics struct {
 	mu     sync.Mutex // guards the following fields
 	filter Filter
 	series map[string]*series
-	read   []func() // see OnRead
+	groups map[*Group]*list.List // of *series, the least recently changed first
+	read   []func()              // see OnRead
 }
 
 // Label distinguishes the series of a metric.
@@ -56,7 +58,7 @@ func New(cfg Config) *Metrics {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
-	m := &Metrics{cfg: cfg, filter: cfg.Filter, series: map[string]*series{}}
+	m := &Metrics{cfg: cfg, filter: cfg.Filter, series: map[string]*series{}, groups: map[*Group]*list.List{}}
 	m.started = m.interval()
 	return m
 }
@@ -85,6 +87,8 @@ type series struct {
 	current  aggregate
 	previous aggregate // of the previous interval
 	recent   reservoir // of a sample
+
+	member *membership // nil outside a Group
 }
 
 // aggregate aggregates the values of a counter or sample.
@@ -280,9 +284,13 @@ func appendKey(key []byte, k kind, name string, labels []Label) []byte {
 
 // add adds a series, and returns nil above maxSeries. The caller holds m.mu.
 func (m *Metrics) add(k kind, key, name string, labels []Label, interval int64) *series {
-	if len(m.series) >= maxSeries {
+	if len(m.series)-m.grouped() >= maxSeries {
 		return nil
 	}
+	return m.newSeries(k, key, name, labels, interval)
+}
+
+func (m *Metrics) newSeries(k kind, key, name string, labels []Label, interval int64) *series {
 	s := &series{kind: k, name: name, labels: labels, interval: interval}
 	s.dropped = !m.filter.keeps(m.cfg.Prefix + "." + name)
 	m.series[key] = s
@@ -323,7 +331,7 @@ func (s *series) rotate(now int64) {
 }
 
 // all returns copies of all series, sorted by name and labels, after updating the metrics of the runtime.
-func (m *Metrics) all() (now int64, list []series) {
+func (m *Metrics) all() (now int64, copies []series) {
 	m.observeRuntime()
 	m.mu.Lock()
 	before := m.read
@@ -333,20 +341,21 @@ func (m *Metrics) all() (now int64, list []series) {
 	}
 	now = m.interval()
 	m.mu.Lock()
+	m.removeIdle(m.cfg.Now())
 	for _, s := range m.series {
 		if !s.dropped {
 			s.rotate(now)
-			list = append(list, s.copy())
+			copies = append(copies, s.copy())
 		}
 	}
 	m.mu.Unlock()
-	slices.SortFunc(list, func(a, b series) int {
+	slices.SortFunc(copies, func(a, b series) int {
 		if c := strings.Compare(a.name, b.name); c != 0 {
 			return c
 		}
 		return slices.CompareFunc(a.labels, b.labels, func(a, b Label) int { return strings.Compare(a.Name+"\x00"+a.Value, b.Name+"\x00"+b.Value) })
 	})
-	return now, list
+	return now, copies
 }
 
 // observeRuntime updates the gauges of the Go runtime. It runs only when metrics are read.

@@ -140,6 +140,26 @@ func TestMetrics_TooManySeries(t *testing.T) {
 	}
 }
 
+func TestFromLibraries_NamesThatComeAndGo(t *testing.T) {
+	m, clock := newMetrics("")
+	library := sink{m}
+	for i := range 2 * maxSeries {
+		library.IncrCounter([]string{"serf", "events", fmt.Sprint("deploy-", i)}, 1)
+		library.AddSample([]string{"raft", "replication", "heartbeat", fmt.Sprint("server-", i)}, 1)
+	}
+	m.Gauge("late", 1)
+	if got := lines(m.Summary()); !strings.Contains(got, "consul.late=1") {
+		t.Error("user events and servers of the past leave no room for a new metric")
+	}
+	clock.t = clock.t.Add(2 * time.Hour)
+	_, all := m.all()
+	for _, s := range all {
+		if s.name != "late" && !strings.HasPrefix(s.name, "runtime.") {
+			t.Fatalf("%s exists two hours after its last value", s.name)
+		}
+	}
+}
+
 func TestFromLibraries_Metrics(t *testing.T) {
 	m, _ := newMetrics("")
 	if err := m.FromLibraries(); err != nil {

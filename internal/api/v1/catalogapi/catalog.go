@@ -12,6 +12,7 @@ import (
 	"github.com/lictor/lictor/internal/cluster/gossip"
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/lib/filter"
+	"github.com/lictor/lictor/internal/lib/telemetry"
 	"github.com/lictor/lictor/internal/lib/uuid"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/acl"
@@ -28,9 +29,9 @@ type Catalog struct {
 	Coordinates func() []gossip.NodeCoordinate
 	// DuplicateID returns the live agent with an ID under another name or address. nil disables the check.
 	DuplicateID func(id, name, addr string) (gossip.Member, bool)
+	Metrics     *telemetry.Metrics // may be nil
 
-	queries   queryCounts
-	answers   healthAnswers
+	answers   operation.WeakCache[healthKey, HealthAnswer]
 	endpoints operation.WeakCache[endpointsKey, proxycfg.Endpoints]
 }
 

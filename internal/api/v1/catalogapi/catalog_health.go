@@ -44,7 +44,7 @@ func (e *Catalog) serviceHealth(ctx context.Context, caller acl.Caller, f *Find)
 		if err != nil || ws != nil && f.MinIndex > 0 && index <= f.MinIndex {
 			return index, err // while the query waits it should not keep an unused answer in memory
 		}
-		out = e.answers.of(v, index)
+		out = e.sharedAnswer(v, index)
 		if err = out.fill(v); errors.Is(err, filter.ErrCanceled) && ctx.Err() == nil {
 			out = &HealthAnswer{} // computed for another request that was canceled
 			err = out.fill(v)

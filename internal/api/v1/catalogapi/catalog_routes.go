@@ -86,7 +86,7 @@ func (a *API) serviceNodes(r *httpserver.Request, counters *queryMetrics) (any, 
 	f.Connect = counters == catalogConnect
 	list, meta, err := a.Catalog.Service(r.Context(), r.Caller, f)
 	if err == nil {
-		a.Catalog.queries.add(counters, &f, len(list) > 0)
+		a.Catalog.countQuery(counters, &f, len(list) > 0)
 	}
 	return httpserver.CatalogAnswer(r, list, meta, err)
 }

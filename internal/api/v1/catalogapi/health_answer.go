@@ -6,9 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"weak"
 
-	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -47,9 +45,6 @@ func (m *Memo) Do(encode func() ([]byte, error)) ([]byte, error) {
 // errUnfinished remains as the error if the first caller has panicked.
 var errUnfinished = errors.New("the answer was not finished")
 
-// maxAnswers bounds how many answers can be found again.
-const maxAnswers = 4096
-
 // healthKey identifies an answer. The index is that of the last change of any part.
 type healthKey struct {
 	content    <-chan struct{}
@@ -66,31 +61,17 @@ type healthKey struct {
 	importer   string
 }
 
-// healthAnswers caches answers with weak pointers: an answer is available until the garbage collector frees it. The
-// zero value is empty.
-type healthAnswers struct {
-	once  sync.Once
-	known *operation.Cache[healthKey, weak.Pointer[HealthAnswer]]
-}
-
-// of returns the shared answer for v at index. Answers sorted by distance are not shared.
-func (h *healthAnswers) of(v *view, index uint64) *HealthAnswer {
+// sharedAnswer returns the shared answer for v at index. Answers sorted by distance are not shared.
+func (e *Catalog) sharedAnswer(v *view, index uint64) *HealthAnswer {
 	if v.Near != "" {
 		return &HealthAnswer{}
 	}
-	h.once.Do(func() { h.known = operation.NewCache[healthKey, weak.Pointer[HealthAnswer]](maxAnswers) })
 	k := healthKey{
 		content: v.tx.RestoredCh(), index: index, authorizer: v.caller.Authorizer,
 		scope: v.Scope, name: v.Name, tags: joinKey(v.Tags), nodeMeta: joinKey(v.NodeMeta),
 		filter: v.Filter, passing: v.Passing, connect: v.Connect, central: v.Central, importer: v.importingPartition(),
 	}
-	if kept, ok := h.known.Get(k); ok {
-		if a := kept.Value(); a != nil {
-			return a
-		}
-	}
-	a := &HealthAnswer{}
-	h.known.Put(k, weak.Make(a))
+	a, _ := e.answers.Get(k, func() (*HealthAnswer, error) { return &HealthAnswer{}, nil })
 	return a
 }
 

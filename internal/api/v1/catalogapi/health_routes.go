@@ -71,7 +71,7 @@ func (a *API) serviceHealth(r *httpserver.Request, counters *queryMetrics) (any,
 	}
 	answer, meta, err := a.Catalog.sortedHealth(r.Context(), r.Caller, f)
 	if err == nil {
-		a.Catalog.queries.add(counters, f, len(answer.Rows) > 0)
+		a.Catalog.countQuery(counters, f, len(answer.Rows) > 0)
 	}
 	return httpserver.CatalogAnswer(r, sharedHealth{answer}, meta, err)
 }

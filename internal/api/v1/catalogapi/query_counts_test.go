@@ -2,74 +2,113 @@ package catalogapi
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lictor/lictor/internal/lib/telemetry"
 )
 
-func TestQueryCounts_Labels(t *testing.T) {
-	var e Catalog
-	e.queries.add(catalogService, &Find{Name: "Web", Tags: []string{"v1"}}, true)
-	e.queries.add(catalogService, &Find{Name: "web"}, true)
-	e.queries.add(healthConnect, &Find{Name: "api", Connect: true}, false)
-	m := telemetry.New(telemetry.Config{})
-	e.ObserveQueries(m)
-	got := map[string]float64{}
-	for _, c := range m.Summary().Counters {
-		got[c.Name+" "+fmt.Sprint(c.Labels)] = c.Sum
+// countingCatalog is a catalog with metrics and their clock.
+type countingCatalog struct {
+	Catalog
+	now time.Time
+}
+
+func newCountingCatalog() *countingCatalog {
+	c := &countingCatalog{now: time.Unix(1_800_000_000, 0)}
+	c.Metrics = telemetry.New(telemetry.Config{Now: func() time.Time { return c.now }})
+	return c
+}
+
+// counters returns the totals of the counters about queries.
+func (c *countingCatalog) counters(t *testing.T) map[string]string {
+	t.Helper()
+	var text strings.Builder
+	if err := c.Metrics.WritePrometheus(&text, telemetry.Text); err != nil {
+		t.Fatal(err)
 	}
-	want := map[string]float64{
-		"consul.catalog.service.query map[service:web]":             2,
-		"consul.catalog.service.query-tag map[service:web tag:v1]":  1,
-		"consul.catalog.service.query-tags map[service:web tag:v1]": 1,
-		"consul.health.connect.query map[service:api]":              1,
-		"consul.health.connect.not-found map[service:api]":          1,
-	}
-	for name, n := range want {
-		if got[name] != n {
-			t.Errorf("%s is %v, not %v", name, got[name], n)
+	all := map[string]string{}
+	for line := range strings.Lines(text.String()) {
+		if name, value, _ := strings.Cut(strings.TrimSpace(line), " "); strings.Contains(name, "{service=") {
+			all[strings.TrimPrefix(name, "consul_")] = value
 		}
 	}
-	if len(got) != len(want) {
-		t.Errorf("got %v", got)
+	return all
+}
+
+func (c *countingCatalog) want(t *testing.T, want map[string]string) {
+	t.Helper()
+	if got := c.counters(t); !maps.Equal(got, want) {
+		t.Errorf("counters = %v, want %v", got, want)
 	}
 }
 
-func TestQueryCounts_ManyMissingServices(t *testing.T) {
-	var c queryCounts
-	for i := range 10 * maxMissingCounters {
-		c.add(catalogService, &Find{Name: fmt.Sprint("missing", i)}, false)
+func TestQueryCounts_Labels(t *testing.T) {
+	c := newCountingCatalog()
+	c.countQuery(catalogService, &Find{Name: "Web", Tags: []string{"v1"}}, true)
+	c.countQuery(catalogService, &Find{Name: "web"}, true)
+	c.countQuery(healthConnect, &Find{Name: "api", Connect: true}, false)
+	c.want(t, map[string]string{
+		`catalog_service_query{service="web"}`:               "2",
+		`catalog_service_query_tag{service="web",tag="v1"}`:  "1",
+		`catalog_service_query_tags{service="web",tag="v1"}`: "1",
+		`health_connect_query{service="api"}`:                "1",
+		`health_connect_not_found{service="api"}`:            "1",
+	})
+}
+
+func TestQueryCounts_ManyTagsAndMissingServices(t *testing.T) {
+	c := newCountingCatalog()
+	c.countQuery(catalogService, &Find{Name: "old"}, false)
+	c.countQuery(catalogService, &Find{Name: "old"}, true)
+	c.countQuery(catalogService, &Find{Name: "old"}, false)
+	for i := range 5000 {
+		c.countQuery(catalogService, &Find{Name: fmt.Sprint("missing", i)}, false)
+		c.countQuery(catalogService, &Find{Name: "web", Tags: []string{fmt.Sprint("task", i)}}, true)
 	}
-	c.add(catalogService, &Find{Name: "web"}, true)
-	if n := len(c.missing.counters()); n != maxMissingCounters {
-		t.Errorf("%d counters of missing services, not %d", n, maxMissingCounters)
+	c.countQuery(catalogService, &Find{Name: "new", Tags: []string{"v1"}}, true)
+	c.countQuery(catalogService, &Find{Name: "typo"}, false)
+	got := c.counters(t)
+	for name, want := range map[string]string{
+		`catalog_service_query{service="old"}`:               "3",
+		`catalog_service_query{service="web"}`:               "5000",
+		`catalog_service_query{service="new"}`:               "1",
+		`catalog_service_query_tags{service="new",tag="v1"}`: "1",
+		`catalog_service_not_found{service="typo"}`:          "1",
+	} {
+		if got[name] != want {
+			t.Errorf("%s = %q, want %s", name, got[name], want)
+		}
 	}
-	if n := c.found.counters()[counterKey{catalogService.query, "web", ""}]; n == nil || n.Load() != 1 {
-		t.Error("a query for an existing service is not counted")
+	if limit := 3 + tagCounters.Max + missingCounters.Max; len(got) > limit {
+		t.Errorf("%d counters, want at most %d", len(got), limit)
 	}
+}
+
+func TestQueryCounts_ServiceWithoutQueries(t *testing.T) {
+	c := newCountingCatalog()
+	c.countQuery(healthService, &Find{Name: "deleted", Tags: []string{"v1"}}, true)
+	c.countQuery(healthService, &Find{Name: "deleted"}, false)
+	for range 7 {
+		c.countQuery(healthService, &Find{Name: "web"}, true)
+		c.now = c.now.Add(10 * time.Minute)
+	}
+	c.want(t, map[string]string{`health_service_query{service="web"}`: "7"})
 }
 
 func TestQueryCounts_ServiceMissingForSomeTime(t *testing.T) {
-	var e Catalog
+	c := newCountingCatalog()
 	for _, found := range []bool{true, true, false, false, false, true} {
-		e.queries.add(healthService, &Find{Name: "web"}, found)
+		c.countQuery(healthService, &Find{Name: "web"}, found)
 	}
-	m := telemetry.New(telemetry.Config{})
-	e.ObserveQueries(m)
-	for _, c := range m.Summary().Counters {
-		if want := map[string]float64{"consul.health.service.query": 6, "consul.health.service.not-found": 3}[c.Name]; c.Sum != want {
-			t.Errorf("%s is %v, not %v", c.Name, c.Sum, want)
-		}
-	}
+	c.want(t, map[string]string{`health_service_query{service="web"}`: "6", `health_service_not_found{service="web"}`: "3"})
 }
 
 func TestQueryCounts_LongNames(t *testing.T) {
-	var c queryCounts
-	long := strings.Repeat("x", maxCounterLabels+1)
-	c.add(catalogService, &Find{Name: long}, false)
-	c.add(catalogService, &Find{Name: "web", Tags: []string{long}}, false)
-	if all := c.missing.counters(); len(all) != 2 { // the query for web, without its tag
-		t.Errorf("%d counters", len(all))
-	}
+	c, long := newCountingCatalog(), strings.Repeat("x", 1000)
+	c.countQuery(catalogService, &Find{Name: long}, false)
+	c.countQuery(catalogService, &Find{Name: "web", Tags: []string{long}}, true)
+	c.want(t, map[string]string{`catalog_service_query{service="web"}`: "1"})
 }
