@@ -4,13 +4,13 @@ import (
 	"context"
 	"log/slog"
 	"math/rand/v2"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/notify"
 )
 
 const (
@@ -23,8 +23,7 @@ const (
 
 // outages notifies waiting goroutines at the end of an outage.
 type outages struct {
-	mu   sync.Mutex
-	next chan struct{} // closed at the end of the next outage; nil without waiting goroutines
+	next notify.Signal
 }
 
 // ended returns a channel that is closed at the end of the next outage. For a nil outages, the channel is nil.
@@ -32,21 +31,11 @@ func (o *outages) ended() <-chan struct{} {
 	if o == nil {
 		return nil
 	}
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.next == nil {
-		o.next = make(chan struct{})
-	}
-	return o.next
+	return o.next.Next()
 }
 
 func (o *outages) end() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.next != nil {
-		close(o.next)
-		o.next = nil
-	}
+	o.next.Notify()
 }
 
 // watchOutages calls returned each time the servers respond again after an outage, since they may have been rebuilt

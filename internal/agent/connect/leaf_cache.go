@@ -17,6 +17,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/notify"
 	"github.com/lictor/lictor/internal/model/ca"
 )
 
@@ -41,12 +42,7 @@ type leafEntry struct {
 	retry    time.Time // earliest time for the next attempt
 	pause    backoff.Backoff
 	failure  localapi.RenewalFailure // since the last signature
-	changed  chan struct{}           // closed on the next change
-}
-
-func (e *leafEntry) notify() {
-	close(e.changed)
-	e.changed = make(chan struct{})
+	changed  notify.Signal
 }
 
 // acquire returns the entry of a service. Each call needs a call of release.
@@ -59,7 +55,7 @@ func (l *Leafs) acquire(id leafKey) *leafEntry {
 			l.entries = map[leafKey]*leafEntry{}
 		}
 		l.evict()
-		e = &leafEntry{id: id, changed: make(chan struct{})}
+		e = &leafEntry{id: id}
 		l.entries[id] = e
 	}
 	e.callers++
@@ -112,7 +108,7 @@ func (l *Leafs) view(e *leafEntry, willing bool) leafView {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.checkClock()
-	v := leafView{changed: e.changed, signing: e.signing, due: e.leaf == nil || !now.Before(e.renewAt), wait: checkInterval}
+	v := leafView{changed: e.changed.Next(), signing: e.signing, due: e.leaf == nil || !now.Before(e.renewAt), wait: checkInterval}
 	if e.leaf != nil && now.Before(e.expires) {
 		v.leaf, v.age = e.leaf, max(0, now.Sub(e.received))
 	}
@@ -136,7 +132,7 @@ func (l *Leafs) renew(ctx context.Context, e *leafEntry, id leafKey, token loggi
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	e.signing = false
-	defer e.notify()
+	defer e.changed.Notify()
 	now := l.checkClock()
 	if err != nil && !errors.Is(err, context.Canceled) { // canceled: the caller has disconnected
 		e.recordFailure(err, now)

@@ -83,7 +83,7 @@ func (l *Leafs) watchClock(ctx context.Context) {
 		before := l.checked
 		if now := l.checkClock(); !before.IsZero() && now.Sub(before) > clockStep {
 			for _, e := range l.entries {
-				e.notify()
+				e.changed.Notify()
 			}
 		}
 		l.mu.Unlock()
@@ -133,7 +133,7 @@ func (l *Leafs) scheduleRenewal(e *leafEntry) {
 	if soon := l.now().Add(rand.N(leafJitter)); e.leaf != nil && soon.Before(e.renewAt) {
 		e.renewAt, e.retry = soon, time.Time{}
 		e.pause.Reset()
-		e.notify()
+		e.changed.Notify()
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/notify"
 	"github.com/lictor/lictor/internal/model/acl"
 )
 
@@ -35,8 +36,8 @@ type Roots struct {
 
 	mu       sync.Mutex // guards the fields below
 	list     caapi.CARootList
-	index    uint64        // index of list on the servers; 0 before the first response
-	changed  chan struct{} // closed on the next change; may be nil
+	index    uint64 // index of list on the servers; 0 before the first response
+	changed  notify.Signal
 	rejected chan struct{} // capacity 1; may be nil
 }
 
@@ -97,10 +98,7 @@ func (r *Roots) set(list caapi.CARootList, index uint64) {
 	if same {
 		return
 	}
-	if r.changed != nil {
-		close(r.changed)
-		r.changed = nil
-	}
+	r.changed.Notify()
 }
 
 // recordRejection notifies AutoEncrypt if a server rejected this agent's certificate, which is reported as a TLS alert
@@ -132,10 +130,7 @@ func (r *Roots) rejections() <-chan struct{} {
 func (r *Roots) current() (caapi.CARootList, uint64, <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.changed == nil {
-		r.changed = make(chan struct{})
-	}
-	return r.list, r.index, r.changed
+	return r.list, r.index, r.changed.Next()
 }
 
 // List has the contract of caapi.CARoots, and returns the cached roots. Before the first response it returns

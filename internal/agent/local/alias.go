@@ -29,7 +29,7 @@ func (s *State) aliasSource(c *checkItem) check.AliasSource {
 				list = append(list, other.check)
 			}
 		}
-		return toAliasChecks(list), s.changed, nil
+		return toAliasChecks(list), s.changed.Next(), nil
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/check"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/notify"
 	"github.com/lictor/lictor/internal/model/catalog"
 )
 
@@ -81,7 +82,7 @@ type State struct {
 	checks          map[key]*checkItem
 	removedServices map[key]removed
 	removedChecks   map[key]removed
-	changed         chan struct{} // closed and replaced after each visible change
+	changed         notify.Signal // after each visible change
 	running         bool
 	nodeSeen        bool          // the catalog had the node at the last comparison
 	nodeSynced      bool          // the catalog has the current version of the node
@@ -111,7 +112,7 @@ func newState(cfg Config) *State {
 		cfg: cfg, grace: syncGrace,
 		services: map[key]*serviceItem{}, checks: map[key]*checkItem{},
 		removedServices: map[key]removed{}, removedChecks: map[key]removed{},
-		changed: make(chan struct{}), syncDone: make(chan struct{}), dirty: make(chan struct{}, 1), compareNow: make(chan struct{}, 1), write: make(chan struct{}, 1),
+		syncDone: make(chan struct{}), dirty: make(chan struct{}, 1), compareNow: make(chan struct{}, 1), write: make(chan struct{}, 1),
 		newResults: true,
 	}
 }
@@ -168,8 +169,7 @@ func (s *State) notify() {
 }
 
 func (s *State) notifyReaders() {
-	close(s.changed)
-	s.changed = make(chan struct{})
+	s.changed.Notify()
 }
 
 // wake sends to c without blocking. Several calls before a receive count as one.
@@ -184,7 +184,7 @@ func wake(c chan<- struct{}) {
 func (s *State) Changed() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.changed
+	return s.changed.Next()
 }
 
 // Compare requests a complete comparison with the catalog: after a change of the agent's tokens, or after an outage of

@@ -10,6 +10,7 @@ import (
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/cluster/forward"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/notify"
 	"github.com/lictor/lictor/internal/lib/telemetry"
 	"github.com/lictor/lictor/internal/model/acl"
 )
@@ -53,7 +54,7 @@ type entry struct {
 	outdated time.Time          // since when changes may be missing; zero while a server reports them
 	used     time.Time          // last request
 	waiting  int                // number of blocking queries
-	changed  chan struct{}      // closed when the response changes, or the entry is removed
+	changed  notify.Signal      // when the response changes, or the entry is removed
 	stop     context.CancelFunc // ends the refresh; nil without one
 }
 
@@ -133,7 +134,7 @@ func (c *Cache) find(q *query, r *httpserver.Request) found {
 		return found{}
 	}
 	e.used = now
-	return found{e.response, e.age(now), e.stop != nil, e.changed, true}
+	return found{e.response, e.age(now), e.stop != nil, e.changed.Next(), true}
 }
 
 // isVisible reports whether the permissions of the caller are those that the response was made for.
@@ -149,7 +150,7 @@ func (c *Cache) put(q *query, v *response) (found, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
-	e := &entry{response: v, overhead: entryBytes + 4*len(q.key.request) + len(q.key.token), used: now, changed: make(chan struct{})}
+	e := &entry{response: v, overhead: entryBytes + 4*len(q.key.request) + len(q.key.token), used: now}
 	c.remove(q.key)
 	if c.closed || !c.makeRoom(q.key.token, e.bytes()) {
 		return found{}, false
@@ -164,7 +165,7 @@ func (c *Cache) put(q *query, v *response) (found, bool) {
 	} else {
 		e.outdated = now
 	}
-	return found{response: v, changed: e.changed}, true
+	return found{response: v, changed: e.changed.Next()}, true
 }
 
 // remove removes an entry, if it exists. c.mu must be held.
@@ -176,7 +177,7 @@ func (c *Cache) remove(k key) {
 	if e.stop != nil {
 		e.stop()
 	}
-	close(e.changed)
+	e.changed.Notify()
 	c.bytes -= e.bytes()
 	delete(c.entries, k)
 }

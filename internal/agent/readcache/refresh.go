@@ -112,8 +112,7 @@ func (c *Cache) apply(ctx context.Context, q *query, e *entry, v *response, err 
 	c.bytes += len(v.body) - len(e.body)
 	e.response = v
 	if changed {
-		close(e.changed)
-		e.changed = make(chan struct{})
+		e.changed.Notify()
 	}
 	if !c.makeRoom(q.key.token, 0) {
 		c.remove(q.key)

@@ -115,10 +115,7 @@ func (r *Resolver) applyChange(c operation.Change, first bool) {
 	for _, f := range r.lookups {
 		f.addChange(c)
 	}
-	if r.changed != nil {
-		close(r.changed)
-		r.changed = nil
-	}
+	r.changed.Notify()
 	if c.Kind == operation.ChangeToken && c.Gone {
 		maps.DeleteFunc(r.lostTokens, func(_ secretKey, lost lostToken) bool { return lost.accessor == c.Accessor })
 	}
@@ -141,10 +138,7 @@ func (r *Resolver) applyChange(c operation.Change, first bool) {
 func (r *Resolver) Changed() <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.changed == nil {
-		r.changed = make(chan struct{})
-	}
-	return r.changed
+	return r.changed.Next()
 }
 
 // disconnected marks the stream as disconnected.

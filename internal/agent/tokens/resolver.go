@@ -13,6 +13,7 @@ import (
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/notify"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -79,10 +80,10 @@ type Resolver struct {
 	lostTokens   map[secretKey]lostToken      // tokens that servers lost with their data
 	replacements map[secretKey]logging.Secret // see ReplaceToken
 	lookups      map[secretKey]*lookup
-	connected    bool          // connected to a server for notifications
-	changed      chan struct{} // closed on the next change; nil if nothing waits for it
-	lastFailure  time.Time     // last failed lookup; zero after a success
-	outageStart  time.Time     // first failed lookup after a success
+	connected    bool // connected to a server for notifications
+	changed      notify.Signal
+	lastFailure  time.Time // last failed lookup; zero after a success
+	outageStart  time.Time // first failed lookup after a success
 	stats        ResolverStats
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/go-memdb"
 
+	"github.com/lictor/lictor/internal/lib/notify"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -31,7 +32,7 @@ type Changes struct {
 	last          uint64             // latest index
 	feeds         int                // open feeds
 	wakeScheduled bool               // a wake-up is scheduled
-	changed       chan struct{}      // closed by the next wake-up; nil if unused
+	changed       notify.Signal      // by wake
 	confirmed     time.Time          // last time this server was known to be up to date
 	stale         chan struct{}      // closed once confirmed is too old; nil if unused
 	sent          uint64             // changes sent, summed over all feeds
@@ -97,10 +98,7 @@ func (c *Changes) wake() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.wakeScheduled = false
-	if c.changed != nil {
-		close(c.changed)
-		c.changed = nil
-	}
+	c.changed.Notify()
 }
 
 // Run checks periodically whether this server is up to date, until ctx is done. It checks less often without feeds, since
@@ -206,19 +204,7 @@ func (f *ChangeFeed) Next(ctx context.Context) ([]Change, error) {
 }
 
 // Changed returns a channel closed after the next change.
-func (c *Changes) Changed() <-chan struct{} {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.wait()
-}
-
-// wait returns the channel closed by the next wake-up. c.mu is held.
-func (c *Changes) wait() <-chan struct{} {
-	if c.changed == nil {
-		c.changed = make(chan struct{})
-	}
-	return c.changed
-}
+func (c *Changes) Changed() <-chan struct{} { return c.changed.Next() }
 
 // ready returns the changes to send now, or a channel closed after the next change.
 func (f *ChangeFeed) ready() ([]Change, <-chan struct{}) {
@@ -238,5 +224,5 @@ func (f *ChangeFeed) ready() ([]Change, <-chan struct{}) {
 	if len(changes) == 0 && now.Sub(f.lastSent) >= ChangeHeartbeat && now.Sub(c.confirmed) < ChangeHeartbeat {
 		changes = []Change{{Kind: ChangeAlive, Index: c.last}}
 	}
-	return changes, c.wait()
+	return changes, c.changed.Next()
 }

@@ -4,6 +4,8 @@ import (
 	"sync"
 
 	"github.com/hashicorp/serf/serf"
+
+	"github.com/lictor/lictor/internal/lib/notify"
 )
 
 // servers caches the alive servers. They are needed for each forwarded request, and a search through thousands of
@@ -12,7 +14,7 @@ type servers struct {
 	mu     sync.Mutex
 	valid  bool
 	alive  []Member
-	change chan struct{} // closed on the next change; nil if nothing waits for it
+	change notify.Signal
 }
 
 // changed clears the cache if members includes a server.
@@ -21,10 +23,7 @@ func (s *servers) changed(members []serf.Member) {
 		if m.Tags["role"] == roleServer {
 			s.mu.Lock()
 			s.valid = false
-			if s.change != nil {
-				close(s.change)
-				s.change = nil
-			}
+			s.change.Notify()
 			s.mu.Unlock()
 			return
 		}
@@ -35,10 +34,7 @@ func (s *servers) changed(members []serf.Member) {
 func (s *servers) next() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.change == nil {
-		s.change = make(chan struct{})
-	}
-	return s.change
+	return s.change.Next()
 }
 
 // Servers returns the alive servers, sorted by name. The result is read-only. Changes are visible after Run has

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/notify"
 )
 
 // progress is the index and term of the last command, or snapshot, applied to the local store. raft's own applied index
@@ -21,8 +22,8 @@ type progress struct {
 	index atomic.Uint64 // written while holding mu
 
 	mu      sync.Mutex
-	term    uint64        // of the entry at index
-	changed chan struct{} // closed by the next advance; nil without waiters
+	term    uint64 // of the entry at index
+	changed notify.Signal
 }
 
 func (p *progress) load() uint64 { return p.index.Load() }
@@ -43,21 +44,13 @@ func (p *progress) advance(index, term uint64) {
 	}
 	p.index.Store(index)
 	p.term = term
-	if p.changed != nil {
-		close(p.changed)
-		p.changed = nil
-	}
+	p.changed.Notify()
 }
 
 // wait returns once index is applied, or the error of ctx.
 func (p *progress) wait(ctx context.Context, index uint64) error {
 	for p.load() < index {
-		p.mu.Lock()
-		if p.changed == nil {
-			p.changed = make(chan struct{})
-		}
-		changed := p.changed
-		p.mu.Unlock()
+		changed := p.changed.Next()
 		if p.load() >= index { // advanced before the channel was set
 			return nil
 		}

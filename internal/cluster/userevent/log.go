@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/lictor/lictor/internal/lib/filter"
+	"github.com/lictor/lictor/internal/lib/notify"
 )
 
 // maxEvents is the maximum number of stored events.
@@ -21,7 +22,7 @@ type Log struct {
 
 	mu      sync.Mutex // guards the fields below
 	events  []Event    // the oldest first
-	changed chan struct{}
+	changed notify.Signal
 }
 
 // Fire broadcasts an event returned by New.
@@ -50,10 +51,7 @@ func (l *Log) Receive(text []byte, at uint64) error {
 	if len(l.events) > maxEvents {
 		l.events = slices.Clone(l.events[len(l.events)-maxEvents:])
 	}
-	if l.changed != nil {
-		close(l.changed)
-		l.changed = nil
-	}
+	l.changed.Notify()
 	return nil
 }
 
@@ -71,10 +69,7 @@ func (l *Log) matches(f filters) bool {
 func (l *Log) List() ([]Event, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.changed == nil {
-		l.changed = make(chan struct{})
-	}
-	return slices.Clone(l.events), l.changed
+	return slices.Clone(l.events), l.changed.Next()
 }
 
 // Filter selects events by name and by their filters. Empty fields match all events. It is not safe for concurrent use.

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/lictor/lictor/internal/lib/notify"
 )
 
 // Ready is the line that an agent prints when all listeners are open.
@@ -149,18 +151,14 @@ func (p *Process) Kill() {
 
 // Notifier notifies all waiting callers of a change. Several processes can share a News.
 type Notifier struct {
-	mu   sync.Mutex
-	next chan struct{} // closed and replaced after each change
+	next notify.Signal
 }
 
 // NewNotifier returns a News without changes.
-func NewNotifier() *Notifier { return &Notifier{next: make(chan struct{})} }
+func NewNotifier() *Notifier { return &Notifier{} }
 
 func (n *Notifier) notify() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	close(n.next)
-	n.next = make(chan struct{})
+	n.next.Notify()
 }
 
 // Await calls ok after each change until ok returns true or an error. It returns an error after a timeout.
@@ -168,9 +166,7 @@ func (n *Notifier) Await(what string, ok func() (bool, error)) error {
 	deadline := time.NewTimer(awaitTimeout)
 	defer deadline.Stop()
 	for {
-		n.mu.Lock()
-		next := n.next
-		n.mu.Unlock()
+		next := n.next.Next()
 		if done, err := ok(); done || err != nil {
 			return err
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/notify"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -30,27 +31,21 @@ type configState struct {
 	settings Settings
 	snapshot *proxycfg.Snapshot // nil before the first snapshot
 	closed   bool               // the public listener is closed for good
-	changed  chan struct{}      // closed on the next change; nil if nothing waits for it
+	changed  notify.Signal
 }
 
 func (t *configState) update(f func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	f()
-	if t.changed != nil {
-		close(t.changed)
-		t.changed = nil
-	}
+	t.changed.Notify()
 }
 
 // current returns the latest snapshot and a channel closed on the next change.
 func (t *configState) current() (last *proxycfg.Snapshot, next <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.changed == nil {
-		t.changed = make(chan struct{})
-	}
-	return t.snapshot, t.changed
+	return t.snapshot, t.changed.Next()
 }
 
 // currentSettings returns the settings to apply and a channel closed on the next change.

@@ -19,6 +19,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/notify"
 	"github.com/lictor/lictor/internal/lib/serverchoice"
 	"github.com/lictor/lictor/internal/lib/textfile"
 )
@@ -50,7 +51,7 @@ type servers struct {
 	current   *session   // nil without a connection
 	lost      time.Time  // when the last connection ended
 	recovered time.Time  // when rebuilt servers should have all registrations again
-	changed   chan struct{}
+	changed   notify.Signal
 }
 
 // session is the current connection to a server.
@@ -65,7 +66,7 @@ type session struct {
 const maxEmptyStreams = 3
 
 func newServers(c *Config, k *credentials, log *slog.Logger) (*servers, error) {
-	s := &servers{config: c, credentials: k, log: log, recoveryTime: recoveryTime, changed: make(chan struct{}), lost: time.Now()}
+	s := &servers{config: c, credentials: k, log: log, recoveryTime: recoveryTime, lost: time.Now()}
 	if c.Consul.TLS.Disabled {
 		return s, nil
 	}
@@ -276,15 +277,14 @@ func (s *servers) set(current *session) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.current, s.lost = current, time.Now()
-	close(s.changed)
-	s.changed = make(chan struct{})
+	s.changed.Notify()
 }
 
 // session waits for a connection to a server.
 func (s *servers) session(ctx context.Context) (*session, error) {
 	for {
 		s.mu.Lock()
-		current, changed := s.current, s.changed
+		current, changed := s.current, s.changed.Next()
 		s.mu.Unlock()
 		if current != nil && current.ctx.Err() == nil {
 			return current, nil

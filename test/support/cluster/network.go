@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/dev/freeport"
+	"github.com/lictor/lictor/internal/lib/notify"
 )
 
 // Ports are the ports of all agents in a cluster. Each agent has its own addresses.
@@ -43,7 +44,7 @@ type Network struct {
 	mu      sync.Mutex
 	hosts   []*host
 	cut     map[link]bool
-	changed chan struct{} // closed and replaced when cut changes
+	changed notify.Signal // when cut changes
 	closed  chan struct{}
 	conns   map[net.Conn]bool
 	tasks   sync.WaitGroup
@@ -64,7 +65,7 @@ type link struct{ from, to string }
 
 func newNetwork(ports Ports) *Network {
 	return &Network{
-		ports: ports, cut: map[link]bool{}, changed: make(chan struct{}), closed: make(chan struct{}), conns: map[net.Conn]bool{},
+		ports: ports, cut: map[link]bool{}, closed: make(chan struct{}), conns: map[net.Conn]bool{},
 	}
 }
 
@@ -87,15 +88,14 @@ func (n *Network) set(change func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	change()
-	close(n.changed)
-	n.changed = make(chan struct{})
+	n.changed.Notify()
 }
 
 // open waits until a link works. It returns false if the Network is closed.
 func (n *Network) open(from, to string) bool {
 	for {
 		n.mu.Lock()
-		cut, changed := n.cut[link{from, to}], n.changed
+		cut, changed := n.cut[link{from, to}], n.changed.Next()
 		n.mu.Unlock()
 		if !cut {
 			return true

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/go-memdb"
 
+	"github.com/lictor/lictor/internal/lib/notify"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -56,7 +57,7 @@ type History struct {
 	since   time.Time  // all changes since then are recorded; zero before the first
 	last    []*Change  // ring buffer: change n is at n modulo maxChanges; a change is never modified
 	next    int        // number of the next change
-	changed chan struct{}
+	changed notify.Signal
 }
 
 // Observe records the changes of a committed write. It is a state.Observer.
@@ -85,9 +86,8 @@ func (h *History) Observe(index uint64, at time.Time, rows memdb.Changes) {
 		}
 		h.next++
 	}
-	if len(found) > 0 && h.changed != nil {
-		close(h.changed)
-		h.changed = nil
+	if len(found) > 0 {
+		h.changed.Notify()
 	}
 }
 

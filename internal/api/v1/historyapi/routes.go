@@ -157,10 +157,7 @@ func (h *History) latest(ws memdb.WatchSet, after uint64) (since time.Time, all 
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if ws != nil {
-		if h.changed == nil {
-			h.changed = make(chan struct{})
-		}
-		ws.Add(h.changed)
+		ws.Add(h.changed.Next())
 	}
 	for n := h.next - 1; n >= h.next-len(h.last); n-- {
 		c := h.last[n%maxChanges]
