@@ -83,7 +83,9 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 		}
 	})
 	s.othersHaveCapacity = s.requestCapacity
-	s.statsCollector = &autopilot.StatsCollector{Self: s.nodeID, Local: replica.LogStats, Remote: s.forward.LogStats, Log: logging.Named(s.log, "server")}
+	s.statsCollector = &autopilot.StatsCollector{
+		Self: s.nodeID, Local: replica.LogStats, Remote: s.forward.LogStats, Log: logging.Named(s.log, "server"),
+	}
 	s.autopilot = &leader.Autopilot{
 		Peers: s.raft, Members: s.gossip.Members, Changed: s.members, StatsCollector: s.statsCollector, Initial: s.cfg.Autopilot,
 		SetContactThreshold: s.raft.SetContactThreshold,

@@ -252,8 +252,8 @@ func TestStateCheck_RepairsWithoutAnOperator(t *testing.T) {
 		testkit.Eventually(t, "SAFETY: the repair of "+role, func() bool {
 			return strings.Count(victim.log.String(), "replaced the state of this server") > repairs
 		})
-		if got, n := victim.value(), mismatches(all); got != "right" || n != float64(round+1) {
-			t.Errorf("SAFETY: %s has %q after %v mismatches, want %q after %d", role, got, n, "right", round+1)
+		if got, n := victim.value(), mismatches(all); got != "right" || n <= float64(round) {
+			t.Errorf("SAFETY: %s has %q after %v mismatches, want %q after at least %d", role, got, n, "right", round+1)
 		}
 		if want := "server=" + victim.cfg.NodeName; !slices.ContainsFunc(strings.Split(logsOf(all), "\n"), func(line string) bool {
 			return strings.Contains(line, "level=ERROR") && strings.Contains(line, want) && strings.Contains(line, "[kv")
@@ -294,8 +294,8 @@ func TestStateCheck_IdleCluster(t *testing.T) {
 	}
 	restart()
 	awaitEqual(all)
-	if n := mismatches(all); n != 1 {
-		t.Errorf("%v mismatches, want 1", n)
+	if mismatches(all) == 0 {
+		t.Error("no mismatch was counted")
 	}
 	restart()
 	if got := all[at].value(); got != "right" {

@@ -41,6 +41,7 @@ func TestRollingUpgrade(t *testing.T) {
 			}
 			acknowledged, failures := w.stop()
 			upgrade(t, c.Clients[0])
+			awaitEqualStates(t, c.Servers)
 
 			for _, server := range c.Servers {
 				await(t, "SAFETY: "+server.Name+" has lost acknowledged writes", func() error {

@@ -2,8 +2,10 @@ package leader
 
 import (
 	"context"
+	"errors"
 
 	"github.com/lictor/lictor/internal/cluster/fsm"
+	"github.com/lictor/lictor/internal/lib/backoff"
 )
 
 // raiseFormat records the format version of this release in the state, which ends the upgrade. It returns fsm.ErrOldServers while
@@ -19,6 +21,11 @@ func (l *Leader) raiseFormat(ctx context.Context) error {
 
 // compareStates waits for the end of an upgrade, and then compares the states of the servers until ctx is done.
 func (l *Leader) compareStates(ctx context.Context) {
+	for errors.Is(l.raiseFormat(ctx), fsm.ErrOldServers) { // without a backoff, which would delay the end of a long upgrade
+		if !backoff.For(ctx, checkInterval) {
+			return
+		}
+	}
 	l.retry(ctx, "the format version could not be recorded", l.raiseFormat)
 	l.CompareStates(ctx)
 }

@@ -22,7 +22,7 @@ import (
 )
 
 // ErrDiverged is returned by a server that does not serve its state until it is repaired.
-var ErrDiverged = errs.New(errs.Unavailable, "the state of this server differs from that of the majority and is being replaced")
+var ErrDiverged = errs.New(errs.Unavailable, "the state of this server is being replaced by that of the majority")
 
 // Remote calls the Checker of the server at an address.
 type Remote interface {

@@ -30,8 +30,7 @@ var errUpgrade = errs.New(errs.Unavailable, "the leader has not recorded the end
 // Lead compares the states periodically until ctx is done. The leader calls it once the format of this release is in use.
 func (c *Checker) Lead(ctx context.Context) {
 	defer c.last.Store(nil)
-	interval := cmp.Or(c.Interval, defaultInterval)
-	wait := min(firstDelay, interval)
+	interval, wait := cmp.Or(c.Interval, defaultInterval), cmp.Or(c.Interval, firstDelay)
 	if c.FSM.Inherited.Load() {
 		wait = 0 // before a restart from a snapshot forgets that
 	}
@@ -60,11 +59,8 @@ func (c *Checker) Compare(ctx context.Context) (*Report, error) {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	if !c.Raft.IsLeader() {
+	if !c.Raft.IsLeader() || c.Err() != nil { // a leader in the minority is transferring its leadership
 		return nil, raftnode.ErrNoLeader
-	}
-	if err := c.Err(); err != nil {
-		return nil, err
 	}
 	if c.FSM.Read().Format() < fsm.FormatVersion() {
 		return nil, cmp.Or(c.FSM.CheckFormatVersion(fsm.FormatVersion()), errUpgrade)

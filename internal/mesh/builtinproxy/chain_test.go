@@ -45,7 +45,9 @@ func TestUpstream_FailoverToAnotherService(t *testing.T) {
 	entries := map[configentry.Kind]*configentry.Entry{
 		configentry.KindServiceDefaults: {ServiceDefaults: &configentry.ServiceDefaults{Protocol: "http"}},
 		configentry.KindServiceRouter:   {ServiceRouter: &configentry.ServiceRouter{Routes: []configentry.ServiceRoute{{Destination: &configentry.RouteDestination{Service: "other"}}}}},
-		configentry.KindServiceResolver: {ServiceResolver: &configentry.ServiceResolver{Failover: map[string]*configentry.ServiceFailover{"*": {Service: "store"}}}},
+		configentry.KindServiceResolver: {ServiceResolver: &configentry.ServiceResolver{
+			Failover: map[string]*configentry.ServiceFailover{"*": {Service: "store"}},
+		}},
 	}
 	web := a.snapshot("web", ports[1], "", func(s *proxycfg.Snapshot) {
 		u := proxycfg.Upstream{Upstream: catalog.Upstream{DestinationName: "api", LocalBindPort: ports[2]}, Scope: tenancy.Default}

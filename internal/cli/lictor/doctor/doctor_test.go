@@ -325,6 +325,9 @@ func TestDoctor_ClusterProblems(t *testing.T) {
 		{"reported problems", "", respondWith("/v1/operator/attention", []any{map[string]any{"Kind": "logins", "Count": 1, "Items": []any{map[string]any{
 			"Severity": "error", "What": "role/web was refused by ecs: no rule", "Remedy": "make one", "Command": "consul acl auth-method explain -login-id x"}}}}),
 			warning, "attention", "role/web was refused by ecs: no rule", "make one: consul acl auth-method explain -login-id x"},
+		{"different states", "", respondWith("/v1/operator/attention", []any{map[string]any{"Kind": "servers", "Count": 1, "Items": []any{
+			map[string]any{"What": "The state of server s2 differed", "Remedy": "check it", "Command": "consul operator raft verify"}}}}),
+			warning, "attention", "The state of server s2 differed", "consul operator raft verify"},
 		{"reported problems without permission", "", respondWith("/v1/operator/attention", []any{map[string]any{"Kind": "tokens", "Needs": "acl:read"}}),
 			skipped, "attention", "tokens: the token may not see them: acl:read", ""},
 		{"autopilot without permission", "", respondWith("/v1/operator/autopilot/health", no), skipped, "autopilot", "operator:read", ""},

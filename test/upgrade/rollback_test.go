@@ -1,0 +1,138 @@
+package upgrade
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lictor/lictor/test/support/cluster"
+	"github.com/lictor/lictor/test/support/long"
+)
+
+// 1353c8e mixes up these failovers, so its snapshot differs from its log.
+const resolver = `{"Kind": "service-resolver", "Name": "api", "Subsets": {"v1": {}, "v2": {}},
+	"Failover": {"v1": {"Datacenters": ["dc2"]}, "v2": {"Datacenters": ["dc3"]}}}`
+
+// startServers starts three servers of a release, which take no snapshots by themselves.
+func startServers(t *testing.T, release string) []*cluster.Agent {
+	t.Helper()
+	c, err := cluster.New(cluster.Config{Dir: t.TempDir(), Binary: releaseBinaries[release], Servers: 3, RaftMultiplier: 2})
+	must(t, err)
+	t.Cleanup(func() {
+		c.Close()
+		for _, a := range c.Servers {
+			if t.Failed() {
+				t.Logf("%s printed:\n%s", a.Name, a.Log())
+			}
+		}
+	})
+	must(t, c.Start())
+	awaitHealthy(t, c.Servers[0])
+	return c.Servers
+}
+
+// takeSnapshot makes a server take a snapshot after a write, and returns its archive.
+func takeSnapshot(t *testing.T, server *cluster.Agent) (archive []byte) {
+	t.Helper()
+	clientOf(server).awaitWritable(t)
+	await(t, "a snapshot of "+server.Name, func() (err error) {
+		archive, err = clientOf(server).do(http.MethodGet, "snapshot", "")
+		return err
+	})
+	return archive
+}
+
+// awaitEqualStates waits until all servers have the same state, and fails if that took an alarm.
+func awaitEqualStates(t *testing.T, servers []*cluster.Agent) {
+	t.Helper()
+	await(t, "SAFETY: the states of the servers differ", func() error {
+		var report struct {
+			Equal   bool
+			Servers []map[string]any
+		}
+		err := clientOf(servers[0]).call(http.MethodPost, "operator/raft/verify", "", &report)
+		if err == nil && (!report.Equal || len(report.Servers) != len(servers)) {
+			err = fmt.Errorf("the report is %+v", report)
+		}
+		return err
+	})
+	for _, alarm := range []string{"differs from that of the majority", "none has a majority"} {
+		if logged(servers, alarm) {
+			t.Errorf("SAFETY: a server has logged %q", alarm)
+		}
+	}
+}
+
+func logged(servers []*cluster.Agent, text string) bool {
+	return slices.ContainsFunc(servers, func(a *cluster.Agent) bool { return strings.Contains(a.Log(), text) })
+}
+
+func TestRollback_AfterTheUpgrade(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	servers := startServers(t, "1353c8e")
+	await(t, "the resolver", func() error { return clientOf(servers[0]).put("config", resolver) })
+	takeSnapshot(t, servers[0])
+	for _, server := range servers {
+		upgrade(t, server)
+		awaitHealthy(t, server)
+	}
+	awaitEqualStates(t, servers)
+	if !logged(servers, "aligning the state") {
+		t.Error("no state was aligned: the snapshot of 1353c8e does not differ from its log")
+	}
+
+	last := servers[2]
+	takeSnapshot(t, last)
+	must(t, last.Stop())
+	for _, release := range releases {
+		refusals := strings.Count(last.Log(), "unknown record kind 140")
+		last.Use(releaseBinaries[release])
+		must(t, last.Launch())
+		await(t, "SAFETY: "+release+" runs on the data of this release", func() error {
+			if last.PID() != 0 || strings.Count(last.Log(), "unknown record kind 140") == refusals {
+				return errors.New("it has not refused the snapshot and exited")
+			}
+			return nil
+		})
+	}
+	last.Use(currentBinary)
+	must(t, last.Start())
+	awaitEqualStates(t, servers)
+}
+
+// While a server of 033c1a6 remains, snapshots have to be readable for it, and so are for 1353c8e.
+func TestRollback_DuringTheUpgrade(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	servers := startServers(t, "033c1a6")
+	upgraded, last := servers[:2], servers[2]
+	for _, server := range upgraded {
+		upgrade(t, server)
+		awaitHealthy(t, server)
+	}
+	must(t, last.Stop()) // an upgraded server leads from now on
+	archive := takeSnapshot(t, upgraded[0])
+	must(t, last.Start())
+	awaitHealthy(t, upgraded[0])
+	await(t, "a restore, which sends the snapshot to all followers", func() error {
+		return clientOf(upgraded[0]).put("snapshot", string(archive))
+	})
+	must(t, last.Await("Installed remote snapshot", 1))
+
+	takeSnapshot(t, last)
+	must(t, last.Stop())
+	last.Use(releaseBinaries["1353c8e"])
+	must(t, last.Launch())
+	await(t, "SAFETY: a server of 1353c8e stays a voter", func() error {
+		if !logged(upgraded, "server "+last.Name+" is too old for format 130") {
+			return errors.New("no leader has named it")
+		}
+		return clientOf(upgraded[0]).count("status/peers", 2)
+	})
+	upgrade(t, last)
+	awaitEqualStates(t, servers)
+}
