@@ -14,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/localapi"
 	"github.com/lictor/lictor/internal/api/dnsserver"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -38,7 +39,7 @@ func (b *base) openDNSServer() error {
 func (b *base) dnsConfig(d config.DNS) dnsserver.Config {
 	cfg := d.Config
 	cfg.Domain, cfg.Datacenter = b.cfg.Domain, b.cfg.Datacenter
-	cfg.Locality = b.cfg.Locality
+	cfg.Locality = catalog.Locate(&b.cfg.Locality, nil)
 	cfg.Home = tenancy.Scope{Partition: cmp.Or(b.cfg.Partition, tenancy.DefaultName), Namespace: tenancy.DefaultName}
 	return cfg
 }

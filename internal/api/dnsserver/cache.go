@@ -38,7 +38,7 @@ type cacheKey struct {
 	tcp   bool
 	text  string // without the ID, in lower case
 
-	locality catalog.Locality // of the client
+	locality catalog.Location // of the client
 }
 
 // cachedResponse is a packed response. If there are several addresses, text contains all of them in sequence, and each

@@ -25,7 +25,7 @@ type Config struct {
 	Domain, AltDomain string // "" disables AltDomain
 	Datacenter        string
 	Home              tenancy.Scope    // default partition and namespace
-	Locality          catalog.Locality // of this agent; instances near it come first
+	Locality          catalog.Location // of this agent; instances near it come first
 
 	AllowStale      bool          // allow cached responses and stale reads
 	MaxStale        time.Duration // maximum age while servers are unavailable

@@ -24,7 +24,7 @@ type Client struct {
 	Scope tenancy.Scope // complete
 	From  netip.Addr    // for prepared queries sorted by distance
 
-	Locality catalog.Locality // where it is; empty: where this agent is
+	Locality catalog.Location // where it is; empty: where this agent is
 }
 
 // lookupKey identifies a lookup.
@@ -93,7 +93,7 @@ type instance struct {
 	tags                  []string
 	status                string
 	weight                int // for the current health
-	locality              catalog.Locality
+	locality              catalog.Location
 	service               configentry.Service // only for reverse lookups of services, without any other field
 }
 
@@ -247,7 +247,7 @@ func instancesOf(entries []*api.ServiceEntry) *lookupResult {
 			i.otherAddress = otherAddress(i.address, e.Service.TaggedAddresses, func(at api.ServiceAddress) string { return at.Address })
 		}
 		if at := cmp.Or(e.Service.Locality, e.Node.Locality); at != nil {
-			i.locality = catalog.Locality(*at)
+			i.locality = catalog.Locate((*catalog.Locality)(at), e.Service.Meta)
 		}
 		i.virtual = e.Service.TaggedAddresses[catalog.VirtualTag].Address
 		i.status, i.weight = e.Checks.AggregatedStatus(), e.Service.Weights.Passing

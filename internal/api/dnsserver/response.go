@@ -245,7 +245,7 @@ func (a *response) usableInstances(all *lookupResult, n name) []*instance {
 // sortByLocality moves instances near the client to the front.
 func (a *response) sortByLocality(list []*instance) {
 	from := a.Locality
-	if a.client.Locality != (catalog.Locality{}) {
+	if a.client.Locality != (catalog.Location{}) {
 		from = a.client.Locality
 	}
 	distance := func(i *instance) int { return from.Distance(i.locality) }

@@ -99,7 +99,7 @@ func storedNode(n *catalog.Node) instance {
 func storedInstance(row *catalog.ServiceHealth) instance {
 	i := storedNode(row.Node)
 	i.address, i.port, i.tags, i.weight = row.Service.Address, row.Service.Port, row.Service.Tags, row.Service.Weights.Passing
-	i.ports, i.locality = row.Service.Ports, row.Locality()
+	i.ports, i.locality = row.Service.Ports, row.Location()
 	if i.address != "" {
 		i.otherAddress = otherAddress(i.address, row.Service.TaggedAddresses, func(at catalog.ServiceAddress) string { return at.Address })
 	}

@@ -2,6 +2,7 @@ package awslocal
 
 import (
 	"fmt"
+	"hash/crc32"
 	"net/http"
 	"slices"
 	"strconv"
@@ -13,15 +14,16 @@ import (
 
 // taskMetadata is the task response of the metadata endpoint, version 4.
 type taskMetadata struct {
-	Cluster          string // ARN, or the name for launch type EC2
-	TaskARN          string
-	Family           string
-	Revision         string
-	DesiredStatus    string
-	KnownStatus      string
-	Containers       []containerMetadata // started containers
-	AvailabilityZone string
-	LaunchType       string
+	Cluster            string // ARN, or the name for launch type EC2
+	TaskARN            string
+	Family             string
+	Revision           string
+	DesiredStatus      string
+	KnownStatus        string
+	Containers         []containerMetadata // started containers
+	AvailabilityZone   string
+	AvailabilityZoneID string
+	LaunchType         string
 }
 
 type containerMetadata struct {
@@ -82,15 +84,16 @@ func (s *Server) taskMetadata(path string, call *Call) (any, *apiError) {
 
 func (t *task) metadata() taskMetadata {
 	m := taskMetadata{
-		Cluster:          t.clusterARN(),
-		TaskARN:          t.ARN,
-		Family:           t.spec.Family,
-		Revision:         strconv.Itoa(t.spec.Revision),
-		DesiredStatus:    t.desired,
-		KnownStatus:      t.status(),
-		Containers:       []containerMetadata{},
-		AvailabilityZone: t.spec.Zone,
-		LaunchType:       t.spec.LaunchType,
+		Cluster:            t.clusterARN(),
+		TaskARN:            t.ARN,
+		Family:             t.spec.Family,
+		Revision:           strconv.Itoa(t.spec.Revision),
+		DesiredStatus:      t.desired,
+		KnownStatus:        t.status(),
+		Containers:         []containerMetadata{},
+		AvailabilityZone:   t.spec.Zone,
+		AvailabilityZoneID: zoneID(t.role.account, t.spec.Region, t.spec.Zone),
+		LaunchType:         t.spec.LaunchType,
 	}
 	if t.spec.LaunchType == taskdef.EC2 {
 		m.Cluster = t.spec.Cluster
@@ -104,6 +107,17 @@ func (t *task) metadata() taskMetadata {
 		}
 	}
 	return m
+}
+
+// zoneID returns the ID of a zone, such as usw2-az1 for us-west-2a. As in AWS, the mapping depends on the account.
+func zoneID(account, region, zone string) string {
+	parts := strings.Split(region, "-")
+	prefix := parts[0]
+	for _, part := range parts[1:] {
+		prefix += part[:min(1, len(part))]
+	}
+	shift := int(crc32.ChecksumIEEE([]byte(account)) % uint32(len(zones)))
+	return fmt.Sprintf("%s-az%d", prefix, (strings.Index(zones, zone[len(region):])+shift)%len(zones)+1)
 }
 
 // pause returns the container that holds the network namespace of a task on EC2. The container starts first and stops

@@ -47,16 +47,17 @@ func FromEnv(lookup func(string) string) (*Client, error) {
 
 // Task is the metadata of a task.
 type Task struct {
-	Cluster          string // a name or an ARN
-	TaskARN          string
-	Family           string
-	Revision         string
-	DesiredStatus    string
-	KnownStatus      string
-	AvailabilityZone string
-	LaunchType       string
-	Containers       []Container // without containers that have not started
-	Limits           Limits
+	Cluster            string // a name or an ARN
+	TaskARN            string
+	Family             string
+	Revision           string
+	DesiredStatus      string
+	KnownStatus        string
+	AvailabilityZone   string // a name, which AWS maps to zones differently in each account
+	AvailabilityZoneID string // such as use1-az4; empty with older ECS agents
+	LaunchType         string
+	Containers         []Container // without containers that have not started
+	Limits             Limits
 }
 
 // Limits are the limits of all containers of a task together.

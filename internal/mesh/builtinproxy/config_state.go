@@ -220,13 +220,13 @@ func (u *upstream) directInstances(s *proxycfg.Upstream) *instances {
 }
 
 // newInstances returns the healthy instances among the endpoints of a destination.
-func (u *upstream) newInstances(to destination, config *tls.Config, endpoints []proxycfg.Endpoint, proxy *catalog.Locality) *instances {
+func (u *upstream) newInstances(to destination, config *tls.Config, endpoints []proxycfg.Endpoint, proxy *catalog.Location) *instances {
 	own := destination{u.destination, "", u.Peer}
 	return &instances{to.id, config, healthyGroups(endpoints, proxy), u.proxy.metrics.get(trafficKey{outbound, own, to})}
 }
 
 // healthyGroups returns the addresses of healthy endpoints, grouped by their distance from the locality of the proxy.
-func healthyGroups(all []proxycfg.Endpoint, proxy *catalog.Locality) (groups [][]string) {
+func healthyGroups(all []proxycfg.Endpoint, proxy *catalog.Location) (groups [][]string) {
 	for _, group := range proxycfg.ByLocality(all, proxy) {
 		if healthy := healthyAddresses(group); len(healthy) > 0 {
 			groups = append(groups, healthy)

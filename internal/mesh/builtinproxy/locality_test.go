@@ -27,10 +27,10 @@ type zonedService struct {
 	web   *runningProxy
 
 	list   []proxycfg.Endpoint // guarded by the agent, as the next
-	caller *catalog.Locality   // nil: calls prefer no instances
+	caller *catalog.Location   // nil: calls prefer no instances
 }
 
-func inZone(name string) *catalog.Locality { return &catalog.Locality{Region: "eu", Zone: name} }
+func inZone(name string) *catalog.Location { return &catalog.Location{Region: "eu", Zone: name} }
 
 // newZonedService starts an instance in each zone. The instances answer with their zone.
 func newZonedService(t *testing.T, zones ...string) *zonedService {
@@ -134,8 +134,8 @@ func TestInstances_AttemptsInOtherZones(t *testing.T) {
 // Calls reach random instances in the same order as with Envoy.
 func TestHealthyGroups_SameAsEnvoy(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
-	locality := func() catalog.Locality {
-		return catalog.Locality{Region: []string{"", "eu", "us"}[random.IntN(3)], Zone: []string{"", "a", "b"}[random.IntN(3)]}
+	locality := func() catalog.Location {
+		return catalog.Location{Region: []string{"", "eu", "us"}[random.IntN(3)], Zone: []string{"", "a", "b"}[random.IntN(3)]}
 	}
 	for range 300 {
 		from := locality()

@@ -10,8 +10,8 @@ import (
 // ByLocality groups endpoints in the order in which the calls of a proxy reach them: those in the zone of the proxy, those
 // in its region, and the rest. A group gets calls only while no endpoint of the groups before it is healthy. Groups can be
 // empty. For a proxy without a locality there is one group.
-func ByLocality(list []Endpoint, proxy *catalog.Locality) [][]Endpoint {
-	if proxy == nil || *proxy == (catalog.Locality{}) {
+func ByLocality(list []Endpoint, proxy *catalog.Location) [][]Endpoint {
+	if proxy == nil || *proxy == (catalog.Location{}) {
 		return [][]Endpoint{list}
 	}
 	groups := make([][]Endpoint, catalog.Distances)
@@ -24,7 +24,7 @@ func ByLocality(list []Endpoint, proxy *catalog.Locality) [][]Endpoint {
 
 // TargetLocality returns the locality of the proxy if calls to a target of Chain prefer instances near the proxy, and nil
 // otherwise.
-func (u *Upstream) TargetLocality(t *discoverychain.Target) *catalog.Locality {
+func (u *Upstream) TargetLocality(t *discoverychain.Target) *catalog.Location {
 	if t.PrioritizeByLocality == nil {
 		return nil
 	}

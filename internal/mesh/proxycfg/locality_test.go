@@ -8,13 +8,13 @@ import (
 )
 
 func TestByLocality(t *testing.T) {
-	at := func(region, zone string) *catalog.Locality { return &catalog.Locality{Region: region, Zone: zone} }
+	at := func(region, zone string) *catalog.Location { return &catalog.Location{Region: region, Zone: zone} }
 	list := []Endpoint{
 		{Port: 1, Locality: *at("eu", "a")}, {Port: 2, Locality: *at("eu", "b")}, {Port: 3, Locality: *at("us", "a")}, {Port: 4}, {Port: 5, Locality: *at("eu", "a")}, {Port: 6, Locality: *at("eu", "")},
 	}
 	for _, test := range []struct {
 		name  string
-		proxy *catalog.Locality
+		proxy *catalog.Location
 		want  [][]int
 	}{
 		{"zone, region, rest", at("eu", "a"), [][]int{{1, 5}, {2, 6}, {3, 4}}},

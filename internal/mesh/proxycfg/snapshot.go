@@ -69,6 +69,9 @@ func (s *Snapshot) OfInstance(registered *catalog.Service) *Snapshot {
 func WithoutInstance(registered *catalog.Service) *catalog.Service {
 	out := &catalog.Service{Kind: registered.Kind, Scope: registered.Scope, Proxy: registered.Proxy, Locality: registered.Locality}
 	out.Proxy.DestinationServiceID = ""
+	if id := registered.Meta[catalog.MetaZoneID]; id != "" {
+		out.Meta = map[string]string{catalog.MetaZoneID: id}
+	}
 	return out
 }
 
@@ -92,7 +95,7 @@ type Upstream struct {
 	Outside     *configentry.Destination `json:",omitempty"` // address of a service outside the mesh, from service-defaults
 
 	PrioritizeByLocality bool              `json:",omitempty"` // calls prefer near instances; with a Chain, those to some of its targets
-	Locality             *catalog.Locality `json:",omitempty"` // of the proxy; nil if it is unknown, or if no calls prefer near instances
+	Locality             *catalog.Location `json:",omitempty"` // of the proxy; nil if it is unknown, or if no calls prefer near instances
 
 	Chain   *discoverychain.Chain `json:",omitempty"` // nil: connect to Endpoints
 	Targets map[string]Endpoints  `json:",omitempty"` // endpoints by target ID of Chain
@@ -107,7 +110,7 @@ type Endpoint struct {
 	Weight  int // for the current health
 	Healthy bool
 	// Locality is that of the instance, else of its node. It is empty if unknown.
-	Locality catalog.Locality `json:",omitzero"`
+	Locality catalog.Location `json:",omitzero"`
 	// Dialed are the service's own addresses, if direct calls are allowed in addition to the virtual IP.
 	Dialed []netip.AddrPort `json:",omitempty"`
 	Own    []netip.AddrPort `json:"-"` // the same addresses, whether or not direct calls are allowed

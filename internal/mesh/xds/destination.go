@@ -26,7 +26,7 @@ type destination struct {
 	identity       string // certificate URI of the instances
 	protocol       string
 	endpoints      []proxycfg.Endpoint
-	locality       *catalog.Locality // of the proxy, if calls prefer near endpoints; otherwise nil
+	locality       *catalog.Location // of the proxy, if calls prefer near endpoints; otherwise nil
 	connectTimeout time.Duration
 	loadBalancer   *configentry.LoadBalancer // nil means round robin
 	allowHostnames bool                      // endpoints may have hostnames

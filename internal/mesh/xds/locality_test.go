@@ -13,11 +13,11 @@ import (
 )
 
 // zone returns the locality of a zone in a region, nil for "".
-func zone(name string) *catalog.Locality {
+func zone(name string) *catalog.Location {
 	if name == "" {
 		return nil
 	}
-	return &catalog.Locality{Region: "eu", Zone: name}
+	return &catalog.Location{Region: "eu", Zone: name}
 }
 
 // inZones returns an instance for each zone.
@@ -46,14 +46,14 @@ func TestLoadAssignment_AddressInTwoZones(t *testing.T) {
 // callerIn returns a caller whose upstreams are called from a zone, and prefer instances in it.
 func callerIn(t *testing.T, name string) caller {
 	u := caller{t, shop()}
-	u.snapshot.Proxy.Port, u.snapshot.Proxy.Locality = takePorts(t, 1)[0], zone(name)
+	u.snapshot.Proxy.Port, u.snapshot.Proxy.Locality = takePorts(t, 1)[0], &catalog.Locality{Region: "eu", Zone: name}
 	return u
 }
 
 // start runs Envoy for the caller.
 func (u caller) start() {
 	for i := range u.snapshot.Upstreams {
-		u.snapshot.Upstreams[i].Locality = u.snapshot.Proxy.Locality
+		u.snapshot.Upstreams[i].Locality = zone(u.snapshot.Proxy.Locality.Zone)
 	}
 	resources, err := build(u.snapshot, Version{})
 	if err != nil {

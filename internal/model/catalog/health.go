@@ -14,12 +14,9 @@ type ServiceHealth struct {
 	Checks  []*Check
 }
 
-// Locality returns the locality of the instance, or else of its node.
-func (h *ServiceHealth) Locality() Locality {
-	if at := cmp.Or(h.Service.Locality, h.Node.Locality); at != nil {
-		return *at
-	}
-	return Locality{}
+// Location returns the location of the instance, or else of its node.
+func (h *ServiceHealth) Location() Location {
+	return Locate(cmp.Or(h.Service.Locality, h.Node.Locality), h.Service.Meta)
 }
 
 // MarshalJSON returns the API's JSON, for lists inside other objects.
@@ -56,5 +53,5 @@ type InstanceQuery struct {
 	Connect bool     // mesh endpoints of the service instead of its instances
 	Near    string   // a node name: results are sorted by distance to this node, if the caller may read it
 	AtAgent bool     // Near is the agent that received the request, which needs no permission
-	From    Locality // instances near it come first; empty: in any order
+	From    Location // instances near it come first; empty: in any order
 }

@@ -66,7 +66,7 @@ func (e *Catalog) Instances(ctx context.Context, caller acl.Caller, want catalog
 	rand.Shuffle(len(rows), func(i, j int) { rows[i], rows[j] = rows[j], rows[i] })
 	sortByDistance(e, &f, rows, nodeOf)
 	slices.SortStableFunc(rows, func(a, b catalog.ServiceHealth) int {
-		return cmp.Compare(want.From.Distance(a.Locality()), want.From.Distance(b.Locality()))
+		return cmp.Compare(want.From.Distance(a.Location()), want.From.Distance(b.Location()))
 	})
 	return rows, meta, nil
 }

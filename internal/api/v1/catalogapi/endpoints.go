@@ -64,7 +64,9 @@ func (e *Catalog) endpointsOf(ws memdb.WatchSet, subset configentry.ResolverSubs
 func endpointList(found []catalog.ServiceHealth) []proxycfg.Endpoint {
 	out := make([]proxycfg.Endpoint, 0, len(found))
 	for _, e := range found {
-		p := proxycfg.Endpoint{Address: cmp.Or(e.Service.Address, e.Node.Address), Port: e.Service.Port, Weight: e.Service.Weights.Passing, Locality: e.Locality()}
+		p := proxycfg.Endpoint{
+			Address: cmp.Or(e.Service.Address, e.Node.Address), Port: e.Service.Port, Weight: e.Service.Weights.Passing, Locality: e.Location(),
+		}
 		switch catalog.WorstStatus(e.Checks) {
 		case catalog.Passing:
 			p.Healthy = true

@@ -16,7 +16,7 @@ import (
 // CallOrder is the order in which calls reach the instances of a destination. It can depend on where the caller is.
 type CallOrder struct {
 	Calls string             // Share and From in words
-	From  []catalog.Locality // of the source's instances; empty for one without a locality
+	From  []catalog.Location // of the source's instances; empty for one without a locality
 	Share float32            // in percent of these calls
 	Steps []CallStep         // the first with a healthy instance gets them
 }
@@ -65,17 +65,21 @@ func (o *CallOrder) text() string {
 	}
 	var from []string
 	for _, l := range o.From {
-		from = append(from, cmp.Or(l.Zone, l.Region, "an unknown locality"))
+		name := cmp.Or(l.Zone, l.Region, "an unknown locality")
+		if l.ZoneID != "" {
+			name += " (" + l.ZoneID + ")"
+		}
+		from = append(from, name)
 	}
-	if len(from) == 1 && o.From[0] == (catalog.Locality{}) {
+	if len(from) == 1 && o.From[0] == (catalog.Location{}) {
 		return text
 	}
 	return text + " from " + strings.Join(from, ", ")
 }
 
 // sourceLocalities returns the localities of the source's instances, at least the empty one.
-func (x *explainer) sourceLocalities() ([]catalog.Locality, error) {
-	all := []catalog.Locality{}
+func (x *explainer) sourceLocalities() ([]catalog.Location, error) {
+	all := []catalog.Location{}
 	if x.Source.Peer == "" {
 		found, err := x.instances(x.Source, configentry.ResolverSubset{})
 		if err != nil {
@@ -87,17 +91,17 @@ func (x *explainer) sourceLocalities() ([]catalog.Locality, error) {
 		}
 	}
 	if len(all) == 0 {
-		return []catalog.Locality{{}}, nil
+		return []catalog.Location{{}}, nil
 	}
-	slices.SortFunc(all, func(a, b catalog.Locality) int {
-		return cmp.Or(strings.Compare(a.Region, b.Region), strings.Compare(a.Zone, b.Zone))
+	slices.SortFunc(all, func(a, b catalog.Location) int {
+		return cmp.Or(strings.Compare(a.Region, b.Region), strings.Compare(a.Zone, b.Zone), strings.Compare(a.ZoneID, b.ZoneID))
 	})
 	return slices.Compact(all), nil
 }
 
 // orderFrom returns the order for callers in a locality, for each possible branch of a traffic split.
-func (x *explainer) orderFrom(from catalog.Locality) (all []CallOrder, err error) {
-	if x.locality = &from; from == (catalog.Locality{}) {
+func (x *explainer) orderFrom(from catalog.Location) (all []CallOrder, err error) {
+	if x.locality = &from; from == (catalog.Location{}) {
 		x.locality = nil
 	}
 	called, err := x.destination()
@@ -109,7 +113,7 @@ func (x *explainer) orderFrom(from catalog.Locality) (all []CallOrder, err error
 		if end.Share == 0 {
 			continue
 		}
-		o := CallOrder{From: []catalog.Locality{from}, Share: end.Share}
+		o := CallOrder{From: []catalog.Location{from}, Share: end.Share}
 		for i, id := range targetIDs(end.Resolver) {
 			why := "it is the destination"
 			if i > 0 {

@@ -34,17 +34,18 @@ func TestProxyFeed_PrioritizeByLocality(t *testing.T) {
 		return s
 	}
 	a, b, nowhere := w.proxies.Feed(caller, in(place("eu", "a"))), w.proxies.Feed(caller, in(place("eu", "b"))), w.proxies.Feed(caller, in(nil))
+	inA, inB := catalog.Location{Region: "eu", Zone: "a"}, catalog.Location{Region: "eu", Zone: "b"}
 	check := func(when string, prefers bool) {
 		t.Helper()
 		for _, proxy := range []struct {
 			*proxycfg.Snapshot
-			at *catalog.Locality
-		}{{next(t, a), place("eu", "a")}, {next(t, b), place("eu", "b")}, {next(t, nowhere), nil}} {
+			at *catalog.Location
+		}{{next(t, a), &inA}, {next(t, b), &inB}, {next(t, nowhere), nil}} {
 			u, want := proxy.Upstreams[0], proxy.at
 			if !prefers {
 				want = nil
 			}
-			if u.PrioritizeByLocality != prefers || !reflect.DeepEqual(u.Locality, want) || u.Endpoints[0].Locality != *place("eu", "a") {
+			if u.PrioritizeByLocality != prefers || !reflect.DeepEqual(u.Locality, want) || u.Endpoints[0].Locality != inA {
 				t.Errorf("%s: a proxy in %v has %+v", when, proxy.at, u)
 			}
 			if lacks := proxy.LacksLocality(); lacks != (prefers && proxy.at == nil) {
@@ -57,6 +58,30 @@ func TestProxyFeed_PrioritizeByLocality(t *testing.T) {
 	check("with the setting for all", true)
 	w.Set(tenancy.Default, `{"Kind":"service-defaults","Name":"api","PrioritizeByLocality":{"Mode":"none"}}`)
 	check("without it for the service", false)
+}
+
+// Two accounts have the same name for different zones, and different names for the same zone.
+func TestProxyFeed_ZoneIDs(t *testing.T) {
+	w := newProxied(t)
+	w.Set(tenancy.Default, `{"Kind":"proxy-defaults","Name":"global","PrioritizeByLocality":{"Mode":"failover"}}`)
+	in := func(s catalog.Service, zone, id string) catalog.Service {
+		s.Locality, s.Meta = place("eu", zone), map[string]string{catalog.MetaZoneID: id}
+		return s
+	}
+	for address, at := range map[string][2]string{"10.0.0.1": {"a", "az1"}, "10.0.0.2": {"b", "az2"}} {
+		s := in(catalog.Service{
+			Kind: catalog.KindConnectProxy, ID: "api-proxy", Service: "api-proxy", Port: 20000, Scope: tenancy.Default,
+			Proxy: catalog.Proxy{DestinationServiceName: "api"},
+		}, at[0], at[1])
+		w.catalog.Register(catalogapi.Registration{Node: catalog.Node{Node: "n-" + at[0], Address: address}, Service: &s})
+	}
+	caller := w.Caller(tenancy.Default, webRules)
+	for id, want := range map[string]string{"az1": "10.0.0.1", "az2": "10.0.0.2", "": "10.0.0.1"} {
+		u := next(t, w.proxies.Feed(caller, in(sidecar("api"), "a", id))).Upstreams[0]
+		if near := proxycfg.ByLocality(u.Endpoints, u.Locality)[catalog.SameZone]; len(near) != 1 || near[0].Address != want {
+			t.Errorf("a proxy in zone a with the ID %q has %+v in its zone, want %s", id, near, want)
+		}
+	}
 }
 
 // A registered proxy without a locality has that of its node, also after a change of the node.
@@ -76,7 +101,7 @@ func TestProxyFeed_LocalityOfNode(t *testing.T) {
 	}()
 	for _, at := range []*catalog.Locality{place("eu", "a"), place("eu", "b")} {
 		register(at)
-		if u := (<-snapshots).Upstreams[0]; !reflect.DeepEqual(u.Locality, at) {
+		if u := (<-snapshots).Upstreams[0]; u.Locality == nil || *u.Locality != catalog.Locate(at, nil) {
 			t.Errorf("on a node in %v: %+v", at, u.Locality)
 		}
 	}

@@ -24,7 +24,7 @@ type proxyView struct {
 
 	kind                   catalog.Kind      // of the proxy
 	partition, gatewayMode string            // of the proxy: its partition, and the mesh gateway mode for other partitions
-	locality               *catalog.Locality // of the proxy; may be nil
+	locality               *catalog.Location // of the proxy; may be nil
 
 	defaultGroups map[string]*configentry.SamenessGroup // by partition
 
@@ -72,7 +72,11 @@ func (v *proxyView) snapshot(registered *catalog.Service) (*proxycfg.Snapshot, e
 	if s.Proxy, err = proxycfg.WithDefaults(*registered, v.entry, v.reads); err != nil {
 		return nil, err
 	}
-	v.kind, v.locality = registered.Kind, registered.Locality
+	v.kind, v.locality = registered.Kind, nil
+	if registered.Locality != nil {
+		location := catalog.Locate(registered.Locality, registered.Meta)
+		v.locality = &location
+	}
 	v.partition, v.gatewayMode = s.Proxy.Partition, s.Proxy.Proxy.MeshGateway.Mode
 	switch registered.Kind {
 	case catalog.KindConnectProxy:

@@ -89,31 +89,33 @@ func (a *API) Execute(ctx context.Context, caller acl.Caller, x Execution) (*Fou
 
 // localityOf returns the locality near which instances come first: that of the client in a partition, or else of the agent
 // that received the request. It is empty for a query near a named node.
-func (a *API) localityOf(x *Execution, near, partition string) (catalog.Locality, error) {
+func (a *API) localityOf(x *Execution, near, partition string) (catalog.Location, error) {
 	tx := a.Store.Latest()
 	if near == nearCaller || near == "" {
 		at, err := tx.LocalityOf(partition, x.Caller)
-		if err != nil || near != "" || at != (catalog.Locality{}) {
+		if err != nil || near != "" || at != (catalog.Location{}) {
 			return at, err
 		}
 	}
 	if near != nearAgent && near != "" {
-		return catalog.Locality{}, nil
+		return catalog.Location{}, nil
 	}
 	for _, p := range []string{partition, tenancy.DefaultName} { // servers are in the default partition
 		agent, err := tx.Node(nil, p, x.Agent)
 		if err != nil {
-			return catalog.Locality{}, err
+			return catalog.Location{}, err
 		}
 		if agent != nil && agent.Locality != nil {
-			return *agent.Locality, nil
+			return catalog.Locate(agent.Locality, nil), nil
 		}
 	}
-	return catalog.Locality{}, nil
+	return catalog.Location{}, nil
 }
 
 // instances returns the matching instances in a namespace.
-func (a *API) instances(ctx context.Context, caller acl.Caller, s *state.QueryService, at tenancy.Scope, from catalog.Locality, x Execution) ([]catalog.ServiceHealth, operation.Meta, error) {
+func (a *API) instances(
+	ctx context.Context, caller acl.Caller, s *state.QueryService, at tenancy.Scope, from catalog.Location, x Execution,
+) ([]catalog.ServiceHealth, operation.Meta, error) {
 	want := catalog.InstanceQuery{Scope: at, Service: s.Service, Connect: s.Connect, Near: s.Near, From: from}
 	switch want.Near {
 	case nearAgent:
