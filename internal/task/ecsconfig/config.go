@@ -195,12 +195,27 @@ type Address struct {
 
 // FromEnv parses the configuration in EnvironmentVariable. It returns errs.Invalid with the reason for each invalid
 // field.
-func FromEnv(lookup func(string) string) (*Config, error) {
+func FromEnv(lookup func(string) string) (*Config, error) { return fromEnv(lookup, Parse) }
+
+// WithoutAgent returns the configuration in EnvironmentVariable as that of a task without a client agent, if it fits
+// both kinds of tasks. FromEnv assumes an agent then. For all other configurations the result is nil.
+func WithoutAgent(lookup func(string) string) *Config {
+	if c, err := FromEnv(lookup); err != nil || c.Dataplane {
+		return nil
+	}
+	c, err := fromEnv(lookup, func(text []byte) (*Config, error) { return parse(text, true) })
+	if err != nil || !c.Dataplane {
+		return nil
+	}
+	return c
+}
+
+func fromEnv(lookup func(string) string, parse func([]byte) (*Config, error)) (*Config, error) {
 	text := lookup(EnvironmentVariable)
 	if text == "" {
 		return nil, errs.Errorf(errs.Invalid, "invalid config: %q isn't populated", EnvironmentVariable)
 	}
-	c, err := Parse([]byte(text))
+	c, err := parse([]byte(text))
 	if err != nil {
 		return nil, errs.Errorf(errs.Invalid, "invalid config: %w", err)
 	}
@@ -211,7 +226,9 @@ func FromEnv(lookup func(string) string) (*Config, error) {
 }
 
 // Parse parses a configuration and sets the defaults that do not depend on the task.
-func Parse(text []byte) (*Config, error) {
+func Parse(text []byte) (*Config, error) { return parse(text, false) }
+
+func parse(text []byte, noAgent bool) (*Config, error) {
 	text, err := textfile.Decode(text)
 	if err != nil {
 		return nil, err
@@ -226,7 +243,15 @@ func Parse(text []byte) (*Config, error) {
 	if err := json.Unmarshal(text, &c); err != nil {
 		return nil, typeError(err)
 	}
+	if noAgent && c.TransparentProxy == nil { // as in the published consul-ecs, a missing section redirects nothing
+		c.TransparentProxy = &TransparentProxy{Enabled: new(bool)}
+	}
 	c.Dataplane = c.withoutAgent()
+	if s := c.ConsulServers; s != nil && c.ConsulHTTPAddr == "" { // consulHTTPAddr replaces hosts
+		if err := CheckHosts(s.Hosts); err != nil {
+			return nil, fmt.Errorf("consulServers.hosts: %w", err)
+		}
+	}
 	c.setDefaults()
 	if err := c.check(); err != nil {
 		return nil, err
@@ -271,7 +296,7 @@ func normalizeJSON(text []byte) ([]byte, error) {
 		return nil, fmt.Errorf("%s: given twice", e.RepeatedKey)
 	}
 	if err != nil {
-		return nil, err
+		return nil, strict.WithPosition(strict.RemoveComments(text), err)
 	}
 	return json.Marshal(strict.Plain(value))
 }

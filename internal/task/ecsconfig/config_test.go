@@ -30,6 +30,7 @@ func from(text string) (*Config, error) {
 // The messages are the same as in consul-ecs of Consul.
 func TestParse_Invalid(t *testing.T) {
 	const pattern = `(^$)|(^[a-z0-9]([a-z0-9-_]*[a-z0-9])?$)`
+	servers := func(hosts string) string { return `{"bootstrapDir":"/c","consulServers":{"hosts":"` + hosts + `"}}` }
 	tests := []struct{ name, text, want string }{
 		{"nothing", ``, `"CONSUL_ECS_CONFIG_JSON" isn't populated`},
 		{"cut short", `{"bootstrapDir":`, `unexpected EOF`},
@@ -57,6 +58,15 @@ func TestParse_Invalid(t *testing.T) {
 		{"an upstream without name", `{"bootstrapDir":"/c","proxy":{"upstreams":[{"localBindPort":1}]}}`, `proxy.upstreams.0: destinationName is required`},
 		{"half a weight", `{"bootstrapDir":"/c","service":{"port":1,"weights":{"passing":1}}}`, `service.weights: warning is required`},
 		{"a key twice", `{"bootstrapDir":"/c","service":{"port":1,"port":2}}`, `service.port: given twice`},
+		{"a missing comma", "{\n  // é\n  \"bootstrapDir\": \"/é\" \"x\": 1\n}", `, at line 3, column 24`},
+		{"single quotes", `{'bootstrapDir':'/c'}`, `, at line 1, column 2`},
+		{"hosts as a URL", servers("https://localhost"), `consulServers.hosts: "https://localhost" is a URL`},
+		{"hosts with a port", servers("localhost:8501"), `consulServers.hosts: "localhost:8501" has a port`},
+		{"an IPv6 host with a port", servers("[::1]:8501"), `has a port`},
+		{"a list of hosts", servers("a,b"), `"a,b" is not one DNS name`},
+		{"hosts as in retry_join", servers("provider=aws tag_key=a"), `is not one DNS name`},
+		{"hosts with a placeholder", servers("${HOST}"), `is not one DNS name`},
+		{"hosts without a command", servers("exec= "), `exec= has no command`},
 		{"two values", `{"bootstrapDir":"/c"} {}`, `json: data after the value`},
 		{"checks and containers", `{"bootstrapDir":"/c","healthSyncContainers":["a"],"service":{"port":1,"checks":[{"ttl":"1s"}]}}`,
 			`only one of service.checks or healthSyncContainers should be set`},

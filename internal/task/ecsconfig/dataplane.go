@@ -2,7 +2,10 @@ package ecsconfig
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
 	"net"
+	"net/netip"
 	"strconv"
 	"strings"
 	"time"
@@ -26,6 +29,30 @@ type Servers struct {
 	SkipServerWatch bool
 	Defaults, HTTP  ServerTLS
 	GRPC            ServerTLS
+}
+
+// CheckHosts returns an error for hosts that can never be resolved.
+func CheckHosts(hosts string) error {
+	const want = "one DNS name or IP address, or exec= and a command that prints addresses"
+	if command, ok := strings.CutPrefix(hosts, ExecHosts); ok {
+		if strings.TrimSpace(command) == "" {
+			return errors.New("exec= has no command")
+		}
+		return nil
+	}
+	if _, err := netip.ParseAddr(strings.Trim(hosts, "[]")); err == nil {
+		return nil
+	}
+	if strings.Contains(hosts, "://") {
+		return fmt.Errorf("%q is a URL: it has to be %s; TLS and ports have their own settings", hosts, want)
+	}
+	if _, _, err := net.SplitHostPort(hosts); err == nil {
+		return fmt.Errorf("%q has a port: it has to be %s; ports have their own settings", hosts, want)
+	}
+	if strings.ContainsAny(hosts, ":/,;=$<>{}[]\"' \t\r\n") {
+		return fmt.Errorf("%q is not %s", hosts, want)
+	}
+	return nil
 }
 
 // ServerTLS configures the port and TLS for one protocol of the servers.
@@ -99,6 +126,9 @@ func (c *Config) setServerDefaults() {
 	s.HTTP.fill(s.Defaults)
 	s.GRPC.fill(s.Defaults)
 	host := strings.Trim(s.Hosts, "[]") // URLs have brackets around an IPv6 address
+	if c.Dataplane && !strings.HasPrefix(s.Hosts, ExecHosts) {
+		s.Hosts = host // it is resolved as a name
+	}
 	if strings.HasPrefix(host, ExecHosts) {
 		host = "servers" // a placeholder: the command runs for each connection
 	}

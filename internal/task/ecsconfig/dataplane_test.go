@@ -71,3 +71,25 @@ func TestServers_Defaults(t *testing.T) {
 		t.Error("redirection is on unless it is turned off")
 	}
 }
+
+func TestParse_PortZeroIsTheDefault(t *testing.T) {
+	const servers = `{"bootstrapDir":"/c","transparentProxy":{},"consulServers":{"hosts":"[::1]","http":{"port":0},"grpc":{"port":0}},`
+	for _, more := range []string{
+		`"gateway":{"kind":"mesh-gateway","healthCheckPort":0,"lanAddress":{"port":0},"wanAddress":{"port":0}}}`,
+		`"proxy":{"healthCheckPort":0,"publicListenerPort":0}}`,
+	} {
+		c, err := from(servers + more)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if s := c.ConsulServers; c.ReadyPort() != 22000 || c.Proxy.PublicListenerPort != 20000 || s.HTTP.Port != 8501 || s.GRPC.Port != 8503 {
+			t.Errorf("%s: got %+v with %+v, want the default ports", more, c, s)
+		}
+	}
+}
+
+func TestParse_UnusedHostsAreAccepted(t *testing.T) {
+	if _, err := from(`{"bootstrapDir":"/c","consulHTTPAddr":"https://c:8501","consulServers":{"hosts":"https://c"}}`); err != nil {
+		t.Error(err)
+	}
+}
