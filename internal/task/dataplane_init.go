@@ -146,7 +146,7 @@ func (m *initializer) writeDataplane(ctx context.Context, proxy *api.CatalogRegi
 		"logging":   object{"logLevel": m.Config.LogLevel},
 	}
 	if m.rules != nil && m.rules.ConsulDNSPort != 0 {
-		all["dnsServer"] = object{"bindAddress": m.rules.ConsulDNSIP, "bindPort": m.rules.ConsulDNSPort}
+		all["dnsServer"] = object{"bindAddress": m.rules.ConsulDNSIP, "bindPort": m.rules.ConsulDNSPort, "resolvConf": m.host.resolver}
 	}
 	content, err := json.Marshal(all)
 	if err != nil {

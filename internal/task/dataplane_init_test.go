@@ -157,7 +157,7 @@ func TestMeshInit_TransparentProxy(t *testing.T) {
 	}{
 		{`{"enabled":false}`, "", nil},
 		{`{}`, "", &least},
-		{most, `"dnsServer":{"bindAddress":"127.0.0.1","bindPort":8600}`, &full},
+		{most, `"dnsServer":{"bindAddress":"127.0.0.1","bindPort":8600,"resolvConf":"/`, &full},
 	} {
 		w := tasktest.New(t)
 		w.Answer = func(r *http.Request, _ string) (int, any) {

@@ -2,14 +2,17 @@ package task
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"syscall"
 	"time"
 
@@ -17,6 +20,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/task/dataplane"
 	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
@@ -30,6 +34,8 @@ type entrypoint struct {
 	ready func(ctx context.Context) bool
 	// forwardMore forwards the second and later SIGTERMs to the child.
 	forwardMore bool
+	// verify, if set, runs while the child starts. After an error the child is terminated, and the exit code is 1.
+	verify func(ctx context.Context) error
 }
 
 // entrypointCommand returns a command whose arguments are the child's command. run sets the fields specific to an
@@ -94,6 +100,9 @@ func envoyEntrypoint() *command.Command {
 		if filepath.Base(e.child.Path) == "envoy" && !slices.Contains(e.child.Args, unknown) {
 			e.child.Args = append(e.child.Args, unknown)
 		}
+		if admin := envoyAdmin(e.child.Args); admin != "" {
+			e.verify = admin.AwaitReady
+		}
 		e.ready = func(ctx context.Context) bool {
 			if untilApplicationStopped(ctx, env, e.log); ctx.Err() != nil {
 				return false
@@ -103,6 +112,30 @@ func envoyEntrypoint() *command.Command {
 		}
 		return e.run(ctx)
 	})
+}
+
+// envoyAdmin returns the address of the admin API in the bootstrap file of an Envoy command, "" if it is unknown.
+func envoyAdmin(args []string) dataplane.EnvoyAdmin {
+	i := slices.IndexFunc(args, func(arg string) bool { return arg == "--config-path" || arg == "-c" }) + 1
+	if filepath.Base(args[0]) != "envoy" || i == 0 || i == len(args) || slices.Contains(args, "--config-yaml") { // overrides the file
+		return ""
+	}
+	var bootstrap struct {
+		Admin struct {
+			Address struct {
+				Socket struct {
+					Address string
+					Port    int `json:"port_value"`
+				} `json:"socket_address"`
+			}
+		}
+	}
+	text, err := os.ReadFile(args[i])
+	if err != nil || json.Unmarshal(text, &bootstrap) != nil || bootstrap.Admin.Address.Socket.Port == 0 {
+		return ""
+	}
+	socket := bootstrap.Admin.Address.Socket
+	return dataplane.EnvoyAdmin(net.JoinHostPort(socket.Address, strconv.Itoa(socket.Port)))
 }
 
 // replaceMissingDataplane runs this program's dataplane with Envoy if the image has no consul-dataplane. The published
@@ -131,7 +164,19 @@ func (e *entrypoint) run(ctx context.Context) error {
 		_ = e.child.Wait() // the result is in ProcessState
 		ended()
 	}()
+	failed := make(chan error, 1)
+	if e.verify != nil {
+		go func() {
+			if err := e.verify(running); err != nil && running.Err() == nil {
+				failed <- err
+				e.terminate()
+			}
+		}()
+	}
 	e.serve(running)
+	if len(failed) > 0 {
+		return <-failed
+	}
 	if code := e.child.ProcessState.ExitCode(); code != 0 {
 		return command.ExitCode(code & 0xff)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/consul/sdk/iptables"
 
 	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/mesh/builtinproxy"
 	"github.com/lictor/lictor/internal/mesh/redirect"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
@@ -24,8 +25,8 @@ import (
 
 // User IDs of containers whose traffic is not redirected, as in the task definitions.
 const (
-	dataplaneUser  = "5995"
-	healthSyncUser = "5996"
+	dataplaneUser  = 5995
+	healthSyncUser = 5996
 )
 
 // linkLocal has the link-local address ranges of AWS, such as those of the task metadata and credentials.
@@ -63,7 +64,7 @@ func (t *inTask) canRedirect() error {
 func (t *inTask) exclusions() (iptables.Config, error) {
 	c := cmp.Or(t.Config.TransparentProxy, &ecsconfig.TransparentProxy{})
 	rules, err := redirect.Read(iptables.Config{
-		ProxyUserID: dataplaneUser, ExcludeUIDs: append([]string{healthSyncUser}, c.ExcludeUIDs...),
+		ProxyUserID: strconv.Itoa(dataplaneUser), ExcludeUIDs: append([]string{strconv.Itoa(healthSyncUser)}, c.ExcludeUIDs...),
 		ExcludeInboundPorts: texts(c.ExcludeInboundPorts), ExcludeOutboundPorts: texts(c.ExcludeOutboundPorts),
 		ExcludeOutboundCIDRs: slices.Concat(linkLocal, c.ExcludeOutboundCIDRs),
 	}, redirect.Names{InboundPorts: "excludeInboundPorts", OutboundPorts: "excludeOutboundPorts", Networks: "excludeOutboundCIDRs", Users: "excludeUIDs"})
@@ -123,6 +124,10 @@ func (m *initializer) redirect(rules *iptables.Config) error {
 	if rules.ConsulDNSPort != 0 {
 		if err := prependResolver(m.host.resolver, localDNS); err != nil {
 			return fmt.Errorf("transparentProxy.consulDNS: %w", err)
+		}
+		// Our dataplane takes the other name servers out. The published one forwards no queries, and needs them.
+		if err := os.Chown(m.host.resolver, dataplaneUser, -1); err != nil {
+			m.Log.Warn("the dataplane cannot become the task's only name server", logging.Err, err)
 		}
 	}
 	m.Log.Info("the task's traffic goes through its proxy", "inbound_port", rules.ProxyInboundPort)

@@ -1,16 +1,11 @@
 package dataplane
 
 import (
-	"cmp"
 	"context"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"io"
-	"net"
-	"net/http"
-	"strconv"
 	"sync"
 	"time"
 
@@ -36,7 +31,6 @@ type builtIn struct {
 	expires *time.Timer         // stops the proxy when its certificate expires
 	proxy   *builtinproxy.Proxy // nil until the first snapshot with a certificate
 	started chan struct{}       // closed when proxy is set
-	probes  *http.Server        // configured /ready; nil before the proxy is ready, or without a port for readiness
 }
 
 // run implements sidecar.
@@ -44,7 +38,6 @@ func (b *builtIn) run(ctx context.Context, ready func()) error {
 	work, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	b.ready, b.fail, b.started = ready, fail, make(chan struct{})
-	defer b.stopReadiness()
 	following, stop := context.WithCancel(context.WithoutCancel(ctx)) // the configuration is needed until the last connection is drained
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
@@ -62,29 +55,6 @@ func (b *builtIn) run(ctx context.Context, ready func()) error {
 	return failure(work)
 }
 
-// startReadiness opens the port for readiness probes, once the proxy accepts connections.
-func (b *builtIn) startReadiness() {
-	e := b.config.Envoy
-	if e.ReadyBindPort != 0 {
-		at, err := net.Listen("tcp", net.JoinHostPort(cmp.Or(e.ReadyBindAddress, "127.0.0.1"), strconv.Itoa(e.ReadyBindPort)))
-		if err != nil {
-			b.fail(err)
-			return
-		}
-		mux := http.NewServeMux()
-		mux.HandleFunc("/ready", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "LIVE\n") })
-		b.probes = &http.Server{Handler: mux, ReadHeaderTimeout: dialTimeout}
-		go func() { _ = b.probes.Serve(at) }() // ends with stopReadiness
-	}
-	b.ready()
-}
-
-func (b *builtIn) stopReadiness() {
-	if b.probes != nil {
-		_ = b.probes.Close()
-	}
-}
-
 // failure returns the cause of a cancelled context, nil after a normal shutdown.
 func failure(ctx context.Context) error {
 	if cause := context.Cause(ctx); cause != context.Canceled {
@@ -92,6 +62,9 @@ func failure(ctx context.Context) error {
 	}
 	return nil
 }
+
+// check implements sidecar. The built-in proxy is ready until it stops.
+func (b *builtIn) check(context.Context) error { return nil }
 
 // drain implements sidecar.
 func (b *builtIn) drain(context.Context) error {
@@ -169,7 +142,7 @@ func (b *builtIn) applySnapshot(snapshot *proxycfg.Snapshot) {
 			return
 		}
 		b.proxy = builtinproxy.New(builtinproxy.Config{
-			Settings: settings, Log: b.log, Serving: b.startReadiness, Report: func(ctx context.Context, counters []callstats.Counts) error {
+			Settings: settings, Log: b.log, Serving: b.ready, Report: func(ctx context.Context, counters []callstats.Counts) error {
 				return b.report(ctx, configentry.Service{Name: settings.Service, Scope: settings.Scope}, counters)
 			}, Drain: time.Duration(b.config.Envoy.DrainTimeSeconds) * time.Second,
 		})

@@ -14,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/strict"
 	"github.com/lictor/lictor/internal/lib/textfile"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
 
 // Config is the configuration of a dataplane. Its JSON is the format of the configuration file. Keys match without
@@ -33,7 +34,7 @@ type Config struct {
 	}
 	Proxy, Service Instance // Service has the older names of the fields of Proxy
 	XDSServer      Bind
-	DNSServer      Bind
+	DNSServer      DNSServer
 	Envoy          Envoy
 	Logging        struct {
 		LogLevel string
@@ -79,6 +80,14 @@ type Bind struct {
 	BindPort    int
 }
 
+// DNSServer configures the DNS server for the application.
+type DNSServer struct {
+	Bind
+	// ResolvConf is the path of a resolv.conf that lists this server before others. The dataplane takes the others out
+	// while it runs, and forwards queries to them.
+	ResolvConf string
+}
+
 // Envoy configures the proxy, including the built-in proxy.
 type Envoy struct {
 	ExecutablePath                string // empty for the built-in proxy
@@ -119,7 +128,7 @@ func (d *duration) UnmarshalText(text []byte) error {
 
 // defaults returns the configuration with all default values.
 func defaults() *Config {
-	c := &Config{Mode: sidecarMode, XDSServer: Bind{BindAddress: "127.0.0.1"}, DNSServer: Bind{"127.0.0.1", -1}}
+	c := &Config{Mode: sidecarMode, XDSServer: Bind{BindAddress: "127.0.0.1"}, DNSServer: DNSServer{Bind: Bind{"127.0.0.1", -1}}}
 	c.Consul.GRPCPort = 8502
 	c.Logging.LogLevel = "info"
 	c.Telemetry.UseCentralConfig = true
@@ -199,7 +208,7 @@ func (c *Config) read(file string) error {
 	if err := (strict.JSON{Depth: maxDepth, AnyCase: true}).Check([]byte(text)); err != nil {
 		return err
 	}
-	return json.Unmarshal([]byte(text), c)
+	return strict.WithPosition([]byte(text), json.Unmarshal([]byte(text), c))
 }
 
 const sidecarMode = "sidecar"
@@ -220,6 +229,9 @@ func (c *Config) complete() error {
 	}
 	c.Consul.TLS.ServerName = cmp.Or(c.Consul.TLS.ServerName, c.Consul.TLS.TLSServerName)
 	credentials := &c.Consul.Credentials
+	if err := ecsconfig.CheckHosts(c.Consul.Addresses); err != nil {
+		return errs.Errorf(errs.Invalid, "-addresses: %w", err)
+	}
 	for _, wrong := range []struct {
 		is   bool
 		text string

@@ -82,6 +82,8 @@ type sidecar interface {
 	// run serves until ctx ends, and calls ready once the proxy accepts connections. It returns an error if the proxy
 	// fails.
 	run(ctx context.Context, ready func()) error
+	// check returns an error if the proxy was ready and is not any more.
+	check(ctx context.Context) error
 	// drain stops accepting connections of the mesh.
 	drain(ctx context.Context) error
 }
@@ -94,6 +96,7 @@ type dataplane struct {
 	credentials *credentials
 	servers     *servers
 	proxy       sidecar
+	recursors   []string      // host:port of the name servers for names that are not Consul's
 	ready       chan struct{} // closed once the proxy serves
 }
 
@@ -107,7 +110,7 @@ func newDataplane(config *Config, getenv func(string) string, log *slog.Logger) 
 // run serves until ctx ends. It returns an error if the proxy cannot serve.
 func (d *dataplane) run(ctx context.Context, args []string) error {
 	if d.config.Envoy.ExecutablePath != "" {
-		d.proxy = &envoyProcess{dataplane: d, args: args}
+		d.proxy = &envoyProcess{dataplane: d, args: splitFlags(args)}
 	} else {
 		builtIn := &builtIn{dataplane: d}
 		d.proxy, d.servers.revoked = builtIn, builtIn.revoke
@@ -131,6 +134,10 @@ func (d *dataplane) run(ctx context.Context, args []string) error {
 		defer closing()
 	}
 	err = d.proxy.run(work, sync.OnceFunc(func() {
+		if err := d.serveReadiness(connected); err != nil {
+			fail(err)
+			return
+		}
 		d.log.Info("the proxy is ready")
 		close(d.ready)
 	}))

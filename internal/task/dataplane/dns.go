@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/consul/proto-public/pbdns"
+	"golang.org/x/net/dns/dnsmessage"
 
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -22,7 +23,6 @@ const (
 	maxQueries   = 64               // limit of concurrent queries over UDP, and of connections over TCP
 	maxQuery     = 4096             // size limit of a query over UDP, in bytes
 	headerSize   = 12               // bytes of the header of a DNS message
-	nameError    = 3                // the response code NXDOMAIN
 )
 
 // Protocols of a query, as in the servers' DNS service.
@@ -43,11 +43,13 @@ func (d *dataplane) serveDNS(ctx context.Context) (closing func(), err error) {
 		_ = packets.Close()
 		return nil, err
 	}
+	restore := d.replaceNameServers()
 	ctx, cancel := context.WithCancel(ctx)
 	go d.answerPackets(ctx, packets)
 	go d.answerConns(ctx, conns)
 	d.log.Info("serving DNS", "address", packets.LocalAddr())
 	return func() {
+		restore()
 		cancel()
 		_, _ = packets.Close(), conns.Close()
 	}, nil
@@ -88,34 +90,47 @@ func (d *dataplane) answerPackets(ctx context.Context, packets net.PacketConn) {
 		turns <- struct{}{}
 		go func() {
 			defer func() { <-turns }()
-			if answer := d.query(ctx, question, overUDP); answer != nil {
+			if answer := d.resolve(ctx, question, overUDP); answer != nil {
 				_, _ = packets.WriteTo(answer, from)
 			}
 		}()
 	}
 }
 
-// answerConn answers the queries of a TCP connection in order. A length precedes each message.
+// answerConn answers the queries of a TCP connection in order.
 func (d *dataplane) answerConn(ctx context.Context, conn net.Conn) {
 	for {
 		_ = conn.SetDeadline(time.Now().Add(idleTimeout))
-		var size [2]byte
-		if _, err := io.ReadFull(conn, size[:]); err != nil {
+		question, err := readFramed(conn)
+		if err != nil {
 			return
 		}
-		question := make([]byte, binary.BigEndian.Uint16(size[:]))
-		if _, err := io.ReadFull(conn, question); err != nil {
-			return
-		}
-		answer := d.query(ctx, question, overTCP)
+		answer := d.resolve(ctx, question, overTCP)
 		if answer == nil || len(answer) > 1<<16-1 {
 			return
 		}
 		_ = conn.SetDeadline(time.Now().Add(idleTimeout))
-		if _, err := conn.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(answer))), answer...)); err != nil {
+		if _, err := conn.Write(framed(answer)); err != nil {
 			return
 		}
 	}
+}
+
+// framed returns a message as it is sent over TCP, after its length.
+func framed(message []byte) []byte {
+	return append(binary.BigEndian.AppendUint16(nil, uint16(len(message))), message...)
+}
+
+func readFramed(r io.Reader) ([]byte, error) {
+	var size [2]byte
+	if _, err := io.ReadFull(r, size[:]); err != nil {
+		return nil, err
+	}
+	message := make([]byte, binary.BigEndian.Uint16(size[:]))
+	if _, err := io.ReadFull(r, message); err != nil {
+		return nil, err
+	}
+	return message, nil
 }
 
 // query returns a server's response to a query, nil after an error.
@@ -133,7 +148,7 @@ func (d *dataplane) query(ctx context.Context, question []byte, over pbdns.Proto
 		session.handleError(err)
 		d.log.Warn("a DNS query has failed", logging.Err, err)
 	}
-	if d.servers.untilRecovered() > 0 && len(answer) >= headerSize && answer[3]&0x0f == nameError {
+	if d.servers.untilRecovered() > 0 && rcode(answer) == dnsmessage.RCodeNameError {
 		return serverFailure(question) // resolvers would cache that the name does not exist
 	}
 	return answer

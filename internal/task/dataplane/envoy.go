@@ -5,18 +5,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/netip"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
-	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/mesh/callstats"
@@ -67,13 +66,17 @@ func (c *envoyProcess) run(ctx context.Context, ready func()) error {
 	go func() { ended <- cmd.Wait() }()
 	waiting, stop := context.WithCancel(ctx)
 	defer stop()
+	notReady := make(chan error, 1)
 	go func() {
-		if c.awaitReady(waiting) {
-			ready()
-			c.reportCalls(waiting)
+		if err := c.admin().AwaitReady(waiting); err != nil {
+			notReady <- err
+			return
 		}
+		ready()
+		c.reportCalls(waiting)
 	}()
 	select {
+	case err = <-notReady:
 	case err := <-ended:
 		if terminated(cmd.ProcessState) {
 			c.log.Info("Envoy was terminated")
@@ -83,7 +86,8 @@ func (c *envoyProcess) run(ctx context.Context, ready func()) error {
 	case <-ctx.Done():
 	}
 	_ = cmd.Process.Signal(syscall.SIGTERM) // Envoy may have exited already
-	return c.awaitExit(cmd, ended)
+	c.awaitExit(cmd, ended)
+	return err
 }
 
 // terminated reports whether Envoy has exited because of a signal or a request to its admin API: Envoy exits with 0
@@ -110,8 +114,8 @@ func (c *envoyProcess) reportCalls(ctx context.Context) {
 var errEnvoyExited = errors.New("the proxy has to run as long as the task")
 
 // awaitExit waits until Envoy exits after SIGTERM, and kills Envoy after the drain time.
-func (c *envoyProcess) awaitExit(cmd *exec.Cmd, ended <-chan error) error {
-	timeout := time.NewTimer(time.Duration(c.config.Envoy.DrainTimeSeconds) * time.Second)
+func (c *envoyProcess) awaitExit(cmd *exec.Cmd, ended <-chan error) {
+	timeout := time.NewTimer(c.drainTime())
 	defer timeout.Stop()
 	select {
 	case <-ended:
@@ -119,18 +123,52 @@ func (c *envoyProcess) awaitExit(cmd *exec.Cmd, ended <-chan error) error {
 		_ = cmd.Process.Kill()
 		<-ended
 	}
-	return nil
 }
 
-// arguments returns Envoy's arguments. The bootstrap configuration is read from a pipe, file descriptor 3.
+// arguments returns Envoy's arguments. The bootstrap configuration is read from a pipe, file descriptor 3. Envoy rejects
+// a repeated flag, so those of the user replace ours.
 func (c *envoyProcess) arguments() []string {
 	e := c.config.Envoy
-	args := []string{
-		"--config-path", "/dev/fd/3", "--disable-hot-restart",
-		"--concurrency", strconv.Itoa(e.Concurrency), "--drain-time-s", strconv.Itoa(e.DrainTimeSeconds), "--drain-strategy", e.DrainStrategy,
-		"--log-level", strings.ToLower(c.config.Logging.LogLevel),
+	var args []string
+	for _, own := range []struct{ flag, short, value string }{
+		{"--config-path", "-c", "/dev/fd/3"},
+		{"--disable-hot-restart", "", ""},
+		{"--concurrency", "", strconv.Itoa(e.Concurrency)},
+		{drainTimeFlag, "", strconv.Itoa(e.DrainTimeSeconds)},
+		{"--drain-strategy", "", e.DrainStrategy},
+		{"--log-level", "-l", strings.ToLower(c.config.Logging.LogLevel)},
+	} {
+		if slices.Contains(c.args, own.flag) || own.short != "" && slices.Contains(c.args, own.short) {
+			continue
+		}
+		if args = append(args, own.flag); own.value != "" {
+			args = append(args, own.value)
+		}
 	}
 	return append(args, c.args...)
+}
+
+const drainTimeFlag = "--drain-time-s"
+
+// splitFlags separates flags from their values. Envoy accepts "--flag value" in one argument, and rejects "--flag=value".
+func splitFlags(args []string) (out []string) {
+	for _, arg := range args {
+		if i := strings.IndexAny(arg, "= "); i > 0 && arg[0] == '-' {
+			out = append(out, arg[:i], arg[i+1:])
+		} else {
+			out = append(out, arg)
+		}
+	}
+	return out
+}
+
+// drainTime returns the drain time in Envoy's arguments.
+func (c *envoyProcess) drainTime() time.Duration {
+	args, seconds := c.arguments(), 0
+	if i := slices.Index(args, drainTimeFlag) + 1; i < len(args) {
+		seconds, _ = strconv.Atoi(args[i]) // Envoy does not start with an invalid number
+	}
+	return time.Duration(seconds) * time.Second
 }
 
 // bootstrap returns Envoy's bootstrap configuration. Before that, bootstrap waits for the proxy's registration in the
@@ -160,11 +198,6 @@ func (c *envoyProcess) bootstrap(ctx context.Context, at netip.AddrPort) ([]byte
 	if b.Admin, err = addrPort(e.AdminBindAddress, e.AdminBindPort); err != nil {
 		return nil, err
 	}
-	if e.ReadyBindPort != 0 {
-		if b.Ready, err = addrPort(e.ReadyBindAddress, e.ReadyBindPort); err != nil {
-			return nil, err
-		}
-	}
 	text, err := b.JSON()
 	if text != nil && err != nil {
 		c.log.Error("Envoy starts without the invalid parts of its configuration", logging.Err, err)
@@ -184,40 +217,16 @@ func addrPort(ip string, port int) (netip.AddrPort, error) {
 	return netip.AddrPortFrom(addr, uint16(port)), nil
 }
 
-const readyInterval = 50 * time.Millisecond
-
-// awaitReady waits until Envoy is ready. It returns false if ctx ends before.
-func (c *envoyProcess) awaitReady(ctx context.Context) bool {
-	for backoff.For(ctx, readyInterval) {
-		if err := c.admin(ctx, http.MethodGet, "/ready"); err == nil {
-			return true
-		}
-	}
-	return false
+// check implements sidecar.
+func (c *envoyProcess) check(ctx context.Context) error {
+	return c.admin().call(ctx, http.MethodGet, "/ready", nil)
 }
 
 // drain implements sidecar.
 func (c *envoyProcess) drain(ctx context.Context) error {
-	return c.admin(ctx, http.MethodPost, "/drain_listeners?inboundonly&graceful")
+	return c.admin().call(ctx, http.MethodPost, "/drain_listeners?inboundonly&graceful", nil)
 }
 
-// admin sends a request to Envoy's admin API.
-func (c *envoyProcess) admin(ctx context.Context, method, path string) error {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
-	defer cancel()
-	at := net.JoinHostPort(c.config.Envoy.AdminBindAddress, strconv.Itoa(c.config.Envoy.AdminBindPort))
-	r, err := http.NewRequestWithContext(ctx, method, "http://"+at+path, nil)
-	if err != nil {
-		return err
-	}
-	answer, err := http.DefaultClient.Do(r)
-	if err != nil {
-		return err
-	}
-	defer answer.Body.Close()
-	_, _ = io.Copy(io.Discard, answer.Body)
-	if answer.StatusCode != http.StatusOK {
-		return fmt.Errorf("Envoy answers %s", answer.Status)
-	}
-	return nil
+func (c *envoyProcess) admin() EnvoyAdmin {
+	return EnvoyAdmin(net.JoinHostPort(c.config.Envoy.AdminBindAddress, strconv.Itoa(c.config.Envoy.AdminBindPort)))
 }

@@ -1,8 +1,10 @@
 package dataplane
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"io"
 	"net"
 	"net/http"
 	"strconv"
@@ -50,6 +52,31 @@ func (d *dataplane) serveLifecycle(ctx context.Context, stop func(error)) (closi
 		}
 	}()
 	return func() { _ = server.Close() }, nil
+}
+
+// serveReadiness opens the port for readiness probes until ctx ends. Health checks only connect to it, so it must not be
+// open before the proxy is ready.
+func (d *dataplane) serveReadiness(ctx context.Context) error {
+	e := d.config.Envoy
+	if e.ReadyBindPort == 0 {
+		return nil
+	}
+	l, err := net.Listen("tcp", net.JoinHostPort(cmp.Or(e.ReadyBindAddress, "127.0.0.1"), strconv.Itoa(e.ReadyBindPort)))
+	if err != nil {
+		return err
+	}
+	mux := http.NewServeMux()
+	mux.HandleFunc("/ready", func(w http.ResponseWriter, r *http.Request) {
+		if err := d.proxy.check(r.Context()); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			return
+		}
+		_, _ = io.WriteString(w, "LIVE\n")
+	})
+	server := &http.Server{Handler: mux, ReadHeaderTimeout: dialTimeout}
+	go func() { _ = server.Serve(l) }() // ends with Close
+	context.AfterFunc(ctx, func() { _ = server.Close() })
+	return nil
 }
 
 // shutDown waits for the grace period, in which the application can finish. With -shutdown-drain-listeners the proxy

@@ -297,6 +297,13 @@ func (s *servers) session(ctx context.Context) (*session, error) {
 	}
 }
 
+// connected reports whether there is a session now.
+func (s *servers) connected() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.current != nil && s.current.ctx.Err() == nil
+}
+
 // sessionOrFail is session for callers with a fallback: after failoverTime without a server the result is an error.
 func (s *servers) sessionOrFail(ctx context.Context) (*session, error) {
 	s.mu.Lock()

@@ -1,0 +1,34 @@
+package dataplane
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestEnvoy_UserArgumentsReplaceOurs(t *testing.T) {
+	for _, tc := range []struct {
+		args         []string
+		want, absent string
+	}{
+		{nil, "--config-path|/dev/fd/3|--disable-hot-restart|--concurrency|2|", "--base-id"},
+		{[]string{"--concurrency", "1"}, "--concurrency|1", "--concurrency|2"},
+		{[]string{"--concurrency=1"}, "--concurrency|1", "--concurrency|2"},
+		{[]string{"--concurrency 1"}, "--concurrency|1", "--concurrency|2"},
+		{[]string{"-l", "debug"}, "-l|debug", "--log-level"},
+		{[]string{"--log-level", "debug"}, "--log-level|debug", "info"},
+		{[]string{"--drain-strategy", "gradual"}, "--drain-strategy|gradual", "immediate"},
+		{[]string{"-c", "own.json"}, "-c|own.json", "/dev/fd/3"},
+		{[]string{"--disable-hot-restart"}, "--disable-hot-restart", "--disable-hot-restart|--concurrency"},
+		{[]string{"--log-format", "a=%v b"}, "--log-format|a=%v b", "--base-id"},
+	} {
+		e := &envoyProcess{dataplane: &dataplane{config: defaults()}, args: splitFlags(tc.args)}
+		if got := strings.Join(e.arguments(), "|"); !strings.Contains(got, tc.want) || strings.Contains(got, tc.absent) {
+			t.Errorf("arguments() with %q = %s, want %s and no %s", tc.args, got, tc.want, tc.absent)
+		}
+	}
+	e := &envoyProcess{dataplane: &dataplane{config: defaults()}, args: []string{"--drain-time-s", "5"}}
+	if got := e.drainTime(); got != 5*time.Second {
+		t.Errorf("drainTime() = %v, want the user's 5s", got)
+	}
+}
