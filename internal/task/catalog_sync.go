@@ -151,15 +151,19 @@ func (s *catalogSync) watchOutages(ctx context.Context) {
 	})
 }
 
-// reportHealth sends changes of the containers' health to the servers, until ctx is done.
+// reportHealth sends changes of the containers' health and of the application's port to the servers, until ctx is done.
 func (s *catalogSync) reportHealth(ctx context.Context) {
 	looked, due := time.Now(), false
+	task, port := s.Task, s.newPortProbe()
+	opened := port.opened(ctx)
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-s.returned:
 			due = true
+		case <-opened:
+			opened = nil
 		case <-time.After(s.waits.Next()):
 		}
 		var err error
@@ -168,11 +172,19 @@ func (s *catalogSync) reportHealth(ctx context.Context) {
 				looked, due = time.Now(), false
 			}
 		}
-		task, taskErr := s.Metadata.Task(ctx)
-		if taskErr == nil && ctx.Err() == nil {
+		latest, taskErr := s.Metadata.Task(ctx)
+		if taskErr == nil {
+			task = latest
+		}
+		if open := port.open(ctx); ctx.Err() == nil {
 			// ctx must not cancel an update, because a canceled update could be applied after the next one.
-			taskErr = s.sendChecks(context.WithoutCancel(ctx), func(container string) string { return healthOf(task, container) })
-			if !allHealthy(task, append([]string{dataplaneContainer}, s.Config.HealthSyncContainers...)) {
+			err = errors.Join(err, s.sendChecks(context.WithoutCancel(ctx), func(container string) string {
+				if container == dataplaneContainer && !open {
+					return portClosed
+				}
+				return healthOf(task, container)
+			}))
+			if taskErr == nil && (!open || !allHealthy(task, append([]string{dataplaneContainer}, s.Config.HealthSyncContainers...))) {
 				s.waits.Reset() // poll fast while the task is unhealthy
 			}
 		}
@@ -219,23 +231,29 @@ func (s *catalogSync) withStatus(e *api.CatalogRegistration) *api.CatalogRegistr
 	for i, c := range e.Checks {
 		check := *c
 		if status, known := s.sent[c.CheckID]; known {
-			setStatus(&check, status)
+			s.setStatus(&check, status)
 		}
 		now.Checks[i] = &check
 	}
 	return &now
 }
 
-// setStatus sets the status of a check from the ECS health status.
-func setStatus(check *api.HealthCheck, health string) {
+// setStatus sets the status of a check from the ECS health status, or from portClosed.
+func (s *catalogSync) setStatus(check *api.HealthCheck, health string) {
 	check.Status = api.HealthCritical
 	if health == taskmeta.Healthy {
 		check.Status = api.HealthPassing
 	}
 	check.Output = fmt.Sprintf("ECS health status is %q for container %q", health, check.CheckID)
+	if health == portClosed {
+		check.Output = portOutput(s.Config.Service.Port, false)
+	}
 }
 
-const unhealthy = "UNHEALTHY"
+const (
+	unhealthy  = "UNHEALTHY"
+	portClosed = "PORT_CLOSED" // replaces the health of the dataplane while the application does not listen
+)
 
 // healthOf returns the ECS health status of a container. A missing container is unhealthy.
 func healthOf(task *taskmeta.Task, container string) string {
@@ -261,7 +279,7 @@ func (s *catalogSync) sendChecks(ctx context.Context, health func(container stri
 				continue
 			}
 			sent[check.CheckID] = status
-			setStatus(&check, status)
+			s.setStatus(&check, status)
 			changed = append(changed, &check)
 		}
 	}

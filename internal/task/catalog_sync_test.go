@@ -50,7 +50,7 @@ func TestHealthSync_WithoutAgent(t *testing.T) {
 	w.Set("app", "UNKNOWN")
 	w.Set(dataplaneContainer, "HEALTHY")
 	signals := make(chan os.Signal, 1)
-	env := w.Env(w.DataplaneConfig(loginJSON(w)+`,"service":{"name":"shop","port":80},"healthSyncContainers":["app"]`), signals)
+	env := w.Env(w.DataplaneConfig(loginJSON(w)+`,"service":{"name":"shop","port":0},"healthSyncContainers":["app"]`), signals)
 	done := make(chan int, 1)
 	go func() { done <- command.Run(t.Context(), env, Root(), []string{"health-sync"}) }()
 	expect := func(want ...string) {
@@ -120,7 +120,8 @@ func TestHealthSync_LostRegistration(t *testing.T) {
 		}
 		return 200, map[string]any{}
 	}
-	s := newCatalogSync(inTask{taskenv.Env{Config: w.Config(w.DataplaneConfig(`,"service":{"name":"shop","port":80}`)), Log: w.Logger(), Getenv: w.Env("", nil).Getenv}})
+	config := w.Config(w.DataplaneConfig(`,"service":{"name":"shop","port":0}`))
+	s := newCatalogSync(inTask{taskenv.Env{Config: config, Log: w.Logger(), Getenv: w.Env("", nil).Getenv}})
 	if err := s.connect(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -167,7 +168,8 @@ func TestHealthSync_ServersRebuiltWithoutData(t *testing.T) {
 		}
 		return 200, map[string]any{}
 	}
-	s := newCatalogSync(inTask{taskenv.Env{Config: w.Config(w.DataplaneConfig(`,"service":{"name":"shop","port":80}`)), Log: w.Logger(), Getenv: w.Env("", nil).Getenv}})
+	config := w.Config(w.DataplaneConfig(`,"service":{"name":"shop","port":0}`))
+	s := newCatalogSync(inTask{taskenv.Env{Config: config, Log: w.Logger(), Getenv: w.Env("", nil).Getenv}})
 	s.waits, s.checkInterval = backoff.Backoff{First: time.Millisecond, Last: time.Millisecond}, time.Hour
 	if err := s.connect(t.Context()); err != nil {
 		t.Fatal(err)
@@ -200,7 +202,7 @@ func TestHealthSync_TokenLostByServers(t *testing.T) {
 		}
 		return 200, true
 	}
-	config := w.Config(w.DataplaneConfig(loginJSON(w) + `,"service":{"name":"shop","port":80}`))
+	config := w.Config(w.DataplaneConfig(loginJSON(w) + `,"service":{"name":"shop","port":0}`))
 	s := newCatalogSync(inTask{taskenv.Env{Config: config, Log: w.Logger(), Getenv: w.Env("", nil).Getenv}})
 	s.waits, s.checkInterval = backoff.Backoff{First: time.Millisecond, Last: time.Millisecond}, 0
 	if err := s.connect(t.Context()); err != nil {
@@ -226,7 +228,7 @@ func TestHealthSync_LogoutAfterDeniedDeregistration(t *testing.T) {
 		}
 		return 200, map[string]any{"SecretID": "made"}
 	}
-	config := w.Config(w.DataplaneConfig(loginJSON(w) + `,"service":{"name":"shop","port":80}`))
+	config := w.Config(w.DataplaneConfig(loginJSON(w) + `,"service":{"name":"shop","port":0}`))
 	s := newCatalogSync(inTask{taskenv.Env{Config: config, Log: w.Logger(), Getenv: w.Env("", nil).Getenv}})
 	s.removal = 100 * time.Millisecond
 	if err := s.connect(t.Context()); err != nil {
@@ -253,7 +255,8 @@ func TestHealthSync_UpdateWithoutAnAnswer(t *testing.T) {
 		}
 		return 200, true
 	}
-	s := newCatalogSync(inTask{taskenv.Env{Config: w.Config(w.DataplaneConfig(`,"service":{"name":"shop","port":80}`)), Log: w.Logger(), Getenv: w.Env("", nil).Getenv}})
+	config := w.Config(w.DataplaneConfig(`,"service":{"name":"shop","port":0}`))
+	s := newCatalogSync(inTask{taskenv.Env{Config: config, Log: w.Logger(), Getenv: w.Env("", nil).Getenv}})
 	if err := s.connect(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -295,7 +298,8 @@ func TestHealthSync_SIGTERMWhileTheTaskIsRegisteredAgain(t *testing.T) {
 		stop()
 		return 200, true
 	}
-	s := newCatalogSync(inTask{taskenv.Env{Config: w.Config(w.DataplaneConfig(`,"service":{"name":"shop","port":80}`)), Log: w.Logger(), Getenv: w.Env("", nil).Getenv}})
+	config := w.Config(w.DataplaneConfig(`,"service":{"name":"shop","port":0}`))
+	s := newCatalogSync(inTask{taskenv.Env{Config: config, Log: w.Logger(), Getenv: w.Env("", nil).Getenv}})
 	if err := s.connect(t.Context()); err != nil {
 		t.Fatal(err)
 	}

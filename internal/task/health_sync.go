@@ -37,7 +37,8 @@ type syncer struct {
 	mu    sync.Mutex // guards agent, which changes with the token
 	agent *api.Client
 
-	sent map[string]string // last ECS status sent to the agent, by container
+	sent       map[string]string // last ECS status sent to the agent, by container
+	portStatus string            // last status sent for the check of the port; "" if unknown
 }
 
 // healthSync reports the health of containers until SIGTERM. Then it sets all checks to critical and logs out the
@@ -50,6 +51,7 @@ func healthSync(ctx context.Context, env *command.Env, args []string) error {
 	if err != nil {
 		return err
 	}
+	in.detectKind(ctx, agentWait)
 	if in.Config.Dataplane {
 		return newCatalogSync(in).run(ctx, env.Signals)
 	}
@@ -114,14 +116,29 @@ func (s *syncer) connect() error {
 	return nil
 }
 
-// reportHealth sends changes of the containers' health to the agent, until ctx is done.
+func (s *syncer) client() *api.Client {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.agent
+}
+
+// reportHealth sends changes of the containers' health and of the application's port to the agent, until ctx is done.
 func (s *syncer) reportHealth(ctx context.Context) {
-	if len(s.Config.HealthSyncContainers) == 0 {
-		<-ctx.Done()
-		return
-	}
+	port := s.newPortProbe()
+	opened := port.opened(ctx)
 	s.reportTask(ctx, s.Task) // read at the start
-	for s.waits.Wait(ctx) {
+	for {
+		s.reportPort(ctx, port)
+		select {
+		case <-ctx.Done():
+			return
+		case <-opened:
+			opened = nil
+		case <-time.After(s.waits.Next()):
+		}
+		if len(s.Config.HealthSyncContainers) == 0 {
+			continue
+		}
 		task, err := s.Metadata.Task(ctx)
 		if err != nil {
 			s.Log.Error("unable to get task metadata", logging.Err, err)
@@ -129,6 +146,38 @@ func (s *syncer) reportHealth(ctx context.Context) {
 		}
 		s.reportTask(ctx, task)
 	}
+}
+
+// reportPort sends the changed state of the application's port to the agent.
+func (s *syncer) reportPort(ctx context.Context, port *portProbe) {
+	if port == nil {
+		return
+	}
+	open, status := port.open(ctx), api.HealthPassing
+	if !open {
+		status = api.HealthCritical
+		s.waits.Reset()
+	}
+	if ctx.Err() != nil || status == s.portStatus {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), updateTimeout) // as in reportContainer
+	defer cancel()
+	var err error
+	if s.portStatus == "" { // until now the agent runs the check
+		err = s.register(ctx, s.client())
+	}
+	output := portOutput(port.port, open)
+	if err == nil {
+		err = s.updateCheck(ctx, portCheckID(serviceID(s.Config, s.Task)), status, output)
+	}
+	if err != nil {
+		s.portStatus = ""
+		s.Log.Warn("failed to update the check of the port", logging.Err, err)
+		return
+	}
+	s.portStatus = status
+	s.Log.Info("port check updated in Consul", "status", status, "output", output)
 }
 
 func (s *syncer) reportTask(ctx context.Context, task *taskmeta.Task) {
@@ -176,15 +225,15 @@ func (s *syncer) reportContainer(ctx context.Context, name string, c *taskmeta.C
 }
 
 func (s *syncer) update(ctx context.Context, container, status, seen string) error {
+	id := syncCheckID(serviceID(s.Config, s.Task), container)
+	return s.updateCheck(ctx, id, status, fmt.Sprintf("ECS health status is %q for task %q", seen, id))
+}
+
+func (s *syncer) updateCheck(ctx context.Context, id, status, output string) error {
 	ctx, cancel := context.WithTimeout(ctx, updateTimeout)
 	defer cancel()
-	id := syncCheckID(serviceID(s.Config, s.Task), container)
-	s.mu.Lock()
-	agent := s.agent
-	s.mu.Unlock()
-	output := fmt.Sprintf("ECS health status is %q for task %q", seen, id)
 	opts := (&api.QueryOptions{Namespace: s.Config.Service.Namespace, Partition: s.Config.Service.Partition}).WithContext(ctx)
-	return agent.Agent().UpdateTTLOpts(id, output, status, opts)
+	return s.client().Agent().UpdateTTLOpts(id, output, status, opts)
 }
 
 // shutdown sets every check to critical and logs out the service token and then the agent's token. The agent leaves at
@@ -200,6 +249,11 @@ func (s *syncer) shutdown(ctx context.Context) error {
 func (s *syncer) makeCritical(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, updateTimeout)
 	defer cancel()
+	if s.portStatus != "" {
+		if err := s.updateCheck(ctx, portCheckID(serviceID(s.Config, s.Task)), api.HealthCritical, "the task stops"); err != nil {
+			s.Log.Warn("failed to set the check of the port to critical", logging.Err, err)
+		}
+	}
 	for _, name := range s.Config.HealthSyncContainers {
 		if err := s.update(ctx, name, api.HealthCritical, api.HealthCritical); err != nil {
 			s.Log.Warn("failed to set Consul health status to critical", "container", name, logging.Err, err)

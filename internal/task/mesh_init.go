@@ -55,6 +55,7 @@ func meshInit(ctx context.Context, env *command.Env, args []string) error {
 	if err := in.ReadTask(ctx); err != nil {
 		return err
 	}
+	in.detectKind(ctx, agentWait)
 	if err := in.canRedirect(); err != nil {
 		return err
 	}
@@ -119,6 +120,7 @@ func (m *initializer) register(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	r.addAgentPortCheck(m.Config)
 	if r.service != nil {
 		m.Log.Info("registering service")
 		if err := m.put(ctx, agent, "service", r.service); err != nil {

@@ -336,3 +336,17 @@ func TestRegistration_Locality(t *testing.T) {
 		}
 	}
 }
+
+func TestMeta_FamilyRevisionAndZone(t *testing.T) {
+	task := &taskmeta.Task{TaskARN: tasktest.TaskARN, Family: "Shop", Revision: "7", AvailabilityZoneID: "usw2-az3"}
+	if m := meta(task, nil); m["task-family"] != "Shop" || m["task-revision"] != "7" || m["availability-zone-id"] != "usw2-az3" {
+		t.Errorf("meta() = %v, want the family, the revision and the zone's ID", m)
+	}
+	own := map[string]string{"task-revision": "mine"}
+	for i := len(own); i < 61; i++ { // the most that a task can have
+		own[fmt.Sprint("key", i)] = "v"
+	}
+	if m := meta(task, own); len(m) != 64 || m["task-revision"] != "mine" {
+		t.Errorf("meta() has %d pairs and the revision %q, want 64 and that of the configuration", len(m), m["task-revision"])
+	}
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
 
@@ -21,6 +22,7 @@ const (
 	foreverTTL      = "100000h" // only health-sync changes the status of the check
 	proxyInterval   = "10s"
 	proxyDeregister = "10m"
+	maxMeta         = 64 // pairs in the metadata of a registration
 )
 
 // registration has the registrations of a task. A gateway has no service.
@@ -51,6 +53,12 @@ func newRegistration(c *ecsconfig.Config, t *taskmeta.Task) (registration, error
 func meta(t *taskmeta.Task, own map[string]string) map[string]string {
 	m := map[string]string{"task-id": t.ID(), "task-arn": t.TaskARN, "source": "consul-ecs"}
 	maps.Copy(m, own)
+	optional := [][2]string{{"task-family", t.Family}, {"task-revision", t.Revision}, {catalog.MetaZoneID, t.AvailabilityZoneID}}
+	for _, pair := range optional {
+		if _, set := m[pair[0]]; !set && pair[1] != "" && len(m) < maxMeta {
+			m[pair[0]] = pair[1]
+		}
+	}
 	return m
 }
 
@@ -127,7 +135,7 @@ func sidecar(c *ecsconfig.Config, t *taskmeta.Task, s *api.AgentServiceRegistrat
 			LocalServiceAddress: p.LocalServiceAddress, LocalServicePort: s.Port, Config: bindAddress(t, p.Config),
 		},
 		Checks: api.AgentServiceChecks{
-			listenerCheck("Proxy Public Listener", "127.0.0.1", p.PublicListenerPort),
+			listenerCheck("Proxy Public Listener", loopback, p.PublicListenerPort),
 			{Name: "Destination Alias", AliasService: s.ID},
 		},
 	}

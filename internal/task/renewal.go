@@ -56,12 +56,14 @@ func (s *syncer) useToken(ctx context.Context, file string, token logging.Secret
 	return err
 }
 
-// register repeats the registrations of mesh-init. The agent keeps the status of the checks.
+// register repeats the registrations of mesh-init, with a check of the port that health-sync updates. The agent keeps the
+// status of the checks.
 func (s *syncer) register(ctx context.Context, agent *api.Client) error {
 	r, err := s.registration()
 	if err != nil {
 		return err
 	}
+	r.addSyncedPortCheck(s.Config)
 	for _, one := range []*api.AgentServiceRegistration{r.service, r.proxy} {
 		if one == nil {
 			continue

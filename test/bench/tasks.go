@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"slices"
 	"strconv"
@@ -194,10 +197,13 @@ func (b *tasks) session(ctx context.Context, i int, bearer string) error {
 
 // run starts the tasks, and returns the time until all were healthy.
 func (b *tasks) run(ctx context.Context, ecs *ecstask.ECS) (time.Duration, error) {
+	application := httptest.NewServer(http.NotFoundHandler()) // of all tasks, whose health-sync checks its port
+	context.AfterFunc(ctx, application.Close)
+	port := application.Listener.Addr().(*net.TCPAddr).Port
 	placed := make(chan struct{})
 	var all []*taskrun.Task
 	for i := range b.tasks {
-		task, _, err := ecs.Run(ecstask.Service{Name: taskService(i), Port: 1, Upstream: taskService(i + 1)}, placed)
+		task, _, err := ecs.Run(ecstask.Service{Name: taskService(i), Port: port, Upstream: taskService(i + 1)}, placed)
 		if err != nil {
 			return 0, err
 		}

@@ -197,6 +197,12 @@ func (w *ecsWorld) setUp(t *testing.T, settings string) {
 // decorated returns the application app.json after lictor task-definition.
 func (w *ecsWorld) decorated(t *testing.T, args ...string) *taskdef.Definition {
 	t.Helper()
+	return w.decoratedFile(t, "app.json", args...)
+}
+
+// decoratedFile returns a task definition in testdata after lictor task-definition.
+func (w *ecsWorld) decoratedFile(t *testing.T, file string, args ...string) *taskdef.Definition {
+	t.Helper()
 	secret := func(name string) string {
 		return "arn:aws:secretsmanager:" + region + ":" + awslocal.DemoAccount + ":secret:" + name
 	}
@@ -209,7 +215,7 @@ func (w *ecsWorld) decorated(t *testing.T, args ...string) *taskdef.Definition {
 	for _, h := range w.servers {
 		args = append(args, "-retry-join", h.addr())
 	}
-	return parseTask(t, w.lictor(t, append(args, filepath.Join("testdata", "ecs", "app.json"))...))
+	return parseTask(t, w.lictor(t, append(args, filepath.Join("testdata", "ecs", file))...))
 }
 
 func parseTask(t *testing.T, text []byte) *taskdef.Definition {

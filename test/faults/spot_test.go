@@ -42,8 +42,9 @@ func TestSpotInterruption(t *testing.T) {
 	leader.Kill()
 	f.controller, err = ecs.RunController(cluster.Management)
 	must(t, err)
+	application := servePort(t)
 	for i := range tasks {
-		task, _, err := ecs.Run(ecstask.Service{Name: []string{"api", "shop"}[i%2], Port: 1, Upstream: "api"}, nil)
+		task, _, err := ecs.Run(ecstask.Service{Name: []string{"api", "shop"}[i%2], Port: application, Upstream: "api"}, nil)
 		must(t, err)
 		aws.HideTask(task.ID, true)
 		f.running = append(f.running, task)

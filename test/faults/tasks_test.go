@@ -42,14 +42,21 @@ func prepareTasks(t *testing.T, c *cluster.Cluster, aws *awslocal.Server) (*mesh
 	return m, ecs
 }
 
+// servePort starts an application, and returns its port.
+func servePort(t *testing.T) int {
+	t.Helper()
+	_, text, err := net.SplitHostPort(serveHTTP(t))
+	must(t, err)
+	port, err := strconv.Atoi(text)
+	must(t, err)
+	return port
+}
+
 // run starts both tasks.
 func (m *mesh) run(ecs *ecstask.ECS) {
 	t := m.t
 	t.Helper()
-	_, port, err := net.SplitHostPort(serveHTTP(t))
-	must(t, err)
-	application, err := strconv.Atoi(port)
-	must(t, err)
+	application := servePort(t)
 	callee, _, err := ecs.Run(ecstask.Service{Name: "api", Port: application, Upstream: "web"}, nil)
 	must(t, err)
 	caller, upstream, err := ecs.Run(ecstask.Service{Name: "web", Port: application, Upstream: "api"}, nil)

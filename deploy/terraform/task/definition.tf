@@ -83,6 +83,16 @@ locals {
   initialized = [{ containerName = "consul-ecs-mesh-init", condition = "SUCCESS" }]
   ready       = concat(local.initialized, [{ containerName = "consul-dataplane", condition = "HEALTHY" }])
 
+  # Without it ECS would take a task for healthy once its proxy is, and stop the old tasks of a deployment too early.
+  unchecked = [for c in local.given : c.name if contains(local.apps, c.name) && !can(c.healthCheck)]
+  port_check = { for key, value in { healthCheck = {
+    command     = ["CMD", "/consul/consul-ecs", "net-dial", "127.0.0.1:${local.port}"]
+    interval    = 10
+    timeout     = 10
+    retries     = 10
+    startPeriod = 300
+  } } : key => value if local.port != 0 && length(local.unchecked) > 0 }
+
   helpers = [
     {
       name            = "consul-ecs-mesh-init"
@@ -113,7 +123,7 @@ locals {
       ulimits     = [{ name = "nofile", softLimit = 1048576, hardLimit = 1048576 }]
       stopTimeout = min(local.stop + 10, local.most)
     }),
-    {
+    merge(local.port_check, {
       name        = "consul-ecs-health-sync"
       image       = var.mesh.consul_ecs_image
       essential   = true
@@ -125,7 +135,7 @@ locals {
       stopTimeout = min(local.stop + 40, local.most) # it logs out once the proxy has stopped
 
       restartPolicy = { enabled = true, ignoredExitCodes = [0], restartAttemptPeriod = 60 }
-    },
+    }),
   ]
 
   # ECS stops it before the application, so that callers have removed the instance by then. A task has at most 10 containers.

@@ -33,6 +33,7 @@ type World struct {
 	T   *testing.T
 	URL string
 	Dir string
+	IP  string // of the task; tests in which health-sync checks a port have to set a loopback address
 	Log *testkit.Buffer
 
 	Mu          sync.Mutex
@@ -48,7 +49,7 @@ type World struct {
 
 // New starts a World, which stops with the test.
 func New(t *testing.T) *World {
-	w := &World{T: t, Dir: t.TempDir(), health: map[string]string{}, Log: &testkit.Buffer{}, seen: make(chan string, 1000)}
+	w := &World{T: t, Dir: t.TempDir(), IP: "10.0.3.17", health: map[string]string{}, Log: &testkit.Buffer{}, seen: make(chan string, 1000)}
 	ts := httptest.NewServer(w)
 	t.Cleanup(ts.Close)
 	w.URL = ts.URL
@@ -102,7 +103,7 @@ func (w *World) task() map[string]any {
 	}
 	list := []any{map[string]any{ // in the format of the ECS agent on EC2
 		"Name": "~internal~ecs~pause", "Type": "CNI_PAUSE", "DesiredStatus": "RESOURCES_PROVISIONED", "KnownStatus": "RESOURCES_PROVISIONED",
-		"Networks": []any{map[string]any{"IPv4Addresses": []string{"10.0.3.17"}}},
+		"Networks": []any{map[string]any{"IPv4Addresses": []string{w.IP}}},
 	}}
 	for name, health := range w.health {
 		status := taskmeta.Running
@@ -111,7 +112,7 @@ func (w *World) task() map[string]any {
 		}
 		list = append(list, map[string]any{
 			"Name": name, "DesiredStatus": status, "KnownStatus": status, "Health": map[string]any{"status": health},
-			"Networks": []any{map[string]any{"IPv4Addresses": []string{"10.0.3.17"}}},
+			"Networks": []any{map[string]any{"IPv4Addresses": []string{w.IP}}},
 		})
 	}
 	return map[string]any{"Cluster": "prod", "TaskARN": TaskARN, "Family": "Shop", "Containers": list}

@@ -342,6 +342,9 @@ func (d *doctor) readTask(ctx context.Context, f *findings) {
 		f.addError("use the platform version 1.4.0 or later, or an ECS agent 1.39.0 or later", "the task's metadata: %v", err)
 		return
 	}
+	if other := ecsconfig.WithoutAgent(d.env.Getenv); other != nil && d.task.Container("consul-dataplane") != nil {
+		d.config = other
+	}
 	f.addOK("task %s of %s", d.task.ID(), d.task.Family)
 }
 

@@ -225,12 +225,19 @@ func (d *doctor) findDeployments(ctx context.Context, ecs awsapi.ECSClient, clus
 			return err
 		}
 		one.definition = *definition
+		text, dataplane := "", false
 		for _, c := range definition.ContainerDefinitions {
+			dataplane = dataplane || c.Name == "consul-dataplane"
 			for _, e := range c.Environment {
 				if e.Name == ecsconfig.EnvironmentVariable && one.config == nil {
 					one.config, _ = ecsconfig.Parse([]byte(e.Value)) // mesh-init reports an invalid configuration and exits
+					text = e.Value
 				}
 			}
+		}
+		lookup := func(name string) string { return map[string]string{ecsconfig.EnvironmentVariable: text}[name] }
+		if other := ecsconfig.WithoutAgent(lookup); other != nil && dataplane {
+			one.config = other
 		}
 		if one.config != nil || one.controller() {
 			d.deployments = append(d.deployments, one)

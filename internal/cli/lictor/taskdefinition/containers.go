@@ -2,6 +2,7 @@ package taskdefinition
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -307,7 +308,21 @@ func (d *decorator) healthSync(config string) container {
 		Environment: []variable{{ecsconfig.EnvironmentVariable, config}},
 		MountPoints: []mount{{dataVolume, dataDir, !d.loggingIn()}},
 		DependsOn:   []dependency{{meshInit, "SUCCESS"}},
+		HealthCheck: d.portHealthCheck(),
 		StopTimeout: d.stopAfterApps(healthSyncStop),
+	}
+}
+
+// portHealthCheck returns a health check of the application's port, nil if the application has its own health checks.
+// Without it ECS would take a task for healthy once its proxy is, and stop the old tasks of a deployment too early.
+func (d *decorator) portHealthCheck() *containerHealth {
+	unchecked := func(c object) bool { return slices.Contains(d.Apps, c.text("name")) && !c.has("healthCheck") }
+	if *d.Port == 0 || !slices.ContainsFunc(d.containers, unchecked) {
+		return nil
+	}
+	return &containerHealth{
+		Command:  []string{"CMD", copiedBinary, "net-dial", "127.0.0.1:" + strconv.Itoa(*d.Port)},
+		Interval: 10, Timeout: 10, Retries: 10, StartPeriod: 300,
 	}
 }
 

@@ -86,3 +86,20 @@ func TestContainers_Drain(t *testing.T) {
 		}
 	}
 }
+
+func TestContainers_TaskIsHealthyOnceThePortIsOpen(t *testing.T) {
+	const checked = `,{"name":"checked","image":"c","healthCheck":{"command":["CMD","true"]}}`
+	for args, want := range map[string]bool{
+		"-port=80 -app=web":                 true,
+		"-port=80 -app=web -kind=dataplane": true,
+		"-port=80 -app=web -app=checked":    true,
+		"-port=80 -app=checked":             false,
+		"-port=0 -app=web":                  false,
+	} {
+		all, _ := generated(t, checked, strings.Fields(args)...)
+		h := all[healthSync].HealthCheck
+		if got := h != nil && slices.Contains(h.Command, "127.0.0.1:80"); got != want {
+			t.Errorf("%s: health check of health-sync = %+v, want one of the port: %v", args, h, want)
+		}
+	}
+}

@@ -105,7 +105,7 @@ var taskSettingFlags = []setting{
 	{"token-secret", "token_secret", textSetting, "`ARN` of the secret with a management token, for -kind controller"},
 	{"role-path", "role_path", textSetting, "`path` of the roles that may log in, for -kind controller; /consul-ecs/ if empty"},
 	{"follow-secrets", "follow_secrets", boolSetting, "read the secrets in the task, with the task role, and follow a CA that changes"},
-	{"shutdown-delay", "shutdown_delay", textSetting, "`duration` for which the application goes on after SIGTERM, in place of the container consul-ecs-drain"},
+	{"shutdown-delay", "shutdown_delay", textSetting, "`duration` for which the application ignores SIGTERM; replaces consul-ecs-drain"},
 	{"launch-type", "launch_type", textSetting, "`type`: FARGATE, EC2 or MANAGED_INSTANCES; default is the value in the file, or FARGATE if the task can run there"},
 	{"transparent", "transparent", boolSetting, "redirect all of the task's traffic to its proxy, so that the application calls http://NAME.virtual.consul; for -kind dataplane on EC2"},
 	{"arch", "arch", textSetting, "`architecture` of the task: amd64 or arm64; default is the value in the file"},
