@@ -49,6 +49,7 @@ var exceptions = map[string]string{
 	"sts:GetWebIdentityToken *": "has no resources that a policy can name",
 
 	"sts:AssumeRole": "ECS does it for tasks", "ssm:GetParameters": "ECS does it for tasks",
+	"logs:CreateLogStream": "ECS does it for tasks", "logs:PutLogEvents": "ECS does it for tasks",
 	"ecs:CreateCluster": page, "ecs:RunTask": page, "ecs:StopTask": page, "logs:CreateLogGroup": page, "ec2:DescribeSubnets": page,
 	"iam:AttachRolePolicy": page, "iam:PassRole": page, "iam:TagRole": page, "secretsmanager:CreateSecret": page, "secretsmanager:DescribeSecret": page,
 	"iam:CreateServiceLinkedRole":      "the local AWS has no roles of services",
