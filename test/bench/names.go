@@ -253,7 +253,8 @@ func (n answering) changing(ctx context.Context, s *resolver, r *report) error {
 	}
 	defer c.Close()
 	register := func(node int) error {
-		_, err := c.do("PUT", "/v1/catalog/register", fmt.Sprintf(`{"Node":"moving-%d","Address":"127.200.0.%d","Service":{"Service":"moving","Port":80}}`, node, node))
+		_, err := c.do("PUT", "/v1/catalog/register",
+			fmt.Sprintf(`{"Node":"moving-%d","Address":"127.200.0.%d","Service":{"Service":"moving","Port":80}}`, node, node))
 		return err
 	}
 	if err := register(1); err != nil {

@@ -247,8 +247,9 @@ func (m *mesh) register(ctx context.Context) error {
 		m.tokens[i] = token.SecretID
 	}
 	return each(ctx, m.p.addr, loaders, m.proxies, func(c *conn, i int) error {
-		_, err := c.do(http.MethodPut, "/v1/catalog/register", fmt.Sprintf(`{"Node":%q,"Address":"127.0.0.1","SkipNodeUpdate":%v,"Service":{"Kind":"connect-proxy",
-			"ID":"proxy-%d","Service":"%s-sidecar-proxy","Address":"127.2.%d.%d","Port":20000,"Proxy":{"DestinationServiceName":%q,"LocalServicePort":8080,
+		_, err := c.do(http.MethodPut, "/v1/catalog/register", fmt.Sprintf(`{"Node":%q,"Address":"127.0.0.1",
+			"SkipNodeUpdate":%v,"Service":{"Kind":"connect-proxy","ID":"proxy-%d","Service":"%s-sidecar-proxy",
+			"Address":"127.2.%d.%d","Port":20000,"Proxy":{"DestinationServiceName":%q,"LocalServicePort":8080,
 			"Upstreams":[{"DestinationName":%q,"LocalBindPort":9001},{"DestinationName":%q,"LocalBindPort":9002}]}}}`,
 			meshNode, i > 0, i, m.name(i), i/250, i%250, m.name(i), m.name(i+1), m.name(i+2)))
 		return err
