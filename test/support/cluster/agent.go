@@ -33,6 +33,7 @@ type Agent struct {
 	ports           Ports
 	bind, advertise string
 	streams         int                    // see Config.FirstStreams
+	multiplier      int                    // see Config.RaftMultiplier
 	binary          atomic.Pointer[string] // for the next start
 
 	news *agentproc.Notifier // notified of all agents' output
@@ -51,6 +52,12 @@ func (a *Agent) Use(binary string) { a.binary.Store(&binary) }
 
 // Advertised returns the advertised address of the server port.
 func (a *Agent) Advertised() string { return net.JoinHostPort(a.advertise, fmt.Sprint(a.ports.server)) }
+
+// ID returns the node ID of an agent that has been started.
+func (a *Agent) ID() (string, error) {
+	id, err := os.ReadFile(filepath.Join(a.files().Data, "node-id"))
+	return strings.TrimSpace(string(id)), err
+}
 
 // Launch starts the agent without waiting.
 func (a *Agent) Launch() error {

@@ -32,6 +32,8 @@ type Config struct {
 	// RaftMultiplier is performance.raft_multiplier, a factor for raft timeouts. With the default, 0, a short stall of
 	// the machine causes an election.
 	RaftMultiplier int
+	// RaftMultipliers replace RaftMultiplier for the first servers.
+	RaftMultipliers []int
 
 	Peering  bool   // servers accept streams from other clusters at Agent.GRPCTLS
 	Settings string // additional configuration of servers
@@ -51,7 +53,6 @@ type Cluster struct {
 
 	moves      int
 	news       *agentproc.Notifier
-	multiplier int
 	settings   string
 	laterMoves int
 	hosts      string // file with the servers' addresses
@@ -64,7 +65,7 @@ func New(cfg Config) (*Cluster, error) {
 		return nil, err
 	}
 	c := &Cluster{
-		Ports: ports, Net: newNetwork(ports), GossipKey: NewGossipKey(), news: agentproc.NewNotifier(), multiplier: max(1, cfg.RaftMultiplier),
+		Ports: ports, Net: newNetwork(ports), GossipKey: NewGossipKey(), news: agentproc.NewNotifier(),
 		settings: cfg.Settings, laterMoves: cfg.Moves, hosts: filepath.Join(cfg.Dir, "servers"),
 	}
 	if c.CA, err = NewCA(); err != nil {
@@ -72,6 +73,10 @@ func New(cfg Config) (*Cluster, error) {
 	}
 	for i := range cfg.Servers {
 		c.Servers = append(c.Servers, c.agent(cfg, fmt.Sprintf("srv%d", i+1), serverHost(0, i), true))
+		c.Servers[i].multiplier = cfg.RaftMultiplier
+		if i < len(cfg.RaftMultipliers) {
+			c.Servers[i].multiplier = cfg.RaftMultipliers[i]
+		}
 	}
 	for i := range cfg.Clients {
 		c.Clients = append(c.Clients, c.agent(cfg, fmt.Sprintf("task%d", i+1), 50+i, false))
@@ -160,7 +165,7 @@ func (c *Cluster) configure(a *Agent) error {
 	}
 	s := agentproc.Server{
 		Name: a.Name, Files: a.files(), Expect: len(c.Servers), Join: c.join(),
-		GossipKey: logging.Secret(c.GossipKey), Management: Management, RaftMultiplier: c.multiplier, More: c.places(a) + c.settings,
+		GossipKey: logging.Secret(c.GossipKey), Management: Management, RaftMultiplier: a.multiplier, More: c.places(a) + c.settings,
 	}
 	return s.WriteConfig()
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -44,7 +45,8 @@ type Network struct {
 	mu      sync.Mutex
 	hosts   []*host
 	cut     map[link]bool
-	changed notify.Signal // when cut changes
+	narrow  map[link]bool // see OnlyHeartbeats
+	changed notify.Signal // when a link changes
 	closed  chan struct{}
 	conns   map[net.Conn]bool
 	tasks   sync.WaitGroup
@@ -65,7 +67,7 @@ type link struct{ from, to string }
 
 func newNetwork(ports Ports) *Network {
 	return &Network{
-		ports: ports, cut: map[link]bool{}, closed: make(chan struct{}), conns: map[net.Conn]bool{},
+		ports: ports, cut: map[link]bool{}, narrow: map[link]bool{}, closed: make(chan struct{}), conns: map[net.Conn]bool{},
 	}
 }
 
@@ -81,8 +83,22 @@ func (n *Network) Isolate(a *Agent) {
 	})
 }
 
+// heartbeatBytes is more than a heartbeat of raft has with TLS, and less than any request with a log entry.
+const heartbeatBytes = 330
+
+// OnlyHeartbeats blocks the log entries and snapshots that raft sends in one direction. They are encrypted, so the link passes
+// what is as small as a heartbeat, which includes votes.
+func (n *Network) OnlyHeartbeats(from, to *Agent) {
+	n.set(func() { n.narrow[link{from.Name, to.Name}] = true })
+}
+
 // Heal restores all links.
-func (n *Network) Heal() { n.set(func() { clear(n.cut) }) }
+func (n *Network) Heal() {
+	n.set(func() {
+		clear(n.cut)
+		clear(n.narrow)
+	})
+}
 
 func (n *Network) set(change func()) {
 	n.mu.Lock()
@@ -91,11 +107,11 @@ func (n *Network) set(change func()) {
 	n.changed.Notify()
 }
 
-// open waits until a link works. It returns false if the Network is closed.
-func (n *Network) open(from, to string) bool {
+// open waits until a link works, also for large messages of raft if entries is set. It returns false if the Network is closed.
+func (n *Network) open(from, to string, entries bool) bool {
 	for {
 		n.mu.Lock()
-		cut, changed := n.cut[link{from, to}], n.changed.Next()
+		cut, changed := n.cut[link{from, to}] || entries && n.narrow[link{from, to}], n.changed.Next()
 		n.mu.Unlock()
 		if !cut {
 			return true
@@ -202,7 +218,7 @@ func (n *Network) connect(near *net.TCPConn, to *host, port int) {
 	}
 	defer n.forget(near)
 	from := n.caller(near)
-	if !n.open(from, to.name) {
+	if !n.open(from, to.name, false) {
 		return
 	}
 	dialer := net.Dialer{Timeout: dialTime, LocalAddr: &net.TCPAddr{IP: to.advertise.AsSlice()}} // uses no port of 127.0.0.1, which other tests may need
@@ -225,9 +241,11 @@ func (n *Network) connect(near *net.TCPConn, to *host, port int) {
 // copy forwards one direction of a connection until its end.
 func (n *Network) copy(dst, src *net.TCPConn, from, to string) {
 	part := make([]byte, 32<<10)
-	for {
+	isRaft := false
+	for reads := 1; ; reads++ {
 		size, err := src.Read(part)
-		if !n.open(from, to) {
+		isRaft = isRaft || reads == 1 && bytes.Contains(part[:size], []byte("\x04raft")) // the protocol in a TLS ClientHello
+		if !n.open(from, to, isRaft && reads > 2 && size > heartbeatBytes) {             // a client's handshake has two parts
 			return
 		}
 		if _, failed := dst.Write(part[:size]); failed != nil {
