@@ -44,12 +44,12 @@ type Node struct {
 
 	transferring atomic.Int32 // leadership transfers in progress
 
-	writing        atomic.Int32  // writes submitted to raft and not completed
-	completed      atomic.Uint64 // writes completed, successfully or not
-	restoring      atomic.Int32  // calls of raft's Restore in progress
-	transferBlocks atomic.Bool   // raft rejects the current write because of a leadership transfer
-	failure        error         // set before failed is closed
-	failed         chan struct{}
+	writing   atomic.Int32  // writes submitted to raft and not completed
+	completed atomic.Uint64 // writes completed, successfully or not
+	restoring atomic.Int32  // calls of raft's Restore in progress
+	rejected  atomic.Bool   // by raft because of a leadership transfer, since the last check of watchProgress
+	failure   error         // set before failed is closed
+	failed    chan struct{}
 
 	queue    chan *proposal
 	notify   chan bool // leadership changes from raft

@@ -36,7 +36,7 @@ func (n *Node) watchProgress() {
 	var last activity
 	var stalled time.Duration
 	for backoff.For(n.closeCtx, stallInterval) {
-		stepDown := n.transport.stepDown.Load()
+		stepDown, rejected := n.transport.stepDown.Load(), n.rejected.Swap(false)
 		current := activity{n.raft.CurrentTerm(), n.raft.CommitIndex(), n.progress.load(), n.transport.appends.batches.Load(), n.completed.Load()}
 		pending := n.writing.Load() > 0 || n.raft.LastIndex() > current.committed || stepDown.isStarted()
 		// A hung disk has its own rule, and a restore takes as long as its size needs.
@@ -46,7 +46,7 @@ func (n *Node) watchProgress() {
 		}
 		switch stalled += stallInterval; {
 		case stalled < n.cfg.stallTimeout():
-		case n.transferBlocks.Load():
+		case rejected && n.transferring.Load() == 0:
 			stepDown.start()
 			n.fail(errTransferStuck)
 			return
@@ -64,13 +64,12 @@ func (n *Node) watchProgress() {
 // commitEmpty commits an entry without commands, as soon as no leadership transfer is in progress.
 func (n *Node) commitEmpty() error {
 	defer n.beginWrite()()
-	defer n.transferBlocks.Store(false)
 	for {
 		err := n.call(context.Background(), func() raft.Future { return n.raft.Apply(fsm.Join(), 0) })
 		if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 			return err
 		}
-		n.transferBlocks.Store(true)
+		n.rejected.Store(true)
 		if !backoff.For(n.closeCtx, commitTimeout) {
 			return raft.ErrRaftShutdown
 		}

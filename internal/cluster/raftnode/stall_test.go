@@ -106,6 +106,26 @@ func TestStall_OnlyHeartbeats(t *testing.T) {
 	})
 }
 
+// A write that was rejected during a transfer is no reason to exit when the next one stalls.
+func TestStall_AfterFailedTransfer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &cluster{}
+		leader := c.startOnNetwork(t, 3)
+		c.network.set("a", "bc", onlyHeartbeats)
+		transfer := leader.raft.LeadershipTransferToServer("b", "addr-b")
+		synctest.Wait()
+		if _, err := leader.Propose(t.Context(), numbered(1)); !errors.Is(err, ErrNoLeader) || transfer.Error() == nil {
+			t.Fatalf("Propose() during a failing transfer = %v", err)
+		}
+		c.write(2, 10*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := leader.Watch(ctx); err != nil {
+			t.Errorf("Watch() = %v", err)
+		}
+	})
+}
+
 // Neither an idle cluster nor one with a slow disk has a stalled leader.
 func TestStall_NoFalseAlarm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
