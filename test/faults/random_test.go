@@ -37,7 +37,7 @@ func TestServers_RandomFaults(t *testing.T) {
 			r := &randomRun{t: t, random: rand.New(rand.NewPCG(seed, 0))}
 			r.Cluster = startWith(t, cluster.Config{
 				Dir: t.TempDir(), Binary: oldBinary, Servers: servers, RaftMultipliers: []int{5, 1, 1, 2},
-				Settings: "raft_snapshot_threshold = 200\nraft_snapshot_interval = \"2s\"\nraft_trailing_logs = 50\n",
+				Settings: "raft_snapshot_threshold = 20\nraft_snapshot_interval = \"1s\"\nraft_trailing_logs = 5\n",
 			})
 			leaderOf(t, r.Cluster)
 			ctx, stop := context.WithCancel(t.Context())
