@@ -57,6 +57,8 @@ var exceptions = map[string]string{
 	"ssmmessages:CreateControlChannel": "for aws ecs execute-command, which the local AWS does not have",
 	"ec2:DescribeInstances":            "for servers on EC2, which the local AWS does not have",
 	"ssm:GetParameter":                 "TestECS_ClientSecrets reads parameters",
+	"kms:GenerateDataKey":              "S3 does it for snapshots",
+	"kms:Decrypt":                      "S3 does it for snapshots",
 }
 
 const page = "TestFirstCluster uses it"
