@@ -1,8 +1,10 @@
 package acl
 
 import (
+	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/lictor/lictor/internal/lib/errs"
@@ -65,19 +67,58 @@ var keywords = map[string]grammar{
 }
 
 // reader turns the entries of a document into rules.
-type reader struct{ rules []rule }
+type reader struct {
+	rules   []rule
+	repeats bool // an entry was skipped because it repeats another
+}
 
-// seenKeys has the keys of an object, to reject repeated keys.
-type seenKeys map[[2]string]position
+// seenKeys has the entries of an object by keyword and label.
+type seenKeys map[[2]string]seenEntry
 
-// add records word and returns an error if word, with an optional label, is repeated.
-func (s seenKeys) add(at position, word, label, shown string) error {
+type seenEntry struct {
+	at    position
+	value value
+}
+
+// repeated records an entry, and reports whether an identical one came before. A different one with the same word and
+// label is an error, since parsers disagree on which one counts.
+func (r *reader) repeated(seen seenKeys, at position, word, label, shown string, v value) (bool, error) {
 	k := [2]string{word, label}
-	if first, ok := s[k]; ok {
-		return syntaxError(at, "%s is already set at %d:%d", shown, first.line, first.col)
+	first, found := seen[k]
+	switch {
+	case !found:
+		seen[k] = seenEntry{at, v}
+	case first.value.canonical() != v.canonical():
+		return false, syntaxError(at, "%s is already set at %d:%d", shown, first.at.line, first.at.col)
+	default:
+		r.repeats = true
 	}
-	s[k] = at
-	return nil
+	return found, nil
+}
+
+// content returns everything after the keyword of an entry as one value.
+func (it item) content() value {
+	return value{kind: objectValue, items: []item{{keys: it.keys[1:], value: it.value}}}
+}
+
+// canonical returns the same text for values that differ only in layout, in the order of entries, or in the case of
+// attributes and dispositions.
+func (v value) canonical() string {
+	if v.kind != objectValue {
+		return fmt.Sprintf("%d%q", v.kind, strings.ToLower(v.text))
+	}
+	entries := make([]string, len(v.items))
+	for i, it := range v.items {
+		for _, k := range it.keys {
+			if it.value.kind != objectValue { // an attribute, not a label
+				k.text = strings.ToLower(k.text)
+			}
+			entries[i] += strconv.Quote(k.text)
+		}
+		entries[i] += "=" + it.value.canonical()
+	}
+	slices.Sort(entries)
+	return "{" + strings.Join(entries, ",") + "}"
 }
 
 // body reads the entries of the document or of a partition or namespace block.
@@ -98,8 +139,10 @@ func (r *reader) body(items []item, in place) error {
 				it.keys[0].at.line, it.keys[0].at.col, word, in)
 		}
 		if it.assigned || !g.labelled {
-			if err := seen.add(it.keys[0].at, word, "=", word); err != nil {
+			if skip, err := r.repeated(seen, it.keys[0].at, word, "=", word, it.content()); err != nil {
 				return err
+			} else if skip {
+				continue
 			}
 		}
 		base := rule{at: it.keys[0].at, keyword: word, partition: in.partition, namespace: in.namespace, resource: g.resource, prefix: prefixed || !g.labelled}
@@ -155,8 +198,10 @@ func (r *reader) labelled(it item, base rule, in place, seen seenKeys) error {
 		if one.resource == partitionObject || one.resource == namespaceObject {
 			one.label = strings.ToLower(one.label)
 		}
-		if err := seen.add(one.at, one.keyword, "/"+one.label, one.title()); err != nil {
+		if skip, err := r.repeated(seen, one.at, one.keyword, "/"+one.label, one.title(), e.value); err != nil {
 			return err
+		} else if skip {
+			continue
 		}
 		if err := r.block(e.value.items, one, in); err != nil {
 			return err
@@ -187,7 +232,7 @@ func (r *reader) block(items []item, one rule, in place) error {
 		}
 		one.namespace = in.namespace
 	default:
-		if err := one.attributes(items); err != nil {
+		if err := r.attributes(&one, items); err != nil {
 			return err
 		}
 		return r.add(one)
@@ -195,7 +240,7 @@ func (r *reader) block(items []item, one rule, in place) error {
 	if err := one.checkTenant(); err != nil {
 		return err
 	}
-	if err := one.attributes(items); err != nil {
+	if err := r.attributes(&one, items); err != nil {
 		return err
 	}
 	// The block's own policy speaks about the partition or namespace as a whole.
@@ -230,21 +275,21 @@ func (r *rule) checkTenant() error {
 
 // attributes reads policy, intentions and sentinel. In the block of a partition or namespace, body reads all other
 // entries.
-func (r *rule) attributes(items []item) error {
-	container := r.resource == partitionObject || r.resource == namespaceObject
+func (r *reader) attributes(block *rule, items []item) error {
+	container := block.resource == partitionObject || block.resource == namespaceObject
 	seen := seenKeys{}
 	for _, it := range items {
 		word, at := strings.ToLower(it.keys[0].text), it.keys[0].at
 		isPolicy := word == "policy"
-		isIntentions := word == "intentions" && (r.resource == Service || r.resource == Identity)
-		isSentinel := word == "sentinel" && (r.resource == Key || r.resource == Node || r.resource == Service)
+		isIntentions := word == "intentions" && (block.resource == Service || block.resource == Identity)
+		isSentinel := word == "sentinel" && (block.resource == Key || block.resource == Node || block.resource == Service)
 		if container && !isPolicy {
 			continue
 		}
 		if !isPolicy && !isIntentions && !isSentinel {
-			return syntaxError(at, "unknown attribute %q in %s%s", it.keys[0].text, r.title(), strict.Suggest(word, "policy", "intentions", "sentinel"))
+			return syntaxError(at, "unknown attribute %q in %s%s", it.keys[0].text, block.title(), strict.Suggest(word, "policy", "intentions", "sentinel"))
 		}
-		if err := seen.add(at, word, "", r.title()+": "+word); err != nil {
+		if _, err := r.repeated(seen, at, word, "", block.title()+": "+word, it.value); err != nil {
 			return err
 		}
 		if len(it.keys) > 1 {
@@ -253,18 +298,18 @@ func (r *rule) attributes(items []item) error {
 		var err error
 		switch {
 		case isPolicy:
-			r.access, err = r.disposition(it, r.keyword)
+			block.access, err = block.disposition(it, block.keyword)
 		case isIntentions:
-			r.intentions, err = r.disposition(it, r.keyword+" intentions")
+			block.intentions, err = block.disposition(it, block.keyword+" intentions")
 		default:
-			err = checkSentinel(it.value)
+			err = r.checkSentinel(it.value)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	if r.access == Unset && !container {
-		return errs.Errorf(errs.Invalid, "Invalid %s policy: %s has no policy (at %d:%d)", r.keyword, r.title(), r.at.line, r.at.col)
+	if block.access == Unset && !container {
+		return errs.Errorf(errs.Invalid, "Invalid %s policy: %s has no policy (at %d:%d)", block.keyword, block.title(), block.at.line, block.at.col)
 	}
 	return nil
 }
@@ -300,7 +345,7 @@ func disposition(word string, list bool) Access {
 }
 
 // checkSentinel validates a sentinel block, which has no effect.
-func checkSentinel(v value) error {
+func (r *reader) checkSentinel(v value) error {
 	if v.kind != objectValue {
 		return syntaxError(v.at, "sentinel needs a block: sentinel { … }")
 	}
@@ -310,7 +355,7 @@ func checkSentinel(v value) error {
 		if word != "code" && word != "enforcementlevel" {
 			return syntaxError(at, "unknown attribute %q in sentinel", it.keys[0].text)
 		}
-		if err := seen.add(at, word, "", "sentinel: "+word); err != nil {
+		if _, err := r.repeated(seen, at, word, "", "sentinel: "+word, it.value); err != nil {
 			return err
 		}
 		if _, err := it.value.str("sentinel." + word); err != nil || len(it.keys) > 1 {

@@ -199,7 +199,7 @@ func TestAttack_21908_RepeatedKeysAreRefused(t *testing.T) {
 		{"a JSON attribute", `{"key":{"a":{"policy":"deny","policy":"write"}}}`, parse + `1:30: key "a": policy is already set at 1:14`},
 		{"a JSON resource", `{"key":{"a":{"policy":"deny"}},"key":{"b":{"policy":"write"}}}`, parse + `1:32: key is already set at 1:2`},
 		{"a label in a JSON list", `{"key":[{"a":{"policy":"deny"}},{"a":{"policy":"write"}}]}`, parse + `1:34: key "a" is already set at 1:10`},
-		{"sentinel code", `key "a" { policy = "read" sentinel { code = "" code = "" } }`, parse + `1:48: sentinel: code is already set at 1:38`},
+		{"sentinel code", `key "a" { policy = "read" sentinel { code = "" code = "x" } }`, parse + `1:48: sentinel: code is already set at 1:38`},
 	} {
 		t.Run(c.name, func(t *testing.T) { wantInvalid(t, c.text, c.want) })
 	}
@@ -227,5 +227,30 @@ func TestAttack_ParseRulesIsBounded(t *testing.T) {
 	}
 	if _, err := ParseRules(strings.Repeat("#", MaxRulesBytes)); err != nil {
 		t.Errorf("a text of just the size is refused: %v", err)
+	}
+}
+
+func TestParseRules_IdenticalRepeats(t *testing.T) {
+	for text, want := range map[string]int{
+		`node_prefix "" { policy = "read" } key "a" { policy = "deny" } node_prefix "" { policy = "read" }`:          2,
+		`service "a" { policy = "write" intentions = "read" } service "a" { Intentions = "read", policy = "WRITE" }`: 1,
+		`key = { "a" = { policy = "deny" } } key "a" { policy = "deny" }`:                                            1,
+		`operator = "read" operator = "read"`:                                                                        1,
+		`key "a" { policy = "read" policy = "read" }`:                                                                1,
+		`namespace "a" { acl = "read" acl = "read" } namespace "A" { acl = "read" acl = "read" }`:                    2,
+		`{"key":[{"a":{"policy":"deny"}},{"a":{"policy":"deny"}}],"acl":"read","acl":"read"}`:                        2,
+	} {
+		r, err := ParseRules(text)
+		if err != nil || len(r.rules) != want || !r.HasRepeats() {
+			t.Errorf("ParseRules(%s) = %+v, %v, want %d rules and repeats", text, r, err, want)
+		}
+	}
+	for _, text := range []string{
+		`service "a" { policy = "write" } service "a" { policy = "write" intentions = "deny" }`,
+		`key = { a { policy = "read" } } key = { A { policy = "read" } }`,
+	} {
+		if _, err := ParseRules(text); err == nil || !strings.Contains(err.Error(), "is already set") {
+			t.Errorf("ParseRules(%s) = %v, want an error for the repeated key", text, err)
+		}
 	}
 }

@@ -6,7 +6,13 @@ import (
 )
 
 // Rules is a parsed rule document. It is immutable; the zero value has no rules.
-type Rules struct{ rules []rule }
+type Rules struct {
+	rules   []rule
+	repeats bool
+}
+
+// HasRepeats reports whether the document has an entry twice, which releases up to 033c1a6 cannot parse.
+func (r *Rules) HasRepeats() bool { return r.repeats }
 
 // rule is a statement of a document. It applies to partitions and namespaces, as far as the document names them, and to
 // a label or a prefix of labels.
@@ -47,8 +53,8 @@ func (s selector) describe(kind string) string {
 	return kind + " \"" + s.name + "\""
 }
 
-// ParseRules parses the text of a policy, HCL 1 or JSON. Empty text has no rules. Unknown words and repeated keys are
-// errs.Invalid with key and position. The limits are MaxRulesBytes, MaxRulesNesting and MaxRules. Rules that depend on
+// ParseRules parses the text of a policy, HCL 1 or JSON. Empty text has no rules. Unknown words and keys that are
+// repeated with another value are errs.Invalid with key and position. The limits are MaxRulesBytes, MaxRulesNesting and MaxRules. Rules that depend on
 // the policy's scope are checked by Check.
 func ParseRules(text string) (*Rules, error) {
 	items, err := parseItems(text)
@@ -59,7 +65,7 @@ func ParseRules(text string) (*Rules, error) {
 	if err := r.body(items, place{level: atTop}); err != nil {
 		return nil, err
 	}
-	return &Rules{rules: r.rules}, nil
+	return &Rules{rules: r.rules, repeats: r.repeats}, nil
 }
 
 // selectors returns the partitions and namespaces to which the rule applies in a policy of s. Inside a partition block,

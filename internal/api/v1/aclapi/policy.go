@@ -76,6 +76,11 @@ func (e *Policies) Create(ctx context.Context, caller acl.Caller, p acl.Policy) 
 // save stores p and returns the stored policy.
 func (e *Policies) save(ctx context.Context, p acl.Policy, ifIndex uint64) (*acl.Policy, error) {
 	p.SetHash()
+	if !e.SupportsFormatVersion(fsm.VersionRepeatedRules) {
+		if rules, err := acl.ParseRules(p.Rules); err == nil && rules.HasRepeats() {
+			return nil, errs.New(errs.Unavailable, "the policy repeats a rule, which older servers cannot parse: remove it, or upgrade all servers")
+		}
+	}
 	if _, err := e.Raft.Propose(ctx, fsm.PolicySet{Policy: p, IfIndex: ifIndex}); err != nil {
 		return nil, err
 	}
