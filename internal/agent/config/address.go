@@ -1,11 +1,13 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"text/template"
@@ -160,15 +162,30 @@ func (h Host) privateIP() (string, error) {
 	return preferIPv4(private), err
 }
 
+// interfaceIP returns an address of the interface with a name or else, as in go-sockaddr, of those that match it as a
+// regular expression. Of these, loopback and link-local addresses come last.
 func (h Host) interfaceIP(name string) (string, error) {
 	all, err := h.addrs()
-	var found []netip.Addr
+	if err != nil {
+		return "", err
+	}
+	pattern, err := regexp.Compile(name)
+	var exact, routable, others []netip.Addr
 	for _, a := range all {
-		if a.Interface == name {
-			found = append(found, a.IP)
+		switch {
+		case a.Interface == name:
+			exact = append(exact, a.IP)
+		case err != nil || !pattern.MatchString(a.Interface):
+		case a.IP.IsGlobalUnicast():
+			routable = append(routable, a.IP)
+		default:
+			others = append(others, a.IP)
 		}
 	}
-	return preferIPv4(found), err
+	if len(exact) > 0 {
+		return preferIPv4(exact), nil
+	}
+	return cmp.Or(preferIPv4(routable), preferIPv4(others)), err
 }
 
 // preferIPv4 returns the first IPv4 address, or else the first address, or "".

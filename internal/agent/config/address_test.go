@@ -141,3 +141,17 @@ func TestHost_RealMachine(t *testing.T) {
 		t.Errorf("host name %q, %v", name, err)
 	}
 }
+
+func TestGetInterfaceIP_RegularExpression(t *testing.T) {
+	h := machine("lo=127.0.0.1", "ecs-eth0=169.254.172.2", "veth1=10.0.0.9", "eth1=10.0.0.1", "ens5=fe80::1", "ens5=10.0.0.5")
+	for pattern, want := range map[string]string{
+		"eth0|ens5": "10.0.0.5", "^en": "10.0.0.5", "eth1": "10.0.0.1", "^lo$": "127.0.0.1", "^(lo|ens.)$": "10.0.0.5", "wlan.*": "",
+	} {
+		if got, err := h.interfaceIP(pattern); got != want || err != nil {
+			t.Errorf("interfaceIP(%q) = %q, %v, want %q", pattern, got, err, want)
+		}
+	}
+	if _, err := h.expand(`{{ GetInterfaceIP "eth(" }}`); err == nil || !strings.Contains(err.Error(), "missing closing )") {
+		t.Errorf("expand() = %v, want the error of the regular expression", err)
+	}
+}

@@ -71,13 +71,13 @@ const shopJSON = `{"services": [{"ID": "shop-1", "Name": "shop", "Tags": ["a", "
 func TestLoad_Services(t *testing.T) {
 	for name, text := range map[string]string{"x.hcl": shopHCL, "x.json": shopJSON} {
 		t.Run(name, func(t *testing.T) {
-			got, err := Services(name, "", []byte(text))
+			got, _, err := Services(name, "", []byte(text))
 			if err != nil || len(got) != 1 || !reflect.DeepEqual(got[0], shopService) {
 				t.Errorf("%v\ngot  %+v\nwant %+v", err, got, shopService)
 			}
 		})
 	}
-	if got, err := Services("-", "", []byte(shopJSON)); err != nil || len(got) != 1 {
+	if got, _, err := Services("-", "", []byte(shopJSON)); err != nil || len(got) != 1 {
 		t.Errorf("JSON on standard input: %v %v", got, err)
 	}
 }
@@ -153,9 +153,9 @@ func TestLoad_InvalidDefinitions(t *testing.T) {
 			}
 		})
 	}
-	if _, err := Services("x.hcl", "", []byte(`service { name = "a" } server = true`)); err == nil ||
-		!strings.HasPrefix(err.Error(), "failed to parse x.hcl: 1 error occurred:\n\t* invalid config key server\n\nOnly services are registered.") {
-		t.Errorf("a file with other settings: %v", err)
+	got, ignored, err := Services("x.hcl", "", []byte(`service { name = "a" } server = true`))
+	if err != nil || len(got) != 1 || strings.Join(ignored, " ") != "server" {
+		t.Errorf("Services() = %v, %q, %v, want one service and the key server", got, ignored, err)
 	}
 }
 
@@ -164,7 +164,7 @@ func TestLoad_KeysWithCapitals(t *testing.T) {
 	for name, text := range map[string]string{
 		"web.json": `{"Service": {"Name": "web", "Port": 80}}`, "web.hcl": `Services { Name = "web" Port = 80 }`,
 	} {
-		if got, err := Services(name, "", []byte(text)); err != nil || len(got) != 1 || got[0].Name != "web" || got[0].Port != 80 {
+		if got, _, err := Services(name, "", []byte(text)); err != nil || len(got) != 1 || got[0].Name != "web" || got[0].Port != 80 {
 			t.Errorf("%s: %+v, %v", name, got, err)
 		}
 	}

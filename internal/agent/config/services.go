@@ -8,34 +8,27 @@ import (
 	"github.com/lictor/lictor/internal/agent/local"
 )
 
-// Services parses a file with only service definitions. format is "hcl" or "json"; empty uses the extension of name,
-// and HCL without an extension, which includes JSON.
-func Services(name, format string, text []byte) ([]local.ServiceDefinition, error) {
+// Services returns the service definitions in a file, and the keys of its other settings. format is "hcl" or "json";
+// empty uses the extension of name, and HCL without an extension, which includes JSON.
+func Services(name, format string, text []byte) (services []local.ServiceDefinition, ignored []string, err error) {
 	if format == "" {
 		format = formatOf(name)
 	}
 	if len(text) > maxFileBytes {
-		return nil, fmt.Errorf("failed to parse %s: the file is larger than %d bytes", name, maxFileBytes)
+		return nil, nil, fmt.Errorf("failed to parse %s: the file is larger than %d bytes", name, maxFileBytes)
 	}
 	given, _, err := parse(name, format, text)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	var all []local.ServiceDefinition
-	var wrong problems
 	for _, key := range slices.Sorted(maps.Keys(given)) {
-		s := given[key]
-		if s.field.defines != serviceType {
-			wrong.add("invalid config key %s", key)
-			continue
+		if s := given[key]; s.field.defines == serviceType {
+			services = appendDefined(services, s.value)
+		} else {
+			ignored = append(ignored, key)
 		}
-		all = appendDefined(all, s.value)
 	}
-	if err := wrong.err(); err != nil {
-		return nil, fmt.Errorf("failed to parse %s: %w"+
-			"Only services are registered. The file of an agent is for `consul agent -config-file`: keep its services in a file of their own", name, err)
-	}
-	return all, nil
+	return services, ignored, nil
 }
 
 // checkServices returns the error with which an agent would reject the services and checks.

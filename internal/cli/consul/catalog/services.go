@@ -24,9 +24,13 @@ func serviceFiles(env *command.Env, paths []string) ([]local.ServiceDefinition, 
 		if err != nil {
 			return nil, command.Errorf("Failed to load data: %w", err)
 		}
-		some, err := config.Services(path, "", []byte(text))
+		some, ignored, err := config.Services(path, "", []byte(text))
 		if err != nil {
 			return nil, err
+		}
+		if len(ignored) > 0 {
+			command.Fprintf(env.Err, "Warning: %s: ignored %s: this command reads only services; the rest is for consul agent -config-file\n",
+				path, strings.Join(ignored, ", "))
 		}
 		for i := range some {
 			if some[i].Name == "" {

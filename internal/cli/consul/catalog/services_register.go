@@ -19,6 +19,7 @@ func servicesRegister() *command.Command {
 	return &command.Command{
 		Name: "register", Args: "[FILE...]", Short: "Register services with the agent",
 		Long: "The services are those of files, HCL or JSON with `service` blocks or a `services` list, or the one that the options describe. " +
+			"Other settings in a file are ignored with a warning. " +
 			"They are not kept when they were registered with an agent whose data directory is lost, and they stay until they are deregistered.",
 		Flags: func(fs *flag.FlagSet) {
 			b.Server(fs)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/internal/cli/clitest"
+	"github.com/lictor/lictor/internal/lib/command"
 )
 
 func TestServicesRegister_Requests(t *testing.T) {
@@ -79,7 +80,6 @@ service {
 func TestServiceFiles_Errors(t *testing.T) {
 	for _, tc := range []struct{ name, text, err string }{
 		{"unknown key", `service { name = "a" bogus = 1 }`, "failed to parse -: 1 error occurred:\n\t* invalid config key service.bogus\n\n"},
-		{"the file of an agent", `data_dir = "/x" service { name = "a" }`, "failed to parse -: 1 error occurred:\n\t* invalid config key data_dir\n\nOnly services are registered. The file of an agent is for `consul agent -config-file`: keep its services in a file of their own"},
 		{"no name", `service { port = 1 }`, "failed to parse -: a service has no name"},
 		{"nothing", ``, "No service is defined in -"},
 	} {
@@ -90,5 +90,18 @@ func TestServiceFiles_Errors(t *testing.T) {
 				t.Errorf("%+v", got)
 			}
 		})
+	}
+}
+
+func TestServiceFiles_SettingsOfAnAgent(t *testing.T) {
+	var stderr strings.Builder
+	env := &command.Env{Err: &stderr, In: strings.NewReader(`node_name = "n" log_level = "debug" ports { http = 8500 }
+		check { id = "disk" name = "disk" ttl = "1m" } service { name = "web" address = "127.0.0.1" }`)}
+	got, err := serviceFiles(env, []string{"-"})
+	if err != nil || len(got) != 1 || got[0].Name != "web" {
+		t.Errorf("serviceFiles() = %v, %v, want web", got, err)
+	}
+	if want := "Warning: -: ignored check, log_level, node_name, ports.http:"; !strings.HasPrefix(stderr.String(), want) {
+		t.Errorf("stderr = %q, want %q", &stderr, want)
 	}
 }
