@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -13,6 +14,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/strict"
 )
 
 // exportedPair is a pair in the JSON format of kv export and kv import.
@@ -22,6 +24,8 @@ type exportedPair struct {
 	Value     string `json:"value"` // base64
 	Namespace string `json:"namespace,omitempty"`
 	Partition string `json:"partition,omitempty"`
+
+	decoded []byte // Value, in an import
 }
 
 func kvExport() *command.Command {
@@ -44,7 +48,9 @@ func kvExport() *command.Command {
 			}
 			out := make([]exportedPair, len(pairs))
 			for i, p := range pairs {
-				out[i] = exportedPair{p.Key, p.Flags, base64.StdEncoding.EncodeToString(p.Value), p.Namespace, p.Partition}
+				out[i] = exportedPair{
+					Key: p.Key, Flags: p.Flags, Value: base64.StdEncoding.EncodeToString(p.Value), Namespace: p.Namespace, Partition: p.Partition,
+				}
 			}
 			text, err := json.MarshalIndent(out, "", "\t")
 			if err != nil {
@@ -76,11 +82,7 @@ func kvImport() *command.Command {
 				return err
 			}
 			for _, e := range entries {
-				value, err := base64.StdEncoding.DecodeString(e.Value)
-				if err != nil {
-					return command.Errorf("Error base 64 decoding value for key: %s: %w", e.Key, err)
-				}
-				pair := &api.KVPair{Key: joinPrefix(prefix, e.Key), Flags: e.Flags, Value: value}
+				pair := &api.KVPair{Key: joinPrefix(prefix, e.Key), Flags: e.Flags, Value: e.decoded}
 				q := c.Write(ctx)
 				q.Namespace, q.Partition = cmp.Or(c.Namespace, e.Namespace), cmp.Or(c.Partition, e.Partition)
 				if _, err := client.KV().Put(pair, q); err != nil {
@@ -112,12 +114,25 @@ func readExport(env *command.Env, args []string) ([]exportedPair, error) {
 	if err != nil {
 		return nil, command.Errorf("Error! %w", err)
 	}
-	var entries []exportedPair
-	if err := json.Unmarshal([]byte(data), &entries); err != nil {
+	var list []json.RawMessage
+	if err := json.Unmarshal([]byte(data), &list); err != nil {
 		if _, missing := os.Stat(args[0]); missing == nil {
-			return nil, command.Errorf("Cannot unmarshal data: %w. To import the file of that name write @%s", err, args[0])
+			return nil, command.Errorf("Cannot unmarshal data: %w. To import the file of that name write @%s", strict.TypeError(err), args[0])
 		}
-		return nil, command.Errorf("Cannot unmarshal data: %w", err)
+		if syntax := (*json.SyntaxError)(nil); errors.As(err, &syntax) {
+			return nil, command.Errorf("Cannot unmarshal data: %w, in line %d", err, 1+strings.Count(data[:max(0, syntax.Offset-1)], "\n"))
+		}
+		return nil, command.Errorf("Cannot unmarshal data: it %w", strict.TypeError(err))
+	}
+	entries := make([]exportedPair, len(list)) // all are checked before the first write
+	for i, text := range list {
+		e := &entries[i]
+		if err := json.Unmarshal(text, e); err != nil { // after a type error the other fields are set
+			return nil, command.Errorf("Cannot unmarshal data: entry %d (key %q): %w", i+1, e.Key, strict.TypeError(err))
+		}
+		if e.decoded, err = base64.StdEncoding.DecodeString(e.Value); err != nil {
+			return nil, command.Errorf("Error base 64 decoding value for key: %s: %w", e.Key, err)
+		}
 	}
 	return entries, nil
 }

@@ -17,3 +17,22 @@ func TestImport_NameOfAFileWithoutAt(t *testing.T) {
 		t.Errorf("what is no file: exit code %d: %s", got.Code, got.Err)
 	}
 }
+
+// The API has no routes: a request before the validation would fail with another error.
+func TestImport_InvalidEntries(t *testing.T) {
+	const valid = `[{"key":"a","value":""},`
+	for data, want := range map[string]string{
+		valid + `{"flags":"2000","key":"b"}]`: `entry 2 (key "b"): flags has to be a number, not string`,
+		valid + `{"key":"b","flags":-1}]`:     `entry 2 (key "b"): flags has to be a whole number, not -1`,
+		valid + `{"key":"b","value":{}}]`:     `entry 2 (key "b"): value has to be a string, not object`,
+		valid + `"b"]`:                        `entry 2 (key ""): has to be an object, not string`,
+		valid + `{"key":"b","value":"?"}]`:    "decoding value for key: b",
+		valid + "\n{key}]":                    "in line 2",
+		`{"key":"a"}`:                         "it has to be a list, not object",
+	} {
+		got := clitest.NewAPI(t, nil).At().Run(t, "kv", "import", data)
+		if got.Code != 1 || got.Out != "" || !strings.Contains(got.Err, want) {
+			t.Errorf("kv import %s = %+v, want the error %q", data, got, want)
+		}
+	}
+}
