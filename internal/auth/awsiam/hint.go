@@ -18,6 +18,15 @@ func (s *settings) notTrusted(arn string, p principal) error {
 		b, err := parseARN(bound)
 		return err == nil && b.canonical() == p.canonical() && b.canonical() != bound
 	}
+	ofSession := func(bound string) bool {
+		return strings.HasPrefix(strings.Replace(bound, ":iam:", ":sts:", 1)+"/", "arn:"+p.partition+":sts::"+p.account+":assumed-role/"+p.name+"/")
+	}
+	if p.kind == "role" && slices.ContainsFunc(s.BoundIAMPrincipalARNs, ofSession) {
+		hint.Change = "add the ARN of the role to the auth method: an assumed-role ARN never matches"
+		hint.Config = map[string]any{"BoundIAMPrincipalARNs": []string{arn}}
+		return authmethod.WithHint(errs.Errorf(errs.Denied,
+			"IAM principal %s is not trusted: BoundIAMPrincipalARNs needs this ARN in place of the assumed-role ARN", arn), hint)
+	}
 	if !s.EnableIAMEntityDetails && slices.ContainsFunc(s.BoundIAMPrincipalARNs, named) {
 		hint.Change, hint.Config = "the auth method needs EnableIAMEntityDetails=true", map[string]any{"EnableIAMEntityDetails": true}
 		return authmethod.WithHint(errs.Errorf(errs.Denied,

@@ -21,6 +21,9 @@ type filterNotes struct {
 // RoundTrip implements http.RoundTripper.
 func (f *filterNotes) RoundTrip(req *http.Request) (*http.Response, error) {
 	res, err := f.RoundTripper.RoundTrip(req)
+	if err == nil && strings.HasPrefix(req.URL.Path, "/v1/acl/auth-method") { // the published client returns no headers
+		PrintWarnings(f.env, res.Header)
+	}
 	login := strings.HasPrefix(req.URL.Path, "/v1/acl/login") // needs no token
 	if err != nil || login || req.Method != http.MethodGet || res.ContentLength < 0 || res.ContentLength > emptyList {
 		return res, err

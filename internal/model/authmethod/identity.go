@@ -62,6 +62,11 @@ type Verifier interface {
 	Example() Identity
 }
 
+// Warner is a Verifier whose valid Config can have settings without an effect.
+type Warner interface {
+	Warnings() []string
+}
+
 // TypeOIDC is the type with verifiers that implement BrowserVerifier.
 const TypeOIDC = "oidc"
 

@@ -29,9 +29,16 @@ func (a *API) authMethodSet(r *httpserver.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	var warnings []string
 	if _, err := stored.TokenName(); err != nil {
-		r.Warn([]string{"the tokens of this auth method have no names: invalid TokenNameFormat: " + err.Error()})
+		warnings = append(warnings, "the tokens of this auth method have no names: invalid TokenNameFormat: "+err.Error())
 	}
+	m.Name, m.Type = stored.Name, stored.Type                                   // an update can leave them out
+	verifier, _ := authmethod.ValidateMethod(&m, a.AuthMethods.Verifiers.Types) // Set has returned its errors
+	if w, ok := verifier.(authmethod.Warner); ok {
+		warnings = append(warnings, w.Warnings()...)
+	}
+	r.Warn(warnings)
 	return stored, nil
 }
 
