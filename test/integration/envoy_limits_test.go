@@ -82,6 +82,41 @@ func TestEnvoy_DefaultLimits(t *testing.T) {
 	}
 }
 
+// Large headers pass both sidecars, wherever the limit is set.
+func TestEnvoy_MaxRequestHeaders(t *testing.T) {
+	realenvoy.Path(t)
+	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
+	app := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	t.Cleanup(app.Close)
+	defaults := &api.ProxyConfigEntry{Kind: api.ProxyDefaults, Name: "global", Config: map[string]any{"protocol": "http"}}
+	m.write(defaults)
+	m.write(&api.ServiceRouterConfigEntry{Kind: api.ServiceRouter, Name: "front", Routes: []api.ServiceRoute{
+		{Destination: &api.ServiceRouteDestination{Service: "api"}},
+	}})
+	direct, routed := freePort(t), freePort(t)
+	m.sidecar("api", app.Listener.Addr().(*net.TCPAddr).Port)
+	m.sidecar("web", 1, api.Upstream{DestinationName: "api", LocalBindPort: direct}, api.Upstream{DestinationName: "front", LocalBindPort: routed})
+	await := func(kib, want int) {
+		t.Helper()
+		for _, port := range []int{direct, routed} {
+			testkit.Eventually(t, fmt.Sprintf("status %d for %d KiB of headers", want, kib), func() bool {
+				req := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+onLoopback(port), nil)
+				req.RequestURI, req.Close = "", true
+				req.Header.Set("X-Large", strings.Repeat("a", kib<<10))
+				res, err := http.DefaultClient.Do(req)
+				return err == nil && res.Body.Close() == nil && res.StatusCode == want
+			})
+		}
+	}
+	await(1, http.StatusOK)
+	await(70, http.StatusRequestHeaderFieldsTooLarge)
+	defaults.Config["max_request_headers_kb"] = 96
+	m.write(defaults)
+	await(70, http.StatusOK)
+	m.write(&api.ServiceConfigEntry{Kind: api.ServiceDefaults, Name: "api", MaxRequestHeadersKB: new(uint32(128))})
+	await(110, http.StatusOK)
+}
+
 // listens reports whether Envoy accepts connections and has the expected number of listeners, without the internal
 // listener of a sidecar. Before Envoy is ready, the number includes listeners without routes.
 func (s sidecar) listens(t *testing.T, listeners int) bool {

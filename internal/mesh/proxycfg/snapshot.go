@@ -94,6 +94,8 @@ type Upstream struct {
 	ExternalSNI string                   `json:",omitempty"` // replaces the service's SNI
 	Outside     *configentry.Destination `json:",omitempty"` // address of a service outside the mesh, from service-defaults
 
+	MaxHeadersKB int `json:",omitempty"` // highest MaxRequestHeadersKB in the service-defaults of the service and of its targets
+
 	PrioritizeByLocality bool              `json:",omitempty"` // calls prefer near instances; with a Chain, those to some of its targets
 	Locality             *catalog.Location `json:",omitempty"` // of the proxy; nil if it is unknown, or if no calls prefer near instances
 

@@ -130,7 +130,16 @@ func (b *builder) upstreamManager(u *proxycfg.Upstream) (*manager.HttpConnection
 	c.add("envoy.filters.http.router", &router.Router{})
 	m := connectionManager(listenerStatName(b.Snapshot, u), "", "", nil, c.filters)
 	m.RouteSpecifier = b.rdsConfig(listenerName(u))
+	b.raiseHeaderLimit(m, u.MaxHeadersKB)
 	return m, c.err
+}
+
+// raiseHeaderLimit makes a manager accept request headers as large as the proxy's setting or the destination's, in KiB.
+// A limit below the default is left to the public listener that it is meant for.
+func (b *builder) raiseHeaderLimit(m *manager.HttpConnectionManager, destinationKB int) {
+	if n := max(b.config.MaxRequestHeadersKB, destinationKB); n > defaultHeadersKB {
+		m.MaxRequestHeadersKb = wrapperspb.UInt32(uint32(min(n, maxHeadersKB))) //nolint:gosec // at most maxHeadersKB
+	}
 }
 
 // rdsConfig loads routes over RDS, so that a change does not replace the listener and close connections.

@@ -159,6 +159,7 @@ func (b *builder) requestChain(u *proxycfg.Upstream, p *proxycfg.Peer) (*listene
 	m.ForwardClientCertDetails = manager.HttpConnectionManager_SANITIZE_SET
 	m.SetCurrentClientCertDetails = &manager.HttpConnectionManager_SetCurrentClientCertDetails{Uri: true}
 	b.normalize(m)
+	b.raiseHeaderLimit(m, u.MaxHeadersKB)
 	last, err := b.httpFilter(m)
 	if err := errors.Join(c.err, err, b.addRoots(p)); err != nil {
 		return nil, err

@@ -219,7 +219,32 @@ func (v *proxyView) upstream(u *catalog.Upstream, from tenancy.Scope) (proxycfg.
 	if err := v.addChain(&out, to); err != nil {
 		return out, err
 	}
+	if err := v.addHeaderLimit(&out, to); err != nil {
+		return out, err
+	}
 	return out, v.addLocality(&out, to)
+}
+
+// addHeaderLimit adds the size of request headers that the upstream accepts, so that the caller's proxy accepts it too.
+func (v *proxyView) addHeaderLimit(u *proxycfg.Upstream, to configentry.Service) error {
+	services := []configentry.Service{to}
+	if u.Chain != nil {
+		for _, t := range u.Chain.Targets {
+			if t.Peer == "" {
+				services = append(services, to.Referenced(t.Service, t.Namespace, t.Partition))
+			}
+		}
+	}
+	for _, s := range services {
+		own, err := v.entry(configentry.KindServiceDefaults, s.Scope, s.Name)
+		if err != nil {
+			return err
+		}
+		if d := own.ServiceDefaults; d != nil && d.MaxRequestHeadersKB != nil {
+			u.MaxHeadersKB = max(u.MaxHeadersKB, *d.MaxRequestHeadersKB)
+		}
+	}
+	return nil
 }
 
 // addDestination adds the Destination in the service-defaults of a service outside the mesh.
