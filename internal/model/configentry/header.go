@@ -17,10 +17,18 @@ const maxHeader = 16 << 10
 
 // CheckHeaders returns errs.Invalid if proxies would have to add a header that Envoy rejects. Entries of earlier
 // releases may have such headers.
-func (e *Entry) CheckHeaders() error {
+func (e *Entry) CheckHeaders() error { return e.checkModifiers(checkValue, checkFraming) }
+
+// CheckHeaderValues is CheckHeaders for only those headers with which every call of their route fails.
+func (e *Entry) CheckHeaderValues() error { return e.checkModifiers(checkValue) }
+
+// headerCheck checks a header in the field Add or Set.
+type headerCheck func(field, name, value string) error
+
+func (e *Entry) checkModifiers(checks ...headerCheck) error {
 	var err error
 	check := func(at string, h *HeaderModifier) {
-		if wrong := h.checkForEnvoy(); wrong != nil && err == nil {
+		if wrong := h.checkForEnvoy(checks); wrong != nil && err == nil {
 			err = errs.Errorf(errs.Invalid, "%s.%w", at, wrong)
 		}
 	}
@@ -57,22 +65,36 @@ func (e *Entry) CheckHeaders() error {
 	return err
 }
 
-func (h *HeaderModifier) checkForEnvoy() error {
+func (h *HeaderModifier) checkForEnvoy(checks []headerCheck) error {
 	if h == nil {
 		return nil
 	}
 	for i, set := range []map[string]string{h.Add, h.Set} {
 		field := []string{"Add", "Set"}[i]
 		for _, name := range slices.Sorted(maps.Keys(set)) {
-			switch {
-			case len(name) > maxHeader || len(envoyconfig.HeaderValue(set[name])) > maxHeader:
-				return fmt.Errorf("%s: the name and the value of a header have at most %d bytes: %.50q", field, maxHeader, name)
-			case !httpguts.ValidHeaderFieldValue(set[name]):
-				return fmt.Errorf("%s[%q]: a header cannot have the control characters of %q", field, name, set[name])
-			case strings.EqualFold(name, "Content-Length"), strings.EqualFold(name, "Transfer-Encoding"):
-				return fmt.Errorf("%s[%q]: proxies set this header for the body that they send", field, name)
+			for _, check := range checks {
+				if err := check(field, name, set[name]); err != nil {
+					return err
+				}
 			}
 		}
+	}
+	return nil
+}
+
+func checkValue(field, name, value string) error {
+	switch {
+	case len(name) > maxHeader || len(envoyconfig.HeaderValue(value)) > maxHeader:
+		return fmt.Errorf("%s: the name and the value of a header have at most %d bytes: %.50q", field, maxHeader, name)
+	case !httpguts.ValidHeaderFieldValue(value):
+		return fmt.Errorf("%s[%q]: a header cannot have the control characters of %q", field, name, value)
+	}
+	return nil
+}
+
+func checkFraming(field, name, _ string) error {
+	if strings.EqualFold(name, "Content-Length") || strings.EqualFold(name, "Transfer-Encoding") {
+		return fmt.Errorf("%s[%q]: proxies set this header for the body that they send", field, name)
 	}
 	return nil
 }

@@ -123,11 +123,28 @@ func (e *ConfigEntries) Set(ctx context.Context, caller acl.Caller, entry config
 			}
 		}
 	}
+	if err := e.checkHeaders(&entry); err != nil {
+		return false, err
+	}
 	cmd := fsm.ConfigEntrySet{Entry: entry, Compare: cas != nil}
 	if cas != nil {
 		cmd.IfIndex = *cas
 	}
 	return e.casResult(e.Raft.Propose(ctx, cmd))
+}
+
+// checkHeaders rejects a header that makes calls fail, unless an earlier release has stored the same entry. It is not
+// part of Normalize, which also runs for the entries in an agent's configuration, and would stop an upgrade.
+func (e *ConfigEntries) checkHeaders(entry *configentry.Entry) error {
+	invalid := entry.CheckHeaderValues()
+	if invalid == nil {
+		return nil
+	}
+	old, _, err := e.Store.Read().ConfigEntry(nil, entry.Kind, entry.Scope, entry.Name)
+	if err != nil || old != nil && old.Hash() == entry.Hash() {
+		return err
+	}
+	return invalid
 }
 
 // Delete removes an entry. With cas, it does so only if the entry has this ModifyIndex, and reports whether it did.

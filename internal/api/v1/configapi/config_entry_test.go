@@ -370,3 +370,18 @@ func TestIntentions_SourceSpelling(t *testing.T) {
 	_, err = w.Intentions.Create(apitest.Ctx, w.Root, db, s)
 	apitest.WantError(t, err, errs.Invalid, "Sources[0]: Peer and Partition cannot be the wildcard '*'")
 }
+
+// A pipeline can write again what an earlier release has stored.
+func TestConfigEntries_StoredLongHeader(t *testing.T) {
+	w := apitest.NewEntryWorld(t)
+	w.Set(tenancy.Default, `{"Kind":"service-defaults","Name":"a","Protocol":"http"}`)
+	text := `{"Kind":"service-router","Name":"a","Routes":[{"Destination":{"RequestHeaders":{"Set":{"x":"` + strings.Repeat("a", 17000) + `"}}}}]}`
+	stored := w.Entry(tenancy.Default, text)
+	if err := stored.Normalize(); err != nil {
+		t.Fatal(err)
+	}
+	apitest.Must(w.Entries.Raft.Propose(apitest.Ctx, fsm.ConfigEntrySet{Entry: stored}))(t)
+	if done, err := w.Entries.Set(apitest.Ctx, w.Root, w.Entry(tenancy.Default, text), nil); !done || err != nil {
+		t.Errorf("Set() of the stored entry = %t, %v, want success", done, err)
+	}
+}
