@@ -49,6 +49,7 @@ func (b *base) openLocal(stored func() *catalog.Node) error {
 func (b *base) loadLocal() error {
 	cfg := b.current.Load()
 	err := b.local.Load(cfg.Services, cfg.Checks)
+	b.local.ApplyDiscardOutput()
 	b.local.Compare()
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -72,5 +73,28 @@ func TestReload_Settings(t *testing.T) {
 	next = cfg
 	if got := must(t, cfg, http.MethodPut, "/v1/agent/reload", ""); got != "" {
 		t.Errorf("a reload without changes answers %q", got)
+	}
+}
+
+func TestReload_DiscardUnchangedOutput(t *testing.T) {
+	t.Parallel()
+	cfg := testConfig(t)
+	var discard atomic.Bool
+	start(t, cfg, func() (config.Config, error) {
+		next := cfg
+		next.DiscardCheckOutput = discard.Load()
+		return next, nil
+	})
+	must(t, cfg, http.MethodPut, "/v1/agent/check/register", `{"Name":"alive","TTL":"1h"}`)
+	must(t, cfg, http.MethodPut, "/v1/agent/check/update/alive", `{"Status":"passing","Output":"constant output"}`)
+	for _, discarded := range []bool{false, true, false} {
+		discard.Store(discarded)
+		must(t, cfg, http.MethodPut, "/v1/agent/reload", "")
+		for _, path := range []string{"/v1/agent/checks", "/v1/health/state/passing"} {
+			testkit.Eventually(t, fmt.Sprintf("%s has the check, discarded = %t", path, discarded), func() bool {
+				got := must(t, cfg, http.MethodGet, path, "")
+				return strings.Contains(got, `"CheckID":"alive"`) && strings.Contains(got, "constant output") != discarded
+			})
+		}
 	}
 }

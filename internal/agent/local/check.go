@@ -200,11 +200,11 @@ func (s *State) putCheck(c *checkItem) {
 // storeResult stores the result of a check. If only the output has changed, the update of the catalog is delayed, so that
 // changing output does not cause a write for each result.
 func (s *State) storeResult(c *checkItem, r check.Status) {
-	if discard := s.cfg.DiscardOutput; discard != nil && discard() {
-		r.Output = ""
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if c.discarded = ""; s.discardsOutput() {
+		c.discarded, r.Output = r.Output, ""
+	}
 	if s.checks[c.key()] != c || c.check.Status == r.Status && c.check.Output == r.Output {
 		return // replaced check, or no change
 	}
@@ -221,6 +221,31 @@ func (s *State) storeResult(c *checkItem, r check.Status) {
 	s.newResults = true
 	c.changeWithDelayed()
 	s.notify()
+}
+
+func (s *State) discardsOutput() bool { return s.cfg.DiscardOutput != nil && s.cfg.DiscardOutput() }
+
+// ApplyDiscardOutput removes or restores the output of all checks after a change of Config.DiscardOutput. Runners report
+// only changes, so output that stays the same would not follow the setting.
+func (s *State) ApplyDiscardOutput() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	discard := s.discardsOutput()
+	for _, c := range s.checks {
+		switch {
+		case c.runner == nil:
+			continue
+		case discard && c.check.Output != "":
+			c.discarded, c.check.Output = c.check.Output, ""
+		case !discard && c.discarded != "":
+			c.discarded, c.check.Output = "", c.discarded
+		default:
+			continue
+		}
+		s.newResults = true
+		c.changeWithDelayed()
+		s.notify()
+	}
 }
 
 // changeWithDelayed is change, including a delayed update.

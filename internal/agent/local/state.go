@@ -52,7 +52,8 @@ type checkItem struct {
 	saved         statusFile         // last stored status of a TTL check; guarded by State.changeMu
 	delayedUpdate *time.Timer        // timer of a delayed update with new output; nil without one
 
-	restored bool // the status is from before a restart
+	discarded string // latest output, while Config.DiscardOutput removes it from check
+	restored  bool   // the status is from before a restart
 	version
 
 	exposed exposedCheck // route through the sidecar proxy; zero for a direct check

@@ -171,7 +171,7 @@ func (g *Gossip) openFiles(conf *serf.Config) error {
 		}
 		conf.SnapshotPath = filepath.Join(dir, "local.snapshot")
 		if !cfg.DisableKeyring {
-			g.keyFile = filepath.Join(dir, "local.keyring")
+			g.keyFile = keyringFile(cfg.DataDir)
 		}
 	}
 	keyring, err := openKeyring(g.keyFile, cfg.Key, g.log)

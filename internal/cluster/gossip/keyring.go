@@ -9,6 +9,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"path/filepath"
 
 	"github.com/hashicorp/memberlist"
 
@@ -40,6 +41,18 @@ func openKeyring(file string, key logging.Secret, log *slog.Logger) (*memberlist
 		return memberlist.NewKeyring(nil, configured)
 	}
 	return nil, nil
+}
+
+// keyringFile returns the path of the keyring file in a data directory.
+func keyringFile(dataDir string) string { return filepath.Join(dataDir, "serf", "local.keyring") }
+
+// HasStoredKeyring reports whether a data directory has keys, which encrypt gossip also without a configured key.
+func HasStoredKeyring(dataDir string) bool {
+	if dataDir == "" {
+		return false
+	}
+	keys, _ := readKeyring(keyringFile(dataDir)) // the start of gossip returns the error
+	return len(keys) > 0
 }
 
 // decodeKey returns nil for "".

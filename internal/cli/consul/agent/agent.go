@@ -16,6 +16,7 @@ import (
 
 	"github.com/lictor/lictor/internal/agent"
 	"github.com/lictor/lictor/internal/agent/config"
+	"github.com/lictor/lictor/internal/cluster/gossip"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/memlimit"
@@ -178,7 +179,7 @@ func printBanner(w io.Writer, c config.Config) {
 	line("Server", "%t (Bootstrap: %t)", c.Server, c.Bootstrap)
 	line("Client Addr", "%v (%s)", c.ClientAddrs, openPorts(c))
 	line("Cluster Addr", "%s (LAN: %d)", c.AdvertiseAddr, c.Ports.SerfLAN)
-	line("Gossip Encryption", "%t", c.Encrypt != "")
+	line("Gossip Encryption", "%t", c.Encrypt != "" || !c.DisableKeyring && gossip.HasStoredKeyring(c.DataDir))
 	line("Auto-Encrypt-TLS", "%t", c.AutoEncrypt.TLS || c.AutoEncrypt.AllowTLS)
 	line("ACL Enabled", "%t", c.ACL.Enabled)
 	if c.Server {

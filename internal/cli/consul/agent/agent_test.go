@@ -54,6 +54,27 @@ func TestBanner(t *testing.T) {
 	}
 }
 
+func TestBanner_StoredKeyring(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.Mkdir(filepath.Join(dir, "serf"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "serf", "local.keyring"), []byte(`["`+testKey+`"]`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		cfg  config.Config
+		want string
+	}{
+		{config.Config{DataDir: dir}, "true"}, {config.Config{DataDir: dir, DisableKeyring: true}, "false"}, {config.Config{DataDir: t.TempDir()}, "false"},
+	} {
+		var out strings.Builder
+		if printBanner(&out, c.cfg); !strings.Contains(out.String(), "Gossip Encryption: "+c.want) {
+			t.Errorf("banner = %s, want Gossip Encryption: %s", &out, c.want)
+		}
+	}
+}
+
 func TestAgent_ExitCodes(t *testing.T) {
 	for _, tc := range []struct {
 		name  string
