@@ -111,8 +111,9 @@ func (c *Container) validate(volumes map[string]bool) error {
 		return errors.New("logConfiguration: the log driver awslogs requires the options awslogs-group and awslogs-region")
 	}
 	seen := map[string]bool{}
-	for _, name := range c.variables() {
-		if name == "" || strings.ContainsAny(name, "=\x00") || seen[name] {
+	for i, name := range c.variables() {
+		// ECS accepts a repeated variable, unless it is a secret.
+		if name == "" || strings.ContainsAny(name, "=\x00") || seen[name] && i >= len(c.Environment) {
 			return fmt.Errorf("the environment variable %q is no name or is there twice", name)
 		}
 		seen[name] = true
@@ -154,7 +155,7 @@ func (h *HealthCheck) validate() error {
 	switch {
 	case len(h.Command) == 0 || h.Command[0] == "":
 		return errors.New("healthCheck: the command is empty")
-	case h.Command[0] == "CMD" && len(h.Command) < 2, h.Command[0] == "CMD-SHELL" && len(h.Command) != 2:
+	case (h.Command[0] == "CMD" || h.Command[0] == "CMD-SHELL") && len(h.Command) < 2:
 		return fmt.Errorf("healthCheck: %q is not CMD and a command, or CMD-SHELL and one line", h.Command)
 	case !within(h.Interval, 5, maxHealthInterval):
 		return fmt.Errorf("healthCheck: interval %d is not 5 to %d", h.Interval, maxHealthInterval)

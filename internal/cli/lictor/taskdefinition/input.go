@@ -43,7 +43,7 @@ func formatError(text []byte) error {
 	return nil
 }
 
-var templateSyntax = regexp.MustCompile(`\$\{[^}]*\}|\{\{[^}]*\}\}|<[A-Za-z_][\w -]*>`)
+var templateSyntax = regexp.MustCompile(`\$\{[^}]*\}|\$[A-Z][A-Z_]+|\{\{[^}]*\}\}|<[A-Za-z_][\w -]*>`)
 
 // read parses the input, which is a task definition or the output of describe-task-definition.
 func (d *decorator) read(text []byte) error {
