@@ -91,7 +91,7 @@ func TestRestore_DamagedSnapshot(t *testing.T) {
 		{"no end", func(b []byte) []byte { return b[:len(b)/2] }, "truncated"},
 		{"more after the end", func(b []byte) []byte { return append(b, 0) }, "bytes after the end"},
 		{"a huge record", func(b []byte) []byte {
-			return append(b[:len(snapshotMagic)+2], 0xff, 0xff, 0xff, 0xff, 0x7f)
+			return append(b[:len(snapshotMagic)+1], 1, 0xff, 0xff, 0xff, 0xff, 0x7f) // kind 1, and a length
 		}, "a record of"},
 	}
 	for _, tc := range tests {
