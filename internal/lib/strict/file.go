@@ -45,7 +45,7 @@ func RemoveComments(text []byte) []byte {
 		length := 0 // length of a comment
 		switch c := rest[0]; {
 		case c == '"':
-			_, end := plainText(rest[1:])
+			end := closingQuote(rest[1:])
 			if end < 0 {
 				return out
 			}
@@ -74,4 +74,17 @@ func RemoveComments(text []byte) []byte {
 		}
 	}
 	return out
+}
+
+// closingQuote returns the offset of the first quote that is not escaped, -1 if there is none.
+func closingQuote(text []byte) int {
+	for i := 0; i < len(text); i++ {
+		switch text[i] {
+		case '"':
+			return i
+		case '\\':
+			i++
+		}
+	}
+	return -1
 }

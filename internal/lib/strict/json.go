@@ -35,11 +35,8 @@ func (e *Error) Unwrap() error { return e.Err }
 var errAfter = errors.New("json: data after the value")
 
 // Check returns an error for text that encoding/json accepts but this package rejects. Syntax errors are not reported:
-// clients know the texts of encoding/json. Check allocates no values.
+// clients know the texts of encoding/json. Check keeps no values.
 func (j JSON) Check(text []byte) error {
-	if plain(text, j.Depth) {
-		return nil
-	}
 	r := reader{JSON: j, dec: json.NewDecoder(bytes.NewReader(text))}
 	_, err := r.document()
 	var syntax *json.SyntaxError

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"reflect"
 	"strings"
 	"testing"
@@ -41,43 +40,38 @@ func TestRead(t *testing.T) {
 	}
 }
 
-func TestPlain(t *testing.T) {
-	many := func(n int) string {
-		var keys []string
-		for i := range n {
-			keys = append(keys, fmt.Sprintf(`"k%d":1`, i))
-		}
-		return strings.Join(keys, ",")
-	}
-	for _, c := range []struct {
-		name, body string
-		want       bool
-	}{
-		{"a registration", `{"Node":"n","Service":{"ID":"a","Tags":["b\"","ü"],"Meta":{}},"Checks":[{"Name":"x"},{"Name":"y"}]} ` + "\n", true},
-		{"a key in a value", `{"a":"b","c":"\"a\":1,"}`, true},
-		{"the same key in objects side by side and inside", `[{"a":{"a":[{"a":1}]}},{"a":2}]`, true},
-		{"a key twice", `{"a":1,"b":{},"A":2}`, false},
-		{"a key twice after an object with others", `{"a":{"x":1,"y":[{"z":2}]},"a":2}`, false},
-		{"a key with an escape", `{"\u0061":1}`, false},
-		{"a key that is not ASCII", `{"ſ":1}`, false},
-		{"as many keys as are compared", `{` + many(maxPlainKeys) + `}`, true},
-		{"above the maximum", `{` + many(maxPlainKeys+1) + `}`, false},
-		{"as deep as allowed", strings.Repeat("[", maxPlainDepth) + strings.Repeat("]", maxPlainDepth), true},
-		{"deeper", strings.Repeat("[", maxPlainDepth+1) + strings.Repeat("]", maxPlainDepth+1), false},
-		{"something after it", `{}{}`, false},
-		{"no object", `"a"`, false},
-		{"nothing", ``, false},
-		{"a text without an end", `{"a`, false},
-		{"a text that ends in a backslash", `{"a\`, false},
+func TestCheck(t *testing.T) {
+	const depth = 32
+	nested := func(n int) string { return strings.Repeat("[", n) + strings.Repeat("]", n) }
+	for _, c := range []struct{ name, text, err string }{
+		{"a registration", `{"Node":"n","Service":{"ID":"a","Tags":["b\"","ü"],"Meta":{}},"Checks":[{"Name":"x"},{"Name":"y"}]} ` + "\n", ""},
+		{"a key in a value", `{"a":"b","c":"\"a\":1,"}`, ""},
+		{"the same key in different objects", `[{"a":{"a":[{"a":1}]}},{"a":2}]`, ""},
+		{"a key in another case", `{"a":1,"b":{},"A":2}`, `json: duplicate key "A"`},
+		{"a key twice around an object", `{"a":{"x":1,"y":[{"z":2}]},"a":2}`, `json: duplicate key "a"`},
+		{"a key with an escape", `{"a":1,"\u0061":1}`, `json: duplicate key "a"`},
+		{"a key that folds to ASCII", `{"s":1,"ſ":1}`, `json: duplicate key "ſ"`},
+		{"as deep as allowed", nested(depth), ""},
+		{"deeper", nested(depth + 1), "json: nested more than 32 levels deep"},
+		{"a second value", `{}{}`, "json: data after the value"},
+		// encoding/json reports these.
+		{"nothing", ``, ""},
+		{"an unterminated string", `{"a\`, ""},
+		{"a trailing comma", `{"a":[1,],}`, ""},
+		{"the wrong bracket", `{"a":1]`, ""},
+		{"a key without quotes", `{a:1}`, ""},
 	} {
-		if got := plain([]byte(c.body), maxPlainDepth); got != c.want {
-			t.Errorf("%s: %v", c.name, got)
+		got := ""
+		if err := (JSON{Depth: depth, AnyCase: true}).Check([]byte(c.text)); err != nil {
+			got = err.Error()
+		}
+		if got != c.err {
+			t.Errorf("%s: Check() = %q, want %q", c.name, got, c.err)
 		}
 	}
 }
 
-// FuzzJSON checks that text for which plain is true has no errors, that Read and Check agree about valid JSON, and that
-// Tidy does not change it.
+// FuzzJSON checks that Read and Check agree about valid JSON, and that RemoveComments does not change it.
 func FuzzJSON(f *testing.F) {
 	for _, seed := range []string{
 		`{"Name":"a","List":[{"Name":"b"}],"Any":[1,2.5,null,true,"x"]}`, `{"Name":"a","Name":"b"}`, `[[[[[[]]]]]]`, `{"a":{"a":{}}}`,
@@ -100,8 +94,6 @@ func FuzzJSON(f *testing.F) {
 			t.Fatalf("read: %v, checked: %v", err, j.Check(text))
 		case err == nil && !reflect.DeepEqual(Plain(read), free):
 			t.Fatalf("read %v, not %v", Plain(read), free)
-		case err != nil && plain(text, j.Depth):
-			t.Fatalf("plain, but %v", err)
 		}
 	})
 }
