@@ -578,6 +578,25 @@ func TestForward_Timeout(t *testing.T) {
 	})
 }
 
+// A watch that its client cancels counts as a failure of the server. Other requests still have to try that server.
+func TestAgent_TriesEachServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, n := agent("bad1", "good", "bad2")
+		unreachable := func(*http.Request) (*http.Response, error) {
+			time.Sleep(2 * time.Second)
+			f.Choice.Failed("good") // by another request
+			return nil, fmt.Errorf("%w: timeout", serverport.ErrNotSent)
+		}
+		n.set("bad1", unreachable)
+		n.set("bad2", unreachable)
+		f.Choice.Failed("good")
+		_, err := pass(t, f, get("/v1/x"), true)
+		if hosts := n.hosts(); err != nil || len(hosts) != 3 {
+			t.Errorf("got %v after trying %v, want a response from the third server", err, hosts)
+		}
+	})
+}
+
 // A client agent keeps its server after canceling the refresh of a cached response.
 func TestFetch_Canceled(t *testing.T) {
 	f, n := agent("s1", "s2", "s3")

@@ -267,7 +267,13 @@ func (t *attempt) target() (string, error) {
 	if len(t.failed) >= len(servers) {
 		clear(t.failed)
 	}
-	return t.Choice.Order(servers)[0], nil
+	order := t.Choice.Order(servers)
+	for _, addr := range order { // failures of other requests change the order, but this one tries each server
+		if !t.failed[addr] {
+			return addr, nil
+		}
+	}
+	return order[0], nil
 }
 
 // notApplied reports whether the server requests a retry.
