@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/lib/notify"
 	"github.com/lictor/lictor/internal/lib/taskdef"
 )
 
@@ -40,7 +41,7 @@ type Task struct {
 	stopping bool
 	killed   bool
 	reason   string
-	changed  chan struct{} // closed and replaced after each change
+	changed  notify.Signal
 }
 
 // serve makes the local AWS available in the task's network, at its URL and at the ECS endpoint address, and the addresses
@@ -243,8 +244,7 @@ func (t *Task) change(c *container, f func(*awslocal.Container)) {
 	defer t.mu.Unlock()
 	f(&c.state)
 	_ = t.runner.server.SetContainer(t.ID, c.state) // fails if the task has stopped, whose state does not change any more
-	close(t.changed)
-	t.changed = make(chan struct{})
+	t.changed.Notify()
 }
 
 func (t *Task) find(name string) *container {
@@ -269,7 +269,7 @@ func (t *Task) Await(ctx context.Context, name, condition string) error {
 	for {
 		t.mu.Lock()
 		holds, never := c.checkCondition(condition)
-		state, reason, changed := c.state, t.reason, t.changed
+		state, reason, changed := c.state, t.reason, t.changed.Next()
 		t.mu.Unlock()
 		switch {
 		case holds:
