@@ -51,7 +51,8 @@ func runCommand(t *testing.T, in string, root *command.Command, args ...string) 
 	t.Helper()
 	var out, complaints bytes.Buffer
 	env := &command.Env{In: strings.NewReader(in), Out: &out, Err: &complaints, Getenv: func(string) string { return "" }}
-	if code := command.Run(t.Context(), env, root, args); code != 0 || strings.Count(complaints.String(), "\n") != strings.Count(complaints.String(), "Note: ") {
+	if code := command.Run(t.Context(), env, root, args); code != 0 ||
+		strings.Count(complaints.String(), "\n") != strings.Count(complaints.String(), "Note: ") {
 		t.Fatalf("%q: exit code %d: %s", args, code, &complaints)
 	}
 	return out.String()
@@ -69,7 +70,8 @@ const (
 		{"name": "cron", "image": "c", "essential": false, "portMappings": null}]`
 	agents = `[{"name": "dd", "image": "public.ecr.aws/datadog/agent:7", "portMappings": [{"containerPort": 8126}]},
 		{"name": "fetch", "image": "f", "essential": false},
-		{"name": "log", "image": "l", "firelensConfiguration": {"type": "fluentbit"}, "dependsOn": [{"containerName": "fetch", "condition": "SUCCESS"}]},
+		{"name": "log", "image": "l", "firelensConfiguration": {"type": "fluentbit"},
+			"dependsOn": [{"containerName": "fetch", "condition": "SUCCESS"}]},
 		{"name": "web", "image": "web:1", "portMappings": [{"containerPort": 9090}, {"containerPort": 2000, "protocol": "udp"}]}]`
 	several = `[{"name": "log", "image": "l", "firelensConfiguration": {"type": "fluentbit"}, "logConfiguration": {"logDriver": "splunk"}},
 		{"name": "shop", "image": "s", "essential": true, "healthCheck": {"command": ["CMD", "true"]}, "logConfiguration": {"logDriver": "awsfirelens", "options": {"Name": "x"}},
@@ -95,7 +97,8 @@ func TestTaskDefinitions_EqualLictorCommand(t *testing.T) {
 		},
 		{
 			"peers, a low port and agents", "task",
-			secure + `, "family": "web", "upstreams": ["a.east.peer:80", "b.art.east.peer:1235", "c.svc.east.peer:1236", "d.svc.art.ns.peer.ap:1237"]`,
+			secure + `, "family": "web", "upstreams": ["a.east.peer:80", "b.art.east.peer:1235", "c.svc.east.peer:1236",` +
+				` "d.svc.art.ns.peer.ap:1237"]`,
 			"web", agents,
 			append(secured, "-kind=dataplane", "-upstream=a.east.peer:80", "-upstream=b.art.east.peer:1235", "-upstream=c.svc.east.peer:1236",
 				"-upstream=d.svc.art.ns.peer.ap:1237"),

@@ -95,7 +95,8 @@ func TestEnvoy_MaxRequestHeaders(t *testing.T) {
 	}})
 	direct, routed := freePort(t), freePort(t)
 	m.sidecar("api", app.Listener.Addr().(*net.TCPAddr).Port)
-	m.sidecar("web", 1, api.Upstream{DestinationName: "api", LocalBindPort: direct}, api.Upstream{DestinationName: "front", LocalBindPort: routed})
+	m.sidecar("web", 1, api.Upstream{DestinationName: "api", LocalBindPort: direct},
+		api.Upstream{DestinationName: "front", LocalBindPort: routed})
 	await := func(kib, want int) {
 		t.Helper()
 		for _, port := range []int{direct, routed} {

@@ -19,7 +19,8 @@ func (s *settings) notTrusted(arn string, p principal) error {
 		return err == nil && b.canonical() == p.canonical() && b.canonical() != bound
 	}
 	ofSession := func(bound string) bool {
-		return strings.HasPrefix(strings.Replace(bound, ":iam:", ":sts:", 1)+"/", "arn:"+p.partition+":sts::"+p.account+":assumed-role/"+p.name+"/")
+		return strings.HasPrefix(strings.Replace(bound, ":iam:", ":sts:", 1)+"/",
+			"arn:"+p.partition+":sts::"+p.account+":assumed-role/"+p.name+"/")
 	}
 	if p.kind == "role" && slices.ContainsFunc(s.BoundIAMPrincipalARNs, ofSession) {
 		hint.Change = "add the ARN of the role to the auth method: an assumed-role ARN never matches"

@@ -138,7 +138,7 @@ func (b *builder) upstreamManager(u *proxycfg.Upstream) (*manager.HttpConnection
 // A limit below the default is left to the public listener that it is meant for.
 func (b *builder) raiseHeaderLimit(m *manager.HttpConnectionManager, destinationKB int) {
 	if n := max(b.config.MaxRequestHeadersKB, destinationKB); n > defaultHeadersKB {
-		m.MaxRequestHeadersKb = wrapperspb.UInt32(uint32(min(n, maxHeadersKB))) //nolint:gosec // at most maxHeadersKB
+		m.MaxRequestHeadersKb = wrapperspb.UInt32(uint32(min(n, maxHeadersKB)))
 	}
 }
 

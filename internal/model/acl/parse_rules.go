@@ -287,7 +287,8 @@ func (r *reader) attributes(block *rule, items []item) error {
 			continue
 		}
 		if !isPolicy && !isIntentions && !isSentinel {
-			return syntaxError(at, "unknown attribute %q in %s%s", it.keys[0].text, block.title(), strict.Suggest(word, "policy", "intentions", "sentinel"))
+			return syntaxError(at, "unknown attribute %q in %s%s", it.keys[0].text, block.title(),
+				strict.Suggest(word, "policy", "intentions", "sentinel"))
 		}
 		if _, err := r.repeated(seen, at, word, "", block.title()+": "+word, it.value); err != nil {
 			return err
@@ -309,7 +310,8 @@ func (r *reader) attributes(block *rule, items []item) error {
 		}
 	}
 	if block.access == Unset && !container {
-		return errs.Errorf(errs.Invalid, "Invalid %s policy: %s has no policy (at %d:%d)", block.keyword, block.title(), block.at.line, block.at.col)
+		return errs.Errorf(errs.Invalid, "Invalid %s policy: %s has no policy (at %d:%d)", block.keyword, block.title(), block.at.line,
+			block.at.col)
 	}
 	return nil
 }

@@ -54,8 +54,8 @@ func (s selector) describe(kind string) string {
 }
 
 // ParseRules parses the text of a policy, HCL 1 or JSON. Empty text has no rules. Unknown words and keys that are
-// repeated with another value are errs.Invalid with key and position. The limits are MaxRulesBytes, MaxRulesNesting and MaxRules. Rules that depend on
-// the policy's scope are checked by Check.
+// repeated with another value are errs.Invalid with key and position. The limits are MaxRulesBytes, MaxRulesNesting
+// and MaxRules. Rules that depend on the policy's scope are checked by Check.
 func ParseRules(text string) (*Rules, error) {
 	items, err := parseItems(text)
 	if err != nil {

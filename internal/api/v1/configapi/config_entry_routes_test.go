@@ -217,7 +217,8 @@ func TestConfigEntries_HeadersThatFailCalls(t *testing.T) {
 	for _, entry := range []string{
 		`{"Kind":"service-router","Name":"a","Routes":[{"Destination":{"RequestHeaders":{"Set":@}}}]}`,
 		`{"Kind":"service-splitter","Name":"b","Splits":[{"Weight":100,"ResponseHeaders":{"Add":@}}]}`,
-		`{"Kind":"ingress-gateway","Name":"c","Listeners":[{"Port":8080,"Protocol":"http","Services":[{"Name":"web","RequestHeaders":{"Add":@}}]}]}`,
+		`{"Kind":"ingress-gateway","Name":"c",` +
+			`"Listeners":[{"Port":8080,"Protocol":"http","Services":[{"Name":"web","RequestHeaders":{"Add":@}}]}]}`,
 		`{"Kind":"http-route","Name":"d","Rules":[{"Filters":{"Headers":[{"Set":@}]},"Services":[{"Name":"web"}]}]}`,
 	} {
 		for header, want := range map[string]int{
@@ -225,7 +226,8 @@ func TestConfigEntries_HeadersThatFailCalls(t *testing.T) {
 			`{"x":"` + strings.Repeat("a", 17000) + `"}`:  400,
 			`{"` + strings.Repeat("a", 17000) + `":"x"}`:  400,
 		} {
-			if code, body := put(strings.Replace(entry, "@", header, 1)); code != want || code == 400 && !strings.Contains(body, "at most 16384 bytes") {
+			if code, body := put(strings.Replace(entry, "@", header, 1)); code != want || code == 400 &&
+				!strings.Contains(body, "at most 16384 bytes") {
 				t.Errorf("PUT %s with %d bytes = %d %s, want %d", entry, len(header), code, body, want)
 			}
 		}

@@ -375,7 +375,8 @@ func TestIntentions_SourceSpelling(t *testing.T) {
 func TestConfigEntries_StoredLongHeader(t *testing.T) {
 	w := apitest.NewEntryWorld(t)
 	w.Set(tenancy.Default, `{"Kind":"service-defaults","Name":"a","Protocol":"http"}`)
-	text := `{"Kind":"service-router","Name":"a","Routes":[{"Destination":{"RequestHeaders":{"Set":{"x":"` + strings.Repeat("a", 17000) + `"}}}}]}`
+	text := `{"Kind":"service-router","Name":"a","Routes":[{"Destination":{"RequestHeaders":{"Set":{"x":"` + strings.Repeat("a",
+		17000) + `"}}}}]}`
 	stored := w.Entry(tenancy.Default, text)
 	if err := stored.Normalize(); err != nil {
 		t.Fatal(err)

@@ -66,7 +66,8 @@ func TestBanner_StoredKeyring(t *testing.T) {
 		cfg  config.Config
 		want string
 	}{
-		{config.Config{DataDir: dir}, "true"}, {config.Config{DataDir: dir, DisableKeyring: true}, "false"}, {config.Config{DataDir: t.TempDir()}, "false"},
+		{config.Config{DataDir: dir}, "true"}, {config.Config{DataDir: dir, DisableKeyring: true}, "false"},
+		{config.Config{DataDir: t.TempDir()}, "false"},
 	} {
 		var out strings.Builder
 		if printBanner(&out, c.cfg); !strings.Contains(out.String(), "Gossip Encryption: "+c.want) {

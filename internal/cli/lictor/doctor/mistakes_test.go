@@ -189,7 +189,8 @@ func (s *testSite) start(m *misconfiguration) {
 		}
 		if family != "consul-ecs-controller" {
 			definition := `{"family":"` + family + `","cpu":"256","memory":"512","containerDefinitions":[{"name":"` + family + `","image":"` + family + `:1","portMappings":[{"containerPort":9090}],` +
-				`"logConfiguration":{"logDriver":"awslogs","options":{"awslogs-group":"/ecs/` + family + `","awslogs-region":"` + ecsRegion + `","awslogs-stream-prefix":"` + family + `"}}}]}`
+				`"logConfiguration":{"logDriver":"awslogs","options":{"awslogs-group":"/ecs/` + family +
+				`","awslogs-region":"` + ecsRegion + `","awslogs-stream-prefix":"` + family + `"}}}]}`
 			if err := os.WriteFile(app, []byte(definition), 0o600); err != nil {
 				s.t.Fatal(err)
 			}

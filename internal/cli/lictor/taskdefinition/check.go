@@ -226,7 +226,8 @@ func (d *decorator) checkLimits() error {
 		return err
 	}
 	if len(all) > maxContainers {
-		return fmt.Errorf("containerDefinitions: %d containers, of which the mesh's are %d: ECS takes %d: move some to another task", len(all), len(all)-len(d.containers), maxContainers)
+		return fmt.Errorf("containerDefinitions: %d containers, of which the mesh's are %d: ECS takes %d: move some to another task",
+			len(all), len(all)-len(d.containers), maxContainers)
 	}
 	if size := len(rawJSON(d.def)); size > maxRegistered {
 		return fmt.Errorf("the task definition has %d bytes: ECS takes %d", size, maxRegistered)

@@ -22,27 +22,34 @@ func oldHelper(name, config, secret string) string {
 
 // withAgent has the shape of consul-ecs 0.5 and 0.6.
 func withAgent() string {
-	config := fmt.Sprintf(oldService, `,"checks":[{"name":"tcp","tcp":"127.0.0.1:9000","interval":"5s"}]`, "") + `,"consulHTTPAddr":"https://old.example:8501"`
+	config := fmt.Sprintf(oldService, `,"checks":[{"name":"tcp","tcp":"127.0.0.1:9000","interval":"5s"}]`,
+		"") + `,"consulHTTPAddr":"https://old.example:8501"`
 	script := "consul login -method agents \\\n -type aws-iam\nretry_join = [\n  \"a.example\",\n  \"b.example\",\n]"
 	return task(oldVolumes,
-		web(`"entryPoint":["/consul/consul-ecs","app-entrypoint","-shutdown-delay=5s"]`, `"command":["/web"]`, `"healthCheck":{"command":["CMD","a"]}`,
-			`"mountPoints":[{"sourceVolume":"consul_data","containerPath":"/consul"}]`, `"dependsOn":[{"containerName":"sidecar-proxy","condition":"HEALTHY"}]`),
+		web(`"entryPoint":["/consul/consul-ecs","app-entrypoint","-shutdown-delay=5s"]`, `"command":["/web"]`,
+			`"healthCheck":{"command":["CMD","a"]}`,
+			`"mountPoints":[{"sourceVolume":"consul_data","containerPath":"/consul"}]`,
+			`"dependsOn":[{"containerName":"sidecar-proxy","condition":"HEALTHY"}]`),
 		oldHelper(meshInit, config, "CONSUL_CACERT_PEM"),
-		fmt.Sprintf(`{"name":"consul-client","image":"consul","command":[%q],"environment":[{"name":"CONSUL_DATACENTER","value":"west"}]}`, script),
+		fmt.Sprintf(`{"name":"consul-client","image":"consul","command":[%q],`+
+			`"environment":[{"name":"CONSUL_DATACENTER","value":"west"}]}`, script),
 		`{"name":"sidecar-proxy","image":"envoy"}`)
 }
 
 // withoutAgent has the shape of consul-ecs 0.7 with controlPlane, and of later versions with meshInit.
 func withoutAgent(helper, more string) string {
-	config := fmt.Sprintf(oldService, "", `,"healthCheckPort":23000`) + `,"consulServers":{"hosts":"exec=servers","defaults":{"tlsServerName":"old"}}` + more
+	config := fmt.Sprintf(oldService, "",
+		`,"healthCheckPort":23000`) + `,"consulServers":{"hosts":"exec=servers","defaults":{"tlsServerName":"old"}}` + more
 	return task(oldVolumes, web(`"dependsOn":[{"containerName":"`+helper+`","condition":"SUCCESS"}]`),
 		oldHelper(helper, config, "CONSUL_GRPC_CACERT_PEM"), `{"name":"consul-dataplane","image":"hashicorp/consul-dataplane:1"}`)
 }
 
 func TestInherit_KeepsSettings(t *testing.T) {
 	common := []string{
-		`\"name\":\"checkout\",\"port\":9000,\"tags\":[\"v1\"],\"meta\":{\"team\":\"a\"},\"weights\":{\"passing\":3`, `\"publicListenerPort\":21000,\"upstreams\"`,
-		`\"localBindPort\":1234,\"meshGateway\":{\"mode\":\"local\"}}],\"config\":{\"protocol\":\"http\"}`, `\"method\":\"tasks\",\"includeEntity\":false`,
+		`\"name\":\"checkout\",\"port\":9000,\"tags\":[\"v1\"],\"meta\":{\"team\":\"a\"},\"weights\":{\"passing\":3`,
+		`\"publicListenerPort\":21000,\"upstreams\"`,
+		`\"localBindPort\":1234,\"meshGateway\":{\"mode\":\"local\"}}],\"config\":{\"protocol\":\"http\"}`,
+		`\"method\":\"tasks\",\"includeEntity\":false`,
 	}
 	for _, c := range []struct {
 		name, in, args string
@@ -54,15 +61,21 @@ func TestInherit_KeepsSettings(t *testing.T) {
 			`"-method","agents","-retry-join","a.example","-retry-join","b.example"`, `"value":"west"`, `"valueFrom":"old-ca"`,
 			`"-shutdown-delay","5s"]`, `\"checks\":[`, "https://old.example:8501",
 		}, "kept the settings of consul-ecs, for -kind client"},
-		{"0.5 to a dataplane", withAgent(), "-kind=dataplane", 4, []string{`\"hosts\":\"old.example\"`, `healthSyncContainers\":[\"web\"]`}, "service.checks of the input is not kept"},
-		{"0.7", withoutAgent(controlPlane, ""), "", 5, []string{"127.0.0.1:23000", "exec=servers", `\"tlsServerName\":\"old\"`, `"valueFrom":"old-ca"`},
+		{"0.5 to a dataplane", withAgent(), "-kind=dataplane", 4,
+			[]string{`\"hosts\":\"old.example\"`, `healthSyncContainers\":[\"web\"]`}, "service.checks of the input is not kept"},
+		{"0.7", withoutAgent(controlPlane, ""), "", 5,
+			[]string{"127.0.0.1:23000", "exec=servers", `\"tlsServerName\":\"old\"`, `"valueFrom":"old-ca"`},
 			"replaced the containers consul-ecs-control-plane, consul-dataplane"},
-		{"0.7 with other servers", withoutAgent(controlPlane, ""), "-server-addr=https://new.example", 5, []string{"new.example"}, "secret CONSUL_GRPC_CACERT_PEM"},
-		{"0.7 to an agent", withoutAgent(controlPlane, ""), "-server-addr=https://new.example -retry-join=new.example", 6, nil, "healthCheckPort was 23000"},
+		{"0.7 with other servers", withoutAgent(controlPlane, ""), "-server-addr=https://new.example", 5, []string{"new.example"},
+			"secret CONSUL_GRPC_CACERT_PEM"},
+		{"0.7 to an agent", withoutAgent(controlPlane, ""), "-server-addr=https://new.example -retry-join=new.example", 6, nil,
+			"healthCheckPort was 23000"},
 		{"written by hand", withoutAgent("init", ""), "", 5, nil, "replaced the containers init"},
-		{"0.9, transparent", withoutAgent(meshInit, `,"transparentProxy":{"enabled":true,"excludeOutboundPorts":[5432],"consulDNS":{"enabled":false}}`),
+		{"0.9, transparent", withoutAgent(meshInit,
+			`,"transparentProxy":{"enabled":true,"excludeOutboundPorts":[5432],"consulDNS":{"enabled":false}}`),
 			"-launch-type=EC2", 5, []string{"NET_ADMIN", `\"enabled\":true,\"consulDNS\":{\"enabled\":false},\"excludeOutboundPorts\":[5432]`}, ""},
-		{"0.9, no longer transparent", withoutAgent(meshInit, `,"transparentProxy":{"enabled":true}`), "-transparent=false", 5, nil, "transparentProxy.enabled was true"},
+		{"0.9, no longer transparent", withoutAgent(meshInit, `,"transparentProxy":{"enabled":true}`), "-transparent=false", 5, nil,
+			"transparentProxy.enabled was true"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := succeed(t, c.in, strings.Fields(c.args)...)

@@ -84,7 +84,8 @@ func (d *decorator) checkLinux() error {
 		return fmt.Errorf("runtimePlatform.operatingSystemFamily: %q: %s", os, remedy)
 	}
 	for _, c := range d.given.Containers {
-		if windowsImage.MatchString(c.Image) || slices.ContainsFunc(c.MountPoints, func(m taskdef.MountPoint) bool { return strings.Contains(m.Path, `:\`) }) {
+		if windowsImage.MatchString(c.Image) ||
+			slices.ContainsFunc(c.MountPoints, func(m taskdef.MountPoint) bool { return strings.Contains(m.Path, `:\`) }) {
 			return fmt.Errorf("container %q is for Windows: %s", c.Name, remedy)
 		}
 	}

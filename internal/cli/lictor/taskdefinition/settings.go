@@ -83,8 +83,10 @@ var taskSettingFlags = []setting{
 	{"port", "port", numberSetting, "`port` of the service; that of the application's only TCP port mapping if absent"},
 	{"tag", "tags", listSetting, "`tag` of the service; repeat for more"},
 	{"meta", "meta", listSetting, "`key=value` of the service's metadata; repeat for more"},
-	{"upstream", "upstreams", listSetting, "`name[.namespace[.partition]]:port[:datacenter]` that the application calls at localhost:port, or name[.namespace].PEER.peer:port, or none; repeat for more"},
-	{"app", "apps", listSetting, "`container` of the application, which waits for the mesh; all but log routers and known monitoring agents if absent; repeat for more"},
+	{"upstream", "upstreams", listSetting, "`name[.namespace[.partition]]:port[:datacenter]` that the application calls at " +
+		"localhost:port, or name[.namespace].PEER.peer:port, or none; repeat for more"},
+	{"app", "apps", listSetting, "`container` of the application, which waits for the mesh; all but log routers and known monitoring " +
+		"agents if absent; repeat for more"},
 	{"health-sync", "health_sync", listSetting, "`container` whose health is reported to Consul, or none; essential ones with a health check if absent; repeat for more"},
 	{"public-listener-port", "public_listener_port", numberSetting, "`port` that the sidecar proxy listens on for the mesh; 20000 if absent"},
 	{"log-level", "log_level", textSetting, "least important `level` of messages: TRACE, DEBUG, INFO, WARN or ERROR"},
@@ -106,7 +108,8 @@ var taskSettingFlags = []setting{
 	{"role-path", "role_path", textSetting, "`path` of the roles that may log in, for -kind controller; /consul-ecs/ if empty"},
 	{"follow-secrets", "follow_secrets", boolSetting, "read the secrets in the task, with the task role, and follow a CA that changes"},
 	{"shutdown-delay", "shutdown_delay", textSetting, "`duration` for which the application ignores SIGTERM; replaces consul-ecs-drain"},
-	{"launch-type", "launch_type", textSetting, "`type`: FARGATE, EC2 or MANAGED_INSTANCES; default is the value in the file, or FARGATE if the task can run there"},
+	{"launch-type", "launch_type", textSetting,
+		"`type`: FARGATE, EC2 or MANAGED_INSTANCES; default is the value in the file, or FARGATE if the task can run there"},
 	{"transparent", "transparent", boolSetting, "redirect all of the task's traffic to its proxy, so that the application calls http://NAME.virtual.consul; for -kind dataplane on EC2"},
 	{"arch", "arch", textSetting, "`architecture` of the task: amd64 or arm64; default is the value in the file"},
 	{"task-role", "task_role", textSetting, "`ARN` of the task role, with which the task logs in"},

@@ -69,7 +69,8 @@ func (d *decorator) undecorate() error {
 	if err := d.removeContainers(append(names, appMesh...)); err != nil {
 		return err
 	}
-	if len(d.containers) == 0 || len(appMesh) > 0 && !slices.ContainsFunc(d.given.Containers, func(c taskdef.Container) bool { return !isAgent(c) }) {
+	onlyAgents := !slices.ContainsFunc(d.given.Containers, func(c taskdef.Container) bool { return !isAgent(c) })
+	if len(d.containers) == 0 || len(appMesh) > 0 && onlyAgents {
 		return errors.New("containerDefinitions: no container of an application; for a gateway use the Terraform module gateway")
 	}
 	if err := d.removeVolumes(); err != nil {

@@ -43,7 +43,8 @@ func upstreamForm(labels string) *regexp.Regexp {
 func parseUpstream(text string) (upstream, error) {
 	i := slices.IndexFunc(upstreamForms, func(form *regexp.Regexp) bool { return form.MatchString(text) })
 	if i < 0 {
-		return upstream{}, fmt.Errorf("upstreams: %q is not name[.namespace[.partition]]:port[:datacenter] or name[.namespace].PEER.peer:port", text)
+		return upstream{}, fmt.Errorf("upstreams: %q is not name[.namespace[.partition]]:port[:datacenter] or "+
+			"name[.namespace].PEER.peer:port", text)
 	}
 	parts := map[string]string{}
 	for j, value := range upstreamForms[i].FindStringSubmatch(text) {

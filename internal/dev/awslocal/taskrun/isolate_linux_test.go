@@ -103,7 +103,8 @@ func TestLowPorts(t *testing.T) {
 		`,"systemControls":[{"namespace":"net.ipv4.ip_unprivileged_port_start","value":"81"}]`: false,
 		`,"systemControls":[{"namespace":"net.ipv4.ip_unprivileged_port_start","value":"0"}]`:  true,
 	} {
-		task, err := w.runner.Run(Spec{Definition: w.parse(`"containerDefinitions":[{"name":"a","image":"listener"` + fields + `}]`), Region: region})
+		task, err := w.runner.Run(Spec{Definition: w.parse(`"containerDefinitions":[{"name":"a","image":"listener"` + fields + `}]`),
+			Region: region})
 		if err != nil {
 			t.Fatal(err)
 		}
