@@ -24,6 +24,9 @@ import (
 // measured.
 const sidecarCalls = 200
 
+// openCalls is the number of calls that a task keeps open to its own service. Its proxy has each twice: outbound and inbound.
+const openCalls = 250
+
 // sidecars measures the memory of the containers that run with the application of a task.
 type sidecars struct {
 	dir, consul string
@@ -58,17 +61,17 @@ func (s sidecars) measure(ctx context.Context, server *process, r *report) error
 	}
 	other := filepath.Join(s.other, "consul-ecs")
 	for i, k := range []struct {
-		name, target string
-		left, agent  bool // skipped; with a client agent
-		start        func(*beside) error
+		name        string
+		left, agent bool // skipped; with a client agent
+		start       func(*beside) error
 	}{
-		{"client agent and built-in proxy", "", false, true, func(b *beside) error { return b.withAgent(ours, false) }},
-		{"client agent and Envoy", "", s.envoy == "", true, func(b *beside) error { return b.withAgent(ours, true) }},
-		{"`consul-ecs dataplane`", "20 MiB private", false, false, func(b *beside) error { return b.withoutAgent(ours, "dataplane") }},
-		{"`consul-ecs dataplane` and Envoy", "", s.envoy == "", false, func(b *beside) error {
+		{"client agent and built-in proxy", false, true, func(b *beside) error { return b.withAgent(ours, false) }},
+		{"client agent and Envoy", s.envoy == "", true, func(b *beside) error { return b.withAgent(ours, true) }},
+		{"`consul-ecs dataplane`", false, false, func(b *beside) error { return b.withoutAgent(ours, "dataplane") }},
+		{"`consul-ecs dataplane` and Envoy", s.envoy == "", false, func(b *beside) error {
 			return b.withoutAgent(ours, "dataplane", "-envoy-executable-path", s.envoy)
 		}},
-		{"the other dataplane and Envoy", "", s.envoy == "" || s.other == "", false, func(b *beside) error {
+		{"the other dataplane and Envoy", s.envoy == "" || s.other == "", false, func(b *beside) error {
 			return b.withoutAgent(other, "envoy-entrypoint", filepath.Join(s.other, "consul-dataplane"))
 		}},
 	} {
@@ -76,23 +79,24 @@ func (s sidecars) measure(ctx context.Context, server *process, r *report) error
 			continue
 		}
 		b := &beside{sidecars: s, ctx: ctx, server: server, agent: k.agent, dir: filepath.Join(s.dir, "task-"+strconv.Itoa(i))}
-		private, err := b.run(k.start)
+		idle, loaded, err := b.run(k.start)
 		if err != nil {
 			return fmt.Errorf("%s: %w", k.name, err)
 		}
-		r.row("private memory beside an application: "+k.name, k.target, "%.1f MiB", private)
+		r.row("private memory beside an application: "+k.name, "", "%.1f MiB idle, %.1f MiB with %d connections", idle, loaded, 2*openCalls)
 	}
 	return nil
 }
 
-// run starts a task, calls the task's service through the proxy, and returns the private memory of all processes in MiB.
-func (b *beside) run(start func(*beside) error) (private float64, err error) {
+// run starts a task, calls the task's service through the proxy, and returns the private memory of all processes in MiB:
+// when they are idle again, and with open connections.
+func (b *beside) run(start func(*beside) error) (idle, loaded float64, err error) {
 	defer b.stop()
 	if err := os.MkdirAll(b.dir, 0o700); err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	if b.ports, err = freeport.Take(9); err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "hello") }))
 	defer app.Close()
@@ -120,12 +124,27 @@ func (b *beside) run(start func(*beside) error) (private float64, err error) {
 		"CONSUL_ECS_CONFIG_JSON=" + b.config(app.Listener.Addr().(*net.TCPAddr).Port),
 	}
 	if err := start(b); err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	if err := b.call(); err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	time.Sleep(quietTime)
+	if idle, err = b.memory(); err != nil {
+		return 0, 0, err
+	}
+	for range openCalls {
+		transport := &http.Transport{} // one for each call, so that each has its own connection
+		defer transport.CloseIdleConnections()
+		if err := b.get(&http.Client{Timeout: 5 * time.Second, Transport: transport}); err != nil {
+			return 0, 0, err
+		}
+	}
+	loaded, err = b.memory()
+	return idle, loaded, err
+}
+
+func (b *beside) memory() (private float64, err error) {
 	for _, p := range b.processes {
 		own, err := memoryOf(p.Process.Pid)
 		if err != nil {
@@ -201,18 +220,23 @@ func (b *beside) stop() {
 	}
 }
 
+func (b *beside) get(client *http.Client) error {
+	response, err := client.Get("http://127.0.0.1:" + strconv.Itoa(b.ports[upstreamPort]))
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	_, err = io.Copy(io.Discard, response.Body)
+	return err
+}
+
 // call calls the application through its proxy.
 func (b *beside) call() error {
 	client := &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
-	url := "http://127.0.0.1:" + strconv.Itoa(b.ports[upstreamPort])
 	var last error
 	done := 0
 	for end := time.Now().Add(time.Minute); done < sidecarCalls; {
-		answer, err := client.Get(url)
-		if err == nil {
-			_, err = io.Copy(io.Discard, answer.Body)
-			_ = answer.Body.Close()
-		}
+		err := b.get(client)
 		if err == nil {
 			done++
 			continue
