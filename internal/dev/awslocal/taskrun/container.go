@@ -217,7 +217,7 @@ func (t *Task) terminate(c *container, ended <-chan struct{}) {
 func (t *Task) awaitStopped(c *container, ended <-chan struct{}) {
 	for {
 		t.mu.Lock()
-		stopped, changed := c.state.Known == awslocal.Stopped, t.changed.Next()
+		stopped, changed := c.state.Known == awslocal.Stopped, t.changed
 		t.mu.Unlock()
 		if stopped {
 			return

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
-	"github.com/lictor/lictor/internal/lib/notify"
 	"github.com/lictor/lictor/internal/lib/taskdef"
 )
 
@@ -41,7 +40,7 @@ type Task struct {
 	stopping bool
 	killed   bool
 	reason   string
-	changed  notify.Signal
+	changed  chan struct{} // closed and replaced after each change
 }
 
 // serve makes the local AWS available in the task's network, at its URL and at the ECS endpoint address, and the addresses
@@ -244,7 +243,8 @@ func (t *Task) change(c *container, f func(*awslocal.Container)) {
 	defer t.mu.Unlock()
 	f(&c.state)
 	_ = t.runner.server.SetContainer(t.ID, c.state) // fails if the task has stopped, whose state does not change any more
-	t.changed.Notify()
+	close(t.changed)
+	t.changed = make(chan struct{})
 }
 
 func (t *Task) find(name string) *container {
@@ -269,7 +269,7 @@ func (t *Task) Await(ctx context.Context, name, condition string) error {
 	for {
 		t.mu.Lock()
 		holds, never := c.checkCondition(condition)
-		state, reason, changed := c.state, t.reason, t.changed.Next()
+		state, reason, changed := c.state, t.reason, t.changed
 		t.mu.Unlock()
 		switch {
 		case holds:

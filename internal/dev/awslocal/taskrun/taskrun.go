@@ -163,10 +163,7 @@ func (r *Runner) Run(spec Spec) (*Task, error) {
 
 func (r *Runner) newTask(spec Spec) (*Task, error) {
 	d := spec.Definition
-	t := &Task{
-		runner: r, definition: d, env: spec.Environment, placed: spec.Start, IPv4: cmp.Or(spec.IPv4, "127.0.0.1"),
-		stop: make(chan struct{}), done: make(chan struct{}),
-	}
+	t := &Task{runner: r, definition: d, env: spec.Environment, placed: spec.Start, IPv4: cmp.Or(spec.IPv4, "127.0.0.1"), stop: make(chan struct{}), done: make(chan struct{}), changed: make(chan struct{})}
 	started := awslocal.TaskSpec{
 		Role: d.TaskRoleARN, Cluster: spec.Cluster, Family: d.Family, Revision: spec.Revision, Region: cmp.Or(spec.Region, "us-east-1"),
 		Zone: spec.Zone, LaunchType: spec.LaunchType, Group: spec.Group, StartedBy: spec.StartedBy, Tags: map[string]string{},

@@ -285,7 +285,7 @@ func (w *world) unhealthy(t *Task, container string) {
 	w.Helper()
 	for {
 		t.mu.Lock()
-		health, changed := t.find(container).state.Health, t.changed.Next()
+		health, changed := t.find(container).state.Health, t.changed
 		t.mu.Unlock()
 		if health == awslocal.Unhealthy {
 			return
