@@ -26,7 +26,8 @@ jobs:
       matrix:
         job: [lint, vuln, unit, race, envoy, e2e, faults, upgrade, packages, images, interop, nightly]
         exclude:
-          - job: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 'nightly' || '' }}
+          # A release runs nightly too. Its event is that of release.yml, the push of a tag.
+          - job: ${{ (github.event_name == 'push' && github.ref_type != 'tag' || github.event_name == 'pull_request') && 'nightly' || '' }}
     container:
       image: golang:1.26-bookworm
       options: --privileged --init # tests create network namespaces and mounts
