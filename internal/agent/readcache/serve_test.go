@@ -23,7 +23,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/inprocess"
 )
 
-// clientAgent is the API of a client agent, whose only server is a resttest.World.
+// clientAgent is the API of a client agent, whose only server is a routestest.World.
 type clientAgent struct {
 	http.Handler
 	server inprocess.Transport

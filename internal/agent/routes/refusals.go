@@ -9,7 +9,7 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// DeniedLogins returns the denied logins in the format of package attention.
+// DeniedLogins returns the denied logins in the format of package attentionapi.
 func DeniedLogins(of *loginapi.Logins) func(acl.Caller, tenancy.Scope) []attentionapi.DeniedLogin {
 	return func(caller acl.Caller, in tenancy.Scope) (found []attentionapi.DeniedLogin) {
 		for _, r := range of.DeniedLogins(caller, in) {

@@ -18,7 +18,7 @@ import (
 )
 
 // A real Envoy accepts all golden resources and reports no deprecated fields. Secrets and dynamic resources are covered
-// by the tests of the daemon.
+// by test/integration.
 func TestEnvoy_AcceptsGoldenResources(t *testing.T) {
 	realenvoy.Path(t)
 	for _, c := range golden {

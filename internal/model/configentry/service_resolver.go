@@ -25,7 +25,7 @@ type ServiceResolver struct {
 
 // ResolverSubset are some of the instances.
 type ResolverSubset struct {
-	Filter      string `json:",omitempty"` // as in /v1/health/service; package chain validates it
+	Filter      string `json:",omitempty"` // as in /v1/health/service; package discoverychain validates it
 	OnlyPassing bool   `json:",omitempty"`
 }
 

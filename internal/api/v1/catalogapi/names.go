@@ -70,7 +70,7 @@ func (a *API) serviceVirtualIP(r *httpserver.Request) (any, error) {
 	return httpserver.CatalogAnswer(r, found, meta, err)
 }
 
-// Names answers DNS queries from the state of this server. It implements dns.Tables.
+// Names answers DNS queries from the state of this server. It implements dnsserver.Tables.
 type Names struct {
 	*Catalog
 	MaxStale time.Duration // how old the tables may be
@@ -171,7 +171,7 @@ func (a *API) servicesAt(r *httpserver.Request) (any, error) {
 	return httpserver.CatalogAnswer(r, found, meta, err)
 }
 
-// ServicesAt implements dns.Tables.
+// ServicesAt implements dnsserver.Tables.
 func (n *Names) ServicesAt(ctx context.Context, ws memdb.WatchSet, token logging.Secret, at tenancy.Scope, address string) ([]configentry.Service, bool, error) {
 	caller, err := n.Resolver.Resolve(ctx, token)
 	if err != nil {
