@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"runtime"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -186,6 +187,49 @@ func TestBlock_EndOfTheWait(t *testing.T) {
 					t.Errorf("took %v, want %v to %v; %v", took, c.from, c.to, err)
 				}
 			})
+		})
+	}
+}
+
+// A query that began before this server was found in the minority waits for the repair like a new one.
+func TestBlock_StateFoundWrongWhileWaiting(t *testing.T) {
+	wrong := errs.New(errs.Unavailable, "the state is being replaced")
+	for _, c := range []struct {
+		name     string
+		change   bool
+		repaired bool // while WaitConsistent waits
+		want     error
+	}{
+		{"a change", true, false, wrong},
+		{"the end of the wait time", false, false, wrong},
+		{"a change, and the repair", true, true, nil},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := apitest.NewWorld(t)
+			var diverged atomic.Bool
+			w.CheckState = func() error {
+				if diverged.Load() {
+					return wrong
+				}
+				return nil
+			}
+			w.WaitConsistent = func(context.Context, operation.Read) error {
+				if c.repaired {
+					diverged.Store(false)
+				}
+				return w.CheckState()
+			}
+			go func() {
+				time.Sleep(time.Second)
+				if diverged.Store(true); c.change {
+					w.Propose(fsm.TokenDelete{Scope: w.Root.Token.Scope, AccessorID: w.Root.AccessorID})
+				}
+			}()
+			q, _ := countingQuery()
+			read := operation.Read{MinIndex: w.State.Read().LastIndex(state.TableTokens), MaxWait: time.Minute, Stale: true}
+			if _, err := w.Block(apitest.Ctx, acl.Caller{}, read, q); !errors.Is(err, c.want) || err == nil && diverged.Load() {
+				t.Errorf("SAFETY: %s: Block() = %v, and the state is wrong: %t; want %v", c.name, err, diverged.Load(), c.want)
+			}
 		})
 	}
 }

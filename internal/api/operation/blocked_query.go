@@ -45,7 +45,7 @@ func (q *blockedQuery) wait(ctx context.Context) error {
 		if ws == nil {
 			return err
 		}
-		if !watch(ctx, ws) || closed(q.restored) || closed(q.timeout) {
+		if !watch(ctx, ws) || closed(q.restored) || closed(q.timeout) || q.backend.TooStale(0) {
 			return q.end(ctx)
 		}
 		q.pause(ctx)
@@ -110,6 +110,11 @@ func (q *blockedQuery) evaluate(ctx context.Context) (memdb.WatchSet, error) {
 func (q *blockedQuery) end(ctx context.Context) (err error) {
 	if ctx.Err() != nil {
 		return ctx.Err()
+	}
+	if q.backend.TooStale(0) && !closed(q.restored) { // the state was found to be wrong: wait for its repair, like a new read
+		if err := q.backend.WaitConsistent(ctx, Read{}); err != nil {
+			return err
+		}
 	}
 	q.meta, err = q.backend.readOnce(q.caller, q.read, q.query)
 	return err
