@@ -17,7 +17,7 @@ const (
 	Inherited Status = "inherited" // different because of the history of an older release: the server is repaired, without an alarm
 	Conflict  Status = "conflict"  // states differ, and none is that of a majority: an operator has to choose one
 	Repairing Status = "repairing" // since an earlier comparison
-	Unknown   Status = "unknown"   // not compared, see Error
+	Unknown   Status = "unknown"   // not compared or not decided, see Error
 )
 
 // Report is the result of a comparison, in the API's form.
@@ -57,6 +57,10 @@ func (r *Report) decide() {
 	conflict := !isMajority && slices.ContainsFunc(r.Servers, func(s Server) bool {
 		return s.Hash != "" && s.Hash != reference.Hash && !s.inherited
 	})
+	// A voter that was not compared may complete a majority against the reference.
+	undecided := !isMajority &&
+		slices.ContainsFunc(r.Servers, func(s Server) bool { return s.Hash != "" && s.Hash != reference.Hash }) &&
+		slices.ContainsFunc(r.Servers, func(s Server) bool { return s.Voter && s.Hash == "" && s.Status == Unknown })
 	for i := range r.Servers {
 		s := &r.Servers[i]
 		if s.Hash == "" {
@@ -66,6 +70,8 @@ func (r *Report) decide() {
 		switch {
 		case conflict:
 			s.Status = Conflict
+		case undecided:
+			s.Status, s.Error = Unknown, "the states differ since an upgrade, and not every voter was compared"
 		case s.Hash == reference.Hash:
 			s.Status = Equal
 		case s.inherited:

@@ -31,6 +31,9 @@ func TestDecide(t *testing.T) {
 		{"an upgrade of two servers", "ai bi", "equal inherited", "0"},
 		{"a new server has applied the old log", "a a bi", "equal equal inherited", "0"},
 		{"a confirmed state has precedence", "bi a", "inherited equal", "1"},
+		{"an upgrade waits for the voter that can outvote the leader", "bi ai -", "unknown unknown unknown", ""},
+		{"a restart has replayed the end of an upgrade", "b ai -", "unknown unknown unknown", ""},
+		{"an upgrade with a majority waits for nobody", "ai ai ai bi -", "equal equal equal inherited unknown", "0"},
 		{"an upgrade hides no conflict", "ai b c", "conflict conflict conflict", ""},
 	} {
 		var r Report
