@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -150,11 +151,13 @@ func (c *envoyProcess) arguments() []string {
 
 const drainTimeFlag = "--drain-time-s"
 
+var flagWithValue = regexp.MustCompile(`(?s)^(--?[a-z][a-z0-9-]*)[= ](.*)`)
+
 // splitFlags separates flags from their values. Envoy accepts "--flag value" in one argument, and rejects "--flag=value".
 func splitFlags(args []string) (out []string) {
 	for _, arg := range args {
-		if i := strings.IndexAny(arg, "= "); i > 0 && arg[0] == '-' {
-			out = append(out, arg[:i], arg[i+1:])
+		if parts := flagWithValue.FindStringSubmatch(arg); parts != nil {
+			out = append(out, parts[1:]...)
 		} else {
 			out = append(out, arg)
 		}

@@ -21,6 +21,8 @@ func TestEnvoy_UserArgumentsReplaceOurs(t *testing.T) {
 		{[]string{"-c", "own.json"}, "-c|own.json", "/dev/fd/3"},
 		{[]string{"--disable-hot-restart"}, "--disable-hot-restart", "--disable-hot-restart|--concurrency"},
 		{[]string{"--log-format", "a=%v b"}, "--log-format|a=%v b", "--base-id"},
+		{[]string{"--log-format", "- %v"}, "--log-format|- %v", "--base-id"},
+		{[]string{"--config-yaml", "---\nnode: {}"}, "--config-yaml|---\nnode: {}", "--base-id"},
 	} {
 		e := &envoyProcess{dataplane: &dataplane{config: defaults()}, args: splitFlags(tc.args)}
 		if got := strings.Join(e.arguments(), "|"); !strings.Contains(got, tc.want) || strings.Contains(got, tc.absent) {
