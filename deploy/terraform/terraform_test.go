@@ -73,6 +73,11 @@ const (
 		{"name": "log", "image": "l", "firelensConfiguration": {"type": "fluentbit"},
 			"dependsOn": [{"containerName": "fetch", "condition": "SUCCESS"}]},
 		{"name": "web", "image": "web:1", "portMappings": [{"containerPort": 9090}, {"containerPort": 2000, "protocol": "udp"}]}]`
+	worker = `[{"name": "web", "image": "w", "healthCheck": {"command": ["CMD", "true"]}, "portMappings": [{"containerPort": 9090}]},
+		{"name": "worker", "image": "k"}]`
+	migration = `[{"name": "migrate", "image": "m", "essential": false},
+		{"name": "web", "image": "w", "healthCheck": {"command": ["CMD", "true"]},
+			"dependsOn": [{"containerName": "migrate", "condition": "SUCCESS"}]}]`
 	several = `[{"name": "log", "image": "l", "firelensConfiguration": {"type": "fluentbit"}, "logConfiguration": {"logDriver": "splunk"}},
 		{"name": "shop", "image": "s", "essential": true, "healthCheck": {"command": ["CMD", "true"]}, "logConfiguration": {"logDriver": "awsfirelens", "options": {"Name": "x"}},
 		 "dependsOn": [{"containerName": "log", "condition": "START"}], "portMappings": [{"containerPort": 80}, {"containerPort": 81}]},
@@ -106,6 +111,8 @@ func TestTaskDefinitions_EqualLictorCommand(t *testing.T) {
 		{"without TLS, in a namespace", "task", open + `, "family": "Web", "namespace": "art"`, "Web", simple, []string{"-kind=dataplane", "-server-addr=http://10.0.0.7", "-grpc-port=9502", "-namespace=art"}},
 		{"on EC2", "task", secure + `, "family": "web", "launch_type": "EC2"`, "web", slow, append(secured, "-kind=dataplane", "-launch-type=EC2")},
 		{"what typed variables leave null", "task", secure + `, "family": "web"`, "web", nulls, append(secured, "-kind=dataplane")},
+		{"beside a worker", "task", secure + `, "family": "web"`, "web", worker, append(secured, "-kind=dataplane")},
+		{"after a migration", "task", secure + `, "family": "web", "port": 80`, "web", migration, append(secured, "-kind=dataplane", "-port=80")},
 		{"the controller", "controller", secure + `, "token_secret": "` + arn + `t"`, "", "", append(secured, "-kind=controller", "-token-secret="+arn+"t")},
 		{"the controller of a partition", "controller", open + `, "token_secret": "` + arn + `t", "partition": "team-a"`, "", "", []string{"-kind=controller", "-token-secret=" + arn + "t", "-partition=team-a", "-server-addr=http://10.0.0.7", "-grpc-port=9502"}},
 	} {

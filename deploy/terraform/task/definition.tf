@@ -84,14 +84,18 @@ locals {
   ready       = concat(local.initialized, [{ containerName = "consul-dataplane", condition = "HEALTHY" }])
 
   # Without it ECS would take a task for healthy once its proxy is, and stop the old tasks of a deployment too early.
-  unchecked = [for c in local.given : c.name if contains(local.apps, c.name) && !can(c.healthCheck)]
+  finishing = flatten([for c in local.given : [for d in try(c.dependsOn, []) : d.containerName if can(regex("^(SUCCESS|COMPLETE)$", d.condition))]])
+  unchecked = [for c in local.given : c.name if contains(local.apps, c.name) && !can(c.healthCheck) && !contains(concat([""], local.finishing), c.name)]
+  port_checked = flatten([for c in local.given : [
+    for m in try(c.portMappings, []) : c.name if try(tonumber(m.containerPort) == local.port, false) && try(m.protocol, "") != "udp"
+  ] if contains(local.apps, c.name) && can(c.healthCheck) && try(c.essential, true)])
   port_check = { for key, value in { healthCheck = {
     command     = ["CMD", "/consul/consul-ecs", "net-dial", "127.0.0.1:${local.port}"]
     interval    = 10
     timeout     = 10
     retries     = 10
     startPeriod = 300
-  } } : key => value if local.port != 0 && length(local.unchecked) > 0 }
+  } } : key => value if local.port != 0 && length(local.unchecked) > 0 && length(local.port_checked) == 0 }
 
   helpers = [
     {

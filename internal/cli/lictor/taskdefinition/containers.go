@@ -316,8 +316,12 @@ func (d *decorator) healthSync(config string) container {
 // portHealthCheck returns a health check of the application's port, nil if the application has its own health checks.
 // Without it ECS would take a task for healthy once its proxy is, and stop the old tasks of a deployment too early.
 func (d *decorator) portHealthCheck() *containerHealth {
-	unchecked := func(c object) bool { return slices.Contains(d.Apps, c.text("name")) && !c.has("healthCheck") }
-	if *d.Port == 0 || !slices.ContainsFunc(d.containers, unchecked) {
+	unchecked := func(app string) bool { return d.container(app).HealthCheck == nil && !d.runsToCompletion(app) }
+	checksPort := func(app string) bool {
+		c := d.container(app)
+		return c.HealthCheck != nil && c.IsEssential() && mapsPort(c, *d.Port)
+	}
+	if *d.Port == 0 || !slices.ContainsFunc(d.Apps, unchecked) || slices.ContainsFunc(d.Apps, checksPort) {
 		return nil
 	}
 	return &containerHealth{

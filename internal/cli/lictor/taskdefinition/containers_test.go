@@ -103,3 +103,23 @@ func TestContainers_TaskIsHealthyOnceThePortIsOpen(t *testing.T) {
 		}
 	}
 }
+
+// The check of the port would end a task after 400 s, whatever time the application's own check allows.
+func TestContainers_OwnHealthCheckReplacesThatOfThePort(t *testing.T) {
+	const check = `"healthCheck":{"command":["CMD","true"]}`
+	const ports = `"portMappings":[{"containerPort":80}]`
+	for _, tc := range []struct {
+		name, more, apps string
+		want             bool
+	}{
+		{"beside a worker", `,{"name":"api","image":"a",` + ports + `,` + check + `}`, "-app=web -app=api", false},
+		{"after a migration", `,{"name":"migrate","image":"m","essential":false},{"name":"api","image":"a",` + check +
+			`,"dependsOn":[{"containerName":"migrate","condition":"SUCCESS"}]}`, "-app=migrate -app=api", false},
+		{"a check that ECS ignores", `,{"name":"api","image":"a","essential":false,` + ports + `,` + check + `}`, "-app=web -app=api", true},
+	} {
+		all, _ := generated(t, tc.more, append(strings.Fields(tc.apps), "-port=80")...)
+		if h := all[healthSync].HealthCheck; (h != nil) != tc.want {
+			t.Errorf("%s: health check of health-sync = %+v, want one: %v", tc.name, h, tc.want)
+		}
+	}
+}
