@@ -99,8 +99,10 @@ func (h hasher) appendAny(out []byte, v reflect.Value) []byte {
 	switch {
 	case !v.IsValid():
 		return append(out, byte(reflect.Invalid))
-	case v.CanInt(), v.CanUint():
-		return fmt.Appendf(append(out, byte(reflect.Int)), "%d;", v)
+	case v.CanInt():
+		return fmt.Appendf(append(out, byte(reflect.Int)), "%d;", v.Int())
+	case v.CanUint():
+		return fmt.Appendf(append(out, byte(reflect.Int)), "%d;", v.Uint())
 	case v.CanFloat():
 		return h.append(append(out, byte(reflect.Float64)), v)
 	}
