@@ -27,7 +27,7 @@ func TestWrite_SettingsRejectedByEnvoy(t *testing.T) {
 		{"service-defaults with rate limits that contradict each other", "/v1/config",
 			`{"Kind":"service-defaults","Name":"web","Protocol":"http","RateLimits":{"InstanceLevel":{"RequestsPerSecond":5,"RequestsMaxBurst":4}}}`, "RateLimits.InstanceLevel: "},
 		{"a router with a header that proxies cannot send", "/v1/config",
-			`{"Kind":"service-router","Name":"web","Routes":[{"Destination":{"RequestHeaders":{"Set":{"x-a":"a\u001bb"}}}}]}`, "Routes[0].Destination.RequestHeaders.Set"},
+			`{"Kind":"service-router","Name":"web","Routes":[{"Destination":{"RequestHeaders":{"Set":{"Content-Length":"1"}}}}]}`, "Routes[0].Destination.RequestHeaders.Set"},
 		{"a proxy in the catalog", "/v1/catalog/register", `{"Node":"ext","Address":"10.0.0.1","Service":{"Service":"web-proxy","Kind":"connect-proxy","Port":1,
 			"Proxy":{"DestinationServiceName":"web","Config":{"envoy_local_cluster_json":"` + unknown + `"}}}}`, "Proxy.Config: envoy_local_cluster_json: "},
 		{"a port that is too large", "/v1/catalog/register", `{"Node":"ext","Address":"10.0.0.1","Service":{"Service":"web","Port":70000}}`, "Port: 70000"},

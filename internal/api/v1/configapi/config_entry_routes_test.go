@@ -231,5 +231,8 @@ func TestConfigEntries_HeadersThatFailCalls(t *testing.T) {
 				t.Errorf("PUT %s with %d bytes = %d %s, want %d", entry, len(header), code, body, want)
 			}
 		}
+		if code, body := put(strings.Replace(entry, "@", `{"x":"a\u001bb"}`, 1)); code != 400 {
+			t.Errorf("PUT %s with a control character = %d %s, want 400", entry, code, body)
+		}
 	}
 }
