@@ -76,9 +76,12 @@ func (e *Policies) Create(ctx context.Context, caller acl.Caller, p acl.Policy) 
 // save stores p and returns the stored policy.
 func (e *Policies) save(ctx context.Context, p acl.Policy, ifIndex uint64) (*acl.Policy, error) {
 	p.SetHash()
-	if !e.SupportsFormatVersion(fsm.VersionRepeatedRules) {
-		if rules, err := acl.ParseRules(p.Rules); err == nil && rules.HasRepeats() {
-			return nil, errs.New(errs.Unavailable, "the policy repeats a rule, which older servers cannot parse: remove it, or upgrade all servers")
+	if e.CheckFormatVersion != nil {
+		if old := e.CheckFormatVersion(fsm.VersionRepeatedRules); old != nil {
+			if rules, err := acl.ParseRules(p.Rules); err == nil && rules.HasRepeats() {
+				return nil, errs.Errorf(errs.Unavailable,
+					"the policy repeats a rule, which older servers cannot parse: remove it, or retry: %w", old)
+			}
 		}
 	}
 	if _, err := e.Raft.Propose(ctx, fsm.PolicySet{Policy: p, IfIndex: ifIndex}); err != nil {
