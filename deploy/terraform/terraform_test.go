@@ -78,6 +78,9 @@ const (
 	migration = `[{"name": "migrate", "image": "m", "essential": false},
 		{"name": "web", "image": "w", "healthCheck": {"command": ["CMD", "true"]},
 			"dependsOn": [{"containerName": "migrate", "condition": "SUCCESS"}]}]`
+	collector = `[{"name": "init", "image": "i", "essential": false},
+		{"name": "otel", "image": "otel/opentelemetry-collector:1", "portMappings": [{"containerPort": 4317}],
+			"dependsOn": [{"containerName": "init", "condition": "SUCCESS"}]}]`
 	several = `[{"name": "log", "image": "l", "firelensConfiguration": {"type": "fluentbit"}, "logConfiguration": {"logDriver": "splunk"}},
 		{"name": "shop", "image": "s", "essential": true, "healthCheck": {"command": ["CMD", "true"]}, "logConfiguration": {"logDriver": "awsfirelens", "options": {"Name": "x"}},
 		 "dependsOn": [{"containerName": "log", "condition": "START"}], "portMappings": [{"containerPort": 80}, {"containerPort": 81}]},
@@ -109,6 +112,7 @@ func TestTaskDefinitions_EqualLictorCommand(t *testing.T) {
 				"-upstream=d.svc.art.ns.peer.ap:1237"),
 		},
 		{"without TLS, in a namespace", "task", open + `, "family": "Web", "namespace": "art"`, "Web", simple, []string{"-kind=dataplane", "-server-addr=http://10.0.0.7", "-grpc-port=9502", "-namespace=art"}},
+		{"a collector with an init container", "task", secure + `, "family": "web"`, "web", collector, append(secured, "-kind=dataplane")},
 		{"on EC2", "task", secure + `, "family": "web", "launch_type": "EC2"`, "web", slow, append(secured, "-kind=dataplane", "-launch-type=EC2")},
 		{"what typed variables leave null", "task", secure + `, "family": "web"`, "web", nulls, append(secured, "-kind=dataplane")},
 		{"beside a worker", "task", secure + `, "family": "web"`, "web", worker, append(secured, "-kind=dataplane")},

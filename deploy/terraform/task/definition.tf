@@ -16,7 +16,7 @@ locals {
   app_ports  = distinct(flatten([for c in local.given : [for m in try(c.portMappings, []) : m.containerPort if can(m.containerPort) && try(m.protocol, "") != "udp"] if contains(local.apps, c.name)]))
   port       = var.port != null ? var.port : (length(local.app_ports) == 1 ? local.app_ports[0] : 0)
   listening  = concat([19000, 20000, 20300, 22000], distinct(concat(local.ports, [for port in [var.port] : port if port != null])), local.upstreams[*].localBindPort)
-  apps       = length(local.others) > 0 ? local.others : [for c in local.candidates : c.name]
+  apps       = length([for name in local.others : name if !contains(concat([""], local.finite), name)]) > 0 ? local.others : concat([for c in local.candidates : c.name if can(regex(local.agent_image, c.image))], local.others)
   most       = var.launch_type == "FARGATE" ? 120 : 2147483647 # seconds that ECS waits for a container
   stop       = max(30, [for c in local.given : try(c.stopTimeout, 30)]...)
   synced     = [for c in local.given : c.name if can(c.healthCheck) && try(c.essential, true)]
@@ -26,6 +26,7 @@ locals {
   agent_image = "(^|/)(datadog/agent|datadoghq/agent|datadoghq[.]com/agent|datadog-agent|cws-instrumentation|aws-xray-daemon|aws-otel-collector|opentelemetry-collector(-contrib)?|splunk-otel-collector|cloudwatch-agent|aws-for-fluent-bit|fluent-bit|fluentd|nri-ecs|newrelic/infrastructure(-bundle)?|jaeger-agent|grafana/(agent|alloy)|ecs-exporter|amazon-ssm-agent|falcon-sensor)(:|@|$)"
   early       = flatten([for c in local.given : concat([c.name], [for d in try(c.dependsOn, []) : d.containerName]) if can(c.firelensConfiguration)])
   candidates  = [for c in local.given : c if !contains(concat([""], local.early), c.name)]
+  finite      = flatten([for c in local.given : [for d in try(c.dependsOn, []) : d.containerName if contains(["SUCCESS", "COMPLETE"], d.condition)]])
   others      = [for c in local.candidates : c.name if !can(regex(local.agent_image, c.image))]
 
   https_ca = var.mesh.https_ca_secret == null ? [] : [{ name = "CONSUL_HTTPS_CACERT_PEM", valueFrom = var.mesh.https_ca_secret }]

@@ -159,8 +159,8 @@ func (h *HealthCheck) validate() error {
 		return fmt.Errorf("healthCheck: %q is not CMD and a command, or CMD-SHELL and one line", h.Command)
 	case !within(h.Interval, 5, maxHealthInterval):
 		return fmt.Errorf("healthCheck: interval %d is not 5 to %d", h.Interval, maxHealthInterval)
-	case !within(h.Timeout, 2, 60):
-		return fmt.Errorf("healthCheck: timeout %d is not 2 to 60", h.Timeout)
+	case !within(h.Timeout, 2, 120): // the API reference says 60; the CDK allows 120
+		return fmt.Errorf("healthCheck: timeout %d is not 2 to 120", h.Timeout)
 	case !within(h.Retries, 1, 10):
 		return fmt.Errorf("healthCheck: retries %d is not 1 to 10", h.Retries)
 	case !within(h.StartPeriod, 0, 300):

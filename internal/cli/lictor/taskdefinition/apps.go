@@ -66,8 +66,9 @@ func (d *decorator) findApps() {
 		}
 	}
 	if len(d.Apps) == 0 {
-		if d.Apps = apps; len(apps) == 0 { // a collector that is a service of its own
-			d.Apps, agents = agents, nil
+		d.Apps = apps
+		if !slices.ContainsFunc(apps, func(name string) bool { return !d.runsToCompletion(name) }) {
+			d.Apps, agents = append(agents, apps...), nil // a collector that is a service of its own, and what prepares it
 		}
 		if others = append(others, agents...); len(others) > 0 {
 			d.note("assumed that the application is %s, and that %s can run without the mesh; -app overrides that",

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/cli/lictor"
-	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/internal/task/aclsetup"
@@ -232,11 +231,7 @@ func (d *decorator) checkLimits() error {
 	if size := len(rawJSON(d.def)); size > maxRegistered {
 		return fmt.Errorf("the task definition has %d bytes: ECS takes %d", size, maxRegistered)
 	}
-	result, err := taskdef.Decode(rawJSON(d.def))
-	if err == nil {
-		err = result.Validate()
-	}
-	if err != nil {
+	if err := d.validate(); err != nil {
 		return fmt.Errorf("ECS would reject the %w", err)
 	}
 	return nil

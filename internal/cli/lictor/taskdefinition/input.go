@@ -43,8 +43,6 @@ func formatError(text []byte) error {
 	return nil
 }
 
-var templateSyntax = regexp.MustCompile(`\$\{[^}]*\}|\$[A-Z][A-Z_]+|\{\{[^}]*\}\}|<[A-Za-z_][\w -]*>`)
-
 // read parses the input, which is a task definition or the output of describe-task-definition.
 func (d *decorator) read(text []byte) error {
 	if !utf8.Valid(text) {
@@ -108,7 +106,7 @@ func (d *decorator) normalize() error {
 	if d.nulls > 0 {
 		d.note("removed the fields that are null (%d): the AWS command line rejects them", d.nulls)
 	}
-	if _, err := taskdef.Decode(rawJSON(d.def)); err != nil {
+	if _, err := new(masker).decode(d.def); err != nil {
 		return err
 	}
 	if d.def.text("family") == "" {
@@ -145,6 +143,10 @@ func (d *decorator) normalizeObject(path string, o *object, shape *taskdef.Shape
 			}
 			m.key, inner = key, shape.Members[key]
 		}
+		if inner != nil && isUnset(m, inner) {
+			d.note("removed %s%s, which is empty", path, m.key)
+			continue
+		}
 		var err error
 		if inner != nil {
 			if m.value, err = d.normalizeValue(path+m.key, m.value, inner); err != nil {
@@ -156,6 +158,21 @@ func (d *decorator) normalizeObject(path string, o *object, shape *taskdef.Shape
 	*o = kept
 	return nil
 }
+
+// isUnset reports whether a member has an empty value that ECS rejects, and that tools for deployments leave out.
+func isUnset(m member, shape *taskdef.Shape) bool {
+	var members map[string]any
+	if json.Unmarshal(m.value, &members) == nil { // false is a value, unlike for isEmpty
+		return len(shape.Required) > 0 && isEmpty(m.value) && !bytes.Contains(m.value, []byte("false"))
+	}
+	return string(m.value) == `""` && (shape.Kind != taskdef.String || len(shape.Enum) > 0 || m.key == "cpu" || m.key == "memory") ||
+		m.key == "startTimeout" && string(m.value) == "0"
+}
+
+var (
+	quotedInteger = regexp.MustCompile(`^"(0|-?[1-9][0-9]*)"$`)
+	quotedBoolean = regexp.MustCompile(`^"(true|false)"$`)
+)
 
 // misplaced has parameters of services and of the console, which are often found in task definitions.
 var misplaced = []string{"launchType", "networkConfiguration", "serviceConnectConfiguration", "attributes", "statusString"}
@@ -172,7 +189,8 @@ func (d *decorator) parameterName(path, key string, shape *taskdef.Shape) (strin
 		}
 	}
 	ofContainer := taskdef.Request.Members["containerDefinitions"].Element.Members
-	if taskdef.Request.Members[key] != nil || ofContainer[key] != nil || slices.Contains(misplaced, key) || slices.Contains(readOnly, key) {
+	if taskdef.Request.Members[key] != nil || ofContainer[key] != nil || slices.Contains(misplaced, key) || slices.Contains(readOnly, key) ||
+		strings.EqualFold(strings.Trim(key, "_#$"), "comment") {
 		d.note("removed %s%s: ECS has no such parameter in this place", path, key)
 		return "", nil
 	}
@@ -191,6 +209,9 @@ func (d *decorator) normalizeValue(path string, value json.RawMessage, shape *ta
 	case shape.Kind == taskdef.String && !bytes.ContainsAny(value[:1], `"[{n`):
 		d.note("put the value of %s in quotes: ECS expects a string", path)
 		return rawJSON(string(value)), nil
+	case shape.Kind == taskdef.Integer && quotedInteger.Match(value), shape.Kind == taskdef.Boolean && quotedBoolean.Match(value):
+		d.note("removed the quotes from the value of %s: ECS expects %s", path, shape.Kind)
+		return value[1 : len(value)-1], nil
 	case len(shape.Enum) > 0:
 		for _, known := range shape.Enum {
 			if quoted := rawJSON(known); bytes.EqualFold(quoted, value) && !bytes.Equal(quoted, value) {
@@ -199,29 +220,22 @@ func (d *decorator) normalizeValue(path string, value json.RawMessage, shape *ta
 			}
 		}
 	case shape.Kind == taskdef.List && json.Unmarshal(value, &list) == nil:
-		for i := range list {
-			var err error
-			if list[i], err = d.normalizeValue(fmt.Sprintf("%s[%d]", path, i), list[i], shape.Element); err != nil {
+		kept := list[:0]
+		for i, element := range list {
+			if shape.Element.Kind == taskdef.Structure && path != "containerDefinitions" && isEmpty(element) {
+				d.note("removed %s[%d], which is empty", path, i)
+				continue
+			}
+			element, err := d.normalizeValue(fmt.Sprintf("%s[%d]", path, i), element, shape.Element)
+			if err != nil {
 				return nil, err
 			}
+			kept = append(kept, element)
 		}
-		return rawJSON(list), nil
+		return rawJSON(kept), nil
 	case (shape.Kind == taskdef.Structure || shape.Kind == taskdef.Map) && json.Unmarshal(value, &o) == nil:
 		err := d.normalizeObject(path+".", &o, shape)
 		return rawJSON(o), err
 	}
 	return value, nil
-}
-
-// notePlaceholders names the placeholders that a pipeline has to replace before the registration.
-func (d *decorator) notePlaceholders() error {
-	texts := []string{d.def.text("taskRoleArn"), d.def.text("executionRoleArn")}
-	for _, c := range d.given.Containers {
-		texts = append(texts, c.Image, c.Log.Options["awslogs-group"], c.Log.Options["awslogs-region"])
-	}
-	if found := templateSyntax.FindAllString(strings.Join(texts, "\n"), -1); len(found) > 0 {
-		slices.Sort(found)
-		d.note("kept placeholders, which have to be replaced before the registration: %s", strings.Join(slices.Compact(found), ", "))
-	}
-	return nil
 }

@@ -69,6 +69,9 @@ func (d *decorator) checkPlacement() error {
 	if size.CPU == "" || size.Memory == "" {
 		return errors.New("cpu, memory: Fargate requires both; the smallest that works is 256 and 512")
 	}
+	if isPlaceholder(size.CPU) || isPlaceholder(size.Memory) {
+		return nil
+	}
 	return size.FargateSizeError()
 }
 
@@ -156,7 +159,7 @@ const appMemory = 128 // reservation in MiB for a container without one
 func (d *decorator) completeContainers() error {
 	for i, given := range d.given.Containers {
 		c := &d.containers[i]
-		if !d.def.has("memory") && given.Memory == 0 && given.MemoryReservation == 0 {
+		if !d.def.has("memory") && given.Memory == 0 && given.MemoryReservation == 0 && !hasMemoryPlaceholder(*c) {
 			c.set("memoryReservation", appMemory)
 			d.note("container %q: set memoryReservation to %d MiB: ECS requires one in a task without memory", given.Name, appMemory)
 		}

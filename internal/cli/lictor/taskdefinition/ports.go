@@ -43,12 +43,18 @@ func (d *decorator) findPort() error {
 		d.Port = &ports[0]
 		if len(ignored) > 0 {
 			d.note("assumed that the service's port is %d, and not %s; -port overrides that", ports[0], strings.Join(ignored, ", "))
+		} else if first := d.container(d.Apps[0]); !mapsPort(first, ports[0]) { // perhaps an agent with an unknown image
+			d.note("assumed that the service's port is %d, which container %q does not map; -port or -app overrides that",
+				ports[0], first.Name)
 		}
 	case len(ranges) > 0:
 		return fmt.Errorf("port: required: the application has only the containerPortRange %s: choose a port with -port", ranges[0])
 	default:
 		d.Port = new(0)
 		d.note("the service has no port and receives no calls, because the application has no TCP port mapping; -port sets one")
+		if len(ignored) > 0 {
+			d.note("assumed that the service's port is not %s", strings.Join(ignored, ", "))
+		}
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ func isHelper(c taskdef.Container) bool {
 // decodeGiven updates d.given after a change of d.containers.
 func (d *decorator) decodeGiven() error {
 	d.def.set("containerDefinitions", d.containers)
-	given, err := taskdef.Decode(rawJSON(d.def))
+	given, err := new(masker).decode(d.def)
 	if err == nil {
 		d.given = *given
 	}
