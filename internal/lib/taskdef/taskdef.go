@@ -114,7 +114,7 @@ type Container struct {
 	DisableNetworking     bool                               `json:"disableNetworking"`
 	DockerSecurityOptions []string                           `json:"dockerSecurityOptions"`
 	ResourceRequirements  []struct{}                         `json:"resourceRequirements"`
-	Log                   LogConfiguration                   `json:"logConfiguration"`
+	Log                   LogConfiguration                   `json:"logConfiguration,omitzero"`
 	Firelens              *Firelens                          `json:"firelensConfiguration"`
 	VolumesFrom           []struct{ SourceContainer string } `json:"volumesFrom"`
 }
