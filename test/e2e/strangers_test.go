@@ -106,8 +106,9 @@ func (s *loadConfig) send(bodies [][]byte) loadReport {
 		}
 	}
 	for source := range 3 {
-		client := clientFrom(fmt.Sprintf("127.0.0.%d", 2+source))
 		for range s.Connections {
+			// A shared client opens spare connections, which the server's header timeout may close during their first use.
+			client := clientFrom(fmt.Sprintf("127.0.0.%d", 2+source))
 			senders.Go(func() {
 				for body := range jobs {
 					resp, err := client.Post("http://"+s.Server+"/v1/acl/login", "application/json", bytes.NewReader(body))
