@@ -3,25 +3,48 @@ package state
 import (
 	"github.com/hashicorp/go-memdb"
 
+	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// Exports returns the services that a partition exports, by name, and the index of the response.
+// Exports returns the services that a partition exports, by name, and the index of the response. "*" stands for the
+// services with instances, except sidecars and gateways, and for those with a router, splitter or resolver.
 func (tx *Tx) Exports(ws memdb.WatchSet, partition string) ([]configentry.Export, uint64, error) {
 	rules, index, err := tx.ExportRules(ws, partition)
 	if err != nil || rules == nil {
 		return nil, index, err
 	}
-	names, err := tx.ServiceNames(ws, tenancy.Scope{Partition: partition, Namespace: tenancy.Wildcard})
+	everywhere := tenancy.Scope{Partition: partition, Namespace: tenancy.Wildcard}
+	names, err := tx.ServiceNames(ws, everywhere)
 	if err != nil {
 		return nil, 0, err
 	}
-	known := make([]configentry.Service, len(names))
+	known := make([]configentry.Service, 0, len(names))
 	for i := range names {
-		known[i] = configentry.Service{Name: names[i].Name, Scope: names[i].Scope}
+		n := &names[i]
+		if n.Kind != catalog.KindTypical {
+			// A sidecar can have the name of its service, and Kind is that of the last registration.
+			called, err := instances.rows.Has(tx.db, instancesByConnect, n.Scope, fold(n.Name))
+			if err != nil {
+				return nil, 0, err
+			}
+			if !called {
+				continue
+			}
+		}
+		known = append(known, configentry.Service{Name: n.Name, Scope: n.Scope})
 	}
-	return rules.Resolve(partition, known), max(index, tx.LastIndex(TableServiceNames)), nil
+	for _, k := range configentry.ChainKinds {
+		entries, err := tx.ConfigEntries(ws, k, everywhere)
+		if err != nil {
+			return nil, 0, err
+		}
+		for _, e := range entries {
+			known = append(known, configentry.Service{Name: e.Name, Scope: e.Scope})
+		}
+	}
+	return rules.Resolve(partition, known), max(index, tx.LastIndex(TableServiceNames, TableConfigEntries)), nil
 }
 
 // ExportRules returns the exported-services of a partition, with the members of sameness groups as consumers, nil if

@@ -132,32 +132,32 @@ type Export struct {
 // matching services in known.
 func (x *ExportedServices) Resolve(partition string, known []Service) []Export {
 	var all []Export
+	positions := map[Service]int{} // in all, by name in lower case
+	add := func(s Service, to []Consumer) {
+		key := Service{Name: tenancy.Fold(s.Name), Scope: s.Scope}
+		n, found := positions[key]
+		if !found {
+			n, positions[key] = len(all), len(all)
+			all = append(all, Export{Service: s})
+		}
+		for _, c := range to {
+			if !slices.Contains(all[n].Consumers, c) {
+				all[n].Consumers = append(all[n].Consumers, c)
+			}
+		}
+	}
 	for i := range x.Services {
 		e := &x.Services[i]
 		if e.Name != tenancy.Wildcard {
-			all = addExport(all, Service{Name: e.Name, Scope: tenancy.Scope{Partition: partition, Namespace: e.Namespace}}, e.Consumers)
+			add(Service{Name: e.Name, Scope: tenancy.Scope{Partition: partition, Namespace: e.Namespace}}, e.Consumers)
 			continue
 		}
 		for _, s := range known {
 			if e.covers(s.Scope, s.Name) {
-				all = addExport(all, s, e.Consumers)
+				add(s, e.Consumers)
 			}
 		}
 	}
 	slices.SortFunc(all, func(a, b Export) int { return a.Service.Compare(b.Service) })
-	return all
-}
-
-func addExport(all []Export, s Service, to []Consumer) []Export {
-	at := slices.IndexFunc(all, func(x Export) bool { return x.Scope == s.Scope && tenancy.SameName(x.Name, s.Name) })
-	if at < 0 {
-		at = len(all)
-		all = append(all, Export{Service: s})
-	}
-	for _, c := range to {
-		if !slices.Contains(all[at].Consumers, c) {
-			all[at].Consumers = append(all[at].Consumers, c)
-		}
-	}
 	return all
 }

@@ -1,0 +1,72 @@
+package proxyapi_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/lictor/lictor/internal/api/apitest"
+	"github.com/lictor/lictor/internal/api/v1/catalogapi"
+	"github.com/lictor/lictor/internal/api/v1/proxyapi"
+	"github.com/lictor/lictor/internal/cluster/fsm"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// exportAll exports all services to the peer east, and returns the configuration stream of a mesh gateway.
+func (w *proxied) exportAll() *proxyapi.ProxyFeed {
+	if _, err := w.Raft.Propose(apitest.Ctx, fsm.PeeringSet{Peering: peeringTo("east")}); err != nil {
+		w.T.Fatal(err)
+	}
+	w.Set(tenancy.Default, `{"Kind":"exported-services","Name":"default","Services":[{"Name":"*","Consumers":[{"Peer":"east"}]}]}`)
+	gateway := catalog.Service{Kind: catalog.KindMeshGateway, ID: "gateway", Service: "gateway", Port: 8443, Scope: tenancy.Default}
+	w.catalog.Register(catalogapi.Registration{Node: catalog.Node{Node: "gateway", Address: "127.0.0.1"}, Service: &gateway})
+	return w.proxies.Feed(w.Root, gateway)
+}
+
+// meshService registers an instance and its sidecar.
+func (w *proxied) meshService(name, status string) {
+	w.catalog.Register(catalogapi.Registration{Node: catalog.Node{Node: name, Address: "127.0.0.1"}, Service: &catalog.Service{Service: name}})
+	w.instance(name, "127.0.0.1", name, status)
+}
+
+func TestPeers_ExportWildcard(t *testing.T) {
+	w := newProxied(t)
+	w.meshService("api", catalog.Passing)
+	w.catalog.Register(catalogapi.Registration{Node: catalog.Node{Node: "n", Address: "127.0.0.1"}, Service: &catalog.Service{
+		Service: "db", Kind: catalog.KindConnectProxy, Port: 21000, Proxy: catalog.Proxy{DestinationServiceName: "db"},
+	}})
+	w.Set(tenancy.Default, `{"Kind":"service-resolver","Name":"API","ConnectTimeout":"3s"}`)
+	w.Set(tenancy.Default, `{"Kind":"service-resolver","Name":"shop","Redirect":{"Service":"api"}}`)
+	var names []string
+	for _, x := range next(t, w.exportAll()).PeerExports {
+		names = append(names, x.DestinationName)
+	}
+	if got, want := fmt.Sprint(names), "[api db shop]"; got != want {
+		t.Errorf("* exports %s, want %s", got, want)
+	}
+}
+
+// BenchmarkExportedCheck measures the CPU time from one changed check to the next snapshot of a mesh gateway, with all
+// services exported.
+func BenchmarkExportedCheck(b *testing.B) {
+	for _, services := range []int{1000, 10000} {
+		b.Run(fmt.Sprint(services), func(b *testing.B) {
+			w := newProxied(b)
+			for i := range services {
+				w.meshService(fmt.Sprint("s", i), catalog.Passing)
+			}
+			f := w.exportAll()
+			if _, err := f.Next(b.Context()); err != nil {
+				b.Fatal(err)
+			}
+			spent := processorTime()
+			for n := 0; b.Loop(); n++ {
+				w.instance("s0", "127.0.0.1", "s0", []string{catalog.Critical, catalog.Passing}[n%2])
+				if _, err := f.Next(b.Context()); err != nil {
+					b.Fatal(err)
+				}
+			}
+			b.ReportMetric(float64((processorTime()-spent).Milliseconds())/float64(b.N), "CPU-ms/op")
+		})
+	}
+}
