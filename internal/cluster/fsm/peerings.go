@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"slices"
+
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/catalog"
@@ -10,6 +12,10 @@ import (
 
 // VersionPeerings is the format version that stores peerings.
 const VersionPeerings = 133
+
+// VersionImportDifferences is the format version that stores differences of imported services, services without
+// instances, and the health of a peer's gateways and sidecars.
+const VersionImportDifferences = versionFormatInUse
 
 func init() {
 	register(commands{
@@ -36,6 +42,13 @@ func (c PeeringSet) Apply(tx *state.Tx) error {
 		return err
 	}
 	return tx.PutPeering(c.Peering)
+}
+
+func (c PeeringSet) minVersion() uint64 {
+	if c.Peering.Remote.GatewaysCritical {
+		return VersionImportDifferences
+	}
+	return 0
 }
 
 // PeeringDelete removes a peering that has no imported services any more.
@@ -81,20 +94,31 @@ type ImportSet struct {
 	Nodes     []catalog.Node
 	Instances []catalog.Instance
 	Checks    []catalog.Check
+
+	// With a Difference the other instances stay, and so does a service without instances.
+	Difference *peering.Difference `codec:",omitempty"`
+}
+
+func (c ImportSet) minVersion() uint64 {
+	if c.Difference != nil || c.Import.Routed || c.Import.Unreachable {
+		return VersionImportDifferences
+	}
+	return 0
 }
 
 // Apply implements Command. It returns errs.NotFound, with nothing changed, if the peering does not exist any more, or
-// is being deleted and the service has instances.
+// is being deleted and the service is not removed. It returns ErrChanged for a difference to another revision.
 func (c ImportSet) Apply(tx *state.Tx) error {
+	remove := len(c.Instances) == 0 && c.Difference == nil
 	p, err := tx.PeeringByID(nil, c.Peering)
 	if err != nil {
 		return err
 	}
-	if p == nil || len(c.Instances) > 0 && p.DeletedAt != nil {
+	if p == nil || !remove && p.DeletedAt != nil {
 		return errs.New(errs.NotFound, "the peering does not exist")
 	}
 	s := tenancy.Scope{Partition: p.Partition, Namespace: c.Import.Namespace}.Imported(p.Name)
-	old, err := tx.ServiceInstances(nil, s, c.Import.Name)
+	old, err := c.replaced(tx, s)
 	if err != nil {
 		return err
 	}
@@ -104,16 +128,48 @@ func (c ImportSet) Apply(tx *state.Tx) error {
 	if err := tx.DeleteTogether(func() error { return c.removeOld(tx, old) }); err != nil {
 		return err
 	}
-	if len(c.Instances) == 0 {
+	if remove {
+		if err := tx.DropVirtualIP(s, c.Import.Name); err != nil {
+			return err
+		}
 		return tx.DeleteImport(s, c.Import.Name)
 	}
-	// Transparent proxies call imported services too. The address ends with the last instance.
+	// Transparent proxies call imported services too.
 	if err := tx.AssignVirtualIP(s, c.Import.Name); err != nil {
 		return err
 	}
 	i := c.Import
 	i.Scope = s
 	return tx.PutImport(i)
+}
+
+// replaced returns the stored instances that c replaces or removes.
+func (c ImportSet) replaced(tx *state.Tx, s tenancy.Scope) ([]*catalog.Instance, error) {
+	if c.Difference == nil {
+		return tx.ServiceInstances(nil, s, c.Import.Name)
+	}
+	stored, err := tx.Import(nil, s, c.Import.Name)
+	if err != nil {
+		return nil, err
+	}
+	if stored == nil && c.Difference.Base != "" || stored != nil && stored.Revision != c.Difference.Base {
+		return nil, ErrChanged
+	}
+	keys := slices.Clone(c.Difference.Removed)
+	for i := range c.Instances {
+		keys = append(keys, peering.InstanceKey{Node: c.Instances[i].Node, ID: c.Instances[i].ID})
+	}
+	var old []*catalog.Instance
+	for _, k := range keys {
+		i, err := tx.Instance(nil, s, k.Node, k.ID)
+		if err != nil {
+			return nil, err
+		}
+		if i != nil && tenancy.SameName(i.Service.Service, c.Import.Name) { // a renamed instance belongs to another service
+			old = append(old, i)
+		}
+	}
+	return old, nil
 }
 
 func (c ImportSet) put(tx *state.Tx, s tenancy.Scope) error {
@@ -214,7 +270,7 @@ func (c ImportFail) Apply(tx *state.Tx) error {
 	for _, i := range all {
 		check := catalog.Check{
 			Node: i.Node, CheckID: peeringCheck + i.ID, Name: "Cluster peering", Status: catalog.Critical, Output: c.Output,
-			ServiceID: i.ID, Type: "peering", Scope: s,
+			ServiceID: i.ID, Type: peering.CheckType, Scope: s,
 		}
 		if err := tx.PutCheck(check); err != nil {
 			return err

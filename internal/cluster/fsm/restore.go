@@ -10,6 +10,7 @@ import (
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/peering"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -64,6 +65,10 @@ func rowVersion(row any) uint64 {
 		return Register{Instance: r}.minVersion()
 	case *configentry.Entry:
 		return ConfigEntrySet{Entry: *r}.minVersion()
+	case *peering.Peering:
+		return PeeringSet{Peering: *r}.minVersion()
+	case *peering.Import:
+		return ImportSet{Import: *r}.minVersion()
 	}
 	return 0
 }

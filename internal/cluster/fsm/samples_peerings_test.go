@@ -38,6 +38,9 @@ func init() {
 		if old := one[peering.Import](r, state.TableImports); old != nil && r.maybe() {
 			c.Import = *old
 		}
+		if r.maybe() {
+			c.Difference = &peering.Difference{Base: pick(r, "", "r1"), Removed: []peering.InstanceKey{{Node: r.id("n"), ID: c.Import.Name + "1"}}}
+		}
 		return c
 	}
 	generators[136] = func(r *random) Command {

@@ -1,6 +1,8 @@
 package peerstream
 
 import (
+	"cmp"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -34,6 +36,7 @@ type changeSet struct {
 	exports  bool                         // what is exported, or the protocol of all services
 	remote   bool                         // what the cluster says about itself
 	peerings bool
+	resend   map[configentry.Service]bool // the peer asks for all their instances
 }
 
 // subscribe begins with a subscription for which everything has changed.
@@ -79,12 +82,31 @@ func (c *changes) Observe(_ uint64, _ time.Time, rows memdb.Changes) {
 		}
 		for s := range c.all {
 			if s.add(v) {
-				select {
-				case s.wake <- struct{}{}:
-				default:
-				}
+				s.notify()
 			}
 		}
+	}
+}
+
+// resend adds the services for which the peer asks, by their keys in Imported.
+func (c *changes) resend(s *subscription, keys []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if s.changed.resend == nil {
+		s.changed.resend = map[configentry.Service]bool{}
+	}
+	for _, key := range keys {
+		if len(s.changed.resend) < defaultLimits.services {
+			s.changed.resend[serviceOfKey(s.partition, key)] = true
+		}
+	}
+	s.notify()
+}
+
+func (s *subscription) notify() {
+	select {
+	case s.wake <- struct{}{}:
+	default:
 	}
 }
 
@@ -92,7 +114,7 @@ func (c *changes) Observe(_ uint64, _ time.Time, rows memdb.Changes) {
 func (s *subscription) add(row any) bool {
 	switch row := row.(type) {
 	case *state.ServiceIndex:
-		name := row.ServiceName()
+		name := cmp.Or(row.ServiceName(), row.ConnectName())
 		if name == "" || row.Partition != s.partition && row.Partition != tenancy.DefaultName {
 			return false
 		}
@@ -103,7 +125,7 @@ func (s *subscription) add(row any) bool {
 			s.changed.remote = true
 		case row.Partition != s.partition:
 			return false
-		case row.Kind == configentry.KindServiceDefaults:
+		case row.Kind == configentry.KindServiceDefaults, slices.Contains(configentry.ChainKinds, row.Kind):
 			s.addService(configentry.Service{Name: tenancy.Fold(row.Name), Scope: row.Scope})
 		case row.Kind == configentry.KindExportedServices, row.Kind == configentry.KindSamenessGroup, row.Kind == configentry.KindProxyDefaults:
 			s.changed.exports = true

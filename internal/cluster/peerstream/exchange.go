@@ -11,7 +11,6 @@ import (
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/errs"
-	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/peering"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -24,6 +23,7 @@ var (
 	errDeletedThere = errs.New(errs.NotFound, "the other cluster has deleted the peering")
 	errSilent       = errs.New(errs.Unavailable, "the other cluster has sent nothing for too long")
 	errReplaced     = errs.New(errs.Unavailable, "another connection has replaced this one")
+	errUpgraded     = errs.New(errs.Unavailable, "all servers are upgraded: the next connection exchanges differences")
 )
 
 // exchange is an open stream of a peering. Both clusters run the same code.
@@ -31,11 +31,20 @@ type exchange struct {
 	*link
 	peering *peering.Peering // at the start
 	stream  Stream
-	theirs  chan map[string]string // receives the revisions that the peer has imported
+	theirs  chan *Imported // receives what the peer has imported
+
+	catalog      *importedCatalog
+	subscription *subscription
 }
 
 // run sends and receives until an error ends the stream. It returns after everything received was replicated.
 func (x *exchange) run(ctx context.Context) error {
+	var err error
+	if x.catalog, err = newImportedCatalog(x.link, x.peering); err != nil {
+		return err
+	}
+	x.subscription = x.changes.subscribe(x.peering.Partition)
+	defer x.changes.unsubscribe(x.subscription)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	received := make(chan error, 1)
@@ -44,7 +53,7 @@ func (x *exchange) run(ctx context.Context) error {
 		cancel(err)
 		received <- err
 	}()
-	err := x.send(ctx)
+	err = x.send(ctx)
 	if errors.Is(err, errDeletedHere) { // the peer ends the stream, so that the message is not lost
 		end := time.AfterFunc(x.timeout(), func() { cancel(err) })
 		defer end.Stop()
@@ -110,7 +119,7 @@ func (x *exchange) handle(ctx context.Context, in *importer, m *Message) error {
 		return errDeletedThere
 	case m.Imported != nil:
 		select {
-		case x.theirs <- m.Imported.Revisions:
+		case x.theirs <- m.Imported:
 		default: // only the first one counts
 		}
 	case m.Remote != nil:
@@ -126,6 +135,7 @@ func (x *exchange) handle(ctx context.Context, in *importer, m *Message) error {
 		}
 		return x.update(ctx, x.id, func(p *peering.Peering) {
 			p.Remote = *m.Remote
+			p.Remote.GatewaysCritical = m.Remote.GatewaysCritical && x.catalog.differences
 			if !owns {
 				p.Remote.TrustDomain, p.Remote.Roots = "", nil
 			}
@@ -141,7 +151,9 @@ func (x *exchange) handle(ctx context.Context, in *importer, m *Message) error {
 			}
 		})
 	case m.Service != nil:
-		return in.add(ctx, x.id, m.Service)
+		return x.catalog.add(ctx, in, m.Service)
+	case m.Resend != nil:
+		x.changes.resend(x.subscription, m.Resend)
 	}
 	return nil
 }
@@ -168,28 +180,36 @@ func (x *exchange) send(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := x.sendMessage(&Message{Imported: &Imported{Revisions: revisions}}); err != nil {
+	if err := x.sendMessage(&Message{Imported: &Imported{Revisions: revisions, Differences: x.catalog.differences}}); err != nil {
 		return err
 	}
-	changes := x.changes.subscribe(x.peering.Partition)
-	defer x.changes.unsubscribe(changes)
 	s := sender{exchange: x}
 	select {
 	case theirs := <-x.theirs:
 		s.exporter = newExporter(x.log, x.peering.Partition, x.peering.Name, theirs)
+		s.exporter.datacenter = x.Datacenter
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 	heartbeat := time.NewTicker(x.heartbeat())
 	defer heartbeat.Stop()
 	for {
-		if err := s.sendChanges(ctx, x.changes.take(changes)); err != nil {
+		if err := s.sendChanges(ctx, x.changes.take(x.subscription)); err != nil {
 			return err
 		}
 		select {
-		case <-changes.wake:
+		case <-x.subscription.wake:
 			backoff.For(ctx, combineTime)
+		case <-x.catalog.wake:
+			if keys := x.catalog.takeMissing(); len(keys) > 0 {
+				if err := x.sendMessage(&Message{Resend: keys}); err != nil {
+					return err
+				}
+			}
 		case <-heartbeat.C:
+			if !x.catalog.differences && storesDifferences(x.Store.Read()) {
+				return errUpgraded
+			}
 			if err := x.sendMessage(&Message{}); err != nil {
 				return err
 			}
@@ -225,18 +245,9 @@ func (s *sender) sendChanges(ctx context.Context, changed changeSet) error {
 			return err
 		}
 	}
-	services := make([]configentry.Service, 0, len(changed.services))
-	if changed.exports {
-		var err error
-		if services, err = s.exporter.all(tx); err != nil {
-			return err
-		}
-	} else {
-		for name := range changed.services {
-			if name.Partition == s.peering.Partition {
-				services = append(services, name)
-			}
-		}
+	services, err := s.exporter.affected(tx, changed)
+	if err != nil {
+		return err
 	}
 	for _, name := range services {
 		if ctx.Err() != nil {

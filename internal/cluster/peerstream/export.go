@@ -1,9 +1,6 @@
 package peerstream
 
 import (
-	"crypto/sha256"
-	"encoding/base64"
-	"encoding/json"
 	"log/slog"
 	"maps"
 	"slices"
@@ -13,28 +10,51 @@ import (
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/peering"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// maxService is the maximum size of an exported service as JSON, in bytes.
-const maxService = 8 << 20
+// Maximum sizes of an exported service as JSON, in bytes.
+const (
+	maxService      = 24 << 20
+	maxWholeService = 8 << 20 // for a peer that stores it with one command
+)
+
+// tooLarge is the revision of a service over the maximum size.
+const tooLarge = "too large"
 
 // exporter compares the exported services with those that the peer has.
 type exporter struct {
 	log             *slog.Logger
+	datacenter      string
 	partition, peer string // of the peering
+	differences     bool   // see Imported
 	rules           *configentry.ExportedServices
-	known           map[configentry.Service]string // revisions that the peer has, by name in lower case
-	renamed         bool                           // a name was added to known or removed
-	large           map[configentry.Service]bool   // services over maxService, which are logged once
+
+	// Names are in lower case.
+	known   map[configentry.Service]sent                         // what the peer has
+	renamed bool                                                 // a name was added to known or removed
+	large   map[configentry.Service]bool                         // services over the maximum size, which are logged once
+	routes  map[configentry.Service]map[configentry.Service]bool // for a service, the exported ones whose requests lead there
 }
 
-// newExporter returns an exporter for a peer with the given revisions; see Imported.
-func newExporter(log *slog.Logger, partition, peer string, revisions map[string]string) *exporter {
-	e := &exporter{log: log, partition: partition, peer: peer, known: map[configentry.Service]string{}, large: map[configentry.Service]bool{}, renamed: true}
-	for key, revision := range revisions {
-		namespace, name, _ := strings.Cut(key, "/")
-		e.known[configentry.Service{Name: tenancy.Fold(name), Scope: tenancy.Scope{Partition: partition, Namespace: namespace}}] = revision
+// sent is the last content of a service that the peer has received.
+type sent struct {
+	revision string
+	hashes   map[peering.InstanceKey]digest // nil if the next update has to be the whole service
+}
+
+// newExporter returns an exporter for a peer that has imported theirs, or nothing if that is nil.
+func newExporter(log *slog.Logger, partition, peer string, theirs *Imported) *exporter {
+	e := &exporter{
+		log: log, partition: partition, peer: peer, renamed: true,
+		known: map[configentry.Service]sent{}, large: map[configentry.Service]bool{},
+	}
+	if theirs != nil {
+		e.differences = theirs.Differences
+		for key, revision := range theirs.Revisions {
+			e.known[serviceOfKey(partition, key)] = sent{revision: revision}
+		}
 	}
 	return e
 }
@@ -42,24 +62,47 @@ func newExporter(log *slog.Logger, partition, peer string, revisions map[string]
 // importKey is the key of a service in Imported.
 func importKey(namespace, name string) string { return namespace + "/" + tenancy.Fold(name) }
 
+// serviceOfKey reverses importKey.
+func serviceOfKey(partition, key string) configentry.Service {
+	namespace, name, _ := strings.Cut(key, "/")
+	return configentry.Service{Name: tenancy.Fold(name), Scope: tenancy.Scope{Partition: partition, Namespace: namespace}}
+}
+
+// affected returns the services that may need an update after changes.
+func (e *exporter) affected(tx *state.Tx, changed changeSet) ([]configentry.Service, error) {
+	services := map[configentry.Service]bool{}
+	for s := range changed.resend {
+		if _, known := e.known[s]; known {
+			e.known[s], services[s] = sent{}, true
+		}
+	}
+	if changed.exports {
+		return e.all(tx)
+	}
+	for s := range changed.services {
+		if s.Partition == e.partition {
+			services[s] = true
+			maps.Copy(services, e.routes[s])
+		}
+	}
+	return slices.Collect(maps.Keys(services)), nil
+}
+
 // all reads the rules, and returns the services that the peer has or may get.
 func (e *exporter) all(tx *state.Tx) ([]configentry.Service, error) {
-	rules, _, err := tx.ExportRules(nil, e.partition)
+	var err error
+	if e.rules, _, err = tx.ExportRules(nil, e.partition); err != nil {
+		return nil, err
+	}
+	exports, _, err := tx.Exports(nil, e.partition)
 	if err != nil {
 		return nil, err
 	}
+	e.routes = map[configentry.Service]map[configentry.Service]bool{}
 	services := maps.Clone(e.known)
-	e.rules = rules
-	if rules != nil {
-		names, err := tx.ServiceNames(nil, tenancy.Scope{Partition: e.partition, Namespace: tenancy.Wildcard})
-		if err != nil {
-			return nil, err
-		}
-		for i := range names {
-			s := configentry.Service{Name: tenancy.Fold(names[i].Name), Scope: names[i].Scope}
-			if e.rules.ExportsToPeer(s.Scope, s.Name, e.peer) {
-				services[s] = ""
-			}
+	for _, x := range exports {
+		if slices.ContainsFunc(x.Consumers, func(c configentry.Consumer) bool { return tenancy.SameName(c.Peer, e.peer) }) {
+			services[configentry.Service{Name: tenancy.Fold(x.Name), Scope: x.Scope}] = sent{}
 		}
 	}
 	return slices.SortedFunc(maps.Keys(services), configentry.Service.Compare), nil
@@ -67,44 +110,77 @@ func (e *exporter) all(tx *state.Tx) ([]configentry.Service, error) {
 
 // update returns the message about a service, nil if the peer has its content already.
 func (e *exporter) update(tx *state.Tx, s configentry.Service) (*Service, error) {
-	out := &Service{Name: s.Name, Namespace: s.Namespace}
-	if e.rules != nil && e.rules.ExportsToPeer(s.Scope, s.Name, e.peer) {
-		if err := out.read(tx, s); err != nil {
-			return nil, err
-		}
+	out, err := e.content(tx, s)
+	if err != nil {
+		return nil, err
 	}
-	if len(out.Instances) > 0 {
-		text, err := json.Marshal(out)
-		if err != nil {
-			return nil, err
-		}
-		if len(text) <= maxService {
-			sum := sha256.Sum256(text)
-			out.Revision = base64.RawStdEncoding.EncodeToString(sum[:16])
-			delete(e.large, s)
-		} else {
-			if !e.large[s] {
-				e.log.Warn("a service is too large to be exported", logging.Service, s.Name, logging.Namespace, s.Namespace, "bytes", len(text), "max", maxService)
-			}
-			e.large[s] = true
-			out.Nodes, out.Instances, out.Checks = nil, nil, nil
-		}
+	if out == nil {
+		delete(e.large, s)
+		return e.withdraw(s), nil
 	}
-	revision, known := e.known[s]
-	if len(out.Instances) == 0 {
-		if !known {
-			return nil, nil
-		}
-		delete(e.known, s)
-		e.renamed = true
-		return &Service{Name: s.Name, Namespace: s.Namespace}, nil
+	list, err := out.split()
+	if err != nil {
+		return nil, err
 	}
-	e.known[s] = out.Revision
-	e.renamed = e.renamed || !known
-	if known && revision == out.Revision {
+	next, limit := sent{revision: list.revision(out), hashes: list.hashes()}, maxWholeService
+	if e.differences {
+		limit = maxService
+	}
+	if list.size <= limit {
+		delete(e.large, s)
+	} else {
+		if !e.large[s] {
+			e.log.Warn("a service is too large to be exported",
+				logging.Service, s.Name, logging.Namespace, s.Namespace, "bytes", list.size, "max", limit)
+		}
+		e.large[s] = true
+		if !e.differences {
+			return e.withdraw(s), nil
+		}
+		out, next = &Service{Name: s.Name, Namespace: s.Namespace, TooLarge: true}, sent{revision: tooLarge}
+	}
+	last, known := e.known[s]
+	e.known[s], e.renamed = next, e.renamed || !known
+	if last.revision == next.revision {
 		return nil, nil
 	}
+	out.Revision = next.revision
+	if e.differences && last.hashes != nil && next.hashes != nil {
+		changed, removed := list.since(last.hashes)
+		out.Nodes, out.Instances, out.Checks = join(changed)
+		out.Difference, out.Count = &peering.Difference{Base: last.revision, Removed: removed}, len(next.hashes)
+	}
 	return out, nil
+}
+
+// withdraw returns the message that removes a service, nil if the peer does not have it.
+func (e *exporter) withdraw(s configentry.Service) *Service {
+	if _, known := e.known[s]; !known {
+		return nil
+	}
+	delete(e.known, s)
+	e.renamed = true
+	return &Service{Name: s.Name, Namespace: s.Namespace}
+}
+
+// content returns a whole service without its revision, nil if it is not exported or has neither instances nor a router,
+// splitter or resolver.
+func (e *exporter) content(tx *state.Tx, s configentry.Service) (*Service, error) {
+	if e.rules == nil || !e.rules.ExportsToPeer(s.Scope, s.Name, e.peer) {
+		return nil, nil
+	}
+	out := &Service{Name: s.Name, Namespace: s.Namespace}
+	if err := out.read(tx, s); err != nil {
+		return nil, err
+	}
+	chained, err := hasChain(tx, s)
+	if err != nil || len(out.Instances) == 0 && (!chained || !e.differences) {
+		return nil, err
+	}
+	if out.Protocol, err = configentry.ProtocolOf(entriesOf(tx), s); err != nil || !e.differences {
+		return out, err
+	}
+	return out, e.addPath(tx, out, s, chained)
 }
 
 // read adds the content of a service: what clients in another cluster need. Indexes and the output of checks are left out,
@@ -141,15 +217,7 @@ func (out *Service) read(tx *state.Tx, s configentry.Service) error {
 		out.Name = i.Service.Service
 		out.Instances = append(out.Instances, exported(i))
 	}
-	if len(out.Instances) == 0 {
-		return nil
-	}
-	find := func(k configentry.Kind, at tenancy.Scope, name string) (*configentry.Entry, error) {
-		e, _, err := tx.ConfigEntry(nil, k, at, name)
-		return e, err
-	}
-	out.Protocol, err = configentry.ProtocolOf(find, s)
-	return err
+	return nil
 }
 
 // exported returns i without what concerns only this cluster.

@@ -10,7 +10,6 @@ import (
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/catalog"
-	"github.com/lictor/lictor/internal/model/peering"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -42,23 +41,17 @@ func newImporter(raft Proposer, log *slog.Logger) *importer {
 	return in
 }
 
-// add replicates what a peer sent about a service. It waits while too much is in progress, and returns the error of an
-// earlier command.
-func (in *importer) add(ctx context.Context, peeringID string, s *Service) error {
-	cmd, err := importSet(peeringID, s)
-	if err != nil {
-		in.log.Warn("a service of a peer is not valid", logging.Service, s.Name, logging.Namespace, s.Namespace, logging.Err, err)
-		return nil
-	}
-	keys := make([]string, 0, len(s.Instances)+1)
-	for i := range s.Instances {
-		keys = append(keys, s.Namespace+"\x00"+tenancy.Fold(s.Instances[i].Node)+"\x00"+s.Instances[i].ID)
-	}
-	return in.propose(ctx, cmd, append(keys, importKey(s.Namespace, s.Name)))
-}
-
 // propose replicates cmd after all commands with one of its keys.
 func (in *importer) propose(ctx context.Context, cmd fsm.Command, keys []string) error {
+	return in.start(keys, func() error {
+		_, err := in.raft.Propose(ctx, cmd)
+		return err
+	})
+}
+
+// start runs write after all writes with one of its keys. It waits while too much is in progress, and returns the error of
+// an earlier write.
+func (in *importer) start(keys []string, write func() error) error {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	size := len(keys)
@@ -75,7 +68,7 @@ func (in *importer) propose(ctx context.Context, cmd fsm.Command, keys []string)
 		in.busy[k] = true
 	}
 	in.running.Go(func() {
-		_, err := in.raft.Propose(ctx, cmd)
+		err := write()
 		if errs.KindOf(err) == errs.Invalid {
 			in.log.Warn("a service of a peer cannot be stored", "key", keys[len(keys)-1], logging.Err, err)
 			err = nil
@@ -104,43 +97,43 @@ func (in *importer) wait() error {
 	return in.err
 }
 
-// importSet returns the command for what a peer sent. It returns errs.Invalid for a service that could not be read or
-// called, so that a faulty peer harms only itself.
-func importSet(peeringID string, s *Service) (fsm.ImportSet, error) {
+// normalizeName returns errs.Invalid unless what a peer sent has the name of a service.
+func (s *Service) normalizeName() error {
 	scope, err := tenancy.Parse(tenancy.DefaultName, s.Namespace)
 	if err != nil {
-		return fsm.ImportSet{}, err
+		return err
 	}
 	if s.Name == "" || s.Name == tenancy.Wildcard || len(s.Name) > 256 {
-		return fsm.ImportSet{}, errs.Errorf(errs.Invalid, "invalid service name %.300q", s.Name)
+		return errs.Errorf(errs.Invalid, "invalid service name %.300q", s.Name)
 	}
 	s.Namespace = scope.Namespace
+	return nil
+}
+
+// normalize returns errs.Invalid for a service that could not be read or called, so that a faulty peer harms only itself.
+func (s *Service) normalize() error {
 	nodes := map[string]bool{}
 	for i := range s.Nodes {
 		if s.Nodes[i].Node == "" {
-			return fsm.ImportSet{}, errs.New(errs.Invalid, "a node without a name")
+			return errs.New(errs.Invalid, "a node without a name")
 		}
 		nodes[tenancy.Fold(s.Nodes[i].Node)] = true
 	}
 	for n := range s.Instances {
 		i := &s.Instances[n]
 		if !nodes[tenancy.Fold(i.Node)] || !tenancy.SameName(i.Service.Service, s.Name) {
-			return fsm.ImportSet{}, errs.Errorf(errs.Invalid, "instance %.300q has another service or an unknown node", i.ID)
+			return errs.Errorf(errs.Invalid, "instance %.300q has another service or an unknown node", i.ID)
 		}
 		if err := i.CheckAddresses(); err != nil {
-			return fsm.ImportSet{}, err
+			return err
 		}
 		*i = exported(i)
 		i.Kind = catalog.KindTypical
 	}
 	for i := range s.Checks {
 		if c := &s.Checks[i]; !catalog.ValidStatus(c.Status) || c.CheckID == "" || !nodes[tenancy.Fold(c.Node)] {
-			return fsm.ImportSet{}, errs.Errorf(errs.Invalid, "check %.300q is not valid", c.CheckID)
+			return errs.Errorf(errs.Invalid, "check %.300q is not valid", c.CheckID)
 		}
 	}
-	return fsm.ImportSet{
-		Peering: peeringID,
-		Import:  peering.Import{Name: s.Name, Scope: scope, Protocol: s.Protocol, Revision: s.Revision},
-		Nodes:   s.Nodes, Instances: s.Instances, Checks: s.Checks,
-	}, nil
+	return nil
 }

@@ -36,6 +36,8 @@ type link struct {
 	started bool                    // there was a stream
 	last    time.Time               // of the last message, or the start of run
 
+	rejected map[string]string // why services of the last stream are not imported, by importKey; guarded by mu
+
 	informed bool // the other cluster knows that the peering was deleted; used by run only
 }
 
@@ -182,7 +184,7 @@ func (l *link) exchange(ctx context.Context, p *peering.Peering, s *session) err
 		return err
 	}
 	l.log.Info("connected to the other cluster")
-	x := &exchange{link: l, peering: p, stream: s.stream, theirs: make(chan map[string]string, 1)}
+	x := &exchange{link: l, peering: p, stream: s.stream, theirs: make(chan *Imported, 1)}
 	err := x.run(ctx)
 	l.log.Info("the connection to the other cluster has ended", "reason", err)
 	l.mu.Lock()
@@ -233,8 +235,9 @@ func (l *link) remove(ctx context.Context, p *peering.Peering) error {
 }
 
 func (l *link) removeImports(ctx context.Context, p *peering.Peering) error {
+	l.clearRejected()
 	return l.eachImport(ctx, p, func(i *peering.Import) fsm.Command {
-		return fsm.ImportSet{Peering: p.ID, Import: *i}
+		return fsm.ImportSet{Peering: p.ID, Import: peering.Import{Name: i.Name, Scope: i.Scope}}
 	})
 }
 
@@ -310,7 +313,11 @@ func (l *link) exported(e *exporter) {
 func (l *link) state() (peering.Status, bool) {
 	l.mu.Lock()
 	status, started := l.status, l.started
+	for key, reason := range l.rejected {
+		status.ImportErrors = append(status.ImportErrors, key+": "+reason)
+	}
 	l.mu.Unlock()
+	slices.Sort(status.ImportErrors)
 	p, err := l.Store.Read().PeeringByID(nil, l.id)
 	if err != nil || p == nil {
 		return status, started

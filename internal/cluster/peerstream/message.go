@@ -15,6 +15,7 @@ type Message struct {
 	Remote   *peering.Remote `json:",omitempty"` // replaces what the sender said about itself
 	Servers  []string        `json:",omitempty"` // replaces the addresses for the dialer, "host:port"
 	Service  *Service        `json:",omitempty"` // replaces an exported service
+	Resend   []string        `json:",omitempty"` // asks for whole services, by their keys in Imported
 	Deleted  bool            `json:",omitempty"` // the sender has deleted the peering
 }
 
@@ -28,17 +29,27 @@ type Hello struct {
 
 // Imported has the revision of each service that the sender has imported, by "namespace/name" in lower case. The receiver
 // sends only services that differ, and removes those that it does not export any more.
-type Imported struct{ Revisions map[string]string }
+type Imported struct {
+	Revisions map[string]string
+	// Differences is set if the sender accepts the optional fields of Service, and services without instances.
+	Differences bool `json:",omitempty"`
+}
 
 // Service is an exported service with its instances, their nodes, and the checks of both, in the exporter's namespace.
-// Without instances it is not exported any more.
+// Without instances and a revision it is not exported any more.
 type Service struct {
 	Name, Namespace string
 	Protocol        string
-	Revision        string // a hash of the other fields
+	Revision        string // a hash of the whole service
 	Nodes           []catalog.Node
 	Instances       []catalog.Instance
 	Checks          []catalog.Check
+
+	Routed      bool                `json:",omitempty"` // see peering.Import
+	Unreachable bool                `json:",omitempty"`
+	Difference  *peering.Difference `json:",omitempty"`
+	Count       int                 `json:",omitempty"` // of all instances, with a Difference
+	TooLarge    bool                `json:",omitempty"` // the content is missing, since it exceeds maxService
 }
 
 // Stream is one side of a stream. Send and Recv are each called by one goroutine at a time.

@@ -1,6 +1,7 @@
 package peerstream
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,6 +41,9 @@ type cluster struct {
 
 	mu    sync.Mutex
 	index uint64
+	bytes int // of all commands
+
+	maxCommand int // bytes; 0 is the limit of a server
 }
 
 func newCluster(t testing.TB, datacenter string) *cluster {
@@ -70,7 +74,11 @@ func (c *cluster) Propose(_ context.Context, cmd fsm.Command) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
+	if len(data) > cmp.Or(c.maxCommand, 8<<20) { // as raftnode does
+		return 0, errs.New(errs.Invalid, "the request is too large")
+	}
 	c.index++
+	c.bytes += len(data)
 	return c.index, c.fsm.Apply(&raft.Log{Index: c.index, Data: data, AppendedAt: time.Now()}).(fsm.Applied).Errors[0]
 }
 
@@ -377,6 +385,9 @@ func TestExchange_RandomChanges(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 40))
 			a, b := newCluster(t, "dc1"), newCluster(t, "dc2")
 			defer func() { a.stop(); b.stop() }()
+			if b.upgrade(); seed%2 == 0 { // otherwise a gets whole services
+				a.upgrade()
+			}
 			aID, bID := a.peer("dc2"), b.peer("dc1")
 			cut := connect(a, aID, b, bID)
 			for range 80 {
@@ -465,7 +476,7 @@ func randomChange(r *rand.Rand, c *cluster, peer string) {
 func compare(exporter *cluster, peer string, importer *cluster, home string) {
 	exporter.t.Helper()
 	there, here := exporter.store.Read(), importer.store.Read()
-	e := newExporter(exporter.Log, "default", peer, nil)
+	e := newExporter(exporter.Log, "default", peer, &Imported{Differences: storesDifferences(here)})
 	names, err := e.all(there)
 	if err != nil {
 		exporter.t.Fatal(err)
@@ -491,7 +502,7 @@ func compare(exporter *cluster, peer string, importer *cluster, home string) {
 			exporter.t.Errorf("%s is not imported: %v", name.Name, err)
 			continue
 		}
-		got.Protocol, got.Revision = i.Protocol, i.Revision
+		got.Protocol, got.Revision, got.Unreachable = i.Protocol, i.Revision, i.Unreachable
 		instances += len(got.Instances)
 		if !reflect.DeepEqual(got, want) {
 			exporter.t.Errorf("%s: got %+v\nwant %+v", name.Name, got, want)

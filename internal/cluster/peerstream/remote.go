@@ -21,7 +21,7 @@ func describe(tx *state.Tx, datacenter string, p *peering.Peering) (*peering.Rem
 			r.TrustDomain = root.TrustDomain
 		}
 	}
-	if r.Gateways, err = tx.GatewayAddresses(nil, p.Partition, "wan"); err != nil {
+	if r.Gateways, r.GatewaysCritical, err = tx.GatewayHealth(nil, p.Partition, "wan"); err != nil {
 		return nil, err
 	}
 	servers, err := tx.ServiceInstances(nil, tenancy.Default, catalog.ServersName)

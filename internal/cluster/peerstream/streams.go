@@ -35,6 +35,7 @@ type Streams struct {
 	Timeout      time.Duration // for a handshake with another cluster; 0 is 5 s
 	LastRetry    time.Duration // longest wait between attempts to connect; 0 is 10 s
 
+	limits  limits // zero is defaultLimits
 	changes changes
 
 	mu    sync.Mutex

@@ -34,6 +34,15 @@ func (m *ServiceIndex) ServiceName() string {
 	return name
 }
 
+// ConnectName is ServiceName for the mark of the instances that accept mesh traffic for a service.
+func (m *ServiceIndex) ConnectName() string {
+	name, found := strings.CutPrefix(m.Key, markConnect)
+	if !found {
+		return ""
+	}
+	return name
+}
+
 func markAt(m *ServiceIndex) (tenancy.Scope, string) { return m.Scope, m.Key }
 
 var marks = stored(64, &resource[ServiceIndex]{

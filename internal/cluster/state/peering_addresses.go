@@ -61,9 +61,15 @@ func (tx *Tx) PeeringAddresses(ws memdb.WatchSet) ([]string, error) {
 // outside its network, or "lan", else the address of the instance. Several gateways can have one address, of a load
 // balancer. Critical gateways are left out, unless all are.
 func (tx *Tx) GatewayAddresses(ws memdb.WatchSet, partition, tag string) ([]peering.Address, error) {
+	all, _, err := tx.GatewayHealth(ws, partition, tag)
+	return all, err
+}
+
+// GatewayHealth is GatewayAddresses, and also reports whether the addresses are those of critical gateways.
+func (tx *Tx) GatewayHealth(ws memdb.WatchSet, partition, tag string) (addresses []peering.Address, critical bool, err error) {
 	names, err := tx.ServiceNames(ws, tenancy.Scope{Partition: partition, Namespace: tenancy.Wildcard})
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	var healthy, all []peering.Address
 	for i := range names {
@@ -72,12 +78,12 @@ func (tx *Tx) GatewayAddresses(ws memdb.WatchSet, partition, tag string) ([]peer
 		}
 		gateways, err := tx.ServiceInstances(ws, names[i].Scope, names[i].Name)
 		if err != nil {
-			return nil, err
+			return nil, false, err
 		}
 		for _, g := range gateways {
 			address, err := tx.taggedAddress(ws, g, tag)
 			if err != nil {
-				return nil, err
+				return nil, false, err
 			}
 			if address.Host == "" || address.Port <= 0 {
 				continue
@@ -85,7 +91,7 @@ func (tx *Tx) GatewayAddresses(ws memdb.WatchSet, partition, tag string) ([]peer
 			all = append(all, address)
 			checks, err := tx.InstanceChecks(ws, g)
 			if err != nil {
-				return nil, err
+				return nil, false, err
 			}
 			if catalog.WorstStatus(checks) != catalog.Critical {
 				healthy = append(healthy, address)
@@ -98,7 +104,7 @@ func (tx *Tx) GatewayAddresses(ws memdb.WatchSet, partition, tag string) ([]peer
 	slices.SortFunc(all, func(a, b peering.Address) int {
 		return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.Port, b.Port))
 	})
-	return slices.Compact(all), nil
+	return slices.Compact(all), len(all) > 0 && len(healthy) == 0, nil
 }
 
 // taggedAddress returns the address of an instance with a tag, else the address of the instance or its node.

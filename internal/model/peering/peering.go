@@ -78,6 +78,8 @@ type Remote struct {
 	TrustDomain string    // of its mesh CA
 	Roots       []string  // PEM of its mesh CA's roots
 	Gateways    []Address // of its mesh gateways, for clients outside its network
+
+	GatewaysCritical bool `json:",omitempty" codec:",omitempty"` // all of Gateways are critical
 }
 
 // Address is where a mesh gateway accepts connections. Host is an IP address or a name.
@@ -96,12 +98,32 @@ type Import struct {
 	tenancy.Scope
 	Protocol    string // "tcp", "http", "http2" or "grpc", by the exporter's config entries
 	Revision    string // of the content, for the other side of the stream; "" asks for the whole service again
+	Routed      bool   `codec:",omitempty"` // the exporter sends its requests to other services, so its instances do not tell its health
+	Unreachable bool   `codec:",omitempty"` // no healthy sidecar there accepts its calls
 	CreateIndex uint64
 	ModifyIndex uint64
 }
+
+// InstanceKey identifies an instance in a namespace.
+type InstanceKey struct {
+	Node string // in lower case
+	ID   string
+}
+
+// Difference describes an update of an imported service that has only the new and changed instances, each with its node
+// and all its checks.
+type Difference struct {
+	Base    string // the revision to which it applies
+	Removed []InstanceKey
+}
+
+// CheckType is the type of the critical check that imported instances get while their health is unknown.
+const CheckType = "peering"
 
 // Status is the state of the stream of a peering. Only the leader has it.
 type Status struct {
 	Imported, Exported                   []string // names of services, sorted
 	LastHeartbeat, LastReceive, LastSend *time.Time
+
+	ImportErrors []string // "namespace/name: reason" for each service that cannot be imported, sorted
 }

@@ -42,6 +42,8 @@ type View struct {
 type StreamStatus struct {
 	ImportedServices, ExportedServices   []string
 	LastHeartbeat, LastReceive, LastSend *time.Time
+
+	ImportErrors []string `json:",omitempty"` // see peering.Status
 }
 
 // Remote is where the other cluster is.
@@ -72,7 +74,7 @@ func (a *API) view(p *peering.Peering) *View {
 	s, _ := a.Streams.Status(p.ID)
 	v.StreamStatus = StreamStatus{
 		ImportedServices: append([]string{}, s.Imported...), ExportedServices: append([]string{}, s.Exported...), // never null
-		LastHeartbeat: s.LastHeartbeat, LastReceive: s.LastReceive, LastSend: s.LastSend,
+		LastHeartbeat: s.LastHeartbeat, LastReceive: s.LastReceive, LastSend: s.LastSend, ImportErrors: s.ImportErrors,
 	}
 	return v
 }
