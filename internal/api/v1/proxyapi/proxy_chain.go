@@ -63,12 +63,13 @@ func (v *proxyView) addChain(u *proxycfg.Upstream, s configentry.Service) error 
 		}
 	}
 	u.Chain, u.Targets = found.Chain, make(map[string]proxycfg.Endpoints, len(found.Targets))
+	var spare []spareTarget
 	for id, t := range found.Targets {
 		here := &proxycfg.Endpoints{}
 		switch {
 		case t.Peer != "" && t.Partition != v.partition: // that peer does not accept the proxy's certificate
 		case t.Peer != "":
-			here, err = v.peerTarget(u, id)
+			here, err = v.peerTarget(u, id, &spare)
 		case t.Datacenter == v.Datacenter:
 			here, err = v.reachableEndpoints(configentry.Service{Name: t.Service, Scope: t.Scope()}, t.Subset, u.MeshGateway.Mode)
 		}
@@ -77,6 +78,7 @@ func (v *proxyView) addChain(u *proxycfg.Upstream, s configentry.Service) error 
 		}
 		u.Targets[id] = *here
 	}
+	addLastResort(u, spare)
 	return nil
 }
 

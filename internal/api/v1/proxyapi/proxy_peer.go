@@ -11,7 +11,6 @@ import (
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/mesh/discoverychain"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
-	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/peering"
@@ -99,8 +98,8 @@ func (v *proxyView) peerUpstream(u *proxycfg.Upstream) error {
 }
 
 // peerTarget returns the mesh gateways that lead to a chain's target in another cluster, and adds the cluster to u. If
-// there is an alternative, there are no gateways while no imported instance is healthy.
-func (v *proxyView) peerTarget(u *proxycfg.Upstream, id string) (*proxycfg.Endpoints, error) {
+// there is an alternative, there are no gateways while calls are not known to succeed; then they may be added to spare.
+func (v *proxyView) peerTarget(u *proxycfg.Upstream, id string, spare *[]spareTarget) (*proxycfg.Endpoints, error) {
 	t := u.Chain.Targets[id]
 	to := configentry.Service{Name: t.Service, Scope: t.Scope(), Peer: t.Peer}
 	remote, found, err := v.peerService(to, u.MeshGateway.Mode)
@@ -119,9 +118,12 @@ func (v *proxyView) peerTarget(u *proxycfg.Upstream, id string) (*proxycfg.Endpo
 		return found, nil
 	}
 	named.Name = "checked~" + named.Name // other upstreams use the same service without a check
-	serves, err := v.importServes(to)
-	if err != nil || serves {
+	health, err := v.importHealth(to)
+	if err != nil || health == importHealthy {
 		return found, err
+	}
+	if health != importCritical {
+		*spare = append(*spare, spareTarget{id: id, health: health, gateways: *found})
 	}
 	out := *found
 	out.List = nil // Envoy ignores the health of hostnames
@@ -136,16 +138,6 @@ func hasAlternative(c *discoverychain.Chain, id string) bool {
 		}
 	}
 	return false
-}
-
-// importServes reports whether an imported service has a healthy instance.
-func (v *proxyView) importServes(s configentry.Service) (bool, error) {
-	found, err := v.Catalog.DirectEndpoints(acl.Caller{Authorizer: acl.AllowAll()}, v.tx, v.ws, configentry.Service{Name: s.Name, Scope: s.Imported(s.Peer)})
-	if err != nil {
-		return false, err
-	}
-	v.endpoints = append(v.endpoints, found)
-	return serves(found.List), nil
 }
 
 // peerEndpoint returns the endpoint at an address "host:port".

@@ -76,11 +76,39 @@ func (v *proxyView) peerExport(s configentry.Service) (*proxycfg.Upstream, error
 		}
 		return &u, v.completeChain(&u, s)
 	}
-	found, err := v.instances(s, configentry.ResolverSubset{})
+	found, err := v.connectionEndpoints(s)
 	if err != nil {
 		return nil, err
 	}
 	return &proxycfg.Upstream{Upstream: to, Scope: s.Scope, Protocol: proxycfg.TCP, Endpoints: found.List, Index: found.Index, Hidden: found.Hidden}, nil
+}
+
+// connectionEndpoints returns the instances for a peer's TCP connections: those of the first healthy subset among the
+// targets of the service's resolver. Other services are no targets, since the caller verifies the exported name.
+func (v *proxyView) connectionEndpoints(s configentry.Service) (*proxycfg.Endpoints, error) {
+	resolver, err := v.findEntry(configentry.KindServiceResolver, s.Scope, s.Name)
+	if err != nil {
+		return nil, err
+	}
+	u := proxycfg.Upstream{Protocol: proxycfg.TCP}
+	if resolver != nil {
+		if err := v.addChain(&u, s); err != nil {
+			return nil, err
+		}
+	}
+	var own []proxycfg.Endpoints
+	if u.Chain != nil {
+		for _, id := range failoverOrder(u.Chain.Nodes[u.Chain.StartNode].Resolver) {
+			t := u.Chain.Targets[id]
+			if t.Peer == "" && t.Datacenter == v.Datacenter && t.Scope() == s.Scope && tenancy.SameName(t.Service, s.Name) {
+				own = append(own, u.Targets[id])
+			}
+		}
+	}
+	if len(own) == 0 {
+		return v.instances(s, configentry.ResolverSubset{})
+	}
+	return &own[max(0, slices.IndexFunc(own, func(e proxycfg.Endpoints) bool { return serves(e.List) }))], nil
 }
 
 // completeChain adds the default discovery chain to an upstream without a chain.
