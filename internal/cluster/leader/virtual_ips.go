@@ -2,11 +2,13 @@ package leader
 
 import (
 	"context"
+	"slices"
 
 	"github.com/hashicorp/go-memdb"
 
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -83,6 +85,9 @@ func virtualServices(tx *state.Tx, ws memdb.WatchSet) (map[configentry.Service]b
 		all[configentry.Service{Name: tenancy.Fold(s.Name), Scope: s.Scope}] = true
 	}
 	for _, p := range partitions {
+		if err := addGroupServices(tx, ws, p.Name, add); err != nil {
+			return nil, err
+		}
 		for _, k := range append([]configentry.Kind{configentry.KindServiceDefaults, configentry.KindServiceIntentions, configentry.KindTerminatingGateway}, configentry.ChainKinds...) {
 			entries, err := tx.ConfigEntries(ws, k, tenancy.Scope{Partition: p.Name, Namespace: tenancy.Wildcard})
 			if err != nil {
@@ -114,4 +119,56 @@ func virtualServices(tx *state.Tx, ws memdb.WatchSet) (map[configentry.Service]b
 		}
 	}
 	return all, nil
+}
+
+// addGroupServices calls add with the local name of each service that another member of the partition's default sameness
+// group offers to it. Transparent proxies fail over only if this name has an address without a local instance.
+func addGroupServices(tx *state.Tx, ws memdb.WatchSet, partition string, add func(configentry.Service)) error {
+	group, err := tx.DefaultGroup(ws, partition)
+	if err != nil || group == nil {
+		return err
+	}
+	if _, err := tx.Namespaces(ws, partition); err != nil { // for CheckScope
+		return err
+	}
+	for _, m := range group.InOrder(partition) {
+		var offered []*catalog.VirtualIP
+		switch {
+		case m.Peer != "": // not the imports, which change with each check
+			offered, err = tx.VirtualIPs(ws, tenancy.Scope{Partition: partition, Namespace: tenancy.Wildcard}.Imported(m.Peer))
+		case m.Partition != partition:
+			offered, err = exportedVirtualIPs(tx, ws, m.Partition, partition)
+		}
+		if err != nil {
+			return err
+		}
+		for _, ip := range offered {
+			if s := (tenancy.Scope{Partition: partition, Namespace: ip.Namespace}); tx.CheckScope(s) == nil {
+				add(configentry.Service{Name: ip.Name, Scope: s})
+			}
+		}
+	}
+	return nil
+}
+
+// exportedVirtualIPs returns the virtual IPs of the services that a partition exports to another one. They need instances:
+// otherwise two members would keep each other's addresses for ever.
+func exportedVirtualIPs(tx *state.Tx, ws memdb.WatchSet, from, to string) ([]*catalog.VirtualIP, error) {
+	rules, _, err := tx.ExportRules(ws, from)
+	if err != nil || rules == nil {
+		return nil, err
+	}
+	everywhere := tenancy.Scope{Partition: from, Namespace: tenancy.Wildcard}
+	names, err := tx.ServiceNames(ws, everywhere)
+	if err != nil {
+		return nil, err
+	}
+	running := make(map[configentry.Service]bool, len(names))
+	for i := range names {
+		running[configentry.Service{Name: tenancy.Fold(names[i].Name), Scope: names[i].Scope}] = true
+	}
+	all, err := tx.VirtualIPs(ws, everywhere)
+	return slices.DeleteFunc(all, func(ip *catalog.VirtualIP) bool {
+		return !running[configentry.Service{Name: ip.Name, Scope: ip.Scope}] || !rules.Exports(ip.Scope, ip.Name, to)
+	}), err
 }

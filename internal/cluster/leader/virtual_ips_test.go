@@ -10,6 +10,7 @@ import (
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/peering"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -187,5 +188,54 @@ func TestVirtualIPs_OlderServer(t *testing.T) {
 		if log := s.take(); strings.Contains(log, "virtual") {
 			t.Error(log)
 		}
+	})
+}
+
+// With a default sameness group a service has an address while another member offers it.
+func TestVirtualIPs_SamenessGroup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newServer(t)
+		s.run()
+		defer s.stop()
+		propose := func(c fsm.Command) {
+			t.Helper()
+			if _, err := s.raft.Propose(t.Context(), c); err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
+		}
+		register := func(in tenancy.Scope) {
+			service := catalog.Service{ID: "api", Service: "api", Port: 80, Scope: in, Connect: catalog.Connect{Native: true}}
+			node := catalog.Node{Node: "n", Address: "127.0.0.1", Scope: in}
+			propose(fsm.Register{Node: node, Instance: &catalog.Instance{Node: "n", Service: service}})
+		}
+		team := tenancy.Scope{Partition: "team", Namespace: tenancy.DefaultName}
+		propose(fsm.PartitionSet{Partition: tenancy.Partition{Name: "team"}})
+		propose(fsm.PeeringSet{Peering: peering.Peering{ID: "p", Name: "west", Scope: tenancy.Default, State: peering.Active}})
+		s.entry(`{"Kind":"sameness-group","Name":"all","DefaultForFailover":true,"IncludeLocal":true,
+			"Members":[{"Peer":"west"},{"Partition":"team"}]}`)
+		register(tenancy.Default)
+		first := s.virtual("api")
+		check := func(when, want string) {
+			t.Helper()
+			if got := s.virtual("api"); got != want || first == "" {
+				t.Errorf("%s: the address is %q, want %q", when, got, want)
+			}
+		}
+		api := peering.Import{Name: "api", Scope: tenancy.Default}
+		propose(fsm.ImportSet{Peering: "p", Import: api, Nodes: []catalog.Node{{Node: "far", Address: "127.0.0.1"}},
+			Instances: []catalog.Instance{{Node: "far", Service: catalog.Service{ID: "api", Service: "api"}}}})
+		propose(fsm.Deregister{Scope: tenancy.Default, Node: "n"})
+		check("only the peer has instances", first)
+		register(team)
+		propose(fsm.ImportSet{Peering: "p", Import: api})
+		check("the other partition does not export its instances", "")
+		propose(fsm.ConfigEntrySet{Entry: configentry.Entry{Kind: configentry.KindExportedServices, Name: "team", Scope: team,
+			ExportedServices: &configentry.ExportedServices{Services: []configentry.ExportedService{
+				{Name: "api", Namespace: tenancy.DefaultName, Consumers: []configentry.Consumer{{Partition: tenancy.DefaultName}}},
+			}}}})
+		check("the other partition exports them", first)
+		propose(fsm.Deregister{Scope: team, Node: "n"})
+		check("no member has instances", "")
 	})
 }
