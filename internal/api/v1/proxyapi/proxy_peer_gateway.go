@@ -97,8 +97,8 @@ func (v *proxyView) connectionEndpoints(s configentry.Service) (*proxycfg.Endpoi
 		}
 	}
 	var own []proxycfg.Endpoints
-	if u.Chain != nil {
-		for _, id := range failoverOrder(u.Chain.Nodes[u.Chain.StartNode].Resolver) {
+	if u.Chain != nil && u.Chain.Nodes[u.Chain.StartNode].Resolver != nil {
+		for _, id := range targetIDs(u.Chain.Nodes[u.Chain.StartNode].Resolver) {
 			t := u.Chain.Targets[id]
 			if t.Peer == "" && t.Datacenter == v.Datacenter && t.Scope() == s.Scope && tenancy.SameName(t.Service, s.Name) {
 				own = append(own, u.Targets[id])

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/lictor/lictor/internal/mesh/discoverychain"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
@@ -88,8 +87,8 @@ func addLastResort(u *proxycfg.Upstream, spare []spareTarget) {
 	}
 	var orders [][]string
 	for _, n := range u.Chain.Nodes {
-		if order := failoverOrder(n.Resolver); len(order) > 1 {
-			orders = append(orders, order)
+		if n.Resolver != nil && n.Resolver.Failover != nil {
+			orders = append(orders, targetIDs(n.Resolver))
 		}
 	}
 	position := func(id string) (last int) {
@@ -109,15 +108,4 @@ func addLastResort(u *proxycfg.Upstream, spare []spareTarget) {
 			u.Targets[s.id] = s.gateways
 		}
 	}
-}
-
-// failoverOrder returns the IDs of a resolver's targets in the order in which they are tried. r may be nil.
-func failoverOrder(r *discoverychain.Resolved) []string {
-	switch {
-	case r == nil:
-		return nil
-	case r.Failover == nil:
-		return []string{r.Target}
-	}
-	return append([]string{r.Target}, r.Failover.Targets...)
 }
