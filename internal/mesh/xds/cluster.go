@@ -133,6 +133,14 @@ func (b *builder) clusterWithoutTLS(d *destination, settings *envoyconfig.Upstre
 		PerConnectionBufferLimitBytes: b.edgeBufferLimit(d.protocol),
 		UpstreamConnectionOptions:     &cluster.UpstreamConnectionOptions{TcpKeepalive: keepalive()},
 	}
+	if d.locality != nil && d.protocol == proxycfg.TCP {
+		// Attempts of a TCP connection stay in the nearest zone until its stopped instances are ejected. By default that takes
+		// five failures, and workers learn of at most one ejection a second.
+		c.CommonLbConfig.UpdateMergeWindow = &durationpb.Duration{}
+		if settings.PassiveHealthCheck == nil {
+			c.OutlierDetection.ConsecutiveLocalOriginFailure = wrapperspb.UInt32(1)
+		}
+	}
 	setLoadBalancer(c, d.loadBalancer)
 	if settings.Cluster != "" {
 		c = &cluster.Cluster{}

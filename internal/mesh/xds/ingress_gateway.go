@@ -107,7 +107,7 @@ func (b *builder) ingressFilter(p *ports.Port, w *ports.FilterChain) (*listener.
 		if u == nil {
 			return nil, nil
 		}
-		to := b.tcpToInstances(stat, b.defaultCluster(u))
+		to := b.tcpToUpstream(stat, u)
 		f, err := b.tcpFilter(name, to)
 		return f, errors.Join(err, b.addTCPProxy(name, to))
 	}

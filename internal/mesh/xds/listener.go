@@ -303,7 +303,7 @@ func (b *builder) upstreamFilter(u *proxycfg.Upstream) (*listener.Filter, error)
 
 // upstreamTCP returns the TCP proxy to an upstream.
 func (b *builder) upstreamTCP(u *proxycfg.Upstream) *tcpproxy.TcpProxy {
-	return b.tcpToInstances(listenerStatName(b.Snapshot, u), b.defaultCluster(u))
+	return b.tcpToUpstream(listenerStatName(b.Snapshot, u), u)
 }
 
 func bindAddress(u *proxycfg.Upstream) (*core.Address, error) {

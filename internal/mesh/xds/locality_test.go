@@ -103,18 +103,19 @@ func TestEnvoyLocality_Failover(t *testing.T) {
 		name       string
 		api, spare []proxycfg.Endpoint
 		want       string
-		lost       int // calls that may fail
 	}{
 		{"an instance in another zone comes before another service", []proxycfg.Endpoint{in("a", critical(stopped(t))), in("b", http("api b"))},
-			[]proxycfg.Endpoint{in("a", http("spare a"))}, "200 api b", 0},
+			[]proxycfg.Endpoint{in("a", http("spare a"))}, "200 api b"},
 		{"the other service in the zone", []proxycfg.Endpoint{in("a", critical(stopped(t))), in("b", critical(stopped(t)))},
-			[]proxycfg.Endpoint{in("b", http("spare b")), in("a", http("spare a"))}, "200 spare a", 0},
+			[]proxycfg.Endpoint{in("b", http("spare b")), in("a", http("spare a"))}, "200 spare a"},
 		{"a stopped zone whose checks pass", []proxycfg.Endpoint{in("a", stopped(t)), in("a", stopped(t)), in("a", stopped(t)), in("b", http("api b"))},
-			[]proxycfg.Endpoint{in("a", http("spare a"))}, "200 api b", 0},
+			[]proxycfg.Endpoint{in("a", http("spare a"))}, "200 api b"},
 		{"a stopped service whose checks pass", []proxycfg.Endpoint{in("a", stopped(t)), in("b", stopped(t))},
-			[]proxycfg.Endpoint{in("a", http("spare a"))}, "200 spare a", 0},
+			[]proxycfg.Endpoint{in("a", http("spare a"))}, "200 spare a"},
 		{"a stopped zone of TCP whose checks pass", []proxycfg.Endpoint{in("a", stopped(t)), in("b", tcp("api b"))},
-			[]proxycfg.Endpoint{in("a", tcp("spare a"))}, "api b", 2},
+			[]proxycfg.Endpoint{in("a", tcp("spare a"))}, "api b"},
+		{"two stopped instances of TCP", []proxycfg.Endpoint{in("a", stopped(t)), in("a", stopped(t)), in("b", tcp("api b"))},
+			[]proxycfg.Endpoint{in("a", tcp("spare a"))}, "api b"},
 	}
 	at := make([]string, len(tests))
 	for i, test := range tests {
@@ -134,7 +135,7 @@ func TestEnvoyLocality_Failover(t *testing.T) {
 			return read(at[i])
 		})
 		t.Logf("%s: %v", test.name, got)
-		if got[test.want] < calls-test.lost {
+		if got[test.want] < calls {
 			t.Errorf("%s: %v, want %q", test.name, got, test.want)
 		}
 	}

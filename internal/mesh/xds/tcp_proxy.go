@@ -1,11 +1,15 @@
 package xds
 
 import (
+	"time"
+
 	core "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	listener "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	tcpproxy "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/tcp_proxy/v3"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
 )
 
 // tcpFilter returns the filter for TCP connections. The configuration is a separate resource, added by addTCPProxy:
@@ -45,5 +49,15 @@ func (b *builder) tcpToCluster(stat, cluster string) *tcpproxy.TcpProxy {
 func (b *builder) tcpToInstances(stat, cluster string) *tcpproxy.TcpProxy {
 	p := b.tcpToCluster(stat, cluster)
 	p.MaxConnectAttempts = wrapperspb.UInt32(connectAttempts)
+	return p
+}
+
+// tcpToUpstream is tcpToInstances for an upstream. If it prefers near instances, attempts wait for the ejection of the one
+// that has failed, which Envoy's main thread does: until then the same one can be the only choice.
+func (b *builder) tcpToUpstream(stat string, u *proxycfg.Upstream) *tcpproxy.TcpProxy {
+	p := b.tcpToInstances(stat, b.defaultCluster(u))
+	if u.Locality != nil && !b.version.Before(filterDiscovery) { // otherwise the setting would replace the listener
+		p.BackoffOptions = &core.BackoffStrategy{BaseInterval: durationpb.New(100 * time.Millisecond), MaxInterval: durationpb.New(time.Second)}
+	}
 	return p
 }
