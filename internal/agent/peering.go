@@ -2,6 +2,7 @@ package agent
 
 import (
 	"crypto/tls"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -18,7 +19,20 @@ func (s *server) openPeerings() *peerstream.Streams {
 	if !s.cfg.PeeringEnabled || !s.cfg.MeshEnabled() {
 		return nil
 	}
-	return &peerstream.Streams{Store: s.store, Raft: s.raft, Datacenter: s.cfg.Datacenter, Log: logging.Named(s.log, "peering")}
+	return &peerstream.Streams{
+		Store: s.store, Raft: s.raft, Datacenter: s.cfg.Datacenter, ServerIDs: s.serverIDs, Log: logging.Named(s.log, "peering"),
+	}
+}
+
+// serverIDs returns the sorted IDs of the servers in the raft configuration.
+func (s *server) serverIDs() []string {
+	servers, _ := s.raft.Configuration()
+	ids := make([]string, len(servers))
+	for i := range servers {
+		ids[i] = servers[i].ID
+	}
+	slices.Sort(ids)
+	return ids
 }
 
 // peeringCertificate is the certificate of a server for other clusters. The server signs it with the mesh CA, so peering

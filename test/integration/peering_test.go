@@ -59,10 +59,16 @@ func (s *server) serverName() string {
 // peeringServer runs a server that other clusters can reach, without a certificate in its configuration.
 func peeringServer(t *testing.T, datacenter string) *server {
 	t.Helper()
+	return peeringServerWith(t, datacenter, time.Second)
+}
+
+// peeringServerWith is peeringServer with the time after which a silent peering fails.
+func peeringServerWith(t *testing.T, datacenter string, failingAfter time.Duration) *server {
+	t.Helper()
 	cfg := testConfig(t)
 	cfg.Datacenter, cfg.PrimaryDatacenter, cfg.ConnectEnabled, cfg.PeeringEnabled, cfg.Ports.GRPCTLS = datacenter, datacenter, true, true, freePort(t)
 	s := startInspected(t, cfg, func(s agent.ServerParts) {
-		s.Peerings.Heartbeat, s.Peerings.FailingAfter, s.Peerings.LastRetry = 200*time.Millisecond, time.Second, 100*time.Millisecond
+		s.Peerings.Heartbeat, s.Peerings.FailingAfter, s.Peerings.LastRetry = 200*time.Millisecond, failingAfter, 100*time.Millisecond
 	})
 	testkit.Eventually(t, "the mesh CA", func() bool { return s.serverName() != "" })
 	return s
@@ -169,9 +175,9 @@ func TestPeering_StreamBetweenServers(t *testing.T) {
 // forwarder forwards TCP connections to an address until it is cut.
 type forwarder struct {
 	net.Listener
-	to string
 
 	mu    sync.Mutex
+	to    string
 	conns []net.Conn
 	cut   bool
 }
@@ -203,7 +209,10 @@ func newForwarder(t *testing.T, to string) *forwarder {
 
 func (f *forwarder) forward(conn net.Conn) {
 	defer conn.Close()
-	there, err := net.Dial("tcp", f.to)
+	f.mu.Lock()
+	to := f.to
+	f.mu.Unlock()
+	there, err := net.Dial("tcp", to)
 	if err != nil {
 		return
 	}
@@ -220,6 +229,13 @@ func (f *forwarder) forward(conn net.Conn) {
 		_ = there.Close()
 	}()
 	_, _ = io.Copy(conn, there)
+}
+
+// redirect sends new connections to another address.
+func (f *forwarder) redirect(to string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.to = to
 }
 
 // set closes all connections and refuses others, or accepts them again.

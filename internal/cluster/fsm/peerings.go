@@ -17,6 +17,9 @@ const VersionPeerings = 133
 // instances, and the health of a peer's gateways and sidecars.
 const VersionImportDifferences = versionFormatInUse
 
+// VersionDialerServers is the format version that stores the servers of a peering's dialer.
+const VersionDialerServers = versionFormatInUse
+
 func init() {
 	register(commands{
 		VersionPeerings: PeeringSet{},
@@ -47,6 +50,9 @@ func (c PeeringSet) Apply(tx *state.Tx) error {
 func (c PeeringSet) minVersion() uint64 {
 	if c.Peering.Remote.GatewaysCritical {
 		return VersionImportDifferences
+	}
+	if len(c.Peering.DialerServers)+len(c.Peering.CopyServers) > 0 {
+		return VersionDialerServers
 	}
 	return 0
 }

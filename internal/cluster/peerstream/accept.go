@@ -8,8 +8,10 @@ import (
 )
 
 var (
-	errUnknownPeering = errs.New(errs.NotFound, "the peering does not exist here: it was deleted")
+	errUnknownPeering = errs.New(errs.NotFound, "the peering does not exist here: it was deleted, or lost by restoring a snapshot")
 	errWrongSecret    = errs.New(errs.Denied, "the secret of the peering is not valid: its token was used already, or replaced by a newer one")
+	errLostSecret     = errs.New(errs.Denied, "the secret of the peering is not valid: it was lost by restoring a snapshot, "+
+		"or another cluster has used a newer token")
 )
 
 // Accept serves a stream that another cluster has opened, until it ends. frame is the first message of wire. Accept calls
@@ -29,46 +31,51 @@ func (s *Streams) Accept(ctx context.Context, wire Wire, frame []byte, authentic
 	if err := checkVersion(first); err != nil {
 		return err
 	}
-	p, err := s.authenticate(ctx, first.Hello)
+	p, usedToken, err := s.authenticate(ctx, first.Hello)
 	if err != nil {
 		return err
 	}
 	authenticated(p)
-	if err := stream.Send(&Message{Hello: &Hello{Version: peering.Version}}); err != nil {
-		return err
-	}
 	l := s.link(p.ID)
 	if l == nil {
 		return errNotLeader
+	}
+	if err := l.admit(ctx, p, first.Hello.ServerIDs, usedToken); err != nil {
+		return err
+	}
+	if err := stream.Send(&Message{Hello: &Hello{Version: peering.Version}}); err != nil {
+		return err
 	}
 	return l.serve(ctx, stream)
 }
 
 // authenticate returns the peering of a dialer. The secret of a token is valid for one dialer: from then on the secret
 // that this one has chosen is.
-func (s *Streams) authenticate(ctx context.Context, h *Hello) (*peering.Peering, error) {
-	p, err := s.Store.Read().PeeringByID(nil, h.PeeringID)
-	if err != nil {
-		return nil, err
-	}
-	if p == nil || p.DeletedAt != nil {
-		return nil, errUnknownPeering
-	}
-	if peering.EqualHash(p.ConnectedHash, h.Secret) {
-		return p, nil
-	}
-	if len(h.Secret) < 16 || !peering.EqualHash(p.TokenHash, h.TokenSecret) {
-		return nil, errWrongSecret
+func (s *Streams) authenticate(ctx context.Context, h *Hello) (p *peering.Peering, usedToken bool, err error) {
+	p, err = s.Store.Read().PeeringByID(nil, h.PeeringID)
+	switch {
+	case err != nil:
+		return nil, false, err
+	case p == nil || p.DeletedAt != nil:
+		return nil, false, errUnknownPeering
+	case peering.EqualHash(p.ConnectedHash, h.Secret):
+		return p, false, nil
+	case h.TokenSecret == "":
+		return nil, false, errLostSecret
+	case len(h.Secret) < 16 || !peering.EqualHash(p.TokenHash, h.TokenSecret):
+		return nil, false, errWrongSecret
 	}
 	valid := false
 	err = s.update(ctx, p.ID, func(next *peering.Peering) {
-		valid = peering.EqualHash(next.TokenHash, h.TokenSecret) // not if another dialer was faster
-		if valid {
+		usedToken = peering.EqualHash(next.TokenHash, h.TokenSecret)         // not if another call was faster
+		valid = usedToken || peering.EqualHash(next.ConnectedHash, h.Secret) // which may be of the same dialer
+		if usedToken {
 			next.TokenHash, next.ConnectedHash, next.State = nil, peering.HashSecret(h.Secret), peering.Active
+			next.DialerServers, next.CopyServers = nil, nil
 		}
 	})
 	if err == nil && !valid {
 		err = errWrongSecret
 	}
-	return p, err
+	return p, usedToken, err
 }

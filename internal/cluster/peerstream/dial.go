@@ -29,12 +29,22 @@ const Method = "/lictor.peering.PeeringService/Exchange"
 // window is the number of bytes that the other cluster may send before they are read.
 const window = 1 << 20
 
+// A load balancer may pick a follower, so an address at which one has answered is tried again.
+const (
+	followerTries = 10
+	followerPause = 100 * time.Millisecond
+)
+
+var errLate = errs.New(errs.Unavailable, "the other cluster does not answer in time")
+
 // call is an open stream to another cluster.
 type call struct {
 	Stream
-	ctx    context.Context // ends with the stream
-	cancel context.CancelFunc
-	conn   *grpc.ClientConn
+	ctx     context.Context // ends with the stream
+	cancel  context.CancelFunc
+	conn    *grpc.ClientConn
+	secret  logging.Secret // that the other cluster has accepted
+	servers []string       // the IDs that were sent
 }
 
 // close ends the stream.
@@ -44,10 +54,10 @@ func (c *call) close() {
 }
 
 // Dial connects once to the cluster of p, which is not stored yet, and closes the connection after the other cluster has
-// accepted the secrets. It returns errs.Invalid with the reason if that refuses them, and errs.Unavailable if no leader
-// answered.
+// accepted the token and the dialer's NextSecret. It returns errs.Invalid with the reason if that refuses them, and
+// errs.Unavailable if no leader answered.
 func (s *Streams) Dial(ctx context.Context, p *peering.Peering) error {
-	c, err := s.dial(ctx, p)
+	c, err := s.dialWith(ctx, p, p.Dialer.TokenSecret, p.Dialer.NextSecret())
 	if err == nil {
 		c.close()
 		return nil
@@ -113,6 +123,7 @@ func (l *link) connect(ctx context.Context) {
 // connectOnce opens a stream and serves it until it ends.
 func (l *link) connectOnce(ctx context.Context, p *peering.Peering) error {
 	c, err := l.dial(ctx, p)
+	l.recordFailure(err)
 	if status.Code(err) == codes.NotFound {
 		return l.terminate(ctx)
 	}
@@ -122,16 +133,18 @@ func (l *link) connectOnce(ctx context.Context, p *peering.Peering) error {
 	defer c.close()
 	if p.Dialer.TokenSecret != "" {
 		err := l.update(ctx, l.id, func(next *peering.Peering) {
-			if next.Dialer != nil && next.Dialer.Secret == p.Dialer.Secret {
-				dialer := *next.Dialer
-				dialer.TokenSecret = ""
-				next.Dialer = &dialer
+			if d := next.Dialer; d != nil && d.Secret == p.Dialer.Secret {
+				next.Dialer = d.Accepted(c.secret)
+				if d.TokenSecret != p.Dialer.TokenSecret { // a newer one, for the next call
+					next.Dialer.TokenSecret = d.TokenSecret
+				}
 			}
 		})
 		if err != nil {
 			return err
 		}
 	}
+	go l.renewOnNewServers(c) // ends with c
 	return l.serve(c.ctx, c)
 }
 
@@ -150,8 +163,29 @@ func (l *link) inform(ctx context.Context, p *peering.Peering) {
 	l.log.Info("informed the other cluster of the deleted peering", "result", err)
 }
 
-// dial opens a stream to the leader of the other cluster: it tries each address once.
+// dial opens a stream to the leader of the other cluster: with the token if there is one, and with the earlier secret if
+// that is refused.
 func (s *Streams) dial(ctx context.Context, p *peering.Peering) (*call, error) {
+	d := p.Dialer
+	if d.TokenSecret == "" {
+		return s.dialWith(ctx, p, "", d.Secret)
+	}
+	c, refusal := s.dialWith(ctx, p, d.TokenSecret, d.NextSecret())
+	if status.Code(refusal) != codes.PermissionDenied {
+		return c, refusal
+	}
+	c, err := s.dialWith(ctx, p, "", d.Secret)
+	if status.Code(err) == codes.PermissionDenied {
+		return nil, refusal
+	}
+	if err == nil {
+		s.Log.Warn("the other cluster refuses the last token: the peering keeps its secret", "peer", p.Name, logging.Err, refusal)
+	}
+	return c, err
+}
+
+// dialWith tries the addresses of the other cluster until its leader answers.
+func (s *Streams) dialWith(ctx context.Context, p *peering.Peering, token, secret logging.Secret) (*call, error) {
 	addrs, err := dialAddresses(s.Store.Read(), p)
 	if err != nil {
 		return nil, err
@@ -160,15 +194,31 @@ func (s *Streams) dial(ctx context.Context, p *peering.Peering) (*call, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, addr := range addrs {
-		c, dialErr := s.dialAddress(ctx, p.Dialer, p.PeerID, addr, cfg)
-		if dialErr == nil || isRefusal(dialErr) {
-			return c, dialErr
+	hello := &Hello{Version: peering.Version, PeeringID: p.PeerID, TokenSecret: token, Secret: secret, ServerIDs: s.ServerIDs()}
+	for try := 0; try < followerTries && len(addrs) > 0; try++ {
+		if try > 0 {
+			backoff.For(ctx, followerPause)
 		}
-		if ctx.Err() != nil {
-			return nil, ctx.Err()
+		var followers []string
+		for _, addr := range addrs {
+			c, dialErr := s.dialAddress(ctx, hello, addr, cfg)
+			if dialErr == nil || isRefusal(dialErr) || status.Code(dialErr) == codes.Aborted {
+				return c, dialErr
+			}
+			if ctx.Err() != nil {
+				return nil, errors.Join(err, fmt.Errorf("%s: %w", addr, ctx.Err()))
+			}
+			if status.Code(dialErr) == codes.Canceled { // by the timeout of the handshake
+				dialErr = errLate
+			}
+			if try == 0 {
+				err = errors.Join(err, fmt.Errorf("%s: %w", addr, dialErr))
+			}
+			if status.Convert(dialErr).Message() == errNotLeader.Error() {
+				followers = append(followers, addr)
+			}
 		}
-		err = errors.Join(err, fmt.Errorf("%s: %w", addr, dialErr))
+		addrs = followers
 	}
 	return nil, err
 }
@@ -191,13 +241,10 @@ func dialAddresses(tx *state.Tx, p *peering.Peering) ([]string, error) {
 		}
 		return all, err
 	}
-	if len(p.Dialer.ManualAddresses) > 0 {
-		return p.Dialer.ManualAddresses, nil
-	}
-	if len(p.Dialer.Addresses) == 0 {
+	if len(p.Dialer.Targets()) == 0 {
 		return nil, errs.New(errs.Unavailable, "no address of the other cluster is known")
 	}
-	return p.Dialer.Addresses, nil
+	return p.Dialer.Targets(), nil
 }
 
 // dialTLS returns the configuration that accepts only servers of the other cluster.
@@ -211,7 +258,7 @@ func dialTLS(d *peering.Dialer) (*tls.Config, error) {
 	return &tls.Config{RootCAs: roots, ServerName: d.ServerName, MinVersion: tls.VersionTLS12, NextProtos: []string{"h2"}}, nil
 }
 
-func (s *Streams) dialAddress(ctx context.Context, d *peering.Dialer, peerID, addr string, cfg *tls.Config) (_ *call, err error) {
+func (s *Streams) dialAddress(ctx context.Context, hello *Hello, addr string, cfg *tls.Config) (_ *call, err error) {
 	conn, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(credentials.NewTLS(cfg)),
 		grpc.WithNoProxy(), grpc.WithDisableServiceConfig(),
 		grpc.WithInitialWindowSize(window), grpc.WithInitialConnWindowSize(window),
@@ -220,7 +267,7 @@ func (s *Streams) dialAddress(ctx context.Context, d *peering.Dialer, peerID, ad
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	c := &call{conn: conn, cancel: cancel}
+	c := &call{conn: conn, cancel: cancel, secret: hello.Secret, servers: hello.ServerIDs}
 	defer func() {
 		if err != nil {
 			c.close()
@@ -232,7 +279,6 @@ func (s *Streams) dialAddress(ctx context.Context, d *peering.Dialer, peerID, ad
 		return nil, err
 	}
 	c.ctx, c.Stream = wire.Context(), newConn(wire, nil)
-	hello := &Hello{Version: peering.Version, PeeringID: peerID, TokenSecret: d.TokenSecret, Secret: d.Secret}
 	if err := c.Send(&Message{Hello: hello}); err != nil && status.Code(err) != codes.OK {
 		return nil, err // without a status, Recv returns the reason
 	}
@@ -241,7 +287,7 @@ func (s *Streams) dialAddress(ctx context.Context, d *peering.Dialer, peerID, ad
 		return nil, err
 	}
 	if !late.Stop() {
-		return nil, errs.New(errs.Unavailable, "the other cluster does not answer in time")
+		return nil, errLate
 	}
 	return c, checkVersion(answer)
 }

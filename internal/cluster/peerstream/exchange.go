@@ -126,12 +126,11 @@ func (x *exchange) handle(ctx context.Context, in *importer, m *Message) error {
 		if err := checkRemote(m.Remote); err != nil {
 			return err
 		}
-		owns, err := ownsIdentity(x.Store.Read(), x.peering, m.Remote)
+		x.identity.Lock()
+		defer x.identity.Unlock()
+		owns, err := x.claimIdentity(m.Remote)
 		if err != nil {
 			return err
-		}
-		if !owns {
-			x.log.Warn("the peer has the trust domain of another cluster, or another peering is with the same partition there, so its services cannot be called through the mesh: set another connect.ca_config.cluster_id there, or delete the other peering")
 		}
 		return x.update(ctx, x.id, func(p *peering.Peering) {
 			p.Remote = *m.Remote
@@ -283,7 +282,7 @@ func (s *sender) checkPeering(tx *state.Tx) error {
 	if p.Dialer != nil && (s.peering.Dialer == nil || p.Dialer.Secret != s.peering.Dialer.Secret) {
 		return errReplaced // by a new token
 	}
-	return nil
+	return s.checkWithheld()
 }
 
 // sendRemote sends the description of this cluster if it has changed.

@@ -6,9 +6,47 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/peering"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
+
+var (
+	errSharedIdentity = errs.New(errs.Conflict, "the peer has the trust domain of another cluster, or another peering is with the same "+
+		"partition there, so its services cannot be called through the mesh: set another connect.ca_config.cluster_id there, or delete "+
+		"the other peering")
+	errIdentityFree = errs.New(errs.Unavailable, "the other peering with this cluster has ended: connecting again to serve calls")
+)
+
+// claimIdentity reports whether the identity in r may be stored, and otherwise keeps r for checkWithheld. The caller holds
+// x.identity.
+func (x *exchange) claimIdentity(r *peering.Remote) (bool, error) {
+	owns, err := ownsIdentity(x.Store.Read(), x.peering, r)
+	if err != nil || owns {
+		x.withheld.Store(nil)
+		return owns, err
+	}
+	x.withheld.Store(r)
+	x.log.Warn(errSharedIdentity.Error())
+	x.recordFailure(errSharedIdentity)
+	return false, nil
+}
+
+// checkWithheld returns an error, which ends the stream, once the peer's identity is free. With the next stream both
+// clusters decide again, also one of 033c1a6, which does so at no other time.
+func (x *exchange) checkWithheld() error {
+	x.identity.Lock()
+	defer x.identity.Unlock()
+	r := x.withheld.Load()
+	if r == nil {
+		return nil
+	}
+	owns, err := ownsIdentity(x.Store.Read(), x.peering, r)
+	if err == nil && owns {
+		return errIdentityFree
+	}
+	return err
+}
 
 // ownsIdentity reports whether the trust domain in r belongs to the cluster of p alone. Otherwise certificates of that peer
 // could name services of this cluster or of another peer: clusters have the same one if they were configured with the same

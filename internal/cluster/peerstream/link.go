@@ -10,6 +10,7 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-memdb"
@@ -35,6 +36,9 @@ type link struct {
 	status  peering.Status          // without Imported
 	started bool                    // there was a stream
 	last    time.Time               // of the last message, or the start of run
+	dialers dialers
+
+	withheld atomic.Pointer[peering.Remote] // the peer's description, if it was stored without its identity
 
 	rejected map[string]string // why services of the last stream are not imported, by importKey; guarded by mu
 
@@ -96,7 +100,6 @@ func (l *link) run(ctx context.Context) {
 		}
 		dialing.Wait()
 	}()
-	l.last = time.Now()
 	pause := backoff.Backoff{First: 100 * time.Millisecond, Last: 10 * time.Second}
 	named, dials := false, false
 	for ctx.Err() == nil {
@@ -145,6 +148,7 @@ func (l *link) step(ctx context.Context, p *peering.Peering) (time.Duration, err
 	}
 	if s := l.take(); s != nil {
 		err := l.exchange(ctx, p, s)
+		l.recordEnd(err)
 		s.done <- err
 		if errors.Is(err, errDeletedThere) {
 			return 0, l.terminate(ctx)
@@ -175,7 +179,8 @@ func (l *link) exchange(ctx context.Context, p *peering.Peering, s *session) err
 	defer cancel(nil)
 	defer context.AfterFunc(s.ctx, func() { cancel(context.Cause(s.ctx)) })()
 	l.mu.Lock()
-	l.end, l.started = cancel, true
+	l.end, l.started, l.status.Failure = cancel, true, peering.Failure{}
+	l.withheld.Store(nil)
 	if l.next != nil {
 		cancel(errReplaced)
 	}
@@ -316,6 +321,8 @@ func (l *link) state() (peering.Status, bool) {
 	for key, reason := range l.rejected {
 		status.ImportErrors = append(status.ImportErrors, key+": "+reason)
 	}
+	status.Silent, status.Copy = time.Since(l.last) >= l.failingAfter(), time.Since(l.dialers.copySeen) < l.failingAfter()
+	status.SharedIdentity = l.withheld.Load() != nil
 	l.mu.Unlock()
 	slices.Sort(status.ImportErrors)
 	p, err := l.Store.Read().PeeringByID(nil, l.id)

@@ -25,6 +25,7 @@ type Hello struct {
 	PeeringID   string         `json:",omitempty"` // the receiver's ID of the peering
 	TokenSecret logging.Secret `json:",omitempty"` // see peering.Dialer
 	Secret      logging.Secret `json:",omitempty"`
+	ServerIDs   []string       `json:",omitempty"` // see Streams.ServerIDs; 033c1a6 sends none
 }
 
 // Imported has the revision of each service that the sender has imported, by "namespace/name" in lower case. The receiver

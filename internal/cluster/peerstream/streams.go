@@ -29,14 +29,16 @@ type Streams struct {
 	Raft       Proposer
 	Log        *slog.Logger
 	Datacenter string
+	ServerIDs  func() []string // the sorted raft IDs of this cluster's servers, which a restored snapshot does not change
 
 	Heartbeat    time.Duration // 0 is peering.Heartbeat
 	FailingAfter time.Duration // 0 is peering.FailingAfter
 	Timeout      time.Duration // for a handshake with another cluster; 0 is 5 s
 	LastRetry    time.Duration // longest wait between attempts to connect; 0 is 10 s
 
-	limits  limits // zero is defaultLimits
-	changes changes
+	limits   limits // zero is defaultLimits
+	changes  changes
+	identity sync.Mutex // held from the decision that a peer owns its trust domain until it is stored
 
 	mu    sync.Mutex
 	term  context.Context  // of the leadership; nil while another server leads
@@ -98,7 +100,7 @@ func (s *Streams) link(id string) *link {
 	if l != nil {
 		return l
 	}
-	l = &link{Streams: s, id: id, log: s.Log, wake: make(chan struct{}, 1)}
+	l = &link{Streams: s, id: id, log: s.Log, wake: make(chan struct{}, 1), last: time.Now()}
 	s.links[id] = l
 	term := s.term
 	s.tasks.Go(func() {

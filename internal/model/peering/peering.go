@@ -3,6 +3,9 @@
 package peering
 
 import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
 	"net"
 	"strconv"
 	"time"
@@ -48,6 +51,10 @@ type Peering struct {
 	// the connected dialer has chosen. Both are empty in the cluster that dials.
 	TokenHash, ConnectedHash []byte
 	Remote                   Remote
+	// DialerServers are the raft IDs of the connected dialer's servers. CopyServers are those of clusters that have dialed
+	// with its secret while it was connected: they were restored from its snapshot.
+	DialerServers []string `json:",omitempty" codec:",omitempty"`
+	CopyServers   []string `json:",omitempty" codec:",omitempty"`
 
 	CreateIndex uint64
 	ModifyIndex uint64
@@ -64,8 +71,31 @@ type Dialer struct {
 	ServerName      string         // in these certificates, and the SNI
 	Addresses       []string       // of the other cluster's servers or gateways, "host:port"; updated over the stream
 	ManualAddresses []string       // given with the token: they take precedence and last
-	TokenSecret     logging.Secret // from the token: sent until the other cluster has accepted Secret
+	TokenSecret     logging.Secret // from the token, until the other cluster has accepted or refused it
 	Secret          logging.Secret // chosen by this cluster, for all connections
+}
+
+// NextSecret returns the secret that replaces Secret once the other cluster accepts TokenSecret. It is derived from both,
+// so Secret stays stored until then, and an attempt whose response was lost can be repeated.
+func (d *Dialer) NextSecret() logging.Secret {
+	mac := hmac.New(sha256.New, []byte(d.Secret.Reveal()))
+	mac.Write([]byte(d.TokenSecret.Reveal()))
+	return logging.Secret(hex.EncodeToString(mac.Sum(nil)))
+}
+
+// Accepted returns d after the other cluster has accepted a secret.
+func (d *Dialer) Accepted(secret logging.Secret) *Dialer {
+	next := *d
+	next.TokenSecret, next.Secret = "", secret
+	return &next
+}
+
+// Targets returns the addresses to dial: those given with the token, else those that the other cluster has sent.
+func (d *Dialer) Targets() []string {
+	if len(d.ManualAddresses) > 0 {
+		return d.ManualAddresses
+	}
+	return d.Addresses
 }
 
 // Remote is what the other cluster says about itself over the stream.
@@ -126,4 +156,26 @@ type Status struct {
 	LastHeartbeat, LastReceive, LastSend *time.Time
 
 	ImportErrors []string // "namespace/name: reason" for each service that cannot be imported, sorted
+
+	Failure        Failure // the last one since the last stream began; zero without one
+	Silent         bool    // no message for FailingAfter
+	Copy           bool    // a second cluster dials with the secret of the connected one
+	SharedIdentity bool    // the peer's trust domain is that of this cluster or of another peering, so it serves no calls
 }
+
+// Failure is an error of a stream, or of an attempt to open one.
+type Failure struct {
+	Cause Cause
+	Text  string
+	Time  time.Time
+}
+
+// Cause distinguishes failures with different remedies.
+type Cause int
+
+// The causes.
+const (
+	Unreachable  Cause = iota // or anything else
+	Refused                   // the other cluster does not accept the secret
+	SecondDialer              // the other cluster is connected to another one with the same secret
+)

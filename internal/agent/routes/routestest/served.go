@@ -223,6 +223,7 @@ func NewEmptyWorld(t testing.TB, change ...func(*Served)) *World {
 				StateReport:  func() *statecheck.Report { return nil },
 				Certificates: func() []attentionapi.ExpiringCertificate { return nil }, Versions: func() map[string][]string { return nil },
 				AcceptsPlaintext: func() bool { return false },
+				PeeringStatus:    noStreams{}.Status,
 			},
 			Node: localapi.API{
 				Events: newEvents(),

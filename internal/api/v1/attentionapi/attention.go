@@ -14,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/cluster/statecheck"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/peering"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -96,6 +97,8 @@ type API struct {
 	CanRead        func(caller acl.Caller, e *configentry.Entry) bool
 
 	AcceptsPlaintext func() bool // whether the server port accepts plaintext
+
+	PeeringStatus func(id string) (peering.Status, bool) // of the stream of a peering
 }
 
 // Subject returns the route.

@@ -35,6 +35,7 @@ func healthyAPI(w *apitest.World) *attentionapi.API {
 
 		AcceptsPlaintext: func() bool { return false },
 		StateReport:      func() *statecheck.Report { return nil },
+		PeeringStatus:    func(string) (peering.Status, bool) { return peering.Status{}, false },
 	}
 }
 
@@ -51,6 +52,13 @@ func TestAttention_Kinds(t *testing.T) {
 		return func(w *apitest.World, _ *attentionapi.API) {
 			w.Propose(fsm.PeeringSet{Peering: peering.Peering{ID: "1", Name: "dc2", State: state, Scope: tenancy.Default}})
 			w.Propose(fsm.PeeringSet{Peering: peering.Peering{ID: "2", Name: "dc3", State: peering.Active, Scope: tenancy.Default}})
+		}
+	}
+	dialing := func(state peering.State, status peering.Status) func(*apitest.World, *attentionapi.API) {
+		return func(w *apitest.World, a *attentionapi.API) {
+			p := peering.Peering{ID: "1", Name: "dc2", State: state, Scope: tenancy.Default, Dialer: &peering.Dialer{}}
+			w.Propose(fsm.PeeringSet{Peering: p})
+			a.PeeringStatus = func(string) (peering.Status, bool) { return status, true }
 		}
 	}
 	compared := func(status statecheck.Status, mismatch time.Duration) func(*apitest.World, *attentionapi.API) {
@@ -121,7 +129,17 @@ func TestAttention_Kinds(t *testing.T) {
 		{"a critical service", check("web", ""), `checks error web on n1 is critical by "alive": refused → `},
 		{"a proxy that does not work", check("web-proxy", catalog.KindConnectProxy), "proxies error The proxy of web on n1 does not work: refused → "},
 		{"a peer that does not answer", peer(peering.Failing), "peerings error Peer dc2 does not answer, so its services are critical → see whether"},
-		{"a peer that is gone", peer(peering.Terminated), "peerings error Peer dc2 has deleted the connection, so its services are gone → delete the peering here too"},
+		{"a peer that is gone", peer(peering.Terminated),
+			"peerings error Peer dc2 has deleted the connection or lost it in a restore, so its services are gone → delete the peering here too"},
+		{"a new peering", dialing(peering.Establishing, peering.Status{}), ""},
+		{"a peering that stays new", dialing(peering.Establishing, peering.Status{Silent: true}),
+			"peerings error The connection to peer dc2 is not established → see whether the servers"},
+		{"a refused secret", dialing(peering.Failing, peering.Status{Failure: peering.Failure{Cause: peering.Refused}}),
+			"peerings error Peer dc2 refuses this cluster, so its services are critical → the other cluster does not accept the secret"},
+		{"a service over a limit", dialing(peering.Active, peering.Status{ImportErrors: []string{"default/web: too large"}}),
+			"peerings error Peer dc2 exports what cannot be imported: default/web: too large → export fewer"},
+		{"in a copy", dialing(peering.Failing, peering.Status{Failure: peering.Failure{Cause: peering.SecondDialer}}),
+			"peerings error Peer dc2 refuses this cluster, so its services are critical → another cluster with the same data"},
 		{"a token that ends", func(w *apitest.World, _ *attentionapi.API) {
 			ends := w.Clock.Add(48 * time.Hour)
 			w.Token(tenancy.Default, acl.Token{Description: "CI", ExpirationTime: &ends})

@@ -14,7 +14,6 @@ import (
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
-	"github.com/lictor/lictor/internal/model/peering"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -128,29 +127,6 @@ func (l *request) proxies(c *Concern) error { return l.critical(c, true) }
 
 // checks reports all other critical checks.
 func (l *request) checks(c *Concern) error { return l.critical(c, false) }
-
-// peerings reports connections to other clusters that are lost, or that the other cluster has deleted.
-func (l *request) peerings(c *Concern) error {
-	if !l.hasPermission(c, l.scope.PartitionRoot(), acl.PeeringRead) {
-		return nil
-	}
-	all, err := l.tx.Peerings(l.ws, l.scope.Partition)
-	for _, p := range all {
-		item := Item{Severity: Failure, About: "peering", Name: p.Name, Scope: p.Scope}
-		switch p.State {
-		case peering.Failing:
-			item.What, item.Remedy = fmt.Sprintf("Peer %s does not answer, so its services are critical", p.Name), "see whether the servers of the other cluster run and can be reached; it is called again until it answers"
-			item.Command = shellquote.Command("consul", "peering", "read", "-name", p.Name)
-		case peering.Terminated:
-			item.What, item.Remedy = fmt.Sprintf("Peer %s has deleted the connection, so its services are gone", p.Name), "delete the peering here too, or establish it again with a new token"
-			item.Command = shellquote.Command("consul", "peering", "delete", "-name", p.Name)
-		default:
-			continue
-		}
-		c.add(item)
-	}
-	return err
-}
 
 // criticalCheck is a critical check visible to the caller.
 type criticalCheck struct {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"slices"
 	"time"
 
 	"github.com/lictor/lictor/internal/api/operation"
@@ -58,7 +59,7 @@ func (a *API) Establish(ctx context.Context, caller acl.Caller, req EstablishReq
 	if err != nil {
 		return "", err
 	}
-	dialer := token.Dialer(logging.Secret(rand.Text()))
+	dialer := token.Dialer(firstSecret(old, token))
 	next, err := dialing(old, req, token, dialer)
 	if err != nil {
 		return "", err
@@ -68,18 +69,24 @@ func (a *API) Establish(ctx context.Context, caller acl.Caller, req EstablishReq
 	}
 	limited, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	if err := a.Streams.Dial(limited, next); err != nil {
-		if errs.KindOf(err) != errs.Unavailable {
-			return "", err
-		}
-		warning = err.Error()
+	noAnswer := a.Streams.Dial(limited, next)
+	if noAnswer != nil && errs.KindOf(noAnswer) != errs.Unavailable {
+		return "", noAnswer
 	}
+	if noAnswer == nil {
+		dialer = dialer.Accepted(dialer.NextSecret())
+	}
+	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), dialTimeout) // the other cluster may have replaced the secret
+	defer cancel()
 	_, err = operation.RetryOnConflict(func() (*peering.Peering, error) {
 		old, err := a.Store.Read().Peering(nil, req.Scope.Partition, req.PeerName)
 		if err != nil {
 			return nil, err
 		}
 		next, err := dialing(old, req, token, dialer)
+		if err == nil && noAnswer != nil {
+			warning, err = keepConnection(old, next, token, noAnswer)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -87,6 +94,53 @@ func (a *API) Establish(ctx context.Context, caller acl.Caller, req EstablishReq
 		return next, err
 	})
 	return warning, err
+}
+
+// renews reports whether a token is for the peering that old, which may be nil, dials already.
+func renews(old *peering.Peering, token *peering.Token) bool {
+	return old != nil && old.Dialer != nil && old.Dialer.ServerName == token.ServerName && old.PeerID == token.PeeringID
+}
+
+// firstSecret returns the secret that is stored until the token is accepted. It is the same for each attempt with an
+// existing peering, so one whose response was lost can be repeated.
+func firstSecret(old *peering.Peering, token *peering.Token) logging.Secret {
+	switch {
+	case renews(old, token):
+		return old.Dialer.Secret
+	case old != nil && old.Dialer != nil:
+		return token.Dialer(old.Dialer.Secret).NextSecret() // another peering may not learn the secret
+	}
+	return logging.Secret(rand.Text())
+}
+
+// keepConnection adds to next what old needs for its connection, since nobody has accepted the token yet: it may be used
+// or outdated. It returns the warning for the client, or errs.Unavailable if a working connection cannot be kept.
+func keepConnection(old, next *peering.Peering, token *peering.Token, noAnswer error) (warning string, err error) {
+	active := old != nil && old.State == peering.Active
+	if !renews(old, token) {
+		if active {
+			return "", errs.Errorf(errs.Unavailable, "peering %q stays as it is, since the token is for another one and %w", old.Name, noAnswer)
+		}
+		return noAnswer.Error(), nil
+	}
+	d := *next.Dialer
+	d.Secret, d.CA = old.Dialer.Secret, union(d.CA, old.Dialer.CA)
+	if len(d.ManualAddresses) == 0 {
+		d.Addresses = union(d.Addresses, old.Dialer.Targets())
+	} else if active { // these last, so only addresses that work are added
+		d.ManualAddresses = union(d.ManualAddresses, old.Dialer.Targets())
+	}
+	next.Dialer = &d
+	if !active {
+		return noAnswer.Error(), nil
+	}
+	next.State = peering.Active
+	return "the peering keeps its connection, and tries the token with the next one: " + noAnswer.Error(), nil
+}
+
+// union returns a, and then the values of b that a lacks.
+func union(a, b []string) []string {
+	return slices.Concat(a, slices.DeleteFunc(slices.Clone(b), func(v string) bool { return slices.Contains(a, v) }))
 }
 
 // checkStorable returns the error with which p would not be stored. The first connection uses up the token, so it may not
@@ -111,7 +165,9 @@ func dialing(old *peering.Peering, req EstablishRequest, token *peering.Token, d
 		case old.Dialer == nil:
 			return nil, errs.Errorf(errs.Invalid, "peering %q exists, with a token that this cluster made for the other one: delete it first, or use another PeerName", old.Name)
 		case !same && old.State != peering.Establishing:
-			return nil, errs.Errorf(errs.Invalid, "peering %q is connected to another cluster, in datacenter %q: delete it first, or use another PeerName", old.Name, old.Remote.Datacenter)
+			return nil, errs.Errorf(errs.Invalid, "peering %q is connected to another cluster, in datacenter %q: delete it first, or use another "+
+				"PeerName. A rebuilt cluster is another one; exports and intentions stay, and the token is still valid",
+				old.Name, old.Remote.Datacenter)
 		}
 		next = *old
 		if req.Meta != nil {
@@ -122,6 +178,6 @@ func dialing(old *peering.Peering, req EstablishRequest, token *peering.Token, d
 		}
 	}
 	next.State, next.PeerID, next.Dialer, next.Remote = peering.Establishing, token.PeeringID, dialer, remote
-	next.TokenHash, next.ConnectedHash = nil, nil
+	next.TokenHash, next.ConnectedHash, next.DialerServers, next.CopyServers = nil, nil, nil, nil
 	return &next, nil
 }

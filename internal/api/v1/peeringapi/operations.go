@@ -44,6 +44,9 @@ type StreamStatus struct {
 	LastHeartbeat, LastReceive, LastSend *time.Time
 
 	ImportErrors []string `json:",omitempty"` // see peering.Status
+
+	LastError     string    `json:",omitempty"` // since the last connection began
+	LastErrorTime time.Time `json:",omitzero"`
 }
 
 // Remote is where the other cluster is.
@@ -66,15 +69,13 @@ func (a *API) view(p *peering.Peering) *View {
 		v.Remote.Locality = &Locality{Region: p.Remote.Region, Zone: p.Remote.Zone}
 	}
 	if d := p.Dialer; d != nil {
-		v.PeerCAPems, v.PeerServerName, v.PeerServerAddresses = d.CA, d.ServerName, d.Addresses
-		if len(d.ManualAddresses) > 0 {
-			v.PeerServerAddresses = d.ManualAddresses
-		}
+		v.PeerCAPems, v.PeerServerName, v.PeerServerAddresses = d.CA, d.ServerName, d.Targets()
 	}
 	s, _ := a.Streams.Status(p.ID)
 	v.StreamStatus = StreamStatus{
 		ImportedServices: append([]string{}, s.Imported...), ExportedServices: append([]string{}, s.Exported...), // never null
 		LastHeartbeat: s.LastHeartbeat, LastReceive: s.LastReceive, LastSend: s.LastSend, ImportErrors: s.ImportErrors,
+		LastError: s.Failure.Text, LastErrorTime: s.Failure.Time,
 	}
 	return v
 }

@@ -194,6 +194,41 @@ func TestPeering_Refused(t *testing.T) {
 	}
 }
 
+// A token that nobody has accepted may be used or outdated, so it takes nothing from a working peering.
+func TestEstablish_AgainWithoutAnswer(t *testing.T) {
+	one, two := newCluster(t, "dc1", idOne), newCluster(t, "dc2", idTwo)
+	token := two.token("dc1")
+	if err := one.establish("dc2", token); err != nil {
+		t.Fatal(err)
+	}
+	stored := func() *peering.Peering { return apitest.Must(one.State.Read().Peering(nil, "default", "dc2"))(t) }
+	secret := stored().Dialer.Secret
+	if secret != one.streams.dialed.Dialer.NextSecret() || stored().Dialer.TokenSecret != "" {
+		t.Fatal("the accepted secret is not stored")
+	}
+	one.change("dc2", func(p *peering.Peering) {
+		d := *p.Dialer
+		d.Addresses, d.CA = []string{"127.0.0.2:8503"}, []string{"a later root"}
+		p.State, p.Dialer = peering.Active, &d
+	})
+	one.streams.err = errs.New(errs.Unavailable, "no answer")
+	before := stored()
+	if err := one.establish("dc2", two.token("other")); errs.KindOf(err) != errs.Unavailable || stored() != before {
+		t.Errorf("the token of another peering: %v", err)
+	}
+	if one.streams.dialed.Dialer.Secret == secret {
+		t.Error("the secret is offered to another peering")
+	}
+	if err := one.establish("dc2", token); err != nil {
+		t.Fatal(err)
+	}
+	p := stored()
+	if d := p.Dialer; p.State != peering.Active || d.Secret != secret || d.TokenSecret == "" || len(d.CA) != 2 ||
+		fmt.Sprint(d.Targets()) != "[10.0.0.1:8503 127.0.0.2:8503]" {
+		t.Errorf("the same token: %s, %+v", p.State, d)
+	}
+}
+
 // The other cluster accepts a token once, so nothing may fail after it was used.
 func TestEstablish_KeepsTokenIfNotStorable(t *testing.T) {
 	one, two := newCluster(t, "dc1", idOne), newCluster(t, "dc2", idTwo)

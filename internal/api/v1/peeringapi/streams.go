@@ -15,8 +15,8 @@ type Streams interface {
 	Status(id string) (peering.Status, bool)
 
 	// Dial connects once to the cluster of p, which is not stored yet and has a Dialer, and closes the connection after
-	// the other cluster has accepted the secrets. It returns errs.Invalid, with the other cluster's reason, if that
-	// refuses the token, and errs.Unavailable if no server with the token's certificate answered in time: then p is
-	// stored nevertheless, and the stream tries again.
+	// the other cluster has accepted the token and the dialer's NextSecret. It returns errs.Invalid, with the other
+	// cluster's reason, if that refuses the token, and errs.Unavailable if no server with the token's certificate
+	// answered in time: then p is stored nevertheless, and the stream tries again.
 	Dial(ctx context.Context, p *peering.Peering) error
 }

@@ -153,11 +153,7 @@ func (v *proxyView) peerServers(s *proxycfg.Snapshot) error {
 			continue
 		}
 		to := proxycfg.PeerServers{ServerName: p.Dialer.ServerName}
-		addresses := p.Dialer.ManualAddresses
-		if len(addresses) == 0 {
-			addresses = p.Dialer.Addresses
-		}
-		for _, address := range addresses {
+		for _, address := range p.Dialer.Targets() {
 			if e, ok := peerEndpoint(address); ok {
 				to.Endpoints = append(to.Endpoints, e)
 			}

@@ -3,6 +3,7 @@ package peering
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -154,14 +155,27 @@ func pairs(meta map[string]string) (all []string) {
 	return all
 }
 
+// details is a peering with the fields that the published client lacks.
+type details struct {
+	api.Peering
+	StreamStatus struct {
+		api.PeeringStreamStatus
+		ImportErrors  []string  `json:",omitempty"`
+		LastError     string    `json:",omitempty"`
+		LastErrorTime time.Time `json:",omitzero"`
+	}
+}
+
 // find returns the peering in -name.
-func (c *namedPeering) find(ctx context.Context, client *api.Client) (*api.Peering, error) {
-	p, _, err := client.Peerings().Read(ctx, c.name, c.Read(ctx))
+func (c *namedPeering) find(ctx context.Context, env *command.Env) (*details, error) {
+	p := &details{}
+	_, err := c.Raw(ctx, env, command.Call{Method: http.MethodGet, Path: "/v1/peering/" + c.name}, p)
+	var status api.StatusError
+	if errors.As(err, &status) && status.Code == http.StatusNotFound {
+		return nil, command.Errorf("No peering with name %s found.", c.name)
+	}
 	if err != nil {
 		return nil, command.Errorf("Error reading peering: %w", err)
-	}
-	if p == nil {
-		return nil, command.Errorf("No peering with name %s found.", c.name)
 	}
 	return p, nil
 }
@@ -171,8 +185,8 @@ func read() *command.Command {
 	return &command.Command{
 		Name: "read", Short: "Show a connection to another cluster",
 		Flags: func(fs *flag.FlagSet) { c.flags(fs); c.FormatFlag(fs) },
-		Run: c.run(func(ctx context.Context, env *command.Env, client *api.Client) error {
-			p, err := c.find(ctx, client)
+		Run: c.run(func(ctx context.Context, env *command.Env, _ *api.Client) error {
+			p, err := c.find(ctx, env)
 			if err != nil {
 				return err
 			}
@@ -181,7 +195,7 @@ func read() *command.Command {
 	}
 }
 
-func writePeering(w io.Writer, p *api.Peering) {
+func writePeering(w io.Writer, p *details) {
 	top := command.NewBlock(w, 14)
 	top.Line("Name", p.Name)
 	top.Line("ID", p.ID)
@@ -211,6 +225,11 @@ func writePeering(w io.Writer, p *api.Peering) {
 			stream.Line(last.label, last.at.Format(time.RFC3339))
 		}
 	}
+	if s := p.StreamStatus; s.LastError != "" {
+		stream.Line("Last Error", s.LastError)
+		stream.Line("Last Error Time", s.LastErrorTime.Format(time.RFC3339))
+	}
+	writeList(w, "Import Errors", p.StreamStatus.ImportErrors)
 	fmt.Fprintln(w)
 	top.Line("Create Index", p.CreateIndex)
 	top.Line("Modify Index", p.ModifyIndex)
@@ -232,8 +251,8 @@ func exportedServices() *command.Command {
 	return &command.Command{
 		Name: "exported-services", Short: "List the services that are exported to another cluster",
 		Flags: func(fs *flag.FlagSet) { c.flags(fs); c.FormatFlag(fs) },
-		Run: c.run(func(ctx context.Context, env *command.Env, client *api.Client) error {
-			p, err := c.find(ctx, client)
+		Run: c.run(func(ctx context.Context, env *command.Env, _ *api.Client) error {
+			p, err := c.find(ctx, env)
 			if err != nil {
 				return err
 			}

@@ -53,6 +53,13 @@ Last Heartbeat:    2030-01-02T03:04:05Z
 Create Index: 9
 Modify Index: 12
 `, "", ""},
+		{"read -name dc2", "GET /v1/peering/dc2",
+			`{"Name":"dc2","ID":"a1","State":"FAILING","StreamStatus":{"LastError":"refused","LastErrorTime":"2030-01-02T03:04:05Z",
+			"ImportErrors":["default/web: too large"]}}`, 0,
+			"Name:         dc2\nID:           a1\nState:        FAILING\n\n" +
+				"Peer ID:               \nPeer Server Name:      \nPeer CA Pems:          0\n\n" +
+				"Imported Services: 0\nExported Services: 0\nLast Error:        refused\nLast Error Time:   2030-01-02T03:04:05Z\n" +
+				"Import Errors:\n    default/web: too large\n\nCreate Index: 0\nModify Index: 0\n", "", ""},
 		{"exported-services -name dc2", "GET /v1/peering/dc2", dc2, 0, "api\ndb\n", "", ""},
 		{"exported-services -name dc2 -format json", "GET /v1/peering/dc2", `{"Name":"dc2"}`, 0, "[]\n", "", ""},
 	} {

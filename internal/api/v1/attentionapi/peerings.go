@@ -1,0 +1,67 @@
+package attentionapi
+
+import (
+	"fmt"
+
+	"github.com/lictor/lictor/internal/lib/shellquote"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/peering"
+)
+
+// peerings reports connections to other clusters that do not work.
+func (l *request) peerings(c *Concern) error {
+	if !l.hasPermission(c, l.scope.PartitionRoot(), acl.PeeringRead) {
+		return nil
+	}
+	all, err := l.tx.Peerings(l.ws, l.scope.Partition)
+	for _, p := range all {
+		status, _ := l.PeeringStatus(p.ID)
+		item := Item{Severity: Failure, About: "peering", Name: p.Name, Scope: p.Scope}
+		item.Command = shellquote.Command("consul", "peering", "read", "-name", p.Name)
+		switch {
+		case p.State == peering.Failing:
+			item.What = fmt.Sprintf("Peer %s does not answer, so its services are critical", p.Name)
+			if status.Failure.Cause != peering.Unreachable {
+				item.What = fmt.Sprintf("Peer %s refuses this cluster, so its services are critical", p.Name)
+			}
+			item.Remedy = reconnect(p, status.Failure.Cause)
+		case p.State == peering.Establishing && status.Silent:
+			item.What, item.Remedy = fmt.Sprintf("The connection to peer %s is not established", p.Name), reconnect(p, status.Failure.Cause)
+		case p.State == peering.Terminated:
+			item.What = fmt.Sprintf("Peer %s has deleted the connection or lost it in a restore, so its services are gone", p.Name)
+			item.Remedy = "delete the peering here too, or establish it again with a new token"
+			item.Command = shellquote.Command("consul", "peering", "delete", "-name", p.Name)
+		case p.State == peering.Active && status.SharedIdentity:
+			item.What = fmt.Sprintf("Peer %s serves no calls: this cluster or another peer has its trust domain", p.Name)
+			item.Remedy = "of two peerings with the same partition delete one; another cluster needs its own connect.ca_config.cluster_id"
+		case p.State == peering.Active && len(status.ImportErrors) > 0:
+			item.What = fmt.Sprintf("Peer %s exports what cannot be imported: %s", p.Name, status.ImportErrors[0])
+			item.Remedy = "export fewer or smaller services there; the command lists all that are affected"
+		case p.State == peering.Active && status.Copy:
+			item.Severity, item.What = Warning, fmt.Sprintf("A second cluster connects as peer %s, and is refused", p.Name)
+			item.Remedy = "it was restored from a snapshot of the peer: delete the peering in that copy. " +
+				"If it replaces the peer, generate a new token here and establish the peering with it there"
+		default:
+			continue
+		}
+		c.add(item)
+	}
+	return err
+}
+
+// reconnect returns the remedy for a peering without a connection.
+func reconnect(p *peering.Peering, cause peering.Cause) string {
+	const newToken = "generate a new token there and establish the peering with it here, under the same names"
+	switch {
+	case p.Dialer == nil:
+		return "see whether the other cluster runs and reaches this one: consul peering read there has its last error. If this cluster " +
+			"has new addresses or was restored, or the other was rebuilt, generate a new token here and establish the peering with it there"
+	case cause == peering.Refused:
+		return "the other cluster does not accept the secret or the token: " + newToken
+	case cause == peering.SecondDialer:
+		return "another cluster with the same data is connected. If this is a restored copy, delete the peering here, " +
+			"which leaves that connection as it is. If it replaces that cluster, " + newToken
+	}
+	return "see whether the servers of the other cluster run and can be reached. If they or their gateways have new addresses, " +
+		newToken + ". If that cluster was rebuilt, delete the peering here first"
+}
