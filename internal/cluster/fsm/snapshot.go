@@ -13,6 +13,7 @@ import (
 
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/lib/telemetry"
+	"github.com/lictor/lictor/internal/model/peering"
 )
 
 // A snapshot consists of a magic string and a format byte; records of kind, length and msgpack row; kind 0 and the
@@ -79,26 +80,55 @@ func (s snapshot) Persist(sink raft.SnapshotSink) error {
 
 // WriteSnapshot writes everything in tx to w.
 func WriteSnapshot(w io.Writer, tx *state.Tx) error {
+	return writeRecords(w, func(out *recordWriter) error {
+		if meta := tx.Meta(); meta.Format == 0 {
+			out.record(metaKind, meta)
+		} else {
+			out.record(versionFormatInUse, meta)
+		}
+		for _, t := range state.Tables() {
+			rows, err := tx.Rows(t)
+			if err != nil {
+				return err
+			}
+			for row := range rows {
+				if out.record(t.Number, row); out.err != nil {
+					return out.err
+				}
+			}
+		}
+		return nil
+	})
+}
+
+// CopyWithoutPeerings copies the snapshot in r to w, with all peerings deleted and without their secrets. The leader of the
+// restored cluster removes them and their imported services, and cannot inform the other clusters.
+func CopyWithoutPeerings(w io.Writer, r io.Reader, now time.Time) error {
+	return writeRecords(w, func(out *recordWriter) error {
+		return eachRow(r, func(in *rowRecord) error {
+			switch row := in.row.(type) {
+			case *state.Meta:
+				if err := checkFormat(row.Format); err != nil {
+					return err // the copy would lose the fields of a later release
+				}
+			case *peering.Peering:
+				row.State, row.DeletedAt = peering.Deleting, &now
+				row.Dialer, row.TokenHash, row.ConnectedHash = nil, nil, nil
+			}
+			out.record(in.kind, in.row)
+			return out.err
+		})
+	})
+}
+
+// writeRecords writes a snapshot with the records that fill adds.
+func writeRecords(w io.Writer, fill func(*recordWriter) error) error {
 	buf := bufio.NewWriterSize(w, 64<<10)
 	sum := sha256.New()
 	out := &recordWriter{w: io.MultiWriter(buf, sum)}
 	out.bytes(append([]byte(snapshotMagic), snapshotFormat))
-	if meta := tx.Meta(); meta.Format == 0 {
-		out.record(metaKind, meta)
-	} else {
-		out.record(versionFormatInUse, meta)
-	}
-	for _, t := range state.Tables() {
-		rows, err := tx.Rows(t)
-		if err != nil {
-			out.err = err
-			break
-		}
-		for row := range rows {
-			if out.record(t.Number, row); out.err != nil {
-				break
-			}
-		}
+	if err := fill(out); err != nil {
+		out.err = err
 	}
 	out.flush()
 	out.bytes(binary.AppendUvarint([]byte{endKind}, out.count))

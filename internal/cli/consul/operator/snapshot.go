@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"bytes"
 	"context"
 	"flag"
 	"fmt"
@@ -12,6 +13,8 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/cluster/fsm"
+	"github.com/lictor/lictor/internal/cluster/snapshot"
 	"github.com/lictor/lictor/internal/lib/atomicfile"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/procgroup"
@@ -128,11 +131,16 @@ func saveSnapshot(env *command.Env, client *api.Client, q *api.QueryOptions, fil
 
 func snapshotRestore() *command.Command {
 	var b command.Base
+	var noPeerings bool
 	return &command.Command{
 		Name: "restore", Args: "FILE", Short: "Replace the state of the servers by that in a file",
 		Long: "Everything that the servers hold is replaced, tokens and policies too: afterwards the tokens of the file count. " +
 			"The file is refused as a whole if it was cut or altered.",
-		Flags: func(fs *flag.FlagSet) { b.Server(fs) },
+		Flags: func(fs *flag.FlagSet) {
+			b.Server(fs)
+			fs.BoolVar(&noPeerings, "without-peerings", false,
+				"leave out peerings and their imported services, for a copy that runs beside the cluster of the file")
+		},
 		Run: func(ctx context.Context, env *command.Env, args []string) error {
 			name, err := oneFile(args)
 			if err != nil {
@@ -152,11 +160,34 @@ func snapshotRestore() *command.Command {
 			if err != nil {
 				return command.Errorf("Error opening snapshot file: %w", err)
 			}
-			if err := client.Snapshot().Restore(b.Write(ctx), reportProgress(env.Err, "Sent", file, info.Size())); err != nil {
+			archive, size := io.Reader(file), info.Size()
+			if noPeerings {
+				changed, err := withoutPeerings(file)
+				if err != nil {
+					return command.Errorf("Error restoring snapshot: %w", err)
+				}
+				archive, size = changed, int64(changed.Len())
+			}
+			if err := client.Snapshot().Restore(b.Write(ctx), reportProgress(env.Err, "Sent", archive, size)); err != nil {
 				return command.Errorf("Error restoring snapshot: %w", err)
 			}
 			fmt.Fprintln(env.Out, "Restored snapshot")
 			return nil
 		},
 	}
+}
+
+// withoutPeerings returns an archive whose peerings are deleted. The client changes it, since servers of an older release
+// would ignore a parameter, and connect to the peers.
+func withoutPeerings(archive io.Reader) (*bytes.Buffer, error) {
+	var before, after, out bytes.Buffer
+	meta, err := snapshot.Read(archive, &before)
+	if err != nil {
+		return nil, err
+	}
+	if err := fsm.CopyWithoutPeerings(&after, &before, time.Now().UTC()); err != nil {
+		return nil, err
+	}
+	meta.Size = int64(after.Len())
+	return &out, snapshot.Write(&out, meta, &after)
 }
