@@ -21,6 +21,9 @@ func (s *site) awaitRecorded(server agent, file string, ignore *regexp.Regexp) {
 	if len(recorded) == 0 {
 		s.t.Fatalf("%s is empty", file)
 	}
+	if exports, ok := recorded["exported-services"].([]any); ok { // 033c1a6 listed the mesh gateway as exported by "*"
+		recorded["exported-services"] = slices.DeleteFunc(exports, func(e any) bool { return e.(map[string]any)["Service"] == "gate" })
+	}
 	await(s.t, "SAFETY: stored data is lost", func() error {
 		var lost []string
 		for _, path := range slices.Sorted(maps.Keys(recorded)) {
