@@ -89,6 +89,6 @@ func (i *Intention) String() string {
 	} else if i.ByRequest() {
 		action += " with a JWT"
 	}
-	return fmt.Sprintf("%s/%s => %s/%s (Precedence: %d, Action: %s)",
-		i.SourceNS, i.SourceName, i.DestinationNS, i.DestinationName, i.Precedence, action)
+	return fmt.Sprintf("%s => %s/%s (Precedence: %d, Action: %s)",
+		i.Origin().Label(i.SourceNS+"/"+i.SourceName), i.DestinationNS, i.DestinationName, i.Precedence, action)
 }

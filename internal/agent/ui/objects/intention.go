@@ -9,6 +9,7 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/ui/frame"
 	"github.com/lictor/lictor/internal/lib/shellquote"
+	"github.com/lictor/lictor/internal/mesh/intention"
 )
 
 var intentions = kind{
@@ -17,7 +18,7 @@ var intentions = kind{
 		all, _, err := r.Client.Connect().Intentions(r.Follow())
 		return rowsOf(all, func(i *api.Intention) row {
 			return row{intentionID(i), []string{
-				shortName(r, i.SourcePartition, i.SourceNS, i.SourceName) + " → " + shortName(r, i.DestinationPartition, i.DestinationNS, i.DestinationName),
+				sourceName(r, i) + " → " + shortName(r, i.DestinationPartition, i.DestinationNS, i.DestinationName),
 				action(i), strconv.Itoa(i.Precedence), i.Description,
 			}}
 		}), err
@@ -33,7 +34,28 @@ var intentions = kind{
 
 // intentionID returns the ID of an intention for addresses: the full names of source and destination.
 func intentionID(i *api.Intention) string {
-	return fullName(i.SourcePartition, i.SourceNS, i.SourceName) + ">" + fullName(i.DestinationPartition, i.DestinationNS, i.DestinationName)
+	return sourceID(i) + ">" + fullName(i.DestinationPartition, i.DestinationNS, i.DestinationName)
+}
+
+func originOf(i *api.Intention) intention.Origin {
+	return intention.Origin{Peer: i.SourcePeer, Group: i.SourceSamenessGroup}
+}
+
+// sourceID returns the full name of an intention's source, with its peer or sameness group.
+func sourceID(i *api.Intention) string {
+	if origin := originOf(i); origin != (intention.Origin{}) {
+		return origin.Join(cmp.Or(i.SourceNS, "default") + "/" + i.SourceName)
+	}
+	return fullName(i.SourcePartition, i.SourceNS, i.SourceName)
+}
+
+// sourceName returns the shortName of an intention's source, with its peer and sameness group.
+func sourceName(r *frame.Request, i *api.Intention) string {
+	origin, partition := originOf(i), i.SourcePartition
+	if origin != (intention.Origin{}) && partition == "" {
+		partition = r.Get("partition")
+	}
+	return origin.Label(shortName(r, partition, i.SourceNS, i.SourceName))
 }
 
 // fullName returns the name of a service with partition and namespace.
@@ -65,7 +87,8 @@ func readIntention(r *frame.Request, id string) (*object, error) {
 	t := &object{}
 	if id == "" {
 		t.Fields = []field{
-			{Name: "source", Label: "Source", Value: i.SourceName, Required: true, Note: "A service, namespace/service, or * for all"},
+			{Name: "source", Label: "Source", Value: i.SourceName, Required: true,
+				Note: "A service, namespace/service, or * for all. Of other clusters: peer:NAME/service, sameness-group:NAME/service"},
 			{Name: "destination", Label: "Destination", Value: i.DestinationName, Required: true},
 		}
 	} else {
@@ -74,7 +97,7 @@ func readIntention(r *frame.Request, id string) (*object, error) {
 		if i, _, err = r.Client.Connect().IntentionGetExact(source, destination, r.Follow()); i == nil || err != nil {
 			return nil, frame.NamePermission(err, "intention:read", destination)
 		}
-		from, to := shortName(r, i.SourcePartition, i.SourceNS, i.SourceName), shortName(r, i.DestinationPartition, i.DestinationNS, i.DestinationName)
+		from, to := sourceName(r, i), shortName(r, i.DestinationPartition, i.DestinationNS, i.DestinationName)
 		t.Name, t.Index = from+" → "+to, i.ModifyIndex
 		t.Properties = []property{{"Source", from}, {"Destination", to}, {"Precedence", strconv.Itoa(i.Precedence) + " of 9; the highest matching precedence applies"}, {"Changed", formatTime(&i.UpdatedAt)}}
 	}
@@ -102,9 +125,18 @@ func writeIntention(r *frame.Request, id string) (string, error) {
 		}, func(i *api.Intention) uint64 { return i.ModifyIndex }, put, put,
 	}.save(r, id, func(i *api.Intention) error {
 		if id == "" {
-			i.SourcePartition, i.SourceNS, i.SourceName = parseServiceName(r, value(r, "source"))
+			origin, source := intention.CutOrigin(value(r, "source"))
+			i.SourcePeer, i.SourceSamenessGroup = origin.Peer, origin.Group
+			i.SourcePartition, i.SourceNS, i.SourceName = parseServiceName(r, source)
+			if origin != (intention.Origin{}) {
+				if strings.Count(source, "/") > 1 {
+					return frame.Invalid("A source of a peer or a sameness group has no partition.")
+				}
+				i.SourcePartition = ""
+			}
 			i.DestinationPartition, i.DestinationNS, i.DestinationName = parseServiceName(r, value(r, "destination"))
-			if there, _, err := connect.IntentionGetExact(fullName(i.SourcePartition, i.SourceNS, i.SourceName), fullName(i.DestinationPartition, i.DestinationNS, i.DestinationName), nil); err != nil {
+			destination := fullName(i.DestinationPartition, i.DestinationNS, i.DestinationName)
+			if there, _, err := connect.IntentionGetExact(sourceID(i), destination, nil); err != nil {
 				return err
 			} else if there != nil {
 				return frame.Conflict("An intention with this source and destination already exists, with the action " + action(there) + ". Edit that intention.")

@@ -150,7 +150,7 @@ func withSidecars(instances, proxies []*api.ServiceEntry) []*api.ServiceEntry {
 func defaultDecision(r *frame.Request, name string, known []*api.Intention) (string, error) {
 	source := "other"
 	for _, i := range known {
-		if i.SourceName == "*" {
+		if i.SourceName == "*" && i.SourcePeer == "" && i.SourcePartition == i.DestinationPartition {
 			return "", nil
 		}
 		source += "-" + i.SourceName // is longer than the name of each source
@@ -214,7 +214,7 @@ func (servicePage) IntentionID(i *api.Intention) string { return intentionID(i) 
 
 // Source returns the name of an intention's source.
 func (p servicePage) Source(i *api.Intention) string {
-	return shortName(p.r, i.SourcePartition, i.SourceNS, i.SourceName)
+	return sourceName(p.r, i)
 }
 
 // Action returns the action of an intention.

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/agent/ui/frame"
+	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -45,13 +46,18 @@ func callEnds(r *frame.Request) (source, destination configentry.Service, err er
 	return source, destination, err
 }
 
-// parseServiceName parses partition/namespace/service.
+// parseServiceName parses a fullName.
 func parseServiceName(full string) (s configentry.Service, ok bool) {
 	parts := strings.SplitN(full, "/", 3)
 	if len(parts) != 3 || parts[2] == "" {
 		return s, false
 	}
-	return configentry.Service{Name: parts[2], Scope: tenancy.Scope{Partition: parts[0], Namespace: parts[1]}}, true
+	origin, _ := intention.CutOrigin(full)
+	if origin.Peer != "" {
+		parts[0] = ""
+	}
+	s = configentry.Service{Name: parts[2], Scope: tenancy.Scope{Partition: parts[0], Namespace: parts[1]}, Peer: origin.Peer}
+	return s, origin.Group == ""
 }
 
 func showCall(r *frame.Request) (any, error) {
@@ -71,7 +77,7 @@ func showCall(r *frame.Request) (any, error) {
 		return err
 	}
 	reads := []func(*api.QueryOptions) error{readMap, explain}
-	if source.Name == tenancy.Wildcard {
+	if source.Name == tenancy.Wildcard || destination.Peer != "" {
 		reads = reads[:1]
 	}
 	if err := r.FollowAny(reads...); err != nil {
@@ -94,11 +100,14 @@ func showCall(r *frame.Request) (any, error) {
 			return found, nil
 		}
 	}
-	return nil, frame.NotFound("call or intention", source.String()+" → "+destination.String())
+	return nil, frame.NotFound("call or intention", shortName(r, source)+" → "+shortName(r, destination))
 }
 
 // changes returns the possible changes of the intention between two services.
 func changes(c *call) []change {
+	if c.Destination.Peer != "" {
+		return nil
+	}
 	if c.Intention == "requests" {
 		return nil // allow or deny would replace the permissions
 	}
@@ -163,6 +172,9 @@ func changeCall(r *frame.Request) (next string, err error) {
 	if err != nil {
 		return "", err
 	}
+	if destination.Peer != "" {
+		return "", frame.Invalid("The intentions of a peer's service can be changed only in that cluster.")
+	}
 	do, write := r.PostForm.Get("do"), (&api.WriteOptions{}).WithContext(r.Context())
 	now, _, err := r.Client.Connect().IntentionGetExact(fullName(source), fullName(destination), queryOptions(r))
 	switch {
@@ -175,7 +187,7 @@ func changeCall(r *frame.Request) (next string, err error) {
 	case do == "allow" || do == "deny":
 		if now == nil {
 			now = &api.Intention{
-				SourceName: source.Name, SourceNS: source.Namespace, SourcePartition: source.Partition,
+				SourceName: source.Name, SourceNS: source.Namespace, SourcePartition: source.Partition, SourcePeer: source.Peer,
 				DestinationName: destination.Name, DestinationNS: destination.Namespace, DestinationPartition: destination.Partition,
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/ui/frame"
 	"github.com/lictor/lictor/internal/agent/ui/objects"
 	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -254,22 +255,27 @@ func serviceID(s configentry.Service) string { return "service:" + strings.ToLow
 
 func serviceBox(r *frame.Request, s configentry.Service) *box {
 	if s.Name == tenancy.Wildcard {
-		return &box{ID: serviceID(s), Name: "any service", Link: mapLink(r)}
+		return &box{ID: serviceID(s), Name: intention.Origin{Peer: s.Peer}.Label("any service"), Link: mapLink(r)}
 	}
 	return &box{ID: serviceID(s), Name: shortName(r, s), Link: mapLink(r, "service", fullName(s))}
 }
 
 // shortName returns the name of a service without the partition of the page.
 func shortName(r *frame.Request, s configentry.Service) string {
-	if s.Partition != cmp.Or(r.Get("partition"), tenancy.DefaultName) {
+	if s.Peer == "" && s.Partition != cmp.Or(r.Get("partition"), tenancy.DefaultName) {
 		return fullName(s)
 	}
 	s.Partition = tenancy.DefaultName
-	return s.String()
+	return intention.Origin{Peer: s.Peer}.Label(s.String())
 }
 
-// fullName returns partition/namespace/service.
-func fullName(s configentry.Service) string { return s.Partition + "/" + s.Namespace + "/" + s.Name }
+// fullName returns partition/namespace/service, or peer:name/namespace/service.
+func fullName(s configentry.Service) string {
+	if s.Peer != "" {
+		return intention.Origin{Peer: s.Peer}.Join(s.Namespace + "/" + s.Name)
+	}
+	return s.Partition + "/" + s.Namespace + "/" + s.Name
+}
 
 func (s *callSums) state() string {
 	switch {

@@ -198,6 +198,9 @@ func matchSource(tx *state.Tx, ws memdb.WatchSet, caller acl.Caller, s configent
 	all, err := tx.AllIntentions(ws)
 	var found []intention.Intention
 	for _, entry := range all {
+		if s.Peer != "" && entry.Partition != s.Partition {
+			continue // each partition has its own names for peers
+		}
 		match := intention.Match(intention.All(entry), intention.BySource, s)
 		if len(match) > 0 && caller.Allowed(entry.Scope, acl.IntentionRead, entry.Name) {
 			found = append(found, match...)

@@ -120,22 +120,51 @@ func EndIn(r *httpserver.Request, parameter, text string) (configentry.Service, 
 	return configentry.Service{}, errs.Errorf(errs.Invalid, "'%s' is invalid: it can contain at most two '/'", parameter)
 }
 
-// ExactPair returns the source and destination in the query. With source-peer the source is in another cluster.
-func ExactPair(r *httpserver.Request) (source, destination configentry.Service, err error) {
-	if source, err = EndIn(r, "source", r.Query.Get("source")); err != nil {
-		return source, destination, err
+// endWithOrigin is EndIn for a service that may be of a peer or a sameness group, see intention.CutOrigin. It has the
+// partition of the request then.
+func endWithOrigin(r *httpserver.Request, parameter, text string) (s configentry.Service, group string, err error) {
+	origin, text := intention.CutOrigin(text)
+	if origin != (intention.Origin{}) && strings.Count(text, "/") > 1 {
+		return s, "", errs.Errorf(errs.Invalid, "'%s' is invalid: a service of a peer or a sameness group has no partition", parameter)
 	}
-	if peer := r.Query.Get("source-peer"); peer != "" {
-		source.Peer, source.Partition = tenancy.Fold(peer), ""
-	}
-	destination, err = EndIn(r, "destination", r.Query.Get("destination"))
-	return source, destination, err
+	s, err = EndIn(r, parameter, text)
+	s.Peer = origin.Peer
+	return s, origin.Group, err
 }
 
-// sourceGroup returns the sameness group of the source in the query, "" if there is none. The published client has the long
-// name.
-func sourceGroup(r *httpserver.Request) string {
-	return cmp.Or(r.Query.Get("sg"), r.Query.Get("sameness-group"))
+// ServiceIn is EndIn for a service that may be of a peer, as in peer:west/web. Its partition is the one with the peering.
+func ServiceIn(r *httpserver.Request, parameter, text string) (configentry.Service, error) {
+	s, group, err := endWithOrigin(r, parameter, text)
+	if err == nil && group != "" {
+		err = errs.Errorf(errs.Invalid, "'%s' is invalid: name a member of the sameness group, not the group", parameter)
+	}
+	return s, err
+}
+
+// Caller returns the source in the query. With source-peer it is in another cluster, and has no partition.
+func Caller(r *httpserver.Request) (configentry.Service, error) {
+	s, err := ServiceIn(r, "source", r.Query.Get("source"))
+	return withSourcePeer(r, s), err
+}
+
+func withSourcePeer(r *httpserver.Request, s configentry.Service) configentry.Service {
+	if s.Peer = cmp.Or(s.Peer, tenancy.Fold(r.Query.Get("source-peer"))); s.Peer != "" {
+		s.Partition = ""
+	}
+	return s
+}
+
+// exactPair returns the intention that the query selects. The published client has the long name for the sameness group.
+func exactPair(r *httpserver.Request) (IntentionRead, error) {
+	source, group, err := endWithOrigin(r, "source", r.Query.Get("source"))
+	if err != nil {
+		return IntentionRead{}, err
+	}
+	destination, err := EndIn(r, "destination", r.Query.Get("destination"))
+	return IntentionRead{
+		Source: withSourcePeer(r, source), Destination: destination, Read: r.Read,
+		SamenessGroup: cmp.Or(group, r.Query.Get("sg"), r.Query.Get("sameness-group")),
+	}, err
 }
 
 // intentionList handles GET /v1/connect/intentions.
@@ -165,11 +194,11 @@ func (a *API) intentionCreate(r *httpserver.Request) (any, error) {
 
 // intentionGet handles GET /v1/connect/intentions/exact.
 func (a *API) intentionGet(r *httpserver.Request) (any, error) {
-	from, to, err := ExactPair(r)
+	req, err := exactPair(r)
 	if err != nil {
 		return nil, err
 	}
-	i, meta, err := a.Intentions.Get(r.Context(), r.Caller, IntentionRead{Source: from, Destination: to, SamenessGroup: sourceGroup(r), Read: r.Read})
+	i, meta, err := a.Intentions.Get(r.Context(), r.Caller, req)
 	return showIntention(r, i, meta, err)
 }
 
@@ -185,7 +214,7 @@ func showIntention(r *httpserver.Request, i *intention.Intention, m operation.Me
 // intentionPut handles PUT /v1/connect/intentions/exact. Source and destination are those of the query; the body's are
 // ignored.
 func (a *API) intentionPut(r *httpserver.Request) (any, error) {
-	from, to, err := ExactPair(r)
+	req, err := exactPair(r)
 	if err != nil {
 		return nil, err
 	}
@@ -197,23 +226,23 @@ func (a *API) intentionPut(r *httpserver.Request) (any, error) {
 	case len(b.Meta) > 0:
 		return nil, errs.New(errs.Invalid, "Meta must not be specified")
 	case b.SourcePeer != "":
-		from.Peer, from.Partition = b.SourcePeer, ""
+		req.Source.Peer, req.Source.Partition = b.SourcePeer, ""
 	}
-	b.SourceSamenessGroup = cmp.Or(b.SourceSamenessGroup, sourceGroup(r))
+	b.SourceSamenessGroup = cmp.Or(b.SourceSamenessGroup, req.SamenessGroup)
 	cas, err := r.CheckAndSet()
 	if err != nil {
 		return nil, err
 	}
-	return true, a.Intentions.Put(r.Context(), r.Caller, to, b.source(from), cas)
+	return true, a.Intentions.Put(r.Context(), r.Caller, req.Destination, b.source(req.Source), cas)
 }
 
 // intentionDelete handles DELETE /v1/connect/intentions/exact.
 func (a *API) intentionDelete(r *httpserver.Request) (any, error) {
-	from, to, err := ExactPair(r)
+	req, err := exactPair(r)
 	if err != nil {
 		return nil, err
 	}
-	return true, a.Intentions.Delete(r.Context(), r.Caller, from, to, sourceGroup(r))
+	return true, a.Intentions.Delete(r.Context(), r.Caller, req.Source, req.Destination, req.SamenessGroup)
 }
 
 // intentionMatch handles GET /v1/connect/intentions/match.
@@ -230,8 +259,12 @@ func (a *API) intentionMatch(r *httpserver.Request) (any, error) {
 	case len(names) > maxNames:
 		return nil, errs.Errorf(errs.Invalid, "more than %d names", maxNames)
 	}
+	parse := EndIn
+	if req.By == intention.BySource {
+		parse = ServiceIn
+	}
 	for _, name := range names {
-		s, err := EndIn(r, "name", name)
+		s, err := parse(r, "name", name)
 		if err != nil {
 			return nil, err
 		}
@@ -256,7 +289,11 @@ func (a *API) defaultIntention() configentry.Action {
 
 // intentionCheck handles GET /v1/connect/intentions/check.
 func (a *API) intentionCheck(r *httpserver.Request) (any, error) {
-	from, to, err := ExactPair(r)
+	from, err := Caller(r)
+	if err != nil {
+		return nil, err
+	}
+	to, err := EndIn(r, "destination", r.Query.Get("destination"))
 	if err != nil {
 		return nil, err
 	}

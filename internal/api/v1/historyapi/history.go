@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"github.com/lictor/lictor/internal/lib/notify"
+	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -168,12 +169,10 @@ func actionsOf(e *configentry.Entry) map[string]string {
 	for i := range e.ServiceIntentions.Sources {
 		s := &e.ServiceIntentions.Sources[i]
 		name := s.Partition + "/" + s.Namespace + "/" + s.Name
-		if s.Partition == e.Partition { // omit the partition
+		if s.Partition == e.Partition || s.Partition == "" { // omit the partition
 			name = configentry.Service{Name: s.Name, Scope: tenancy.Scope{Partition: tenancy.DefaultName, Namespace: s.Namespace}}.String()
 		}
-		if s.Peer != "" {
-			name = s.Name + " of peer " + s.Peer
-		}
+		name = intention.Origin{Peer: s.Peer, Group: s.SamenessGroup}.Label(name)
 		if actions[name] = string(s.Action); s.Action == "" {
 			actions[name] = "requests"
 		}

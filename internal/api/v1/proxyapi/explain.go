@@ -267,7 +267,8 @@ func (x *explainer) evaluateIntentions(out *TargetExplanation, to configentry.Se
 	case whole.By == nil || !whole.By.ByRequest():
 		if !whole.Allowed {
 			out.Change = fmt.Sprintf("the intention %s => %s has to allow: %s",
-				shellquote.Command(whole.By.Source().String()), shellquote.Command(whole.By.Destination().String()), allowCommand(x.Source, to, "-replace"))
+				whole.By.Origin().Label(shellquote.Command(whole.By.Source().String())),
+				shellquote.Command(whole.By.Destination().String()), allowCommand(x.Source, to, "-replace"))
 		}
 	case protocol == proxycfg.TCP:
 		out.Reason += fmt.Sprintf("; %s uses TCP, without checks of requests", to)
@@ -279,8 +280,8 @@ func (x *explainer) evaluateIntentions(out *TargetExplanation, to configentry.Se
 
 // allowCommand returns the command for an allow intention.
 func allowCommand(source, destination configentry.Service, flags ...string) string {
-	if source.Peer != "" { // the command cannot name a peer
-		return fmt.Sprintf("the service-intentions of %s need a source with Name = %q, Peer = %q and Action = \"allow\"", destination, source.Name, source.Peer)
+	if source.Peer != "" {
+		flags = append(flags, "-source-peer", source.Peer)
 	}
 	words := append([]string{"consul", "intention", "create"}, flags...)
 	return shellquote.Command(append(append(words, "-allow"), shellquote.Positional(source.String(), destination.String())...)...)
@@ -307,7 +308,8 @@ func (x *explainer) evaluateRequest(out *TargetExplanation, to configentry.Servi
 		out.Reason += ", without a token"
 		out.Change = "the request has to have a JSON web token" + tokensText(best.Tokens)
 	default:
-		out.Change = fmt.Sprintf("the intention %s => %s needs a permission that allows %s %s before any that denies it", d.By.Source(), d.By.Destination(), x.Request.Method, x.Request.Path)
+		out.Change = fmt.Sprintf("the intention %s => %s needs a permission that allows %s %s before any that denies it",
+			d.By.Origin().Label(d.By.Source().String()), d.By.Destination(), x.Request.Method, x.Request.Path)
 	}
 }
 

@@ -21,7 +21,11 @@ func (a *API) explainRoutes() []httpserver.Route {
 // explain handles GET /v1/connect/explain. The query has source, destination, path, method, query, jwt, and any number
 // of header=Name:value.
 func (a *API) explain(r *httpserver.Request) (any, error) {
-	from, to, err := configapi.ExactPair(r)
+	from, err := configapi.Caller(r)
+	if err != nil {
+		return nil, err
+	}
+	to, err := configapi.EndIn(r, "destination", r.Query.Get("destination"))
 	if err != nil {
 		return nil, err
 	}

@@ -110,7 +110,7 @@ func (m *mapBuilder) group() {
 		}
 	}
 	end := func(s configentry.Service) MapEnd {
-		if g := name(s); s.Name != tenancy.Wildcard && groups[g] != nil && g != m.req.Group {
+		if g := name(s); s.Name != tenancy.Wildcard && s.Peer == "" && groups[g] != nil && g != m.req.Group {
 			return MapEnd{Group: g}
 		}
 		return MapEnd{Service: s}

@@ -176,13 +176,22 @@ func (m *mapBuilder) addPairs(figures []callstats.Counts, entries []*configentry
 		for i := range to.rules {
 			r := &to.rules[i]
 			own := folded(r.Destination()) == folded(e.Destination()) // not a wildcard intention
-			f := &callstats.Counts{Pair: callstats.Pair{Source: r.Source(), Destination: r.Destination()}}
-			if own && !to.added[i] && r.SourcePeer == "" && r.SourceSamenessGroup == "" && m.readable(f.Source) && m.wanted(&f.Pair) { // calls from other clusters are not supported
+			f := &callstats.Counts{Pair: callstats.Pair{Source: sourceOf(r), Destination: r.Destination()}}
+			if own && !to.added[i] && m.readable(f.Source) && m.wanted(&f.Pair) {
 				m.add(f, to, i)
 			}
 		}
 	}
 	return nil
+}
+
+// sourceOf returns the source of an intention as in counted calls: a peer's service has the partition with the peering.
+func sourceOf(i *intention.Intention) configentry.Service {
+	s := i.Source()
+	if s.Peer != "" {
+		s.Partition = i.Destination().Partition
+	}
+	return s
 }
 
 // indexOf returns the index of the intention for exactly this pair, -1 if there is none.
@@ -192,7 +201,7 @@ func (t *destinationRules) indexOf(p *callstats.Pair) int {
 		from.Partition = "" // as in intentions
 	}
 	return slices.IndexFunc(t.rules, func(r intention.Intention) bool {
-		return r.SourceSamenessGroup == "" && tenancy.SameName(r.SourceName, p.Source.Name) && tenancy.SameName(r.DestinationName, p.Destination.Name) &&
+		return tenancy.SameName(r.SourceName, p.Source.Name) && tenancy.SameName(r.DestinationName, p.Destination.Name) &&
 			folded(r.Source()) == from && folded(r.Destination()) == folded(p.Destination)
 	})
 }
@@ -203,7 +212,11 @@ func (m *mapBuilder) add(f *callstats.Counts, to *destinationRules, exact int) {
 	toPeer := f.Destination.Peer != "" // whose intentions are not known here: connections that were made are allowed
 	decision := intention.Evaluate(f.Source, f.Destination, to.rules, m.DefaultAllow || toPeer)
 	c.Open, c.requests = decision.Allowed, decision.By != nil && decision.By.ByRequest()
-	if exact >= 0 {
+	switch {
+	case exact < 0:
+	case to.rules[exact].SourceSamenessGroup != "": // an intention for this pair would be an exception to the group's
+		to.added[exact], c.exact = true, -1
+	default:
 		to.added[exact] = true
 		if c.Intention = string(to.rules[exact].Action); to.rules[exact].ByRequest() {
 			c.Intention = "requests"
@@ -229,7 +242,7 @@ func (m *mapBuilder) add(f *callstats.Counts, to *destinationRules, exact int) {
 
 // wildcardCalls returns the counters for a wildcard intention.
 func (m *mapBuilder) wildcardCalls(i *intention.Intention) *callstats.Counts {
-	ends := callstats.Pair{Source: folded(i.Source()), Destination: folded(i.Destination())}
+	ends := callstats.Pair{Source: folded(sourceOf(i)), Destination: folded(i.Destination())}
 	if m.wildcards[ends] == nil {
 		m.wildcards[ends] = &callstats.Counts{}
 	}
@@ -310,10 +323,11 @@ func (a *API) serviceMap(r *httpserver.Request) (any, error) {
 	req.Most, _ = strconv.Atoi(r.Query.Get("most")) // an invalid number counts as 0
 	if name := r.Query.Get("service"); name != "" {
 		var err error
-		if parts := strings.SplitN(name, "/", 3); len(parts) == 3 { // names of services may have slashes
+		origin, _ := intention.CutOrigin(name)
+		if parts := strings.SplitN(name, "/", 3); len(parts) == 3 && origin == (intention.Origin{}) { // names of services may have slashes
 			req.Service, err = configapi.EndOf(r, parts[0], parts[1], parts[2])
 		} else {
-			req.Service, err = configapi.EndIn(r, "service", name)
+			req.Service, err = configapi.ServiceIn(r, "service", name)
 		}
 		if err != nil {
 			return nil, err

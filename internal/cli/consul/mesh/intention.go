@@ -114,7 +114,9 @@ func intentionList() *command.Command {
 }
 
 // sourceOf and destinationOf return the services of an intention, without default partition and namespace.
-func sourceOf(i *api.Intention) string { return endOf(i.SourcePartition, i.SourceNS, i.SourceName) }
+func sourceOf(i *api.Intention) string {
+	return originOf(i).Label(endOf(i.SourcePartition, i.SourceNS, i.SourceName))
+}
 
 func destinationOf(i *api.Intention) string {
 	return endOf(i.DestinationPartition, i.DestinationNS, i.DestinationName)
@@ -151,19 +153,26 @@ func intentionAction(i *api.Intention) string {
 func intentionMatch() *command.Command {
 	var c command.Conn
 	var source, destination bool
+	var from originFlags
 	return &command.Command{
 		Name: "match", Args: "NAME", Short: "List the intentions about a service, in the order in which they count",
 		Flags: func(fs *flag.FlagSet) {
 			c.Scoped(fs)
 			fs.BoolVar(&source, "source", false, "those about connections that the service makes")
+			fs.StringVar(&from.Peer, "source-peer", "", "`name` of the peered cluster that the service is in; implies -source")
 			fs.BoolVar(&destination, "destination", false, "those about connections to the service; the default")
 		},
 		Run: func(ctx context.Context, env *command.Env, args []string) error {
+			source := source || from.Peer != ""
 			switch {
 			case len(args) != 1:
 				return command.Errorf("Error: command requires exactly one argument: src or dst")
 			case source && destination:
 				return command.Errorf("Error: only one of -source or -destination may be specified")
+			}
+			name, err := from.source(args[0])
+			if err != nil {
+				return err
 			}
 			client, err := c.Open(env)
 			if err != nil {
@@ -173,11 +182,11 @@ func intentionMatch() *command.Command {
 			if source {
 				by = api.IntentionMatchSource
 			}
-			found, _, err := client.Connect().IntentionMatch(&api.IntentionMatch{By: by, Names: args}, c.Read(ctx))
+			found, _, err := client.Connect().IntentionMatch(&api.IntentionMatch{By: by, Names: []string{name}}, c.Read(ctx))
 			if err != nil {
 				return command.Errorf("Error matching the connection: %w", err)
 			}
-			for _, i := range found[args[0]] {
+			for _, i := range found[name] {
 				command.Fprintf(env.Out, "%s\n", describe(i))
 			}
 			return nil
@@ -187,9 +196,18 @@ func intentionMatch() *command.Command {
 
 func intentionGet() *command.Command {
 	var c command.Conn
+	var from originFlags
 	return &command.Command{
-		Name: "get", Args: "SRC DST | ID", Short: "Show an intention", Flags: c.Scoped,
+		Name: "get", Args: "SRC DST | ID", Short: "Show an intention",
+		Flags: func(fs *flag.FlagSet) {
+			c.Scoped(fs)
+			from.register(fs)
+		},
 		Run: func(ctx context.Context, env *command.Env, args []string) error {
+			args, err := from.arguments(args)
+			if err != nil {
+				return err
+			}
 			client, err := c.Open(env)
 			if err != nil {
 				return err
@@ -221,6 +239,8 @@ func findIntention(client *api.Client, args []string, q *api.QueryOptions) (i *a
 	switch {
 	case err != nil:
 		return nil, command.Errorf("Error: %w", err)
+	case i == nil && len(args) == 2:
+		return nil, command.Errorf("Intention not found with %s%s", missing, otherOrigins(client, args[0], args[1], q))
 	case i == nil:
 		return nil, command.Errorf("Intention not found with %s", missing)
 	}
@@ -248,9 +268,18 @@ func showIntention(w io.Writer, i *api.Intention) {
 
 func intentionDelete() *command.Command {
 	var c command.Conn
+	var from originFlags
 	return &command.Command{
-		Name: "delete", Args: "SRC DST | ID", Short: "Delete an intention", Flags: c.Scoped,
+		Name: "delete", Args: "SRC DST | ID", Short: "Delete an intention",
+		Flags: func(fs *flag.FlagSet) {
+			c.Scoped(fs)
+			from.register(fs)
+		},
 		Run: func(ctx context.Context, env *command.Env, args []string) error {
+			args, err := from.arguments(args)
+			if err != nil {
+				return err
+			}
 			client, err := c.Open(env)
 			if err != nil {
 				return err
@@ -260,6 +289,9 @@ func intentionDelete() *command.Command {
 				//lint:ignore SA1019 an intention with an ID is reached by that alone
 				_, err = client.Connect().IntentionDelete(args[0], c.Write(ctx))
 			case 2:
+				if err := checkDeleted(client, args[0], args[1], c.Read(ctx)); err != nil {
+					return err
+				}
 				_, err = client.Connect().IntentionDeleteExact(args[0], args[1], c.Write(ctx))
 			default:
 				return command.Errorf("Error: command requires exactly 1 or 2 arguments: the ID, or the source and the destination")

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/lib/command"
+	meshintention "github.com/lictor/lictor/internal/mesh/intention"
 )
 
 func intentionCreate() *command.Command {
@@ -21,6 +22,7 @@ func intentionCreate() *command.Command {
 			"Without -deny the intention allows connections. With -file the arguments are files, each with one intention in JSON.",
 		Flags: func(fs *flag.FlagSet) {
 			c.Scoped(fs)
+			o.from.register(fs)
 			fs.BoolVar(&o.allow, "allow", false, "the intention allows connections; the default")
 			fs.BoolVar(&o.deny, "deny", false, "the intention denies connections")
 			fs.Var(&o.meta, "meta", "`key=value` of the intention's metadata. May be repeated")
@@ -51,6 +53,7 @@ func intentionCreate() *command.Command {
 type intentionOptions struct {
 	allow, deny, replace, file bool
 	meta                       command.PairsFlag
+	from                       originFlags
 }
 
 // intentions returns the intentions in the arguments or files.
@@ -58,6 +61,8 @@ func (o *intentionOptions) intentions(env *command.Env, args []string) ([]*api.I
 	switch {
 	case o.allow && o.deny:
 		return nil, command.Errorf("Only one of -allow or -deny may be specified.")
+	case o.file && o.from != (originFlags{}):
+		return nil, command.Errorf("Error: with -file, set SourcePeer or SourceSamenessGroup in the file")
 	case o.file && len(args) == 0:
 		return nil, command.Errorf("Error: must specify at least one file")
 	case !o.file && len(args) != 2:
@@ -82,6 +87,11 @@ func (o *intentionOptions) intentions(env *command.Env, args []string) ([]*api.I
 }
 
 func (o *intentionOptions) between(source, destination string) (*api.Intention, error) {
+	source, err := o.from.source(source)
+	if err != nil {
+		return nil, err
+	}
+	origin, source := meshintention.CutOrigin(source)
 	from, err := parseEnd(source)
 	if err != nil {
 		return nil, command.Errorf("Invalid intention source: %w", err)
@@ -92,6 +102,7 @@ func (o *intentionOptions) between(source, destination string) (*api.Intention, 
 	}
 	i := &api.Intention{
 		SourcePartition: from.partition, SourceNS: from.namespace, SourceName: from.name,
+		SourcePeer: origin.Peer, SourceSamenessGroup: origin.Group,
 		DestinationPartition: to.partition, DestinationNS: to.namespace, DestinationName: to.name,
 		SourceType: api.IntentionSourceConsul, Action: api.IntentionActionAllow, Meta: o.meta.Pairs,
 	}
@@ -106,7 +117,7 @@ func (o *intentionOptions) between(source, destination string) (*api.Intention, 
 func (o *intentionOptions) write(client *api.Client, i *api.Intention, r *api.QueryOptions, w *api.WriteOptions) (string, error) {
 	connect := client.Connect()
 	if o.replace {
-		old, _, err := connect.IntentionGetExact(argument(i.SourcePartition, i.SourceNS, i.SourceName),
+		old, _, err := connect.IntentionGetExact(originOf(i).Join(argument(i.SourcePartition, i.SourceNS, i.SourceName)),
 			argument(i.DestinationPartition, i.DestinationNS, i.DestinationName), r)
 		if err != nil {
 			return "", command.Errorf("Error looking up intention for replacement with source %q and destination %q: %w", sourceOf(i), destinationOf(i), err)

@@ -31,7 +31,7 @@ func TestIntentionAndConfigOutput(t *testing.T) {
 		{"intention_create", "intention create -deny -meta a=b web team/db", clitest.Answers{"POST " + intentionsURL: `{"ID":"` + intentionID + `"}`}},
 		{"intention_replace", "intention create -replace web db", clitest.Answers{"GET " + exactLine: oneIntention, "PUT /v1/connect/intentions/" + intentionID: `{"ID":"x"}`}},
 		{"intention_create_partition", "intention create east/default/web team/db", clitest.Answers{"POST " + intentionsURL: `{"ID":"` + intentionID + `"}`}},
-		{"intention_delete", "intention delete web db", clitest.Answers{"DELETE " + exactLine: "true"}},
+		{"intention_delete", "intention delete web db", clitest.Answers{"GET " + exactLine: oneIntention, "DELETE " + exactLine: "true"}},
 		{"config_read", "config read -kind service-defaults -name web", clitest.Answers{"GET /v1/config/service-defaults/web": webDefaults}},
 		{"config_list", "config list -kind service-defaults", clitest.Answers{"GET /v1/config/service-defaults": "[" + webDefaults + "]"}},
 		{"config_delete", "config delete -kind service-defaults -name web -cas -modify-index 6", clitest.Answers{"DELETE /v1/config/service-defaults/web?cas=6": "true"}},
