@@ -15,7 +15,7 @@ import (
 func (s *server) attention(backend *operation.Backend, all *loginapi.Logins) attentionapi.API {
 	return attentionapi.API{
 		Backend: backend, DeniedLogins: routes.DeniedLogins(all), AutopilotState: s.autopilot.State, CanRead: configapi.Reads, Certificates: s.expiring, AcceptsPlaintext: s.acceptsPlaintext, Versions: s.releases,
-		StateReport: s.states.Last, PeeringStatus: s.peerings.Status,
+		StateReport: s.states.Last, PeeringStatus: s.peerings.Status, PeeringOff: s.peerings == nil,
 	}
 }
 

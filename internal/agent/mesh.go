@@ -45,7 +45,7 @@ func (s *server) openMesh(backend *operation.Backend, intentions *configapi.Inte
 	s.roots = &caapi.CARoots{Backend: backend, Off: off}
 	s.mesh = &serverMesh{
 		signs:      &caapi.Leafs{Backend: backend, Providers: ca.BuiltInProviders(), Datacenter: s.cfg.Datacenter, Off: off},
-		authorizes: &configapi.ConnectAuthorizes{Intentions: intentions, Off: off},
+		authorizes: &configapi.ConnectAuthorizes{Intentions: intentions, Off: off, PeeringOff: !s.cfg.PeeringEnabled},
 		calls:      s.knownCalls(),
 	}
 	s.mesh.leafs = &connect.Leafs{

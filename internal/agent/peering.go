@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"crypto/tls"
 	"slices"
 	"strings"
@@ -19,6 +20,10 @@ func (s *server) openPeerings() *peerstream.Streams {
 	if !s.cfg.PeeringEnabled || !s.cfg.MeshEnabled() {
 		return nil
 	}
+	return s.newStreams()
+}
+
+func (s *server) newStreams() *peerstream.Streams {
 	return &peerstream.Streams{
 		Store: s.store, Raft: s.raft, Datacenter: s.cfg.Datacenter, ServerIDs: s.serverIDs, Log: logging.Named(s.log, "peering"),
 	}
@@ -34,6 +39,12 @@ func (s *server) serverIDs() []string {
 	slices.Sort(ids)
 	return ids
 }
+
+// peeringsOff is the leader's task for stored peerings while peering is off.
+type peeringsOff struct{ streams *peerstream.Streams }
+
+// Run implements leader.Peerings.
+func (p peeringsOff) Run(ctx context.Context) { p.streams.RunOff(ctx) }
 
 // peeringCertificate is the certificate of a server for other clusters. The server signs it with the mesh CA, so peering
 // needs no configured certificate. It is made and renewed when a connection needs it.

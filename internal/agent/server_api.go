@@ -130,6 +130,8 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 	}
 	if s.peerings != nil {
 		s.leader.Peerings = s.peerings
+	} else {
+		s.leader.Peerings = peeringsOff{s.newStreams()}
 	}
 	intentions := &configapi.Intentions{Backend: backend, DefaultPolicy: s.cfg.DefaultIntentionPolicy}
 	s.openMesh(backend, intentions)
@@ -146,7 +148,7 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 	}
 	s.mesh.proxies = &proxyapi.Proxies{
 		Backend: backend, Intentions: intentions, Datacenter: s.cfg.Datacenter, Catalog: catalog, Node: s.cfg.NodeName, Local: ownProxies{s.local},
-		Stale: s.changes.Stale, Off: !s.cfg.MeshEnabled(),
+		Stale: s.changes.Stale, Off: !s.cfg.MeshEnabled(), PeeringOff: !s.cfg.PeeringEnabled,
 	}
 	s.mesh.openProxies(logging.Named(s.log, "proxies"))
 	logged := s.logins(backend, verifiers)

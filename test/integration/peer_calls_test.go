@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/consul/api"
 
@@ -37,11 +38,11 @@ type peeredMesh struct {
 func startPeered(t *testing.T, name string, change ...func(*config.Config)) *peeredMesh {
 	t.Helper()
 	cfg := testConfig(t)
-	cfg.ConnectEnabled, cfg.Ports.GRPC = true, freePort(t)
+	cfg.ConnectEnabled, cfg.PeeringEnabled, cfg.Ports.GRPC = true, true, freePort(t)
 	for _, f := range change {
 		f(&cfg)
 	}
-	s := startInspected(t, cfg, func(agent.ServerParts) {})
+	s := startInspected(t, cfg, func(s agent.ServerParts) { s.Peerings.FailingAfter = time.Hour }) // there are no heartbeats
 	m := &peeredMesh{meshAgent: dialMesh(t, cfg, s.log), name: name, server: s, gateway: freePort(t)}
 	m.must(m.client.Agent().ServiceRegister(&api.AgentServiceRegistration{Kind: api.ServiceKindMeshGateway, Name: "mesh-gateway", Address: "127.0.0.1", Port: m.gateway}))
 	return m

@@ -99,6 +99,7 @@ type API struct {
 	AcceptsPlaintext func() bool // whether the server port accepts plaintext
 
 	PeeringStatus func(id string) (peering.Status, bool) // of the stream of a peering
+	PeeringOff    bool                                   // stored peerings have no effect
 }
 
 // Subject returns the route.

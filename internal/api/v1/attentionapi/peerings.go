@@ -15,6 +15,15 @@ func (l *request) peerings(c *Concern) error {
 	}
 	all, err := l.tx.Peerings(l.ws, l.scope.Partition)
 	for _, p := range all {
+		if l.PeeringOff {
+			c.add(Item{
+				Severity: Warning, About: "peering", Name: p.Name, Scope: p.Scope,
+				What:    "Peering is off, so there are no calls from or to peer " + p.Name,
+				Remedy:  "set peering.enabled = true and connect.enabled = true on the servers, or delete the peering",
+				Command: shellquote.Command("consul", "peering", "delete", "-name", p.Name),
+			})
+			continue
+		}
 		status, _ := l.PeeringStatus(p.ID)
 		item := Item{Severity: Failure, About: "peering", Name: p.Name, Scope: p.Scope}
 		item.Command = shellquote.Command("consul", "peering", "read", "-name", p.Name)

@@ -17,10 +17,11 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// ConnectAuthorizes authorizes connections between two services. Both fields are required.
+// ConnectAuthorizes authorizes connections between two services. Intentions is required.
 type ConnectAuthorizes struct {
 	Intentions *Intentions
 	Off        bool // the service mesh is
+	PeeringOff bool // stored peerings have no effect
 }
 
 // ConnectAuthorize is a connection to the service Target of a scope, with the client's certificate.
@@ -90,7 +91,7 @@ func (e *ConnectAuthorizes) Authorize(ctx context.Context, caller acl.Caller, c 
 		if err != nil {
 			return nil, err
 		}
-		if from != nil {
+		if from != nil && !e.PeeringOff {
 			return e.evaluateIntentions(tx, *from, configentry.Service{Name: c.Target, Scope: c.Scope})
 		}
 		return &ConnectDecision{Reason: "The client's certificate is of trust domain " + source.TrustDomain + ", not of this cluster's"}, nil

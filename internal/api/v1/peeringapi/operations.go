@@ -119,9 +119,9 @@ func (a *API) Read(ctx context.Context, caller acl.Caller, partition, name strin
 }
 
 // Delete marks a peering, if it exists: the leader removes its imported services, and then the peering. It needs
-// peering:write.
+// peering:write, and works while peering is off.
 func (a *API) Delete(ctx context.Context, caller acl.Caller, partition, name string) error {
-	if err := a.check(caller, tenancy.Scope{Partition: partition}, acl.PeeringWrite); err != nil {
+	if err := caller.Require(tenancy.Scope{Partition: partition}.PartitionRoot(), acl.PeeringWrite, ""); err != nil {
 		return err
 	}
 	_, err := operation.RetryOnConflict(func() (*peering.Peering, error) {

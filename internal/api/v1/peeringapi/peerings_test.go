@@ -288,6 +288,10 @@ func TestPeering_OffAndDenied(t *testing.T) {
 		}
 	}
 	c.api.Off = true
+	if err := writes["delete"](c.Root); err != nil {
+		t.Errorf("delete without peering: %v", err)
+	}
+	delete(writes, "delete")
 	for name, write := range writes {
 		if err := write(c.Root); err == nil || err.Error() != "peering is off: set peering.enabled = true on the servers" {
 			t.Errorf("%s without peering: %v", name, err)

@@ -36,6 +36,8 @@ type Proxies struct {
 	Stale func() <-chan struct{} // closed when this server may be out of date
 	Off   bool                   // the service mesh is off, so there is no CA
 
+	PeeringOff bool // stored peerings have no effect
+
 	sharedRoots    operation.WeakCache[rootsKey, proxyRoots]
 	sharedRules    operation.WeakCache[rulesKey, proxycfg.Rules]
 	sharedCallable operation.WeakCache[callableKey, callable]

@@ -17,12 +17,20 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
+// peerOf is configapi.PeerOf, and returns nil while peering is off.
+func (v *proxyView) peerOf(p *peering.Peering) *proxycfg.Peer {
+	if v.PeeringOff {
+		return nil
+	}
+	return configapi.PeerOf(p)
+}
+
 // peers returns the peers of a partition, by name.
 func (v *proxyView) peers(partition string) ([]proxycfg.Peer, error) {
 	all, err := v.tx.Peerings(v.ws, partition)
 	var out []proxycfg.Peer
 	for _, p := range all {
-		if found := configapi.PeerOf(p); found != nil {
+		if found := v.peerOf(p); found != nil {
 			out = append(out, *found)
 		}
 	}
@@ -55,7 +63,7 @@ func (v *proxyView) importers(s configentry.Service, protocol string) ([]proxycf
 // each proxy.
 func (v *proxyView) peerService(s configentry.Service, mode string) (*proxycfg.PeerService, *proxycfg.Endpoints, error) {
 	row, err := v.tx.Peering(v.ws, s.Partition, s.Peer)
-	peer := configapi.PeerOf(row)
+	peer := v.peerOf(row)
 	if err != nil || peer == nil {
 		return nil, &proxycfg.Endpoints{Index: v.tx.LastIndex(state.TablePeerings)}, err
 	}

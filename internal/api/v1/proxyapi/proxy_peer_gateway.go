@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/acl"
@@ -18,13 +17,16 @@ import (
 // peerGateway adds what a mesh gateway needs for other clusters: the gateways there, the services exported to them, and
 // the servers of both sides.
 func (v *proxyView) peerGateway(s *proxycfg.Snapshot, exports []configentry.Export) error {
+	if v.PeeringOff {
+		return nil
+	}
 	rows, err := v.tx.Peerings(v.ws, s.Proxy.Partition)
 	if err != nil {
 		return err
 	}
 	known := map[string]bool{}
 	for _, row := range rows {
-		if p := configapi.PeerOf(row); p != nil {
+		if p := v.peerOf(row); p != nil {
 			p.Gateways, known[p.Name] = remoteGateways(row), true
 			s.Importers = append(s.Importers, *p)
 		}
