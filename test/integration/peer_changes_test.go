@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 
 	"github.com/hashicorp/consul/api"
@@ -152,4 +153,43 @@ func endPooledRequests(t *testing.T, policy string) {
 	east.rotateRoots()
 	shop.knows(east)
 	testkit.Eventually(t, "an answer after a rotation of the roots", answers)
+}
+
+// Peerings and exports come and go without an effect on the connections between local services.
+func TestEnvoyPeers_LocalConnectionsStay(t *testing.T) {
+	realenvoy.Path(t)
+	shop, east := startPeered(t, "shop", func(c *config.Config) { c.DefaultIntentionPolicy = "allow" }), startPeered(t, "east")
+	shop.setProtocol("api", "http")
+	callees := []sidecar{shop.sidecar("db", greetingServer(t)), shop.sidecar("api", upgradeServer(t))}
+	db, web := freePort(t), freePort(t)
+	shop.sidecar("web", 1, api.Upstream{DestinationName: "db", LocalBindPort: db}, api.Upstream{DestinationName: "api", LocalBindPort: web})
+	held := map[string]net.Conn{}
+	testkit.Eventually(t, "web calls both", func() bool {
+		c, first := greeting(t, onLoopback(db))
+		held["db"], held["api"] = c, upgradedConn(t, onLoopback(web))
+		return first == "hello" && held["api"] != nil
+	})
+	expect := func(change string, peers bool) {
+		t.Helper()
+		for _, s := range callees {
+			testkit.Eventually(t, change+" reaches the proxy", func() bool {
+				r, err := http.Get("http://" + s.admin + "/config_dump?include_eds")
+				shop.must(err)
+				defer r.Body.Close()
+				text, err := io.ReadAll(r.Body)
+				return err == nil && strings.Contains(string(text), "consul.intentions@east") == peers
+			})
+			s.drained(t)
+		}
+		for name, c := range held {
+			if !echoes(c) {
+				t.Fatalf("SAFETY: %s closes the local connection to %s", change, name)
+			}
+		}
+	}
+	shop.exports([]string{"east"}, "db")
+	shop.knows(east)
+	expect("the first peering", true)
+	shop.forget(east)
+	expect("the end of the last peering", false)
 }

@@ -58,6 +58,7 @@ type stream struct {
 	proxy             proxycfg.Proxy
 	version           xds.Version
 	internalListeners bool                            // the proxy supports internal listeners
+	forPeers          bool                            // see xds.Builder.ForPeers
 	current           atomic.Pointer[catalog.Service] // the current registration; nil at first
 	ctx               context.Context                 // done after end
 	end               context.CancelCauseFunc         // ends the stream
@@ -87,7 +88,9 @@ func (s *stream) serve() error {
 	if err != nil {
 		return err
 	}
-	s.builder = xds.Builder{Version: s.version, Internal: s.internalListeners, Share: s.api.part, ShareCommon: s.api.commonResources}
+	s.builder = xds.Builder{
+		Version: s.version, Internal: s.internalListeners, ForPeers: s.forPeers, Share: s.api.part, ShareCommon: s.api.commonResources,
+	}
 	s.retryWait, s.retry = firstRetry, time.AfterFunc(lastRetry, s.sendRejected)
 	s.retry.Stop()
 	defer s.retry.Stop()
@@ -191,6 +194,7 @@ func (s *stream) identify(n *core.Node) error {
 	}
 	fields := n.GetMetadata().GetFields()
 	s.internalListeners = fields[envoyconfig.InternalKey].GetBoolValue()
+	s.forPeers = fields[envoyconfig.PeersKey].GetBoolValue()
 	own := orDefault(s.api.Partition)
 	scope, err := tenancy.Parse(orText(fields["partition"].GetStringValue(), own), fields["namespace"].GetStringValue())
 	if err != nil {

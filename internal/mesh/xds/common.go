@@ -16,6 +16,7 @@ type CommonKey struct {
 	snapshot weak.Pointer[proxycfg.Snapshot]
 	version  Version
 	internal bool
+	forPeers bool
 }
 
 // Common are the resources of all sidecars with the same proxycfg.Snapshot.Common: all except the leaf certificate and
@@ -99,7 +100,7 @@ func (m *Builder) commonResources(s *proxycfg.Snapshot) *Common {
 	if s.Common == nil || m.ShareCommon == nil || len(s.Common.Proxy.Proxy.Expose.Paths) > 0 {
 		return nil
 	}
-	m.common = m.ShareCommon(CommonKey{weak.Make(s.Common), m.Version, m.Internal}, func() (c *Common) {
+	m.common = m.ShareCommon(CommonKey{weak.Make(s.Common), m.Version, m.Internal, m.ForPeers}, func() (c *Common) {
 		ownstack.Run(func() { c = m.buildCommon(s.Common, last) })
 		return c
 	})
@@ -108,7 +109,7 @@ func (m *Builder) commonResources(s *proxycfg.Snapshot) *Common {
 
 // buildCommon returns the common resources of a snapshot. last are those of an earlier one, or nil.
 func (m *Builder) buildCommon(s *proxycfg.Snapshot, last *Common) *Common {
-	made := Builder{Version: m.Version, Internal: m.Internal, Share: m.Share, commonOnly: true}
+	made := Builder{Version: m.Version, Internal: m.Internal, ForPeers: m.ForPeers, Share: m.Share, commonOnly: true}
 	if last != nil { // parts without a change are reused
 		made.current = last.made.current
 	}

@@ -25,6 +25,7 @@ type inputs struct {
 	Version  Version
 	Plain    bool
 	Internal bool             // see Builder.Internal
+	ForPeers bool             // see Builder.ForPeers
 	Common   *catalog.Service // for the settings in builder
 	Input    proxycfg.Snapshot
 }
@@ -38,7 +39,7 @@ type cachedPart struct {
 // cached adds the resources returned by make. make gets only the snapshot in input, and is called only after a change
 // of input, once for all proxies with equal inputs. name identifies the part within a proxy.
 func (b *builder) cached(name string, input proxycfg.Snapshot, make func(*builder) error) error {
-	now := &cachedPart{inputs: inputs{name, b.version, b.withoutCustom, b.parent.Internal, b.common, input}}
+	now := &cachedPart{inputs: inputs{name, b.version, b.withoutCustom, b.parent.Internal, b.parent.ForPeers, b.common, input}}
 	if last := b.parent.previous[name]; last != nil && reflect.DeepEqual(&last.inputs, &now.inputs) {
 		now = last
 	} else {

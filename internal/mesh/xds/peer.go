@@ -107,11 +107,16 @@ func (b *builder) callerRules() *callerRules {
 	return &callerRules{named: map[string]*callerRules{b.peer.Partition: all.child(b.peer.Partition)}}
 }
 
+// expectsPeers reports whether the public listener has what calls of peers need. Terminating gateways serve no peers.
+func (b *builder) expectsPeers() bool {
+	return b.linked == nil && (b.expectPeers || len(b.Importers) > 0)
+}
+
 // publicCallers returns the URIs that the public listener accepts before it evaluates intentions. Requests of other
 // clusters come from the mesh gateways.
 func (b *builder) publicCallers() []*matcher.StringMatcher {
 	out := []*matcher.StringMatcher{pattern(servicePattern(b.TrustDomain))}
-	if b.checksRequests() && len(b.Importers) > 0 {
+	if b.checksRequests() && b.expectsPeers() {
 		out = append(out, &matcher.StringMatcher{MatchPattern: &matcher.StringMatcher_Exact{Exact: b.gatewayURI()}})
 	}
 	return out
@@ -143,9 +148,10 @@ func withoutRoots(all []proxycfg.Peer) []proxycfg.Peer {
 
 // peerChains adds a filter chain to a public listener for each cluster that may call the service by TCP. The chain is
 // selected by the server name that callers there use, and accepts only certificates of that cluster: the roots of one
-// cluster say nothing about names in another.
+// cluster say nothing about names in another. Envoy changes chains in place, but replaces the whole listener for
+// another listener filter.
 func (b *builder) peerChains(l *listener.Listener) error {
-	if b.checksRequests() || b.linked != nil || len(b.Importers) == 0 {
+	if b.checksRequests() || !b.expectsPeers() {
 		return nil
 	}
 	id := serviceID(b.Snapshot, configentry.Service{Name: b.Proxy.Proxy.DestinationServiceName, Scope: b.Proxy.Scope}, "")
@@ -163,8 +169,13 @@ func (b *builder) peerChains(l *listener.Listener) error {
 		}
 		l.FilterChains = append(l.FilterChains, chain)
 	}
-	if len(l.FilterChains) == 1 {
+	// Plaintext callers of a transparent proxy use this listener too, and would wait for the inspector if the service sends first.
+	plaintext := b.config.MutualTLSMode == "permissive" && proxycfg.OutboundPort(&b.Proxy.Proxy) > 0
+	if len(l.FilterChains) == 1 && (plaintext || !b.expectPeers) {
 		return nil
+	}
+	if b.expectPeers {
+		l.ListenerFiltersTimeout = b.handshakeTimeout()
 	}
 	config, err := pack(&inspector.TlsInspector{})
 	l.ListenerFilters = append(l.ListenerFilters, &listener.ListenerFilter{
@@ -188,6 +199,9 @@ const headerClientCert = "x-forwarded-client-cert"
 // unknownForwarded matches requests from a mesh gateway without a caller in one of the clusters that may call. They are
 // denied by default.
 func (b *builder) unknownForwarded() *rbac.Principal {
+	if len(b.Importers) == 0 {
+		return b.gatewayPrincipal()
+	}
 	var all []string
 	for i := range b.Importers {
 		all = append(all, peerCallers(&b.Importers[i]))

@@ -193,3 +193,17 @@ func admits(rules *rbac.RBAC, uri string, metadata map[string]any) bool {
 	}
 	return matches == (rules.Action == rbac.RBAC_ALLOW)
 }
+
+// The listener admits mesh gateways before there is a peer, and the rules deny them.
+func TestPeers_GatewayWithoutPeers(t *testing.T) {
+	s := shop(configured("protocol", "http"))
+	s.DefaultAllow, s.Intentions = true, nil
+	all := (&Builder{ForPeers: true}).newBuilder(s).rules()
+	for uri, want := range map[string]bool{
+		ca.MeshGatewayID(trustDomain, "dc1", "default").URI().String(): false, "spiffe://" + trustDomain + "/ns/default/dc/dc1/svc/web": true,
+	} {
+		if got := allows(all, request{uri: uri, path: "/", method: "GET"}); got != want {
+			t.Errorf("SAFETY: allows(%s) = %v, want %v", uri, got, want)
+		}
+	}
+}

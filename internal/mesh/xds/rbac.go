@@ -52,7 +52,7 @@ func (b *builder) rules() *rbac.RBAC {
 			return b.forwarded(strings.Trim(principalPattern(p.TrustDomain, s), "^$"))
 		})
 	}
-	if b.DefaultAllow && len(b.Importers) > 0 {
+	if b.DefaultAllow && b.expectsPeers() {
 		layer4 = append(layer4, b.unknownForwarded())
 	}
 	if len(layer4) > 0 {

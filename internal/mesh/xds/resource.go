@@ -68,6 +68,9 @@ type message interface {
 type Builder struct {
 	Version  Version // of Envoy
 	Internal bool    // the proxy supports internal listeners
+	// ForPeers prepares the public listener for peers while there are none, so that they come and go without a new listener.
+	// Proxies that an older release has started keep the listener that they have, with its connections.
+	ForPeers bool
 	// Share returns the result of work, or a cached result of another proxy with the same key. Nil disables sharing.
 	Share func(key PartKey, work func() *Part) *Part
 	// ShareCommon is Share for the resources of proxycfg.Snapshot.Common.
@@ -92,6 +95,7 @@ type builder struct {
 	common        *catalog.Service // settings shared by all instances of the proxy
 	version       Version
 	config        envoyconfig.Settings
+	expectPeers   bool                                   // see Builder.ForPeers
 	withoutCustom bool                                   // without custom Envoy configuration
 	logs          []*accesslog.AccessLog                 // for connections and requests
 	logsUnmatched bool                                   // also log connections without a matching filter chain
@@ -135,7 +139,7 @@ func (m *Builder) build(s *proxycfg.Snapshot) (Resources, error) {
 
 // newBuilder returns a builder for s with the settings of the proxy.
 func (m *Builder) newBuilder(s *proxycfg.Snapshot) *builder {
-	b := (&builder{Snapshot: s, parent: m, common: anyInstance(&s.Proxy), version: m.Version}).newPart()
+	b := (&builder{Snapshot: s, parent: m, common: anyInstance(&s.Proxy), version: m.Version, expectPeers: m.ForPeers}).newPart()
 	var err error
 	if b.config, err = b.settings(s.Proxy.Proxy.Config); err != nil {
 		b.errs = append(b.errs, fmt.Errorf("proxy config: %w", err))

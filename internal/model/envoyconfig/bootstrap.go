@@ -166,14 +166,15 @@ func (b Bootstrap) accessLogs() ([]any, error) {
 
 // Keys of the node metadata.
 const (
-	AdminKey    = "lictor_admin"              // address of the admin API for the local agent
-	InternalKey = "lictor_internal_listeners" // support for internal listeners
+	AdminKey    = "lictor_admin"               // address of the admin API for the local agent
+	InternalKey = "lictor_internal_listeners"  // support for internal listeners
+	PeersKey    = "lictor_listeners_for_peers" // the public listener is prepared for peers from the start
 )
 
 func (b Bootstrap) metadata() object {
 	m := object{"namespace": orDefault(b.Namespace, "default"), "partition": orDefault(b.Partition, "default")}
 	if b.Recent || b.Internal {
-		m[InternalKey] = true
+		m[InternalKey], m[PeersKey] = true, true
 	}
 	if b.NodeName != "" {
 		m["node_name"] = b.NodeName
