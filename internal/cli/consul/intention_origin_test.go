@@ -51,3 +51,20 @@ func TestIntention_Origins(t *testing.T) {
 		}
 	}
 }
+
+func TestExplain_PeerFlags(t *testing.T) {
+	w := routestest.NewWorld(t)
+	server := httptest.NewServer(w.Handler)
+	defer server.Close()
+	env := clitest.Environment{Env: map[string]string{"CONSUL_HTTP_ADDR": server.URL, "CONSUL_HTTP_TOKEN": routestest.Management}}
+	for flags, want := range map[string]string{
+		"-source-peer west":                        "has no peering west",
+		"-destination-peer east":                   "web => api of peer east",
+		"-source-peer west -destination-peer east": "has to be in this cluster",
+	} {
+		got := env.Run(t, strings.Fields("connect explain "+flags+" web api")...)
+		if got.Code == 0 || !strings.Contains(got.Out+got.Err, want) {
+			t.Errorf("explain %s = %d, %q, want %q", flags, got.Code, got.Out+got.Err, want)
+		}
+	}
+}

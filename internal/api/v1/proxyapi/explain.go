@@ -74,6 +74,8 @@ type TargetExplanation struct {
 	Reason    string
 	Tokens    []configentry.JWTRequirement `json:",omitempty"` // required JSON web tokens, all of them
 	Change    string                       `json:",omitempty"` // the change that would allow the request
+
+	inPeer bool // Reason also says why there is no instance
 }
 
 // Explain follows a request with the configuration of the source's proxy and the intentions of the destination. It
@@ -84,6 +86,8 @@ func (e *Proxies) Explain(ctx context.Context, caller acl.Caller, req Explain) (
 		ends := []configentry.Service{req.Destination, req.Source}
 		if req.Source.Peer != "" {
 			ends = ends[:1]
+		} else if req.Destination.Peer != "" {
+			ends = ends[1:]
 		}
 		for _, s := range ends {
 			if err := caller.Require(s.Scope, acl.ServiceRead, s.Name); err != nil {
@@ -107,6 +111,9 @@ func (x *explainer) explain() (*Explanation, error) {
 	var err error
 	if x.roots, err = x.findRoots(); err != nil {
 		return nil, err
+	}
+	if x.Destination.Peer != "" {
+		return x.explainToPeer()
 	}
 	called, err := x.destination()
 	if err != nil {
@@ -139,6 +146,9 @@ func (x *explainer) explain() (*Explanation, error) {
 		out.Ends = append(out.Ends, found)
 	}
 	out.setResult()
+	if err := x.checkEntry(out); err != nil {
+		return nil, err
+	}
 	if out.Order, err = x.order(); err != nil {
 		return nil, err
 	}
@@ -206,10 +216,10 @@ func subsetOf(service, subset string) string {
 
 // destination returns the destination as an upstream of the source's proxy, always with a discovery chain.
 func (x *explainer) destination() (*proxycfg.Upstream, error) {
-	to, from := x.Destination, x.Source.Scope
 	if x.Source.Peer != "" {
-		from, x.kind = to.Scope, catalog.KindMeshGateway // it distributes the requests
+		return x.exported()
 	}
+	to, from := x.Destination, x.Source.Scope
 	x.partition = from.Partition
 	source, err := proxycfg.WithDefaults(catalog.Service{Kind: catalog.KindConnectProxy, Scope: from, Proxy: catalog.Proxy{
 		DestinationServiceName: x.Source.Name,
@@ -231,9 +241,19 @@ func (x *explainer) target(t *discoverychain.Target, there proxycfg.Endpoints) (
 	to := configentry.Service{Name: t.Service, Scope: t.Scope(), Peer: t.Peer}
 	out := &TargetExplanation{ID: t.ID, Service: targetName(t), Subset: t.ServiceSubset, Filter: t.Subset.Filter, Instances: append([]proxycfg.Endpoint{}, there.List...), Hidden: there.Hidden}
 	if t.Peer != "" {
-		out.Unknown, out.Reason = true, "the intentions of that cluster decide"
-		out.Change = "ask there, with the source's peer"
+		o, _, err := x.exitObstacle(to)
+		if err != nil {
+			return nil, err
+		}
+		out.Unknown, out.Reason, out.Change, out.inPeer = o.unknown, o.reason, o.change, true
 		return out, nil
+	}
+	if x.Source.Peer != "" {
+		if behind, err := x.behindTerminatingGateway(to, there.List); err != nil || behind {
+			out.Reason = fmt.Sprintf("%s is behind a terminating gateway, which accepts no calls of peers", to)
+			out.Change = fmt.Sprintf("the instances of %s need sidecar proxies instead", to)
+			return out, err
+		}
 	}
 	if t.Datacenter != x.Datacenter {
 		out.Reason = "it is in another datacenter, which is not served"
@@ -371,6 +391,9 @@ func (e *SplitExplanation) outcome() TargetExplanation {
 		if t.Hidden {
 			return TargetExplanation{Unknown: true, Reason: "the token may not read the instances of " + subsetOf(t.Service, t.Subset), Change: "the token needs service:read and node:read"}
 		}
+	}
+	if t := e.Targets[0]; t.inPeer && !t.Unknown {
+		return t
 	}
 	first := subsetOf(e.Targets[0].Service, e.Targets[0].Subset)
 	if len(e.Targets[0].Instances) == 0 {

@@ -1,6 +1,7 @@
 package proxyapi
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -18,16 +19,19 @@ func (a *API) explainRoutes() []httpserver.Route {
 	}
 }
 
-// explain handles GET /v1/connect/explain. The query has source, destination, path, method, query, jwt, and any number
-// of header=Name:value.
+// explain handles GET /v1/connect/explain. The query has source, destination, source-peer or destination-peer, path,
+// method, query, jwt, and any number of header=Name:value.
 func (a *API) explain(r *httpserver.Request) (any, error) {
 	from, err := configapi.Caller(r)
 	if err != nil {
 		return nil, err
 	}
-	to, err := configapi.EndIn(r, "destination", r.Query.Get("destination"))
+	to, err := configapi.ServiceIn(r, "destination", r.Query.Get("destination"))
 	if err != nil {
 		return nil, err
+	}
+	if to.Peer = cmp.Or(to.Peer, tenancy.Fold(r.Query.Get("destination-peer"))); to.Peer != "" && from.Peer != "" {
+		return nil, errs.New(errs.Invalid, "the source or the destination has to be in this cluster")
 	}
 	for _, s := range []configentry.Service{from, to} {
 		if s.Name == tenancy.Wildcard || s.Namespace == tenancy.Wildcard {

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/lib/command"
+	meshintention "github.com/lictor/lictor/internal/mesh/intention"
 )
 
 // explanation is the response of /v1/connect/explain: the path of a request through the mesh.
@@ -65,7 +66,7 @@ type explanationTarget struct {
 // Explain returns the explain command, which consul connect and lictor share.
 func Explain() *command.Command {
 	var b command.Base
-	var method, query, peer string
+	var method, query, peer, destinationPeer string
 	var headers command.ListFlag
 	var jwt bool
 	return &command.Command{
@@ -81,6 +82,7 @@ func Explain() *command.Command {
 			fs.StringVar(&query, "query", "", "`query` of the request, such as a=1&b=2; it may also stand in PATH")
 			fs.Var(&headers, "header", "`Name:value` of a header of the request; repeat for more")
 			fs.StringVar(&peer, "source-peer", "", "`name` of the peered cluster that SRC is in")
+			fs.StringVar(&destinationPeer, "destination-peer", "", "`name` of the peered cluster that DST is in")
 			fs.BoolVar(&jwt, "jwt", false, "the request has all required JSON web tokens")
 		},
 		Run: func(ctx context.Context, env *command.Env, args []string) error {
@@ -97,6 +99,7 @@ func Explain() *command.Command {
 			if peer != "" {
 				asked["source-peer"] = []string{peer}
 			}
+			asked.Set("destination", meshintention.Origin{Peer: destinationPeer}.Join(args[1])) // older servers would ignore a parameter
 			if jwt {
 				asked["jwt"] = []string{""}
 			}
