@@ -32,7 +32,8 @@ const roleResponse = `<GetRoleResponse xmlns="https://iam.amazonaws.com/doc/2010
 </GetRoleResponse>
 `
 
-var userResponse = strings.NewReplacer("GetRole", "GetUser", "<Role>", "<User>", "</Role>", "</User>", "RoleId", "UserId").Replace(roleResponse)
+var userResponse = strings.NewReplacer("GetRole", "GetUser", "<Role>", "<User>", "</Role>", "</User>", "RoleId", "UserId").
+	Replace(roleResponse)
 
 func TestParseEntity_AllFields(t *testing.T) {
 	want := entity{

@@ -34,7 +34,10 @@ func TestTags_RoundTrip(t *testing.T) {
 			map[string]string{"bootstrap": "1", "acls": "0"},
 		},
 		{
-			"a client agent", Tags{NodeID: "id", Datacenter: "dc1", Partition: "web", Segment: "s", Build: "1:", Lictor: "0.2.0+abc", ReconnectTimeout: 15 * time.Minute},
+			"a client agent", Tags{
+				NodeID: "id", Datacenter: "dc1", Partition: "web", Segment: "s", Build: "1:", Lictor: "0.2.0+abc",
+				ReconnectTimeout: 15 * time.Minute,
+			},
 			map[string]string{"role": "node", "rc_tm": "15m0s", "ap": "web", "segment": "s", "lictor": "0.2.0+abc"},
 		},
 	}

@@ -144,7 +144,9 @@ func (p *threeServers) TransferLeadership(_ context.Context, id string) error {
 func (p *threeServers) Members() []autopilot.Member {
 	var members []autopilot.Member
 	for _, id := range []string{"s1", "s2", "s3"} {
-		members = append(members, autopilot.Member{ID: id, Name: "node-" + id, Address: serverAddress(id), Version: "1.2.3", Lictor: "0.2.0+abc", Status: autopilot.Alive})
+		members = append(members, autopilot.Member{
+			ID: id, Name: "node-" + id, Address: serverAddress(id), Version: "1.2.3", Lictor: "0.2.0+abc", Status: autopilot.Alive,
+		})
 	}
 	return members[:2] // s3 is unknown to gossip
 }
