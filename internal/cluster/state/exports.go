@@ -9,7 +9,8 @@ import (
 )
 
 // Exports returns the services that a partition exports, by name, and the index of the response. "*" stands for the
-// services with instances, except sidecars and gateways, and for those with a router, splitter or resolver.
+// services with instances, except sidecars and gateways. A name with only a router or resolver needs an export of its
+// own, since it may lead to services that are not exported.
 func (tx *Tx) Exports(ws memdb.WatchSet, partition string) ([]configentry.Export, uint64, error) {
 	rules, index, err := tx.ExportRules(ws, partition)
 	if err != nil || rules == nil {
@@ -34,15 +35,6 @@ func (tx *Tx) Exports(ws memdb.WatchSet, partition string) ([]configentry.Export
 			}
 		}
 		known = append(known, configentry.Service{Name: n.Name, Scope: n.Scope})
-	}
-	for _, k := range configentry.ChainKinds {
-		entries, err := tx.ConfigEntries(ws, k, everywhere)
-		if err != nil {
-			return nil, 0, err
-		}
-		for _, e := range entries {
-			known = append(known, configentry.Service{Name: e.Name, Scope: e.Scope})
-		}
 	}
 	return rules.Resolve(partition, known), max(index, tx.LastIndex(TableServiceNames, TableConfigEntries)), nil
 }

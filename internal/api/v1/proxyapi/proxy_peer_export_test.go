@@ -41,7 +41,7 @@ func TestPeers_ExportWildcard(t *testing.T) {
 	for _, x := range next(t, w.exportAll()).PeerExports {
 		names = append(names, x.DestinationName)
 	}
-	if got, want := fmt.Sprint(names), "[api db shop]"; got != want {
+	if got, want := fmt.Sprint(names), "[api db]"; got != want {
 		t.Errorf("* exports %s, want %s", got, want)
 	}
 }
