@@ -57,7 +57,7 @@ func (l *link) admit(ctx context.Context, p *peering.Peering, servers []string, 
 			return
 		}
 		next.DialerServers = first
-		if isCopy && len(first) > 0 && len(servers) > 0 && !overlap(servers, next.CopyServers) {
+		if isCopy && len(servers) > 0 && !overlap(servers, next.CopyServers) {
 			all := slices.Concat(servers, next.CopyServers)
 			next.CopyServers = all[:min(len(all), maxServerIDs)]
 		}

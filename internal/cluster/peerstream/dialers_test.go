@@ -79,6 +79,16 @@ func TestAccept_TwoDialers(t *testing.T) {
 			dial(false, "x")
 			dial(true, "a", "b")
 		},
+		"a copy of a release without IDs": func(_ *cluster, first func(), dial dial) {
+			first()
+			old := dial(true)
+			dial(false, "x")
+			time.Sleep(40 * time.Second)
+			dial(false, "x")
+			old()
+			dial(false, "x")
+			dial(true)
+		},
 		"releases without IDs": func(_ *cluster, first func(), dial dial) {
 			dial(false)
 			first()
