@@ -166,12 +166,13 @@ func (c ImportSet) replaced(tx *state.Tx, s tenancy.Scope) ([]*catalog.Instance,
 		keys = append(keys, peering.InstanceKey{Node: c.Instances[i].Node, ID: c.Instances[i].ID})
 	}
 	var old []*catalog.Instance
-	for _, k := range keys {
+	for n, k := range keys {
 		i, err := tx.Instance(nil, s, k.Node, k.ID)
 		if err != nil {
 			return nil, err
 		}
-		if i != nil && tenancy.SameName(i.Service.Service, c.Import.Name) { // a renamed instance belongs to another service
+		// A removed instance may belong to another service by now. One that c stores loses its earlier checks in any case.
+		if i != nil && (n >= len(c.Difference.Removed) || tenancy.SameName(i.Service.Service, c.Import.Name)) {
 			old = append(old, i)
 		}
 	}
