@@ -186,6 +186,8 @@ func TestExport_WithoutInstances(t *testing.T) {
 		waitSent()
 		a.entry(`{"Kind":"service-splitter","Name":"shop","Splits":[{"Weight":100,"Service":"v1"}]}`)
 		a.entry(`{"Kind":"service-resolver","Name":"api","Failover":{"*":{"Service":"v1"}}}`)
+		b.want("a splitter that only * covers", describe("shop"), "none")
+		a.export("dc2", "*", "shop", "api")
 		b.want("a splitter", describe("shop"), "http routed=true unreachable=false")
 		b.want("its target", describe("v1"), "http routed=false unreachable=false")
 		b.want("a sidecar", describe("v1-proxy"), "none")
@@ -216,6 +218,7 @@ func TestExport_GatewayHealth(t *testing.T) {
 func TestDifferences_AfterUpgrade(t *testing.T) {
 	exporting(t, func(*cluster) {}, func(a, b *cluster) {
 		a.entry(`{"Kind":"service-resolver","Name":"api","Redirect":{"Service":"web"}}`)
+		a.export("dc2", "api")
 		waitSent()
 		b.want("with older servers", b.imported("dc1"), "")
 		b.upgrade()

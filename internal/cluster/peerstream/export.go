@@ -174,13 +174,20 @@ func (e *exporter) content(tx *state.Tx, s configentry.Service) (*Service, error
 		return nil, err
 	}
 	chained, err := hasChain(tx, s)
-	if err != nil || len(out.Instances) == 0 && (!chained || !e.differences) {
+	if err != nil || len(out.Instances) == 0 && (!chained || !e.differences || !e.exportsByName(s)) {
 		return nil, err
 	}
 	if out.Protocol, err = configentry.ProtocolOf(entriesOf(tx), s); err != nil || !e.differences {
 		return out, err
 	}
 	return out, e.addPath(tx, out, s, chained)
+}
+
+// exportsByName reports whether s is exported to the peer other than by "*", which stands only for names with instances.
+func (e *exporter) exportsByName(s configentry.Service) bool {
+	isWildcard := func(x configentry.ExportedService) bool { return x.Name == tenancy.Wildcard }
+	named := configentry.ExportedServices{Services: slices.DeleteFunc(slices.Clone(e.rules.Services), isWildcard)}
+	return named.ExportsToPeer(s.Scope, s.Name, e.peer)
 }
 
 // read adds the content of a service: what clients in another cluster need. Indexes and the output of checks are left out,
