@@ -22,6 +22,9 @@ func TestPeers_ExportSubset(t *testing.T) {
 	}
 	const resolver = `{"Kind":"service-resolver","Name":"db","DefaultSubset":"primary",
 		"Subsets":{"primary":{"Filter":"Service.Meta.role == primary"},"replica":{"Filter":"Service.Meta.role == replica"}}%s}`
+	w.catalog.Register(catalogapi.Registration{
+		Node: catalog.Node{Node: "primary", Address: "127.0.0.1"}, Service: &catalog.Service{Service: "db"},
+	})
 	register("primary", 21001, catalog.Passing)
 	register("replica", 21002, catalog.Passing)
 	w.Set(tenancy.Default, fmt.Sprintf(resolver, ""))
