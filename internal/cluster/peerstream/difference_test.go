@@ -232,3 +232,25 @@ func TestDifferences_AfterUpgrade(t *testing.T) {
 		b.want("after the upgrade", b.imported("dc1"), "api:")
 	})
 }
+
+// An instance can arrive in the difference of another service before its own service has removed it.
+func TestDifferences_InstanceChangesService(t *testing.T) {
+	exporting(t, (*cluster).upgrade, func(_, b *cluster) {
+		waitSent()
+		store := func(service, check string) {
+			b.propose(fsm.ImportSet{
+				Peering: "dc2-dc1", Import: peering.Import{Name: service, Scope: tenancy.Default, Revision: "1"},
+				Difference: &peering.Difference{},
+				Nodes:      []catalog.Node{{Node: "n1", Address: "127.0.0.1"}},
+				Instances:  []catalog.Instance{{Node: "n1", Service: catalog.Service{ID: "i", Service: service}}},
+				Checks:     []catalog.Check{{Node: "n1", CheckID: check, Name: check, Status: catalog.Critical, ServiceID: "i"}},
+			})
+		}
+		store("old", "of-old")
+		store("new", "of-new")
+		checks, err := b.store.Read().ChecksInState(nil, from("dc1"), catalog.Critical)
+		if err != nil || len(checks) != 1 || checks[0].CheckID != "of-new" {
+			t.Errorf("the instance has %d checks (%v), want only of-new", len(checks), err)
+		}
+	})
+}
