@@ -192,8 +192,8 @@ func (e *exporter) exportsByName(s configentry.Service) bool {
 
 // read adds the content of a service: what clients in another cluster need. Indexes and the output of checks are left out,
 // since they change without a change of the service.
-func (out *Service) read(tx *state.Tx, s configentry.Service) error {
-	all, err := tx.ServiceInstances(nil, s.Scope, s.Name)
+func (s *Service) read(tx *state.Tx, name configentry.Service) error {
+	all, err := tx.ServiceInstances(nil, name.Scope, name.Name)
 	if err != nil {
 		return err
 	}
@@ -211,7 +211,9 @@ func (out *Service) read(tx *state.Tx, s configentry.Service) error {
 			if c.ServiceID == "" && nodes[node] {
 				continue
 			}
-			out.Checks = append(out.Checks, catalog.Check{Node: c.Node, CheckID: c.CheckID, Name: c.Name, Status: c.Status, ServiceID: c.ServiceID, Type: c.Type})
+			s.Checks = append(s.Checks, catalog.Check{
+				Node: c.Node, CheckID: c.CheckID, Name: c.Name, Status: c.Status, ServiceID: c.ServiceID, Type: c.Type,
+			})
 		}
 		if !nodes[node] {
 			nodes[node] = true
@@ -219,10 +221,13 @@ func (out *Service) read(tx *state.Tx, s configentry.Service) error {
 			if err != nil {
 				return err
 			}
-			out.Nodes = append(out.Nodes, catalog.Node{Node: n.Node, Address: n.Address, Datacenter: n.Datacenter, TaggedAddresses: n.TaggedAddresses, Meta: n.Meta, Locality: n.Locality})
+			s.Nodes = append(s.Nodes, catalog.Node{
+				Node: n.Node, Address: n.Address, Datacenter: n.Datacenter, TaggedAddresses: n.TaggedAddresses, Meta: n.Meta,
+				Locality: n.Locality,
+			})
 		}
-		out.Name = i.Service.Service
-		out.Instances = append(out.Instances, exported(i))
+		s.Name = i.Service.Service
+		s.Instances = append(s.Instances, exported(i))
 	}
 	return nil
 }

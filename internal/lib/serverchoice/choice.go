@@ -49,7 +49,7 @@ func (c *Choice) Order(servers []string) []string {
 	}
 	slices.SortStableFunc(order, func(a, b string) int { return rank(a) - rank(b) })
 	if order[0] != c.current {
-		c.current, c.until = order[0], now.Add(reuseTime+rand.N(reuseTime/2))
+		c.current, c.until = order[0], now.Add(reuseTime+rand.N(reuseTime/2)) //nolint:gosec // jitter
 	}
 	return order
 }
