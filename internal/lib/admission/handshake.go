@@ -23,8 +23,8 @@ func handshakes(yield func()) func(*tls.ClientHelloInfo) error {
 	queue := &limit.Queue{What: "TLS handshakes are in progress", Slots: handshakeSlots, MaxWait: handshakeWait}
 	return func(hello *tls.ClientHelloInfo) error {
 		source := limit.SourceOf(hello.Conn.RemoteAddr().String())
-		queue.SetResult(source, true)                                   // a whole fleet may be behind one load balancer
-		leave, err := queue.Enter(hello.Context(), source, "anonymous") // the queue would count an empty identity twice
+		queue.SetResult(source, true) // a whole fleet may be behind one load balancer
+		leave, err := queue.Enter(hello.Context(), source, "")
 		if err != nil {
 			return err
 		}

@@ -361,3 +361,19 @@ func TestQueue_CancelAndTimeout(t *testing.T) {
 		}
 	})
 }
+
+func TestQueue_SlotsWithoutIdentity(t *testing.T) {
+	for _, identity := range []string{"", "web"} {
+		q := &Queue{What: "things", Slots: 16}
+		q.SetResult("a", true)
+		entered := 0
+		for range 16 {
+			if w := q.enqueue("a", identity); len(w.slot) > 0 {
+				entered++
+			}
+		}
+		if entered != 12 {
+			t.Errorf("an accepted source with the identity %q has %d of 16 slots, want 12", identity, entered)
+		}
+	}
+}

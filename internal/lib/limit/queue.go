@@ -1,6 +1,7 @@
 package limit
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"sync"
@@ -57,6 +58,9 @@ type record struct {
 
 // clientKey identifies a source, an identity, or an identity at a source; the unused field is empty.
 type clientKey struct{ source, identity string }
+
+// noIdentity stands for an empty identity, whose clientKey would be that of its source.
+const noIdentity = "\x00"
 
 // clientStats counts the callers of a source or identity.
 type clientStats struct {
@@ -150,6 +154,7 @@ func (q *Queue) Stats() (running, waiting int, refused uint64) {
 
 // enqueue adds a caller to the queue. It returns nil if the queue is full, and no other source has more waiters.
 func (q *Queue) enqueue(source, identity string) *waiter {
+	identity = cmp.Or(identity, noIdentity)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(q.waiting) >= orElse(q.Waiting, DefaultWaiting) && !q.makeRoom(source, identity) {
