@@ -22,7 +22,10 @@ type Forward interface {
 	Forward(w http.ResponseWriter, r *http.Request, onLeader, safe bool, body func() ([]byte, error)) (done bool, err error)
 }
 
-const leaderHold = 7 * time.Second // default of performance.rpc_hold_timeout
+const (
+	leaderHold      = 7 * time.Second // default of performance.rpc_hold_timeout
+	maxReadOnlyBody = 8 << 10         // for Route.ReadOnly, which parses it before the caller is authenticated
+)
 
 // respond responds to a request, here or by forwarding; done reports that the request was forwarded. If this server
 // loses leadership during a request for the leader, nothing was changed, and the request goes to the next leader.
@@ -104,15 +107,26 @@ func (a *API) forward(w http.ResponseWriter, req *http.Request, row *Route) (_ *
 	if !a.forwards(row) {
 		return req, false, nil
 	}
+	onLeader := row.Target == OnLeader
+	if row.ReadOnly != nil && req.ContentLength > 0 && req.ContentLength <= maxReadOnlyBody {
+		data, err := a.bodyOf(req, row).ReadBody()
+		if err != nil {
+			return req, true, err
+		}
+		req, onLeader = withBody(req, data), !row.ReadOnly(data)
+		if a.Forward.IsLocal(onLeader) {
+			return req, false, nil
+		}
+	}
 	out := a.withSourceHeader(a.withAgentHeader(a.withOwnToken(req, row), row))
 	if a.Cache != nil && a.isCached(req, row) {
 		return req, true, a.serveCached(w, out, row)
 	}
 	if row.options&LongBody != 0 {
-		done, err = a.Forward.Forward(w, out, row.Target == OnLeader, row.safe(), nil)
+		done, err = a.Forward.Forward(w, out, onLeader, row.safe(), nil)
 		return req, done, err
 	}
-	done, err = a.Forward.Forward(w, out, row.Target == OnLeader, row.safe(), func() ([]byte, error) {
+	done, err = a.Forward.Forward(w, out, onLeader, row.safe(), func() ([]byte, error) {
 		data, err := a.bodyOf(out, row).ReadBody()
 		req = withBody(req, data)
 		return data, err

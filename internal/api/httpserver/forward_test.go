@@ -223,3 +223,32 @@ func TestForward_NodeOfASession(t *testing.T) {
 		t.Errorf("a client said where it is: %q", got)
 	}
 }
+
+// follower is a fakeForward on a server that is not the leader.
+type follower struct{ fakeForward }
+
+func (*follower) IsLocal(onLeader bool) bool { return !onLeader }
+
+func TestForward_ReadOnlyTransaction(t *testing.T) {
+	const get, set = `{"KV":{"Verb":"get-or-empty","Key":"a"},"Node":null}`, `{"KV":{"Verb":"set","Key":"a"}}`
+	for _, tc := range []struct {
+		name, body string
+		want       int
+	}{
+		{"reads", "[" + get + `,{"kv":{"verb":"check-not-exists","key":"b"}}]`, http.StatusOK},
+		{"a failed read", `[{"Check":{"Verb":"get","Check":{"Node":"a","CheckID":"b"}}}]`, http.StatusConflict},
+		{"no verb", `[{"KV":{"Key":"a"}}]`, http.StatusConflict},
+		{"a read hides a write", `[{"KV":{"Verb":"set","Key":"a"},"KV":{"Verb":"get","Key":"a"}}]`, http.StatusBadRequest},
+		{"a write", "[" + get + "," + set + "]", http.StatusTeapot},
+		{"the end of a session", `[{"Session":{"Verb":"delete","Session":{"ID":"a"}}}]`, http.StatusTeapot},
+		{"invalid JSON", "[" + get, http.StatusTeapot},
+		{"a long body", "[" + get + strings.Repeat(" ", 8<<10) + "]", http.StatusTeapot},
+	} {
+		e := &follower{fakeForward{read: true}}
+		w := routestest.NewWorld(t, func(a *routestest.Served) { a.Forward = e })
+		rec := w.Call("PUT", "/v1/txn", tc.body, routestest.AsManagement)
+		if rec.Code != tc.want || tc.want == http.StatusTeapot && (!e.leader || e.body != tc.body) {
+			t.Errorf("%s: %d %s, want %d; forwarded to the leader: %v, with %.80q", tc.name, rec.Code, rec.Body, tc.want, e.leader, e.body)
+		}
+	}
+}

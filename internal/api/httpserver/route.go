@@ -34,6 +34,9 @@ type Route struct {
 	Permission string
 	Operation  string // name in the audit log
 
+	// ReadOnly reports whether a body requests no change, so that any server can respond instead of the leader. It may be nil.
+	ReadOnly func(body []byte) bool
+
 	handle      Handler
 	options     options
 	missingText string // error text for an empty path parameter

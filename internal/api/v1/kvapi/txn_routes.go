@@ -25,9 +25,26 @@ const maxTxnOps = 128
 const parseFailed = "Failed to parse body"
 
 func (a *API) txnRoutes() []httpserver.Route {
-	return []httpserver.Route{
-		httpserver.Put("/v1/txn", httpserver.OnLeader, "key:write, node:write, service:write, session:write", "txn", a.txn, httpserver.TxnBody),
+	const permission = "key:write, node:write, service:write, session:write"
+	route := httpserver.Put("/v1/txn", httpserver.OnLeader, permission, "txn", a.txn, httpserver.TxnBody)
+	route.ReadOnly = readsOnly
+	return []httpserver.Route{route}
+}
+
+// readsOnly reports whether all verbs of a transaction are reads. It validates nothing.
+func readsOnly(body []byte) bool {
+	var ops []map[string]struct{ Verb kv.Verb }
+	if json.Unmarshal(body, &ops) != nil {
+		return false
 	}
+	for _, op := range ops {
+		for _, of := range op {
+			if of.Verb != "" && !of.Verb.Reads() { // clients send null for the other kinds of operation
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // txnOp is an operation in a request: exactly one field is set.
