@@ -3,6 +3,8 @@ package httpserver
 import (
 	"context"
 	"crypto/tls"
+	"errors"
+	"io"
 	"net"
 	"sync"
 	"time"
@@ -46,7 +48,10 @@ func (l *tlsListener) run() {
 // handshake delivers conn also after an error: net/http gets the same error, logs it and responds to plain HTTP.
 func (l *tlsListener) handshake(conn *tls.Conn) {
 	_ = conn.SetDeadline(time.Now().Add(l.timeout))
-	_ = conn.HandshakeContext(l.open)
+	if err := conn.HandshakeContext(l.open); errors.Is(err, io.EOF) { // tasks and load balancers probe the port
+		_ = conn.Close()
+		return
+	}
 	_ = conn.SetDeadline(time.Time{})
 	queue := l.connQueue
 	if conn.ConnectionState().NegotiatedProtocol == "h2" {
