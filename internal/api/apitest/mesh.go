@@ -60,7 +60,7 @@ func (w *World) RotateCA() {
 
 func (w *World) Roots() caapi.CARootList {
 	w.T.Helper()
-	return Must(caapi.ListCARoots(w.State.Read(), nil))(w.T)
+	return Must(caapi.ListCARoots(w.State.Read()))(w.T)
 }
 
 func (w *World) Leafs() *caapi.Leafs {

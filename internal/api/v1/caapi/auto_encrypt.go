@@ -96,7 +96,7 @@ func (e *AutoEncrypts) Sign(ctx context.Context, caller acl.Caller, req SignRequ
 		return nil, err
 	}
 	a := &SignAnswer{Certificate: cert.Chain}
-	if a.Mesh, err = ListCARoots(tx, nil); err != nil {
+	if a.Mesh, err = ListCARoots(tx); err != nil {
 		return nil, err
 	}
 	if e.TLS != nil {

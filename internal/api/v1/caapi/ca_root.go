@@ -3,7 +3,9 @@ package caapi
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-memdb"
@@ -18,6 +20,14 @@ import (
 type CARoots struct {
 	*operation.Backend
 	Off bool // the service mesh is off, so there is no CA
+
+	last atomic.Pointer[shownRoots] // every task polls the roots, and showing them parses their certificates
+}
+
+// shownRoots are immutable rows with their list.
+type shownRoots struct {
+	roots []*ca.Root
+	list  CARootList
 }
 
 // CARootList has the public part of the CA roots. It is empty until the leader has created the first root.
@@ -47,16 +57,28 @@ type CARoot struct {
 }
 
 // List returns the roots, the active root first, or errs.Invalid if the service mesh is off. It needs no permission:
-// every client of a service needs the roots.
+// every client of a service needs the roots. Callers share the list, and must not change it.
 func (e *CARoots) List(ctx context.Context, caller acl.Caller, r operation.Read) (CARootList, operation.Meta, error) {
 	var list CARootList
 	if e.Off {
 		return list, operation.Meta{}, ca.ErrNoMesh
 	}
 	m, err := e.Block(ctx, caller, r, func(_ acl.Caller, tx *state.Tx, ws memdb.WatchSet) (uint64, error) {
-		var err error
-		list, err = ListCARoots(tx, ws)
-		return tx.LastIndex(state.TableCARoots), err
+		index := tx.LastIndex(state.TableCARoots)
+		roots, err := tx.CARoots(ws)
+		if err != nil {
+			return 0, err
+		}
+		last := e.last.Load()
+		if last == nil || !slices.Equal(last.roots, roots) {
+			last = &shownRoots{roots: roots}
+			if last.list, err = showCARoots(roots); err != nil {
+				return 0, err
+			}
+			e.last.Store(last)
+		}
+		list = last.list
+		return index, nil
 	})
 	return list, m, err
 }
@@ -83,12 +105,17 @@ func (e *CARoots) Follow(ctx context.Context, use func(roots [][]byte) error) er
 	return nil
 }
 
-func ListCARoots(tx *state.Tx, ws memdb.WatchSet) (CARootList, error) {
-	list := CARootList{Roots: []CARoot{}}
-	roots, err := tx.CARoots(ws)
+// ListCARoots returns the roots in tx, the active root first.
+func ListCARoots(tx *state.Tx) (CARootList, error) {
+	roots, err := tx.CARoots(nil)
 	if err != nil {
-		return list, err
+		return CARootList{}, err
 	}
+	return showCARoots(roots)
+}
+
+func showCARoots(roots []*ca.Root) (CARootList, error) {
+	list := CARootList{Roots: []CARoot{}}
 	for _, r := range roots {
 		shown, err := showCARoot(r)
 		if err != nil {
