@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 
 	"github.com/lictor/lictor/internal/lib/logging"
 )
@@ -20,7 +21,14 @@ import (
 const hashPrefix = "hmac_sha256:"
 
 // hasher computes keyed hashes, so that a test for a known value in an event requires the key.
-type hasher struct{ key []byte }
+type hasher struct {
+	key  []byte
+	macs *sync.Pool // of hash.Hash: a body has dozens of values
+}
+
+func newHasher(key []byte) hasher {
+	return hasher{key, &sync.Pool{New: func() any { return hmac.New(sha256.New, key) }}}
+}
 
 // openHasher reads the key from a file, or creates the file. Without a path, the key is random and valid for this
 // process only.
@@ -28,12 +36,12 @@ func openHasher(path string) (hasher, error) {
 	key := make([]byte, 32)
 	_, _ = rand.Read(key) // never fails
 	if path == "" {
-		return hasher{key}, nil
+		return newHasher(key), nil
 	}
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err == nil {
 		_, err = f.WriteString(hex.EncodeToString(key) + "\n")
-		return hasher{key}, errors.Join(err, f.Sync(), f.Close(), syncDir(filepath.Dir(path)))
+		return newHasher(key), errors.Join(err, f.Sync(), f.Close(), syncDir(filepath.Dir(path)))
 	}
 	if !errors.Is(err, fs.ErrExist) {
 		return hasher{}, err
@@ -46,13 +54,15 @@ func openHasher(path string) (hasher, error) {
 	if err != nil || len(key) < 32 {
 		return hasher{}, fmt.Errorf("the audit log's hash key file %s is invalid: it must contain at least 64 hex digits", path)
 	}
-	return hasher{key}, nil
+	return newHasher(key), nil
 }
 
 func (h hasher) begin() hash.Hash { return hmac.New(sha256.New, h.key) }
 
 func (h hasher) sum(value string) string {
-	mac := h.begin()
+	mac := h.macs.Get().(hash.Hash)
+	defer h.macs.Put(mac)
+	mac.Reset()
 	mac.Write([]byte(value))
 	return hashPrefix + hex.EncodeToString(mac.Sum(nil))
 }

@@ -85,22 +85,24 @@ func (f *File) Append(lines []byte, sync bool) error {
 	if err := f.prepare(); err != nil {
 		return err
 	}
-	before, err := f.f.Stat()
-	if err != nil {
-		return err
-	}
 	n, err := f.f.Write(lines)
 	if err == nil && sync {
 		err = f.sync()
 	}
 	if err != nil {
-		if before.Mode().IsRegular() {
-			err = errors.Join(err, f.f.Truncate(before.Size()))
-		}
-		return err
+		return errors.Join(err, f.removeLast(n))
 	}
 	f.size += int64(n)
 	return nil
+}
+
+// removeLast removes the last n bytes of a regular file.
+func (f *File) removeLast(n int) error {
+	info, err := f.f.Stat()
+	if err != nil || !info.Mode().IsRegular() {
+		return err
+	}
+	return f.f.Truncate(max(info.Size()-int64(n), 0))
 }
 
 // sync syncs the content and the directory entry of the file.
