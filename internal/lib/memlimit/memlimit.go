@@ -50,7 +50,7 @@ func SetFromTask(ctx context.Context, getenv func(string) string) error {
 // The garbage between two collections, in percent of the live heap. Go's default is 100. See decision 42.
 const (
 	SidecarGCPercent = 25 // runs in every task, and allocates little
-	ServerGCPercent  = 60
+	ServerGCPercent  = 50
 )
 
 // SetGCPercent sets GOGC, unless the environment does.

@@ -20,6 +20,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/memlimit"
+	"github.com/lictor/lictor/internal/lib/timerslack"
 	"github.com/lictor/lictor/internal/lib/systemd"
 	release "github.com/lictor/lictor/internal/lib/version"
 )
@@ -74,7 +75,7 @@ func runAgent(ctx context.Context, env *command.Env, from config.Sources, run ru
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGUSR1)
 	defer signal.Stop(signals)
 	if cfg.Server {
-		limitServerMemory(ctx, env, log)
+		tuneServer(ctx, env, log)
 	}
 	code := runLogged(ctx, run, log, cfg, agent.Options{
 		Log: base, SetLevel: level.Set, Signals: signals, Reload: func() (config.Config, error) { return reloadConfig(from, log) },
@@ -90,9 +91,10 @@ func runAgent(ctx context.Context, env *command.Env, from config.Sources, run ru
 	return nil
 }
 
-// limitServerMemory sets GOGC, applies the memory limit of an ECS task, and logs the limit. Other processes share their task with
-// an application and stay far below its limit.
-func limitServerMemory(ctx context.Context, env *command.Env, log *slog.Logger) {
+// tuneServer sets the timer slack and GOGC, applies the memory limit of an ECS task, and logs the limit. Other processes share their
+// task with an application and stay far below its limit.
+func tuneServer(ctx context.Context, env *command.Env, log *slog.Logger) {
+	timerslack.Set()
 	memlimit.SetGCPercent(memlimit.ServerGCPercent)
 	if err := memlimit.SetFromTask(ctx, env.Getenv); err != nil {
 		log.Warn("cannot derive GOMEMLIMIT from the ECS task's memory limit: set GOMEMLIMIT in the environment", slog.Any(logging.Err, err))

@@ -1,0 +1,6 @@
+//go:build !linux
+
+package timerslack
+
+// Set does nothing on this system.
+func Set() {}
