@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"sync"
 	"unicode"
 	"unicode/utf8"
 
@@ -21,7 +22,9 @@ const MaxDepth = 64
 // and the length of markers are limited.
 const maxHereDocs = 1000
 
-var longMarker = regexp.MustCompile(`<<-?[\pL\p{Nd}_]{65}`)
+var longMarker = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`<<-?[\pL\p{Nd}_]{65}`)
+})
 
 // unquoted matches the quoted text in a library error about a missing = or quote. The text may be a secret.
 var unquoted = regexp.MustCompile(`(?s)^(At [0-9:]+: )(?:key '|Unknown token: ).*`)
@@ -51,7 +54,7 @@ func HCL(text []byte) (o *Object, err error) {
 // scanHCL checks the nesting depth and the here-documents with the scanner of the library, because the parser is
 // recursive. It also returns an error for a file without a last value, which the parser would ignore.
 func scanHCL(text []byte) error {
-	if at := longMarker.FindIndex(text); at != nil {
+	if at := longMarker().FindIndex(text); at != nil {
 		return fmt.Errorf("line %d: the marker of a here-document is longer than 64 characters", 1+bytes.Count(text[:at[0]], []byte("\n")))
 	}
 	s := scanner.New(text)

@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/lictor/lictor/internal/lib/errs"
 )
@@ -15,7 +16,9 @@ var (
 	// pathSegment matches valid names in a SPIFFE ID, which no parser splits into several segments.
 	pathSegment = regexp.MustCompile(`^[A-Za-z0-9_.-]+$`)
 
-	dnsName = regexp.MustCompile(`^([A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?\.)*[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?$`)
+	dnsName = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^([A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?\.)*[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?$`)
+	})
 )
 
 func isSegment(part string) bool {
@@ -35,7 +38,7 @@ func (n AgentNames) Check(domain string) error {
 		return errs.Errorf(errs.Invalid, "Too many names for a certificate: the limit is %d DNS names and %d IP addresses", maxSANs, maxSANs)
 	}
 	for _, name := range n.DNS {
-		if len(name) > 253 || !dnsName.MatchString(name) {
+		if len(name) > 253 || !dnsName().MatchString(name) {
 			return errs.Errorf(errs.Invalid, "Invalid DNS name for a certificate: %q", name)
 		}
 		if serverName(name, domain) {

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/lictor/lictor/internal/model/envoyconfig"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -36,7 +37,9 @@ const (
 	maxHostname = 253
 )
 
-var hostname = regexp.MustCompile(`^([a-z0-9_][a-z0-9_-]{0,62}\.)*[a-z0-9_][a-z0-9_-]{0,62}$`)
+var hostname = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^([a-z0-9_][a-z0-9_-]{0,62}\.)*[a-z0-9_][a-z0-9_-]{0,62}$`)
+})
 
 // numericLabel matches the last label of what resolvers read as an IPv4 address, such as 127.1 or 0x7f000001.
 var numericLabel = regexp.MustCompile(`(^|\.)([0-9]+|0x[0-9a-f]*)$`)
@@ -46,7 +49,7 @@ func CheckHostname(name string) error {
 	switch {
 	case len(name) > maxHostname:
 		return fmt.Errorf("%.40q… is longer than %d bytes", name, maxHostname)
-	case !hostname.MatchString(name):
+	case !hostname().MatchString(name):
 		return fmt.Errorf("%q is not a host name: expected labels of 1 to 63 letters, digits, - and _, separated by dots, and no port", name)
 	case numericLabel.MatchString(name):
 		return fmt.Errorf("%q is an IP address, not a host name", name)
