@@ -46,10 +46,10 @@ func (m *initializer) initDataplane(ctx context.Context) error {
 	if err := errors.Join(m.prepareHosts(), sharedtoken.Remove(m.sharedTokenFile())); err != nil { // the volume may outlive a task
 		return err
 	}
-	conn, err := taskenv.Connect(m.Config)
+	conn, err := taskenv.ConnectHTTP1(m.Config)
 	if err != nil && m.logsIn() { // as with a client agent, the login waits for the CA file
 		err = taskenv.Retry(ctx, m.Log, "login failed", func(context.Context) (err error) {
-			conn, err = taskenv.Connect(m.Config)
+			conn, err = taskenv.ConnectHTTP1(m.Config)
 			return err
 		})
 	}

@@ -27,12 +27,18 @@ type Connection struct {
 
 // Connect returns a connection to the configured servers, or to the agent if none are configured. It reads the CA
 // certificates; the first request dials.
-func Connect(c *ecsconfig.Config) (*Connection, error) {
+func Connect(c *ecsconfig.Config) (*Connection, error) { return connect(c, true) }
+
+// ConnectHTTP1 is Connect for a few requests that follow each other. HTTP/1.1 costs the servers less for them.
+func ConnectHTTP1(c *ecsconfig.Config) (*Connection, error) { return connect(c, false) }
+
+func connect(c *ecsconfig.Config, http2 bool) (*Connection, error) {
 	config := serverSettings(c, "")
 	if err := apiclient.Read(config); err != nil {
 		return nil, fmt.Errorf("constructing consul client: %w", err)
 	}
 	config.Transport.DisableCompression = true // the responses are small
+	config.Transport.ForceAttemptHTTP2 = http2
 	config.Transport.HTTP2 = &http.HTTP2Config{SendPingTimeout: pingAfter}
 	conn := &Connection{config: c, transport: config.Transport}
 	if c.Dataplane {
