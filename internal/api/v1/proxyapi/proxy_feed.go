@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/lib/admission"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/ownstack"
@@ -112,6 +113,7 @@ func (f *ProxyFeed) wait(ctx context.Context) error {
 	if rest := minInterval - time.Since(f.read); rest > 0 { // a group has its own interval
 		backoff.For(ctx, rest)
 	}
+	admission.Pace()
 	return ctx.Err()
 }
 
