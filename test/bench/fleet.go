@@ -44,6 +44,7 @@ type fleet struct {
 	servers  *servers
 	services []*service // the first is the common service, which all others call
 	builtin  bool       // simulated proxies read the stream of the built-in proxy instead of xDS
+	current  bool       // idle simulated tasks behave like those of this release, see current.go
 
 	idleCores float64      // CPU of all servers without changes
 	serial    atomic.Int64 // of the last task
@@ -213,7 +214,7 @@ func (f *fleet) measureDeployment(name string, services []*service) error {
 		var group errgroup.Group
 		for n := range delays {
 			group.Go(func() (err error) {
-				delays[n], err = f.replaceTask(services[n%len(services)], n/len(services))
+				delays[n], err = f.replaceTask(services[n%len(services)], n/len(services)%serviceSize)
 				return f.failOn(err)
 			})
 			backoff.For(f.ctx, f.pace/time.Duration(len(services)))
@@ -239,6 +240,8 @@ func (f *fleet) recordPerTask(name string, u usage, tasks int) {
 // replaceTask replaces one task, and returns the milliseconds from "passing" until the last caller has the new task. As on
 // ECS the steps are apart, so that the servers cannot combine them.
 func (f *fleet) replaceTask(s *service, i int) (delay float64, err error) {
+	s.replacing[i].Lock()
+	defer s.replacing[i].Unlock()
 	old, t := s.tasks[i], f.newTask(s)
 	s.tasks[i] = t
 	pause := func(intervals float64) func() error {

@@ -73,8 +73,8 @@ func parseFlags(args []string, stderr io.Writer) (*options, error) {
 	for _, p := range phases {
 		help += fmt.Sprintf("\n  %-9s %s", p.name, p.help)
 	}
-	only := flags.String("only", "small,builtin,memory,fleet", help+"\n")
-	flags.IntVar(&o.tasks, "n", 1000, "number of simulated tasks in the phase fleet")
+	only := flags.String("only", "small,builtin,memory,fleet,idle", help+"\n")
+	flags.IntVar(&o.tasks, "n", 1000, "number of simulated tasks in the phases fleet and idle")
 	flags.IntVar(&o.large, "large", 4000, "number of simulated tasks in the phases large and failover")
 	flags.IntVar(&o.replace, "replace", 10, "number of tasks that a measured deployment replaces in each service")
 	flags.IntVar(&o.rounds, "rounds", 1, "number of runs of each phase; the table has the medians, and the most elections and failed calls")
@@ -96,10 +96,8 @@ func parseFlags(args []string, stderr io.Writer) (*options, error) {
 		return nil, fmt.Errorf("unexpected argument %q", flags.Arg(0))
 	case min(o.tasks, o.large) < smallFleet || max(o.tasks, o.large) > maxFleet || o.tasks%serviceSize+o.large%serviceSize > 0:
 		return nil, fmt.Errorf("-n and -large must be multiples of %d from %d to %d", serviceSize, smallFleet, maxFleet)
-	case o.replace < 1 || o.replace > serviceSize:
-		return nil, fmt.Errorf("-replace must be between 1 and %d", serviceSize)
-	case o.rounds < 1 || o.idle <= 0 || o.pace <= 0 || o.cores < 0:
-		return nil, errors.New("-rounds, -idle and -pace must be positive, and -cpu must not be negative")
+	case o.replace < 1 || o.rounds < 1 || o.idle <= 0 || o.pace <= 0 || o.cores < 0:
+		return nil, errors.New("-replace, -rounds, -idle and -pace must be positive, and -cpu must not be negative")
 	}
 	for _, name := range strings.Split(*only, ",") {
 		i := slices.IndexFunc(phases, func(p phase) bool { return p.name == name })

@@ -11,7 +11,7 @@ func TestParseFlags_Invalid(t *testing.T) {
 	for args, want := range map[string]string{
 		"-n 130":           "multiples of 20",
 		"-large 80":        "from 100",
-		"-replace 21":      "between 1 and 20",
+		"-replace 0":       "must be positive",
 		"-rounds 0":        "must be positive",
 		"-only fleet,slow": `unknown phase "slow"`,
 		"old/consul":       "unexpected argument",

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
@@ -101,10 +102,15 @@ func (p *proxy) connect() (err error) {
 		return nil
 	}
 	const buffer, window = 4 << 10, 1 << 20 // a static window needs no pings
-	p.conn, err = grpc.NewClient(fmt.Sprintf("passthrough:///%s:%d", serverIPs[p.server], p.servers.grpcPort),
+	options := []grpc.DialOption{
 		grpc.WithTransportCredentials(credentials.NewTLS(p.servers.tls)), grpc.WithContextDialer(p.dial),
 		grpc.WithReadBufferSize(buffer), grpc.WithWriteBufferSize(buffer),
-		grpc.WithStaticConnWindowSize(window), grpc.WithStaticStreamWindowSize(window))
+		grpc.WithStaticConnWindowSize(window), grpc.WithStaticStreamWindowSize(window),
+	}
+	if p.current {
+		options = append(options, grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: currentPingWait}))
+	}
+	p.conn, err = grpc.NewClient(fmt.Sprintf("passthrough:///%s:%d", serverIPs[p.server], p.servers.grpcPort), options...)
 	return err
 }
 

@@ -80,7 +80,7 @@ func (f *fleet) startServers() error {
 	c.tls.RootCAs.AppendCertsFromPEM(authority.Cert)
 	c.client = &http.Client{Transport: &http.Transport{TLSClientConfig: c.tls.Clone()}}
 	f.servers = c
-	if err := os.WriteFile(c.caFile, authority.Cert, 0o600); err != nil {
+	if err := errors.Join(os.MkdirAll(f.dir, 0o700), os.WriteFile(c.caFile, authority.Cert, 0o600)); err != nil {
 		return err
 	}
 	gossipKey := agentproc.NewGossipKey()

@@ -15,6 +15,7 @@ type service struct {
 	name      string
 	upstreams []*service
 	tasks     [serviceSize]*task
+	replacing [serviceSize]sync.Mutex // a long deployment replaces each task several times
 	role      role
 
 	mu       sync.Mutex       // guards views and their callers

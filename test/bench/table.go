@@ -80,6 +80,7 @@ func (o *options) rows() []row {
 		{"from a real task's start until it gets calls, p50", "s", figures(o.tasks, "real.delay")},
 		{"servers' idle CPU" + sizes, "ms/s", bySize("idle.cpu")},
 		{"the same against an empty cluster", "×", ratio(figure{"idle.cpu", o.tasks}, figure{"empty.cpu", o.tasks})},
+		{"the same with the polls of this release's tasks", "×", figures(o.tasks, "current.ratio")},
 		{"leader's peak memory" + sizes, "MiB", bySize("leader.memory")},
 		{"servers' CPU for each task when all start" + sizes, "ms", bySize("start.cpu")},
 		{"elections meanwhile", "", bySize("start.elections")},

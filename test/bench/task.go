@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -75,8 +76,14 @@ func (t *task) start() error {
 	if err := group.Wait(); err != nil {
 		return err
 	}
-	t.background.Go(t.watchRoots)
-	t.background.Go(t.pollRegistration)
+	if t.current {
+		t.background.Go(func() { t.watchRoots(currentRootsWait) })
+		t.background.Go(t.pollChecks)
+		t.background.Go(t.reportStatus)
+	} else {
+		t.background.Go(func() { t.watchRoots(45 * time.Second) })
+		t.background.Go(t.pollRegistration)
+	}
 	return nil
 }
 
@@ -125,8 +132,7 @@ func (t *task) report(status, health string) error {
 
 // watchRoots is the blocking query with which health-sync notices an outage. Its first timeout is random, so that the
 // requests are spread as in a fleet that has run for long.
-func (t *task) watchRoots() {
-	const timeout = 45 * time.Second
+func (t *task) watchRoots(timeout time.Duration) {
 	c := t.healthSync
 	header, err := c.do(http.MethodGet, "/v1/connect/ca/roots", nil, nil)
 	for wait := time.Second + rand.N(timeout); err == nil; wait = timeout {
@@ -137,15 +143,23 @@ func (t *task) watchRoots() {
 
 // pollRegistration reads the token and the checks once a minute.
 func (t *task) pollRegistration() {
-	c := t.healthSync
+	t.every(time.Minute, func() error {
+		return errors.Join(t.healthSync.write(http.MethodGet, "/v1/acl/token/self", nil), t.readChecks())
+	})
+}
+
+func (t *task) readChecks() error {
 	var reads []object
 	for _, id := range []string{t.serviceID(), t.proxyID()} {
 		reads = append(reads, object{"Check": object{"Verb": "get", "Check": object{"Node": node, "CheckID": checkID(id)}}})
 	}
-	for wait := rand.N(time.Minute); backoff.For(c.ctx, wait); wait = time.Minute {
-		if c.write(http.MethodGet, "/v1/acl/token/self", nil) != nil || c.write(http.MethodPut, "/v1/txn", reads) != nil {
-			return // the task is stopping
-		}
+	return t.healthSync.write(http.MethodPut, "/v1/txn", reads)
+}
+
+// every calls poll at an interval, first after a random part of it, until it fails because the task is stopping.
+func (t *task) every(interval time.Duration, poll func() error) {
+	for wait := rand.N(interval); backoff.For(t.healthSync.ctx, wait) && poll() == nil; {
+		wait = interval
 	}
 }
 
