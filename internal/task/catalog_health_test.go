@@ -1,9 +1,11 @@
 package task
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"syscall"
@@ -85,20 +87,25 @@ func TestHealthSync_ApplicationIsNotCreatedYet(t *testing.T) {
 
 func TestHealthSync_FirstUpdate(t *testing.T) {
 	for _, tc := range []struct {
-		name, stored, proxy, want string
+		name        string
+		age         time.Duration // since mesh-init
+		proxy, want string
 	}{
-		{"a new task is reported when it passes", "critical", "UNKNOWN", "passing"},
-		{"a failure is reported at once", "critical", "UNHEALTHY", "critical"},
-		{"health-sync was restarted", "passing", "UNKNOWN", "critical"},
+		{"a new task is reported when it passes", time.Second, "UNKNOWN", "passing"},
+		{"a failure is reported at once", time.Second, "UNHEALTHY", "critical"},
+		{"health-sync was restarted", 61 * time.Second, "UNKNOWN", "critical"},
+		{"the clock was set back", -time.Hour, "UNKNOWN", "critical"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			w, s, ready, app := startingTask(t, "")
 			w.Set(dataplaneContainer, tc.proxy)
-			w.Answer = func(*http.Request, string) (int, any) {
-				return 200, `{"Results":[{"Check":{"Status":"` + tc.stored + `"}}]}`
+			w.Answer = func(*http.Request, string) (int, any) { return 200, `{}` }
+			file, written := filepath.Join(s.Config.BootstrapDir, dataplaneFile), time.Now().Add(-tc.age)
+			if err := errors.Join(os.WriteFile(file, nil, 0o600), os.Chtimes(file, written, written)); err != nil {
+				t.Fatal(err)
 			}
 			s.waits, s.checkInterval = backoff.Backoff{First: time.Millisecond, Last: time.Millisecond}, 0
-			s.detectStart(t.Context())
+			s.detectStart()
 			var running sync.WaitGroup
 			t.Cleanup(running.Wait)
 			running.Go(func() { s.reportHealth(t.Context()) })

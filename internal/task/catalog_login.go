@@ -68,6 +68,12 @@ func (s *catalogSync) use(ctx context.Context, _ string, token logging.Secret) e
 	return nil
 }
 
+// useNew is use after a login of the renewal. Servers that have lost the token may have lost the task too.
+func (s *catalogSync) useNew(ctx context.Context, file string, token logging.Secret) error {
+	defer s.checkSoon()
+	return s.use(ctx, file, token)
+}
+
 func (s *catalogSync) logout(ctx context.Context, token logging.Secret) error {
 	servers, err := s.conn.Client(token)
 	if err != nil {

@@ -29,9 +29,9 @@ func TestHealthSync_SharedToken(t *testing.T) {
 			stop: []string{update + "shared" + critical, deregistered("shared"), logout + "shared"}},
 		{name: "the dataplane ends later", stillInUse: true, start: []string{update + "shared" + passing},
 			stop: []string{update + "shared" + critical, deregistered("shared")}},
-		{name: "deleted before the start", deletedAt: "get", start: []string{login, update + "own" + passing},
+		{name: "deleted before the start", deletedAt: "/token/self", start: []string{login, update + "own" + passing},
 			stop: []string{update + "own" + critical, deregistered("own"), logout + "own", logout + "shared"}},
-		{name: "deleted during the stop", deletedAt: "delete", start: []string{update + "shared" + passing}, stop: []string{
+		{name: "deleted during the stop", deletedAt: `"Verb":"delete`, start: []string{update + "shared" + passing}, stop: []string{
 			update + "shared" + critical, deregistered("shared"), "PUT /v1/catalog/deregister shared shop",
 			"PUT /v1/catalog/deregister shared shop-0123abcd-sidecar-proxy", login, deregistered("own"), logout + "own", logout + "shared",
 		}},
@@ -48,7 +48,7 @@ func TestHealthSync_SharedToken(t *testing.T) {
 			}
 			deleted := false
 			w.Answer = func(r *http.Request, body string) (int, any) {
-				deleted = deleted || tc.deletedAt != "" && strings.Contains(body, `"Verb":"`+tc.deletedAt)
+				deleted = deleted || tc.deletedAt != "" && strings.Contains(r.URL.Path+body, tc.deletedAt)
 				if deleted && r.Header.Get("X-Consul-Token") == "shared" {
 					return 403, "ACL not found"
 				}

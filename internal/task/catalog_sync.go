@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -67,13 +68,18 @@ func (s *catalogSync) run(ctx context.Context, signals <-chan os.Signal) error {
 			return err
 		}
 	}
-	s.detectStart(healthy) // first and alone, so that all later requests share its connection
+	s.detectStart()
 	living, end := context.WithCancel(ctx)
 	defer end()
 	var renewing sync.WaitGroup
 	if s.logsIn() {
-		r := &renewal{inTask: s.inTask, methods: map[string]string{}, held: s.secret, conn: s.conn, outage: &s.replaced, use: s.use}
+		first, checked := context.WithTimeout(healthy, updateTimeout)
+		defer checked()
+		r := &renewal{
+			inTask: s.inTask, methods: map[string]string{}, held: s.secret, conn: s.conn, outage: &s.replaced, use: s.useNew, checked: checked,
+		}
 		renewing.Go(func() { r.renewLoop(living, inMemory) })
+		<-first.Done() // later requests share the connection of the first check, and use the token that it may have replaced
 	}
 	renewing.Go(func() { s.watchOutages(living) })
 	s.reportHealth(healthy)
@@ -83,15 +89,11 @@ func (s *catalogSync) run(ctx context.Context, signals <-chan os.Signal) error {
 	return s.shutdown(ctx)
 }
 
-// detectStart begins the startPeriod if all checks in the catalog are critical. After a restart of health-sync they may
-// be passing.
-func (s *catalogSync) detectStart(ctx context.Context) {
-	checks, err := s.readChecks(ctx)
-	if err != nil {
-		s.loginIfTokenUnknown(ctx, err)
-		s.checkSoon()
-	} else if len(checks) > 0 && !slices.ContainsFunc(checks, func(c *api.HealthCheck) bool { return c.Status != api.HealthCritical }) {
-		s.quietUntil = time.Now().Add(startPeriod)
+// detectStart lets the startPeriod begin when mesh-init ended. Until its end the checks cannot be passing because of an earlier
+// health-sync: ECS restarts a container only after it has run for a minute.
+func (s *catalogSync) detectStart() {
+	if info, err := os.Stat(filepath.Join(s.Config.BootstrapDir, dataplaneFile)); err == nil && time.Since(info.ModTime()) >= 0 {
+		s.quietUntil = info.ModTime().Add(startPeriod)
 	}
 }
 
@@ -146,7 +148,9 @@ func (s *catalogSync) reportHealth(ctx context.Context) {
 			if health.passing() || health.failed || time.Now().After(s.quietUntil) {
 				s.quietUntil = time.Time{}
 				// ctx must not cancel an update, because a canceled update could be applied after the next one.
-				err = errors.Join(err, s.sendChecks(context.WithoutCancel(ctx), health.of))
+				if sendErr := s.sendChecks(context.WithoutCancel(ctx), health.of); sendErr != nil {
+					err, due = errors.Join(err, sendErr), due || rejected(sendErr) // the task may be missing in the catalog
+				}
 			}
 			if health.proxyStarting && ready == nil {
 				ready = whenOpen(ctx, s.proxyReady)
@@ -164,8 +168,8 @@ func (s *catalogSync) reportHealth(ctx context.Context) {
 	}
 }
 
-// readChecks returns the task's checks in the catalog. The error has status 409 if one is missing.
-func (s *catalogSync) readChecks(ctx context.Context) ([]*api.HealthCheck, error) {
+// readChecks reads the task's checks in the catalog. The error has status 409 if one is missing.
+func (s *catalogSync) readChecks(ctx context.Context) error {
 	var reads api.TxnOps
 	for _, e := range s.entries {
 		for _, c := range e.Checks {
@@ -175,21 +179,14 @@ func (s *catalogSync) readChecks(ctx context.Context) ([]*api.HealthCheck, error
 	}
 	ctx, cancel := context.WithTimeout(ctx, updateTimeout) // a server that does not respond must not delay updates
 	defer cancel()
-	var response api.TxnResponse
-	_, err := s.client().Raw().Write("/v1/txn", reads, &response, s.writeOptions(ctx))
-	var checks []*api.HealthCheck
-	for _, r := range response.Results {
-		if r.Check != nil {
-			checks = append(checks, r.Check)
-		}
-	}
-	return checks, err
+	_, err := s.client().Raw().Write("/v1/txn", reads, &api.TxnResponse{}, s.writeOptions(ctx))
+	return err
 }
 
 // restore registers the task again if a check is missing in the catalog: after an accidental deregistration, or after
 // the servers were restored to an older state. A client agent does the same.
 func (s *catalogSync) restore(ctx context.Context) error {
-	_, err := s.readChecks(ctx)
+	err := s.readChecks(ctx)
 	var missing api.StatusError
 	if !errors.As(err, &missing) || missing.Code != http.StatusConflict {
 		return err

@@ -37,6 +37,8 @@ type renewal struct {
 
 	// use is called after a login, with the file of the new token and its secret.
 	use func(ctx context.Context, file string, token logging.Secret) error
+	// checked is called after each check of a token. It may be nil.
+	checked func()
 }
 
 func (s *syncer) renewal() *renewal {
@@ -94,6 +96,9 @@ func (r *renewal) renewLoop(ctx context.Context, file string) {
 	for {
 		returned := r.outage.ended()
 		wait, err := r.renewIfDue(ctx, file)
+		if r.checked != nil {
+			r.checked()
+		}
 		if err != nil && ctx.Err() == nil {
 			wait = pause.Next()
 			r.Log.Warn("failed to renew the task's ACL token", "file", file, logging.Err, err, "retry_in", wait.Round(time.Millisecond))
@@ -141,7 +146,7 @@ func (r *renewal) renewIfDue(ctx context.Context, file string) (time.Duration, e
 	}
 	token, _, err := servers.ACL().TokenReadSelf((&api.QueryOptions{}).WithContext(ctx))
 	if denial.TokenUnknown(err) {
-		return r.loginAgain(ctx, servers, file)
+		return r.loginAgain(ctx, conn, file)
 	}
 	if err != nil {
 		return 0, err
@@ -164,7 +169,7 @@ func (r *renewal) renewIfDue(ctx context.Context, file string) (time.Duration, e
 	}
 	renewed, err := renew(ctx, servers)
 	if errors.Is(err, errNotRenewable) {
-		return r.loginAgain(ctx, servers, file)
+		return r.loginAgain(ctx, conn, file)
 	}
 	if err != nil {
 		return 0, err
@@ -196,8 +201,12 @@ func renew(ctx context.Context, servers *api.Client) (*api.ACLToken, error) {
 
 // loginAgain replaces the token in a file with a new login, and returns the time until the next check. The old token
 // stays valid until its expiration.
-func (r *renewal) loginAgain(ctx context.Context, servers *api.Client, file string) (time.Duration, error) {
+func (r *renewal) loginAgain(ctx context.Context, conn *taskenv.Connection, file string) (time.Duration, error) {
 	request, err := r.request(file)
+	if err != nil {
+		return 0, err
+	}
+	servers, err := conn.Client("")
 	if err != nil {
 		return 0, err
 	}
