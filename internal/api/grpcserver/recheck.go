@@ -2,6 +2,7 @@ package grpcserver
 
 import (
 	"context"
+	"math/rand/v2"
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/errs"
@@ -11,6 +12,9 @@ import (
 
 // recheckInterval is how often permissions are checked without a notification.
 const recheckInterval = 30 * time.Second
+
+// recheckOffset is common to all calls, so that an idle server wakes once and not for each proxy. It differs between agents.
+var recheckOffset = rand.N(recheckInterval)
 
 // Ended returns a channel for the reason to end a long call: the token was revoked, allow returned an error for the
 // caller's current permissions, or the agent stops. Failed lookups do not end the call. The checks stop when ctx is
@@ -72,10 +76,11 @@ func (c *Call) tokenReplaced() <-chan struct{} {
 
 // untilRecheck returns the time until the next check, at the latest when the token expires.
 func untilRecheck(caller acl.Caller) time.Duration {
+	next := recheckInterval - (time.Duration(time.Now().UnixNano())+recheckOffset)%recheckInterval
 	if caller.Token != nil && caller.Token.ExpirationTime != nil {
-		return min(recheckInterval, max(0, time.Until(*caller.Token.ExpirationTime))+time.Second)
+		return min(next, max(0, time.Until(*caller.Token.ExpirationTime))+time.Second)
 	}
-	return recheckInterval
+	return next
 }
 
 // recheck returns the current caller, and an error if the call has to end.
