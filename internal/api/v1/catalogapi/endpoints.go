@@ -148,6 +148,9 @@ func serviceAddresses(e *catalog.ServiceHealth) (out []netip.AddrPort) {
 		}
 	}
 	for _, text := range all {
+		if text == "" { // as most tagged addresses are; the error would be allocated
+			continue
+		}
 		ip, err := netip.ParseAddr(text)
 		if at := netip.AddrPortFrom(ip.Unmap(), uint16(e.Service.Proxy.LocalServicePort)); err == nil && ip.Zone() == "" && !slices.Contains(out, at) {
 			out = append(out, at)
