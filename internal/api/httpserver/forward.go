@@ -107,14 +107,12 @@ func (a *API) forward(w http.ResponseWriter, req *http.Request, row *Route) (_ *
 	if !a.forwards(row) {
 		return req, false, nil
 	}
-	onLeader := row.Target == OnLeader
-	if row.ReadOnly != nil && req.ContentLength > 0 && req.ContentLength <= maxReadOnlyBody {
+	if a.mayReadHere(req, row) {
 		data, err := a.bodyOf(req, row).ReadBody()
 		if err != nil {
 			return req, true, err
 		}
-		req, onLeader = withBody(req, data), !row.ReadOnly(data)
-		if a.Forward.IsLocal(onLeader) {
+		if req = withBody(req, data); row.ReadOnly(data) {
 			return req, false, nil
 		}
 	}
@@ -123,15 +121,22 @@ func (a *API) forward(w http.ResponseWriter, req *http.Request, row *Route) (_ *
 		return req, true, a.serveCached(w, out, row)
 	}
 	if row.options&LongBody != 0 {
-		done, err = a.Forward.Forward(w, out, onLeader, row.safe(), nil)
+		done, err = a.Forward.Forward(w, out, row.Target == OnLeader, row.safe(), nil)
 		return req, done, err
 	}
-	done, err = a.Forward.Forward(w, out, onLeader, row.safe(), func() ([]byte, error) {
+	done, err = a.Forward.Forward(w, out, row.Target == OnLeader, row.safe(), func() ([]byte, error) {
 		data, err := a.bodyOf(out, row).ReadBody()
 		req = withBody(req, data)
 		return data, err
 	})
 	return req, done, err
+}
+
+// mayReadHere reports whether this follower responds to a request for the leader if it is read-only. Requests of other agents go to
+// the leader, since they repeat no PUT after a follower's failure. So does ?stale, for which only GET has a limit.
+func (a *API) mayReadHere(req *http.Request, row *Route) bool {
+	return row.ReadOnly != nil && !a.peer && req.ContentLength > 0 && req.ContentLength <= maxReadOnlyBody &&
+		a.Forward.IsLocal(false) && !req.URL.Query().Has("stale")
 }
 
 // withOwnToken adds this agent's default token to a request without a token. Forwarding agents are responsible for the

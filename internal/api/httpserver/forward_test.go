@@ -237,7 +237,9 @@ func TestForward_ReadOnlyTransaction(t *testing.T) {
 	}{
 		{"reads", "[" + get + `,{"kv":{"verb":"check-not-exists","key":"b"}}]`, http.StatusOK},
 		{"a failed read", `[{"Check":{"Verb":"get","Check":{"Node":"a","CheckID":"b"}}}]`, http.StatusConflict},
-		{"no verb", `[{"KV":{"Key":"a"}}]`, http.StatusConflict},
+		{"two kinds in one operation", `[{"Node":{"Verb":"get"},"Check":{"Verb":"set"}}]`, http.StatusBadRequest},
+		{"no verb", `[{"Node":{"Node":{"Node":"a"}}}]`, http.StatusTeapot},
+		{"a verb of another kind", `[{"Service":{"Verb":"get-tree","Node":"a"}}]`, http.StatusTeapot},
 		{"a read hides a write", `[{"KV":{"Verb":"set","Key":"a"},"KV":{"Verb":"get","Key":"a"}}]`, http.StatusBadRequest},
 		{"a write", "[" + get + "," + set + "]", http.StatusTeapot},
 		{"the end of a session", `[{"Session":{"Verb":"delete","Session":{"ID":"a"}}}]`, http.StatusTeapot},
@@ -250,5 +252,18 @@ func TestForward_ReadOnlyTransaction(t *testing.T) {
 		if rec.Code != tc.want || tc.want == http.StatusTeapot && (!e.leader || e.body != tc.body) {
 			t.Errorf("%s: %d %s, want %d; forwarded to the leader: %v, with %.80q", tc.name, rec.Code, rec.Body, tc.want, e.leader, e.body)
 		}
+	}
+}
+
+func TestForward_ReadOnlyTransactionForTheLeader(t *testing.T) {
+	const body = `[{"KV":{"Verb":"get-or-empty","Key":"a"}}]`
+	w := routestest.NewWorld(t, func(a *routestest.Served) { a.Forward = &follower{} })
+	if rec := w.Call("PUT", "/v1/txn?stale&max_stale=1s", body, routestest.AsManagement); rec.Code != http.StatusTeapot {
+		t.Errorf("a stale read is not forwarded: %d %s", rec.Code, rec.Body)
+	}
+	rec := httptest.NewRecorder()
+	w.API.PeerHandler().ServeHTTP(rec, routestest.AsAgent(httptest.NewRequest("PUT", "/v1/txn", strings.NewReader(body))))
+	if rec.Code != http.StatusTeapot {
+		t.Errorf("the read of a client agent is not forwarded: %d %s", rec.Code, rec.Body)
 	}
 }

@@ -34,7 +34,7 @@ type Route struct {
 	Permission string
 	Operation  string // name in the audit log
 
-	// ReadOnly reports whether a body requests no change, so that any server can respond instead of the leader. It may be nil.
+	// ReadOnly reports whether a body requests no change, so that a follower can respond instead of the leader. It may be nil.
 	ReadOnly func(body []byte) bool
 
 	handle      Handler

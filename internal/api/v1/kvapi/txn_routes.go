@@ -1,6 +1,7 @@
 package kvapi
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -31,17 +32,16 @@ func (a *API) txnRoutes() []httpserver.Route {
 	return []httpserver.Route{route}
 }
 
-// readsOnly reports whether all verbs of a transaction are reads. It validates nothing.
+// readsOnly is TxnRequest.ReadOnly for a body. It validates nothing.
 func readsOnly(body []byte) bool {
-	var ops []map[string]struct{ Verb kv.Verb }
+	var ops []struct{ KV, Node, Service, Check, Session *struct{ Verb kv.Verb } }
 	if json.Unmarshal(body, &ops) != nil {
 		return false
 	}
 	for _, op := range ops {
-		for _, of := range op {
-			if of.Verb != "" && !of.Verb.Reads() { // clients send null for the other kinds of operation
-				return false
-			}
+		catalogOp := cmp.Or(op.Node, op.Service, op.Check)
+		if op.Session != nil || op.KV != nil && !op.KV.Verb.Reads() || catalogOp != nil && catalogOp.Verb != kv.Get {
+			return false
 		}
 	}
 	return true

@@ -20,8 +20,8 @@ import (
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/memlimit"
-	"github.com/lictor/lictor/internal/lib/timerslack"
 	"github.com/lictor/lictor/internal/lib/systemd"
+	"github.com/lictor/lictor/internal/lib/timerslack"
 	release "github.com/lictor/lictor/internal/lib/version"
 )
 
