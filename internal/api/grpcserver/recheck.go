@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/lictor/lictor/internal/lib/admission"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/acl"
@@ -56,6 +57,7 @@ func (c *Call) untilDenied(ctx context.Context, allow func(acl.Caller) error) er
 			return nil
 		}
 		timer.Stop()
+		admission.Pace()
 	}
 }
 
