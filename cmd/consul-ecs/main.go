@@ -29,7 +29,7 @@ func limitMemory(args []string) {
 	case len(args) == 0:
 	case args[0] == "drain":
 		garbage = -1 // it only waits, so the collector's own memory would be wasted
-	case args[0] == "health-sync":
+	case args[0] == "health-sync" && os.Getenv("GOMAXPROCS") == "":
 		runtime.GOMAXPROCS(1) // each processor has its own caches of memory
 	}
 	memlimit.SetGCPercent(garbage)

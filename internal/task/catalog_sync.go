@@ -73,10 +73,11 @@ func (s *catalogSync) run(ctx context.Context, signals <-chan os.Signal) error {
 	defer end()
 	var renewing sync.WaitGroup
 	if s.logsIn() {
-		first, checked := context.WithTimeout(healthy, updateTimeout)
+		first, checked := context.WithTimeout(healthy, 2*updateTimeout) // the read, and maybe a login
 		defer checked()
 		r := &renewal{
-			inTask: s.inTask, methods: map[string]string{}, held: s.secret, conn: s.conn, outage: &s.replaced, use: s.useNew, checked: checked,
+			inTask: s.inTask, methods: map[string]string{}, held: s.secret, conn: s.conn, outage: &s.replaced, use: s.useNew,
+			firstChecked: checked,
 		}
 		renewing.Go(func() { r.renewLoop(living, inMemory) })
 		<-first.Done() // later requests share the connection of the first check, and use the token that it may have replaced

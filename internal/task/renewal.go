@@ -37,8 +37,8 @@ type renewal struct {
 
 	// use is called after a login, with the file of the new token and its secret.
 	use func(ctx context.Context, file string, token logging.Secret) error
-	// checked is called after each check of a token. It may be nil.
-	checked func()
+	// firstChecked is called after the first check, which then has a short timeout. It may be nil, and must be with several files.
+	firstChecked func()
 }
 
 func (s *syncer) renewal() *renewal {
@@ -96,8 +96,9 @@ func (r *renewal) renewLoop(ctx context.Context, file string) {
 	for {
 		returned := r.outage.ended()
 		wait, err := r.renewIfDue(ctx, file)
-		if r.checked != nil {
-			r.checked()
+		if r.firstChecked != nil {
+			r.firstChecked()
+			r.firstChecked = nil
 		}
 		if err != nil && ctx.Err() == nil {
 			wait = pause.Next()
@@ -144,7 +145,13 @@ func (r *renewal) renewIfDue(ctx context.Context, file string) (time.Duration, e
 	if err != nil {
 		return 0, err
 	}
-	token, _, err := servers.ACL().TokenReadSelf((&api.QueryOptions{}).WithContext(ctx))
+	timeout := taskenv.RequestTimeout
+	if r.firstChecked != nil {
+		timeout = updateTimeout // after it the next request goes to another server
+	}
+	reading, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	token, _, err := servers.ACL().TokenReadSelf((&api.QueryOptions{}).WithContext(reading))
 	if denial.TokenUnknown(err) {
 		return r.loginAgain(ctx, conn, file)
 	}

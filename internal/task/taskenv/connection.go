@@ -17,6 +17,9 @@ import (
 // minute, so a working connection needs none.
 const pingAfter = 75 * time.Second
 
+// http1Idle is short, since servers limit the connections without a token, and a throttled login may wait long.
+const http1Idle = 3 * time.Second
+
 // Connection sends the requests of any number of clients to the servers, with one TLS handshake. It also measures the
 // offset of the task's clock from the Date header: a token expires by the servers' clock.
 type Connection struct {
@@ -38,7 +41,9 @@ func connect(c *ecsconfig.Config, http2 bool) (*Connection, error) {
 		return nil, fmt.Errorf("constructing consul client: %w", err)
 	}
 	config.Transport.DisableCompression = true // the responses are small
-	config.Transport.ForceAttemptHTTP2 = http2
+	if config.Transport.ForceAttemptHTTP2 = http2; !http2 {
+		config.Transport.IdleConnTimeout = http1Idle
+	}
 	config.Transport.HTTP2 = &http.HTTP2Config{SendPingTimeout: pingAfter}
 	conn := &Connection{config: c, transport: config.Transport}
 	if c.Dataplane {
