@@ -3,11 +3,12 @@ package main
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
 
+	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 )
 
@@ -20,10 +21,13 @@ const (
 	currentPingWait   = 30 * time.Second // dataplane.pingInterval
 )
 
+// forcedGCInterval is how often Go collects the garbage of an idle process.
+const forcedGCInterval = 2 * time.Minute
+
 // measureCurrentIdle compares servers with idle tasks of this release to servers without tasks. Both run at the same time,
 // since the cost of a wake-up varies with the machine's other load.
 func (f *fleet) measureCurrentIdle() error {
-	f.builtin, f.current = true, true
+	f.builtin, f.current, f.started = true, true, make(chan struct{})
 	empty := &fleet{options: f.options, build: f.build, dir: f.dir + "/empty", logf: f.logf}
 	empty.ctx, empty.fail = context.WithCancelCause(f.ctx)
 	defer empty.close()
@@ -31,11 +35,12 @@ func (f *fleet) measureCurrentIdle() error {
 		return err
 	}
 	f.logf("idle")
+	close(f.started)
 	if err := f.sleep(currentPingWait); err != nil { // pings begin
 		return err
 	}
 	with, without := f.servers.cpuTime(), empty.servers.cpuTime()
-	if err := f.sleep(max(f.idle, currentPingWait)); err != nil {
+	if err := f.sleep(max(f.idle, forcedGCInterval)); err != nil {
 		return err
 	}
 	f.record("current.ratio", float64(f.servers.cpuTime()-with)/float64(empty.servers.cpuTime()-without))
@@ -53,11 +58,22 @@ func (t *task) pollChecks() {
 	})
 }
 
-// reportStatus is the heartbeat of the built-in proxy.
-func (t *task) reportStatus() {
-	conn, ctx := t.proxy.conn, metadata.AppendToOutgoingContext(t.ctx, "x-consul-token", t.proxy.token)
+// reportStatus is the heartbeat of the built-in proxy, until ctx is done. An early report spreads the pings of the proxies, as the
+// heartbeats do in a fleet that has run for long.
+func (t *task) reportStatus(ctx context.Context, conn *grpc.ClientConn) {
 	report := callstats.Report{Service: t.service.name, Proxy: &callstats.Status{ID: t.proxyID(), Node: node, Proxy: callstats.BuiltInProxy}}
-	t.every(currentStatusWait, func() error {
-		return t.failOn(conn.Invoke(ctx, "/lictor.mesh.ProxyService/Report", report, new(int), grpc.ForceCodec(sizeCodec{})))
-	})
+	send := func() error {
+		err := conn.Invoke(ctx, "/lictor.mesh.ProxyService/Report", report, new(int), grpc.ForceCodec(sizeCodec{}))
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		return t.failOn(err)
+	}
+	select {
+	case <-t.started:
+	case <-ctx.Done():
+	}
+	if backoff.For(ctx, rand.N(currentPingWait)) && send() == nil {
+		t.every(currentStatusWait, send)
+	}
 }

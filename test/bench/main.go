@@ -73,7 +73,7 @@ func parseFlags(args []string, stderr io.Writer) (*options, error) {
 	for _, p := range phases {
 		help += fmt.Sprintf("\n  %-9s %s", p.name, p.help)
 	}
-	only := flags.String("only", "small,builtin,memory,fleet,idle", help+"\n")
+	only := flags.String("only", "small,builtin,memory,fleet", help+"\n")
 	flags.IntVar(&o.tasks, "n", 1000, "number of simulated tasks in the phases fleet and idle")
 	flags.IntVar(&o.large, "large", 4000, "number of simulated tasks in the phases large and failover")
 	flags.IntVar(&o.replace, "replace", 10, "number of tasks that a measured deployment replaces in each service")

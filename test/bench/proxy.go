@@ -144,6 +144,9 @@ func (p *proxy) session(ctx context.Context) error {
 	if _, err := discovery.WatchServers(ctx, &pbserverdiscovery.WatchServersRequest{}); err != nil {
 		return err
 	}
+	if conn := p.conn; p.current {
+		p.background.Go(func() { p.reportStatus(ctx, conn) })
+	}
 	if p.builtin {
 		return p.readBuiltin(ctx)
 	}

@@ -79,7 +79,6 @@ func (t *task) start() error {
 	if t.current {
 		t.background.Go(func() { t.watchRoots(currentRootsWait) })
 		t.background.Go(t.pollChecks)
-		t.background.Go(t.reportStatus)
 	} else {
 		t.background.Go(func() { t.watchRoots(45 * time.Second) })
 		t.background.Go(t.pollRegistration)
