@@ -228,7 +228,7 @@ func loadAssignment(d *destination) (*endpoint.ClusterLoadAssignment, error) {
 // invalid address. For instances with the same address Envoy uses the first, so only the healthy one is kept; the other
 // is of a node that had the address before.
 func usableEndpoints(d *destination) (usable []proxycfg.Endpoint, invalid error) {
-	at := map[string]int{}
+	at, usable := make(map[string]int, len(d.endpoints)), make([]proxycfg.Endpoint, 0, len(d.endpoints))
 	for _, e := range d.endpoints {
 		ip, err := netip.ParseAddr(e.Address)
 		host := ip.String()

@@ -85,7 +85,7 @@ func (b *builder) shareAssignment(d *destination) *Part {
 
 // assignmentKey returns a hash of all that loadAssignment reads. JSON would cost more than the resource.
 func assignmentKey(d *destination) PartKey {
-	text := make([]byte, 0, 256+96*len(d.endpoints))
+	sum, text := sha256.New(), make([]byte, 0, 256)
 	add := func(all ...string) {
 		for _, s := range all {
 			text = append(binary.AppendUvarint(text, uint64(len(s))), s...)
@@ -98,10 +98,13 @@ func assignmentKey(d *destination) PartKey {
 	add(string(Endpoint), d.name, proxy.Region, proxy.Zone, proxy.ZoneID)
 	for i := range d.endpoints {
 		e := &d.endpoints[i]
+		sum.Write(text)
+		text = text[:0]
 		add(e.Address, strconv.FormatBool(e.Healthy), e.Locality.Region, e.Locality.Zone, e.Locality.ZoneID)
 		for _, n := range [...]int{e.Port, e.Weight, e.Overflow} {
 			text = binary.AppendVarint(text, int64(n))
 		}
 	}
-	return sha256.Sum256(text)
+	sum.Write(text)
+	return PartKey(sum.Sum(text[:0]))
 }

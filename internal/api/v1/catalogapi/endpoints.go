@@ -139,7 +139,7 @@ func serviceAddresses(e *catalog.ServiceHealth) (out []netip.AddrPort) {
 	if e.Service.Kind != catalog.KindConnectProxy || e.Service.Proxy.LocalServicePort == 0 {
 		return nil
 	}
-	all := []string{cmp.Or(e.Service.Address, e.Node.Address)}
+	all := append(make([]string, 0, 8), cmp.Or(e.Service.Address, e.Node.Address))
 	for _, tag := range catalog.LANTags {
 		if e.Service.Address != "" {
 			all = append(all, e.Service.TaggedAddresses[tag].Address)

@@ -112,6 +112,9 @@ func (p *positions) addValue(s tenancy.Scope, value string) {
 // position returns the position of an entry, in memory after k. The group is the prefix of the IDs of its pages: a unique
 // index has a group for each scope, other indexes for each value.
 func (ix *index) position(k []byte, s tenancy.Scope, value, order string) position {
+	if k == nil {
+		k = make([]byte, 0, len(ix.name)+len(s.Partition)+len(s.Namespace)+len(value)+len(order)+8) // with their lengths
+	}
 	k = appendPart(appendPart(appendPart(k, ix.name), s.Partition), s.Namespace)
 	if !ix.unique {
 		k = appendPart(k, value)
