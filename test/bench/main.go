@@ -4,6 +4,7 @@
 //	go run ./test/bench                           # builds this checkout and measures it
 //	go run ./test/bench -against OTHER/consul     # in turns with another build
 //	go run ./test/bench -only large,failover      # fails after an election or a failed call
+//	go run ./test/bench -only idle                # idle CPU with the tasks of this release
 //	go run ./test/bench -only all -plot cost.svg
 package main
 

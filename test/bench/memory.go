@@ -50,6 +50,7 @@ func (f *fleet) measureCallee(name, envoy string) error {
 		if bytes == 0 {
 			return errors.New("the processes of the task are not in /proc")
 		}
+		f.logf("%d connections: %.1f MiB", count, float64(bytes)/mebibyte)
 		f.record(fmt.Sprintf("%s.memory.%d", name, count), float64(bytes)/mebibyte)
 	}
 	return nil
