@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"time"
@@ -157,6 +158,9 @@ func (s *catalogSync) reportHealth(ctx context.Context) {
 				ready = whenOpen(ctx, s.proxyReady)
 			}
 			if health.passing() {
+				if waits == &early {
+					debug.FreeOSMemory() // the start needed more than the task will
+				}
 				waits = &s.waits
 			} else if taskErr == nil {
 				s.waits.Reset() // poll fast while the task is unhealthy
