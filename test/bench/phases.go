@@ -21,7 +21,7 @@ var phases = []phase{
 	{name: "builtin", help: "the same with the stream of the built-in proxy", size: smallSize, run: (*fleet).measureBuiltin},
 	{name: "memory", help: "the memory of a real task", size: smallSize, run: (*fleet).measureTaskMemory},
 	{name: "fleet", help: "deployments and real tasks among -n tasks", size: fleetSize, run: (*fleet).measureAll},
-	{name: "idle", help: "-n idle tasks that poll like this release", size: fleetSize, requirementOnly: true, run: (*fleet).measureCurrentIdle},
+	{name: "idle", help: "-n idle tasks with our own polls", size: fleetSize, requirementOnly: true, run: (*fleet).measureCurrentIdle},
 	{name: "large", help: "start and replace -large tasks without an election or a failed call", size: largeSize, run: (*fleet).checkLarge},
 	{name: "failover", help: "the same, and kill the leader during each", size: largeSize, requirementOnly: true, run: (*fleet).checkFailover},
 }

@@ -15,7 +15,7 @@ import (
 const recheckInterval = 30 * time.Second
 
 // recheckOffset is common to all calls, so that an idle server wakes once and not for each proxy. It differs between agents.
-var recheckOffset = rand.N(recheckInterval)
+var recheckOffset = rand.N(recheckInterval) //nolint:gosec // jitter
 
 // Ended returns a channel for the reason to end a long call: the token was revoked, allow returned an error for the
 // caller's current permissions, or the agent stops. Failed lookups do not end the call. The checks stop when ctx is
