@@ -182,15 +182,23 @@ func TestDataplanes_FullServer(t *testing.T) {
 	c := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: oldBinary, Servers: 3, RaftMultiplier: 5, FirstStreams: 2})
 	m := startTasks(t, c, aws)
 	stop := m.traffic()
-	at := map[string]int{}
+	var clients []*dataplaneClient
 	for range 12 {
 		p := connect(t, c, discovery.Credentials{Type: discovery.CredentialsTypeStatic, Static: discovery.StaticTokenCredential{Token: cluster.Management}})
 		defer p.Stop()
-		at[serverAt(c, p.state(nil).Address.String()).Name]++
+		p.state(nil)
+		clients = append(clients, p)
 	}
-	if at["srv1"] > 2 {
-		t.Errorf("processes by server: %v", at)
-	}
+	await(t, func() error { // a client reports its server before it opens the stream that the server may refuse
+		at := map[string]int{}
+		for _, p := range clients {
+			at[serverAt(c, p.state(nil).Address.String()).Name]++
+		}
+		if at["srv1"] > 2 {
+			return fmt.Errorf("processes by server: %v", at)
+		}
+		return nil
+	})
 	m.pass()
 	stop()
 	m.report()
