@@ -27,7 +27,9 @@ type hasher struct {
 }
 
 func newHasher(key []byte) hasher {
-	return hasher{key, &sync.Pool{New: func() any { return hmac.New(sha256.New, key) }}}
+	h := hasher{key: key}
+	h.macs = &sync.Pool{New: func() any { return h.begin() }}
+	return h
 }
 
 // openHasher reads the key from a file, or creates the file. Without a path, the key is random and valid for this
