@@ -49,7 +49,7 @@ func (f *fleet) measureCurrentIdle() error {
 
 // pollChecks is health-sync's check of its registration. It first probes the server's port.
 func (t *task) pollChecks() {
-	t.every(currentCheckWait, func() error {
+	t.pollUntilError(currentCheckWait, func() error {
 		ip := serverIPs[int(t.healthSync.server.Load())%len(serverIPs)]
 		if conn, err := t.dial(t.ctx, fmt.Sprintf("%s:%d", ip, t.servers.httpsPort)); err == nil {
 			_ = conn.Close()
@@ -74,6 +74,6 @@ func (t *task) reportStatus(ctx context.Context, conn *grpc.ClientConn) {
 	case <-ctx.Done():
 	}
 	if backoff.For(ctx, rand.N(currentPingWait)) && send() == nil {
-		t.every(currentStatusWait, send)
+		t.pollUntilError(currentStatusWait, send)
 	}
 }

@@ -142,7 +142,7 @@ func (t *task) watchRoots(timeout time.Duration) {
 
 // pollRegistration reads the token and the checks once a minute.
 func (t *task) pollRegistration() {
-	t.every(time.Minute, func() error {
+	t.pollUntilError(time.Minute, func() error {
 		return errors.Join(t.healthSync.write(http.MethodGet, "/v1/acl/token/self", nil), t.readChecks())
 	})
 }
@@ -155,8 +155,8 @@ func (t *task) readChecks() error {
 	return t.healthSync.write(http.MethodPut, "/v1/txn", reads)
 }
 
-// every calls poll at an interval, first after a random part of it, until it fails because the task is stopping.
-func (t *task) every(interval time.Duration, poll func() error) {
+// pollUntilError calls poll at an interval, first after a random part of it, until it fails because the task is stopping.
+func (t *task) pollUntilError(interval time.Duration, poll func() error) {
 	for wait := rand.N(interval); backoff.For(t.healthSync.ctx, wait) && poll() == nil; {
 		wait = interval
 	}

@@ -107,7 +107,7 @@ func (a *API) forward(w http.ResponseWriter, req *http.Request, row *Route) (_ *
 	if !a.forwards(row) {
 		return req, false, nil
 	}
-	if a.mayReadHere(req, row) {
+	if a.allowsFollowerRead(req, row) {
 		data, err := a.bodyOf(req, row).ReadBody()
 		if err != nil {
 			return req, true, err
@@ -132,9 +132,9 @@ func (a *API) forward(w http.ResponseWriter, req *http.Request, row *Route) (_ *
 	return req, done, err
 }
 
-// mayReadHere reports whether this follower responds to a request for the leader if it is read-only. Requests of other agents go to
-// the leader, since they repeat no PUT after a follower's failure. So does ?stale, for which only GET has a limit.
-func (a *API) mayReadHere(req *http.Request, row *Route) bool {
+// allowsFollowerRead reports whether this follower may serve a request for the leader whose body is read-only. Requests of other agents
+// go to the leader, since agents retry no PUT after a follower's failure. So does ?stale, since only GET parses max_stale.
+func (a *API) allowsFollowerRead(req *http.Request, row *Route) bool {
 	return row.ReadOnly != nil && !a.peer && req.ContentLength > 0 && req.ContentLength <= maxReadOnlyBody &&
 		a.Forward.IsLocal(false) && !req.URL.Query().Has("stale")
 }
