@@ -3,6 +3,7 @@ package raftnode
 import (
 	"context"
 	"errors"
+	"reflect"
 	"slices"
 	"sync/atomic"
 
@@ -167,7 +168,7 @@ func (n *Node) commitBatch(batch []*proposal) (transferring bool) {
 	for i := range entries {
 		e, err := &entries[i], submitErr
 		if err == nil {
-			err = n.waitFuture(context.Background(), func() raft.Future { return e })
+			err = n.waitFuture(context.Background(), func() raft.Future { return e.ApplyFuture })
 		}
 		if err != nil {
 			n.failBatch(e.of, err)
@@ -202,12 +203,11 @@ func (n *Node) call(ctx context.Context, submit func() raft.Future) error {
 	}
 }
 
-// waitFuture waits for a request that may already be submitted. raft never responds to requests submitted during its
-// shutdown; these return raft.ErrRaftShutdown. After a stepDown raft does not respond before the disk does; waiting
-// requests return raft.ErrLeadershipLost.
+// waitFuture waits for a request that may already be submitted. After raft's shutdown it returns raft.ErrRaftShutdown.
+// After a stepDown raft does not respond before the disk does; waiting requests return raft.ErrLeadershipLost.
 func (n *Node) waitFuture(ctx context.Context, submit func() raft.Future) error {
 	settled := make(chan error, 1)
-	go func() { settled <- submit().Error() }()
+	go func() { settled <- endAtShutdown(submit(), n.raftStopped).Error() }()
 	lost := raft.ErrRaftShutdown
 	select {
 	case err := <-settled:
@@ -224,6 +224,17 @@ func (n *Node) waitFuture(ctx context.Context, submit func() raft.Future) error 
 	default:
 		return lost
 	}
+}
+
+// endAtShutdown makes f fail when stopped is closed. raft never responds to requests that are in its queues at shutdown
+// (issue 498). Its futures have a field for that, which it sets only for internal ones.
+func endAtShutdown(f raft.Future, stopped chan struct{}) raft.Future {
+	if v := reflect.ValueOf(f); v.Kind() == reflect.Pointer {
+		if field := v.Elem().FieldByName("ShutdownCh"); field.CanSet() {
+			field.Set(reflect.ValueOf(stopped))
+		}
+	}
+	return f
 }
 
 func (n *Node) failBatch(batch []*proposal, err error) {

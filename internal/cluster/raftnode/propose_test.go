@@ -1,8 +1,12 @@
 package raftnode
 
 import (
+	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/lib/errs"
@@ -73,5 +77,29 @@ func TestPropose_RowSizeInABatch(t *testing.T) {
 	}
 	if stored != 4 { // of 2 MiB each, in 8 MiB
 		t.Errorf("%d of %d are stored", stored, cap(refused))
+	}
+}
+
+// raft drops the requests that are in its queues at shutdown. synctest fails if a goroutine keeps waiting for one.
+func TestWaitFuture_QueuedAtShutdown(t *testing.T) {
+	for name, submit := range map[string]func(*raft.Raft) raft.Future{
+		"write":   func(r *raft.Raft) raft.Future { return r.Apply(fsm.Join(), 0) },
+		"barrier": func(r *raft.Raft) raft.Future { return r.Barrier(0) },
+		"verify":  func(r *raft.Raft) raft.Future { return r.VerifyLeader() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newCluster(t, 1, false).begin()
+				if err := s.Close(); err != nil {
+					t.Fatal(err)
+				}
+				for range 50 { // raft chooses at random between its queue and an error
+					err := s.waitFuture(t.Context(), func() raft.Future { return submit(s.raft) })
+					if !errors.Is(err, raft.ErrRaftShutdown) {
+						t.Fatalf("waitFuture() = %v, want %v", err, raft.ErrRaftShutdown)
+					}
+				}
+			})
+		})
 	}
 }
