@@ -175,11 +175,11 @@ func (s *catalogSync) reportHealth(ctx context.Context) {
 
 // readChecks reads the task's checks in the catalog. The error has status 409 if one is missing.
 func (s *catalogSync) readChecks(ctx context.Context) error {
-	var reads api.TxnOps
+	var reads []txnOp
 	for _, e := range s.entries {
 		for _, c := range e.Checks {
-			key := api.HealthCheck{Node: c.Node, CheckID: c.CheckID, Namespace: c.Namespace, Partition: c.Partition}
-			reads = append(reads, &api.TxnOp{Check: &api.CheckTxnOp{Verb: api.CheckGet, Check: key}})
+			key := checkBody{Node: c.Node, CheckID: c.CheckID, Namespace: c.Namespace, Partition: c.Partition}
+			reads = append(reads, txnOp{Check: &checkOp{api.CheckGet, key}})
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, updateTimeout) // a server that does not respond must not delay updates
@@ -256,7 +256,7 @@ func healthOf(task *taskmeta.Task, container string) string {
 // sendChecks sends all changed checks in one request. If a container of the application is unhealthy, the check of the
 // dataplane becomes critical too, because the dataplane has no working destination.
 func (s *catalogSync) sendChecks(ctx context.Context, health func(container string) string) error {
-	var changed api.HealthChecks
+	var changed []checkBody
 	sent := map[string]string{}
 	for _, e := range s.entries {
 		for i, container := range s.synced(e.Service) {
@@ -271,7 +271,7 @@ func (s *catalogSync) sendChecks(ctx context.Context, health func(container stri
 			}
 			sent[check.CheckID] = status
 			s.setStatus(&check, status)
-			changed = append(changed, &check)
+			changed = append(changed, newCheckBody(&check))
 		}
 	}
 	if len(changed) == 0 {
@@ -279,8 +279,8 @@ func (s *catalogSync) sendChecks(ctx context.Context, health func(container stri
 	}
 	ctx, cancel := context.WithTimeout(ctx, updateTimeout)
 	defer cancel()
-	update := &api.CatalogRegistration{Node: s.entries[0].Node, Partition: s.entries[0].Partition, SkipNodeUpdate: true, Checks: changed}
-	if _, err := s.client().Catalog().Register(update, s.writeOptions(ctx)); err != nil {
+	update := checksUpdate{Node: s.entries[0].Node, Partition: s.entries[0].Partition, SkipNodeUpdate: true, Checks: changed}
+	if _, err := s.client().Raw().Write("/v1/catalog/register", update, nil, s.writeOptions(ctx)); err != nil {
 		for id := range sent {
 			delete(s.sent, id) // the servers may have applied the update
 		}

@@ -13,11 +13,11 @@ import (
 // registerEntries registers the task's services with their checks, in one transaction if possible: that is one raft
 // entry, and one update for callers. A transaction cannot create the node.
 func (t *inTask) registerEntries(ctx context.Context, servers *api.Client, entries []*api.CatalogRegistration) error {
-	var ops api.TxnOps
+	var ops []txnOp
 	for _, e := range entries {
-		ops = append(ops, &api.TxnOp{Service: &api.ServiceTxnOp{Verb: api.ServiceSet, Node: e.Node, Service: *e.Service}})
+		ops = append(ops, txnOp{Service: &api.ServiceTxnOp{Verb: api.ServiceSet, Node: e.Node, Service: *e.Service}})
 		for _, c := range e.Checks {
-			ops = append(ops, &api.TxnOp{Check: &api.CheckTxnOp{Verb: api.CheckSet, Check: *c}})
+			ops = append(ops, txnOp{Check: &checkOp{api.CheckSet, newCheckBody(c)}})
 		}
 	}
 	var response api.TxnResponse
@@ -53,10 +53,10 @@ func hasProxy(results api.TxnResults, proxy *api.AgentService) bool {
 
 // deregisterEntries removes the task's services from the catalog, in one transaction if possible.
 func (t *inTask) deregisterEntries(ctx context.Context, servers *api.Client, entries []*api.CatalogRegistration) error {
-	var ops api.TxnOps
+	var ops []txnOp
 	for _, e := range entries {
 		key := api.AgentService{ID: e.Service.ID, Partition: e.Partition, Namespace: e.Service.Namespace}
-		ops = append(ops, &api.TxnOp{Service: &api.ServiceTxnOp{Verb: api.ServiceDelete, Node: e.Node, Service: key}})
+		ops = append(ops, txnOp{Service: &api.ServiceTxnOp{Verb: api.ServiceDelete, Node: e.Node, Service: key}})
 	}
 	if _, err := servers.Raw().Write("/v1/txn", ops, nil, t.writeOptions(ctx)); !rejected(err) {
 		return err
