@@ -109,17 +109,23 @@ func (p *positions) addValue(s tenancy.Scope, value string) {
 	p.list = append(p.list, pos)
 }
 
-// position returns the position of an entry, in memory after k. The group is the prefix of the IDs of its pages: a unique
-// index has a group for each scope, other indexes for each value.
+// position returns the position of an entry, in memory after k.
 func (ix *index) position(k []byte, s tenancy.Scope, value, order string) position {
 	if k == nil {
 		k = make([]byte, 0, len(ix.name)+len(s.Partition)+len(s.Namespace)+len(value)+len(order)+8) // with their lengths
 	}
+	k = ix.appendGroup(k, s, value)
+	return position{at: append(k, order...), group: len(k), order: order}
+}
+
+// appendGroup appends the prefix of the IDs of an entry's pages. A unique index has a group for each scope, other indexes for
+// each value.
+func (ix *index) appendGroup(k []byte, s tenancy.Scope, value string) []byte {
 	k = appendPart(appendPart(appendPart(k, ix.name), s.Partition), s.Namespace)
 	if !ix.unique {
 		k = appendPart(k, value)
 	}
-	return position{at: append(k, order...), group: len(k), order: order}
+	return k
 }
 
 // order returns the position of row among all rows with the same value in s. For rows in s it is the key itself, which
@@ -164,25 +170,36 @@ func (t *core) one(tx *Txn, ws memdb.WatchSet, ix *index, s tenancy.Scope, value
 
 // By returns the rows with a value in s.
 func (t *Table[R]) By(tx *Txn, ws memdb.WatchSet, ix *Index[R], s tenancy.Scope, value string) ([]*R, error) {
+	top := t.pagesOf(tx, ws, &ix.index, s, value)
+	if top == nil {
+		return nil, nil
+	}
 	var list []*R
-	for p := range below(tx.of(t.schema()).pages, ws, ix.position(nil, s, value, "").groupKey()) {
+	top.each(func(p any) bool {
 		list = slices.Grow(list, len(p.(*page).entries))
 		for _, e := range p.(*page).entries {
 			list = append(list, e.row.(*R))
 		}
-	}
+		return true
+	})
 	return list, nil
+}
+
+// pagesOf returns the tree of the pages for a value, nil if no row has it.
+func (t *core) pagesOf(tx *Txn, ws memdb.WatchSet, ix *index, s tenancy.Scope, value string) *node {
+	var short [256]byte // a check's owner has the ARN of a cluster and the ID of a task
+	return tx.of(t).pages.below(ix.appendGroup(short[:0], s, value), ws)
 }
 
 // Has reports whether a row has the value in s.
 func (t *Table[R]) Has(tx *Txn, ix *Index[R], s tenancy.Scope, value string) (bool, error) {
-	return tx.of(t.schema()).pages.below(ix.position(nil, s, value, "").groupKey(), nil) != nil, nil
+	return t.pagesOf(tx, nil, &ix.index, s, value) != nil, nil
 }
 
 // Through returns at most limit rows of a unique index in ascending order, up to and including all values with the
 // prefix last.
 func (t *Table[R]) Through(tx *Txn, ix *Index[R], s tenancy.Scope, last string, limit int) ([]*R, error) {
-	return collect[R](slices.Values(t.through(tx, ix.position(nil, s, "", "").groupKey(), last, limit))), nil
+	return collect[R](slices.Values(t.through(tx, ix.appendGroup(nil, s, ""), last, limit))), nil
 }
 
 func (t *core) through(tx *Txn, group []byte, last string, limit int) (rows []any) {

@@ -52,7 +52,7 @@ func (l *Loader) Finish(tx *Txn) error {
 			if !sortEntries(entries) {
 				return errs.Errorf(errs.Conflict, "duplicate %s in %s: %w", ix.name, l.table.name, ErrDuplicateValue)
 			}
-			id := string(ix.position(nil, at.scope, at.value, "").groupKey())
+			id := string(ix.appendGroup(nil, at.scope, at.value))
 			for some := range slices.Chunk(*entries, loadSize) {
 				p := &page{id: id, made: tx.id, entries: make([]entry, len(some))}
 				for i := range some {
