@@ -118,7 +118,11 @@ func (r *reader) value(depth int) (any, error) {
 }
 
 func (r *reader) object(depth int) (any, error) {
-	o, seen := NewObject(), map[string]bool{}
+	var o *Object
+	if r.build {
+		o = NewObject()
+	}
+	seen := map[string]bool{}
 	for r.dec.More() {
 		token, err := r.dec.Token()
 		if err != nil {
