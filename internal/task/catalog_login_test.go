@@ -2,16 +2,21 @@ package task
 
 import (
 	"fmt"
+	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/task/sharedtoken"
+	"github.com/lictor/lictor/internal/task/taskenv"
 	"github.com/lictor/lictor/internal/task/tasktest"
 )
 
@@ -98,4 +103,38 @@ func TestHealthSync_ReplacedTokenIsLoggedOut(t *testing.T) {
 	}
 	<-renewalWakes
 	expectWrites(t, w, "POST /v1/acl/login", "POST /v1/acl/logout first", "POST /v1/acl/login", "POST /v1/acl/logout second")
+}
+
+// The timeout makes the next request go to another server.
+func TestHealthSync_FirstTokenCheckTimesOut(t *testing.T) {
+	w := tasktest.New(t)
+	w.Write(sharedtoken.FileName, "shared")
+	w.Set(dataplaneContainer, "HEALTHY")
+	server := httptest.NewServer(http.HandlerFunc(func(res http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/v1/acl/token/self" {
+			<-r.Context().Done()
+			return
+		}
+		w.ServeHTTP(res, r)
+	}))
+	t.Cleanup(server.Close)
+	w.URL = server.URL
+	s := newCatalogSync(taskWith(t, w, w.DataplaneConfig(loginJSON(w)+`,"service":{"name":"shop","port":0}`)))
+	s.firstTimeout = 10 * time.Millisecond
+	timedOut := make(chan struct{})
+	closeTimedOut := sync.OnceFunc(func() { close(timedOut) })
+	s.Log = slog.New(slog.NewTextHandler(onWrite(func(line string) {
+		if strings.Contains(line, "failed to renew") {
+			closeTimedOut()
+		}
+	}), nil))
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	running.Go(func() { _ = s.run(t.Context(), nil) }) // the shutdown has its own tests
+	select {
+	case <-timedOut:
+	case <-time.After(taskenv.RequestTimeout / 2):
+		t.Fatalf("the first check is still waiting, want a timeout after %v", s.firstTimeout)
+	}
+	expectWrites(t, w, "PUT /v1/catalog/register shared consul-dataplane=passing sidecar-proxy-consul-dataplane=passing")
 }

@@ -28,6 +28,7 @@ type catalogSync struct {
 	waits         backoff.Backoff // between reads of the metadata
 	checkInterval time.Duration   // interval for checking whether the catalog still has the task
 	removal       time.Duration   // timeout of the deregistration, and of the logout
+	firstTimeout  time.Duration   // timeout of the first check of the token
 	entries       []*api.CatalogRegistration
 	sent          map[string]string // last ECS status sent to the servers, by check
 	quietUntil    time.Time         // until then the critical checks of a starting task are not updated
@@ -47,7 +48,8 @@ const startPeriod = time.Minute
 
 func newCatalogSync(in inTask) *catalogSync {
 	return &catalogSync{
-		inTask: in, waits: metadataWaits, checkInterval: recheckInterval, removal: removalTimeout, sent: map[string]string{}, returned: make(chan struct{}, 1),
+		inTask: in, waits: metadataWaits, checkInterval: recheckInterval, removal: removalTimeout, firstTimeout: updateTimeout,
+		sent: map[string]string{}, returned: make(chan struct{}, 1),
 	}
 }
 
@@ -74,11 +76,11 @@ func (s *catalogSync) run(ctx context.Context, signals <-chan os.Signal) error {
 	defer end()
 	var renewing sync.WaitGroup
 	if s.logsIn() {
-		first, checked := context.WithTimeout(healthy, 2*updateTimeout) // the read, and maybe a login
+		first, checked := context.WithTimeout(healthy, 2*s.firstTimeout) // the read, and maybe a login
 		defer checked()
 		r := &renewal{
 			inTask: s.inTask, methods: map[string]string{}, held: s.secret, conn: s.conn, outage: &s.replaced, use: s.useNew,
-			firstChecked: checked,
+			firstChecked: checked, firstTimeout: s.firstTimeout,
 		}
 		renewing.Go(func() { r.renewLoop(living, inMemory) })
 		<-first.Done() // later requests share the connection of the first check, and use the token that it may have replaced

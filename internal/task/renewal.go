@@ -37,8 +37,9 @@ type renewal struct {
 
 	// use is called after a login, with the file of the new token and its secret.
 	use func(ctx context.Context, file string, token logging.Secret) error
-	// firstChecked is called after the first check, which then has a short timeout. It may be nil, and must be with several files.
+	// firstChecked is called after the first check, which then has firstTimeout. It may be nil, and must be with several files.
 	firstChecked func()
+	firstTimeout time.Duration
 }
 
 func (s *syncer) renewal() *renewal {
@@ -147,7 +148,7 @@ func (r *renewal) renewIfDue(ctx context.Context, file string) (time.Duration, e
 	}
 	timeout := taskenv.RequestTimeout
 	if r.firstChecked != nil {
-		timeout = updateTimeout // after it the next request goes to another server
+		timeout = r.firstTimeout // after it the next request goes to another server
 	}
 	reading, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
