@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"runtime/debug"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -153,7 +154,7 @@ func (s *catalogSync) reportHealth(ctx context.Context) {
 				s.quietUntil = time.Time{}
 				// ctx must not cancel an update, because a canceled update could be applied after the next one.
 				if sendErr := s.sendChecks(context.WithoutCancel(ctx), health.of); sendErr != nil {
-					err, due = errors.Join(err, sendErr), due || rejected(sendErr) // the task may be missing in the catalog
+					err, due = errors.Join(err, sendErr), due || mayBeMissing(sendErr)
 				}
 			}
 			if health.proxyStarting && ready == nil {
@@ -173,6 +174,14 @@ func (s *catalogSync) reportHealth(ctx context.Context) {
 			s.loginIfTokenUnknown(ctx, err)
 		}
 	}
+}
+
+// mayBeMissing reports whether an update may have failed because the task is missing in the catalog. Consul returns status 500
+// for that, as it does in an outage.
+func mayBeMissing(err error) bool {
+	var status api.StatusError
+	return rejected(err) || errors.As(err, &status) &&
+		(strings.Contains(status.Body, "Unknown service") || strings.Contains(status.Body, "Missing service registration"))
 }
 
 // readChecks reads the task's checks in the catalog. The error has status 409 if one is missing.

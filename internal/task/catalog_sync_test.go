@@ -344,27 +344,39 @@ func TestHealthSync_SIGTERMWhileTheTaskIsRegisteredAgain(t *testing.T) {
 
 // A rejected update must not wait for the next periodic check.
 func TestHealthSync_DeregisteredBeforeTheStart(t *testing.T) {
-	w := tasktest.New(t)
-	lost := true
-	w.Answer = func(r *http.Request, body string) (int, any) {
-		switch {
-		case r.URL.Path == "/v1/catalog/register" && strings.Contains(body, `"Service":{`):
-			lost = false
-		case lost && r.URL.Path == "/v1/catalog/register":
-			return 400, "Unknown service ID"
-		case lost && r.URL.Path == "/v1/txn" && isRead(body):
-			return 409, map[string]any{}
-		}
-		return 200, map[string]any{}
+	for _, tc := range []struct {
+		name   string
+		status int
+		body   string
+	}{
+		{"Lictor", 400, "Unknown service ID"},
+		{"Consul with ACLs", 500, "rpc error making call: Unknown service ID 'shop' for check ID 'c'"},
+		{"Consul without ACLs", 500, "failed inserting check: Missing service registration"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			w := tasktest.New(t)
+			lost := true
+			w.Answer = func(r *http.Request, body string) (int, any) {
+				switch {
+				case r.URL.Path == "/v1/catalog/register" && strings.Contains(body, `"Service":{`):
+					lost = false
+				case lost && r.URL.Path == "/v1/catalog/register":
+					return tc.status, tc.body
+				case lost && r.URL.Path == "/v1/txn" && isRead(body):
+					return 409, map[string]any{}
+				}
+				return 200, map[string]any{}
+			}
+			w.Set(dataplaneContainer, "HEALTHY")
+			s := newCatalogSync(taskWith(t, w, w.DataplaneConfig(`,"service":{"name":"shop","port":0}`)))
+			if err := s.connect(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			s.waits = backoff.Backoff{First: time.Millisecond, Last: time.Millisecond}
+			var running sync.WaitGroup
+			t.Cleanup(running.Wait)
+			running.Go(func() { s.reportHealth(t.Context()) })
+			expectWrites(t, w, "PUT /v1/catalog/register consul-dataplane=passing sidecar-proxy-consul-dataplane=passing", registered("critical"))
+		})
 	}
-	w.Set(dataplaneContainer, "HEALTHY")
-	s := newCatalogSync(taskWith(t, w, w.DataplaneConfig(`,"service":{"name":"shop","port":0}`)))
-	if err := s.connect(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	s.waits = backoff.Backoff{First: time.Millisecond, Last: time.Millisecond}
-	var running sync.WaitGroup
-	t.Cleanup(running.Wait)
-	running.Go(func() { s.reportHealth(t.Context()) })
-	expectWrites(t, w, "PUT /v1/catalog/register consul-dataplane=passing sidecar-proxy-consul-dataplane=passing", registered("critical"))
 }
