@@ -1,6 +1,7 @@
 package task
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/command"
@@ -137,4 +139,45 @@ func TestHealthSync_FirstTokenCheckTimesOut(t *testing.T) {
 		t.Fatalf("the first check is still waiting, want a timeout after %v", s.firstTimeout)
 	}
 	expectWrites(t, w, "PUT /v1/catalog/register shared consul-dataplane=passing sidecar-proxy-consul-dataplane=passing")
+}
+
+// The servers create the token even if the client has canceled the login.
+func TestHealthSync_StoppedDuringLogin(t *testing.T) {
+	w := tasktest.New(t)
+	w.Write(sharedtoken.FileName, "shared")
+	ctx, stop := context.WithCancel(t.Context())
+	w.Answer = func(r *http.Request, _ string) (int, any) {
+		switch r.URL.Path {
+		case "/v1/acl/token/self":
+			return 200, map[string]any{"CreateTime": time.Now().Add(-time.Hour), "ExpirationTime": time.Now().Add(time.Minute)}
+		case "/v1/acl/token/renew":
+			return 404, nil
+		case "/v1/acl/login":
+			stop()
+		}
+		return 200, map[string]any{"SecretID": "own"}
+	}
+	s := newCatalogSync(taskWith(t, w, w.DataplaneConfig(loginJSON(w)+`,"service":{"name":"shop","port":0}`)))
+	if err := s.run(ctx, nil); err != nil {
+		t.Error(err)
+	}
+	if got := requestSummaries(w); !slices.Contains(got, "POST /v1/acl/logout own") {
+		t.Errorf("requests = %q, want a logout of the new token", got)
+	}
+}
+
+// A login without a response must leave time for the deregistration and the logout.
+func TestWithGrace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const running = time.Minute
+		began := time.Now()
+		ctx, stop := context.WithTimeout(t.Context(), running)
+		defer stop()
+		longer, cancel := withGrace(ctx, loginGrace)
+		defer cancel()
+		<-longer.Done()
+		if got := time.Since(began); got != running+loginGrace {
+			t.Errorf("withGrace() is done after %v, want %v", got, running+loginGrace)
+		}
+	})
 }

@@ -21,6 +21,9 @@ import (
 const (
 	recheckInterval = time.Minute // for a token without expiration, or after an error
 	renewEarly      = 3           // a token is renewed after 1/renewEarly of its lifetime
+
+	// loginGrace is how long the shutdown waits for a login: the servers may create a token that only the response makes known.
+	loginGrace = 2 * time.Second
 )
 
 // renewal renews the expiring tokens of the task. If a token cannot be renewed, because its maximum lifetime is over or
@@ -223,7 +226,13 @@ func (r *renewal) loginAgain(ctx context.Context, conn *taskenv.Connection, file
 		request.method = method
 	}
 	r.mu.Unlock()
-	token, err := request.login(ctx, servers)
+	loggingIn := ctx
+	if file == inMemory { // with a client agent, the checks become critical only after the renewal has ended
+		var cancel func()
+		loggingIn, cancel = withGrace(ctx, loginGrace)
+		defer cancel()
+	}
+	token, err := request.login(loggingIn, servers)
 	if err != nil {
 		return 0, fmt.Errorf("login: %w", err)
 	}
@@ -237,4 +246,11 @@ func (r *renewal) loginAgain(ctx context.Context, conn *taskenv.Connection, file
 	return wait, taskenv.Retry(using, r.Log, "logged in again, but failed to start using the new ACL token", func(ctx context.Context) error {
 		return r.use(ctx, file, secretOf(token))
 	})
+}
+
+// withGrace returns a context that is canceled grace after ctx is done.
+func withGrace(ctx context.Context, grace time.Duration) (context.Context, func()) {
+	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(grace, cancel) })
+	return longer, func() { stop(); cancel() }
 }
