@@ -119,6 +119,9 @@ func TestHealthSync_FirstUpdate(t *testing.T) {
 				listen(t, "tcp", loopback, app)
 			}
 			expectWrites(t, w, fmt.Sprintf("PUT /v1/catalog/register consul-dataplane=%[1]s sidecar-proxy-consul-dataplane=%[1]s", tc.want))
+			if second := w.RequestList()[1]; tc.want == "critical" && isRead(second) {
+				t.Errorf("second request = %s, want the update in the first round", summarizeRequest(second))
+			}
 		})
 	}
 }

@@ -376,7 +376,8 @@ func TestHealthSync_DeregisteredBeforeTheStart(t *testing.T) {
 			var running sync.WaitGroup
 			t.Cleanup(running.Wait)
 			running.Go(func() { s.reportHealth(t.Context()) })
-			expectWrites(t, w, "PUT /v1/catalog/register consul-dataplane=passing sidecar-proxy-consul-dataplane=passing", registered("critical"))
+			const update = "PUT /v1/catalog/register consul-dataplane=passing sidecar-proxy-consul-dataplane=passing"
+			expectWrites(t, w, update, registered("critical"))
 		})
 	}
 }
