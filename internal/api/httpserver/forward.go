@@ -55,6 +55,11 @@ func (a *API) respondOnce(w http.ResponseWriter, req *http.Request, row *Route) 
 	if !done {
 		r, response, err = a.callHandler(w, req, row)
 	}
+	if row.ReadOnly != nil && errors.Is(err, errNoRights) && a.forwards(row) { // this follower may not have applied a new permission
+		forLeader := *row
+		forLeader.ReadOnly = nil
+		return a.respondOnce(w, req, &forLeader)
+	}
 	return r, response, done, err
 }
 

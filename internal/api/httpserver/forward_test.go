@@ -267,3 +267,13 @@ func TestForward_ReadOnlyTransactionForTheLeader(t *testing.T) {
 		t.Errorf("the read of a client agent is not forwarded: %d %s", rec.Code, rec.Body)
 	}
 }
+
+// A long body is denied before a follower has caught up, and the token may just have got its first permission.
+func TestForward_ReadOnlyTransactionWithoutPermissions(t *testing.T) {
+	body := `[{"KV":{"Verb":"get-or-empty","Key":"a"}}` + strings.Repeat(" ", 1<<10) + "]"
+	e := &follower{fakeForward{read: true}}
+	w := routestest.NewWorld(t, func(a *routestest.Served) { a.Forward = e })
+	if rec := w.Call("PUT", "/v1/txn", body); rec.Code != http.StatusTeapot || !e.leader || e.body != body {
+		t.Errorf("got %d %s, want the leader's response; forwarded to the leader: %v, with %.80q", rec.Code, rec.Body, e.leader, e.body)
+	}
+}
