@@ -152,6 +152,38 @@ func TestTLSListener_PlainHTTP(t *testing.T) {
 	})
 }
 
+// The listener closes a probe of the port without net/http, and the next client gets its slot.
+func TestTLSListener_PortProbe(t *testing.T) {
+	socket, err := net.Listen("tcp", "127.0.0.1:0")
+	routestest.Check(t, err)
+	config := &tls.Config{Certificates: []tls.Certificate{*testkit.Certificate(t, x509.Certificate{}, nil)}}
+	l, _ := httpserver.NewTLSListeners(httpserver.NewListener(socket, httpserver.Limits{MaxConns: 1}), config, time.Hour)
+	defer l.Close()
+	accepted := make(chan string, 1)
+	go func() {
+		if conn, err := l.Accept(); err == nil {
+			accepted <- conn.RemoteAddr().String()
+			_ = conn.Close()
+		}
+	}()
+	probe, err := net.Dial("tcp", l.Addr().String())
+	routestest.Check(t, err)
+	defer probe.Close()
+	routestest.Check(t, probe.SetDeadline(time.Now().Add(routestest.Timeout)))
+	routestest.Check(t, probe.(*net.TCPConn).CloseWrite())
+	if got, err := io.ReadAll(probe); len(got) > 0 || err != nil {
+		t.Fatalf("the probe has read %q, %v, want a closed connection", got, err)
+	}
+	client, err := tls.Dial("tcp", l.Addr().String(), &tls.Config{InsecureSkipVerify: true})
+	if err != nil {
+		t.Fatalf("Dial() after the probe = %v, want its slot", err)
+	}
+	defer client.Close()
+	if got := <-accepted; got != client.LocalAddr().String() {
+		t.Errorf("Accept() = %s, want the client %s; the probe is %s", got, client.LocalAddr(), probe.LocalAddr())
+	}
+}
+
 func TestServer_ShutdownClosesUnusedConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startPipeServer(t, time.Hour, httpserver.Limits{HeaderTimeout: time.Hour})
