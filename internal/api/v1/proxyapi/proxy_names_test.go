@@ -2,6 +2,7 @@ package proxyapi_test
 
 import (
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -58,6 +59,30 @@ func TestNames_OnlyCallableServices(t *testing.T) {
 	expect("api=true api/1/withdrawn=false db/1/withdrawn=true db/0/withdrawn=true")
 	if plain := next(t, w.proxies.Feed(w.Caller(tenancy.Default, webRules), sidecar())); len(plain.Names)+len(plain.Upstreams) > 0 {
 		t.Errorf("a sidecar without name ports has %v and %v", plain.Names, plain.Upstreams)
+	}
+}
+
+// A new sidecar has no withdrawn upstreams, but the group that it creates for its zone is also that of older sidecars.
+func TestNames_WithdrawnAfterRegroupingByZone(t *testing.T) {
+	for name, newSidecarFirst := range map[string]bool{"an old sidecar creates the group": false, "a new sidecar creates the group": true} {
+		t.Run(name, func(t *testing.T) {
+			w := newProxied(t)
+			w.instanceIn(place("eu", "a"), "n1", "127.0.0.1", "api")
+			w.Set(tenancy.Default, `{"Kind":"service-intentions","Name":"api","Sources":[{"Name":"web","Action":"allow"}]}`)
+			w.Set(tenancy.Default, `{"Kind":"proxy-defaults","Name":"global","Names":[{"Name":"api","Port":8080,"Service":"api"}]}`)
+			caller, s := w.Caller(tenancy.Default, webRules), sidecar()
+			s.Locality, s.Proxy.Config[proxycfg.NamePortsKey] = place("eu", "a"), []any{8080.0}
+			old, added := w.proxies.Feed(caller, s), w.proxies.Feed(caller, s)
+			defer runtime.KeepAlive(added) // with its group
+			next(t, old)
+			w.Set(tenancy.Default, `{"Kind":"proxy-defaults","Name":"global","PrioritizeByLocality":{"Mode":"failover"}}`)
+			if newSidecarFirst {
+				next(t, added)
+			}
+			if got := next(t, old).Upstreams; len(got) != 1 || !got[0].Withdrawn || got[0].Locality == nil {
+				t.Errorf("the upstreams are %+v, want api, withdrawn and with the locality", got)
+			}
+		})
 	}
 }
 
