@@ -3,22 +3,20 @@ package task
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/consul/api"
+
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/task/sharedtoken"
-	"github.com/lictor/lictor/internal/task/taskenv"
 	"github.com/lictor/lictor/internal/task/tasktest"
 )
 
@@ -36,8 +34,9 @@ func TestHealthSync_SharedToken(t *testing.T) {
 			stop: []string{update + "shared" + critical, deregistered("shared"), logout + "shared"}},
 		{name: "the dataplane ends later", stillInUse: true, start: []string{update + "shared" + passing},
 			stop: []string{update + "shared" + critical, deregistered("shared")}},
-		{name: "deleted before the start", deletedAt: "/token/self", start: []string{login, update + "own" + passing},
-			stop: []string{update + "own" + critical, deregistered("own"), logout + "own", logout + "shared"}},
+		{name: "deleted before the start", deletedAt: "/catalog/register",
+			start: []string{update + "shared" + passing, login, update + "own" + passing},
+			stop:  []string{update + "own" + critical, deregistered("own"), logout + "own", logout + "shared"}},
 		{name: "deleted during the stop", deletedAt: `"Verb":"delete`, start: []string{update + "shared" + passing}, stop: []string{
 			update + "shared" + critical, deregistered("shared"), "PUT /v1/catalog/deregister shared shop",
 			"PUT /v1/catalog/deregister shared shop-0123abcd-sidecar-proxy", login, deregistered("own"), logout + "own", logout + "shared",
@@ -45,7 +44,9 @@ func TestHealthSync_SharedToken(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			w := tasktest.New(t)
-			w.Write(sharedtoken.FileName, "shared")
+			if err := sharedtoken.Write(filepath.Join(w.Dir, sharedtoken.FileName), "shared", time.Now().Add(time.Hour)); err != nil {
+				t.Fatal(err)
+			}
 			if tc.stillInUse {
 				token, err := sharedtoken.Open(filepath.Join(w.Dir, sharedtoken.FileName))
 				if err != nil {
@@ -80,6 +81,9 @@ func TestHealthSync_SharedToken(t *testing.T) {
 			if !slices.Equal(got, tc.stop) {
 				t.Errorf("writes after SIGTERM = %q, want %q", got, tc.stop)
 			}
+			if got := requestSummaries(w); slices.Contains(got, "GET /v1/acl/token/self shared") {
+				t.Errorf("requests = %q, want no read of the token before it is due", got)
+			}
 		})
 	}
 }
@@ -107,38 +111,35 @@ func TestHealthSync_ReplacedTokenIsLoggedOut(t *testing.T) {
 	expectWrites(t, w, "POST /v1/acl/login", "POST /v1/acl/logout first", "POST /v1/acl/login", "POST /v1/acl/logout second")
 }
 
-// The timeout makes the next request go to another server.
-func TestHealthSync_FirstTokenCheckTimesOut(t *testing.T) {
-	w := tasktest.New(t)
-	w.Write(sharedtoken.FileName, "shared")
-	w.Set(dataplaneContainer, "HEALTHY")
-	server := httptest.NewServer(http.HandlerFunc(func(res http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/v1/acl/token/self" {
-			<-r.Context().Done()
-			return
-		}
-		w.ServeHTTP(res, r)
-	}))
-	t.Cleanup(server.Close)
-	w.URL = server.URL
-	s := newCatalogSync(taskWith(t, w, w.DataplaneConfig(loginJSON(w)+`,"service":{"name":"shop","port":0}`)))
-	s.firstTimeout = 10 * time.Millisecond
-	timedOut := make(chan struct{})
-	closeTimedOut := sync.OnceFunc(func() { close(timedOut) })
-	s.Log = slog.New(slog.NewTextHandler(onWrite(func(line string) {
-		if strings.Contains(line, "failed to renew") {
-			closeTimedOut()
-		}
-	}), nil))
-	var running sync.WaitGroup
-	t.Cleanup(running.Wait)
-	running.Go(func() { _ = s.run(t.Context(), nil) }) // the shutdown has its own tests
-	select {
-	case <-timedOut:
-	case <-time.After(taskenv.RequestTimeout / 2):
-		t.Fatalf("the first check is still waiting, want a timeout after %v", s.firstTimeout)
+// mesh-init passes on when its token is due, so health-sync does not ask the servers earlier.
+func TestMeshInit_TokenDue(t *testing.T) {
+	now := time.Now()
+	for name, tc := range map[string]struct {
+		token    api.ACLToken
+		from, to time.Duration
+	}{
+		"no expiry":       {api.ACLToken{}, 59 * time.Minute, time.Hour},
+		"30 minutes":      {api.ACLToken{CreateTime: now, ExpirationTime: new(now.Add(30 * time.Minute))}, 9 * time.Minute, 14 * time.Minute},
+		"a late response": {api.ACLToken{CreateTime: now.Add(-time.Hour), ExpirationTime: new(now.Add(time.Minute))}, 0, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := tasktest.New(t)
+			tc.token.SecretID = "made"
+			w.Answer = func(*http.Request, string) (int, any) { return 200, tc.token }
+			env := w.Env(w.DataplaneConfig(loginJSON(w)+`,"service":{"name":"shop","port":0}`), nil)
+			if code := command.Run(t.Context(), env, Root(), []string{"mesh-init"}); code != 0 {
+				t.Fatalf("exit code %d:\n%s", code, w.Log)
+			}
+			shared, err := sharedtoken.Open(filepath.Join(w.Dir, sharedtoken.FileName))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer shared.Release("")
+			if got := shared.UntilDue(); shared.Secret() != "made" || got < tc.from || got > tc.to {
+				t.Errorf("UntilDue() = %v, want %v to %v; secret %q", got, tc.from, tc.to, shared.Secret().Reveal())
+			}
+		})
 	}
-	expectWrites(t, w, "PUT /v1/catalog/register shared consul-dataplane=passing sidecar-proxy-consul-dataplane=passing")
 }
 
 // The servers create the token even if the client has canceled the login.

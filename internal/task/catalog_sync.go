@@ -29,7 +29,6 @@ type catalogSync struct {
 	waits         backoff.Backoff // between reads of the metadata
 	checkInterval time.Duration   // interval for checking whether the catalog still has the task
 	removal       time.Duration   // timeout of the deregistration, and of the logout
-	firstTimeout  time.Duration   // timeout of the first check of the token
 	entries       []*api.CatalogRegistration
 	sent          map[string]string // last ECS status sent to the servers, by check
 	quietUntil    time.Time         // until then the critical checks of a starting task are not updated
@@ -49,7 +48,7 @@ const startPeriod = time.Minute
 
 func newCatalogSync(in inTask) *catalogSync {
 	return &catalogSync{
-		inTask: in, waits: metadataWaits, checkInterval: recheckInterval, removal: removalTimeout, firstTimeout: updateTimeout,
+		inTask: in, waits: metadataWaits, checkInterval: recheckInterval, removal: removalTimeout,
 		sent: map[string]string{}, returned: make(chan struct{}, 1),
 	}
 }
@@ -77,14 +76,8 @@ func (s *catalogSync) run(ctx context.Context, signals <-chan os.Signal) error {
 	defer end()
 	var renewing sync.WaitGroup
 	if s.logsIn() {
-		first, checked := context.WithTimeout(healthy, 2*s.firstTimeout) // the read, and maybe a login
-		defer checked()
-		r := &renewal{
-			inTask: s.inTask, methods: map[string]string{}, held: s.secret, conn: s.conn, outage: &s.replaced, use: s.useNew,
-			firstChecked: checked, firstTimeout: s.firstTimeout,
-		}
-		renewing.Go(func() { r.renewLoop(living, inMemory) })
-		<-first.Done() // later requests share the connection of the first check, and use the token that it may have replaced
+		r := &renewal{inTask: s.inTask, methods: map[string]string{}, held: s.secret, conn: s.conn, outage: &s.replaced, use: s.useNew}
+		renewing.Go(func() { r.renewLoop(living, inMemory, s.shared.UntilDue()) })
 	}
 	renewing.Go(func() { s.watchOutages(living) })
 	s.reportHealth(healthy)

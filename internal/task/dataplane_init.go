@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/hashicorp/consul/api"
 
@@ -75,6 +76,7 @@ func (m *initializer) initDataplane(ctx context.Context) error {
 type dataplaneLogin struct {
 	loginRequest
 	required authmethod.RequiredAudience
+	due      time.Time // first renewal or check of the token
 }
 
 // loginTask sets the task's token. It returns the login for the dataplane, nil if logins are disabled.
@@ -98,7 +100,7 @@ func (m *initializer) loginTask(ctx context.Context, conn *taskenv.Connection) (
 		}
 		token, err := request.loginFor(ctx, servers, login.required)
 		if err == nil {
-			m.token = secretOf(token)
+			m.token, login.due = secretOf(token), time.Now().Add(untilDue(conn, inMemory, token))
 			m.Log.Info("login success")
 		}
 		return err
@@ -134,7 +136,7 @@ func (m *initializer) setUpDataplane(
 		}
 	}
 	if m.logsIn() {
-		if err := sharedtoken.Write(m.sharedTokenFile(), m.token); err != nil {
+		if err := sharedtoken.Write(m.sharedTokenFile(), m.token, login.due); err != nil {
 			return err
 		}
 	}

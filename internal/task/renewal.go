@@ -40,9 +40,6 @@ type renewal struct {
 
 	// use is called after a login, with the file of the new token and its secret.
 	use func(ctx context.Context, file string, token logging.Secret) error
-	// firstChecked is called after the first check, which then has firstTimeout. It may be nil, and must be with several files.
-	firstChecked func()
-	firstTimeout time.Duration
 }
 
 func (s *syncer) renewal() *renewal {
@@ -89,36 +86,30 @@ func (r *renewal) run(ctx context.Context) {
 		both.Go(func() { watchOutages(ctx, conn, outageWait, r.Log, r.outage.end) })
 	}
 	for _, file := range []string{taskenv.ServiceTokenFile, taskenv.ClientTokenFile} {
-		both.Go(func() { r.renewLoop(ctx, file) })
+		both.Go(func() { r.renewLoop(ctx, file, 0) })
 	}
 	both.Wait()
 }
 
-// renewLoop renews the token in a file until ctx is done.
-func (r *renewal) renewLoop(ctx context.Context, file string) {
+// renewLoop renews the token in a file until ctx is done. It first checks the token after wait.
+func (r *renewal) renewLoop(ctx context.Context, file string, wait time.Duration) {
 	pause := backoff.Backoff{First: time.Second, Last: 10 * time.Second}
-	for {
-		returned := r.outage.ended()
-		wait, err := r.renewIfDue(ctx, file)
-		if r.firstChecked != nil {
-			r.firstChecked()
-			r.firstChecked = nil
+	for returned := r.outage.ended(); ; {
+		select {
+		case <-time.After(wait):
+		case <-returned:
+		case <-ctx.Done():
 		}
-		if err != nil && ctx.Err() == nil {
+		if ctx.Err() != nil {
+			return
+		}
+		returned = r.outage.ended()
+		var err error
+		if wait, err = r.renewIfDue(ctx, file); err != nil && ctx.Err() == nil {
 			wait = pause.Next()
 			r.Log.Warn("failed to renew the task's ACL token", "file", file, logging.Err, err, "retry_in", wait.Round(time.Millisecond))
 		} else {
 			pause.Reset()
-		}
-		next := time.NewTimer(wait)
-		select {
-		case <-next.C:
-		case <-returned:
-		case <-ctx.Done():
-		}
-		next.Stop()
-		if ctx.Err() != nil {
-			return
 		}
 	}
 }
@@ -149,13 +140,7 @@ func (r *renewal) renewIfDue(ctx context.Context, file string) (time.Duration, e
 	if err != nil {
 		return 0, err
 	}
-	timeout := taskenv.RequestTimeout
-	if r.firstChecked != nil {
-		timeout = r.firstTimeout // after it the next request goes to another server
-	}
-	reading, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	token, _, err := servers.ACL().TokenReadSelf((&api.QueryOptions{}).WithContext(reading))
+	token, _, err := servers.ACL().TokenReadSelf((&api.QueryOptions{}).WithContext(ctx))
 	if denial.TokenUnknown(err) {
 		return r.loginAgain(ctx, conn, file)
 	}
@@ -165,18 +150,8 @@ func (r *renewal) renewIfDue(ctx context.Context, file string) (time.Duration, e
 	r.mu.Lock()
 	r.methods[file] = token.AuthMethod
 	r.mu.Unlock()
-	if token.ExpirationTime == nil {
-		if file == inMemory {
-			return time.Hour, nil // the check of the registration notices a deleted token
-		}
-		return recheckInterval, nil
-	}
-	life := token.ExpirationTime.Sub(token.CreateTime)
-	if token.ExpirationTTL > 0 {
-		life = token.ExpirationTTL
-	}
-	if left := conn.Until(*token.ExpirationTime); left > life-life/renewEarly {
-		return left - (life - life/renewEarly) + rand.N(life/10+1), nil
+	if wait := untilDue(conn, file, token); wait > 0 {
+		return wait, nil
 	}
 	renewed, err := renew(ctx, servers)
 	if errors.Is(err, errNotRenewable) {
@@ -188,6 +163,24 @@ func (r *renewal) renewIfDue(ctx context.Context, file string) (time.Duration, e
 	left := conn.Until(*renewed.ExpirationTime)
 	r.Log.Info("token renewed", "file", file, "expires_in", left.Round(time.Second))
 	return max(left/renewEarly, time.Second), nil
+}
+
+// untilDue returns the time until the token in a file has to be renewed or checked again, 0 if that is now.
+func untilDue(conn *taskenv.Connection, file string, token *api.ACLToken) time.Duration {
+	if token.ExpirationTime == nil {
+		if file == inMemory {
+			return time.Hour // the check of the registration notices a deleted token
+		}
+		return recheckInterval
+	}
+	life := token.ExpirationTime.Sub(token.CreateTime)
+	if token.ExpirationTTL > 0 {
+		life = token.ExpirationTTL
+	}
+	if early := conn.Until(*token.ExpirationTime) - (life - life/renewEarly); early > 0 {
+		return early + rand.N(life/10+1) //nolint:gosec // jitter
+	}
+	return 0
 }
 
 // errNotRenewable means that a new login is necessary.

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/lictor/lictor/internal/task/sharedtoken"
 )
@@ -28,7 +29,7 @@ func TestDataplane_SharedToken(t *testing.T) {
 				c.tokens["shared"] = true
 			}
 			path := filepath.Join(t.TempDir(), sharedtoken.FileName)
-			if err := sharedtoken.Write(path, "shared"); err != nil {
+			if err := sharedtoken.Write(path, "shared", time.Time{}); err != nil {
 				t.Fatal(err)
 			}
 			if !tc.useEnds {

@@ -10,6 +10,7 @@ import (
 	"os"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/lictor/lictor/internal/lib/atomicfile"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -20,9 +21,10 @@ const FileName = "task-token"
 
 const maxSize = 1024 // bytes
 
-// Write stores a token. The containers may run as different users, so all users of the volume can read the file.
-func Write(path string, secret logging.Secret) error {
-	return atomicfile.Write(path, 0o444, false, strings.NewReader(secret.Reveal()))
+// Write stores a token, and on a second line the time of its first renewal or check. The containers may run as different users,
+// so all users of the volume can read the file.
+func Write(path string, secret logging.Secret, due time.Time) error {
+	return atomicfile.Write(path, 0o444, false, strings.NewReader(secret.Reveal()+"\n"+due.UTC().Format(time.RFC3339Nano)+"\n"))
 }
 
 // Remove deletes the file if it exists.
@@ -36,6 +38,7 @@ func Remove(path string) error {
 // Token is the shared token, in use by this process. A nil Token has no secret.
 type Token struct {
 	secret logging.Secret
+	due    time.Time
 	file   *os.File
 }
 
@@ -54,7 +57,17 @@ func Open(path string) (*Token, error) {
 		return nil, errors.Join(err, f.Close())
 	}
 	_ = flock(f, syscall.LOCK_SH) // without the lock another user may log the token out, and this one logs in again
-	return &Token{secret: logging.Secret(strings.TrimSpace(string(text))), file: f}, nil
+	secret, second, _ := strings.Cut(string(text), "\n")
+	due, _ := time.Parse(time.RFC3339Nano, strings.TrimSpace(second)) // without a time, the token is checked at once
+	return &Token{secret: logging.Secret(strings.TrimSpace(secret)), due: due, file: f}, nil
+}
+
+// UntilDue returns the time until the token's first renewal or check, 0 once it is due and for a nil Token.
+func (t *Token) UntilDue() time.Duration {
+	if t == nil {
+		return 0
+	}
+	return max(time.Until(t.due), 0)
 }
 
 // Secret returns the token's secret, "" for a nil Token.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/lictor/lictor/internal/lib/logging"
 )
@@ -13,7 +14,7 @@ import (
 func openTwice(t *testing.T) (first, second *Token) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), FileName)
-	if err := Write(path, "shared"); err != nil {
+	if err := Write(path, "shared", time.Time{}); err != nil {
 		t.Fatal(err)
 	}
 	open := func() *Token {
