@@ -13,7 +13,8 @@ import (
 // A field that catalogEntry sets and checkBody lacks would be dropped silently.
 func TestCheckBody_HasAllFieldsOfATask(t *testing.T) {
 	w := tasktest.New(t)
-	in := taskWith(t, w, w.DataplaneConfig(`,"service":{"name":"shop","port":0,"partition":"p1","namespace":"n1"},"healthSyncContainers":["app"]`))
+	const settings = `,"service":{"name":"shop","port":0,"partition":"p1","namespace":"n1"},"healthSyncContainers":["app"]`
+	in := taskWith(t, w, w.DataplaneConfig(settings))
 	if err := in.ReadTask(t.Context()); err != nil {
 		t.Fatal(err)
 	}
