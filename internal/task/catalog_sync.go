@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"runtime/debug"
@@ -195,9 +194,7 @@ func (s *catalogSync) readChecks(ctx context.Context) error {
 // restore registers the task again if a check is missing in the catalog: after an accidental deregistration, or after
 // the servers were restored to an older state. A client agent does the same.
 func (s *catalogSync) restore(ctx context.Context) error {
-	err := s.readChecks(ctx)
-	var missing api.StatusError
-	if !errors.As(err, &missing) || missing.Code != http.StatusConflict {
+	if err := s.readChecks(ctx); !isMissing(err) {
 		return err
 	}
 	// ctx must not cancel a registration either: applied late, it would reset the checks to passing.
@@ -302,8 +299,13 @@ func (s *catalogSync) sendChecks(ctx context.Context, health func(container stri
 func (s *catalogSync) drain(ctx context.Context) {
 	s.Log.Info("waiting for the dataplane to stop; the task's checks are set to critical so that it gets no new requests")
 	s.waits.Reset()
+	stopping := func(string) string { return taskStopping }
 	for {
-		if err := s.sendChecks(ctx, func(string) string { return taskStopping }); err != nil {
+		err := s.sendChecks(ctx, stopping)
+		if mayBeMissing(err) && s.restore(ctx) == nil { // without the service, the update of a passing proxy fails too
+			err = s.sendChecks(ctx, stopping)
+		}
+		if err != nil {
 			s.Log.Warn("failed to set Consul health status to critical; the stopping task may still get requests", logging.Err, err)
 			s.loginIfTokenUnknown(ctx, err)
 		}

@@ -253,8 +253,8 @@ func TestHealthSync_TokenLostByServers(t *testing.T) {
 
 func TestHealthSync_LogoutAfterDeniedDeregistration(t *testing.T) {
 	w := tasktest.New(t)
-	w.Answer = func(r *http.Request, _ string) (int, any) {
-		if r.URL.Path == "/v1/txn" {
+	w.Answer = func(r *http.Request, body string) (int, any) {
+		if r.URL.Path == "/v1/txn" && !isRead(body) {
 			return 409, map[string]any{}
 		}
 		if r.URL.Path == "/v1/catalog/deregister" {
@@ -379,5 +379,34 @@ func TestHealthSync_DeregisteredBeforeTheStart(t *testing.T) {
 			const update = "PUT /v1/catalog/register consul-dataplane=passing sidecar-proxy-consul-dataplane=passing"
 			expectWrites(t, w, update, registered("critical"))
 		})
+	}
+}
+
+// An operator deregisters a task and then stops it. The servers deny each write for a missing service.
+func TestHealthSync_DeregisteredBeforeTheStop(t *testing.T) {
+	const update = "PUT /v1/catalog/register consul-dataplane=critical sidecar-proxy-consul-dataplane=critical"
+	w := tasktest.New(t)
+	w.Stopped = true
+	var lost atomic.Bool
+	w.Answer = func(r *http.Request, body string) (int, any) {
+		switch {
+		case !lost.Load() || strings.Contains(body, `"Verb":"set"`):
+			lost.Store(false)
+			return 200, map[string]any{"Results": []any{map[string]any{"Service": map[string]any{"ID": "shop-0123abcd-sidecar-proxy"}}}}
+		case r.URL.Path == "/v1/txn":
+			return 409, map[string]any{}
+		}
+		return 403, "Permission denied: lacks permission 'node:write'"
+	}
+	s := newCatalogSync(taskWith(t, w, w.DataplaneConfig(`,"service":{"name":"shop","port":0}`)))
+	if err := s.connect(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	lost.Store(true)
+	s.drain(t.Context())
+	expectWrites(t, w, update, registered("critical"), update)
+	lost.Store(true)
+	if err := s.shutdown(t.Context()); err != nil {
+		t.Errorf("shutdown() = %v", err)
 	}
 }

@@ -55,8 +55,7 @@ func hasProxy(results api.TxnResults, proxy *api.AgentService) bool {
 func (t *inTask) deregisterEntries(ctx context.Context, servers *api.Client, entries []*api.CatalogRegistration) error {
 	var ops []txnOp
 	for _, e := range entries {
-		key := api.AgentService{ID: e.Service.ID, Partition: e.Partition, Namespace: e.Service.Namespace}
-		ops = append(ops, txnOp{Service: &api.ServiceTxnOp{Verb: api.ServiceDelete, Node: e.Node, Service: key}})
+		ops = append(ops, serviceOp(api.ServiceDelete, e))
 	}
 	if _, err := servers.Raw().Write("/v1/txn", ops, nil, t.writeOptions(ctx)); !rejected(err) {
 		return err
@@ -64,11 +63,30 @@ func (t *inTask) deregisterEntries(ctx context.Context, servers *api.Client, ent
 	var failed []error
 	for _, e := range entries {
 		service := &api.CatalogDeregistration{Node: e.Node, ServiceID: e.Service.ID, Partition: e.Partition, Namespace: e.Service.Namespace}
-		if _, err := servers.Catalog().Deregister(service, t.writeOptions(ctx)); err != nil {
+		_, err := servers.Catalog().Deregister(service, t.writeOptions(ctx))
+		if err != nil && (!rejected(err) || !t.isDeregistered(ctx, servers, e)) {
 			failed = append(failed, fmt.Errorf("failed to deregister %s: %w", e.Service.ID, err))
 		}
 	}
 	return errors.Join(failed...)
+}
+
+// isDeregistered reports whether a service is known to be missing. Deregistering it again is denied, since that needs node:write.
+func (t *inTask) isDeregistered(ctx context.Context, servers *api.Client, e *api.CatalogRegistration) bool {
+	_, err := servers.Raw().Write("/v1/txn", []txnOp{serviceOp(api.ServiceGet, e)}, nil, t.writeOptions(ctx))
+	return isMissing(err)
+}
+
+// serviceOp returns an operation that only identifies a service. The name lets a token learn that its own service is missing.
+func serviceOp(verb api.ServiceOp, e *api.CatalogRegistration) txnOp {
+	key := api.AgentService{ID: e.Service.ID, Service: e.Service.Service, Partition: e.Partition, Namespace: e.Service.Namespace}
+	return txnOp{Service: &api.ServiceTxnOp{Verb: verb, Node: e.Node, Service: key}}
+}
+
+// isMissing reports whether a transaction of reads has failed because an object does not exist.
+func isMissing(err error) bool {
+	var status api.StatusError
+	return errors.As(err, &status) && status.Code == http.StatusConflict
 }
 
 // rejected reports whether the servers have rejected a transaction. Its operations are then sent one by one, since some

@@ -63,6 +63,22 @@ func TestTasks_WithoutAgent(t *testing.T) {
 	}
 	controller.Stop("the test is over")
 	stopped(t, controller, lifeTime)
+	w.stopDeregistered(t, w.run(t, "api", "default", "ours"))
+}
+
+// stopDeregistered removes the service of a task of api from the catalog, as an operator may, and then stops the task.
+func (w *dataplaneWorld) stopDeregistered(t *testing.T, task *taskrun.Task) {
+	t.Helper()
+	w.until(t, "api is healthy", func() error { return w.healthy("api", "default", 1) })
+	found, _, err := w.api.Catalog().Service("api", "", (&api.QueryOptions{Partition: dataplanePartition}).WithContext(w.ctx))
+	if err != nil || len(found) != 1 {
+		t.Fatalf("instances of api = %v, %v", found, err)
+	}
+	service := &api.CatalogDeregistration{Node: found[0].Node, ServiceID: found[0].ServiceID, Partition: dataplanePartition}
+	if _, err := w.api.Catalog().Deregister(service, (&api.WriteOptions{}).WithContext(w.ctx)); err != nil {
+		t.Fatal(err)
+	}
+	w.end(t, task)
 }
 
 // letAWSSign configures the controller's auth method to accept tokens signed by AWS.
