@@ -404,7 +404,13 @@ func TestHealthSync_DeregisteredBeforeTheStop(t *testing.T) {
 	}
 	lost.Store(true)
 	s.drain(t.Context())
-	expectWrites(t, w, update, registered("critical"), update)
+	var got []string
+	for _, request := range slices.DeleteFunc(w.RequestList(), isRead) {
+		got = append(got, summarizeRequest(request))
+	}
+	if want := []string{update, registered("critical"), update}; !slices.Equal(got, want) {
+		t.Errorf("writes of drain() = %q, want %q", got, want)
+	}
 	lost.Store(true)
 	if err := s.shutdown(t.Context()); err != nil {
 		t.Errorf("shutdown() = %v", err)
