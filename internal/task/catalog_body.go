@@ -2,7 +2,7 @@ package task
 
 import "github.com/hashicorp/consul/api"
 
-// The API client's types encode every empty field, which is two thirds of the keys in a task's requests. Up to two servers would
+// The API client's types encode every empty field, which is two thirds of the keys of a check. Up to two servers would
 // parse each key, and write it to their audit logs. The types here have only the fields that a task sets.
 
 // checkBody is an api.HealthCheck without a definition.

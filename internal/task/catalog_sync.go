@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"runtime/debug"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -166,14 +165,6 @@ func (s *catalogSync) reportHealth(ctx context.Context) {
 			s.loginIfTokenUnknown(ctx, err)
 		}
 	}
-}
-
-// mayBeMissing reports whether an update may have failed because the task is missing in the catalog. Consul returns status 500
-// for that, as it does in an outage.
-func mayBeMissing(err error) bool {
-	var status api.StatusError
-	return rejected(err) || errors.As(err, &status) &&
-		(strings.Contains(status.Body, "Unknown service") || strings.Contains(status.Body, "Missing service registration"))
 }
 
 // readChecks reads the task's checks in the catalog. The error has status 409 if one is missing.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/hashicorp/consul/api"
 )
@@ -87,6 +88,14 @@ func serviceOp(verb api.ServiceOp, e *api.CatalogRegistration) txnOp {
 func isMissing(err error) bool {
 	var status api.StatusError
 	return errors.As(err, &status) && status.Code == http.StatusConflict
+}
+
+// mayBeMissing reports whether an update may have failed because the task is missing in the catalog. Consul returns status 500
+// for that, as it does in an outage.
+func mayBeMissing(err error) bool {
+	var status api.StatusError
+	return rejected(err) || errors.As(err, &status) &&
+		(strings.Contains(status.Body, "Unknown service") || strings.Contains(status.Body, "Missing service registration"))
 }
 
 // rejected reports whether the servers have rejected a transaction. Its operations are then sent one by one, since some
