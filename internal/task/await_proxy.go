@@ -10,9 +10,6 @@ import (
 	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
-// readyContainer is the name of the container that runs await-proxy.
-const readyContainer = "consul-ecs-ready"
-
 // awaitProxy exits as soon as the proxy's ready port is open. The application depends on the end of its container, since
 // ECS runs the first health check of the proxy only after an interval of at least 5 s.
 func awaitProxy(ctx context.Context, env *command.Env, args []string) error {

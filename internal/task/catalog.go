@@ -10,9 +10,6 @@ import (
 	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
-// dataplaneContainer is the name of the proxy container in a task without a client agent.
-const dataplaneContainer = "consul-dataplane"
-
 // syncedCheck is the type of checks whose status health-sync sets.
 const syncedCheck = "consul-ecs-health-check"
 
@@ -63,7 +60,7 @@ func (t *inTask) catalogEntry(node string, r *api.AgentServiceRegistration) *api
 // synced returns the containers whose health determines the checks of a service, in the order of the checks.
 func (t *inTask) synced(s *api.AgentService) []string {
 	if s.Kind != api.ServiceKindTypical {
-		return []string{dataplaneContainer}
+		return []string{taskenv.DataplaneContainer}
 	}
-	return slices.Concat(t.Config.HealthSyncContainers, []string{dataplaneContainer})
+	return slices.Concat(t.Config.HealthSyncContainers, []string{taskenv.DataplaneContainer})
 }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
 // taskHealth is the health of a task without a client agent at one time.
@@ -30,18 +31,18 @@ func (h taskHealth) passing() bool {
 // observe combines the task's metadata with probes of the proxy's and the application's ports.
 func (s *catalogSync) observe(ctx context.Context, task *taskmeta.Task, port *portProbe) taskHealth {
 	h := taskHealth{statuses: map[string]string{}}
-	for _, name := range append([]string{dataplaneContainer}, s.Config.HealthSyncContainers...) {
+	for _, name := range append([]string{taskenv.DataplaneContainer}, s.Config.HealthSyncContainers...) {
 		h.statuses[name] = healthOf(task, name)
 		h.failed = h.failed || h.statuses[name] == unhealthy && task.Container(name) != nil
 	}
 	// ECS has no result for a whole interval of the health check, which probes the same port.
-	if status := h.of(dataplaneContainer); status != taskmeta.Healthy && status != unhealthy {
+	if status := h.of(taskenv.DataplaneContainer); status != taskmeta.Healthy && status != unhealthy {
 		if h.proxyStarting = !s.proxyReady(ctx); !h.proxyStarting {
-			h.statuses[dataplaneContainer] = taskmeta.Healthy
+			h.statuses[taskenv.DataplaneContainer] = taskmeta.Healthy
 		}
 	}
 	if !s.ignoresApplication(task) && !port.open(ctx) {
-		h.statuses[dataplaneContainer] = portClosed
+		h.statuses[taskenv.DataplaneContainer] = portClosed
 	}
 	return h
 }
@@ -54,10 +55,10 @@ func (s *catalogSync) proxyReady(ctx context.Context) bool {
 // containers run with an ECS health check, and none is synced. The check of the port stands in for a missing health
 // check, and does not override that choice. Until ECS reports the proxy as healthy, the application may be missing in task.
 func (s *catalogSync) ignoresApplication(task *taskmeta.Task) bool {
-	if task.Container(readyContainer) != nil {
+	if task.Container(taskenv.ReadyContainer) != nil {
 		return false // no definition of 0.1 has it, and on EC2 the application is missing until its image is pulled
 	}
-	apps := slices.DeleteFunc(slices.Clone(task.Containers), func(c taskmeta.Container) bool { return !isApplication(c) })
-	return len(s.Config.HealthSyncContainers) == 0 && len(apps) > 0 && healthOf(task, dataplaneContainer) == taskmeta.Healthy &&
+	apps := slices.DeleteFunc(slices.Clone(task.Containers), func(c taskmeta.Container) bool { return !taskenv.IsApplication(c) })
+	return len(s.Config.HealthSyncContainers) == 0 && len(apps) > 0 && healthOf(task, taskenv.DataplaneContainer) == taskmeta.Healthy &&
 		!slices.ContainsFunc(apps, func(c taskmeta.Container) bool { return c.KnownStatus != taskmeta.Running || c.Health.Status == "" })
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/freeport"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/task/taskenv"
 	"github.com/lictor/lictor/internal/task/tasktest"
 )
 
@@ -54,7 +55,7 @@ func TestHealthSync_Observe(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			w, s, ready, app := startingTask(t, tc.config)
-			w.Set(dataplaneContainer, tc.proxy)
+			w.Set(taskenv.DataplaneContainer, tc.proxy)
 			w.Set("app", tc.app)
 			for name, port := range map[string]int{"ready": ready, "app": app} {
 				if strings.Contains(tc.open, name) {
@@ -74,7 +75,7 @@ func TestHealthSync_Observe(t *testing.T) {
 // On EC2 the metadata lacks the application until its image is pulled, which begins when the proxy is ready.
 func TestHealthSync_ApplicationIsNotCreatedYet(t *testing.T) {
 	w, s, _, _ := startingTask(t, "")
-	w.Set(dataplaneContainer, "HEALTHY")
+	w.Set(taskenv.DataplaneContainer, "HEALTHY")
 	w.Set("consul-ecs-ready", "")
 	w.Set("metrics", "HEALTHY")
 	if err := s.ReadTask(t.Context()); err != nil {
@@ -98,7 +99,7 @@ func TestHealthSync_FirstUpdate(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			w, s, ready, app := startingTask(t, "")
-			w.Set(dataplaneContainer, tc.proxy)
+			w.Set(taskenv.DataplaneContainer, tc.proxy)
 			w.Answer = func(*http.Request, string) (int, any) { return 200, `{}` }
 			file, written := filepath.Join(s.Config.BootstrapDir, dataplaneFile), time.Now().Add(-tc.age)
 			if err := errors.Join(os.WriteFile(file, nil, 0o600), os.Chtimes(file, written, written)); err != nil {

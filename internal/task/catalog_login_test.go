@@ -17,6 +17,7 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/task/sharedtoken"
+	"github.com/lictor/lictor/internal/task/taskenv"
 	"github.com/lictor/lictor/internal/task/tasktest"
 )
 
@@ -62,7 +63,7 @@ func TestHealthSync_SharedToken(t *testing.T) {
 				}
 				return 200, map[string]any{"SecretID": "own"}
 			}
-			w.Set(dataplaneContainer, "HEALTHY")
+			w.Set(taskenv.DataplaneContainer, "HEALTHY")
 			signals, done := make(chan os.Signal, 1), make(chan int, 1)
 			env := w.Env(w.DataplaneConfig(loginJSON(w)+`,"service":{"name":"shop","port":0}`), signals)
 			go func() { done <- command.Run(t.Context(), env, Root(), []string{"health-sync"}) }()

@@ -45,7 +45,7 @@ const startPeriod = time.Minute
 
 func newCatalogSync(in inTask) *catalogSync {
 	return &catalogSync{
-		inTask: in, waits: metadataWaits, checkInterval: recheckInterval, removal: removalTimeout,
+		inTask: in, waits: taskenv.MetadataWaits, checkInterval: recheckInterval, removal: removalTimeout,
 		sent: map[string]string{}, returned: make(chan struct{}, 1),
 	}
 }
@@ -250,7 +250,7 @@ func (s *catalogSync) sendChecks(ctx context.Context, health func(container stri
 		for i, container := range s.synced(e.Service) {
 			status := health(container)
 			failing := slices.ContainsFunc(s.Config.HealthSyncContainers, func(c string) bool { return health(c) != taskmeta.Healthy })
-			if container == dataplaneContainer && failing && status != taskStopping {
+			if container == taskenv.DataplaneContainer && failing && status != taskStopping {
 				status = unhealthy
 			}
 			check := *e.Checks[i]
@@ -299,7 +299,7 @@ func (s *catalogSync) drain(ctx context.Context) {
 		task, err := s.Metadata.Task(ctx)
 		if err != nil {
 			s.Log.Error("unable to get task metadata from ECS; retrying", logging.Err, err)
-		} else if c := task.Container(dataplaneContainer); c == nil || c.KnownStatus == taskmeta.Stopped {
+		} else if c := task.Container(taskenv.DataplaneContainer); c == nil || c.KnownStatus == taskmeta.Stopped {
 			return
 		}
 		if !s.waits.Wait(ctx) {

@@ -92,7 +92,7 @@ func TestHealthSync_WithoutAgent(t *testing.T) {
 		return 200, map[string]any{} // a token without expiration
 	}
 	w.Set("app", "UNKNOWN")
-	w.Set(dataplaneContainer, "HEALTHY")
+	w.Set(taskenv.DataplaneContainer, "HEALTHY")
 	signals := make(chan os.Signal, 1)
 	env := w.Env(w.DataplaneConfig(loginJSON(w)+`,"service":{"name":"shop","port":0},"healthSyncContainers":["app"]`), signals)
 	done := make(chan int, 1)
@@ -367,7 +367,7 @@ func TestHealthSync_DeregisteredBeforeTheStart(t *testing.T) {
 				}
 				return 200, map[string]any{}
 			}
-			w.Set(dataplaneContainer, "HEALTHY")
+			w.Set(taskenv.DataplaneContainer, "HEALTHY")
 			s := newCatalogSync(taskWith(t, w, w.DataplaneConfig(`,"service":{"name":"shop","port":0}`)))
 			if err := s.connect(t.Context()); err != nil {
 				t.Fatal(err)

@@ -21,6 +21,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/task/aclsetup"
+	"github.com/lictor/lictor/internal/task/entrypoint"
 	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
@@ -278,11 +279,10 @@ func (c *clientRun) start(ctx context.Context, env *command.Env) error {
 	child := exec.Command(binary, args[1:]...)
 	child.Stdout, child.Stderr = env.RawOut(), env.Err
 	child.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	e := &entrypoint{log: c.Log, signals: env.Signals, child: child, forwardMore: true, ready: func(context.Context) bool { return true }}
 	following, stop := context.WithCancel(ctx)
 	defer stop()
 	go c.follow(following, child)
-	return e.run(ctx)
+	return entrypoint.Run(ctx, child, env.Signals, c.Log)
 }
 
 // follow reads the secrets at intervals. After a change of a CA certificate it reloads the agent. A new gossip key is

@@ -143,7 +143,7 @@ func TestClient_ReloadsChangedCA(t *testing.T) {
 	if err := child.Start(); err != nil {
 		t.Fatal(err)
 	}
-	awaitLog(w, "up")
+	w.AwaitLog("up")
 	ctx, stop := context.WithCancel(t.Context())
 	var following sync.WaitGroup
 	following.Go(func() { c.follow(ctx, child) })

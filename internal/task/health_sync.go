@@ -20,11 +20,6 @@ import (
 	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
-// metadataWaits are the pauses between reads of the task metadata. The ECS agent of an EC2 instance accepts 40 requests
-// per second for metadata and credentials of all its tasks (ECS_TASK_METADATA_RPS_LIMIT) and rejects others with status
-// 429.
-var metadataWaits = backoff.Backoff{First: 2 * time.Second, Last: 5 * time.Second}
-
 const (
 	updateTimeout  = 5 * time.Second  // timeout of an update of checks
 	removalTimeout = 10 * time.Second // timeout of the logout, and of the deregistration; the sum is less than the default stopTimeout of ECS
@@ -56,7 +51,7 @@ func healthSync(ctx context.Context, env *command.Env, args []string) error {
 	if in.Config.Dataplane {
 		return newCatalogSync(in).run(ctx, env.Signals)
 	}
-	s := &syncer{inTask: in, waits: metadataWaits, sent: map[string]string{}}
+	s := &syncer{inTask: in, waits: taskenv.MetadataWaits, sent: map[string]string{}}
 	if err := s.connect(); err != nil {
 		return err
 	}

@@ -62,7 +62,7 @@ func (t *inTask) hasAgentContainer(ctx context.Context) bool {
 		return false
 	}
 	task, err := metadata.Task(ctx)
-	return err == nil && task.Container(agentContainer) != nil
+	return err == nil && task.Container(taskenv.AgentContainer) != nil
 }
 
 func agentResponds(ctx context.Context) bool {

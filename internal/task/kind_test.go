@@ -32,7 +32,7 @@ func TestDetectKind(t *testing.T) {
 		{name: "a mesh gateway", config: servers + `,"gateway":{"kind":"mesh-gateway"}`, dataplane: true},
 		{name: "after mesh-init without an agent", config: servers, file: dataplaneFile, responds: true, dataplane: true},
 		{name: "after mesh-init with an agent", config: servers, file: taskenv.BootstrapFile},
-		{name: "the agent's container", config: servers, container: agentContainer},
+		{name: "the agent's container", config: servers, container: taskenv.AgentContainer},
 		{name: "the agent's configuration", config: servers, file: agentDefaults},
 		{name: "an agent responds", config: servers, responds: true},
 		{name: "the CA file of the agent", config: `"consulServers":{"hosts":"127.0.0.1","http":{"caCertFile":"DIR/` + httpsCAFile + `"}}`},

@@ -34,7 +34,7 @@ func TestHealthSync_MetadataReadsOfManyTasks(t *testing.T) {
 	container := func(name string) map[string]any {
 		return map[string]any{"Name": name, "KnownStatus": "RUNNING", "Health": map[string]any{"status": "HEALTHY"}}
 	}
-	text, err := json.Marshal(map[string]any{"TaskARN": tasktest.TaskARN, "Cluster": "prod", "Containers": []any{container("app"), container(dataplaneContainer)}})
+	text, err := json.Marshal(map[string]any{"TaskARN": tasktest.TaskARN, "Cluster": "prod", "Containers": []any{container("app"), container(taskenv.DataplaneContainer)}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +50,7 @@ func TestHealthSync_MetadataReadsOfManyTasks(t *testing.T) {
 				t.Fatal(err)
 			}
 			if i%2 == 0 {
-				s := &syncer{inTask: in, waits: metadataWaits, sent: map[string]string{"app": "HEALTHY"}}
+				s := &syncer{inTask: in, waits: taskenv.MetadataWaits, sent: map[string]string{"app": "HEALTHY"}}
 				go s.reportHealth(t.Context())
 				continue
 			}

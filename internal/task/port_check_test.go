@@ -147,7 +147,7 @@ func TestHealthSync_FollowsThePort(t *testing.T) {
 	} {
 		t.Run(kind, func(t *testing.T) {
 			w, port := portWorld(t)
-			w.Set(dataplaneContainer, "HEALTHY")
+			w.Set(taskenv.DataplaneContainer, "HEALTHY")
 			report := start(w, fmt.Sprintf(`,"service":{"port":%d}`, port))
 			var running sync.WaitGroup
 			t.Cleanup(running.Wait)

@@ -13,6 +13,8 @@ import (
 	"github.com/lictor/lictor/internal/lib/version"
 	"github.com/lictor/lictor/internal/task/controller"
 	"github.com/lictor/lictor/internal/task/dataplane"
+	"github.com/lictor/lictor/internal/task/entrypoint"
+	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
 // OSEnv returns the environment of the process. It handles the signals of the process from then on.
@@ -31,14 +33,14 @@ func Root() *command.Command {
 		Short: "Connect an ECS task to the service mesh",
 		Sub: []*command.Command{
 			controller.ACLCommand(),
-			appEntrypoint(),
+			entrypoint.AppCommand(),
 			{Name: "await-proxy", Args: "host:port", Short: "Wait until the proxy's ready port accepts connections", Run: awaitProxy},
 			client(),
 			command.Completion("consul-ecs", Root, nil),
 			controller.Command(),
-			dataplane.Command(untilApplicationStopped),
+			dataplane.Command(taskenv.UntilApplicationStopped),
 			drainCommand(),
-			envoyEntrypoint(),
+			entrypoint.EnvoyCommand(),
 			{Name: "health-sync", Short: "Sync container health to Consul, and log out when the task stops", Run: healthSync},
 			{Name: "mesh-init", Short: "Log in, register the service and its proxy, and write the proxy's bootstrap file", Run: meshInit},
 			{Name: "net-dial", Args: "host:port", Short: "Exit with 0 if an address accepts a TCP connection", Run: netDial},

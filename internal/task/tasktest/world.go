@@ -22,6 +22,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
@@ -216,5 +217,15 @@ func Golden(t *testing.T, name string, got []byte) {
 	}
 	if string(got) != string(want) {
 		t.Errorf("differs from %s; run with -update and read the difference:\n%s", file, got)
+	}
+}
+
+// AwaitLog waits until the log contains text.
+func (w *World) AwaitLog(text string) {
+	w.T.Helper()
+	for !strings.Contains(w.Log.String(), text) {
+		if !backoff.For(w.T.Context(), 1e6) {
+			w.T.Fatalf("%q never comes:\n%s", text, w.Log)
+		}
 	}
 }

@@ -1,13 +1,9 @@
-package task
+package taskenv
 
 import (
 	"log/slog"
-	"os"
 	"strings"
-	"syscall"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
@@ -52,17 +48,5 @@ func TestUntilApplicationStopped_NamesInEnvironment(t *testing.T) {
 	w.Set("shipper", "") // runs on
 	w.Stopped = true
 	vars := map[string]string{taskmeta.EnvironmentVariable: w.Metadata().URI, ecsconfig.ApplicationVariable: "cron, app"}
-	untilApplicationStopped(t.Context(), &command.Env{Getenv: func(name string) string { return vars[name] }}, slog.New(slog.DiscardHandler))
-}
-
-func TestDrain_ExitsAfterDelay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		signals := make(chan os.Signal, 1)
-		time.AfterFunc(time.Minute, func() { signals <- syscall.SIGTERM })
-		start := time.Now()
-		code := command.Run(t.Context(), &command.Env{Signals: signals}, Root(), []string{"drain"})
-		if took, want := time.Since(start), time.Minute+3*time.Second; code != 0 || took != want {
-			t.Errorf("drain exits with %d after %v, want 0 after %v", code, took, want)
-		}
-	})
+	UntilApplicationStopped(t.Context(), &command.Env{Getenv: func(name string) string { return vars[name] }}, slog.New(slog.DiscardHandler))
 }

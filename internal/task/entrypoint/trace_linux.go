@@ -1,4 +1,4 @@
-package task
+package entrypoint
 
 import (
 	"encoding/binary"
@@ -172,7 +172,7 @@ func (t *tracer) changeBind(pid int, fd uint64, at uintptr, size uint64) error {
 	if _, err := unix.PtracePeekData(pid, at, original); err != nil {
 		return err
 	}
-	changed, local := slices.Clone(original), netip.MustParseAddr(loopback)
+	changed, local := slices.Clone(original), netip.MustParseAddr("127.0.0.1")
 	var address []byte
 	switch family := binary.NativeEndian.Uint16(changed); {
 	case family == unix.AF_INET:

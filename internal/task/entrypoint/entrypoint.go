@@ -1,4 +1,5 @@
-package task
+// Package entrypoint runs the main process of a container as a child: an application, Envoy or the client agent.
+package entrypoint
 
 import (
 	"context"
@@ -41,6 +42,12 @@ type entrypoint struct {
 	loopbackPorts []uint16
 }
 
+// Run runs a child that has its own process group, and forwards signals to it. The error has its exit code.
+func Run(ctx context.Context, child *exec.Cmd, signals <-chan os.Signal, log *slog.Logger) error {
+	e := &entrypoint{log: log, signals: signals, child: child, forwardMore: true, ready: func(context.Context) bool { return true }}
+	return e.run(ctx)
+}
+
 // entrypointCommand returns a command whose arguments are the child's command. run sets the fields specific to an
 // entrypoint.
 func entrypointCommand(name, short string, flags func(*flag.FlagSet), run func(context.Context, *command.Env, *entrypoint) error) *command.Command {
@@ -69,8 +76,8 @@ func entrypointCommand(name, short string, flags func(*flag.FlagSet), run func(c
 	}
 }
 
-// appEntrypoint runs the application and delays SIGTERM, so that callers remove the instance before the end.
-func appEntrypoint() *command.Command {
+// AppCommand runs the application and delays SIGTERM, so that callers remove the instance before the end.
+func AppCommand() *command.Command {
 	var delay time.Duration
 	var ports []uint16
 	flags := func(fs *flag.FlagSet) {
@@ -102,9 +109,9 @@ func appEntrypoint() *command.Command {
 		})
 }
 
-// envoyEntrypoint runs Envoy until all containers of the application have stopped. Containers that may stop after Envoy
+// EnvoyCommand runs Envoy until all containers of the application have stopped. Containers that may stop after Envoy
 // are not waited for: ECS would kill Envoy at the timeout.
-func envoyEntrypoint() *command.Command {
+func EnvoyCommand() *command.Command {
 	return entrypointCommand("envoy-entrypoint", "Run Envoy until the application has stopped", nil, func(ctx context.Context, env *command.Env, e *entrypoint) error {
 		if _, err := taskmeta.FromEnv(env.Getenv); err != nil {
 			return err
@@ -121,7 +128,7 @@ func envoyEntrypoint() *command.Command {
 			e.verify = admin.AwaitReady
 		}
 		e.ready = func(ctx context.Context) bool {
-			if untilApplicationStopped(ctx, env, e.log); ctx.Err() != nil {
+			if taskenv.UntilApplicationStopped(ctx, env, e.log); ctx.Err() != nil {
 				return false
 			}
 			e.log.Info("application container(s) have stopped, terminating envoy")
@@ -158,7 +165,7 @@ func envoyAdmin(args []string) dataplane.EnvoyAdmin {
 // replaceMissingDataplane runs this program's dataplane with Envoy if the image has no consul-dataplane. The published
 // Terraform modules run consul-dataplane in consul_dataplane_image, which can then be an Envoy image.
 func (e *entrypoint) replaceMissingDataplane() error {
-	if e.child.Args[0] != dataplaneContainer || !errors.Is(e.child.Err, exec.ErrNotFound) {
+	if e.child.Args[0] != taskenv.DataplaneContainer || !errors.Is(e.child.Err, exec.ErrNotFound) {
 		return nil
 	}
 	own, err := os.Executable()

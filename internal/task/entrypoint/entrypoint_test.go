@@ -1,4 +1,4 @@
-package task
+package entrypoint
 
 import (
 	"os"
@@ -7,24 +7,14 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/task/tasktest"
 )
 
-// awaitLog waits until the log contains text.
-func awaitLog(w *tasktest.World, text string) {
-	w.T.Helper()
-	for !strings.Contains(w.Log.String(), text) {
-		if !backoff.For(w.T.Context(), 1e6) {
-			w.T.Fatalf("%q never comes:\n%s", text, w.Log)
-		}
-	}
-}
-
 func startCommand(w *tasktest.World, signals <-chan os.Signal, args ...string) <-chan int {
 	code := make(chan int, 1)
-	go func() { code <- command.Run(w.T.Context(), w.Env("", signals), Root(), args) }()
+	root := &command.Command{Name: "consul-ecs", Sub: []*command.Command{AppCommand(), EnvoyCommand()}}
+	go func() { code <- command.Run(w.T.Context(), w.Env("", signals), root, args) }()
 	return code
 }
 
@@ -48,11 +38,11 @@ func TestAppEntrypoint_ShutdownDelay(t *testing.T) {
 	w := tasktest.New(t)
 	signals := make(chan os.Signal, 1)
 	code := startCommand(w, signals, "app-entrypoint", "-shutdown-delay", "30ms", "sh", "-c", child)
-	awaitLog(w, "up")
+	w.AwaitLog("up")
 	signals <- syscall.SIGHUP
-	awaitLog(w, "got HUP")
+	w.AwaitLog("got HUP")
 	signals <- syscall.SIGTERM
-	awaitLog(w, "received sigterm. waiting 30ms before terminating application.")
+	w.AwaitLog("received sigterm. waiting 30ms before terminating application.")
 	if got := <-code; got != 7 || !strings.Contains(w.Log.String(), "got TERM") {
 		t.Errorf("exit code %d:\n%s", got, w.Log)
 	}
@@ -62,9 +52,9 @@ func TestAppEntrypoint_SecondSignal(t *testing.T) {
 	w := tasktest.New(t)
 	signals := make(chan os.Signal, 1)
 	code := startCommand(w, signals, "app-entrypoint", "-shutdown-delay", "1h", "sh", "-c", child)
-	awaitLog(w, "up")
+	w.AwaitLog("up")
 	signals <- syscall.SIGTERM
-	awaitLog(w, "received sigterm")
+	w.AwaitLog("received sigterm")
 	signals <- syscall.SIGTERM
 	if got := <-code; got != 7 {
 		t.Errorf("exit code %d", got)
@@ -78,9 +68,9 @@ func TestEnvoyEntrypoint_StopsAfterApplication(t *testing.T) {
 	w.Set("log_router", "")
 	signals := make(chan os.Signal, 1)
 	code := startCommand(w, signals, "envoy-entrypoint", "sh", "-c", child)
-	awaitLog(w, "up")
+	w.AwaitLog("up")
 	signals <- syscall.SIGTERM
-	awaitLog(w, "waiting for application container(s) to stop")
+	w.AwaitLog("waiting for application container(s) to stop")
 	if strings.Contains(w.Log.String(), "got TERM") {
 		t.Error("Envoy was terminated while the application runs")
 	}

@@ -1,29 +1,40 @@
-package task
+package taskenv
 
 import (
 	"context"
 	"log/slog"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
 
-// agentContainer is the name of the client agent's container.
-const agentContainer = "consul-client"
+// Names of the mesh's containers.
+const (
+	AgentContainer     = "consul-client"
+	DataplaneContainer = "consul-dataplane" // the proxy of a task without a client agent
+	ReadyContainer     = "consul-ecs-ready" // runs await-proxy
+)
+
+// MetadataWaits are the pauses between reads of the task metadata. The ECS agent of an EC2 instance accepts 40 requests
+// per second for metadata and credentials of all its tasks (ECS_TASK_METADATA_RPS_LIMIT) and rejects others with status
+// 429.
+var MetadataWaits = backoff.Backoff{First: 2 * time.Second, Last: 5 * time.Second}
 
 // helpers has the names of the mesh's containers.
 var helpers = []string{
-	agentContainer, "sidecar-proxy", dataplaneContainer, "consul-ecs-health-sync", "consul-ecs-mesh-init", "consul-ecs-drain",
-	readyContainer,
+	AgentContainer, "sidecar-proxy", DataplaneContainer, "consul-ecs-health-sync", "consul-ecs-mesh-init", "consul-ecs-drain",
+	ReadyContainer,
 }
 
-// untilApplicationStopped waits until all containers of the application have stopped and the proxy is no longer needed.
+// UntilApplicationStopped waits until all containers of the application have stopped and the proxy is no longer needed.
 // Outside of a task there is no wait.
-func untilApplicationStopped(ctx context.Context, env *command.Env, log *slog.Logger) {
+func UntilApplicationStopped(ctx context.Context, env *command.Env, log *slog.Logger) {
 	metadata, err := taskmeta.FromEnv(env.Getenv)
 	if err != nil {
 		log.Info("no task metadata; not waiting for the application containers to stop", logging.Err, err)
@@ -31,7 +42,7 @@ func untilApplicationStopped(ctx context.Context, env *command.Env, log *slog.Lo
 	}
 	apps := strings.FieldsFunc(env.Getenv(ecsconfig.ApplicationVariable), func(r rune) bool { return r == ',' || r == ' ' })
 	log.Info("waiting for application container(s) to stop")
-	for waits := metadataWaits; ; {
+	for waits := MetadataWaits; ; {
 		task, err := metadata.Task(ctx)
 		if err != nil {
 			log.Error("unable to get task metadata from ECS; retrying", logging.Err, err)
@@ -52,11 +63,11 @@ func applicationStopped(task *taskmeta.Task, apps []string) bool {
 			return slices.Contains(apps, c.Name) && c.KnownStatus != taskmeta.Stopped
 		}
 		stopped := c.DesiredStatus == taskmeta.Stopped && c.KnownStatus == taskmeta.Stopped
-		return !stopped && isApplication(c)
+		return !stopped && IsApplication(c)
 	})
 }
 
-// isApplication reports whether a container belongs neither to the mesh nor to ECS, and is no log router.
-func isApplication(c taskmeta.Container) bool {
+// IsApplication reports whether a container belongs neither to the mesh nor to ECS, and is no log router.
+func IsApplication(c taskmeta.Container) bool {
 	return !c.OfECS() && !c.LogRouter() && !slices.Contains(helpers, c.Name)
 }
