@@ -28,9 +28,9 @@ type fakeECR struct {
 func (e *fakeECR) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
 	var in struct {
-		manifest
-		RepositoryName  string
-		RepositoryNames []string
+		Manifests, Layers []struct{ Digest string }
+		RepositoryName    string
+		RepositoryNames   []string
 	}
 	_ = json.Unmarshal(body, &in) // layers are not JSON
 	repository, _, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/v2/"), "/")
@@ -89,8 +89,15 @@ func TestPublish_Twice(t *testing.T) {
 		var out bytes.Buffer
 		env := &command.Env{Out: &out, Err: &out, Getenv: os.Getenv}
 		code := command.Run(t.Context(), env, Command(), []string{"-region=us-west-2", "-tag=v1", dir})
-		if code != 0 || !ecr.has["consul-ecs@v1"] || ecr.uploads != 6 || !strings.HasSuffix(out.String(), "/lictor:v1\n") {
-			t.Fatalf("exit code %d after %d uploads, want 0 after 6: %s", code, ecr.uploads, &out)
+		if code != 0 || !ecr.has["consul-ecs@v1"] || ecr.uploads != 8 || !strings.HasSuffix(out.String(), "/consul-ecs-envoy:v1\n") {
+			t.Fatalf("exit code %d after %d uploads, want 0 after 8: %s", code, ecr.uploads, &out)
 		}
+	}
+	os.RemoveAll(filepath.Join(dir, envoyImage+".oci"))
+	var out bytes.Buffer
+	env := &command.Env{Out: &out, Err: &out, Getenv: os.Getenv}
+	code := command.Run(t.Context(), env, Command(), []string{"-region=us-west-2", "-tag=v0", dir})
+	if code != 0 || !ecr.has["lictor@v0"] || !strings.Contains(out.String(), "has no consul-ecs-envoy.oci") {
+		t.Errorf("exit code %d for an older release, want 0 and a warning: %s", code, &out)
 	}
 }

@@ -1,4 +1,4 @@
-package publish
+package registry
 
 import (
 	"context"
@@ -9,31 +9,19 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/lictor/lictor/internal/lib/logging"
 )
 
-// descriptor and manifest have the fields of the OCI image specification that a copy needs.
-type descriptor struct{ MediaType, Digest string }
-
-type manifest struct {
-	Manifests, Layers []descriptor
-	Config            *descriptor
-}
-
-var digestPattern = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
-
-// layout is a directory with one image, for one or more platforms.
-type layout struct {
+// Layout is a directory with one image, for one or more platforms.
+type Layout struct {
 	dir  string
 	root descriptor
 }
 
-func openLayout(dir string) (*layout, error) {
+// OpenLayout reads the index of an OCI layout.
+func OpenLayout(dir string) (*Layout, error) {
 	index, err := readManifest(filepath.Join(dir, "index.json"))
 	if err != nil {
 		return nil, err
@@ -41,10 +29,10 @@ func openLayout(dir string) (*layout, error) {
 	if len(index.Manifests) != 1 {
 		return nil, fmt.Errorf("the OCI layout %s has %d images, but must have exactly one", dir, len(index.Manifests))
 	}
-	return &layout{dir, index.Manifests[0]}, nil
+	return &Layout{dir, index.Manifests[0]}, nil
 }
 
-func (l *layout) path(d descriptor) string {
+func (l *Layout) path(d descriptor) string {
 	return filepath.Join(l.dir, "blobs", "sha256", strings.TrimPrefix(d.Digest, "sha256:"))
 }
 
@@ -68,40 +56,39 @@ func readManifest(file string) (*manifest, error) {
 	return &m, nil
 }
 
-// registry pushes with the OCI distribution protocol. The registry verifies the digests.
-type registry struct {
-	url         string
-	credentials logging.Secret // for basic authentication, in base64
+// Push uploads an image to an existing repository. The registry verifies the digests.
+func (c *Client) Push(ctx context.Context, l *Layout, repository, tag string) error {
+	return c.pushManifest(ctx, l, repository, l.root, tag)
 }
 
 // pushManifest uploads what a manifest refers to, and then the manifest: the tag never names half an image.
-func (r *registry) pushManifest(ctx context.Context, l *layout, repository string, d descriptor, reference string) error {
+func (c *Client) pushManifest(ctx context.Context, l *Layout, repository string, d descriptor, reference string) error {
 	m, err := readManifest(l.path(d))
 	if err != nil {
 		return err
 	}
 	for _, platform := range m.Manifests {
-		if err := r.pushManifest(ctx, l, repository, platform, platform.Digest); err != nil {
+		if err := c.pushManifest(ctx, l, repository, platform, platform.Digest); err != nil {
 			return err
 		}
 	}
-	base := r.url + "/v2/" + repository
+	base := c.url + "/v2/" + repository
 	for _, blob := range m.Layers {
-		if err := r.pushBlob(ctx, base, blob.Digest, l.path(blob)); err != nil {
+		if err := c.pushBlob(ctx, base, blob.Digest, l.path(blob)); err != nil {
 			return err
 		}
 	}
-	_, err = r.send(ctx, http.MethodPut, base+"/manifests/"+url.PathEscape(reference), d.MediaType, l.path(d))
+	_, err = c.send(ctx, http.MethodPut, base+"/manifests/"+url.PathEscape(reference), d.MediaType, l.path(d))
 	return err
 }
 
-func (r *registry) pushBlob(ctx context.Context, base, digest, file string) error {
-	if _, err := r.send(ctx, http.MethodHead, base+"/blobs/"+digest, "", ""); err == nil {
+func (c *Client) pushBlob(ctx context.Context, base, digest, file string) error {
+	if _, err := c.send(ctx, http.MethodHead, base+"/blobs/"+digest, "", ""); err == nil {
 		return nil
 	}
-	location, err := r.send(ctx, http.MethodPost, base+"/blobs/uploads/", "", "")
+	location, err := c.send(ctx, http.MethodPost, base+"/blobs/uploads/", "", "")
 	if err == nil && location != nil {
-		location, err = r.send(ctx, http.MethodPatch, location.String(), "application/octet-stream", file)
+		location, err = c.send(ctx, http.MethodPatch, location.String(), "application/octet-stream", file)
 	}
 	if err != nil {
 		return err
@@ -112,12 +99,12 @@ func (r *registry) pushBlob(ctx context.Context, base, digest, file string) erro
 	query := location.Query()
 	query.Set("digest", digest)
 	location.RawQuery = query.Encode()
-	_, err = r.send(ctx, http.MethodPut, location.String(), "", "")
+	_, err = c.send(ctx, http.MethodPut, location.String(), "", "")
 	return err
 }
 
 // send sends a request with the content of file, if any, and returns the Location of the response, if any.
-func (r *registry) send(ctx context.Context, method, target, contentType, file string) (*url.URL, error) {
+func (c *Client) send(ctx context.Context, method, target, contentType, file string) (*url.URL, error) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Minute)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, method, target, nil)
@@ -137,8 +124,8 @@ func (r *registry) send(ctx context.Context, method, target, contentType, file s
 		req.Body, req.ContentLength = f, info.Size()
 		req.Header.Set("Content-Type", contentType)
 	}
-	if strings.HasPrefix(target, r.url+"/") {
-		req.Header.Set("Authorization", "Basic "+string(r.credentials))
+	if strings.HasPrefix(target, c.url+"/") {
+		req.Header.Set("Authorization", string(c.authorization))
 	}
 	res, err := http.DefaultClient.Do(req)
 	if err != nil {
