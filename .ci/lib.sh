@@ -82,6 +82,12 @@ use_envoy() { # [VERSION]
 	export LICTOR_TEST_ENVOY
 }
 
+# build_dist builds the release for this machine, without a registry.
+build_dist() (
+	use_envoy
+	ENVOY_BINARY=$LICTOR_TEST_ENVOY build/dist "linux/$(go env GOARCH)"
+)
+
 # use_consul installs a published Consul.
 use_consul() {
 	cached consul from_conda consul=1.7.3

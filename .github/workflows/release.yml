@@ -60,7 +60,7 @@ jobs:
           TOKEN: ${{ github.token }}
         run: |
           crane auth login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
-          for image in consul consul-ecs lictor; do
+          for image in consul consul-ecs consul-ecs-envoy lictor; do
             crane push "dist/$image.oci" "ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/$image:${GITHUB_REF_NAME#v}"
           done
       - name: Publish the files
