@@ -86,6 +86,23 @@ func TestReference_TaskAndToolSettings(t *testing.T) {
 		map[string]string{"lictor.md": toolsPage(t, r.docs)})
 }
 
+func TestReference_SidecarVariables(t *testing.T) {
+	var page refdoc.Page
+	page.Block("# The sidecar's variables")
+	page.Block("`consul-ecs sidecar` reads these environment variables. Lists are separated by commas, and an empty value counts as " +
+		"unset. In parentheses is the field of [the JSON configuration](task.md) that a variable sets.")
+	for _, v := range ecsconfig.Variables() {
+		if v.Field != "" {
+			v.Field = " (`" + v.Field + "`)"
+		}
+		if v.Default != "" {
+			v.Help += " Default: `" + v.Default + "`."
+		}
+		page.Item("`%s`%s: %s", v.Name, v.Field, refdoc.Text(v.Help))
+	}
+	refdoc.Check(t, "settings", "the table in `internal/task/ecsconfig/variables.go`", map[string]string{"sidecar.md": page.String()})
+}
+
 func child(parent object, key string) object {
 	found, _ := parent[key].(object)
 	return found

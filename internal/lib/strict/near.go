@@ -4,6 +4,14 @@ import "strings"
 
 // Suggest returns a suggestion with the most similar name, such as `: did you mean Name?`; "" without a similar name.
 func Suggest(key string, names ...string) string {
+	if name := Nearest(key, names...); name != "" {
+		return ": did you mean " + name + "?"
+	}
+	return ""
+}
+
+// Nearest returns the most similar name other than key itself; "" without a similar name.
+func Nearest(key string, names ...string) string {
 	best, most, own := "", 0.7, normalizeKey(key)
 	for _, name := range names {
 		with := normalizeKey(name)
@@ -11,7 +19,7 @@ func Suggest(key string, names ...string) string {
 			continue
 		}
 		if alike := 2 * float64(commonLength(own, with)) / float64(len(own)+len(with)); alike > most {
-			best, most = ": did you mean "+name+"?", alike
+			best, most = name, alike
 		}
 	}
 	return best

@@ -1,5 +1,5 @@
-// Package ecsconfig parses CONSUL_ECS_CONFIG_JSON, the configuration of consul-ecs in a task. The JSON Schema is
-// published, so that users can validate files.
+// Package ecsconfig parses the configuration of consul-ecs in a task: CONSUL_ECS_CONFIG_JSON, and the variables of
+// consul-ecs sidecar, which stand for its fields. The JSON Schema is published, so that users can validate files.
 package ecsconfig
 
 import (
@@ -47,6 +47,10 @@ type Config struct {
 	// Dataplane is set for tasks without a client agent. The task registers with the servers, and the servers configure
 	// the proxy.
 	Dataplane bool `json:"-"`
+	// Sidecar is set, with Dataplane, for consul-ecs sidecar. BootstrapDir may then be empty.
+	Sidecar bool `json:"-"`
+	// Envoy is set if the sidecar runs Envoy instead of the built-in proxy.
+	Envoy bool `json:"-"`
 	// HTTPSCA and GRPCCA are PEM certificates from separate variables, for tasks without a client agent. They override
 	// the files.
 	HTTPSCA, GRPCCA string `json:"-"`
@@ -231,34 +235,34 @@ type Proxy struct {
 
 // Upstream is a service that the application connects to.
 type Upstream struct {
-	// The type of the upstream. Proxies serve only `service`, the default.
-	DestinationType string
 	// The name of the upstream service.
-	DestinationName string
+	DestinationName string `json:"destinationName"`
 	// The upstream's namespace.
-	DestinationNamespace string
+	DestinationNamespace string `json:"destinationNamespace,omitempty"`
 	// The upstream's partition; with `destinationPeer`, the local partition that has the peering.
-	DestinationPartition string
+	DestinationPartition string `json:"destinationPartition,omitempty"`
 	// The peer that exports the upstream.
-	DestinationPeer string
+	DestinationPeer string `json:"destinationPeer,omitempty"`
 	// A named port of the upstream. Default: its default port.
-	DestinationPort string
+	DestinationPort string `json:"destinationPort,omitempty"`
 	// The upstream's datacenter. Other datacenters are not supported.
-	Datacenter string
-	// The address at which the application calls the upstream. Default: 127.0.0.1.
-	LocalBindAddress string
+	Datacenter string `json:"datacenter,omitempty"`
 	// The port at which the application calls the upstream.
-	LocalBindPort int
+	LocalBindPort int `json:"localBindPort"`
+	// The type of the upstream. Proxies serve only `service`, the default.
+	DestinationType string `json:"destinationType,omitempty"`
+	// The address at which the application calls the upstream. Default: 127.0.0.1.
+	LocalBindAddress string `json:"localBindAddress,omitempty"`
 	// Upstream settings by key, such as `connect_timeout_ms`.
-	Config map[string]any
+	Config map[string]any `json:"config,omitempty"`
 	// How the upstream is reached in another partition.
-	MeshGateway *MeshGateway
+	MeshGateway *MeshGateway `json:"meshGateway,omitempty"`
 }
 
 // MeshGateway selects the gateways for traffic to other partitions.
 type MeshGateway struct {
 	// Call directly (`none`), through a gateway in the upstream's partition (`remote`), or also through one in the caller's (`local`).
-	Mode string
+	Mode string `json:"mode"`
 }
 
 // Expose lists HTTP paths that are available without mutual TLS.
@@ -326,7 +330,7 @@ func WithoutAgent(lookup func(string) string) *Config {
 	if c, err := FromEnv(lookup); err != nil || c.Dataplane {
 		return nil
 	}
-	c, err := fromEnv(lookup, func(text []byte) (*Config, error) { return parse(text, true) })
+	c, err := fromEnv(lookup, func(text []byte) (*Config, error) { return parse(text, Config{Dataplane: true}) })
 	if err != nil || !c.Dataplane {
 		return nil
 	}
@@ -350,9 +354,10 @@ func fromEnv(lookup func(string) string, parse func([]byte) (*Config, error)) (*
 }
 
 // Parse parses a configuration and sets the defaults that do not depend on the task.
-func Parse(text []byte) (*Config, error) { return parse(text, false) }
+func Parse(text []byte) (*Config, error) { return parse(text, Config{}) }
 
-func parse(text []byte, noAgent bool) (*Config, error) {
+// parse decodes text into c, whose Dataplane is the choice for a configuration that fits both kinds of tasks.
+func parse(text []byte, c Config) (*Config, error) {
 	text, err := textfile.Decode(text)
 	if err != nil {
 		return nil, err
@@ -363,11 +368,10 @@ func parse(text []byte, noAgent bool) (*Config, error) {
 	if err := checkSchema(text); err != nil {
 		return nil, err
 	}
-	var c Config
 	if err := json.Unmarshal(text, &c); err != nil {
 		return nil, typeError(err)
 	}
-	if noAgent && c.TransparentProxy == nil { // as in the published consul-ecs, a missing section redirects nothing
+	if c.Dataplane && c.TransparentProxy == nil { // as in the published consul-ecs, a missing section redirects nothing
 		c.TransparentProxy = &TransparentProxy{Enabled: new(bool)}
 	}
 	c.Dataplane = c.withoutAgent()

@@ -371,8 +371,8 @@ type configService struct {
 }
 
 type configProxy struct {
-	PublicListenerPort int        `json:"publicListenerPort,omitempty"`
-	Upstreams          []upstream `json:"upstreams,omitempty"`
+	PublicListenerPort int                  `json:"publicListenerPort,omitempty"`
+	Upstreams          []ecsconfig.Upstream `json:"upstreams,omitempty"`
 }
 
 func (d *decorator) configJSON() (string, error) {

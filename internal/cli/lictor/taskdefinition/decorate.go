@@ -43,7 +43,7 @@ type decorator struct {
 	keepServers     bool       // consulServers is inherited
 
 	delay         time.Duration
-	upstreams     []upstream
+	upstreams     []ecsconfig.Upstream
 	ports         []ecsconfig.Port
 	readyPort     int
 	startsEarly   bool // the application waits for the container consul-ecs-ready

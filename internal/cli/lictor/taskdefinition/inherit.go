@@ -112,7 +112,7 @@ func (d *decorator) inherit() error {
 	var c ecsconfig.Config
 	var original struct {
 		Service struct{ Port *int }
-		Proxy   struct{ Upstreams []upstream }
+		Proxy   struct{ Upstreams []ecsconfig.Upstream }
 	}
 	if text := rawJSON(old.Config); json.Unmarshal(text, &c) != nil || json.Unmarshal(text, &original) != nil {
 		_, err := ecsconfig.Parse(text)

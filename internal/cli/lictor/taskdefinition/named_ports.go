@@ -3,13 +3,8 @@ package taskdefinition
 import (
 	"errors"
 	"fmt"
-	"math"
 	"slices"
-	"strconv"
-	"strings"
 
-	"github.com/lictor/lictor/internal/model/catalog"
-	"github.com/lictor/lictor/internal/model/envoyconfig"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
 
@@ -18,22 +13,9 @@ func (d *decorator) parsePorts() error {
 	if len(d.Ports) > 0 && d.Kind != dataplaneKind {
 		return errors.New("ports: named ports require -kind dataplane")
 	}
-	if len(d.Ports) > catalog.MaxProxyPorts {
-		return fmt.Errorf("ports: %d ports are given, and the limit is %d", len(d.Ports), catalog.MaxProxyPorts)
-	}
-	for _, text := range d.Ports {
-		name, number, _ := strings.Cut(strings.ToLower(text), ":")
-		port, err := strconv.Atoi(number)
-		if err != nil || port < 1 || port > math.MaxUint16 {
-			return fmt.Errorf("ports: %q is not name:port", text)
-		}
-		if err := envoyconfig.CheckPortName(name); err != nil {
-			return fmt.Errorf("ports: %w", err)
-		}
-		if slices.ContainsFunc(d.ports, func(p ecsconfig.Port) bool { return p.Name == name || p.Port == port }) {
-			return fmt.Errorf("ports: %q: a name or a number is given twice; each port needs its own", text)
-		}
-		d.ports = append(d.ports, ecsconfig.Port{Name: name, Port: port})
+	var err error
+	if d.ports, err = ecsconfig.ParseNamedPorts(d.Ports); err != nil {
+		return fmt.Errorf("ports: %w", err)
 	}
 	switch {
 	case len(d.ports) == 0:

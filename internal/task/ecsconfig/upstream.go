@@ -1,0 +1,78 @@
+package ecsconfig
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/lictor/lictor/internal/model/envoyconfig"
+	"github.com/lictor/lictor/internal/model/peering"
+)
+
+// upstreamForms returns the ways to write an upstream; the first match applies. The last one has the labels of Consul on
+// Kubernetes. The Terraform module task has the same patterns.
+var upstreamForms = sync.OnceValue(func() []*regexp.Regexp {
+	return []*regexp.Regexp{
+		upstreamForm(`(?:[.]svc|[.](?P<ns>@))?[.](?P<peer>@)[.]peer`),
+		upstreamForm(`(?:[.](?P<ns>@)(?:[.](?P<ap>@))?)?`),
+		upstreamForm(`[.]svc(?:[.](?P<ns>@)[.]ns)?(?:[.](?P<ap>@)[.]ap|[.](?P<peer>@)[.]peer|[.](?P<label>@)[.]dc)?`),
+	}
+})
+
+// upstreamForm returns the pattern with labels between the name and the port. @ stands for a name.
+func upstreamForm(labels string) *regexp.Regexp {
+	return regexp.MustCompile(strings.ReplaceAll(`^(?P<name>@)`+labels+`:(?P<port>[0-9]+)(?::(?P<dc>[^:]+))?$`, "@", "[^.:]+"))
+}
+
+// ParseUpstream parses name[.namespace[.partition]]:port[:datacenter][/named-port] or name[.namespace].PEER.peer:port.
+func ParseUpstream(text string) (Upstream, error) {
+	service, portName, named := strings.Cut(text, "/")
+	forms := upstreamForms()
+	i := slices.IndexFunc(forms, func(form *regexp.Regexp) bool { return form.MatchString(service) })
+	if i < 0 {
+		return Upstream{}, fmt.Errorf("%q is not name[.namespace[.partition]]:port[:datacenter] or name[.namespace].PEER.peer:port", text)
+	}
+	parts := map[string]string{}
+	for j, value := range forms[i].FindStringSubmatch(service) {
+		parts[forms[i].SubexpNames()[j]] = value
+	}
+	port, err := parsePort(parts["port"])
+	if err != nil {
+		return Upstream{}, fmt.Errorf("%q: %s is not a port from 1 to 65535", text, parts["port"])
+	}
+	u := Upstream{
+		DestinationName: parts["name"], DestinationNamespace: parts["ns"], DestinationPartition: parts["ap"],
+		DestinationPeer: parts["peer"], DestinationPort: portName, Datacenter: cmp.Or(parts["dc"], parts["label"]), LocalBindPort: port,
+	}
+	switch err := envoyconfig.CheckPortName(portName); {
+	case named && err != nil:
+		return u, fmt.Errorf("%q: %w", text, err)
+	case u.DestinationPeer == "":
+		return u, nil
+	case named:
+		return u, fmt.Errorf("%q: named ports are not supported for a peer's service", text)
+	case u.Datacenter != "":
+		return u, fmt.Errorf("%q has a peer and a datacenter: remove one", text)
+	}
+	return u, peering.CheckName(fmt.Sprintf("%q: the peer", text), u.DestinationPeer)
+}
+
+// formatUpstream returns the text for ParseUpstream. ok is false if the upstream has settings that the syntax lacks.
+func formatUpstream(u Upstream) (text string, ok bool) {
+	optional := func(prefix, value, suffix string) string {
+		if value == "" {
+			return ""
+		}
+		return prefix + value + suffix
+	}
+	text = u.DestinationName + optional(".", u.DestinationNamespace, "") + optional(".", u.DestinationPartition, "") +
+		optional(".", u.DestinationPeer, ".peer") + ":" + strconv.Itoa(u.LocalBindPort) + optional(":", u.Datacenter, "") +
+		optional("/", u.DestinationPort, "")
+	parsed, err := parseList(text, ParseUpstream)
+	return text, err == nil && reflect.DeepEqual(parsed, []Upstream{u})
+}
