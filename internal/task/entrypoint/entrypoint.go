@@ -32,7 +32,7 @@ type entrypoint struct {
 	signals <-chan os.Signal
 	child   *exec.Cmd
 	// ready blocks until the child may be terminated and returns true. It returns false if the child must not be
-	// terminated, or if ctx is done.
+	// terminated, or if ctx is done. Without it, SIGTERM is forwarded like other signals.
 	ready func(ctx context.Context) bool
 	// forwardMore forwards the second and later SIGTERMs to the child.
 	forwardMore bool
@@ -98,9 +98,12 @@ func AppCommand() *command.Command {
 	return entrypointCommand("app-entrypoint", "Run the application and delay its shutdown",
 		flags, func(ctx context.Context, _ *command.Env, e *entrypoint) error {
 			e.forwardMore, e.loopbackPorts = true, ports
+			if len(ports) > 0 && delay <= 0 {
+				return e.run(ctx)
+			}
 			e.ready = func(ctx context.Context) bool {
 				if delay <= 0 {
-					return len(ports) > 0 // otherwise as the published command: the first SIGTERM only starts the delay
+					return false // as the published command: the first SIGTERM only starts the delay
 				}
 				e.log.Info(fmt.Sprintf("received sigterm. waiting %s before terminating application.", delay))
 				return backoff.For(ctx, delay)
@@ -177,7 +180,7 @@ func (e *entrypoint) replaceMissingDataplane() error {
 	return nil
 }
 
-// run waits for the child and returns the exit code, 255 after a signal.
+// run waits for the child and returns the exit code, 255 after a signal unless the child is traced.
 func (e *entrypoint) run(ctx context.Context) error {
 	wait, err := e.start()
 	if err != nil {
@@ -213,7 +216,7 @@ func (e *entrypoint) run(ctx context.Context) error {
 	return nil
 }
 
-// start starts the child. wait returns its exit code, -1 after a signal.
+// start starts the child. wait returns its exit code, -1 after a signal unless it is traced.
 func (e *entrypoint) start() (wait func() int, err error) {
 	if len(e.loopbackPorts) > 0 {
 		return startTraced(e.child, e.loopbackPorts, e.log)
@@ -237,7 +240,7 @@ func (e *entrypoint) serve(ctx context.Context) {
 		case sig := <-e.signals:
 			switch {
 			case sig == syscall.SIGCHLD || sig == syscall.SIGURG:
-			case sig != syscall.SIGTERM || terminated && e.forwardMore:
+			case sig != syscall.SIGTERM || e.ready == nil || terminated && e.forwardMore:
 				_ = e.child.Process.Signal(sig) // fails if the child has exited
 			case !terminated:
 				terminated = true

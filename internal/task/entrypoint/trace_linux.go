@@ -1,10 +1,8 @@
 package entrypoint
 
 import (
-	"encoding/binary"
 	"fmt"
 	"log/slog"
-	"net/netip"
 	"os/exec"
 	"runtime"
 	"slices"
@@ -19,22 +17,16 @@ import (
 // traceGrace is how long tracing goes on after the last port is bound, for its other address family and for workers.
 const traceGrace = 3 * time.Second
 
-// tracer changes the wildcard address in bind calls of a process and its descendants to the loopback address.
+// tracer changes the wildcard address and those of the task to the loopback address, in bind calls of a process and its descendants.
 type tracer struct {
 	log     *slog.Logger
 	ports   []uint16
 	unbound []uint16
 	until   time.Time // zero while there are unbound ports
 
-	threads map[int]*changedBind // all known ones; nil outside of a changed call
-	v6Only  map[uint64]bool      // by file descriptor, until it is bound
-}
-
-// changedBind is a bind call in progress.
-type changedBind struct {
-	port     uint16
-	at       uintptr
-	original []byte
+	threads    map[int]*bindCall    // all known ones; nil outside of a changed call
+	v6Only     map[string]bool      // by inode
+	onLoopback map[uint16]*bindCall // by port, the latest that has bound 127.0.0.1
 }
 
 // syscallInfo is struct ptrace_syscall_info.
@@ -46,12 +38,16 @@ type syscallInfo struct {
 	_    [8]byte
 }
 
-// startTraced starts cmd so that it listens on the loopback address at ports. wait returns its exit code, -1 after a signal.
+// startTraced starts cmd so that it listens on the loopback address at ports. wait returns its exit code, or 128 plus a
+// signal. Like an init process it collects all children of this process.
 func startTraced(cmd *exec.Cmd, ports []uint16, log *slog.Logger) (wait func() int, err error) {
 	started, code := make(chan error), make(chan int, 1)
 	go func() {
 		runtime.LockOSThread() // the tracer is a thread; without an unlock it ends with the goroutine
 		cmd.SysProcAttr.Ptrace = true
+		if group, err := unix.IoctlGetInt(0, unix.TIOCGPGRP); err == nil && group == unix.Getpgrp() {
+			cmd.SysProcAttr.Foreground = true // else it cannot read from the container's pseudoTerminal
+		}
 		if err := cmd.Start(); err != nil {
 			started <- err
 			return
@@ -63,7 +59,10 @@ func startTraced(cmd *exec.Cmd, ports []uint16, log *slog.Logger) (wait func() i
 			return
 		}
 		started <- nil
-		t := tracer{log: log, ports: ports, unbound: slices.Clone(ports), threads: map[int]*changedBind{pid: nil}, v6Only: map[uint64]bool{}}
+		t := tracer{
+			log: log, ports: ports, unbound: slices.Clone(ports),
+			threads: map[int]*bindCall{pid: nil}, v6Only: map[string]bool{}, onLoopback: map[uint16]*bindCall{},
+		}
 		code <- t.run(pid)
 	}()
 	return func() int { return <-code }, <-started
@@ -94,13 +93,15 @@ func attach(pid int) error {
 func (t *tracer) run(main int) int {
 	for {
 		var status unix.WaitStatus
-		pid, err := unix.Wait4(-1, &status, unix.WALL|unix.WNOTHREAD, nil)
+		pid, err := unix.Wait4(-1, &status, unix.WALL, nil)
 		switch {
 		case err == unix.EINTR: //nolint:errorlint // a plain errno
 			continue
 		case err != nil:
 			return -1
-		case !status.Stopped() && pid == main:
+		case status.Signaled() && pid == main:
+			return 128 + int(status.Signal())
+		case status.Exited() && pid == main:
 			return status.ExitStatus()
 		case !status.Stopped():
 			delete(t.threads, pid)
@@ -143,17 +144,20 @@ func (t *tracer) handleSyscall(pid int) {
 	case err != nil: // it was killed
 	case info.op == unix.PTRACE_SYSCALL_INFO_EXIT && changed != nil:
 		t.threads[pid] = nil
-		_, _ = unix.PtracePokeData(pid, changed.at, changed.original) // it may have been killed
+		_, _ = unix.PtracePokeData(pid, changed.pointer, changed.original) // it may have been killed
 		if info.nr == 0 {
-			t.bound(changed.port)
+			t.bound(changed)
 		}
 	case info.op != unix.PTRACE_SYSCALL_INFO_ENTRY:
 	case info.nr == unix.SYS_SETSOCKOPT && info.args[1] == unix.IPPROTO_IPV6 && info.args[2] == unix.IPV6_V6ONLY:
 		var value [4]byte
 		_, err := unix.PtracePeekData(pid, uintptr(info.args[3]), value[:])
-		t.v6Only[info.args[0]] = err == nil && value != [4]byte{}
+		inode := socketOf(pid, info.args[0]).inode
+		if delete(t.v6Only, inode); err == nil && value != [4]byte{} {
+			t.v6Only[inode] = true
+		}
 	case info.nr == unix.SYS_BIND:
-		if err := t.changeBind(pid, info.args[0], uintptr(info.args[1]), info.args[2]); err != nil {
+		if err := t.changeBind(pid, socketOf(pid, info.args[0]), uintptr(info.args[1]), info.args[2]); err != nil {
 			t.log.Warn("failed to make the application listen on 127.0.0.1 using ptrace; "+
 				"if the application switches to another user, add the SYS_PTRACE capability to its container",
 				logging.Err, err)
@@ -161,44 +165,11 @@ func (t *tracer) handleSyscall(pid int) {
 	}
 }
 
-// changeBind replaces the wildcard address in the argument of bind, which is at an address in the memory of a thread.
-func (t *tracer) changeBind(pid int, fd uint64, at uintptr, size uint64) error {
-	v6Only := t.v6Only[fd]
-	delete(t.v6Only, fd)
-	if size < unix.SizeofSockaddrInet4 {
-		return nil
+func (t *tracer) bound(call *bindCall) {
+	if call.actual == loopback {
+		t.onLoopback[call.port] = call
 	}
-	original := make([]byte, min(size, unix.SizeofSockaddrInet6))
-	if _, err := unix.PtracePeekData(pid, at, original); err != nil {
-		return err
-	}
-	changed, local := slices.Clone(original), netip.MustParseAddr("127.0.0.1")
-	var address []byte
-	switch family := binary.NativeEndian.Uint16(changed); {
-	case family == unix.AF_INET:
-		address = changed[4:8]
-	case family != unix.AF_INET6 || len(changed) < 24:
-		return nil
-	case v6Only:
-		address, local = changed[8:24], netip.IPv6Loopback()
-	default:
-		address, local = changed[8:24], netip.AddrFrom16(local.As16())
-	}
-	port := binary.BigEndian.Uint16(changed[2:])
-	if !slices.Contains(t.ports, port) {
-		return nil
-	}
-	t.threads[pid] = &changedBind{port, at, original}
-	if addr, _ := netip.AddrFromSlice(address); !addr.Unmap().IsUnspecified() {
-		return nil
-	}
-	copy(address, local.AsSlice())
-	_, err := unix.PtracePokeData(pid, at, changed)
-	return err
-}
-
-func (t *tracer) bound(port uint16) {
-	t.unbound = slices.DeleteFunc(t.unbound, func(p uint16) bool { return p == port })
+	t.unbound = slices.DeleteFunc(t.unbound, func(p uint16) bool { return p == call.port })
 	if len(t.unbound) == 0 && t.until.IsZero() {
 		t.until = time.Now().Add(traceGrace)
 		t.log.Info("the application now listens on the loopback address; ptrace is no longer needed and will detach",
