@@ -53,6 +53,7 @@ func controlPlaneModule(t *testing.T, subnets ...string) *module {
 		"data":                      cty.ObjectVal(data),
 		"aws_s3_bucket":             object("state", resource("state", stateBucket)),
 		"aws_kms_key":               object("state", resource("1", stateKey)),
+		"aws_security_group":        object("tasks", resource("sg-tasks", "")),
 		"aws_iam_role":              object("server", resource("server", serverRole)),
 		"aws_cloudwatch_log_group":  object("tasks", resource("/ecs/lictor/tasks", "")),
 		"aws_secretsmanager_secret": object("generated", cty.ObjectVal(secrets)),
@@ -160,6 +161,31 @@ func TestControlPlane_Containers(t *testing.T) {
 	if c := config.Controller; len(c) != 1 || c[0].ARN != ecsCluster+"2" || c[0].Partition != "team-a" {
 		t.Errorf("Controller = %+v, want that of the variable", c)
 	}
+}
+
+func TestControlPlane_Trust(t *testing.T) {
+	const roles = `{"` + role + `teams/x":["web","api-gateway:edge.shop"]}`
+	for _, tc := range []struct{ settings, roles, want string }{
+		{`"name": "prod"`, "{}", "[{LICTOR_CLUSTER prod}]"},
+		{`"trust_tags": false`, "{}", "[]"},
+		{`"trust_tags": false`, roles, "[{LICTOR_ROLES " + roles + "}]"},
+	} {
+		servers := controlPlane(t, tc.settings, `"roles": `+tc.roles)
+		variables := fmt.Sprintf(`{%s"mesh": %s, "roles": %s}`, place, must(json.Marshal(servers.value("output.mesh", "value"))), tc.roles)
+		controller := read(t, "controller").plan(variables)
+		if failed := controller.failedValidations(variables); failed != "" {
+			t.Errorf("roles = %s: %s", tc.roles, failed)
+		}
+		for _, p := range []plan{servers, controller} {
+			var containers []struct {
+				Environment []struct{ Name, Value string }
+			}
+			if p.local("containers", &containers); fmt.Sprint(containers[0].Environment[1:]) != tc.want {
+				t.Errorf("%s with %s has the variables %v, want %s", p.name, tc.settings, containers[0].Environment[1:], tc.want)
+			}
+		}
+	}
+	controlPlane(t, `"controller_clusters": []`, `"roles": `+roles).want(false, serverDefinition, "lifecycle", "precondition", "condition")
 }
 
 // statement is a statement of a resource's policy. Unknown members fail the test that decodes it.

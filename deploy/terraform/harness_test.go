@@ -21,11 +21,11 @@ func TestControlPlane_IsWhatTestsRun(t *testing.T) {
 	p.local("containers", &containers)
 	config := string(must(json.Marshal(plain(t, p.context.Variables["local"].GetAttr("config")))))
 	for _, c := range containers { // the harness adds the configuration, which tests can change
-		want := []any{map[string]any{"name": ecsserver.PlaneVariable, "value": config}}
-		if got := c["environment"]; fmt.Sprint(got) != fmt.Sprint(want) {
-			t.Fatalf("the environment of %s is %v, want %v", c["name"], got, want)
+		environment, want := c["environment"].([]any), map[string]any{"name": ecsserver.PlaneVariable, "value": config}
+		if fmt.Sprint(environment[0]) != fmt.Sprint(want) {
+			t.Fatalf("the environment of %s is %v, want it to begin with %v", c["name"], environment, want)
 		}
-		delete(c, "environment")
+		c["environment"] = environment[1:]
 	}
 	deployments := map[int]any{}
 	for _, n := range []int{1, 3, 5} {

@@ -21,12 +21,28 @@ import (
 // functions has the functions of Terraform used in the modules.
 var functions = map[string]function.Function{
 	"can": tryfunc.CanFunc, "coalesce": stdlib.CoalesceFunc, "compact": stdlib.CompactFunc, "concat": stdlib.ConcatFunc, "contains": stdlib.ContainsFunc,
-	"distinct": stdlib.DistinctFunc, "flatten": stdlib.FlattenFunc, "jsonencode": stdlib.JSONEncodeFunc, "keys": stdlib.KeysFunc, "length": stdlib.LengthFunc,
+	"distinct": stdlib.DistinctFunc, "flatten": stdlib.FlattenFunc, "jsonencode": stdlib.JSONEncodeFunc, "keys": stdlib.KeysFunc, "length": lengthFunc,
 	"join": stdlib.JoinFunc, "lower": stdlib.LowerFunc, "max": stdlib.MaxFunc, "merge": stdlib.MergeFunc, "min": stdlib.MinFunc, "range": stdlib.RangeFunc, "regex": stdlib.RegexFunc, "replace": stdlib.ReplaceFunc,
 	"setproduct": stdlib.SetProductFunc, "slice": stdlib.SliceFunc, "split": stdlib.SplitFunc, "tonumber": stdlib.MakeToFunc(cty.Number), "tostring": stdlib.MakeToFunc(cty.String),
 	"trimprefix": stdlib.TrimPrefixFunc, "try": tryfunc.TryFunc, "values": stdlib.ValuesFunc,
-	"format": stdlib.FormatFunc, "sort": stdlib.SortFunc, "ceil": stdlib.CeilFunc,
+	"format": stdlib.FormatFunc, "sort": stdlib.SortFunc, "ceil": stdlib.CeilFunc, "jsondecode": stdlib.JSONDecodeFunc,
+	"regexall": stdlib.RegexAllFunc,
 }
+
+// lengthFunc also accepts objects and strings, as that of Terraform does.
+var lengthFunc = function.New(&function.Spec{
+	Params: []function.Parameter{{Type: cty.DynamicPseudoType}},
+	Type:   function.StaticReturnType(cty.Number),
+	Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) {
+		switch kind := args[0].Type(); {
+		case kind == cty.String:
+			return stdlib.Strlen(args[0])
+		case kind.IsObjectType():
+			return cty.NumberIntVal(int64(len(kind.AttributeTypes()))), nil
+		}
+		return stdlib.Length(args[0])
+	},
+})
 
 const (
 	account      = "123456789012"
@@ -178,11 +194,12 @@ func (m *module) failedValidations(given string) (messages string) {
 	return messages
 }
 
-// failedPreconditions returns the messages of the resources' preconditions that fail.
+// failedPreconditions returns the messages of the preconditions of resources and outputs that fail.
 func (m *module) failedPreconditions(given string, locals map[string]cty.Value) (messages string) {
 	m.t.Helper()
 	context := m.evaluation(m.variables(given), locals)
 	for _, b := range m.blocks {
+		messages += m.failed(b.Body, "precondition", context)
 		for _, lifecycle := range b.Body.Blocks {
 			messages += m.failed(lifecycle.Body, "precondition", context)
 		}

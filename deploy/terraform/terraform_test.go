@@ -30,6 +30,7 @@ import (
 
 var modules = []string{
 	"control-plane", "servers", "controller", "task", "gateway", "execution", "mesh", "example", "example/services", "example-private",
+	"sidecar",
 }
 
 func TestFilesAreFormatted(t *testing.T) {
@@ -353,6 +354,9 @@ func TestVariables_Validation(t *testing.T) {
 		"ports": `["grpc"]`, "name_ports": `[0]`, "listen": `"port:0"`, "outside": `"shut"`,
 
 		"name": `"Lictor"`, "controller_clusters": `[{"arn": "prod"}]`, "agent_clients": `["sg-1"]`, "backup_days": `0`,
+
+		"service": `"Web"`, "container_definitions": `{"web": {}}`, "container_map": `[{}]`, "iam_roles": `{"task": "web"}`, "proxy": `"nginx"`,
+		"roles": `{"` + strings.Repeat("x", 52000) + `": []}`,
 
 		"architecture": `"amd64"`,
 		"launch_type":  `"EXTERNAL"`,

@@ -26,6 +26,11 @@ resource "aws_ecs_task_definition" "server" {
   # The previous revision stays active during a deployment, so that ECS can roll back to it.
   lifecycle {
     create_before_destroy = true
+
+    precondition {
+      condition     = length(var.roles) == 0 || length(local.controlled) > 0
+      error_message = "roles has no effect while controller_clusters is empty: set it in the module controller."
+    }
   }
 }
 
@@ -85,6 +90,8 @@ resource "aws_ecs_service" "server" {
     aws_vpc_security_group_ingress_rule.servers, aws_vpc_security_group_egress_rule.all, aws_lb_listener.api,
     aws_vpc_security_group_ingress_rule.from_load_balancer, aws_vpc_security_group_egress_rule.to_servers,
     aws_vpc_security_group_ingress_rule.from_old_servers, aws_vpc_security_group_ingress_rule.to_old_servers,
+    aws_vpc_security_group_ingress_rule.from_proxies, aws_vpc_security_group_egress_rule.to_proxies,
+    aws_vpc_security_group_ingress_rule.tasks, aws_vpc_security_group_egress_rule.tasks,
   ]
 
   lifecycle {

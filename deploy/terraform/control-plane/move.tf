@@ -26,6 +26,11 @@ resource "aws_vpc_security_group_ingress_rule" "from_old_servers" {
     }
 
     precondition {
+      condition     = var.trust_tags != null
+      error_message = "With move_from, set trust_tags: false admits the same roles as today, and true also those with the tag lictor.cluster."
+    }
+
+    precondition {
       condition     = (var.secrets == null) != (var.move_from.secrets == null) && var.restore_from == null
       error_message = "With move_from, set secrets only if the module servers has them, and do not set restore_from."
     }

@@ -4,7 +4,7 @@ output "address" {
 }
 
 output "mesh" {
-  description = "Value for the mesh variable of the task, gateway and controller modules."
+  description = "Value for the mesh variable of the sidecar, task, gateway and controller modules. Tasks join its task_security_group."
   value = {
     server_addr           = "https://${local.address}:8501"
     https_ca_secret       = local.secrets.ca_cert
@@ -14,6 +14,9 @@ output "mesh" {
     role_path             = local.role_path
     role_prefix           = var.role_path == null ? "${var.name}-" : ""
     server_id             = local.server_id == "" ? null : local.server_id
+    cluster               = local.cluster_tag
+    name_ports            = var.name_ports
+    task_security_group   = aws_security_group.tasks.id
   }
 
   depends_on = [aws_ecs_service.server] # the first server writes the CA's certificate

@@ -42,6 +42,12 @@ variable "consul_ecs_image" {
   type        = string
 }
 
+variable "name_ports" {
+  description = "Ports at which services call each other by name, passed on in the mesh output as the default of the module sidecar."
+  type        = list(number)
+  default     = []
+}
+
 variable "cluster" {
   description = "ARN of the ECS cluster in which the servers run. It cannot change later."
   type        = string
@@ -68,6 +74,36 @@ variable "role_path" {
   validation {
     condition     = var.role_path == null || can(regex("^/([!-~]+/)?$", var.role_path))
     error_message = "The IAM role path must begin and end with a slash."
+  }
+}
+
+variable "trust_tags" {
+  description = "Whether task roles at any path may log in if they have a service's tag and the tag lictor.cluster = <name>. Defaults to true; with move_from it must be set."
+  type        = bool
+  default     = null
+}
+
+variable "roles" {
+  description = "Task roles that may log in without tags, at any path: their ARNs, each with its services as [GATEWAY-KIND:]service[.namespace]. A change replaces the servers one at a time. See docs/ecs/roles.md."
+  type        = map(list(string))
+  default     = {}
+  nullable    = false
+
+  validation {
+    condition     = can([for arn in keys(var.roles) : regex("^arn:aws[a-z-]*:iam::[0-9]{12}:role/[^*]+$", arn)])
+    error_message = "Each key of roles must be the ARN of an IAM role, without wildcards."
+  }
+
+  validation {
+    condition = can([for services in var.roles : [for s in services :
+      regex("^((api|mesh|ingress|terminating)-gateway:)?[a-z0-9]([a-z0-9_-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)?$", s)
+    ][0]])
+    error_message = "Each role in roles needs at least one [GATEWAY-KIND:]service[.namespace], in lower case."
+  }
+
+  validation {
+    condition     = length(jsonencode(var.roles)) <= 52000
+    error_message = "roles does not fit into a task definition: list further roles in the file of lictor setup."
   }
 }
 

@@ -12,12 +12,14 @@ locals {
     } : key => value if value != null }
   }
 
+  trust = { LICTOR_CLUSTER = module.mesh.settings.cluster, LICTOR_ROLES = length(var.roles) > 0 ? jsonencode(var.roles) : null }
+
   containers = [merge(module.mesh.logs, {
     name        = "consul-ecs-controller"
     image       = module.mesh.settings.consul_ecs_image
     essential   = true
     command     = ["controller"]
-    environment = [{ name = "CONSUL_ECS_CONFIG_JSON", value = jsonencode(local.config) }]
+    environment = [for name, value in merge({ CONSUL_ECS_CONFIG_JSON = jsonencode(local.config) }, local.trust) : { name = name, value = value } if value != null]
     secrets     = local.secrets
   })]
 }

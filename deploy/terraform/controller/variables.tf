@@ -50,3 +50,27 @@ variable "assign_public_ip" {
   type        = bool
   default     = false
 }
+
+variable "roles" {
+  description = "Task roles that may log in without tags, at any path: their ARNs, each with its services as [GATEWAY-KIND:]service[.namespace]. See docs/ecs/roles.md."
+  type        = map(list(string))
+  default     = {}
+  nullable    = false
+
+  validation {
+    condition     = can([for arn in keys(var.roles) : regex("^arn:aws[a-z-]*:iam::[0-9]{12}:role/[^*]+$", arn)])
+    error_message = "Each key of roles must be the ARN of an IAM role, without wildcards."
+  }
+
+  validation {
+    condition = can([for services in var.roles : [for s in services :
+      regex("^((api|mesh|ingress|terminating)-gateway:)?[a-z0-9]([a-z0-9_-]*[a-z0-9])?([.][a-z0-9]([a-z0-9-]*[a-z0-9])?)?$", s)
+    ][0]])
+    error_message = "Each role in roles needs at least one [GATEWAY-KIND:]service[.namespace], in lower case."
+  }
+
+  validation {
+    condition     = length(jsonencode(var.roles)) <= 52000
+    error_message = "roles does not fit into a task definition: list further roles in the file of lictor setup."
+  }
+}

@@ -12,6 +12,7 @@ variable "mesh" {
     role_path             = optional(string, "/consul-ecs/") # IAM path of the task roles that the servers trust
     role_prefix           = optional(string, "")             # for the names of task roles, which are unique in an account
     server_id             = optional(string)                 # ServerIDHeaderValue of the auth method
+    cluster               = optional(string)                 # value of the tag lictor.cluster with which the controller admits task roles
   })
 
   validation {

@@ -1,0 +1,45 @@
+# The security group that tasks in the mesh have beside their own. It opens nothing but the way to other proxies and to the servers.
+resource "aws_security_group" "tasks" {
+  #checkov:skip=CKV2_AWS_5:The teams' services attach it.
+  name_prefix = "${var.name}-tasks-"
+  description = "Tasks in the Lictor mesh"
+  vpc_id      = var.vpc
+}
+
+resource "aws_vpc_security_group_ingress_rule" "from_proxies" {
+  description                  = "Other proxies"
+  security_group_id            = aws_security_group.tasks.id
+  referenced_security_group_id = aws_security_group.tasks.id
+  from_port                    = 20000
+  to_port                      = 20000
+  ip_protocol                  = "tcp"
+}
+
+resource "aws_vpc_security_group_egress_rule" "to_proxies" {
+  description                  = "Other proxies"
+  security_group_id            = aws_security_group.tasks.id
+  referenced_security_group_id = aws_security_group.tasks.id
+  from_port                    = 20000
+  to_port                      = 20000
+  ip_protocol                  = "tcp"
+}
+
+resource "aws_vpc_security_group_egress_rule" "tasks" {
+  for_each                     = local.api_ports
+  description                  = "Servers"
+  security_group_id            = aws_security_group.tasks.id
+  referenced_security_group_id = aws_security_group.server.id
+  from_port                    = each.value.port
+  to_port                      = each.value.port
+  ip_protocol                  = each.value.protocol
+}
+
+resource "aws_vpc_security_group_ingress_rule" "tasks" {
+  for_each                     = local.api_ports
+  description                  = "Tasks in the mesh"
+  security_group_id            = aws_security_group.server.id
+  referenced_security_group_id = aws_security_group.tasks.id
+  from_port                    = each.value.port
+  to_port                      = each.value.port
+  ip_protocol                  = each.value.protocol
+}

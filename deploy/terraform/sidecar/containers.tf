@@ -1,0 +1,97 @@
+# The containers as `lictor task-definition -kind sidecar` writes them; a test holds the two together.
+locals {
+  image_parts = regex("^((?:.*/)?[^/:@]*)(.*)$", var.mesh.consul_ecs_image) # repository, and tag or digest
+  images = {
+    builtin = var.mesh.consul_ecs_image
+    envoy   = coalesce(var.mesh.consul_ecs_envoy_image, join("-envoy", local.image_parts))
+  }
+
+  port_list = [for port in local.own_ports : concat([for p in local.named_ports : "${p.name}:${port}" if p.port == port], [tostring(port)])[0]]
+  variables = merge({
+    CONSUL_HTTP_ADDR       = var.mesh.server_addr
+    CONSUL_ECS_GRPC_PORT   = tostring(var.mesh.grpc_port)
+    CONSUL_ECS_SERVER_ID   = var.mesh.server_id
+    CONSUL_ECS_SERVICE     = var.service
+    CONSUL_ECS_NAMESPACE   = var.namespace
+    CONSUL_ECS_PARTITION   = var.partition
+    CONSUL_ECS_PORT        = join(",", local.port_list)
+    CONSUL_ECS_NAME_PORTS  = join(",", local.name_ports)
+    CONSUL_ECS_LISTEN      = var.listen
+    CONSUL_ECS_OUTSIDE     = var.outside == "closed" ? "closed" : ""
+    CONSUL_ECS_UPSTREAMS   = join(",", var.upstreams)
+    CONSUL_ECS_HEALTH_SYNC = join(",", local.synced)
+    CONSUL_ECS_PROXY       = var.proxy == "envoy" ? "envoy" : ""
+    CONSUL_ECS_TRANSPARENT = var.transparent ? "true" : ""
+    CONSUL_ECS_BINARY_DIR  = local.trace ? local.volume.containerPath : ""
+  }, var.environment)
+
+  secrets = [for name, arn in { CONSUL_CACERT_PEM = var.mesh.https_ca_secret, CONSUL_GRPC_CACERT_PEM = var.mesh.ca_secret } :
+    { name = name, valueFrom = arn } if arn != null
+  ]
+
+  volume = { sourceVolume = "consul_data", containerPath = "/consul" }
+
+  # Only root may write the task's hosts file, or listen below 1024. The sidecar then changes its user.
+  bound_ports = concat(local.upstream_ports, [for port in local.own_ports : port if var.listen != ""])
+  root        = length(local.name_ports) > 0 || min(1024, local.bound_ports...) < 1024 || var.transparent
+
+  # Without the check ECS would count a task as healthy once its sidecar is, and stop the old tasks of a deployment too early.
+  unchecked  = [for name in local.apps : name if !contains(concat(local.checked, local.finite), name)]
+  check_port = local.port != 0 && length(local.unchecked) > 0 && length([for name in local.mapped_by[local.port] : name if contains(local.synced, name)]) == 0
+
+  # A field that is null or an empty list is left out.
+  sidecar = {
+    name              = "consul-ecs-sidecar"
+    image             = local.images[var.proxy]
+    essential         = true
+    command           = ["sidecar"]
+    user              = local.root ? "0" : null
+    environment       = [for name, value in local.variables : { name = name, value = value } if value != null && value != ""]
+    secrets           = local.secrets
+    dependsOn         = []
+    healthCheck       = { command = ["CMD", "consul-ecs", "health"], interval = 5, retries = 10, startPeriod = 60 }
+    mountPoints       = [for m in [local.volume] : merge(m, { readOnly = false }) if local.trace]
+    linuxParameters   = var.transparent ? { capabilities = { add = ["NET_ADMIN"] } } : null
+    memoryReservation = var.reserve_memory ? { builtin = 48, envoy = 144 }[var.proxy] : null
+  }
+
+  # ECS stops it before the application.
+  drain = {
+    name              = "consul-ecs-drain"
+    image             = local.images[var.proxy]
+    essential         = true
+    command           = ["drain"]
+    user              = null
+    environment       = [for v in local.sidecar.environment : v if v.name == "CONSUL_ECS_HEALTH_PORT"]
+    secrets           = []
+    dependsOn         = [for name in local.apps : { containerName = name, condition = "START" }]
+    healthCheck       = local.check_port ? { command = ["CMD", "consul-ecs", "health", "-application"], interval = 10, retries = 10, startPeriod = 300 } : null
+    mountPoints       = []
+    linuxParameters   = null
+    memoryReservation = var.reserve_memory ? 16 : null
+  }
+
+  # What each of the team's containers gains: its entry point at the front, the other lists at the end.
+  additions = [for name in local.names : {
+    dependsOn   = [for app in local.apps : { containerName = local.sidecar.name, condition = "HEALTHY" } if app == name]
+    mountPoints = [for app, ports in local.traced_ports : merge(local.volume, { readOnly = true }) if app == name]
+    entryPoint  = flatten([for app, ports in local.traced_ports : ["/consul/consul-ecs", "app-entrypoint", "-loopback-ports=${join(",", ports)}"] if app == name])
+  }]
+  extended = [for i, c in local.given : {
+    dependsOn   = concat(c.dependson, c.dependencies, local.additions[i].dependsOn)
+    mountPoints = concat(c.mountpoints, local.additions[i].mountPoints)
+    entryPoint  = concat(local.additions[i].entryPoint, c.entrypoint)
+  }]
+  changes = [for i, fields in local.extended : { for key, value in fields : key => value if length(local.additions[i][key]) > 0 }]
+
+  container_list = concat(
+    [for i, c in local.given_list : merge(
+      { for key, value in c : key => value if !contains([for changed in keys(local.changes[i]) : lower(changed)], lower(key)) },
+      local.changes[i],
+    )],
+    [for c in concat([local.sidecar], [for c in [local.drain] : c if var.drain && local.port != 0]) : merge(
+      { for key, value in c : key => value if value != null && value != [] },
+      { for key, value in { logConfiguration = local.logs } : key => value if length(value) > 0 },
+    )],
+  )
+}

@@ -1,0 +1,48 @@
+# What the module refuses. The outputs with the containers report it.
+locals {
+  task_ports = concat(local.mesh_ports, local.own_ports, local.upstream_ports, local.moved_ports)
+
+  errors = compact(concat(
+    [
+      (length(local.given_list) > 0) == (length(local.given_map) > 0) ? "Set either container_definitions or container_map, with at least one container." : "",
+      contains(local.names, "") ? "Each container needs a name." : "",
+      length(local.names) + (var.drain && local.port != 0 ? 2 : 1) > 10 ? "ECS allows ten containers, and the mesh adds two, or one with drain = false." : "",
+      length(local.names) > 0 && length(local.apps) == 0 ? "apps: cannot tell which container is the application: list it in apps." : "",
+      var.port == null && length(var.ports) == 0 && length(local.app_mappings) > 0 && length(local.app_ports) != 1 ? "port: required: the application maps several ports. Set port to the service's, or list them in ports." : "",
+      length(distinct(local.named_ports[*].name)) < length(var.ports) || length(distinct(local.named_ports[*].port)) < length(var.ports) ? "ports: a name or a number is given twice." : "",
+      length(var.ports) > 0 && !contains(local.named_ports[*].port, local.port) ? "port: ${local.port} is not among ports: add it there as name:port." : "",
+      var.outside == "closed" && var.listen == "" ? "outside: \"closed\" requires an application that listens on 127.0.0.1: bind it there and set listen = \"loopback\"." : "",
+      var.listen != "" && local.port == 0 ? "listen: the service has no port: remove listen, or set port." : "",
+      var.transparent && (var.listen != "" || length(local.name_ports) > 0) ? "name_ports and listen cannot be combined with transparent." : "",
+      var.proxy == "envoy" && var.mesh.consul_ecs_envoy_image == null && can(regex("@", var.mesh.consul_ecs_image)) ? "proxy: consul_ecs_image has a digest, so envoy requires consul_ecs_envoy_image in mesh." : "",
+    ],
+    [for name in local.names : "Container \"${name}\" is already part of the mesh: pass only your own containers." if can(regex("^consul-(ecs-.*|dataplane|client)$", name))],
+    [for name in var.apps : "apps: there is no container \"${name}\"." if !contains(local.names, name)],
+    [for d in local.dependencies : "apps: the log router needs container \"${d.containername}\", so it must start before the proxy: list only the others in apps."
+    if contains(local.early, d.container) && contains(local.apps, d.containername) && try(local.logs.logDriver, "") == "awsfirelens"],
+    [for name in local.routers : "apps: the log router \"${name}\" must start before the proxy: remove it from apps."
+    if contains(local.apps, name) && try(local.logs.logDriver, "") == "awsfirelens"],
+    flatten([for setting, ports in { port = local.own_ports, name_ports = local.name_ports, upstreams = local.upstream_ports } :
+      [for port in ports : "${setting}: ${port} is not a port from 1 to 65535." if port < 1 || port > 65535 || port % 1 != 0]
+    ]),
+    [for port in distinct(local.task_ports) : "Port ${port} is used twice among port, ports, listen, upstreams and the mesh's ports ${join(", ", local.mesh_ports)}."
+    if length([for other in local.task_ports : other if other == port]) > 1],
+    [for port in concat(local.mesh_ports, local.upstream_ports) : "Container \"${local.mapped_by[port][0]}\": port ${port} belongs to the mesh or to upstreams." if length(local.mapped_by[port]) > 0],
+    [for port in local.name_ports : "name_ports: port ${port} belongs to the mesh, to upstreams or to listen." if contains(concat(local.mesh_ports, local.upstream_ports, local.moved_ports), port)],
+    [for port in local.shared_ports : "name_ports: a container listens on port ${port}, which the proxy needs: move it to another port, or to 127.0.0.1 with listen = \"loopback\" or \"trace\"."
+    if length(local.moved_ports) > 0 || var.listen == "" && !contains(local.own_ports, port)],
+    [for c in local.traced : "listen: container \"${c.name}\" listens on a port in name_ports, and is not part of the application: add it to apps." if !contains(local.apps, c.name)],
+    [for c in local.traced : "listen: trace: container \"${c.name}\" has no entryPoint, and no command that begins with a program: set entryPoint to the program that it runs."
+    if length(c.entrypoint) == 0 && can(regex("^$|^-|[ =]|[.](yaml|yml|json|toml|conf|jar)$", concat(c.command, [""])[0]))],
+    [for c in local.traced : "listen: trace: container \"${c.name}\" has a volume at /consul, which the mesh needs: mount it elsewhere." if can(regex("\"/+consul/*\"", jsonencode(c.mountpoints)))],
+  ))
+
+  kept_ports = var.listen == "" ? [for port in local.name_ports : port if contains(local.own_ports, port)] : []
+}
+
+check "own_port" {
+  assert {
+    condition     = length(local.kept_ports) == 0
+    error_message = "${var.service} listens on port ${join(", ", local.kept_ports)}, which is in name_ports, so it cannot call other services by name at that port. If it needs to, set listen: see docs/ecs/names.md."
+  }
+}

@@ -1,0 +1,38 @@
+output "container_definitions" {
+  description = "JSON text for container_definitions of aws_ecs_task_definition; null if the variable of this name is not set."
+  value       = length(local.given_map) == 0 ? jsonencode(local.container_list) : null
+
+  precondition {
+    condition     = length(local.given_map) > 0 || length(local.errors) == 0
+    error_message = "${var.service}: ${join("\n", local.errors)}"
+  }
+
+  depends_on = [aws_iam_role_policy.sidecar] # no task starts before its permissions
+}
+
+# It cannot wait for the policies: the root module of terraform-aws-modules/ecs creates the roles from the variable that contains it.
+output "container_map" {
+  description = "Value for container_definitions of terraform-aws-modules/ecs; empty if the variable container_map is not set."
+  value       = { for key, c in local.container_map : key => c if length(local.given_map) > 0 }
+
+  precondition {
+    condition     = length(local.given_map) == 0 || length(local.errors) == 0
+    error_message = "${var.service}: ${join("\n", local.errors)}"
+  }
+}
+
+output "role_tags" {
+  description = "Tags for the task role, unless the servers list it in roles. The provider cannot tag a role from outside its resource."
+  value = { for key, value in {
+    "consul.hashicorp.com.service-name" = var.service
+    "consul.hashicorp.com.namespace"    = var.namespace
+    "lictor.cluster"                    = var.mesh.cluster
+  } : key => value if value != null }
+}
+
+output "task_tags" {
+  description = "Tags for the tasks, from which a controller with partitions creates the service's namespace. Empty without partition and namespace."
+  value = { for key, value in { partition = var.partition, namespace = var.namespace } :
+    "consul.hashicorp.com/${key}" => coalesce(value, "default") if var.partition != null || var.namespace != null
+  }
+}

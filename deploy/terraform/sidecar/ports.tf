@@ -1,0 +1,32 @@
+# The service's ports, and the containers that listen = "trace" moves to 127.0.0.1.
+locals {
+  named_ports  = [for p in var.ports : { name = lower(split(":", p)[0]), port = tonumber(split(":", p)[1]) }]
+  app_mappings = [for m in local.tcp_mappings : m if contains(local.apps, m.container)]
+  app_ports    = distinct([for m in local.app_mappings : m.first if m.first == m.last])
+  port         = var.port != null ? var.port : length(var.ports) > 0 ? local.named_ports[0].port : concat(local.app_ports, [0])[0]
+  own_ports    = distinct([for port in concat([local.port], local.named_ports[*].port) : port if port != 0])
+
+  default_name_ports = [for port in var.mesh.name_ports : port if !var.transparent]
+  name_ports = [ # sort compares strings
+    for text in sort(distinct([for port in coalesce(var.name_ports, local.default_name_ports) : tostring(100000 + port)])) : tonumber(text) - 100000
+  ]
+
+  upstream_ports = [for u in var.upstreams : tonumber(split(":", u)[1])]
+  moved_ports    = [for port in [trimprefix(var.listen, "port:")] : tonumber(port) if port != var.listen]
+  mesh_ports     = [19000, 20000, 20300, try(tonumber(var.environment.CONSUL_ECS_HEALTH_PORT), 22000)]
+
+  # The containers that map a port.
+  mapped_by = { for port in distinct(concat([local.port], local.own_ports, local.name_ports, local.upstream_ports, local.mesh_ports)) :
+    tostring(port) => [for m in local.tcp_mappings : m.container if m.first <= port && port <= m.last]
+  }
+
+  # The name ports at which the task listens too, beside the service's default port.
+  shared_ports = [for port in local.name_ports : port if port != local.port && (length(local.mapped_by[port]) > 0 || contains(local.own_ports, port))]
+
+  # A port without a mapping is the first application's.
+  trace          = var.listen == "trace"
+  loopback_ports = distinct(concat(local.shared_ports, [local.port], [for port in local.own_ports : port if var.outside == "closed"]))
+  first_app      = concat([for name in local.apps : name if !contains(local.finite, name)], [""])[0]
+  traced_ports   = { for port in local.loopback_ports : concat(local.mapped_by[port], [local.first_app])[0] => tostring(port)... if local.trace }
+  traced         = [for c in local.given : c if contains(keys(local.traced_ports), c.name)]
+}

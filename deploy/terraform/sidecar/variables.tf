@@ -1,0 +1,194 @@
+variable "mesh" {
+  description = "Settings that all services share. Usually the mesh output of the control-plane module."
+  type = object({
+    server_addr            = string # URL of the servers' API
+    consul_ecs_image       = string
+    consul_ecs_envoy_image = optional(string)           # by default consul_ecs_image, with -envoy after its repository
+    cluster                = optional(string)           # name of the Lictor cluster, for role_tags
+    https_ca_secret        = optional(string)           # ARN of the secret or parameter with the CA certificate; a public CA without one
+    ca_secret              = optional(string)           # the same for the servers' gRPC port, if it differs
+    grpc_port              = optional(number)           # 8503, or 8502 where server_addr has no TLS
+    server_id              = optional(string)           # ServerIDHeaderValue of the auth method
+    name_ports             = optional(list(number), []) # default of the variable name_ports
+  })
+
+  validation {
+    condition     = can(regex("^https?://[^/:]+(:[0-9]+)?$", var.mesh.server_addr))
+    error_message = "server_addr must be a URL without a path, such as https://server.lictor.internal:8501."
+  }
+}
+
+variable "service" {
+  description = "Name of the service in the mesh."
+  type        = string
+
+  validation {
+    condition     = can(regex("^[a-z0-9]([a-z0-9_-]*[a-z0-9])?$", var.service))
+    error_message = "service must contain only lower-case letters, digits, hyphens and underscores, and begin and end with a letter or digit."
+  }
+}
+
+variable "container_definitions" {
+  description = "The containers of an aws_ecs_task_definition, as JSON text or as a list. The output of the same name has the result."
+  type        = any
+  default     = []
+  nullable    = false
+
+  validation {
+    condition     = can([for c in concat(try(jsondecode(var.container_definitions), var.container_definitions), []) : keys(c)])
+    error_message = "container_definitions must be a list of containers, or valid JSON text of such a list. For the map of terraform-aws-modules/ecs, use container_map."
+  }
+}
+
+variable "container_map" {
+  description = "The container_definitions of terraform-aws-modules/ecs, version 5, 6 or 7. The output of the same name has the result."
+  type        = any
+  default     = {}
+  nullable    = false
+
+  validation {
+    condition     = can([for c in values(var.container_map) : keys(c)])
+    error_message = "container_map must be a map of containers. For a list or JSON text, use container_definitions."
+  }
+}
+
+variable "iam_roles" {
+  description = "ARNs of the roles that get an inline policy: task may read its own tags, and execution the CA certificate and the sidecar's images. A role that is left out is not changed."
+  type        = map(string) # a plan knows its keys before the roles exist
+  default     = {}
+  nullable    = false
+
+  validation {
+    condition     = can([for key, arn in var.iam_roles : regex("^(task|execution) arn:[a-z-]+:iam::[0-9]+:role/.+$", "${key} ${arn}")])
+    error_message = "iam_roles accepts the keys task and execution, each with the ARN of a role, not its name."
+  }
+}
+
+variable "apps" {
+  description = "Names of the containers that wait for the sidecar. Defaults to all but log routers and well-known monitoring agents."
+  type        = list(string)
+  default     = []
+  nullable    = false
+}
+
+variable "port" {
+  description = "Port that the application listens on. Defaults to the first entry in ports, then to the application's only TCP port mapping, then to 0."
+  type        = number
+  default     = null
+}
+
+variable "ports" {
+  description = "Named ports of a multi-port service, as name:port."
+  type        = list(string)
+  default     = []
+  nullable    = false
+
+  validation {
+    condition     = length(var.ports) <= 32 && length([for p in var.ports : p if !try(tonumber(regex("^[A-Za-z0-9][A-Za-z0-9_-]{0,62}:0*([1-9][0-9]*)$", p)[0]) <= 65535, false)]) == 0
+    error_message = "Each entry in ports must be name:port, with a name of 1 to 63 letters, digits, - and _, and a port from 1 to 65535. For the number of entries the limit is 32."
+  }
+}
+
+variable "name_ports" {
+  description = "Ports at which the application calls services by name. Defaults to those of mesh. See docs/ecs/names.md."
+  type        = list(number)
+  default     = null
+}
+
+variable "listen" {
+  description = "Where the application listens if it calls other services at its own port: loopback or port:N if you configure it that way, or trace to let consul-ecs move it to 127.0.0.1. With trace the task definition needs a volume named consul_data."
+  type        = string
+  default     = ""
+  nullable    = false
+
+  validation {
+    condition     = contains(["", "loopback", "trace"], var.listen) || try(tonumber(regex("^port:0*([1-9][0-9]*)$", var.listen)[0]) <= 65535, false)
+    error_message = "listen must be loopback, trace or port:N, with N from 1 to 65535."
+  }
+}
+
+variable "outside" {
+  description = "With listen: whether callers outside the mesh can reach the application's port, open (the default) or closed."
+  type        = string
+  default     = ""
+  nullable    = false
+
+  validation {
+    condition     = contains(["", "open", "closed"], var.outside)
+    error_message = "outside must be open or closed."
+  }
+}
+
+variable "upstreams" {
+  description = "Services that the application calls on localhost, in the syntax of lictor task-definition -upstream, such as db:5432."
+  type        = list(string)
+  default     = []
+  nullable    = false
+
+  validation {
+    condition     = can([for u in var.upstreams : regex("^[^:, ]+:[0-9]+(:[^:, ]+)?$", u)])
+    error_message = "Each upstream must be name[.namespace[.partition]]:port[:datacenter] or name[.namespace].PEER.peer:port."
+  }
+}
+
+variable "proxy" {
+  description = "builtin, which supports only TCP-level features, or envoy."
+  type        = string
+  default     = "builtin"
+  nullable    = false
+
+  validation {
+    condition     = contains(["builtin", "envoy"], var.proxy)
+    error_message = "proxy must be builtin or envoy."
+  }
+}
+
+variable "transparent" {
+  description = "Whether all of the task's traffic is redirected to the proxy. It requires the launch type EC2."
+  type        = bool
+  default     = false
+  nullable    = false
+}
+
+variable "partition" {
+  description = "Admin partition of the service. If only namespace is set, the partition is default."
+  type        = string
+  default     = null
+
+  validation {
+    condition     = var.partition == null || can(regex("^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$", var.partition))
+    error_message = "partition must contain only lower-case letters, digits and hyphens, and must not begin or end with a hyphen."
+  }
+}
+
+variable "namespace" {
+  description = "Namespace of the service. If only partition is set, the namespace is default."
+  type        = string
+  default     = null
+
+  validation {
+    condition     = var.namespace == null || can(regex("^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$", var.namespace))
+    error_message = "namespace must contain only lower-case letters, digits and hyphens, and must not begin or end with a hyphen."
+  }
+}
+
+variable "drain" {
+  description = "Whether a service with a port gets the container consul-ecs-drain, which delays the application's SIGTERM until callers have removed the task."
+  type        = bool
+  default     = true
+  nullable    = false
+}
+
+variable "reserve_memory" {
+  description = "Whether the added containers get a memoryReservation. ECS requires one if the task definition has no memory."
+  type        = bool
+  default     = false
+  nullable    = false
+}
+
+variable "environment" {
+  description = "Further variables of the sidecar, such as CONSUL_ECS_LOG_LEVEL. They override the module's, and an empty value removes one."
+  type        = map(string)
+  default     = {}
+  nullable    = false
+}

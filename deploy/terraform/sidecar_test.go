@@ -1,0 +1,189 @@
+package terraform
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+)
+
+const sidecarMesh = `"service": "web", "mesh": {"server_addr": "https://consul.internal:8501", "https_ca_secret": "` + arn + `ca",
+	"consul_ecs_image": "helper:1", "cluster": "prod"}`
+
+// sidecarPlan evaluates the module sidecar, and returns its errors. Each setting is a member of a JSON object; the last one wins.
+func sidecarPlan(t *testing.T, settings ...string) (plan, string) {
+	t.Helper()
+	m, variables := read(t, "sidecar"), "{"+strings.Join(append([]string{sidecarMesh}, settings...), ", ")+"}"
+	if failed := m.failedValidations(variables); failed != "" {
+		return plan{}, failed
+	}
+	p := m.plan(variables)
+	return p, m.failedPreconditions(variables, p.context.Variables["local"].AsValueMap())
+}
+
+func validSidecar(t *testing.T, settings ...string) plan {
+	t.Helper()
+	p, failed := sidecarPlan(t, settings...)
+	if failed != "" {
+		t.Fatalf("the module refuses %s: %s", settings, failed)
+	}
+	return p
+}
+
+func sidecarContainers(t *testing.T, containers string, settings ...string) []map[string]any {
+	t.Helper()
+	p := validSidecar(t, append(settings, `"container_definitions": `+containers)...)
+	return fromJSON[[]map[string]any](p.value("output.container_definitions", "value").(string))
+}
+
+func fromJSON[T any](text string) (value T) {
+	err := json.Unmarshal([]byte(text), &value)
+	return must(value, err)
+}
+
+func TestSidecar_KeepsOtherFields(t *testing.T) {
+	const unusual = `[{"name": "web", "image": "w", "futureField": {"a": [1, "2", null]}, "cpu": 0, "mountPoints": [], "user": null,
+		"dockerLabels": {"Mixed_Case": "${x} %{y} <ü>\n"}}]`
+	for _, containers := range []string{unusual, nulls, agents, migration} {
+		got := sidecarContainers(t, containers)
+		same(t, sidecarContainers(t, string(must(json.Marshal(containers)))), got) // as JSON text
+		for i, want := range fromJSON[[]map[string]any](containers) {
+			if !slices.Contains([]any{"dd", "fetch", "log"}, want["name"]) {
+				before, _ := want["dependsOn"].([]any)
+				want["dependsOn"] = append(before, map[string]any{"containerName": "consul-ecs-sidecar", "condition": "HEALTHY"})
+			}
+			same(t, got[i], want)
+		}
+	}
+}
+
+// The provider decodes keys in any case, so a second dependsOn would replace the team's DependsOn.
+func TestSidecar_KeysInAnyCase(t *testing.T) {
+	upper := strings.NewReplacer(`"name"`, `"Name"`, "dependsOn", "DependsOn", "containerName", "ContainerName", "healthCheck", "healthcheck",
+		"portMappings", "PortMappings", "containerPort", "ContainerPort", "protocol", "Protocol", "firelensC", "FirelensC")
+	lower := func(containers string) any {
+		return fromJSON[any](strings.ToLower(string(must(json.Marshal(sidecarContainers(t, containers))))))
+	}
+	for _, containers := range []string{agents, migration, worker} {
+		same(t, lower(upper.Replace(containers)), lower(containers))
+	}
+	if web := sidecarContainers(t, upper.Replace(migration))[1]; web["DependsOn"] != nil {
+		t.Errorf("web = %v, want only one spelling of dependsOn", web)
+	}
+}
+
+// In the spelling of each version of terraform-aws-modules/ecs, the map has all that the list has.
+func TestSidecar_MapEqualsList(t *testing.T) {
+	const containers = `[{"name": "log", "image": "l", "firelensConfiguration": {"type": "fluentbit"}},
+		{"name": "web", "image": "w", "entryPoint": ["/web"], "portMappings": [{"containerPort": 9090}],
+		 "healthCheck": {"command": ["CMD", "true"]}, "dependsOn": [{"containerName": "log", "condition": "START"}],
+		 "logConfiguration": {"logDriver": "awsfirelens", "options": {"Name": "x"}}}]`
+	for _, spelling := range []*strings.Replacer{
+		strings.NewReplacer("entryPoint", "entrypoint"),
+		strings.NewReplacer("entryPoint", "entrypoint", "dependsOn", "dependencies", "Conf", "_conf", "Mappings", "_mappings", "Check", "_check",
+			"Points", "_points", "Reservation", "_reservation", "Parameters", "_parameters", "RootFilesystem", "_root_filesystem"),
+	} {
+		input := map[string]any{"off": map[string]any{"create": false}}
+		for _, c := range fromJSON[[]map[string]any](spelling.Replace(containers)) {
+			input[c["name"].(string)] = c
+			delete(c, "name")
+		}
+		for _, settings := range []string{traced, `"transparent": true, "reserve_memory": true`, `"port": 80`, `"port": 0`} {
+			p := validSidecar(t, settings, `"container_map": `+string(must(json.Marshal(input))))
+			got, list := p.value("output.container_map", "value").(map[string]any), sidecarContainers(t, containers, settings)
+			if len(got) != len(list)+1 {
+				t.Errorf("%s: the map has %v, want off and the list's containers", settings, slices.Collect(maps.Keys(got)))
+			}
+			same(t, got["off"], input["off"])
+			same(t, got["consul-ecs-sidecar"].(map[string]any)[spelling.Replace("readonlyRootFilesystem")], false)
+			for _, want := range list {
+				c := got[want["name"].(string)].(map[string]any)
+				delete(want, "name")
+				for key, value := range want {
+					same(t, c[spelling.Replace(key)], value)
+				}
+			}
+		}
+	}
+}
+
+func TestSidecar_EnvoyImage(t *testing.T) {
+	for images, want := range map[string]string{
+		`"consul-ecs"`:               "consul-ecs-envoy",
+		`"host:5000/a/consul-ecs:1"`: "host:5000/a/consul-ecs-envoy:1",
+		`"a@sha256:1", "consul_ecs_envoy_image": "b@sha256:2"`: "b@sha256:2",
+	} {
+		got := sidecarContainers(t, simple, `"proxy": "envoy", "mesh": {"server_addr": "http://a", "consul_ecs_image": `+images+"}")
+		same(t, got[1]["image"], want)
+	}
+}
+
+func TestSidecar_Roles(t *testing.T) {
+	const repository = "arn:aws:ecr:eu-west-1:210987654321:repository/mesh/consul-ecs"
+	for mesh, want := range map[string]string{
+		`"a"`: "[{[sts:GetCallerIdentity] [*]}]",
+		`"a", "https_ca_secret": "` + arn + `ca:pem::"`: "[{[secretsmanager:GetSecretValue] [" + arn + "ca " + arn + "ca-??????]}]",
+		`"a", "https_ca_secret": "/mesh/ca"`:            "[{[ssm:GetParameters] [arn:aws:ssm:*:" + account + ":parameter/mesh/ca]}]",
+		`"210987654321.dkr.ecr.eu-west-1.amazonaws.com/mesh/consul-ecs:1"`: "[{[ecr:BatchCheckLayerAvailability ecr:BatchGetImage " +
+			"ecr:GetDownloadUrlForLayer] [" + repository + " " + repository + "-envoy]} {[ecr:GetAuthorizationToken] [*]}]",
+	} {
+		var got map[string][]struct{ Action, Resource []string }
+		validSidecar(t, `"container_definitions": `+simple, `"iam_roles": {"task": "`+role+`teams/t", "execution": "`+role+`e"}`,
+			`"mesh": {"server_addr": "https://a", "consul_ecs_image": `+mesh+"}").local("statements", &got)
+		if want = "map[execution:" + want + " task:[{[iam:GetRole] [" + role + "teams/t]}]]"; fmt.Sprint(got) != want {
+			t.Errorf("statements for %s = %v, want %s", mesh, got, want)
+		}
+	}
+}
+
+func TestSidecar_MeshOfControlPlane(t *testing.T) {
+	mesh := must(json.Marshal(controlPlane(t, `"name": "prod", "name_ports": [9090, 80]`).value("output.mesh", "value")))
+	settings := `"container_definitions": ` + simple + `, "mesh": ` + string(mesh)
+	p := validSidecar(t, settings, `"namespace": "art"`)
+	p.want("map[consul.hashicorp.com.namespace:art consul.hashicorp.com.service-name:web lictor.cluster:prod]", "output.role_tags", "value")
+	p.want("map[consul.hashicorp.com/namespace:art consul.hashicorp.com/partition:default]", "output.task_tags", "value")
+	p.want(false, "check.own_port", "assert", "condition")
+	for _, remedy := range []string{`"name_ports": []`, `"listen": "loopback"`} {
+		validSidecar(t, settings, remedy).want(true, "check.own_port", "assert", "condition")
+	}
+}
+
+func TestSidecar_Refused(t *testing.T) {
+	for _, tc := range []struct{ settings, cause string }{
+		{`"container_definitions": "[{"`, "valid JSON"},
+		{`"container_definitions": "{\"containerDefinitions\": []}"`, "must be a list"},
+		{`"container_definitions": []`, "Set either"},
+		{`"container_map": {"a": {}}`, "Set either"},
+		{`"container_definitions": [{"image": "a"}]`, "needs a name"},
+		{`"container_definitions": [{"name": "consul-ecs-sidecar"}]`, "already part of the mesh"},
+		{`"container_definitions": [` + strings.Repeat(`{"name": "a"}, `, 8) + simple[1:], "drain = false"},
+		{`"container_definitions": ` + several, "port: required"},
+		{`"container_definitions": ` + several + `, "port": 80, "apps": ["shop", "log"]`, "must start before the proxy"},
+		{`"container_definitions": ` + webWith(program, ranged) + `, "name_ports": [7005]`, "listens on port 7005"},
+		{`"container_definitions": ` + webWith(program, datadog) + `, "name_ports": [8126], "listen": "trace"`, "not part of the application"},
+		{`"container_definitions": ` + webWith(program+`, "mountPoints": [{"containerPath": "/consul/"}]`) + ", " + traced, "volume at /consul"},
+		{`"container_definitions": [], "container_map": {"a": {"port_mappings": [{"containerPort": 20000}]}}`, "20000 belongs to the mesh"},
+		{`"iam_roles": {"exec": "` + role + `e"}`, "task and execution"},
+		{`"iam_roles": {"task": null}`, "ARN of a role"},
+		{`"apps": ["wbe"]`, `no container "wbe"`},
+		{`"port": 70000`, "port: 70000 is not a port"},
+		{`"name_ports": [80.5]`, "name_ports: 80.5 is not a port"},
+		{`"name_ports": [-1]`, "name_ports: -1 is not a port"},
+		{`"name_ports": [22000]`, "22000 belongs to the mesh"},
+		{`"name_ports": [80], "transparent": true`, "cannot be combined"},
+		{`"upstreams": ["a:1234", "b:1234"]`, "1234 is used twice"},
+		{`"listen": "port:9090"`, "9090 is used twice"},
+		{`"listen": "loopback", "port": 0`, "has no port"},
+		{`"outside": "closed"`, "listens on 127.0.0.1"},
+		{`"ports": ["a:80", "A:81"]`, "given twice"},
+		{`"ports": ["a:80"], "port": 9090`, "not among ports"},
+		{traced, "set entryPoint"},
+		{`"proxy": "envoy", "mesh": {"server_addr": "http://a", "consul_ecs_image": "a@sha256:1"}`, "consul_ecs_envoy_image"},
+	} {
+		if _, failed := sidecarPlan(t, `"container_definitions": `+simple, tc.settings); !strings.Contains(failed, tc.cause) {
+			t.Errorf("%s: %q, want %q", tc.settings, failed, tc.cause)
+		}
+	}
+}
