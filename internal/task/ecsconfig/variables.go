@@ -18,6 +18,7 @@ const (
 	CAVariable         = "CONSUL_CACERT_PEM"
 	HTTPSCAVariable    = "CONSUL_HTTPS_CACERT_PEM"
 	GRPCCAVariable     = "CONSUL_GRPC_CACERT_PEM"
+	TokenVariable      = "CONSUL_HTTP_TOKEN"
 	PortVariable       = "CONSUL_ECS_PORT"
 	ProxyVariable      = "CONSUL_ECS_PROXY"
 	GatewayVariable    = "CONSUL_ECS_GATEWAY"
@@ -102,7 +103,7 @@ func Variables() []Variable {
 		{Name: HostsVariable, Help: "The task's hosts file, if it is not `/etc/hosts`."},
 		{Name: HTTPSCAVariable, Help: "Overrides `CONSUL_CACERT_PEM` for HTTPS."},
 		{Name: GRPCCAVariable, Help: "Overrides `CONSUL_CACERT_PEM` for gRPC."},
-		{Name: "CONSUL_HTTP_TOKEN", Help: "The ACL token of a task with `CONSUL_ECS_LOGIN=false`."},
+		{Name: TokenVariable, Help: "The ACL token of a task with `CONSUL_ECS_LOGIN=false`."},
 		{Name: EnvironmentVariable,
 			Help: "Any part of the JSON configuration, such as `{\"service\": {\"tags\": [\"v2\"]}}`. The other variables override it."},
 	}

@@ -70,7 +70,10 @@ func (d *decorator) findApps() {
 		if !slices.ContainsFunc(apps, func(name string) bool { return !d.runsToCompletion(name) }) {
 			d.Apps, agents = append(agents, apps...), nil // a collector that is a service of its own, and what prepares it
 		}
-		if others = append(others, agents...); len(others) > 0 {
+		if old := d.carriedApps(); len(old) > 0 && !slices.Equal(slices.Sorted(slices.Values(old)), slices.Sorted(slices.Values(d.Apps))) {
+			d.Apps = old
+			d.note("as in the input, the containers that wait for the proxy are %s; to change this, use -app", strings.Join(old, ", "))
+		} else if others = append(others, agents...); len(others) > 0 {
 			d.note("assumed that the application is %s, and that %s can start before the proxy is ready; to change this, use -app",
 				strings.Join(d.Apps, ", "), strings.Join(others, ", "))
 		}
@@ -187,7 +190,7 @@ func (d *decorator) delayShutdown(c *object, original taskdef.Container) error {
 		return fmt.Errorf("shutdown_delay: ECS kills container %q %ds after SIGTERM: raise its stopTimeout above the delay of %s",
 			original.Name, stop, d.delay)
 	}
-	if len(original.EntryPoint) == 0 {
+	if len(original.EntryPoint) == 0 && !slices.Contains(d.pinned, original.Name) {
 		d.note("container %q now starts through consul-ecs app-entrypoint, which replaces its image's ENTRYPOINT; "+
 			"if the image has one, copy it to entryPoint in the input", original.Name)
 	} else {

@@ -45,11 +45,13 @@ func (d *decorator) fill() error {
 	}
 	switch d.Kind {
 	case "", clientKind:
-		set(&d.EnvoyImage, defaultEnvoyImage)
-	case dataplaneKind:
+	case dataplaneKind, sidecarKind:
 		set(&d.CASecret, d.HTTPSCASecret)
 	default:
-		return fmt.Errorf("kind: %q must be %s or %s", d.Kind, clientKind, dataplaneKind)
+		return fmt.Errorf("kind: %q must be %s, %s or %s", d.Kind, sidecarKind, clientKind, dataplaneKind)
+	}
+	if err := d.chooseProxy(); err != nil {
+		return err
 	}
 	set(&d.ClientMethod, aclsetup.DefaultClientMethod)
 	set(&d.ServiceMethod, aclsetup.DefaultServiceMethod)
@@ -102,10 +104,10 @@ func (d *decorator) checkTask() error {
 	case d.transparent() && d.LaunchType == fargate:
 		return errors.New("transparent: Fargate does not grant NET_ADMIN, which traffic redirection needs: list the services that the " +
 			"application calls in upstreams, or use EC2")
-	case d.ServerID != "" && (d.Kind != dataplaneKind || !d.loggingIn()):
-		return errors.New("server_id: requires -kind dataplane and a login")
-	case d.transparent() && d.Kind != dataplaneKind:
-		return errors.New("transparent: requires -kind dataplane")
+	case d.ServerID != "" && (!d.withoutAgent() || !d.loggingIn()):
+		return errors.New("server_id: requires -kind sidecar or dataplane and a login")
+	case d.transparent() && !d.withoutAgent():
+		return errors.New("transparent: requires -kind sidecar or dataplane")
 	}
 	for _, r := range []struct{ key, setting, value string }{
 		{"taskRoleArn", "task_role", d.TaskRole}, {"executionRoleArn", "execution_role", d.ExecutionRole},
@@ -121,7 +123,7 @@ func (d *decorator) checkTask() error {
 		return errors.New("task_role: required: set -task-role to the ARN of the role with which the task logs in to the servers")
 	}
 	for _, v := range []struct{ setting, value string }{{"consul_image", d.ConsulImage}, {"consul_ecs_image", d.ConsulECSImage}} {
-		if v.value == "" && (v.setting != "consul_image" || d.Kind != dataplaneKind) {
+		if v.value == "" && (v.setting != "consul_image" || !d.withoutAgent()) {
 			return fmt.Errorf("%s: required", v.setting)
 		}
 	}
@@ -163,7 +165,7 @@ func (d *decorator) checkService() error {
 		d.note("%s: the servers accept such a long name only if the service exists already; for a new service, shorten -service", err)
 	}
 	for _, pair := range d.Meta {
-		if key, value, ok := strings.Cut(pair, "="); ok && d.Kind != dataplaneKind && (!metaKey.MatchString(key) || len(value) > 512) {
+		if key, value, ok := strings.Cut(pair, "="); ok && !d.withoutAgent() && (!metaKey.MatchString(key) || len(value) > 512) {
 			return fmt.Errorf("meta: %q: a key must have 1 to 128 letters, digits, - or _, and a value at most 512 bytes", key)
 		}
 	}
@@ -171,7 +173,7 @@ func (d *decorator) checkService() error {
 }
 
 func (d *decorator) checkServers() error {
-	if len(d.RetryJoin) == 0 && d.Kind != dataplaneKind {
+	if len(d.RetryJoin) == 0 && !d.withoutAgent() {
 		return errors.New("retry_join: required: set the server addresses that the agent joins")
 	}
 	for _, addr := range d.RetryJoin {
@@ -181,16 +183,31 @@ func (d *decorator) checkServers() error {
 	}
 	switch {
 	case d.keepServers:
-	case d.Kind == dataplaneKind && d.ServerAddr == "":
+	case d.withoutAgent() && d.ServerAddr == "":
 		return errors.New("server_addr: required: set the URL of the servers that the task connects to")
 	case d.loggingIn() && d.ServerAddr == "":
 		return errors.New("server_addr: required: set the URL of the servers that the task logs in to")
 	}
-	if d.ServerAddr != "" {
-		u, err := url.Parse(d.ServerAddr)
-		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-			return fmt.Errorf("server_addr: %q is not a URL such as https://consul.internal:8501", d.ServerAddr)
-		}
+	return d.checkServerAddr()
+}
+
+func (d *decorator) checkServerAddr() error {
+	if d.ServerAddr == "" {
+		return nil
+	}
+	address, problem := ecsconfig.ParseServerAddress(d.ServerAddr)
+	u, err := url.Parse(d.ServerAddr)
+	isURL := err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != ""
+	switch {
+	case problem != nil && (d.Kind == sidecarKind || !isURL):
+		return fmt.Errorf("server_addr: %w", problem)
+	case d.Kind == sidecarKind:
+		d.ServerAddr = address.String()
+	case !isURL:
+		return fmt.Errorf("server_addr: %q is not a URL such as https://consul.internal:8501", d.ServerAddr)
+	case problem != nil && d.Kind == dataplaneKind: // earlier releases accepted it
+		s := d.servers()
+		d.note("server_addr: %s. This task uses only the host %s, with the ports %d and %d", problem, s.Hosts, s.HTTP.Port, s.GRPC.Port)
 	}
 	return nil
 }
@@ -210,8 +227,8 @@ func (d *decorator) checkSecrets() error {
 		}
 	}
 	switch {
-	case (d.FollowSecrets || d.Script) && d.Kind == dataplaneKind:
-		return errors.New("-follow-secrets and -script configure the client agent, and -kind dataplane has none: remove them")
+	case (d.FollowSecrets || d.Script) && d.withoutAgent():
+		return fmt.Errorf("-follow-secrets and -script configure the client agent, and -kind %s has none: remove them", d.Kind)
 	case d.FollowSecrets && d.Script:
 		return errors.New("-follow-secrets cannot be combined with -script: remove one of them")
 	case any && !d.FollowSecrets && d.ExecutionRole == "" && d.def.text("executionRoleArn") == "":

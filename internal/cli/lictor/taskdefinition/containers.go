@@ -59,13 +59,13 @@ type mount struct {
 type containerHealth struct {
 	Command     []string `json:"command"`
 	Interval    int      `json:"interval"`
-	Timeout     int      `json:"timeout"`
+	Timeout     int      `json:"timeout,omitempty"`
 	Retries     int      `json:"retries"`
 	StartPeriod int      `json:"startPeriod"`
 }
 
 type linuxParameters struct {
-	InitProcessEnabled bool          `json:"initProcessEnabled"`
+	InitProcessEnabled bool          `json:"initProcessEnabled,omitempty"`
 	Capabilities       *capabilities `json:"capabilities,omitempty"`
 }
 
@@ -81,10 +81,11 @@ type ulimit struct {
 
 // Memory reservations in MiB, for tasks on EC2 without a memory limit.
 const (
-	clientMemory = 128
-	proxyMemory  = 96
-	helperMemory = 48
-	drainMemory  = 16
+	clientMemory  = 128
+	proxyMemory   = 96
+	sidecarMemory = 48 // without Envoy
+	helperMemory  = 48
+	drainMemory   = 16
 )
 
 const openFiles = 1 << 20 // open file limit for a proxy with many connections
@@ -93,7 +94,10 @@ const openFiles = 1 << 20 // open file limit for a proxy with many connections
 type secretSetting struct{ setting, variable, value string }
 
 func (d *decorator) secrets() []secretSetting {
-	if d.Kind == dataplaneKind {
+	if d.Kind == sidecarKind && d.CASecret == d.HTTPSCASecret {
+		return []secretSetting{{"https_ca_secret", ecsconfig.CAVariable, d.CASecret}}
+	}
+	if d.withoutAgent() {
 		return []secretSetting{
 			{"ca_secret", "CONSUL_GRPC_CACERT_PEM", d.CASecret}, {"https_ca_secret", "CONSUL_HTTPS_CACERT_PEM", d.HTTPSCASecret},
 			{"token_secret", "CONSUL_HTTP_TOKEN", d.TokenSecret},
@@ -112,17 +116,9 @@ func (d *decorator) addContainers() error {
 	if err != nil {
 		return err
 	}
-	var added []container
-	if d.Kind == dataplaneKind {
-		added = d.dataplaneContainers(config)
-	} else if added, err = d.agentContainers(config); err != nil {
+	added, err := d.meshContainers(config)
+	if err != nil {
 		return err
-	}
-	if d.drains() {
-		added = d.addIfRoom(added, d.drain(), "calls can fail while a task stops, unless shutdown_delay is set")
-	}
-	if d.startsEarly {
-		added = append(added, d.ready())
 	}
 	logs, err := d.logConfiguration()
 	if err != nil {
@@ -142,6 +138,27 @@ func (d *decorator) addContainers() error {
 	d.def.set("containerDefinitions", all)
 	return nil
 }
+
+// meshContainers returns the containers for the kind of task.
+func (d *decorator) meshContainers(config string) (added []container, err error) {
+	switch d.Kind {
+	case sidecarKind:
+		return d.sidecarContainers(config)
+	case dataplaneKind:
+		added = d.dataplaneContainers(config)
+	default:
+		added, err = d.agentContainers(config)
+	}
+	if d.drains() {
+		added = d.addIfRoom(added, d.drain(), withoutDrain)
+	}
+	if d.startsEarly {
+		added = append(added, d.ready())
+	}
+	return added, err
+}
+
+const withoutDrain = "calls can fail while a task stops, unless shutdown_delay is set"
 
 // agentContainers returns the containers of a task with a client agent.
 func (d *decorator) agentContainers(config string) ([]container, error) {
@@ -165,7 +182,12 @@ func (d *decorator) addIfRoom(added []container, c container, consequence string
 	return append(added, c)
 }
 
-func (d *decorator) drains() bool { return *d.Port != 0 && d.ShutdownDelay == "" }
+func (d *decorator) drains() bool {
+	if d.Drain != nil {
+		return *d.Port != 0 && *d.Drain
+	}
+	return *d.Port != 0 && (d.ShutdownDelay == "" || d.Kind == sidecarKind) // there it also has the health check of the port
+}
 
 // drain returns the container that delays the application's SIGTERM until callers have removed the instance. ECS stops
 // containers in the reverse order of their dependencies.
@@ -338,7 +360,7 @@ func (d *decorator) portHealthCheck() *containerHealth {
 
 // taskConfig is the part of CONSUL_ECS_CONFIG_JSON that a decorated task needs.
 type taskConfig struct {
-	BootstrapDir         string         `json:"bootstrapDir"`
+	BootstrapDir         string         `json:"bootstrapDir,omitempty"`
 	LogLevel             string         `json:"logLevel,omitempty"`
 	ConsulHTTPAddr       string         `json:"consulHTTPAddr,omitempty"`
 	ConsulCACertFile     string         `json:"consulCACertFile,omitempty"`
@@ -380,6 +402,9 @@ func (d *decorator) configJSON() (string, error) {
 		BootstrapDir: dataDir, LogLevel: strings.ToUpper(d.LogLevel), ConsulHTTPAddr: d.ServerAddr, HealthSyncContainers: d.HealthSync,
 		Service: configService{Name: d.Service, Port: *d.Port, Ports: d.ports, Tags: d.Tags, Namespace: d.Namespace, Partition: d.Partition},
 	}
+	if !d.needsDataVolume() {
+		c.BootstrapDir = ""
+	}
 	for _, pair := range d.Meta {
 		key, value, ok := strings.Cut(pair, "=")
 		if !ok || key == "" {
@@ -390,19 +415,19 @@ func (d *decorator) configJSON() (string, error) {
 		}
 		c.Service.Meta[key] = value
 	}
-	if d.HTTPSCASecret != "" && d.Kind != dataplaneKind {
+	if d.HTTPSCASecret != "" && !d.withoutAgent() {
 		c.ConsulCACertFile = dataDir + "/consul-https-ca-cert.pem"
 	}
 	if d.loggingIn() {
 		c.ConsulLogin = &configLogin{Enabled: true, Method: d.ServiceMethod, ServerID: d.ServerID}
-		if d.Partition != "" && d.Kind != dataplaneKind {
+		if d.Partition != "" && !d.withoutAgent() {
 			c.ConsulLogin.ExtraLoginFlags = []string{"-partition", d.Partition}
 		}
 	}
 	if d.PublicPort != ecsconfig.DefaultPublicPort {
 		c.Proxy.PublicListenerPort = d.PublicPort
 	}
-	if d.Kind == dataplaneKind {
+	if d.withoutAgent() {
 		c.ConsulHTTPAddr, c.ConsulServers, c.TransparentProxy = "", d.servers(), &configSwitch{Enabled: d.transparent()}
 		if d.transparent() {
 			c.TransparentProxy.ConsulDNS = &configSwitch{Enabled: true}
@@ -418,6 +443,9 @@ func (d *decorator) configJSON() (string, error) {
 	}
 	d.noteChanges(merged)
 	text := string(merged)
+	if d.Kind == sidecarKind { // ecsconfig.SidecarEnv validates it
+		return text, nil
+	}
 	if _, err := ecsconfig.Parse([]byte(text)); err != nil {
 		return "", fmt.Errorf("%s: %w", ecsconfig.EnvironmentVariable, err)
 	}

@@ -25,18 +25,23 @@ type controllerConfig struct {
 }
 
 // controller returns the task definition of the controller.
-func controller(s taskSettings) ([]byte, error) {
+func controller(s taskSettings) (out []byte, notes []string, err error) {
 	s.Kind = dataplaneKind // the controller connects to the servers like a task without a client agent
 	s.CPU, s.Memory = cmp.Or(s.CPU, "256"), cmp.Or(s.Memory, "512")
 	d := decorator{taskSettings: s}
 	d.def.set("family", "consul-ecs-controller")
 	if s.TokenSecret == "" {
-		return nil, errors.New("token_secret: required: set -token-secret to the ARN of a secret with a management token, " +
+		return nil, nil, errors.New("token_secret: required: set -token-secret to the ARN of a secret with a management token, " +
 			"which the controller needs to create auth methods and delete tokens")
 	}
-	for _, step := range []func() error{d.fill, d.checkTask, d.checkServers, d.checkSecrets, d.setPlacement} {
+	if err := d.fill(); err != nil {
+		return nil, nil, err
+	}
+	d.notes = nil // they are about an input
+	d.def.set("networkMode", "awsvpc")
+	for _, step := range []func() error{d.checkTask, d.checkServers, d.checkSecrets, d.setPlacement} {
 		if err := step(); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
 	config := controllerConfig{BootstrapDir: dataDir, LogLevel: strings.ToUpper(d.LogLevel), ConsulServers: d.servers()}
@@ -44,7 +49,7 @@ func controller(s taskSettings) ([]byte, error) {
 	config.Controller.PartitionsEnabled, config.Controller.Partition = d.Partition != "", d.Partition
 	text := string(rawJSON(config))
 	if _, err := ecsconfig.Parse([]byte(text)); err != nil {
-		return nil, fmt.Errorf("%s: %w", ecsconfig.EnvironmentVariable, err)
+		return nil, nil, fmt.Errorf("%s: %w", ecsconfig.EnvironmentVariable, err)
 	}
 	c := container{
 		Name: "consul-ecs-controller", Image: d.ConsulECSImage, Essential: true, Command: []string{"controller"},
@@ -59,5 +64,6 @@ func controller(s taskSettings) ([]byte, error) {
 		}
 	}
 	d.def.set("containerDefinitions", []container{c})
-	return indented(d.def)
+	out, err = indented(d.def)
+	return out, d.notes, err
 }

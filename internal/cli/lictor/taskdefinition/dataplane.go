@@ -9,7 +9,10 @@ import (
 const (
 	clientKind    = "client"
 	dataplaneKind = "dataplane"
+	sidecarKind   = "sidecar"
 )
+
+func (s *taskSettings) withoutAgent() bool { return s.Kind == dataplaneKind || s.Kind == sidecarKind }
 
 const (
 	defaultReadyPort = 22000 // port for readiness probes of the proxy
@@ -81,6 +84,9 @@ func (d *decorator) dataplaneContainers(config string) []container {
 	}
 	if len(d.NamePorts) > 0 { // root lets the group 0 write the task's hosts file
 		first.User, proxy.User = "0", "65532:0"
+	}
+	for _, c := range []*container{&first, &proxy, &last} {
+		d.addCarriedVariables(c)
 	}
 	return []container{first, proxy, last}
 }

@@ -3,7 +3,6 @@ package taskdefinition
 import (
 	"fmt"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/taskdef"
@@ -17,7 +16,8 @@ const (
 	sidecarProxy = "sidecar-proxy"
 	dataplane    = "consul-dataplane"
 	healthSync   = "consul-ecs-health-sync"
-	drain        = "consul-ecs-drain"
+	sidecar      = ecsconfig.SidecarContainer
+	drain        = ecsconfig.DrainContainer
 	ready        = "consul-ecs-ready"
 	dataVolume   = "consul_data"
 	binaryVolume = "consul_binary"
@@ -26,7 +26,7 @@ const (
 	copiedBinary = dataDir + "/consul-ecs"
 )
 
-var helperNames = []string{meshInit, consulClient, sidecarProxy, dataplane, healthSync, drain, ready}
+var helperNames = []string{meshInit, consulClient, sidecarProxy, dataplane, healthSync, sidecar, drain, ready}
 
 // decorator holds the state of one run.
 type decorator struct {
@@ -46,7 +46,8 @@ type decorator struct {
 	upstreams     []ecsconfig.Upstream
 	ports         []ecsconfig.Port
 	readyPort     int
-	startsEarly   bool // the application waits for the container consul-ecs-ready
+	startsEarly   bool     // the application waits for the container consul-ecs-ready
+	pinned        []string // containers whose command is from their image
 	proxyControls []taskdef.SystemControl
 }
 
@@ -60,10 +61,11 @@ func (d *decorator) decorateTask() error {
 	if err := d.setPlacement(); err != nil {
 		return err
 	}
-	volumes := []any{map[string]string{"name": dataVolume}}
-	if d.Script || slices.ContainsFunc(d.original.Containers, func(c taskdef.Container) bool {
-		return slices.ContainsFunc(c.MountPoints, func(m taskdef.MountPoint) bool { return m.Volume == binaryVolume })
-	}) {
+	var volumes []any
+	if d.needsDataVolume() {
+		volumes = append(volumes, map[string]string{"name": dataVolume})
+	}
+	if d.Script || d.mounts(binaryVolume) {
 		volumes = append(volumes, map[string]string{"name": binaryVolume})
 	}
 	if err := appendTo(&d.def, "volumes", volumes...); err != nil {
@@ -76,6 +78,9 @@ func (d *decorator) tags() []any {
 	type tag struct {
 		Key   string `json:"key"`
 		Value string `json:"value"`
+	}
+	if d.Kind == sidecarKind && d.Partition == "" { // the controller needs tags only to create namespaces
+		return nil
 	}
 	list := []any{tag{ecsconfig.TagMesh, "true"}}
 	if d.Service != d.def.text("family") {

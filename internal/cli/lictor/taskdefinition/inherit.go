@@ -29,6 +29,7 @@ type inherited struct {
 	RetryJoin     []string          `json:"retryJoin,omitempty"`
 	ShutdownDelay string            `json:"shutdownDelay,omitempty"`
 	Secrets       map[string]string `json:"secrets,omitempty"` // valueFrom by variable
+	Carried       *carried          `json:"carried,omitempty"`
 }
 
 // Settings in the start-up script of consul-client.
@@ -40,6 +41,9 @@ var (
 
 // readEarlier reads the settings in the mesh's containers of the input.
 func (d *decorator) readEarlier(helpers []taskdef.Container) error {
+	if d.Reset {
+		return nil
+	}
 	old := inherited{Kind: dataplaneKind, Secrets: map[string]string{}}
 	env, generated := map[string]string{}, false
 	for _, c := range helpers {
@@ -58,6 +62,9 @@ func (d *decorator) readEarlier(helpers []taskdef.Container) error {
 		delay, _, _ := splitEntrypoint(c.EntryPoint)
 		old.ShutdownDelay = cmp.Or(old.ShutdownDelay, delay)
 	}
+	if i := slices.IndexFunc(helpers, func(c taskdef.Container) bool { return c.IsSidecar() || c.Name == sidecar }); i >= 0 {
+		return d.readSidecar(helpers[i], &old, helpers)
+	}
 	text := env[ecsconfig.EnvironmentVariable]
 	if text == "" {
 		if len(helpers) > 0 {
@@ -75,6 +82,8 @@ func (d *decorator) readEarlier(helpers []taskdef.Container) error {
 	}
 	old.Datacenter, d.earlier = env["CONSUL_DATACENTER"], &old
 	switch stored := env[inheritedVariable]; {
+	case d.Kind == sidecarKind:
+		d.carry(&old, helpers)
 	case stored != "":
 		if err := json.Unmarshal([]byte(stored), &d.inherited); err != nil {
 			return fmt.Errorf("cannot parse the variable %s of the task definition: %w", inheritedVariable, err)
@@ -122,6 +131,11 @@ func (d *decorator) inherit() error {
 	if len(d.RetryJoin) == 0 {
 		d.Kind = cmp.Or(d.Kind, old.Kind)
 	}
+	if d.converting() {
+		if err := d.inheritCarried(&c); err != nil {
+			return err
+		}
+	}
 	d.Service, d.Port = cmp.Or(d.Service, c.Service.Name), cmp.Or(d.Port, original.Service.Port)
 	d.Namespace, d.Partition = cmp.Or(d.Namespace, c.Service.Namespace), cmp.Or(d.Partition, c.Service.Partition)
 	d.PublicPort, d.readyPort = cmp.Or(d.PublicPort, c.Proxy.PublicListenerPort), c.Proxy.HealthCheckPort
@@ -143,12 +157,12 @@ func (d *decorator) inherit() error {
 	if d.Upstreams == nil {
 		d.upstreams = original.Proxy.Upstreams
 	}
-	if d.Transparent == nil && d.Kind == dataplaneKind {
+	if d.Transparent == nil && d.withoutAgent() {
 		d.Transparent = new(c.TransparentProxy != nil && !c.TransparentProxy.Off())
 	}
 	switch {
 	case len(d.HealthSync) > 0:
-	case len(c.Service.Checks) > 0 && d.Kind != dataplaneKind:
+	case len(c.Service.Checks) > 0 && !d.withoutAgent():
 		d.HealthSync = []string{none} // the agent runs the checks
 	default:
 		d.HealthSync = slices.DeleteFunc(c.HealthSyncContainers, func(name string) bool { return d.container(name).HealthCheck == nil })
@@ -160,21 +174,24 @@ func (d *decorator) inherit() error {
 // inheritServers keeps the servers with their secrets, unless server_addr names other servers.
 func (d *decorator) inheritServers(c *ecsconfig.Config) {
 	old, addr := d.inherited, c.ConsulHTTPAddr
-	if s := c.ConsulServers; addr == "" && s != nil && !strings.HasPrefix(s.Hosts, ecsconfig.ExecHosts) {
+	if s := c.ConsulServers; addr == "" && s != nil && s.Hosts != "" && !strings.HasPrefix(s.Hosts, ecsconfig.ExecHosts) {
 		scheme := "https"
 		if s.HTTP.HTTPS != nil && !*s.HTTP.HTTPS {
 			scheme = "http"
 		}
 		addr = scheme + "://" + net.JoinHostPort(strings.Trim(s.Hosts, "[]"), strconv.Itoa(cmp.Or(s.HTTP.Port, 8501)))
 	}
-	if d.ServerAddr != "" && d.ServerAddr != addr {
+	given, err := ecsconfig.ParseServerAddress(d.ServerAddr)
+	respelled := d.Kind == sidecarKind && err == nil && given.String() == addr
+	if d.ServerAddr != "" && d.ServerAddr != addr && !respelled {
 		return
 	}
-	d.ServerAddr, d.keepServers = addr, c.ConsulServers != nil && d.Kind == dataplaneKind
+	d.ServerAddr, d.keepServers = addr, c.ConsulServers != nil && c.ConsulServers.Hosts != "" && d.withoutAgent()
 	if len(d.RetryJoin) == 0 {
 		d.RetryJoin = old.RetryJoin
 	}
-	if d.Login == nil && old.Secrets["CONSUL_HTTP_TOKEN"] == "" { // a login replaces the static token of versions before 0.5
+	// A login replaces the static token of versions before 0.5.
+	if d.Login == nil && (old.Secrets[ecsconfig.TokenVariable] == "" || d.converting() && old.Kind != clientKind) {
 		d.Login = &c.ConsulLogin.Enabled
 	}
 	d.CASecret = cmp.Or(d.CASecret, old.Secrets["CONSUL_GRPC_CACERT_PEM"], old.Secrets["CONSUL_CACERT_PEM"], old.Secrets["CONSUL_CACERT"])
@@ -192,13 +209,16 @@ func (d *decorator) mergeInherited(generated json.RawMessage) (json.RawMessage, 
 		return nil, err
 	}
 	skipped := []string{"name", "port", "tags", "meta", "namespace", "partition", "publicListenerPort", "upstreams", "enabled", "method"}
-	if d.Kind == dataplaneKind {
+	if d.withoutAgent() {
 		skipped = append(skipped, "checks", "extraLoginFlags")
 	} else {
 		skipped = append(skipped, "networkResilienceConfig", "healthCheckPort")
 	}
 	if len(d.HealthSync) > 0 {
 		skipped = append(skipped, "checks")
+	}
+	if d.Ports != nil {
+		skipped = append(skipped, "ports")
 	}
 	if d.ServerID != "" {
 		skipped = append(skipped, "serverIdHeaderValue")
@@ -253,13 +273,14 @@ func (d *decorator) noteChanges(config json.RawMessage) {
 	if after["proxy.publicListenerPort"] == nil {
 		after["proxy.publicListenerPort"] = float64(ecsconfig.DefaultPublicPort)
 	}
-	if d.Kind != dataplaneKind || after["proxy.healthCheckPort"] == nil {
+	if !d.withoutAgent() || after["proxy.healthCheckPort"] == nil {
 		after["proxy.healthCheckPort"] = float64(defaultReadyPort)
 	}
 	var kept []string
 	for _, path := range slices.Sorted(maps.Keys(before)) {
 		was, is := before[path], after[path]
 		switch {
+		case path == "bootstrapDir" && d.converting():
 		case reflect.DeepEqual(was, is):
 			kept = append(kept, path)
 		case strings.HasSuffix(path, "extraLoginFlags"), strings.HasSuffix(path, "checks"): // they can contain secrets
@@ -270,12 +291,15 @@ func (d *decorator) noteChanges(config json.RawMessage) {
 			d.note("changed %s from %.300s to %.300s", path, rawJSON(was), rawJSON(is))
 		}
 	}
-	if d.inherited != nil {
+	if d.converting() {
+		d.noteCarried()
+	} else if d.inherited != nil {
 		d.note("kept these consul-ecs settings from the input task definition (-kind %s): %s",
 			cmp.Or(d.Kind, clientKind), strings.Join(kept, ", "))
 	}
 	for _, name := range slices.Sorted(maps.Keys(d.earlier.Secrets)) {
-		if !slices.ContainsFunc(d.secrets(), func(s secretSetting) bool { return s.value == d.earlier.Secrets[name] }) {
+		used := slices.ContainsFunc(d.secrets(), func(s secretSetting) bool { return s.value == d.earlier.Secrets[name] })
+		if !used && !d.carriesVariable(name) {
 			d.note("the secret %s is no longer used: only the previous mesh containers of this task definition needed it", name)
 		}
 	}

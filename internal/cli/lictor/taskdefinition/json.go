@@ -115,7 +115,7 @@ func rawJSON(v any) json.RawMessage {
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n"))
 }
 
-// appendTo appends values to the list at key.
+// appendTo appends values to the list at key, and removes a list that stays empty.
 func appendTo(o *object, key string, values ...any) error {
 	var list []json.RawMessage
 	if err := o.get(key, &list); err != nil {
@@ -124,7 +124,9 @@ func appendTo(o *object, key string, values ...any) error {
 	for _, v := range values {
 		list = append(list, rawJSON(v))
 	}
-	o.set(key, list)
+	if o.set(key, list); len(list) == 0 {
+		o.remove(key)
+	}
 	return nil
 }
 

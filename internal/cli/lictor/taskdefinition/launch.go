@@ -141,8 +141,12 @@ func (d *decorator) setPlacement() error {
 
 // fargateOverridden reports whether the definition requires Fargate, and the result has settings that Fargate rejects.
 func (d *decorator) fargateOverridden() bool {
+	longestStop := d.stopAfterApps(healthSyncStop)
+	if d.Kind == sidecarKind {
+		longestStop = d.stopAfterApps(0)
+	}
 	return slices.Contains(d.original.RequiresCompatibilities, fargate) &&
-		(d.transparent() || len(d.original.FargateProblems()) > 0 || d.stopAfterApps(healthSyncStop) > fargateMaxStop)
+		(d.transparent() || len(d.original.FargateProblems()) > 0 || longestStop > fargateMaxStop)
 }
 
 // replace sets a value, with a note if there was another one.

@@ -17,7 +17,7 @@ import (
 const listenChoices = `, so its calls to other services on that port would reach itself. Choose how to free the port:
   listen = "loopback"   you configure it to listen on 127.0.0.1:%[1]d
   listen = "port:%[2]d"  you configure it to listen on another port
-  listen = "trace"      consul-ecs moves it to 127.0.0.1:%[1]d; the container needs an entryPoint or a command
+  listen = "trace"      consul-ecs moves it to 127.0.0.1:%[1]d
 Load balancers and other callers still reach it at port %[1]d. Common settings:
   Spring Boot   SERVER_ADDRESS=127.0.0.1 or SERVER_PORT=%[2]d
   ASP.NET Core  ASPNETCORE_URLS=http://127.0.0.1:%[1]d
@@ -59,8 +59,8 @@ func (d *decorator) checkNames(taken map[int]string) error {
 	moved := a.MovedPort()
 	onLoopback := d.Listen != "" && moved == 0
 	switch {
-	case d.Kind != dataplaneKind:
-		return errors.New("name_ports, listen: these settings require -kind dataplane")
+	case !d.withoutAgent():
+		return errors.New("name_ports, listen: these settings require -kind sidecar or dataplane")
 	case d.transparent():
 		return errors.New("name_ports and listen cannot be combined with -transparent: remove them and call NAME.virtual.consul, " +
 			"or remove -transparent")
@@ -73,6 +73,9 @@ func (d *decorator) checkNames(taken map[int]string) error {
 		switch other := d.mappedBy(port); {
 		case port < 1 || port > math.MaxUint16:
 			return fmt.Errorf("name_ports: %d is not a port from 1 to 65535", port)
+		case d.Kind == sidecarKind && d.Listen == "" && (port == *d.Port || d.hasNamedPort(port)):
+			d.note("port %d is in name_ports, but stays the application's: the task cannot call other services by name on it. "+
+				"If it has to, set -listen", port)
 		case port == *d.Port && d.Listen == "":
 			return fmt.Errorf("listen must be set: the application listens on port %[1]d, which is also in name_ports"+listenChoices, port,
 				sparePort(port))
@@ -137,7 +140,7 @@ func (d *decorator) traceContainers() error {
 			return err
 		}
 		if _, _, delayed := splitEntrypoint(entry); !delayed {
-			if len(entry) == 0 {
+			if len(entry) == 0 && !slices.Contains(d.pinned, original.Name) {
 				d.note("container %q now starts through consul-ecs app-entrypoint, which replaces its image's ENTRYPOINT; "+
 					"if the image has one, copy it to entryPoint in the input", original.Name)
 			}

@@ -42,7 +42,7 @@ func TestNames_Invalid(t *testing.T) {
 		"-name-port 19000":                                "belongs to the dataplane",
 		"-name-port 1234":                                 "belongs to upstream stock",
 		"-name-port 9090 -port 9000":                      `container "web" listens on port 9090`,
-		"-name-port 80 -kind client":                      "require -kind dataplane",
+		"-name-port 80 -kind client":                      "require -kind sidecar or dataplane",
 		"-name-port 80 -transparent -launch-type EC2":     "cannot be combined with -transparent",
 		"-name-port 80 -listen port:80":                   "port 80 belongs to name_ports",
 		"-name-port 9090 -listen port:9090":               "belongs to the application",

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/lib/taskdef"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
 
 // Ports of the agent and of Envoy's admin API.
@@ -63,8 +64,8 @@ func (d *decorator) findPort() error {
 // checkPorts returns an error if two listeners of the task have the same port.
 func (d *decorator) checkPorts() error {
 	owner, tcp, udp := "the agent and Envoy", reservedPorts, reservedUDPPorts
-	if d.Kind == dataplaneKind {
-		owner, tcp, udp = "the dataplane", append([]int{d.readyPort}, dataplanePorts...), nil
+	if d.withoutAgent() {
+		owner, tcp, udp = "the "+d.Kind, append([]int{d.readyPort}, dataplanePorts...), nil
 	}
 	taken := map[int]string{}
 	for _, port := range tcp {
@@ -136,8 +137,10 @@ func mapsPort(c taskdef.Container, port int) bool {
 	})
 }
 
-// allowLowPorts sets the proxy's kernel parameter if it listens below 1024, which on ECS only root may do.
-func (d *decorator) allowLowPorts() error {
+const firstUnprivilegedPort = 1024
+
+// lowestPort returns the lowest port at which the proxy listens.
+func (d *decorator) lowestPort() int {
 	lowest := min(d.PublicPort, d.readyPort)
 	for _, u := range d.upstreams {
 		lowest = min(lowest, u.LocalBindPort)
@@ -148,7 +151,13 @@ func (d *decorator) allowLowPorts() error {
 	if d.Listen != "" {
 		lowest = min(lowest, *d.Port, d.localPort())
 	}
-	if lowest >= 1024 {
+	return lowest
+}
+
+// allowLowPorts sets the proxy's kernel parameter if it listens below 1024, which on ECS only root may do.
+func (d *decorator) allowLowPorts() error {
+	lowest := d.lowestPort()
+	if lowest >= firstUnprivilegedPort || d.Kind == sidecarKind { // a sidecar starts as root
 		return nil
 	}
 	for _, c := range d.original.Containers { // the containers share the parameter, and the last one to start sets it
@@ -169,9 +178,9 @@ func (d *decorator) allowLowPorts() error {
 func (d *decorator) recommendEnvoy() error {
 	for _, c := range d.original.Containers {
 		for _, m := range c.PortMappings {
-			if m.AppProtocol != "" && d.Kind == dataplaneKind && d.EnvoyImage == "" {
-				d.note("container %q has the appProtocol %s: Envoy is recommended, with -envoy-image %s. The built-in proxy forwards TCP, "+
-					"without routes, retries or L7 intentions", c.Name, m.AppProtocol, defaultEnvoyImage)
+			if m.AppProtocol != "" && d.Proxy == ecsconfig.ProxyBuiltin {
+				d.note("container %q has the appProtocol %s: Envoy is recommended, with -proxy envoy. The built-in proxy forwards TCP, "+
+					"without routes, retries or L7 intentions", c.Name, m.AppProtocol)
 				return nil
 			}
 		}

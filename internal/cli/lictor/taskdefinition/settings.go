@@ -8,13 +8,17 @@ import (
 
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/lib/fields"
+	"github.com/lictor/lictor/internal/lib/registry"
 	"github.com/lictor/lictor/internal/lib/textfile"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 )
 
 // taskSettings are the settings of lictor task-definition. Each is a flag, and a key of the file of -config.
 type taskSettings struct {
-	Kind string `json:"kind"` // "" is clientKind
+	Kind  string `json:"kind"` // "" is clientKind
+	Proxy string `json:"proxy"`
+	Drain *bool  `json:"drain"`
+	Reset bool   `json:"reset"`
 
 	Service    string   `json:"service"`
 	Port       *int     `json:"port"`
@@ -59,10 +63,13 @@ type taskSettings struct {
 	CPU           string `json:"cpu"`
 	Memory        string `json:"memory"`
 
-	ConsulImage    string `json:"consul_image"`
-	ConsulECSImage string `json:"consul_ecs_image"`
-	EnvoyImage     string `json:"envoy_image"`
-	Script         bool   `json:"script"`
+	ConsulImage         string `json:"consul_image"`
+	ConsulECSImage      string `json:"consul_ecs_image"`
+	ConsulECSEnvoyImage string `json:"consul_ecs_envoy_image"`
+	EnvoyImage          string `json:"envoy_image"`
+	Script              bool   `json:"script"`
+
+	readImage func(image, architecture string) (registry.Config, error) // may be nil
 }
 
 // Types of settings.
@@ -83,11 +90,17 @@ type setting struct {
 }
 
 var taskSettingFlags = []setting{
-	{"kind", "kind", textSetting, "`kind` of task: client (default) runs a client agent; dataplane connects to the servers directly; " +
-		"controller is needed once per ECS cluster with dataplane tasks, and needs no FILE"},
+	{"kind", "kind", textSetting, "`kind` of task: sidecar (recommended) connects to the servers from one container; dataplane does " +
+		"the same from several; client (default) runs a client agent; controller is needed once per ECS cluster with sidecar or " +
+		"dataplane tasks, and needs no FILE"},
+	{"proxy", "proxy", textSetting, "`name` of the proxy, for -kind sidecar or dataplane: builtin forwards TCP; envoy adds routes, " +
+		"retries and L7 intentions (default: builtin, or envoy with -envoy-image)"},
+	{"drain", "drain", boolSetting, "add consul-ecs-drain, which delays the application's SIGTERM until callers have removed the task; " +
+		"use -drain=false to leave it out"},
+	{"reset", "reset", boolSetting, "ignore the settings of the mesh's containers in FILE, so that only flags and -config apply"},
 	{"service", "service", textSetting, "`name` of the service (default: the task family in lower case)"},
 	{"port", "port", numberSetting, "`port` of the service (default: the application's only TCP port mapping)"},
-	{"named-port", "ports", listSetting, "name and number of one of the service's ports, as `name:port`, for -kind dataplane; " +
+	{"named-port", "ports", listSetting, "name and number of one of the service's ports, as `name:port`, for -kind sidecar or dataplane; " +
 		"the first one is the service's default port unless -port is set; can be repeated"},
 	{"tag", "tags", listSetting, "`tag` of the service; can be repeated"},
 	{"meta", "meta", listSetting, "`key=value` of the service's metadata; can be repeated"},
@@ -96,7 +109,7 @@ var taskSettingFlags = []setting{
 		"For a named port, append its name, as in api:9191/grpc. Use none for no upstreams; can be repeated"},
 	{"name-port", "name_ports", listSetting, "`port` at which the application calls mesh services by host name, " +
 		"such as 8080 for http://api:8080 (see Names in proxy-defaults), " +
-		"for -kind dataplane; can be repeated"},
+		"for -kind sidecar or dataplane; can be repeated"},
 	{"listen", "listen", textSetting,
 		"`mode` that resolves the conflict if the application listens on a -name-port, which the proxy also needs: loopback (you bind " +
 			"the application to 127.0.0.1), port:N (you move it to port N), or trace (consul-ecs binds it to 127.0.0.1 for you)"},
@@ -113,7 +126,7 @@ var taskSettingFlags = []setting{
 	{"region", "region", textSetting, "AWS `region` of -log-group (default: AWS_REGION)"},
 	{"server-addr", "server_addr", textSetting, "`URL` of the servers' API, for logins"},
 	{"grpc-port", "grpc_port", numberSetting,
-		"gRPC `port` of the servers, for -kind dataplane (default: 8503, or 8502 if -server-addr uses http)"},
+		"gRPC `port` of the servers, for -kind sidecar or dataplane (default: 8503, or 8502 if -server-addr uses http)"},
 	{"retry-join", "retry_join", listSetting, "`address` of servers that the agent joins, or provider=aws …; can be repeated"},
 	{"datacenter", "datacenter", textSetting, "`name` of the datacenter (default: dc1)"},
 	{"partition", "partition", textSetting, "admin `partition` of the task"},
@@ -136,7 +149,8 @@ var taskSettingFlags = []setting{
 		"wraps its entryPoint (default: a separate container, consul-ecs-drain, delays the shutdown)"},
 	{"launch-type", "launch_type", textSetting,
 		"launch `type`: FARGATE, EC2 or MANAGED_INSTANCES (default: the value in FILE, or FARGATE if the task can run there)"},
-	{"transparent", "transparent", boolSetting, "redirect all of the task's traffic to its proxy, so that the application calls http://NAME.virtual.consul; for -kind dataplane on EC2"},
+	{"transparent", "transparent", boolSetting, "redirect all of the task's traffic to its proxy, so that the application calls " +
+		"http://NAME.virtual.consul; for -kind sidecar or dataplane on EC2"},
 	{"arch", "arch", textSetting, "CPU `architecture` of the task: amd64 or arm64 (default: the value in FILE)"},
 	{"task-role", "task_role", textSetting, "`ARN` of the task role, with which the task logs in"},
 	{"execution-role", "execution_role", textSetting, "`ARN` of the execution role, with which ECS reads secrets"},
@@ -144,8 +158,10 @@ var taskSettingFlags = []setting{
 	{"memory", "memory", textSetting, "memory of the task in `MiB`"},
 	{"consul-image", "consul_image", textSetting, "Lictor's consul `image`, which contains the consul and consul-ecs binaries"},
 	{"consul-ecs-image", "consul_ecs_image", textSetting, "Lictor's consul-ecs `image`"},
+	{"consul-ecs-envoy-image", "consul_ecs_envoy_image", textSetting,
+		"`image` of a sidecar with -proxy envoy (default: -consul-ecs-image with -envoy after the repository)"},
 	{"envoy-image", "envoy_image", textSetting,
-		"Envoy `image` (default: " + defaultEnvoyImage + ", or the built-in proxy with -kind dataplane)"},
+		"Envoy `image`, for -kind client or dataplane (default: " + defaultEnvoyImage + ")"},
 	{"script", "script", boolSetting,
 		"start the client agent with the shell script from Consul's guide for ECS, instead of the command consul-ecs client"},
 }

@@ -13,6 +13,9 @@ var imageWithoutAwait = regexp.MustCompile(`:v?0[.]1[.][0-9]+[^/]*$`)
 // proxy's first health check after 5 s, so the application waits for a container that ends when the proxy is ready,
 // wherever that is possible (decision 79).
 func (d *decorator) planStart() []any {
+	if d.Kind == sidecarKind {
+		return []any{dependency{sidecar, "HEALTHY"}}
+	}
 	initialized := dependency{meshInit, "SUCCESS"}
 	if d.Kind != dataplaneKind {
 		return []any{initialized, dependency{sidecarProxy, "HEALTHY"}}

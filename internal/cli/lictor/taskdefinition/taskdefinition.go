@@ -13,6 +13,7 @@ import (
 
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/registry"
 	"github.com/lictor/lictor/internal/lib/textfile"
 )
 
@@ -20,38 +21,40 @@ import (
 const maxTaskDefinition = 1 << 20
 
 // Command returns lictor task-definition.
-func Command() *command.Command {
+func Command() *command.Command { return newCommand(registry.ReadConfig) }
+
+func newCommand(readImage imageReader) *command.Command {
 	flags := flagValues{}
 	var config, out string
 	return &command.Command{
 		Name: "task-definition", Args: "FILE|-", Short: "Add the mesh to an ECS task definition",
 		Long: "FILE is the input of aws ecs register-task-definition or the output of describe-task-definition; - reads\n" +
-			"standard input. The result has what the mesh needs: the containers consul-ecs-mesh-init,\n" +
-			"consul-client, sidecar-proxy, consul-ecs-health-sync and consul-ecs-drain, their volumes, secrets and health checks,\n" +
-			"task tags, and a dependency of the application on its proxy. Mesh containers from an earlier run are\n" +
-			"replaced, consul-ecs settings are kept, and App Mesh is removed. Notes on standard error list what\n" +
-			"else was removed, changed or assumed.\n\n" +
+			"standard input. With -kind sidecar, the result has the containers consul-ecs-sidecar and consul-ecs-drain,\n" +
+			"and the application waits for the sidecar. The other kinds add up to five containers, a volume and task tags.\n" +
+			"Mesh containers in FILE are replaced, and App Mesh is removed. The settings of a sidecar or of consul-ecs\n" +
+			"are kept. Notes on standard error list what else was removed, changed or assumed.\n\n" +
 			"Pass settings as flags or in an HCL or JSON file with -config. Flags override the file:\n\n" +
-			"  service           = \"shop\"\n" +
-			"  upstreams         = [\"stock:1234\"]\n" +
-			"  server_addr       = \"https://consul.internal:8501\"\n" +
-			"  retry_join        = [\"consul.internal\"]\n" +
-			"  ca_secret         = \"arn:aws:secretsmanager:…:secret:consul-ca-cert\"\n" +
-			"  https_ca_secret   = \"arn:aws:secretsmanager:…:secret:consul-ca-cert\"\n" +
-			"  gossip_key_secret = \"arn:aws:secretsmanager:…:secret:consul-gossip-key\"\n" +
-			"  consul_image      = \"123456789012.dkr.ecr.us-east-1.amazonaws.com/consul:0.2.0\"\n" +
-			"  consul_ecs_image  = \"123456789012.dkr.ecr.us-east-1.amazonaws.com/consul-ecs:0.2.0\"",
+			"  kind             = \"sidecar\"\n" +
+			"  service          = \"shop\"\n" +
+			"  upstreams        = [\"stock:1234\"]\n" +
+			"  server_addr      = \"https://consul.internal:8501\"\n" +
+			"  https_ca_secret  = \"arn:aws:secretsmanager:…:secret:consul-ca-cert\"\n" +
+			"  consul_ecs_image = \"123456789012.dkr.ecr.us-east-1.amazonaws.com/consul-ecs:VERSION\"",
 		Flags: func(fs *flag.FlagSet) {
 			fs.StringVar(&config, "config", "", "settings `file`, in HCL or JSON")
 			fs.StringVar(&out, "o", "-", "output `file`; - for standard output")
 			flags.register(fs)
 		},
-		Run: func(_ context.Context, env *command.Env, args []string) error {
+		Run: func(ctx context.Context, env *command.Env, args []string) error {
 			settings, err := flags.settings(config)
 			if err != nil {
 				return err
 			}
-			made, err := define(env, args, *settings)
+			settings.ReadImagesWith(ctx, env.Getenv, readImage)
+			made, notes, err := define(env, args, *settings)
+			for _, note := range notes {
+				command.Fprintf(env.Err, "Note: %s\n", note)
+			}
 			if err != nil {
 				return err
 			}
@@ -65,29 +68,25 @@ func Command() *command.Command {
 }
 
 // define returns the controller's task definition, or the decorated definition from args.
-func define(env *command.Env, args []string, s taskSettings) ([]byte, error) {
+func define(env *command.Env, args []string, s taskSettings) (out []byte, notes []string, err error) {
 	s.Region = cmp.Or(s.Region, env.Getenv("AWS_REGION"), env.Getenv("AWS_DEFAULT_REGION"))
 	switch {
 	case s.Kind == controllerKind && len(args) > 0:
-		return nil, errors.New("-kind controller does not accept a FILE")
+		return nil, nil, errors.New("-kind controller does not accept a FILE")
 	case s.Kind == controllerKind && s.ServerID != "":
-		return nil, errors.New("-kind controller does not log in, so it does not accept -server-id")
+		return nil, nil, errors.New("-kind controller does not log in, so it does not accept -server-id")
 	case s.Kind == controllerKind:
 		return controller(s)
 	case len(args) != 1:
-		return nil, command.UsageErrorf("exactly one FILE is required, or - for the standard input")
+		return nil, nil, command.UsageErrorf("exactly one FILE is required, or - for the standard input")
 	case s.TokenSecret != "" || s.RolePath != "":
-		return nil, errors.New("-token-secret and -role-path require -kind controller")
+		return nil, nil, errors.New("-token-secret and -role-path require -kind controller")
 	}
 	text, err := readInput(env, args[0])
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	decorated, notes, err := decorate(text, s)
-	for _, note := range notes {
-		command.Fprintf(env.Err, "Note: %s\n", note)
-	}
-	return decorated, err
+	return decorate(text, s)
 }
 
 func readInput(env *command.Env, name string) ([]byte, error) {
@@ -112,7 +111,7 @@ func decorate(text []byte, s taskSettings) (out []byte, notes []string, err erro
 	}
 	for _, step := range []func() error{
 		d.normalize, d.undecorate, d.inherit, d.fill, d.check, d.allowLowPorts, d.addLogs, d.decorateTask, d.completeContainers,
-		d.decorateApps, d.traceContainers, d.addContainers, d.checkLimits,
+		d.pinCommands, d.decorateApps, d.traceContainers, d.addContainers, d.checkLimits,
 	} {
 		if err := step(); err != nil {
 			return nil, nil, err

@@ -30,7 +30,7 @@ const definitions = "testdata"
 func decorateCommand(in string, args ...string) (out, complaint string, code int) {
 	var o, e bytes.Buffer
 	env := &command.Env{In: strings.NewReader(in), Out: &o, Err: &e, Getenv: func(string) string { return "" }}
-	root := &command.Command{Name: "lictor", Sub: []*command.Command{Command()}}
+	root := &command.Command{Name: "lictor", Sub: []*command.Command{newCommand(fakeRegistry)}}
 	code = command.Run(context.Background(), env, root, append([]string{"task-definition"}, args...))
 	return o.String(), e.String(), code
 }
@@ -391,9 +391,9 @@ func TestTaskDefinition_Invalid(t *testing.T) {
 		{"ECS Anywhere", with(`"cpu"`, `"requiresCompatibilities":["EXTERNAL"],"networkMode":"bridge","cpu"`), nil, "external instances (ECS Anywhere) do not have the network mode awsvpc"},
 		{"ECS Anywhere beside EC2", with(`"cpu"`, `"requiresCompatibilities":["EC2","EXTERNAL"],"cpu"`), nil, "ECS Anywhere"},
 		{"transparent on Fargate", web, []string{"-kind=dataplane", "-transparent"}, "transparent: Fargate does not grant NET_ADMIN"},
-		{"transparent with an agent", web, []string{"-transparent", "-launch-type=EC2"}, "transparent: requires -kind dataplane"},
+		{"transparent with an agent", web, []string{"-transparent", "-launch-type=EC2"}, "transparent: requires -kind sidecar or dataplane"},
 		{"an invalid architecture", web, []string{"-arch=mips"}, `arch: "mips" must be amd64 or arm64`},
-		{"an invalid kind", web, []string{"-kind=agentless"}, `kind: "agentless" must be client or dataplane`},
+		{"an invalid kind", web, []string{"-kind=agentless"}, `kind: "agentless" must be sidecar, client or dataplane`},
 		{"a dataplane without servers", web, []string{"-kind=dataplane", "-login=false", "-server-addr="}, "server_addr: required"},
 		{"a dataplane that follows secrets", web, []string{"-kind=dataplane", "-follow-secrets"},
 			"-follow-secrets and -script configure the client agent, and -kind dataplane has none"},
@@ -491,7 +491,9 @@ func TestTaskSettingsFile_Invalid(t *testing.T) {
 func TestSettings_HaveFlags(t *testing.T) {
 	var keys []string
 	for f := range reflect.TypeFor[taskSettings]().Fields() {
-		keys = append(keys, f.Tag.Get("json"))
+		if f.IsExported() {
+			keys = append(keys, f.Tag.Get("json"))
+		}
 	}
 	for _, s := range taskSettingFlags {
 		i := slices.Index(keys, s.key)
@@ -516,13 +518,12 @@ func FuzzDecorate(f *testing.F) {
 		s := taskSettings{
 			Login: &off, RetryJoin: []string{"s"}, ConsulImage: "c", ConsulECSImage: "e", CPU: "256", Memory: "512", ShutdownDelay: "1s",
 		}
-		once, _, err := decorate(text, s)
-		if err != nil {
-			return
-		}
-		twice, _, err := decorate(once, s)
-		if err != nil || !bytes.Equal(once, twice) {
-			t.Errorf("%v\n%s\n%s", err, once, twice)
+		for _, s.Kind = range []string{"", sidecarKind} {
+			once, _, err := decorate(text, s)
+			if twice, _, again := decorate(once, s); err == nil && !bytes.Equal(once, twice) {
+				t.Errorf("%v\n%s\n%s", again, once, twice)
+			}
+			s.ServerAddr = "s"
 		}
 	})
 }

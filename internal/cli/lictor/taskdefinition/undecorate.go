@@ -23,7 +23,7 @@ func imageName(image string) string {
 // isHelper reports whether a container belongs to Lictor or consul-ecs. Definitions that are written by hand have
 // other names than the modules.
 func isHelper(c taskdef.Container) bool {
-	return c.Name != sidecarProxy && slices.Contains(helperNames, c.Name) || c.Name == controlPlane ||
+	return c.Name != sidecarProxy && slices.Contains(helperNames, c.Name) || c.Name == controlPlane || c.IsSidecar() ||
 		slices.Contains([]string{"consul-ecs", "consul-dataplane"}, imageName(c.Image)) && !slices.Contains(c.EntryPoint, "app-entrypoint") ||
 		slices.Contains(c.EntryPoint, "envoy-entrypoint")
 }
@@ -52,7 +52,7 @@ func (d *decorator) undecorate() error {
 			return fmt.Errorf("containerDefinitions[%d].name: required", i)
 		case c.Name == sidecarProxy && !inMesh:
 			return fmt.Errorf("container %q: this name is reserved for the mesh's proxy: rename the container", c.Name)
-		case c.Name == sidecarProxy, isHelper(c):
+		case c.Name == sidecarProxy, isHelper(c), c.IsDrainOf(d.original.Containers):
 			helpers, names = append(helpers, c), append(names, c.Name)
 		}
 	}
@@ -60,6 +60,9 @@ func (d *decorator) undecorate() error {
 		d.note("replaced the containers %s with newly generated ones; manual changes to them are lost", strings.Join(names, ", "))
 	}
 	if err := d.readEarlier(helpers); err != nil {
+		return err
+	}
+	if err := d.renameBinaryVolume(); err != nil {
 		return err
 	}
 	appMesh, err := d.removeAppMesh()
@@ -77,6 +80,45 @@ func (d *decorator) undecorate() error {
 		return err
 	}
 	return removeInPlace(&d.def, "tags", func(t object) bool { return slices.Contains(taskTags, t.text("key")) })
+}
+
+// renameBinaryVolume makes the user's containers mount dataVolume, if a sidecar copies consul-ecs to a volume with another name.
+func (d *decorator) renameBinaryVolume() error {
+	name := dataVolume
+	for _, c := range d.original.Containers {
+		for _, m := range c.MountPoints {
+			if c.IsSidecar() && path.Clean(m.Path) == path.Clean(c.Getenv(ecsconfig.BinaryDirVariable)) {
+				name = m.Volume
+			}
+		}
+	}
+	if name == dataVolume {
+		return nil
+	}
+	var volumes []object
+	if err := d.def.get("volumes", &volumes); err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(volumes, func(v object) bool { return v.text("name") == name && isEphemeral(v) }) {
+		return nil // it can have the user's data
+	}
+	for i, c := range d.original.Containers {
+		for j := range c.MountPoints {
+			if c.MountPoints[j].Volume == name {
+				c.MountPoints[j].Volume = dataVolume
+				d.containers[i].set("mountPoints", c.MountPoints)
+			}
+		}
+	}
+	d.note("renamed the volume %s to %s", name, dataVolume)
+	return removeInPlace(&d.def, "volumes", func(v object) bool { return v.text("name") == name })
+}
+
+// isEphemeral reports whether a volume has only a name.
+func isEphemeral(volume object) bool {
+	volume = slices.Clone(volume)
+	volume.remove("name")
+	return isEmpty(rawJSON(volume))
 }
 
 // removeAppMesh removes the proxyConfiguration, and returns the names of App Mesh's proxies. With its redirect the
@@ -122,9 +164,7 @@ func (d *decorator) removeContainers(names []string) error {
 func (d *decorator) removeVolumes() error {
 	return removeInPlace(&d.def, "volumes", func(v object) bool {
 		name := v.text("name")
-		v = slices.Clone(v)
-		v.remove("name")
-		return (name == dataVolume || name == binaryVolume) && isEmpty(rawJSON(v))
+		return (name == dataVolume || name == binaryVolume) && isEphemeral(v)
 	})
 }
 

@@ -1,0 +1,133 @@
+package taskdefinition
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/lictor/lictor/internal/lib/taskdef"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+)
+
+// envoySuffix ends the repository of the consul-ecs image that contains Envoy.
+const envoySuffix = "-envoy"
+
+func containsEnvoy(image string) bool { return strings.HasSuffix(imageName(image), envoySuffix) }
+
+// chooseProxy sets the proxy and its image. For a sidecar that is ConsulECSImage.
+func (d *decorator) chooseProxy() error {
+	d.Proxy = strings.ToLower(d.Proxy)
+	if d.Proxy == "" && (!d.withoutAgent() || d.EnvoyImage != "" || d.Kind == sidecarKind && containsEnvoy(d.ConsulECSImage)) {
+		d.Proxy = ecsconfig.ProxyEnvoy
+	}
+	switch d.Proxy = cmp.Or(d.Proxy, ecsconfig.ProxyBuiltin); {
+	case d.Proxy == ecsconfig.ProxyBuiltin && d.withoutAgent():
+		d.EnvoyImage = ""
+	case d.Proxy == ecsconfig.ProxyBuiltin:
+		return errors.New("proxy: builtin requires -kind sidecar or dataplane")
+	case d.Proxy != ecsconfig.ProxyEnvoy:
+		return fmt.Errorf("proxy: %q must be builtin or envoy", d.Proxy)
+	case d.Kind == sidecarKind:
+		return d.chooseEnvoyImage()
+	default:
+		d.EnvoyImage = cmp.Or(d.EnvoyImage, defaultEnvoyImage)
+	}
+	return nil
+}
+
+func (d *decorator) chooseEnvoyImage() error {
+	switch image, name := d.ConsulECSImage, imageName(d.ConsulECSImage); {
+	case d.ConsulECSEnvoyImage != "":
+		d.ConsulECSImage = d.ConsulECSEnvoyImage
+	case image == "" || containsEnvoy(image):
+	case strings.Contains(image, "@") || strings.HasSuffix(image, "/") || strings.ContainsAny(name, "${<%"):
+		return fmt.Errorf("consul_ecs_envoy_image: required, because the name of the image with Envoy cannot be derived from %q", image)
+	default:
+		end := strings.LastIndex(image, "/") + 1 + len(name)
+		d.ConsulECSImage = image[:end] + envoySuffix + image[end:]
+	}
+	if d.EnvoyImage != "" {
+		d.note("the sidecar runs the Envoy in %s, and not that in %s", d.ConsulECSImage, d.EnvoyImage)
+	}
+	return nil
+}
+
+// sidecarContainers returns the sidecar, and the container that drains.
+func (d *decorator) sidecarContainers(config string) ([]container, error) {
+	c, err := d.sidecar(config)
+	if err != nil {
+		return nil, err
+	}
+	added := []container{c}
+	if d.drains() {
+		added = d.addIfRoom(added, d.sidecarDrain(), withoutDrain)
+	}
+	if len(added) == 1 && d.portHealthCheck() != nil {
+		d.note("without %s, ECS can stop the old tasks of a deployment before the new ones listen: "+
+			"give the application a healthCheck, or use -drain", drain)
+	}
+	return added, nil
+}
+
+func (d *decorator) sidecar(config string) (container, error) {
+	c := container{
+		Name: sidecar, Image: d.ConsulECSImage, Essential: true, Command: []string{"sidecar"}, MemoryReservation: sidecarMemory,
+		HealthCheck: &containerHealth{Command: []string{"CMD", "consul-ecs", "health"}, Interval: 5, Retries: 10, StartPeriod: 60},
+	}
+	env, err := ecsconfig.SidecarEnv([]byte(config), d.Proxy == ecsconfig.ProxyEnvoy)
+	if err != nil {
+		return c, fmt.Errorf("the sidecar's settings: %w", err)
+	}
+	for _, v := range env {
+		c.Environment = append(c.Environment, variable(v))
+	}
+	if d.Proxy == ecsconfig.ProxyEnvoy {
+		c.MemoryReservation += proxyMemory
+	} else if containsEnvoy(c.Image) {
+		c.Environment = append(c.Environment, variable{ecsconfig.ProxyVariable, ecsconfig.ProxyBuiltin})
+	}
+	for _, s := range d.secrets() {
+		if s.value != "" {
+			c.Secrets = append(c.Secrets, secretVariable{s.variable, s.value})
+		}
+	}
+	d.addCarriedVariables(&c)
+	if len(d.NamePorts) > 0 || d.transparent() || d.lowestPort() < firstUnprivilegedPort {
+		c.User = "0"
+	}
+	if d.transparent() {
+		c.LinuxParameters = &linuxParameters{Capabilities: &capabilities{[]string{"NET_ADMIN"}}}
+	}
+	if d.needsDataVolume() {
+		c.MountPoints = []mount{{dataVolume, dataDir, false}}
+	}
+	return c, nil
+}
+
+// sidecarDrain returns the container that drains. It is essential, because ECS ignores the health of other containers.
+func (d *decorator) sidecarDrain() container {
+	c := d.drain()
+	c.Essential = true
+	if c.HealthCheck = d.portHealthCheck(); c.HealthCheck != nil {
+		c.HealthCheck.Command, c.HealthCheck.Timeout = []string{"CMD", "consul-ecs", "health", "-application"}, 0
+	}
+	if d.readyPort != defaultReadyPort {
+		c.Environment = []variable{{ecsconfig.HealthPortVariable, strconv.Itoa(d.readyPort)}}
+	}
+	return c
+}
+
+// needsDataVolume reports whether the task has the volume with a copy of consul-ecs. A sidecar needs it only for the user's containers.
+func (d *decorator) needsDataVolume() bool {
+	return d.Kind != sidecarKind || d.delay > 0 || d.Listen == ecsconfig.ListenTrace || d.mounts(dataVolume)
+}
+
+// mounts reports whether a container of the input mounts a volume.
+func (d *decorator) mounts(volume string) bool {
+	return slices.ContainsFunc(d.original.Containers, func(c taskdef.Container) bool {
+		return slices.ContainsFunc(c.MountPoints, func(m taskdef.MountPoint) bool { return m.Volume == volume })
+	})
+}
