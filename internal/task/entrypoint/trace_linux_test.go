@@ -50,7 +50,7 @@ func TestTrace_Addresses(t *testing.T) {
 		ipv6   bool
 		want   string // empty for the same as without the wrapper
 	}{
-		{"tcp/:80 await-detach", true, "127.0.0.1:80"},
+		{"tcp/:80", true, "127.0.0.1:80"},
 		{"tcp/:80", false, "127.0.0.1:80"},
 		{"tcp4/:80 tcp6/:80", true, "127.0.0.1:80 [::1]:80"},
 		{"tcp4/:80 tcp6/:80", false, "127.0.0.1:80 [::]:80"},
@@ -85,7 +85,8 @@ func TestTrace_SameAsWithout(t *testing.T) {
 		"crashed": "ulimit -c 0; kill -SEGV $$",
 		"SIGTERM": fmt.Sprintf(signal, "TERM"),
 		"SIGQUIT": fmt.Sprintf(signal, "QUIT"),
-		"orphan":  `pid=$(sleep 60 >&- & echo $!); kill $pid; timeout 10 tail -s 0.01 --pid=$pid -f /dev/null`,
+		"orphan": os.Args[0] + ` listen tcp/:80 await-detach >/dev/null
+			pid=$(sleep 60 >&- & echo $!); kill $pid; timeout 10 tail -s 0.01 --pid=$pid -f /dev/null`,
 	} {
 		t.Run(name, func(t *testing.T) {
 			want := inContainer(t, true, "sh", "-c", `sh -c "$0"; exit $?`, script)
