@@ -96,7 +96,7 @@ func vanish(t *testing.T, e *episode) {
 	for _, kind := range e.streams {
 		streams = append(streams, e.openStream(t, kind, e.victim))
 	}
-	e.victim.exec(t, "iptables -w -A INPUT -i eth0 -j DROP; iptables -w -A OUTPUT -o eth0 -j DROP")
+	e.victim.exec(t, "iptables -w -A INPUT -i eth0 ! -s 169.254.170.2 -j DROP; iptables -w -A OUTPUT -o eth0 ! -d 169.254.170.2 -j DROP")
 	e.began = time.Now()
 	<-time.After(endedWithin + 2*callTimeout)
 	for _, s := range streams {

@@ -32,7 +32,7 @@ func TestDocker_Container(t *testing.T) {
 		{"capabilities", `,"user":"0","linuxParameters":{"capabilities":{"drop":["CHOWN"]}}`, `touch /consul/x; chown 1 /consul/x 2>/dev/null || echo denied`, "denied\n"},
 		{"host name", ``, `uname -n | cut -c1-6`, "ip-10-\n"},
 		{"volume with the owner in the image", ``, `stat -c %u /consul`, "65532\n"},
-		// 169.254.170.2 is an address of the task's own network.
+		// 169.254.170.2 is an address of the tasks' router.
 		{"credentials of the role", ``, `curl -s http://169.254.170.2$AWS_CONTAINER_CREDENTIALS_RELATIVE_URI | jq -r .RoleArn`, webRole + "\n"},
 		{"metadata", ``, `curl -s $ECS_CONTAINER_METADATA_URI_V4/task | jq -r .Family`, "shop\n"},
 	} {

@@ -39,6 +39,7 @@ func (n *Network) Cut(group ...*Task) (heal func() error, err error) {
 		for _, other := range group {
 			rules = append(rules, fmt.Sprintf("priority 10 from %s to %s lookup main", t.IPv4, other.IPv4))
 		}
+		rules = append(rules, "priority 10 from "+endpointAddr+" to "+t.IPv4+" lookup main")
 		rules = append(rules, "priority 20 from "+t.IPv4+" blackhole", "priority 20 to "+t.IPv4+" blackhole")
 	}
 	change := func(verb string) error {

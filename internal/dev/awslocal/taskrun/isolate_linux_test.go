@@ -73,6 +73,19 @@ func TestIsolatedTasks(t *testing.T) {
 	for _, addr := range n.Addrs() {
 		w.connected(&host{ns: n.self}, addr+":0", tasks[0].DialContext)
 	}
+	l, err := tasks[0].host.listen(":80")
+	if err != nil {
+		t.Fatalf("an application cannot have port 80: %v", err)
+	}
+	defer l.Close()
+	if _, err := n.Cut(tasks[0]); err != nil {
+		t.Fatal(err)
+	}
+	for _, task := range tasks {
+		if got := w.metadata(task).DesiredStatus; got != awslocal.Running {
+			t.Errorf("DesiredStatus = %q during a cut, want RUNNING", got)
+		}
+	}
 	for _, task := range tasks {
 		task.Kill()
 		<-task.Done()

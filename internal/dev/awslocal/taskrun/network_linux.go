@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 
@@ -42,6 +43,7 @@ type host struct {
 	ns   *os.File
 	addr string
 	name string
+	link string // the router's interface to it
 }
 
 // NewNetwork creates a network. It returns ErrIsolation with the reason if this machine does not support isolation.
@@ -134,6 +136,7 @@ func (n *Network) connect() error {
 		link := fmt.Sprintf("tasks%d", i)
 		err = ip(n.router,
 			"link set lo up",
+			"addr replace "+endpointAddr+"/32 dev lo",
 			"link add router type veth peer name "+link+" netns "+path(n.self),
 			"addr add "+n.routerAddr()+" peer "+n.Addr()+" dev router",
 			"link set router up",
@@ -219,8 +222,8 @@ func (n *Network) join(region string, open func(*host) (*os.File, error)) (*host
 	if err != nil {
 		return nil, err
 	}
-	h.ns = ns
 	link := fmt.Sprintf("host%d", number)
+	h.ns, h.link = ns, link
 	err = ip(n.router,
 		"link add "+link+" type veth peer name eth0 netns "+path(ns),
 		"addr add "+n.routerAddr()+" peer "+h.addr+" dev "+link,
@@ -228,10 +231,10 @@ func (n *Network) join(region string, open func(*host) (*os.File, error)) (*host
 	if err == nil {
 		err = ip(ns,
 			"link set lo up",
-			"addr add "+endpointAddr+"/32 dev lo",
 			"addr add "+h.addr+" peer "+n.routerAddr()+" dev eth0",
 			"link set eth0 up",
 			"route add "+n.prefix+"0.0/16 via "+n.routerAddr()+" dev eth0 src "+h.addr,
+			"route add "+endpointAddr+" via "+n.routerAddr()+" dev eth0 src "+h.addr,
 			"route add 240.0.0.0/4 via "+n.routerAddr()+" dev eth0 src "+h.addr) // iptables redirects virtual addresses only if there is a route
 	}
 	if err == nil { // Docker allows all users to bind low ports, but ECS does not
@@ -272,6 +275,21 @@ func (h *host) listen(addr string) (net.Listener, error) {
 	err := in(h.ns, func() error {
 		var err error
 		l, err = new(net.ListenConfig).Listen(context.Background(), "tcp", addr)
+		return err
+	})
+	return l, err
+}
+
+// listenEndpoint listens for a host's connections to the ECS endpoints. They are in the router, which leaves port 80 to the task.
+func (n *Network) listenEndpoint(h *host) (l net.Listener, err error) {
+	config := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
+		var bindErr error
+		err := c.Control(func(fd uintptr) { bindErr = unix.BindToDevice(int(fd), h.link) })
+		return errors.Join(err, bindErr)
+	}}
+	config.SetMultipathTCP(false)
+	err = in(n.router, func() (err error) {
+		l, err = config.Listen(context.Background(), "tcp", endpointAddr+":80")
 		return err
 	})
 	return l, err

@@ -39,6 +39,8 @@ func (n *Network) join(string, func(*host) (*os.File, error)) (*host, error) {
 	return nil, ErrIsolation
 }
 
+func (n *Network) listenEndpoint(*host) (net.Listener, error) { return nil, ErrIsolation }
+
 func (h *host) listen(string) (net.Listener, error) { return nil, ErrIsolation }
 
 func (h *host) setControls([]taskdef.SystemControl) error { return ErrIsolation }

@@ -48,13 +48,16 @@ type Task struct {
 // serve makes the local AWS available in the task's network, at its URL and at the ECS endpoint address, and the addresses
 // in Options.Forward.
 func (t *Task) serve() error {
-	for _, addr := range []string{strings.TrimPrefix(t.runner.server.URL(), "http://"), endpointAddr + ":80"} {
-		l, err := t.host.listen(addr)
-		if err != nil {
-			return err
+	serveAWS := func(l net.Listener, err error) error {
+		if err == nil {
+			t.listeners = append(t.listeners, l)
+			go func() { _ = t.runner.http.Serve(l) }() // ends when the listener is closed
 		}
-		t.listeners = append(t.listeners, l)
-		go func() { _ = t.runner.http.Serve(l) }() // ends when the listener is closed
+		return err
+	}
+	local := strings.TrimPrefix(t.runner.server.URL(), "http://")
+	if err := errors.Join(serveAWS(t.host.listen(local)), serveAWS(t.runner.options.Network.listenEndpoint(t.host))); err != nil {
+		return err
 	}
 	for _, addr := range t.runner.options.Forward {
 		l, err := t.host.listen(addr)
