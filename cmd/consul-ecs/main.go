@@ -16,7 +16,7 @@ func main() {
 	if filepath.Base(os.Args[0]) == "consul-dataplane" { // the name in the published Terraform modules
 		args = append([]string{"dataplane"}, args...)
 	}
-	if len(args) > 0 && args[0] == "dataplane" { // its memory grows with the connections of the task (decision 42)
+	if len(args) > 0 && (args[0] == "dataplane" || args[0] == "sidecar") { // its memory grows with the connections of the task (decision 42)
 		memlimit.SetGCPercent(memlimit.SidecarGCPercent)
 	}
 	memlimit.SetFromCgroup()

@@ -7,6 +7,7 @@ import (
 	"net"
 
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/task/probe"
 	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
@@ -22,7 +23,7 @@ func awaitProxy(ctx context.Context, env *command.Env, args []string) error {
 	ctx, stop := taskenv.UntilTerminated(ctx, env)
 	defer stop()
 	select {
-	case <-whenOpen(ctx, func(ctx context.Context) bool { return accepts(ctx, args[0]) }):
+	case <-probe.WhenOpen(ctx, func(ctx context.Context) bool { return probe.Accepts(ctx, args[0]) }):
 		return nil
 	case <-ctx.Done():
 		return fmt.Errorf("stopped before the proxy was ready at %s", args[0])

@@ -3,9 +3,9 @@ package task
 import (
 	"context"
 	"flag"
+	"net/http"
 	"time"
 
-	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/task/taskenv"
 )
@@ -26,7 +26,11 @@ func drainCommand() *command.Command {
 			running, stop := taskenv.UntilTerminated(ctx, env)
 			defer stop()
 			<-running.Done()
-			backoff.For(ctx, delay)
+			ctx, cancel := context.WithTimeout(ctx, delay)
+			defer cancel()
+			// A sidecar gets its SIGTERM after the application. Tasks of other kinds have none, and health-sync gets it now.
+			_, _ = callSidecar(ctx, env.Getenv, http.MethodPost, drainPath)
+			<-ctx.Done()
 			return nil
 		},
 	}

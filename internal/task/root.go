@@ -1,6 +1,5 @@
-// Package task is the consul-ecs command, which runs in ECS tasks beside the application: mesh-init logs in and registers
-// the task, and health-sync reports its health, and deregisters it and logs out when it stops. Every task copies the
-// binary, so it has to be small. Servers and agents are used through the published API client.
+// Package task is the consul-ecs command, which runs in ECS tasks beside the application. Its subcommands compose the packages
+// below. Every task has the binary, so it has to be small. Servers and agents are used through the published API client.
 package task
 
 import (
@@ -11,6 +10,7 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/version"
+	"github.com/lictor/lictor/internal/task/clientagent"
 	"github.com/lictor/lictor/internal/task/controller"
 	"github.com/lictor/lictor/internal/task/dataplane"
 	"github.com/lictor/lictor/internal/task/entrypoint"
@@ -35,15 +35,17 @@ func Root() *command.Command {
 			controller.ACLCommand(),
 			entrypoint.AppCommand(),
 			{Name: "await-proxy", Args: "host:port", Short: "Wait until the proxy's ready port accepts connections", Run: awaitProxy},
-			client(),
+			clientagent.Command(),
 			command.Completion("consul-ecs", Root, nil),
 			controller.Command(),
 			dataplane.Command(taskenv.UntilApplicationStopped),
 			drainCommand(),
 			entrypoint.EnvoyCommand(),
+			healthCommand(),
 			{Name: "health-sync", Short: "Sync container health to Consul, and log out when the task stops", Run: healthSync},
 			{Name: "mesh-init", Short: "Log in, register the service and its proxy, and write the proxy's bootstrap file", Run: meshInit},
 			{Name: "net-dial", Args: "host:port", Short: "Exit with 0 if an address accepts a TCP connection", Run: netDial},
+			sidecarCommand(),
 			{Name: "version", Short: "Print the version", Run: printVersion},
 		},
 	}

@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/netip"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,9 +26,10 @@ const (
 
 // States of a container.
 const (
-	Running = "RUNNING"
-	Stopped = "STOPPED"
-	Healthy = "HEALTHY"
+	Running   = "RUNNING"
+	Stopped   = "STOPPED"
+	Healthy   = "HEALTHY"
+	Unhealthy = "UNHEALTHY"
 )
 
 // Client reads from one endpoint. It is safe for concurrent use.
@@ -251,4 +254,26 @@ func (t *Task) Container(name string) *Container {
 		}
 	}
 	return nil
+}
+
+// Addresses returns the IPv4 and IPv6 addresses of a task. They may repeat.
+func (t *Task) Addresses() (all []netip.Addr) {
+	for i := range t.Containers {
+		for _, n := range t.Containers[i].Networks {
+			for _, text := range slices.Concat(n.IPv4Addresses, n.IPv6Addresses) {
+				if addr, err := netip.ParseAddr(text); err == nil {
+					all = append(all, addr)
+				}
+			}
+		}
+	}
+	return all
+}
+
+// Health returns the ECS health status of a container. A missing container is unhealthy.
+func (t *Task) Health(container string) string {
+	if c := t.Container(container); c != nil {
+		return c.Health.Status
+	}
+	return Unhealthy
 }

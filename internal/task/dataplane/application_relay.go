@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/task/probe"
 )
 
 // Intervals at which a relay checks the application's port.
@@ -57,7 +58,7 @@ func (r *applicationRelay) run(ctx context.Context) {
 func (r *applicationRelay) checkApplication(ctx context.Context, wasOpen bool) (open bool, wait time.Duration) {
 	wait = openInterval
 	if wasOpen {
-		found, err := hasListener(r.To)
+		found, err := probe.HasListener(r.To)
 		if found {
 			return true, wait
 		}

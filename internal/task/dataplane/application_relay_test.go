@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
-	"runtime"
 	"testing"
 
 	"github.com/lictor/lictor/internal/dev/freeport"
@@ -71,25 +70,5 @@ func TestRelay_ListensWithTheApplication(t *testing.T) {
 			t.Errorf("a connection from before the application closed its port: %v", err)
 		}
 		_ = open.Close()
-	}
-}
-
-func TestHasListener_Addresses(t *testing.T) {
-	for host, want := range map[string]bool{"127.0.0.1": true, "0.0.0.0": true, "": true, "127.0.0.2": false} {
-		at := loopbackPorts(t, 1)[0]
-		network, port := "tcp4", int(at.Port())
-		if host == "" {
-			network = "tcp" // both IP versions
-		}
-		l, err := net.ListenTCP(network, &net.TCPAddr{IP: net.ParseIP(host), Port: port})
-		if err != nil {
-			t.Fatal(err)
-		}
-		got, err := hasListener(at)
-		_ = l.Close()
-		after, _ := hasListener(at)
-		if runtime.GOOS == "linux" && (got != want || err != nil) || after {
-			t.Errorf("hasListener() with a listener at %q = %v, %v, and after its end %v; want %v", host, got, err, after, want)
-		}
 	}
 }

@@ -56,6 +56,8 @@ type TLS struct {
 	TLSServerName      string // the key that mesh-init writes for ServerName
 	CertFile, KeyFile  string
 	InsecureSkipVerify bool
+
+	caPEM string // replaces CACertsPath
 }
 
 // Login configures the login with an auth method.
@@ -183,6 +185,11 @@ func (g *flagValues) config(getenv func(string) string) (*Config, error) {
 			return nil, fmt.Errorf("%s: %w", g.file, err)
 		}
 	}
+	return c, g.override(c, getenv)
+}
+
+// override applies the environment and then the flags to c, and validates it.
+func (g *flagValues) override(c *Config, getenv func(string) string) error {
 	fromFile := c.Consul.Credentials.Login.identity()
 	byFlag := map[string]option{}
 	for _, o := range c.options() {
@@ -190,20 +197,20 @@ func (g *flagValues) config(getenv func(string) string) (*Config, error) {
 		for _, name := range o.variables() {
 			if text := getenv(name); text != "" {
 				if err := o.set(text); err != nil {
-					return nil, fmt.Errorf("%s: %w", name, err)
+					return fmt.Errorf("%s: %w", name, err)
 				}
 			}
 		}
 	}
 	for _, f := range g.flags {
 		if err := byFlag[f.name].set(f.text); err != nil {
-			return nil, fmt.Errorf("-%s: %w", f.name, err)
+			return fmt.Errorf("-%s: %w", f.name, err)
 		}
 	}
 	if l := &c.Consul.Credentials.Login; l.identity() != fromFile {
 		l.SharedTokenPath = "" // that token is from another login
 	}
-	return c, c.complete()
+	return c.complete()
 }
 
 func (c *Config) read(file string) error {

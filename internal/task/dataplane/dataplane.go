@@ -4,7 +4,6 @@ package dataplane
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"os"
 	"sync"
@@ -38,10 +37,7 @@ func Command(stopped func(context.Context, *command.Env, *slog.Logger)) *command
 				return err
 			}
 			log = logging.Named(log, "dataplane")
-			for _, name := range config.unusedFlags() {
-				log.Warn("ignoring unsupported flag", "flag", name)
-			}
-			d, err := newDataplane(config, env.Getenv, log)
+			d, err := newDataplane(config, nil, env.Getenv, log)
 			if err != nil {
 				return err
 			}
@@ -92,21 +88,27 @@ type sidecar interface {
 
 // dataplane is a running dataplane with a proxy.
 type dataplane struct {
-	config      *Config
-	getenv      func(string) string
-	log         *slog.Logger
-	credentials *credentials
-	servers     *servers
-	proxy       sidecar
-	recursors   []string      // host:port of the name servers for names that are not Consul's
-	ready       chan struct{} // closed once the proxy serves
+	config    *Config
+	getenv    func(string) string
+	log       *slog.Logger
+	embedded  *Embedded // nil in a container of its own
+	servers   *servers
+	proxy     sidecar
+	recursors []string      // host:port of the name servers for names that are not Consul's
+	ready     chan struct{} // closed once the proxy serves
 }
 
-func newDataplane(config *Config, getenv func(string) string, log *slog.Logger) (*dataplane, error) {
-	d := &dataplane{config: config, getenv: getenv, log: log, ready: make(chan struct{}), credentials: newCredentials(config, log)}
-	var err error
-	d.servers, err = newServers(config, d.credentials, log)
-	return d, err
+func newDataplane(config *Config, embedded *Embedded, getenv func(string) string, log *slog.Logger) (*dataplane, error) {
+	for _, name := range config.unusedFlags() {
+		log.Warn("ignoring unsupported flag", "flag", name)
+	}
+	s, err := newServers(config, log)
+	if embedded != nil {
+		s.token = embedded.Token
+	} else {
+		s.token = newToken(s)
+	}
+	return &dataplane{config: config, embedded: embedded, getenv: getenv, log: log, servers: s, ready: make(chan struct{})}, err
 }
 
 // run serves until ctx ends. It returns an error if the proxy cannot serve.
@@ -167,21 +169,10 @@ func (d *dataplane) run(ctx context.Context, args []string) error {
 
 // logout logs out the tokens that no other container uses, if a server can be reached.
 func (d *dataplane) logout(ctx context.Context) {
-	unused := d.credentials.release()
-	if len(unused) == 0 {
-		return
+	if d.embedded != nil {
+		return // the deregistration needs the token
 	}
-	ctx, cancel := context.WithTimeout(ctx, logoutTimeout)
-	defer cancel()
-	session, err := d.servers.session(ctx)
-	if err == nil {
-		session.users.Add(1) // the first logout ends the session
-		defer session.release()
-		for _, token := range unused {
-			err = errors.Join(err, logoutToken(ctx, session.conn, token))
-		}
-	}
-	if err != nil {
+	if err := d.servers.token.Close(ctx, logoutTimeout); err != nil {
 		d.log.Warn("failed to log out at shutdown; the ACL token may stay valid until it expires or the controller deletes it", logging.Err, err)
 	}
 }
@@ -193,10 +184,6 @@ type request struct {
 	send func(context.Context, *session, logging.Secret) (answered bool, err error)
 }
 
-// minDeniedAge is the minimum age of a token before a denial causes another login: the binding rules that grant the
-// permission may be newer than the token.
-const minDeniedAge = time.Minute
-
 // repeat sends a request until a server responds without an error, or ctx ends. Denied requests are repeated, too:
 // servers that were rebuilt without data deny all requests until their auth methods and binding rules are restored.
 func (d *dataplane) repeat(ctx context.Context, r request) error {
@@ -207,7 +194,7 @@ func (d *dataplane) repeat(ctx context.Context, r request) error {
 		if err != nil {
 			return err
 		}
-		token := d.credentials.current()
+		token := d.servers.token.Secret()
 		answered, err := r.send(ctx, session, token)
 		if err == nil || ctx.Err() != nil {
 			return err
@@ -221,11 +208,11 @@ func (d *dataplane) repeat(ctx context.Context, r request) error {
 		switch errs.KindOf(err) {
 		case errs.Denied:
 			revoked = true
-			d.credentials.replaceDenied(ctx, session.conn, token)
+			d.servers.token.ReplaceDenied(ctx, token)
 		case errs.Unauthorized:
 			// Rebuilt servers do not have the token either, but have never accepted a request with the token.
 			deleted = deleted || answered
-			if _, failed := d.credentials.replace(ctx, session.conn, token); failed != nil {
+			if _, failed := d.servers.token.Replace(ctx, token); failed != nil {
 				err = failed
 				revoked = deleted && errs.KindOf(failed) == errs.Denied
 			} else {

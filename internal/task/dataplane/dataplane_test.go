@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -33,6 +34,7 @@ type running struct {
 	log   *testkit.Buffer
 	stop  context.CancelFunc
 	ended chan error
+	ahead atomic.Int64 // how far the clock of the token is ahead
 }
 
 // run starts a dataplane with the address of one server.
@@ -50,13 +52,14 @@ func (c *cluster) run(first *server, change func(*Config)) *running {
 	config.Envoy.GracefulPort, config.Envoy.ReadyBindPort, config.Envoy.DrainTimeSeconds = ports[0], ports[1], 0
 	change(config)
 	log, text := logTo(c.t)
-	d, err := newDataplane(config, func(string) string { return "" }, log)
+	d, err := newDataplane(config, nil, func(string) string { return "" }, log)
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	d.servers.recoveryTime = c.recoveryTime
-	d.credentials.resign = func(context.Context, logging.Secret) (logging.Secret, error) { return "signed again", nil }
+	d.servers.resign = func(context.Context, logging.Secret) (logging.Secret, error) { return "signed again", nil }
 	r := &running{dataplane: d, t: c.t, log: text, ended: make(chan error, 1)}
+	d.servers.token.Now = func() time.Time { return time.Now().Add(time.Duration(r.ahead.Load())) }
 	var ctx context.Context
 	ctx, r.stop = context.WithCancel(context.Background())
 	go func() { r.ended <- d.run(ctx, nil) }()
@@ -323,11 +326,9 @@ func TestDataplane_DeletedToken(t *testing.T) {
 	}
 }
 
-// denyOldLogin makes servers deny a method to r, and sets the login time of r back, so that a new login is tried.
+// denyOldLogin makes servers deny a method to r, and advances the clock of r, so that a new login is tried.
 func (c *cluster) denyOldLogin(r *running, method string) {
-	r.credentials.mu.Lock()
-	r.credentials.loginTime = time.Now().Add(-minDeniedAge)
-	r.credentials.mu.Unlock()
+	r.ahead.Add(int64(time.Minute))
 	c.change(func() {
 		c.errors[method] = status.Error(codes.PermissionDenied, "lacks permission 'service:write'")
 	})

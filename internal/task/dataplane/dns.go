@@ -142,7 +142,7 @@ func (d *dataplane) query(ctx context.Context, question []byte, over pbdns.Proto
 		return serverFailure(question)
 	}
 	response := &pbdns.QueryResponse{}
-	err = session.call(ctx, queryMethod, d.credentials.current(), &pbdns.QueryRequest{Msg: question, Protocol: over}, response)
+	err = session.call(ctx, queryMethod, d.servers.token.Secret(), &pbdns.QueryRequest{Msg: question, Protocol: over}, response)
 	answer = response.Msg
 	if err != nil {
 		session.handleError(err)

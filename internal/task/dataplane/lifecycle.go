@@ -17,6 +17,9 @@ import (
 // serveLifecycle serves the HTTP endpoints for the start and shutdown of the proxy, until closing is called.
 func (d *dataplane) serveLifecycle(ctx context.Context, stop func(error)) (closing func(), err error) {
 	e := d.config.Envoy
+	if e.GracefulPort == noPort {
+		return func() {}, nil
+	}
 	at, err := net.Listen("tcp", net.JoinHostPort(e.GracefulAddr, strconv.Itoa(e.GracefulPort)))
 	if err != nil {
 		return nil, err
@@ -66,6 +69,9 @@ func (d *dataplane) serveReadiness(ctx context.Context) error {
 		return err
 	}
 	mux := http.NewServeMux()
+	if d.embedded != nil {
+		mux.Handle("/", d.embedded.Handler)
+	}
 	mux.HandleFunc("/ready", func(w http.ResponseWriter, r *http.Request) {
 		if err := d.proxy.check(r.Context()); err != nil {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)

@@ -1,13 +1,16 @@
 package dataplane
 
 import (
+	"log/slog"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/internal/task/sharedtoken"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/task/tasktoken"
 )
 
 func TestDataplane_SharedToken(t *testing.T) {
@@ -28,16 +31,14 @@ func TestDataplane_SharedToken(t *testing.T) {
 			if tc.valid {
 				c.tokens["shared"] = true
 			}
-			path := filepath.Join(t.TempDir(), sharedtoken.FileName)
-			if err := sharedtoken.Write(path, "shared", time.Time{}); err != nil {
+			path := filepath.Join(t.TempDir(), tasktoken.SharedFile)
+			if err := os.WriteFile(path, []byte("shared"), 0o600); err != nil {
 				t.Fatal(err)
 			}
 			if !tc.useEnds {
-				other, err := sharedtoken.Open(path)
-				if err != nil {
-					t.Fatal(err)
-				}
-				defer other.Release("")
+				other := tasktoken.New(nil, nil)
+				other.Inherit(path)
+				defer runtime.KeepAlive(other)
 			}
 			d := c.run(c.start("127.0.0.1", 0), func(config *Config) { config.Consul.Credentials.Login.SharedTokenPath = path })
 			d.awaitReady()
@@ -71,6 +72,23 @@ func TestConfig_SharedTokenOfAnotherLogin(t *testing.T) {
 		})
 		if err != nil || c.Consul.Credentials.Login.SharedTokenPath != want {
 			t.Errorf("auth method %q in the environment: %+v, %v, want the path %q", method, c, err, want)
+		}
+	}
+}
+
+// In a sidecar the check of the registration may meet the rebuilt servers first, so that they never reject the proxy's token.
+func TestServers_TokenReplacedDuringOutage(t *testing.T) {
+	c := newCluster(t)
+	c.tokens["new"] = true
+	l, err := newConn(c.start("127.0.0.1", 0).address.String(), nil, Instance{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.release()
+	for accepted, keeps := range map[logging.Secret]bool{"": false, "new": false, "old": true} {
+		s := &servers{token: tasktoken.Static("new"), accepted: accepted, recoveryTime: time.Hour, log: slog.New(slog.DiscardHandler)}
+		if _, err := s.connect(t.Context(), l); err != nil || (s.untilRecovered() > 0) != keeps {
+			t.Errorf("after the token %q: connect() = %v, and the configuration is kept for %v", accepted.Reveal(), err, s.untilRecovered())
 		}
 	}
 }

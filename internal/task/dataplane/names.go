@@ -26,6 +26,8 @@ type Names struct {
 	Ports     []int
 	HostsFile string
 	Task      string // the ID with which mesh-init has marked the file
+
+	hosts *hostsfile.File // replaces HostsFile
 }
 
 // nameTimeout is how long a connection waits for its destination: the proxy may get a change later than the dataplane, and Go
@@ -54,9 +56,12 @@ type nameServer struct {
 }
 
 func newNameServer(c Names, log *slog.Logger) (*nameServer, error) {
-	hosts, err := hostsfile.Open(c.HostsFile, c.Task)
-	if err != nil {
-		return nil, fmt.Errorf("names: %w", err)
+	hosts := c.hosts
+	if hosts == nil {
+		var err error
+		if hosts, err = hostsfile.Open(c.HostsFile, c.Task); err != nil {
+			return nil, fmt.Errorf("names: %w", err)
+		}
 	}
 	return &nameServer{
 		ports: c.Ports, log: log, hosts: hosts, listening: map[nameKey]bool{}, lookup: net.DefaultResolver.LookupNetIP,

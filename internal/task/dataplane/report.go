@@ -29,7 +29,7 @@ func (d *dataplane) sendReport(ctx context.Context, report callstats.Report) err
 	if err != nil {
 		return err
 	}
-	err = session.call(ctx, reportMethod, d.credentials.current(), report, new(any), grpc.ForceCodec(jsonCodec{}))
+	err = session.call(ctx, reportMethod, d.servers.token.Secret(), report, new(any), grpc.ForceCodec(jsonCodec{}))
 	if errs.KindOf(err) == errs.Invalid {
 		return nil
 	}

@@ -16,12 +16,14 @@ import (
 	"github.com/hashicorp/consul/proto-public/pbdataplane"
 	"github.com/hashicorp/consul/proto-public/pbserverdiscovery"
 
+	"github.com/lictor/lictor/internal/auth/awsiam"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/notify"
 	"github.com/lictor/lictor/internal/lib/serverchoice"
 	"github.com/lictor/lictor/internal/lib/textfile"
+	"github.com/lictor/lictor/internal/task/tasktoken"
 )
 
 const (
@@ -37,19 +39,21 @@ const (
 
 // servers keeps a connection to one server, and connects to another server when the connection is lost.
 type servers struct {
-	config      *Config
-	credentials *credentials
-	log         *slog.Logger
-	tls         *tls.Config // nil without TLS
-	revoked     func()      // called when servers have revoked the token or its permission; may be nil
+	config  *Config
+	token   *tasktoken.Owner
+	resign  func(context.Context, logging.Secret) (logging.Secret, error) // awsiam.Resign, except in tests
+	log     *slog.Logger
+	tls     *tls.Config // nil without TLS
+	revoked func()      // called when servers have revoked the token or its permission; may be nil
 
 	choice       serverchoice.Choice
-	known        []string      // addresses from the last list of servers; used only by run
-	everAccepted bool          // a server has accepted a token of this process; used only by run
-	recoveryTime time.Duration // recoveryTime, except in tests
+	known        []string       // addresses from the last list of servers; used only by run
+	accepted     logging.Secret // the last token that a server has accepted; used only by run
+	recoveryTime time.Duration  // recoveryTime, except in tests
 
 	mu        sync.Mutex // guards the fields below
 	current   *session   // nil without a connection
+	latest    *conn      // the connection that is or was last tried, also without a valid token
 	lost      time.Time  // when the last connection ended
 	recovered time.Time  // when rebuilt servers should have all registrations again
 	changed   notify.Signal
@@ -66,8 +70,8 @@ type session struct {
 // maxEmptyStreams is the limit for emptyStreams, after which another server is used.
 const maxEmptyStreams = 3
 
-func newServers(c *Config, k *credentials, log *slog.Logger) (*servers, error) {
-	s := &servers{config: c, credentials: k, log: log, recoveryTime: recoveryTime, lost: time.Now()}
+func newServers(c *Config, log *slog.Logger) (*servers, error) {
+	s := &servers{config: c, resign: awsiam.Resign, log: log, recoveryTime: recoveryTime, lost: time.Now()}
 	if c.Consul.TLS.Disabled {
 		return s, nil
 	}
@@ -83,7 +87,12 @@ func (t TLS) client(name string) (*tls.Config, error) {
 	if c.ServerName == "" && !strings.HasPrefix(name, serverchoice.ExecPrefix) {
 		c.ServerName = name
 	}
-	if t.CACertsPath != "" {
+	if t.caPEM != "" {
+		text, err := textfile.PEM([]byte(t.caPEM))
+		if c.RootCAs = x509.NewCertPool(); err != nil || !c.RootCAs.AppendCertsFromPEM(text) {
+			return nil, errs.New(errs.Invalid, "the CA certificate for gRPC contains no PEM certificate")
+		}
+	} else if t.CACertsPath != "" {
 		var err error
 		if c.RootCAs, err = readCAs(t.CACertsPath); err != nil {
 			return nil, err
@@ -117,6 +126,7 @@ func readCAs(path string) (*x509.CertPool, error) {
 // run keeps a connection to a server until ctx ends. It also retries after a denied login: the servers may have been
 // rebuilt without data, and the proxy keeps its configuration meanwhile.
 func (s *servers) run(ctx context.Context) {
+	defer s.setLatest(nil)
 	pause := backoff.Backoff{First: 100 * time.Millisecond, Last: 10 * time.Second}
 	for ctx.Err() == nil {
 		began := time.Now()
@@ -164,12 +174,11 @@ func (s *servers) use(ctx context.Context, address string) error {
 	if err != nil {
 		return err
 	}
-	defer l.release()
+	s.setLatest(l)
 	canWatch, err := s.connect(ctx, l)
 	if err != nil {
 		return err
 	}
-	s.everAccepted = true
 	s.log.Info("connected to a server", "server", address)
 	s.set(&session{conn: l, ctx: ctx, end: end})
 	defer s.set(nil)
@@ -186,27 +195,57 @@ func (s *servers) use(ctx context.Context, address string) error {
 
 // connect logs in if there is no valid token, and reports whether the server can send the list of servers.
 func (s *servers) connect(ctx context.Context, l *conn) (canWatch bool, err error) {
-	token := s.credentials.current()
+	token := s.token.Secret()
 	if token == "" {
-		if token, err = s.credentials.replace(ctx, l, ""); err != nil {
+		if token, err = s.token.Replace(ctx, ""); err != nil {
 			return false, err
 		}
 	}
 	canWatch, err = supportsWatch(ctx, l, token)
-	if errs.KindOf(err) != errs.Unauthorized {
-		return canWatch, err
+	if errs.KindOf(err) == errs.Unauthorized {
+		if token, err = s.token.Replace(ctx, token); err == nil {
+			canWatch, err = supportsWatch(ctx, l, token)
+		}
 	}
-	if token, err = s.credentials.replace(ctx, l, token); err != nil {
+	if err != nil {
 		return false, err
 	}
-	if s.everAccepted { // otherwise the token of mesh-init has ended, and there is no configuration to keep
+	// Another user of the token may have met the rebuilt servers first. A new process has no configuration to keep.
+	if s.accepted != "" && s.accepted != token {
 		s.log.Warn("the servers do not recognize this task's token; the proxy keeps its last configuration for a limited time",
 			"for", s.recoveryTime)
 		s.mu.Lock()
 		s.recovered = time.Now().Add(s.recoveryTime)
 		s.mu.Unlock()
 	}
-	return supportsWatch(ctx, l, token)
+	s.accepted = token
+	return canWatch, nil
+}
+
+// setLatest takes over a connection, which may be nil, and releases the one before.
+func (s *servers) setLatest(l *conn) {
+	s.mu.Lock()
+	previous := s.latest
+	s.latest = l
+	s.mu.Unlock()
+	if previous != nil {
+		previous.release()
+	}
+}
+
+// callLatest makes a unary call that needs no session.
+func (s *servers) callLatest(ctx context.Context, method string, token logging.Secret, request, response any) error {
+	s.mu.Lock()
+	l := s.latest
+	if l != nil {
+		l.users.Add(1)
+		defer l.release()
+	}
+	s.mu.Unlock()
+	if l == nil {
+		return errs.New(errs.Unavailable, "no server can be reached")
+	}
+	return l.call(ctx, method, token, request, response)
 }
 
 func supportsWatch(ctx context.Context, l *conn, token logging.Secret) (bool, error) {
@@ -222,14 +261,14 @@ func supportsWatch(ctx context.Context, l *conn, token logging.Secret) (bool, er
 // watchServers updates the list of servers until the stream ends.
 func (s *servers) watchServers(ctx context.Context, l *conn) error {
 	for accepted := true; ; accepted = false { // connect has used the first token
-		token := s.credentials.current()
+		token := s.token.Secret()
 		received, err := s.receiveServers(ctx, l, token)
 		if !accepted && !received || errs.KindOf(err) != errs.Unauthorized {
 			return err
 		}
 		// The server has accepted the token before, so the token was deleted. Other requests may see only a closed
 		// connection, as after the loss of a server.
-		if _, err := s.credentials.replace(ctx, l, token); err != nil {
+		if _, err := s.token.Replace(ctx, token); err != nil {
 			if errs.KindOf(err) == errs.Denied {
 				s.revoke()
 			}
@@ -247,6 +286,7 @@ func (s *servers) revoke() {
 // receiveServers is watchServers with one token, and reports whether the server has accepted the token.
 func (s *servers) receiveServers(ctx context.Context, l *conn, token logging.Secret) (received bool, err error) {
 	return watch(ctx, l, watchMethod, token, &pbserverdiscovery.WatchServersRequest{}, func(list *pbserverdiscovery.WatchServersResponse) {
+		s.accepted = token
 		var ips []string
 		for _, server := range list.Servers {
 			ips = append(ips, server.Address)
@@ -261,6 +301,7 @@ func (s *servers) receiveServers(ctx context.Context, l *conn, token logging.Sec
 // checkServer checks the server every minute until a check fails.
 func (s *servers) checkServer(ctx context.Context, l *conn) error {
 	for backoff.For(ctx, checkInterval) {
+		s.accepted = s.token.Secret() // a login during the session is no sign of rebuilt servers
 		if _, err := s.connect(ctx, l); err != nil {
 			return err
 		}

@@ -65,10 +65,10 @@ func (s *servers) forwardXDS(envoy grpc.ServerStream) error {
 	if err != nil {
 		return err
 	}
-	token := s.credentials.current()
+	token := s.token.Secret()
 	held := &heldRevocation{ServerStream: envoy}
 	result := s.forwardTo(ctx, session, held, token)
-	if len(held.responses) > 0 && (status.Code(result) == codes.PermissionDenied || s.credentials.awaitDenial(ctx, token)) {
+	if len(held.responses) > 0 && (status.Code(result) == codes.PermissionDenied || s.token.AwaitDenial(ctx, token)) {
 		s.log.Error("Envoy's token was denied; Envoy rejects inbound calls until it has a valid token", logging.Err, callError(result))
 		held.release()
 	}
@@ -82,7 +82,7 @@ func (s *servers) forwardTo(ctx context.Context, session *session, envoy *heldRe
 	session.users.Add(1)
 	defer session.release()
 	defer context.AfterFunc(session.ctx, func() {
-		if s.credentials.failed() { // the failed login has ended the session, and the last responses may be under way
+		if s.token.Failed() { // the failed login has ended the session, and the last responses may be under way
 			backoff.For(ctx, dialTimeout)
 		}
 		cancel()
@@ -99,9 +99,9 @@ func (s *servers) forwardTo(ctx context.Context, session *session, envoy *heldRe
 	session.streamEnded(received, err)
 	switch errs.KindOf(err) {
 	case errs.Denied:
-		s.credentials.replaceDenied(ctx, session.conn, token)
+		s.token.ReplaceDenied(ctx, token)
 	case errs.Unauthorized:
-		if _, err := s.credentials.replace(ctx, session.conn, token); err != nil {
+		if _, err := s.token.Replace(ctx, token); err != nil {
 			s.log.Warn("the servers do not recognize Envoy's token, and logging in again failed", logging.Err, err)
 			if len(envoy.responses) > 0 {
 				session.end(err) // each new connection retries the login, while Envoy's stream waits for the result

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net/netip"
 	"os"
 	"regexp"
@@ -32,12 +33,26 @@ const (
 // Prepare marks the file as that of a task, and lets its group write it. The owner cannot be changed: the container runtime
 // restores it whenever a container starts.
 func Prepare(path, task string) error {
+	if err := Mark(path, task); err != nil {
+		return err
+	}
+	return os.Chmod(path, 0o664) //nolint:gosec // the dataplane writes as a member of the group
+}
+
+// Mark marks the file as that of a task.
+func Mark(path, task string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
 		return err
 	}
 	_, err = f.WriteString("\n" + mark + task + "\n")
-	return errors.Join(err, f.Chmod(0o664), f.Close()) //nolint:gosec // the dataplane writes as a member of the group
+	return errors.Join(err, f.Close())
+}
+
+// IsMarked reports whether the file has the mark of a task.
+func IsMarked(path, task string) bool {
+	text, _ := os.ReadFile(path) // an unreadable file has no names either
+	return bytes.Contains(text, []byte(mark+task+"\n"))
 }
 
 // File is a prepared hosts file. It is not safe for concurrent use.
@@ -200,7 +215,7 @@ func (f *File) put(offset int64, b byte) error {
 }
 
 func (f *File) read() (string, error) {
-	text, err := os.ReadFile(f.file.Name())
+	text, err := io.ReadAll(io.NewSectionReader(f.file, 0, math.MaxInt64))
 	return string(text), err
 }
 

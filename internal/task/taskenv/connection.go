@@ -25,6 +25,7 @@ const http1Idle = 3 * time.Second
 type Connection struct {
 	config    *ecsconfig.Config
 	transport http.RoundTripper
+	pool      *http.Transport
 	offset    atomic.Int64 // task's clock minus servers' clock, in nanoseconds
 }
 
@@ -45,7 +46,7 @@ func connect(c *ecsconfig.Config, http2 bool) (*Connection, error) {
 		config.Transport.IdleConnTimeout = http1Idle
 	}
 	config.Transport.HTTP2 = &http.HTTP2Config{SendPingTimeout: pingAfter}
-	conn := &Connection{config: c, transport: config.Transport}
+	conn := &Connection{config: c, transport: config.Transport, pool: config.Transport}
 	if c.Dataplane {
 		conn.transport = newFinder(c.ConsulServers.Hosts, conn.transport)
 	}
@@ -83,3 +84,6 @@ func (c *Connection) RoundTrip(r *http.Request) (*http.Response, error) {
 func (c *Connection) Until(t time.Time) time.Duration {
 	return time.Until(t) + time.Duration(c.offset.Load())
 }
+
+// CloseIdle closes the sockets without a request. The next request dials again.
+func (c *Connection) CloseIdle() { c.pool.CloseIdleConnections() }

@@ -21,6 +21,7 @@ const (
 	ServiceTokenFile = "service-token"
 	ClientTokenFile  = "client-token"
 	BootstrapFile    = "envoy-bootstrap.json"
+	DataplaneFile    = "consul-dataplane.json"
 	BinaryFile       = "consul-ecs"
 )
 
@@ -28,6 +29,7 @@ const (
 // token in the environment.
 func AgentClient(token logging.Secret) (*api.Client, error) {
 	config := api.DefaultConfig()
+	config.Transport.DisableKeepAlives = true // clients are short-lived, and the agent limits connections
 	if token != "" {
 		config.Token = token.Reveal()
 	}

@@ -28,8 +28,8 @@ var MetadataWaits = backoff.Backoff{First: 2 * time.Second, Last: 5 * time.Secon
 
 // helpers has the names of the mesh's containers.
 var helpers = []string{
-	AgentContainer, "sidecar-proxy", DataplaneContainer, "consul-ecs-health-sync", "consul-ecs-mesh-init", "consul-ecs-drain",
-	ReadyContainer,
+	AgentContainer, "sidecar-proxy", DataplaneContainer, "consul-ecs-health-sync", "consul-ecs-mesh-init",
+	ecsconfig.DrainContainer, ecsconfig.SidecarContainer, ReadyContainer,
 }
 
 // UntilApplicationStopped waits until all containers of the application have stopped and the proxy is no longer needed.
@@ -42,11 +42,22 @@ func UntilApplicationStopped(ctx context.Context, env *command.Env, log *slog.Lo
 	}
 	apps := strings.FieldsFunc(env.Getenv(ecsconfig.ApplicationVariable), func(r rune) bool { return r == ',' || r == ' ' })
 	log.Info("waiting for application container(s) to stop")
+	UntilStopped(ctx, metadata, log, apps)
+}
+
+// UntilStopped waits until none of the containers apps runs, or ctx is done. Without names it waits for the application.
+func UntilStopped(ctx context.Context, metadata *taskmeta.Client, log *slog.Logger, apps []string) {
+	own := "" // a sidecar may have any name
+	if len(apps) == 0 {
+		if c, err := metadata.Container(ctx); err == nil {
+			own = c.Name
+		}
+	}
 	for waits := MetadataWaits; ; {
 		task, err := metadata.Task(ctx)
 		if err != nil {
 			log.Error("unable to get task metadata from ECS; retrying", logging.Err, err)
-		} else if applicationStopped(task, apps) {
+		} else if applicationStopped(task, own, apps) {
 			return
 		}
 		if !waits.Wait(ctx) {
@@ -57,13 +68,13 @@ func UntilApplicationStopped(ctx context.Context, env *command.Env, log *slog.Lo
 
 // applicationStopped reports whether none of the containers apps runs. Without names, the application is every container
 // that is not known to stop after the proxy. A response without containers is incomplete: it lacks even this one.
-func applicationStopped(task *taskmeta.Task, apps []string) bool {
+func applicationStopped(task *taskmeta.Task, own string, apps []string) bool {
 	return len(task.Containers) > 0 && !slices.ContainsFunc(task.Containers, func(c taskmeta.Container) bool {
 		if len(apps) > 0 {
 			return slices.Contains(apps, c.Name) && c.KnownStatus != taskmeta.Stopped
 		}
 		stopped := c.DesiredStatus == taskmeta.Stopped && c.KnownStatus == taskmeta.Stopped
-		return !stopped && IsApplication(c)
+		return !stopped && c.Name != own && IsApplication(c)
 	})
 }
 

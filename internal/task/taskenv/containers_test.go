@@ -1,14 +1,10 @@
 package taskenv
 
 import (
-	"log/slog"
 	"strings"
 	"testing"
 
-	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
-	"github.com/lictor/lictor/internal/task/ecsconfig"
-	"github.com/lictor/lictor/internal/task/tasktest"
 )
 
 func TestApplicationStopped(t *testing.T) {
@@ -25,6 +21,7 @@ func TestApplicationStopped(t *testing.T) {
 		{"without names: a name that only contains that of a router", "", "catalog-router", false},
 		{"without names: routers", "", "firelens_log_router log-router FireLens fluentbit", true},
 		{"without names: containers of AWS", "", "ecs-service-connect-Ab1 aws-guardduty-agent-Ab1", true},
+		{"without names: this container", "", "mesh", true},
 		{"without names: helpers", "", "consul-client consul-ecs-drain", true},
 	} {
 		task := &taskmeta.Task{Containers: []taskmeta.Container{{Name: "done", DesiredStatus: taskmeta.Stopped, KnownStatus: taskmeta.Stopped}}}
@@ -33,20 +30,11 @@ func TestApplicationStopped(t *testing.T) {
 				Name: name, Image: "registry.example/private:1", Type: "NORMAL", DesiredStatus: taskmeta.Stopped, KnownStatus: taskmeta.Running,
 			})
 		}
-		if got := applicationStopped(task, strings.Fields(tc.apps)); got != tc.want {
+		if got := applicationStopped(task, "mesh", strings.Fields(tc.apps)); got != tc.want {
 			t.Errorf("%s: applicationStopped() = %v, want %v", tc.name, got, tc.want)
 		}
 	}
-	if applicationStopped(&taskmeta.Task{}, []string{"app"}) {
+	if applicationStopped(&taskmeta.Task{}, "", []string{"app"}) {
 		t.Error("applicationStopped() = true for a response without containers")
 	}
-}
-
-func TestUntilApplicationStopped_NamesInEnvironment(t *testing.T) {
-	w := tasktest.New(t)
-	w.Set("app", "")
-	w.Set("shipper", "") // runs on
-	w.Stopped = true
-	vars := map[string]string{taskmeta.EnvironmentVariable: w.Metadata().URI, ecsconfig.ApplicationVariable: "cron, app"}
-	UntilApplicationStopped(t.Context(), &command.Env{Getenv: func(name string) string { return vars[name] }}, slog.New(slog.DiscardHandler))
 }

@@ -6,10 +6,13 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/lib/atomicfile"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
@@ -77,3 +80,25 @@ func NewLog(env *command.Env, level string) (*slog.Logger, error) {
 
 // SyntheticNode is the metadata of a node that is not a machine.
 var SyntheticNode = map[string]string{"synthetic-node": "true"}
+
+// File returns the path of a file in the volume that the containers share.
+func (t *Env) File(name string) string { return filepath.Join(t.Config.BootstrapDir, name) }
+
+// CopyBinary copies this program into the shared volume, for containers with other images.
+func (t *Env) CopyBinary() error {
+	own, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	from, err := os.Open(own)
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	file := t.File(BinaryFile)
+	if err := atomicfile.Write(file, 0o755, false, from); err != nil {
+		return err
+	}
+	t.Log.Info("copied binary", "file", file)
+	return nil
+}

@@ -26,6 +26,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
+	"github.com/lictor/lictor/internal/task/taskenv"
 	"github.com/lictor/lictor/test/support/testkit"
 )
 
@@ -42,6 +43,7 @@ type World struct {
 	Mu          sync.Mutex
 	health      map[string]string // by started container
 	Stopped     bool              // the application has stopped, then the dataplane
+	Desired     string            // the task's DesiredStatus
 	Silent      int               // number of metadata requests without a response; -1 for all
 	requests    []string          // to the agent and the servers, with bodies
 	Answer      func(r *http.Request, body string) (int, any)
@@ -63,6 +65,10 @@ func New(t *testing.T) *World {
 func (w *World) ServeHTTP(res http.ResponseWriter, r *http.Request) {
 	w.Mu.Lock()
 	defer w.Mu.Unlock()
+	if r.URL.Path == "/meta" {
+		_, _ = io.WriteString(res, `{"Name":"own"}`)
+		return
+	}
 	if r.URL.Path == "/meta/task" {
 		if w.Silent != 0 {
 			w.Silent--
@@ -133,7 +139,7 @@ func (w *World) task() map[string]any {
 			"Networks": []any{map[string]any{"IPv4Addresses": []string{w.IP}}},
 		})
 	}
-	return map[string]any{"Cluster": "prod", "TaskARN": TaskARN, "Family": "Shop", "Containers": list}
+	return map[string]any{"Cluster": "prod", "TaskARN": TaskARN, "Family": "Shop", "DesiredStatus": w.Desired, "Containers": list}
 }
 
 // Set changes the health status of a container.
@@ -228,4 +234,22 @@ func (w *World) AwaitLog(text string) {
 			w.T.Fatalf("%q never comes:\n%s", text, w.Log)
 		}
 	}
+}
+
+// TaskEnv returns the environment of a command with a configuration, after it has read the metadata.
+func (w *World) TaskEnv(config string) *taskenv.Env {
+	w.T.Helper()
+	env := &taskenv.Env{Config: w.Config(config), Log: w.Logger(), Getenv: w.Env("", nil).Getenv}
+	if err := env.ReadTask(w.T.Context()); err != nil {
+		w.T.Fatal(err)
+	}
+	return env
+}
+
+// OnWrite is a writer that calls the function for each log line.
+type OnWrite func(line string)
+
+func (f OnWrite) Write(line []byte) (int, error) {
+	f(string(line))
+	return len(line), nil
 }

@@ -1,0 +1,109 @@
+package clientagent
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+
+	"github.com/lictor/lictor/internal/lib/awsapi"
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/task/taskenv"
+)
+
+// secretReader reads secrets from Secrets Manager and SSM by ARN.
+type secretReader struct {
+	getenv func(string) string
+	byARN  map[string]*awsapi.Service // clients by ARN
+}
+
+// read returns the value of a secret in Secrets Manager or of an SSM parameter. As in a task definition, the ARN of a
+// secret may end in :json-key:version-stage:version-id.
+func (s *secretReader) read(ctx context.Context, arn string) (logging.Secret, error) {
+	parts := strings.SplitN(arn, ":", 6)
+	if len(parts) != 6 || parts[0] != "arn" || parts[3] == "" {
+		return "", errs.Errorf(errs.Invalid, "%q is not the ARN of a Secrets Manager secret or an SSM parameter", arn)
+	}
+	switch parts[2] {
+	case "secretsmanager":
+		return s.secret(ctx, parts[3], arn)
+	case "ssm":
+		return s.parameter(ctx, parts[3], arn)
+	}
+	return "", errs.Errorf(errs.Invalid, "%q is not the ARN of a Secrets Manager secret or an SSM parameter", arn)
+}
+
+func (s *secretReader) secret(ctx context.Context, region, arn string) (logging.Secret, error) {
+	a, err := s.api(ctx, region, "secretsmanager", "SECRETS_MANAGER")
+	if err != nil {
+		return "", err
+	}
+	parts := strings.Split(arn, ":") // the ARN itself has seven parts
+	in, key := map[string]any{"SecretId": strings.Join(parts[:min(7, len(parts))], ":")}, ""
+	for i, extra := range parts[min(7, len(parts)):] {
+		switch {
+		case extra == "":
+		case i == 0:
+			key = extra
+		case i == 1:
+			in["VersionStage"] = extra
+		case i == 2:
+			in["VersionId"] = extra
+		default:
+			return "", errs.Errorf(errs.Invalid,
+				"%s: too many fields after the secret name; the format is NAME:JSON-KEY:VERSION-STAGE:VERSION-ID", arn)
+		}
+	}
+	var out struct{ SecretString string }
+	if err := a.JSON(ctx, "secretsmanager.GetSecretValue", in, &out); err != nil {
+		return "", err
+	}
+	if out.SecretString == "" {
+		return "", errs.Errorf(errs.Invalid, "secret %s is empty or binary; store a string value", arn)
+	}
+	if key == "" {
+		return logging.Secret(out.SecretString), nil
+	}
+	var object map[string]any
+	if json.Unmarshal([]byte(out.SecretString), &object) != nil { // the error text could contain a part of the secret
+		return "", errs.Errorf(errs.Invalid, "%s: the secret is not a JSON object", arn)
+	}
+	value, ok := object[key].(string)
+	if !ok || value == "" {
+		return "", errs.Errorf(errs.Invalid, "%s: the secret has no string value for the JSON key %q", arn, key)
+	}
+	return logging.Secret(value), nil
+}
+
+func (s *secretReader) parameter(ctx context.Context, region, arn string) (logging.Secret, error) {
+	a, err := s.api(ctx, region, "ssm", "SSM")
+	if err != nil {
+		return "", err
+	}
+	var out struct {
+		Parameter struct{ Value string }
+	}
+	if err := a.JSON(ctx, awsapi.SSM+"GetParameter", map[string]any{"Name": arn, "WithDecryption": true}, &out); err != nil {
+		return "", err
+	}
+	if out.Parameter.Value == "" {
+		return "", errs.Errorf(errs.Invalid, "parameter %s is empty", arn)
+	}
+	return logging.Secret(out.Parameter.Value), nil
+}
+
+func (s *secretReader) api(ctx context.Context, region, service, variable string) (*awsapi.Service, error) {
+	key := service + " " + region
+	if a := s.byARN[key]; a != nil {
+		return a, nil
+	}
+	a, err := taskenv.OpenAWS(ctx, s.getenv, region, service, variable)
+	if err != nil {
+		return nil, err
+	}
+	if s.byARN == nil {
+		s.byARN = map[string]*awsapi.Service{}
+	}
+	s.byARN[key] = a
+	return a, nil
+}

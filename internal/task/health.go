@@ -1,0 +1,92 @@
+package task
+
+import (
+	"bytes"
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"time"
+
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+	"github.com/lictor/lictor/internal/task/hostsfile"
+	"github.com/lictor/lictor/internal/task/probe"
+	"github.com/lictor/lictor/internal/task/proxysetup"
+	"github.com/lictor/lictor/internal/task/taskenv"
+)
+
+const checkTimeout = 5 * time.Second
+
+// Paths of a sidecar's health port, beside the dataplane's /ready.
+const (
+	drainPath       = "/consul-ecs/drain"
+	applicationPath = "/consul-ecs/application" // with names, the response is the ID with which the hosts file is marked
+)
+
+// sidecarHandler serves the other containers of the task. No response depends on the servers, or ECS would replace all tasks
+// during an outage.
+func sidecarHandler(env *taskenv.Env, drain func()) http.Handler {
+	quiet := *env
+	quiet.Log = slog.New(slog.DiscardHandler)
+	mux := http.NewServeMux()
+	mux.HandleFunc("POST "+drainPath, func(http.ResponseWriter, *http.Request) { drain() })
+	mux.HandleFunc("GET "+applicationPath, func(w http.ResponseWriter, r *http.Request) {
+		if probe.ChecksPort(env.Config) && !probe.New(&quiet).Open(r.Context()) {
+			http.Error(w, fmt.Sprint("the application does not listen on port ", env.Config.LocalPort()), http.StatusServiceUnavailable)
+		} else if len(env.Config.Names.Ports) > 0 {
+			_, _ = io.WriteString(w, env.Task.ID())
+		}
+	})
+	return mux
+}
+
+// callSidecar sends a request to the sidecar of the task, and returns the body of a successful response.
+func callSidecar(ctx context.Context, getenv func(string) string, method, path string) (string, error) {
+	port, err := ecsconfig.HealthPort(getenv)
+	if err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, method, "http://"+probe.Local(port)+path, nil)
+	if err != nil {
+		return "", err
+	}
+	response, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request)
+	if err != nil {
+		return "", fmt.Errorf("the sidecar is not ready, and its log has the reason: %w", err)
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(response.Body, 1<<10))
+	if response.StatusCode != http.StatusOK {
+		return "", fmt.Errorf("%s: %s", response.Status, bytes.TrimSpace(body))
+	}
+	return string(body), err
+}
+
+func healthCommand() *command.Command {
+	var application bool
+	return &command.Command{
+		Name: "health", Short: "Exit with 0 if the task's sidecar is ready",
+		Flags: func(fs *flag.FlagSet) {
+			fs.BoolVar(&application, "application", false, "check that the application listens, and that this container has the mesh's names")
+		},
+		Run: func(ctx context.Context, env *command.Env, args []string) error {
+			if err := taskenv.NoArguments(args); err != nil {
+				return err
+			}
+			if !application {
+				_, err := callSidecar(ctx, env.Getenv, http.MethodGet, "/ready")
+				return err
+			}
+			task, err := callSidecar(ctx, env.Getenv, http.MethodGet, applicationPath)
+			if hosts := proxysetup.HostsFile(env.Getenv); task != "" && !hostsfile.IsMarked(hosts, task) {
+				return fmt.Errorf("the mesh's names do not resolve: %s is not shared between the task's containers", hosts)
+			}
+			return err
+		},
+	}
+}

@@ -1,0 +1,11 @@
+//go:build !linux
+
+package probe
+
+import (
+	"errors"
+	"net/netip"
+)
+
+// HasListener is supported only on Linux.
+func HasListener(netip.AddrPort) (bool, error) { return false, errors.ErrUnsupported }

@@ -1,0 +1,149 @@
+// Package probe checks whether the application and the proxy of a task listen.
+package probe
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/lictor/lictor/internal/lib/backoff"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+	"github.com/lictor/lictor/internal/task/taskenv"
+)
+
+const loopback = "127.0.0.1"
+
+// Local returns the loopback address with a port.
+func Local(port int) string { return net.JoinHostPort(loopback, strconv.Itoa(port)) }
+
+// startWaits are the pauses between connection attempts until the proxy or the application listens.
+var startWaits = backoff.Backoff{First: 10 * time.Millisecond, Last: 250 * time.Millisecond}
+
+// ChecksPort reports whether the health of the instance depends on the application's port. Checks in the configuration
+// replace this check.
+func ChecksPort(c *ecsconfig.Config) bool {
+	return c.Gateway == nil && c.Service.Port != 0 && len(c.Service.Checks) == 0
+}
+
+// ServiceAddress returns the address at which the proxy connects to the application.
+func ServiceAddress(c *ecsconfig.Config) string {
+	return net.JoinHostPort(cmp.Or(c.Proxy.LocalServiceAddress, loopback), strconv.Itoa(c.LocalPort()))
+}
+
+// Port finds out whether the application listens on its port. A nil Port is open. It is not safe for concurrent use.
+type Port struct {
+	log      *slog.Logger
+	port     int
+	local    string   // where the proxy connects to
+	addrs    []string // where the application may listen
+	accepted bool     // the application has accepted a connection, so its service is not UDP
+}
+
+// New returns the probe of the task's application.
+func New(t *taskenv.Env) *Port {
+	c := t.Config
+	p := &Port{log: t.Log, port: c.LocalPort(), local: ServiceAddress(c)}
+	p.addrs = slices.Compact([]string{p.local, net.JoinHostPort(t.Task.NodeIP(), strconv.Itoa(p.port))})
+	if c.Application.Listen != "" {
+		p.addrs = p.addrs[:1] // at the task's address the dataplane would accept the connection
+	}
+	for _, u := range c.Proxy.Upstreams { // there the proxy would accept the connection
+		upstream := net.JoinHostPort(cmp.Or(u.LocalBindAddress, loopback), strconv.Itoa(u.LocalBindPort))
+		p.addrs = slices.DeleteFunc(p.addrs, func(addr string) bool { return addr == upstream })
+	}
+	return p
+}
+
+// Open reports whether the application accepts TCP connections, or has only a UDP socket at its port.
+func (p *Port) Open(ctx context.Context) bool {
+	if p == nil {
+		return true
+	}
+	for _, addr := range p.addrs {
+		if !Accepts(ctx, addr) {
+			continue
+		}
+		if !p.accepted && addr != p.local && !Accepts(ctx, p.local) { // it may have begun to listen between both attempts
+			p.log.Warn("calls through the mesh cannot reach the application: set proxy.localServiceAddress, or listen on 0.0.0.0",
+				"listens_on", addr, "proxy_connects_to", p.local)
+		}
+		p.accepted = true
+		return true
+	}
+	return !p.accepted && (hasUDPSocket("/proc/net/udp", p.port) || hasUDPSocket("/proc/net/udp6", p.port))
+}
+
+// Opened returns a channel that is closed as soon as the application listens. A new instance must not wait for the next
+// regular check: ECS stops the old ones when it sees the open port.
+func (p *Port) Opened(ctx context.Context) <-chan struct{} {
+	if p == nil {
+		return nil
+	}
+	quiet := *p
+	quiet.log = slog.New(slog.DiscardHandler)
+	return WhenOpen(ctx, quiet.Open)
+}
+
+// WhenOpen returns a channel that is closed as soon as open returns true. It gives up when ctx is done.
+func WhenOpen(ctx context.Context, open func(context.Context) bool) <-chan struct{} {
+	done := make(chan struct{})
+	go func() {
+		for waits := startWaits; waits.Wait(ctx); {
+			if open(ctx) {
+				close(done)
+				return
+			}
+		}
+	}()
+	return done
+}
+
+// hasUDPSocket reports whether a socket table of Linux has a local port. The containers of a task share these tables.
+func hasUDPSocket(table string, port int) bool {
+	f, err := os.Open(table)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	suffix := fmt.Sprintf(":%04X", port)
+	for lines := bufio.NewScanner(f); lines.Scan(); {
+		if columns := strings.Fields(lines.Text()); len(columns) > 1 && strings.HasSuffix(columns[1], suffix) {
+			return true
+		}
+	}
+	return false
+}
+
+const dialTimeout = 5 * time.Second
+
+// Accepts reports whether an address accepts a TCP connection.
+func Accepts(ctx context.Context, addr string) bool {
+	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", addr)
+	if err == nil {
+		_ = conn.Close()
+	}
+	return err == nil
+}
+
+const watchInterval = 250 * time.Millisecond
+
+// Watch calls closed each time the application closes its listener, until ctx is done. It opens no connection, and
+// returns at once where the kernel does not list sockets.
+func (p *Port) Watch(ctx context.Context, closed func()) {
+	at, err := netip.ParseAddrPort(p.local)
+	for open := false; err == nil && backoff.For(ctx, watchInterval); {
+		wasOpen := open
+		if open, err = HasListener(at); wasOpen && !open {
+			closed()
+		}
+	}
+}

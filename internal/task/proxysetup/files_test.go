@@ -1,0 +1,148 @@
+package proxysetup
+
+import (
+	"encoding/json"
+	"encoding/pem"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/hashicorp/consul/sdk/iptables"
+
+	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/task/lifecycle"
+	"github.com/lictor/lictor/internal/task/registration"
+	"github.com/lictor/lictor/internal/task/taskenv"
+	"github.com/lictor/lictor/internal/task/tasktest"
+)
+
+func newSetup(t *testing.T, env *taskenv.Env) *Setup {
+	t.Helper()
+	life, err := lifecycle.New(env)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return New(life)
+}
+
+// Another container may write the file.
+func TestMeshInit_WaitsForCAFile(t *testing.T) {
+	w := tasktest.New(t)
+	w.Answer = func(*http.Request, string) (int, any) { return 200, map[string]any{"SecretID": "made"} }
+	server := httptest.NewTLSServer(w)
+	server.Close()
+	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	env := w.TaskEnv(w.DataplaneConfig(tasktest.LoginJSON(w)))
+	env.Config.ConsulCACertFile = filepath.Join(w.Dir, "ca.pem")
+	write := sync.OnceFunc(func() { w.Write("ca.pem", string(ca)) })
+	env.Log = slog.New(slog.NewTextHandler(tasktest.OnWrite(func(string) { write() }), nil))
+	if err := newSetup(t, env).StartForContainers(t.Context()); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestMeshInit_ServersForDataplane(t *testing.T) {
+	for _, tc := range []struct{ name, servers, pem, want string }{
+		{"CA in a variable", `"defaults":{"tlsServerName":"server.dc1.consul"}`, "the CA", `"tls":{"caCertsPath":"DIR/consul-grpc-ca-cert.pem","disabled":false,"serverName":"server.dc1.consul","tlsServerName":"server.dc1.consul"}`},
+		{"CA in a file", `"grpc":{"caCertFile":"/ca.pem"}`, "", `"tls":{"caCertsPath":"/ca.pem","disabled":false,"tlsServerName":""}`},
+	} {
+		w := tasktest.New(t)
+		m := newSetup(t, w.TaskEnv(`{"bootstrapDir":"`+w.Dir+`","consulServers":{"hosts":"s",`+tc.servers+`},"transparentProxy":{}}`))
+		m.Config.GRPCCA = tc.pem
+		m.Task = &taskmeta.Task{Cluster: "prod", TaskARN: tasktest.TaskARN}
+		var err error
+		m.life.Catalog, err = registration.NewCatalog(m.Env, m.life.Token)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := m.writeDataplane(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		text, err := os.ReadFile(filepath.Join(w.Dir, taskenv.DataplaneFile))
+		if err != nil || !strings.Contains(string(text), strings.Replace(tc.want, "DIR", w.Dir, 1)) {
+			t.Errorf("%s: %s, %v", tc.name, text, err)
+		}
+	}
+}
+
+func TestMeshInit_TransparentProxy(t *testing.T) {
+	const most = `{"consulDNS":{"enabled":true},"excludeInboundPorts":[9000],"excludeOutboundPorts":[443],"excludeOutboundCIDRs":["10.1.2.3/8"," 10.0.0.0/8"],"excludeUIDs":["7"]}`
+	least := iptables.Config{
+		ProxyUserID: "5995", ProxyInboundPort: 20000, ProxyOutboundPort: 15002, ExcludeInboundPorts: []string{"9102"}, ExcludeUIDs: []string{"5996"}, ExcludeOutboundCIDRs: linkLocal,
+	}
+	full := least
+	full.ExcludeInboundPorts, full.ExcludeOutboundPorts = []string{"9000", "9102"}, []string{"443"}
+	full.ExcludeOutboundCIDRs, full.ExcludeUIDs, full.ConsulDNSIP, full.ConsulDNSPort = append(slices.Clone(linkLocal), "10.0.0.0/8"), []string{"5996", "7"}, "127.0.0.1", 8600
+	for _, tc := range []struct {
+		said, dns string
+		want      *iptables.Config
+	}{
+		{`{"enabled":false}`, "", nil},
+		{`{}`, "", &least},
+		{most, `"dnsServer":{"bindAddress":"127.0.0.1","bindPort":8600,"resolvConf":"/`, &full},
+	} {
+		w := tasktest.New(t)
+		w.Answer = func(r *http.Request, _ string) (int, any) {
+			if r.Method == http.MethodPut {
+				return 200, true
+			}
+			if !r.URL.Query().Has("merge-central-config") {
+				t.Errorf("asked %s", r.URL)
+			}
+			return 200, json.RawMessage(`{"Services":[{"Kind":"connect-proxy","Service":"p","Port":20000,"Proxy":{"DestinationServiceName":"s",
+				"TransparentProxy":{"OutboundListenerPort":15002},"Config":{"envoy_prometheus_bind_addr":"0.0.0.0:9102"}}}]}`)
+		}
+		var got *iptables.Config
+		resolver := filepath.Join(w.Dir, "resolv.conf")
+		if err := os.WriteFile(resolver, []byte("nameserver 10.0.0.2\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		config := strings.Replace(w.DataplaneConfig(""), `{"enabled":false}`, tc.said, 1)
+		m := newSetup(t, w.TaskEnv(config))
+		m.host = host{apply: func(rules iptables.Config) error { got = &rules; return nil }, resolver: resolver}
+		err := m.StartForContainers(t.Context())
+		if err == nil && m.rules != nil {
+			err = m.redirect(m.rules) // as after a restart
+		}
+		if err != nil || !reflect.DeepEqual(got, tc.want) {
+			t.Errorf("%s: %v, redirected by %+v, want %+v", tc.said, err, got, tc.want)
+		}
+		if text, err := os.ReadFile(filepath.Join(w.Dir, taskenv.DataplaneFile)); err != nil || !strings.Contains(string(text), tc.dns) || strings.Contains(string(text), "dnsServer") != (tc.dns != "") {
+			t.Errorf("%s: the dataplane hears %s, %v", tc.said, text, err)
+		}
+		want := "nameserver 10.0.0.2\n"
+		if tc.said == most {
+			want = "nameserver 127.0.0.1\n" + want
+		}
+		if text, err := os.ReadFile(resolver); err != nil || string(text) != want {
+			t.Errorf("%s: the resolver asks %q, %v", tc.said, text, err)
+		}
+		registered := strings.Join(w.RequestList(), "\n")
+		if strings.Contains(registered, `"Mode":"transparent"`) != (tc.want != nil) {
+			t.Errorf("%s: registered %s", tc.said, registered)
+		}
+	}
+}
+
+func TestMeshInit_TransparentProxyOnFargate(t *testing.T) {
+	w := tasktest.New(t)
+	off := w.DataplaneConfig("")
+	on := strings.Replace(off, `"enabled":false`, ``, 1) // default of the published client
+	gateway := strings.Replace(off, `,"transparentProxy":{"enabled":false}`, `,"gateway":{"kind":"api-gateway"}`, 1)
+	for _, tc := range []struct {
+		config, launch string
+		refused        bool
+	}{{off, "FARGATE", false}, {on, "FARGATE", true}, {on, "EC2", false}, {gateway, "FARGATE", false}, {`{"bootstrapDir":"/consul"}`, "FARGATE", false}} {
+		err := (&Setup{Env: &taskenv.Env{Config: w.Config(tc.config), Task: &taskmeta.Task{LaunchType: tc.launch}}}).canRedirect()
+		if (err != nil) != tc.refused || tc.refused && !strings.Contains(err.Error(), "NET_ADMIN, which Fargate does not grant") {
+			t.Errorf("%s on %s: %v", tc.config, tc.launch, err)
+		}
+	}
+}

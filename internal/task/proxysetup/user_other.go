@@ -1,0 +1,7 @@
+//go:build !linux
+
+package proxysetup
+
+import "errors"
+
+func dropRoot(int) error { return errors.ErrUnsupported }

@@ -1,0 +1,189 @@
+package registration
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/model/reason"
+	"github.com/lictor/lictor/internal/task/taskenv"
+	"github.com/lictor/lictor/internal/task/tasktoken"
+)
+
+// Catalog registers a task without a client agent with the servers. It is not safe for concurrent use.
+type Catalog struct {
+	*taskenv.Env
+	token   *tasktoken.IAM
+	entries []*api.CatalogRegistration
+	sent    map[string]string // last ECS status sent to the servers, by check
+}
+
+// NewCatalog returns the registration of a task whose metadata has been read.
+func NewCatalog(env *taskenv.Env, token *tasktoken.IAM) (*Catalog, error) {
+	t := &Catalog{Env: env, token: token, sent: map[string]string{}}
+	var err error
+	t.entries, err = t.catalogEntries()
+	return t, err
+}
+
+// Proxy returns the entry of the task's proxy or gateway.
+func (t *Catalog) Proxy() *api.CatalogRegistration { return t.entries[len(t.entries)-1] }
+
+// Register registers the task with critical checks. It retries until ctx is done.
+func (t *Catalog) Register(ctx context.Context) error {
+	err := retryWrite(ctx, t.Log, "failed to register the task", func(ctx context.Context) error {
+		return t.token.Call(ctx, func(servers *api.Client) error { return t.registerEntries(ctx, servers, t.entries) })
+	})
+	if err != nil {
+		return err
+	}
+	for _, e := range t.entries {
+		t.Log.Info("registered", "service", e.Service.Service, "id", e.Service.ID)
+	}
+	if !t.Config.Service.NetworkResilienceConfig.Enabled || t.Config.Gateway != nil {
+		return nil
+	}
+	return taskenv.Retry(ctx, t.Log, "failed to enable outlier detection in the service-defaults", func(ctx context.Context) error {
+		return t.token.Call(ctx, func(servers *api.Client) error { return t.detectOutliers(ctx, servers) })
+	})
+}
+
+// Restore registers the task again if a check is missing in the catalog: after an accidental deregistration, or after
+// the servers were restored to an older state. A client agent does the same.
+func (t *Catalog) Restore(ctx context.Context) error {
+	if err := t.readChecks(ctx); !isMissing(err) {
+		return err
+	}
+	ctx, cancel := updateContext(ctx)
+	defer cancel()
+	var entries []*api.CatalogRegistration
+	for _, e := range t.entries {
+		entries = append(entries, t.withStatus(e))
+	}
+	if err := t.token.Call(ctx, func(servers *api.Client) error { return t.registerEntries(ctx, servers, entries) }); err != nil {
+		return err
+	}
+	t.Log.Warn("the task was missing from the catalog; registered it again", "id", entries[0].Service.ID)
+	return nil
+}
+
+// readChecks reads the task's checks in the catalog. The error has status 409 if one is missing.
+func (t *Catalog) readChecks(ctx context.Context) error {
+	var reads []txnOp
+	for _, e := range t.entries {
+		for _, c := range e.Checks {
+			key := checkBody{Node: c.Node, CheckID: c.CheckID, Namespace: c.Namespace, Partition: c.Partition}
+			reads = append(reads, txnOp{Check: &checkOp{api.CheckGet, key}})
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, taskenv.UpdateTimeout) // a server that does not respond must not delay updates
+	defer cancel()
+	return t.put(ctx, "/v1/txn", reads, &api.TxnResponse{})
+}
+
+func (t *Catalog) put(ctx context.Context, path string, request, response any) error {
+	return t.token.Call(ctx, func(servers *api.Client) error {
+		_, err := servers.Raw().Write(path, request, response, t.writeOptions(ctx))
+		return err
+	})
+}
+
+// withStatus returns the registration with the last sent status of its checks. The initial status would be critical.
+func (t *Catalog) withStatus(e *api.CatalogRegistration) *api.CatalogRegistration {
+	now := *e
+	now.Checks = make(api.HealthChecks, len(e.Checks))
+	for i, c := range e.Checks {
+		check := *c
+		if status, known := t.sent[c.CheckID]; known {
+			t.setStatus(&check, status)
+		}
+		now.Checks[i] = &check
+	}
+	return &now
+}
+
+// setStatus sets the status of a check from the ECS health status, or from portClosed.
+func (t *Catalog) setStatus(check *api.HealthCheck, health string) {
+	check.Status = checkStatus(health == taskmeta.Healthy)
+	check.Output = fmt.Sprintf("ECS health status is %q for container %q", health, check.CheckID)
+	switch health {
+	case portClosed:
+		check.Output = portOutput(t.Config.Service.Port, false)
+	case taskStopping:
+		check.Output = stoppingOutput()
+	}
+}
+
+const (
+	taskStopping = "STOPPING"    // replaces the health of all containers after SIGTERM
+	portClosed   = "PORT_CLOSED" // replaces the health of the proxy while the application does not listen
+)
+
+// statusOf returns the status for the check of a container. The proxy is unhealthy without a healthy application, since it
+// has no destination.
+func (t *Catalog) statusOf(h Health, container string) string {
+	switch {
+	case h.Stopping:
+		return taskStopping
+	case container != taskenv.DataplaneContainer:
+		return h.Task.Health(container)
+	case slices.ContainsFunc(t.Config.HealthSyncContainers, func(c string) bool { return h.Task.Health(c) != taskmeta.Healthy }):
+		return taskmeta.Unhealthy
+	case h.PortClosed:
+		return portClosed
+	}
+	return h.Proxy
+}
+
+// Report sends the checks that have changed.
+func (t *Catalog) Report(ctx context.Context, h Health) error {
+	err := t.sendChecks(ctx, h)
+	if mayBeMissing(err) && !reason.TokenUnknown(err) && t.Restore(ctx) == nil {
+		err = t.sendChecks(ctx, h)
+	}
+	return err
+}
+
+// sendChecks sends all changed checks in one request.
+func (t *Catalog) sendChecks(ctx context.Context, h Health) error {
+	var changed []checkBody
+	sent := map[string]string{}
+	for _, e := range t.entries {
+		for i, container := range t.synced(e.Service) {
+			check, status := *e.Checks[i], t.statusOf(h, container)
+			if last, known := t.sent[check.CheckID]; known && last == status {
+				continue
+			}
+			delete(t.sent, check.CheckID) // the servers may also apply an update that fails
+			sent[check.CheckID] = status
+			t.setStatus(&check, status)
+			changed = append(changed, newCheckBody(&check))
+		}
+	}
+	if len(changed) == 0 {
+		return nil
+	}
+	ctx, cancel := updateContext(ctx)
+	defer cancel()
+	update := checksUpdate{Node: t.entries[0].Node, Partition: t.entries[0].Partition, SkipNodeUpdate: true, Checks: changed}
+	if err := t.put(ctx, "/v1/catalog/register", update, nil); err != nil {
+		return err
+	}
+	for id, status := range sent {
+		t.sent[id] = status
+		t.Log.Info("container health check updated in Consul", "check", id, "status", status)
+	}
+	return nil
+}
+
+// Deregister removes the service and the proxy from the catalog.
+func (t *Catalog) Deregister(ctx context.Context) error {
+	err := t.token.Call(ctx, func(servers *api.Client) error { return t.deregisterEntries(ctx, servers, t.entries) })
+	if err == nil {
+		t.Log.Info("deregistered", "id", t.entries[0].Service.ID)
+	}
+	return err
+}

@@ -1,0 +1,51 @@
+package taskenv
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+)
+
+// A login without a response must leave time for the deregistration and the logout.
+func TestWithGrace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const running = time.Minute
+		began := time.Now()
+		ctx, stop := context.WithTimeout(t.Context(), running)
+		defer stop()
+		longer, cancel := WithGrace(ctx)
+		defer cancel()
+		<-longer.Done()
+		if got := time.Since(began); got != running+gracePeriod {
+			t.Errorf("WithGrace() is done after %v, want %v", got, running+gracePeriod)
+		}
+	})
+}
+
+func TestLogin_RetriedErrors(t *testing.T) {
+	status := func(code int, body string) error { return api.StatusError{Code: code, Body: body} }
+	tests := []struct {
+		name string
+		err  error
+		want Class
+	}{
+		{"connection refused", errors.New("connection refused"), Temporary},
+		{"no leader", status(500, "No cluster leader"), Temporary},
+		{"AWS throttles the server", status(403, "Throttling: Rate exceeded"), Throttled},
+		{"the server throttles", status(429, "rate limit"), Throttled},
+		{"missing auth method", status(403, `ACL not found: auth method "x" not found`), Refused},
+		{"a registration that is invalid", status(400, "upstreams: two have the local_bind_port 1234"), Permanent},
+		{"too large request", status(413, "Request body too large"), Permanent},
+		{"a namespace that the controller has not created yet", status(400, `Namespace "team-1" does not exist`), Refused},
+		{"a slow connection", status(400, "Failed to read request body"), Temporary},
+	}
+	for _, tc := range tests {
+		if got := ClassOf(tc.err); got != tc.want {
+			t.Errorf("%s: class %d, want %d", tc.name, got, tc.want)
+		}
+	}
+}

@@ -1,0 +1,250 @@
+package tasktoken
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/notify"
+	"github.com/lictor/lictor/internal/model/authmethod"
+	"github.com/lictor/lictor/internal/model/reason"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+	"github.com/lictor/lictor/internal/task/taskenv"
+)
+
+// IAM is an Owner that logs in with the task's IAM role, over the servers' HTTP API. With a client agent the token is also
+// in a file, which other containers read.
+type IAM struct {
+	*Owner
+	// Connect opens the connection to the servers. Set it before the first request.
+	Connect func(*ecsconfig.Config) (*taskenv.Connection, error)
+
+	env *taskenv.Env // a login needs its metadata, a logout does not
+
+	state       sync.Mutex // guards the fields below
+	request     loginRequest
+	wanted      *authmethod.RequiredAudience // of the last login
+	conn        *taskenv.Connection
+	due         time.Time     // of the next renewal or check
+	rescheduled notify.Signal // of due
+}
+
+// ForService returns the owner of the service's token. It is static if logins are disabled, or if a task without a client agent
+// has a token in its environment.
+func ForService(env *taskenv.Env) (*IAM, error) {
+	t := &IAM{Owner: Static(env.Token()), Connect: taskenv.Connect, env: env}
+	if !env.Config.Dataplane {
+		t.Owner = Static("") // clients of the agent read the environment
+	}
+	if !env.Config.ConsulLogin.Enabled {
+		return t, nil
+	}
+	if t.secret == "" {
+		t.Owner = New(iamIssuer{t}, env.Log)
+		t.keepsOld = !env.Config.Dataplane // Envoy's bootstrap has the first token
+	}
+	var err error
+	t.request, err = newRequest(env)
+	return t, err
+}
+
+// ForAgent returns the owner of the client agent's token. An empty partition is that of the configuration.
+func ForAgent(env *taskenv.Env, method, partition string) (*IAM, error) {
+	t, err := ForService(env)
+	if r := &t.request; t.issuer != nil {
+		r.file, r.mode = env.File(taskenv.ClientTokenFile), 0o644 // readable for health-sync, which logs out
+		r.method, r.partition = method, cmp.Or(partition, r.partition)
+	}
+	return t, err
+}
+
+// Partition returns the partition of the login, "" for the default.
+func (t *IAM) Partition() string { return t.request.partition }
+
+// Connection returns the connection to the servers. With a client agent it is a new one, with the current CA certificates.
+func (t *IAM) Connection() (_ *taskenv.Connection, err error) {
+	if !t.env.Config.Dataplane {
+		return t.Connect(t.env.Config)
+	}
+	t.state.Lock()
+	defer t.state.Unlock()
+	if t.conn == nil {
+		t.conn, err = t.Connect(t.env.Config)
+	}
+	return t.conn, err
+}
+
+func (t *IAM) client(secret logging.Secret) (*api.Client, *taskenv.Connection, error) {
+	conn, err := t.Connection()
+	if err != nil {
+		return nil, nil, err
+	}
+	servers, err := conn.Client(secret)
+	return servers, conn, err
+}
+
+// Call calls send with a client of the servers. If they do not know the token, it logs in and calls send once more: they may
+// have been restored to a state from before the login.
+func (t *IAM) Call(ctx context.Context, send func(*api.Client) error) error {
+	try := func(secret logging.Secret) error {
+		servers, _, err := t.client(secret)
+		if err != nil {
+			return err
+		}
+		return send(servers)
+	}
+	secret := t.Secret()
+	err := try(secret)
+	if !reason.TokenUnknown(err) || t.issuer == nil {
+		return err
+	}
+	secret, failed := t.Replace(ctx, secret)
+	if failed != nil {
+		return errors.Join(err, failed)
+	}
+	return try(secret)
+}
+
+// Acquire logs in until it succeeds, fails permanently or ctx is done. It also waits for the CA file of the servers. After a restart, a
+// container uses the token in its file if that is still valid.
+func (t *IAM) Acquire(ctx context.Context) error {
+	if t.issuer == nil {
+		return nil
+	}
+	return taskenv.Retry(ctx, t.log, "login failed", func(ctx context.Context) error {
+		if err := t.reuseFile(ctx); err != nil {
+			return fmt.Errorf("login: %w", err)
+		}
+		return t.replace(ctx, "", false)
+	})
+}
+
+// reuseFile adopts the token in the file unless the servers reject it.
+func (t *IAM) reuseFile(ctx context.Context) error {
+	if t.request.file == "" || t.readFile() != nil {
+		return nil // the login creates the file
+	}
+	servers, _, err := t.client(t.Secret())
+	if err != nil {
+		return err
+	}
+	_, _, err = servers.ACL().TokenReadSelf((&api.QueryOptions{}).WithContext(ctx))
+	if err == nil {
+		t.log.Info("reusing the token from before the restart, which is still valid")
+	} else if class := taskenv.ClassOf(err); class == taskenv.Refused || class == taskenv.Permanent {
+		t.adopt("")
+		return nil
+	}
+	return err
+}
+
+// readFile adopts the token in the file, which a restarted container may have replaced. Without a client agent it does nothing.
+func (t *IAM) readFile() error {
+	if t.request.file == "" {
+		return nil
+	}
+	secret, err := taskenv.ReadToken(filepath.Split(t.request.file))
+	if err == nil {
+		t.adopt(secret)
+	}
+	return err
+}
+
+// Share leaves the token in the volume, for the other containers of a task without a client agent.
+func (t *IAM) Share() error {
+	if t.issuer == nil {
+		return nil
+	}
+	return writeShared(t.env.File(SharedFile), t.Secret(), t.due)
+}
+
+// Unshare removes the file of Share, also that of an earlier task.
+func (t *IAM) Unshare() error { return removeShared(t.env.File(SharedFile)) }
+
+// Resume continues with the token of mesh-init. Without a client agent a missing token is no error, and Acquire logs in.
+func (t *IAM) Resume() error {
+	if t.issuer != nil && t.request.file == "" {
+		if t.Inherit(t.env.File(SharedFile)); t.shared != nil {
+			t.due = t.shared.due
+		}
+	}
+	return t.readFile()
+}
+
+// Close is Owner.Close for the latest token. The error has os.ErrNotExist if no container has written the token's file.
+func (t *IAM) Close(ctx context.Context, timeout time.Duration) error {
+	if err := t.readFile(); err != nil && t.Secret() == "" {
+		return fmt.Errorf("creating client for logout: %w", err)
+	}
+	err := t.Owner.Close(ctx, timeout)
+	if err == nil && t.request.file != "" {
+		t.log.Info("logged out", "file", filepath.Base(t.request.file))
+	}
+	return err
+}
+
+// DataplaneLogin returns the login in the configuration file of a dataplane. Its bearer token is for the published consul-dataplane,
+// which ignores the shared token.
+func (t *IAM) DataplaneLogin(ctx context.Context) (map[string]any, error) {
+	r, err := t.request.forTask(t.env)
+	if err != nil {
+		return nil, err
+	}
+	if t.wanted == nil {
+		servers, _, err := t.client("")
+		if err != nil {
+			return nil, err
+		}
+		t.wanted = new(r.wanted(ctx, servers))
+	}
+	bearer, err := r.bearerToken(ctx, *t.wanted)
+	return map[string]any{
+		"authMethod": r.method, "partition": r.partition, "datacenter": r.datacenter,
+		"bearerToken": bearer.Reveal(), "meta": r.meta, "sharedTokenPath": t.env.File(SharedFile),
+	}, err
+}
+
+// iamIssuer is the Issuer of an IAM.
+type iamIssuer struct{ *IAM }
+
+func (t iamIssuer) Login(ctx context.Context) (logging.Secret, error) {
+	t.state.Lock()
+	r, err := t.request.forTask(t.env)
+	t.state.Unlock()
+	if err != nil {
+		return "", err
+	}
+	servers, conn, err := t.client("")
+	if err != nil {
+		return "", err
+	}
+	wanted := r.wanted(ctx, servers)
+	token, err := r.send(ctx, servers, wanted)
+	if err != nil {
+		return "", err
+	}
+	t.state.Lock()
+	t.wanted = &wanted
+	t.state.Unlock()
+	t.schedule(max(t.untilDue(conn, token), time.Second))
+	t.log.Info("login success")
+	return logging.Secret(token.SecretID), nil
+}
+
+func (t iamIssuer) Logout(ctx context.Context, secret logging.Secret) error {
+	servers, _, err := t.client(secret)
+	if err != nil {
+		return err
+	}
+	if _, err := servers.ACL().Logout((&api.WriteOptions{}).WithContext(ctx)); err != nil && !reason.TokenUnknown(err) {
+		return fmt.Errorf("logout failed: %w", err)
+	}
+	return nil
+}
