@@ -205,7 +205,7 @@ func toolsPage(t *testing.T, docs *comments) string {
 	t.Helper()
 	var page refdoc.Page
 	page.Block("# Settings files of lictor")
-	page.Block("Both files are HCL or JSON, and at most 64 KiB. Unknown keys are errors.")
+	page.Block("Both files are HCL or JSON, and at most 64 KiB; that of `lictor setup` 1 MiB. Unknown keys are errors.")
 	page.Block("## lictor setup")
 	page.Block("The file of [`lictor setup FILE`](../commands/lictor-setup.md) defines which AWS roles may log in.")
 	var list func(prefix string, typ reflect.Type)

@@ -3,6 +3,7 @@ package awsiam
 import (
 	"io"
 	"net/http"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -136,7 +137,7 @@ func wantError(t *testing.T, err error, kind errs.Kind, text string) {
 	case text == "" && err == nil:
 	case text == "" || err == nil:
 		t.Errorf("got error %v, want %q", err, text)
-	case err.Error() != text || errs.KindOf(err) != kind:
+	case advice.ReplaceAllString(err.Error(), "") != text || errs.KindOf(err) != kind:
 		t.Errorf("got error (%s) %q\nwant      (%s) %q", errs.KindOf(err), err, kind, text)
 	}
 }
@@ -176,3 +177,6 @@ func checkSignature(t *testing.T, got *http.Request, body string) {
 		t.Errorf("what we sent does not carry its signature:\ngot  %s\nwant %s", got, want)
 	}
 }
+
+// advice matches the ways to admit a task role, which follow the text that clients match.
+var advice = regexp.MustCompile(`(: to admit this role|: neither tags nor a path|; trust by tags or by path).*$`)

@@ -2,17 +2,20 @@ package awsiam
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/shellquote"
 	"github.com/lictor/lictor/internal/model/authmethod"
+	"github.com/lictor/lictor/internal/model/taskrole"
 )
 
 // notTrusted returns the error for a principal without a matching entry. STS does not return paths, so an entry with a
 // path needs entity details; the error mentions it.
-func (s *settings) notTrusted(arn string, p principal) error {
+func (s *settings) notTrusted(arn string, p principal, tags map[string]string) error {
+	denied := errs.Errorf(errs.Denied, "IAM principal %s is not trusted", clip(arn))
 	hint := authmethod.Hint{Principal: arn, Trusted: s.BoundIAMPrincipalARNs}
 	named := func(bound string) bool {
 		b, err := parseARN(bound)
@@ -40,7 +43,27 @@ func (s *settings) notTrusted(arn string, p principal) error {
 	} else { // anybody with an AWS account can try to log in, so a command that trusts them would be a trap
 		hint.Change = "log in with a role that the auth method trusts; this one belongs to another AWS account"
 	}
-	return authmethod.WithHint(errs.Errorf(errs.Denied, "IAM principal %s is not trusted", arn), hint)
+	if s.isForTasks(p) {
+		denied = fmt.Errorf("%w: %s", denied, s.policy.Advice(p.canonical(), tags))
+		if len(s.TaskRoles) > 0 && hint.Config != nil { // a command for the whole Config would bypass its owners
+			hint.Change, hint.Config = "admit the role in one of the ways that the reason names", nil
+		}
+	}
+	return authmethod.WithHint(denied, hint)
+}
+
+// isForTasks reports whether advice about task roles applies to the login of p.
+func (s *settings) isForTasks(p principal) bool {
+	return p.kind == "role" && (len(s.TaskRoles) > 0 || s.readsServiceTag())
+}
+
+// entityFailed adds to the error of the IAM request for p how its login can succeed.
+func (s *settings) entityFailed(err error, p principal) error {
+	if s.isForTasks(p) {
+		err = fmt.Errorf("%w; trust by tags or by path needs a call to IAM, and the role needs iam:GetRole on itself; "+
+			"to admit the role without either, %s", err, taskrole.ListAdvice)
+	}
+	return entityDenied(err, p)
 }
 
 // entityDenied adds a hint to the error of an IAM request that AWS refused because p may not read itself. Other errors

@@ -19,6 +19,7 @@ import (
 // signedRequest is an AWS request signed by a caller. After seal all of its parts are checked.
 type signedRequest struct {
 	action string // GetCallerIdentity, GetRole or GetUser
+	entity string // the name of the role or user in an IAM request
 	target *url.URL
 	body   string
 	header headers
@@ -65,7 +66,7 @@ func (r *signedRequest) setEntityBody(text string) error {
 		return errs.Errorf(errs.Invalid, "iam_request_headers[%q] error: invalid request body %q"+
 			"; this header must hold a request with one valid RoleName (GetRole) or UserName (GetUser)", entityBodyHeader, clip(text))
 	}
-	r.body = encodeForm(form)
+	r.body, r.entity = encodeForm(form), names[0]
 	return nil
 }
 

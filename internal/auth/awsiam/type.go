@@ -18,6 +18,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/authmethod"
+	"github.com/lictor/lictor/internal/model/taskrole"
 )
 
 // TypeName is the Type of these auth methods.
@@ -44,8 +45,8 @@ type Type struct {
 	transport http.RoundTripper
 }
 
-// settings are the fields of a method's Config.
-type settings struct {
+// methodConfig has the fields of a method's Config.
+type methodConfig struct {
 	BoundIAMPrincipalARNs  []string
 	EnableIAMEntityDetails bool
 	IAMEntityTags          []string
@@ -54,7 +55,14 @@ type settings struct {
 	IAMEndpoint            string
 	STSEndpoint            string
 	AllowedSTSHeaderValues []string
-	WebIdentityIssuers     []string // of accounts whose web identity tokens are accepted besides signed requests
+	WebIdentityIssuers     []string                  // of accounts whose web identity tokens are accepted besides signed requests
+	TaskRoles              map[string]taskrole.Trust // by owner
+}
+
+// settings are the fields of a method's Config, and the policy for them.
+type settings struct {
+	methodConfig
+	policy *taskrole.Policy
 }
 
 // Name returns "aws-iam".
@@ -63,10 +71,14 @@ func (t *Type) Name() string { return TypeName }
 // Open validates config and returns a verifier. It returns errs.Invalid with texts that clients match.
 func (t *Type) Open(config map[string]any) (authmethod.Verifier, error) {
 	var s settings
-	if err := authmethod.DecodeConfig(config, &s); err != nil {
+	if err := authmethod.DecodeConfig(config, &s.methodConfig); err != nil {
 		return nil, err
 	}
 	if err := s.validate(); err != nil {
+		return nil, errs.Errorf(errs.Invalid, "%w", err)
+	}
+	var err error
+	if s.policy, err = taskrole.NewPolicy(s.BoundIAMPrincipalARNs, s.TaskRoles); err != nil {
 		return nil, errs.Errorf(errs.Invalid, "%w", err)
 	}
 	v := &verifier{
@@ -79,7 +91,6 @@ func (t *Type) Open(config map[string]any) (authmethod.Verifier, error) {
 	if v.timeout == 0 {
 		v.timeout = 10 * time.Second
 	}
-	var err error
 	if v.sts, err = s.service("sts", s.STSEndpoint, t.STSEndpoint); err != nil {
 		return nil, err
 	}
@@ -126,6 +137,9 @@ func (s *settings) validate() error {
 	if len(s.IAMEntityTags) > 0 && !s.EnableIAMEntityDetails {
 		return errors.New("Must set EnableIAMEntityDetails=true to use IAMUserTags")
 	}
+	if len(s.TaskRoles) > 0 && !s.EnableIAMEntityDetails {
+		return errors.New("Must set EnableIAMEntityDetails=true to use TaskRoles")
+	}
 	if !isHeaderValue(s.ServerIDHeaderValue) {
 		return fmt.Errorf("ServerIDHeaderValue is invalid: %q is not a valid header value", s.ServerIDHeaderValue)
 	}
@@ -138,6 +152,7 @@ func (s *settings) validate() error {
 	return nil
 }
 
+// validatePrincipal requires the account ID before a wildcard, so that it cannot match other accounts.
 func (s *settings) validatePrincipal(arn string) error {
 	if star := strings.IndexByte(arn, '*'); star >= 0 {
 		if !s.EnableIAMEntityDetails {
@@ -154,21 +169,6 @@ func (s *settings) validatePrincipal(arn string) error {
 	return nil
 }
 
-// trusts reports whether arn matches an entry of BoundIAMPrincipalARNs: exactly or, with entity details, by the prefix
-// before a wildcard. validate requires the account ID before the wildcard, so it cannot match other accounts.
-func (s *settings) trusts(arn string) bool {
-	for _, bound := range s.BoundIAMPrincipalARNs {
-		if arn == bound {
-			return true
-		}
-		prefix, wildcard := strings.CutSuffix(bound, "*")
-		if wildcard && s.EnableIAMEntityDetails && strings.HasPrefix(arn, prefix) {
-			return true
-		}
-	}
-	return false
-}
-
 // service defines which URLs a signed request may contain, and its destination.
 type service struct {
 	name     string   // "sts" or "iam"
@@ -180,7 +180,7 @@ type service struct {
 func (s *settings) service(name, own, shared string) (service, error) {
 	to := service{name: name, pinned: own != "", suffixes: slices.Clone(publicSuffixes)}
 	for _, p := range partitions {
-		if to.pinned || slices.ContainsFunc(s.BoundIAMPrincipalARNs, func(arn string) bool { return strings.HasPrefix(arn, "arn:"+p.id+":") }) {
+		if to.pinned || s.policy.TrustsPartition(p.id) {
 			to.suffixes = append(to.suffixes, p.suffixes...)
 		}
 	}

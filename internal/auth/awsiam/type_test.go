@@ -7,6 +7,7 @@ import (
 	"github.com/lictor/lictor/internal/auth/jwt"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/authmethod"
+	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -81,11 +82,11 @@ func TestTrust(t *testing.T) {
 		{"a wildcard after an empty account", "arn:aws:iam:::*", true, web, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			s := settings{BoundIAMPrincipalARNs: []string{c.bound}, EnableIAMEntityDetails: c.details}
-			if err := s.validate(); err != nil {
+			v, err := new(Type).Open(map[string]any{"BoundIAMPrincipalARNs": c.bound, "EnableIAMEntityDetails": c.details})
+			if err != nil {
 				t.Fatal(err)
 			}
-			if got := s.trusts(c.arn); got != c.want {
+			if got := v.(*verifier).settings.policy.Admits(c.arn, nil) == taskrole.ByPath; got != c.want {
 				t.Errorf("%s trusts %s: got %v, want %v", c.bound, c.arn, got, c.want)
 			}
 		})
@@ -168,7 +169,7 @@ func TestIdentity_SelectorHasAccountAndPath(t *testing.T) {
 		{true, true, `account_id == "123456789012" and entity_path == "/team/" and entity_name == "web" and entity_id == "AROA1"`},
 	} {
 		f.user = c.user
-		if got, _ := (&settings{EnableIAMEntityDetails: c.details}).identity(f).ExactSelector(); got != c.want {
+		if got, _ := (&settings{methodConfig: methodConfig{EnableIAMEntityDetails: c.details}}).identity(f).ExactSelector(); got != c.want {
 			t.Errorf("%+v: %s", c, got)
 		}
 	}
@@ -178,7 +179,8 @@ func TestIdentity_SelectorHasAccountAndPath(t *testing.T) {
 func TestIdentity_SelectorOfATokenMatchesUserAndRole(t *testing.T) {
 	for kind, others := range map[string]string{"user": "an IAM role", "role": "an IAM user"} {
 		arn := "arn:aws:iam::123456789012:" + kind + "/web"
-		v := &verifier{settings: settings{BoundIAMPrincipalARNs: []string{arn}}, tokens: tokens{audience: func() string { return "here" }}}
+		policy, _ := taskrole.NewPolicy([]string{arn}, nil)
+		v := &verifier{settings: settings{policy: policy}, tokens: tokens{audience: func() string { return "here" }}}
 		id, err := v.checkToken(&jwt.Claims{
 			Subject: arn, Audience: []string{"here"}, ID: "1", All: map[string]any{awsClaims: map[string]any{"aws_account": "123456789012"}},
 		})

@@ -46,11 +46,29 @@ func (v *verifier) Verify(ctx context.Context, bearer logging.Secret) (authmetho
 func (v *verifier) verifyLogin(ctx context.Context, l *login) (authmethod.Identity, error) {
 	ctx, cancel := context.WithTimeout(ctx, v.timeout)
 	defer cancel()
-	caller, role, details, err := v.callAWS(ctx, l)
+	call := v.callAWS
+	if l.iam != nil && v.settings.policy.ListsName(l.iam.entity) {
+		call = v.callSTSFirst
+	}
+	caller, role, details, err := call(ctx, l)
 	if err != nil {
 		return authmethod.Identity{}, err
 	}
 	return v.checkIdentity(l, caller, role, details)
+}
+
+// callSTSFirst is callAWS for a login that claims the name of a listed role. It calls IAM only if STS names another principal,
+// such as the role with that name in another account.
+func (v *verifier) callSTSFirst(ctx context.Context, l *login) (identity, principal, *entity, error) {
+	caller, role, err := v.callSTS(ctx, l.sts)
+	if _, listed := v.settings.policy.Listed(role.canonical()); err != nil || listed {
+		return caller, role, nil, err
+	}
+	details, err := v.callIAM(ctx, ctx, l.iam)
+	if err != nil {
+		err = v.settings.entityFailed(err, role)
+	}
+	return caller, role, &details, err
 }
 
 // callAWS sends both requests in parallel. An error of STS takes precedence: after it the IAM call is not retried,
@@ -83,7 +101,7 @@ func (v *verifier) callAWS(ctx context.Context, l *login) (identity, principal, 
 	}
 	f := <-responses
 	if err == nil && f.err != nil {
-		err = entityDenied(f.err, role)
+		err = v.settings.entityFailed(f.err, role)
 	}
 	return caller, role, &f.entity, err
 }
@@ -128,17 +146,17 @@ func (v *verifier) checkIdentity(l *login, caller identity, role principal, deta
 		}
 		arn = details.arn
 	}
-	if !v.settings.trusts(arn) {
-		return authmethod.Identity{}, v.settings.notTrusted(arn, role)
-	}
-	if !v.sts.isAuthorityFor(l.sts.target, role.partition) || l.iam != nil && !v.iam.isAuthorityFor(l.iam.target, role.partition) {
-		return authmethod.Identity{}, errs.Errorf(errs.Denied, "IAM principal %s is not trusted", arn)
-	}
 	facts := principalDetails{name: role.name, id: uniqueID, account: caller.account, session: role.session, user: role.kind == "user"}
 	if details != nil {
 		facts.path, facts.tags = details.path, details.tags
 	}
-	id := v.settings.identity(facts)
+	if !v.sts.isAuthorityFor(l.sts.target, role.partition) || l.iam != nil && !v.iam.isAuthorityFor(l.iam.target, role.partition) {
+		return authmethod.Identity{}, errs.Errorf(errs.Denied, "IAM principal %s is not trusted", arn)
+	}
+	id, err := v.settings.trustedIdentity(arn, role, facts)
+	if err != nil {
+		return id, err
+	}
 	sum := sha256.Sum256([]byte(l.sts.auth.signature))
 	id.Principal, id.Proof, id.ProofEnds = arn, hex.EncodeToString(sum[:]), l.sts.signed.Add(maxAge)
 	return id, nil
@@ -153,6 +171,9 @@ func (v *verifier) Example() authmethod.Identity {
 	}
 	id := v.settings.identity(f)
 	id.Principal = x
+	if v.settings.policy.ListsNamespaces() && v.settings.readsServiceTag() {
+		id.Namespace = x
+	}
 	return id
 }
 

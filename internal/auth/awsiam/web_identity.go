@@ -2,7 +2,6 @@ package awsiam
 
 import (
 	"context"
-	"maps"
 	"strings"
 	"time"
 
@@ -122,10 +121,11 @@ func (v *verifier) checkToken(c *jwt.Claims) (authmethod.Identity, error) {
 			f.tags[key], _ = value.(string)
 		}
 	}
-	if !v.settings.trusts(arn) {
-		return authmethod.Identity{}, v.settings.notTrusted(clip(arn), p)
+	id, err := v.settings.trustedIdentity(arn, p, f)
+	if err != nil {
+		return id, err
 	}
-	id := withoutRequestOnly(v.settings.identity(f))
+	id = withoutRequestOnly(id)
 	if p.kind == "user" {
 		id.Others = "an IAM role with the same name, if the auth method trusts it"
 	}
@@ -142,12 +142,15 @@ func pathOf(arn string) string {
 	return "/" + path[:strings.LastIndexByte(path, '/')+1]
 }
 
-// withoutRequestOnly removes attributes that a token cannot prove, so that rules using them fail.
+// withoutRequestOnly removes attributes that a token cannot prove, so that rules using them fail. It changes the maps of id.
 func withoutRequestOnly(id authmethod.Identity) authmethod.Identity {
-	id.Attributes, id.Variables = maps.Clone(id.Attributes), maps.Clone(id.Variables)
 	for _, name := range requestOnly {
 		delete(id.Attributes, name)
 		delete(id.Variables, name)
+		for _, alias := range id.Aliases {
+			delete(alias.Attributes, name)
+			delete(alias.Variables, name)
+		}
 	}
 	return id
 }

@@ -4,6 +4,7 @@ import (
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/authmethod"
+	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -15,7 +16,11 @@ func init() {
 		14: BindingRuleDelete{},
 	})
 	reserve(versionAuthMethods, "auth methods other than aws-iam, and aws-iam with web identity tokens")
+	reserve(versionTaskRoles, "aws-iam auth methods with TaskRoles")
 }
+
+// versionTaskRoles is the minimum format version of servers for trust in IAM roles by tags and by list.
+const versionTaskRoles = 150
 
 // versionAuthMethods is the minimum format version of servers for auth methods of types besides aws-iam, and for
 // aws-iam methods with web identity tokens.
@@ -31,6 +36,9 @@ type AuthMethodSet struct {
 // minVersion implements versioned: servers of the first release deny all logins through a method with unknown type or
 // settings.
 func (c AuthMethodSet) minVersion() uint64 {
+	if c.Method.HasConfigKey(taskrole.ConfigKey) {
+		return versionTaskRoles
+	}
 	if c.Method.TokenNameFormat != "" {
 		return VersionTokenNames
 	}

@@ -1,8 +1,10 @@
 package apiclient
 
 import (
+	"context"
 	"io"
 	"net/http"
+	"strconv"
 	"strings"
 
 	"github.com/hashicorp/consul/api"
@@ -40,8 +42,21 @@ func ReadError(res *http.Response) *ResponseError {
 // Transport makes the published client return a ResponseError for a response with a reason code.
 type Transport struct{ http.RoundTripper }
 
+type casKey struct{}
+
+// WithCAS makes Transport add the parameter cas to requests, for writes that the published client has no check-and-set for.
+func WithCAS(ctx context.Context, index uint64) context.Context {
+	return context.WithValue(ctx, casKey{}, index)
+}
+
 // RoundTrip implements http.RoundTripper.
 func (t Transport) RoundTrip(req *http.Request) (*http.Response, error) {
+	if index, ok := req.Context().Value(casKey{}).(uint64); ok {
+		req = req.Clone(req.Context())
+		query := req.URL.Query()
+		query.Set("cas", strconv.FormatUint(index, 10))
+		req.URL.RawQuery = query.Encode()
+	}
 	res, err := t.RoundTripper.RoundTrip(req)
 	if err != nil || res.Header.Get(ReasonHeader) == "" && res.Header.Get(NotFoundHeader) == "" {
 		return res, err

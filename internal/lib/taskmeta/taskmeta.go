@@ -209,14 +209,6 @@ func (t *Task) Region() (string, error) {
 	return "", errs.Errorf(errs.Invalid, "unable to determine AWS region from Task ARN: %q", t.TaskARN)
 }
 
-// Account returns the AWS account of the task.
-func (t *Task) Account() (string, error) {
-	if parts := t.arn(); parts != nil && parts[4] != "" {
-		return parts[4], nil
-	}
-	return "", errs.Errorf(errs.Invalid, "unable to determine AWS account from Task ARN: %q", t.TaskARN)
-}
-
 // ClusterARN returns the ARN of the task's cluster. The metadata may contain only its name.
 func (t *Task) ClusterARN() (string, error) {
 	if strings.HasPrefix(t.Cluster, "arn:") {

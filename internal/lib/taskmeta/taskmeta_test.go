@@ -31,12 +31,10 @@ func TestTask(t *testing.T) {
 		t.Fatal(err)
 	}
 	region, _ := task.Region()
-	account, _ := task.Account()
 	cluster, _ := task.ClusterARN()
 	for _, tc := range []struct{ what, got, want string }{
 		{"id", task.ID(), "abc"},
 		{"region", region, "us-west-2"},
-		{"account", account, "123456789012"},
 		{"cluster", cluster, "arn:aws:ecs:us-west-2:123456789012:cluster/prod"},
 		{"address", task.NodeIP(), "10.0.3.17"},
 		{"health", task.Container("app").Health.Status, Healthy},

@@ -25,7 +25,8 @@ type Identity struct {
 	// Others. Empty attributes are skipped.
 	IdentifiedBy [][]string
 	Others       string
-	Namespace    string // namespace for the token without a matching namespace rule; "" for the method's
+	Namespace    string  // namespace for the token without a matching namespace rule; "" for the method's
+	Aliases      []Alias // if there are any, the rules apply to these instead; see InNamespace
 	// Proof identifies the evidence, for example a signature. A replay has the same Proof in any encoding. It cannot be
 	// used after ProofEnds.
 	Proof     string

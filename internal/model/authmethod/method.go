@@ -144,6 +144,9 @@ func validateNamespaceRules(m *Method, example Identity) error {
 		if len(m.NamespaceRules) > 0 {
 			return fmt.Errorf("NamespaceRules may only be set in the %s namespace", tenancy.DefaultName)
 		}
+		if example.Namespace != "" && m.HasConfigKey("TaskRoles") {
+			return fmt.Errorf("TaskRoles may only name namespaces if the auth method is in the %s namespace", tenancy.DefaultName)
+		}
 		if example.Namespace != "" {
 			return fmt.Errorf("MapNamespaces may only be set in the %s namespace", tenancy.DefaultName)
 		}

@@ -19,6 +19,7 @@ func (r Resources) PlanDestroy(ctx context.Context, client *api.Client) ([]Chang
 			if details, err = p.endedTokens(ctx, m); err != nil {
 				return nil, err
 			}
+			details = append(details, p.lostTrust(have)...)
 		}
 		if err := p.addDelete(err, have != nil, "auth method", m.Name, details, func(ctx context.Context) error {
 			_, err := client.ACL().AuthMethodDelete(m.Name, writeOptions(ctx, m.Partition, m.Namespace))

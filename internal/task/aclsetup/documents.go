@@ -5,13 +5,15 @@ import (
 	"fmt"
 
 	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/model/taskrole"
 )
 
-// Tags of a task's IAM role. The name of a binding rule's variable cannot contain a slash.
+// Tags of a task's IAM role.
 const (
-	TagServiceName = "consul.hashicorp.com.service-name"
-	TagNamespace   = "consul.hashicorp.com.namespace"
-	TagGatewayKind = "consul.hashicorp.com.gateway-kind"
+	TagServiceName = taskrole.TagServiceName
+	TagNamespace   = taskrole.TagNamespace
+	TagGatewayKind = taskrole.TagGatewayKind
 )
 
 // Keys of a login's metadata, which identify the task of the token.

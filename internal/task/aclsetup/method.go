@@ -7,11 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/apiclient"
 )
 
 // Keys of an auth method's configuration: the trusted IAM roles, and the tags to read. The API ignores the case of
@@ -45,16 +48,19 @@ func (p *planner) methods(ctx context.Context) error {
 				p.trust = append(p.trust, func() { p.addTrusted(want, &first, want) })
 			}
 			p.addCreate("auth method", want.Name, func(ctx context.Context) error {
-				_, _, err := p.client.ACL().AuthMethodCreate(&first, writeOptions(ctx, want.Partition, want.Namespace))
+				_, _, err := p.client.ACL().AuthMethodCreate(&first, writeOptions(apiclient.WithCAS(ctx, 0), want.Partition, want.Namespace))
 				return err
 			}, func(ctx context.Context) (bool, error) {
 				have, _, err := p.client.ACL().AuthMethodRead(want.Name, p.queryOptions(ctx, want.Partition, want.Namespace))
+				if have != nil && !p.want.ShareMethods && len(methodDetails(have, new(p.merge(want)(*have)))) > 0 { // another process was first
+					err = p.rewriteMethod(ctx, want, have, p.merge(want))
+				}
 				return have != nil, err
 			})
 			continue
 		}
 		if !p.want.ShareMethods {
-			p.updateMethod(want, have, mergeMethod(*have, want))
+			p.updateMethod(want, have, p.merge(want))
 			continue
 		}
 		next := shareMethod(*have, want)
@@ -62,10 +68,10 @@ func (p *planner) methods(ctx context.Context) error {
 			_, trusted := configList(have.Config, boundARNs)
 			p.untrusted[want.Name] = slices.Contains(trusted, PlaceholderRole)
 			first := withTrusted(next, trusted)
-			p.updateMethod(want, have, first)
+			p.updateMethod(want, have, func(now api.ACLAuthMethod) api.ACLAuthMethod { return withTrustedOf(shareMethod(now, want), now) })
 			p.trust = append(p.trust, func() { p.addTrusted(want, &first, next) })
 		} else {
-			p.updateMethod(want, have, next)
+			p.updateMethod(want, have, func(now api.ACLAuthMethod) api.ACLAuthMethod { return shareMethod(now, want) })
 		}
 	}
 	return nil
@@ -83,32 +89,66 @@ func (p *planner) trustRoles(context.Context) error {
 func (p *planner) addTrusted(want api.ACLAuthMethod, first *api.ACLAuthMethod, next api.ACLAuthMethod) {
 	if d := methodDetails(first, &next); len(d) > 0 {
 		p.add(Update, "auth method", want.Name, d, func(ctx context.Context) error {
-			now, _, err := p.client.ACL().AuthMethodRead(want.Name, p.queryOptions(ctx, want.Partition, want.Namespace))
-			if err != nil || now == nil {
-				return cmp.Or(err, errors.New("the auth method was deleted during the update; run the command again"))
-			}
-			next := shareMethod(*now, want)
-			_, _, err = p.client.ACL().AuthMethodUpdate(&next, writeOptions(ctx, want.Partition, want.Namespace))
-			return err
+			return p.rewriteMethod(ctx, want, nil, func(now api.ACLAuthMethod) api.ACLAuthMethod { return shareMethod(now, want) })
 		})
 	}
 }
 
-// updateMethod replaces the auth method have with next, if they differ.
-func (p *planner) updateMethod(want api.ACLAuthMethod, have *api.ACLAuthMethod, next api.ACLAuthMethod) {
-	if d := methodDetails(have, &next); len(d) > 0 {
-		p.add(Update, "auth method", want.Name, d, func(ctx context.Context) error {
-			_, _, err := p.client.ACL().AuthMethodUpdate(&next, writeOptions(ctx, want.Partition, want.Namespace))
-			return err
-		})
+// methodEdit returns a changed copy of an auth method.
+type methodEdit func(api.ACLAuthMethod) api.ACLAuthMethod
+
+// merge returns the edit that gives an auth method the settings of want.
+func (p *planner) merge(want api.ACLAuthMethod) methodEdit {
+	return func(have api.ACLAuthMethod) api.ACLAuthMethod {
+		if p.want.KeepTrusted {
+			return withTrustedOf(mergeMethod(have, want), have)
+		}
+		return withTrusted(mergeMethod(have, want), keepTrusted(have, want))
 	}
+}
+
+// updateMethod plans an edit of the auth method have, if it changes anything.
+func (p *planner) updateMethod(want api.ACLAuthMethod, have *api.ACLAuthMethod, edit methodEdit) {
+	if d := methodDetails(have, new(edit(*have))); len(d) > 0 {
+		p.add(Update, "auth method", want.Name, d, func(ctx context.Context) error { return p.rewriteMethod(ctx, want, have, edit) })
+	}
+}
+
+const maxRewrites = 8
+
+// rewriteMethod edits the stored auth method with check-and-set, so that it never restores trust that another owner has just
+// removed. have is the method as last read, or nil.
+func (p *planner) rewriteMethod(ctx context.Context, want api.ACLAuthMethod, have *api.ACLAuthMethod, edit methodEdit) (err error) {
+	for range maxRewrites {
+		if have == nil {
+			have, _, err = p.client.ACL().AuthMethodRead(want.Name, p.queryOptions(ctx, want.Partition, want.Namespace))
+			if err != nil || have == nil {
+				return cmp.Or(err, errors.New("the auth method was deleted during the update; run the command again"))
+			}
+		}
+		opts := writeOptions(apiclient.WithCAS(ctx, have.ModifyIndex), want.Partition, want.Namespace)
+		_, _, err = p.client.ACL().AuthMethodUpdate(new(edit(*have)), opts)
+		if status := (api.StatusError{}); !errors.As(err, &status) || status.Code != http.StatusConflict {
+			break
+		}
+		have = nil
+	}
+	return err
+}
+
+// withTrustedOf returns a copy of m that trusts the ARNs of other.
+func withTrustedOf(m, other api.ACLAuthMethod) api.ACLAuthMethod {
+	_, arns := configList(other.Config, boundARNs)
+	return withTrusted(m, arns)
 }
 
 // withTrusted returns a copy of m that trusts arns.
 func withTrusted(m api.ACLAuthMethod, arns []string) api.ACLAuthMethod {
-	m.Config = maps.Clone(m.Config)
-	key, _ := configList(m.Config, boundARNs)
-	m.Config[key] = arns
+	key, trusted := configList(m.Config, boundARNs)
+	if !slices.Equal(trusted, arns) {
+		m.Config = maps.Clone(m.Config)
+		m.Config[key] = arns
+	}
 	return m
 }
 
@@ -160,6 +200,8 @@ func configList(config map[string]any, name string) (key string, texts []string)
 			continue
 		}
 		switch list := value.(type) {
+		case string: // the servers accept it as a list
+			return key, []string{list}
 		case []string:
 			return key, list
 		case []any:

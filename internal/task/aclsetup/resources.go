@@ -27,7 +27,10 @@ type Resources struct {
 	MoreRules      []api.ACLBindingRule // added also to shared auth methods with other rules
 	Obsolete       []api.ACLBindingRule // deleted if present, since they grant more than Rules
 	AnonymousReads *api.ACLPolicy       // linked to the anonymous token; nil leaves the token unchanged
+	TaskRoles      *TaskRoles           // for each of Methods; nil changes nothing
 
+	// KeepTrusted leaves the trusted ARNs of existing auth methods unchanged.
+	KeepTrusted bool
 	// KeepPolicies leaves existing policies unchanged, and the policies of roles that have any.
 	KeepPolicies bool
 	// ShareMethods adds trusted ARNs to existing auth methods and removes none, so that several clusters and accounts
@@ -79,7 +82,9 @@ type planner struct {
 // Plan returns the necessary changes, in the order to apply them; empty if there are none.
 func (r Resources) Plan(ctx context.Context, client *api.Client) ([]Change, error) {
 	p := &planner{client: client, want: r, untrusted: map[string]bool{}}
-	for _, step := range []func(context.Context) error{p.partition, p.policies, p.roles, p.methods, p.bindingRules, p.trustRoles, p.deleteObsolete, p.anonymous} {
+	for _, step := range []func(context.Context) error{
+		p.partition, p.policies, p.roles, p.methods, p.bindingRules, p.trustRoles, p.deleteObsolete, p.taskRoles, p.anonymous,
+	} {
 		if err := step(ctx); err != nil {
 			return nil, err
 		}

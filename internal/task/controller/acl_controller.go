@@ -14,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/internal/task/taskenv"
 )
@@ -36,7 +37,6 @@ type controller struct {
 	interval   time.Duration
 	denied     time.Duration // deniedTimeout; shorter in tests
 	clusterARN string
-	accountID  string
 	rolePath   string   // path of the trusted IAM roles, without leading and trailing slash; "" trusts all
 	partition  string   // "" without partitions
 	repaired   bool     // nothing left to repair; see repairConflicts
@@ -45,6 +45,7 @@ type controller struct {
 
 	nodeAddress string // of the ECS cluster's node in the catalog
 	serverID    string // for a new auth method; see checkServerID
+	taskRoles   aclsetup.TaskRoles
 }
 
 func ACLCommand() *command.Command {
@@ -83,8 +84,16 @@ func ACLCommand() *command.Command {
 func (c *controller) control(ctx context.Context, env *command.Env) error {
 	ctx, stop := taskenv.UntilTerminated(ctx, env)
 	defer stop()
+	trust, err := taskrole.FromEnv(env.Getenv)
+	if err != nil {
+		return err
+	}
 	if err := c.connect(ctx); err != nil {
 		return err
+	}
+	c.taskRoles = aclsetup.TaskRoles{Owner: "controller of " + c.clusterARN, Trust: withCluster(trust, c.clusterARN, c.rolePath)}
+	if c.Config == nil { // both commands can run in one ECS cluster
+		c.taskRoles.Owner = "acl-" + c.taskRoles.Owner
 	}
 	return c.setUpAndRun(ctx)
 }
@@ -92,6 +101,9 @@ func (c *controller) control(ctx context.Context, env *command.Env) error {
 func (c *controller) setUpAndRun(ctx context.Context) error {
 	if err := c.setUpFirst(ctx); err != nil && ctx.Err() == nil {
 		return err
+	}
+	if err := c.syncTaskRoles(ctx); err != nil && ctx.Err() == nil {
+		c.Log.Error("trust by tags and by list is not up to date; retrying", logging.Err, err)
 	}
 	c.run(ctx)
 	return nil
@@ -126,9 +138,6 @@ func (c *controller) connect(ctx context.Context) error {
 	c.nodeAddress = c.Task.NodeIP()
 	var err error
 	if c.clusterARN, err = c.Task.ClusterARN(); err != nil {
-		return err
-	}
-	if c.accountID, err = c.Task.Account(); err != nil {
 		return err
 	}
 	region, err := c.Region()
@@ -229,7 +238,7 @@ func (c *controller) run(ctx context.Context) {
 	pause, wait := taskenv.Backoffs[taskenv.Throttled], c.interval
 	for backoff.For(ctx, wait) {
 		wait = c.interval
-		err := errors.Join(c.checkTrustDomain(ctx), c.repairConflicts(ctx), c.reconcile(ctx))
+		err := errors.Join(c.checkTrustDomain(ctx), c.repairConflicts(ctx), c.syncTaskRoles(ctx), c.reconcile(ctx))
 		if err == nil || ctx.Err() != nil {
 			pause.Reset()
 			continue

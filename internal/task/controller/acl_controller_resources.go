@@ -2,7 +2,6 @@ package controller
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/hashicorp/consul/api"
 
@@ -13,8 +12,7 @@ const crossNamespace = "cross-namespace-read"
 
 // resources returns the ACL objects for logins of tasks.
 func (c *controller) resources() aclsetup.Resources {
-	trusted := fmt.Sprintf("arn:%s:iam::%s:role/%s", strings.SplitN(c.clusterARN, ":", 3)[1], c.accountID, strings.TrimPrefix(c.rolePath+"/*", "/"))
-	t := aclsetup.Tasks{Names: aclsetup.Names{}.OrDefault(), Partition: c.partition, Trusted: []string{trusted}}
+	t := aclsetup.Tasks{Names: aclsetup.Names{}.OrDefault(), Partition: c.partition, Trusted: []string{pathARN(c.clusterARN, c.rolePath)}}
 	services := t.ServiceMethod()
 	services.Config["IAMEntityTags"] = []string{aclsetup.TagServiceName, aclsetup.TagNamespace}
 	if c.serverID != "" {

@@ -159,7 +159,7 @@ func TestController_ConcurrentStart(t *testing.T) {
 	var both []*controller
 	var plans [][]aclsetup.Change
 	for _, account := range []string{"111111111111", "222222222222"} {
-		c := &controller{Env: taskenv.Env{Log: w.Logger()}, consul: consul, clusterARN: clusterARN, accountID: account}
+		c := &controller{Env: taskenv.Env{Log: w.Logger()}, consul: consul, clusterARN: strings.Replace(clusterARN, "123456789012", account, 1)}
 		if err := c.repairConflicts(t.Context()); err != nil || len(methods) != 0 {
 			t.Fatalf("methods that nobody has made: %v, %v", methods, err)
 		}
@@ -202,10 +202,10 @@ func TestController_ConcurrentStart(t *testing.T) {
 func TestController_Resources(t *testing.T) {
 	dataplanes := taskenv.Env{Config: &ecsconfig.Config{Dataplane: true}}
 	for name, c := range map[string]controller{
-		"plain":                {clusterARN: clusterARN, accountID: "123456789012"},
-		"partition":            {clusterARN: clusterARN, accountID: "123456789012", rolePath: "consul-ecs", partition: "team-a"},
-		"dataplanes":           {Env: dataplanes, clusterARN: clusterARN, accountID: "123456789012", rolePath: "consul-ecs"},
-		"dataplanes_partition": {Env: dataplanes, clusterARN: clusterARN, accountID: "123456789012", rolePath: "consul-ecs", partition: "team-a"},
+		"plain":                {clusterARN: clusterARN},
+		"partition":            {clusterARN: clusterARN, rolePath: "consul-ecs", partition: "team-a"},
+		"dataplanes":           {Env: dataplanes, clusterARN: clusterARN, rolePath: "consul-ecs"},
+		"dataplanes_partition": {Env: dataplanes, clusterARN: clusterARN, rolePath: "consul-ecs", partition: "team-a"},
 	} {
 		r := c.resources()
 		if c.Config != nil {

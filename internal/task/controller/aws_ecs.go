@@ -145,7 +145,7 @@ func newECSTask(t *awsapi.Task) ecsTask {
 		tags[tag.Key] = tag.Value
 	}
 	found := ecsTask{id: taskmeta.ResourceName(t.TaskARN)}
-	if tags[ecsconfig.TagMesh] == "true" {
+	if mesh, tagged := tags[ecsconfig.TagMesh]; mesh == "true" || !tagged {
 		found.partition, found.namespace = tags[ecsconfig.TagPartition], tags[ecsconfig.TagNamespace]
 	}
 	return found

@@ -7,7 +7,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/hashicorp/consul/api"
 
@@ -46,7 +45,7 @@ func dataplaneController(ctx context.Context, env *command.Env, args []string) e
 		settings.Partition = cmp.Or(settings.Partition, "default")
 	}
 	c := &controller{Env: in, interval: reconcileInterval, denied: deniedTimeout, partition: settings.Partition}
-	c.rolePath = cmp.Or(strings.Trim(settings.IAMRolePath, "/"), defaultRolePath)
+	c.rolePath = rolePathOrDefault(settings.IAMRolePath)
 	return c.control(ctx, env)
 }
 

@@ -109,7 +109,7 @@ func TestController_RulesBeforeTrustedAccounts(t *testing.T) {
 			if c.agents {
 				in.Config = nil
 			}
-			if err := (&controller{Env: in, consul: consul, clusterARN: clusterARN, accountID: "123456789012"}).setUp(t.Context()); err != nil {
+			if err := (&controller{Env: in, consul: consul, clusterARN: clusterARN}).setUp(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			text := fmt.Sprint(methods)
@@ -147,7 +147,7 @@ func TestController_RebuiltServers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &controller{Env: taskenv.Env{Log: w.Logger(), Task: &taskmeta.Task{}}, consul: consul, clusterARN: clusterARN, accountID: "123456789012"}
+	c := &controller{Env: taskenv.Env{Log: w.Logger(), Task: &taskmeta.Task{}}, consul: consul, clusterARN: clusterARN}
 	for _, step := range []struct {
 		domain string
 		code   int

@@ -10,6 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws/arn"
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 	"github.com/lictor/lictor/internal/task/taskenv"
@@ -21,12 +22,21 @@ type Embedded struct {
 	Partition  string // "" without partitions
 	RolePath   string // IAM path of the roles that may log in; "" and "/" are the command's default
 	ServerID   string // ServerIDHeaderValue of a new auth method; "" for none
+	// Trust must be the same for all controllers of a partition, which store it as one owner. See WithCluster.
+	Trust taskrole.Trust
 
 	NodeAddress string // of the cluster's node in the catalog
 	Client      *api.Client
 	Log         *slog.Logger
 	Getenv      func(string) string
 }
+
+// WithCluster returns t extended by the ClusterARN and the RolePath of a controller.
+func WithCluster(t taskrole.Trust, clusterARN, rolePath string) taskrole.Trust {
+	return withCluster(t, clusterARN, rolePathOrDefault(rolePath))
+}
+
+func rolePathOrDefault(path string) string { return cmp.Or(strings.Trim(path, "/"), defaultRolePath) }
 
 // Run returns nil when ctx ends, or the reason why the setup cannot succeed.
 func (e Embedded) Run(ctx context.Context) error {
@@ -37,8 +47,9 @@ func (e Embedded) Run(ctx context.Context) error {
 	c := &controller{
 		Env: taskenv.Env{Config: &ecsconfig.Config{Dataplane: true}, Log: e.Log}, consul: e.Client,
 		interval: reconcileInterval, denied: deniedTimeout,
-		clusterARN: e.ClusterARN, accountID: cluster.AccountID, nodeAddress: e.NodeAddress, serverID: e.ServerID,
-		partition: e.Partition, rolePath: cmp.Or(strings.Trim(e.RolePath, "/"), defaultRolePath),
+		clusterARN: e.ClusterARN, nodeAddress: e.NodeAddress, serverID: e.ServerID,
+		partition: e.Partition, rolePath: rolePathOrDefault(e.RolePath),
+		taskRoles: aclsetup.TaskRoles{Owner: "control-plane", Trust: e.Trust},
 	}
 	if c.tasks, err = newECSAPI(ctx, e.Getenv, cluster.Region, e.ClusterARN); err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/internal/task/ecsserver/membership"
 )
 
@@ -23,6 +24,7 @@ const (
 type plane struct {
 	*agent
 	config        *PlaneConfig
+	trust         taskrole.Trust
 	address       string
 	recoveryToken logging.Secret // of the local agent, which accepts it without a leader
 	bucket        *bucket

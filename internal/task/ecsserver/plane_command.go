@@ -34,7 +34,7 @@ or starts it, and leaves the cluster at SIGTERM. The leader saves snapshots in t
 the work of consul-ecs controller. If a majority of the servers has stopped for good, the remaining
 tasks recover the cluster.
 The Terraform module deploy/terraform/control-plane configures this command with the variable
-` + PlaneVariable + `.`,
+` + PlaneVariable + `. LICTOR_CLUSTER and LICTOR_ROLES admit task roles by tags and by list.`,
 		Flags: func(fs *flag.FlagSet) {
 			fs.BoolVar(&check, "check", false, "health check: exit with 0 if this task's server is running and has joined its cluster")
 			fs.BoolVar(&audit, "audit", false, "print the audit events of this task's server, for a container with its own log group")
@@ -93,6 +93,10 @@ func seconds(n int, otherwise time.Duration) time.Duration {
 }
 
 func newPlane(ctx context.Context, config *PlaneConfig, env *command.Env) (*plane, error) {
+	trust, err := readTrust(config, env.Getenv)
+	if err != nil {
+		return nil, err
+	}
 	task, err := readTask(ctx, env)
 	if err != nil {
 		return nil, err
@@ -125,7 +129,7 @@ func newPlane(ctx context.Context, config *PlaneConfig, env *command.Env) (*plan
 		o.UsePathStyle, o.DisableLogOutputChecksumValidationSkipped = o.BaseEndpoint != nil, true
 	})
 	p := &plane{
-		config: config, address: task.NodeIP(), recoveryToken: recoveryToken,
+		config: config, trust: trust, address: task.NodeIP(), recoveryToken: recoveryToken,
 		tasks: &tasks{
 			ecs: ecs, self: task.TaskARN, cluster: cluster, family: task.Family,
 			missingAge: seconds(config.Timers.MissingSeconds, missingAge),

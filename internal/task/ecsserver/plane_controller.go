@@ -1,7 +1,9 @@
 package ecsserver
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"os"
 	"sync"
 	"time"
@@ -9,11 +11,35 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/model/taskrole"
+	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/internal/task/controller"
 	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
 const controllerRetry = 30 * time.Second
+
+// readTrust returns the trust by tags and by list. It is not in PlaneConfig, of which each container of the task has a copy: a
+// task definition is limited to 64 KiB.
+func readTrust(config *PlaneConfig, getenv func(string) string) (taskrole.Trust, error) {
+	trust, err := taskrole.FromEnv(getenv)
+	if err == nil && len(trust.Roles) > 0 && len(config.Controller) == 0 {
+		err = fmt.Errorf("%s needs an ECS cluster in controller_clusters; without one, list the roles in the file of lictor setup",
+			taskrole.RolesVariable)
+	}
+	return trust, err
+}
+
+// trustIn returns the trust for all ECS clusters of an admin partition, which share an auth method.
+func (p *plane) trustIn(partition string) taskrole.Trust {
+	trust := p.trust
+	for _, c := range p.config.Controller {
+		if cmp.Or(c.Partition, tenancy.DefaultName) == cmp.Or(partition, tenancy.DefaultName) {
+			trust = controller.WithCluster(trust, c.ARN, c.RolePath)
+		}
+	}
+	return trust
+}
 
 // runControllers does the controller's work until ctx ends. Each new leader repeats the setup, so a recovery cannot leave it
 // incomplete. Controllers can run side by side, which covers a separate one and a former leader that notices late.
@@ -29,7 +55,7 @@ func (p *plane) runControllers(ctx context.Context) {
 func (p *plane) runController(ctx context.Context, cluster ControlledCluster) {
 	c := controller.Embedded{
 		ClusterARN: cluster.ARN, Partition: cluster.Partition, RolePath: cluster.RolePath, ServerID: cluster.ServerID,
-		NodeAddress: p.address, Log: p.log.With("ecs_cluster", cluster.ARN), Getenv: os.Getenv,
+		NodeAddress: p.address, Log: p.log.With("ecs_cluster", cluster.ARN), Getenv: os.Getenv, Trust: p.trustIn(cluster.Partition),
 	}
 	c.Log.Info("starting the controller, since this server leads")
 	for ok := true; ok; ok = pause(ctx, controllerRetry) {

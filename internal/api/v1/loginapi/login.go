@@ -110,6 +110,7 @@ type loginPlan struct {
 	verifier authmethod.Verifier
 	terms    authmethod.LoginPolicy
 	id       authmethod.Identity
+	aliases  []authmethod.Identity // further identities whose links the token gets
 	token    acl.Token
 	lease    lease // purpose of the token
 	steps    LoginSteps
@@ -150,6 +151,9 @@ func (e *Logins) plan(ctx context.Context, req LoginRequest, givenIdentity func(
 	}
 	if req.Verified != nil {
 		req.Verified(p.id.Principal)
+	}
+	if err := p.selectAliases(req); err != nil {
+		return p, err
 	}
 	tx := e.Store.Read()
 	if err := p.steps.setIdentity(tx, p.id); err != nil {
@@ -279,6 +283,9 @@ func (e *Logins) bind(tx *state.Tx, p *loginPlan) error {
 	}
 	bound, err := p.steps.bind(tx, rules, p.id, t.Scope)
 	if err != nil {
+		return err
+	}
+	if err := p.bindAliases(rules, t.Namespace, &bound); err != nil {
 		return err
 	}
 	if err := e.link(tx, m, &t, bound); err != nil {

@@ -29,14 +29,21 @@ const (
 	parameterStore = "ssm"
 )
 
-const maxSetupFile = 64 << 10
+const maxSetupFile = 1 << 20
 
 // SetupFile is the configuration of lictor setup, in HCL or JSON.
 type SetupFile struct {
-	// The AWS accounts whose task roles are trusted: 12 digits each, in quotes. Required.
-	Accounts []string `json:"accounts"`
+	// The AWS accounts whose task roles are trusted by path, and with `cluster` by tags: 12 digits each, in quotes. Required, except with
+	// only `roles`: if absent, the trusted paths then stay, and `[]` removes them.
+	Accounts *[]string `json:"accounts"`
 	// The IAM path of the trusted roles, with a slash at both ends. Default: `/consul-ecs/`.
 	RolePath string `json:"role_path"`
+	// The name of this Lictor cluster. Roles of `accounts` with this value in the tag `lictor.cluster` are trusted at any path.
+	// Default: tags admit no role.
+	Cluster string `json:"cluster"`
+	// The services that a role may log in as, by the role's ARN: `service` or `service.namespace`, with a prefix such as
+	// `mesh-gateway:` for a gateway. These roles need no tag, path or permission.
+	Roles *map[string][]string `json:"roles"`
 	// The AWS region of the secrets. It also selects the AWS partition of the accounts, such as GovCloud or China. Default: that of your
 	// AWS configuration.
 	Region string `json:"region"`
@@ -108,6 +115,13 @@ func parseSetup(text []byte) (*SetupFile, error) {
 	return f, f.check()
 }
 
+func (f *SetupFile) accounts() []string {
+	if f.Accounts == nil {
+		return nil
+	}
+	return *f.Accounts
+}
+
 func (f *SetupFile) fill() {
 	set := func(to *string, value string) {
 		if *to == "" {
@@ -138,13 +152,16 @@ var (
 )
 
 func (f *SetupFile) check() error {
-	if len(f.Accounts) == 0 {
+	if len(f.accounts()) == 0 && (f.Roles == nil || f.Cluster != "" || f.RolePath != aclsetup.DefaultRolePath) {
 		return errors.New("accounts: at least one AWS account is required")
 	}
-	for _, id := range f.Accounts {
+	for _, id := range f.accounts() {
 		if !account.MatchString(id) {
 			return fmt.Errorf("accounts: %q is not an AWS account ID: use 12 digits, in quotes", id)
 		}
+	}
+	if err := f.trust().Validate(); err != nil {
+		return err
 	}
 	if !rolePath.MatchString(f.RolePath) {
 		return fmt.Errorf("role_path: %q must start and end with a slash", f.RolePath)

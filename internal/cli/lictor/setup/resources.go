@@ -10,15 +10,40 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/auth/awsiam"
+	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 )
 
+const (
+	owner = "lictor setup" // of the file's trust by tags and by list
+
+	// noRole does not exist: an auth method needs a trusted ARN. With aclsetup.PlaceholderRole, a controller would add its binding rules.
+	noRole = "arn:aws:iam::000000000000:role/none"
+)
+
+// trust returns the file's trust by tags and by list.
+func (f *SetupFile) trust() taskrole.Trust {
+	t := taskrole.Trust{Cluster: f.Cluster}
+	if f.Roles != nil {
+		t.Roles = *f.Roles
+	}
+	if f.Cluster != "" {
+		for _, id := range f.accounts() {
+			t.Accounts = append(t.Accounts, taskrole.AccountARN(awsiam.PartitionOf(f.Region), id))
+		}
+	}
+	return t
+}
+
 // resources returns the ACL objects for the file.
 func (f *SetupFile) resources() aclsetup.Resources {
 	t := aclsetup.Tasks{Names: f.Names, Partition: f.Partition}
-	for _, id := range f.Accounts {
+	for _, id := range f.accounts() {
 		t.Trusted = append(t.Trusted, "arn:"+awsiam.PartitionOf(f.Region)+":iam::"+id+":role"+f.RolePath+"*")
+	}
+	if len(t.Trusted) == 0 {
+		t.Trusted = []string{noRole}
 	}
 	services := t.ServiceMethod()
 	if f.Namespaces {
@@ -32,7 +57,10 @@ func (f *SetupFile) resources() aclsetup.Resources {
 			clients.Config["WebIdentityIssuers"] = []string{} // the binding rule uses the name of the session, which such tokens do not contain
 		}
 	}
-	r := aclsetup.Resources{Methods: []api.ACLAuthMethod{f.withTokenSettings(clients), f.withTokenSettings(services)}}
+	r := aclsetup.Resources{
+		Methods:   []api.ACLAuthMethod{f.withTokenSettings(clients), f.withTokenSettings(services)},
+		TaskRoles: &aclsetup.TaskRoles{Owner: owner, Trust: f.trust()}, KeepTrusted: f.Accounts == nil,
+	}
 	if f.Partition != "" {
 		r.Partition = &api.Partition{Name: f.Partition}
 	}
@@ -71,6 +99,7 @@ func (f *SetupFile) terraform() string {
 		}
 		b.WriteString("}\n\n")
 	}
+	b.WriteString(terraformTrust(f.trust()))
 	partition := ""
 	if f.Partition == tenancy.DefaultName {
 		partition = "partition = " + quote(f.Partition) // the default partition always exists, and cannot be destroyed
@@ -88,6 +117,9 @@ func (f *SetupFile) terraform() string {
 	}
 	labels := []string{"clients", "services"}
 	for i, m := range r.Methods {
+		if !f.trust().IsEmpty() {
+			m.Config[taskrole.ConfigKey] = tfExpression("{ " + quote(owner) + " = local.task_roles }")
+		}
 		lines := []string{
 			"name = " + quote(m.Name), "type = " + quote(m.Type), "description = " + quote(m.Description), partition,
 			"config_json = jsonencode(" + tfValue(m.Config) + ")",
@@ -110,6 +142,27 @@ func (f *SetupFile) terraform() string {
 	}
 	f.terraformSecrets(block)
 	return strings.TrimSuffix(b.String(), "\n")
+}
+
+// tfExpression is Terraform code, which tfValue does not quote.
+type tfExpression string
+
+// terraformTrust returns the local value task_roles, with a line for each role; "" for an empty trust.
+func terraformTrust(t taskrole.Trust) string {
+	if t.IsEmpty() {
+		return ""
+	}
+	var lines, roles []string
+	if t.Cluster != "" {
+		lines = alignArguments([]string{"Cluster = " + quote(t.Cluster), "Accounts = " + tfValue(t.Accounts)})
+	}
+	for _, arn := range slices.Sorted(maps.Keys(t.Roles)) {
+		roles = append(roles, "  "+quote(arn)+" = "+tfValue(t.Roles[arn]))
+	}
+	if len(roles) > 0 {
+		lines = slices.Concat(lines, []string{"Roles = {"}, alignArguments(roles), []string{"}"})
+	}
+	return "locals {\n  task_roles = {\n" + indent(strings.Join(lines, "\n"), "    ") + "  }\n}\n\n"
 }
 
 // alignArguments aligns the equals signs of consecutive arguments like terraform fmt.

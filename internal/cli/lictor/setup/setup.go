@@ -25,9 +25,11 @@ func Command() *command.Command {
 		Long: "FILE, in HCL or JSON, defines which AWS accounts to trust and how. lictor setup compares it with the cluster,\n" +
 			"shows a plan, and applies it after confirmation: auth methods, policy, role, binding rules, namespace rule,\n" +
 			"partition, and the secrets that tasks need. The command is idempotent.\n\n" +
-			"  accounts      = [\"123456789012\"]   # AWS accounts whose task roles are trusted (required)\n" +
+			"  accounts      = [\"123456789012\"]   # AWS accounts whose task roles are trusted by path or by tags\n" +
 			"  region        = \"eu-central-1\"     # region of the secrets; also selects the AWS partition, such as GovCloud\n" +
 			"  role_path     = \"/consul-ecs/\"     # IAM path of the trusted roles\n" +
+			"  cluster       = \"prod\"             # also trust roles with the tag lictor.cluster=prod, at any path\n" +
+			"  roles         = { \"ARN\" = [\"web\"] } # roles that need no change, with their services\n" +
 			"  partition     = \"team-a\"           # admin partition of the tasks\n" +
 			"  namespaces    = true               # a tag on the role selects the task's namespace\n" +
 			"  client_policy = \"own-node\"         # or \"any-node\" (formerly \"documents\"): a client token can write every node\n" +

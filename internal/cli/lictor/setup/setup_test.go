@@ -26,6 +26,10 @@ func TestReadSetupFile_Invalid(t *testing.T) {
 		{"an account that HCL takes for an octal number", `accounts = [012345670123]`, `is not an AWS account ID: use 12 digits, in quotes`},
 		{"an unknown setting", accounts + `colour = "red"`, `invalid config key "colour"`},
 		{"a setting of the wrong type", accounts + `namespaces = "perhaps"`, "namespaces"},
+		{"tags without accounts", `cluster = "prod" roles = {}`, "accounts: at least one"},
+		{"a path without accounts", `role_path = "/x/" roles = {}`, "accounts: at least one"},
+		{"an ECS cluster", accounts + `cluster = "arn:aws:ecs:us-east-1:123456789012:cluster/a"`, "is not the name of a Lictor cluster"},
+		{"the name of a role", `roles = { web = ["web"] }`, `roles: "web": use the ARN of an IAM role`},
 		{"half a path", accounts + `role_path = "consul-ecs"`, `role_path: "consul-ecs" must start and end with a slash`},
 		{"another policy", accounts + `client_policy = "all"`, `client_policy: "all" must be "own-node" or "any-node"`},
 		{"a partition with a space", accounts + `partition = "a b"`, "partition: "},
@@ -59,7 +63,7 @@ func TestReadSetupFile_Invalid(t *testing.T) {
 }
 
 func TestReadSetupFile_TrailingComma(t *testing.T) {
-	if f, err := parseSetup([]byte(`{"accounts": ["123456789012"],}`)); err != nil || len(f.Accounts) != 1 {
+	if f, err := parseSetup([]byte(`{"accounts": ["123456789012"],}`)); err != nil || len(f.accounts()) != 1 {
 		t.Errorf("%+v, %v", f, err)
 	}
 }
@@ -106,6 +110,11 @@ func TestClientPolicy_BothNames(t *testing.T) {
 func TestTerraform(t *testing.T) {
 	tests := []struct{ name, text string }{
 		{"least", `{"accounts": ["123456789012"]}`},
+		{"roles", `accounts = ["123456789012"] cluster = "prod"
+roles = {
+  "arn:aws:iam::123456789012:role/Shop-TaskRole" = ["web", "api.shop"]
+  "arn:aws:iam::210987654321:role/a.b/edge"      = ["api-gateway:edge"]
+}`},
 		{"full", `
 accounts      = ["123456789012", "210987654321"]
 role_path     = "/consul-ecs/"
@@ -166,7 +175,7 @@ func FuzzSetupFile(f *testing.F) {
 	f.Add([]byte(`accounts = ["123456789012"]` + "\nsecrets { ca_file = \"x\" }"))
 	f.Add([]byte(`{"accounts": ["123456789012"], "token_ttl": "1h"}`))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		if s, err := parseSetup(text); err == nil && len(s.Accounts) == 0 {
+		if s, err := parseSetup(text); err == nil && len(s.accounts()) == 0 && s.Roles == nil {
 			t.Errorf("%q trusts nobody", text)
 		}
 	})

@@ -1,0 +1,255 @@
+package setup
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/service/iam"
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/auth/awsiam"
+	"github.com/lictor/lictor/internal/cli/lictor"
+	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/model/authmethod"
+	"github.com/lictor/lictor/internal/model/taskrole"
+	"github.com/lictor/lictor/internal/task/aclsetup"
+	"github.com/lictor/lictor/internal/task/controller"
+	"github.com/lictor/lictor/test/support/localserver"
+)
+
+const (
+	demoRoles = "arn:aws:iam::" + awslocal.DemoAccount + ":role/"
+	ecsARN    = "arn:aws:ecs:us-east-1:" + awslocal.DemoAccount + ":cluster/shop"
+)
+
+type (
+	object   = map[string]any
+	roleList = map[string][]string
+)
+
+// site is a real server with a local AWS.
+type site struct {
+	t       *testing.T
+	aws     *awslocal.Server
+	client  *api.Client
+	iamDown atomic.Bool
+}
+
+func newSite(t *testing.T, fixture awslocal.Fixture) *site {
+	s := &site{t: t}
+	var err error
+	s.aws, err = awslocal.New(fixture, awslocal.Options{Fault: func(service, _ string) awslocal.Fault {
+		return awslocal.Fault{Cut: service == "iam" && s.iamDown.Load()}
+	}})
+	s.must(err)
+	s.must(s.aws.Start(t.Context(), ""))
+	t.Cleanup(func() { _ = s.aws.Close() })
+	for _, pair := range os.Environ() {
+		if name, _, _ := strings.Cut(pair, "="); strings.HasPrefix(name, "AWS_") || strings.HasPrefix(name, "CONSUL_") {
+			t.Setenv(name, "")
+		}
+	}
+	for name, value := range map[string]string{
+		"AWS_ENDPOINT_URL": s.aws.URL(), "AWS_ENDPOINT_URL_STS": s.aws.URL(), "AWS_ENDPOINT_URL_IAM": s.aws.URL(), "AWS_REGION": "us-east-1",
+		"AWS_CONFIG_FILE": os.DevNull, "AWS_SHARED_CREDENTIALS_FILE": os.DevNull, "AWS_EC2_METADATA_DISABLED": "true",
+	} {
+		t.Setenv(name, value)
+	}
+	server := localserver.Start(t)
+	t.Setenv("CONSUL_HTTP_ADDR", server.URL())
+	t.Setenv("CONSUL_HTTP_TOKEN", localserver.Management)
+	t.Setenv("CONSUL_CACERT", server.Files.CA)
+	s.client, err = new(lictor.Conn).Open()
+	s.must(err)
+	return s
+}
+
+func (s *site) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// setup runs lictor setup, which must exit with 0, and returns its output.
+func (s *site) setup(file object, flags ...string) string {
+	s.t.Helper()
+	text, err := json.Marshal(file)
+	s.must(err)
+	name := filepath.Join(s.t.TempDir(), "setup.json")
+	s.must(os.WriteFile(name, text, 0o600))
+	var out bytes.Buffer
+	if code := command.Run(s.t.Context(), &command.Env{Out: &out, Err: &out, Getenv: os.Getenv}, Command(), append(flags, name)); code != 0 {
+		s.t.Fatalf("lictor setup %v exited with %d:\n%s", flags, code, &out)
+	}
+	return out.String()
+}
+
+// control runs the controller of the servers until it has stored its trust, which must differ from the previous one.
+func (s *site) control(trust taskrole.Trust) {
+	s.t.Helper()
+	ctx, cancel := context.WithTimeout(s.t.Context(), 30*time.Second)
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer cancel()
+	c := controller.Embedded{
+		ClusterARN: ecsARN, RolePath: "/plane/", NodeAddress: "127.0.0.1", Trust: controller.WithCluster(trust, ecsARN, "/plane/"),
+		Client: s.client, Log: slog.New(slog.NewTextHandler(s.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})), Getenv: os.Getenv,
+	}
+	running.Go(func() {
+		defer cancel()
+		if err := c.Run(ctx); err != nil {
+			s.t.Error(err)
+		}
+	})
+	for index := uint64(0); ; {
+		methods, meta, err := s.client.ACL().AuthMethodList((&api.QueryOptions{WaitIndex: index}).WithContext(ctx))
+		s.must(err)
+		index = meta.LastIndex
+		stored := aclsetup.TaskRoles{Owner: "control-plane", Trust: c.Trust}
+		plan, err := stored.Plan(ctx, s.client, []api.ACLAuthMethod{{Name: aclsetup.DefaultServiceMethod}})
+		if s.must(err); len(methods) > 0 && len(plan) == 0 {
+			return
+		}
+	}
+}
+
+// become makes the process a task with a role.
+func (s *site) become(role string) {
+	task, err := s.aws.StartTask(awslocal.TaskSpec{Role: role})
+	s.must(err)
+	s.t.Setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", task.CredentialsURI)
+}
+
+// enableIssuer returns the issuer of web identity tokens for the account of a role.
+func (s *site) enableIssuer(role string) string {
+	s.become(role)
+	cfg, err := config.LoadDefaultConfig(s.t.Context())
+	s.must(err)
+	out, err := iam.NewFromConfig(cfg).EnableOutboundWebIdentityFederation(s.t.Context(), &iam.EnableOutboundWebIdentityFederationInput{})
+	s.must(err)
+	return *out.IssuerIdentifier
+}
+
+// login logs in as a task does. It returns the namespace of the token and its sorted links, or else the error.
+func (s *site) login(method, role, namespace string) (string, error) {
+	s.t.Helper()
+	s.become(role)
+	var wanted authmethod.RequiredAudience
+	_, err := s.client.Raw().Query("/v1/acl/login-audience/"+method, &wanted, nil)
+	s.must(err)
+	bearer, _, err := awsiam.NewLoginToken(s.t.Context(), awsiam.BearerInput{IncludeEntity: true}, wanted)
+	s.must(err)
+	token, _, err := s.client.ACL().Login(&api.ACLLoginParams{
+		AuthMethod: method, BearerToken: bearer.Reveal(), Meta: map[string]string{taskrole.MetaNamespace: namespace},
+	}, nil)
+	if err != nil {
+		return "", err
+	}
+	links := slices.Repeat([]string{"node"}, len(token.NodeIdentities))
+	for _, id := range token.ServiceIdentities {
+		links = append(links, id.ServiceName)
+	}
+	for _, role := range token.Roles {
+		links = append(links, role.Name)
+	}
+	return grants(token.Namespace, links...), nil
+}
+
+func grants(namespace string, links ...string) string {
+	return namespace + ": " + strings.Join(slices.Compact(slices.Sorted(slices.Values(links))), " ")
+}
+
+// wantLogin compares the result of a login with want, or looks for want in its error.
+func (s *site) wantLogin(role, want string) {
+	s.t.Helper()
+	if got, err := s.login(aclsetup.DefaultServiceMethod, role, ""); got != want && !strings.Contains(fmt.Sprint(err), want) {
+		s.t.Errorf("login of %s = %q, %v, want %q", role, got, err, want)
+	}
+}
+
+func (s *site) iamCalls() int { return s.aws.Total(awslocal.Counter{Service: "iam"}).Calls }
+
+func TestRoles_ListWithoutIAM(t *testing.T) {
+	s := newSite(t, awslocal.Demo())
+	roles := roleList{demoRoles + "no-getrole": {"web"}}
+	for i := range 499 {
+		roles[fmt.Sprintf("%sa/long/path/of/a/team/%064d", demoRoles, i)] = []string{fmt.Sprint("service-", i), "worker.shop"}
+	}
+	s.iamDown.Store(true)
+	s.setup(object{"roles": roles}, "-yes")
+	s.setup(object{"roles": roles}, "-plan")
+	snapshot, _, err := s.client.Snapshot().Save(nil)
+	s.must(err)
+	s.must(s.client.Snapshot().Restore(nil, snapshot))
+	if s.wantLogin("no-getrole", "default: web"); s.iamCalls() > 0 {
+		t.Errorf("%d calls to IAM, want none", s.iamCalls())
+	}
+	s.wantLogin("api", taskrole.ListAdvice)
+
+	s.iamDown.Store(false)
+	s.wantLogin("api", "is not trusted") // a list alone opens no path
+	delete(roles, demoRoles+"no-getrole")
+	if out := s.setup(object{"roles": roles}, "-yes"); strings.Count(out, "\n") != 6 || !strings.Contains(out, "no-getrole is removed") {
+		t.Errorf("the plan should have only the removed role, for two auth methods:\n%s", out)
+	}
+	s.wantLogin("no-getrole", "needs iam:GetRole on itself; to admit the role without either, list it")
+
+	s.setup(object{"roles": roleList{}}, "-yes")
+	method, _, err := s.client.ACL().AuthMethodRead(aclsetup.DefaultServiceMethod, nil)
+	if s.must(err); method.Config[taskrole.ConfigKey] != nil {
+		t.Errorf("Config = %v, want no %s", method.Config, taskrole.ConfigKey)
+	}
+}
+
+func TestRoles_TwoOwners(t *testing.T) {
+	s := newSite(t, awslocal.Demo())
+	s.control(taskrole.Trust{Roles: roleList{demoRoles + "outsider": {"a"}}})
+	s.wantLogin("outsider", "default: a")
+
+	// The controller removes a role while a plan waits for its confirmation.
+	file, err := parseSetup([]byte(`accounts = ["123456789012"] token_ttl = "1h" roles = { "` + demoRoles + `untagged" = ["b"] }`))
+	s.must(err)
+	plan, err := file.resources().Plan(t.Context(), s.client)
+	s.must(err)
+	s.control(taskrole.Trust{Roles: roleList{demoRoles + "UNTAGGED": {"c"}}})
+	s.must(aclsetup.Apply(t.Context(), plan, nil))
+	s.wantLogin("outsider", "is not trusted")
+	s.wantLogin("untagged", "default: b c")
+
+	if out := s.setup(object{"roles": roleList{}}, "-yes"); !strings.Contains(out, "control-plane still lists it") {
+		t.Errorf("the plan does not name the other list:\n%s", out)
+	}
+	s.wantLogin("api", "default: api") // without accounts the paths stay
+	s.setup(object{"roles": roleList{}, "accounts": []string{}}, "-yes")
+	s.wantLogin("api", "or use a role under the path /plane/")
+	if out := s.setup(object{"roles": roleList{}}, "-destroy", "-yes"); !strings.Contains(out, "roles that control-plane admits") {
+		t.Errorf("the plan to destroy does not name the other owner:\n%s", out)
+	}
+}
+
+// acl:write in one namespace must not yield tokens of another.
+func TestRoles_MethodInANamespace(t *testing.T) {
+	s := newSite(t, awslocal.Demo())
+	_, _, err := s.client.Namespaces().Create(&api.Namespace{Name: "team"}, nil)
+	s.must(err)
+	method := aclsetup.Tasks{Names: aclsetup.Names{}.OrDefault(), Trusted: []string{noRole}}.ServiceMethod()
+	method.Config[taskrole.ConfigKey] = object{"team": taskrole.Trust{Roles: roleList{demoRoles + "api": {"api.shop"}}}}
+	_, _, err = s.client.ACL().AuthMethodCreate(&method, &api.WriteOptions{Namespace: "team"})
+	if !strings.Contains(fmt.Sprint(err), "TaskRoles may only name namespaces") {
+		t.Errorf("AuthMethodCreate() = %v, want an error about namespaces", err)
+	}
+}

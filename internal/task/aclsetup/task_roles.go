@@ -1,0 +1,144 @@
+package aclsetup
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/model/authmethod"
+	"github.com/lictor/lictor/internal/model/taskrole"
+)
+
+// TaskRoles is one owner's trust by tags and by list. It replaces what that owner has stored before, and nothing else.
+type TaskRoles struct {
+	Owner string
+	taskrole.Trust
+}
+
+// Plan returns the changes that store t in the auth methods. It skips those that do not exist.
+func (t TaskRoles) Plan(ctx context.Context, client *api.Client, methods []api.ACLAuthMethod) ([]Change, error) {
+	p := &planner{client: client, want: Resources{Methods: methods, TaskRoles: &t}}
+	err := p.taskRoles(ctx)
+	return p.list, err
+}
+
+// taskRoles follows the binding rules: an earlier login would get a token without some permissions, or with obsolete ones.
+func (p *planner) taskRoles(ctx context.Context) error {
+	t := p.want.TaskRoles
+	if t == nil {
+		return nil
+	}
+	for _, want := range p.want.Methods {
+		have, _, err := p.client.ACL().AuthMethodRead(want.Name, p.queryOptions(ctx, want.Partition, want.Namespace))
+		if err != nil && !IsMissing(err) && !p.partitionIsNew(want.Partition) {
+			return fmt.Errorf("failed to read auth method %q: %w", want.Name, err)
+		}
+		var owners map[string]taskrole.Trust
+		if have != nil {
+			if owners, err = ownersOf(have.Config); err != nil {
+				return fmt.Errorf("auth method %q: %w", want.Name, err)
+			}
+		} else if !slices.ContainsFunc(p.list, func(c Change) bool { return c.Kind == "auth method" && c.Name == want.Name }) {
+			continue
+		}
+		if d := t.details(owners); len(d) > 0 {
+			p.add(Update, "auth method", want.Name, d, func(ctx context.Context) error { return p.rewriteMethod(ctx, want, nil, t.store) })
+		}
+	}
+	return nil
+}
+
+// store returns m with t. Without any trust the key is left out, since older servers reject it.
+func (t TaskRoles) store(m api.ACLAuthMethod) api.ACLAuthMethod {
+	owners := map[string]any{}
+	m.Config = maps.Clone(m.Config)
+	for key, value := range m.Config {
+		if strings.EqualFold(key, taskrole.ConfigKey) {
+			stored, _ := value.(map[string]any)
+			maps.Copy(owners, stored)
+			delete(m.Config, key)
+		}
+	}
+	if owners[t.Owner] = t.Trust; t.IsEmpty() {
+		delete(owners, t.Owner)
+	}
+	if len(owners) > 0 {
+		m.Config[taskrole.ConfigKey] = owners
+	}
+	return m
+}
+
+// ownersOf returns the trust of each owner in the configuration of an auth method.
+func ownersOf(config map[string]any) (map[string]taskrole.Trust, error) {
+	var decoded struct {
+		TaskRoles map[string]taskrole.Trust
+		Others    map[string]any `mapstructure:",remain"`
+	}
+	err := authmethod.DecodeConfig(config, &decoded)
+	return decoded.TaskRoles, err
+}
+
+// details describes how t differs from what its owner has stored, with a line for each role.
+func (t TaskRoles) details(owners map[string]taskrole.Trust) details {
+	have, want := owners[t.Owner], t.Trust
+	if want.IsEmpty() {
+		want = taskrole.Trust{}
+	}
+	var d details
+	d.text("trusted tag "+taskrole.TagCluster, have.Cluster, want.Cluster)
+	d.text("accounts whose tags are trusted", strings.Join(have.Accounts, ", "), strings.Join(want.Accounts, ", "))
+	d.text("paths that others keep", strings.Join(have.KeepBound, ", "), strings.Join(want.KeepBound, ", "))
+	for _, arn := range slices.Sorted(maps.Keys(want.Roles)) {
+		if before, listed := have.Roles[arn]; listed {
+			d.text(arn, strings.Join(before, ", "), strings.Join(want.Roles[arn], ", "))
+		} else {
+			d = append(d, fmt.Sprintf("%s may log in as %s", arn, strings.Join(want.Roles[arn], ", ")))
+		}
+	}
+	for _, arn := range slices.Sorted(maps.Keys(have.Roles)) {
+		if want.Roles[arn] != nil {
+			continue
+		}
+		line := arn + " is removed from the list; its running tasks keep their tokens"
+		for _, owner := range slices.Sorted(maps.Keys(owners)) {
+			if owner != t.Owner && owners[owner].Lists(arn) {
+				line += "; " + owner + " still lists it"
+			}
+		}
+		d = append(d, line)
+	}
+	return d
+}
+
+// keepTrusted returns the ARNs of want, and those of have that an owner of TaskRoles needs.
+func keepTrusted(have, want api.ACLAuthMethod) []string {
+	_, trusted := configList(have.Config, boundARNs)
+	_, next := configList(want.Config, boundARNs)
+	owners, _ := ownersOf(have.Config) // taskRoles returns the error
+	for _, owner := range slices.Sorted(maps.Keys(owners)) {
+		for _, arn := range owners[owner].KeepBound {
+			if slices.Contains(trusted, arn) && !slices.Contains(next, arn) {
+				next = append(slices.Clip(next), arn)
+			}
+		}
+	}
+	if slices.Equal(slices.Sorted(slices.Values(next)), slices.Sorted(slices.Values(trusted))) {
+		return trusted // a controller has sorted them
+	}
+	return next
+}
+
+// lostTrust describes the trust of other owners that is deleted with an auth method.
+func (p *planner) lostTrust(m *api.ACLAuthMethod) (d details) {
+	owners, _ := ownersOf(m.Config) // an unreadable method can be deleted too
+	for _, owner := range slices.Sorted(maps.Keys(owners)) {
+		if p.want.TaskRoles == nil || owner != p.want.TaskRoles.Owner {
+			d = append(d, "also ends the logins of the roles that "+owner+" admits, until that restarts")
+		}
+	}
+	return d
+}

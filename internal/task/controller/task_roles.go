@@ -1,0 +1,48 @@
+package controller
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/aws/aws-sdk-go-v2/aws/arn"
+
+	"github.com/lictor/lictor/internal/model/taskrole"
+)
+
+// pathARN returns the entry of BoundIAMPrincipalARNs for a path without outer slashes, in the account of an ECS cluster.
+func pathARN(clusterARN, path string) string {
+	cluster, _ := arn.Parse(clusterARN) // a controller does not start with an invalid one
+	return fmt.Sprintf("arn:%s:iam::%s:role/%s", cluster.Partition, cluster.AccountID, strings.TrimPrefix(path+"/*", "/"))
+}
+
+// withCluster returns t with the account and the trusted path of an ECS cluster.
+func withCluster(t taskrole.Trust, clusterARN, path string) taskrole.Trust {
+	cluster, err := arn.Parse(clusterARN)
+	if err != nil {
+		return t
+	}
+	add := func(list []string, text string) []string {
+		return slices.Compact(slices.Sorted(slices.Values(append([]string{text}, list...))))
+	}
+	if t.Cluster != "" {
+		t.Accounts = add(t.Accounts, taskrole.AccountARN(cluster.Partition, cluster.AccountID))
+	}
+	t.KeepBound = add(t.KeepBound, pathARN(clusterARN, path))
+	return t
+}
+
+// syncTaskRoles stores the controller's trust by tags and by list. It runs in every round, so that a removed role does not return
+// with a restored snapshot or the late write of a former controller. It is not part of setUp: servers reject it during an
+// upgrade, which must not delay the cleanup.
+func (c *controller) syncTaskRoles(ctx context.Context) error {
+	plan, err := c.taskRoles.Plan(ctx, c.consul, c.resources().Methods)
+	if err == nil {
+		err = c.apply(ctx, plan)
+	}
+	if err != nil {
+		return fmt.Errorf("failed to apply %s and %s: %w", taskrole.ClusterVariable, taskrole.RolesVariable, err)
+	}
+	return nil
+}
