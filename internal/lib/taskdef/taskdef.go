@@ -108,6 +108,7 @@ type Container struct {
 	PortMappings          []PortMapping                      `json:"portMappings"`
 	Links                 []string                           `json:"links"`
 	Hostname              string                             `json:"hostname"`
+	EnvironmentFiles      []struct{}                         `json:"environmentFiles,omitempty"`
 	ExtraHosts            []struct{}                         `json:"extraHosts"`
 	DNSServers            []string                           `json:"dnsServers"`
 	DNSSearchDomains      []string                           `json:"dnsSearchDomains"`

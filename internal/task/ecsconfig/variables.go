@@ -19,6 +19,7 @@ const (
 	HTTPSCAVariable    = "CONSUL_HTTPS_CACERT_PEM"
 	GRPCCAVariable     = "CONSUL_GRPC_CACERT_PEM"
 	TokenVariable      = "CONSUL_HTTP_TOKEN"
+	ServiceVariable    = "CONSUL_ECS_SERVICE"
 	PortVariable       = "CONSUL_ECS_PORT"
 	ProxyVariable      = "CONSUL_ECS_PROXY"
 	GatewayVariable    = "CONSUL_ECS_GATEWAY"
@@ -60,7 +61,7 @@ func Variables() []Variable {
 			read: store(oneOf("mesh-gateway", "terminating-gateway", "api-gateway", "ingress-gateway")),
 			Help: "Makes the task a `mesh-gateway`, `terminating-gateway`, `api-gateway` or `ingress-gateway`. The service and the " +
 				"port are then the gateway's."},
-		{Name: "CONSUL_ECS_SERVICE", Field: "service.name", gatewayField: "gateway.name", read: store(lowerCase(checkServiceName)),
+		{Name: ServiceVariable, Field: "service.name", gatewayField: "gateway.name", read: store(lowerCase(checkServiceName)),
 			Help: "The name of the service. Default: the task family."},
 		{Name: PortVariable, Field: "service.port", gatewayField: "gateway.lanAddress.port", read: readPorts, write: writePorts,
 			Help: "The application's port, such as `8080`, or its named ports with the default one first, such as " +

@@ -48,31 +48,50 @@ func (d *doctor) checkSettings(ctx context.Context, f *findings) {
 		}
 		d.checkPartition(ctx, f, one)
 		if d.servers != nil && d.servers.up && !c.ConsulLogin.Enabled && one.values[tokenVariable] == "" && d.needsTokens(ctx) {
-			f.addError("set consulLogin.enabled in "+ecsconfig.EnvironmentVariable+", or rerun lictor task-definition without -login=false",
+			f.addError(one.remedy("remove CONSUL_ECS_LOGIN",
+				"set consulLogin.enabled in "+ecsconfig.EnvironmentVariable+", or rerun lictor task-definition without -login=false"),
 				"%s does not log in to get an ACL token, but the servers require one", one.name())
 		}
 		name := ""
 		if c.ConsulServers != nil {
 			name = c.ConsulServers.HTTP.TLSServerName
 		}
-		key := c.ConsulHTTPAddr + " " + name + " " + one.values[httpsCA]
+		key := c.ConsulHTTPAddr + " " + name + " " + one.values[one.caVariable(httpsCA)]
 		if seen[key] {
 			continue
 		}
 		seen[key] = true
-		api := taskEndpoint{one: one, addr: hostPort(u), secure: u.Scheme == "https", name: name, ca: httpsCA, port: "HTTPS"}
+		api := taskEndpoint{one: one, addr: hostPort(u), secure: u.Scheme == "https", name: name, ca: one.caVariable(httpsCA), port: "HTTPS"}
 		if !d.checkEndpoint(ctx, f, api) {
 			continue
 		}
 		d.checkCluster(ctx, f, one, api, u)
 		if s := c.ConsulServers; c.Dataplane && s != nil {
 			addr := net.JoinHostPort(u.Hostname(), strconv.Itoa(s.GRPC.Port))
-			d.checkEndpoint(ctx, f, taskEndpoint{one: one, addr: addr, secure: s.GRPC.Secure(), name: s.GRPC.TLSServerName, ca: grpcCA, port: "gRPC"})
+			d.checkEndpoint(ctx, f, taskEndpoint{
+				one: one, addr: addr, secure: s.GRPC.Secure(), name: s.GRPC.TLSServerName, ca: one.caVariable(grpcCA), port: "gRPC",
+			})
 		}
 	}
 	if len(f.list) == 0 {
 		f.addSkipped("no task to check")
 	}
+}
+
+// remedy returns the remedy for the kind of task. A sidecar is often written by hand or by a stack.
+func (d *deployment) remedy(forSidecar, forOthers string) string {
+	if c := d.definition.sidecar(); c != nil {
+		return "in container " + c.Name + ", " + forSidecar
+	}
+	return forOthers
+}
+
+// addressSetting names the setting with the servers' address.
+func (d *deployment) addressSetting() string {
+	if d.config.Sidecar {
+		return "the sidecar's " + ecsconfig.AddressVariable
+	}
+	return "lictor task-definition's -server-addr"
 }
 
 func hostPort(u *url.URL) string {
@@ -158,13 +177,14 @@ func (d *doctor) checkEndpoint(ctx context.Context, f *findings, e taskEndpoint)
 	case errors.As(err, &dns) && e.one.proxyRuns(): // it starts after the task has reached the servers
 		f.addSkipped("%s connects to the servers at %s, which does not resolve from this machine", e.one.name(), dns.Name)
 	case errors.As(err, &dns):
-		f.addError("set lictor task-definition's -server-addr to the servers' address; names in a private hosted zone resolve only inside "+
-			"its VPC", "%s connects to the servers at %s, which does not resolve from this machine", e.one.name(), dns.Name)
+		f.addError("set "+e.one.addressSetting()+" to the servers' address; names in a private hosted zone resolve only inside its VPC",
+			"%s connects to the servers at %s, which does not resolve from this machine", e.one.name(), dns.Name)
 	case what == noAnswer:
 		f.addError("aws ec2 authorize-security-group-ingress --group-id GROUP-OF-THE-SERVERS --protocol tcp --port "+port+" --source-group GROUP-OF-THE-TASKS",
 			"%s cannot connect to the servers' %s port: %s does not respond", e.one.name(), e.port, e.addr)
 	case what == connectionRefused:
-		f.addError("rerun lictor task-definition with the right -server-addr and -grpc-port, or open the port on the servers: "+
+		f.addError(e.one.remedy("correct CONSUL_HTTP_ADDR or CONSUL_ECS_GRPC_PORT",
+			"rerun lictor task-definition with the right -server-addr and -grpc-port")+", or open the port on the servers: "+
 			"ports { https = 8501, grpc_tls = 8503 }",
 			"%s cannot connect to the servers' %s port: nothing listens at %s", e.one.name(), e.port, e.addr)
 	default:
@@ -195,7 +215,8 @@ func (d *doctor) wrongAuthority(f *findings, e taskEndpoint) {
 			}
 		}
 	}
-	f.addError("run lictor task-definition with -https-ca-secret", "%s has no CA certificate for the servers at %s", e.one.name(), e.addr)
+	f.addError(e.one.remedy("add the secret "+e.ca, "run lictor task-definition with -https-ca-secret"),
+		"%s has no CA certificate for the servers at %s", e.one.name(), e.addr)
 }
 
 // checkCluster checks by the trust domain that the task and the operator use the same cluster.
@@ -209,7 +230,7 @@ func (d *doctor) checkCluster(ctx context.Context, f *findings, one *deployment,
 	if err != nil || err2 != nil || own == "" || theirs == "" || own == theirs {
 		return
 	}
-	f.addError("set lictor task-definition's -server-addr to "+d.servers.url.String()+", or CONSUL_HTTP_ADDR to "+one.config.ConsulHTTPAddr,
+	f.addError("set "+one.addressSetting()+" to "+d.servers.url.String()+", or CONSUL_HTTP_ADDR to "+one.config.ConsulHTTPAddr,
 		"%s registers with the cluster at %s, but lictor doctor is checking a different cluster, at %s", one.name(),
 		one.config.ConsulHTTPAddr, d.servers.url)
 }
@@ -270,19 +291,25 @@ func (d *deployment) checkStart(f *findings) {
 	}
 }
 
-// proxies are the container names of sidecar proxies.
-var proxies = []string{"consul-dataplane", "sidecar-proxy"}
+// isProxy reports whether a container runs the task's proxy.
+func (d *deployment) isProxy(container string) bool {
+	if c := d.definition.sidecar(); c != nil {
+		return container == c.Name
+	}
+	return container == "consul-dataplane" || container == "sidecar-proxy"
+}
 
 func (d *deployment) proxyRuns() bool {
 	return slices.ContainsFunc(d.task.Containers, func(c awsapi.Container) bool {
-		return slices.Contains(proxies, c.Name) && c.LastStatus == "RUNNING"
+		// A sidecar runs before it has reached the servers.
+		return d.isProxy(c.Name) && c.LastStatus == "RUNNING" && (!d.config.Sidecar || c.HealthStatus == "HEALTHY")
 	})
 }
 
 // checkProxy reports whether the task's proxy accepts connections.
 func (d *doctor) checkProxy(ctx context.Context, f *findings, one *deployment, service string) bool {
 	for _, c := range one.task.Containers {
-		if !slices.Contains(proxies, c.Name) || c.LastStatus == "RUNNING" && c.HealthStatus != "UNHEALTHY" {
+		if !one.isProxy(c.Name) || c.LastStatus == "RUNNING" && c.HealthStatus != "UNHEALTHY" {
 			continue
 		}
 		if c.LastStatus == "RUNNING" {
@@ -328,7 +355,7 @@ func (d *doctor) checkProxy(ctx context.Context, f *findings, one *deployment, s
 
 func initContainer(one *deployment) string {
 	for _, c := range one.definition.ContainerDefinitions {
-		if strings.HasSuffix(c.Name, "mesh-init") {
+		if strings.HasSuffix(c.Name, "mesh-init") || c.IsSidecar() {
 			return c.Name
 		}
 	}

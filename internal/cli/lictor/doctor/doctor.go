@@ -127,7 +127,7 @@ func Command() *command.Command {
 	return &command.Command{
 		Name: "doctor", Short: "Diagnose a task or a cluster",
 		Long: "On a workstation, checks the ECS tasks of a role or service, with their task definitions and secrets, or\n" +
-			"all tasks without -role. Inside a task's container, checks that task, using CONSUL_ECS_CONFIG_JSON and the\n" +
+			"all tasks without -role. Inside a task's container, checks that task, using its CONSUL_ECS variables and the\n" +
 			"task metadata. Nothing is changed. Checks for which the ACL token or the AWS credentials lack permission\n" +
 			"are skipped.\n\n" +
 			"The exit code is 0 if all checks pass, 1 if there are errors, 2 if there are only warnings.",
@@ -345,7 +345,13 @@ func (d *doctor) checkTask(ctx context.Context, f *findings) {
 
 func (d *doctor) readTask(ctx context.Context, f *findings) {
 	var err error
-	if d.env.Getenv(ecsconfig.EnvironmentVariable) != "" {
+	if d.env.Getenv(taskmeta.EnvironmentVariable) != "" && d.inSidecar() {
+		if d.config, err = ecsconfig.FromSidecarEnv(d.env.Getenv); err != nil {
+			f.addError(correctVariable, "%v", err)
+		} else {
+			f.addOK("the sidecar's variables are valid")
+		}
+	} else if d.env.Getenv(ecsconfig.EnvironmentVariable) != "" {
 		if d.config, err = ecsconfig.FromEnv(d.env.Getenv); err != nil {
 			f.addError("correct the configuration; docs/reference/ecs-config.schema.json lists the valid fields",
 				"%s: %v", ecsconfig.EnvironmentVariable, err)
@@ -374,7 +380,7 @@ func (d *doctor) readTask(ctx context.Context, f *findings) {
 
 // bootstrapFile returns the path of a file in the task's bootstrap directory, "" if it does not exist.
 func (d *doctor) bootstrapFile(name string) string {
-	if d.config == nil {
+	if d.config == nil || d.config.Sidecar {
 		return ""
 	}
 	file := filepath.Join(d.config.BootstrapDir, name)

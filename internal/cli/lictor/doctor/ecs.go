@@ -17,6 +17,7 @@ import (
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/shellquote"
+	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
@@ -35,19 +36,25 @@ type taskDefinition struct {
 	TaskDefinitionARN, Family     string
 	Revision                      int
 	TaskRoleARN, ExecutionRoleARN string
-	ContainerDefinitions          []containerDefinition
+	ContainerDefinitions          []taskdef.Container
 	tags                          []awsapi.Tag
 }
 
-type containerDefinition struct {
-	Name, Image      string
-	Command          []string
-	Environment      []struct{ Name, Value string }
-	Secrets          []struct{ Name, ValueFrom string }
-	LogConfiguration struct {
-		LogDriver string
-		Options   map[string]string
+// meshConfig returns the configuration of consul-ecs, nil if there is no valid one.
+func (t *taskDefinition) meshConfig() *ecsconfig.Config {
+	if c := t.sidecar(); c != nil {
+		return sidecarConfig(c)
 	}
+	dataplane := slices.ContainsFunc(t.ContainerDefinitions, func(c taskdef.Container) bool { return c.Name == "consul-dataplane" })
+	for _, c := range t.ContainerDefinitions {
+		if config := ecsconfig.WithoutAgent(c.Getenv); config != nil && dataplane {
+			return config
+		}
+		if config, err := ecsconfig.FromEnv(c.Getenv); err == nil { // mesh-init reports an invalid configuration and exits
+			return config
+		}
+	}
+	return nil
 }
 
 // stopped reports whether all tasks have stopped.
@@ -76,9 +83,10 @@ func (d *deployment) name() string {
 
 // controller reports whether the task runs consul-ecs controller, which cleans up after killed tasks.
 func (d *deployment) controller() bool {
-	return d.config != nil && d.config.Controller != nil || slices.ContainsFunc(d.definition.ContainerDefinitions, func(c containerDefinition) bool {
-		return slices.Contains(c.Command, "acl-controller")
-	})
+	return d.config != nil && d.config.Controller != nil ||
+		slices.ContainsFunc(d.definition.ContainerDefinitions, func(c taskdef.Container) bool {
+			return slices.Contains(c.Command, "acl-controller")
+		})
 }
 
 // service returns the name of the task's service, "" for gateways and the controller.
@@ -113,7 +121,7 @@ func (d *deployment) role() string {
 // logs returns a command that prints the log of a container.
 func (d *deployment) logs(container string) string {
 	for _, c := range d.definition.ContainerDefinitions {
-		if o := c.LogConfiguration.Options; c.Name == container && o["awslogs-group"] != "" {
+		if o := c.Log.Options; c.Name == container && o["awslogs-group"] != "" {
 			stream := o["awslogs-stream-prefix"] + "/" + container + "/" + d.task.id()
 			return shellquote.Command("aws", "logs", "tail", o["awslogs-group"], "--log-stream-names", stream)
 		}
@@ -171,12 +179,14 @@ func (d *doctor) checkECS(ctx context.Context, f *findings) {
 	}
 	checked := map[string]bool{}
 	for _, one := range d.deployments {
+		one.checkSidecar(f)
 		d.checkTaskState(f, one)
 		if one.config != nil && one.config.Dataplane && !checked[one.cluster] {
 			checked[one.cluster] = true
 			d.checkController(f, one.cluster, controllers[one.cluster])
 		}
 	}
+	d.deployments = slices.DeleteFunc(d.deployments, func(one *deployment) bool { return one.config == nil }) // later checks need it
 	if len(d.deployments) > 0 {
 		d.useSettings()
 	}
@@ -227,21 +237,7 @@ func (d *doctor) findDeployments(ctx context.Context, ecs awsapi.ECSClient, clus
 		}
 		one.definition = *definition
 		d.controlled = append(d.controlled, one.controlledClusters()...)
-		text, dataplane := "", false
-		for _, c := range definition.ContainerDefinitions {
-			dataplane = dataplane || c.Name == "consul-dataplane"
-			for _, e := range c.Environment {
-				if e.Name == ecsconfig.EnvironmentVariable && one.config == nil {
-					one.config, _ = ecsconfig.Parse([]byte(e.Value)) // mesh-init reports an invalid configuration and exits
-					text = e.Value
-				}
-			}
-		}
-		lookup := func(name string) string { return map[string]string{ecsconfig.EnvironmentVariable: text}[name] }
-		if other := ecsconfig.WithoutAgent(lookup); other != nil && dataplane {
-			one.config = other
-		}
-		if one.config != nil || one.controller() {
+		if one.config = definition.meshConfig(); one.config != nil || one.controller() || definition.sidecar() != nil {
 			d.deployments = append(d.deployments, one)
 		}
 	}
@@ -286,7 +282,8 @@ func (d *doctor) selectDeployments() (controllers map[string]*deployment) {
 			}
 			continue
 		}
-		if d.role == "" || one.role() == d.role || one.registered() == d.role || lictor.ServiceName(one.definition.Family) == d.role {
+		if c := one.definition.sidecar(); c != nil && strings.EqualFold(c.Getenv(ecsconfig.ServiceVariable), d.role) || // also if invalid
+			d.role == "" || one.role() == d.role || one.registered() == d.role || lictor.ServiceName(one.definition.Family) == d.role {
 			selected = append(selected, one)
 		}
 	}

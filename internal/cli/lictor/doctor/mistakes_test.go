@@ -218,6 +218,9 @@ func (s *testSite) run(family, definition string) {
 		Role: "outsider", Cluster: ecsCluster, Family: family, Revision: made.TaskDefinition.Revision, Region: ecsRegion, Tags: meshTags,
 		IPv4: "10.0.0." + strconv.Itoa(10+len(s.tasks)),
 	}
+	if parsed.sidecar() != nil {
+		spec.Tags = nil
+	}
 	for _, c := range parsed.ContainerDefinitions {
 		spec.Containers = append(spec.Containers, c.Name)
 	}
@@ -416,6 +419,18 @@ func TestDoctor_Misconfigurations(t *testing.T) {
 				s.t.Fatal(err)
 			}
 		}, check: "services", what: "has not started", remedy: "aws logs tail /ecs/web --log-stream-names web/"},
+		{name: "a correct sidecar", define: []string{"-kind=sidecar"}, edit: strings.NewReplacer(ecsconfig.SidecarContainer, "mesh").Replace,
+			check: "autopilot", what: "failure tolerance of 0"},
+		{name: "a sidecar with an invalid variable", define: []string{"-kind=sidecar"}, edit: strings.NewReplacer("api:1234", "api").Replace,
+			check: "ECS", what: "web:1 cannot start: invalid config: CONSUL_ECS_UPSTREAMS"},
+		{name: "a sidecar without a CA", define: []string{"-kind=sidecar", "-https-ca-secret="},
+			check: "settings", what: "web:1 has no CA certificate", remedy: "add the secret CONSUL_CACERT_PEM"},
+		{name: "a sidecar that has not started", define: []string{"-kind=sidecar"}, then: func(s *testSite) {
+			pending := awslocal.Container{Name: ecsconfig.SidecarContainer, Desired: awslocal.Running, Known: awslocal.Pending}
+			if err := s.aws.SetContainer(s.tasks["web"].ID, pending); err != nil {
+				s.t.Fatal(err)
+			}
+		}, check: "services", what: "has not started", remedy: "web/consul-ecs-sidecar/"},
 		{name: "an image without await-proxy", then: func(s *testSite) {
 			failed := awslocal.Container{Name: readyContainer, Desired: awslocal.Stopped, Known: awslocal.Stopped, ExitCode: 127}
 			if err := s.aws.SetContainer(s.tasks["web"].ID, failed); err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/shellquote"
+	"github.com/lictor/lictor/internal/lib/taskdef"
 )
 
 // Variables of mesh tasks with values from secrets.
@@ -22,6 +23,24 @@ const (
 	httpsCA        = "CONSUL_HTTPS_CACERT_PEM"
 	grpcCA         = "CONSUL_GRPC_CACERT_PEM"
 )
+
+var meshVariables = []string{gossipVariable, tokenVariable, agentCA, httpsCA, grpcCA}
+
+// meshContainers returns the containers that can have the mesh's secrets.
+func (d *deployment) meshContainers() []taskdef.Container {
+	if c := d.definition.sidecar(); c != nil {
+		return []taskdef.Container{*c}
+	}
+	return d.definition.ContainerDefinitions
+}
+
+// caVariable returns the variable that has the CA certificate for httpsCA or grpcCA. A sidecar has one for both.
+func (d *deployment) caVariable(specific string) string {
+	if d.config.Sidecar && d.values[specific] == "" && d.secrets()[specific] == "" {
+		return agentCA
+	}
+	return specific
+}
 
 // checkSecrets reads the secrets of the mesh in task definitions. Secrets of the application are not read.
 func (d *doctor) checkSecrets(ctx context.Context, f *findings) {
@@ -35,9 +54,9 @@ func (d *doctor) checkSecrets(ctx context.Context, f *findings) {
 			break
 		}
 		one.values = map[string]string{}
-		for _, c := range one.definition.ContainerDefinitions {
+		for _, c := range one.meshContainers() {
 			for _, s := range c.Secrets {
-				if !slices.Contains([]string{gossipVariable, tokenVariable, agentCA, httpsCA, grpcCA}, s.Name) {
+				if !slices.Contains(meshVariables, s.Name) {
 					continue
 				}
 				value, known := read[s.ValueFrom]
@@ -47,6 +66,11 @@ func (d *doctor) checkSecrets(ctx context.Context, f *findings) {
 					d.checkSecret(ctx, f, s.Name, s.ValueFrom, value)
 				}
 				one.values[s.Name] = value
+			}
+			for _, v := range c.Environment {
+				if slices.Contains(meshVariables, v.Name) {
+					one.values[v.Name] = v.Value
+				}
 			}
 		}
 	}

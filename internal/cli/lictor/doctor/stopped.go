@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/lib/shellquote"
+	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
 )
 
@@ -88,7 +89,7 @@ func (d *deployment) stopCause() stopCause {
 		}
 		group := ""
 		for _, c := range d.definition.ContainerDefinitions {
-			group = cmp.Or(group, c.LogConfiguration.Options["awslogs-group"])
+			group = cmp.Or(group, c.Log.Options["awslogs-group"])
 		}
 		role := d.definition.ExecutionRoleARN
 		action := ""
@@ -182,13 +183,13 @@ func (d *deployment) meshSecret(arn string) bool {
 	return false
 }
 
-func (d *deployment) container(name string) containerDefinition {
+func (d *deployment) container(name string) taskdef.Container {
 	for _, c := range d.definition.ContainerDefinitions {
 		if c.Name == name {
 			return c
 		}
 	}
-	return containerDefinition{}
+	return taskdef.Container{}
 }
 
 // truncate shortens an error text of AWS.
@@ -208,7 +209,7 @@ func (d *doctor) checkTaskState(f *findings, one *deployment) {
 		return
 	}
 	cause := one.stopCause()
-	if cause.exited {
+	if cause.exited && one.config != nil {
 		return
 	}
 	start := shellquote.Command("aws", "ecs", "run-task", "--cluster", one.cluster, "--task-definition", one.name()) +

@@ -4,23 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/taskdef"
 )
-
-// agentImage matches the images of agents for logs, metrics, traces and security. The Terraform module task has the
-// same pattern.
-var agentImage = regexp.MustCompile(`(^|/)(datadog/agent|datadoghq/agent|datadoghq[.]com/agent|datadog-agent|cws-instrumentation|` +
-	`aws-xray-daemon|aws-otel-collector|opentelemetry-collector(-contrib)?|splunk-otel-collector|cloudwatch-agent|aws-for-fluent-bit|` +
-	`fluent-bit|fluentd|nri-ecs|newrelic/infrastructure(-bundle)?|jaeger-agent|grafana/(agent|alloy)|ecs-exporter|amazon-ssm-agent|` +
-	`falcon-sensor)(:|@|$)`)
-
-// isAgent reports whether a container is known to serve the application, and not to be part of it.
-func isAgent(c taskdef.Container) bool { return c.Firelens != nil || agentImage.MatchString(c.Image) }
 
 // container returns the user's container with a name, the zero value if there is none.
 func (d *decorator) container(name string) taskdef.Container {
@@ -56,7 +45,7 @@ func (d *decorator) findApps() {
 		switch {
 		case slices.Contains(early, c.Name):
 			others = append(others, c.Name)
-		case isAgent(c):
+		case taskdef.IsAgent(c):
 			agents = append(agents, c.Name)
 		default:
 			apps = append(apps, c.Name)

@@ -26,7 +26,7 @@ func Decorate(text []byte, s Settings) (out []byte, notes []string, err error) {
 }
 
 // IsAgent reports whether a container with an image is known to collect logs, metrics or traces for the application.
-func IsAgent(image string) bool { return isAgent(taskdef.Container{Image: image}) }
+func IsAgent(image string) bool { return taskdef.IsAgent(taskdef.Container{Image: image}) }
 
 // DataplanePorts returns the ports at which the mesh listens in a task without a client agent, beside the public listener.
 func DataplanePorts() []int { return append([]int{defaultReadyPort}, dataplanePorts...) }

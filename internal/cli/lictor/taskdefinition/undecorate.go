@@ -72,7 +72,7 @@ func (d *decorator) undecorate() error {
 	if err := d.removeContainers(append(names, appMesh...)); err != nil {
 		return err
 	}
-	onlyAgents := !slices.ContainsFunc(d.original.Containers, func(c taskdef.Container) bool { return !isAgent(c) })
+	onlyAgents := !slices.ContainsFunc(d.original.Containers, func(c taskdef.Container) bool { return !taskdef.IsAgent(c) })
 	if len(d.containers) == 0 || len(appMesh) > 0 && onlyAgents {
 		return errors.New("containerDefinitions: no application container found; for a gateway use the Terraform module gateway")
 	}
