@@ -5,8 +5,6 @@ import (
 	"io"
 	"os"
 	"strings"
-
-	"github.com/lictor/lictor/internal/lib/textfile"
 )
 
 // ReadBounded reads a file of at most limit bytes.
@@ -19,6 +17,7 @@ func ReadBounded(name string, limit int64) ([]byte, error) {
 	return ReadAtMost(f, name, limit)
 }
 
+// ReadAtMost is ReadBounded for a reader. The caller decodes the bytes, with package textfile.
 func ReadAtMost(r io.Reader, name string, limit int64) ([]byte, error) {
 	text, err := io.ReadAll(io.LimitReader(r, limit+1))
 	if err == nil && int64(len(text)) > limit {
@@ -27,7 +26,7 @@ func ReadAtMost(r io.Reader, name string, limit int64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return textfile.PEM(text)
+	return text, nil
 }
 
 // ServiceName returns the name of a task family's service in Consul, in lower case.

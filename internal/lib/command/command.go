@@ -155,6 +155,9 @@ func (c *Command) execute(ctx context.Context, env *Env, path string, args []str
 	}
 
 	err := c.Run(ctx, env, fs.Args())
+	if err != nil {
+		defer noteEmptyTokenFiles(env, fs)
+	}
 	var code ExitCode
 	var wrong *usageError
 	switch {

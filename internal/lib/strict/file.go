@@ -2,6 +2,7 @@ package strict
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -9,8 +10,11 @@ import (
 
 // File parses the text of a file: JSON if it begins with a brace, else HCL1.
 func File(text []byte) (*Object, error) {
-	if bytes.HasPrefix(bytes.TrimSpace(RemoveComments(text)), []byte("{")) {
+	switch start := bytes.TrimSpace(RemoveComments(text)); {
+	case bytes.HasPrefix(start, []byte("{")):
 		return JSONFile(text)
+	case bytes.HasPrefix(start, []byte("[")) && json.Valid(start):
+		return nil, errors.New("the file is a JSON list, but must have one object: put each object into a file of its own")
 	}
 	return HCL(text)
 }

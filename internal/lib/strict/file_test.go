@@ -62,3 +62,14 @@ func TestDecode_ManyLabels(t *testing.T) {
 		}
 	}
 }
+
+func TestFile_OtherFormats(t *testing.T) {
+	for text, want := range map[string]string{
+		`[{"Kind": "mesh"}]`: "a JSON list", "// none\n [ ]": "a JSON list", `["web"]`: "a JSON list",
+		"kind: mesh": "YAML", "---\nkind: mesh": "YAML", `"Kind": "mesh"`: "JSON begins with {",
+	} {
+		if _, err := File([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("File(%q) = %v, want an error with %q", text, err, want)
+		}
+	}
+}

@@ -63,6 +63,8 @@ func scanHCL(text []byte) error {
 		if failed == nil {
 			if r, _ := utf8.DecodeRune(text[min(pos.Offset, len(text)):]); msg == "illegal char" && r > unicode.MaxASCII {
 				msg = fmt.Sprintf("%s %q: use ASCII quotes and spaces around keys and values", msg, r)
+			} else if msg == "illegal char" && r == ':' {
+				msg += " ':': HCL has = after a key, JSON begins with {, and YAML is not supported"
 			} else if msg == "illegal char" {
 				msg = fmt.Sprintf("%s %q", msg, r)
 			}

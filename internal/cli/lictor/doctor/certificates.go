@@ -13,6 +13,7 @@ import (
 
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/textfile"
 )
 
 const maxCertificates = 1 << 20
@@ -45,6 +46,10 @@ func (d *doctor) checkFile(f *findings, file string, authority bool) {
 	text, err := lictor.ReadBounded(file, maxCertificates)
 	if err != nil {
 		f.addError("check the file's path and permissions", "%v", err)
+		return
+	}
+	if text, err = textfile.PEM(text); err != nil {
+		f.addError("use a file in PEM format", "%s: %v", file, err)
 		return
 	}
 	d.checkPEM(f, file, text, authority)
@@ -122,6 +127,9 @@ func (d *doctor) checkGossipKey(ctx context.Context, f *findings) {
 	key := logging.Secret(d.env.Getenv("CONSUL_GOSSIP_ENCRYPTION_KEY"))
 	if d.gossipKeyFile != "" {
 		text, err := lictor.ReadBounded(d.gossipKeyFile, maxCertificates)
+		if err == nil {
+			text, err = textfile.Decode(text)
+		}
 		if err != nil {
 			f.addError("check the file's path and permissions", "%v", err)
 			return

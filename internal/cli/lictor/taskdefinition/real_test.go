@@ -299,3 +299,10 @@ func TestRealDefinitions_Refused(t *testing.T) {
 		})
 	}
 }
+
+func TestRealDefinitions_PEMInValues(t *testing.T) {
+	for _, separator := range []string{`\n`, `\\n`, `\r\n`, " "} {
+		value := `"` + strings.Join([]string{"-----BEGIN PUBLIC KEY-----", "QUJD", "-----END PUBLIC KEY-----", `"`}, separator)
+		generate(t, task(onFargate, web(`"environment":[{"name":"KEY","value":`+value+`}]`)), sidecarArgs).wantText(t, value)
+	}
+}
