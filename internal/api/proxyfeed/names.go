@@ -8,6 +8,7 @@ import (
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
 // namedTarget is a port of a service that names lead to.
@@ -23,8 +24,8 @@ func (t namedTarget) compare(o namedTarget) int {
 // addNames adds the name table to a sidecar with name ports, and an upstream for each service in it that from may call.
 // A service that has left the table keeps its upstream, for the connections that are open.
 func (v *View) addNames(s *proxycfg.Snapshot, registered *catalog.Service, from configentry.Service) error {
-	ports := proxycfg.NamePorts(registered.Proxy.Config)
-	if len(ports) == 0 {
+	task := proxycfg.NewNameTask(registered.Scope, &registered.Proxy)
+	if len(task.NamePorts) == 0 {
 		return nil
 	}
 	defaults, err := v.Entry(configentry.KindProxyDefaults, from.Scope, configentry.GlobalName)
@@ -35,8 +36,10 @@ func (v *View) addNames(s *proxycfg.Snapshot, registered *catalog.Service, from 
 	if err != nil {
 		return err
 	}
+	modes := slices.DeleteFunc(slices.Clone(intentions), func(e *configentry.Entry) bool { return e.ServiceIntentions.Mode == "" })
 	mayCall := v.mayCall(from, intentions)
 	inTable := map[namedTarget]bool{} // false for a service that has left it
+	fallbacks := map[namedTarget]string{}
 	if v.last != nil {
 		for i := range v.last.Upstreams {
 			u := &v.last.Upstreams[i]
@@ -49,17 +52,29 @@ func (v *View) addNames(s *proxycfg.Snapshot, registered *catalog.Service, from 
 			} else if allowed {
 				inTable[namedTarget{to, u.DestinationPort}] = false
 			}
+			if configentry.Audits(modes, to) {
+				fallbacks[namedTarget{to, u.DestinationPort}] = u.Fallback
+			}
 		}
 	}
 	for _, n := range defaults.ProxyDefaults.NamesFor(from.Namespace) {
-		to := n.Destination(from.Partition)
-		name := proxycfg.Name{Name: n.Name, Port: n.Port, Service: to.String()}
-		allowed, err := v.mayReach(namedTarget{to, n.ServicePort}, mayCall)
+		to, use := namedTarget{n.Destination(from.Partition), n.ServicePort}, task.Use(&n)
+		name := proxycfg.Name{
+			Name: n.Name, Port: n.Port, Service: to.String(), Own: use == proxycfg.ToOwnTask, Audit: configentry.Audits(modes, to.Service),
+		}
+		allowed, err := v.mayReach(to, mayCall)
 		if err != nil {
 			return err
 		}
-		if allowed && slices.Contains(ports, n.Port) {
-			name.Socket, inTable[namedTarget{to, n.ServicePort}] = proxycfg.NameSocket(to, n.ServicePort), true
+		if allowed && use == proxycfg.ToMesh {
+			if !inTable[to] {
+				delete(fallbacks, to) // that of the last snapshot
+			}
+			name.Socket, inTable[to] = proxycfg.NameSocket(to.Service, to.port), true
+			if n.Fallback && name.Audit {
+				name.Fallback = name.Socket + "-fallback"
+				fallbacks[to] = name.Fallback
+			}
 		}
 		s.Names = append(s.Names, name)
 	}
@@ -82,8 +97,27 @@ func (v *View) addNames(s *proxycfg.Snapshot, registered *catalog.Service, from 
 		u.Withdrawn = !inTable[to]
 		s.Upstreams = append(s.Upstreams, u)
 	}
+	for i := range s.Upstreams { // also those of the registration: proxies have one set of endpoints for a service
+		u := &s.Upstreams[i]
+		to := proxycfg.Destination(&u.Upstream, from.Scope)
+		if to.Name = tenancy.Fold(to.Name); v.isLocal(&u.Upstream) && v.MayRead(to) && leadsOnlyTo(u, to) {
+			u.Fallback = fallbacks[namedTarget{to, u.DestinationPort}]
+		}
+	}
 	s.Proxy.Proxy.Upstreams = slices.Concat(s.Proxy.Proxy.Upstreams, named.Proxy.Upstreams)
 	return nil
+}
+
+// leadsOnlyTo reports whether all calls of an upstream go to instances of a service, so that no other service's mode applies.
+func leadsOnlyTo(u *proxycfg.Upstream, to configentry.Service) bool {
+	if u.Chain != nil {
+		for _, t := range u.Chain.Targets {
+			if t.Peer != "" || t.Scope() != to.Scope || !tenancy.SameName(t.Service, to.Name) {
+				return false
+			}
+		}
+	}
+	return u.Outside == nil
 }
 
 // mayReach reports whether calls to a target can be allowed. Intentions apply where its router, splitter or resolver sends them,

@@ -101,3 +101,54 @@ func TestNames_RedirectedService(t *testing.T) {
 		}
 	}
 }
+
+func TestNames_OwnPort(t *testing.T) {
+	w := newProxied(t)
+	w.Set(tenancy.Default, `{"Kind":"service-intentions","Name":"api","Mode":"audit"}`)
+	w.Set(tenancy.Default, `{"Kind":"proxy-defaults","Name":"global","Names":[{"Name":"own","Port":80,"Service":"WEB"},
+		{"Name":"api","Port":80,"Service":"api"},{"Name":"admin","Port":80,"Service":"web","ServicePort":"admin"},
+		{"Name":"namesake","Port":80,"Service":"web","Namespace":"team"}]}`)
+	s := sidecar()
+	s.Proxy.LocalServicePort, s.Proxy.Config[proxycfg.NamePortsKey], s.Proxy.Config[proxycfg.OwnPortsKey] = 80, []any{80.0}, []any{80.0}
+	got := next(t, w.feed(w.Caller(tenancy.Default, webRules), s))
+	if len(got.Names) != 4 || len(got.Upstreams) > 0 {
+		t.Fatalf("the names are %v, with %d upstreams, want 4 and 0", got.Names, len(got.Upstreams))
+	}
+	for _, n := range got.Names {
+		if n.Own != (n.Name == "own") {
+			t.Errorf("%s has Own = %t", n.Name, n.Own)
+		}
+	}
+}
+
+func TestNames_Fallback(t *testing.T) {
+	w := newProxied(t)
+	table := func(fallback bool) string {
+		return fmt.Sprintf(`{"Kind":"proxy-defaults","Name":"global","Names":[{"Name":"api","Port":80,"Service":"api","Fallback":%t}]}`, fallback)
+	}
+	mode := func(mode string) string {
+		return `{"Kind":"service-intentions","Name":"api","Mode":"` + mode + `","Sources":[{"Name":"web","Action":"allow"}]}`
+	}
+	w.Set(tenancy.Default, mode("audit"))
+	w.Set(tenancy.Default, table(true))
+	s := sidecar()
+	s.Proxy.Config[proxycfg.NamePortsKey] = []any{80.0}
+	if got := next(t, w.feed(w.Caller(tenancy.Default, `service_prefix "web" { policy = "write" }`), s)); got.Upstreams[0].FallsBack() {
+		t.Error("a proxy that may not read the instances falls back")
+	}
+	f := w.feed(w.Caller(tenancy.Default, webRules), s)
+	for _, step := range []struct {
+		entry string
+		want  bool
+	}{
+		{table(true), true}, {table(false), false}, {table(true), true}, {mode("enforce"), false}, {mode("audit"), true},
+		{`{"Kind":"proxy-defaults","Name":"global","Names":[]}`, true}, // for open connections
+		{mode("enforce"), false}, {table(true), false}, {mode("audit"), true},
+		{`{"Kind":"service-resolver","Name":"api","Redirect":{"Service":"enforced"}}`, false},
+	} {
+		w.Set(tenancy.Default, step.entry)
+		if got := next(t, f).Upstreams[0].FallsBack(); got != step.want {
+			t.Errorf("FallsBack() = %t after %s", got, step.entry)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"slices"
 	"time"
 
 	"github.com/lictor/lictor/internal/cluster/state"
@@ -28,6 +29,7 @@ func init() {
 	reserve(versionProportional, "PrioritizeByLocality with the mode proportional")
 	reserve(versionNames, "host names in proxy-defaults (Names), and named service ports")
 	reserve(versionSlowStart, "service-resolver with SlowStart")
+	reserve(versionMove, "names with Fallback, and service-defaults with LocalSource")
 }
 
 // versionSecretKeys is the minimum format version of servers to store a jwt-provider with secret (symmetric) keys.
@@ -45,6 +47,9 @@ const versionNames = 145
 
 // versionSlowStart is the minimum format version of servers to store a service-resolver with SlowStart.
 const versionSlowStart = 149
+
+// versionMove is the minimum format version of servers to store a name with Fallback, or service-defaults with LocalSource.
+const versionMove = 151
 
 // entryKinds maps each kind of config entry to the format version that a server needs to store the kind; 0 for the
 // kinds of the first release.
@@ -131,6 +136,12 @@ func (c ConfigEntrySet) check(tx, after *state.Tx) error {
 }
 
 func (c ConfigEntrySet) minVersion() uint64 {
+	if p := c.Entry.ProxyDefaults; p != nil && slices.ContainsFunc(p.Names, func(n configentry.Name) bool { return n.Fallback }) {
+		return versionMove
+	}
+	if d := c.Entry.ServiceDefaults; d != nil && d.LocalSource != "" {
+		return versionMove
+	}
 	if r := c.Entry.ServiceResolver; r != nil && r.SlowStart != 0 {
 		return versionSlowStart
 	}

@@ -19,13 +19,14 @@ type weightedTarget struct {
 
 // instances are the healthy instances of a service or subset.
 type instances struct {
-	service ca.ServiceID
-	name    string      // the server name (SNI)
-	tls     *tls.Config // verifies the identity of the instance
-	groups  [][]string  // addresses, the nearest first; see proxycfg.ByLocality
-	weights []int       // of the first group while calls overflow to other zones; otherwise nil
-	traffic *traffic
-	remote  bool // in another partition or cluster: an address can be a mesh gateway, with many instances behind it
+	service  ca.ServiceID
+	name     string      // the server name (SNI)
+	tls      *tls.Config // verifies the identity of the instance
+	groups   [][]string  // addresses, the nearest first; see proxycfg.ByLocality
+	weights  []int       // of the first group while calls overflow to other zones; otherwise nil
+	traffic  *traffic
+	remote   bool // in another partition or cluster: an address can be a mesh gateway, with many instances behind it
+	fallback bool // the only address is proxycfg.Upstream.Fallback, which has no TLS
 }
 
 // without returns the instances whose addresses are not excluded.
@@ -83,6 +84,11 @@ func pickWeighted(weights []int, number uint64) int {
 // targets returns the weighted targets of an upstream's discovery chain, or the service itself without a chain. Routes match
 // requests, which this proxy does not parse: all connections use the default route.
 func (u *upstream) targets(s *proxycfg.Upstream) []weightedTarget {
+	if s.FallsBack() {
+		to := u.newInstances(destination{id: u.destination}, nil, nil, nil)
+		to.groups, to.fallback = [][]string{{s.Fallback}}, true
+		return []weightedTarget{{weight: 100, failover: []instances{*to}}}
+	}
 	if s.Chain == nil {
 		return []weightedTarget{{weight: 100, failover: []instances{*u.directInstances(s)}}}
 	}

@@ -184,6 +184,9 @@ func (d *dialer) attempt(ctx context.Context, c candidate, accepted func()) (rel
 
 // dial opens one connection, with its handshake.
 func (d *dialer) dial(ctx context.Context, c candidate, accepted func()) (relayConn, error) {
+	if c.to.fallback {
+		return dial(ctx, Address{Network: "unix", Addr: c.address}, d.timeout)
+	}
 	raw, err := (&net.Dialer{KeepAlive: -1}).DialContext(ctx, "tcp", c.address) // peers.watch sets the keepalive
 	if err != nil {
 		return relayConn{}, err

@@ -147,7 +147,7 @@ func (in *public) dial(ctx context.Context, serverName string) (relayConn, error
 		if err != nil {
 			return relayConn{}, err
 		}
-		local, err := dial(ctx, to, s.ConnectTimeout)
+		local, err := dialFrom(ctx, s.Source, to, s.ConnectTimeout)
 		switch {
 		case ctx.Err() != nil: // denied during the dial: the service must not receive data of the client
 			if err == nil {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -161,7 +162,15 @@ func copyStream(to io.Writer, from chunkReader, observe func([]byte, error)) err
 
 // dial connects to an address within a timeout.
 func dial(ctx context.Context, to Address, within time.Duration) (relayConn, error) {
+	return dialFrom(ctx, netip.Addr{}, to, within)
+}
+
+// dialFrom is dial with a source address for TCP, unless from is invalid.
+func dialFrom(ctx context.Context, from netip.Addr, to Address, within time.Duration) (relayConn, error) {
 	d := net.Dialer{Timeout: within}
+	if from.IsValid() && to.Network == "tcp" {
+		d.LocalAddr = &net.TCPAddr{IP: from.AsSlice()}
+	}
 	conn, err := d.DialContext(ctx, to.Network, to.Addr)
 	if err != nil {
 		return relayConn{}, err

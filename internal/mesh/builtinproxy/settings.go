@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math"
 	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -37,6 +38,7 @@ type Settings struct {
 type Public struct {
 	Bind             Address
 	Local            Address       // of the service
+	Source           netip.Addr    // of connections to the service; invalid for the default
 	ConnectTimeout   time.Duration // to the service
 	HandshakeTimeout time.Duration // of the client
 	MaxConnections   int           // concurrent connections; 0 is unlimited
@@ -191,6 +193,8 @@ func parsePublic(s *api.AgentService) (*Public, error) {
 	if address := c.text("local_service_address", ""); address != "" {
 		p.Local = Address{Network: "tcp", Addr: address}
 	}
+	host, _, _ := net.SplitHostPort(p.Local.Addr)
+	p.Source = proxycfg.LocalSource(s.Proxy.Config, s.Address, host)
 	return p, c.err
 }
 
@@ -229,7 +233,8 @@ func parseUpstream(u *api.Upstream, own tenancy.Scope) (Upstream, error) {
 // The supported keys in the config maps of a proxy and of an upstream.
 var (
 	proxyKeys = []string{"protocol", "bind_address", "bind_port", "local_service_address", "local_connect_timeout_ms", "handshake_timeout_ms",
-		"max_inbound_connections", metricsKey, proxycfg.NamePortsKey, proxycfg.OutsideKey, proxycfg.PortProtocolsKey, proxycfg.PreferIPv6Key}
+		"max_inbound_connections", metricsKey, proxycfg.NamePortsKey, proxycfg.OutsideKey, proxycfg.PortProtocolsKey, proxycfg.PreferIPv6Key,
+		proxycfg.OwnPortsKey, proxycfg.LocalSourceKey}
 	upstreamKeys = []string{"protocol", "connect_timeout_ms", "limits"}
 )
 

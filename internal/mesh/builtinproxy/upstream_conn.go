@@ -243,7 +243,7 @@ func (c *upstreamConn) linkEnded(l *link, err error) error {
 		c.link = nil
 		_ = l.Close()
 		return nil
-	case closed && c.unanswered && isRefused(l.relayConn):
+	case closed && c.unanswered && !l.to.fallback && isRefused(l.relayConn):
 		c.proxy.failures.add(l.key())
 		l.to.traffic.unreachable.Add(1)
 		if c.replay.complete && c.resend(l) == nil {

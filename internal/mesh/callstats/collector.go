@@ -13,11 +13,12 @@ import (
 
 // AgentCounts has the counts of an agent.
 type AgentCounts struct {
-	Node    string // name of the agent's node
-	Figures []Counts
-	Gaps    observed.Gaps `json:",omitempty"` // destinations of pairs that were dropped in the last hour
-	Proxies []KnownStatus `json:",omitempty"`
-	Final   bool          `json:",omitempty"` // sent without a request, by a client agent that leaves
+	Node     string // name of the agent's node
+	Figures  []Counts
+	Gaps     observed.Gaps   `json:",omitempty"` // destinations of pairs that were dropped in the last hour
+	Proxies  []KnownStatus   `json:",omitempty"`
+	OldPaths []KnownOldPaths `json:",omitempty"` // only of a server
+	Final    bool            `json:",omitempty"` // sent without a request, by a client agent that leaves
 }
 
 // Final counts are kept for several of the leader's collections, and of a limited number of agents.

@@ -25,6 +25,8 @@ type Report struct {
 	Calls []Counts // since the last report
 	// Proxy is sent in a report of its own, since agents of earlier releases reject the field.
 	Proxy *Status `json:",omitempty"`
+	// OldPaths is sent in a report of its own too, and only to servers.
+	OldPaths *OldPaths `json:",omitempty"`
 }
 
 // IsFrom reports whether s is the service of the reporting proxy.

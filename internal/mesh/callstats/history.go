@@ -86,7 +86,8 @@ const (
 type History struct {
 	Now func() time.Time // nil means time.Now
 
-	proxies Statuses
+	proxies  Statuses
+	oldPaths oldPathReports
 
 	mu    sync.Mutex // guards the fields below
 	pairs map[Pair]*record
@@ -263,7 +264,9 @@ func (b *History) AgentCounts(node string) AgentCounts {
 	figures := b.countsWithTotals()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return AgentCounts{Node: node, Figures: figures, Gaps: slices.Clone(b.gaps), Proxies: b.proxies.All(b.now())}
+	return AgentCounts{
+		Node: node, Figures: figures, Gaps: slices.Clone(b.gaps), Proxies: b.proxies.All(b.now()), OldPaths: b.oldPaths.all(b.now()),
+	}
 }
 
 // Final returns the counts for the last report of the agent of a node.

@@ -66,6 +66,7 @@ func (c *Central) add(service *configentry.ServiceDefaults) {
 	set(&c.Config, PortProtocolsKey, service.PortProtocols())
 	set(&c.Config, "max_inbound_connections", service.MaxInboundConnections)
 	set(&c.Config, "local_connect_timeout_ms", service.LocalConnectTimeoutMs)
+	set(&c.Config, LocalSourceKey, service.LocalSource)
 	set(&c.Config, "local_request_timeout_ms", service.LocalRequestTimeoutMs)
 	set(&c.Config, "balance_inbound_connections", service.BalanceInboundConnections)
 	if service.MaxRequestHeadersKB != nil {

@@ -3,15 +3,20 @@ package proxycfg
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
+	"slices"
 	"strings"
 
+	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/envoyconfig"
+	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
 // Keys in the Config of a task's proxy.
 const (
 	NamePortsKey = "name_ports" // the ports at which the task serves the name table
+	OwnPortsKey  = "own_ports"  // the ports at which the application keeps the wildcard address
 	OutsideKey   = "outside"    // "closed" if the application is not reachable past the proxy
 )
 
@@ -19,19 +24,77 @@ const (
 type Name struct {
 	Name    string
 	Port    int
-	Service string // for logs
+	Service string // for logs and reports
 	// Socket is the Unix socket of the proxy's upstream for the service. It is empty if the task may not call the service,
 	// or does not have the port.
 	Socket string `json:",omitempty"`
+	Own    bool   `json:",omitempty"` // see ToOwnTask
+	Audit  bool   `json:",omitempty"` // the service is in audit mode, so the task reports connections that bypass the mesh
+	// Fallback is Upstream.Fallback, if the earlier address of this name may get the calls.
+	Fallback string `json:",omitempty"`
 }
 
-// NamePorts returns the name ports in the Config of a proxy. An invalid value counts as none.
-func NamePorts(config map[string]any) []int {
-	var settings struct{ NamePorts []int }
-	if config[NamePortsKey] == nil || envoyconfig.Decode(config, &settings) != nil {
-		return nil
+// TableID identifies the names, ports and services of a table.
+func TableID(table []Name) string {
+	sum := sha256.New()
+	for _, n := range table {
+		fmt.Fprintln(sum, n.Name, n.Port, n.Service)
 	}
-	return settings.NamePorts
+	return hex.EncodeToString(sum.Sum(nil)[:8])
+}
+
+// NameTask has the settings of a task that decide which names it publishes.
+type NameTask struct {
+	Service             configentry.Service
+	NamePorts, OwnPorts []int
+	Ports               map[string]int // of the application, by name; "" is the default port
+	Closed              bool           // see OutsideKey
+}
+
+// NewNameTask reads the registration of a sidecar. Invalid name ports count as none.
+func NewNameTask(scope tenancy.Scope, p *catalog.Proxy) NameTask {
+	t := NameTask{
+		Service: configentry.Service{Name: tenancy.Fold(p.DestinationServiceName), Scope: scope},
+		Ports:   map[string]int{"": p.LocalServicePort}, Closed: p.Config[OutsideKey] == "closed",
+	}
+	for _, port := range p.LocalServicePorts {
+		t.Ports[strings.ToLower(port.Name)] = port.Port
+	}
+	var settings struct{ NamePorts, OwnPorts []int }
+	if p.Config[NamePortsKey] != nil && envoyconfig.Decode(p.Config, &settings) == nil {
+		t.NamePorts, t.OwnPorts = settings.NamePorts, settings.OwnPorts
+	}
+	return t
+}
+
+// NameUse is what a task does with an entry of the name table.
+type NameUse int
+
+// A task publishes a name only if all its entries are ToMesh or ToOwnTask.
+const (
+	ToMesh        NameUse = iota
+	ToOwnTask             // a name of the task's service at the application's port, where the application accepts the calls itself
+	PortMissing           // the port is not a name port
+	PortCollision         // the application has the port, and the name is for something else
+)
+
+// Use returns what the task does with an entry.
+func (t *NameTask) Use(n *configentry.Name) NameUse {
+	switch own := slices.Contains(t.OwnPorts, n.Port); {
+	case own && n.Destination(t.Service.Partition) == t.Service && t.Ports[n.ServicePort] == n.Port:
+		return ToOwnTask
+	case own:
+		return PortCollision
+	case slices.Contains(t.NamePorts, n.Port):
+		return ToMesh
+	}
+	return PortMissing
+}
+
+// FallsBack reports whether calls go to u.Fallback. Retention must have been applied: neither rebuilt servers nor a missing permission
+// show that a service has no instances.
+func (u *Upstream) FallsBack() bool {
+	return u.Fallback != "" && !u.Hidden && !slices.ContainsFunc(u.Endpoints, func(e Endpoint) bool { return e.AcceptsCalls() })
 }
 
 const nameSocketPrefix = "@lictor-name-"

@@ -119,6 +119,9 @@ func (b *Part) upstreamCluster(d *destination, settings *envoyconfig.UpstreamSet
 	if err == nil {
 		c.TransportSocket, err = b.upstreamTLS(d)
 	}
+	if err == nil && d.fallbackSocket != "" {
+		err = allowFallback(c)
+	}
 	return c, err
 }
 
@@ -138,7 +141,7 @@ func (b *Part) clusterWithoutTLS(d *destination, settings *envoyconfig.UpstreamS
 		ClusterDiscoveryType: &cluster.Cluster_Type{Type: cluster.Cluster_EDS},
 		EdsClusterConfig:     &cluster.Cluster_EdsClusterConfig{EdsConfig: b.adsSource()},
 		ConnectTimeout:       durationpb.New(milliseconds(settings.ConnectTimeoutMs, d.connectTimeout)),
-		CommonLbConfig:       panicThreshold(allAcceptCalls(d.endpoints)),
+		CommonLbConfig:       panicThreshold(d.fallsBack || allAcceptCalls(d.endpoints)),
 		CircuitBreakers:      circuitBreakers(settings.Limits),
 
 		PerConnectionBufferLimitBytes: b.EdgeBufferLimit(d.protocol),
@@ -184,6 +187,10 @@ func loadAssignment(d *destination) (*endpoint.ClusterLoadAssignment, error) {
 	out := &endpoint.ClusterLoadAssignment{ClusterName: d.name, Policy: &endpoint.ClusterLoadAssignment_Policy{
 		OverprovisioningFactor: wrapperspb.UInt32(math.MaxUint32), // the next priority starts only without any healthy instance
 	}}
+	if d.fallsBack {
+		out.Endpoints = fallbackEndpoints(d)
+		return out, nil
+	}
 	usable, invalid := usableEndpoints(d)
 	for priority, group := range proxycfg.ByLocality(usable, d.locality) {
 		all := &endpoint.LocalityLbEndpoints{Priority: uint32(priority)}

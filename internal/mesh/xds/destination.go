@@ -34,6 +34,8 @@ type destination struct {
 	failsOver      bool                      // calls go to another target while this one has no healthy instance
 	allowHostnames bool                      // endpoints may have hostnames
 	roots          string                    // secret with the roots for the instances' certificates; "" is that of the own mesh CA
+	fallbackSocket string                    // see proxycfg.Upstream.Fallback
+	fallsBack      bool                      // fallbackSocket replaces the endpoints
 }
 
 // hasFallback reports whether calls go elsewhere once the nearest instances are ejected.
@@ -44,6 +46,7 @@ func (b *Part) destinations(u *proxycfg.Upstream) []destination {
 	all, timeout := b.targetDestinations(u), shortestTimeout(u.Chain)
 	for i := range all {
 		all[i].endpoints, all[i].requestTimeout = b.balancedEndpoints(u, all[i].endpoints), timeout
+		all[i].fallbackSocket, all[i].fallsBack = u.Fallback, u.FallsBack()
 	}
 	return all
 }

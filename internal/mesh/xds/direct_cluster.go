@@ -1,6 +1,9 @@
 package xds
 
-import "github.com/lictor/lictor/internal/mesh/proxycfg"
+import (
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/configentry"
+)
 
 // directClusterName has no rulesPrefix, which is followed by names that users choose for their clusters.
 const directClusterName = "direct~" + localApp
@@ -25,5 +28,6 @@ func (b *Part) directCluster() error {
 // connectsDirectly reports whether the direct cluster has the same effect as the cluster of the local service.
 func (b *Part) connectsDirectly() bool {
 	return b.hasDirectCluster() && proxycfg.LocalAddress(&b.Proxy.Proxy) == b.parent.Direct && b.Config.LocalCluster == "" &&
-		b.Config.MaxInboundConnections <= 0 && milliseconds(b.Config.LocalConnectTimeoutMs, connectTimeout) == connectTimeout
+		b.Config.MaxInboundConnections <= 0 && milliseconds(b.Config.LocalConnectTimeoutMs, connectTimeout) == connectTimeout &&
+		b.Config.LocalSource != configentry.SourceInstance
 }

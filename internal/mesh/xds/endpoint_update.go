@@ -99,6 +99,9 @@ func assignmentKey(d *destination) partKey {
 		proxy = *d.locality
 	}
 	add(string(Endpoint), d.name, proxy.Region, proxy.Zone, proxy.ZoneID)
+	if d.fallsBack {
+		add(d.fallbackSocket)
+	}
 	for i := range d.endpoints {
 		e := &d.endpoints[i]
 		sum.Write(text)

@@ -73,7 +73,7 @@ func (b *Part) exposedPaths(paths []catalog.ExposePath) error {
 func (b *Part) exposedCluster(p catalog.ExposePath) (*cluster.Cluster, error) {
 	host := cmp.Or(b.Proxy.Proxy.LocalServiceAddress, "127.0.0.1")
 	c := &cluster.Cluster{
-		Name:                 "exposed_cluster_" + cmp.Or(p.Protocol, proxycfg.HTTP) + "_" + strconv.Itoa(p.LocalPathPort),
+		Name:                 exposedPrefix + cmp.Or(p.Protocol, proxycfg.HTTP) + "_" + strconv.Itoa(p.LocalPathPort),
 		ClusterDiscoveryType: &cluster.Cluster_Type{Type: cluster.Cluster_STATIC},
 		ConnectTimeout:       durationpb.New(milliseconds(b.Config.LocalConnectTimeoutMs, connectTimeout)),
 		CircuitBreakers:      circuitBreakers(envoyconfig.Limits{}),

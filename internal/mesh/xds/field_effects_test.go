@@ -69,6 +69,7 @@ var fieldEffects = []struct {
 	{ofService, "Destination.Port", "", otherComponent},
 	{ofService, "MaxInboundConnections", `"MaxInboundConnections":1`, ""},
 	{ofService, "LocalConnectTimeoutMs", `"LocalConnectTimeoutMs":1`, ""},
+	{ofService, "LocalSource", `"LocalSource":"instance"`, ""},
 	{ofService, "LocalRequestTimeoutMs", `"LocalRequestTimeoutMs":1`, ""},
 	{ofService, "BalanceInboundConnections", `"BalanceInboundConnections":"exact_balance"`, ""},
 	{ofService, "MaxRequestHeadersKB", `"MaxRequestHeadersKB":1`, ""},

@@ -77,6 +77,9 @@ func (b *Part) localService() error {
 	if b.hasRateLimits() && !b.checksRequests() {
 		b.errs = append(b.errs, errors.New("RateLimits have no effect: they require an HTTP protocol and no custom public listener"))
 	}
+	if b.Config.LocalSource == configentry.SourceInstance && b.Config.LocalCluster != "" {
+		b.errs = append(b.errs, errors.New("LocalSource does not apply to envoy_local_cluster_json: set upstream_bind_config there"))
+	}
 	if len(b.Importers) > 0 && b.checksRequests() && b.Mesh != nil && b.Mesh.HTTP != nil && b.Mesh.HTTP.SanitizeXForwardedClientCert {
 		b.errs = append(b.errs, errors.New("requests from peers are denied: "+
 			"SanitizeXForwardedClientCert in the mesh config entry removes the header that identifies the callers"))

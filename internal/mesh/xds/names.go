@@ -18,6 +18,7 @@ import (
 const (
 	localApp       = "local_app"
 	publicListener = "public_listener"
+	exposedPrefix  = "exposed_cluster_"
 	rulesPrefix    = "intentions~" // prefix of the cluster with the rules for another cluster
 )
 

@@ -49,7 +49,7 @@ func (b *Part) samePanicThresholds(u, last *proxycfg.Upstream) bool {
 			return false
 		}
 	}
-	return same(u.Endpoints, last.Endpoints)
+	return u.FallsBack() == last.FallsBack() && same(u.Endpoints, last.Endpoints)
 }
 
 // failoverMembers returns the targets for an aggregate cluster, and whether it may have a panic threshold. In panic mode it

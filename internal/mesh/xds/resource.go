@@ -133,13 +133,12 @@ type Part struct {
 func (m *Builder) Build(s *proxycfg.Snapshot) (Resources, error) {
 	defer m.refs.Release() // last, so that unchanged parts stay in the cache
 	m.refs = &refcache.Refs{}
-	if out := m.buildShared(s); out != nil {
-		return m.withoutIPv6Loopback(out, m.onlyIPv4), nil
-	}
-	var out Resources
 	var err error
-	ownstack.Run(func() { out, err = m.build(s) })
-	return m.withoutIPv6Loopback(out, m.onlyIPv4), err
+	out := m.buildShared(s)
+	if out == nil {
+		ownstack.Run(func() { out, err = m.build(s) })
+	}
+	return m.withLocalSource(m.withoutIPv6Loopback(out, m.onlyIPv4), &s.Proxy), err
 }
 
 // Close releases the Builder's resources in the cache. A later Build shares nothing.

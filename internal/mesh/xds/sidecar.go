@@ -46,6 +46,7 @@ func (b *Part) upstreamPart(
 	buildPart(b, fmt.Sprintf("%s %q", what, name), u, b.parent.upstreams, worked, func(b *Part, settings *proxycfg.Upstream) error {
 		now := *settings
 		now.Endpoints, now.Targets, now.Remote = u.Endpoints, u.Targets, u.Remote
+		now.Fallback, now.Hidden = u.Fallback, u.Hidden
 		input := proxycfg.Snapshot{Datacenter: b.Datacenter, TrustDomain: b.TrustDomain, Mesh: b.Mesh, Upstreams: []proxycfg.Upstream{now}}
 		return b.cached(name, input, func(b *Part) error { return make(b, &b.Upstreams[0]) })
 	})

@@ -29,6 +29,9 @@ type Name struct {
 	Partition string `json:",omitempty"`
 	// Limits the entry to callers in this namespace. For them it hides all general entries with the same name.
 	CallerNamespace string `json:",omitempty"`
+	// While the service is in audit mode and has no healthy instance in the mesh, send its calls to the address that the name has
+	// without the table, without mutual TLS. For a move from Service Connect or Cloud Map. Not for a service of another partition.
+	Fallback bool `json:",omitempty" codec:",omitempty"`
 }
 
 // Limits of the name table.

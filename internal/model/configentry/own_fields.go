@@ -15,7 +15,7 @@ const OwnerKey = "lictor-owner"
 var ownFields = map[Kind][]string{
 	KindServiceIntentions: {"Mode"},
 	KindProxyDefaults:     {"Names"},
-	KindServiceDefaults:   {"AccessLogs", "Ports", "PrioritizeByLocality"},
+	KindServiceDefaults:   {"AccessLogs", "LocalSource", "Ports", "PrioritizeByLocality"},
 	KindServiceResolver:   {"SlowStart"},
 }
 

@@ -66,6 +66,11 @@ func (d *ProxyDefaults) check(e *Entry, wrong *problems) {
 	d.FailoverPolicy.check("FailoverPolicy", wrong)
 	d.PrioritizeByLocality.check(wrong)
 	checkNames(d.Names, wrong)
+	for i, n := range d.Names {
+		if n.Fallback && n.Partition != "" && e.Partition != "" && n.Partition != e.Partition {
+			wrong.add("Names[%d].Fallback: not supported for a service of another partition (%q)", i, n.Partition)
+		}
+	}
 }
 
 func (l *AccessLogs) check(wrong *problems) {

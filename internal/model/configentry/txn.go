@@ -67,4 +67,5 @@ type TxnMessage struct {
 	OpIndex int    // position of the operation, from 0
 	What    string // the message
 	Changed bool   `json:",omitempty"` // the entry does not have the Index of the operation
+	Breaks  bool   `json:",omitempty"` // of a warning: calls of running tasks would fail or leave the mesh, so `lictor apply` stops
 }

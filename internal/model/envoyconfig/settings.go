@@ -33,6 +33,7 @@ type Settings struct {
 	Tracing `mapstructure:",squash"`
 
 	// From separate fields of config entries.
+	LocalSource   string     `mapstructure:"local_source"`
 	MutualTLSMode string     `mapstructure:"mutual_tls_mode"`
 	RateLimits    RateLimits `mapstructure:"rate_limits"`
 

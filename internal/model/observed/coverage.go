@@ -14,11 +14,14 @@ type Coverage struct {
 	Full   bool      `json:",omitempty"` // pairs may be missing: there are Gaps
 	Gaps   Gaps      `json:",omitempty"` // destinations with calls whose pair was not recorded
 	Silent int       `json:",omitempty"` // number of agents that did not return their latest calls in time
+	// OldPaths are the callers that may reach a service in audit mode past the mesh.
+	OldPaths []OldPath `json:",omitempty"`
 }
 
-// KeepGaps removes the gaps of the destinations that do not match.
+// KeepGaps removes the gaps and old paths of the destinations that do not match.
 func (c *Coverage) KeepGaps(match func(destination configentry.Service) bool) {
 	c.Gaps = slices.DeleteFunc(c.Gaps, func(g Gap) bool { return !g.Anywhere() && !match(g.Destination) })
+	c.OldPaths = slices.DeleteFunc(c.OldPaths, func(p OldPath) bool { return !match(p.Destination) })
 	c.Full = len(c.Gaps) > 0
 }
 
@@ -40,7 +43,7 @@ func (c Coverage) Warnings() (all []string) {
 	if c.Silent > 0 {
 		all = append(all, fmt.Sprintf("Some recent calls may be missing: %d of the agents did not respond in time.", c.Silent))
 	}
-	return all
+	return append(all, oldPathWarnings(c.OldPaths)...)
 }
 
 // Gap records that a destination had calls whose pair is not known.

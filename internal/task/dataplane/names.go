@@ -30,8 +30,7 @@ type Names struct {
 	hosts *hostsfile.File // replaces HostsFile
 }
 
-// nameTimeout is how long a connection waits for its destination: the proxy may get a change later than the dataplane, and Go
-// caches the hosts file for 5 s.
+// nameTimeout is how long a connection waits for its destination: the proxy may get a change later than the dataplane.
 const nameTimeout = 10 * time.Second
 
 type nameKey struct {
@@ -42,15 +41,17 @@ type nameKey struct {
 // nameServer publishes the name table in the task, and serves the connections to its names.
 type nameServer struct {
 	ports   []int
+	kept    []int // see Application.Kept
 	log     *slog.Logger
 	handOff func(ctx context.Context, socket string, conn net.Conn) bool // serves a connection in this process if it can
-	lookup  func(ctx context.Context, network, host string) ([]netip.Addr, error)
+	lookup  func(ctx context.Context, host string) ([]netip.Addr, error) // in DNS alone
 
 	mu        sync.Mutex // guards the fields below
 	hosts     *hostsfile.File
 	listeners listeners
 	listening map[nameKey]bool          // for the life of the task, since applications cache addresses
 	table     map[nameKey]proxycfg.Name // of the published names
+	fallbacks map[string]*fallback      // by socket
 	problems  map[string]string         // why names are not published, as logged
 	logged    time.Time                 // when a failed connection was last logged
 }
@@ -64,7 +65,7 @@ func newNameServer(c Names, log *slog.Logger) (*nameServer, error) {
 		}
 	}
 	return &nameServer{
-		ports: c.Ports, log: log, hosts: hosts, listening: map[nameKey]bool{}, lookup: net.DefaultResolver.LookupNetIP,
+		ports: c.Ports, log: log, hosts: hosts, listening: map[nameKey]bool{}, fallbacks: map[string]*fallback{}, lookup: lookupDNS,
 		handOff: func(context.Context, string, net.Conn) bool { return false },
 	}, nil
 }
@@ -80,6 +81,8 @@ func (d *dataplane) serveNames(ctx context.Context) (published <-chan struct{}, 
 	if err != nil {
 		return nil, nil, err
 	}
+	s.kept = d.config.Application.Kept
+	reporter := &oldPathReporter{names: s, connections: openConnections}
 	if b, ok := d.proxy.(*builtIn); ok {
 		s.handOff = b.serveName
 	}
@@ -97,6 +100,7 @@ func (d *dataplane) serveNames(ctx context.Context) (published <-chan struct{}, 
 		defer context.AfterFunc(session.ctx, end)()
 		received, err := watch(stream, session.conn, namesMethod, token, message, func(table *[]proxycfg.Name) {
 			s.update(ctx, *table)
+			reporter.setTable(*table)
 			done()
 		}, grpc.ForceCodec(jsonCodec{}))
 		if errs.KindOf(err) == errs.Invalid {
@@ -106,6 +110,7 @@ func (d *dataplane) serveNames(ctx context.Context) (published <-chan struct{}, 
 	}
 	var following sync.WaitGroup
 	following.Go(func() { _ = d.repeat(ctx, request{name: "name table", send: receive}) }) // fails only when ctx ends
+	following.Go(func() { reporter.run(ctx, d.oldPathSender()) })
 	return first, func() {
 		cancel()
 		following.Wait()
@@ -119,6 +124,9 @@ func (s *nameServer) update(ctx context.Context, table []proxycfg.Name) {
 	defer s.mu.Unlock()
 	problems := map[string]string{}
 	for _, n := range table {
+		if n.Own {
+			continue // the application accepts the connections to every address
+		}
 		if err := s.listen(ctx, nameKey{n.Name, n.Port}); err != nil {
 			problems[n.Name] = err.Error()
 		}
@@ -129,11 +137,12 @@ func (s *nameServer) update(ctx context.Context, table []proxycfg.Name) {
 			next[nameKey{n.Name, n.Port}], wanted[n.Name] = n, true
 		}
 	}
+	s.updateFallbacks(ctx, table)
 	var failed error
 	withdrawn := 0
-	for key := range s.listening {
-		if !wanted[key.name] && s.hosts.Published(key.name) {
-			failed = errors.Join(failed, s.hosts.Withdraw(key.name))
+	for _, name := range s.hosts.Names() {
+		if !wanted[name] {
+			failed = errors.Join(failed, s.hosts.Withdraw(name))
 			withdrawn++
 		}
 	}
@@ -154,6 +163,10 @@ func (s *nameServer) update(ctx context.Context, table []proxycfg.Name) {
 
 // listen opens the listener of a name unless it is open. s.mu is held.
 func (s *nameServer) listen(ctx context.Context, key nameKey) error {
+	if slices.Contains(s.kept, key.port) {
+		return fmt.Errorf("port %d collides with the application's own: to call this name through the mesh, "+
+			"move the application with listen (CONSUL_ECS_LISTEN)", key.port)
+	}
 	if !slices.Contains(s.ports, key.port) {
 		return fmt.Errorf("port %d is not in this task's name_ports %v: add it to call mesh services by host name on that port",
 			key.port, s.ports)
@@ -183,14 +196,16 @@ func (s *nameServer) serve(ctx context.Context, key nameKey, conn net.Conn) {
 	for pause := (backoff.Backoff{First: 5 * time.Millisecond, Last: 200 * time.Millisecond}); ; {
 		s.mu.Lock()
 		n, inTable := s.table[key]
+		published := s.hosts.Published(key.name)
 		s.mu.Unlock()
 		var to net.Conn
 		var err error
 		retry := false
 		switch {
+		case !inTable && published:
+			err = errors.New("cannot connect: Names in proxy-defaults lists this host name, but not with this port")
 		case !inTable:
 			to, err = s.dialEarlier(waiting, key)
-			retry = errors.Is(err, errCachedName)
 		case n.Socket == "":
 			err = fmt.Errorf("no intention allows calls to %s", n.Service)
 		case s.handOff(ctx, n.Socket, conn):
@@ -209,36 +224,6 @@ func (s *nameServer) serve(ctx context.Context, key nameKey, conn net.Conn) {
 			return
 		}
 	}
-}
-
-var errCachedName = errors.New("cannot connect: the host name was removed from Names in proxy-defaults, and DNS has no address for it")
-
-// dialEarlier connects to what a name means without the table.
-func (s *nameServer) dialEarlier(ctx context.Context, key nameKey) (net.Conn, error) {
-	s.mu.Lock()
-	published := s.hosts.Published(key.name)
-	addrs, err := s.hosts.Others(key.name)
-	s.mu.Unlock()
-	if published {
-		return nil, errors.New("cannot connect: Names in proxy-defaults lists this host name, but not with this port")
-	}
-	if err == nil && len(addrs) == 0 {
-		addrs, err = s.lookup(ctx, "ip", key.name)
-	}
-	if err != nil {
-		return nil, err
-	}
-	err = errCachedName
-	for _, addr := range addrs {
-		if addr = addr.Unmap(); hostsfile.Network.Contains(addr) {
-			continue
-		}
-		var conn net.Conn
-		if conn, err = (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", key.at(addr).String()); err == nil {
-			return conn, nil
-		}
-	}
-	return nil, err
 }
 
 // logFailure logs at most one failed connection a second.

@@ -167,7 +167,7 @@ func await(b *testing.B, what string, done func() bool) {
 	}
 }
 
-func must(b *testing.B, err error) {
+func must(b testing.TB, err error) {
 	b.Helper()
 	if err != nil {
 		b.Fatal(err)

@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -47,25 +48,77 @@ func greeting(addr netip.AddrPort) string {
 	return string(text)
 }
 
-// A client that has cached the address of a name, as nginx does, follows each change of the table.
-func TestNames_CachedAddress(t *testing.T) {
-	dir := t.TempDir()
-	earlier := greeter(t, "tcp", "127.0.0.1:0", "earlier").Addr().(*net.TCPAddr).AddrPort()
-	path, port := filepath.Join(dir, "hosts"), int(earlier.Port())
-	if err := os.WriteFile(path, []byte("127.0.0.1 api\n"), 0o600); err != nil {
+// testNameServer returns a server without DNS, and the path of its hosts file.
+func testNameServer(t *testing.T, hosts string, ports ...int) (*nameServer, string) {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "hosts")
+	if err := os.WriteFile(path, []byte(hosts), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if err := hostsfile.Prepare(path, "task"); err != nil {
 		t.Fatal(err)
 	}
-	s, err := newNameServer(Names{Ports: []int{port}, HostsFile: path, Task: "task"}, slog.New(slog.DiscardHandler))
+	s, err := newNameServer(Names{Ports: ports, HostsFile: path, Task: "task"}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.lookup = func(context.Context, string, string) ([]netip.Addr, error) { return nil, os.ErrNotExist }
-	ctx, cancel := context.WithCancel(t.Context())
-	defer s.close()
-	defer cancel()
+	s.lookup = func(context.Context, string) ([]netip.Addr, error) { return nil, os.ErrNotExist }
+	t.Cleanup(s.close)
+	return s, path
+}
+
+func TestNames_OwnPort(t *testing.T) {
+	reserved := greeter(t, "tcp", "127.0.0.1:0", "")
+	port := reserved.Addr().(*net.TCPAddr).Port
+	s, path := testNameServer(t, "", port)
+	s.kept = []int{port}
+	s.update(t.Context(), []proxycfg.Name{{Name: "other", Port: port, Socket: "@other"}, {Name: "redis", Port: port, Own: true}})
+	_ = reserved.Close()
+	greeter(t, "tcp", fmt.Sprint(":", port), "own") // the application starts after its names
+	hosts, _ := os.ReadFile(path)
+	got := greeting(nameKey{port: port}.at(hostsfile.FirstAddress.Next()))
+	if !strings.HasPrefix(got, "own ") || !strings.Contains(string(hosts), "\n127.77.0.2 redis\n") {
+		t.Errorf("the own name leads to %q, want the application:\n%s", got, hosts)
+	}
+	if strings.Contains(string(hosts), "other") || !strings.Contains(s.problems["other"], "collides") {
+		t.Errorf("another name at the port has the problem %q, want a collision:\n%s", s.problems["other"], hosts)
+	}
+	if s.update(t.Context(), nil); s.hosts.Published("redis") {
+		t.Error("the own name is still published after its removal")
+	}
+}
+
+func TestFallback_AddressInDNS(t *testing.T) {
+	earlier := greeter(t, "tcp", "127.0.0.1:0", "earlier").Addr().(*net.TCPAddr).AddrPort()
+	s, _ := testNameServer(t, "", int(earlier.Port()))
+	s.lookup = func(context.Context, string) ([]netip.Addr, error) {
+		return []netip.Addr{netip.MustParseAddr("127.0.0.8"), earlier.Addr()}, nil // the first task has stopped
+	}
+	enforced := proxycfg.Name{Name: "api", Port: int(earlier.Port()), Service: "api"}
+	audited := enforced
+	audited.Fallback = filepath.Join(t.TempDir(), "s")
+	for i, step := range []struct {
+		table   []proxycfg.Name
+		relayed bool
+	}{{[]proxycfg.Name{audited}, true}, {nil, true}, {[]proxycfg.Name{enforced}, false}, {nil, false}, {[]proxycfg.Name{audited}, true}} {
+		s.update(t.Context(), step.table)
+		conn, err := net.Dial("unix", audited.Fallback)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, _ := io.ReadAll(conn); strings.HasPrefix(string(got), "earlier") != step.relayed {
+			t.Errorf("step %d: the fallback responds with %q, want relayed = %t", i, got, step.relayed)
+		}
+		_ = conn.Close()
+	}
+}
+
+// A client that has cached the address of a name, as nginx does, follows each change of the table.
+func TestNames_CachedAddress(t *testing.T) {
+	dir := t.TempDir()
+	earlier := greeter(t, "tcp", "127.0.0.1:0", "earlier").Addr().(*net.TCPAddr).AddrPort()
+	port := int(earlier.Port())
+	s, path := testNameServer(t, "127.0.0.1 api\n", port)
 	to := func(service string) proxycfg.Name {
 		return proxycfg.Name{Name: "api", Port: port, Socket: greeter(t, "unix", filepath.Join(dir, service), service).Addr().String()}
 	}
@@ -84,7 +137,7 @@ func TestNames_CachedAddress(t *testing.T) {
 		{"also at a port that the task lacks", []proxycfg.Name{first, {Name: "api", Port: 1}}, false, "earlier"},
 		{"published again", []proxycfg.Name{first}, true, "first"},
 	} {
-		s.update(ctx, tc.table)
+		s.update(t.Context(), tc.table)
 		hosts, _ := os.ReadFile(path)
 		got, _, _ := strings.Cut(greeting(cached), " ")
 		if got != tc.want || strings.Contains(string(hosts), "\n127.77.0.2 api\n") != tc.published {

@@ -21,6 +21,8 @@ type Application struct {
 	// Reserved are ports at which the application cannot listen on the wildcard address.
 	Reserved []uint16
 	Relays   []Relay
+	// Kept are the name ports at which the application listens on the wildcard address.
+	Kept []int `json:",omitempty"`
 }
 
 // Relay forwards the connections to an address that the application has given up.
@@ -28,7 +30,7 @@ type Relay struct{ From, To netip.AddrPort }
 
 // listeners serves TCP listeners until close. The zero value is ready to use, by one goroutine at a time.
 type listeners struct {
-	open  []*net.TCPListener
+	open  []net.Listener
 	tasks sync.WaitGroup
 }
 
@@ -43,6 +45,16 @@ func (l *listeners) serve(addr netip.AddrPort, handle func(*net.TCPConn)) error 
 	return nil
 }
 
+// serveUnix is serve for a Unix socket.
+func (l *listeners) serveUnix(socket string, handle func(net.Conn)) error {
+	listener, err := net.Listen("unix", socket)
+	if err == nil {
+		l.open = append(l.open, listener)
+		l.tasks.Go(func() { accept(listener, &l.tasks, handle) })
+	}
+	return err
+}
+
 // listenError adds the remedy to an error of listening at addr.
 func listenError(err error, addr netip.AddrPort) error {
 	switch {
@@ -55,12 +67,12 @@ func listenError(err error, addr netip.AddrPort) error {
 }
 
 // accept calls handle for each connection in a goroutine of tasks, until the listener is closed.
-func accept(listener *net.TCPListener, tasks *sync.WaitGroup, handle func(*net.TCPConn)) {
+func accept[C net.Conn](listener net.Listener, tasks *sync.WaitGroup, handle func(C)) {
 	for {
-		conn, err := listener.AcceptTCP()
+		conn, err := listener.Accept()
 		switch {
 		case err == nil:
-			tasks.Go(func() { handle(conn) })
+			tasks.Go(func() { handle(conn.(C)) })
 		case errors.Is(err, net.ErrClosed):
 			return
 		default: // for example too many open files

@@ -63,6 +63,37 @@ func (a Application) Check() error {
 // LocalPort returns the port at which the application itself listens.
 func (c *Config) LocalPort() int { return cmp.Or(c.Application.MovedPort(), c.Service.Port) }
 
+// OwnPorts returns the ports at which the application of a task with names keeps the wildcard address. Only the sidecar leaves it
+// a port that is a name port too.
+func (c *Config) OwnPorts() []int {
+	a := c.Application
+	if len(c.Names.Ports) == 0 || a.Outside == OutsideClosed || a.Listen != "" && a.MovedPort() == 0 {
+		return nil
+	}
+	ports := []int{c.Service.Port}
+	for _, p := range c.Service.Ports {
+		ports = append(ports, p.Port)
+	}
+	slices.Sort(ports)
+	return slices.DeleteFunc(slices.Compact(ports), func(port int) bool {
+		moved := a.Listen != "" && (port == c.Service.Port || slices.Contains(a.Ports, port))
+		return port == 0 || moved || !c.Sidecar && slices.Contains(c.Names.Ports, port)
+	})
+}
+
+// SplitNamePorts returns the name ports at which the task serves names, and those that stay the application's.
+func (c *Config) SplitNamePorts() (served, kept []int) {
+	own := c.OwnPorts()
+	for _, port := range c.Names.Ports {
+		if slices.Contains(own, port) {
+			kept = append(kept, port)
+		} else {
+			served = append(served, port)
+		}
+	}
+	return served, kept
+}
+
 func (c *Config) checkNames() error {
 	a := c.Application
 	if err := a.Check(); err != nil {
@@ -80,7 +111,7 @@ func (c *Config) checkNames() error {
 		return errors.New("names.ports and application.listen are not supported for a gateway")
 	case c.Transparent():
 		return errors.New("names.ports and application.listen require transparentProxy.enabled = false")
-	case a.Listen == "" && slices.Contains(c.Names.Ports, c.Service.Port):
+	case !c.Sidecar && a.Listen == "" && slices.Contains(c.Names.Ports, c.Service.Port):
 		return fmt.Errorf("names.ports: %d is the application's own port, so the proxy cannot also listen on it: "+
 			"set application.listen to move the application to 127.0.0.1 or to another port", c.Service.Port)
 	case a.Listen != "" && c.Service.Port == 0:

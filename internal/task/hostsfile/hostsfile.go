@@ -192,10 +192,27 @@ func (f *File) Published(name string) bool {
 	return f.entries[name] != nil && f.entries[name].published
 }
 
-// Others returns the addresses that the lines of others have for a name that is not published.
+// Names returns the published names, unordered.
+func (f *File) Names() (names []string) {
+	for name, e := range f.entries {
+		if e.published {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// Others returns the addresses that the lines of others have for a name, also while they are hidden.
 func (f *File) Others(name string) (addrs []netip.Addr, err error) {
-	text, err := f.read()
-	for _, o := range occurrences(text)[name] {
+	var others []occurrence
+	if f.Published(name) {
+		others = f.entries[name].others
+	} else {
+		var text string
+		text, err = f.read()
+		others = occurrences(text)[name]
+	}
+	for _, o := range others {
 		addrs = append(addrs, o.addr)
 	}
 	return addrs, err

@@ -18,7 +18,9 @@ func applicationPorts(c *ecsconfig.Config, t *taskmeta.Task) (out dataplane.Appl
 			out.Relays = append(out.Relays, r)
 		}
 	}
-	reserved, a := slices.Clone(c.Names.Ports), c.Application
+	reserved, kept := c.SplitNamePorts()
+	out.Kept = kept
+	a := c.Application
 	if a.Listen != "" {
 		relay(local, c.Service.Port, c.LocalPort()) // for the health checks of the container
 	}

@@ -227,6 +227,9 @@ func withNames(c *ecsconfig.Config, own map[string]any) map[string]any {
 	if len(c.Names.Ports) > 0 {
 		config[proxycfg.NamePortsKey] = c.Names.Ports
 	}
+	if ports := c.OwnPorts(); len(ports) > 0 {
+		config[proxycfg.OwnPortsKey] = ports
+	}
 	if c.Application.Outside == ecsconfig.OutsideClosed {
 		config[proxycfg.OutsideKey] = ecsconfig.OutsideClosed
 	}

@@ -35,6 +35,9 @@ func (a *API) tryTxn(ctx context.Context, caller acl.Caller, cmd fsm.ConfigEntry
 		for _, text := range r.warnings(caller, kind, name) {
 			result.Warnings = append(result.Warnings, configentry.TxnMessage{OpIndex: i, What: text})
 		}
+		if kind == configentry.KindProxyDefaults {
+			result.Warnings = append(result.Warnings, r.nameWarnings(caller, name, i)...)
+		}
 	}
 	readable := func(s configentry.Service) bool { return caller.Allowed(s.Scope, acl.IntentionRead, s.Name) }
 	hidden := false
@@ -51,6 +54,7 @@ func (a *API) tryTxn(ctx context.Context, caller acl.Caller, cmd fsm.ConfigEntry
 	list.KeepGaps(func(to configentry.Service) bool {
 		return readable(to) && slices.ContainsFunc(cmd.Ops, func(op fsm.ConfigEntryOp) bool { return changesIntentionsOf(op, to) })
 	})
+	list.OldPaths = slices.DeleteFunc(list.OldPaths, func(p observed.OldPath) bool { return r.rulesOf(after, p.Destination).Audit })
 	warnings := list.Warnings()
 	if hidden {
 		warnings = append(warnings, "Some calls are hidden: the token cannot read the intentions of their destinations.")

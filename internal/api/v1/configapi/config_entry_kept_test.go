@@ -27,6 +27,7 @@ func TestConfigWrite_KeepsOwnFields(t *testing.T) {
 		{"service-defaults", "api", "", "Ports", "ports", `[{"Name":"admin","Protocol":"http"}]`},
 		{"service-defaults", "api", "", "AccessLogs", "access_logs", `{}`},
 		{"service-defaults", "api", "", "PrioritizeByLocality", "prioritize_by_locality", `{"Mode":"failover"}`},
+		{"service-defaults", "api", "", "LocalSource", "local_source", `"instance"`},
 		{"service-resolver", "api", "", "SlowStart", "slow_start", `"30s"`},
 	} {
 		t.Run(c.field, func(t *testing.T) {

@@ -51,6 +51,9 @@ func (c *Calls) Report(caller acl.Caller, r callstats.Report) error {
 	if r.Proxy != nil {
 		c.History.SetStatus(configentry.Service{Name: r.Service, Scope: r.Scope}, r.Proxy)
 	}
+	if r.OldPaths != nil && c.Collector != nil {
+		c.History.SetOldPaths(configentry.Service{Name: r.Service, Scope: r.Scope}, r.OldPaths)
+	}
 	return nil
 }
 

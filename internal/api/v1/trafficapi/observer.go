@@ -104,6 +104,9 @@ func (o *Observer) Record(ctx context.Context) (*observed.List, error) {
 	if err == nil && o.Members != nil {
 		list.Silent = len(silentAgents(o.Members(), agents))
 	}
+	if err == nil {
+		list.OldPaths, err = oldPaths(o.Store.Read(), agents)
+	}
 	return list, err
 }
 

@@ -22,7 +22,7 @@ type applyOptions struct {
 	rolloutOptions
 	conn          apiconn.Conn
 	planOnly, yes bool
-	color         bool
+	color, force  bool
 }
 
 // Apply returns lictor apply.
@@ -43,6 +43,8 @@ func Apply() *command.Command {
 			opts.conn.Tenancy(fs)
 			fs.BoolVar(&opts.planOnly, "plan", false, "only show the plan; exit with 2 if the cluster differs from the files")
 			fs.BoolVar(&opts.yes, "yes", false, "apply the plan without confirmation")
+			fs.BoolVar(&opts.force, "force", false,
+				"apply even if running tasks get a host name whose service has no proxy, or lose a name because of a new port")
 			fs.BoolVar(&opts.prune, "prune", false,
 				"delete the config entries that were applied with the same -owner and no longer have a file in DIR")
 			fs.StringVar(&opts.owner, "owner", "default",
@@ -123,12 +125,20 @@ func apply(ctx context.Context, env *command.Env, dir string, opts applyOptions)
 	if warning := orderWarning(changes, result); warning != "" && opts.wait > 0 {
 		command.Fprintf(env.Err, "Warning: %s\n", warning)
 	}
-	for _, warning := range explain(changes, result.Warnings) {
-		command.Fprintf(env.Err, "Warning: %s\n", warning)
+	breaks := false
+	for i, warning := range explain(changes, result.Warnings) {
+		if result.Warnings[i].Breaks {
+			breaks = true
+			out.line("", '!', warning.Error())
+		} else {
+			command.Fprintf(env.Err, "Warning: %s\n", warning)
+		}
 	}
 	switch {
 	case opts.planOnly:
 		return lictor.ErrDrift
+	case breaks && !opts.force:
+		return unchanged(errors.New("the change of Names would break calls of running tasks: see the lines with !, or pass -force"))
 	case !opts.yes && !lictor.Confirmed(env):
 		return unchanged()
 	}

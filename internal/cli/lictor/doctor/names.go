@@ -10,10 +10,11 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/lib/jsontype"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
-	"github.com/lictor/lictor/internal/task/ecsconfig"
 	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
@@ -88,37 +89,51 @@ func (d *doctor) findAbsentServices(f *findings, q api.QueryOptions, table []con
 	return nil
 }
 
+// nameTask returns the settings for names of a registered sidecar. It has no name ports if the registration is invalid.
+func nameTask(p *api.AgentService) proxycfg.NameTask {
+	var proxy catalog.Proxy
+	scope, err := tenancy.Parse(p.Partition, p.Namespace)
+	if err != nil || jsontype.Convert(p.Proxy, &proxy) != nil {
+		return proxycfg.NameTask{}
+	}
+	return proxycfg.NewNameTask(scope, &proxy)
+}
+
 // findNameProblems adds the findings for the sidecars of a partition.
 func findNameProblems(f *findings, defaults *configentry.ProxyDefaults, proxies []*api.AgentService) {
-	open, lacking := map[string]bool{}, map[string]map[string]bool{}
+	open, lacking, colliding := map[string]bool{}, map[string]map[string]bool{}, map[string]map[string]bool{}
+	add := func(set map[string]map[string]bool, key, value string) {
+		if set[key] == nil {
+			set[key] = map[string]bool{}
+		}
+		set[key][value] = true
+	}
 	for _, p := range proxies {
-		scope, err := tenancy.Parse(p.Partition, p.Namespace)
-		if err != nil || p.Proxy == nil {
+		task := nameTask(p)
+		if len(task.NamePorts) == 0 {
 			continue
 		}
-		service := configentry.Service{Name: tenancy.Fold(p.Proxy.DestinationServiceName), Scope: scope}
-		ports := proxycfg.NamePorts(p.Proxy.Config)
-		if len(ports) == 0 {
-			continue
+		if task.Ports[""] != 0 && !task.Closed {
+			open[task.Service.String()] = true
 		}
-		if p.Proxy.LocalServicePort != 0 && p.Proxy.Config[proxycfg.OutsideKey] != ecsconfig.OutsideClosed {
-			open[service.String()] = true
-		}
-		for _, n := range defaults.NamesFor(scope.Namespace) {
-			if slices.Contains(ports, n.Port) {
-				continue
+		for _, n := range defaults.NamesFor(task.Service.Namespace) {
+			switch name := fmt.Sprintf("%s:%d", n.Name, n.Port); task.Use(&n) {
+			case proxycfg.PortMissing:
+				add(lacking, name, task.Service.String())
+			case proxycfg.PortCollision:
+				add(colliding, task.Service.String(), name)
 			}
-			name := fmt.Sprintf("%s:%d", n.Name, n.Port)
-			if lacking[name] == nil {
-				lacking[name] = map[string]bool{}
-			}
-			lacking[name][service.String()] = true
 		}
 	}
 	list := func(set map[string]bool) string { return strings.Join(slices.Sorted(maps.Keys(set)), ", ") }
 	for _, name := range slices.Sorted(maps.Keys(lacking)) {
 		f.addWarning("if the listed services call "+name+", add its port to name_ports in their task definitions and redeploy them",
 			"%s cannot be called through the mesh from tasks of %s: name_ports in their task definitions lacks this port", name, list(lacking[name]))
+	}
+	for _, service := range slices.Sorted(maps.Keys(colliding)) {
+		f.addWarning("if "+service+` calls them, move its application with listen (such as "loopback"), and have the port in name_ports`,
+			"tasks of %s cannot call these names through the mesh, because the port collides with the application's own: %s",
+			service, list(colliding[service]))
 	}
 	if len(open) > 0 {
 		f.addWarning(`deploy these services with outside = "closed" once no load balancer or client outside the mesh calls them`,

@@ -1,0 +1,91 @@
+package configdir
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+)
+
+// task registers the sidecar of a service at port 9090.
+func (c *cluster) task(service, config string) {
+	c.Must("PUT", "/v1/catalog/register", fmt.Sprintf(`{"Node":"tasks","Address":"127.0.0.1","Service":{"Kind":"connect-proxy",
+		"Service":"%[1]s-proxy","Port":20000,"Proxy":{"DestinationServiceName":%[1]q,"LocalServicePort":9090,"Config":{%s}}}}`,
+		service, config), nil)
+}
+
+// names writes a table of entries such as api:80, for the services with the same names.
+func (c *cluster) names(entries ...string) {
+	text := "Kind = \"proxy-defaults\"\nName = \"global\"\nNames = [\n"
+	for _, e := range entries {
+		name, port, _ := strings.Cut(e, ":")
+		text += fmt.Sprintf("{ Name = %q, Port = %s, Service = %[1]q },\n", name, port)
+	}
+	c.write("names.hcl", text+"]\n")
+}
+
+func TestApply_NameWithoutProxy(t *testing.T) {
+	c := newCluster(t)
+	c.names("first:80")
+	c.run("apply -yes", 0) // no task gets the name
+	c.task("web", `"name_ports":[80]`)
+	c.names("first:80", "api:80")
+	const problem = "api:80 would lead to api, which has no instance with a proxy (in the tasks of web)"
+	c.run("apply -yes", 1, problem, "-force", "nothing was changed")
+	c.run("apply -plan", 2, problem)
+	c.task("api", "")
+	c.run("apply -yes", 0, "api:9090 is not in the table, so a call to it would reach the caller itself (in the tasks of web)")
+	c.names("api:80", "alias:80")
+	c.write("alias.hcl", `{"Kind":"service-resolver","Name":"alias","Redirect":{"Service":"api"}}`)
+	c.run("apply -yes -wait 0", 0)
+	c.names("db:80")
+	c.run("apply -yes -force", 0, "db:80 would lead to db", "Changes applied")
+}
+
+func TestApply_PortWithdrawsName(t *testing.T) {
+	c := newCluster(t)
+	c.task("web", `"name_ports":[80,9090],"own_ports":[9090]`)
+	c.task("api", "")
+	c.names("api:80", "web:80")
+	c.run("apply -yes", 0)
+	c.names("api:80", "api:81")
+	c.run("apply -yes", 1, "api would be withdrawn at all its ports, because name_ports lacks 81 (in the tasks of web)")
+	c.names("api:80", "api:9090")
+	c.run("apply -yes", 1, "api would be withdrawn at all its ports, because port 9090 collides")
+	c.names("web:80", "web:9090", "db:9090")
+	c.run("apply -yes", 0, "db is not published, because port 9090 collides")
+}
+
+func TestApply_EnforceNamesOldPaths(t *testing.T) {
+	c := newCluster(t)
+	now, traffic := time.Now(), &c.API.Traffic
+	traffic.Observer.Collect, traffic.Calls.History.Now = traffic.Calls.Local, func() time.Time { return now }
+	traffic.Calls.Collector.Request = func() {}
+	intentions := func(mode, source string) {
+		c.write("api.json", fmt.Sprintf(`{"Kind":"service-intentions","Name":"api","Mode":%q,"Sources":[{"Name":%q,"Action":"allow"}]}`,
+			mode, source))
+	}
+	intentions("audit", "a")
+	c.names("api:80")
+	c.run("apply -yes -wait 0", 0)
+	table := fmt.Sprintf(`"Table":%q`, proxycfg.TableID([]proxycfg.Name{{Name: "api", Port: 80, Service: "api"}}))
+	for service, report := range map[string]string{
+		"clean": table, "pooled": table + `,"Connections":{"api":2}`, "unsure": table + `,"Connections":{"api":0}`, "behind": `"Table":"0"`,
+	} {
+		c.task(service, `"name_ports":[80]`)
+		c.Must("PUT", "/v1/agent/connect/calls",
+			fmt.Sprintf(`{"Service":%q,"OldPaths":{"ID":"%[1]s-proxy","Node":"tasks",%s}}`, service, report), nil)
+	}
+	c.task("old", `"name_ports":[80]`)
+	c.Must("PUT", "/v1/agent/connect/calls", `{"Service":"clean","OldPaths":{"ID":"old-proxy","Node":"tasks",`+table+`}}`, nil)
+	intentions("audit", "b")
+	if got := c.run("apply -plan", 2); strings.Contains(got, "bypass") {
+		t.Errorf("a plan that enforces nothing prints\n%s", got)
+	}
+	intentions("enforce", "a")
+	c.run("apply -plan", 2, "pooled has 2 open connections to api that bypass the mesh", "Tasks of behind, old, unsure cannot report")
+	now = now.Add(time.Minute)
+	c.run("apply -plan", 2, "Tasks of behind, clean, old, pooled, unsure cannot report")
+}
