@@ -57,7 +57,7 @@ func (s *Setup) dataplaneConfig(caFile string, login object) ([]byte, error) {
 	if ports := s.Config.Names.Ports; len(ports) > 0 {
 		all["names"] = object{"ports": ports, "hostsFile": s.host.hosts, "task": s.Task.ID()}
 	}
-	if a := applicationPorts(s.Config, s.Task); len(a.Reserved)+len(a.Relays) > 0 {
+	if a := applicationPorts(s.Config, s.Task); len(a.Reserved)+len(a.Relays)+len(a.Kept) > 0 {
 		all["application"] = a
 	}
 	return json.Marshal(all)
