@@ -10,6 +10,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// parentDeathSignal ends the tasks of a lictor dev that was killed. Only the main thread has it, which initializes variables.
+var parentDeathSignal = func() (signal int32) {
+	//nolint:gosec // the kernel writes an int
+	_, _, _ = unix.Syscall(unix.SYS_PRCTL, unix.PR_GET_PDEATHSIG, uintptr(unsafe.Pointer(&signal)), 0)
+	return signal
+}()
+
 // dropRoot changes the user and group of the process to id. Of its capabilities it keeps NET_BIND_SERVICE, also for Envoy:
 // names and gateways may have ports such as 80.
 func dropRoot(id int) error {
@@ -25,6 +32,7 @@ func dropRoot(id int) error {
 	if err := syscall.Setuid(id); err != nil {
 		return fmt.Errorf("failed to change the user, which needs the capability SETUID: %w", err)
 	}
+	_ = unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(parentDeathSignal), 0, 0, 0) // the change has cleared it
 	if !keeps {
 		return nil
 	}
