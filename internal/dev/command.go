@@ -27,10 +27,10 @@ func Command(ecs func() *command.Command) *command.Command {
 		Long: `Starts a local AWS and a cluster of servers with mutual TLS, encrypted gossip and
 ACLs in default deny, and prints the web UI's URL and a token. A tour then sets up ACLs
 as in Consul's guide for ECS, and runs three ECS tasks from start to stop: web and api
-with client agents, and shop without one.
+with the sidecar, and shop with a client agent.
 
-  definition  lictor task-definition adds the mesh containers to an application
-  login       tasks log in with their IAM role; client agents join with the CA and the gossip key
+  definition  lictor task-definition adds the sidecar to an application
+  login       tasks log in with their IAM role; the client agent joins with the CA and the gossip key
   mesh        web calls api through two proxies, subject to intentions, and during a CA root rotation
   shutdown    on SIGTERM, tasks deregister and log out
 
@@ -50,7 +50,7 @@ up to five seconds and reports the delay.`,
 			fs.StringVar(&opts.Envoy, "envoy", "",
 				"Envoy executable to use for sidecars instead of the built-in proxy; \"auto\" uses envoy from PATH if it is installed")
 			fs.BoolVar(&opts.Docker, "docker", false, "use Docker (DOCKER_HOST) to run two extra demo services, "+
-				"tasks started with \"aws ecs run-task\", and tasks that have no client agent; requires root on Linux")
+				"tasks started with \"aws ecs run-task\", and those of -task; requires root on Linux")
 			fs.BoolVar(&opts.Peer, "peer", false, "start a second cluster, peer it with the first, and call a service there")
 			fs.Func("task", "run the task definition in this `file` instead of the built-in demo (can be repeated). "+
 				"Its containers run as local processes, or in Docker with -docker", func(file string) error {

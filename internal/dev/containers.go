@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"strconv"
 	"time"
 
@@ -22,14 +23,14 @@ type containerService struct {
 
 // runContainers runs two services that call each other in containers, where there is a Docker engine. They run until the end.
 func (w *world) runContainers(ctx context.Context) error {
-	if w.containers == nil {
-		return nil
+	if err := w.startDocker(ctx, os.Getenv("DOCKER_HOST")); err != nil || w.containers == nil {
+		return err
 	}
 	w.report.section("Two services in containers, orders and billing")
 	return w.report.do(ctx,
-		step{"task-definition -kind dataplane", func(ctx context.Context) (string, error) {
+		step{"task-definition -kind sidecar", func(ctx context.Context) (string, error) {
 			for _, names := range [][2]string{{"orders", "billing"}, {"billing", "orders"}} {
-				s, err := w.createDataplaneDefinition(ctx, names[0], names[1]+".default")
+				s, err := w.createDefinition(ctx, names[0], "default", names[1]+".default", w.sidecarFlags()...)
 				if err != nil {
 					return "", err
 				}
@@ -91,7 +92,7 @@ func (w *world) startPair(ctx context.Context) (string, error) {
 	defer cancel()
 	for _, s := range w.pair {
 		if err := s.task.Await(healthy, s.name, taskdef.ConditionHealthy); err != nil {
-			return "", fmt.Errorf("%w\n%s", err, s.logOf(dataplane))
+			return "", fmt.Errorf("%w\n%s", err, s.logOf(sidecar))
 		}
 	}
 	return fmt.Sprintf("task %s, task %s", w.pair[0].task.ID[:8], w.pair[1].task.ID[:8]), nil

@@ -1,7 +1,7 @@
 // Package dev runs the complete system on one machine: a local AWS, a cluster of servers with ACLs in default deny, the
-// setup of the two guides for ECS, and three ECS tasks. Two tasks have client agents: they log in, join the cluster,
-// register, call each other through the mesh and leave. The third task has no client agent. Every step is a command
-// that a user could type, in its own process.
+// setup of the two guides for ECS, and three ECS tasks. Two tasks have a sidecar: they log in, register, call each
+// other through the mesh and leave. The third task has a client agent. Every step is a command that a user could type,
+// in its own process.
 package dev
 
 import (
@@ -26,7 +26,7 @@ type Options struct {
 	Once      bool       // exit after the last step
 	Servers   int        // number of servers: 1, 3 or 5; 0 is 3
 	Envoy     string     // Envoy binary for the sidecars; empty is the built-in proxy, and auto is Envoy if it is in PATH
-	Docker    bool       // run containers for the task without a client agent, and for tasks started by the user
+	Docker    bool       // run containers for two more services, and for tasks started by the user
 	Dir       string     // directory for all files; empty is a temporary directory that is removed at the end
 	HTTPPort  int        // 0 is 8500, or a free port if 8500 is in use
 	HTTPSPort int        // 0 is 8501, or a free port if 8501 is in use
@@ -68,7 +68,7 @@ type world struct {
 	network    *taskrun.Network
 	pair       []*containerService // services that run in containers only
 	services   []*service
-	light      *service // service whose task has no client agent
+	shop       *service // service whose task has a client agent
 	own        []*ownTask
 	servers    []*node
 	client     *agentproc.Process // the agent of the user's terminal; nil with Options.Once
@@ -76,6 +76,9 @@ type world struct {
 	peer       *peerCluster // nil without Options.Peer
 	management logging.Secret
 	gossipKey  logging.Secret
+
+	sharedBin     string // directory of shareEnvoy; may be empty
+	hasEnvoyImage bool   // the Docker engine has envoyImage
 
 	// engineTimeout is the timeout for a Docker engine that is used only if it responds. Zero is 5 seconds.
 	engineTimeout time.Duration
@@ -150,7 +153,7 @@ func (w *world) prepare(ctx context.Context) error {
 	return w.printInstructions()
 }
 
-// tour runs two tasks with client agents and one without from start to end, and denied logins.
+// tour runs two tasks with sidecars and one with a client agent from start to end, and denied logins.
 func (w *world) tour(ctx context.Context) error {
 	began := time.Now()
 	for _, part := range []func(context.Context) error{w.setUp, w.runTasks, w.runRefusedLogins, w.runContainers, w.runPeer} {
@@ -191,6 +194,7 @@ func (w *world) close() {
 	if w.tasks != nil {
 		_ = w.tasks.Close()
 	}
+	_ = os.RemoveAll(w.sharedBin)
 	if w.client != nil {
 		end(w.client)
 	}

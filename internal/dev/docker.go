@@ -22,7 +22,7 @@ func (w *world) startDocker(ctx context.Context, host string) error {
 	} else if strings.HasPrefix(host, "unix://") {
 		ctx, cancel := context.WithTimeout(ctx, cmp.Or(w.engineTimeout, 5*time.Second))
 		defer cancel()
-		_ = w.openDocker(ctx, host) // without containers the task runs as processes
+		_ = w.openDocker(ctx, host) // without containers tasks run as processes
 	}
 	return nil
 }
@@ -41,12 +41,16 @@ func (w *world) openDocker(ctx context.Context, host string) error {
 		return err
 	}
 	images := map[string]taskrun.Image{"app": {Name: consul}, "consul": {Name: consul}, "consul-ecs": {Name: consulECS}}
+	if id, err := engine.FindImage(ctx, envoyImage); err == nil { // only some tasks need it
+		images[envoyImage] = taskrun.Image{Name: id}
+	}
 	if w.envoy {
 		path, err := filepath.EvalSymlinks(filepath.Join(w.tools.bin, "envoy"))
 		if err != nil {
 			return err
 		}
 		images["envoy"] = taskrun.Image{Name: consul, Files: map[string]string{"/usr/local/bin/envoy": path}}
+		images[envoyImage] = taskrun.Image{Name: consulECS, Files: map[string]string{"/usr/bin/envoy": path}}
 	}
 	var forward []string
 	if len(w.services) > 0 {
@@ -69,7 +73,7 @@ func (w *world) openDocker(ctx context.Context, host string) error {
 		_ = network.Close()
 		return err
 	}
-	w.network = network
+	w.network, w.hasEnvoyImage = network, images[envoyImage].Name != ""
 	if !engine.LimitsMemory() {
 		w.report.notice("This Docker engine cannot limit memory: tasks run without their memory limits.")
 	}

@@ -25,9 +25,13 @@ const (
 	meshInit     = "consul-ecs-mesh-init"
 	consulClient = "consul-client"
 	sidecarProxy = "sidecar-proxy"
-	dataplane    = "consul-dataplane"
-	healthSync   = "consul-ecs-health-sync"
-	proxyReady   = "consul-ecs-ready"
+	sidecar      = "consul-ecs-sidecar"
+	drain        = "consul-ecs-drain"
+)
+
+const (
+	envoyImage   = "consul-ecs-envoy"
+	secretPrefix = "arn:aws:secretsmanager:" + region + ":" + account + ":secret:"
 )
 
 const (
@@ -43,8 +47,9 @@ type service struct {
 	port, public    int    // ports of the application and of its proxy
 	admin           int    // port of Envoy's admin interface
 	upstream        int    // local port for the upstream
-	http, grpc      int    // ports of the task's agent
+	http, grpc      int    // ports of the task's agent; with a sidecar, http is its health port
 	serf            int
+	env             []string // for all containers
 	definition      *taskdef.Definition
 	task            *taskrun.Task
 }
@@ -70,9 +75,15 @@ func (w *world) startECS() error {
 	}
 	image := taskrun.Image{Path: []string{w.tools.bin}}
 	helper := taskrun.Image{Path: image.Path, EntryPoint: []string{"consul-ecs"}}
+	if err := w.shareEnvoy(); err != nil {
+		return err
+	}
+	if w.sharedBin != "" {
+		helper.Path = []string{w.sharedBin, w.tools.bin}
+	}
 	w.tasks, err = taskrun.New(w.aws, taskrun.Options{
 		Dir: dir, HealthInterval: pollInterval, HealthBackoff: true, RunHealthCheck: w.runHealthCheck,
-		Images: map[string]taskrun.Image{"app": image, "consul": image, "envoy": image, "consul-ecs": helper},
+		Images: map[string]taskrun.Image{"app": image, "consul": image, "envoy": image, "consul-ecs": helper, envoyImage: helper},
 	})
 	return err
 }
@@ -120,7 +131,6 @@ func (w *world) createDefinition(ctx context.Context, name, namespace, upstream 
 	if err := os.WriteFile(file, fmt.Appendf(nil, application, name, s.unhealthyFile(), s.application(), words), 0o600); err != nil {
 		return nil, err
 	}
-	secret := "arn:aws:secretsmanager:" + region + ":" + account + ":secret:"
 	args := []string{
 		"task-definition",
 		"-task-role", "arn:aws:iam::" + account + ":role/consul-ecs/" + name,
@@ -128,11 +138,7 @@ func (w *world) createDefinition(ctx context.Context, name, namespace, upstream 
 		"-partition", demoPartition, "-namespace", namespace,
 		"-port", strconv.Itoa(s.port), "-public-listener-port", strconv.Itoa(s.public),
 		"-server-addr", "https://" + w.https(), "-shutdown-delay", "0s", // tasks stop at once
-		"-ca-secret", secret + "consul-ca-cert", "-https-ca-secret", secret + "consul-ca-cert", "-gossip-key-secret", secret + "consul-gossip-key",
-		"-consul-image", "consul", "-consul-ecs-image", "consul-ecs", "-envoy-image", "envoy",
-	}
-	for _, n := range w.servers {
-		args = append(args, "-retry-join", loopback(n.serf))
+		"-ca-secret", secretPrefix + "consul-ca-cert", "-https-ca-secret", secretPrefix + "consul-ca-cert", "-consul-ecs-image", "consul-ecs",
 	}
 	if upstream != "" {
 		args = append(args, "-upstream", upstream+":"+strconv.Itoa(s.upstream))
@@ -172,9 +178,8 @@ func (w *world) adaptDefinition(s *service, text string) (*taskdef.Definition, e
 	quoted := strconv.Quote(s.dir)
 	text = strings.ReplaceAll(text, `"/consul`, strings.TrimSuffix(quoted, `"`))
 	const port = `\"publicListenerPort\":` // a JSON string within a JSON string
-	text = strings.ReplaceAll(text, port, `\"config\":{\"bind_address\":\"127.0.0.1\"},`+port)
-	if strings.Contains(text, strconv.Quote(dataplane)) {
-		text = strings.ReplaceAll(text, port, `\"healthCheckPort\":`+strconv.Itoa(s.http)+","+port)
+	if !strings.Contains(text, strconv.Quote(sidecar)) {
+		text = strings.ReplaceAll(text, port, `\"config\":{\"bind_address\":\"127.0.0.1\"},`+port)
 	}
 	d, err := taskdef.Parse([]byte(text))
 	if err != nil {
@@ -183,21 +188,22 @@ func (w *world) adaptDefinition(s *service, text string) (*taskdef.Definition, e
 	for i := range d.Volumes {
 		d.Volumes[i].Host.SourcePath = s.dir
 	}
-	extra := filepath.Join(s.dir, "agent-extra.hcl")
-	if err := os.WriteFile(extra, fmt.Appendf(nil, agentExtra, s.http, s.grpc, w.servers[0].server, s.serf), 0o600); err != nil {
-		return nil, err
-	}
 	for i := range d.Containers {
 		c := &d.Containers[i]
 		switch c.Name {
 		case consulClient:
+			extra := filepath.Join(s.dir, "agent-extra.hcl")
+			if err := os.WriteFile(extra, fmt.Appendf(nil, agentExtra, s.http, s.grpc, w.servers[0].server, s.serf), 0o600); err != nil {
+				return nil, err
+			}
 			c.Command = append(c.Command, "-config-file", extra)
 			c.HealthCheck.Command = []string{"CMD", "consul-ecs", "client", "-check"} // finds the agent's port, and waits for the join
-		case dataplane:
-			c.Command = append(c.Command, s.dataplanePorts()...)
-			c.HealthCheck.Command[len(c.HealthCheck.Command)-1] = loopback(s.http)
-		case proxyReady:
-			c.Command[len(c.Command)-1] = loopback(s.http)
+		case sidecar:
+			if err := s.adaptSidecar(c); err != nil {
+				return nil, err
+			}
+		case drain:
+			setVariable(c, "CONSUL_ECS_HEALTH_PORT", strconv.Itoa(s.http))
 		case sidecarProxy:
 			if w.envoy {
 				own := fmt.Sprintf(envoyAdmin, s.admin, envoyconfig.AdminKey, loopback(s.admin))
@@ -223,29 +229,23 @@ func (s *service) toUpstream() string  { return loopback(s.upstream) }
 
 func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
-// startServices starts the tasks of the services.
-func (w *world) startServices() error {
-	for _, s := range w.services {
-		var err error
-		if s.task, err = w.tasks.Run(taskrun.Spec{
-			Definition: s.definition, Cluster: clusterName, Region: region,
-			Environment: []string{"CONSUL_HTTP_ADDR=" + s.agent(), "CONSUL_GRPC_ADDR=127.0.0.1:" + strconv.Itoa(s.grpc)},
-		}); err != nil {
+// startServices starts a task of each service.
+func (w *world) startServices(services ...*service) (err error) {
+	for _, s := range services {
+		spec := taskrun.Spec{Definition: s.definition, Cluster: clusterName, Region: region, Environment: s.env}
+		if s.task, err = w.tasks.Run(spec); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// await waits until a container of each task meets a condition.
-func (w *world) await(ctx context.Context, container func(*service) string, condition string) error {
+// await waits until a container of the task meets a condition.
+func (s *service) await(ctx context.Context, container, condition string) error {
 	ctx, cancel := context.WithTimeout(ctx, taskTimeout)
 	defer cancel()
-	for _, s := range w.services {
-		name := container(s)
-		if err := s.task.Await(ctx, name, condition); err != nil {
-			return fmt.Errorf("task %s: %w\n%s", s.name, err, s.logOf(name))
-		}
+	if err := s.task.Await(ctx, container, condition); err != nil {
+		return fmt.Errorf("task %s: %w\n%s", s.name, err, s.logOf(container))
 	}
 	return nil
 }
@@ -306,23 +306,22 @@ func (w *world) instance(ctx context.Context, s *service, name string) (*api.Ser
 	return nil, nil
 }
 
-// stopServices stops all tasks in the same way as ECS, and returns an error for unexpected exit codes.
-func (w *world) stopServices(ctx context.Context) error {
+// stopServices stops tasks in the same way as ECS, and returns an error for unexpected exit codes.
+func stopServices(ctx context.Context, services ...*service) (proof string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, taskTimeout)
 	defer cancel()
-	if err := w.tasks.StopAll(ctx, "the service is scaled in"); err != nil {
-		return err
+	for _, s := range services {
+		s.task.Stop("the service is scaled in")
 	}
-	if w.containers != nil {
-		if err := w.containers.StopAll(ctx, "the service is scaled in"); err != nil {
-			return err
+	for _, s := range services {
+		select {
+		case <-s.task.Done():
+			err = errors.Join(err, s.checkExitCodes())
+		case <-ctx.Done():
+			return "", fmt.Errorf("task %s did not stop in time", s.name)
 		}
 	}
-	var failed []error
-	for _, s := range append(w.services, w.light) {
-		failed = append(failed, s.checkExitCodes())
-	}
-	return errors.Join(failed...)
+	return "all containers exit with 0", err
 }
 
 // checkExitCodes returns an error if a container of a stopped task had an exit code other than 0.

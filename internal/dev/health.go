@@ -13,6 +13,7 @@ import (
 // healthChecks are the beginnings of the health checks of the tasks, without the directory of the program.
 var healthChecks = [][]string{
 	{"lictor", "demo-service", "-healthy-unless"},
+	{"consul-ecs", "health"},
 	{"consul-ecs", "net-dial"},
 	{"consul-ecs", "client", "-check"},
 }

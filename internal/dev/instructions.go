@@ -2,7 +2,6 @@ package dev
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -18,9 +17,9 @@ func (w *world) createTasks(ctx context.Context) error {
 	}
 	w.report.section("Three ECS tasks, web, api and shop")
 	err := w.report.do(ctx,
-		step{"lictor task-definition", w.defineServices},
 		step{"register the ECS cluster's node", w.registerClusterNode},
-		step{"task-definition -kind dataplane", w.defineLight},
+		step{"task-definition -kind sidecar", w.defineServices},
+		step{"task-definition -kind client", w.defineShop},
 		w.commandStep("consul intention create", "web and shop may call api",
 			[]string{"intention", "create", "-partition", demoPartition, webName, apiName},
 			[]string{"intention", "create", "-partition", demoPartition, "default/shop", apiName},
@@ -39,13 +38,16 @@ func (w *world) createTasks(ctx context.Context) error {
 func (w *world) startTasks(ctx context.Context) error {
 	w.report.section("Ready to try")
 	return w.report.do(ctx, step{"start web, api and shop", func(ctx context.Context) (string, error) {
-		if err := errors.Join(w.startServices(), w.startLight()); err != nil {
+		all := []*service{w.services[0], w.services[1], w.shop}
+		if err := w.startServices(all...); err != nil {
 			return "", err
 		}
-		if err := w.await(ctx, func(s *service) string { return s.name }, taskdef.ConditionHealthy); err != nil {
-			return "", err
+		for _, s := range all {
+			if err := s.await(ctx, s.name, taskdef.ConditionHealthy); err != nil {
+				return "", err
+			}
 		}
-		for _, caller := range []*service{w.services[0], w.light} {
+		for _, caller := range []*service{w.services[0], w.shop} {
 			if _, err := callUntil(ctx, newCaller(false), "http://"+caller.application()+"/api", false); err != nil {
 				return "", err
 			}
@@ -96,7 +98,7 @@ func (w *world) printInstructions() error {
 	more := fmt.Appendf(nil, more,
 		w.https(), loopback(w.servers[0].http), loopback(w.servers[0].dns), w.management.Reveal(), w.dir, w.logOf(w.servers[0]),
 		operator,
-		web.application(), web.toUpstream(), w.light.application(),
+		web.application(), web.toUpstream(), w.shop.application(),
 		restartDelay, shellquote.Command(w.pidFile(w.servers[len(w.servers)-1])),
 		shellquote.Command(".", w.file("task.env")),
 		shellquote.Command(append([]string{"consul"}, login...)...),
@@ -151,7 +153,7 @@ const stopContainer = `4. Stop a container: the task stops, as on ECS, and its s
   docker stop $(docker ps --quiet --filter name=ecs-orders-orders)
 `
 
-const more = `lictor dev keeps three tasks running: web, api, and shop, which has no client agent.
+const more = `lictor dev keeps three tasks running: web, api, and shop, which has a client agent.
 
   HTTPS             https://%s
   HTTP              http://%s
@@ -180,7 +182,7 @@ Rotate the mesh CA's root while the tasks run; change 384 to 256 to rotate it ag
   echo '{"Provider": "consul", "Config": {"PrivateKeyBits": 384}}' | consul connect ca set-config -config-file -
   curl --cacert "$CONSUL_CACERT" "$CONSUL_HTTP_ADDR/v1/connect/ca/roots?pretty"
 
-shop has no client agent, and calls api too:
+shop has a client agent, and calls api too:
   curl http://%s/api
 
 A server that is killed restarts after %v; if it is the leader, another one takes over:

@@ -195,8 +195,8 @@ func (w *world) refusedByDefault(ctx context.Context, web, called *service) (str
 		if w.envoy {
 			return called.checkRejectedCaller(ctx)
 		}
-		if log := called.task.Log(sidecarProxy); !strings.Contains(log, "connection refused: source="+source) {
-			return fmt.Errorf("web's call did not reach api's proxy: %w\n%s", err, called.logOf(sidecarProxy))
+		if log := called.task.Log(sidecar); !strings.Contains(log, "connection refused: source="+source) {
+			return fmt.Errorf("web's call did not reach api's proxy: %w\n%s", err, called.logOf(sidecar))
 		}
 		return nil
 	})

@@ -12,10 +12,15 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/dev/freeport"
 	"github.com/lictor/lictor/internal/lib/shellquote"
+	"github.com/lictor/lictor/internal/lib/strict"
 	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/internal/lib/textfile"
 )
@@ -30,6 +35,7 @@ type TaskFile struct {
 type ownTask struct {
 	TaskFile
 	service
+	launchType string // empty is Fargate
 }
 
 var serviceName = regexp.MustCompile(`^[a-z0-9]([a-z0-9_-]{0,48}[a-z0-9])?$`)
@@ -45,7 +51,7 @@ func (w *world) readOwnTasks() error {
 			Family         string
 			TaskDefinition struct{ Family string } // of describe-task-definition
 		}
-		if err := json.Unmarshal([]byte(text), &parsed); err != nil {
+		if err := json.Unmarshal(strict.RemoveComments([]byte(text)), &parsed); err != nil {
 			return fmt.Errorf("-task: %s is not a task definition in JSON: %w", file.Definition, err)
 		}
 		name := strings.ToLower(cmp.Or(parsed.Family, parsed.TaskDefinition.Family))
@@ -55,7 +61,7 @@ func (w *world) readOwnTasks() error {
 		if slices.ContainsFunc(w.own, func(t *ownTask) bool { return t.name == name }) {
 			return fmt.Errorf("-task: two definitions have the family %q", name)
 		}
-		w.own = append(w.own, &ownTask{file, service{name: name, namespace: "default", dir: w.file("task-" + name)}})
+		w.own = append(w.own, &ownTask{TaskFile: file, service: service{name: name, namespace: "default", dir: w.file("task-" + name)}})
 	}
 	return nil
 }
@@ -80,7 +86,10 @@ func (w *world) runOwnTasks(ctx context.Context) error {
 			return "tasks run as local processes", nil
 		}}}
 	for _, t := range w.own {
-		steps = append(steps, step{t.name + " runs", func(ctx context.Context) (string, error) { return w.runOwnTask(ctx, t) }})
+		steps = append(steps, step{"start " + t.name, func(ctx context.Context) (string, error) { return w.startOwnTask(ctx, t) }})
+	}
+	for _, t := range w.own {
+		steps = append(steps, step{t.name + " runs", func(ctx context.Context) (string, error) { return w.watchOwnTask(ctx, t) }})
 	}
 	if err := w.report.do(ctx, steps...); err != nil {
 		return err
@@ -108,50 +117,79 @@ Calls are denied until an intention allows them. In another terminal:
   consul intention create CALLER SERVICE
 `
 
-func (w *world) runOwnTask(ctx context.Context, t *ownTask) (string, error) {
-	if err := w.defineOwnTask(ctx, t); err != nil {
+func (w *world) startOwnTask(ctx context.Context, t *ownTask) (string, error) {
+	err := w.defineOwnTask(ctx, t)
+	if err != nil {
 		return "", err
 	}
-	var err error
-	spec := taskrun.Spec{Definition: t.definition, Cluster: clusterName, Region: region}
+	spec := taskrun.Spec{Definition: t.definition, Cluster: clusterName, Region: region, LaunchType: t.launchType}
 	if w.containers == nil {
 		spec.Environment = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + os.Getenv("HOME")}
 	}
 	if t.task, err = cmp.Or(w.containers, w.tasks).Run(spec); err != nil {
 		return "", err
 	}
-	ctx, cancel := context.WithTimeout(ctx, taskTimeout)
+	return "task " + t.task.ID[:8], t.await(ctx, sidecar, taskdef.ConditionHealthy)
+}
+
+// watchOwnTask returns an error if a task stops before it is healthy, or within two seconds. An application that is not healthy
+// yet is no error: it may be waiting for an intention.
+func (w *world) watchOwnTask(ctx context.Context, t *ownTask) (string, error) {
+	began := time.Now()
+	watch, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
-	if err := t.task.Await(ctx, dataplane, taskdef.ConditionHealthy); err != nil {
-		return "", fmt.Errorf("%w\n%s\n%s", err, t.logOf(meshInit), t.logOf(dataplane))
+	unhealthy := until(watch, func(ctx context.Context) error {
+		if t.task.Reason() != "" {
+			return nil
+		}
+		e, err := w.instance(ctx, &t.service, t.name)
+		if err == nil && (e == nil || e.Checks.AggregatedStatus() != api.HealthPassing || time.Since(began) < 2*time.Second) {
+			err = errors.New("not healthy")
+		}
+		return err
+	})
+	switch {
+	case t.task.Reason() != "":
+		return "", t.stopError()
+	case unhealthy != nil:
+		return "but it is not healthy yet", ctx.Err()
 	}
-	return "task " + t.task.ID[:8], nil
+	return "healthy in the catalog", nil
+}
+
+// stopError describes why the task has stopped.
+func (t *ownTask) stopError() error {
+	err := errors.New("the task has stopped: " + t.task.Reason())
+	for _, c := range t.definition.Containers {
+		if state := t.task.Container(c.Name); state.Known == awslocal.Stopped && (state.ExitCode != 0 || c.Name != sidecar && c.Name != drain) {
+			err = errors.Join(err, fmt.Errorf("container %s exited with code %d; %s", c.Name, state.ExitCode, t.logOf(c.Name)))
+		}
+	}
+	return err
 }
 
 // defineOwnTask adds the mesh to the user's definition, with the roles, secrets and servers of this run.
 func (w *world) defineOwnTask(ctx context.Context, t *ownTask) error {
-	ports, err := freeport.Take(4)
+	ports, err := freeport.Take(3)
 	if err := errors.Join(err, os.MkdirAll(t.dir, 0o700)); err != nil {
 		return err
 	}
-	t.public, t.http, t.grpc, t.admin = ports[0], ports[1], ports[2], ports[3]
-	ca, envoy := "arn:aws:secretsmanager:"+region+":"+account+":secret:consul-ca-cert", ""
-	if w.envoy {
-		envoy = "envoy"
-	}
-	text, err := w.tools.run(ctx, nil, "lictor", "task-definition", "-config", t.Settings, "-kind", "dataplane", "-service", t.name,
-		"-task-role", "arn:aws:iam::"+account+":role/consul-ecs/"+t.role(), "-execution-role", "arn:aws:iam::"+account+":role/execution",
+	t.public, t.http, t.admin = ports[0], ports[1], ports[2]
+	ca := secretPrefix + "consul-ca-cert"
+	args := append([]string{
+		"task-definition", "-config", t.Settings, "-service", t.name,
+		"-task-role", "arn:aws:iam::" + account + ":role/consul-ecs/" + t.role(),
+		"-execution-role", "arn:aws:iam::" + account + ":role/execution",
 		"-partition", demoPartition, "-namespace", t.namespace, "-public-listener-port", strconv.Itoa(t.public), "-shutdown-delay", "0s",
-		"-server-addr", "https://"+w.https(), "-grpc-port", strconv.Itoa(w.servers[0].grpcTLS), "-ca-secret", ca, "-https-ca-secret", ca,
-		"-login=true", "-service-method", serviceMethod, "-consul-ecs-image", "consul-ecs", "-envoy-image", envoy, t.Definition)
+		"-server-addr", "https://" + w.https(), "-ca-secret", ca, "-https-ca-secret", ca,
+		"-login=true", "-service-method", serviceMethod, "-consul-ecs-image", "consul-ecs",
+	}, w.sidecarFlags()...)
+	text, err := w.tools.run(ctx, nil, "lictor", append(args, t.Definition)...)
 	switch {
 	case err != nil:
 		return err
 	case w.containers != nil:
 		t.definition, err = taskdef.Parse([]byte(text))
-	case strings.Contains(text, `\"names\":{\"ports\"`):
-		return errors.New("name_ports requires containers, because local processes share this machine's hosts file: use -docker, " +
-			"or replace name_ports with upstreams")
 	default:
 		t.definition, err = w.adaptDefinition(&t.service, text)
 	}
@@ -159,11 +197,34 @@ func (w *world) defineOwnTask(ctx context.Context, t *ownTask) error {
 		return err
 	}
 	for i := range t.definition.Containers {
-		if c := &t.definition.Containers[i]; c.Image != "consul-ecs" && c.Name != dataplane {
+		if c := &t.definition.Containers[i]; c.Name == sidecar {
+			err = errors.Join(err, w.adaptOwnSidecar(t, c))
+		} else if c.Name != drain {
 			err = errors.Join(err, w.adaptOwnContainer(c))
 		}
 	}
 	return err
+}
+
+// adaptOwnSidecar refuses or reports the settings that this run cannot provide.
+func (w *world) adaptOwnSidecar(t *ownTask, c *taskdef.Container) error {
+	if c.Getenv("CONSUL_ECS_TRANSPARENT") == "true" {
+		t.launchType = taskdef.EC2
+	}
+	switch {
+	case w.containers != nil:
+	case c.Getenv("CONSUL_ECS_NAME_PORTS") != "":
+		return errors.New("name_ports requires containers, because local processes share this machine's hosts file: use -docker, " +
+			"or replace name_ports with upstreams")
+	case t.launchType == taskdef.EC2:
+		return errors.New("transparent requires containers, because local processes share this machine's network: use -docker")
+	}
+	if c.Image == envoyImage && !w.envoy && !w.hasEnvoyImage {
+		w.report.notice(t.name + " gets the built-in proxy instead of Envoy: use -envoy.")
+		c.Image = "consul-ecs"
+		setVariable(c, "CONSUL_ECS_PROXY", "builtin")
+	}
+	return nil
 }
 
 // adaptOwnContainer takes the secrets of a container from the environment. Without Docker its command runs in the current directory.

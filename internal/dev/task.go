@@ -73,30 +73,27 @@ func (w *world) on(tokenFile string, command ...string) []string {
 // runTasks runs two tasks in the local ECS, from start to end.
 func (w *world) runTasks(ctx context.Context) error {
 	w.report.section("Two ECS tasks, web and api")
-	if err := w.report.do(ctx, step{"lictor task-definition", w.defineServices}); err != nil {
-		return err
-	}
-	web, api := w.services[0], w.services[1]
 	err := w.report.do(ctx,
-		step{"ECS runs both tasks", func(context.Context) (string, error) {
-			if err := w.startServices(); err != nil {
-				return "", err
-			}
-			return fmt.Sprintf("task %s, task %s", web.task.ID[:8], api.task.ID[:8]), nil
-		}},
-		step{"client agents log in and join", func(ctx context.Context) (string, error) {
-			err := w.await(ctx, func(*service) string { return consulClient }, taskdef.ConditionHealthy)
-			return "certificates from auto_encrypt", err
-		}},
-		step{"consul-ecs mesh-init: registration", func(ctx context.Context) (string, error) {
-			err := w.await(ctx, func(*service) string { return meshInit }, taskdef.ConditionSuccess)
-			return "exit code 0", err
-		}},
+		step{"register the ECS cluster's node", w.registerClusterNode},
+		step{"task-definition -kind sidecar", w.defineServices},
 	)
 	if err != nil {
 		return err
 	}
-	if err := w.report.do(ctx, w.tokenSteps(web)...); err != nil {
+	web, api := w.services[0], w.services[1]
+	err = w.report.do(ctx,
+		step{"ECS runs both tasks", func(context.Context) (string, error) {
+			if err := w.startServices(web, api); err != nil {
+				return "", err
+			}
+			return fmt.Sprintf("task %s, task %s", web.task.ID[:8], api.task.ID[:8]), nil
+		}},
+		step{"the sidecars log in and register", func(ctx context.Context) (string, error) {
+			err := errors.Join(web.await(ctx, sidecar, taskdef.ConditionHealthy), api.await(ctx, sidecar, taskdef.ConditionHealthy))
+			return "with their tasks' IAM roles", err
+		}},
+	)
+	if err != nil {
 		return err
 	}
 	if err := w.report.do(ctx, w.lifecycleSteps(web, api)...); err != nil {
@@ -105,10 +102,10 @@ func (w *world) runTasks(ctx context.Context) error {
 	if err := w.runMeshSteps(ctx, web, api); err != nil {
 		return err
 	}
-	if err := w.runDataplaneTask(ctx); err != nil {
+	if err := w.runAgentTask(ctx); err != nil {
 		return err
 	}
-	w.report.section("Stopping both tasks")
+	w.report.section("Stopping web and api")
 	return w.report.do(ctx, w.endSteps(web, api)...)
 }
 
@@ -117,11 +114,11 @@ func (w *world) defineServices(ctx context.Context) (string, error) {
 	if err := w.startECS(); err != nil {
 		return "", err
 	}
-	web, err := w.createDefinition(ctx, "web", demoNamespace, "api.default")
+	web, err := w.createDefinition(ctx, "web", demoNamespace, "api.default", w.sidecarFlags()...)
 	if err != nil {
 		return "", err
 	}
-	api, err := w.createDefinition(ctx, "api", "default", "")
+	api, err := w.createDefinition(ctx, "api", "default", "", w.sidecarFlags()...)
 	if err != nil {
 		return "", err
 	}
@@ -132,20 +129,20 @@ func (w *world) defineServices(ctx context.Context) (string, error) {
 // tokenSteps returns the steps that check the permissions of a task's tokens.
 func (w *world) tokenSteps(s *service) []step {
 	return []step{
-		{"web's client token", w.bound(s, s.clientToken(), "consul-ecs-client-role")},
-		{"web's service token", w.bound(s, s.serviceToken(), "web")},
+		{"shop's client token", w.bound(s, s.clientToken(), "consul-ecs-client-role")},
+		{"shop's service token", w.bound(s, s.serviceToken(), "shop")},
 		{"every server can read the token", w.readOnAllServers(s)},
-		{"the agent accepts web's two tokens", w.useOwnAgent(s)},
+		{"the agent accepts shop's two tokens", w.useOwnAgent(s)},
 		{"check the client token's access", w.decisions(s.clientToken(), demoPartition+"/default",
 			"may write nodes, not services", []decision{
 				{"node", "write", "ip-10-0-3-17", true},
-				{"service", "read", "web", true},
-				{"service", "write", "web", false},
+				{"service", "read", "shop", true},
+				{"service", "write", "shop", false},
 				{"acl", "read", "", false},
 			})},
-		{"check the service token's access", w.decisions(s.serviceToken(), demoPartition+"/"+demoNamespace, "may write web, not api", []decision{
-			{"service", "write", "web", true},
-			{"service", "write", "web-sidecar-proxy", true},
+		{"check the service token's access", w.decisions(s.serviceToken(), demoPartition+"/"+s.namespace, "may write shop, not api", []decision{
+			{"service", "write", "shop", true},
+			{"service", "write", "shop-sidecar-proxy", true},
 			{"node", "read", "ip-10-0-3-17", true},
 			{"service", "write", "api", false},
 		})},

@@ -1,0 +1,81 @@
+package dev
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/taskdef"
+)
+
+// registerClusterNode registers the node for tasks without a client agent, as consul-ecs controller does.
+func (w *world) registerClusterNode(ctx context.Context) (string, error) {
+	const arn = "arn:aws:ecs:" + region + ":" + account + ":cluster/" + clusterName
+	client, err := w.consulAPI()
+	if err != nil {
+		return "", err
+	}
+	node := &api.CatalogRegistration{Node: arn, Address: "127.0.0.1", NodeMeta: map[string]string{"synthetic-node": "true"}, Partition: demoPartition}
+	_, err = client.Catalog().Register(node, new(api.WriteOptions).WithContext(ctx))
+	return "the controller does it on ECS", err
+}
+
+// sidecarFlags returns the flags of lictor task-definition that only -kind sidecar needs.
+func (w *world) sidecarFlags() []string {
+	flags := []string{"-kind", "sidecar", "-grpc-port", strconv.Itoa(w.servers[0].grpcTLS), "-consul-ecs-envoy-image", envoyImage}
+	if w.envoy {
+		flags = append(flags, "-proxy", "envoy")
+	}
+	return flags
+}
+
+// shareEnvoy puts Envoy into a directory that all users can read, if this process is root: a sidecar drops root before it runs Envoy.
+func (w *world) shareEnvoy() error {
+	if !w.envoy || os.Geteuid() != 0 {
+		return nil
+	}
+	program, err := os.ReadFile(filepath.Join(w.tools.bin, "envoy"))
+	if err != nil {
+		return err
+	}
+	if w.sharedBin, err = os.MkdirTemp("", "lictor-envoy-"); err != nil {
+		return err
+	}
+	file := filepath.Join(w.sharedBin, "envoy")
+	return errors.Join(os.WriteFile(file, program, 0o600), os.Chmod(file, 0o755), os.Chmod(w.sharedBin, 0o755)) //nolint:gosec // no secret
+}
+
+// adaptSidecar gives a sidecar free ports on the loopback address, because all tasks share this machine's network.
+func (s *service) adaptSidecar(c *taskdef.Container) error {
+	var config map[string]any
+	if err := json.Unmarshal([]byte(cmp.Or(c.Getenv("CONSUL_ECS_CONFIG_JSON"), "{}")), &config); err != nil {
+		return err
+	}
+	section := config
+	for _, key := range []string{"proxy", "config"} {
+		inner, ok := section[key].(map[string]any)
+		if !ok {
+			inner = map[string]any{}
+			section[key] = inner
+		}
+		section = inner
+	}
+	section["bind_address"] = "127.0.0.1"
+	text, err := json.Marshal(config)
+	setVariable(c, "CONSUL_ECS_CONFIG_JSON", string(text))
+	setVariable(c, "CONSUL_ECS_HEALTH_PORT", strconv.Itoa(s.http))
+	setVariable(c, "DP_ENVOY_ADMIN_BIND_PORT", strconv.Itoa(s.admin))
+	return err
+}
+
+func setVariable(c *taskdef.Container, name, value string) {
+	c.Environment = slices.DeleteFunc(c.Environment, func(v taskdef.NameValue) bool { return v.Name == name })
+	c.Environment = append(c.Environment, taskdef.NameValue{Name: name, Value: value})
+}
