@@ -22,6 +22,8 @@ import (
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/authmethod"
 	"github.com/lictor/lictor/internal/model/reason"
+	"github.com/lictor/lictor/internal/model/taskrole"
+	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 	"github.com/lictor/lictor/internal/task/taskenv"
@@ -85,6 +87,9 @@ func (r loginRequest) forTask(env *taskenv.Env) (loginRequest, error) {
 		cluster = arn // also matches if the cluster was configured with its short name
 	}
 	meta := map[string]string{aclsetup.MetaTask: env.Task.ID(), aclsetup.MetaCluster: cluster}
+	if _, namespace := env.Config.Scope(); namespace != "" && namespace != tenancy.DefaultName {
+		meta[taskrole.MetaNamespace] = namespace
+	}
 	maps.Copy(meta, r.meta)
 	region, err := env.Region()
 	r.meta, r.aws.Region = meta, cmp.Or(r.aws.Region, region)

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/aws/arn"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	awsconfig "github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/service/iam"
@@ -22,6 +21,7 @@ import (
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/lib/shellquote"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
@@ -106,6 +106,7 @@ func (d *doctor) awsRegion(configured string) string {
 // checkRole reads the task role from IAM, as the servers do for a login. On a workstation it reads the roles of all
 // deployments.
 func (d *doctor) checkRole(ctx context.Context, f *findings) {
+	defer d.checkSharedRoles(ctx, f)
 	if d.aws == nil || d.aws.arn == "" {
 		f.addSkipped("no AWS credentials")
 		return
@@ -122,17 +123,22 @@ func (d *doctor) checkRole(ctx context.Context, f *findings) {
 		f.addSkipped("the AWS credentials do not belong to a role: select a task role with -role")
 		return
 	}
-	r := d.readRole(ctx, f, name)
-	if r == nil {
+	if d.checkListedRole(ctx, f, name, d.partition, d.ownService()) {
 		return
 	}
-	if name == d.aws.own {
-		f.addOK("role %s can call iam:GetRole on itself", name)
-	} else {
-		d.checkPermissions(ctx, f, r)
+	r := d.readRole(ctx, f, name)
+	if r == nil || d.reportDeniedRole(ctx, f, r) {
+		return
 	}
-	d.checkRolePath(f, r)
-	d.checkRoleTags(f, r)
+	d.unlessListed(ctx, f, r.partition, func() {
+		if name == d.aws.own {
+			f.addOK("role %s can call iam:GetRole on itself", name)
+		} else {
+			d.checkPermissions(ctx, f, r)
+		}
+		d.checkRolePath(ctx, f, r)
+		d.checkRoleTags(f, r)
+	})
 	checkTrust(f, name, r.trust)
 }
 
@@ -140,7 +146,11 @@ func (d *doctor) checkRole(ctx context.Context, f *findings) {
 func (d *doctor) readRole(ctx context.Context, f *findings, name string) *taskRole {
 	out, err := iam.NewFromConfig(d.aws.config).GetRole(ctx, &iam.GetRoleInput{RoleName: &name})
 	if err != nil {
-		d.reportRoleError(f, name, name == d.aws.own, err)
+		if report := func() { d.reportRoleError(f, name, name == d.aws.own, err) }; name == d.aws.own {
+			d.unlessListed(ctx, f, d.partition, report)
+		} else {
+			report()
+		}
 		return nil
 	}
 	r := &taskRole{
@@ -168,44 +178,56 @@ func (d *doctor) checkDeployedRoles(ctx context.Context, f *findings) {
 			continue
 		}
 		service, role := one.registered(), one.role()
-		account := strings.Split(one.task.TaskARN, ":")[4]
-		right := "lictor task-definition -task-role arn:" + strings.Split(one.task.TaskARN, ":")[1] + ":iam::" + account + ":role" + d.rolePath + orNone(d.role, orNone(service, "ROLE"))
+		partition, namespace := one.config.Scope()
+		key := strings.Join([]string{role, service, namespace, partition}, " ")
 		switch {
 		case role == "":
-			f.addError(right, "%s has no task role, so it cannot log in", one.name())
+			f.addError(d.setTaskRole(one), "%s has no task role, so it cannot log in", one.name())
 			continue
-		case seen[role+" "+service]:
+		case seen[key]:
 			continue
 		}
-		seen[role+" "+service] = true
+		seen[key] = true
+		if d.checkListedRole(ctx, f, one.definition.TaskRoleARN, partition, taskrole.NewService(service, namespace, one.gatewayKind())) {
+			continue
+		}
 		r := d.readRole(ctx, f, role)
 		if r == nil {
 			continue
 		}
-		if d.role != "" && role != d.role && !strings.EqualFold(r.tags[aclsetup.TagServiceName], service) { // -role can be the name of a service
-			f.addError(right, "%s has the task role %s, not %s", one.name(), role, d.role)
-			continue
+		if r.partition = partition; !d.reportDeniedRole(ctx, f, r) {
+			d.unlessListed(ctx, f, partition, func() { d.checkTaggedRole(ctx, f, one, r) })
+			checkTrust(f, role, r.trust)
 		}
-		r.partition, _ = one.config.Scope()
-		if !d.hasExpectedPath(r) && d.deniesRole(ctx, r) {
-			f.addError("create a role with --path "+d.rolePath+" and the tag "+aclsetup.TagServiceName+"="+orNone(service, "SERVICE")+
-				", and pass it to lictor task-definition as -task-role",
-				"role %s has the path %s, but the servers trust only roles under %s, and IAM cannot change a role's path", role, r.path, d.rolePath)
-			continue
-		}
-		d.checkPermissions(ctx, f, r)
-		d.checkRolePath(f, r)
-		if other := r.tags[aclsetup.TagServiceName]; d.hasRole(role, other) && !strings.EqualFold(other, service) {
-			f.addError(right, "%s has the task role %s, which is for the service %q", one.name(), role, other)
-		} else {
-			_, namespace := one.config.Scope()
-			compareTags(f, r, service, namespace, one.gatewayKind())
-		}
-		checkTrust(f, role, r.trust)
 	}
 	if len(f.list) == 0 {
 		f.addOK("no task role to check: no task logs in with IAM")
 	}
+}
+
+// setTaskRole returns the command that gives a deployment the role named after its service.
+func (d *doctor) setTaskRole(one *deployment) string {
+	task := strings.Split(one.task.TaskARN, ":")
+	name := orNone(d.role, orNone(one.registered(), "ROLE"))
+	return "lictor task-definition -task-role arn:" + task[1] + ":iam::" + task[4] + ":role" + d.rolePath + name
+}
+
+// checkTaggedRole checks the role of a deployment whose service is named by the role's tags.
+func (d *doctor) checkTaggedRole(ctx context.Context, f *findings, one *deployment, r *taskRole) {
+	service, tagged := one.registered(), r.tags[aclsetup.TagServiceName]
+	remedy := d.setTaskRole(one) + "; or, to keep this role, " + taskrole.ListAdvice + ", with all its services"
+	if d.role != "" && r.name != d.role && !strings.EqualFold(tagged, service) { // -role can be the name of a service
+		f.addError(remedy, "%s has the task role %s, not %s", one.name(), r.name, d.role)
+		return
+	}
+	d.checkPermissions(ctx, f, r)
+	d.checkRolePath(ctx, f, r)
+	if d.hasRole(r.name, tagged) && !strings.EqualFold(tagged, service) {
+		f.addError(remedy, "%s has the task role %s, which is for the service %q", one.name(), r.name, tagged)
+		return
+	}
+	_, namespace := one.config.Scope()
+	compareTags(f, r, service, namespace, one.gatewayKind())
 }
 
 // hasRole reports whether tasks of a service have the role.
@@ -265,21 +287,12 @@ func (d *doctor) reportRoleError(f *findings, name string, own bool, err error) 
 	case !errors.As(err, &refused) || !strings.HasPrefix(refused.ErrorCode(), "AccessDenied"):
 		f.addError(remedy, "iam:GetRole failed for role %s: %s", name, what)
 	case own:
-		caller, _ := arn.Parse(d.aws.arn) // STS has returned a valid ARN
-		f.addError(allowGetRole("arn:"+caller.Partition+":iam::"+caller.AccountID+":role"+d.rolePath+name),
+		resources := `["` + d.roleARN(name) + `","` + d.roleARN("*/"+name) + `"]` // the path is unknown
+		f.addError(allow(name, "consul-login", `{"Effect":"Allow","Action":"iam:GetRole","Resource":`+resources+`}`),
 			"role %s is not allowed to call iam:GetRole on itself, so logins with a signed request fail", name)
 	default:
 		f.addSkipped("cannot read role %s: the AWS credentials lack iam:GetRole", name)
 	}
-}
-
-func (d *doctor) checkRolePath(f *findings, r *taskRole) {
-	if !d.hasExpectedPath(r) {
-		f.addWarning("recreate the role with --path "+d.rolePath+", or set -role-path",
-			"role %s has the path %s, not %s", r.name, r.path, d.rolePath)
-		return
-	}
-	f.addOK("role %s has the path %s", r.name, r.path)
 }
 
 func (d *doctor) checkRoleTags(f *findings, r *taskRole) {

@@ -161,6 +161,7 @@ type doctor struct {
 	tasks       map[string][]*ecsTask      // by ECS cluster and status
 	definitions map[string]*taskDefinition // by ARN
 	deployments []*deployment              // the checked deployments; only on a workstation
+	trust       map[string]roleTrust       // by partition
 	controlled  []controlledCluster
 	tasksDenied bool // the list of tasks is incomplete
 	dataplane   bool // the tasks have no client agent

@@ -432,9 +432,9 @@ func TestDoctor_TaskProblems(t *testing.T) {
 			c.t.Setenv("AWS_SECRET_ACCESS_KEY", "x")
 		}, failure, "credentials", "InvalidClientTokenId", "refresh the AWS credentials"},
 		{"a role without iam:GetRole on itself", "no-getrole", nil, failure, "role", "is not allowed to call iam:GetRole on itself",
-			`"Action":"iam:GetRole","Resource":"arn:aws:iam::123456789012:role/consul-ecs/no-getrole"`},
+			`"Action":"iam:GetRole","Resource":["arn:aws:iam::123456789012:role/no-getrole","arn:aws:iam::123456789012:role/*/no-getrole"]`},
 		{"a role without a tag", "untagged", nil, failure, "role", "has no tag consul.hashicorp.com.service-name", "Value=api"},
-		{"a role at another path", "outsider", nil, warning, "role", "role outsider has the path /other/", "--path /consul-ecs/"},
+		{"a role at another path", "outsider", nil, failure, "role", "neither its tags nor its path /other/", "the path /consul-ecs/"},
 		{"a role for another service", "web", nil, failure, "role", `is "web", but the task registers with service "api"`, "Value=api"},
 		{"a role that others can have", "operable", nil, warning, "role", "can also be assumed by AWS:arn:aws:iam::123456789012:user/operator",
 			"session"},

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lictor/lictor/internal/auth/awsiam"
 	"github.com/lictor/lictor/internal/lib/shellquote"
+	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 )
 
@@ -105,14 +106,13 @@ func (d *doctor) checkMethod(f *findings, m *api.ACLAuthMethod) (issuers []strin
 		lasts = "for " + m.MaxTokenTTL.String()
 	}
 	if len(d.roles) == 0 {
-		f.addOK("auth method %s trusts %s; its tokens last %s", m.Name, firstItems(config.BoundIAMPrincipalARNs), lasts)
+		f.addOK("auth method %s trusts %s; its tokens last %s", m.Name, config.trusted(), lasts)
 	}
 	for _, r := range d.roles {
 		switch {
 		case r.partition != d.partition: // the role logs in with another auth method
-		case !trusts(config.BoundIAMPrincipalARNs, config.EnableIAMEntityDetails, r.arn):
-			f.addError("add the role's account and path to the lictor setup file, or recreate the role under a trusted path",
-				"auth method %s trusts %s, not %s", m.Name, firstItems(config.BoundIAMPrincipalARNs), r.arn)
+		case config.policy.Admits(r.arn, r.tags) == taskrole.Denied:
+			f.addError(config.policy.Advice(r.arn, r.tags), "auth method %s trusts %s, not %s", m.Name, config.trusted(), r.arn)
 		case r.cannotReadItself && len(config.WebIdentityIssuers) == 0:
 			f.addError(allowGetRole(r.arn),
 				"auth method %s requires task roles to have the iam:GetRole permission on themselves, but role %s lacks it",
@@ -126,10 +126,12 @@ func (d *doctor) checkMethod(f *findings, m *api.ACLAuthMethod) (issuers []strin
 
 // methodConfig has the settings of an aws-iam method that the checks use.
 type methodConfig struct {
-	BoundIAMPrincipalARNs  []string
-	EnableIAMEntityDetails bool
-	IAMEntityTags          []string
-	WebIdentityIssuers     []string
+	BoundIAMPrincipalARNs []string
+	IAMEntityTags         []string
+	WebIdentityIssuers    []string
+	TaskRoles             map[string]taskrole.Trust
+
+	policy *taskrole.Policy
 }
 
 func methodConfigOf(m *api.ACLAuthMethod) (config methodConfig, err error) {
@@ -137,38 +139,15 @@ func methodConfigOf(m *api.ACLAuthMethod) (config methodConfig, err error) {
 	if err == nil {
 		err = json.Unmarshal(text, &config)
 	}
+	if err == nil {
+		config.policy, err = taskrole.NewPolicy(config.BoundIAMPrincipalARNs, config.TaskRoles)
+	}
 	return config, err
-}
-
-// deniesRole reports whether the auth method of the tasks exists and does not trust a role.
-func (d *doctor) deniesRole(ctx context.Context, r *taskRole) bool {
-	if d.servers == nil || !d.servers.up {
-		return false
-	}
-	q := queryOptions(ctx)
-	q.Partition = r.partition
-	m, _, err := d.servers.client.ACL().AuthMethodRead(d.serviceMethod, q)
-	if err != nil || m == nil || m.Type != "aws-iam" {
-		return false
-	}
-	config, err := methodConfigOf(m)
-	return err == nil && !trusts(config.BoundIAMPrincipalARNs, config.EnableIAMEntityDetails, r.arn)
 }
 
 func contains(list []string, s string) bool {
 	for _, one := range list {
 		if one == s {
-			return true
-		}
-	}
-	return false
-}
-
-// trusts reports whether one of the bound ARNs matches arn.
-func trusts(bound []string, details bool, arn string) bool {
-	for _, b := range bound {
-		prefix, wildcard := strings.CutSuffix(b, "*")
-		if b == arn || wildcard && details && strings.HasPrefix(arn, prefix) {
 			return true
 		}
 	}
@@ -225,13 +204,16 @@ func (d *doctor) checkLogin(ctx context.Context, f *findings) {
 				f.addError(remedy, "cannot sign a test login with the AWS credentials: %s", what)
 				return
 			}
-			body["BearerToken"] = bearer.Reveal()
+			body["BearerToken"], body["Meta"] = bearer.Reveal(), map[string]string{taskrole.MetaNamespace: d.ownService().Namespace}
 			if !d.dryRun(ctx, f, name, d.partition, body) {
 				return
 			}
 			continue
 		}
 		for _, r := range d.roles {
+			if policy := d.trustIn(ctx, r.partition).policy; policy != nil && policy.Admits(r.arn, r.tags) == taskrole.Denied {
+				continue // a dry run with an identity assumes that it is trusted
+			}
 			body["Identity"] = r.identity(name == d.serviceMethod)
 			if !d.dryRun(ctx, f, name, r.partition, body) {
 				return
