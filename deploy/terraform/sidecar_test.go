@@ -7,6 +7,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
+	"github.com/lictor/lictor/internal/lib/command"
 )
 
 const sidecarMesh = `"service": "web", "mesh": {"server_addr": "https://consul.internal:8501", "https_ca_secret": "` + arn + `ca",
@@ -41,6 +44,48 @@ func sidecarContainers(t *testing.T, containers string, settings ...string) []ma
 func fromJSON[T any](text string) (value T) {
 	err := json.Unmarshal([]byte(text), &value)
 	return must(value, err)
+}
+
+func TestSidecar_EqualsLictorCommand(t *testing.T) {
+	const builtin = `"proxy": "builtin"`
+	const checkedAgent = `{"name": "dd", "image": "datadog/agent", "healthCheck": {"command": ["CMD", "true"]}}`
+	for _, tc := range append([]struct{ containers, settings string }{
+		{worker, builtin}, {migration, builtin}, {collector, builtin}, {crowded, builtin}, {webWith(program, checkedAgent), builtin},
+		{migration, `"port": 80`},
+		{several, `"port": 80, "proxy": "envoy", "partition": "team-a", "namespace": "art"`},
+		{agents, `"apps": ["web", "dd"], "port": 9090`},
+		{simple, `"upstreams": ["a.east.peer:80", "b.art:1235/grpc"]`},
+		{simple, `"namespace": "art"`},
+		{simple, `"partition": "team-a"`},
+		{simple, `"name_ports": [9090], "drain": false`},
+		{simple, `"ports": ["a:9090", "b:81"], "name_ports": [81]`},
+		{webWith(`"memory": 64`), `"transparent": true`},
+		{webWith(`"memory": 64`), `"transparent": true, "proxy": "envoy"`},
+	}, acceptedNames...) {
+		t.Run(tc.settings, func(t *testing.T) {
+			size, onEC2 := `"cpu": "256", "memory": "512"`, strings.Contains(tc.settings, "transparent")
+			if onEC2 {
+				size = `"requiresCompatibilities": ["EC2"]`
+			}
+			var out, stderr strings.Builder
+			in := strings.NewReader(`{"family": "web", ` + size + `, "containerDefinitions": ` + tc.containers + "}")
+			env := &command.Env{In: in, Out: &out, Err: &stderr, Getenv: func(string) string { return "" }}
+			if code := command.Run(t.Context(), env, taskdefinition.Command(), []string{
+				"-kind=sidecar", "-task-role=" + role + "t", "-execution-role=" + role + "e", "-consul-ecs-image=helper:1",
+				"-server-addr=https://consul.internal:8501", "-https-ca-secret=" + arn + "ca", "-config=" + settingsFile(t, tc.settings), "-",
+			}); code != 0 {
+				t.Fatalf("the command: exit code %d: %s", code, &stderr)
+			}
+			want := fromJSON[struct{ ContainerDefinitions []map[string]any }](out.String()).ContainerDefinitions
+			got := sidecarContainers(t, tc.containers, tc.settings, fmt.Sprint(`"reserve_memory": `, onEC2))
+			for _, c := range slices.Concat(got, want) {
+				environment, _ := c["environment"].([]any)
+				slices.SortFunc(environment, func(a, b any) int { return strings.Compare(fmt.Sprint(a), fmt.Sprint(b)) })
+				readConfig(t, []any{c})
+			}
+			same(t, got, want)
+		})
+	}
 }
 
 func TestSidecar_KeepsOtherFields(t *testing.T) {
@@ -109,9 +154,19 @@ func TestSidecar_MapEqualsList(t *testing.T) {
 	}
 }
 
+func TestSidecar_MapKeepsEntryPointsOfImages(t *testing.T) {
+	p := validSidecar(t, traced, `"container_map": {"web": {"command": ["/web"], "portMappings": [{"containerPort": 9090}]}, "cron": {}}`)
+	for name, c := range p.value("output.container_map", "value").(map[string]any) {
+		if entry := c.(map[string]any)["entrypoint"]; (entry != nil) != (name == "web") {
+			t.Errorf("%s has the entry point %#v, want one only for web", name, entry)
+		}
+	}
+}
+
 func TestSidecar_EnvoyImage(t *testing.T) {
 	for images, want := range map[string]string{
 		`"consul-ecs"`:               "consul-ecs-envoy",
+		`"consul-ecs-envoy:1"`:       "consul-ecs-envoy:1",
 		`"host:5000/a/consul-ecs:1"`: "host:5000/a/consul-ecs-envoy:1",
 		`"a@sha256:1", "consul_ecs_envoy_image": "b@sha256:2"`: "b@sha256:2",
 	} {

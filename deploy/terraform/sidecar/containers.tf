@@ -3,7 +3,11 @@ locals {
   image_parts = regex("^((?:.*/)?[^/:@]*)(.*)$", var.mesh.consul_ecs_image) # repository, and tag or digest
   images = {
     builtin = var.mesh.consul_ecs_image
-    envoy   = coalesce(var.mesh.consul_ecs_envoy_image, join("-envoy", local.image_parts))
+    envoy   = coalesce(var.mesh.consul_ecs_envoy_image, join(can(regex("-envoy$", local.image_parts[0])) ? "" : "-envoy", local.image_parts))
+  }
+
+  scope = { for key, value in { partition = var.partition, namespace = var.namespace } :
+    key => coalesce(value, "default") if var.partition != null || var.namespace != null
   }
 
   port_list = [for port in local.own_ports : concat([for p in local.named_ports : "${p.name}:${port}" if p.port == port], [tostring(port)])[0]]
@@ -12,32 +16,40 @@ locals {
     CONSUL_ECS_GRPC_PORT   = tostring(var.mesh.grpc_port)
     CONSUL_ECS_SERVER_ID   = var.mesh.server_id
     CONSUL_ECS_SERVICE     = var.service
-    CONSUL_ECS_NAMESPACE   = var.namespace
-    CONSUL_ECS_PARTITION   = var.partition
+    CONSUL_ECS_NAMESPACE   = try(local.scope.namespace, "")
+    CONSUL_ECS_PARTITION   = try(local.scope.partition, "")
     CONSUL_ECS_PORT        = join(",", local.port_list)
     CONSUL_ECS_NAME_PORTS  = join(",", local.name_ports)
     CONSUL_ECS_LISTEN      = var.listen
     CONSUL_ECS_OUTSIDE     = var.outside == "closed" ? "closed" : ""
     CONSUL_ECS_UPSTREAMS   = join(",", var.upstreams)
     CONSUL_ECS_HEALTH_SYNC = join(",", local.synced)
-    CONSUL_ECS_PROXY       = var.proxy == "envoy" ? "envoy" : ""
+    CONSUL_ECS_PROXY       = var.proxy == "envoy" || local.images.builtin == local.images.envoy ? var.proxy : ""
     CONSUL_ECS_TRANSPARENT = var.transparent ? "true" : ""
     CONSUL_ECS_BINARY_DIR  = local.trace ? local.volume.containerPath : ""
-  }, var.environment)
+  }, var.environment, { CONSUL_ECS_CONFIG_JSON = length(local.config) > 0 ? jsonencode(local.config) : "" })
 
-  secrets = [for name, arn in { CONSUL_CACERT_PEM = var.mesh.https_ca_secret, CONSUL_GRPC_CACERT_PEM = var.mesh.ca_secret } :
-    { name = name, valueFrom = arn } if arn != null
-  ]
+  # The sidecar knows the service's ports, but not the name ports at which other containers listen.
+  config = merge(
+    { for key in ["application"] : key => { ports = local.shared_ports } if length([for port in local.shared_ports : port if !contains(local.own_ports, port)]) > 0 },
+    [for name, text in var.environment : jsondecode(text) if name == "CONSUL_ECS_CONFIG_JSON" && text != ""]...
+  )
+
+  grpc_ca = var.mesh.ca_secret == var.mesh.https_ca_secret ? null : var.mesh.ca_secret
+  secrets = [for s in [
+    { name = "CONSUL_GRPC_CACERT_PEM", valueFrom = local.grpc_ca },
+    { name = local.grpc_ca == null ? "CONSUL_CACERT_PEM" : "CONSUL_HTTPS_CACERT_PEM", valueFrom = var.mesh.https_ca_secret },
+  ] : s if s.valueFrom != null]
 
   volume = { sourceVolume = "consul_data", containerPath = "/consul" }
 
   # Only root may write the task's hosts file, or listen below 1024. The sidecar then changes its user.
-  bound_ports = concat(local.upstream_ports, [for port in local.own_ports : port if var.listen != ""])
+  bound_ports = concat(local.upstream_ports, local.moved_ports, [for port in local.own_ports : port if var.listen != ""])
   root        = length(local.name_ports) > 0 || min(1024, local.bound_ports...) < 1024 || var.transparent
 
   # Without the check ECS would count a task as healthy once its sidecar is, and stop the old tasks of a deployment too early.
   unchecked  = [for name in local.apps : name if !contains(concat(local.checked, local.finite), name)]
-  check_port = local.port != 0 && length(local.unchecked) > 0 && length([for name in local.mapped_by[local.port] : name if contains(local.synced, name)]) == 0
+  check_port = local.port != 0 && length(local.unchecked) > 0 && length([for name in local.mapped_by[local.port] : name if contains(local.synced, name) && contains(local.apps, name)]) == 0
 
   # A field that is null or an empty list is left out.
   sidecar = {

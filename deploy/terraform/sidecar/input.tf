@@ -46,6 +46,6 @@ locals {
   apps        = length(var.apps) > 0 ? var.apps : local.only_agents ? concat(local.agents, local.others) : local.others
 
   checked = [for c in local.given : c.name if length(c.healthcheck) > 0]
-  synced  = [for c in local.given : c.name if contains(local.apps, c.name) && contains(local.checked, c.name) && c.essential]
+  synced  = [for c in local.given : c.name if contains(local.checked, c.name) && c.essential]
   logs    = concat([for c in local.given : c.logconfiguration if c.name == concat(local.apps, [""])[0]], [{}])[0]
 }

@@ -20,15 +20,19 @@ locals {
     startTimeout           = 120, start_timeout = 120                # Fargate's maximum; after 30 s a throttled login would stop the task
     restartPolicy          = { enabled = false }
 
-    cpu = null, memory = null, entrypoint = [], port_mappings = [], environment_files = [], volumes_from = [], working_directory = null
+    cpu = null, memory = null, port_mappings = [], environment_files = [], volumes_from = [], working_directory = null
   }
+
+  # To Docker an empty entry point is not the image's. Version 5 drops an empty list and refuses null; later ones drop only null.
+  nothing = contains(flatten([for c in local.given_map : keys(c)]), "portMappings") ? null : []
+  lists   = [for fields in local.extended : { for key, list in fields : key => [local.nothing, list][min(1, length(list))] }]
 
   container_map = merge(
     var.container_map,
     { for i, key in keys(local.given_map) : key => merge(
       local.given_map[key],
-      { dependsOn = local.extended[i].dependsOn, dependencies = local.extended[i].dependsOn },
-      { for field, source in { entrypoint = "entryPoint", mountPoints = "mountPoints", mount_points = "mountPoints" } : field => local.extended[i][source] if local.trace },
+      { dependsOn = local.lists[i].dependsOn, dependencies = local.extended[i].dependsOn },
+      { for field, source in { entrypoint = "entryPoint", mountPoints = "mountPoints", mount_points = "mountPoints" } : field => local.lists[i][source] if local.trace },
     ) if contains(local.candidates, local.names[i]) },
     { for c in concat([local.sidecar], [for c in [local.drain] : c if var.drain && local.may_listen]) : c.name => merge(c, local.overrides, local.log_group, {
       logConfiguration   = local.map_logs

@@ -32,7 +32,5 @@ output "role_tags" {
 
 output "task_tags" {
   description = "Tags for the tasks, from which a controller with partitions creates the service's namespace. Empty without partition and namespace."
-  value = { for key, value in { partition = var.partition, namespace = var.namespace } :
-    "consul.hashicorp.com/${key}" => coalesce(value, "default") if var.partition != null || var.namespace != null
-  }
+  value       = { for key, value in local.scope : "consul.hashicorp.com/${key}" => value }
 }

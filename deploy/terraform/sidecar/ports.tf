@@ -11,7 +11,7 @@ locals {
     for text in sort(distinct([for port in coalesce(var.name_ports, local.default_name_ports) : tostring(100000 + port)])) : tonumber(text) - 100000
   ]
 
-  upstream_ports = [for u in var.upstreams : tonumber(split(":", u)[1])]
+  upstream_ports = [for u in var.upstreams : tonumber(regex(":([0-9]+)", u)[0])]
   moved_ports    = [for port in [trimprefix(var.listen, "port:")] : tonumber(port) if port != var.listen]
   mesh_ports     = [19000, 20000, 20300, try(tonumber(var.environment.CONSUL_ECS_HEALTH_PORT), 22000)]
 

@@ -9,7 +9,7 @@ locals {
   execution_arn = split(":", try(var.iam_roles.execution, "::::"))
 
   # Both images, so that one policy serves all services of a shared role.
-  repositories = flatten([for image in local.images : [for m in regexall("^([0-9]{12})[.]dkr[.-]ecr(?:-fips)?[.]([^.]+)[.][^/]+/([^:@]+)", image) :
+  repositories = flatten([for image in distinct(values(local.images)) : [for m in regexall("^([0-9]{12})[.]dkr[.-]ecr(?:-fips)?[.]([^.]+)[.][^/]+/([^:@]+)", image) :
     "arn:${local.execution_arn[1]}:ecr:${m[1]}:${m[0]}:repository/${m[2]}"
   ]])
 

@@ -126,8 +126,8 @@ variable "upstreams" {
   nullable    = false
 
   validation {
-    condition     = can([for u in var.upstreams : regex("^[^:, ]+:[0-9]+(:[^:, ]+)?$", u)])
-    error_message = "Each upstream must be name[.namespace[.partition]]:port[:datacenter] or name[.namespace].PEER.peer:port."
+    condition     = can([for u in var.upstreams : regex("^[^:, ]+:[0-9]+([:/][^:/, ]+){0,2}$", u)])
+    error_message = "Each upstream must be name[.namespace[.partition]]:port[/named-port] or name[.namespace].PEER.peer:port."
   }
 }
 

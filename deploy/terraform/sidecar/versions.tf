@@ -3,7 +3,7 @@ terraform {
   required_providers {
     aws = {
       source  = "hashicorp/aws"
-      version = ">= 5.0, < 7.0"
+      version = ">= 5.77, < 7.0" # older ones can replace a definition with a health check in every plan
     }
   }
 }
