@@ -74,6 +74,9 @@ func (d *decorator) carry(old *inherited, helpers []taskdef.Container) {
 			more.Apps = append(more.Apps, c.Name)
 		}
 	}
+	if old.Kind != sidecarKind && slices.ContainsFunc(helpers, func(c taskdef.Container) bool { return c.Image == d.ConsulECSImage }) {
+		d.note("the image %s is unchanged: check that it is recent enough to have the command sidecar", d.ConsulECSImage)
+	}
 	old.Carried, d.earlier, d.inherited = more, old, old
 }
 
