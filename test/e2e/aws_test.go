@@ -48,6 +48,10 @@ func startAWS() (*localAWS, error) {
 	for _, s := range movedServices {
 		fixture.Accounts[0].Roles = append(fixture.Accounts[0].Roles, awslocal.DemoServiceRole("moved-"+s.name, s.name))
 	}
+	tagged := awslocal.DemoServiceRole("tagged-api", "api")
+	tagged.Path, tagged.Tags["lictor.cluster"] = "/", "prod"
+	tagged.Permissions[0].Resource = []string{"arn:aws:iam::" + awslocal.DemoAccount + ":role/tagged-api"}
+	fixture.Accounts[0].Roles = append(fixture.Accounts[0].Roles, tagged)
 	account, err := newAccount()
 	if err != nil {
 		return nil, err

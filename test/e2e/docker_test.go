@@ -30,9 +30,9 @@ func TestDocker_TransparentProxy(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.operate(t, "intention", "create", "-allow", "web", "api")
-	run := func(name string) *taskrun.Task {
+	run := func(name, kind string) *taskrun.Task {
 		t.Helper()
-		d := w.decorated(t, "-kind", "dataplane", "-launch-type", "EC2", "-transparent", "-service", name,
+		d := w.decorated(t, "-kind", kind, "-launch-type", "EC2", "-transparent", "-service", name,
 			"-task-role", "arn:aws:iam::"+awslocal.DemoAccount+":role/consul-ecs/"+name)
 		d.Containers[0].Command = []string{"lictor", "demo-service", "-name", name, "0.0.0.0:9090"}
 		d.Containers[0].HealthCheck.Command = []string{"CMD", "lictor", "demo-service", "-healthy-unless", "/tmp/sick", "127.0.0.1:9090"}
@@ -40,17 +40,20 @@ func TestDocker_TransparentProxy(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { explain(t, task, dataplaneContainers...) })
+		t.Cleanup(func() { explain(t, task, append([]string{"consul-ecs-sidecar"}, dataplaneContainers...)...) })
 		return task
 	}
-	api, web := run("api"), run("web")
-	for _, task := range []*taskrun.Task{api, web} {
+	api, web, sidecar := run("api", "dataplane"), run("web", "dataplane"), run("web", "sidecar")
+	for _, task := range []*taskrun.Task{api, web, sidecar} {
 		if err := task.Await(ctx, "app", taskdef.ConditionHealthy); err != nil {
 			t.Fatal(err)
 		}
 	}
-	out, err := web.Exec(ctx, "app", "curl", "--silent", "--show-error", "--retry", "20", "--retry-all-errors", "--retry-delay", "1", "http://api.virtual.consul")
-	if err != nil || !strings.Contains(out, "Hello from api.") {
-		t.Errorf("web got %q from api: %v", out, err)
+	for _, task := range []*taskrun.Task{web, sidecar} {
+		out, err := task.Exec(ctx, "app", "curl", "--silent", "--show-error", "--retry", "20", "--retry-all-errors", "--retry-delay", "1",
+			"http://api.virtual.consul")
+		if err != nil || !strings.Contains(out, "Hello from api.") {
+			t.Errorf("web got %q from api: %v", out, err)
+		}
 	}
 }
