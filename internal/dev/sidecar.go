@@ -22,7 +22,9 @@ func (w *world) registerClusterNode(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	node := &api.CatalogRegistration{Node: arn, Address: "127.0.0.1", NodeMeta: map[string]string{"synthetic-node": "true"}, Partition: demoPartition}
+	node := &api.CatalogRegistration{
+		Node: arn, Address: "127.0.0.1", NodeMeta: map[string]string{"synthetic-node": "true"}, Partition: demoPartition,
+	}
 	_, err = client.Catalog().Register(node, new(api.WriteOptions).WithContext(ctx))
 	return "the controller does it on ECS", err
 }
