@@ -109,6 +109,7 @@ func TestDocker_Names(t *testing.T) {
 	t.Run("several ports", w.severalPorts)
 	t.Run("500 names", w.manyNames)
 	t.Run("doctor", w.doctor)
+	t.Run("own name", w.ownName)
 	for _, c := range calls {
 		w.intend(t, c, api.IntentionActionDeny)
 	}
@@ -240,6 +241,22 @@ func (w *namesWorld) newName(t *testing.T) {
 	t.Logf("from the write to the first calls: %v", time.Since(began))
 	if hosts := w.shell(t, "python", "app", "cat /etc/hosts"); strings.Contains(hosts, "elsewhere") {
 		t.Errorf("a name at another port is published:\n%s", hosts)
+	}
+}
+
+// With the sidecar, an unchanged application has a name port. It reaches itself by its name, and never by that of another service.
+func (w *namesWorld) ownName(t *testing.T) {
+	w.setNames(t, configentry.Name{Name: "api", Port: 6379, Service: "api"})
+	task := w.start(t, namedApp{"api", "", 6379, "exec redis-server --save ''", "-kind sidecar -envoy-image="})
+	w.until(t, "api calls itself", func() error {
+		out, err := task.Exec(w.ctx, "app", "redis-cli", "-h", "api", "ping")
+		if !strings.Contains(out, "PONG") {
+			return errors.Join(fmt.Errorf("redis-cli prints %q", out), err)
+		}
+		return nil
+	})
+	if hosts := w.shell(t, "api", "app", "cat /etc/hosts"); strings.Contains(hosts, " redis\n") || !strings.Contains(hosts, " node\n") {
+		t.Errorf("want the name node, and not redis, which has the application's port:\n%s", hosts)
 	}
 }
 
