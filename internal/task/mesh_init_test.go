@@ -70,6 +70,7 @@ func TestMeshInit_WithoutAgent(t *testing.T) {
 	got := strings.Replace(string(text), string(bearer), `"…"`, 1)
 	const want = `{"consul":{"addresses":"127.0.0.1","credentials":{"login":{"authMethod":"iam-ecs-service-token","bearerToken":"…","datacenter":"",` +
 		`"meta":{"consul.hashicorp.com/cluster":"arn:aws:ecs:us-west-2:123456789012:cluster/prod",` +
+		`"consul.hashicorp.com/namespace":"n1",` +
 		`"consul.hashicorp.com/task-id":"0123abcd","team":"x"},"partition":"p1","sharedTokenPath":"DIR/task-token"},"type":"login"},` +
 		`"grpcPort":8503,"serverWatchDisabled":false,"tls":{"disabled":true}},"envoy":{"readyBindAddress":"127.0.0.1","readyBindPort":22000},"logging":{"logLevel":"INFO"},` +
 		`"proxy":{"id":"shop-0123abcd-sidecar-proxy","namespace":"n1","nodeName":"arn:aws:ecs:us-west-2:123456789012:cluster/prod","partition":"p1"},"xdsServer":{"bindAddress":"127.0.0.1"}}`

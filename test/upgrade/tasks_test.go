@@ -72,9 +72,11 @@ func TestTasks_OneToken(t *testing.T) {
 }
 
 // startAWS starts a local AWS for the servers that the test starts afterwards.
-func startAWS(t *testing.T) *awslocal.Server {
+func startAWS(t *testing.T, roles ...awslocal.Role) *awslocal.Server {
 	t.Helper()
-	aws, err := awslocal.New(awslocal.Demo(), awslocal.Options{})
+	fixture := awslocal.Demo()
+	fixture.Accounts[0].Roles = append(fixture.Accounts[0].Roles, roles...)
+	aws, err := awslocal.New(fixture, awslocal.Options{})
 	must(t, err)
 	must(t, aws.Start(t.Context(), "127.0.0.1:0"))
 	t.Cleanup(func() { _ = aws.Close() })

@@ -203,3 +203,11 @@ func TestReconcile_TokenOfATaskWithoutTags(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+func TestRunningTasks_NamespaceWithoutMeshTag(t *testing.T) {
+	c := newCluster(t)
+	want := ecsTask{c.start(map[string]string{ecsconfig.TagPartition: "p", ecsconfig.TagNamespace: "n"}), "p", "n"}
+	if got, err := c.ecs.running(t.Context()); err != nil || len(got) != 1 || got[0] != want {
+		t.Errorf("running() = %v, %v, want %v", got, err, want)
+	}
+}

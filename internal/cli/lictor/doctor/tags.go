@@ -49,7 +49,7 @@ func (d *doctor) checkTags(ctx context.Context, f *findings) {
 		if found, err = d.definition(ctx, client, definition); err == nil && hasMeshTag(found.tags) {
 			lost++
 			f.addWarning(propagate(d.cluster, others[definition]),
-				"tasks of %s lack the tags of their task definition, which the controller needs to clean up after them",
+				"tasks of %s lack the tags of their task definition, from which the controller creates their namespace",
 				taskmeta.ResourceName(definition))
 		}
 	}

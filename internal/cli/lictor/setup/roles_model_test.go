@@ -50,7 +50,7 @@ func randomRoles(r *rand.Rand) (fixture awslocal.Fixture, roles []*modelRole) {
 		account := awslocal.Account{ID: id}
 		for i := range 40 {
 			tags := map[string]string{
-				pick(r, "lictor.cluster", "lictor.cluster", "lictor.cluster", "Lictor.Cluster"): pick(r, "prod", "prod", "staging", "Prod", ""),
+				pick(r, "lictor.cluster", "lictor.cluster", "lictor.cluster", "Lictor.Cluster"): pick(r, "prod", "prod", "prod", "dev", "Prod", ""),
 
 				taskrole.TagServiceName: pick(r, "tagged", "tagged", "Tagged", ""), taskrole.TagNamespace: pick(r, "", "shop"),
 			}
@@ -138,7 +138,7 @@ func TestRoles_Model(t *testing.T) {
 		steps[round%2]()
 		steps[1-round%2]()
 		s.setup(file, "-plan")
-		for range 40 {
+		for range 80 {
 			role, namespace, method := pick(r, roles...), pick(r, "", "", "", "shop"), aclsetup.DefaultServiceMethod
 			way, want := predict([]modelOwner{own, plane}, role, namespace, len(trusted) > 0)
 			if r.IntN(5) == 0 {
