@@ -22,7 +22,7 @@ lictor explain -method POST -header 'x-team: core' web api '/orders?new=1'
 lictor explain -jwt -format json web api /admin`,
 	"lictor export": `lictor export mesh
 lictor export -namespace shop -format json mesh`,
-	"lictor import ecs": `lictor import ecs -cluster prod -config mesh.hcl -o move
+	"lictor import ecs": `lictor import ecs -cluster prod -config mesh.hcl -tool terraform -listen web=trace -o move
 lictor import ecs -from saved -config mesh.hcl -o move`,
 	"lictor import shared-ca": `lictor import shared-ca -from https://old.internal:8501 ca.json
 lictor import shared-ca -from https://old.internal:8501 -from-token-file old.token -from-ca-file old-ca.pem ca.json`,

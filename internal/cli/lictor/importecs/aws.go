@@ -121,7 +121,7 @@ func (r *reader) readServices(ctx context.Context, cluster string) error {
 				}
 			}
 			for _, f := range described.Failures {
-				r.notes = append(r.notes, fmt.Sprintf("could not describe the service %s: %s", resourceID(f.ARN), f.Reason))
+				r.miss("AWS could not describe %s: %s", resourceID(f.ARN), f.Reason)
 			}
 		}
 		fmt.Fprintf(r.env.Err, "Services found: %d\n", len(r.services))
@@ -144,7 +144,7 @@ func (r *reader) readDetails(ctx context.Context, s *ecsService) error {
 		}
 	}
 	var namespaces []string
-	if config, _ := s.connect(); config != nil && strings.HasPrefix(r.connectNamespace(s, config), "arn:") {
+	if config := s.connect(); config != nil && strings.HasPrefix(r.connectNamespace(s, config), "arn:") {
 		namespaces = append(namespaces, r.connectNamespace(s, config))
 	}
 	for _, registry := range s.ServiceRegistries {

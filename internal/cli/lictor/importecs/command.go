@@ -1,5 +1,5 @@
-// Package importecs implements lictor import ecs, which translates ECS services with Service Connect or Cloud Map into task
-// definitions and config entries for the mesh.
+// Package importecs implements lictor import ecs, which translates ECS services with Service Connect or Cloud Map into lines
+// for the tool that deploys them, and config entries for the mesh.
 package importecs
 
 import (
@@ -11,57 +11,82 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strings"
 
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
 	"github.com/lictor/lictor/internal/lib/command"
+	imageregistry "github.com/lictor/lictor/internal/lib/registry"
 )
 
 type options struct {
 	cluster, from, out, namespace string
-	settings                      func() (*taskdefinition.Settings, error)
+	tool, securityGroup           string
+	serviceListen                 map[string]string       // by the name of the service
+	settings                      taskdefinition.Settings // for all services
 }
 
 // Command returns lictor import ecs.
 func Command() *command.Command {
-	var opts options
+	opts := options{serviceListen: map[string]string{}}
+	var readSettings func() (*taskdefinition.Settings, error)
 	return &command.Command{
 		Name: "ecs", Short: "Prepare the migration of ECS services from Service Connect or Cloud Map",
 		Long: "Reads the services of a cluster, or the saved output of aws ecs describe-services and describe-task-definition, and\n" +
 			"changes nothing. It writes these files:\n\n" +
-			"  task-definitions/  the task definitions, with the mesh's containers added\n" +
+			"  README.md          what each service needs, and the steps of the move\n" +
+			"  services/          the lines that add the sidecar to each service, for -tool\n" +
+			"  shared.*           what -tool needs once: one security group, and permissions\n" +
+			"  roles.hcl          the existing task roles, for the servers' list\n" +
 			"  mesh/, names/      config entries and the services' host names, for lictor apply\n" +
-			"  README.md          the migration steps, commands for roles and security groups, and open points\n\n" +
-			"The other flags and the -config file are settings of lictor task-definition, applied to all services.\n" +
-			"-listen applies only where an application and its proxy need the same port.\n" +
-			"-role-path must match role_path of lictor setup.",
+			"  task-definitions/  for -tool pipeline, the task definitions with the sidecar\n\n" +
+			"The other flags and the -config file are settings of lictor task-definition, applied to all services.",
 		Flags: func(fs *flag.FlagSet) {
-			fs.StringVar(&opts.cluster, "cluster", "", "`name` or ARN of the ECS cluster to read")
+			fs.StringVar(&opts.cluster, "cluster", "", "`name` or ARN of the ECS cluster to read, or to select in -from")
 			fs.StringVar(&opts.from, "from", "", "`directory` with saved AWS CLI output; file names do not matter")
 			fs.StringVar(&opts.out, "o", "", "output `directory`; must be new or empty")
 			fs.StringVar(&opts.namespace, "discovery-namespace", "", "import only the services in this `namespace` of Service Connect or Cloud Map")
-			opts.settings = taskdefinition.SettingsFlags(fs)
+			fs.StringVar(&opts.tool, "tool", pipeline, "`name` of the tool that deploys the services: "+join(toolNames()))
+			fs.StringVar(&opts.securityGroup, "security-group", "",
+				"`ID` of the group that all tasks share, such as task_security_group of the module control-plane (default: a new group)")
+			readSettings = taskdefinition.SettingsFlags(fs)
+			listen := fs.Lookup("listen")
+			listen.Value, listen.Usage = listenFlag{listen.Value, opts.serviceListen}, listenUsage
+			fs.Lookup("kind").Usage = "`kind` of task: sidecar or dataplane (default: sidecar, or dataplane with -envoy-image)"
+			fs.Lookup("role-path").Usage = "IAM `path` of the new role for a service that has no task role (default: /)"
 		},
 		Run: func(ctx context.Context, env *command.Env, args []string) error {
 			switch {
 			case len(args) > 0:
 				return command.NoArguments(args)
-			case (opts.cluster == "") == (opts.from == ""):
-				return command.UsageErrorf("exactly one of -cluster and -from is required")
+			case opts.cluster == "" && opts.from == "":
+				return command.UsageErrorf("-cluster or -from is required")
 			case opts.out == "":
 				return command.UsageErrorf("-o is required")
+			case opts.securityGroup != "" && !securityGroupID.MatchString(opts.securityGroup):
+				return command.UsageErrorf("-security-group: %q is not an ID such as sg-0123456789abcdef0", opts.securityGroup)
 			}
+			settings, err := readSettings()
+			if err != nil {
+				return err
+			}
+			if settings.EnvoyImage != "" { // only this kind runs Envoy's own image
+				settings.Kind = cmp.Or(settings.Kind, dataplaneKind)
+			}
+			settings.Kind = cmp.Or(settings.Kind, sidecarKind)
+			settings.Region = cmp.Or(settings.Region, env.Getenv("AWS_REGION"), env.Getenv("AWS_DEFAULT_REGION"))
+			settings.ReadImagesWith(ctx, env.Getenv, imageregistry.ReadConfig)
+			opts.settings, opts.tool = *settings, strings.ToLower(opts.tool)
 			return run(ctx, env, opts)
 		},
 	}
 }
 
+var securityGroupID = regexp.MustCompile(`^sg-[0-9a-f]+$`)
+
 func run(ctx context.Context, env *command.Env, opts options) error {
-	settings, err := opts.settings()
+	err := errors.Join(checkTool(opts.tool, opts.settings), checkSettings(opts.settings))
 	if err != nil {
-		return err
-	}
-	settings.Region = cmp.Or(settings.Region, env.Getenv("AWS_REGION"), env.Getenv("AWS_DEFAULT_REGION"))
-	if err := checkSettings(*settings); err != nil {
 		return err
 	}
 	if existing, err := os.ReadDir(opts.out); len(existing) > 0 {
@@ -73,12 +98,12 @@ func run(ctx context.Context, env *command.Env, opts options) error {
 	if opts.from != "" {
 		in, err = readFiles(opts.from)
 	} else {
-		in, err = readCluster(ctx, env, opts.cluster, settings.Region)
+		in, err = readCluster(ctx, env, opts.cluster, opts.settings.Region)
 	}
 	if err != nil {
 		return err
 	}
-	m, err := newMove(in, *settings, opts.namespace)
+	m, err := newMove(in, opts)
 	if err != nil {
 		return err
 	}
@@ -89,7 +114,7 @@ func run(ctx context.Context, env *command.Env, opts options) error {
 	if err := write(opts.out, files); err != nil {
 		return err
 	}
-	m.summarize(env, opts.out)
+	m.summarize(env.Out)
 	return nil
 }
 
@@ -104,21 +129,4 @@ func write(dir string, files map[string][]byte) error {
 		}
 	}
 	return nil
-}
-
-func (m *move) summarize(env *command.Env, dir string) {
-	points := len(m.notes)
-	for _, s := range m.services {
-		points += len(s.points)
-		if !s.imported() {
-			command.Fprintf(env.Out, "%s: not imported\n", s.ecs.ServiceName)
-		} else if ports := s.collisions(s.settings.NamePorts); len(ports) > 0 {
-			command.Fprintf(env.Out, "%s: the application and its proxy both need port %s, "+
-				"so the new task definition uses listen = %q; README.md explains what to do\n", s.ecs.ServiceName,
-				joinNumbers(ports),
-				s.settings.Listen)
-		}
-	}
-	command.Fprintf(env.Out, "Imported %d of %d services. Open points: %d. Read %s.\n", len(m.imported()), len(m.services), points,
-		filepath.Join(dir, "README.md"))
 }

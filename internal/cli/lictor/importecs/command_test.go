@@ -4,10 +4,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,11 +22,11 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	clitest.Main(m, func() []*command.Command { return []*command.Command{Command()} })
+	clitest.Main(m, func() []*command.Command { return []*command.Command{Command(), taskdefinition.Command()} })
 }
 
 const settings = `server_addr = "https://consul.internal:8501"
-consul_ecs_image = "consul-ecs"
+consul_ecs_image = "123456789012.dkr.ecr.eu-west-1.amazonaws.com/consul-ecs:1"
 https_ca_secret = "arn:aws:secretsmanager:eu-west-1:123456789012:secret:ca"`
 
 // imported runs the command, and returns its result and the written files by name.
@@ -63,38 +65,145 @@ func shopWith(t *testing.T, change func(string) string) string {
 	return dir
 }
 
+var shop = filepath.Join("testdata", "shop")
+
 func TestImport_Shop(t *testing.T) {
-	result, files := imported(t, "-from", filepath.Join("testdata", "shop"))
-	if result.Code != 0 {
-		t.Fatalf("the import exits with %d: %s", result.Code, result.Err)
+	for tool, extension := range extensions {
+		result, files := imported(t, "-from", shop, "-tool", tool, "-listen", "stock=loopback")
+		if result.Code != 0 {
+			t.Fatalf("the import for %s exits with %d: %s", tool, result.Code, result.Err)
+		}
+		all := ""
+		for _, name := range slices.Sorted(maps.Keys(files)) {
+			switch {
+			case strings.HasSuffix(name, ".json"), strings.HasPrefix(name, "services/web"), tool == terraformModules && name == "shared.tf":
+				all += "-- " + name + "\n"
+			case tool == pipeline || strings.HasSuffix(name, extension):
+				all += "-- " + name + "\n" + files[name]
+			}
+		}
+		clitest.Golden(t, tool, result.Out+all)
 	}
-	var names []string
-	for name := range files {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	all := result.Out
-	for _, name := range names {
-		if all += "-- " + name + "\n"; !strings.HasSuffix(name, ".json") {
-			all += files[name]
+}
+
+// The step for a pipeline makes the imported definition from the old one.
+func TestImport_PipelineStep(t *testing.T) {
+	definitions := strings.Split(shopFile(t, "definitions.txt"), "\n")
+	for _, flags := range []string{"", "-login=false -drain=false -tag ${x}", "-kind dataplane -role-path /mesh/ -namespace shop"} {
+		_, files := imported(t, append(strings.Fields(flags), "-from", shop)...)
+		for i, s := range []struct{ name, family string }{{"mailer", "web"}, {"api", "Api"}, {"stock", "stock"}, {"cache", "redis"}} {
+			config, old := clitest.File(t, "s.hcl", files["services/"+s.name+".hcl"]), clitest.File(t, "d.json", definitions[i])
+			result := clitest.Environment{}.Run(t, "task-definition", "-config", config, old)
+			if want := files["task-definitions/"+s.family+".json"]; result.Code != 0 || result.Out != want {
+				t.Errorf("with %q the step for %s writes %s%s\nwant %s", flags, s.name, result.Err, result.Out, want)
+			}
 		}
 	}
-	clitest.Golden(t, "shop", all)
-	for name, parts := range map[string][]string{
-		"Api":     {"envoyproxy/envoy", `\"listen\":\"loopback\"`, `\"ports\":[80,6379,8080,9090]`, "role/consul-ecs/api"},
-		"web-web": {`"family": "web-web"`, "envoyproxy/envoy", "role/consul-ecs/mesh-web"},
+}
+
+func TestImport_Decisions(t *testing.T) {
+	const stock80, stock8080, redis = `"port": 80,`, `"port": 8080,`, `{"containerPort": 6379`
+	for _, tc := range []struct{ name, old, new, flags, file, want string }{
+		{"own name", "", "", "", "README.md", "(as api) | unchanged"},
+		{"another's name", stock80, stock8080, "", "README.md", "(as api) | listen on 127.0.0.1:8080 |"},
+		{"own name for another port", stock80, `"port": 9090,`, "", "README.md", "| stock | listen on 127.0.0.1:8000, 127.0.0.1:9090 |"},
+		{"port of unknown names", "", "", "-name-port 8080", "services/api.hcl", `listen = "loopback"`},
+		{"listen of one", stock80, stock8080, "-listen port:7 -listen API-Service=port:8", "services/api.hcl", `listen = "port:8"`},
+		{"listen of the others", stock80, stock8080, "-listen port:7 -listen web=port:8", "services/api.hcl", `listen = "port:7"`},
+		{"listen unchanged", stock80, stock8080, "-listen api=unchanged", "services/api.hcl", "name_ports = [6379, 9090]\n"},
+		{"dataplane", "", "", "-kind dataplane", "task-definitions/Api.json", `\"listen\":\"loopback\"`},
+		{"dataplane with HTTP", "", "", "-kind dataplane", "task-definitions/Api.json", "envoyproxy/envoy"},
+		{"envoy_image", "", "", "-envoy-image my-envoy", "task-definitions/redis.json", `"image": "my-envoy"`},
+		{"role_path", "", "", "-role-path mesh", "roles.hcl", ":role/mesh/mesh-shop-cache-"},
+		{"role in a namespace", "", "", "-namespace a", "roles.hcl", `role/shared" = ["mailer.a", "web.a"]`},
+		{"appProtocol in Cloud Map", redis, redis + `, "appProtocol": "http"`, "", "mesh/service-defaults/cache.hcl", `Protocol = "tcp"`},
+		{"UDP of an agent", redis + "}]", redis + `}]}, {"name": "x", "image": "amazon/aws-xray-daemon",
+			"portMappings": [{"containerPort": 2000, "protocol": "udp"}]`, "", "names/proxy-defaults.hcl", "cache.shop.local"},
+		{"port not in the table", `"image": "Api"`, `"image": "api:7", "command": ["http://stock/", "https://stock/"],
+			"environment": [{"name": "A", "value": "redis://u:p@Cache.shop.local:8080/0"}]`, "", "README.md",
+			"| check cache.shop.local:8080, stock:443 |"},
+		{"rare settings", "", "", "-tool terraform -tag ${x}", "services/api.tf", `$${x}`},
+		{"existing group", "", "", "-tool cdk -security-group sg-1a", "shared.ts", `taskSecurityGroup: "sg-1a"`},
 	} {
-		for _, part := range parts {
-			clitest.Contains(t, name, files["task-definitions/"+name+".json"], part)
+		dir := shopWith(t, strings.NewReplacer(tc.old, tc.new).Replace)
+		result, files := imported(t, append(strings.Fields(tc.flags), "-from", dir)...)
+		clitest.Contains(t, tc.name+result.Err, files[tc.file], tc.want)
+	}
+}
+
+func TestImport_TwoClusters(t *testing.T) {
+	created := regexp.MustCompile(`mesh-\S+-[0-9a-f]{8}`)
+	_, first := imported(t, "-from", shop)
+	names := unique(created.FindAllString(first["shared.sh"], -1))
+	if len(names) != 2 {
+		t.Fatalf("shared.sh creates %q, want a role, and a name for the policy and the group", names)
+	}
+	for _, cluster := range []string{"eu-west-1:123456789012:cluster/staging", "us-east-1:123456789012:cluster/shop"} {
+		both := shopWith(t, func(text string) string {
+			return text + strings.ReplaceAll(text, "eu-west-1:123456789012:cluster/shop", cluster)
+		})
+		result, _ := imported(t, "-from", both)
+		clitest.Contains(t, "stdout", result.Out, "import each with -cluster")
+		result, second := imported(t, "-from", both, "-cluster", "arn:aws:ecs:"+cluster)
+		clitest.Contains(t, "stdout", result.Out, "Imported 5 of 7")
+		for _, name := range names {
+			if strings.Contains(fmt.Sprint(second), name) {
+				t.Errorf("%s also has %s", cluster, name)
+			}
 		}
 	}
-	if strings.Contains(files["task-definitions/redis.json"], "envoy") {
-		t.Error("redis has Envoy, want the built-in proxy")
+}
+
+func TestImport_NamesWhatIsNotImported(t *testing.T) {
+	const service = `{"serviceName": "extra", "taskDefinition": "extra", "events": [{"message": "EVENT"}]}` + "\n"
+	const definition = `{"family": "extra", "cpu": "256", "memory": "512", "executionRoleArn": "arn:aws:iam::123456789012:role/e",
+		"containerDefinitions": [{"name": "a", "image": "a", "command": ["http://ARG#"]}]}` + "\n"
+	const five, six = "can be missing. Imported: 5,", "can be missing. Imported: 6,"
+	for _, tc := range []struct{ name, text, want, totals string }{
+		{"Windows-1252 in an event", strings.Replace(service, "EVENT", "\xe4", 1) + definition, "Imported", "6 of 8"},
+		{"Windows-1252 in a value", service + strings.Replace(definition, "ARG", "\xe4", 1), "extra: not imported: x: line 3", "5 of 8"},
+		{"warning", "Warning: \"old\n" + service + definition, "x: ignored what is not JSON: line 1 ", six},
+		{"prompt", "[me@shell ~]$ aws\n" + service + "[WARNING] a\n" + definition + "$", "line 1 and 2 more", six},
+		{"comments", "# a\n/* b\nc */" + service + strings.Replace(definition, "]}]}", "],}]} // d", 1), "Imported", "6 of 8"},
+		{"truncated after a warning", "Warning\n" + service[:30], "x was ignored", five},
+		{"empty", "", "x was ignored", five},
+		{"YAML", "services:\n- serviceName: extra\n", "x was ignored", five},
+		{"binary", "\x00\x00\x00\x01", "x was ignored", five},
+		{"other keys", definition + `{"ServiceName": "extra"}`, "x: ignored 1 of 2", five},
+		{"failure", `{"services": [], "failures": [{"arn": "a/extra", "reason": "MISSING"}]}`, "extra: MISSING", five},
+		{"only listed", `{"serviceArns": ["shop/web", "shop/extra"]}`, "is missing: extra\n", five},
+		{"only a definition", definition, "no service uses them: extra\n", "5 of 7"},
+	} {
+		dir := shopWith(t, strings.Clone)
+		if err := os.WriteFile(filepath.Join(dir, "x"), []byte(tc.text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		result, _ := imported(t, "-from", dir)
+		clitest.Contains(t, tc.name+result.Err, result.Out, tc.want)
+		clitest.Contains(t, tc.name, result.Out, tc.totals)
+	}
+}
+
+func TestImport_FortyServices(t *testing.T) {
+	for step, want := range []string{"40 of 40 services, 0 unchanged", "40 of 40 services, 40 unchanged"} {
+		var saved strings.Builder
+		for i := range 40 {
+			fmt.Fprintf(&saved, `{"serviceName": "s%d", "taskDefinition": "s%[1]d", "serviceConnectConfiguration": {"enabled": true,
+				"services": [{"portName": "p", "clientAliases": [{"dnsName": "s%[1]d", "port": %[2]d}]}]}}
+				{"family": "s%[1]d", "cpu": "256", "memory": "512", "taskRoleArn": "%[3]ss%[1]d", "executionRoleArn": "%[3]se",
+				"containerDefinitions": [{"name": "a", "image": "a", "portMappings": [{"name": "p", "containerPort": %[2]d, "appProtocol": "http"}]}]}`,
+				i, 8080+i*step, "arn:aws:iam::123456789012:role/")
+		}
+		result, files := imported(t, "-from", clitest.File(t, "saved", saved.String()))
+		clitest.Contains(t, "stdout", result.Out, want)
+		if words := len(strings.Fields(strings.ReplaceAll(files["README.md"], "|", ""))); words > 550 {
+			t.Errorf("the report has %d words, want a page:\n%s", words, files["README.md"])
+		}
 	}
 }
 
 func TestImport_FormsOfFiles(t *testing.T) {
-	_, want := imported(t, "-from", filepath.Join("testdata", "shop"))
+	_, want := imported(t, "-from", shop)
 	for name, change := range map[string]func(string) string{
 		"Windows": func(text string) string { return "\ufeff" + strings.ReplaceAll(text, "\n", "\r\n") },
 		"PowerShell": func(text string) string {
@@ -117,35 +226,45 @@ func TestImport_FormsOfFiles(t *testing.T) {
 func TestImport_NamesLeftOut(t *testing.T) {
 	for _, tc := range []struct{ name, old, new, absent, want string }{
 		{"two services", `"port": 80, "dnsName": "stock"`, `"port": 8080, "dnsName": "api"`, `"api", Port`,
-			"api:8080 will not go through the mesh"},
+			"stock (api:8080): The name is left out"},
 		{"no host name", `"dnsName": "API"`, `"dnsName": "a\nb"`, `Service = "api"`, "is not a host name"},
 		{"port of the mesh", `"port": 8080`, `"port": 20000`, "20000",
-			"Port 20000 is one of the ports that the mesh reserves in every task (19000, 20000, 20300, 22000)"},
-		{"port out of range", `"port": 8080`, `"port": 70000`, "70000", "Port 70000 is not between 1 and 65535"},
+			"port 20000 is one that the mesh reserves in every task (19000, 20000, 20300, 22000)"},
+		{"port out of range", `"port": 8080`, `"port": 70000`, "70000", "port 70000 is not between 1 and 65535"},
 		{"another port of the name", `"port": 80, "dnsName": "stock"`, `"port": 20000, "dnsName": "api"`, `"api", Port`,
-			"api:8080 will not go through the mesh. The name is also used with port 20000"},
-		{"unknown port", `"portName": "rpc"`, `"portName": "nope"`, "9090", `no TCP port mapping named "nope"`},
+			"(api:8080), stock (api:20000): The name is left out. The name's port 20000"},
+		{"unknown port", `"portName": "rpc"`, `"portName": "nope"`, "9090", "stock (nope): The name is left out"},
 		{"unknown namespace", `"Namespaces"`, `"Other"`, "shop.local", "aws servicediscovery list-namespaces"},
-		{"only SRV", `{"Type": "A"}, `, "", "cache.shop.local", "SRV records of cache.shop.local"},
+		{"only SRV", `{"Type": "A"}, `, "", "cache.shop.local", "no SRV records"},
+		{"UDP", `6379}`, `6379}, {"containerPort": 8125, "protocol": "udp"}`, "cache.shop.local", "has a UDP port"},
+		{"only UDP", `6379}`, `6379, "protocol": "udp"}`, "cache.shop.local", "has a UDP port"},
+		{"range of ports", `6379}`, `6379}, {"containerPortRange": "7000-7005"}`, "cache.shop.local", "containerPortRange"},
 	} {
 		result, files := imported(t, "-from", shopWith(t, strings.NewReplacer(tc.old, tc.new).Replace))
 		if table := files["names/proxy-defaults.hcl"]; result.Code != 0 || strings.Contains(table, tc.absent) {
 			t.Errorf("%s: the import exits with %d %s and writes\n%s\nwant no %s", tc.name, result.Code, result.Err, table, tc.absent)
 		}
 		clitest.Contains(t, tc.name, files["README.md"], tc.want)
+		clitest.Contains(t, tc.name, result.Out, tc.want)
 	}
 }
 
 func TestImport_Errors(t *testing.T) {
-	shop := filepath.Join("testdata", "shop")
 	for want, args := range map[string][]string{
-		"exactly one of -cluster and -from": nil,
-		"has no ECS service":                {"-from", shopWith(t, func(string) string { return "services:\n- serviceName: a\n" })},
-		"services.json: invalid character":  {"-from", shopWith(t, strings.NewReplacer(`"failures":`, `"failures"`).Replace)},
-		"is not a URL":                      {"-from", shop, "-server-addr", "x"},
-		"differ for each task":              {"-from", shop, "-service", "x"},
-		"is not empty":                      {"-from", shop, "-o", shop},
-		"no service is in the namespace":    {"-from", shop, "-discovery-namespace", "x"},
+		"-cluster or -from is required":    nil,
+		"is not one of cdk,":               {"-from", shop, "-tool", "pulumi"},
+		"settings shutdown_delay":          {"-from", shop, "-tool", "CDK", "-shutdown-delay", "1s"},
+		"adds only the sidecar":            {"-from", shop, "-tool", "terraform", "-kind", "dataplane"},
+		`there is no service "x"`:          {"-from", shop, "-listen", "x=trace"},
+		`the mode "x"`:                     {"-from", shop, "-listen", "api=x"},
+		"is not an ID":                     {"-from", shop, "-security-group", "mesh"},
+		"no service is in the cluster":     {"-from", shop, "-cluster", "x"},
+		"has no ECS service":               {"-from", shopWith(t, func(string) string { return "services:\n- serviceName: a\n" })},
+		"services.json: invalid character": {"-from", shopWith(t, strings.NewReplacer(`"failures":`, `"failures"`).Replace)},
+		"is not a URL":                     {"-from", shop, "-server-addr", "ftp://x"},
+		"differ for each task":             {"-from", shop, "-service", "x"},
+		"is not empty":                     {"-from", shop, "-o", shop},
+		"no service is in the namespace":   {"-from", shop, "-discovery-namespace", "x"},
 	} {
 		result, files := imported(t, args...)
 		if result.Code != 1 || !strings.Contains(result.Err, want) || len(files) > 0 {
@@ -219,10 +338,18 @@ func FuzzInput(f *testing.F) {
 		{"family":"a","containerDefinitions":[{"portMappings":[{"containerPort":1}]}]}]}`)
 	f.Fuzz(func(t *testing.T, text string) {
 		in := &input{}
-		if _, err := in.add("f", json.RawMessage(text), 0); err != nil {
-			return
+		values, _, _ := splitJSON([]byte(text))
+		for _, value := range values {
+			if _, err := in.add("f", value, 0); err != nil {
+				return
+			}
 		}
-		if m, err := newMove(in, taskdefinition.Settings{ServerAddr: "http://s", ConsulECSImage: "i", Login: new(false)}, ""); err == nil {
+		settings := taskdefinition.Settings{Kind: sidecarKind, ServerAddr: "http://s", ConsulECSImage: "i", Login: new(false)}
+		for tool := range extensions {
+			m, err := newMove(in, options{tool: tool, settings: settings})
+			if err != nil {
+				return
+			}
 			if _, err := m.files(); err != nil {
 				t.Error(err)
 			}

@@ -21,9 +21,17 @@ const (
 
 // files returns the content of the output directory, by path.
 func (m *move) files() (map[string][]byte, error) {
-	files := map[string][]byte{"README.md": m.report()}
+	files, err := m.toolFiles()
+	if err != nil {
+		return nil, err
+	}
+	if files["README.md"], err = m.report(); err != nil {
+		return nil, err
+	}
+	if m.logsIn() {
+		files["roles.hcl"] = m.roleList()
+	}
 	for _, s := range m.imported() {
-		files[s.definitionFile()] = s.output
 		for _, e := range s.entries() {
 			e.Name = s.name
 			e.Scope = tenancy.Scope{
@@ -39,13 +47,13 @@ func (m *move) files() (map[string][]byte, error) {
 	return files, nil
 }
 
-// definitionFile is safe as a path: Decorate has checked the family.
-func (s *service) definitionFile() string { return "task-definitions/" + s.family + ".json" }
-
 // entries returns the config entries of s, without name and scope.
 func (s *service) entries() []*configentry.Entry {
 	defaults := &configentry.ServiceDefaults{}
-	all := []*configentry.Entry{{Kind: configentry.KindServiceDefaults, ServiceDefaults: defaults}}
+	origin := lictor.Origin{
+		Cluster: s.ecs.clusterName(), Service: s.ecs.ServiceName, Names: len(s.aliases), LoadBalanced: len(s.ecs.LoadBalancers) > 0,
+	}
+	all := []*configentry.Entry{{Kind: configentry.KindServiceDefaults, ServiceDefaults: defaults, Meta: origin.Meta()}}
 	if s.connects {
 		defaults.UpstreamConfig = &configentry.UpstreamConfiguration{Defaults: &configentry.UpstreamConfig{
 			PassiveHealthCheck: &configentry.PassiveHealthCheck{MaxFailures: connectMaxFailures, BaseEjectionTime: new(connectEjection)},
@@ -56,6 +64,9 @@ func (s *service) entries() []*configentry.Entry {
 	}
 	first := s.ports[0]
 	defaults.Protocol = first.protocol
+	if s.cloudMap { // the application may trust 127.0.0.1, from which none of these calls came
+		defaults.LocalSource = configentry.SourceInstance
+	}
 	for _, p := range s.ports[1:] {
 		defaults.Ports = append(defaults.Ports, configentry.PortDefaults{Name: p.name, Protocol: p.protocol})
 	}
@@ -96,7 +107,7 @@ func (m *move) nameTable() []byte {
 			} else if m.settings.Namespace != "" {
 				fmt.Fprintf(&b, ", Namespace = %q", m.settings.Namespace)
 			}
-			b.WriteString(" },\n")
+			b.WriteString(", Fallback = true },\n")
 		}
 	}
 	return []byte(b.String() + "]\n")

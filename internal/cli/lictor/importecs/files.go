@@ -5,12 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/lib/strict"
@@ -34,18 +35,21 @@ func readFiles(dir string) (*input, error) {
 		if hidden && entry.IsDir() {
 			return fs.SkipDir
 		}
-		if info, statErr := os.Stat(path); err != nil || hidden || statErr == nil && !info.Mode().IsRegular() {
+		if err != nil || hidden || entry.IsDir() {
 			return err
 		}
 		name, _ := filepath.Rel(root, path)
 		if path == root {
 			name = entry.Name()
 		}
-		if err := in.readFile(path, name); err != nil {
+		if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+			in.miss("%s was ignored: it is not a regular file", name)
+		} else if err := in.readFile(path, name); err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}
 		return nil
 	})
+	in.findUndescribed()
 	if err == nil && len(in.services) == 0 {
 		in.notes = append(in.notes, "the input "+dir+" has no ECS service description: "+
 			"save the output of aws ecs describe-services --output json as a .json file in that directory")
@@ -54,36 +58,114 @@ func readFiles(dir string) (*input, error) {
 	return in, err
 }
 
-// readFile reads a sequence of JSON values, as a loop in the shell appends them.
+// findUndescribed adds notes about the signs of a missing file: services that are only listed, and definitions without a service.
+func (in *input) findUndescribed() {
+	described, used := map[string]bool{}, map[string]bool{}
+	for _, s := range in.services {
+		family, _, _ := strings.Cut(resourceID(s.definitionID()), ":")
+		described[s.ServiceName], used[family] = true, true
+	}
+	var services, families []string
+	for _, arn := range in.listed {
+		if !described[resourceID(arn)] {
+			services = append(services, resourceID(arn))
+		}
+	}
+	for _, d := range in.definitions {
+		if !used[d.Family] {
+			families = append(families, d.Family)
+		}
+	}
+	if len(services) > 0 {
+		in.miss("these services are listed, but the output of aws ecs describe-services is missing: %s", join(services))
+	}
+	if len(families) > 0 {
+		in.notes = append(in.notes, "these task definitions were ignored, since no service uses them: "+join(families))
+	}
+}
+
+// readFile adds the objects in a file. In an unknown encoding, such as a code page of Windows, it reads the ASCII characters.
 func (in *input) readFile(path, name string) error {
 	raw, err := lictor.ReadBounded(path, maxFileBytes)
 	if err != nil {
 		return err
 	}
-	text, err := textfile.Decode(raw)
-	text = strict.RemoveComments(text)
-	if start := bytes.TrimSpace(text); err != nil || len(start) == 0 || start[0] != '{' && start[0] != '[' {
-		in.notes = append(in.notes, name+" was ignored: it is not JSON; save it with --output json")
-		return nil //nolint:nilerr // a directory can have other files
-	}
-	known := false
-	for decoder := json.NewDecoder(bytes.NewReader(text)); ; {
-		var value json.RawMessage
-		if err := decoder.Decode(&value); errors.Is(err, io.EOF) {
-			break
-		} else if err != nil {
-			return strict.WithPosition(text, err)
+	text, encodingErr := textfile.Decode(raw)
+	if encodingErr != nil {
+		if text, err = textfile.Decode(bytes.ToValidUTF8(raw, []byte(string(utf8.RuneError)))); err != nil {
+			in.miss("%s was ignored: %v", name, err)
+			return nil
 		}
-		found, err := in.add(name, value, 0)
-		if err != nil {
+	}
+	values, skipped, err := splitJSON(text)
+	switch {
+	case err != nil && len(skipped) == 0:
+		return err
+	case err != nil: // a directory can have other files, with lines that resemble JSON
+		in.miss("%s was ignored: it is not JSON: %v", name, err)
+		return nil
+	case len(values) == 0:
+		in.miss("%s was ignored: it is not JSON; save it with --output json", name)
+	case len(skipped) > 0:
+		in.miss("%s: ignored what is not JSON: line %d and %d more", name, skipped[0], len(skipped)-1)
+	}
+	before, unknown := len(in.definitions), 0
+	for _, value := range values {
+		if found, err := in.add(name, value, 0); err != nil {
 			return strict.TypeError(err)
+		} else if !found {
+			unknown++
 		}
-		known = known || found
 	}
-	if !known {
-		in.notes = append(in.notes, name+" was ignored: it describes no service, task definition, cluster or namespace")
+	if unknown > 0 {
+		in.miss("%s: ignored %d of %d JSON values, which describe no service, task definition, cluster or namespace", name, unknown, len(values))
+	}
+	for _, d := range in.definitions[before:] {
+		if encodingErr != nil && bytes.ContainsRune(d.text, utf8.RuneError) {
+			d.err = fmt.Errorf("%s: %w", name, encodingErr)
+		}
 	}
 	return nil
+}
+
+// jsonStart matches the start of an object or a list, but not "[WARNING]" or the prompt of a shell.
+var jsonStart = regexp.MustCompile(`^(\{|\[\s*[\[\]{"/#])`)
+
+// splitJSON returns the JSON values that a loop in the shell has appended, and the numbers of other lines between them, such as
+// warnings and prompts.
+func splitJSON(text []byte) (values []json.RawMessage, skipped []int, err error) {
+	line, hasComments := 1, true
+	advance := func(length int) {
+		line += bytes.Count(text[:length], []byte("\n"))
+		text = text[length:]
+	}
+	for {
+		if advance(len(text) - len(bytes.TrimLeft(text, " \t\n\ufeff"))); len(text) == 0 {
+			return values, skipped, nil
+		}
+		if hasComments && bytes.HasPrefix(text, []byte("/*")) {
+			text, hasComments = strict.RemoveComments(text), false
+			continue
+		}
+		if !jsonStart.Match(text) {
+			other, _, _ := bytes.Cut(text, []byte("\n"))
+			if len(bytes.TrimSpace(strict.RemoveComments(other))) > 0 {
+				skipped = append(skipped, line)
+			}
+			advance(len(other))
+			continue
+		}
+		var value json.RawMessage
+		switch err := json.NewDecoder(bytes.NewReader(text)).Decode(&value); {
+		case err == nil:
+			values = append(values, value)
+			advance(len(value))
+		case hasComments: // only now, since a quote in a warning would make strings look like comments
+			text, hasComments = strict.RemoveComments(text), false
+		default:
+			return nil, skipped, strict.WithPosition(append(bytes.Repeat([]byte("\n"), line-1), text...), err)
+		}
+	}
 }
 
 // add adds the objects in a value, with or without the wrappers that --query removes, and reports whether it had any.
@@ -101,6 +183,16 @@ func (in *input) add(file string, value json.RawMessage, depth int) (found bool,
 		return true, in.addDefinition(value, value)
 	case bytes.HasPrefix(keys["taskDefinition"], []byte("{")):
 		return true, in.addDefinition(keys["taskDefinition"], value)
+	case has("serviceArns"):
+		var page struct{ ServiceARNs []string }
+		err := json.Unmarshal(value, &page)
+		in.listed = append(in.listed, page.ServiceARNs...)
+		return true, err
+	case has("arn") && has("reason"):
+		var failure struct{ ARN, Reason string }
+		err := json.Unmarshal(value, &failure)
+		in.miss("AWS could not describe %s: %s", resourceID(failure.ARN), failure.Reason)
+		return true, err
 	case has("clusterName") && has("clusterArn"):
 		return true, appendDecoded(&in.clusters, value)
 	case has("Name") && bytes.Contains(keys["Arn"], []byte(":namespace")):
@@ -108,7 +200,7 @@ func (in *input) add(file string, value json.RawMessage, depth int) (found bool,
 	case has("Name") && bytes.Contains(keys["Arn"], []byte(":servicediscovery:")):
 		return true, appendDecoded(&in.registries, value)
 	}
-	for _, key := range []string{"services", "service", "clusters", "cluster", "Services", "Service", "Namespaces", "Namespace"} {
+	for _, key := range []string{"services", "service", "clusters", "cluster", "failures", "Services", "Service", "Namespaces", "Namespace"} {
 		if has(key) {
 			inner = append(inner, keys[key])
 		}
@@ -138,7 +230,7 @@ func (in *input) addService(file string, value json.RawMessage) error {
 	if s.ServiceName == "" {
 		s.ServiceName = resourceID(s.ServiceARN)
 	}
-	i := slices.IndexFunc(in.services, func(o *ecsService) bool { return o.ServiceName == s.ServiceName && o.ClusterARN == s.ClusterARN })
+	i := slices.IndexFunc(in.services, func(o *ecsService) bool { return o.ServiceName == s.ServiceName && o.clusterID() == s.clusterID() })
 	switch {
 	case s.Status == "INACTIVE" || s.Status == "DRAINING":
 		in.notes = append(in.notes, fmt.Sprintf("the service %s was ignored: its ECS status is %s", s.ServiceName, s.Status))

@@ -22,7 +22,10 @@ type ecsService struct {
 	ServiceRegistries    []registry
 	LoadBalancers        []struct{ ContainerPort int }
 	NetworkConfiguration struct {
-		AWSVPCConfiguration struct{ SecurityGroups []string }
+		AWSVPCConfiguration struct {
+			Subnets, SecurityGroups []string
+			AssignPublicIP          string
+		}
 	}
 	DeploymentController    struct{ Type string }
 	DeploymentConfiguration struct{ Strategy string }
@@ -54,18 +57,23 @@ type connectService struct {
 	TLS                 map[string]any
 }
 
-// connect returns the settings of Service Connect with their path in the input, nil if it is off.
-func (s *ecsService) connect() (*connectConfig, string) {
-	config, path := s.ServiceConnectConfiguration, "serviceConnectConfiguration"
-	for i, d := range s.Deployments {
+// clusterID returns the ARN or the name of the service's cluster.
+func (s *ecsService) clusterID() string { return cmp.Or(s.ClusterARN, s.Cluster, "default") }
+
+func (s *ecsService) clusterName() string { return resourceID(s.clusterID()) }
+
+// connect returns the settings of Service Connect, nil if it is off.
+func (s *ecsService) connect() *connectConfig {
+	config := s.ServiceConnectConfiguration
+	for _, d := range s.Deployments {
 		if d.Status == "PRIMARY" && d.ServiceConnectConfiguration != nil {
-			config, path = d.ServiceConnectConfiguration, fmt.Sprintf("deployments[%d].serviceConnectConfiguration", i)
+			config = d.ServiceConnectConfiguration
 		}
 	}
 	if config == nil || !config.Enabled {
-		return nil, ""
+		return nil
 	}
-	return config, path
+	return config
 }
 
 // definitionID returns the ARN, FAMILY:REVISION or FAMILY of the task definition. With an external controller a task set has it.
@@ -84,16 +92,18 @@ type definition struct {
 
 	Revision             int
 	ContainerDefinitions []struct {
-		Name, Image  string
-		PortMappings []portMapping
+		Name, Image          string
+		PortMappings         []portMapping
+		Environment, Command json.RawMessage
 	}
 
 	text []byte // as lictor task-definition takes it
+	err  error  // why text is unusable
 }
 
 type portMapping struct {
-	Name, Protocol, AppProtocol string
-	ContainerPort               json.Number // files for Terraform can have it in quotes
+	Name, Protocol, AppProtocol, ContainerPortRange string
+	ContainerPort                                   json.Number // files for Terraform can have it in quotes
 }
 
 func (m portMapping) tcpPort() int {
@@ -127,7 +137,14 @@ type input struct {
 	clusters    []ecsCluster
 	registries  []cloudMapService
 	namespaces  []cloudMapNamespace
-	notes       []string // about what could not be read
+	notes       []string // about what was not imported
+	listed      []string // the ARNs in the output of list-services
+	incomplete  bool     // services can be missing
+}
+
+// miss adds a note about a part of the input that can have had services.
+func (in *input) miss(format string, args ...any) {
+	in.notes, in.incomplete = append(in.notes, fmt.Sprintf(format, args...)), true
 }
 
 // resourceID returns the last part of an ARN, or a name unchanged.
@@ -137,6 +154,9 @@ func resourceID(arn string) string { return arn[strings.LastIndexByte(arn, '/')+
 func (in *input) definition(id string) (found *definition) {
 	family, revision, exact := strings.Cut(resourceID(id), ":")
 	for _, d := range in.definitions {
+		if d.TaskDefinitionARN == id && id != "" {
+			return d
+		}
 		matches := d.Family == family && (!exact || d.Revision == 0 || fmt.Sprint(d.Revision) == revision)
 		if matches && (found == nil || d.Revision > found.Revision) {
 			found = d

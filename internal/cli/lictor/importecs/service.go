@@ -24,17 +24,22 @@ type service struct {
 	name       string
 	discovery  string // its only name in Service Connect or Cloud Map, if it has one
 	connects   bool   // it uses Service Connect
+	cloudMap   bool   // callers reach its tasks directly, by Cloud Map
 	namespaces []string
 	ports      []*port // the first is the default port
 	aliases    []alias
 	points     []point
+	leftOut    []point  // about its names
+	label      string   // the name of the ECS service, with its cluster if the input has several
+	listen     string   // of -listen SERVICE=MODE
+	unlisted   []string // addresses in its definition whose port the name table lacks
+	role       string   // the ARN with which it logs in
+	problem    string   // why it is not imported
 
 	settings taskdefinition.Settings
-	family   string // of the new definition
-	output   []byte // the new definition; nil if the service cannot be imported
-	notes    []string
-	oldRole  string
-	newRole  bool
+	family   string   // of the new definition
+	output   []byte   // the new definition; nil if the service cannot be imported
+	notes    []string // of lictor task-definition
 }
 
 // port is a port that callers use.
@@ -51,14 +56,24 @@ type alias struct {
 	number    int
 	namespace string // of Service Connect; "" for Cloud Map, whose names the whole VPC has
 	to        *port
-	path      string // in the input
+	problem   string // why the name cannot be in the table
 }
 
-// point is what has no equal in the mesh, or needs a decision.
-type point struct{ path, text string }
+func (a alias) address() string { return fmt.Sprint(a.host, ":", a.number) }
 
-func (s *service) open(path, format string, args ...any) {
-	s.points = append(s.points, point{path, fmt.Sprintf(format, args...)})
+// point is what has no equal in the mesh, or needs a decision.
+type point struct {
+	text   string // the same for all services, so that the report has it once
+	detail string // the service's own value, if any
+}
+
+func (s *service) open(detail any, text string) {
+	s.points = append(s.points, point{text: text, detail: fmt.Sprint(detail)})
+}
+
+// leaveOut records why calls to a name will not go through the mesh.
+func (s *service) leaveOut(name, reason string) {
+	s.leftOut = append(s.leftOut, point{text: "The name is left out. " + reason, detail: name})
 }
 
 func (s *service) imported() bool { return s.output != nil }
@@ -68,41 +83,36 @@ func (s *service) servesHTTP() bool {
 }
 
 func newService(in *input, ecs *ecsService) *service {
-	s := &service{ecs: ecs, definition: in.definition(ecs.definitionID())}
-	config, path := ecs.connect()
+	s := &service{ecs: ecs, label: ecs.ServiceName, definition: in.definition(ecs.definitionID())}
+	config := ecs.connect()
 	if s.connects = config != nil; s.connects {
 		s.namespaces = append(s.namespaces, in.connectNamespace(ecs, config))
 	}
 	if s.definition == nil {
-		s.open("taskDefinition", "**Not imported**: the input does not have the task definition %s. Save the output of "+
-			"`aws ecs describe-task-definition --include TAGS` for it.", resourceID(ecs.definitionID()))
+		s.problem = "its task definition is missing: save the output of aws ecs describe-task-definition --include TAGS"
 		return s
 	}
-	s.oldRole = s.definition.TaskRoleARN
 	if s.connects {
-		s.addConnect(config, path)
+		s.addConnect(config)
 	}
-	for i, r := range ecs.ServiceRegistries {
-		s.addRegistry(in, r, fmt.Sprintf("serviceRegistries[%d]", i))
+	for _, r := range ecs.ServiceRegistries {
+		s.addRegistry(in, r)
 	}
-	for i, balancer := range ecs.LoadBalancers {
+	for _, balancer := range ecs.LoadBalancers {
 		if len(s.ports) == 0 && balancer.ContainerPort != 0 {
 			s.port(balancer.ContainerPort)
 		}
-		s.open(fmt.Sprintf("loadBalancers[%d]", i), "A load balancer calls port %d without mutual TLS, bypassing intentions. "+
-			"Keep `outside = \"open\"`, or put a gateway between the load balancer and the service.", balancer.ContainerPort)
+		s.open("", "Calls of a load balancer bypass intentions, so its port stays open.")
 	}
 	if own := s.applicationPorts(); len(s.ports) == 0 && len(own) > 0 {
 		s.port(own[0])
 	}
+	const shifts = "Blue/green and canary deployments do not control mesh traffic, which goes to all healthy tasks: use a service-splitter."
 	if kind := ecs.DeploymentController.Type; kind != "" && kind != "ECS" {
-		s.open("deploymentController.type", "The deployment controller is %s: use it to deploy the new task definition. "+
-			"The mesh sends traffic to all "+
-			"healthy tasks, whichever task set they are in.", kind)
+		s.open(kind, shifts)
 	}
 	if strategy := ecs.DeploymentConfiguration.Strategy; strategy != "" && strategy != "ROLLING" {
-		s.open("deploymentConfiguration.strategy", "The deployment strategy %s does not control mesh traffic, which goes "+
-			"to all healthy tasks. To shift traffic between versions, use service-resolver subsets and a service-splitter.", strategy)
+		s.open(strategy, shifts)
 	}
 	return s
 }
@@ -114,23 +124,26 @@ func (s *service) mappings() (all []portMapping) {
 	return all
 }
 
-// applicationPorts returns the mapped TCP ports, without those of monitoring agents unless there are no others.
-func (s *service) applicationPorts() (ports []int) {
-	var ofAgents []int
+// applicationMappings returns the port mappings without those of monitoring agents, unless there are no other containers.
+func (s *service) applicationMappings() (mappings []portMapping) {
 	onlyAgents := true
 	for _, c := range s.definition.ContainerDefinitions {
-		to := &ofAgents
 		if !taskdefinition.IsAgent(c.Image) {
-			to, onlyAgents = &ports, false
-		}
-		for _, m := range c.PortMappings {
-			if number := m.tcpPort(); number != 0 && !slices.Contains(*to, number) {
-				*to = append(*to, number)
-			}
+			mappings, onlyAgents = append(mappings, c.PortMappings...), false
 		}
 	}
 	if onlyAgents {
-		return ofAgents
+		return s.mappings()
+	}
+	return mappings
+}
+
+// applicationPorts returns the TCP ports of applicationMappings.
+func (s *service) applicationPorts() (ports []int) {
+	for _, m := range s.applicationMappings() {
+		if number := m.tcpPort(); number != 0 && !slices.Contains(ports, number) {
+			ports = append(ports, number)
+		}
 	}
 	return ports
 }
@@ -143,7 +156,6 @@ func (s *service) port(number int) *port {
 	p := &port{name: fmt.Sprint("port-", number), protocol: "tcp", number: number}
 	for _, m := range s.mappings() {
 		if m.tcpPort() == number {
-			p.protocol = cmp.Or(strings.ToLower(m.AppProtocol), p.protocol)
 			if name := meshName(m.Name); name != "" && !slices.ContainsFunc(s.ports, func(o *port) bool { return o.name == name }) {
 				p.name = name
 			}
@@ -153,75 +165,65 @@ func (s *service) port(number int) *port {
 	return p
 }
 
-func (s *service) addConnect(config *connectConfig, path string) {
-	namespace := s.namespaces[0]
-	for i, endpoint := range config.Services {
-		path := fmt.Sprintf("%s.services[%d]", path, i)
+func (s *service) addConnect(config *connectConfig) {
+	for _, endpoint := range config.Services {
 		mappings := s.mappings()
 		m := slices.IndexFunc(mappings, func(m portMapping) bool { return m.Name == endpoint.PortName && m.tcpPort() != 0 })
 		if m < 0 {
-			s.open(path+".portName", "Calls to this endpoint will not go through the mesh. The task definition has no TCP port mapping "+
-				"named %q. Add the mapping or correct `portName`, and import again.", endpoint.PortName)
+			s.leaveOut(endpoint.PortName, "The task definition has no TCP port mapping with this `portName`.")
 			continue
 		}
 		p := s.port(mappings[m].tcpPort())
-		p.connects = true
+		// Only Service Connect acts on appProtocol. Elsewhere it can be wrong without anybody noticing.
+		p.connects, p.protocol = true, cmp.Or(strings.ToLower(mappings[m].AppProtocol), p.protocol)
 		p.requestTimeout = seconds(endpoint.Timeout.PerRequestTimeoutSeconds, defaultRequestTimeout)
 		p.idleTimeout = seconds(endpoint.Timeout.IdleTimeoutSeconds, defaultIdleTimeout)
 		if len(config.Services) == 1 {
 			s.discovery = endpoint.DiscoveryName
 		}
-		s.addAliases(endpoint, p, namespace, path)
-		s.reportEndpoint(endpoint, p, path)
+		s.addAliases(endpoint, p, s.namespaces[0])
+		s.reportEndpoint(endpoint, p)
 	}
 	if len(config.LogConfiguration) > 0 {
-		s.open(path+".logConfiguration", "Not carried over: the mesh's containers use the application's log configuration, "+
-			"or the CloudWatch log group in the setting `log_group`.")
+		s.open("", "The proxy logs where the application does, not to Service Connect's `logConfiguration`.")
 	}
 	if len(config.AccessLogConfiguration) > 0 {
-		s.open(path+".accessLogConfiguration", "Not carried over: to get access logs, set `AccessLogs` in proxy-defaults, which "+
-			"applies to all services.")
+		s.open("", "`accessLogConfiguration` is not carried over: set `AccessLogs` in proxy-defaults.")
 	}
 }
 
-func (s *service) addAliases(endpoint connectService, p *port, namespace, path string) {
+func (s *service) addAliases(endpoint connectService, p *port, namespace string) {
 	if len(endpoint.ClientAliases) == 0 {
-		s.open(path+".clientAliases", "There is no client alias, so callers get no host name for port %d in the mesh.", p.number)
+		s.leaveOut(endpoint.PortName, "The endpoint has no `clientAliases`.")
 	}
-	for i, a := range endpoint.ClientAliases {
-		path, host := fmt.Sprintf("%s.clientAliases[%d]", path, i), a.DNSName
+	for _, a := range endpoint.ClientAliases {
 		if len(a.TestTrafficRules) > 0 {
-			s.open(path+".testTrafficRules", "Not carried over: the mesh does not know which tasks ECS selects for test traffic. Use a "+
-				"service-router with a subset.")
+			s.open("", "`testTrafficRules` are not carried over: use a service-router with a subset.")
 		}
-		if host == "" && (namespace == "" || strings.HasPrefix(namespace, "arn:")) {
-			s.open(path, "Calls to this alias will not go through the mesh. The input lacks the name of its namespace. Add the output of "+
-				"`aws servicediscovery list-namespaces` and, for a cluster's default namespace, of `aws ecs describe-clusters`.")
+		name := cmp.Or(endpoint.DiscoveryName, endpoint.PortName)
+		if a.DNSName == "" && (namespace == "" || strings.HasPrefix(namespace, "arn:")) {
+			s.leaveOut(name, "The namespace is unknown: add the output of `aws servicediscovery list-namespaces` and `aws ecs describe-clusters`.")
 			continue
 		}
-		host = cmp.Or(host, cmp.Or(endpoint.DiscoveryName, endpoint.PortName)+"."+namespace)
-		s.aliases = append(s.aliases, alias{host, a.Port, namespace, p, path})
+		s.aliases = append(s.aliases, alias{host: cmp.Or(a.DNSName, name+"."+namespace), number: a.Port, namespace: namespace, to: p})
 	}
 }
 
-func (s *service) reportEndpoint(endpoint connectService, p *port, path string) {
+func (s *service) reportEndpoint(endpoint connectService, p *port) {
 	switch idle := endpoint.Timeout.IdleTimeoutSeconds; {
 	case p.protocol == "tcp" && idle != nil && *idle > 0:
-		s.open(path+".timeout.idleTimeoutSeconds", "Not carried over: the mesh has no idle timeout for TCP connections.")
+		s.open(p.number, "`idleTimeoutSeconds` is not carried over for TCP.")
 	case p.protocol != "tcp" && p != s.ports[0]:
-		s.open(path,
-			"Service Connect's timeouts and retries are not carried over for port %d: "+
-				"the mesh applies them only to the service's first port, %d.",
-			p.number, s.ports[0].number)
+		s.open(p.number, "Timeouts and retries are carried over only for a service's first port.")
+	case p.protocol != "tcp":
+		s.open("", "**A request can run three times, also a POST**: as in Service Connect, it is retried twice after a 503. "+
+			"If that is unsafe, remove `RetryOnStatusCodes` in `mesh/service-router`.")
 	}
 	if endpoint.IngressPortOverride != 0 {
-		s.open(path+".ingressPortOverride",
-			"Not carried over: port %d is used only by Service Connect. Mesh traffic arrives at the proxy's public listener port.",
-			endpoint.IngressPortOverride)
+		s.open("", "The mesh does not use `ingressPortOverride`.")
 	}
 	if len(endpoint.TLS) > 0 {
-		s.open(path+".tls",
-			"Not carried over: the mesh has its own CA, and always uses mutual TLS. Keep this setting until no caller uses Service Connect.")
+		s.open("", "The mesh has its own CA. Keep Service Connect's `tls` until step 7.")
 	}
 }
 
@@ -232,7 +234,8 @@ func seconds(value *int, otherwise time.Duration) time.Duration {
 	return time.Duration(*value) * time.Second
 }
 
-func (s *service) addRegistry(in *input, r registry, path string) {
+func (s *service) addRegistry(in *input, r registry) {
+	s.cloudMap = true
 	numbers := s.applicationPorts() // an address record stands for all ports
 	if number := cmp.Or(r.ContainerPort, r.Port); number != 0 {
 		numbers = slices.Insert(slices.DeleteFunc(numbers, func(n int) bool { return n == number }), 0, number)
@@ -243,8 +246,8 @@ func (s *service) addRegistry(in *input, r registry, path string) {
 		namespace = in.namespace(registered.namespaceID())
 	}
 	if namespace == nil {
-		s.open(path, "The service's name in Cloud Map is unknown. The input needs the output of `aws servicediscovery "+
-			"get-service --id %s` and of `aws servicediscovery list-namespaces`.", resourceID(r.RegistryARN))
+		s.leaveOut(resourceID(r.RegistryARN), "The name in Cloud Map is unknown: add the output of `aws servicediscovery list-services` "+
+			"and `aws servicediscovery list-namespaces`.")
 		return
 	}
 	s.discovery, s.namespaces = cmp.Or(s.discovery, registered.Name), append(s.namespaces, namespace.Name)
@@ -252,32 +255,45 @@ func (s *service) addRegistry(in *input, r registry, path string) {
 	for _, record := range registered.DNSConfig.DNSRecords {
 		records[record.Type] = true
 	}
-	switch {
+	switch problem := s.unsupportedPorts(); {
 	case len(records) == 0:
-		s.open(path, "%s has no DNS records. Callers of `DiscoverInstances` keep calling the tasks directly.", host)
+		s.leaveOut(host, "It has no DNS records: callers of `DiscoverInstances` reach the tasks directly.")
 	case !records["A"] && !records["AAAA"]:
+		s.leaveOut(host, "It has no address records, and the mesh has no SRV records for it.")
 	case len(numbers) == 0:
-		s.open(path, "Calls to %s will not go through the mesh: the task definition maps no TCP port. "+
-			"Add a mapping, and import again.", host)
+		s.leaveOut(host, cmp.Or(problem, "The task definition maps no TCP port."))
 	default:
 		for _, number := range numbers {
-			s.aliases = append(s.aliases, alias{host, number, "", s.port(number), path})
+			s.aliases = append(s.aliases, alias{host: host, number: number, to: s.port(number), problem: problem})
+		}
+		if records["SRV"] {
+			s.open("", "Callers that look up SRV records keep calling the tasks directly.")
 		}
 	}
-	if records["SRV"] {
-		s.open(path, "Callers that look up the SRV records of %s keep calling the tasks directly: the mesh has no SRV records for it.", host)
-	}
 	if registered.DNSConfig.RoutingPolicy == "WEIGHTED" {
-		s.open(path, "The routing policy WEIGHTED is not carried over: proxies balance over all healthy tasks.")
+		s.open("", "The routing policy WEIGHTED is not carried over: proxies balance over all healthy tasks.")
 	}
 	if len(registered.HealthCheckConfig) > 0 {
-		s.open(path, "The health check of Route 53 is not carried over: the mesh uses the health checks of the containers.")
+		s.open("", "The mesh uses the health checks of the containers, not those of Route 53.")
 	}
+}
+
+// unsupportedPorts returns why the mesh cannot carry all traffic to the task's address, "" if it can.
+func (s *service) unsupportedPorts() string {
+	for _, m := range s.applicationMappings() {
+		switch {
+		case strings.EqualFold(m.Protocol, "udp"):
+			return "The task has a UDP port. The mesh carries only TCP, so datagrams to the name would be lost."
+		case m.ContainerPortRange != "":
+			return "The task has a `containerPortRange`, and the name table has only single ports."
+		}
+	}
+	return ""
 }
 
 var notInName = regexp.MustCompile(`[^a-z0-9_-]+`)
 
-// maxName leaves room for a prefix and a suffix in the 64 characters of a role's name.
+// maxName leaves room for a suffix in a label of DNS.
 const maxName = 54
 
 // meshName returns text as the name of a service or port, "" if nothing of it remains.

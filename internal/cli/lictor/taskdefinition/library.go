@@ -9,9 +9,6 @@ import (
 // Settings are the settings of lictor task-definition, for lictor import ecs.
 type Settings = taskSettings
 
-// DefaultEnvoyImage is the image of Envoy without the setting envoy_image.
-const DefaultEnvoyImage = defaultEnvoyImage
-
 // SettingsFlags registers -config and a flag for each setting. After parsing, the result returns the settings.
 func SettingsFlags(fs *flag.FlagSet) func() (*Settings, error) {
 	flags := flagValues{}

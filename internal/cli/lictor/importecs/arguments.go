@@ -1,0 +1,160 @@
+package importecs
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+)
+
+// argument is a variable of the Terraform module sidecar, or in camel case an option of the CDK library.
+type argument struct {
+	name  string
+	value any
+}
+
+// expression is a value that is written as it is.
+type expression string
+
+func withoutEmpty(all []argument) []argument {
+	return slices.DeleteFunc(all, func(a argument) bool { return a.value == "" })
+}
+
+// meshArguments returns the settings that all services share.
+func (m *move) meshArguments() []argument {
+	t := m.settings
+	address, _ := ecsconfig.ParseServerAddress(t.ServerAddr) // checkSettings has parsed it
+	all := []argument{
+		{"server_addr", address.String()}, {"server_id", t.ServerID},
+		{"consul_ecs_image", t.ConsulECSImage}, {"consul_ecs_envoy_image", t.ConsulECSEnvoyImage},
+	}
+	var group any = m.securityGroup
+	if m.tool == cdk {
+		if m.securityGroup == "" {
+			group = expression("meshGroup.securityGroupId")
+		}
+		name := argument{"name", cmp.Or(t.ServerID, "lictor")} // only tagged roles use it
+		return withoutEmpty(append(all, name, argument{"ca_secret", t.HTTPSCASecret}, argument{"task_security_group", group}))
+	}
+	if m.securityGroup == "" {
+		group = expression("aws_security_group.mesh.id")
+	}
+	return withoutEmpty(append(all, argument{"https_ca_secret", t.HTTPSCASecret}, argument{"ca_secret", t.CASecret},
+		argument{"task_security_group", group}, argument{"name_ports", append([]int{}, m.namePorts()...)}))
+}
+
+// serviceArguments returns the arguments with which the tool adds the same sidecar as lictor task-definition.
+func (m *move) serviceArguments(s *service) ([]argument, error) {
+	var output struct {
+		Memory               any
+		ContainerDefinitions []struct {
+			Name        string
+			Environment []struct{ Name, Value string }
+		}
+	}
+	if err := json.Unmarshal(s.output, &output); err != nil {
+		return nil, err
+	}
+	t, variables, drains := s.settings, map[string]string{}, false
+	for _, c := range output.ContainerDefinitions {
+		drains = drains || c.Name == ecsconfig.DrainContainer
+		for _, v := range c.Environment {
+			if c.Name == ecsconfig.SidecarContainer {
+				variables[v.Name] = v.Value
+			}
+		}
+	}
+	take := func(name string) string {
+		name = "CONSUL_ECS_" + strings.ToUpper(name)
+		defer delete(variables, name)
+		return variables[name]
+	}
+	all := m.firstArguments(s)
+	for _, name := range []string{"listen", "outside", "proxy", "namespace", "partition"} {
+		all = append(all, argument{name, take(name)})
+	}
+	if !drains && len(s.ports) > 0 {
+		all = append(all, argument{"drain", false})
+	}
+	if output.Memory == nil && m.tool != cdk {
+		all = append(all, argument{"reserve_memory", true})
+	}
+	delete(variables, ecsconfig.AddressVariable)
+	for _, name := range []string{"service", "port", "name_ports", "server_id", "binary_dir"} { // the other arguments set these
+		take(name)
+	}
+	if containers := take("health_sync"); len(t.HealthSync) > 0 {
+		variables["CONSUL_ECS_HEALTH_SYNC"] = containers
+	}
+	if len(variables) > 0 {
+		all = append(all, argument{"environment", variables})
+	}
+	return withoutEmpty(all), nil
+}
+
+// firstArguments returns the arguments for the service's name, containers and ports.
+func (m *move) firstArguments(s *service) []argument {
+	all := []argument{{"name", s.name}, {"tag_role", false}}
+	if m.tool != cdk {
+		containers := argument{"container_definitions", expression("local.containers_" + s.name)}
+		if m.tool == terraformModules {
+			containers.name = "container_map"
+		}
+		all = []argument{{"source", "./lictor/deploy/terraform/sidecar"}, {"mesh", expression("local.mesh")}, {"service", s.name}, containers}
+	}
+	if len(s.ports) > 1 {
+		all = append(all, argument{"ports", s.settings.Ports})
+	} else if len(s.ports) == 1 && !slices.Equal(s.applicationPorts(), []int{s.ports[0].number}) {
+		all = append(all, argument{"port", s.ports[0].number})
+	}
+	if !slices.Equal(s.settings.NamePorts, m.namePorts()) {
+		all = append(all, argument{"name_ports", s.settings.NamePorts})
+	} else if m.tool == cdk {
+		all = append(all, argument{"name_ports", expression("meshPorts")})
+	}
+	return all
+}
+
+func literal(value any) string {
+	if e, ok := value.(expression); ok {
+		return string(e)
+	}
+	return jsonText(value)
+}
+
+func terraformText(value any) string {
+	return strings.NewReplacer("${", "$${", "%{", "%%{").Replace(literal(value))
+}
+
+// terraformArguments returns a line for each argument, aligned as by terraform fmt.
+func terraformArguments(indent string, all []argument) string {
+	width, lines := 0, []string{}
+	for _, a := range all {
+		width = max(width, len(a.name))
+	}
+	for _, a := range all {
+		lines = append(lines, fmt.Sprintf("%s%-*s = %s", indent, width, a.name, terraformText(a.value)))
+	}
+	return strings.Join(lines, "\n")
+}
+
+// typeScriptObject returns the members of an object.
+func typeScriptObject(separator string, all []argument) string {
+	var members []string
+	for _, a := range all {
+		words := strings.Split(a.name, "_")
+		for i := 1; i < len(words); i++ {
+			words[i] = capitalized(words[i])
+		}
+		members = append(members, strings.Join(words, "")+": "+literal(a.value))
+	}
+	return strings.Join(members, separator)
+}
+
+func capitalized(word string) string {
+	first := min(1, len(word))
+	return strings.ToUpper(word[:first]) + word[first:]
+}

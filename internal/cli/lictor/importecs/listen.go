@@ -1,0 +1,114 @@
+package importecs
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+)
+
+// listenUnchanged is the mode for a service that calls no other service at its own ports.
+const listenUnchanged = "unchanged"
+
+const listenUsage = "`mode` for the applications whose port another service's name needs: loopback (default), port:N or trace. " +
+	"SERVICE=MODE sets it for one service, and SERVICE=unchanged is for one that calls no name at that port; can be repeated"
+
+// listenFlag extends -listen of lictor task-definition by SERVICE=MODE.
+type listenFlag struct {
+	all       flag.Value
+	byService map[string]string
+}
+
+func (listenFlag) String() string { return "" }
+
+func (f listenFlag) Set(text string) error {
+	name, mode, ok := strings.Cut(strings.ToLower(text), "=")
+	if !ok {
+		return f.all.Set(text)
+	}
+	if mode == "" || mode != listenUnchanged && (ecsconfig.Application{Listen: mode}).Check() != nil {
+		return fmt.Errorf("the mode %q is not loopback, port:N, trace or %s", mode, listenUnchanged)
+	}
+	f.byService[name] = mode
+	return nil
+}
+
+// assignListen finds the services of -listen SERVICE=MODE, by their name in the mesh or else in ECS.
+func (m *move) assignListen() error {
+	byName := map[string]*service{}
+	for _, s := range m.services {
+		byName[strings.ToLower(s.label)] = s
+	}
+	for _, s := range m.services {
+		byName[s.name] = s
+	}
+	for _, name := range slices.Sorted(maps.Keys(m.serviceListen)) {
+		if byName[name] == nil {
+			return fmt.Errorf("-listen: there is no service %q: choose one of %s", name, join(slices.Collect(maps.Keys(byName))))
+		}
+		byName[name].listen = m.serviceListen[name]
+	}
+	return nil
+}
+
+// collisions returns the ports at which the task listens, and which its proxy needs for names. The sidecar needs none for a name
+// that leads to the same port of the task itself.
+func (m *move) collisions(s *service) []int {
+	needed := slices.Clone(m.settings.NamePorts)
+	for _, callee := range m.services {
+		for _, a := range callee.aliases {
+			if callee != s || a.to.number != a.number || m.settings.Kind == dataplaneKind {
+				needed = append(needed, a.number)
+			}
+		}
+	}
+	return slices.DeleteFunc(unique(needed), func(number int) bool {
+		return !slices.ContainsFunc(s.mappings(), func(m portMapping) bool { return m.tcpPort() == number }) &&
+			!slices.ContainsFunc(s.ports, func(p *port) bool { return p.number == number })
+	})
+}
+
+// setListen keeps listen and outside in t only if s needs them.
+func (m *move) setListen(s *service, t *taskdefinition.Settings) {
+	if len(s.ports) == 0 || len(s.ecs.LoadBalancers) > 0 {
+		t.Outside = ""
+	}
+	switch collisions := m.collisions(s); {
+	case s.listen == listenUnchanged:
+		t.Listen, t.Outside = "", ""
+		t.NamePorts = slices.DeleteFunc(t.NamePorts, func(port int) bool { return slices.Contains(collisions, port) })
+	case s.listen != "" || len(collisions) > 0 || t.Outside == ecsconfig.OutsideClosed:
+		t.Listen = cmp.Or(s.listen, t.Listen, ecsconfig.ListenLoopback)
+	default:
+		t.Listen, t.Outside = "", ""
+	}
+}
+
+// newAddresses returns where the application has to listen from now on; nothing if it needs no change.
+func (s *service) newAddresses() (addresses []string) {
+	t := s.settings
+	if moved := (ecsconfig.Application{Listen: t.Listen}).MovedPort(); moved != 0 && t.Outside == ecsconfig.OutsideClosed {
+		return []string{fmt.Sprint("127.0.0.1:", moved)}
+	} else if moved != 0 {
+		return []string{fmt.Sprint("port ", moved)}
+	}
+	if t.Listen != ecsconfig.ListenLoopback {
+		return nil
+	}
+	for i, p := range s.ports {
+		if i == 0 || t.Outside == ecsconfig.OutsideClosed || slices.Contains(t.NamePorts, p.number) {
+			addresses = append(addresses, fmt.Sprint("127.0.0.1:", p.number))
+		}
+	}
+	for _, m := range s.mappings() {
+		if slices.Contains(t.NamePorts, m.tcpPort()) {
+			addresses = append(addresses, fmt.Sprint("127.0.0.1:", m.tcpPort()))
+		}
+	}
+	return addresses
+}

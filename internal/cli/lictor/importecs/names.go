@@ -1,0 +1,100 @@
+package importecs
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+)
+
+// aliasUse is an alias with its service.
+type aliasUse struct {
+	alias
+	service *service
+}
+
+// checkAliases removes the names that the table cannot have, or that would lead a caller to another service than today.
+func (m *move) checkAliases() {
+	uses := map[string][]aliasUse{}
+	for _, s := range m.services {
+		for i := range s.aliases {
+			a := &s.aliases[i]
+			a.host = strings.TrimSuffix(strings.ToLower(a.host), ".")
+			uses[a.host] = append(uses[a.host], aliasUse{*a, s})
+		}
+	}
+	for _, s := range m.services {
+		seen := map[string]bool{}
+		s.aliases = slices.DeleteFunc(s.aliases, func(a alias) bool {
+			problem := m.hostProblem(uses[a.host])
+			if problem != "" {
+				s.leaveOut(a.address(), problem)
+			}
+			repeated := seen[a.address()]
+			seen[a.address()] = true
+			return problem != "" || repeated
+		})
+	}
+}
+
+// hostProblem returns why a host name cannot be in the table, "" if it can. A name moves with all of its ports or with none.
+func (m *move) hostProblem(uses []aliasUse) string {
+	if err := configentry.CheckHostname(uses[0].host); err != nil {
+		return err.Error() + "."
+	}
+	reserved := append(taskdefinition.DataplanePorts(), cmp.Or(m.settings.PublicPort, ecsconfig.DefaultPublicPort))
+	for _, a := range uses {
+		switch {
+		case a.problem != "":
+			return a.problem
+		case a.number < 1 || a.number > 65535:
+			return fmt.Sprintf("The name's port %d is not between 1 and 65535.", a.number)
+		case slices.Contains(reserved, a.number):
+			return fmt.Sprintf("The name's port %d is one that the mesh reserves in every task (%s).", a.number, join(reserved))
+		case slices.ContainsFunc(uses, func(b aliasUse) bool { return b.service != a.service && b.namespace != a.namespace }):
+			return "Two namespaces have this name: import each with `-discovery-namespace` and its own `-namespace`."
+		case slices.ContainsFunc(uses, func(b aliasUse) bool { return b.number == a.number && b.to != a.to }):
+			return "The name has two destinations at one port: use a service-splitter."
+		}
+	}
+	return ""
+}
+
+// namePorts returns the ports of all names, since any service may call any other.
+func (m *move) namePorts() []int {
+	ports := slices.Clone(m.settings.NamePorts)
+	for _, s := range m.services {
+		for _, a := range s.aliases {
+			ports = append(ports, a.number)
+		}
+	}
+	return unique(ports)
+}
+
+// addressInText matches [SCHEME://][USER@]HOST[:PORT], in lower case.
+var addressInText = regexp.MustCompile(`(?:([a-z]+)://)?(?:[^\s"/@]+@)?([a-z0-9_.-]+)(?::([0-9]+)\b)?`)
+
+// findUnlisted finds the addresses in the environment and the commands of s whose name is in the table with other ports only.
+func (m *move) findUnlisted(s *service) {
+	table := map[string][]string{}
+	for _, callee := range m.services {
+		for _, a := range callee.aliases {
+			table[a.host] = append(table[a.host], strconv.Itoa(a.number))
+		}
+	}
+	defaultPorts := map[string]string{"http": "80", "https": "443"}
+	for _, c := range s.definition.ContainerDefinitions {
+		for _, match := range addressInText.FindAllStringSubmatch(strings.ToLower(string(c.Environment)+string(c.Command)), -1) {
+			host, port := strings.TrimSuffix(match[2], "."), cmp.Or(match[3], defaultPorts[match[1]])
+			if port != "" && table[host] != nil && !slices.Contains(table[host], port) {
+				s.unlisted = append(s.unlisted, host+":"+port)
+			}
+		}
+	}
+}

@@ -1,0 +1,49 @@
+package importecs
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"strings"
+
+	"github.com/lictor/lictor/internal/cli/lictor"
+	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
+	"github.com/lictor/lictor/internal/lib/strict"
+)
+
+// settingsFile returns a file for lictor task-definition -config.
+func settingsFile(settings taskdefinition.Settings) []byte {
+	file, all := strict.NewObject(), reflect.ValueOf(settings)
+	for i := range all.NumField() {
+		key, value := all.Type().Field(i).Tag.Get("json"), all.Field(i)
+		switch {
+		case key == "" || key == "-" || value.IsZero():
+		case value.Kind() == reflect.Slice:
+			list := []any{}
+			for _, element := range value.Seq2() {
+				list = append(list, element.Interface())
+			}
+			file.Set(key, list)
+		default:
+			file.Set(key, reflect.Indirect(value).Interface())
+		}
+	}
+	return lictor.HCL(file)
+}
+
+// otherNetwork returns the start of --network-configuration, to which the script appends the mesh's security group. It is "" if
+// aws ecs update-service cannot deploy the service, or would replace settings that are unknown.
+func (m *move) otherNetwork(s *service) string {
+	network := s.ecs.NetworkConfiguration.AWSVPCConfiguration
+	if cmp.Or(s.ecs.DeploymentController.Type, "ECS") != "ECS" || len(network.Subnets) == 0 || len(network.SecurityGroups) == 0 {
+		return ""
+	}
+	text := fmt.Sprintf("awsvpcConfiguration={subnets=[%s],assignPublicIp=%s,securityGroups=[",
+		strings.Join(network.Subnets, ","), cmp.Or(network.AssignPublicIP, "DISABLED"))
+	for _, group := range network.SecurityGroups {
+		if group != m.securityGroup {
+			text += group + ","
+		}
+	}
+	return text
+}

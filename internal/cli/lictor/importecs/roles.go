@@ -1,0 +1,116 @@
+package importecs
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/lictor/lictor/internal/cli/lictor"
+	"github.com/lictor/lictor/internal/lib/strict"
+)
+
+func (m *move) logsIn() bool { return m.settings.Login == nil || *m.settings.Login }
+
+// resourceName returns the name of a new role, policy or security group, of at most 64 characters. Names in IAM are unique in an
+// account, so a hash keeps other clusters, regions and meshes from sharing it.
+func (m *move) resourceName(s *service, subject string) string {
+	t := m.settings
+	hash := sha256.Sum256(fmt.Appendln(nil, s.ecs.clusterID(), t.ServerAddr, t.Partition, t.Namespace, subject))
+	name := strings.ReplaceAll(meshName("mesh-"+s.ecs.clusterName()+"-"+subject), "_", "-") // an export of CloudFormation has no _
+	return fmt.Sprintf("%s-%x", name, hash[:4])
+}
+
+func (m *move) newRolePath() string {
+	return strings.Replace("/"+strings.Trim(m.settings.RolePath, "/")+"/", "//", "/", 1)
+}
+
+// taskRole returns the ARN of the task role of s, or of a new one if it has none.
+func (m *move) taskRole(s *service) (string, error) {
+	role, t := s.definition.TaskRoleARN, m.settings
+	if strings.HasPrefix(role, "arn:") {
+		return role, nil
+	}
+	partition, account := accountOf(s.ecs.ServiceARN, s.definition.TaskDefinitionARN, s.definition.ExecutionRoleARN,
+		t.ExecutionRole, t.CASecret, t.HTTPSCASecret)
+	if account == "" {
+		return "", errors.New("no ARN in the input has the AWS account ID for its task role")
+	}
+	path := "/" // ECS also accepts the name of a role
+	if role == "" {
+		path, role = m.newRolePath(), m.resourceName(s, s.name)
+	}
+	return fmt.Sprintf("arn:%s:iam::%s:role%s%s", partition, account, path, role), nil
+}
+
+// roleList returns the setting roles, which lictor setup and the module control-plane share.
+func (m *move) roleList() []byte {
+	file, roles := strict.NewObject(), strict.NewObject()
+	for _, s := range m.imported() {
+		names, _ := roles.At[s.role].([]any)
+		roles.Set(s.role, append(names, strings.TrimSuffix(s.name+"."+m.settings.Namespace, ".")))
+	}
+	file.Set("roles", roles)
+	const header = "# Add this to the module control-plane, or to the file of lictor setup. The roles need no change.\n" +
+		"# Every task with one of these roles can log in as its services, also a task of another ECS cluster.\n"
+	return append([]byte(header), lictor.HCL(file)...)
+}
+
+// executionRoles returns the names of the roles with which ECS starts the tasks.
+func (m *move) executionRoles() (names []string) {
+	for _, s := range m.imported() {
+		if role := cmp.Or(s.definition.ExecutionRoleARN, s.settings.ExecutionRole); role != "" {
+			names = append(names, resourceID(role))
+		}
+	}
+	return unique(names)
+}
+
+type policy struct {
+	Version   string
+	Statement []statement
+}
+
+type statement struct {
+	Effect           string
+	Action, Resource []string
+}
+
+var imageInECR = regexp.MustCompile(`^([0-9]{12})\.dkr[.-]ecr(?:-fips)?\.([a-z0-9-]+)\.[^/]+/([^:@]+)`)
+
+// executionPolicy allows reading the mesh's secrets, and pulling its images from ECR.
+func (m *move) executionPolicy() policy {
+	p, t := policy{Version: "2012-10-17"}, m.settings
+	allow := func(resources []string, actions ...string) {
+		p.Statement = append(p.Statement, statement{"Allow", actions, unique(resources)})
+	}
+	partition, _ := accountOf(m.services[0].ecs.ServiceARN, t.CASecret, t.HTTPSCASecret)
+	prefix := "arn:" + cmp.Or(partition, "aws")
+	for _, secret := range unique([]string{t.CASecret, t.HTTPSCASecret}) {
+		switch parts := strings.Split(secret, ":"); {
+		case secret == "":
+		case len(parts) < 6:
+			allow([]string{prefix + ":ssm:*:*:parameter/" + strings.TrimPrefix(secret, "/")}, "ssm:GetParameters")
+		case parts[2] == "secretsmanager": // without a key or a version after the ARN, which can lack its suffix
+			arn := strings.Join(parts[:min(len(parts), 7)], ":")
+			allow([]string{arn, arn + "-??????"}, "secretsmanager:GetSecretValue")
+		default:
+			allow([]string{secret}, "ssm:GetParameters")
+		}
+	}
+	var repositories []string
+	for _, image := range []struct{ name, suffix string }{
+		{t.ConsulECSImage, ""}, {t.ConsulECSImage, "-envoy"}, {t.ConsulECSEnvoyImage, ""}, {t.EnvoyImage, ""},
+	} {
+		if match := imageInECR.FindStringSubmatch(image.name); match != nil {
+			repositories = append(repositories, fmt.Sprintf("%s:ecr:%s:%s:repository/%s%s", prefix, match[2], match[1], match[3], image.suffix))
+		}
+	}
+	if len(repositories) > 0 {
+		allow([]string{"*"}, "ecr:GetAuthorizationToken")
+		allow(repositories, "ecr:BatchCheckLayerAvailability", "ecr:BatchGetImage", "ecr:GetDownloadUrlForLayer")
+	}
+	return p
+}

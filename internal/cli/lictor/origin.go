@@ -1,0 +1,40 @@
+package lictor
+
+import (
+	"strconv"
+	"strings"
+)
+
+// Origin describes the ECS service from which a service was imported. lictor import ecs records it in the Meta of the
+// service-defaults, so that lictor doctor -move also knows the services that have no task in the mesh.
+type Origin struct {
+	Cluster, Service string // names in ECS
+	Names            int    // the number of its entries in the complete name table
+	LoadBalanced     bool
+}
+
+const (
+	originService      = "lictor-ecs-service"
+	originNames        = "lictor-ecs-names"
+	originLoadBalanced = "lictor-ecs-load-balanced"
+)
+
+// Meta returns o as the Meta of a config entry.
+func (o Origin) Meta() map[string]string {
+	meta := map[string]string{originService: o.Cluster + "/" + o.Service, originNames: strconv.Itoa(o.Names)}
+	if o.LoadBalanced {
+		meta[originLoadBalanced] = "true"
+	}
+	return meta
+}
+
+// ParseOrigin is the inverse of Meta. ok is false if meta names no ECS service.
+func ParseOrigin(meta map[string]string) (o Origin, ok bool) {
+	o.Cluster, o.Service, ok = strings.Cut(meta[originService], "/")
+	var err error
+	if o.Names, err = strconv.Atoi(meta[originNames]); err != nil {
+		o.Names = 1 // without a number, the switch must not count as done
+	}
+	o.LoadBalanced = meta[originLoadBalanced] == "true"
+	return o, ok
+}
