@@ -80,6 +80,7 @@ type doctorOptions struct {
 	agentAddr     string
 	format        string
 	all           bool
+	move          bool
 	timeout       time.Duration
 	region        string
 	cluster       string
@@ -100,6 +101,8 @@ func (o *doctorOptions) register(fs *flag.FlagSet) {
 	fs.StringVar(&o.agentAddr, "agent-addr", "", "`address` of the task's agent (default: 127.0.0.1:8500 inside a task, otherwise none)")
 	fs.StringVar(&o.format, "format", "pretty", "output `format`: pretty or json")
 	fs.BoolVar(&o.all, "all", false, "print all findings, not only errors and warnings")
+	fs.BoolVar(&o.move, "move", false, "in place of the checks, show for each service of lictor import ecs its step, what holds it back, "+
+		"and the next command; exit with 2 until all are enforced")
 	fs.DurationVar(&o.timeout, "timeout", 10*time.Second,
 		"timeout of each check, multiplied by "+strconv.Itoa(allTasks)+" for checks that read all tasks")
 	fs.StringVar(&o.region, "region", "", "AWS `region` (default: from the AWS configuration or the task)")
@@ -140,6 +143,9 @@ func Command() *command.Command {
 				return fmt.Errorf("Unknown format: %s (use pretty or json)", o.format)
 			}
 			d := &doctor{doctorOptions: o, env: env, now: time.Now}
+			if o.move {
+				return d.runMove(ctx)
+			}
 			return d.run(ctx)
 		},
 	}

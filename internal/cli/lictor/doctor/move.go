@@ -1,0 +1,208 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/cli/lictor"
+	"github.com/lictor/lictor/internal/lib/awsapi"
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/observed"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// moveState is what the servers and ECS report about a move from Service Connect or Cloud Map.
+type moveState struct {
+	services   []*movingService
+	intentions []*configentry.Entry
+	observed   observed.List
+}
+
+// movingService is a service of lictor import ecs.
+type movingService struct {
+	id      configentry.Service
+	origin  lictor.Origin
+	tasks   []*ecsTask // that ECS wants to run
+	proxies []*api.AgentService
+	names   []configentry.Name // its entries in the name table
+}
+
+// runMove implements -move.
+func (d *doctor) runMove(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, allTasks*d.timeout)
+	defer cancel()
+	f := &findings{}
+	for _, connect := range []func(context.Context, *findings){d.checkTask, d.checkServers, d.checkCredentials} {
+		connect(ctx, f)
+		if i := slices.IndexFunc(f.list, func(f finding) bool { return f.Severity == failure }); i >= 0 {
+			return fmt.Errorf("%s; %s", f.list[i].What, f.list[i].Remedy)
+		}
+	}
+	if d.aws == nil {
+		return errors.New("-move needs AWS credentials to find the tasks without the mesh: set AWS_PROFILE, or log in to AWS")
+	}
+	state, err := d.readMove(ctx)
+	if err != nil {
+		return err
+	}
+	var all []moveProgress
+	for _, s := range state.services {
+		if (d.cluster == "" || taskmeta.ResourceName(d.cluster) == s.origin.Cluster) &&
+			(d.role == "" || d.role == s.id.Name || d.role == s.origin.Service) {
+			all = append(all, state.progress(s))
+		}
+	}
+	if len(all) == 0 {
+		return errors.New("no imported service found: run lictor import ecs and then " + applyMesh + ", or check -cluster and -role")
+	}
+	return d.showMove(all)
+}
+
+func (d *doctor) showMove(all []moveProgress) error {
+	width, enforced := 0, 0
+	for _, p := range all {
+		if width = max(width, len(p.Service)); p.Step >= enforceStep {
+			enforced++
+		}
+	}
+	if d.format == "json" {
+		if err := command.PrintIndented(d.env, map[string]any{"Services": all}); err != nil {
+			return err
+		}
+	} else {
+		for _, p := range all {
+			line := fmt.Sprintf("%-*s  %d %-11s  %s", width, p.Service, p.Step, p.Reached, p.Obstacle)
+			command.Fprintf(d.env.Out, "%s\n", strings.TrimSpace(line))
+			for _, next := range p.Next {
+				command.Fprintf(d.env.Out, "%s  → %s\n", strings.Repeat(" ", width), next)
+			}
+		}
+		command.Fprintf(d.env.Out, "\n%d of %s at step %d or later. Paths are relative to the directory of the import.\n",
+			enforced, plural(len(all), "service"), enforceStep)
+	}
+	if enforced < len(all) {
+		return command.ExitCode(warningCode)
+	}
+	return nil
+}
+
+// readMoveEntries returns the service-defaults, service-intentions and proxy-defaults of the partition.
+func (d *doctor) readMoveEntries(ctx context.Context) (map[configentry.Kind][]*configentry.Entry, error) {
+	var namespaces []api.Namespace
+	if err := d.readComplete(ctx, "/v1/namespaces", tenancy.DefaultName, &namespaces); err != nil {
+		return nil, err
+	}
+	type list struct {
+		kind      configentry.Kind
+		namespace string
+	}
+	lists := []list{{configentry.KindProxyDefaults, tenancy.DefaultName}, {configentry.KindServiceIntentions, tenancy.Wildcard}}
+	for _, n := range namespaces {
+		lists = append(lists, list{configentry.KindServiceDefaults, n.Name}, list{configentry.KindServiceIntentions, n.Name})
+	}
+	entries := map[configentry.Kind][]*configentry.Entry{}
+	for _, l := range lists {
+		var texts []json.RawMessage
+		if err := d.readComplete(ctx, "/v1/config/"+string(l.kind), l.namespace, &texts); err != nil {
+			return nil, err
+		}
+		for _, text := range texts {
+			e, err := configentry.DecodeJSON(text)
+			if err != nil {
+				return nil, fmt.Errorf("cannot read an entry of %s: %w", l.kind, err)
+			}
+			e.Partition, e.Namespace = cmp.Or(e.Partition, tenancy.DefaultName), cmp.Or(e.Namespace, tenancy.DefaultName)
+			entries[e.Kind] = append(entries[e.Kind], e)
+		}
+	}
+	return entries, nil
+}
+
+func (d *doctor) readMove(ctx context.Context) (*moveState, error) {
+	entries, err := d.readMoveEntries(ctx)
+	if err != nil {
+		return nil, err
+	}
+	state := &moveState{intentions: entries[configentry.KindServiceIntentions]}
+	for _, e := range entries[configentry.KindServiceDefaults] {
+		origin, ok := lictor.ParseOrigin(e.Meta)
+		if !ok {
+			continue
+		}
+		s := &movingService{id: configentry.Service{Name: tenancy.Fold(e.Name), Scope: e.Scope}, origin: origin}
+		for _, table := range entries[configentry.KindProxyDefaults] {
+			for _, n := range table.ProxyDefaults.Names {
+				if n.Destination(e.Partition) == s.id {
+					s.names = append(s.names, n)
+				}
+			}
+		}
+		if err := d.readInstances(ctx, s); err != nil {
+			return nil, err
+		}
+		state.services = append(state.services, s)
+	}
+	return state, d.readComplete(ctx, "/v1/connect/intentions/observed", tenancy.Wildcard, &state.observed)
+}
+
+const movePermissions = "-move needs a token that reads all nodes, services and intentions"
+
+// readComplete reads a list. A filtered list is an error, since it can hide an obstacle.
+func (d *doctor) readComplete(ctx context.Context, path, namespace string, out any) error {
+	query := url.Values{"ns": {namespace}, "partition": {cmp.Or(d.partition, tenancy.DefaultName)}}
+	header, err := d.servers.call(ctx, http.MethodGet, path, query, nil, out)
+	switch {
+	case denied(err) || header.Get("X-Consul-Results-Filtered-By-ACLs") == "true" || d.servers.token == "" && d.needsTokens(ctx):
+		return errors.New(movePermissions)
+	case err != nil:
+		return fmt.Errorf("cannot read %s: %w", path, err)
+	}
+	return nil
+}
+
+// readInstances reads the healthy proxies of s from the catalog, and its tasks from ECS.
+func (d *doctor) readInstances(ctx context.Context, s *movingService) error {
+	q := queryOptions(ctx)
+	q.Partition, q.Namespace = s.id.Partition, s.id.Namespace
+	healthy, meta, err := d.servers.client.Health().Connect(s.id.Name, "", true, q)
+	if err != nil {
+		return fmt.Errorf("cannot read the instances of %s: %w", s.id, err)
+	} else if meta.ResultsFilteredByACLs {
+		return errors.New(movePermissions)
+	}
+	for _, instance := range healthy {
+		if instance.Service.Proxy != nil {
+			s.proxies = append(s.proxies, instance.Service)
+		}
+	}
+	ecs, err := awsapi.NewECS(ctx, d.aws.config, "")
+	if err != nil {
+		return err
+	}
+	tasks, err := d.tasksOf(ctx, ecs, s.origin.Cluster, "RUNNING")
+	if err != nil {
+		return fmt.Errorf("cannot read the tasks of ECS cluster %s in %s: %w", s.origin.Cluster, d.aws.config.Region, err)
+	}
+	s.tasks = slices.DeleteFunc(slices.Clone(tasks), func(t *ecsTask) bool { return t.Group != "service:"+s.origin.Service })
+	return nil
+}
+
+func countFunc[T any](list []T, matches func(T) bool) (n int) {
+	for _, element := range list {
+		if matches(element) {
+			n++
+		}
+	}
+	return n
+}

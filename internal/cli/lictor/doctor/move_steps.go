@@ -1,0 +1,209 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/awsapi"
+	"github.com/lictor/lictor/internal/lib/shellquote"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/observed"
+	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+)
+
+const (
+	enforceStep = 6
+	applyMesh   = "lictor apply -owner import mesh"
+)
+
+// moveProgress is the position of a service in the steps of docs/start/from-service-connect.md.
+type moveProgress struct {
+	Service  string
+	Step     int // it and all earlier steps are complete
+	Reached  string
+	Obstacle string   `json:",omitempty"` // to the next step
+	Next     []string `json:",omitempty"`
+}
+
+func (m *moveState) progress(s *movingService) moveProgress {
+	p := moveProgress{Service: s.id.String(), Step: 1, Reached: "prepared"}
+	for _, step := range []struct {
+		reached string
+		check   func(*movingService) (obstacle string, next []string)
+	}{
+		{"deployed", m.checkDeployed}, {"switched", m.checkSwitched}, {"reconnected", m.checkReconnected},
+		{"observed", m.checkObserved}, {"enforced", m.checkEnforced}, {"closed", m.checkClosed},
+	} {
+		if p.Obstacle, p.Next = step.check(s); p.Obstacle != "" {
+			break
+		}
+		p.Step, p.Reached = p.Step+1, step.reached
+	}
+	return p
+}
+
+func (m *moveState) audits(s *movingService) bool { return configentry.Audits(m.intentions, s.id) }
+
+// tasksWith returns the number of tasks with a container whose name has one of the prefixes.
+func (s *movingService) tasksWith(prefixes ...string) int {
+	return countFunc(s.tasks, func(t *ecsTask) bool {
+		return slices.ContainsFunc(t.Containers, func(c awsapi.Container) bool {
+			return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(c.Name, prefix) })
+		})
+	})
+}
+
+func (s *movingService) tasksWithoutMesh() int {
+	return len(s.tasks) - s.tasksWith(ecsconfig.SidecarContainer, "consul-dataplane")
+}
+
+func (s *movingService) update(flags ...string) string {
+	words := []string{"aws", "ecs", "update-service", "--cluster", s.origin.Cluster, "--service", s.origin.Service}
+	return shellquote.Command(append(words, flags...)...)
+}
+
+// intentionCommand returns a subcommand of consul intention for s.
+func (s *movingService) intentionCommand(words ...string) string {
+	if s.id.Partition != tenancy.DefaultName {
+		words = append(words, "-partition", s.id.Partition)
+	}
+	if s.id.Namespace != tenancy.DefaultName {
+		words = append(words, "-namespace", s.id.Namespace)
+	}
+	return "consul intention " + shellquote.Command(append(words, shellquote.Positional(s.id.Name)...)...)
+}
+
+func (m *moveState) checkDeployed(s *movingService) (string, []string) {
+	deploy := []string{"deploy " + s.origin.Service + " with services/" + s.id.Name + ".*"}
+	unhealthy := countFunc(s.tasks, func(t *ecsTask) bool {
+		return !slices.ContainsFunc(s.proxies, func(p *api.AgentService) bool { return p.Meta["task-id"] == t.id() })
+	})
+	switch without := s.tasksWithoutMesh(); {
+	case len(s.tasks) == 0:
+		return "no task runs in ECS cluster " + s.origin.Cluster, deploy
+	case without == len(s.tasks) && len(s.names) > 0 && !m.audits(s):
+		return "no task has the sidecar, and the service is enforced: calls to its names fail", append(deploy, s.intentionCommand("audit"))
+	case without > 0:
+		return fmt.Sprintf("the sidecar is missing in %d of %s", without, plural(len(s.tasks), "task")), deploy
+	case unhealthy > 0:
+		return fmt.Sprintf("the mesh has no healthy instance for %d of %s", unhealthy, plural(len(s.tasks), "task")),
+			[]string{shellquote.Command("lictor", "doctor", "-role", s.id.Name)}
+	}
+	return "", nil
+}
+
+func (*moveState) checkSwitched(s *movingService) (string, []string) {
+	if len(s.names) >= s.origin.Names {
+		return "", nil
+	}
+	return fmt.Sprintf("the name table has %d of its %s", len(s.names), plural(s.origin.Names, "name")),
+		[]string{"lictor apply -owner names names"}
+}
+
+func (m *moveState) checkReconnected(s *movingService) (obstacle string, next []string) {
+	var callers []string
+	for _, path := range m.observed.OldPaths {
+		if path.Destination != s.id {
+			continue
+		}
+		if path.Connections > 0 {
+			callers = append(callers, fmt.Sprintf("%s has %s on the old path", path.Source, plural(path.Connections, "connection")))
+		} else {
+			callers = append(callers, fmt.Sprintf("%s has not reported its connections", path.Source))
+		}
+		restart := "restart the tasks of " + path.Source.String()
+		if i := slices.IndexFunc(m.services, func(caller *movingService) bool { return caller.id == path.Source }); i >= 0 {
+			restart = m.services[i].update("--force-new-deployment")
+		}
+		next = append(next, restart)
+	}
+	return strings.Join(callers, "; "), next
+}
+
+// outsideMesh returns the services that have tasks without the mesh. Any of them can be a caller on the old path.
+func (m *moveState) outsideMesh() (names []string) {
+	for _, s := range m.services {
+		if s.tasksWithoutMesh() > 0 {
+			names = append(names, s.id.String())
+		}
+	}
+	return names
+}
+
+func (m *moveState) checkObserved(s *movingService) (string, []string) {
+	if !m.audits(s) {
+		return "", nil
+	}
+	called, atRisk := false, []string{}
+	for _, c := range m.observed.Calls {
+		if called = called || c.Destination == s.id; c.Destination == s.id && c.AtRisk() {
+			atRisk = append(atRisk, c.Source.String())
+		}
+	}
+	coverage := observed.Coverage{Gaps: slices.Clone(m.observed.Gaps), Silent: m.observed.Silent}
+	coverage.KeepGaps(func(destination configentry.Service) bool { return destination == s.id })
+	switch outside, warnings := m.outsideMesh(), coverage.Warnings(); {
+	case len(s.names) > 0 && len(outside) > 0:
+		return "calls from outside the mesh are not observed", []string{"deploy " + firstItems(outside)}
+	case len(atRisk) > 0:
+		return "enforcing would deny calls of " + firstItems(atRisk),
+			[]string{s.intentionCommand("suggest", "-o", "mesh/service-intentions"), applyMesh}
+	case len(warnings) > 0:
+		return warnings[0], []string{s.intentionCommand("observed")}
+	case len(s.names) > 0 && !called:
+		return "no call was observed: wait for one, or enforce if it has no callers", []string{s.intentionCommand("observed")}
+	}
+	return "", nil
+}
+
+// withoutNames returns the other services with a task that cannot publish a name of s.
+func (m *moveState) withoutNames(s *movingService) (callers []string) {
+	for _, caller := range m.services {
+		if caller != s && slices.ContainsFunc(caller.proxies, func(p *api.AgentService) bool {
+			task := nameTask(p)
+			return slices.ContainsFunc(s.names, func(n configentry.Name) bool { return task.Use(&n) != proxycfg.ToMesh })
+		}) {
+			callers = append(callers, caller.id.String())
+		}
+	}
+	return callers
+}
+
+func (m *moveState) checkEnforced(s *movingService) (string, []string) {
+	if !m.audits(s) {
+		return "", nil
+	}
+	obstacle := "it is in audit mode: wait until the rarest job has run"
+	if callers := m.withoutNames(s); len(callers) > 0 {
+		obstacle += "; calls of " + firstItems(callers) + ", if any, take the old path: check name_ports and listen"
+	}
+	return obstacle, []string{`set Mode = "enforce" in mesh/service-intentions/` + s.id.Name + ".hcl", applyMesh}
+}
+
+func (m *moveState) checkClosed(s *movingService) (string, []string) {
+	var waiting []string // the old path serves their callers, and is their way back
+	for _, other := range m.services {
+		if other.tasksWithoutMesh() > 0 || len(other.names) < other.origin.Names || len(other.names) > 0 && m.audits(other) {
+			waiting = append(waiting, other.id.String())
+		}
+	}
+	open := slices.ContainsFunc(s.proxies, func(p *api.AgentService) bool {
+		return p.Proxy.LocalServicePort != 0 && !nameTask(p).Closed
+	})
+	switch connects := s.tasksWith("ecs-service-connect-") > 0; {
+	case !connects && (!open || s.origin.LoadBalanced):
+		return "", nil
+	case len(waiting) > 0:
+		return "other services still need the old path", []string{"finish the move of " + firstItems(waiting)}
+	case connects:
+		return "its tasks have Service Connect; remove it unless a name was left out, or a caller was not imported",
+			[]string{s.update("--service-connect-configuration", "enabled=false")}
+	}
+	return "its port bypasses intentions, unless security groups block it (not checked)",
+		[]string{`remove the port's security group rules, or deploy with listen = "loopback" and outside = "closed"`}
+}

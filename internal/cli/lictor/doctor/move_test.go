@@ -1,0 +1,123 @@
+package doctor
+
+import (
+	"bytes"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/cli/lictor"
+	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/lib/awsapi"
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/observed"
+	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+	"github.com/lictor/lictor/test/support/localserver"
+)
+
+// web calls db. Each event is followed by the step of db.
+func TestMove_Steps(t *testing.T) {
+	scope := tenancy.Scope{Partition: tenancy.DefaultName, Namespace: tenancy.DefaultName}
+	db := &movingService{id: configentry.Service{Name: "db", Scope: scope}, origin: lictor.Origin{Cluster: "c", Service: "DB", Names: 2}}
+	web := &movingService{id: configentry.Service{Name: "web", Scope: scope}, origin: lictor.Origin{Cluster: "c", Service: "Web"}}
+	mode := (*configentry.Entry)(nil).WithMode(db.id, configentry.Audit)
+	m := &moveState{services: []*movingService{db, web}, intentions: []*configentry.Entry{mode}}
+	old := []*ecsTask{{TaskARN: "c/old"}}
+	containers := []awsapi.Container{{Name: ecsconfig.SidecarContainer}, {Name: "ecs-service-connect-a"}}
+	moved := []*ecsTask{{TaskARN: "c/new", Containers: containers}}
+	proxy := &api.AgentService{Meta: map[string]string{"task-id": "new"}, Proxy: &api.AgentServiceConnectProxyConfig{LocalServicePort: 1}}
+	names := []configentry.Name{{Name: "db", Port: 1, Service: "db"}, {Name: "db.shop", Port: 1, Service: "db"}}
+	call := observed.Call{Source: web.id, Destination: db.id, Forecast: observed.Forecast{Audit: true, Denies: observed.All}}
+	for i, event := range []struct {
+		do   func()
+		step int
+		want string
+	}{
+		{func() { web.tasks = old }, 1, "no task runs"},
+		{func() { db.tasks = slices.Concat(old, moved) }, 1, "missing in 1 of 2 tasks → deploy DB"},
+		{func() { db.tasks = moved }, 1, "lictor doctor -role db"},
+		{func() { db.proxies, db.names = []*api.AgentService{proxy}, names[:1] }, 2, "1 of its 2 names → lictor apply -owner names"},
+		{func() { db.names = names }, 4, "not observed → deploy web"},
+		{func() { m.observed.OldPaths = []observed.OldPath{{Source: web.id, Destination: db.id, Unknown: 1}} }, 3, "web has not reported"},
+		{func() { m.observed.OldPaths[0].Connections = 2 }, 3, "old path → aws ecs update-service --cluster c --service Web"},
+		{func() { web.tasks, m.observed.OldPaths = moved, nil }, 4, "no call was observed"},
+		{func() { m.observed.Calls = []observed.Call{call} }, 4, "deny calls of web → consul intention suggest"},
+		{func() { m.observed.Calls[0].Forecast.Denies = observed.None }, 5, "service-intentions/db.hcl"},
+		{func() { web.proxies = db.proxies }, 5, "calls of web, if any, take the old path"},
+		{func() { m.intentions = nil }, 6, "enabled=false"},
+		{func() { db.tasks = old }, 1, "consul intention audit db"},
+		{func() { db.tasks, web.tasks = moved, old }, 6, "finish the move of web"},
+		{func() { web.tasks, moved[0].Containers = moved, moved[0].Containers[:1] }, 6, "bypasses intentions"},
+		{func() { proxy.Proxy.Config = map[string]any{"outside": "closed"} }, 7, ""},
+	} {
+		event.do()
+		p := m.progress(db)
+		if text := p.Obstacle + " → " + strings.Join(p.Next, "; "); p.Step != event.step || !strings.Contains(text, event.want) {
+			t.Errorf("after event %d db is at step %d: %s\nwant %d and %q", i, p.Step, text, event.step, event.want)
+		}
+	}
+}
+
+func TestMove_Command(t *testing.T) {
+	server := localserver.Start(t)
+	site, client := newSite(t, server, &misconfiguration{}), server.Client(t)
+	expect := func(code int, want string, args ...string) {
+		t.Helper()
+		var out bytes.Buffer
+		root := &command.Command{Name: "lictor", Sub: []*command.Command{Command()}}
+		got := command.Run(t.Context(), &command.Env{Out: &out, Err: &out, Getenv: os.Getenv}, root, append([]string{"doctor", "-move"}, args...))
+		if got != code || !strings.Contains(out.String(), want) {
+			t.Errorf("lictor doctor -move %q exits with %d: %s\nwant %d and %q", args, got, &out, code, want)
+		}
+	}
+	put := func(path string, body map[string]any) {
+		t.Helper()
+		if _, err := client.Raw().Write(path, body, new(any), nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	expect(1, "no imported service")
+	put("/v1/namespace", map[string]any{"Name": "shop"})
+	origin := lictor.Origin{Cluster: ecsCluster, Service: "DB", Names: 1}
+	put("/v1/config", map[string]any{"Kind": "service-defaults", "Name": "db", "Namespace": "shop", "Meta": origin.Meta()})
+	put("/v1/config", map[string]any{"Kind": "service-intentions", "Name": "db", "Namespace": "shop", "Mode": "audit"})
+	task, err := site.aws.StartTask(awslocal.TaskSpec{
+		Role: "outsider", Cluster: ecsCluster, Family: "db", Region: ecsRegion, Group: "service:DB",
+		Containers: []string{ecsconfig.SidecarContainer},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect(2, "1 prepared     the mesh has no healthy instance for 1 of 1 task")
+	put("/v1/catalog/register", map[string]any{"Node": "n", "Address": "127.0.0.1", "Service": &api.AgentService{
+		Kind: api.ServiceKindConnectProxy, Service: "db-sidecar-proxy", Namespace: "shop", Port: 20000,
+		Meta: map[string]string{"task-id": task.ID}, Proxy: &api.AgentServiceConnectProxyConfig{DestinationServiceName: "db"},
+	}})
+	expect(2, "2 deployed")
+	names := []configentry.Name{{Name: "db", Port: 1, Service: "db", CallerNamespace: "shop"}}
+	put("/v1/config", map[string]any{"Kind": "proxy-defaults", "Name": "global", "Names": names})
+	expect(2, "consul intention observed -namespace shop db")
+	put("/v1/config", map[string]any{"Kind": "service-intentions", "Name": "db", "Namespace": "shop", "Mode": "enforce",
+		"Sources": []any{map[string]any{"Name": "web", "Action": "allow"}}})
+	expect(0, `"Reached": "closed"`, "-format", "json")
+
+	token, _, err := client.ACL().TokenCreate(&api.ACLToken{}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect(1, movePermissions, "-token", token.SecretID)
+	rules := `node_prefix "" { policy = "read" } namespace_prefix "" { service_prefix "" { policy = "read" intentions = "deny" } }`
+	put("/v1/acl/policy", map[string]any{"Name": "no-intentions", "Rules": rules})
+	put("/v1/acl/token/"+token.AccessorID, map[string]any{"Policies": []api.ACLLink{{Name: "no-intentions"}}})
+	expect(1, movePermissions, "-token", token.SecretID)
+	put("/v1/acl/policy", map[string]any{"Name": "reader", "Rules": strings.Replace(rules, "deny", "read", 1)})
+	put("/v1/acl/token/"+token.AccessorID, map[string]any{"Policies": []api.ACLLink{{Name: "reader"}}})
+	expect(0, "7 closed", "-token", token.SecretID)
+	site.intercept(func(action, _ string) string { return map[string]string{"ListTasks": "AccessDeniedException"}[action] })
+	expect(1, "cannot read the tasks")
+}
