@@ -1,0 +1,77 @@
+# Copy the lines that end in "# mesh" into your own template: docs/ecs/stacks.md. In them, lictor is the Name of control-plane.yaml.
+AWSTemplateFormatVersion: "2010-09-09"
+Description: An ECS service in a Lictor mesh
+Parameters:
+  Cluster: {Type: String}
+  Image: {Type: String}
+  Subnets: {Type: "List<AWS::EC2::Subnet::Id>"}
+  SecurityGroup: {Type: "AWS::EC2::SecurityGroup::Id"}
+  LictorImage: {Type: "AWS::SSM::Parameter::Value<String>", Default: /lictor/lictor/consul-ecs-image} # mesh
+Resources:
+  TaskDefinition:
+    Type: AWS::ECS::TaskDefinition
+    Properties:
+      Family: web
+      NetworkMode: awsvpc
+      RequiresCompatibilities: [FARGATE]
+      Cpu: "256"
+      Memory: "512"
+      TaskRoleArn: !GetAtt TaskRole.Arn
+      ExecutionRoleArn: !GetAtt ExecutionRole.Arn
+      ContainerDefinitions:
+        - Name: app
+          Image: !Ref Image
+          PortMappings: [{ContainerPort: 8080}]
+          LogConfiguration: {LogDriver: awslogs, Options: {awslogs-group: !Ref Logs, awslogs-region: !Ref "AWS::Region", awslogs-stream-prefix: web}}
+          DependsOn: [{ContainerName: consul-ecs-sidecar, Condition: HEALTHY}] # mesh
+        - Name: consul-ecs-sidecar # mesh
+          Image: !Ref LictorImage # mesh
+          Command: [sidecar] # mesh
+          User: "0" # mesh
+          Environment: # mesh
+            - {Name: CONSUL_HTTP_ADDR, Value: !ImportValue lictor-address} # mesh
+            - {Name: CONSUL_ECS_SERVER_ID, Value: lictor} # mesh
+            - {Name: CONSUL_ECS_SERVICE, Value: web} # mesh
+            - {Name: CONSUL_ECS_PORT, Value: "8080"} # mesh
+            - {Name: CONSUL_ECS_NAME_PORTS, Value: "6379,9090"} # mesh
+          Secrets: [{Name: CONSUL_CACERT_PEM, ValueFrom: !ImportValue lictor-ca-secret}] # mesh
+          HealthCheck: {Command: [CMD, consul-ecs, health], Interval: 5, Retries: 10, StartPeriod: 60} # mesh
+          LogConfiguration: {LogDriver: awslogs, Options: {awslogs-group: !Ref Logs, awslogs-region: !Ref "AWS::Region", awslogs-stream-prefix: web}} # mesh
+        - Name: consul-ecs-drain # mesh
+          Image: !Ref LictorImage # mesh
+          Command: [drain] # mesh
+          DependsOn: [{ContainerName: app, Condition: START}] # mesh
+          HealthCheck: {Command: [CMD, consul-ecs, health, -application], Interval: 10, Retries: 10, StartPeriod: 300} # mesh
+          LogConfiguration: {LogDriver: awslogs, Options: {awslogs-group: !Ref Logs, awslogs-region: !Ref "AWS::Region", awslogs-stream-prefix: web}} # mesh
+  TaskRole:
+    Type: AWS::IAM::Role
+    Properties:
+      AssumeRolePolicyDocument:
+        Version: "2012-10-17"
+        Statement: [{Effect: Allow, Principal: {Service: ecs-tasks.amazonaws.com}, Action: "sts:AssumeRole"}]
+      Tags: [{Key: consul.hashicorp.com.service-name, Value: web}, {Key: lictor.cluster, Value: lictor}] # mesh
+      ManagedPolicyArns: [!ImportValue lictor-task-policy] # mesh
+  ExecutionRole:
+    Type: AWS::IAM::Role
+    Properties:
+      AssumeRolePolicyDocument:
+        Version: "2012-10-17"
+        Statement: [{Effect: Allow, Principal: {Service: ecs-tasks.amazonaws.com}, Action: "sts:AssumeRole"}]
+      ManagedPolicyArns:
+        - !Sub arn:${AWS::Partition}:iam::aws:policy/service-role/AmazonECSTaskExecutionRolePolicy
+        - !ImportValue lictor-execution-policy # mesh
+  Service:
+    Type: AWS::ECS::Service
+    Properties:
+      Cluster: !Ref Cluster
+      TaskDefinition: !Ref TaskDefinition
+      LaunchType: FARGATE
+      NetworkConfiguration:
+        AwsvpcConfiguration:
+          Subnets: !Ref Subnets
+          SecurityGroups:
+            - !Ref SecurityGroup
+            - !ImportValue lictor-task-security-group # mesh
+  Logs:
+    Type: AWS::Logs::LogGroup
+    Properties: {RetentionInDays: 30}
