@@ -114,7 +114,7 @@ func readTree(t *testing.T) *sourceTree {
 		if err != nil {
 			return err
 		}
-		if entry.IsDir() && slices.Contains([]string{".git", "bin", "dist"}, name) {
+		if entry.IsDir() && (slices.Contains([]string{".git", "bin", "dist"}, name) || entry.Name() == "node_modules") {
 			return fs.SkipDir
 		}
 		s.files = append(s.files, name)

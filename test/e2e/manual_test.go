@@ -49,7 +49,8 @@ var notTyped = map[string]string{
 	"start/aws.md: AWS":                                            ".ci/terraform applies the example to moto, which starts no tasks",
 
 	"operate/move-servers.md: servers of both modules": "TestMove in test/move types it",
-	"operate/runbooks.md: AWS":                         "the local AWS has no Session Manager, and runs no Terraform",
+	"ecs/stacks.md: AWS":       "the local AWS has no CloudFormation; .ci/cdk lints the template",
+	"operate/runbooks.md: AWS": "the local AWS has no Session Manager, and runs no Terraform",
 }
 
 func blocks(text string) []block {

@@ -1,0 +1,89 @@
+import { Annotations, type CfnResource, NestedStack } from 'aws-cdk-lib';
+import type { SubnetSelection } from 'aws-cdk-lib/aws-ec2';
+import type { ICluster } from 'aws-cdk-lib/aws-ecs';
+import { CfnInclude } from 'aws-cdk-lib/cloudformation-include';
+import { Construct } from 'constructs';
+import { join } from 'node:path';
+import { Mesh } from './mesh';
+import { match, type MeshProps } from './options';
+import { withPath } from './synthesis';
+
+/** Settings of the servers. */
+export interface ControlPlaneProps extends Pick<MeshProps, 'consulEcsImage' | 'consulEcsEnvoyImage' | 'namePorts'> {
+  /** Name of the Lictor cluster, unique in the account. It cannot change later. @default 'lictor' */
+  readonly name?: string;
+  /** The ECS cluster in which the servers run. It cannot change later. */
+  readonly cluster: ICluster;
+  /** The consul image of a Lictor release. */
+  readonly consulImage: string;
+  /** Subnets of the servers. In public subnets they get public addresses. @default the private subnets of the cluster's VPC */
+  readonly vpcSubnets?: SubnetSelection;
+  /** Task roles that log in without tags: for each ARN its services, as `service[.namespace]`. */
+  readonly roles?: Readonly<Record<string, readonly string[]>>;
+  /** Other parameters of control-plane.yaml, such as `{ Servers: '5' }`. */
+  readonly parameters?: Readonly<Record<string, string>>;
+}
+
+/** The servers, as a nested stack of control-plane.yaml. */
+export class ControlPlane extends Construct {
+  /** The mesh of these servers. Its services are deployed after the servers are healthy. */
+  readonly mesh: Mesh;
+  /** The template, for changes to its resources. */
+  readonly template: CfnInclude;
+
+  private readonly resource: CfnResource;
+
+  constructor(scope: Construct, id: string, props: ControlPlaneProps) {
+    super(scope, id);
+    const name = props.name ?? 'lictor';
+    const subnets = props.cluster.vpc.selectSubnets(props.vpcSubnets);
+    if (!subnets.isPendingLookup && new Set(subnets.availabilityZones).size < 3) {
+      const message = 'The subnets span fewer than three availability zones. The loss of one can stop a majority of the servers.';
+      Annotations.of(this).addWarningV2('lictor:zones', message);
+    }
+    const derived = {
+      Name: name,
+      Cluster: props.cluster.clusterArn,
+      Vpc: props.cluster.vpc.vpcId,
+      Subnets: subnets.subnetIds.join(','),
+      AssignPublicIp: String(subnets.hasPublic),
+      ConsulImage: props.consulImage,
+      ConsulEcsImage: props.consulEcsImage,
+      ConsulEcsEnvoyImage: props.consulEcsEnvoyImage ?? '',
+      Roles: JSON.stringify(props.roles ?? {}),
+    };
+    const parameters = { ...derived, ...props.parameters };
+    const stack = new NestedStack(this, 'Servers', { parameters });
+    this.template = new CfnInclude(stack, 'Template', { templateFile: join(__dirname, 'control-plane.yaml') });
+    this.resource = stack.nestedStackResource as CfnResource;
+    this.resource.node.addDependency(subnets.internetConnectivityEstablished);
+    withPath(this, () => {
+      const repeated = Object.keys(props.parameters ?? {}).find((key) => key in derived);
+      if (repeated) throw new Error(`parameters: ${repeated} follows from the construct's other properties: set it there`);
+      const services = Object.values(props.roles ?? {}).flat();
+      match('roles', services, /^([a-z]+-gateway:)?[a-z0-9_-]+(\.[a-z0-9-]+)?$/, 'service[.namespace], in lower case');
+      if (derived.Roles.length > 4096) throw new Error('roles: a parameter has at most 4,096 bytes: list more in the file of lictor setup');
+      for (const [key, value] of Object.entries(parameters)) {
+        const { allowedPattern, allowedValues, constraintDescription } = this.template.getParameter(key);
+        const pattern = allowedPattern ?? allowedValues?.join('|');
+        if (pattern) match(key, [value], new RegExp(`^(${pattern})$`), constraintDescription?.replace('must be ', '') ?? pattern);
+      }
+    });
+    this.mesh = new Mesh(this, 'Mesh', {
+      name,
+      serverId: name,
+      serverAddr: this.output('Address'),
+      caSecret: this.output('CaSecret'),
+      taskSecurityGroup: this.output('TaskSecurityGroup'),
+      consulEcsImage: props.consulEcsImage,
+      consulEcsEnvoyImage: props.consulEcsEnvoyImage,
+      namePorts: props.namePorts,
+    });
+  }
+
+  /** Returns an output of the template, such as ManagementTokenSecret. */
+  output(name: string): string {
+    this.template.getOutput(name); // throws for an unknown name
+    return this.resource.getAtt(`Outputs.${name}`).toString();
+  }
+}

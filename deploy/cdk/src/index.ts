@@ -1,0 +1,3 @@
+export { ControlPlane, type ControlPlaneProps } from './control-plane';
+export { Mesh, type MeshTarget } from './mesh';
+export type { MeshProps, ServiceOptions } from './options';

@@ -1,0 +1,93 @@
+import { Token } from 'aws-cdk-lib';
+
+/** What the services of a mesh share. The output `mesh` of the Terraform module control-plane has the same values. */
+export interface MeshProps {
+  /** Name of the Lictor cluster, for the tag `lictor.cluster` of task roles. */
+  readonly name: string;
+  /** URL of the servers' API, such as `https://server.lictor.internal:8501`. */
+  readonly serverAddr: string;
+  /** Complete ARN of the secret or SSM parameter with the servers' CA certificate. @default a public CA */
+  readonly caSecret?: string;
+  /** ServerIDHeaderValue of the auth method. @default none */
+  readonly serverId?: string;
+  /** The consul-ecs image of a Lictor release. */
+  readonly consulEcsImage: string;
+  /** The image for `proxy: 'envoy'`. @default consulEcsImage with `-envoy` appended to its repository */
+  readonly consulEcsEnvoyImage?: string;
+  /** ID of the security group that all tasks share. @default none: your own groups admit the mesh's traffic */
+  readonly taskSecurityGroup?: string;
+  /** The default of each service's namePorts. */
+  readonly namePorts?: readonly number[];
+}
+
+/** Settings of one service. They mean the same as in `lictor task-definition`. */
+export interface ServiceOptions {
+  /** Name of the service in the mesh. */
+  readonly name: string;
+  /** The application's port, or 0 if it only makes calls. @default the first of `ports`, or else the only TCP port mapping */
+  readonly port?: number;
+  /** Named ports, such as `['http:8080', 'grpc:9090']`. */
+  readonly ports?: readonly string[];
+  /** Ports at which the application calls other services by name. @default those of the mesh */
+  readonly namePorts?: readonly number[];
+  /** Where the application listens if another service's name needs its port. */
+  readonly listen?: 'loopback' | 'trace' | `port:${number}`;
+  /** Whether callers outside the mesh reach the application. `closed` requires `listen`. @default 'open' */
+  readonly outside?: 'open' | 'closed';
+  /** Services to offer on local ports, such as `['db:5432']`. */
+  readonly upstreams?: readonly string[];
+  /** Routes and intentions for HTTP and gRPC need `envoy`. @default 'builtin' */
+  readonly proxy?: 'builtin' | 'envoy';
+  /** Whether to redirect all traffic to the proxy, which works only on EC2. @default false */
+  readonly transparent?: boolean;
+  /** Names of the containers that wait for the sidecar. @default all but log routers and monitoring agents */
+  readonly apps?: readonly string[];
+  /** The service's namespace. */
+  readonly namespace?: string;
+  /** The service's admin partition. */
+  readonly partition?: string;
+  /** Whether a service with a port gets the container consul-ecs-drain. @default true */
+  readonly drain?: boolean;
+  /** Whether to tag the task role and grant it iam:GetRole. Set it to false for a role that the servers list. @default true */
+  readonly tagRole?: boolean;
+  /** Further variables of the sidecar, such as CONSUL_ECS_LOG_LEVEL. */
+  readonly environment?: Readonly<Record<string, string>>;
+}
+
+/** Throws if an option is invalid for every task definition. */
+export function validateOptions(options: ServiceOptions): void {
+  const label = /^[a-z0-9]([a-z0-9_-]*[a-z0-9])?$/;
+  const labelRule = 'lower-case letters, digits, hyphens and underscores';
+  match('name', [options.name ?? ''], label, labelRule);
+  match('namespace', [options.namespace], label, labelRule);
+  match('partition', [options.partition], label, labelRule);
+  match('ports', options.ports, /^[\w-]+:\d+$/, 'NAME:PORT');
+  match('upstreams', options.upstreams, /^[\w.-]+:\d+([:/][\w-]+){0,2}$/, 'SERVICE:LOCAL_PORT');
+  match('listen', [options.listen], /^(loopback|trace|port:\d+)$/, 'loopback, trace or port:N');
+  match('outside', [options.outside], /^(open|closed)$/, 'open or closed');
+  match('proxy', [options.proxy], /^(builtin|envoy)$/, 'builtin or envoy');
+  if (options.transparent && (options.listen || options.namePorts?.length)) {
+    throw new Error('transparent: it cannot be combined with namePorts or listen');
+  }
+  if (options.outside === 'closed' && !options.listen) {
+    throw new Error("outside: 'closed' requires an application that listens on 127.0.0.1: bind it there and set listen: 'loopback'");
+  }
+}
+
+/** Throws if a value does not match a pattern. The sidecar checks values that are known only at deployment. */
+export function match(field: string, values: readonly (string | undefined)[] | undefined, pattern: RegExp, rule: string): void {
+  for (const value of values ?? []) {
+    if (value !== undefined && !Token.isUnresolved(value) && !pattern.test(value)) {
+      throw new Error(`${field}: ${JSON.stringify(value)} must be ${rule}`);
+    }
+  }
+}
+
+/** Returns the image of a service's sidecar. */
+export function sidecarImage(mesh: MeshProps, options: ServiceOptions): string {
+  if (options.proxy !== 'envoy') return mesh.consulEcsImage;
+  if (mesh.consulEcsEnvoyImage) return mesh.consulEcsEnvoyImage;
+  const [, repository, tag = ''] = /^((?:[^@]*\/)?[\w.-]+)(:[^/@]+)?$/.exec(mesh.consulEcsImage) ?? [];
+  if (!repository) throw new Error('proxy: consulEcsImage has a digest, or is known only at deployment: set consulEcsEnvoyImage');
+  return `${repository}-envoy${tag}`;
+}

@@ -1,0 +1,69 @@
+import { Token } from 'aws-cdk-lib';
+import { type Container, mappedPorts, maps } from './application';
+import type { ServiceOptions } from './options';
+
+/** The ports of a task. */
+export interface Ports {
+  /** The service's default port, or 0. */
+  readonly service: number;
+  /** The service's named ports as NAME:PORT, the default first. */
+  readonly named: string[];
+  /** The name ports, sorted. */
+  readonly names: number[];
+  /** The task's other ports that are name ports too. */
+  readonly shared: number[];
+  /** Whether the sidecar must start as root, to open the hosts file or to bind a port below 1024. */
+  readonly needRoot: boolean;
+}
+
+/** Returns the number in NAME:PORT. */
+export function portOf(text: string): number {
+  return Number(text.split(/[:/]/)[1]);
+}
+
+/** Derives a task's ports, and throws if they conflict. */
+export function taskPorts(containers: Container[], apps: Container[], options: ServiceOptions): Ports {
+  const named = (options.ports ?? []).map((p) => p.toLowerCase());
+  const numbers = named.map(portOf);
+  const service = options.port ?? numbers[0] ?? onlyPort(apps);
+  if (named.length > 0 && !numbers.includes(service)) throw new Error(`port: ${service} is not among ports: add it there as NAME:PORT`);
+  if (new Set(named.flatMap((p) => p.split(':'))).size < 2 * named.length) throw new Error('ports: a name or a number is given twice');
+  if (options.listen && service === 0) throw new Error('listen: the service has no port: remove listen, or set port');
+
+  const names = [...new Set(options.namePorts)].sort((a, b) => a - b);
+  const upstreams = (options.upstreams ?? []).map(portOf);
+  const own = [service, ...numbers].filter((p) => p !== 0);
+  const mapped = mappedPorts(containers);
+  const proxy = [19000, 20000, 20300, Number(options.environment?.CONSUL_ECS_HEALTH_PORT ?? 22000)];
+  upstreams.forEach((port, i) => requireFree('upstreams', [port], [...proxy, ...own, ...mapped, ...upstreams.slice(0, i)]));
+  requireFree('port', [...own, ...mapped], proxy);
+  requireFree('namePorts', names, [...proxy, ...upstreams]);
+  if (options.listen?.startsWith('port:')) requireFree('listen', [portOf(options.listen)], [...proxy, ...upstreams, ...own, ...names]);
+  const shared = names.filter((p) => p !== service && (numbers.includes(p) || containers.some((c) => maps(c, p))));
+  const blocked = shared.find((p) => (options.listen ? options.listen.startsWith('port:') : !own.includes(p)));
+  if (blocked) throw new Error(`namePorts: a container listens on port ${blocked}: move it, or set listen to 'loopback' or 'trace'`);
+
+  return {
+    service,
+    named: [...named.filter((p) => portOf(p) === service), ...named.filter((p) => portOf(p) !== service)],
+    names,
+    shared,
+    needRoot: names.length > 0 || [...upstreams, ...(options.listen ? own : [])].some((p) => Token.isUnresolved(p) || p < 1024),
+  };
+}
+
+function onlyPort(apps: Container[]): number {
+  const ports = mappedPorts(apps);
+  if (ports.length > 1) throw new Error(`port: the application maps the ports ${ports.join(', ')}: set port or ports`);
+  if (ports.length === 0 && apps.some((c) => c.portMappings?.some((m) => m.protocol !== 'udp'))) {
+    throw new Error('port: the application maps a range of ports: set port or ports');
+  }
+  return ports[0] ?? 0;
+}
+
+function requireFree(field: string, ports: number[], taken: number[]): void {
+  for (const port of ports.filter((p) => !Token.isUnresolved(p))) {
+    if (!Number.isInteger(port) || port < 1 || port > 65535) throw new Error(`${field}: ${port} must be a number from 1 to 65535`);
+    if (taken.includes(port)) throw new Error(`${field}: the sidecar or the application already uses port ${port}: choose another`);
+  }
+}

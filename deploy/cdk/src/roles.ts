@@ -1,0 +1,68 @@
+import { Annotations, Stack, Token } from 'aws-cdk-lib';
+import type { TaskDefinition } from 'aws-cdk-lib/aws-ecs';
+import { CfnRole, type IRole, Policy, PolicyStatement, Role } from 'aws-cdk-lib/aws-iam';
+import type { MeshProps, ServiceOptions } from './options';
+
+const serviceTag = 'consul.hashicorp.com.service-name';
+
+/** Lets a task role log in as one service. */
+export function tagTaskRole(role: IRole, mesh: MeshProps, options: ServiceOptions): void {
+  const remedy = "add the role to the servers' list of roles, and set tagRole: false";
+  const resource = role.node.defaultChild;
+  if (!Role.isRole(role) || !(resource instanceof CfnRole)) {
+    throw new Error(`the task role ${role.node.path} is imported or immutable, so it cannot be tagged: ${remedy}`);
+  }
+  const tags = Object.entries({
+    [serviceTag]: options.name,
+    'lictor.cluster': mesh.name,
+    'consul.hashicorp.com.namespace': options.namespace,
+  });
+  const existing = resource.tags.tagValues();
+  if (existing[serviceTag] && tags.some(([key, value]) => existing[key] !== value)) {
+    throw new Error(`the task role ${role.node.path} is shared with ${existing[serviceTag]}: ${remedy} for each`);
+  }
+  for (const [key, value] of tags) {
+    if (value) resource.tags.setTag(key, value, 300); // above Tags.of(), which would change the role's identity
+  }
+  role.addToPrincipalPolicy(new PolicyStatement({ actions: ['iam:GetRole'], resources: [role.roleArn] }));
+}
+
+/** Lets the execution role pull the sidecar's image and read the CA certificate. */
+export function grantExecutionRole(definition: TaskDefinition, image: string, caSecret?: string): void {
+  const statements = [...pullStatements(definition, image), ...(caSecret ? [readStatement(caSecret)] : [])];
+  if (statements.length === 0) return;
+  const role = definition.obtainExecutionRole();
+  const results = statements.map((statement) => role.addToPrincipalPolicy(statement));
+  if (!Role.isRole(role) && !results.every((result) => result.policyDependable instanceof Policy)) {
+    const actions = statements.flatMap((statement) => statement.actions).join(', ');
+    const message = `The execution role is immutable. It needs ${actions} for the sidecar's image and the CA certificate.`;
+    Annotations.of(definition).addWarningV2('lictor:executionRole', message);
+  }
+  // A rule's target may pass only the roles that existed when it was created.
+  const eventsRole = definition.node.tryFindChild('EventsRole');
+  if (eventsRole instanceof Role) role.grantPassRole(eventsRole);
+}
+
+function readStatement(arn: string): PolicyStatement {
+  if (arn.includes(':ssm:')) return new PolicyStatement({ actions: ['ssm:GetParameters'], resources: [arn] });
+  const secret = arn.split(':').slice(0, 7).join(':'); // without JSON key, stage and version
+  return new PolicyStatement({ actions: ['secretsmanager:GetSecretValue'], resources: [secret, `${secret}-??????`] });
+}
+
+function pullStatements(definition: TaskDefinition, image: string): PolicyStatement[] {
+  const [, account, region, resourceName] = /^(.+?)\.dkr[.-]ecr(?:-fips)?\.([\w-]+|\$\{.+?\})\.[^/]+\/([^:@]+)/.exec(image) ?? [];
+  if (!resourceName) {
+    if (Token.isUnresolved(image.split('/')[0])) {
+      const message = "The registry of the sidecar's image is known only at deployment. If it is ECR, let the execution role pull from it.";
+      Annotations.of(definition).addWarningV2('lictor:imageRegistry', message);
+    }
+    return [];
+  }
+  return [
+    new PolicyStatement({ actions: ['ecr:GetAuthorizationToken'], resources: ['*'] }),
+    new PolicyStatement({
+      actions: ['ecr:BatchCheckLayerAvailability', 'ecr:BatchGetImage', 'ecr:GetDownloadUrlForLayer'],
+      resources: [Stack.of(definition).formatArn({ service: 'ecr', account, region, resource: 'repository', resourceName })],
+    }),
+  ];
+}

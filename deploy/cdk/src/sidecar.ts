@@ -1,0 +1,97 @@
+import { Token, Tokenization } from 'aws-cdk-lib';
+import { applications, type Container, finishes, maps } from './application';
+import { type MeshProps, type ServiceOptions, sidecarImage } from './options';
+import { portOf, type Ports, taskPorts } from './ports';
+import { binaryMount, traceChanges } from './trace';
+
+/** A task definition at synthesis. */
+export interface Task {
+  readonly containers: Container[];
+  /** Without memory for the task, ECS requires it of each container. */
+  readonly hasMemory: boolean;
+  readonly warn: (id: string, message: string) => void;
+}
+
+/** Returns a task's containers as `lictor task-definition -kind sidecar` writes them. */
+export function withSidecar(task: Task, mesh: MeshProps, options: ServiceOptions): Container[] {
+  const { containers } = task;
+  const existing = containers.find((c) => /^consul-(ecs-.*|dataplane|client)$/.test(c.name));
+  if (existing) throw new Error(`the task is already in a mesh: remove the container ${existing.name}`);
+  const apps = applications(containers, options.apps);
+  if (!apps[0]) throw new Error('the task has no application container');
+  const ports = taskPorts(containers, apps, options);
+  const kept = ports.names.filter((port) => port === ports.service || ports.shared.includes(port));
+  if (kept.length > 0 && !options.listen) {
+    task.warn('ownPort', `${options.name} listens on port ${kept.join(', ')}. To call other services by name at that port, set listen.`);
+  }
+
+  const sidecar: Container = {
+    name: 'consul-ecs-sidecar',
+    image: sidecarImage(mesh, options),
+    essential: true,
+    command: ['sidecar'],
+    user: ports.needRoot || options.transparent ? '0' : undefined,
+    environment: environment(mesh, options, ports, containers.filter(reportsHealth)),
+    secrets: mesh.caSecret ? [{ name: 'CONSUL_CACERT_PEM', valueFrom: mesh.caSecret }] : undefined,
+    healthCheck: { command: ['CMD', 'consul-ecs', 'health'], interval: 5, retries: 10, startPeriod: 60 },
+    mountPoints: options.listen === 'trace' ? [{ ...binaryMount, readOnly: false }] : undefined,
+    linuxParameters: options.transparent ? { capabilities: { add: ['NET_ADMIN'] } } : undefined,
+    memoryReservation: task.hasMemory ? undefined : { builtin: 48, envoy: 144 }[options.proxy ?? 'builtin'],
+    logConfiguration: apps[0].logConfiguration,
+  };
+  const added = ports.service !== 0 && options.drain !== false ? [sidecar, drain(task, apps, sidecar, ports, options)] : [sidecar];
+  if (containers.length + added.length > 10) throw new Error('ECS allows ten containers, and the mesh adds two, or one with drain: false');
+
+  const traced = traceChanges(containers, apps, ports, options);
+  const ready = { containerName: sidecar.name, condition: 'HEALTHY' };
+  const own = containers.map((c) => (apps.includes(c) ? { ...c, ...traced.get(c), dependsOn: [...(c.dependsOn ?? []), ready] } : c));
+  return [...own, ...added];
+}
+
+/** Returns the container that ECS stops first, so that callers have removed the instance when the application stops. */
+function drain(task: Task, apps: Container[], sidecar: Container, ports: Ports, options: ServiceOptions): Container {
+  // Without a check of the port, ECS would stop the old tasks of a deployment once the new sidecars are healthy.
+  const checked =
+    apps.every((c) => c.healthCheck || finishes(c, task.containers)) || apps.some((c) => reportsHealth(c) && maps(c, ports.service));
+  const portCheck = { command: ['CMD', 'consul-ecs', 'health', '-application'], interval: 10, retries: 10, startPeriod: 300 };
+  const healthPort = options.environment?.CONSUL_ECS_HEALTH_PORT;
+  return {
+    name: 'consul-ecs-drain',
+    image: sidecar.image,
+    essential: true,
+    command: ['drain'],
+    environment: healthPort ? [{ name: 'CONSUL_ECS_HEALTH_PORT', value: healthPort }] : undefined,
+    dependsOn: apps.map((c) => ({ containerName: c.name, condition: 'START' })),
+    healthCheck: checked ? undefined : portCheck,
+    memoryReservation: task.hasMemory ? undefined : 16,
+    logConfiguration: sidecar.logConfiguration,
+  };
+}
+
+function reportsHealth(container: Container): boolean {
+  return container.essential !== false && container.healthCheck !== undefined;
+}
+
+function environment(mesh: MeshProps, options: ServiceOptions, ports: Ports, synced: Container[]): { name: string; value?: string }[] {
+  const unnamed = ports.shared.some((port) => !ports.named.map(portOf).includes(port)); // the sidecar finds the named ones itself
+  const variables: Record<string, string | undefined> = {
+    CONSUL_HTTP_ADDR: mesh.serverAddr,
+    CONSUL_ECS_SERVICE: options.name,
+    CONSUL_ECS_PORT: ports.named.join(',') || (ports.service === 0 ? '' : Tokenization.stringifyNumber(ports.service)),
+    CONSUL_ECS_NAME_PORTS: ports.names.map((port) => Tokenization.stringifyNumber(port)).join(','),
+    CONSUL_ECS_LISTEN: options.listen,
+    CONSUL_ECS_OUTSIDE: options.outside === 'closed' ? 'closed' : '',
+    CONSUL_ECS_UPSTREAMS: options.upstreams?.join(','),
+    CONSUL_ECS_HEALTH_SYNC: synced.map((c) => Token.asString(c.name)).join(','),
+    CONSUL_ECS_NAMESPACE: options.namespace ?? (options.partition && 'default'),
+    CONSUL_ECS_PARTITION: options.partition ?? (options.namespace && 'default'),
+    CONSUL_ECS_PROXY: options.proxy === 'envoy' ? 'envoy' : '',
+    CONSUL_ECS_TRANSPARENT: options.transparent ? 'true' : '',
+    CONSUL_ECS_SERVER_ID: mesh.serverId,
+    CONSUL_ECS_BINARY_DIR: options.listen === 'trace' ? binaryMount.containerPath : '',
+    ...(unnamed ? { CONSUL_ECS_CONFIG_JSON: JSON.stringify({ application: { ports: ports.shared } }) } : {}),
+  };
+  const repeated = Object.keys(options.environment ?? {}).find((name) => name in variables);
+  if (repeated) throw new Error(`environment: ${repeated} follows from the options and the containers: remove it`);
+  return Object.entries({ ...variables, ...options.environment }).flatMap(([name, value]) => (value ? [{ name, value }] : []));
+}

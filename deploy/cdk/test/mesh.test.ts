@@ -1,0 +1,218 @@
+import { App, CfnParameter, Stack } from 'aws-cdk-lib';
+import { Annotations, Match, Template } from 'aws-cdk-lib/assertions';
+import { Schedule } from 'aws-cdk-lib/aws-applicationautoscaling';
+import * as ec2 from 'aws-cdk-lib/aws-ec2';
+import * as ecs from 'aws-cdk-lib/aws-ecs';
+import * as patterns from 'aws-cdk-lib/aws-ecs-patterns';
+import * as iam from 'aws-cdk-lib/aws-iam';
+import { LogGroup } from 'aws-cdk-lib/aws-logs';
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { ControlPlane, Mesh, type MeshProps, type ServiceOptions } from '../src';
+
+const image = ecs.ContainerImage.fromRegistry('web:1');
+const assumedBy = new iam.ServicePrincipal('ecs-tasks.amazonaws.com');
+const roleArn = 'arn:aws:iam::123456789012:role/shared';
+const images = { consulImage: 'consul:1', consulEcsImage: 'consul-ecs:1' };
+const settings = {
+  name: 'lictor',
+  serverId: 'lictor',
+  serverAddr: 'https://server.lictor.internal:8501',
+  caSecret: 'arn:aws:secretsmanager:us-west-2:123456789012:secret:ca',
+  consulEcsImage: 'registry.example:5000/consul-ecs:1',
+  taskSecurityGroup: 'sg-0123456789abcdef0',
+};
+
+function setUp(props: Partial<MeshProps> = {}) {
+  const app = new App({ analyticsReporting: false });
+  const stack = new Stack(app, 'Shop');
+  const vpc = new ec2.Vpc(stack, 'Vpc', { natGateways: 1, restrictDefaultSecurityGroup: false });
+  return { app, stack, cluster: new ecs.Cluster(stack, 'Cluster', { vpc }), mesh: new Mesh(stack, 'Mesh', { ...settings, ...props }) };
+}
+
+function definition(stack: Stack, id: string, props?: ecs.FargateTaskDefinitionProps, container?: Partial<ecs.ContainerDefinitionOptions>) {
+  const result = new ecs.FargateTaskDefinition(stack, id, props);
+  result.addContainer('app', { image, portMappings: [{ containerPort: 8080 }], ...container });
+  return result;
+}
+
+function resources(template: Template, type: string) {
+  return Object.values(template.findResources(`AWS::${type}`)).map((resource) => resource.Properties);
+}
+
+function containers(stack: Stack) {
+  return resources(Template.fromStack(stack), 'ECS::TaskDefinition')[0].ContainerDefinitions;
+}
+
+function allows(template: Template, role: string, statement: Record<string, unknown>) {
+  template.hasResourceProperties('AWS::IAM::Policy', {
+    Roles: [{ Ref: Match.stringLikeRegexp(role) }],
+    PolicyDocument: { Statement: Match.arrayWith([Match.objectLike(statement)]) },
+  });
+}
+
+function arnOf(id: string) {
+  return { 'Fn::GetAtt': [Match.stringLikeRegexp(id), 'Arn'] };
+}
+
+// TestStacks_SameContainers in deploy/terraform writes the file, and compares the other tools with the same results.
+for (const line of readFileSync('test/definitions.jsonl', 'utf8').trim().split('\n')) {
+  const c = JSON.parse(line);
+  test(`same as lictor task-definition: ${c.case}`, () => {
+    const stack = new Stack();
+    const task = new ecs.TaskDefinition(stack, 'Task', {
+      compatibility: ecs.Compatibility.EC2,
+      networkMode: ecs.NetworkMode.AWS_VPC,
+      memoryMiB: c.hasMemory ? '512' : undefined,
+    });
+    const resource = task.node.defaultChild as ecs.CfnTaskDefinition;
+    resource.containerDefinitions = c.containers;
+    new Mesh(stack, 'Mesh', settings).add(task, { name: 'web', ...c.options });
+    assert.deepEqual(stack.resolve(resource.containerDefinitions), c.want.containerDefinitions);
+    assert.deepEqual(stack.resolve(resource.volumes) ?? [], c.want.volumes ?? []);
+    assert.deepEqual(resource.tags.tagValues(), c.taskTags);
+    assert.deepEqual((task.taskRole.node.defaultChild as iam.CfnRole).tags.tagValues(), c.roleTags);
+  });
+}
+
+test('a load balanced pattern keeps its resources and its target, and its rules stay off the shared group', () => {
+  const [before, after] = [false, true].map((inMesh) => {
+    const { stack, cluster, mesh } = setUp();
+    const web = new patterns.ApplicationLoadBalancedFargateService(stack, 'Web', { cluster, taskImageOptions: { image } });
+    if (inMesh) mesh.add(web, { name: 'web' });
+    web.service.connections.allowFromAnyIpv4(ec2.Port.tcp(9000));
+    return Template.fromStack(stack);
+  });
+  assert.ok(before && after);
+  for (const [id, resource] of Object.entries<{ Type: string; Properties: object }>(before.toJSON().Resources)) {
+    assert.equal(after.toJSON().Resources[id].Type, resource.Type);
+    if (!/IAM|ECS/.test(resource.Type)) assert.deepEqual(after.toJSON().Resources[id].Properties, resource.Properties);
+  }
+  const [service] = resources(before, 'ECS::Service');
+  service.NetworkConfiguration.AwsvpcConfiguration.SecurityGroups.push(settings.taskSecurityGroup);
+  assert.deepEqual(resources(after, 'ECS::Service'), [service]);
+  assert.equal(JSON.stringify(after).split(settings.taskSecurityGroup).length, 2);
+  allows(after, 'TaskRole', { Action: 'iam:GetRole', Resource: arnOf('TaskRole') });
+  allows(after, 'ExecutionRole', { Action: 'secretsmanager:GetSecretValue', Resource: Match.arrayWith([settings.caSecret]) });
+});
+
+test('containers added later wait for the sidecar, and the log router that CDK adds does not', () => {
+  const { stack, mesh } = setUp();
+  const task = new ecs.FargateTaskDefinition(stack, 'Task');
+  mesh.add(task, { name: 'web' });
+  const container = task.addContainer('app', { image, logging: ecs.LogDrivers.firelens({ options: { Name: 'stdout' } }) });
+  container.addPortMappings({ containerPort: new CfnParameter(stack, 'Port', { type: 'Number' }).valueAsNumber });
+  const [app, router, sidecar, drain] = containers(stack);
+  assert.equal(task.defaultContainer, container);
+  assert.deepEqual(app.DependsOn, [{ ContainerName: sidecar.Name, Condition: 'HEALTHY' }]);
+  assert.deepEqual([router.Name, router.DependsOn], ['log-router', undefined]);
+  assert.deepEqual([sidecar.LogConfiguration, drain.LogConfiguration], [app.LogConfiguration, app.LogConfiguration]);
+  assert.deepEqual(sidecar.Environment[2], { Name: 'CONSUL_ECS_PORT', Value: { Ref: 'Port' } });
+});
+
+test('EC2 services that share a definition get the group once, and propagate the namespace', () => {
+  const { stack, cluster, mesh } = setUp();
+  cluster.addCapacity('Hosts', { instanceType: new ec2.InstanceType('m5.large') });
+  const taskDefinition = new ecs.Ec2TaskDefinition(stack, 'Task', { networkMode: ecs.NetworkMode.AWS_VPC });
+  taskDefinition.addContainer('app', { image, memoryLimitMiB: 128 });
+  const securityGroups = [ec2.SecurityGroup.fromSecurityGroupId(stack, 'Group', settings.taskSecurityGroup)];
+  for (const id of ['Blue', 'Green']) {
+    mesh.add(new ecs.Ec2Service(stack, id, { cluster, taskDefinition, securityGroups }), { name: 'web', namespace: 'shop' });
+  }
+  Template.fromStack(stack).allResourcesProperties('AWS::ECS::Service', {
+    PropagateTags: 'TASK_DEFINITION',
+    NetworkConfiguration: { AwsvpcConfiguration: { SecurityGroups: [settings.taskSecurityGroup] } },
+  });
+  assert.equal(containers(stack).length, 2);
+  assert.throws(() => mesh.add(taskDefinition, { name: 'api' }), /already in the mesh with other options/);
+});
+
+test("a scheduled task's rule gets the group, and may pass a new execution role", () => {
+  const { stack, cluster, mesh } = setUp();
+  const job = new patterns.ScheduledFargateTask(stack, 'Job', {
+    cluster,
+    schedule: Schedule.expression('rate(1 hour)'),
+    scheduledFargateTaskDefinitionOptions: { taskDefinition: definition(stack, 'Task') },
+  });
+  mesh.add(job, { name: 'job', port: 0 });
+  const template = Template.fromStack(stack);
+  const network = resources(template, 'Events::Rule')[0].Targets[0].EcsParameters.NetworkConfiguration;
+  assert.equal(network.AwsVpcConfiguration.SecurityGroups[1], settings.taskSecurityGroup);
+  allows(template, 'EventsRole', { Action: 'iam:PassRole', Resource: arnOf('ExecutionRole') });
+});
+
+test('imported and shared roles need the list', () => {
+  const { stack, mesh } = setUp();
+  const taskRole = new iam.Role(stack, 'Shared', { assumedBy });
+  mesh.add(definition(stack, 'Web', { taskRole }), { name: 'web' });
+  assert.throws(() => mesh.add(definition(stack, 'Api', { taskRole }), { name: 'api' }), /shared with web.*tagRole: false/);
+  const frozen = new iam.Role(stack, 'Frozen', { assumedBy }).withoutPolicyUpdates();
+  assert.throws(() => mesh.add(definition(stack, 'Db', { taskRole: frozen }), { name: 'db' }), /immutable/);
+  const imported = iam.Role.fromRoleArn(stack, 'Imported', roleArn, { mutable: false });
+  const task = definition(stack, 'Job', { taskRole: imported, executionRole: imported });
+  assert.throws(() => mesh.add(task, { name: 'job' }), /imported.*tagRole: false/);
+  mesh.add(task, { name: 'job', tagRole: false });
+  const warnings = Annotations.fromStack(stack).findWarning('*', Match.stringLikeRegexp('immutable.*GetSecretValue'));
+  assert.deepEqual(warnings.map((warning) => warning.id), ['/Shop/Job']);
+});
+
+test('the execution role pulls the image from ECR', () => {
+  const { stack } = setUp();
+  const consulEcsImage = `${stack.account}.dkr.ecr.${stack.region}.${stack.urlSuffix}/mesh/consul-ecs:1`;
+  Mesh.fromExports(stack, 'Prod', { name: 'prod', consulEcsImage }).add(definition(stack, 'Task'), { name: 'web', proxy: 'envoy' });
+  const repository = stack.formatArn({ service: 'ecr', resource: 'repository/mesh/consul-ecs-envoy' });
+  allows(Template.fromStack(stack), 'ExecutionRole', { Resource: stack.resolve(repository) });
+  assert.deepEqual(containers(stack)[1].Secrets[0].ValueFrom, { 'Fn::ImportValue': 'prod-ca-secret' });
+});
+
+test('a service in another stack imports from the servers, but not its image', () => {
+  const { app, stack, cluster } = setUp();
+  const taskRole = new iam.Role(stack, 'Listed', { assumedBy });
+  const { mesh } = new ControlPlane(stack, 'Lictor', { cluster, ...images, namePorts: [8080], roles: { [taskRole.roleArn]: ['web'] } });
+  const team = new Stack(app, 'Team');
+  const logging = ecs.LogDrivers.awsLogs({ streamPrefix: 'web', logGroup: new LogGroup(stack, 'Logs') });
+  const taskDefinition = definition(team, 'Task', { taskRole }, { logging });
+  mesh.add(new ecs.FargateService(team, 'Web', { cluster, taskDefinition }), { name: 'web', tagRole: false });
+  const [own, sidecar] = containers(team);
+  assert.equal(sidecar.Image, images.consulEcsImage);
+  assert.match(sidecar.Environment[0].Value['Fn::ImportValue'], /Address/);
+  for (const c of [own, sidecar]) assert.match(c.LogConfiguration.Options['awslogs-group']['Fn::ImportValue'], /Logs/);
+  Template.fromStack(stack).hasResourceProperties('AWS::CloudFormation::Stack', {
+    Parameters: { Roles: { 'Fn::Join': ['', ['{"', arnOf('Listed'), '":["web"]}']] } },
+  });
+  Annotations.fromStack(team).hasWarning('/Team/Task', Match.stringLikeRegexp('listens on port 8080'));
+});
+
+test('invalid settings of the servers name the field', () => {
+  for (const [props, message] of [
+    [{ name: 'Prod' }, /Name: "Prod" must be at most 24/],
+    [{ roles: { web: ['web'] } }, /Roles: .* must be a JSON object/],
+    [{ roles: { [roleArn]: ['Web'] } }, /roles: "Web" must be/],
+    [{ parameters: { Servers: '2' } }, /Servers: "2" must be 1\|3\|5/],
+    [{ parameters: { Sevrers: '3' } }, /Sevrers/],
+    [{ parameters: { Name: 'prod' } }, /Name follows from/],
+  ] as const) {
+    const { stack, cluster } = setUp();
+    assert.throws(() => new ControlPlane(stack, 'Lictor', { cluster, ...images, ...props }), message);
+  }
+  assert.throws(() => setUp({ serverAddr: 'https://tools.example/consul' }), /serverAddr: .* without a path/);
+});
+
+test('invalid options name the definition and the field', () => {
+  const cases: Partial<ServiceOptions>[] = [
+    { name: 'Web' }, { port: 20000 }, { port: 1, ports: ['http:2'] }, { ports: ['a:1', 'A:2'] }, { namePorts: [70000] },
+    { namePorts: [8080], port: 81 }, { upstreams: ['db'] }, { upstreams: ['db:8080'] }, { listen: 'port:8080' }, { listen: 'trace' },
+    { listen: 'loopback', port: 0 }, { outside: 'closed' }, { transparent: true }, { apps: ['nothing'] }, { proxy: 'envoy' },
+    { environment: { CONSUL_ECS_SERVICE: 'api' } },
+  ];
+  for (const options of cases) {
+    const { stack, mesh } = setUp({ consulEcsImage: 'consul-ecs@sha256:00' });
+    assert.throws(() => {
+      mesh.add(definition(stack, 'Task'), { name: 'web', ...options });
+      containers(stack);
+    }, new RegExp(`Shop/Task: ${Object.keys(options)[0]}: `));
+  }
+  const { stack, mesh } = setUp();
+  assert.throws(() => mesh.add(new ecs.Ec2TaskDefinition(stack, 'Bridge'), { name: 'web' }), /networkMode is bridge/);
+});

@@ -1,0 +1,195 @@
+package terraform
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
+	"github.com/lictor/lictor/internal/lib/command"
+)
+
+const (
+	stackAddress = "https://server.lictor.internal:8501"
+	stackImage   = "registry.example:5000/consul-ecs:1"
+)
+
+// stackCase is a task with settings of the mesh, which are named as in the module sidecar.
+type stackCase struct {
+	name, containers, settings string
+	noMemory                   bool
+}
+
+// The command is the reference. The tests of deploy/cdk compare with its results in a file, so that these need only Go.
+func TestStacks_SameContainers(t *testing.T) {
+	const (
+		file     = "../cdk/test/definitions.jsonl"
+		limited  = `[{"name": "web", "image": "w", "memory": 64, "portMappings": [{"containerPort": 9090}]}]`
+		twoPorts = `[{"name": "web", "image": "w", "entryPoint": ["run"], "portMappings": [{"containerPort": 80}, {"containerPort": 9090}]}]`
+	)
+	var results bytes.Buffer
+	for _, c := range []stackCase{
+		{"defaults", simple, `{}`, false},
+		{"its own port in the name ports", simple, `{"name_ports": [10000, 9090, 80]}`, false},
+		{"Envoy without drain", simple, `{"proxy": "envoy", "drain": false}`, false},
+		{"upstreams", simple, `{"upstreams": ["db:5432", "api.shop:81"]}`, false},
+		{"a namespace", simple, `{"namespace": "shop"}`, false},
+		{"a partition", simple, `{"partition": "team"}`, false},
+		{"a moved port", simple, `{"listen": "port:9091", "name_ports": [9090]}`, false},
+		{"no task memory", limited, `{}`, true},
+		{"transparent", limited, `{"transparent": true, "proxy": "envoy"}`, true},
+		{"agents and a log router", agents, `{}`, false},
+		{"a collector", collector, `{}`, false},
+		{"a worker", worker, `{}`, false},
+		{"chosen applications", worker, `{"apps": ["worker"], "port": 81}`, false},
+		{"no port", migration, `{}`, false},
+		{"a migration", migration, `{"port": 80}`, false},
+		{"FireLens and named ports", several, `{"ports": ["admin:81", "http:80"], "port": 80}`, false},
+		{"loopback at a low port", twoPorts, `{"port": 80, "listen": "loopback", "outside": "closed"}`, false},
+		{"trace", twoPorts, `{"ports": ["http:80", "grpc:9090"], "listen": "trace", "outside": "closed", "name_ports": [80]}`, false},
+		{"trace with an unnamed port", twoPorts, `{"port": 80, "listen": "trace", "name_ports": [80, 9090]}`, false},
+	} {
+		want, module := c.generate(t), c.plan(t)
+		sameContainers(t, "Terraform with "+c.name, decoded(module.value("output.container_definitions", "value").(string)), want)
+		results.Write(must(json.Marshal(map[string]any{
+			"case": c.name, "containers": decoded(c.containers), "hasMemory": !c.noMemory,
+			"options":  decoded(strings.ReplaceAll(c.settings, "name_ports", "namePorts")),
+			"roleTags": module.value("output.role_tags", "value"), "taskTags": module.value("output.task_tags", "value"),
+			"want": map[string]any{"containerDefinitions": want["containerDefinitions"], "volumes": want["volumes"]},
+		})))
+		results.WriteByte('\n')
+	}
+	if *update {
+		if err := os.WriteFile(file, results.Bytes(), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if !bytes.Equal(results.Bytes(), must(os.ReadFile(file))) {
+		t.Errorf("%s is out of date: run go test ./deploy/terraform -run %s -update, and then .ci/cdk", file, t.Name())
+	}
+}
+
+func TestStacks_CloudFormationSnippet(t *testing.T) {
+	servers := readTemplate(t, "control-plane.yaml", map[string]any{"CaCert": arn + "ca", "ConsulEcsImage": stackImage})
+	values := map[string]any{"Image": "web:1", "Cluster": "prod", "Subnets": "a-1", "SecurityGroup": "sg-1"}
+	for _, node := range servers.Outputs {
+		output := servers.evaluate(&node).(map[string]any)
+		if export, ok := output["Export"].(map[string]any); ok {
+			values[export["Name"].(string)] = output["Value"]
+		}
+	}
+	service := readTemplate(t, "service.yaml", values)
+	if image := servers.properties("SidecarImage"); service.values["LictorImage"] == image["Name"] {
+		service.values["LictorImage"] = image["Value"]
+	}
+	for id := range service.Resources {
+		service.properties(id) // fails for an import that the servers do not export
+	}
+
+	c := stackCase{settings: `{"name_ports": [6379, 9090]}`, containers: `[{"name": "app", "image": "web:1",
+		"portMappings": [{"containerPort": 8080}], "logConfiguration": {"logDriver": "awslogs",
+		"options": {"awslogs-group": "Logs", "awslogs-region": "us-west-2", "awslogs-stream-prefix": "web"}}}]`}
+	sameContainers(t, "CloudFormation", service.properties("TaskDefinition")["ContainerDefinitions"], c.generate(t))
+	got, want := settingCounts{}, settingCounts{}
+	got.add("role", "", service.properties("TaskRole")["Tags"])
+	if want.add("role", "", c.plan(t).value("output.role_tags", "value")); !maps.Equal(got, want) {
+		t.Errorf("the role's tags are %v, want %v", got, want)
+	}
+}
+
+func TestStacks_SnippetInManual(t *testing.T) {
+	var snippet, manual []string
+	for line := range strings.Lines(string(must(os.ReadFile("../cloudformation/service.yaml")))) {
+		if added, ok := strings.CutSuffix(line, " # mesh\n"); ok {
+			snippet = append(snippet, added)
+		}
+	}
+	_, section, _ := strings.Cut(string(must(os.ReadFile("../../docs/ecs/stacks.md"))), "\n## CloudFormation\n")
+	for line := range strings.SplitSeq(section, "\n") {
+		if added, ok := strings.CutPrefix(line, "+"); ok {
+			manual = append(manual, added)
+		}
+	}
+	if len(snippet) == 0 || len(snippet) > 30 || !slices.Equal(manual, snippet) {
+		t.Errorf("the manual adds\n%s\nwant these, and at most 30:\n%s", strings.Join(manual, "\n"), strings.Join(snippet, "\n"))
+	}
+}
+
+// generate returns the task definition that lictor task-definition writes.
+func (c stackCase) generate(t *testing.T) map[string]any {
+	t.Helper()
+	args := []string{
+		"-kind=sidecar", "-server-addr=" + stackAddress, "-server-id=lictor", "-https-ca-secret=" + arn + "ca",
+		"-consul-ecs-image=" + stackImage, "-launch-type=EC2",
+	}
+	flags := strings.NewReplacer("name_ports", "name-port", "upstreams", "upstream", "apps", "app", "ports", "named-port")
+	for name, value := range decoded(c.settings).(map[string]any) {
+		list, ok := value.([]any)
+		if !ok {
+			list = []any{value}
+		}
+		for _, element := range list {
+			args = append(args, fmt.Sprintf("-%s=%v", flags.Replace(name), element))
+		}
+	}
+	input := map[string]any{
+		"family": "web", "networkMode": "awsvpc", "taskRoleArn": role + "web", "executionRoleArn": role + "execution",
+		"containerDefinitions": decoded(c.containers),
+	}
+	if !c.noMemory {
+		input["memory"] = "512"
+	}
+	var stdout, stderr bytes.Buffer
+	env := &command.Env{In: bytes.NewReader(must(json.Marshal(input))), Out: &stdout, Err: &stderr, Getenv: func(string) string { return "" }}
+	if code := command.Run(t.Context(), env, taskdefinition.Command(), append(args, "-")); code != 0 {
+		t.Fatalf("%q: exit code %d: %s", args, code, &stderr)
+	}
+	return decoded(stdout.String()).(map[string]any)
+}
+
+func (c stackCase) plan(t *testing.T) plan {
+	variables := map[string]any{
+		"service": "web", "container_definitions": c.containers, "reserve_memory": c.noMemory,
+		"mesh": map[string]string{
+			"server_addr": stackAddress, "server_id": "lictor", "cluster": "lictor", "https_ca_secret": arn + "ca", "consul_ecs_image": stackImage,
+		},
+	}
+	maps.Copy(variables, decoded(c.settings).(map[string]any))
+	return read(t, "sidecar").plan(string(must(json.Marshal(variables))))
+}
+
+func sameContainers(t *testing.T, tool string, containers any, definition map[string]any) {
+	t.Helper()
+	got, want := must(json.Marshal(normalized(containers))), must(json.Marshal(normalized(definition["containerDefinitions"])))
+	if !bytes.Equal(got, want) {
+		t.Errorf("%s has the containers\n%s\nwant\n%s", tool, got, want)
+	}
+}
+
+// normalized returns a copy with keys in lower case, with sorted variables, and without the default of essential.
+func normalized(value any) any {
+	switch value := value.(type) {
+	case []any:
+		list := make([]any, len(value))
+		for i := range value {
+			list[i] = normalized(value[i])
+		}
+		return list
+	case map[string]any:
+		members := map[string]any{}
+		for key, member := range value {
+			if key != "essential" || member != true {
+				members[strings.ToLower(key)] = normalized(member)
+			}
+		}
+		variables, _ := members["environment"].([]any)
+		slices.SortFunc(variables, func(a, b any) int { return strings.Compare(fmt.Sprint(a), fmt.Sprint(b)) })
+		return members
+	}
+	return value
+}
