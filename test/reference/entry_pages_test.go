@@ -155,6 +155,9 @@ func typeName(typ reflect.Type) (name string, object reflect.Type) {
 		return "list of " + name + "s", object
 	case reflect.Map:
 		name, object = typeName(typ.Elem())
+		if elements, isList := strings.CutPrefix(name, "list of "); isList {
+			return "map of lists of " + elements, object
+		}
 		return "map of " + name + "s", object
 	case reflect.Float32, reflect.Float64:
 		return "number", nil

@@ -28,7 +28,8 @@ func TestWarnings_ARNsThatNeverMatch(t *testing.T) {
 		{iam + "instance-profile/web", false, "only roles and users"},
 		{iam + "role/ecs/web", false, "needs EnableIAMEntityDetails=true"},
 	} {
-		v := &verifier{settings: settings{methodConfig: methodConfig{BoundIAMPrincipalARNs: []string{c.bound}, EnableIAMEntityDetails: c.details}}}
+		config := methodConfig{BoundIAMPrincipalARNs: []string{c.bound}, EnableIAMEntityDetails: c.details}
+		v := &verifier{settings: settings{methodConfig: config}}
 		if got := strings.Join(v.Warnings(), "\n"); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("Warnings() for %s = %q, want %q", c.bound, got, c.want)
 		}

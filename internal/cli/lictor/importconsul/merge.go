@@ -1,10 +1,12 @@
 package importconsul
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 )
 
@@ -18,12 +20,13 @@ func grantsByMethod(objects map[ref]*object, include func(*object) bool) map[ref
 	methods := map[ref]methodGrants{}
 	for _, o := range objects {
 		isRole := o.part != nil && o.part.trusts() && o.part.element != aclsetup.PlaceholderRole
+		isRole = isRole || o.part != nil && strings.EqualFold(o.part.name, taskrole.ConfigKey)
 		if !isRole && o.kind != kindBindingRule || !include(o) {
 			continue
 		}
 		g := methods[*o.parent]
 		if isRole {
-			g.roles = append(g.roles, o.part.element)
+			g.roles = append(g.roles, cmp.Or(o.part.element, "the tagged and listed roles"))
 		} else {
 			g.rules = append(g.rules, o)
 		}

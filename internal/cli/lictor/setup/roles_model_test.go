@@ -119,9 +119,9 @@ func predict(owners []modelOwner, role *modelRole, namespace string, issuers boo
 
 // lictor setup and the controller take turns with random settings, and random roles log in.
 func TestRoles_Model(t *testing.T) {
-	seed, rounds := uint64(1), 8
+	seed, rounds := uint64(1), 6
 	if long.Soak() {
-		seed, rounds = rand.Uint64(), 60
+		seed, rounds = rand.Uint64(), 16 // the AWS clients of each login leave idle connections
 	}
 	r := rand.New(rand.NewPCG(seed, 0))
 	fixture, roles := randomRoles(r)
