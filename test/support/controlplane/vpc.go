@@ -74,7 +74,7 @@ func New(t testing.TB, images map[string]string) *VPC {
 	t.Cleanup(v.resolver.close)
 
 	resolvConf := filepath.Join(v.dir, "resolv.conf")
-	v.must(os.WriteFile(resolvConf, []byte("nameserver "+v.Network.Addr()+"\n"), 0o600))
+	v.must(os.WriteFile(resolvConf, []byte("nameserver "+v.Network.Addr()+"\n"), 0o644)) //nolint:gosec // a sidecar drops root
 	options := taskrun.Options{Dir: v.dir, Network: v.Network, StartInterval: 2 * time.Second, Images: map[string]taskrun.Image{}}
 	dirs := map[string]string{Image: programsDir}
 	maps.Copy(dirs, images)
