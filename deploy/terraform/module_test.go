@@ -26,7 +26,7 @@ var functions = map[string]function.Function{
 	"setproduct": stdlib.SetProductFunc, "slice": stdlib.SliceFunc, "split": stdlib.SplitFunc, "tonumber": stdlib.MakeToFunc(cty.Number), "tostring": stdlib.MakeToFunc(cty.String),
 	"trimprefix": stdlib.TrimPrefixFunc, "try": tryfunc.TryFunc, "values": stdlib.ValuesFunc,
 	"format": stdlib.FormatFunc, "sort": stdlib.SortFunc, "ceil": stdlib.CeilFunc, "jsondecode": stdlib.JSONDecodeFunc,
-	"regexall": stdlib.RegexAllFunc,
+	"regexall": stdlib.RegexAllFunc, "sensitive": stdlib.MakeToFunc(cty.String), "nonsensitive": stdlib.MakeToFunc(cty.String),
 }
 
 // lengthFunc also accepts objects and strings, as that of Terraform does.

@@ -1,4 +1,6 @@
 # What the module refuses. The outputs with the containers report it.
+#
+# One sensitive value in the JSON text would hide every message. They have only names of containers and ports, and so drop the mark.
 locals {
   task_ports = concat(local.mesh_ports, local.own_ports, local.upstream_ports, local.moved_ports)
 
@@ -43,6 +45,6 @@ locals {
 check "own_port" {
   assert {
     condition     = length(local.kept_ports) == 0
-    error_message = "${var.service} listens on port ${join(", ", local.kept_ports)}, which is in name_ports, so it cannot call other services by name at that port. If it needs to, set listen: see docs/ecs/names.md."
+    error_message = nonsensitive(sensitive("${var.service} listens on port ${join(", ", local.kept_ports)}, which is in name_ports, so it cannot call other services by name at that port. If it needs to, set listen: see docs/ecs/names.md."))
   }
 }

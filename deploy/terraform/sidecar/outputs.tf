@@ -4,7 +4,7 @@ output "container_definitions" {
 
   precondition {
     condition     = length(local.given_map) > 0 || length(local.errors) == 0
-    error_message = "${var.service}: ${join("\n", local.errors)}"
+    error_message = nonsensitive(sensitive("${var.service}: ${join("\n", local.errors)}"))
   }
 
   depends_on = [aws_iam_role_policy.sidecar] # no task starts before its permissions
@@ -17,7 +17,7 @@ output "container_map" {
 
   precondition {
     condition     = length(local.given_map) == 0 || length(local.errors) == 0
-    error_message = "${var.service}: ${join("\n", local.errors)}"
+    error_message = nonsensitive(sensitive("${var.service}: ${join("\n", local.errors)}"))
   }
 }
 
