@@ -156,7 +156,7 @@ service_connect() {
 check api no_secret_values "Terraform's state has the servers' secrets without their values"
 check tasks three_voters 'new servers start one cluster through a conditional write to S3, and Session Manager reaches one'
 check tasks web_ui 'the web UI works through Session Manager'
-check tasks first_call 'Cloud Map lists the servers, tasks log in, non-root containers write to their volume, and web calls api'
+check tasks first_call 'Cloud Map lists the servers, sidecars log in by the tags of their roles, and web calls api'
 check tasks audit_log 'audit events reach their own log group'
 check tasks backup "the leader writes snapshots with the bucket's key"
 check tasks private_bucket "the bucket's policy denies reading to everybody but the servers"
@@ -169,6 +169,6 @@ check tasks two_lost_servers 'ECS reports two killed servers as stopped, the clu
 check probes gateway_ready "a load balancer reaches a gateway's readiness port"
 check probes shared_hosts 'the containers of a task share one /etc/hosts, which root can make writable for group 0'
 check probes shared_sockets 'the containers of a task share abstract Unix sockets'
-check probes traced 'Fargate lets consul-ecs trace an application, for listen = "trace"'
+check probes traced 'Fargate lets a sidecar write /etc/hosts and drop root, and consul-ecs trace an application, for listen = "trace"'
 check probes service_connect "Service Connect's lines are in /etc/hosts before mesh-init runs, and its proxy runs beside ours"
 check tasks stop_order "the mesh containers of a stopped task exit before their timeouts"

@@ -8,7 +8,7 @@ module "probe_gateway" {
   mesh             = module.control_plane.mesh
   cluster          = aws_ecs_cluster.prod.arn
   subnets          = local.subnets
-  security_groups  = [module.services.security_group]
+  security_groups  = module.services.security_groups
   assign_public_ip = true
   load_balancer = {
     vpc       = local.vpc
@@ -29,7 +29,7 @@ module "probe" {
   memory           = 1024
   cluster          = aws_ecs_cluster.prod.arn
   subnets          = local.subnets
-  security_groups  = [module.services.security_group]
+  security_groups  = module.services.security_groups
   assign_public_ip = true
   containers = [{
     name                   = "probe"
@@ -43,23 +43,62 @@ module "probe" {
 
 # It listens on all addresses at the port at which it also calls api by name.
 module "probe_traced" {
-  source           = "../task"
-  mesh             = module.control_plane.mesh
-  family           = "traced"
-  name_ports       = [9090]
-  listen           = "trace"
-  cluster          = aws_ecs_cluster.prod.arn
-  subnets          = local.subnets
-  security_groups  = [module.services.security_group]
-  assign_public_ip = true
-  containers = [{
+  source     = "../sidecar"
+  mesh       = module.control_plane.mesh
+  service    = "traced"
+  iam_roles  = { task = aws_iam_role.traced.arn }
+  name_ports = [9090]
+  listen     = "trace"
+  container_definitions = [{
     name         = "traced"
     image        = "${local.images}/lictor:${var.release}"
     essential    = true
     portMappings = [{ containerPort = 9090 }]
     entryPoint   = ["lictor", "demo-service"]
     command      = ["-name", "traced", "-upstream", "api=api.mesh:9090", "0.0.0.0:9090"]
+    logConfiguration = {
+      logDriver = "awslogs"
+      options   = { "awslogs-group" = module.control_plane.mesh.log_group, "awslogs-region" = local.region, "awslogs-stream-prefix" = "traced" }
+    }
   }]
+}
+
+resource "aws_iam_role" "traced" {
+  name_prefix = "traced-task-"
+  tags        = module.probe_traced.role_tags
+  assume_role_policy = jsonencode({
+    Version   = "2012-10-17"
+    Statement = [{ Effect = "Allow", Principal = { Service = "ecs-tasks.amazonaws.com" }, Action = "sts:AssumeRole" }]
+  })
+}
+
+resource "aws_ecs_task_definition" "traced" {
+  family                   = "traced"
+  container_definitions    = module.probe_traced.container_definitions
+  task_role_arn            = aws_iam_role.traced.arn
+  execution_role_arn       = module.probe.execution_role_arn
+  network_mode             = "awsvpc"
+  requires_compatibilities = ["FARGATE"]
+  cpu                      = 256
+  memory                   = 512
+
+  volume {
+    name = "consul_data"
+  }
+}
+
+resource "aws_ecs_service" "traced" {
+  name            = "traced"
+  cluster         = aws_ecs_cluster.prod.arn
+  task_definition = aws_ecs_task_definition.traced.arn
+  desired_count   = 1
+  launch_type     = "FARGATE"
+
+  network_configuration {
+    subnets          = local.subnets
+    security_groups  = module.services.security_groups
+    assign_public_ip = true
+  }
 }
 
 resource "aws_service_discovery_http_namespace" "probe" {
@@ -84,6 +123,20 @@ resource "aws_ecs_task_definition" "legacy" {
   }])
 }
 
+resource "aws_security_group" "legacy" {
+  name_prefix = "probe-legacy-"
+  vpc_id      = local.vpc
+}
+
+resource "aws_vpc_security_group_ingress_rule" "legacy" {
+  description                  = "Service Connect"
+  security_group_id            = aws_security_group.legacy.id
+  referenced_security_group_id = module.control_plane.mesh.task_security_group
+  from_port                    = 9090
+  to_port                      = 9090
+  ip_protocol                  = "tcp"
+}
+
 resource "aws_ecs_service" "legacy" {
   name            = "probe-legacy"
   cluster         = aws_ecs_cluster.prod.arn
@@ -93,7 +146,7 @@ resource "aws_ecs_service" "legacy" {
 
   network_configuration {
     subnets          = local.subnets
-    security_groups  = [module.services.security_group]
+    security_groups  = concat(module.services.security_groups, [aws_security_group.legacy.id])
     assign_public_ip = true
   }
 
@@ -123,7 +176,7 @@ resource "aws_ecs_service" "both" {
 
   network_configuration {
     subnets          = local.subnets
-    security_groups  = [module.services.security_group]
+    security_groups  = module.services.security_groups
     assign_public_ip = true
   }
 

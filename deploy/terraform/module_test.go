@@ -21,8 +21,9 @@ import (
 // functions has the functions of Terraform used in the modules.
 var functions = map[string]function.Function{
 	"can": tryfunc.CanFunc, "coalesce": stdlib.CoalesceFunc, "compact": stdlib.CompactFunc, "concat": stdlib.ConcatFunc, "contains": stdlib.ContainsFunc,
-	"distinct": stdlib.DistinctFunc, "flatten": stdlib.FlattenFunc, "jsonencode": stdlib.JSONEncodeFunc, "keys": stdlib.KeysFunc, "length": lengthFunc,
-	"join": stdlib.JoinFunc, "lower": stdlib.LowerFunc, "max": stdlib.MaxFunc, "merge": stdlib.MergeFunc, "min": stdlib.MinFunc, "range": stdlib.RangeFunc, "regex": stdlib.RegexFunc, "replace": stdlib.ReplaceFunc,
+	"distinct": stdlib.DistinctFunc, "flatten": stdlib.FlattenFunc, "jsonencode": stdlib.JSONEncodeFunc, "keys": stdlib.KeysFunc,
+	"length": lengthFunc,
+	"join":   stdlib.JoinFunc, "lower": stdlib.LowerFunc, "max": stdlib.MaxFunc, "merge": stdlib.MergeFunc, "min": stdlib.MinFunc, "range": stdlib.RangeFunc, "regex": stdlib.RegexFunc, "replace": stdlib.ReplaceFunc,
 	"setproduct": stdlib.SetProductFunc, "slice": stdlib.SliceFunc, "split": stdlib.SplitFunc, "tonumber": stdlib.MakeToFunc(cty.Number), "tostring": stdlib.MakeToFunc(cty.String),
 	"trimprefix": stdlib.TrimPrefixFunc, "try": tryfunc.TryFunc, "values": stdlib.ValuesFunc,
 	"format": stdlib.FormatFunc, "sort": stdlib.SortFunc, "ceil": stdlib.CeilFunc, "jsondecode": stdlib.JSONDecodeFunc,

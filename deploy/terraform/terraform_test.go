@@ -30,7 +30,7 @@ import (
 
 var modules = []string{
 	"control-plane", "servers", "controller", "task", "gateway", "execution", "mesh", "example", "example/services", "example-private",
-	"sidecar",
+	"sidecar", "example/service",
 }
 
 func TestFilesAreFormatted(t *testing.T) {

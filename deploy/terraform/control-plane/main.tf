@@ -35,6 +35,7 @@ resource "aws_ecs_task_definition" "server" {
 }
 
 resource "aws_ecs_service" "server" {
+  #checkov:skip=CKV_AWS_333:Only with assign_public_ip, for a VPC without another way out.
   name                          = var.name
   cluster                       = var.cluster
   task_definition               = aws_ecs_task_definition.server.arn

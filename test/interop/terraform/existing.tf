@@ -29,7 +29,7 @@ module "stock" {
   launch_type      = "EC2"
   cluster          = aws_ecs_cluster.prod.arn
   subnets          = local.subnets
-  security_groups  = [module.services.security_group]
+  security_groups  = module.services.security_groups
   load_balancer    = { target_group = aws_lb_target_group.stock.arn }
   volumes          = [{ name = "cache", host_path = "/var/cache" }, { name = "files", efs = { file_system = aws_efs_file_system.stock.id } }, { name = "empty" }]
   containers = [{
@@ -58,7 +58,7 @@ module "gateway" {
   family           = "${each.key}-gateway"
   cluster          = aws_ecs_cluster.prod.arn
   subnets          = local.subnets
-  security_groups  = [module.services.security_group]
+  security_groups  = module.services.security_groups
   assign_public_ip = true
   load_balancer    = { vpc = local.vpc, subnets = local.subnets, clients = ["0.0.0.0/0"], listeners = [each.value] }
 }
@@ -70,7 +70,7 @@ module "ingress" {
   family          = "front"
   cluster         = aws_ecs_cluster.prod.arn
   subnets         = local.subnets
-  security_groups = [module.services.security_group]
+  security_groups = module.services.security_groups
   target_groups   = [{ target_group = aws_lb_target_group.front.arn, port = 8080 }]
 }
 
@@ -82,5 +82,5 @@ module "terminating" {
   wan_address     = { address = "203.0.113.7" }
   cluster         = aws_ecs_cluster.prod.arn
   subnets         = local.subnets
-  security_groups = [module.services.security_group]
+  security_groups = module.services.security_groups
 }

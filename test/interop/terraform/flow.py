@@ -173,7 +173,7 @@ class Example(Directory):
 
     def whole(self):
         self.set_ups()
-        for name in "existing.tf", "second.tf":
+        for name in "existing.tf", "second.tf", "sidecar.tf":
             shutil.copy("test/interop/terraform/" + name, self.dir)
         self.run("terraform", "fmt", "-check", "-recursive", "-diff", "..")
         self.init()
@@ -195,7 +195,7 @@ class Example(Directory):
         self.no_secret_in_state(written)
         self.destroy()
         assert self.inventory() == empty, self.inventory()
-        for name in "existing.tf", "second.tf", "setup.tf":
+        for name in "existing.tf", "second.tf", "sidecar.tf", "setup.tf":
             os.remove(os.path.join(self.dir, name))
 
     def again(self):
@@ -233,11 +233,14 @@ class Example(Directory):
         ecs, ec2 = self.aws("ecs"), self.aws("ec2")
         groups = {s["serviceName"]: s["networkConfiguration"]["awsvpcConfiguration"]["securityGroups"]
                   for s in ecs.describe_services(cluster=cluster, services=["private", "web", "api"])["services"]}
-        proxies, operators = (20000, 20000, groups["api"][0]), (9090, 9090, groups["private"][0])
+        shared, = ec2.describe_security_groups(Filters=[{"Name": "group-name", "Values": ["private-tasks-*"]}])["SecurityGroups"]
+        servers, = ec2.describe_security_groups(GroupIds=groups["private"])["SecurityGroups"]
+        assert peers(shared["IpPermissionsEgress"]) == {(20000, 20000, shared["GroupId"]), *((p, p, servers["GroupId"]) for p in (8501, 8503))}, shared
+        assert peers(servers["IpPermissions"]) >= {(p, p, shared["GroupId"]) for p in (8501, 8503)}, servers
+        proxies, operators = (20000, 20000, shared["GroupId"]), (9090, 9090, groups["private"][0])
         for service, want in ("api", {proxies}), ("web", {proxies, operators}):
             rules = [r for g in ec2.describe_security_groups(GroupIds=groups[service])["SecurityGroups"] for r in g["IpPermissions"]]
-            found = {(r["FromPort"], r["ToPort"], source.get("GroupId")) for r in rules for source in r["UserIdGroupPairs"] + r["IpRanges"]}
-            assert found == want, (service, found)
+            assert peers(rules) == want, (service, rules)
 
     def earlier_release(self):
         """A state in which the example has the module servers is refused."""
@@ -252,7 +255,7 @@ class Example(Directory):
         """Only the cluster with two zones has the warning."""
         checks = json.loads(self.run("terraform", "state", "pull"))["check_results"]
         results = {c["config_addr"]: c["status"] for c in checks if c["object_kind"] == "check"}
-        assert results == {"module.control_plane.check.zones": "pass", "module.second.check.zones": "fail"}, results
+        assert results.pop("module.second.check.zones") == "fail" and set(results.values()) == {"pass"}, results
 
     def read_only_access(self):
         """AWS's policy reads objects, but cannot use a key whose policy leaves that to IAM."""
@@ -346,8 +349,8 @@ provider "aws" {
         self.write("setup.tf", "\n".join('module "%s" {\n  source = "./%s"\n}\n' % (name, name) for name in SETUPS))
 
     def task_definitions(self):
-        """What Terraform has registered is what lictor task-definition writes."""
-        ecs = self.aws("ecs")
+        """What Terraform has registered is what lictor task-definition writes, and the roles can log in."""
+        ecs, iam = self.aws("ecs"), self.aws("iam")
         for family, upstreams in ("api", []), ("web", ["-upstream=api:1234"]), ("consul-ecs-controller", None):
             cluster, name = ("second", "second") if upstreams is None else ("prod", "lictor")
             service, = ecs.describe_services(cluster=cluster, services=[family])["services"]
@@ -357,20 +360,32 @@ provider "aws" {
                 "-server-addr=https://server.%s.internal:8501" % name, "-https-ca-secret=" + self.secrets[name + "-ca-cert"], "-consul-ecs-image=" + IMAGES + "consul-ecs:0.2.0",
                 "-log-group=/ecs/" + name + "/tasks", "-region=" + REGION, "-execution-role=" + terraforms["executionRoleArn"], "-task-role=" + terraforms["taskRoleArn"]]
             if upstreams is None:
+                environment = terraforms["containerDefinitions"][0]["environment"]
+                trust = [environment.pop()["value"] for _ in range(2)]  # the provider sorts them
+                assert trust == ['{"%s":["stock"]}' % iam.get_role(RoleName="stock")["Role"]["Arn"], "second"], trust
                 text = self.run("lictor", "task-definition", "-kind=controller", "-role-path=/second/", "-token-secret=" + self.secrets["second-management-token"], *flags)
             else:
+                role = iam.get_role(RoleName=terraforms["taskRoleArn"].split("/")[-1])["Role"]
+                assert {t["Key"]: t["Value"] for t in role["Tags"]} == {"consul.hashicorp.com.service-name": family, "lictor.cluster": name}, role
+                policy, = iam.list_role_policies(RoleName=role["RoleName"])["PolicyNames"]
+                statements = iam.get_role_policy(RoleName=role["RoleName"], PolicyName=policy)["PolicyDocument"]["Statement"]
+                assert statements == [{"Effect": "Allow", "Action": ["iam:GetRole"], "Resource": [role["Arn"]]}], statements
                 flags.append("-server-id=lictor")
                 application = {
                     "name": family, "image": IMAGES + "lictor:0.2.0", "essential": True, "portMappings": [{"containerPort": 9090}], "entryPoint": ["lictor", "demo-service"],
                     "command": ["-name", family, "-upstream", "api=127.0.0.1:1234", "0.0.0.0:9090" if upstreams else "127.0.0.1:9090"],
                     "healthCheck": {"command": ["CMD", "consul-ecs", "net-dial", "127.0.0.1:9090"], "interval": 10, "timeout": 5, "retries": 3}}
-                text = self.run("lictor", "task-definition", "-kind=dataplane", "-envoy-image=docker.io/envoyproxy/envoy:v1.40.2", *flags, *upstreams, "-", given=json.dumps({
-                    "family": family, "cpu": "256", "memory": "512", "containerDefinitions": [application],
-                    "runtimePlatform": {"operatingSystemFamily": "LINUX", "cpuArchitecture": "X86_64"}}))
+                text = self.run("lictor", "task-definition", "-kind=sidecar", "-proxy=envoy", *flags, *upstreams, "-", given=json.dumps({
+                    "family": family, "cpu": "256", "memory": "512", "containerDefinitions": [application]}))
             ecs.register_task_definition(**json.loads(text))
             ours = ecs.describe_task_definition(taskDefinition=family, include=["TAGS"])
             differences = list(difflib.unified_diff(plain(registered), plain(ours), "as Terraform has registered it", "as lictor task-definition writes it"))
             assert not differences, family + ":\n" + "\n".join(differences)
+
+
+def peers(rules):
+    """The ports of a security group's rules, each with the other group, or with None for a network."""
+    return {(r.get("FromPort"), r.get("ToPort"), peer.get("GroupId")) for r in rules for peer in r["UserIdGroupPairs"] + r["IpRanges"]}
 
 
 def plain(answer):
@@ -378,12 +393,13 @@ def plain(answer):
     definition = {k: v for k, v in answer["taskDefinition"].items() if k not in ("taskDefinitionArn", "revision", "registeredAt")}
     definition["containerDefinitions"].sort(key=lambda container: container["name"])
     for container in definition["containerDefinitions"]:
+        container["environment"].sort(key=lambda variable: variable["name"])
         for variable in container["environment"]:
             if variable["name"] == "CONSUL_ECS_CONFIG_JSON":
                 variable["value"] = json.loads(variable["value"])
     for volume in definition["volumes"]:
         volume.setdefault("configuredAtLaunch", False)
-    return json.dumps([definition, answer["tags"]], sort_keys=True, indent=1).splitlines()
+    return json.dumps([definition, answer.get("tags") or []], sort_keys=True, indent=1).splitlines()
 
 
 def server(directory, datacenter, ports):

@@ -28,15 +28,16 @@ module "second_api" {
   family          = "api"
   cluster         = aws_ecs_cluster.second.arn
   subnets         = local.subnets
-  security_groups = [module.services.security_group]
+  security_groups = module.services.security_groups
   containers      = [{ name = "api", image = "api:1" }]
 }
 
 module "controller" {
   source          = "../controller"
   mesh            = module.second.mesh
+  roles           = { (aws_iam_role.stock.arn) = ["stock"] }
   token_secret    = module.second.management_token_secret
   cluster         = aws_ecs_cluster.second.arn
   subnets         = local.subnets
-  security_groups = [module.services.security_group]
+  security_groups = module.services.security_groups
 }
