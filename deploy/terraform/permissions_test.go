@@ -43,6 +43,9 @@ var administrator = credentials.NewStaticCredentialsProvider("AKIA0000000000001"
 // exceptions are permissions without use in the test, permissions for all resources, and actions named only in
 // documentation, each with a reason.
 var exceptions = map[string]string{
+	"iam:UntagRole":              "roles.md restricts it",
+	"iam:UpdateAssumeRolePolicy": "roles.md restricts it",
+
 	"secretsmanager:GetSecretValue " + caSecret: "for an ARN with its random suffix, which the other pattern does not match",
 
 	"ecs:ListTasks *":           "has no resources that a policy can name",
