@@ -46,7 +46,9 @@ func startAWS() (*localAWS, error) {
 		fixture.Accounts[0].Roles = append(fixture.Accounts[0].Roles, awslocal.DemoServiceRole(app.name, app.name))
 	}
 	for _, s := range movedServices {
-		fixture.Accounts[0].Roles = append(fixture.Accounts[0].Roles, awslocal.DemoServiceRole("moved-"+s.name, s.name))
+		role := awslocal.DemoServiceRole("moved-"+s.name, s.name)
+		role.Path, role.Tags, role.Permissions = "/", nil, nil
+		fixture.Accounts[0].Roles = append(fixture.Accounts[0].Roles, role)
 	}
 	tagged := awslocal.DemoServiceRole("tagged-api", "api")
 	tagged.Path, tagged.Tags["lictor.cluster"] = "/", "prod"

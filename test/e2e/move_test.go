@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -25,24 +26,26 @@ import (
 	"github.com/lictor/lictor/test/support/long"
 )
 
-// movedServices all listen on port 8080. A call of web reaches each of them.
-var movedServices = []struct{ name, calls, protocol string }{
-	{"pay", "ledger", "http"}, {"web", "orders search", ""}, {"ledger", "", ""}, {"orders", "stock pay", "http"}, {"stock", "", "http"},
-	{"search", "", ""},
+type movedService struct{ name, port, calls, protocol string }
+
+// A call of web reaches each of the movedServices. ledger has a port of its own, so it stays unchanged.
+var movedServices = []movedService{
+	{"pay", "8080", "ledger:5432", "http"}, {"web", "8080", "orders:8080 search:8080", ""}, {"ledger", "5432", "", ""},
+	{"orders", "8080", "stock:8080 pay:8080", "http"}, {"stock", "8080", "", "http"}, {"search", "8080", "", ""},
 }
 
-// serviceConnect imitates Service Connect, and the load balancer of web: all names lead to its address, and it passes a request
-// to the newest healthy task, with a header that marks the old path.
+// serviceConnect imitates Service Connect, and the load balancer of web: each name leads to one of its addresses, and it passes a
+// request to the newest healthy task, with a header that marks the old path.
 type serviceConnect struct {
-	address  string
-	backends sync.Map // of a service's name to its task's address
+	addresses map[string]string // by name
+	backends  sync.Map          // of a service's name to its task's address
 }
 
 func (s *serviceConnect) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	name, _, _ := strings.Cut(r.Host, ":")
+	name, port, _ := strings.Cut(r.Host, ":")
 	backend, _ := s.backends.Load(name)
 	r.Header.Set("Old-Path", "1")
-	httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: fmt.Sprint(backend, ":8080")}).ServeHTTP(w, r)
+	httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: fmt.Sprint(backend, ":", port)}).ServeHTTP(w, r)
 }
 
 type moveWorld struct {
@@ -50,12 +53,15 @@ type moveWorld struct {
 	old   *serviceConnect
 	dir   string
 	tasks map[string]*taskrun.Task
+
+	calling sync.Mutex // so that each pool has one connection, and the paths are certain
 }
 
-// The steps of docs/start/from-service-connect.md, with the way back from the middle. It starts 20 tasks.
+// The steps of docs/start/from-service-connect.md, with the way back from the middle and a stale deployment. It starts 27 tasks.
 func TestDocker_Move(t *testing.T) {
 	long.Docker(t)
 	options := taskrun.Options{HealthInterval: 2 * time.Second, HealthBackoff: true, Images: machineImages(t)}
+	options.Images["consul-ecs-envoy"] = options.Images["consul-ecs"]
 	base := newDatacenter(t, "dc1", 1, "", options, "/usr/bin/python3")
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
 	defer cancel()
@@ -63,14 +69,13 @@ func TestDocker_Move(t *testing.T) {
 		dataplaneWorld: &dataplaneWorld{ecsWorld: base, ctx: ctx, api: base.servers[0].api()},
 		old:            &serviceConnect{}, dir: t.TempDir(), tasks: map[string]*taskrun.Task{},
 	}
-	w.setUp(t, "")
 	node := &api.CatalogRegistration{Node: dataplaneNode, Address: "127.0.0.1", NodeMeta: map[string]string{"synthetic-node": "true"}}
 	if _, err := w.api.Catalog().Register(node, nil); err != nil {
 		t.Fatal(err)
 	}
 	w.serveOldPath(t)
 	for _, s := range movedServices {
-		w.save(t, s.name, s.calls, s.protocol)
+		w.save(t, s)
 		w.deploy(t, s.name, "saved")
 	}
 	const allOld, allMesh = "web*(orders*(stock*,pay*(ledger*)),search*)", "web*(orders(stock,pay(ledger)),search)"
@@ -78,13 +83,16 @@ func TestDocker_Move(t *testing.T) {
 	defer w.callConstantly(t)()
 
 	w.importTo(t, "move")
+	w.setUp(t, w.readFile(t, "move/roles.hcl"))
 	mesh := filepath.Join(w.dir, "move", "mesh")
 	w.lictor(t, "apply", "-yes", "-owner", "import", mesh)
 	for _, s := range movedServices[:4] {
 		w.deploy(t, s.name, "move/task-definitions")
 	}
 	w.awaitPaths(t, allOld)
+	w.awaitSteps(t, "ledger 2, orders 2, pay 2, search 1, stock 1, web 5")
 	w.switchNames(t, "stock", "search")
+	w.reconnect(t, "ledger 3, orders 3, pay 3, search 1, stock 1, web 5")
 	w.awaitPaths(t, "web*(orders(stock*,pay(ledger)),search*)")
 
 	w.switchNames(t, "stock", "search", "pay")
@@ -96,8 +104,16 @@ func TestDocker_Move(t *testing.T) {
 		w.deploy(t, name, "move/task-definitions")
 	}
 	w.switchNames(t)
+	w.reconnect(t, "ledger 4, orders 4, pay 3, search 3, stock 3, web 5")
+	w.awaitPaths(t, allMesh)
+
+	w.deploy(t, "stock", "saved") // by a stale pipeline
+	w.awaitPaths(t, "web*(orders(stock*,pay(ledger)),search)")
+	w.awaitSteps(t, "ledger 4, orders 4, pay 4, search 4, stock 1, web 5")
+	w.deploy(t, "stock", "move/task-definitions")
 	w.awaitPaths(t, allMesh)
 	w.enforce(t, mesh)
+	w.awaitSteps(t, "ledger 6, orders 6, pay 6, search 6, stock 6, web 7")
 
 	w.importTo(t, "closed", "-outside", "closed")
 	for _, s := range movedServices {
@@ -107,31 +123,32 @@ func TestDocker_Move(t *testing.T) {
 		}
 	}
 	w.awaitPaths(t, allMesh)
-	if conn, err := net.DialTimeout("tcp", w.tasks["ledger"].IPv4+":8080", time.Minute); err == nil {
+	w.awaitSteps(t, "ledger 7, orders 7, pay 7, search 7, stock 7, web 7")
+	if conn, err := net.DialTimeout("tcp", w.tasks["ledger"].IPv4+":5432", time.Minute); err == nil {
 		_ = conn.Close()
 		t.Error("SAFETY: ledger is closed, and accepts a connection from outside the mesh")
 	}
-	out, err := w.tasks["web"].Exec(ctx, "app", "/usr/bin/python3", "/app/moved.py", "ledger")
-	if err == nil || !strings.Contains(out, "Error") {
+	out, err := w.tasks["web"].Exec(ctx, "app", "/usr/bin/python3", "/app/moved.py", "ledger:5432")
+	if err == nil || !strings.Contains(out, "Error") && !strings.Contains(out, "RemoteDisconnected") {
 		t.Errorf("SAFETY: web has never called ledger, and its call ends with %v: %s", err, out)
 	}
 }
 
 func (w *moveWorld) serveOldPath(t *testing.T) {
 	t.Helper()
-	route, err := net.Dial("udp", w.servers[0].addr()+":8080") // sends nothing: finds this machine's address in the tasks' network
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer route.Close()
-	w.old.address = route.LocalAddr().(*net.UDPAddr).IP.String()
-	listener, err := net.Listen("tcp", w.old.address+":8080")
-	if err != nil {
-		t.Fatal(err)
-	}
+	w.old.addresses = map[string]string{"web": "127.0.0.1"} // no task calls web
 	server := &http.Server{Handler: w.old, ReadHeaderTimeout: time.Minute}
-	go func() { _ = server.Serve(listener) }()
 	t.Cleanup(func() { _ = server.Close() })
+	for _, s := range movedServices {
+		if s.name != "web" {
+			w.old.addresses[s.name] = w.network.addr(len(w.old.addresses))
+		}
+		listener, err := net.Listen("tcp", w.old.addresses[s.name]+":"+s.port)
+		if err != nil {
+			t.Fatal(err)
+		}
+		go func() { _ = server.Serve(listener) }()
+	}
 }
 
 func (w *moveWorld) writeFile(t *testing.T, name, text string) {
@@ -152,9 +169,10 @@ func (w *moveWorld) readFile(t *testing.T, name string) string {
 }
 
 // save writes a service and its task definition as the AWS command line prints them.
-func (w *moveWorld) save(t *testing.T, name, calls, protocol string) {
+func (w *moveWorld) save(t *testing.T, s movedService) {
 	t.Helper()
-	endpoint := fmt.Sprintf(`{"portName": "main", "discoveryName": %q, "clientAliases": [{"dnsName": %[1]q, "port": 8080}]}`, name)
+	name, protocol := s.name, s.protocol
+	endpoint := fmt.Sprintf(`{"portName": "main", "discoveryName": %q, "clientAliases": [{"dnsName": %[1]q, "port": %s}]}`, name, s.port)
 	balancer := ""
 	if name == "web" {
 		endpoint, balancer = "", `{"containerPort": 8080}`
@@ -163,22 +181,23 @@ func (w *moveWorld) save(t *testing.T, name, calls, protocol string) {
 		protocol = `, "appProtocol": "` + protocol + `"`
 	}
 	w.writeFile(t, "saved/service-"+name+".json", fmt.Sprintf(`{"services": [{"serviceName": %q, "taskDefinition": "%[1]s:1",
-		"loadBalancers": [%s], "deployments": [{"status": "PRIMARY",
-		"serviceConnectConfiguration": {"enabled": true, "namespace": "shop", "services": [%s]}}]}]}`, name, balancer, endpoint))
+		"cluster": %q, "loadBalancers": [%s], "deployments": [{"status": "PRIMARY",
+		"serviceConnectConfiguration": {"enabled": true, "namespace": "shop", "services": [%s]}}]}]}`,
+		name, dataplaneCluster, balancer, endpoint))
 	w.writeFile(t, "saved/"+name+".json", fmt.Sprintf(`{"family": %q, "cpu": "256", "memory": "512", "networkMode": "awsvpc",
-		"taskRoleArn": "arn:aws:iam::%s:role/consul-ecs/moved-%[1]s", "executionRoleArn": "arn:aws:iam::%[2]s:role/execution",
+		"taskRoleArn": "arn:aws:iam::%s:role/moved-%[1]s", "executionRoleArn": "arn:aws:iam::%[2]s:role/execution",
 		"containerDefinitions": [{"name": "app", "image": "app", "entryPoint": ["/usr/bin/python3", "/app/moved.py"],
-		"environment": [{"name": "NAME", "value": %[1]q}, {"name": "CALLS", "value": %[3]q}],
-		"portMappings": [{"name": "main", "containerPort": 8080%[4]s}],
-		"healthCheck": {"command": ["CMD", "bash", "-c", ": </dev/tcp/127.0.0.1/8080"], "timeout": 60, "retries": 10, "startPeriod": 300}}]}`,
-		name, awslocal.DemoAccount, calls, protocol))
+		"environment": [{"name": "NAME", "value": %[1]q}, {"name": "CALLS", "value": %[3]q}, {"name": "PORT", "value": %[5]q}],
+		"portMappings": [{"name": "main", "containerPort": %[5]s%[4]s}],
+		"healthCheck": {"command": ["CMD", "bash", "-c", ": </dev/tcp/127.0.0.1/%[5]s"], "timeout": 60, "retries": 10, "startPeriod": 300}}]}`,
+		name, awslocal.DemoAccount, s.calls, protocol, s.port))
 }
 
 func (w *moveWorld) importTo(t *testing.T, dir string, flags ...string) {
 	t.Helper()
 	out := w.lictor(t, append([]string{
 		"import", "ecs", "-from", filepath.Join(w.dir, "saved"), "-o", filepath.Join(w.dir, dir), "-server-addr", w.https,
-		"-consul-ecs-image", "consul-ecs", "-shutdown-delay", "15s",
+		"-consul-ecs-image", "consul-ecs",
 		"-https-ca-secret", "arn:aws:secretsmanager:" + region + ":" + awslocal.DemoAccount + ":secret:" + httpsCASecret,
 	}, flags...)...)
 	if !strings.Contains(string(out), "Imported 6 of 6") {
@@ -192,26 +211,23 @@ func (w *moveWorld) deploy(t *testing.T, name, dir string) {
 	d, inMesh := parseTask(t, []byte(w.readFile(t, dir+"/"+name+".json"))), dir != "saved"
 	lines := ""
 	for _, s := range movedServices {
-		lines += w.old.address + " " + s.name + "\n"
+		lines += w.old.addresses[s.name] + " " + s.name + "\n"
 	}
 	for i := range d.Containers {
 		c := &d.Containers[i]
 		c.DependsOn = append(c.DependsOn, taskdef.Dependency{Container: "hosts", Condition: taskdef.ConditionSuccess})
-		if strings.Contains(c.Image, "envoyproxy") {
-			c.Image = "envoy"
-		}
-		if c.Name == "app" && inMesh { // as the report demands
+		if c.Name == "app" && inMesh && strings.Contains(w.readFile(t, dir+"/../README.md"), name+" | listen on 127.0.0.1") {
 			c.Environment = append(c.Environment, taskdef.NameValue{Name: "HOST", Value: "127.0.0.1"})
 		}
 	}
 	d.Containers = append(d.Containers, taskdef.Container{
 		Name: "hosts", Image: "app", Essential: new(false), Command: []string{"sh", "-c", "printf '" + lines + "' >>/etc/hosts"},
 	})
-	task, err := w.runner.Run(taskrun.Spec{Definition: d, Cluster: dataplaneCluster, Region: region})
+	task, err := w.runner.Run(taskrun.Spec{Definition: d, Cluster: dataplaneCluster, Region: region, Group: "service:" + name})
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { explain(t, task, dataplaneContainers...) })
+	t.Cleanup(func() { explain(t, task, "app", "consul-ecs-sidecar") })
 	if err := task.Await(w.ctx, "app", taskdef.ConditionHealthy); err != nil {
 		t.Fatal(err)
 	}
@@ -248,25 +264,76 @@ func (w *moveWorld) switchNames(t *testing.T, without ...string) {
 	w.lictor(t, "apply", "-yes", "-owner", "names", filepath.Join(w.dir, "names"))
 }
 
-// enforce replaces audit mode by the intentions for the observed calls.
-func (w *moveWorld) enforce(t *testing.T, mesh string) {
+// awaitSteps waits until lictor doctor -move shows these steps, and returns its next commands.
+func (w *moveWorld) awaitSteps(t *testing.T, want string) (next []string) {
 	t.Helper()
-	dir := filepath.Join(mesh, "service-intentions")
-	var files []os.DirEntry
-	w.until(t, "calls to five services are observed", func() (err error) {
-		cmd := exec.Command(filepath.Join(binaries, "consul"), "intention", "suggest", "-o", dir)
-		cmd.Env = append(os.Environ(), "CONSUL_HTTP_ADDR="+w.servers[0].http, "CONSUL_HTTP_TOKEN="+w.management)
-		if err := errors.Join(os.RemoveAll(dir), cmd.Run()); err != nil {
-			return err
+	last := ""
+	w.until(t, "the steps are "+want, func() error {
+		out, err := w.operator("lictor", "doctor", "-move", "-format", "json").CombinedOutput()
+		var result struct {
+			Services []struct {
+				Service, Obstacle string
+				Step              int
+				Next              []string
+			}
 		}
-		if files, err = os.ReadDir(dir); len(files) != 5 {
-			return errors.Join(fmt.Errorf("the suggestion has %d files", len(files)), err)
+		if json.Unmarshal(out, &result) != nil {
+			t.Fatalf("lictor doctor -move: %v: %s", err, out)
+		}
+		var steps []string
+		next = nil
+		for _, s := range result.Services {
+			steps, next = append(steps, fmt.Sprint(s.Service, " ", s.Step)), append(next, s.Next...)
+		}
+		if text := fmt.Sprint(result.Services); text != last {
+			t.Log(text)
+			last = text
+		}
+		if got := strings.Join(steps, ", "); got != want || strings.Contains(last, "has not reported") {
+			return fmt.Errorf("they are %s", got)
 		}
 		return nil
 	})
-	for _, file := range files {
-		name := "move/mesh/service-intentions/" + file.Name()
-		w.writeFile(t, name, strings.Replace(w.readFile(t, name), `"audit"`, `"enforce"`, 1))
+	return next
+}
+
+// operator returns a command with access to the servers and the local AWS.
+func (w *moveWorld) operator(program string, args ...string) *exec.Cmd {
+	cmd := exec.Command(filepath.Join(binaries, program), args...)
+	cmd.Env = append(w.aws.environ(), "CONSUL_HTTP_ADDR="+w.servers[0].http, "CONSUL_HTTP_TOKEN="+w.management, "AWS_REGION="+region,
+		"AWS_ENDPOINT_URL="+w.aws.URL(), "AWS_ACCESS_KEY_ID="+awslocal.DemoAccessKey, "AWS_SECRET_ACCESS_KEY="+awslocal.DemoSecret,
+		"AWS_CONFIG_FILE="+os.DevNull, "AWS_SHARED_CREDENTIALS_FILE="+os.DevNull, "AWS_EC2_METADATA_DISABLED=true")
+	return cmd
+}
+
+// reconnect restarts the callers that the doctor names at these steps.
+func (w *moveWorld) reconnect(t *testing.T, steps string) {
+	t.Helper()
+	next := strings.Join(w.awaitSteps(t, steps), "\n")
+	for _, s := range movedServices {
+		if strings.Contains(next, "--service "+s.name+" --force-new-deployment") {
+			w.deploy(t, s.name, "move/task-definitions")
+		}
+	}
+}
+
+// enforce replaces audit mode by the intentions for the observed calls.
+func (w *moveWorld) enforce(t *testing.T, mesh string) {
+	t.Helper()
+	file := func(s movedService) string { return "move/mesh/service-intentions/" + s.name + ".hcl" }
+	w.until(t, "calls to five services are observed", func() error {
+		out, err := w.operator("consul", "intention", "suggest", "-o", filepath.Join(mesh, "service-intentions")).CombinedOutput()
+		for _, s := range movedServices {
+			if s.name != "web" && !strings.Contains(w.readFile(t, file(s)), "Sources") {
+				return errors.Join(fmt.Errorf("%s has no callers: %s", s.name, out), err)
+			}
+		}
+		return err
+	})
+	w.lictor(t, "apply", "-yes", "-owner", "import", mesh)
+	w.awaitSteps(t, "ledger 5, orders 5, pay 5, search 5, stock 5, web 5")
+	for _, s := range movedServices {
+		w.writeFile(t, file(s), strings.Replace(w.readFile(t, file(s)), `"audit"`, `"enforce"`, 1))
 	}
 	if out := string(w.lictor(t, "apply", "-yes", "-owner", "import", mesh)); strings.Contains(out, "denied") {
 		t.Errorf("the suggestion denies observed calls:\n%s", out)
@@ -275,11 +342,13 @@ func (w *moveWorld) enforce(t *testing.T, mesh string) {
 
 // paths calls web, and returns the tree of calls, with a * for each on the old path.
 func (w *moveWorld) paths() (string, error) {
-	r, err := http.NewRequestWithContext(w.ctx, http.MethodGet, "http://"+w.old.address+":8080/", nil)
+	r, err := http.NewRequestWithContext(w.ctx, http.MethodGet, "http://"+w.old.addresses["web"]+":8080/", nil)
 	if err != nil {
 		return "", err
 	}
-	r.Host = "web"
+	r.Host = "web:8080"
+	w.calling.Lock()
+	defer w.calling.Unlock()
 	response, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(r)
 	if err != nil {
 		return "", err
