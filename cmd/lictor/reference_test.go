@@ -13,7 +13,7 @@ import (
 )
 
 // splitGroups have too much text for one page: each of their commands gets its own.
-var splitGroups = []string{"consul acl", "consul connect"}
+var splitGroups = []string{"lictor import", "consul acl", "consul connect"}
 
 // hiddenFlags have no description on purpose: they are accepted only for compatibility with Consul. Those of consul agent
 // are not listed: TestReference_Settings checks its settings.

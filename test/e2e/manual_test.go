@@ -35,7 +35,6 @@ var notTyped = map[string]string{
 	"reference/attacks.md: a clone and Go":                         ".ci/run runs these tests with all others",
 	"operate/data.md: a bucket":                                    ".ci/moto runs it with another implementation of AWS",
 	"operate/doctor.md: a running task whose container has lictor": "the local AWS has no execute-command",
-	"ecs/ecs.md: the cluster and the files of first-cluster.md":    "TestFirstCluster types the same commands from first-cluster.md",
 	"evaluate/faults.md: a clone, Go, and up to an hour":           ".ci/run runs the first command; the others take too long",
 	"start/first-cluster.md: a registry":                           "the local AWS has no registry; .ci/docker loads the images instead",
 	"start/first-cluster.md: nothing that anybody wants to keep":   "the local AWS deletes nothing",
