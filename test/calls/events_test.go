@@ -85,7 +85,7 @@ func closePort(t *testing.T, e *episode) {
 	if e.proxy.retries {
 		e.succeed, e.succeedOpaque, e.victimCloses = since(time.Now()), since(time.Now()), true
 	}
-	<-time.After(6 * time.Second) // health-sync notices it within 5 s
+	<-time.After(6 * time.Second) // the task notices it within 5 s
 	e.replace(t)
 }
 

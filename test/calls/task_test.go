@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -29,22 +30,31 @@ const (
 	secrets      = "arn:aws:secretsmanager:" + ecstask.Region + ":" + awslocal.DemoAccount + ":secret:"
 )
 
-// proxy is a way to run the mesh in tasks. Another kind of task is another element of proxies.
+// proxy is a way to run the mesh in tasks.
 type proxy struct {
 	name    string
-	args    []string // of lictor task-definition
+	envoy   bool
 	layer7  bool     // services have the protocol http or grpc, not tcp
 	parses  []string // protocols in which it sees the end of a request
 	retries bool     // it tries another instance if the application has closed its port
 }
 
 var proxies = []proxy{
-	{name: "builtin", args: []string{"-kind=dataplane"}, parses: []string{"http"}, retries: true},
-	{name: "envoy-tcp", args: []string{"-kind=dataplane", "-envoy-image=envoy"}},
-	{
-		name: "envoy-http", args: []string{"-kind=dataplane", "-envoy-image=envoy"},
-		layer7: true, parses: []string{"http", "grpc"}, retries: true,
-	},
+	{name: "builtin", parses: []string{"http"}, retries: true},
+	{name: "envoy-tcp", envoy: true},
+	{name: "envoy-http", envoy: true, layer7: true, parses: []string{"http", "grpc"}, retries: true},
+}
+
+// kindFlags returns the flags of lictor task-definition that choose the kind of task and its proxy.
+func (d *datacenter) kindFlags(p proxy) []string {
+	flags := []string{"-kind=sidecar", "-proxy=envoy"}
+	if d.build == release || os.Getenv("LICTOR_TEST_KIND") == "dataplane" {
+		flags = []string{"-kind=dataplane", "-envoy-image=envoy"}
+	}
+	if !p.envoy {
+		return flags[:1]
+	}
+	return flags
 }
 
 func images(t *testing.T) map[string]taskrun.Image {
@@ -61,6 +71,10 @@ func images(t *testing.T) map[string]taskrun.Image {
 		const path = "/bin/consul-ecs"
 		all[b.image] = taskrun.Image{User: "65532", EntryPoint: []string{path}, Files: map[string]string{path: b.binary("consul-ecs")}}
 	}
+	withEnvoy := all[current.image]
+	withEnvoy.Files = maps.Clone(withEnvoy.Files)
+	maps.Copy(withEnvoy.Files, all["envoy"].Files)
+	all[current.image+"-envoy"] = withEnvoy
 	return all
 }
 
@@ -81,7 +95,7 @@ func (d *datacenter) define(t *testing.T, p proxy, service, ledger string, comma
 	}
 	input, err := json.Marshal(object{"family": service, "cpu": "256", "memory": "512", "containerDefinitions": containers})
 	must(t, err)
-	args = append(append(args, p.args...), "-service", service, "-task-role", ecstask.RolePath+service, "-")
+	args = append(append(args, d.kindFlags(p)...), "-service", service, "-task-role", ecstask.RolePath+service, "-")
 	definition := d.generate(t, input, args...)
 	definition.Volumes = append(definition.Volumes, taskdef.Volume{Name: "ledger"})
 	definition.Volumes[len(definition.Volumes)-1].Host.SourcePath = ledger

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/lib/taskdef"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
 	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/realenvoy"
 )
@@ -83,6 +85,43 @@ func TestTasks_RollingDeployment(t *testing.T) {
 	}
 }
 
+// Under constant calls a service changes from the kind dataplane to a sidecar whose application starts late, and then to a sidecar
+// with the other proxy.
+func TestTasks_ChangeToSidecar(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	d := newDeployment(t, nil)
+	const serve = "exec lictor demo-service -name %s 127.0.0.1:9090"
+	old := d.run(t, 1, d.define(t, "api", fmt.Sprintf(serve, "old"), "-kind=dataplane", "-envoy-image="))
+	d.until(t, "the old revision passes", func() error { return d.revisionPasses(1) })
+	web := d.define(t, "web", fmt.Sprintf(serve, "web -upstream api=127.0.0.1:1234"), "-upstream=api:1234", "-kind=sidecar")
+	calls := d.countCalls(t, "Envoy", d.run(t, 1, web))
+	calls.until(t, "old", 10)
+	problems := d.watchOverview(t)
+	for i, proxy := range []string{"builtin", "envoy"} {
+		next := d.run(t, 2+i, d.define(t, "api", "sleep 3; "+fmt.Sprintf(serve, proxy), "-kind=sidecar", "-envoy-image=", "-proxy="+proxy))
+		d.awaitHealthy(t, next)
+		d.until(t, "the new revision passes", func() error { return d.revisionPasses(2 + i) })
+		old.Stop("the deployment replaces it")
+		stopped(t, old, lifeTime)
+		counted := calls.until(t, proxy, 50)
+		if t.Log(counted); counted.failed > 0 {
+			t.Errorf("during the change to %s %s", proxy, counted)
+		}
+		old = next
+	}
+	if found := problems(); len(found) > 0 {
+		t.Errorf("during the deployments the overview reports %q", found)
+	}
+}
+
+// sidecarWithEnvoy returns an image with the programs of consul-ecs-envoy.
+func sidecarWithEnvoy(t *testing.T) taskrun.Image {
+	image := images()["consul-ecs"]
+	image.Files["/usr/local/bin/envoy"] = realenvoy.Path(t)
+	return image
+}
+
 // serviceProblems returns the overview's problems with calls and tasks.
 func (d *deployment) serviceProblems() (found []string) {
 	var all []attentionapi.Concern
@@ -127,6 +166,7 @@ func newDeployment(t *testing.T, args []string) *deployment {
 	all := images()
 	all["app"] = taskrun.Image{Files: map[string]string{"/usr/local/bin/lictor": filepath.Join(binaries, "lictor")}}
 	all["envoy"] = taskrun.Image{Files: map[string]string{"/usr/local/bin/envoy": realenvoy.Path(t)}}
+	all["consul-ecs-envoy"] = sidecarWithEnvoy(t)
 	base := newDatacenter(t, "dc1", 1, "", taskrun.Options{HealthInterval: time.Second, RestartPeriod: time.Second, Images: all})
 	ctx, cancel := context.WithTimeout(t.Context(), lifeTime)
 	t.Cleanup(cancel)
@@ -186,7 +226,7 @@ func (d *deployment) run(t *testing.T, revision int, definition *taskdef.Definit
 // awaitHealthy waits until ECS would stop the old tasks of a deployment. By then the application has to listen.
 func (d *deployment) awaitHealthy(t *testing.T, task *taskrun.Task) {
 	t.Helper()
-	if err := task.Await(d.ctx, healthSyncContainer, taskdef.ConditionHealthy); err != nil {
+	if err := task.Await(d.ctx, cmp.Or(task.Container(healthSyncContainer).Name, ecsconfig.DrainContainer), taskdef.ConditionHealthy); err != nil {
 		t.Fatal(err)
 	}
 	conn, err := task.DialContext(d.ctx, "tcp", "127.0.0.1:9090")

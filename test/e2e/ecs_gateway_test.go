@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
+	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/realenvoy"
 )
@@ -30,6 +31,7 @@ func TestEnvoyGateways_Tasks(t *testing.T) {
 	all["ours"] = taskrun.Image{Files: map[string]string{
 		"/usr/local/bin/consul-dataplane": filepath.Join(binaries, "consul-ecs"), "/usr/local/bin/envoy": realenvoy.Path(t),
 	}}
+	all["consul-ecs-envoy"] = sidecarWithEnvoy(t)
 	base := newECS(t, "", taskrun.Options{HealthInterval: time.Second, Images: all})
 	ctx, cancel := context.WithTimeout(t.Context(), lifeTime)
 	defer cancel()
@@ -69,7 +71,7 @@ func TestEnvoyGateways_Tasks(t *testing.T) {
 		{Name: "http", Port: 8443, Protocol: "http"},
 	}})
 	w.write(t, &api.IngressGatewayConfigEntry{Kind: api.IngressGateway, Name: "ingress-gateway", Partition: dataplanePartition, Listeners: []api.IngressListener{
-		{Port: 8080, Protocol: "http", Services: []api.IngressService{{Name: "stock", Hosts: []string{"*"}}}},
+		{Port: 80, Protocol: "http", Services: []api.IngressService{{Name: "stock", Hosts: []string{"*"}}}},
 	}})
 	route := func(name string, match api.HTTPPathMatchType, path string, services ...api.HTTPService) {
 		t.Helper()
@@ -92,7 +94,7 @@ func TestEnvoyGateways_Tasks(t *testing.T) {
 		{tasks[0], "8443", "/", "Hello from shop.\n"},
 		{tasks[0], "8443", "/", "Hello from stock.\n"},
 		{tasks[0], "8443", "/api", "api says: out there"},
-		{tasks[2], "8080", "/", "Hello from stock.\n"},
+		{tasks[2], "80", "/", "Hello from stock.\n"},
 	} {
 		w.until(t, call.path+" is answered: "+call.want, func() error {
 			text, err := page(net.JoinHostPort(call.gateway.IPv4, call.port) + call.path)
@@ -125,6 +127,18 @@ func (w *dataplaneWorld) gateway(t *testing.T, kind string) *taskrun.Task {
 		t.Fatal(err)
 	}
 	d := parseTask(t, []byte(fill(readTestdata(t, "dataplane.json"), true, append(named, "<config>", string(text))...)))
+	if kind == "ingress-gateway" { // in one container
+		d.Containers = []taskdef.Container{{
+			Name: "gateway", Image: "consul-ecs-envoy", User: "0", Secrets: d.Containers[1].Secrets, Command: []string{"sidecar"},
+		}}
+		servers, _ := json.Marshal(object{"consulServers": config["consulServers"]})
+		for name, value := range map[string]string{
+			"CONFIG_JSON": string(servers), "GATEWAY": kind, "SERVICE": kind, "PARTITION": dataplanePartition, "PROXY": "envoy",
+		} {
+			d.Containers[0].Environment = append(d.Containers[0].Environment, taskdef.NameValue{Name: "CONSUL_ECS_" + name, Value: value})
+		}
+		return w.task(t, d, "gateway")
+	}
 	d.Containers = d.Containers[1:] // removes the application
 	d.Containers[1].Essential = nil
 	return w.task(t, d, dataplaneContainers[1:]...)

@@ -44,7 +44,8 @@ func TestSpotInterruption(t *testing.T) {
 	must(t, err)
 	application := servePort(t)
 	for i := range tasks {
-		task, _, err := ecs.Run(ecstask.Service{Name: []string{"api", "shop"}[i%2], Port: application, Upstream: "api"}, nil)
+		service := ecstask.Service{Name: []string{"api", "shop"}[i%2], Port: application, Upstream: "api", Sidecar: i%4 < 2}
+		task, _, err := ecs.Run(service, nil)
 		must(t, err)
 		aws.HideTask(task.ID, true)
 		f.running = append(f.running, task)

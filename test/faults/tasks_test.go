@@ -20,11 +20,11 @@ import (
 	"github.com/lictor/lictor/test/support/long"
 )
 
-// startTasks starts web and api as tasks without a client agent, and waits for a successful call.
+// startTasks starts web with a sidecar and api with a dataplane, and waits for a successful call.
 func startTasks(t *testing.T, c *cluster.Cluster, aws *awslocal.Server) *mesh {
 	t.Helper()
 	m, ecs := prepareTasks(t, c, aws)
-	m.run(ecs)
+	m.run(ecs, "web")
 	return m
 }
 
@@ -34,7 +34,7 @@ func prepareTasks(t *testing.T, c *cluster.Cluster, aws *awslocal.Server) (*mesh
 	client, err := api.NewClient(&api.Config{Address: c.Servers[0].HTTP, Token: cluster.Management})
 	must(t, err)
 	must(t, ecstask.SetUp(client))
-	ecs, err := ecstask.New(t.TempDir(), aws, c, 2, time.Second)
+	ecs, err := ecstask.New(t.TempDir(), aws, c, 14, time.Second)
 	must(t, err)
 	t.Cleanup(func() { must(t, ecs.Close()) })
 	m := &mesh{t: t, client: client}
@@ -52,28 +52,28 @@ func servePort(t *testing.T) int {
 	return port
 }
 
-// run starts both tasks.
-func (m *mesh) run(ecs *ecstask.ECS) {
+// run starts both tasks, of which one has a sidecar.
+func (m *mesh) run(ecs *ecstask.ECS, withSidecar string) {
 	t := m.t
 	t.Helper()
 	application := servePort(t)
-	callee, _, err := ecs.Run(ecstask.Service{Name: "api", Port: application, Upstream: "web"}, nil)
+	callee, _, err := ecs.Run(ecstask.Service{Name: "api", Port: application, Upstream: "web", Sidecar: withSidecar == "api"}, nil)
 	must(t, err)
-	caller, upstream, err := ecs.Run(ecstask.Service{Name: "web", Port: application, Upstream: "api"}, nil)
+	caller, upstream, err := ecs.Run(ecstask.Service{Name: "web", Port: application, Upstream: "api", Sidecar: withSidecar == "web"}, nil)
 	must(t, err)
 	m.upstream = upstream
 	tasks := []*taskrun.Task{callee, caller}
 	t.Cleanup(func() {
 		for _, task := range tasks {
 			if t.Failed() {
-				t.Logf("%s\n%s", task.Log(ecstask.Dataplane), task.Log(ecstask.HealthSync))
+				t.Logf("%s\n%s", task.Log(ecstask.Proxy(task)), task.Log(ecstask.HealthSync))
 			}
 		}
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), 3*requestTimeout)
 	defer cancel()
 	for _, task := range tasks {
-		must(t, task.Await(ctx, ecstask.Dataplane, taskdef.ConditionHealthy))
+		must(t, task.Await(ctx, ecstask.Proxy(task), taskdef.ConditionHealthy))
 	}
 	once := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	m.await("the first call", func() bool { return m.call(once) == nil })
@@ -105,11 +105,20 @@ func (m *mesh) awaitHealthy(service string) {
 func TestTasks_ServersRebuilt(t *testing.T) {
 	long.Test(t)
 	aws := startAWS(t)
+	for _, withSidecar := range []string{"web", "api"} {
+		t.Run("the sidecar is in "+withSidecar, func(t *testing.T) {
+			t.Parallel()
+			rebuildUnderTasks(t, aws, withSidecar)
+		})
+	}
+}
+
+func rebuildUnderTasks(t *testing.T, aws *awslocal.Server, withSidecar string) {
 	c := startCluster(t, 0)
 	m, ecs := prepareTasks(t, c, aws)
 	saved := t.TempDir()
 	outage(t, c, func(s *cluster.Agent) { copyDir(t, filepath.Join(s.Dir, "data"), filepath.Join(saved, s.Name)) })
-	m.run(ecs)
+	m.run(ecs, withSidecar)
 	stop := m.traffic()
 	outage(t, c, func(s *cluster.Agent) {
 		must(t, os.RemoveAll(filepath.Join(s.Dir, "data")))

@@ -41,6 +41,10 @@ func TestTasks_OneToken(t *testing.T) {
 				}
 			}
 
+			sidecar, itsUpstream := s.start(ecstask.Service{Name: "web", Port: s.port, Upstream: "api", Sidecar: true})
+			s.awaitCall(itsUpstream)
+			s.onlyToken(sidecar)
+
 			s.onlyToken(killed)
 			killed.KillContainer(ecstask.HealthSync)
 			s.awaitEnd(killed)
@@ -56,10 +60,10 @@ func TestTasks_OneToken(t *testing.T) {
 			})
 			s.awaitCall(upstream)
 
-			for _, task := range []*taskrun.Task{caller, callee} {
+			for _, task := range []*taskrun.Task{caller, callee, sidecar} {
 				task.Stop("the test is over")
 			}
-			for _, task := range []*taskrun.Task{caller, callee} {
+			for _, task := range []*taskrun.Task{caller, callee, sidecar} {
 				s.awaitEnd(task)
 				must(t, ecstask.Ended(task))
 			}
@@ -121,7 +125,7 @@ func newTaskSite(t *testing.T, aws *awslocal.Server, binary string) *taskSite {
 	app := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(app.Close)
 	s.port = app.Listener.Addr().(*net.TCPAddr).Port
-	s.ecs, err = ecstask.New(t.TempDir(), aws, c, 3, time.Hour) // tasks must not wait for a health check
+	s.ecs, err = ecstask.New(t.TempDir(), aws, c, 4, time.Hour) // tasks must not wait for a health check
 	must(t, err)
 	t.Cleanup(func() { must(t, s.ecs.Close()) })
 	return s
@@ -129,14 +133,18 @@ func newTaskSite(t *testing.T, aws *awslocal.Server, binary string) *taskSite {
 
 // run starts a task, waits until it passes, and returns the address of its upstream.
 func (s *taskSite) run(name, upstream string) (*taskrun.Task, string) {
-	task, address, err := s.ecs.Run(ecstask.Service{Name: name, Port: s.port, Upstream: upstream}, nil)
+	return s.start(ecstask.Service{Name: name, Port: s.port, Upstream: upstream})
+}
+
+func (s *taskSite) start(service ecstask.Service) (*taskrun.Task, string) {
+	task, address, err := s.ecs.Run(service, nil)
 	must(s.t, err)
 	s.t.Cleanup(func() {
 		if s.t.Failed() {
-			s.t.Log(task.Log(ecstask.MeshInit), task.Log(ecstask.Dataplane), task.Log(ecstask.HealthSync))
+			s.t.Log(task.Log(ecstask.MeshInit), task.Log(ecstask.Proxy(task)), task.Log(ecstask.HealthSync))
 		}
 	})
-	s.awaitPassing(name, task)
+	s.awaitPassing(service.Name, task)
 	return task, address
 }
 

@@ -201,6 +201,9 @@ ports { http = %d grpc = %d server = %d serf_lan = %d grpc_tls = %d serf_wan = -
 // Ports.GRPC are open there. After Move the command prints the new addresses.
 func (c *Cluster) Hosts() string { return "exec=cat " + c.hosts }
 
+// FixedHosts is Hosts for another user, who cannot read the directory of a test. It does not follow Move.
+func (c *Cluster) FixedHosts() string { return "exec=echo " + strings.Join(c.join(), " ") }
+
 func (c *Cluster) writeHosts() error {
 	return atomicfile.Write(c.hosts, 0o600, false, strings.NewReader(strings.Join(c.join(), "\n")))
 }

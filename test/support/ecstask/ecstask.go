@@ -3,6 +3,7 @@
 package ecstask
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"os"
@@ -35,6 +36,7 @@ const (
 	MeshInit   = "consul-ecs-mesh-init"
 	Dataplane  = "consul-dataplane"
 	HealthSync = "consul-ecs-health-sync"
+	Sidecar    = "consul-ecs-sidecar" // instead of the others
 )
 
 // Controller is the container of the controller's task.
@@ -60,6 +62,7 @@ func SetUp(client *api.Client) error {
 type ECS struct {
 	*taskrun.Runner
 	dir, hosts string
+	fixedHosts string // for sidecars, which drop root
 	servers    cluster.Ports
 	ports      []int // that no task has yet
 }
@@ -77,7 +80,7 @@ func New(dir string, aws *awslocal.Server, c *cluster.Cluster, tasks int, interv
 		return nil, err
 	}
 	runner, err := taskrun.New(aws, taskrun.Options{Dir: dir, HealthInterval: interval, Images: map[string]taskrun.Image{"consul-ecs": {Path: []string{dir}}}})
-	return &ECS{runner, dir, c.Hosts(), c.Ports, ports}, err
+	return &ECS{runner, dir, c.Hosts(), c.FixedHosts(), c.Ports, ports}, err
 }
 
 // Service is what a task runs.
@@ -86,6 +89,7 @@ type Service struct {
 	Port     int    // of the application, which the task itself does not have
 	Upstream string // the service that it calls
 	Envoy    string // a program that is the proxy; "" is the built-in one
+	Sidecar  bool   // the task has one container of the mesh
 }
 
 // Run starts the task of a service, and returns where its application calls the upstream. Containers start once placed is
@@ -100,11 +104,17 @@ func (e *ECS) Run(s Service, placed <-chan struct{}) (task *taskrun.Task, upstre
 	if err != nil {
 		return nil, "", err
 	}
+	hosts := e.hosts
+	if s.Sidecar {
+		hosts = e.fixedHosts
+	}
 	type object = map[string]any
 	config, err := json.Marshal(object{
-		"bootstrapDir":     dir,
-		"consulLogin":      object{"enabled": true, "method": Method},
-		"consulServers":    object{"hosts": e.hosts, "http": object{"port": e.servers.HTTP, "https": false}, "grpc": object{"port": e.servers.GRPC, "tls": false}},
+		"bootstrapDir": dir,
+		"consulLogin":  object{"enabled": true, "method": Method},
+		"consulServers": object{
+			"hosts": hosts, "http": object{"port": e.servers.HTTP, "https": false}, "grpc": object{"port": e.servers.GRPC, "tls": false},
+		},
 		"service":          object{"name": s.Name, "port": s.Port},
 		"transparentProxy": object{"enabled": false},
 		"proxy": object{
@@ -116,7 +126,9 @@ func (e *ECS) Run(s Service, placed <-chan struct{}) (task *taskrun.Task, upstre
 		return nil, "", err
 	}
 	d := definition(s.Name, dir, ready, lifecycle)
-	if s.Envoy != "" {
+	if s.Sidecar {
+		d.Containers = []taskdef.Container{d.Containers[0], sidecar(s.Envoy, admin)}
+	} else if s.Envoy != "" {
 		proxy := &d.Containers[slices.IndexFunc(d.Containers, func(c taskdef.Container) bool { return c.Name == Dataplane })]
 		proxy.Command = append(proxy.Command, "-envoy-executable-path", s.Envoy, "-envoy-admin-bind-port", strconv.Itoa(admin), "-envoy-concurrency", "1")
 	}
@@ -170,10 +182,25 @@ func definition(service, dir string, ready, lifecycle int) *taskdef.Definition {
 	}
 }
 
+// sidecar is the container that replaces the others.
+func sidecar(envoy string, admin int) taskdef.Container {
+	return taskdef.Container{
+		Name: Sidecar, Image: "consul-ecs",
+		Command: []string{
+			"env", "DP_ENVOY_EXECUTABLE_PATH=" + envoy, "DP_ENVOY_ADMIN_BIND_PORT=" + strconv.Itoa(admin), "DP_ENVOY_CONCURRENCY=1",
+			"consul-ecs", "sidecar",
+		},
+		HealthCheck: &taskdef.HealthCheck{Command: []string{"CMD", "consul-ecs", "health"}, Retries: 10, Timeout: 30},
+	}
+}
+
+// Proxy returns the name of the container with a task's proxy.
+func Proxy(task *taskrun.Task) string { return cmp.Or(task.Container(Sidecar).Name, Dataplane) }
+
 // Ended returns an error unless the containers of a task that has stopped have ended as they should.
 func Ended(task *taskrun.Task) error {
 	var failed error
-	for _, name := range []string{MeshInit, Dataplane, HealthSync} {
+	for _, name := range []string{MeshInit, Dataplane, HealthSync, Sidecar} {
 		if c := task.Container(name); c.ExitCode != 0 || c.Reason != "" {
 			failed = errors.Join(failed, errors.New(name+" has failed: "+c.Reason+"\n"+task.Log(name)))
 		}

@@ -1,0 +1,125 @@
+package faults
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
+	"github.com/lictor/lictor/test/support/cluster"
+	"github.com/lictor/lictor/test/support/ecstask"
+	"github.com/lictor/lictor/test/support/long"
+)
+
+// awaitLine waits until a sidecar runs and has logged a text.
+func awaitLine(t *testing.T, task *taskrun.Task, text string) {
+	t.Helper()
+	deadline := time.Now().Add(requestTimeout)
+	for tick := time.Tick(time.Millisecond); ; <-tick {
+		log := task.Log(ecstask.Sidecar)
+		if strings.Contains(log, text) && (log != "" || task.Container(ecstask.Sidecar).Known == awslocal.Running) {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("the sidecar does not log %q:\n%s", text, log)
+		}
+	}
+}
+
+// leftovers returns an error if a task has a token or an instance.
+func leftovers(t *testing.T, client *api.Client) error {
+	node, _, err := client.Catalog().NodeServiceList(ecstask.Node, nil)
+	if tokens := logins(t, client); err == nil && tokens+len(node.Services) > 0 {
+		err = fmt.Errorf("%d tokens and %d instances are left", tokens, len(node.Services))
+	}
+	return err
+}
+
+// After SIGTERM at any step of its life a sidecar leaves nothing. After SIGKILL the controller cleans up.
+func TestSidecar_EndsAtEachStep(t *testing.T) {
+	long.Test(t)
+	steps := []string{"", "login success", "registered", "connected to a server", "the proxy is ready", "status=HEALTHY"}
+	aws := startAWS(t)
+	c := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: oldBinary, Servers: 1})
+	m, ecs := prepareTasks(t, c, aws)
+	runUntil := func(step string) *taskrun.Task {
+		task, _, err := ecs.Run(ecstask.Service{Name: "api", Port: servePort(t), Upstream: "web", Sidecar: true}, nil)
+		must(t, err)
+		awaitLine(t, task, step)
+		return task
+	}
+	for _, step := range steps {
+		task := runUntil(step)
+		task.Stop("the deployment is rolled back")
+		<-task.Done()
+		if err := leftovers(t, m.client); err != nil {
+			t.Fatalf("SAFETY: SIGTERM after %q: %v\n%s", step, err, task.Log(ecstask.Sidecar))
+		}
+		if step != "" { // the process may not handle signals yet
+			must(t, ecstask.Ended(task))
+		}
+	}
+	for _, step := range steps {
+		runUntil(step).Kill()
+	}
+	for _, step := range []string{"the task is stopping", "deregistered"} {
+		task := runUntil("status=HEALTHY")
+		task.Stop("the service is scaled in")
+		awaitLine(t, task, step)
+		task.Kill()
+	}
+	if leftovers(t, m.client) == nil {
+		t.Fatal("killed tasks have left nothing for the controller")
+	}
+	_, err := ecs.RunController(cluster.Management)
+	must(t, err)
+	await(t, func() error { return leftovers(t, m.client) })
+}
+
+// A sidecar replaces a deleted token without a failed call. If its login is denied, it accepts no calls.
+func TestSidecar_TokenDeleted(t *testing.T) {
+	long.Test(t)
+	aws := startAWS(t)
+	m, ecs := prepareTasks(t, startWith(t, cluster.Config{Dir: t.TempDir(), Binary: oldBinary, Servers: 1}), aws)
+	m.run(ecs, "api")
+	acl := m.client.ACL()
+	deleteToken := func() {
+		t.Helper()
+		list, _, err := acl.TokenListFiltered(api.ACLTokenFilterOptions{ServiceName: "api"}, nil)
+		if err != nil || len(list) != 1 {
+			t.Fatalf("the sidecar has %d tokens, want 1: %v", len(list), err)
+		}
+		_, err = acl.TokenDelete(list[0].AccessorID, nil)
+		must(t, err)
+	}
+	trust := func(roles string) {
+		t.Helper()
+		method, _, err := acl.AuthMethodRead(ecstask.Method, nil)
+		must(t, err)
+		method.Config["BoundIAMPrincipalARNs"] = []string{ecstask.RolePath + roles}
+		_, _, err = acl.AuthMethodUpdate(method, nil)
+		must(t, err)
+	}
+	stop := m.traffic()
+	deleteToken()
+	m.await("another login", func() bool { return logins(t, m.client) == 2 })
+	m.pass()
+	stop()
+	m.report()
+
+	once := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	trust("web")
+	deleteToken()
+	deleted := time.Now()
+	m.await("a rejected call", func() bool { return m.call(once) != nil })
+	t.Logf("calls are rejected %v after the deletion", time.Since(deleted).Round(time.Millisecond))
+	trust("*")
+	m.await("a login", func() bool { return logins(t, m.client) == 2 })
+	m.end()
+	must(t, leftovers(t, m.client))
+}
