@@ -68,12 +68,15 @@ func TestMeshInit_WithoutAgent(t *testing.T) {
 	}
 	bearer, _ := json.Marshal(file.Consul.Credentials.Login.BearerToken)
 	got := strings.Replace(string(text), string(bearer), `"…"`, 1)
-	const want = `{"consul":{"addresses":"127.0.0.1","credentials":{"login":{"authMethod":"iam-ecs-service-token","bearerToken":"…","datacenter":"",` +
+	const want = `{"consul":{"addresses":"127.0.0.1","credentials":{"login":{"authMethod":"iam-ecs-service-token",` +
+		`"bearerToken":"…","datacenter":"",` +
 		`"meta":{"consul.hashicorp.com/cluster":"arn:aws:ecs:us-west-2:123456789012:cluster/prod",` +
 		`"consul.hashicorp.com/namespace":"n1",` +
 		`"consul.hashicorp.com/task-id":"0123abcd","team":"x"},"partition":"p1","sharedTokenPath":"DIR/task-token"},"type":"login"},` +
-		`"grpcPort":8503,"serverWatchDisabled":false,"tls":{"disabled":true}},"envoy":{"readyBindAddress":"127.0.0.1","readyBindPort":22000},"logging":{"logLevel":"INFO"},` +
-		`"proxy":{"id":"shop-0123abcd-sidecar-proxy","namespace":"n1","nodeName":"arn:aws:ecs:us-west-2:123456789012:cluster/prod","partition":"p1"},"xdsServer":{"bindAddress":"127.0.0.1"}}`
+		`"grpcPort":8503,"serverWatchDisabled":false,"tls":{"disabled":true}},"envoy":{"readyBindAddress":"127.0.0.1",` +
+		`"readyBindPort":22000},"logging":{"logLevel":"INFO"},` +
+		`"proxy":{"id":"shop-0123abcd-sidecar-proxy","namespace":"n1","nodeName":"arn:aws:ecs:us-west-2:123456789012:cluster/prod",` +
+		`"partition":"p1"},"xdsServer":{"bindAddress":"127.0.0.1"}}`
 	if got = strings.Replace(got, w.Dir, "DIR", 1); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
@@ -94,7 +97,8 @@ func TestMeshInit_InvalidExclusions(t *testing.T) {
 		{`"excludeUIDs":["-1"]`, `transparentProxy.excludeUIDs: "-1" is not a user ID`},
 	} {
 		config := strings.Replace(w.DataplaneConfig(""), `"enabled":false`, tc.said, 1)
-		if code := command.Run(t.Context(), w.Env(config, nil), Root(), []string{"mesh-init"}); code == 0 || !strings.Contains(w.Log.String(), tc.want) {
+		if code := command.Run(t.Context(), w.Env(config, nil), Root(), []string{"mesh-init"}); code == 0 ||
+			!strings.Contains(w.Log.String(), tc.want) {
 			t.Errorf("%s: exit code %d: %s", tc.said, code, w.Log)
 		}
 	}

@@ -226,7 +226,8 @@ func (d *deployment) run(t *testing.T, revision int, definition *taskdef.Definit
 // awaitHealthy waits until ECS would stop the old tasks of a deployment. By then the application has to listen.
 func (d *deployment) awaitHealthy(t *testing.T, task *taskrun.Task) {
 	t.Helper()
-	if err := task.Await(d.ctx, cmp.Or(task.Container(healthSyncContainer).Name, ecsconfig.DrainContainer), taskdef.ConditionHealthy); err != nil {
+	if err := task.Await(d.ctx, cmp.Or(task.Container(healthSyncContainer).Name, ecsconfig.DrainContainer),
+		taskdef.ConditionHealthy); err != nil {
 		t.Fatal(err)
 	}
 	conn, err := task.DialContext(d.ctx, "tcp", "127.0.0.1:9090")

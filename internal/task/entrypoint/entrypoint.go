@@ -50,7 +50,8 @@ func Run(ctx context.Context, child *exec.Cmd, signals <-chan os.Signal, log *sl
 
 // entrypointCommand returns a command whose arguments are the child's command. run sets the fields specific to an
 // entrypoint.
-func entrypointCommand(name, short string, flags func(*flag.FlagSet), run func(context.Context, *command.Env, *entrypoint) error) *command.Command {
+func entrypointCommand(name, short string, flags func(*flag.FlagSet),
+	run func(context.Context, *command.Env, *entrypoint) error) *command.Command {
 	var level string
 	return &command.Command{
 		Name: name, Args: "command [argument...]", Short: short,
@@ -115,30 +116,31 @@ func AppCommand() *command.Command {
 // EnvoyCommand runs Envoy until all containers of the application have stopped. Containers that may stop after Envoy
 // are not waited for: ECS would kill Envoy at the timeout.
 func EnvoyCommand() *command.Command {
-	return entrypointCommand("envoy-entrypoint", "Run Envoy until the application has stopped", nil, func(ctx context.Context, env *command.Env, e *entrypoint) error {
-		if _, err := taskmeta.FromEnv(env.Getenv); err != nil {
-			return err
-		}
-		if err := e.replaceMissingDataplane(); err != nil {
-			return err
-		}
-		// The bootstrap is for all releases of Envoy, but releases before 1.28 do not support all its fields.
-		const unknown = "--allow-unknown-static-fields"
-		if filepath.Base(e.child.Path) == "envoy" && !slices.Contains(e.child.Args, unknown) {
-			e.child.Args = append(e.child.Args, unknown)
-		}
-		if admin := envoyAdmin(e.child.Args); admin != "" {
-			e.verify = admin.AwaitReady
-		}
-		e.ready = func(ctx context.Context) bool {
-			if taskenv.UntilApplicationStopped(ctx, env, e.log); ctx.Err() != nil {
-				return false
+	return entrypointCommand("envoy-entrypoint", "Run Envoy until the application has stopped", nil,
+		func(ctx context.Context, env *command.Env, e *entrypoint) error {
+			if _, err := taskmeta.FromEnv(env.Getenv); err != nil {
+				return err
 			}
-			e.log.Info("application container(s) have stopped, terminating envoy")
-			return true
-		}
-		return e.run(ctx)
-	})
+			if err := e.replaceMissingDataplane(); err != nil {
+				return err
+			}
+			// The bootstrap is for all releases of Envoy, but releases before 1.28 do not support all its fields.
+			const unknown = "--allow-unknown-static-fields"
+			if filepath.Base(e.child.Path) == "envoy" && !slices.Contains(e.child.Args, unknown) {
+				e.child.Args = append(e.child.Args, unknown)
+			}
+			if admin := envoyAdmin(e.child.Args); admin != "" {
+				e.verify = admin.AwaitReady
+			}
+			e.ready = func(ctx context.Context) bool {
+				if taskenv.UntilApplicationStopped(ctx, env, e.log); ctx.Err() != nil {
+					return false
+				}
+				e.log.Info("application container(s) have stopped, terminating envoy")
+				return true
+			}
+			return e.run(ctx)
+		})
 }
 
 // envoyAdmin returns the address of the admin API in the bootstrap file of an Envoy command, "" if it is unknown.

@@ -36,7 +36,8 @@ func TestHealthSync_MetadataReadsOfManyTasks(t *testing.T) {
 	container := func(name string) map[string]any {
 		return map[string]any{"Name": name, "KnownStatus": "RUNNING", "Health": map[string]any{"status": "HEALTHY"}}
 	}
-	text, err := json.Marshal(map[string]any{"TaskARN": tasktest.TaskARN, "Cluster": "prod", "Containers": []any{container("app"), container(taskenv.DataplaneContainer)}})
+	text, err := json.Marshal(map[string]any{"TaskARN": tasktest.TaskARN, "Cluster": "prod",
+		"Containers": []any{container("app"), container(taskenv.DataplaneContainer)}})
 	if err != nil {
 		t.Fatal(err)
 	}

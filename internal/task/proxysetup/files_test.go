@@ -50,7 +50,9 @@ func TestMeshInit_WaitsForCAFile(t *testing.T) {
 
 func TestMeshInit_ServersForDataplane(t *testing.T) {
 	for _, tc := range []struct{ name, servers, pem, want string }{
-		{"CA in a variable", `"defaults":{"tlsServerName":"server.dc1.consul"}`, "the CA", `"tls":{"caCertsPath":"DIR/consul-grpc-ca-cert.pem","disabled":false,"serverName":"server.dc1.consul","tlsServerName":"server.dc1.consul"}`},
+		{"CA in a variable", `"defaults":{"tlsServerName":"server.dc1.consul"}`, "the CA",
+			`"tls":{"caCertsPath":"DIR/consul-grpc-ca-cert.pem","disabled":false,"serverName":"server.dc1.consul",` +
+				`"tlsServerName":"server.dc1.consul"}`},
 		{"CA in a file", `"grpc":{"caCertFile":"/ca.pem"}`, "", `"tls":{"caCertsPath":"/ca.pem","disabled":false,"tlsServerName":""}`},
 	} {
 		w := tasktest.New(t)
@@ -73,13 +75,16 @@ func TestMeshInit_ServersForDataplane(t *testing.T) {
 }
 
 func TestMeshInit_TransparentProxy(t *testing.T) {
-	const most = `{"consulDNS":{"enabled":true},"excludeInboundPorts":[9000],"excludeOutboundPorts":[443],"excludeOutboundCIDRs":["10.1.2.3/8"," 10.0.0.0/8"],"excludeUIDs":["7"]}`
+	const most = `{"consulDNS":{"enabled":true},"excludeInboundPorts":[9000],"excludeOutboundPorts":[443],` +
+		`"excludeOutboundCIDRs":["10.1.2.3/8"," 10.0.0.0/8"],"excludeUIDs":["7"]}`
 	least := iptables.Config{
-		ProxyUserID: "5995", ProxyInboundPort: 20000, ProxyOutboundPort: 15002, ExcludeInboundPorts: []string{"9102"}, ExcludeUIDs: []string{"5996"}, ExcludeOutboundCIDRs: linkLocal,
+		ProxyUserID: "5995", ProxyInboundPort: 20000, ProxyOutboundPort: 15002, ExcludeInboundPorts: []string{"9102"},
+		ExcludeUIDs: []string{"5996"}, ExcludeOutboundCIDRs: linkLocal,
 	}
 	full := least
 	full.ExcludeInboundPorts, full.ExcludeOutboundPorts = []string{"9000", "9102"}, []string{"443"}
-	full.ExcludeOutboundCIDRs, full.ExcludeUIDs, full.ConsulDNSIP, full.ConsulDNSPort = append(slices.Clone(linkLocal), "10.0.0.0/8"), []string{"5996", "7"}, "127.0.0.1", 8600
+	full.ExcludeOutboundCIDRs, full.ExcludeUIDs, full.ConsulDNSIP, full.ConsulDNSPort =
+		append(slices.Clone(linkLocal), "10.0.0.0/8"), []string{"5996", "7"}, "127.0.0.1", 8600
 	for _, tc := range []struct {
 		said, dns string
 		want      *iptables.Config
@@ -114,7 +119,8 @@ func TestMeshInit_TransparentProxy(t *testing.T) {
 		if err != nil || !reflect.DeepEqual(got, tc.want) {
 			t.Errorf("%s: %v, redirected by %+v, want %+v", tc.said, err, got, tc.want)
 		}
-		if text, err := os.ReadFile(filepath.Join(w.Dir, taskenv.DataplaneFile)); err != nil || !strings.Contains(string(text), tc.dns) || strings.Contains(string(text), "dnsServer") != (tc.dns != "") {
+		if text, err := os.ReadFile(filepath.Join(w.Dir, taskenv.DataplaneFile)); err != nil ||
+			!strings.Contains(string(text), tc.dns) || strings.Contains(string(text), "dnsServer") != (tc.dns != "") {
 			t.Errorf("%s: the dataplane hears %s, %v", tc.said, text, err)
 		}
 		want := "nameserver 10.0.0.2\n"
@@ -139,7 +145,8 @@ func TestMeshInit_TransparentProxyOnFargate(t *testing.T) {
 	for _, tc := range []struct {
 		config, launch string
 		refused        bool
-	}{{off, "FARGATE", false}, {on, "FARGATE", true}, {on, "EC2", false}, {gateway, "FARGATE", false}, {`{"bootstrapDir":"/consul"}`, "FARGATE", false}} {
+	}{{off, "FARGATE", false}, {on, "FARGATE", true}, {on, "EC2", false}, {gateway, "FARGATE", false},
+		{`{"bootstrapDir":"/consul"}`, "FARGATE", false}} {
 		err := (&Setup{Env: &taskenv.Env{Config: w.Config(tc.config), Task: &taskmeta.Task{LaunchType: tc.launch}}}).canRedirect()
 		if (err != nil) != tc.refused || tc.refused && !strings.Contains(err.Error(), "NET_ADMIN, which Fargate does not grant") {
 			t.Errorf("%s on %s: %v", tc.config, tc.launch, err)

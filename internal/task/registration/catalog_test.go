@@ -186,7 +186,8 @@ func TestCatalog_DeregisteredBeforeTheStop(t *testing.T) {
 func TestMeshInit_PassiveHealthCheck(t *testing.T) {
 	const have = `{"Kind":"service-defaults","Name":"shop","Protocol":"http","ModifyIndex":7%s}`
 	for _, tc := range []struct{ name, there, want string }{
-		{"no entry yet", "", `"PassiveHealthCheck":{"EnforcingConsecutiveGatewayFailure":100,"Interval":10000000000,"MaxEjectionPercent":50,"MaxFailures":3}`},
+		{"no entry yet", "", `"PassiveHealthCheck":{"EnforcingConsecutiveGatewayFailure":100,"Interval":10000000000,` +
+			`"MaxEjectionPercent":50,"MaxFailures":3}`},
 		{"an entry without such a check", fmt.Sprintf(have, ""), `"Protocol":"http"`},
 		{"an entry with named ports", fmt.Sprintf(have, `,"Ports":[{"Name":"a","Protocol":"grpc"}]`), `"Ports":[{"Name":"a"`},
 		{"existing passive health check", fmt.Sprintf(have, `,"UpstreamConfig":{"Defaults":{"PassiveHealthCheck":{"MaxFailures":9}}}`), ""},

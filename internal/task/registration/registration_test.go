@@ -17,10 +17,13 @@ import (
 
 const fullConfig = `{"bootstrapDir":"/consul","service":{"name":"shop","port":9090,"tags":["a"],"meta":{"team":"x","source":"mine"},
 "enableTagOverride":true,"weights":{"passing":3,"warning":2},"namespace":"ns1","partition":"p1",
-"checks":[{"checkId":"c1","name":"alive","http":"http://localhost:9090/","header":{"A":["b"]},"method":"GET","interval":"5s","timeout":"1s","udp":"127.0.0.1:1","successBeforePassing":2}]},
+"checks":[{"checkId":"c1","name":"alive","http":"http://localhost:9090/","header":{"A":["b"]},"method":"GET","interval":"5s",
+"timeout":"1s","udp":"127.0.0.1:1","successBeforePassing":2}]},
 "proxy":{"publicListenerPort":21000,"config":{"protocol":"http"},"localServiceAddress":"127.0.0.2","meshGateway":{"mode":"local"},
 "expose":{"checks":true,"paths":[{"listenerPort":1,"path":"/m","localPathPort":2,"protocol":"http2"}]},
-"upstreams":[{"destinationName":"stock","localBindPort":1234,"destinationType":"service","destinationNamespace":"n","destinationPartition":"p","datacenter":"dc2","localBindAddress":"127.0.0.3","config":{"connect_timeout_ms":1},"meshGateway":{"mode":"remote"}}]}}`
+"upstreams":[{"destinationName":"stock","localBindPort":1234,"destinationType":"service","destinationNamespace":"n",
+"destinationPartition":"p","datacenter":"dc2","localBindAddress":"127.0.0.3","config":{"connect_timeout_ms":1},
+"meshGateway":{"mode":"remote"}}]}}`
 
 func TestRegistrations(t *testing.T) {
 	tests := []struct{ name, config string }{
@@ -28,7 +31,9 @@ func TestRegistrations(t *testing.T) {
 		{"health_sync", `{"bootstrapDir":"/consul","service":{"port":80},"healthSyncContainers":["app","web"]}`},
 		{"full", fullConfig},
 		{"gateway", `{"bootstrapDir":"/consul","gateway":{"kind":"mesh-gateway"}}`},
-		{"gateway_addresses", `{"bootstrapDir":"/consul","gateway":{"kind":"mesh-gateway","name":"gw","lanAddress":{"address":"10.1.1.1","port":1},"wanAddress":{"address":"1.2.3.4"},"meta":{"a":"b"},"tags":["t"],"proxy":{"config":{"x":1}}}}`},
+		{"gateway_addresses", `{"bootstrapDir":"/consul","gateway":{"kind":"mesh-gateway","name":"gw",` +
+			`"lanAddress":{"address":"10.1.1.1","port":1},"wanAddress":{"address":"1.2.3.4"},"meta":{"a":"b"},"tags":["t"],` +
+			`"proxy":{"config":{"x":1}}}}`},
 	}
 	task := &taskmeta.Task{Cluster: "prod", TaskARN: tasktest.TaskARN, Family: "Shop", Containers: []taskmeta.Container{
 		{Name: "app", Networks: []taskmeta.Network{{IPv4Addresses: []string{"10.0.3.17"}}}},
@@ -59,9 +64,11 @@ func TestMeshInit_ProxyAddress(t *testing.T) {
 		{"IPv4", `{}`, taskmeta.Network{IPv4Addresses: []string{"10.0.3.17"}}, nil},
 		{"both", `{}`, taskmeta.Network{IPv4Addresses: []string{"10.0.3.17"}, IPv6Addresses: []string{"2001:db8::17"}}, "::"},
 		{"IPv6 alone", `{}`, taskmeta.Network{IPv6Addresses: []string{"2001:db8::17"}}, "::"},
-		{"IPv6 only, with a configured address", `{"bind_address":"2001:db8::17"}`, taskmeta.Network{IPv6Addresses: []string{"2001:db8::17"}}, "2001:db8::17"},
+		{"IPv6 only, with a configured address", `{"bind_address":"2001:db8::17"}`,
+			taskmeta.Network{IPv6Addresses: []string{"2001:db8::17"}}, "2001:db8::17"},
 	} {
-		task := &taskmeta.Task{TaskARN: tasktest.TaskARN, Family: "shop", Containers: []taskmeta.Container{{Networks: []taskmeta.Network{tc.network}}}}
+		task := &taskmeta.Task{TaskARN: tasktest.TaskARN, Family: "shop",
+			Containers: []taskmeta.Container{{Networks: []taskmeta.Network{tc.network}}}}
 		r, err := newRegistration(w.Config(`{"bootstrapDir":"/c","proxy":{"config":`+tc.config+`}}`), task)
 		if err != nil || r.proxy.Proxy.Config["bind_address"] != tc.want {
 			t.Errorf("%s: %v, %v", tc.name, r.proxy.Proxy.Config, err)
@@ -88,8 +95,9 @@ func TestRegistration_Locality(t *testing.T) {
 		{"", tasktest.TaskARN, &api.Locality{Region: "us-west-2", Zone: "eu-west-1a"}},
 		{"", "task", nil},
 	} {
-		in := &taskenv.Env{Config: w.Config(`{"bootstrapDir":"/c","service":{"port":80}}`), Getenv: func(name string) string { return map[string]string{"AWS_REGION": test.env}[name] },
-			Task: &taskmeta.Task{TaskARN: test.arn, Family: "shop", AvailabilityZone: "eu-west-1a"}}
+		in := &taskenv.Env{Config: w.Config(`{"bootstrapDir":"/c","service":{"port":80}}`),
+			Getenv: func(name string) string { return map[string]string{"AWS_REGION": test.env}[name] },
+			Task:   &taskmeta.Task{TaskARN: test.arn, Family: "shop", AvailabilityZone: "eu-west-1a"}}
 		r, err := forTask(in)
 		if err != nil || !reflect.DeepEqual(r.service.Locality, test.want) || !reflect.DeepEqual(r.proxy.Locality, test.want) {
 			t.Errorf("%+v: %v, %v, %v", test, r.service.Locality, r.proxy.Locality, err)
@@ -116,14 +124,16 @@ func TestMeshInit_RegistrationWithoutAgent(t *testing.T) {
 	full := `{"consulServers":{"hosts":"s"},"transparentProxy":{"enabled":false},` + strings.TrimPrefix(fullConfig, "{")
 	full = full[:strings.Index(full, `"checks":[{"checkId"`)] + `"tags":["b"]},` + full[strings.Index(full, `"proxy":{"publicListenerPort"`):]
 	full = strings.Replace(full, `"tags":["a"],`, "", 1)
-	task := &taskmeta.Task{Cluster: "prod", TaskARN: tasktest.TaskARN, Family: "Shop", AvailabilityZone: "us-west-2a", Containers: []taskmeta.Container{
-		{Name: "app", Networks: []taskmeta.Network{{IPv4Addresses: []string{"10.0.3.17"}}}},
-	}}
+	task := &taskmeta.Task{Cluster: "prod", TaskARN: tasktest.TaskARN, Family: "Shop", AvailabilityZone: "us-west-2a",
+		Containers: []taskmeta.Container{
+			{Name: "app", Networks: []taskmeta.Network{{IPv4Addresses: []string{"10.0.3.17"}}}},
+		}}
 	for _, tc := range []struct{ name, config, region string }{
 		{"least", `{` + servers + `}`, ""},
 		{"full", full, "us-west-2"},
 		{"health_sync", `{` + servers + `,"service":{"port":80},"healthSyncContainers":["app","web"]}`, ""},
-		{"gateway", `{` + servers + `,"healthSyncContainers":[],"gateway":{"kind":"api-gateway","lanAddress":{"address":"","port":8443},"partition":"p","namespace":"default"}}`, ""},
+		{"gateway", `{` + servers + `,"healthSyncContainers":[],"gateway":{"kind":"api-gateway","lanAddress":{"address":"",` +
+			`"port":8443},"partition":"p","namespace":"default"}}`, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			in := &taskenv.Env{Config: tasktest.New(t).Config(tc.config), Task: task, Getenv: func(string) string { return tc.region }}

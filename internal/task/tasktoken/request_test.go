@@ -57,7 +57,8 @@ func TestLogin_TokenSignedByAWS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	request := loginRequest{method: "ecs", aws: awsiam.BearerInput{Region: "us-east-1", IncludeEntity: true, Self: &awsiam.CallerCache{}}, log: w.Logger()}
+	request := loginRequest{method: "ecs", aws: awsiam.BearerInput{Region: "us-east-1", IncludeEntity: true,
+		Self: &awsiam.CallerCache{}}, log: w.Logger()}
 	login := func() {
 		t.Helper()
 		if _, err := request.send(t.Context(), servers, request.wanted(t.Context(), servers)); err != nil {
@@ -103,14 +104,17 @@ func TestMeshInit_LoginFlags(t *testing.T) {
 		plain.meta[aclsetup.MetaTask] != "0123abcd" || plain.meta[aclsetup.MetaCluster] != "arn:aws:ecs:us-west-2:123456789012:cluster/prod" {
 		t.Errorf("without flags: %+v", plain)
 	}
-	r, err := login("-partition", "p1", "-namespace=n1", "-meta", "a=b", "--aws-region", "eu-west-1", "-aws-include-entity=false", "-aws-server-id-header-value", "s")
+	r, err := login("-partition", "p1", "-namespace=n1", "-meta", "a=b", "--aws-region", "eu-west-1", "-aws-include-entity=false",
+		"-aws-server-id-header-value", "s")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.partition != "p1" || r.namespace != "n1" || r.meta["a"] != "b" || r.aws.Region != "eu-west-1" || r.aws.IncludeEntity || r.aws.ServerIDHeaderValue != "s" {
+	if r.partition != "p1" || r.namespace != "n1" || r.meta["a"] != "b" || r.aws.Region != "eu-west-1" || r.aws.IncludeEntity ||
+		r.aws.ServerIDHeaderValue != "s" {
 		t.Errorf("with flags: %+v", r)
 	}
-	r, err = login("-aws-access-key-id", "AKID", "-aws-secret-access-key", "hidden", "-aws-session-token=st", "-http-addr", "https://other:8501", "-ca-file", "/ca", "-tls-server-name", "server.dc1.consul")
+	r, err = login("-aws-access-key-id", "AKID", "-aws-secret-access-key", "hidden", "-aws-session-token=st", "-http-addr",
+		"https://other:8501", "-ca-file", "/ca", "-tls-server-name", "server.dc1.consul")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,9 +134,11 @@ func TestLogin_ServersInExtraFlags(t *testing.T) {
 	w := tasktest.New(t)
 	for _, c := range []struct{ name, config, addr, caFile, serverName string }{
 		{"as configured", `"extraLoginFlags":["-partition","p"]`, "https://a:8501", "/a.pem", ""},
-		{"with flags", `"extraLoginFlags":["-http-addr","https://b:8501","-ca-file=/b.pem","-tls-server-name","b"]`, "https://b:8501", "/b.pem", "b"},
+		{"with flags", `"extraLoginFlags":["-http-addr","https://b:8501","-ca-file=/b.pem","-tls-server-name","b"]`,
+			"https://b:8501", "/b.pem", "b"},
 	} {
-		in := w.TaskEnv(`{"bootstrapDir":"/consul","consulHTTPAddr":"https://a:8501","consulCACertFile":"/a.pem","consulLogin":{"enabled":true,` + c.config + `}}`)
+		in := w.TaskEnv(`{"bootstrapDir":"/consul","consulHTTPAddr":"https://a:8501","consulCACertFile":"/a.pem",` +
+			`"consulLogin":{"enabled":true,` + c.config + `}}`)
 		_, err := ForService(in)
 		if err != nil {
 			t.Fatal(err)
@@ -146,7 +152,8 @@ func TestLogin_ServersInExtraFlags(t *testing.T) {
 		}
 	}
 	env := w.TaskEnv(`{"bootstrapDir":"/consul","consulLogin":{"enabled":true,"extraLoginFlags":["-nope"]}}`)
-	if _, err := ForService(env); err == nil || !strings.Contains(err.Error(), "consulLogin.extraLoginFlags: flag provided but not defined: -nope") {
+	if _, err := ForService(env); err == nil ||
+		!strings.Contains(err.Error(), "consulLogin.extraLoginFlags: flag provided but not defined: -nope") {
 		t.Errorf("%v", err)
 	}
 }

@@ -17,7 +17,8 @@ import (
 const (
 	sidecarImage = " -consul-ecs-image=r:5000/consul-ecs:1 "
 	sidecarArgs  = "-kind=sidecar -server-addr=https://s:8501 -https-ca-secret=ca" + sidecarImage
-	awslogs      = `"logConfiguration":{"logDriver":"awslogs","options":{"awslogs-group":"g","awslogs-region":"r","awslogs-stream-prefix":"p"}}`
+	awslogs      = `"logConfiguration":{"logDriver":"awslogs","options":{"awslogs-group":"g","awslogs-region":"r",` +
+		`"awslogs-stream-prefix":"p"}}`
 )
 
 func fakeRegistry(_ context.Context, _ func(string) string, image, architecture string) (registry.Config, error) {
