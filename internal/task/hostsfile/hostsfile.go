@@ -13,6 +13,7 @@ import (
 	"net/netip"
 	"os"
 	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -76,10 +77,15 @@ type occurrence struct {
 	addr   netip.Addr
 }
 
-var ownLine = regexp.MustCompile(`(?m)^[1#](27\.77\.\d+\.\d+) `)
+// hiddenNote begins a line with the offset and the first letter of a hidden name, for the process after a crash.
+const hiddenNote = "# hidden by the mesh: "
 
-// Open opens a file that Prepare has marked for the same task. Names of an earlier process are withdrawn, and their
-// addresses are not used again.
+var (
+	ownLine    = regexp.MustCompile(`(?m)^[1#](27\.77\.\d+\.\d+) (\S*)`)
+	hiddenLine = regexp.MustCompile(`(?m)^` + hiddenNote + `(\d{1,9}) (\w)$`)
+)
+
+// Open opens a file that is marked for the same task. Names of an earlier process are withdrawn, and keep their addresses.
 func Open(path, task string) (*File, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -95,16 +101,31 @@ func Open(path, task string) (*File, error) {
 		return nil, fmt.Errorf("%w: run this container with group 0 (for example, user 65532:0) and without readonlyRootFilesystem", err)
 	}
 	f := &File{file: file, last: FirstAddress, entries: map[string]*entry{}}
-	text = text[begin:]
-	for _, m := range ownLine.FindAllSubmatchIndex(text, -1) {
-		if addr, err := netip.ParseAddr("1" + string(text[m[2]:m[3]])); err == nil && f.last.Less(addr) {
-			f.last = addr
-		}
-		if err := f.put(int64(begin+m[0]), disabled); err != nil {
-			return nil, errors.Join(err, file.Close())
-		}
+	if err := f.withdrawEarlier(string(text), begin); err != nil {
+		return nil, errors.Join(err, file.Close())
 	}
 	return f, nil
+}
+
+// withdrawEarlier withdraws the names of an earlier process. begin is the offset of the mark in text.
+func (f *File) withdrawEarlier(text string, begin int) (failed error) {
+	own := text[begin:]
+	for _, m := range hiddenLine.FindAllStringSubmatch(own, -1) {
+		if offset, _ := strconv.Atoi(m[1]); offset < len(text) && text[offset] == hidden {
+			failed = errors.Join(failed, f.put(int64(offset), m[2][0]))
+		}
+	}
+	for _, m := range ownLine.FindAllStringSubmatchIndex(own, -1) {
+		line := int64(begin + m[0])
+		if addr, err := netip.ParseAddr("1" + own[m[2]:m[3]]); err == nil {
+			f.entries[own[m[4]:m[5]]] = &entry{addr: addr, line: line}
+			if f.last.Less(addr) {
+				f.last = addr
+			}
+		}
+		failed = errors.Join(failed, f.put(line, disabled))
+	}
+	return failed
 }
 
 // Address returns the address of a name. It is the same for the life of the task, and no other name gets it.
@@ -137,7 +158,27 @@ func (f *File) Publish(names ...string) error {
 		if _, err := f.Address(name); err != nil {
 			return err
 		}
+		if err := f.noteHidden(text, others[name]); err != nil {
+			return err
+		}
 		if err := f.publish(name, others[name]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// noteHidden appends a hiddenNote for each name that has none in text.
+func (f *File) noteHidden(text string, names []occurrence) error {
+	for _, o := range names {
+		note := fmt.Sprintf("\n%s%d %c\n", hiddenNote, o.offset, o.letter)
+		if strings.Contains(text, note) {
+			continue
+		}
+		if _, err := f.file.Seek(0, io.SeekEnd); err != nil {
+			return err
+		}
+		if _, err := f.file.WriteString(note); err != nil {
 			return err
 		}
 	}

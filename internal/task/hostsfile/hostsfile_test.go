@@ -88,6 +88,25 @@ func TestOpen_AfterCrash(t *testing.T) {
 	}
 }
 
+// After a restart, cached addresses work again, and a name can return to the lines that the killed process has hidden.
+func TestOpen_RestoresHiddenNames(t *testing.T) {
+	killed, path := prepared(t)
+	if err := killed.Publish("redis", "api"); err != nil {
+		t.Fatal(err)
+	}
+	next, err := Open(path, "task")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer next.Close()
+	if text, _ := os.ReadFile(path); !strings.HasPrefix(string(text), original) {
+		t.Errorf("the lines of others are not restored:\n%s", text)
+	}
+	if err := next.Publish("api"); err != nil || !slices.Equal(resolve(t, path, "api"), []string{"127.77.0.3"}) {
+		t.Errorf("Publish(api) = %v, and it resolves to %v, want its address from before", err, resolve(t, path, "api"))
+	}
+}
+
 func TestOpen_UnsharedOrReadOnly(t *testing.T) {
 	_, path := prepared(t)
 	if _, err := Open(path, "another"); err == nil || !strings.Contains(err.Error(), "is not shared between") {
@@ -115,7 +134,7 @@ func FuzzPublish(f *testing.F) {
 		before, _ := os.ReadFile(path)
 		err := file.Publish(name)
 		after, _ := os.ReadFile(path)
-		added := strings.Fields(string(after[len(before):]))
+		added := strings.Fields(hiddenLine.ReplaceAllString(string(after[len(before):]), ""))
 		if err != nil && len(added) > 0 || err == nil && !slices.Equal(added, []string{"127.77.0.2", name}) {
 			t.Errorf("Publish(%q) = %v, and adds %q", name, err, added)
 		}
