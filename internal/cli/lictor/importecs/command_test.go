@@ -122,6 +122,13 @@ func TestImport_Decisions(t *testing.T) {
 		{"port not in the table", `"image": "Api"`, `"image": "api:7", "command": ["http://stock/", "https://stock/"],
 			"environment": [{"name": "A", "value": "redis://u:p@Cache.shop.local:8080/0"}]`, "", "README.md",
 			"| check cache.shop.local:8080, stock:443 |"},
+		{"ingress at the public port", `"tls"`, `"ingressPortOverride": 20000, "tls"`, "", "README.md", "| change ingress port 20000 |"},
+		{"ingress at the health port", `"tls"`, `"ingressPortOverride": 22000, "tls"`, "", "README.md", "| change ingress port 22000 |"},
+		{"ingress at a name's port", `"tls"`, `"ingressPortOverride": 6379, "tls"`, "", "README.md", "| change ingress port 6379 |"},
+		{"ingress at an upstream", `"tls"`, `"ingressPortOverride": 7001, "tls"`, "-upstream x:7001", "README.md", "ingress port 7001 |"},
+		{"ingress at a free port", `"tls"`, `"ingressPortOverride": 7001, "tls"`, "", "README.md", "(as api) | unchanged"},
+		{"another revision", `Api:3", "network`, `Api:2", "network`, "", "README.md", "--task-definition Api:2 "},
+		{"several imports", "", "", "-discovery-namespace shop.local", "README.md", "copy all `Names` into one file"},
 		{"rare settings", "", "", "-tool terraform -tag ${x}", "services/api.tf", `$${x}`},
 		{"existing group", "", "", "-tool cdk -security-group sg-1a", "shared.ts", `taskSecurityGroup: "sg-1a"`},
 	} {
@@ -129,6 +136,13 @@ func TestImport_Decisions(t *testing.T) {
 		result, files := imported(t, append(strings.Fields(tc.flags), "-from", dir)...)
 		clitest.Contains(t, tc.name+result.Err, files[tc.file], tc.want)
 	}
+}
+
+func TestImport_ClosedCloudMap(t *testing.T) {
+	result, files := imported(t, "-from", shop, "-outside", "closed")
+	clitest.Contains(t, "stdout", result.Out, "\nredis: `-outside closed` makes calls through Cloud Map fail")
+	clitest.Contains(t, "report", files["README.md"], "(as cache) | listen on 127.0.0.1:6379; **close only at step 7**;")
+	clitest.Contains(t, "report", files["README.md"], "(as api) | listen on 127.0.0.1:8080 |")
 }
 
 func TestImport_TwoClusters(t *testing.T) {
@@ -167,6 +181,8 @@ func TestImport_NamesWhatIsNotImported(t *testing.T) {
 		{"comments", "# a\n/* b\nc */" + service + strings.Replace(definition, "]}]}", "],}]} // d", 1), "Imported", "6 of 8"},
 		{"truncated after a warning", "Warning\n" + service[:30], "x was ignored", five},
 		{"empty", "", "x was ignored", five},
+		{"empty lists", `{"Services": []} {"Namespaces": [ ], "NextToken": null} {"services": [], "failures": []} []`, "Imported", "5 of 7"},
+		{"empty list beside other data", `{"services": ["extra"], "failures": []} {"services": null}`, "x: ignored 2 of 2", five},
 		{"YAML", "services:\n- serviceName: extra\n", "x was ignored", five},
 		{"binary", "\x00\x00\x00\x01", "x was ignored", five},
 		{"other keys", definition + `{"ServiceName": "extra"}`, "x: ignored 1 of 2", five},

@@ -113,7 +113,7 @@ func (in *input) readFile(path, name string) error {
 	for _, value := range values {
 		if found, err := in.add(name, value, 0); err != nil {
 			return strict.TypeError(err)
-		} else if !found {
+		} else if !found && !emptyResult.Match(value) {
 			unknown++
 		}
 	}
@@ -127,6 +127,9 @@ func (in *input) readFile(path, name string) error {
 	}
 	return nil
 }
+
+// emptyResult matches valid JSON from a command that found nothing: an empty list, or an object of empty lists.
+var emptyResult = regexp.MustCompile(`^(\[\s*\]|\{(\s*("\w+"\s*:\s*\[\s*\]|"[nN]extToken"\s*:\s*null)\s*,?)+\s*\})$`)
 
 // jsonStart matches the start of an object or a list, but not "[WARNING]" or the prompt of a shell.
 var jsonStart = regexp.MustCompile(`^(\{|\[\s*[\[\]{"/#])`)

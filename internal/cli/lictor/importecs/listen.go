@@ -89,6 +89,23 @@ func (m *move) setListen(s *service, t *taskdefinition.Settings) {
 	}
 }
 
+// ingressCollisions returns the ports at which Service Connect's proxy listens, and which the new task definition needs.
+func (s *service) ingressCollisions() []int {
+	t := s.settings
+	needed := slices.Concat(reservedPorts(t), t.NamePorts, []int{ecsconfig.Application{Listen: t.Listen}.MovedPort()})
+	for _, text := range t.Upstreams {
+		if u, err := ecsconfig.ParseUpstream(text); err == nil {
+			needed = append(needed, u.LocalBindPort)
+		}
+	}
+	return slices.DeleteFunc(needed, func(port int) bool { return !slices.Contains(s.ingress, port) })
+}
+
+// closesCloudMap reports whether the new task definition refuses the callers that find s in Cloud Map.
+func (s *service) closesCloudMap() bool {
+	return s.cloudMap && s.settings.Outside == ecsconfig.OutsideClosed
+}
+
 // newAddresses returns where the application has to listen from now on; nothing if it needs no change.
 func (s *service) newAddresses() (addresses []string) {
 	t := s.settings

@@ -22,8 +22,9 @@ const (
 type move struct {
 	options
 	services   []*service
-	notes      []string // about the input
-	incomplete bool     // services can be missing
+	unselected []*service // left out by -cluster or -discovery-namespace
+	notes      []string   // about the input
+	incomplete bool       // services can be missing
 }
 
 // checkSettings returns an error for settings that cannot apply to all services, or that would fail with each.
@@ -53,10 +54,10 @@ func newMove(in *input, opts options) (*move, error) {
 	if err := m.assignListen(); err != nil {
 		return nil, err
 	}
-	m.checkAliases()
-	// A service that cannot be imported takes its ports out of the other definitions.
+	// A service that cannot be imported takes its names out of the table, and its ports out of the other definitions.
 	for failed := true; failed; {
 		failed = false
+		m.checkAliases()
 		for _, s := range m.services {
 			if s.problem != "" {
 				continue
@@ -79,9 +80,9 @@ func (m *move) selectServices(in *input) error {
 	for _, ecs := range in.services {
 		switch s := newService(in, ecs); {
 		case m.from != "" && m.cluster != "" && m.cluster != ecs.clusterID() && m.cluster != ecs.clusterName():
-			otherClusters = append(otherClusters, ecs.clusterID())
+			m.unselected, otherClusters = append(m.unselected, s), append(otherClusters, ecs.clusterID())
 		case m.namespace != "" && !slices.ContainsFunc(s.namespaces, func(n string) bool { return strings.EqualFold(n, m.namespace) }):
-			otherServices = append(otherServices, ecs.ServiceName)
+			m.unselected, otherServices = append(m.unselected, s), append(otherServices, ecs.ServiceName)
 		default:
 			m.services, clusters = append(m.services, s), append(clusters, ecs.clusterID())
 		}

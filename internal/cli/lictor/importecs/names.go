@@ -25,14 +25,18 @@ func (m *move) checkAliases() {
 	for _, s := range m.services {
 		for i := range s.aliases {
 			a := &s.aliases[i]
-			a.host = strings.TrimSuffix(strings.ToLower(a.host), ".")
+			a.host = canonicalHost(a.host)
 			uses[a.host] = append(uses[a.host], aliasUse{*a, s})
 		}
 	}
+	stranded := m.strandedServices()
 	for _, s := range m.services {
 		seen := map[string]bool{}
 		s.aliases = slices.DeleteFunc(s.aliases, func(a alias) bool {
 			problem := m.hostProblem(uses[a.host])
+			if problem == "" && len(stranded[a.host]) > 0 {
+				problem = "It also leads to " + join(stranded[a.host]) + ", which the mesh would not reach at this name."
+			}
 			if problem != "" {
 				s.leaveOut(a.address(), problem)
 			}
@@ -48,7 +52,7 @@ func (m *move) hostProblem(uses []aliasUse) string {
 	if err := configentry.CheckHostname(uses[0].host); err != nil {
 		return err.Error() + "."
 	}
-	reserved := append(taskdefinition.DataplanePorts(), cmp.Or(m.settings.PublicPort, ecsconfig.DefaultPublicPort))
+	reserved := reservedPorts(m.settings)
 	for _, a := range uses {
 		switch {
 		case a.problem != "":
@@ -64,6 +68,11 @@ func (m *move) hostProblem(uses []aliasUse) string {
 		}
 	}
 	return ""
+}
+
+// reservedPorts returns the ports at which the mesh listens in every task.
+func reservedPorts(t taskdefinition.Settings) []int {
+	return append(taskdefinition.DataplanePorts(), cmp.Or(t.PublicPort, ecsconfig.DefaultPublicPort))
 }
 
 // namePorts returns the ports of all names, since any service may call any other.

@@ -11,6 +11,9 @@ import (
 	"github.com/lictor/lictor/internal/lib/command"
 )
 
+const closedTooEarly = "`-outside closed` makes calls through Cloud Map fail as soon as you deploy. Import without it for step 2, " +
+	"and with it for step 7."
+
 // toDo returns what the owner of s has to do beside adding the lines for the sidecar, with the explanations.
 func (s *service) toDo() (actions, explanations []string) {
 	add := func(action, explanation string) {
@@ -23,6 +26,13 @@ func (s *service) toDo() (actions, explanations []string) {
 		add("listen on "+join(addresses), "**Listen**: the proxy needs the application's old address. Set `HOST`, `SERVER_ADDRESS` or the "+
 			"like in the same deployment. Or import with `-listen SERVICE=trace`, which moves it for you, or `SERVICE=unchanged` if it "+
 			"calls no name at that port.")
+	}
+	if s.closesCloudMap() {
+		add("**close only at step 7**", "**Close**: "+closedTooEarly)
+	}
+	if ports := s.ingressCollisions(); len(ports) > 0 {
+		add("change ingress port "+join(ports), "**Ingress port**: Service Connect listens at `ingressPortOverride`, and the mesh needs "+
+			"that port. Before step 2, choose another one and allow it in the security groups.")
 	}
 	if s.settings.TaskRole != "" {
 		add("use a task role", "**Task role**: the service has none, and needs one to log in. Step 1 creates it, without permissions. "+
@@ -94,6 +104,9 @@ func (m *move) summarize(w io.Writer) {
 		command.Fprintf(w, "%s\n", line)
 	}
 	for _, s := range m.imported() {
+		if s.closesCloudMap() {
+			command.Fprintf(w, "%s: %s\n", s.label, closedTooEarly)
+		}
 		if len(s.unlisted) > 0 {
 			command.Fprintf(w, "%s: calls to %s would fail after the switch: the name table lacks the port\n", s.label, join(s.unlisted))
 		}

@@ -28,6 +28,8 @@ type service struct {
 	namespaces []string
 	ports      []*port // the first is the default port
 	aliases    []alias
+	claims     []claim
+	ingress    []int // the values of ingressPortOverride
 	points     []point
 	leftOut    []point  // about its names
 	label      string   // the name of the ECS service, with its cluster if the input has several
@@ -83,13 +85,14 @@ func (s *service) servesHTTP() bool {
 }
 
 func newService(in *input, ecs *ecsService) *service {
-	s := &service{ecs: ecs, label: ecs.ServiceName, definition: in.definition(ecs.definitionID())}
+	s := &service{ecs: ecs, label: ecs.ServiceName, definition: in.definition(ecs.definitionID()), claims: in.claims(ecs)}
 	config := ecs.connect()
 	if s.connects = config != nil; s.connects {
 		s.namespaces = append(s.namespaces, in.connectNamespace(ecs, config))
 	}
 	if s.definition == nil {
-		s.problem = "its task definition is missing: save the output of aws ecs describe-task-definition --include TAGS"
+		s.problem = "its task definition is missing: save the output of aws ecs describe-task-definition --task-definition " +
+			cmp.Or(resourceID(ecs.definitionID()), "FAMILY:REVISION") + " --include TAGS"
 		return s
 	}
 	if s.connects {
@@ -220,6 +223,7 @@ func (s *service) reportEndpoint(endpoint connectService, p *port) {
 			"If that is unsafe, remove `RetryOnStatusCodes` in `mesh/service-router`.")
 	}
 	if endpoint.IngressPortOverride != 0 {
+		s.ingress = append(s.ingress, endpoint.IngressPortOverride)
 		s.open("", "The mesh does not use `ingressPortOverride`.")
 	}
 	if len(endpoint.TLS) > 0 {
