@@ -6,13 +6,13 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 	"github.com/lictor/lictor/internal/task/hostsfile"
+	"github.com/lictor/lictor/internal/task/lifecycle"
 	"github.com/lictor/lictor/internal/task/probe"
 	"github.com/lictor/lictor/internal/task/proxysetup"
 	"github.com/lictor/lictor/internal/task/taskenv"
@@ -28,16 +28,14 @@ const (
 
 // sidecarHandler serves the other containers of the task. No response depends on the servers, or ECS would replace all tasks
 // during an outage.
-func sidecarHandler(env *taskenv.Env, drain func()) http.Handler {
-	quiet := *env
-	quiet.Log = slog.New(slog.DiscardHandler)
+func sidecarHandler(life *lifecycle.Task, drain func()) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST "+drainPath, func(http.ResponseWriter, *http.Request) { drain() })
 	mux.HandleFunc("GET "+applicationPath, func(w http.ResponseWriter, r *http.Request) {
-		if probe.ChecksPort(env.Config) && !probe.New(&quiet).Open(r.Context()) {
-			http.Error(w, fmt.Sprint("the application does not listen on port ", env.Config.LocalPort()), http.StatusServiceUnavailable)
-		} else if len(env.Config.Names.Ports) > 0 {
-			_, _ = io.WriteString(w, env.Task.ID())
+		if err := life.CheckApplication(r.Context()); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		} else if len(life.Config.Names.Ports) > 0 {
+			_, _ = io.WriteString(w, life.Task.ID())
 		}
 	})
 	return mux

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/backoff"
@@ -49,7 +50,7 @@ func sidecar(ctx context.Context, env *command.Env, args []string) error {
 	}
 	serving, drain := context.WithCancel(running)
 	defer drain()
-	proxy.Args, proxy.Handler = args, sidecarHandler(life.Env, drain)
+	proxy.Args, proxy.Handler = args, sidecarHandler(life, drain)
 	proxying, stopProxy := context.WithCancel(ctx)
 	defer stopProxy()
 	alive, ended := context.WithCancel(context.WithoutCancel(ctx))
@@ -82,8 +83,13 @@ func loadSidecar(env *command.Env, args []string) (*lifecycle.Task, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, problem := range ecsconfig.UnknownVariables(os.Environ()) {
-		log.Warn("ignoring an unknown variable", logging.Err, problem)
+	for _, variable := range os.Environ() {
+		for _, problem := range ecsconfig.UnknownVariables([]string{variable}) {
+			if strings.HasPrefix(strings.ToUpper(variable), "CONSUL_ECS_") { // a healthy task without its port would replace good ones
+				return nil, errors.New(problem)
+			}
+			log.Warn("ignoring an unknown variable", logging.Err, problem)
+		}
 	}
 	if config.Gateway == nil && config.Service.Port == 0 {
 		log.Info("CONSUL_ECS_PORT is not set: the task calls other services, and accepts no calls")

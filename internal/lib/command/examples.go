@@ -129,4 +129,6 @@ consul-ecs dataplane -addresses servers.internal -- --log-level debug`,
 consul-ecs envoy-entrypoint -log-level debug envoy --config-path /consul/envoy-bootstrap.json`,
 	"consul-ecs net-dial": `consul-ecs net-dial 127.0.0.1:20000
 consul-ecs net-dial localhost:8500`,
+	"consul-ecs sidecar": `consul-ecs sidecar
+consul-ecs sidecar -- --concurrency 4`,
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -42,7 +43,7 @@ func (t *Task) reportHealth(ctx context.Context, port *probe.Port) {
 			return
 		}
 		if t.passing(health) || t.failed(health) || time.Now().After(t.quietUntil) {
-			t.quietUntil = time.Time{}
+			t.endStart(task)
 			err = errors.Join(err, t.registry.Report(ctx, health))
 		}
 		if isStarting(health.Proxy) && ready == nil {
@@ -50,6 +51,7 @@ func (t *Task) reportHealth(ctx context.Context, port *probe.Port) {
 		}
 		if t.passing(health) {
 			waits = &t.waits
+			t.wasHealthy.Store(true)
 		} else if taskErr == nil {
 			t.waits.Reset() // poll fast while the task is unhealthy
 		}
@@ -58,6 +60,34 @@ func (t *Task) reportHealth(ctx context.Context, port *probe.Port) {
 			t.Log.Warn("failed to update Consul health status; retrying", logging.Err, err)
 		}
 	}
+}
+
+// endStart ends the startPeriod. A sidecar then names the synced containers without a health status: a wrong name cannot be told
+// from a container that starts late.
+func (t *Task) endStart(task *taskmeta.Task) {
+	for _, name := range t.Config.HealthSyncContainers {
+		if c := task.Container(name); t.Config.Sidecar && !t.quietUntil.IsZero() && (c == nil || isStarting(c.Health.Status)) {
+			t.Log.Warn("the task gets no calls: ECS has no health status for a container in CONSUL_ECS_HEALTH_SYNC; "+
+				"check its name, and that it has a health check", "container", name, "listed_by_ecs", c != nil)
+		}
+	}
+	t.quietUntil = time.Time{}
+}
+
+// CheckApplication returns an error if the task must not replace another one in a deployment. It does not depend on the servers,
+// and is safe for concurrent use.
+func (t *Task) CheckApplication(ctx context.Context) error {
+	quiet := *t.Env
+	quiet.Log = slog.New(slog.DiscardHandler)
+	switch c := t.Config; {
+	case c.Gateway == nil && c.Service.Port == 0:
+		return errors.New("the sidecar has no CONSUL_ECS_PORT")
+	case probe.ChecksPort(c) && !probe.New(&quiet).Open(ctx):
+		return fmt.Errorf("the application does not listen on port %d", c.LocalPort())
+	case len(c.HealthSyncContainers) > 0 && !t.wasHealthy.Load():
+		return fmt.Errorf("the containers %q in CONSUL_ECS_HEALTH_SYNC have not been healthy yet", c.HealthSyncContainers)
+	}
+	return nil
 }
 
 // wakeUp starts the next round of reportHealth early.

@@ -19,6 +19,7 @@ import (
 	"github.com/lictor/lictor/internal/task/probe"
 	"github.com/lictor/lictor/internal/task/taskenv"
 	"github.com/lictor/lictor/internal/task/tasktest"
+	"github.com/lictor/lictor/test/support/testkit"
 )
 
 // startingTask returns health-sync of a task, and the closed ports of its proxy and its application.
@@ -174,4 +175,25 @@ func TestSidecar_NoticesTheStop(t *testing.T) {
 	w.Mu.Unlock()
 	tasktest.ExpectWrites(t, w, fmt.Sprintf(update, "critical"))
 	w.AwaitLog("status=STOPPING")
+}
+
+// A task that the mesh would never call must not look healthy to ECS, which would stop the good ones.
+func TestSidecar_CheckApplication(t *testing.T) {
+	w, s, ready, app := startingTask(t, `,"healthSyncContainers":["ap"]`)
+	s.Config.Sidecar, s.quietUntil = true, time.Now()
+	expect := func(s *Task, want string) {
+		t.Helper()
+		if err := s.CheckApplication(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("CheckApplication() = %v, want %q", err, want)
+		}
+	}
+	expect(resumed(w, w.DataplaneConfig("")), "CONSUL_ECS_PORT")
+	expect(s, "does not listen")
+	tasktest.Listen(t, "tcp", "127.0.0.1", ready)
+	tasktest.Listen(t, "tcp", "127.0.0.1", app)
+	serveInBackground(t, s)
+	w.AwaitLog("container=ap listed_by_ecs=false")
+	expect(s, "CONSUL_ECS_HEALTH_SYNC")
+	w.Set("ap", taskmeta.Healthy)
+	testkit.Eventually(t, "a passing check", func() bool { return s.CheckApplication(t.Context()) == nil })
 }

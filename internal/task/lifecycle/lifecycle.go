@@ -48,6 +48,7 @@ type Task struct {
 	quietUntil time.Time // the end of startPeriod
 	restored   time.Time // the last check of the registration
 	restoreDue atomic.Bool
+	wasHealthy atomic.Bool // the task has passed once
 	wake       chan struct{}
 }
 

@@ -1,6 +1,7 @@
 package registration
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -35,7 +36,9 @@ func (t *Catalog) Proxy() *api.CatalogRegistration { return t.entries[len(t.entr
 // Register registers the task with critical checks. It retries until ctx is done.
 func (t *Catalog) Register(ctx context.Context) error {
 	err := retryWrite(ctx, t.Log, "failed to register the task", func(ctx context.Context) error {
-		return t.token.Call(ctx, func(servers *api.Client) error { return t.registerEntries(ctx, servers, t.entries) })
+		return t.token.Call(ctx, func(servers *api.Client) error {
+			return t.explainDenial(ctx, servers, t.registerEntries(ctx, servers, t.entries))
+		})
 	})
 	if err != nil {
 		return err
@@ -49,6 +52,25 @@ func (t *Catalog) Register(ctx context.Context) error {
 	return taskenv.Retry(ctx, t.Log, "failed to enable outlier detection in the service-defaults", func(ctx context.Context) error {
 		return t.token.Call(ctx, func(servers *api.Client) error { return t.detectOutliers(ctx, servers) })
 	})
+}
+
+// explainDenial adds to a denied registration the services that the task's role may be.
+func (t *Catalog) explainDenial(ctx context.Context, servers *api.Client, err error) error {
+	if reason.MetadataOf(err)[reason.Permission] != "service:write" {
+		return err
+	}
+	token, _, failed := servers.ACL().TokenReadSelf((&api.QueryOptions{}).WithContext(ctx))
+	if failed != nil || token.AuthMethod == "" {
+		return err
+	}
+	var services []string
+	for _, identity := range token.ServiceIdentities {
+		services = append(services, identity.ServiceName)
+	}
+	own := t.entries[0].Service
+	return fmt.Errorf("%w: the task is %q in the namespace %s, but its IAM role may be %q in %s: correct the task's service or namespace, "+
+		`or the role's tags or its entry under "roles", and start a new task`,
+		err, own.Service, cmp.Or(own.Namespace, "default"), services, cmp.Or(token.Namespace, "default"))
 }
 
 // Restore registers the task again if a check is missing in the catalog: after an accidental deregistration, or after

@@ -168,8 +168,11 @@ func (r loginRequest) send(ctx context.Context, servers *api.Client, wanted auth
 	params := &api.ACLLoginParams{AuthMethod: r.method, BearerToken: bearer.Reveal(), Meta: r.meta}
 	opts := &api.WriteOptions{Namespace: r.namespace, Partition: r.partition, Datacenter: r.datacenter}
 	token, _, err := servers.ACL().Login(params, opts.WithContext(ctx))
-	if status, ok := errors.AsType[api.StatusError](err); ok && status.Code == http.StatusForbidden && !reason.Is(err, reason.Throttled) {
+	switch status, _ := errors.AsType[api.StatusError](err); {
+	case status.Code == http.StatusForbidden && !reason.Is(err, reason.Throttled):
 		return nil, errs.Errorf(errs.Denied, "%w", err)
+	case status.Code == http.StatusUnsupportedMediaType:
+		return nil, fmt.Errorf("%w: the servers' address seems to have their gRPC port; use that of the HTTP API, normally 8501", err)
 	}
 	if err != nil || r.file == "" {
 		return token, err

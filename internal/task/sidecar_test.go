@@ -1,0 +1,45 @@
+package task
+
+import (
+	"net/http"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/task/tasktest"
+	"github.com/lictor/lictor/test/support/testkit"
+)
+
+func TestSidecar_Mistakes(t *testing.T) {
+	const denied = `Permission denied: token with AccessorID 'a' lacks permission 'service:write' on "shop"`
+	for _, tc := range []struct {
+		name, command, variable, path string
+		status                        int
+		want                          string
+	}{
+		{"a misspelt variable", "sidecar", "CONSUL_ECS_PROT", "", 0, "did you mean CONSUL_ECS_PORT?"},
+		// A sidecar would make the test drop root. mesh-init has the same start.
+		{"the gRPC port", "mesh-init", "OTHER", "/v1/acl/login", 415, "their gRPC port"},
+		{"the role of another service", "mesh-init", "OTHER", "/v1/txn /v1/catalog/register", 403, "but its IAM role may be"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			w, signals, done := tasktest.New(t), make(chan os.Signal, 1), make(chan int)
+			t.Setenv(tc.variable, "80")
+			w.Answer = func(r *http.Request, _ string) (int, any) {
+				if strings.Contains(tc.path, r.URL.Path) {
+					return tc.status, denied
+				}
+				return 200, `{"SecretID":"s","AuthMethod":"m","ServiceIdentities":[{"ServiceName":"web"}]}`
+			}
+			env := w.Env(w.DataplaneConfig(tasktest.LoginJSON(w)), signals)
+			go func() { done <- command.Run(t.Context(), env, Root(), []string{tc.command}) }()
+			testkit.Eventually(t, tc.want, func() bool { return strings.Contains(w.Log.String(), tc.want) })
+			signals <- syscall.SIGTERM
+			if code := <-done; code != 1 {
+				t.Errorf("exit code %d, want 1:\n%s", code, w.Log)
+			}
+		})
+	}
+}
