@@ -62,3 +62,20 @@ func TestIntentionWrites_WarnOfEffects(t *testing.T) {
 		})
 	}
 }
+
+func TestIntentionEnforce_ShowsFallback(t *testing.T) {
+	c := newMeshCLI(t)
+	c.Must("PUT", "/v1/config",
+		`{"Kind":"proxy-defaults","Name":"global","Names":[{"Name":"api","Port":80,"Service":"api","Fallback":true}]}`, nil)
+	c.run("intention audit *", 0)
+	for _, name := range []string{"web", "api"} {
+		c.Must("PUT", "/v1/catalog/register", `{"Node":"n","Address":"127.0.0.1","Service":{"Kind":"connect-proxy","Port":1,
+			"Service":"`+name+`-proxy","Proxy":{"DestinationServiceName":"`+name+`","Config":{"name_ports":[80]}}}}`, nil)
+		for _, to := range []string{"api", "*", "db"} {
+			got, want := c.env.Run(t, "intention", "enforce", "-plan", to), name == "web" && to != "db"
+			if strings.Contains(got.Out, "api has no instance with a proxy") != want || want && got.Code != 2 {
+				t.Errorf("with %s, the plan for %s exits with %d and prints %q; want the warning: %t", name, to, got.Code, got.Out, want)
+			}
+		}
+	}
+}

@@ -16,12 +16,15 @@ type Coverage struct {
 	Silent int       `json:",omitempty"` // number of agents that did not return their latest calls in time
 	// OldPaths are the callers that may reach a service in audit mode past the mesh.
 	OldPaths []OldPath `json:",omitempty"`
+	// FallingBack are the services in audit mode whose names lead to their earlier addresses, since no instance has a proxy.
+	FallingBack []configentry.Service `json:",omitempty"`
 }
 
-// KeepGaps removes the gaps and old paths of the destinations that do not match.
+// KeepGaps removes the gaps, old paths and fallbacks of the destinations that do not match.
 func (c *Coverage) KeepGaps(match func(destination configentry.Service) bool) {
 	c.Gaps = slices.DeleteFunc(c.Gaps, func(g Gap) bool { return !g.Anywhere() && !match(g.Destination) })
 	c.OldPaths = slices.DeleteFunc(c.OldPaths, func(p OldPath) bool { return !match(p.Destination) })
+	c.FallingBack = slices.DeleteFunc(c.FallingBack, func(s configentry.Service) bool { return !match(s) })
 	c.Full = len(c.Gaps) > 0
 }
 
@@ -43,7 +46,12 @@ func (c Coverage) Warnings() (all []string) {
 	if c.Silent > 0 {
 		all = append(all, fmt.Sprintf("Some recent calls may be missing: %d of the agents did not respond in time.", c.Silent))
 	}
-	return append(all, oldPathWarnings(c.OldPaths)...)
+	for _, s := range c.FallingBack {
+		all = append(all, fmt.Sprintf("%s has no instance with a proxy: calls to its names fall back, and fail once it is enforced. "+
+			"Deploy %[1]s with the mesh first.", s))
+	}
+	paths := slices.DeleteFunc(slices.Clone(c.OldPaths), func(p OldPath) bool { return slices.Contains(c.FallingBack, p.Destination) })
+	return append(all, oldPathWarnings(paths)...)
 }
 
 // Gap records that a destination had calls whose pair is not known.

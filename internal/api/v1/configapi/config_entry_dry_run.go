@@ -18,8 +18,7 @@ import (
 func (a *API) tryTxn(ctx context.Context, caller acl.Caller, cmd fsm.ConfigEntryTxn, result *configentry.TxnResult) error {
 	before := a.Entries.Store.Read()
 	after, err := cmd.Try(before)
-	first := slices.IndexFunc(cmd.Ops, changesIntentions)
-	if err != nil || first < 0 {
+	if err != nil || !slices.ContainsFunc(cmd.Ops, changesIntentions) {
 		return err
 	}
 	list, err := a.Observed(ctx)
@@ -36,7 +35,7 @@ func (a *API) tryTxn(ctx context.Context, caller acl.Caller, cmd fsm.ConfigEntry
 			result.Warnings = append(result.Warnings, configentry.TxnMessage{OpIndex: i, What: text})
 		}
 		if kind == configentry.KindProxyDefaults {
-			result.Warnings = append(result.Warnings, r.nameWarnings(caller, name, i)...)
+			result.Warnings = append(result.Warnings, r.nameWarnings(caller, name.Partition, list.Calls, i)...)
 		}
 	}
 	readable := func(s configentry.Service) bool { return caller.Allowed(s.Scope, acl.IntentionRead, s.Name) }
@@ -55,15 +54,56 @@ func (a *API) tryTxn(ctx context.Context, caller acl.Caller, cmd fsm.ConfigEntry
 		return readable(to) && slices.ContainsFunc(cmd.Ops, func(op fsm.ConfigEntryOp) bool { return changesIntentionsOf(op, to) })
 	})
 	list.OldPaths = slices.DeleteFunc(list.OldPaths, func(p observed.OldPath) bool { return r.rulesOf(after, p.Destination).Audit })
-	warnings := list.Warnings()
-	if hidden {
-		warnings = append(warnings, "Some calls are hidden: the token cannot read the intentions of their destinations.")
-	}
-	for _, text := range warnings {
-		text = "The change may deny more calls than listed. " + text
-		result.Warnings = append(result.Warnings, configentry.TxnMessage{OpIndex: first, What: text})
-	}
+	lost, absent := r.fallbackWarnings(caller, func(to configentry.Service) int { return opAbout(cmd.Ops, to) })
+	list.OldPaths = slices.DeleteFunc(list.OldPaths, func(p observed.OldPath) bool { return slices.Contains(absent, p.Destination) })
+	result.Warnings = slices.Concat(result.Warnings, lost, coverageWarnings(cmd.Ops, list.Coverage, hidden))
 	return r.err
+}
+
+// coverageWarnings returns the reasons why calls may be missing, each at the operation for its destination.
+func coverageWarnings(ops []fsm.ConfigEntryOp, c observed.Coverage, hidden bool) (all []configentry.TxnMessage) {
+	parts, first := make([]observed.Coverage, len(ops)), slices.IndexFunc(ops, changesIntentions)
+	parts[first].Silent = c.Silent
+	for _, g := range c.Gaps {
+		part := &parts[opAbout(ops, g.Destination)]
+		part.Gaps = append(part.Gaps, g)
+	}
+	silent := -1 // tasks that cannot report share one warning, since it names no destination
+	for _, p := range c.OldPaths {
+		i := opAbout(ops, p.Destination)
+		if p.Unknown > 0 {
+			if silent < 0 {
+				silent = i
+			}
+			parts[silent].OldPaths = append(parts[silent].OldPaths, observed.OldPath{Source: p.Source, Unknown: p.Unknown})
+		}
+		p.Unknown = 0
+		parts[i].OldPaths = append(parts[i].OldPaths, p)
+	}
+	for i, part := range parts {
+		warnings := part.Warnings()
+		if hidden && i == first {
+			warnings = append(warnings, "Some calls are hidden: the token cannot read the intentions of their destinations.")
+		}
+		for _, text := range warnings {
+			all = append(all, configentry.TxnMessage{OpIndex: i, What: "The change may deny more calls than listed. " + text})
+		}
+	}
+	return all
+}
+
+// opAbout returns the operation that a warning about a destination belongs to: preferably that of its most specific intentions.
+func opAbout(ops []fsm.ConfigEntryOp, to configentry.Service) int {
+	best, covered := -1, configentry.Service{}
+	for i, op := range ops {
+		if kind, entry := target(op); kind == configentry.KindServiceIntentions && entry.Covers(to) && (best < 0 || covered.Covers(entry)) {
+			best, covered = i, entry
+		}
+	}
+	if best < 0 {
+		best = slices.IndexFunc(ops, func(op fsm.ConfigEntryOp) bool { return changesIntentionsOf(op, to) })
+	}
+	return max(best, slices.IndexFunc(ops, changesIntentions))
 }
 
 // latestByPair sorts calls by destination and source. If several routes lead a source to a destination, its latest calls remain.

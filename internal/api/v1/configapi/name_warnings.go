@@ -8,11 +8,13 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/mesh/discoverychain"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/observed"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -25,6 +27,7 @@ type namePlan struct {
 	caller   acl.Caller
 	affected map[nameEffect]map[string]bool // the calling services
 	backends map[configentry.Name]*nameBackend
+	moved    map[configentry.Name][]*proxycfg.NameTask // the tasks that newly get an entry with Fallback
 }
 
 // nameEffect is a warning without the services that it affects.
@@ -35,33 +38,65 @@ type nameEffect struct {
 
 // nameBackend describes what the calls of an entry reach.
 type nameBackend struct {
-	exists bool
-	ports  []int // of the applications
+	exists   bool
+	peer     bool                  // a target is in a peer
+	services []configentry.Service // the other targets
+	ports    []int                 // of the applications
 }
 
-// nameWarnings returns the warnings for the operation that changes the proxy-defaults in entry.
-func (c *change) nameWarnings(caller acl.Caller, entry configentry.Service, op int) (all []configentry.TxnMessage) {
-	old := cmp.Or(c.entry(c.before, configentry.KindProxyDefaults, entry), &configentry.Entry{}).ProxyDefaults
-	next := cmp.Or(c.entry(c.after, configentry.KindProxyDefaults, entry), &configentry.Entry{}).ProxyDefaults
-	if next == nil || len(next.Names) == 0 {
+func (c *change) newNamePlan(caller acl.Caller) *namePlan {
+	return &namePlan{
+		change: c, caller: caller, affected: map[nameEffect]map[string]bool{},
+		backends: map[configentry.Name]*nameBackend{}, moved: map[configentry.Name][]*proxycfg.NameTask{},
+	}
+}
+
+// nameTable returns the proxy-defaults of a partition, never nil.
+func (c *change) nameTable(tx *state.Tx, partition string) *configentry.ProxyDefaults {
+	global := configentry.Service{Name: configentry.GlobalName, Scope: tenancy.Scope{Partition: partition}.PartitionRoot()}
+	if e := c.entry(tx, configentry.KindProxyDefaults, global); e != nil {
+		return e.ProxyDefaults
+	}
+	return &configentry.ProxyDefaults{}
+}
+
+// nameTasks returns the distinct tasks with name ports in a partition.
+func (c *change) nameTasks(partition string) (all []*proxycfg.NameTask) {
+	instances, err := c.after.Instances(nil, tenancy.Scope{Partition: partition, Namespace: tenancy.Wildcard})
+	c.err = cmp.Or(c.err, err)
+	seen := map[string]bool{}
+	for _, i := range instances {
+		if task := proxycfg.NewNameTask(i.Scope, &i.Proxy); len(task.NamePorts) > 0 && !seen[fmt.Sprint(task)] {
+			all, seen[fmt.Sprint(task)] = append(all, &task), true
+		}
+	}
+	return all
+}
+
+// nameWarnings returns the warnings for the operation that changes the proxy-defaults of a partition.
+func (c *change) nameWarnings(caller acl.Caller, partition string, calls []observed.Call, op int) []configentry.TxnMessage {
+	old, next := c.nameTable(c.before, partition), c.nameTable(c.after, partition)
+	if slices.Equal(old.Names, next.Names) {
 		return nil
 	}
-	instances, err := c.after.Instances(nil, tenancy.Scope{Partition: entry.Partition, Namespace: tenancy.Wildcard})
-	c.err = cmp.Or(c.err, err)
-	p, seen := namePlan{c, caller, map[nameEffect]map[string]bool{}, map[configentry.Name]*nameBackend{}}, map[string]bool{}
-	for _, i := range instances {
-		task := proxycfg.NewNameTask(i.Scope, &i.Proxy)
-		if len(task.NamePorts) == 0 || seen[fmt.Sprint(task)] {
-			continue
-		}
-		seen[fmt.Sprint(task)] = true
-		before := byHostname(old.NamesFor(i.Namespace), i.Partition)
-		for name, entries := range byHostname(next.NamesFor(i.Namespace), i.Partition) {
-			if !slices.Equal(before[name], entries) {
-				p.compare(&task, before[name], entries)
+	p := c.newNamePlan(caller)
+	for _, task := range c.nameTasks(partition) {
+		before, after := byHostname(old, task), byHostname(next, task)
+		for name, entries := range after {
+			if !slices.EqualFunc(before[name], entries, sameRoute) {
+				p.compare(task, before[name], entries)
 			}
 		}
+		for name, entries := range before {
+			p.addRemoved(task, entries, after[name])
+		}
 	}
+	p.addDenials(calls)
+	return p.messages(op)
+}
+
+// messages returns the added effects as warnings about an operation.
+func (p *namePlan) messages(op int) (all []configentry.TxnMessage) {
 	for effect, services := range p.affected {
 		names := slices.Sorted(maps.Keys(services))
 		if more := len(names) - maxNamedCallers; more > 0 {
@@ -74,24 +109,54 @@ func (c *change) nameWarnings(caller acl.Caller, entry configentry.Service, op i
 	return all
 }
 
-// byHostname groups entries, in a form in which they are equal if they have the same port and destination.
-func byHostname(table []configentry.Name, partition string) map[string][]configentry.Name {
+// byHostname groups the entries for a task, with their destinations written out.
+func byHostname(table *configentry.ProxyDefaults, task *proxycfg.NameTask) map[string][]configentry.Name {
 	all := map[string][]configentry.Name{}
-	for _, n := range table {
-		to := n.Destination(partition)
-		n.Service, n.Namespace, n.Partition, n.CallerNamespace, n.Fallback = to.Name, to.Namespace, to.Partition, "", false
+	for _, n := range table.NamesFor(task.Service.Namespace) {
+		to := n.Destination(task.Service.Partition)
+		n.Service, n.Namespace, n.Partition, n.CallerNamespace = to.Name, to.Namespace, to.Partition, ""
 		all[n.Name] = append(all[n.Name], n)
 	}
 	return all
 }
 
+// sameRoute reports whether two entries from byHostname have the same port and destination.
+func sameRoute(a, b configentry.Name) bool {
+	a.Fallback = b.Fallback
+	return a == b
+}
+
+// firstUnusable returns the index of an entry that keeps its host name out of a task, or -1.
+func firstUnusable(task *proxycfg.NameTask, entries []configentry.Name) int {
+	return slices.IndexFunc(entries, func(n configentry.Name) bool {
+		return task.Use(&n) == proxycfg.PortMissing || task.Use(&n) == proxycfg.PortCollision
+	})
+}
+
+// addRemoved adds the entries of one host name that a task loses and may call. They do not stop a plan: that is how a move is undone.
+func (p *namePlan) addRemoved(task *proxycfg.NameTask, old, next []configentry.Name) {
+	for _, n := range old {
+		switch {
+		case slices.ContainsFunc(next, func(kept configentry.Name) bool { return kept.Port == n.Port }):
+		case firstUnusable(task, old) >= 0 || task.Use(&n) != proxycfg.ToMesh:
+		case p.readsIntentions(n) && !p.mayCall(p.before, task, n):
+		case len(next) == 0:
+			p.add(task, nameEffect{
+				what: n.Name + " is removed, so calls to it leave the mesh", remedy: "they fail unless its earlier address still works",
+			})
+		default:
+			p.add(task, nameEffect{
+				what:   fmt.Sprintf("%s:%d is removed while the name stays, so calls at that port fail", n.Name, n.Port),
+				remedy: "if they call it, keep the entry, or remove the name at all its ports",
+			})
+		}
+	}
+}
+
 // compare adds the effects on a task of changing the entries of one host name.
 func (p *namePlan) compare(task *proxycfg.NameTask, old, next []configentry.Name) {
-	unusable := func(n configentry.Name) bool {
-		return task.Use(&n) == proxycfg.PortMissing || task.Use(&n) == proxycfg.PortCollision
-	}
-	wasPublished := len(old) > 0 && !slices.ContainsFunc(old, unusable)
-	if i := slices.IndexFunc(next, unusable); i >= 0 {
+	wasPublished := len(old) > 0 && firstUnusable(task, old) < 0
+	if i := firstUnusable(task, next); i >= 0 {
 		p.add(task, unpublished(&next[i], task.Use(&next[i]), wasPublished))
 		return
 	}
@@ -102,21 +167,32 @@ func (p *namePlan) compare(task *proxycfg.NameTask, old, next []configentry.Name
 		})
 	}
 	for _, n := range next {
-		to, isNew := n.Destination(""), !wasPublished || !slices.Contains(old, n)
+		to, isNew := n.Destination(""), !wasPublished || !slices.ContainsFunc(old, func(o configentry.Name) bool { return sameRoute(o, n) })
+		if isNew && n.Fallback && task.Use(&n) == proxycfg.ToMesh {
+			p.moved[n] = append(p.moved[n], task)
+		}
 		switch {
 		case task.Use(&n) != proxycfg.ToMesh:
 		case !p.caller.Allowed(to.Scope, acl.ServiceRead, to.Name):
-			p.add(task, nameEffect{what: fmt.Sprintf("%s may have no proxy", to), remedy: "the token needs service:read on it to check that"})
+			p.add(task, unknownProxy(to))
 		case isNew && !p.backend(n).exists:
-			what := fmt.Sprintf("%s:%d would lead to %s, which has no instance with a proxy", n.Name, n.Port, to)
-			if n.ServicePort != "" {
-				what += fmt.Sprintf(" and the port %q", n.ServicePort)
-			}
-			p.add(task, nameEffect{what, "deploy it with the mesh first, or leave the name out", true})
+			p.add(task, noProxy(n, "would lead"))
 		case to != task.Service:
 			p.addSelfCalls(task, next, p.backend(n).ports)
 		}
 	}
+}
+
+func unknownProxy(to configentry.Service) nameEffect {
+	return nameEffect{what: fmt.Sprintf("%s may have no proxy", to), remedy: "the token needs service:read on it to check that"}
+}
+
+func noProxy(n configentry.Name, verb string) nameEffect {
+	what := fmt.Sprintf("%s:%d %s to %s, which has no instance with a proxy", n.Name, n.Port, verb, n.Destination(""))
+	if n.ServicePort != "" {
+		what += fmt.Sprintf(" and the port %q", n.ServicePort)
+	}
+	return nameEffect{what, "deploy it with the mesh first, or leave the name out", true}
 }
 
 // unpublished describes an entry that keeps its name out of a task.
@@ -170,12 +246,13 @@ func (p *namePlan) backend(n configentry.Name) *nameBackend {
 	if err == nil && n.ServicePort == "" { // proxies ignore an invalid chain
 		services = nil
 		for _, t := range chain.Targets {
-			b.exists = b.exists || t.Peer != ""
+			b.peer = b.peer || t.Peer != ""
 			if t.Peer == "" {
-				services = append(services, configentry.Service{Name: t.Service, Scope: t.Scope()})
+				services = append(services, configentry.Service{Name: tenancy.Fold(t.Service), Scope: t.Scope()})
 			}
 		}
 	}
+	b.exists, b.services = b.peer, services
 	for _, s := range services {
 		for _, i := range p.meshInstances(s) {
 			ports := proxycfg.NewNameTask(i.Scope, &i.Proxy).Ports

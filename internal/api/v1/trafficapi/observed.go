@@ -34,6 +34,9 @@ func (o *Observer) Observed(ctx context.Context, caller acl.Caller, to configent
 		return !wanted || !readable
 	})
 	slices.SortFunc(list.Calls, observed.Compare)
+	if list.FallingBack, err = o.FallingBack(o.Store.Read(), caller); err != nil {
+		return nil, false, err
+	}
 	list.KeepGaps(func(s configentry.Service) bool {
 		return to.Covers(s) && caller.Allowed(s.Scope, acl.IntentionRead, s.Name)
 	})

@@ -44,7 +44,7 @@ func Apply() *command.Command {
 			fs.BoolVar(&opts.planOnly, "plan", false, "only show the plan; exit with 2 if the cluster differs from the files")
 			fs.BoolVar(&opts.yes, "yes", false, "apply the plan without confirmation")
 			fs.BoolVar(&opts.force, "force", false,
-				"apply even if running tasks get a host name whose service has no proxy, or lose a name because of a new port")
+				"apply even if calls to a host name would fail: its service has no proxy or denies its callers, or a new port withdraws it")
 			fs.BoolVar(&opts.prune, "prune", false,
 				"delete the config entries that were applied with the same -owner and no longer have a file in DIR")
 			fs.StringVar(&opts.owner, "owner", "default",
@@ -138,7 +138,7 @@ func apply(ctx context.Context, env *command.Env, dir string, opts applyOptions)
 	case opts.planOnly:
 		return lictor.ErrDrift
 	case breaks && !opts.force:
-		return unchanged(errors.New("the change of Names would break calls of running tasks: see the lines with !, or pass -force"))
+		return unchanged(errors.New("the change would break calls of running tasks: see the lines with !, or pass -force"))
 	case !opts.yes && !lictor.Confirmed(env):
 		return unchanged()
 	}
