@@ -59,19 +59,20 @@ func (v *View) addNames(s *proxycfg.Snapshot, registered *catalog.Service, from 
 	}
 	for _, n := range defaults.ProxyDefaults.NamesFor(from.Namespace) {
 		to, use := namedTarget{n.Destination(from.Partition), n.ServicePort}, task.Use(&n)
-		name := proxycfg.Name{
-			Name: n.Name, Port: n.Port, Service: to.String(), Own: use == proxycfg.ToOwnTask, Audit: configentry.Audits(modes, to.Service),
-		}
+		audit := configentry.Audits(modes, to.Service)
+		name := proxycfg.Name{Name: n.Name, Port: n.Port, Service: to.String(), Own: use == proxycfg.ToOwnTask, Moving: audit || n.Fallback}
 		allowed, err := v.mayReach(to, mayCall)
 		if err != nil {
 			return err
 		}
-		if allowed && use == proxycfg.ToMesh {
+		if !allowed {
+			name.Denied = to.Service
+		} else if use == proxycfg.ToMesh {
 			if !inTable[to] {
 				delete(fallbacks, to) // that of the last snapshot
 			}
 			name.Socket, inTable[to] = proxycfg.NameSocket(to.Service, to.port), true
-			if n.Fallback && name.Audit {
+			if n.Fallback && audit {
 				name.Fallback = name.Socket + "-fallback"
 				fallbacks[to] = name.Fallback
 			}

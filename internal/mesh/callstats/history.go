@@ -51,6 +51,9 @@ type Counts struct {
 	Total      Total     `json:",omitzero"`  // only from an agent to a server
 }
 
+// DeniedAtSource is the Reason for calls that are counted in Made, but have not left the caller's task.
+const DeniedAtSource = "No intention allows the call by name, so the caller's task has reset it"
+
 // Add adds the counts of the same pair from another source.
 func (f *Counts) Add(o *Counts) {
 	f.Allowed += o.Allowed

@@ -29,7 +29,9 @@ type Name struct {
 	// or does not have the port.
 	Socket string `json:",omitempty"`
 	Own    bool   `json:",omitempty"` // see ToOwnTask
-	Audit  bool   `json:",omitempty"` // the service is in audit mode, so the task reports connections that bypass the mesh
+	Moving bool   `json:",omitempty"` // audit mode or the entry's Fallback is set, so the task reports connections that bypass the mesh
+	// Denied is the service, if the task may not call it. The task reports such calls, since they reach no proxy.
+	Denied configentry.Service `json:",omitzero"`
 	// Fallback is Upstream.Fallback, if the earlier address of this name may get the calls.
 	Fallback string `json:",omitempty"`
 }

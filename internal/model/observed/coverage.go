@@ -14,7 +14,7 @@ type Coverage struct {
 	Full   bool      `json:",omitempty"` // pairs may be missing: there are Gaps
 	Gaps   Gaps      `json:",omitempty"` // destinations with calls whose pair was not recorded
 	Silent int       `json:",omitempty"` // number of agents that did not return their latest calls in time
-	// OldPaths are the callers that may reach a service in audit mode past the mesh.
+	// OldPaths are the callers that may reach a service past the mesh, if it is in audit mode or has a name with Fallback.
 	OldPaths []OldPath `json:",omitempty"`
 	// FallingBack are the services in audit mode whose names lead to their earlier addresses, since no instance has a proxy.
 	FallingBack []configentry.Service `json:",omitempty"`

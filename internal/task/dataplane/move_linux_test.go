@@ -174,6 +174,58 @@ func TestMove(t *testing.T) {
 			m.run(protocol)
 		})
 	}
+	t.Run("enforced", func(t *testing.T) { (&move{T: t, server: server, client: client}).enforceEarly() })
+}
+
+// enforceEarly enforces a service whose caller has no intention, and a connection on the old path.
+func (m *move) enforceEarly() {
+	port, hosts := m.application("127.255.0.1", "earlier"), filepath.Join(m.TempDir(), "hosts")
+	source, service := fmt.Sprint("web-", port), fmt.Sprint("api-", port)
+	must(m, os.WriteFile(hosts, []byte("127.255.0.1 api\n"), 0o600))
+	must(m, hostsfile.Prepare(hosts, "task"))
+	pooled, err := net.Dial("tcp", fmt.Sprint("127.255.0.1:", port))
+	must(m, err)
+	defer pooled.Close()
+	m.register(&api.AgentService{ID: service, Service: service}, api.HealthPassing)
+	names := []object{{"Name": "api", "Port": port, "Service": service, "Fallback": true}}
+	m.write(object{"Kind": "proxy-defaults", "Name": "global", "Names": names})
+	m.start(source, 1, dataplane.Names{Ports: []int{port}, HostsFile: hosts, Task: "task"})
+	read := func(path string, out any) {
+		_, err := m.client.Raw().Query("/v1/connect/"+path, out, nil)
+		must(m, err)
+	}
+	deny := func(total uint64) {
+		for range 3 {
+			if text, err := post(http.DefaultClient, fmt.Sprint("http://", hostsfile.FirstAddress.Next(), ":", port)); err == nil {
+				m.Fatalf("a call without an intention returns %q", text)
+			}
+		}
+		testkit.Eventually(m, fmt.Sprint(total, " denied calls"), func() bool {
+			var list observed.List
+			read("intentions/observed", &list)
+			return slices.ContainsFunc(list.Calls, func(c observed.Call) bool {
+				return c.Source.Name == source && c.Destination.Name == service && c.Decision == observed.Denied && c.Denied == total
+			})
+		})
+	}
+	deny(3)
+	var problems any
+	if read("problems", &problems); !strings.Contains(fmt.Sprint(problems), source+" to "+service+" are denied") {
+		m.Errorf("the problems lack the denial: %v", problems)
+	}
+	var suggestion struct{ Entries any }
+	if read("intentions/suggest", &suggestion); strings.Contains(fmt.Sprint(suggestion), source) {
+		m.Errorf("the caller's own report is suggested: %v", suggestion)
+	}
+
+	// Earlier calls that only the destination has counted do not hide denials.
+	end := func(name string) object { return object{"Name": name, "Namespace": "default", "Partition": "default"} }
+	calls := []object{{"Source": end(source), "Destination": end(service), "Allowed": 100}}
+	_, err = m.client.Raw().Write("/v1/agent/connect/calls", object{"Service": service, "Calls": calls}, nil, nil)
+	must(m, err)
+	read("intentions/observed", new(any))
+	deny(6)
+	m.awaitOldPath(source, service, 1)
 }
 
 // run switches a name while a connection is open, takes the service out of the mesh under calls, and enforces it.

@@ -17,6 +17,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/task/hostsfile"
 )
@@ -43,6 +44,7 @@ type nameServer struct {
 	ports   []int
 	kept    []int // see Application.Kept
 	log     *slog.Logger
+	denied  *callstats.Counter
 	handOff func(ctx context.Context, socket string, conn net.Conn) bool // serves a connection in this process if it can
 	lookup  func(ctx context.Context, host string) ([]netip.Addr, error) // in DNS alone
 
@@ -66,7 +68,7 @@ func newNameServer(c Names, log *slog.Logger) (*nameServer, error) {
 	}
 	return &nameServer{
 		ports: c.Ports, log: log, hosts: hosts, listening: map[nameKey]bool{}, fallbacks: map[string]*fallback{}, lookup: lookupDNS,
-		handOff: func(context.Context, string, net.Conn) bool { return false },
+		handOff: func(context.Context, string, net.Conn) bool { return false }, denied: callstats.NewCounter(),
 	}, nil
 }
 
@@ -110,7 +112,8 @@ func (d *dataplane) serveNames(ctx context.Context) (published <-chan struct{}, 
 	}
 	var following sync.WaitGroup
 	following.Go(func() { _ = d.repeat(ctx, request{name: "name table", send: receive}) }) // fails only when ctx ends
-	following.Go(func() { reporter.run(ctx, d.oldPathSender()) })
+	following.Go(func() { reporter.run(ctx, (&nameReports{dataplane: d}).sendOldPaths) })
+	following.Go(func() { s.denied.Run(ctx, (&nameReports{dataplane: d}).sendCalls) })
 	return first, func() {
 		cancel()
 		following.Wait()
@@ -208,6 +211,7 @@ func (s *nameServer) serve(ctx context.Context, key nameKey, conn net.Conn) {
 			to, err = s.dialEarlier(waiting, key)
 		case n.Socket == "":
 			err = fmt.Errorf("no intention allows calls to %s", n.Service)
+			s.countDenied(&n)
 		case s.handOff(ctx, n.Socket, conn):
 			return
 		default:
@@ -224,6 +228,15 @@ func (s *nameServer) serve(ctx context.Context, key nameKey, conn net.Conn) {
 			return
 		}
 	}
+}
+
+// countDenied counts a call as made: only the destination's proxy may report Denied. Servers derive the result from the intentions.
+func (s *nameServer) countDenied(n *proxycfg.Name) {
+	if n.Denied.Name == "" { // from a server of an earlier release
+		return
+	}
+	now, pair := time.Now().UTC(), callstats.Pair{Destination: n.Denied}
+	s.denied.Add(callstats.Counts{Pair: pair, Made: 1, Last: now, LastDenied: now, Reason: callstats.DeniedAtSource})
 }
 
 // logFailure logs at most one failed connection a second.

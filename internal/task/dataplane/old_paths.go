@@ -19,14 +19,13 @@ import (
 	"github.com/lictor/lictor/internal/lib/notify"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
-	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/internal/task/hostsfile"
 )
 
 // maxRecords is the number of addresses in a response of Cloud Map, from which on a service may have more.
 const maxRecords = 8
 
-// oldPathReporter reports the task's connections to the earlier addresses of names, while a service of the table is in audit mode.
+// oldPathReporter reports the task's connections to the earlier addresses of names, while a service of the table is moving.
 type oldPathReporter struct {
 	names       *nameServer
 	connections func() (map[netip.AddrPort]int, error)
@@ -47,7 +46,7 @@ func (r *oldPathReporter) run(ctx context.Context, send func(context.Context, *c
 	for {
 		changed := r.changed.Next()
 		var due <-chan time.Time
-		if table := r.table.Load(); table != nil && slices.ContainsFunc(*table, func(n proxycfg.Name) bool { return n.Audit }) {
+		if table := r.table.Load(); table != nil && slices.ContainsFunc(*table, func(n proxycfg.Name) bool { return n.Moving }) {
 			report, err := r.measure(ctx, *table)
 			if err == nil {
 				err = send(ctx, report)
@@ -63,23 +62,6 @@ func (r *oldPathReporter) run(ctx context.Context, send func(context.Context, *c
 		case <-ctx.Done():
 			return
 		}
-	}
-}
-
-// oldPathSender returns a function that sends a report to a server. Its first call reads the proxy's registration.
-func (d *dataplane) oldPathSender() func(context.Context, *callstats.OldPaths) error {
-	var report callstats.Report
-	var node string
-	return func(ctx context.Context, paths *callstats.OldPaths) error {
-		if report.Service == "" {
-			p, err := d.parameters(ctx)
-			if err != nil {
-				return err
-			}
-			report.Service, report.Scope, node = p.Identity, tenancy.Scope{Partition: p.Partition, Namespace: p.Namespace}, p.NodeName
-		}
-		paths.ID, paths.Node, report.OldPaths = d.config.Proxy.ID, node, paths
-		return d.sendReport(ctx, report)
 	}
 }
 

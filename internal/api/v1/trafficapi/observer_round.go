@@ -131,7 +131,7 @@ func (r *round) change(node string, f *callstats.Counts) callstats.Counts {
 		checks[i] = callstats.Check{Rules: c.Rules, Requests: growth(before.Requests, c.Requests), Denied: growth(before.Denied, c.Denied)}
 	}
 	return callstats.Counts{
-		Pair: f.Pair, Last: f.Last, Checks: checks,
+		Pair: f.Pair, Last: f.Last, LastDenied: f.LastDenied, Reason: f.Reason, Checks: checks,
 		Allowed: growth(last.allowed, next.allowed), Denied: growth(last.denied, next.denied), Made: growth(last.made, next.made),
 	}
 }
@@ -233,12 +233,19 @@ func (r *round) accepts(c *observed.Call, f *callstats.Counts) (bool, error) {
 // count adds calls to c. What the destination's proxy has reported goes before d, the decision of the current intentions.
 func (r *round) count(c *observed.Call, f *callstats.Counts, d intention.Decision) {
 	c.BySource, c.ByDestination = c.BySource+f.Made, c.ByDestination+f.Received()
+	var atSource uint64 // denied calls that the destination cannot have counted
+	if f.Reason == callstats.DeniedAtSource && f.Made > f.Received() && !d.Allowed && !d.ByRequest() {
+		atSource = f.Made - f.Received()
+		c.BySource = max(c.BySource, c.ByDestination+atSource)
+	}
 	added := max(c.BySource, c.ByDestination, 1) - c.Count // a new pair can have just an open connection
-	denied := min(added, f.Denied)
+	denied := min(added, f.Denied+atSource)
 	c.Count, c.Denied = c.Count+added, c.Denied+denied
 	switch rest := added - denied; {
 	case f.Denied > 0 && f.Allowed == 0:
 		c.Decision, c.Denied = observed.Denied, c.Denied+rest
+	case atSource > 0:
+		c.Decision = observed.Denied
 	case d.ByRequest() && !c.ToBuiltInProxy():
 		c.Decision, c.WouldDeny = observed.ByRequest, min(c.WouldDeny+f.Checks.Sum().Denied, c.Count-c.Denied)
 	case d.WouldDeny:

@@ -62,10 +62,10 @@ func oldPathsIn(tx *state.Tx, partition string, latest map[taskKey]callstats.Kno
 			reports[t.Service] = append(reports[t.Service], latest[taskKey{t.Service, proxyKey{tenancy.Fold(i.Node), i.ID}}].OldPaths)
 		}
 	}
-	tables := map[tenancy.Scope]*auditedTable{}
+	tables := map[tenancy.Scope]*movingTable{}
 	for source, tasks := range reports {
 		if tables[source.Scope] == nil {
-			if tables[source.Scope], err = newAuditedTable(tx, defaults.ProxyDefaults, source.Scope); err != nil {
+			if tables[source.Scope], err = newMovingTable(tx, defaults.ProxyDefaults, source.Scope); err != nil {
 				return nil, err
 			}
 		}
@@ -74,13 +74,13 @@ func oldPathsIn(tx *state.Tx, partition string, latest map[taskKey]callstats.Kno
 	return all, nil
 }
 
-// auditedTable has the services in audit mode of the name table for one namespace.
-type auditedTable struct {
+// movingTable has the services in audit mode, or with Fallback, of the name table for one namespace.
+type movingTable struct {
 	id       string
 	services map[string]configentry.Service // by their names in reports
 }
 
-func newAuditedTable(tx *state.Tx, defaults *configentry.ProxyDefaults, callers tenancy.Scope) (*auditedTable, error) {
+func newMovingTable(tx *state.Tx, defaults *configentry.ProxyDefaults, callers tenancy.Scope) (*movingTable, error) {
 	var names []proxycfg.Name
 	services := map[string]configentry.Service{}
 	for _, n := range defaults.NamesFor(callers.Namespace) {
@@ -90,14 +90,14 @@ func newAuditedTable(tx *state.Tx, defaults *configentry.ProxyDefaults, callers 
 		if err != nil {
 			return nil, err
 		}
-		if configentry.Audits(entries, to) {
+		if n.Fallback || configentry.Audits(entries, to) {
 			services[to.String()] = to
 		}
 	}
-	return &auditedTable{proxycfg.TableID(names), services}, nil
+	return &movingTable{proxycfg.TableID(names), services}, nil
 }
 
-func (t *auditedTable) oldPaths(source configentry.Service, tasks []callstats.OldPaths) (all []observed.OldPath) {
+func (t *movingTable) oldPaths(source configentry.Service, tasks []callstats.OldPaths) (all []observed.OldPath) {
 	for name, to := range t.services {
 		path := observed.OldPath{Source: source, Destination: to}
 		for _, report := range tasks {

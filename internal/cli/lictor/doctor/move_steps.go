@@ -9,6 +9,7 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/shellquote"
+	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/observed"
@@ -43,6 +44,9 @@ func (m *moveState) progress(s *movingService) moveProgress {
 			break
 		}
 		p.Step, p.Reached = p.Step+1, step.reached
+	}
+	if p.Obstacle == "" && slices.ContainsFunc(s.names, func(n configentry.Name) bool { return n.Fallback }) {
+		p.Next = []string{"remove Fallback from its names, so that tasks stop reporting the old path"}
 	}
 	return p
 }
@@ -174,7 +178,25 @@ func (m *moveState) withoutNames(s *movingService) (callers []string) {
 	return callers
 }
 
+// deniedCallers returns the observed callers that an enforced service denies, unless an intention names them: that is deliberate.
+func (m *moveState) deniedCallers(s *movingService) (callers []string) {
+	for _, c := range m.observed.Calls {
+		if c.Destination != s.id || c.Forecast.Audit || c.Forecast.Denies != observed.All {
+			continue
+		}
+		by := intention.Evaluate(c.Source, s.id, intention.All(m.intentions...), false).By
+		if by == nil || by.Action != configentry.Deny || by.SourceName == tenancy.Wildcard {
+			callers = append(callers, c.Source.String())
+		}
+	}
+	return callers
+}
+
 func (m *moveState) checkEnforced(s *movingService) (string, []string) {
+	if callers := m.deniedCallers(s); len(callers) > 0 {
+		return "its intentions deny the observed calls of " + firstItems(callers),
+			[]string{`add each caller to mesh/service-intentions/` + s.id.Name + `.hcl, with Action = "allow" or "deny"`, applyMesh}
+	}
 	if !m.audits(s) {
 		return "", nil
 	}
@@ -188,7 +210,9 @@ func (m *moveState) checkEnforced(s *movingService) (string, []string) {
 func (m *moveState) checkClosed(s *movingService) (string, []string) {
 	var waiting []string // the old path serves their callers, and is their way back
 	for _, other := range m.services {
-		if other.tasksWithoutMesh() > 0 || len(other.names) < other.origin.Names || len(other.names) > 0 && m.audits(other) {
+		oldPath, _ := m.checkReconnected(other)
+		if other.tasksWithoutMesh() > 0 || len(other.names) < other.origin.Names || len(other.names) > 0 && m.audits(other) ||
+			oldPath != "" || len(m.deniedCallers(other)) > 0 {
 			waiting = append(waiting, other.id.String())
 		}
 	}

@@ -33,6 +33,10 @@ func TestMove_Steps(t *testing.T) {
 	proxy := &api.AgentService{Meta: map[string]string{"task-id": "new"}, Proxy: &api.AgentServiceConnectProxyConfig{LocalServicePort: 1}}
 	names := []configentry.Name{{Name: "db", Port: 1, Service: "db"}, {Name: "db.shop", Port: 1, Service: "db"}}
 	call := observed.Call{Source: web.id, Destination: db.id, Forecast: observed.Forecast{Audit: true, Denies: observed.All}}
+	deny := func(name string) []*configentry.Entry {
+		source := configentry.Source{Name: name, Namespace: scope.Namespace, Partition: scope.Partition, Action: configentry.Deny}
+		return []*configentry.Entry{(*configentry.Entry)(nil).WithSource(db.id, source, nil)}
+	}
 	for i, event := range []struct {
 		do   func()
 		step int
@@ -50,10 +54,16 @@ func TestMove_Steps(t *testing.T) {
 		{func() { m.observed.Calls[0].Forecast.Denies = observed.None }, 5, "service-intentions/db.hcl"},
 		{func() { web.proxies = db.proxies }, 5, "calls of web, if any, take the old path"},
 		{func() { m.intentions = nil }, 6, "enabled=false"},
-		{func() { db.tasks = old }, 1, "consul intention audit db"},
+		{func() { m.observed.Calls[0].Forecast = observed.Forecast{Denies: observed.All} }, 5, "deny the observed calls of web"},
+		{func() { m.intentions = deny("*") }, 5, "deny the observed calls of web"},
+		{func() { m.intentions = deny("web") }, 6, "enabled=false"},
+		{func() { m.observed.Calls[0].Source, m.observed.Calls[0].Destination = db.id, web.id }, 6, "finish the move of web"},
+		{func() { m.observed.Calls, m.observed.OldPaths = nil, []observed.OldPath{{Destination: web.id}} }, 6, "finish the move of web"},
+		{func() { db.tasks, m.observed.OldPaths = old, nil }, 1, "consul intention audit db"},
 		{func() { db.tasks, web.tasks = moved, old }, 6, "finish the move of web"},
 		{func() { web.tasks, moved[0].Containers = moved, moved[0].Containers[:1] }, 6, "bypasses intentions"},
 		{func() { proxy.Proxy.Config = map[string]any{"outside": "closed"} }, 7, ""},
+		{func() { db.names[0].Fallback = true }, 7, "remove Fallback"},
 	} {
 		event.do()
 		p := m.progress(db)
