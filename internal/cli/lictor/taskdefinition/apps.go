@@ -39,7 +39,7 @@ func (d *decorator) beforeLogRouter() []string {
 
 // findApps sets the application's containers and those whose health is reported, unless they are settings.
 func (d *decorator) findApps() {
-	var apps, agents, others, synced []string
+	var apps, agents, others []string
 	early := d.beforeLogRouter()
 	for _, c := range d.original.Containers {
 		switch {
@@ -49,9 +49,6 @@ func (d *decorator) findApps() {
 			agents = append(agents, c.Name)
 		default:
 			apps = append(apps, c.Name)
-		}
-		if c.IsEssential() && c.HealthCheck != nil {
-			synced = append(synced, c.Name)
 		}
 	}
 	if len(d.Apps) == 0 {
@@ -71,8 +68,18 @@ func (d *decorator) findApps() {
 	case slices.Equal(d.HealthSync, []string{none}):
 		d.HealthSync = nil
 	case len(d.HealthSync) == 0:
-		d.HealthSync = synced
+		d.HealthSync = d.checkedContainers()
 	}
+}
+
+// checkedContainers returns the essential containers with a health check.
+func (d *decorator) checkedContainers() (names []string) {
+	for _, c := range d.original.Containers {
+		if c.IsEssential() && c.HealthCheck != nil {
+			names = append(names, c.Name)
+		}
+	}
+	return names
 }
 
 func (d *decorator) checkContainers() error {

@@ -117,9 +117,6 @@ func (d *decorator) inheritCarried(c *ecsconfig.Config) error {
 			d.Ports = append(d.Ports, p.Name+":"+strconv.Itoa(p.Port))
 		}
 	}
-	if len(d.HealthSync)+len(c.HealthSyncContainers)+len(c.Service.Checks) == 0 {
-		d.HealthSync = []string{none}
-	}
 	hasMappings := func(c taskdef.Container) bool { return len(c.PortMappings) > 0 && !taskdef.IsAgent(c) }
 	if d.Port == nil && d.mappedBy(c.Service.Port) == "" && slices.ContainsFunc(d.original.Containers, hasMappings) {
 		d.note("kept %d as the service's port, although the application maps other ports; -port overrides that", c.Service.Port)

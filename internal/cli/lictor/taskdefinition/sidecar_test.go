@@ -186,3 +186,27 @@ func TestTrace_CommandFromImage(t *testing.T) {
 		t.Errorf("with an unreadable image: exit code %d: %s, want the cause and the alternative", code, stderr)
 	}
 }
+
+func TestSidecar_EditedHealthChecks(t *testing.T) {
+	const check = `"healthCheck":{"command":["CMD","a"]},`
+	const a, b, c = `"name":"a",`, `"name":"b",`, `"name":"c",`
+	for name, tt := range map[string]struct{ first, second, from, to, synced, note string }{
+		"added":           {a, b, a, a + check, "", "use -health-sync a\n"},
+		"second added":    {a + check, b, b, b + check, "a", "use -health-sync a -health-sync b\n"},
+		"removed":         {a + check, b, check, "", "", `health of "a": it has no healthCheck`},
+		"renamed":         {a + check, b, a, c, "c", `health of "a": there is no such container`},
+		"one of two gone": {a + check, b + check, a, c, "b", "use -health-sync b -health-sync c\n"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			in := generate(t, task(onFargate, "{"+tt.first+`"image":"i"}`, "{"+tt.second+`"image":"i"}`), sidecarArgs+"-port=8080").text
+			in = strings.Replace(in, tt.from, tt.to, 1)
+			r := generate(t, in, "")
+			if got := strings.Join(r.config.HealthSyncContainers, ","); got != tt.synced || !strings.Contains(r.notes, tt.note) {
+				t.Errorf("synced containers = %q with notes %s, want %q and %q", got, r.notes, tt.synced, tt.note)
+			}
+			if notes := generate(t, in, "-health-sync=none").notes; strings.Contains(notes, "use -health-sync") {
+				t.Errorf("notes with -health-sync=none = %s, want no advice", notes)
+			}
+		})
+	}
+}
