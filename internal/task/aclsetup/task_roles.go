@@ -17,6 +17,22 @@ import (
 type TaskRoles struct {
 	Owner string
 	taskrole.Trust
+
+	// OnlyList replaces only Roles. The cluster's name and the trust by tags stay as they are stored.
+	OnlyList bool
+}
+
+// next returns the trust that replaces the owner's stored one.
+func (t TaskRoles) next(owners map[string]taskrole.Trust) taskrole.Trust {
+	next := t.Trust
+	if t.OnlyList {
+		next = owners[t.Owner]
+		next.Roles = t.Roles
+	}
+	if next.IsEmpty() {
+		return taskrole.Trust{}
+	}
+	return next
 }
 
 // Plan returns the changes that store t in the auth methods. It skips those that do not exist.
@@ -54,7 +70,8 @@ func (p *planner) taskRoles(ctx context.Context) error {
 
 // store returns m with t. Without any trust the key is left out, since older servers reject it.
 func (t TaskRoles) store(m api.ACLAuthMethod) api.ACLAuthMethod {
-	owners := map[string]any{}
+	have, _ := ownersOf(m.Config) // taskRoles returns the error
+	next, owners := t.next(have), map[string]any{}
 	m.Config = maps.Clone(m.Config)
 	for key, value := range m.Config {
 		if strings.EqualFold(key, taskrole.ConfigKey) {
@@ -63,7 +80,7 @@ func (t TaskRoles) store(m api.ACLAuthMethod) api.ACLAuthMethod {
 			delete(m.Config, key)
 		}
 	}
-	if owners[t.Owner] = t.Trust; t.IsEmpty() {
+	if owners[t.Owner] = next; next.IsEmpty() {
 		delete(owners, t.Owner)
 	}
 	if len(owners) > 0 {
@@ -84,13 +101,14 @@ func ownersOf(config map[string]any) (map[string]taskrole.Trust, error) {
 
 // details describes how t differs from what its owner has stored, with a line for each role.
 func (t TaskRoles) details(owners map[string]taskrole.Trust) details {
-	have, want := owners[t.Owner], t.Trust
-	if want.IsEmpty() {
-		want = taskrole.Trust{}
-	}
+	have, want := owners[t.Owner], t.next(owners)
 	var d details
 	d.text("trusted tag "+taskrole.TagCluster, have.Cluster, want.Cluster)
 	d.text("accounts whose tags are trusted", strings.Join(have.Accounts, ", "), strings.Join(want.Accounts, ", "))
+	after := map[string]taskrole.Trust{}
+	maps.Copy(after, owners)
+	after[t.Owner] = want
+	d = append(d, tagEffects(accountsByCluster(owners), accountsByCluster(after))...)
 	d.text("paths that others keep", strings.Join(have.KeepBound, ", "), strings.Join(want.KeepBound, ", "))
 	for _, arn := range slices.Sorted(maps.Keys(want.Roles)) {
 		if before, listed := have.Roles[arn]; listed {
@@ -103,13 +121,56 @@ func (t TaskRoles) details(owners map[string]taskrole.Trust) details {
 		if want.Roles[arn] != nil {
 			continue
 		}
-		line := arn + " is removed from the list; its running tasks keep their tokens"
-		for _, owner := range slices.Sorted(maps.Keys(owners)) {
-			if owner != t.Owner && owners[owner].Lists(arn) {
-				line += "; " + owner + " still lists it"
+		var effect string
+		for _, owner := range slices.Sorted(maps.Keys(after)) {
+			if after[owner].Lists(arn) {
+				effect += "; " + owner + " still lists it"
 			}
 		}
-		d = append(d, line)
+		if effect == "" {
+			effect = "; new logins are denied unless its tags or its path admit it, as the service in its tag"
+		}
+		d = append(d, arn+" is removed from the list; its running tasks keep their tokens"+effect)
+	}
+	return d
+}
+
+// accountsByCluster returns the accounts whose tags are trusted, for each name of the cluster.
+func accountsByCluster(owners map[string]taskrole.Trust) map[string][]string {
+	accounts := map[string][]string{}
+	for _, t := range owners {
+		if t.Cluster != "" {
+			accounts[t.Cluster] = append(accounts[t.Cluster], t.Accounts...)
+		}
+	}
+	return accounts
+}
+
+// tagEffects describes the logins that a change of accountsByCluster admits and denies. It follows taskrole.Policy.Admits.
+func tagEffects(before, after map[string][]string) (d details) {
+	except := func(all, others []string) string {
+		rest := slices.DeleteFunc(slices.Sorted(slices.Values(all)), func(a string) bool { return slices.Contains(others, a) })
+		return strings.Join(slices.Compact(rest), ", ")
+	}
+	names := slices.Sorted(maps.Keys(after))
+	for _, name := range names {
+		if added := except(after[name], before[name]); added != "" {
+			d = append(d, fmt.Sprintf("admits roles tagged %s=%s under a trusted path, and at any path in %s", taskrole.TagCluster, name, added))
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(before)) {
+		denies := "denies unlisted roles tagged " + taskrole.TagCluster + "=" + name
+		if len(after) > 0 && after[name] == nil {
+			d = append(d, denies+", also under a trusted path")
+		} else if removed := except(before[name], after[name]); removed != "" {
+			d = append(d, denies+" in "+removed+", except under a trusted path")
+		}
+	}
+	switch {
+	case len(before) > 0 && len(after) == 0:
+		d = append(d, "admits roles under a trusted path that are tagged for any other cluster, since this one loses its name")
+	case len(before) == 0 && len(after) > 0:
+		d = append(d, "denies unlisted roles that are tagged for another cluster than "+names[0]+", also under a trusted path")
 	}
 	return d
 }

@@ -34,7 +34,7 @@ const maxSetupFile = 1 << 20
 // SetupFile is the configuration of lictor setup, in HCL or JSON.
 type SetupFile struct {
 	// The AWS accounts whose task roles are trusted by path, and with `cluster` by tags: 12 digits each, in quotes. Required, except with
-	// only `roles`: if absent, the trusted paths then stay, and `[]` removes them.
+	// only `roles`: if absent, the trusted paths, the cluster's name and the trust by tags then stay, and `[]` removes them.
 	Accounts *[]string `json:"accounts"`
 	// The IAM path of the trusted roles, with a slash at both ends. Default: `/consul-ecs/`.
 	RolePath string `json:"role_path"`

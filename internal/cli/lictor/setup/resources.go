@@ -59,7 +59,7 @@ func (f *SetupFile) resources() aclsetup.Resources {
 	}
 	r := aclsetup.Resources{
 		Methods:   []api.ACLAuthMethod{f.withTokenSettings(clients), f.withTokenSettings(services)},
-		TaskRoles: &aclsetup.TaskRoles{Owner: owner, Trust: f.trust()}, KeepTrusted: f.Accounts == nil,
+		TaskRoles: &aclsetup.TaskRoles{Owner: owner, Trust: f.trust(), OnlyList: f.Accounts == nil}, KeepTrusted: f.Accounts == nil,
 	}
 	if f.Partition != "" {
 		r.Partition = &api.Partition{Name: f.Partition}

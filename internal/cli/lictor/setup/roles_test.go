@@ -253,3 +253,56 @@ func TestRoles_MethodInANamespace(t *testing.T) {
 		t.Errorf("AuthMethodCreate() = %v, want an error about namespaces", err)
 	}
 }
+
+func TestRoles_ClusterName(t *testing.T) {
+	account := awslocal.Account{ID: awslocal.DemoAccount}
+	for cluster, path := range map[string]string{"prod": "/", "staging": "/consul-ecs/"} {
+		account.Roles = append(account.Roles, awslocal.Role{
+			Name: cluster, Path: path, ID: fmt.Sprintf("AROA%017d", len(account.Roles)),
+			Tags:        map[string]string{taskrole.TagCluster: cluster, taskrole.TagServiceName: "web"},
+			Permissions: []awslocal.Permission{{Action: []string{"iam:GetRole"}, Resource: []string{"*"}}},
+			Trust:       awslocal.Trust{Service: []string{"ecs-tasks.amazonaws.com"}},
+		})
+	}
+	s := newSite(t, awslocal.Fixture{Accounts: []awslocal.Account{account}})
+	named := func(cluster string) object { return object{"accounts": []string{account.ID}, "cluster": cluster} }
+	step := func(file object, admitted string, lines ...string) string {
+		t.Helper()
+		out := s.setup(file, "-yes")
+		s.setup(file, "-plan")
+		for _, role := range account.Roles {
+			if _, err := s.login(aclsetup.DefaultServiceMethod, role.Name, ""); (err == nil) != (role.Name == admitted) {
+				t.Errorf("SAFETY: after %v, login of %s = %v, want only %q admitted", file, role.Name, err, admitted)
+			}
+		}
+		for _, line := range lines {
+			if !strings.Contains(out, line) {
+				t.Errorf("the plan for %v lacks %q:\n%s", file, line, out)
+			}
+		}
+		return out
+	}
+	const admits, denies = "admits roles tagged lictor.cluster=", "denies unlisted roles tagged lictor.cluster="
+	step(named("prod"), "prod", admits+"prod")
+	step(object{"roles": roleList{demoRoles + "n": {"n"}}}, "prod")
+	step(object{"roles": roleList{}}, "prod", "denied unless its tags or its path admit it")
+	step(named(""), "staging", denies+"prod", "admits roles under a trusted path that are tagged for any other cluster")
+	step(named("prod"), "prod", "denies unlisted roles that are tagged for another cluster than prod")
+
+	// The name changes while a plan waits for its confirmation.
+	file, err := parseSetup([]byte(`roles = { "` + demoRoles + `n" = ["n"] }`))
+	s.must(err)
+	plan, err := file.resources().Plan(t.Context(), s.client)
+	s.must(err)
+	step(named("staging"), "staging", admits+"staging", denies+"prod, also under a trusted path")
+	s.must(aclsetup.Apply(t.Context(), plan, nil))
+	step(object{"roles": roleList{}}, "staging")
+	step(object{"roles": roleList{}, "accounts": []string{}}, "", denies+"staging")
+
+	step(named("prod"), "prod")
+	s.control(taskrole.Trust{Cluster: "prod"})
+	_, out, _ := strings.Cut(step(named(""), "prod"), aclsetup.DefaultServiceMethod) // the controller has no client method
+	if out == "" || strings.Contains(out, "denies") || strings.Contains(out, "admits") {
+		t.Errorf("the controller has the same name, so no login changes:\n%s", out)
+	}
+}
