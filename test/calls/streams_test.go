@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -149,7 +150,7 @@ func (c *envoyClock) use(definition *taskdef.Definition) *taskdef.Definition {
 	volume.Host.SourcePath = c.dir
 	definition.Volumes = append(definition.Volumes, volume)
 	for i := range definition.Containers {
-		if container := &definition.Containers[i]; container.Image == "envoy" {
+		if container := &definition.Containers[i]; strings.HasSuffix(container.Image, "envoy") {
 			container.MountPoints = append(container.MountPoints, taskdef.MountPoint{Volume: volume.Name, Path: "/clock"})
 			container.Environment = append(container.Environment, taskdef.NameValue{Name: "LD_PRELOAD", Value: "/clock/clock.so"})
 		}

@@ -122,8 +122,8 @@ func (f *fleet) await(holds func(*api.Client) error) {
 func (f *fleet) healthy() {
 	f.t.Helper()
 	for _, task := range f.running {
-		if err := task.Await(context.Background(), ecstask.Dataplane, taskdef.ConditionHealthy); err != nil {
-			f.t.Fatalf("%v\n%s\n%s", err, task.Log(ecstask.MeshInit), task.Log(ecstask.Dataplane))
+		if err := task.Await(context.Background(), ecstask.Proxy(task), taskdef.ConditionHealthy); err != nil {
+			f.t.Fatalf("%v\n%s\n%s", err, task.Log(ecstask.MeshInit), task.Log(ecstask.Proxy(task)))
 		}
 	}
 	f.await(func(client *api.Client) error {
