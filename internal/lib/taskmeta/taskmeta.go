@@ -269,3 +269,8 @@ func (t *Task) Health(container string) string {
 	}
 	return Unhealthy
 }
+
+// AllHealthy reports whether ECS lists each of the containers as healthy.
+func (t *Task) AllHealthy(containers []string) bool {
+	return !slices.ContainsFunc(containers, func(name string) bool { return t.Health(name) != Healthy })
+}

@@ -8,17 +8,19 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/hashicorp/consul/api"
+
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 )
 
 // Names of the sidecar's variables that other packages use.
 const (
-	AddressVariable    = "CONSUL_HTTP_ADDR"
+	AddressVariable    = api.HTTPAddrEnvName
 	CAVariable         = "CONSUL_CACERT_PEM"
 	HTTPSCAVariable    = "CONSUL_HTTPS_CACERT_PEM"
 	GRPCCAVariable     = "CONSUL_GRPC_CACERT_PEM"
-	TokenVariable      = "CONSUL_HTTP_TOKEN"
+	TokenVariable      = api.HTTPTokenEnvName
 	ServiceVariable    = "CONSUL_ECS_SERVICE"
 	PortVariable       = "CONSUL_ECS_PORT"
 	ProxyVariable      = "CONSUL_ECS_PROXY"

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"time"
 
@@ -77,12 +76,10 @@ func (t *Task) endStart(task *taskmeta.Task) {
 // CheckApplication returns an error if the task must not replace another one in a deployment. It does not depend on the servers,
 // and is safe for concurrent use.
 func (t *Task) CheckApplication(ctx context.Context) error {
-	quiet := *t.Env
-	quiet.Log = slog.New(slog.DiscardHandler)
 	switch c := t.Config; {
 	case c.Gateway == nil && c.Service.Port == 0:
 		return errors.New("the sidecar has no CONSUL_ECS_PORT")
-	case probe.ChecksPort(c) && !probe.New(&quiet).Open(ctx):
+	case probe.ChecksPort(c) && !probe.New(t.Env).Quiet().Open(ctx):
 		return fmt.Errorf("the application does not listen on port %d", c.LocalPort())
 	case len(c.HealthSyncContainers) > 0 && !t.wasHealthy.Load():
 		return fmt.Errorf("the containers %q in CONSUL_ECS_HEALTH_SYNC have not been healthy yet", c.HealthSyncContainers)
@@ -154,8 +151,7 @@ func (t *Task) proxyReady(ctx context.Context) bool {
 }
 
 func (t *Task) passing(h registration.Health) bool {
-	return h.Proxy == taskmeta.Healthy && !h.PortClosed &&
-		!slices.ContainsFunc(t.Config.HealthSyncContainers, func(name string) bool { return h.Task.Health(name) != taskmeta.Healthy })
+	return h.Proxy == taskmeta.Healthy && !h.PortClosed && h.Task.AllHealthy(t.Config.HealthSyncContainers)
 }
 
 // failed reports whether ECS lists the proxy or a synced container as unhealthy.

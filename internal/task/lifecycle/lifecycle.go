@@ -87,7 +87,7 @@ func (t *Task) identify(ctx context.Context) (err error) {
 
 // Start calls prepare with the metadata, logs in, registers the task, and calls setUp. If that fails, or ctx ends meanwhile, it
 // leaves no token and no instance: no other container would remove them.
-func (t *Task) Start(ctx context.Context, prepare, setUp func(context.Context) error) (err error) {
+func (t *Task) Start(ctx context.Context, prepare, setUp func(context.Context) error) error {
 	registered := false
 	register := func(ctx context.Context) error {
 		registered = true
@@ -218,5 +218,5 @@ func (t *Task) drain(ctx context.Context, awaitProxy func(context.Context)) {
 }
 
 func (t *Task) deregister(ctx context.Context) error {
-	return t.RetryFor(context.WithoutCancel(ctx), t.removal, "deregistration failed", t.registry.Deregister)
+	return taskenv.RetryCleanup(ctx, t.Log, t.removal, "deregistration failed", t.registry.Deregister)
 }

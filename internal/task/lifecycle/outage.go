@@ -65,7 +65,7 @@ func watchOutages(ctx context.Context, conn *taskenv.Connection, wait time.Durat
 			continue
 		}
 		pause.Reset()
-		if index = meta.LastIndex; lost && backoff.For(ctx, rand.N(maxReturnDelay)) {
+		if index = meta.LastIndex; lost && backoff.For(ctx, rand.N(maxReturnDelay)) { //nolint:gosec // jitter
 			returned()
 		}
 		lost = false

@@ -88,9 +88,14 @@ func (p *Port) Opened(ctx context.Context) <-chan struct{} {
 	if p == nil {
 		return nil
 	}
+	return WhenOpen(ctx, p.Quiet().Open)
+}
+
+// Quiet returns a copy of p that logs nothing.
+func (p *Port) Quiet() *Port {
 	quiet := *p
 	quiet.log = slog.New(slog.DiscardHandler)
-	return WhenOpen(ctx, quiet.Open)
+	return &quiet
 }
 
 // WhenOpen returns a channel that is closed as soon as open returns true. It gives up when ctx is done.

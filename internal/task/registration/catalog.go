@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/hashicorp/consul/api"
 
@@ -152,7 +151,7 @@ func (t *Catalog) statusOf(h Health, container string) string {
 		return taskStopping
 	case container != taskenv.DataplaneContainer:
 		return h.Task.Health(container)
-	case slices.ContainsFunc(t.Config.HealthSyncContainers, func(c string) bool { return h.Task.Health(c) != taskmeta.Healthy }):
+	case !h.Task.AllHealthy(t.Config.HealthSyncContainers):
 		return taskmeta.Unhealthy
 	case h.PortClosed:
 		return portClosed

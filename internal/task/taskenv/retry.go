@@ -53,11 +53,11 @@ func Retry(ctx context.Context, log *slog.Logger, complaint string, try func(con
 	}
 }
 
-// RetryFor is retry with a timeout.
-func (t *Env) RetryFor(ctx context.Context, d time.Duration, complaint string, try func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, d)
+// RetryCleanup is Retry for at most d, also if ctx is done.
+func RetryCleanup(ctx context.Context, log *slog.Logger, d time.Duration, complaint string, try func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d)
 	defer cancel()
-	return Retry(ctx, t.Log, complaint, try)
+	return Retry(ctx, log, complaint, try)
 }
 
 func ClassOf(err error) Class {

@@ -210,9 +210,7 @@ func (o *Owner) Close(ctx context.Context, timeout time.Duration) error {
 		return nil
 	}
 	unused := append(o.shared.release(o.Secret()), o.replaced...)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
-	defer cancel()
-	return taskenv.Retry(ctx, o.log, "logout failed", func(ctx context.Context) (err error) {
+	return taskenv.RetryCleanup(ctx, o.log, timeout, "logout failed", func(ctx context.Context) (err error) {
 		for _, secret := range unused {
 			err = errors.Join(err, o.issuer.Logout(ctx, secret))
 		}
