@@ -163,6 +163,12 @@ func TestSidecar_MapKeepsEntryPointsOfImages(t *testing.T) {
 	}
 }
 
+func TestSidecar_WarnsOfReplacedEntryPoint(t *testing.T) {
+	for field, quiet := range map[string]bool{`"command": ["/web"]`: false, `"entryPoint": ["/web"]`: true} {
+		validSidecar(t, traced, `"container_definitions": `+webWith(field)).want(quiet, "check.entry_point", "assert", "condition")
+	}
+}
+
 func TestSidecar_EnvoyImage(t *testing.T) {
 	for images, want := range map[string]string{
 		`"consul-ecs"`:               "consul-ecs-envoy",
@@ -222,6 +228,10 @@ func TestSidecar_Refused(t *testing.T) {
 		{`"container_definitions": [], "container_map": {"a": {"port_mappings": [{"containerPort": 20000}]}}`, "20000 belongs to the mesh"},
 		{`"iam_roles": {"exec": "` + role + `e"}`, "task and execution"},
 		{`"iam_roles": {"task": null}`, "ARN of a role"},
+		{`"container_definitions": [{"name": "envoy", "image": "public.ecr.aws/appmesh/aws-appmesh-envoy:v1"}]`, "App Mesh"},
+		{`"container_definitions": [{"name": "a", "links": ["b"]}]`, "has no links"},
+		{`"container_definitions": [{"name": "a", "port_mappings": [{"containerPort": 80}]}]`, "no field port_mappings"},
+		{`"service": "` + strings.Repeat("a", 64) + `"`, "at most 63"},
 		{`"apps": ["wbe"]`, `no container "wbe"`},
 		{`"port": 70000`, "port: 70000 is not a port"},
 		{`"name_ports": [80.5]`, "name_ports: 80.5 is not a port"},

@@ -1,11 +1,11 @@
-import { Annotations, type CfnResource, NestedStack } from 'aws-cdk-lib';
+import { Annotations, type CfnResource, NestedStack, Token } from 'aws-cdk-lib';
 import type { SubnetSelection } from 'aws-cdk-lib/aws-ec2';
-import type { ICluster } from 'aws-cdk-lib/aws-ecs';
+import type { ICluster, TaskDefinition } from 'aws-cdk-lib/aws-ecs';
 import { CfnInclude } from 'aws-cdk-lib/cloudformation-include';
 import { Construct } from 'constructs';
 import { join } from 'node:path';
 import { Mesh } from './mesh';
-import { match, type MeshProps } from './options';
+import { match, type MeshProps, type ServiceOptions } from './options';
 import { withPath } from './synthesis';
 
 /** Settings of the servers. */
@@ -22,6 +22,27 @@ export interface ControlPlaneProps extends Pick<MeshProps, 'consulEcsImage' | 'c
   readonly roles?: Readonly<Record<string, readonly string[]>>;
   /** Other parameters of control-plane.yaml, such as `{ Servers: '5' }`. */
   readonly parameters?: Readonly<Record<string, string>>;
+}
+
+class ControlPlaneMesh extends Mesh {
+  constructor(scope: Construct, private readonly servers: ControlPlaneProps, props: MeshProps) {
+    super(scope, 'Mesh', props);
+  }
+
+  protected override *serverWarnings(definition: TaskDefinition, options: ServiceOptions): Iterable<[string, string]> {
+    const { name, namespace = 'default', partition = 'default' } = options;
+    const { roles = {}, parameters } = this.servers;
+    if ((namespace !== 'default' || partition !== 'default') && !parameters?.Partition) {
+      yield ['partition', `For a namespace or partition, ControlPlane needs parameters: { Partition: '${partition}' }.`];
+    }
+    const arn = definition.taskRole.roleArn;
+    // An ARN that is known only at deployment may be any of the list.
+    const listed = roles[arn] ?? Object.entries(roles).flatMap(([key, services]) => (Token.isUnresolved(key + arn) ? services : []));
+    const service = namespace === 'default' ? name : `${name}.${namespace}`;
+    if (options.tagRole === false && !listed.some((entry) => entry.replace(/\.default$/, '') === service)) {
+      yield ['roles', `ControlPlane does not list the task role for ${service}. Add it to roles, unless you tag or list it elsewhere.`];
+    }
+  }
 }
 
 /** The servers, as a nested stack of control-plane.yaml. */
@@ -69,7 +90,7 @@ export class ControlPlane extends Construct {
         if (pattern) match(key, [value], new RegExp(`^(${pattern})$`), constraintDescription?.replace('must be ', '') ?? pattern);
       }
     });
-    this.mesh = new Mesh(this, 'Mesh', {
+    this.mesh = new ControlPlaneMesh(this, props, {
       name,
       serverId: name,
       serverAddr: this.output('Address'),

@@ -1,4 +1,4 @@
-import { Annotations, Fn } from 'aws-cdk-lib';
+import { Annotations, Aspects, Fn, Stack, Stage } from 'aws-cdk-lib';
 import { BaseService, type CfnService, type CfnTaskDefinition, NetworkMode, TaskDefinition } from 'aws-cdk-lib/aws-ecs';
 import type { CfnRule, Rule } from 'aws-cdk-lib/aws-events';
 import { Construct } from 'constructs';
@@ -20,7 +20,7 @@ export type MeshTarget =
 
 type Exported = 'serverAddr' | 'serverId' | 'caSecret' | 'taskSecurityGroup';
 
-/** A mesh whose servers exist. It creates no resource, and can add services of any stack in the servers' account and region. */
+/** A mesh whose servers exist. It can add services of any stack in the servers' account and region. */
 export class Mesh extends Construct {
   /** Returns the mesh of a stack of control-plane.yaml, or of a ControlPlane in another app. */
   static fromExports(scope: Construct, id: string, props: Omit<MeshProps, Exported>): Mesh {
@@ -37,6 +37,7 @@ export class Mesh extends Construct {
   readonly taskSecurityGroup?: string;
 
   private readonly added = new Map<TaskDefinition, ServiceOptions>();
+  private readonly services = new Set<BaseService>();
 
   constructor(scope: Construct, id: string, private readonly props: MeshProps) {
     super(scope, id);
@@ -60,15 +61,31 @@ export class Mesh extends Construct {
     const namePorts = options.namePorts ?? (options.transparent ? [] : this.props.namePorts);
     withPath(definition, () => this.addDefinition(definition, { ...options, namePorts }));
     if (runner instanceof BaseService) {
-      const service = runner.node.defaultChild as CfnService;
-      if (this.taskSecurityGroup) addToService(service, this.taskSecurityGroup);
-      for (const [key, value] of scopeTags(options)) {
-        service.tags.setTag(key, value);
-        if (service.propagateTags !== 'SERVICE') service.propagateTags = 'TASK_DEFINITION';
-      }
+      this.addService(runner, options);
     } else if ('eventRule' in runner && this.taskSecurityGroup) {
       addToRule(runner.eventRule.node.defaultChild as CfnRule, definition, this.taskSecurityGroup);
     }
+  }
+
+  /** Returns warnings, by ID, about settings that the servers lack for a service. Only a ControlPlane knows them. */
+  protected serverWarnings?(definition: TaskDefinition, options: ServiceOptions): Iterable<[string, string]>;
+
+  private addService(service: BaseService, options: ServiceOptions): void {
+    if (this.services.has(service)) return;
+    this.services.add(service);
+    const resource = resourceOf(service);
+    if (this.taskSecurityGroup) addToService(resource, this.taskSecurityGroup);
+    for (const [key, value] of scopeTags(options)) {
+      resource.tags.setTag(key, value);
+      if (resource.propagateTags !== 'SERVICE') resource.propagateTags = 'TASK_DEFINITION';
+    }
+  }
+
+  private balancedPorts(definition: TaskDefinition): (number | undefined)[] {
+    return [...this.services]
+      .filter((service) => service.taskDefinition === definition)
+      .flatMap((service): CfnService.LoadBalancerProperty[] => service.stack.resolve(resourceOf(service).loadBalancers) ?? [])
+      .map((balancer) => balancer.containerPort);
   }
 
   private addDefinition(definition: TaskDefinition, options: ServiceOptions): void {
@@ -84,18 +101,34 @@ export class Mesh extends Construct {
     if (JSON.stringify(definition.stack.resolve(resource.runtimePlatform ?? {})).includes('WINDOWS')) {
       throw new Error('runtimePlatform: the sidecar runs only on Linux');
     }
+    if (definition.stack.resolve(resource.proxyConfiguration)) {
+      throw new Error('proxyConfiguration: the task is in App Mesh: remove this property and its Envoy container');
+    }
     if (options.transparent && !definition.isEc2Compatible) throw new Error('transparent: Fargate does not grant NET_ADMIN: use namePorts');
     if (options.tagRole ?? true) tagTaskRole(definition.taskRole, this.props, options);
-    grantExecutionRole(definition, sidecarImage(this.props, options), this.props.caSecret);
+    const image = sidecarImage(this.props, options);
+    if (options.grantExecutionRole ?? true) grantExecutionRole(definition, Stack.of(this), image, this.props.caSecret);
     for (const [key, value] of scopeTags(options)) resource.tags.setTag(key, value);
     if (options.listen === 'trace') definition.addVolume({ name: binaryMount.sourceVolume });
 
     const warn = (id: string, message: string) => Annotations.of(definition).addWarningV2(`lictor:${id}`, message);
-    resource.containerDefinitions = changed(definition, resource.containerDefinitions, (containers?: Container[]) =>
-      withSidecar({ containers: containers ?? [], hasMemory: resource.memory !== undefined, warn }, this.props, options),
-    );
+    for (const [id, message] of this.serverWarnings?.(definition, options) ?? []) warn(id, message);
+    resource.containerDefinitions = changed(definition, resource.containerDefinitions, (containers: Container[] = []) => {
+      const task = { containers, hasMemory: resource.memory !== undefined, balancedPorts: this.balancedPorts(definition), warn };
+      return withSidecar(task, this.props, options);
+    });
+    // Every service of the definition runs the sidecar. With an external deployment controller, its task sets have the network.
+    Aspects.of(Stage.of(definition) ?? definition.stack).add({
+      visit: (c) => {
+        if (c instanceof BaseService && c.taskDefinition === definition && resourceOf(c).networkConfiguration) this.addService(c, options);
+      },
+    });
     this.added.set(definition, options);
   }
+}
+
+function resourceOf(service: BaseService): CfnService {
+  return service.node.defaultChild as CfnService;
 }
 
 /** Returns the task tags from which the controller creates a namespace. */

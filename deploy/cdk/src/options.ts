@@ -50,15 +50,18 @@ export interface ServiceOptions {
   readonly drain?: boolean;
   /** Whether to tag the task role and grant it iam:GetRole. Set it to false for a role that the servers list. @default true */
   readonly tagRole?: boolean;
+  /** Whether to let the execution role pull the sidecar's image and read the CA certificate. @default true */
+  readonly grantExecutionRole?: boolean;
   /** Further variables of the sidecar, such as CONSUL_ECS_LOG_LEVEL. */
   readonly environment?: Readonly<Record<string, string>>;
 }
 
 /** Throws if an option is invalid for every task definition. */
 export function validateOptions(options: ServiceOptions): void {
-  const label = /^[a-z0-9]([a-z0-9_-]*[a-z0-9])?$/;
-  const labelRule = 'lower-case letters, digits, hyphens and underscores';
-  match('name', [options.name ?? ''], label, labelRule);
+  const name = /^[a-z0-9]([a-z0-9_-]{0,61}[a-z0-9])?$/;
+  const label = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/;
+  const labelRule = '1 to 63 lower-case letters, digits and inner hyphens';
+  match('name', [options.name ?? ''], name, `${labelRule} or underscores`);
   match('namespace', [options.namespace], label, labelRule);
   match('partition', [options.partition], label, labelRule);
   match('ports', options.ports, /^[\w-]+:\d+$/, 'NAME:PORT');

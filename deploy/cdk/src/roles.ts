@@ -1,6 +1,6 @@
-import { Annotations, Stack, Token } from 'aws-cdk-lib';
+import { Annotations, Names, Stack, Token } from 'aws-cdk-lib';
 import type { TaskDefinition } from 'aws-cdk-lib/aws-ecs';
-import { CfnRole, type IRole, Policy, PolicyStatement, Role } from 'aws-cdk-lib/aws-iam';
+import { type CfnPolicy, CfnRole, type IRole, Policy, PolicyStatement, Role } from 'aws-cdk-lib/aws-iam';
 import type { MeshProps, ServiceOptions } from './options';
 
 const serviceTag = 'consul.hashicorp.com.service-name';
@@ -28,12 +28,16 @@ export function tagTaskRole(role: IRole, mesh: MeshProps, options: ServiceOption
 }
 
 /** Lets the execution role pull the sidecar's image and read the CA certificate. */
-export function grantExecutionRole(definition: TaskDefinition, image: string, caSecret?: string): void {
+export function grantExecutionRole(definition: TaskDefinition, meshStack: Stack, image: string, caSecret?: string): void {
   const statements = [...pullStatements(definition, image), ...(caSecret ? [readStatement(caSecret)] : [])];
   if (statements.length === 0) return;
   const role = definition.obtainExecutionRole();
-  const results = statements.map((statement) => role.addToPrincipalPolicy(statement));
-  if (!Role.isRole(role) && !results.every((result) => result.policyDependable instanceof Policy)) {
+  // The role's default policy has each statement once for all services. But a third stack may be unable to refer to the mesh's, and
+  // the default policy of an imported role can have the same name in two stacks.
+  const hasReferences = statements.some((statement) => statement.resources.some((arn) => refersToResource(meshStack, arn)));
+  if (Role.isRole(role) && (!hasReferences || [definition.stack, meshStack].includes(role.stack))) {
+    for (const statement of statements) role.addToPrincipalPolicy(statement);
+  } else if (!addToStackPolicy(definition, role, statements)) {
     const actions = statements.flatMap((statement) => statement.actions).join(', ');
     const message = `The execution role is immutable. It needs ${actions} for the sidecar's image and the CA certificate.`;
     Annotations.of(definition).addWarningV2('lictor:executionRole', message);
@@ -41,6 +45,34 @@ export function grantExecutionRole(definition: TaskDefinition, image: string, ca
   // A rule's target may pass only the roles that existed when it was created.
   const eventsRole = definition.node.tryFindChild('EventsRole');
   if (eventsRole instanceof Role) role.grantPassRole(eventsRole);
+}
+
+function refersToResource(stack: Stack, text: string): boolean {
+  return /"Fn::(GetAtt|ImportValue)"|"Ref":"(?!AWS::)/.test(JSON.stringify(stack.resolve(text)));
+}
+
+/** Adds statements to the one policy that a definition's stack has for a role. It returns false if the role is immutable. */
+function addToStackPolicy(definition: TaskDefinition, role: IRole, statements: PolicyStatement[]): boolean {
+  const { stack } = definition;
+  const id = `LictorSidecar-${Token.isUnresolved(role.roleName) ? role.node.addr : role.roleName}`;
+  let policy = stack.node.tryFindChild(id) as Policy | undefined;
+  if (!policy) {
+    policy = new Policy(stack, id);
+    role.attachInlinePolicy(policy);
+    const resource = policy.node.defaultChild as CfnPolicy;
+    if (!stack.resolve(resource.roles)?.length) {
+      stack.node.tryRemoveChild(id);
+      return false;
+    }
+    resource.policyName = `${Names.uniqueResourceName(policy, { maxLength: 100 })}-${stack.region}`;
+    if (stack.node.root.node.findAll().filter((c) => c.node.id === id).length > 10) {
+      const message = 'Over ten stacks add a policy to the execution role, and IAM allows 10 KB in all. Set grantExecutionRole: false.';
+      Annotations.of(definition).addWarningV2('lictor:policySize', message);
+    }
+  }
+  policy.addStatements(...statements);
+  definition.node.defaultChild?.node.addDependency(policy);
+  return true;
 }
 
 function readStatement(arn: string): PolicyStatement {

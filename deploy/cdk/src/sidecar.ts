@@ -9,6 +9,8 @@ export interface Task {
   readonly containers: Container[];
   /** Without memory for the task, ECS requires it of each container. */
   readonly hasMemory: boolean;
+  /** The ports to which load balancers send requests. */
+  readonly balancedPorts: (number | undefined)[];
   readonly warn: (id: string, message: string) => void;
 }
 
@@ -17,9 +19,15 @@ export function withSidecar(task: Task, mesh: MeshProps, options: ServiceOptions
   const { containers } = task;
   const existing = containers.find((c) => /^consul-(ecs-.*|dataplane|client)$/.test(c.name));
   if (existing) throw new Error(`the task is already in a mesh: remove the container ${existing.name}`);
+  const appMesh = containers.find((c) => /["/]aws-appmesh-envoy[:@"]/.test(JSON.stringify(c.image)));
+  if (appMesh) throw new Error(`the task is in App Mesh: remove the container ${appMesh.name} and the dependencies on it`);
   const apps = applications(containers, options.apps);
   if (!apps[0]) throw new Error('the task has no application container');
   const ports = taskPorts(containers, apps, options);
+  const balanced = [ports.service, ...ports.named.map(portOf), ...ports.shared].find((port) => task.balancedPorts.includes(port));
+  if (balanced && options.outside === 'closed') {
+    throw new Error(`outside: with 'closed' the load balancer cannot reach port ${balanced}: remove outside, or the load balancer`);
+  }
   const kept = ports.names.filter((port) => port === ports.service || ports.shared.includes(port));
   if (kept.length > 0 && !options.listen) {
     task.warn('ownPort', `${options.name} listens on port ${kept.join(', ')}. To call other services by name at that port, set listen.`);
@@ -43,6 +51,9 @@ export function withSidecar(task: Task, mesh: MeshProps, options: ServiceOptions
   if (containers.length + added.length > 10) throw new Error('ECS allows ten containers, and the mesh adds two, or one with drain: false');
 
   const traced = traceChanges(containers, apps, ports, options);
+  for (const { name } of [...traced.keys()].filter((c) => !c.entryPoint?.length)) {
+    task.warn('entryPoint', `listen: 'trace' replaces the ENTRYPOINT of the image of "${name}". If it has one, copy it to entryPoint.`);
+  }
   const ready = { containerName: sidecar.name, condition: 'HEALTHY' };
   const own = containers.map((c) => (apps.includes(c) ? { ...c, ...traced.get(c), dependsOn: [...(c.dependsOn ?? []), ready] } : c));
   return [...own, ...added];

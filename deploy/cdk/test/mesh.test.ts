@@ -52,6 +52,10 @@ function allows(template: Template, role: string, statement: Record<string, unkn
   });
 }
 
+function warned(stack: Stack, pattern: string) {
+  return Annotations.fromStack(stack).findWarning('*', Match.stringLikeRegexp(pattern)).map((warning) => warning.id);
+}
+
 function arnOf(id: string) {
   return { 'Fn::GetAtt': [Match.stringLikeRegexp(id), 'Arn'] };
 }
@@ -204,15 +208,87 @@ test('invalid options name the definition and the field', () => {
     { name: 'Web' }, { port: 20000 }, { port: 1, ports: ['http:2'] }, { ports: ['a:1', 'A:2'] }, { namePorts: [70000] },
     { namePorts: [8080], port: 81 }, { upstreams: ['db'] }, { upstreams: ['db:8080'] }, { listen: 'port:8080' }, { listen: 'trace' },
     { listen: 'loopback', port: 0 }, { outside: 'closed' }, { transparent: true }, { apps: ['nothing'] }, { proxy: 'envoy' },
-    { environment: { CONSUL_ECS_SERVICE: 'api' } },
+    { environment: { CONSUL_ECS_SERVICE: 'api' } }, { name: 'a'.repeat(64) }, { namespace: 'my_shop' }, { partition: 'my_team' },
   ];
   for (const options of cases) {
     const { stack, mesh } = setUp({ consulEcsImage: 'consul-ecs@sha256:00' });
     assert.throws(() => {
       mesh.add(definition(stack, 'Task'), { name: 'web', ...options });
       containers(stack);
-    }, new RegExp(`Shop/Task: ${Object.keys(options)[0]}: `));
+    }, new RegExp(`Shop/Task[:\\]] ${Object.keys(options)[0]}: `));
   }
   const { stack, mesh } = setUp();
   assert.throws(() => mesh.add(new ecs.Ec2TaskDefinition(stack, 'Bridge'), { name: 'web' }), /networkMode is bridge/);
+});
+
+test('App Mesh is refused, in a plain message', () => {
+  const { stack, mesh } = setUp();
+  const properties = { appPorts: [8080], proxyEgressPort: 15001, proxyIngressPort: 15000, ignoredUID: 1337 };
+  const proxyConfiguration = new ecs.AppMeshProxyConfiguration({ containerName: 'app', properties });
+  assert.throws(() => mesh.add(definition(stack, 'Proxy', { proxyConfiguration }), { name: 'web' }), /App Mesh/);
+  mesh.add(definition(stack, 'Task', {}, { image: ecs.ContainerImage.fromRegistry('appmesh/aws-appmesh-envoy:1') }), { name: 'web' });
+  assert.throws(() => containers(stack), /^(?!.*Resolution error).*Shop\/Task. the task is in App Mesh/s);
+});
+
+test("trace warns if it may drop the image's entry point", () => {
+  const { stack, mesh } = setUp();
+  for (const key of ['command', 'entryPoint']) mesh.add(definition(stack, key, {}, { [key]: ['web'] }), { name: 'web', listen: 'trace' });
+  assert.deepEqual(warned(stack, 'ENTRYPOINT'), ['/Shop/command']);
+});
+
+test('every service of an added definition gets the group', () => {
+  const { app, stack, cluster, mesh } = setUp();
+  const taskDefinition = definition(stack, 'Task');
+  mesh.add(taskDefinition, { name: 'web' });
+  const same = new ecs.FargateService(new Stack(app, 'Team'), 'Web', { cluster, taskDefinition });
+  const other = new ecs.FargateService(stack, 'Api', { cluster, taskDefinition: definition(stack, 'Other') });
+  const inGroup = [same, other].map((s) => JSON.stringify(Template.fromStack(s.stack)).includes(settings.taskSecurityGroup));
+  assert.deepEqual(inGroup, [true, false]);
+});
+
+test("a load balancer's port cannot be closed", () => {
+  for (const port of [80, 8080]) {
+    const { stack, cluster, mesh } = setUp();
+    const web = new patterns.ApplicationLoadBalancedFargateService(stack, 'Web', { cluster, taskImageOptions: { image } });
+    mesh.add(web, { name: 'web', port, listen: 'loopback', outside: 'closed' });
+    if (port === 80) assert.throws(() => containers(stack), /load balancer cannot reach port 80/);
+    else assert.equal(containers(stack).length, 3);
+  }
+});
+
+test('an execution role of a base stack gets one policy beside the services', () => {
+  const { app, stack, cluster } = setUp();
+  const executionRole = new iam.Role(stack, 'Shared', { assumedBy });
+  const { mesh } = new ControlPlane(new Stack(app, 'Servers'), 'Lictor', { cluster, ...images });
+  const team = new Stack(app, 'Team');
+  for (const name of ['web', 'api']) mesh.add(definition(team, name, { executionRole }), { name });
+  const template = Template.fromStack(team);
+  const PolicyDocument = { Statement: [{ Action: 'secretsmanager:GetSecretValue' }] };
+  template.resourcePropertiesCountIs('AWS::IAM::Policy', { PolicyDocument }, 1);
+  template.allResources('AWS::ECS::TaskDefinition', { DependsOn: [Match.stringLikeRegexp('LictorSidecar')] });
+});
+
+test('stacks that import one execution role name their policies differently', () => {
+  const { app, mesh } = setUp();
+  const teams = Array.from({ length: 12 }, (_, i) => new Stack(app, `Team${i}`));
+  teams.forEach((team, i) => {
+    const executionRole = iam.Role.fromRoleArn(team, 'Role', roleArn);
+    mesh.add(definition(team, 'Task', { executionRole }), { name: 'web', tagRole: false, grantExecutionRole: i > 0 });
+  });
+  const policies = teams.flatMap((team) => resources(Template.fromStack(team), 'IAM::Policy'));
+  assert.equal(new Set(policies.map((policy) => JSON.stringify(policy.PolicyName))).size, 11);
+  assert.deepEqual(teams.flatMap((team) => warned(team, '10 KB')), ['/Team11/Task']);
+});
+
+test('ControlPlane warns of a missing partition or role', () => {
+  for (const Partition of ['', 'default']) {
+    const { stack, cluster } = setUp();
+    const roles = { [roleArn]: ['api.shop'] };
+    const { mesh } = new ControlPlane(stack, 'Lictor', { cluster, ...images, roles, parameters: { Partition } });
+    const taskRole = iam.Role.fromRoleArn(stack, 'Role', roleArn);
+    mesh.add(definition(stack, 'Api', { taskRole }), { name: 'api', namespace: 'shop', tagRole: false });
+    mesh.add(definition(stack, 'Web', { taskRole }), { name: 'web', tagRole: false });
+    assert.deepEqual(warned(stack, 'Partition'), Partition ? [] : ['/Shop/Api']);
+    assert.deepEqual(warned(stack, 'does not list'), ['/Shop/Web']);
+  }
 });

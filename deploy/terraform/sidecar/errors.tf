@@ -19,6 +19,12 @@ locals {
       var.proxy == "envoy" && var.mesh.consul_ecs_envoy_image == null && can(regex("@", var.mesh.consul_ecs_image)) ? "proxy: consul_ecs_image has a digest, so envoy requires consul_ecs_envoy_image in mesh." : "",
     ],
     [for name in local.names : "Container \"${name}\" is already part of the mesh: pass only your own containers." if can(regex("^consul-(ecs-.*|dataplane|client)$", name))],
+    [for c in local.given : "Container \"${c.name}\" is the Envoy of App Mesh: remove it, the dependencies on it, and the task definition's proxy_configuration."
+    if can(regex("(^|/)aws-appmesh-envoy(:|@|$)", c.image))],
+    [for c in local.given : "Container \"${c.name}\": the network mode awsvpc has no links: remove them, and call the other containers at localhost." if length(c.links) > 0],
+    flatten([for i, c in local.given_list : [for key in keys(c) :
+      "Container \"${local.names[i]}\": ECS has no field ${key}: write it in camel case, or use container_map for terraform-aws-modules/ecs." if can(regex("_", key))
+    ]]),
     [for name in var.apps : "apps: there is no container \"${name}\"." if !contains(local.names, name)],
     [for d in local.dependencies : "apps: the log router needs container \"${d.containername}\", so it must start before the proxy: list only the others in apps."
     if contains(local.early, d.container) && contains(local.apps, d.containername) && try(local.logs.logDriver, "") == "awsfirelens"],
@@ -39,6 +45,8 @@ locals {
     [for c in local.traced : "listen: trace: container \"${c.name}\" has a volume at /consul, which the mesh needs: mount it elsewhere." if can(regex("\"/+consul/*\"", jsonencode(c.mountpoints)))],
   ))
 
+  without_entry_point = [for c in local.traced : c.name if length(c.entrypoint) == 0]
+
   kept_ports = var.listen == "" ? [for port in local.name_ports : port if contains(local.own_ports, port)] : []
 }
 
@@ -46,5 +54,12 @@ check "own_port" {
   assert {
     condition     = length(local.kept_ports) == 0
     error_message = nonsensitive(sensitive("${var.service} listens on port ${join(", ", local.kept_ports)}, which is in name_ports, so it cannot call other services by name at that port. If it needs to, set listen: see docs/ecs/names.md."))
+  }
+}
+
+check "entry_point" {
+  assert {
+    condition     = length(local.without_entry_point) == 0
+    error_message = nonsensitive(sensitive("${var.service}: listen = \"trace\" replaces the ENTRYPOINT of the image of ${join(", ", local.without_entry_point)}. If it has one, copy it to entryPoint. If not, move command there."))
   }
 }

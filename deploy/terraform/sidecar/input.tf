@@ -8,7 +8,7 @@ locals {
 
   fields = {
     name      = "", image = "", essential = true, entrypoint = [], command = [], portmappings = [], mountpoints = []
-    dependson = [], dependencies = [], healthcheck = {}, logconfiguration = {}, firelensconfiguration = {}
+    dependson = [], dependencies = [], healthcheck = {}, logconfiguration = {}, firelensconfiguration = {}, links = []
   }
 
   # The provider accepts keys in any case. Version 5 of terraform-aws-modules/ecs has underscores in them.

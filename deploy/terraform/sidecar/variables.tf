@@ -23,8 +23,8 @@ variable "service" {
   type        = string
 
   validation {
-    condition     = can(regex("^[a-z0-9]([a-z0-9_-]*[a-z0-9])?$", var.service))
-    error_message = "service must contain only lower-case letters, digits, hyphens and underscores, and begin and end with a letter or digit."
+    condition     = can(regex("^[a-z0-9]([a-z0-9_-]{0,61}[a-z0-9])?$", var.service))
+    error_message = "service must have at most 63 lower-case letters, digits, hyphens and underscores, and begin and end with a letter or digit."
   }
 }
 
