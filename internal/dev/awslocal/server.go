@@ -1,4 +1,4 @@
-// Package awslocal is a local AWS mock on a loopback address: STS, IAM, ECS, S3, secrets of Secrets Manager and SSM, the
+// Package awslocal is a local AWS mock on a loopback address: STS, IAM, ECS, S3, KMS, Private CA, secrets of Secrets Manager and SSM, the
 // ECS container credential endpoint and the task metadata endpoint. It verifies Signature Version 4, enforces IAM
 // permissions, and responds in the XML and JSON formats of AWS, so that the AWS SDKs and the aws command line work with
 // it. Package taskrun runs the containers of tasks.
@@ -36,7 +36,7 @@ type Options struct {
 
 // Call is a request with the result.
 type Call struct {
-	Service   string // "sts", "iam", "ecs", "s3", "secretsmanager", "ssm", "credentials", "metadata" or "issuer"; "" if invalid
+	Service   string // a signing name such as "sts", or "credentials", "metadata" or "issuer"; "" if invalid
 	Action    string // such as "GetRole"; "Get" for the last three services; "" for an invalid request
 	Principal string // ARN of the caller; "" without authentication
 	Status    int    // 0 for a closed connection
@@ -68,6 +68,8 @@ type Server struct {
 	runTasks      func(RunRequest) (string, error) // set by OnRunTask
 	secrets       map[storeKey]*stored             // Secrets Manager
 	parameters    map[storeKey]*stored             // SSM
+	keys          map[string]*kmsKey               // by the ARN of the key or an alias
+	privateCAs    map[string]*privateCA            // by ARN
 	limits        map[string]Limit                 // by API
 	buckets       map[bucketKey]bucket
 	counts        map[Counter]*Count
@@ -97,6 +99,8 @@ func New(f Fixture, o Options) (*Server, error) {
 		services:      map[serviceKey]*ecsService{},
 		secrets:       map[storeKey]*stored{},
 		parameters:    map[storeKey]*stored{},
+		keys:          map[string]*kmsKey{},
+		privateCAs:    map[string]*privateCA{},
 		limits:        map[string]Limit{},
 		buckets:       map[bucketKey]bucket{},
 		counts:        map[Counter]*Count{},

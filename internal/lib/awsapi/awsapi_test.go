@@ -38,6 +38,8 @@ func TestService_Endpoints(t *testing.T) {
 		{"", "us-iso-east-1", "ssm", "https://ssm.us-iso-east-1.c2s.ic.gov"},
 		{"AWS_USE_FIPS_ENDPOINT", "us-gov-west-1", "ecs", "https://ecs-fips.us-gov-west-1.amazonaws.com"},
 		{"AWS_USE_FIPS_ENDPOINT", "us-gov-west-1", "ec2", "https://ec2.us-gov-west-1.amazonaws.com"},
+		{"AWS_USE_FIPS_ENDPOINT", "us-gov-west-1", "kms", "https://kms-fips.us-gov-west-1.amazonaws.com"},
+		{"AWS_USE_FIPS_ENDPOINT", "us-gov-west-1", "acm-pca", "https://acm-pca.us-gov-west-1.amazonaws.com"},
 		{"AWS_USE_FIPS_ENDPOINT", "us-east-1", "ec2", "https://ec2-fips.us-east-1.amazonaws.com"},
 		{"AWS_USE_DUALSTACK_ENDPOINT", "eu-central-1", "ecs", "https://ecs.eu-central-1.api.aws"},
 	} {
