@@ -165,14 +165,20 @@ func (a *ProxyStreams) readFrom(
 
 // forwardAcks sends a proxy's acknowledgements to the server of its stream, until ctx is done.
 func (a *ProxyStreams) forwardAcks(ctx context.Context, addr string, header http.Header, acks *proxycfg.Acks, ack proxycfg.Ack) {
-	acks.Forward(ctx, func(index uint64) error {
+	send := func(index uint64, rejection *string) error {
 		ctx, cancel := context.WithTimeout(ctx, servers.RequestTimeout)
 		defer cancel()
-		ack.ConfigIndex = index
+		ack := ack
+		ack.ConfigIndex, ack.Rejection = index, rejection
 		_, err := servers.Call(ctx, a.Servers.Client, addr, http.MethodPost, "/internal/connect/proxy/ack", header, ack, new(bool))
-		if response := (*apiclient.ResponseError)(nil); errors.As(err, &response) && response.Code == http.StatusNotFound {
+		response, responded := errors.AsType[*apiclient.ResponseError](err)
+		if responded && (response.Code == http.StatusNotFound || rejection != nil && response.Code == http.StatusBadRequest) {
 			return nil // the server is of an earlier release
 		}
 		return err
-	})
+	}
+	var rejections sync.WaitGroup
+	defer rejections.Wait()
+	rejections.Go(func() { acks.ForwardRejections(ctx, func(text string) error { return send(0, &text) }) })
+	acks.Forward(ctx, func(index uint64) error { return send(index, nil) })
 }

@@ -68,7 +68,9 @@ func (e *Proxies) Streams(ctx context.Context) ([]proxycfg.SyncStatus, error) {
 		f := key.(*Feed)
 		if source := f.source.Load(); source != nil {
 			s := source.registered
-			all = append(all, proxycfg.SyncStatus{Service: s.Identity(), Scope: s.Scope, ID: s.ID, Node: f.node, State: f.syncState(source)})
+			all = append(all, proxycfg.SyncStatus{
+				Service: s.Identity(), Scope: s.Scope, ID: s.ID, Node: f.node, State: f.syncState(source), Rejection: f.acks.Rejection(),
+			})
 		}
 	}
 	return all, nil

@@ -3,9 +3,7 @@ package proxycfg
 import (
 	"context"
 	"sync/atomic"
-	"time"
 
-	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/notify"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -20,12 +18,18 @@ type Ack struct {
 	Service string `json:",omitempty"` // the service that the proxy represents
 	tenancy.Scope
 	ConfigIndex uint64 // of the configuration that the proxy has applied
+
+	Rejection *string `json:",omitempty"` // why the proxy has rejected a part of its configuration; "" once it accepts all
 }
 
 // Acks has the Snapshot.ConfigIndex that the proxy of a stream has last acknowledged. The zero value has none.
 type Acks struct {
 	index   atomic.Uint64
 	changed notify.Signal
+
+	rejection atomic.Pointer[string]
+	// ReadEnvoy returns an envoystate.State as JSON. It is set before the stream is followed, and nil unless the state can be read.
+	ReadEnvoy func(context.Context) ([]byte, error)
 }
 
 // Set records an acknowledgement. It ignores 0.
@@ -40,22 +44,7 @@ func (a *Acks) Index() uint64 { return a.index.Load() }
 
 // Forward calls send with the current index and after each change, until ctx is done. It retries after an error.
 func (a *Acks) Forward(ctx context.Context, send func(index uint64) error) {
-	pause, sent := backoff.Backoff{First: 100 * time.Millisecond, Last: 5 * time.Second}, uint64(0)
-	for ctx.Err() == nil {
-		changed := a.changed.Next()
-		if index := a.Index(); index != sent {
-			if send(index) != nil {
-				pause.Wait(ctx)
-				continue
-			}
-			sent = index
-			pause.Reset()
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
-	}
+	forward(ctx, a, a.Index, send)
 }
 
 // SyncState is whether a proxy has its current configuration.
@@ -76,4 +65,6 @@ type SyncStatus struct {
 	ID    string    `json:",omitempty"` // of the proxy's registration, if it has one
 	Node  string    `json:",omitempty"` // of the registration; empty without node:read, and behind an older client agent
 	State SyncState // stale, disconnected or unknown
+
+	Rejection string `json:",omitempty"` // Envoy's error about the part of its configuration that it runs without
 }

@@ -12,7 +12,8 @@ import (
 // customConfig is Envoy configuration written by a user, and the part of the proxy it belongs to.
 type customConfig struct{ part, text string }
 
-var errCustomRejected = errors.New("Envoy rejected the custom configuration in an envoy_*_json setting")
+// ErrCustomRejected is among the errors of Build while it leaves out a custom configuration that Envoy has rejected.
+var ErrCustomRejected = errors.New("Envoy rejected the custom configuration in an envoy_*_json setting")
 
 // customText returns the Envoy configuration in the settings of a part, "" if there is none.
 func customText(settings any) string {

@@ -205,7 +205,7 @@ func buildPart[S any](b *Part, name string, settings S, before, worked map[strin
 	var firstErr error
 	for _, plain := range []bool{false, true} {
 		for _, s := range all {
-			own, err := b.NewPart(), errCustomRejected
+			own, err := b.NewPart(), ErrCustomRejected
 			own.withoutCustom = plain
 			text := customText(s)
 			b.parent.customText = b.parent.customText || text != ""

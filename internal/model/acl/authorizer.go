@@ -139,6 +139,11 @@ func (a *Authorizer) allowedBelowIn(s tenancy.Scope, p Permission, segment strin
 	return a.byDefault(p)
 }
 
+// AllowedAll reports whether p is granted for every name in s, which may have the wildcard namespace.
+func (a *Authorizer) AllowedAll(s tenancy.Scope, p Permission) bool {
+	return a.all || a.allowedBelow(home(s, p), p, "")
+}
+
 // ReadsBelow reports whether at least one key with the prefix is readable.
 func (a *Authorizer) ReadsBelow(s tenancy.Scope, prefix string) bool {
 	return a.all || a.readsSomeOrAll(s, KeyRead, prefix)

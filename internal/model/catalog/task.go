@@ -1,8 +1,31 @@
 package catalog
 
+import (
+	"cmp"
+	"strings"
+)
+
 const (
 	// MetaTaskStarted is the key in an instance's Meta for the start of its ECS task, in RFC 3339.
 	MetaTaskStarted = "task-started"
 	// StoppingSince and a time in RFC 3339 end the output of a check that is critical because ECS stops the task.
 	StoppingSince = ": stopping since "
+	// NotKnownYet is the output of a task's check until its first result.
+	NotKnownYet = "not known yet"
 )
+
+// ShortID returns the first eight digits of a task ID or UUID, and any other name unchanged.
+func ShortID(id string) string {
+	if len(id) < 32 || strings.Trim(id, "0123456789abcdef-") != "" {
+		return id
+	}
+	return id[:8]
+}
+
+// Label names an instance, or that of a sidecar, in a text for people. It may contain the node's name.
+func (i *Instance) Label() string {
+	if task := i.Meta["task-id"]; task != "" {
+		return "task " + ShortID(task)
+	}
+	return "instance " + cmp.Or(i.Proxy.DestinationServiceID, i.ID) + " on " + i.Node
+}

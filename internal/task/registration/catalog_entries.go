@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
@@ -49,7 +50,7 @@ func (t *Catalog) catalogEntry(node string, r *api.AgentServiceRegistration) *ap
 	for _, container := range t.synced(s) {
 		entry.Checks = append(entry.Checks, &api.HealthCheck{
 			Node: node, CheckID: s.ID + "-" + container, Name: "health of container " + container, Type: syncedCheck,
-			Status: api.HealthCritical, Output: "not known yet",
+			Status: api.HealthCritical, Output: catalog.NotKnownYet,
 			Notes:     fmt.Sprintf("consul-ecs health-sync reports the ECS health status of the container %s here.", container),
 			ServiceID: s.ID, ServiceName: s.Service, Namespace: s.Namespace, Partition: s.Partition,
 		})

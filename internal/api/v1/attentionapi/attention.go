@@ -32,7 +32,8 @@ const (
 // Item is a problem. The texts never contain secrets.
 type Item struct {
 	Severity Severity // how urgent the problem is
-	What     string   // the problem, as text
+	Headline string   // the problem in a few words
+	What     string   // the problem with its details
 	Remedy   string   // what to do, as text
 	Command  string   `json:",omitempty"` // solves or explains the problem
 	About    string   `json:",omitempty"` // kind of the affected object: service, node, login, token or entry
@@ -42,6 +43,12 @@ type Item struct {
 	Source configentry.Service `json:",omitzero"`  // the caller of failing calls
 	Times  int                 `json:",omitempty"` // number of occurrences; 0 for a single one
 	Last   time.Time           `json:",omitzero"`  // time of the last occurrence
+
+	Since    time.Time `json:",omitzero"` // when the leader first found the problem
+	Resolved time.Time `json:",omitzero"` // when it no longer found it
+
+	key   string // distinguishes the problems of one object; "" stands for Headline
+	needs []need // to see the item after it is resolved; see request.needsOf
 }
 
 // Concern lists the problems of a kind.
@@ -50,6 +57,17 @@ type Concern struct {
 	Count int    // of all problems
 	Items []Item // the first problems
 	Needs string `json:",omitempty"` // missing permission of the caller for this list
+
+	Title    string // the heading of the kind
+	Cluster  bool   `json:",omitempty"` // the problems are the same in every partition
+	Resolved []Item `json:",omitempty"` // the latest problems that ended in the last day
+}
+
+// need is a permission for an object.
+type need struct {
+	tenancy.Scope
+	acl.Permission
+	Name string
 }
 
 // Kinds of problems, in the order of the response.
@@ -67,6 +85,28 @@ const (
 	Settings     = "settings"
 	Imports      = "imports"
 )
+
+// kind is a kind of problems.
+type kind struct {
+	name, title string
+	cluster     bool // see Concern.Cluster
+	find        func(*request, *Concern) error
+}
+
+var kinds = []kind{
+	{Logins, "Refused logins", false, (*request).logins},
+	{Servers, "Servers", true, (*request).servers},
+	{Recoveries, "Recovery of the servers", true, (*request).recovery},
+	{Calls, "Calls between services", false, (*request).calls},
+	{Certificates, "Certificates", true, (*request).certificates},
+	{Proxies, "Proxies", false, (*request).proxies},
+	{Checks, "Health checks", false, (*request).checks},
+	{Peerings, "Peers", false, (*request).peerings},
+	{Tokens, "Expiring tokens", false, (*request).tokens},
+	{Versions, "Versions", true, (*request).versions},
+	{Settings, "Settings", false, func(l *request, c *Concern) error { return errors.Join(l.auditModes(c), l.settings(c)) }},
+	{Imports, "Import from Consul", false, (*request).imports},
+}
 
 // maxItems is the maximum number of items per kind.
 const maxItems = 50
@@ -161,17 +201,9 @@ func (a *API) Attention(ctx context.Context, caller acl.Caller, partition string
 			return 0, err
 		}
 		out = nil
-		for _, kind := range []struct {
-			name string
-			find func(*Concern) error
-		}{
-			{Logins, l.logins}, {Servers, l.servers}, {Recoveries, l.recovery}, {Calls, l.calls},
-			{Certificates, l.certificates}, {Proxies, l.proxies}, {Checks, l.checks}, {Peerings, l.peerings},
-			{Tokens, l.tokens}, {Versions, l.versions}, {Settings, func(c *Concern) error { return errors.Join(l.auditModes(c), l.settings(c)) }},
-			{Imports, l.imports},
-		} {
-			c := &Concern{Kind: kind.name, Items: []Item{}}
-			if err := kind.find(c); err != nil {
+		for _, kind := range kinds {
+			c := &Concern{Kind: kind.name, Title: kind.title, Cluster: kind.cluster, Items: []Item{}}
+			if err := kind.find(l, c); err != nil {
 				return 0, err
 			}
 			out = append(out, c)

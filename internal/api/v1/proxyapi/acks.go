@@ -47,6 +47,9 @@ func (a *API) acknowledge(r *httpserver.Request) (any, error) {
 	acks, open := a.streams.Load(streamKey{ack.Scope, tenancy.Fold(ack.Service), ack.Stream})
 	if open {
 		acks.(*proxycfg.Acks).Set(ack.ConfigIndex)
+		if ack.Rejection != nil {
+			acks.(*proxycfg.Acks).SetRejection(*ack.Rejection)
+		}
 	}
 	return open, nil
 }
