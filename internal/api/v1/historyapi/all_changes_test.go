@@ -20,6 +20,7 @@ func TestAllChanges_ByPermission(t *testing.T) {
 	w.Propose(sidecar)
 	sidecar.Checks[0].Type, sidecar.Checks[0].Status = "alias", "critical"
 	w.Propose(sidecar)
+	w.Propose(register("db", "db-1", "passing"))
 	w.Propose(register("db", "db-1", "critical"))
 	w.Propose(intentions("web", "shop", "allow"))
 	w.Propose(fsm.Register{Node: catalog.Node{Node: "n1", Scope: tenancy.Default}, Checks: []catalog.Check{{CheckID: "disk", Name: "disk", Status: "critical", Scope: tenancy.Default}}})

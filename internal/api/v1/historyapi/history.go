@@ -24,11 +24,12 @@ import (
 
 // Change is a change of an instance, check, intention or config entry.
 type Change struct {
-	Index uint64    // raft index of the change
-	Time  time.Time // by the leader's clock
-	Kind  string    // "instance", "check", "intention", or the kind of the config entry
-	Name  string    // ID of the instance, name of the check or entry, or source of the intention
-	Node  string    `json:",omitempty"` // of an instance or check
+	Index    uint64    // raft index of the change
+	Time     time.Time // by the leader's clock
+	Kind     string    // "instance", "check", "intention", or the kind of the config entry
+	Name     string    // ID of the instance, name of the check or entry, or source of the intention
+	Node     string    `json:",omitempty"` // of an instance or check
+	Instance string    `json:",omitempty"` // ID of the instance that a check belongs to
 	// Now is the status of a check, or the action of an intention ("requests" if it has permissions); for all other
 	// objects "there" after the creation, or "changed". After a deletion Now is "gone".
 	Now string
@@ -56,7 +57,7 @@ const (
 const (
 	maxChanges = 4096 // maximum number of recorded changes
 	maxName    = 200  // bytes; longer names are cut
-	maxKey     = 512  // bytes; changes with a longer service or node name are not recorded
+	maxKey     = 512  // bytes; changes with a longer name of a service, node or instance are not recorded
 )
 
 // History records the latest changes. The zero value is empty.
@@ -66,6 +67,8 @@ type History struct {
 	last    []*Change  // ring buffer: change n is at n modulo maxChanges; a change is never modified
 	next    int        // number of the next change
 	changed notify.Signal
+	// starting has the checks of instances that have been critical since their registration.
+	starting map[checkKey]bool
 }
 
 // Observe records the changes of a committed write. It is a state.Observer.
@@ -73,7 +76,7 @@ func (h *History) Observe(index uint64, at time.Time, rows memdb.Changes) {
 	var found []Change
 	authors := authorsOf(rows)
 	for _, row := range rows {
-		changes := changesOf(row)
+		changes := h.changesOf(row)
 		if e, ok := currentOrDeleted(row).(*configentry.Entry); ok {
 			for i := range changes {
 				changes[i].Authors = authors[entryKey{e.Kind, configentry.Service{Name: tenancy.Fold(e.Name), Scope: e.Scope}}]
@@ -81,11 +84,13 @@ func (h *History) Observe(index uint64, at time.Time, rows memdb.Changes) {
 		}
 		found = append(found, changes...)
 	}
-	found = slices.DeleteFunc(found, func(c Change) bool { return max(len(c.service), len(c.Node)) > maxKey || c.scope.IsImported() })
+	found = slices.DeleteFunc(found, func(c Change) bool {
+		return max(len(c.service), len(c.Node), len(c.Instance)) > maxKey || c.scope.IsImported()
+	})
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if len(rows) == 0 { // a snapshot was restored
-		h.since, h.last, h.next = time.Time{}, nil, 0
+		h.since, h.last, h.next, h.starting = time.Time{}, nil, 0, nil
 		return
 	}
 	if h.since.IsZero() {
@@ -124,17 +129,12 @@ func authorsOf(rows memdb.Changes) map[entryKey][]acl.Author {
 	return authors
 }
 
-func changesOf(row memdb.Change) []Change {
+func (h *History) changesOf(row memdb.Change) []Change {
 	switch it := currentOrDeleted(row).(type) {
 	case *catalog.Instance:
 		return instanceChanges(row, it)
 	case *catalog.Check:
-		was, _ := row.Before.(*catalog.Check)
-		now, _ := row.After.(*catalog.Check)
-		if was == nil && it.Status != catalog.Critical || now == nil || was != nil && was.Status == now.Status {
-			return nil // new checks without a failure and deleted checks are not reported
-		}
-		return []Change{{Kind: "check", Name: it.Name, Node: it.Node, Now: it.Status, service: tenancy.Fold(it.ServiceName), scope: it.Scope, repeated: it.Type == "alias"}}
+		return h.checkChanges(row, it)
 	case *configentry.Entry:
 		if it.ServiceIntentions != nil {
 			return intentionChanges(row, it)

@@ -60,8 +60,12 @@ func TestChanges_OfAService(t *testing.T) {
 	w, a := newAPI(t)
 	w.Propose(register("web", "web-1", "critical"))
 	w.Propose(register("other", "other-1", "critical"))
-	w.Propose(register("web", "web-1", "passing"))
-	w.Propose(register("web", "web-1", "passing"))
+	for _, status := range []string{"passing", "critical", "passing", "passing"} { // the first success is a part of the start
+		w.Propose(register("web", "web-1", status))
+	}
+	stopping := register("web", "web-1", "critical")
+	stopping.Checks[0].Output = "ECS is shutting down the task" + catalog.StoppingSince + "2030-01-02T03:04:05Z"
+	w.Propose(stopping)
 	w.Propose(intentions("web", "shop", "allow", "jobs", "deny"))
 	w.Propose(intentions("web", "shop", "deny", "jobs", "deny"))
 	w.Propose(intentions("*", "db", "deny"))
