@@ -19,7 +19,7 @@ dev-docker: ## the images for this machine, and lictor dev with containers of th
 	build/dist linux/$$(go env GOARCH)
 	for image in dist/*.image.tar; do $(SUDO) docker load --input "$$image" || exit 1; done
 	go build -o bin/ ./cmd/lictor
-	$(SUDO) bin/lictor dev -docker -tour=false
+	$(SUDO) bin/lictor dev -docker
 
 test: ## all but the long tests
 	go test ./...

@@ -20,23 +20,24 @@ import (
 // Command returns the lictor dev command. ecs returns the consul-ecs command.
 func Command(ecs func() *command.Command) *command.Command {
 	opts := Options{ECS: ecs}
-	var tour bool
+	var tour, tourSet bool
 	return &command.Command{
 		Name:  "dev",
 		Short: "Run a complete local cluster and mesh on this machine",
 		Long: `Starts a local AWS and a cluster of servers with mutual TLS, encrypted gossip and
-ACLs in default deny, and prints the web UI's URL and a token. A tour then sets up ACLs
-as in Consul's guide for ECS, and runs three ECS tasks from start to stop: web and api
-with the sidecar, and shop with a client agent.
+ACLs in default deny. It sets up ACLs as in Consul's guide for ECS, and starts three ECS
+tasks: web and api with the sidecar, and shop with a client agent. web and shop keep
+calling api. Then it prints the web UI's URL, a token, and how to break and repair api.
+
+With -once or -tour, a tour first runs these tasks from start to stop:
 
   definition  lictor task-definition adds the sidecar to an application
   login       tasks log in with their IAM role; the client agent joins with the CA and the gossip key
   mesh        web calls api through two proxies, subject to intentions, and during a CA root rotation
   shutdown    on SIGTERM, tasks deregister and log out
 
-Each step prints one line with its title, result and duration. After the tour, the tasks
-start again, with three things to try. More are in try.txt, whose path is in the last
-line. You need no AWS account, network access or root.
+Each step prints one line with its title, result and duration. More things to try are in
+try.txt, whose path is in the last line. You need no AWS account, network access or root.
 
 A server that exits, for example after kill -9, restarts after ten seconds. Meanwhile
 the others elect a leader.
@@ -44,8 +45,14 @@ the others elect a leader.
 A change to an intention takes effect within a second. On a busy machine, the tour allows
 up to five seconds and reports the delay.`,
 		Flags: func(fs *flag.FlagSet) {
-			fs.BoolVar(&opts.Once, "once", false, "exit after the tour; the exit code is 0 only if every step succeeded")
-			fs.BoolVar(&tour, "tour", true, "run the tour; with -tour=false, only start the three tasks")
+			fs.BoolVar(&opts.Once, "once", false, "run the tour and exit; the exit code is 0 only if every step succeeded")
+			fs.BoolFunc("tour", "run the tour first; the web UI then shows the failures that it provokes", func(text string) (err error) {
+				tourSet = true
+				if tour, err = strconv.ParseBool(text); err != nil {
+					return errors.New("must be true or false")
+				}
+				return nil
+			})
 			fs.IntVar(&opts.Servers, "servers", 3, "number of servers: 1, 3 or 5")
 			fs.StringVar(&opts.Envoy, "envoy", "",
 				"Envoy executable to use for sidecars instead of the built-in proxy; \"auto\" uses envoy from PATH if it is installed")
@@ -73,7 +80,7 @@ up to five seconds and reports the delay.`,
 			if len(args) > 0 {
 				return errors.New("Should have no non-flag arguments.")
 			}
-			if opts.NoTour = !tour; opts.NoTour && opts.Once {
+			if opts.NoTour = !tour && !opts.Once; opts.Once && tourSet && !tour {
 				return errors.New("-once and -tour=false cannot be combined: -once exits after the tour.")
 			}
 			if len(opts.Tasks) > 0 && (opts.Once || opts.Peer) {

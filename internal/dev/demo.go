@@ -14,17 +14,20 @@ import (
 	"os/signal"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/shellquote"
+	"github.com/lictor/lictor/internal/model/demo"
 )
 
 // demoService is the application of lictor dev. Requests for / get a response, requests for /NAME are forwarded to the
 // upstream NAME.
 type demoService struct {
-	name, upstream string
+	name, upstream, faultFile string
+	requests                  atomic.Uint64 // with the fault demo.Errors
 }
 
 // Service returns the lictor demo-service command.
@@ -37,6 +40,8 @@ func Service() *command.Command {
 			fs.StringVar(&s.name, "name", "demo-service", "service name to put in responses")
 			fs.StringVar(&sick, "healthy-unless", "",
 				"run as a health check: succeed if the service at ADDRESS responds and this `file` does not exist")
+			fs.StringVar(&s.faultFile, "fault-file", "",
+				"`file` to read for each request: with \"errors\" every third one fails, with \"hang\" none gets a response")
 			fs.StringVar(&s.upstream, "upstream", "", "upstream as `NAME=ADDRESS`; requests for /NAME are forwarded to it")
 		},
 		Run: func(ctx context.Context, _ *command.Env, args []string) error {
@@ -74,9 +79,22 @@ func healthy(ctx context.Context, address, sick string) error {
 	return conn.Close()
 }
 
+func (s *demoService) respond(w http.ResponseWriter, r *http.Request) {
+	text, _ := os.ReadFile(s.faultFile) // without the file there is no fault
+	switch fault := strings.TrimSpace(string(text)); {
+	case fault == demo.Hang:
+		<-r.Context().Done()
+		panic(http.ErrAbortHandler) // a return would send an empty 200
+	case fault == demo.Errors && s.requests.Add(1)%3 == 0:
+		http.Error(w, s.name+" fails on purpose.", http.StatusServiceUnavailable)
+	default:
+		fmt.Fprintf(w, "Hello from %s.\n", s.name)
+	}
+}
+
 func (s *demoService) handler() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintf(w, "Hello from %s.\n", s.name) })
+	mux.HandleFunc("/", s.respond)
 	if name, address, ok := strings.Cut(s.upstream, "="); ok {
 		mux.HandleFunc("/"+name, func(w http.ResponseWriter, r *http.Request) {
 			answer, err := call(r.Context(), newCaller(false), "http://"+address)

@@ -39,6 +39,27 @@ func TestDemoService_ResponseWithAndWithoutUpstream(t *testing.T) {
 	}
 }
 
+func TestDemoService_Faults(t *testing.T) {
+	s := &service{name: "api", dir: t.TempDir()}
+	server := httptest.NewServer((&demoService{name: s.name, faultFile: s.faultFile()}).handler())
+	defer server.Close()
+	for fault, want := range map[string]int{"errors": 1, "hang": 3, "none": 0, "fire": 0} {
+		s.setFault(fault)
+		caller, failed := newCaller(false), 0
+		if fault == "hang" {
+			caller.Timeout = 50 * time.Millisecond
+		}
+		for range 3 {
+			if _, err := call(t.Context(), caller, server.URL); err != nil {
+				failed++
+			}
+		}
+		if failed != want {
+			t.Errorf("with the fault %s, %d of 3 calls failed, want %d", fault, failed, want)
+		}
+	}
+}
+
 func TestSidecar_ProxyArguments(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "envoy-bootstrap.json")
 	bootstrap := `{"node": {"id": "web-1-sidecar-proxy", "cluster": "web", "metadata": {"namespace": "team-1", "partition": "demo"}}}`

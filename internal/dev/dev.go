@@ -19,6 +19,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/model/demo"
 )
 
 // Options configures lictor dev. The zero value runs all steps on the default ports and then keeps the system running.
@@ -43,7 +44,7 @@ type Options struct {
 // Names of the demo's objects. The demo uses a separate partition, so that users can run the commands of the guides in
 // the default partition without changes.
 const (
-	demoPartition  = "demo"
+	demoPartition  = demo.Partition
 	emptyPartition = "team-a"
 	demoNamespace  = "team-1"
 	account        = "123456789012"
@@ -86,10 +87,11 @@ type world struct {
 	fail        context.CancelCauseFunc // ends the run with an error
 	running     sync.WaitGroup          // one for each server
 	replacing   sync.WaitGroup          // one for each running containerService
+	live        sync.WaitGroup          // the calls of the demo, and watchFault
 	stopServers func()                  // nil before the servers have started
 }
 
-// Run starts the servers, prints the address of the web page with a token, and runs all steps of the tour. Then it keeps
+// Run starts the servers, runs the tour unless opts.NoTour is set, and starts the tasks. Then it keeps
 // the system running until ctx ends, unless opts.Once is set. It returns an error if a step fails, and with opts.Once
 // also if ctx or a server ends before the last step. All processes have ended when it returns.
 func Run(ctx context.Context, opts Options) error {
@@ -125,7 +127,8 @@ func Run(ctx context.Context, opts Options) error {
 	err = w.prepare(ctx)
 	failed := err != nil && ctx.Err() == nil
 	if failed {
-		fmt.Fprintf(opts.Out, "\n%v\n\nThe servers keep running until Ctrl-C.\n", w.explain(ctx, err))
+		fmt.Fprintf(opts.Out, "\n%v\n\nThe servers keep running until Ctrl-C. Their address and token are in %s.\n",
+			w.explain(ctx, err), w.file("env"))
 	}
 	<-ctx.Done()
 	fmt.Fprintln(opts.Out, "\nStopping.")
@@ -182,11 +185,12 @@ func (w *world) makeDir() (remove func(), err error) {
 }
 
 func (w *world) close() {
+	w.fail(nil) // ends the calls, and services do not replace their tasks any more
+	w.live.Wait()
 	if w.peer != nil {
 		w.peer.close()
 	}
 	if w.containers != nil {
-		w.fail(nil) // services do not replace their tasks any more
 		_ = w.containers.Close()
 		w.replacing.Wait()
 		_ = w.network.Close()

@@ -56,6 +56,7 @@ type service struct {
 
 func (s *service) clientToken() string   { return filepath.Join(s.dir, "client-token") }
 func (s *service) serviceToken() string  { return filepath.Join(s.dir, "service-token") }
+func (s *service) faultFile() string     { return filepath.Join(s.dir, "fault") }
 func (s *service) unhealthyFile() string { return filepath.Join(s.dir, "sick") }
 
 // startECS starts the local ECS and creates the secrets for its tasks.
@@ -122,6 +123,8 @@ func (w *world) createDefinition(ctx context.Context, name, namespace, upstream 
 	if upstream != "" {
 		called, _, _ := strings.Cut(upstream, ".")
 		command = append(command, "-upstream", called+"="+s.toUpstream())
+	} else {
+		command = append(command, "-fault-file", s.faultFile())
 	}
 	words, err := json.Marshal(append(command, s.application()))
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/lib/shellquote"
-	"github.com/lictor/lictor/internal/lib/taskdef"
+	"github.com/lictor/lictor/internal/model/demo"
 )
 
 // createTasks prepares the tasks as the tour does, without its checks.
@@ -34,38 +34,16 @@ func (w *world) createTasks(ctx context.Context) error {
 	return w.runPeer(ctx)
 }
 
-// startTasks starts tasks for the user's own trials; they run until lictor dev ends.
-func (w *world) startTasks(ctx context.Context) error {
-	w.report.section("Ready to try")
-	return w.report.do(ctx, step{"start web, api and shop", func(ctx context.Context) (string, error) {
-		all := []*service{w.services[0], w.services[1], w.shop}
-		if err := w.startServices(all...); err != nil {
-			return "", err
-		}
-		for _, s := range all {
-			if err := s.await(ctx, s.name, taskdef.ConditionHealthy); err != nil {
-				return "", err
-			}
-		}
-		for _, caller := range []*service{w.services[0], w.shop} {
-			if _, err := callUntil(ctx, newCaller(false), "http://"+caller.application()+"/api", false); err != nil {
-				return "", err
-			}
-		}
-		return "until Ctrl-C", nil
-	}})
-}
-
-// printAccess prints the address of the web page with a token, as soon as both can be used.
+// printAccess writes the operator's environment. Before the tour or the user's tasks, it prints the web UI's address and a token.
 func (w *world) printAccess() error {
 	if err := w.writeEnv("env", w.terminal()); err != nil {
 		return err
 	}
-	next := "The tour starts now; -tour=false skips it."
+	next := "The tour starts now; the web UI shows the failures that it provokes."
 	if len(w.own) > 0 {
 		next = "Starting your tasks."
 	} else if w.opts.NoTour {
-		next = "Starting three services."
+		return nil // printInstructions has them, when the page has something to show
 	}
 	_, err := fmt.Fprintf(w.opts.Out, access, w.page(), w.management.Reveal(), shellquote.Command(".", w.file("env")), next)
 	return err
@@ -84,7 +62,7 @@ Commands in another terminal:  %s
 %s Ctrl-C stops everything.
 `
 
-// printInstructions prints three commands to try. It writes further commands to a file, and two files with environment variables.
+// printInstructions prints commands to try. It writes further commands to a file, and the environment of a task to another.
 func (w *world) printInstructions() error {
 	t, err := w.startTask("consul-ecs/web")
 	if err != nil {
@@ -138,15 +116,15 @@ The token to log in with: %s
 In another terminal, set up the operator's environment:
   %s
 
-1. List the services in the mesh; web is in its own namespace:
-  consul catalog services
-  consul catalog services -namespace team-1
-2. Have web call api, through both proxies:
+1. Have web call api, through both proxies:
   curl http://%s/api
-3. Delete the intention that allows the call, and call again:
-  consul intention delete team-1/web default/api
+2. Break api with "hang" or "errors". The web UI shows why calls fail:
+  consul kv put ` + demo.FaultKey + ` hang
+3. Repair it:
+  consul kv put ` + demo.FaultKey + ` none
 %s
-More to try, and all addresses: %s
+Ctrl-C stops everything. "lictor dev -once" runs a tour of logins, intentions
+and certificates. More to try, and all addresses: %s
 `
 
 const stopContainer = `4. Stop a container: the task stops, as on ECS, and its service starts a replacement:

@@ -41,13 +41,18 @@ func (w *world) runPeer(ctx context.Context) error {
 		report: w.report, tools: w.tools, aws: w.aws, fail: w.fail,
 	}}
 	w.report.section("A second cluster, " + peerDatacenter + ", as a peer")
-	return w.report.do(ctx,
+	err := w.report.do(ctx,
 		step{"start one server in " + peerDatacenter, w.peer.start},
 		step{"consul peering establish", w.establishPeering},
 		step{"start stock and a gateway in " + peerDatacenter, w.peer.startStock},
 		step{"consul services export", w.exportStock},
 		step{"start cart in dc1, a caller of stock", w.startCart},
 		step{"an intention allows cart from dc1", w.peer.setCartIntention(api.IntentionActionAllow)},
+	)
+	if err != nil || w.opts.NoTour {
+		return err
+	}
+	return w.report.do(ctx,
 		step{"the intention is changed to deny", w.peer.setCartIntention(api.IntentionActionDeny)},
 		step{"allow again", w.peer.setCartIntention(api.IntentionActionAllow)},
 	)
