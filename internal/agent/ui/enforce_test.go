@@ -115,3 +115,30 @@ func TestForms_ShowObservedCalls(t *testing.T) {
 	s.observe("nightly", "api", observed.Allowed)
 	expectText(t, s.post("/ui/intention", url.Values{"source": {"*"}, "destination": {"api"}, "action": {"deny"}}), "nightly → api none")
 }
+
+func TestEnforce_NamesThatFallBack(t *testing.T) {
+	for _, page := range []string{"/ui/enforce", "/ui/review?name=api"} {
+		s := newSite(t)
+		s.logIn(routestest.Management)
+		s.addFallback()
+		expectText(t, s.get("/ui/enforce"), "api audit 0 Deploy it with the mesh")
+		form := url.Values{"do": {"enforce"}}
+		preview := s.post(page, form)
+		if expectPage(t, preview, 409, "end the fallback", "Deploy api with the mesh first", "Let these calls fail"); t.Failed() {
+			return
+		}
+		s.expectAllowed("web", "api", true)
+		form.Set("confirmed", regexp.MustCompile(`name="confirmed" value="(\w+)"`).FindStringSubmatch(preview.Body.String())[1])
+		expectPage(t, s.post(page, form), 303)
+		s.expectAllowed("web", "api", false)
+	}
+}
+
+// addFallback makes the name api fall back in a task of web.
+func (s *site) addFallback() {
+	s.Must("PUT", "/v1/connect/intentions/mode?destination=*", `{"Mode":"audit"}`, nil)
+	s.Must("PUT", "/v1/config",
+		`{"Kind":"proxy-defaults","Name":"global","Names":[{"Name":"api","Port":80,"Service":"api","Fallback":true}]}`, nil)
+	s.Must("PUT", "/v1/catalog/register", `{"Node":"n1","Address":"127.0.0.1","Service":{"Service":"web-sidecar-proxy","Port":20000,
+		"Kind":"connect-proxy","Proxy":{"DestinationServiceName":"web","Config":{"name_ports":[80]}}}}`, nil)
+}

@@ -39,6 +39,8 @@ func TestIntention_Origins(t *testing.T) {
 		"id=peer%3Awest%2Fdefault%2Fweb", "id=sameness-group%3Ashops%2Fdefault%2Fweb")
 	expectPage(t, s.get("/ui/service?name=api"), 200, "web of peer north in sameness group shops", "denied by default",
 		"An intention allows calls from web in sameness group shops")
+	s.registerService("web", "passing")
+	s.registerService("api", "passing")
 	page := s.get("/ui/map")
 	expectCall(t, page, "web", "api", ">denied<")
 	for _, source := range []string{"web of peer west", "web of peer north", "any service of peer west"} {

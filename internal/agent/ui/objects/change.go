@@ -3,6 +3,7 @@ package objects
 import (
 	"fmt"
 	"html/template"
+	"regexp"
 	"strings"
 	"time"
 
@@ -19,11 +20,11 @@ type ChangeHistory struct {
 
 // Change is a change of a service or of a node's check.
 type Change struct {
-	Time                          time.Time
-	Kind, Name, Node, Now         string
-	Service, Namespace, Partition string // in a list for all services
-	Authors                       []*author
-	Difference                    struct {
+	Time                            time.Time
+	Kind, Name, Node, Instance, Now string
+	Service, Namespace, Partition   string // in a list for all services
+	Authors                         []*author
+	Difference                      struct {
 		Fields []struct{ Field, Before, After string }
 		More   int
 	}
@@ -32,6 +33,8 @@ type Change struct {
 	// Subject is the changed service or node in a list for all services, and Link is its page.
 	Subject string `json:"-"`
 	Link    string `json:"-"`
+
+	others int // further instances with the same change
 }
 
 // author is the token that made a change. Without acl:read it has no name.
@@ -69,6 +72,7 @@ func ReadChanges(r *frame.Request, service string, q *api.QueryOptions) (*Change
 	if _, err := r.Client.Raw().Query(path, &found, q); err != nil {
 		return nil, err
 	}
+	found.Changes = mergeInstances(found.Changes)
 	for _, c := range found.Changes {
 		c.Ago = r.Ago(c.Time)
 		for _, a := range c.Authors {
@@ -81,11 +85,35 @@ func ReadChanges(r *frame.Request, service string, q *api.QueryOptions) (*Change
 	return &found, nil
 }
 
+// mergeWindow is the time within which the starts, or the stops, of a service's instances count as one change.
+const mergeWindow = 5 * time.Minute
+
+// mergeInstances turns the registrations and the deregistrations of a rollout into one change each.
+func mergeInstances(all []*Change) (merged []*Change) {
+	newest := map[[3]string]*Change{}
+	for _, c := range all {
+		if key := [3]string{c.Namespace, c.Service, c.Now}; c.Kind == "instance" && c.Now != "changed" {
+			if first := newest[key]; first != nil && first.Time.Sub(c.Time) < mergeWindow {
+				first.others++
+				continue
+			}
+			newest[key] = c
+		}
+		merged = append(merged, c)
+	}
+	return merged
+}
+
+var longID = regexp.MustCompile(`\b([0-9a-f]{8})[0-9a-f]{24}\b`)
+
+// shortenIDs cuts the IDs of ECS tasks in a text to their beginning.
+func shortenIDs(text string) string { return longID.ReplaceAllString(text, "$1") }
+
 // subject returns the changed service or node and the address of its page, "" if it has none.
 func (c *Change) subject(r *frame.Request) (name, link string) {
 	switch c.Service {
 	case "":
-		return c.Node, r.Link("node", "name", c.Node, "partition", c.Partition)
+		return shortenIDs(c.Node), r.Link("node", "name", c.Node, "partition", c.Partition)
 	case "*":
 		return "any service", ""
 	}
@@ -104,19 +132,25 @@ func (c *Change) Status() string {
 }
 
 // Text describes the change.
-func (c *Change) Text() template.HTML { return frame.EscapeText(c.text()) }
+func (c *Change) Text() template.HTML { return frame.EscapeText(shortenIDs(c.text())) }
 
 func (c *Change) text() string {
 	var said map[string]string
 	name := c.Name
 	on, from := " on "+c.Node, " from "+c.Node
-	if strings.Contains(c.Name, c.Node) { // instance IDs of ECS tasks contain the node name
+	if strings.Contains(c.Name, c.Node) || longID.MatchString(c.Name) { // the ID of an ECS task suffices
 		on, from = "", ""
 	}
 	switch c.Kind {
 	case "check":
+		if task := longID.FindString(c.Instance); task != "" {
+			return fmt.Sprintf("“%s” of task %s", c.Name, task)
+		}
 		return fmt.Sprintf("“%s” on %s", c.Name, c.Node)
 	case "instance":
+		if c.others > 0 {
+			return fmt.Sprintf("%d instances were %s", c.others+1, map[string]string{"there": "registered", "gone": "deregistered"}[c.Now])
+		}
 		said = map[string]string{"there": "Instance %s was registered" + on, "gone": "Instance %s was deregistered" + from, "changed": "Instance %s was registered again" + on}
 	case api.ServiceIntentions: // the fields beside the sources
 		return "The service-intentions config entry was changed (fields other than Sources)"

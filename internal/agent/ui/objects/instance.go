@@ -12,6 +12,7 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/ui/frame"
 	"github.com/lictor/lictor/internal/agent/ui/traffic"
+	"github.com/lictor/lictor/internal/lib/shellquote"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/catalog"
 )
@@ -71,7 +72,7 @@ func instancesOf(r *frame.Request, service string, entries []*api.ServiceEntry, 
 		all[n] = i
 	}
 	slices.SortStableFunc(all, func(a, b *instance) int {
-		return cmp.Or(statusRank(a.Checks)-statusRank(b.Checks), len(b.Findings)-len(a.Findings))
+		return cmp.Or(statusRank(a.Checks)-statusRank(b.Checks), len(b.Findings)-len(a.Findings), compareNames(a.Name(), b.Name()))
 	})
 	return all
 }
@@ -116,8 +117,9 @@ func (i *instance) Figures() traffic.Figures { return traffic.FiguresOf(i.Detail
 // instancePage is the data of instance.html.
 type instancePage struct {
 	*instance
-	Upstreams   []upstream
-	Identifiers []property
+	Upstreams    []upstream
+	Identifiers  []property
+	EnvoyCommand string // "" unless the instance is a task with Envoy
 }
 
 func showInstance(r *frame.Request) (any, error) {
@@ -140,6 +142,11 @@ func showInstance(r *frame.Request) (any, error) {
 	}
 	p := instancePage{instance: instancesOf(r, service, entries, details)[0], Identifiers: []property{{"Instance ID", id}}}
 	r.Title = service + " · " + p.Name()
+	if p.Details.Proxy == callstats.EnvoyProxy && p.Service.Meta["task-id"] != "" {
+		scope := traffic.Key(p.Service.Partition, p.Service.Namespace, service)
+		p.EnvoyCommand = shellquote.Command("consul", "troubleshoot", "envoy",
+			"-partition", scope.Partition, "-namespace", scope.Namespace, "--", service, p.Name())
+	}
 	p.Upstreams = upstreams(r, slices.DeleteFunc(proxies, func(e *api.ServiceEntry) bool {
 		return e.Node.Node != node || e.Service.Proxy == nil || e.Service.Proxy.DestinationServiceID != id && e.Service.ID != id
 	}), details.Problems)

@@ -17,14 +17,15 @@ import (
 )
 
 var intentions = kind{
-	singular: "intention", plural: "intentions", group: "Mesh", columns: []string{"Source and destination", "Action", "Precedence", "Description"},
+	singular: "intention", plural: "intentions", group: "Mesh", annotate: addLastUse,
+	columns: []string{"Source and destination", "Action", lastUseColumn: "Last used", "Precedence", "Description"},
 	list: func(r *frame.Request) ([]row, error) {
 		all, meta, err := r.Client.Connect().Intentions(r.Follow())
 		if err == nil && meta.ResultsFilteredByACLs {
 			r.Rules = ReadRules
 		}
 		return rowsOf(all, func(i *api.Intention) row {
-			return row{intentionID(i), []string{intentionName(r, i), action(i), strconv.Itoa(i.Precedence), i.Description}}
+			return row{intentionID(i), []string{intentionName(r, i), action(i), "", strconv.Itoa(i.Precedence), i.Description}}
 		}), err
 	},
 	read:  readIntention,
@@ -135,7 +136,7 @@ func readIntention(r *frame.Request, id string) (*object, error) {
 		t.Name, t.Index = from+" → "+to, i.ModifyIndex
 		t.Properties = []property{{"Source", from}, {"Destination", to},
 			{"Precedence", strconv.Itoa(i.Precedence) + " of 9; if several intentions match, the one with the highest precedence applies"},
-			{"Changed", formatTime(&i.UpdatedAt)}}
+			{"Changed", formatTime(&i.UpdatedAt)}, {"Last used", readLastUse(r).describe(r, intentionID(i))}}
 	}
 	if len(i.Permissions) > 0 {
 		t.Requests = requestRules(i)

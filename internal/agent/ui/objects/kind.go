@@ -20,6 +20,8 @@ type kind struct {
 	list func(*frame.Request) ([]row, error)
 	// listPart returns one page of the list, for kinds with too many objects to read all. It replaces list.
 	listPart func(*frame.Request) (*list[row], error)
+	// annotate fills in the cells that are too expensive for the search, and returns a note about them. It may be nil.
+	annotate func(*frame.Request, []row) string
 	// read returns the object with an ID, nil if there is none. An empty ID returns the defaults of a new object.
 	read func(r *frame.Request, id string) (*object, error)
 	// write stores the object in the form and returns its ID.
@@ -83,6 +85,7 @@ func (k *kind) pages() []frame.Page {
 type objectList struct {
 	*list[row]
 	Kind *kindNames
+	Note string
 }
 
 // kindNames are the names of a kind for templates.
@@ -97,7 +100,11 @@ func (k *kind) names() *kindNames {
 
 func (k *kind) showList(r *frame.Request) (any, error) {
 	rows, err := k.rows(r)
-	return objectList{rows, k.names()}, err
+	l := objectList{list: rows, Kind: k.names()}
+	if err == nil && k.annotate != nil && len(rows.Rows) > 0 {
+		l.Note = k.annotate(r, rows.Rows)
+	}
+	return l, err
 }
 
 // rows returns the requested page of the list.
@@ -106,7 +113,13 @@ func (k *kind) rows(r *frame.Request) (*list[row], error) {
 		return k.listPart(r)
 	}
 	rows, err := k.list(r)
-	return paginate(r, rows, row.text), err
+	return paginate(r, sortRows(rows), row.text), err
+}
+
+// sortRows sorts rows by their cells, from left to right.
+func sortRows(rows []row) []row {
+	slices.SortStableFunc(rows, func(a, b row) int { return slices.CompareFunc(a.Cells, b.Cells, compareNames) })
+	return rows
 }
 
 // objectPage is the data of object.html.

@@ -1,6 +1,7 @@
 package objects
 
 import (
+	"cmp"
 	"net/url"
 	"strconv"
 	"strings"
@@ -21,6 +22,19 @@ type list[T any] struct {
 	// Before and After are the addresses of the previous and the next page, "" for none. First is the address of the
 	// first page; it is set if the address of the previous page is unknown.
 	First, Before, After string
+	Tabs                 []tab // the parts of a list that is divided
+}
+
+// tab is a link to a part of a list.
+type tab struct {
+	Name, Link string
+	Count      int
+	Current    bool
+}
+
+// compareNames orders names alphabetically, ignoring case.
+func compareNames(a, b string) int {
+	return cmp.Or(cmp.Compare(strings.ToLower(a), strings.ToLower(b)), cmp.Compare(a, b))
 }
 
 // To returns the number of the last row.

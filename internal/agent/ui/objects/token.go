@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"maps"
-	"net/url"
 	"path"
 	"slices"
 	"strings"
@@ -17,7 +16,7 @@ import (
 )
 
 var tokens = kind{
-	singular: "token", plural: "tokens", group: "Access", columns: []string{"Token", "Grants", "Expires"},
+	singular: "token", plural: "tokens", group: "Access", columns: []string{"Token", "Grants", "Created", "Expires"},
 	listPart: listTokens,
 	read: func(r *frame.Request, id string) (*object, error) {
 		t := &api.ACLToken{}
@@ -57,16 +56,6 @@ var tokens = kind{
 		_, err := r.Client.ACL().TokenDelete(id, nil)
 		return err
 	},
-}
-
-// listTokens returns one page of the tokens. Every ECS task may have a token, so there can be too many to read all.
-func listTokens(r *frame.Request) (*list[row], error) {
-	return paginateQuery(r, "/v1/acl/tokens", url.Values{}, func(t api.ACLTokenListEntry) (row, string) {
-		one := row{t.AccessorID, []string{
-			tokenName(t.Description, t.AccessorID), describeGrants(t.Policies, t.Roles, t.ServiceIdentities, t.NodeIdentities, t.TemplatedPolicies), formatTime(t.ExpirationTime),
-		}}
-		return one, one.text() + " " + t.Description
-	})
 }
 
 func writeToken(r *frame.Request, id string) (string, error) {
@@ -115,16 +104,24 @@ func showSecret(r *frame.Request, id string) error {
 	return nil
 }
 
+// loginMeta returns the metadata in the description of a token from a login, nil for other tokens.
+func loginMeta(description string) (meta map[string]string) {
+	if text, ok := strings.CutPrefix(description, "token created via login: "); !ok || json.Unmarshal([]byte(text), &meta) != nil {
+		return nil
+	}
+	return meta
+}
+
 func tokenName(description, accessor string) string {
-	var meta map[string]string
-	if text, made := strings.CutPrefix(description, "token created via login: "); !made || json.Unmarshal([]byte(text), &meta) != nil {
+	meta := loginMeta(description)
+	if meta == nil {
 		return cmp.Or(description, accessor)
 	}
 	name := "Login"
 	for _, key := range slices.Sorted(maps.Keys(meta)) {
 		name += ", " + path.Base(key) + " " + path.Base(meta[key]) // of an ARN or a path, the last element differs
 	}
-	return name
+	return shortenIDs(name)
 }
 
 // formatTime formats a time, "" for none.

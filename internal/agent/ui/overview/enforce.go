@@ -81,8 +81,9 @@ type enforcementPage struct {
 type enforcementRow struct {
 	Name             string
 	Audit            bool
-	Callers, Missing int // Missing are callers without an intention
-	AtRisk           int // callers whose calls enforcing would deny, or may deny
+	Callers, Missing int    // Missing are callers without an intention
+	AtRisk           int    // callers whose calls enforcing would deny, or may deny
+	Obstacle         string // what to do first about calls that bypass the mesh
 }
 
 // rank orders services by the step that they are at.
@@ -135,6 +136,12 @@ func showEnforcement(r *frame.Request) (any, error) {
 	for _, c := range p.added() {
 		rowOf(c.Destination.Name).Missing++
 	}
+	for _, path := range p.OldPaths {
+		rowOf(path.Destination.Name).Obstacle = "Redeploy the callers that may bypass the mesh"
+	}
+	for _, s := range p.FallingBack {
+		rowOf(s.Name).Obstacle = "Deploy it with the mesh: its names fall back"
+	}
 	p.Rows = slices.SortedFunc(maps.Values(rows), func(a, b *enforcementRow) int {
 		return cmp.Or(a.rank()-b.rank(), cmp.Compare(a.Name, b.Name))
 	})
@@ -172,7 +179,7 @@ func setMode(r *frame.Request, destination configentry.Service) error {
 	var err error
 	switch mode {
 	case configentry.Enforce:
-		preview, err = traffic.ReadPreview(r, "", fullName(destination), string(mode))
+		preview, err = traffic.ReadEnforcement(r, fullName(destination))
 	case configentry.Audit:
 		preview, err = traffic.ReadDenials(r, fullName(destination))
 	default:

@@ -156,6 +156,7 @@ type mapPage struct {
 	All            int    // number of rows without the limit
 	Service, Group string // selected service or group, "" for all
 	Grouped        bool
+	Removed        int // number of services that are left out, because they have no instances
 	Silent         []string
 	Find           string // search text
 	Found          []*box // services with the search text in their name
@@ -193,6 +194,9 @@ func showMap(r *frame.Request) (any, error) {
 	}
 	m := &mapPage{Group: r.Get("group"), Grouped: len(found.Groups) > 0, Silent: found.Silent, Find: strings.TrimSpace(r.Get("find")), boxes: map[string]*box{}}
 	m.findings, _ = traffic.ReadFindings(r) // the map works without them, as with servers of an earlier release
+	if r.Get("removed") == "" {
+		m.Removed = m.dropRemoved(r, &found)
+	}
 	if name := r.Get("service"); name != "" {
 		m.Service = name
 		if s, ok := parseServiceName(name); ok {
@@ -307,7 +311,7 @@ func (m *mapPage) service(r *frame.Request, s configentry.Service) *box {
 
 // mapLink returns the address of another part of the map.
 func mapLink(r *frame.Request, pairs ...any) string {
-	return r.Link("map", append(pairs, "all", r.Get("all"))...)
+	return r.Link("map", append(pairs, "all", r.Get("all"), "removed", r.Get("removed"))...)
 }
 
 func serviceID(s configentry.Service) string { return "service:" + strings.ToLower(fullName(s)) }

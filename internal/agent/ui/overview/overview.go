@@ -13,7 +13,7 @@ var templates embed.FS
 
 // Pages of this package.
 var Pages = frame.Set{Templates: templates, Pages: []frame.Page{
-	{Path: "", Title: "Overview", Group: "Mesh", Show: showStart, Shared: true},
+	{Path: "", Title: "Overview", Group: "Mesh", Show: showStart, Do: changeFault, Shared: true},
 	{Path: "map", Title: "Map", Group: "Mesh", Show: showMap, Shared: true},
 	{Path: "call", Title: "Calls", Parent: "map", Show: showCall, Do: changeCall},
 	{Path: "refused", Title: "Refused login", Show: showRefused, Do: addRule},

@@ -28,6 +28,7 @@ type startPage struct {
 	Traffic     *traffic.History
 	NoTraffic   string // reason why Traffic is missing
 
+	Fault   string   // of the demo of lictor dev, "" elsewhere
 	Audited []string // names of the destinations in audit mode
 
 	Problems   []*problems // kinds with problems
@@ -234,6 +235,7 @@ func showStart(r *frame.Request) (any, error) {
 			return err
 		},
 		func() error { p.Audited = readAudited(r); return nil },
+		func() error { p.Fault = readFault(r); return nil },
 		func() error { p.Others = findOthers(r); return nil },
 	}
 	errs := make([]error, len(parts))

@@ -22,6 +22,8 @@ type Preview struct {
 	Gaps    observed.Gaps
 	Unknown string   `json:"-"` // reason why the calls are not known
 	Denials []string `json:"-"` // what audit mode would suspend, in place of Calls
+	// Bypass has the fallbacks and the old paths: calls that no proxy observes, and that enforcing may break.
+	Bypass observed.Coverage `json:"-"`
 }
 
 // DeniedCall is a pair of services in a Preview.
@@ -39,6 +41,19 @@ func ReadPreview(r *frame.Request, source, destination, action string) (*Preview
 	p := &Preview{}
 	query := url.Values{"source": {source}, "destination": {destination}, "action": {action}}
 	_, err := r.Client.Raw().Query("/v1/connect/intentions/preview", p, frame.WithQuery(r.Once(), query))
+	return p.orUnknown(err)
+}
+
+// ReadEnforcement returns the calls that the end of a destination's audit mode would deny, or break by ending a fallback.
+func ReadEnforcement(r *frame.Request, destination string) (*Preview, error) {
+	p, err := ReadPreview(r, "", destination, "enforce")
+	if err != nil || p.Unknown != "" {
+		return p, err
+	}
+	var coverage observed.Coverage
+	q := frame.NeedsLeader(frame.WithQuery(r.Once(), url.Values{"destination": {destination}}))
+	_, err = r.Client.Raw().Query("/v1/connect/intentions/observed", &coverage, q)
+	p.Bypass = observed.Coverage{FallingBack: coverage.FallingBack, OldPaths: coverage.OldPaths}
 	return p.orUnknown(err)
 }
 
@@ -65,7 +80,10 @@ func (p *Preview) orUnknown(err error) (*Preview, error) {
 
 // Key identifies the calls, so that a confirmation does not cover calls that the user has not seen.
 func (p *Preview) Key() string {
-	text := fmt.Sprintf("%t%q", p.Hidden, p.Denials)
+	text := fmt.Sprintf("%t%q%q", p.Hidden, p.Denials, p.Bypass.FallingBack)
+	for _, path := range p.Bypass.OldPaths {
+		text += fmt.Sprintf("old path %q %q", path.Source, path.Destination)
+	}
 	for _, c := range p.Calls {
 		text += fmt.Sprintf("%q %q", KeyOf(c.Source), KeyOf(c.Destination))
 	}
@@ -76,11 +94,14 @@ func (p *Preview) Key() string {
 // the form again with a confirmation.
 func (p *Preview) Confirm(r *frame.Request) error {
 	known := len(p.Calls) > 0 || p.Hidden || len(p.Denials) > 0
-	if !known && len(p.Silent)+len(p.Gaps) == 0 && p.Unknown == "" || r.PostForm.Get("confirmed") == p.Key() {
+	if !known && len(p.Silent)+len(p.Gaps)+len(p.Bypass.Warnings()) == 0 && p.Unknown == "" || r.PostForm.Get("confirmed") == p.Key() {
 		return nil
 	}
 	if r.Preview = p; len(p.Denials) > 0 {
 		return frame.Conflict("Nothing was changed yet: audit mode would let through the calls that these rules deny.")
+	}
+	if len(p.Bypass.FallingBack) > 0 {
+		return frame.Conflict("Nothing was changed yet: this would end the fallback of names to their earlier addresses.")
 	}
 	if known {
 		return frame.Conflict("Nothing was changed yet: this would deny calls that work now.")
