@@ -64,6 +64,7 @@ type world struct {
 	tools      tools
 	envoy      bool // the sidecars are Envoy, not the built-in proxy
 	aws        *awslocal.Server
+	rootsEnv   []string // from createRoots
 	tasks      *taskrun.Runner
 	containers *taskrun.Runner // nil without Docker
 	network    *taskrun.Network

@@ -36,7 +36,7 @@ func (w *world) createTasks(ctx context.Context) error {
 
 // printAccess writes the operator's environment. Before the tour or the user's tasks, it prints the web UI's address and a token.
 func (w *world) printAccess() error {
-	if err := w.writeEnv("env", w.terminal()); err != nil {
+	if err := w.writeEnv("env", append(w.terminal(), w.rootsEnv...)); err != nil {
 		return err
 	}
 	next := "The tour starts now; the web UI shows the failures that it provokes."

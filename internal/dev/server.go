@@ -105,7 +105,7 @@ func (w *world) startServers(ctx context.Context) (string, error) {
 // runServer restarts the server, for trials of a failover; with -once a later end is an error.
 func (w *world) runServer(ctx context.Context, n *node, started chan<- error) {
 	start := func() (*agentproc.Process, error) {
-		return w.tools.startAgent(ctx, w.logOf(n), w.awsEndpoints(), "-config-file", w.filesOf(n).Config)
+		return w.tools.startAgent(ctx, w.logOf(n), w.serverEnv(), "-config-file", w.filesOf(n).Config)
 	}
 	process, err := start()
 	started <- err

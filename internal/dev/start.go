@@ -52,6 +52,7 @@ func (w *world) startAWS(ctx context.Context) (string, error) {
 	if w.aws, err = awslocal.New(fixture, awslocal.Options{}); err != nil {
 		return "", err
 	}
+	w.rootsEnv = w.createRoots()
 	if err := w.aws.Start(context.WithoutCancel(ctx), "127.0.0.1:0"); err != nil {
 		return "", err
 	}
