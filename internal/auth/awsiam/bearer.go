@@ -1,6 +1,7 @@
 package awsiam
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -33,6 +34,7 @@ type BearerInput struct {
 	Region              string
 	STSEndpoint         string // URL to sign and call; "" for the endpoint of the region
 	ServerIDHeaderValue string // signed into the token if set
+	ServerIDHeader      string // name of the header with that value; "" for Consul's
 	IncludeEntity       bool   // include a signed iam:GetRole or iam:GetUser request for the caller
 	AccessKeyID         string
 	SecretAccessKey     logging.Secret
@@ -66,7 +68,7 @@ func NewBearerToken(ctx context.Context, in BearerInput) (logging.Secret, error)
 		return "", errs.Errorf(errs.Invalid, "no AWS credentials found: %w", err)
 	}
 	b := bearerBuilder{creds: creds, region: self.cfg.Region, stsURL: in.STSEndpoint, serverID: in.ServerIDHeaderValue, at: time.Now()}
-	b.kind = kindOf(*self.cfg)
+	b.kind, b.idHeader = kindOf(*self.cfg), in.ServerIDHeader
 	if in.IncludeEntity {
 		if self.principal == nil {
 			if self.principal, err = callerPrincipal(ctx, *self.cfg, in.STSEndpoint); err != nil {
@@ -155,6 +157,7 @@ type bearerBuilder struct {
 	kind     endpointKind
 	stsURL   string     // "" for the endpoint of the region
 	serverID string     // may be empty
+	idHeader string     // "" for serverIDHeader
 	entity   *principal // nil without a GetRole or GetUser request
 	at       time.Time
 }
@@ -175,7 +178,7 @@ func (b bearerBuilder) build(ctx context.Context) (logging.Secret, error) {
 	}
 	extra := http.Header{}
 	if b.serverID != "" {
-		extra.Set(serverIDHeader, b.serverID)
+		extra.Set(cmp.Or(b.idHeader, serverIDHeader), b.serverID)
 	}
 	if b.entity != nil {
 		body := b.entity.request().Encode()
