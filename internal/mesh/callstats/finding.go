@@ -41,6 +41,7 @@ type Finding struct {
 	Entry     configentry.Kind    `json:",omitempty"` // the config entry that needs Envoy
 	Warning   bool                `json:",omitempty"` // no call is known to fail
 	Blocks    bool                `json:",omitempty"` // every call fails
+	Headline  string              // the problem in a few words, without figures
 	What      string              // the problem, as text
 	Remedy    string              // what to do, as text
 	Command   string              `json:",omitempty"` // solves or explains the problem

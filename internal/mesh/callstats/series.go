@@ -122,7 +122,8 @@ type Minute struct {
 type ServiceTraffic struct {
 	configentry.Service
 	Traffic
-	Unmeasured bool `json:",omitempty"` // there were calls that no proxy measures
+	Health     Health `json:",omitempty"` // the worst among its callers; not in a Series
+	Unmeasured bool   `json:",omitempty"` // there were calls that no proxy measures
 }
 
 // Minutes returns the recorded minutes, unordered.
@@ -137,7 +138,9 @@ func (s *Series) Minutes() []Minute {
 		m := Minute{Minute: r.minute, Complete: r.complete}
 		for name, service := range s.services {
 			if service.minutes[slot].Seconds > 0 || service.unmeasured[slot] {
-				m.Services = append(m.Services, ServiceTraffic{name, service.minutes[slot], service.unmeasured[slot]})
+				m.Services = append(m.Services, ServiceTraffic{
+					Service: name, Traffic: service.minutes[slot], Unmeasured: service.unmeasured[slot],
+				})
 			}
 		}
 		minutes = append(minutes, m)

@@ -11,8 +11,11 @@ type Traffic struct {
 	Seconds     float64   `json:",omitempty"` // length of the period
 	Requests    uint64    `json:",omitempty"` // HTTP requests
 	Connections uint64    `json:",omitempty"` // connections with another protocol
-	Errors      uint64    `json:",omitempty"` // requests with status 5xx or without a response, and connections that failed
+	Errors      uint64    `json:",omitempty"` // requests with a server error or without a response, and connections that failed
 	Latency     Latencies `json:",omitzero"`  // requests by latency: up to 1, 5, 10, 25, 50, 100, 250, 500 ms, 1, 2.5, 5, 10 s, more
+	Codes       Codes     `json:",omitzero"`  // errors by status code, or "abandoned", "no response" or "no connection"
+	Waiting     uint64    `json:",omitempty"` // calls that wait for a service that has stopped responding
+	Slow        uint64    `json:",omitempty"` // requests that took much longer than usual
 }
 
 // Latencies counts requests by latency. LatencyBounds has the upper bounds in milliseconds; the last element counts the
@@ -55,6 +58,11 @@ func (t *Traffic) Add(o *Traffic) {
 	t.Requests += o.Requests
 	t.Connections += o.Connections
 	t.Errors += o.Errors
+	t.Waiting += o.Waiting
+	t.Slow += o.Slow
+	for i, n := range o.Codes {
+		t.Codes[i] += n
+	}
 	for i, n := range o.Latency {
 		t.Latency[i] += n
 	}
@@ -76,6 +84,9 @@ func (t *Traffic) until(part float64) Traffic {
 	for i, n := range t.Latency {
 		s.Latency[i] = uint32(scale(uint64(n)))
 	}
+	for i, n := range t.Codes {
+		s.Codes[i] = uint32(scale(uint64(n)))
+	}
 	return s
 }
 
@@ -83,6 +94,9 @@ func (t *Traffic) subtract(o *Traffic) {
 	t.Requests -= o.Requests
 	t.Connections -= o.Connections
 	t.Errors -= o.Errors
+	for i, n := range o.Codes {
+		t.Codes[i] -= n
+	}
 	for i, n := range o.Latency {
 		t.Latency[i] -= n
 	}

@@ -27,6 +27,18 @@ type ServiceFigures struct {
 	Subsets   []GroupFigures       // of the service-resolver; an instance may be in several
 	Upstreams []callstats.Listener // where the service calls its upstreams
 	Problems  []callstats.Finding  // findings about its calls
+
+	Callers []PairFigures     // calls to the service by caller, as the callers' proxies measured them
+	Traffic callstats.Traffic `json:",omitzero"` // the sum of Callers
+	Called  []PairFigures     // calls of the service by upstream
+}
+
+// PairFigures are the calls from or to another service.
+type PairFigures struct {
+	Service configentry.Service // the other service
+	Traffic callstats.Traffic   `json:",omitzero"` // of the last minute
+	Health  callstats.Health    // "healthy", "degraded", "failing" or "not measured"
+	Success *float64            `json:",omitempty"` // share of the calls that succeeded, from 0 to 1; missing if it is not measured
 }
 
 // InstanceFigures are the figures of an instance with a sidecar proxy.
@@ -36,7 +48,8 @@ type InstanceFigures struct {
 	Subsets              []string          `json:",omitempty"` // those that contain the instance
 	Proxy                string            `json:",omitempty"` // "envoy" or "built-in"; "" if the proxy has not reported
 	Healthy              bool              // it may receive calls
-	Traffic              callstats.Traffic `json:",omitzero"` // inbound calls of the last minute
+	Traffic              callstats.Traffic `json:",omitzero"`  // inbound calls of the last minute
+	FailedAttempts       uint64            `json:",omitempty"` // callers' connections and requests without a response, even if retried
 }
 
 // GroupFigures are the figures of a revision or a subset.
@@ -60,6 +73,7 @@ func (e Graph) Instances(ctx context.Context, caller acl.Caller, known *Calls, s
 		}
 		d := e.newDiagnosis(ctx, tx, caller, known)
 		out = d.figures(folded(service))
+		d.addPairs(out, folded(service))
 		out.Problems = d.findings(concerning(service))
 		return tx.LastIndex(state.TableChecks, state.TableConfigEntries), d.err
 	})
@@ -101,6 +115,32 @@ func (d *diagnosis) figures(service configentry.Service) *ServiceFigures {
 	out.Revisions, out.Subsets = sortedGroups(revisions), sortedGroups(subsets)
 	slices.SortStableFunc(out.Revisions, func(a, b GroupFigures) int { return len(a.Name) - len(b.Name) }) // 9 before 10
 	return out
+}
+
+// addPairs adds the callers and upstreams with calls in the last hour, with the permissions of the map.
+func (d *diagnosis) addPairs(out *ServiceFigures, service configentry.Service) {
+	out.Callers, out.Called = []PairFigures{}, []PairFigures{}
+	for i := range d.pairs {
+		p := &d.pairs[i]
+		if folded(p.Destination) == service && d.caller.Allowed(p.Source.Scope, acl.ServiceRead, p.Source.Name) {
+			out.Callers = append(out.Callers, newPairFigures(p.Source, &p.Traffic))
+			out.Traffic.Add(&p.Traffic)
+		}
+		if folded(p.Source) == service && mayReadCalls(d.caller, p.Destination) {
+			out.Called = append(out.Called, newPairFigures(p.Destination, &p.Traffic))
+		}
+	}
+	for _, list := range [][]PairFigures{out.Callers, out.Called} {
+		slices.SortFunc(list, func(a, b PairFigures) int { return a.Service.Compare(b.Service) })
+	}
+}
+
+func newPairFigures(other configentry.Service, t *callstats.Traffic) PairFigures {
+	f := PairFigures{Service: other, Traffic: *t, Health: t.Health()}
+	if share, measured := t.Success(); measured {
+		f.Success = &share
+	}
+	return f
 }
 
 func sortedGroups(groups map[string]*GroupFigures) []GroupFigures {

@@ -54,6 +54,8 @@ type MapCall struct {
 	// Others are the calls of other pairs that a wildcard intention also decides. Each pair is also listed
 	// individually.
 	Others Others `json:",omitzero"`
+	// Health is that of Traffic: "healthy", "degraded", "failing" or "not measured".
+	Health callstats.Health
 
 	requests bool                  // the decision depends on the request
 	rules    []intention.Intention // intentions of the destination
@@ -242,7 +244,7 @@ func (t *destinationRules) indexOf(p *callstats.Pair) int {
 
 // add adds a pair to the map. exact is the index in to of the intention for exactly this pair.
 func (m *mapBuilder) add(f *callstats.Counts, to *destinationRules, exact int) {
-	c := MapCall{Counts: *f, Audit: to.audit, rules: to.rules, exact: exact}
+	c := MapCall{Counts: *f, Health: f.Traffic.Health(), Audit: to.audit, rules: to.rules, exact: exact}
 	toPeer := f.Destination.Peer != "" // whose intentions are not known here: connections that were made are allowed
 	decision := intention.Evaluate(f.Source, f.Destination, to.rules, m.DefaultAllow || toPeer)
 	c.Open, c.requests = decision.Allowed, decision.By != nil && decision.By.ByRequest()

@@ -80,6 +80,7 @@ func sumTraffic(figures []callstats.Counts, partition string, mayRead func(confi
 			services[to] = &callstats.ServiceTraffic{Service: f.Destination}
 		}
 		services[to].Add(&f.Traffic)
+		services[to].Health = services[to].Health.Worse(f.Traffic.Health())
 	}
 	for _, s := range services {
 		out.Services = append(out.Services, *s)
