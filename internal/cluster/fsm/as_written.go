@@ -1,6 +1,9 @@
 package fsm
 
-import "github.com/lictor/lictor/internal/model/acl"
+import (
+	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/model/acl"
+)
 
 // VersionAsWritten is the format version of values returned as written by clients, in addition to the normalized
 // values: ca.Config.Written, acl.Token.ExpirationOffset and tenancy.Partition.DisableGossip. Older servers drop these
@@ -19,11 +22,13 @@ func init() {
 func tokensVersion(tokens ...acl.Token) uint64 {
 	number := uint64(0)
 	for _, t := range tokens {
-		if t.Name != "" {
-			return VersionTokenNames
-		}
-		if t.ExpirationOffset != 0 {
-			number = VersionAsWritten
+		switch {
+		case t.ProvenTask != "":
+			return state.VersionRevocations
+		case t.Name != "":
+			number = VersionTokenNames
+		case t.ExpirationOffset != 0:
+			number = max(number, VersionAsWritten)
 		}
 	}
 	return number

@@ -51,6 +51,11 @@ func (c Register) Apply(tx *state.Tx) error {
 	if err := c.checkScopes(tx); err != nil {
 		return err
 	}
+	if c.Instance != nil {
+		if err := CheckTask(tx, c.Instance.Task()); err != nil {
+			return err
+		}
+	}
 	own := make([]catalog.Check, len(c.Checks))
 	for i, check := range c.Checks {
 		var err error

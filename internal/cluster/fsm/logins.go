@@ -51,6 +51,9 @@ func (c Login) Apply(tx *state.Tx) error {
 	if m == nil || m.CreateIndex != c.MethodIndex {
 		return fmt.Errorf("%w: auth method %q not found", acl.ErrNoSuch, c.Token.AuthMethod)
 	}
+	if err := CheckTask(tx, c.Token.Task()); err != nil {
+		return err
+	}
 	used, err := tx.LoginProof(nil, c.Proof)
 	if err != nil {
 		return err

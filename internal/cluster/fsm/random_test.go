@@ -124,6 +124,7 @@ var generators = map[uint64]func(*random) Command{
 	state.VersionObservedCalls: func(r *random) Command {
 		return observe(meshService("web"), configentry.Service{Name: strings.ToLower(r.name()), Scope: r.scope()}, r.now)
 	},
+	state.VersionRevocations:  func(r *random) Command { return revoke(strings.ToLower(r.name()), r.now) },
 	state.VersionObservedGaps: func(r *random) Command { return gapAt(meshService(strings.ToLower(r.name())), r.now) },
 	70:                        func(r *random) Command { return *r.kvOp(writingVerbs...) },
 	71:                        func(r *random) Command { return r.txn() },

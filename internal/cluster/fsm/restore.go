@@ -12,6 +12,7 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/observed"
 	"github.com/lictor/lictor/internal/model/peering"
+	"github.com/lictor/lictor/internal/model/revocation"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -70,6 +71,8 @@ func rowVersion(row any) uint64 {
 		return CallsObserve{Calls: []observed.Call{*r}}.minVersion()
 	case *observed.Gap:
 		return state.VersionObservedGaps
+	case *revocation.Record:
+		return state.VersionRevocations
 	case *peering.Peering:
 		return PeeringSet{Peering: *r}.minVersion()
 	case *peering.Import:

@@ -36,6 +36,7 @@ type Token struct {
 	Local               bool              // valid in this datacenter only
 	AuthMethod          string            `json:",omitempty"`           // set on tokens from a login
 	AuthMethodNamespace string            `json:",omitempty"`           // namespace of AuthMethod
+	ProvenTask          string            `json:"-" codec:",omitempty"` // ECS task of the login, if AWS proved it; see Task
 	ExpirationTime      *time.Time        `json:",omitempty"`           // absent without an expiry
 	ExpirationOffset    int               `json:"-" codec:",omitempty"` // time zone of the client's ExpirationTime, in seconds east of UTC
 	CreateTime          time.Time         // time of the creation

@@ -29,3 +29,6 @@ func (i *Instance) Label() string {
 	}
 	return "instance " + cmp.Or(i.Proxy.DestinationServiceID, i.ID) + " on " + i.Node
 }
+
+// Task returns the ID of the ECS task in the Meta of an instance, in lower case; "" for none.
+func (s *Service) Task() string { return strings.ToLower(s.Meta["task-id"]) }
