@@ -47,7 +47,7 @@ type serverMesh struct {
 
 func (s *server) openMesh(backend *operation.Backend, intentions *configapi.Intentions) {
 	off := !s.cfg.MeshEnabled()
-	s.roots = &caapi.CARoots{Backend: backend, Off: off}
+	s.roots = &caapi.CARoots{Backend: backend, Datacenter: s.cfg.Datacenter, Off: off}
 	s.mesh = &serverMesh{
 		signs:      &caapi.Leafs{Backend: backend, Providers: ca.BuiltInProviders(), Datacenter: s.cfg.Datacenter, Off: off},
 		authorizes: &configapi.ConnectAuthorizes{Intentions: intentions, Off: off, PeeringOff: !s.cfg.PeeringEnabled},

@@ -22,10 +22,11 @@ import (
 )
 
 // leafKey identifies a cached leaf. All callers for a service share a leaf, except callers with a private key of their
-// own.
+// own, and tokens from logins: their leaves name the task, and are revoked with it.
 type leafKey struct {
 	ca.ServiceID
-	csr string // PEM, for a private key of the caller
+	csr   string // PEM, for a private key of the caller
+	login string // accessor ID of a token from a login
 }
 
 // leafEntry is the cached leaf of a service, guarded by Leafs.mu.
@@ -38,6 +39,7 @@ type leafEntry struct {
 	expires  time.Time // expiry, counted from received
 	lastUsed time.Time
 	callers  int       // number of callers using the entry
+	ofProxy  bool      // a proxy has used the entry
 	signing  bool      // a caller is requesting a new leaf
 	retry    time.Time // earliest time for the next attempt
 	pause    backoff.Backoff
@@ -68,8 +70,8 @@ func (l *Leafs) release(e *leafEntry) {
 	defer l.mu.Unlock()
 	e.callers--
 	e.lastUsed = l.checkClock()
-	if e.callers == 0 && e.id.csr != "" {
-		delete(l.entries, e.id) // a restarted proxy has another key
+	if e.callers == 0 && (e.id.csr != "" || e.id.login != "" && e.ofProxy) {
+		delete(l.entries, e.id) // a restarted proxy has another key or token
 	}
 }
 
@@ -165,6 +167,7 @@ func (l *Leafs) renew(ctx context.Context, e *leafEntry, id leafKey, token loggi
 	if l.roots.active != answer.RootID && (l.roots != before || l.roots.index > answer.Index) {
 		l.scheduleRenewal(e) // the roots have changed in the meantime; restored roots may have a lower index
 	}
+	l.renewRevoked(e) // if that happened during the request
 	return nil
 }
 

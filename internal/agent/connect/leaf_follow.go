@@ -26,9 +26,6 @@ func (l *Leafs) Follow(ctx context.Context, q caapi.LeafRead, use func(caapi.Lea
 				l.release(held)
 			}
 			held = next
-			q.Caller, err = l.Resolve(ctx, q.Token)
-		}
-		if err == nil {
 			leaf, _, _, err = l.Leaf(ctx, q)
 		}
 		switch {
@@ -49,11 +46,18 @@ func (l *Leafs) Follow(ctx context.Context, q caapi.LeafRead, use func(caapi.Lea
 	}
 }
 
-// hold returns the entry for q, which needs a call of release.
-func (l *Leafs) hold(ctx context.Context, q *caapi.LeafRead) (*leafEntry, error) {
+// hold sets q.Caller and returns the entry for q, which needs a call of release.
+func (l *Leafs) hold(ctx context.Context, q *caapi.LeafRead) (e *leafEntry, err error) {
+	if q.Caller, err = l.Resolve(ctx, q.Token); err != nil {
+		return nil, err
+	}
 	id, err := l.key(ctx, q)
 	if err != nil {
 		return nil, err
 	}
-	return l.acquire(id), nil
+	e = l.acquire(id)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	e.ofProxy = true
+	return e, nil
 }

@@ -27,7 +27,7 @@ const (
 )
 
 // Leafs provides the leafs of services to authorized callers. It generates the private keys, which otherwise never
-// leave the agent, and caches each leaf for all callers of a service. Leafs are only signed on request, with the token
+// leave the agent, and caches each leaf by its leafKey. Leafs are only signed on request, with the token
 // of a caller. Set the fields before the first use.
 type Leafs struct {
 	// Sign requests a signature from a server with a caller's token.
@@ -48,6 +48,8 @@ type Leafs struct {
 	rootsKnown chan struct{} // closed when the first roots are received; may be nil
 	checked    time.Time     // last time read from Now
 	entries    map[leafKey]*leafEntry
+
+	generations map[uint64]uint64 // see caapi.CARootList.Generations
 }
 
 // latestRoots describes the last roots received.
@@ -121,7 +123,9 @@ func (l *Leafs) setRoots(list caapi.CARootList, index uint64) {
 		close(l.rootsKnown)
 		l.rootsKnown = nil
 	}
+	l.generations = list.Generations
 	for _, e := range l.entries {
+		l.renewRevoked(e)
 		if e.rootID != list.ActiveRootID {
 			l.scheduleRenewal(e)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/catalog"
 )
 
@@ -84,6 +85,7 @@ type proxyWatch struct {
 	service    string             // service of the watched leaf; "" before the registration
 	stopLeaf   context.CancelFunc // stops watching the leaf; nil at first
 	leaf       proxycfg.Leaf
+	generation uint64             // of leaf
 	leafError  error              // reason for the missing leaf
 	linked     linkedLeafs        // for the services behind a terminating gateway
 	snapshot   *proxycfg.Snapshot // latest snapshot from servers; nil at first
@@ -116,6 +118,7 @@ func (f *proxyWatch) watchLeaf(ctx context.Context, service string) {
 			defer f.mu.Unlock()
 			if ctx.Err() == nil {
 				f.leaf = proxycfg.Leaf{Chain: l.CertPEM, Key: l.PrivateKeyPEM}
+				f.generation = ca.ParseMark(l.SerialNumber).Generation
 				f.send()
 			}
 		})
@@ -143,6 +146,7 @@ func (f *proxyWatch) send() {
 		}
 		now.ConfigIndex = 0 // not to be acknowledged until the gateway can serve all of them
 	}
+	f.awaitRenewal(&now)
 	f.started = true
 	f.onSnapshot(f.memory.Apply(&now))
 	if at := f.memory.NextExpiry(); !at.IsZero() {

@@ -7,6 +7,7 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/configentry"
 )
 
@@ -15,8 +16,9 @@ type linkedLeafs map[configentry.Service]*linkedLeaf
 
 type linkedLeaf struct {
 	proxycfg.Leaf
-	denied bool
-	stop   context.CancelFunc
+	generation uint64
+	denied     bool
+	stop       context.CancelFunc
 }
 
 // watchLinked watches the leafs of all linked services in the latest snapshot, and no others. Denied requests are
@@ -49,6 +51,7 @@ func (f *proxyWatch) watchLinkedLeaf(ctx context.Context, s configentry.Service)
 			f.mu.Lock()
 			defer f.mu.Unlock()
 			l.Leaf = proxycfg.Leaf{Chain: leaf.CertPEM, Key: leaf.PrivateKeyPEM}
+			l.generation = ca.ParseMark(leaf.SerialNumber).Generation
 			if ctx.Err() == nil {
 				f.send()
 			}

@@ -170,6 +170,7 @@ func (a *ProxyStreams) forwardAcks(ctx context.Context, addr string, header http
 		defer cancel()
 		ack := ack
 		ack.ConfigIndex, ack.Rejection = index, rejection
+		ack.Revocations = acks.Revocations() // false once the proxy has a snapshot of an older server, which rejects the field
 		_, err := servers.Call(ctx, a.Servers.Client, addr, http.MethodPost, "/internal/connect/proxy/ack", header, ack, new(bool))
 		response, responded := errors.AsType[*apiclient.ResponseError](err)
 		if responded && (response.Code == http.StatusNotFound || rejection != nil && response.Code == http.StatusBadRequest) {

@@ -103,6 +103,6 @@ func (r *ProxyRequest) proxy(ctx context.Context, c *Call) (proxycfg.Proxy, func
 func receiveAcks(c *Call, acks *proxycfg.Acks) {
 	var ack proxycfg.Ack
 	for c.RecvMsg(&ack) == nil {
-		acks.Set(ack.ConfigIndex)
+		acks.Record(&ack)
 	}
 }

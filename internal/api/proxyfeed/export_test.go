@@ -27,5 +27,5 @@ func (f *Feed) Woken() bool {
 func (e *Proxies) Held() int {
 	e.groupsMu.Lock()
 	defer e.groupsMu.Unlock()
-	return len(e.groups) + e.sharedRules.Len() + e.sharedCallable.Len() + e.sharedChains.Len() + e.sharedUsed.Len()
+	return len(e.groups) + e.sharedRules.Len() + e.sharedCallable.Len() + e.sharedChains.Len() + e.sharedUsed.Len() + e.sharedRevocations.Len()
 }

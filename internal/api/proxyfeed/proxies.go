@@ -58,6 +58,8 @@ type Proxies struct {
 	sharedChains   refcache.Cache[chainKey, *proxyChain]
 	sharedUsed     refcache.Cache[listKey, []proxycfg.Endpoint]
 
+	sharedRevocations refcache.Cache[stateKey, watchedRevocations]
+
 	groupsMu sync.Mutex // guards groups and their numbers of members
 	groups   map[sidecarKey]*sidecarGroup
 }

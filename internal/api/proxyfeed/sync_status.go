@@ -70,6 +70,7 @@ func (e *Proxies) Streams(ctx context.Context) ([]proxycfg.SyncStatus, error) {
 			s := source.registered
 			all = append(all, proxycfg.SyncStatus{
 				Service: s.Identity(), Scope: s.Scope, ID: s.ID, Node: f.node, State: f.syncState(source), Rejection: f.acks.Rejection(),
+				Revocations: f.acks.Revocations(),
 			})
 		}
 	}

@@ -90,6 +90,9 @@ func (v *View) snapshot(registered *catalog.Service) (*proxycfg.Snapshot, error)
 	}
 	v.Kind, v.Locality = registered.Kind, nil
 	v.Source = configentry.Service{Name: registered.Identity(), Scope: registered.Scope}
+	if err := v.addRevocations(s); err != nil {
+		return nil, err
+	}
 	if registered.Locality != nil {
 		location := catalog.Locate(registered.Locality, registered.Meta)
 		v.Locality = &location
@@ -114,7 +117,7 @@ func (v *View) snapshot(registered *catalog.Service) (*proxycfg.Snapshot, error)
 
 // setConfigIndex keeps the index of the last snapshot if it can: a config entry must not wake the proxies that it does not affect.
 func (v *View) setConfigIndex(s *proxycfg.Snapshot) {
-	index := v.tx.LastIndex(state.TableConfigEntries)
+	index := v.tx.LastIndex(state.TableConfigEntries, state.TableRevocations)
 	if v.last != nil {
 		if s.ConfigIndex = v.last.ConfigIndex; s.ConfigIndex == index || s.SameSettings(v.last) {
 			return

@@ -48,6 +48,7 @@ type stream struct {
 	forPeers          bool                            // see xds.Builder.ForPeers
 	forAudit          bool                            // see xds.Builder.ForAudit
 	rtoMax            bool                            // see xds.Builder.RTOMax
+	wasm              bool                            // see xds.Builder.Wasm
 	direct            netip.AddrPort                  // see xds.Builder.Direct
 	current           atomic.Pointer[catalog.Service] // the current registration; nil at first
 	loginExpiry       atomic.Pointer[time.Time]       // see trackExpiry; nil for other tokens
@@ -103,7 +104,7 @@ func (s *stream) serve(first *discovery.DeltaDiscoveryRequest) error {
 func (s *stream) newBuilder(legacyListeners bool) xds.Builder {
 	return xds.Builder{
 		Version: s.version, Internal: s.internalListeners, ForPeers: s.forPeers, ForAudit: s.forAudit, Direct: s.direct,
-		LegacyListeners: legacyListeners, RTOMax: s.rtoMax, Gateway: xdsgateway.Build, Cache: &s.api.cache,
+		LegacyListeners: legacyListeners, RTOMax: s.rtoMax, Wasm: s.wasm, Gateway: xdsgateway.Build, Cache: &s.api.cache,
 	}
 }
 
@@ -223,6 +224,7 @@ func (s *stream) identify(n *core.Node) error {
 	s.forPeers = fields[envoyconfig.PeersKey].GetBoolValue()
 	s.forAudit = fields[envoyconfig.AuditKey].GetBoolValue()
 	s.rtoMax = fields[envoyconfig.RTOMaxKey].GetBoolValue()
+	s.wasm = xds.HasWasm(n)
 	s.direct, _ = netip.ParseAddrPort(fields[envoyconfig.DirectKey].GetStringValue()) // optional
 	own := cmp.Or(s.api.Partition, tenancy.DefaultName)
 	scope, err := tenancy.Parse(cmp.Or(fields["partition"].GetStringValue(), own), fields["namespace"].GetStringValue())
@@ -313,6 +315,7 @@ func (s *stream) build() {
 		s.started = time.Time{}
 	}
 	s.retryWait, s.configIndex = firstRetry, s.snapshot.ConfigIndex
+	s.acks.acks.SetRevocations(s.snapshot.Revocations != nil && s.builder.EnforcesRevocations(s.snapshot.Proxy.Kind))
 	s.delta.update(resources)
 }
 

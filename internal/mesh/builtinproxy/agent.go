@@ -99,6 +99,7 @@ func (p *Proxy) readSnapshots(ctx context.Context, received func()) error {
 			ack := proxycfg.Ack{Service: snapshot.Proxy.Identity(), Scope: snapshot.Proxy.Scope}
 			acknowledging.Go(func() { p.sendAcks(ctx, acks, ack) })
 		}
+		acks.SetRevocations(snapshot.Revocations != nil) // older agents reject the field
 		acks.Set(snapshot.ConfigIndex)
 	}
 }
@@ -107,7 +108,7 @@ func (p *Proxy) readSnapshots(ctx context.Context, received func()) error {
 func (p *Proxy) sendAcks(ctx context.Context, acks *proxycfg.Acks, ack proxycfg.Ack) {
 	if p.cfg.Acknowledge != nil {
 		acks.Forward(ctx, func(index uint64) error {
-			ack.ConfigIndex = index
+			ack.ConfigIndex, ack.Revocations = index, acks.Revocations()
 			return p.cfg.Acknowledge(ctx, ack)
 		})
 	}

@@ -135,6 +135,7 @@ func (p *Proxy) applySnapshot(s *proxycfg.Snapshot) error {
 			p.state.settings = settings
 		}
 	})
+	p.setRevocations(s.Revocations) // after the instances, so that callers continue with the others
 	p.identity.signalReady(p.cfg.Settings.MeshGateway != nil)
 	return nil
 }

@@ -22,6 +22,7 @@ import (
 type identity struct {
 	leaf        atomic.Pointer[leaf]
 	roots       atomic.Pointer[roots]
+	revocations atomic.Pointer[ca.Revocations]
 	importers   atomic.Pointer[map[string]importer]
 	tlsSettings atomic.Pointer[tlsSettings] // of the mesh config entry
 	ready       chan struct{}               // closed once leaf, roots and tlsSettings are set
@@ -33,9 +34,10 @@ type identity struct {
 
 // leaf is the certificate of the local service with the private key. It is immutable.
 type leaf struct {
-	received proxycfg.Leaf
-	cert     tls.Certificate
-	id       ca.ServiceID
+	received   proxycfg.Leaf
+	cert       tls.Certificate
+	id         ca.ServiceID
+	generation uint64 // see ca.Mark
 }
 
 // roots are the roots of the mesh CA with a cache of the certificate chains verified against them. All but the cache is
@@ -94,7 +96,7 @@ func parseLeaf(l proxycfg.Leaf) (*leaf, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &leaf{l, cert, id}, nil
+	return &leaf{l, cert, id, ca.MarkOf(cert.Leaf.SerialNumber).Generation}, nil
 }
 
 func parseRoots(trustDomain string, pem []string) (*roots, error) {
@@ -194,6 +196,9 @@ func (i *identity) clientTLS(want ca.ServiceID, subset, external string) *tls.Co
 		want.TrustDomain = id.TrustDomain // already verified; a cluster that was rebuilt has another trust domain
 		if err == nil && !id.Equal(want) {
 			err = fmt.Errorf("the upstream's certificate identifies %s, expected %s", id.URI(), want.URI())
+		}
+		if err == nil {
+			err = i.checkRevoked(id, &s)
 		}
 		return err
 	}

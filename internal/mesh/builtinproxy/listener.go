@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/backoff"
+	"github.com/lictor/lictor/internal/model/ca"
 )
 
 // listener accepts connections until closed. Fields other than done are used only by the goroutine of Proxy.Run.
@@ -123,6 +124,9 @@ type connections struct {
 type connection struct {
 	source source // the authenticated client of the service; empty before authentication and for connections to an upstream
 	abort  func() // safe to call at any time
+
+	mark     ca.Mark       // in the leaf of source
+	upstream *upstreamConn // nil for connections to the service
 }
 
 // add adds a connection until done is called. After closeAll the connection is aborted.
@@ -150,10 +154,10 @@ func (c *connections) add(conn *connection) (done func()) {
 }
 
 // setSource sets the authenticated source of a connection.
-func (c *connections) setSource(conn *connection, source source) {
+func (c *connections) setSource(conn *connection, source source, mark ca.Mark) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	conn.source = source
+	conn.source, conn.mark = source, mark
 }
 
 // idle returns a channel that is closed once no connection is open.

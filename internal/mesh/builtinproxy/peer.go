@@ -88,6 +88,9 @@ func (i *identity) client(s tls.ConnectionState) (source, error) {
 		}
 	}
 	id, err := i.verify(i.roots.Load(), s.PeerCertificates, x509.ExtKeyUsageClientAuth)
+	if err == nil {
+		err = i.checkRevoked(id, &s)
+	}
 	return source{ServiceID: id}, err
 }
 

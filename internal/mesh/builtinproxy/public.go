@@ -80,7 +80,11 @@ func (in *public) open(ctx context.Context, raw net.Conn, conn *connection) *ope
 		in.logHandshakeError(raw, err)
 		return nil
 	}
-	in.proxy.connections.setSource(conn, source) // before the decision, so that a change of intentions during it closes the connection
+	in.proxy.connections.setSource(conn, source, remote.peerMark()) // before the decisions, so that a change during them closes the connection
+	if source.revoked(in.proxy.identity.revocations.Load(), conn.mark) {
+		remote.abort()
+		return nil
+	}
 	local, err := in.connect(ctx, source, remote.stream.(*tls.Conn).ConnectionState().ServerName)
 	if err != nil {
 		in.log.Info("connection refused", "source", source.URI(), "address", raw.RemoteAddr(), logging.Err, err)

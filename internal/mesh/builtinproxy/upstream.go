@@ -74,13 +74,13 @@ func (u *upstream) serveWithin(ctx context.Context, limit *connectionLimit, conn
 func (u *upstream) serve(ctx context.Context, conn net.Conn, latest func() *upstream) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer u.proxy.connections.add(&connection{abort: func() {
-		cancel()
-		plainConn(conn).abort()
-	}})()
 	remote := &upstreamConn{proxy: u.proxy, latest: latest, connect: func(mode connectMode) (*link, error) {
 		return latest().connect(ctx, mode)
 	}}
+	defer u.proxy.connections.add(&connection{upstream: remote, abort: func() {
+		cancel()
+		plainConn(conn).abort()
+	}})()
 	u.proxy.relayOpened(func() *openConn { return u.open(plainConn(conn), remote) })
 }
 
@@ -128,9 +128,9 @@ func (u *upstream) connect(ctx context.Context, mode connectMode) (*link, error)
 	all = slices.DeleteFunc(all, func(c candidate) bool { return !c.to.remote && slices.Contains(mode.refusals, c.key()) })
 	err := errNoInstance
 	if len(all) > 0 {
-		var l link
+		l := link{generation: u.proxy.identity.leaf.Load().generation}
 		if l.relayConn, l.candidate, err = d.connect(ctx, all); err == nil {
-			l.chunks = netread.New(l.stream)
+			l.chunks, l.mark = netread.New(l.stream), l.peerMark()
 			return &l, nil
 		}
 	}

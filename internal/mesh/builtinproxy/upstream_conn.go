@@ -11,6 +11,7 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/netread"
 	"github.com/lictor/lictor/internal/lib/ownstack"
+	"github.com/lictor/lictor/internal/model/ca"
 )
 
 // upstreamConn is the side of a relayed connection that leads to an upstream. It continues with another instance when no
@@ -47,6 +48,9 @@ type link struct {
 	listedIn  uint64 // the last version of the snapshot that is known to have the instance
 	writeErr  error  // is left to the reader, which may find a refusal
 	unreached bool   // the last request has reached no application
+
+	mark       ca.Mark // in the instance's leaf
+	generation uint64  // of the proxy's own leaf before the handshake
 }
 
 // open connects to the first instance.
@@ -65,6 +69,7 @@ func (c *upstreamConn) open() (*link, error) {
 // begin continues with a link for data that no instance has received. c.mu must be held.
 func (c *upstreamConn) begin(l *link) {
 	c.link, c.refusals, c.unanswered, c.lastData = l, nil, true, c.proxy.cfg.Now()
+	c.abortRevoked() // since the handshake
 	c.replay.begin(func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -168,7 +173,7 @@ func (c *upstreamConn) beforeRequest() error {
 	return nil
 }
 
-// withdrawn reports whether the instance of a link has failed or gets no new connections. c.mu must be held.
+// withdrawn reports whether the instance of a link has failed or gets no new connections, or a leaf is revoked. c.mu must be held.
 func (c *upstreamConn) withdrawn(l *link) bool {
 	if now := c.latest().current.Load(); now.version != l.listedIn {
 		if !now.lists(l.key()) {
@@ -176,7 +181,7 @@ func (c *upstreamConn) withdrawn(l *link) bool {
 		}
 		l.listedIn = now.version
 	}
-	return c.proxy.failures.has(l.key())
+	return c.proxy.failures.has(l.key()) || c.revoked(l)
 }
 
 // reader implements side.
@@ -277,6 +282,7 @@ func (c *upstreamConn) resend(refused *link) error {
 		return err
 	}
 	refused.abort()
+	c.abortRevoked()
 	c.moved(next)
 	go func() { // the instance may respond before it reads all
 		_, err := next.Write(data)

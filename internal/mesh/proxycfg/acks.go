@@ -18,6 +18,7 @@ type Ack struct {
 	Service string `json:",omitempty"` // the service that the proxy represents
 	tenancy.Scope
 	ConfigIndex uint64 // of the configuration that the proxy has applied
+	Revocations bool   `json:",omitempty"` // the proxy enforces the revocations in that configuration
 
 	Rejection *string `json:",omitempty"` // why the proxy has rejected a part of its configuration; "" once it accepts all
 }
@@ -26,6 +27,8 @@ type Ack struct {
 type Acks struct {
 	index   atomic.Uint64
 	changed notify.Signal
+
+	revocations atomic.Bool
 
 	rejection atomic.Pointer[string]
 	// ReadEnvoy returns an envoystate.State as JSON. It is set before the stream is followed, and nil unless the state can be read.
@@ -42,9 +45,10 @@ func (a *Acks) Set(index uint64) {
 // Index returns the last acknowledged index, 0 before the first.
 func (a *Acks) Index() uint64 { return a.index.Load() }
 
-// Forward calls send with the current index and after each change, until ctx is done. It retries after an error.
+// Forward calls send with the current index and after each change, also of Revocations, until ctx is done. It retries after an error.
 func (a *Acks) Forward(ctx context.Context, send func(index uint64) error) {
-	forward(ctx, a, a.Index, send)
+	current := func() Ack { return Ack{ConfigIndex: a.Index(), Revocations: a.Index() != 0 && a.Revocations()} }
+	forward(ctx, a, current, func(ack Ack) error { return send(ack.ConfigIndex) })
 }
 
 // SyncState is whether a proxy has its current configuration.
@@ -65,6 +69,8 @@ type SyncStatus struct {
 	ID    string    `json:",omitempty"` // of the proxy's registration, if it has one
 	Node  string    `json:",omitempty"` // of the registration; empty without node:read, and behind an older client agent
 	State SyncState // stale, disconnected or unknown
+
+	Revocations bool `json:",omitempty"` // the proxy can refuse revoked certificates
 
 	Rejection string `json:",omitempty"` // Envoy's error about the part of its configuration that it runs without
 }

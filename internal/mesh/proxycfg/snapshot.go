@@ -10,6 +10,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/mesh/discoverychain"
 	"github.com/lictor/lictor/internal/mesh/gateway"
+	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -48,6 +49,11 @@ type Snapshot struct {
 	PeerExports []PeerExport `json:",omitempty"`
 	// PeerServers are the destinations of control traffic between clusters, for a mesh gateway.
 	PeerServers []PeerServers `json:",omitempty"`
+
+	// Revocations is nil from servers and through agents of earlier releases.
+	Revocations *ca.Revocations `json:",omitempty"`
+	// Generation is that of the revocation of the proxy's own service, once Leaf is renewed; otherwise 0.
+	Generation uint64 `json:",omitempty"`
 
 	// ConfigIndex is the index of the config entries when more than the endpoints of upstreams last changed. The proxy
 	// acknowledges it, unless it is 0, as from servers of earlier releases.

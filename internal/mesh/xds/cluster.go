@@ -117,6 +117,7 @@ func resolveHostnames(c *cluster.Cluster, d *destination, endpoints *endpoint.Cl
 func (b *Part) upstreamCluster(d *destination, settings *envoyconfig.UpstreamSettings) (*cluster.Cluster, error) {
 	c, err := b.clusterWithoutTLS(d, settings)
 	if err == nil {
+		b.setGeneration(c)
 		c.TransportSocket, err = b.upstreamTLS(d)
 	}
 	if err == nil && d.fallbackSocket != "" {

@@ -58,7 +58,7 @@ func (m *Builder) fillTemplate(t *instanceTemplate, s *proxycfg.Snapshot, from i
 	return true
 }
 
-// shareLeaf returns the secret of a leaf, which all instances of the service have. The chain identifies the key.
+// shareLeaf returns the secret of a leaf, which instances without a login share. The chain identifies the key.
 func (m *Builder) shareLeaf(leaf *proxycfg.Leaf) *resourcePart {
 	work := func() *resourcePart {
 		out := Resources{}

@@ -156,9 +156,10 @@ func (b *Part) checksRequests() bool {
 	return b.protocol() != proxycfg.TCP && b.Config.PublicListener == ""
 }
 
-// secureChain adds mutual TLS and, for TCP, the RBAC filter to a filter chain.
+// secureChain adds mutual TLS, the filter for revocations and, for TCP, the RBAC filter to a filter chain.
 func (b *Part) secureChain(chain *listener.FilterChain) error {
 	var err error
+	b.addRevocationFilter(chain)
 	chain.TransportSocketConnectTimeout = b.HandshakeTimeout()
 	if chain.TransportSocket, err = b.publicTLS(b.protocol()); err != nil || b.checksRequests() {
 		return err

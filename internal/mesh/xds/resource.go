@@ -1,5 +1,5 @@
 // Package xds converts a proxycfg.Snapshot to the resources of Envoy's v3 API, for gateways with package xdsgateway.
-// Conversion is deterministic: equal snapshots result in equal resources and versions. Every message is checked with
+// Conversion is deterministic: equal snapshots result in equal resources and versions (but see addRevocations). Every message is checked with
 // Envoy's validation rules.
 package xds
 
@@ -81,6 +81,8 @@ type Builder struct {
 	LegacyListeners bool
 	// RTOMax is true if the kernel of the proxy has the socket option TCP_RTO_MAX_MS.
 	RTOMax bool
+	// Wasm is the result of HasWasm.
+	Wasm bool
 	// Direct is the address of the local service when the proxy started; it may be invalid. See directCluster.
 	Direct netip.AddrPort
 	// Gateway adds the resources of all kinds of proxies except sidecars. It is xdsgateway.Build, which imports this package.
@@ -158,6 +160,9 @@ func (m *Builder) build(s *proxycfg.Snapshot) (Resources, error) {
 		m.Gateway(b)
 	default:
 		b.Warn(fmt.Errorf("cannot build a proxy of kind %q without Builder.Gateway", s.Proxy.Kind))
+	}
+	if err := b.addRevocations(); err != nil {
+		b.errs = append(b.errs, fmt.Errorf("revocations: %w", err))
 	}
 	if err := b.addCollectorCluster(); err != nil {
 		b.errs = append(b.errs, fmt.Errorf("otel_endpoint: %w", err))

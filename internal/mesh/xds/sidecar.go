@@ -48,6 +48,7 @@ func (b *Part) upstreamPart(
 		now.Endpoints, now.Targets, now.Remote = u.Endpoints, u.Targets, u.Remote
 		now.Fallback, now.Hidden = u.Fallback, u.Hidden
 		input := proxycfg.Snapshot{Datacenter: b.Datacenter, TrustDomain: b.TrustDomain, Mesh: b.Mesh, Upstreams: []proxycfg.Upstream{now}}
+		input.Generation = b.Generation
 		return b.cached(name, input, func(b *Part) error { return make(b, &b.Upstreams[0]) })
 	})
 }

@@ -59,6 +59,7 @@ func (s Signer) SignAgent(ctx context.Context, csr []byte, names AgentNames, now
 // ServiceCSR is a service's signing request with a valid signature.
 type ServiceCSR struct {
 	ID      ServiceID // the requested identity; permissions are checked by the caller
+	Mark    Mark      // set by the signing server
 	request *x509.CertificateRequest
 }
 
@@ -90,7 +91,7 @@ func (id ServiceID) ReadCSR(csr []byte) (ServiceCSR, error) {
 // SignService signs the leaf of a service, with additional hostnames for clients outside the mesh. Of the request only
 // the public key and the identity are used, after verification by the caller.
 func (s Signer) SignService(ctx context.Context, csr ServiceCSR, now time.Time, hosts ...string) (Leaf, error) {
-	return s.sign(ctx, csr.request, &x509.Certificate{URIs: []*url.URL{csr.ID.URI()}, DNSNames: hosts}, now)
+	return s.sign(ctx, csr.request, csr.Mark.addTo(&x509.Certificate{URIs: []*url.URL{csr.ID.URI()}, DNSNames: hosts}), now)
 }
 
 // sign completes a template with names and signs it.
@@ -102,8 +103,10 @@ func (s Signer) sign(ctx context.Context, request *x509.CertificateRequest, temp
 	if now.After(root.NotAfter) {
 		return Leaf{}, errs.New(errs.Unavailable, "the root certificate of the mesh CA has expired: rotate the CA to issue certificates again")
 	}
-	if template.SerialNumber, err = newSerial(); err != nil {
-		return Leaf{}, err
+	if template.SerialNumber == nil {
+		if template.SerialNumber, err = newSerial(); err != nil {
+			return Leaf{}, err
+		}
 	}
 	if template.SubjectKeyId, err = meshKeyID(request.PublicKey); err != nil {
 		return Leaf{}, err

@@ -146,7 +146,7 @@ func (b *builtIn) receiveConfig(ctx context.Context, session *session, token log
 		}
 		snapshot.Leaf.Key = key
 		if b.applySnapshot(snapshot) && snapshot.ConfigIndex != ack.ConfigIndex {
-			ack.ConfigIndex = snapshot.ConfigIndex
+			ack.ConfigIndex, ack.Revocations = snapshot.ConfigIndex, snapshot.Revocations != nil
 			_ = stream.SendMsg(ack) // the next receive has the error
 		}
 	}

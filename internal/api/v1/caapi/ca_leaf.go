@@ -122,6 +122,7 @@ func (e *Leafs) Sign(ctx context.Context, caller acl.Caller, req LeafRequest) (*
 			return nil, err
 		}
 	}
+	csr.Mark = p.mark
 	leaf, err := p.signer.SignService(ctx, csr, e.Time(), p.hosts...)
 	if err != nil {
 		return nil, err
@@ -140,6 +141,7 @@ type leafPermit struct {
 	config *ca.Config
 	index  uint64 // of the roots
 	hosts  []string
+	mark   ca.Mark
 }
 
 func (e *Leafs) permit(ctx context.Context, caller acl.Caller, csr ca.ServiceCSR) (p leafPermit, err error) {
@@ -162,6 +164,10 @@ func (e *Leafs) permit(ctx context.Context, caller acl.Caller, csr ca.ServiceCSR
 		return p, err
 	}
 	p.index = tx.LastIndex(state.TableCARoots)
+	p.mark.Task = ca.TaskKey(caller.Token.Task())
+	if p.mark.Generation, err = tx.LeafGeneration(); err != nil {
+		return p, err
+	}
 	door, _, err := tx.ConfigEntry(nil, configentry.KindIngressGateway, csr.ID.Scope, csr.ID.Service)
 	if err != nil {
 		return p, err

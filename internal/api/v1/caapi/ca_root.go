@@ -19,7 +19,8 @@ import (
 // CARoots shows the roots of the mesh CA.
 type CARoots struct {
 	*operation.Backend
-	Off bool // the service mesh is off, so there is no CA
+	Datacenter string
+	Off        bool // the service mesh is off, so there is no CA
 
 	last atomic.Pointer[shownRoots] // every task polls the roots, and showing them parses their certificates
 }
@@ -35,6 +36,8 @@ type CARootList struct {
 	ActiveRootID string
 	TrustDomain  string
 	Roots        []CARoot
+	// Generations tells agents which cached leaves to renew after a revocation, by a hash of the service's URI.
+	Generations map[uint64]uint64 `json:",omitempty"`
 }
 
 // CARoot is a root without its key.
@@ -64,7 +67,7 @@ func (e *CARoots) List(ctx context.Context, caller acl.Caller, r operation.Read)
 		return list, operation.Meta{}, ca.ErrNoMesh
 	}
 	m, err := e.Block(ctx, caller, r, func(_ acl.Caller, tx *state.Tx, ws memdb.WatchSet) (uint64, error) {
-		index := tx.LastIndex(state.TableCARoots)
+		index := tx.LastIndex(state.TableCARoots, state.TableRevocations)
 		roots, err := tx.CARoots(ws)
 		if err != nil {
 			return 0, err
@@ -78,7 +81,9 @@ func (e *CARoots) List(ctx context.Context, caller acl.Caller, r operation.Read)
 			e.last.Store(last)
 		}
 		list = last.list
-		return index, nil
+		revoked, err := tx.RevokedLeaves(ws, list.TrustDomain, e.Datacenter)
+		list.Generations = revoked.Renewals
+		return index, err
 	})
 	return list, m, err
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/url"
+	"sync/atomic"
 
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/cluster/state"
@@ -21,6 +22,8 @@ type ConnectAuthorizes struct {
 	Intentions *Intentions
 	Off        bool // the service mesh is
 	PeeringOff bool // stored peerings have no effect
+
+	revoked atomic.Pointer[knownRevocations]
 }
 
 // ConnectAuthorize is a connection to the service Target of a scope, with the client's certificate.
@@ -55,7 +58,7 @@ func (c *ConnectAuthorize) Check() (source ca.ServiceID, err error) {
 var errNoIdentifier = errs.New(errs.Invalid, "ClientCertURI not a valid Connect identifier: expected the SPIFFE ID of a service")
 
 // Authorize applies the intentions, or the default policy if none matches. Clients of another trust domain are denied,
-// unless the target is exported to that cluster.
+// unless the target is exported to that cluster, and so are revoked certificates.
 // It needs service:write on the target.
 func (e *ConnectAuthorizes) Authorize(ctx context.Context, caller acl.Caller, c ConnectAuthorize) (*ConnectDecision, error) {
 	source, err := c.Check()
@@ -95,7 +98,39 @@ func (e *ConnectAuthorizes) Authorize(ctx context.Context, caller acl.Caller, c 
 		}
 		return &ConnectDecision{Reason: "The client's certificate belongs to trust domain " + source.TrustDomain + ", not to this cluster's"}, nil
 	}
+	revoked, err := e.revocations(tx, source)
+	if err != nil {
+		return nil, err
+	}
+	if revoked.Covers(source, ca.ParseMark(c.ClientCertSerial)) {
+		return &ConnectDecision{Reason: "The client's certificate is revoked, or its service is and ClientCertSerial is missing"}, nil
+	}
 	return e.evaluateIntentions(tx, configentry.Service{Name: source.Service, Scope: source.Scope}, configentry.Service{Name: c.Target, Scope: c.Scope})
+}
+
+// knownRevocations are the revocations in a datacenter of a trust domain, at an index of a state.
+type knownRevocations struct {
+	key  revocationsKey
+	list *ca.Revocations
+}
+
+type revocationsKey struct {
+	state                   <-chan struct{}
+	index                   uint64
+	trustDomain, datacenter string
+}
+
+// revocations returns the revoked leaves, which it converts only after a change.
+func (e *ConnectAuthorizes) revocations(tx *state.Tx, source ca.ServiceID) (*ca.Revocations, error) {
+	key := revocationsKey{tx.RestoredCh(), tx.LastIndex(state.TableRevocations), source.TrustDomain, source.Datacenter}
+	if last := e.revoked.Load(); last != nil && last.key == key {
+		return last.list, nil
+	}
+	list, err := tx.RevokedLeaves(nil, source.TrustDomain, source.Datacenter)
+	if err == nil {
+		e.revoked.Store(&knownRevocations{key, list})
+	}
+	return list, err
 }
 
 // callerInPeer returns a service of a peered cluster as the source of intentions, nil if the target is not exported there.

@@ -46,7 +46,7 @@ func (a *API) acknowledge(r *httpserver.Request) (any, error) {
 	}
 	acks, open := a.streams.Load(streamKey{ack.Scope, tenancy.Fold(ack.Service), ack.Stream})
 	if open {
-		acks.(*proxycfg.Acks).Set(ack.ConfigIndex)
+		acks.(*proxycfg.Acks).Record(&ack)
 		if ack.Rejection != nil {
 			acks.(*proxycfg.Acks).SetRejection(*ack.Rejection)
 		}
