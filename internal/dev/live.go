@@ -24,6 +24,9 @@ const (
 	liveTimeout  = 2 * time.Second
 )
 
+// firstRequests is the number of reported requests from which the web UI has rates and latencies to show.
+const firstRequests = 10
+
 // startTasks starts tasks with traffic for the user's own trials; they run until lictor dev ends.
 func (w *world) startTasks(ctx context.Context) error {
 	web, called := w.services[0], w.services[1]
@@ -54,8 +57,8 @@ func (w *world) startTasks(ctx context.Context) error {
 			return "and then every 10 s", until(ctx, func(ctx context.Context) error {
 				var sum struct{ Requests uint64 }
 				_, err := client.Raw().Query("/v1/connect/traffic", &sum, new(api.QueryOptions).WithContext(ctx))
-				if err == nil && sum.Requests == 0 {
-					err = errors.New("no proxy has reported a request")
+				if err == nil && sum.Requests < firstRequests {
+					err = fmt.Errorf("the proxies have reported only %d requests", sum.Requests)
 				}
 				return err
 			})

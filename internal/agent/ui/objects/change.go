@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/agent/ui/frame"
+	"github.com/lictor/lictor/internal/model/catalog"
 )
 
 // ChangeHistory is recent changes, the newest first, as returned by /v1/catalog/changes.
@@ -104,10 +105,10 @@ func mergeInstances(all []*Change) (merged []*Change) {
 	return merged
 }
 
-var longID = regexp.MustCompile(`\b([0-9a-f]{8})[0-9a-f]{24}\b`)
+var longID = regexp.MustCompile(`\b[0-9a-f]{32}\b`)
 
 // shortenIDs cuts the IDs of ECS tasks in a text to their beginning.
-func shortenIDs(text string) string { return longID.ReplaceAllString(text, "$1") }
+func shortenIDs(text string) string { return longID.ReplaceAllStringFunc(text, catalog.ShortID) }
 
 // subject returns the changed service or node and the address of its page, "" if it has none.
 func (c *Change) subject(r *frame.Request) (name, link string) {

@@ -67,7 +67,7 @@ func instancesOf(r *frame.Request, service string, entries []*api.ServiceEntry, 
 		i.Findings = d.Problems.OfProxy(i.Details.ProxyID)
 		i.Link = r.Link("instance", "service", service, "node", e.Node.Node, "id", e.Service.ID)
 		if started, err := time.Parse(time.RFC3339, e.Service.Meta[catalog.MetaTaskStarted]); err == nil {
-			i.Age = formatAge(r.Now().Sub(started))
+			i.Age = frame.FormatDuration(r.Now().Sub(started))
 		}
 		all[n] = i
 	}
@@ -77,23 +77,10 @@ func instancesOf(r *frame.Request, service string, entries []*api.ServiceEntry, 
 	return all
 }
 
-func formatAge(d time.Duration) string {
-	switch {
-	case d < 2*time.Hour:
-		return strconv.Itoa(max(0, int(d.Minutes()))) + " min"
-	case d < 48*time.Hour:
-		return strconv.Itoa(int(d.Hours())) + " h"
-	}
-	return strconv.Itoa(int(d.Hours()/24)) + " days"
-}
-
-// shortTaskID is the length of the beginning of a task's ID that names an instance.
-const shortTaskID = 8
-
 // Name returns the beginning of the ID of the ECS task, or else the ID of the instance.
 func (i *instance) Name() string {
 	if task := i.Service.Meta["task-id"]; task != "" {
-		return task[:min(len(task), shortTaskID)]
+		return catalog.ShortID(task)
 	}
 	return i.Service.ID
 }

@@ -36,9 +36,9 @@ func (s *servers) readQuorum(r *frame.Request) error {
 func (p *startPage) addStaleProblems(r *frame.Request, findings traffic.Findings) {
 	if i := p.Servers.problem; i != nil {
 		i.id = "servers-0"
-		p.Problems = append(p.Problems, &problems{Kind: "servers", Count: 1, Items: []*item{i}})
+		p.Problems = append(p.Problems, &problems{Kind: "servers", Title: "Servers", Count: 1, Items: []*item{i}})
 	}
-	calls := &problems{Kind: "calls", Count: len(findings)}
+	calls := &problems{Kind: "calls", Title: "Calls between services", Count: len(findings)}
 	for n, f := range findings {
 		s := f.Subject()
 		calls.Items = append(calls.Items, &item{

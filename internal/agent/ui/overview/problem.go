@@ -16,12 +16,12 @@ import (
 // item is a problem, as returned by /v1/operator/attention.
 type item struct {
 	Severity, What, Remedy, Command string
-	About, Name                     string
+	Headline, About, Name           string
 	Namespace, Partition            string
 	Cause                           callstats.Cause
 	Source                          configentry.Service
 	Times                           int
-	Last                            time.Time
+	Last, Since, Resolved, now      time.Time
 	link, id                        string
 }
 
@@ -31,8 +31,27 @@ func (i *item) ID() string { return i.id }
 // Link returns the address of the page with details, "" for none.
 func (i *item) Link() string { return i.link }
 
-// Text returns the description of the problem.
-func (i *item) Text() template.HTML { return frame.EscapeText(i.What) }
+// Text returns the headline. Servers of an earlier release send only the details.
+func (i *item) Text() template.HTML { return frame.EscapeText(cmp.Or(i.Headline, i.What)) }
+
+// Details returns the text below the headline, "" for none.
+func (i *item) Details() template.HTML {
+	if i.Headline == "" || i.Headline == i.What {
+		return ""
+	}
+	return frame.EscapeText(i.What)
+}
+
+// Period returns since when the problem exists, or how long it lasted; "" if that is unknown.
+func (i *item) Period() string {
+	switch {
+	case i.Since.IsZero():
+		return ""
+	case !i.Resolved.IsZero():
+		return "lasted " + frame.FormatDuration(i.Resolved.Sub(i.Since))
+	}
+	return frame.FormatSince(i.Since, i.now)
+}
 
 // LastTime returns the time of the last refused login, "" for other problems.
 func (i *item) LastTime() string {
@@ -52,42 +71,38 @@ func (i *item) Status() string {
 
 // problems is all problems of one kind.
 type problems struct {
-	Kind  string
-	Count int
-	Items []*item
-	Needs string
+	Kind, Title     string
+	Cluster         bool
+	Count           int
+	Items, Resolved []*item
+	Needs           string
 }
 
-// titles has the title of each kind, in singular and plural.
-var titles = map[string][2]string{
-	"logins":       {"login was refused in the last hour", "different logins were refused in the last hour"},
-	"servers":      {"server has a problem", "servers have problems"},
-	"recoveries":   {"recovery of the servers may have lost writes", "recoveries of the servers may have lost writes"},
-	"calls":        {"problem with calls between services", "problems with calls between services"},
-	"certificates": {"certificate expires soon", "certificates expire soon"},
-	"proxies":      {"task has no working proxy", "tasks have no working proxy"},
-	"checks":       {"check is critical", "checks are critical"},
-	"peerings":     {"peer has a problem", "peers have problems"},
-	"tokens":       {"token expires soon", "tokens expire soon"},
-	"versions":     {"version differs from what most agents run", "versions differ from what most agents run"},
-	"settings":     {"setting needs attention", "settings need attention"},
-	"imports":      {"problem with the import from Consul", "problems with the import from Consul"},
-}
+// Heading returns the title of the kind. Servers of an earlier release send none.
+func (c *problems) Heading() string { return cmp.Or(c.Title, "Problems with "+c.Kind) }
 
-// Title returns the title, without the count.
-func (c *problems) Title() string {
-	if c.Count == 1 {
-		return cmp.Or(titles[c.Kind][0], "problem with "+c.Kind) // newer servers have more kinds
+// Status returns the worst status of the items.
+func (c *problems) Status() string {
+	if slices.ContainsFunc(c.Items, func(i *item) bool { return i.Status() == "critical" }) {
+		return "critical"
 	}
-	return cmp.Or(titles[c.Kind][1], "problems with "+c.Kind)
+	return "warning"
+}
+
+// ofCluster reports whether the problems are the same in every partition.
+func (c *problems) ofCluster() bool {
+	return c.Cluster || c.Title == "" && slices.Contains([]string{"servers", "recoveries", "certificates", "versions"}, c.Kind)
 }
 
 // rank returns the place of the kind on the page: outages are first, since a refused login may be an hour old.
 func (c *problems) rank() int {
-	if slices.Contains([]string{"servers", "recoveries", "calls", "proxies", "checks", "peerings"}, c.Kind) {
-		return 0
+	switch {
+	case c.Status() == "warning":
+		return 2
+	case c.Kind == "logins":
+		return 1
 	}
-	return 1
+	return 0
 }
 
 // visibleItems is the number of items of a kind that are visible before the user opens the rest.
@@ -126,9 +141,6 @@ type otherPartition struct {
 // maxPartitions is the maximum number of other partitions to query.
 const maxPartitions = 20
 
-// partitionKinds has the kinds of problems that belong to a partition, not to the cluster.
-var partitionKinds = []string{"logins", "calls", "proxies", "checks", "peerings", "tokens", "settings", "imports"}
-
 // findOthers returns the other partitions with problems that the token may read.
 func findOthers(r *frame.Request) (found []otherPartition) {
 	all, _, err := r.Client.Partitions().List(r.Context(), nil)
@@ -146,7 +158,7 @@ func findOthers(r *frame.Request) (found []otherPartition) {
 		}
 		one := otherPartition{Name: p.Name, Link: r.Link("", "partition", p.Name, "ns", "")}
 		for _, c := range concerns {
-			if slices.Contains(partitionKinds, c.Kind) {
+			if !c.ofCluster() {
 				one.Count += c.Count
 			}
 		}

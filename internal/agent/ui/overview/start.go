@@ -33,6 +33,7 @@ type startPage struct {
 
 	Problems   []*problems // kinds with problems
 	Denied     []*problems // kinds that the token may not read
+	Resolved   []*item     // in the last day, the newest first
 	Others     []otherPartition
 	NoProblems string // reason why Problems are missing
 }
@@ -251,6 +252,9 @@ func showStart(r *frame.Request) (any, error) {
 	}
 	objects.AddFindings(p.Services.all, findings)
 	p.Services.Instances, p.Services.Services = objects.SumHealth(p.Services.all)
+	if len(p.Requests.Silent) == 0 {
+		p.Traffic.AddCurrent(p.Requests.Traffic)
+	}
 	if p.NoProblems != "" {
 		p.addStaleProblems(r, findings)
 	}
@@ -298,8 +302,9 @@ func (p *startPage) readProblems(r *frame.Request, q *api.QueryOptions) error {
 	}
 	for _, c := range all {
 		for n, i := range c.Items {
-			i.link, i.id = linkTo(r, i), c.Kind+"-"+strconv.Itoa(n)
+			i.link, i.id, i.now = linkTo(r, i), c.Kind+"-"+strconv.Itoa(n), r.Now()
 		}
+		p.Resolved = append(p.Resolved, c.Resolved...)
 		if c.Count > 0 {
 			p.Problems = append(p.Problems, c)
 		}
@@ -307,6 +312,7 @@ func (p *startPage) readProblems(r *frame.Request, q *api.QueryOptions) error {
 			p.Denied = append(p.Denied, c)
 		}
 	}
+	slices.SortStableFunc(p.Resolved, func(a, b *item) int { return b.Resolved.Compare(a.Resolved) })
 	slices.SortStableFunc(p.Problems, func(a, b *problems) int { return cmp.Compare(a.rank(), b.rank()) })
 	return nil
 }

@@ -28,7 +28,17 @@ func ReadHistory(r *frame.Request, service string) (*History, error) {
 	if err != nil {
 		return nil, err
 	}
+	for len(found.Minutes) > 0 && found.Minutes[0] == nil { // the graphs of a new cluster would be almost empty
+		found.Start, found.Minutes = found.Start.Add(time.Minute), found.Minutes[1:]
+	}
 	return &found, nil
+}
+
+// AddCurrent appends the traffic of the last 60 seconds, which the servers have not recorded yet. h may be nil.
+func (h *History) AddCurrent(t callstats.Traffic) {
+	if h != nil && t.Seconds > 0 {
+		h.Minutes = append(h.Minutes, &t)
+	}
 }
 
 // Graph is a value over time. It is drawn with a unit for each minute horizontally, and graphHeight units vertically.
@@ -108,6 +118,9 @@ func (h *History) Gaps() (gaps []Gap) {
 // Times returns the labels of the time axis.
 func (h *History) Times() []string {
 	length := time.Duration(len(h.Minutes)) * time.Minute
+	if length < 10*time.Minute {
+		return []string{clock(h.Start), clock(h.Start.Add(length)) + " UTC"}
+	}
 	return []string{clock(h.Start), clock(h.Start.Add(length / 2)), clock(h.Start.Add(length)) + " UTC"}
 }
 
