@@ -1,6 +1,8 @@
 package ui_test
 
 import (
+	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -39,7 +41,7 @@ func TestFailingCalls_AreShown(t *testing.T) {
 	s.breakShop()
 	const misspelt = "call?source=default/default/support&destination=default/default/ordres"
 	for page, want := range map[string][]string{
-		"":                      {"problems with calls", "Calls to payments fail", "there is no service ordres"},
+		"":                      {"Calls between services", "Calls to payments fail", "there is no service ordres"},
 		"services":              {"payments calls fail 3 passing 80%", "support calls fail"},
 		"map":                   {"payments calls fail", "Why calls fail", "there is no such service"},
 		"service?name=payments": {"Calls to payments fail", "41 2 100% 120/s 49 ms", "42 1 0% 30/s", "canary 1 0% 30/s", "stable 2 100%"},
@@ -56,4 +58,41 @@ func TestFailingCalls_AreShown(t *testing.T) {
 	s.leaderless.Store(true)
 	s.logIn(routestest.Management)
 	expectText(t, s.get("/ui/"), "Calls to payments fail", "Other problems could not be checked")
+}
+
+func TestService_TrafficByCallerAndUpstream(t *testing.T) {
+	s := newSite(t)
+	s.logIn(routestest.Management)
+	s.stopTrafficClock()
+	s.API.Mesh.Intentions.DefaultPolicy = "allow"
+	for _, name := range []string{"web", "batch", "api", "db"} {
+		s.addTask(name, 0, "1")
+	}
+	s.reportTraffic("web", "api", 60000, 0, 5)
+	s.reportTraffic("batch", "api", 600, 48, 5)
+	s.API.Traffic.Calls.History.Add(callstats.Counts{
+		Pair: callstats.Pair{Source: named("api"), Destination: named("db")}, Made: 60, Last: time.Now(),
+		Traffic: callstats.Traffic{Seconds: 60, Connections: 60},
+	})
+	expectText(t, s.get("/ui/service?name=api"),
+		"batch 92%", "503: 6% abandoned: 2%", "web 100%", "db not measured", "503 Service Unavailable 30")
+	// One failing caller makes the service red on every page, although few of all calls fail.
+	expectPage(t, s.get("/ui/service?name=api"), 200, `figure critical">99.9%`)
+	expectPage(t, s.get("/ui/services"), 200, `number critical">99.9%`, `number none">not measured`)
+	expectPage(t, s.get("/ui/map"), 200, `api" data-state="used" data-failing="many"`,
+		`db" data-state="used" data-failing="unmeasured"`, "success not measured")
+}
+
+func TestOverview_HeadlinesAndResolved(t *testing.T) {
+	s := newSite(t)
+	s.now = time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
+	s.logIn(routestest.Management)
+	s.failure = func(w http.ResponseWriter) { // the second kind is as an earlier release sends it
+		fmt.Fprint(w, `[{"Kind":"calls","Title":"Calls","Count":1,
+			"Items":[{"Headline":"api hangs","What":"75 callers gave up","Remedy":"restart it","Since":"2030-01-02T11:48:00Z"}],
+			"Resolved":[{"Headline":"db is slow","Since":"2030-01-02T08:00:00Z","Resolved":"2030-01-02T08:30:00Z"}]},
+			{"Kind":"checks","Count":1,"Items":[{"What":"The disk is full","Remedy":"empty it"}]}]`)
+	}
+	expectText(t, s.get("/ui/"), "Calls 1 api hangs since 11:48 UTC (12 min) 75 callers gave up Solution: restart it",
+		"Problems with checks 1 The disk is full Solution: empty it", "Resolved in the last day 3 hours ago db is slow lasted 30 min")
 }

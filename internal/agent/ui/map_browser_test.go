@@ -20,7 +20,9 @@ import (
 func (s *site) reportTraffic(source, destination string, requests, errors uint64, ms float64) {
 	end := func(name string) configentry.Service { return configentry.Service{Name: name, Scope: tenancy.Default} }
 	f := callstats.Counts{Pair: callstats.Pair{Source: end(source), Destination: end(destination)}, Made: requests, Last: time.Now()}
-	f.Traffic = callstats.Traffic{Seconds: 60, Requests: requests, Errors: errors}
+	f.Traffic = callstats.Traffic{Seconds: 60, Requests: requests}
+	f.Traffic.AddHTTPStatus(503, errors-errors/4)
+	f.Traffic.AddCode(callstats.CodeAbandoned, errors/4)
 	f.Traffic.Latency.Add(ms, requests)
 	s.API.Traffic.Calls.History.Add(f)
 }

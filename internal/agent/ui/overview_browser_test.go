@@ -36,7 +36,7 @@ func testRefusedLogin(s *site, w *browser.Window, ui string) {
 	}
 	login(403)
 	enter(w, ui, routestest.Management)
-	w.WaitForText("login was refused in the last hour")
+	w.WaitForText("Refused logins")
 	w.Click("#logins a")
 	w.WaitForText("add a binding rule to the auth method")
 	w.Click("//button[.='Add the binding rule']")

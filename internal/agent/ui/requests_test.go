@@ -47,7 +47,7 @@ func TestTraffic_LastHour(t *testing.T) {
 	}
 	expectPage(t, s.get("/ui/service?name=public"), 200, "Only 52 minutes of the last hour have metrics, and they had no calls.")
 	s.logIn(s.Token("reader", `service "checkout" { policy = "read" } service "search" { policy = "read" intentions = "deny" }`))
-	expectPage(t, s.get("/ui/"), 200, "aria-label=\"Requests in the last hour: latest value 11/s",
+	expectPage(t, s.get("/ui/"), 200, "aria-label=\"Requests in the last hour: latest value 10/s, highest 12/s",
 		"Calls that your token may not view are not included.")
 	for _, name := range []string{"search", "payments", "nowhere"} {
 		page := s.get("/ui/service?name=" + name).Body.String()

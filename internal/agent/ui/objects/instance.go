@@ -22,11 +22,14 @@ type serviceDetails struct {
 	Instances          []instanceDetails
 	Revisions, Subsets []instanceGroup
 	Problems           traffic.Findings
+	Callers, Called    []pairFigures
+	Traffic            callstats.Traffic // the sum of Callers
 }
 
 type instanceDetails struct {
 	ID, ProxyID, Node, Revision, Proxy string
 	Subsets                            []string
+	FailedAttempts                     uint64
 	Traffic                            callstats.Traffic
 }
 
@@ -42,6 +45,7 @@ func (g instanceGroup) Figures() traffic.Figures { return traffic.FiguresOf(g.Tr
 
 func readDetails(r *frame.Request, service string) (d serviceDetails, err error) {
 	_, err = r.Client.Raw().Query("/v1/connect/instances/"+frame.Segment(service), &d, r.Once())
+	d.Problems.AddPeriods(r)
 	return d, err
 }
 

@@ -49,6 +49,8 @@ func (l *list[T]) EmptyText(what string) string {
 		return "There are no more " + what + " that you may view."
 	case l.Find != "" && l.All > 0:
 		return "No " + what + " match “" + l.Find + "”."
+	case l.Tabs != nil:
+		return "There are no " + what + " of this kind."
 	}
 	return "There are no " + what + " that you may view."
 }

@@ -134,6 +134,7 @@ func showService(r *frame.Request) (any, error) {
 		p.Chain = describeChain(r, chain.Chain)
 	}
 	p.Traffic, err = traffic.ReadHistory(r, name)
+	p.Traffic.AddCurrent(p.Details.Traffic)
 	said(err)
 	p.Past, err = ReadChanges(r, name, r.Once())
 	said(err)

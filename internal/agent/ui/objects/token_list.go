@@ -25,8 +25,8 @@ func listTokens(r *frame.Request) (*list[row], error) {
 		grants := describeGrants(t.Policies, t.Roles, t.ServiceIdentities, t.NodeIdentities, t.TemplatedPolicies)
 		line := row{t.AccessorID, []string{name, grants, formatTime(&t.CreateTime), formatTime(t.ExpirationTime)}}
 		task := taskOf(t)
-		if task != "" && len(t.ServiceIdentities) > 0 {
-			line.Cells[0] = t.ServiceIdentities[0].ServiceName + " · task " + shortenIDs(task)
+		if task != "" && grants != "" {
+			line.Cells[0] = grants + " · task " + shortenIDs(task)
 		}
 		if task != "" || t.AuthMethod != "" && len(t.ServiceIdentities) > 0 {
 			tasks = append(tasks, line)

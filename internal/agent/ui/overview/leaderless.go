@@ -42,7 +42,7 @@ func (p *startPage) addStaleProblems(r *frame.Request, findings traffic.Findings
 	for n, f := range findings {
 		s := f.Subject()
 		calls.Items = append(calls.Items, &item{
-			Severity: f.Status(), What: f.What, Remedy: f.Remedy, Command: f.Command,
+			Severity: f.Status(), Headline: f.Headline, What: f.What, Remedy: f.Remedy, Command: f.Command,
 			id: "calls-" + strconv.Itoa(n), link: r.Link("service", "name", s.Name, "ns", s.Namespace),
 		})
 	}

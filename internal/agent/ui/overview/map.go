@@ -34,6 +34,7 @@ const mapRefresh = 10 * time.Second
 type call struct {
 	callstats.Counts
 	State     string
+	Health    callstats.Health
 	Open      bool
 	Audit     bool
 	WouldDeny uint64
@@ -194,6 +195,7 @@ func showMap(r *frame.Request) (any, error) {
 	}
 	m := &mapPage{Group: r.Get("group"), Grouped: len(found.Groups) > 0, Silent: found.Silent, Find: strings.TrimSpace(r.Get("find")), boxes: map[string]*box{}}
 	m.findings, _ = traffic.ReadFindings(r) // the map works without them, as with servers of an earlier release
+	m.findings.AddPeriods(r)
 	if r.Get("removed") == "" {
 		m.Removed = m.dropRemoved(r, &found)
 	}
@@ -268,7 +270,11 @@ func (m *mapPage) fill(r *frame.Request, found *serviceMap) {
 			trafficText: describeTraffic(&c.Traffic, !c.Last.IsZero() && c.Source.Name != tenancy.Wildcard),
 			Link:        r.Link("call", "source", fullName(c.Source), "destination", fullName(c.Destination)),
 		})
-		m.Rows[len(m.Rows)-1].addFindings(m.findings.Between(c.Source, c.Destination))
+		line := m.Rows[len(m.Rows)-1]
+		if c.Health != "" && c.State == "used" {
+			line.Failing = lineClasses[c.Health]
+		}
+		line.addFindings(m.findings.Between(c.Source, c.Destination))
 	}
 	for i := range found.Between {
 		b := &found.Between[i]

@@ -34,13 +34,8 @@ func (q *requests) Rate() string {
 	return traffic.FormatRate(float64(q.Requests+q.Connections)/q.Seconds) + "/s"
 }
 
-// ErrorRate returns the percentage of errors, "" without errors.
-func (q *requests) ErrorRate() string {
-	if q.Errors == 0 {
-		return ""
-	}
-	return traffic.FormatErrors(q.Errors, q.Requests+q.Connections)
-}
+// Result describes the errors.
+func (q *requests) Result() string { return describeErrors(&q.Traffic) }
 
 // Status returns the fraction of errors as the status of a check.
 func (q *requests) Status() string { return traffic.FiguresOf(q.Traffic).Status }

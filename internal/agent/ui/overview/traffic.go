@@ -13,21 +13,24 @@ type trafficText struct {
 	Label   string  // rate and latency, for the line on the map; may be empty
 	Errors  string  // for the line on the map; "" without errors
 	Rate    float64 // calls per second
-	Failing string  // "some" or "many" from 1% and 5% of errors
+	Failing string  // from lineClasses
 }
+
+// lineClasses has the CSS class of a line whose calls are not known to be healthy.
+var lineClasses = map[callstats.Health]string{callstats.Degraded: "some", callstats.Failing: "many", callstats.NotMeasured: "unmeasured"}
 
 // describeTraffic describes t. Used is whether there were calls in the last hour.
 func describeTraffic(t *callstats.Traffic, used bool) trafficText {
 	total := t.Requests + t.Connections
 	switch {
 	case t.Seconds == 0 && used:
-		return trafficText{Traffic: "no metrics from this proxy", Label: "no metrics"}
+		return trafficText{Traffic: "no metrics from this proxy", Label: "not measured", Failing: lineClasses[callstats.NotMeasured]}
 	case t.Seconds == 0:
 		return trafficText{}
-	case total == 0:
-		return trafficText{Traffic: "no calls in the last minute"}
+	case total+t.Waiting == 0:
+		return trafficText{Traffic: "no calls in the last minute", Failing: lineClasses[callstats.NotMeasured]}
 	}
-	text := trafficText{Rate: float64(total) / t.Seconds}
+	text := trafficText{Rate: float64(total) / t.Seconds, Failing: lineClasses[t.Health()]}
 	var parts []string
 	for _, p := range []struct {
 		n    uint64
@@ -38,12 +41,8 @@ func describeTraffic(t *callstats.Traffic, used bool) trafficText {
 		}
 	}
 	text.Label = traffic.FormatRate(text.Rate) + "/s"
-	if t.Errors > 0 {
-		text.Errors = traffic.FormatErrors(t.Errors, total) + " errors"
-		parts = append(parts, text.Errors)
-		text.Failing = map[string]string{"warning": "some", "critical": "many"}[traffic.FiguresOf(*t).Status]
-	} else {
-		parts = append(parts, "no errors")
+	if parts = append(parts, describeErrors(t)); t.Errors+t.Waiting > 0 {
+		text.Errors = describeErrors(t)
 	}
 	if half, some := t.Latency.Quantile(.5); some {
 		most, _ := t.Latency.Quantile(.95)
@@ -54,4 +53,19 @@ func describeTraffic(t *callstats.Traffic, used bool) trafficText {
 	}
 	text.Traffic = strings.Join(parts, ", ")
 	return text
+}
+
+// describeErrors describes the result of some calls in a few words.
+func describeErrors(t *callstats.Traffic) string {
+	switch share, measured := t.Success(); {
+	case measured && share == 1:
+		return "no errors"
+	case measured:
+		return traffic.FormatShare(1-share) + " errors"
+	case t.Waiting > 0:
+		return "calls hang"
+	case t.Errors > 0:
+		return traffic.FormatErrors(t.Errors, t.Connections) + " errors"
+	}
+	return "success not measured"
 }

@@ -1,6 +1,7 @@
 package traffic
 
 import (
+	"cmp"
 	"math"
 	"net/url"
 	"strconv"
@@ -13,16 +14,28 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// Fractions of errors from which a success rate is shown as a warning, and as critical.
-const (
-	someErrors = 0.01
-	manyErrors = 0.05
-)
-
 // Figures are the formatted success rate, rate and latencies of calls. Each is "" if it is unknown.
 type Figures struct {
 	Success, Rate, Median, P95 string
-	Status                     string // of the success rate, as of a check
+	Status                     string // the health of the calls, as the status of a check
+}
+
+// StatusOf returns the status of a check for the health of calls, "none" if they are not measured.
+func StatusOf(h callstats.Health) string {
+	return cmp.Or(map[callstats.Health]string{
+		callstats.Healthy: api.HealthPassing, callstats.Degraded: api.HealthWarning, callstats.Failing: api.HealthCritical,
+	}[h], "none")
+}
+
+// Rated returns the figures with the health that the servers have determined. Those of an earlier release send none.
+func (f Figures) Rated(h callstats.Health) Figures {
+	if h != "" {
+		f.Status = StatusOf(h)
+	}
+	if f.Rate == "" {
+		f.Success = string(callstats.NotMeasured)
+	}
+	return f
 }
 
 // FiguresOf formats t.
@@ -31,17 +44,12 @@ func FiguresOf(t callstats.Traffic) (f Figures) {
 		return f
 	}
 	calls := t.Requests + t.Connections
-	if f.Rate = FormatRate(float64(calls)/t.Seconds) + "/s"; calls == 0 {
+	if f.Rate = FormatRate(float64(calls)/t.Seconds) + "/s"; calls+t.Waiting == 0 {
 		return f
 	}
-	failed := min(1, float64(t.Errors)/float64(calls))
-	// Rounded down, so that only calls without errors have 100%.
-	f.Success, f.Status = strconv.FormatFloat(math.Floor(1000*(1-failed)+1e-9)/10, 'f', -1, 64)+"%", api.HealthPassing
-	switch {
-	case failed >= manyErrors:
-		f.Status = api.HealthCritical
-	case failed >= someErrors:
-		f.Status = api.HealthWarning
+	f.Success, f.Status = string(callstats.NotMeasured), StatusOf(t.Health())
+	if share, ok := t.Success(); ok { // rounded down, so that only calls without errors have 100%
+		f.Success = strconv.FormatFloat(math.Floor(1000*share+1e-9)/10, 'f', -1, 64) + "%"
 	}
 	if median, ok := t.Latency.Quantile(0.5); ok {
 		p95, _ := t.Latency.Quantile(0.95)
@@ -75,7 +83,7 @@ func ReadFigures(r *frame.Request) (map[configentry.Service]Figures, error) {
 	_, err := r.Client.Raw().Query("/v1/connect/traffic", &sum, frame.WithQuery(r.Once(), url.Values{"services": {""}}))
 	all := map[configentry.Service]Figures{}
 	for _, s := range sum.Services {
-		all[KeyOf(s.Service)] = FiguresOf(s.Traffic)
+		all[KeyOf(s.Service)] = FiguresOf(s.Traffic).Rated(s.Health)
 	}
 	return all, err
 }

@@ -1,7 +1,9 @@
 package traffic
 
 import (
+	"cmp"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/consul/api"
 
@@ -11,7 +13,13 @@ import (
 )
 
 // Finding is a cause of failing calls, as returned by /v1/connect/problems.
-type Finding struct{ callstats.Finding }
+type Finding struct {
+	callstats.Finding
+	Period string `json:"-"` // since when it exists; see AddPeriods
+}
+
+// Title returns the headline. Servers of an earlier release send only the details.
+func (f *Finding) Title() string { return cmp.Or(f.Headline, f.What) }
 
 // Status returns the severity as the status of a check.
 func (f *Finding) Status() string {
@@ -36,6 +44,31 @@ type Findings []*Finding
 func ReadFindings(r *frame.Request) (all Findings, err error) {
 	_, err = r.Client.Raw().Query("/v1/connect/problems", &all, r.Once())
 	return slices.Concat(all.where(func(f *Finding) bool { return !f.Warning }), all.where(func(f *Finding) bool { return f.Warning })), err
+}
+
+// AddPeriods adds since when the leader knows each finding. Pages work without that.
+func (all Findings) AddPeriods(r *frame.Request) {
+	if len(all) == 0 {
+		return
+	}
+	var concerns []struct {
+		Items []struct {
+			Headline string
+			Since    time.Time
+		}
+	}
+	_, _ = r.Client.Raw().Query("/v1/operator/attention", &concerns, frame.NeedsLeader(r.Once()))
+	since := map[string]time.Time{}
+	for _, c := range concerns {
+		for _, i := range c.Items {
+			since[i.Headline] = i.Since
+		}
+	}
+	for _, f := range all {
+		if start := since[f.Headline]; !start.IsZero() {
+			f.Period = frame.FormatSince(start, r.Now())
+		}
+	}
 }
 
 func (all Findings) where(include func(*Finding) bool) Findings {
@@ -87,7 +120,7 @@ func (all Findings) Summary() string {
 	case len(all.where(func(f *Finding) bool { return f.Cause != callstats.Denied })) == 0:
 		return "denies calls"
 	case all.Status() == api.HealthWarning:
-		return "calls may fail"
+		return "degraded"
 	}
 	return "calls fail"
 }

@@ -27,10 +27,11 @@ func groupThousands(digits string) string {
 
 // FormatErrors formats the fraction of calls that failed. Only no errors are 0%, and only errors of all calls 100%.
 func FormatErrors(errors, calls uint64) string {
-	return formatPart(float64(errors) / float64(max(calls, 1)))
+	return FormatShare(float64(errors) / float64(max(calls, 1)))
 }
 
-func formatPart(part float64) string {
+// FormatShare formats a fraction like FormatErrors.
+func FormatShare(part float64) string {
 	switch {
 	case part == 0:
 		return "0%"

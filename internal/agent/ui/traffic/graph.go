@@ -119,9 +119,9 @@ func (h *History) Gaps() (gaps []Gap) {
 func (h *History) Times() []string {
 	length := time.Duration(len(h.Minutes)) * time.Minute
 	if length < 10*time.Minute {
-		return []string{clock(h.Start), clock(h.Start.Add(length)) + " UTC"}
+		return []string{clock(h.Start) + " UTC", "now"}
 	}
-	return []string{clock(h.Start), clock(h.Start.Add(length / 2)), clock(h.Start.Add(length)) + " UTC"}
+	return []string{clock(h.Start) + " UTC", clock(h.Start.Add(length / 2)), "now"}
 }
 
 func clock(t time.Time) string { return t.UTC().Format("15:04") }
@@ -140,8 +140,11 @@ func (h *History) Graphs() (graphs []Graph) {
 			return float64(t.Requests+t.Connections) / t.Seconds, true
 		}, func(n float64) string { return FormatRate(n) + "/s" }, 0},
 		{"Errors", func(t *callstats.Traffic) (float64, bool) {
-			return float64(t.Errors) / float64(max(t.Requests+t.Connections, 1)), true
-		}, formatPart, 0.05},
+			if share, ok := t.Success(); ok {
+				return 1 - share, true
+			}
+			return float64(t.Errors) / float64(max(t.Connections, 1)), t.Errors > 0 || t.Connections+t.Waiting == 0
+		}, FormatShare, 0.05},
 		{"Latency", func(t *callstats.Traffic) (float64, bool) { return t.Latency.Quantile(0.95) }, FormatLatency, 10},
 	} {
 		values := make([]float64, len(h.Minutes))

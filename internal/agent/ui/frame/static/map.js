@@ -51,7 +51,8 @@
     const labelled = lines.length <= maxLabels && !narrow() && !compact;
     for (const l of lines) [l.textWidth, l.textHeight] = [Math.max(0, ...l.labels.map((text) => textWidth(text, "600 12px"))) + 8, 15 * l.labels.length];
     if (labelled) for (const l of lines) [l.labelWidth, l.labelHeight] = [l.textWidth + 8, l.textHeight];
-    lines.sort((a, b) => a.failing.length - b.failing.length); // lines with errors are drawn last, above the others
+    const rank = (line) => ["some", "many"].indexOf(line.failing);
+    lines.sort((a, b) => rank(a) - rank(b)); // lines with errors are drawn last, above the others
     return { boxes, lines, labelled, compact, busiest: Math.max(1, ...lines.map((l) => l.rate)) };
   }
 
