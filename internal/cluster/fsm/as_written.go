@@ -42,9 +42,9 @@ func (c ACLInit) minVersion() uint64      { return tokensVersion(c.Tokens...) }
 
 func (c CASet) minVersion() uint64 {
 	if c.Config.Written != nil {
-		return VersionAsWritten
+		return max(VersionAsWritten, rootVersion(c.Root))
 	}
-	return 0
+	return rootVersion(c.Root)
 }
 
 func (c PartitionSet) minVersion() uint64 {

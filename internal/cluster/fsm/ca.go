@@ -10,6 +10,8 @@ func init() {
 		17:  CARootSet{},
 		110: CASet{},
 		111: CARootsPrune{},
+
+		state.VersionExternalCA: CAStateSet{},
 	})
 }
 
@@ -45,13 +47,13 @@ type CASet struct {
 	IfConfig uint64
 }
 
-// Apply implements Command and returns ErrChanged if a comparison fails.
+// Apply implements Command and returns ErrChanged if a comparison fails, and during a staged rotation.
 func (c CASet) Apply(tx *state.Tx) error {
 	active, err := tx.ActiveCARoot(nil)
 	if err != nil {
 		return err
 	}
-	old, err := tx.CAConfig(nil)
+	old, err := tx.CAState(nil)
 	if err != nil {
 		return err
 	}
@@ -59,7 +61,7 @@ func (c CASet) Apply(tx *state.Tx) error {
 	if active != nil {
 		id = active.ID
 	}
-	if id != c.IfActive || old.ModifyIndex != c.IfConfig {
+	if id != c.IfActive || old.Config.ModifyIndex != c.IfConfig || old.Rotation != nil {
 		return ErrChanged
 	}
 	if err := tx.PutCAConfig(c.Config); err != nil {
@@ -87,4 +89,28 @@ func (c CARootsPrune) Apply(tx *state.Tx) error {
 		}
 	}
 	return nil
+}
+
+// CAStateSet replaces the configuration, the roots and the rotation of the mesh CA, if state.Tx.CAIndex is at most IfIndex.
+type CAStateSet struct {
+	State   ca.State
+	IfIndex uint64
+}
+
+// Apply implements Command and returns ErrChanged after a later change.
+func (c CAStateSet) Apply(tx *state.Tx) error {
+	if tx.CAIndex() > c.IfIndex {
+		return ErrChanged
+	}
+	return tx.PutCAState(c.State)
+}
+
+func (c CARootSet) minVersion() uint64 { return rootVersion(&c.Root) }
+
+// rootVersion returns the format version that a server needs for a root, which may be nil.
+func rootVersion(r *ca.Root) uint64 {
+	if r != nil && (r.ProviderSettings != "" || r.ProviderState != nil) {
+		return state.VersionExternalCA
+	}
+	return 0
 }

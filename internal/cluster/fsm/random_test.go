@@ -121,6 +121,9 @@ var generators = map[uint64]func(*random) Command{
 		to := configentry.Service{Name: []string{r.name(), "*"}[r.IntN(2)], Scope: r.scope()}
 		return IntentionModeSet{Destination: to, Audit: r.IntN(3) > 0, Explicit: r.IntN(2) > 0}
 	},
+	state.VersionExternalCA: func(r *random) Command {
+		return CAStateSet{State: ca.State{Config: ca.DefaultConfig(), Roots: []ca.Root{r.root()}}, IfIndex: r.tx.CAIndex()}
+	},
 	state.VersionObservedCalls: func(r *random) Command {
 		return observe(meshService("web"), configentry.Service{Name: strings.ToLower(r.name()), Scope: r.scope()}, r.now)
 	},

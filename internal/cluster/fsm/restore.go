@@ -54,6 +54,10 @@ func rowVersion(row any) uint64 {
 		return tokensVersion(*r)
 	case *tenancy.Partition:
 		return PartitionSet{Partition: *r}.minVersion()
+	case *ca.Root:
+		return rootVersion(r)
+	case *ca.Rotation:
+		return state.VersionExternalCA
 	case *ca.Config:
 		return CASet{Config: *r}.minVersion()
 	case *state.Meta:

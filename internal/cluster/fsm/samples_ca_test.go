@@ -24,5 +24,13 @@ func caSamples() []sample {
 			Provider: ca.ConsulProvider, CrossCerts: []ca.CrossCert{{SignedBy: "old", Cert: "-----BEGIN"}}, LeafTTL: time.Hour,
 		}}, true},
 		{111, CARootsPrune{IDs: []string{"old"}}, false},
+		{153, CAStateSet{IfIndex: 1 << 40, State: ca.State{
+			Config: config,
+			Roots: []ca.Root{
+				{ID: "signs", TrustDomain: "u.consul", Active: true},
+				{ID: "next", Provider: ca.KMSProvider, ProviderSettings: `{"KeyID":"k"}`, ProviderState: map[string]string{"a": "b"}},
+			},
+			Rotation: &ca.Rotation{RootID: "next", Phase: ca.Publishing, EndTrust: true, Since: sampleTime, Previous: &config},
+		}}, false},
 	}
 }

@@ -57,10 +57,14 @@ func (tx *Tx) PutCARoot(r ca.Root) error {
 	return caRoots.put(tx, r)
 }
 
-// PruneCARoot removes an inactive root with the cross-signed certificates, and ignores all remaining IDs.
+// PruneCARoot removes an inactive root with the cross-signed certificates, and ignores all remaining IDs and the root of a
+// rotation.
 func (tx *Tx) PruneCARoot(id string) error {
 	old, err := caRoots.rows.Get(tx.db, nil, tenancy.Default, id)
 	if err != nil || old == nil || old.Active {
+		return err
+	}
+	if r, err := caRotation.rows.Get(tx.db, nil, tenancy.Default, ""); err != nil || r != nil && r.RootID == id {
 		return err
 	}
 	if err := caRoots.remove(tx, tenancy.Default, id); err != nil {

@@ -28,7 +28,7 @@ const (
 type Config struct {
 	Provider            string
 	LeafCertTTL         time.Duration // for certificates of services and client agents
-	IntermediateCertTTL time.Duration // for cross-signed certificates
+	IntermediateCertTTL time.Duration // for cross-signed certificates; the maximum for the intermediates of servers
 	RootCertTTL         time.Duration // for the next root created by the provider
 	PrivateKeyType      string        // "ec" or "rsa"
 	PrivateKeyBits      int
@@ -36,7 +36,7 @@ type Config struct {
 	CSRMaxPerSecond     float64 // limit per server for service certificates; 0 means unlimited
 	CSRMaxConcurrent    int     // concurrent requests per server; if above 0, it replaces CSRMaxPerSecond
 
-	Written map[string]any `codec:",omitempty"` // the configuration as written by a client, without the private key; nil if never written
+	Written map[string]any `codec:",omitempty"` // the configuration as written by a client, without secrets; nil if never written
 
 	ForceWithoutCrossSigning bool              // the next root is not signed by the previous one
 	State                    map[string]string // state of the provider
@@ -49,6 +49,7 @@ type Settings struct {
 	Config
 	PrivateKey logging.Secret // PEM, for the next root; "" lets the provider generate a key if necessary
 	ClusterID  string         // UUID in the trust domain of a new cluster; "" generates one
+	External   map[string]any `json:"-"` // the keys that only an external provider knows, as written; with secrets
 }
 
 // DefaultConfig returns the initial configuration.
@@ -63,7 +64,7 @@ func DefaultConfig() Config {
 // check validates a Config. Errors have the kind errs.Invalid.
 func (c *Config) check() error {
 	switch {
-	case c.Provider != ConsulProvider:
+	case c.Provider != ConsulProvider && !c.IsExternal():
 		return unknownProvider(c.Provider)
 	case c.LeafCertTTL < minLeafTTL:
 		return invalidConfig("leaf cert TTL must be greater or equal than %s", minLeafTTL)
@@ -82,10 +83,6 @@ func (c *Config) check() error {
 }
 
 func unknownProvider(name string) error {
-	if name == "vault" || name == "aws-pca" {
-		return errs.Errorf(errs.Invalid,
-			"could not initialize provider: the CA provider %q is not supported: use the built-in CA with ca_provider = \"consul\"", name)
-	}
 	return errs.Errorf(errs.Invalid, "could not initialize provider: unknown CA provider %q", name)
 }
 

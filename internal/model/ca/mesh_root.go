@@ -17,7 +17,8 @@ import (
 	"github.com/lictor/lictor/internal/lib/logging"
 )
 
-// Root is a root of the mesh CA. Servers replicate it with the private key, so that each server can sign.
+// Root is a root of the mesh CA. Servers replicate it with the private key or the settings of its provider, so that each
+// server can sign.
 type Root struct {
 	ID          string // SHA-1 of the certificate in hex with colons
 	Name        string
@@ -32,6 +33,9 @@ type Root struct {
 	RotatedOut  time.Time     // when another root became active
 	CreateIndex uint64
 	ModifyIndex uint64
+
+	ProviderSettings logging.Secret    `json:"-" codec:",omitempty"` // Settings.External in JSON, until the root is rotated out
+	ProviderState    map[string]string `codec:",omitempty"`          // see External.Root
 }
 
 // CrossCert is a certificate for a root's key, signed by an earlier root. With it, clients that trust only the earlier

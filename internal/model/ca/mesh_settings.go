@@ -19,14 +19,14 @@ const maxPEM = 32 << 10
 // ParseSettings parses a provider's configuration from the API or a configuration file: keys in CamelCase or
 // snake_case, durations as strings or nanoseconds. Missing keys have default values. Errors have the kind errs.Invalid.
 func ParseSettings(provider string, raw map[string]any) (Settings, error) {
-	if provider != ConsulProvider {
+	if provider != ConsulProvider && !isExternal(provider) {
 		return Settings{}, unknownProvider(provider) // its keys are unknown here
 	}
 	s := Settings{Config: DefaultConfig()}
 	s.Provider, s.PrivateKeyType, s.PrivateKeyBits = provider, "", 0
 	seen := map[string]bool{}
 	for _, key := range slices.Sorted(maps.Keys(raw)) {
-		name := settingName(key)
+		name := SettingName(key)
 		if seen[name] {
 			return s, invalidConfig("duplicate key %s", key)
 		}
@@ -34,6 +34,9 @@ func ParseSettings(provider string, raw map[string]any) (Settings, error) {
 		if err := s.set(name, key, raw[key]); err != nil {
 			return s, err
 		}
+	}
+	if s.IsExternal() && (s.PrivateKey != "" || s.RootCert != "") {
+		return s, invalidConfig("PrivateKey and RootCert are settings of the provider consul: remove them to use %s", provider)
 	}
 	if err := s.completeKeyType(); err != nil {
 		return s, err
@@ -70,7 +73,13 @@ func (s *Settings) set(name, key string, value any) (err error) {
 	case "teststate":
 		s.State, err = parseStrings(key, value)
 	default:
-		return invalidConfig("unknown key %q", key)
+		if !s.IsExternal() {
+			return invalidConfig("unknown key %q", key)
+		}
+		if s.External == nil {
+			s.External = map[string]any{}
+		}
+		s.External[key] = value
 	}
 	return err
 }
@@ -172,12 +181,12 @@ func parseStrings(key string, value any) (map[string]string, error) {
 // WithoutKey returns a configuration accepted by ParseSettings without the private key.
 func WithoutKey(raw map[string]any) map[string]any {
 	shown := maps.Clone(raw)
-	maps.DeleteFunc(shown, func(key string, _ any) bool { return settingName(key) == "privatekey" })
+	maps.DeleteFunc(shown, func(key string, _ any) bool { return SettingName(key) == "privatekey" })
 	return shown
 }
 
-// settingName returns the normalized name for a key in CamelCase or snake_case.
-func settingName(key string) string { return strings.ToLower(strings.ReplaceAll(key, "_", "")) }
+// SettingName returns the normalized name for a key in CamelCase or snake_case.
+func SettingName(key string) string { return strings.ToLower(strings.ReplaceAll(key, "_", "")) }
 
 // Show returns the configuration as written by a client, or else in the format of ParseSettings: the three lifetimes,
 // and all other values different from the defaults. It never contains the private key.

@@ -93,9 +93,9 @@ func TestParseSettings_Invalid(t *testing.T) {
 			t.Errorf("%v: got %v\nwant %s", tc.raw, err, tc.says)
 		}
 	}
-	if _, err := ParseSettings("vault", map[string]any{"Address": "https://vault"}); err == nil ||
-		!strings.Contains(err.Error(), `"vault" is not supported`) {
-		t.Errorf("the provider of others: %v", err)
+	raw := map[string]any{"Address": "https://vault", "leaf_cert_ttl": "2h"}
+	if s, err := ParseSettings("vault", raw); err != nil || len(s.External) != 1 || s.External["Address"] != "https://vault" {
+		t.Errorf("ParseSettings(vault) has the external settings %v, %v; want only Address", s.External, err)
 	}
 	if _, err := ParseSettings("bogus", nil); err == nil || err.Error() != `could not initialize provider: unknown CA provider "bogus"` {
 		t.Errorf("got %v", err)

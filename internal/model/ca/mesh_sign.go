@@ -24,13 +24,14 @@ const maxCSR = 16 << 10
 // Signer signs certificates for agents and services with a root.
 type Signer struct {
 	Provider Provider
+	Issuer   Issuer // replaces Provider for an external root
 	Root     *Root
 	TTL      time.Duration // 0 means 72 h
 }
 
 // Leaf is a signed certificate.
 type Leaf struct {
-	Chain               string // PEM: the certificate, followed by the cross-certificates from older roots
+	Chain               string // PEM: the certificate, followed by intermediates or by the cross-certificates from older roots
 	Serial              string // hex with colons
 	NotBefore, NotAfter time.Time
 }
@@ -122,6 +123,9 @@ func (s Signer) sign(ctx context.Context, request *x509.CertificateRequest, temp
 		x509.KeyUsageDataEncipherment | x509.KeyUsageKeyAgreement
 	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth}
 	template.BasicConstraintsValid = true
+	if s.Issuer != nil {
+		return s.issue(ctx, template, request.PublicKey)
+	}
 	der, err := s.Provider.Sign(ctx, s.Root, template, request.PublicKey)
 	if err != nil {
 		return Leaf{}, fmt.Errorf("failed to sign certificate: %w", err)

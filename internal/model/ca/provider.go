@@ -20,7 +20,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/uuid"
 )
 
-// Provider creates roots of the mesh CA and signs with their keys.
+// Provider signs with the key of a root in the replicated state.
 type Provider interface {
 	// NewRoot creates a root, or imports the one in spec. Invalid settings result in errs.Invalid.
 	NewRoot(ctx context.Context, spec RootSpec) (Root, error)
@@ -51,6 +51,7 @@ type RootSpec struct {
 	TrustDomain string // "" means the trust domain of the given certificate or cluster ID, or a new one
 	Settings    Settings
 	Now         time.Time
+	Known       []Root // the roots that are trusted now
 }
 
 // BuiltIn is the provider with keys in the replicated state.
@@ -171,9 +172,8 @@ func (s *RootSpec) operatorCertificate(key crypto.Signer) (*x509.Certificate, er
 	if err != nil {
 		return nil, invalidConfig("root certificate: %w", err)
 	}
-	public, ok := key.Public().(interface{ Equal(crypto.PublicKey) bool })
 	switch {
-	case !ok || !public.Equal(cert.PublicKey):
+	case !sameKey(key.Public(), cert.PublicKey):
 		return nil, invalidConfig("the private key does not match the root certificate")
 	case !cert.IsCA || !cert.BasicConstraintsValid || cert.KeyUsage != 0 && cert.KeyUsage&x509.KeyUsageCertSign == 0:
 		return nil, invalidConfig("the root certificate is not a CA certificate")
@@ -238,8 +238,7 @@ func (s *Settings) Replaces(active *Root) (bool, error) {
 		if err != nil {
 			return false, invalidConfig("private key: %w", err)
 		}
-		public, ok := cert.PublicKey.(interface{ Equal(crypto.PublicKey) bool })
-		return !ok || !public.Equal(key.Public()), nil
+		return !sameKey(cert.PublicKey, key.Public()), nil
 	}
 	kind, bits := KeyType(cert)
 	return kind != s.PrivateKeyType || bits != s.PrivateKeyBits, nil
