@@ -17,6 +17,7 @@ import (
 	"github.com/lictor/lictor/internal/cli/lictor/importconsul"
 	"github.com/lictor/lictor/internal/cli/lictor/importecs"
 	"github.com/lictor/lictor/internal/cli/lictor/publish"
+	"github.com/lictor/lictor/internal/cli/lictor/revoke"
 	"github.com/lictor/lictor/internal/cli/lictor/setup"
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
 	"github.com/lictor/lictor/internal/dev"
@@ -68,6 +69,7 @@ func root() *command.Command {
 			configdir.Apply(),
 			configdir.Export(),
 			{Name: "import", Short: "Import from another system", Sub: append(importconsul.Commands(), importecs.Command())},
+			revoke.Command(),
 			doctor.Command(),
 			mesh.Explain(),
 			consul.Root(),

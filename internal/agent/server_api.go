@@ -30,6 +30,7 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/operatorapi"
 	"github.com/lictor/lictor/internal/api/v1/peeringapi"
 	"github.com/lictor/lictor/internal/api/v1/proxyapi"
+	"github.com/lictor/lictor/internal/api/v1/revocationapi"
 	"github.com/lictor/lictor/internal/api/v1/trafficapi"
 	"github.com/lictor/lictor/internal/auth/awsiam"
 	"github.com/lictor/lictor/internal/auth/jwt"
@@ -203,6 +204,7 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 		Peerings: peeringapi.API{
 			Backend: backend, Streams: s.peerings, Datacenter: s.cfg.Datacenter, Off: !s.cfg.PeeringEnabled, NoMesh: !s.cfg.MeshEnabled(),
 		},
+		Revocations: revocationapi.API{Backend: backend, Proxies: s.mesh.proxies, Off: !s.cfg.MeshEnabled()},
 		Cluster: operatorapi.API{
 			RaftServers:   &operatorapi.RaftServers{Backend: backend, Peers: s.raft, Members: s.servers, StatsCollector: s.statsCollector},
 			Autopilots:    &operatorapi.Autopilots{Backend: backend, Initial: s.cfg.Autopilot, AutopilotState: s.autopilot.State},
@@ -218,6 +220,7 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 			CallCollector: s.mesh.calls.Collector,
 		},
 	}
+	s.leader.Revocations = all.Revocations.Run
 	a := s.httpAPI(&all)
 	a.Resolver, a.Changed, a.Forward, a.Server, a.Leads = resolver, s.changes.Changed, s.forward, true, s.raft.IsLeader
 	s.names.Resolve, s.names.Tables = resolver.Resolve, &catalogapi.Names{Catalog: catalog, MaxStale: s.cfg.DNS.MaxStale}

@@ -22,6 +22,7 @@ import (
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/observed"
+	"github.com/lictor/lictor/internal/model/revocation"
 )
 
 // extension describes a route that Consul does not have. The route table has its permission.
@@ -195,6 +196,28 @@ var extensions = []extension{
 	{
 		methods: "PUT", path: "/v1/agent/connect/proxy/ack", summary: "Acknowledge a proxy configuration",
 		description: "The built-in proxy reports which configuration of its stream it has applied.", request: proxycfg.Ack{}, response: true,
+	},
+	{
+		methods: "GET", path: "/v1/connect/revocations", summary: "List revocations",
+		description: "Returns the revoked tasks and services, and the proxies that are not known to refuse them.", response: revocation.List{},
+	},
+	{
+		methods: "GET", path: "/v1/connect/revocations/task/{task...}", summary: "Preview the revocation of a task",
+		description: "Returns what a PUT would do. The task is an ID, at least its first 8 digits, or an ARN.", response: revocation.Plan{},
+	},
+	{
+		methods: "PUT", path: "/v1/connect/revocations/task/{task...}", summary: "Revoke a task",
+		description: "Revokes the certificates of a task, deletes its tokens and instances, and denies its logins.",
+		request:     revocation.Options{}, response: revocation.Plan{},
+	},
+	{
+		methods: "GET", path: "/v1/connect/revocations/service/{service...}", summary: "Preview the revocation of a service",
+		description: "Returns what a PUT would do.", response: revocation.Plan{},
+	},
+	{
+		methods: "PUT", path: "/v1/connect/revocations/service/{service...}", summary: "Revoke a service",
+		description: "Renews the certificates of a service. After the response, the leader waits for that and revokes the earlier ones.",
+		request:     revocation.Options{}, response: revocation.Plan{},
 	},
 	{
 		methods: "GET", path: "/v1/connect/proxies/unsynced", summary: "List proxies that are behind",

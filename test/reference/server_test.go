@@ -155,6 +155,11 @@ func (c *conformance) readMesh() {
 	} {
 		c.check("GET", "/v1/"+target, nil)
 	}
+	for _, target := range []string{"task/0123456789abcdef0123456789abcdef", "service/batch"} {
+		c.check("GET", "/v1/connect/revocations/"+target, nil)
+		c.check("PUT", "/v1/connect/revocations/"+target, object{"Force": true, "Now": true})
+	}
+	c.check("GET", "/v1/connect/revocations", nil)
 	intentions := object{"Kind": "service-intentions", "Name": "api"}
 	c.check("PUT", "/v1/agent/connect/proxy/ack", object{"Stream": "a", "Service": "web", "ConfigIndex": 1})
 	c.check("PUT", "/v1/config-txn?dry-run=true&authorize=true&steps=true", []object{{"Verb": "delete", "Entry": intentions}})

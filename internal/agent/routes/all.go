@@ -20,6 +20,7 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/peeringapi"
 	"github.com/lictor/lictor/internal/api/v1/proxyapi"
 	"github.com/lictor/lictor/internal/api/v1/queryapi"
+	"github.com/lictor/lictor/internal/api/v1/revocationapi"
 	"github.com/lictor/lictor/internal/api/v1/trafficapi"
 )
 
@@ -39,6 +40,8 @@ type All struct {
 	Attention attentionapi.API
 	History   historyapi.API
 	Peerings  peeringapi.API
+
+	Revocations revocationapi.API
 }
 
 // Calls returns the additional gRPC methods of servers.
@@ -53,7 +56,7 @@ func (a *All) Subjects() []httpserver.Subject {
 	return []httpserver.Subject{
 		a.Access.Subject(), a.Logins.Subject(), a.Keys.Subject(), a.Discovery.Subject(),
 		a.Mesh.Subject(), a.CA.Subject(), a.Proxies.Subject(), a.Traffic.Subject(), a.Node.Subject(),
-		a.Cluster.Subject(), a.Attention.Subject(), a.History.Subject(), a.Peerings.Subject(),
+		a.Cluster.Subject(), a.Attention.Subject(), a.History.Subject(), a.Peerings.Subject(), a.Revocations.Subject(),
 		(&queryapi.API{Backend: a.Backend, Catalog: a.Discovery.Catalog}).Subject(),
 	}
 }

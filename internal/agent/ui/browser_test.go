@@ -57,6 +57,7 @@ func TestBrowser(t *testing.T) {
 		{"searches and completes names", testSearch},
 		{"shows the calls that a form would deny", testPreview},
 		{"observes, reviews and enforces", testEnforcement},
+		{"revokes a service and a task", testRevocation},
 		{"reports the loss of the leader", testLeaderLost},
 		{"keeps what is being written", testInputSurvivesUpdates},
 		{"sends a form once", testDoubleClick},

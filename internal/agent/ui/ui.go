@@ -15,5 +15,5 @@ type Config = frame.Config
 
 // New returns the handler for all paths below Config.Path.
 func New(cfg Config) http.Handler {
-	return frame.New(cfg, overview.Pages, objects.Pages, overview.Enforcement)
+	return frame.New(cfg, overview.Pages, objects.Pages, overview.Enforcement, overview.Revocation)
 }

@@ -285,6 +285,9 @@ func (v fakeVerifier) Verify(ctx context.Context, bearer logging.Secret) (authme
 	}
 	id := fakeIdentity(values)
 	id.Principal, id.UniqueID, id.Account = values["entity_name"], values["id"], values["account_id"]
+	if session := values["session_name"]; session != "" {
+		id.Variables["session_name"] = session
+	}
 	id.Proof, id.ProofEnds = values["proof"], ProofEnds
 	return id, nil
 }

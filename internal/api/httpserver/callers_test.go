@@ -300,6 +300,11 @@ var expectations = []expectation{
 		`200 {"DefaultAllow":false,"Services":[{"Name":"web"`}},
 	{row: "GET /v1/agent/connect/proxy", query: "service=web&csr=x", rules: writeWebRule, lacks: writeWeb, answers: only("400 Invalid CSR")},
 	{row: "PUT /v1/agent/connect/proxy/ack", body: `{"Service":"web"}`, rules: writeWebRule, lacks: writeWeb, answers: only("200 false$")},
+	{row: "GET /v1/connect/revocations", answers: only(`200 {"Records":[`)},
+	{row: "GET /v1/connect/revocations/task/{task...}", answers: only(`200 {"Task":"aaaa`)},
+	{row: "PUT /v1/connect/revocations/task/{task...}", answers: only("404 task aaaa")},
+	{row: "GET /v1/connect/revocations/service/{service...}", answers: only(`200 {"Known":`)},
+	{row: "PUT /v1/connect/revocations/service/{service...}", body: `{"Force":true}`, answers: only(`200 {"Known":`)},
 	{row: "GET /v1/connect/proxies/unsynced", rules: readServices,
 		answers: []string{"200 [", notFound, "200 [", "200 [", "200 [", "200 [", "200 ["}},
 
@@ -425,7 +430,8 @@ func (c *fixture) fill() {
 		"{accessor}", token, "{policy_id}", policy, "{policy_name...}", "p", "{role_id}", role, "{role_name}", "r",
 		"{auth_method}", "m", "{login}", login, "{binding_rule}", rule, "{template_name...}", "builtin/dns", "{namespace}", "gone",
 		"{partition}", "gone", "{kind}", "agent", "{addr}", "127.0.0.1", "{node}", "web1", "{peering}", "nobody",
-		"{node...}", "web1", "{service...}", "web", "{gateway...}", "gw", "{state}", "any", "{profile}", "heap")...)
+		"{node...}", "web1", "{service...}", "web", "{gateway...}", "gw", "{state}", "any", "{profile}", "heap",
+		"{task...}", strings.Repeat("a", 32))...)
 	c.objects = strings.NewReplacer(append(ids, "<token>", token, "<policy>", policy, "<role>", role, "<rule>", rule, "<login>", login, "<session>", session, "<intention>", intention.ID)...)
 }
 

@@ -70,6 +70,7 @@ const (
 	SimpleCache                        // ?cached returns a response of any age that Cache-Control permits
 	RefreshedCache                     // ?cached returns a response that client agents keep up to date
 	FromServer                         // requires the certificate of a server of this datacenter
+	InNamespace                        // the namespace of a request applies although the permission has none
 )
 
 // Get returns a GET route.
@@ -163,7 +164,7 @@ func (r *Route) namespaced() bool {
 	}
 	switch resource, _, _ := strings.Cut(r.Permission, ":"); resource {
 	case "agent", "keyring", "node", "operator":
-		return false
+		return r.options&InNamespace != 0
 	}
 	return true
 }

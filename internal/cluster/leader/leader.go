@@ -63,6 +63,9 @@ type Leader struct {
 	Peerings          Peerings       // nil without connections to other clusters
 	Began             func()         // called after the initial objects of a term exist; may be nil
 
+	// Revocations completes and expires revocations until its context is done; may be nil.
+	Revocations func(context.Context) error
+
 	// CompareStates runs until its context is done, once every server has the format of this release. With nil the format is not
 	// recorded either.
 	CompareStates func(context.Context)
@@ -143,6 +146,9 @@ func (l *Leader) lead(ctx context.Context) {
 	}
 	if l.Entries != nil {
 		tasks.Go(func() { l.watchEntries(ctx) })
+	}
+	if l.Revocations != nil {
+		tasks.Go(func() { l.retry(ctx, "failed to update the revocations", l.Revocations) })
 	}
 	tasks.Go(func() { l.purge(ctx) })
 	tasks.Go(func() { l.keepVirtualIPs(ctx) })

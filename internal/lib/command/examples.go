@@ -28,6 +28,8 @@ lictor import ecs -from saved -config mesh.hcl -o move`,
 lictor import shared-ca -from https://old.internal:8501 -from-token-file old.token -from-ca-file old-ca.pem ca.json`,
 	"lictor manual": `lictor manual man
 lictor manual ~/.local/share/man/man1`,
+	"lictor revoke": `lictor revoke -task 3f9c2a71
+lictor revoke -yes -now -service web`,
 	"lictor setup": `lictor setup -plan cluster.hcl
 lictor setup -yes cluster.hcl`,
 	"lictor task-definition": `lictor task-definition -config mesh.hcl -o web-mesh.json web.json

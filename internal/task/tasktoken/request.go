@@ -169,6 +169,8 @@ func (r loginRequest) send(ctx context.Context, servers *api.Client, wanted auth
 	opts := &api.WriteOptions{Namespace: r.namespace, Partition: r.partition, Datacenter: r.datacenter}
 	token, _, err := servers.ACL().Login(params, opts.WithContext(ctx))
 	switch status, _ := errors.AsType[api.StatusError](err); {
+	case wanted.Audience != "" && reason.Is(err, reason.IAMRequestRequired):
+		return r.send(ctx, servers, authmethod.RequiredAudience{Reason: status.Body})
 	case status.Code == http.StatusForbidden && !reason.Is(err, reason.Throttled):
 		return nil, errs.Errorf(errs.Denied, "%w", err)
 	case status.Code == http.StatusUnsupportedMediaType:

@@ -258,6 +258,7 @@ func NewEmptyWorld(t testing.TB, change ...func(*Served)) *World {
 	w.API.Proxies.Proxies = &proxyfeed.Proxies{
 		Backend: b, Intentions: w.API.Mesh.Intentions, Datacenter: "dc1", Catalog: w.API.Discovery.Catalog, Stale: (&operation.Changes{}).Stale,
 	}
+	w.API.Revocations.Backend, w.API.Revocations.Proxies = b, w.API.Proxies.Proxies
 	st.Observe(w.API.History.History.Observe)
 	w.API.setGossip(&FakeGossip{})
 	var err error

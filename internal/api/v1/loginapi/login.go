@@ -172,6 +172,9 @@ func (e *Logins) plan(ctx context.Context, req LoginRequest, givenIdentity func(
 	p.steps.bound = true
 	p.token.Description = req.describe()
 	p.token.SetHash()
+	if err := e.bindTask(tx, p); err != nil {
+		return p, err
+	}
 	if givenIdentity == nil {
 		err = p.checkTerms(req)
 	}

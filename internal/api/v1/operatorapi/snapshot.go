@@ -103,7 +103,21 @@ func (e *Snapshots) Restore(ctx context.Context, caller acl.Caller, archive io.R
 	// the restore has to complete even if the client disconnects
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), restoreTime)
 	defer cancel()
-	return e.Node.Restore(ctx, meta, file)
+	revoked, err := e.Store.Read().Revocations(nil)
+	if err != nil {
+		return err
+	}
+	if err := e.Node.Restore(ctx, meta, file); err != nil || len(revoked) == 0 {
+		return err
+	}
+	var again fsm.Revoke // an older snapshot must not make a stolen certificate or token valid
+	for _, r := range revoked {
+		again.Records = append(again.Records, *r)
+	}
+	if _, err := e.Raft.Propose(ctx, again); err != nil {
+		return fmt.Errorf("the snapshot was restored, but newer revocations may be lost: repeat them with lictor revoke: %w", err)
+	}
+	return nil
 }
 
 // verify returns an error if the state machine of any server could not restore file, and seeks to the start.

@@ -1,0 +1,204 @@
+package revocationapi
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/authmethod"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/revocation"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// minPrefix is the length of the short IDs in the web UI.
+const minPrefix = 8
+
+// task is what the state has about a task.
+type task struct {
+	tokens    []*acl.Token
+	instances []*catalog.Instance
+	claimedBy []string // other tasks whose logins claimed this ID
+}
+
+// findTasks returns the tasks whose ID starts with prefix, including those that only have a record.
+func findTasks(tx *state.Tx, prefix string) (map[string]*task, error) {
+	found := map[string]*task{}
+	matches := func(id string) bool { return id == prefix || len(prefix) >= minPrefix && strings.HasPrefix(id, prefix) }
+	entry := func(id string) *task {
+		if found[id] == nil {
+			found[id] = &task{}
+		}
+		return found[id]
+	}
+	tokens, err := tx.TokensWhere(func(t *acl.Token) bool { return matches(t.Task()) || matches(t.ClaimedTask()) })
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range tokens {
+		if id, claimed := t.Task(), t.ClaimedTask(); matches(id) {
+			entry(id).tokens = append(entry(id).tokens, t)
+		} else {
+			entry(claimed).claimedBy = append(entry(claimed).claimedBy, id)
+		}
+	}
+	instances, err := tx.InstancesWhere(func(i *catalog.Instance) bool { return matches(i.Task()) })
+	if err != nil {
+		return nil, err
+	}
+	for _, i := range instances {
+		t := entry(i.Task())
+		t.instances = append(t.instances, i)
+	}
+	records, err := tx.Revocations(nil)
+	for _, r := range records {
+		if matches(r.Task) {
+			entry(r.Task)
+		}
+	}
+	return found, err
+}
+
+// resolveTask returns the full ID for an ID, its start or an ARN. The task is nil if the state does not have it.
+func resolveTask(tx *state.Tx, text string) (string, *task, error) {
+	id := strings.ToLower(strings.TrimSpace(text))
+	if strings.HasPrefix(id, "arn:") && strings.Contains(id, ":task/") {
+		id = id[strings.LastIndexByte(id, '/')+1:]
+	}
+	invalid := errs.Errorf(errs.Invalid, "%q is not a task: use its ARN, its ID of 32 hex digits, or at least the first %d", text, minPrefix)
+	if id == "" {
+		return "", nil, invalid
+	}
+	found, err := findTasks(tx, id)
+	if err != nil {
+		return "", nil, err
+	}
+	switch ids := slices.Sorted(maps.Keys(found)); {
+	case revocation.IsTaskID(id):
+		return id, found[id], nil
+	case len(ids) == 1:
+		return ids[0], found[ids[0]], nil
+	case len(ids) > 1:
+		return "", nil, errs.Errorf(errs.Invalid, "%q is the start of %d task IDs, such as %q and %q: use the full ID",
+			id, len(ids), ids[0], ids[1])
+	case len(id) >= minPrefix && len(id) < 32 && strings.Trim(id, "0123456789abcdef-") == "":
+		return "", nil, errs.Errorf(errs.NotFound, "no known task has an ID that starts with %q: a stopped task needs its full ID or ARN", id)
+	}
+	return "", nil, invalid
+}
+
+func (p *plan) addTask(tx *state.Tx, text string) error {
+	id, t, err := resolveTask(tx, text)
+	if err != nil {
+		return err
+	}
+	if p.Task, p.Known = id, t != nil; !p.Known {
+		p.warnf("The servers do not know task %s, so they cannot check its ID. If it started before the servers supported "+
+			"revocation, or did not log in with a signed AWS request, revoke its service too.", id)
+		return nil
+	}
+	for _, token := range t.tokens {
+		p.Tokens = append(p.Tokens, token.AccessorID)
+		for _, identity := range token.ServiceIdentities {
+			p.addTaskService(token.Scope, identity.ServiceName)
+		}
+	}
+	for _, i := range t.instances {
+		p.Instances = append(p.Instances, i.ID)
+		if len(t.tokens) == 0 || len(p.taskServices) == 0 { // any service can register an instance with this ID in its Meta
+			p.addTaskService(i.Scope, certificateName(i))
+		}
+	}
+	if err := p.coverUnmarked(tx, t); err != nil {
+		return err
+	}
+	return p.warnOfLogins(tx, t)
+}
+
+func (p *plan) addTaskService(scope tenancy.Scope, name string) {
+	if s := serviceIn(scope, name); name != "" && !slices.Contains(p.taskServices, s) {
+		p.taskServices = append(p.taskServices, s)
+	}
+}
+
+// coverUnmarked adds the services of a task that may have certificates without its ID.
+func (p *plan) coverUnmarked(tx *state.Tx, t *task) error {
+	cause, err := t.unmarkedCause(tx)
+	if cause == "" {
+		return err
+	}
+	if p.Services = p.taskServices; len(p.Services) > 0 {
+		p.warnf("The task may have certificates without its ID, since %s. So all certificates of its service are replaced.", cause)
+	}
+	if len(p.Services) == 0 || slices.ContainsFunc(t.instances, usesOtherIdentity) {
+		p.warnf("Certificates without the task's ID stay valid, and it may have some, since %s. "+
+			"Revoke the services that it represents; for a mesh gateway, rotate the root.", cause)
+	}
+	return nil
+}
+
+// unmarkedCause returns why t may have certificates without its ID, "" if it has none.
+func (t *task) unmarkedCause(tx *state.Tx) (string, error) {
+	if slices.ContainsFunc(t.tokens, func(token *acl.Token) bool { return token.ProvenTask == "" }) {
+		return "its login is older than the upgrade of the servers, or did not prove the ID", nil
+	}
+	for _, i := range t.instances {
+		if !slices.ContainsFunc(t.tokens, func(token *acl.Token) bool { return token.CreateIndex < i.CreateIndex }) {
+			return "it was not registered with the token of a current login", nil
+		}
+		agent, err := tx.Check(nil, i.PartitionRoot(), i.Node, catalog.SerfHealth)
+		if err != nil {
+			return "", err
+		}
+		if agent == nil {
+			continue
+		}
+		neighbors, err := tx.NodeInstances(nil, i.Scope, i.Node)
+		if err != nil {
+			return "", err
+		}
+		shares := func(n *catalog.Instance) bool { return n.Service.Service == i.Service.Service && n.Task() != i.Task() }
+		if slices.ContainsFunc(neighbors, shares) {
+			return "it shares its agent with another instance of its service", nil
+		}
+	}
+	return "", nil
+}
+
+// warnOfLogins adds the ways in which the holder of t may keep a token.
+func (p *plan) warnOfLogins(tx *state.Tx, t *task) error {
+	slices.Sort(t.claimedBy)
+	for _, other := range slices.Compact(t.claimedBy) {
+		p.warnf("A login claimed this ID, but AWS proved that it came from task %s. Its token stays valid: revoke that task too.", other)
+	}
+	if len(t.tokens) == 0 && len(t.instances) > 0 {
+		p.warnf("The task has no token from a login. If it uses another token, delete that first, or its holder gets a new certificate.")
+	}
+	for _, token := range t.tokens {
+		scope := tenancy.Scope{Partition: token.Partition, Namespace: cmp.Or(token.AuthMethodNamespace, token.Namespace)}
+		method, err := tx.AuthMethod(nil, scope, token.AuthMethod)
+		if err != nil {
+			return err
+		}
+		if method != nil && acceptsUnproven(method) {
+			p.warnf("The auth method %s accepts logins that prove no task, so the holder may have tokens under other IDs: delete the "+
+				"tokens of the service, and revoke it. Its new tasks cannot use web identity tokens until the record expires.", method.Name)
+			break
+		}
+	}
+	return nil
+}
+
+// acceptsUnproven reports whether a method accepts anything but signed AWS requests.
+func acceptsUnproven(m *authmethod.Method) bool {
+	for key, value := range m.Config {
+		if list, isList := value.([]any); strings.EqualFold(key, "WebIdentityIssuers") && value != nil && (!isList || len(list) > 0) {
+			return true
+		}
+	}
+	return m.Type != "aws-iam"
+}

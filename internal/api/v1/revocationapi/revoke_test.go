@@ -1,0 +1,267 @@
+package revocationapi
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/lictor/lictor/internal/api/apitest"
+	"github.com/lictor/lictor/internal/api/v1/caapi"
+	"github.com/lictor/lictor/internal/api/v1/loginapi"
+	"github.com/lictor/lictor/internal/api/v1/operatorapi"
+	"github.com/lictor/lictor/internal/cluster/fsm"
+	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/authmethod"
+	"github.com/lictor/lictor/internal/model/ca"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/revocation"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+const (
+	stolen  = "0123abcd0123456789abcdef01234567"
+	sibling = "0123abcdf123456789abcdef01234567"
+	unknown = "ffffffff0123456789abcdef01234567"
+)
+
+var web = serviceIn(tenancy.Default, "web")
+
+type world struct {
+	*apitest.World
+	api    *API
+	behind []proxycfg.SyncStatus
+	due    deadlines
+}
+
+func (w *world) NotEnforcing(context.Context) ([]proxycfg.SyncStatus, error) { return w.behind, nil }
+
+func newWorld(t *testing.T) *world {
+	w := &world{World: apitest.NewWorld(t)}
+	w.api = &API{Backend: w.Backend, Proxies: w}
+	w.MeshRoot()
+	apitest.Must(w.Methods.Set(t.Context(), w.Root, "", authmethod.Method{Name: "m", Type: "aws-iam", Scope: tenancy.Default}, nil))(t)
+	w.Rule(authmethod.BindingRule{AuthMethod: "m", BindType: "service", BindName: "${entity_name}"})
+	return w
+}
+
+func (w *world) login(proven, claimed string) (*acl.Token, error) {
+	return w.Logins.Login(w.T.Context(), loginapi.LoginRequest{
+		Scope: tenancy.Default, AuthMethod: "m", BearerToken: logging.Secret("entity_name=web session_name=" + proven),
+		Meta: map[string]string{apitest.TaskKey: claimed},
+	})
+}
+
+func registration(service, task string) fsm.Register {
+	return fsm.Register{
+		Node: catalog.Node{Node: "ecs", Address: "127.0.0.1", Scope: tenancy.Default},
+		Instance: &catalog.Instance{Service: catalog.Service{
+			ID: service + "-" + task, Service: service, Scope: tenancy.Default, Meta: map[string]string{"task-id": task},
+		}},
+	}
+}
+
+func (w *world) start(task string) *acl.Token {
+	token := apitest.Must(w.login(task, task))(w.T)
+	w.Propose(registration("web", task))
+	return token
+}
+
+func (w *world) revoke(target Target, opts revocation.Options) *revocation.Plan {
+	w.T.Helper()
+	return apitest.Must(w.api.Revoke(w.T.Context(), w.Root, target, opts))(w.T)
+}
+
+func (w *world) exists(token *acl.Token) bool {
+	return apitest.Must(w.State.Read().TokenBySecret(nil, token.SecretID))(w.T) != nil
+}
+
+// after runs a round of the leader after d, and returns the records.
+func (w *world) after(d time.Duration) []*revocation.Record {
+	w.Clock = w.Clock.Add(d)
+	w.due = apitest.Must(w.api.advance(w.T.Context(), nil, w.due))(w.T)
+	return apitest.Must(w.State.Read().Revocations(nil))(w.T)
+}
+
+func TestRevoke_Task(t *testing.T) {
+	w := newWorld(t)
+	token, other := w.start(stolen), w.start(sibling)
+	caller, disguised := w.Resolve(token.SecretID), apitest.Must(w.login(stolen, sibling))(t)
+	misnamed := apitest.Must(w.login(sibling, stolen))(t)
+	plan := w.revoke(Target{Task: stolen}, revocation.Options{})
+	if len(plan.Tokens) != 2 || len(plan.Services) > 0 || len(plan.Warnings) != 1 || !strings.Contains(plan.Warnings[0], sibling) {
+		t.Errorf("Revoke() = %+v, want two tokens, no service, and a warning about the false claim", plan)
+	}
+	for token, want := range map[*acl.Token]bool{token: false, disguised: false, other: true, misnamed: true} {
+		if got := w.exists(token); got != want {
+			t.Errorf("token of %s that claims %s exists = %t, want %t", token.ProvenTask, token.ClaimedTask(), got, want)
+		}
+	}
+	if left := apitest.Must(w.State.Read().Instances(nil, tenancy.Default))(t); len(left) != 1 || left[0].Task() != sibling {
+		t.Errorf("instances = %+v, want that of the other task", left)
+	}
+	for _, claimed := range []string{stolen, sibling, ""} {
+		if _, err := w.login(strings.ToUpper(stolen), claimed); errs.KindOf(err) != errs.Denied {
+			t.Errorf("login that claims %q = %v, want a denial", claimed, err)
+		}
+	}
+	method := apitest.Must(w.State.Read().AuthMethod(nil, tenancy.Default, "m"))(t)
+	concurrent := fsm.Login{Token: *token, Method: tenancy.Default, MethodIndex: method.CreateIndex}
+	for _, cmd := range []fsm.Command{registration("web", stolen), concurrent} {
+		if _, err := w.Raft.Propose(t.Context(), cmd); errs.KindOf(err) != errs.Denied {
+			t.Errorf("%T = %v, want a denial", cmd, err)
+		}
+	}
+	csr, _, err := ca.NewCSR(apitest.ServiceURI(tenancy.Default, "web"))
+	if err == nil {
+		_, err = w.Leafs().Sign(t.Context(), caller, caapi.LeafRequest{CSR: string(csr)})
+	}
+	if errs.KindOf(err) != errs.Denied {
+		t.Errorf("Sign() = %v, want a denial", err)
+	}
+	w.start(sibling)
+}
+
+func TestRevoke_Spellings(t *testing.T) {
+	w := newWorld(t)
+	w.start(stolen)
+	w.start(sibling)
+	const arn = "arn:aws:ecs:us-west-2:123456789012:"
+	for _, text := range []string{
+		stolen[:9], strings.ToUpper(stolen), " " + stolen + "\r", arn + "task/prod/" + stolen, arn + "task/" + stolen,
+	} {
+		if plan, err := w.api.Preview(t.Context(), w.Root, Target{Task: text}); err != nil || plan.Task != stolen || !plan.Known {
+			t.Errorf("Preview(%q) = %+v, %v, want the task", text, plan, err)
+		}
+	}
+	for target, want := range map[Target]errs.Kind{
+		{Task: stolen[:8]}: errs.Invalid, {Task: "0123"}: errs.Invalid, {Task: " "}: errs.Invalid, {Task: arn + "task/prod/"}: errs.Invalid,
+		{Task: stolen + "0"}: errs.Invalid, {Task: arn + "task-definition/web:1"}: errs.Invalid, {}: errs.Invalid,
+		{Task: unknown}: errs.NotFound, {Task: unknown[:8]}: errs.NotFound,
+		{Service: serviceIn(tenancy.Default, "wbe")}:         errs.NotFound,
+		{Service: serviceIn(w.In("default", "team"), "web")}: errs.NotFound,
+		{Service: serviceIn(tenancy.Default, "*")}:           errs.Invalid,
+	} {
+		if _, err := w.api.Revoke(t.Context(), w.Root, target, revocation.Options{}); errs.KindOf(err) != want {
+			t.Errorf("Revoke(%+v) = %v, want %v", target, err, want)
+		}
+	}
+	if records := w.after(0); len(records) > 0 {
+		t.Errorf("records = %+v, want none", records)
+	}
+	w.revoke(Target{Task: unknown}, revocation.Options{Force: true})
+	if _, err := w.login(unknown, ""); errs.KindOf(err) != errs.Denied {
+		t.Errorf("login of a task that had stopped = %v, want a denial", err)
+	}
+}
+
+func TestRevoke_UnmarkedCertificates(t *testing.T) {
+	for name, prepare := range map[string]func(*world){
+		"login before the upgrade": func(w *world) {
+			w.CheckFormatVersion = func(uint64) error { return fsm.ErrOldServers }
+			w.start(stolen)
+			if _, err := w.api.Preview(t.Context(), w.Root, Target{Task: stolen}); errs.KindOf(err) != errs.Unavailable {
+				t.Errorf("Preview() with an older server = %v, want ErrOldServers", err)
+			}
+			w.CheckFormatVersion = nil
+		},
+		"static token": func(w *world) { w.Propose(registration("web", stolen)) },
+		"second login, and a foreign instance with its ID": func(w *world) {
+			w.Propose(registration("web", stolen))
+			w.Propose(registration("other", stolen))
+			w.start(stolen)
+		},
+		"shared agent": func(w *world) {
+			w.start(stolen)
+			neighbor := registration("web", sibling)
+			neighbor.Checks = []catalog.Check{{CheckID: catalog.SerfHealth}}
+			w.Propose(neighbor)
+		},
+	} {
+		w := newWorld(t)
+		prepare(w)
+		plan := w.revoke(Target{Task: stolen}, revocation.Options{})
+		if records := w.after(0); !slices.Equal(plan.Services, []revocation.Service{web}) || len(records) != 2 || !records[0].Renewing() {
+			t.Errorf("%s: Revoke() = %+v with %d records, want the renewal of the service too", name, plan, len(records))
+		}
+	}
+}
+
+func TestRevoke_ServiceRenewsFirst(t *testing.T) {
+	w := newWorld(t)
+	w.start(stolen)
+	expect := func(d time.Duration, want bool) {
+		t.Helper()
+		if got := w.after(d)[0].Renewing(); got != want {
+			t.Fatalf("Renewing() = %t, want %t", got, want)
+		}
+	}
+	w.behind = []proxycfg.SyncStatus{{Service: "Web", Scope: tenancy.Default, State: proxycfg.Stale}}
+	w.revoke(Target{Service: web}, revocation.Options{})
+	expect(0, true)
+	expect(revocation.RenewalTimeout/2, true)
+	w.behind[0].Service = "other"
+	expect(0, true)
+	expect(drainTime, false)
+
+	first := w.after(0)[0].Enforced
+	w.behind[0].Service, w.Clock = "web", w.Clock.Add(-time.Hour)
+	w.revoke(Target{Service: web}, revocation.Options{})
+	if r := w.after(0)[0]; r.Enforced != first || r.Generation <= first {
+		t.Errorf("second revocation with an earlier clock = %+v, want %d enforced and a higher generation", r, first)
+	}
+	w.due = nil // another leader
+	expect(revocation.RenewalTimeout, true)
+	expect(revocation.RenewalTimeout, false)
+
+	w.revoke(Target{Service: web}, revocation.Options{Now: true})
+	expect(0, false)
+}
+
+func TestRevoke_ExpiryAfterLoweredTTL(t *testing.T) {
+	w := newWorld(t)
+	shorter := caapi.CAConfig{Provider: "consul", Config: map[string]any{"LeafCertTTL": "1h"}}
+	if err := w.CaConfigs().Set(t.Context(), w.Root, shorter); err != nil {
+		t.Fatal(err)
+	}
+	w.revoke(Target{Service: web}, revocation.Options{Now: true, Force: true})
+	records := w.after(72 * time.Hour)
+	if left := w.after(2 * clockSkew); len(records) != 1 || len(left) > 0 {
+		t.Fatalf("%d records at the expiry of the last leaf and %d later, want 1 and 0", len(records), len(left))
+	}
+	if got := apitest.Must(w.State.Read().LeafGeneration())(t); got != records[0].Generation {
+		t.Errorf("LeafGeneration() = %d, want %d", got, records[0].Generation)
+	}
+}
+
+func TestRevoke_SurvivesRestore(t *testing.T) {
+	w := newWorld(t)
+	token, archive := w.start(stolen), w.Archive()
+	later := w.start(sibling)
+	w.revoke(Target{Task: stolen}, revocation.Options{})
+	snapshots, node := w.Snapshots()
+	snapshots.Node = restoringNode{node, w}
+	if err := snapshots.Restore(t.Context(), w.Root, bytes.NewReader(archive)); err != nil {
+		t.Fatal(err)
+	}
+	if records := w.after(0); len(records) != 1 || w.exists(token) || w.exists(later) {
+		t.Errorf("%d records, revoked token %t, later token %t, want 1 and neither", len(records), w.exists(token), w.exists(later))
+	}
+}
+
+type restoringNode struct {
+	operatorapi.SnapshotNode
+	w *world
+}
+
+func (n restoringNode) Restore(_ context.Context, _ *raft.SnapshotMeta, content io.Reader) error {
+	return n.w.Raft.Fsm.Restore(io.NopCloser(content))
+}

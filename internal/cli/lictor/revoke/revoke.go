@@ -1,0 +1,106 @@
+// Package revoke is lictor revoke.
+package revoke
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"net/http"
+
+	"github.com/lictor/lictor/internal/cli/apiconn"
+	"github.com/lictor/lictor/internal/cli/lictor"
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/model/revocation"
+)
+
+type options struct {
+	revocation.Options
+	conn                apiconn.Conn
+	targets             []string // paths below revocation.Path
+	list, planOnly, yes bool
+}
+
+// Command returns lictor revoke.
+func Command() *command.Command {
+	var o options
+	return &command.Command{
+		Name: "revoke", Short: "Revoke the certificates of a task or service",
+		Long: "Proxies and gateways refuse the certificates issued so far, and close their connections. A task also loses its tokens\n" +
+			"and registrations, and cannot log in again. The running tasks of a service get new certificates first.\n" +
+			"The command shows its plan and asks for confirmation. It needs operator:write, and cannot be undone.\n\n" +
+			"The exit code is 2 if the revocation is stored, but the listed proxies are not known to enforce it.",
+		Flags: func(fs *flag.FlagSet) {
+			o.conn.Client(fs)
+			o.conn.Tenancy(fs)
+			fs.Func("task", "`ID` or ARN of the ECS task; the first 8 digits suffice while it runs", o.addTarget("/task/"))
+			fs.Func("service", "`name` of the service", o.addTarget("/service/"))
+			fs.BoolVar(&o.Now, "now", false, "do not wait for the service's tasks to get new certificates; their calls fail until then")
+			fs.BoolVar(&o.Force, "force", false, "revoke a task or service that the servers do not know, such as one that has stopped")
+			fs.BoolVar(&o.list, "list", false, "list the revocations, and the proxies that are not known to enforce them")
+			fs.BoolVar(&o.planOnly, "plan", false, "only show the plan")
+			fs.BoolVar(&o.yes, "yes", false, "apply the plan without confirmation")
+		},
+		Run: func(ctx context.Context, env *command.Env, args []string) error {
+			switch {
+			case len(args) > 0, o.list && len(o.targets) > 0, !o.list && len(o.targets) != 1:
+				return command.UsageErrorf("exactly one of -task ID, -service NAME and -list is required")
+			case o.list && (o.Now || o.Force || o.planOnly):
+				return command.UsageErrorf("-now, -force and -plan need -task or -service")
+			case o.list:
+				return o.printList(ctx, env)
+			}
+			return o.revoke(ctx, env, o.targets[0])
+		},
+	}
+}
+
+// addTarget collects the values of a flag, so that a repeated one is an error instead of replacing the first.
+func (o *options) addTarget(prefix string) func(string) error {
+	return func(name string) error {
+		if name == "" {
+			return errors.New("it cannot be empty")
+		}
+		o.targets = append(o.targets, prefix+name)
+		return nil
+	}
+}
+
+func (o *options) revoke(ctx context.Context, env *command.Env, target string) error {
+	var plan revocation.Plan
+	if _, err := o.conn.Raw(ctx, env, apiconn.Call{Method: http.MethodGet, Path: revocation.Path + target}, &plan); err != nil {
+		return fmt.Errorf("nothing was revoked: %w", err)
+	}
+	if !plan.Known && !o.Force {
+		printWarnings(env, plan.Warnings[:min(1, len(plan.Warnings))])
+		return errors.New("nothing was revoked: check the ID, or the name and -namespace. If it is right but has stopped, add -force")
+	}
+	fmt.Fprintln(env.Out, "This will:")
+	for _, step := range plan.Steps(o.Now) {
+		command.Fprintf(env.Out, "  - %s\n", step)
+	}
+	printWarnings(env, plan.Warnings)
+	printWarnings(env, plan.Proxies)
+	if o.planOnly {
+		return nil
+	}
+	if !o.yes && !lictor.Confirmed(env) {
+		return errors.New("nothing was revoked: type yes, or add -yes")
+	}
+	if plan.Task != "" {
+		target = "/task/" + plan.Task
+	}
+	// Force, since a task that was known may have stopped during the confirmation.
+	call := apiconn.Call{Method: http.MethodPut, Path: revocation.Path + target, Body: revocation.Options{Now: o.Now, Force: true}}
+	var done revocation.Plan
+	if _, err := o.conn.Raw(ctx, env, call, &done); err != nil {
+		return fmt.Errorf("the servers did not confirm the revocation; run the command again: %w", err)
+	}
+	return o.await(ctx, env, &done)
+}
+
+func printWarnings[T any](env *command.Env, warnings []T) {
+	for _, w := range warnings {
+		command.Fprintf(env.Err, "Warning: %v\n", w)
+	}
+}

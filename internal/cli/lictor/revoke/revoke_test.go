@@ -1,0 +1,50 @@
+package revoke
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/model/revocation"
+)
+
+func TestCommand_Outcomes(t *testing.T) {
+	const old = `{"Service":{"Name":"api","Namespace":"default","Partition":"default"},"ID":"api-1","State":"unsupported"}`
+	for _, tc := range []struct {
+		args, input, proxies, want string
+		code                       int
+		writes                     bool
+	}{
+		{args: "-task known", input: "yes\n", want: "All connected proxies have confirmed", writes: true},
+		{args: "-task known", input: "y\n", want: "nothing was revoked", code: 1},
+		{args: "-yes -plan -task known", want: "delete the token a1"},
+		{args: "-yes -task other", want: "add -force", code: 1},
+		{args: "-yes -force -task other", want: "Revoked", writes: true},
+		{args: "-yes -task known", proxies: old, want: "proxy api-1 of api cannot enforce", code: 2, writes: true},
+		{args: "-yes -task other -task known", want: "exactly one", code: 1},
+		{args: "-yes -task=", want: "empty", code: 1},
+		{args: "-list", want: "task known"},
+	} {
+		var written atomic.Bool
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == revocation.Path {
+				fmt.Fprintf(w, `{"Records":[{"Task":"known"}],"Proxies":[%s]}`, tc.proxies)
+				return
+			}
+			written.Store(r.Method == http.MethodPut)
+			fmt.Fprintf(w, `{"Task":"known","Tokens":["a1"],"Known":%t}`, strings.HasSuffix(r.URL.Path, "/known"))
+		}))
+		var out strings.Builder
+		env := &command.Env{In: strings.NewReader(tc.input), Out: &out, Err: &out, Getenv: func(string) string { return "" }}
+		root := &command.Command{Name: "lictor", Sub: []*command.Command{Command()}}
+		code := command.Run(t.Context(), env, root, strings.Fields("revoke -http-addr "+server.URL+" "+tc.args))
+		server.Close()
+		if code != tc.code || written.Load() != tc.writes || !strings.Contains(out.String(), tc.want) {
+			t.Errorf("revoke %s = %d, written %t, %q, want %d, %t, %q", tc.args, code, written.Load(), &out, tc.code, tc.writes, tc.want)
+		}
+	}
+}
