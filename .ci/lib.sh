@@ -111,6 +111,8 @@ use_long_tests() {
 	use_consul
 	cached terraform from_conda terraform=1.15.5 terraform-provider-aws=6.46.0 terraform-provider-consul=2.23.0
 	export LICTOR_TEST_TERRAFORM=$tool
+	cached vault from_conda vault=2.0.1
+	export LICTOR_TEST_VAULT=$tool/bin/vault
 	cached axe from_npm axe-core@4.14.1
 	export LICTOR_TEST_AXE=$tool/package/axe.min.js
 	use_envoy
