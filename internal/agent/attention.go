@@ -10,6 +10,7 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/api/v1/loginapi"
 	"github.com/lictor/lictor/internal/cluster/gossip"
+	"github.com/lictor/lictor/internal/cluster/raftnode"
 )
 
 // attention returns the API for problems that need attention, with the sources outside of the state.
@@ -18,7 +19,19 @@ func (s *server) attention(backend *operation.Backend, all *loginapi.Logins) att
 		Backend: backend, DeniedLogins: routes.DeniedLogins(all), AutopilotState: s.autopilot.State, CanRead: configapi.Reads, Certificates: s.expiring, AcceptsPlaintext: s.acceptsPlaintext, Versions: s.releases,
 		StateReport: s.states.Last, PeeringStatus: s.peerings.Status, PeeringOff: s.peerings == nil, ProbeServers: s.probeServers,
 		Imports: &attentionapi.ImportReports{Term: func() uint64 { return s.raft.LogStats().LastTerm }},
+		History: &attentionapi.History{},
 	}
+}
+
+// newProblemWatcher returns the task that keeps the history of problems.
+func (s *server) newProblemWatcher(api *attentionapi.API) *attentionapi.Watcher {
+	return &attentionapi.Watcher{API: api, Leads: s.raft.IsLeader, Log: s.log, FromLeader: func(ctx context.Context, response any) error {
+		leader, _ := s.raft.Leader()
+		if leader == "" {
+			return raftnode.ErrNoLeader
+		}
+		return s.forward.ProblemHistory(ctx, leader, response)
+	}}
 }
 
 // probeServers returns the Raft peers, and whether each responds before ctx ends.

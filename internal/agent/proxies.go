@@ -1,9 +1,13 @@
 package agent
 
 import (
+	"context"
+	"net/url"
 	"slices"
+	"sync/atomic"
 
 	"github.com/lictor/lictor/internal/agent/local"
+	"github.com/lictor/lictor/internal/mesh/envoystate"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -19,4 +23,18 @@ func (o ownProxies) Service(caller acl.Caller, in tenancy.Scope, id string) (cat
 		i.Proxy.Expose.Paths = slices.Concat(i.Proxy.Expose.Paths, paths)
 	}
 	return i, err
+}
+
+// remoteEnvoy implements proxyapi.API.OtherEnvoys.
+func (s *server) remoteEnvoy(ctx context.Context, proxy url.Values) *envoystate.State {
+	var found atomic.Pointer[envoystate.State]
+	s.eachOtherServer(func(address string) {
+		// After a reconnect, another server may still have a dead stream.
+		if state, err := s.forward.EnvoyState(ctx, address, proxy); err == nil && state != nil {
+			if !found.CompareAndSwap(nil, state) && state.Error == "" {
+				found.Store(state)
+			}
+		}
+	})
+	return found.Load()
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/api/grpcserver"
 	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/api/v1/attentionapi"
 	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/api/v1/loginapi"
 	"github.com/lictor/lictor/internal/cluster/autopilot"
@@ -41,6 +42,7 @@ type server struct {
 	forward        *forward.Forwarder
 	consistency    *operation.Consistency
 	changes        *operation.Changes
+	problems       *attentionapi.Watcher
 	methods        *loginapi.AuthMethods
 	roots          *caapi.CARoots
 	mesh           *serverMesh
@@ -197,6 +199,7 @@ func (s *server) tasks() []task {
 		{"leafs", s.mesh.run},
 		{"traffic", s.recordTraffic},
 		{"observed calls", s.observeCalls},
+		{"problems", s.problems.Run},
 		{"ready", s.awaitLeader},
 		{"issuers", s.methods.Run},
 		{"last run", s.recordRuns},

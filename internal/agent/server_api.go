@@ -196,7 +196,7 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 			AutoEncrypts: s.autoEncrypts(backend),
 			Leafs:        s.mesh.signs,
 		},
-		Proxies:   proxyapi.API{Agent: s.mesh, Proxies: s.mesh.proxies},
+		Proxies:   proxyapi.API{Agent: s.mesh, Proxies: s.mesh.proxies, OtherEnvoys: s.remoteEnvoy},
 		Traffic:   trafficapi.API{Graph: trafficapi.Graph{Intentions: intentions}, Calls: s.mesh.calls, Observer: s.mesh.observer},
 		Node:      s.nodeAPI(agent),
 		Attention: s.attention(backend, logged),
@@ -222,6 +222,7 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 	}
 	s.leader.Revocations = all.Revocations.Run
 	a := s.httpAPI(&all)
+	s.problems = s.newProblemWatcher(&all.Attention)
 	a.Resolver, a.Changed, a.Forward, a.Server, a.Leads = resolver, s.changes.Changed, s.forward, true, s.raft.IsLeader
 	s.names.Resolve, s.names.Tables = resolver.Resolve, &catalogapi.Names{Catalog: catalog, MaxStale: s.cfg.DNS.MaxStale}
 	s.metrics.OnRead(func() { s.observeServer(backend) })

@@ -162,7 +162,7 @@ func (m *meshAgent) overview() (text string) {
 	m.must(err)
 	for _, c := range all {
 		for _, i := range c.Items {
-			if c.Kind != attentionapi.Certificates {
+			if c.Kind != attentionapi.Security {
 				text += i.What + "\n"
 			}
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/lictor/lictor/internal/model/authmethod"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/ecsstatus"
 	"github.com/lictor/lictor/internal/model/observed"
 	"github.com/lictor/lictor/internal/model/revocation"
 )
@@ -220,6 +221,12 @@ var extensions = []extension{
 		request:     revocation.Options{}, response: revocation.Plan{},
 	},
 	{
+		methods: "GET", path: "/v1/connect/envoy/{service...}", summary: "Read a task's Envoy",
+		description: "Returns the clusters, rejected resources and counters of a running Envoy, which its task reads on request.",
+		query:       []parameter{{name: "task", description: "The ARN of the task, or the start of its ID. The default is the newest task."}},
+		response:    proxyapi.TaskEnvoy{},
+	},
+	{
 		methods: "GET", path: "/v1/connect/proxies/unsynced", summary: "List proxies that are behind",
 		description: "Returns the proxies of all partitions that have not acknowledged their current configuration.",
 		response:    []proxycfg.SyncStatus{},
@@ -306,6 +313,11 @@ var extensions = []extension{
 		methods: "PUT", path: "/v1/operator/import-status", summary: "Report the status of an import",
 		description: "`lictor import consul` reports with it what it cannot copy. The leader keeps the report in memory, for the overview.",
 		request:     attentionapi.ImportStatus{}, response: true,
+	},
+	{
+		methods: "PUT", path: "/v1/operator/controller-status", summary: "Report a controller's round",
+		description: "A controller reports with it its last round and the crash loops of its ECS cluster, for the overview.",
+		request:     ecsstatus.Report{}, response: true,
 	},
 	{
 		methods: "DELETE", path: "/v1/operator/import-status", summary: "Remove the status of an import",

@@ -90,6 +90,11 @@ func TestServer_MatchesReference(t *testing.T) {
 	}
 	c.check("POST", "/v1/operator/raft/verify", nil)
 	c.check("PUT", "/v1/operator/import-status", object{"TTLSeconds": 30, "Problems": []object{}})
+	c.check("PUT", "/v1/operator/controller-status", object{"Cluster": "arn:aws:ecs:us-west-2:1:cluster/a", "Command": "controller"})
+	if status, text := c.send("GET", "/v1/connect/envoy/web", nil); status != http.StatusNotFound {
+		t.Errorf("the Envoy of a proxy that does not run = %d %s, want 404", status, text)
+	}
+	c.called[c.operation("GET", "/v1/connect/envoy/web")] = true // test/integration reads a running one
 	c.check("DELETE", "/v1/operator/import-status", nil)
 	for name, item := range c.doc.Paths.Map() {
 		for method, operation := range item.Operations() {

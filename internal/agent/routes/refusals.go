@@ -15,6 +15,7 @@ func DeniedLogins(of *loginapi.Logins) func(acl.Caller, tenancy.Scope) []attenti
 		for _, r := range of.DeniedLogins(caller, in) {
 			one := attentionapi.DeniedLogin{
 				Accepted: func(ctx context.Context) bool { return of.Accepts(ctx, r) }, ID: r.ID, AuthMethod: r.AuthMethod, Reason: r.Reason, Change: r.Change, Command: r.Command, Principal: r.Principal, Scope: r.Scope, Time: r.Time,
+				Unreachable: r.Unreachable,
 			}
 			if r.Identity != nil {
 				one.Principal = r.Identity.Principal

@@ -343,6 +343,8 @@ var expectations = []expectation{
 	{row: "POST /internal/connect/proxy/ack", body: `{"Service":"web"}`, rules: writeWebRule, lacks: writeWeb, answers: only("200 false$")},
 	{row: "GET /internal/connect/proxies", answers: sameForAll("200 []$")},
 	{row: "GET /internal/connect/calls", answers: sameForAll(`200 [{"Node":"n1","Figures":[]}]`)},
+	{row: "GET /internal/connect/envoy", answers: sameForAll("200 null$")},
+	{row: "GET /internal/attention", answers: sameForAll(`200 {"Records":`)},
 	{row: "GET /internal/connect/traffic", answers: sameForAll("200 []$")},
 	{row: "POST /internal/connect/calls", body: `{"Node":"n2","Figures":[]}`, answers: sameForAll("200 true$")},
 	{row: "POST /internal/acl/resolve", body: `{"Secret":"nobody"}`, answers: sameForAll(notFound)},

@@ -3,9 +3,9 @@ package xdsserver
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,6 +17,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/mesh/envoystate"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/mesh/xds"
 	"github.com/lictor/lictor/internal/mesh/xdsgateway"
@@ -26,9 +27,6 @@ import (
 	"github.com/lictor/lictor/internal/model/envoyconfig"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
-
-// maxDetail limits a logged error message from a proxy, in bytes.
-const maxDetail = 1024
 
 // Rejected resources are sent again after a delay: for example, a port in use may be free later. The delay grows from
 // firstRetry to lastRetry.
@@ -56,9 +54,11 @@ type stream struct {
 	end               context.CancelCauseFunc         // ends the stream
 	retry             *time.Timer                     // sends rejected resources again
 	acks              xdsAcks
+	envoyReads        envoyReads
 
 	mu              sync.Mutex // guards the fields below; held while responses are sent
 	delta           delta
+	rejections      rejections
 	builder         xds.Builder
 	snapshot        *proxycfg.Snapshot // the latest; nil at first
 	configIndex     uint64             // of the snapshot that the resources in delta were built from
@@ -86,6 +86,7 @@ func (s *stream) serve(first *discovery.DeltaDiscoveryRequest) error {
 		return err
 	}
 	defer s.countCalls(ctx, first.Node)()
+	s.offerEnvoyState()
 	go s.receive()
 	if s.UsesDefaultToken() { // the permissions of an explicit token are checked by Source.Follow, see proxyfeed.Feed
 		go s.recheckToken(ctx)
@@ -190,8 +191,13 @@ func (s *stream) receive() {
 			return
 		}
 		t := xds.Type(r.TypeUrl)
+		if r.TypeUrl == envoystate.TypeURL {
+			s.envoyReads.received(r.ResponseNonce)
+			continue
+		}
 		known := slices.Contains(subscribed, t)
-		if known && r.ErrorDetail == nil && len(r.ResourceNamesSubscribe)+len(r.ResourceNamesUnsubscribe) == 0 {
+		accepted := r.ErrorDetail == nil && s.acks.acks.Rejection() == ""
+		if known && accepted && len(r.ResourceNamesSubscribe)+len(r.ResourceNamesUnsubscribe) == 0 {
 			s.acks.replied(t, r.ResponseNonce)
 			continue
 		}
@@ -297,6 +303,9 @@ func (s *stream) watchConfig(ctx context.Context) error {
 // build builds the resources of the latest snapshot. s.mu must be held.
 func (s *stream) build() {
 	resources, err := s.resources()
+	if !errors.Is(err, xds.ErrCustomRejected) {
+		s.rejections.custom = ""
+	}
 	if text := errorText(err); text != s.loggedError {
 		s.loggedError = text
 		if err != nil {
@@ -326,10 +335,13 @@ func (s *stream) resources() (resources xds.Resources, err error) {
 
 // rebuild builds the resources again if the proxy rejected custom Envoy configuration, which is then left out. s.mu must be
 // held.
-func (s *stream) rebuild(rejection string) {
-	if s.snapshot != nil && s.builder.Rejected(rejection) {
-		s.build()
+func (s *stream) rebuild(rejection string) (rebuilt bool) {
+	if s.snapshot == nil || !s.builder.Rejected(rejection) {
+		return false
 	}
+	s.rejections.custom = envoystate.Redact(rejection)
+	s.build()
+	return true
 }
 
 func errorText(err error) string {
@@ -359,13 +371,17 @@ func (s *stream) request(r *discovery.DeltaDiscoveryRequest) error {
 		s.keepLegacyListeners()
 	}
 	if r.ErrorDetail != nil {
-		detail := cut(strings.ToValidUTF8(r.ErrorDetail.Message, "\uFFFD"), maxDetail)
+		detail := envoystate.Redact(r.ErrorDetail.Message)
 		if detail != s.loggedRejection {
 			s.api.Log.Warn("the proxy rejected its configuration", "proxy", s.proxy.ID, "type", r.TypeUrl, "nonce", cut(r.ResponseNonce, 16), logging.Err, detail)
 		}
 		s.loggedRejection = detail
 		s.retry.Reset(s.retryWait)
-		s.rebuild(detail)
+		if !s.rebuild(r.ErrorDetail.Message) {
+			s.rejections.add(&s.delta, t, r.ResponseNonce, detail)
+		}
+	} else {
+		s.rejections.accept(t, r.ResponseNonce)
 	}
 	return err
 }
@@ -378,6 +394,7 @@ func (s *stream) send() error {
 	if s.delta.complete() {
 		index = s.configIndex
 	}
+	s.acks.acks.SetRejection(s.rejections.current(&s.delta))
 	s.acks.sent(responses, index)
 	for _, r := range responses {
 		if err := s.SendMsg(r); err != nil {

@@ -29,6 +29,15 @@ var throttlingCodes = []string{
 	"RequestLimitExceeded", "TooManyRequestsException", "SlowDown", "PriorRequestNotComplete",
 }
 
+// OutageError is an error of kind errs.Unavailable from a request to AWS, with the same text.
+type OutageError struct {
+	Service string // such as "AWS STS"
+	error
+}
+
+// Unwrap returns the error of the request.
+func (e *OutageError) Unwrap() error { return e.error }
+
 // caller sends verified requests to AWS.
 type caller struct {
 	transport http.RoundTripper // follows no redirects
@@ -47,6 +56,9 @@ func (c caller) call(ctx, retries context.Context, r *signedRequest, to service)
 		body, retry, err := c.once(ctx, r, to)
 		if c.onCall != nil {
 			c.onCall(begun, to.name, outcome(ctx, err))
+		}
+		if err != nil && errs.KindOf(err) == errs.Unavailable {
+			err = &OutageError{Service: "AWS " + strings.ToUpper(to.name), error: err}
 		}
 		if err == nil || !retry || try >= c.retries {
 			return body, err

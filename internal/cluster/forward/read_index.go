@@ -14,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/mesh/envoystate"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -92,6 +93,17 @@ func (f *Forwarder) SyncStatuses(ctx context.Context, addr string) (streams []pr
 func (f *Forwarder) RecordedTraffic(ctx context.Context, addr string) (minutes []callstats.Minute, err error) {
 	err = f.getWith(ctx, addr, &url.URL{Path: "/internal/connect/traffic"}, http.Header{}, &minutes, maxCallsResponse)
 	return minutes, err
+}
+
+// ProblemHistory requests the history of problems from the leader at addr.
+func (f *Forwarder) ProblemHistory(ctx context.Context, addr string, response any) error {
+	return f.getWith(ctx, addr, &url.URL{Path: "/internal/attention"}, http.Header{}, response, maxCallsResponse)
+}
+
+// EnvoyState requests the state of an Envoy from the server at addr. It is nil if that server cannot read it.
+func (f *Forwarder) EnvoyState(ctx context.Context, addr string, proxy url.Values) (state *envoystate.State, err error) {
+	err = f.getWith(ctx, addr, &url.URL{Path: "/internal/connect/envoy", RawQuery: proxy.Encode()}, http.Header{}, &state, maxCallsResponse)
+	return state, err
 }
 
 // get decodes the response of a server into v. It returns raftnode.ErrNoLeader if the server had to be the leader.

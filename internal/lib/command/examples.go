@@ -49,6 +49,8 @@ consul config write -namespace team-1 - <web-routes.json`,
 consul connect envoy -sidecar-for web-1 -admin-bind localhost:19001 -- --log-level debug`,
 	"consul connect explain": `consul connect explain web api
 consul connect explain -method POST -header 'x-team: core' web api '/orders?new=1'`,
+	"consul troubleshoot envoy": `consul troubleshoot envoy web
+consul troubleshoot envoy -namespace shop -format=json web 1a2b3c4d`,
 	"consul event": `consul event -name deploy v42
 consul event -name deploy -service web`,
 	"consul force-leave": `consul force-leave ip-10-0-3-17

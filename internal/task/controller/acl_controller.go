@@ -14,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/model/ecsstatus"
 	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/internal/task/taskenv"
@@ -46,6 +47,10 @@ type controller struct {
 	nodeAddress string // of the ECS cluster's node in the catalog
 	serverID    string // for a new auth method; see checkServerID
 	taskRoles   aclsetup.TaskRoles
+
+	reported   time.Time             // of the last report
+	noReports  bool                  // the servers are of a release without reports
+	crashLoops []ecsstatus.CrashLoop // the last that were read
 }
 
 func ACLCommand() *command.Command {
@@ -239,6 +244,7 @@ func (c *controller) run(ctx context.Context) {
 	for backoff.For(ctx, wait) {
 		wait = c.interval
 		err := errors.Join(c.checkTrustDomain(ctx), c.repairConflicts(ctx), c.syncTaskRoles(ctx), c.reconcile(ctx))
+		c.report(ctx, err)
 		if err == nil || ctx.Err() != nil {
 			pause.Reset()
 			continue

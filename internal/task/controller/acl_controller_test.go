@@ -16,6 +16,7 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/ecsstatus"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
@@ -73,6 +74,8 @@ func (r runningTasks) running(ctx context.Context) ([]ecsTask, error) {
 func (r runningTasks) ended(ctx context.Context, ids []string) ([]string, error) {
 	return slices.DeleteFunc(ids, func(id string) bool { return slices.Contains(r, id) }), ctx.Err()
 }
+
+func (runningTasks) crashLoops(context.Context) ([]ecsstatus.CrashLoop, error) { return nil, nil }
 
 // loginToken returns a token with the login metadata of a task.
 func loginToken(accessor, task, cluster string) map[string]any {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/model/ecsstatus"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 )
 
@@ -23,6 +24,7 @@ type ecsTask struct{ id, partition, namespace string }
 type taskLister interface {
 	running(ctx context.Context) ([]ecsTask, error)
 	ended(ctx context.Context, ids []string) ([]string, error)
+	crashLoops(ctx context.Context) ([]ecsstatus.CrashLoop, error)
 }
 
 // reconcile creates the namespaces of tasks, and deletes the tokens and services of stopped tasks. The login metadata

@@ -33,6 +33,8 @@ type ecsAPI struct {
 	missing   map[string]time.Time // first MISSING response by task
 	tagsRead  time.Time            // last read of the tags of all tasks
 	tagged    map[string]ecsTask   // running tasks with known tags
+
+	stoppedTasks map[string]*awsapi.Task // by ID; see crashLoops
 }
 
 func newECSAPI(ctx context.Context, getenv func(string) string, region, cluster string) (*ecsAPI, error) {

@@ -46,7 +46,7 @@ func (c *envoyProcess) run(ctx context.Context, ready func()) error {
 	if err != nil {
 		return err
 	}
-	server := newXDSServer(c.servers)
+	server := newXDSServer(c.servers, c.admin())
 	defer server.Stop()
 	go func() { _ = server.Serve(at) }() // ends with Stop
 	bootstrap, err := c.bootstrap(ctx, at.Addr().(*net.TCPAddr).AddrPort())

@@ -18,6 +18,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/mesh/envoystate"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 )
 
@@ -40,7 +41,7 @@ func (rawCodec) Unmarshal(data []byte, m any) error {
 }
 
 // newXDSServer returns the gRPC server that Envoy connects to.
-func newXDSServer(s *servers) *grpc.Server {
+func newXDSServer(s *servers, admin EnvoyAdmin) *grpc.Server {
 	server := grpc.NewServer(
 		grpc.ForceServerCodec(rawCodec{}), grpc.MaxRecvMsgSize(maxMessage),
 		// A custom bootstrap configuration may enable pings at any interval.
@@ -48,7 +49,7 @@ func newXDSServer(s *servers) *grpc.Server {
 	)
 	server.RegisterService(&grpc.ServiceDesc{ServiceName: xdsService, Streams: []grpc.StreamDesc{{
 		StreamName: xdsStream, ClientStreams: true, ServerStreams: true,
-		Handler: func(_ any, envoy grpc.ServerStream) error { return s.forwardXDS(envoy) },
+		Handler: func(_ any, envoy grpc.ServerStream) error { return s.forwardXDS(newInspectable(envoy, admin)) },
 	}}}, nil)
 	return server
 }
@@ -140,6 +141,7 @@ func (h *heldRevocation) release() {
 // anything.
 func (c *conn) forward(ctx context.Context, envoy grpc.ServerStream, token logging.Secret) (received bool, err error) {
 	ctx = metadata.AppendToOutgoingContext(ctx, tokenHeader, token.Reveal(), proxycfg.HoldsRevocationHeader, "true")
+	ctx = metadata.AppendToOutgoingContext(ctx, envoystate.Header, "true")
 	server, err := c.client.NewStream(ctx,
 		&grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, xdsMethod,
 		grpc.ForceCodec(rawCodec{}), grpc.MaxCallRecvMsgSize(math.MaxInt32))

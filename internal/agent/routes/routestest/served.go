@@ -231,6 +231,7 @@ func NewEmptyWorld(t testing.TB, change ...func(*Served)) *World {
 				ProbeServers:     func(context.Context) []attentionapi.ServerState { return nil },
 				AcceptsPlaintext: func() bool { return false },
 				PeeringStatus:    noStreams{}.Status,
+				History:          &attentionapi.History{},
 				Imports:          &attentionapi.ImportReports{Term: func() uint64 { return 1 }},
 			},
 			Node: localapi.API{

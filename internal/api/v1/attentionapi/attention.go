@@ -14,7 +14,9 @@ import (
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/cluster/statecheck"
 	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/peering"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -39,7 +41,7 @@ type Item struct {
 	About    string   `json:",omitempty"` // kind of the affected object: service, node, login, token or entry
 	Name     string   `json:",omitempty"` // of the affected object, or the ID of a login
 	tenancy.Scope
-	Cause  string              `json:",omitempty"` // of failing calls, see callstats.Cause; or ServerTrouble
+	Cause  string              `json:",omitempty"` // of failing calls, see callstats.Cause; or server-trouble, disconnected, rejected
 	Source configentry.Service `json:",omitzero"`  // the caller of failing calls
 	Times  int                 `json:",omitempty"` // number of occurrences; 0 for a single one
 	Last   time.Time           `json:",omitzero"`  // time of the last occurrence
@@ -47,8 +49,9 @@ type Item struct {
 	Since    time.Time `json:",omitzero"` // when the leader first found the problem
 	Resolved time.Time `json:",omitzero"` // when it no longer found it
 
-	key   string // distinguishes the problems of one object; "" stands for Headline
-	needs []need // to see the item after it is resolved; see request.needsOf
+	key   string        // distinguishes the problems of one object; "" stands for Headline
+	needs []need        // to see the item after it is resolved; see needsOf
+	delay time.Duration // how long the problem has to last before it is reported
 }
 
 // Concern lists the problems of a kind.
@@ -61,13 +64,8 @@ type Concern struct {
 	Title    string // the heading of the kind
 	Cluster  bool   `json:",omitempty"` // the problems are the same in every partition
 	Resolved []Item `json:",omitempty"` // the latest problems that ended in the last day
-}
 
-// need is a permission for an object.
-type need struct {
-	tenancy.Scope
-	acl.Permission
-	Name string
+	partial bool // a source has not responded, so a missing item may not be resolved
 }
 
 // Kinds of problems, in the order of the response.
@@ -84,6 +82,10 @@ const (
 	Versions     = "versions"
 	Settings     = "settings"
 	Imports      = "imports"
+	Issuers      = "issuers"
+	Controllers  = "controllers"
+	Deployments  = "deployments"
+	Security     = "security"
 )
 
 // kind is a kind of problems.
@@ -106,22 +108,26 @@ var kinds = []kind{
 	{Versions, "Versions", true, (*request).versions},
 	{Settings, "Settings", false, func(l *request, c *Concern) error { return errors.Join(l.auditModes(c), l.settings(c)) }},
 	{Imports, "Import from Consul", false, (*request).imports},
+	{Issuers, "AWS and identity providers", false, (*request).issuers},
+	{Controllers, "Controllers", false, (*request).controllers},
+	{Deployments, "Deployments", false, (*request).deployments},
+	{Security, "Security", true, (*request).security},
 }
 
 // maxItems is the maximum number of items per kind.
 const maxItems = 50
 
-// add counts an item, and appends it below the maximum number.
+// add appends an item.
 func (c *Concern) add(i Item) {
-	if c.Count++; len(c.Items) < maxItems {
-		c.Items = append(c.Items, i)
-	}
+	i.needs = needsOf(c.Kind, &i)
+	c.Count, c.Items = c.Count+1, append(c.Items, i)
 }
 
 // DeniedLogin is a denied login.
 type DeniedLogin struct {
 	ID, AuthMethod, Principal, Reason, Change string
 	Command                                   string // command for Change; may be empty
+	Unreachable                               string // the service whose outage failed the login, if any
 	tenancy.Scope
 	Time     time.Time
 	Accepted func(context.Context) bool // reports whether the current binding rules would accept the login; nil for no
@@ -151,7 +157,10 @@ type API struct {
 	PeeringStatus func(id string) (peering.Status, bool) // of the stream of a peering
 	PeeringOff    bool                                   // stored peerings have no effect
 
+	Streams func(context.Context) (all []proxycfg.SyncStatus, complete bool) // of proxies, at all servers
+
 	Imports *ImportReports
+	History *History
 }
 
 // Subject returns the route.
@@ -168,6 +177,12 @@ func (a *API) Subject() httpserver.Subject {
 			a.putImportStatus, httpserver.NoNamespace|httpserver.EntryBody),
 		httpserver.Delete("/v1/operator/import-status", httpserver.OnLeader, "operator:write", "operator.import_status.delete",
 			a.deleteImportStatus, httpserver.NoNamespace),
+		httpserver.Put("/v1/operator/controller-status", httpserver.OnLeader, "acl:write", "operator.controller_status.set",
+			a.putControllerStatus, httpserver.NoNamespace|httpserver.EntryBody),
+	}, Internal: []httpserver.Route{
+		httpserver.Get("/internal/attention", httpserver.Local,
+			"none: no ACL permission is needed; servers call this route and apply ACLs to the result",
+			"internal.attention", a.copyHistory, httpserver.FromServer),
 	}}
 }
 
@@ -186,8 +201,11 @@ type request struct {
 	now    time.Time
 	ctx    context.Context //nolint:containedctx // of the one request that a look is for
 
-	failing []criticalCheck
-	healthy map[string]bool // whether a service has a healthy instance, by namespace and name
+	failing    []criticalCheck
+	streams    streams
+	instances  []*catalog.Instance              // all, whatever the caller may read
+	unhealthy  map[instanceKey][]*catalog.Check // the critical checks; those of a node have no instance ID
+	milestones map[instanceKey]milestones
 
 	staleMirrors int // mirrored instances whose TTL has expired
 }
@@ -197,20 +215,33 @@ func (a *API) Attention(ctx context.Context, caller acl.Caller, partition string
 	var out []*Concern
 	meta, err := a.Block(ctx, caller, r, func(caller acl.Caller, tx *state.Tx, ws memdb.WatchSet) (uint64, error) {
 		l := &request{ctx: ctx, API: a, tx: tx, ws: ws, caller: caller, scope: tenancy.Scope{Partition: partition, Namespace: tenancy.Wildcard}, now: a.Time()}
-		if err := l.findFailing(); err != nil {
+		l.streams = a.readStreams(ctx)
+		if err := l.readCatalog(); err != nil {
 			return 0, err
 		}
 		out = nil
-		for _, kind := range kinds {
-			c := &Concern{Kind: kind.name, Title: kind.title, Cluster: kind.cluster, Items: []Item{}}
-			if err := kind.find(l, c); err != nil {
+		for _, k := range kinds {
+			c, err := l.concern(&k, false)
+			if err != nil {
 				return 0, err
 			}
+			c.Resolved = l.resolved(&k)
 			out = append(out, c)
 		}
 		return tx.LastIndex(state.TableChecks, state.TableConfigEntries, state.TableCARoots, state.TablePeerings), nil
 	})
 	return out, meta, err
+}
+
+// concern finds and records the current problems of a kind. Only a caller who sees all of them can resolve the others.
+func (l *request) concern(k *kind, resolve bool) (*Concern, error) {
+	c := &Concern{Kind: k.name, Title: k.title, Cluster: k.cluster}
+	if err := k.find(l, c); err != nil {
+		return nil, err
+	}
+	items := l.History.observe(k.list(l.scope.Partition), c.Items, l.now, resolve && !c.partial)
+	c.Count, c.Items = len(items), items[:min(len(items), maxItems)]
+	return c, nil
 }
 
 // hasPermission reports whether the caller has a permission, and otherwise stores the missing permission in c.

@@ -17,6 +17,7 @@ import (
 	"github.com/lictor/lictor/internal/cluster/statecheck"
 	"github.com/lictor/lictor/internal/lib/shellquote/shelltest"
 	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -40,6 +41,8 @@ func healthyAPI(w *apitest.World) *attentionapi.API {
 		StateReport:      func() *statecheck.Report { return nil },
 		PeeringStatus:    func(string) (peering.Status, bool) { return peering.Status{}, false },
 		Imports:          &attentionapi.ImportReports{Term: func() uint64 { return 1 }},
+		History:          &attentionapi.History{},
+		Streams:          func(context.Context) ([]proxycfg.SyncStatus, bool) { return nil, true },
 	}
 }
 
@@ -120,7 +123,7 @@ func TestAttention_Kinds(t *testing.T) {
 		}, "servers warning The cluster of 2 servers cannot tolerate a server failure"},
 		{"a server port in the clear", func(_ *apitest.World, a *attentionapi.API) {
 			a.AcceptsPlaintext = func() bool { return true }
-		}, "certificates warning This server's RPC port accepts plaintext"},
+		}, "security warning This server's RPC port accepts plaintext"},
 		{"a certificate that ends", func(w *apitest.World, a *attentionapi.API) {
 			a.Certificates = func() []attentionapi.ExpiringCertificate {
 				return []attentionapi.ExpiringCertificate{{What: "of HTTPS", Ends: w.Clock.Add(time.Hour)}}
@@ -174,6 +177,9 @@ func TestAttention_Kinds(t *testing.T) {
 					t.Errorf("%+v", concern)
 				}
 				for _, i := range concern.Items {
+					if i.Headline == "" || len(i.Headline) > 70 || i.Since.IsZero() || concern.Title == "" {
+						t.Errorf("%q has %+v, want a short headline and a time", concern.Title, i)
+					}
 					got += fmt.Sprintf("%s %s %s → %s: %s\n", concern.Kind, i.Severity, i.What, i.Remedy, i.Command)
 				}
 			}
@@ -219,7 +225,8 @@ func TestAttention_MissingPermission(t *testing.T) {
 		needs += " " + c.Kind + "=" + c.Needs
 	}
 	if needs != " logins=acl:read servers=operator:read recoveries=operator:read calls= "+
-		"certificates=operator:read proxies= checks= peerings=peering:read tokens=acl:read versions=operator:read settings= imports=" {
+		"certificates=operator:read proxies= checks= peerings=peering:read tokens=acl:read versions=operator:read settings= imports="+
+		" issuers= controllers=acl:read deployments=acl:read security=operator:read" {
 		t.Error(needs)
 	}
 }

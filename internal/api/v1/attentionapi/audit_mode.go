@@ -15,9 +15,10 @@ func (l *request) auditModes(c *Concern) error {
 		name := e.Destination().String()
 		c.add(Item{
 			Severity: Warning, About: "entry", Name: string(e.Kind) + "/" + e.Name, Scope: e.Scope,
-			What:    name + " is in audit mode: calls that its intentions deny are still allowed.",
-			Remedy:  "Review the calls with 'consul intention suggest', then enforce the intentions.",
-			Command: shellquote.Command(append([]string{"consul", "intention", "enforce"}, shellquote.Positional(name)...)...),
+			Headline: name + " is in audit mode",
+			What:     name + " is in audit mode: calls that its intentions deny are still allowed.",
+			Remedy:   "Review the calls with 'consul intention suggest', then enforce the intentions.",
+			Command:  shellquote.Command(append([]string{"consul", "intention", "enforce"}, shellquote.Positional(name)...)...),
 		})
 	}
 	return err

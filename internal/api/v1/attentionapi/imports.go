@@ -1,6 +1,7 @@
 package attentionapi
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sync"
@@ -124,7 +125,7 @@ func (l *request) imports(c *Concern) error {
 	if age.Seconds() > float64(report.TTLSeconds) {
 		if l.hasPermission(c, tenancy.Default, acl.OperatorRead) {
 			c.add(Item{
-				Severity: Failure, Scope: l.scope.PartitionRoot(), Last: report.received.UTC(),
+				Severity: Failure, Scope: l.scope.PartitionRoot(), Last: report.received.UTC(), Headline: "The import has stopped",
 				What: "'lictor import consul' has not reported since " + report.received.UTC().Format(time.RFC3339) +
 					", so changes in the old cluster, such as deleted tokens and intentions, do not arrive",
 				Remedy: "run it again, and check that it reaches this cluster; after the migration, run 'lictor import finish'",
@@ -133,23 +134,26 @@ func (l *request) imports(c *Concern) error {
 		return nil
 	}
 	for _, p := range report.Problems {
-		if l.readsProblem(&p) {
-			c.add(Item{Severity: p.Severity, What: p.What, Remedy: p.Remedy, Scope: p.Scope})
+		if l.allowed(p.need()) {
+			c.add(Item{
+				Severity: p.Severity, Headline: "The import cannot copy " + cmp.Or(p.Name, "everything"), What: p.What, Remedy: p.Remedy,
+				Scope: p.Scope, key: p.What, needs: []need{p.need()},
+			})
 		}
 	}
 	if report.Omitted > 0 && operator {
 		c.add(Item{
-			Severity: Warning, What: fmt.Sprintf("The import has %d more problems", report.Omitted),
+			Severity: Warning, Headline: "The import has more problems", What: fmt.Sprintf("The import has %d more problems", report.Omitted),
 			Remedy: "read the output of 'lictor import consul'", Scope: l.scope.PartitionRoot(),
 		})
 	}
 	return nil
 }
 
-func (l *request) readsProblem(p *ImportProblem) bool {
+func (p *ImportProblem) need() need {
 	if slices.Contains(configentry.Kinds(), p.EntryKind) {
-		return l.CanRead(l.caller, &configentry.Entry{Kind: p.EntryKind, Name: p.Name, Scope: p.Scope})
+		return need{Scope: p.Scope, Entry: p.EntryKind, Name: p.Name}
 	}
 	resource, _ := acl.ParseResource(p.Resource) // validated with the report
-	return l.caller.Allowed(p.Scope, acl.Permission{Resource: resource, Access: acl.Read}, p.Name)
+	return need{Scope: p.Scope, Permission: acl.Permission{Resource: resource, Access: acl.Read}, Name: p.Name}
 }

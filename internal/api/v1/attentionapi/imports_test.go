@@ -1,6 +1,7 @@
 package attentionapi_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -38,7 +39,7 @@ func TestAttention_Imports(t *testing.T) {
 			t.Fatal(err)
 		}
 		var got []string
-		for _, i := range all[len(all)-1].Items {
+		for _, i := range all[slices.IndexFunc(all, func(c *attentionapi.Concern) bool { return c.Kind == attentionapi.Imports })].Items {
 			what, _, _ := strings.Cut(i.What, " since ")
 			got = append(got, what)
 		}

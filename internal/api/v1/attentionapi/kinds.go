@@ -10,6 +10,7 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/shellquote"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/mesh/envoyvalidate"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
@@ -31,9 +32,12 @@ func (l *request) logins(c *Concern) error {
 	type same struct{ method, principal, reason string }
 	known := map[same]int{}
 	for _, r := range l.DeniedLogins(l.caller, l.scope) {
+		if r.Unreachable != "" { // see issuers
+			continue
+		}
 		key := same{r.AuthMethod, r.Principal, r.Reason}
 		if at, again := known[key]; again {
-			if at >= 0 && at < len(c.Items) {
+			if at >= 0 {
 				c.Items[at].Times++
 			}
 			continue
@@ -48,6 +52,8 @@ func (l *request) logins(c *Concern) error {
 			Remedy:  cmp.Or(r.Change, "inspect the login for details"),
 			Command: cmp.Or(r.Command, shellquote.Command("consul", "acl", "auth-method", "explain", "-login-id", r.ID)),
 			About:   "login", Name: r.ID, Scope: r.Scope, Times: 1, Last: r.Time,
+			Headline: cmp.Or(taskmeta.ResourceName(r.Principal), "An unknown identity") + " cannot log in",
+			key:      r.AuthMethod + " " + r.Principal,
 		})
 	}
 	if c.Count == 0 {
@@ -64,7 +70,8 @@ func (l *request) servers(c *Concern) error {
 	l.states(c)
 	s, ok := l.AutopilotState()
 	if !ok {
-		return nil // a new leader has no health data yet
+		c.partial = true // a new leader has no health data yet
+		return nil
 	}
 	for i := range s.Servers {
 		one := &s.Servers[i]
@@ -73,12 +80,14 @@ func (l *request) servers(c *Concern) error {
 		case one.Log.Trouble != "":
 			item = serverProblem(one.Name, one.Log.Trouble, one.Log.DiskFull)
 		case one.IsBelowFormat(s.FormatInUse):
+			item.Headline = "Server " + one.Name + " is too old"
 			item.What, item.Remedy = fmt.Sprintf("Server %s runs a release that is too old for the cluster's data format", one.Name), "upgrade it"
 		case !one.Healthy:
+			item.Headline = "Server " + one.Name + " is unhealthy"
 			item.What, item.Remedy = fmt.Sprintf("Server %s is unhealthy or lags behind the leader (gossip status: %s)", one.Name, one.Status),
 				"check the server's log; if the server is gone for good, remove it from the cluster"
 		case !one.Voter:
-			item.Severity = Warning
+			item.Severity, item.Headline = Warning, "Server "+one.Name+" is not a voter"
 			item.What, item.Remedy = fmt.Sprintf("Server %s is not a voter", one.Name), "it becomes a voter after the stabilization time"
 		default:
 			continue
@@ -87,13 +96,13 @@ func (l *request) servers(c *Concern) error {
 	}
 	if len(s.Servers) > 1 && s.FailureTolerance() == 0 && c.Count == 0 {
 		c.add(Item{Severity: Warning, What: fmt.Sprintf("The cluster of %d servers cannot tolerate a server failure", len(s.Servers)),
-			Remedy: "run three or five servers", Scope: tenancy.Default})
+			Remedy: "run three or five servers", Headline: "No server may fail", Scope: tenancy.Default})
 	}
 	return nil
 }
 
 // certificates reports expiring certificates: the roots of the mesh CA, which are public, and the certificates of this
-// server. A server port without TLS is part of them.
+// server.
 func (l *request) certificates(c *Concern) error {
 	rootEnd, err := activeRootEnd(l.tx, l.ws)
 	if err != nil {
@@ -104,11 +113,14 @@ func (l *request) certificates(c *Concern) error {
 		if at.IsZero() || left >= certificateNotice {
 			return
 		}
-		severity, says := Warning, "expires at "
+		severity, says, state := Warning, "expires at ", " expires soon"
 		if left <= 0 {
-			severity, says = Failure, "expired at "
+			severity, says, state = Failure, "expired at ", " has expired"
 		}
-		c.add(Item{Severity: severity, What: what + " " + says + at.UTC().Format(time.RFC3339), Remedy: remedy, Command: command, Scope: tenancy.Default, Last: at.UTC()})
+		c.add(Item{
+			Severity: severity, Headline: what + state, What: what + " " + says + at.UTC().Format(time.RFC3339),
+			Remedy: remedy, Command: command, Scope: tenancy.Default, Last: at.UTC(), key: what,
+		})
 	}
 	ends("The root certificate of the mesh CA", "rotate the root certificate (see docs/mesh/certificates.md)",
 		"consul connect ca set-config -config-file FILE", rootEnd)
@@ -116,118 +128,18 @@ func (l *request) certificates(c *Concern) error {
 		for _, e := range l.Certificates() {
 			ends("This server's certificate "+e.What, "replace the file, and reload", "consul reload", e.Ends)
 		}
-		if l.AcceptsPlaintext() {
-			c.add(Item{
-				Severity: Warning, What: "This server's RPC port accepts plaintext, so anyone who can reach it can act as a server",
-				Remedy: "once all agents use TLS, set tls.internal_rpc.verify_incoming: docs/operate/cluster.md", Scope: tenancy.Default,
-			})
-		}
 	}
 	return nil
 }
 
-// proxies reports critical checks of proxies.
-func (l *request) proxies(c *Concern) error { return l.critical(c, true) }
-
-// checks reports all other critical checks.
-func (l *request) checks(c *Concern) error {
-	if l.staleMirrors > 0 {
+// security reports a server port without TLS.
+func (l *request) security(c *Concern) error {
+	if l.hasPermission(c, tenancy.Default, acl.OperatorRead) && l.AcceptsPlaintext() {
 		c.add(Item{
-			Severity: Failure, Scope: l.scope.PartitionRoot(),
-			What: fmt.Sprintf("'lictor import consul -mesh' has stopped syncing service instances from the Consul cluster, "+
-				"so %d of them receive no calls from this cluster", l.staleMirrors),
-			Remedy: "run 'lictor import consul -mesh' again, and check that it reaches both clusters; " +
-				"after the migration, run 'lictor import finish'",
+			Severity: Warning, Scope: tenancy.Default, Headline: "The RPC port accepts plaintext",
+			What:   "This server's RPC port accepts plaintext, so anyone who can reach it can act as a server",
+			Remedy: "once all agents use TLS, set tls.internal_rpc.verify_incoming: docs/operate/cluster.md",
 		})
-	}
-	return l.critical(c, false)
-}
-
-// mirrorPrefix starts the IDs of instances that lictor import consul -mesh registers, each with a TTL check.
-const mirrorPrefix = "lictor-mirror-"
-
-// criticalCheck is a critical check visible to the caller.
-type criticalCheck struct {
-	*catalog.Check
-	proxiedService string // service of the checked proxy; "" for other checks
-}
-
-func (l *request) findFailing() error {
-	all, err := l.tx.ChecksInState(l.ws, l.scope, catalog.Critical)
-	if err != nil {
-		return err
-	}
-	l.healthy = map[string]bool{}
-	for _, one := range all {
-		if !l.caller.Allowed(one.Scope, acl.NodeRead, one.Node) || one.ServiceID != "" && !l.caller.Allowed(one.Scope, acl.ServiceRead, one.ServiceName) {
-			continue
-		}
-		if strings.HasPrefix(one.ServiceID, mirrorPrefix) && strings.HasPrefix(one.Output, catalog.TTLExpired) {
-			l.staleMirrors++
-			continue
-		}
-		found := criticalCheck{Check: one}
-		if one.ServiceID != "" {
-			i, err := l.tx.Instance(nil, one.Scope, one.Node, one.ServiceID)
-			if err != nil {
-				return err
-			}
-			if i != nil {
-				if expected, err := l.inDeployment(i); err != nil {
-					return err
-				} else if expected {
-					continue
-				}
-			}
-			if i != nil && i.Kind == catalog.KindConnectProxy {
-				found.proxiedService = i.Proxy.DestinationServiceName
-			}
-		}
-		l.failing = append(l.failing, found)
-	}
-	interleave(l.failing)
-	return nil
-}
-
-// interleave orders the checks so that each service and node appears once before any appears again. Otherwise a large
-// service could fill the whole list.
-func interleave(all []criticalCheck) {
-	type about struct {
-		in            tenancy.Scope
-		service, node string
-	}
-	turns, seen := map[*catalog.Check]int{}, map[about]int{}
-	for _, one := range all {
-		of := about{in: one.Scope, service: one.ServiceName}
-		if one.ServiceID == "" {
-			of.node = one.Node
-		}
-		turns[one.Check] = seen[of]
-		seen[of]++
-	}
-	slices.SortStableFunc(all, func(a, b criticalCheck) int { return turns[a.Check] - turns[b.Check] })
-}
-
-func (l *request) critical(c *Concern, proxies bool) error {
-	for _, one := range l.failing {
-		service := one.proxiedService
-		if (service != "") != proxies {
-			continue
-		}
-		item := Item{Severity: Failure, About: "node", Name: one.Node, Scope: one.Scope, Remedy: "read the check's output and the task's log"}
-		says := firstLine(one.Output)
-		switch {
-		case proxies:
-			item.About, item.Name = "service", service
-			item.What = fmt.Sprintf("The proxy of %s on %s does not work: %s", service, one.Node, says)
-			item.Remedy = "check the log of the proxy's container"
-		case one.ServiceID != "":
-			item.About, item.Name = "service", one.ServiceName
-			item.What = fmt.Sprintf("%s on %s fails the check %q: %s", one.ServiceName, one.Node, cmp.Or(one.Name, one.CheckID), says)
-		default:
-			item.What = fmt.Sprintf("Node %s fails the check %q: %s", one.Node, cmp.Or(one.Name, one.CheckID), says)
-		}
-		c.add(item)
 	}
 	return nil
 }
@@ -258,7 +170,8 @@ func (l *request) tokens(c *Concern) error {
 			continue
 		}
 		c.add(Item{
-			Severity: Warning, What: fmt.Sprintf("Token %s (%s) expires at %s", t.AccessorID, cmp.Or(t.Description, "no description"),
+			Severity: Warning, Headline: "Token " + catalog.ShortID(t.AccessorID) + " expires soon",
+			What: fmt.Sprintf("Token %s (%s) expires at %s", catalog.ShortID(t.AccessorID), cmp.Or(t.Description, "no description"),
 				t.ExpirationTime.UTC().Format(time.RFC3339)),
 			Remedy: "replace the token", Command: shellquote.Command("consul", "acl", "token", "clone", "-accessor-id", t.AccessorID),
 			About: "token", Name: t.AccessorID, Scope: t.Scope, Last: t.ExpirationTime.UTC(),
@@ -284,7 +197,7 @@ func (l *request) versions(c *Concern) error {
 			Severity: Warning, What: fmt.Sprintf("%d of the agents run %s, while most run %s. Affected agents: %s",
 				len(names), release, releases[0], some),
 			Remedy:  "upgrade all agents to the same release (see docs/operate/upgrades.md)",
-			Command: "consul members -detailed", Scope: tenancy.Default,
+			Command: "consul members -detailed", Scope: tenancy.Default, Headline: "Some agents run " + release,
 		})
 	}
 	return nil
@@ -304,10 +217,12 @@ func (l *request) settings(c *Concern) error {
 			at := Item{Command: shellquote.Command("consul", "config", "read", "-kind", string(e.Kind), "-name", e.Name), About: "entry", Name: string(e.Kind) + "/" + e.Name, Scope: e.Scope}
 			if err := envoyvalidate.Entry(e); err != nil {
 				at.Severity, at.What, at.Remedy = Failure, fmt.Sprintf("%s/%s: %v", e.Kind, e.Name, err), "correct the setting: proxies cannot apply it"
+				at.Headline = at.Name + " has an invalid setting"
 				c.add(at)
 			}
 			for _, idle := range e.Warnings() {
 				at.Severity, at.What, at.Remedy = Warning, fmt.Sprintf("%s/%s: %s", e.Kind, e.Name, idle), "correct or remove the setting"
+				at.Headline, at.key = at.Name+" has a setting to review", idle
 				c.add(at)
 			}
 		}

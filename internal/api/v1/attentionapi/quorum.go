@@ -75,12 +75,13 @@ func newQuorum(servers []ServerState) *Quorum {
 		return q
 	}
 	q.Problem = &Item{
-		Severity: Failure, Scope: tenancy.Default, Command: "consul operator raft list-peers -stale",
+		Severity: Failure, Scope: tenancy.Default, Command: "consul operator raft list-peers -stale", Headline: "Servers do not respond",
 		What: fmt.Sprintf("%d of %d servers are not responding: %s. The others still have a quorum",
 			len(down), len(servers), strings.Join(down, ", ")),
 		Remedy: "restart these servers, and remove those that will not return",
 	}
 	if !q.Quorum {
+		q.Problem.Headline = "The servers have no quorum"
 		q.Problem.What = fmt.Sprintf("There is no quorum, because %d of %d servers do not respond: %s. "+
 			"Calls between running tasks continue; new tasks cannot start, and nothing can be changed",
 			len(down), len(servers), strings.Join(down, ", "))
@@ -94,9 +95,11 @@ func newQuorum(servers []ServerState) *Quorum {
 func serverProblem(server, trouble string, diskFull bool) Item {
 	item := Item{
 		Severity: Failure, About: "node", Name: server, Scope: tenancy.Default, Cause: ServerTrouble,
-		What: fmt.Sprintf("Server %s has a problem: %s", server, trouble), Remedy: "check its log",
+		Headline: "Server " + server + " has a problem",
+		What:     fmt.Sprintf("Server %s has a problem: %s", server, trouble), Remedy: "check its log",
 	}
 	if diskFull {
+		item.Headline = "The disk of server " + server + " is full"
 		item.Remedy = "free space in its data_dir, or enlarge the volume"
 	}
 	return item

@@ -29,6 +29,7 @@ func (l *request) recovery(c *Concern) error {
 	}
 	c.add(Item{
 		Severity: Warning, Scope: tenancy.Default, Last: r.Time, Command: "consul kv delete " + recovery.Key,
+		Headline: "A recovery of the servers may have lost writes", key: r.Time.String(),
 		What: fmt.Sprintf("The servers lost their majority, and recovered from %s at %s. %s may be missing",
 			recoverySources[r.From], r.Time.UTC().Format(layout), missing),
 		Remedy: "repeat the changes of that time, which the audit log lists: revoked tokens and deleted intentions may be back. " +

@@ -25,13 +25,13 @@ func (l *request) states(c *Concern) {
 		item := Item{Command: VerifyCommand, About: "node", Name: s.Node, Scope: tenancy.Default}
 		switch {
 		case s.Status == statecheck.Conflict && len(s.Tables) > 0:
-			item.Severity = Failure
+			item.Severity, item.Headline = Failure, "Server "+s.Node+" has different data"
 			item.What = fmt.Sprintf("The data on server %s differs from that on other servers (in %s). "+
 				"It cannot be repaired automatically, because no majority of servers has the same data",
 				s.Node, strings.Join(s.Tables, ", "))
 			item.Remedy = "restore a snapshot taken from the server with the correct data (see docs/operate/data.md)"
 		case l.now.Sub(s.LastMismatch) < mismatchNotice:
-			item.Severity, item.Last = Warning, s.LastMismatch
+			item.Severity, item.Last, item.Headline = Warning, s.LastMismatch, "Server "+s.Node+" had different data"
 			item.What = fmt.Sprintf("The data on server %s differed from that on the majority of servers", s.Node)
 			item.Remedy = "the data is repaired automatically. Check the server's memory and disk for faults, " +
 				"and file a bug with the leader's log output"

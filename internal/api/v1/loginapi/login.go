@@ -143,7 +143,9 @@ func (e *Logins) plan(ctx context.Context, req LoginRequest, givenIdentity func(
 	if givenIdentity != nil {
 		p.id, err = givenIdentity(p.verifier)
 	} else {
+		begun := time.Now()
 		p.id, err = req.verify(ctx, m, p.verifier)
+		p.steps.Unreachable = unreachable(ctx, m, err, time.Since(begun))
 	}
 	if err != nil {
 		p.steps.setHint(m, authmethod.HintOf(err))

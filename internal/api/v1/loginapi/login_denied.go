@@ -96,13 +96,14 @@ func (r *deniedLogins) add(now time.Time, source string, steps *LoginSteps, reas
 	return &DeniedError{ID: entry.ID, reason: reason}
 }
 
-// resolve marks the denied logins of an identity after its successful login.
+// resolve marks the denied logins of an identity after its successful login, and those that an outage has failed.
 func (r *deniedLogins) resolve(p *loginPlan) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i := range r.lists[0] { // the auth method may trust the principal by now
 		e := &r.lists[0][i]
-		if e.Principal != "" && withoutPath(e.Principal) == withoutPath(p.id.Principal) && e.AuthMethod == p.method.Name && e.Scope == p.method.Scope {
+		samePrincipal := e.Principal != "" && withoutPath(e.Principal) == withoutPath(p.id.Principal)
+		if (samePrincipal || e.Unreachable != "") && e.AuthMethod == p.method.Name && e.Scope == p.method.Scope {
 			e.resolved = true
 		}
 	}

@@ -31,6 +31,7 @@ type LoginSteps struct {
 	tenancy.Scope
 	Allowed        bool              // the login succeeds
 	Reason         string            `json:",omitempty"` // why the login was denied
+	Unreachable    string            `json:",omitempty"` // the service that did not respond, such as AWS STS
 	Change         string            `json:",omitempty"` // a possible solution, if known
 	Command        string            `json:",omitempty"` // command for Change
 	Principal      string            `json:",omitempty"` // verified principal of the login, if not trusted by the auth method

@@ -4,11 +4,13 @@ package proxyapi
 
 import (
 	"context"
+	"net/url"
 	"sync"
 
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/api/proxyfeed"
 	"github.com/lictor/lictor/internal/api/proxystream"
+	"github.com/lictor/lictor/internal/mesh/envoystate"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/catalog"
 )
@@ -25,6 +27,8 @@ type API struct {
 	Agent    Follower
 	Proxies  *proxyfeed.Proxies
 	Observed Observed // nil explains the configuration alone
+	// OtherEnvoys requests GET /internal/connect/envoy from the other servers. It may be nil, and so may its result.
+	OtherEnvoys func(context.Context, url.Values) *envoystate.State
 
 	encoders proxystream.Encoders
 	streams  sync.Map // *proxycfg.Acks by streamKey
@@ -39,6 +43,7 @@ func (a *API) Subject() httpserver.Subject {
 				httpserver.LocalNamespace|httpserver.FromProxy),
 			httpserver.Get("/v1/connect/proxies/unsynced", httpserver.OnServer, "service:read", "connect.proxies.unsynced",
 				a.unsyncedProxies, httpserver.NoNamespace),
+			httpserver.Get("/v1/connect/envoy/{service...}", httpserver.OnServer, "operator:read, service:read", "connect.envoy", a.envoy),
 		),
 		Internal: []httpserver.Route{
 			httpserver.Post("/internal/connect/proxy", httpserver.Local, "service:write", "internal.connect.proxy", a.followProxy, httpserver.AnyPartition|httpserver.FromAgent|httpserver.EntryBody),
@@ -47,6 +52,9 @@ func (a *API) Subject() httpserver.Subject {
 			httpserver.Get("/internal/connect/proxies", httpserver.Local,
 				"none: no ACL permission is needed; servers call this route and apply ACLs to the result",
 				"internal.connect.proxies", a.localStreams, httpserver.FromServer),
+			httpserver.Get("/internal/connect/envoy", httpserver.Local,
+				"none: no ACL permission is needed; servers call this route and apply ACLs to the result",
+				"internal.connect.envoy", a.localEnvoy, httpserver.FromServer),
 		},
 	}
 }

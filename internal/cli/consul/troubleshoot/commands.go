@@ -7,6 +7,6 @@ import "github.com/lictor/lictor/internal/lib/command"
 func Commands() []*command.Command {
 	return []*command.Command{{
 		Name: "troubleshoot", Short: "Diagnose why a service cannot call another",
-		Sub: []*command.Command{ports(), proxy(), upstreams()},
+		Sub: []*command.Command{envoyCommand(), ports(), proxy(), upstreams()},
 	}}
 }

@@ -183,8 +183,10 @@ func (c *certificate) service() (ca.ServiceID, bool) {
 // adminAddr is the address of Envoy's admin interface.
 type adminAddr string
 
+const defaultAdmin = "127.0.0.1:19000"
+
 func (e *adminAddr) flag(fs *flag.FlagSet) {
-	fs.StringVar((*string)(e), "envoy-admin-endpoint", "127.0.0.1:19000", "`address` of Envoy's admin interface")
+	fs.StringVar((*string)(e), "envoy-admin-endpoint", defaultAdmin, "`address` of Envoy's admin interface")
 }
 
 // get sends a GET request and decodes the JSON response into out.

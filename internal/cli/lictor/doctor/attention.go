@@ -3,24 +3,27 @@ package doctor
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/api/v1/attentionapi"
+	"github.com/lictor/lictor/internal/lib/command"
 )
 
 // shownItems is the number of items of a kind listed in a finding.
 const shownItems = 5
 
+const timeLayout = "Jan 2 15:04:05 UTC"
+
 // checkAttention reports the servers' list of problems. The health of servers and settings have separate checks. Problems
 // of other tasks are no errors of the checked task.
 func (d *doctor) checkAttention(ctx context.Context, f *findings) {
-	if d.serversDown(f) {
-		return
-	}
 	query := url.Values{}
 	if d.partition != "" {
 		query.Set("partition", d.partition)
@@ -38,48 +41,86 @@ func (d *doctor) checkAttention(ctx context.Context, f *findings) {
 		return
 	}
 	for _, c := range all {
-		if c.Kind == attentionapi.Settings {
-			continue
-		}
-		if c.Kind == attentionapi.Calls {
-			d.addCalls(f, c)
-			continue
-		}
-		if c.Kind == attentionapi.Servers {
-			c.Items = slices.DeleteFunc(c.Items, func(i attentionapi.Item) bool { return i.Command != attentionapi.VerifyCommand })
-			c.Count, c.Needs = len(c.Items), ""
-		}
-		if c.Needs != "" {
-			f.addSkipped("cannot check for problems with %s: the token lacks %s", c.Kind, c.Needs)
-		}
-		for _, i := range c.Items[:min(shownItems, len(c.Items))] {
-			what := i.What
-			if c.Kind == attentionapi.Logins {
-				what += ", last " + d.at(i.Last)
-			}
-			f.addWarning(remedyOf(&i), "%s", what)
-		}
-		if more := c.Count - shownItems; more > 0 {
-			f.addWarning("see the overview in the web UI", "more problems with %s are not shown here (%d)", c.Kind, more)
+		if c.Kind != attentionapi.Settings && (!c.Cluster || d.firstReport(c.Kind)) {
+			d.addConcern(f, c)
 		}
 	}
 	if len(f.list) == 0 {
-		f.addOK("no login was denied in the last hour, no check is critical, and nothing expires soon")
+		f.addOK("the servers report no further problem")
 	}
 }
 
-// addCalls reports all problems with calls. They are errors if the whole cluster is checked.
-func (d *doctor) addCalls(f *findings, c *attentionapi.Concern) {
-	calls := &findings{check: attentionapi.Calls}
-	for _, i := range c.Items {
-		if i.Severity == attentionapi.Failure && d.role == "" && d.config == nil {
-			calls.addError(remedyOf(&i), "%s", i.What)
-		} else {
-			calls.addWarning(remedyOf(&i), "%s", i.What)
+// firstReport reports whether key is new. Several checks or partitions can have the same problem.
+func (d *doctor) firstReport(key string) bool {
+	if d.reported == nil {
+		d.reported = map[string]bool{}
+	}
+	first := !d.reported[key]
+	d.reported[key] = true
+	return first
+}
+
+func (d *doctor) addConcern(f *findings, c *attentionapi.Concern) {
+	d.resolved = append(d.resolved, c.Resolved...)
+	shown, rest := shownItems, "see the overview in the web UI"
+	switch c.Kind {
+	case attentionapi.Calls:
+		shown, rest = len(c.Items), "list all with GET /v1/connect/problems"
+	case attentionapi.Servers:
+		c.Items = slices.DeleteFunc(c.Items, func(i attentionapi.Item) bool { return i.Command != attentionapi.VerifyCommand })
+		c.Count, c.Needs = len(c.Items), ""
+	}
+	if c.Needs != "" {
+		f.addSkipped("cannot check for problems with %s: the token lacks %s", c.Kind, c.Needs)
+	}
+	for _, i := range c.Items[:min(shown, len(c.Items))] {
+		switch {
+		case c.Kind == attentionapi.Deployments && !d.firstReport(i.Headline):
+		case c.Kind == attentionapi.Calls && i.Source.Partition != i.Partition && i.Source.Name != "" &&
+			!d.firstReport(fmt.Sprint(i.Scope, i.Name, i.Source, i.Cause)):
+		default:
+			d.addItem(f, c.Kind, &i)
 		}
 	}
-	if more := c.Count - len(c.Items); more > 0 {
-		calls.addWarning("list all with GET /v1/connect/problems", "%d more problems", more)
+	if more := c.Count - shown; more > 0 {
+		f.addWarning(rest, "more problems with %s are not shown here (%d)", c.Kind, more)
 	}
-	f.list = append(f.list, calls.list...)
+}
+
+// addItem reports a problem. Failures of calls and of the mesh's own parts are errors if the whole cluster is checked.
+func (d *doctor) addItem(f *findings, kind string, i *attentionapi.Item) {
+	outage := slices.Contains([]string{attentionapi.Calls, attentionapi.Issuers, attentionapi.Controllers, attentionapi.Deployments}, kind) ||
+		kind == attentionapi.Proxies && i.Cause != ""
+	level, what := warning, i.What
+	if outage && i.Severity == attentionapi.Failure && d.role == "" && d.config == nil {
+		level = failure
+	}
+	if i.About == "login" {
+		what += ", last " + d.at(i.Last)
+	}
+	if strings.HasPrefix(i.Command, "lictor doctor") {
+		i.Command = ""
+	}
+	f.add(level, remedyOf(i), "%s", what)
+	added := &f.list[len(f.list)-1]
+	if added.Headline, added.Since = i.Headline, i.Since; outage {
+		added.Check = kind
+	}
+}
+
+// showResolved prints the problems that ended in the last day, or without -all their number.
+func (d *doctor) showResolved() {
+	if len(d.resolved) == 0 {
+		return
+	}
+	if !d.all {
+		command.Fprintf(d.env.Out, "\nResolved in the last day: %s (see -all)\n", plural(len(d.resolved), "problem"))
+		return
+	}
+	command.Fprintf(d.env.Out, "\nResolved in the last day:\n")
+	slices.SortStableFunc(d.resolved, func(a, b attentionapi.Item) int { return b.Resolved.Compare(a.Resolved) })
+	for _, i := range d.resolved {
+		lasted := i.Resolved.Sub(i.Since).Round(time.Second)
+		command.Fprintf(d.env.Out, "%s, for %v: %s\n", i.Since.UTC().Format(timeLayout), lasted, i.What)
+	}
 }

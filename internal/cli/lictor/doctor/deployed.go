@@ -17,8 +17,10 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/api/v1/attentionapi"
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/shellquote"
+	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
@@ -263,7 +265,7 @@ func (d *doctor) checkServices(ctx context.Context, f *findings) {
 			continue
 		}
 		if one.stopped() {
-			if cause := one.stopCause(); cause.exited {
+			if cause := one.stopCause(); cause.exited && !one.idle() {
 				f.addError(cause.remedy, "no task of %s runs in ECS cluster %s: the last one stopped %s: %s", one.definition.Family, one.cluster, d.at(one.task.stopped()), cause.what)
 			}
 			continue
@@ -313,7 +315,7 @@ func (d *doctor) checkProxy(ctx context.Context, f *findings, one *deployment, s
 			continue
 		}
 		if c.LastStatus == "RUNNING" {
-			f.addError(one.logs(c.Name), "the proxy of task %s of %s is not healthy", one.task.id(), service)
+			f.addError(one.logs(c.Name), "the proxy of task %s of %s is not healthy", catalog.ShortID(one.task.id()), service)
 			return false
 		}
 		waits, container := "", c.Name
@@ -322,7 +324,7 @@ func (d *doctor) checkProxy(ctx context.Context, f *findings, one *deployment, s
 				waits, container = ": container "+init.Name+" has not registered the proxy yet", init.Name
 			}
 		}
-		f.addError(one.logs(container), "the proxy of task %s of %s has not started%s", one.task.id(), service, waits)
+		d.addUnready(f, one, container, "the proxy of task %s of %s has not started%s", catalog.ShortID(one.task.id()), service, waits)
 		return false
 	}
 	q := queryOptions(ctx)
@@ -339,18 +341,36 @@ func (d *doctor) checkProxy(ctx context.Context, f *findings, one *deployment, s
 		f.addSkipped("cannot read service %s: the token lacks permission", service)
 		return false
 	case i < 0:
-		f.addError(one.logs(initContainer(one)), "task %s of %s is running but is not in the catalog", one.task.id(), service)
+		d.addUnready(f, one, initContainer(one), "task %s of %s is running but is not in the catalog", catalog.ShortID(one.task.id()), service)
 		return false
 	}
 	for _, c := range found[i].Checks {
+		if attentionapi.Stopping(c.Output, d.now()) {
+			f.addSkipped("task %s of %s is stopping", catalog.ShortID(one.task.id()), service)
+			return false
+		}
 		if c.Status == api.HealthCritical {
-			f.addError(one.logs(one.definition.ContainerDefinitions[0].Name), "check %q of task %s of %s is critical: %s",
-				c.Name, one.task.id(), service, truncate(cmp.Or(c.Output, "the check did not report a reason")))
+			d.addUnready(f, one, one.definition.ContainerDefinitions[0].Name, "check %q of task %s of %s is critical: %s",
+				c.Name, catalog.ShortID(one.task.id()), service, truncate(cmp.Or(c.Output, "the check did not report a reason")))
 			return false
 		}
 	}
 	f.addOK("%s is in the catalog, and all its checks pass", service)
 	return true
+}
+
+// addUnready reports why a task gets no calls. That is no error while it is new, and none of its containers has failed.
+func (d *doctor) addUnready(f *findings, one *deployment, container, format string, args ...any) {
+	age := d.now().Sub(time.Unix(int64(one.task.CreatedAt), 0))
+	failed := slices.ContainsFunc(one.task.Containers, func(c awsapi.Container) bool {
+		return c.HealthStatus == "UNHEALTHY" || c.ExitCode != nil && *c.ExitCode != 0
+	})
+	if failed || age.Abs() >= attentionapi.StartGrace {
+		f.addError(one.logs(container), format, args...)
+		return
+	}
+	f.addSkipped("task %s of %s has been starting for %v: check it again in two minutes",
+		catalog.ShortID(one.task.id()), one.service(), max(age, 0).Round(time.Second))
 }
 
 func initContainer(one *deployment) string {

@@ -2,6 +2,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -48,6 +49,10 @@ type finding struct {
 	What     string
 	Remedy   string `json:",omitempty"`
 	Detail   string `json:",omitempty"` // original text of AWS
+
+	Headline  string    `json:",omitempty"` // What in a few words
+	Since     time.Time `json:",omitzero"`
+	Partition string    `json:",omitempty"` // if the check ran in several
 }
 
 // findings collects the results of a check.
@@ -109,7 +114,7 @@ func (o *doctorOptions) register(fs *flag.FlagSet) {
 	fs.StringVar(&o.cluster, "cluster", "", "`name` or ARN of the ECS cluster to check (default: all, or the current one inside a task)")
 	fs.StringVar(&o.role, "role", "", "`name` of the task role or service to check (default: all, or the current one inside a task)")
 	fs.StringVar(&o.rolePath, "role-path", "/consul-ecs/", "expected IAM `path` of task roles")
-	fs.StringVar(&o.partition, "partition", "", "admin `partition` of the auth methods (default: the task's partition)")
+	fs.StringVar(&o.partition, "partition", "", "admin `partition` to check (default: the task's, else CONSUL_PARTITION, else all)")
 	fs.StringVar(&o.clientMethod, "client-method", aclsetup.DefaultClientMethod, "`name` of the auth method that client agents log in with")
 	fs.StringVar(&o.serviceMethod, "service-method", "",
 		"`name` of the auth method for service tokens; defaults to the task's method, or "+aclsetup.DefaultServiceMethod)
@@ -172,6 +177,13 @@ type doctor struct {
 	tasksDenied bool // the list of tasks is incomplete
 	dataplane   bool // the tasks have no client agent
 
+	onePartition     bool                // the user or the task names the partition
+	partitions       []string            // to check; nil before selectPartitions
+	unchecked        []string            // the other partitions
+	partitionsHidden bool                // there may be more
+	reported         map[string]bool     // see firstReport
+	resolved         []attentionapi.Item // problems of the last day
+
 	noLeader      bool
 	serverProblem *attentionapi.Item // servers that are down or have trouble
 }
@@ -199,15 +211,15 @@ func (d *doctor) checks() []check {
 		{"certificates", d.checkCertificates, false},
 		{"dataplanes", d.checkDataplanes, false},
 		{"gossip key", d.checkGossipKey, false},
-		{"auth methods", d.checkMethods, false},
+		{"auth methods", d.afterSelection(d.checkMethods), false},
 		{"issuers", d.checkIssuers, false},
 		{"login", d.checkLogin, false},
 		{"services", d.checkServices, true},
-		{"tokens", d.checkTokens, false},
+		{"tokens", d.inEachPartition(d.checkTokens), false},
 		{"autopilot", d.checkAutopilot, false},
-		{"config entries", d.checkEntries, false},
-		{"names", d.checkNames, false},
-		{"attention", d.checkAttention, false},
+		{"config entries", d.inEachPartition(d.checkEntries), false},
+		{"names", d.inEachPartition(d.checkNames), false},
+		{"attention", d.inEachPartition(d.checkAttention), false},
 	}
 }
 
@@ -219,7 +231,7 @@ func (d *doctor) run(ctx context.Context) error {
 	for i, c := range checks {
 		command.Fprintf(d.env.Err, "[%d/%d] %s\n", i+1, len(checks), c.name)
 		f := &findings{check: c.name}
-		timeout := d.timeout
+		timeout := d.timeout * time.Duration(max(1, len(d.partitions)))
 		if c.outside || len(d.deployments) > 0 {
 			timeout *= allTasks
 		}
@@ -239,7 +251,17 @@ func (d *doctor) run(ctx context.Context) error {
 
 func showFindings(w io.Writer, list []finding) {
 	for _, f := range list {
-		command.Fprintf(w, "%-8s %s: %s\n", f.Severity, f.Check, f.What)
+		line := cmp.Or(f.Headline, f.What)
+		if f.Partition != "" {
+			line += " (partition " + f.Partition + ")"
+		}
+		if !f.Since.IsZero() {
+			line += ", since " + f.Since.UTC().Format(timeLayout)
+		}
+		command.Fprintf(w, "%-8s %s: %s\n", f.Severity, f.Check, line)
+		if f.Headline != "" {
+			command.Fprintf(w, "         %s\n", f.What)
+		}
 		if f.Remedy != "" {
 			command.Fprintf(w, "         → %s\n", f.Remedy)
 		}
@@ -272,7 +294,10 @@ func (d *doctor) summary(all []finding) error {
 	}
 	errs, warnings := count(failure), count(warning)
 	if d.format == "json" {
-		text, err := json.MarshalIndent(map[string]any{"Findings": all, "Errors": errs, "Warnings": warnings}, "", "  ")
+		text, err := json.MarshalIndent(map[string]any{
+			"Findings": all, "Errors": errs, "Warnings": warnings,
+			"Partitions": append([]string{}, d.partitions...), "Resolved": append([]attentionapi.Item{}, d.resolved...),
+		}, "", "  ")
 		if err != nil {
 			return err
 		}
@@ -281,6 +306,8 @@ func (d *doctor) summary(all []finding) error {
 		if !d.all {
 			d.showProblems(all)
 		}
+		d.showResolved()
+		command.Fprintf(d.env.Out, "\n%s", d.describePartitions())
 		command.Fprintf(d.env.Out, "\n%s, %s, %d ok, %d skipped\n", plural(errs, "error"), plural(warnings, "warning"), count(okay), count(skipped))
 	}
 	switch {
@@ -308,11 +335,12 @@ func (d *doctor) showProblems(all []finding) {
 			showFindings(d.env.Out, list)
 		}
 	}
-	// The servers have found the cause of each problem with calls, so these follow from no other finding.
+	// The servers have found the cause of each of their problems, so these follow from no other finding.
 	showFindings(d.env.Out, list[:1])
-	following := slices.DeleteFunc(slices.Clone(list[1:]), func(f finding) bool { return f.Check == attentionapi.Calls })
+	explained := func(f finding) bool { return f.Check == attentionapi.Calls || f.Headline != "" }
+	following := slices.DeleteFunc(slices.Clone(list[1:]), explained)
 	section("Possibly caused by the error above:", following)
-	others := slices.DeleteFunc(list[1:], func(f finding) bool { return f.Check != attentionapi.Calls })
+	others := slices.DeleteFunc(list[1:], func(f finding) bool { return !explained(f) })
 	for _, f := range all {
 		if f.Detail = ""; f.Severity == warning {
 			others = append(others, f)
@@ -339,6 +367,8 @@ func (d *doctor) checkTask(ctx context.Context, f *findings) {
 			d.partition, _ = d.config.Scope()
 		}
 	}
+	d.partition = cmp.Or(d.partition, d.env.Getenv("CONSUL_PARTITION"))
+	d.onePartition = d.partition != "" || d.config != nil
 	var err error
 	if d.servers, err = d.connectServers(ctx); err != nil {
 		what, remedy := explain(err)

@@ -76,6 +76,9 @@ func (d *deployment) complete() bool {
 	})
 }
 
+// idle reports whether the service was scaled to zero, or the job is complete.
+func (d *deployment) idle() bool { return d.complete() && d.task.StopCode != "UserInitiated" }
+
 // name returns family:revision for messages.
 func (d *deployment) name() string {
 	return fmt.Sprintf("%s:%d", d.definition.Family, d.definition.Revision)
@@ -181,6 +184,7 @@ func (d *doctor) checkECS(ctx context.Context, f *findings) {
 	for _, one := range d.deployments {
 		one.checkSidecar(f)
 		d.checkTaskState(f, one)
+		d.checkCrashLoops(f, one)
 		if one.config != nil && one.config.Dataplane && !checked[one.cluster] {
 			checked[one.cluster] = true
 			d.checkController(f, one.cluster, controllers[one.cluster])

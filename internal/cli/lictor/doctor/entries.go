@@ -15,9 +15,6 @@ import (
 // checkEntries reports invalid proxy settings, which released versions have accepted or agents' files contain, and
 // settings without effect.
 func (d *doctor) checkEntries(ctx context.Context, f *findings) {
-	if d.serversDown(f) {
-		return
-	}
 	n, q := 0, queryOptions(ctx)
 	q.Partition = d.partition
 	for _, kind := range []configentry.Kind{

@@ -34,9 +34,6 @@ func (d *doctor) methods() []string {
 
 // checkMethods checks that both auth methods exist and trust the task role.
 func (d *doctor) checkMethods(ctx context.Context, f *findings) {
-	if d.serversDown(f) {
-		return
-	}
 	for _, name := range d.methods() {
 		method, _, err := d.servers.client.ACL().AuthMethodRead(name, d.inPartition(ctx))
 		switch {

@@ -18,6 +18,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -92,6 +93,7 @@ type misconfiguration struct {
 	edit    func(string) string // changes the definition of web
 	then    func(*testSite)     // called when all tasks run
 	absent  string              // family without a task
+	age     time.Duration       // of the tasks
 	skew    time.Duration       // of AWS's clock
 	args    []string            // of lictor doctor; nil for -role web
 	check   string              // name of the check with the finding
@@ -122,7 +124,11 @@ func newSite(t *testing.T, server *localserver.Server, m *misconfiguration) *tes
 	}
 	s := &testSite{t: t, server: server, tasks: map[string]awslocal.Task{}, args: m.args}
 	var err error
-	if s.aws, err = awslocal.New(fixture, awslocal.Options{Now: func() time.Time { return time.Now().Add(m.skew) }}); err == nil {
+	var age atomic.Int64
+	age.Store(int64(m.age))
+	defer age.Store(0)
+	now := func() time.Time { return time.Now().Add(m.skew - time.Duration(age.Load())) }
+	if s.aws, err = awslocal.New(fixture, awslocal.Options{Now: now}); err == nil {
 		err = s.aws.Start(context.Background(), "")
 	}
 	if err != nil {
@@ -414,7 +420,7 @@ func TestDoctor_Misconfigurations(t *testing.T) {
 			check: "settings", what: "web:1 registers in partition team-b, which does not exist", remedy: "consul partition create -name team-b"},
 		{name: "a missing intention", define: []string{"-upstream", "stock:1235"},
 			check: "services", what: "web cannot call stock: no intention allows it", remedy: "consul intention create -allow web stock"},
-		{name: "a proxy that has not started", then: func(s *testSite) {
+		{name: "a proxy that has not started", age: 3 * time.Minute, then: func(s *testSite) {
 			if err := s.aws.SetContainer(s.tasks["web"].ID, awslocal.Container{Name: "consul-dataplane", Desired: awslocal.Running, Known: awslocal.Pending}); err != nil {
 				s.t.Fatal(err)
 			}
@@ -425,7 +431,7 @@ func TestDoctor_Misconfigurations(t *testing.T) {
 			check: "ECS", what: "web:1 cannot start: invalid config: CONSUL_ECS_UPSTREAMS"},
 		{name: "a sidecar without a CA", define: []string{"-kind=sidecar", "-https-ca-secret="},
 			check: "settings", what: "web:1 has no CA certificate", remedy: "add the secret CONSUL_CACERT_PEM"},
-		{name: "a sidecar that has not started", define: []string{"-kind=sidecar"}, then: func(s *testSite) {
+		{name: "a sidecar that has not started", age: 3 * time.Minute, define: []string{"-kind=sidecar"}, then: func(s *testSite) {
 			pending := awslocal.Container{Name: ecsconfig.SidecarContainer, Desired: awslocal.Running, Known: awslocal.Pending}
 			if err := s.aws.SetContainer(s.tasks["web"].ID, pending); err != nil {
 				s.t.Fatal(err)

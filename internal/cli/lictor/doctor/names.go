@@ -20,9 +20,6 @@ import (
 
 // checkNames compares the name table with the running tasks.
 func (d *doctor) checkNames(ctx context.Context, f *findings) {
-	if d.serversDown(f) {
-		return
-	}
 	q := queryOptions(ctx)
 	q.Partition = d.partition
 	var defaults []configentry.ProxyDefaults

@@ -8,9 +8,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/shellquote"
 	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/model/ecsstatus"
 )
 
 // stopCause is the reason for the end of a task, from the ECS API.
@@ -208,6 +210,11 @@ func (d *doctor) checkTaskState(f *findings, one *deployment) {
 		f.addOK("a task of %s is %s in ECS cluster %s", one.name(), one.task.LastStatus, one.cluster)
 		return
 	}
+	if one.idle() {
+		f.addSkipped("no task of %s runs in ECS cluster %s, as planned: the last one stopped %s: %s",
+			one.definition.Family, one.cluster, d.at(one.task.stopped()), one.task.StoppedReason)
+		return
+	}
 	cause := one.stopCause()
 	if cause.exited && one.config != nil {
 		return
@@ -216,4 +223,24 @@ func (d *doctor) checkTaskState(f *findings, one *deployment) {
 		", with the stopped task's --network-configuration"
 	f.addError(cmp.Or(cause.remedy, start), "no task of %s runs in ECS cluster %s: the last one stopped %s: %s", one.definition.Family, one.cluster, d.at(one.task.stopped()), cause.what)
 	f.addDetail(cause.detail)
+}
+
+// checkCrashLoops reports the revisions of a family whose tasks keep failing, also while another task runs or starts.
+func (d *doctor) checkCrashLoops(f *findings, one *deployment) {
+	stopped := map[string]*awsapi.Task{}
+	for _, t := range d.tasks[one.cluster+" "+taskmeta.Stopped] {
+		if t.family() == one.definition.Family {
+			stopped[t.id()] = (*awsapi.Task)(t)
+		}
+	}
+	for _, loop := range ecsstatus.CrashLoops(slices.Collect(maps.Values(stopped)), d.now()) {
+		last, remedy := *one, "read the log of that task, or roll back to the previous revision"
+		last.task = (*ecsTask)(stopped[loop.Task])
+		if cause := last.stopCause(); cause.exited || last.task.TaskDefinitionARN == one.task.TaskDefinitionARN {
+			remedy = cmp.Or(cause.remedy, remedy)
+		}
+		d.firstReport(loop.Headline())
+		f.addError(remedy, "%s", &loop)
+		f.list[len(f.list)-1].Headline, f.list[len(f.list)-1].Since = loop.Headline(), loop.First
+	}
 }

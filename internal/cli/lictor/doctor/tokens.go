@@ -27,9 +27,6 @@ var taskID = regexp.MustCompile(`[0-9a-f]{32}|[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4
 
 // checkTokens reports tokens of missing logouts: tokens of stopped tasks, and expired tokens.
 func (d *doctor) checkTokens(ctx context.Context, f *findings) {
-	if d.serversDown(f) {
-		return
-	}
 	if d.servers.token == "" {
 		f.addSkipped("listing tokens needs a token with acl:read")
 		return

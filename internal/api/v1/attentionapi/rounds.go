@@ -1,0 +1,95 @@
+package attentionapi
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/lictor/lictor/internal/api/httpserver"
+	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/lib/backoff"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+const roundInterval = 10 * time.Second
+
+// Watcher keeps the History of a server current, also while nobody requests the problems. All exported fields are required.
+type Watcher struct {
+	API        *API
+	Leads      func() bool
+	FromLeader func(ctx context.Context, response any) error // requests GET /internal/attention
+	Log        *slog.Logger
+
+	rounds int
+}
+
+// Run calls Round until ctx is done.
+func (w *Watcher) Run(ctx context.Context) error {
+	for backoff.For(ctx, roundInterval) {
+		if err := w.Round(ctx); err != nil && ctx.Err() == nil {
+			w.Log.Warn("failed to update the history of problems", logging.Err, err)
+		}
+	}
+	return nil
+}
+
+// Round records the problems of all partitions on the leader, and copies its history on the other servers.
+func (w *Watcher) Round(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, roundInterval)
+	defer cancel()
+	if !w.Leads() {
+		var latest historyCopy
+		if w.FromLeader(ctx, &latest) == nil && latest.Records != nil { // there may be no leader, or one of an earlier release
+			w.API.History.replace(latest)
+		}
+		return nil
+	}
+	w.rounds++
+	a, tx, caller := *w.API, w.API.Store.Read(), acl.Caller{Authorizer: acl.AllowAll()}
+	findings := sync.OnceValues(func() ([]callstats.Finding, error) { return w.API.Findings(ctx, caller, tx, tenancy.Wildcard) })
+	a.Findings = func(_ context.Context, _ acl.Caller, _ *state.Tx, partition string) ([]callstats.Finding, error) {
+		all, err := findings()
+		return slices.DeleteFunc(slices.Clone(all), func(f callstats.Finding) bool {
+			return f.Service.Partition != partition && f.Source.Partition != partition
+		}), err
+	}
+	partitions, err := tx.Partitions(nil)
+	if err != nil {
+		return err
+	}
+	var names []string
+	now, streams := a.Time(), a.readStreams(ctx)
+	for _, p := range partitions {
+		names = append(names, p.Name)
+		scope := tenancy.Scope{Partition: p.Name, Namespace: tenancy.Wildcard}
+		if err := w.record(&request{ctx: ctx, API: &a, tx: tx, caller: caller, scope: scope, now: now, streams: streams}); err != nil {
+			return err
+		}
+	}
+	a.History.keepPartitions(names)
+	return nil
+}
+
+func (w *Watcher) record(l *request) error {
+	if err := l.readCatalog(); err != nil {
+		return err
+	}
+	for _, k := range kinds {
+		// A finding about calls lasts for a minute, and takes a request to every client agent.
+		if k.cluster && l.scope.Partition != tenancy.DefaultName || k.name == Calls && w.rounds%2 == 0 {
+			continue
+		}
+		if _, err := l.concern(&k, true); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// copyHistory handles GET /internal/attention, a request from another server.
+func (a *API) copyHistory(*httpserver.Request) (any, error) { return a.History.export(), nil }

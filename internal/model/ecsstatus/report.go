@@ -1,0 +1,50 @@
+// Package ecsstatus has what a controller reports to the servers about itself and its ECS cluster.
+package ecsstatus
+
+import (
+	"strings"
+
+	"github.com/lictor/lictor/internal/lib/errs"
+)
+
+// Limits of a report.
+const (
+	MaxCrashLoops = 50
+	maxText       = 500 // bytes
+)
+
+// Report is the result of a controller's round. Each replaces the previous one of its cluster and command.
+type Report struct {
+	Cluster    string      // ARN of the ECS cluster
+	Command    string      // controller or acl-controller
+	Error      string      `json:",omitempty"` // why the round failed
+	CrashLoops []CrashLoop `json:",omitempty"` // revisions whose tasks keep failing
+}
+
+// Validate returns errs.Invalid for a report that no controller sends.
+func (r *Report) Validate() error {
+	switch {
+	case !strings.HasPrefix(r.Cluster, "arn:") || !strings.Contains(r.Cluster, ":cluster/") || len(r.Cluster) > maxText:
+		return errs.Errorf(errs.Invalid, "Cluster: %q is not the ARN of an ECS cluster", Shorten(r.Cluster))
+	case r.Command != "controller" && r.Command != "acl-controller":
+		return errs.Errorf(errs.Invalid, "Command: %q is neither controller nor acl-controller", Shorten(r.Command))
+	case len(r.Error) > maxText:
+		return errs.Errorf(errs.Invalid, "Error is longer than %d bytes", maxText)
+	case len(r.CrashLoops) > MaxCrashLoops:
+		return errs.Errorf(errs.Invalid, "CrashLoops has more than %d entries", MaxCrashLoops)
+	}
+	for i, c := range r.CrashLoops {
+		if c.Family == "" || max(len(c.Family), len(c.Revision), len(c.Task), len(c.Reason)) > maxText {
+			return errs.Errorf(errs.Invalid, "CrashLoops[%d]: Family is required, and no text may be longer than %d bytes", i, maxText)
+		}
+	}
+	return nil
+}
+
+// Shorten returns text as one line that fits into a report.
+func Shorten(text string) string {
+	if text = strings.ToValidUTF8(strings.ReplaceAll(text, "\n", "; "), ""); len(text) > maxText {
+		return strings.ToValidUTF8(text[:maxText-len("…")], "") + "…"
+	}
+	return text
+}

@@ -1,0 +1,89 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/awsapi"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/model/ecsstatus"
+	"github.com/lictor/lictor/internal/task/aclsetup"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+)
+
+const (
+	reportInterval  = 2 * reconcileInterval
+	reportTimeout   = 5 * time.Second
+	maxStoppedPages = 10 // of 100 tasks each
+)
+
+// report sends the servers the result of a round, and the crash loops of the cluster, if a report is due.
+func (c *controller) report(ctx context.Context, roundErr error) {
+	if ctx.Err() != nil || time.Since(c.reported) < reportInterval {
+		return
+	}
+	c.reported = time.Now()
+	if !c.noReports {
+		if loops, err := c.tasks.crashLoops(ctx); err != nil {
+			roundErr = errors.Join(roundErr, fmt.Errorf("failed to read the stopped tasks: %w", err))
+		} else {
+			c.crashLoops = loops[:min(len(loops), ecsstatus.MaxCrashLoops)]
+		}
+	}
+	report := ecsstatus.Report{Cluster: c.clusterARN, Command: "controller", CrashLoops: c.crashLoops}
+	if c.Config == nil {
+		report.Command = "acl-controller"
+	}
+	if roundErr != nil {
+		report.Error = ecsstatus.Shorten(roundErr.Error())
+	}
+	bounded, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	opts := (&api.WriteOptions{Partition: c.partition}).WithContext(bounded)
+	_, err := c.consul.Raw().Write("/v1/operator/controller-status", report, nil, opts)
+	if c.noReports = aclsetup.IsMissing(err); err != nil && !c.noReports && roundErr == nil && ctx.Err() == nil {
+		c.Log.Warn("failed to report the controller's round to the servers", logging.Err, err)
+	}
+}
+
+// crashLoops returns the crash loops of tasks in the mesh. A task that has stopped is described only once.
+func (e *ecsAPI) crashLoops(ctx context.Context) ([]ecsstatus.CrashLoop, error) {
+	ctx, cancel := context.WithTimeout(ctx, reportInterval)
+	defer cancel()
+	ids, _, err := e.list(ctx, taskmeta.Stopped, maxStoppedPages)
+	if err != nil {
+		return nil, err
+	}
+	tasks := map[string]*awsapi.Task{}
+	var unknown []string
+	for _, id := range ids {
+		if t := e.stoppedTasks[id]; t != nil && t.LastStatus == taskmeta.Stopped {
+			tasks[id] = t
+		} else {
+			unknown = append(unknown, id)
+		}
+	}
+	described, _, err := e.aws.DescribeTasks(ctx, e.cluster, unknown, "TAGS")
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range described {
+		tasks[taskmeta.ResourceName(t.TaskARN)] = t
+	}
+	e.stoppedTasks = tasks
+	return ecsstatus.CrashLoops(slices.DeleteFunc(slices.Collect(maps.Values(tasks)), outsideMesh), e.now()), nil
+}
+
+// outsideMesh decides by tags and names, since the controller may not read task definitions.
+func outsideMesh(t *awsapi.Task) bool {
+	return !slices.Contains(t.Tags, awsapi.Tag{Key: ecsconfig.TagMesh, Value: "true"}) &&
+		!slices.ContainsFunc(t.Containers, func(c awsapi.Container) bool { return strings.HasPrefix(c.Name, "consul-") })
+}
