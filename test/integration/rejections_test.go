@@ -56,12 +56,10 @@ func TestRejections_OverviewAndCommand(t *testing.T) {
 	check("/missing/log", func() { s.write(`{"Kind":"proxy-defaults","Name":"global"}`) })
 
 	r.Service.Proxy.Config = map[string]any{"envoy_local_cluster_json": `{"@type":"type.googleapis.com/envoy.config.cluster.v3.Cluster",
-		"name":"local_app","transport_socket":{"name":"tls","typed_config":{
-		"@type":"type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext",
-		"common_tls_context":{"tls_certificates":[{"certificate_chain":{"filename":"/missing/chain"},
-		"private_key":{"inline_string":"PRIVATE"}}]}}}}`}
+		"name":"local_app","transport_socket":{"name":"alts","typed_config":{
+		"@type":"type.googleapis.com/envoy.extensions.transport_sockets.alts.v3.Alts","peer_service_accounts":["PRIVATE"]}}}`}
 	s.register(r)
-	check("/missing/chain", func() {
+	check("HandshakerService", func() { // Envoy quotes the whole message
 		r.Service.Proxy.Config = nil
 		s.register(r)
 	})
