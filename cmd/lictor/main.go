@@ -56,6 +56,9 @@ func root() *command.Command {
 	return &command.Command{
 		Name:  "lictor",
 		Short: "A secure service mesh for AWS ECS",
+		Hint:  apiconn.Hint,
+
+		Mistaken: map[string]string{"plan": "apply -plan", "diff": "apply -plan"},
 		Sub: []*command.Command{
 			dev.Command(task.Root),
 			dev.Service(),

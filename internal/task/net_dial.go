@@ -3,6 +3,8 @@ package task
 import (
 	"context"
 	"errors"
+	"fmt"
+	"net"
 
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/task/probe"
@@ -15,6 +17,9 @@ func netDial(ctx context.Context, env *command.Env, args []string) error {
 		return errors.New("exactly one argument is required: host:port")
 	}
 	if !probe.Accepts(ctx, args[0]) && !applicationListens(ctx, env, args[0]) {
+		if _, _, err := net.SplitHostPort(args[0]); err != nil {
+			fmt.Fprintf(env.Err, "%v: the argument must be host:port\n", err)
+		}
 		return command.ExitCode(2)
 	}
 	return nil

@@ -31,6 +31,8 @@ func Root() *command.Command {
 	return &command.Command{
 		Name:  "consul-ecs",
 		Short: "Connect an ECS task to the service mesh",
+		// consul-ecs 0.7 had both in one command.
+		Mistaken: map[string]string{"control-plane": "mesh-init and health-sync"},
 		Sub: []*command.Command{
 			controller.ACLCommand(),
 			entrypoint.AppCommand(),

@@ -144,6 +144,9 @@ func (d *decoder) invalid(name, key string, names iter.Seq[string]) {
 	if len(d.unknown) < maxSuggestions {
 		meant = strict.Suggest(key, slices.Sorted(names)...)
 	}
+	if strings.EqualFold(name, "kind") {
+		meant = ": if the file is a config entry, use consul config write or lictor apply"
+	}
 	d.unknown.add("invalid config key %s%s", name, meant)
 }
 

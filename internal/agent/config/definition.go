@@ -161,7 +161,7 @@ func (d *decoder) duration(to reflect.Value, name string, v any) {
 	if !ok || s == "" {
 		return
 	}
-	got, err := time.ParseDuration(s.(string))
+	got, err := jsontype.ParseDuration(s.(string))
 	if err != nil {
 		d.unknown.add("%s: invalid duration: %q: %v", name, s, err)
 		return

@@ -129,7 +129,9 @@ func TestLoad_InvalidDefinitions(t *testing.T) {
 		{"a key in two spellings", `check { check_id = "a" id = "a" }`, "failed to parse flags-0.hcl: 1 error occurred:\n\t* duplicate config key check.id\n\n"},
 		{"text for a port", `service { name = "a" port = "80" }`, "failed to parse flags-0.hcl: 1 error(s) decoding:\n\n* 'service.port' expected type 'int', got unconvertible type 'string', value: '80'"},
 		{"number for a token", `service { name = "a" token = 5 }`, "failed to parse flags-0.hcl: 1 error(s) decoding:\n\n* 'service.token' expected type 'string', got unconvertible type 'int', value: '<hidden>'"},
-		{"duration", `check { name = "a" ttl = "soon" }`, "failed to parse flags-0.hcl: 1 error occurred:\n\t* check.ttl: invalid duration: \"soon\": time: invalid duration \"soon\"\n\n"},
+		{"duration", `check { name = "a" ttl = "soon" }`,
+			"failed to parse flags-0.hcl: 1 error occurred:\n\t* check.ttl: invalid duration: \"soon\": time: invalid duration \"soon\": " +
+				"use the units ms, s, m and h, such as 10s or 1h30m\n\n"},
 		{"service without a name", `service { port = 1 }`, "service 1: Missing service name"},
 		{"invalid check", `service { name = "a" check { http = "http://x" } }`, `service "a": Invalid check: Interval must be > 0 for Script, HTTP, H2PING, TCP, UDP or OSService checks`},
 		{"check without a name", `check { ttl = "1m" }`, "check 1: Missing check name"},

@@ -19,7 +19,8 @@ func TestLoad_InvalidFiles(t *testing.T) {
 		{"curly quotes", "x.hcl", "data_dir = “/x”",
 			"failed to parse DIR/x.hcl: at 1:12: illegal char '“': use ASCII quotes and spaces around keys and values"},
 		{"YAML", "x.hcl", "data_dir: x",
-			"failed to parse DIR/x.hcl: at 1:9: illegal char ':': HCL has = after a key, JSON begins with {, and YAML is not supported"},
+			"failed to parse DIR/x.hcl: at 1:9: the file looks like YAML, which is not supported: " +
+				`write HCL (Key = "value"), or convert it with yq -o=json; JSON begins with {`},
 		{"unknown keys with full names", "x.json", `{"acl": {"tokens": {"bogus": "x"}}, "audit": {"sink": {"s": {"nope": 1}}}}`,
 			"failed to parse DIR/x.json: 2 errors occurred:\n\t* invalid config key acl.tokens.bogus\n\t* invalid config key audit.sink[s].nope\n\n"},
 		{"a dotted key is not a path", "x.hcl", `acl.enabled = true`, "failed to parse DIR/x.hcl: 1 error occurred:\n\t* invalid config key acl.enabled\n\n"},
@@ -92,7 +93,8 @@ func TestLoad_InvalidSettings(t *testing.T) {
 		{"short gossip key", []string{"-data-dir=/d", "-encrypt", "c2hvcnQ="}, "encrypt has invalid key: key size must be 16, 24 or 32 bytes"},
 		{"port", []string{"-data-dir=/d", "-http-port=70000"}, "1 error occurred:\n\t* ports.http: invalid port: 70000\n\n"},
 		{"several problems", []string{"-data-dir=/d", "-dns-port=-2", "-hcl", `acl { token_ttl = "bogus" }`},
-			"2 errors occurred:\n\t* acl.token_ttl: invalid duration: \"bogus\": time: invalid duration \"bogus\"\n\t* ports.dns: invalid port: -2\n\n"},
+			"2 errors occurred:\n\t* acl.token_ttl: invalid duration: \"bogus\": time: invalid duration \"bogus\": use the units ms, s, " +
+				"m and h, such as 10s or 1h30m\n\t* ports.dns: invalid port: -2\n\n"},
 		{"allow_tls on a client", []string{"-data-dir=/d", "-hcl", "auto_encrypt { allow_tls = true }"}, "auto_encrypt.allow_tls can only be used on a server."},
 		{"verify without CA", []string{"-data-dir=/d", "-hcl", "tls { defaults { verify_outgoing = true } }"},
 			"VerifyOutgoing set but no CA certificates were provided: set ca_file or ca_path in the tls block"},

@@ -9,6 +9,7 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/check"
 	"github.com/lictor/lictor/internal/agent/local"
+	"github.com/lictor/lictor/internal/lib/jsontype"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/strict"
 	"github.com/lictor/lictor/internal/model/ca"
@@ -96,7 +97,7 @@ func (f *field) parse(s string) (any, error) {
 	case text:
 		return s, nil
 	case duration:
-		_, err := time.ParseDuration(s)
+		_, err := jsontype.ParseDuration(s)
 		return s, err
 	case boolean:
 		return strconv.ParseBool(s)
@@ -143,7 +144,7 @@ func assign(p, v any) error {
 		}
 		*p = uint64(v.(int64))
 	case *time.Duration:
-		d, err := time.ParseDuration(v.(string))
+		d, err := jsontype.ParseDuration(v.(string))
 		if err != nil {
 			return fmt.Errorf("invalid duration: %q: %w", v, err)
 		}

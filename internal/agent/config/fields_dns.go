@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/lictor/lictor/internal/lib/jsontype"
 )
 
 var dnsFields = checkedDNS([]field{
@@ -87,7 +89,7 @@ func checkedDNS(fields []field) []field {
 func checkDuration(v any) error {
 	switch d, err := time.ParseDuration(v.(string)); {
 	case err != nil:
-		return fmt.Errorf("invalid duration: %q", v)
+		return fmt.Errorf("invalid duration: %q: %s", v, jsontype.DurationHint(v.(string)))
 	case d < 0:
 		return fmt.Errorf("%s is negative", d)
 	}

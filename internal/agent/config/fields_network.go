@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/netip"
 	"time"
+
+	"github.com/lictor/lictor/internal/lib/jsontype"
 )
 
 var networkFields = []field{
@@ -142,7 +144,7 @@ func timeoutFrom(minimum time.Duration, unlimited bool) func(any) error {
 	return func(v any) error {
 		switch d, err := time.ParseDuration(v.(string)); {
 		case err != nil:
-			return fmt.Errorf("invalid duration: %q", v)
+			return fmt.Errorf("invalid duration: %q: %s", v, jsontype.DurationHint(v.(string)))
 		case d < minimum && !(unlimited && d <= 0):
 			return fmt.Errorf("%s is less than %s", d, minimum)
 		}

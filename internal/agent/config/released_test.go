@@ -15,15 +15,19 @@ func TestLoad_IneffectiveSettings(t *testing.T) {
 		{`acl_datacenter = "dc2"`, `primary_datacenter = "dc2" has no effect: datacenter "dc1" has its own ACLs and CA`},
 		{`acl { msp_disable_bootstrap = true }`,
 			"these settings are ignored because `consul acl bootstrap` cannot be turned off: acl.msp_disable_bootstrap"},
-		{`dns_config { max_stale = "long" }`, `ignoring dns_config.max_stale and using the default: invalid duration: "long"`},
-		{`performance { leave_drain_time = "long" }`, `ignoring performance.leave_drain_time and using the default: invalid duration: "long"`},
+		{`dns_config { max_stale = "long" }`,
+			`ignoring dns_config.max_stale and using the default: invalid duration: "long": use the units ms, s, m and h, such as 10s or 1h30m`},
+		{`performance { leave_drain_time = "long" }`,
+			`ignoring performance.leave_drain_time and using the default: invalid duration: "long": use the units ms, s, m and h, ` +
+				`such as 10s or 1h30m`},
 		{`http_config { read_timeout = "10ms" }`, `ignoring http_config.read_timeout and using the default: 10ms is less than 1s`},
 		{`http_config { idle_timeout = "0s" }`, `ignoring http_config.idle_timeout and using the default: 0s is less than 10s`},
 		{`dns_config { node_ttl = "-5s" }`, `ignoring dns_config.node_ttl and using the default: -5s is negative`},
 		{`dns_config { soa { retry = -1 } }`, `ignoring dns_config.soa.retry and using the default: -1 is not between 0 and 2147483647`},
 		{`dns_config { recursor_strategy = "fastest" }`,
 			`ignoring dns_config.recursor_strategy and using the default: "fastest" is neither sequential nor random`},
-		{`dns_config { service_ttl { web = "some" } }`, `dns_config.service_ttl[web] has no effect: invalid duration: "some"`},
+		{`dns_config { service_ttl { web = "some" } }`,
+			`dns_config.service_ttl[web] has no effect: invalid duration: "some": use the units ms, s, m and h, such as 10s or 1h30m`},
 	} {
 		c, warnings, err := Load(sources(t, "-data-dir=/d", "-hcl", tc.text))
 		if err != nil || !slices.Contains(warnings, tc.want) {

@@ -32,6 +32,9 @@ func parseJSON(text []byte) (*object, error) {
 // explain returns Consul's text for a repeated key.
 func explain(err error) error {
 	if e := (*strict.Error)(nil); errors.As(err, &e) && e.RepeatedKey != "" {
+		if strings.EqualFold(e.RepeatedKey, "kind") {
+			return problems{"duplicate config key " + e.RepeatedKey + ": put each config entry into a file of its own"}
+		}
 		return problems{"duplicate config key " + e.RepeatedKey}
 	}
 	return err

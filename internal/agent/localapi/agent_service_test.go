@@ -33,9 +33,10 @@ func TestRegister_KeySpelling(t *testing.T) {
 			`json: unknown field "DestinationNme" in Proxy.Upstreams[0]: did you mean DestinationName?`},
 		{"two spellings of one", `{"Name":"web","EnableTagOverride":true,"enable_tag_override":false}`, 400, "json: duplicate key"},
 		{"the same twice", `{"Name":"web","Name":"db"}`, 400, "json: duplicate key"},
-		{"an invalid duration", `{"Name":"web","Check":{"TTL":"abc"}}`, 400, `Request decode failed: Check: TTL: time: invalid duration "abc"`},
+		{"an invalid duration", `{"Name":"web","Check":{"TTL":"abc"}}`, 400,
+			`Request decode failed: Check: TTL: time: invalid duration "abc": use the units ms, s, m and h, such as 10s or 1h30m`},
 		{"no JSON", `{`, 400, "Request decode failed: unexpected EOF"},
-		{"nothing", ``, 400, "Request decode failed: EOF"},
+		{"nothing", ``, 400, "Request decode failed: EOF: the request needs a body in JSON"},
 		{"no name", `{}`, 400, "Missing service name"},
 	}
 	for _, tc := range tests {
@@ -112,7 +113,8 @@ func TestAgentRoutes_Invalid(t *testing.T) {
 			"Invalid check status: 'HEALTHY'; must be passing, warning or critical"},
 		{"PUT", "/v1/agent/check/register", `{"Name":"c","TTL":"1m","ServiceID":"nosvc"}`, 404, `ServiceID "nosvc" does not exist`},
 		{"PUT", "/v1/agent/check/register", `{"TTL":"1m"}`, 400, "Missing check name"},
-		{"PUT", "/v1/agent/check/register", `{"Name":"c","TTL":"abc"}`, 400, `Request decode failed: TTL: time: invalid duration "abc"`},
+		{"PUT", "/v1/agent/check/register", `{"Name":"c","TTL":"abc"}`, 400,
+			`Request decode failed: TTL: time: invalid duration "abc": use the units ms, s, m and h, such as 10s or 1h30m`},
 		{"GET", "/v1/agent/services?filter=Bogus==1", "", 400, "Failed to create boolean expression evaluator: Selector \"Bogus\" is not valid"},
 		{"GET", "/v1/agent/checks?filter=Status==", "", 400, "Failed to create boolean expression evaluator: "},
 		{"GET", "/v1/agent/services?partition=east", "", 400, `request targets partition "east"`},
@@ -120,7 +122,7 @@ func TestAgentRoutes_Invalid(t *testing.T) {
 		{"PUT", "/v1/agent/service/register?replace-existing-checks=maybe", `{"Name":"x"}`, 400,
 			"Invalid value for ?replace-existing-checks: use true or false"},
 		{"GET", "/v1/agent/service/web?hash=x&wait=abc", "", 400, "Invalid wait time: ?wait must be a duration such as 30s or 5m"},
-		{"GET", "/v1/agent/service/register", "", 405, "method GET not allowed"},
+		{"GET", "/v1/agent/service/register", "", 405, "method GET not allowed: this path accepts PUT"},
 	}
 	for _, tc := range tests {
 		rec := w.Call(tc.method, tc.target, tc.body, routestest.AsManagement)

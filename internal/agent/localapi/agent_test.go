@@ -39,7 +39,7 @@ func TestAgentTokens_Set(t *testing.T) {
 		{"an unknown kind", "bogus", `{"Token":"new"}`, 404, `Token "bogus" is unknown` + hint, ""},
 		{"a token that cannot be set", "initial_management", `{"Token":"new"}`, 404, `Token "initial_management" is unknown` + hint, ""},
 		{"an unknown field", "agent", `{"Nope":"new"}`, 400, `Request decode failed: json: unknown field "Nope"`, ""},
-		{"no body", "agent", ``, 400, "Request decode failed: EOF", ""},
+		{"no body", "agent", ``, 400, "Request decode failed: EOF: the request needs a body in JSON", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var file tokenFile

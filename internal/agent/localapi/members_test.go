@@ -66,7 +66,8 @@ func TestMembers_Permissions(t *testing.T) {
 func TestMembers_Invalid(t *testing.T) {
 	w := routestest.NewWorld(t, routestest.WithGossip(routestest.SomeCluster()))
 	for _, c := range []struct{ name, query, want string }{
-		{"an unknown selector", "?filter=Bogus+==+1", `400 Failed to create boolean expression evaluator: Selector "Bogus" is not valid`},
+		{"an unknown selector", "?filter=Bogus+==+1",
+			`400 Failed to create boolean expression evaluator: Selector "Bogus" is not valid: the fields are Addr, Name, Port, Status, Tags`},
 		{"another partition than a client agent's", "?partition=pay", `400 request targets partition "pay" which does not match agent partition "default"`},
 	} {
 		rec := w.Call("GET", "/v1/agent/members"+c.query, "", routestest.AsManagement)
@@ -169,7 +170,7 @@ func TestKeyring_Invalid(t *testing.T) {
 		{"local-only on a write", "PUT", "?local-only=true", `{"Key":"k"}`, 400, "Invalid use of local-only: local-only can only be set for list requests"},
 		{"an invalid local-only", "GET", "?local-only=x", "", 400, `Error parsing local-only: strconv.ParseBool: parsing "x": invalid syntax`},
 		{"an unknown field", "POST", "", `{"Nope":"k"}`, 400, `Request decode failed: json: unknown field "Nope"`},
-		{"no body", "POST", "", "", 400, "Request decode failed: EOF"},
+		{"no body", "POST", "", "", 400, "Request decode failed: EOF: the request needs a body in JSON"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := routestest.NewWorld(t, routestest.WithGossip(&routestest.FakeGossip{Err: refused}))

@@ -93,7 +93,7 @@ func (a *API) handlerOf(rows []Route) http.Handler {
 			mux.Handle(base, h)
 		}
 	}
-	mux.HandleFunc("/", a.unknownPath)
+	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) { a.unknownPath(w, r, rows) })
 	h := a.auditHandler(mux, a.guard(mux))
 	if a.UI.Serve != nil {
 		mux.Handle(a.UI.Path, a.UI.Serve(h))
@@ -185,7 +185,7 @@ const uiDisabled = "This agent serves the API under /v1/. The web UI is disabled
 	"configuration and restart it:\n\n  ui_config { enabled = true }\n"
 
 // unknownPath responds to paths without a route.
-func (a *API) unknownPath(w http.ResponseWriter, r *http.Request) {
+func (a *API) unknownPath(w http.ResponseWriter, r *http.Request, rows []Route) {
 	if a.UI.Path == "" {
 		switch r.URL.Path {
 		case "/": // browsers and some health checks request it
@@ -199,6 +199,8 @@ func (a *API) unknownPath(w http.ResponseWriter, r *http.Request) {
 	text := "not a recognized HTTP API endpoint"
 	if !strings.HasPrefix(r.URL.Path, "/v1/") {
 		text = "if attempting to use the HTTP API, ensure the path starts with '/v1/'"
+	} else if similar := similarRoute(rows, r.URL.EscapedPath()); similar != "" {
+		text += "\nThe most similar one is " + similar
 	}
 	writeText(w, http.StatusNotFound, "Invalid URL path: "+text+"\n")
 }

@@ -249,7 +249,7 @@ func (r *Request) ParseBody(parse func(text []byte) error) error {
 		return err
 	}
 	if len(text) < queuedBytes || r.authenticated() || r.row.options&FromAgent != 0 {
-		return parse(text)
+		return withBodyHint(text, parse(text))
 	}
 	if !r.row.needsPermissionCheck() && bytes.Count(text, []byte{','})+bytes.Count(text, []byte{':'}) > maxPublicValues {
 		return errManyValues
@@ -261,7 +261,7 @@ func (r *Request) ParseBody(parse func(text []byte) error) error {
 		}
 		defer leave()
 	}
-	return parse(text)
+	return withBodyHint(text, parse(text))
 }
 
 // isCut reports whether the rest of a body was rejected.

@@ -209,7 +209,8 @@ func (h *rowsHandler) serveOther(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusOK)
 		return
 	}
-	writeText(w, http.StatusMethodNotAllowed, "method "+r.Method+" not allowed")
+	methods := strings.Split(h.allow(), ",")[1:] // without OPTIONS
+	writeText(w, http.StatusMethodNotAllowed, "method "+r.Method+" not allowed: this path accepts "+strings.Join(methods, ", "))
 }
 
 // row returns the route for a method, or nil.

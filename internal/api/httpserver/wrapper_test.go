@@ -98,12 +98,13 @@ func TestHandler_PathsAndMethods(t *testing.T) {
 		header               string // "Name: value"
 	}{
 		{"an unknown path", "GET", "/v1/nope", 404, unknown, "Content-Type: text/plain; charset=utf-8"},
+		{"a misspelled path", "GET", "/v1/thingss", 404, unknown + "The most similar one is /v1/things\n", ""},
 		{"a path outside", "GET", "/admin", 404, outside, ""},
 		{"a path in different case", "GET", "/V1/Things", 404, outside, ""},
 		{"a legacy path", "PUT", "/v1/acl/create", 404, unknown, ""},
 		{"OPTIONS", "OPTIONS", "/v1/thing/x", 200, "", "Allow: OPTIONS,GET,PUT"},
-		{"a wrong method", "POST", "/v1/thing/x", 405, "method POST not allowed", "Allow: OPTIONS,GET,PUT"},
-		{"HEAD is no GET", "HEAD", "/v1/things", 405, "method HEAD not allowed", "Allow: OPTIONS,GET"},
+		{"a wrong method", "POST", "/v1/thing/x", 405, "method POST not allowed: this path accepts GET, PUT", "Allow: OPTIONS,GET,PUT"},
+		{"HEAD is no GET", "HEAD", "/v1/things", 405, "method HEAD not allowed: this path accepts GET", "Allow: OPTIONS,GET"},
 		{"a missing part", "GET", "/v1/thing/", 400, "Missing token AccessorID", ""},
 		{"a missing last part of many", "GET", "/v1/named/", 400, "Missing policy Name", ""},
 		{"two slashes", "GET", "/v1//things?stale=", 301, "", "Location: /v1/things?stale="},

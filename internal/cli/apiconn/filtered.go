@@ -23,7 +23,8 @@ type filterNotes struct {
 // RoundTrip implements http.RoundTripper.
 func (f *filterNotes) RoundTrip(req *http.Request) (*http.Response, error) {
 	res, err := f.RoundTripper.RoundTrip(req)
-	warns := strings.HasPrefix(req.URL.Path, "/v1/acl/auth-method") || strings.HasPrefix(req.URL.Path, "/v1/connect/intentions")
+	warns := strings.HasPrefix(req.URL.Path, "/v1/acl/auth-method") || strings.HasPrefix(req.URL.Path, "/v1/connect/intentions") ||
+		strings.HasPrefix(req.URL.Path, "/v1/acl/policy")
 	if err == nil && warns { // the published client returns no headers
 		PrintWarnings(f.env, res.Header)
 	}

@@ -96,7 +96,8 @@ func TestFormatJSON_FieldsOfTheAPI(t *testing.T) {
 			if out := strings.NewReplacer(`\u003c`, "<", `\u003e`, ">").Replace(compact.String()); out != tc.want || got.Code != tc.code || got.Err != "" {
 				t.Errorf("exit code %d, %s\n got %s\nwant %s", got.Code, got.Err, out, tc.want)
 			}
-			if wrong := api.Run(t, strings.Fields(strings.Replace(tc.command, "json", "yaml", 1))...); wrong.Code != 1 || wrong.Err != "Unknown format: yaml\n" {
+			wrong := api.Run(t, strings.Fields(strings.Replace(tc.command, "json", "yaml", 1))...)
+			if wrong.Code != 1 || wrong.Err != "Unknown format: yaml\nUse pretty or json.\n" {
 				t.Errorf("another format: %+v", wrong)
 			}
 		})

@@ -37,7 +37,7 @@ func TestDispatch(t *testing.T) {
 		{"an undefined flag shows the flags", []string{"acl", "token", "read", "-nosuch"}, 1, "", "flag provided but not defined: -nosuch\n\nUsage: consul acl token read"},
 		{"a bad value", []string{"login", "-meta", "bad"}, 1, "", `invalid value "bad" for flag -meta: Missing "=" value in argument: bad`},
 		{"a bad duration", []string{"acl", "token", "create", "-expires-ttl", "soon"}, 1, "",
-			`invalid value "soon" for flag -expires-ttl: parse error: expected a duration with a unit, such as 10s or 1h30m`},
+			`invalid value "soon" for flag -expires-ttl: parse error: use the units ms, s, m and h, such as 10s or 1h30m`},
 		{"another spelling of a bool", []string{"kv", "get", "-recurse=yes"}, 1, "",
 			`invalid boolean value "yes" for -recurse: parse error: expected true or false`},
 		{"a fraction", []string{"kv", "put", "-flags=1.5", "a", "b"}, 1, "",
@@ -47,7 +47,7 @@ func TestDispatch(t *testing.T) {
 			"–recurse begins with a typographic dash instead of a hyphen: write -recurse\n"},
 		{"a letter too few", []string{"kv", "gt"}, 1, "", "consul kv has no command \"gt\": did you mean get?\n"},
 		{"a missing flag shows the usage", []string{"acl", "policy", "create"}, 1, "", "Missing required '-name' flag\n\nUsage: consul acl policy create [options]"},
-		{"an unknown format", []string{"acl", "policy", "list", "-format", "bogus"}, 1, "", "Unknown format: bogus\n"},
+		{"an unknown format", []string{"acl", "policy", "list", "-format", "bogus"}, 1, "", "Unknown format: bogus\nUse pretty or json.\n"},
 		{"flags with two dashes", []string{"version", "--format=json"}, 0, `"Prerelease": ""`, ""},
 	}
 	for _, tc := range tests {

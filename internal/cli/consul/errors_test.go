@@ -103,7 +103,7 @@ func TestErrors(t *testing.T) {
 		{"half a namespace rule", "acl auth-method create -name a -type jwt -namespace-rule-selector s", nil,
 			"Missing required '-namespace-rule-bind-namespace' flag\n\nUsage: …"},
 		{"auth method with bad JSON", "acl auth-method create -name a -type jwt -config x", nil,
-			"Error parsing JSON configuration file: invalid character 'x' looking for beginning of value"},
+			"Error parsing JSON configuration file: invalid character 'x' looking for beginning of value, at line 1, column 1: expected JSON…"},
 		{"auth method without its file", "acl auth-method create -name a -type jwt -config @/nosuch", nil,
 			"Error loading configuration file: Failed to read file: open /nosuch: no such file or directory"},
 		{"auth method refused", "acl auth-method create -name a -type jwt", clitest.Answers{"PUT /v1/acl/auth-method": "400 no"},
@@ -239,7 +239,7 @@ func TestNotes(t *testing.T) {
 func TestFormat_Unknown(t *testing.T) {
 	api := clitest.NewAPI(t, nil)
 	got := api.Run(t, "acl", "policy", "create", "-name", "a", "-format", "bogus")
-	if got.Code != 1 || got.Err != "Unknown format: bogus\n" || len(api.Lines()) != 0 {
+	if got.Code != 1 || got.Err != "Unknown format: bogus\nUse pretty or json.\n" || len(api.Lines()) != 0 {
 		t.Errorf("got %+v after %v", got, api.Lines())
 	}
 }

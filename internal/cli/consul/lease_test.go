@@ -93,7 +93,7 @@ func TestTokenRenew_Errors(t *testing.T) {
 		{"acl auth-method explain -name a -identity x", nil, "invalid value \"x\" for flag -identity: Missing \"=\" value in argument: x\n"},
 		{"acl auth-method explain -name a -identity x=y -aws-auto-bearer-token", nil, "Cannot use '-identity' with a bearer token\n"},
 		{"acl auth-method explain -name a -bearer-token-file nosuch", nil, "open nosuch: no such file or directory\n"},
-		{"acl auth-method explain -login-id x -format y", nil, "Unknown format: y\n"},
+		{"acl auth-method explain -login-id x -format y", nil, "Unknown format: y\nUse pretty or json.\n"},
 		{"acl auth-method explain -login-id x",
 			clitest.Answers{"GET /v1/acl/login/x": "404 no denied login with this ID was found: only recent ones are kept"},
 			"Error explaining the login: Unexpected response code: 404 (no denied login with this ID was found: only recent ones are kept)\n"},

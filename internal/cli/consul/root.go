@@ -46,6 +46,7 @@ func Root(extra ...*command.Command) *command.Command {
 		Name:  "consul",
 		Short: "Run agents and manage a cluster",
 		Sub:   append(all, extra...),
+		Hint:  apiconn.Hint,
 		Absent: map[string]string{
 			"-autocomplete-install":   completion,
 			"-autocomplete-uninstall": completion,

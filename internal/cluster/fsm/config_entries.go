@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -296,6 +297,7 @@ func (c IntentionSet) Apply(tx *state.Tx) error {
 			return ErrChanged
 		}
 	}
+	duplicate := c.Create && was != nil
 	if c.Create {
 		was = nil
 	}
@@ -310,6 +312,10 @@ func (c IntentionSet) Apply(tx *state.Tx) error {
 	}
 	e := old.WithSource(d, s, was)
 	if err := e.Normalize(); err != nil {
+		if duplicate {
+			return fmt.Errorf("%w: this intention already exists; to change it, use consul intention create -replace "+
+				"or PUT /v1/connect/intentions/exact", err)
+		}
 		return err
 	}
 	if err := checkGroups(tx, e); err != nil {

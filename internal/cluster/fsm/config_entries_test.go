@@ -59,7 +59,9 @@ func TestConfigEntry_Validation(t *testing.T) {
 			Source: caller("a", configentry.Allow)}, `Partition "nope" does not exist`},
 		{"plain connections to a service", ConfigEntrySet{Entry: entry(tenancy.Default, `{"Kind":"service-defaults","Name":"web",`+permissive+`}`)}, "AllowEnablingPermissiveMutualTLS"},
 		{"plain connections to all", ConfigEntrySet{Entry: entry(tenancy.Default, `{"Kind":"proxy-defaults","Name":"global",`+permissive+`}`)}, "AllowEnablingPermissiveMutualTLS"},
-		{"an intention twice", IntentionSet{Destination: meshService("db"), Source: caller("Web", configentry.Allow), Create: true}, `Sources[2] defines "Web" more than once`},
+		{"an intention twice", IntentionSet{Destination: meshService("db"), Source: caller("Web", configentry.Allow), Create: true},
+			`Sources[2] defines "Web" more than once: this intention already exists; ` +
+				"to change it, use consul intention create -replace or PUT /v1/connect/intentions/exact"},
 		{"an intention of nothing", IntentionSet{Destination: meshService("db"), Source: caller("new", "")}, "Action must be set to 'allow' or 'deny'"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -47,7 +47,7 @@ func Read(config *api.Config) error {
 			return fmt.Errorf("Error loading CA File: %w", err)
 		}
 		if !x509.NewCertPool().AppendCertsFromPEM(pem) {
-			return fmt.Errorf("Error loading CA File: Couldn't parse PEM in: %s", tls.CAFile)
+			return fmt.Errorf("Error loading CA File: Couldn't parse PEM in: %s: the file has no valid CERTIFICATE block", tls.CAFile)
 		}
 		tls.CAFile, tls.CAPem = "", pem
 	} else if len(tls.CAPem) > 0 {

@@ -4,7 +4,6 @@
 package command
 
 import (
-	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -14,7 +13,6 @@ import (
 	"os"
 	"strings"
 
-	"github.com/lictor/lictor/internal/lib/strict"
 	"github.com/lictor/lictor/internal/lib/textfile"
 )
 
@@ -34,6 +32,10 @@ type Command struct {
 	Sub []*Command
 	// Absent has the Consul commands of this group that do not exist here, each with an alternative.
 	Absent map[string]string
+	// Mistaken has words that users expect in this group, each with the command to suggest.
+	Mistaken map[string]string
+	// Hint returns a line to print after the error of any command below the root, or "". Only the root's is used; it may be nil.
+	Hint func(env *Env, fs *flag.FlagSet, err error) string
 }
 
 // Env is the environment of a command: streams, variables and signals.
@@ -45,6 +47,8 @@ type Env struct {
 	Getenv func(string) string
 	// Signals receives the signals of the process, for commands that forward signals to a child; may be nil.
 	Signals <-chan os.Signal
+
+	root *Command
 }
 
 // OSEnv returns the environment of the process.
@@ -96,10 +100,10 @@ func Run(ctx context.Context, env *Env, root *Command, args []string) int {
 	}
 	out := &output{Writer: env.Out}
 	checked := *env
-	checked.Out = out
+	checked.Out, checked.root = out, root
 	code := root.dispatch(ctx, &checked, root.Name, exitUnknownCommand, args)
 	note, err := out.result()
-	if note != "" && !readTogether(env.Out, env.Err) {
+	if note != "" && (code != 0 || !readTogether(env.Out, env.Err)) {
 		fmt.Fprintln(env.Err, note)
 	}
 	if err != nil && code == 0 {
@@ -134,11 +138,8 @@ func (c *Command) dispatch(ctx context.Context, env *Env, path string, unknown i
 		fmt.Fprintf(env.Err, "%s %s is not available: %s\n", path, args[0], instead)
 		return ExitFailure
 	}
-	var names []string
-	for _, sub := range c.Sub {
-		names = append(names, sub.Name)
-	}
-	fmt.Fprintf(env.Err, "%s has no command %q%s\n\n", path, args[0], cmp.Or(strict.Suggest(args[0], names...), "."))
+	word, _, _ := strings.Cut(args[0], "=") // the value of a misplaced flag may be a secret
+	fmt.Fprintf(env.Err, "%s has no command %q%s\n\n", path, word, c.suggestCommand(path, word))
 	fmt.Fprintf(env.Err, "%s\n%s -h lists the commands.\n", groupUsageLine(path), path)
 	return unknown
 }
@@ -146,7 +147,7 @@ func (c *Command) dispatch(ctx context.Context, env *Env, path string, unknown i
 // execute parses the flags of c and runs it.
 func (c *Command) execute(ctx context.Context, env *Env, path string, args []string) int {
 	fs := c.flagSet()
-	if err := parseFlags(fs, args); errors.Is(err, flag.ErrHelp) {
+	if err := c.parseFlags(fs, args); errors.Is(err, flag.ErrHelp) {
 		c.usage(env.Out, path, fs)
 		return 0
 	} else if err != nil {
@@ -155,14 +156,39 @@ func (c *Command) execute(ctx context.Context, env *Env, path string, args []str
 	}
 
 	err := c.Run(ctx, env, fs.Args())
-	if err != nil {
-		defer noteEmptyTokenFiles(env, fs)
+	hints := c.misreadOptions(fs, args, err != nil)
+	if err == nil {
+		for _, hint := range hints {
+			fmt.Fprintln(env.Err, "Warning:", hint)
+		}
+		if len(hints) == 0 && c.Args == "" && fs.NArg() > 0 {
+			env.Note("Warning: arguments were ignored. " + noArgumentsHint)
+		}
+		return 0
 	}
+	code := c.printError(env, path, fs, err)
+	hints = append(append(hints, valueHints(fs, err)...), pathHint(err))
+	if unknown := (x509.UnknownAuthorityError{}); errors.As(err, &unknown) {
+		hints = append(hints, "Set CONSUL_CACERT or -ca-file to the CA certificate that signed the server's certificate.")
+	}
+	if env.root.Hint != nil {
+		hints = append(hints, env.root.Hint(env, fs, err))
+	}
+	for _, hint := range hints {
+		if hint != "" {
+			fmt.Fprintln(env.Err, hint)
+			env.Note("") // a hint is more specific
+		}
+	}
+	noteEmptyTokenFiles(env, fs)
+	return code
+}
+
+// printError prints the error of c and returns the exit code.
+func (c *Command) printError(env *Env, path string, fs *flag.FlagSet, err error) int {
 	var code ExitCode
 	var wrong *usageError
 	switch {
-	case err == nil:
-		return 0
 	case errors.As(err, &code):
 		return int(code)
 	case errors.As(err, &wrong):
@@ -175,9 +201,6 @@ func (c *Command) execute(ctx context.Context, env *Env, path string, args []str
 		return ExitFailure
 	}
 	Fprintf(env.Err, "%v\n", err)
-	if unknown := (x509.UnknownAuthorityError{}); errors.As(err, &unknown) {
-		fmt.Fprintln(env.Err, "Set CONSUL_CACERT or -ca-file to the CA certificate that signed the server's certificate.")
-	}
 	return ExitFailure
 }
 

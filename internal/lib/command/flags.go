@@ -6,40 +6,37 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lictor/lictor/internal/lib/strict"
+	"github.com/lictor/lictor/internal/lib/jsontype"
 )
 
 // parseFlags parses args. Errors name the type of a flag's value, and the closest flag for a misspelled name.
-func parseFlags(fs *flag.FlagSet, args []string) error {
+func (c *Command) parseFlags(fs *flag.FlagSet, args []string) error {
 	err := fs.Parse(args)
 	if err == nil {
 		return checkHyphen(fs)
 	}
 	text := err.Error()
 	if name, unknown := strings.CutPrefix(text, "flag provided but not defined: -"); unknown {
-		var names []string
-		fs.VisitAll(func(f *flag.Flag) { names = append(names, f.Name) })
-		if near := strict.Suggest(name, names...); near != "" {
-			return Errorf("%s%s", text, strings.Replace(near, "did you mean ", "did you mean -", 1))
-		}
+		return Errorf("%s%s", text, c.suggestFlag(fs, name))
 	}
 	if before, ok := strings.CutSuffix(text, ": parse error"); ok {
 		if f := fs.Lookup(before[strings.LastIndex(before, " -")+2:]); f != nil {
-			return Errorf("%s%s", text, valueSyntax(f.Value))
+			value := args[len(args)-fs.NArg()-1] // the last one that was parsed
+			return Errorf("%s%s", text, valueSyntax(f.Value, value[strings.IndexByte(value, '=')+1:]))
 		}
 	}
 	return err
 }
 
-// valueSyntax describes the syntax of a flag's values.
-func valueSyntax(v flag.Value) string {
+// valueSyntax describes the syntax of a flag's values, for the error about an invalid one.
+func valueSyntax(v flag.Value, invalid string) string {
 	got, _ := v.(flag.Getter)
 	if got == nil {
 		return ""
 	}
 	switch got.Get().(type) {
 	case time.Duration:
-		return ": expected a duration with a unit, such as 10s or 1h30m"
+		return ": " + jsontype.DurationHint(invalid)
 	case bool:
 		return ": expected true or false"
 	}
@@ -61,10 +58,7 @@ func checkHyphen(fs *flag.FlagSet) error {
 type sharedValue struct{ flag.Getter }
 
 // IsBoolFlag lets a boolean flag stand without a value.
-func (v sharedValue) IsBoolFlag() bool {
-	b, ok := v.Getter.(interface{ IsBoolFlag() bool })
-	return ok && b.IsBoolFlag()
-}
+func (v sharedValue) IsBoolFlag() bool { return isBool(v.Getter) }
 
 // Share marks flags of package flag's own types that many commands have, which the usage and the manual list apart from a command's own.
 func Share(fs *flag.FlagSet, names ...string) {

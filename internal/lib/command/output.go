@@ -28,7 +28,7 @@ func (p *Printer) Check() error {
 	case "", "pretty", "json":
 		return nil
 	}
-	return Errorf("Unknown format: %s", p.Format)
+	return Errorf("Unknown format: %s\nUse pretty or json.", p.Format)
 }
 
 // JSON reports whether the output is JSON.

@@ -2,7 +2,6 @@ package command
 
 import (
 	"flag"
-	"os"
 
 	"github.com/lictor/lictor/internal/lib/textfile"
 )
@@ -19,7 +18,7 @@ func noteEmptyTokenFiles(env *Env, fs *flag.FlagSet) {
 		if file == "" && name == "token-file" && env.Getenv != nil {
 			file = env.Getenv("CONSUL_HTTP_TOKEN_FILE")
 		}
-		if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() { // a pipe cannot be read again
+		if !isFile(file) { // a pipe cannot be read again
 			continue
 		}
 		if token, err := textfile.ReadToken(file); err == nil && token == "" {

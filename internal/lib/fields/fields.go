@@ -2,6 +2,7 @@
 package fields
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -30,6 +31,7 @@ func Fill(object map[string]any, most int, into ...any) []string {
 	for i := range into {
 		structs[i] = reflect.ValueOf(into[i]).Elem()
 	}
+	d.roots = structs
 	d.object("", object, structs...)
 	return d.wrong
 }
@@ -52,6 +54,7 @@ func File(text []byte, into ...any) error {
 // decoder fills Go values from a tree, and collects errors.
 type decoder struct {
 	most  int // elements of a list
+	roots []reflect.Value
 	wrong []string
 }
 
@@ -87,7 +90,7 @@ func (d *decoder) object(at string, object map[string]any, into ...reflect.Value
 		switch name := dotted(at, key); {
 		case !field.IsValid() && len(d.wrong) == maxWrong: // more suggestions for misspelled keys would not be returned
 		case !field.IsValid():
-			d.add("invalid config key %q%s", name, strict.Suggest(key, names...))
+			d.add("invalid config key %q%s%s", name, strict.Suggest(key, names...), d.suggestBlock(key))
 		case seen[fieldName]:
 			d.add("config key %q is set twice", name)
 		default:
@@ -95,6 +98,40 @@ func (d *decoder) object(at string, object map[string]any, into ...reflect.Value
 		}
 		seen[fieldName] = true
 	}
+}
+
+// Misplaced precedes the blocks that have a key, in the error about this key in another block.
+const Misplaced = " (such a key exists in "
+
+// suggestBlock returns the end of the error about a key in the wrong block; "" unless one to three blocks have the key.
+func (d *decoder) suggestBlock(key string) string {
+	var blocks []string
+	var search func(at string, t reflect.Type, parents []reflect.Type)
+	search = func(at string, t reflect.Type, parents []reflect.Type) {
+		for ; t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice || t.Kind() == reflect.Map; t = t.Elem() {
+			if t.Kind() == reflect.Map {
+				at += `["NAME"]`
+			}
+		}
+		if t.Kind() != reflect.Struct || slices.Contains(parents, t) {
+			return
+		}
+		fields := strict.JSONFields(t)
+		if _, ok := fields.Find(fmt.Sprintf("%.100s", key)); ok {
+			blocks = append(blocks, cmp.Or(at, "the top level"))
+		}
+		for _, name := range fields.Names {
+			f, _ := fields.Find(name)
+			search(dotted(at, name), f.Type, append(parents, t))
+		}
+	}
+	for _, root := range d.roots {
+		search("", root.Type(), nil)
+	}
+	if len(blocks) == 0 || len(blocks) > 3 {
+		return ""
+	}
+	return Misplaced + strings.Join(blocks, " or ") + ")"
 }
 
 // dotted returns the name of key inside at, shortened for deep objects.
@@ -283,7 +320,7 @@ func (d *decoder) number(at string, raw any, into reflect.Value) {
 // duration fills a time.Duration from text such as "5s", or from a number as in jsontype.Bare.
 func (d *decoder) duration(at string, raw any, into reflect.Value) {
 	if text, ok := raw.(string); ok {
-		length, err := time.ParseDuration(strings.TrimSpace(text))
+		length, err := jsontype.ParseDuration(strings.TrimSpace(text))
 		if err != nil {
 			d.add("%s: %v", at, err)
 			return

@@ -47,13 +47,13 @@ func TestFill_Spellings(t *testing.T) {
 		{"a key in place of what holds it", `inner = "secret" parts = "secret" meta = "secret"`, sample{},
 			`inner: expected an object, got a string; meta: expected an object, got a string; parts: expected a list, got a string`},
 		{"a variable that is empty, for a list", `tags = ""`, sample{}, `tags: expected a list, got a string`},
-		{"a day", `every = "1d"`, sample{}, `every: time: unknown unit "d" in duration "1d"`},
+		{"a day", `every = "1d"`, sample{}, `every: time: unknown unit "d" in duration "1d": the largest unit is h, so write 24h`},
 		{"unknown keys", `nmae = "a" inner { prot = 1 }`, sample{},
 			`invalid config key "inner.prot": did you mean Port?; invalid config key "nmae": did you mean Name?`},
 		{"a field of the code alone", `hidden = "a"`, sample{}, `invalid config key "hidden"`},
 		{"a key twice", `name = "a" name = "b"`, sample{}, `duplicate key "name"`},
 		{"half of JSON", "{\n\"name\":", sample{}, `line 2: unexpected EOF`},
-		{"no JSON", "{\n'name': 1}", sample{}, `line 2: invalid character '\''`},
+		{"no JSON", "{\n'name': 1}", sample{}, `line 2: invalid character '\'': expected JSON, with double quotes around keys and strings`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got := sample{hidden: c.want.hidden}

@@ -68,10 +68,7 @@ func compile(text string, c compiler) (f Filter, err error) {
 	}()
 	tree, err := grammar.Parse("", []byte(plainLiterals(text)), grammar.MaxExpressions(maxSteps))
 	if err != nil {
-		if strings.Contains(err.Error(), "max number of expressions") {
-			err = errors.New("the expression is nested too deeply: use fewer levels of parentheses")
-		}
-		return Filter{}, errs.Errorf(errs.Invalid, "%w", err)
+		return Filter{}, errs.Errorf(errs.Invalid, "%w", c.syntaxError(text, err))
 	}
 	t, err := c.compile(tree)
 	if err != nil {

@@ -142,7 +142,7 @@ func TestParse_Invalid(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			_, err := Parse(c.filter, entry{})
 			want := "Failed to create boolean expression evaluator: " + c.text
-			if err == nil || err.Error() != want || errs.KindOf(err) != errs.Invalid {
+			if err == nil || !strings.HasPrefix(err.Error(), want) || errs.KindOf(err) != errs.Invalid {
 				t.Errorf("got %v, want %s", err, want)
 			}
 		})

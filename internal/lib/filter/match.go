@@ -20,14 +20,14 @@ func (c *compiler) match(e *grammar.MatchExpression) (test, error) {
 	}
 	steps, t, ok := resolve(c.example, e.Selector.Path)
 	if !ok {
-		return nil, fmt.Errorf("Selector %q is not valid", e.Selector)
+		return nil, fmt.Errorf("Selector %q is not valid: %s", e.Selector, c.selectorHint(e.Selector.Path))
 	}
 	ask, opposite, err := c.valueTestOf(e, t)
 	if err != nil {
 		return nil, err
 	}
 	if ask == nil {
-		return nil, fmt.Errorf("Invalid match operator %q for selector %q", e.Operator, e.Selector)
+		return nil, fmt.Errorf("Invalid match operator %q for selector %q: %s", e.Operator, e.Selector, operatorHint(t))
 	}
 	verdict := func(v reflect.Value) bool { return ask(v) != opposite }
 	return func(root reflect.Value) bool { return walk(root, steps, verdict) }, nil
@@ -39,9 +39,16 @@ func (c *compiler) valueTestOf(e *grammar.MatchExpression, t reflect.Type) (ask 
 	switch e.Operator {
 	case grammar.MatchEqual, grammar.MatchNotEqual:
 		ask, err = equals(e.Value.Raw, t)
+		if err != nil {
+			want := map[reflect.Kind]string{reflect.Int: "an integer", reflect.Bool: "true or false"}[t.Kind()]
+			err = fmt.Errorf("%w: %s is %s", err, e.Selector, want)
+		}
 		return ask, e.Operator == grammar.MatchNotEqual, err
 	case grammar.MatchMatches, grammar.MatchNotMatches:
 		re, err := pattern(e.Value.Raw, &c.left)
+		if err != nil && strings.HasPrefix(e.Value.Raw, "*") {
+			err = fmt.Errorf("%w: matches needs a regular expression, in which .* is any text", err)
+		}
 		if err != nil || t.Kind() != reflect.String {
 			return nil, false, err
 		}

@@ -3,8 +3,32 @@ package jsontype
 
 import (
 	"encoding/json"
+	"fmt"
+	"strconv"
+	"strings"
 	"time"
 )
+
+// ParseDuration is time.ParseDuration for text from users: its error ends with DurationHint.
+func ParseDuration(text string) (time.Duration, error) {
+	d, err := time.ParseDuration(text)
+	if err != nil {
+		return 0, fmt.Errorf("%w: %s", err, DurationHint(text))
+	}
+	return d, nil
+}
+
+// DurationHint describes how to write a duration that is invalid. Days are not accepted, since some durations are stored as
+// text, which older servers and Consul's clients parse.
+func DurationHint(text string) string {
+	unit := strings.TrimLeft(text, "0123456789.")
+	hours := map[string]float64{"d": 24, "day": 24, "w": 7 * 24, "week": 7 * 24, "mo": 30 * 24, "month": 30 * 24, "y": 365 * 24,
+		"year": 365 * 24}[strings.TrimSuffix(strings.ToLower(strings.TrimSpace(unit)), "s")]
+	if n, err := strconv.ParseFloat(strings.TrimSuffix(text, unit), 64); err == nil && hours > 0 {
+		return fmt.Sprintf("the largest unit is h, so write %.10gh", n*hours)
+	}
+	return "use the units ms, s, m and h, such as 10s or 1h30m"
+}
 
 // FromNumber converts a number without a unit to a duration. The Go client sends nanoseconds, and users write seconds: a
 // number of less than a millisecond in nanoseconds is taken as seconds.
@@ -32,7 +56,7 @@ func (d *Duration) UnmarshalJSON(data []byte) error {
 	if err := json.Unmarshal(data, &text); err != nil {
 		return err
 	}
-	parsed, err := time.ParseDuration(text)
+	parsed, err := ParseDuration(text)
 	if err == nil {
 		*d = Duration(parsed)
 	}

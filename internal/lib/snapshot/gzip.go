@@ -97,6 +97,9 @@ func decompressError(err error) error {
 	if errors.Is(err, io.EOF) {
 		err = io.ErrUnexpectedEOF
 	}
+	if errors.Is(err, gzip.ErrHeader) {
+		err = fmt.Errorf("%w: expected a file that consul snapshot save wrote", err)
+	}
 	return fmt.Errorf("failed to decompress snapshot: %w", err)
 }
 

@@ -197,7 +197,8 @@ func TestRead_InvalidArchives(t *testing.T) {
 		archive []byte
 		says    string
 	}{
-		{"text", []byte("this is not a snapshot"), "failed to decompress snapshot: gzip: invalid header"},
+		{"text", []byte("this is not a snapshot"),
+			"failed to decompress snapshot: gzip: invalid header: expected a file that consul snapshot save wrote"},
 		{"nothing", nil, "failed to decompress snapshot: unexpected EOF"},
 		{"an empty archive", pack(t), "meta.json is missing"},
 		{"no sums", pack(t, file{name: metaFile, data: same}, content), "SHA256SUMS is missing"},

@@ -27,7 +27,7 @@ func JSONFile(text []byte) (*Object, error) {
 	}
 	value, err := JSON{Depth: MaxDepth, Loose: true}.Read(text)
 	if e := (*Error)(nil); errors.As(err, &e) && e.RepeatedKey == "" {
-		return nil, fmt.Errorf("line %d: %s", e.Line, strings.TrimPrefix(e.Error(), "json: "))
+		return nil, fmt.Errorf("line %d: %s%s", e.Line, strings.TrimPrefix(e.Error(), "json: "), syntaxHint(e))
 	}
 	if err != nil {
 		return nil, err

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"regexp"
 	"sync"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/hashicorp/hcl/hcl/ast"
 	"github.com/hashicorp/hcl/hcl/parser"
@@ -26,9 +24,6 @@ var longMarker = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`<<-?[\pL\p{Nd}_]{65}`)
 })
 
-// unquoted matches the quoted text in a library error about a missing = or quote. The text may be a secret.
-var unquoted = regexp.MustCompile(`(?s)^(At [0-9:]+: )(?:key '|Unknown token: ).*`)
-
 // HCL parses text as HCL1. A repeated key is an error. Repeated blocks become Blocks.
 func HCL(text []byte) (o *Object, err error) {
 	// The library panics for some invalid literals, with the literal in the message.
@@ -42,7 +37,7 @@ func HCL(text []byte) (o *Object, err error) {
 	}
 	file, err := parser.ParseDontErrorOnDuplicateKeys(text)
 	if err != nil {
-		return nil, errors.New(unquoted.ReplaceAllString(err.Error(), "${1}expected = or { after a key, and quotes around a string"))
+		return nil, parseError(text, err)
 	}
 	list, ok := file.Node.(*ast.ObjectList)
 	if !ok {
@@ -61,14 +56,7 @@ func scanHCL(text []byte) error {
 	var failed error
 	s.Error = func(pos token.Pos, msg string) {
 		if failed == nil {
-			if r, _ := utf8.DecodeRune(text[min(pos.Offset, len(text)):]); msg == "illegal char" && r > unicode.MaxASCII {
-				msg = fmt.Sprintf("%s %q: use ASCII quotes and spaces around keys and values", msg, r)
-			} else if msg == "illegal char" && r == ':' {
-				msg += " ':': HCL has = after a key, JSON begins with {, and YAML is not supported"
-			} else if msg == "illegal char" {
-				msg = fmt.Sprintf("%s %q", msg, r)
-			}
-			failed = fmt.Errorf("at %s: %s", pos, msg)
+			failed = fmt.Errorf("at %s: %s", pos, scanProblem(text, pos.Offset, msg))
 		}
 	}
 	depth, hereDocs, last := 0, 0, token.EOF

@@ -5,11 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"unicode/utf8"
 )
 
-// WithPosition adds the line and column of the first syntax error in the JSON text to err. It returns err unchanged if
-// the syntax is valid.
+// WithPosition adds the line and column of the first syntax error in the JSON text to err, and the likely mistake. It
+// returns err unchanged if the syntax is valid.
 func WithPosition(text []byte, err error) error {
 	var syntax *json.SyntaxError
 	if err == nil || !errors.As(json.Unmarshal(text, new(json.RawMessage)), &syntax) {
@@ -17,5 +18,24 @@ func WithPosition(text []byte, err error) error {
 	}
 	before := text[:max(0, min(int(syntax.Offset), len(text))-1)] // Offset includes the invalid byte
 	line := before[bytes.LastIndexByte(before, '\n')+1:]
-	return fmt.Errorf("%w, at line %d, column %d", err, bytes.Count(before, []byte("\n"))+1, utf8.RuneCount(line)+1)
+	return fmt.Errorf("%w, at line %d, column %d%s", err, bytes.Count(before, []byte("\n"))+1, utf8.RuneCount(line)+1, syntaxHint(syntax))
+}
+
+// syntaxHint returns the likely mistake behind a syntax error of encoding/json, after a colon; "" for other errors.
+func syntaxHint(err error) string {
+	switch text := err.Error(); {
+	case !strings.HasPrefix(text, "invalid character"), strings.HasSuffix(text, "after top-level value"):
+		return ""
+	case strings.Contains(text, "escape"):
+		return ": " + backslashHint
+	case strings.HasSuffix(text, "in string literal"):
+		return `: close the string, or write a line break in it as \n`
+	case strings.HasSuffix(text, "after object key"):
+		return ": JSON has a colon after a key"
+	case strings.Contains(text, " after "):
+		return `: a comma or a bracket is missing, or a quote in a string is not written as \"`
+	case strings.Contains(text, "'}'"), strings.Contains(text, "']'"), strings.Contains(text, "','"):
+		return ": add the missing value, or remove the comma before it"
+	}
+	return ": expected JSON, with double quotes around keys and strings"
 }

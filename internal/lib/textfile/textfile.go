@@ -37,6 +37,9 @@ func ReadToken(name string) (string, error) {
 
 // ReadPEM returns the PEM blocks in a file. Text between them may have any encoding.
 func ReadPEM(name string) ([]byte, error) {
+	if strings.Contains(name, begin) { // the error of os.ReadFile would print a private key
+		return nil, errors.New("expected the path of a file, got PEM text: write it to a file")
+	}
 	raw, err := os.ReadFile(name)
 	if err != nil {
 		return nil, err

@@ -8,6 +8,9 @@ import (
 	"unicode/utf8"
 )
 
+// ruleExample ends the errors for text in another format, such as YAML or a policy of Vault.
+const ruleExample = ` (rules are HCL with double quotes, such as service "web" { policy = "read" }, or JSON)`
+
 // hclParser reads the part of HCL 1 that rules use, straight from the text:
 //
 //	document = { entry [","] }
@@ -53,7 +56,7 @@ func (p *hclParser) entry() (it item, err error) {
 	case p.is('{'):
 		it.value, err = p.block()
 	case !p.is('='):
-		err = syntaxError(p.at, "expected '{' or '=' after %s got: %s", joinKeys(it.keys), p.found())
+		err = syntaxError(p.at, "expected '{' or '=' after %s got: %s%s", joinKeys(it.keys), p.found(), ruleExample)
 	case len(it.keys) > 1:
 		err = syntaxError(p.at, "unexpected '=' after a block label; write %s \"…\" { … }", it.keys[0].text)
 	default:
@@ -128,7 +131,7 @@ func (p *hclParser) block() (value, error) {
 		return v, err
 	}
 	if p.done() { // Consul's text
-		return v, syntaxError(p.at, "object expected closing RBRACE got: EOF")
+		return v, syntaxError(p.at, "object expected closing RBRACE got: EOF: the { at %d:%d is never closed", v.at.line, v.at.col)
 	}
 	p.skip(1)
 	return v, nil
@@ -147,7 +150,7 @@ func (p *hclParser) blocks() (value, error) {
 			return all, nil
 		}
 		if !p.is('{') {
-			return all, syntaxError(p.at, "a list may only contain objects, got: %s", p.found())
+			return all, syntaxError(p.at, "a list may only contain objects, got: %s%s", p.found(), ruleExample)
 		}
 		v, err := p.block()
 		if err != nil {

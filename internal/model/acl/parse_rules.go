@@ -169,7 +169,8 @@ func (r *reader) unlabelled(it item, base rule) error {
 		return err
 	}
 	if base.access = disposition(text, false); base.access == Unset {
-		return errs.Errorf(errs.Invalid, "Invalid %s policy: %q (at %d:%d)", base.keyword, text, base.at.line, base.at.col)
+		return errs.Errorf(errs.Invalid, "Invalid %s policy: %q (at %d:%d): use read, write or deny", base.keyword, text,
+			base.at.line, base.at.col)
 	}
 	return r.add(base)
 }
@@ -325,8 +326,8 @@ func (r *rule) disposition(it item, kind string) (Access, error) {
 	}
 	a := disposition(text, r.resource == Key && kind == r.keyword)
 	if a == Unset {
-		return Unset, errs.Errorf(errs.Invalid, "Invalid %s policy: %s has the unsupported value %q (at %d:%d)", kind, r.title(), text,
-			it.value.at.line, it.value.at.col)
+		return Unset, errs.Errorf(errs.Invalid, "Invalid %s policy: %s has the unsupported value %q (at %d:%d): use read, write or deny",
+			kind, r.title(), text, it.value.at.line, it.value.at.col)
 	}
 	return a, nil
 }
@@ -371,13 +372,14 @@ func (r *reader) checkSentinel(v value) error {
 
 // str returns the string value of v; path is for the error.
 func (v value) str(path string) (string, error) {
+	const block = `%s: unknown type for string *ast.ObjectList (expected a string, got a block): write = "…" instead of { … }`
 	switch {
 	case v.kind == stringValue:
 		return v.text, nil
 	case v.kind == objectValue && len(v.items) > 0:
-		return "", syntaxError(v.items[0].keys[0].at, "%s: unknown type for string *ast.ObjectList (expected a string, got a block)", path)
+		return "", syntaxError(v.items[0].keys[0].at, block, path)
 	case v.kind == objectValue:
-		return "", syntaxError(v.at, "%s: unknown type for string *ast.ObjectList (expected a string, got a block)", path)
+		return "", syntaxError(v.at, block, path)
 	}
 	return "", syntaxError(v.at, "%s: expected a string got: %s", path, v.text)
 }

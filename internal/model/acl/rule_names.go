@@ -1,6 +1,7 @@
 package acl
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -37,4 +38,15 @@ func (r *rule) matchesByCase(name string) bool {
 		name = name[:len(r.label)]
 	}
 	return name != r.label && strings.EqualFold(name, r.label)
+}
+
+// Warnings describes the first rule with a * in its label, which matches only that character.
+func (r *Rules) Warnings() []string {
+	for _, rule := range r.rules {
+		if prefix, _, found := strings.Cut(rule.label, "*"); found {
+			return []string{fmt.Sprintf("* is not a wildcard in %s %.100q: to match names by their beginning, write %s_prefix %.100q",
+				rule.keyword, rule.label, strings.TrimSuffix(rule.keyword, "_prefix"), prefix)}
+		}
+	}
+	return nil
 }

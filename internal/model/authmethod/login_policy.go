@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/jsontype"
 )
 
 // lifetimeFactor is the default of MaxTokenLifetime as a multiple of MaxTokenTTL.
@@ -50,7 +51,7 @@ func (m *Method) LoginPolicy() (LoginPolicy, error) {
 		return t, nil
 	}
 	var err error
-	if t.MaxTokenLifetime, err = time.ParseDuration(c.MaxTokenLifetime); err != nil {
+	if t.MaxTokenLifetime, err = jsontype.ParseDuration(c.MaxTokenLifetime); err != nil {
 		return t, errs.Errorf(errs.Invalid, "MaxTokenLifetime is invalid: %w", err)
 	}
 	switch {

@@ -26,7 +26,8 @@ func TestLoginPolicy(t *testing.T) {
 		{name: "a lifetime without a TTL", config: map[string]any{"MaxTokenLifetime": "1h"}, text: "Must set MaxTokenTTL to use MaxTokenLifetime"},
 		{name: "a lifetime below the TTL", ttl: time.Hour, config: map[string]any{"MaxTokenLifetime": "59m"}, text: "MaxTokenLifetime 59m0s cannot be less than MaxTokenTTL 1h0m0s"},
 		{name: "a negative lifetime", ttl: time.Hour, config: map[string]any{"MaxTokenLifetime": "-1h"}, text: "MaxTokenLifetime -1h0m0s cannot be less than MaxTokenTTL 1h0m0s"},
-		{name: "no duration", ttl: time.Hour, config: map[string]any{"MaxTokenLifetime": "soon"}, text: `MaxTokenLifetime is invalid: time: invalid duration "soon"`},
+		{name: "no duration", ttl: time.Hour, config: map[string]any{"MaxTokenLifetime": "soon"},
+			text: `MaxTokenLifetime is invalid: time: invalid duration "soon": use the units ms, s, m and h, such as 10s or 1h30m`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			m := Method{Name: "m", Type: "aws-iam", MaxTokenTTL: c.ttl, Config: c.config, Scope: tenancy.Default}

@@ -91,7 +91,7 @@ func TestMethod_TTLs(t *testing.T) {
 		{"none", `{}`, 0, ""},
 		{"empty", `{"MaxTokenTTL":""}`, 0, ""},
 		{"null", `{"MaxTokenTTL":null}`, 0, ""},
-		{"nonsense", `{"MaxTokenTTL":"bad"}`, 0, `MaxTokenTTL: time: invalid duration "bad"`},
+		{"nonsense", `{"MaxTokenTTL":"bad"}`, 0, `MaxTokenTTL: time: invalid duration "bad": use the units ms, s, m and h, such as 10s or 1h30m`},
 		{"beside a format for names", `{"MaxTokenTTL":"1m","TokenNameFormat":"x"}`, time.Minute, ""},
 		{"an unknown key", `{"X":1}`, 0, `json: unknown field "X"`},
 	} {
@@ -130,7 +130,7 @@ func TestValidateMethod(t *testing.T) {
 		{"a namespace rule with an unknown variable", func(m *Method) { m.NamespaceRules = []NamespaceRule{{"", "${value.foo}"}} },
 			"Invalid Auth Method: invalid NamespaceRules[0].BindNamespace: 1:3: unknown variable accessed: value.foo"},
 		{"a namespace rule with a bad selector", func(m *Method) { m.NamespaceRules = []NamespaceRule{{"", "a"}, {"nosuch == 1", "a"}} },
-			`Invalid Auth Method: invalid NamespaceRules[1].Selector: Selector "nosuch" is not valid`},
+			`Invalid Auth Method: invalid NamespaceRules[1].Selector: Selector "nosuch" is not valid` + fieldsHint},
 		{"a namespace rule without a namespace", func(m *Method) { m.NamespaceRules = []NamespaceRule{{"", ""}} },
 			"Invalid Auth Method: invalid NamespaceRules[0].BindNamespace: no BindNamespace is set"},
 		{"a namespace rule with an impossible name", func(m *Method) { m.NamespaceRules = []NamespaceRule{{"", "a_b"}} },

@@ -51,7 +51,8 @@ func TestValidateRule(t *testing.T) {
 		{"a policy with a slash", func(r *BindingRule) { r.BindType, r.BindName = BindPolicy, "builtin/global-read-only" }, ""},
 		{"a policy with two slashes", func(r *BindingRule) { r.BindType, r.BindName = BindPolicy, "a/b/c" }, names + `failed to validate bindType "policy": invalid bind name: "a/b/c"`},
 		{"a policy that begins with a slash", func(r *BindingRule) { r.BindType, r.BindName = BindPolicy, "/a" }, names + `failed to validate bindType "policy": invalid bind name: "/a"`},
-		{"an unknown attribute", func(r *BindingRule) { r.Selector = `nosuch == "x"` }, `invalid Binding Rule: Selector is invalid: Selector "nosuch" is not valid`},
+		{"an unknown attribute", func(r *BindingRule) { r.Selector = `nosuch == "x"` },
+			`invalid Binding Rule: Selector is invalid: Selector "nosuch" is not valid` + fieldsHint},
 		{"variables for another type", func(r *BindingRule) { r.BindVars = &BindVars{"x"} }, "invalid Binding Rule: BindVars cannot be set when bind type is not templated-policy."},
 		{"a templated policy", func(r *BindingRule) {
 			r.BindType, r.BindName, r.BindVars = BindTemplatedPolicy, "builtin/service", &BindVars{"${entity_name}"}
@@ -97,7 +98,8 @@ func TestBindingRule_Links(t *testing.T) {
 		{"a rule without a match", []*BindingRule{rule(BindRole, "a", ""), rule(BindService, "${entity_tags.team}", `entity_tags["team"] == "x"`)},
 			Bindings{Roles: []string{"a"}}, ""},
 		{"an unknown variable in the name", []*BindingRule{rule(BindRole, "${gone}", "")}, Bindings{}, "error interpreting template: 1:3: unknown variable accessed: gone"},
-		{"an outdated selector", []*BindingRule{rule(BindRole, "a", `gone == "x"`)}, Bindings{}, `Selector is invalid: Selector "gone" is not valid`},
+		{"an outdated selector", []*BindingRule{rule(BindRole, "a", `gone == "x"`)}, Bindings{},
+			`Selector is invalid: Selector "gone" is not valid` + fieldsHint},
 		{"a type of another time", []*BindingRule{rule("future", "a", "")}, Bindings{}, `invalid Binding Rule: unknown BindType "future"`},
 	} {
 		t.Run(c.name, func(t *testing.T) {

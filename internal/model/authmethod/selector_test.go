@@ -7,6 +7,9 @@ import (
 	"github.com/lictor/lictor/internal/lib/errs"
 )
 
+// fieldsHint ends the error about an unknown attribute.
+const fieldsHint = ": the fields are account_id, entity_name, entity_path, entity_tags, groups, list"
+
 func selects(text string, id Identity) (bool, error) { return parseSelector(text, id).match(id) }
 
 func TestSelectors(t *testing.T) {
@@ -72,22 +75,36 @@ func TestSelectors(t *testing.T) {
 
 func TestParseSelector_Errors(t *testing.T) {
 	for _, c := range []struct{ name, selector, text string }{
-		{"an unknown attribute", `nosuch == "x"`, `Selector "nosuch" is not valid`},
-		{"other capitals", `Entity_name == "x"`, `Selector "Entity_name" is not valid`},
-		{"too long a path", `entity_tags.a.b == "x"`, `Selector "entity_tags.a.b" is not valid`},
-		{"a path into a text", `entity_name.a == "x"`, `Selector "entity_name.a" is not valid`},
-		{"an index into a list", `groups.0 == "x"`, `Selector "groups.0" is not valid`},
-		{"emptiness of a text", "entity_name is empty", `Invalid match operator "Is Empty" for selector "entity_name"`},
-		{"emptiness of a missing key", `entity_tags["x"] is empty`, `Invalid match operator "Is Empty" for selector "entity_tags.x"`},
-		{"equality of a map", `entity_tags == "x"`, `Invalid match operator "Equal" for selector "entity_tags"`},
-		{"a pattern for a list", `groups matches "x"`, `Invalid match operator "Matches" for selector "groups"`},
-		{"nil", "entity_name is nil", `Invalid match operator "Is Nil" for selector "entity_name"`},
+		{"an unknown attribute", `nosuch == "x"`,
+			`Selector "nosuch" is not valid` + fieldsHint},
+		{"other capitals", `Entity_name == "x"`,
+			`Selector "Entity_name" is not valid` + fieldsHint},
+		{"too long a path", `entity_tags.a.b == "x"`,
+			`Selector "entity_tags.a.b" is not valid: write the key in brackets and quotes: entity_tags["a.b"]`},
+		{"a path into a text", `entity_name.a == "x"`,
+			`Selector "entity_name.a" is not valid: entity_name has no fields; for a string use ==, !=, contains or matches`},
+		{"an index into a list", `groups.0 == "x"`,
+			`Selector "groups.0" is not valid: groups has no fields; for a list use contains or is empty`},
+		{"emptiness of a text", "entity_name is empty",
+			`Invalid match operator "Is Empty" for selector "entity_name": for a string use ==, !=, contains or matches`},
+		{"emptiness of a missing key", `entity_tags["x"] is empty`,
+			`Invalid match operator "Is Empty" for selector "entity_tags.x": for a string use ==, !=, contains or matches`},
+		{"equality of a map", `entity_tags == "x"`,
+			`Invalid match operator "Equal" for selector "entity_tags": for a map use contains or is empty, or select a value with ["key"]`},
+		{"a pattern for a list", `groups matches "x"`,
+			`Invalid match operator "Matches" for selector "groups": for a list use contains or is empty`},
+		{"nil", "entity_name is nil",
+			`Invalid match operator "Is Nil" for selector "entity_name": for a string use ==, !=, contains or matches`},
 		{"a quantifier", `any groups as g { g == "x" }`, "the operators any and all are not supported"},
 		{"a bad pattern", `entity_name matches "("`, "error parsing regexp: missing closing ): `(`"},
 		{"a bad pattern behind an or", `entity_name == "example" or entity_name matches "("`, "error parsing regexp: missing closing ): `(`"},
-		{"blanks", "  ", `1:3 (2): no match found, expected: "(", "-", "0", "\"", "` + "`" + `", "all", "any", "not", [ \t\r\n], [1-9] or [a-zA-Z]`},
-		{"other signs", `entity_name == "a" && account_id == 1`, `1:20 (19): no match found, expected: "and", "or", [ \t\r\n] or EOF`},
-		{"a hyphen in a bare word", "entity_name == a-b", `1:17 (16): no match found, expected: ".", "[", [ \t\r\n], [a-zA-Z0-9_/] or EOF`},
+		{"blanks", "  ",
+			`at 1:3: expected comparisons such as Field == "value", "value" in Field, Field matches "^a" or Field is empty, ` +
+				`joined by "and" or "or"`},
+		{"other signs", `entity_name == "a" && account_id == 1`,
+			`at 1:20: write "and", "or" and "not" instead of &&, || and !`},
+		{"a hyphen in a bare word", "entity_name == a-b",
+			`at 1:17: a-b needs double quotes: write a value as "a-b", and the key of a map as Map["key"]`},
 		{"a long text", strings.Repeat("a", 4097),
 			"the expression is longer than 4096 bytes: replace long lists of values with one regular expression (the matches operator)"},
 		{"many parentheses", strings.Repeat("(", 40) + `entity_name == "a"` + strings.Repeat(")", 40),

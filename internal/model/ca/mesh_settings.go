@@ -120,7 +120,7 @@ func parseString(key string, value any) (string, error) {
 
 func parseDuration(key string, value any) (time.Duration, error) {
 	if text, ok := value.(string); ok {
-		d, err := time.ParseDuration(text)
+		d, err := jsontype.ParseDuration(text)
 		if err != nil {
 			return 0, invalidConfig("%s: %w", key, err)
 		}

@@ -1,6 +1,7 @@
 package configentry
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/lictor/lictor/internal/lib/errs"
@@ -70,7 +71,7 @@ func DecodeWrite(object map[string]any) (Write, error) {
 		}
 	}
 	if raw == nil {
-		return Write{}, errs.New(errs.Invalid, "Payload does not contain a kind/Kind key at the top level")
+		return Write{}, errs.New(errs.Invalid, "Payload does not contain a kind/Kind key at the top level"+otherFormatHint(object))
 	}
 	name, ok := raw.(string)
 	if !ok {
@@ -78,12 +79,18 @@ func DecodeWrite(object map[string]any) (Write, error) {
 	}
 	kind, err := ParseKind(strings.TrimSpace(name))
 	if err != nil {
-		return Write{}, err
+		return Write{}, fmt.Errorf("%w%s", err, otherFormatHint(object))
 	}
 	object, cleared := cutCleared(kind, object)
 	var common commonFields
 	e := &Entry{Kind: kind}
 	wrong := problems(fields.Fill(object, maxList, &common, e.content()))
+	for i := range wrong {
+		problem, _, _ := strings.Cut(wrong[i], fields.Misplaced)
+		if kind == KindProxyDefaults && strings.EqualFold(problem, `invalid config key "Protocol"`) {
+			wrong[i] = problem + `: write Config { protocol = "http" }`
+		}
+	}
 	if name := strings.ToLower(common.Namespace); kind.ScopeFor(tenancy.Scope{Namespace: name}).Namespace != name && name != "" {
 		wrong.add("Namespace must be %q for kind %q", tenancy.DefaultName, kind)
 	}
@@ -97,4 +104,17 @@ func DecodeWrite(object map[string]any) (Write, error) {
 		e.Partition = strings.ToLower(e.Name) // the name is the partition's
 	}
 	return Write{e, cleared}, nil
+}
+
+// otherFormatHint returns the end of the error about an object that describes something else than a config entry, or "".
+func otherFormatHint(object map[string]any) string {
+	switch {
+	case object["apiVersion"] != nil:
+		return " (this is a Kubernetes resource: put Kind, Name and the fields of its spec at the top level)"
+	case object["resource"] != nil:
+		return " (this is a Terraform file: put Kind, Name and the fields of config_json at the top level)"
+	case object["service"] != nil, object["services"] != nil:
+		return " (this is a service definition, for consul services register)"
+	}
+	return ""
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/strict"
 	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -122,12 +123,15 @@ func ParseKind(name string) (Kind, error) {
 		return "", reason.With(reason.Unsupported,
 			errs.Errorf(errs.Invalid, "config entry kind %q is not supported: %s", name, unsupported[k]))
 	}
+	var names []string
 	for _, k := range Kinds() {
-		if strings.EqualFold(strings.ReplaceAll(string(k), "-", ""), strings.NewReplacer("-", "", "_", "").Replace(name)) {
-			return "", reason.With(reason.Unsupported, errs.Errorf(errs.Invalid, "invalid config entry kind: %s: did you mean %s?", name, k))
-		}
+		names = append(names, string(k))
 	}
-	return "", reason.With(reason.Unsupported, errs.Errorf(errs.Invalid, "invalid config entry kind: %s", name))
+	hint := strict.Suggest(name, names...)
+	if i := slices.IndexFunc(names, func(kind string) bool { return strings.HasPrefix(kind, "service-"+name) }); i >= 0 && name != "" {
+		hint = ": did you mean " + names[i] + "?"
+	}
+	return "", reason.With(reason.Unsupported, errs.Errorf(errs.Invalid, "invalid config entry kind: %s%s", name, hint))
 }
 
 // ScopeFor returns the scope of an entry of kind k that was requested in s: some kinds belong to the whole partition.

@@ -58,6 +58,7 @@ func (f *warnings) addPath(field, path string, prefix bool) {
 // to the client.
 func (e *Entry) Warnings() []string {
 	f := &warnings{}
+	f.add(strings.Contains(e.Name, "${"), "${…} in Name", "variables are not replaced")
 	switch {
 	case e.ServiceDefaults != nil:
 		e.ServiceDefaults.warn(f)

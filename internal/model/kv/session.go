@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/jsontype"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -54,7 +55,7 @@ func (s *Session) Validate(minTTL time.Duration) error {
 	if s.TTL == "" {
 		return nil
 	}
-	ttl, err := time.ParseDuration(s.TTL)
+	ttl, err := jsontype.ParseDuration(s.TTL)
 	if err != nil {
 		return errs.Errorf(errs.Invalid, "Session TTL '%s' invalid: %v", s.TTL, err)
 	}

@@ -22,7 +22,8 @@ func TestSession_Validate(t *testing.T) {
 		{"the shortest TTL", Session{Behavior: Release, TTL: "10s"}, ""},
 		{"no behavior", Session{}, "Invalid Behavior setting ''"},
 		{"a TTL that is too short", Session{Behavior: Release, TTL: "9s"}, "Invalid Session TTL '9000000000', must be between [10s=24h0m0s]"},
-		{"what is no TTL", Session{Behavior: Release, TTL: "x"}, `Session TTL 'x' invalid: time: invalid duration "x"`},
+		{"what is no TTL", Session{Behavior: Release, TTL: "x"},
+			`Session TTL 'x' invalid: time: invalid duration "x": use the units ms, s, m and h, such as 10s or 1h30m`},
 	} {
 		err := c.s.Validate(MinTTL)
 		if c.want == "" && err != nil || c.want != "" && (err == nil || err.Error() != c.want || errs.KindOf(err) != errs.Invalid) {

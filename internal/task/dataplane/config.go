@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/jsontype"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/strict"
 	"github.com/lictor/lictor/internal/lib/textfile"
@@ -132,7 +133,7 @@ type Prometheus struct {
 type duration time.Duration
 
 func (d *duration) UnmarshalText(text []byte) error {
-	parsed, err := time.ParseDuration(string(text))
+	parsed, err := jsontype.ParseDuration(string(text))
 	*d = duration(parsed)
 	return err
 }

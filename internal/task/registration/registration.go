@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/lib/jsontype"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/catalog"
@@ -116,7 +117,7 @@ func serviceCheck(c ecsconfig.Check) (*api.AgentServiceCheck, error) {
 		if text == "" {
 			continue
 		}
-		if _, err := time.ParseDuration(text); err != nil {
+		if _, err := jsontype.ParseDuration(text); err != nil {
 			return nil, fmt.Errorf("invalid config: service.checks: %s: %w", name, err)
 		}
 	}

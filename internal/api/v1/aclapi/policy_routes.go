@@ -28,7 +28,18 @@ func (a *API) policyCreate(r *httpserver.Request) (any, error) {
 	if r.Query.Has(operation.KeepID) {
 		return a.Policies.Import(r.Context(), r.Caller, p)
 	}
-	return a.Policies.Create(r.Context(), r.Caller, p)
+	stored, err := a.Policies.Create(r.Context(), r.Caller, p)
+	if err == nil {
+		warnOfRules(r, p.Rules)
+	}
+	return stored, err
+}
+
+// warnOfRules adds the warnings about the rules of a stored policy to the response.
+func warnOfRules(r *httpserver.Request, text string) {
+	if rules, err := acl.ParseRules(text); err == nil {
+		r.Warn(rules.Warnings())
+	}
 }
 
 // policyRead handles GET /v1/acl/policy/:id and /v1/acl/policy/name/:name.
@@ -56,7 +67,11 @@ func (a *API) policyUpdate(r *httpserver.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return a.Policies.Update(r.Context(), r.Caller, r.PathValue("policy_id"), p, cas)
+	stored, err := a.Policies.Update(r.Context(), r.Caller, r.PathValue("policy_id"), p, cas)
+	if err == nil {
+		warnOfRules(r, p.Rules)
+	}
+	return stored, err
 }
 
 // policyDelete handles DELETE /v1/acl/policy/:id.

@@ -33,8 +33,8 @@ func TestPolicy_CreateInvalid(t *testing.T) {
 		{"a name in use", acl.Policy{Name: "p1"}, `Invalid Policy: A Policy with Name "p1" already exists`},
 		{"a name in use in capitals", acl.Policy{Name: "P1"}, `Invalid Policy: A Policy with Name "P1" already exists`},
 		{"rules that do not parse", acl.Policy{Name: "a", Rules: `service "a" { `},
-			"Failed to parse ACL rules: At 1:15: object expected closing RBRACE got: EOF"},
-		{"a bad disposition", acl.Policy{Name: "a", Rules: `acl = "bogus"`}, `Invalid acl policy: "bogus" (at 1:1)`},
+			"Failed to parse ACL rules: At 1:15: object expected closing RBRACE got: EOF: the { at 1:13 is never closed"},
+		{"a bad disposition", acl.Policy{Name: "a", Rules: `acl = "bogus"`}, `Invalid acl policy: "bogus" (at 1:1): use read, write or deny`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.p.Scope = tenancy.Default

@@ -45,7 +45,8 @@ func TestSuggest_FromUses(t *testing.T) {
 	}
 	next.Rules = "service {"
 	_, err := e.Preview(apitest.Ctx, w.Root, wide.ID, next)
-	apitest.WantError(t, err, errs.Invalid, "Failed to parse ACL rules: At 1:10: object expected closing RBRACE got: EOF")
+	apitest.WantError(t, err, errs.Invalid,
+		"Failed to parse ACL rules: At 1:10: object expected closing RBRACE got: EOF: the { at 1:9 is never closed")
 	_, err = e.Suggest(apitest.Ctx, caller, tenancy.Default, token.AccessorID, time.Now())
 	if errs.KindOf(err) != errs.Denied {
 		t.Errorf("without acl:read: %v", err)

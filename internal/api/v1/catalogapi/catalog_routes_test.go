@@ -200,7 +200,8 @@ func TestCatalogRoutes_Invalid(t *testing.T) {
 	w := routestest.NewWorld(t)
 	for _, c := range []struct{ method, target, body, want string }{
 		{"GET", "/v1/health/service/web?passing=maybe", "", "400 Invalid value for ?passing: use true or false"},
-		{"GET", "/v1/health/service/web?filter=Bogus==1", "", `400 Failed to create boolean expression evaluator: Selector "Bogus" is not valid`},
+		{"GET", "/v1/health/service/web?filter=Bogus==1", "",
+			`400 Failed to create boolean expression evaluator: Selector "Bogus" is not valid: the fields are Node.*, Service.*, Checks.*`},
 		{"GET", "/v1/health/service/", "", "400 Missing service name"},
 		{"GET", "/v1/catalog/node/", "", "400 Missing node name"},
 		{"GET", "/v1/health/state/", "", "400 Missing check state"},
@@ -210,7 +211,9 @@ func TestCatalogRoutes_Invalid(t *testing.T) {
 		{"PUT", "/v1/catalog/register", `{"Node":"n","Address":"x","Datacenter":"dc2"}`, "500 No path to datacenter"},
 		{"PUT", "/v1/catalog/register", `{"Node":"n","Address":"x","Service":{"Service":"s","Namespace":"a"},"Check":{"Name":"c","Namespace":"b"}}`, "400 Mismatched partition/namespace"},
 		{"PUT", "/v1/catalog/register?ns=a", `{"Node":"n","Address":"x","Service":{"Service":"s","Namespace":"b"}}`, "400 Mismatched partition/namespace"},
-		{"PUT", "/v1/catalog/register", `{"Node":"n","Address":"x","Check":{"Name":"c","Definition":{"Interval":"soon"}}}`, `400 Request decode failed: Check.Definition.Interval: time: invalid duration "soon"`},
+		{"PUT", "/v1/catalog/register", `{"Node":"n","Address":"x","Check":{"Name":"c","Definition":{"Interval":"soon"}}}`,
+			`400 Request decode failed: Check.Definition.Interval: time: invalid duration "soon": use the units ms, s, m and h, ` +
+				`such as 10s or 1h30m`},
 		{"PUT", "/v1/catalog/deregister", `{}`, "400 Must provide node"},
 		{"PUT", "/v1/catalog/deregister", `{"Node":"nosuch","ServiceID":"x"}`, "200 true"},
 	} {

@@ -115,7 +115,10 @@ func TestCatalog_InvalidFilter(t *testing.T) {
 	w := apitest.NewFilledCatalogWorld(t)
 	for _, operation := range []string{"nodes", "names", "service", "health", "node", "node checks", "service checks", "state", "gateway", "ingress"} {
 		_, _, err := w.Find(w.Root, operation, catalogapi.Find{Name: "web", Filter: "Bogus == 1"})
-		apitest.WantError(t, err, errs.Invalid, `Failed to create boolean expression evaluator: Selector "Bogus" is not valid`)
+		const want = `Failed to create boolean expression evaluator: Selector "Bogus" is not valid: the fields are `
+		if errs.KindOf(err) != errs.Invalid || !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("a filter with an unknown field returned %v, want %s…", err, want)
+		}
 	}
 }
 

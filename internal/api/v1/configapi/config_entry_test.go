@@ -98,7 +98,10 @@ func TestConfigEntries_Scopes(t *testing.T) {
 		t.Errorf("%v, %v", rows, err)
 	}
 	_, _, err = w.Entries.List(apitest.Ctx, w.Root, configapi.ConfigEntryRead{Scope: tenancy.Default, Kind: configentry.KindServiceDefaults, Filter: `Sources is empty`})
-	apitest.WantError(t, err, errs.Invalid, `Failed to create boolean expression evaluator: Selector "Sources" is not valid`)
+	const invalid = `Failed to create boolean expression evaluator: Selector "Sources" is not valid: the fields are Kind, Name, `
+	if errs.KindOf(err) != errs.Invalid || !strings.HasPrefix(err.Error(), invalid) {
+		t.Errorf("a filter with a field of another kind returned %v, want %s…", err, invalid)
+	}
 }
 
 func TestConfigEntries_CAS(t *testing.T) {
@@ -326,7 +329,8 @@ func TestIntentions_ByID(t *testing.T) {
 	s.LegacyMeta = map[string]string{"a": "b"}
 	id := apitest.Must(w.Intentions.Create(apitest.Ctx, w.Root, db, s))(t)
 	_, err := w.Intentions.Create(apitest.Ctx, w.Root, db, s)
-	apitest.WantError(t, err, errs.Invalid, `Sources[1] defines "web" more than once`)
+	apitest.WantError(t, err, errs.Invalid, `Sources[1] defines "web" more than once: this intention already exists; `+
+		"to change it, use consul intention create -replace or PUT /v1/connect/intentions/exact")
 	i, _, err := w.Intentions.ByID(apitest.Ctx, w.Root, strings.ToUpper(id), operation.Read{})
 	if err != nil || i.SourceName != "web" || i.Meta["a"] != "b" || !i.CreatedAt.Equal(w.Clock) {
 		t.Errorf("%+v, %v", i, err)

@@ -33,7 +33,7 @@ func TestKVRoutes_Steps(t *testing.T) {
 		{"no key to write", "PUT", "/v1/kv/", "x", "400 Missing key name$"},
 		{"no key to delete", "DELETE", "/v1/kv/", "", "400 Missing key name$"},
 		{"a key of all namespaces", "GET", "/v1/kv/a/1?ns=*", "", `400 Invalid namespace "*": wildcard is not allowed$`},
-		{"a wrong method", "POST", "/v1/kv/a/1", "", "405 method POST not allowed$"},
+		{"a wrong method", "POST", "/v1/kv/a/1", "", "405 method POST not allowed: this path accepts GET, PUT, DELETE$"},
 
 		{"bad flags", "PUT", "/v1/kv/x?flags=abc", "", `400 strconv.ParseUint: parsing "abc": invalid syntax$`},
 		{"a bad cas", "PUT", "/v1/kv/x?cas=-1", "", `400 strconv.ParseUint: parsing "-1": invalid syntax$`},
@@ -228,7 +228,7 @@ func TestTxnRoutes_Steps(t *testing.T) {
 		{"no operation", `[{}]`, "400 Failed to parse body: an operation must be exactly one of KV, Node, Service, Check or Session$"},
 		{"two operations in one", `[{"KV":{"Verb":"get","Key":"x"},"Node":{"Verb":"get"}}]`, "400 Failed to parse body: an operation"},
 		{"no list", `{}`, "400 Failed to parse body: "},
-		{"no body", ``, "400 Failed to parse body: EOF$"},
+		{"no body", ``, "400 Failed to parse body: EOF: the request needs a body in JSON$"},
 		{"an unknown field", `[{"KV":{"Verb":"get","Bogus":1}}]`, `400 Failed to parse body: json: unknown field "Bogus" in [0].KV$`},
 		{"too many operations", many, "413 Transaction contains too many operations (129 > 128)$"},
 		{"too many bytes", strings.Repeat(" ", 512<<10+1), "413 Request body(524289 bytes) too large, max size: 524288 bytes. See limits.txn_max_req_len.$"},

@@ -251,7 +251,8 @@ func TestSession_CreateInvalid(t *testing.T) {
 		want string
 	}{
 		{"a bad behavior", kv.Session{Behavior: "x"}, "Invalid Behavior setting 'x'"},
-		{"an invalid TTL", kv.Session{TTL: "abc"}, `Session TTL 'abc' invalid: time: invalid duration "abc"`},
+		{"an invalid TTL", kv.Session{TTL: "abc"},
+			`Session TTL 'abc' invalid: time: invalid duration "abc": use the units ms, s, m and h, such as 10s or 1h30m`},
 		{"a TTL that is too short", kv.Session{TTL: "1s"}, "Invalid Session TTL '1000000000', must be between [10s=24h0m0s]"},
 		{"a TTL that is too long", kv.Session{TTL: "25h"}, "Invalid Session TTL '90000000000000', must be between [10s=24h0m0s]"},
 		{"a negative TTL", kv.Session{TTL: "-1s"}, "Invalid Session TTL '-1000000000', must be between [10s=24h0m0s]"},

@@ -33,7 +33,7 @@ func TestBindingRuleCreate_Invalid(t *testing.T) {
 		{"a name that cannot exist", authmethod.BindingRule{AuthMethod: "m", BindType: "service", BindName: "bad name"},
 			invalid + `"service": invalid bind name: "bad name"`},
 		{"a selector with an unknown field", authmethod.BindingRule{AuthMethod: "m", BindType: "service", BindName: "a", Selector: `nosuch == "x"`},
-			`invalid Binding Rule: Selector is invalid: Selector "nosuch" is not valid`},
+			`invalid Binding Rule: Selector is invalid: Selector "nosuch" is not valid: the fields are account_id, entity_name, entity_tags`},
 		{"variables for another bind type", authmethod.BindingRule{AuthMethod: "m", BindType: "service", BindName: "a", BindVars: &authmethod.BindVars{}},
 			"invalid Binding Rule: BindVars cannot be set when bind type is not templated-policy."},
 		{"an unknown template", authmethod.BindingRule{AuthMethod: "m", BindType: "templated-policy", BindName: "builtin/nosuch"},

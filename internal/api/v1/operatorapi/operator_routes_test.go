@@ -104,7 +104,7 @@ func TestAutopilot_ConfigurationBodies(t *testing.T) {
 		{"no index", "?cas=abc", `{}`, 400, "Error parsing cas value: strconv.ParseUint: parsing \"abc\": invalid syntax"},
 		{"an unknown key", "", `{"Bogus":1}`, 400, `Error parsing autopilot config: json: unknown field "Bogus"`},
 		{"a key twice", "", `{"MinQuorum":1,"minQuorum":2}`, 400, `Error parsing autopilot config: json: duplicate key "minQuorum"`},
-		{"no body", "", "", 400, "Error parsing autopilot config: EOF"},
+		{"no body", "", "", 400, "Error parsing autopilot config: EOF: the request needs a body in JSON"},
 	} {
 		rec := w.Call("PUT", path+c.query, c.body, routestest.AsManagement)
 		if rec.Code != c.code || rec.Body.String() != c.text {

@@ -2,10 +2,10 @@ package queryapi
 
 import (
 	"strings"
-	"time"
 
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/jsontype"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -47,7 +47,7 @@ func validate(tx *state.Tx, q *state.Query, datacenter string) error {
 		return invalid("SamenessGroup cannot be populated with Failover: set only one of the two fields")
 	}
 	if ttl := q.DNS.TTL; ttl != "" {
-		if d, err := time.ParseDuration(ttl); err != nil {
+		if d, err := jsontype.ParseDuration(ttl); err != nil {
 			return invalid("Bad DNS TTL '%s': %w", ttl, err)
 		} else if d < 0 {
 			return invalid("DNS TTL '%s', must be >=0", ttl)

@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/strict"
 )
 
 // authMethodBody has the flags for the fields of an auth method, except name and type.
@@ -63,7 +64,7 @@ func (a *authMethodBody) load(env *command.Env) error {
 	}
 	if text != "" {
 		if err := json.Unmarshal([]byte(text), &a.method.Config); err != nil {
-			return command.Errorf("Error parsing JSON configuration file: %w", err)
+			return command.Errorf("Error parsing JSON configuration file: %w", strict.WithPosition([]byte(text), err))
 		}
 	}
 	return nil

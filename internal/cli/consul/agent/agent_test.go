@@ -142,7 +142,8 @@ func TestAgent_Errors(t *testing.T) {
 		{"a file as data directory", []string{"-data-dir", bad, "-bind=127.0.0.1"}, "==> data_dir: mkdir " + bad + ": not a directory\n"},
 		{"an invalid log file", []string{"-dev", "-log-file", bad + "/x.log"}, "==> mkdir " + bad + ": not a directory\n"},
 		{"an invalid PID file", []string{"-dev", "-pid-file", bad + "/pid"}, "==> pid_file: open " + bad + "/pid: not a directory\n"},
-		{"arguments", []string{"-dev", "extra"}, "==> unexpected arguments: extra\n"},
+		{"arguments", []string{"-dev", "extra"},
+			"==> unexpected arguments: extra\nThis command accepts only options; a value with spaces needs quotes.\n"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			w := agentWorld(func(context.Context, config.Config, agent.Options) error {

@@ -12,7 +12,8 @@ import (
 func services() *command.Command {
 	return &command.Command{
 		Name: "services", Short: "Register, deregister and export services",
-		Sub: []*command.Command{servicesDeregister(), servicesExport(), servicesExported(), servicesRegister()},
+		Sub:      []*command.Command{servicesDeregister(), servicesExport(), servicesExported(), servicesRegister()},
+		Mistaken: map[string]string{"list": "consul catalog services", "ls": "consul catalog services"},
 	}
 }
 

@@ -3,7 +3,9 @@ package catalog
 import (
 	"cmp"
 	"context"
+	"errors"
 	"flag"
+	"os"
 
 	"github.com/lictor/lictor/internal/agent/local"
 	"github.com/lictor/lictor/internal/cli/apiconn"
@@ -29,6 +31,9 @@ func servicesDeregister() *command.Command {
 				return command.Errorf("Service deregistration requires arguments or -id, not both.")
 			}
 			list, err := serviceFiles(env, args)
+			if errors.Is(err, os.ErrNotExist) {
+				return command.Errorf("%w\nArguments are files. To name an instance, use -id.", err)
+			}
 			if err != nil {
 				return err
 			}

@@ -5,6 +5,9 @@ import (
 	"context"
 	"encoding/json"
 	"flag"
+	"fmt"
+	"net"
+	"strings"
 
 	"github.com/hashicorp/consul/api"
 
@@ -50,6 +53,9 @@ func servicesRegister() *command.Command {
 					return command.Errorf("Error registering service %q: %w", s.Name, err)
 				}
 				command.Fprintf(env.Out, "Registered service: %s\n", s.Name)
+				if _, _, err := net.SplitHostPort(s.Address); err == nil || strings.Contains(s.Address, "://") {
+					fmt.Fprintln(env.Err, "Warning: the address has a port or a scheme. Callers expect only the host: set the port separately.")
+				}
 			}
 			return nil
 		},

@@ -16,9 +16,10 @@ import (
 
 func kv() *command.Command {
 	return &command.Command{
-		Name:  "kv",
-		Short: "Read and write the key-value store",
-		Sub:   []*command.Command{kvDelete(), kvExport(), kvGet(), kvImport(), kvPut()},
+		Name:     "kv",
+		Mistaken: map[string]string{"list": "get -keys", "ls": "get -keys"},
+		Short:    "Read and write the key-value store",
+		Sub:      []*command.Command{kvDelete(), kvExport(), kvGet(), kvImport(), kvPut()},
 	}
 }
 

@@ -121,7 +121,7 @@ func readExport(env *command.Env, args []string) ([]exportedPair, error) {
 			return nil, command.Errorf("Cannot unmarshal data: %w. To import a file with this name, use @%s", strict.TypeError(err), args[0])
 		}
 		if syntax := (*json.SyntaxError)(nil); errors.As(err, &syntax) {
-			return nil, command.Errorf("Cannot unmarshal data: %w, in line %d", err, 1+strings.Count(data[:max(0, syntax.Offset-1)], "\n"))
+			return nil, command.Errorf("Cannot unmarshal data: %w", strict.WithPosition([]byte(data), err))
 		}
 		return nil, command.Errorf("Cannot unmarshal data: the input %w", strict.TypeError(err))
 	}

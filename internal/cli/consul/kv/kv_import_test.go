@@ -27,7 +27,7 @@ func TestImport_InvalidEntries(t *testing.T) {
 		valid + `{"key":"b","value":{}}]`:     `entry 2 (key "b"): value must be a string, not object`,
 		valid + `"b"]`:                        `entry 2 (key ""): must be an object, not string`,
 		valid + `{"key":"b","value":"?"}]`:    "decoding value for key: b",
-		valid + "\n{key}]":                    "in line 2",
+		valid + "\n{key}]":                    "at line 2",
 		`{"key":"a"}`:                         "the input must be a list, not object",
 	} {
 		got := clitest.NewAPI(t, nil).At().Run(t, "kv", "import", data)

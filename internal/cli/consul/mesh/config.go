@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/hashicorp/consul/api"
 
@@ -51,6 +53,9 @@ func (c *compare) query() url.Values {
 // entryFile parses the config entry in a file, or on standard input for "-".
 func entryFile(env *command.Env, path string) (configentry.Write, error) {
 	text, err := command.LoadFile(env, path)
+	if errors.Is(err, syscall.EISDIR) {
+		err = command.Errorf("%w\nPass one file. lictor apply syncs a directory.", err)
+	}
 	if err != nil {
 		return configentry.Write{}, command.Errorf("Failed to load data: %w", err)
 	}
@@ -135,6 +140,10 @@ func configRead() *command.Command {
 				entry, err = readDefaults(client, kind, name, b.Conn.Read(ctx))
 			default:
 				entry, _, err = client.ConfigEntries().Get(kind, name, b.Conn.Read(ctx))
+				if _, unknown := api.MakeConfigEntry(kind, name); unknown != nil { // the client's error suggests no kind
+					_, unknown = configentry.ParseKind(kind)
+					err = cmp.Or(unknown, err)
+				}
 			}
 			if err != nil {
 				return command.Errorf("Error reading config entry %s/%s: %w", kind, name, err)

@@ -3,6 +3,7 @@ package mesh
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -133,7 +134,7 @@ func Explain() *command.Command {
 // checkFailed prints err and returns exit code 2, since exit code 1 means that the request is denied.
 func checkFailed(env *command.Env, err error) error {
 	command.Fprintf(env.Err, "%v\n", err)
-	return command.ExitCode(exitCheckFailed)
+	return errors.Join(command.ExitCode(exitCheckFailed), err) // the cause selects a hint
 }
 
 // writeUpstreams lists the addresses that the source's application has to call.

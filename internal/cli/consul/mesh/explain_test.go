@@ -37,7 +37,7 @@ func TestConnectExplain(t *testing.T) {
 		{"connect explain web api", strings.Replace(explainedRequest, `"Arrives":false`, `"Arrives":false,"Unknown":true`, 1), "", 2},
 		{"connect explain web api", "403 Permission denied", "Error explaining the request: Unexpected response code: 403 (Permission denied)\n", 2},
 		{"connect explain web", arrives, "Error: command requires two or three arguments: SRC DST [PATH]\n", 2},
-		{"connect explain -format x web api", arrives, "Unknown format: x\n", 2},
+		{"connect explain -format x web api", arrives, "Unknown format: x\nUse pretty or json.\n", 2},
 	} {
 		got := clitest.NewAPI(t, clitest.Answers{"GET /v1/connect/explain?destination=api&method=GET&source=web": c.answer}).Run(t, strings.Fields(c.command)...)
 		if got.Code != c.code || got.Err != c.err {

@@ -25,6 +25,7 @@ import (
 func intention() *command.Command {
 	return &command.Command{
 		Name: "intention", Short: "Manage intentions, which authorize connections between services",
+		Mistaken: map[string]string{"allow": "create", "deny": "create -deny", "update": "create -replace"},
 		Sub: []*command.Command{
 			intentionAudit(), intentionCheck(), intentionCreate(), intentionDelete(), intentionEnforce(), intentionGet(), intentionList(),
 			intentionMatch(), intentionObserved(), intentionStatus(), intentionSuggest(),
@@ -61,8 +62,7 @@ func intentionCheck() *command.Command {
 		Run: func(ctx context.Context, env *command.Env, args []string) error {
 			result, err := mayConnect(ctx, env, &c, peer, args)
 			if err != nil {
-				command.Fprintf(env.Err, "%v\n", err)
-				return command.ExitCode(exitCheckFailed)
+				return checkFailed(env, err)
 			}
 			if !result.Allowed {
 				fmt.Fprintln(env.Out, "Denied")

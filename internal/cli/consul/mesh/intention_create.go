@@ -10,6 +10,7 @@ import (
 
 	"github.com/lictor/lictor/internal/cli/apiconn"
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/strict"
 	meshintention "github.com/lictor/lictor/internal/mesh/intention"
 )
 
@@ -81,7 +82,7 @@ func (o *intentionOptions) intentions(env *command.Env, args []string) ([]*api.I
 		}
 		i := &api.Intention{}
 		if err := json.Unmarshal([]byte(text), i); err != nil {
-			return nil, command.Errorf("Error parsing intention file %q: %w", path, err)
+			return nil, command.Errorf("Error parsing intention file %q: %w", path, strict.WithPosition([]byte(text), err))
 		}
 		list = append(list, i)
 	}

@@ -237,12 +237,13 @@ func TestSnapshot_Errors(t *testing.T) {
 		{"inspect a missing file", "inspect /nosuch", nil, "Error opening snapshot file: open /nosuch: no such file or directory\n"},
 		{"inspect a truncated file", "inspect CUT", nil, "Error reading snapshot: failed to decompress snapshot: unexpected EOF\n"},
 		{"inspect a changed file", "inspect ALTERED", nil, "Error reading snapshot: "},
-		{"inspect text", "inspect TEXT", nil, "Error reading snapshot: failed to decompress snapshot: gzip: invalid header\n"},
+		{"inspect text", "inspect TEXT", nil,
+			"Error reading snapshot: failed to decompress snapshot: gzip: invalid header: expected a file that consul snapshot save wrote\n"},
 		{"inspect a snapshot of Consul", "inspect CONSUL", nil, "Error reading snapshot: this is a Consul snapshot, "},
 		{"inspect a state of Consul", "inspect OF_CONSUL", nil, "Error reading snapshot: this is a Consul snapshot, "},
 		{"inspect a state alone", "inspect ALONE", nil, "Error reading snapshot: open "},
 		{"inspect no part of a key", "inspect -kvdetails -kvdepth 0 x", nil, "-kvdepth must be at least 1\n"},
-		{"inspect in a strange format", "inspect -format bogus x", nil, "Unknown format: bogus\n"},
+		{"inspect in a strange format", "inspect -format bogus x", nil, "Unknown format: bogus\nUse pretty or json.\n"},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lictor/lictor/internal/lib/fields"
 	"github.com/lictor/lictor/internal/lib/strict"
 )
 
@@ -38,6 +39,7 @@ func (f *file) errorAt(message string) error {
 // position returns the file with the line that a message is about. Validation knows no lines, but its messages name the field,
 // or quote its value. A message with neither is about the whole entry, and gets its first line.
 func (f *file) position(message string) string {
+	message, _, _ = strings.Cut(message, fields.Misplaced)
 	var named [][]string
 	for _, path := range fieldPath.FindAllString(message, -1) {
 		named = append(named, foldPath(pathPart.FindAllString(path, -1)))

@@ -1,0 +1,61 @@
+package httpserver
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/lictor/lictor/internal/lib/strict"
+)
+
+// withBodyHint adds the likely mistake to the error about a body that is not JSON. Clients know the text before it.
+func withBodyHint(body []byte, err error) error {
+	if err == nil {
+		return nil
+	}
+	start := bytes.TrimSpace(body)
+	switch _, syntax := errors.AsType[*json.SyntaxError](err); {
+	case len(start) == 0 && errors.Is(err, io.EOF):
+		return fmt.Errorf("%w: the request needs a body in JSON", err)
+	case !syntax:
+		return err
+	case bytes.HasPrefix(start, []byte("{")), bytes.HasPrefix(start, []byte("[")):
+		return strict.WithPosition(body, err)
+	}
+	return fmt.Errorf("%w: the body must be JSON, not HCL, YAML or a form; curl sends a file with --data @FILE", err)
+}
+
+// maxMisspelledPath limits the work for the unknown paths of unauthenticated clients, in bytes.
+const maxMisspelledPath = 64
+
+// similarRoute returns the path of the route that is most similar to an unknown path below /v1/; "" for none.
+func similarRoute(rows []Route, unknown string) string {
+	unknown, ok := strings.CutPrefix(unknown, "/v1/")
+	if !ok || unknown == "" || len(unknown) > maxMisspelledPath {
+		return ""
+	}
+	subject, _, _ := strings.Cut(unknown, "/")
+	var examples, paths []string
+	for i := range rows {
+		example, _, hasParameter := strings.Cut(strings.TrimPrefix(rows[i].Path, "/v1/"), "{")
+		if strings.HasSuffix(example, "/"+unknown) && !hasParameter && !strings.HasPrefix(example, "internal/") {
+			return rows[i].Path
+		}
+		if !strings.HasPrefix(example, subject[:min(len(subject), 2)]) {
+			continue
+		}
+		if hasParameter && strings.Count(unknown, "/") >= strings.Count(example, "/") {
+			example += path.Base(unknown)
+		}
+		examples, paths = append(examples, example), append(paths, rows[i].Path)
+	}
+	if i := slices.Index(examples, strict.Nearest(unknown, examples...)); i >= 0 {
+		return paths[i]
+	}
+	return ""
+}
