@@ -99,9 +99,9 @@ func (l *request) expectsStream(i *catalog.Instance) bool {
 		(l.milestones[key].connected || i.Meta["task-id"] != "" && !strings.HasPrefix(i.ID, mirrorPrefix))
 }
 
-// envoyCommand returns the command that shows the Envoy of a task, "" for other instances.
+// envoyCommand returns the command that shows the Envoy of a task without a client agent, "" for other instances.
 func envoyCommand(i *catalog.Instance) string {
-	if i.Meta["task-id"] == "" {
+	if i.Meta["task-id"] == "" || !strings.HasPrefix(i.Node, "arn:") {
 		return ""
 	}
 	words := []string{"consul", "troubleshoot", "envoy"}

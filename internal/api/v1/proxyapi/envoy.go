@@ -53,7 +53,7 @@ func (a *API) Envoy(ctx context.Context, caller acl.Caller, scope tenancy.Scope,
 	switch state := a.envoyState(ctx, i); {
 	case state == nil:
 		return nil, errs.Errorf(errs.NotFound, "no server can read an Envoy in %s of %s: it runs the built-in proxy, has lost the servers, "+
-			"has a client agent, or runs an earlier release. Beside an Envoy, use consul troubleshoot envoy without arguments", i.Label(), service)
+			"has a client agent, or runs an earlier release. Inside the task, use consul troubleshoot envoy without arguments", i.Label(), service)
 	case state.Error != "":
 		return nil, errs.Errorf(errs.Unavailable, "cannot read Envoy in %s of %s: %s", i.Label(), service, state.Error)
 	default:
@@ -64,20 +64,23 @@ func (a *API) Envoy(ctx context.Context, caller acl.Caller, scope tenancy.Scope,
 
 // proxiesOf returns the sidecars of a service or the instances of a gateway, the newest first. It returns errs.NotFound for none.
 func (a *API) proxiesOf(caller acl.Caller, scope tenancy.Scope, service string) (found []*catalog.Instance, err error) {
-	instances, err := a.Proxies.Store.Read().Instances(nil, scope)
+	instances, err := a.Proxies.Store.Read().Instances(nil, tenancy.Scope{Partition: scope.Partition, Namespace: tenancy.Wildcard})
 	var names []string
+	var hint string
 	for _, i := range instances {
 		switch name := i.Identity(); {
-		case name == "" || !caller.Allowed(scope, acl.NodeRead, i.Node):
+		case name == "" || !caller.Allowed(i.Scope, acl.NodeRead, i.Node) || !caller.Authorizer.Allowed(i.Scope, acl.ServiceRead, name):
+		case tenancy.SameName(name, service) && i.Scope != scope:
+			hint = ": did you mean the one in namespace " + i.Namespace + "?"
 		case tenancy.SameName(name, service):
 			found = append(found, i)
-		case caller.Authorizer.Allowed(scope, acl.ServiceRead, name):
+		case i.Scope == scope:
 			names = append(names, name)
 		}
 	}
 	if err == nil && len(found) == 0 {
 		err = errs.Errorf(errs.NotFound, "%q has no proxy in partition %s, namespace %s, on a node that the token may read%s",
-			service, scope.Partition, scope.Namespace, strict.Suggest(service, names...))
+			service, scope.Partition, scope.Namespace, cmp.Or(hint, strict.Suggest(service, names...)))
 	}
 	slices.SortFunc(found, func(a, b *catalog.Instance) int { return cmp.Compare(b.CreateIndex, a.CreateIndex) })
 	return found, err

@@ -77,13 +77,26 @@ func (d *doctor) findAbsentServices(f *findings, q api.QueryOptions, table []con
 		if err != nil {
 			return err
 		}
-		if len(found) == 0 {
+		switch {
+		case len(found) > 0:
+		case d.scaledToZero(to.Name, &q):
+			f.addSkipped("%s:%d points to %s, which has no instance now; calls to it would be reported", n.Name, n.Port, to)
+		default:
 			f.addWarning("deploy the service in the mesh, or remove this host name from Names in proxy-defaults; "+
 				"ignore this warning if a service-resolver redirects the service",
 				"%s:%d points to %s, which has no instance with a proxy", n.Name, n.Port, to)
 		}
 	}
 	return nil
+}
+
+// scaledToZero reports whether a service has no instance at all, and intentions that show that its name is no mistake.
+func (d *doctor) scaledToZero(service string, q *api.QueryOptions) bool {
+	if _, _, err := d.servers.client.ConfigEntries().Get(api.ServiceIntentions, service, q); err != nil {
+		return false
+	}
+	found, _, err := d.servers.client.Catalog().Service(service, "", q)
+	return err == nil && len(found) == 0
 }
 
 // nameTask returns the settings for names of a registered sidecar. It has no name ports if the registration is invalid.

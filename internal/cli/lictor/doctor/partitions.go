@@ -35,6 +35,21 @@ func (d *doctor) selectPartitions(ctx context.Context, f *findings) {
 		f.addError("correct -partition or CONSUL_PARTITION", "partition %s does not exist; the cluster has %s", own, firstItems(all))
 	}
 	d.unchecked = slices.DeleteFunc(all, func(name string) bool { return slices.Contains(d.partitions, name) })
+	if !d.onePartition && len(d.deployments) == 0 {
+		d.partition = d.loginPartition(ctx)
+	}
+}
+
+// loginPartition returns the first partition with the auth method of tasks, "" for the default one or none.
+func (d *doctor) loginPartition(ctx context.Context) string {
+	for _, name := range append([]string{""}, d.partitions...) {
+		q := queryOptions(ctx)
+		q.Partition = name
+		if method, _, err := d.servers.client.ACL().AuthMethodRead(d.serviceMethod, q); err == nil && method != nil {
+			return name
+		}
+	}
+	return ""
 }
 
 // afterSelection returns a check that selects the partitions first, and does not run without any.

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
 	"testing"
@@ -29,6 +30,16 @@ func TestDoctor_PlannedOrCrashing(t *testing.T) {
 		what     string
 	}{
 		{scaleIn, skipped, "as planned"},
+		{func(*testSite) {
+			for _, entry := range []string{
+				`{"Kind":"service-intentions","Name":"idle","Sources":[{"Name":"web","Action":"allow"}]}`,
+				`{"Kind":"proxy-defaults","Name":"global","Names":[{"Name":"idle","Port":80,"Service":"idle"}]}`,
+			} {
+				if _, err := server.Client(t).Raw().Write("/v1/config", json.RawMessage(entry), nil, nil); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}, skipped, "idle, which has no instance now"},
 		{func(s *testSite) { scaleIn(s); start(s) }, skipped, "has been starting for"},
 		{func(s *testSite) {
 			for range 4 {
