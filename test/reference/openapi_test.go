@@ -15,6 +15,7 @@ import (
 
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/lib/jsontype"
+	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/test/support/refdoc"
 )
@@ -190,6 +191,8 @@ func (s *schemas) of(typ reflect.Type) object {
 		return object{"type": "integer", "format": "int64", "description": "Nanoseconds."}
 	case reflect.TypeFor[jsontype.Duration]():
 		return object{"type": "string", "description": "A duration such as 1m30s."}
+	case reflect.TypeFor[callstats.Codes]():
+		return s.of(reflect.TypeFor[map[string]uint32]())
 	case reflect.TypeFor[[]byte]():
 		return object{"type": "string", "format": "byte", "nullable": true}
 	case reflect.TypeFor[configentry.Entry]():

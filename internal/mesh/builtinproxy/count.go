@@ -39,28 +39,36 @@ func (u *upstream) countConnection(to ca.ServiceID) {
 	}
 }
 
-// countCall counts a call to a service for Config.Report.
-func (u *upstream) countCall(to ca.ServiceID, t callstats.Traffic) {
-	if u.proxy.counter == nil {
-		return
+// countCall counts a call to an instance for Config.Report.
+func (u *upstream) countCall(c *candidate, r result) {
+	t := r.Traffic
+	u.isHTTP.Store(t.Connections == 0 && !r.framed)
+	if t.Codes[callstats.CodeAbandoned]+t.Codes[callstats.CodeNoResponse] > 0 {
+		u.countFailedAttempt(*c)
 	}
-	u.proxy.monitor.Outbound(u.pairTo(to).Destination, t, callstats.Errors)
-	u.isHTTP.Store(t.Requests > 0)
-	u.proxy.counter.AddTraffic(u.pairTo(to), u.proxy.cfg.Now().UTC(), t)
+	u.countTraffic(c.to.service, t, callstats.Errors)
+}
+
+// countFailedAttempt counts a connection or request to which an instance has not responded.
+func (u *upstream) countFailedAttempt(c candidate) {
+	u.proxy.monitor.FailedAttempts(u.pairTo(c.to.service).Destination, c.address, 1)
 }
 
 // countFailure counts a connection to a service that could not be established. Its protocol is unknown, so it counts like
 // the last one.
 func (u *upstream) countFailure(to ca.ServiceID, cause callstats.Cause) {
-	u.proxy.monitor.Outbound(u.pairTo(to).Destination, callstats.Traffic{Connections: 1, Errors: 1}, cause)
-	if u.proxy.counter == nil {
-		return
-	}
-	t := callstats.Traffic{Connections: 1, Errors: 1}
+	r := failedConnection()
 	if u.isHTTP.Load() {
-		t = callstats.Traffic{Requests: 1, Errors: 1}
+		r = failedResult(callstats.CodeNoConnection)
 	}
-	u.proxy.counter.AddTraffic(u.pairTo(to), u.proxy.cfg.Now().UTC(), t)
+	u.countTraffic(to, r.Traffic, cause)
+}
+
+func (u *upstream) countTraffic(to ca.ServiceID, t callstats.Traffic, cause callstats.Cause) {
+	pair := u.pairTo(to)
+	if u.proxy.monitor.Outbound(pair.Destination, t, cause); u.proxy.counter != nil {
+		u.proxy.counter.AddTraffic(pair, u.proxy.cfg.Now().UTC(), t)
+	}
 }
 
 // pairTo returns the pair of the proxy's own service and a called service.

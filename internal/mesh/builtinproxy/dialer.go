@@ -28,6 +28,14 @@ type dialer struct {
 	timeout time.Duration // for one instance, with handshake
 	// handshake verifies that the instance works. It must send no data of a call: it can run for several instances.
 	handshake func(ctx context.Context, to *instances, raw net.Conn) (relayConn, error)
+	failed    func(candidate) // is called for an attempt that fails or is overdue; may be nil
+}
+
+// addFailure records that an attempt has failed or is overdue.
+func (d *dialer) addFailure(c candidate) {
+	if d.proxy.failures.add(c.key()); d.failed != nil {
+		d.failed(c)
+	}
 }
 
 // candidates returns the instances to try for the connection with a sequence number, in the order of the destinations.
@@ -87,7 +95,7 @@ func (d *dialer) probe(c candidate) {
 		defer cancel()
 		conn, err := d.attempt(ctx, c, func() {})
 		if err != nil {
-			d.proxy.failures.add(c.key())
+			d.addFailure(c)
 			return
 		}
 		_ = conn.Close()
@@ -126,7 +134,7 @@ func (d *dialer) connect(ctx context.Context, all []candidate) (relayConn, candi
 		case <-ctx.Done():
 			return relayConn{}, candidate{}, ctx.Err()
 		case <-overdue.C:
-			d.proxy.failures.add(all[last].key())
+			d.addFailure(all[last])
 			startNext()
 		case r := <-results:
 			c := all[r.index]
@@ -140,7 +148,7 @@ func (d *dialer) connect(ctx context.Context, all []candidate) (relayConn, candi
 				d.proxy.peers.watch(r.conn.raw, func() { d.proxy.failures.add(c.key()) })
 				return r.conn, c, nil
 			case ctx.Err() == nil:
-				d.proxy.failures.add(c.key())
+				d.addFailure(c)
 				c.to.traffic.unreachable.Add(1)
 				errs = append(errs, fmt.Errorf("%s: %w", c.address, r.err))
 				if r.index == last {

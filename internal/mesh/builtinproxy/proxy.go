@@ -63,6 +63,7 @@ type Proxy struct {
 	tasks           sync.WaitGroup           // goroutines that Run waits for
 	counter         *callstats.Counter       // connection counts for Config.Report; nil without Report
 	monitor         *callstats.Monitor       // nil without Config.ReportStatus
+	metered         sync.Map                 // the keys are the *openConn that monitor includes
 	metrics         metrics
 	started         time.Time
 	logConnections  atomic.Bool

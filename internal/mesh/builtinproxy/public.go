@@ -100,7 +100,7 @@ func (in *public) open(ctx context.Context, raw net.Conn, conn *connection) *ope
 		return []any{"direction", "inbound", "source", conn.source.URI(), "address", raw.RemoteAddr()}
 	}}
 	if in.proxy.monitor != nil || in.proxy.metrics.served.Load() {
-		c.countRequests(in.proxy.cfg.Now, in.proxy.countInbound)
+		c.countRequests(in.proxy.cfg.Now, in.proxy.cfg.Now(), in.proxy.countInbound)
 	}
 	return c
 }

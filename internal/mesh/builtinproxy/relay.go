@@ -12,6 +12,7 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/netread"
 	"github.com/lictor/lictor/internal/lib/ownstack"
+	"github.com/lictor/lictor/internal/model/configentry"
 )
 
 // stream is a connection that can be closed for writing alone.
@@ -55,9 +56,10 @@ func (e relayConn) abort() {
 
 // openConn is a connection whose sides are both established.
 type openConn struct {
-	client, server side          // client is the side that opened the connection
-	describe       func() []any  // returns the fields for the access log
-	meter          *requestMeter // may be nil
+	client, server side                       // client is the side that opened the connection
+	describe       func() []any               // returns the fields for the access log
+	meter          *requestMeter              // may be nil
+	upstream       func() configentry.Service // returns the called service; nil for inbound connections
 
 	mu      sync.Mutex // guards the fields below
 	traffic *traffic
@@ -96,6 +98,7 @@ func (p *Proxy) relayOpened(open func() *openConn) {
 	if ownstack.Run(func() { c = open() }); c == nil {
 		return
 	}
+	defer p.trackActivity(c)()
 	start := p.cfg.Now()
 	if size := c.relay(); p.logConnections.Load() {
 		p.logConnection(start, size, c.describe()...)

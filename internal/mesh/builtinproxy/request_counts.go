@@ -15,17 +15,17 @@ type requestCounts struct {
 	duration atomic.Int64                                   // sum of the latencies in nanoseconds
 }
 
-// add counts a response. Like Envoy, it counts a request without a valid response as status 5xx.
-func (c *requestCounts) add(status int, latency *callstats.Latencies, took time.Duration) {
-	class := status / 100
-	if class < 1 || class >= len(c.byClass) {
+// add counts a request. Every failed one counts as status 5xx.
+func (c *requestCounts) add(r *result) {
+	class := r.status / 100
+	if r.Errors > 0 || class < 1 || class >= len(c.byClass) {
 		class = 5
 	}
 	c.byClass[class].Add(1)
-	for i, n := range latency {
+	for i, n := range r.Latency {
 		if n > 0 {
 			c.latency[i].Add(int64(n))
-			c.duration.Add(int64(took))
+			c.duration.Add(int64(r.took))
 		}
 	}
 }
@@ -46,17 +46,15 @@ func (c *requestCounts) total() (sum int64) {
 	return sum
 }
 
-// countRequests adds metrics of the requests, before the relay starts. report receives the calls and may be nil.
-func (c *openConn) countRequests(now func() time.Time, report func(callstats.Traffic, int, time.Duration)) {
-	c.meter = &requestMeter{now: now, opened: now(), report: func(t callstats.Traffic, status int, took time.Duration) {
-		if t.Requests > 0 {
+// countRequests adds metrics of the requests, before the relay starts. The client has connected at opened. report receives the calls.
+func (c *openConn) countRequests(now func() time.Time, opened time.Time, report func(result)) {
+	c.meter = &requestMeter{now: now, opened: opened, report: func(r result) {
+		if r.Requests > 0 {
 			c.count(func() {
 				c.isHTTP = true
-				c.traffic.requests.add(status, &t.Latency, took)
+				c.traffic.requests.add(&r)
 			})
 		}
-		if report != nil {
-			report(t, status, took)
-		}
+		report(r)
 	}}
 }

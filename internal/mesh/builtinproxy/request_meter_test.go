@@ -9,7 +9,7 @@ import (
 	"github.com/lictor/lictor/internal/mesh/callstats"
 )
 
-// Data begins with > from the client and with < from the server; a sign alone closes the side.
+// Data begins with > from the client and with < from the server; a sign alone closes the side, and "" is a pause.
 func TestRequestMeter(t *testing.T) {
 	const get, ok = "> GET / HTTP/1.1\r\n\r\n", "< HTTP/1.1 200 OK\r\n\r\n"
 	for _, c := range []struct {
@@ -26,19 +26,26 @@ func TestRequestMeter(t *testing.T) {
 		{"no HTTP response", []string{get, "< hello"}, callstats.Traffic{Requests: 1, Errors: 1}},
 		{"a long request line", []string{"> GET /" + strings.Repeat("x", 99), "> x HTTP/1.1\r\n\r\n", ok}, callstats.Traffic{Requests: 1}},
 		{"no response", []string{get, "<"}, callstats.Traffic{Requests: 1, Errors: 1}},
-		{"the client gives up", []string{get, ">", "<"}, callstats.Traffic{}},
+		{"the client gives up", []string{get, ">", "<"}, callstats.Traffic{Requests: 1, Errors: 1}},
+		{"the server hangs", []string{get, "", ">"}, callstats.Traffic{Requests: 1, Errors: 1}},
+		{"a response after the deadline", []string{get, "", ">", ok, "<"}, callstats.Traffic{Requests: 1, Errors: 1}},
+		{"the client ends a stream", []string{get, ok, "", ">", "<"}, callstats.Traffic{Requests: 1}},
 		{"the client closes its side first", []string{get, ">", ok, "<"}, callstats.Traffic{Requests: 1}},
 		{"an idle connection is closed", []string{get, ok, "<", ">"}, callstats.Traffic{Requests: 1}},
 		{"a websocket", []string{get, "< HTTP/1.1 101 Switching Protocols\r\n", get, ok}, callstats.Traffic{Requests: 1}},
-		{"HTTP/2", []string{"> PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "< frames", "> frames"}, callstats.Traffic{Connections: 1}},
+		{"HTTP/2 to a server of HTTP/1", []string{"> PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", ok}, callstats.Traffic{Requests: 1, Errors: 1}},
 		{"the server sends first", []string{"< 220 ready\r\n", "> HELO me\r\n", "< 250 ok"}, callstats.Traffic{Connections: 1}},
 		{"another protocol", []string{"> *1\r\n$4\r\nPING\r\n", "< +PONG"}, callstats.Traffic{Connections: 1}},
 		{"no data", []string{">", "<"}, callstats.Traffic{}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			now, got := time.Unix(0, 0), callstats.Traffic{}
-			m := &requestMeter{now: func() time.Time { return now }, report: func(t callstats.Traffic, _ int, _ time.Duration) { got.Add(&t) }}
+			m := &requestMeter{now: func() time.Time { return now }, report: func(r result) { got.Add(&r.Traffic) }, opened: now}
 			for _, d := range c.data {
+				if d == "" {
+					now = now.Add(time.Second)
+					continue
+				}
 				if len(d) == 1 {
 					m.end(d == ">")
 					continue
@@ -51,10 +58,10 @@ func TestRequestMeter(t *testing.T) {
 				}
 			}
 			measured := got.Latency
-			if got.Latency = (callstats.Latencies{}); got != c.want {
+			if got.Latency, got.Codes = (callstats.Latencies{}), (callstats.Codes{}); got != c.want {
 				t.Errorf("got %+v, want %+v", got, c.want)
 			}
-			if ms, some := measured.Quantile(1); some && ms != 25 || !some && c.want.Requests > c.want.Errors {
+			if ms, some := measured.Quantile(1); c.want.Requests > c.want.Errors && (!some || ms != 25) {
 				t.Errorf("latencies %v", measured)
 			}
 		})
@@ -64,7 +71,7 @@ func TestRequestMeter(t *testing.T) {
 // A request that is sent before the end of the last response has no status line of its own, and is no failure.
 func TestRequestMeter_StatusOfPipelinedRequest(t *testing.T) {
 	var got []int
-	m := &requestMeter{now: time.Now, report: func(_ callstats.Traffic, status int, _ time.Duration) { got = append(got, status) }}
+	m := &requestMeter{now: time.Now, report: func(r result) { got = append(got, r.status) }}
 	m.clientData([]byte("GET / HTTP/1.1\r\n\r\n"))
 	m.serverData([]byte("HTTP/1.1 404 Not Found\r\n"))
 	m.clientData([]byte("GET / HTTP/1.1\r\n\r\n"))

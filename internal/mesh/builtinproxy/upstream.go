@@ -10,12 +10,12 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/netread"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/ca"
+	"github.com/lictor/lictor/internal/model/configentry"
 )
 
 // maxAttempts limits the number of instances of a destination that are tried for a connection.
@@ -32,7 +32,7 @@ type upstream struct {
 
 	current       atomic.Pointer[upstreamTargets] // nil before the first connection
 	routesWarning sync.Once                       // for the warning that routes have no effect
-	isHTTP        atomic.Bool                     // the last connection had HTTP requests
+	isHTTP        atomic.Bool                     // the last connection had HTTP/1 requests
 	idleTimeout   idleTimeout
 }
 
@@ -86,6 +86,7 @@ func (u *upstream) serve(ctx context.Context, conn net.Conn, latest func() *upst
 
 // open connects to an instance. If that fails, it resets the local connection and returns nil.
 func (u *upstream) open(local relayConn, remote *upstreamConn) *openConn {
+	opened := u.proxy.cfg.Now()
 	first, err := remote.open()
 	if err != nil {
 		local.abort()
@@ -102,10 +103,11 @@ func (u *upstream) open(local relayConn, remote *upstreamConn) *openConn {
 		c.count(func() { c.traffic = l.to.traffic })
 		u.countConnection(l.to.service)
 	}
-	remote.lost = func(err error) { c.meter.observe(true, nil, err) } // connect has counted the failure of the request
+	c.upstream = func() configentry.Service { return u.pairTo(last.Load().to.service).Destination }
 	u.countConnection(first.to.service)
 	if u.proxy.counter != nil || u.proxy.metrics.served.Load() {
-		c.countRequests(u.proxy.cfg.Now, func(t callstats.Traffic, _ int, _ time.Duration) { u.countCall(last.Load().to.service, t) })
+		c.countRequests(u.proxy.cfg.Now, opened, func(r result) { u.countCall(last.Load(), r) })
+		remote.meter = c.meter
 	}
 	return c
 }
@@ -123,7 +125,7 @@ type connectMode struct {
 func (u *upstream) connect(ctx context.Context, mode connectMode) (*link, error) {
 	number := u.sequence.Add(1)
 	failover := pickTarget(u.current.Load().targets, number)
-	d := &dialer{proxy: u.proxy, timeout: u.ConnectTimeout, handshake: u.handshake}
+	d := &dialer{proxy: u.proxy, timeout: u.ConnectTimeout, handshake: u.handshake, failed: u.countFailedAttempt}
 	all := d.candidates(failover, number, !mode.optional || mode.refusals != nil) // an open connection is better than a failed instance
 	all = slices.DeleteFunc(all, func(c candidate) bool { return !c.to.remote && slices.Contains(mode.refusals, c.key()) })
 	err := errNoInstance
@@ -143,7 +145,9 @@ func (u *upstream) connect(ctx context.Context, mode connectMode) (*link, error)
 	} else {
 		traffic.noInstance.Add(1)
 	}
-	traffic.failed.Add(1)
+	if traffic.failed.Add(1); u.isHTTP.Load() {
+		traffic.requests.add(new(failedResult(callstats.CodeNoConnection)))
+	}
 	u.countFailure(service, connectCause(err))
 	if u.logLimit.allow(u.proxy.cfg.Now()) {
 		u.log.Error("failed to connect to any instance of the upstream", logging.Err, err)

@@ -21,7 +21,7 @@ type upstreamConn struct {
 	connect func(mode connectMode) (*link, error)
 	latest  func() *upstream // returns the upstream with the instances of the latest snapshot
 	moved   func(*link)      // is called for each link after the first
-	lost    func(error)      // is called if there is no instance for the next request
+	meter   *requestMeter    // may be nil
 	proxy   *Proxy
 	reading *link // used only by the reader
 
@@ -159,7 +159,9 @@ func (c *upstreamConn) beforeRequest() error {
 	case err != nil && mode.optional && !c.closed: // and has closed the link meanwhile
 		return c.beforeRequest()
 	case err != nil:
-		c.lost(err)
+		if c.meter != nil {
+			c.meter.discard() // connect has counted the failure of the request
+		}
 		return err
 	case !c.movable(): // the instance has sent something meanwhile
 		_ = next.Close()
@@ -258,6 +260,9 @@ func (c *upstreamConn) linkEnded(l *link, err error) error {
 		if c.begin(l); c.resend(l) == nil {
 			return nil
 		}
+	}
+	if c.meter != nil && c.http.response.begun() {
+		c.meter.truncate()
 	}
 	c.replay.drop()
 	c.http.stop()

@@ -39,22 +39,3 @@ func fitting[T any](all []T, limit int) (first []T, size int) {
 	}
 	return all, size
 }
-
-// Versions returns the counts, and then the forms that ever earlier releases accept: servers reject fields that they do not know.
-func (a AgentCounts) Versions(yield func(AgentCounts) bool) {
-	if !yield(a) {
-		return
-	}
-	a.Gaps, a.Figures = nil, slices.Clone(a.Figures)
-	for i := range a.Figures {
-		f := &a.Figures[i]
-		f.Checks, f.Total.Checks, f.Total.Reporter = Checks{}, Checks{}, observed.Reporter{}
-	}
-	if !yield(a) {
-		return
-	}
-	if a.Proxies = nil; yield(a) {
-		a.Figures = WithoutTraffic(a.Figures)
-		yield(a)
-	}
-}

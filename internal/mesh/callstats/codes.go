@@ -98,6 +98,11 @@ func (c Codes) GRPCErrors() (sum uint64) {
 	return sum
 }
 
+// late returns the number of calls that missed their caller's deadline.
+func (t *Traffic) late() uint64 {
+	return uint64(t.Codes[CodeAbandoned]) + uint64(t.Codes[grpcDeadlineExceeded])
+}
+
 // AddCode records the result of n calls, which Requests or Connections count.
 func (t *Traffic) AddCode(code Code, n uint64) {
 	if t.Codes[code] += uint32(n); code <= grpcDataLoss {

@@ -24,9 +24,13 @@ const (
 	maxResponse     = 4 << 20 // bytes
 )
 
-// clusterStats matches the statistics of mesh clusters for poll. Statistics of origins, such as
+// clusterStats matches the statistics of mesh clusters and of the application. Statistics of origins, such as
 // "<cluster>.external.upstream_rq_5xx", are duplicates.
-const clusterStats = `^cluster\..+\.internal.+\.consul\.upstream_(cx_http[123]_total|cx_none_healthy|rq_(5xx|active|completed|pending_failure_eject|time|total))$`
+const clusterStats = `^cluster\.(local_app|.+\.internal.+\.consul)\.(grpc\.(.+\.)?(2|4|7|1[2-6])|upstream_(` +
+	`cx_(http[123]_total|none_healthy|overflow|connect_(fail|attempts_exceeded)|protocol_error|[rt]x_bytes_total` +
+	`|destroy_(local|remote)_with_active_rq)` +
+	`|rq_([15]xx|101|40[13]|429|50[0-4]|active|cancelled|completed|pending_(active|failure_eject|overflow)|retry|[rt]x_reset` +
+	`|(per_try_)?timeout|time|total)))$`
 
 // uptimeStat is the number of seconds since Envoy started.
 const uptimeStat = "server.uptime"
@@ -47,12 +51,8 @@ type Envoy struct {
 	polled  time.Time                // time of the previous request
 	counts  map[string]*clusterCount // from the previous request; nil before the first
 	audited map[string]uint64        // the counters of audit mode from the previous request
-}
-
-// clusterCount has the statistics of a cluster since the start of Envoy.
-type clusterCount struct {
-	counters map[string]uint64 // by name, without the prefix "upstream_"
-	latency  Latencies
+	hosts   map[hostKey]hostCount    // from the last call of observeInstances
+	noKeys  bool                     // the last fetch of a JWT provider's keys has failed
 }
 
 // Run polls the statistics until ctx ends and reports new calls. Calls from before the first request count only
@@ -105,8 +105,12 @@ func (e *Envoy) poll(ctx context.Context, own configentry.Service) ([]Counts, er
 	if uptime := now[uptimeStat]; first && uptime != nil && uptime.counters[""] <= uint64(maxPollInterval.Seconds()) {
 		first, since = false, time.Duration(uptime.counters[""]+1)*time.Second // it has just started, so nobody has counted its calls
 	}
+	for name, c := range now {
+		c.compare(cmp.Or(before[name], &clusterCount{}))
+	}
 	if !first && e.Status != nil {
-		e.observe(now, before)
+		e.observe()
+		e.observeInstances(ctx)
 	}
 	var found []Counts
 	if !first {
@@ -120,7 +124,10 @@ func (e *Envoy) poll(ctx context.Context, own configentry.Service) ([]Counts, er
 		}
 		f := Counts{Pair: Pair{Source: own, Destination: to}, Last: moment.UTC()}
 		if !first {
-			f.Made, f.Traffic = c.since(cmp.Or(before[name], &clusterCount{}))
+			f.Made, f.Traffic = c.change("rq_total"), c.calls
+			if c.isHTTP() {
+				f.Made = min(f.Made, less(f.Made+c.failedToConnect(), c.change("rq_retry")))
+			}
 		}
 		if f.Made > 0 || f.Traffic != (Traffic{}) || c.counters["rq_active"] > 0 {
 			if !first {
@@ -132,47 +139,24 @@ func (e *Envoy) poll(ctx context.Context, own configentry.Service) ([]Counts, er
 	return found, nil
 }
 
-// since returns the calls after an earlier request: the number of calls to an instance, and the measured traffic.
-func (c *clusterCount) since(earlier *clusterCount) (made uint64, t Traffic) {
-	for name, n := range earlier.counters {
-		if name != "rq_active" && c.counters[name] < n { // the proxy has restarted
-			earlier = &clusterCount{}
-			break
-		}
+// get decodes a response of the admin API.
+func (e *Envoy) get(ctx context.Context, path string, response any) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+e.Admin.String()+path, nil)
+	if err != nil {
+		return err
 	}
-	change := func(name string) uint64 { return c.counters[name] - earlier.counters[name] }
-	made = change("rq_total")
-	isHTTP := c.counters["rq_completed"] > 0
-	for _, version := range []string{"1", "2", "3"} {
-		isHTTP = isHTTP || c.counters["cx_http"+version+"_total"] > 0
+	res, err := e.client.Do(req)
+	if err != nil {
+		return err
 	}
-	if isHTTP {
-		t.Requests, t.Errors = change("rq_completed"), change("rq_5xx") // both include responses of the proxy itself
-	} else {
-		t.Errors = change("cx_none_healthy") + change("rq_pending_failure_eject")
-		t.Connections = made + t.Errors
-	}
-	for i, n := range c.latency {
-		if t.Latency[i] = n; n >= earlier.latency[i] {
-			t.Latency[i] -= earlier.latency[i]
-		}
-	}
-	return made, t
+	defer res.Body.Close()
+	return json.NewDecoder(io.LimitReader(res.Body, maxResponse)).Decode(response)
 }
 
 // read requests the statistics of all clusters, and the counters of audit mode.
 func (e *Envoy) read(ctx context.Context) (clusters map[string]*clusterCount, audited map[string]uint64, err error) {
 	filter := strings.Join([]string{clusterStats, statusStats, auditStats, "^" + uptimeStat + "$"}, "|")
 	query := url.Values{"format": {"json"}, "histogram_buckets": {"cumulative"}, "filter": {filter}}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+e.Admin.String()+"/stats?usedonly&"+query.Encode(), nil)
-	if err != nil {
-		return nil, nil, err
-	}
-	res, err := e.client.Do(req)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer res.Body.Close()
 	var response struct {
 		Stats []struct {
 			Name       string
@@ -180,13 +164,13 @@ func (e *Envoy) read(ctx context.Context) (clusters map[string]*clusterCount, au
 			Histograms json.RawMessage
 		}
 	}
-	if err := json.NewDecoder(io.LimitReader(res.Body, maxResponse)).Decode(&response); err != nil {
-		return nil, nil, fmt.Errorf("failed to decode Envoy's statistics: %w", err)
+	if err := e.get(ctx, "/stats?usedonly&"+query.Encode(), &response); err != nil {
+		return nil, nil, fmt.Errorf("failed to read Envoy's statistics: %w", err)
 	}
 	found := map[string]*clusterCount{}
 	audited = map[string]uint64{}
 	at := func(name string) (*clusterCount, string) {
-		cluster, stat, _ := strings.Cut(strings.TrimPrefix(name, "cluster."), ".upstream_")
+		cluster, stat := splitStat(name)
 		if found[cluster] == nil {
 			found[cluster] = &clusterCount{counters: map[string]uint64{}}
 		}
@@ -197,7 +181,7 @@ func (e *Envoy) read(ctx context.Context) (clusters map[string]*clusterCount, au
 			audited[s.Name] = s.Value
 		} else if s.Name != "" {
 			c, stat := at(s.Name)
-			c.counters[stat] = s.Value
+			c.counters[stat] += s.Value // gRPC has a counter for each method
 		}
 		var all []histogram
 		_ = json.Unmarshal(s.Histograms, &all) // earlier releases of Envoy have quantiles here

@@ -1,18 +1,15 @@
 package callstats
 
 import (
-	"cmp"
 	"strings"
 
 	"github.com/lictor/lictor/internal/model/configentry"
 )
 
 // statusStats matches the statistics for a Status, in addition to clusterStats.
-const statusStats = `^cluster\.local_app\.upstream_(cx_(http[123]_total|overflow)|rq_(5xx|completed|pending_failure_eject|time|total))$` +
-	`|^cluster\..+\.upstream_(cx_(connect_fail|protocol_error|destroy_remote_with_active_rq)|rq_(timeout|pending_overflow))$` +
-	`|^cluster\..+\.ssl\.(connection_error|fail_verify_error|fail_verify_san)$` +
+const statusStats = `^cluster\..+\.ssl\.(connection_error|fail_verify_error|fail_verify_san)$` +
 	`|^listener\..+\.ssl\.fail_verify_san$` +
-	`|(rbac\.denied|jwt_authn\.denied|http_local_rate_limit\.enforced|limited_connections)$`
+	`|(rbac\.denied|jwt_authn\.(denied|jwks_fetch_(failed|success))|http_local_rate_limit\.enforced|limited_connections)$`
 
 // localApp is the name of Envoy's cluster for the application.
 const localApp = "local_app"
@@ -24,55 +21,79 @@ var rejections = map[string]Cause{
 }
 
 // observe adds the change between two polls to the monitor. Statistics without ".upstream_" have the counter "".
-func (e *Envoy) observe(now, before map[string]*clusterCount) {
-	for name, c := range now {
-		earlier := cmp.Or(before[name], &clusterCount{})
-		change := func(counter string) uint64 {
-			return c.counters[counter] - min(c.counters[counter], earlier.counters[counter])
+func (e *Envoy) observe() {
+	e.noKeys = e.changeOf(".jwks_fetch_failed") > 0 || e.noKeys && e.changeOf(".jwks_fetch_success") == 0
+	for suffix, cause := range rejections {
+		if cause == BadJWT && e.noKeys {
+			cause = NoJWTKeys
 		}
+		e.monitor.Rejected(cause, e.changeOf(suffix))
+	}
+	for name, c := range e.counts {
 		to, outbound := parseCluster(name)
 		_, plain := c.counters[""]
 		switch {
 		case plain && outbound:
-			e.monitor.Outbound(to, Traffic{Errors: change("")}, Handshake)
-		case plain:
-			for suffix, cause := range rejections {
-				if strings.HasSuffix(name, suffix) {
-					e.monitor.Rejected(cause, change(""))
-				}
+			cluster, _, _ := strings.Cut(name, ".consul.ssl.")
+			if all := e.counts[cluster+".consul"]; all != nil {
+				e.monitor.update(func(p *period) { p.fail(Handshake, to, min(c.change(""), all.calls.Errors)) })
 			}
 		case name == localApp:
-			_, t := c.since(earlier)
-			e.monitor.update(func(p *period) { p.addInbound(t, change) })
-			if c.counters["rq_completed"] == 0 { // a TCP connection above the limit is closed; a request waits
-				e.monitor.Rejected(Overload, change("cx_overflow"))
+			e.monitor.update(c.addInbound)
+			e.monitor.Observe(configentry.Service{}, c.activity)
+			if !c.isHTTP() { // a TCP connection above the limit is closed; a request waits
+				e.monitor.Rejected(Overload, c.change("cx_overflow"))
 			}
 		case outbound:
-			_, t := c.since(earlier)
-			e.monitor.Outbound(to, t, Errors)
-			for counter, cause := range map[string]Cause{
-				"cx_none_healthy": NoInstance, "cx_connect_fail": Unreachable, "rq_timeout": Timeout, "rq_pending_overflow": Overload,
-			} {
-				e.monitor.Outbound(to, Traffic{Errors: min(change(counter), t.Errors)}, cause) // a successful retry is no failure
-			}
+			e.monitor.Outbound(to, c.calls, Errors)
+			e.monitor.Observe(to, c.activity)
+			e.monitor.update(func(p *period) { c.addOutboundCauses(p, to) })
 		}
 	}
 }
 
-// addInbound adds the calls to the application, and gives each error one cause.
-func (p *period) addInbound(t Traffic, change func(counter string) uint64) {
-	p.inbound.Add(&t)
-	p.count(configentry.Service{}, t.Requests+t.Connections)
-	rest := t.Errors
-	for _, c := range []struct {
-		cause   Cause
-		counter string
-	}{
-		{AppRefused, "rq_pending_failure_eject"}, {Overload, "rq_pending_overflow"}, {Timeout, "rq_timeout"},
-		{AppProtocol, "cx_protocol_error"}, {AppClosed, "cx_destroy_remote_with_active_rq"}, {AppErrors, "rq_5xx"},
+// changeOf returns the growth of the statistics of listeners and filters whose names have a suffix.
+func (e *Envoy) changeOf(suffix string) (sum uint64) {
+	for name, c := range e.counts {
+		if strings.HasSuffix(name, suffix) && !strings.Contains(name, ".consul.ssl.") {
+			sum += c.change("")
+		}
+	}
+	return sum
+}
+
+// addOutboundCauses adds the causes of the errors of calls to an upstream.
+func (c *clusterCount) addOutboundCauses(p *period, to configentry.Service) {
+	unreachable := c.change("cx_connect_fail")
+	if unreachable > 0 { // many requests can wait for one connection
+		unreachable = max(unreachable, c.change("rq_pending_failure_eject", "rq_cancelled"))
+	}
+	for cause, n := range map[Cause]uint64{
+		NoInstance: c.change("cx_none_healthy"), Unreachable: unreachable, Timeout: c.change("rq_timeout"),
+		Overload: c.change("rq_pending_overflow"),
 	} {
-		n := min(change(c.counter), rest)
-		p.fail(c.cause, configentry.Service{}, n)
+		p.fail(cause, to, min(n, c.calls.Errors)) // a successful retry is no failure
+	}
+}
+
+// addInbound adds the calls to the application, and gives each error one cause.
+func (c *clusterCount) addInbound(p *period) {
+	p.add(configentry.Service{}, &c.calls)
+	late, closed := c.calls.late(), c.change("cx_destroy_remote_with_active_rq")
+	if closed > 0 {
+		closed = max(closed, c.change("rq_pending_failure_eject"))
+	}
+	late += min(c.change("rq_rx_reset"), c.change("rq_503"), c.calls.Codes.GRPCErrors()) // gRPC servers reset a call at its deadline
+	rest := c.calls.Errors
+	for _, part := range []struct {
+		cause Cause
+		count uint64
+	}{
+		{AppRefused, c.failedToConnect()}, {Overload, c.change("rq_pending_overflow")}, {Timeout, c.change("rq_timeout")},
+		{Abandoned, late}, {AppProtocol, min(c.change("cx_protocol_error"), c.change("rq_5xx"))}, {AppClosed, closed}, {AppErrors, rest},
+	} {
+		n := min(part.count, rest)
+		p.fail(part.cause, configentry.Service{}, n)
 		rest -= n
 	}
 }

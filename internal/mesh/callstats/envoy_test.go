@@ -70,10 +70,10 @@ func TestEnvoy_CountsCalls(t *testing.T) {
 		f.Traffic.Seconds = 0
 		measured[f.Destination.Name] = f.Traffic
 	}
-	if want := (Traffic{Requests: 10, Errors: 3, Latency: Latencies{0: 2, 1: 7, 12: 1}}); measured["api"] != want {
+	if want := (Traffic{Requests: 10, Errors: 3, Codes: Codes{http5xx: 3}, Latency: Latencies{0: 2, 1: 7, 12: 1}}); measured["api"] != want {
 		t.Errorf("got %+v", measured["api"])
 	}
-	if want := (Traffic{Connections: 6, Errors: 2}); measured["raw"] != want {
+	if want := (Traffic{Connections: 6, Errors: 2, Codes: Codes{CodeNoConnection: 2}}); measured["raw"] != want {
 		t.Errorf("got %+v", measured["raw"])
 	}
 	// After a restart all counters start again, also counters with a higher value than before.

@@ -10,9 +10,10 @@ const (
 	AppRefused  Cause = "not-listening" // no connection to the application
 	AppClosed   Cause = "no-response"   // the application closed the connection without a response
 	AppProtocol Cause = "protocol"      // its response is not HTTP
-	AppErrors   Cause = "app-errors"    // its response has the status 5xx
+	AppErrors   Cause = "app-errors"    // its response has the status 5xx, or a server error of gRPC
 	Denied      Cause = "denied"        // by intentions
 	BadJWT      Cause = "jwt"
+	NoJWTKeys   Cause = "jwt-keys" // the keys of the provider cannot be fetched
 	RateLimit   Cause = "rate-limit"
 	Overload    Cause = "limit" // of connections or requests; the caller's proxy reports it too
 )
@@ -24,6 +25,17 @@ const (
 	Handshake   Cause = "tls"
 	Timeout     Cause = "timeout"
 	Errors      Cause = "errors" // any failure, including those with another cause
+	// Attempt counts the connections and requests to which one instance has not responded. A retry may have saved the call.
+	Attempt Cause = "attempt"
+)
+
+// Causes that both proxies report.
+const (
+	Abandoned Cause = "abandoned" // callers give up before the response
+	Stalled   Cause = "stalled"   // requests wait, and no response has come for a while
+	Silent    Cause = "silent"    // new connections with another protocol send data, and no longer receive any
+	OneWay    Cause = "one-way"   // the same for a service that has never sent data
+	Slow      Cause = "slow"      // the latency has jumped
 )
 
 // Causes that the servers derive from the catalog and the config entries.
@@ -39,7 +51,7 @@ type Finding struct {
 	Service   configentry.Service // the called service
 	Source    configentry.Service `json:",omitzero"`  // the caller; zero if all callers are affected
 	Entry     configentry.Kind    `json:",omitempty"` // the config entry that needs Envoy
-	Warning   bool                `json:",omitempty"` // no call is known to fail
+	Warning   bool                `json:",omitempty"` // less than 5% of the calls are known to fail
 	Blocks    bool                `json:",omitempty"` // every call fails
 	Headline  string              // the problem in a few words, without figures
 	What      string              // the problem, as text

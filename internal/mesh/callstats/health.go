@@ -53,9 +53,10 @@ func (t *Traffic) Health() Health {
 	}
 }
 
-// Success returns the share of the requests that succeeded. ok is false without requests: a connection can carry any number of calls.
+// Success returns the share of the requests that succeeded. ok is false without requests, or if all connections have failed: a
+// connection can stand for any number of calls.
 func (t *Traffic) Success() (share float64, ok bool) {
-	if t.Requests == 0 {
+	if t.Requests == 0 || t.Connections > 0 && uint64(t.Codes[CodeNoConnection]) >= t.Connections {
 		return 0, false
 	}
 	calls := t.Requests + t.Waiting + min(t.Connections, uint64(t.Codes[CodeNoConnection]))

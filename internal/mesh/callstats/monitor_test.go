@@ -20,7 +20,7 @@ func TestMonitor_FailuresEnd(t *testing.T) {
 		later     time.Duration
 		want      []Failure
 	}{
-		{"without further calls", 0, 50 * time.Second, []Failure{{Cause: AppRefused, Failed: 5, Calls: 5}}},
+		{"without further calls", 0, 50 * time.Second, []Failure{{Cause: AppRefused, Failed: 5, Calls: 5, All: true}}},
 		{"after a few successes", 19, 10 * time.Second, []Failure{{Cause: AppRefused, Failed: 5, Calls: 24}}},
 		{"after many successes", 20, 10 * time.Second, nil},
 		{"after a minute", 0, time.Minute, nil},

@@ -9,7 +9,7 @@ import (
 
 const (
 	seriesMinutes = int64(Retention / time.Minute)
-	maxSeries     = 4096 // services, with 5 KiB each
+	maxSeries     = 4096 // services, with 11 KiB each
 )
 
 // Series keeps the traffic of each called service by minute, for the last hour and a limited number of services. The zero

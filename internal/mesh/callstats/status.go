@@ -30,6 +30,9 @@ type Failure struct {
 	Upstream configentry.Service `json:",omitzero"` // the called service; zero for inbound calls
 	Failed   uint64              // number of failed calls
 	Calls    uint64              // all calls to Upstream, or all inbound calls
+	All      bool                `json:",omitempty"` // all of the latest calls have failed
+	Address  string              `json:",omitempty"` // of the instance, for the cause "attempt"
+	UsualMs  float64             `json:",omitempty"` // the earlier 95th percentile of the latency, for the cause "slow"
 }
 
 // KnownStatus is a Status that an agent has received.
@@ -81,7 +84,8 @@ func (s *Statuses) Set(now time.Time, service configentry.Service, status *Statu
 	}
 	stored := &storedStatus{received: now, proxy: status.Proxy, inbound: status.Inbound}
 	for _, f := range status.Failures {
-		if names := (Pair{Destination: f.Upstream}).size() + len(f.Cause); len(stored.failures) < maxFailures && names <= maxNames {
+		names := (Pair{Destination: f.Upstream}).size() + len(f.Cause) + len(f.Address)
+		if len(stored.failures) < maxFailures && names <= maxNames {
 			stored.failures = append(stored.failures, f)
 			stored.size += failureBytes + names
 		}

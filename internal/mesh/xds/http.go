@@ -146,9 +146,7 @@ func (b *Part) NormalizePaths(m *manager.HttpConnectionManager) {
 // upstreamManager returns the HTTP connection manager for requests of the local service to an upstream.
 func (b *Part) upstreamManager(u *proxycfg.Upstream) (*manager.HttpConnectionManager, error) {
 	c := &HTTPFilters{}
-	if u.Protocol == proxycfg.GRPC {
-		c.AddGRPC(true)
-	}
+	b.AddGRPCFor(c, u.Protocol, true)
 	c.Add("envoy.filters.http.router", &router.Router{})
 	m := ConnectionManager(listenerStatName(b.Snapshot, u), "", "", nil, c.Filters)
 	m.RouteSpecifier = b.RDSConfig(ListenerName(u))
@@ -208,9 +206,7 @@ func (b *Part) publicFilters() ([]*manager.HttpFilter, error) {
 	b.AddJWTFilter(c)
 	c.Add(FilterHTTPRBAC, &httprbac.RBAC{Rules: &rbac.RBAC{}})         // denies all requests; routes override the rules
 	c.Add(filterRate, &ratelimit.LocalRateLimit{StatPrefix: statRate}) // no limit; routes override the settings
-	if b.protocol() == proxycfg.GRPC {
-		c.AddGRPC(false)
-	}
+	b.AddGRPCFor(c, b.protocol(), false)
 	b.addCallerFilter(c)
 	c.Add("envoy.filters.http.router", &router.Router{})
 	return c.Filters, c.Err
@@ -235,6 +231,19 @@ func (c *HTTPFilters) Add(name string, m message) {
 // every method name in a request.
 func (c *HTTPFilters) AddGRPC(methods bool) {
 	c.Add("envoy.filters.http.grpc_http1_bridge", &bridge.Config{})
+	c.addGRPCStats(methods)
+}
+
+// AddGRPCFor is AddGRPC for a protocol. HTTP/2 can carry gRPC, whose errors would otherwise count as status 200.
+func (b *Part) AddGRPCFor(c *HTTPFilters, protocol string, methods bool) {
+	if protocol == proxycfg.GRPC {
+		c.AddGRPC(methods)
+	} else if protocol == proxycfg.HTTP2 && !b.legacyListeners {
+		c.addGRPCStats(false)
+	}
+}
+
+func (c *HTTPFilters) addGRPCStats(methods bool) {
 	c.Add("envoy.filters.http.grpc_stats", &grpcstats.FilterConfig{
 		PerMethodStatSpecifier: &grpcstats.FilterConfig_StatsForAllMethods{StatsForAllMethods: wrapperspb.Bool(methods)},
 	})

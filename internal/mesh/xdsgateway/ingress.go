@@ -110,9 +110,7 @@ func (b builder) ingressFilter(p *ports.Port, w *ports.FilterChain) (*listener.F
 		return nil, err
 	}
 	c.Add(xds.FilterHTTPRBAC, &httprbac.RBAC{}) // allows all requests; routes with a required JWT override the rules
-	if p.Protocol == proxycfg.GRPC {
-		c.AddGRPC(false)
-	}
+	b.AddGRPCFor(c, p.Protocol, false)
 	c.Add("envoy.filters.http.router", &router.Router{})
 	m := xds.ConnectionManager(stat, name, name, nil, c.Filters)
 	m.RouteSpecifier = b.RDSConfig(name)

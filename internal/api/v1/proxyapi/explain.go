@@ -160,6 +160,9 @@ func (x *explainer) explain() (*Explanation, error) {
 	if err := x.checkEntry(out); err != nil {
 		return nil, err
 	}
+	if err := x.checkNames(out); err != nil {
+		return nil, err
+	}
 	if out.Order, err = x.order(); err != nil {
 		return nil, err
 	}

@@ -33,6 +33,9 @@ func (e *Explanation) addObserved(ctx context.Context, observed Observed, caller
 		serves := slices.ContainsFunc(serving, func(s configentry.Service) bool {
 			return s.Scope == f.Service.Scope && tenancy.SameName(s.Name, f.Service.Name)
 		})
+		if f.Cause == callstats.BadJWT && req.JWT {
+			continue // this request has a valid token
+		}
 		if f.Blocks && serves && (e.Arrives || f.Cause == callstats.NeedsEnvoy) {
 			e.Arrives, e.Unknown, e.Reason, e.Change = false, false, f.What, f.Remedy
 			break

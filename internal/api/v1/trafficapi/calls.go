@@ -90,7 +90,7 @@ func mergeFigures(responses []callstats.AgentCounts) []callstats.Counts {
 func (c *Calls) merged(ctx context.Context) (all []callstats.Counts, silent []gossip.Member) {
 	responses := c.OfAgents(ctx)
 	all = mergeFigures(responses)
-	addRefusedConnections(all, latestStatuses(responses))
+	addStatuses(all, latestStatuses(responses))
 	return all, silentAgents(c.Members(), responses)
 }
 

@@ -20,11 +20,11 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// Findings returns the problems with calls from and to the services of a partition, errors first. A problem needs service:read on
-// both services, and intention:read on the called one.
+// Findings returns the problems with calls from and to the services of a partition or of all ("*"), errors first. A problem needs
+// service:read on both services, and intention:read on the called one.
 func (a *API) Findings(ctx context.Context, caller acl.Caller, tx *state.Tx, partition string) ([]callstats.Finding, error) {
 	d := a.Graph.newDiagnosis(ctx, tx, caller, a.Calls)
-	found := d.findings(func(s configentry.Service) bool { return s.Partition == partition })
+	found := d.findings(func(s configentry.Service) bool { return partition == tenancy.Wildcard || s.Partition == partition })
 	return found, d.err
 }
 
@@ -131,6 +131,7 @@ func (e Graph) newDiagnosis(ctx context.Context, tx *state.Tx, caller acl.Caller
 		proxies: map[configentry.Service][]*sidecar{}, filters: map[configentry.Service]map[string]filter.Filter{},
 	}
 	d.pairs, d.err = withoutSubsets(tx, mergeFigures(responses))
+	addStatuses(d.pairs, d.statuses)
 	return d
 }
 
@@ -150,31 +151,6 @@ func latestStatuses(responses []callstats.AgentCounts) map[configentry.Service]m
 		}
 	}
 	return all
-}
-
-// addRefusedConnections adds errors to the TCP calls of services whose application does not accept them. The caller's Envoy cannot
-// distinguish such a connection from a short one, so each caller gets the share that the called proxies report.
-func addRefusedConnections(figures []callstats.Counts, statuses map[configentry.Service]map[proxyKey]*callstats.KnownStatus) {
-	shares := map[configentry.Service]float64{}
-	for service, proxies := range statuses {
-		var refused, calls uint64
-		for _, s := range proxies {
-			calls += s.Inbound.Requests + s.Inbound.Connections
-			for _, f := range s.Failures {
-				if f.Cause == callstats.AppRefused {
-					refused += f.Failed
-				}
-			}
-		}
-		if refused > 0 {
-			shares[service] = float64(refused) / float64(max(calls, refused))
-		}
-	}
-	for i := range figures {
-		if t := &figures[i].Traffic; t.Requests == 0 {
-			t.Errors = max(t.Errors, uint64(float64(t.Connections)*shares[folded(figures[i].Destination)]))
-		}
-	}
 }
 
 // check keeps the first error, and reports whether err is nil.

@@ -12,102 +12,15 @@ import (
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
 )
 
-// Failures are a problem from this number and share on. The few that a deployment may cause are below both.
 const (
-	minFailed       = 3
-	minFailedShare  = 0.1
-	maxNamedProxies = 3  // in the text of a finding
-	maxInstances    = 20 // in Finding.Instances
+	maxNamedProxies = 3               // in the text of a finding
+	maxInstances    = 20              // in Finding.Instances
+	listenGrace     = 2 * time.Minute // after the start of a task, in which its application may not listen while others get the calls
 )
-
-// failures are those of one cause, summed over the proxies at which they exceed minFailedShare.
-type failures struct {
-	failed, calls uint64
-	proxies       []*sidecar
-}
-
-// failuresByCause has the failures of inbound calls to a service, or of the calls of one source.
-type failuresByCause map[callstats.Cause]*failures
-
-func (all failuresByCause) add(f callstats.Failure, s *sidecar) {
-	// Intentions deny the calls of one source, which may be a small part of all calls.
-	if f.Cause != callstats.Denied && float64(f.Failed) < minFailedShare*float64(f.Calls) {
-		return
-	}
-	sum := cmp.Or(all[f.Cause], &failures{})
-	all[f.Cause] = &failures{sum.failed + f.Failed, sum.calls + f.Calls, append(sum.proxies, s)}
-}
-
-// significant returns the failures of a cause, or nil if they are too few.
-func (all failuresByCause) significant(cause callstats.Cause) *failures {
-	if f := all[cause]; f != nil && f.failed >= minFailed {
-		return f
-	}
-	return nil
-}
-
-func (f *failures) String() string {
-	return fmt.Sprintf("%d of %d (%d%%) in the last minute", f.failed, f.calls, 100*f.failed/max(f.calls, 1))
-}
-
-// evidence is what the proxies have reported about the calls to one service.
-type evidence struct {
-	inbound failuresByCause
-	callers map[configentry.Service]failuresByCause
-	recent  []*callstats.Counts // pairs with a call in the last minute
-}
-
-func (e *evidence) of(source configentry.Service) failuresByCause {
-	if e.callers[source] == nil {
-		e.callers[source] = failuresByCause{}
-	}
-	return e.callers[source]
-}
-
-// evidence returns the reports by called service.
-func (d *diagnosis) evidence() map[configentry.Service]*evidence {
-	all := map[configentry.Service]*evidence{}
-	about := func(to configentry.Service) *evidence {
-		if to = folded(to); all[to] == nil {
-			all[to] = &evidence{inbound: failuresByCause{}, callers: map[configentry.Service]failuresByCause{}}
-		}
-		return all[to]
-	}
-	for service := range d.statuses {
-		e := about(service)
-		for _, s := range d.sidecars(service) {
-			for _, f := range s.status.Failures {
-				if f.Upstream.Name != "" {
-					about(f.Upstream).of(service).add(f, s)
-				} else if s.healthy { // others get no more calls, and their checks are reported
-					e.inbound.add(f, s)
-				}
-			}
-			for i := range s.Proxy.Upstreams {
-				if s.status.Proxy == callstats.BuiltInProxy {
-					about(s.upstream(&s.Proxy.Upstreams[i])).of(service) // for routes, which need Envoy
-				}
-			}
-		}
-	}
-	for i := range d.pairs {
-		p := &d.pairs[i]
-		if d.Time().Sub(p.Last) > time.Minute {
-			continue
-		}
-		e, source := about(p.Destination), folded(p.Source)
-		e.recent = append(e.recent, p)
-		reports := slices.ContainsFunc(d.sidecars(source), func(s *sidecar) bool { return s.status.Proxy != "" })
-		if t := &p.Traffic; t.Errors > 0 && !reports { // a gateway, or a proxy of an earlier release
-			calls := max(t.Requests+t.Connections, t.Errors)
-			e.of(source).add(callstats.Failure{Cause: callstats.Errors, Failed: t.Errors, Calls: calls}, nil)
-		}
-	}
-	return all
-}
 
 // findings returns the problems of which wanted accepts the called service or the source.
 func (d *diagnosis) findings(wanted func(configentry.Service) bool) []callstats.Finding {
@@ -142,7 +55,7 @@ func (d *diagnosis) findings(wanted func(configentry.Service) bool) []callstats.
 
 // diagnose returns the problems of calls to a service. The called proxy knows more than the caller's, so its causes come first.
 func (d *diagnosis) diagnose(to configentry.Service, e *evidence) []callstats.Finding {
-	inbound := d.inboundFindings(to, e.inbound)
+	inbound := d.inboundFindings(to, e)
 	found := slices.Concat(inbound, d.envoyFindings(to, e))
 	covered := func(source configentry.Service) bool {
 		return slices.ContainsFunc(found, func(f callstats.Finding) bool { return !f.Warning && f.Source == source })
@@ -153,15 +66,32 @@ func (d *diagnosis) diagnose(to configentry.Service, e *evidence) []callstats.Fi
 		}
 	}
 	for _, source := range slices.SortedFunc(maps.Keys(e.callers), configentry.Service.Compare) {
-		if len(inbound) > 0 || covered(source) {
+		if covered(source) {
 			continue
 		}
-		if f := d.outboundFinding(source, to, e.callers[source]); f != nil {
+		f := d.outboundFinding(source, to, e)
+		if f != nil && !slices.ContainsFunc(inbound, func(in callstats.Finding) bool { return explains(&in, f) }) {
 			f.Source, f.Command = source, cmp.Or(f.Command, explainCommand(source, to))
 			found = append(found, *f)
 		}
 	}
 	return found
+}
+
+// explains reports whether a finding of the called proxies is the cause of a caller's finding.
+func explains(inbound, caller *callstats.Finding) bool {
+	if caller.Blocks && !inbound.Blocks || inbound.Warning && !caller.Warning {
+		return false
+	}
+	switch caller.Cause {
+	case callstats.Errors, callstats.Silent, callstats.OneWay:
+		return true
+	case callstats.Abandoned, callstats.Stalled:
+		return inbound.Cause == callstats.Abandoned || inbound.Cause == callstats.Stalled || inbound.Cause == callstats.Silent
+	case callstats.Unreachable, callstats.Handshake: // the called proxy closes the connection
+		return inbound.Cause == callstats.AppRefused || inbound.Cause == callstats.Overload
+	}
+	return false
 }
 
 func explainCommand(source, to configentry.Service) string {
@@ -175,41 +105,81 @@ func explainCommand(source, to configentry.Service) string {
 	return shellquote.Command(append(words, shellquote.Positional(source.String(), to.String())...)...)
 }
 
-// inboundCauses has the texts for the causes that a called proxy reports. {app} is the application's address.
-var inboundCauses = []struct {
-	cause        callstats.Cause
-	what, remedy string
-}{
-	{callstats.AppRefused, "nothing listens on {app}",
-		"make the application listen on that address, or register the service with the port that it uses"},
-	{callstats.AppClosed, "the application on {app} closes connections without a response", "check the application's log"},
-	{callstats.AppProtocol, "the application on {app} responds with the wrong protocol",
-		"check the service's port and the Protocol in its service-defaults. The application must accept plaintext, not TLS"},
-	{callstats.AppErrors, "the application responds with status 5xx",
-		"check the application's log, or roll back to the previous task definition revision"},
-	{callstats.Timeout, "the application does not respond within the timeout",
-		"check the application's latency, or raise LocalRequestTimeoutMs in the service-defaults"},
-	{callstats.BadJWT, "requests have no valid JSON web token", "compare the token's issuer, audience and expiry with the jwt-provider"},
-	{callstats.RateLimit, "the rate limit rejects requests", "raise RateLimits in the service-defaults, or run more tasks"},
-	{callstats.Overload, "the connection limit is reached", "raise MaxInboundConnections in the service-defaults, or run more tasks"},
+// causeText has the texts for a cause. The headline is a format for the called service, after the source if there is one.
+type causeText struct {
+	cause                  callstats.Cause
+	headline, what, remedy string
 }
 
-func (d *diagnosis) inboundFindings(to configentry.Service, all failuresByCause) (found []callstats.Finding) {
+const (
+	hangRemedy     = "check the application's log, its CPU and the services that it calls, and replace the task if it hangs"
+	deadlineRemedy = hangRemedy + "; or raise the caller's deadline"
+)
+
+// inboundCauses has the texts for the causes that a called proxy reports. {app} is the application's address.
+var inboundCauses = []causeText{
+	{callstats.AppRefused, "%s does not listen on its port", "nothing listens on {app}",
+		"make the application listen on that address, or register the service with the port that it uses"},
+	{callstats.AppClosed, "%s drops calls", "the application on {app} closes connections without a response", "check the application's log"},
+	{callstats.AppProtocol, "%s responds with the wrong protocol", "the application on {app} responds with the wrong protocol",
+		"check the service's port and the Protocol in its service-defaults. The application must accept plaintext, not TLS"},
+	{callstats.AppErrors, "%s responds with errors", "the application responds with {status}",
+		"check the application's log, or roll back to the previous task definition revision"},
+	{callstats.Abandoned, "%s does not respond in time", "callers give up before the application responds", deadlineRemedy},
+	{callstats.Stalled, "%s has stopped responding", "the application has not responded to any request for over 10 s", hangRemedy},
+	{callstats.Silent, "%s has stopped responding", "the application accepts connections and no longer sends any data", hangRemedy},
+	{callstats.Timeout, "%s exceeds its timeout", "the application does not respond within the timeout",
+		"check the application's latency, or raise LocalRequestTimeoutMs in the service-defaults"},
+	{callstats.BadJWT, "Requests to %s have no valid JWT", "requests have no valid JSON web token",
+		"compare the token's issuer, audience and expiry with the jwt-provider"},
+	{callstats.NoJWTKeys, "%s cannot fetch the keys for JWTs", "the proxy cannot fetch the keys of the JWT provider",
+		"check JSONWebKeySet.Remote.URI of the jwt-provider, its CA, and that the task can reach it"},
+	{callstats.RateLimit, "%s is at its rate limit", "the rate limit rejects requests",
+		"raise RateLimits in the service-defaults, or run more tasks"},
+	{callstats.Overload, "%s is at its connection limit", "the connection limit is reached",
+		"raise MaxInboundConnections in the service-defaults, or run more tasks"},
+}
+
+func (d *diagnosis) inboundFindings(to configentry.Service, e *evidence) (found []callstats.Finding) {
+	var total callstats.Traffic
+	for _, s := range d.sidecars(to) {
+		total.Add(&s.status.Inbound)
+	}
+	status := "status 5xx"
+	for _, code := range slices.Backward(total.Codes.Sorted()) {
+		if strings.HasPrefix(code.Name, "gRPC") {
+			status = "the status " + code.Name
+		}
+	}
 	for _, c := range inboundCauses {
-		f := all.significant(c.cause)
-		if f == nil {
+		all := e.inbound[c.cause]
+		if len(all) > 0 && !e.mayAffectCallers() {
+			all = slices.DeleteFunc(all, d.planned)
+		}
+		health := all.health(total.Requests + total.Connections)
+		if health == callstats.Healthy || c.cause == callstats.Stalled && e.inbound[callstats.Abandoned].failed() > 0 && len(found) > 0 {
 			continue
 		}
-		p := &f.proxies[0].Proxy
-		what := strings.ReplaceAll(c.what, "{app}", address(p.LocalServiceAddress, p.LocalServicePort, p.LocalServiceSocketPath))
-		where, ids := d.describe(to, f.proxies)
+		all = all.worst()
+		p := &all[0].proxy.Proxy
+		app := address(p.LocalServiceAddress, p.LocalServicePort, p.LocalServiceSocketPath)
+		what := strings.NewReplacer("{app}", app, "{status}", status).Replace(c.what)
+		where, ids := d.describe(to, all.proxies())
 		found = append(found, callstats.Finding{
-			Cause: c.cause, Instances: ids, Remedy: c.remedy,
-			What:   fmt.Sprintf("Calls to %s fail: %s in %s. Failed calls: %s", to, what, where, f),
-			Blocks: c.cause == callstats.AppRefused && f.failed == f.calls && len(f.proxies) == d.countHealthy(to),
+			Cause: c.cause, Instances: ids, Headline: fmt.Sprintf(c.headline, to), Remedy: c.remedy,
+			What:    fmt.Sprintf("Calls to %s fail: %s in %s. Failed calls: %s", to, what, where, all.figures(0)),
+			Warning: health == callstats.Degraded, Blocks: all.complete(d.countHealthy(to)),
 		})
 	}
 	return found
+}
+
+// planned reports whether an inbound failure is part of a deployment if no running caller has errors: a caller has stopped, or the
+// application does not listen yet.
+func (d *diagnosis) planned(f proxyFailure) bool {
+	started, err := time.Parse(time.RFC3339, f.proxy.Meta[catalog.MetaTaskStarted])
+	retried := f.proxy.status.Proxy == callstats.BuiltInProxy || f.proxy.status.Inbound.Requests > 0
+	return f.Cause == callstats.Abandoned || f.Cause == callstats.AppRefused && retried && err == nil && d.Time().Sub(started) < listenGrace
 }
 
 func (d *diagnosis) countHealthy(service configentry.Service) (n int) {
@@ -236,12 +206,7 @@ func (d *diagnosis) describe(service configentry.Service, proxies []*sidecar) (t
 		if !d.mayReadNode(s) || len(ids) == maxInstances {
 			continue
 		}
-		ids = append(ids, s.ID)
-		if task := s.Meta["task-id"]; task != "" {
-			names = append(names, "task "+task)
-		} else {
-			names = append(names, fmt.Sprintf("instance %s on %s", cmp.Or(s.Proxy.DestinationServiceID, s.ID), s.Node))
-		}
+		ids, names = append(ids, s.ID), append(names, s.Label())
 	}
 	if len(names) == 0 {
 		return fmt.Sprintf("%d of its instances", len(proxies)), nil
@@ -267,6 +232,7 @@ func (d *diagnosis) denials(to configentry.Service, e *evidence) (found []callst
 		}
 		decision := intention.Evaluate(p.Source, to, d.intentions(to), d.DefaultAllow())
 		f := callstats.Finding{Cause: callstats.Denied, Source: folded(p.Source), Command: explainCommand(p.Source, to)}
+		f.Headline = fmt.Sprintf("Calls from %s to %s are denied", p.Source, to)
 		switch by := decision.By; {
 		case decision.Allowed:
 			continue

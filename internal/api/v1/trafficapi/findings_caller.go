@@ -3,6 +3,7 @@ package trafficapi
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/lictor/lictor/internal/lib/strict"
 	"github.com/lictor/lictor/internal/mesh/callstats"
@@ -12,43 +13,85 @@ import (
 )
 
 // outboundCauses has the texts for the causes that a caller's proxy reports, the most specific first.
-var outboundCauses = []struct {
-	cause        callstats.Cause
-	what, remedy string
-}{
-	{callstats.Handshake, "the TLS handshake with the destination proxy fails",
+var outboundCauses = []causeText{
+	{callstats.Handshake, "TLS from %s to %s fails", "the TLS handshake with the destination proxy fails",
 		"check that the registered address and port are those of that proxy, and compare the clocks and TLS settings of both proxies"},
-	{callstats.Unreachable, "the destination proxy does not accept connections",
+	{callstats.Unreachable, "%s cannot reach %s", "the destination proxy does not accept connections",
 		"check that the proxy runs, and that security groups allow its port from the caller"},
-	{callstats.Timeout, "the destination does not respond within the timeout",
+	{callstats.Timeout, "Calls from %s to %s time out", "the destination does not respond within the timeout",
 		"check the destination's latency, or raise RequestTimeout in its service-router or service-resolver"},
-	{callstats.Overload, "the caller's connection or request limit is reached",
+	{callstats.Overload, "%s is at its limit for %s", "the caller's connection or request limit is reached",
 		"raise Limits under UpstreamConfig in the caller's service-defaults"},
-	{callstats.NoInstance, "the caller's proxy has no healthy instance of the destination",
+	{callstats.NoInstance, "%s finds no instance of %s", "the caller's proxy has no healthy instance of the destination",
 		"check whether outlier detection ejected the instances, and that the proxy's token may read the service and its nodes"},
-	{callstats.Errors, "no proxy reports the cause", "check the logs of the called application and its proxy"},
+	{callstats.Abandoned, "%s gets no response from %s in time", "the caller gives up before a response arrives",
+		noResponseRemedy + "; or raise the caller's deadline"},
+	{callstats.Errors, "Calls from %s to %s fail", "no proxy reports the cause", "check the logs of the called application and its proxy"},
 }
 
-// outboundFinding returns the cause of the failures that the proxies of source report, or nil.
-func (d *diagnosis) outboundFinding(source, to configentry.Service, all failuresByCause) *callstats.Finding {
-	for _, cause := range []callstats.Cause{callstats.NoInstance, callstats.Errors} {
-		if f := all.significant(cause); f != nil {
-			if found := d.missingInstances(to, cause == callstats.NoInstance); found != nil {
-				found.What = f.between(source, to) + ": " + found.What
-				return found
+const noResponseRemedy = "check whether the called task hangs or is overloaded, and whether the network drops its packets"
+
+// trendCauses has the texts for calls that have not ended with an error.
+var trendCauses = []causeText{
+	{callstats.Stalled, "%s gets no response from %s", "have had no response for over 10 s", noResponseRemedy},
+	{callstats.Silent, "%s gets no response from %s", "send data on new connections, and no longer receive any", noResponseRemedy},
+	{callstats.OneWay, "%s gets no data from %s", "send data on new connections, and have never received any",
+		"unless the protocol has no responses, " + noResponseRemedy},
+	{callstats.Slow, "Calls from %s to %s have become slow", "take over three times as long as before, when 95% took up to {usual}",
+		"compare the latency of the service's tasks and revisions, and check their CPU and the services that they call"},
+}
+
+// outboundFinding returns the worst problem that the proxies of source report, or nil.
+func (d *diagnosis) outboundFinding(source, to configentry.Service, e *evidence) *callstats.Finding {
+	found := d.errorFinding(source, to, e)
+	for _, c := range trendCauses {
+		all := e.callers[source][c.cause]
+		if health := all.health(0); found == nil && health == callstats.Degraded || (found == nil || found.Warning) && health == callstats.Failing {
+			what := strings.ReplaceAll(c.what, "{usual}", fmt.Sprintf("%.0f ms", all[0].UsualMs))
+			return &callstats.Finding{
+				Cause: c.cause, Headline: fmt.Sprintf(c.headline, source, to), Remedy: c.remedy,
+				What:    fmt.Sprintf("Calls from %s to %s %s: %s", source, to, what, all.figures(0)),
+				Warning: health == callstats.Degraded, Blocks: c.cause != callstats.Slow && all.complete(d.countHealthy(source)),
 			}
 		}
 	}
-	for _, c := range outboundCauses {
-		if f := all.significant(c.cause); f != nil {
-			return &callstats.Finding{Cause: c.cause, What: f.between(source, to) + ": " + c.what, Remedy: c.remedy}
-		}
-	}
-	return nil
+	return found
 }
 
-func (f *failures) between(source, to configentry.Service) string {
-	return fmt.Sprintf("Calls from %s to %s fail, %s", source, to, f)
+// errorFinding returns the main cause of the failed calls of source, or nil if they are too few.
+func (d *diagnosis) errorFinding(source, to configentry.Service, e *evidence) *callstats.Finding {
+	all, traffic := e.callers[source], e.traffic(source)
+	failed := all[callstats.Errors]
+	for _, c := range outboundCauses { // earlier releases do not count every cause in Errors
+		if all[c.cause].failed() > failed.failed() {
+			failed = all[c.cause]
+		}
+	}
+	var total uint64
+	if len(failed) < len(d.sidecars(source)) {
+		total = traffic.Requests + traffic.Connections
+	}
+	health := failed.health(total)
+	if health == callstats.Healthy {
+		return nil
+	}
+	c := outboundCauses[slices.IndexFunc(outboundCauses, func(c causeText) bool { return all[c.cause].failed() > failed.failed()/4 })]
+	f := d.missingInstances(to, c.cause == callstats.NoInstance)
+	if f == nil {
+		f = &callstats.Finding{Cause: c.cause, What: c.what, Remedy: c.remedy}
+		if codes := traffic.Codes.Sorted(); c.cause == callstats.Errors && len(codes) > 0 {
+			f.What = fmt.Sprintf("the most frequent result is %q", codes[0].Name)
+		}
+		if instances := d.failedAttempts(to, all[callstats.Attempt]).worst(); len(instances) > 0 {
+			where, ids := d.describe(to, instances.proxies())
+			f.What, f.Instances = f.What+". No response from "+where, ids
+		}
+	}
+	f.Headline = fmt.Sprintf(c.headline, source, to)
+	f.What = fmt.Sprintf("Calls from %s to %s fail, %s: %s", source, to, failed.figures(total), f.What)
+	f.Warning = health == callstats.Degraded
+	f.Blocks = failed.complete(d.countHealthy(source)) || failed.complete(1) && failed.failed() >= total
+	return f
 }
 
 // missingInstances returns why no instance gets the calls to a service, or nil if the catalog shows no reason. reported is

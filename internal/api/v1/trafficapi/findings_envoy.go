@@ -38,6 +38,7 @@ func (d *diagnosis) envoyFindings(to configentry.Service, e *evidence) (found []
 		proxies := d.builtIn(runs)
 		where, ids := d.describe(runs, proxies)
 		f.Cause, f.Instances = callstats.NeedsEnvoy, ids
+		f.Headline = fmt.Sprintf("The %s entry of %s needs Envoy", f.Entry, to)
 		f.What = fmt.Sprintf("%s: this needs Envoy, but %s runs Lictor's built-in proxy instead (in %s)", what, runs, where)
 		f.Remedy = fmt.Sprintf("deploy %s with Envoy (lictor task-definition -envoy-image), or remove the setting", runs)
 		f.Blocks = !f.Warning && len(proxies) == len(d.sidecars(runs))

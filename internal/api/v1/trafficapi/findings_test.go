@@ -30,8 +30,10 @@ func TestFindings_Reports(t *testing.T) {
 	}{
 		{name: "all calls", report: refused("API", "api-proxy", 9, 9),
 			want: "nothing listens on 127.0.0.1:8081 in task t1. Failed calls: 9 of 9 (100%)"},
-		{name: "two calls", report: refused("api", "api-proxy", 2, 2)},
-		{name: "a small share", report: refused("api", "api-proxy", 9, 100)},
+		{name: "two calls", report: refused("api", "api-proxy", 2, 2), want: "2 of 2"},
+		{name: "isolated failures", report: refused("api", "api-proxy", 2, 30)},
+		{name: "8 percent", report: refused("api", "api-proxy", 8, 100), want: "8 of 100"},
+		{name: "a small share", report: refused("api", "api-proxy", 9, 1000)},
 		{name: "a task that has stopped", report: refused("api", "old-proxy", 9, 9)},
 		{name: "a report of another service", report: refused("web", "api-proxy", 9, 9)},
 		{name: "a token for another service", rules: `service "web" { policy = "read" }`, report: refused("api", "api-proxy", 9, 9)},

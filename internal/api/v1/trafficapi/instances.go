@@ -93,6 +93,7 @@ func (d *diagnosis) figures(service configentry.Service) *ServiceFigures {
 	for name := range d.subsets(service) {
 		subsets[name] = &GroupFigures{Name: name}
 	}
+	attempts := d.attemptsTo(service)
 	for _, s := range d.sidecars(service) {
 		if !d.mayReadNode(s) {
 			continue
@@ -100,6 +101,7 @@ func (d *diagnosis) figures(service configentry.Service) *ServiceFigures {
 		i := InstanceFigures{
 			ID: cmp.Or(s.Proxy.DestinationServiceID, s.ID), ProxyID: s.ID, Node: s.Node, Task: s.Meta["task-id"], Revision: s.revision(),
 			Subsets: d.subsetsOf(service, s), Proxy: s.status.Proxy, Healthy: s.healthy, Traffic: s.status.Inbound,
+			FailedAttempts: attempts[s],
 		}
 		if s.Locality != nil {
 			i.Zone = s.Locality.Zone
@@ -115,6 +117,25 @@ func (d *diagnosis) figures(service configentry.Service) *ServiceFigures {
 	out.Revisions, out.Subsets = sortedGroups(revisions), sortedGroups(subsets)
 	slices.SortStableFunc(out.Revisions, func(a, b GroupFigures) int { return len(a.Name) - len(b.Name) }) // 9 before 10
 	return out
+}
+
+// attemptsTo returns the failed attempts of all callers by instance of a service.
+func (d *diagnosis) attemptsTo(service configentry.Service) map[*sidecar]uint64 {
+	var all failures
+	for _, proxies := range d.statuses {
+		for _, s := range proxies {
+			for _, f := range s.Failures {
+				if f.Cause == callstats.Attempt && folded(f.Upstream) == service {
+					all = append(all, proxyFailure{Failure: f})
+				}
+			}
+		}
+	}
+	found := map[*sidecar]uint64{}
+	for _, f := range d.failedAttempts(service, all) {
+		found[f.proxy] = f.Failed
+	}
+	return found
 }
 
 // addPairs adds the callers and upstreams with calls in the last hour, with the permissions of the map.

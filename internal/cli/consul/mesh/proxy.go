@@ -238,38 +238,32 @@ func (f *proxyFlags) acknowledge(env *command.Env, stream string) func(context.C
 	}
 }
 
-// report returns the function to send call counts to the agent. A 4xx status is ignored, because older agents do not
-// have the endpoint, or do not support traffic.
+// report returns the function to send call counts to the agent.
 func (f *proxyFlags) report(env *command.Env, settings builtinproxy.Settings) func(context.Context, []callstats.Counts) error {
-	return func(ctx context.Context, told []callstats.Counts) error {
-		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-		defer cancel()
-		var status api.StatusError
-		for _, counts := range [][]callstats.Counts{told, callstats.WithoutTraffic(told)} {
-			_, err := f.Raw(ctx, env, apiconn.Call{Method: http.MethodPut, Path: "/v1/agent/connect/calls", Body: callstats.Report{
-				Service: settings.Service, Scope: settings.Scope, Calls: counts,
-			}}, new(any))
-			if !errors.As(err, &status) || status.Code >= http.StatusInternalServerError {
-				return err
-			}
-		}
-		return nil
+	return func(ctx context.Context, counts []callstats.Counts) error {
+		return f.sendReport(ctx, env, callstats.Report{Service: settings.Service, Scope: settings.Scope, Calls: counts})
 	}
 }
 
-// reportStatus returns the function to send the status of a registered proxy to the agent. Older agents reject it with a 4xx status.
+// reportStatus returns the function to send the proxy's status to the agent.
 func (f *proxyFlags) reportStatus(env *command.Env, settings builtinproxy.Settings) func(context.Context, *callstats.Status) error {
 	return func(ctx context.Context, s *callstats.Status) error {
-		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-		defer cancel()
 		s.ID = f.proxyID
-		report := callstats.Report{Service: settings.Service, Scope: settings.Scope, Proxy: s}
-		_, err := f.Raw(ctx, env, apiconn.Call{Method: http.MethodPut, Path: "/v1/agent/connect/calls", Body: report}, new(any))
-		if status := new(api.StatusError); errors.As(err, status) && status.Code < http.StatusInternalServerError {
-			return nil
-		}
-		return err
+		return f.sendReport(ctx, env, callstats.Report{Service: settings.Service, Scope: settings.Scope, Proxy: s})
 	}
+}
+
+// sendReport sends a report in the latest form that the agent accepts. It is no error if an older agent accepts none.
+func (f *proxyFlags) sendReport(ctx context.Context, env *command.Env, report callstats.Report) error {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	for body := range report.Versions {
+		_, err := f.Raw(ctx, env, apiconn.Call{Method: http.MethodPut, Path: "/v1/agent/connect/calls", Body: body}, new(any))
+		if status := new(api.StatusError); !errors.As(err, status) || status.Code >= http.StatusInternalServerError {
+			return err
+		}
+	}
+	return nil
 }
 
 // serveProfiles serves pprof profiles until ctx ends.

@@ -1,0 +1,206 @@
+package builtinproxy
+
+import (
+	"encoding/binary"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/net/http2"
+	"golang.org/x/net/http2/hpack"
+
+	"github.com/lictor/lictor/internal/mesh/callstats"
+)
+
+// Limits for the memory of a connection. Beyond them its calls are not measured.
+const (
+	maxMeteredStreams = 16384
+	maxHeaderTable    = 64 << 10
+)
+
+// streamMeter measures the requests of an HTTP/2 connection without TLS, including gRPC. It decodes only the headers of responses.
+type streamMeter struct {
+	now    func() time.Time
+	report func(result)
+
+	client, server frameScanner
+	streams        map[uint32]meteredStream // without a result
+	lastStream     uint32
+	decoder        *hpack.Decoder
+	block          headerBlock
+	failed         bool // the data is invalid or exceeds a limit
+}
+
+type meteredStream struct {
+	sent      time.Time // of the client's last frame before the response
+	responded time.Time // of the response's headers; gRPC has its status after them
+}
+
+// headerBlock has the relevant fields of a response's headers or trailers.
+type headerBlock struct {
+	status, grpcStatus int
+	grpc, endsStream   bool
+}
+
+func newStreamMeter(now func() time.Time, report func(result)) *streamMeter {
+	m := &streamMeter{now: now, streams: map[uint32]meteredStream{}, report: func(r result) {
+		r.framed = true
+		report(r)
+	}}
+	m.client.skip = len(http2.ClientPreface)
+	m.decoder = hpack.NewDecoder(4096, func(f hpack.HeaderField) {
+		switch f.Name {
+		case ":status":
+			m.block.status, _ = strconv.Atoi(f.Value) // invalid is 0
+		case "grpc-status":
+			m.block.grpcStatus, _ = strconv.Atoi(f.Value)
+		case "content-type":
+			m.block.grpc = strings.HasPrefix(f.Value, "application/grpc")
+		}
+	})
+	m.decoder.SetAllowedMaxDynamicTableSize(maxHeaderTable)
+	m.decoder.SetMaxStringLength(maxHead)
+	return m
+}
+
+// data receives the next data of a side. It returns false if the connection can no longer be measured.
+func (m *streamMeter) data(client bool, data []byte) bool {
+	if client {
+		return m.client.scan(data, m.clientFrame) && !m.failed
+	}
+	return m.server.scan(data, m.serverFrame) && !m.failed
+}
+
+func (m *streamMeter) clientFrame(h http2.FrameHeader, _ []byte) {
+	s, open := m.streams[h.StreamID]
+	switch {
+	case h.Type == http2.FrameHeaders && h.StreamID > m.lastStream, h.Type == http2.FrameData && open && s.responded.IsZero():
+		m.streams[h.StreamID], m.lastStream = meteredStream{sent: m.now()}, max(m.lastStream, h.StreamID)
+		m.failed = m.failed || len(m.streams) > maxMeteredStreams
+	case h.Type == http2.FrameRSTStream:
+		m.reset(h.StreamID, callstats.CodeAbandoned)
+	}
+}
+
+func (m *streamMeter) serverFrame(h http2.FrameHeader, payload []byte) {
+	switch {
+	case h.Type == http2.FrameHeaders, h.Type == http2.FrameContinuation:
+		m.headers(h, payload)
+	case h.Type == http2.FramePushPromise:
+		m.failed = true
+	case h.Type == http2.FrameData && h.Flags.Has(http2.FlagDataEndStream): // gRPC-Web has no trailers
+		m.finish(h.StreamID, headerBlock{status: 200})
+	case len(payload) < 4:
+	case h.Type == http2.FrameGoAway: // clients retry the streams that were not processed, as they do refused ones
+		for id := range m.streams {
+			if id > binary.BigEndian.Uint32(payload) {
+				delete(m.streams, id)
+			}
+		}
+	case h.Type == http2.FrameRSTStream:
+		switch http2.ErrCode(binary.BigEndian.Uint32(payload)) {
+		case http2.ErrCodeRefusedStream:
+			delete(m.streams, h.StreamID)
+		case http2.ErrCodeCancel: // gRPC servers know the caller's deadline
+			m.reset(h.StreamID, callstats.CodeAbandoned)
+		default:
+			m.reset(h.StreamID, callstats.CodeNoResponse)
+		}
+	}
+}
+
+// headers receives a frame of a response's headers or trailers.
+func (m *streamMeter) headers(h http2.FrameHeader, payload []byte) {
+	begin, end := 0, len(payload)
+	if h.Type == http2.FrameHeaders {
+		m.block = headerBlock{status: 200, endsStream: h.Flags.Has(http2.FlagHeadersEndStream)}
+		if h.Flags.Has(http2.FlagHeadersPadded) && end > 0 {
+			begin, end = 1, end-int(payload[0])
+		}
+		if h.Flags.Has(http2.FlagHeadersPriority) {
+			begin += 5
+		}
+	}
+	if m.failed = m.failed || begin > end; m.failed {
+		return
+	}
+	_, err := m.decoder.Write(payload[begin:end])
+	complete := h.Flags.Has(http2.FlagHeadersEndHeaders)
+	m.failed = err != nil || complete && m.decoder.Close() != nil
+	switch s, open := m.streams[h.StreamID]; {
+	case m.failed || !complete || !open || m.block.status < 200:
+	case m.block.grpc && !m.block.endsStream && m.block.status == 200:
+		m.streams[h.StreamID] = meteredStream{s.sent, m.now()}
+	default:
+		m.finish(h.StreamID, m.block)
+	}
+}
+
+// finish counts a stream that has a response.
+func (m *streamMeter) finish(id uint32, b headerBlock) {
+	s, open := m.streams[id]
+	if !open {
+		return
+	}
+	delete(m.streams, id)
+	if s.responded.IsZero() {
+		s.responded = m.now()
+	}
+	r := responseResult(b.status, s.responded.Sub(s.sent))
+	if r.Errors == 0 {
+		r.AddGRPCStatus(b.grpcStatus, 1)
+	}
+	m.report(r)
+}
+
+// reset counts a stream that ends early. After a response has begun, that is how clients end a stream, and servers a long one.
+func (m *streamMeter) reset(id uint32, code callstats.Code) {
+	switch s, open := m.streams[id]; {
+	case !open:
+	case !s.responded.IsZero() && (code == callstats.CodeAbandoned || m.now().Sub(s.responded) > streamAge):
+		m.finish(id, headerBlock{status: 200})
+	default:
+		delete(m.streams, id)
+		m.report(failedResult(code))
+	}
+}
+
+// frameScanner finds the frames in one direction of a connection. http2.Framer would need a goroutine, and a copy of all data.
+type frameScanner struct {
+	skip    int    // bytes until the next frame
+	partial []byte // the start of a frame
+}
+
+// scan calls frame for each frame, without the payload of DATA. It returns false for another frame that is too long.
+func (s *frameScanner) scan(data []byte, frame func(http2.FrameHeader, []byte)) bool {
+	const headerSize = 9
+	if s.partial != nil {
+		s.partial = append(s.partial, data...)
+		data = s.partial
+	}
+	for {
+		n := min(s.skip, len(data))
+		if s.skip, data = s.skip-n, data[n:]; len(data) < headerSize {
+			break
+		}
+		h := http2.FrameHeader{
+			Length: binary.BigEndian.Uint32(data) >> 8, Type: http2.FrameType(data[3]), Flags: http2.Flags(data[4]),
+			StreamID: binary.BigEndian.Uint32(data[5:]) &^ (1 << 31),
+		}
+		size := headerSize + int(h.Length)
+		if h.Type == http2.FrameData {
+			frame(h, nil)
+		} else if h.Length > maxHead {
+			return false
+		} else if len(data) < size {
+			break
+		} else {
+			frame(h, data[headerSize:size])
+		}
+		s.skip = size
+	}
+	if len(data) != len(s.partial) {
+		s.partial = append([]byte(nil), data...)
+	}
+	return true
+}

@@ -1,0 +1,122 @@
+package callstats
+
+import (
+	"strconv"
+	"strings"
+)
+
+// clusterCount has the statistics of a cluster since the start of Envoy. Decision 105 lists what they count.
+type clusterCount struct {
+	counters map[string]uint64 // by name, without the prefix "upstream_"; gRPC statuses are "grpc_N"
+	latency  Latencies
+
+	// These are set by compare.
+	earlier  map[string]uint64 // the counters of the previous poll
+	calls    Traffic           // since then
+	activity Activity
+}
+
+// splitStat returns the cluster of a statistic and its key in counters, or the name and "" for other statistics.
+func splitStat(name string) (cluster, counter string) {
+	name = strings.TrimPrefix(name, "cluster.")
+	for _, end := range []string{".consul", localApp} {
+		if before, _, found := strings.Cut(name, end+".grpc."); found && !strings.Contains(name, ".consul.upstream_") {
+			return before + end, "grpc_" + name[strings.LastIndexByte(name, '.')+1:]
+		}
+	}
+	cluster, counter, _ = strings.Cut(name, ".upstream_")
+	return cluster, counter
+}
+
+// less returns a - b, and at least 0.
+func less(a, b uint64) uint64 { return a - min(a, b) }
+
+// change returns the growth of counters since the previous poll.
+func (c *clusterCount) change(names ...string) (sum uint64) {
+	for _, name := range names {
+		sum += less(c.counters[name], c.earlier[name])
+	}
+	return sum
+}
+
+func (c *clusterCount) isHTTP() bool {
+	return c.counters["rq_completed"]+c.counters["cx_http1_total"]+c.counters["cx_http2_total"]+c.counters["cx_http3_total"] > 0
+}
+
+// compare derives the calls since the previous poll.
+func (c *clusterCount) compare(earlier *clusterCount) {
+	for name, n := range earlier.counters {
+		if !strings.HasSuffix(name, "_active") && c.counters[name] < n { // the proxy has restarted
+			earlier = &clusterCount{}
+			break
+		}
+	}
+	c.earlier = earlier.counters
+	for i, n := range c.latency {
+		if c.calls.Latency[i] = n; n >= earlier.latency[i] {
+			c.calls.Latency[i] -= earlier.latency[i]
+		}
+	}
+	if c.isHTTP() {
+		c.countResponses()
+		c.countUnanswered(earlier.activity)
+		return
+	}
+	c.calls.AddCode(CodeNoConnection, c.change("cx_none_healthy", "cx_connect_attempts_exceeded"))
+	c.calls.Connections = c.change("rq_total") + c.calls.Errors
+	if c.activity.Received = c.change("cx_rx_bytes_total") > 0; c.change("cx_tx_bytes_total") > 0 {
+		c.activity.Opened = c.change("rq_total")
+	}
+}
+
+// countResponses counts the final responses, including those of the proxy itself.
+func (c *clusterCount) countResponses() {
+	t := &c.calls
+	t.Requests = less(c.change("rq_completed", "rq_101"), c.change("rq_1xx"))
+	for status := range grpcCodes {
+		t.AddGRPCStatus(status, c.change("grpc_"+strconv.Itoa(status)))
+	}
+	other, duplicates := c.change("rq_5xx"), t.Errors // the proxy's own response to gRPC has both statuses
+	for _, status := range []int{503, 504, 502, 500, 501} {
+		n := c.change("rq_" + strconv.Itoa(status))
+		t.AddHTTPStatus(status, less(n, duplicates))
+		other, duplicates = less(other, n), less(duplicates, n)
+	}
+	t.AddCode(http5xx, other)
+	for _, status := range []int{401, 403, 429} {
+		t.AddHTTPStatus(status, c.change("rq_"+strconv.Itoa(status)))
+	}
+	// A truncated HTTP/1 response is a protocol error. One that was active at the previous poll may be a stream.
+	truncated := min(c.change("cx_protocol_error"), c.change("cx_destroy_remote_with_active_rq"))
+	t.AddCode(CodeNoResponse, less(truncated, c.change("rq_502", "rq_101", "rq_retry")+c.earlier["rq_active"]))
+}
+
+// failedToConnect returns the number of attempts that got no connection. With HTTP/2 the counter also has requests that lost theirs.
+func (c *clusterCount) failedToConnect() uint64 {
+	if c.isHTTP() && c.change("cx_connect_fail") == 0 {
+		return 0
+	}
+	return c.change("rq_pending_failure_eject")
+}
+
+// countUnanswered divides the requests without a response into abandoned and waiting ones. Envoy has no counter for either, and
+// counts the cancellation of a healthy stream like an abandoned request.
+func (c *clusterCount) countUnanswered(earlier Activity) {
+	attempts := c.change("rq_total", "rq_cancelled", "rq_pending_overflow", "cx_none_healthy") + c.failedToConnect()
+	open := less(earlier.Waiting+attempts+c.counters["rq_pending_active"],
+		c.earlier["rq_pending_active"]+c.change("rq_retry")+c.calls.Requests)
+	active := c.counters["rq_active"] + c.counters["rq_pending_active"]
+	resets := max(c.change("rq_tx_reset"), c.change("cx_destroy_local_with_active_rq")) + c.change("rq_cancelled")
+	resets = less(resets, c.change("rq_timeout", "rq_per_try_timeout"))
+	if c.calls.Requests == 0 && less(open, active) > 2*resets {
+		return // a failover target: its responses count for the cluster of the route
+	}
+	abandoned := min(resets, less(open, active))
+	if growth := less(open, earlier.Waiting); 5*growth >= 4*resets || c.calls.Requests == 0 { // active may have streams
+		abandoned = min(resets, open)
+	}
+	c.calls.Requests += abandoned
+	c.calls.AddCode(CodeAbandoned, abandoned)
+	c.activity.Waiting = min(open-abandoned, active)
+	c.activity.Streams = c.counters["cx_http2_total"] > 0 || earlier.Streams || active > c.activity.Waiting
+}
