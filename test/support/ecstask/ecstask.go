@@ -64,7 +64,8 @@ type ECS struct {
 	dir, hosts string
 	fixedHosts string // for sidecars, which drop root
 	servers    cluster.Ports
-	ports      []int // that no task has yet
+	caFile     string // "" is no TLS
+	ports      []int  // that no task has yet
 }
 
 const taskPorts = 5
@@ -72,24 +73,36 @@ const taskPorts = 5
 // New returns an ECS of a started local AWS, whose tasks register with the servers of c. What it keeps is in dir, with a
 // consul-ecs that it builds. It is to be closed. There is room for a number of tasks, whose health checks run each interval.
 func New(dir string, aws *awslocal.Server, c *cluster.Cluster, tasks int, interval time.Duration) (*ECS, error) {
-	ports, err := freeport.Take(taskPorts * tasks) // at once: a port that nobody has opened yet could be given out again
-	if err != nil {
-		return nil, err
-	}
 	if err := cluster.BuildCommand("consul-ecs", filepath.Join(dir, "consul-ecs"), "-s -w"); err != nil {
 		return nil, err
 	}
-	runner, err := taskrun.New(aws, taskrun.Options{Dir: dir, HealthInterval: interval, Images: map[string]taskrun.Image{"consul-ecs": {Path: []string{dir}}}})
-	return &ECS{runner, dir, c.Hosts(), c.FixedHosts(), c.Ports, ports}, err
+	e := &ECS{dir: dir, hosts: c.Hosts(), fixedHosts: c.FixedHosts(), servers: c.Ports}
+	return e, e.open(dir, aws, tasks, interval)
+}
+
+// NewTLS is New with the consul-ecs in the directory bin, for a server at 127.0.0.1 that has TLS at the default ports.
+func NewTLS(dir, bin, caFile string, aws *awslocal.Server, tasks int) (*ECS, error) {
+	e := &ECS{dir: dir, hosts: "127.0.0.1", fixedHosts: "127.0.0.1", servers: cluster.Ports{HTTP: 8501, GRPC: 8503}, caFile: caFile}
+	return e, e.open(bin, aws, tasks, 5*time.Second)
+}
+
+func (e *ECS) open(bin string, aws *awslocal.Server, tasks int, interval time.Duration) (err error) {
+	if e.ports, err = freeport.Take(taskPorts * tasks); err != nil { // at once: a port that nobody has opened yet could be given out again
+		return err
+	}
+	images := map[string]taskrun.Image{"consul-ecs": {Path: []string{bin}}}
+	e.Runner, err = taskrun.New(aws, taskrun.Options{Dir: e.dir, HealthInterval: interval, Images: images})
+	return err
 }
 
 // Service is what a task runs.
 type Service struct {
-	Name     string // also of its role
-	Port     int    // of the application, which the task itself does not have
-	Upstream string // the service that it calls
-	Envoy    string // a program that is the proxy; "" is the built-in one
-	Sidecar  bool   // the task has one container of the mesh
+	Name     string         // also of its role
+	Port     int            // of the application, which the task itself does not have
+	Upstream string         // the service that it calls
+	More     map[string]int // further upstreams, with their ports
+	Envoy    string         // a program that is the proxy; "" is the built-in one
+	Sidecar  bool           // the task has one container of the mesh
 }
 
 // Run starts the task of a service, and returns where its application calls the upstream. Containers start once placed is
@@ -109,17 +122,26 @@ func (e *ECS) Run(s Service, placed <-chan struct{}) (task *taskrun.Task, upstre
 		hosts = e.fixedHosts
 	}
 	type object = map[string]any
+	secure := e.caFile != ""
+	servers := object{
+		"hosts": hosts, "http": object{"port": e.servers.HTTP, "https": secure}, "grpc": object{"port": e.servers.GRPC, "tls": secure},
+	}
+	if secure {
+		servers["defaults"] = object{"caCertFile": e.caFile}
+	}
+	upstreams := []object{{"destinationName": s.Upstream, "localBindPort": calls}}
+	for name, port := range s.More {
+		upstreams = append(upstreams, object{"destinationName": name, "localBindPort": port})
+	}
 	config, err := json.Marshal(object{
-		"bootstrapDir": dir,
-		"consulLogin":  object{"enabled": true, "method": Method},
-		"consulServers": object{
-			"hosts": hosts, "http": object{"port": e.servers.HTTP, "https": false}, "grpc": object{"port": e.servers.GRPC, "tls": false},
-		},
+		"bootstrapDir":     dir,
+		"consulLogin":      object{"enabled": true, "method": Method},
+		"consulServers":    servers,
 		"service":          object{"name": s.Name, "port": s.Port},
 		"transparentProxy": object{"enabled": false},
 		"proxy": object{
 			"publicListenerPort": public, "healthCheckPort": ready, "config": object{"bind_address": "127.0.0.1"},
-			"upstreams": []any{object{"destinationName": s.Upstream, "localBindPort": calls}},
+			"upstreams": upstreams,
 		},
 	})
 	if err != nil {
