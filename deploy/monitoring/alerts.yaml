@@ -118,11 +118,37 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "services of {{ $labels.instance }} are missing from the catalog: ACLs deny their registration"
-      - alert: LictorCallsFail
-        # Envoy and the built-in proxy have these metrics. Few requests say little.
+      # Envoy and the built-in proxy have these metrics. See docs/decisions/0105-calls-count-as-callers-see-them.md.
+      - record: lictor:attempts:5m
+        expr: sum by (consul_source_service, consul_destination_service) (increase(envoy_cluster_upstream_rq_total{consul_destination_service!=""}[5m]))
+      - record: lictor:responses:5m
+        expr: (sum by (consul_source_service, consul_destination_service) (increase(envoy_cluster_upstream_rq_xx{consul_destination_service!=""}[5m])) or 0 * lictor:attempts:5m)
+      - record: lictor:abandoned:5m
+        # Requests without a response, if any were reset: others are long polls, or have gone to a failover target.
         expr: >-
-          sum by (consul_source_service, consul_destination_service) (rate(envoy_cluster_upstream_rq_xx{consul_destination_service!="", envoy_response_code_class="5"}[5m]))
-          / (sum by (consul_source_service, consul_destination_service) (rate(envoy_cluster_upstream_rq_total{consul_destination_service!=""}[5m])) > 0.1) > 0.05
+          (clamp_min(lictor:attempts:5m - lictor:responses:5m
+          + (sum by (consul_source_service, consul_destination_service) (increase(envoy_cluster_upstream_rq_cancelled{consul_destination_service!=""}[5m])) or 0 * lictor:attempts:5m)
+          - (sum by (consul_source_service, consul_destination_service) (increase(envoy_cluster_upstream_rq_retry{consul_destination_service!=""}[5m])) or 0 * lictor:attempts:5m), 0)
+          and (sum by (consul_source_service, consul_destination_service) (increase(envoy_cluster_upstream_rq_tx_reset{consul_destination_service!=""}[5m])) > 0
+          or sum by (consul_source_service, consul_destination_service) (increase(envoy_cluster_upstream_rq_cancelled{consul_destination_service!=""}[5m])) > 0
+          or sum by (consul_source_service, consul_destination_service) (increase(envoy_cluster_upstream_cx_destroy_local_with_active_rq{consul_destination_service!=""}[5m])) > 0)
+          and (sum by (consul_source_service, consul_destination_service) (envoy_cluster_upstream_cx_http1_total + envoy_cluster_upstream_cx_http2_total) > 0)
+          or 0 * lictor:attempts:5m)
+      - record: lictor:http_errors:5m
+        expr: (sum by (consul_source_service, consul_destination_service) (increase(envoy_cluster_upstream_rq_xx{consul_destination_service!="", envoy_response_code_class="5"}[5m])) or 0 * lictor:attempts:5m)
+      - record: lictor:grpc_errors:5m
+        # The status is in the name of the metric, which increase removes.
+        expr: >-
+          sum by (consul_source_service, consul_destination_service) (increase(label_replace(
+          {__name__=~"envoy_cluster_(.+_)?grpc_(.+_)?(2|4|12|13|14|15)", consul_destination_service!=""}, "metric", "$1", "__name__", "(.+)")[5m:30s]))
+      - record: lictor:failed:5m
+        # Envoy's own responses to gRPC are errors of both kinds.
+        expr: lictor:abandoned:5m + (lictor:grpc_errors:5m > lictor:http_errors:5m or lictor:http_errors:5m)
+      - alert: LictorCallsFail
+        # The rule of the findings: docs/operate/failing-calls.md.
+        expr: >-
+          (lictor:failed:5m >= 3) / (lictor:responses:5m + lictor:abandoned:5m) >= 0.05
+          or lictor:failed:5m / (lictor:responses:5m + lictor:abandoned:5m) >= 0.25
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -33,6 +33,7 @@ tests:
       - {series: 'consul_acl_blocked_service_registration{job="c", instance="a"}', values: 2x180}
       - {series: 'envoy_cluster_upstream_rq_total{consul_source_service="web", consul_destination_service="api"}', values: 0+600x180}
       - {series: 'envoy_cluster_upstream_rq_xx{consul_source_service="web", consul_destination_service="api", envoy_response_code_class="5"}', values: 0+6x180}
+      - {series: 'envoy_cluster_upstream_rq_xx{consul_source_service="web", consul_destination_service="api", envoy_response_code_class="2"}', values: 0+594x180}
       - {series: 'envoy_cluster_membership_healthy{consul_source_service="web", consul_destination_service="api"}', values: 1x180}
       - {series: 'envoy_cluster_membership_total{consul_source_service="web", consul_destination_service="api"}', values: 1x180}
       - {series: 'envoy_cluster_membership_healthy{consul_source_service="web", consul_destination_service="scaled-to-zero"}', values: 0x180}
@@ -91,6 +92,7 @@ tests:
       - {series: 'consul_acl_blocked_service_registration{job="c", instance="a"}', values: 0+1x180}
       - {series: 'envoy_cluster_upstream_rq_total{consul_source_service="web", consul_destination_service="api"}', values: 0+600x180}
       - {series: 'envoy_cluster_upstream_rq_xx{consul_source_service="web", consul_destination_service="api", envoy_response_code_class="5"}', values: 0+60x180}
+      - {series: 'envoy_cluster_upstream_rq_xx{consul_source_service="web", consul_destination_service="api", envoy_response_code_class="2"}', values: 0+540x180}
       - {series: 'envoy_cluster_membership_healthy{consul_source_service="web", consul_destination_service="db"}', values: 0x180}
       - {series: 'envoy_cluster_membership_total{consul_source_service="web", consul_destination_service="db"}', values: 2x180}
     promql_expr_test:
@@ -148,3 +150,30 @@ tests:
       - eval_time: 210m
         alertname: LictorAllServersGone
         exp_alerts: [{exp_labels: {job: c, severity: critical}, exp_annotations: {summary: no server of c responds}}]
+  - name: hangs and gRPC errors fail, and cancelled streams and TCP do not
+    interval: 1m
+    input_series:
+      - {series: 'envoy_cluster_upstream_rq_total{consul_source_service="web", consul_destination_service="hangs"}', values: 0+2x180}
+      - {series: 'envoy_cluster_upstream_cx_destroy_local_with_active_rq{consul_source_service="web", consul_destination_service="hangs"}', values: 0+2x180}
+      - {series: 'envoy_cluster_upstream_cx_http1_total{consul_source_service="web", consul_destination_service="hangs"}', values: 0+2x180}
+      - {series: 'envoy_cluster_upstream_cx_http2_total{consul_source_service="web", consul_destination_service="hangs"}', values: 0+0x180}
+      - {series: 'envoy_cluster_upstream_rq_total{consul_source_service="web", consul_destination_service="streams"}', values: 0+2x180}
+      - {series: 'envoy_cluster_upstream_cx_destroy_local_with_active_rq{consul_source_service="web", consul_destination_service="streams"}', values: 0+2x180}
+      - {series: 'envoy_cluster_upstream_cx_http1_total{consul_source_service="web", consul_destination_service="streams"}', values: 0+2x180}
+      - {series: 'envoy_cluster_upstream_cx_http2_total{consul_source_service="web", consul_destination_service="streams"}', values: 0+0x180}
+      - {series: 'envoy_cluster_upstream_rq_total{consul_source_service="web", consul_destination_service="tcp"}', values: 0+2x180}
+      - {series: 'envoy_cluster_upstream_cx_destroy_local_with_active_rq{consul_source_service="web", consul_destination_service="tcp"}', values: 0+2x180}
+      - {series: 'envoy_cluster_upstream_cx_http1_total{consul_source_service="web", consul_destination_service="tcp"}', values: 0+0x180}
+      - {series: 'envoy_cluster_upstream_cx_http2_total{consul_source_service="web", consul_destination_service="tcp"}', values: 0+0x180}
+      - {series: 'envoy_cluster_upstream_rq_xx{consul_source_service="web", consul_destination_service="streams", envoy_response_code_class="2"}', values: 0+2x180}
+      - {series: 'envoy_cluster_upstream_rq_total{consul_source_service="web", consul_destination_service="grpc"}', values: 0+100x180}
+      - {series: 'envoy_cluster_upstream_rq_xx{consul_source_service="web", consul_destination_service="grpc", envoy_response_code_class="2"}', values: 0+100x180}
+      - {series: 'envoy_cluster_grpc_Get_14{consul_source_service="web", consul_destination_service="grpc"}', values: 0+4x180}
+      - {series: 'envoy_cluster_grpc_Put_13{consul_source_service="web", consul_destination_service="grpc"}', values: 0+4x180}
+      - {series: 'envoy_cluster_grpc_Get_5{consul_source_service="web", consul_destination_service="grpc"}', values: 0+50x180}
+    promql_expr_test:
+      - expr: count by (consul_destination_service) (ALERTS{alertname="LictorCallsFail", alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{consul_destination_service="hangs"}', value: 1}
+          - {labels: '{consul_destination_service="grpc"}', value: 1}
