@@ -111,11 +111,11 @@ func choosePairs(seed uint64) (all []*pair) {
 	return all
 }
 
-// The load generator is the oracle for the success rates and the findings. README.md has the rules.
+// The load generator is the oracle for the success rates and the findings. README.md has the rules. It runs before the other
+// tests, whose load would make healthy calls miss their deadlines.
 func TestFigures_AsCallersCount(t *testing.T) {
 	needPrograms(t, "iptables")
 	realenvoy.Path(t)
-	t.Parallel()
 	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("LICTOR_TEST_SEED"), "1"), 10, 64)
 	must(t, err)
 	t.Logf("LICTOR_TEST_SEED=%d", seed)

@@ -160,3 +160,26 @@ func TestExplain_Request(t *testing.T) {
 		t.Errorf("a token that may not read intentions: %+v, %v", x, err)
 	}
 }
+
+func TestExplain_HostNames(t *testing.T) {
+	w := newProxied(t)
+	w.catalog.Sidecar("n1", "127.0.0.1", "api", catalog.Passing)
+	w.catalog.Register(catalogapi.Registration{
+		Scope: tenancy.Default, Node: catalog.Node{Node: "n2", Address: "127.0.0.1"},
+		Service: &catalog.Service{
+			Kind: catalog.KindConnectProxy, ID: "web-proxy", Service: "web-proxy", Port: 20000, Scope: tenancy.Default,
+			Proxy: catalog.Proxy{DestinationServiceName: "web", Config: map[string]any{"name_ports": []any{80}}},
+		},
+	})
+	w.Set(tenancy.Default, `{"Kind":"service-intentions","Name":"api","Sources":[{"Name":"web","Action":"allow"}]}`)
+	for names, want := range map[string]string{
+		``: "neither a host name nor an upstream",
+		`{"Name":"api.shop","Port":81,"Service":"api"}`: "api.shop does not resolve",
+		`{"Name":"api.shop","Port":80,"Service":"api"}`: "",
+	} {
+		w.Set(tenancy.Default, `{"Kind":"proxy-defaults","Name":"global","Names":[`+names+`]}`)
+		if x, err := w.explain(w.Root, "web", "api", "/", false); err != nil || x.Arrives != (want == "") || !strings.Contains(x.Reason, want) {
+			t.Errorf("with the names [%s]: %+v, %v, want %q", names, x, err, want)
+		}
+	}
+}

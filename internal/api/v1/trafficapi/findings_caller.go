@@ -91,6 +91,9 @@ func (d *diagnosis) errorFinding(source, to configentry.Service, e *evidence) *c
 	f.What = fmt.Sprintf("Calls from %s to %s fail, %s: %s", source, to, failed.figures(total), f.What)
 	f.Warning = health == callstats.Degraded
 	f.Blocks = failed.complete(d.countHealthy(source)) || failed.complete(1) && failed.failed() >= total
+	if n, calls := failed.sum(); f.Cause == callstats.Errors && n < calls {
+		f.Blocks = false // the next reports of the called proxies may have the cause
+	}
 	return f
 }
 

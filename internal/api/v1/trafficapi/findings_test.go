@@ -63,3 +63,26 @@ func TestFindings_Reports(t *testing.T) {
 		})
 	}
 }
+
+func TestFindings_OneCauseHidesNoOther(t *testing.T) {
+	w := apitest.NewWorld(t)
+	a := &trafficapi.API{Graph: trafficapi.Graph{Intentions: &configapi.Intentions{Backend: w.Backend}}, Calls: heard()}
+	api := traffic("web", "api", 0).Destination
+	for service, f := range map[string]callstats.Failure{
+		"api":   {Cause: callstats.AppErrors, Failed: 15, Calls: 100},
+		"web":   {Cause: callstats.Errors, Upstream: api, Failed: 15, Calls: 100},
+		"batch": {Cause: callstats.Unreachable, Upstream: api, Failed: 9, Calls: 9},
+	} {
+		proxy := registered("n1", service+"-proxy")
+		proxy.Instance.Kind, proxy.Instance.Proxy = catalog.KindConnectProxy, catalog.Proxy{DestinationServiceName: service}
+		w.Propose(proxy)
+		status := &callstats.Status{ID: service + "-proxy", Node: "n1", Proxy: callstats.EnvoyProxy, Failures: []callstats.Failure{f}}
+		if err := a.Calls.Report(w.Root, callstats.Report{Service: service, Scope: tenancy.Default, Proxy: status}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	found, err := a.Findings(apitest.Ctx, w.Root, w.Backend.Store.Latest(), tenancy.Wildcard)
+	if err != nil || len(found) != 2 || found[0].Headline != "batch cannot reach api" || !found[0].Blocks || found[1].Blocks {
+		t.Errorf("Findings() = %+v, %v, want one that blocks batch, and the errors of api", found, err)
+	}
+}
