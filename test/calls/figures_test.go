@@ -48,7 +48,7 @@ var faults = []fault{
 	{name: "errors", behaviour: behaviour{status: 503, code: codes.Unavailable}, cause: callstats.AppErrors, partial: true},
 	{name: "few-errors", behaviour: behaviour{status: 500, code: codes.Internal, trailers: true, every: 12}, cause: callstats.AppErrors},
 	{name: "abort", behaviour: behaviour{abort: true, code: codes.Unknown, every: 2}},
-	{name: "closed-port", cause: callstats.AppRefused, partial: true, opaque: true},
+	{name: "closed-port", partial: true, opaque: true},
 	{name: "dropped", partial: true},
 	{name: "denied", cause: callstats.Denied, opaque: true},
 	{name: "no-deadline", behaviour: behaviour{delay: time.Hour}, deadline: time.Hour, cause: callstats.Stalled, noFailure: true},

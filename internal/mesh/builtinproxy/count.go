@@ -2,6 +2,8 @@ package builtinproxy
 
 import (
 	"context"
+	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/lictor/lictor/internal/mesh/callstats"
@@ -62,6 +64,31 @@ func (u *upstream) countFailure(to ca.ServiceID, cause callstats.Cause) {
 		r = failedResult(callstats.CodeNoConnection)
 	}
 	u.countTraffic(to, r.Traffic, cause)
+}
+
+// abandonInterval is how often a client is checked while the proxy connects for it.
+const abandonInterval = 500 * time.Millisecond
+
+// watchClient counts a failure as soon as a client gives up, which can be long before the timeout for connecting. It sets counted
+// then, and ends with stop.
+func (u *upstream) watchClient(client net.Conn, counted *atomic.Bool) (stop func()) {
+	stopped := make(chan struct{})
+	timer := time.AfterFunc(abandonInterval, func() {
+		for !peerClosed(client) {
+			select {
+			case <-stopped:
+				return
+			case <-time.After(abandonInterval):
+			}
+		}
+		if !counted.Swap(true) {
+			u.countFailure(u.destination, callstats.Unreachable)
+		}
+	})
+	return func() {
+		timer.Stop()
+		close(stopped)
+	}
 }
 
 func (u *upstream) countTraffic(to ca.ServiceID, t callstats.Traffic, cause callstats.Cause) {

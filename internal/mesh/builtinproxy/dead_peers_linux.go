@@ -3,6 +3,7 @@ package builtinproxy
 import (
 	"cmp"
 	"net"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -30,4 +31,17 @@ func peerSilence(conn *net.TCPConn) (time.Duration, error) {
 		return time.Duration(silence) * time.Millisecond, nil
 	}
 	return 0, nil
+}
+
+// peerClosed reports whether the peer has closed its side of a connection, even if its data has not been read.
+func peerClosed(conn net.Conn) (closed bool) {
+	socket, ok := conn.(syscall.Conn)
+	if !ok {
+		return false
+	}
+	raw, err := socket.SyscallConn()
+	return err == nil && raw.Control(func(fd uintptr) {
+		n, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}, 0) // -1 after an error
+		closed = n > 0
+	}) == nil && closed
 }

@@ -15,3 +15,6 @@ func peerSilence(conn *net.TCPConn) (time.Duration, error) {
 	}
 	return 0, socket.Control(func(uintptr) {})
 }
+
+// peerClosed is not known on this system.
+func peerClosed(net.Conn) bool { return false }

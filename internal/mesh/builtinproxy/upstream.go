@@ -74,13 +74,14 @@ func (u *upstream) serveWithin(ctx context.Context, limit *connectionLimit, conn
 func (u *upstream) serve(ctx context.Context, conn net.Conn, latest func() *upstream) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	remote := &upstreamConn{proxy: u.proxy, latest: latest, connect: func(mode connectMode) (*link, error) {
-		return latest().connect(ctx, mode)
-	}}
-	defer u.proxy.connections.add(&connection{upstream: remote, abort: func() {
-		cancel()
-		plainConn(conn).abort()
-	}})()
+	remote := &upstreamConn{proxy: u.proxy, latest: latest}
+	remote.connect = func(mode connectMode) (*link, error) {
+		current := latest()
+		if !mode.optional {
+			defer current.watchClient(conn, &remote.counted)()
+		}
+		return current.connect(ctx, mode, &remote.counted)
+	}
 	u.proxy.relayOpened(func() *openConn { return u.open(plainConn(conn), remote) })
 }
 
@@ -106,7 +107,11 @@ func (u *upstream) open(local relayConn, remote *upstreamConn) *openConn {
 	c.upstream = func() configentry.Service { return u.pairTo(last.Load().to.service).Destination }
 	u.countConnection(first.to.service)
 	if u.proxy.counter != nil || u.proxy.metrics.served.Load() {
-		c.countRequests(u.proxy.cfg.Now, opened, func(r result) { u.countCall(last.Load(), r) })
+		c.countRequests(u.proxy.cfg.Now, opened, func(r result) {
+			if !remote.counted.Load() {
+				u.countCall(last.Load(), r)
+			}
+		})
 		remote.meter = c.meter
 	}
 	return c
@@ -121,8 +126,8 @@ type connectMode struct {
 }
 
 // connect connects to the next instance in turn, and after a failure to the following instances, other zones and the
-// failover targets. No data of the local service is sent before connect returns.
-func (u *upstream) connect(ctx context.Context, mode connectMode) (*link, error) {
+// failover targets. No data of the local service is sent before connect returns. counted is as for watchClient.
+func (u *upstream) connect(ctx context.Context, mode connectMode, counted *atomic.Bool) (*link, error) {
 	number := u.sequence.Add(1)
 	failover := pickTarget(u.current.Load().targets, number)
 	d := &dialer{proxy: u.proxy, timeout: u.ConnectTimeout, handshake: u.handshake, failed: u.countFailedAttempt}
@@ -148,7 +153,9 @@ func (u *upstream) connect(ctx context.Context, mode connectMode) (*link, error)
 	if traffic.failed.Add(1); u.isHTTP.Load() {
 		traffic.requests.add(new(failedResult(callstats.CodeNoConnection)))
 	}
-	u.countFailure(service, connectCause(err))
+	if !counted.Swap(true) {
+		u.countFailure(service, connectCause(err))
+	}
 	if u.logLimit.allow(u.proxy.cfg.Now()) {
 		u.log.Error("failed to connect to any instance of the upstream", logging.Err, err)
 	}

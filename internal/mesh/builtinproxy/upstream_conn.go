@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/netread"
@@ -23,7 +24,8 @@ type upstreamConn struct {
 	moved   func(*link)      // is called for each link after the first
 	meter   *requestMeter    // may be nil
 	proxy   *Proxy
-	reading *link // used only by the reader
+	reading *link       // used only by the reader
+	counted atomic.Bool // the last call has been counted as a failure to connect
 
 	mu          sync.Mutex // guards the fields below, and those of link
 	changed     sync.Cond  // signals changes of link, resending, writeClosed and closed

@@ -132,6 +132,13 @@ func (e *evidence) mayAffectCallers() bool {
 	return slices.ContainsFunc(e.recent, func(p *callstats.Counts) bool { return p.Traffic.Requests == 0 && p.Traffic.Errors > 0 })
 }
 
+// callersSucceed reports whether all callers measure their requests, and none has errors.
+func (e *evidence) callersSucceed() bool {
+	return len(e.recent) > 0 && !e.mayAffectCallers() && !slices.ContainsFunc(e.recent, func(p *callstats.Counts) bool {
+		return p.Traffic.Health() != callstats.Healthy
+	})
+}
+
 // evidence returns the reports by called service.
 func (d *diagnosis) evidence() map[configentry.Service]*evidence {
 	all := map[configentry.Service]*evidence{}
@@ -192,7 +199,9 @@ func (d *diagnosis) stopping(s *sidecar) bool {
 	app, err := d.tx.Instance(nil, s.Scope, s.Node, cmp.Or(s.Proxy.DestinationServiceID, s.ID))
 	d.check(err)
 	checks, err := d.tx.InstanceChecks(nil, cmp.Or(app, s.Instance))
-	return d.check(err) && slices.ContainsFunc(checks, func(c *catalog.Check) bool { return strings.Contains(c.Output, catalog.StoppingSince) })
+	return d.check(err) && slices.ContainsFunc(checks, func(c *catalog.Check) bool {
+		return strings.Contains(c.Output, catalog.StoppingSince)
+	})
 }
 
 // failedAttempts returns the attempts of callers by instance of a service.

@@ -165,11 +165,16 @@ func (d *diagnosis) inboundFindings(to configentry.Service, e *evidence) (found 
 		app := address(p.LocalServiceAddress, p.LocalServicePort, p.LocalServiceSocketPath)
 		what := strings.NewReplacer("{app}", app, "{status}", status).Replace(c.what)
 		where, ids := d.describe(to, all.proxies())
-		found = append(found, callstats.Finding{
+		f := callstats.Finding{
 			Cause: c.cause, Instances: ids, Headline: fmt.Sprintf(c.headline, to), Remedy: c.remedy,
 			What:    fmt.Sprintf("Calls to %s fail: %s in %s. Failed calls: %s", to, what, where, all.figures(0)),
 			Warning: health == callstats.Degraded, Blocks: all.complete(d.countHealthy(to)),
-		})
+		}
+		retriable := c.cause == callstats.AppErrors || c.cause == callstats.AppRefused || c.cause == callstats.AppClosed
+		if retriable && !f.Blocks && e.callersSucceed() {
+			f.Warning, f.What = true, f.What+". No caller reports errors so far, so retries may have saved these calls"
+		}
+		found = append(found, f)
 	}
 	return found
 }

@@ -46,7 +46,8 @@ func (d *diagnosis) outboundFinding(source, to configentry.Service, e *evidence)
 	found := d.errorFinding(source, to, e)
 	for _, c := range trendCauses {
 		all := e.callers[source][c.cause]
-		if health := all.health(0); found == nil && health == callstats.Degraded || (found == nil || found.Warning) && health == callstats.Failing {
+		health := all.health(0)
+		if found == nil && health == callstats.Degraded || (found == nil || found.Warning) && health == callstats.Failing {
 			what := strings.ReplaceAll(c.what, "{usual}", fmt.Sprintf("%.0f ms", all[0].UsualMs))
 			return &callstats.Finding{
 				Cause: c.cause, Headline: fmt.Sprintf(c.headline, source, to), Remedy: c.remedy,
