@@ -234,6 +234,7 @@ func (c *client) tasks() []task {
 		{"servers", func(ctx context.Context) error { return c.gossip.FindServers(ctx, c.cfg.RetryJoin) }},
 		{"tokens", c.resolver.Run},
 		{"mesh roots", c.roots.Run},
+		{"acknowledge roots", func(ctx context.Context) error { return c.roots.Acknowledge(ctx, c.auto, c.gossip.AckRoots) }},
 		{"leafs", c.mesh.leafs.Run},
 		{"reads", c.reads.Run},
 	}

@@ -15,24 +15,11 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/api/v1/trafficapi"
 	"github.com/lictor/lictor/internal/cluster/forward"
-	"github.com/lictor/lictor/internal/cluster/leader"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/ca"
 )
-
-// meshCA returns the initial configuration of the mesh CA, or nil.
-func (s *server) meshCA() *leader.MeshCA {
-	if !s.cfg.MeshEnabled() {
-		return nil
-	}
-	initial := s.cfg.MeshCA
-	if initial.Provider == "" {
-		initial.Config = ca.DefaultConfig()
-	}
-	return &leader.MeshCA{Providers: ca.BuiltInProviders(), Initial: initial}
-}
 
 // serverMesh implements the service mesh on a server, which signs certificates and also serves its own proxies.
 type serverMesh struct {
@@ -49,7 +36,7 @@ func (s *server) openMesh(backend *operation.Backend, intentions *configapi.Inte
 	off := !s.cfg.MeshEnabled()
 	s.roots = &caapi.CARoots{Backend: backend, Datacenter: s.cfg.Datacenter, Off: off}
 	s.mesh = &serverMesh{
-		signs:      &caapi.Leafs{Backend: backend, Providers: ca.BuiltInProviders(), Datacenter: s.cfg.Datacenter, Off: off},
+		signs:      &caapi.Leafs{Backend: backend, Signers: s.signers, Datacenter: s.cfg.Datacenter, Off: off},
 		authorizes: &configapi.ConnectAuthorizes{Intentions: intentions, Off: off, PeeringOff: !s.cfg.PeeringEnabled},
 		calls:      s.knownCalls(),
 	}

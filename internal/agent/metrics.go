@@ -268,7 +268,7 @@ func (s *server) observeState() {
 		if block, _ := pem.Decode([]byte(root.RootCert)); block != nil {
 			if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
 				s.expiry("mesh.active-root-ca.expiry", cert.NotAfter)
-				s.expiry("mesh.active-signing-ca.expiry", cert.NotAfter)
+				s.observeSigning(root)
 			}
 		}
 	}

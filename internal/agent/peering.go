@@ -8,9 +8,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lictor/lictor/internal/cluster/meshca"
 	"github.com/lictor/lictor/internal/cluster/peerstream"
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/peering"
 )
@@ -26,6 +28,7 @@ func (s *server) openPeerings() *peerstream.Streams {
 func (s *server) newStreams() *peerstream.Streams {
 	return &peerstream.Streams{
 		Store: s.store, Raft: s.raft, Datacenter: s.cfg.Datacenter, ServerIDs: s.serverIDs, Log: logging.Named(s.log, "peering"),
+		Unsynced: func(ctx context.Context) ([]proxycfg.SyncStatus, error) { return s.mesh.proxies.AllUnsynced(ctx) },
 	}
 }
 
@@ -50,6 +53,7 @@ func (p peeringsOff) Run(ctx context.Context) { p.streams.RunOff(ctx) }
 // needs no configured certificate. It is made and renewed when a connection needs it.
 type peeringCertificate struct {
 	store      *state.Store
+	signers    *meshca.Signers
 	datacenter string
 
 	mu      sync.Mutex
@@ -87,11 +91,7 @@ func (c *peeringCertificate) config(hello *tls.ClientHelloInfo) (*tls.Config, er
 	if c.current != nil && c.root == root.ID && now.Before(c.renewAt) {
 		return c.current, nil
 	}
-	settings, err := tx.CAConfig(nil)
-	if err != nil {
-		return nil, err
-	}
-	provider, err := ca.BuiltInProviders().Of(root)
+	signer, _, err := c.signers.Signer(tx)
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +99,7 @@ func (c *peeringCertificate) config(hello *tls.ClientHelloInfo) (*tls.Config, er
 	if err != nil {
 		return nil, err
 	}
-	leaf, err := ca.Signer{Provider: provider, Root: root, TTL: settings.LeafCertTTL}.SignServer(hello.Context(), csr, name, now)
+	leaf, err := signer.SignServer(hello.Context(), csr, name, now)
 	if err != nil {
 		return nil, err
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/lictor/lictor/internal/cluster/forward"
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/cluster/leader"
+	"github.com/lictor/lictor/internal/cluster/meshca"
 	"github.com/lictor/lictor/internal/cluster/peerstream"
 	"github.com/lictor/lictor/internal/cluster/raftnode"
 	"github.com/lictor/lictor/internal/cluster/serverport"
@@ -45,6 +46,8 @@ type server struct {
 	problems       *attentionapi.Watcher
 	methods        *loginapi.AuthMethods
 	roots          *caapi.CARoots
+	signers        *meshca.Signers
+	rotations      *meshca.Rotations
 	mesh           *serverMesh
 	statsCollector *autopilot.StatsCollector
 	autopilot      *leader.Autopilot
@@ -150,7 +153,7 @@ func (s *server) open() error {
 	}
 	api, calls := s.assemble()
 	if s.peerings != nil {
-		s.peeringCert = &peeringCertificate{store: s.store, datacenter: s.cfg.Datacenter}
+		s.peeringCert = &peeringCertificate{store: s.store, signers: s.signers, datacenter: s.cfg.Datacenter}
 		calls = append(calls, grpcserver.PeeringMethod(s.peerings))
 	}
 	calls = append(calls, grpcserver.ProxyMethod(), grpcserver.NamesMethod(), grpcserver.ReportMethod())
@@ -196,6 +199,7 @@ func (s *server) tasks() []task {
 		{"begin", s.begin},
 		{"changes", s.changes.Run},
 		{"mesh roots", s.trustMesh},
+		{"intermediates", s.signers.Run},
 		{"leafs", s.mesh.run},
 		{"traffic", s.recordTraffic},
 		{"observed calls", s.observeCalls},

@@ -43,7 +43,6 @@ import (
 	"github.com/lictor/lictor/internal/lib/textfile"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/authmethod"
-	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/kv"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -122,7 +121,7 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 		Node:              s.cfg.NodeName,
 		ACLs:              s.cfg.ACL.Enabled,
 		InitialManagement: s.cfg.ACL.Tokens.InitialManagement,
-		MeshCA:            s.meshCA(),
+		MeshCA:            s.openMeshCA(),
 		Entries:           leader.NewEntries(s.cfg.BootstrapEntries),
 		Autopilot:         s.autopilot,
 		Renewals:          &kv.Renewals{},
@@ -191,7 +190,7 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 		},
 		CA: caapi.API{
 			CARoots:      s.roots,
-			CAConfigs:    &caapi.CAConfigs{Backend: backend, Providers: ca.BuiltInProviders(), Off: !s.cfg.MeshEnabled()},
+			CAConfigs:    &caapi.CAConfigs{Backend: backend, Rotations: s.rotations, Off: !s.cfg.MeshEnabled()},
 			Agent:        s.mesh,
 			AutoEncrypts: s.autoEncrypts(backend),
 			Leafs:        s.mesh.signs,
@@ -276,7 +275,7 @@ func (s *server) servers() []autopilot.Member { return leader.ServerMembers(s.go
 func (s *server) autoEncrypts(backend *operation.Backend) *caapi.AutoEncrypts {
 	return &caapi.AutoEncrypts{
 		Backend: backend, Allowed: s.cfg.AutoEncrypt.AllowTLS, Datacenter: s.cfg.Datacenter, Domain: s.cfg.Domain,
-		Providers: ca.BuiltInProviders(),
+		Signers: s.signers,
 		TLS: func() (roots []string, verifyServerHostname bool) {
 			cfg := s.current.Load()
 			rpc, err := rpcTLS(*cfg)

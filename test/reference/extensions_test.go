@@ -7,12 +7,14 @@ import (
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/api/v1/aclapi"
 	"github.com/lictor/lictor/internal/api/v1/attentionapi"
+	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/api/v1/catalogapi"
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/api/v1/historyapi"
 	"github.com/lictor/lictor/internal/api/v1/loginapi"
 	"github.com/lictor/lictor/internal/api/v1/proxyapi"
 	"github.com/lictor/lictor/internal/api/v1/trafficapi"
+	"github.com/lictor/lictor/internal/cluster/meshca"
 	"github.com/lictor/lictor/internal/cluster/statecheck"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/intention"
@@ -197,6 +199,15 @@ var extensions = []extension{
 	{
 		methods: "PUT", path: "/v1/agent/connect/proxy/ack", summary: "Acknowledge a proxy configuration",
 		description: "The built-in proxy reports which configuration of its stream it has applied.", request: proxycfg.Ack{}, response: true,
+	},
+	{
+		methods: "GET", path: "/v1/connect/ca/rotation", summary: "Read the progress of a CA rotation",
+		description: "Returns the phase, what is behind, and how long the servers can sign without the provider.", response: meshca.Status{},
+	},
+	{
+		methods: "PUT", path: "/v1/connect/ca/rotation", summary: "Cancel or continue a CA rotation",
+		description: "Also ends the trust in earlier roots. Responds 409 if the phase does not allow the action.",
+		request:     caapi.RotationChange{}, response: true,
 	},
 	{
 		methods: "GET", path: "/v1/connect/revocations", summary: "List revocations",

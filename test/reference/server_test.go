@@ -165,6 +165,9 @@ func (c *conformance) readMesh() {
 		c.check("PUT", "/v1/connect/revocations/"+target, object{"Force": true, "Now": true})
 	}
 	c.check("GET", "/v1/connect/revocations", nil)
+	c.send("PUT", "/v1/connect/ca/configuration", object{"Provider": "consul", "EndTrust": true})
+	c.check("GET", "/v1/connect/ca/rotation", nil)
+	c.check("PUT", "/v1/connect/ca/rotation", object{"Action": "cancel"})
 	intentions := object{"Kind": "service-intentions", "Name": "api"}
 	c.check("PUT", "/v1/agent/connect/proxy/ack", object{"Stream": "a", "Service": "web", "ConfigIndex": 1})
 	c.check("PUT", "/v1/config-txn?dry-run=true&authorize=true&steps=true", []object{{"Verb": "delete", "Entry": intentions}})

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lictor/lictor/internal/auth/caprovider"
 	"github.com/lictor/lictor/internal/model/ca"
 )
 
@@ -185,6 +186,11 @@ func derive(c *Config, all values, host Host) (err error) {
 	if unset("connect.ca_config") {
 		if c.MeshCA, err = ca.ParseSettings(c.MeshCA.Provider, nil); err != nil {
 			return err
+		}
+	}
+	if c.MeshCA.IsExternal() {
+		if _, err := caprovider.Open(c.MeshCA.Provider, c.MeshCA.External); err != nil {
+			return fmt.Errorf("connect.ca_config: %w", err)
 		}
 	}
 	c.TLS.GRPC.VerifyOutgoing = false // nothing calls out on gRPC

@@ -80,7 +80,7 @@ var agentFields = []field{
 	{key: "peering.enabled", kind: boolean, def: "true", into: func(c *conf) any { return &c.PeeringEnabled },
 		note: "Enable cluster peering, see [peering.md](../mesh/peering.md). With false, stored peerings are kept but not used."},
 	{key: "connect.ca_provider", def: "consul", into: func(c *conf) any { return &c.MeshCA.Provider },
-		note: "Provider of the mesh CA; `consul` is the built-in one. Applies only to a new cluster; " +
+		note: "Provider of the mesh CA: `consul` (built in), `aws-kms`, `aws-pca` or `vault`. Applies only to a new cluster; " +
 			"change it later with `consul connect ca set-config`."},
 	{key: "connect.ca_config", kind: opaque, into: func(c *conf) any { return &c.MeshCA },
 		note: "Initial configuration of the mesh CA provider, such as leaf_cert_ttl and private_key_type, " +

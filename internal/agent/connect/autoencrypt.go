@@ -198,7 +198,7 @@ func (a *AutoEncrypt) attempt(ctx context.Context) bool {
 func (a *AutoEncrypt) sign(ctx context.Context, addr string, csr []byte, key logging.Secret) error {
 	ctx, cancel := context.WithTimeout(ctx, signTimeout)
 	defer cancel()
-	header := http.Header{}
+	header := http.Header{caapi.ChainHeader: {"true"}}
 	if token := a.Token(); token != "" {
 		header.Set("X-Consul-Token", token.Reveal())
 	}
@@ -251,12 +251,13 @@ func (a *AutoEncrypt) verify(got Certificates, trustDomain string) (*x509.Certif
 	if leaf.URIs[0].String() != want.URI().String() {
 		return nil, fmt.Errorf("the certificate was issued for %s instead of %s", leaf.URIs[0], want.URI())
 	}
-	roots := x509.NewCertPool()
+	roots, intermediates := x509.NewCertPool(), x509.NewCertPool()
+	intermediates.AppendCertsFromPEM(got.Pair.Cert)
 	for _, root := range got.MeshRoots {
 		roots.AppendCertsFromPEM(root)
 	}
 	_, err = leaf.Verify(x509.VerifyOptions{
-		Roots: roots, CurrentTime: leaf.NotBefore, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+		Roots: roots, Intermediates: intermediates, CurrentTime: leaf.NotBefore, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	})
 	return leaf, err
 }

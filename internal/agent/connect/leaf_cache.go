@@ -230,7 +230,7 @@ func (l *Leafs) sign(ctx context.Context, id leafKey, token logging.Secret) (*ca
 	return &caapi.Leaf{
 		SerialNumber: answer.SerialNumber, CertPEM: answer.CertPEM, PrivateKeyPEM: key,
 		Service: answer.Service, ServiceURI: answer.ServiceURI,
-		ValidAfter: answer.ValidAfter, ValidBefore: answer.ValidBefore,
+		ValidAfter: answer.ValidAfter, ValidBefore: answer.ValidBefore, RootID: answer.RootID,
 	}, answer, nil
 }
 

@@ -85,7 +85,8 @@ type proxyWatch struct {
 	service    string             // service of the watched leaf; "" before the registration
 	stopLeaf   context.CancelFunc // stops watching the leaf; nil at first
 	leaf       proxycfg.Leaf
-	generation uint64             // of leaf
+	generation uint64 // of leaf
+	leafRootID string
 	leafError  error              // reason for the missing leaf
 	linked     linkedLeafs        // for the services behind a terminating gateway
 	snapshot   *proxycfg.Snapshot // latest snapshot from servers; nil at first
@@ -117,7 +118,7 @@ func (f *proxyWatch) watchLeaf(ctx context.Context, service string) {
 			f.mu.Lock()
 			defer f.mu.Unlock()
 			if ctx.Err() == nil {
-				f.leaf = proxycfg.Leaf{Chain: l.CertPEM, Key: l.PrivateKeyPEM}
+				f.leaf, f.leafRootID = proxycfg.Leaf{Chain: l.CertPEM, Key: l.PrivateKeyPEM}, l.RootID
 				f.generation = ca.ParseMark(l.SerialNumber).Generation
 				f.send()
 			}
@@ -147,6 +148,9 @@ func (f *proxyWatch) send() {
 		now.ConfigIndex = 0 // not to be acknowledged until the gateway can serve all of them
 	}
 	f.awaitRenewal(&now)
+	if f.needsOldRoot() {
+		now.ConfigIndex, now.Common = 0, nil // an acknowledgement would let a rotation remove that root
+	}
 	f.started = true
 	f.onSnapshot(f.memory.Apply(&now))
 	if at := f.memory.NextExpiry(); !at.IsZero() {

@@ -16,6 +16,7 @@ type linkedLeafs map[configentry.Service]*linkedLeaf
 
 type linkedLeaf struct {
 	proxycfg.Leaf
+	rootID     string
 	generation uint64
 	denied     bool
 	stop       context.CancelFunc
@@ -50,7 +51,7 @@ func (f *proxyWatch) watchLinkedLeaf(ctx context.Context, s configentry.Service)
 		err := f.Leafs.Follow(ctx, caapi.LeafRead{Token: f.proxy.Token, Service: s.Name, Scope: s.Scope, Watched: true}, func(leaf caapi.Leaf) {
 			f.mu.Lock()
 			defer f.mu.Unlock()
-			l.Leaf = proxycfg.Leaf{Chain: leaf.CertPEM, Key: leaf.PrivateKeyPEM}
+			l.Leaf, l.rootID = proxycfg.Leaf{Chain: leaf.CertPEM, Key: leaf.PrivateKeyPEM}, leaf.RootID
 			l.generation = ca.ParseMark(leaf.SerialNumber).Generation
 			if ctx.Err() == nil {
 				f.send()

@@ -11,6 +11,7 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/cluster/fsm"
+	"github.com/lictor/lictor/internal/cluster/meshca"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -29,7 +30,7 @@ func (w *World) MeshRoot() ca.Root {
 
 func (w *World) AutoEncrypts() *caapi.AutoEncrypts {
 	return &caapi.AutoEncrypts{
-		Backend: w.Backend, Allowed: true, Datacenter: "dc1", Domain: "consul", Providers: ca.BuiltInProviders(),
+		Backend: w.Backend, Allowed: true, Datacenter: "dc1", Domain: "consul", Signers: &meshca.Signers{},
 		TLS: func() ([]string, bool) { return []string{"the configured CA"}, true },
 	}
 }
@@ -44,7 +45,7 @@ func (w *World) SignRequest(node string) caapi.SignRequest {
 }
 
 func (w *World) CaConfigs() *caapi.CAConfigs {
-	return &caapi.CAConfigs{Backend: w.Backend, Providers: ca.BuiltInProviders()}
+	return &caapi.CAConfigs{Backend: w.Backend, Rotations: &meshca.Rotations{}}
 }
 
 // RotateCA activates another root with an operator's key.
@@ -64,7 +65,7 @@ func (w *World) Roots() caapi.CARootList {
 }
 
 func (w *World) Leafs() *caapi.Leafs {
-	return &caapi.Leafs{Backend: w.Backend, Providers: ca.BuiltInProviders(), Datacenter: "dc1"}
+	return &caapi.Leafs{Backend: w.Backend, Signers: &meshca.Signers{}, Datacenter: "dc1"}
 }
 
 func (w *World) Connections() *configapi.ConnectAuthorizes {

@@ -77,9 +77,8 @@ func (e *Proxies) Streams(ctx context.Context) ([]proxycfg.SyncStatus, error) {
 	return all, nil
 }
 
-// Unsynced returns the proxies of all partitions that are not known to have their current configuration. Those whose service
-// the caller may not read have no names.
-func (e *Proxies) Unsynced(ctx context.Context, caller acl.Caller) ([]proxycfg.SyncStatus, error) {
+// AllUnsynced returns the proxies of all partitions that are not known to have their current configuration.
+func (e *Proxies) AllUnsynced(ctx context.Context) ([]proxycfg.SyncStatus, error) {
 	streams, err := e.Streams(ctx)
 	if err != nil {
 		return nil, err
@@ -91,7 +90,12 @@ func (e *Proxies) Unsynced(ctx context.Context, caller acl.Caller) ([]proxycfg.S
 			missing = proxycfg.Unknown
 		}
 	}
-	all, err := unsynced(e.Store.Read(), streams, missing)
+	return unsynced(e.Store.Read(), streams, missing)
+}
+
+// Unsynced is AllUnsynced for a caller. Proxies whose service it may not read have no names.
+func (e *Proxies) Unsynced(ctx context.Context, caller acl.Caller) ([]proxycfg.SyncStatus, error) {
+	all, err := e.AllUnsynced(ctx)
 	for i, s := range all {
 		switch {
 		case !caller.Allowed(s.Scope, acl.ServiceRead, s.Service):

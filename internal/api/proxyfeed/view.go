@@ -117,7 +117,7 @@ func (v *View) snapshot(registered *catalog.Service) (*proxycfg.Snapshot, error)
 
 // setConfigIndex keeps the index of the last snapshot if it can: a config entry must not wake the proxies that it does not affect.
 func (v *View) setConfigIndex(s *proxycfg.Snapshot) {
-	index := v.tx.LastIndex(state.TableConfigEntries, state.TableRevocations)
+	index := v.tx.LastIndex(state.TableConfigEntries, state.TableRevocations, state.TableCARoots, state.TablePeerings)
 	if v.last != nil {
 		if s.ConfigIndex = v.last.ConfigIndex; s.ConfigIndex == index || s.SameSettings(v.last) {
 			return

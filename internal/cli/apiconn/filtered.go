@@ -24,7 +24,8 @@ type filterNotes struct {
 func (f *filterNotes) RoundTrip(req *http.Request) (*http.Response, error) {
 	res, err := f.RoundTripper.RoundTrip(req)
 	warns := strings.HasPrefix(req.URL.Path, "/v1/acl/auth-method") || strings.HasPrefix(req.URL.Path, "/v1/connect/intentions") ||
-		strings.HasPrefix(req.URL.Path, "/v1/acl/policy")
+		strings.HasPrefix(req.URL.Path, "/v1/acl/policy") ||
+		req.URL.Path == "/v1/connect/ca/configuration"
 	if err == nil && warns { // the published client returns no headers
 		PrintWarnings(f.env, res.Header)
 	}

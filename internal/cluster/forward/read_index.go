@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -112,7 +113,24 @@ func (f *Forwarder) get(ctx context.Context, addr string, u *url.URL, v any) err
 }
 
 func (f *Forwarder) getWith(ctx context.Context, addr string, u *url.URL, header http.Header, v any, limit int64) error {
-	res, err := f.Client.Do(ctx, addr, &http.Request{Method: http.MethodGet, URL: u, Header: header})
+	return f.request(ctx, addr, &http.Request{Method: http.MethodGet, URL: u, Header: header}, v, limit)
+}
+
+// Call sends a request to the server at addr, and decodes the response into out. It is a GET if in is nil, otherwise a POST.
+func (f *Forwarder) Call(ctx context.Context, addr, path string, in, out any) error {
+	req := &http.Request{Method: http.MethodGet, URL: &url.URL{Path: path}, Header: http.Header{}}
+	if in != nil {
+		body, err := json.Marshal(in)
+		if err != nil {
+			return err
+		}
+		req.Method, req.Body, req.ContentLength = http.MethodPost, io.NopCloser(bytes.NewReader(body)), int64(len(body))
+	}
+	return f.request(ctx, addr, req, out, maxListResponse)
+}
+
+func (f *Forwarder) request(ctx context.Context, addr string, req *http.Request, v any, limit int64) error {
+	res, err := f.Client.Do(ctx, addr, req)
 	if err != nil {
 		return err
 	}

@@ -13,21 +13,32 @@ import (
 
 // MeshCA is the configuration for the first root of the mesh CA.
 type MeshCA struct {
-	Providers ca.Providers
-	Initial   ca.Settings // used until an operator changes the configuration
+	Initial ca.Settings // used until an operator changes the configuration
+	// Rotate creates the first root of an external provider and advances staged rotations, until its context is done. It may be nil.
+	Rotate func(context.Context)
 }
 
 // pruneWait is the maximum time between checks for old roots. Timers do not follow changes of the clock.
 const pruneWait = time.Hour
 
+// providerWait is how long a new cluster waits for the root of an external provider before it becomes ready without.
+const providerWait = 2 * time.Second
+
 // initCA creates the first root of the mesh CA with its key and the cluster's UUID, unless a root exists.
 func (l *Leader) initCA(ctx context.Context) error {
-	active, err := l.Store.Read().ActiveCARoot(nil)
+	created := memdb.NewWatchSet()
+	active, err := l.Store.Read().ActiveCARoot(created)
 	if err != nil || active != nil {
 		return err
 	}
 	s := l.MeshCA.Initial
-	root, err := l.MeshCA.Providers[s.Provider].NewRoot(ctx, ca.RootSpec{Settings: s, Now: l.now().UTC()})
+	if s.IsExternal() { // Rotate creates it, and the other tasks must not depend on the provider
+		limited, cancel := context.WithTimeout(ctx, providerWait)
+		defer cancel()
+		_ = created.WatchCtx(limited) // the error is that of limited
+		return nil
+	}
+	root, err := ca.BuiltIn{}.NewRoot(ctx, ca.RootSpec{Settings: s, Now: l.now().UTC()})
 	if err != nil {
 		return err
 	}
@@ -59,14 +70,14 @@ func (l *Leader) pruneCA(ctx context.Context) {
 // pruneRoots removes expired inactive roots, and returns the time until the next one expires. changed collects the
 // watch channels of the roots.
 func (l *Leader) pruneRoots(ctx context.Context, changed memdb.WatchSet) (wait time.Duration, err error) {
-	roots, err := l.Store.Read().CARoots(changed)
+	stored, err := l.Store.Read().CAState(changed)
 	if err != nil {
 		return pruneWait, err
 	}
 	now, wait := l.now(), pruneWait
 	var cmd fsm.CARootsPrune
-	for _, r := range roots {
-		if r.Active {
+	for _, r := range stored.Roots {
+		if r.Active || stored.Rotation != nil && r.ID == stored.Rotation.RootID {
 			continue
 		}
 		if left := r.PrunedAt().Sub(now); left > 0 {

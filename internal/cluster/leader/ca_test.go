@@ -21,7 +21,7 @@ func (s *server) roots() []*ca.Root {
 }
 
 func builtIn() *MeshCA {
-	return &MeshCA{Providers: ca.BuiltInProviders(), Initial: ca.Settings{Config: ca.DefaultConfig()}}
+	return &MeshCA{Initial: ca.Settings{Config: ca.DefaultConfig()}}
 }
 
 func TestInitCA_OneRoot(t *testing.T) {

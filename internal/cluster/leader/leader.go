@@ -127,6 +127,9 @@ func (l *Leader) lead(ctx context.Context) {
 		l.retry(ctx, "failed to initialize ACLs", l.initACLs)
 	}
 	if l.MeshCA != nil {
+		if l.MeshCA.Rotate != nil {
+			tasks.Go(func() { l.MeshCA.Rotate(ctx) })
+		}
 		l.retry(ctx, "failed to initialize the mesh CA", l.initCA)
 	}
 	if l.Entries != nil {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"reflect"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/lictor/lictor/internal/cluster/state"
@@ -32,6 +33,7 @@ type exchange struct {
 	peering *peering.Peering // at the start
 	stream  Stream
 	theirs  chan *Imported // receives what the peer has imported
+	acks    chan *RootsAck // to be sent
 
 	catalog      *importedCatalog
 	subscription *subscription
@@ -46,7 +48,16 @@ func (x *exchange) run(ctx context.Context) error {
 	x.subscription = x.changes.subscribe(x.peering.Partition)
 	defer x.changes.unsubscribe(x.subscription)
 	ctx, cancel := context.WithCancelCause(ctx)
+	var acknowledging sync.WaitGroup
+	defer acknowledging.Wait()
 	defer cancel(nil)
+	if x.Unsynced != nil {
+		acknowledging.Go(func() {
+			if err := x.ackRoots(ctx); err != nil {
+				cancel(err)
+			}
+		})
+	}
 	received := make(chan error, 1)
 	go func() {
 		err := x.receive(ctx)
@@ -151,6 +162,8 @@ func (x *exchange) handle(ctx context.Context, in *importer, m *Message) error {
 		})
 	case m.Service != nil:
 		return x.catalog.add(ctx, in, m.Service)
+	case m.RootsAck != nil:
+		x.rootsAck.Store(m.RootsAck)
 	case m.Resend != nil:
 		x.changes.resend(x.subscription, m.Resend)
 	}
@@ -204,6 +217,10 @@ func (x *exchange) send(ctx context.Context) error {
 				if err := x.sendMessage(&Message{Resend: keys}); err != nil {
 					return err
 				}
+			}
+		case ack := <-x.acks:
+			if err := x.sendMessage(&Message{RootsAck: ack}); err != nil {
+				return err
 			}
 		case <-heartbeat.C:
 			if !x.catalog.differences && storesDifferences(x.Store.Read()) {

@@ -39,6 +39,7 @@ type link struct {
 	dialers dialers
 
 	withheld atomic.Pointer[peering.Remote] // the peer's description, if it was stored without its identity
+	rootsAck atomic.Pointer[RootsAck]       // the last from the peer
 
 	rejected map[string]string // why services of the last stream are not imported, by importKey; guarded by mu
 
@@ -189,7 +190,7 @@ func (l *link) exchange(ctx context.Context, p *peering.Peering, s *session) err
 		return err
 	}
 	l.log.Info("connected to the other cluster")
-	x := &exchange{link: l, peering: p, stream: s.stream, theirs: make(chan *Imported, 1)}
+	x := &exchange{link: l, peering: p, stream: s.stream, theirs: make(chan *Imported, 1), acks: make(chan *RootsAck)}
 	err := x.run(ctx)
 	l.log.Info("the connection to the other cluster has ended", "reason", err)
 	l.mu.Lock()

@@ -17,6 +17,7 @@ type Message struct {
 	Service  *Service        `json:",omitempty"` // replaces an exported service
 	Resend   []string        `json:",omitempty"` // asks for whole services, by their keys in Imported
 	Deleted  bool            `json:",omitempty"` // the sender has deleted the peering
+	RootsAck *RootsAck       `json:",omitempty"` // replaces the last one
 }
 
 // Hello opens a stream. Only the dialer sends more than the version.

@@ -15,6 +15,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/peering"
 	"github.com/lictor/lictor/internal/model/reason"
 )
@@ -31,6 +32,8 @@ type Streams struct {
 	Log        *slog.Logger
 	Datacenter string
 	ServerIDs  func() []string // the sorted raft IDs of this cluster's servers, which a restored snapshot does not change
+	// Unsynced returns the proxies that may lack their configuration. With nil the roots of peers are not acknowledged.
+	Unsynced func(context.Context) ([]proxycfg.SyncStatus, error)
 
 	Heartbeat    time.Duration // 0 is peering.Heartbeat
 	FailingAfter time.Duration // 0 is peering.FailingAfter

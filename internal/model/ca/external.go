@@ -28,8 +28,12 @@ type External interface {
 	Root(ctx context.Context, spec RootSpec) (cert *x509.Certificate, state map[string]string, err error)
 	// SignIntermediate returns the intermediate of a server in PEM, followed by any certificates between it and the root.
 	SignIntermediate(ctx context.Context, req IntermediateRequest) (chain string, err error)
+	// Check returns an error if the provider of root cannot be used now. It changes nothing and is not billed as a certificate.
+	Check(ctx context.Context, root *Root) error
 	// PublicSettings returns the settings that the provider was opened with, without secrets.
 	PublicSettings() map[string]any
+	// Warnings returns what Root and SignIntermediate have found that an operator should know.
+	Warnings() []string
 }
 
 // Maintainer is an External whose credentials expire unless they are renewed.

@@ -1,6 +1,7 @@
 package ca
 
 import (
+	"cmp"
 	"context"
 	"crypto"
 	"crypto/ecdsa"
@@ -22,28 +23,8 @@ import (
 
 // Provider signs with the key of a root in the replicated state.
 type Provider interface {
-	// NewRoot creates a root, or imports the one in spec. Invalid settings result in errs.Invalid.
-	NewRoot(ctx context.Context, spec RootSpec) (Root, error)
 	// Sign signs a certificate for pub with the key of a root from NewRoot. It returns DER.
 	Sign(ctx context.Context, root *Root, template *x509.Certificate, pub crypto.PublicKey) ([]byte, error)
-}
-
-// Providers are the available providers by their name in a Config.
-type Providers map[string]Provider
-
-// BuiltInProviders returns the providers without external dependencies.
-func BuiltInProviders() Providers { return Providers{ConsulProvider: BuiltIn{}} }
-
-// Of returns the provider for a root's key.
-func (p Providers) Of(r *Root) (Provider, error) {
-	name := r.Provider
-	if name == "" {
-		name = ConsulProvider
-	}
-	if by := p[name]; by != nil {
-		return by, nil
-	}
-	return nil, errs.Errorf(errs.Unavailable, "unknown CA provider %q", name)
 }
 
 // RootSpec describes a new root.
@@ -57,7 +38,7 @@ type RootSpec struct {
 // BuiltIn is the provider with keys in the replicated state.
 type BuiltIn struct{}
 
-// NewRoot implements Provider.
+// NewRoot creates a root, or imports the one in spec. Invalid settings result in errs.Invalid.
 func (BuiltIn) NewRoot(_ context.Context, spec RootSpec) (Root, error) {
 	key, err := spec.key()
 	if err != nil {
@@ -223,7 +204,7 @@ func (s *Settings) Replaces(active *Root) (bool, error) {
 	if s.ClusterID != "" && s.ClusterID != id {
 		return false, invalidConfig("the cluster ID cannot be changed: the trust domain is %s", active.TrustDomain)
 	}
-	if active.Provider != "" && active.Provider != s.Provider {
+	if cmp.Or(active.Provider, ConsulProvider) != s.Provider {
 		return true, nil
 	}
 	if s.RootCert != "" {

@@ -232,9 +232,6 @@ func TestSettings_Replaces(t *testing.T) {
 	if got, err := s.Replaces(&foreign); err != nil || !got {
 		t.Errorf("another provider: %v, %v", got, err)
 	}
-	if _, err := BuiltInProviders().Of(&foreign); errs.KindOf(err) != errs.Unavailable {
-		t.Errorf("a provider that this server does not have: %v", err)
-	}
 	s.ClusterID = "ffffffff-0000-4000-8000-000000000001"
 	if _, err := s.Replaces(r); errs.KindOf(err) != errs.Invalid {
 		t.Errorf("another cluster: %v", err)
@@ -259,10 +256,6 @@ func TestRoot_StoredByEarlierVersion(t *testing.T) {
 	old := logging.Secret(pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: der}))
 	r := newRoot(t, settings(t, map[string]any{"PrivateKey": old.Reveal()}))
 	r.PrivateKey, r.Provider, r.LeafTTL = old, "", 0
-	by, err := BuiltInProviders().Of(r)
-	if err != nil || by != Provider(BuiltIn{}) {
-		t.Errorf("got %v, %v", by, err)
-	}
 	if err := trusted(t, webLeaf(t, r, meshNow), meshNow, r); err != nil {
 		t.Error(err)
 	}

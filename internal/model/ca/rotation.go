@@ -53,6 +53,14 @@ func (s *State) Pending() *Root {
 	return s.find(func(r Root) bool { return s.Phase() == Publishing && r.ID == s.Rotation.RootID })
 }
 
+// ConfigOf returns the configuration of the active or the pending root.
+func (s *State) ConfigOf(r *Root) *Config {
+	if r.Active && s.Phase() == Publishing {
+		return s.Rotation.Previous
+	}
+	return &s.Config
+}
+
 func (s *State) find(match func(Root) bool) *Root {
 	if i := slices.IndexFunc(s.Roots, match); i >= 0 {
 		return &s.Roots[i]

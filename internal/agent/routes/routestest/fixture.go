@@ -18,6 +18,7 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/cluster/fsm"
+	"github.com/lictor/lictor/internal/cluster/meshca"
 	"github.com/lictor/lictor/internal/cluster/serverport"
 	"github.com/lictor/lictor/internal/model/ca"
 )
@@ -122,7 +123,7 @@ func NewPort(t *testing.T, change ...func(*Served)) (*World, *fakeRaft, http.Han
 	w.API.Cluster.Raft, w.API.Cluster.Resolver = raft, resolver
 	w.API.Cluster.Changes = &operation.Changes{CatchUp: func(context.Context) error { return nil }}
 	w.API.CA.AutoEncrypts = &caapi.AutoEncrypts{Backend: b, Datacenter: "dc1", Domain: "consul"}
-	w.API.CA.Leafs = &caapi.Leafs{Backend: b, Providers: ca.BuiltInProviders(), Datacenter: "dc1"}
+	w.API.CA.Leafs = &caapi.Leafs{Backend: b, Signers: &meshca.Signers{}, Datacenter: "dc1"}
 	w.API.Mesh.Authorizes = &configapi.ConnectAuthorizes{Intentions: &configapi.Intentions{Backend: b}}
 	return w, raft, w.API.PeerHandler()
 }

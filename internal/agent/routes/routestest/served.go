@@ -37,6 +37,7 @@ import (
 	"github.com/lictor/lictor/internal/cluster/autopilot"
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/cluster/gossip"
+	"github.com/lictor/lictor/internal/cluster/meshca"
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/cluster/statecheck"
 	"github.com/lictor/lictor/internal/lib/errs"
@@ -44,7 +45,6 @@ import (
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/authmethod"
-	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/kv"
 	"github.com/lictor/lictor/internal/model/observed"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -209,7 +209,7 @@ func NewEmptyWorld(t testing.TB, change ...func(*Served)) *World {
 			Mesh: configapi.API{Entries: &configapi.ConfigEntries{Backend: b}, Intentions: intentions, Agent: mesh,
 				Observed: func(ctx context.Context) (*observed.List, error) { return w.API.Traffic.Observer.Record(ctx) }},
 			CA: caapi.API{
-				CARoots: &caapi.CARoots{Backend: b}, CAConfigs: &caapi.CAConfigs{Backend: b, Providers: ca.BuiltInProviders()}, Agent: mesh,
+				CARoots: &caapi.CARoots{Backend: b}, CAConfigs: &caapi.CAConfigs{Backend: b, Rotations: &meshca.Rotations{}}, Agent: mesh,
 			},
 			Proxies: proxyapi.API{Agent: mesh},
 			Traffic: trafficapi.API{

@@ -11,6 +11,7 @@ import (
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/cluster/autopilot"
+	"github.com/lictor/lictor/internal/cluster/meshca"
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/cluster/statecheck"
 	"github.com/lictor/lictor/internal/mesh/callstats"
@@ -158,6 +159,7 @@ type API struct {
 	PeeringOff    bool                                   // stored peerings have no effect
 
 	Streams func(context.Context) (all []proxycfg.SyncStatus, complete bool) // of proxies, at all servers
+	MeshCA  func() *meshca.Status                                            // see meshca.Rotations.Last; may be nil
 
 	Imports *ImportReports
 	History *History

@@ -14,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -53,6 +54,9 @@ func (a *API) Expirations(ctx context.Context, caller acl.Caller, partition stri
 		}
 		out.add(Expiration{What: "mesh CA", Ends: end, Scope: tenancy.Default})
 		if caller.Allowed(tenancy.Default, acl.OperatorRead, "") {
+			if s := a.meshCAStatus(); s != nil && s.Provider != ca.ConsulProvider {
+				out.add(Expiration{What: "signing without " + s.Provider + " (extended daily)", Ends: s.SignsUntil, Scope: tenancy.Default})
+			}
 			for _, e := range a.Certificates() {
 				out.add(Expiration{What: "certificate " + e.What, Ends: e.Ends, Scope: tenancy.Default})
 			}

@@ -125,6 +125,7 @@ func (l *request) certificates(c *Concern) error {
 	ends("The root certificate of the mesh CA", "rotate the root certificate (see docs/mesh/certificates.md)",
 		"consul connect ca set-config -config-file FILE", rootEnd)
 	if l.hasPermission(c, tenancy.Default, acl.OperatorRead) {
+		l.meshCA(c)
 		for _, e := range l.Certificates() {
 			ends("This server's certificate "+e.What, "replace the file, and reload", "consul reload", e.Ends)
 		}

@@ -2,26 +2,27 @@ package caapi
 
 import (
 	"context"
+	"encoding/pem"
 	"net"
 	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/cluster/meshca"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// AutoEncrypts issues TLS certificates to client agents for connections to servers. Any server can sign, with the
-// replicated root.
+// AutoEncrypts issues TLS certificates to client agents for connections to servers. Any server can sign.
 type AutoEncrypts struct {
 	*operation.Backend
 	Allowed    bool // auto_encrypt.allow_tls
 	Datacenter string
 	Domain     string // DNS domain, without leading or trailing dots
-	Providers  ca.Providers
+	Signers    *meshca.Signers
 
 	// TLS returns the parts of the configured TLS for agents: the CA certificates, each as PEM text, and whether agents
 	// verify a server's name.
@@ -36,8 +37,12 @@ type SignRequest struct {
 	DNSSAN     []string `json:",omitempty"` // beside localhost
 	IPSAN      []net.IP `json:",omitempty"` // beside 127.0.0.1 and ::1
 	tenancy.Scope
-	From netip.Addr `json:"-"` // remote address of the connection with the request
+	From          netip.Addr `json:"-"` // remote address of the connection with the request
+	VerifiesChain bool       `json:"-"` // the request has ChainHeader
 }
+
+// ChainHeader marks the request of an agent that verifies its certificate with the intermediates in the chain.
+const ChainHeader = "X-Lictor-Verifies-Chain"
 
 // SignAnswer has the certificate of a client agent, and the CA certificates for verifying servers.
 type SignAnswer struct {
@@ -76,7 +81,7 @@ func (e *AutoEncrypts) Sign(ctx context.Context, caller acl.Caller, req SignRequ
 	if err := tx.CheckScope(req.Scope.PartitionRoot()); err != nil {
 		return nil, err
 	}
-	signer, _, err := caSigner(tx, e.Providers)
+	signer, _, err := e.Signers.Signer(tx)
 	if err != nil {
 		return nil, err
 	}
@@ -98,6 +103,10 @@ func (e *AutoEncrypts) Sign(ctx context.Context, caller acl.Caller, req SignRequ
 	a := &SignAnswer{Certificate: cert.Chain}
 	if a.Mesh, err = ListCARoots(tx); err != nil {
 		return nil, err
+	}
+	if signer.Root.IsExternal() && !req.VerifiesChain { // agents up to d7b552c8 look for the issuer among the roots only
+		_, intermediates := pem.Decode([]byte(cert.Chain))
+		a.Mesh.Roots = append(a.Mesh.Roots, CARoot{ID: ca.RootID(string(intermediates)), Name: "Intermediate", RootCert: string(intermediates)})
 	}
 	if e.TLS != nil {
 		a.ManualCARoots, a.VerifyServerHostname = e.TLS()

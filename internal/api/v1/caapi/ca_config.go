@@ -8,6 +8,7 @@ import (
 
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/cluster/fsm"
+	"github.com/lictor/lictor/internal/cluster/meshca"
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/acl"
@@ -19,7 +20,7 @@ import (
 // partition.
 type CAConfigs struct {
 	*operation.Backend
-	Providers ca.Providers
+	Rotations *meshca.Rotations
 	Off       bool // the service mesh is off, so there is no CA
 }
 
@@ -29,12 +30,12 @@ type CAConfig struct {
 	Config                   map[string]any    // see ca.ParseSettings
 	State                    map[string]string // state of the CA provider; read-only
 	ForceWithoutCrossSigning bool
+	EndTrust                 bool   `json:",omitempty"` // rotate, and remove the old roots once all have new certificates; write-only
 	CreateIndex              uint64 // read-only, as the next
 	ModifyIndex              uint64
 }
 
-// Read returns the configuration. It needs operator:write, since a provider's configuration may include credentials for
-// its keys; the keys themselves are never returned.
+// Read returns the configuration. It needs operator:write, as in Consul. Keys and credentials are never returned.
 func (e *CAConfigs) Read(ctx context.Context, caller acl.Caller, r operation.Read) (*CAConfig, operation.Meta, error) {
 	var out *CAConfig
 	meta, err := e.Block(ctx, caller, r, func(caller acl.Caller, tx *state.Tx, ws memdb.WatchSet) (uint64, error) {
@@ -45,6 +46,9 @@ func (e *CAConfigs) Read(ctx context.Context, caller acl.Caller, r operation.Rea
 		if err != nil {
 			return 0, err
 		}
+		if c.ModifyIndex == 0 && e.Rotations.Initial.IsExternal() && tx.LastIndex(state.TableCARoots) <= 1 {
+			return 0, ca.ErrNoRoot // the defaults would name another provider
+		}
 		out = &CAConfig{
 			Provider: c.Provider, Config: c.Show(), State: c.State, ForceWithoutCrossSigning: c.ForceWithoutCrossSigning,
 			CreateIndex: c.CreateIndex, ModifyIndex: c.ModifyIndex,
@@ -54,23 +58,31 @@ func (e *CAConfigs) Read(ctx context.Context, caller acl.Caller, r operation.Rea
 	return out, meta, err
 }
 
-// Set stores the configuration. If the configuration leads to a new root, the new root becomes the active one. The old
-// root cross-signs it, unless ForceWithoutCrossSigning is set, and stays trusted for twice the lifetime of a leaf. Set
-// needs operator:write. It returns errs.Invalid for an invalid configuration.
+// Set stores the configuration, after a test of an external provider. A new root starts a staged rotation. Only within the provider
+// consul and without EndTrust is it active at once, cross-signed by the old root unless ForceWithoutCrossSigning is set. Set needs
+// operator:write. It returns errs.Invalid for a configuration that does not work.
 func (e *CAConfigs) Set(ctx context.Context, caller acl.Caller, c CAConfig) error {
+	_, err := e.setWithWarnings(ctx, caller, c)
+	return err
+}
+
+func (e *CAConfigs) setWithWarnings(ctx context.Context, caller acl.Caller, c CAConfig) (warnings []string, err error) {
 	if err := e.allowed(caller); err != nil {
-		return err
+		return nil, err
 	}
 	settings, err := ca.ParseSettings(c.Provider, c.Config)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	settings.ForceWithoutCrossSigning = c.ForceWithoutCrossSigning
 	if e.SupportsFormatVersion(fsm.VersionAsWritten) {
 		settings.Written = ca.WithoutKey(c.Config)
 	}
-	_, err = operation.RetryOnConflict(func() (*struct{}, error) { return nil, e.set(ctx, settings, c.State) })
-	return err
+	_, err = operation.RetryOnConflict(func() (_ *struct{}, err error) {
+		warnings, err = e.set(ctx, settings, &c)
+		return nil, err
+	})
+	return warnings, err
 }
 
 func (e *CAConfigs) allowed(caller acl.Caller) error {
@@ -83,71 +95,50 @@ func (e *CAConfigs) allowed(caller acl.Caller) error {
 	return nil
 }
 
-// set proposes settings, based on the stored configuration. remembered is the provider state as read by the caller.
-func (e *CAConfigs) set(ctx context.Context, s ca.Settings, remembered map[string]string) error {
+// set proposes the settings of c, based on the stored configuration.
+func (e *CAConfigs) set(ctx context.Context, s ca.Settings, c *CAConfig) (warnings []string, err error) {
 	tx := e.Store.Read()
-	old, err := tx.CAConfig(nil)
-	if err != nil {
-		return err
-	}
-	if len(remembered) > 0 && !maps.Equal(remembered, old.State) {
-		return errs.New(errs.Invalid, "the State field is managed by the CA provider: omit it from the CA configuration")
-	}
-	if s.State == nil && s.Provider == old.Provider {
-		s.State = old.State
-	}
-	active, err := tx.ActiveCARoot(nil)
-	if err != nil {
-		return err
-	}
-	if active == nil {
-		return ca.ErrNoRoot
-	}
-	cmd := fsm.CASet{Config: s.Config, IfActive: active.ID, IfConfig: old.ModifyIndex}
-	replaces, err := s.Replaces(active)
-	if err != nil {
-		return err
-	}
-	if replaces {
-		if cmd.Root, err = e.next(ctx, s, active); err != nil {
-			return err
-		}
-	}
-	_, err = e.Raft.Propose(ctx, cmd)
-	return err
-}
-
-// next creates the successor of the active root.
-func (e *CAConfigs) next(ctx context.Context, s ca.Settings, active *ca.Root) (*ca.Root, error) {
-	now := e.Time().UTC()
-	next, err := e.Providers[s.Provider].NewRoot(ctx, ca.RootSpec{TrustDomain: active.TrustDomain, Settings: s, Now: now})
-	if err != nil || s.ForceWithoutCrossSigning {
-		return &next, err
-	}
-	by, err := e.Providers.Of(active)
+	stored, err := tx.CAState(nil)
 	if err != nil {
 		return nil, err
 	}
-	next, err = ca.CrossSign(ctx, by, active, next, s.IntermediateCertTTL, now)
-	return &next, err
+	if len(c.State) > 0 && !maps.Equal(c.State, stored.Config.State) {
+		return nil, errs.New(errs.Invalid, "the State field is managed by the CA provider: omit it from the CA configuration")
+	}
+	if s.State == nil && s.Provider == stored.Config.Provider {
+		s.State = stored.Config.State
+	}
+	active := stored.Active()
+	if active == nil {
+		if !e.Rotations.Initial.IsExternal() {
+			return nil, ca.ErrNoRoot
+		}
+		return e.stage(ctx, stored, tx.CAIndex(), s, false) // replaces initial settings that do not work
+	}
+	replaces, err := s.Replaces(active)
+	if err != nil {
+		return nil, err
+	}
+	if s.IsExternal() || active.IsExternal() || c.EndTrust || stored.Rotation != nil {
+		return e.stage(ctx, stored, tx.CAIndex(), s, c.EndTrust)
+	}
+	cmd := fsm.CASet{Config: s.Config, IfActive: active.ID, IfConfig: stored.Config.ModifyIndex}
+	if replaces {
+		if cmd.Root, err = e.next(ctx, s, active); err != nil {
+			return nil, err
+		}
+	}
+	_, err = e.Raft.Propose(ctx, cmd)
+	return nil, err
 }
 
-// caSigner returns the active signer and the configuration of the CA.
-func caSigner(tx *state.Tx, providers ca.Providers) (ca.Signer, *ca.Config, error) {
-	root, err := tx.ActiveCARoot(nil)
-	if err != nil {
-		return ca.Signer{}, nil, err
+// next creates the successor of the active root, both of the provider consul.
+func (e *CAConfigs) next(ctx context.Context, s ca.Settings, active *ca.Root) (*ca.Root, error) {
+	now := e.Time().UTC()
+	next, err := ca.BuiltIn{}.NewRoot(ctx, ca.RootSpec{TrustDomain: active.TrustDomain, Settings: s, Now: now})
+	if err != nil || s.ForceWithoutCrossSigning {
+		return &next, err
 	}
-	if root == nil {
-		return ca.Signer{}, nil, ca.ErrNoRoot
-	}
-	by, err := providers.Of(root)
-	if err != nil {
-		return ca.Signer{}, nil, err
-	}
-	config, err := tx.CAConfig(nil)
-	if err != nil {
-		return ca.Signer{}, nil, err
-	}
-	return ca.Signer{Provider: by, Root: root, TTL: config.LeafCertTTL}, config, nil
+	next, err = ca.CrossSign(ctx, ca.BuiltIn{}, active, next, s.IntermediateCertTTL, now)
+	return &next, err
 }

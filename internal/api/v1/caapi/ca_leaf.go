@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/cluster/meshca"
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/limit"
@@ -16,11 +17,11 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// Leafs sign the leaf certificates of services. Any server signs, with the replicated root. The
-// zero value works for all fields but Backend, Providers and Datacenter.
+// Leafs sign the leaf certificates of services. Any server signs.
+// The zero value works for all fields but Backend, Signers and Datacenter.
 type Leafs struct {
 	*operation.Backend
-	Providers  ca.Providers
+	Signers    *meshca.Signers
 	Datacenter string
 	Off        bool // the service mesh is off, so there is no CA
 
@@ -73,6 +74,7 @@ type Leaf struct {
 	ValidBefore   time.Time
 	CreateIndex   uint64
 	ModifyIndex   uint64
+	RootID        string `json:"-"`
 }
 
 // LeafRead requests the leaf certificate of a service from an agent. Caller is the caller with Token.
@@ -160,7 +162,7 @@ func (e *Leafs) permit(ctx context.Context, caller acl.Caller, csr ca.ServiceCSR
 	if e.Off {
 		return p, ca.ErrNoMesh
 	}
-	if p.signer, p.config, err = caSigner(tx, e.Providers); err != nil {
+	if p.signer, p.config, err = e.Signers.Signer(tx); err != nil {
 		return p, err
 	}
 	p.index = tx.LastIndex(state.TableCARoots)

@@ -14,7 +14,7 @@ func (e *Leafs) Waiting() int {
 
 // Enter takes the turn of a request for a service.
 func (e *Leafs) Enter(ctx context.Context, service string) (done func(), err error) {
-	_, config, err := caSigner(e.Store.Read(), e.Providers)
+	_, config, err := e.Signers.Signer(e.Store.Read())
 	if err != nil {
 		return nil, err
 	}

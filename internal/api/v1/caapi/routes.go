@@ -10,6 +10,7 @@ import (
 
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/cluster/meshca"
 	"github.com/lictor/lictor/internal/cluster/serverport"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/limit"
@@ -38,6 +39,8 @@ type API struct {
 
 const noRootsPermission = "none: no ACL permission is needed; CA roots are public"
 
+const onlyServers = "none: no ACL permission is needed; servers call this route after their own check"
+
 // Subject returns the routes of the CA.
 func (a *API) Subject() httpserver.Subject {
 	return httpserver.Subject{
@@ -45,12 +48,16 @@ func (a *API) Subject() httpserver.Subject {
 			httpserver.Get("/v1/connect/ca/roots", httpserver.OnServer, noRootsPermission, "connect.ca.roots", a.caRoots, httpserver.NoNamespace),
 			httpserver.Get("/v1/connect/ca/configuration", httpserver.OnServer, "operator:write", "connect.ca.configuration.read", a.caConfigRead),
 			httpserver.Put("/v1/connect/ca/configuration", httpserver.OnLeader, "operator:write", "connect.ca.configuration.set", a.caConfigSet),
+			httpserver.Get("/v1/connect/ca/rotation", httpserver.OnLeader, "operator:write", "connect.ca.rotation.read", a.rotationRead),
+			httpserver.Put("/v1/connect/ca/rotation", httpserver.OnLeader, "operator:write", "connect.ca.rotation.change", a.rotationChange),
 			httpserver.Get("/v1/agent/connect/ca/roots", httpserver.Local, noRootsPermission, "agent.connect.ca.roots", a.agentCARoots, httpserver.LocalRead|httpserver.NoPartition),
 			httpserver.Get("/v1/agent/connect/ca/leaf/{service...}", httpserver.Local, "service:write", "agent.connect.ca.leaf", a.agentLeaf, httpserver.LocalRead|httpserver.LocalNamespace),
 		},
 		Internal: []httpserver.Route{
 			httpserver.Post(serverport.SignPath, httpserver.Local, "node:write", "internal.auto_encrypt.sign", a.signAgent, httpserver.AnyPartition),
 			httpserver.Post("/internal/connect/sign", httpserver.Local, "service:write", "internal.connect.sign", a.signLeaf, httpserver.AnyPartition|httpserver.FromAgent),
+			httpserver.Get(meshca.SigningPath, httpserver.Local, onlyServers, "internal.connect.ca.signing", a.signing, httpserver.FromServer),
+			httpserver.Post(meshca.IssuePath, httpserver.Local, onlyServers, "internal.connect.ca.issue", a.issue, httpserver.FromServer),
 		},
 	}
 }
@@ -91,7 +98,37 @@ func (a *API) caConfigSet(r *httpserver.Request) (any, error) {
 	if err := r.DecodeAnyCase("Request decode failed", &body); err != nil {
 		return nil, err
 	}
-	return httpserver.Empty{}, a.CAConfigs.Set(r.Context(), r.Caller, body)
+	warnings, err := a.CAConfigs.setWithWarnings(r.Context(), r.Caller, body)
+	r.Warn(warnings)
+	return httpserver.Empty{}, err
+}
+
+// rotationRead handles GET /v1/connect/ca/rotation.
+func (a *API) rotationRead(r *httpserver.Request) (any, error) {
+	return a.CAConfigs.Rotation(r.Context(), r.Caller)
+}
+
+// rotationChange handles PUT /v1/connect/ca/rotation.
+func (a *API) rotationChange(r *httpserver.Request) (any, error) {
+	var body RotationChange
+	if err := r.DecodeAnyCase(httpserver.DecodeFailed, &body); err != nil {
+		return nil, err
+	}
+	return true, a.CAConfigs.ChangeRotation(r.Context(), r.Caller, body)
+}
+
+// signing handles GET /internal/connect/ca/signing.
+func (a *API) signing(*httpserver.Request) (any, error) {
+	return a.Leafs.Signers.SigningByRoot(a.Leafs.Store.Read())
+}
+
+// issue handles POST /internal/connect/ca/issue.
+func (a *API) issue(r *httpserver.Request) (any, error) {
+	var req meshca.IssueRequest
+	if err := r.Decode(httpserver.DecodeFailed, &req); err != nil {
+		return nil, err
+	}
+	return a.Leafs.Signers.Issue(r.Context(), req)
 }
 
 // agentLeaf handles GET /v1/agent/connect/ca/leaf/:service.
@@ -123,6 +160,7 @@ func (a *API) signAgent(r *httpserver.Request) (any, error) {
 	if from, err := netip.ParseAddrPort(httpserver.ConnectionOf(r.Request)); err == nil {
 		req.From = from.Addr()
 	}
+	req.VerifiesChain = r.Header.Get(ChainHeader) != ""
 	return a.AutoEncrypts.Sign(r.Context(), r.Caller, req)
 }
 

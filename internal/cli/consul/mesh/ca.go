@@ -16,7 +16,7 @@ import (
 func connectCA() *command.Command {
 	return &command.Command{
 		Name: "ca", Short: "Show and configure the mesh CA",
-		Sub: []*command.Command{connectCAGetConfig(), connectCASetConfig()},
+		Sub: []*command.Command{connectCAGetConfig(), connectCASetConfig(), connectCARotation()},
 	}
 }
 
@@ -43,15 +43,17 @@ func connectCAGetConfig() *command.Command {
 func connectCASetConfig() *command.Command {
 	var b apiconn.Base
 	var path string
-	var force bool
+	var force, endTrust, detach bool
 	return &command.Command{
 		Name: "set-config", Short: "Configure the mesh CA",
 		Long: "The file is JSON as printed by get-config; omitted settings get their defaults. Changing the key, key type, certificate or " +
-			"provider " +
-			"rotates the root: the old root cross-signs the new one, and stays trusted until no certificate that it signed is in use.",
+			"provider rotates the root. The command shows the progress, and ends when the new root signs. The old root stays trusted " +
+			"for twice the lifetime of a certificate, unless you add -end-trust.",
 		Flags: func(fs *flag.FlagSet) {
 			b.Server(fs)
 			fs.StringVar(&path, "config-file", "", "`file` with the configuration, or - for standard input")
+			fs.BoolVar(&endTrust, "end-trust", false, "rotate to a new key, and remove the old roots as soon as all have new certificates")
+			fs.BoolVar(&detach, "detach", false, "do not wait for the rotation")
 			fs.BoolVar(&force, "force-without-cross-signing", false, "do not cross-sign the new root with the old root: connections may fail until all proxies have the new root")
 		},
 		Run: func(ctx context.Context, env *command.Env, args []string) error {
@@ -65,7 +67,10 @@ func connectCASetConfig() *command.Command {
 			if err != nil {
 				return command.Errorf("Error reading config file: %w", err)
 			}
-			var c api.CAConfig
+			var c struct {
+				api.CAConfig
+				EndTrust bool `json:",omitempty"`
+			}
 			if _, err := (strict.JSON{Depth: strict.MaxDepth}).Read([]byte(text)); err != nil {
 				return command.Errorf("Error parsing config file: %w", err)
 			}
@@ -73,15 +78,19 @@ func connectCASetConfig() *command.Command {
 				return command.Errorf("Error parsing config file: %w", err)
 			}
 			c.ForceWithoutCrossSigning = c.ForceWithoutCrossSigning || force
+			c.EndTrust = c.EndTrust || endTrust
 			client, err := b.Open(env)
 			if err != nil {
 				return err
 			}
-			if _, err := client.Connect().CASetConfig(&c, b.Write(ctx)); err != nil {
+			if _, err := client.Raw().Write("/v1/connect/ca/configuration", &c, nil, b.Write(ctx)); err != nil {
 				return command.Errorf("Error setting CA configuration: %w", err)
 			}
 			fmt.Fprintln(env.Out, "Configuration updated!")
-			return nil
+			if detach {
+				return nil
+			}
+			return rotation{&b, env}.await(ctx)
 		},
 	}
 }

@@ -28,7 +28,7 @@ func TestCAConfig_ReadAndSet(t *testing.T) {
 		"":                             caConfigPlayed,
 		"-force-without-cross-signing": strings.Replace(caConfigPlayed, `Signing":false`, `Signing":true`, 1),
 	} {
-		api := clitest.NewAPI(t, clitest.Answers{"PUT " + path: " "})
+		api := clitest.NewAPI(t, clitest.Answers{"PUT " + path: " ", "GET /v1/connect/ca/rotation": "404 not found"})
 		got := api.Run(t, append([]string{"connect", "ca", "set-config", "-config-file", file}, strings.Fields(flags)...)...)
 		if got.Code != 0 || got.Out != "Configuration updated!\n" || got.Err != "" {
 			t.Errorf("%s: %+v", flags, got)
