@@ -82,6 +82,10 @@ func (u *upstream) serve(ctx context.Context, conn net.Conn, latest func() *upst
 		}
 		return current.connect(ctx, mode, &remote.counted)
 	}
+	defer u.proxy.connections.add(&connection{upstream: remote, abort: func() {
+		cancel()
+		plainConn(conn).abort()
+	}})()
 	u.proxy.relayOpened(func() *openConn { return u.open(plainConn(conn), remote) })
 }
 
