@@ -189,6 +189,9 @@ func startPairs(t *testing.T, pairs []*pair) *loopbackMesh {
 	}
 	for _, p := range pairs {
 		p.load = newGenerator(t, p.port, p.isGRPC(), p.keepAlive)
+		for range p.instances { // without a deadline, since the first calls are slow on a busy machine
+			p.load.record(t.Context())
+		}
 	}
 	return m
 }
