@@ -223,6 +223,7 @@ var Parts = parts{strings.NewReplacer(
 	"{key...}", "nobody",
 	"{session}", "aaaaaaaa-0000-4000-8000-000000000000",
 	"{gateway...}", "nobody",
+	"{task...}", "0123456789abcdef0123456789abcdef",
 	"{state}", "any",
 	"{entry_kind}", "mesh",
 	"{entry_name...}", "nobody",

@@ -1,6 +1,8 @@
 package overview
 
 import (
+	"time"
+
 	"github.com/lictor/lictor/internal/agent/ui/frame"
 	"github.com/lictor/lictor/internal/model/revocation"
 )
@@ -13,7 +15,9 @@ var Revocation = frame.Set{Pages: []frame.Page{
 
 func showRevocations(r *frame.Request) (any, error) {
 	var list revocation.List
-	_, err := r.Client.Raw().Query(revocation.Path, &list, frame.NeedsLeader(r.Follow()))
+	q := r.Follow()
+	q.WaitTime = min(q.WaitTime, 3*time.Second) // the confirmation of a proxy does not end the wait
+	_, err := r.Client.Raw().Query(revocation.Path, &list, frame.NeedsLeader(q))
 	return &list, err
 }
 

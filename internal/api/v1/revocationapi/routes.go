@@ -7,6 +7,7 @@ import (
 
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/revocation"
 )
@@ -29,7 +30,7 @@ type API struct {
 // Subject returns the routes of revocations.
 func (a *API) Subject() httpserver.Subject {
 	const task, service, write = revocation.Path + "/task/{task...}", revocation.Path + "/service/{service...}", "operator:write"
-	return httpserver.Subject{Routes: []httpserver.Route{
+	return httpserver.Subject{Missing: map[string]string{"task": "Missing task ID"}, Routes: []httpserver.Route{
 		httpserver.Get(revocation.Path, httpserver.OnServer, "operator:read", "connect.revocation.list", a.list),
 		httpserver.Get(task, httpserver.OnLeader, write, "connect.revocation.task.preview", a.preview),
 		httpserver.Put(task, httpserver.OnLeader, write, "connect.revocation.task", a.revoke),
@@ -54,6 +55,11 @@ func (a *API) preview(r *httpserver.Request) (any, error) {
 
 // revoke handles PUT of a task or service. The body is optional.
 func (a *API) revoke(r *httpserver.Request) (any, error) {
+	for _, name := range []string{"dry-run", "now", "force"} { // ignoring one would do something else that cannot be undone
+		if r.Query.Has(name) {
+			return nil, errs.Errorf(errs.Invalid, "%s is not a parameter: use GET for a preview, and set Now and Force in the body", name)
+		}
+	}
 	var opts revocation.Options
 	body, err := r.ReadBody()
 	if err == nil && len(body) > 0 {
