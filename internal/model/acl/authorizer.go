@@ -133,6 +133,9 @@ func (a *Authorizer) allowedBelowIn(s tenancy.Scope, p Permission, segment strin
 			return false
 		}
 	}
+	if p.Resource == Node && s != s.PartitionRoot() { // the partition's rules apply too, see layer.access
+		return findIn(a.layers, s, Node, segment, true) != Deny && a.allowedBelowIn(s.PartitionRoot(), p, segment)
+	}
 	if got := findIn(a.layers, s, p.Resource, segment, true); got != Unset {
 		return grants(got, p.Access)
 	}

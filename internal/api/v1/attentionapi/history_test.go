@@ -252,6 +252,9 @@ func TestHistory_DetailsOfCalls(t *testing.T) {
 	l.pass(20 * time.Second)
 	found = nil
 	l.pass(20 * time.Second)
+	if got := l.want(1)[0].What; got != "details" {
+		t.Errorf("the management token reads %q, want the details", got)
+	}
 	for denied, want := range map[string]string{
 		`key "a"`: "details", `node "n"`: "headline", `service "db"`: "headline", `service "web"`: "", `service "api"`: "",
 	} {
