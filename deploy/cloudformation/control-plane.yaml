@@ -103,6 +103,18 @@ Parameters:
     Description: Memory of each server, in MiB.
     Type: Number
     Default: 2048
+  MeshCaArns:
+    Description: ARNs of further KMS keys and Private CAs with which the servers may sign, separated by commas.
+    Type: String
+    Default: ""
+    AllowedPattern: '(arn:[a-z-]+:(kms:[^:]+:[0-9]+:key|acm-pca:[^:]+:[0-9]+:certificate-authority)/[a-z0-9-]+(,\b|$))*'
+    ConstraintDescription: must be ARNs of KMS keys or Private CAs, separated by commas without spaces
+  VaultAddress:
+    Description: URL of the Vault at which the servers may log in with their task role, for the CA provider vault.
+    Type: String
+    Default: ""
+    AllowedPattern: '(https?://.+)?'
+    ConstraintDescription: must be a URL, such as https://vault.example.com:8200
   ExtraConfig:
     Description: Additional agent configuration, as JSON. It is stored in the task definition, so it must not contain secrets.
     Type: String
@@ -167,6 +179,8 @@ Conditions:
   HasSecondCluster: !Not [!Equals [!Ref SecondCluster, ""]]
   HasThirdCluster: !Not [!Equals [!Ref ThirdCluster, ""]]
   HasRestoreFrom: !Not [!Equals [!Ref RestoreFrom, ""]]
+  HasMeshCaArns: !Not [!Equals [!Ref MeshCaArns, ""]]
+  HasVault: !Not [!Equals [!Ref VaultAddress, ""]]
   HasEnvoyImage: !Not [!Equals [!Ref ConsulEcsEnvoyImage, ""]]
   HasLoadBalancer: !Not [!Equals [!Ref LoadBalancerClients, ""]]
   HasCertificate: !Not [!Equals [!Ref LoadBalancerCertificate, ""]]
@@ -261,7 +275,9 @@ Resources:
                     - !Sub ', {"ARN": "${ThirdCluster}", "Partition": "${Partition}", "RolePath": "/${Name}/", "ServerID": "${Name}"}'
                     - ""
             - !If [TrustsTags, {Name: LICTOR_CLUSTER, Value: !Ref Name}, !Ref "AWS::NoValue"]
+            - {Name: LICTOR_MESH_CA_KEY, Value: !GetAtt MeshCaKey.Arn}
             - {Name: LICTOR_ROLES, Value: !Ref Roles}
+            - !If [HasVault, {Name: VAULT_ADDR, Value: !Ref VaultAddress}, !Ref "AWS::NoValue"]
         - Name: audit
           Essential: false
           Command: [-audit]
@@ -335,6 +351,7 @@ Resources:
             Resource: [!Sub "${Bucket.Arn}/cluster.json", !Sub "${Bucket.Arn}/snapshots/*"]
           - {Effect: Allow, Action: ["s3:DeleteObject"], Resource: [!Sub "${Bucket.Arn}/snapshots/*"]}
           - {Effect: Allow, Action: ["kms:GenerateDataKey", "kms:Decrypt"], Resource: [!GetAtt Key.Arn]}
+          - {Effect: Allow, Action: ["kms:GetPublicKey", "kms:Sign"], Resource: [!GetAtt MeshCaKey.Arn]}
           - Effect: Allow
             Action: ["ecs:DescribeTasks"]
             Resource:
@@ -379,6 +396,18 @@ Resources:
                 - ssmmessages:OpenControlChannel
                 - ssmmessages:OpenDataChannel
               Resource: ["*"]
+            - !Ref AWS::NoValue
+          - !If
+            - HasMeshCaArns
+            - Effect: Allow
+              Action:
+                - kms:GetPublicKey
+                - kms:Sign
+                - acm-pca:DescribeCertificateAuthority
+                - acm-pca:GetCertificateAuthorityCertificate
+                - acm-pca:IssueCertificate
+                - acm-pca:GetCertificate
+              Resource: !Split [",", !Ref MeshCaArns]
             - !Ref AWS::NoValue
 
   # For the stacks of services. A role cannot name itself in its own properties, so this policy finds it by its tags.
@@ -444,6 +473,28 @@ Resources:
             Principal: {AWS: !Sub "arn:${AWS::Partition}:iam::${AWS::AccountId}:root"}
             Action: kms:*
             Resource: "*"
+  MeshCaKey:
+    Type: AWS::KMS::Key
+    DeletionPolicy: RetainExceptOnCreate
+    UpdateReplacePolicy: Retain
+    Properties:
+      Description: !Sub Mesh CA of the Lictor cluster ${Name}
+      KeyUsage: SIGN_VERIFY
+      KeySpec: ECC_NIST_P256
+      KeyPolicy:
+        Version: "2012-10-17"
+        Statement:
+          - Sid: IAMPolicies
+            Effect: Allow
+            Principal: {AWS: !Sub "arn:${AWS::Partition}:iam::${AWS::AccountId}:root"}
+            Action: kms:*
+            Resource: "*"
+          - Sid: DenyOtherSigners
+            Effect: Deny
+            Principal: "*"
+            Action: kms:Sign
+            Resource: "*"
+            Condition: {ArnNotLike: {"aws:PrincipalArn": !Sub "arn:${AWS::Partition}:iam::${AWS::AccountId}:role/${Name}-server-*"}}
   Bucket:
     Type: AWS::S3::Bucket
     DeletionPolicy: RetainExceptOnCreate
@@ -822,6 +873,9 @@ Outputs:
   BackupBucket:
     Description: Name of the bucket with the cluster's record and snapshots.
     Value: !Ref Bucket
+  MeshCaKey:
+    Description: ARN of the KMS key for the mesh CA.
+    Value: !GetAtt MeshCaKey.Arn
   TaskRoleArn:
     Description: ARN of the servers' task role.
     Value: !GetAtt ServerRole.Arn

@@ -18,7 +18,7 @@ import (
 // logicalIDs has the template's names for the module's resources. The key of for_each precedes it, in Pascal case.
 var logicalIDs = map[string]string{
 	"aws_ecs_service.server": "Service", "aws_ecs_task_definition.server": "TaskDefinition",
-	"aws_iam_role.server": "ServerRole", "aws_iam_role_policy.server": "ServerPolicy",
+	"aws_iam_role.server": "ServerRole", "aws_iam_role_policy.server": "ServerPolicy", "aws_kms_key.mesh_ca": "MeshCaKey",
 	"aws_secretsmanager_secret.generated": "", "aws_kms_key.state": "Key", "aws_s3_bucket_policy.state": "BucketPolicy",
 	"aws_s3_bucket.state": "Bucket", "aws_s3_bucket_public_access_block.state": "Bucket", "aws_s3_bucket_versioning.state": "Bucket",
 	"aws_s3_bucket_server_side_encryption_configuration.state": "Bucket", "aws_s3_bucket_lifecycle_configuration.state": "Bucket",
@@ -39,7 +39,7 @@ var synonyms = strings.NewReplacer(
 	" deploymentm", " m", " assignpublicip=ENABLED", " assignpublicip=true", " assignpublicip=DISABLED", " assignpublicip=false",
 	" loadbalancertype=", " type=", " scheme=internal", " internal=true", "thresholdcount=", "threshold=",
 	" healthcheckprotocol=", " protocol=", " healthcheckintervalseconds=", " interval=", "ip.enabled=", "ip=", ".timeoutseconds=", "=",
-	" loadbalancing.crosszone.enabled=", " enablecrosszoneloadbalancing=",
+	" loadbalancing.crosszone.enabled=", " enablecrosszoneloadbalancing=", " customermasterkeyspec=", " keyspec=",
 )
 
 // notCompared has generated names, and what only controls Terraform.
@@ -63,6 +63,7 @@ func TestCloudFormation_EqualsControlPlane(t *testing.T) {
 			`"name": "prod", "servers": 5, "datacenter": "west", "domain": "mesh.example", "assign_public_ip": true, "cpu": 2048,
 			"memory": 4096, "clients": ["10.0.0.0/16"], "extra_config": {"log_level": "debug"}, "session_manager": false, "log_days": 7,
 			"audit_days": 90, "audit_reads": true, "alarm_actions": ["arn:a", "arn:b"], "backup_days": 5, "trust_tags": false,
+			"mesh_ca_arns": ["` + stateKey + `", "` + privateCA + `"], "vault_address": "https://vault.example",
 			"snapshot_readers": ["arn:c", "arn:d"], "restore_from": "s3://old/a/b", "roles": {"` + role + `x": ["web", "api.shop"]},`,
 			fmt.Sprintf(`"load_balancer": {"clients": ["10.1.0.0/16"], "certificate": "arn:e"}, "controller_clusters": [
 			{"arn": "%sprod", "partition": "p"}, {"arn": "%[1]sb", "partition": "p"}, {"arn": "%[1]sc", "partition": "p"}],`, cluster),

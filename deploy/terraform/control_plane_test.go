@@ -21,6 +21,8 @@ import (
 const (
 	stateBucket = "arn:aws:s3:::state"
 	stateKey    = "arn:aws:kms:us-west-2:" + account + ":key/1"
+	meshCAKey   = "arn:aws:kms:us-west-2:" + account + ":key/mesh-ca"
+	privateCA   = "arn:aws:acm-pca:us-west-2:" + account + ":certificate-authority/1"
 	serverRole  = role + "lictor-server-1"
 )
 
@@ -52,7 +54,7 @@ func controlPlaneModule(t *testing.T, subnets ...string) *module {
 	m.state = map[string]cty.Value{
 		"data":                      cty.ObjectVal(data),
 		"aws_s3_bucket":             object("state", resource("state", stateBucket)),
-		"aws_kms_key":               object("state", resource("1", stateKey)),
+		"aws_kms_key":               cty.ObjectVal(map[string]cty.Value{"state": resource("1", stateKey), "mesh_ca": resource("2", meshCAKey)}),
 		"aws_security_group":        object("tasks", resource("sg-tasks", "")),
 		"aws_iam_role":              object("server", resource("server", serverRole)),
 		"aws_cloudwatch_log_group":  object("tasks", resource("/ecs/lictor/tasks", "")),
@@ -180,8 +182,10 @@ func TestControlPlane_Trust(t *testing.T) {
 			var containers []struct {
 				Environment []struct{ Name, Value string }
 			}
-			if p.local("containers", &containers); fmt.Sprint(containers[0].Environment[1:]) != tc.want {
-				t.Errorf("%s with %s has the variables %v, want %s", p.name, tc.settings, containers[0].Environment[1:], tc.want)
+			p.local("containers", &containers)
+			got := slices.DeleteFunc(containers[0].Environment[1:], func(v struct{ Name, Value string }) bool { return v.Value == meshCAKey })
+			if fmt.Sprint(got) != tc.want {
+				t.Errorf("%s with %s has the variables %v, want %s", p.name, tc.settings, got, tc.want)
 			}
 		}
 	}
@@ -286,6 +290,20 @@ func TestControlPlane_Key(t *testing.T) {
 	want := []statement{{Sid: "IAMPolicies", Effect: "Allow", Principal: root, Action: "kms:*", Resource: "*"}}
 	if got := p.policy("resource.aws_kms_key.state"); !reflect.DeepEqual(got, want) {
 		t.Errorf("the key's policy = %+v, want %+v", got, want)
+	}
+}
+
+func TestControlPlane_OnlyServersSign(t *testing.T) {
+	policy := controlPlane(t, `"snapshot_readers": ["`+role+`backup"]`).policy("resource.aws_kms_key.mesh_ca")
+	for _, caller := range []string{serverRole, role + "lictor-server-rebuilt", role + "staging-server-1", role + "backup"} {
+		for _, action := range []string{"kms:Sign", "kms:PutKeyPolicy"} {
+			denied := slices.ContainsFunc(policy, func(s statement) bool {
+				return s.Effect == "Deny" && s.applies(action, meshCAKey, map[string]string{"aws:PrincipalArn": caller})
+			})
+			if want := action == "kms:Sign" && !strings.Contains(caller, "lictor-"); denied != want {
+				t.Errorf("%s by %s: denied = %t, want %t", action, caller, denied, want)
+			}
+		}
 	}
 }
 

@@ -67,6 +67,8 @@ var exceptions = map[string]string{
 	"ec2:DescribeInstances":            "for servers on EC2, which the local AWS does not have",
 	"ssm:GetParameter":                 "TestECS_ClientSecrets reads parameters",
 	"kms:GenerateDataKey":              "S3 does it for snapshots",
+	"kms:GetPublicKey":                 "TestModule_PermissionsAndLogs uses it",
+	"kms:Sign":                         "TestModule_PermissionsAndLogs uses it",
 	"kms:Decrypt":                      "S3 does it for snapshots",
 }
 

@@ -72,6 +72,19 @@ func (s *idle) get(key string) (pair *api.KVPair) {
 	return pair
 }
 
+// expectOwnMeshCA waits for a leaf under the module's KMS key.
+func (s *idle) expectOwnMeshCA() {
+	s.t.Helper()
+	s.call("a leaf", func(c *api.Client) error {
+		config, _, err := c.Connect().CAGetConfig(nil)
+		if err != nil || config.State["KeyARN"] != s.MeshCAKey {
+			return errors.Join(errors.New("the CA does not use "+s.MeshCAKey), err)
+		}
+		_, _, err = c.Agent().ConnectCALeaf("web", nil)
+		return err
+	})
+}
+
 func (s *idle) expect(key string, recovered bool) {
 	s.t.Helper()
 	if s.get(key) == nil {
@@ -199,6 +212,7 @@ func TestSnapshots_DamagedCopiedAndDeleted(t *testing.T) {
 	s.putObject(all[len(all)-1], strings.NewReader("damaged"))
 	s.Scale(1)
 	s.expect("kept", true)
+	s.expectOwnMeshCA()
 	s.stopAll()
 
 	all = s.snapshots()
@@ -212,6 +226,12 @@ func TestSnapshots_DamagedCopiedAndDeleted(t *testing.T) {
 	copied.Config.RestoreFrom = "s3://" + copied.Config.Bucket + "/snapshots/backup.snap"
 	copied.Create(1)
 	copied.expect("kept", true) // the report is part of the data
+	// The copy may not sign with the key that the snapshot names.
+	copied.call("a rotation to its own key", func(c *api.Client) error {
+		_, err := c.Connect().CASetConfig(&api.CAConfig{Provider: "aws-kms", Config: map[string]any{"KeyID": copied.MeshCAKey}}, nil)
+		return err
+	})
+	copied.expectOwnMeshCA()
 
 	for _, key := range all {
 		s.deleteObject(key)

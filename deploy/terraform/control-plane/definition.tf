@@ -11,6 +11,7 @@ locals {
 
   cluster_tag = var.trust_tags == false ? null : var.name
   trust       = { LICTOR_CLUSTER = local.cluster_tag, LICTOR_ROLES = length(var.roles) > 0 ? jsonencode(var.roles) : null }
+  variables   = merge(local.trust, { LICTOR_MESH_CA_KEY = aws_kms_key.mesh_ca.arn, VAULT_ADDR = var.vault_address })
 
   # lictor ecs-control-plane adds the node's name, the secrets and the other servers.
   agent = {
@@ -71,7 +72,7 @@ locals {
     merge(local.container, {
       name         = "consul"
       essential    = true
-      environment  = concat(local.container.environment, [for name, value in local.trust : { name = name, value = value } if value != null])
+      environment  = concat(local.container.environment, [for name, value in local.variables : { name = name, value = value } if value != null])
       portMappings = [{ containerPort = 8501, hostPort = 8501, protocol = "tcp" }]
       dependsOn    = [{ containerName = "audit", condition = "START" }] # so that it stops last
       healthCheck  = { command = ["CMD", "lictor", "ecs-control-plane", "-check"], interval = 10, timeout = 5, retries = 10, startPeriod = 300 }

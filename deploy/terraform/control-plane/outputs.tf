@@ -46,3 +46,8 @@ output "task_role_arn" {
   description = "ARN of the servers' task role. Attach the permissions that extra_config or the KMS key of your own secrets needs."
   value       = aws_iam_role.server.arn
 }
+
+output "mesh_ca_key" {
+  description = "ARN of the KMS key for the mesh CA. A new cluster uses it; an existing one after a rotation."
+  value       = aws_kms_key.mesh_ca.arn
+}

@@ -22,6 +22,7 @@ locals {
       { Action = ["s3:GetObject", "s3:PutObject"], Resource = ["${local.bucket}/cluster.json", "${local.bucket}/snapshots/*"] },
       { Action = ["s3:DeleteObject"], Resource = ["${local.bucket}/snapshots/*"] },
       { Action = ["kms:GenerateDataKey", "kms:Decrypt"], Resource = [aws_kms_key.state.arn] },
+      { Action = ["kms:GetPublicKey", "kms:Sign"], Resource = [aws_kms_key.mesh_ca.arn] },
       { Action = ["ecs:DescribeTasks"], Resource = [for arn in local.clusters : "${replace(arn, ":cluster/", ":task/")}/*"] },
       { Action = ["ecs:ListTasks"], Resource = ["*"], Condition = { ArnEquals = { "ecs:cluster" = local.clusters } } },
     ],
@@ -35,6 +36,13 @@ locals {
       Action   = ["ssmmessages:CreateControlChannel", "ssmmessages:CreateDataChannel", "ssmmessages:OpenControlChannel", "ssmmessages:OpenDataChannel"]
       Resource = ["*"]
     }] : s if var.session_manager],
+    [for s in [{
+      Action = [
+        "kms:GetPublicKey", "kms:Sign", "acm-pca:DescribeCertificateAuthority", "acm-pca:GetCertificateAuthorityCertificate",
+        "acm-pca:IssueCertificate", "acm-pca:GetCertificate",
+      ]
+      Resource = var.mesh_ca_arns
+    }] : s if length(var.mesh_ca_arns) > 0],
   )
 }
 

@@ -210,6 +210,29 @@ variable "secrets" {
   }
 }
 
+variable "mesh_ca_arns" {
+  description = "ARNs of further KMS keys and Private CAs with which the servers may sign, such as the key of a restored snapshot's mesh CA. See docs/mesh/ca-providers.md."
+  type        = list(string)
+  default     = []
+  nullable    = false
+
+  validation {
+    condition     = can([for arn in var.mesh_ca_arns : regex("^arn:[a-z-]+:(kms:[a-z0-9-]+:[0-9]{12}:key|acm-pca:[a-z0-9-]+:[0-9]{12}:certificate-authority)/[a-z0-9-]+$", arn)])
+    error_message = "Each entry in mesh_ca_arns must be the ARN of a KMS key or a Private CA, not an alias, an ID or a wildcard."
+  }
+}
+
+variable "vault_address" {
+  description = "URL of the Vault at which the servers may log in with their task role, for the CA provider vault."
+  type        = string
+  default     = null
+
+  validation {
+    condition     = var.vault_address == null || can(regex("^https?://.+", var.vault_address))
+    error_message = "vault_address must be a URL, such as https://vault.example.com:8200."
+  }
+}
+
 variable "extra_config" {
   description = "Additional agent configuration, as an object, which overrides the module's. It is stored in the Terraform state and the task definition, so it must not contain secrets."
   type        = any

@@ -52,6 +52,11 @@ output "backup_bucket" {
   value       = module.control_plane.backup_bucket
 }
 
+output "mesh_ca_key" {
+  description = "ARN of the KMS key for the mesh CA."
+  value       = module.control_plane.mesh_ca_key
+}
+
 output "management_token_secret" {
   description = "ARN of the secret with the management token."
   value       = module.control_plane.management_token_secret

@@ -34,7 +34,8 @@ or starts it, and leaves the cluster at SIGTERM. The leader saves snapshots in t
 the work of consul-ecs controller. If a majority of the servers has stopped for good, the remaining
 tasks recover the cluster.
 The Terraform module deploy/terraform/control-plane configures this command with the variable
-` + PlaneVariable + `. LICTOR_CLUSTER and LICTOR_ROLES admit task roles by tags and by list.`,
+` + PlaneVariable + `. LICTOR_CLUSTER and LICTOR_ROLES admit task roles by tags and by list.
+` + MeshCAKeyVariable + ` is the KMS key for the mesh CA of a new cluster.`,
 		Flags: func(fs *flag.FlagSet) {
 			fs.BoolVar(&check, "check", false, "health check: exit with 0 if this task's server is running and has joined its cluster")
 			fs.BoolVar(&audit, "audit", false, "print the audit events of this task's server, for a container with its own log group")
@@ -55,6 +56,7 @@ The Terraform module deploy/terraform/control-plane configures this command with
 			if audit {
 				return printAudit(ctx, config.AuditDir, env)
 			}
+			config.defaultToKMS(env.Getenv(MeshCAKeyVariable))
 			redirectAudit(config.Agent, config.AuditDir)
 			p, err := newPlane(ctx, config, env)
 			if err != nil {

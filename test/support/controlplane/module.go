@@ -25,9 +25,10 @@ type module struct {
 	Policy      json.RawMessage                          // of the task role
 }
 
-// readModule returns the module for the ECS cluster of a VPC.
-func readModule() (m module, err error) {
+// readModule returns the module for the ECS cluster of a VPC, and the KMS key of a mesh CA.
+func readModule(key string) (m module, err error) {
 	text := strings.NewReplacer(":cluster/prod", ":cluster/"+Cluster, ":task/prod", ":task/"+Cluster).Replace(moduleJSON)
+	text = strings.ReplaceAll(text, "arn:aws:kms:us-west-2:123456789012:key/mesh-ca", key)
 	decoder := json.NewDecoder(strings.NewReader(text))
 	decoder.DisallowUnknownFields()
 	err = decoder.Decode(&m)

@@ -45,9 +45,9 @@ func TestModule_PermissionsAndLogs(t *testing.T) {
 	<-task.Done()
 	s.Await("the use of every permission", 0, func() error {
 		unused := slices.DeleteFunc(s.AWS.Unused(awslocal.DemoAccount), func(permission string) bool {
-			// S3 uses the key, and the local AWS has no Session Manager.
-			return !strings.HasPrefix(permission, "role/lictor ") || strings.Contains(permission, " kms:") ||
-				strings.Contains(permission, " ssmmessages:")
+			// S3 uses the bucket's key, and the local AWS has no Session Manager.
+			return !strings.HasPrefix(permission, "role/lictor ") || strings.Contains(permission, " kms:Decrypt") ||
+				strings.Contains(permission, " kms:GenerateDataKey") || strings.Contains(permission, " ssmmessages:")
 		})
 		if len(unused) > 0 {
 			return fmt.Errorf("nothing needs %q", unused)

@@ -34,6 +34,7 @@ const Container = "consul"
 type Service struct {
 	*VPC
 	Name, ARN string
+	MeshCAKey string // ARN
 	// Config and Definition are those of the next Create or Deploy.
 	Config     ecsserver.PlaneConfig
 	Definition ecs.RegisterTaskDefinitionInput
@@ -48,7 +49,8 @@ func (v *VPC) NewService(name string) *Service {
 	s := &Service{VPC: v, Name: name, ecs: ecs.NewFromConfig(v.Operator)}
 	s.ARN = strings.Replace(ClusterARN, ":cluster/", ":service/", 1) + "/" + name
 	var err error
-	s.module, err = readModule()
+	s.MeshCAKey = v.AWS.CreateSigningKey(awslocal.DemoAccount, v.Operator.Region)
+	s.module, err = readModule(s.MeshCAKey)
 	v.must(err)
 	s.Config, s.Definition = clone(v, s.module.Config), s.module.Definition
 	s.Config.DNSName, s.Config.Bucket = "server."+name+".internal", name+"-state"
