@@ -50,9 +50,7 @@ func (r trial) renew(t *testing.T) trial {
 }
 
 func (r trial) check(t *testing.T) trial {
-	r.err = r.provider.(interface {
-		Check(context.Context, *ca.Root) error
-	}).Check(t.Context(), &r.root)
+	r.err = r.provider.Check(t.Context(), &r.root)
 	return r
 }
 
@@ -65,7 +63,7 @@ func (r trial) succeeds(t *testing.T, warnings ...string) trial {
 	if err := r.check(t).err; err != nil {
 		t.Errorf("Check() = %v", err)
 	}
-	if got := r.provider.(interface{ Warnings() []string }).Warnings(); !slices.EqualFunc(got, warnings, strings.Contains) {
+	if got := r.provider.Warnings(); !slices.EqualFunc(got, warnings, strings.Contains) {
 		t.Errorf("Warnings() = %q, want %q", got, warnings)
 	}
 	if left := time.Until(r.intermediate.NotAfter); left < life-time.Hour {

@@ -68,7 +68,7 @@ class Flow:
     def run(self, *command, code=0, **more):
         done = subprocess.run(command, env=self.env | more, cwd=self.dir, capture_output=True, text=True, timeout=PATIENCE)
         assert done.returncode == code, "%s: exit code %d\n%s%s" % (" ".join(command), done.returncode, done.stdout, done.stderr)
-        return done.stdout
+        return done.stdout or done.stderr
 
     def start(self, name, *command):
         log = open(os.path.join(self.dir, name + ".log"), "w")
@@ -104,6 +104,7 @@ class Flow:
         self.on_aws()
         self.agent("server", "127.0.0.1", HTTP, "server = true bootstrap_expect = 1")
         until("a leader", lambda: self.answers("/v1/status/leader", ":"))
+        self.move_root()
         self.set_up()
         self.join()
         self.log_in()
@@ -140,6 +141,29 @@ class Flow:
         ec2.run_instances(
             ImageId=image, MinCount=1, MaxCount=1, SubnetId=subnet, PrivateIpAddress="127.0.0.1",
             TagSpecifications=[{"ResourceType": "instance", "Tags": [{"Key": "role", "Value": "consul-server"}]}])
+
+    def move_root(self):
+        """The mesh's root moves to KMS. All calls to Private CA work, but moto's intermediate is no CA, and has to be refused."""
+        def set_config(provider, code=0, **config):
+            self.write("ca.json", json.dumps({"Provider": provider, "Config": config}))
+            return self.run("consul", "connect", "ca", "set-config", "-config-file", "ca.json", code=code)
+
+        until("a root", lambda: self.answers("/v1/connect/ca/roots", "BEGIN CERTIFICATE"))
+        spec = "ECC_NIST_P256" if self.partition == "aws" else "RSA_2048"
+        set_config("aws-kms", KeyID=self.aws("kms").create_key(KeySpec=spec, KeyUsage="SIGN_VERIFY")["KeyMetadata"]["Arn"])
+        until("a leaf with an intermediate", lambda: self.answers("/v1/agent/connect/ca/leaf/web", r"-----\n-----BEGIN CERTIFICATE"))
+        if self.partition != "aws":  # moto knows no other templates
+            return
+        pca, algorithm = self.aws("acm-pca"), {"SigningAlgorithm": "SHA512WITHRSA"}
+        arn = pca.create_certificate_authority(CertificateAuthorityType="ROOT", CertificateAuthorityConfiguration={
+            "KeyAlgorithm": "RSA_2048", "Subject": {"CommonName": "Example"}, **algorithm})["CertificateAuthorityArn"]
+        ca = {"CertificateAuthorityArn": arn}
+        root = pca.issue_certificate(
+            Csr=pca.get_certificate_authority_csr(**ca)["Csr"], TemplateArn="arn:aws:acm-pca:::template/RootCACertificate/V1",
+            Validity={"Type": "YEARS", "Value": 1}, **ca, **algorithm)["CertificateArn"]
+        pca.import_certificate_authority_certificate(Certificate=pca.get_certificate(CertificateArn=root, **ca)["Certificate"], **ca)
+        out = set_config("aws-pca", code=1, ExistingARN=arn)
+        assert "not a CA certificate" in out, out
 
     def set_up(self):
         self.write("ca.pem", "-----BEGIN CERTIFICATE-----\n" + "x" * 5000)

@@ -90,9 +90,23 @@ func (e *ECS) open(bin string, aws *awslocal.Server, tasks int, interval time.Du
 	if e.ports, err = freeport.Take(taskPorts * tasks); err != nil { // at once: a port that nobody has opened yet could be given out again
 		return err
 	}
-	images := map[string]taskrun.Image{"consul-ecs": {Path: []string{bin}}}
+	images := map[string]taskrun.Image{
+		"consul-ecs": {Path: []string{bin}}, releasedImage: {Path: []string{filepath.Join(e.dir, releasedImage)}},
+	}
 	e.Runner, err = taskrun.New(aws, taskrun.Options{Dir: e.dir, HealthInterval: interval, Images: images})
 	return err
+}
+
+const releasedImage = "released"
+
+// AddRelease builds the consul-ecs of a commit, for Service.Released.
+func (e *ECS) AddRelease(commit string) error {
+	program, err := cluster.BuildRelease("consul-ecs", commit)
+	if err != nil {
+		return err
+	}
+	dir := filepath.Join(e.dir, releasedImage)
+	return errors.Join(os.Mkdir(dir, 0o755), os.Symlink(program, filepath.Join(dir, "consul-ecs")))
 }
 
 // Service is what a task runs.
@@ -103,6 +117,7 @@ type Service struct {
 	More     map[string]int // further upstreams, with their ports
 	Envoy    string         // a program that is the proxy; "" is the built-in one
 	Sidecar  bool           // the task has one container of the mesh
+	Released bool           // the task runs the program of AddRelease
 }
 
 // Run starts the task of a service, and returns where its application calls the upstream. Containers start once placed is
@@ -153,6 +168,11 @@ func (e *ECS) Run(s Service, placed <-chan struct{}) (task *taskrun.Task, upstre
 	} else if s.Envoy != "" {
 		proxy := &d.Containers[slices.IndexFunc(d.Containers, func(c taskdef.Container) bool { return c.Name == Dataplane })]
 		proxy.Command = append(proxy.Command, "-envoy-executable-path", s.Envoy, "-envoy-admin-bind-port", strconv.Itoa(admin), "-envoy-concurrency", "1")
+	}
+	for i, c := range d.Containers {
+		if s.Released && c.Image != "" {
+			d.Containers[i].Image = releasedImage
+		}
 	}
 	task, err = e.Runner.Run(taskrun.Spec{
 		Definition: d, Cluster: ecsCluster, Region: Region, Start: placed,
