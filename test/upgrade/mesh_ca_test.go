@@ -1,0 +1,208 @@
+package upgrade
+
+import (
+	"bytes"
+	"compress/gzip"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/test/support/cluster"
+	"github.com/lictor/lictor/test/support/ecstask"
+	"github.com/lictor/lictor/test/support/long"
+)
+
+const rotationPath = "connect/ca/rotation"
+
+// localKMS is a key in the local AWS, behind a proxy that counts and denies requests.
+type localKMS struct {
+	key   string
+	calls atomic.Int64
+	away  atomic.Bool
+}
+
+func startKMS(t *testing.T) *localKMS {
+	role := awslocal.DemoServiceRole("server", "")
+	role.Path, role.Permissions = "/", []awslocal.Permission{{Action: []string{"kms:*"}, Resource: []string{"*"}}}
+	aws, arn := startAWS(t, role), "arn:aws:iam::"+awslocal.DemoAccount+":role/server"
+	task, err := aws.StartTask(awslocal.TaskSpec{Role: arn, Cluster: "servers", Region: ecstask.Region})
+	must(t, err)
+	target, err := url.Parse(aws.URL())
+	must(t, err)
+	k := &localKMS{key: aws.CreateSigningKey(awslocal.DemoAccount, ecstask.Region)}
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if k.calls.Add(1); k.away.Load() {
+			http.Error(w, `{"__type":"DisabledException","message":"the key is disabled"}`, http.StatusBadRequest)
+			return
+		}
+		httputil.NewSingleHostReverseProxy(target).ServeHTTP(w, r)
+	}))
+	t.Cleanup(proxy.Close)
+	for name, value := range map[string]string{
+		"ENDPOINT_URL_KMS": proxy.URL, "CONTAINER_CREDENTIALS_FULL_URI": task.CredentialsURI,
+		"ACCESS_KEY_ID": "", "PROFILE": "", "SHARED_CREDENTIALS_FILE": os.DevNull, "CONFIG_FILE": os.DevNull,
+	} {
+		t.Setenv("AWS_"+name, value)
+	}
+	return k
+}
+
+func startCACluster(t *testing.T, cfg cluster.Config) *cluster.Cluster {
+	cfg.Dir, cfg.Servers, cfg.RaftMultiplier = t.TempDir(), 3, 2
+	c, err := cluster.New(cfg)
+	must(t, err)
+	t.Cleanup(func() {
+		c.Close()
+		for _, a := range slices.Concat(c.Servers, c.Clients) {
+			if t.Failed() {
+				t.Logf("%s printed:\n%s", a.Name, a.Log())
+			}
+		}
+	})
+	must(t, c.Start())
+	return c
+}
+
+// awaitText waits for a response that contains text, and returns it.
+func awaitText(t *testing.T, a *cluster.Agent, path, text string) (body []byte) {
+	t.Helper()
+	await(t, text+" in "+path, func() (err error) {
+		if body, err = clientOf(a).do(http.MethodGet, path, ""); err == nil && !bytes.Contains(body, []byte(text)) {
+			err = fmt.Errorf("got %s", body)
+		}
+		return err
+	})
+	return body
+}
+
+func hasPrivateKey(data []byte) bool { return bytes.Contains(data, []byte("PRIVATE KEY")) }
+
+func snapshotHasKey(t *testing.T, server *cluster.Agent) bool {
+	archive, err := gzip.NewReader(bytes.NewReader(takeSnapshot(t, server)))
+	must(t, err)
+	data, err := io.ReadAll(archive)
+	must(t, err)
+	return hasPrivateKey(data)
+}
+
+func dataHasKey(t *testing.T, server *cluster.Agent) (found bool) {
+	dir := os.DirFS(filepath.Join(server.Dir, "data"))
+	must(t, fs.WalkDir(dir, ".", func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		data, err := fs.ReadFile(dir, path)
+		found = found || hasPrivateKey(data)
+		return err
+	}))
+	return found
+}
+
+// A new cluster with aws-kms, whose provider is away at first, and again when a server restarts.
+func TestMeshCA_ProviderAway(t *testing.T) {
+	long.Test(t)
+	kms := startKMS(t)
+	kms.away.Store(true)
+	c := startCACluster(t, cluster.Config{Binary: currentBinary, Settings: fmt.Sprintf(
+		"\nconnect { ca_provider = \"aws-kms\" ca_config { key_id = %q csr_max_per_second = 0 } }\n", kms.key)})
+	server := c.Servers[0]
+	clientOf(server).awaitWritable(t)
+	awaitText(t, server, "operator/attention", "No server can sign")
+	kms.away.Store(false)
+	for _, s := range c.Servers {
+		awaitText(t, server, rotationPath, `"`+s.Name+`","Until"`)
+	}
+
+	before := kms.calls.Load()
+	for i := range 1000 {
+		must(t, clientOf(c.Servers[i%3]).get(fmt.Sprint("agent/connect/ca/leaf/web", i), new(any)))
+	}
+	calls := kms.calls.Load() - before
+	if t.Logf("%d calls to KMS during 1,000 leaves", calls); calls > 3 {
+		t.Error("want at most the periodic check of each server")
+	}
+
+	archive := takeSnapshot(t, server)
+	kms.away.Store(true)
+	server.Kill()
+	must(t, server.Start())
+	awaitText(t, server, "agent/connect/ca/leaf/restarted", "CertPEM")
+	awaitText(t, server, "operator/attention", "Tasks can start for another 119 h")
+	must(t, clientOf(server).put("snapshot", string(archive)))
+	awaitText(t, server, "agent/connect/ca/leaf/restored", "CertPEM")
+
+	for _, path := range []string{"connect/ca/roots", "connect/ca/configuration", rotationPath, "agent/self"} {
+		if hasPrivateKey(awaitText(t, server, path, "{")) {
+			t.Errorf("%s has a private key", path)
+		}
+	}
+	if snapshotHasKey(t, server) {
+		t.Error("the snapshot has a private key")
+	}
+	for _, s := range c.Servers {
+		if s.Kill(); dataHasKey(t, s) {
+			t.Errorf("the data directory of %s has a private key", s.Name)
+		}
+	}
+}
+
+// The data of a release moves to aws-kms, across a change of the leader. Its client agent is not upgraded.
+func TestMeshCA_RotationFromRelease(t *testing.T) {
+	long.Test(t)
+	kms := startKMS(t)
+	c := startCACluster(t, cluster.Config{Binary: releaseBinaries["d7b552c"], Clients: 1})
+	server, old := c.Servers[0], c.Clients[0]
+	if !snapshotHasKey(t, server) || !dataHasKey(t, server) {
+		t.Fatal("the search does not find the key of the provider consul")
+	}
+	rotate := func() error {
+		return clientOf(server).put("connect/ca/configuration", `{"Provider":"aws-kms","EndTrust":true,"Config":{"KeyID":"`+kms.key+`"}}`)
+	}
+	restart := func(servers ...*cluster.Agent) {
+		for _, s := range c.Servers {
+			s.Kill()
+			s.Use(currentBinary)
+		}
+		for _, s := range servers {
+			must(t, s.Start())
+		}
+		clientOf(server).awaitWritable(t)
+	}
+	restart(c.Servers[:2]...)
+	if err := rotate(); err == nil || !strings.Contains(err.Error(), "not every server") || kms.calls.Load() > 0 {
+		t.Fatalf("with an old server: %v, and %d calls to KMS; want a refusal without calls", err, kms.calls.Load())
+	}
+	must(t, c.Servers[2].Start())
+	const straggler = `"Behind":[{"Kind":"client agent","Name":"task1"`
+	awaitText(t, server, "agent/members", "task1")
+	await(t, "the rotation", rotate)
+	awaitText(t, server, rotationPath, straggler)
+	must(t, clientOf(server).put(rotationPath, `{"Action":"cancel"}`))
+	awaitText(t, server, "connect/ca/configuration", `"Provider":"consul"`)
+
+	must(t, rotate())
+	restart(c.Servers...)
+	awaitText(t, server, rotationPath, straggler)
+	must(t, clientOf(server).put(rotationPath, `{"Action":"continue","Phase":"publishing"}`))
+	old.Kill()
+	must(t, old.Start()) // needs a certificate with the new chain
+	awaitText(t, old, "agent/connect/ca/leaf/web", "CertPEM")
+	upgrade(t, old)
+	if status := awaitText(t, server, rotationPath, `"Phase":"none"`); bytes.Contains(status, []byte("OldRoots")) {
+		t.Errorf("the old root is still trusted: %s", status)
+	}
+	if snapshotHasKey(t, server) {
+		t.Error("the snapshot still has a private key")
+	}
+}
