@@ -117,6 +117,7 @@ func TestSigners_Outage(t *testing.T) {
 		if err != nil || csrErr != nil {
 			t.Fatal(err, csrErr)
 		}
+		tried.Root.Provider = ca.PCAProvider // has the fewest retries
 		go s.keep(t.Context(), &tried.Root, &tried.Config)
 		signer := ca.Signer{Root: &tried.Root, Issuer: issuer{s, &tried.Root}}
 		for _, step := range []struct{ hour, life time.Duration }{{1, 72}, {72, 72}, {100, 44}, {143, 1}, {145, 0}, {151, 72}} {
