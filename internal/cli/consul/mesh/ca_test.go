@@ -33,6 +33,7 @@ func TestCAConfig_ReadAndSet(t *testing.T) {
 		if got.Code != 0 || got.Out != "Configuration updated!\n" || got.Err != "" {
 			t.Errorf("%s: %+v", flags, got)
 		}
+		api.Run(t, append([]string{"connect", "ca", "set-config", "-detach", "-config-file", file}, strings.Fields(flags)...)...)
 		api.Body(t, "PUT "+path, body)
 	}
 }
