@@ -132,6 +132,9 @@ func TestFigures_AsCallersCount(t *testing.T) {
 	running.Go(func() { deployed <- t.Run("deployments", func(t *testing.T) { m.deploy(t, pairs[len(pairs)-2:]) }) })
 	m.watchFindings(t, pairs[len(pairs)-2:], healthyTime)
 	for _, p := range pairs {
+		if got := p.load.success(time.Time{}, time.Now()); got < 100-tolerance {
+			t.Fatalf("%.0f%% of the calls to %s succeed before any fault; the test needs half a core", got, p.service)
+		}
 		m.inject(t, p)
 	}
 	began := time.Now()

@@ -108,6 +108,7 @@ func (e *Envoy) poll(ctx context.Context, own configentry.Service) ([]Counts, er
 	for name, c := range now {
 		c.compare(cmp.Or(before[name], &clusterCount{}))
 	}
+	countAbandonedRetries(now)
 	if !first && e.Status != nil {
 		e.observe()
 		e.observeInstances(ctx)
@@ -155,7 +156,7 @@ func (e *Envoy) get(ctx context.Context, path string, response any) error {
 
 // read requests the statistics of all clusters, and the counters of audit mode.
 func (e *Envoy) read(ctx context.Context) (clusters map[string]*clusterCount, audited map[string]uint64, err error) {
-	filter := strings.Join([]string{clusterStats, statusStats, auditStats, "^" + uptimeStat + "$"}, "|")
+	filter := strings.Join([]string{clusterStats, listenerStats, statusStats, auditStats, "^" + uptimeStat + "$"}, "|")
 	query := url.Values{"format": {"json"}, "histogram_buckets": {"cumulative"}, "filter": {filter}}
 	var response struct {
 		Stats []struct {
@@ -213,6 +214,9 @@ func (h *histogram) latencies() (l Latencies) {
 
 // parseCluster returns the service for a cluster name in statistics.
 func parseCluster(cluster string) (configentry.Service, bool) {
+	if strings.HasPrefix(cluster, "http.upstream.") && !strings.HasSuffix(cluster, ".consul") {
+		return configentry.Service{}, false // a listener, whose service may be named "internal"
+	}
 	name := cluster[strings.LastIndexByte(cluster, '~')+1:]
 	scope := tenancy.Default
 	before, _, partitioned := strings.Cut(name, ".internal-v1.")

@@ -16,8 +16,11 @@ type clusterCount struct {
 	activity Activity
 }
 
-// splitStat returns the cluster of a statistic and its key in counters, or the name and "" for other statistics.
+// splitStat returns the cluster or listener of a statistic and its key in counters, or the name and "" for other statistics.
 func splitStat(name string) (cluster, counter string) {
+	if listener, key, found := strings.Cut(name, ".downstream_rq_"); found {
+		return listener, "rq_" + key
+	}
 	name = strings.TrimPrefix(name, "cluster.")
 	for _, end := range []string{".consul", localApp} {
 		if before, _, found := strings.Cut(name, end+".grpc."); found && !strings.Contains(name, ".consul.upstream_") {
