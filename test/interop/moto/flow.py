@@ -162,6 +162,7 @@ class Flow:
             Csr=pca.get_certificate_authority_csr(**ca)["Csr"], TemplateArn="arn:aws:acm-pca:::template/RootCACertificate/V1",
             Validity={"Type": "YEARS", "Value": 1}, **ca, **algorithm)["CertificateArn"]
         pca.import_certificate_authority_certificate(Certificate=pca.get_certificate(CertificateArn=root, **ca)["Certificate"], **ca)
+        # moto logs a KeyError when the server tries its permission with a certificate that does not exist.
         out = set_config("aws-pca", code=1, ExistingARN=arn)
         assert "not a CA certificate" in out, out
 
