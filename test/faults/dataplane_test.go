@@ -55,9 +55,11 @@ func serverAt(c *cluster.Cluster, addr string) *cluster.Agent {
 }
 
 // startAWS starts a local AWS for agents that are started later.
-func startAWS(t *testing.T) *awslocal.Server {
+func startAWS(t *testing.T, roles ...awslocal.Role) *awslocal.Server {
 	t.Helper()
-	aws, err := awslocal.New(awslocal.Demo(), awslocal.Options{})
+	fixture := awslocal.Demo()
+	fixture.Accounts[0].Roles = append(fixture.Accounts[0].Roles, roles...)
+	aws, err := awslocal.New(fixture, awslocal.Options{})
 	must(t, err)
 	must(t, aws.Start(t.Context(), "127.0.0.1:0"))
 	t.Cleanup(func() { _ = aws.Close() })

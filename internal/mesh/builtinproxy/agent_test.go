@@ -53,6 +53,8 @@ type fakeAgent struct {
 	peers      map[string]proxycfg.PeerService // destinations of upstreams, by peering
 	upstream   func(*proxycfg.Upstream)        // completes each upstream; may be nil
 	down       bool
+
+	revocations *ca.Revocations
 }
 
 func newAgent(t testing.TB) *fakeAgent {
@@ -119,6 +121,7 @@ func (a *fakeAgent) snapshotLine(s Settings, csr string) ([]byte, <-chan struct{
 		id.TrustDomain = a.cluster + ".consul"
 		request, err := id.ReadCSR([]byte(csr))
 		a.must(err)
+		request.Mark.Task = ca.TaskKey(s.Service)
 		leaf, err := ca.Signer{Provider: a.ca, Root: &a.roots[len(a.roots)-1], TTL: time.Hour}.SignService(context.Background(), request, time.Now())
 		a.must(err)
 		a.leafs[csr] = leaf.Chain
@@ -127,6 +130,7 @@ func (a *fakeAgent) snapshotLine(s Settings, csr string) ([]byte, <-chan struct{
 		Datacenter: "dc1", TrustDomain: a.cluster + ".consul", Leaf: proxycfg.Leaf{Chain: a.leafs[csr]}, Mesh: a.mesh, Rules: proxycfg.Rules{DefaultAllow: true}, Importers: a.importers,
 		Proxy: catalog.Service{Kind: catalog.KindConnectProxy, Scope: s.Scope, Proxy: catalog.Proxy{DestinationServiceName: s.Service}},
 	}
+	snapshot.Revocations = a.revocations
 	if a.hasRegistration(s.Service) {
 		snapshot.Proxy = *a.registered
 	}

@@ -93,7 +93,7 @@ func (e *ECS) open(bin string, aws *awslocal.Server, tasks int, interval time.Du
 	images := map[string]taskrun.Image{
 		"consul-ecs": {Path: []string{bin}}, releasedImage: {Path: []string{filepath.Join(e.dir, releasedImage)}},
 	}
-	e.Runner, err = taskrun.New(aws, taskrun.Options{Dir: e.dir, HealthInterval: interval, Images: images})
+	e.Runner, err = taskrun.New(aws, taskrun.Options{Dir: e.dir, HealthInterval: interval, RestartPeriod: time.Millisecond, Images: images})
 	return err
 }
 
@@ -118,6 +118,7 @@ type Service struct {
 	Envoy    string         // a program that is the proxy; "" is the built-in one
 	Sidecar  bool           // the task has one container of the mesh
 	Released bool           // the task runs the program of AddRelease
+	Restarts bool           // ECS restarts that container after its end
 }
 
 // Run starts the task of a service, and returns where its application calls the upstream. Containers start once placed is
@@ -165,6 +166,9 @@ func (e *ECS) Run(s Service, placed <-chan struct{}) (task *taskrun.Task, upstre
 	d := definition(s.Name, dir, ready, lifecycle)
 	if s.Sidecar {
 		d.Containers = []taskdef.Container{d.Containers[0], sidecar(s.Envoy, admin)}
+		if s.Restarts {
+			d.Containers[1].RestartPolicy = &taskdef.RestartPolicy{Enabled: new(true)}
+		}
 	} else if s.Envoy != "" {
 		proxy := &d.Containers[slices.IndexFunc(d.Containers, func(c taskdef.Container) bool { return c.Name == Dataplane })]
 		proxy.Command = append(proxy.Command, "-envoy-executable-path", s.Envoy, "-envoy-admin-bind-port", strconv.Itoa(admin), "-envoy-concurrency", "1")
