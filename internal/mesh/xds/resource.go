@@ -1,6 +1,6 @@
 // Package xds converts a proxycfg.Snapshot to the resources of Envoy's v3 API, for gateways with package xdsgateway.
-// Conversion is deterministic: equal snapshots result in equal resources and versions (but see addRevocations). Every message is checked with
-// Envoy's validation rules.
+// Conversion is deterministic: equal snapshots result in equal versions and, except in addRevocations, equal resources.
+// Every message is checked with Envoy's validation rules.
 package xds
 
 import (
