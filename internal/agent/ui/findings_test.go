@@ -79,7 +79,7 @@ func TestService_TrafficByCallerAndUpstream(t *testing.T) {
 	// One failing caller makes the service red on every page, although few of all calls fail.
 	expectPage(t, s.get("/ui/service?name=api"), 200, `figure critical">99.9%`)
 	expectPage(t, s.get("/ui/services"), 200, `number critical">99.9%`, `number none">not measured`)
-	expectPage(t, s.get("/ui/map"), 200, `api" data-state="used" data-failing="many"`,
+	expectPage(t, s.get("/ui/map"), 200, `data-name="api" data-status="critical"`, `api" data-state="used" data-failing="many"`,
 		`db" data-state="used" data-failing="unmeasured"`, "success not measured")
 }
 

@@ -34,6 +34,7 @@ type startPage struct {
 	Problems   []*problems // kinds with problems
 	Denied     []*problems // kinds that the token may not read
 	Resolved   []*item     // in the last day, the newest first
+	Recovering bool        // problems with calls have ended, and are still in the figures of the last minute
 	Others     []otherPartition
 	NoProblems string // reason why Problems are missing
 }
@@ -305,6 +306,9 @@ func (p *startPage) readProblems(r *frame.Request, q *api.QueryOptions) error {
 			i.link, i.id, i.now = linkTo(r, i), c.Kind+"-"+strconv.Itoa(n), r.Now()
 		}
 		p.Resolved = append(p.Resolved, c.Resolved...)
+		if c.Kind == "calls" && c.Count == 0 && len(c.Resolved) > 0 {
+			p.Recovering = r.Now().Sub(c.Resolved[0].Resolved) < 90*time.Second
+		}
 		if c.Count > 0 {
 			p.Problems = append(p.Problems, c)
 		}
