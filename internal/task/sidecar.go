@@ -83,13 +83,12 @@ func loadSidecar(env *command.Env, args []string) (*lifecycle.Task, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, variable := range os.Environ() {
-		for _, problem := range ecsconfig.UnknownVariables([]string{variable}) {
-			if strings.HasPrefix(strings.ToUpper(variable), "CONSUL_ECS_") { // a healthy task without its port would replace good ones
-				return nil, errors.New(problem)
-			}
-			log.Warn("ignoring an unknown variable", logging.Err, problem)
-		}
+	fatal, ignored := ecsconfig.UnknownVariables(os.Environ())
+	if len(fatal) > 0 {
+		return nil, errors.New(strings.Join(fatal, "; "))
+	}
+	for _, problem := range ignored {
+		log.Warn("ignoring an unknown variable", logging.Err, problem)
 	}
 	if config.Gateway == nil && config.Service.Port == 0 {
 		log.Info("CONSUL_ECS_PORT is not set: the task calls other services, and accepts no calls")

@@ -226,8 +226,9 @@ func HealthPort(getenv func(string) string) (int, error) {
 	return c.ReadyPort(), nil
 }
 
-// UnknownVariables returns a message for each NAME=value in environ that looks like one of the Variables, but is none.
-func UnknownVariables(environ []string) (messages []string) {
+// UnknownVariables returns a message for each NAME=value in environ that looks like one of the Variables, but is none. Those with
+// our own prefix are fatal for a sidecar: a healthy task without its port would replace good ones.
+func UnknownVariables(environ []string) (fatal, ignored []string) {
 	// The common prefix would make all names similar.
 	short := func(name string) string { return strings.TrimPrefix(strings.TrimPrefix(name, "CONSUL_"), "ECS_") }
 	known := map[string]string{}
@@ -241,12 +242,15 @@ func UnknownVariables(environ []string) (messages []string) {
 			continue
 		}
 		similar := cmp.Or(known[short(upper)], known[strict.Nearest(short(upper), slices.Sorted(maps.Keys(known))...)])
-		switch {
-		case similar != "":
-			messages = append(messages, fmt.Sprintf("unknown variable %q: did you mean %s?", name, similar))
-		case strings.HasPrefix(upper, "CONSUL_ECS_"):
-			messages = append(messages, fmt.Sprintf("unknown variable %q", name))
+		message := fmt.Sprintf("unknown variable %q", name)
+		if similar != "" {
+			message += ": did you mean " + similar + "?"
+		}
+		if strings.HasPrefix(upper, "CONSUL_ECS_") {
+			fatal = append(fatal, message)
+		} else if similar != "" {
+			ignored = append(ignored, message)
 		}
 	}
-	return messages
+	return fatal, ignored
 }

@@ -160,16 +160,19 @@ func FuzzFromSidecarEnv(f *testing.F) {
 }
 
 func TestUnknownVariables(t *testing.T) {
-	got := UnknownVariables([]string{
+	got, ignored := UnknownVariables([]string{
 		"PORT=1", "CONSUL_ECS_PORT=1", "CONSUL_DATACENTER=a", "CONSUL_ECS_NAME_PORT=1", "consul_ecs_port=1", "CONSUL_SERVICE_NAME=a",
 		"CONSUL_ECS_COLOUR=secret",
 	})
 	want := []string{
 		`unknown variable "CONSUL_ECS_NAME_PORT": did you mean CONSUL_ECS_NAME_PORTS?`,
 		`unknown variable "consul_ecs_port": did you mean CONSUL_ECS_PORT?`,
-		`unknown variable "CONSUL_SERVICE_NAME": did you mean CONSUL_ECS_SERVICE?`, `unknown variable "CONSUL_ECS_COLOUR"`,
+		`unknown variable "CONSUL_ECS_COLOUR"`,
 	}
 	if !slices.Equal(got, want) {
-		t.Errorf("UnknownVariables() = %q, want %q", got, want)
+		t.Errorf("fatal = %q, want %q", got, want)
+	}
+	if want := []string{`unknown variable "CONSUL_SERVICE_NAME": did you mean CONSUL_ECS_SERVICE?`}; !slices.Equal(ignored, want) {
+		t.Errorf("ignored = %q, want %q", ignored, want)
 	}
 }

@@ -85,7 +85,11 @@ func (d *deployment) checkSidecar(f *findings) {
 }
 
 func (s *sidecarCheck) checkVariables() {
-	for _, message := range ecsconfig.UnknownVariables(s.sidecar.VariableNames()) {
+	fatal, ignored := ecsconfig.UnknownVariables(s.sidecar.VariableNames())
+	for _, message := range fatal {
+		s.addError(correctVariable, "the sidecar of %s does not start with the %s", s.name, message)
+	}
+	for _, message := range ignored {
 		s.addWarning(correctVariable, "the sidecar of %s has the %s", s.name, message)
 	}
 	switch _, err := ecsconfig.FromSidecarEnv(s.sidecar.Getenv); {

@@ -32,7 +32,11 @@ func (d *decorator) readSidecar(c taskdef.Container, old *inherited, helpers []t
 	if err != nil {
 		return fmt.Errorf("container %q: %w; correct it, or ignore the container's settings with -reset", c.Name, err)
 	}
-	for _, message := range ecsconfig.UnknownVariables(c.VariableNames()) {
+	fatal, ignored := ecsconfig.UnknownVariables(c.VariableNames())
+	if len(fatal) > 0 {
+		return fmt.Errorf("container %q does not start with the %s", c.Name, fatal[0])
+	}
+	for _, message := range ignored {
 		d.note("container %q: %s", c.Name, message)
 	}
 	old.Kind = sidecarKind
