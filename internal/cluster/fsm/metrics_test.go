@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"testing"
+	"time"
 
 	"github.com/lictor/lictor/internal/lib/telemetry"
 	"github.com/lictor/lictor/internal/model/kv"
@@ -10,7 +11,7 @@ import (
 
 func TestMetrics_Commands(t *testing.T) {
 	m := newMachine()
-	m.Metrics = telemetry.New(telemetry.Config{})
+	m.Metrics = metricsOfOneInterval()
 	m.apply(t, KVOp{Verb: kv.Set, Pair: kv.Pair{Scope: tenancy.Default, Key: "a"}}, KVOp{Verb: kv.Delete, Pair: kv.Pair{Scope: tenancy.Default, Key: "a"}})
 	m.apply(t, KVOp{Verb: kv.Set, Pair: kv.Pair{Scope: tenancy.Default, Key: "b"}}, Deregister{Scope: tenancy.Default, Node: "n"}, ACLInit{})
 	m.snapshot(t)
@@ -28,7 +29,7 @@ func TestMetrics_Commands(t *testing.T) {
 // Commands before a failed one run again, but are counted once.
 func TestMetrics_FailedCommand(t *testing.T) {
 	m := newMachine()
-	m.Metrics = telemetry.New(telemetry.Config{})
+	m.Metrics = metricsOfOneInterval()
 	m.apply(t, KVOp{Verb: kv.Set, Pair: kv.Pair{Scope: tenancy.Default, Key: "a"}}, failingCommand{})
 	for _, s := range m.Metrics.Summary().Samples {
 		if s.Name == "consul.fsm.kvs" && s.Count == 1 && s.Sum > 0 {
@@ -36,4 +37,10 @@ func TestMetrics_FailedCommand(t *testing.T) {
 		}
 	}
 	t.Errorf("got %v", m.Metrics.Summary().Samples)
+}
+
+// metricsOfOneInterval returns metrics whose clock is at the start of an interval, since a summary shows only one.
+func metricsOfOneInterval() *telemetry.Metrics {
+	ahead := time.Until(time.Now().Truncate(telemetry.Interval).Add(telemetry.Interval))
+	return telemetry.New(telemetry.Config{Now: func() time.Time { return time.Now().Add(ahead) }})
 }
