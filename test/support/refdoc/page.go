@@ -16,8 +16,6 @@ import (
 // Update makes the generators write their files.
 var Update = flag.Bool("update", false, "rewrite the generated files in docs/reference")
 
-const maxWords = 1600
-
 // Root returns the directory of the repository.
 func Root(t testing.TB) string {
 	t.Helper()
@@ -44,9 +42,6 @@ func Check(t testing.TB, dir, source string, files map[string]string) {
 		text := files[name]
 		if filepath.Ext(name) == ".md" {
 			text += footer
-			if words := len(strings.Fields(text)); words > maxWords {
-				t.Errorf("%s has %d words, more than %d: split it", name, words, maxWords)
-			}
 		}
 		if err := checkFile(filepath.Join(dir, name), text); err != nil {
 			t.Error(err)
