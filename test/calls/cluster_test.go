@@ -23,6 +23,7 @@ import (
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/ecstask"
+	"github.com/lictor/lictor/test/support/long"
 )
 
 const (
@@ -65,7 +66,16 @@ func newDatacenter(t *testing.T, servers int, b build, services []string) *datac
 	setup := filepath.Join(t.TempDir(), "setup.hcl")
 	must(t, os.WriteFile(setup, fmt.Appendf(nil, "accounts = [%q]\n", awslocal.DemoAccount), 0o600))
 	d.lictor(t, nil, "setup", "-yes", setup)
-	d.runner, err = taskrun.New(d.aws, taskrun.Options{Dir: t.TempDir(), Network: network, Images: images(t), HealthBackoff: true})
+	options := taskrun.Options{Dir: t.TempDir(), Network: network, Images: images(t), HealthBackoff: true}
+	if host := long.DockerHost(); host != "" {
+		options.Engine, err = taskrun.OpenEngine(t.Context(), host)
+		must(t, err)
+		app, err := ecstask.MachineImage(t.Context(), options.Images["app"].Files)
+		must(t, err)
+		ours := taskrun.Image{Files: map[string]string{"/usr/bin/readlink": "/usr/bin/readlink"}} // for task.processes
+		options.Images = map[string]taskrun.Image{"app": app, "consul-ecs": ours, "consul-ecs-envoy": ours}
+	}
+	d.runner, err = taskrun.New(d.aws, options)
 	must(t, err)
 	t.Cleanup(func() { must(t, d.runner.Close()) })
 	d.startController(t)

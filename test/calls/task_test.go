@@ -102,6 +102,7 @@ func (d *datacenter) define(t *testing.T, p proxy, service, ledger string, comma
 	for i := range definition.Containers {
 		if c := &definition.Containers[i]; c.Image == "app" {
 			c.MountPoints = append(c.MountPoints, taskdef.MountPoint{Volume: "ledger", Path: "/ledger"})
+			c.LinuxParameters.Capabilities.Add = []string{"NET_ADMIN"} // to drop packets
 		}
 	}
 	return definition

@@ -158,7 +158,7 @@ func dockerImages(all map[string]taskrun.Image) map[string]taskrun.Image {
 		switch {
 		case image.Name != "":
 			found[name] = image
-		case own == "consul", own == "consul-ecs", own == "lictor":
+		case own == "consul", own == "consul-ecs", own == "consul-ecs-envoy", own == "lictor":
 			found[name] = taskrun.Image{Name: own}
 		default:
 			found[name] = taskrun.Image{Name: "consul", Files: image.Files}

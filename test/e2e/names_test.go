@@ -1,8 +1,6 @@
 package e2e
 
 import (
-	"archive/tar"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +22,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/test/support/ecstask"
 	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/realenvoy"
 )
@@ -127,38 +126,19 @@ func TestDocker_Names(t *testing.T) {
 // machineImages returns images with the programs of this machine: an empty one, with /usr mounted.
 func machineImages(t *testing.T) map[string]taskrun.Image {
 	t.Helper()
-	var files bytes.Buffer
-	archive := tar.NewWriter(&files)
-	var err error
-	for _, name := range []string{"bin", "lib", "lib64"} {
-		err = errors.Join(err, archive.WriteHeader(&tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: "usr/" + name}))
-	}
-	for _, name := range []string{"tmp/", "sbin/", "var/lib/nginx/"} { // Docker mounts its init into /sbin
-		err = errors.Join(err, archive.WriteHeader(&tar.Header{Typeflag: tar.TypeDir, Name: name, Mode: 0o1777}))
-	}
-	if err := errors.Join(err, archive.Close()); err != nil {
-		t.Fatal(err)
-	}
-	const name, path = "names-empty", "/opt:/usr/bin:/usr/sbin:/usr/local/bin"
-	cmd := exec.Command("docker", "--host", long.DockerHost(), "import", "--change", "ENV PATH="+path, "-", name)
-	cmd.Stdin = &files
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("docker import: %v: %s", err, out)
-	}
 	apps, err := filepath.Abs(filepath.Join("testdata", "names"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	mounts := map[string]string{
+	image, err := ecstask.MachineImage(t.Context(), map[string]string{
 		"/app": apps, "/opt/envoy": realenvoy.Path(t),
 		"/opt/lictor": filepath.Join(binaries, "lictor"), "/opt/consul-ecs": filepath.Join(binaries, "consul-ecs"),
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
-	java, _ := filepath.Glob("/etc/java-*")
-	for _, path := range append(java, "/usr", "/etc/alternatives", "/etc/passwd", "/etc/group") {
-		mounts[path] = path
-	}
-	image := taskrun.Image{Name: name, Files: mounts}
-	helper := taskrun.Image{Name: name, Files: mounts, EntryPoint: []string{"consul-ecs"}}
+	helper := image
+	helper.EntryPoint = []string{"consul-ecs"}
 	return map[string]taskrun.Image{"app": image, "envoy": image, "consul-ecs": helper}
 }
 

@@ -50,6 +50,8 @@ type mesh struct {
 	reader   *xdsreader.Reader        // an xDS client for a proxy of api
 	seen     map[string]time.Duration // maximum time until the reader received a change, by kind of change
 	end      func()                   // stops tasks without a client agent; otherwise nil
+
+	application int // port of the application of all tasks
 }
 
 // rotations is the number of root rotations of the mesh CA.

@@ -48,7 +48,7 @@ func TestSidecar_EndsAtEachStep(t *testing.T) {
 	c := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: oldBinary, Servers: 1})
 	m, ecs := prepareTasks(t, c, aws)
 	runUntil := func(step string) *taskrun.Task {
-		task, _, err := ecs.Run(ecstask.Service{Name: "api", Port: servePort(t), Upstream: "web", Sidecar: true}, nil)
+		task, _, err := ecs.Run(ecstask.Service{Name: "api", Port: m.application, Upstream: "web", Sidecar: true}, nil)
 		must(t, err)
 		awaitLine(t, task, step)
 		return task

@@ -34,12 +34,23 @@ func prepareTasks(t *testing.T, c *cluster.Cluster, aws *awslocal.Server) (*mesh
 	client, err := api.NewClient(&api.Config{Address: c.Servers[0].HTTP, Token: cluster.Management})
 	must(t, err)
 	must(t, ecstask.SetUp(client))
-	ecs, err := ecstask.New(t.TempDir(), aws, c, 14, time.Second)
+	m := &mesh{t: t, client: client, application: servePort(t)}
+	ecs, err := newECS(t, c, aws, m.application)
 	must(t, err)
 	t.Cleanup(func() { must(t, ecs.Close()) })
-	m := &mesh{t: t, client: client}
 	m.allow("web")
 	return m, ecs
+}
+
+// newECS runs tasks as processes, or as containers if the tests have a Docker engine.
+func newECS(t *testing.T, c *cluster.Cluster, aws *awslocal.Server, application int) (*ecstask.ECS, error) {
+	if long.DockerHost() == "" {
+		return ecstask.New(t.TempDir(), aws, c, 14, time.Second)
+	}
+	network, err := taskrun.NewNetwork()
+	must(t, err)
+	t.Cleanup(func() { must(t, network.Close()) })
+	return ecstask.NewInDocker(t.Context(), aws, c, network, application)
 }
 
 // servePort starts an application, and returns its port.
@@ -56,10 +67,9 @@ func servePort(t *testing.T) int {
 func (m *mesh) run(ecs *ecstask.ECS, withSidecar string) {
 	t := m.t
 	t.Helper()
-	application := servePort(t)
-	callee, _, err := ecs.Run(ecstask.Service{Name: "api", Port: application, Upstream: "web", Sidecar: withSidecar == "api"}, nil)
+	callee, _, err := ecs.Run(ecstask.Service{Name: "api", Port: m.application, Upstream: "web", Sidecar: withSidecar == "api"}, nil)
 	must(t, err)
-	caller, upstream, err := ecs.Run(ecstask.Service{Name: "web", Port: application, Upstream: "api", Sidecar: withSidecar == "web"}, nil)
+	caller, upstream, err := ecs.Run(ecstask.Service{Name: "web", Port: m.application, Upstream: "api", Sidecar: withSidecar == "web"}, nil)
 	must(t, err)
 	m.upstream = upstream
 	tasks := []*taskrun.Task{callee, caller}

@@ -66,6 +66,7 @@ type ECS struct {
 	servers    cluster.Ports
 	caFile     string // "" is no TLS
 	ports      []int  // that no task has yet
+	docker     bool
 }
 
 const taskPorts = 5
@@ -124,15 +125,11 @@ type Service struct {
 // Run starts the task of a service, and returns where its application calls the upstream. Containers start once placed is
 // closed; nil is at once.
 func (e *ECS) Run(s Service, placed <-chan struct{}) (task *taskrun.Task, upstream string, err error) {
-	if len(e.ports) < taskPorts {
-		return nil, "", errors.New("there is no room for another task")
-	}
-	public, ready, lifecycle, calls, admin := e.ports[0], e.ports[1], e.ports[2], e.ports[3], e.ports[4]
-	e.ports = e.ports[taskPorts:]
-	dir, err := os.MkdirTemp(e.dir, s.Name+"-")
+	bind, ports, dir, err := e.reserve(s.Name)
 	if err != nil {
 		return nil, "", err
 	}
+	public, ready, lifecycle, calls, admin := ports[0], ports[1], ports[2], ports[3], ports[4]
 	hosts := e.hosts
 	if s.Sidecar {
 		hosts = e.fixedHosts
@@ -145,7 +142,7 @@ func (e *ECS) Run(s Service, placed <-chan struct{}) (task *taskrun.Task, upstre
 	if secure {
 		servers["defaults"] = object{"caCertFile": e.caFile}
 	}
-	upstreams := []object{{"destinationName": s.Upstream, "localBindPort": calls}}
+	upstreams := []object{{"destinationName": s.Upstream, "localBindAddress": bind, "localBindPort": calls}}
 	for name, port := range s.More {
 		upstreams = append(upstreams, object{"destinationName": name, "localBindPort": port})
 	}
@@ -156,7 +153,7 @@ func (e *ECS) Run(s Service, placed <-chan struct{}) (task *taskrun.Task, upstre
 		"service":          object{"name": s.Name, "port": s.Port},
 		"transparentProxy": object{"enabled": false},
 		"proxy": object{
-			"publicListenerPort": public, "healthCheckPort": ready, "config": object{"bind_address": "127.0.0.1"},
+			"publicListenerPort": public, "healthCheckPort": ready, "config": object{"bind_address": bind},
 			"upstreams": upstreams,
 		},
 	})
@@ -178,11 +175,30 @@ func (e *ECS) Run(s Service, placed <-chan struct{}) (task *taskrun.Task, upstre
 			d.Containers[i].Image = releasedImage
 		}
 	}
+	if e.docker && !s.Sidecar {
+		shareVolume(d)
+	}
 	task, err = e.Runner.Run(taskrun.Spec{
 		Definition: d, Cluster: ecsCluster, Region: Region, Start: placed,
 		Environment: []string{"CONSUL_ECS_CONFIG_JSON=" + string(config)},
 	})
-	return task, "127.0.0.1:" + strconv.Itoa(calls), err
+	if err == nil && e.docker {
+		bind = task.IPv4
+	}
+	return task, bind + ":" + strconv.Itoa(calls), err
+}
+
+// reserve returns where the next task listens, and its directory.
+func (e *ECS) reserve(service string) (bind string, ports []int, dir string, err error) {
+	if e.docker {
+		return "0.0.0.0", []int{2000, 2001, 2002, 2003, 2004}, e.dir, nil
+	}
+	if len(e.ports) < taskPorts {
+		return "", nil, "", errors.New("there is no room for another task")
+	}
+	ports, e.ports = e.ports[:taskPorts], e.ports[taskPorts:]
+	dir, err = os.MkdirTemp(e.dir, service+"-")
+	return "127.0.0.1", ports, dir, err
 }
 
 // RunController starts the controller of the ECS cluster, which SetUp replaces in tests without one.
