@@ -61,11 +61,7 @@ func (a *API) revoke(r *httpserver.Request) (any, error) {
 		}
 	}
 	var opts revocation.Options
-	body, err := r.ReadBody()
-	if err == nil && len(body) > 0 {
-		err = httpserver.DecodeJSON(httpserver.DecodeFailed, body, &opts)
-	}
-	if err != nil {
+	if err := r.DecodeOptional(httpserver.DecodeFailed, &opts); err != nil {
 		return nil, err
 	}
 	return a.Revoke(r.Context(), r.Caller, targetOf(r), opts)
