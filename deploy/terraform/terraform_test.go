@@ -358,6 +358,8 @@ func TestVariables_Validation(t *testing.T) {
 		"service": `"Web"`, "container_definitions": `{"web": {}}`, "container_map": `[{}]`, "iam_roles": `{"task": "web"}`, "proxy": `"nginx"`,
 		"roles": `{"` + strings.Repeat("x", 52000) + `": []}`,
 
+		"mesh_ca_arns": `["alias/mesh"]`, "vault_address": `"vault:8200"`,
+
 		"architecture": `"amd64"`,
 		"launch_type":  `"EXTERNAL"`,
 		"volumes":      `[{"name": "data", "host_path": "/data", "efs": {"file_system": "fs-1"}}]`,

@@ -47,7 +47,7 @@ func propose(t *testing.T, w *routestest.World, c fsm.Command) {
 
 var (
 	pathPart = regexp.MustCompile(`\{[^}]+\}`)
-	volatile = regexp.MustCompile(`"Index":\d+|"Start":"[^"]*"`) // the traffic history moves each minute
+	volatile = regexp.MustCompile(`"Index":\d+|"(Start|Expires)":"[^"]*"`) // these move with the clock
 )
 
 // What peers export appears only in responses for a peer.
