@@ -47,6 +47,8 @@ var notTyped = map[string]string{
 	"evaluate/performance.md: a clone, Go and a quiet machine":     "measurements on a shared machine prove nothing",
 	"start/aws.md: AWS":                                            ".ci/terraform applies the example to moto, which starts no tasks",
 
+	"operate/troubleshooting.md: a running task with Envoy": "TestRejections_OverviewAndCommand runs both with a task of its own",
+
 	"operate/move-servers.md: servers of both modules": "TestMove in test/move types it",
 	"ecs/stacks.md: AWS":       "the local AWS has no CloudFormation; .ci/cdk lints the template",
 	"operate/runbooks.md: AWS": "the local AWS has no Session Manager, and runs no Terraform",

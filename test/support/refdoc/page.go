@@ -147,5 +147,5 @@ func Text(text string) string {
 
 // Anchor returns the link target of a heading.
 func Anchor(heading string) string {
-	return "#" + strings.NewReplacer(" ", "-", ".", "").Replace(strings.ToLower(heading))
+	return "#" + strings.NewReplacer(" ", "-", ".", "", "'", "").Replace(strings.ToLower(heading))
 }

@@ -151,7 +151,11 @@ func TestSidecar_Handwritten(t *testing.T) {
 		"environment":[{"name":"CONSUL_HTTP_ADDR","value":"s"},{"name":"CONSUL_ECS_PORT","value":"8080"},
 		{"name":"CONSUL_ECS_PROXY","value":"Envoy"},{"name":"CONSUL_ECS_LOGIN","value":"no"},{"name":"CONSUL_CACERT_PEM","value":"pem"},
 		{"name":"CONSUL_ECS_HEALTH_PORT","value":"23000"},{"name":"CONSUL_ECS_BINARY_DIR","value":"/consul"},
-		{"name":"DP_ENVOY_CONCURRENCY","value":"4"},{"name":"CONSUL_ECS_UPSTREAM","value":"a:1"}]}`)
+		{"name":"DP_ENVOY_CONCURRENCY","value":"4"},{"name":"CONSUL_UPSTREAMS","value":"a:1"}]}`)
+	misspelled := strings.Replace(in, "CONSUL_UPSTREAMS", "CONSUL_ECS_UPSTREAM", 1)
+	if _, stderr, code := decorateCommand(misspelled, "-"); code != 1 || !strings.Contains(stderr, "does not start") {
+		t.Errorf("with a variable that stops the sidecar: exit code %d: %s", code, stderr)
+	}
 	r := generate(t, in, "")
 	if c := r.config; len(r.Containers) != 4 || len(r.Volumes) != 1 || !c.Envoy || c.ConsulLogin.Enabled || c.GRPCCA != "pem" {
 		t.Errorf("output = %s, want four containers, one volume, Envoy, the CA and no login", r.text)
