@@ -177,10 +177,14 @@ func (w *dataplaneWorld) controlWith(t *testing.T, datacenter, settings string) 
 // run runs the task of a service with a dataplane image.
 func (w *dataplaneWorld) run(t *testing.T, name, namespace, dataplane string) *taskrun.Task {
 	t.Helper()
+	return w.task(t, parseTask(t, []byte(w.definitionJSON(t, name, namespace, dataplane))), dataplaneContainers...)
+}
+
+func (w *dataplaneWorld) definitionJSON(t *testing.T, name, namespace, dataplane string) string {
+	t.Helper()
 	named := []string{"<name>", name, "<partition>", dataplanePartition, "<namespace>", namespace}
 	config := fill(readTestdata(t, "dataplane-config.json"), true, append(named, "<servers>", w.hosts())...)
-	definition := fill(readTestdata(t, "dataplane.json"), true, append(named, "<dataplane>", dataplane, "<config>", config)...)
-	return w.task(t, parseTask(t, []byte(definition)), dataplaneContainers...)
+	return fill(readTestdata(t, "dataplane.json"), true, append(named, "<dataplane>", dataplane, "<config>", config)...)
 }
 
 func (w *dataplaneWorld) task(t *testing.T, d *taskdef.Definition, containers ...string) *taskrun.Task {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/test/support/long"
@@ -24,7 +25,7 @@ import (
 // theftWorld is a cluster in which an operator types the runbooks for a theft.
 type theftWorld struct{ *dataplaneWorld }
 
-// A task with the built-in proxy calls one with Envoy throughout, and none of its calls fails.
+// A task with the built-in proxy calls a service with both proxies throughout, and none of its calls fails.
 func TestRunbooks_Theft(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
@@ -38,17 +39,21 @@ func TestRunbooks_Theft(t *testing.T) {
 		type = "file", format = "json", path = "%s", delivery_guarantee = "enforced", exclude = ["GET"], rotate_bytes = 100000000 } }`
 	auditDir := t.TempDir()
 	base := newDatacenter(t, "dc1", 1, fmt.Sprintf(audit, auditDir+"/audit.json"),
-		taskrun.Options{HealthInterval: time.Second, Images: all}, "jq", "bash")
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+		taskrun.Options{HealthInterval: time.Second, Images: all}, "aws", "jq", "bash")
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	w := theftWorld{&dataplaneWorld{ecsWorld: base, ctx: ctx, api: base.servers[0].api(), ecsCluster: dataplaneCluster}}
 	w.control(t)
-	w.run(t, "api", "default", "envoy")
+	w.createService(t, "envoy")
+	w.createService(t, "builtin")
 	stolen, other := w.run(t, "web", "team-1", "builtin"), w.run(t, "web", "team-1", "builtin")
-	w.until(t, "all are healthy", func() error { return errors.Join(w.healthy("api", "default", 1), w.healthy("web", "team-1", 2)) })
+	w.until(t, "all are healthy", func() error { return errors.Join(w.healthy("api", "default", 2), w.healthy("web", "team-1", 2)) })
 	w.write(t, &api.ServiceIntentionsConfigEntry{
 		Kind: api.ServiceIntentions, Name: "api", Partition: dataplanePartition, Namespace: "default",
-		Sources: []*api.SourceIntention{{Name: "web", Partition: dataplanePartition, Namespace: "team-1", Action: api.IntentionActionAllow}},
+		Sources: []*api.SourceIntention{
+			{Name: "web", Partition: dataplanePartition, Namespace: "team-1", Action: api.IntentionActionAllow},
+			{Name: "shop", Partition: "default", Namespace: "default", Action: api.IntentionActionAllow},
+		},
 	})
 	w.until(t, "both call api", func() error { return errors.Join(reached(call(ctx, stolen)), reached(call(ctx, other))) })
 	defer w.keepCalling(t, other)()
@@ -58,10 +63,12 @@ func TestRunbooks_Theft(t *testing.T) {
 		t.Error("the revocation has a warning, or the task still reaches api")
 	}
 	w.shell(t, commandsThatNeed(t, "operate/runbooks.md", "a copied key"), "CONSUL_NAMESPACE=team-1", "CONSUL_PARTITION="+dataplanePartition)
-	w.shell(t, "grep -rh connect.revocation.task "+auditDir+" | grep -c "+stolen.ID)
+	w.shell(t, "grep -rh connect.revocation.task "+auditDir+` | grep '"Force":false' | grep -c `+stolen.ID)
+	held := w.connectAs(t, "shop", stolen)
 	w.replaceTokens(t)
 	w.shell(t, commandsThatNeed(t, "operate/runbooks.md", "a review"))
 	w.replaceRoot(t)
+	w.redeploy(t, held)
 	if w.healthy("web", "team-1", 1) != nil || reached(call(ctx, stolen)) == nil {
 		t.Error("the revoked task is back")
 	}
@@ -72,8 +79,12 @@ func TestRunbooks_Theft(t *testing.T) {
 func (w theftWorld) shell(t *testing.T, commands string, env ...string) string {
 	t.Helper()
 	cmd, start := exec.CommandContext(w.ctx, "bash", "-euo", "pipefail", "-c", commands), time.Now()
-	cmd.Dir, cmd.Env = t.TempDir(), slices.Concat(os.Environ(), env, []string{
+	cmd.Dir, cmd.Env = t.TempDir(), slices.Concat(env, []string{
+		"HOME=" + t.TempDir(),
 		"PATH=" + binaries + ":" + os.Getenv("PATH"), "CONSUL_HTTP_ADDR=" + w.servers[0].http, "CONSUL_HTTP_TOKEN=" + w.management,
+		"AWS_ENDPOINT_URL=" + w.aws.URL(), "AWS_ACCESS_KEY_ID=" + awslocal.DemoAccessKey, "AWS_SECRET_ACCESS_KEY=" + awslocal.DemoSecret,
+		"AWS_DEFAULT_REGION=" + region, "AWS_EC2_METADATA_DISABLED=true",
+		"HTTPS_PROXY=http://127.0.0.1:1", // an old aws command would connect to Amazon
 	})
 	out, err := cmd.CombinedOutput()
 	if err != nil {
@@ -113,8 +124,10 @@ func (w theftWorld) replaceTokens(t *testing.T) {
 		}
 		tokens = append(tokens, list...)
 	}
-	old, words := w.management, strings.Fields(w.shell(t, commandsThatNeed(t, "operate/runbooks.md", "stolen tokens")+`echo "$NEW"`))
-	w.management = words[len(words)-1]
+	// The block runs as a script without -e. It deletes nothing while it cannot store the token.
+	old, block := w.management, "BLOCK="+commandsThatNeed(t, "operate/runbooks.md", "stolen tokens")
+	w.shell(t, `mkdir management-token; ! bash -c "$BLOCK" && test ! -e deleted-tokens.json`, block)
+	w.management = w.shell(t, `bash -c "$BLOCK" > log; test "$(find management-token -perm 600)"; cat management-token`, block)
 	w.servers[0].kill()
 	w.start(w.servers[0])
 	w.awaitLeader()

@@ -215,7 +215,8 @@ var extensions = []extension{
 	},
 	{
 		methods: "GET", path: "/v1/connect/revocations/task/{task...}", summary: "Preview the revocation of a task",
-		description: "Returns what a PUT would do. The task is an ID, at least its first 8 digits, or an ARN.", response: revocation.Plan{},
+		description: "Returns what a PUT would do. The task is an ID, at least its first 8 digits, an ARN, or the ID of its instance.",
+		response:    revocation.Plan{},
 	},
 	{
 		methods: "PUT", path: "/v1/connect/revocations/task/{task...}", summary: "Revoke a task",

@@ -109,6 +109,8 @@ func TestMistakes_Connection(t *testing.T) {
 		{secure.URL, "-tls-server-name=other", "to a name in the certificate"},
 		{secure.URL, "-token=", "Set CONSUL_CACERT"},
 		{silent.URL, "-token=", "sent no HTTP response"},
+		{responds("404 Invalid URL path: not a recognized HTTP API endpoint"), "-token=", "upgrade all servers"},
+		{responds(`400 Request decode failed: json: unknown field "EndTrust"`), "-token=", "upgrade all servers"},
 		{page, "-token=", "a web page"},
 		{page + "/ui/", "-token=", "Remove /ui"},
 		{responds("500 No path to datacenter"), "-token=", "consul catalog datacenters"},

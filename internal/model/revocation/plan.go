@@ -21,6 +21,8 @@ type Options struct {
 // Plan is what a revocation does.
 type Plan struct {
 	Task      string    `json:",omitempty"` // full ID of the revoked task
+	TaskARN   string    `json:",omitempty"` // from the request or the task's registration, if one has it with the cluster
+	Kind      string    `json:",omitempty"` // set if the service is a proxy or gateway whose certificates have another name
 	Known     bool      // the task or service has a token, an instance or a record
 	Tokens    []string  `json:",omitempty"` // accessors of the deleted tokens
 	Instances []string  `json:",omitempty"` // IDs of the deregistered instances

@@ -57,15 +57,31 @@ func (p *plan) addService(tx *state.Tx, s revocation.Service) error {
 		}
 		p.warnf("The servers do not know service %s, so they cannot check its name.", s)
 	}
-	// The holder of a stolen token can register anything under the name, so this is a warning and no error.
+	// The holder of a stolen token can register anything under the name, so Force overrides this.
 	if len(named) > 0 && !slices.ContainsFunc(named, func(i *catalog.Instance) bool { return tenancy.SameName(certificateName(i), s.Name) }) {
-		p.Known = false
-		p.warnf("%s is a %s, whose certificates have another name and stay valid. Revoke its tasks, or the services that it represents.",
-			s, named[0].Kind)
+		p.Known, p.Kind = false, string(named[0].Kind)
+		p.warnf("%s is a %s, whose certificates have another name and stay valid. Instead, revoke %s.", s, p.Kind, alternative(named))
 		return nil
 	}
 	p.warnf("Tokens of %s stay valid and get new certificates. If one was stolen, revoke its task or delete it first.", s)
 	return nil
+}
+
+// alternative returns what to revoke for the instances of a sidecar or gateway.
+func alternative(proxies []*catalog.Instance) string {
+	if name := certificateName(proxies[0]); name != "" {
+		return "the service " + name
+	}
+	var tasks []string
+	for _, i := range proxies {
+		if i.Task() != "" {
+			tasks = append(tasks, i.Task())
+		}
+	}
+	if len(tasks) == 0 {
+		return "the services that it represents; for a mesh gateway, replace the root"
+	}
+	return "each of its tasks: " + strings.Join(tasks, ", ")
 }
 
 func (p *plan) warnOfPeers(tx *state.Tx) error {

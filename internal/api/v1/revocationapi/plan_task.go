@@ -3,6 +3,7 @@ package revocationapi
 import (
 	"cmp"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -17,6 +18,13 @@ import (
 
 // minPrefix is the length of the short IDs in the web UI.
 const minPrefix = 8
+
+var (
+	instanceID = regexp.MustCompile(`^[\w.-]+-([0-9a-f]{32}|[0-9a-f]{8}-[0-9a-f-]{27})(?:-sidecar-proxy)?$`)
+
+	// A registration chooses its ARN, and operators paste parts of it into a shell.
+	taskARN = regexp.MustCompile(`^arn:[a-z-]+:ecs:[a-z][a-z0-9-]*:\d+:task/\w[\w-]*/([0-9a-f]{32})$`)
+)
 
 // task is what the state has about a task.
 type task struct {
@@ -63,11 +71,13 @@ func findTasks(tx *state.Tx, prefix string) (map[string]*task, error) {
 	return found, err
 }
 
-// resolveTask returns the full ID for an ID, its start or an ARN. The task is nil if the state does not have it.
+// resolveTask returns the full ID for an ID, its start, an ARN or an instance ID. The task is nil if the state does not have it.
 func resolveTask(tx *state.Tx, text string) (string, *task, error) {
 	id := strings.ToLower(strings.TrimSpace(text))
 	if strings.HasPrefix(id, "arn:") && strings.Contains(id, ":task/") {
 		id = id[strings.LastIndexByte(id, '/')+1:]
+	} else if parts := instanceID.FindStringSubmatch(id); parts != nil {
+		id = parts[1]
 	}
 	invalid := errs.Errorf(errs.Invalid, "%q is not a task: use its ARN, its ID of 32 hex digits, or at least the first %d", text, minPrefix)
 	if id == "" {
@@ -101,6 +111,7 @@ func (p *plan) addTask(tx *state.Tx, text string) error {
 			"revocation, or did not log in with a signed AWS request, revoke its service too.", id)
 		return nil
 	}
+	p.setARN(strings.TrimSpace(text))
 	for _, token := range t.tokens {
 		p.Tokens = append(p.Tokens, token.AccessorID)
 		for _, identity := range token.ServiceIdentities {
@@ -109,6 +120,7 @@ func (p *plan) addTask(tx *state.Tx, text string) error {
 	}
 	for _, i := range t.instances {
 		p.Instances = append(p.Instances, i.ID)
+		p.setARN(i.Meta["task-arn"])
 		if len(t.tokens) == 0 || len(p.taskServices) == 0 { // any service can register an instance with this ID in its Meta
 			p.addTaskService(i.Scope, certificateName(i))
 		}
@@ -117,6 +129,13 @@ func (p *plan) addTask(tx *state.Tx, text string) error {
 		return err
 	}
 	return p.warnOfLogins(tx, t)
+}
+
+// setARN keeps the first ARN that is of the task and names its cluster.
+func (p *plan) setARN(text string) {
+	if parts := taskARN.FindStringSubmatch(text); p.TaskARN == "" && parts != nil && parts[1] == p.Task {
+		p.TaskARN = text
+	}
 }
 
 func (p *plan) addTaskService(scope tenancy.Scope, name string) {

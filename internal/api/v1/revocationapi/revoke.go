@@ -26,7 +26,7 @@ const (
 	credentialsTTL = 6 * time.Hour
 )
 
-// Target is what to revoke: a task by its ID, the start of its ID or its ARN, or else a service.
+// Target is what to revoke: a task by its ID, the start of its ID, its ARN or an instance ID, or else a service.
 type Target struct {
 	Task    string
 	Service revocation.Service
@@ -95,12 +95,15 @@ func (a *API) Preview(ctx context.Context, caller acl.Caller, target Target) (*r
 	return &p.Plan, err
 }
 
-// Revoke stores the records of a target in one command; Run completes those of services. It needs operator:write, and returns
-// errs.NotFound for an unknown target without Force.
+// Revoke stores the records of a target in one command; Run completes those of services. It needs operator:write. Without Force it
+// returns errs.NotFound for an unknown target, and errs.Invalid for a name that is in no certificate of its instances.
 func (a *API) Revoke(ctx context.Context, caller acl.Caller, target Target, opts revocation.Options) (*revocation.Plan, error) {
 	p, err := a.plan(caller, target)
 	if err != nil {
 		return nil, err
+	}
+	if p.Kind != "" && !opts.Force {
+		return nil, errs.New(errs.Invalid, p.Warnings[0])
 	}
 	if !p.Known && !opts.Force {
 		unknown := revocation.Record{Task: p.Task, Service: target.Service}

@@ -137,6 +137,7 @@ func TestRevoke_Spellings(t *testing.T) {
 	const arn = "arn:aws:ecs:us-west-2:123456789012:"
 	for _, text := range []string{
 		stolen[:9], strings.ToUpper(stolen), " " + stolen + "\r", arn + "task/prod/" + stolen, arn + "task/" + stolen,
+		"web-" + stolen, "My_web-2-" + stolen + "-sidecar-proxy",
 	} {
 		if plan, err := w.api.Preview(t.Context(), w.Root, Target{Task: text}); err != nil || plan.Task != stolen || !plan.Known {
 			t.Errorf("Preview(%q) = %+v, %v, want the task", text, plan, err)
@@ -145,7 +146,8 @@ func TestRevoke_Spellings(t *testing.T) {
 	for target, want := range map[Target]errs.Kind{
 		{Task: stolen[:8]}: errs.Invalid, {Task: "0123"}: errs.Invalid, {Task: " "}: errs.Invalid, {Task: arn + "task/prod/"}: errs.Invalid,
 		{Task: stolen + "0"}: errs.Invalid, {Task: arn + "task-definition/web:1"}: errs.Invalid, {}: errs.Invalid,
-		{Task: unknown}: errs.NotFound, {Task: unknown[:8]}: errs.NotFound,
+		{Task: unknown}: errs.NotFound, {Task: unknown[:8]}: errs.NotFound, {Task: "web-" + unknown}: errs.NotFound,
+		{Task: "web-" + stolen + ",web-" + sibling}: errs.Invalid, {Task: "web"}: errs.Invalid,
 		{Service: serviceIn(tenancy.Default, "wbe")}:         errs.NotFound,
 		{Service: serviceIn(w.In("default", "team"), "web")}: errs.NotFound,
 		{Service: serviceIn(tenancy.Default, "*")}:           errs.Invalid,
@@ -160,6 +162,44 @@ func TestRevoke_Spellings(t *testing.T) {
 	w.revoke(Target{Task: unknown}, revocation.Options{Force: true})
 	if _, err := w.login(unknown, ""); errs.KindOf(err) != errs.Denied {
 		t.Errorf("login of a task that had stopped = %v, want a denial", err)
+	}
+}
+
+func TestPreview_TaskARN(t *testing.T) {
+	const prefix = "arn:aws:ecs:us-west-2:123456789012:task/"
+	const arn = prefix + "Prod/" + stolen
+	for _, tc := range []struct{ typed, registered, want string }{
+		{stolen, arn, arn},
+		{arn, prefix + "other/" + stolen, arn},
+		{stolen, prefix + stolen, ""},
+		{stolen, prefix + "Prod/" + sibling, ""},
+		{stolen, prefix + "a;b/" + stolen, ""},
+	} {
+		w, r := newWorld(t), registration("web", stolen)
+		r.Instance.Meta["task-arn"] = tc.registered
+		w.Propose(r)
+		if got := apitest.Must(w.api.Preview(t.Context(), w.Root, Target{Task: tc.typed}))(t).TaskARN; got != tc.want {
+			t.Errorf("TaskARN of %s, registered as %s = %q, want %q", tc.typed, tc.registered, got, tc.want)
+		}
+	}
+}
+
+func TestRevoke_NameOfProxy(t *testing.T) {
+	for kind, want := range map[catalog.Kind]string{
+		catalog.KindConnectProxy: "the service web", catalog.KindTerminatingGateway: stolen, catalog.KindMeshGateway: stolen,
+	} {
+		w, r, target := newWorld(t), registration("edge", stolen), Target{Service: serviceIn(tenancy.Default, "edge")}
+		if r.Instance.Kind = kind; kind == catalog.KindConnectProxy {
+			r.Instance.Proxy = catalog.Proxy{DestinationServiceName: "web"}
+		}
+		w.Propose(r)
+		_, err := w.api.Revoke(t.Context(), w.Root, target, revocation.Options{})
+		if errs.KindOf(err) != errs.Invalid || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "Force") {
+			t.Errorf("Revoke(%s) = %v, want the advice to revoke %s", kind, err, want)
+		}
+		if got := w.revoke(target, revocation.Options{Force: true}).Kind; got != string(kind) {
+			t.Errorf("Kind = %q, want %q", got, kind)
+		}
 	}
 }
 

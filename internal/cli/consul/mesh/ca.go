@@ -87,6 +87,9 @@ func connectCASetConfig() *command.Command {
 				return command.Errorf("Error setting CA configuration: %w", err)
 			}
 			fmt.Fprintln(env.Out, "Configuration updated!")
+			if c.EndTrust {
+				defer warnOfOpenConnections(env)
+			}
 			if detach {
 				return nil
 			}

@@ -61,6 +61,9 @@ func connectCARotation() *command.Command {
 				}
 				status, err = r.read(ctx)
 			}
+			if err == nil && (endTrust || status.EndTrust) {
+				defer warnOfOpenConnections(env)
+			}
 			if err == nil && wait {
 				status, err = r.follow(ctx, status)
 			}
@@ -70,6 +73,11 @@ func connectCARotation() *command.Command {
 			return b.Print(env.Out, status, command.JSONIndent, func(w io.Writer) { writeRotation(w, status) })
 		}),
 	}
+}
+
+func warnOfOpenConnections(env *command.Env) {
+	command.Fprintf(env.Err, "Warning: open connections with certificates of an old root keep working. After a theft, "+
+		"redeploy all services and gateways once no old root is trusted.\n")
 }
 
 // rotation reads the progress of a rotation.

@@ -38,6 +38,21 @@ func TestCAConfig_ReadAndSet(t *testing.T) {
 	}
 }
 
+func TestCA_EndTrustWarnsOfOpenConnections(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "ca.json")
+	if err := os.WriteFile(file, []byte(caConfigPlayed), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	const set, rotation = "set-config -config-file FILE", " /v1/connect/ca/rotation"
+	api := clitest.NewAPI(t, clitest.Answers{"PUT /v1/connect/ca/configuration": " ", "PUT" + rotation: " ", "GET" + rotation: "{}"})
+	for _, args := range []string{set, set + " -end-trust", set + " -end-trust -detach", "rotation", "rotation -end-trust"} {
+		got, want := api.Run(t, clitest.Split("connect ca "+args, "FILE", file)...), strings.Contains(args, "-end-trust")
+		if got.Code != 0 || strings.Contains(got.Err, "redeploy all services and gateways") != want {
+			t.Errorf("%s = %+v, want a warning: %t", args, got, want)
+		}
+	}
+}
+
 func TestCA_Errors(t *testing.T) {
 	const path = "/v1/connect/ca/configuration"
 	file := filepath.Join(t.TempDir(), "ca.json")

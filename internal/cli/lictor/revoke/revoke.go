@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/hashicorp/consul/api"
+
 	"github.com/lictor/lictor/internal/cli/apiconn"
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/lib/command"
@@ -33,7 +35,7 @@ func Command() *command.Command {
 		Flags: func(fs *flag.FlagSet) {
 			o.conn.Client(fs)
 			o.conn.Tenancy(fs)
-			fs.Func("task", "`ID` or ARN of the ECS task; the first 8 digits suffice while it runs", o.addTarget("/task/"))
+			fs.Func("task", "`ID`, ARN or instance ID of the ECS task; the first 8 digits suffice while it runs", o.addTarget("/task/"))
 			fs.Func("service", "`name` of the service", o.addTarget("/service/"))
 			fs.BoolVar(&o.Now, "now", false, "do not wait for the service's tasks to get new certificates; their calls fail until then")
 			fs.BoolVar(&o.Force, "force", false, "revoke a task or service that the servers do not know, such as one that has stopped")
@@ -72,7 +74,11 @@ func (o *options) revoke(ctx context.Context, env *command.Env, target string) e
 		return fmt.Errorf("nothing was revoked: %w", err)
 	}
 	if !plan.Known && !o.Force {
-		printWarnings(env, plan.Warnings[:min(1, len(plan.Warnings))])
+		cause := plan.Warnings[:min(1, len(plan.Warnings))]
+		if plan.Kind != "" && len(cause) > 0 {
+			return command.Errorf("nothing was revoked: %s", cause[0])
+		}
+		printWarnings(env, cause)
 		return errors.New("nothing was revoked: check the ID, or the name and -namespace. If it is right but has stopped, add -force")
 	}
 	fmt.Fprintln(env.Out, "This will:")
@@ -90,12 +96,16 @@ func (o *options) revoke(ctx context.Context, env *command.Env, target string) e
 	if plan.Task != "" {
 		target = "/task/" + plan.Task
 	}
-	// Force, since a task that was known may have stopped during the confirmation.
-	call := apiconn.Call{Method: http.MethodPut, Path: revocation.Path + target, Body: revocation.Options{Now: o.Now, Force: true}}
+	call := apiconn.Call{Method: http.MethodPut, Path: revocation.Path + target, Body: o.Options}
 	var done revocation.Plan
 	if _, err := o.conn.Raw(ctx, env, call, &done); err != nil {
+		if status, _ := errors.AsType[api.StatusError](err); status.Code == http.StatusNotFound && !o.Force {
+			return errors.New("nothing was revoked: it has stopped since the plan. For each task and service in the plan, " +
+				"run the command with its full ID or name, and add -force")
+		}
 		return fmt.Errorf("the servers did not confirm the revocation; run the command again: %w", err)
 	}
+	done.TaskARN = plan.TaskARN // only the preview was requested with what the operator typed
 	return o.await(ctx, env, &done)
 }
 

@@ -1,9 +1,11 @@
 package revoke
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"path"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -27,16 +29,31 @@ func TestCommand_Outcomes(t *testing.T) {
 		{args: "-yes -task known", proxies: old, want: "proxy api-1 of api cannot enforce", code: 2, writes: true},
 		{args: "-yes -task other -task known", want: "exactly one", code: 1},
 		{args: "-yes -task=", want: "empty", code: 1},
+		{args: "-yes -task known", want: "stop-task --region eu-west-1 --cluster Prod --task known\n", writes: true},
+		{args: "-yes -service stopping", want: "add -force", code: 1},
+		{args: "-plan -service gateway", want: "nothing was revoked: Revoke its tasks.\n", code: 1},
 		{args: "-list", want: "task known"},
 	} {
 		var written atomic.Bool
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if r.URL.Path == revocation.Path {
-				fmt.Fprintf(w, `{"Records":[{"Task":"known"}],"Proxies":[%s]}`, tc.proxies)
-				return
+			var opts revocation.Options
+			put := r.Method == http.MethodPut
+			if put && (json.NewDecoder(r.Body).Decode(&opts) != nil || opts.Force != strings.Contains(tc.args, "-force")) {
+				t.Errorf("revoke %s sent %+v, want the options that were typed", tc.args, opts)
 			}
-			written.Store(r.Method == http.MethodPut)
-			fmt.Fprintf(w, `{"Task":"known","Tokens":["a1"],"Known":%t}`, strings.HasSuffix(r.URL.Path, "/known"))
+			switch name := path.Base(r.URL.Path); {
+			case r.URL.Path == revocation.Path:
+				fmt.Fprintf(w, `{"Records":[{"Task":"known"}],"Proxies":[%s]}`, tc.proxies)
+			case name == "gateway":
+				fmt.Fprint(w, `{"Kind":"mesh-gateway","Warnings":["Revoke its tasks."]}`)
+			case name == "stopping" && put:
+				w.WriteHeader(http.StatusNotFound)
+			case name == "stopping":
+				fmt.Fprint(w, `{"Known":true}`)
+			default:
+				written.Store(put)
+				fmt.Fprintf(w, `{"Task":"known","TaskARN":"arn:aws:ecs:eu-west-1:1:task/Prod/known","Tokens":["a1"],"Known":%t}`, name == "known")
+			}
 		}))
 		var out strings.Builder
 		env := &command.Env{In: strings.NewReader(tc.input), Out: &out, Err: &out, Getenv: func(string) string { return "" }}

@@ -5,8 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"path"
 	"slices"
 	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws/arn"
 
 	"github.com/lictor/lictor/internal/cli/apiconn"
 	"github.com/lictor/lictor/internal/lib/backoff"
@@ -54,9 +57,19 @@ func (o *options) await(ctx context.Context, env *command.Env, plan *revocation.
 	}
 	fmt.Fprintf(env.Out, "Revoked. The record expires at %s.\n", plan.Expires.Format(time.RFC3339))
 	if plan.Task != "" && plan.Known {
-		command.Fprintf(env.Out, "If the task still runs, stop it: aws ecs stop-task --cluster CLUSTER --task %s\n", plan.Task)
+		command.Fprintf(env.Out, "If the task still runs, %s\n", stopAdvice(plan))
 	}
 	return printProxies(env, list.Proxies)
+}
+
+// stopAdvice has the command that stops the task of plan, if its cluster is known.
+func stopAdvice(plan *revocation.Plan) string {
+	task, err := arn.Parse(plan.TaskARN)
+	if err != nil {
+		return "stop it in ECS."
+	}
+	cluster := path.Base(path.Dir(task.Resource))
+	return fmt.Sprintf("stop it: aws ecs stop-task --region %s --cluster %s --task %s", task.Region, cluster, plan.Task)
 }
 
 // isEnforced reports whether list has each record of plan, with its renewal finished.
