@@ -18,6 +18,7 @@ func (s *server) attention(backend *operation.Backend, all *loginapi.Logins) att
 	return attentionapi.API{
 		Backend: backend, DeniedLogins: routes.DeniedLogins(all), AutopilotState: s.autopilot.State, CanRead: configapi.Reads, Certificates: s.expiring, AcceptsPlaintext: s.acceptsPlaintext, Versions: s.releases,
 		StateReport: s.states.Last, PeeringStatus: s.peerings.Status, PeeringOff: s.peerings == nil, ProbeServers: s.probeServers,
+		Members: s.servers,
 		MeshCA:  s.rotations.Last,
 		Imports: &attentionapi.ImportReports{Term: func() uint64 { return s.raft.LogStats().LastTerm }},
 		History: &attentionapi.History{},

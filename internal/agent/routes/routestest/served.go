@@ -229,6 +229,7 @@ func NewEmptyWorld(t testing.TB, change ...func(*Served)) *World {
 				StateReport:  func() *statecheck.Report { return nil },
 				Certificates: func() []attentionapi.ExpiringCertificate { return nil }, Versions: func() map[string][]string { return nil },
 				ProbeServers:     func(context.Context) []attentionapi.ServerState { return nil },
+				Members:          func() []autopilot.Member { return nil },
 				AcceptsPlaintext: func() bool { return false },
 				PeeringStatus:    noStreams{}.Status,
 				History:          &attentionapi.History{},

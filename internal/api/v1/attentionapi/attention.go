@@ -42,7 +42,7 @@ type Item struct {
 	About    string   `json:",omitempty"` // kind of the affected object: service, node, login, token or entry
 	Name     string   `json:",omitempty"` // of the affected object, or the ID of a login
 	tenancy.Scope
-	Cause  string              `json:",omitempty"` // of failing calls, see callstats.Cause; or server-trouble, disconnected, rejected
+	Cause  string              `json:",omitempty"` // a callstats.Cause; or server-trouble, server-removed, disconnected, rejected
 	Source configentry.Service `json:",omitzero"`  // the caller of failing calls
 	Times  int                 `json:",omitempty"` // number of occurrences; 0 for a single one
 	Last   time.Time           `json:",omitzero"`  // time of the last occurrence
@@ -53,6 +53,9 @@ type Item struct {
 	key   string        // distinguishes the problems of one object; "" stands for Headline
 	needs []need        // to see the item after it is resolved; see needsOf
 	delay time.Duration // how long the problem has to last before it is reported
+
+	instance string // node and ID of the affected proxy
+	subject  string // see subjectOf
 }
 
 // Concern lists the problems of a kind.
@@ -120,7 +123,7 @@ const maxItems = 50
 
 // add appends an item.
 func (c *Concern) add(i Item) {
-	i.needs = needsOf(c.Kind, &i)
+	i.needs, i.subject = needsOf(c.Kind, &i), subjectOf(c.Kind, &i)
 	c.Count, c.Items = c.Count+1, append(c.Items, i)
 }
 
@@ -145,6 +148,7 @@ type API struct {
 	*operation.Backend
 	DeniedLogins   func(caller acl.Caller, s tenancy.Scope) []DeniedLogin // denied logins of the last hour that the caller may read, the newest first
 	AutopilotState func() (autopilot.State, bool)
+	Members        func() []autopilot.Member // the servers in gossip
 	StateReport    func() *statecheck.Report // the last comparison of the servers' states; nil for none
 	Certificates   func() []ExpiringCertificate
 	Versions       func() map[string][]string // names of all agents, by version

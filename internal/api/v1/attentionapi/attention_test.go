@@ -37,6 +37,7 @@ func healthyAPI(w *apitest.World) *attentionapi.API {
 		CanRead:  func(acl.Caller, *configentry.Entry) bool { return true },
 
 		Findings:         func(context.Context, acl.Caller, *state.Tx, string) ([]callstats.Finding, error) { return nil, nil },
+		Members:          func() []autopilot.Member { return nil },
 		AcceptsPlaintext: func() bool { return false },
 		StateReport:      func() *statecheck.Report { return nil },
 		PeeringStatus:    func(string) (peering.Status, bool) { return peering.Status{}, false },

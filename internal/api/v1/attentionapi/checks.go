@@ -98,7 +98,7 @@ func (l *request) critical(c *Concern, proxies bool) error {
 		case proxies:
 			item.About, item.Name, item.Headline = "service", i.Identity(), "A proxy of "+i.Identity()+" does not work"
 			item.What = fmt.Sprintf("The proxy of %s %s does not work: %s", i.Identity(), where, output)
-			item.Remedy = "check the log of the proxy's container"
+			item.Remedy, item.instance = "check the log of the proxy's container", i.Node+"/"+i.ID
 		case check.ServiceID != "":
 			item.About, item.Name, item.Headline = "service", check.ServiceName, "An instance of "+check.ServiceName+" is unhealthy"
 			item.What = fmt.Sprintf("%s %s fails the check %q: %s", check.ServiceName, where, name, output)

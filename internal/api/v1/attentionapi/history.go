@@ -35,6 +35,7 @@ type historyCopy struct {
 type record struct {
 	Item    Item
 	Key     string
+	Subject string // see subjectOf
 	Needs   []need
 	Pending bool      // the problem has not lasted for Item.delay yet
 	Found   time.Time // the last time
@@ -69,7 +70,7 @@ func (h *History) observe(list string, items []Item, now time.Time, complete boo
 	}
 	due := []Item{}
 	for _, item := range items {
-		r := record{Key: item.identity(), Needs: item.needs, Found: now}
+		r := record{Key: item.identity(), Subject: item.subject, Needs: item.needs, Found: now}
 		n, known := open[r.Key]
 		if known = known && (item.delay == 0 || records[n].Item.Resolved.IsZero()); known {
 			item.Since = records[n].Item.Since
@@ -96,10 +97,12 @@ func (h *History) observe(list string, items []Item, now time.Time, complete boo
 // prune returns the records to keep: the current ones, then the resolved ones from the newest.
 func prune(records []record, now time.Time, resolve bool) []record {
 	var current, resolved []record
-	for _, r := range records {
-		if resolve && r.Item.Resolved.IsZero() && r.Found.Before(now) {
+	for n := range records {
+		if r := &records[n]; resolve && r.Item.Resolved.IsZero() && r.Found.Before(now) {
 			r.Item.Resolved = now.UTC()
 		}
+	}
+	for _, r := range mergeOutages(records, now) {
 		switch {
 		case r.Item.Resolved.IsZero():
 			current = append(current, r)

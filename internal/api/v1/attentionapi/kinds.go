@@ -62,45 +62,6 @@ func (l *request) logins(c *Concern) error {
 	return nil
 }
 
-// servers reports unhealthy servers.
-func (l *request) servers(c *Concern) error {
-	if !l.hasPermission(c, tenancy.Default, acl.OperatorRead) {
-		return nil
-	}
-	l.states(c)
-	s, ok := l.AutopilotState()
-	if !ok {
-		c.partial = true // a new leader has no health data yet
-		return nil
-	}
-	for i := range s.Servers {
-		one := &s.Servers[i]
-		item := Item{Severity: Failure, Command: "consul operator autopilot state", About: "node", Name: one.Name, Scope: tenancy.Default}
-		switch {
-		case one.Log.Trouble != "":
-			item = serverProblem(one.Name, one.Log.Trouble, one.Log.DiskFull)
-		case one.IsBelowFormat(s.FormatInUse):
-			item.Headline = "Server " + one.Name + " is too old"
-			item.What, item.Remedy = fmt.Sprintf("Server %s runs a release that is too old for the cluster's data format", one.Name), "upgrade it"
-		case !one.Healthy:
-			item.Headline = "Server " + one.Name + " is unhealthy"
-			item.What, item.Remedy = fmt.Sprintf("Server %s is unhealthy or lags behind the leader (gossip status: %s)", one.Name, one.Status),
-				"check the server's log; if the server is gone for good, remove it from the cluster"
-		case !one.Voter:
-			item.Severity, item.Headline = Warning, "Server "+one.Name+" is not a voter"
-			item.What, item.Remedy = fmt.Sprintf("Server %s is not a voter", one.Name), "it becomes a voter after the stabilization time"
-		default:
-			continue
-		}
-		c.add(item)
-	}
-	if len(s.Servers) > 1 && s.FailureTolerance() == 0 && c.Count == 0 {
-		c.add(Item{Severity: Warning, What: fmt.Sprintf("The cluster of %d servers cannot tolerate a server failure", len(s.Servers)),
-			Remedy: "run three or five servers", Headline: "No server may fail", Scope: tenancy.Default})
-	}
-	return nil
-}
-
 // certificates reports expiring certificates: the roots of the mesh CA, which are public, and the certificates of this
 // server.
 func (l *request) certificates(c *Concern) error {

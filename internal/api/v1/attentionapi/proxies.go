@@ -85,6 +85,7 @@ func (l *request) proxies(c *Concern) error {
 		}
 		item.Severity, item.About, item.Name, item.Scope = Failure, "service", service, i.Scope
 		if item.key, item.needs = i.Node+"/"+i.ID, instanceNeeds(i.Scope, i.Node, service); l.allowed(item.needs...) {
+			item.instance = item.key
 			c.add(item)
 		}
 	}

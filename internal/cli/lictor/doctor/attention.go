@@ -67,7 +67,9 @@ func (d *doctor) addConcern(f *findings, c *attentionapi.Concern) {
 	case attentionapi.Calls:
 		shown, rest = len(c.Items), "list all with GET /v1/connect/problems"
 	case attentionapi.Servers:
-		c.Items = slices.DeleteFunc(c.Items, func(i attentionapi.Item) bool { return i.Command != attentionapi.VerifyCommand })
+		c.Items = slices.DeleteFunc(c.Items, func(i attentionapi.Item) bool {
+			return i.Command != attentionapi.VerifyCommand && i.Cause != attentionapi.ServerRemoved
+		})
 		c.Count, c.Needs = len(c.Items), ""
 	}
 	if c.Needs != "" {

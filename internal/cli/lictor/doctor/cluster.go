@@ -13,6 +13,7 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/localapi"
 	"github.com/lictor/lictor/internal/api/dnsserver"
+	"github.com/lictor/lictor/internal/api/v1/attentionapi"
 )
 
 // Clock offsets. AWS rejects signatures with an offset of five minutes, some services of fifteen.
@@ -226,13 +227,19 @@ func (d *doctor) checkAutopilot(ctx context.Context, f *findings) {
 		f.addError(remedy, "%s", what)
 		return
 	}
-	var sick []string
+	var sick, changing []string
 	for _, s := range health.Servers {
-		if !s.Healthy {
+		switch {
+		case s.Healthy:
+		case d.now().Sub(s.StableSince).Abs() < attentionapi.ServerGrace(s.SerfStatus, s.Voter):
+			changing = append(changing, s.Name)
+		default:
 			sick = append(sick, s.Name)
 		}
 	}
 	switch {
+	case len(sick) == 0 && len(changing) > 0:
+		f.addSkipped("the health of %s is not known yet, as after an election or while a server joins or leaves", strings.Join(changing, ", "))
 	case !health.Healthy:
 		f.addError("check the logs of these servers; for details: consul operator autopilot state",
 			"not all servers are healthy: %s", orNone(firstItems(sick), "autopilot does not report which ones are unhealthy"))

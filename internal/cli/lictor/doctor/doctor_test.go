@@ -321,6 +321,15 @@ func TestDoctor_ClusterProblems(t *testing.T) {
 			map[string]any{"Stats": map[string]any{"dns_lacking": map[string]any{"web.service.consul": dnsserver.UnknownToken}}}),
 			warning, "agent", "cannot answer DNS queries for web.service.consul: its DNS token does not exist", "to an existing token"},
 		{"servers that are not healthy", "", respondWith("/v1/operator/autopilot/health", map[string]any{"Healthy": false, "Servers": []any{map[string]any{"Name": "s2"}}}), failure, "autopilot", "not all servers are healthy: s2", ""},
+		{"a new leader", "", func(c *testTask) {
+			now := time.Now()
+			c.now = func() time.Time { return now }
+			server := map[string]any{"Name": "s2", "SerfStatus": "alive", "Voter": true, "StableSince": now}
+			c.answers["/v1/operator/autopilot/health"] = map[string]any{"Servers": []any{server}}
+		}, skipped, "autopilot", "the health of s2 is not known yet", ""},
+		{"a server that was removed", "", respondWith("/v1/operator/attention", []any{map[string]any{"Kind": "servers", "Count": 1,
+			"Items": []any{map[string]any{"Cause": "server-removed", "What": "Server s2 has failed", "Remedy": "restart"}}}}),
+			warning, "attention", "Server s2 has failed", "restart"},
 		{"servers of which none may fail", "", respondWith("/v1/operator/autopilot/health", map[string]any{"Healthy": true,
 			"FailureTolerance": 0, "Servers": []any{map[string]any{"Name": "s", "Healthy": true}}}), warning, "autopilot",
 			"1 server, healthy, with a failure tolerance of 0", "three or five"},

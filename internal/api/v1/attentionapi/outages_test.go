@@ -1,0 +1,67 @@
+package attentionapi_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+func TestOutage_CauseOfCallsChanges(t *testing.T) {
+	for _, c := range []struct {
+		name          string
+		steps         string // of 40 s, each with findings as cause@caller
+		during, after int    // resolved problems in the last step, and after it
+	}{
+		{"one after another", "a@web, b@web, c@web", 0, 1},
+		{"from both sides", "a@web a@batch, b, b, b, b, c@web", 0, 1},
+		{"overlapping", "a, a b, a b c, a c", 0, 1},
+		{"after a pause", "a, , b", 0, 1},
+		{"a warning remains", "a, a, a, a, warning", 1, 1},
+		{"two outages", "a, , , b", 1, 2},
+		{"two callers", "a@web, a@batch", 1, 2},
+		{"beside an old problem", "a@batch, a@batch, a@batch, a@batch b, a@batch", 1, 2},
+		{"beside a denial", "a, " + string(callstats.Denied) + "@web", 1, 2},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			l := newLeader(t)
+			var found []callstats.Finding
+			l.watcher.API.Findings = func(context.Context, acl.Caller, *state.Tx, string) ([]callstats.Finding, error) { return found, nil }
+			began := l.Clock.Add(20 * time.Second)
+			for step := range strings.SplitSeq(c.steps, ",") {
+				found = nil
+				for text := range strings.FieldsSeq(step) {
+					cause, caller, _ := strings.Cut(text, "@")
+					found = append(found, callstats.Finding{
+						Service: configentry.Service{Name: "api", Scope: tenancy.Default}, Source: configentry.Service{Name: caller, Scope: tenancy.Default},
+						Cause: callstats.Cause(cause), Headline: text, Warning: cause == "warning",
+					})
+				}
+				l.pass(40 * time.Second)
+			}
+			l.want(c.during, make([]string, len(found))...)
+			found = nil
+			l.pass(20 * time.Second)
+			if got := l.want(c.after)[0]; c.after == 1 && (!got.Since.Equal(began) || !got.Resolved.Equal(l.Clock) || got.Cause == "warning") {
+				t.Errorf("resolved problem = %+v, want an error from %v to %v", got, began, l.Clock)
+			}
+		})
+	}
+}
+
+func TestOutage_CauseOfProxyChanges(t *testing.T) {
+	l := newLeader(t)
+	l.task(catalog.Passing, "")
+	l.streams = nil
+	l.pass(time.Minute)
+	l.task(catalog.Critical, "closed")
+	l.pass(20 * time.Second)
+	l.want(0, "closed")
+}
