@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/hashicorp/consul/api"
 
@@ -129,12 +130,21 @@ func (t *Catalog) withStatus(e *api.CatalogRegistration) *api.CatalogRegistratio
 // setStatus sets the status of a check from the ECS health status, or from portClosed.
 func (t *Catalog) setStatus(check *api.HealthCheck, health string) {
 	check.Status = checkStatus(health == taskmeta.Healthy)
-	check.Output = fmt.Sprintf("ECS health status is %q for container %q", health, check.CheckID)
-	switch health {
-	case portClosed:
+	switch container := strings.TrimPrefix(check.CheckID, check.ServiceID+"-"); {
+	case health == portClosed:
 		check.Output = portOutput(t.Config.Service.Port, false)
-	case taskStopping:
+	case health == taskStopping:
 		check.Output = stoppingOutput()
+	case !t.Config.Sidecar:
+		check.Output = fmt.Sprintf("ECS health status is %q for container %q", health, check.CheckID)
+	case container != taskenv.DataplaneContainer:
+		check.Output = fmt.Sprintf("ECS health status is %q for container %q", health, container)
+	case health == taskmeta.Healthy:
+		check.Output = "the task is ready"
+	case health == taskmeta.Unhealthy:
+		check.Output = "a container in CONSUL_ECS_HEALTH_SYNC is not healthy"
+	default:
+		check.Output = "the proxy is not ready: it hangs or has not started, and the sidecar's log has the reason"
 	}
 }
 

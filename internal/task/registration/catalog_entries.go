@@ -48,14 +48,26 @@ func (t *Catalog) catalogEntry(node string, r *api.AgentServiceRegistration) *ap
 		Node: node, NodeMeta: taskenv.SyntheticNode, Address: ip, SkipNodeUpdate: true, Service: s, Partition: r.Partition,
 	}
 	for _, container := range t.synced(s) {
+		name, notes := t.describeCheck(container)
 		entry.Checks = append(entry.Checks, &api.HealthCheck{
-			Node: node, CheckID: s.ID + "-" + container, Name: "health of container " + container, Type: syncedCheck,
-			Status: api.HealthCritical, Output: catalog.NotKnownYet,
-			Notes:     fmt.Sprintf("consul-ecs health-sync reports the ECS health status of the container %s here.", container),
+			Node: node, CheckID: s.ID + "-" + container, Name: name, Type: syncedCheck,
+			Status: api.HealthCritical, Output: catalog.NotKnownYet, Notes: notes,
 			ServiceID: s.ID, ServiceName: s.Service, Namespace: s.Namespace, Partition: s.Partition,
 		})
 	}
 	return entry
+}
+
+// describeCheck returns the texts of a container's check. A sidecar's own check has the ID of a dataplane's, without such a container.
+func (t *Catalog) describeCheck(container string) (name, notes string) {
+	reporter := "health-sync"
+	if t.Config.Sidecar {
+		if reporter = "sidecar"; container == taskenv.DataplaneContainer {
+			return "health of the task", "consul-ecs sidecar reports here whether the proxy and the application are ready."
+		}
+	}
+	notes = fmt.Sprintf("consul-ecs %s reports the ECS health status of the container %s here.", reporter, container)
+	return "health of container " + container, notes
 }
 
 // synced returns the containers whose health determines the checks of a service, in the order of the checks.

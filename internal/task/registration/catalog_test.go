@@ -219,3 +219,23 @@ func TestMeshInit_PassiveHealthCheck(t *testing.T) {
 		}
 	}
 }
+
+func TestCatalog_ChecksOfSidecarNameItsContainers(t *testing.T) {
+	w := tasktest.New(t)
+	c := newCatalog(w, w.DataplaneConfig(`,"healthSyncContainers":["app"]`))
+	c.Config.Sidecar = true
+	entries, err := c.catalogEntries()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, check := range slices.Concat(entries[0].Checks, entries[1].Checks) {
+		for _, status := range []string{taskmeta.Healthy, taskmeta.Unhealthy, "UNKNOWN", portClosed, taskStopping} {
+			c.setStatus(check, status)
+			for _, absent := range []string{taskenv.DataplaneContainer, "health-sync", check.CheckID} {
+				if text := check.Name + ": " + check.Notes + " " + check.Output; strings.Contains(text, absent) {
+					t.Errorf("the check has the texts %q, want no container %s", text, absent)
+				}
+			}
+		}
+	}
+}
