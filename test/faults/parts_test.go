@@ -2,8 +2,11 @@ package faults
 
 import (
 	"fmt"
+	"os"
 	"slices"
+	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -126,4 +129,72 @@ func TestParts_PlannedAndBroken(t *testing.T) {
 	c.Servers[leader].Kill()
 	client = managementClient(t, c.Servers[(leader+1)%len(c.Servers)])
 	expect(lost, "The controller of ECS cluster shop has no recent round", "resolved: "+sts, "resolved: "+loop)
+}
+
+func TestParts_Frozen(t *testing.T) {
+	if !long.Soak() {
+		t.Skip("takes two minutes: set LICTOR_LONG=soak")
+	}
+	aws := startAWS(t)
+	c := startStableCluster(t, 0)
+	m, ecs := prepareTasks(t, c, aws)
+	client, tick := m.client, time.Tick(time.Second/4)
+	problems := func(kind string) (text string) {
+		var all []attentionapi.Concern
+		again(t, func() error { _, err := client.Raw().Query("/v1/operator/attention", &all, nil); return err })
+		for _, i := range all[slices.IndexFunc(all, func(c attentionapi.Concern) bool { return c.Kind == kind })].Items {
+			text += i.What + "\n"
+		}
+		return text
+	}
+	until := func(what string, done func() bool) {
+		t.Helper()
+		began := time.Now()
+		for ; !done(); <-tick {
+			if time.Since(began) > 90*time.Second {
+				t.Fatalf("after 90 s, want %s", what)
+			}
+		}
+		t.Logf("after %v: %s", time.Since(began).Round(time.Second), what)
+	}
+	healthy := func() bool {
+		found, _, err := client.Health().Connect("web", "", true, nil)
+		must(t, err)
+		return len(found) == 1
+	}
+	web, _, err := ecs.Run(ecstask.Service{Name: "web", Port: servePort(t), Upstream: "api", Sidecar: true, Envoy: realenvoy.Path(t)}, nil)
+	must(t, err)
+	signalEnvoy := func(signal syscall.Signal) {
+		for _, pid := range web.Processes(ecstask.Sidecar) {
+			if args, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)); strings.Contains(string(args), "--config-path") {
+				must(t, syscall.Kill(pid, signal))
+			}
+		}
+	}
+	until("a healthy task", func() bool { return healthy() && problems(attentionapi.Proxies) == "" })
+	signalEnvoy(syscall.SIGSTOP)
+	until("a critical task", func() bool { return !healthy() })
+	until("a finding", func() bool { return strings.Contains(problems(attentionapi.Proxies), "it hangs") })
+	signalEnvoy(syscall.SIGCONT)
+	until("a healthy task again", healthy)
+
+	for range 3 {
+		again(t, func() error { _, err := client.Operator().RaftLeaderTransfer("", nil); return err })
+		for range 12 {
+			if <-tick; problems(attentionapi.Servers) != "" {
+				t.Fatalf("problems after a transfer = %q, want none", problems(attentionapi.Servers))
+			}
+		}
+	}
+	address, err := client.Status().Leader()
+	must(t, err)
+	leader := slices.IndexFunc(c.Servers, func(a *cluster.Agent) bool { return a.Advertised() == address })
+	follower := c.Servers[(leader+1)%len(c.Servers)]
+	client = managementClient(t, c.Servers[leader])
+	must(t, follower.Pause())
+	for _, want := range []string{follower.Name + " is unhealthy", follower.Name + " has failed"} {
+		until(want, func() bool { return strings.Contains(problems(attentionapi.Servers), want) })
+	}
+	must(t, follower.Resume())
+	until("no problem of servers", func() bool { return problems(attentionapi.Servers) == "" })
 }

@@ -96,6 +96,8 @@ type dataplane struct {
 	proxy     sidecar
 	recursors []string      // host:port of the name servers for names that are not Consul's
 	ready     chan struct{} // closed once the proxy serves
+
+	closeReadyPort func() // set by serveReadiness
 }
 
 func newDataplane(config *Config, embedded *Embedded, getenv func(string) string, log *slog.Logger) (*dataplane, error) {
@@ -148,6 +150,13 @@ func (d *dataplane) run(ctx context.Context, args []string) error {
 		return err
 	}
 	defer closeNames()
+	if envoy, ok := d.proxy.(*envoyProcess); ok && d.config.Envoy.ReadyBindPort != 0 {
+		tasks.Go(func() {
+			if err := envoy.closePortOnHang(connected); err != nil {
+				fail(err)
+			}
+		})
+	}
 	err = d.proxy.run(work, sync.OnceFunc(func() {
 		select {
 		case <-published: // applications such as nginx exit without their names

@@ -36,6 +36,7 @@ type envoyProcess struct {
 	args    []string            // additional arguments of Envoy
 	service configentry.Service // the proxied service
 	node    string              // of its registration
+	pid     int                 // set before the proxy is ready
 }
 
 // run runs Envoy until ctx ends, and then terminates it. An earlier exit of Envoy is an error, except after a SIGTERM:
@@ -65,6 +66,7 @@ func (c *envoyProcess) run(ctx context.Context, ready func()) error {
 	if err != nil {
 		return err
 	}
+	c.pid = cmd.Process.Pid
 	go func() { // ends when Envoy has read all or has closed the pipe
 		_, _ = write.Write(bootstrap)
 		_ = write.Close()

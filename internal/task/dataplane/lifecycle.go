@@ -81,7 +81,8 @@ func (d *dataplane) serveReadiness(ctx context.Context) error {
 	})
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: dialTimeout}
 	go func() { _ = server.Serve(l) }() // ends with Close
-	context.AfterFunc(ctx, func() { _ = server.Close() })
+	d.closeReadyPort = func() { _ = server.Close() }
+	context.AfterFunc(ctx, d.closeReadyPort)
 	return nil
 }
 
