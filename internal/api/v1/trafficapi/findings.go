@@ -131,7 +131,8 @@ var inboundCauses = []causeText{
 	{callstats.Timeout, "%s exceeds its timeout", "the application does not respond within the timeout",
 		"check the application's latency, or raise LocalRequestTimeoutMs in the service-defaults"},
 	{callstats.BadJWT, "Requests to %s have no valid JWT", "requests have no valid JSON web token",
-		"compare the token's issuer, audience and expiry with the jwt-provider"},
+		"check that requests have a token, and compare its issuer, audience, expiry and key ID (kid) with the jwt-provider. " +
+			"If the provider has new keys, update JSONWebKeySet.Local, or wait for the CacheDuration of Remote (default 5m)"},
 	{callstats.NoJWTKeys, "%s cannot fetch the keys for JWTs", "the proxy cannot fetch the keys of the JWT provider",
 		"check JSONWebKeySet.Remote.URI of the jwt-provider, its CA, and that the task can reach it"},
 	{callstats.RateLimit, "%s is at its rate limit", "the rate limit rejects requests",
