@@ -234,16 +234,20 @@ func checkBreakages(m *meshAgent, kind string) {
 	missing := func(text string) []string {
 		return slices.DeleteFunc(slices.Clone(causes), func(cause string) bool { return strings.Contains(text, cause) })
 	}
-	began, tick := time.Now(), time.Tick(time.Second)
-	for text := ""; len(missing(text)) > 0; <-tick {
-		if text = m.overview(); time.Since(began) > 30*time.Second && len(missing(text)) > 0 {
-			m.Fatalf("after 30 s the overview lacks %q:\n%s", missing(text), text)
-		}
-	}
+	began := time.Now()
+	m.awaitReports(func() (bool, string) {
+		text := m.overview()
+		return len(missing(text)) == 0, fmt.Sprintf("the overview lacks %q:\n%s", missing(text), text)
+	})
 	m.Logf("the overview names %d causes after %v:\n%s", len(causes), time.Since(began).Round(time.Second), m.overview())
-	if got := m.command(doctor.Command()); got.Code != 1 || len(missing(got.Out)) > 0 {
-		m.Errorf("the doctor exits with %d and lacks %q:\n%s", got.Code, missing(got.Out), got.Out)
+	if kind == "envoy" {
+		causes = append(causes, "key ID") // in the remedy for an invalid JWT
 	}
+	m.awaitReports(func() (bool, string) {
+		got := m.command(doctor.Command())
+		lacks := missing(got.Out)
+		return got.Code == 1 && len(lacks) == 0, fmt.Sprintf("the doctor exits with %d and lacks %q:\n%s", got.Code, lacks, got.Out)
+	})
 	explained := map[string]string{
 		"port": "nothing listens on", "tcpport": "nothing listens on", "ordres": "did you mean " + kind + "-orders?",
 		"unlisted": fmt.Sprintf("%s  %s\n", onLoopback(ports[0]), names[0]),
@@ -257,28 +261,43 @@ func checkBreakages(m *meshAgent, kind string) {
 		}
 	}
 	for name, want := range explained {
-		if got := m.command(mesh.Explain(), "web", kind+"-"+name, "/admin"); got.Code != 1 || !strings.Contains(got.Out, want) {
-			m.Errorf("explain of %s = %+v, want exit code 1 and %q", name, got, want)
-		}
+		m.awaitReports(func() (bool, string) {
+			got := m.command(mesh.Explain(), "web", kind+"-"+name, "/admin")
+			return got.Code == 1 && strings.Contains(got.Out, want), fmt.Sprintf("explain of %s = %+v, want exit code 1 and %q", name, got, want)
+		})
 	}
-	var canary trafficapi.ServiceFigures
-	_, err = m.client.Raw().Query("/v1/connect/instances/"+kind+"-canary", &canary, nil)
-	m.must(err)
-	if r, s := canary.Revisions, canary.Subsets; len(r) != 2 || r[0].Traffic.Requests == 0 || r[0].Traffic.Errors > 0 ||
-		r[1].Traffic.Errors != r[1].Traffic.Requests || s[0].Name != "canary" || s[0].Traffic != r[1].Traffic {
-		m.Errorf("the figures of the canary are %+v, want only errors in revision 2 and its subset, and none in revision 1", canary)
-	}
-	for shares := map[string]bool{}; len(shares) < 2; <-tick {
-		var found trafficapi.ServiceMap
-		_, err = m.client.Raw().Query("/v1/connect/map", &found, nil)
+	m.awaitReports(func() (bool, string) { // no finding has needed a report of the healthy revision
+		var canary trafficapi.ServiceFigures
+		_, err := m.client.Raw().Query("/v1/connect/instances/"+kind+"-canary", &canary, nil)
 		m.must(err)
+		r, s := canary.Revisions, canary.Subsets
+		ok := len(r) == 2 && r[0].Traffic.Requests > 0 && r[0].Traffic.Errors == 0 &&
+			r[1].Traffic.Errors == r[1].Traffic.Requests && s[0].Name == "canary" && s[0].Traffic == r[1].Traffic
+		return ok, fmt.Sprintf("the figures of the canary are %+v, want only errors in revision 2 and its subset, and none in revision 1", canary)
+	})
+	m.awaitReports(func() (bool, string) {
+		var found trafficapi.ServiceMap
+		_, err := m.client.Raw().Query("/v1/connect/map", &found, nil)
+		m.must(err)
+		failing := map[string]bool{}
 		for _, c := range found.Calls {
-			if t := c.Traffic; strings.HasSuffix(c.Destination.Name, "port") && t.Requests+t.Connections >= 20 {
-				shares[c.Destination.Name] = true
-				if 10*t.Errors < 9*(t.Requests+t.Connections) { // the counters are spread over slots of time, and rounded
-					m.Errorf("the map has %+v for %s, want only errors", t, c.Destination)
-				}
+			calls := c.Traffic.Requests + c.Traffic.Connections // the counters are spread over slots of time, and rounded
+			if strings.HasSuffix(c.Destination.Name, "port") && calls >= 20 && 10*c.Traffic.Errors >= 9*calls {
+				failing[c.Destination.Name] = true
 			}
+		}
+		return len(failing) == 2, fmt.Sprintf("the map has %+v, want only errors for both closed ports", found.Calls)
+	})
+}
+
+// awaitReports repeats a check for a minute. Each proxy reports at its own time, and a busy Envoy can miss a poll.
+func (m *meshAgent) awaitReports(check func() (ok bool, failure string)) {
+	m.Helper()
+	for began, tick := time.Now(), time.Tick(time.Second); ; <-tick {
+		if ok, failure := check(); ok {
+			return
+		} else if time.Since(began) > time.Minute {
+			m.Fatal(failure)
 		}
 	}
 }
