@@ -45,7 +45,7 @@ func (w *World) SignRequest(node string) caapi.SignRequest {
 }
 
 func (w *World) CaConfigs() *caapi.CAConfigs {
-	return &caapi.CAConfigs{Backend: w.Backend, Rotations: &meshca.Rotations{}}
+	return &caapi.CAConfigs{Backend: w.Backend, Rotations: &meshca.Rotations{Signers: &meshca.Signers{Store: w.Store, Datacenter: "dc1"}}}
 }
 
 // RotateCA activates another root with an operator's key.

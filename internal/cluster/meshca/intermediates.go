@@ -109,7 +109,7 @@ func (s *Signers) repeat(ctx context.Context, root *ca.Root, use func(context.Co
 	}
 }
 
-// refresh replaces the intermediate if that is due, and otherwise checks that the provider responds.
+// refresh replaces the intermediate if that is due, and otherwise checks that the provider could sign one.
 func (s *Signers) refresh(ctx context.Context, by ca.External, root *ca.Root, config *ca.Config) error {
 	now, life := time.Now().UTC(), config.IntermediateTTL()
 	if e := s.entry(root.ID); e.intermediate != nil && e.life == life && now.Before(e.intermediate.RenewAt) {

@@ -33,13 +33,18 @@ const (
 
 // Signers signs leaves on this server. For the provider consul the zero value works; other providers need all fields, and Run.
 type Signers struct {
-	Store   *state.Store
+	Store interface {
+		Read() *state.Tx
+		RestoredCh() <-chan struct{}
+	}
 	Open    ca.OpenExternal
 	CatchUp func(context.Context) error // waits until Store has all that is committed
 	Others  func() []autopilot.Member   // the other servers that are alive
 	// Call sends a request to the server at addr: a GET if in is nil, otherwise a POST.
 	Call func(ctx context.Context, addr, path string, in, out any) error
 	Log  *slog.Logger
+
+	Datacenter string
 
 	mu      sync.Mutex       // guards entries
 	entries map[string]entry // by ID of the root

@@ -24,7 +24,7 @@ type Status struct {
 	NewRootID   string      `json:",omitempty"` // the root of the rotation
 	NewProvider string      `json:",omitempty"` // of that root
 	EndTrust    bool        `json:",omitempty"` // the rotation ends with the removal of all other roots
-	Behind      []Straggler // those that are not known to have the current roots, and a certificate of the active one
+	Behind      []Straggler // those that are not known to have the current roots, or to have renewed their certificates
 
 	NewRootUsable bool `json:"-"` // some server can sign under the root of the rotation
 }

@@ -31,9 +31,10 @@ func (s *Signers) Try(ctx context.Context, spec ca.RootSpec) (Tried, error) {
 	if err != nil {
 		return Tried{}, err
 	}
+	var warnings []string
 	root, err := ca.NewExternalRoot(ctx, by, spec)
 	if err == nil {
-		err = s.trySigning(ctx, by, &root, config.IntermediateTTL())
+		warnings, err = s.trySigning(ctx, by, &root, config.IntermediateTTL())
 	}
 	if err != nil {
 		return Tried{}, errs.Errorf(errs.Invalid, "could not initialize provider %s: %s", config.Provider, err.Error())
@@ -43,7 +44,7 @@ func (s *Signers) Try(ctx context.Context, spec ca.RootSpec) (Tried, error) {
 		delete(config.Written, key)
 	}
 	maps.Copy(config.Written, by.PublicSettings())
-	return Tried{root, config, by.Warnings()}, nil
+	return Tried{root, config, append(warnings, by.Warnings()...)}, nil
 }
 
 // withStoredSecrets returns the provider's settings. If they are exactly those that the API shows, the stored secrets are added:
@@ -61,16 +62,18 @@ func (s *Signers) withStoredSecrets(spec *ca.RootSpec) map[string]any {
 	return spec.Settings.External
 }
 
-func (s *Signers) trySigning(ctx context.Context, by ca.External, root *ca.Root, life time.Duration) error {
+func (s *Signers) trySigning(ctx context.Context, by ca.External, root *ca.Root, life time.Duration) (warnings []string, err error) {
 	now := time.Now().UTC()
 	tried, err := ca.NewIntermediate(ctx, by, root, life, now)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if got, want := tried.NotAfter.Sub(now).Round(time.Minute), min(life, minIntermediateLife); got < want-minLeafLife {
-		return fmt.Errorf("its intermediate certificates last %s, but servers need %s to outlast an outage: raise the provider's "+
+		return nil, fmt.Errorf("its intermediate certificates last %s, but servers need %s to outlast an outage: raise the provider's "+
 			"maximum lifetime, use a CA that expires later, or lower IntermediateCertTTL", got, want)
 	}
-	s.use(root, tried, life)
-	return nil
+	if warnings, err = s.CheckConstraints(ctx, ca.Signer{Root: root, Issuer: tried}, now); err == nil {
+		s.use(root, tried, life)
+	}
+	return warnings, err
 }

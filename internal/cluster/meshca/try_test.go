@@ -10,12 +10,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/lictor/lictor/internal/cluster/autopilot"
+	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/ca"
 )
@@ -56,6 +58,7 @@ func newSigners(t *testing.T, change func(*x509.Certificate) error) *Signers {
 		t.Fatal(err)
 	}
 	return &Signers{
+		Store: state.New(), Datacenter: "west",
 		Log: slog.New(slog.DiscardHandler), Others: func() []autopilot.Member { return nil },
 		Open: func(_ string, settings map[string]any) (ca.External, error) {
 			return provider{key, settings, change}, nil
@@ -94,11 +97,28 @@ func TestTry_UnusableIntermediate(t *testing.T) {
 		"last 24h":      func(c *x509.Certificate) { c.NotAfter = time.Now().Add(24 * time.Hour) },
 		"key usage":     func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth} },
 		"not permitted": func(c *x509.Certificate) { c.PermittedURIDomains = []string{"example.com"} },
+		"localhost":     func(c *x509.Certificate) { c.PermittedDNSDomains = []string{"corp.example"} },
+		"127.0.0.1": func(c *x509.Certificate) {
+			c.PermittedIPRanges = []*net.IPNet{{IP: net.IP{10, 0, 0, 0}, Mask: net.CIDRMask(8, 32)}}
+		},
+		"server.west.peering": func(c *x509.Certificate) { c.PermittedDNSDomains = []string{"localhost"} },
+		"ingress.west.consul": func(c *x509.Certificate) { c.ExcludedDNSDomains = []string{"west.consul"} },
+		"leading dot":         func(c *x509.Certificate) { c.PermittedURIDomains = []string{"consul"} },
 	} {
 		_, err := try(t, newSigners(t, func(c *x509.Certificate) error { change(c); return nil }), withToken)
 		if errs.KindOf(err) != errs.Invalid || !strings.Contains(err.Error(), want) {
 			t.Errorf("Try() = %v, want %q", err, want)
 		}
+	}
+}
+
+func TestTry_SufficientConstraints(t *testing.T) {
+	tried, err := try(t, newSigners(t, func(c *x509.Certificate) error {
+		c.PermittedDNSDomains, c.PermittedURIDomains = []string{"localhost", "consul"}, []string{".consul"}
+		return nil
+	}), withToken)
+	if err != nil || len(tried.Warnings) != 1 {
+		t.Errorf("Try() = %q, %v; want a warning about further names", tried.Warnings, err)
 	}
 }
 

@@ -209,7 +209,8 @@ func NewEmptyWorld(t testing.TB, change ...func(*Served)) *World {
 			Mesh: configapi.API{Entries: &configapi.ConfigEntries{Backend: b}, Intentions: intentions, Agent: mesh,
 				Observed: func(ctx context.Context) (*observed.List, error) { return w.API.Traffic.Observer.Record(ctx) }},
 			CA: caapi.API{
-				CARoots: &caapi.CARoots{Backend: b}, CAConfigs: &caapi.CAConfigs{Backend: b, Rotations: &meshca.Rotations{}}, Agent: mesh,
+				CARoots: &caapi.CARoots{Backend: b}, Agent: mesh,
+				CAConfigs: &caapi.CAConfigs{Backend: b, Rotations: &meshca.Rotations{Signers: &meshca.Signers{Store: b.Store, Datacenter: "dc1"}}},
 			},
 			Proxies: proxyapi.API{Agent: mesh},
 			Traffic: trafficapi.API{

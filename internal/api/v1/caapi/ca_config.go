@@ -82,7 +82,23 @@ func (e *CAConfigs) setWithWarnings(ctx context.Context, caller acl.Caller, c CA
 		warnings, err = e.set(ctx, settings, &c)
 		return nil, err
 	})
+	if err == nil && settings.RootCert != "" {
+		warnings = e.constraintWarnings(ctx, settings)
+	}
 	return warnings, err
+}
+
+// constraintWarnings checks an operator's RootCert. Earlier releases accepted any constraints, so they are no error.
+func (e *CAConfigs) constraintWarnings(ctx context.Context, s ca.Settings) []string {
+	root, err := ca.BuiltIn{}.NewRoot(ctx, ca.RootSpec{Settings: s, Now: e.Time()})
+	if err != nil {
+		return nil // the settings repeat the current root, without its key
+	}
+	warnings, err := e.Rotations.Signers.CheckConstraints(ctx, ca.Signer{Provider: ca.BuiltIn{}, Root: &root}, e.Time())
+	if err != nil {
+		return []string{err.Error()}
+	}
+	return warnings
 }
 
 func (e *CAConfigs) allowed(caller acl.Caller) error {

@@ -1,7 +1,9 @@
 package caapi_test
 
 import (
+	"crypto/x509"
 	"maps"
+	"net/url"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +15,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/testkit"
 )
 
 func TestCAConfig_ReadAndSet(t *testing.T) {
@@ -160,5 +163,21 @@ func TestCAConfig_ReturnedAsWritten(t *testing.T) {
 	c, _, err := e.Read(apitest.Ctx, w.Root, operation.Read{})
 	if err != nil || !maps.Equal(c.Config, written) {
 		t.Errorf("got %+v, %v, want %+v", c.Config, err, written)
+	}
+}
+
+func TestCAConfig_ConstrainedRootCert(t *testing.T) {
+	w := apitest.NewEntryWorld(t)
+	cert, key := testkit.PEM(t, testkit.Certificate(t, x509.Certificate{
+		IsCA: true, BasicConstraintsValid: true, NotBefore: w.Clock.AddDate(-1, 0, 0), NotAfter: w.Clock.AddDate(1, 0, 0),
+		URIs: []*url.URL{{Scheme: "spiffe", Host: w.MeshRoot().TrustDomain}}, PermittedDNSDomains: []string{"localhost", "consul"},
+	}, nil))
+	w.Set(tenancy.Default, `{"Kind": "service-defaults", "Name": "web", "Protocol": "http"}`)
+	w.Set(tenancy.Default, `{"Kind": "ingress-gateway", "Name": "edge", "TLS": {"Enabled": true},
+		"Listeners": [{"Port": 443, "Protocol": "http", "Services": [{"Name": "web", "Hosts": ["shop.example", "shop.example:443"]}]}]}`)
+	config := caapi.CAConfig{Provider: "consul", Config: map[string]any{"RootCert": cert, "PrivateKey": key}}
+	warnings, err := caapi.SetWithWarnings(w.CaConfigs(), apitest.Ctx, w.Root, config)
+	if err != nil || len(warnings) != 1 || !strings.Contains(warnings[0], "shop.example") {
+		t.Errorf("Set() = %q, %v; want a warning about the gateway's host", warnings, err)
 	}
 }

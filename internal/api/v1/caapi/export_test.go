@@ -20,3 +20,6 @@ func (e *Leafs) Enter(ctx context.Context, service string) (done func(), err err
 	}
 	return e.limit.enter(ctx, config, ca.ServiceID{Service: service})
 }
+
+// SetWithWarnings is Set with the warnings of the response.
+var SetWithWarnings = (*CAConfigs).setWithWarnings
