@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/lictor/lictor/internal/auth/caprovider"
@@ -27,6 +28,7 @@ func (s *server) openMeshCA() *leader.MeshCA {
 	}
 	s.signers = &meshca.Signers{
 		Store: s.store, Open: caprovider.Open, CatchUp: s.consistency.CatchUp, Call: s.forward.Call, Log: logging.Named(s.log, "server"),
+		Datacenter: s.cfg.Datacenter,
 		Others: func() []autopilot.Member {
 			return slices.DeleteFunc(s.servers(), func(m autopilot.Member) bool { return m.ID == s.nodeID || m.Status != autopilot.Alive })
 		},
@@ -37,6 +39,8 @@ func (s *server) openMeshCA() *leader.MeshCA {
 	}
 	return &leader.MeshCA{Initial: initial, Rotate: s.rotations.Run}
 }
+
+const olderRelease = "; if that lasts, it may be of an older release, which never does"
 
 // behindRoots implements meshca.Rotations.Behind.
 func (s *server) behindRoots(ctx context.Context, tx *state.Tx) ([]meshca.Straggler, error) {
@@ -57,9 +61,14 @@ func (s *server) behindRoots(ctx context.Context, tx *state.Tx) ([]meshca.Stragg
 		missing = "has not acknowledged a certificate of the new root"
 	}
 	for _, m := range s.gossip.Members() {
-		if !m.Server && m.Status == gossip.Alive && !m.HasRoots(stored.Active().ID, ids) {
-			all = append(all, meshca.Straggler{Kind: meshca.KindAgent, Name: m.Name, Reason: missing + "; older releases never do"})
+		if m.Server || m.Status != gossip.Alive || m.HasRenewed(stored.Active().ID, ids) || stored.Phase() != ca.Renewing && m.HasRoots(ids) {
+			continue
 		}
+		agent := meshca.Straggler{Kind: meshca.KindAgent, Name: m.Name, Reason: missing}
+		if !m.AcksRoots() {
+			agent.Reason += olderRelease
+		}
+		all = append(all, agent)
 	}
 	reasons := map[proxycfg.SyncState]string{
 		proxycfg.Stale: missing, proxycfg.Disconnected: "is registered, but not connected to a server",
@@ -67,7 +76,10 @@ func (s *server) behindRoots(ctx context.Context, tx *state.Tx) ([]meshca.Stragg
 	}
 	proxies, err := s.mesh.proxies.AllUnsynced(ctx)
 	for _, p := range proxies {
-		name := fmt.Sprintf("%s of %s on %s", p.ID, p.Service, p.Node)
+		name := strings.TrimSpace(p.ID + " of " + p.Service)
+		if p.Node != "" {
+			name += " on " + p.Node
+		}
 		if !p.IsDefault() {
 			name += " in " + p.String()
 		}
@@ -95,8 +107,10 @@ func (s *server) peersBehind(tx *state.Tx, ids []string) (all []meshca.Straggler
 			peer.Reason = fmt.Sprintf("waits for %d of its proxies: consul connect ca rotation in that cluster lists them", ack.Behind)
 		case p.State != peering.Active:
 			peer.Reason = "is not connected"
+		case ack == nil:
+			peer.Reason = "has not acknowledged the current roots" + olderRelease
 		default:
-			peer.Reason = "has not acknowledged the current roots; older releases never do"
+			peer.Reason = "has not acknowledged the current roots"
 		}
 		all = append(all, peer)
 	}

@@ -206,6 +206,10 @@ func (a *AutoEncrypt) sign(ctx context.Context, addr string, csr []byte, key log
 		CSR: string(csr), NodeName: a.NodeName, Datacenter: a.Datacenter, DNSSAN: a.DNSSAN, IPSAN: a.IPSAN,
 		Scope: tenancy.Scope{Partition: a.Partition},
 	}
+	var rootsChanged <-chan struct{}
+	if a.Roots != nil {
+		_, _, rootsChanged = a.Roots.current()
+	}
 	var answer caapi.SignAnswer
 	path := serverport.SignPath
 	if a.Partition != "" {
@@ -233,6 +237,9 @@ func (a *AutoEncrypt) sign(ctx context.Context, addr string, csr []byte, key log
 		return err
 	}
 	a.scheduleRenewal(leaf, answer.Mesh)
+	if a.Roots != nil {
+		a.Roots.setUnlessChanged(answer.Mesh, rootsChanged)
+	}
 	return nil
 }
 
@@ -279,9 +286,6 @@ func (a *AutoEncrypt) scheduleRenewal(leaf *x509.Certificate, mesh caapi.CARootL
 	a.checked = now
 	a.rootID = mesh.ActiveRootID
 	a.mu.Unlock()
-	if a.Roots != nil {
-		a.Roots.set(mesh, 1)
-	}
 }
 
 // missingNames returns the requested names that are not in the certificate.

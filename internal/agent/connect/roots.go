@@ -87,18 +87,37 @@ func (r *Roots) pollServer(ctx context.Context, addr string, index uint64) (uint
 	return index, nil
 }
 
-// set stores the roots with the index on the server, 1 if unknown.
+// set stores the roots with the index on the server.
 func (r *Roots) set(list caapi.CARootList, index uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	same := r.index > 0 && reflect.DeepEqual(list, r.list) // not compared by index: restored roots may have the same
-	if !same || index > 1 {
-		r.list, r.index = list, index
+	// Restored roots may have the same index. A caller that has begun to wait at unknownIndex has not seen the list yet.
+	if !reflect.DeepEqual(list, r.list) || r.index <= unknownIndex && index != r.index {
+		r.changed.Notify()
 	}
-	if same {
+	r.list, r.index = list, index
+}
+
+// unknownIndex is the index of roots from auto_encrypt.
+const unknownIndex = 1
+
+// setUnlessChanged stores the roots of an auto_encrypt response. changed is from before the request: roots that the watch has
+// received since then may be newer, and it would not receive them again until its query times out.
+func (r *Roots) setUnlessChanged(list caapi.CARootList, changed <-chan struct{}) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	select {
+	case <-changed:
 		return
+	default:
 	}
-	r.changed.Notify()
+	if list.TrustDomain == r.list.TrustDomain {
+		list.Generations = r.list.Generations // not in the response
+	}
+	if !reflect.DeepEqual(list, r.list) {
+		r.list, r.index = list, unknownIndex
+		r.changed.Notify()
+	}
 }
 
 // recordRejection notifies AutoEncrypt if a server rejected this agent's certificate, which is reported as a TLS alert

@@ -2,20 +2,20 @@ package connect
 
 import (
 	"context"
+	"time"
 
-	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/ca"
 )
 
-// Acknowledge calls ack with the IDs of the roots after each change, once the certificate of auto is from the active root. auto
-// may be nil. It returns when ctx is done.
+// Acknowledge calls ack with the IDs of the roots after each change. active is "" until the certificate of auto is from the active
+// root. auto may be nil. It returns when ctx is done.
 func (r *Roots) Acknowledge(ctx context.Context, auto *AutoEncrypt, ack func(active string, all []string) error) error {
 	for ctx.Err() == nil {
 		list, _, changed := r.current()
+		var recheck <-chan time.Time
 		if auto != nil && auto.rootChanged() {
-			backoff.For(ctx, clockInterval)
-			continue
+			list.ActiveRootID, recheck = "", time.After(clockInterval)
 		}
 		var all []string
 		for _, root := range list.Roots {
@@ -26,6 +26,7 @@ func (r *Roots) Acknowledge(ctx context.Context, auto *AutoEncrypt, ack func(act
 		}
 		select {
 		case <-changed:
+		case <-recheck:
 		case <-ctx.Done():
 		}
 	}

@@ -55,3 +55,35 @@ func TestRoots_RebuiltServers(t *testing.T) {
 		}
 	})
 }
+
+// The roots in a slow response of auto_encrypt are older than those of the watch.
+func TestRoots_RotatedDuringRenewal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSigner(t)
+		c := newClient(s)
+		defer serverstest.Run(t, c.Roots.Run)()
+		c.Use = func(Certificates) error {
+			s.rotate()
+			synctest.Wait()
+			return nil
+		}
+		err := c.RequestCertificate(t.Context())
+		if list, _, _ := c.Roots.current(); err != nil || list.ActiveRootID != s.root.ID {
+			t.Errorf("the active root is %s, %v; want %s", list.ActiveRootID, err, s.root.ID)
+		}
+	})
+}
+
+// The response of auto_encrypt has neither the generations nor an index.
+func TestRoots_RenewalKeepsGenerations(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSigner(t)
+		c, watched := newClient(s), s.list()
+		watched.Generations = map[uint64]uint64{1: 2}
+		c.Roots.set(watched, 7)
+		err := c.RequestCertificate(t.Context())
+		if list, index, _ := c.Roots.current(); err != nil || list.Generations[1] != 2 || index != 7 {
+			t.Errorf("the generations are %v at %d, %v; want them unchanged", list.Generations, index, err)
+		}
+	})
+}

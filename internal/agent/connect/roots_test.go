@@ -1,6 +1,7 @@
 package connect
 
 import (
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -41,6 +42,32 @@ func TestRoots_RestoredSnapshot(t *testing.T) {
 			}
 		})
 	}
+}
+
+// An agent that cannot get a certificate of the active root must not block the rotation away from it.
+func TestRoots_AcknowledgeWithoutRenewal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, acks := &Roots{}, make(chan string, 10)
+		r.set(caapi.CARootList{ActiveRootID: "b", Roots: []caapi.CARoot{{ID: "b"}, {ID: "a"}, {ID: "c"}}}, 7)
+		auto := &AutoEncrypt{Roots: r, rootID: "a"}
+		go r.Acknowledge(t.Context(), auto, func(active string, all []string) error {
+			acks <- fmt.Sprint(active, all)
+			return nil
+		})
+		for _, want := range []string{"[b a c]", "b[b a c]"} {
+			select {
+			case got := <-acks:
+				if got != want {
+					t.Errorf("acknowledged %s, want %s", got, want)
+				}
+			case <-time.After(time.Minute):
+				t.Fatalf("acknowledged nothing, want %s", want)
+			}
+			auto.mu.Lock()
+			auto.rootID = "b"
+			auto.mu.Unlock()
+		}
+	})
 }
 
 func TestLeafs_SignedDuringRestore(t *testing.T) {

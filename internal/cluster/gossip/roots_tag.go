@@ -19,7 +19,7 @@ func rootsDigest(active string, all []string) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// AckRoots announces that this agent has the roots with these IDs, and no certificate of its own from an inactive one.
+// AckRoots announces that this agent has the roots with these IDs. active is "" while its own certificate is from another root.
 func (g *Gossip) AckRoots(active string, all []string) error {
 	tags, digest := maps.Clone(g.serf.LocalMember().Tags), rootsDigest(active, all)
 	if tags[rootsTag] == digest {
@@ -31,7 +31,15 @@ func (g *Gossip) AckRoots(active string, all []string) error {
 	return g.serf.SetTags(tags)
 }
 
-// HasRoots reports whether the member has called AckRoots with these roots.
-func (m Member) HasRoots(active string, all []string) bool {
+// AcksRoots reports whether the member is known to call AckRoots, which earlier releases do not.
+func (m Member) AcksRoots() bool { return m.Tags[rootsTag] != "" }
+
+// HasRoots reports whether the member has these roots, whichever of them has signed its certificate.
+func (m Member) HasRoots(all []string) bool {
+	return m.HasRenewed("", all) || slices.ContainsFunc(all, func(id string) bool { return m.HasRenewed(id, all) })
+}
+
+// HasRenewed reports whether the member has these roots, and no certificate of its own from an inactive one.
+func (m Member) HasRenewed(active string, all []string) bool {
 	return m.Tags[rootsTag] == rootsDigest(active, all)
 }

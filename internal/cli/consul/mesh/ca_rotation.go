@@ -22,7 +22,7 @@ const (
 	rotationPath    = "/v1/connect/ca/rotation"
 	rotationPoll    = time.Second
 	leaderTimeout   = time.Minute      // for errors while the command waits, as during an election
-	removalTimeout  = 10 * time.Second // for acknowledgements after the old roots were removed
+	lastAckTimeout  = 10 * time.Second // for acknowledgements after the last phase
 	stalledAfter    = 30 * time.Second
 	shownStragglers = 10 // while the command waits
 )
@@ -146,7 +146,7 @@ func (r rotation) follow(ctx context.Context, first *meshca.Status) (status *mes
 	if first.NewRootID != "" && status.ActiveRootID != first.NewRootID || first.EndTrust && len(status.OldRoots) > 0 {
 		return nil, command.Errorf("The rotation was canceled, or replaced by another one")
 	}
-	for end := time.Now().Add(removalTimeout); err == nil && first.EndTrust && len(status.Behind) > 0 && time.Now().Before(end); {
+	for end := time.Now().Add(lastAckTimeout); err == nil && first.NewRootID != "" && len(status.Behind) > 0 && time.Now().Before(end); {
 		backoff.For(ctx, rotationPoll)
 		status, err = r.poll(ctx)
 	}
