@@ -138,7 +138,7 @@ func TestAWS_Permissions(t *testing.T) {
 			aws := startAWS(t, options, slices.DeleteFunc(slices.Clone(needed), func(action string) bool { return action == missing })...)
 			settings := object{"key_id": aws.CreateSigningKey(awslocal.DemoAccount, "us-east-2")} // not the server's region
 			if provider == ca.PCAProvider {
-				settings = object{"existing_arn": aws.CreateRootCA(awslocal.DemoAccount, "us-east-2")}
+				settings = object{"existing_arn": aws.CreateRootCA(awslocal.DemoAccount, "us-east-2"), "delete_on_exit": false}
 			}
 			if result := try(t, provider, settings); missing == "" {
 				result.succeeds(t)
@@ -169,6 +169,30 @@ func TestKMS_Keys(t *testing.T) {
 	callAWS(t, "kms:DisableKey", object{"KeyId": key})
 	result.renew(t).fails(t, errs.Invalid, "is disabled")
 	result.check(t).fails(t, errs.Invalid, "is disabled")
+}
+
+func TestKMS_LostPermission(t *testing.T) {
+	var denied atomic.Bool
+	var signatures atomic.Int32
+	aws := startAWS(t, awslocal.Options{
+		Fault: func(_, action string) awslocal.Fault {
+			if action == "Sign" && denied.Load() {
+				return awslocal.Fault{Status: 400, Code: "AccessDeniedException"}
+			}
+			return awslocal.Fault{}
+		},
+		Observe: func(c awslocal.Call) {
+			if c.Action == "Sign" && c.Code == "" {
+				signatures.Add(1)
+			}
+		},
+	}, "kms:*")
+	result := try(t, ca.KMSProvider, object{"KeyID": aws.CreateSigningKey(awslocal.DemoAccount, region)}).succeeds(t)
+	denied.Store(true)
+	result.check(t).fails(t, errs.Invalid, "needs the permission kms:Sign")
+	if got := signatures.Load(); got != 2 {
+		t.Errorf("KMS made %d signatures, want only the root and the intermediate", got)
+	}
 }
 
 func TestPrivateCA_Subordinates(t *testing.T) {

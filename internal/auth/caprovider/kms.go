@@ -82,13 +82,26 @@ func (k *kms) SignIntermediate(ctx context.Context, req ca.IntermediateRequest) 
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})), nil
 }
 
-// Check implements ca.External.
+// Check implements ca.External, with a dry run of Sign.
 func (k *kms) Check(ctx context.Context, root *ca.Root) error {
 	key, err := openKey(ctx, cmp.Or(root.ProviderState[keyState], k.keyID))
 	if err != nil {
 		return err
 	}
-	return key.call(ctx, "GetPublicKey", object{"KeyId": key.id}, &struct{}{})
+	cert, err := root.Certificate()
+	if err != nil {
+		return err
+	}
+	_, keyBits := ca.KeyType(cert)
+	hashBits := cmp.Or(map[int]int{384: 384, 521: 512}[keyBits], 256)
+	err = key.call(ctx, "Sign", object{
+		"KeyId": key.id, "DryRun": true, "Message": []byte("dry run"), "MessageType": "RAW",
+		"SigningAlgorithm": fmt.Sprint(signingAlgorithm(cert.PublicKey), hashBits),
+	}, &struct{}{})
+	if errorCode(err) == "DryRunOperationException" { // the request would have succeeded
+		return nil
+	}
+	return err
 }
 
 // signingAlgorithm returns the name of the algorithm for a key, without the size of the hash; "" for an unsupported key.

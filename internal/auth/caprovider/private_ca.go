@@ -24,9 +24,12 @@ var privateCAPattern = regexp.MustCompile(`^` + arnPrefix("acm-pca") + `certific
 
 func parsePrivateCA(settings object) (*privateCA, error) {
 	p := &privateCA{base: base{settings: settings}}
-	switch err := decode("", settings, object{"ExistingARN": &p.arn}); {
+	var deleteOnExit bool
+	switch err := decode("", settings, object{"ExistingARN": &p.arn, "DeleteOnExit": &deleteOnExit}); {
 	case err != nil:
 		return nil, err
+	case deleteOnExit:
+		return nil, invalid("DeleteOnExit must be false: the servers never delete a Private CA")
 	case p.arn == "":
 		return nil, invalid("ExistingARN is required: unlike Consul, the servers do not create a Private CA, which AWS bills monthly. " +
 			"Create one, or use the provider aws-kms")
@@ -75,7 +78,7 @@ func (p *privateCA) Root(ctx context.Context, spec ca.RootSpec) (*x509.Certifica
 	return root, nil, err
 }
 
-// Check implements ca.External.
+// Check implements ca.External. It reads only the status: IssueCertificate has no dry run.
 func (p *privateCA) Check(ctx context.Context, _ *ca.Root) error {
 	_, err := p.open(ctx)
 	return err

@@ -30,6 +30,7 @@ func TestOpen_InvalidSettings(t *testing.T) {
 		{"aws-kms", `"KeyID": 1`, "KeyID must be a string"},
 		{"aws-kms", `"KeyID": "arn:aws:kms:a.example/:123456789012:key/1"`, "KeyID must be"},
 		{"aws-kms", `"KeyID": "1", "Region": "eu-west-1"`, `unknown key "Region"`},
+		{"aws-pca", `"DeleteOnExit": true`, "DeleteOnExit must be false"},
 		{"aws-pca", ``, "do not create a Private CA"},
 		{"aws-pca", `"ExistingARN": "arn:aws:kms:eu-west-1:123456789012:key/1"`, "ExistingARN must be"},
 		{"vault", vaultToken + `"Address": "vault:8200"`, "Address must be"},

@@ -7,8 +7,10 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
+	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/model/ca"
 )
 
@@ -65,11 +67,19 @@ func (v *vault) SignIntermediate(ctx context.Context, req ca.IntermediateRequest
 	err := v.withToken(ctx, func(c vaultClient) (err error) {
 		// Vault counts from its own time, and both ends have to stay within the root's validity.
 		const margin = time.Minute
-		output, err = c.write(ctx, v.rootPath+"/root/sign-intermediate", object{
+		input := object{
 			"csr": req.CSR, "common_name": t.Subject.CommonName, "exclude_cn_from_sans": true, "uri_sans": t.URIs[0].String(),
 			"max_path_length": 0, "ttl": seconds(min(time.Until(t.NotAfter), time.Until(req.Root.NotAfter)-margin)),
 			"not_before_duration": seconds(max(margin/2, min(time.Since(t.NotBefore), time.Since(req.Root.NotBefore)-margin))),
-		})
+		}
+		if output, err = c.write(ctx, v.signPath(), input); hasStatus(err, http.StatusBadRequest, "") {
+			err = cmp.Or(v.checkIssuer(ctx, c, req.Root), err)
+		}
+		// The CA was created seconds ago, and Vault backdates by at least one.
+		if hasStatus(err, http.StatusBadRequest, "signer's notBefore") && backoff.For(ctx, time.Second) {
+			input["not_before_duration"] = seconds(time.Second)
+			output, err = c.write(ctx, v.signPath(), input)
+		}
 		return err
 	})
 	if err != nil {
@@ -79,29 +89,54 @@ func (v *vault) SignIntermediate(ctx context.Context, req ca.IntermediateRequest
 	if err != nil {
 		return "", err
 	}
-	if cert.CheckSignatureFrom(req.Root) != nil {
+	if cert.CheckSignatureFrom(req.Root) != nil || !bytes.Equal(cert.RawIssuer, req.Root.RawSubject) {
 		return "", v.errOtherIssuer()
 	}
 	return output.Data.Certificate, nil
 }
 
+func (v *vault) signPath() string { return v.rootPath + "/root/sign-intermediate" }
+
 // Check implements ca.External.
 func (v *vault) Check(ctx context.Context, root *ca.Root) error {
+	trusted, err := root.Certificate()
+	if err != nil {
+		return err
+	}
 	return v.withToken(ctx, func(c vaultClient) error {
-		output, err := c.send(ctx, http.MethodGet, v.rootPath+"/cert/ca", nil)
-		if err != nil {
+		if err := v.checkIssuer(ctx, c, trusted); err != nil {
 			return err
 		}
-		current, currentErr := parseCertificate("Vault", output.Data.Certificate)
-		trusted, err := root.Certificate()
-		if err = cmp.Or(currentErr, err); err == nil && !bytes.Equal(current.RawSubjectPublicKeyInfo, trusted.RawSubjectPublicKeyInfo) {
-			return v.errOtherIssuer()
-		}
-		if err == nil && v.token != "" { // Vault returns the certificate for any token
-			_, _, err = v.lookUpToken(ctx)
-		}
-		return err
+		return v.checkPermission(ctx, c)
 	})
+}
+
+// checkPermission returns an error unless the token may sign intermediates.
+func (v *vault) checkPermission(ctx context.Context, c vaultClient) error {
+	output, err := c.write(ctx, "sys/capabilities-self", object{"paths": []string{v.signPath()}})
+	if granted := output.Data.Capabilities; err == nil && (slices.Contains(granted, "update") || slices.Contains(granted, "root")) {
+		return nil
+	}
+	// Not every token may read its capabilities. A request without a CSR signs nothing, and Vault checks the policy first.
+	if _, err = c.write(ctx, v.signPath(), object{}); hasStatus(err, http.StatusBadRequest, "") {
+		return nil
+	}
+	return err
+}
+
+func (v *vault) checkIssuer(ctx context.Context, c vaultClient, trusted *x509.Certificate) error {
+	output, err := c.send(ctx, http.MethodGet, v.rootPath+"/cert/ca", nil)
+	if err != nil {
+		return err
+	}
+	current, err := parseCertificate("Vault", output.Data.Certificate)
+	if err != nil {
+		return err
+	}
+	if !bytes.Equal(current.RawSubjectPublicKeyInfo, trusted.RawSubjectPublicKeyInfo) || !bytes.Equal(current.RawSubject, trusted.RawSubject) {
+		return v.errOtherIssuer()
+	}
+	return nil
 }
 
 func (v *vault) errOtherIssuer() error {

@@ -31,7 +31,8 @@ type vaultClient struct {
 // vaultResponse has the members of Vault's responses that the provider reads.
 type vaultResponse struct {
 	Data struct {
-		Certificate string
+		Certificate  string
+		Capabilities []string
 
 		Renewable   bool
 		TTL, Period int

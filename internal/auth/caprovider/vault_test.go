@@ -105,6 +105,32 @@ func TestVault_Real(t *testing.T) {
 			first.check(t).fails(t, errs.Invalid, "default issuer")
 		}
 	})
+	t.Run("new issuers", func(t *testing.T) {
+		v.Write("sys/mounts/young", "type", "pki")
+		replace := func(age string) {
+			issuer := v.Write("young/root/rotate/internal", "common_name", age, "key_type", "ec", "not_before_duration", age)["issuer_id"]
+			v.Write("young/config/issuers", "default", issuer)
+		}
+		settings := object{"Token": realvault.RootToken, "RootPKIPath": "young"}
+		replace("2h")
+		first := with(settings).succeeds(t)
+		replace("1s")
+		first.renew(t).fails(t, errs.Invalid, "set-config")
+		with(settings).succeeds(t)
+	})
+	t.Run("lost policy", func(t *testing.T) {
+		v.Write("sys/auth/bare", "type", "approle") // its tokens cannot read their capabilities
+		v.Write("auth/bare/role/mesh", "token_policies", "mesh", "role_id", "mesh", "token_no_default_policy", true)
+		params := object{"role_id": "mesh", "secret_id": v.Write("auth/bare/role/mesh/secret-id")["secret_id"]}
+		results := []trial{
+			with(object{"Token": token}).succeeds(t),
+			with(object{"AuthMethod": object{"Type": "approle", "MountPath": "bare", "Params": params}}).succeeds(t),
+		}
+		v.Write("sys/policies/acl/mesh", "policy", `path "pki/*" { capabilities = ["read"] }`)
+		for _, result := range results {
+			result.check(t).fails(t, errs.Invalid, `path "pki/root/sign-intermediate"`)
+		}
+	})
 	v.Write("sys/seal")
 	with(object{"Token": token}).fails(t, errs.Unavailable, "sealed")
 }

@@ -178,6 +178,7 @@ func (s *Server) getPublicKey(who caller, in keyInput) (any, *apiError) {
 type signInput struct {
 	KeyID, MessageType, SigningAlgorithm string
 	Message                              []byte
+	DryRun                               bool
 }
 
 func (s *Server) signMessage(who caller, in signInput) (any, *apiError) {
@@ -200,6 +201,9 @@ func (s *Server) signMessage(who caller, in signInput) (any, *apiError) {
 		signature = must(key.signer.Sign(rand.Reader, in.Message, hash))
 	default:
 		return nil, validationError("MessageType must be RAW, or DIGEST with a Message of %d bytes", hash.Size())
+	}
+	if in.DryRun {
+		return nil, newError(http.StatusBadRequest, "DryRunOperationException", "The request is valid, and DryRun is set.")
 	}
 	return map[string]any{"KeyId": key.Arn, "Signature": signature, "SigningAlgorithm": in.SigningAlgorithm}, nil
 }
