@@ -90,11 +90,12 @@ func (d *doctor) addConcern(f *findings, c *attentionapi.Concern) {
 }
 
 // addItem reports a problem. Failures of calls and of the mesh's own parts are errors if the whole cluster is checked.
+// Those of the servers' certificates and of the mesh CA affect every task, so they always are.
 func (d *doctor) addItem(f *findings, kind string, i *attentionapi.Item) {
 	outage := slices.Contains([]string{attentionapi.Calls, attentionapi.Issuers, attentionapi.Controllers, attentionapi.Deployments}, kind) ||
 		kind == attentionapi.Proxies && i.Cause != ""
 	level, what := warning, i.What
-	if outage && i.Severity == attentionapi.Failure && d.role == "" && d.config == nil {
+	if i.Severity == attentionapi.Failure && (outage && d.role == "" && d.config == nil || kind == attentionapi.Certificates) {
 		level = failure
 	}
 	if i.About == "login" {

@@ -320,6 +320,9 @@ func TestDoctor_ClusterProblems(t *testing.T) {
 		{"a DNS token that does not exist", "", respondWith("/v1/agent/self",
 			map[string]any{"Stats": map[string]any{"dns_lacking": map[string]any{"web.service.consul": dnsserver.UnknownToken}}}),
 			warning, "agent", "cannot answer DNS queries for web.service.consul: its DNS token does not exist", "to an existing token"},
+		{"a mesh CA that cannot sign", "", respondWith("/v1/operator/attention", []any{map[string]any{
+			"Kind": "certificates", "Items": []any{map[string]any{"Severity": "error", "What": "No server can sign", "Remedy": "repair"}},
+		}}), failure, "attention", "No server can sign", ""},
 		{"servers that are not healthy", "", respondWith("/v1/operator/autopilot/health", map[string]any{"Healthy": false, "Servers": []any{map[string]any{"Name": "s2"}}}), failure, "autopilot", "not all servers are healthy: s2", ""},
 		{"a new leader", "", func(c *testTask) {
 			now := time.Now()
