@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -42,7 +43,19 @@ var auditedKeys = wordSet(`accessorid action address authmethod authmethodnamesp
 	interval kind kv.key leafcertttl lockdelay maxtokenttl method mode name namespace node nodeid nodename partition peername policyid protocol provider resource
 	rootcertttl rules selector segment service
 	serviceid servicename sourcename sourcens sourcepartition sourcetype status tags target templateid templatename timeout tokenlocality ttl type
-	updatedat verb`)
+	phase updatedat verb`)
+
+// auditedCASettings are like auditedKeys, with the enclosing key and without underscores, which the mesh CA ignores.
+var auditedCASettings = wordSet(`authmethod.mountpath config.existingarn config.intermediatecertttl config.intermediatepkinamespace
+	config.intermediatepkipath config.keyid config.leafcertttl config.privatekeytype config.rootcertttl config.rootpkinamespace
+	config.rootpkipath config.tlsservername params.region params.role`)
+
+// The first group of these expressions may contain credentials. A URL parser would miss those of invalid URLs.
+var (
+	urlUserInfo     = regexp.MustCompile(`://([^\s"]+)@`)
+	urlQuery        = regexp.MustCompile(`://[^\s"?]*\?([^\s"]+)`)
+	addressUserInfo = regexp.MustCompile(`(?s)^(?:\w+://)?(.+)@`)
+)
 
 // freeKeys are the keys of objects with free-form content. None of their values are shown.
 var freeKeys = wordSet(`header meta nodemeta opaqueconfig`)
@@ -61,8 +74,23 @@ type redactor struct {
 	token logging.Secret // token of the request, removed wherever it occurs
 }
 
-// text returns text without the request's token.
-func (s redactor) text(text string) string { return audit.HashSecret(text, s.token, s.hash) }
+// text returns text without the request's token, and without credentials in URLs.
+func (s redactor) text(text string) string { return s.without(urlUserInfo, text) }
+
+// without is text with an expression for users and passwords.
+func (s redactor) without(userInfo *regexp.Regexp, text string) string {
+	text = audit.HashSecret(text, s.token, s.hash)
+	if !strings.ContainsAny(text, "@?") {
+		return text
+	}
+	for _, pattern := range []*regexp.Regexp{userInfo, urlQuery} {
+		text = pattern.ReplaceAllStringFunc(text, func(match string) string {
+			group := pattern.FindStringSubmatchIndex(match)[2:]
+			return match[:group[0]] + s.hash(match[group[0]:group[1]]) + match[group[1]:]
+		})
+	}
+	return text
+}
 
 // path returns the path of an unknown route with UUIDs hashed, since they could be secrets.
 func (s redactor) path(path string) string {
@@ -228,10 +256,15 @@ func (s redactor) value(parent, key string, v any) any {
 		}
 		return v
 	case string:
-		if v == "" || !freeKeys[parent] && (auditedKeys[key] || auditedKeys[parent+"."+key]) {
-			return s.text(v)
+		path := parent + "." + key
+		known := auditedKeys[key] || auditedKeys[path] || auditedCASettings[strings.ReplaceAll(path, "_", "")]
+		switch {
+		case v != "" && (freeKeys[parent] || !known):
+			return s.hash(v)
+		case key == "address":
+			return s.without(addressUserInfo, v)
 		}
-		return s.hash(v)
+		return s.text(v)
 	}
 	return v
 }
