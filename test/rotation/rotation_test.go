@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -73,11 +74,13 @@ func startAWS(t *testing.T) *awslocal.Server {
 	return aws
 }
 
-// subordinate returns the path of a new CA below the company's root, so that the mesh's root is not self-signed.
+// subordinate returns the path of a new CA below the company's root, so that the mesh's root is not self-signed. It has the
+// name constraints that the manual allows.
 func subordinate(v *realvault.Vault) string {
 	v.Write("sys/mounts/mesh", "type", "pki")
 	csr := v.Write("mesh/intermediate/generate/internal", "common_name", "Mesh", "key_type", "ec", "key_bits", 384)["csr"]
-	bundle := v.Write("pki/root/sign-intermediate", "csr", csr, "common_name", "Mesh", "ttl", "8760h", "format", "pem_bundle")["certificate"]
+	bundle := v.Write("pki/root/sign-intermediate", "csr", csr, "common_name", "Mesh", "ttl", "8760h", "format", "pem_bundle",
+		"permitted_dns_domains", "localhost,consul", "permitted_uri_domains", ".consul", "permitted_ip_ranges", "127.0.0.0/8,::1/128")["certificate"]
 	v.Write("mesh/intermediate/set-signed", "certificate", bundle)
 	v.Write("sys/policies/acl/mesh", "policy", `path "mesh/root/sign-intermediate" { capabilities = ["update"] }`)
 	return "mesh"
@@ -91,6 +94,9 @@ func (m *mesh) rotate(provider string, settings object) {
 	text, err := json.Marshal(object{"Provider": provider, "Config": settings})
 	m.must(err)
 	m.must(os.WriteFile(file, text, 0o600))
+	old, _, err := m.client(server).Agent().ConnectCALeaf("before-"+provider, nil)
+	m.must(err)
+	m.awaitAccepted(old, true)
 	m.ca("set-config", "-config-file", file, "-end-trust", "-detach")
 	m.awaitPhase("publishing")
 	m.awaitCalls()
@@ -104,6 +110,7 @@ func (m *mesh) rotate(provider string, settings object) {
 	if err != nil || len(after.Roots) != 1 || after.ActiveRootID == before.ActiveRootID {
 		m.Fatalf("CARoots() = %+v, %v, want only a new root", after, err)
 	}
+	m.awaitAccepted(old, false)
 	m.awaitCalls()
 
 	// The other client agent keeps its connections. This one needs a handshake with a certificate from auto_encrypt.
@@ -114,6 +121,30 @@ func (m *mesh) rotate(provider string, settings object) {
 		_, err := m.client(agent).KV().Put(&api.KVPair{Key: "key"}, nil)
 		return err
 	})
+}
+
+// awaitAccepted waits until each task's proxy accepts a leaf, or refuses it.
+func (m *mesh) awaitAccepted(leaf *api.LeafCert, want bool) {
+	pair, err := tls.X509KeyPair([]byte(leaf.CertPEM), []byte(leaf.PrivateKeyPEM))
+	m.must(err)
+	client := http.Client{Timeout: timeout, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{
+		InsecureSkipVerify:   true,
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil },
+	}}}
+	for _, service := range []string{"web", "api", "shop", "orders"} {
+		proxies, _, err := m.client(m.west.Servers[0]).Catalog().Connect(service, "", nil)
+		m.must(err)
+		m.await("a call of "+service+" as "+leaf.Service, func() error {
+			res, err := client.Get(fmt.Sprint("https://", loopback, ":", proxies[0].ServicePort))
+			if err == nil {
+				res.Body.Close()
+			}
+			if want && err == nil || !want && strings.Contains(fmt.Sprint(err), "remote error: tls") {
+				return nil
+			}
+			return fmt.Errorf("the error is %v, want accepted = %t", err, want)
+		})
+	}
 }
 
 func (m *mesh) ca(args ...string) {
