@@ -80,7 +80,8 @@ func subordinate(v *realvault.Vault) string {
 	v.Write("sys/mounts/mesh", "type", "pki")
 	csr := v.Write("mesh/intermediate/generate/internal", "common_name", "Mesh", "key_type", "ec", "key_bits", 384)["csr"]
 	bundle := v.Write("pki/root/sign-intermediate", "csr", csr, "common_name", "Mesh", "ttl", "8760h", "format", "pem_bundle",
-		"permitted_dns_domains", "localhost,consul", "permitted_uri_domains", ".consul", "permitted_ip_ranges", "127.0.0.0/8,::1/128")["certificate"]
+		"permitted_dns_domains", "localhost,consul", "permitted_uri_domains", ".consul",
+		"permitted_ip_ranges", "127.0.0.0/8,::1/128")["certificate"]
 	v.Write("mesh/intermediate/set-signed", "certificate", bundle)
 	v.Write("sys/policies/acl/mesh", "policy", `path "mesh/root/sign-intermediate" { capabilities = ["update"] }`)
 	return "mesh"
