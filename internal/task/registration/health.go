@@ -44,7 +44,7 @@ func retryWrite(ctx context.Context, log *slog.Logger, failure string, write fun
 	return ctx.Err()
 }
 
-// portOutput returns the output of a check of the application's port.
+// portOutput returns the output of a check of the application's port. The overview matches that of a closed port.
 func portOutput(port int, open bool) string {
 	if open {
 		return fmt.Sprintf("the application listens on port %d", port)

@@ -27,6 +27,9 @@ func (l *request) checks(c *Concern) error {
 // mirrorPrefix starts the IDs of instances that lictor import consul -mesh registers, each with a TTL check.
 const mirrorPrefix = "lictor-mirror-"
 
+// portClosed starts the output of a task's checks while its application does not listen.
+const portClosed = "the application does not accept connections on port"
+
 // criticalCheck is a critical check visible to the caller.
 type criticalCheck struct {
 	*catalog.Check
@@ -95,6 +98,10 @@ func (l *request) critical(c *Concern, proxies bool) error {
 			}
 		}
 		switch {
+		case proxies && strings.HasPrefix(output, portClosed):
+			item.About, item.Name, item.Headline = "service", i.Identity(), "A proxy of "+i.Identity()+" cannot reach its application"
+			item.What = fmt.Sprintf("The proxy of %s %s gets no calls: %s", i.Identity(), where, output)
+			item.Remedy = "check the application's log, that it listens on that port, and that nothing in the task blocks the port"
 		case proxies:
 			item.About, item.Name, item.Headline = "service", i.Identity(), "A proxy of "+i.Identity()+" does not work"
 			item.What = fmt.Sprintf("The proxy of %s %s does not work: %s", i.Identity(), where, output)

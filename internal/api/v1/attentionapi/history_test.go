@@ -265,3 +265,10 @@ func TestHistory_DetailsOfCalls(t *testing.T) {
 		}
 	}
 }
+
+func TestProxies_ClosedPortOfApplication(t *testing.T) {
+	l := newLeader(t)
+	l.task(catalog.Critical, "the application does not accept connections on port 7004")
+	l.pass(140 * time.Second)
+	l.want(0, "in task 1a2b3c4d gets no calls: the application does not accept")
+}
