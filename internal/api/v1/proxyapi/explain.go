@@ -57,6 +57,7 @@ type RouteExplanation struct {
 	Matches bool   // the request matches the route
 	Why     string `json:",omitempty"` // reason for a mismatch
 	To      string `json:",omitempty"` // service and subset of the route
+	Path    string `json:",omitempty"` // what the PrefixRewrite of the matching route makes of the path
 }
 
 // SplitExplanation is a branch of a traffic split.
@@ -120,6 +121,7 @@ type explainer struct {
 	caller acl.Caller
 	view   *proxyfeed.View // of the proxy that the request passes
 	index  uint64          // of the instances
+	path   string          // of the request after a PrefixRewrite; "" without one
 }
 
 func (x *explainer) explain() (*Explanation, error) {
@@ -137,10 +139,14 @@ func (x *explainer) explain() (*Explanation, error) {
 	out := &Explanation{Source: source, Destination: x.Destination.String(), Protocol: called.Protocol, Routes: []RouteExplanation{}}
 	tried, ends := called.Chain.Trace(&x.Request)
 	for _, t := range tried {
-		to := called.Chain.Nodes[called.Chain.StartNode].Routes[t.Route].Definition.Destination
+		definition := called.Chain.Nodes[called.Chain.StartNode].Routes[t.Route].Definition
 		route := RouteExplanation{Route: t.Route, Matches: t.Why == "", Why: t.Why, To: x.Destination.String()}
-		if to != nil {
+		if to := definition.Destination; to != nil {
 			route.To = subsetOf(x.Destination.Referenced(to.Service, to.Namespace, to.Partition).String(), to.ServiceSubset)
+			if m := definition.Match; route.Matches && to.PrefixRewrite != "" && m != nil && m.HTTP != nil {
+				route.Path = rewritePath(x.Request.Path, cmp.Or(m.HTTP.PathExact, m.HTTP.PathPrefix), to.PrefixRewrite)
+				x.path = configentry.NormalizePath(route.Path)
+			}
 		}
 		out.Routes = append(out.Routes, route)
 	}
@@ -170,6 +176,15 @@ func (x *explainer) explain() (*Explanation, error) {
 		return nil, err
 	}
 	return out, x.explainMissing(out)
+}
+
+// rewritePath replaces the prefix that a route has matched, as the routes of package xds do.
+func rewritePath(path, prefix, by string) string {
+	rest := path[min(len(prefix), len(path)):]
+	if strings.HasSuffix(by, "/") && !strings.HasSuffix(prefix, "/") {
+		rest = strings.TrimPrefix(rest, "/")
+	}
+	return by + rest
 }
 
 // findUnregistered finds names that may be misspelled. A destination may exist only in config entries, so it is checked
@@ -334,8 +349,11 @@ func allowCommand(source, destination configentry.Service, flags ...string) stri
 
 // evaluateRequest is evaluateIntentions for intentions with request conditions.
 func (x *explainer) evaluateRequest(out *TargetExplanation, to configentry.Service, intentions []intention.Intention, defaultAllow bool) {
+	request := x.Request
+	request.Path = cmp.Or(x.path, request.Path)
 	with := func(tokens bool) intention.RequestDecision {
-		return intention.EvaluateRequest(x.Source, to, intentions, defaultAllow, &x.Request, func(*configentry.JWTRequirement) bool { return tokens })
+		return intention.EvaluateRequest(x.Source, to, intentions, defaultAllow, &request,
+			func(*configentry.JWTRequirement) bool { return tokens })
 	}
 	d, best := with(x.JWT), with(true)
 	out.Allowed = d.Allowed
@@ -354,7 +372,7 @@ func (x *explainer) evaluateRequest(out *TargetExplanation, to configentry.Servi
 		out.Change = "send the request with a JWT" + tokensText(best.Tokens)
 	default:
 		out.Change = fmt.Sprintf("add a rule to the intention %s => %s that allows %s %s, before any rule that denies it",
-			d.By.Origin().Label(d.By.Source().String()), d.By.Destination(), x.Request.Method, x.Request.Path)
+			d.By.Origin().Label(d.By.Source().String()), d.By.Destination(), request.Method, request.Path)
 	}
 }
 

@@ -183,3 +183,23 @@ func TestExplain_HostNames(t *testing.T) {
 		}
 	}
 }
+
+// The called proxy applies its intentions to the path that it receives.
+func TestExplain_PrefixRewrite(t *testing.T) {
+	w := newProxied(t)
+	w.catalog.Sidecar("n1", "10.0.0.1", "api", catalog.Passing)
+	w.Set(tenancy.Default, `{"Kind":"proxy-defaults","Name":"global","Config":{"protocol":"http"}}`)
+	w.Set(tenancy.Default, `{"Kind":"service-intentions","Name":"api","Sources":[{"Name":"web",
+		"Permissions":[{"Action":"allow","HTTP":{"PathPrefix":"/v2/"}}]}]}`)
+	w.Set(tenancy.Default, `{"Kind":"service-router","Name":"api","Routes":[
+		{"Match":{"HTTP":{"PathExact":"/old"}},"Destination":{"PrefixRewrite":"/v2/new"}},
+		{"Match":{"HTTP":{"PathPrefix":"/v2"}},"Destination":{"PrefixRewrite":"/"}},
+		{"Match":{"HTTP":{"PathPrefix":"/a/"}},"Destination":{"PrefixRewrite":"/v2"}},
+		{"Match":{"HTTP":{"PathPrefix":"/"}},"Destination":{"PrefixRewrite":"/v2/"}}]}`)
+	for path, want := range map[string]string{"/old": "/v2/new", "/v2/x": "/x", "/v2": "/", "/a/x": "/v2x", "/x": "/v2/x"} {
+		x, err := w.explain(w.Root, "web", "api", path, false)
+		if err != nil || x.Routes[len(x.Routes)-1].Path != want || x.Arrives != strings.HasPrefix(want, "/v2/") {
+			t.Errorf("%s: %+v, %v, want the path %s", path, x, err, want)
+		}
+	}
+}

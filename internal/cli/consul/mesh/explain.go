@@ -24,9 +24,9 @@ type explanation struct {
 	Unregistered, SameName        []string
 	Reason, Change                string
 	Routes                        []struct {
-		Route   int
-		Matches bool
-		Why, To string
+		Route         int
+		Matches       bool
+		Why, To, Path string
 	}
 	Ends []struct {
 		Share   float32
@@ -186,6 +186,9 @@ func (x *explanation) write(w io.Writer) {
 	for _, r := range x.Routes {
 		if r.Matches {
 			command.Fprintf(w, "   route %d matches, and sends the request to %s\n", r.Route+1, r.To)
+			if r.Path != "" {
+				command.Fprintf(w, "      PrefixRewrite changes the path to %s\n", r.Path)
+			}
 		} else {
 			command.Fprintf(w, "   route %d does not match: %s\n", r.Route+1, r.Why)
 		}
