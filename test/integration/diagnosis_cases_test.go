@@ -57,6 +57,9 @@ var breakages = []breakage{
 	{name: "crash", cause: "closes connections without a response in task SVC-1", breaks: func(s *brokenService) {
 		s.http().allow().task(1, s.rawApp(""))
 	}},
+	{name: "truncated", cause: "responses end before their body is complete in task SVC-1", breaks: func(s *brokenService) {
+		s.http().allow().task(1, s.rawApp("HTTP/1.1 200 OK\r\nContent-Length: 999\r\n\r\nx"))
+	}},
 	{name: "nothttp", cause: "responds with the wrong protocol", breaks: func(s *brokenService) {
 		s.http().allow().task(1, s.rawApp("-ERR unknown command 'GET'\r\n"))
 	}},

@@ -99,6 +99,7 @@ func httpStatus(url string) int {
 	if err != nil {
 		return 0
 	}
+	_, _ = io.Copy(io.Discard, r.Body)
 	_ = r.Body.Close()
 	return r.StatusCode
 }

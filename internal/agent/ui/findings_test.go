@@ -28,7 +28,7 @@ func (s *site) breakShop() {
 	s.reportStatus("payments", 2, 1800, 1800, callstats.Failure{Cause: callstats.AppErrors, Failed: 1800, Calls: 1800})
 	s.addTask("support", 0, "41", "accounts", "returns", "ordres")
 	s.API.Traffic.Calls.History.Add(callstats.Counts{
-		Pair: callstats.Pair{Source: named("support"), Destination: named("ordres")}, Made: 60,
+		Pair: callstats.Pair{Source: named("support"), Destination: named("ordres")},
 		Last: time.Now().Add(time.Hour), Traffic: callstats.Traffic{Seconds: 60, Requests: 60, Errors: 60}, // stays recent in a slow test
 	})
 	for _, service := range []string{"orders", "warehouse"} {

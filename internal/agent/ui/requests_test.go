@@ -37,6 +37,17 @@ func TestStartPage_Requests(t *testing.T) {
 	expectPage(t, s.get("/ui/"), 200, `<p class="figure">6.7/s</p>`, "Your token is not allowed to view all calls")
 }
 
+func TestServicePage_ClientErrors(t *testing.T) {
+	s := newSite(t)
+	s.Must("PUT", "/v1/catalog/register", `{"Node":"n9","Address":"127.0.0.1","Service":{"Service":"cart"}}`, nil)
+	s.logIn(s.Token("reader", `service_prefix "" { policy = "read" } node_prefix "" { policy = "read" }`))
+	calls := callstats.Traffic{Seconds: 10, Requests: 100}
+	calls.AddHTTPStatus(404, 60)
+	calls.AddHTTPStatus(429, 30)
+	s.reportExactTraffic("web", "cart", calls)
+	expectPage(t, s.get("/ui/service?name=cart"), 200, "404: 60%", "other 4xx: 30%", "100%")
+}
+
 func TestTraffic_LastHour(t *testing.T) {
 	s := newTeamSite(t, 3)
 	for page, title := range map[string]string{"/ui/": "Requests in the last hour",

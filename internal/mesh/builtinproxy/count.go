@@ -45,7 +45,7 @@ func (u *upstream) countConnection(to ca.ServiceID) {
 func (u *upstream) countCall(c *candidate, r result) {
 	t := r.Traffic
 	u.isHTTP.Store(t.Connections == 0 && !r.framed)
-	if t.Codes[callstats.CodeAbandoned]+t.Codes[callstats.CodeNoResponse] > 0 {
+	if t.Codes[callstats.CodeAbandoned]+t.Codes[callstats.CodeNoResponse]+t.Codes[callstats.CodeTruncated] > 0 {
 		u.countFailedAttempt(*c)
 	}
 	u.countTraffic(c.to.service, t, callstats.Errors)

@@ -22,12 +22,13 @@ type exchanges struct {
 	request, response message
 	method            string // of the request, from its head until the head of its final response
 	keptAlive         bool   // there was a response
+	closing           bool   // a side has announced that it closes the connection; the response can still be truncated
 	stopped           bool
 }
 
 // idle reports whether the next request can be sent on another connection.
 func (e *exchanges) idle() bool {
-	return !e.stopped && e.keptAlive && e.method == "" && !e.request.begun() && !e.response.begun()
+	return !e.stopped && !e.closing && e.keptAlive && e.method == "" && !e.request.begun() && !e.response.begun()
 }
 
 // stop gives up, and releases all resources.
@@ -69,10 +70,11 @@ func (e *exchanges) readRequest(head *bufio.Reader) (io.Reader, int64, error) {
 	if err != nil {
 		return nil, 0, err
 	}
-	if r.ProtoMajor != 1 || r.Close || r.Method == http.MethodConnect || authenticatesConnection(r.Header["Authorization"]) ||
+	if r.ProtoMajor != 1 || r.Method == http.MethodConnect || authenticatesConnection(r.Header["Authorization"]) ||
 		authenticatesConnection(r.Header["Proxy-Authorization"]) {
 		return nil, 0, errNotFollowed
 	}
+	e.closing = e.closing || r.Close
 	if e.method = http.MethodGet; r.Method == http.MethodHead { // other methods do not affect the length of a response
 		e.method = http.MethodHead
 	}
@@ -87,9 +89,10 @@ func (e *exchanges) readResponse(head *bufio.Reader) (io.Reader, int64, error) {
 	if err != nil {
 		return nil, 0, err
 	}
-	if r.ProtoMajor != 1 || r.Close || r.StatusCode == http.StatusSwitchingProtocols {
+	if r.ProtoMajor != 1 || r.StatusCode == http.StatusSwitchingProtocols {
 		return nil, 0, errNotFollowed
 	}
+	e.closing = e.closing || r.Close
 	if r.StatusCode >= http.StatusOK {
 		e.method, e.keptAlive = "", true
 	}

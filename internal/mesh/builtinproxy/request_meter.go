@@ -183,7 +183,7 @@ func (m *requestMeter) truncate() {
 	defer m.mu.Unlock()
 	if !m.clientClosed && m.sent.IsZero() && m.now().Sub(m.succeeded) < streamAge {
 		var r result
-		r.AddCode(callstats.CodeNoResponse, 1)
+		r.AddCode(callstats.CodeTruncated, 1)
 		m.report(r)
 	}
 }

@@ -9,11 +9,14 @@ import (
 // Code is the way in which a call has failed.
 type Code int
 
-// The codes up to grpcDataLoss are errors. Those after it are errors only if the called proxy has rejected the request.
+// The codes up to grpcDataLoss are errors. Those up to grpcUnauthenticated are errors only if the called proxy has rejected the
+// request. The rest are the application's client errors, which count as successes.
 const (
 	CodeAbandoned    Code = iota // the caller gave up before the response began
 	CodeNoResponse               // the connection or stream ended without a complete, valid response
 	CodeNoConnection             // no instance accepted the connection
+	CodeTruncated                // the end of an HTTP/1 response is missing
+	codeInvalid                  // the caller's proxy cannot parse the request
 	http500
 	http501
 	http502
@@ -31,20 +34,28 @@ const (
 	http429
 	grpcPermissionDenied
 	grpcUnauthenticated
+	http404
+	http4xx
+	grpcNotFound
+	grpcResourceExhausted
+	grpcOther
 )
 
 var codeNames = [...]string{
-	"abandoned", "no response", "no connection", "500", "501", "502", "503", "504", "other 5xx",
+	"abandoned", "no response", "no connection", "truncated", "invalid request", "500", "501", "502", "503", "504", "other 5xx",
 	"gRPC Unknown", "gRPC DeadlineExceeded", "gRPC Unimplemented", "gRPC Internal", "gRPC Unavailable", "gRPC DataLoss",
 	"401", "403", "429", "gRPC PermissionDenied", "gRPC Unauthenticated",
+	"404", "other 4xx", "gRPC NotFound", "gRPC ResourceExhausted", "other gRPC",
 }
 
 var (
-	httpCodes = map[int]Code{401: http401, 403: http403, 429: http429, 500: http500, 501: http501, 502: http502, 503: http503, 504: http504}
+	httpCodes = map[int]Code{
+		401: http401, 403: http403, 404: http404, 429: http429, 500: http500, 501: http501, 502: http502, 503: http503, 504: http504,
+	}
 	// The errors are those that gRPC maps to HTTP 5xx.
 	grpcCodes = map[int]Code{
 		2: grpcUnknown, 4: grpcDeadlineExceeded, 12: grpcUnimplemented, 13: grpcInternal, 14: grpcUnavailable, 15: grpcDataLoss,
-		7: grpcPermissionDenied, 16: grpcUnauthenticated,
+		7: grpcPermissionDenied, 16: grpcUnauthenticated, 5: grpcNotFound, 8: grpcResourceExhausted,
 	}
 	rejectionCodes = map[Code]Cause{
 		http401: BadJWT, grpcUnauthenticated: BadJWT, http403: Denied, grpcPermissionDenied: Denied, http429: RateLimit,
@@ -60,11 +71,16 @@ type CodeCount struct {
 	Count uint32
 }
 
-// Sorted returns the codes that occurred, the most frequent first.
-func (c Codes) Sorted() (all []CodeCount) {
-	for code, n := range c {
+// Sorted returns the codes of the errors that occurred, the most frequent first.
+func (c Codes) Sorted() []CodeCount { return sortCodes(c[:http404], codeNames[:http404]) }
+
+// ClientErrors is Sorted for responses such as 404, which count as successes.
+func (c Codes) ClientErrors() []CodeCount { return sortCodes(c[http404:], codeNames[http404:]) }
+
+func sortCodes(counts []uint32, names []string) (all []CodeCount) {
+	for code, n := range counts {
 		if n > 0 {
-			all = append(all, CodeCount{codeNames[code], n})
+			all = append(all, CodeCount{names[code], n})
 		}
 	}
 	slices.SortStableFunc(all, func(a, b CodeCount) int { return cmp.Compare(b.Count, a.Count) })
@@ -74,7 +90,7 @@ func (c Codes) Sorted() (all []CodeCount) {
 // MarshalJSON implements json.Marshaler.
 func (c Codes) MarshalJSON() ([]byte, error) {
 	named := map[string]uint32{}
-	for _, code := range c.Sorted() {
+	for _, code := range sortCodes(c[:], codeNames[:]) {
 		named[code.Name] = code.Count
 	}
 	return json.Marshal(named)
@@ -116,6 +132,8 @@ func (t *Traffic) AddHTTPStatus(status int, n uint64) {
 		t.AddCode(code, n)
 	} else if status >= 500 {
 		t.AddCode(http5xx, n)
+	} else if status >= 400 {
+		t.AddCode(http4xx, n)
 	}
 }
 
@@ -123,17 +141,24 @@ func (t *Traffic) AddHTTPStatus(status int, n uint64) {
 func (t *Traffic) AddGRPCStatus(status int, n uint64) {
 	if code, known := grpcCodes[status]; known {
 		t.AddCode(code, n)
+	} else if status > 0 {
+		t.AddCode(grpcOther, n)
 	}
 }
 
 // ResolveRejections counts responses such as 403 as errors, up to the number of requests that the called proxies have rejected for
-// that cause. The others are the application's own, and are removed from Codes.
+// that cause. The others are the application's own client errors.
 func (t *Traffic) ResolveRejections(rejected map[Cause]uint64) {
-	for code := grpcDataLoss + 1; int(code) < len(t.Codes); code++ {
+	for code := grpcDataLoss + 1; code <= grpcUnauthenticated; code++ {
 		n := uint64(t.Codes[code])
 		if limit := rejected[rejectionCodes[code]]; n > 2*limit { // the periods of both counts differ
 			n = limit
 		}
+		own := http4xx
+		if code >= grpcPermissionDenied {
+			own = grpcOther
+		}
+		t.Codes[own] += t.Codes[code] - uint32(n)
 		t.Codes[code], t.Errors = uint32(n), t.Errors+n
 	}
 }

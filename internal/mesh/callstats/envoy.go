@@ -26,10 +26,10 @@ const (
 
 // clusterStats matches the statistics of mesh clusters and of the application. Statistics of origins, such as
 // "<cluster>.external.upstream_rq_5xx", are duplicates.
-const clusterStats = `^cluster\.(local_app|.+\.internal.+\.consul)\.(grpc\.(.+\.)?(2|4|7|1[2-6])|upstream_(` +
-	`cx_(http[123]_total|none_healthy|overflow|connect_(fail|attempts_exceeded)|protocol_error|[rt]x_bytes_total` +
+const clusterStats = `^cluster\.(local_app|.+\.internal.+\.consul)\.(grpc\.(.+\.)?([1-9]|1[0-6])|upstream_(` +
+	`cx_((http[123]_)?total|none_healthy|overflow|connect_(fail|attempts_exceeded)|protocol_error|[rt]x_bytes_total` +
 	`|destroy_(local|remote)_with_active_rq)` +
-	`|rq_([15]xx|101|40[13]|429|50[0-4]|active|cancelled|completed|pending_(active|failure_eject|overflow)|retry|[rt]x_reset` +
+	`|rq_([145]xx|101|40[134]|429|50[0-4]|active|cancelled|completed|pending_(active|failure_eject|overflow)|retry|[rt]x_reset` +
 	`|(per_try_)?timeout|time|total)))$`
 
 // uptimeStat is the number of seconds since Envoy started.
@@ -105,6 +105,9 @@ func (e *Envoy) poll(ctx context.Context, own configentry.Service) ([]Counts, er
 	if uptime := now[uptimeStat]; first && uptime != nil && uptime.counters[""] <= uint64(maxPollInterval.Seconds()) {
 		first, since = false, time.Duration(uptime.counters[""]+1)*time.Second // it has just started, so nobody has counted its calls
 	}
+	if a, b := before[uptimeStat], now[uptimeStat]; a != nil && b != nil && b.counters[""] < a.counters[""] {
+		before = nil // Envoy has restarted
+	}
 	for name, c := range now {
 		c.compare(cmp.Or(before[name], &clusterCount{}))
 	}
@@ -119,6 +122,10 @@ func (e *Envoy) poll(ctx context.Context, own configentry.Service) ([]Counts, er
 	}
 	e.audited = audited
 	for name, c := range now {
+		if to, t := c.invalidRequests(name); t.Errors > 0 && !first {
+			t.Seconds = since.Seconds()
+			found = append(found, Counts{Pair: Pair{Source: own, Destination: to}, Last: moment.UTC(), Traffic: t})
+		}
 		to, ok := parseCluster(name)
 		if !ok {
 			continue
@@ -126,7 +133,7 @@ func (e *Envoy) poll(ctx context.Context, own configentry.Service) ([]Counts, er
 		f := Counts{Pair: Pair{Source: own, Destination: to}, Last: moment.UTC()}
 		if !first {
 			f.Made, f.Traffic = c.change("rq_total"), c.calls
-			if c.isHTTP() {
+			if c.isHTTP {
 				f.Made = min(f.Made, less(f.Made+c.failedToConnect(), c.change("rq_retry")))
 			}
 		}
@@ -182,7 +189,7 @@ func (e *Envoy) read(ctx context.Context) (clusters map[string]*clusterCount, au
 			audited[s.Name] = s.Value
 		} else if s.Name != "" {
 			c, stat := at(s.Name)
-			c.counters[stat] += s.Value // gRPC has a counter for each method
+			c.counters[stat] = s.Value
 		}
 		var all []histogram
 		_ = json.Unmarshal(s.Histograms, &all) // earlier releases of Envoy have quantiles here
@@ -214,7 +221,7 @@ func (h *histogram) latencies() (l Latencies) {
 
 // parseCluster returns the service for a cluster name in statistics.
 func parseCluster(cluster string) (configentry.Service, bool) {
-	if strings.HasPrefix(cluster, "http.upstream.") && !strings.HasSuffix(cluster, ".consul") {
+	if strings.HasPrefix(cluster, listenerPrefix) && !strings.HasSuffix(cluster, ".consul") {
 		return configentry.Service{}, false // a listener, whose service may be named "internal"
 	}
 	name := cluster[strings.LastIndexByte(cluster, '~')+1:]

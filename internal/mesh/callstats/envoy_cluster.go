@@ -7,24 +7,25 @@ import (
 
 // clusterCount has the statistics of a cluster since the start of Envoy. Decision 105 lists what they count.
 type clusterCount struct {
-	counters map[string]uint64 // by name, without the prefix "upstream_"; gRPC statuses are "grpc_N"
+	counters map[string]uint64 // by name, without the prefix "upstream_"; gRPC statuses are "grpc.N" or "grpc.METHOD.N"
 	latency  Latencies
 
 	// These are set by compare.
 	earlier  map[string]uint64 // the counters of the previous poll
 	calls    Traffic           // since then
 	activity Activity
+	isHTTP   bool // the protocol of the latest calls
 }
 
 // splitStat returns the cluster or listener of a statistic and its key in counters, or the name and "" for other statistics.
 func splitStat(name string) (cluster, counter string) {
-	if listener, key, found := strings.Cut(name, ".downstream_rq_"); found {
-		return listener, "rq_" + key
+	if listener, key, found := strings.Cut(name, ".downstream_"); found && strings.HasPrefix(name, listenerPrefix) {
+		return listener, key
 	}
 	name = strings.TrimPrefix(name, "cluster.")
 	for _, end := range []string{".consul", localApp} {
-		if before, _, found := strings.Cut(name, end+".grpc."); found && !strings.Contains(name, ".consul.upstream_") {
-			return before + end, "grpc_" + name[strings.LastIndexByte(name, '.')+1:]
+		if before, status, found := strings.Cut(name, end+".grpc."); found && !strings.Contains(name, ".consul.upstream_") {
+			return before + end, "grpc." + status
 		}
 	}
 	cluster, counter, _ = strings.Cut(name, ".upstream_")
@@ -34,33 +35,34 @@ func splitStat(name string) (cluster, counter string) {
 // less returns a - b, and at least 0.
 func less(a, b uint64) uint64 { return a - min(a, b) }
 
-// change returns the growth of counters since the previous poll.
+// change returns the growth of counters since the previous poll. When a change of the configuration replaces a cluster, those of
+// statuses and methods begin again at 0, and the others continue.
 func (c *clusterCount) change(names ...string) (sum uint64) {
 	for _, name := range names {
-		sum += less(c.counters[name], c.earlier[name])
+		if sum += c.counters[name]; c.counters[name] >= c.earlier[name] {
+			sum -= c.earlier[name]
+		}
 	}
 	return sum
 }
 
-func (c *clusterCount) isHTTP() bool {
-	return c.counters["rq_completed"]+c.counters["cx_http1_total"]+c.counters["cx_http2_total"]+c.counters["cx_http3_total"] > 0
+func (c *clusterCount) httpConnections() uint64 {
+	return c.change("cx_http1_total", "cx_http2_total", "cx_http3_total")
 }
 
 // compare derives the calls since the previous poll.
 func (c *clusterCount) compare(earlier *clusterCount) {
-	for name, n := range earlier.counters {
-		if !strings.HasSuffix(name, "_active") && c.counters[name] < n { // the proxy has restarted
-			earlier = &clusterCount{}
-			break
-		}
+	if c.counters["rq_total"] < earlier.counters["rq_total"] { // the cluster was removed and added again
+		earlier = &clusterCount{}
 	}
 	c.earlier = earlier.counters
+	c.isHTTP = c.change("rq_completed")+c.httpConnections() > 0 || earlier.isHTTP && c.change("cx_total") == 0
 	for i, n := range c.latency {
 		if c.calls.Latency[i] = n; n >= earlier.latency[i] {
 			c.calls.Latency[i] -= earlier.latency[i]
 		}
 	}
-	if c.isHTTP() {
+	if c.isHTTP {
 		c.countResponses()
 		c.countUnanswered(earlier.activity)
 		return
@@ -76,8 +78,11 @@ func (c *clusterCount) compare(earlier *clusterCount) {
 func (c *clusterCount) countResponses() {
 	t := &c.calls
 	t.Requests = less(c.change("rq_completed", "rq_101"), c.change("rq_1xx"))
-	for status := range grpcCodes {
-		t.AddGRPCStatus(status, c.change("grpc_"+strconv.Itoa(status)))
+	for name := range c.counters {
+		if strings.HasPrefix(name, "grpc.") {
+			status, _ := strconv.Atoi(name[strings.LastIndexByte(name, '.')+1:]) // clusterStats matches only numbers
+			t.AddGRPCStatus(status, c.change(name))
+		}
 	}
 	other, duplicates := c.change("rq_5xx"), t.Errors // the proxy's own response to gRPC has both statuses
 	for _, status := range []int{503, 504, 502, 500, 501} {
@@ -86,17 +91,18 @@ func (c *clusterCount) countResponses() {
 		other, duplicates = less(other, n), less(duplicates, n)
 	}
 	t.AddCode(http5xx, other)
-	for _, status := range []int{401, 403, 429} {
+	t.AddCode(http4xx, less(c.change("rq_4xx"), c.change("rq_401", "rq_403", "rq_404", "rq_429")))
+	for _, status := range []int{401, 403, 404, 429} {
 		t.AddHTTPStatus(status, c.change("rq_"+strconv.Itoa(status)))
 	}
 	// A truncated HTTP/1 response is a protocol error. One that was active at the previous poll may be a stream.
 	truncated := min(c.change("cx_protocol_error"), c.change("cx_destroy_remote_with_active_rq"))
-	t.AddCode(CodeNoResponse, less(truncated, c.change("rq_502", "rq_101", "rq_retry")+c.earlier["rq_active"]))
+	t.AddCode(CodeTruncated, less(truncated, c.change("rq_502", "rq_101", "rq_retry")+c.earlier["rq_active"]))
 }
 
 // failedToConnect returns the number of attempts that got no connection. With HTTP/2 the counter also has requests that lost theirs.
 func (c *clusterCount) failedToConnect() uint64 {
-	if c.isHTTP() && c.change("cx_connect_fail") == 0 {
+	if c.isHTTP && c.change("cx_connect_fail") == 0 {
 		return 0
 	}
 	return c.change("rq_pending_failure_eject")
@@ -106,6 +112,7 @@ func (c *clusterCount) failedToConnect() uint64 {
 // counts the cancellation of a healthy stream like an abandoned request.
 func (c *clusterCount) countUnanswered(earlier Activity) {
 	attempts := c.change("rq_total", "rq_cancelled", "rq_pending_overflow", "cx_none_healthy") + c.failedToConnect()
+	attempts = less(attempts, less(c.change("cx_total"), c.httpConnections())) // TCP connections, after a change of the protocol
 	open := less(earlier.Waiting+attempts+c.counters["rq_pending_active"],
 		c.earlier["rq_pending_active"]+c.change("rq_retry")+c.calls.Requests)
 	active := c.counters["rq_active"] + c.counters["rq_pending_active"]

@@ -8,7 +8,7 @@ import (
 
 // statusStats matches the statistics for a Status, in addition to clusterStats.
 const statusStats = `^cluster\..+\.ssl\.(connection_error|fail_verify_error|fail_verify_san)$` +
-	`|^listener\..+\.ssl\.fail_verify_san$` +
+	`|^listener\..+\.ssl\.fail_verify_san$|^http\.public_listener\.downstream_cx_protocol_error$` +
 	`|(rbac\.denied|jwt_authn\.(denied|jwks_fetch_(failed|success))|http_local_rate_limit\.enforced|limited_connections)$`
 
 // localApp is the name of Envoy's cluster for the application.
@@ -18,6 +18,8 @@ const localApp = "local_app"
 var rejections = map[string]Cause{
 	"rbac.denied": Denied, ".jwt_authn.denied": BadJWT, ".http_local_rate_limit.enforced": RateLimit, ".limited_connections": Overload,
 	".ssl.fail_verify_san": Denied, // TCP services deny callers in the handshake
+
+	"public_listener.downstream_cx_protocol_error": NotHTTP, // the built-in proxy of a caller forwards any protocol
 }
 
 // observe adds the change between two polls to the monitor. Statistics without ".upstream_" have the counter "".
@@ -30,6 +32,9 @@ func (e *Envoy) observe() {
 		e.monitor.Rejected(cause, e.changeOf(suffix))
 	}
 	for name, c := range e.counts {
+		if to, t := c.invalidRequests(name); t.Errors > 0 {
+			e.monitor.Outbound(to, t, NotHTTP)
+		}
 		to, outbound := parseCluster(name)
 		_, plain := c.counters[""]
 		switch {
@@ -41,7 +46,7 @@ func (e *Envoy) observe() {
 		case name == localApp:
 			e.monitor.update(c.addInbound)
 			e.monitor.Observe(configentry.Service{}, c.activity)
-			if !c.isHTTP() { // a TCP connection above the limit is closed; a request waits
+			if !c.isHTTP { // a TCP connection above the limit is closed; a request waits
 				e.monitor.Rejected(Overload, c.change("cx_overflow"))
 			}
 		case outbound:
@@ -90,7 +95,8 @@ func (c *clusterCount) addInbound(p *period) {
 		count uint64
 	}{
 		{AppRefused, c.failedToConnect()}, {Overload, c.change("rq_pending_overflow")}, {Timeout, c.change("rq_timeout")},
-		{Abandoned, late}, {AppProtocol, min(c.change("cx_protocol_error"), c.change("rq_5xx"))}, {AppClosed, closed}, {AppErrors, rest},
+		{Abandoned, late}, {Truncated, uint64(c.calls.Codes[CodeTruncated])},
+		{AppProtocol, min(c.change("cx_protocol_error"), c.change("rq_5xx"))}, {AppClosed, closed}, {AppErrors, rest},
 	} {
 		n := min(part.count, rest)
 		p.fail(part.cause, configentry.Service{}, n)

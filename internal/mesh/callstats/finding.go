@@ -36,6 +36,8 @@ const (
 	Silent    Cause = "silent"    // new connections with another protocol send data, and no longer receive any
 	OneWay    Cause = "one-way"   // the same for a service that has never sent data
 	Slow      Cause = "slow"      // the latency has jumped
+	Truncated Cause = "truncated" // responses end early
+	NotHTTP   Cause = "not-http"  // the service's protocol is HTTP, and callers send something else
 )
 
 // Causes that the servers derive from the catalog and the config entries.

@@ -118,6 +118,7 @@ func (m *Monitor) Outbound(upstream configentry.Service, t Traffic, cause Cause)
 	m.update(func(p *period) {
 		p.add(upstream, &t)
 		p.fail(Abandoned, upstream, t.late())
+		p.fail(Truncated, upstream, uint64(t.Codes[CodeTruncated]))
 		if p.fail(Errors, upstream, t.Errors); cause != Errors {
 			p.fail(cause, upstream, t.Errors)
 		}

@@ -13,7 +13,7 @@ type Traffic struct {
 	Connections uint64    `json:",omitempty"` // connections with another protocol
 	Errors      uint64    `json:",omitempty"` // requests with a server error or without a response, and connections that failed
 	Latency     Latencies `json:",omitzero"`  // requests by latency: up to 1, 5, 10, 25, 50, 100, 250, 500 ms, 1, 2.5, 5, 10 s, more
-	Codes       Codes     `json:",omitzero"`  // errors by status code, or "abandoned", "no response" or "no connection"
+	Codes       Codes     `json:",omitzero"`  // errors by status or result, such as "abandoned"; also 404 and the like, not in Errors
 	Waiting     uint64    `json:",omitempty"` // calls that wait for a service that has stopped responding
 	Slow        uint64    `json:",omitempty"` // requests that took much longer than usual
 }

@@ -42,6 +42,7 @@ func (e errorCount) Share() string { return traffic.FormatErrors(e.Count, e.Call
 
 var errorNotes = map[string]string{
 	"abandoned": "the caller gave up waiting", "no response": "the connection ended early", "no connection": "no instance accepted it",
+	"truncated": "the end of the response is missing", "invalid request": "the caller did not send valid HTTP",
 }
 
 // errorsOf returns the errors by status code, the most frequent first.
@@ -63,6 +64,15 @@ func errorsOf(t *callstats.Traffic) (all []errorCount) {
 
 // Errors returns the errors of the calls to the service.
 func (p servicePage) Errors() []errorCount { return errorsOf(&p.Details.Traffic) }
+
+// ClientErrors returns the responses such as 404, which count as successes.
+func (p servicePage) ClientErrors() (all []errorCount) {
+	t := &p.Details.Traffic
+	for _, c := range t.Codes.ClientErrors() {
+		all = append(all, errorCount{Name: c.Name, Count: uint64(c.Count), Calls: max(t.Requests, uint64(c.Count))})
+	}
+	return all
+}
 
 // Pairs returns the tables of callers and of upstreams that have rows.
 func (p servicePage) Pairs() []pairTable {

@@ -36,7 +36,8 @@ func (e *Explanation) addObserved(ctx context.Context, observed Observed, caller
 		if f.Cause == callstats.BadJWT && req.JWT {
 			continue // this request has a valid token
 		}
-		if f.Blocks && serves && (e.Arrives || f.Cause == callstats.NeedsEnvoy) {
+		stopped := f.Cause == callstats.NoInstance && len(serving) == 0 && slices.Contains(e.Unregistered, e.Destination) // not misspelled
+		if stopped || f.Blocks && serves && (e.Arrives || f.Cause == callstats.NeedsEnvoy) {
 			e.Arrives, e.Unknown, e.Reason, e.Change = false, false, f.What, f.Remedy
 			break
 		}

@@ -70,12 +70,24 @@ func (d *diagnosis) diagnose(to configentry.Service, e *evidence) []callstats.Fi
 			continue
 		}
 		f := d.outboundFinding(source, to, e)
-		if f != nil && !slices.ContainsFunc(inbound, func(in callstats.Finding) bool { return explains(&in, f) }) {
-			f.Source, f.Command = source, cmp.Or(f.Command, explainCommand(source, to))
-			found = append(found, *f)
+		if f == nil || slices.ContainsFunc(inbound, func(in callstats.Finding) bool { return explains(&in, f) }) {
+			continue
 		}
+		if i := e.likelyCause(inbound, source); i >= 0 && f.Cause == callstats.Errors && !f.Blocks {
+			found[i].Warning = false // a service has the state of its worst caller
+			continue
+		}
+		f.Source, f.Command = source, cmp.Or(f.Command, explainCommand(source, to))
+		found = append(found, *f)
 	}
 	return found
+}
+
+// likelyCause returns the index of a finding of the called proxies with enough failures for the errors of source, or -1. Their reports
+// may lack the last quarter of the caller's minute.
+func (e *evidence) likelyCause(inbound []callstats.Finding, source configentry.Service) int {
+	failed, calls := e.callers[source][callstats.Errors].sum()
+	return slices.IndexFunc(inbound, func(f callstats.Finding) bool { return e.inbound[f.Cause].failed()+calls/4 >= failed })
 }
 
 // explains reports whether a finding of the called proxies is the cause of a caller's finding.
@@ -88,6 +100,8 @@ func explains(inbound, caller *callstats.Finding) bool {
 		return true
 	case callstats.Abandoned, callstats.Stalled:
 		return inbound.Cause == callstats.Abandoned || inbound.Cause == callstats.Stalled || inbound.Cause == callstats.Silent
+	case callstats.Truncated:
+		return inbound.Cause == callstats.Truncated || inbound.Cause == callstats.AppClosed || inbound.Cause == callstats.Timeout
 	case callstats.Unreachable, callstats.Handshake: // the called proxy closes the connection
 		return inbound.Cause == callstats.AppRefused || inbound.Cause == callstats.Overload
 	}
@@ -112,8 +126,11 @@ type causeText struct {
 }
 
 const (
-	hangRemedy     = "check the application's log, its CPU and the services that it calls, and replace the task if it hangs"
-	deadlineRemedy = hangRemedy + "; or raise the caller's deadline"
+	hangRemedy      = "check the application's log, its CPU and the services that it calls, and replace the task if it hangs"
+	deadlineRemedy  = hangRemedy + "; or raise the caller's deadline"
+	truncatedRemedy = "check the called application's log for crashes while it responds, and that its Content-Length is correct"
+	notHTTPRemedy   = `set Protocol = "tcp" in the service-defaults of the called service if it does not use HTTP; ` +
+		"otherwise call it without TLS, and check the size of the headers"
 )
 
 // inboundCauses has the texts for the causes that a called proxy reports. {app} is the application's address.
@@ -123,6 +140,8 @@ var inboundCauses = []causeText{
 	{callstats.AppClosed, "%s drops calls", "the application on {app} closes connections without a response", "check the application's log"},
 	{callstats.AppProtocol, "%s responds with the wrong protocol", "the application on {app} responds with the wrong protocol",
 		"check the service's port and the Protocol in its service-defaults. The application must accept plaintext, not TLS"},
+	{callstats.Truncated, "%s truncates responses", "responses end before their body is complete", truncatedRemedy},
+	{callstats.NotHTTP, "Calls to %s are not HTTP", "the proxy rejects data that is not valid HTTP", notHTTPRemedy},
 	{callstats.AppErrors, "%s responds with errors", "the application responds with {status}",
 		"check the application's log, or roll back to the previous task definition revision"},
 	{callstats.Abandoned, "%s does not respond in time", "callers give up before the application responds", deadlineRemedy},

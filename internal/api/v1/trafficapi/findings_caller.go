@@ -14,6 +14,7 @@ import (
 
 // outboundCauses has the texts for the causes that a caller's proxy reports, the most specific first.
 var outboundCauses = []causeText{
+	{callstats.NotHTTP, "Calls from %s to %s are not HTTP", "the caller's proxy rejects data that is not valid HTTP", notHTTPRemedy},
 	{callstats.Handshake, "TLS from %s to %s fails", "the TLS handshake with the destination proxy fails",
 		"check that the registered address and port are those of that proxy, and compare the clocks and TLS settings of both proxies"},
 	{callstats.Unreachable, "%s cannot reach %s", "the destination proxy does not accept connections",
@@ -26,6 +27,7 @@ var outboundCauses = []causeText{
 		"check whether outlier detection ejected the instances, and that the proxy's token may read the service and its nodes"},
 	{callstats.Abandoned, "%s gets no response from %s in time", "the caller gives up before a response arrives",
 		noResponseRemedy + "; or raise the caller's deadline"},
+	{callstats.Truncated, "%s gets truncated responses from %s", "responses end before their body is complete", truncatedRemedy},
 	{callstats.Errors, "Calls from %s to %s fail", "no proxy reports the cause", "check the logs of the called application and its proxy"},
 }
 
@@ -82,10 +84,16 @@ func (d *diagnosis) errorFinding(source, to configentry.Service, e *evidence) *c
 		f = &callstats.Finding{Cause: c.cause, What: c.what, Remedy: c.remedy}
 		if codes := traffic.Codes.Sorted(); c.cause == callstats.Errors && len(codes) > 0 {
 			f.What = fmt.Sprintf("the most frequent result is %q", codes[0].Name)
+		} else if c.cause == callstats.Errors && traffic.Errors == 0 && len(d.statuses[to]) > 0 {
+			f.What = "the failures have just begun, and the next report of the called proxy may have the cause"
 		}
 		if instances := d.failedAttempts(to, all[callstats.Attempt]).worst(); len(instances) > 0 {
 			where, ids := d.describe(to, instances.proxies())
-			f.What, f.Instances = f.What+". No response from "+where, ids
+			if f.Instances = ids; c.cause == callstats.Truncated {
+				f.What += " in " + where
+			} else {
+				f.What += ". No response from " + where
+			}
 		}
 	}
 	f.Headline = fmt.Sprintf(c.headline, source, to)
@@ -131,11 +139,23 @@ func (d *diagnosis) absent(to configentry.Service) *callstats.Finding {
 		return &callstats.Finding{
 			Cause: callstats.NoSidecar, What: fmt.Sprintf("%s has no sidecar proxy", to), Remedy: "add a sidecar proxy (see docs/ecs/ecs.md)",
 		}
+	case d.hasRun(to):
+		return &callstats.Finding{
+			Cause: callstats.NoInstance, What: fmt.Sprintf("the last task of %s has stopped", to),
+			Remedy: "read the task's stopped reason in ECS and its log, and check the desired count of the service",
+		}
 	}
 	return &callstats.Finding{
 		Cause: callstats.NoService, What: fmt.Sprintf("there is no service %s%s", to, d.similar(to)),
 		Remedy: "correct the name, or start the service",
 	}
+}
+
+// hasRun reports whether a proxy of a service has reported recently, or has got a call in the last hour.
+func (d *diagnosis) hasRun(service configentry.Service) bool {
+	return len(d.statuses[service]) > 0 || slices.ContainsFunc(d.pairs, func(p callstats.Counts) bool {
+		return folded(p.Destination) == service && (p.Allowed > 0 || p.Made > p.Denied && p.Reason != callstats.DeniedAtSource)
+	})
 }
 
 // emptyTarget returns a target of a service's splitter or resolver without a healthy instance, or nil.

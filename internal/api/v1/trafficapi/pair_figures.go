@@ -1,6 +1,8 @@
 package trafficapi
 
 import (
+	"slices"
+
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/configentry"
 )
@@ -10,14 +12,22 @@ type statusSums struct {
 	failed   map[callstats.Pair]map[callstats.Cause]uint64
 	inbound  map[configentry.Service]uint64 // all calls
 	longPoll map[configentry.Service]bool
+	working  map[configentry.Service]bool // some of the latest calls to an instance may have succeeded
 }
 
 func sumStatuses(statuses map[configentry.Service]map[proxyKey]*callstats.KnownStatus) *statusSums {
-	sums := &statusSums{map[callstats.Pair]map[callstats.Cause]uint64{}, map[configentry.Service]uint64{}, map[configentry.Service]bool{}}
+	sums := &statusSums{
+		failed: map[callstats.Pair]map[callstats.Cause]uint64{}, inbound: map[configentry.Service]uint64{},
+		longPoll: map[configentry.Service]bool{}, working: map[configentry.Service]bool{},
+	}
 	for service, proxies := range statuses {
 		sums.longPoll[service] = hasLongPolls(proxies)
 		for _, s := range proxies {
 			sums.inbound[service] += s.Inbound.Requests + s.Inbound.Connections
+			if s.Inbound.Requests+s.Inbound.Connections > 0 &&
+				!slices.ContainsFunc(s.Failures, func(f callstats.Failure) bool { return f.All && f.Upstream.Name == "" }) {
+				sums.working[service] = true
+			}
 			for _, f := range s.Failures {
 				pair := callstats.Pair{Destination: service}
 				if f.Upstream.Name != "" {
@@ -35,6 +45,25 @@ func sumStatuses(statuses map[configentry.Service]map[proxyKey]*callstats.KnownS
 	return sums
 }
 
+// callerErrors returns the errors that the source of a pair has counted. Its status is more recent than the traffic.
+func (s *statusSums) callerErrors(c *callstats.Counts) uint64 {
+	return max(c.Traffic.Errors, s.failed[callstats.Pair{Source: folded(c.Source), Destination: folded(c.Destination)}][callstats.Errors])
+}
+
+// uncounted returns the failed calls to a service that its callers take for successes: with the protocol "http", an error of gRPC is
+// a status 200. counted is the errors of all callers. While an instance works, retries may save the calls of most causes.
+func (s *statusSums) uncounted(to configentry.Service, counted uint64) uint64 {
+	called := s.failed[callstats.Pair{Destination: to}]
+	n := called[callstats.AppProtocol] + called[callstats.NotHTTP]
+	if !s.working[to] {
+		n += called[callstats.AppRefused] + called[callstats.AppClosed] + called[callstats.AppErrors] + called[callstats.Timeout]
+	}
+	if n < s.inbound[to] && n < 4*counted { // they are those of other callers, with retries
+		return 0
+	}
+	return n
+}
+
 // hasLongPolls reports whether a service has responded after more than 10 s in the last minute. A new proxy does not know that yet.
 func hasLongPolls(proxies map[proxyKey]*callstats.KnownStatus) bool {
 	for _, s := range proxies {
@@ -48,7 +77,10 @@ func hasLongPolls(proxies map[proxyKey]*callstats.KnownStatus) bool {
 // addStatuses completes the traffic of pairs with what only the statuses of proxies have, so that it agrees with the findings.
 // The called proxies do not count by caller, so each caller gets its share of what only they can see.
 func addStatuses(figures []callstats.Counts, statuses map[configentry.Service]map[proxyKey]*callstats.KnownStatus) {
-	sums := sumStatuses(statuses)
+	sums, counted := sumStatuses(statuses), map[configentry.Service]uint64{}
+	for i := range figures {
+		counted[folded(figures[i].Destination)] += sums.callerErrors(&figures[i])
+	}
 	for i := range figures {
 		t, to := &figures[i].Traffic, folded(figures[i].Destination)
 		caller := sums.failed[callstats.Pair{Source: folded(figures[i].Source), Destination: to}]
@@ -60,6 +92,11 @@ func addStatuses(figures []callstats.Counts, statuses map[configentry.Service]ma
 		t.ResolveRejections(called)
 		if t.Requests == 0 {
 			failed := share(called[callstats.AppRefused] + called[callstats.AppErrors] + called[callstats.Abandoned])
+			t.AddCode(callstats.CodeNoResponse, failed-min(failed, t.Errors))
+		}
+		if callstats.HealthOf(sums.callerErrors(&figures[i]), t.Requests+t.Connections) != callstats.Failing {
+			n := sums.uncounted(to, counted[to])
+			failed := min(share(n), n+n/4) // the periods differ, but other instances may not report
 			t.AddCode(callstats.CodeNoResponse, failed-min(failed, t.Errors))
 		}
 		if t.Waiting = max(caller[callstats.Silent], share(called[callstats.Silent])); !sums.longPoll[to] {

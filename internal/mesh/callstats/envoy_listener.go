@@ -8,7 +8,20 @@ import (
 )
 
 // listenerStats matches the requests of a sidecar's upstream listeners: http.upstream.<service>.<namespace>.<partition>.<datacenter>.
-const listenerStats = `^http\.upstream\..+\.downstream_rq_(total|active|[1-5]xx)$`
+const listenerStats = `^http\.upstream\..+\.downstream_(cx_protocol_error|rq_(total|active|[1-5]xx))$`
+
+const listenerPrefix = "http.upstream."
+
+// invalidRequests returns the upstream of a listener, and the requests that it could not parse. They reach no cluster.
+func (c *clusterCount) invalidRequests(name string) (to configentry.Service, t Traffic) {
+	rest, isListener := strings.CutPrefix(name, listenerPrefix)
+	if parts := strings.Split(rest, "."); isListener && len(parts) == 4 {
+		to.Name, to.Namespace, to.Partition = envoyconfig.ServiceFromStat(parts[0]), parts[1], parts[2]
+		t.Requests = c.change("cx_protocol_error")
+		t.AddCode(codeInvalid, t.Requests)
+	}
+	return to, t
+}
 
 // countAbandonedRetries adds the requests whose caller gave up between two attempts. Only the listener counts them.
 func countAbandonedRetries(all map[string]*clusterCount) {
@@ -26,7 +39,7 @@ func countAbandonedRetries(all map[string]*clusterCount) {
 
 // uncounted returns the number of requests to a service that have ended without a response, and that no cluster has counted.
 func uncounted(all map[string]*clusterCount, to configentry.Service) uint64 {
-	prefix := strings.Join([]string{"http.upstream", envoyconfig.StatName(to.Name), to.Namespace, to.Partition, ""}, ".")
+	prefix := listenerPrefix + strings.Join([]string{envoyconfig.StatName(to.Name), to.Namespace, to.Partition, ""}, ".")
 	var requests, known uint64
 	for name, c := range all {
 		if strings.HasPrefix(name, prefix) {
