@@ -38,27 +38,15 @@ func (f *warnings) addPartition(at, name string) {
 	}
 }
 
-// addPath adds a warning for a path or prefix that no request has after normalization.
-func (f *warnings) addPath(field, path string, prefix bool) {
-	if !strings.HasPrefix(path, "/") {
-		return
-	}
-	rest := ""
-	if prefix {
-		rest = "x" // the last segment may go on: "/." matches "/.git"
-	}
-	if strings.Contains(path, "?") {
-		*f = append(*f, fmt.Sprintf("%s matches nothing: %q has a query, but only the path is compared", field, path))
-	} else if normal := strings.TrimSuffix(NormalizePath(path+rest), rest); normal != path {
-		*f = append(*f, fmt.Sprintf("%s matches no normalized path: write %q instead of %q", field, normal, path))
-	}
-}
-
 // Warnings returns a warning, with the reason, for each field of an entry that has no effect. Writes return these warnings
 // to the client.
 func (e *Entry) Warnings() []string {
 	f := &warnings{}
-	f.add(strings.Contains(e.Name, "${"), "${…} in Name", "variables are not replaced")
+	if strings.HasPrefix(string(e.Kind), "service-") {
+		f.addService("Name", e.Name)
+	} else {
+		f.add(strings.Contains(e.Name, "${"), "${…} in Name", "variables are not replaced")
+	}
 	switch {
 	case e.ServiceDefaults != nil:
 		e.ServiceDefaults.warn(f)
@@ -96,6 +84,7 @@ func (d *ServiceDefaults) warn(f *warnings) {
 		for i, r := range d.RateLimits.InstanceLevel.Routes {
 			f.addPath(fmt.Sprintf("RateLimits.InstanceLevel.Routes[%d].PathExact", i), r.PathExact, false)
 			f.addPath(fmt.Sprintf("RateLimits.InstanceLevel.Routes[%d].PathPrefix", i), r.PathPrefix, true)
+			f.addPathRegex(fmt.Sprintf("RateLimits.InstanceLevel.Routes[%d].PathRegex", i), r.PathRegex)
 		}
 	}
 	if u := d.UpstreamConfig; u != nil {
@@ -136,22 +125,18 @@ func (m *Mesh) warn(f *warnings) {
 
 func (x *ServiceIntentions) warn(f *warnings) {
 	for i := range x.Sources {
-		for j, p := range x.Sources[i].Permissions {
-			if p.HTTP != nil {
-				at := fmt.Sprintf("Sources[%d].Permissions[%d].HTTP", i, j)
-				f.addPath(at+".PathExact", p.HTTP.PathExact, false)
-				f.addPath(at+".PathPrefix", p.HTTP.PathPrefix, true)
-			}
-		}
+		x.Sources[i].warn(f, fmt.Sprintf("Sources[%d].", i))
 	}
 }
 
 func (r *ServiceRouter) warn(f *warnings) {
+	r.warnMatches(f)
 	for i := range r.Routes {
 		if d := r.Routes[i].Destination; d != nil {
 			f.add(d.NumRetries > 0 && !d.RetryOnConnectFailure && len(d.RetryOn)+len(d.RetryOnStatusCodes) == 0,
 				fmt.Sprintf("Routes[%d].Destination.NumRetries", i), "set RetryOn, RetryOnConnectFailure or RetryOnStatusCodes")
 			f.addPartition(fmt.Sprintf("Routes[%d].Destination", i), d.Partition)
+			f.addService(fmt.Sprintf("Routes[%d].Destination.Service", i), d.Service)
 		}
 	}
 }
@@ -165,6 +150,7 @@ func (s *ServiceSplitter) warn(f *warnings, e *Entry) {
 	seen := map[destination]int{}
 	for i, split := range s.Splits {
 		f.addPartition(fmt.Sprintf("Splits[%d]", i), split.Partition)
+		f.addService(fmt.Sprintf("Splits[%d].Service", i), split.Service)
 		to := destination{e.Destination().Referenced(split.Service, split.Namespace, split.Partition).lowerName(), split.ServiceSubset}
 		if first, again := seen[to]; again {
 			*f = append(*f, fmt.Sprintf("Splits[%d] has the same destination as Splits[%d]: their weights are added", i, first))
@@ -193,6 +179,7 @@ func (r *ServiceResolver) warn(f *warnings) {
 func (t *ResolverTarget) warn(f *warnings, at string) {
 	f.addDatacenters(t.Datacenter != "", at+".Datacenter")
 	f.addPartition(at, t.Partition)
+	f.addService(at+".Service", t.Service)
 }
 
 // addDatacenters adds a warning for a field with datacenters.
@@ -214,6 +201,8 @@ func (r *HTTPRoute) warn(f *warnings) {
 		for j := range rule.Matches {
 			if path := rule.Matches[j].Path; path.Match != "regex" {
 				f.addPath(fmt.Sprintf("%s.Matches[%d].Path.Value", at, j), path.Value, path.Match != "exact")
+			} else {
+				f.addPathRegex(fmt.Sprintf("%s.Matches[%d].Path.Value", at, j), path.Value)
 			}
 		}
 		weighted := slices.ContainsFunc(rule.Services, func(s HTTPService) bool { return s.Weight > 0 })
@@ -221,6 +210,7 @@ func (r *HTTPRoute) warn(f *warnings) {
 			s, at := &rule.Services[j], fmt.Sprintf("%s.Services[%d]", at, j)
 			s.Filters.warn(f, at)
 			f.addPartition(at, s.Partition)
+			f.addService(at+".Name", s.Name)
 			if weighted && s.Weight <= 0 {
 				*f = append(*f, at+".Weight is treated as 1, the minimum: to stop requests to the service, remove it from the rule")
 			}

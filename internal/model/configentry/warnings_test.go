@@ -54,7 +54,7 @@ func TestWarnings_ImpossiblePath(t *testing.T) {
 	} {
 		exact, prefix := fmt.Sprintf(format, fields[0]), fmt.Sprintf(format, fields[1])
 		for path, want := range map[string]string{
-			"/a|b": `write "/a%7Cb"`, "/café": `write "/caf%C3%A9"`, "/{id}/a b": `write "/%7Bid%7D/a%20b"`, "/%7Ea": `write "/~a"`,
+			"/a|b": `write "/a%7Cb"`, "/café": `write "/caf%C3%A9"`, "/a b": `write "/a%20b"`, "/{id}": "literally", "/%7Ea": `write "/~a"`,
 			"/a/../b/": `write "/b/"`, `/a\b`: `write "/a/b"`, "/a?b=1": "has a query",
 			"/": "", "//a": "", "/a%7cb%2F": "", "/v1/x:purge;[a]": "", "/a%4": "", "/.git": "",
 		} {

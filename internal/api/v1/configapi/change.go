@@ -47,11 +47,15 @@ func (c *change) entry(tx *state.Tx, kind configentry.Kind, s configentry.Servic
 	return e
 }
 
-// writeIntention runs a write to the intentions of a destination, and adds the warnings about it to the response.
-func (a *API) writeIntention(r *httpserver.Request, to configentry.Service, write func() error) error {
+// writeIntention runs a write to the intentions of a destination, and adds the warnings about it to the response. The source
+// is nil for a deletion.
+func (a *API) writeIntention(r *httpserver.Request, to configentry.Service, source *configentry.Source, write func() error) error {
 	before := a.Intentions.Store.Read()
 	err := write()
 	if err == nil {
+		if source != nil {
+			r.Warn(source.Warnings(to.Name))
+		}
 		a.warnOfChange(r, before, configentry.KindServiceIntentions, to)
 	}
 	return err

@@ -203,7 +203,7 @@ func (a *API) intentionCreate(r *httpserver.Request) (any, error) {
 		return struct{ ID string }{id}, err
 	}
 	var id string
-	err = a.writeIntention(r, to, func() (err error) {
+	err = a.writeIntention(r, to, &s, func() (err error) {
 		id, err = a.Intentions.Create(r.Context(), r.Caller, to, s)
 		return err
 	})
@@ -251,8 +251,9 @@ func (a *API) intentionPut(r *httpserver.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := a.writeIntention(r, req.Destination, func() error {
-		return a.Intentions.Put(r.Context(), r.Caller, req.Destination, b.source(req.Source), cas)
+	s := b.source(req.Source)
+	if err := a.writeIntention(r, req.Destination, &s, func() error {
+		return a.Intentions.Put(r.Context(), r.Caller, req.Destination, s, cas)
 	}); err != nil {
 		return nil, err
 	}
@@ -266,7 +267,7 @@ func (a *API) intentionDelete(r *httpserver.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return true, a.writeIntention(r, req.Destination, func() error {
+	return true, a.writeIntention(r, req.Destination, nil, func() error {
 		return a.Intentions.Delete(r.Context(), r.Caller, req.Source, req.Destination, req.SamenessGroup)
 	})
 }
@@ -352,7 +353,7 @@ func (a *API) intentionUpdate(r *httpserver.Request) (any, error) {
 	s := b.source(from)
 	s.LegacyMeta = b.Meta
 	id := r.PathValue("intention")
-	return struct{ ID string }{id}, a.writeIntention(r, to, func() error { return a.Intentions.Update(r.Context(), r.Caller, id, to, s) })
+	return struct{ ID string }{id}, a.writeIntention(r, to, &s, func() error { return a.Intentions.Update(r.Context(), r.Caller, id, to, s) })
 }
 
 // intentionDeleteByID handles DELETE /v1/connect/intentions/:id.
