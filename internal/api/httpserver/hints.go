@@ -6,11 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/lictor/lictor/internal/lib/strict"
+	"github.com/lictor/lictor/internal/lib/uuid"
 )
 
 // withBodyHint adds the likely mistake to the error about a body that is not JSON. Clients know the text before it.
@@ -28,6 +31,40 @@ func withBodyHint(body []byte, err error) error {
 		return strict.WithPosition(body, err)
 	}
 	return fmt.Errorf("%w: the body must be JSON, not HCL, YAML or a form; curl sends a file with --data @FILE", err)
+}
+
+// tokenHeaders are the headers in which other APIs expect a token, and misspellings of X-Consul-Token.
+var tokenHeaders = []string{"Authorization", "Consul-Token", "Token", "X-Api-Key", "X-Auth-Token", "X-Lictor-Token", "X-Vault-Token"}
+
+// unknownStatus matches a filter that compares the status of a check with a word of ECS or of a load balancer, or in upper case.
+var unknownStatus = regexp.MustCompile(`(?:^|[\s(]|Checks\.)Status\s*[!=]=\s*["\x60]?` +
+	`(?:[A-Z]\w*|(?:un)?healthy|ok|up|down|running|pass|warn|fail\w*)\b`)
+
+// warnOfMistakes adds warnings about the mistakes that make a response empty instead of an error.
+func (r *Request) warnOfMistakes() {
+	if text := r.Query.Get("filter"); text != "" && hasChecks(r.URL.Path) && unknownStatus.MatchString(text) {
+		r.Warn([]string{"the filter has an unknown Status: a check is passing, warning or critical"})
+	}
+	if r.OwnToken() != "" {
+		return
+	}
+	if name := misplacedToken(r.Header); name != "" {
+		r.Warn([]string{"the token in " + name + " was ignored: send X-Consul-Token: TOKEN, or Authorization: Bearer TOKEN"})
+	}
+}
+
+func hasChecks(route string) bool {
+	return strings.HasPrefix(route, "/v1/health/") || route == "/v1/agent/checks"
+}
+
+// misplacedToken returns the name of a header that ends with a UUID; "" for none.
+func misplacedToken(header http.Header) string {
+	for _, name := range tokenHeaders {
+		if value := header.Get(name); uuid.Valid(value[strings.LastIndexAny(value, " :=")+1:]) {
+			return name
+		}
+	}
+	return ""
 }
 
 // maxMisspelledPath limits the work for the unknown paths of unauthenticated clients, in bytes.

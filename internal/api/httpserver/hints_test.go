@@ -27,10 +27,37 @@ func TestHandler_Mistakes(t *testing.T) {
 		{"GET", "/v1/catalog/services/", "", 404, "is /v1/catalog/services\n"},
 		{"PUT", "/v1/acl/policy", `{"Name": "p", "Rules": "service \"web*\" { policy = \"read\" }"}`, 200, `write service_prefix \"web\"`},
 		{"PUT", "/v1/config", `{"Kind": "service-defaults", "Name": "${name}"}`, 200, "variables are not replaced"},
+		{"PUT", "/v1/connect/intentions/exact?source=a,b&destination=c", `{"Action": "deny"}`, 200, "lists are not supported"},
+		{"POST", "/v1/connect/intentions", `{"SourceName": "a", "DestinationName": "c.service.consul", "Action": "deny"}`, 200, "DNS name"},
+		{"PUT", "/v1/acl/policy", `{"Name": "q", "Rules": "{\"Statement\": [{\"Action\": [\"*\"]}]}"}`, 400, "IAM policy"},
+		{"PUT", "/v1/acl/policy", `{"Name": "q", "Rules": "\n<<<<<<< HEAD"}`, 400, "line 2 has a merge conflict"},
+		{"PUT", "/v1/acl/token", "{\n<<<<<<< HEAD\n}", 400, "line 2 has a merge conflict"},
+		{"PUT", "/v1/connect/ca/configuration", `{"LeafCertTTL": "24h"}`, 400, `belong in "Config"`},
 	} {
 		rec := w.Call(c.method, c.path, c.body, routestest.AsManagement)
 		if got := rec.Body.String() + rec.Header().Get("Warning"); rec.Code != c.code || !strings.Contains(got, c.want) {
 			t.Errorf("%s %s with %q = %d %q, want %d and %q", c.method, c.path, c.body, rec.Code, got, c.code, c.want)
+		}
+	}
+}
+
+func TestHandler_MistakesWithEmptyResponse(t *testing.T) {
+	w := routestest.NewWorld(t)
+	const secret = "cafebabe-0000-4000-8000-00000000cafe"
+	for _, c := range []struct{ filter, header, want string }{
+		{"", "Authorization: " + secret, "Bearer TOKEN"},
+		{"", "Authorization: Token " + secret, "Bearer TOKEN"},
+		{"", "X-Lictor-Token: " + secret, "X-Lictor-Token was ignored"},
+		{"", "Authorization: Basic Yjpi", ""},
+		{"", "Authorization: Bearer " + routestest.Management, ""},
+		{"Status==%22healthy%22", routestest.AsManagement, "unknown Status"},
+		{"Status!=Passing", routestest.AsManagement, "unknown Status"},
+		{"Status==passing+or+Status==warning", routestest.AsManagement, ""},
+	} {
+		rec := w.Call("GET", "/v1/health/state/any?filter="+c.filter, "", c.header)
+		got := rec.Header().Get("Warning")
+		if rec.Code != 200 || !strings.Contains(got, c.want) || (got == "") != (c.want == "") || strings.Contains(got, secret) {
+			t.Errorf("%+v: %d with the warning %q", c, rec.Code, got)
 		}
 	}
 }

@@ -115,6 +115,7 @@ func (a *API) callHandler(w http.ResponseWriter, req *http.Request, row *Route) 
 		return nil, nil, err
 	}
 	r.Reply = w.Header()
+	r.warnOfMistakes()
 	handle, cached := row.handle, a.isCached(req, row)
 	if cached {
 		handle = a.handleCached

@@ -1,11 +1,15 @@
 package apiconn
 
 import (
+	"cmp"
+	"io"
 	"net/http"
+	"regexp"
 	"strings"
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/lib/apiclient"
 	"github.com/lictor/lictor/internal/lib/command"
 )
 
@@ -23,6 +27,9 @@ type filterNotes struct {
 // RoundTrip implements http.RoundTripper.
 func (f *filterNotes) RoundTrip(req *http.Request) (*http.Response, error) {
 	res, err := f.RoundTripper.RoundTrip(req)
+	if err == nil && res.StatusCode >= http.StatusBadRequest && strings.HasPrefix(res.Header.Get("Content-Type"), "text/html") {
+		shortenPage(res)
+	}
 	warns := strings.HasPrefix(req.URL.Path, "/v1/acl/auth-method") || strings.HasPrefix(req.URL.Path, "/v1/connect/intentions") ||
 		strings.HasPrefix(req.URL.Path, "/v1/acl/policy") ||
 		req.URL.Path == "/v1/connect/ca/configuration"
@@ -40,4 +47,14 @@ func (f *filterNotes) RoundTrip(req *http.Request) (*http.Response, error) {
 		f.env.Note("Some results are hidden because the token lacks permission to read them.")
 	}
 	return res, nil
+}
+
+var pageTitle = regexp.MustCompile(`(?i)<title>[^<\n]{1,200}</title>`)
+
+// shortenPage replaces an error page by its title, or else its first line, since commands print the body of an error.
+func shortenPage(res *http.Response) {
+	page := apiclient.ReadError(res).Body
+	_ = res.Body.Close() // it was only read
+	first, _, _ := strings.Cut(page, "\n")
+	res.Body = io.NopCloser(strings.NewReader(cmp.Or(pageTitle.FindString(page), first)))
 }

@@ -24,6 +24,11 @@ func TestMistakes_CommandLine(t *testing.T) {
 		{"config write FILE -token=s3cret", 1, "-token had no effect, because options end at the first argument."},
 		{"intention check a b --namespace x", 2, "-namespace had no effect"},
 		{"kv put a -token=s3cret", 0, "Warning: -token had no effect"},
+		{"kv put a -flags=3", 0, "Its text was used as DATA."},
+		{"kv put a file://FILE", 0, "write @ instead"},
+		{"kv import file://FILE", 1, "write @ instead"},
+		{"acl policy create -name p -rules file://FILE", 1, "put @ before"},
+		{"acl auth-method create -name m -type jwt -config missing.json", 1, "put @ before"},
 		{"kv put -- a -token", 0, ""},
 		{"config write FILE --dry-run", 1, "--dry-run had no effect"},
 		{"catalog nodes -filter Node == a", 1, "a value with spaces needs quotes"},
@@ -97,6 +102,11 @@ func TestMistakes_Connection(t *testing.T) {
 	defer secure.Close()
 	silent := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
 	defer silent.Close()
+	login := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusUnauthorized)
+		_, _ = io.WriteString(w, "<html>\n<title>Log in</title>\n<body></body></html>")
+	}))
+	defer login.Close()
 	for _, c := range []struct{ address, option, want string }{
 		{responds("403 Permission denied: anonymous token lacks permission 'acl:read'"), "-token=", "Export CONSUL_HTTP_TOKEN"},
 		{unknown, "-token=" + full, "not its AccessorID"},
@@ -112,6 +122,7 @@ func TestMistakes_Connection(t *testing.T) {
 		{responds("404 Invalid URL path: not a recognized HTTP API endpoint"), "-token=", "upgrade all servers"},
 		{responds(`400 Request decode failed: json: unknown field "EndTrust"`), "-token=", "upgrade all servers"},
 		{page, "-token=", "a web page"},
+		{login.URL + "/ui/", "-token=", "401 (<title>Log in</title>)\nRemove /ui"},
 		{page + "/ui/", "-token=", "Remove /ui"},
 		{responds("500 No path to datacenter"), "-token=", "consul catalog datacenters"},
 	} {

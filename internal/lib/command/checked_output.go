@@ -4,6 +4,7 @@ import (
 	"io"
 	"os"
 	"sync"
+	"sync/atomic"
 )
 
 // output stores the first write error, because most commands print with functions whose errors are not checked.
@@ -11,10 +12,12 @@ type output struct {
 	io.Writer
 	mu   sync.Mutex // guards err and note
 	err  error
-	note string // printed to Err after the output
+	note string      // printed to Err after the output
+	used atomic.Bool // the output may have content
 }
 
 func (o *output) Write(b []byte) (int, error) {
+	o.used.Store(true)
 	n, err := o.Writer.Write(b)
 	if err != nil {
 		o.mu.Lock()
@@ -58,6 +61,7 @@ func (o *output) result() (note string, err error) {
 // errors do not change the exit code.
 func (e *Env) RawOut() io.Writer {
 	if o, ok := e.Out.(*output); ok {
+		o.used.Store(true)
 		return o.Writer
 	}
 	return e.Out

@@ -56,3 +56,18 @@ func TestNote_NotInOutputForPrograms(t *testing.T) {
 		}
 	}
 }
+
+func TestNote_WithoutOutput(t *testing.T) {
+	both, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer both.Close()
+	Run(t.Context(), &Env{Out: both, Err: both}, &Command{Name: "list", Run: func(_ context.Context, env *Env, _ []string) error {
+		env.Note("a note")
+		return nil
+	}}, nil)
+	if got, _ := os.ReadFile(both.Name()); string(got) != "a note\n" {
+		t.Errorf("output after 2>&1 = %q, want the note", got)
+	}
+}

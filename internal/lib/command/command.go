@@ -103,7 +103,7 @@ func Run(ctx context.Context, env *Env, root *Command, args []string) int {
 	checked.Out, checked.root = out, root
 	code := root.dispatch(ctx, &checked, root.Name, exitUnknownCommand, args)
 	note, err := out.result()
-	if note != "" && (code != 0 || !readTogether(env.Out, env.Err)) {
+	if note != "" && (code != 0 || !out.used.Load() || !readTogether(env.Out, env.Err)) {
 		fmt.Fprintln(env.Err, note)
 	}
 	if err != nil && code == 0 {

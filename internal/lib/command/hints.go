@@ -56,6 +56,9 @@ func (c *Command) misreadOptions(flags *flag.FlagSet, args []string, failed bool
 	if c.runsProgram() || slices.Contains(options, "--") {
 		return hints
 	}
+	if strings.Contains(c.Long, "@file") && strings.HasPrefix(flags.Arg(flags.NArg()-1), "file://") {
+		hints = append(hints, "The text file://… itself was used. To read a file, write @ instead of file://.")
+	}
 	var late []string
 	for _, arg := range flags.Args() {
 		if f := flagOf(flags, arg); f != nil {
@@ -73,6 +76,8 @@ func (c *Command) misreadOptions(flags *flag.FlagSet, args []string, failed bool
 	fix := "Put all options before the arguments."
 	if c.Args == "" {
 		fix = noArgumentsHint
+	} else if names := strings.Fields(c.Args); !failed && len(names) == flags.NArg() && flagOf(flags, args[len(args)-1]) != nil {
+		fix = "Its text was used as " + strings.Trim(names[len(names)-1], "[].") + ". " + fix
 	}
 	return append(hints, strings.Join(late, ", ")+" had no effect, because options end at the first argument. "+fix)
 }
@@ -89,12 +94,17 @@ func valueHints(flags *flag.FlagSet, err error) (hints []string) {
 		}) {
 			hints = append(hints, fmt.Sprintf("Commas do not separate values: repeat -%s for each.", f.Name))
 		}
-		if strings.Contains(f.Usage, "@file") && isFile(f.Value.String()) {
-			hints = append(hints, fmt.Sprintf("To read -%s from a file, put @ before the file's name.", f.Name))
+		if strings.Contains(f.Usage, "@file") && namesFile(f.Value.String()) {
+			hints = append(hints, fmt.Sprintf("To read -%s from a file, put @ before the file's path, without file://.", f.Name))
 		}
 	})
 	return hints
 }
+
+var fileName = regexp.MustCompile(`^fileb?://|^[^@\s"]+\.(hcl|json|pem|crt|txt)$`)
+
+// namesFile reports whether a value looks like the name of a file instead of its content.
+func namesFile(value string) bool { return isFile(value) || fileName.MatchString(value) }
 
 func isFile(path string) bool {
 	info, err := os.Stat(path)

@@ -109,7 +109,11 @@ func (c checker) object(at string, object map[string]any, fields Fields) error {
 			if at != "" {
 				at = " in " + at
 			}
-			return fmt.Errorf("json: unknown field %.200q%.200s%s", key, at, Suggest(key, fields.Names...))
+			hint := Suggest(key, fields.Names...)
+			if config, ok := fields.Find("Config"); hint == "" && at == "" && ok && config.Type.Kind() == reflect.Map {
+				hint = `: the settings of a provider or a type belong in "Config": {…}`
+			}
+			return fmt.Errorf("json: unknown field %.200q%.200s%s", key, at, hint)
 		}
 		if c.renameKeys && key != f.Name {
 			if _, twice := object[f.Name]; twice {

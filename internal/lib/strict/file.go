@@ -2,6 +2,7 @@ package strict
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -27,7 +28,7 @@ func JSONFile(text []byte) (*Object, error) {
 	}
 	value, err := JSON{Depth: MaxDepth, Loose: true}.Read(text)
 	if e := (*Error)(nil); errors.As(err, &e) && e.RepeatedKey == "" {
-		return nil, fmt.Errorf("line %d: %s%s", e.Line, strings.TrimPrefix(e.Error(), "json: "), syntaxHint(e))
+		return nil, cmp.Or(MergeConflict(text), fmt.Errorf("line %d: %s%s", e.Line, strings.TrimPrefix(e.Error(), "json: "), syntaxHint(e)))
 	}
 	if err != nil {
 		return nil, err

@@ -2,6 +2,7 @@ package strict
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -33,11 +34,11 @@ func HCL(text []byte) (o *Object, err error) {
 		}
 	}()
 	if err := scanHCL(text); err != nil {
-		return nil, err
+		return nil, cmp.Or(MergeConflict(text), err)
 	}
 	file, err := parser.ParseDontErrorOnDuplicateKeys(text)
 	if err != nil {
-		return nil, parseError(text, err)
+		return nil, cmp.Or(MergeConflict(text), parseError(text, err))
 	}
 	list, ok := file.Node.(*ast.ObjectList)
 	if !ok {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"unicode/utf8"
 )
@@ -16,9 +17,24 @@ func WithPosition(text []byte, err error) error {
 	if err == nil || !errors.As(json.Unmarshal(text, new(json.RawMessage)), &syntax) {
 		return err
 	}
+	if conflict := MergeConflict(text); conflict != nil {
+		return fmt.Errorf("%w: %w", err, conflict)
+	}
 	before := text[:max(0, min(int(syntax.Offset), len(text))-1)] // Offset includes the invalid byte
 	line := before[bytes.LastIndexByte(before, '\n')+1:]
 	return fmt.Errorf("%w, at line %d, column %d%s", err, bytes.Count(before, []byte("\n"))+1, utf8.RuneCount(line)+1, syntaxHint(syntax))
+}
+
+var conflictMarker = regexp.MustCompile(`(?m)^(<{7}|={7}|>{7})(\s|$)`)
+
+// MergeConflict returns an error if text has a conflict marker of Git. It is for text that a parser has rejected, since a
+// comment or a here-document may have such a line.
+func MergeConflict(text []byte) error {
+	at := conflictMarker.FindIndex(text)
+	if at == nil {
+		return nil
+	}
+	return fmt.Errorf("line %d has a merge conflict marker: resolve the conflict", 1+bytes.Count(text[:at[0]], []byte("\n")))
 }
 
 // syntaxHint returns the likely mistake behind a syntax error of encoding/json, after a colon; "" for other errors.

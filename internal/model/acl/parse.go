@@ -1,10 +1,12 @@
 package acl
 
 import (
+	"regexp"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/strict"
 )
 
 // Limits of a rule document, checked before or during parsing.
@@ -65,6 +67,19 @@ func parseItems(text string) ([]item, error) {
 		return (&jsonParser{c}).document()
 	}
 	return (&hclParser{c}).document()
+}
+
+var iamPolicy = regexp.MustCompile(`"Statement"\s*:\s*\[|"Effect"\s*:\s*"(Allow|Deny)"`)
+
+// likelyCause replaces the error about a text that is not a rule document at all.
+func likelyCause(text string, err error) error {
+	if conflict := strict.MergeConflict([]byte(text)); conflict != nil {
+		return errs.Errorf(errs.Invalid, "Failed to parse ACL rules: %w", conflict)
+	}
+	if iamPolicy.MatchString(text) {
+		return errs.New(errs.Invalid, `Failed to parse ACL rules: the text is an IAM policy: write rules such as service "web" { policy = "read" }`)
+	}
+	return err
 }
 
 // cursor reads a text and tracks the position.

@@ -59,11 +59,11 @@ func (s selector) describe(kind string) string {
 func ParseRules(text string) (*Rules, error) {
 	items, err := parseItems(text)
 	if err != nil {
-		return nil, err
+		return nil, likelyCause(text, err)
 	}
 	var r reader
 	if err := r.body(items, place{level: atTop}); err != nil {
-		return nil, err
+		return nil, likelyCause(text, err)
 	}
 	return &Rules{rules: r.rules, repeats: r.repeats}, nil
 }

@@ -72,7 +72,7 @@ func connectCASetConfig() *command.Command {
 				EndTrust bool `json:",omitempty"`
 			}
 			if _, err := (strict.JSON{Depth: strict.MaxDepth}).Read([]byte(text)); err != nil {
-				return command.Errorf("Error parsing config file: %w", err)
+				return command.Errorf("Error parsing config file: %w", strict.WithPosition([]byte(text), err))
 			}
 			if err := strict.Decode([]byte(text), &c); err != nil {
 				return command.Errorf("Error parsing config file: %w", err)
