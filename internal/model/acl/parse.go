@@ -77,7 +77,8 @@ func likelyCause(text string, err error) error {
 		return errs.Errorf(errs.Invalid, "Failed to parse ACL rules: %w", conflict)
 	}
 	if iamPolicy.MatchString(text) {
-		return errs.New(errs.Invalid, `Failed to parse ACL rules: the text is an IAM policy: write rules such as service "web" { policy = "read" }`)
+		return errs.New(errs.Invalid, `Failed to parse ACL rules: the text is an IAM policy: `+
+			`write rules such as service "web" { policy = "read" }`)
 	}
 	return err
 }
