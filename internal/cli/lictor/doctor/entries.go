@@ -18,7 +18,7 @@ func (d *doctor) checkEntries(ctx context.Context, f *findings) {
 	n, q := 0, queryOptions(ctx)
 	q.Partition = d.partition
 	for _, kind := range []configentry.Kind{
-		configentry.KindProxyDefaults, configentry.KindServiceDefaults, configentry.KindMesh,
+		configentry.KindProxyDefaults, configentry.KindServiceDefaults, configentry.KindMesh, configentry.KindServiceIntentions,
 		configentry.KindServiceRouter, configentry.KindServiceSplitter, configentry.KindServiceResolver, configentry.KindJWTProvider,
 		configentry.KindIngressGateway, configentry.KindAPIGateway, configentry.KindHTTPRoute, configentry.KindTCPRoute,
 	} {
