@@ -175,6 +175,7 @@ func (e *ECS) Run(s Service, placed <-chan struct{}) (task *taskrun.Task, upstre
 			d.Containers[i].Image = releasedImage
 		}
 	}
+	d.Containers[0].LinuxParameters.InitProcessEnabled = e.docker // as PID 1, sleep would ignore SIGTERM
 	if e.docker && !s.Sidecar {
 		shareVolume(d)
 	}
