@@ -44,8 +44,10 @@ func NewInDocker(ctx context.Context, aws *awslocal.Server, c *cluster.Cluster, 
 // shareVolume gives the containers a directory for the files of mesh-init.
 func shareVolume(d *taskdef.Definition) {
 	d.Volumes = []taskdef.Volume{{Name: "consul"}}
-	for i := range d.Containers {
-		d.Containers[i].MountPoints = []taskdef.MountPoint{{Volume: "consul", Path: sharedVolume}}
+	for i, c := range d.Containers {
+		if c.Image != "" { // the application starts with mesh-init, and Docker fails if two containers fill a volume at once
+			d.Containers[i].MountPoints = []taskdef.MountPoint{{Volume: "consul", Path: sharedVolume}}
+		}
 	}
 }
 
