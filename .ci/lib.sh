@@ -141,11 +141,13 @@ race_test() { CGO_ENABLED=1 go_test "$@" -race -timeout 30m; } # PACKAGE... -- [
 # packages_with prints the directories of the Go files that match a regular expression.
 packages_with() { git grep -lE "$1" -- "${@:2}" ':!*/testdata/*' | xargs dirname | sort -u | sed 's|^|./|'; } # PATTERN PATHSPEC...
 
-# race_packages prints the packages that run in the test's own process, and have goroutines or locks. The rules in internal/model
-# and internal/mesh/xds are expensive to test and hardly concurrent, and most tests of the web UI wait for a browser: nightly has these.
+# race_packages prints the packages that run in the test's own process, and have goroutines or locks. Those whose tests take minutes
+# under the race detector, mostly in one goroutine or a browser, are left to nightly; test/integration still runs the servers' code.
 race_packages() {
+	local slow='agent/ui|api/httpserver|cli/lictor/(configdir|doctor)|cluster/fsm|dev/awslocal'
 	{
-		packages_with '^\s*go [a-zA-Z]|\.Go\(|\b(sync|atomic)\.[A-Z]' 'internal/*.go' ':!internal/model' ':!internal/mesh/xds' | grep -vx ./internal/agent/ui
+		packages_with '^\s*go [a-zA-Z]|\.Go\(|\b(sync|atomic)\.[A-Z]' 'internal/*.go' ':!internal/model' ':!internal/mesh/xds' |
+			grep -vxE "./internal/($slow)"
 		packages_with '^package ' 'test/integration/*.go' ':(glob)test/compat/*.go'
 	} | sort -u
 }
