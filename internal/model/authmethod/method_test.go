@@ -93,7 +93,7 @@ func TestMethod_TTLs(t *testing.T) {
 		{"null", `{"MaxTokenTTL":null}`, 0, ""},
 		{"nonsense", `{"MaxTokenTTL":"bad"}`, 0, `MaxTokenTTL: time: invalid duration "bad": use the units ms, s, m and h, such as 10s or 1h30m`},
 		{"beside a format for names", `{"MaxTokenTTL":"1m","TokenNameFormat":"x"}`, time.Minute, ""},
-		{"an unknown key", `{"X":1}`, 0, `json: unknown field "X"`},
+		{"an unknown key", `{"X":1}`, 0, `json: unknown field "X": the settings of a provider or a type belong in "Config": {…}`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var m Method
