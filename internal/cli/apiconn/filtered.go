@@ -41,7 +41,7 @@ func (f *filterNotes) RoundTrip(req *http.Request) (*http.Response, error) {
 		return res, err
 	}
 	switch {
-	case f.token == "" && res.Header.Get("X-Consul-Default-Acl-Policy") == "deny": // responses to anonymous requests have no X-Consul-Results-Filtered-By-Acls
+	case f.token == "" && res.Header.Get("X-Consul-Default-Acl-Policy") == "deny": // anonymous requests are not told of filtered results
 		f.env.Note("The request had no token, so ACLs may have hidden results: set " + api.HTTPTokenEnvName + ".")
 	case res.Header.Get("X-Consul-Results-Filtered-By-Acls") == "true":
 		f.env.Note("Some results are hidden because the token lacks permission to read them.")
