@@ -50,6 +50,7 @@ func (r *Resolver) describe(secret logging.Secret) (*ResolveResponse, error) {
 	if deleted, err := namespaceDeleted(tx, t); err != nil || deleted {
 		return nil, err
 	}
+	r.NoteUse(t)
 	all, err := r.collectRights(tx, t, true)
 	if err != nil {
 		return nil, err

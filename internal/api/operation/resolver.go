@@ -44,6 +44,8 @@ type Resolver struct {
 	// Applied returns the last applied index. nil: the index is derived from the tables.
 	Applied func() uint64
 	Metrics *telemetry.Metrics // may be nil
+	// Used is called with the token of each request, and of each lookup by a client agent. It may be nil.
+	Used func(*acl.Token)
 
 	once        sync.Once
 	tokens      *Cache[logging.Secret, resolved]
@@ -177,7 +179,15 @@ func (r *Resolver) resolve(tx *state.Tx, ws memdb.WatchSet, secret logging.Secre
 	if caller.Uses != nil {
 		caller.Uses.At(time.Now())
 	}
+	r.NoteUse(caller.Token)
 	return caller, err
+}
+
+// NoteUse reports that a client has presented the secret of t, which may be nil.
+func (r *Resolver) NoteUse(t *acl.Token) {
+	if r.Used != nil && t != nil {
+		r.Used(t)
+	}
 }
 
 func (r *Resolver) caller(tx *state.Tx, ws memdb.WatchSet, secret logging.Secret) (acl.Caller, error) {

@@ -75,6 +75,8 @@ func rowVersion(row any) uint64 {
 		return CallsObserve{Calls: []observed.Call{*r}}.minVersion()
 	case *observed.Gap:
 		return state.VersionObservedGaps
+	case *state.TokenUse:
+		return state.VersionTokenUses
 	case *revocation.Record:
 		return state.VersionRevocations
 	case *peering.Peering:

@@ -269,6 +269,7 @@ func (e *Tokens) Self(ctx context.Context, secret logging.Secret, r operation.Re
 		if secret == "" || t == nil || t.Expired(e.Time()) {
 			return 0, errNoSelf
 		}
+		e.Resolver.NoteUse(t)
 		out, err = showToken(tx, t)
 		return tx.LastIndex(state.TableTokens), err
 	})
