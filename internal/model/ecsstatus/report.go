@@ -1,4 +1,4 @@
-// Package ecsstatus has what a controller reports to the servers about itself and its ECS cluster.
+// Package ecsstatus has what a controller and the servers exchange about its ECS cluster.
 package ecsstatus
 
 import (

@@ -243,8 +243,11 @@ func (c *controller) run(ctx context.Context) {
 	pause, wait := taskenv.Backoffs[taskenv.Throttled], c.interval
 	for backoff.For(ctx, wait) {
 		wait = c.interval
-		err := errors.Join(c.checkTrustDomain(ctx), c.repairConflicts(ctx), c.syncTaskRoles(ctx), c.reconcile(ctx))
-		c.report(ctx, err)
+		err := errors.Join(c.checkTrustDomain(ctx), c.repairConflicts(ctx), c.syncTaskRoles(ctx))
+		if c.tasks != nil { // see Embedded.OnlySetUp
+			err = errors.Join(err, c.reconcile(ctx))
+			c.report(ctx, err)
+		}
 		if err == nil || ctx.Err() != nil {
 			pause.Reset()
 			continue

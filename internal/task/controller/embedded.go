@@ -29,6 +29,9 @@ type Embedded struct {
 	Client      *api.Client
 	Log         *slog.Logger
 	Getenv      func(string) string
+
+	// OnlySetUp maintains the logins of tasks, and never calls ECS: a controller that logs in cleans up.
+	OnlySetUp bool
 }
 
 // WithCluster returns t extended by the ClusterARN and the RolePath of a controller.
@@ -50,6 +53,9 @@ func (e Embedded) Run(ctx context.Context) error {
 		clusterARN: e.ClusterARN, nodeAddress: e.NodeAddress, serverID: e.ServerID,
 		partition: e.Partition, rolePath: rolePathOrDefault(e.RolePath),
 		taskRoles: aclsetup.TaskRoles{Owner: "control-plane", Trust: e.Trust},
+	}
+	if e.OnlySetUp {
+		return c.setUpAndRun(ctx)
 	}
 	if c.tasks, err = newECSAPI(ctx, e.Getenv, cluster.Region, e.ClusterARN); err != nil {
 		return err
