@@ -23,10 +23,12 @@ func tokensVersion(tokens ...acl.Token) uint64 {
 	number := uint64(0)
 	for _, t := range tokens {
 		switch {
+		case t.Principal != "":
+			return VersionRoles
 		case t.ProvenTask != "":
-			return state.VersionRevocations
+			number = max(number, state.VersionRevocations)
 		case t.Name != "":
-			number = VersionTokenNames
+			number = max(number, VersionTokenNames)
 		case t.ExpirationOffset != 0:
 			number = max(number, VersionAsWritten)
 		}

@@ -52,6 +52,8 @@ func rowVersion(row any) uint64 {
 	switch r := row.(type) {
 	case *acl.Token:
 		return tokensVersion(*r)
+	case *acl.Policy:
+		return PolicySet{Policy: *r}.minVersion()
 	case *tenancy.Partition:
 		return PartitionSet{Partition: *r}.minVersion()
 	case *ca.Root:

@@ -10,7 +10,7 @@ import (
 // Author is the token that made a change, as it was at that time.
 type Author struct {
 	AccessorID string // of the token
-	Name       string `json:",omitempty"` // name or description of the token
+	Name       string `json:",omitempty"` // principal, name or description of the token
 	tenancy.Scope
 }
 
@@ -22,6 +22,6 @@ func (c Caller) Author() *Author {
 	if c.Token == nil {
 		return nil
 	}
-	name := cmp.Or(c.Token.Name, c.Token.Description)
+	name := cmp.Or(c.Token.Principal, c.Token.Name, c.Token.Description)
 	return &Author{c.AccessorID, strings.ToValidUTF8(name[:min(len(name), maxAuthorName)], ""), c.Token.Scope}
 }

@@ -52,7 +52,8 @@ func DenyAll() *Authorizer { return denyAll }
 
 // Allowed reports whether p on segment in s is granted. Segment is "" for resources without names. The exact rule for
 // the segment takes precedence, then the longest prefix rule; without a rule in the namespace's block the next wider
-// block applies; then the rules of the namespace's defaults; then the agent's default policy, except for acl.
+// block applies; then the rules of the namespace's defaults; then the agent's default policy, except for acl and
+// the narrow resources.
 //
 // Rules have names of this cluster and do not apply to objects imported from a peer. There, readsPeers decides about
 // reads of services and nodes, and everything else is denied.
@@ -174,7 +175,9 @@ func (a *Authorizer) readsSome(s tenancy.Scope, r Resource, segment string) bool
 }
 
 // byDefault is the answer where no rule decides.
-func (a *Authorizer) byDefault(p Permission) bool { return a.allow && p.Resource != ACL }
+func (a *Authorizer) byDefault(p Permission) bool {
+	return a.allow && p.Resource != ACL && !p.Resource.narrow()
+}
 
 // grants reports whether a rule's access includes the wanted access.
 func grants(rule, want Access) bool { return rule != Deny && rule >= want }
@@ -211,12 +214,18 @@ func (a *Authorizer) ManagesNamespace(s tenancy.Scope, want Access) bool {
 	return a.all || grants(findIn(a.layers, s, namespaceObject, "", false), want)
 }
 
+// HidesSecrets reports whether the rule secrets = "deny" applies. It withholds the credentials that permissions to read
+// otherwise include, such as those in the configuration of an auth method.
+func (a *Authorizer) HidesSecrets() bool {
+	return findIn(a.layers, tenancy.Default, Secrets, "", false) == Deny
+}
+
 // home returns the scope of the rules for p on an object in s.
 func home(s tenancy.Scope, p Permission) tenancy.Scope {
 	switch p.Resource {
-	case Event, Keyring, Operator, Query:
+	case Event, Keyring, Operator, Query, Secrets:
 		return tenancy.Default // resources of the whole datacenter
-	case Agent, Mesh, Peering:
+	case Agent, Controller, Mesh, Peering:
 		return s.PartitionRoot() // resources of the whole partition
 	case Node:
 		if p.Access == Write {

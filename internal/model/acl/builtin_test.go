@@ -19,6 +19,9 @@ func TestBuiltinPolicies_AllScopes(t *testing.T) {
 		writes := p.ID == GlobalManagementID
 		for _, s := range []tenancy.Scope{tenancy.Default, in(t, "", "team"), in(t, "p", ""), in(t, "p", "team")} {
 			for r := range numResources {
+				if r.narrow() {
+					continue
+				}
 				if !a.Allowed(s, Permission{Resource: r, Access: Read}, "x") {
 					t.Errorf("%s does not read %s in %s", p.Name, r, s)
 				}

@@ -48,7 +48,8 @@ func (c Caller) Allowed(s tenancy.Scope, p Permission, segment string) bool {
 		c.PermissionChecked.Store(true)
 	}
 	allowed := c.Authorizer.Allowed(s, p, segment)
-	if c.Uses != nil {
+	// Without a narrow permission the broad one is checked and recorded. Older servers cannot read a use of a narrow one.
+	if c.Uses != nil && (allowed || !p.Resource.narrow()) {
 		c.Uses.note(s, p, segment, allowed)
 	}
 	return allowed
@@ -79,6 +80,16 @@ func (c Caller) Require(s tenancy.Scope, p Permission, segment string) error {
 		return nil
 	}
 	return c.Denial(s, p, segment)
+}
+
+// RequireSecrets returns errs.Denied if secrets are hidden from c. It guards responses that cannot be redacted, in addition to
+// their permission.
+func (c Caller) RequireSecrets() error {
+	if !c.Authorizer.HidesSecrets() {
+		return nil
+	}
+	return reason.WithMetadata(reason.PermissionMissing, reason.Metadata{reason.Accessor: c.AccessorID}, errs.Errorf(errs.Denied,
+		`Permission denied: the response may contain secrets, and the token with AccessorID '%s' has the rule secrets = "deny"`, c.AccessorID))
 }
 
 // Denial returns the error of Require for a missing permission p. The error names segment, which is "" if c may not

@@ -49,21 +49,25 @@ const anywhere = atTop | inPartition | inNamespace
 
 // keywords are the words without _prefix.
 var keywords = map[string]grammar{
-	"acl":       {ACL, false, anywhere},
-	"agent":     {Agent, true, anywhere},
-	"event":     {Event, true, anywhere},
-	"identity":  {Identity, true, anywhere},
-	"key":       {Key, true, anywhere},
-	"keyring":   {Keyring, false, anywhere},
-	"mesh":      {Mesh, false, atTop | inPartition},
-	"namespace": {namespaceObject, true, atTop | inPartition},
-	"node":      {Node, true, anywhere},
-	"operator":  {Operator, false, anywhere},
-	"partition": {partitionObject, true, atTop},
-	"peering":   {Peering, false, atTop | inPartition},
-	"query":     {Query, true, anywhere},
-	"service":   {Service, true, anywhere},
-	"session":   {Session, true, anywhere},
+	"acl":        {ACL, false, anywhere},
+	"agent":      {Agent, true, anywhere},
+	"controller": {Controller, true, atTop | inPartition},
+	"event":      {Event, true, anywhere},
+	"identity":   {Identity, true, anywhere},
+	"key":        {Key, true, anywhere},
+	"keyring":    {Keyring, false, anywhere},
+	"mesh":       {Mesh, false, atTop | inPartition},
+	"namespace":  {namespaceObject, true, atTop | inPartition},
+	"node":       {Node, true, anywhere},
+	"operator":   {Operator, false, anywhere},
+	"partition":  {partitionObject, true, atTop},
+	"peering":    {Peering, false, atTop | inPartition},
+	"query":      {Query, true, anywhere},
+	"revocation": {Revocation, false, anywhere},
+	"routing":    {Routing, false, anywhere},
+	"secrets":    {Secrets, false, atTop},
+	"service":    {Service, true, anywhere},
+	"session":    {Session, true, anywhere},
 }
 
 // reader turns the entries of a document into rules.
@@ -165,10 +169,14 @@ func (r *reader) unlabelled(it item, base rule) error {
 		return syntaxError(it.keys[1].at, "%s does not accept a label", base.keyword)
 	}
 	text, err := it.value.str("root." + base.keyword)
-	if err != nil || text == "" {
+	if err != nil || text == "" && !base.resource.narrow() { // HasNarrow has to see every use of the keyword
 		return err
 	}
-	if base.access = disposition(text, false); base.access == Unset {
+	base.access = disposition(text, false)
+	if base.resource == Secrets && base.access != Deny {
+		return errs.Errorf(errs.Invalid, "Invalid secrets policy: %q (at %d:%d): use deny, or remove the rule", text, base.at.line, base.at.col)
+	}
+	if base.access == Unset {
 		return errs.Errorf(errs.Invalid, "Invalid %s policy: %q (at %d:%d): use read, write or deny", base.keyword, text,
 			base.at.line, base.at.col)
 	}
@@ -181,7 +189,7 @@ func (r *reader) labelled(it item, base rule, in place, seen seenKeys) error {
 	if len(it.keys) == 1 {
 		entries = it.value.items
 	}
-	if len(it.keys) == 1 && it.value.kind != objectValue {
+	if len(it.keys) == 1 && (it.value.kind != objectValue || len(entries) == 0 && base.resource.narrow()) {
 		return syntaxError(it.value.at, "%s needs a label and a block: %s \"…\" { … }", base.keyword, base.keyword)
 	}
 	for _, e := range entries {

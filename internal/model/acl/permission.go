@@ -9,7 +9,7 @@ import (
 // Resource is the kind of object that a rule applies to, named as in the rule language and in errors.
 type Resource uint8
 
-// The resources.
+// The resources. Servers exchange their numbers: add new ones at the end.
 const (
 	ACL Resource = iota
 	Agent
@@ -25,6 +25,10 @@ const (
 	Query
 	Service
 	Session
+	Controller // the operations of the controller of an ECS cluster, by the cluster's ARN
+	Revocation // revoking the tasks and services of a namespace
+	Routing    // the config entries of a namespace, without the fields that give access to a proxy's credentials
+	Secrets    // no permission, only a deny rule: see Authorizer.HidesSecrets
 	numResources
 )
 
@@ -38,15 +42,22 @@ const (
 
 var resourceNames = [numResources]string{
 	"acl", "agent", "event", "identity", "intention", "key", "keyring", "mesh",
-	"node", "operator", "peering", "query", "service", "session",
+	"node", "operator", "peering", "query", "service", "session", "controller", "revocation", "routing", "secrets",
 }
 
 // String returns the word used in rules and denials.
 func (r Resource) String() string { return resourceNames[r] }
 
-// fold returns the normalized name of an object of type r. Keys and events are case-sensitive, all other names are not.
+// narrow reports whether r is a narrow alternative to Consul's permissions: an operation accepts either. Only a rule grants it.
+// The default policy does not, because that would bypass the deny rules of existing policies. Nor does global-management,
+// which has the broad permissions, and which older agents have to parse.
+func (r Resource) narrow() bool {
+	return r == Controller || r == Revocation || r == Routing || r == Secrets
+}
+
+// fold returns the normalized name of an object of type r. Only keys, events and ECS clusters are case-sensitive.
 func (r Resource) fold(name string) string {
-	if r == Key || r == Event {
+	if r == Key || r == Event || r == Controller {
 		return name
 	}
 	return tenancy.Fold(name)
@@ -119,6 +130,14 @@ var (
 	SessionRead    = Permission{Resource: Session, Access: Read}
 	SessionWrite   = Permission{Resource: Session, Access: Write}
 
+	// The narrow permissions. An operation that accepts one also has to accept a permission of global-management.
+	ControllerWrite = Permission{Resource: Controller, Access: Write}
+	RevocationWrite = Permission{Resource: Revocation, Access: Write}
+	RoutingWrite    = Permission{Resource: Routing, Access: Write}
+
+	// RoutingWriteAll is RoutingWrite that, with the wildcard namespace, applies to every namespace of the partition.
+	RoutingWriteAll = Permission{Resource: Routing, Access: Write, WritePrefix: true}
+
 	// KeyWritePrefix is KeyWrite on every key with the prefix. The permissions below are similar: a caller may know
 	// that an object does not exist if it may read all objects of the kind.
 	KeyWritePrefix    = Permission{Resource: Key, Access: Write, WritePrefix: true}
@@ -132,5 +151,6 @@ func (p Permission) String() string { return p.Resource.String() + ":" + p.Acces
 
 // exists reports whether p is a valid combination.
 func (p Permission) exists() bool {
-	return p.Resource < numResources && p.Access >= Read && p.Access <= Write && (p.Access != List || p.Resource == Key)
+	return p.Resource < numResources && p.Resource != Secrets && p.Access >= Read && p.Access <= Write &&
+		(p.Access != List || p.Resource == Key)
 }

@@ -1,6 +1,8 @@
 package acl
 
 import (
+	"slices"
+
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -13,6 +15,12 @@ type Rules struct {
 
 // HasRepeats reports whether the document has an entry twice, which releases up to 033c1a6 cannot parse.
 func (r *Rules) HasRepeats() bool { return r.repeats }
+
+// HasNarrow reports whether the document has a controller, revocation, routing or secrets rule, which releases up to d7b552c8
+// cannot parse.
+func (r *Rules) HasNarrow() bool {
+	return slices.ContainsFunc(r.rules, func(one rule) bool { return one.resource.narrow() })
+}
 
 // rule is a statement of a document. It applies to partitions and namespaces, as far as the document names them, and to
 // a label or a prefix of labels.
@@ -115,12 +123,12 @@ func (r *rule) check(s tenancy.Scope) error {
 func (r *rule) checkHome(partition, namespace selector) error {
 	what, rooted := r.keyword+" rules", false
 	switch r.resource {
-	case Event, Keyring, Operator, Query:
+	case Event, Keyring, Operator, Query, Secrets:
 		if !partition.is(tenancy.DefaultName) {
 			return r.scopeError("%s are not allowed in %s", what, partition.describe("partition"))
 		}
 		rooted = true
-	case Mesh, Peering:
+	case Controller, Mesh, Peering:
 		rooted = true
 	case Node:
 		what, rooted = what+" with write access", r.access == Write

@@ -34,11 +34,12 @@ type Token struct {
 	NodeIdentities      []NodeIdentity    `json:",omitempty"` // nodes that it may act as
 	TemplatedPolicies   []TemplatedPolicy `json:",omitempty"` // linked templates
 	Local               bool              // valid in this datacenter only
-	AuthMethod          string            `json:",omitempty"`           // set on tokens from a login
-	AuthMethodNamespace string            `json:",omitempty"`           // namespace of AuthMethod
-	ProvenTask          string            `json:"-" codec:",omitempty"` // ECS task of the login, if AWS proved it; see Task
-	ExpirationTime      *time.Time        `json:",omitempty"`           // absent without an expiry
-	ExpirationOffset    int               `json:"-" codec:",omitempty"` // time zone of the client's ExpirationTime, in seconds east of UTC
+	AuthMethod          string            `json:",omitempty"`                    // set on tokens from a login
+	AuthMethodNamespace string            `json:",omitempty"`                    // namespace of AuthMethod
+	Principal           string            `json:",omitempty" codec:",omitempty"` // who logged in, as the auth method proved it
+	ProvenTask          string            `json:"-" codec:",omitempty"`          // ECS task of the login, if AWS proved it; see Task
+	ExpirationTime      *time.Time        `json:",omitempty"`                    // absent without an expiry
+	ExpirationOffset    int               `json:"-" codec:",omitempty"`          // time zone of the client's ExpirationTime, in seconds east of UTC
 	CreateTime          time.Time         // time of the creation
 	Hash                []byte            // of the content, see hash.go
 	tenancy.Scope
