@@ -1,14 +1,13 @@
 package fsm
 
-import "github.com/lictor/lictor/internal/model/acl"
+import (
+	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/model/acl"
+)
 
 // VersionRoles is the format version of acl.Token.Principal, which older servers drop, and of policies with controller,
-// revocation or routing rules, which they cannot parse.
-const VersionRoles = 154
-
-func init() {
-	reserve(VersionRoles, "principals of tokens, and controller, revocation and routing rules")
-}
+// revocation, routing or secrets rules, which they cannot parse.
+const VersionRoles = state.VersionTokenUses
 
 func (c PolicySet) minVersion() uint64 {
 	if rules, err := acl.ParseRules(c.Policy.Rules); err == nil && rules.HasNarrow() {
