@@ -115,6 +115,7 @@ func (b *base) grpcAPI(api *httpserver.API, proxies *connect.Proxies, rows []grp
 		DefaultToken:        func() logging.Secret { return b.tokens.Get(localapi.TokenDefault) },
 		DefaultTokenContext: api.OwnTokenContext,
 		ProxyToken:          api.ProxyToken,
+		OnToken:             api.OnToken,
 		MaxStreams:          b.cfg.Limits.GRPCMaxStreams, OthersHaveCapacity: b.othersHaveCapacity, Rate: api.CallRate,
 		KeepaliveInterval: b.cfg.GRPCKeepaliveInterval, KeepaliveTimeout: b.cfg.GRPCKeepaliveTimeout,
 	}

@@ -121,6 +121,7 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 		Node:              s.cfg.NodeName,
 		ACLs:              s.cfg.ACL.Enabled,
 		InitialManagement: s.cfg.ACL.Tokens.InitialManagement,
+		ControlPlane:      s.cfg.ACL.Tokens.ControlPlane != "",
 		MeshCA:            s.openMeshCA(),
 		Entries:           leader.NewEntries(s.cfg.BootstrapEntries),
 		Autopilot:         s.autopilot,
@@ -225,6 +226,7 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 	a.Resolver, a.Changed, a.Forward, a.Server, a.Leads = resolver, s.changes.Changed, s.forward, true, s.raft.IsLeader
 	s.names.Resolve, s.names.Tables = resolver.Resolve, &catalogapi.Names{Catalog: catalog, MaxStale: s.cfg.DNS.MaxStale}
 	s.metrics.OnRead(func() { s.observeServer(backend) })
+	s.serveControlPlane(a, resolver)
 	s.own.Handler = a.OwnHandler()
 	s.api = serverAPI{public: a.Handler(), peer: a.PeerHandler()}
 	return a, all.Calls()

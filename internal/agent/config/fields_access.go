@@ -21,6 +21,9 @@ var accessFields = []field{
 		note: "Replicate tokens from the primary datacenter."},
 	{key: "acl.tokens.initial_management", into: func(c *conf) any { return &c.ACL.Tokens.InitialManagement },
 		note: "Secret of a token with all permissions, created when the cluster elects its first leader."},
+	{key: "acl.tokens.control_plane", into: func(c *conf) any { return &c.ACL.Tokens.ControlPlane },
+		note: "Set by lictor ecs-control-plane on its server: a secret with all permissions that only this server accepts. " +
+			"The server then reports each use of the management token."},
 	{key: "acl.tokens.default", reload: true, into: func(c *conf) any { return &c.ACL.Tokens.Default },
 		note: "Token used for requests that carry no token, except on routes that act on the caller's token, such as /v1/acl/token/self."},
 	{key: "acl.tokens.agent", reload: true, into: func(c *conf) any { return &c.ACL.Tokens.Agent },

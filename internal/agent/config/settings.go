@@ -171,6 +171,7 @@ type ACLTokens struct {
 	InitialManagement             logging.Secret
 	Default                       logging.Secret
 	Agent                         logging.Secret
+	ControlPlane                  logging.Secret
 	AgentRecovery                 logging.Secret
 	Replication                   logging.Secret
 	ConfigFileServiceRegistration logging.Secret

@@ -69,6 +69,9 @@ type API struct {
 	Log                 *slog.Logger
 	Metrics             *telemetry.Metrics // nil disables metrics
 
+	// OnToken is called with the token, the client's address and the operation of each call; may be nil.
+	OnToken func(token logging.Secret, from, operation string)
+
 	KeepaliveInterval, KeepaliveTimeout time.Duration // 0 means 30 s and 20 s
 	stopTimeout                         time.Duration // for sending the final status; 0 means 1 s
 
@@ -189,6 +192,9 @@ func (s *Server) serve(_ any, stream grpc.ServerStream) (err error) {
 	ctx := stream.Context()
 	c := &Call{ServerStream: stream, Source: sourceOf(ctx), stopping: s.stopping, api: s.api, row: row, sent: tokenOf(ctx)}
 	c.Token = s.api.tokenFor(c.sent)
+	if s.api.OnToken != nil {
+		s.api.OnToken(c.Token, remoteOf(ctx), row.Operation)
+	}
 	return c.serveAudited()
 }
 

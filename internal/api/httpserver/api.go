@@ -39,6 +39,10 @@ type API struct {
 	OwnToken func() logging.Secret
 	// OwnTokenContext returns a context canceled once OwnToken returns another token; nil if it never changes.
 	OwnTokenContext func() context.Context
+	// OnToken is called with the token, the client's address and the operation of each request that no server has forwarded; may be nil.
+	OnToken func(token logging.Secret, from, operation string)
+	// TokenAlias returns the secret that a token stands for, "" for itself. OnToken requires it.
+	TokenAlias func(logging.Secret) logging.Secret
 
 	Datacenter string
 	NodeName   string
@@ -94,7 +98,7 @@ func (a *API) handlerOf(rows []Route) http.Handler {
 		}
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) { a.unknownPath(w, r, rows) })
-	h := a.auditHandler(mux, a.guard(mux))
+	h := a.tokenHandler(mux, a.auditHandler(mux, a.guard(mux)))
 	if a.UI.Serve != nil {
 		mux.Handle(a.UI.Path, a.UI.Serve(h))
 	}

@@ -54,6 +54,7 @@ type Leader struct {
 
 	ACLs              bool           // ACLs are enabled
 	InitialManagement logging.Secret // secret of the initial management token; "" for none
+	ControlPlane      bool           // keep the token with ControlPlaneAccessor
 	MeshCA            *MeshCA        // nil without a mesh CA: connect and auto_encrypt are disabled
 	Entries           *Entries       // created if missing; may be nil
 	Autopilot         *Autopilot     // nil leaves the raft configuration unchanged
@@ -125,6 +126,9 @@ func (l *Leader) lead(ctx context.Context) {
 	}
 	if l.ACLs {
 		l.retry(ctx, "failed to initialize ACLs", l.initACLs)
+		if l.ControlPlane {
+			tasks.Go(func() { l.retry(ctx, "failed to create the control plane's token", l.keepControlPlaneToken) })
+		}
 	}
 	if l.MeshCA != nil {
 		if l.MeshCA.Rotate != nil {

@@ -2,6 +2,7 @@ package ecsserver
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -21,6 +22,7 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/apiclient"
 	"github.com/lictor/lictor/internal/lib/atomicfile"
+	"github.com/lictor/lictor/internal/lib/logging"
 )
 
 // agent is what both commands need to run the server agent of a task: its secrets, its files and its API.
@@ -31,8 +33,9 @@ type agent struct {
 	secrets  *secrets
 	out      io.Writer
 	log      *slog.Logger
+	ownToken logging.Secret // for requests; "" uses the management token
 
-	client      *api.Client // of the local agent, with the management token
+	client      *api.Client // of the local agent
 	credentials atomic.Pointer[credentials]
 	updating    sync.Mutex // held while credentials and their files change
 }
@@ -68,7 +71,11 @@ func (a *agent) openClient() (err error) {
 
 func (a *agent) use(c *credentials) {
 	a.credentials.Store(c)
-	a.client.SetHeaders(http.Header{"X-Consul-Token": {string(c.token)}})
+	a.setToken(cmp.Or(a.ownToken, c.token))
+}
+
+func (a *agent) setToken(token logging.Secret) {
+	a.client.SetHeaders(http.Header{"X-Consul-Token": {token.Reveal()}})
 }
 
 // update changes the credentials and their files.

@@ -18,7 +18,6 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/lib/atomicfile"
-	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/task/ecsserver/membership"
 )
 
@@ -119,7 +118,7 @@ func (p *plane) runIsolated(ctx context.Context, settings object, work func(cont
 	return err
 }
 
-// awaitToken returns once a new leader has created the management token, if its data lacked it.
+// awaitToken returns once a new leader has created the control plane's token, if its data lacked it.
 func (p *plane) awaitToken(ctx context.Context) (err error) {
 	for deadline := time.Now().Add(10 * time.Minute); time.Now().Before(deadline) && pause(ctx, pollInterval/5); {
 		if _, _, err = p.client.ACL().TokenReadSelf(new(api.QueryOptions).WithContext(ctx)); err == nil {
@@ -186,7 +185,6 @@ func parseLog(stats map[string]string) (log membership.Log) {
 // watchAgent observes the agent until ctx ends, and runs the leader's work while it leads.
 func (p *plane) watchAgent(ctx context.Context, id string, epoch uint64) {
 	var stopLeading func()
-	var leadingWith logging.Secret // the controller keeps the token of its start
 	var warned time.Time
 	for joined, wait := false, pollInterval; pause(ctx, wait); {
 		o, err := p.observe(ctx)
@@ -201,13 +199,12 @@ func (p *plane) watchAgent(ctx context.Context, id string, epoch uint64) {
 		if joined && o.hasLeader {
 			wait = 4 * pollInterval
 		}
-		token := p.credentials.Load().token
-		if stopLeading != nil && (!o.isLeader || !token.Equal(leadingWith)) {
+		if stopLeading != nil && !o.isLeader {
 			stopLeading()
 			stopLeading = nil
 		}
 		if o.isLeader && stopLeading == nil {
-			stopLeading, leadingWith = p.lead(ctx, epoch), token
+			stopLeading = p.lead(ctx, epoch)
 		}
 	}
 	if stopLeading != nil {
@@ -217,7 +214,7 @@ func (p *plane) watchAgent(ctx context.Context, id string, epoch uint64) {
 
 // join makes the task healthy, unless its management token does not work: ECS then keeps the previous tasks, whose token does.
 func (p *plane) join(ctx context.Context, warned *time.Time) bool {
-	if err := p.checkToken(ctx, p.credentials.Load().token); err != nil {
+	if err := p.storeManagementToken(ctx, p.credentials.Load().token); err != nil && !p.hasOlderLeader(ctx) {
 		if time.Since(*warned) > warningInterval && ctx.Err() == nil {
 			*warned = time.Now()
 			p.log.Warn("this server is not healthy until the value in the management token's secret works", "err", err)

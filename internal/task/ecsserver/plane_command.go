@@ -119,10 +119,10 @@ func newPlane(ctx context.Context, config *PlaneConfig, env *command.Env) (*plan
 	if err != nil {
 		return nil, err
 	}
-	node, recoveryToken := "server-"+task.ID(), logging.Secret(uuid.New())
+	node, recoveryToken, ownToken := "server-"+task.ID(), logging.Secret(uuid.New()), logging.Secret(uuid.New())
 	own := object{
 		"node_name": node, "advertise_addr": task.NodeIP(), "leave_on_terminate": false,
-		"acl": object{"tokens": object{"agent_recovery": string(recoveryToken)}},
+		"acl": object{"tokens": object{"agent_recovery": string(recoveryToken), "control_plane": string(ownToken)}},
 		// Without a third voter there is no failure to tolerate, and one that is only cut off may return.
 		"autopilot": object{"min_quorum": 3},
 		"data_dir":  config.DataDir, // for consul validate; each run has a directory below it
@@ -138,7 +138,7 @@ func newPlane(ctx context.Context, config *PlaneConfig, env *command.Env) (*plan
 		},
 		bucket: &bucket{client: client, name: config.Bucket, tempDir: config.DataDir},
 		agent: &agent{
-			node: node, filesDir: config.FilesDir, layers: [3]object{config.Agent, config.Overlay, own},
+			node: node, ownToken: ownToken, filesDir: config.FilesDir, layers: [3]object{config.Agent, config.Overlay, own},
 			out: env.Out, log: logging.Named(slog.New(slog.NewTextHandler(env.Err, nil)), "ecs-control-plane"),
 			secrets: &secrets{
 				arns: config.Secrets, managed: config.CreateSecrets,

@@ -44,6 +44,7 @@ func (p *plane) trustIn(partition string) taskrole.Trust {
 // runControllers does the controller's work until ctx ends. Each new leader repeats the setup, so a recovery cannot leave it
 // incomplete. Controllers can run side by side, which covers a separate one and a former leader that notices late.
 func (p *plane) runControllers(ctx context.Context) {
+	_ = p.awaitToken(ctx) // the controllers report a lasting failure
 	var controllers sync.WaitGroup
 	for _, cluster := range p.config.Controller {
 		controllers.Go(func() { p.runController(ctx, cluster) })
@@ -60,7 +61,7 @@ func (p *plane) runController(ctx context.Context, cluster ControlledCluster) {
 	c.Log.Info("starting the controller, since this server leads")
 	for ok := true; ok; ok = pause(ctx, controllerRetry) {
 		config := api.DefaultConfig()
-		config.Address, config.Token = localAPI, p.credentials.Load().token.Reveal()
+		config.Address, config.Token = localAPI, p.ownToken.Reveal()
 		var err error
 		if c.Client, err = taskenv.NewClient(config); err == nil {
 			err = c.Run(ctx)

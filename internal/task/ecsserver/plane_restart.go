@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"os"
@@ -88,7 +89,11 @@ func (p *plane) saveLog(ctx context.Context, kind string) error {
 func (p *plane) takeSnapshot(ctx context.Context) (*archive, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
-	content, _, err := p.client.Snapshot().Save(new(api.QueryOptions).WithContext(ctx))
+	var content io.ReadCloser
+	err := retryDenied(ctx, func() (err error) {
+		content, _, err = p.client.Snapshot().Save(new(api.QueryOptions).WithContext(ctx))
+		return err
+	})
 	if err != nil {
 		return nil, fmt.Errorf("cannot take a snapshot: %w", err)
 	}
@@ -145,7 +150,7 @@ func (p *plane) prepare(ctx context.Context, epoch uint64) error {
 		if err := p.restore(ctx, a, index); err != nil || !n.IsRecovery {
 			return err
 		}
-		return p.storeRecovery(ctx, n)
+		return retryDenied(ctx, func() error { return p.storeRecovery(ctx, n) })
 	})
 	if err == nil {
 		p.prepared = n

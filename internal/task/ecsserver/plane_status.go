@@ -32,4 +32,7 @@ func (p *plane) completeStatus(ctx context.Context, line *status, _ bool) {
 			return
 		}
 	}
+	if p.hasOlderLeader(ctx) { // which reports its own writes
+		line.HasLeader, line.WriteFailed = 1, nil
+	}
 }

@@ -1,11 +1,13 @@
 package ecsserver
 
 import (
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -20,7 +22,7 @@ import (
 	"github.com/lictor/lictor/internal/model/acl"
 )
 
-// followToken makes a new value in the management token's secret a token of the cluster, and uses it. The agents' setting
+// followToken makes a new value in the management token's secret a token of the cluster. The agents' setting
 // initial_management would create it only once a new task leads.
 func (p *plane) followToken(ctx context.Context, interval time.Duration) {
 	for pause(ctx, interval) {
@@ -44,28 +46,72 @@ func (p *plane) adoptToken(ctx context.Context) error {
 	if token == "" {
 		return errors.New("the secret is empty")
 	}
-	err = p.checkToken(ctx, token)
-	if denied, ok := errors.AsType[api.StatusError](err); ok && denied.Code == http.StatusForbidden {
-		_, _, err = p.client.ACL().TokenCreate(&api.ACLToken{
-			SecretID: string(token), Description: acl.ManagementDescription, Policies: []*api.ACLLink{{ID: acl.GlobalManagementID}},
-		}, new(api.WriteOptions).WithContext(ctx))
-	}
-	if err != nil {
+	if err := p.storeManagementToken(ctx, token); err != nil {
 		return err
 	}
 	p.log.Info("the management token's secret has a new value; delete the previous token after the next deployment")
 	return p.update(func(c *credentials) { c.token = token })
 }
 
-// checkToken returns an error unless the cluster has the token, with all permissions. Without them a leader saves no snapshots.
-func (p *plane) checkToken(ctx context.Context, token logging.Secret) error {
+// storeManagementToken ensures that the cluster has the token with all permissions, and sends no request with it. By the description
+// the agents report its use, also once the secret has another value.
+func (p *plane) storeManagementToken(ctx context.Context, secret logging.Secret) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	self, _, err := p.client.ACL().TokenReadSelf((&api.QueryOptions{Token: string(token)}).WithContext(ctx))
-	if err == nil && !slices.ContainsFunc(self.Policies, func(l *api.ACLLink) bool { return l.ID == acl.GlobalManagementID }) {
-		return errors.New("the token lacks the policy global-management")
+	tokens, read, write := p.client.ACL(), new(api.QueryOptions).WithContext(ctx), new(api.WriteOptions).WithContext(ctx)
+	list, _, err := tokens.TokenListFiltered(api.ACLTokenFilterOptions{Policy: acl.GlobalManagementID}, read)
+	if err != nil {
+		return err
 	}
+	i := slices.IndexFunc(list, func(t *api.ACLTokenListEntry) bool { return secret.Equal(logging.Secret(t.SecretID)) })
+	if i < 0 {
+		_, _, err := tokens.TokenCreate(&api.ACLToken{
+			SecretID: string(secret), Description: acl.ManagementDescription, Policies: []*api.ACLLink{{ID: acl.GlobalManagementID}},
+		}, write)
+		if err != nil {
+			return fmt.Errorf("the value must be a new UUID, or a token with the policy global-management: %w", err)
+		}
+		return nil
+	}
+	if list[i].Description == acl.ManagementDescription {
+		return nil
+	}
+	token, _, err := tokens.TokenRead(list[i].AccessorID, read)
+	if err != nil {
+		return err
+	}
+	token.Description = acl.ManagementDescription
+	_, _, err = tokens.TokenUpdate(token, write)
 	return err
+}
+
+// replacementTime is ample for the leader to replace the control plane's token.
+const replacementTime = 5 * time.Second
+
+func isDenied(err error) bool {
+	status, ok := errors.AsType[api.StatusError](err)
+	return ok && status.Code == http.StatusForbidden
+}
+
+// retryDenied repeats a request that was denied, since the leader may be replacing the control plane's token.
+func retryDenied(ctx context.Context, request func() error) (err error) {
+	canceled := pollFor(ctx, replacementTime, func() (bool, error) {
+		err = request()
+		return !isDenied(err), nil
+	})
+	return cmp.Or(canceled, err)
+}
+
+// hasOlderLeader reports whether the leader does not create the control plane's token: it runs an earlier release, or belongs to the
+// module servers. This server can vote without the token.
+func (p *plane) hasOlderLeader(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, 2*replacementTime)
+	defer cancel()
+	o := p.observed.Load()
+	return o != nil && o.hasLeader && !o.isLeader && isDenied(retryDenied(ctx, func() error {
+		_, _, err := p.client.ACL().TokenReadSelf(new(api.QueryOptions).WithContext(ctx))
+		return err
+	}))
 }
 
 // writeAuditKey gives all servers the same key for the hashes in the audit log, which outlives their disks.

@@ -82,7 +82,7 @@ func (a *agent) refusedLogins(ctx context.Context) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
-	req.Header.Set("X-Consul-Token", string(a.credentials.Load().token))
+	req.Header = a.client.Headers()
 	res, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return 0, err

@@ -91,6 +91,9 @@ func (a *API) aclResolve(r *httpserver.Request) (any, error) {
 	if err := r.Decode("Request decode failed", &req); err != nil {
 		return nil, err
 	}
+	if r.API.OnToken != nil { // the client agent may respond without forwarding the request
+		r.API.OnToken(req.Secret, r.RemoteAddr, "internal.acl.resolve")
+	}
 	return a.Resolver.Describe(r.Context(), req)
 }
 
