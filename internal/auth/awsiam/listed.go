@@ -16,6 +16,9 @@ func (s *settings) readsServiceTag() bool {
 // trustedIdentity returns the identity of a principal, or errs.Denied. The path and the tags of a listed role come from the list,
 // whatever the kind of bearer token.
 func (s *settings) trustedIdentity(arn string, p principal, facts principalDetails) (authmethod.Identity, error) {
+	if s.People != nil {
+		return s.personIdentity(p, facts)
+	}
 	if s.policy.Admits(arn, facts.tags) == taskrole.Denied {
 		return authmethod.Identity{}, s.notTrusted(arn, p, facts.tags)
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/authmethod"
+	"github.com/lictor/lictor/internal/model/people"
 	"github.com/lictor/lictor/internal/model/taskrole"
 )
 
@@ -57,6 +58,7 @@ type methodConfig struct {
 	AllowedSTSHeaderValues []string
 	WebIdentityIssuers     []string                  // of accounts whose web identity tokens are accepted besides signed requests
 	TaskRoles              map[string]taskrole.Trust // by owner
+	People                 people.Mapping            // replaces all other trust
 }
 
 // settings are the fields of a method's Config, and the policy for them.
@@ -78,7 +80,7 @@ func (t *Type) Open(config map[string]any) (authmethod.Verifier, error) {
 		return nil, errs.Errorf(errs.Invalid, "%w", err)
 	}
 	var err error
-	if s.policy, err = taskrole.NewPolicy(s.BoundIAMPrincipalARNs, s.TaskRoles); err != nil {
+	if s.policy, err = taskrole.NewPolicy(append(s.People.ARNs(), s.BoundIAMPrincipalARNs...), s.TaskRoles); err != nil {
 		return nil, errs.Errorf(errs.Invalid, "%w", err)
 	}
 	v := &verifier{
@@ -126,7 +128,10 @@ func (t *Type) sharedTransport() http.RoundTripper {
 }
 
 func (s *settings) validate() error {
-	if len(s.BoundIAMPrincipalARNs) == 0 {
+	if err := s.validatePeople(); err != nil {
+		return err
+	}
+	if len(s.BoundIAMPrincipalARNs) == 0 && s.People == nil {
 		return errors.New("BoundIAMPrincipalARNs is required and must have at least 1 entry")
 	}
 	for _, arn := range s.BoundIAMPrincipalARNs {

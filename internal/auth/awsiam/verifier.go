@@ -10,6 +10,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/authmethod"
+	"github.com/lictor/lictor/internal/model/people"
 )
 
 // lateIAMWait is the maximum wait for IAM after a rejection by STS.
@@ -171,6 +172,9 @@ func (v *verifier) Example() authmethod.Identity {
 	}
 	id := v.settings.identity(f)
 	id.Principal = x
+	if v.settings.People != nil {
+		id.Attributes[people.Attribute] = []string{x}
+	}
 	if v.settings.policy.ListsNamespaces() && v.settings.readsServiceTag() {
 		id.Namespace = x
 	}

@@ -110,7 +110,7 @@ func (e *AuthMethods) Set(ctx context.Context, caller acl.Caller, name string, m
 	if !e.SupportsFormatVersion(fsm.VersionTokenNames) {
 		cmd.Method.TokenNameFormat = ""
 	}
-	if _, err := e.Raft.Propose(ctx, cmd); err != nil {
+	if err := e.propose(ctx, old, cmd); err != nil {
 		return nil, err
 	}
 	stored, err := e.Store.Read().AuthMethod(nil, m.Scope, m.Name)

@@ -1,6 +1,7 @@
 package loginapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -173,6 +174,7 @@ func (e *Logins) plan(ctx context.Context, req LoginRequest, givenIdentity func(
 	}
 	p.steps.bound = true
 	p.token.Description = req.describe()
+	e.namePrincipal(p)
 	p.token.SetHash()
 	if err := e.bindTask(tx, p); err != nil {
 		return p, err
@@ -391,7 +393,7 @@ func (e *Logins) issue(ctx context.Context, p *loginPlan) (*acl.Token, error) {
 	index, err := e.propose(write, p, &stored)
 	p.token.AccessorID = stored.AccessorID
 	if err == nil {
-		err = ctx.Err()
+		err = cmp.Or(ctx.Err(), e.checkMapping(p))
 	}
 	if err != nil {
 		e.remove(ctx, p.token)

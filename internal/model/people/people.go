@@ -1,0 +1,125 @@
+// Package people maps the IAM roles and users of people and pipelines to the built-in ACL roles.
+package people
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/lictor/lictor/internal/model/authmethod"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// Names in the auth method of people.
+const (
+	Method    = "lictor-people"
+	ConfigKey = "People"    // holds a Mapping
+	Attribute = "acl_roles" // of an identity: the ACL roles that the Mapping gives it
+)
+
+// The built-in ACL roles.
+const (
+	Viewer   = "lictor-viewer"
+	Operator = "lictor-operator"
+	Admin    = "lictor-admin"
+)
+
+// ServerID returns the value that binds logins to servers on ECS. Clients get both parts from AWS, so a cluster cannot
+// claim the ID of another.
+func ServerID(ecsClusterARN, name string) string { return ecsClusterARN + "/" + name }
+
+// HeaderSuffix follows the server ID in the signed header. Tasks may sign an ID that their servers name, but none with this suffix.
+const HeaderSuffix = "#people"
+
+// OperatorIn returns the ACL role of the operators of one namespace.
+func OperatorIn(s tenancy.Scope) string { return Operator + "_" + s.Partition + "_" + s.Namespace }
+
+// ScopeOf is the inverse of OperatorIn.
+func ScopeOf(role string) (tenancy.Scope, bool) {
+	partition, namespace, _ := strings.Cut(strings.TrimPrefix(role, Operator+"_"), "_")
+	s, err := tenancy.Parse(partition, namespace)
+	return s, err == nil && OperatorIn(s) == role
+}
+
+// Rank orders the built-in roles: each includes those of a lower rank. It is 0 for other roles.
+func Rank(role string) int {
+	if _, scoped := ScopeOf(role); scoped {
+		return 2
+	}
+	return map[string]int{Viewer: 1, Operator: 3, Admin: 4}[role]
+}
+
+// Covers reports whether roles include the permissions of the built-in role.
+func Covers(roles []string, role string) bool {
+	return slices.ContainsFunc(roles, func(r string) bool { return r == role || Rank(r) > Rank(role) })
+}
+
+// Title returns built-in roles in words, such as "operator in default/shop".
+func Title(roles []string) string {
+	titles := make([]string, len(roles))
+	for i, role := range roles {
+		titles[i] = strings.TrimPrefix(role, "lictor-")
+		if s, scoped := ScopeOf(role); scoped {
+			titles[i] = "operator in " + s.String()
+		}
+	}
+	return strings.Join(titles, ", ")
+}
+
+// Grants are the built-in roles for each IAM ARN.
+type Grants map[string][]string
+
+// Mapping has the grants of each owner, such as the Terraform module. An owner replaces only its own.
+type Mapping map[string]Grants
+
+// MappingOf returns the mapping in the Config of an auth method, nil if it has none.
+func MappingOf(config map[string]any) (Mapping, error) {
+	var decoded struct {
+		People Mapping
+		Others map[string]any `mapstructure:",remain"`
+	}
+	err := authmethod.DecodeConfig(config, &decoded)
+	return decoded.People, err
+}
+
+// Validate checks all ARNs and roles.
+func (m Mapping) Validate() error {
+	for owner, grants := range m {
+		for arn, roles := range grants {
+			if _, err := ParseARN(arn); err != nil {
+				return fmt.Errorf("%s[%q]: %w", ConfigKey, owner, err)
+			}
+			if i := slices.IndexFunc(roles, func(role string) bool { return Rank(role) == 0 }); i >= 0 {
+				return fmt.Errorf("%s[%q][%q]: %q is not a built-in role, such as %s", ConfigKey, owner, arn, roles[i], Viewer)
+			}
+		}
+	}
+	return nil
+}
+
+// ARNs returns the ARNs of all owners, in any order.
+func (m Mapping) ARNs() (arns []string) {
+	for _, grants := range m {
+		arns = slices.AppendSeq(arns, maps.Keys(grants))
+	}
+	return arns
+}
+
+// Roles returns the highest of the roles that are granted to the caller, sorted. Only namespace operators have several.
+func (m Mapping) Roles(caller Entity) []string {
+	var all []string
+	for _, grants := range m {
+		for arn, roles := range grants {
+			if e, err := ParseARN(arn); err == nil && e.matches(caller) {
+				all = append(all, roles...)
+			}
+		}
+	}
+	highest := 0
+	for _, role := range all {
+		highest = max(highest, Rank(role))
+	}
+	slices.Sort(all)
+	return slices.DeleteFunc(slices.Compact(all), func(role string) bool { return Rank(role) < highest })
+}
