@@ -64,6 +64,8 @@ func root() *command.Command {
 			dev.Service(),
 			dev.Proxy(),
 			publish.Command(),
+			connect.Login(),
+			connect.Logout(),
 			connect.Command(),
 			ecsserver.PlaneCommand(),
 			ecsserver.Command(),

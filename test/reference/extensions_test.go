@@ -25,6 +25,7 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/ecsstatus"
 	"github.com/lictor/lictor/internal/model/observed"
+	"github.com/lictor/lictor/internal/model/people"
 	"github.com/lictor/lictor/internal/model/revocation"
 )
 
@@ -312,6 +313,11 @@ var extensions = []extension{
 	{
 		methods: "GET", path: "/v1/acl/login-audience/{auth_method}", summary: "Read the login audience",
 		description: "Returns the audience that a web identity token needs for an auth method.", response: authmethod.RequiredAudience{},
+	},
+	{
+		methods: "GET", path: "/v1/acl/login-proof/{accessor}", summary: "Prove that the cluster has a token",
+		description: "Shows that this cluster has issued a token of `lictor login`, before a client sends its secret.",
+		query:       []parameter{{name: "nonce", description: "A random value of the client."}}, response: people.TokenProof{},
 	},
 	{
 		methods: "GET", path: "/v1/operator/attention", summary: "List cluster problems",

@@ -15,6 +15,7 @@ const resolveTimeout = 2 * time.Second
 type Auth struct {
 	AccessorID  string
 	Description string
+	Principal   string // see acl.Token
 	CreateTime  time.Time
 }
 
@@ -33,7 +34,7 @@ func Identify(ctx context.Context, resolver Resolver, token logging.Secret) *Aut
 	}
 	auth := &Auth{AccessorID: caller.AccessorID}
 	if t := caller.Token; t != nil {
-		auth.Description, auth.CreateTime = t.Description, t.CreateTime
+		auth.Description, auth.Principal, auth.CreateTime = t.Description, t.Principal, t.CreateTime
 	}
 	return auth
 }

@@ -75,6 +75,7 @@ type payload struct {
 type eventAuth struct {
 	AccessorID  text `json:"accessor_id,omitempty"`
 	Description text `json:"description,omitempty"`
+	Principal   text `json:"principal,omitempty"`
 	CreateTime  text `json:"create_time,omitempty"`
 }
 
@@ -126,7 +127,7 @@ func httpPayload(r *Request, auth *Auth) payload {
 		Query: valuesByName(r.Query), Headers: valuesByName(r.Headers), ID: text(r.ID), Action: text(r.Action), ForwardedBy: text(r.ForwardedBy),
 	}}
 	if auth != nil {
-		p.Auth = &eventAuth{AccessorID: text(auth.AccessorID), Description: text(auth.Description)}
+		p.Auth = &eventAuth{AccessorID: text(auth.AccessorID), Description: text(auth.Description), Principal: text(auth.Principal)}
 		if !auth.CreateTime.IsZero() {
 			p.Auth.CreateTime = text(auth.CreateTime.Format(time.RFC3339Nano))
 		}

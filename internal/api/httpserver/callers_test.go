@@ -171,6 +171,7 @@ var expectations = []expectation{
 	{row: "POST /v1/acl/login", body: `{"AuthMethod":"m","BearerToken":"web:wrong"}`, answers: sameForAll("403 Permission denied: wrong password")},
 	{row: "POST /v1/acl/login/explain", body: `{"AuthMethod":"m","BearerToken":"web:secret"}`, answers: only(`200 {`)},
 	{row: "PUT /v1/acl/login/explain", body: `{"AuthMethod":"m","BearerToken":"web:secret"}`, answers: only(`200 {`)},
+	{row: "GET /v1/acl/login-proof/{accessor}", answers: sameForAll("200 {}$")},
 	{row: "GET /v1/acl/login-audience/{auth_method}", answers: sameForAll("200 {}$")},
 	{row: "GET /v1/acl/login/{login}", answers: only(`200 {"ID":"<login>"`)},
 	{row: "POST /v1/acl/oidc/auth-url", body: `{"AuthMethod":"m"}`,

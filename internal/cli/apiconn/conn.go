@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/cli/logins"
 	"github.com/lictor/lictor/internal/lib/apiclient"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/textfile"
@@ -38,20 +39,28 @@ type Conn struct {
 	// Wait is the wait time of blocking queries. It extends the response timeout. Commands with blocking queries have
 	// to set it, because the default of the server is unknown.
 	Wait time.Duration
+
+	loginToken string // of lictor login, once the servers have proved that they know it
 }
 
 // Client registers the flags of all commands that call the API.
 func (c *Conn) Client(fs *flag.FlagSet) {
-	fs.StringVar(&c.Addr, "http-addr", "", "`address` of the agent or server: host:port, http://, https:// or unix:///path "+
-		"(env: CONSUL_HTTP_ADDR; default: http://127.0.0.1:8500)")
+	c.Address(fs)
 	fs.StringVar(&c.token, "token", "", "ACL token's `secret` (env: CONSUL_HTTP_TOKEN)")
 	fs.StringVar(&c.tokenFile, "token-file", "", "`file` with the ACL token's secret, which overrides -token (env: CONSUL_HTTP_TOKEN_FILE)")
+	command.Share(fs, "token", "token-file")
+}
+
+// Address registers the flags for the address and TLS.
+func (c *Conn) Address(fs *flag.FlagSet) {
+	fs.StringVar(&c.Addr, "http-addr", "", "`address` of the agent or server: host:port, http://, https:// or unix:///path "+
+		"(env: CONSUL_HTTP_ADDR; default: http://127.0.0.1:8500)")
 	fs.StringVar(&c.CAFile, "ca-file", "", "PEM `file` of the CA that signed the server's certificate (env: CONSUL_CACERT)")
 	fs.StringVar(&c.CAPath, "ca-path", "", "`directory` of PEM files with CA certificates (env: CONSUL_CAPATH)")
 	fs.StringVar(&c.clientCert, "client-cert", "", "PEM `file` of the client certificate (env: CONSUL_CLIENT_CERT)")
 	fs.StringVar(&c.clientKey, "client-key", "", "PEM `file` of the client certificate's private key (env: CONSUL_CLIENT_KEY)")
 	fs.StringVar(&c.name, "tls-server-name", "", "`name` to verify in the server's certificate (env: CONSUL_TLS_SERVER_NAME)")
-	command.Share(fs, "http-addr", "token", "token-file", "ca-file", "ca-path", "client-cert", "client-key", "tls-server-name")
+	command.Share(fs, "http-addr", "ca-file", "ca-path", "client-cert", "client-key", "tls-server-name")
 }
 
 // Server registers the flags of commands whose requests an agent forwards to a server.
@@ -95,7 +104,25 @@ func (c *Conn) Open(env *command.Env) (*api.Client, error) {
 	return client, nil
 }
 
+// Config returns the configuration of an API client. Without a token from Secret it has that of lictor login, if any.
 func (c *Conn) Config(env *command.Env) (*api.Config, error) {
+	config, err := c.AddressConfig(env)
+	if err != nil {
+		return nil, err
+	}
+	if config.Token, err = c.Secret(env); err != nil {
+		return nil, err
+	}
+	if config.Token = cmp.Or(config.Token, c.loginToken); config.Token == "" {
+		if err = logins.Apply(env.Getenv, config); config.Token != "" {
+			c.loginToken = config.Token
+		}
+	}
+	return config, err
+}
+
+// AddressConfig is Config without a token.
+func (c *Conn) AddressConfig(env *command.Env) (*api.Config, error) {
 	or := func(flag, name, otherwise string) string {
 		if flag != "" {
 			return flag
@@ -105,15 +132,10 @@ func (c *Conn) Config(env *command.Env) (*api.Config, error) {
 		}
 		return otherwise
 	}
-	token, err := c.Secret(env)
-	if err != nil {
-		return nil, err
-	}
 	config := &api.Config{
 		Address:    strings.TrimSuffix(or(c.Addr, api.HTTPAddrEnvName, "127.0.0.1:8500"), "/"),
 		Scheme:     "http",
 		Datacenter: c.datacenter,
-		Token:      token,
 		Namespace:  or(c.Namespace, api.HTTPNamespaceEnvName, ""),
 		Partition:  or(c.Partition, api.HTTPPartitionEnvName, ""),
 		WaitTime:   c.Wait,

@@ -16,6 +16,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/cli/logins"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/textfile"
 	"github.com/lictor/lictor/internal/lib/uuid"
@@ -74,8 +75,10 @@ func (s settings) tokenHint(err error) string {
 	switch {
 	case unknown && s.get("-accessor-id") != "": // the response is the same for both tokens
 		return "-accessor-id needs an AccessorID, as consul acl token list shows it. The command's own token must be a SecretID."
+	case unknown && source == api.HTTPTokenEnvName && s.get(logins.ConnectedVariable) != "":
+		return "Your login has expired or was ended: run lictor connect again, or unset CONSUL_HTTP_TOKEN and run lictor login."
 	case source == "" && (unknown || reason.MetadataOf(err)[reason.Accessor] == acl.AnonymousAccessor):
-		return "The command sent no token. Export CONSUL_HTTP_TOKEN with the SecretID of a token, or pass -token-file."
+		return "The command sent no token. Export CONSUL_HTTP_TOKEN with the SecretID of a token, or pass -token-file. Or run lictor login."
 	case unknown && token != "" && !uuid.Valid(token), unsent && strings.Contains(token, "\n"):
 		return "The token from " + source + " is not a UUID. It must be the SecretID alone: no quotes, JSON, prefix, file name or ARN."
 	case unknown:

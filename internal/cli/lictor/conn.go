@@ -8,7 +8,9 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/cli/logins"
 	"github.com/lictor/lictor/internal/lib/apiclient"
+	"github.com/lictor/lictor/internal/lib/textfile"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 )
 
@@ -43,6 +45,9 @@ func (c *Conn) Override(config *api.Config) {
 func (c *Conn) Open() (*api.Client, error) {
 	config := aclsetup.Config()
 	c.Override(config)
+	if err := logins.Apply(textfile.Getenv, config); err != nil {
+		return nil, err
+	}
 	client, err := apiclient.Open(config)
 	if err != nil {
 		return nil, fmt.Errorf("connecting to the servers: %w", err)

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/model/people"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -49,6 +50,9 @@ func (s *sessions) start(t *api.ACLToken, ownsToken bool, now time.Time) string 
 	n := &session{
 		secret: logging.Secret(t.SecretID), accessor: t.AccessorID, scope: tenancy.Scope{Partition: t.Partition, Namespace: t.Namespace}, name: t.Description, ownsToken: ownsToken,
 		ends: now.Add(sessionTTL), used: now,
+	}
+	if label, _, ok := people.ParseDescription(t.Description); ok && t.AuthMethod == people.Method {
+		n.name = label
 	}
 	if t.ExpirationTime != nil && t.ExpirationTime.Before(n.ends) {
 		n.ends = *t.ExpirationTime

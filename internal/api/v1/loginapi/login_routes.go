@@ -19,6 +19,8 @@ func (a *API) loginRoutes() []httpserver.Route {
 		httpserver.Get("/v1/acl/login-audience/{auth_method}", httpserver.OnLeader,
 			"none: no ACL permission is needed; clients request the audience before they log in", "acl.login.audience",
 			a.loginAudience),
+		httpserver.Get("/v1/acl/login-proof/{accessor}", httpserver.OnServer,
+			"none: no ACL permission is needed; clients request the proof before they send a stored token", "acl.login.proof", a.loginProof),
 		httpserver.Get("/v1/acl/login/{login}", httpserver.OnLeader, "acl:read", "acl.login.refused", a.loginRefused),
 		httpserver.Post("/v1/acl/oidc/auth-url", httpserver.OnLeader, "none: no ACL permission is needed; the request starts a browser login",
 			"acl.login.auth_url", a.authURL,
@@ -106,6 +108,11 @@ func (a *API) loginRefused(r *httpserver.Request) (any, error) {
 // loginAudience handles GET /v1/acl/login-audience/:name.
 func (a *API) loginAudience(r *httpserver.Request) (any, error) {
 	return a.Logins.Audience(r.Context(), LoginRequest{Scope: r.Scope, AuthMethod: r.PathValue("auth_method"), Source: r.Source()})
+}
+
+// loginProof handles GET /v1/acl/login-proof/:accessor.
+func (a *API) loginProof(r *httpserver.Request) (any, error) {
+	return a.Logins.Prove(r.PathValue("accessor"), r.URL.Query().Get("nonce"))
 }
 
 // logout handles POST /v1/acl/logout. The agent's default token is not used for a request without a token.

@@ -25,9 +25,25 @@ func (e *Logins) namePrincipal(p *loginPlan) {
 		return
 	}
 	caller.Session = p.id.Variables["session_name"]
+	if e.SupportsFormatVersion(fsm.VersionRoles) {
+		p.token.Principal = caller.Principal()
+	}
 	if roles, ok := p.id.Attributes[people.Attribute].([]string); ok {
 		p.token.Description = people.Describe(caller, roles)
 	}
+}
+
+// Prove shows that this cluster has issued a person's token. It needs no permission: the secrets of logins are random, so
+// the proof does not help to guess one. The proof is empty for all other tokens.
+func (e *Logins) Prove(accessor, nonce string) (people.TokenProof, error) {
+	if !e.Resolver.Enabled {
+		return people.TokenProof{}, acl.ErrDisabled
+	}
+	t, err := e.Store.Read().TokenByAccessor(nil, accessor)
+	if err != nil || t == nil || t.AuthMethod != people.Method || t.Expired(e.Time()) {
+		return people.TokenProof{}, err
+	}
+	return people.Prove(t.SecretID.Reveal(), nonce), nil
 }
 
 // checkMapping fails a person's login that was stored after a change of the auth method, which endUnmapped may have missed.

@@ -1,4 +1,4 @@
-// Package connect is lictor connect, which reaches the servers of the Terraform modules through Session Manager.
+// Package connect is lictor login, lictor logout and lictor connect, which reaches servers on ECS through Session Manager.
 package connect
 
 import (
@@ -10,10 +10,10 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
-	"strconv"
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/cli/logins"
 	"github.com/lictor/lictor/internal/lib/apiclient"
 	"github.com/lictor/lictor/internal/lib/command"
 )
@@ -21,6 +21,18 @@ import (
 type options struct {
 	region, cluster, name, service string
 	server, port, servicePort      int
+	profile, serverID              string
+	management, shell              bool
+}
+
+// registerCluster registers the flags that select credentials and servers.
+func (o *options) registerCluster(fs *flag.FlagSet) {
+	fs.StringVar(&o.profile, "profile", "", "`name` of the AWS profile (env: AWS_PROFILE)")
+	fs.StringVar(&o.region, "region", "", "AWS `region` (env: AWS_REGION)")
+	fs.StringVar(&o.cluster, "cluster", "prod", "`name` or ARN of the ECS cluster")
+	fs.StringVar(&o.name, "name", "", "`name` of the servers: the Terraform module's \"name\" variable (default: consul-server or lictor)")
+	fs.StringVar(&o.serverID, "server-id", "", "`ID` of the cluster that the login is bound to "+
+		"(default: ECS-CLUSTER-ARN/NAME for a tunnel; else LICTOR_SERVER_ID, or the host name of the address)")
 }
 
 // Command returns lictor connect.
@@ -31,14 +43,14 @@ func Command() *command.Command {
 		Args:  "[COMMAND [ARGUMENT...]]",
 		Short: "Open a tunnel to the API and web UI of servers on ECS",
 		Long: `Forwards a local port through Session Manager to a server that the Terraform module deployed.
-Then runs COMMAND, or your shell, with two variables set: CONSUL_HTTP_ADDR is the local address,
-and CONSUL_HTTP_TOKEN is the management token. A token that is already in CONSUL_HTTP_TOKEN
-or CONSUL_HTTP_TOKEN_FILE is kept. The servers need no open port.
+Then runs COMMAND, or your shell, with variables set: CONSUL_HTTP_ADDR is the local address,
+CONSUL_HTTP_TOKEN is your token, and LICTOR_UI_URL is a link that logs one browser in to the web UI.
+The token is that of lictor login, or else from a login with your AWS credentials that ends with COMMAND.
+A token that is already in CONSUL_HTTP_TOKEN or CONSUL_HTTP_TOKEN_FILE is kept. The servers need no open port.
 It needs AWS's session-manager-plugin in the PATH.`,
 		Flags: func(fs *flag.FlagSet) {
-			fs.StringVar(&o.region, "region", "", "AWS `region` (env: AWS_REGION)")
-			fs.StringVar(&o.cluster, "cluster", "prod", "`name` or ARN of the ECS cluster")
-			fs.StringVar(&o.name, "name", "", "`name` of the servers: the Terraform module's \"name\" variable (default: consul-server or lictor)")
+			o.registerCluster(fs)
+			fs.BoolVar(&o.management, "management-token", false, "read the management token from Secrets Manager instead of logging in; for emergencies")
 			fs.IntVar(&o.server, "server", 0, "`number` of a server of the module servers, such as 2 for consul-server-2 (default: a healthy one)")
 			fs.IntVar(&o.port, "port", 8500, "local `port` of the API and the web UI")
 			fs.StringVar(&o.service, "service", "", "`name` of a service to forward a second local port to, bypassing the mesh")
@@ -49,49 +61,56 @@ It needs AWS's session-manager-plugin in the PATH.`,
 }
 
 func (o *options) run(ctx context.Context, env *command.Env, args []string) error {
-	if _, err := exec.LookPath(plugin); err != nil {
-		return fmt.Errorf("%s is not in the PATH: install AWS's Session Manager plugin", plugin)
+	o.shell = len(args) == 0
+	secret, err := ownToken(env)
+	if err != nil && !o.management {
+		return err
 	}
-	account, err := openAccount(ctx, o.region)
+	t, err := o.openTunnel(ctx, env)
 	if err != nil {
 		return err
 	}
-	task, err := account.findServer(ctx, o)
-	if err != nil {
-		return err
-	}
-	variables := []string{"CONSUL_HTTP_SSL=false", "CONSUL_HTTP_ADDR=http://127.0.0.1:" + strconv.Itoa(o.port)}
-	config := api.DefaultConfig()
-	config.Scheme, config.Address = "http", "http://127.0.0.1:"+strconv.Itoa(o.port)
-	config.Token, config.TokenFile = env.Getenv(api.HTTPTokenEnvName), env.Getenv(api.HTTPTokenFileEnvName)
-	if config.Token == "" && config.TokenFile == "" {
-		if config.Token, err = account.managementToken(ctx, task); err != nil {
-			return fmt.Errorf("cannot read the management token: %w; set CONSUL_HTTP_TOKEN to use your own", err)
+	defer t.close()
+	variables := []string{"CONSUL_HTTP_SSL=false", "CONSUL_HTTP_ADDR=" + t.URL, logins.ServerIDVariable + "=" + t.serverID}
+	if secret != "" && !o.management {
+		variables = append(variables, logins.ConnectedVariable+"=own")
+	} else {
+		var temporary *logins.Login
+		if secret, temporary, err = t.token(ctx, env, o); err != nil {
+			return err
 		}
-		variables = append(variables, "CONSUL_HTTP_TOKEN="+config.Token)
+		if temporary != nil {
+			defer func() {
+				if _, err := endLogin(context.WithoutCancel(ctx), t.Server, temporary); err != nil {
+					command.Fprintf(env.Err, "Warning: the token of this connection stays valid until it expires: %v\n", err)
+				}
+			}()
+		}
+		variables = append(variables, "CONSUL_HTTP_TOKEN="+secret, "CONSUL_HTTP_TOKEN_FILE=", logins.ConnectedVariable+"="+hashOf(secret))
 	}
-	closeAPI, err := account.forward(ctx, task, "", 8500, o.port)
-	if err != nil {
-		return err
-	}
-	defer closeAPI()
 	if o.service != "" {
+		config := api.DefaultConfig()
+		config.Scheme, config.Address, config.Token, config.TokenFile = "http", t.URL, secret, ""
 		host, port, err := findInstance(ctx, config, o.service)
 		if err != nil {
 			return err
 		}
-		closeService, err := account.forward(ctx, task, host, port, o.servicePort)
+		closeService, _, err := t.account.forward(ctx, t.task, host, port, o.servicePort)
 		if err != nil {
 			return err
 		}
 		defer closeService()
 	}
-	if len(args) == 0 {
-		args = []string{cmp.Or(env.Getenv("SHELL"), "sh")}
-		fmt.Fprintf(env.Err,
-			"The web UI is at http://127.0.0.1:%d/ui/ and the token is in $CONSUL_HTTP_TOKEN. Exit the shell to disconnect.\n", o.port)
+	link, closeLink, err := serveUILink(t, secret)
+	if err != nil {
+		return err
 	}
-	return runCommand(ctx, env, args, variables)
+	defer closeLink()
+	if o.shell {
+		args = []string{cmp.Or(env.Getenv("SHELL"), "sh")}
+		fmt.Fprintf(env.Err, "Open the web UI with %s\nExit the shell to disconnect.\n", link)
+	}
+	return runCommand(ctx, env, args, append(variables, "LICTOR_UI_URL="+link))
 }
 
 func findInstance(ctx context.Context, config *api.Config, service string) (host string, port int, err error) {

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -17,7 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	awsconfig "github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/aws"
 
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/task/ecsserver"
@@ -33,7 +32,7 @@ type object = map[string]any
 
 // account calls AWS with the operator's credentials.
 type account struct {
-	region            string
+	config            aws.Config
 	ecs, ssm, secrets *awsapi.Service
 }
 
@@ -42,19 +41,14 @@ type serverTask struct {
 	TaskArn, ClusterArn, TaskDefinitionArn, LastStatus, HealthStatus string
 	EnableExecuteCommand                                             bool
 	Containers                                                       []container
+
+	family family
 }
 
 type container struct{ Name, RuntimeID string }
 
-func openAccount(ctx context.Context, region string) (*account, error) {
-	config, err := awsconfig.LoadDefaultConfig(ctx, awsconfig.WithRegion(region))
-	if err != nil {
-		return nil, err
-	}
-	if config.Region == "" {
-		return nil, errors.New("no region: set AWS_REGION or -region")
-	}
-	a := &account{region: config.Region}
+func openAccount(ctx context.Context, config aws.Config) (a *account, err error) {
+	a = &account{config: config}
 	for name, service := range map[string]**awsapi.Service{"ecs": &a.ecs, "ssm": &a.ssm, "secretsmanager": &a.secrets} {
 		if *service, err = awsapi.New(ctx, config, name, ""); err != nil {
 			return nil, err
@@ -66,17 +60,18 @@ func openAccount(ctx context.Context, region string) (*account, error) {
 // family is a family of task definitions in which servers may run.
 type family struct {
 	name         string
-	controlPlane bool // the module control-plane has one for all servers, and the module servers one for each
+	servers      string // the module's variable name
+	controlPlane bool   // the module control-plane has one for all servers, and the module servers one for each
 }
 
 func (o *options) families() (all []family) {
 	for n := 1; n <= maxServers; n++ {
 		if o.server == 0 || o.server == n {
-			all = append(all, family{name: fmt.Sprint(cmp.Or(o.name, "consul-server"), "-", n)})
+			all = append(all, family{name: fmt.Sprint(cmp.Or(o.name, "consul-server"), "-", n), servers: cmp.Or(o.name, "consul-server")})
 		}
 	}
 	if o.server == 0 {
-		all = append(all, family{name: cmp.Or(o.name, "lictor"), controlPlane: true})
+		all = append(all, family{name: cmp.Or(o.name, "lictor"), servers: cmp.Or(o.name, "lictor"), controlPlane: true})
 	}
 	return all
 }
@@ -108,7 +103,7 @@ func (a *account) findServer(ctx context.Context, o *options) (*serverTask, erro
 			if task.LastStatus != "RUNNING" || !task.EnableExecuteCommand || !task.isServer(f) {
 				continue
 			}
-			if running = task; task.HealthStatus == "HEALTHY" {
+			if running, task.family = task, f; task.HealthStatus == "HEALTHY" {
 				return task, nil
 			}
 		}
@@ -116,7 +111,7 @@ func (a *account) findServer(ctx context.Context, o *options) (*serverTask, erro
 	if running == nil {
 		return nil, fmt.Errorf("no task of %s runs with ECS Exec enabled (ECS cluster %s, region %s). If -cluster, -region, -name and "+
 			"-server are correct, set session_manager = true in the Terraform module, and for the module servers also managed = true",
-			cmp.Or(o.name, "consul-server or lictor"), o.cluster, a.region)
+			cmp.Or(o.name, "consul-server or lictor"), o.cluster, a.config.Region)
 	}
 	return running, nil
 }
@@ -151,11 +146,13 @@ func (a *account) managementToken(ctx context.Context, task *serverTask) (string
 }
 
 // forward opens a local port that leads to a port of the task, or of a host that the task reaches.
-func (a *account) forward(ctx context.Context, task *serverTask, host string, port, localPort int) (stop func(), err error) {
+func (a *account) forward(ctx context.Context, task *serverTask, host string, port, localPort int) (
+	stop func(), closed <-chan struct{}, err error,
+) {
 	local := net.JoinHostPort("127.0.0.1", strconv.Itoa(localPort))
 	listener, err := net.Listen("tcp", local) // else another program would get the token
 	if err != nil {
-		return nil, fmt.Errorf("%w; choose another local port with -port or -service-port", err)
+		return nil, nil, fmt.Errorf("%w; choose another local port with -port or -service-port", err)
 	}
 	_ = listener.Close()
 	parameters := map[string][]string{"portNumber": {strconv.Itoa(port)}, "localPortNumber": {strconv.Itoa(localPort)}}
@@ -170,20 +167,20 @@ func (a *account) forward(ctx context.Context, task *serverTask, host string, po
 	}
 	var response json.RawMessage
 	if err := a.ssm.JSON(ctx, awsapi.SSM+"StartSession", request, &response); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	requestJSON, err := json.Marshal(request)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	// The arguments of the AWS CLI. The response has the session's token, so it is in the environment.
 	const variable = "AWS_SSM_START_SESSION_RESPONSE"
-	cmd := exec.Command(plugin, variable, a.region, "StartSession", "", string(requestJSON), a.ssm.Endpoint())
+	cmd := exec.Command(plugin, variable, a.config.Region, "StartSession", "", string(requestJSON), a.ssm.Endpoint())
 	var output bytes.Buffer
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), variable+"="+string(response)), &output, &output
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C is for the user's command
 	if err := cmd.Start(); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	exited := make(chan struct{})
 	go func() { _ = cmd.Wait(); close(exited) }() // its output has the reason
@@ -194,11 +191,11 @@ func (a *account) forward(ctx context.Context, task *serverTask, host string, po
 	}
 	if !awaitPort(local, exited) {
 		stop()
-		return nil,
+		return nil, nil,
 			fmt.Errorf("%s did not open the tunnel at %s (a plugin version newer than 1.2.497 is required): %s", plugin, local,
 				bytes.TrimSpace(output.Bytes()))
 	}
-	return stop, nil
+	return stop, exited, nil
 }
 
 func awaitPort(address string, exited <-chan struct{}) bool {

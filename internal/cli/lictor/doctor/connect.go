@@ -22,9 +22,11 @@ import (
 	"github.com/aws/smithy-go"
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/cli/logins"
 	"github.com/lictor/lictor/internal/lib/apiclient"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/serverchoice"
+	"github.com/lictor/lictor/internal/lib/textfile"
 	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
@@ -85,6 +87,9 @@ func (d *doctor) connect(config *api.Config, addr, tokenFile string) (*endpoint,
 	flags.Override(config)
 	if own := d.bootstrapFile(tokenFile); own != "" && config.Token == "" && config.TokenFile == "" {
 		config.TokenFile = own
+	}
+	if err := logins.Apply(textfile.Getenv, config); err != nil && !errors.As(err, new(*url.Error)) { // the checks diagnose those
+		return nil, err
 	}
 	if err := apiclient.Read(config); err != nil {
 		return nil, err

@@ -18,9 +18,11 @@ import (
 
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/cli/lictor"
+	"github.com/lictor/lictor/internal/cli/logins"
 	"github.com/lictor/lictor/internal/lib/apiclient"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/textfile"
 	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/internal/task/aclsetup"
@@ -61,6 +63,9 @@ func openOld(address, tokenFile, caFile string) (*cluster, error) {
 func openNew(conn *lictor.Conn) (*cluster, error) {
 	config := aclsetup.Config()
 	conn.Override(config)
+	if err := logins.Apply(textfile.Getenv, config); err != nil {
+		return nil, err
+	}
 	if _, err := apiclient.Open(config); err != nil { // splits the address, and reads the files
 		return nil, fmt.Errorf("invalid connection settings for the new cluster: %w", err)
 	}

@@ -51,7 +51,8 @@ func importCommand() *command.Command {
 		Name: "consul", Short: "Import a running Consul cluster, keeping its IDs",
 		Long: "Compares the old cluster with the new one, and applies the changes after confirmation: partitions, namespaces, ACLs\n" +
 			"with secrets, config entries, intentions, prepared queries, keys and external nodes. It is idempotent, and resumes\n" +
-			"an interrupted import. It needs a management token for each cluster. The old cluster is changed only with -mesh.",
+			"an interrupted import. It needs a management token of the old cluster, and an admin's login to the new one.\n" +
+			"The old cluster is changed only with -mesh.",
 		Flags: func(fs *flag.FlagSet) {
 			conn.Register(fs)
 			from.register(fs)

@@ -1,0 +1,134 @@
+package connect
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os/exec"
+	"strconv"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/cli/logins"
+	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/textfile"
+	"github.com/lictor/lictor/internal/model/people"
+	"github.com/lictor/lictor/internal/model/reason"
+)
+
+func hashOf(secret string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(secret))) }
+
+func isFromConnect(env *command.Env, secret string) bool {
+	return secret != "" && env.Getenv(logins.ConnectedVariable) == hashOf(secret)
+}
+
+// tunnel is an open session to the API of a server.
+type tunnel struct {
+	*logins.Server
+	account  *account
+	task     *serverTask
+	serverID string
+	close    func()
+	closed   <-chan struct{} // afterwards any program can take the port
+}
+
+// openTunnel opens a tunnel at o.port, or at a free port if that is 0.
+func (o *options) openTunnel(ctx context.Context, env *command.Env) (*tunnel, error) {
+	if _, err := exec.LookPath(plugin); err != nil {
+		return nil, fmt.Errorf("%s is not in the PATH: install AWS's Session Manager plugin", plugin)
+	}
+	config, err := o.loadAWS(ctx, env, "")
+	if err != nil {
+		return nil, err
+	}
+	t, port := &tunnel{}, o.port
+	if t.account, err = openAccount(ctx, config); err != nil {
+		return nil, err
+	}
+	if t.task, err = t.account.findServer(ctx, o); err != nil {
+		return nil, err
+	}
+	t.serverID = cmp.Or(o.serverID, people.ServerID(t.task.ClusterArn, t.task.family.servers))
+	if port == 0 {
+		listener, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			return nil, err
+		}
+		port = listener.Addr().(*net.TCPAddr).Port
+		_ = listener.Close()
+	}
+	t.Server, err = logins.NewServer(api.Config{Scheme: "http", Address: "127.0.0.1:" + strconv.Itoa(port), Transport: &http.Transport{}})
+	if err != nil {
+		return nil, err
+	}
+	t.close, t.closed, err = t.account.forward(ctx, t.task, "", 8500, port)
+	return t, err
+}
+
+// ownToken returns the token that the user has put into the environment, or "".
+func ownToken(env *command.Env) (string, error) {
+	if file := env.Getenv(api.HTTPTokenFileEnvName); file != "" {
+		if secret, err := textfile.ReadToken(file); err != nil || secret != "" {
+			return secret, err
+		}
+	}
+	if secret := env.Getenv(api.HTTPTokenEnvName); !isFromConnect(env, secret) {
+		return secret, nil
+	}
+	return "", nil
+}
+
+// token returns the token for lictor connect. temporary is its login if that was made for this connection.
+func (t *tunnel) token(ctx context.Context, env *command.Env, o *options) (secret string, temporary *logins.Login, err error) {
+	if !o.management {
+		stored := logins.NewStore(env.Getenv).Of(t.serverID)
+		if stored != nil && time.Until(stored.ExpirationTime) > time.Hour && isCaller(ctx, t.account.config, stored) {
+			if known, _ := t.Knows(ctx, stored); known { // the login below reports errors
+				o.report(env, stored)
+				return stored.SecretID, nil, nil
+			}
+		}
+		obstacle := t.withoutLogins(ctx)
+		if obstacle == "" {
+			l, err := logIn(ctx, t.account.config, t.Server, t.serverID)
+			if err != nil {
+				return "", nil, fmt.Errorf("%w. In an emergency, use -management-token", err)
+			}
+			o.report(env, l)
+			return l.SecretID, l, nil
+		}
+		fmt.Fprintf(env.Err, "Using the management token: %s.\n", obstacle)
+	}
+	if secret, err = t.account.managementToken(ctx, t.task); err != nil {
+		return "", nil, fmt.Errorf("cannot read the management token: %w; set CONSUL_HTTP_TOKEN to use your own", err)
+	}
+	return secret, nil, nil
+}
+
+// report prints whose token a shell gets. The output of a command stays its own.
+func (o *options) report(env *command.Env, l *logins.Login) {
+	if o.shell {
+		command.Fprintf(env.Err, "%s\n", loggedIn(l))
+	}
+}
+
+// withoutLogins returns why nobody can log in to servers of the module servers, whose users have always got the management
+// token. It returns "" if a login is required.
+func (t *tunnel) withoutLogins(ctx context.Context) string {
+	if t.task.family.controlPlane {
+		return ""
+	}
+	err := t.Call(ctx, "/v1/acl/login-audience/"+people.Method, "", nil, new(any))
+	switch response, _ := errors.AsType[api.StatusError](err); {
+	case lacksMethod(err), response.Code == http.StatusNotFound:
+		return fmt.Sprintf("this cluster has no logins for people. To add them, run lictor setup with admins and server_id = %q", t.serverID)
+	case reason.Is(err, reason.NoLeader), err != nil && response.Code == 0:
+		return "the server has no leader or does not respond, so nobody can log in"
+	}
+	return ""
+}
