@@ -23,7 +23,7 @@ type block struct {
 
 var (
 	fence = regexp.MustCompile("(?ms)^ *```([^\\s`]*)(?: needs=\"([^\"]+)\")?([^\n]*)\n(.*?)^ *```$")
-	typed = regexp.MustCompile(`(?m)^page (\S+\.md)|\bscript\(t, "([^"]+\.md)"`)
+	typed = regexp.MustCompile(`(?m)^page (\S+\.md)|\b(?:script|pageBlocks)\(t, "([^"]+\.md)"`)
 
 	// typedWithNeeds finds the commands with a requirement that a test meets.
 	typedWithNeeds = regexp.MustCompile(`(?m)^commands (\S+\.md) (?:'([^']+)'|(\S+))|\bcommandsThatNeed\(t, "([^"]+\.md)", "([^"]+)"`)

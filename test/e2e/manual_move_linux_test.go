@@ -1,0 +1,228 @@
+package e2e
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/dev/agentproc"
+	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/testkit"
+)
+
+// oldAddress is where Service Connect serves the name stock.
+const oldAddress = "127.0.0.2"
+
+// pageMove is the example of the page: web calls stock. The sidecars are processes, and the test is both applications.
+type pageMove struct {
+	t          *testing.T
+	aws        *localAWS
+	files      *serverFiles
+	blocks     []block // that have not run yet
+	dir, hosts string
+	port, grpc string
+	stop       map[string]func() // by service
+}
+
+// The commands of the page print what it shows. TestDocker_Move has the generated task definitions, under constant calls.
+func TestManual_ServiceConnect(t *testing.T) {
+	long.Test(t)
+	long.Program(t, "bash")
+	t.Parallel()
+	m := newPageMove(t, pageBlocks(t, "start/from-service-connect.md"))
+	const serviceConnect, sidecar = "ecs-service-connect-1", "consul-ecs-sidecar"
+	m.deploy("web", serviceConnect)
+	m.deploy("stock", serviceConnect)
+	m.next("lictor import ecs")
+	m.dir = filepath.Join(m.dir, "move")
+
+	m.run("lictor setup -yes roles.hcl")
+	m.next("lictor apply -owner import")
+	m.next("lictor doctor")
+
+	m.next("cat services/")
+	m.deploy("web", serviceConnect, sidecar)
+	m.deploy("stock", serviceConnect, sidecar)
+	m.next("lictor doctor")
+	pooled, err := net.Dial("tcp", oldAddress+":"+m.port)
+	m.check(err)
+
+	names := m.next("lictor apply -owner names")
+	m.awaitPath("mesh")
+	m.next("lictor doctor")
+	m.check(pooled.Close())
+	m.next("lictor doctor")
+
+	m.next("consul intention suggest")
+	m.edit("mesh/service-intentions/stock.hcl", `"audit"`, `"enforce"`)
+	m.next("lictor apply -owner import")
+	m.awaitPath("mesh")
+	m.next("consul intention audit")
+	m.edit("names/proxy-defaults.hcl", "{ Name", "# { Name")
+	m.run(names)
+	m.awaitPath("old")
+
+	m.edit("names/proxy-defaults.hcl", "# { Name", "{ Name")
+	m.edit("mesh/service-intentions/web.hcl", `"audit"`, `"enforce"`)
+	m.run(names + "lictor apply -owner import mesh")
+	m.awaitPath("mesh")
+	m.next("lictor doctor")
+	for _, b := range m.blocks {
+		t.Errorf("the test does not run %q", b.text)
+	}
+}
+
+func newPageMove(t *testing.T, page []block) *pageMove {
+	m := &pageMove{t: t, blocks: page[1:], dir: t.TempDir(), stop: map[string]func(){}}
+	m.hosts, m.port, m.grpc = filepath.Join(m.dir, "hosts"), strconv.Itoa(testkit.FreePort(t)), strconv.Itoa(testkit.FreePort(t))
+	var err error
+	m.aws, err = startAWS()
+	m.check(err)
+	t.Cleanup(func() { _ = m.aws.Close() })
+	m.files, err = newServerFiles(t.TempDir())
+	m.check(err)
+	s, err := startAgent(m.files.dir, m.aws.environ(), "-config-file", m.files.config, "-hcl", "ports { dns = -1, grpc = "+m.grpc+" }")
+	m.check(err)
+	t.Cleanup(s.Kill)
+	node := &api.CatalogRegistration{Node: dataplaneNode, Address: "127.0.0.1", NodeMeta: map[string]string{"synthetic-node": "true"}}
+	client, err := api.NewClient(&api.Config{Address: m.files.http, Token: m.files.management})
+	m.check(err)
+	_, err = client.Catalog().Register(node, nil)
+	m.check(err)
+
+	saved := &moveWorld{dir: m.dir}
+	saved.save(t, movedService{name: "web", port: "3000"})
+	saved.save(t, movedService{name: "stock", port: m.port})
+	m.edit("saved/service-web.json", "8080", "3000")
+	saved.writeFile(t, "mesh.hcl", page[0].text)
+	saved.writeFile(t, "hosts", oldAddress+" stock\n")
+	for address, path := range map[string]string{oldAddress: "old", "127.0.0.1": "mesh"} {
+		listener, err := net.Listen("tcp", address+":"+m.port)
+		m.check(err)
+		app := &http.Server{ReadHeaderTimeout: time.Hour, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			_, _ = io.WriteString(w, path)
+		})}
+		go func() { _ = app.Serve(listener) }()
+		t.Cleanup(func() { _ = app.Close() })
+	}
+	return m
+}
+
+func (m *pageMove) check(err error) {
+	m.t.Helper()
+	if err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+func (m *pageMove) edit(file, from, to string) {
+	m.t.Helper()
+	path := filepath.Join(m.dir, file)
+	m.check(os.WriteFile(path, []byte(strings.Replace(read(m.t, path), from, to, 1)), 0o600))
+}
+
+// deploy replaces the task of a service. A second container is the sidecar.
+func (m *pageMove) deploy(name string, containers ...string) {
+	m.t.Helper()
+	if stop := m.stop[name]; stop != nil {
+		stop()
+	}
+	task, err := m.aws.StartTask(awslocal.TaskSpec{
+		Role: "moved-" + name, Family: name, Cluster: dataplaneCluster, Region: region, Group: "service:" + name, Containers: containers,
+	})
+	m.check(err)
+	m.stop[name] = func() { m.aws.StopTask(task.ID) }
+	if len(containers) == 1 {
+		return
+	}
+	p := &agentproc.Process{Cmd: exec.Command(filepath.Join(binaries, "consul-ecs"), "sidecar")}
+	p.Cmd.Env = append(m.aws.environ(), "AWS_EC2_METADATA_DISABLED=true", "AWS_CONTAINER_CREDENTIALS_FULL_URI="+task.CredentialsURI,
+		"ECS_CONTAINER_METADATA_URI_V4="+task.ContainerMetadataURI(1), "CONSUL_HTTP_ADDR=http://"+m.files.http,
+		"CONSUL_ECS_GRPC_PORT="+m.grpc, "CONSUL_ECS_HOSTS_FILE="+m.hosts, fmt.Sprint("CONSUL_ECS_HEALTH_PORT=", testkit.FreePort(m.t)),
+		map[string]string{"web": "CONSUL_ECS_NAME_PORTS=", "stock": "CONSUL_ECS_PORT="}[name]+m.port,
+		fmt.Sprintf(`CONSUL_ECS_CONFIG_JSON={"proxy": {"publicListenerPort": %d, "config": {"bind_address": "127.0.0.1"}}}`,
+			testkit.FreePort(m.t)))
+	m.check(p.Start())
+	m.t.Cleanup(func() {
+		if p.Kill(); m.t.Failed() {
+			m.t.Log(p.Log())
+		}
+	})
+}
+
+// run returns the output of commands. The local AWS has no Service Connect, so the import reads saved files.
+func (m *pageMove) run(commands string) string {
+	m.t.Helper()
+	cmd := exec.Command("bash", "-ec", strings.NewReplacer(
+		"import ecs", "import ecs -from saved", "lictor apply", "lictor apply -yes", "doctor -move", "doctor -move || [ $? = 2 ]",
+	).Replace(commands))
+	cmd.Dir = m.dir
+	cmd.Env = append(m.aws.environ(), "PATH="+binaries+":"+os.Getenv("PATH"), "HOME="+m.dir, "AWS_EC2_METADATA_DISABLED=true",
+		"CONSUL_HTTP_ADDR="+m.files.http, "CONSUL_HTTP_TOKEN="+m.files.management, "AWS_REGION="+region, "AWS_ENDPOINT_URL="+m.aws.URL(),
+		"AWS_ACCESS_KEY_ID="+awslocal.DemoAccessKey, "AWS_SECRET_ACCESS_KEY="+awslocal.DemoSecret)
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		m.t.Fatalf("%s: %v\n%s", commands, err, out)
+	}
+	return strings.ReplaceAll(string(out), m.port, "8080")
+}
+
+// next runs and returns the next block, and compares its output with the block after it, in which … stands for any text. It
+// retries the doctor, since tasks report at intervals.
+func (m *pageMove) next(prefix string) string {
+	m.t.Helper()
+	if len(m.blocks) < 2 || !strings.HasPrefix(m.blocks[0].text, prefix) {
+		m.t.Fatalf("the page continues with %q, want %q and its output", m.blocks, prefix)
+	}
+	commands, shown := m.blocks[0].text, m.blocks[1].text
+	m.blocks = m.blocks[2:]
+	want := regexp.MustCompile(`(?s)\A` + strings.ReplaceAll(regexp.QuoteMeta(shown), "…", ".*") + `\z`)
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	for deadline := time.Now().Add(time.Minute); ; <-tick.C {
+		got := m.run(commands)
+		if want.MatchString(got) {
+			return commands
+		}
+		if prefix != "lictor doctor" || time.Now().After(deadline) {
+			m.t.Fatalf("%sprints\n%s\nand the page shows\n%s", commands, got, shown)
+		}
+	}
+}
+
+// awaitPath waits until a call of web to the name stock takes the path "old" or "mesh".
+func (m *pageMove) awaitPath(want string) {
+	m.t.Helper()
+	line := regexp.MustCompile(`(?m)^(127[\d.]+)\s+stock\b`)
+	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Minute}
+	testkit.Eventually(m.t, "a call on the path "+want, func() bool {
+		address := line.FindStringSubmatch(read(m.t, m.hosts))
+		if address == nil {
+			return false
+		}
+		response, err := client.Get("http://" + address[1] + ":" + m.port)
+		m.check(err)
+		defer response.Body.Close()
+		got, err := io.ReadAll(response.Body)
+		m.check(err)
+		return string(got) == want
+	})
+}
+
+// pageBlocks returns the blocks of a page, for a test that runs them all.
+func pageBlocks(t *testing.T, page string) []block {
+	t.Helper()
+	return blocks(read(t, filepath.Join(manual, page)))
+}
