@@ -160,8 +160,8 @@ func (l *Leafs) renew(ctx context.Context, e *leafEntry, id leafKey, token loggi
 	e.pause.Reset()
 	e.failure = localapi.RenewalFailure{}
 	e.expires = now.Add(life)
-	e.renewAt = now.Add(life*6/10 + rand.N(life*3/10))
-	if now.Before(leaf.ValidAfter) { // the server's clock is ahead, and may be corrected
+	e.renewAt = now.Add(life*4/10 + rand.N(life*2/10)) // of the default 72 hours, more than a day is always left
+	if now.Before(leaf.ValidAfter) {                   // the server's clock is ahead, and may be corrected
 		e.renewAt = now.Add(clockStep)
 	}
 	if l.roots.active != answer.RootID && (l.roots != before || l.roots.index > answer.Index) {

@@ -233,7 +233,7 @@ func TestLeafs_RenewedDuringWait(t *testing.T) {
 			if next.ModifyIndex > old.ModifyIndex {
 				after := time.Since(begun)
 				const between = 30 * time.Minute // longer than the maximum wait
-				if after < 6*time.Hour || after > 9*time.Hour+between+time.Second || next.PrivateKeyPEM == old.PrivateKeyPEM {
+				if after < 4*time.Hour || after > 6*time.Hour+between+time.Second || next.PrivateKeyPEM == old.PrivateKeyPEM {
 					t.Errorf("renewed after %v", after)
 				}
 				begun, old = time.Now(), next
