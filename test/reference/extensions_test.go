@@ -312,7 +312,8 @@ var extensions = []extension{
 	},
 	{
 		methods: "GET", path: "/v1/acl/login-audience/{auth_method}", summary: "Read the login audience",
-		description: "Returns the audience that a web identity token needs for an auth method.", response: authmethod.RequiredAudience{},
+		description: "Returns the server ID for logins with an auth method, and the audience that a web identity token needs.",
+		response:    authmethod.RequiredAudience{},
 	},
 	{
 		methods: "GET", path: "/v1/acl/login-proof/{accessor}", summary: "Prove that the cluster has a token",

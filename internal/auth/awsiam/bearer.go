@@ -23,6 +23,7 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/uuid"
 )
 
 // lookupTime bounds the network requests of NewBearerToken.
@@ -69,6 +70,9 @@ func NewBearerToken(ctx context.Context, in BearerInput) (logging.Secret, error)
 	}
 	b := bearerBuilder{creds: creds, region: self.cfg.Region, stsURL: in.STSEndpoint, serverID: in.ServerIDHeaderValue, at: time.Now()}
 	b.kind, b.idHeader = kindOf(*self.cfg), in.ServerIDHeader
+	if in.ServerIDHeader == "" { // Vault has its own list of allowed headers
+		b.nonce = uuid.New()
+	}
 	if in.IncludeEntity {
 		if self.principal == nil {
 			if self.principal, err = callerPrincipal(ctx, *self.cfg, in.STSEndpoint); err != nil {
@@ -160,6 +164,7 @@ type bearerBuilder struct {
 	idHeader string     // "" for serverIDHeader
 	entity   *principal // nil without a GetRole or GetUser request
 	at       time.Time
+	nonce    string // makes signatures of the same second differ; may be empty
 }
 
 func (b bearerBuilder) build(ctx context.Context) (logging.Secret, error) {
@@ -194,6 +199,9 @@ func (b bearerBuilder) build(ctx context.Context) (logging.Secret, error) {
 		extra.Set(entityURLHeader, entityURL)
 		extra.Set(entityBodyHeader, body)
 		extra.Set(entityHeadersHeader, string(headers))
+	}
+	if b.nonce != "" {
+		extra.Set("Amz-Sdk-Invocation-Id", b.nonce) // the AWS SDKs sign this header too
 	}
 	body := url.Values{"Action": {actionGetCallerIdentity}, "Version": {stsVersion}}.Encode()
 	headers, err := b.sign(ctx, "sts", b.region, stsURL, body, extra)

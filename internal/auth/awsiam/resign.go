@@ -9,6 +9,7 @@ import (
 	"github.com/lictor/lictor/internal/auth/jwt"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/uuid"
 )
 
 // Resign returns a bearer token with the content of an earlier one, possibly from another program, signed now with the
@@ -36,7 +37,7 @@ func Resign(ctx context.Context, earlier logging.Secret) (logging.Secret, error)
 	if b.creds, err = cfg.Credentials.Retrieve(ctx); err != nil {
 		return "", errs.Errorf(errs.Unavailable, "no AWS credentials found: %w", err)
 	}
-	b.kind, b.at = kindOf(cfg), time.Now()
+	b.kind, b.at, b.nonce = kindOf(cfg), time.Now(), uuid.New()
 	return b.build(ctx)
 }
 

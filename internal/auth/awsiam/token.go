@@ -67,7 +67,7 @@ func (v *verifier) parse(bearer logging.Secret) (*login, error) {
 		if r == nil {
 			continue
 		}
-		if err := r.checkServerID(v.settings.ServerIDHeaderValue); err != nil {
+		if err := r.checkServerID(v.settings.requiredServerID(l)); err != nil {
 			return nil, err
 		}
 	}

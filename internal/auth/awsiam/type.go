@@ -52,6 +52,8 @@ type methodConfig struct {
 	EnableIAMEntityDetails bool
 	IAMEntityTags          []string
 	ServerIDHeaderValue    string
+	OtherServerIDs         []string // accepted besides ServerIDHeaderValue
+	WeakerRoles            taskrole.WeakerRoles
 	MaxRetries             int
 	IAMEndpoint            string
 	STSEndpoint            string
@@ -147,6 +149,12 @@ func (s *settings) validate() error {
 	}
 	if !isHeaderValue(s.ServerIDHeaderValue) {
 		return fmt.Errorf("ServerIDHeaderValue is invalid: %q is not a valid header value", s.ServerIDHeaderValue)
+	}
+	if err := s.validateOtherServerIDs(); err != nil {
+		return err
+	}
+	if err := s.WeakerRoles.Validate(); err != nil {
+		return fmt.Errorf("WeakerRoles: %w", err)
 	}
 	if _, err := parseURL(s.STSEndpoint); s.STSEndpoint != "" && err != nil {
 		return fmt.Errorf("STSEndpoint is invalid: %w", err)

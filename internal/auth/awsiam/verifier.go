@@ -137,6 +137,9 @@ func (v *verifier) callIAM(ctx, retries context.Context, r *signedRequest) (enti
 func (v *verifier) checkIdentity(l *login, caller identity, role principal, details *entity) (authmethod.Identity, error) {
 	uniqueID, _, _ := strings.Cut(caller.userID, ":")
 	arn := role.canonical()
+	if err := v.settings.checkUnbound(l, arn); err != nil {
+		return authmethod.Identity{}, err
+	}
 	if details != nil {
 		p, err := parseARN(details.arn)
 		if err != nil {

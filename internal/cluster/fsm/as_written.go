@@ -38,7 +38,6 @@ func tokensVersion(tokens ...acl.Token) uint64 {
 
 func (c TokenSet) minVersion() uint64     { return tokensVersion(c.Token) }
 func (c TokenLogin) minVersion() uint64   { return tokensVersion(c.Token) }
-func (c Login) minVersion() uint64        { return tokensVersion(c.Token) }
 func (c ACLBootstrap) minVersion() uint64 { return tokensVersion(c.Token) }
 func (c ACLInit) minVersion() uint64      { return tokensVersion(c.Tokens...) }
 

@@ -36,6 +36,9 @@ type AuthMethodSet struct {
 // minVersion implements versioned: servers of the first release deny all logins through a method with unknown type or
 // settings.
 func (c AuthMethodSet) minVersion() uint64 {
+	if c.Method.HasConfigKey(taskrole.WeakerRolesKey) || c.Method.HasConfigKey(taskrole.OtherServerIDsKey) {
+		return VersionStrictLogins
+	}
 	if c.Method.HasConfigKey(taskrole.ConfigKey) {
 		return versionTaskRoles
 	}

@@ -39,6 +39,17 @@ type Login struct {
 	Proof     string // see authmethod.Identity; "" for none
 	ProofEnds time.Time
 	SingleUse bool // reject a Proof that an earlier login has used
+	Final     bool `codec:",omitempty"` // later logins reject the Proof also without SingleUse
+}
+
+// VersionStrictLogins is the format version of Login.Final, and of auth methods with weaker roles or several server IDs.
+const VersionStrictLogins = 154
+
+func (c Login) minVersion() uint64 {
+	if c.Final {
+		return max(VersionStrictLogins, tokensVersion(c.Token))
+	}
+	return tokensVersion(c.Token)
 }
 
 // Apply implements Command and returns ErrProofUsed, the errs.Invalid errors of TokenSet, and an error that wraps
@@ -58,7 +69,7 @@ func (c Login) Apply(tx *state.Tx) error {
 	if err != nil {
 		return err
 	}
-	if used != nil && c.SingleUse {
+	if used != nil && (c.SingleUse || used.Final) {
 		return ErrProofUsed
 	}
 	old, err := c.replaced(tx)
@@ -71,7 +82,7 @@ func (c Login) Apply(tx *state.Tx) error {
 	if c.Proof == "" || used != nil {
 		return nil
 	}
-	return tx.PutLoginProof(authmethod.UsedProof{Proof: c.Proof, Ends: c.ProofEnds, AccessorID: c.Token.AccessorID})
+	return tx.PutLoginProof(authmethod.UsedProof{Proof: c.Proof, Ends: c.ProofEnds, AccessorID: c.Token.AccessorID, Final: c.Final})
 }
 
 // replaced returns the existing token of a lease or nil. The earlier login may have created it in another namespace.

@@ -69,6 +69,8 @@ func rowVersion(row any) uint64 {
 		return r.Format
 	case *authmethod.Method:
 		return AuthMethodSet{Method: *r}.minVersion()
+	case *authmethod.UsedProof:
+		return Login{Final: r.Final}.minVersion()
 	case *catalog.Instance:
 		return Register{Instance: r}.minVersion()
 	case *configentry.Entry:

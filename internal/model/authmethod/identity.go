@@ -32,6 +32,7 @@ type Identity struct {
 	Proof     string
 	ProofEnds time.Time
 	SingleUse bool // Proof can be used for one login only, regardless of the method's LoginPolicy
+	Weaker    bool // exempt from the method's SingleUseTokens and MaxTokenTTL
 	// Provable is set if evidence of this kind can prove less than the method's Example: an identity with all provable
 	// values. A login fails if a rule needs the missing ones.
 	Provable *Identity
@@ -42,6 +43,7 @@ type UsedProof struct {
 	Proof       string
 	Ends        time.Time
 	AccessorID  string // of the login's token
+	Final       bool   `codec:",omitempty"` // no auth method accepts the proof again
 	CreateIndex uint64
 	ModifyIndex uint64
 }
@@ -116,6 +118,13 @@ type RequiredAudience struct {
 	Audience   string      `json:",omitempty"` // the required aud claim
 	Reason     string      `json:",omitempty"` // why no token is accepted for this login
 	ReasonCode reason.Code `json:",omitempty"` // the reason code for Reason
+	ServerID   string      `json:",omitempty"` // for a signed AWS request: the method's, or else the one that it would get by becoming strict
+}
+
+// ServerIDVerifier is a Verifier whose logins can be bound to a cluster.
+type ServerIDVerifier interface {
+	// ServerID returns the value for logins to sign, "" if the cluster has none.
+	ServerID() string
 }
 
 // ClockChecker is a Verifier of tokens with a validity period. Ahead is how far the issuer's clock is ahead of this

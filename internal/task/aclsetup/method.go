@@ -34,13 +34,15 @@ const PlaceholderRole = "arn:aws:iam::000000000000:role/nobody"
 
 func (p *planner) methods(ctx context.Context) error {
 	for _, want := range p.want.Methods {
-		opts := p.queryOptions(ctx, want.Partition, want.Namespace)
-		have, _, err := p.client.ACL().AuthMethodRead(want.Name, opts)
-		if err != nil && !IsMissing(err) && !p.partitionIsNew(want.Partition) {
-			return fmt.Errorf("failed to read auth method %q: %w", want.Name, err)
+		have, err := p.readMethod(ctx, want)
+		if err != nil {
+			return err
 		}
 		rulesFirst := p.want.ShareMethods && slices.ContainsFunc(p.want.Rules, func(r api.ACLBindingRule) bool { return r.AuthMethod == want.Name })
-		if err != nil || have == nil {
+		if have == nil {
+			if l := p.want.Logins; l != nil {
+				want = l.NewMethod(want)
+			}
 			first := want
 			if rulesFirst {
 				first = withTrusted(want, []string{PlaceholderRole})
@@ -100,10 +102,14 @@ type methodEdit func(api.ACLAuthMethod) api.ACLAuthMethod
 // merge returns the edit that gives an auth method the settings of want.
 func (p *planner) merge(want api.ACLAuthMethod) methodEdit {
 	return func(have api.ACLAuthMethod) api.ACLAuthMethod {
-		if p.want.KeepTrusted {
-			return withTrustedOf(mergeMethod(have, want), have)
+		next := mergeMethod(have, want)
+		if l := p.want.Logins; l != nil {
+			next = l.edit(strictnessOf(have), next)
 		}
-		return withTrusted(mergeMethod(have, want), keepTrusted(have, want))
+		if p.want.KeepTrusted {
+			return withTrustedOf(next, have)
+		}
+		return withTrusted(next, keepTrusted(have, want))
 	}
 }
 
@@ -222,7 +228,9 @@ func methodDetails(have, want *api.ACLAuthMethod) []string {
 	d.text("token locality", have.TokenLocality, want.TokenLocality)
 	d.text("namespace rules", asJSON(have.NamespaceRules), asJSON(want.NamespaceRules))
 	before, after := normalizeConfig(have.Config), normalizeConfig(want.Config)
-	for _, key := range slices.Sorted(maps.Keys(after)) {
+	keys := slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(after))
+	slices.Sort(keys)
+	for _, key := range slices.Compact(keys) {
 		if !reflect.DeepEqual(before[key], after[key]) && !(isZero(before[key]) && isZero(after[key])) {
 			d.text("config "+key, asJSON(before[key]), asJSON(after[key]))
 		}

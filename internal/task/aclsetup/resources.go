@@ -28,6 +28,7 @@ type Resources struct {
 	Obsolete       []api.ACLBindingRule // deleted if present, since they grant more than Rules
 	AnonymousReads *api.ACLPolicy       // linked to the anonymous token; nil leaves the token unchanged
 	TaskRoles      *TaskRoles           // for each of Methods; nil changes nothing
+	Logins         *Logins              // for each of Methods, with ShareMethods only for new ones; may be nil
 
 	// KeepTrusted leaves the trusted ARNs of existing auth methods unchanged.
 	KeepTrusted bool
@@ -83,7 +84,8 @@ type planner struct {
 func (r Resources) Plan(ctx context.Context, client *api.Client) ([]Change, error) {
 	p := &planner{client: client, want: r, untrusted: map[string]bool{}}
 	for _, step := range []func(context.Context) error{
-		p.partition, p.policies, p.roles, p.methods, p.bindingRules, p.trustRoles, p.deleteObsolete, p.taskRoles, p.anonymous,
+		p.partition, p.policies, p.roles, p.resolveLogins, p.methods, p.bindingRules,
+		p.trustRoles, p.deleteObsolete, p.taskRoles, p.anonymous,
 	} {
 		if err := step(ctx); err != nil {
 			return nil, err

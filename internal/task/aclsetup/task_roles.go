@@ -49,9 +49,9 @@ func (p *planner) taskRoles(ctx context.Context) error {
 		return nil
 	}
 	for _, want := range p.want.Methods {
-		have, _, err := p.client.ACL().AuthMethodRead(want.Name, p.queryOptions(ctx, want.Partition, want.Namespace))
-		if err != nil && !IsMissing(err) && !p.partitionIsNew(want.Partition) {
-			return fmt.Errorf("failed to read auth method %q: %w", want.Name, err)
+		have, err := p.readMethod(ctx, want)
+		if err != nil {
+			return err
 		}
 		var owners map[string]taskrole.Trust
 		if have != nil {

@@ -44,8 +44,8 @@ type controller struct {
 	withRole   []string // namespaces with the role for terminating gateways
 	domain     string   // trust domain of the servers; "" if unknown or without a mesh CA
 
-	nodeAddress string // of the ECS cluster's node in the catalog
-	serverID    string // for a new auth method; see checkServerID
+	nodeAddress string           // of the ECS cluster's node in the catalog
+	logins      *aclsetup.Logins // nil unless embedded
 	taskRoles   aclsetup.TaskRoles
 
 	reported   time.Time             // of the last report
@@ -107,8 +107,8 @@ func (c *controller) setUpAndRun(ctx context.Context) error {
 	if err := c.setUpFirst(ctx); err != nil && ctx.Err() == nil {
 		return err
 	}
-	if err := c.syncTaskRoles(ctx); err != nil && ctx.Err() == nil {
-		c.Log.Error("trust by tags and by list is not up to date; retrying", logging.Err, err)
+	if err := errors.Join(c.syncTaskRoles(ctx), c.syncLogins(ctx)); err != nil && ctx.Err() == nil {
+		c.Log.Error("the auth method is not up to date; retrying", logging.Err, err)
 	}
 	c.run(ctx)
 	return nil
@@ -181,7 +181,6 @@ func (c *controller) setUp(ctx context.Context) error {
 	if err := c.apply(ctx, plan); err != nil || c.Config == nil {
 		return err
 	}
-	c.checkServerID(ctx)
 	return c.registerNode(ctx)
 }
 
@@ -243,7 +242,7 @@ func (c *controller) run(ctx context.Context) {
 	pause, wait := taskenv.Backoffs[taskenv.Throttled], c.interval
 	for backoff.For(ctx, wait) {
 		wait = c.interval
-		err := errors.Join(c.checkTrustDomain(ctx), c.repairConflicts(ctx), c.syncTaskRoles(ctx))
+		err := errors.Join(c.checkTrustDomain(ctx), c.repairConflicts(ctx), c.syncTaskRoles(ctx), c.syncLogins(ctx))
 		if c.tasks != nil { // see Embedded.OnlySetUp
 			err = errors.Join(err, c.reconcile(ctx))
 			c.report(ctx, err)

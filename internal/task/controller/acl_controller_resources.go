@@ -15,9 +15,6 @@ func (c *controller) resources() aclsetup.Resources {
 	t := aclsetup.Tasks{Names: aclsetup.Names{}.OrDefault(), Partition: c.partition, Trusted: []string{pathARN(c.clusterARN, c.rolePath)}}
 	services := t.ServiceMethod()
 	services.Config["IAMEntityTags"] = []string{aclsetup.TagServiceName, aclsetup.TagNamespace}
-	if c.serverID != "" {
-		services.Config[serverIDKey] = c.serverID
-	}
 	if c.partition != "" {
 		services.NamespaceRules = aclsetup.NamespaceRules()
 	}
@@ -25,6 +22,7 @@ func (c *controller) resources() aclsetup.Resources {
 		Methods:        []api.ACLAuthMethod{services},
 		Rules:          []api.ACLBindingRule{t.ServiceRule()},
 		AnonymousReads: &api.ACLPolicy{Name: "anonymous-token-policy", Description: "Anonymous token Policy", Rules: c.anonymousRules()},
+		Logins:         c.logins,
 		KeepPolicies:   true,
 		ShareMethods:   true,
 	}

@@ -21,7 +21,10 @@ type Embedded struct {
 	ClusterARN string
 	Partition  string // "" without partitions
 	RolePath   string // IAM path of the roles that may log in; "" and "/" are the command's default
-	ServerID   string // ServerIDHeaderValue of a new auth method; "" for none
+	ServerID   string // for tasks to sign; an existing auth method with another one accepts both
+	// Strict is nil to make only a new auth method strict. See aclsetup.Logins, also for PublishedConsulECS.
+	Strict             *bool
+	PublishedConsulECS []string
 	// Trust must be the same for all controllers of a partition, which store it as one owner. See WithCluster.
 	Trust taskrole.Trust
 
@@ -50,9 +53,12 @@ func (e Embedded) Run(ctx context.Context) error {
 	c := &controller{
 		Env: taskenv.Env{Config: &ecsconfig.Config{Dataplane: true}, Log: e.Log}, consul: e.Client,
 		interval: reconcileInterval, denied: deniedTimeout,
-		clusterARN: e.ClusterARN, nodeAddress: e.NodeAddress, serverID: e.ServerID,
+		clusterARN: e.ClusterARN, nodeAddress: e.NodeAddress,
 		partition: e.Partition, rolePath: rolePathOrDefault(e.RolePath),
 		taskRoles: aclsetup.TaskRoles{Owner: "control-plane", Trust: e.Trust},
+		logins: &aclsetup.Logins{
+			Owner: "control-plane", Strict: e.Strict, StrictIfNew: true, ServerID: e.ServerID, PublishedConsulECS: e.PublishedConsulECS,
+		},
 	}
 	if e.OnlySetUp {
 		return c.setUpAndRun(ctx)
@@ -61,25 +67,4 @@ func (e Embedded) Run(ctx context.Context) error {
 		return err
 	}
 	return c.setUpAndRun(ctx)
-}
-
-const serverIDKey = "ServerIDHeaderValue"
-
-// checkServerID warns if the auth method existed with another server ID. It is not changed: running tasks could not log in again.
-func (c *controller) checkServerID(ctx context.Context) {
-	if c.serverID == "" {
-		return
-	}
-	opts := (&api.QueryOptions{Partition: c.partition}).WithContext(ctx)
-	method, _, err := c.consul.ACL().AuthMethodRead(aclsetup.DefaultServiceMethod, opts)
-	if err != nil || method == nil {
-		return
-	}
-	for key, value := range method.Config {
-		if strings.EqualFold(key, serverIDKey) && value == c.serverID {
-			return
-		}
-	}
-	c.Log.Warn("the auth method keeps its "+serverIDKey+"; change it with consul acl auth-method update once all tasks send the new value",
-		"auth_method", method.Name, "server_id", c.serverID)
 }

@@ -53,7 +53,7 @@ func (k *grpcIssuer) Login(ctx context.Context) (logging.Secret, error) {
 		AuthMethod: c.AuthMethod, BearerToken: bearer.Reveal(), Meta: c.Meta,
 		Namespace: c.Namespace, Partition: c.Partition, Datacenter: c.Datacenter,
 	}, response)
-	k.used = k.used || err == nil || isRejected(err) // a rejected bearer token may have expired
+	k.used = true // also without a response: the servers may have accepted it, and deny a replay
 	if err == nil {
 		k.servers.log.Info("logged in")
 	}

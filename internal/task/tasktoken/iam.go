@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/notify"
 	"github.com/lictor/lictor/internal/model/authmethod"
@@ -202,8 +203,10 @@ func (t *IAM) DataplaneLogin(ctx context.Context) (map[string]any, error) {
 		if err != nil {
 			return nil, err
 		}
-		t.wanted = new(r.wanted(ctx, servers))
+		wanted, _ := r.wanted(ctx, servers) // older servers have none
+		t.wanted = &wanted
 	}
+	r = r.withServerID(t.wanted.ServerID)
 	bearer, err := r.bearerToken(ctx, *t.wanted)
 	return map[string]any{
 		"authMethod": r.method, "partition": r.partition, "datacenter": r.datacenter,
@@ -225,8 +228,11 @@ func (t iamIssuer) Login(ctx context.Context) (logging.Secret, error) {
 	if err != nil {
 		return "", err
 	}
-	wanted := r.wanted(ctx, servers)
-	token, err := r.send(ctx, servers, wanted)
+	wanted, unread := r.wanted(ctx, servers)
+	token, err := r.withServerID(wanted.ServerID).send(ctx, servers, wanted)
+	if unread != nil && reason.Is(err, reason.IAMServerIDMissing) { // not permanent: the next attempt may get the ID
+		return "", errs.Errorf(errs.Unavailable, "the auth method requires a server ID, the task has none, and reading it failed: %w", unread)
+	}
 	if err != nil {
 		return "", err
 	}

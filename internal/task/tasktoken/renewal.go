@@ -140,7 +140,7 @@ func renew(ctx context.Context, servers *api.Client) (*api.ACLToken, error) {
 	var status api.StatusError
 	if errors.As(err, &status) {
 		switch status.Code {
-		case http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed:
+		case http.StatusBadRequest, http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed:
 			return nil, fmt.Errorf("%w: %w", errNotRenewable, err)
 		}
 	}

@@ -147,13 +147,25 @@ func (r loginRequest) bearerToken(ctx context.Context, wanted authmethod.Require
 	return bearer, err
 }
 
-// wanted returns the servers' requirements for bearer tokens. Older servers do not report any.
-func (r loginRequest) wanted(ctx context.Context, servers *api.Client) (w authmethod.RequiredAudience) {
+// wanted returns the servers' requirements for bearer tokens. After an error there are none, as with older servers.
+func (r loginRequest) wanted(ctx context.Context, servers *api.Client) (w authmethod.RequiredAudience, err error) {
 	opts := &api.QueryOptions{Namespace: r.namespace, Partition: r.partition, Datacenter: r.datacenter}
 	if _, err := servers.Raw().Query("/v1/acl/login-audience/"+url.PathEscape(r.method), &w, opts.WithContext(ctx)); err != nil {
-		return authmethod.RequiredAudience{}
+		return authmethod.RequiredAudience{}, err
 	}
-	return w
+	return w, nil
+}
+
+// withServerID returns r with the servers' ID, unless the task has its own.
+func (r loginRequest) withServerID(id string) loginRequest {
+	if r.aws.ServerIDHeaderValue == "" && awsiam.IsGeneratedServerID(id) {
+		r.aws.ServerIDHeaderValue = id
+	}
+	if r.aws.ServerIDHeaderValue != "" {
+		r.meta = maps.Clone(r.meta)
+		r.meta[aclsetup.MetaServerID] = r.aws.ServerIDHeaderValue
+	}
+	return r
 }
 
 // send logs in once and writes the token's secret to r.file.

@@ -61,7 +61,8 @@ func TestLogin_TokenSignedByAWS(t *testing.T) {
 		Self: &awsiam.CallerCache{}}, log: w.Logger()}
 	login := func() {
 		t.Helper()
-		if _, err := request.send(t.Context(), servers, request.wanted(t.Context(), servers)); err != nil {
+		wanted, _ := request.wanted(t.Context(), servers)
+		if _, err := request.send(t.Context(), servers, wanted); err != nil {
 			t.Fatal(err)
 		}
 	}

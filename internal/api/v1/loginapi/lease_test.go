@@ -19,8 +19,8 @@ import (
 
 // proofUsedError returns the error text for a reused bearer token.
 func usedBefore(method string) string {
-	return `Permission denied: bearer token was used before, and auth method "` + method + `" has SingleUseTokens: tasks of consul-ecs 0.7 and later ` +
-		`log in twice with one bearer token: disable SingleUseTokens on their auth method`
+	return `Permission denied: bearer token was used before, and auth method "` + method + `" has SingleUseTokens: ` +
+		`create a new bearer token for each login`
 }
 
 func TestLease_SameAccessor(t *testing.T) {
@@ -264,7 +264,7 @@ func TestAttack_ReplayedBearerTokens(t *testing.T) {
 		{"again", "once", "entity_name=a proof=2", used},
 		{"wrapped in another way", "once", "proof=2  entity_name=a", used},
 		{"at a second method", "once-too", "entity_name=a proof=2", usedBefore("once-too")},
-		{"at a stock method", "stock", "entity_name=a proof=2", ""},
+		{"at a stock method", "stock", "entity_name=a proof=2", "Permission denied: bearer token was used before"},
 		{"a token without proof", "once", "entity_name=a",
 			`Permission denied: auth method "once" cannot detect the reuse of this bearer token: disable SingleUseTokens on it`},
 	} {

@@ -150,7 +150,7 @@ func (e *Logins) plan(ctx context.Context, req LoginRequest, givenIdentity func(
 	}
 	if err != nil {
 		p.steps.setHint(m, authmethod.HintOf(err))
-		return p, err
+		return p, p.explainUnbound(err)
 	}
 	if req.Verified != nil {
 		req.Verified(p.id.Principal)
@@ -183,19 +183,6 @@ func (e *Logins) plan(ctx context.Context, req LoginRequest, givenIdentity func(
 		err = p.checkTerms(req)
 	}
 	return p, err
-}
-
-// singleUse reports whether a bearer token is denied after its first use.
-func (p *loginPlan) singleUse() bool { return p.terms.SingleUseTokens || p.id.SingleUse }
-
-// proofUsedError is returned for a reused bearer token. It includes advice for tasks whose processes share a bearer
-// token.
-func (p *loginPlan) proofUsedError() error {
-	if p.id.SingleUse {
-		return fsm.ErrProofUsed
-	}
-	p.steps.Change = "tasks of consul-ecs 0.7 and later log in twice with one bearer token: disable SingleUseTokens on their auth method"
-	return fmt.Errorf("%w, and auth method %q has SingleUseTokens: %s", fsm.ErrProofUsed, p.method.Name, p.steps.Change)
 }
 
 // missingAttributesError returns a more specific error if the rules need attributes that this kind of evidence cannot
@@ -270,7 +257,7 @@ func (e *Logins) bind(tx *state.Tx, p *loginPlan) error {
 		CreateTime:          e.Time().UTC(),
 		Scope:               m.Scope,
 	}
-	if m.MaxTokenTTL > 0 {
+	if m.MaxTokenTTL > 0 && !p.id.Weaker {
 		end := t.CreateTime.Add(m.MaxTokenTTL)
 		t.ExpirationTime = &end
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/lictor/lictor/internal/model/reason"
 )
 
-// Audience returns the required audience of a web identity token for the login in req. Like for a login, no permission
+// Audience returns the server ID and the audience of a web identity token for the login in req. Like for a login, no permission
 // is needed. The request counts against the rate limit of the source, separately from logins. The error for an unknown
 // auth method is errs.Denied.
 func (e *Logins) Audience(ctx context.Context, req LoginRequest) (authmethod.RequiredAudience, error) {
@@ -28,6 +28,16 @@ func (e *Logins) Audience(ctx context.Context, req LoginRequest) (authmethod.Req
 	if err != nil {
 		return authmethod.RequiredAudience{}, err
 	}
+	wanted, err := e.webIdentityAudience(ctx, tx, m, verifier)
+	if bound, ok := verifier.(authmethod.ServerIDVerifier); ok {
+		wanted.ServerID = bound.ServerID()
+	}
+	return wanted, err
+}
+
+func (e *Logins) webIdentityAudience(
+	ctx context.Context, tx *state.Tx, m *authmethod.Method, verifier authmethod.Verifier,
+) (authmethod.RequiredAudience, error) {
 	taker, ok := verifier.(authmethod.WebIdentityVerifier)
 	if !ok {
 		return authmethod.RequiredAudience{}, nil

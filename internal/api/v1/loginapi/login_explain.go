@@ -38,7 +38,7 @@ func (e *Logins) Explain(ctx context.Context, caller acl.Caller, req LoginExplai
 	if p.verifier != nil {
 		p.steps.checkIssuer(ctx, p.verifier)
 	}
-	if err == nil && p.singleUse() && p.steps.Identity.ProofUsedBy != "" {
+	if err == nil && (p.singleUse() || p.steps.proofFinal) && p.steps.Identity.ProofUsedBy != "" {
 		err = p.proofUsedError()
 	}
 	switch {

@@ -55,6 +55,7 @@ func (e *Logins) propose(ctx context.Context, p *loginPlan, stored *acl.Token) (
 		index, err = e.Raft.Propose(ctx, fsm.Login{
 			Token: *stored, Method: p.method.Scope, MethodIndex: p.method.CreateIndex, Lease: replaces,
 			Proof: p.id.Proof, ProofEnds: p.id.ProofEnds, SingleUse: p.singleUse(),
+			Final: p.singleUse() && e.SupportsFormatVersion(fsm.VersionStrictLogins),
 		})
 		if replaces && !p.lease.replaces {
 			e.pending.end(stored.AccessorID)

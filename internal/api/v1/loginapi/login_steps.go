@@ -43,10 +43,11 @@ type LoginSteps struct {
 	Omitted        int               `json:",omitempty"` // number of binding rules not shown
 	Gains          *LoginPermissions `json:",omitempty"` // nil if the login was denied
 
-	rules    []*authmethod.BindingRule // binding rules to show
-	bindVars []string                  // templates for the variables of the matching templated policies
-	bound    bool                      // whether the rules accepted the login, and the reason of the denial is different
-	settings map[string]any            // settings that the auth method needs, see authmethod.Hint
+	rules      []*authmethod.BindingRule // binding rules to show
+	bindVars   []string                  // templates for the variables of the matching templated policies
+	proofFinal bool                      // see authmethod.UsedProof
+	bound      bool                      // whether the rules accepted the login, and the reason of the denial is different
+	settings   map[string]any            // settings that the auth method needs, see authmethod.Hint
 }
 
 // IssuerStep describes a problem of the external server behind an auth method.
@@ -129,7 +130,7 @@ func (x *LoginSteps) setIdentity(tx *state.Tx, id authmethod.Identity) error {
 	x.Identity.Selector, x.Identity.Others = id.ExactSelector()
 	used, err := tx.LoginProof(nil, id.Proof)
 	if used != nil && id.Proof != "" {
-		x.Identity.ProofUsedBy = used.AccessorID
+		x.Identity.ProofUsedBy, x.proofFinal = used.AccessorID, used.Final
 	}
 	return err
 }

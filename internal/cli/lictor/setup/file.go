@@ -53,10 +53,19 @@ type SetupFile struct {
 	Namespaces bool `json:"namespaces"`
 	// What a client agent's token may write: `own-node` (default) only the task's node, `any-node` (or `documents`) every node.
 	ClientPolicy string `json:"client_policy"`
-	// The lifetime of login tokens, from `1m` to `24h`. Tasks renew their tokens. Default: no expiry.
+	// Bind the logins of tasks to this cluster, accept each only once, and let their tokens expire. The plan first lists the running
+	// tasks that might no longer log in. `false` undoes it. If absent, strict auth methods stay strict.
+	Strict *bool `json:"strict"`
+	// The server ID that tasks must sign, with `strict`. Default: that of the auth methods, or else the trust domain, which tasks find
+	// by themselves.
+	TaskServerID string `json:"task_server_id"`
+	// The ARNs of the roles whose tasks run the published consul-ecs. Their logins are weaker: they need no server ID and can be
+	// replayed, and their tokens never expire.
+	PublishedConsulECS []string `json:"published_consul_ecs"`
+	// The lifetime of login tokens, from `1m` to `24h`. Tasks renew their tokens. Default: no expiry, or `4h` with `strict`.
 	TokenTTL string `json:"token_ttl"`
-	// Accept each signed login request only once.
-	SingleUse bool `json:"single_use"`
+	// Accept each signed login request only once. `strict` includes this.
+	SingleUse *bool `json:"single_use"`
 	// The URLs of the trusted issuers of web identity tokens that AWS signs. If absent, the current issuers stay.
 	Issuers *[]string `json:"issuers"`
 	// The names of the ACL objects.
@@ -179,6 +188,9 @@ func (f *SetupFile) check() error {
 		if f.ttl, err = time.ParseDuration(f.TokenTTL); err != nil || f.ttl < time.Minute || f.ttl > 24*time.Hour {
 			return fmt.Errorf("token_ttl: %q is not a duration from 1m to 24h", f.TokenTTL)
 		}
+	}
+	if err := f.checkLogins(); err != nil {
+		return err
 	}
 	for _, issuer := range f.issuers() {
 		if u, err := url.Parse(issuer); err != nil || u.Host == "" {

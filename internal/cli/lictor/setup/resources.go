@@ -60,6 +60,7 @@ func (f *SetupFile) resources() aclsetup.Resources {
 	r := aclsetup.Resources{
 		Methods:   []api.ACLAuthMethod{f.withTokenSettings(clients), f.withTokenSettings(services)},
 		TaskRoles: &aclsetup.TaskRoles{Owner: owner, Trust: f.trust(), OnlyList: f.Accounts == nil}, KeepTrusted: f.Accounts == nil,
+		Logins: f.logins(),
 	}
 	if f.Partition != "" {
 		r.Partition = &api.Partition{Name: f.Partition}
@@ -76,7 +77,7 @@ func (f *SetupFile) resources() aclsetup.Resources {
 // withTokenSettings adds the file's settings for tokens and signatures to an auth method.
 func (f *SetupFile) withTokenSettings(m api.ACLAuthMethod) api.ACLAuthMethod {
 	m.MaxTokenTTL = f.ttl
-	m.Config["SingleUseTokens"] = f.SingleUse
+	m.Config["SingleUseTokens"] = f.SingleUse != nil && *f.SingleUse
 	return m
 }
 
@@ -117,6 +118,7 @@ func (f *SetupFile) terraform() string {
 	}
 	labels := []string{"clients", "services"}
 	for i, m := range r.Methods {
+		m = r.Logins.NewMethod(m)
 		if !f.trust().IsEmpty() {
 			m.Config[taskrole.ConfigKey] = tfExpression("{ " + quote(owner) + " = local.task_roles }")
 		}
@@ -222,7 +224,11 @@ func tfValue(v any) string {
 	case map[string]any:
 		var parts []string
 		for _, key := range slices.Sorted(maps.Keys(v)) {
-			parts = append(parts, key+" = "+tfValue(v[key]))
+			name := key
+			if strings.Contains(key, " ") {
+				name = quote(key)
+			}
+			parts = append(parts, name+" = "+tfValue(v[key]))
 		}
 		return "{ " + strings.Join(parts, ", ") + " }"
 	case []string:

@@ -33,6 +33,7 @@ func Command() *command.Command {
 			"  partition     = \"team-a\"           # admin partition of the tasks\n" +
 			"  namespaces    = true               # a tag on the role selects the task's namespace\n" +
 			"  client_policy = \"own-node\"         # or \"any-node\" (formerly \"documents\"): a client token can write every node\n" +
+			"  strict        = true               # a login works once and only at this cluster; tokens expire\n" +
 			"  token_ttl     = \"1h\"               # lifetime of login tokens; tasks renew them\n" +
 			"  issuers       = [\"https://…\"]      # token issuers, from aws iam enable-outbound-web-identity-federation\n" +
 			"  secrets {\n" +
@@ -71,6 +72,9 @@ func Command() *command.Command {
 				for _, note := range file.issuerNotes(ctx) {
 					command.Fprintf(env.Err, "%s\n", note)
 				}
+				if err := file.showDeniedTasks(ctx, env, &c); err != nil {
+					return err
+				}
 			}
 			plan, err := file.plan(ctx, &c, destroy)
 			if err != nil {
@@ -96,6 +100,10 @@ func Command() *command.Command {
 func writeTerraform(env *command.Env, name string, file *SetupFile) error {
 	if err := file.checkSecrets(); err != nil {
 		return err
+	}
+	if file.isStrict() && file.TaskServerID == "" {
+		return errors.New("strict: -terraform does not read the cluster, so set task_server_id, " +
+			"such as to the TrustDomain in /v1/connect/ca/roots")
 	}
 	if name == "-" {
 		_, err := fmt.Fprint(env.Out, file.terraform())

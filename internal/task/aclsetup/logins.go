@@ -1,0 +1,191 @@
+package aclsetup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/model/taskrole"
+)
+
+// strictTTL gives a token four days with renewals. An outage of the servers below two hours causes no logins.
+const strictTTL = 4 * time.Hour
+
+const (
+	serverIDKey  = "ServerIDHeaderValue"
+	singleUseKey = "SingleUseTokens"
+)
+
+// Logins is one owner's choice of how strict the logins of tasks are. A strict auth method has a server ID, accepts each request
+// once, and issues tokens that expire.
+type Logins struct {
+	Owner              string
+	Strict             *bool    // nil keeps an existing auth method as it is
+	StrictIfNew        bool     // without Strict
+	ServerID           string   // "" is that of the auth method, or else the trust domain
+	PublishedConsulECS []string // the owner's taskrole.WeakerRoles
+
+	// The single settings of lictor setup.
+	TTL       time.Duration
+	SingleUse *bool
+
+	defaultID string
+}
+
+// Validate returns an error with the name of an invalid setting.
+func (l Logins) Validate() error {
+	if err := (taskrole.WeakerRoles{l.Owner: l.PublishedConsulECS}).Validate(); err != nil {
+		return fmt.Errorf("published_consul_ecs: %w", err)
+	}
+	if equals(l.Strict, true) && equals(l.SingleUse, false) {
+		return errors.New("single_use: cannot be false with strict = true: list the roles that need that in published_consul_ecs")
+	}
+	return nil
+}
+
+func equals(setting *bool, value bool) bool { return setting != nil && *setting == value }
+
+// NewMethod returns the auth method to create for m.
+func (l Logins) NewMethod(m api.ACLAuthMethod) api.ACLAuthMethod {
+	if l.Strict == nil && l.StrictIfNew && !equals(l.SingleUse, false) {
+		l.Strict = new(true)
+	}
+	if l.ServerID != "" {
+		m = withSetting(m, serverIDKey, l.ServerID)
+	}
+	return l.edit(strictness{}, m)
+}
+
+// edit applies l to m, which replaces an auth method with the settings have.
+func (l Logins) edit(have strictness, m api.ACLAuthMethod) api.ACLAuthMethod {
+	switch {
+	case equals(l.Strict, true):
+		if id := cmp.Or(l.ServerID, have.ServerIDHeaderValue, l.defaultID); id != have.ServerIDHeaderValue {
+			m = withSetting(withoutSetting(m, taskrole.OtherServerIDsKey), serverIDKey, id)
+		}
+		m = withSetting(m, singleUseKey, true)
+		m.MaxTokenTTL = cmp.Or(l.TTL, have.ttl, strictTTL)
+	case !have.isStrict():
+	case l.Strict == nil:
+		m = withSetting(m, singleUseKey, !equals(l.SingleUse, false))
+		m.MaxTokenTTL = cmp.Or(l.TTL, have.ttl)
+	default:
+		m = withSetting(m, singleUseKey, equals(l.SingleUse, true))
+		if m.MaxTokenTTL = l.TTL; l.TTL == 0 {
+			m = withoutSetting(m, "MaxTokenLifetime")
+		}
+		if l.ServerID == "" {
+			m = withSetting(withoutSetting(m, taskrole.OtherServerIDsKey), serverIDKey, "")
+		}
+	}
+	return l.withWeakerRoles(have.WeakerRoles, m)
+}
+
+// withWeakerRoles replaces the owner's list. Without any role the key is left out, since older servers reject it.
+func (l Logins) withWeakerRoles(have taskrole.WeakerRoles, m api.ACLAuthMethod) api.ACLAuthMethod {
+	owners := map[string]any{}
+	for owner, roles := range have {
+		owners[owner] = roles
+	}
+	if owners[l.Owner] = slices.Sorted(slices.Values(l.PublishedConsulECS)); len(l.PublishedConsulECS) == 0 {
+		delete(owners, l.Owner)
+	}
+	if len(owners) == 0 {
+		return withoutSetting(m, taskrole.WeakerRolesKey)
+	}
+	return withSetting(m, taskrole.WeakerRolesKey, owners)
+}
+
+// prepare applies the part of l that running tasks need first: the weaker roles, and ServerID beside the present one.
+func (l Logins) prepare(m api.ACLAuthMethod) api.ACLAuthMethod {
+	have := strictnessOf(m)
+	if l.ServerID != "" && !slices.Contains(have.serverIDs(), l.ServerID) && (have.ServerIDHeaderValue != "" || equals(l.Strict, true)) {
+		m = withSetting(m, taskrole.OtherServerIDsKey, append(have.OtherServerIDs, l.ServerID))
+	}
+	return l.withWeakerRoles(have.WeakerRoles, m)
+}
+
+// Plan returns the changes that apply l to an existing auth method without a confirmation. While tasks run that could no longer
+// log in, it leaves out the step to a strict method, and returns these tasks.
+func (l Logins) Plan(ctx context.Context, client *api.Client, want api.ACLAuthMethod) (plan []Change, blocking []string, err error) {
+	l.StrictIfNew = false
+	p := &planner{client: client, want: Resources{Methods: []api.ACLAuthMethod{want}, Logins: &l}}
+	have, err := p.readMethod(ctx, want)
+	if err != nil || have == nil {
+		return nil, nil, err
+	}
+	if equals(l.Strict, true) {
+		if err := p.resolveLogins(ctx); err != nil {
+			return nil, nil, err
+		}
+	}
+	edit := func(m api.ACLAuthMethod) api.ACLAuthMethod { return p.want.Logins.edit(strictnessOf(m), l.prepare(m)) }
+	if blocking, err = p.deniedTasks(ctx, l.prepare(*have), edit(*have)); err != nil {
+		return nil, nil, err
+	}
+	if len(blocking) > 0 {
+		edit = l.prepare
+	}
+	p.updateMethod(want, have, edit)
+	return p.list, blocking, nil
+}
+
+// resolveLogins sets the default server ID. A new auth method beside a strict one is strict too: it admits the same roles.
+func (p *planner) resolveLogins(ctx context.Context) error {
+	if p.want.Logins == nil {
+		return nil
+	}
+	l, missing := *p.want.Logins, false
+	p.want.Logins = &l
+	for _, want := range p.want.Methods {
+		have, err := p.readMethod(ctx, want)
+		if err != nil {
+			return err
+		}
+		if missing = missing || have == nil; have != nil {
+			s := strictnessOf(*have)
+			l.defaultID, l.StrictIfNew = cmp.Or(l.defaultID, s.ServerIDHeaderValue), l.StrictIfNew || s.isStrict()
+		}
+	}
+	if needed := equals(l.Strict, true) || l.Strict == nil && l.StrictIfNew && missing; !needed || l.ServerID+l.defaultID != "" {
+		return nil
+	}
+	roots, _, err := p.client.Connect().CARoots(p.consistentRead(ctx))
+	if err == nil && roots.TrustDomain == "" {
+		err = errors.New("the cluster has no mesh CA")
+	}
+	if err != nil {
+		return fmt.Errorf("strict: failed to read the trust domain, which is the server ID unless task_server_id is set: %w", err)
+	}
+	l.defaultID = roots.TrustDomain
+	return nil
+}
+
+// readMethod returns the stored auth method, nil if there is none.
+func (p *planner) readMethod(ctx context.Context, want api.ACLAuthMethod) (*api.ACLAuthMethod, error) {
+	have, _, err := p.client.ACL().AuthMethodRead(want.Name, p.queryOptions(ctx, want.Partition, want.Namespace))
+	if err != nil && !IsMissing(err) && !p.partitionIsNew(want.Partition) {
+		return nil, fmt.Errorf("failed to read auth method %q: %w", want.Name, err)
+	}
+	return have, nil
+}
+
+// withoutSetting returns a copy of m without a key of its configuration, in any case.
+func withoutSetting(m api.ACLAuthMethod, name string) api.ACLAuthMethod {
+	m.Config = maps.Clone(m.Config)
+	maps.DeleteFunc(m.Config, func(key string, _ any) bool { return strings.EqualFold(key, name) })
+	return m
+}
+
+func withSetting(m api.ACLAuthMethod, name string, value any) api.ACLAuthMethod {
+	m = withoutSetting(m, name)
+	m.Config[name] = value
+	return m
+}
