@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/url"
 	"os"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -68,6 +69,18 @@ type SetupFile struct {
 	SingleUse *bool `json:"single_use"`
 	// The URLs of the trusted issuers of web identity tokens that AWS signs. If absent, the current issuers stay.
 	Issuers *[]string `json:"issuers"`
+	// What the logins of people are bound to: a name that no other cluster has, such as the servers' host name. For `lictor connect`, use
+	// `ECS-CLUSTER-ARN/NAME`. Default: the stored one. That of the module `control-plane` has precedence.
+	ServerID string `json:"server_id"`
+	// The ARNs of the IAM roles and users that `lictor login` makes viewers. A file with any of the four settings for people replaces
+	// all four, and needs no `accounts`. Without them, the mapping stays.
+	Viewers *[]string `json:"viewers"`
+	// The ARNs of the operators of all namespaces.
+	Operators *[]string `json:"operators"`
+	// The namespaces in which an ARN is an operator: `NAMESPACE` or `PARTITION/NAMESPACE`.
+	NamespaceOperators *map[string][]string `json:"namespace_operators"`
+	// The ARNs of the admins.
+	Admins *[]string `json:"admins"`
 	// The names of the ACL objects.
 	Names aclsetup.Names `json:"names"`
 	// The secrets that tasks need to connect to the servers. It must name at least one file. If absent, no secret is changed.
@@ -75,6 +88,7 @@ type SetupFile struct {
 
 	ttl      time.Duration
 	regional bool // Region is set in the file
+	noTasks  bool // the file has only settings for others, so the objects for tasks stay as they are
 }
 
 // Secrets configures the secrets that tasks need to connect to the servers.
@@ -120,6 +134,9 @@ func parseSetup(text []byte) (*SetupFile, error) {
 	if err != nil {
 		return nil, err
 	}
+	rest := *f
+	rest.ServerID, rest.Viewers, rest.Operators, rest.NamespaceOperators, rest.Admins, rest.Region = "", nil, nil, nil, nil, ""
+	f.noTasks = f.hasPeople() && reflect.ValueOf(rest).IsZero()
 	f.fill()
 	return f, f.check()
 }
@@ -161,6 +178,9 @@ var (
 )
 
 func (f *SetupFile) check() error {
+	if err := f.checkPeople(); err != nil || f.noTasks {
+		return err
+	}
 	if len(f.accounts()) == 0 && (f.Roles == nil || f.Cluster != "" || f.RolePath != aclsetup.DefaultRolePath) {
 		return errors.New("accounts: at least one AWS account is required")
 	}

@@ -38,6 +38,9 @@ func (f *SetupFile) trust() taskrole.Trust {
 
 // resources returns the ACL objects for the file.
 func (f *SetupFile) resources() aclsetup.Resources {
+	if f.noTasks {
+		return aclsetup.Resources{}
+	}
 	t := aclsetup.Tasks{Names: f.Names, Partition: f.Partition}
 	for _, id := range f.accounts() {
 		t.Trusted = append(t.Trusted, "arn:"+awsiam.PartitionOf(f.Region)+":iam::"+id+":role"+f.RolePath+"*")
@@ -142,6 +145,7 @@ func (f *SetupFile) terraform() string {
 		block("consul_acl_binding_rule", labels[i], "auth_method = consul_acl_auth_method."+labels[i]+".name",
 			"bind_type = "+quote(string(rule.BindType)), "bind_name = "+name, "description = "+quote(rule.Description), partition)
 	}
+	f.terraformPeople(block)
 	f.terraformSecrets(block)
 	return strings.TrimSuffix(b.String(), "\n")
 }

@@ -9,9 +9,11 @@ import (
 	"os"
 
 	awsconfig "github.com/aws/aws-sdk-go-v2/config"
+	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 )
 
@@ -36,6 +38,8 @@ func Command() *command.Command {
 			"  strict        = true               # a login works once and only at this cluster; tokens expire\n" +
 			"  token_ttl     = \"1h\"               # lifetime of login tokens; tasks renew them\n" +
 			"  issuers       = [\"https://…\"]      # token issuers, from aws iam enable-outbound-web-identity-federation\n" +
+			"  admins        = [\"ARN\"]            # IAM roles for lictor login; also viewers, operators, namespace_operators\n" +
+			"  server_id     = \"consul.acme.com\"  # what their logins are bound to\n" +
 			"  secrets {\n" +
 			"    prefix          = \"my-consul\"\n" +
 			"    ca_file         = \"consul-agent-ca.pem\"\n" +
@@ -68,7 +72,7 @@ func Command() *command.Command {
 			if terraform != "" {
 				return writeTerraform(env, terraform, file)
 			}
-			if !destroy {
+			if !destroy && !file.noTasks {
 				for _, note := range file.issuerNotes(ctx) {
 					command.Fprintf(env.Err, "%s\n", note)
 				}
@@ -89,10 +93,14 @@ func Command() *command.Command {
 			case !yes && !lictor.Confirmed(env):
 				return errors.New("nothing was changed")
 			}
+			client, err := c.Open()
+			if err != nil {
+				return err
+			}
 			if err := apply(ctx, env, plan); err != nil || destroy {
 				return err
 			}
-			return file.removeDuplicates(ctx, env, &c)
+			return file.removeDuplicates(ctx, env, client)
 		},
 	}
 }
@@ -104,6 +112,9 @@ func writeTerraform(env *command.Env, name string, file *SetupFile) error {
 	if file.isStrict() && file.TaskServerID == "" {
 		return errors.New("strict: -terraform does not read the cluster, so set task_server_id, " +
 			"such as to the TrustDomain in /v1/connect/ca/roots")
+	}
+	if !file.people().IsEmpty() && file.ServerID == "" {
+		return errors.New("server_id: required with -terraform, which does not read the cluster")
 	}
 	if name == "-" {
 		_, err := fmt.Fprint(env.Out, file.terraform())
@@ -126,6 +137,11 @@ func (f *SetupFile) plan(ctx context.Context, c *lictor.Conn, destroy bool) ([]c
 	if err != nil {
 		return nil, err
 	}
+	people, err := f.planPeople(ctx, client, destroy) // last, since it may end the caller's own login
+	if err != nil {
+		return nil, err
+	}
+	acls = append(acls, people...)
 	signs := map[aclsetup.Action]string{aclsetup.Create: "+", aclsetup.Update: "~", aclsetup.Delete: "-"}
 	var plan []change
 	for _, a := range acls {
@@ -136,12 +152,11 @@ func (f *SetupFile) plan(ctx context.Context, c *lictor.Conn, destroy bool) ([]c
 }
 
 // removeDuplicates deletes binding rules that another lictor setup or a controller has created at the same time.
-func (f *SetupFile) removeDuplicates(ctx context.Context, env *command.Env, c *lictor.Conn) error {
-	client, err := c.Open()
-	if err != nil {
-		return err
-	}
+func (f *SetupFile) removeDuplicates(ctx context.Context, env *command.Env, client *api.Client) error {
 	duplicates, err := f.resources().Duplicates(ctx, client)
+	if reason.TokenUnknown(err) && f.hasPeople() { // the caller has removed its own role
+		return nil
+	}
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,78 @@
+package setup
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/model/people"
+	"github.com/lictor/lictor/internal/task/aclsetup"
+)
+
+var validServerID = regexp.MustCompile(`^[!-~]*$`)
+
+func valueOf[T any](p *T) (value T) {
+	if p != nil {
+		value = *p
+	}
+	return value
+}
+
+// hasPeople reports whether the file replaces the mapping of people. A file for one partition's tasks leaves it unchanged.
+func (f *SetupFile) hasPeople() bool {
+	return f.Viewers != nil || f.Operators != nil || f.NamespaceOperators != nil || f.Admins != nil
+}
+
+func (f *SetupFile) people() aclsetup.People {
+	return aclsetup.People{
+		Owner: owner, ServerID: f.ServerID, Viewers: valueOf(f.Viewers), Operators: valueOf(f.Operators), Admins: valueOf(f.Admins),
+		NamespaceOperators: valueOf(f.NamespaceOperators),
+	}
+}
+
+func (f *SetupFile) checkPeople() error {
+	if !validServerID.MatchString(f.ServerID) {
+		return fmt.Errorf("server_id: %q may contain only printable ASCII characters without spaces", f.ServerID)
+	}
+	return f.people().Validate()
+}
+
+func (f *SetupFile) planPeople(ctx context.Context, client *api.Client, destroy bool) ([]aclsetup.Change, error) {
+	switch {
+	case !f.hasPeople():
+		return nil, nil
+	case destroy:
+		return aclsetup.People{Owner: owner}.Plan(ctx, client)
+	}
+	return f.people().Plan(ctx, client)
+}
+
+func (f *SetupFile) terraformPeople(block func(kind, name string, lines ...string)) {
+	if f.people().IsEmpty() {
+		return
+	}
+	r := f.people().Resources()
+	policyIDs := map[string]string{people.Admin: `"00000000-0000-0000-0000-000000000001"`} // global-management
+	for _, p := range r.Policies {
+		block("consul_acl_policy", p.Name, "name = "+quote(p.Name), "description = "+quote(p.Description),
+			"rules = <<-EOT\n"+indent(p.Rules, "    ")+"  EOT")
+		policyIDs[p.Name] = "consul_acl_policy." + p.Name + ".id"
+	}
+	for _, role := range r.Roles {
+		block("consul_acl_role", role.Name, "name = "+quote(role.Name), "description = "+quote(role.Description),
+			"policies = ["+policyIDs[role.Name]+"]")
+	}
+	m, grants := r.Methods[0], map[string]any{}
+	for arn, roles := range m.Config[people.ConfigKey].(people.Mapping)[owner] {
+		grants[quote(arn)] = roles
+	}
+	m.Config[people.ConfigKey] = map[string]any{quote(owner): grants}
+	block("consul_acl_auth_method", "people", "name = "+quote(m.Name), "type = "+quote(m.Type), "description = "+quote(m.Description),
+		"config_json = jsonencode("+tfValue(m.Config)+")", "max_token_ttl = "+quote(m.MaxTokenTTL.String()))
+	for _, rule := range r.Rules {
+		block("consul_acl_binding_rule", rule.BindName, "auth_method = consul_acl_auth_method.people.name", `bind_type = "role"`,
+			"bind_name = consul_acl_role."+rule.BindName+".name", "selector = "+quote(rule.Selector), "description = "+quote(rule.Description))
+	}
+}
