@@ -1,4 +1,4 @@
-# Copy the lines that end in "# mesh" into your own template: docs/ecs/stacks.md. In them, lictor is the Name of control-plane.yaml.
+# Copy the lines that end in "# mesh" into your own template: docs/ecs/cloudformation.md. In them, lictor is the Name of control-plane.yaml.
 AWSTemplateFormatVersion: "2010-09-09"
 Description: An ECS service in a Lictor mesh
 Parameters:

@@ -94,7 +94,7 @@ func TestCloudFormation_EqualsControlPlane(t *testing.T) {
 }
 
 func TestCloudFormation_Parameters(t *testing.T) {
-	documented := []string{ // in docs/ecs/stacks.md
+	documented := []string{ // in docs/ecs/cloudformation.md
 		"controller_clusters", "load_balancer", "client_security_groups", "agent_clients", "deletion_protection",
 		"name_ports", "secrets", "role_path", "server_id", "move_from",
 	}

@@ -22,7 +22,7 @@ import (
 	"github.com/hashicorp/consul/api"
 )
 
-// TestDocker_ManagedServers runs the servers of the module in containers, and types servers/README.md.
+// TestDocker_ManagedServers runs the servers of the module in containers, and types older/servers-module.md.
 // It needs a network of its own,
 // and consul in the PATH.
 func TestDocker_ManagedServers(t *testing.T) {
@@ -140,10 +140,10 @@ func (a *localAccount) lose(servers ...int) {
 	a.lost = time.Now()
 }
 
-// typeRunbook runs a block of servers/README.md. consul is real; terraform and aws are functions that act on this account.
+// typeRunbook runs a block of older/servers-module.md. consul is real; terraform and aws are functions that act on this account.
 func (a *localAccount) typeRunbook(dir, needs string) {
 	a.Helper()
-	page := string(must(os.ReadFile("servers/README.md")))
+	page := string(must(os.ReadFile("../../docs/older/servers-module.md")))
 	_, block, found := strings.Cut(page, "```sh needs=\""+needs+"\"\n")
 	block, _, _ = strings.Cut(block, "```")
 	tools := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

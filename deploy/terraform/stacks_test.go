@@ -109,8 +109,8 @@ func TestStacks_SnippetInManual(t *testing.T) {
 			snippet = append(snippet, added)
 		}
 	}
-	_, section, _ := strings.Cut(string(must(os.ReadFile("../../docs/ecs/stacks.md"))), "\n## CloudFormation\n")
-	for line := range strings.SplitSeq(section, "\n") {
+	page := string(must(os.ReadFile("../../docs/ecs/cloudformation.md")))
+	for line := range strings.SplitSeq(page, "\n") {
 		if added, ok := strings.CutPrefix(line, "+"); ok {
 			manual = append(manual, added)
 		}

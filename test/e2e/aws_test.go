@@ -72,6 +72,7 @@ func startAWS() (*localAWS, error) {
 		return nil, err
 	}
 	a.Server = server
+	a.CreateBucket(awslocal.Bucket{Name: "backups", Account: awslocal.DemoAccount})
 	return a, a.Start(context.Background(), "127.0.0.1:0")
 }
 

@@ -25,20 +25,34 @@ var (
 	fence = regexp.MustCompile("(?ms)^ *```([^\\s`]*)(?: needs=\"([^\"]+)\")?([^\n]*)\n(.*?)^ *```$")
 	typed = regexp.MustCompile(`(?m)^page (\S+\.md)|\b(?:script|pageBlocks)\(t, "([^"]+\.md)"`)
 
+	// commandLine is the start of a command, and unfenced a command in a kind of block that fence does not find.
+	commandLine       = `(?:\$ )?(?:consul|consul-ecs|lictor|aws|terraform|go|make|npm|curl|docker|sudo) [a-z-]+\s`
+	startsWithCommand = regexp.MustCompile(`^\s*` + commandLine)
+	unfenced          = regexp.MustCompile("(?m)^ *(?:~~~|> *```).*|\n\n(?: {4}|\t) *" + commandLine)
+
 	// typedWithNeeds finds the commands with a requirement that a test meets.
 	typedWithNeeds = regexp.MustCompile(`(?m)^commands (\S+\.md) (?:'([^']+)'|(\S+))|\bcommandsThatNeed\(t, "([^"]+\.md)", "([^"]+)"`)
 )
 
-// notTyped has the reason for each command block that no test types, by page and requirement.
+// notTyped has the reason for each command block that no test of this package types, by page and requirement.
 var notTyped = map[string]string{
+	"ecs/cdk.md: a clone and npm":                                ".ci/manual types it",
+	"ecs/cloudformation.md: AWS":                                 "the local AWS has no CloudFormation; .ci/cdk lints the template",
+	"start/first-cluster.md: a registry":                         "the local AWS has no ECR; TestPublish_Twice has a fake one",
+	"start/first-cluster.md: nothing that anybody wants to keep": ".ci/manual types it",
+
+	"older/move-servers.md: servers of both modules":                 "TestMove in test/move types it",
+	"older/servers-module.md: managed servers without data":          "TestDocker_ManagedServers types it",
+	"older/servers-module.md: a connection to a server that is left": "TestDocker_ManagedServers types it",
+	"older/servers-module.md: a connection to managed servers":       "TestDocker_ManagedServers types it",
+	"older/servers-module.md: a new connection":                      "TestDocker_ManagedServers types it",
+
+	"test/upgrade/README.md: a clone with its history, and Go": "the first is a job of CI, and the second one of its tests",
+
 	"README.md: a clone, Go and some minutes":                      "TestScripts/dev runs lictor dev as a binary, and .ci/run the tests",
 	"reference/attacks.md: a clone and Go":                         ".ci/run runs these tests with all others",
-	"operate/data.md: a bucket":                                    ".ci/moto runs it with another implementation of AWS",
 	"operate/doctor.md: a running task whose container has lictor": "the local AWS has no execute-command",
 	"evaluate/faults.md: a clone, Go, and up to an hour":           ".ci/run runs the first command; the others take too long",
-	"start/first-cluster.md: a registry":                           "the local AWS has no registry; .ci/docker loads the images instead",
-	"start/first-cluster.md: nothing that anybody wants to keep":   "the local AWS deletes nothing",
-	"start/how-to.md: a clone, Go and some minutes":                "TestScripts/dev runs lictor dev as a binary",
 	"start/install.md: a container engine":                         ".ci/docker runs them with the images of the commit under test",
 	"start/install.md: a machine of its own":                       ".ci/install installs the same files, without sudo and systemd",
 	"start/install.md: a registry":                                 "CI has no registry; .ci/docker loads the images instead",
@@ -49,8 +63,6 @@ var notTyped = map[string]string{
 
 	"operate/troubleshooting.md: a running task with Envoy": "TestRejections_OverviewAndCommand runs both with a task of its own",
 
-	"operate/move-servers.md: servers of both modules": "TestMove in test/move types it",
-	"ecs/stacks.md: AWS":       "the local AWS has no CloudFormation; .ci/cdk lints the template",
 	"operate/runbooks.md: AWS": "the local AWS has no Session Manager, and runs no Terraform",
 }
 
@@ -149,8 +161,8 @@ func TestManual_TestedCommands(t *testing.T) {
 	var tests, pages, run []string
 	runWithNeeds, left := map[string]bool{}, maps.Clone(notTyped)
 	for pattern, files := range map[string]*[]string{
-		"testdata/*.txtar": &tests, "*_test.go": &tests, "../../README.md": &pages, manual + "/*/*.md": &pages,
-		manual + "/*/*/*.md": &pages, "../../deploy/*/README.md": &pages,
+		"testdata/*.txtar": &tests, "*_test.go": &tests, "../../*.md": &pages, "../../*/*.md": &pages, "../../*/*/*.md": &pages,
+		manual + "/*/*/*.md": &pages,
 	} {
 		found, err := filepath.Glob(pattern)
 		if err != nil || len(found) == 0 {
@@ -171,10 +183,14 @@ func TestManual_TestedCommands(t *testing.T) {
 		if strings.HasPrefix(short, "decisions/") {
 			continue
 		}
-		for _, b := range blocks(read(t, page)) {
+		text := read(t, page)
+		if found := unfenced.FindString(fence.ReplaceAllString(text, "block")); found != "" {
+			t.Errorf("%s: %q: put blocks between lines of three backticks", page, found)
+		}
+		for _, b := range blocks(text) {
 			first, _, _ := strings.Cut(strings.TrimSpace(b.text), "\n")
-			switch b.language {
-			case "sh":
+			switch {
+			case b.language == "sh":
 				name := short + ": " + b.needs
 				switch {
 				case b.needs == "" && !slices.Contains(run, page):
@@ -184,7 +200,8 @@ func TestManual_TestedCommands(t *testing.T) {
 				case !runWithNeeds[name]:
 					delete(left, name)
 				}
-			case "", "shell", "bash", "console":
+			case slices.Contains([]string{"", "sh", "shell", "bash", "zsh", "console"}, strings.Split(b.language, " ")[0]),
+				startsWithCommand.MatchString(b.text) && !strings.HasPrefix(short, "reference/commands/"): // those are the programs' help
 				t.Errorf("%s: %q: commands are in the language sh, everything else in its own, or text", page, first)
 			}
 		}

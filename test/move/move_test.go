@@ -1,4 +1,4 @@
-// Package move tests docs/operate/move-servers.md with the servers, the controller and the mesh tasks of a release.
+// Package move tests docs/older/move-servers.md with the servers, the controller and the mesh tasks of a release.
 package move
 
 import (
@@ -171,7 +171,7 @@ func (m *move) awaitInstances(service string, want int) {
 // removeOld types the commands of step 2 for some servers. consul is real, and aws a function that stops the server's task.
 func (m *move) removeOld(servers string) {
 	m.t.Helper()
-	page, err := os.ReadFile("../../docs/operate/move-servers.md")
+	page, err := os.ReadFile("../../docs/older/move-servers.md")
 	m.must(err)
 	block := regexp.MustCompile("(?s)```sh needs=\"servers of both modules\"\n(for n in )1 2 3(.*?)```").FindSubmatch(page)
 	if block == nil {

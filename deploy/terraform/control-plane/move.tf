@@ -1,5 +1,5 @@
 # While move_from is set, the servers join the cluster of the module servers, and use its secrets and its name in Cloud Map:
-# docs/operate/move-servers.md.
+# docs/older/move-servers.md.
 locals {
   moving       = var.move_from == null ? 0 : 1
   moving_ports = { for name, port in local.agent_ports : name => port if var.move_from != null }

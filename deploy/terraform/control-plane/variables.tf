@@ -304,7 +304,7 @@ variable "deletion_protection" {
 }
 
 variable "move_from" {
-  description = "The move_from output of the servers module, while its cluster moves to this one: see docs/operate/move-servers.md."
+  description = "The move_from output of the servers module, while its cluster moves to this one: see docs/older/move-servers.md."
   type        = object({ name = string, datacenter = string, domain = string, registry = string, security_group = string, secrets = map(string) })
   default     = null
 }

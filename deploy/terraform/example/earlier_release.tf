@@ -4,7 +4,7 @@ moved {
   to   = aws_efs_file_system.data_of_module_servers[0]
 }
 
-resource "aws_efs_file_system" "data_of_module_servers" { # keep your main.tf without this file; see docs/operate/move-servers.md
+resource "aws_efs_file_system" "data_of_module_servers" { # keep your main.tf without this file; see docs/older/move-servers.md
   count = 0
 
   lifecycle {

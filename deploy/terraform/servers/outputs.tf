@@ -38,7 +38,7 @@ output "task_role_arn" {
 }
 
 output "move_from" {
-  description = "Value for the move_from variable of the control-plane module: see docs/operate/move-servers.md."
+  description = "Value for the move_from variable of the control-plane module: see docs/older/move-servers.md."
   value = {
     name           = var.name
     datacenter     = var.datacenter

@@ -158,7 +158,7 @@ variable "architecture" {
 }
 
 variable "task_role" {
-  description = "ARN of the task role if create_task_role is false. It needs the path, the tags and the policy that docs/ecs/ecs.md describes."
+  description = "ARN of the task role if create_task_role is false. It needs the path, the tags and the policy that docs/ecs/roles.md describes."
   type        = string
   default     = null
 }

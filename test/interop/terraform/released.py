@@ -1,5 +1,5 @@
 """What happens to a state that the module servers of the release d7b552c8 made: with other subnets, and in the steps of
-docs/operate/move-servers.md. Its arguments are those of flow.py. It needs a clone with its history."""
+docs/older/move-servers.md. Its arguments are those of flow.py. It needs a clone with its history."""
 
 import json
 import logging
@@ -115,7 +115,7 @@ class Released(flow.Directory):
         assert changes == {target: ["delete", "create"], "module.servers.aws_ecs_service.server[%d]" % n: ["update"]}, changes
 
     def move(self):
-        with open("docs/operate/move-servers.md") as page:
+        with open("docs/older/move-servers.md") as page:
             module, blocks = re.findall(r"```hcl\n(.*?)```", page.read(), re.S)
         module = module.replace('"../', '"../modules/')
         kept = self.used_by_tasks()
