@@ -68,7 +68,7 @@ var agentFields = []field{
 	{key: "ui_config.content_path", flag: "ui-content-path", def: "/ui/", check: checkUIPath, into: func(c *conf) any { return &c.UIPath },
 		note: "URL `path` at which the web UI is served. Path segments may contain letters, digits, - and _."},
 	{key: "ui_config.dashboard_url_templates", kind: table, check: checkDashboards, into: func(c *conf) any { return &c.UIDashboards },
-		note: "URL templates for the web UI's links to your dashboards, see [ui-details.md](../reference/ui-details.md#dashboards)."},
+		note: "URL templates for the web UI's links to your dashboards, see [ui.md](../operate/ui.md#dashboards)."},
 	{key: "auto_reload_config", flag: "auto-reload-config", kind: boolean, def: "false", into: func(c *conf) any { return &c.AutoReloadConfig },
 		note: "Reload when a configuration file, certificate or key changes. " +
 			"Changes to TLS verify_* settings and CA files still need `consul reload`."},
