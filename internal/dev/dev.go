@@ -118,6 +118,7 @@ func Run(ctx context.Context, opts Options) error {
 	err = w.report.do(ctx,
 		w.commandStep("partition "+demoPartition, "for the tasks", []string{"partition", "create", "-name", demoPartition}),
 		step{"a client agent for your terminal", w.startClient},
+		step{"roles for lictor login", w.setUpPeople},
 	)
 	if err != nil {
 		return w.explain(ctx, err)

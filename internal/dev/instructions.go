@@ -82,6 +82,7 @@ func (w *world) printInstructions() error {
 		shellquote.Command(append([]string{"consul"}, login...)...),
 		shellquote.Command("consul", "acl", "token", "read", "-self", "-token-file", w.file("client-token")),
 		shellquote.Command("consul", "logout", "-token-file", w.file("client-token")),
+		shellquote.Command(".", w.file("people.env")),
 		account, emptyPartition, demoNamespace)
 	if err := os.WriteFile(w.file("try.txt"), more, 0o600); err != nil {
 		return err
@@ -172,6 +173,12 @@ Log in like a task, with the credentials of role consul-ecs/web:
   %s
   %s
   %s
+
+Log in like a person, with the AWS profile viewer, operator, team-1, admin or guest. people.hcl maps their roles:
+  %s
+  lictor login -profile operator
+  consul acl token read -self
+  lictor logout
 
 The commands in Consul's guide for ECS work as written: use %s for <ACCOUNT>, %s for
 <partition-name> (its namespace %s exists); -partition default is empty too.

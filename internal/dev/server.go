@@ -65,6 +65,18 @@ ports {
   serf_lan = %d
   grpc_tls = %d
 }
+audit {
+  enabled = true
+  sink "changes" {
+    type               = "file"
+    format             = "json"
+    path               = %q
+    delivery_guarantee = "best-effort"
+    exclude            = ["GET"]
+    rotate_bytes       = 10000000
+    rotate_max_files   = 2
+  }
+}
 `
 
 // startServers starts all servers at the same time and waits until each one responds.
@@ -79,7 +91,8 @@ func (w *world) startServers(ctx context.Context) (string, error) {
 		server := agentproc.Server{
 			Name: n.name, Files: w.filesOf(n), Expect: len(w.servers), Join: w.joinAddrs(),
 			GossipKey: w.gossipKey, Management: w.management, DNS: w.management, RaftMultiplier: 3, // longer timeouts, since all servers share one machine
-			More: fmt.Sprintf(settings, cmp.Or(w.datacenter, "dc1"), w.pidFile(n), n.dns, n.http, n.https, n.server, n.serf, n.grpcTLS),
+			More: fmt.Sprintf(settings, cmp.Or(w.datacenter, "dc1"), w.pidFile(n), n.dns, n.http, n.https, n.server, n.serf, n.grpcTLS,
+				w.file(n.name+"-audit.json")),
 		}
 		if err := server.WriteConfig(); err != nil {
 			return "", err

@@ -46,6 +46,7 @@ func (w *world) start(ctx context.Context) error {
 func (w *world) startAWS(ctx context.Context) (string, error) {
 	var err error
 	fixture := awslocal.Demo()
+	fixture.Accounts[0].Roles = append(fixture.Accounts[0].Roles, peopleRoles()...)
 	for _, t := range w.own {
 		fixture.Accounts[0].Roles = append(fixture.Accounts[0].Roles, awslocal.DemoServiceRole(t.role(), t.name))
 	}

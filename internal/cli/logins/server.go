@@ -44,7 +44,8 @@ type Server struct {
 // NewServer returns a Server for the address and the TLS settings of config.
 func NewServer(config api.Config) (*Server, error) {
 	address := normalize(config.Scheme, config.Address)
-	config.TokenFile, config.HttpClient, config.Transport = "", nil, config.Transport.Clone()
+	config.Token, config.TokenFile = "unused", "" // else the client would read the token file of the environment
+	config.HttpClient, config.Transport = nil, config.Transport.Clone()
 	if _, err := apiclient.Open(&config); err != nil { // splits the address, and reads the files
 		return nil, err
 	}

@@ -184,7 +184,7 @@ func (w People) Plan(ctx context.Context, client *api.Client) ([]Change, error) 
 		return p.list, err
 	}
 	settings := w.store(*have)
-	delete(settings.Config, people.ConfigKey)
+	settings.Config[people.ConfigKey] = before // details has a line for each ARN instead
 	if d := append(methodDetails(have, &settings), w.details(before, after)...); len(after) == 0 {
 		p.add(Delete, "auth method", PeopleMethod, d, func(ctx context.Context) error {
 			_, err := client.ACL().AuthMethodDelete(PeopleMethod, write(ctx))

@@ -7,6 +7,8 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -23,12 +25,14 @@ func TestMain(m *testing.M) {
 	}
 	var request struct{ Parameters map[string][]string }
 	if json.Unmarshal([]byte(os.Args[5]), &request) == nil && strings.Contains(os.Getenv(os.Args[1]), "session-token") {
-		_ = http.ListenAndServe("127.0.0.1:"+request.Parameters["localPortNumber"][0], nil)
+		upstream, _ := url.Parse(os.Getenv("TEST_UPSTREAM"))
+		_ = http.ListenAndServe("127.0.0.1:"+request.Parameters["localPortNumber"][0], httputil.NewSingleHostReverseProxy(upstream))
 	}
 	os.Exit(1)
 }
 
-func TestConnect_Command(t *testing.T) {
+// fakeECS has servers whose tunnels lead to upstream. It returns a listener that holds a port for them.
+func fakeECS(t *testing.T, upstream string) (net.Listener, string) {
 	aws := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		for _, call := range [][3]string{
@@ -57,14 +61,14 @@ func TestConnect_Command(t *testing.T) {
 		}
 		w.WriteHeader(http.StatusBadRequest)
 	}))
-	defer aws.Close()
+	t.Cleanup(aws.Close)
 	bin := t.TempDir()
 	if self, err := os.Executable(); err != nil || os.Symlink(self, filepath.Join(bin, plugin)) != nil {
 		t.Fatal("cannot install the plugin", err)
 	}
 	for name, value := range map[string]string{
 		"AWS_ENDPOINT_URL": aws.URL, "AWS_ACCESS_KEY_ID": "a", "AWS_SECRET_ACCESS_KEY": "b", "AWS_EC2_METADATA_DISABLED": "true",
-		"AWS_REGION": "us-west-2", "PATH": bin + ":" + os.Getenv("PATH"),
+		"AWS_REGION": "us-west-2", "PATH": bin + ":" + os.Getenv("PATH"), "TEST_UPSTREAM": upstream,
 	} {
 		t.Setenv(name, value)
 	}
@@ -73,6 +77,13 @@ func TestConnect_Command(t *testing.T) {
 		t.Fatal(err)
 	}
 	port := strconv.Itoa(listener.Addr().(*net.TCPAddr).Port)
+	return listener, port
+}
+
+func TestConnect_ManagementToken(t *testing.T) {
+	old := httptest.NewServer(http.NotFoundHandler())
+	defer old.Close()
+	listener, port := fakeECS(t, old.URL)
 	run := func(wantCode int, want string, flags ...string) {
 		t.Helper()
 		var out, stderr bytes.Buffer
@@ -86,9 +97,11 @@ func TestConnect_Command(t *testing.T) {
 	run(1, "choose another local port with -port")
 	_ = listener.Close()
 	run(3, "http://127.0.0.1:"+port+" management\n")
+	run(3, "Using the management token: this cluster has no logins")
+	run(1, "In an emergency, use -management-token", "-cluster=new")
 	run(1, "no task of consul-server or lictor runs", "-server=1")
-	run(3, " plane\n", "-cluster=new")
-	run(3, " plane\n", "-name=other")
-	run(3, " plane\n", "-name=stage-2")
+	run(3, " plane\n", "-management-token", "-cluster=new")
+	run(3, " plane\n", "-management-token", "-name=other")
+	run(3, " plane\n", "-management-token", "-name=stage-2")
 	run(1, "no task of stage runs", "-name=stage") // stage-2 is another cluster
 }
