@@ -18,7 +18,7 @@ import (
 )
 
 // ConfigEntries are the operations on config entries. The permission depends on the kind: service or intention on the
-// entry's name, or mesh.
+// entry's name, or mesh. routing:write allows a part of the writes, see mayWrite.
 type ConfigEntries struct{ *operation.Backend }
 
 // ConfigEntryRead selects an entry, or without a name all entries of a kind. Only for intentions the namespace may be
@@ -116,15 +116,21 @@ type Outcome struct {
 func (e *ConfigEntries) Set(ctx context.Context, caller acl.Caller, entry configentry.Entry, cas *uint64, cleared ...string) (
 	out Outcome, err error,
 ) {
-	if err := mayEntry(caller, entry.Kind, entry.Scope, entry.Name, acl.Write); err != nil {
+	routingOnly, err := mayWrite(caller, entry.Kind, entry.Scope, entry.Name)
+	if err != nil {
 		return out, err
 	}
-	if err := e.prepare(caller, &entry, acl.MeshWrite); err != nil {
+	if err := e.prepare(caller, &entry, linkPermission(routingOnly)); err != nil {
 		return out, err
 	}
 	out.Done, err = e.replace(ctx, entry.Kind, entry.Destination(), cas,
 		func(tx *state.Tx, stored *configentry.Entry, index uint64) (fsm.Command, error) {
 			merged, kept := configentry.Write{Entry: &entry, Cleared: cleared}.Over(stored)
+			if routingOnly {
+				if err := checkRouting(caller, stored, &merged, index); err != nil {
+					return nil, err
+				}
+			}
 			switched, err := modeSwitch(tx, stored, &merged)
 			out.Warnings = append(switched, keptWarnings(&merged, kept)...)
 			return e.setCommand(caller, merged, &index), err
@@ -144,7 +150,8 @@ func (e *ConfigEntries) setCommand(caller acl.Caller, entry configentry.Entry, c
 }
 
 // replace proposes a command that depends on the stored entry, which may be nil. The command has to compare the ModifyIndex with
-// index. Without cas, replace starts again after a concurrent write. It reports whether the comparison succeeded.
+// index. Without cas, replace starts again after a concurrent write. It reports whether the comparison succeeded. A nil command
+// succeeds without a change.
 func (e *ConfigEntries) replace(ctx context.Context, kind configentry.Kind, at configentry.Service, cas *uint64,
 	command func(tx *state.Tx, stored *configentry.Entry, index uint64) (fsm.Command, error),
 ) (done bool, err error) {
@@ -154,17 +161,15 @@ func (e *ConfigEntries) replace(ctx context.Context, kind configentry.Kind, at c
 		if err != nil {
 			return false, err
 		}
-		var index uint64
+		index := modifyIndex(stored)
 		if cas != nil {
 			index = *cas
-		} else if stored != nil {
-			index = stored.ModifyIndex
 		}
 		cmd, err := command(tx, stored, index)
-		if err != nil {
-			return false, err
+		if err == nil && cmd != nil {
+			_, err = e.Raft.Propose(ctx, cmd)
 		}
-		if _, err = e.Raft.Propose(ctx, cmd); !errors.Is(err, fsm.ErrChanged) {
+		if !errors.Is(err, fsm.ErrChanged) {
 			return err == nil, err
 		}
 		if cas != nil {
@@ -223,17 +228,26 @@ func (e *ConfigEntries) checkHeaders(entry *configentry.Entry) error {
 // Delete removes an entry. With cas, it does so only if the entry has this ModifyIndex. Deleting the intentions of an enforced
 // service never opens it: if it would inherit audit mode, an entry with nothing but its mode remains.
 func (e *ConfigEntries) Delete(ctx context.Context, caller acl.Caller, req ConfigEntryRead, cas *uint64) (out Outcome, err error) {
-	if err := mayEntry(caller, req.Kind, req.Scope, req.Name, acl.Write); err != nil {
+	routingOnly, err := mayWrite(caller, req.Kind, req.Scope, req.Name)
+	if err != nil {
 		return out, err
 	}
 	at := configentry.Service{Name: req.Name, Scope: req.Kind.ScopeFor(req.Scope)}
 	out.Done, err = e.replace(ctx, req.Kind, at, cas, func(tx *state.Tx, stored *configentry.Entry, index uint64) (_ fsm.Command, err error) {
+		if routingOnly {
+			if err := checkRouting(caller, stored, nil, index); err != nil {
+				return nil, err
+			}
+		}
 		var remains *configentry.Entry
 		if remains, out.Warnings, err = modeAfterDelete(tx, stored); remains != nil {
 			return e.setCommand(caller, *remains, &index), err
 		}
 		if stored == nil {
 			out.Warnings = []string{fmt.Sprintf("there was no %s entry for %s, so nothing has changed", req.Kind, at)}
+			if routingOnly && cas == nil { // a deletion without a comparison could remove an entry that was not checked
+				return nil, err
+			}
 		}
 		return fsm.ConfigEntryDelete{Kind: req.Kind, Scope: at.Scope, Name: at.Name, Compare: cas != nil || stored != nil, IfIndex: index,
 			Author: caller.Author()}, err

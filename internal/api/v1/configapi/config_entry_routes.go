@@ -13,7 +13,7 @@ import (
 
 const (
 	readsEntries  = "service:read, intention:read or mesh:read, depending on the kind of config entry"
-	writesEntries = "service:write, intention:write or mesh:write, depending on the kind of config entry"
+	writesEntries = "service:write, intention:write, mesh:write or routing:write, depending on the kind of config entry"
 )
 
 func (a *API) configEntryRoutes() []httpserver.Route {

@@ -55,7 +55,7 @@ func (a *API) configTxn(r *httpserver.Request) (any, error) {
 		if err != nil {
 			return nil, errs.Errorf(errs.Invalid, "operation %d: %w", i, err)
 		}
-		changes[i] = entryChange{op.Verb, entry, op.Index}
+		changes[i] = entryChange{verb: op.Verb, entry: entry, index: op.Index}
 	}
 	result, err := a.txn(r.Context(), r.Caller, changes, txnMode{dryRun: dryRun, review: dryRun && !authorize, steps: steps})
 	if err == nil && len(result.Errors) > 0 {
@@ -69,6 +69,8 @@ type entryChange struct {
 	verb  string
 	entry *configentry.Entry
 	index *uint64
+
+	routingOnly bool // see mayWrite
 }
 
 // txnMode has the options of a transaction.
@@ -147,13 +149,14 @@ func authorizeChanges(caller acl.Caller, changes []entryChange, review bool) err
 	if len(changes) == 0 {
 		caller.SkipCheck() // nothing is read or written
 	}
-	for _, c := range changes {
+	for i, c := range changes {
 		c.entry.Scope = c.entry.Kind.ScopeFor(c.entry.Scope)
-		access := acl.Write
+		var err error
 		if review || c.verb == configentry.VerbCheck {
-			access = acl.Read
+			err = mayEntry(caller, c.entry.Kind, c.entry.Scope, c.entry.Name, acl.Read)
+		} else {
+			changes[i].routingOnly, err = mayWrite(caller, c.entry.Kind, c.entry.Scope, c.entry.Name)
 		}
-		err := mayEntry(caller, c.entry.Kind, c.entry.Scope, c.entry.Name, access)
 		if err == nil && review && c.verb != configentry.VerbCheck && c.entry.Kind.Needs() == configentry.NeedsMesh {
 			// Anybody may read these kinds, but the errors of a change name other entries.
 			err = caller.Require(c.entry.Scope, acl.MeshRead, "")
@@ -167,18 +170,18 @@ func authorizeChanges(caller acl.Caller, changes []entryChange, review bool) err
 
 // txnOp validates a change and returns it as a part of the command.
 func (e *ConfigEntries) txnOp(caller acl.Caller, c entryChange, review bool) (op fsm.ConfigEntryOp, warnings []string, err error) {
-	entry, compare, index := c.entry, c.index != nil, uint64(0)
-	if compare {
-		index = *c.index
-	}
+	entry := c.entry
 	switch {
 	case c.verb == configentry.VerbSet:
-		linked := acl.MeshWrite
+		linked := linkPermission(c.routingOnly)
 		if review {
 			linked = acl.MeshRead
 		}
 		warnings = entry.Warnings()
 		if err := e.prepare(caller, entry, linked); err != nil {
+			return op, nil, err
+		}
+		if err := e.checkRoutingChange(caller, &c); err != nil {
 			return op, nil, err
 		}
 		if err := envoyvalidate.EntryFields(entry); err != nil {
@@ -190,12 +193,17 @@ func (e *ConfigEntries) txnOp(caller acl.Caller, c entryChange, review bool) (op
 	case entry.Name == "":
 		err = errs.New(errs.Invalid, "Name is required")
 	case c.verb == configentry.VerbDelete:
-		op.Delete = &fsm.ConfigEntryDelete{Kind: entry.Kind, Scope: entry.Scope, Name: entry.Name, Compare: compare, IfIndex: index,
-			Author: caller.Author()}
-	case !compare:
+		unconditional := c.index == nil
+		if err = e.checkRoutingChange(caller, &c); unconditional && c.index != nil && *c.index == 0 { // nothing to delete
+			op.Check = &fsm.ConfigEntryCheck{Kind: entry.Kind, Scope: entry.Scope, Name: entry.Name}
+			break
+		}
+		op.Delete = &fsm.ConfigEntryDelete{Kind: entry.Kind, Scope: entry.Scope, Name: entry.Name, Compare: c.index != nil,
+			IfIndex: *cmp.Or(c.index, new(uint64)), Author: caller.Author()}
+	case c.index == nil:
 		err = errs.New(errs.Invalid, `Index is required when Verb is "check"`)
 	default:
-		op.Check = &fsm.ConfigEntryCheck{Kind: entry.Kind, Scope: entry.Scope, Name: entry.Name, IfIndex: index}
+		op.Check = &fsm.ConfigEntryCheck{Kind: entry.Kind, Scope: entry.Scope, Name: entry.Name, IfIndex: *c.index}
 	}
 	return op, warnings, err
 }
