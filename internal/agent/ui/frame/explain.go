@@ -40,7 +40,7 @@ func explain(err error, forWriting bool) Explanation {
 	switch {
 	case resource == "intention":
 		e.Rule = service(name) + " {\n  policy = \"read\"\n  intentions = " + quoted + "\n}"
-	case strings.Contains(" acl operator keyring mesh peering ", " "+resource+" "):
+	case strings.Contains(" acl operator keyring mesh peering revocation routing ", " "+resource+" "):
 		e.Rule = resource + " = " + quoted
 	case name == "":
 		e.Rule = resource + "_prefix \"\" {\n  policy = " + quoted + "\n}"

@@ -39,7 +39,8 @@ type plan struct {
 }
 
 func (a *API) plan(caller acl.Caller, target Target) (*plan, error) {
-	if err := caller.Require(tenancy.Default, acl.OperatorWrite, ""); err != nil {
+	tx, p := a.Store.Read(), &plan{}
+	if err := authorize(tx, caller, target); err != nil {
 		return nil, err
 	}
 	if a.Off {
@@ -50,7 +51,6 @@ func (a *API) plan(caller acl.Caller, target Target) (*plan, error) {
 			return nil, err
 		}
 	}
-	tx, p := a.Store.Read(), &plan{}
 	lifetime, err := leafLifetime(tx)
 	if err != nil {
 		return nil, err
@@ -79,7 +79,7 @@ func leafLifetime(tx *state.Tx) (longest time.Duration, err error) {
 	return longest, err
 }
 
-// Preview returns what Revoke would do. It needs operator:write.
+// Preview returns what Revoke would do, and needs the same permission.
 func (a *API) Preview(ctx context.Context, caller acl.Caller, target Target) (*revocation.Plan, error) {
 	p, err := a.plan(caller, target)
 	if err != nil {
@@ -95,7 +95,7 @@ func (a *API) Preview(ctx context.Context, caller acl.Caller, target Target) (*r
 	return &p.Plan, err
 }
 
-// Revoke stores the records of a target in one command; Run completes those of services. It needs operator:write. Without Force it
+// Revoke stores the records of a target in one command; Run completes those of services. See authorize. Without Force it
 // returns errs.NotFound for an unknown target, and errs.Invalid for a name that is in no certificate of its instances.
 func (a *API) Revoke(ctx context.Context, caller acl.Caller, target Target, opts revocation.Options) (*revocation.Plan, error) {
 	p, err := a.plan(caller, target)

@@ -29,7 +29,8 @@ type API struct {
 
 // Subject returns the routes of revocations.
 func (a *API) Subject() httpserver.Subject {
-	const task, service, write = revocation.Path + "/task/{task...}", revocation.Path + "/service/{service...}", "operator:write"
+	const task, service = revocation.Path + "/task/{task...}", revocation.Path + "/service/{service...}"
+	const write = "operator:write, or operator:read and revocation:write in the namespace"
 	return httpserver.Subject{Missing: map[string]string{"task": "Missing task ID"}, Routes: []httpserver.Route{
 		httpserver.Get(revocation.Path, httpserver.OnServer, "operator:read", "connect.revocation.list", a.list),
 		httpserver.Get(task, httpserver.OnLeader, write, "connect.revocation.task.preview", a.preview),

@@ -30,7 +30,8 @@ func Command() *command.Command {
 		Name: "revoke", Short: "Revoke the certificates of a task or service",
 		Long: "Proxies and gateways refuse the certificates issued so far, and close their connections. A task also loses its tokens\n" +
 			"and registrations, and cannot log in again. The running tasks of a service get new certificates first.\n" +
-			"The command shows its plan and asks for confirmation. It needs operator:write, and cannot be undone.\n\n" +
+			"The command shows its plan and asks for confirmation. It cannot be undone.\n" +
+			"It needs the role operator, or operator:write.\n\n" +
 			"The exit code is 2 if the revocation is stored, but the listed proxies are not known to enforce it.",
 		Flags: func(fs *flag.FlagSet) {
 			o.conn.Client(fs)
