@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -42,7 +43,8 @@ type nameKey struct {
 // nameServer publishes the name table in the task, and serves the connections to its names.
 type nameServer struct {
 	ports   []int
-	kept    []int // see Application.Kept
+	kept    []int  // see Application.Kept
+	servers string // their address, which the table must not redirect
 	log     *slog.Logger
 	denied  *callstats.Counter
 	handOff func(ctx context.Context, socket string, conn net.Conn) bool // serves a connection in this process if it can
@@ -83,7 +85,7 @@ func (d *dataplane) serveNames(ctx context.Context) (published <-chan struct{}, 
 	if err != nil {
 		return nil, nil, err
 	}
-	s.kept = d.config.Application.Kept
+	s.kept, s.servers = d.config.Application.Kept, d.config.Consul.Addresses
 	reporter := &oldPathReporter{names: s, connections: openConnections}
 	if b, ok := d.proxy.(*builtIn); ok {
 		s.handOff = b.serveName
@@ -127,6 +129,10 @@ func (s *nameServer) update(ctx context.Context, table []proxycfg.Name) {
 	defer s.mu.Unlock()
 	problems := map[string]string{}
 	for _, n := range table {
+		if strings.EqualFold(n.Name, strings.TrimSuffix(s.servers, ".")) {
+			problems[n.Name] = "it is the name of the servers, to which the task sends its token"
+			continue
+		}
 		if n.Own {
 			continue // the application accepts the connections to every address
 		}

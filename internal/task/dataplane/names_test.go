@@ -88,6 +88,15 @@ func TestNames_OwnPort(t *testing.T) {
 	}
 }
 
+func TestNames_NameOfServers(t *testing.T) {
+	s, _ := testNameServer(t, "", 80)
+	s.servers = "Lictor.internal."
+	s.update(t.Context(), []proxycfg.Name{{Name: "lictor.internal", Port: 80, Own: true}, {Name: "web", Port: 80, Own: true}})
+	if got := s.hosts.Names(); len(got) != 1 || got[0] != "web" {
+		t.Errorf("published names = %q, want only web", got)
+	}
+}
+
 func TestFallback_AddressInDNS(t *testing.T) {
 	earlier := greeter(t, "tcp", "127.0.0.1:0", "earlier").Addr().(*net.TCPAddr).AddrPort()
 	s, _ := testNameServer(t, "", int(earlier.Port()))
