@@ -156,7 +156,6 @@ func (s *server) open() error {
 		s.peeringCert = &peeringCertificate{store: s.store, signers: s.signers, datacenter: s.cfg.Datacenter}
 		calls = append(calls, grpcserver.PeeringMethod(s.peerings))
 	}
-	calls = append(calls, grpcserver.ProxyMethod(), grpcserver.NamesMethod(), grpcserver.ReportMethod())
 	if err := s.openGRPC(api, s.mesh.Proxies, calls...); err != nil {
 		return err
 	}

@@ -94,7 +94,7 @@ func grpcPage() string {
 		"The token is in the metadata `x-consul-token`. Methods with the permission *token* accept any valid one; without a token " +
 		"they work only if the anonymous token may write a service.")
 	page.Table("method", "permission", "operation")
-	own := []grpcserver.Method{grpcserver.ProxyMethod(), grpcserver.NamesMethod(), grpcserver.ReportMethod(), grpcserver.PeeringMethod(nil)}
+	own := []grpcserver.Method{grpcserver.PeeringMethod(nil)}
 	for _, m := range slices.Concat((&xdsserver.API{}).Methods(), own, (&routes.All{}).Calls()) {
 		page.Row(refdoc.Code(m.Method), refdoc.Text(m.Permission), m.Operation)
 	}

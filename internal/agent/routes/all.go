@@ -46,7 +46,8 @@ type All struct {
 
 // Calls returns the additional gRPC methods of servers.
 func (a *All) Calls() []grpcserver.Method {
-	return slices.Concat(a.Logins.Calls(), a.Discovery.Calls(), a.Cluster.Calls())
+	proxies := []grpcserver.Method{grpcserver.ProxyMethod(), grpcserver.NamesMethod(), grpcserver.ReportMethod()}
+	return slices.Concat(proxies, a.Logins.Calls(), a.Discovery.Calls(), a.Cluster.Calls())
 }
 
 // Subjects returns the resources for the route table.
