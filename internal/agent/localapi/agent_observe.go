@@ -97,7 +97,7 @@ func (a *API) agentMetricsStream(r *httpserver.Request) (any, error) {
 // agentMonitor handles GET /v1/agent/monitor: new log lines with at least ?loglevel, with ?logjson as JSON. Slow
 // clients miss lines.
 func (a *API) agentMonitor(r *httpserver.Request) (any, error) {
-	if err := a.mayAgent(r, acl.AgentRead); err != nil {
+	if err := cmp.Or(a.mayAgent(r, acl.AgentRead), r.Caller.RequireSecrets()); err != nil {
 		return nil, err
 	}
 	level, err := logging.ParseLevel(r.Query.Get("loglevel"))

@@ -1,6 +1,7 @@
 package localapi
 
 import (
+	"cmp"
 	"net/http"
 	"net/http/pprof"
 	"time"
@@ -24,7 +25,7 @@ var errDebugOff = errs.New(errs.NotFound, "profiling is disabled: an agent witho
 
 // debugProfile handles GET /debug/pprof/:profile. Without ACLs, the agent needs enable_debug.
 func (a *API) debugProfile(r *httpserver.Request) (any, error) {
-	if err := r.Caller.Require(r.Scope, acl.OperatorRead, ""); err != nil {
+	if err := cmp.Or(r.Caller.Require(r.Scope, acl.OperatorRead, ""), r.Caller.RequireSecrets()); err != nil {
 		return nil, err
 	}
 	if enabled, _ := r.API.Resolver.ACLs(); !enabled && !a.Debug {

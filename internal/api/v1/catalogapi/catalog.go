@@ -142,6 +142,14 @@ func (v *view) readsCheck(c *catalog.Check) bool {
 	return v.readsNode(c.Scope, c.Node) && v.readsService(c.Scope, c.ServiceName)
 }
 
+// shownChecks returns checks as responses and filters see them. The author of a subset's filter may be denied secrets too.
+func (v *view) shownChecks(checks []*catalog.Check) []*catalog.Check {
+	if v.subset || v.caller.Authorizer.HidesSecrets() {
+		return operation.RedactedChecks(checks)
+	}
+	return checks
+}
+
 // hasMeta reports whether a node has all of v.NodeMeta.
 func (v *view) hasMeta(n *catalog.Node) bool {
 	for _, pair := range v.NodeMeta {

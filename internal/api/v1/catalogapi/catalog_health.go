@@ -129,7 +129,7 @@ func (e *Catalog) checks(ctx context.Context, caller acl.Caller, f Find, list fu
 	meta, err := e.query(ctx, caller, &f, catalog.Check{}, func(v *view, ws memdb.WatchSet) (uint64, error) {
 		rows, index, err := list(v, ws)
 		out = make([]*catalog.Check, 0, len(rows))
-		for _, c := range rows {
+		for _, c := range v.shownChecks(rows) {
 			if !v.readsCheck(c) || !v.filter.Match(c) {
 				continue
 			}

@@ -102,7 +102,7 @@ func (a *HealthAnswer) find(v *view) error {
 		if err != nil || v.Passing && slices.ContainsFunc(checks, notPassing) {
 			return err
 		}
-		row := catalog.ServiceHealth{Node: n, Service: &i.Service, Checks: checks}
+		row := catalog.ServiceHealth{Node: n, Service: &i.Service, Checks: v.shownChecks(checks)}
 		if v.filter.All() || v.subset && i.Kind == catalog.KindTerminatingGateway || v.filter.Match(&row) {
 			a.Rows = append(a.Rows, row)
 		}

@@ -220,6 +220,11 @@ func filters(caller acl.Caller, op *fsm.KVOp) bool {
 // permission includes read permission.
 func (e *Txns) visible(caller acl.Caller, answer any) []fsm.TxnResult {
 	results, _ := answer.([]fsm.TxnResult)
+	for i, r := range results {
+		if r.Check != nil && caller.Authorizer.HidesSecrets() {
+			results[i].Check = operation.RedactedCheck(r.Check)
+		}
+	}
 	return slices.DeleteFunc(results, func(r fsm.TxnResult) bool {
 		return r.KV != nil && !caller.Allowed(r.KV.Scope, acl.KeyRead, r.KV.Key)
 	})

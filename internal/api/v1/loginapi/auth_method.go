@@ -175,6 +175,9 @@ func (e *AuthMethods) Read(ctx context.Context, caller acl.Caller, req AuthMetho
 		if err == nil && out == nil {
 			err = errNoAuthMethod
 		}
+		if err == nil && caller.Authorizer.HidesSecrets() {
+			out = redactedMethod(out)
+		}
 		return tx.LastIndex(state.TableAuthMethods), err
 	})
 	return out, meta, err

@@ -1,6 +1,8 @@
 package operatorapi
 
 import (
+	"cmp"
+
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -17,7 +19,7 @@ var errNoAudit = errs.New(errs.Invalid, "Audit logging is not enabled on this ag
 
 // auditHash handles POST /v1/operator/audit-hash: the hash that replaces a text in this agent's audit log.
 func (a *API) auditHash(r *httpserver.Request) (any, error) {
-	if err := r.Caller.Require(r.Scope, acl.OperatorRead, ""); err != nil {
+	if err := cmp.Or(r.Caller.Require(r.Scope, acl.OperatorRead, ""), r.Caller.RequireSecrets()); err != nil {
 		return nil, err
 	}
 	var req struct{ Input logging.Secret }

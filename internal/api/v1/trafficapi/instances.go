@@ -193,7 +193,8 @@ func (d *diagnosis) subsets(service configentry.Service) map[string]filter.Filte
 func (d *diagnosis) subsetsOf(service configentry.Service, s *sidecar) (names []string) {
 	for name, f := range d.subsets(service) {
 		node, err := d.tx.Node(nil, s.Partition, s.Node)
-		if d.check(err) && node != nil && f.Match(catalog.ServiceHealth{Node: node, Service: &s.Service, Checks: s.checks}) {
+		if d.check(err) && node != nil &&
+			f.Match(catalog.ServiceHealth{Node: node, Service: &s.Service, Checks: operation.RedactedChecks(s.checks)}) {
 			names = append(names, name)
 		}
 	}
