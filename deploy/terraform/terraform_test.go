@@ -133,6 +133,10 @@ func TestTaskDefinitions_EqualLictorCommand(t *testing.T) {
 		},
 		{"ten containers", "task", secure + `, "family": "web"`, "web", crowded, append(secured, "-kind=dataplane")},
 		{"the controller", "controller", secure + `, "token_secret": "` + arn + `t"`, "", "", append(secured, "-kind=controller", "-token-secret="+arn+"t")},
+		{
+			"a controller that logs in", "controller", strings.Replace(secure, `"log_group"`, `"server_id": "a", "cluster": "b", "log_group"`, 1),
+			"", "", append(secured, "-kind=controller", "-server-id=a"),
+		},
 		{"the controller of a partition", "controller", open + `, "token_secret": "` + arn + `t", "partition": "team-a"`, "", "", []string{"-kind=controller", "-token-secret=" + arn + "t", "-partition=team-a", "-server-addr=http://10.0.0.7", "-grpc-port=9502"}},
 	}
 	for _, tc := range acceptedNames {

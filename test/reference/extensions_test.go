@@ -335,8 +335,30 @@ var extensions = []extension{
 	},
 	{
 		methods: "PUT", path: "/v1/operator/controller-status", summary: "Report a controller's round",
-		description: "A controller reports with it its last round and the crash loops of its ECS cluster, for the overview.",
+		description: "A controller reports with it its last round and the crash loops of its ECS cluster, for the overview. " +
+			"`controller:write` on that cluster is also sufficient.",
 		request:     ecsstatus.Report{}, response: true,
+	},
+	{
+		methods: "GET", path: "/v1/controller/tasks/{cluster...}", summary: "List the tasks of an ECS cluster",
+		description: "Returns the tasks that have a login token or an instance. The cluster is an ARN. " +
+			"For all routes of controllers, `acl:write` is also sufficient.",
+		response: ecsstatus.Inventory{},
+	},
+	{
+		methods: "PUT", path: "/v1/controller/cleanup/{cluster...}", summary: "Remove a stopped task",
+		description: "Deletes the login tokens and the instances of a task of this ECS cluster.",
+		request:     ecsstatus.CleanupRequest{}, response: ecsstatus.Removed{},
+	},
+	{
+		methods: "PUT", path: "/v1/controller/node/{cluster...}", summary: "Create the node of an ECS cluster",
+		description: "Registers the node that the cluster's tasks share, unless it exists.", request: ecsstatus.NodeRequest{}, response: true,
+	},
+	{
+		methods: "PUT", path: "/v1/controller/namespace/{cluster...}", summary: "Create a namespace for tasks",
+		description: "Creates a namespace with the default policy `cross-namespace-read`, and an empty role for terminating gateways. " +
+			"What exists is not changed.",
+		request: ecsstatus.NamespaceRequest{}, response: true,
 	},
 	{
 		methods: "DELETE", path: "/v1/operator/import-status", summary: "Remove the status of an import",

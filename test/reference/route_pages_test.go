@@ -21,7 +21,7 @@ var routePages = []struct{ file, title, words string }{
 	{"catalog.md", "Catalog, health and prepared queries", "catalog health coordinate query internal/service"},
 	{"kv.md", "Keys, sessions and transactions", "kv session txn"},
 	{"mesh.md", "Config entries, intentions and peering", "config connect discovery-chain peering exported-services imported-services"},
-	{"cluster.md", "Operator, snapshots, namespaces and partitions", "operator snapshot namespace partition"},
+	{"cluster.md", "Operator, snapshots, namespaces and partitions", "operator snapshot namespace partition controller"},
 }
 
 func publicRoutes() []httpserver.Route { return httpserver.Public((&routes.All{}).Subjects()) }

@@ -91,6 +91,12 @@ func TestServer_MatchesReference(t *testing.T) {
 	c.check("POST", "/v1/operator/raft/verify", nil)
 	c.check("PUT", "/v1/operator/import-status", object{"TTLSeconds": 30, "Problems": []object{}})
 	c.check("PUT", "/v1/operator/controller-status", object{"Cluster": "arn:aws:ecs:us-west-2:1:cluster/a", "Command": "controller"})
+	const ecsCluster = "arn:aws:ecs:us-west-2:111122223333:cluster/a"
+	c.send("PUT", "/v1/acl/policy", object{"Name": "cross-namespace-read"})
+	c.check("PUT", "/v1/controller/namespace/"+ecsCluster, object{"Name": "default"})
+	c.check("PUT", "/v1/controller/node/"+ecsCluster, object{"Address": "127.0.0.1"})
+	c.check("PUT", "/v1/controller/cleanup/"+ecsCluster, object{"Task": "a"})
+	c.check("GET", "/v1/controller/tasks/"+ecsCluster, nil)
 	if status, text := c.send("GET", "/v1/connect/envoy/web", nil); status != http.StatusNotFound {
 		t.Errorf("the Envoy of a proxy that does not run = %d %s, want 404", status, text)
 	}

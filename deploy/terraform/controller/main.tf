@@ -1,9 +1,17 @@
 resource "aws_iam_role" "controller" {
-  name_prefix = "consul-ecs-controller-"
+  name        = local.role_name
+  name_prefix = local.role_name == null ? "consul-ecs-controller-" : null
   assume_role_policy = jsonencode({
     Version   = "2012-10-17"
     Statement = [{ Effect = "Allow", Principal = { Service = "ecs-tasks.amazonaws.com" }, Action = "sts:AssumeRole" }]
   })
+
+  lifecycle {
+    precondition {
+      condition     = length(coalesce(local.role_name, "-")) <= 64
+      error_message = "The name of the controller's role is longer than 64 characters: set a shorter role_name."
+    }
+  }
 }
 
 resource "aws_iam_role_policy" "tasks" {
@@ -41,6 +49,18 @@ resource "aws_ecs_task_definition" "controller" {
   requires_compatibilities = ["FARGATE"]
   cpu                      = 256
   memory                   = 512
+
+  lifecycle {
+    precondition {
+      condition     = !local.logs_in || (module.mesh.settings.server_id != null && module.mesh.settings.server_id != "")
+      error_message = "The controller's login needs mesh.server_id: that of the module control-plane, or of the file of lictor setup."
+    }
+
+    precondition {
+      condition     = !local.logs_in || (var.role_path == null && length(var.roles) == 0)
+      error_message = "A controller that logs in cannot decide which roles are trusted: move role_path and roles to the module control-plane, or to the file of lictor setup."
+    }
+  }
 }
 
 resource "aws_ecs_service" "controller" {

@@ -4,8 +4,15 @@ variable "mesh" {
 }
 
 variable "token_secret" {
-  description = "ARN of the secret with a management token. The controller uses it to create auth methods and delete tokens."
+  description = "ARN of the secret with a management token. If unset, the controller logs in with its role, which the servers must list in controllers. See docs/ecs/controller.md."
   type        = string
+  default     = null
+}
+
+variable "role_name" {
+  description = "Name of the controller's task role. Defaults to lictor-controller-REGION-CLUSTER, and with token_secret to a generated name."
+  type        = string
+  default     = null
 }
 
 variable "partition" {
@@ -20,7 +27,7 @@ variable "partition" {
 }
 
 variable "role_path" {
-  description = "IAM path of the task roles that may log in. Defaults to that of mesh."
+  description = "With token_secret: IAM path of the task roles that may log in. Defaults to that of mesh."
   type        = string
   default     = null
 
@@ -52,7 +59,7 @@ variable "assign_public_ip" {
 }
 
 variable "roles" {
-  description = "Task roles that may log in without tags, at any path: their ARNs, each with its services as [GATEWAY-KIND:]service[.namespace]. See docs/ecs/roles.md."
+  description = "With token_secret: task roles that may log in without tags, at any path: their ARNs, each with its services as [GATEWAY-KIND:]service[.namespace]. See docs/ecs/roles.md."
   type        = map(list(string))
   default     = {}
   nullable    = false

@@ -13,6 +13,7 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/api/v1/catalogapi"
 	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/api/v1/controllerapi"
 	"github.com/lictor/lictor/internal/api/v1/historyapi"
 	"github.com/lictor/lictor/internal/api/v1/kvapi"
 	"github.com/lictor/lictor/internal/api/v1/loginapi"
@@ -59,6 +60,7 @@ func (a *All) Subjects() []httpserver.Subject {
 		a.Access.Subject(), a.Logins.Subject(), a.Keys.Subject(), a.Discovery.Subject(),
 		a.Mesh.Subject(), a.CA.Subject(), a.Proxies.Subject(), a.Traffic.Subject(), a.Node.Subject(),
 		a.Cluster.Subject(), a.Attention.Subject(), a.History.Subject(), a.Peerings.Subject(), a.Revocations.Subject(),
+		(&controllerapi.API{Backend: a.Backend, Namespaces: a.Access.Namespaces, Roles: a.Access.Roles}).Subject(),
 		(&queryapi.API{Backend: a.Backend, Catalog: a.Discovery.Catalog}).Subject(),
 	}
 }

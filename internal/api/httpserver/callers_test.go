@@ -438,7 +438,7 @@ func (c *fixture) fill() {
 		"{auth_method}", "m", "{login}", login, "{binding_rule}", rule, "{template_name...}", "builtin/dns", "{namespace}", "gone",
 		"{partition}", "gone", "{kind}", "agent", "{addr}", "127.0.0.1", "{node}", "web1", "{peering}", "nobody",
 		"{node...}", "web1", "{service...}", "web", "{gateway...}", "gw", "{state}", "any", "{profile}", "heap",
-		"{task...}", strings.Repeat("a", 32))...)
+		"{cluster...}", "arn:aws:ecs:us-west-2:111122223333:cluster/a", "{task...}", strings.Repeat("a", 32))...)
 	c.objects = strings.NewReplacer(append(ids, "<token>", token, "<policy>", policy, "<role>", role, "<rule>", rule, "<login>", login, "<session>", session, "<intention>", intention.ID)...)
 }
 

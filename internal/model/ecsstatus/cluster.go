@@ -32,8 +32,23 @@ func ParseCluster(arn string) (Cluster, error) {
 // Inventory is what the servers have of an ECS cluster, in one admin partition.
 type Inventory struct {
 	Tasks      []string // IDs of the tasks with a login token or an instance, sorted
-	Namespaces []string // all of the partition
+	Namespaces []string // of the partition, if they have the role for terminating gateways
 	HasNode    bool     // the catalog has the cluster's node
+}
+
+// CleanupRequest names a task that has stopped.
+type CleanupRequest struct {
+	Task string // its ID
+}
+
+// NodeRequest describes the node of an ECS cluster.
+type NodeRequest struct {
+	Address string // an IP address, such as that of the controller
+}
+
+// NamespaceRequest names a namespace that a task needs.
+type NamespaceRequest struct {
+	Name string // of the namespace
 }
 
 // Removed is what the servers have deleted of a task.

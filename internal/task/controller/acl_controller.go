@@ -18,6 +18,7 @@ import (
 	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/internal/task/taskenv"
+	"github.com/lictor/lictor/internal/task/tasktoken"
 )
 
 // reconcileInterval is the interval for deleting tokens of stopped tasks.
@@ -34,7 +35,8 @@ const deniedTimeout = time.Minute
 type controller struct {
 	taskenv.Env
 	consul     *api.Client
-	tasks      taskLister
+	login      *tasktoken.IAM // nil with a management token; see call
+	tasks      taskLister     // nil for Embedded.OnlySetUp
 	interval   time.Duration
 	denied     time.Duration // deniedTimeout; shorter in tests
 	clusterARN string
@@ -90,11 +92,17 @@ func (c *controller) control(ctx context.Context, env *command.Env) error {
 	ctx, stop := taskenv.UntilTerminated(ctx, env)
 	defer stop()
 	trust, err := taskrole.FromEnv(env.Getenv)
+	if err == nil && c.logsIn() {
+		err = c.checkLogin(trust)
+	}
 	if err != nil {
 		return err
 	}
 	if err := c.connect(ctx); err != nil {
 		return err
+	}
+	if c.logsIn() {
+		return c.runLoggedIn(ctx)
 	}
 	c.taskRoles = aclsetup.TaskRoles{Owner: "controller of " + c.clusterARN, Trust: withCluster(trust, c.clusterARN, c.rolePath)}
 	if c.Config == nil { // both commands can run in one ECS cluster
@@ -242,18 +250,26 @@ func (c *controller) run(ctx context.Context) {
 	pause, wait := taskenv.Backoffs[taskenv.Throttled], c.interval
 	for backoff.For(ctx, wait) {
 		wait = c.interval
-		err := errors.Join(c.checkTrustDomain(ctx), c.repairConflicts(ctx), c.syncTaskRoles(ctx), c.syncLogins(ctx))
-		if c.tasks != nil { // see Embedded.OnlySetUp
-			err = errors.Join(err, c.reconcile(ctx))
-			c.report(ctx, err)
-		}
-		if err == nil || ctx.Err() != nil {
+		switch err := c.round(ctx); {
+		case err == nil:
 			pause.Reset()
-			continue
-		}
-		c.Log.Error("error during reconcile; cleanup of stopped tasks or ACL setup is incomplete and will be retried", logging.Err, err)
-		if taskenv.ClassOf(err) == taskenv.Throttled {
+		case taskenv.ClassOf(err) == taskenv.Throttled:
 			wait += pause.Next()
 		}
 	}
+}
+
+// round does the controller's work once, and logs its error.
+func (c *controller) round(ctx context.Context) (err error) {
+	if c.login == nil {
+		err = errors.Join(c.checkTrustDomain(ctx), c.repairConflicts(ctx), c.syncTaskRoles(ctx), c.syncLogins(ctx))
+	}
+	if c.tasks != nil {
+		err = errors.Join(err, c.reconcile(ctx))
+		c.report(ctx, err)
+	}
+	if err != nil && ctx.Err() == nil {
+		c.Log.Error("error during reconcile; cleanup of stopped tasks or ACL setup is incomplete and will be retried", logging.Err, err)
+	}
+	return err
 }

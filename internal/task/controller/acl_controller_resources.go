@@ -1,14 +1,10 @@
 package controller
 
 import (
-	"fmt"
-
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/task/aclsetup"
 )
-
-const crossNamespace = "cross-namespace-read"
 
 // resources returns the ACL objects for logins of tasks.
 func (c *controller) resources() aclsetup.Resources {
@@ -35,11 +31,7 @@ func (c *controller) resources() aclsetup.Resources {
 	}
 	if c.partition != "" {
 		r.Partition = &api.Partition{Name: c.partition}
-		r.Policies = append(r.Policies, api.ACLPolicy{
-			Name: crossNamespace, Description: "Allow service and node reads across namespaces within the partition", Partition: c.partition,
-			Rules: fmt.Sprintf("partition %q {\n  namespace_prefix \"\" {\n    node_prefix \"\" {\n      policy = \"read\"\n    }\n"+
-				"    service_prefix \"\" {\n      policy = \"read\"\n    }\n  }\n}\n", c.partition),
-		})
+		r.Policies = append(r.Policies, aclsetup.CrossNamespacePolicy(c.partition))
 	}
 	return r
 }

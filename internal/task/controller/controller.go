@@ -49,6 +49,19 @@ func dataplaneController(ctx context.Context, env *command.Env, args []string) e
 	return c.control(ctx, env)
 }
 
+// Gateways returns the ACL objects that let gateways log in with an auth method, and which a controller that logs in cannot create.
+func Gateways(partition, method string) aclsetup.Resources {
+	c := &controller{partition: partition}
+	r := aclsetup.Resources{Policies: c.gatewayPolicies(), Roles: c.gatewayRoles(), MoreRules: c.gatewayRules(), KeepPolicies: true}
+	for i := range r.MoreRules {
+		r.MoreRules[i].AuthMethod = method
+	}
+	if partition != "" {
+		r.Partition = &api.Partition{Name: partition}
+	}
+	return r
+}
+
 // gatewayKind is a type of gateway: the plural for descriptions, and the policy rules, "" for none.
 type gatewayKind struct{ kind, plural, rules string }
 

@@ -48,7 +48,10 @@ func (c *controller) report(ctx context.Context, roundErr error) {
 	bounded, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	opts := (&api.WriteOptions{Partition: c.partition}).WithContext(bounded)
-	_, err := c.consul.Raw().Write("/v1/operator/controller-status", report, nil, opts)
+	err := c.call(bounded, func(servers *api.Client) error {
+		_, err := servers.Raw().Write("/v1/operator/controller-status", report, nil, opts)
+		return err
+	})
 	if c.noReports = aclsetup.IsMissing(err); err != nil && !c.noReports && roundErr == nil && ctx.Err() == nil {
 		c.Log.Warn("failed to report the controller's round to the servers", logging.Err, err)
 	}

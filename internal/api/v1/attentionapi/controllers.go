@@ -30,10 +30,13 @@ type controllerReport struct {
 	Received  time.Time
 }
 
-// SetControllerStatus replaces the report of a controller. It needs acl:write in the partition, as the controller's work does.
+// SetControllerStatus replaces the report of a controller. It needs controller:write on its cluster, or acl:write in the partition.
 func (a *API) SetControllerStatus(caller acl.Caller, partition string, report *ecsstatus.Report) error {
-	if err := caller.Require(tenancy.Scope{Partition: partition, Namespace: tenancy.DefaultName}, acl.ACLWrite, ""); err != nil {
-		return err
+	root := tenancy.Scope{Partition: partition, Namespace: tenancy.DefaultName}
+	if !caller.Allowed(root, acl.ControllerWrite, report.Cluster) {
+		if err := caller.Require(root, acl.ACLWrite, ""); err != nil {
+			return err
+		}
 	}
 	if err := report.Validate(); err != nil {
 		return err

@@ -81,6 +81,8 @@ type SetupFile struct {
 	NamespaceOperators *map[string][]string `json:"namespace_operators"`
 	// The ARNs of the admins.
 	Admins *[]string `json:"admins"`
+	// The controllers that may log in, each for one ECS cluster. Needs `server_id`. If absent, the current ones stay; `[]` removes them.
+	Controllers *[]aclsetup.Controller `json:"controllers"`
 	// The names of the ACL objects.
 	Names aclsetup.Names `json:"names"`
 	// The secrets that tasks need to connect to the servers. It must name at least one file. If absent, no secret is changed.
@@ -216,6 +218,9 @@ func (f *SetupFile) check() error {
 		if u, err := url.Parse(issuer); err != nil || u.Host == "" {
 			return fmt.Errorf("issuers: %q is not a URL", issuer)
 		}
+	}
+	if err := f.checkControllers(); err != nil {
+		return err
 	}
 	if s := f.Secrets; s != nil {
 		switch {

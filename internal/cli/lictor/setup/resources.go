@@ -53,6 +53,7 @@ func (f *SetupFile) resources() aclsetup.Resources {
 		services.Config["IAMEntityTags"] = []string{aclsetup.TagServiceName, aclsetup.TagNamespace}
 		services.NamespaceRules = aclsetup.NamespaceRules()
 	}
+	f.addControllerTags(&services)
 	clients := t.ClientMethod()
 	if f.Issuers != nil {
 		services.Config["WebIdentityIssuers"], clients.Config["WebIdentityIssuers"] = f.issuers(), f.issuers()

@@ -40,6 +40,7 @@ func Command() *command.Command {
 			"  issuers       = [\"https://…\"]      # token issuers, from aws iam enable-outbound-web-identity-federation\n" +
 			"  admins        = [\"ARN\"]            # IAM roles for lictor login; also viewers, operators, namespace_operators\n" +
 			"  server_id     = \"consul.acme.com\"  # what their logins are bound to\n" +
+			"  controllers   = [{ role = \"ARN\", cluster = \"ARN\" }] # controllers that log in; needs server_id\n" +
 			"  secrets {\n" +
 			"    prefix          = \"my-consul\"\n" +
 			"    ca_file         = \"consul-agent-ca.pem\"\n" +
@@ -106,6 +107,9 @@ func Command() *command.Command {
 }
 
 func writeTerraform(env *command.Env, name string, file *SetupFile) error {
+	if len(file.controllers().List) > 0 {
+		return errors.New("controllers: -terraform does not write them: apply the file, or use the variable of the module control-plane")
+	}
 	if err := file.checkSecrets(); err != nil {
 		return err
 	}
@@ -134,6 +138,9 @@ func (f *SetupFile) plan(ctx context.Context, c *lictor.Conn, destroy bool) ([]c
 		compare = f.resources().PlanDestroy
 	}
 	acls, err := compare(ctx, client)
+	if err == nil {
+		acls, err = f.withControllers(ctx, client, acls, destroy)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -377,7 +377,7 @@ type taskConfig struct {
 
 type configLogin struct {
 	Enabled         bool     `json:"enabled"`
-	Method          string   `json:"method"`
+	Method          string   `json:"method,omitempty"`
 	ServerID        string   `json:"serverIdHeaderValue,omitempty"`
 	ExtraLoginFlags []string `json:"extraLoginFlags,omitempty"`
 }

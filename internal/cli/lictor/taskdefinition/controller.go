@@ -17,8 +17,9 @@ type controllerConfig struct {
 	BootstrapDir  string         `json:"bootstrapDir"`
 	LogLevel      string         `json:"logLevel,omitempty"`
 	ConsulServers *configServers `json:"consulServers"`
+	ConsulLogin   *configLogin   `json:"consulLogin,omitempty"`
 	Controller    struct {
-		RolePath          string `json:"iamRolePath"`
+		RolePath          string `json:"iamRolePath,omitempty"`
 		PartitionsEnabled bool   `json:"partitionsEnabled"`
 		Partition         string `json:"partition,omitempty"`
 	} `json:"controller"`
@@ -30,9 +31,8 @@ func controller(s taskSettings) (out []byte, notes []string, err error) {
 	s.CPU, s.Memory = cmp.Or(s.CPU, "256"), cmp.Or(s.Memory, "512")
 	d := decorator{taskSettings: s}
 	d.def.set("family", "consul-ecs-controller")
-	if s.TokenSecret == "" {
-		return nil, nil, errors.New("token_secret: required: set -token-secret to the ARN of a secret with a management token, " +
-			"which the controller needs to create auth methods and delete tokens")
+	if err := d.checkControllerLogin(); err != nil {
+		return nil, nil, err
 	}
 	if err := d.fill(); err != nil {
 		return nil, nil, err
@@ -45,7 +45,11 @@ func controller(s taskSettings) (out []byte, notes []string, err error) {
 		}
 	}
 	config := controllerConfig{BootstrapDir: dataDir, LogLevel: strings.ToUpper(d.LogLevel), ConsulServers: d.servers()}
-	config.Controller.RolePath = cmp.Or(s.RolePath, aclsetup.DefaultRolePath)
+	if s.TokenSecret == "" {
+		config.ConsulLogin = &configLogin{Enabled: true, ServerID: s.ServerID}
+	} else {
+		config.Controller.RolePath = cmp.Or(s.RolePath, aclsetup.DefaultRolePath)
+	}
 	config.Controller.PartitionsEnabled, config.Controller.Partition = d.Partition != "", d.Partition
 	text := string(rawJSON(config))
 	if _, err := ecsconfig.Parse([]byte(text)); err != nil {
@@ -66,4 +70,23 @@ func controller(s taskSettings) (out []byte, notes []string, err error) {
 	d.def.set("containerDefinitions", []container{c})
 	out, err = indented(d.def)
 	return out, d.notes, err
+}
+
+// checkControllerLogin requires the settings of either a login or a management token.
+func (d *decorator) checkControllerLogin() error {
+	switch {
+	case d.TokenSecret != "" && d.ServerID != "":
+		return errors.New("a controller with -token-secret does not log in, so it does not accept -server-id")
+	case d.TokenSecret != "":
+		return nil
+	case !d.loggingIn():
+		return errors.New("token_secret: required for a controller that does not log in")
+	case d.ServerID == "":
+		return errors.New("server_id: required: the controller logs in with its task role. Set -server-id to the server_id of the " +
+			"module control-plane or the file of lictor setup, and list the role in controllers there")
+	case d.RolePath != "":
+		return errors.New("role_path: a controller that logs in cannot decide which roles are trusted: " +
+			"set it in the module control-plane or the file of lictor setup")
+	}
+	return nil
 }

@@ -141,8 +141,8 @@ var taskSettingFlags = []setting{
 	{"https-ca-secret", "https_ca_secret", textSetting,
 		"`ARN` of the secret with the CA certificate of -server-addr (default: trust public CAs)"},
 	{"gossip-key-secret", "gossip_key_secret", textSetting, "`ARN` of the secret with the gossip key"},
-	{"token-secret", "token_secret", textSetting, "`ARN` of the secret with a management token, for -kind controller"},
-	{"role-path", "role_path", textSetting, "IAM `path` of the roles that may log in, for -kind controller (default: /consul-ecs/)"},
+	{"token-secret", "token_secret", textSetting, "`ARN` of the secret with a management token, for a controller that does not log in"},
+	{"role-path", "role_path", textSetting, "IAM `path` of the roles that may log in, with -token-secret (default: /consul-ecs/)"},
 	{"follow-secrets", "follow_secrets", boolSetting,
 		"read the secrets inside the task, with the task role, and reload the CA certificate when it changes"},
 	{"shutdown-delay", "shutdown_delay", textSetting, "`duration` for which the application keeps serving after ECS sends SIGTERM; " +

@@ -73,8 +73,6 @@ func define(env *command.Env, args []string, s taskSettings) (out []byte, notes 
 	switch {
 	case s.Kind == controllerKind && len(args) > 0:
 		return nil, nil, errors.New("-kind controller does not accept a FILE")
-	case s.Kind == controllerKind && s.ServerID != "":
-		return nil, nil, errors.New("-kind controller does not log in, so it does not accept -server-id")
 	case s.Kind == controllerKind:
 		return controller(s)
 	case len(args) != 1:

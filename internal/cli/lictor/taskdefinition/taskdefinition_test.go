@@ -85,7 +85,9 @@ func TestTaskDefinition_Controller(t *testing.T) {
 	}{
 		{append(args, "web.json"), "does not accept a FILE"},
 		{append(args, "-region="), "region: required with log_group"},
-		{append(args, "-token-secret="), "token_secret: required"},
+		{append(args, "-token-secret="), "server_id: required"},
+		{append(args, "-token-secret=", "-server-id=prod", "-role-path=/a/"), "role_path: a controller that logs in cannot"},
+		{append(args, "-server-id=prod"), "does not accept -server-id"},
 		{append(args, "-token-secret=a b"), `token_secret: "a b" is neither`},
 		{append(args, "-server-addr="), "server_addr: required"},
 		{append(args, "-consul-ecs-image="), "consul_ecs_image: required"},
