@@ -22,6 +22,9 @@ func (c *controller) resources() aclsetup.Resources {
 		KeepPolicies:   true,
 		ShareMethods:   true,
 	}
+	if c.logins != nil {
+		r.AnonymousReads = nil // only the commands grant it, like the published ones
+	}
 	if c.Config == nil {
 		r.Policies, r.Roles = []api.ACLPolicy{t.ClientPolicy()}, []api.ACLRole{t.ClientRole()}
 		r.Methods, r.Rules = []api.ACLAuthMethod{t.ClientMethod(), services}, []api.ACLBindingRule{t.ClientRule(), t.ServiceRule()}

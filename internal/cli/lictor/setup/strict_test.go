@@ -179,6 +179,10 @@ func TestStrict_ControlPlane(t *testing.T) {
 	s := newSite(t, awslocal.Demo())
 	s.control(taskrole.Trust{Cluster: "prod"})
 	s.wantWeaknesses(services)
+	nodes, _, err := s.client.Catalog().Nodes(&api.QueryOptions{Token: "anonymous"})
+	if s.must(err); len(nodes) > 0 {
+		t.Errorf("the anonymous token reads %d nodes, want none", len(nodes))
+	}
 	plane := aclsetup.Logins{Owner: "control-plane", PublishedConsulECS: []string{demoRoles + "web"}}
 	round := func(wantChanges, wantBlocking int) {
 		t.Helper()
