@@ -109,6 +109,24 @@ two_lost_servers() {
 	eventually three_voters
 	connected -service web curl -fsS http://127.0.0.1:18080/api
 }
+applier_is_admin() { # the last part of the ARN is the name of the session or the user
+	local caller
+	caller=$(aws sts get-caller-identity --query Arn --output text)
+	put_key author
+	eventually logged "${caller##*/} (" /audit
+}
+security_review() { connected lictor doctor -security -accept application-ports:web; } # the entry to the example
+token_alarm() {
+	aws cloudwatch describe-alarm-history --alarm-name "$name-management-token-used" --start-date "$1" --output json |
+		jq -e 'any(.AlarmHistoryItems[]; .HistorySummary | endswith("to ALARM"))'
+}
+management_token() {
+	local began
+	aws logs filter-log-events --log-group-name "/ecs/$name" --filter-pattern ManagementTokenUsed --output json | jq -e '.events == []'
+	began=$(date -u +%FT%TZ)
+	connected -management-token consul members
+	eventually token_alarm "$began"
+}
 stop_order() {
 	local task
 	task=$(tasks_of api | head -n 1)
@@ -158,6 +176,8 @@ check tasks three_voters 'new servers start one cluster through a conditional wr
 check tasks web_ui 'the web UI works through Session Manager'
 check tasks first_call 'Cloud Map lists the servers, sidecars log in by the tags of their roles, and web calls api'
 check tasks audit_log 'audit events reach their own log group'
+check tasks applier_is_admin 'whoever has applied the module logs in as an admin, and the audit log names them'
+check tasks security_review "lictor doctor -security passes on the module's defaults"
 check tasks backup "the leader writes snapshots with the bucket's key"
 check tasks private_bucket "the bucket's policy denies reading to everybody but the servers"
 check tasks alarms 'the metric filters match, and all alarms are OK'
@@ -172,3 +192,4 @@ check probes shared_sockets 'the containers of a task share abstract Unix socket
 check probes traced 'Fargate lets a sidecar write /etc/hosts and drop root, and consul-ecs trace an application, for listen = "trace"'
 check probes service_connect "Service Connect's lines are in /etc/hosts before mesh-init runs, and its proxy runs beside ours"
 check tasks stop_order "the mesh containers of a stopped task exit before their timeouts"
+check tasks management_token 'nothing so far has used the management token, and one read with it fires an alarm'

@@ -26,6 +26,11 @@ Parameters:
   ConsulEcsImage:
     Description: The consul-ecs image, which services read from the SSM parameter /lictor/NAME/consul-ecs-image.
     Type: String
+  Admins:
+    Description: IAM roles and users that may do everything. For yourself, the Arn of aws sts get-caller-identity.
+    Type: CommaDelimitedList
+    AllowedPattern: '(?![^"]*/aws-reserved/sso(?![^"]*/AWSReservedSSO_))arn:aws[a-z-]*:(iam::[0-9]{12}:((role|user)/([!#-)+-Z^-~]+/)?[\w+=,.@-]{1,64}|role/([!#-)+-Z^-~]+/)?AWSReservedSSO_[\w+=,.@-]{1,32}_[*])|sts::[0-9]{12}:assumed-role/[\w+=,.@-]{1,64}/[\w+=,.@-]+)'
+    ConstraintDescription: must be ARNs of IAM roles or users, separated by commas
   ConsulEcsEnvoyImage:
     Description: The consul-ecs-envoy image, for the SSM parameter /lictor/NAME/consul-ecs-envoy-image.
     Type: String
@@ -46,6 +51,41 @@ Parameters:
     Type: String
     Default: "true"
     AllowedValues: ["true", "false"]
+  Operators:
+    Description: IAM roles and users that may change intentions, routes and names, and revoke.
+    Type: CommaDelimitedList
+    Default: ""
+    AllowedPattern: '((?![^"]*/aws-reserved/sso(?![^"]*/AWSReservedSSO_))arn:aws[a-z-]*:(iam::[0-9]{12}:((role|user)/([!#-)+-Z^-~]+/)?[\w+=,.@-]{1,64}|role/([!#-)+-Z^-~]+/)?AWSReservedSSO_[\w+=,.@-]{1,32}_[*])|sts::[0-9]{12}:assumed-role/[\w+=,.@-]{1,64}/[\w+=,.@-]+))?'
+    ConstraintDescription: must be ARNs of IAM roles or users, separated by commas
+  NamespaceOperators:
+    Description: 'Operators of some namespaces, as JSON: {"arn:aws:iam::111122223333:role/x": ["shop", "PARTITION/billing"]}.'
+    Type: String
+    Default: "{}"
+    AllowedPattern: '\s*\{(\s*"(?![^"]*/aws-reserved/sso(?![^"]*/AWSReservedSSO_))arn:aws[a-z-]*:(iam::[0-9]{12}:((role|user)/([!#-)+-Z^-~]+/)?[\w+=,.@-]{1,64}|role/([!#-)+-Z^-~]+/)?AWSReservedSSO_[\w+=,.@-]{1,32}_[*])|sts::[0-9]{12}:assumed-role/[\w+=,.@-]{1,64}/[\w+=,.@-]+)"\s*:\s*\[(\s*"([a-z]([a-z0-9-]{0,61}[a-z0-9])?/)?[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?"\s*(,(?=\s*")|(?=\])))+\]\s*(,(?=\s*")|(?=\})))*\s*\}\s*'
+    ConstraintDescription: must be a JSON object with a list of lower-case namespaces for each ARN of a role or user
+  Viewers:
+    Description: IAM roles and users that may see services, traffic and configuration.
+    Type: CommaDelimitedList
+    Default: ""
+    AllowedPattern: '((?![^"]*/aws-reserved/sso(?![^"]*/AWSReservedSSO_))arn:aws[a-z-]*:(iam::[0-9]{12}:((role|user)/([!#-)+-Z^-~]+/)?[\w+=,.@-]{1,64}|role/([!#-)+-Z^-~]+/)?AWSReservedSSO_[\w+=,.@-]{1,32}_[*])|sts::[0-9]{12}:assumed-role/[\w+=,.@-]{1,64}/[\w+=,.@-]+))?'
+    ConstraintDescription: must be ARNs of IAM roles or users, separated by commas
+  Controllers:
+    Description: 'Controllers in other accounts, as JSON: [{"role": "ARN", "cluster": "ARN", "partition": "optional"}].'
+    Type: String
+    Default: "[]"
+    AllowedPattern: '\s*\[(\s*\{\s*"role"\s*:\s*"arn:aws[a-z-]*:iam::([0-9]{12}):role/([!#-)+-Z^-~]+/)?[\w+=,.@-]{1,64}"\s*,\s*"cluster"\s*:\s*"arn:aws[a-z-]*:ecs:[a-z0-9-]+:\2:cluster/[\w-]+"\s*(,\s*"partition"\s*:\s*"[a-z]([a-z0-9-]{0,61}[a-z0-9])?"\s*)?\}\s*(,(?=\s*\{)|(?=\])))*\s*\]\s*'
+    ConstraintDescription: must be a JSON list of objects with role, cluster and optionally partition, in this order; both ARNs of one account
+  Strict:
+    Description: Whether logins of tasks are bound and work once, and their tokens expire. If empty, only a new cluster is strict.
+    Type: String
+    Default: ""
+    AllowedValues: ["", "true", "false"]
+  PublishedConsulEcs:
+    Description: Task roles that run the published consul-ecs. They get the weaker login that it needs.
+    Type: CommaDelimitedList
+    Default: ""
+    AllowedPattern: '(arn:aws[a-z-]*:iam::[0-9]{12}:role/([!#-)+-Z^-~]+/)?[\w+=,.@-]{1,64})?'
+    ConstraintDescription: must be ARNs of IAM roles, separated by commas
   SecondCluster:
     Description: ARN of another ECS cluster of this account with tasks of the mesh.
     Type: String
@@ -184,6 +224,10 @@ Conditions:
   HasEnvoyImage: !Not [!Equals [!Ref ConsulEcsEnvoyImage, ""]]
   HasLoadBalancer: !Not [!Equals [!Ref LoadBalancerClients, ""]]
   HasCertificate: !Not [!Equals [!Ref LoadBalancerCertificate, ""]]
+  HasStrict: !Not [!Equals [!Ref Strict, ""]]
+  HasOperators: !Not [!Equals [!Join ["", !Ref Operators], ""]]
+  HasViewers: !Not [!Equals [!Join ["", !Ref Viewers], ""]]
+  HasPublishedConsulEcs: !Not [!Equals [!Join ["", !Ref PublishedConsulEcs], ""]]
   HasAlarmActions: !Not [!Equals [!Join ["", !Ref AlarmActions], ""]]
   HasSnapshotReaders: !Not [!Equals [!Join ["", !Ref SnapshotReaders], ""]]
 
@@ -255,7 +299,8 @@ Resources:
                   "Secrets": {"CACert": "${CaCert}", "CAKey": "${CaKey}", "GossipKey": "${GossipKey}",
                   "ManagementToken": "${ManagementToken}"},
                   "Bucket": "${Bucket}", "BackupDays": ${BackupDays}, "RestoreFrom": "${RestoreFrom}", "Controller":
-                  [{"ARN": "${Cluster}", "Partition": "${Partition}", "RolePath": "/${Name}/", "ServerID": "${Name}"}${Second}${Third}],
+                  [{"ARN": "${Cluster}", "Partition": "${Partition}", "RolePath": "/${Name}/",
+                  "ServerID": "${Name}.${AWS::Region}.${AWS::AccountId}.lictor"}${Second}${Third}],
                   "Agent": {"server": true, "datacenter": "${Datacenter}", "client_addr": "0.0.0.0", "addresses": {"http": "127.0.0.1"},
                   "ports": {"https": 8501, "grpc_tls": 8503}, "tls": {"defaults": {"ca_file": "/tmp/consul/ca.pem",
                   "cert_file": "/tmp/consul/cert.pem", "key_file": "/tmp/consul/key.pem", "verify_outgoing": true},
@@ -268,12 +313,26 @@ Resources:
                   Unaudited: !If [AuditsReads, "[]", '["GET"]']
                   Second: !If
                     - HasSecondCluster
-                    - !Sub ', {"ARN": "${SecondCluster}", "Partition": "${Partition}", "RolePath": "/${Name}/", "ServerID": "${Name}"}'
+                    - !Sub ', {"ARN": "${SecondCluster}", "Partition": "${Partition}", "RolePath": "/${Name}/",
+                      "ServerID": "${Name}.${AWS::Region}.${AWS::AccountId}.lictor"}'
                     - ""
                   Third: !If
                     - HasThirdCluster
-                    - !Sub ', {"ARN": "${ThirdCluster}", "Partition": "${Partition}", "RolePath": "/${Name}/", "ServerID": "${Name}"}'
+                    - !Sub ', {"ARN": "${ThirdCluster}", "Partition": "${Partition}", "RolePath": "/${Name}/",
+                      "ServerID": "${Name}.${AWS::Region}.${AWS::AccountId}.lictor"}'
                     - ""
+            - Name: LICTOR_ACCESS
+              Value: !Sub
+                - >-
+                  {"Admins": ["${AdminsList}"], "Operators": [${OperatorsList}], "NamespaceOperators": ${NamespaceOperators},
+                  "Viewers": [${ViewersList}], "Controllers": ${Controllers}, "RolePath": "/${Name}/",
+                  "ServerID": "${Name}.${AWS::Region}.${AWS::AccountId}.lictor",
+                  "Strict": ${StrictValue}, "PublishedConsulECS": [${PublishedConsulEcsList}]}
+                - AdminsList: !Join ['","', !Ref Admins]
+                  OperatorsList: !If [HasOperators, !Join ["", ['"', !Join ['","', !Ref Operators], '"']], ""]
+                  ViewersList: !If [HasViewers, !Join ["", ['"', !Join ['","', !Ref Viewers], '"']], ""]
+                  PublishedConsulEcsList: !If [HasPublishedConsulEcs, !Join ["", ['"', !Join ['","', !Ref PublishedConsulEcs], '"']], ""]
+                  StrictValue: !If [HasStrict, !Ref Strict, "null"]
             - !If [TrustsTags, {Name: LICTOR_CLUSTER, Value: !Ref Name}, !Ref "AWS::NoValue"]
             - {Name: LICTOR_MESH_CA_KEY, Value: !GetAtt MeshCaKey.Arn}
             - {Name: LICTOR_ROLES, Value: !Ref Roles}
@@ -299,7 +358,8 @@ Resources:
                   "Secrets": {"CACert": "${CaCert}", "CAKey": "${CaKey}", "GossipKey": "${GossipKey}",
                   "ManagementToken": "${ManagementToken}"},
                   "Bucket": "${Bucket}", "BackupDays": ${BackupDays}, "RestoreFrom": "${RestoreFrom}", "Controller":
-                  [{"ARN": "${Cluster}", "Partition": "${Partition}", "RolePath": "/${Name}/", "ServerID": "${Name}"}${Second}${Third}],
+                  [{"ARN": "${Cluster}", "Partition": "${Partition}", "RolePath": "/${Name}/",
+                  "ServerID": "${Name}.${AWS::Region}.${AWS::AccountId}.lictor"}${Second}${Third}],
                   "Agent": {"server": true, "datacenter": "${Datacenter}", "client_addr": "0.0.0.0", "addresses": {"http": "127.0.0.1"},
                   "ports": {"https": 8501, "grpc_tls": 8503}, "tls": {"defaults": {"ca_file": "/tmp/consul/ca.pem",
                   "cert_file": "/tmp/consul/cert.pem", "key_file": "/tmp/consul/key.pem", "verify_outgoing": true},
@@ -312,11 +372,13 @@ Resources:
                   Unaudited: !If [AuditsReads, "[]", '["GET"]']
                   Second: !If
                     - HasSecondCluster
-                    - !Sub ', {"ARN": "${SecondCluster}", "Partition": "${Partition}", "RolePath": "/${Name}/", "ServerID": "${Name}"}'
+                    - !Sub ', {"ARN": "${SecondCluster}", "Partition": "${Partition}", "RolePath": "/${Name}/",
+                      "ServerID": "${Name}.${AWS::Region}.${AWS::AccountId}.lictor"}'
                     - ""
                   Third: !If
                     - HasThirdCluster
-                    - !Sub ', {"ARN": "${ThirdCluster}", "Partition": "${Partition}", "RolePath": "/${Name}/", "ServerID": "${Name}"}'
+                    - !Sub ', {"ARN": "${ThirdCluster}", "Partition": "${Partition}", "RolePath": "/${Name}/",
+                      "ServerID": "${Name}.${AWS::Region}.${AWS::AccountId}.lictor"}'
                     - ""
 
   ExecutionRole:
@@ -818,6 +880,29 @@ Resources:
       TreatMissingData: notBreaching
       AlarmActions: !If [HasAlarmActions, !Ref AlarmActions, !Ref "AWS::NoValue"]
       OKActions: !If [HasAlarmActions, !Ref AlarmActions, !Ref "AWS::NoValue"]
+  ManagementTokenUsedFilter:
+    Type: AWS::Logs::MetricFilter
+    Properties:
+      FilterName: ManagementTokenUsed
+      LogGroupName: !Ref ServerLogs
+      FilterPattern: "{ $.lictor.ManagementTokenUsed > -1000000 }"
+      MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: ManagementTokenUsed, MetricValue: $.lictor.ManagementTokenUsed}]
+  ManagementTokenUsedAlarm:
+    Type: AWS::CloudWatch::Alarm
+    DependsOn: [Service, ManagementTokenUsedFilter]
+    Properties:
+      AlarmName: !Sub ${Name}-management-token-used
+      AlarmDescription: "The management token, which is for emergencies, was used. Search the servers' log for ManagementTokenUsed to see from where."
+      Namespace: !Sub Lictor/${Name}
+      MetricName: ManagementTokenUsed
+      Statistic: Sum
+      ComparisonOperator: GreaterThanThreshold
+      Threshold: 0
+      Period: 60
+      EvaluationPeriods: 1
+      TreatMissingData: notBreaching
+      AlarmActions: !If [HasAlarmActions, !Ref AlarmActions, !Ref "AWS::NoValue"]
+      OKActions: !If [HasAlarmActions, !Ref AlarmActions, !Ref "AWS::NoValue"]
   CallsFailFilter:
     Type: AWS::Logs::MetricFilter
     Properties:
@@ -847,6 +932,13 @@ Outputs:
     Description: URL of the servers' API, for CONSUL_HTTP_ADDR.
     Value: !If [HasDomain, !Sub "https://server.${Domain}:8501", !Sub "https://server.${Name}.internal:8501"]
     Export: {Name: !Sub "${Name}-address"}
+  ServerId:
+    Description: Value that tasks sign into their logins, for CONSUL_ECS_SERVER_ID.
+    Value: !Sub ${Name}.${AWS::Region}.${AWS::AccountId}.lictor
+    Export: {Name: !Sub "${Name}-server-id"}
+  LoginServerId:
+    Description: Value for lictor login -server-id, at the servers' address or the load balancer.
+    Value: !Sub ${Cluster}/${Name}
   CaSecret:
     Description: ARN of the secret with the CA certificate, for CONSUL_CACERT_PEM.
     Value: !Ref CaCert
@@ -868,7 +960,7 @@ Outputs:
     Value: !Ref ServerGroup
     Export: {Name: !Sub "${Name}-server-security-group"}
   ManagementTokenSecret:
-    Description: ARN of the secret with the management token.
+    Description: ARN of the secret with the management token, for emergencies. Its use fires an alarm.
     Value: !Ref ManagementToken
   BackupBucket:
     Description: Name of the bucket with the cluster's record and snapshots.

@@ -30,7 +30,7 @@ Resources:
           User: "0" # mesh
           Environment: # mesh
             - {Name: CONSUL_HTTP_ADDR, Value: !ImportValue lictor-address} # mesh
-            - {Name: CONSUL_ECS_SERVER_ID, Value: lictor} # mesh
+            - {Name: CONSUL_ECS_SERVER_ID, Value: !ImportValue lictor-server-id} # mesh
             - {Name: CONSUL_ECS_SERVICE, Value: web} # mesh
             - {Name: CONSUL_ECS_PORT, Value: "8080"} # mesh
             - {Name: CONSUL_ECS_NAME_PORTS, Value: "6379,9090"} # mesh

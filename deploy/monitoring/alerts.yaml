@@ -51,6 +51,13 @@ groups:
         annotations:
           summary: "the state of a server of {{ $labels.job }} diverged from the others"
           description: "The leader's log names the server. consul operator raft verify shows whether it is repaired."
+      - alert: LictorManagementTokenUsed
+        # A time, since the increase of a counter misses a use before a server's first scrape.
+        expr: time() - max by (job) (max_over_time(consul_acl_management_token_last_use[15m])) < 900
+        labels: {severity: critical}
+        annotations:
+          summary: "the management token of {{ $labels.job }} was used"
+          description: "Search the servers' log for ManagementTokenUsed to see from where."
       - alert: LictorLeaderChanges
         expr: sum by (job) (increase(consul_raft_state_leader[1h])) > 3
         labels: {severity: warning}

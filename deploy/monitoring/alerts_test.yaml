@@ -55,6 +55,20 @@ tests:
               summary: the state of a server of c diverged from the others
               description: The leader's log names the server. consul operator raft verify shows whether it is repaired.
       - {alertname: LictorStatesDiffer, eval_time: 1h, exp_alerts: []}
+  - name: one use of the management token
+    interval: 1m
+    input_series:
+      - {series: 'consul_acl_management_token_last_use{job="c", instance="a"}', values: _x10 590x60}
+    alert_rule_test:
+      - {alertname: LictorManagementTokenUsed, eval_time: 9m, exp_alerts: []}
+      - alertname: LictorManagementTokenUsed
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: c}
+            exp_annotations:
+              summary: the management token of c was used
+              description: Search the servers' log for ManagementTokenUsed to see from where.
+      - {alertname: LictorManagementTokenUsed, eval_time: 30m, exp_alerts: []}
   - name: a server alone, idle since a slow start
     interval: 1m
     input_series:

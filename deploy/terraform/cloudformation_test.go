@@ -64,6 +64,8 @@ func TestCloudFormation_EqualsControlPlane(t *testing.T) {
 			"memory": 4096, "clients": ["10.0.0.0/16"], "extra_config": {"log_level": "debug"}, "session_manager": false, "log_days": 7,
 			"audit_days": 90, "audit_reads": true, "alarm_actions": ["arn:a", "arn:b"], "backup_days": 5, "trust_tags": false,
 			"mesh_ca_arns": ["` + stateKey + `", "` + privateCA + `"], "vault_address": "https://vault.example",
+			"viewers": ["` + role + `v", "` + role + `w"], "operators": ["` + role + `o"], "namespace_operators": {"` + role + `n": ["p/shop"]},
+			"strict": false, "published_consul_ecs": ["` + role + `p"], "controllers": [{"role": "` + role + `c", "cluster": "` + cluster + `d"}],
 			"snapshot_readers": ["arn:c", "arn:d"], "restore_from": "s3://old/a/b", "roles": {"` + role + `x": ["web", "api.shop"]},`,
 			fmt.Sprintf(`"load_balancer": {"clients": ["10.1.0.0/16"], "certificate": "arn:e"}, "controller_clusters": [
 			{"arn": "%sprod", "partition": "p"}, {"arn": "%[1]sb", "partition": "p"}, {"arn": "%[1]sc", "partition": "p"}],`, cluster),
@@ -74,7 +76,8 @@ func TestCloudFormation_EqualsControlPlane(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			both := tc.both + place + `"vpc": "vpc-1", "subnets": ["a-1", "b-1", "c-1"], "consul_image": "c:1", "consul_ecs_image": "e:1"}`
+			both := tc.both + place + `"admins": ["` + role + `a", "` + applier + `"],` +
+				`"vpc": "vpc-1", "subnets": ["a-1", "b-1", "c-1"], "consul_image": "c:1", "consul_ecs_image": "e:1"}`
 			parameters := asParameters(decoded("{" + both).(map[string]any))
 			maps.Copy(parameters, tc.parameters)
 			template := templateSettings(readTemplate(t, "control-plane.yaml", parameters))
@@ -117,7 +120,7 @@ func asParameters(variables map[string]any) map[string]any {
 	parameters := map[string]any{}
 	for name, value := range variables {
 		text := string(must(json.Marshal(value)))
-		if text[0] != '{' {
+		if !strings.Contains(text, "{") {
 			text = strings.ReplaceAll(strings.Trim(text, "[]"), `"`, "")
 		}
 		parameters[pascalCase(name)] = text

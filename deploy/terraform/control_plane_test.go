@@ -24,6 +24,7 @@ const (
 	meshCAKey   = "arn:aws:kms:us-west-2:" + account + ":key/mesh-ca"
 	privateCA   = "arn:aws:acm-pca:us-west-2:" + account + ":certificate-authority/1"
 	serverRole  = role + "lictor-server-1"
+	applier     = "arn:aws:sts::" + account + ":assumed-role/Administrator/alice"
 )
 
 // plan is a module with values for its variables.
@@ -50,9 +51,13 @@ func controlPlaneModule(t *testing.T, subnets ...string) *module {
 		found = append(found, cty.ObjectVal(map[string]cty.Value{"id": cty.StringVal(id), "availability_zone": cty.StringVal(id[:1])}))
 	}
 	data["aws_subnet"] = object("server", cty.TupleVal(found))
+	data["aws_caller_identity"] = object("current", cty.ObjectVal(map[string]cty.Value{
+		"account_id": cty.StringVal(account), "arn": cty.StringVal("arn:aws:iam::" + account + ":user/colleague"),
+	}))
 	m := read(t, "control-plane")
 	m.state = map[string]cty.Value{
 		"data":                      cty.ObjectVal(data),
+		"terraform_data":            object("first_applier", object("input", cty.StringVal(applier))),
 		"aws_s3_bucket":             object("state", resource("state", stateBucket)),
 		"aws_kms_key":               cty.ObjectVal(map[string]cty.Value{"state": resource("1", stateKey), "mesh_ca": resource("2", meshCAKey)}),
 		"aws_security_group":        object("tasks", resource("sg-tasks", "")),
@@ -183,7 +188,9 @@ func TestControlPlane_Trust(t *testing.T) {
 				Environment []struct{ Name, Value string }
 			}
 			p.local("containers", &containers)
-			got := slices.DeleteFunc(containers[0].Environment[1:], func(v struct{ Name, Value string }) bool { return v.Value == meshCAKey })
+			got := slices.DeleteFunc(containers[0].Environment[1:], func(v struct{ Name, Value string }) bool {
+				return v.Value == meshCAKey || v.Name == ecsserver.AccessVariable
+			})
 			if fmt.Sprint(got) != tc.want {
 				t.Errorf("%s with %s has the variables %v, want %s", p.name, tc.settings, got, tc.want)
 			}
@@ -342,7 +349,8 @@ func TestControlPlane_TwoClusters(t *testing.T) {
 			var environment []struct{ Value string }
 			task.local("environment", &environment)
 			login := must(ecsconfig.Parse([]byte(environment[0].Value))).ConsulLogin
-			if trust := server.Controller[0]; trust.RolePath != "/"+name+"/" || trust.ServerID != name || login.ServerIDHeaderValue != name {
+			id := name + ".us-west-2." + account + ".lictor"
+			if trust := server.Controller[0]; trust.RolePath != "/"+name+"/" || trust.ServerID != id || login.ServerIDHeaderValue != id {
 				t.Errorf("%s trusts %+v, and its %s signs %q", name, trust, module, login.ServerIDHeaderValue)
 			}
 			task.want("/"+name+"/", "resource.aws_iam_role.task", "path")

@@ -75,7 +75,7 @@ func TestStacks_SameContainers(t *testing.T) {
 }
 
 func TestStacks_CloudFormationSnippet(t *testing.T) {
-	servers := readTemplate(t, "control-plane.yaml", map[string]any{"CaCert": arn + "ca", "ConsulEcsImage": stackImage})
+	servers := readTemplate(t, "control-plane.yaml", map[string]any{"CaCert": arn + "ca", "ConsulEcsImage": stackImage, "Cluster": ecsCluster})
 	values := map[string]any{"Image": "web:1", "Cluster": "prod", "Subnets": "a-1", "SecurityGroup": "sg-1"}
 	for _, node := range servers.Outputs {
 		output := servers.evaluate(&node).(map[string]any)
@@ -83,6 +83,10 @@ func TestStacks_CloudFormationSnippet(t *testing.T) {
 			values[export["Name"].(string)] = output["Value"]
 		}
 	}
+	if got, want := values["lictor-server-id"], controlPlane(t).value("output.mesh", "value").(map[string]any)["server_id"]; got != want {
+		t.Errorf("the exported server ID is %v, want %v", got, want)
+	}
+	values["lictor-server-id"] = "lictor" // as in stackCase
 	service := readTemplate(t, "service.yaml", values)
 	if image := servers.properties("SidecarImage"); service.values["LictorImage"] == image["Name"] {
 		service.values["LictorImage"] = image["Value"]

@@ -16,6 +16,7 @@ type cfnTemplate struct {
 	Parameters map[string]struct {
 		Type    string  `yaml:"Type"`
 		Default *string `yaml:"Default"`
+		Pattern string  `yaml:"AllowedPattern"`
 	} `yaml:"Parameters"`
 	Conditions map[string]yaml.Node `yaml:"Conditions"`
 	Outputs    map[string]yaml.Node `yaml:"Outputs"`

@@ -364,6 +364,9 @@ func TestVariables_Validation(t *testing.T) {
 
 		"mesh_ca_arns": `["alias/mesh"]`, "vault_address": `"vault:8200"`,
 
+		"published_consul_ecs": `["web"]`, "namespace_operators": `{"a": []}`,
+		"controllers": `[{"role": "a", "cluster": "b"}, {"role": "a", "cluster": "b"}]`,
+
 		"architecture": `"amd64"`,
 		"launch_type":  `"EXTERNAL"`,
 		"volumes":      `[{"name": "data", "host_path": "/data", "efs": {"file_system": "fs-1"}}]`,

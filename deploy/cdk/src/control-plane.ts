@@ -16,6 +16,20 @@ export interface ControlPlaneProps extends Pick<MeshProps, 'consulEcsImage' | 'c
   readonly cluster: ICluster;
   /** The consul image of a Lictor release. */
   readonly consulImage: string;
+  /** ARNs of the IAM roles and users that may do everything. CloudFormation does not know who deploys, so name at least one. */
+  readonly admins: readonly string[];
+  /** ARNs of those that may change intentions, routes and names, and revoke. */
+  readonly operators?: readonly string[];
+  /** Operators of some namespaces only: for each ARN its namespaces, as `[partition/]namespace`. */
+  readonly namespaceOperators?: Readonly<Record<string, readonly string[]>>;
+  /** ARNs of those that may see services, traffic and configuration. */
+  readonly viewers?: readonly string[];
+  /** Controllers in other accounts: the ARNs of each one's task role and ECS cluster. */
+  readonly controllers?: readonly { readonly role: string; readonly cluster: string; readonly partition?: string }[];
+  /** Whether logins of tasks are bound and work once, and their tokens expire. @default a new cluster is strict, an existing one stays */
+  readonly strict?: boolean;
+  /** ARNs of the task roles that run the published consul-ecs. They get the weaker login that it needs. */
+  readonly publishedConsulEcs?: readonly string[];
   /** Subnets of the servers. In public subnets they get public addresses. @default the private subnets of the cluster's VPC */
   readonly vpcSubnets?: SubnetSelection;
   /** Task roles that log in without tags: for each ARN its services, as `service[.namespace]`. */
@@ -72,6 +86,13 @@ export class ControlPlane extends Construct {
       ConsulEcsImage: props.consulEcsImage,
       ConsulEcsEnvoyImage: props.consulEcsEnvoyImage ?? '',
       Roles: JSON.stringify(props.roles ?? {}),
+      Admins: (props.admins ?? []).join(','),
+      Operators: (props.operators ?? []).join(','),
+      NamespaceOperators: JSON.stringify(props.namespaceOperators ?? {}),
+      Viewers: (props.viewers ?? []).join(','),
+      Controllers: JSON.stringify(props.controllers ?? [], ['role', 'cluster', 'partition']),
+      Strict: String(props.strict ?? ''),
+      PublishedConsulEcs: (props.publishedConsulEcs ?? []).join(','),
     };
     const parameters = { ...derived, ...props.parameters };
     const stack = new NestedStack(this, 'Servers', { parameters });
@@ -83,16 +104,18 @@ export class ControlPlane extends Construct {
       if (repeated) throw new Error(`parameters: ${repeated} follows from the construct's other properties: set it there`);
       const services = Object.values(props.roles ?? {}).flat();
       match('roles', services, /^([a-z]+-gateway:)?[a-z0-9_-]+(\.[a-z0-9-]+)?$/, 'service[.namespace], in lower case');
-      if (derived.Roles.length > 4096) throw new Error('roles: a parameter has at most 4,096 bytes: list more in the file of lictor setup');
+      const long = Object.entries(derived).find(([, value]) => value?.length > 4096);
+      if (long) throw new Error(`${long[0]}: a parameter has at most 4,096 bytes: list more in the file of lictor setup`);
       for (const [key, value] of Object.entries(parameters)) {
-        const { allowedPattern, allowedValues, constraintDescription } = this.template.getParameter(key);
+        const { allowedPattern, allowedValues, constraintDescription, type } = this.template.getParameter(key);
         const pattern = allowedPattern ?? allowedValues?.join('|');
-        if (pattern) match(key, [value], new RegExp(`^(${pattern})$`), constraintDescription?.replace('must be ', '') ?? pattern);
+        const values = type === 'CommaDelimitedList' ? value.split(',') : [value];
+        if (pattern) match(key, values, new RegExp(`^(?:${pattern})$`), constraintDescription?.replace('must be ', '') ?? pattern);
       }
     });
     this.mesh = new ControlPlaneMesh(this, props, {
       name,
-      serverId: name,
+      serverId: this.output('ServerId'),
       serverAddr: this.output('Address'),
       caSecret: this.output('CaSecret'),
       taskSecurityGroup: this.output('TaskSecurityGroup'),

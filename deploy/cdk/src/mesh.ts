@@ -26,7 +26,7 @@ export class Mesh extends Construct {
   static fromExports(scope: Construct, id: string, props: Omit<MeshProps, Exported>): Mesh {
     return new Mesh(scope, id, {
       ...props,
-      serverId: props.name,
+      serverId: Fn.importValue(`${props.name}-server-id`),
       serverAddr: Fn.importValue(`${props.name}-address`),
       caSecret: Fn.importValue(`${props.name}-ca-secret`),
       taskSecurityGroup: Fn.importValue(`${props.name}-task-security-group`),

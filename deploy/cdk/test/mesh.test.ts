@@ -15,6 +15,7 @@ const image = ecs.ContainerImage.fromRegistry('web:1');
 const assumedBy = new iam.ServicePrincipal('ecs-tasks.amazonaws.com');
 const roleArn = 'arn:aws:iam::123456789012:role/shared';
 const images = { consulImage: 'consul:1', consulEcsImage: 'consul-ecs:1' };
+const servers = { ...images, admins: ['arn:aws:sts::111122223333:assumed-role/Admin/alice', 'arn:aws:iam::111122223333:user/bob'] };
 const settings = {
   name: 'lictor',
   serverId: 'lictor',
@@ -173,7 +174,7 @@ test('the execution role pulls the image from ECR', () => {
 test('a service in another stack imports from the servers, but not its image', () => {
   const { app, stack, cluster } = setUp();
   const taskRole = new iam.Role(stack, 'Listed', { assumedBy });
-  const { mesh } = new ControlPlane(stack, 'Lictor', { cluster, ...images, namePorts: [8080], roles: { [taskRole.roleArn]: ['web'] } });
+  const { mesh } = new ControlPlane(stack, 'Lictor', { cluster, ...servers, namePorts: [8080], roles: { [taskRole.roleArn]: ['web'] } });
   const team = new Stack(app, 'Team');
   const logging = ecs.LogDrivers.awsLogs({ streamPrefix: 'web', logGroup: new LogGroup(stack, 'Logs') });
   const taskDefinition = definition(team, 'Task', { taskRole }, { logging });
@@ -188,17 +189,33 @@ test('a service in another stack imports from the servers, but not its image', (
   Annotations.fromStack(team).hasWarning('/Team/Task', Match.stringLikeRegexp('listens on port 8080'));
 });
 
+test('people and controllers become parameters', () => {
+  const { stack, cluster } = setUp();
+  const role = 'arn:aws:iam::999999999999:role/c';
+  const other = 'arn:aws:ecs:eu-west-1:999999999999:cluster/b';
+  const controllers = [{ cluster: other, role }, { partition: 'p', cluster: other, role }];
+  const namespaceOperators = { [role]: ['shop', 'p/billing'], [roleArn]: ['shop'] };
+  assert.ok(new ControlPlane(stack, 'Lictor', { cluster, ...servers, controllers, namespaceOperators, strict: false }));
+  Template.fromStack(stack).hasResourceProperties('AWS::CloudFormation::Stack', {
+    Parameters: { Admins: servers.admins.join(','), Controllers: Match.serializedJson(controllers), Strict: 'false' },
+  });
+});
+
 test('invalid settings of the servers name the field', () => {
   for (const [props, message] of [
     [{ name: 'Prod' }, /Name: "Prod" must be at most 24/],
     [{ roles: { web: ['web'] } }, /Roles: .* must be a JSON object/],
     [{ roles: { [roleArn]: ['Web'] } }, /roles: "Web" must be/],
+    [{ admins: [] }, /Admins: "" must be ARNs/],
+    [{ viewers: [roleArn, `${roleArn}*`] }, /Viewers: .* must be ARNs/],
+    [{ namespaceOperators: { [roleArn]: [] } }, /NamespaceOperators: /],
+    [{ controllers: [{ role: roleArn, cluster: 'arn:aws:ecs:eu-west-1:999999999999:cluster/b' }] }, /Controllers: .* one account/],
     [{ parameters: { Servers: '2' } }, /Servers: "2" must be 1\|3\|5/],
     [{ parameters: { Sevrers: '3' } }, /Sevrers/],
     [{ parameters: { Name: 'prod' } }, /Name follows from/],
   ] as const) {
     const { stack, cluster } = setUp();
-    assert.throws(() => new ControlPlane(stack, 'Lictor', { cluster, ...images, ...props }), message);
+    assert.throws(() => new ControlPlane(stack, 'Lictor', { cluster, ...servers, ...props }), message);
   }
   assert.throws(() => setUp({ serverAddr: 'https://tools.example/consul' }), /serverAddr: .* without a path/);
 });
@@ -259,7 +276,7 @@ test("a load balancer's port cannot be closed", () => {
 test('an execution role of a base stack gets one policy beside the services', () => {
   const { app, stack, cluster } = setUp();
   const executionRole = new iam.Role(stack, 'Shared', { assumedBy });
-  const { mesh } = new ControlPlane(new Stack(app, 'Servers'), 'Lictor', { cluster, ...images });
+  const { mesh } = new ControlPlane(new Stack(app, 'Servers'), 'Lictor', { cluster, ...servers });
   const team = new Stack(app, 'Team');
   for (const name of ['web', 'api']) mesh.add(definition(team, name, { executionRole }), { name });
   const template = Template.fromStack(team);
@@ -284,7 +301,7 @@ test('ControlPlane warns of a missing partition or role', () => {
   for (const Partition of ['', 'default']) {
     const { stack, cluster } = setUp();
     const roles = { [roleArn]: ['api.shop'] };
-    const { mesh } = new ControlPlane(stack, 'Lictor', { cluster, ...images, roles, parameters: { Partition } });
+    const { mesh } = new ControlPlane(stack, 'Lictor', { cluster, ...servers, roles, parameters: { Partition } });
     const taskRole = iam.Role.fromRoleArn(stack, 'Role', roleArn);
     mesh.add(definition(stack, 'Api', { taskRole }), { name: 'api', namespace: 'shop', tagRole: false });
     mesh.add(definition(stack, 'Web', { taskRole }), { name: 'web', tagRole: false });

@@ -4,14 +4,14 @@ locals {
   domain    = coalesce(var.domain, "${var.name}.internal")
   address   = "server.${local.domain}"
   role_path = coalesce(var.role_path, "/${var.name}/")
-  server_id = var.server_id == null ? var.name : var.server_id
+  server_id = var.server_id == null ? "${var.name}.${local.region}.${split(":", var.cluster)[4]}.lictor" : var.server_id
   files     = "/tmp/consul"
 
   controlled = var.controller_clusters == null ? [{ arn = var.cluster, partition = null }] : var.controller_clusters
 
   cluster_tag = var.trust_tags == false ? null : var.name
   trust       = { LICTOR_CLUSTER = local.cluster_tag, LICTOR_ROLES = length(var.roles) > 0 ? jsonencode(var.roles) : null }
-  variables   = merge(local.trust, { LICTOR_MESH_CA_KEY = aws_kms_key.mesh_ca.arn, VAULT_ADDR = var.vault_address })
+  variables   = merge(local.trust, { LICTOR_ACCESS = jsonencode(local.access), LICTOR_MESH_CA_KEY = aws_kms_key.mesh_ca.arn, VAULT_ADDR = var.vault_address })
 
   # lictor ecs-control-plane adds the node's name, the secrets and the other servers.
   agent = {

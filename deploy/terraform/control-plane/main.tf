@@ -28,8 +28,8 @@ resource "aws_ecs_task_definition" "server" {
     create_before_destroy = true
 
     precondition {
-      condition     = length(var.roles) == 0 || length(local.controlled) > 0
-      error_message = "roles has no effect while controller_clusters is empty: set it in the module controller."
+      condition     = length(var.roles) == 0 || length(local.controlled) + length(var.controllers) > 0
+      error_message = "roles has no effect while controller_clusters and controllers are empty: set it in the module controller."
     }
   }
 }

@@ -56,6 +56,10 @@ locals {
       metric = "RefusedLogins", statistic = "Sum", below = false, limit = 0, minutes = 5, missing = false
       text   = "Logins keep failing, so tasks do not start. lictor doctor finds the cause."
     }
+    management-token-used = {
+      metric = "ManagementTokenUsed", statistic = "Sum", below = false, limit = 0, minutes = 1, missing = false
+      text   = "The management token, which is for emergencies, was used. Search the servers' log for ManagementTokenUsed to see from where."
+    }
     calls-fail = {
       metric = "FailedCallsPercent", statistic = "Average", below = false, limit = 5, minutes = 5, missing = false
       text   = "More than 5 % of the calls in the mesh fail. The overview of the web UI names the services."

@@ -32,8 +32,18 @@ output "security_group" {
   value       = aws_security_group.server.id
 }
 
+output "admins" {
+  description = "ARNs of the IAM roles and users that the module makes admins."
+  value       = local.admins
+}
+
+output "login_server_id" {
+  description = "Value for lictor login -server-id, at the servers' address or the load balancer."
+  value       = "${var.cluster}/${var.name}"
+}
+
 output "management_token_secret" {
-  description = "ARN of the secret with the management token."
+  description = "ARN of the secret with the management token, for emergencies. Its use fires an alarm."
   value       = local.secrets.management_token
 }
 

@@ -108,9 +108,82 @@ variable "roles" {
 }
 
 variable "server_id" {
-  description = "Value that tasks sign into their logins, so that no other cluster accepts them. Defaults to name; an empty string requires none."
+  description = "Value that tasks sign into their logins, so that no other cluster accepts them. Defaults to <name>.<region>.<account>.lictor. An empty string is for a moved cluster whose tasks sign none."
   type        = string
   default     = null
+}
+
+variable "strict" {
+  description = "Whether logins of tasks are bound to this cluster and work once, and their tokens expire. By default a new cluster is strict, and an existing one stays as it is. See docs/access/logins.md."
+  type        = bool
+  default     = null
+}
+
+variable "published_consul_ecs" {
+  description = "ARNs of the task roles that run the published consul-ecs. They get the weaker login that it needs."
+  type        = list(string)
+  default     = []
+  nullable    = false
+
+  validation {
+    condition     = can([for arn in var.published_consul_ecs : regex("^arn:aws[a-z-]*:iam::[0-9]{12}:role/([!#-)+-Z^-~]+/)?[\\w+=,.@-]{1,64}$", arn)])
+    error_message = "Each entry in published_consul_ecs must be the ARN of an IAM role, without wildcards."
+  }
+}
+
+variable "admins" {
+  description = "ARNs of the IAM roles and users that may do everything. Defaults to the one that first applies the module. A change of who logs in replaces the servers one at a time. See docs/access/people.md."
+  type        = list(string)
+  default     = null
+}
+
+variable "operators" {
+  description = "ARNs of the IAM roles and users that may change intentions, routes and names, and revoke."
+  type        = list(string)
+  default     = []
+  nullable    = false
+}
+
+variable "namespace_operators" {
+  description = "Operators of some namespaces only: their ARNs, each with its namespaces as [partition/]namespace."
+  type        = map(list(string))
+  default     = {}
+  nullable    = false
+
+  validation {
+    condition = can([for names in var.namespace_operators : [for name in names :
+      regex("^([a-z]([a-z0-9-]{0,61}[a-z0-9])?/)?[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$", name)
+    ][0]])
+    error_message = "Each entry in namespace_operators needs at least one [partition/]namespace, in lower case and without wildcards."
+  }
+}
+
+variable "viewers" {
+  description = "ARNs of the IAM roles and users that may see services, traffic and configuration."
+  type        = list(string)
+  default     = []
+  nullable    = false
+}
+
+variable "controllers" {
+  description = "Separate controllers, such as those of other accounts: the ARNs of each one's task role and ECS cluster, and the admin partition if partitions are used. The task roles of their accounts may log in too. See docs/ecs/controller.md."
+  type        = list(object({ role = string, cluster = string, partition = optional(string) }))
+  default     = []
+  nullable    = false
+
+  validation {
+    condition = can([for c in var.controllers : [
+      regex("^arn:aws[a-z-]*:iam::[0-9]{12}:role/([!#-)+-Z^-~]+/)?[\\w+=,.@-]{1,64}$", c.role),
+      regex("^arn:${split(":", c.role)[1]}:ecs:[a-z0-9-]+:${split(":", c.role)[4]}:cluster/[\\w-]+$", c.cluster),
+      regex("^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$", coalesce(c.partition, "default")),
+    ]])
+    error_message = "Each entry in controllers needs the ARN of a role without wildcards, and that of an ECS cluster in the same account. A partition is in lower case."
+  }
+
+  validation {
+    condition     = length(distinct([for c in var.controllers : [c.cluster, coalesce(c.partition, "default")]])) == length(var.controllers)
+    error_message = "controllers lists an ECS cluster twice for one partition."
+  }
 }
 
 variable "vpc" {

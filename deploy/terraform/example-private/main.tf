@@ -28,6 +28,9 @@ module "control_plane" {
   snapshot_readers    = var.snapshot_readers
   restore_from        = var.restore_from
   alarm_actions       = var.alarm_actions
+  admins              = var.admins
+  operators           = var.operators
+  viewers             = var.viewers
   deletion_protection = var.deletion_protection
 }
 

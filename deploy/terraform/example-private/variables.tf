@@ -39,3 +39,21 @@ variable "alarm_actions" {
   type        = list(string)
   default     = []
 }
+
+variable "admins" {
+  description = "Passed to the variable of the same name in the control-plane module."
+  type        = list(string)
+  default     = null
+}
+
+variable "operators" {
+  description = "Passed to the variable of the same name in the control-plane module."
+  type        = list(string)
+  default     = []
+}
+
+variable "viewers" {
+  description = "Passed to the variable of the same name in the control-plane module."
+  type        = list(string)
+  default     = []
+}

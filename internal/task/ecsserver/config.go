@@ -64,5 +64,5 @@ type ControlledCluster struct {
 	ARN       string
 	Partition string // "" without partitions
 	RolePath  string // IAM path of the task roles that may log in; "" is /consul-ecs/
-	ServerID  string // ServerIDHeaderValue of a new auth method; "" for none
+	ServerID  string // what tasks sign into their logins
 }

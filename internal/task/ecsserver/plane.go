@@ -25,6 +25,8 @@ type plane struct {
 	*agent
 	config        *PlaneConfig
 	trust         taskrole.Trust
+	access        Access
+	accessErr     error // why access is unusable; the server runs all the same
 	address       string
 	recoveryToken logging.Secret // of the local agent, which accepts it without a leader
 	bucket        *bucket

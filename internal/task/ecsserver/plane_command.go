@@ -35,6 +35,7 @@ the work of consul-ecs controller. If a majority of the servers has stopped for 
 tasks recover the cluster.
 The Terraform module deploy/terraform/control-plane configures this command with the variable
 ` + PlaneVariable + `. LICTOR_CLUSTER and LICTOR_ROLES admit task roles by tags and by list.
+` + AccessVariable + ` has the people and controllers who may log in, and whether logins are strict.
 ` + MeshCAKeyVariable + ` is the KMS key for the mesh CA of a new cluster.`,
 		Flags: func(fs *flag.FlagSet) {
 			fs.BoolVar(&check, "check", false, "health check: exit with 0 if this task's server is running and has joined its cluster")
@@ -95,7 +96,8 @@ func seconds(n int, otherwise time.Duration) time.Duration {
 }
 
 func newPlane(ctx context.Context, config *PlaneConfig, env *command.Env) (*plane, error) {
-	trust, err := readTrust(config, env.Getenv)
+	access, accessErr := parseAccess(env.Getenv(AccessVariable))
+	trust, err := readTrust(len(config.Controller)+len(access.Controllers) > 0 || accessErr != nil, env.Getenv)
 	if err != nil {
 		return nil, err
 	}
@@ -131,7 +133,7 @@ func newPlane(ctx context.Context, config *PlaneConfig, env *command.Env) (*plan
 		o.UsePathStyle, o.DisableLogOutputChecksumValidationSkipped = o.BaseEndpoint != nil, true
 	})
 	p := &plane{
-		config: config, trust: trust, address: task.NodeIP(), recoveryToken: recoveryToken,
+		config: config, trust: trust, access: access, accessErr: accessErr, address: task.NodeIP(), recoveryToken: recoveryToken,
 		tasks: &tasks{
 			ecs: ecs, self: task.TaskARN, cluster: cluster, family: task.Family,
 			missingAge: seconds(config.Timers.MissingSeconds, missingAge),

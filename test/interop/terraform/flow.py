@@ -314,8 +314,11 @@ class Example(Directory):
         return {(r["type"], *r["change"]["actions"]) for r in plan["resource_changes"] if r["change"]["actions"] != ["no-op"]}
 
     def new_image_and_count(self):
-        """They change the service in place, and nothing that has data. The count alone replaces no task."""
+        """They change the service in place, and nothing that has data. The count alone replaces no task, whoever applies it."""
+        keys = self.aws("sts").assume_role(RoleArn="arn:aws-us-gov:iam::123456789012:role/colleague", RoleSessionName="bob")["Credentials"]
+        self.env["AWS_ACCESS_KEY_ID"] = keys["AccessKeyId"]
         changes = self.changes("five servers", "-var=servers=5")
+        self.env["AWS_ACCESS_KEY_ID"] = "operator"
         assert changes == {("aws_ecs_service", "update"), ("aws_cloudwatch_metric_alarm", "update")}, changes
         changes = self.changes("a new image", "-var=consul_image=consul:next")
         assert changes == {("aws_ecs_service", "update"), ("aws_ecs_task_definition", "create", "delete")}, changes

@@ -36,7 +36,8 @@ func (m *move) meshArguments() []argument {
 		if m.securityGroup == "" {
 			group = expression("meshGroup.securityGroupId")
 		}
-		name := argument{"name", cmp.Or(t.ServerID, "lictor")} // only tagged roles use it
+		cluster, _, _ := strings.Cut(t.ServerID, ".")       // the default ID begins with the name
+		name := argument{"name", cmp.Or(cluster, "lictor")} // only tagged roles use it
 		return withoutEmpty(append(all, name, argument{"ca_secret", t.HTTPSCASecret}, argument{"task_security_group", group}))
 	}
 	if m.securityGroup == "" {

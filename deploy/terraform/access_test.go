@@ -1,0 +1,84 @@
+package terraform
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/zclconf/go-cty/cty"
+
+	"github.com/lictor/lictor/internal/task/aclsetup"
+	"github.com/lictor/lictor/internal/task/ecsserver"
+)
+
+func TestControlPlane_FirstApplierIsAdmin(t *testing.T) {
+	const sso, user = "AWSReservedSSO_Admin_0123456789abcdef", "arn:aws:iam::" + account + ":user/team/bob"
+	for caller, want := range map[string]string{
+		applier: role + "Administrator",
+		user:    user,
+		"arn:aws-cn:sts::" + account + ":assumed-role/" + sso + "/a@example.com": "arn:aws-cn:iam::" + account + ":role/" + sso,
+	} {
+		m := controlPlaneModule(t)
+		m.state["terraform_data"] = object("first_applier", object("input", cty.StringVal(caller)))
+		m.plan("{"+place+`"admins": null}`).want([]string{want}, "output.admins", "value")
+	}
+	controlPlane(t, `"admins": []`).want("[]", "output.admins", "value")
+}
+
+// accessErrors returns the errors of a plan, and what the servers would get.
+func accessErrors(m *module, setting string) (messages string, access ecsserver.Access) {
+	variables := "{" + place + `"subnets": ["a-1"], ` + setting + "}"
+	p := m.plan(variables)
+	p.local("access", &access)
+	for _, name := range []string{"namespace_operators", "controllers", "published_consul_ecs"} {
+		messages += m.failed(m.body("variable."+name), "validation", p.context)
+	}
+	return messages + m.failed(m.body("resource.terraform_data.access", "lifecycle"), "precondition", p.context), access
+}
+
+func TestControlPlane_PlanRejectsWhatServersReject(t *testing.T) {
+	m := controlPlaneModule(t)
+	var settings []string
+	for _, arn := range []string{
+		role + "a", role + "teams/a/b", role + "*", role + "a*", role + "*/a", role + "a b", role, role + "AWSReservedSSO_Ops_*",
+		role + "aws-reserved/sso.amazonaws.com/eu-west-1/AWSReservedSSO_Ops_0123456789abcdef", role + "AWSReservedSSO_*", applier, "alice",
+		role + "aws-reserved/sso.amazonaws.com/Ops",
+		"arn:aws:iam::" + account + ":root", "arn:aws:iam::" + account + ":user/a", "arn:aws:iam::" + account + ":group/a",
+	} {
+		settings = append(settings, fmt.Sprintf(`"viewers": [%q]`, arn),
+			fmt.Sprintf(`"controllers": [{"role": %q, "cluster": %q}]`, arn, ecsCluster))
+	}
+	for _, names := range []string{``, `"a"`, `"p/a"`, `"a", "*"`, `"/a"`, `"p/a/b"`, `"a.b"`} {
+		settings = append(settings, `"namespace_operators": {"`+role+`a": [`+names+"]}")
+	}
+	const entry = `{"role": "` + role + `a", "cluster": "` + ecsCluster + `"}`
+	settings = append(settings, `"controllers": [`+entry+", "+entry+"]", `"server_id": "", "controllers": [`+entry+"]",
+		`"controllers": [`+strings.Replace(entry, account, "999999999999", 1)+"]")
+	for _, setting := range settings {
+		messages, a := accessErrors(m, setting)
+		err := cmp.Or(aclsetup.People{Admins: a.Admins, Viewers: a.Viewers, NamespaceOperators: a.NamespaceOperators}.Validate(),
+			aclsetup.Controllers{ServerID: a.ServerID, List: a.Controllers}.Validate())
+		if (messages == "") != (err == nil) {
+			t.Errorf("%s: the plan reports %q, and the servers %v", setting, messages, err)
+		}
+	}
+}
+
+func TestControlPlane_ListsMustFit(t *testing.T) {
+	list := "[" + strings.Repeat(`"`+role+strings.Repeat("path/", 100)+`a", `, 50) + `"` + role + `a"]`
+	if messages, _ := accessErrors(controlPlaneModule(t), `"viewers": `+list+`, "operators": `+list); !strings.Contains(messages, "not fit") {
+		t.Errorf("the plan reports %q, want that the lists do not fit", messages)
+	}
+}
+
+func TestCloudFormation_SamePatternForPeople(t *testing.T) {
+	var pattern string
+	controlPlane(t).local("person", &pattern)
+	parameters := readTemplate(t, "control-plane.yaml", nil).Parameters
+	for _, name := range []string{"Admins", "Operators", "NamespaceOperators", "Viewers"} {
+		if !strings.Contains(parameters[name].Pattern, strings.Trim(pattern, "^$")) {
+			t.Errorf("the pattern of %s does not contain the module's %s", name, pattern)
+		}
+	}
+}
