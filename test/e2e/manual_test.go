@@ -61,8 +61,6 @@ var notTyped = map[string]string{
 	"evaluate/performance.md: a clone, Go and a quiet machine":     "measurements on a shared machine prove nothing",
 	"start/aws.md: AWS":                                            ".ci/terraform applies the example to moto, which starts no tasks",
 
-	"operate/troubleshooting.md: a running task with Envoy": "TestRejections_OverviewAndCommand runs both with a task of its own",
-
 	"operate/runbooks.md: AWS": "the local AWS has no Session Manager, and runs no Terraform",
 }
 
