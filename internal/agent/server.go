@@ -18,6 +18,7 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/attentionapi"
 	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/api/v1/loginapi"
+	"github.com/lictor/lictor/internal/api/v1/reviewapi"
 	"github.com/lictor/lictor/internal/cluster/autopilot"
 	"github.com/lictor/lictor/internal/cluster/forward"
 	"github.com/lictor/lictor/internal/cluster/fsm"
@@ -44,6 +45,7 @@ type server struct {
 	consistency    *operation.Consistency
 	changes        *operation.Changes
 	problems       *attentionapi.Watcher
+	tokenUses      *reviewapi.Recorder
 	methods        *loginapi.AuthMethods
 	roots          *caapi.CARoots
 	signers        *meshca.Signers
@@ -202,6 +204,7 @@ func (s *server) tasks() []task {
 		{"leafs", s.mesh.run},
 		{"traffic", s.recordTraffic},
 		{"observed calls", s.observeCalls},
+		{"token uses", s.recordTokenUses},
 		{"problems", s.problems.Run},
 		{"ready", s.awaitLeader},
 		{"issuers", s.methods.Run},
@@ -230,6 +233,7 @@ func (s *server) ready() <-chan struct{} { return s.usable }
 // leaveCluster transfers leadership and leaves gossip. The next leader then removes this server from raft.
 func (s *server) leaveCluster() error {
 	logging.Named(s.log, "server").Info("server starting leave")
+	s.flushTokenUses(context.Background(), lastUsesTimeout)
 	s.transferLeadership()
 	s.hasLeft.Store(s.otherServer() != "") // the others remove this server before Leave returns
 	return s.gossip.Leave()

@@ -200,6 +200,7 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 		Traffic:   trafficapi.API{Graph: trafficapi.Graph{Intentions: intentions}, Calls: s.mesh.calls, Observer: s.mesh.observer},
 		Node:      s.nodeAPI(agent),
 		Attention: s.attention(backend, logged),
+		Review:    s.review(backend),
 		History:   historyapi.API{Backend: backend, History: past},
 		Peerings: peeringapi.API{
 			Backend: backend, Streams: s.peerings, Datacenter: s.cfg.Datacenter, Off: !s.cfg.PeeringEnabled, NoMesh: !s.cfg.MeshEnabled(),

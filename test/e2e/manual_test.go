@@ -36,6 +36,8 @@ var (
 
 // notTyped has the reason for each command block that no test of this package types, by page and requirement.
 var notTyped = map[string]string{
+	"access/review.md: a cluster in AWS": "the local AWS has no Session Manager; TestSecurity_EachLine runs it without lictor connect",
+
 	"ecs/cdk.md: a clone and npm":                                ".ci/manual types it",
 	"ecs/cloudformation.md: AWS":                                 "the local AWS has no CloudFormation; .ci/cdk lints the template",
 	"start/first-cluster.md: a registry":                         "the local AWS has no ECR; TestPublish_Twice has a fake one",

@@ -26,6 +26,7 @@ import (
 	"github.com/lictor/lictor/internal/model/ecsstatus"
 	"github.com/lictor/lictor/internal/model/observed"
 	"github.com/lictor/lictor/internal/model/people"
+	"github.com/lictor/lictor/internal/model/review"
 	"github.com/lictor/lictor/internal/model/revocation"
 )
 
@@ -209,6 +210,12 @@ var extensions = []extension{
 		methods: "PUT", path: "/v1/connect/ca/rotation", summary: "Cancel or continue a CA rotation",
 		description: "Also ends the trust in earlier roots. Responds 409 if the phase does not allow the action.",
 		request:     caapi.RotationChange{}, response: true,
+	},
+	{
+		methods: "GET", path: "/v1/operator/security", summary: "Review security",
+		description: "Returns the servers' part of `lictor doctor -security`. A partition in which the token cannot read all ACLs, " +
+			"nodes, services and intentions is reported as not checked.",
+		response: review.Report{},
 	},
 	{
 		methods: "GET", path: "/v1/connect/revocations", summary: "List revocations",

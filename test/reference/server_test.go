@@ -171,6 +171,7 @@ func (c *conformance) readMesh() {
 		c.check("PUT", "/v1/connect/revocations/"+target, object{"Force": true, "Now": true})
 	}
 	c.check("GET", "/v1/connect/revocations", nil)
+	c.check("GET", "/v1/operator/security", nil)
 	c.send("PUT", "/v1/connect/ca/configuration", object{"Provider": "consul", "EndTrust": true})
 	c.check("GET", "/v1/connect/ca/rotation", nil)
 	c.check("PUT", "/v1/connect/ca/rotation", object{"Action": "cancel"})

@@ -21,6 +21,7 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/peeringapi"
 	"github.com/lictor/lictor/internal/api/v1/proxyapi"
 	"github.com/lictor/lictor/internal/api/v1/queryapi"
+	"github.com/lictor/lictor/internal/api/v1/reviewapi"
 	"github.com/lictor/lictor/internal/api/v1/revocationapi"
 	"github.com/lictor/lictor/internal/api/v1/trafficapi"
 )
@@ -39,6 +40,7 @@ type All struct {
 	Node      localapi.API
 	Cluster   operatorapi.API
 	Attention attentionapi.API
+	Review    reviewapi.API
 	History   historyapi.API
 	Peerings  peeringapi.API
 
@@ -61,6 +63,6 @@ func (a *All) Subjects() []httpserver.Subject {
 		a.Mesh.Subject(), a.CA.Subject(), a.Proxies.Subject(), a.Traffic.Subject(), a.Node.Subject(),
 		a.Cluster.Subject(), a.Attention.Subject(), a.History.Subject(), a.Peerings.Subject(), a.Revocations.Subject(),
 		(&controllerapi.API{Backend: a.Backend, Namespaces: a.Access.Namespaces, Roles: a.Access.Roles}).Subject(),
-		(&queryapi.API{Backend: a.Backend, Catalog: a.Discovery.Catalog}).Subject(),
+		(&queryapi.API{Backend: a.Backend, Catalog: a.Discovery.Catalog}).Subject(), a.Review.Subject(),
 	}
 }

@@ -33,6 +33,7 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/operatorapi"
 	"github.com/lictor/lictor/internal/api/v1/peeringapi"
 	"github.com/lictor/lictor/internal/api/v1/proxyapi"
+	"github.com/lictor/lictor/internal/api/v1/reviewapi"
 	"github.com/lictor/lictor/internal/api/v1/trafficapi"
 	"github.com/lictor/lictor/internal/cluster/autopilot"
 	"github.com/lictor/lictor/internal/cluster/fsm"
@@ -262,6 +263,11 @@ func NewEmptyWorld(t testing.TB, change ...func(*Served)) *World {
 		Backend: b, Intentions: w.API.Mesh.Intentions, Datacenter: "dc1", Catalog: w.API.Discovery.Catalog, Stale: (&operation.Changes{}).Stale,
 	}
 	w.API.Revocations.Backend, w.API.Revocations.Proxies = b, w.API.Proxies.Proxies
+	w.API.Review = reviewapi.API{
+		Backend: b, Recorder: &reviewapi.Recorder{Backend: b}, Settings: func() reviewapi.Settings { return reviewapi.Settings{} },
+		Others: func(context.Context) []reviewapi.Server { return nil }, Members: func() []gossip.Member { return nil },
+		NotEnforcing: w.API.Proxies.Proxies.NotEnforcing,
+	}
 	st.Observe(w.API.History.History.Observe)
 	w.API.setGossip(&FakeGossip{})
 	var err error

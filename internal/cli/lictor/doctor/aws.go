@@ -370,12 +370,11 @@ func (t *trusted) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-// checkTrust checks the principals that may assume a role, since they choose the session name, and the session name
-// identifies a task.
-func checkTrust(f *findings, name, document string) {
+// trustedPrincipals returns whether a trust policy admits ECS tasks, and its other principals.
+func trustedPrincipals(document string) (tasks bool, others []string, err error) {
 	text, err := url.PathUnescape(document)
-	if err != nil || document == "" {
-		return
+	if err != nil {
+		return false, nil, err
 	}
 	type statement struct {
 		Effect    string
@@ -384,15 +383,14 @@ func checkTrust(f *findings, name, document string) {
 	var policy struct{ Statement json.RawMessage }
 	var list []statement
 	if err := json.Unmarshal([]byte(text), &policy); err != nil {
-		return
+		return false, nil, err
 	}
 	if json.Unmarshal(policy.Statement, &list) != nil {
 		list = make([]statement, 1)
-		if json.Unmarshal(policy.Statement, &list[0]) != nil {
-			return
+		if err := json.Unmarshal(policy.Statement, &list[0]); err != nil {
+			return false, nil, err
 		}
 	}
-	tasks, others := false, []string{}
 	for _, s := range list {
 		for _, who := range s.Principal {
 			switch {
@@ -404,7 +402,14 @@ func checkTrust(f *findings, name, document string) {
 			}
 		}
 	}
-	switch {
+	return tasks, others, nil
+}
+
+// checkTrust checks the principals that may assume a role, since they choose the session name, and the session name
+// identifies a task.
+func checkTrust(f *findings, name, document string) {
+	switch tasks, others, err := trustedPrincipals(document); {
+	case err != nil:
 	case !tasks:
 		f.addError("add "+tasksPrincipal+" as a principal to the role's trust policy", "role %s cannot be assumed by ECS tasks", name)
 	case len(others) > 0:

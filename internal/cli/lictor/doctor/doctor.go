@@ -86,6 +86,8 @@ type doctorOptions struct {
 	format        string
 	all           bool
 	move          bool
+	security      bool
+	accepted      []acceptance
 	timeout       time.Duration
 	region        string
 	cluster       string
@@ -108,6 +110,10 @@ func (o *doctorOptions) register(fs *flag.FlagSet) {
 	fs.BoolVar(&o.all, "all", false, "print all findings, not only errors and warnings")
 	fs.BoolVar(&o.move, "move", false, "in place of the checks, show for each service of lictor import ecs its step, what holds it back, "+
 		"and the next command; exit with 2 until all are enforced")
+	fs.BoolVar(&o.security, "security", false, "in place of the checks, review the cluster's security; "+
+		"exit with 1 if a requirement is not met, else with 2 if one was not checked")
+	fs.Func("accept", "with -security, accept the findings of a line, or only those of a subject, as `ID[:SUBJECT]`; can be repeated",
+		o.addAcceptance)
 	fs.DurationVar(&o.timeout, "timeout", 10*time.Second,
 		"timeout of each check, multiplied by "+strconv.Itoa(allTasks)+" for checks that read all tasks")
 	fs.StringVar(&o.region, "region", "", "AWS `region` (default: from the AWS configuration or the task)")
@@ -148,7 +154,12 @@ func Command() *command.Command {
 				return fmt.Errorf("Unknown format: %s (use pretty or json)", o.format)
 			}
 			d := &doctor{doctorOptions: o, env: env, now: time.Now}
-			if o.move {
+			switch {
+			case o.security:
+				return d.runSecurity(ctx)
+			case len(o.accepted) > 0:
+				return errors.New("-accept needs -security")
+			case o.move:
 				return d.runMove(ctx)
 			}
 			return d.run(ctx)

@@ -31,18 +31,18 @@ type groupRule struct {
 	To          int      `xml:"toPort"`
 	Groups      []string `xml:"groups>item>groupId"`
 	Ranges      []string `xml:"ipRanges>item>cidrIp"`
+	IPv6Ranges  []string `xml:"ipv6Ranges>item>cidrIpv6"`
 	PrefixLists []string `xml:"prefixListIds>item>prefixListId"`
+}
+
+// covers reports whether the rule applies to a TCP port.
+func (r groupRule) covers(port int) bool {
+	return r.Protocol == "-1" || (r.Protocol == "tcp" || r.Protocol == "6") && r.From <= port && port <= r.To
 }
 
 // allows reports whether the rule permits TCP connections from or to a network interface. Prefix lists may contain any address.
 func (r groupRule) allows(port int, peer *networkInterface) bool {
-	switch r.Protocol {
-	case "-1":
-	case "tcp", "6":
-		if port < r.From || port > r.To {
-			return false
-		}
-	default:
+	if !r.covers(port) {
 		return false
 	}
 	return len(r.PrefixLists) > 0 || slices.ContainsFunc(r.Groups, func(id string) bool { return slices.Contains(peer.Groups, id) }) ||

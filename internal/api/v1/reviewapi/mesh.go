@@ -1,0 +1,155 @@
+package reviewapi
+
+import (
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/hashicorp/go-memdb"
+
+	"github.com/lictor/lictor/internal/lib/shellquote"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/review"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+func (r *request) entries(kind configentry.Kind) ([]*configentry.Entry, error) {
+	return listAll(r, func(ws memdb.WatchSet, s tenancy.Scope) ([]*configentry.Entry, error) {
+		return r.tx.ConfigEntries(ws, kind, s)
+	})
+}
+
+func intentionCommand(verb string, services ...configentry.Service) string {
+	words := []string{"consul", "intention", verb}
+	for _, s := range services {
+		words = append(words, s.Partition+"/"+s.Namespace+"/"+s.Name)
+	}
+	return shellquote.Command(words...)
+}
+
+func (r *request) checkIntentions() error {
+	entries, err := r.entries(configentry.KindServiceIntentions)
+	for _, e := range entries {
+		to := e.Destination()
+		if e.ServiceIntentions.Mode == configentry.Audit {
+			r.FailWithCommand(review.AuditMode, to.String(), "lets denied calls pass",
+				"allow the calls that consul intention suggest lists; then enforce", intentionCommand("enforce", to))
+		}
+		for _, s := range e.ServiceIntentions.Sources {
+			allows := s.Action == configentry.Allow ||
+				slices.ContainsFunc(s.Permissions, func(p configentry.Permission) bool { return p.Action == configentry.Allow })
+			if !allows || s.Name != tenancy.Wildcard && to.Name != tenancy.Wildcard {
+				continue
+			}
+			from, command := s.Service().String(), intentionCommand("delete", s.Service(), to)
+			if other := s.Peer + s.SamenessGroup; other != "" {
+				from, command = from+"@"+other, ""
+			}
+			r.FailWithCommand(review.WildcardAllow, from+"=>"+to.String(), "allows calls by a wildcard",
+				"add an intention for each caller and destination; then remove this one from service-intentions", command)
+		}
+	}
+	r.Examined(review.Count(len(entries), "destination"), review.AuditMode, review.WildcardAllow)
+	return err
+}
+
+func (r *request) checkDefaults() error {
+	global, err := r.entries(configentry.KindProxyDefaults)
+	if err != nil {
+		return err
+	}
+	names := 0
+	for _, e := range global {
+		r.checkInbound(e, tenancy.Wildcard, e.ProxyDefaults.MutualTLSMode, e.ProxyDefaults.Expose)
+		names += len(e.ProxyDefaults.Names)
+		for _, n := range e.ProxyDefaults.Names {
+			if n.Fallback {
+				r.Fail(review.Fallbacks, n.Destination(e.Partition).String(),
+					fmt.Sprintf("calls to %s:%d can leave the mesh whenever the service is in audit mode", n.Name, n.Port),
+					"remove Fallback from that entry of Names in proxy-defaults")
+			}
+		}
+	}
+	services, err := r.entries(configentry.KindServiceDefaults)
+	for _, e := range services {
+		r.checkInbound(e, e.Name, e.ServiceDefaults.MutualTLSMode, e.ServiceDefaults.Expose)
+	}
+	r.Examined(review.Count(names, "name"), review.Fallbacks)
+	r.Examined(fmt.Sprintf("%d proxy-defaults, %d service-defaults", len(global), len(services)), review.PermissiveTLS)
+	return err
+}
+
+func (r *request) checkInbound(e *configentry.Entry, service, mode string, expose configentry.Expose) {
+	subject, kind := qualified(e.Scope, service), string(e.Kind)
+	if strings.EqualFold(mode, "permissive") {
+		r.Fail(review.PermissiveTLS, subject, kind+" admits plaintext, which bypasses intentions", `set MutualTLSMode = "strict" in `+kind)
+	}
+	var paths []string
+	for _, p := range expose.Paths {
+		paths = append(paths, p.Path)
+	}
+	r.checkExposed(subject, kind, expose.Checks, paths)
+}
+
+func (r *request) checkExposed(subject, source string, checks bool, paths []string) {
+	if checks {
+		r.Fail(review.ExposedPaths, subject, source+" exposes the paths of health checks", "remove Expose from "+source)
+	}
+	if len(paths) > 0 {
+		r.Fail(review.ExposedPaths, subject, fmt.Sprintf("%s exposes %q", source, paths), "remove Expose from "+source)
+	}
+}
+
+// checkProxies checks the registrations of proxies, and lists them for the lines that need AWS.
+func (r *request) checkProxies() error {
+	instances, err := listAll(r, r.tx.Instances)
+	for _, i := range instances {
+		if i.Kind == "" {
+			continue
+		}
+		p := review.Proxy{Service: qualified(i.Scope, tenancy.Fold(i.Service.Service)), TaskARN: i.Meta["task-arn"]}
+		if i.Kind == catalog.KindConnectProxy {
+			task := proxycfg.NewNameTask(i.Scope, &i.Proxy)
+			p.Service = task.Service.String()
+			for _, port := range task.Ports {
+				if port != 0 && !task.Closed {
+					p.Ports = append(p.Ports, port)
+				}
+			}
+			slices.Sort(p.Ports)
+		}
+		defaults, _, err := r.tx.ConfigEntry(nil, configentry.KindProxyDefaults, i.PartitionRoot(), "global")
+		if err != nil {
+			return err
+		}
+		if p.MetricsPorts = metricsPorts(i.Proxy.Config); defaults != nil {
+			p.MetricsPorts = append(p.MetricsPorts, metricsPorts(defaults.ProxyDefaults.Config)...)
+		}
+		var paths []string
+		for _, path := range i.Proxy.Expose.Paths {
+			paths = append(paths, path.Path)
+		}
+		r.checkExposed(p.Service, "the proxy's registration", i.Proxy.Expose.Checks, paths)
+		r.report.Proxies = append(r.report.Proxies, p)
+	}
+	r.Examined("the defaults and "+review.Count(len(r.report.Proxies), "registration"), review.ExposedPaths)
+	return err
+}
+
+// metricsPorts returns the ports at which a proxy with config serves metrics to the network.
+func metricsPorts(config map[string]any) (ports []int) {
+	for key, value := range config {
+		if !slices.Contains([]string{"envoy_prometheus_bind_addr", "envoy_stats_bind_addr"}, strings.ToLower(key)) {
+			continue
+		}
+		host, text, _ := net.SplitHostPort(fmt.Sprint(value))
+		if port, err := strconv.Atoi(text); err == nil && !net.ParseIP(host).IsLoopback() {
+			ports = append(ports, port)
+		}
+	}
+	return ports
+}

@@ -1,0 +1,92 @@
+package reviewapi
+
+import (
+	"slices"
+	"time"
+
+	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/review"
+)
+
+// Both have one day more than the requirement, since only the first use of a day is stored.
+const (
+	unusedAfter    = 91 * day
+	emergencyQuiet = 8 * day
+)
+
+// startDelay covers the time from the first start of a cluster to the start of the recording. Servers keep those uses in memory.
+const startDelay = 10 * time.Minute
+
+// lastUse returns the last known use of t, zero without one.
+func (r *request) lastUse(t *acl.Token) (time.Time, error) {
+	last, err := r.tx.LastUse(t.AccessorID)
+	for _, s := range r.servers {
+		last = latest(last, s.Uses[t.AccessorID])
+	}
+	if last.Before(t.CreateTime.Add(-time.Minute)) { // of a deleted token with this accessor; the minute is for skewed clocks
+		return time.Time{}, err
+	}
+	return last, err
+}
+
+func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
+
+// recordedSince returns the start of the recording, or the current time if it has not started.
+func (r *request) recordedSince() (time.Time, error) {
+	since, err := r.tx.LastUse(state.RecordingStart)
+	if since.IsZero() {
+		return r.report.Time, err
+	}
+	return since, err
+}
+
+func (r *request) checkUnused(tokens []*acl.Token) error {
+	since, err := r.recordedSince()
+	oldest, unknown := r.report.Time.Add(-unusedAfter), 0
+	for _, t := range tokens {
+		last, err := r.lastUse(t)
+		switch {
+		case err != nil:
+			return err
+		case latest(last, t.CreateTime).After(oldest):
+		case since.After(oldest):
+			unknown++
+		default:
+			r.failToken(review.UnusedTokens, t, "has no recorded use after "+date(latest(last, t.CreateTime, since)), "delete it")
+		}
+	}
+	if unknown > 0 {
+		r.Skip("history", "no use of "+review.Count(unknown, "older token")+" is known, but uses are recorded only since "+date(since),
+			waitUntil(since.Add(unusedAfter)), review.UnusedTokens)
+	}
+	r.Examined(review.Count(len(tokens), "token")+", uses recorded since "+date(since), review.UnusedTokens)
+	return err
+}
+
+func waitUntil(t time.Time) string {
+	return "review again after " + date(t) + "; the recording starts once all servers are upgraded"
+}
+
+func (r *request) checkEmergency(tokens []*acl.Token) error {
+	since, err := r.recordedSince()
+	slices.SortFunc(tokens, func(a, b *acl.Token) int { return a.CreateTime.Compare(b.CreateTime) })
+	oldest := r.report.Time.Truncate(day).Add(day - emergencyQuiet)
+	for i, t := range tokens {
+		if i < len(tokens)-1 {
+			r.failToken(review.EmergencyToken, t, "is an earlier management token", "once no server is configured with it, delete it")
+		}
+		last, err := r.lastUse(t)
+		switch {
+		case err != nil:
+			return err
+		case !last.Before(oldest):
+			r.Fail(review.EmergencyToken, date(last), "token "+t.AccessorID+" was used at "+last.UTC().Format(time.RFC3339),
+				"find its user in the audit log, and let them use lictor login; the finding ends on "+date(last.Add(emergencyQuiet)))
+		case since.After(latest(oldest, t.CreateTime.Add(startDelay))):
+			r.Skip("history", "uses are recorded only since "+date(since), waitUntil(since.Add(emergencyQuiet)), review.EmergencyToken)
+		}
+	}
+	r.Examined(review.Count(len(tokens), "token")+", uses recorded since "+date(since), review.EmergencyToken)
+	return err
+}

@@ -1,0 +1,196 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/iam"
+
+	"github.com/lictor/lictor/internal/lib/awsapi"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/model/review"
+)
+
+// taskLines need the definitions of the registered tasks.
+var taskLines = []review.ID{review.TaskLogins, review.TaskTLS, review.TaskSecrets, review.AssumeRole, review.SharedRoles}
+
+// registeredARN matches the ARN of a task, with its region, account and ECS cluster. Services choose what they register.
+var registeredARN = regexp.MustCompile(`^arn:[a-z-]+:ecs:([a-z]+(?:-[a-z]+)+-\d+):(\d{12}):task/([\w-]+)/[\w-]+$`)
+
+// taskCluster is an ECS cluster.
+type taskCluster struct{ region, account, name string }
+
+// reviewedTask is a registered proxy with its running task.
+type reviewedTask struct {
+	review.Proxy
+	deployment
+}
+
+// reviewTasks completes the lines that need AWS. It starts from the catalog, so it includes no task of another mesh, and reports
+// each task that it cannot read.
+func (d *doctor) reviewTasks(ctx context.Context, report *review.Report) {
+	lines, clusters := report.Lines, map[taskCluster][]review.Proxy{}
+	for _, p := range report.Proxies {
+		parts := registeredARN.FindStringSubmatch(p.TaskARN)
+		if parts == nil {
+			skipProxy(lines, p, p.Service, "its proxy is not registered as an ECS task", "review its token, TLS and firewall yourself")
+			continue
+		}
+		c := taskCluster{parts[1], parts[2], parts[3]}
+		clusters[c], d.region = append(clusters[c], p), cmp.Or(d.region, c.region)
+	}
+	credentials := &findings{}
+	if len(clusters) > 0 {
+		d.checkCredentials(ctx, credentials)
+	}
+	var all []reviewedTask
+	for c, proxies := range clusters {
+		tasks, err := []reviewedTask(nil), errors.New(credentials.list[0].What)
+		if d.aws != nil && d.aws.arn != "" {
+			tasks, err = d.reviewCluster(ctx, lines, c, proxies)
+		}
+		if all = append(all, tasks...); err == nil {
+			continue
+		}
+		what, _ := explain(err)
+		for _, p := range proxies {
+			skipProxy(lines, p, c.account, "cannot read the tasks of ECS cluster "+c.name+": "+what,
+				"use AWS credentials of this account with ecs:DescribeTasks and ecs:DescribeTaskDefinition")
+		}
+	}
+	for i := range all {
+		all[i].reviewDefinition(lines)
+	}
+	d.reviewRoles(ctx, lines, all)
+	lines.Examined(plural(len(all), "task"), review.TaskLogins, review.TaskTLS, review.TaskSecrets)
+	lines.Examined("the security groups of "+plural(len(all), "task"), review.ApplicationPorts, review.MetricsPorts)
+}
+
+func skipProxy(lines review.Lines, p review.Proxy, subject, why, fix string) {
+	lines.Skip(subject, why, fix, append(portLines(p), taskLines...)...)
+}
+
+// reviewCluster returns the running tasks of proxies, and reviews their ports.
+func (d *doctor) reviewCluster(ctx context.Context, lines review.Lines, c taskCluster, proxies []review.Proxy) ([]reviewedTask, error) {
+	if !strings.Contains(d.aws.arn, "::"+c.account+":") {
+		return nil, fmt.Errorf("the credentials are those of %s", d.aws.arn)
+	}
+	config := d.aws.config.Copy()
+	config.Region = c.region
+	ecs, err := awsapi.NewECS(ctx, config, "")
+	if err != nil {
+		return nil, err
+	}
+	var arns []string
+	for _, p := range proxies {
+		arns = append(arns, p.TaskARN)
+	}
+	found, _, err := ecs.DescribeTasks(ctx, c.name, unique(arns))
+	if err != nil {
+		return nil, err
+	}
+	byARN := map[string]*ecsTask{}
+	for _, t := range found {
+		byARN[t.TaskARN] = (*ecsTask)(t)
+	}
+	var tasks []reviewedTask
+	for _, p := range proxies {
+		switch t := byARN[p.TaskARN]; {
+		case t == nil:
+			skipProxy(lines, p, p.Service, "ECS does not know its task "+p.TaskARN, "review again once the controller has deregistered it")
+		case t.stopped().IsZero():
+			definition, err := d.definition(ctx, ecs, t.TaskDefinitionARN)
+			if err != nil {
+				return nil, err
+			}
+			tasks = append(tasks, reviewedTask{p, deployment{task: t, definition: *definition, config: definition.meshConfig()}})
+		}
+	}
+	reviewPorts(ctx, lines, config, tasks)
+	return tasks, nil
+}
+
+func (t *reviewedTask) reviewDefinition(lines review.Lines) {
+	if len(t.definition.ContainerDefinitions) == 0 {
+		lines.Skip(t.Service, "cannot read "+t.task.TaskDefinitionARN, "redeploy the service with an active task definition", taskLines...)
+		return
+	}
+	for _, c := range t.definition.ContainerDefinitions {
+		for _, name := range []string{tokenVariable, gossipVariable} {
+			if c.Getenv(name) != "" {
+				lines.Fail(review.TaskSecrets, t.Service, fmt.Sprintf("container %q of %s has %s in environment", c.Name, t.name(), name),
+					"replace the value, keep it in Secrets Manager or Parameter Store, and name it in the container's secrets")
+			}
+		}
+	}
+	if t.config == nil {
+		lines.Skip(t.Service, t.name()+" has no readable configuration of consul-ecs", "review its login and TLS yourself",
+			review.TaskLogins, review.TaskTLS)
+		return
+	}
+	if !t.config.ConsulLogin.Enabled {
+		lines.Fail(review.TaskLogins, t.Service, t.name()+" does not log in",
+			"set taskRoleArn and CONSUL_ECS_LOGIN=true (or consulLogin.enabled), and remove "+tokenVariable)
+	}
+	if what := t.plaintext(); what != "" {
+		lines.Fail(review.TaskTLS, t.Service, t.name()+" "+what,
+			"write the definition again with the servers' https:// address and CA certificate, and without a setting that disables TLS")
+	}
+}
+
+// plaintext returns how a task reaches the servers without verified TLS, "" if it does not.
+func (t *reviewedTask) plaintext() string {
+	if addr := t.config.ConsulHTTPAddr; addr != "" && !strings.HasPrefix(strings.ToLower(addr), "https://") {
+		return "uses HTTP without TLS"
+	}
+	if s := t.config.ConsulServers; s != nil && t.config.Dataplane && !*cmp.Or(s.GRPC.TLS, s.Defaults.TLS, aws.Bool(true)) {
+		return "uses gRPC without TLS"
+	}
+	for _, c := range t.meshContainers() {
+		if verify, err := strconv.ParseBool(c.Getenv("CONSUL_HTTP_SSL_VERIFY")); err == nil && !verify {
+			return "disables CONSUL_HTTP_SSL_VERIFY"
+		}
+	}
+	return ""
+}
+
+func (d *doctor) reviewRoles(ctx context.Context, lines review.Lines, tasks []reviewedTask) {
+	services := map[string][]string{} // by the name of the role; all are in one account
+	for i := range tasks {
+		if role := taskmeta.ResourceName(cmp.Or(tasks[i].task.Overrides.TaskRoleARN, tasks[i].definition.TaskRoleARN)); role != "" {
+			services[role] = append(services[role], tasks[i].Service)
+		}
+	}
+	shared := lines.Find(review.SharedRoles)
+	for _, role := range slices.Sorted(maps.Keys(services)) {
+		listed := slices.ContainsFunc(shared.Findings, func(f review.Finding) bool { return f.Status == review.NotMet && f.Subject == role })
+		if names := unique(services[role]); len(names) > 1 && !listed {
+			lines.Fail(review.SharedRoles, role, fmt.Sprintf("is the task role of %q", names), "give each service its own taskRoleArn")
+		}
+		var principals []string
+		out, err := iam.NewFromConfig(d.aws.config).GetRole(ctx, &iam.GetRoleInput{RoleName: &role})
+		if err == nil && out.Role == nil {
+			err = errors.New("the response has no role")
+		}
+		if err == nil {
+			_, principals, err = trustedPrincipals(aws.ToString(out.Role.AssumeRolePolicyDocument))
+		}
+		if err != nil {
+			what, _ := explain(err)
+			lines.Skip(role, "cannot read its trust policy: "+what, "use AWS credentials with iam:GetRole", review.AssumeRole)
+		} else if len(principals) > 0 {
+			lines.Fail(review.AssumeRole, role, fmt.Sprintf("can also be assumed by %q", principals),
+				"remove all principals except "+tasksPrincipal+" from the role's trust policy")
+		}
+	}
+	lines.Examined(plural(len(services), "role"), review.AssumeRole)
+	lines.Examined("the lists of auth methods, and "+plural(len(services), "role")+" of tasks", review.SharedRoles)
+}

@@ -1,0 +1,290 @@
+package doctor
+
+import (
+	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lictor/lictor/internal/agent/routes/routestest"
+	"github.com/lictor/lictor/internal/api/v1/reviewapi"
+	aclcli "github.com/lictor/lictor/internal/cli/consul/acl"
+	meshcli "github.com/lictor/lictor/internal/cli/consul/mesh"
+	"github.com/lictor/lictor/internal/cluster/fsm"
+	"github.com/lictor/lictor/internal/cluster/gossip"
+	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/lib/shellquote/shelltest"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/ca"
+	"github.com/lictor/lictor/internal/model/review"
+	"github.com/lictor/lictor/internal/model/revocation"
+)
+
+type mutation = func(*secureSite)
+
+func deploys(svc service) mutation { return func(s *secureSite) { s.deploy(svc) } }
+
+func writes(kind, name string, fields object) mutation {
+	return func(s *secureSite) { s.entry(kind, name, fields) }
+}
+
+func addsMethod(changes object) mutation { return func(s *secureSite) { s.method("1h", changes) } }
+
+func allows(source string) object {
+	return object{"Sources": []object{{"Name": source, "Action": "allow"}}}
+}
+
+func permissive(kind, name string) mutation {
+	return func(s *secureSite) {
+		s.entry("mesh", "mesh", object{"AllowEnablingPermissiveMutualTLS": true})
+		s.entry(kind, name, object{"MutualTLSMode": "permissive"})
+	}
+}
+
+func exposed() object {
+	return object{"Expose": object{"Paths": []object{{"Path": "/admin", "ListenerPort": 21500, "LocalPathPort": 9090}}}}
+}
+
+func metricsAt(addr string) object {
+	return object{"Config": object{"envoy_prometheus_bind_addr": addr}}
+}
+
+func addJWTMethod(s *secureSite) {
+	key, _ := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	der, _ := x509.MarshalPKIXPublicKey(key.Public())
+	s.put("/v1/acl/auth-method"+inShop, object{"Name": "ci", "Type": "jwt", "Config": object{
+		"JWTValidationPubKeys": []string{string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der}))},
+	}})
+}
+
+func (s *secureSite) used(t acl.Token, ago time.Duration) {
+	s.propose(fsm.TokenUsesRecord{Uses: []state.TokenUse{{AccessorID: t.AccessorID, Time: time.Now().Add(-ago)}}})
+}
+
+// mutations has, for each line, changes that break only that line. Package agent tests how a configuration becomes settings.
+var mutations = map[review.ID][]mutation{
+	review.ACLs:             {func(s *secureSite) { s.settings.DefaultDeny = false }},
+	review.AgentTLS:         {func(s *secureSite) { s.settings.VerifyIncoming = false }},
+	review.APITLS:           {func(s *secureSite) { s.settings.NoPlainGRPC = false }},
+	review.GossipEncryption: {func(s *secureSite) { s.settings.GossipVerified = false }},
+	review.DefaultDeny:      {func(s *secureSite) { s.settings.IntentionsDeny = false }},
+	review.AuditLog: {func(s *secureSite) {
+		other := reviewapi.Server{Name: "follower", Settings: s.settings}
+		other.Settings.AuditsWrites = false
+		s.API.Review.Others = func(context.Context) []reviewapi.Server { return []reviewapi.Server{other} }
+	}},
+	review.ClientAgents: {func(s *secureSite) {
+		s.API.Review.Members = func() []gossip.Member { return []gossip.Member{{Status: gossip.Alive, Partition: "east"}} }
+	}},
+	review.RootKey: {
+		func(s *secureSite) { s.root("", "") },
+		func(s *secureSite) { s.root(ca.VaultProvider, `{"Token":"`+secretOfTask+`"}`) },
+		func(s *secureSite) { s.write(func(tx *state.Tx) error { return tx.PutCARoot(ca.Root{ID: "old"}) }) },
+	},
+	review.AnonymousToken: {
+		func(s *secureSite) { s.settings.NoDefaultToken = false },
+		func(s *secureSite) {
+			s.put("/v1/acl/token/"+acl.AnonymousAccessor, object{"Policies": s.policy("", `key "a" { policy = "read" }`)})
+		},
+		func(s *secureSite) {
+			s.put("/v1/namespace/default", object{"Name": "default", "ACLs": object{"PolicyDefaults": s.policy("", `mesh = "read"`)}})
+		},
+	},
+	review.EmergencyToken: {
+		func(s *secureSite) {
+			s.Call("GET", "/v1/acl/token/self", "", "X-Consul-Token: "+s.emergency.SecretID.Reveal())
+		},
+		func(s *secureSite) { s.used(s.emergency, 7*day-time.Hour) },
+		func(s *secureSite) { s.managementToken(0) },
+	},
+	review.AdminTokens: {func(s *secureSite) {
+		role := s.put("/v1/acl/role"+inShop, object{"Name": "admins", "Policies": s.policy(inShop, `acl = "write"`)})
+		s.token(acl.Token{Scope: shop, Roles: []acl.Link{{ID: role.ID}}}, 0, day)
+	}},
+	review.TokenExpiry: {
+		func(s *secureSite) { s.token(acl.Token{Scope: shop, Description: acl.ManagementDescription}, 0, 0) },
+		func(s *secureSite) { s.taskToken("", 0) },
+	},
+	review.UnusedTokens: {
+		func(s *secureSite) { s.token(acl.Token{Scope: shop}, 92*day, day) },
+		func(s *secureSite) { s.used(s.token(acl.Token{Scope: shop}, 300*day, day), 92*day) },
+	},
+	review.TaskTokens: {
+		func(s *secureSite) { s.taskToken(`node_prefix "" { policy = "write" }`, day) },
+		func(s *secureSite) { s.taskToken(`service_prefix "" { policy = "write" }`, day) },
+		func(s *secureSite) { s.taskToken(`acl = "write"`, day) },
+	},
+	review.LoginBinding:    {addsMethod(object{"ServerIDHeaderValue": ""})},
+	review.LoginReplay:     {addsMethod(object{"SingleUseTokens": false})},
+	review.LoginExpiry:     {func(s *secureSite) { s.method("0s", nil) }, addJWTMethod},
+	review.LoginExceptions: {addsMethod(object{"WeakerRoles": object{"setup": []string{demoRole + "old"}}})},
+	review.TrustedRoles:    {addsMethod(object{"BoundIAMPrincipalArns": []string{demoRole + "*"}})},
+	review.SharedRoles: {
+		deploys(service{role: "web"}),
+		addsMethod(object{"TaskRoles": object{"setup": object{"Roles": object{demoRole + "both": []string{"a", "b"}}}}}),
+	},
+	review.AssumeRole:  {deploys(service{role: "outsider"})},
+	review.TaskLogins:  {deploys(service{env: object{"CONSUL_ECS_LOGIN": "false"}})},
+	review.TaskTLS:     {deploys(service{env: object{"CONSUL_HTTP_ADDR": "http://127.0.0.1:8500"}})},
+	review.TaskSecrets: {deploys(service{env: object{gossipVariable: secretOfTask}})},
+	review.WildcardAllow: {
+		writes("service-intentions", "it's$db", allows("*")),
+		writes("service-intentions", "*", allows("web")),
+		writes("service-intentions", "db", object{"Sources": []object{{"Name": "*", "Peer": "other", "Action": "allow"}}}),
+	},
+	review.AuditMode: {
+		writes("service-intentions", "it's$db", object{"Mode": "audit"}),
+		writes("service-intentions", "*", object{"Namespace": "*", "Mode": "audit"}),
+	},
+	review.Fallbacks: {
+		writes("proxy-defaults", "global", object{"Names": []object{{"Name": "db", "Port": 80, "Service": "db", "Fallback": true}}}),
+	},
+	review.PermissiveTLS: {permissive("service-defaults", "web"), permissive("proxy-defaults", "global")},
+	review.ExposedPaths: {
+		writes("service-defaults", "web", exposed()), deploys(service{proxy: exposed()}),
+		writes("proxy-defaults", "global", object{"Expose": object{"Checks": true}}),
+	},
+	review.ApplicationPorts: {
+		deploys(service{open: []int{9090}}),
+		deploys(service{open: []int{9090}, env: object{"CONSUL_ECS_LISTEN": "port:9091"}, proxy: object{"LocalServicePort": 9091}}),
+	},
+	review.MetricsPorts: {deploys(service{open: []int{9102}, proxy: metricsAt("0.0.0.0:9102")})},
+	review.Revocations: {func(s *secureSite) {
+		s.propose(fsm.Revoke{Records: []revocation.Record{{Task: "4567", Expires: time.Now().Add(day)}}})
+	}},
+}
+
+// TestSecurity_EachLine breaks each line alone, accepts the finding, and runs its command if it has one.
+func TestSecurity_EachLine(t *testing.T) {
+	page, err := os.ReadFile("../../../../docs/access/review.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, line := range review.Requirements() {
+		if len(mutations[line.ID]) == 0 || !strings.Contains(string(page), "| `"+string(line.ID)+"` |") {
+			t.Errorf("%s has no mutation, or no row in the manual", line.ID)
+		}
+		for _, mutate := range mutations[line.ID] {
+			t.Run(string(line.ID), func(t *testing.T) {
+				s, ids, status := newSecureSite(t), []review.ID{line.ID}, review.NotMet
+				if mutate(s); line.ID == review.ClientAgents {
+					status = review.NotChecked
+				}
+				lines := s.want(status, ids)
+				if t.Failed() {
+					return
+				}
+				f := lines.Find(line.ID).Findings[0]
+				if s.want(review.Accepted, ids, "-accept", string(line.ID)+":"+f.Subject); f.Command == "" {
+					return
+				}
+				t.Setenv("CONSUL_HTTP_TOKEN", routestest.Management)
+				code, _, complaints := s.exec(append(aclcli.Commands(nil), meshcli.Commands()...), shelltest.Arguments(t, f.Command)...)
+				if code != 0 {
+					t.Fatalf("%s: %s", f.Command, complaints)
+				}
+				s.want(review.Met, nil)
+			})
+		}
+	}
+}
+
+func TestSecurity_Met(t *testing.T) {
+	s := newSecureSite(t)
+	s.want(review.Met, nil)
+	s.used(s.emergency, 9*day)
+	s.used(s.token(acl.Token{Scope: shop}, 300*day, day), 89*day)
+	s.token(acl.Token{Scope: shop}, 300*day, -day)
+	s.root(ca.VaultProvider, `{"auth_method":{"type":"aws"}}`)
+	s.entry("proxy-defaults", "global", metricsAt("127.0.0.1:9102"))
+	s.deploy(service{open: []int{9090, 9102}, proxy: object{"Config": object{"outside": "closed"}}})
+	t.Setenv("AWS_REGION", "eu-west-1")
+	index := s.Raft.Index
+	if s.want(review.Met, nil); s.Raft.Index != index {
+		t.Errorf("the review wrote %d entries, want none", s.Raft.Index-index)
+	}
+}
+
+func TestSecurity_NotChecked(t *testing.T) {
+	ofTasks := append([]review.ID{review.ApplicationPorts}, taskLines...)
+	ofServers := []review.ID{review.ACLs, review.AgentTLS, review.APITLS, review.GossipEncryption, review.AuditLog, review.DefaultDeny}
+	var ofPartitions []review.ID
+	for _, l := range review.Requirements() {
+		if l.ID != review.RootKey && !slices.Contains(ofServers, l.ID) {
+			ofPartitions = append(ofPartitions, l.ID)
+		}
+	}
+	registers := func(old, replacement string) mutation {
+		return deploys(service{arn: func(arn string) string { return strings.Replace(arn, old, replacement, 1) }})
+	}
+	hides := func(rule string) mutation {
+		return func(s *secureSite) {
+			s.entry("service-intentions", "db", object{"Mode": "audit"})
+			s.logInWith(acl.ViewerRules() + "\npartition \"east\" {\nnamespace \"shop\" {\n" + rule + "\n}\n}")
+		}
+	}
+	for name, c := range map[string]struct {
+		ids    []review.ID
+		mutate mutation
+	}{
+		"no AWS credentials": {ofTasks, func(s *secureSite) { s.t.Setenv("AWS_ACCESS_KEY_ID", "") }},
+		"another account":    {ofTasks, registers(awslocal.DemoAccount, "999999999999")},
+		"unknown task":       {ofTasks, registers("/prod/", "/prod/0")},
+		"outside ECS":        {ofTasks, registers("arn:", "")},
+		"hidden service":     {ofPartitions, hides(`service "db" { policy = "deny" }`)},
+		"hidden ACLs":        {ofPartitions, hides(`acl = "deny"`)},
+		"failed server": {append([]review.ID{review.AnonymousToken, review.EmergencyToken}, ofServers...), func(s *secureSite) {
+			s.API.Review.Others = func(context.Context) []reviewapi.Server {
+				return []reviewapi.Server{{Name: "n2", Err: errors.New("timeout")}}
+			}
+		}},
+		"recent upgrade": {[]review.ID{review.UnusedTokens, review.EmergencyToken}, func(s *secureSite) {
+			s.token(acl.Token{Scope: shop}, 300*day, day)
+			s.write(func(tx *state.Tx) error { return tx.RaiseLastUse(state.RecordingStart, time.Now().Add(-day)) })
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSecureSite(t)
+			c.mutate(s)
+			s.want(review.NotChecked, c.ids)
+		})
+	}
+}
+
+func TestSecurity_Output(t *testing.T) {
+	s := newSecureSite(t)
+	var token acl.Token
+	for range 5 {
+		token = s.token(acl.Token{Scope: shop, Description: "a\nmet \x1b[2J"}, 0, 0)
+	}
+	for _, c := range []struct {
+		args string
+		code int
+		want string
+	}{
+		{"", 1, `never expires ("a\nmet \x1b[2J")`},
+		{"", 1, "and 2 more, which -all prints"},
+		{"", 1, "provider aws-kms, key in alias/mesh"},
+		{"-accept token-expiry:" + token.AccessorID, 1, "1 not met, 0 not checked, 0 accepted"},
+		{"-accept TOKEN-EXPIRY", 0, "0 not met, 0 not checked, 1 accepted"},
+		{"-accept token-expiry -accept audit-mode:db", 0, "-accept audit-mode:db matches no finding"},
+		{"-accept token-expiry:", 1, "the subject after the colon is empty"},
+		{"-accept tokens", 1, `no line has the ID "tokens"`},
+		{"-accept acls -security=false", 1, "-accept needs -security"},
+		{"-partition east", 1, "reviews the whole cluster"},
+		{"-token anonymous", 1, "nothing was reviewed: log in as a viewer"},
+	} {
+		if code, out, complaints := s.doctor(strings.Fields(c.args)...); code != c.code || !strings.Contains(out+complaints, c.want) {
+			t.Errorf("doctor -security %s = %d, %s%s, want %d and %q", c.args, code, out, complaints, c.code, c.want)
+		}
+	}
+}
