@@ -49,7 +49,7 @@ func (w *world) setUpPeople(ctx context.Context) (string, error) {
 	}
 	env := append(w.awsEndpoints(), "AWS_CONFIG_FILE="+w.file("aws-config"), "AWS_SHARED_CREDENTIALS_FILE="+os.DevNull, "AWS_PROFILE=viewer",
 		"AWS_ACCESS_KEY_ID=", "AWS_SECRET_ACCESS_KEY=", "AWS_SESSION_TOKEN=", "AWS_REGION="+region, "AWS_EC2_METADATA_DISABLED=true",
-		"CONSUL_HTTP_ADDR=https://"+w.https(), "CONSUL_CACERT="+w.caFile(), "CONSUL_PARTITION="+demoPartition,
+		"AWS_ENDPOINT_URL="+w.aws.URL(), "CONSUL_HTTP_ADDR=https://"+w.https(), "CONSUL_CACERT="+w.caFile(), "CONSUL_PARTITION="+demoPartition,
 		"CONSUL_HTTP_TOKEN=", "CONSUL_HTTP_TOKEN_FILE=", "LICTOR_SERVER_ID="+clusterName, "XDG_STATE_HOME="+w.file("state"))
 	err := errors.Join(w.writeEnv("people.env", env),
 		os.WriteFile(w.file("aws-config"), config, 0o600), os.WriteFile(w.file("people.hcl"), []byte(peopleSetup), 0o644))

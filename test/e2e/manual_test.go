@@ -59,7 +59,6 @@ var notTyped = map[string]string{
 	"start/install.md: a machine of its own":                       ".ci/install installs the same files, without sudo and systemd",
 	"start/install.md: a registry":                                 "CI has no registry; .ci/docker loads the images instead",
 	"start/install.md: the project's page on GitHub":               ".ci/install runs go install with the commit under test",
-	"access/logins.md: an identity provider and a browser":         ".ci/openid types it with a provider and a port of its own",
 	"evaluate/performance.md: a clone, Go and a quiet machine":     "measurements on a shared machine prove nothing",
 	"start/aws.md: AWS":                                            ".ci/terraform applies the example to moto, which starts no tasks",
 

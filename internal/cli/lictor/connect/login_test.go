@@ -18,9 +18,10 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/agent/ui/frame"
+	"github.com/lictor/lictor/internal/agent/ui"
 	"github.com/lictor/lictor/internal/auth/awsiam"
 	"github.com/lictor/lictor/internal/cli/consul/acl"
+	"github.com/lictor/lictor/internal/cli/lictor/doctor"
 	"github.com/lictor/lictor/internal/cli/lictor/setup"
 	"github.com/lictor/lictor/internal/cli/logins"
 	"github.com/lictor/lictor/internal/dev/awslocal"
@@ -37,7 +38,7 @@ const (
 	self      = "acl token read -self"
 )
 
-// site is a real server with the web UI's frame and a local AWS. Each IAM role has a profile with the session name alice.
+// site is a real server with the web UI and a local AWS. Each IAM role has a profile with the session name alice.
 type site struct {
 	*testing.T
 	url, port string
@@ -85,7 +86,7 @@ func newSite(t *testing.T) *site {
 	})
 	mux := http.NewServeMux()
 	mux.Handle("/v1/", &httputil.ReverseProxy{Rewrite: func(*httputil.ProxyRequest) {}, Transport: toServer})
-	mux.Handle("/ui/", frame.New(frame.Config{Path: "/ui/", API: toServer, ACLs: true}))
+	mux.Handle("/ui/", ui.New(ui.Config{Path: "/ui/", API: toServer, ACLs: true}))
 	front := httptest.NewServer(mux)
 	t.Cleanup(front.Close)
 	t.Setenv("CONSUL_HTTP_ADDR", front.URL)
@@ -106,7 +107,7 @@ func (s *site) must(err error) {
 func (s *site) run(code int, want, line string, more ...string) string {
 	s.Helper()
 	var out, stderr bytes.Buffer
-	root := &command.Command{Name: "lictor", Sub: append(acl.Commands(nil)[:1], Login(), Logout(), Command(), setup.Command())}
+	root := &command.Command{Sub: append(acl.Commands(nil)[:1], Login(), Logout(), Command(), setup.Command(), doctor.Command())}
 	got := command.Run(s.Context(), &command.Env{Out: &out, Err: &stderr, Getenv: os.Getenv}, root, append(strings.Fields(line), more...))
 	if got != code || !strings.Contains(out.String()+stderr.String(), want) {
 		s.Fatalf("%s: exit code %d, %s%s\nwant %d, %q", line, got, &out, &stderr, code, want)
@@ -146,6 +147,7 @@ func TestLogin_People(t *testing.T) {
 	first := s.file(admins, operators, `server_id = "`+clusterID+`"`, `viewers = ["`+iam+`user/operator", "@Admins"]`)
 	s.run(0, "role/Admins may log in as admin", "setup -yes -token "+localserver.Management, first)
 	s.run(0, "Nothing to change", "setup -plan -token "+localserver.Management, first)
+	s.run(0, `People = { "lictor setup" = { "`+iam, "setup -terraform -", first)
 	s.checkDenials()
 	s.checkToken()
 	s.checkStore()
@@ -175,7 +177,9 @@ func (s *site) checkToken() {
 		s.Error("a replayed login succeeded")
 	}
 	_, err = s.client.Raw().Write("/v1/acl/token/renew", nil, nil, &api.WriteOptions{Token: token.SecretID})
-	s.must(err)
+	if err == nil || !strings.Contains(err.Error(), "cannot be renewed") {
+		s.Errorf("renewal = %v, want a denial", err)
+	}
 	var got struct {
 		Principal, Description string
 		ExpirationTime         time.Time
@@ -183,7 +187,7 @@ func (s *site) checkToken() {
 	_, err = s.client.Raw().Query("/v1/acl/token/"+token.AccessorID, &got, nil)
 	if s.must(err); got.Principal != "operator (IAM user)" || strings.Contains(got.Description, "bob") ||
 		got.ExpirationTime.Sub(token.CreateTime) != 12*time.Hour {
-		s.Errorf("renewed token = %+v, want the IAM user, no Meta, and 12 hours from %v", got, token.CreateTime)
+		s.Errorf("token = %+v, want the IAM user, no Meta, and 12 hours from %v", got, token.CreateTime)
 	}
 }
 
@@ -254,7 +258,12 @@ func (s *site) checkChanges() {
 		s.must(cmp.Or(err, aclsetup.Apply(s.Context(), plan, nil)))
 	}
 	module(iam + "role/Guests")
-	s.run(0, "as admin", login+"Admins")
+	s.Setenv("AWS_ACCESS_KEY_ID", "")
+	s.Setenv("AWS_PROFILE", "Admins")
+	s.run(0, "as admin", "login -server-id "+clusterID)
+	if out := s.run(1, "select a task role", "doctor -all"); strings.Contains(out, "iam:GetRole") {
+		s.Errorf("doctor takes the role of a person for that of a task:\n%s", out)
+	}
 	guest, operator, user := s.token("Guests"), s.token(ssoRole), s.token("user")
 	s.run(0, "its tokens as operator are deleted", "setup -yes",
 		s.file(admins, `viewers = ["@`+ssoRole+`"]`, `namespace_operators = { "@Team" = ["a", "P/b"] }`))

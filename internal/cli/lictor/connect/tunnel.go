@@ -18,7 +18,6 @@ import (
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/textfile"
 	"github.com/lictor/lictor/internal/model/people"
-	"github.com/lictor/lictor/internal/model/reason"
 )
 
 func hashOf(secret string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(secret))) }
@@ -127,7 +126,7 @@ func (t *tunnel) withoutLogins(ctx context.Context) string {
 	switch response, _ := errors.AsType[api.StatusError](err); {
 	case lacksMethod(err), response.Code == http.StatusNotFound:
 		return fmt.Sprintf("this cluster has no logins for people. To add them, run lictor setup with admins and server_id = %q", t.serverID)
-	case reason.Is(err, reason.NoLeader), err != nil && response.Code == 0:
+	case response.Code >= http.StatusInternalServerError, err != nil && response.Code == 0: // older servers send no reason code
 		return "the server has no leader or does not respond, so nobody can log in"
 	}
 	return ""

@@ -80,7 +80,7 @@ func (d *doctor) checkCredentials(ctx context.Context, f *findings) {
 		return
 	}
 	side.arn = aws.ToString(who.Arn)
-	if parts := strings.Split(side.arn, "/"); len(parts) == 3 && strings.Contains(parts[0], ":sts:") {
+	if parts := strings.Split(side.arn, "/"); len(parts) == 3 && strings.Contains(parts[0], ":sts:") && !d.person {
 		side.own = parts[1]
 	}
 	f.addOK("the credentials belong to %s", side.arn)
@@ -120,7 +120,7 @@ func (d *doctor) checkRole(ctx context.Context, f *findings) {
 		name = d.aws.own
 	}
 	if name == "" {
-		f.addSkipped("the AWS credentials do not belong to a role: select a task role with -role")
+		f.addSkipped("the AWS credentials do not belong to a task role: select a task role with -role")
 		return
 	}
 	if d.checkListedRole(ctx, f, name, d.partition, d.ownService()) {

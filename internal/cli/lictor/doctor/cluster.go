@@ -14,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/localapi"
 	"github.com/lictor/lictor/internal/api/dnsserver"
 	"github.com/lictor/lictor/internal/api/v1/attentionapi"
+	"github.com/lictor/lictor/internal/model/people"
 )
 
 // Clock offsets. AWS rejects signatures with an offset of five minutes, some services of fifteen.
@@ -83,6 +84,7 @@ func (d *doctor) checkToken(ctx context.Context, f *findings) {
 	case token.ExpirationTime != nil && token.ExpirationTime.Before(d.now()):
 		f.addError("log in again", "token %s expired at %s", token.AccessorID, token.ExpirationTime.Format(time.RFC3339))
 	default:
+		d.person = token.AuthMethod == people.Method && d.task == nil
 		f.addOK("token %s, %s", token.AccessorID, orNone(token.Description, "no description"))
 	}
 }

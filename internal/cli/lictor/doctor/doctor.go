@@ -178,6 +178,7 @@ type doctor struct {
 	agent   *endpoint   // nil without an agent
 	aws     *awsAccount // nil without credentials
 	roles   []*taskRole // without unreadable roles
+	person  bool        // the token is from lictor login, so the AWS credentials are not those of a task
 	signed  []string    // auth methods that accept tokens signed by AWS
 
 	tasks       map[string][]*ecsTask      // by ECS cluster and status

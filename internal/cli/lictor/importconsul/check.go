@@ -15,6 +15,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/uuid"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/people"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -70,12 +71,19 @@ func (c *cluster) settings(ctx context.Context) (s settings, err error) {
 	return s, err
 }
 
-var errWeakToken = errors.New("might not be able to read everything: use one whose only policy is global-management")
+var errWeakToken = errors.New("might not be able to read everything: " +
+	"use one whose only policy is global-management, or log in as an admin")
 
 func (c *cluster) checkToken(ctx context.Context) error {
 	var token fields
 	if err := c.get(ctx, "acl/token/self", tenancy.Default, &token); err != nil {
 		return err
+	}
+	if roles := token.objects("Roles"); len(roles) == 1 && len(token.objects("Policies")) == 0 && roles[0].text("Name") == people.Admin {
+		token = nil // the policies of the role count instead
+		if err := c.get(ctx, "acl/role/name/"+people.Admin, tenancy.Default, &token); err != nil {
+			return err
+		}
 	}
 	if !isManagement(token) || len(token.objects("Policies")) > 1 || len(token.objects("Roles")) > 0 { // other rules could deny
 		return fmt.Errorf("the token for the %s cluster %w", c.name, errWeakToken)

@@ -66,9 +66,9 @@ func (f *SetupFile) terraformPeople(block func(kind, name string, lines ...strin
 	}
 	m, grants := r.Methods[0], map[string]any{}
 	for arn, roles := range m.Config[people.ConfigKey].(people.Mapping)[owner] {
-		grants[quote(arn)] = roles
+		grants[arn] = roles
 	}
-	m.Config[people.ConfigKey] = map[string]any{quote(owner): grants}
+	m.Config[people.ConfigKey] = map[string]any{owner: grants}
 	block("consul_acl_auth_method", "people", "name = "+quote(m.Name), "type = "+quote(m.Type), "description = "+quote(m.Description),
 		"config_json = jsonencode("+tfValue(m.Config)+")", "max_token_ttl = "+quote(m.MaxTokenTTL.String()))
 	for _, rule := range r.Rules {

@@ -230,7 +230,7 @@ func tfValue(v any) string {
 		var parts []string
 		for _, key := range slices.Sorted(maps.Keys(v)) {
 			name := key
-			if strings.Contains(key, " ") {
+			if strings.ContainsAny(key, " :") {
 				name = quote(key)
 			}
 			parts = append(parts, name+" = "+tfValue(v[key]))
