@@ -70,7 +70,7 @@ type Config struct {
 	ConsulLogin Login
 	// The containers whose ECS health status becomes the health of the service. Excludes `service.checks`.
 	HealthSyncContainers []string
-	// Settings of `consul-ecs controller`.
+	// Settings of `consul-ecs controller`. Without a token, it logs in with `consulLogin.enabled` and `consulLogin.serverIdHeaderValue`.
 	Controller *Controller
 	// The service that the task registers.
 	Service Service
@@ -111,7 +111,7 @@ type Login struct {
 
 // Controller configures consul-ecs controller.
 type Controller struct {
-	// The path of the IAM roles that may log in. Default: `/consul-ecs/`.
+	// The path of the IAM roles that may log in, for a controller with a management token. Default: `/consul-ecs/`.
 	IAMRolePath string
 	// Use admin partitions and namespaces.
 	PartitionsEnabled bool
