@@ -3,6 +3,7 @@ package aclsetup
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -78,6 +79,11 @@ func (c Controllers) withoutTrust(m api.ACLAuthMethod, removed Controller) api.A
 	path := fmt.Sprintf("arn:%s:iam::%s:role%s*", cluster.AWSPartition, cluster.Account, c.RolePath)
 	owners, _ := ownersOf(m.Config) // the servers have validated it
 	own := owners[c.Owner]
+	// Nothing updates the list of a partition that has no ECS cluster left. In the others, the owner restores what it still lists.
+	maps.DeleteFunc(own.Roles, func(arn string, _ []string) bool {
+		role, _ := taskrole.ParseRole(arn)
+		return role.Account == cluster.Account
+	})
 	own.KeepBound = without(own.KeepBound, path)
 	if own.Accounts = without(own.Accounts, taskrole.AccountARN(cluster.AWSPartition, cluster.Account)); len(own.Accounts) == 0 {
 		own.Cluster = ""

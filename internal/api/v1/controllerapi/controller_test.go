@@ -44,7 +44,8 @@ func TestController_OnlyOwnCluster(t *testing.T) {
 		id, scope := uuid.New(), scopes[c.Partition]
 		w.Propose(fsm.TokenSet{Token: acl.Token{
 			AccessorID: id, SecretID: logging.Secret(uuid.New()), Scope: scope, AuthMethod: method, AuthMethodNamespace: "default",
-			Description: fmt.Sprintf(`token created via login: {"consul.hashicorp.com/cluster":%q,"consul.hashicorp.com/task-id":%q}`, c.ARN, task),
+			Description: fmt.Sprintf(`token created via login: {"consul.hashicorp.com/cluster":%q,"consul.hashicorp.com/task-id":%q}`,
+				c.ARN, task),
 		}})
 		service := &catalog.Service{ID: id, Service: "web"}
 		if method != "" {

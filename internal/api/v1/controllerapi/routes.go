@@ -41,9 +41,6 @@ func (c Cluster) in(namespace string) tenancy.Scope {
 
 // authorize also accepts acl:write, with which a caller could grant itself the rule.
 func (a *API) authorize(caller acl.Caller, c Cluster) error {
-	if !a.Resolver.Enabled {
-		return acl.ErrDisabled
-	}
 	root := c.in(tenancy.DefaultName)
 	if err := caller.Require(root, acl.ControllerWrite, c.ARN); err != nil && !caller.Allowed(root, acl.ACLWrite, "") {
 		return err
@@ -58,10 +55,12 @@ func (a *API) authorize(caller acl.Caller, c Cluster) error {
 func (a *API) Subject() httpserver.Subject {
 	const write = "controller:write"
 	return httpserver.Subject{Missing: map[string]string{"cluster": "Missing ECS cluster ARN"}, Routes: []httpserver.Route{
-		httpserver.Get("/v1/controller/tasks/{cluster...}", httpserver.OnLeader, write, "controller.tasks.list", a.tasks, httpserver.NoNamespace),
+		httpserver.Get("/v1/controller/tasks/{cluster...}", httpserver.OnLeader, write, "controller.tasks.list",
+			a.tasks, httpserver.NoNamespace),
 		httpserver.Put("/v1/controller/cleanup/{cluster...}", httpserver.OnLeader, write, "controller.task.delete",
 			a.cleanup, httpserver.NoNamespace),
-		httpserver.Put("/v1/controller/node/{cluster...}", httpserver.OnLeader, write, "controller.node.create", a.node, httpserver.NoNamespace),
+		httpserver.Put("/v1/controller/node/{cluster...}", httpserver.OnLeader, write, "controller.node.create",
+			a.node, httpserver.NoNamespace),
 		httpserver.Put("/v1/controller/namespace/{cluster...}", httpserver.OnLeader, write, "controller.namespace.create",
 			a.namespace, httpserver.NoNamespace),
 	}}

@@ -74,7 +74,9 @@ func (f *SetupFile) addControllerTags(services *api.ACLAuthMethod) {
 }
 
 // withControllers adds the changes for controllers to the plan for tasks.
-func (f *SetupFile) withControllers(ctx context.Context, client *api.Client, plan []aclsetup.Change, destroy bool) ([]aclsetup.Change, error) {
+func (f *SetupFile) withControllers(
+	ctx context.Context, client *api.Client, plan []aclsetup.Change, destroy bool,
+) ([]aclsetup.Change, error) {
 	if f.Controllers == nil {
 		return plan, nil
 	}

@@ -134,7 +134,7 @@ func TestControllers_ListDecides(t *testing.T) {
 	}
 }
 
-// The leader trusts an account by path and by tags for as long as one of its controllers is listed.
+// The leader trusts an account by path, tags and list for as long as one of its controllers is listed.
 func TestControllers_TrustEndsWithLastEntry(t *testing.T) {
 	fixture, tagged := awslocal.Demo(), awslocal.DemoServiceRole("tagged", "web")
 	tagged.Path, tagged.Tags[taskrole.TagCluster], tagged.Permissions[0].Resource = "/", "prod", []string{"*"}
@@ -146,8 +146,9 @@ func TestControllers_TrustEndsWithLastEntry(t *testing.T) {
 	defer cancel()
 	var leader sync.WaitGroup
 	leader.Go(func() {
+		trust := taskrole.Trust{Cluster: "prod", Roles: roleList{demoRoles + "outsider": {"web"}}}
 		e := controller.Embedded{
-			ClusterARN: ecsARN, OnlySetUp: true, Trust: controller.WithCluster(taskrole.Trust{Cluster: "prod"}, ecsARN, ""),
+			ClusterARN: ecsARN, OnlySetUp: true, Trust: controller.WithCluster(trust, ecsARN, ""),
 			NodeAddress: "127.0.0.1", Client: s.client, Log: slog.New(slog.DiscardHandler),
 		}
 		if err := e.Run(ctx); err != nil {
@@ -163,8 +164,10 @@ func TestControllers_TrustEndsWithLastEntry(t *testing.T) {
 		plan, err := c.Plan(t.Context(), s.client)
 		s.must(err)
 		s.must(aclsetup.Apply(t.Context(), plan, nil))
-		if path, tags := admitted("api"), admitted("tagged"); path != (n > 0) || tags != (n > 0) {
-			t.Errorf("with %d controllers: admitted by path = %t, by tags = %t", n, path, tags)
+		for _, role := range []string{"api", "tagged", "outsider"} {
+			if got := admitted(role); got != (n > 0) {
+				t.Errorf("with %d controllers: admitted(%s) = %t, want %t", n, role, got, n > 0)
+			}
 		}
 	}
 }
@@ -187,7 +190,8 @@ func TestControllers_RealTasks(t *testing.T) {
 			"consulServers": {"hosts": "127.0.0.1", "http": {"port": %s}, "defaults": {"caCertFile": %q}}}`,
 			t.TempDir(), sections, address.Port(), os.Getenv("CONSUL_CACERT"))
 		task, err := runner.Run(taskrun.Spec{
-			Cluster: "shop", Region: strings.Split(arn, ":")[3], Tags: map[string]string{ecsconfig.TagPartition: partition, ecsconfig.TagNamespace: "team-1"},
+			Cluster: "shop", Region: strings.Split(arn, ":")[3],
+			Tags:        map[string]string{ecsconfig.TagPartition: partition, ecsconfig.TagNamespace: "team-1"},
 			Environment: append(environment, "AWS_EC2_METADATA_DISABLED=true", "CONSUL_ECS_CONFIG_JSON="+config),
 			Definition: &taskdef.Definition{Family: "web", TaskRoleARN: demoRoles + role, Containers: []taskdef.Container{
 				{Name: "app", Command: []string{"sleep", "infinity"}}, {Name: "mesh", Essential: new(false), Command: []string{program, command}},
