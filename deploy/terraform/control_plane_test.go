@@ -178,7 +178,8 @@ func TestControlPlane_Trust(t *testing.T) {
 		{`"trust_tags": false`, roles, "[{LICTOR_ROLES " + roles + "}]"},
 	} {
 		servers := controlPlane(t, tc.settings, `"roles": `+tc.roles)
-		variables := fmt.Sprintf(`{%s"mesh": %s, "roles": %s}`, place, must(json.Marshal(servers.value("output.mesh", "value"))), tc.roles)
+		variables := fmt.Sprintf(`{%s"mesh": %s, "roles": %s, "token_secret": "t"}`,
+			place, must(json.Marshal(servers.value("output.mesh", "value"))), tc.roles)
 		controller := read(t, "controller").plan(variables)
 		if failed := controller.failedValidations(variables); failed != "" {
 			t.Errorf("roles = %s: %s", tc.roles, failed)

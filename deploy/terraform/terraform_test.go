@@ -388,6 +388,19 @@ func TestVariables_Validation(t *testing.T) {
 	}
 }
 
+func TestController_LoginPreconditions(t *testing.T) {
+	bound := strings.Replace(secure, `"log_group"`, `"server_id": "prod", "log_group"`, 1)
+	for variables, holds := range map[string]bool{
+		bound: true, secure: false, secure + `, "token_secret": "t", "role_path": "/a/"`: true,
+		bound + `, "role_path": "/a/"`: false, bound + `, "roles": {"` + role + `web": ["web"]}`: false,
+	} {
+		m, given := read(t, "controller"), "{"+variables+"}"
+		if failed := m.failedPreconditions(given, m.locals(given)); (failed == "") != holds {
+			t.Errorf("failed preconditions of %s = %q, want success = %t", given, failed, holds)
+		}
+	}
+}
+
 // TestPorts_Preconditions tries the preconditions of a task definition.
 func TestPorts_Preconditions(t *testing.T) {
 	for _, tc := range []struct {

@@ -223,7 +223,7 @@ var Parts = parts{strings.NewReplacer(
 	"{key...}", "nobody",
 	"{session}", "aaaaaaaa-0000-4000-8000-000000000000",
 	"{gateway...}", "nobody",
-	"{task...}", "0123456789abcdef0123456789abcdef",
+	"{task...}", "0123456789abcdef0123456789abcdef", "{cluster...}", "arn:aws:ecs:us-west-2:111122223333:cluster/a",
 	"{state}", "any",
 	"{entry_kind}", "mesh",
 	"{entry_name...}", "nobody",
