@@ -68,7 +68,7 @@ func TestTasks_StartToEnd(t *testing.T) {
 				return w.decorated(t, "-partition", "team-b", "-namespace", "team-1", "-shutdown-delay", "1s")
 			},
 			func(t *testing.T) {
-				w.setUp(t, "partition = \"team-b\"\nnamespaces = true\ntoken_ttl = \"1h\"\n")
+				w.setUp(t, "partition = \"team-b\"\nnamespaces = true\nstrict = true\ntoken_ttl = \"1h\"\n")
 				w.operate(t, "namespace", "create", "-partition", "team-b", "-name", "team-1")
 			},
 		},

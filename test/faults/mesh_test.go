@@ -51,7 +51,8 @@ type mesh struct {
 	seen     map[string]time.Duration // maximum time until the reader received a change, by kind of change
 	end      func()                   // stops tasks without a client agent; otherwise nil
 
-	application int // port of the application of all tasks
+	application int           // port of the application of all tasks
+	interval    time.Duration // between the calls of a client, if longer than meshTick
 }
 
 // rotations is the number of root rotations of the mesh CA.
@@ -323,7 +324,7 @@ func (m *mesh) traffic() (stop func()) {
 			client = kept
 		}
 		work.Go(func() {
-			tick := time.NewTicker(meshTick)
+			tick := time.NewTicker(max(meshTick, m.interval))
 			defer tick.Stop()
 			for {
 				select {

@@ -117,6 +117,7 @@ type Service struct {
 	Upstream string         // the service that it calls
 	More     map[string]int // further upstreams, with their ports
 	Envoy    string         // a program that is the proxy; "" is the built-in one
+	ServerID string         // that its logins sign; "" for that of the servers
 	Sidecar  bool           // the task has one container of the mesh
 	Released bool           // the task runs the program of AddRelease
 	Restarts bool           // ECS restarts that container after its end
@@ -148,7 +149,7 @@ func (e *ECS) Run(s Service, placed <-chan struct{}) (task *taskrun.Task, upstre
 	}
 	config, err := json.Marshal(object{
 		"bootstrapDir":     dir,
-		"consulLogin":      object{"enabled": true, "method": Method},
+		"consulLogin":      object{"enabled": true, "method": Method, "serverIdHeaderValue": s.ServerID},
 		"consulServers":    servers,
 		"service":          object{"name": s.Name, "port": s.Port},
 		"transparentProxy": object{"enabled": false},
