@@ -92,7 +92,8 @@ func (t loginToken) meta() (meta map[string]string) {
 func (t loginToken) hasRoleIn(roles taskrole.WeakerRoles) bool {
 	return slices.ContainsFunc(roles.All(), func(arn string) bool {
 		role, _ := taskrole.ParseRole(arn)
-		return strings.HasSuffix(strings.ToLower(t.Principal), "("+strings.ToLower(role.Name)+")")
+		principal, name := strings.ToLower(t.Principal), strings.ToLower(role.Name)
+		return strings.HasSuffix(principal, "("+name+")") || principal == name+" (iam role)" // the latter without a session
 	})
 }
 

@@ -142,19 +142,24 @@ func (p *planner) resolveLogins(ctx context.Context) error {
 	if p.want.Logins == nil {
 		return nil
 	}
-	l, missing := *p.want.Logins, false
+	l, missing := *p.want.Logins, []string{}
 	p.want.Logins = &l
 	for _, want := range p.want.Methods {
 		have, err := p.readMethod(ctx, want)
 		if err != nil {
 			return err
 		}
-		if missing = missing || have == nil; have != nil {
+		if have == nil {
+			missing = append(missing, want.Name)
+		} else {
 			s := strictnessOf(*have)
 			l.defaultID, l.StrictIfNew = cmp.Or(l.defaultID, s.ServerIDHeaderValue), l.StrictIfNew || s.isStrict()
 		}
 	}
-	if needed := equals(l.Strict, true) || l.Strict == nil && l.StrictIfNew && missing; !needed || l.ServerID+l.defaultID != "" {
+	if p.want.OnlyLogins && len(missing) == len(p.want.Methods) {
+		return fmt.Errorf("no auth method %s exists: set names or partition, or accounts to create them", strings.Join(missing, " or "))
+	}
+	if needed := equals(l.Strict, true) || l.Strict == nil && l.StrictIfNew && len(missing) > 0; !needed || l.ServerID+l.defaultID != "" {
 		return nil
 	}
 	roots, _, err := p.client.Connect().CARoots(p.consistentRead(ctx))

@@ -38,6 +38,9 @@ func (p *planner) methods(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if have == nil && p.want.OnlyLogins {
+			continue
+		}
 		rulesFirst := p.want.ShareMethods && slices.ContainsFunc(p.want.Rules, func(r api.ACLBindingRule) bool { return r.AuthMethod == want.Name })
 		if have == nil {
 			if l := p.want.Logins; l != nil {
@@ -102,6 +105,9 @@ type methodEdit func(api.ACLAuthMethod) api.ACLAuthMethod
 // merge returns the edit that gives an auth method the settings of want.
 func (p *planner) merge(want api.ACLAuthMethod) methodEdit {
 	return func(have api.ACLAuthMethod) api.ACLAuthMethod {
+		if p.want.OnlyLogins {
+			return p.want.Logins.edit(strictnessOf(have), have)
+		}
 		next := mergeMethod(have, want)
 		if l := p.want.Logins; l != nil {
 			next = l.edit(strictnessOf(have), next)

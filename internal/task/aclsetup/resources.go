@@ -30,6 +30,8 @@ type Resources struct {
 	TaskRoles      *TaskRoles           // for each of Methods; nil changes nothing
 	Logins         *Logins              // for each of Methods, with ShareMethods only for new ones; may be nil
 
+	// OnlyLogins applies Logins to those of Methods that exist, and leaves their other settings unchanged.
+	OnlyLogins bool
 	// KeepTrusted leaves the trusted ARNs of existing auth methods unchanged.
 	KeepTrusted bool
 	// KeepPolicies leaves existing policies unchanged, and the policies of roles that have any.

@@ -56,6 +56,7 @@ type SetupFile struct {
 	ClientPolicy string `json:"client_policy"`
 	// Bind the logins of tasks to this cluster, accept each only once, and let their tokens expire. The plan first lists the running
 	// tasks that might no longer log in. `false` undoes it. If absent, strict auth methods stay strict.
+	// In a file without `accounts` and `roles` it changes only this, in the auth methods that exist.
 	Strict *bool `json:"strict"`
 	// The server ID that tasks must sign, with `strict`. Default: that of the auth methods, or else the trust domain, which tasks find
 	// by themselves.
@@ -88,9 +89,10 @@ type SetupFile struct {
 	// The secrets that tasks need to connect to the servers. It must name at least one file. If absent, no secret is changed.
 	Secrets *Secrets `json:"secrets"`
 
-	ttl      time.Duration
-	regional bool // Region is set in the file
-	noTasks  bool // the file has only settings for others, so the objects for tasks stay as they are
+	ttl        time.Duration
+	regional   bool // Region is set in the file
+	noTasks    bool // the file has only settings for others, so the objects for tasks stay as they are
+	onlyLogins bool // see hasOnlyLogins
 }
 
 // Secrets configures the secrets that tasks need to connect to the servers.
@@ -139,6 +141,7 @@ func parseSetup(text []byte) (*SetupFile, error) {
 	rest := *f
 	rest.ServerID, rest.Viewers, rest.Operators, rest.NamespaceOperators, rest.Admins, rest.Region = "", nil, nil, nil, nil, ""
 	f.noTasks = f.hasPeople() && reflect.ValueOf(rest).IsZero()
+	f.onlyLogins = hasOnlyLogins(rest)
 	f.fill()
 	return f, f.check()
 }
@@ -183,7 +186,7 @@ func (f *SetupFile) check() error {
 	if err := f.checkPeople(); err != nil || f.noTasks {
 		return err
 	}
-	if len(f.accounts()) == 0 && (f.Roles == nil || f.Cluster != "" || f.RolePath != aclsetup.DefaultRolePath) {
+	if !f.onlyLogins && len(f.accounts()) == 0 && (f.Roles == nil || f.Cluster != "" || f.RolePath != aclsetup.DefaultRolePath) {
 		return errors.New("accounts: at least one AWS account is required")
 	}
 	for _, id := range f.accounts() {

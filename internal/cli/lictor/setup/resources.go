@@ -42,6 +42,9 @@ func (f *SetupFile) resources() aclsetup.Resources {
 		return aclsetup.Resources{}
 	}
 	t := aclsetup.Tasks{Names: f.Names, Partition: f.Partition}
+	if f.onlyLogins {
+		return aclsetup.Resources{Methods: []api.ACLAuthMethod{t.ClientMethod(), t.ServiceMethod()}, Logins: f.logins(), OnlyLogins: true}
+	}
 	for _, id := range f.accounts() {
 		t.Trusted = append(t.Trusted, "arn:"+awsiam.PartitionOf(f.Region)+":iam::"+id+":role"+f.RolePath+"*")
 	}

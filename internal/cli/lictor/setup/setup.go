@@ -65,6 +65,9 @@ func Command() *command.Command {
 			if err != nil {
 				return err
 			}
+			if file.onlyLogins && (destroy || terraform != "") {
+				return errors.New("accounts: required with -destroy and -terraform; to undo strict, apply strict = false")
+			}
 			if file.Region == "" {
 				if cfg, err := awsconfig.LoadDefaultConfig(ctx); err == nil { // a region is required only for secrets
 					file.Region = cfg.Region

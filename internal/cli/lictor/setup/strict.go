@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"regexp"
 
 	"github.com/lictor/lictor/internal/cli/lictor"
@@ -17,6 +18,17 @@ func (f *SetupFile) logins() *aclsetup.Logins {
 	return &aclsetup.Logins{
 		Owner: owner, Strict: f.Strict, ServerID: f.TaskServerID, PublishedConsulECS: f.PublishedConsulECS, TTL: f.ttl, SingleUse: f.SingleUse,
 	}
+}
+
+// hasOnlyLogins reports whether the settings for tasks say nothing but how strict the existing auth methods are. Such a file is for
+// clusters that a controller or an operator has set up.
+func hasOnlyLogins(f SetupFile) bool {
+	set := f.Strict != nil || f.PublishedConsulECS != nil
+	if f.isStrict() {
+		f.TokenTTL = ""
+	}
+	f.Strict, f.TaskServerID, f.PublishedConsulECS, f.Partition, f.Names.ClientMethod, f.Names.ServiceMethod = nil, "", nil, "", "", ""
+	return set && reflect.ValueOf(f).IsZero()
 }
 
 func (f *SetupFile) isStrict() bool { return f.Strict != nil && *f.Strict }

@@ -193,6 +193,11 @@ func TestStrict_ControlPlane(t *testing.T) {
 		s.must(aclsetup.Apply(t.Context(), plan, nil))
 	}
 	round(1, 0)
+	s.setup(object{"strict": false}, "-yes")
+	s.wantWeaknesses(services, aclsetup.Unbound, aclsetup.Replayable, aclsetup.NoExpiry, aclsetup.WeakerRoles)
+	if out := s.setup(object{"strict": true}, "-yes"); strings.Count(out, "\n") != 5 {
+		t.Errorf("a file with only strict should change three settings of one auth method:\n%s", out)
+	}
 	s.setup(demoFile(object{}), "-yes")
 	round(0, 0)
 	s.wantWeaknesses(services, aclsetup.WeakerRoles)
