@@ -18,6 +18,8 @@ func (s *settings) validatePeople() error {
 		return errors.New("Must set ServerIDHeaderValue to the ID of the cluster followed by " + people.HeaderSuffix + " to use People")
 	case len(s.BoundIAMPrincipalARNs)+len(s.WebIdentityIssuers) > 0 || s.EnableIAMEntityDetails:
 		return errors.New("People cannot be combined with BoundIAMPrincipalARNs, WebIdentityIssuers or EnableIAMEntityDetails")
+	case len(s.OtherServerIDs)+len(s.WeakerRoles) > 0:
+		return errors.New("People cannot be combined with OtherServerIDs or WeakerRoles")
 	}
 	return s.People.Validate()
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lictor/lictor/internal/auth/jwt"
+	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/authmethod"
 )
 
@@ -14,6 +16,15 @@ var _ authmethod.ServerIDVerifier = (*verifier)(nil)
 // signs only such an ID at the request of its servers, so that they cannot obtain a login for one that an operator has chosen.
 func IsGeneratedServerID(id string) bool {
 	return isHeaderValue(id) && (strings.HasSuffix(id, ".consul") || strings.HasSuffix(id, ".lictor"))
+}
+
+// ServerIDOf returns the server ID that a bearer token claims, "" for none.
+func ServerIDOf(bearer logging.Secret) string {
+	if c, err := jwt.ParseUnverified(bearer); err == nil && len(c.Audience) == 1 && strings.HasPrefix(c.Audience[0], audiencePrefix) {
+		return strings.TrimPrefix(c.Audience[0], audiencePrefix)
+	}
+	b, _ := readBearer([]byte(bearer.Reveal())) // other kinds of token have none
+	return b.serverID
 }
 
 // ServerID implements authmethod.ServerIDVerifier. It prefers the newest of OtherServerIDs, to which the method is moving.

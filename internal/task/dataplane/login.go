@@ -50,7 +50,7 @@ func (k *grpcIssuer) Login(ctx context.Context) (logging.Secret, error) {
 	}
 	c, response := k.config, &pbacl.LoginResponse{}
 	err = k.servers.callLatest(ctx, loginMethod, "", &pbacl.LoginRequest{
-		AuthMethod: c.AuthMethod, BearerToken: bearer.Reveal(), Meta: c.Meta,
+		AuthMethod: c.AuthMethod, BearerToken: bearer.Reveal(), Meta: tasktoken.LoginMeta(c.Meta, bearer),
 		Namespace: c.Namespace, Partition: c.Partition, Datacenter: c.Datacenter,
 	}, response)
 	k.used = true // also without a response: the servers may have accepted it, and deny a replay

@@ -161,11 +161,17 @@ func (r loginRequest) withServerID(id string) loginRequest {
 	if r.aws.ServerIDHeaderValue == "" && awsiam.IsGeneratedServerID(id) {
 		r.aws.ServerIDHeaderValue = id
 	}
-	if r.aws.ServerIDHeaderValue != "" {
-		r.meta = maps.Clone(r.meta)
-		r.meta[aclsetup.MetaServerID] = r.aws.ServerIDHeaderValue
-	}
 	return r
+}
+
+// LoginMeta returns the metadata of a task's login with aclsetup.MetaServerID. The program that sends the login adds it, so that
+// it is missing with the published consul-dataplane.
+func LoginMeta(meta map[string]string, bearer logging.Secret) map[string]string {
+	if id := awsiam.ServerIDOf(bearer); id != "" && meta[aclsetup.MetaTask] != "" {
+		meta = maps.Clone(meta)
+		meta[aclsetup.MetaServerID] = id
+	}
+	return meta
 }
 
 // send logs in once and writes the token's secret to r.file.
@@ -177,7 +183,7 @@ func (r loginRequest) send(ctx context.Context, servers *api.Client, wanted auth
 	if err != nil {
 		return nil, err
 	}
-	params := &api.ACLLoginParams{AuthMethod: r.method, BearerToken: bearer.Reveal(), Meta: r.meta}
+	params := &api.ACLLoginParams{AuthMethod: r.method, BearerToken: bearer.Reveal(), Meta: LoginMeta(r.meta, bearer)}
 	opts := &api.WriteOptions{Namespace: r.namespace, Partition: r.partition, Datacenter: r.datacenter}
 	token, _, err := servers.ACL().Login(params, opts.WithContext(ctx))
 	switch status, _ := errors.AsType[api.StatusError](err); {

@@ -16,9 +16,10 @@ func TestLogin_ServerID(t *testing.T) {
 		{"", "arn:aws:ecs:us-east-1:123456789012:cluster/prod/lictor", ""},
 		{"", "a\r\n.consul", ""},
 	} {
-		r := loginRequest{aws: awsiam.BearerInput{ServerIDHeaderValue: tc.own}, meta: map[string]string{}}.withServerID(tc.offered)
-		if r.aws.ServerIDHeaderValue != tc.want || r.meta[aclsetup.MetaServerID] != tc.want {
-			t.Errorf("%+v: the task signs %q and reports %v", tc, r.aws.ServerIDHeaderValue, r.meta)
+		in := awsiam.BearerInput{ServerIDHeaderValue: tc.own, Region: "us-east-1", AccessKeyID: "a", SecretAccessKey: "b"}
+		bearer, err := awsiam.NewBearerToken(t.Context(), loginRequest{aws: in}.withServerID(tc.offered).aws)
+		if meta := LoginMeta(map[string]string{aclsetup.MetaTask: "1"}, bearer); err != nil || meta[aclsetup.MetaServerID] != tc.want {
+			t.Errorf("%+v: the login has the metadata %v, %v", tc, meta, err)
 		}
 	}
 }

@@ -194,7 +194,7 @@ func (d *doctor) checkLogin(ctx context.Context, f *findings) {
 		if own {
 			l := d.loginConfig()
 			bearer, err := awsiam.NewBearerToken(ctx, awsiam.BearerInput{
-				Region: d.aws.config.Region, STSEndpoint: l.STSEndpoint, ServerIDHeaderValue: l.ServerIDHeaderValue, IncludeEntity: true,
+				Region: d.aws.config.Region, STSEndpoint: l.STSEndpoint, ServerIDHeaderValue: d.serverID(ctx, name), IncludeEntity: true,
 			})
 			if err != nil {
 				what, remedy := explain(err)

@@ -14,14 +14,30 @@ import (
 	"github.com/lictor/lictor/internal/model/reason"
 )
 
-// checkSigned checks that AWS issues tokens for logins with an auth method that trusts issuers.
-func (d *doctor) checkSigned(ctx context.Context, f *findings, method string, issuers []string) {
+func (d *doctor) readAudience(ctx context.Context, method string) (wanted authmethod.RequiredAudience, err error) {
 	query := url.Values{}
 	if d.partition != "" {
 		query.Set("partition", d.partition)
 	}
-	var wanted authmethod.RequiredAudience
-	if _, err := d.servers.call(ctx, http.MethodGet, "/v1/acl/login-audience/"+url.PathEscape(method), query, nil, &wanted); err != nil {
+	_, err = d.servers.call(ctx, http.MethodGet, "/v1/acl/login-audience/"+url.PathEscape(method), query, nil, &wanted)
+	return wanted, err
+}
+
+// serverID returns the server ID that the task would sign.
+func (d *doctor) serverID(ctx context.Context, method string) string {
+	if own := d.loginConfig().ServerIDHeaderValue; own != "" {
+		return own
+	}
+	if wanted, err := d.readAudience(ctx, method); err == nil && awsiam.IsGeneratedServerID(wanted.ServerID) {
+		return wanted.ServerID
+	}
+	return ""
+}
+
+// checkSigned checks that AWS issues tokens for logins with an auth method that trusts issuers.
+func (d *doctor) checkSigned(ctx context.Context, f *findings, method string, issuers []string) {
+	wanted, err := d.readAudience(ctx, method)
+	if err != nil {
 		what, remedy := explain(err)
 		f.addError(remedy, "cannot read the token audience of auth method %s: %s", method, what)
 		return
