@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"context"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -55,6 +56,18 @@ func TestDataplane_SharedToken(t *testing.T) {
 				t.Errorf("logins = %q and tokens = %v, want %q and %d", c.logins, c.tokens, tc.logins, tc.left)
 			}
 		})
+	}
+}
+
+// The servers may have accepted a login whose response is lost.
+func TestLogin_SignsAgainWithoutResponse(t *testing.T) {
+	resign := func(context.Context, logging.Secret) (logging.Secret, error) { return "new", nil }
+	issuer := &grpcIssuer{config: Login{BearerToken: "first"}, servers: &servers{resign: resign}}
+	if _, err := issuer.Login(t.Context()); err == nil {
+		t.Fatal("Login() without servers = nil, want an error")
+	}
+	if got, err := issuer.bearer(t.Context()); got != "new" {
+		t.Errorf("bearer() = %q, %v, want a new signature", got.Reveal(), err)
 	}
 }
 
