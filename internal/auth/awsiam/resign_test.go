@@ -1,6 +1,8 @@
 package awsiam
 
 import (
+	"encoding/json"
+	"net/http"
 	"testing"
 	"time"
 
@@ -8,6 +10,19 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/logging"
 )
+
+func nonceOf(t *testing.T, bearer logging.Secret) string {
+	t.Helper()
+	const nonceHeader = "Amz-Sdk-Invocation-Id"
+	var outer struct {
+		Headers []byte `json:"iam_request_headers"`
+	}
+	var h http.Header
+	if json.Unmarshal([]byte(bearer.Reveal()), &outer) != nil || json.Unmarshal(outer.Headers, &h) != nil || h.Get(nonceHeader) == "" {
+		t.Fatal("the bearer token has no nonce")
+	}
+	return h.Get(nonceHeader)
+}
 
 // Credentials of a task change every few hours, and signatures are valid for minutes, so tokens must be signed again.
 func TestResign_SameContent(t *testing.T) {
@@ -33,6 +48,7 @@ func TestResign_SameContent(t *testing.T) {
 				t.Fatal(err)
 			}
 			tc.b.creds = aws.Credentials{AccessKeyID: "AKIALATER", SecretAccessKey: "later"}
+			tc.b.nonce = nonceOf(t, later)
 			// The signing time is between now and the end of the call.
 			for tc.b.at = now; !tc.b.at.After(time.Now().Add(time.Second)); tc.b.at = tc.b.at.Add(time.Second) {
 				want, err := tc.b.build(t.Context())

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/internal/auth/awsiam"
+	"github.com/lictor/lictor/internal/lib/apiclient"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/internal/task/aclsetup"
@@ -41,7 +42,7 @@ func TestLogin_ServerIDUnread(t *testing.T) {
 			http.Error(w, "No cluster leader", http.StatusInternalServerError)
 			return
 		}
-		w.Header().Set(reason.Header, string(reason.IAMServerIDMissing))
+		w.Header().Set(apiclient.ReasonHeader, string(reason.IAMServerIDMissing))
 		http.Error(w, "missing header", http.StatusBadRequest)
 	}))
 	defer servers.Close()

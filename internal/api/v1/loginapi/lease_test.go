@@ -14,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -161,7 +162,7 @@ func TestAttack_FailingLoginWithALease(t *testing.T) {
 		}
 	}
 	_, err := login(apitest.Ctx, "entity_name=web id=u1 proof=1")
-	apitest.WantError(t, err, errs.Denied, usedBefore("m"))
+	apitest.WantError(t, err, errs.Denied, usedBefore("m")+"; "+taskrole.WeakerAdvice)
 	works("a replay")
 	_, err = login(apitest.Ctx, "refused")
 	apitest.WantError(t, err, errs.Denied, "IAM principal is not trusted")
