@@ -84,6 +84,11 @@ func (a *API) Execute(ctx context.Context, caller acl.Caller, x Execution) (*Fou
 	if x.Limit > 0 && len(out.Nodes) > x.Limit {
 		out.Nodes = out.Nodes[:x.Limit]
 	}
+	if q.Token != "" { // anybody can execute the query
+		for i := range out.Nodes {
+			out.Nodes[i].Checks = operation.RedactedChecks(out.Nodes[i].Checks)
+		}
+	}
 	return out, meta, err
 }
 
