@@ -84,6 +84,7 @@ func Manual() []string {
 		"who may create, tag or pass task roles, and the issuers of other auth methods",
 		"who may read the cluster's secrets and snapshots, open a shell in a server, or sign with the root's key",
 		"encryption of disks and buckets, a copy of the audit log, alarms, and the servers' network and rate limits",
-		"outbound traffic, services without a proxy, gateways' listeners, end users, and applications that trust localhost",
+		"outbound traffic, services without a proxy, ports that no service has registered, and the listeners of gateways",
+		"the identity of end users, and applications that trust localhost",
 	}
 }

@@ -23,7 +23,11 @@ var tokenLines = []review.ID{
 // isEmergency reports whether t is the management token from the servers' configuration or from the bootstrap.
 func isEmergency(t *acl.Token) bool {
 	return (t.Description == acl.ManagementDescription || t.Description == acl.BootstrapDescription) && t.ExpirationTime == nil &&
-		slices.ContainsFunc(t.Policies, func(l acl.Link) bool { return l.ID == acl.GlobalManagementID })
+		hasPolicy(t, acl.GlobalManagementID)
+}
+
+func hasPolicy(t *acl.Token, id string) bool {
+	return slices.ContainsFunc(t.Policies, func(l acl.Link) bool { return l.ID == id })
 }
 
 // ofServers reports whether the servers use t for their own work.
@@ -66,11 +70,19 @@ func (r *request) authorizer(t *acl.Token) (*acl.Authorizer, error) {
 	return acl.Compile(operation.GrantsOf(own), operation.GrantsOf(defaults), acl.Defaults{}), err
 }
 
+// controllerPolicy is the policy that controllers give to the anonymous token.
+const controllerPolicy = "anonymous-token-policy"
+
 func (r *request) checkAnonymous(t *acl.Token) error {
 	own, defaults, err := r.Resolver.Origins(r.tx, acl.Caller{AccessorID: t.AccessorID, Token: t})
 	if granted := permissions(own); granted != "" {
-		r.Fail(review.AnonymousToken, "anonymous", "has "+granted, "give DNS (acl.tokens.dns) and other clients a token; then remove "+
-			"the policies, roles and identities of the anonymous token. A controller that is not strict adds its policy again")
+		fix, command := "send PUT /v1/acl/token/"+t.AccessorID+" with the body {}", ""
+		if p, _ := r.tx.PolicyByName(nil, t.Scope, controllerPolicy); p != nil && len(own) == 1 && hasPolicy(t, p.ID) {
+			fix = "replace controllers that have a management token, since they create this policy; then delete it"
+			command = aclCommand(t.Scope, "policy", "delete", "-name", p.Name)
+		}
+		r.FailWithCommand(review.AnonymousToken, "anonymous", "has "+granted,
+			"give DNS (acl.tokens.dns) and other clients a token, and "+fix, command)
 	}
 	if granted := permissions(defaults); granted != "" {
 		r.Fail(review.AnonymousToken, "namespace default", "grants "+granted+" to all its tokens, also to the anonymous one",

@@ -64,6 +64,8 @@ func newSecureSite(t *testing.T) *secureSite {
 	for i := range fixture.Accounts[0].Roles {
 		if role := &fixture.Accounts[0].Roles[i]; role.Name != "outsider" {
 			role.Trust.AWS = nil
+		} else {
+			role.Permissions = []awslocal.Permission{{Action: []string{"ecs:DescribeTask*"}, Resource: []string{"*"}}}
 		}
 	}
 	var err error

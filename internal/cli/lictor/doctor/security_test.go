@@ -93,6 +93,10 @@ var mutations = map[review.ID][]mutation{
 	review.AnonymousToken: {
 		func(s *secureSite) { s.settings.NoDefaultToken = false },
 		func(s *secureSite) {
+			p := s.put("/v1/acl/policy", object{"Name": "anonymous-token-policy", "Rules": `service_prefix "" { policy = "read" }`})
+			s.put("/v1/acl/token/"+acl.AnonymousAccessor, object{"Policies": []acl.Link{{ID: p.ID}}})
+		},
+		func(s *secureSite) {
 			s.put("/v1/acl/token/"+acl.AnonymousAccessor, object{"Policies": s.policy("", `key "a" { policy = "read" }`)})
 		},
 		func(s *secureSite) {
@@ -201,6 +205,8 @@ func TestSecurity_EachLine(t *testing.T) {
 func TestSecurity_Met(t *testing.T) {
 	s := newSecureSite(t)
 	s.want(review.Met, nil)
+	s.put("/v1/acl/token/"+acl.AnonymousAccessor, object{"Policies": s.policy("", `mesh = "read"`)})
+	s.put("/v1/acl/token/"+acl.AnonymousAccessor, object{}) // the fix of anonymous-token
 	s.used(s.emergency, 9*day)
 	s.used(s.token(acl.Token{Scope: shop}, 300*day, day), 89*day)
 	s.token(acl.Token{Scope: shop}, 300*day, -day)
@@ -237,11 +243,19 @@ func TestSecurity_NotChecked(t *testing.T) {
 		mutate mutation
 	}{
 		"no AWS credentials": {ofTasks, func(s *secureSite) { s.t.Setenv("AWS_ACCESS_KEY_ID", "") }},
-		"another account":    {ofTasks, registers(awslocal.DemoAccount, "999999999999")},
-		"unknown task":       {ofTasks, registers("/prod/", "/prod/0")},
-		"outside ECS":        {ofTasks, registers("arn:", "")},
-		"hidden service":     {ofPartitions, hides(`service "db" { policy = "deny" }`)},
-		"hidden ACLs":        {ofPartitions, hides(`acl = "deny"`)},
+		"only ECS is readable": {[]review.ID{review.ApplicationPorts, review.AssumeRole}, func(s *secureSite) {
+			task, err := s.aws.StartTask(awslocal.TaskSpec{Role: "outsider", Region: ecsRegion})
+			if err != nil {
+				s.t.Fatal(err)
+			}
+			s.t.Setenv("AWS_ACCESS_KEY_ID", "")
+			s.t.Setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", task.CredentialsURI)
+		}},
+		"another account": {ofTasks, registers(awslocal.DemoAccount, "999999999999")},
+		"unknown task":    {ofTasks, registers("/prod/", "/prod/0")},
+		"outside ECS":     {ofTasks, registers("arn:", "")},
+		"hidden service":  {ofPartitions, hides(`service "db" { policy = "deny" }`)},
+		"hidden ACLs":     {ofPartitions, hides(`acl = "deny"`)},
 		"failed server": {append([]review.ID{review.AnonymousToken, review.EmergencyToken}, ofServers...), func(s *secureSite) {
 			s.API.Review.Others = func(context.Context) []reviewapi.Server {
 				return []reviewapi.Server{{Name: "n2", Err: errors.New("timeout")}}
