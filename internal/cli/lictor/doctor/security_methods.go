@@ -55,7 +55,8 @@ func (d *doctor) reviewMethods(ctx context.Context, report *review.Report) {
 		}
 		if err != nil {
 			what, _ := explain(err)
-			report.Lines.Skip("partition "+partition, "cannot read its auth methods: "+what, "enable ACLs, and log in as a viewer", methodLines...)
+			report.Lines.Skip("partition "+partition, "cannot read its auth methods: "+what,
+				"enable ACLs, and log in as a viewer", methodLines...)
 		}
 	}
 	report.Lines.Examined(plural(n, "auth method"), methodLines...)
@@ -69,7 +70,8 @@ func reviewMethod(lines review.Lines, m *api.ACLAuthMethod) error {
 	name := configentry.Service{Name: m.Name, Scope: scope}.String()
 	if m.Type != "aws-iam" {
 		if m.MaxTokenTTL == 0 {
-			lines.FailWithCommand(review.LoginExpiry, name, "issues tokens that never expire", "once its clients can log in again, set a lifetime",
+			lines.FailWithCommand(review.LoginExpiry, name, "issues tokens that never expire",
+				"once its clients can log in again, set a lifetime",
 				shellquote.Command("consul", "acl", "auth-method", "update", "-name", m.Name, "-max-token-ttl", "8h",
 					"-partition", scope.Partition, "-namespace", scope.Namespace))
 		}
