@@ -18,6 +18,7 @@ import (
 
 	"github.com/lictor/lictor/internal/dev/agentproc"
 	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/testkit"
 )
@@ -33,6 +34,7 @@ type pageMove struct {
 	blocks     []block // that have not run yet
 	dir, hosts string
 	port, grpc string
+	operator   string            // token
 	stop       map[string]func() // by service
 }
 
@@ -48,7 +50,7 @@ func TestManual_ServiceConnect(t *testing.T) {
 	m.next("lictor import ecs")
 	m.dir = filepath.Join(m.dir, "move")
 
-	m.run("lictor setup -yes roles.hcl")
+	m.run("lictor setup -yes -token " + m.files.management + " roles.hcl")
 	m.next("lictor apply -owner import")
 	m.next("lictor doctor")
 
@@ -101,6 +103,11 @@ func newPageMove(t *testing.T, page []block) *pageMove {
 	m.check(err)
 	_, err = client.Catalog().Register(node, nil)
 	m.check(err)
+	_, _, err = client.ACL().PolicyCreate(&api.ACLPolicy{Name: "operator", Rules: acl.OperatorRules(nil)}, nil)
+	m.check(err)
+	token, _, err := client.ACL().TokenCreate(&api.ACLToken{Policies: []*api.ACLLink{{Name: "operator"}}}, nil)
+	m.check(err)
+	m.operator = token.SecretID
 
 	saved := &moveWorld{dir: m.dir}
 	saved.save(t, movedService{name: "web", port: "3000"})
@@ -170,7 +177,7 @@ func (m *pageMove) run(commands string) string {
 	).Replace(commands))
 	cmd.Dir = m.dir
 	cmd.Env = append(m.aws.environ(), "PATH="+binaries+":"+os.Getenv("PATH"), "HOME="+m.dir, "AWS_EC2_METADATA_DISABLED=true",
-		"CONSUL_HTTP_ADDR="+m.files.http, "CONSUL_HTTP_TOKEN="+m.files.management, "AWS_REGION="+region, "AWS_ENDPOINT_URL="+m.aws.URL(),
+		"CONSUL_HTTP_ADDR="+m.files.http, "CONSUL_HTTP_TOKEN="+m.operator, "AWS_REGION="+region, "AWS_ENDPOINT_URL="+m.aws.URL(),
 		"AWS_ACCESS_KEY_ID="+awslocal.DemoAccessKey, "AWS_SECRET_ACCESS_KEY="+awslocal.DemoSecret)
 	out, err := cmd.CombinedOutput()
 	if err != nil {

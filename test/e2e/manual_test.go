@@ -62,7 +62,10 @@ var notTyped = map[string]string{
 	"evaluate/performance.md: a clone, Go and a quiet machine":     "measurements on a shared machine prove nothing",
 	"start/aws.md: AWS":                                            ".ci/terraform applies the example to moto, which starts no tasks",
 
-	"operate/runbooks.md: AWS": "the local AWS has no Session Manager, and runs no Terraform",
+	"operate/runbooks.md: AWS":                    "Terraform runs only against moto, which starts no tasks; .ci/terraform destroys there",
+	"operate/runbooks.md: CloudWatch Logs":        "the local AWS stores no logs",
+	"operate/runbooks.md: managed servers":        "TestJourney types them, with stubs for aws and terraform",
+	"operate/runbooks.md: a new management token": ".ci/manual types it",
 }
 
 func blocks(text string) []block {
