@@ -1,4 +1,4 @@
-# .ci/jobs/lint applies this to new and changed lines only (docs/decisions/0046-linters-for-new-lines.md).
+# .ci/jobs/lint applies this to new and changed lines only (CONTRIBUTING.md).
 version: "2"
 
 run:
