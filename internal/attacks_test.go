@@ -19,13 +19,9 @@ var (
 // docs/reference/attacks.md names tests that exist, has every advisory that a test is named for, and no
 // row without a test or the reason why there is none.
 func TestAttacks_DocumentedTests(t *testing.T) {
-	var page []byte
-	for _, name := range []string{"attacks.md", "attacks-input.md"} {
-		text, err := os.ReadFile(filepath.Join("..", "docs", "reference", name))
-		if err != nil {
-			t.Fatal(err)
-		}
-		page = append(page, text...)
+	page, err := os.ReadFile(filepath.Join("..", "docs", "reference", "attacks.md"))
+	if err != nil {
+		t.Fatal(err)
 	}
 	tests := attackTests(t)
 	rows := 0

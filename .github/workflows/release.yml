@@ -29,7 +29,7 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: apt-get update -qq && apt-get install -qq --no-install-recommends jq mmdebstrap
       - name: Build archives, packages, images, SBOMs and checksums
-        run: build/dist
+        run: SOURCE_URL="$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" build/dist
       - name: Check that the tag is the version in the source
         run: test -e "dist/lictor_${GITHUB_REF_NAME#v}_linux_amd64.tar.gz"
       - uses: actions/upload-artifact@v4
@@ -61,7 +61,7 @@ jobs:
         run: |
           crane auth login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
           for image in consul consul-ecs consul-ecs-envoy lictor; do
-            crane push "dist/$image.oci" "ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/$image:${GITHUB_REF_NAME#v}"
+            crane push "dist/$image.oci" "ghcr.io/${GITHUB_REPOSITORY,,}/$image:${GITHUB_REF_NAME#v}"
           done
       - name: Publish the files
         env:

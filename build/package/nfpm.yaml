@@ -3,8 +3,8 @@ name: lictor
 version: ${VERSION}
 arch: ${ARCH}
 section: net
-maintainer: The Lictor authors <https://github.com/lictor/lictor>
-homepage: https://github.com/lictor/lictor
+maintainer: The Lictor authors
+homepage: ${SOURCE_URL}
 license: Apache-2.0
 description: |
   Service mesh for workloads on AWS ECS

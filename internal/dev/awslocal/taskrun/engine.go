@@ -55,10 +55,10 @@ func OpenEngine(ctx context.Context, host string) (*Engine, error) {
 func (e *Engine) LimitsMemory() bool { return e.info.MemoryLimit }
 
 // FindImage returns the newest image of Lictor with a title, the label org.opencontainers.image.title. Images of Consul
-// have the same titles and a different source.
+// have the same titles and a different vendor.
 func (e *Engine) FindImage(ctx context.Context, title string) (string, error) {
 	filter, err := json.Marshal(map[string][]string{
-		"label":    {"org.opencontainers.image.title=" + title, "org.opencontainers.image.source=https://github.com/lictor/lictor"},
+		"label":    {"org.opencontainers.image.title=" + title, "org.opencontainers.image.vendor=Lictor"},
 		"dangling": {"false"}, // an image of the same commit may have replaced one with the same time of creation
 	})
 	if err != nil {

@@ -24,9 +24,11 @@ func TestFindImage_SameTitle(t *testing.T) {
 		Labels  []string `json:"-"`
 		Tagged  bool     `json:"-"`
 	}
-	const title, source = "org.opencontainers.image.title=consul", "org.opencontainers.image.source=https://github.com/"
-	ours := []string{title, source + "lictor/lictor"}
-	images := []image{{"replaced", 2, ours, false}, {"ours", 2, ours, true}, {"old", 1, ours, true}, {"other", 3, []string{title, source + "hashicorp/consul"}, true}}
+	const title, vendor = "org.opencontainers.image.title=consul", "org.opencontainers.image.vendor="
+	ours := []string{title, vendor + "Lictor"}
+	images := []image{
+		{"replaced", 2, ours, false}, {"ours", 2, ours, true}, {"old", 1, ours, true}, {"other", 3, []string{title, vendor + "HashiCorp"}, true},
+	}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet {
 			t.Errorf("%s %s", r.Method, r.URL)
