@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -129,11 +131,26 @@ func (t byName) AppendEntries(id raft.ServerID, to raft.ServerAddress, req *raft
 }
 
 func (t byName) RequestVote(id raft.ServerID, to raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return t.NetworkTransport.RequestVote(id, joinName(id, to), req, resp)
+	return retryClosed(func() error { return t.NetworkTransport.RequestVote(id, joinName(id, to), req, resp) })
 }
 
 func (t byName) RequestPreVote(id raft.ServerID, to raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return t.NetworkTransport.RequestPreVote(id, joinName(id, to), req, resp)
+	return retryClosed(func() error { return t.NetworkTransport.RequestPreVote(id, joinName(id, to), req, resp) })
+}
+
+// retryClosed repeats an idempotent request while it gets pooled connections that the other server has closed, at a restart or
+// a reload. Raft sends one vote request in each round, so each such connection would cost an election timeout.
+func retryClosed(send func() error) (err error) {
+	for range connsPerServer + 1 {
+		err = send()
+		if decoding, ok := err.(interface{ Cause() error }); ok { // the codec's errors have no Unwrap
+			err = cmp.Or(decoding.Cause(), err)
+		}
+		if !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
+			break
+		}
+	}
+	return err
 }
 
 func (t byName) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {

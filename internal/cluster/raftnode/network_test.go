@@ -73,3 +73,67 @@ func TestDial_VerifiedAtTheDeadline(t *testing.T) {
 		}
 	})
 }
+
+// acceptedLayer reports the connections that it accepts.
+type acceptedLayer struct {
+	tcpLayer
+	conns chan net.Conn
+}
+
+func (l acceptedLayer) Accept() (net.Conn, error) {
+	c, err := l.tcpLayer.Accept()
+	if err == nil {
+		l.conns <- c
+	}
+	return c, err
+}
+
+func TestVote_ClosedPooledConnections(t *testing.T) {
+	open := func() (byName, chan net.Conn) {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		conns := make(chan net.Conn, connsPerServer)
+		transport := Network(acceptedLayer{tcpLayer{l}, conns}, &Finder{
+			Addrs:    func(string) []string { return nil },
+			ServerID: func(context.Context, string) (string, error) { return "voter", nil },
+		}, slog.New(slog.DiscardHandler)).(byName)
+		t.Cleanup(func() { _ = transport.Close() })
+		return transport, conns
+	}
+	for name, request := range map[string]func(byName, raft.ServerAddress) error{
+		"vote": func(from byName, to raft.ServerAddress) error {
+			return from.RequestVote("voter", to, &raft.RequestVoteRequest{}, &raft.RequestVoteResponse{})
+		},
+		"pre-vote": func(from byName, to raft.ServerAddress) error {
+			return from.RequestPreVote("voter", to, &raft.RequestPreVoteRequest{}, &raft.RequestPreVoteResponse{})
+		},
+	} {
+		candidate, _ := open()
+		voter, conns := open()
+		results := make(chan error, connsPerServer)
+		send := func() { results <- request(candidate, voter.LocalAddr()) }
+
+		var pending []raft.RPC // concurrent requests fill the pool
+		for range connsPerServer {
+			go send()
+			pending = append(pending, <-voter.Consumer())
+		}
+		for _, rpc := range pending {
+			rpc.Respond(struct{}{}, nil)
+			if err := <-results; err != nil {
+				t.Fatal(err)
+			}
+			_ = (<-conns).Close()
+		}
+
+		go send()
+		select {
+		case rpc := <-voter.Consumer():
+			rpc.Respond(struct{}{}, nil)
+		case err := <-results:
+			t.Errorf("the %s request did not reach the voter: %v", name, err)
+		}
+	}
+}
