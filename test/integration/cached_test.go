@@ -105,14 +105,20 @@ type waiting struct {
 // wait starts a blocking query for changes of the current response.
 func (c *cachedReads) wait() <-chan waiting {
 	c.t.Helper()
-	_, meta, err := c.read(0)
+	before, first, err := c.read(0)
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	result := make(chan waiting, 1)
 	go func() {
-		names, meta, err := c.read(meta.LastIndex)
-		result <- waiting{names, meta, err}
+		for index := first.LastIndex; ; {
+			names, meta, err := c.read(index)
+			if err != nil || !slices.Equal(names, before) || meta.LastIndex <= index {
+				result <- waiting{names, meta, err}
+				return
+			}
+			index = meta.LastIndex // the servers' own entries in the catalog raise the index too
+		}
 	}()
 	return result
 }
