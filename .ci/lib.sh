@@ -132,7 +132,8 @@ use_calls_tests() {
 # go_test runs tests with the retry rules of test/support/testrun. A skipped test fails, unless -allow-skips comes first.
 go_test() { # [-allow-skips] PACKAGE... [-- FLAG...]
 	section go test "$@"
-	go run ./test/support/testrun -flaky "${LICTOR_CI_FLAKY:-/dev/stdout}" "$@"
+	# The job lint runs vet, which go test would repeat for every dependency.
+	GOFLAGS="$GOFLAGS -vet=off" go run ./test/support/testrun -flaky "${LICTOR_CI_FLAKY:-/dev/stdout}" "$@"
 }
 
 # race_test is go_test with the race detector.
