@@ -55,10 +55,10 @@ var notTyped = map[string]string{
 	"reference/attacks.md: a clone and Go":                         ".ci/run runs these tests with all others",
 	"operate/doctor.md: a running task whose container has lictor": "the local AWS has no execute-command",
 	"evaluate/faults.md: a clone, Go, and up to an hour":           ".ci/run runs the first command; the others take too long",
-	"start/install.md: a container engine":                         ".ci/docker runs them with the images of the commit under test",
+	"start/install.md: a container engine":                         ".ci/docker starts and calls the same file, on free ports",
 	"start/install.md: a machine of its own":                       ".ci/install installs the same files, without sudo and systemd",
 	"start/install.md: a registry":                                 "CI has no registry; .ci/docker loads the images instead",
-	"start/install.md: the project's page on GitHub":               ".ci/install runs go install with the commit under test",
+	"start/install.md: a clone, Go and some minutes":               "it writes to the home directory; .ci/install runs go install from git",
 	"evaluate/performance.md: a clone, Go and a quiet machine":     "measurements on a shared machine prove nothing",
 	"start/aws.md: AWS":                                            ".ci/terraform applies the example to moto, which starts no tasks",
 

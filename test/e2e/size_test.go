@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// The limit is from docs/decisions/0030-size-of-consul-ecs.md.
+// The limit is from docs/decisions/0001-dependencies.md.
 func TestConsulECS_Size(t *testing.T) {
 	const bound = 22 << 20
 	file, err := os.Stat(filepath.Join(binaries, "consul-ecs"))

@@ -154,7 +154,7 @@ resource "aws_ecs_task_definition" "server" {
   lifecycle {
     precondition {
       condition     = local.managed || var.secrets != null && var.extra_config == null && var.restore_from == null && var.generation == 1 && length(var.alarm_actions) == 0 && var.backup_kms_key == null && !var.audit_reads
-      error_message = "Set managed = true to omit secrets, or to use extra_config, restore_from, generation, alarm_actions, backup_kms_key or audit_reads: see docs/operate/upgrades.md."
+      error_message = "Set managed = true to omit secrets, or to use extra_config, restore_from, generation, alarm_actions, backup_kms_key or audit_reads: see docs/older/servers-module.md."
     }
 
     precondition {

@@ -61,7 +61,7 @@ variable "secrets" {
 }
 
 variable "managed" {
-  description = "Whether lictor ecs-server runs the servers, with ordered upgrades, backups, alarms, the web UI and the audit log. Defaults to true unless secrets is set; for such a cluster, see docs/operate/upgrades.md."
+  description = "Whether lictor ecs-server runs the servers, with ordered upgrades, backups, alarms, the web UI and the audit log. Defaults to true unless secrets is set; for such a cluster, see docs/older/servers-module.md."
   type        = bool
   default     = null
 }
@@ -127,7 +127,7 @@ variable "memory" {
 }
 
 variable "cloudwatch_logs" {
-  description = "Whether the servers, and tasks that use the mesh output, log to CloudWatch Logs. The alarms require it. An execution_role then needs logs:CreateLogStream and logs:PutLogEvents. The default is true for managed servers; for others see docs/operate/upgrades.md."
+  description = "Whether the servers, and tasks that use the mesh output, log to CloudWatch Logs. The alarms require it. An execution_role then needs logs:CreateLogStream and logs:PutLogEvents. The default is true for managed servers; for others see docs/older/servers-module.md."
   type        = bool
   default     = null
 }

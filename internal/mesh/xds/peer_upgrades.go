@@ -29,7 +29,7 @@ import (
 )
 
 // A WebSocket is one request, and rules for requests are evaluated once. Those of peers therefore pass a TCP proxy with the
-// rules for open connections in the sidecar, which checks the caller and the export. See decision 0053.
+// rules for open connections in the sidecar, which checks the caller and the export. See decision 28.
 const (
 	filterCaller   = "envoy.filters.http.set_filter_state"
 	headerExport   = "x-lictor-export"              // see exportHeader

@@ -33,7 +33,7 @@ func removeShared(path string) error {
 }
 
 // sharedToken is the token of mesh-init, in use by this process. Each user holds a shared lock on its file, and the last one to
-// stop logs it out (decision 78). A nil sharedToken has no secret.
+// stop logs it out (decision 48). A nil sharedToken has no secret.
 type sharedToken struct {
 	secret logging.Secret
 	due    time.Time

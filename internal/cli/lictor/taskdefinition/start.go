@@ -11,7 +11,7 @@ var imageWithoutAwait = regexp.MustCompile(`:v?0[.]1[.][0-9]+[^/]*$`)
 
 // planStart returns the dependencies that make the application start after its proxy, and stop before it. ECS runs the
 // proxy's first health check after 5 s, so the application waits for a container that ends when the proxy is ready,
-// wherever that is possible (decision 79).
+// wherever that is possible (decision 48).
 func (d *decorator) planStart() []any {
 	if d.Kind == sidecarKind {
 		return []any{dependency{sidecar, "HEALTHY"}}
