@@ -185,19 +185,38 @@ func (w People) Plan(ctx context.Context, client *api.Client) ([]Change, error) 
 	}
 	settings := w.store(*have)
 	settings.Config[people.ConfigKey] = before // details has a line for each ARN instead
-	if d := append(methodDetails(have, &settings), w.details(before, after)...); len(after) == 0 {
-		p.add(Delete, "auth method", PeopleMethod, d, func(ctx context.Context) error {
-			_, err := client.ACL().AuthMethodDelete(PeopleMethod, write(ctx))
-			return err
-		})
-	} else if len(d) > 0 {
+	d := append(methodDetails(have, &settings), w.details(before, after)...)
+	if len(after) == 0 {
+		return p.deletePeopleMethod(ctx, d)
+	}
+	if len(d) > 0 {
 		p.add(Update, "auth method", PeopleMethod, d, func(ctx context.Context) error { return p.rewriteMethod(ctx, *have, have, w.store) })
 	}
 	return p.list, nil
 }
 
-// planBuiltinRoles creates the roles that a changed mapping needs, and deletes the others. The role of admins is never
-// deleted: the caller may need it for the rest of the plan.
+// deletePeopleMethod completes a plan. The role of admins stays if the caller has logged in with the method: each of the two
+// deletions would end its permission for the other.
+func (p *planner) deletePeopleMethod(ctx context.Context, d details) ([]Change, error) {
+	caller, _, err := p.client.ACL().TokenReadSelf(p.consistentRead(ctx))
+	if err != nil {
+		return nil, fmt.Errorf("failed to read the caller's token: %w", err)
+	}
+	var role []Change
+	if caller.AuthMethod == PeopleMethod {
+		d = append(d, fmt.Sprintf("ends your own login, so the role %q stays", people.Admin))
+	} else if role, err = builtinRoles([]string{people.Admin}).PlanDestroy(ctx, p.client); err != nil {
+		return nil, err
+	}
+	p.add(Delete, "auth method", PeopleMethod, d, func(ctx context.Context) error {
+		_, err := p.client.ACL().AuthMethodDelete(PeopleMethod, write(ctx))
+		return err
+	})
+	return append(p.list, role...), nil
+}
+
+// planBuiltinRoles creates the roles that a changed mapping needs, and deletes the others except that of admins:
+// the caller may need it for the rest of the plan.
 func planBuiltinRoles(ctx context.Context, client *api.Client, before, after people.Mapping) ([]Change, error) {
 	var needed []string
 	if len(after) > 0 {

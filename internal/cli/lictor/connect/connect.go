@@ -50,7 +50,8 @@ A token that is already in CONSUL_HTTP_TOKEN or CONSUL_HTTP_TOKEN_FILE is kept. 
 It needs AWS's session-manager-plugin in the PATH.`,
 		Flags: func(fs *flag.FlagSet) {
 			o.registerCluster(fs)
-			fs.BoolVar(&o.management, "management-token", false, "read the management token from Secrets Manager instead of logging in; for emergencies")
+			fs.BoolVar(&o.management, "management-token", false,
+				"read the management token from Secrets Manager instead of logging in; for emergencies")
 			fs.IntVar(&o.server, "server", 0, "`number` of a server of the module servers, such as 2 for consul-server-2 (default: a healthy one)")
 			fs.IntVar(&o.port, "port", 8500, "local `port` of the API and the web UI")
 			fs.StringVar(&o.service, "service", "", "`name` of a service to forward a second local port to, bypassing the mesh")

@@ -73,8 +73,9 @@ func logIn(ctx context.Context, config aws.Config, server *logins.Server, server
 	if err != nil {
 		return nil, err
 	}
+	request := api.ACLLoginParams{AuthMethod: people.Method, BearerToken: bearer.Reveal()}
 	var token api.ACLToken
-	err = server.Call(ctx, "/v1/acl/login"+defaultScope, "", api.ACLLoginParams{AuthMethod: people.Method, BearerToken: bearer.Reveal()}, &token)
+	err = server.Call(ctx, "/v1/acl/login"+defaultScope, "", request, &token)
 	switch response, _ := errors.AsType[api.StatusError](err); {
 	case lacksMethod(err):
 		return nil, errNoMethod

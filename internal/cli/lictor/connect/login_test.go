@@ -284,5 +284,7 @@ func (s *site) checkChanges() {
 	s.run(1, "ACL not found", self, "-token", guest)
 	s.run(0, "as admin", login+"Admins")
 	s.run(0, `delete auth method "lictor-people"`, "setup -destroy -yes", last)
+	s.run(0, "", "setup -yes -token "+localserver.Management, s.file(admins, `server_id = "a"`))
+	s.run(0, `delete role "lictor-admin"`, "setup -destroy -yes -token "+localserver.Management, last)
 	s.run(0, "Nothing to change", "setup -destroy -plan -token "+localserver.Management, last)
 }
