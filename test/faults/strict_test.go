@@ -8,12 +8,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/consul-server-connection-manager/discovery"
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/auth/awsiam"
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/task/aclsetup"
+	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/ecstask"
 	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/realenvoy"
@@ -36,7 +38,7 @@ func (f *strictFleet) add(s ecstask.Service) {
 		f.tasks, caller.upstream = append(f.tasks, task), upstream
 		f.t.Cleanup(func() {
 			if f.t.Failed() {
-				f.t.Logf("%+v, %s:\n%s", s, names[0], task.Log(ecstask.Proxy(task)))
+				f.t.Logf("%s with Envoy %q:\n%s", names[0], s.Envoy, task.Log(ecstask.Proxy(task)))
 			}
 		})
 	}
@@ -166,4 +168,35 @@ func TestStrict_TokensEnd(t *testing.T) {
 		}
 		return denied == 10
 	})
+}
+
+// The published client logs in twice with one request, and the controller deletes its tokens.
+func TestStrict_PublishedClient(t *testing.T) {
+	long.Test(t)
+	aws := startAWS(t)
+	c := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: oldBinary, Servers: 1})
+	m, ecs := prepareTasks(t, c, aws)
+	strict := aclsetup.Logins{Owner: "test", Strict: new(true), PublishedConsulECS: []string{ecstask.RolePath + "web"}}
+	plan, _, err := strict.Plan(t.Context(), m.client, api.ACLAuthMethod{Name: ecstask.Method})
+	must(t, err)
+	must(t, aclsetup.Apply(t.Context(), plan, nil))
+	task, err := aws.StartTask(awslocal.TaskSpec{Role: ecstask.RolePath + "web", Cluster: "shop", Region: ecstask.Region})
+	must(t, err)
+	sign := bearers(t, aws)
+	t.Setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", task.CredentialsURI)
+	login := discovery.LoginCredential{
+		AuthMethod: ecstask.Method, BearerToken: sign(), Meta: map[string]string{aclsetup.MetaTask: task.ID, aclsetup.MetaCluster: ecstask.Node},
+	}
+	for range 2 {
+		p := connect(t, c, discovery.Credentials{Type: discovery.CredentialsTypeLogin, Login: login})
+		t.Cleanup(p.Stop)
+		p.state(nil)
+	}
+	if got := logins(t, m.client); got != 2 {
+		t.Fatalf("the task has %d tokens, want 2", got)
+	}
+	aws.StopTask(task.ID)
+	_, err = ecs.RunController(cluster.Management)
+	must(t, err)
+	await(t, func() error { return leftovers(t, m.client) })
 }

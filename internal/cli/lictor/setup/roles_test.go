@@ -151,7 +151,8 @@ func (s *site) login(method, role, namespace string) (string, error) {
 	var wanted authmethod.RequiredAudience
 	_, err := s.client.Raw().Query("/v1/acl/login-audience/"+method, &wanted, nil)
 	s.must(err)
-	bearer, _, err := awsiam.NewLoginToken(s.t.Context(), awsiam.BearerInput{IncludeEntity: true, ServerIDHeaderValue: wanted.ServerID}, wanted)
+	in := awsiam.BearerInput{IncludeEntity: true, ServerIDHeaderValue: wanted.ServerID}
+	bearer, _, err := awsiam.NewLoginToken(s.t.Context(), in, wanted)
 	s.must(err)
 	token, _, err := s.client.ACL().Login(&api.ACLLoginParams{
 		AuthMethod: method, BearerToken: bearer.Reveal(), Meta: map[string]string{taskrole.MetaNamespace: namespace},
