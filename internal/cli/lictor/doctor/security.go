@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/hashicorp/consul/api"
 
@@ -124,7 +125,7 @@ func (d *doctor) accept(lines review.Lines) error {
 func (d *doctor) showReview(report *review.Report) {
 	out, count := d.env.Out, map[review.Status]int{}
 	command.Fprintf(out, "Security review of %s at %s; all namespaces of the partitions: %s\n\n", report.Datacenter,
-		report.Time.Format(timeLayout), cmp.Or(strings.Join(report.Partitions, ", "), "none"))
+		report.Time.Format(time.RFC3339), cmp.Or(strings.Join(report.Partitions, ", "), "none"))
 	for _, l := range report.Lines {
 		count[l.Status]++
 		command.Fprintf(out, "%-12s %-20s %s (%s)\n", l.Status, l.ID, l.Requirement, cmp.Or(l.Evidence, "nothing examined"))
