@@ -91,7 +91,7 @@ func TestServer_MatchesReference(t *testing.T) {
 	c.check("POST", "/v1/operator/raft/verify", nil)
 	c.check("PUT", "/v1/operator/import-status", object{"TTLSeconds": 30, "Problems": []object{}})
 	c.check("PUT", "/v1/operator/controller-status", object{"Cluster": "arn:aws:ecs:us-west-2:1:cluster/a", "Command": "controller"})
-	const ecsCluster = "arn:aws:ecs:us-west-2:111122223333:cluster/a"
+	const ecsCluster = "arn:aws:ecs:us-west-2:111122223333:cluster%2Fa"
 	c.send("PUT", "/v1/acl/policy", object{"Name": "cross-namespace-read"})
 	c.check("PUT", "/v1/controller/namespace/"+ecsCluster, object{"Name": "default"})
 	c.check("PUT", "/v1/controller/node/"+ecsCluster, object{"Address": "127.0.0.1"})
