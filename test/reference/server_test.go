@@ -302,7 +302,7 @@ func (c *conformance) checkStatus(want int, method, target string, body any) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	operation := c.operation(method, u.Path)
+	operation := c.operation(method, u.EscapedPath())
 	c.called[operation] = true
 	for name := range u.Query() {
 		if operation.Parameters.GetByInAndName("query", name) == nil {
