@@ -16,6 +16,7 @@ import (
 
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/test/support/localserver"
 	"github.com/lictor/lictor/test/support/testkit"
 )
@@ -56,7 +57,7 @@ func newCluster(t *testing.T) *cluster {
 	for role, rules := range map[string]string{
 		viewer: acl.ViewerRules(), operator: acl.OperatorRules(nil),
 		teamOperator: acl.OperatorRules([]tenancy.Scope{{Partition: "default", Namespace: "team"}}),
-		controller:   fmt.Sprintf(`controller %q { policy = "write" }`, clusterARN),
+		controller:   aclsetup.ControllerRules(clusterARN) + aclsetup.CrossNamespacePolicy("default").Rules,
 	} {
 		c.must("PUT /v1/acl/policy", `{"Name":%q,"Rules":%q}`, role, rules)
 		c.tokens[role] = c.must("PUT /v1/acl/token", `{"Policies":[{"Name":%q}]}`, role).field("SecretID")

@@ -134,7 +134,7 @@ func (c Controllers) resources(entry Controller) Resources {
 	return Resources{
 		Policies: []api.ACLPolicy{{
 			Name: name, Description: description, Partition: partition,
-			Rules: fmt.Sprintf("controller %q {\n  policy = \"write\"\n}\n", entry.ClusterARN),
+			Rules: ControllerRules(entry.ClusterARN),
 		}},
 		Methods: []api.ACLAuthMethod{{
 			Name: name, Type: "aws-iam", Description: description + controllerOwner + c.Owner, Partition: partition, MaxTokenTTL: controllerTTL,
@@ -195,4 +195,15 @@ func (p *planner) replaceController(detail string) {
 		}
 		return Apply(ctx, plan, nil)
 	})
+}
+
+// ControllerRules returns the policy of a controller. It denies what the namespace's default policy would add, since the checks in
+// the catalog can have credentials.
+func ControllerRules(clusterARN string) string {
+	return fmt.Sprintf(`controller %q { policy = "write" }
+node_prefix "" { policy = "deny" }
+namespace_prefix "" {
+  service_prefix "" { policy = "deny" }
+}
+`, clusterARN)
 }
