@@ -27,12 +27,17 @@ func (p *plane) completeStatus(ctx context.Context, line *status, _ bool) {
 	}
 	for range 2 { // a change of the leader fails a write under way
 		pair := &api.KVPair{Key: writeCheckKey, Value: []byte(time.Now().UTC().Format(time.RFC3339))}
-		if _, err := p.client.KV().Put(pair, new(api.WriteOptions).WithContext(ctx)); err == nil {
-			line.WriteFailed = new(0)
+		err := retryDenied(ctx, func() error {
+			_, err := p.client.KV().Put(pair, new(api.WriteOptions).WithContext(ctx))
+			return err
+		})
+		if err == nil {
+			line.HasLeader, line.WriteFailed = 1, new(0)
 			return
 		}
-	}
-	if p.hasOlderLeader(ctx) { // which reports its own writes
-		line.HasLeader, line.WriteFailed = 1, nil
+		if isDenied(err) && p.isFollower() { // an older leader, which reports its own writes
+			line.HasLeader, line.WriteFailed = 1, nil
+			return
+		}
 	}
 }
