@@ -2,6 +2,7 @@ package controlplane
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/service/ecs"
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
@@ -62,16 +64,20 @@ func (s *system) runTask(service, name string, flags ...string) *taskrun.Task {
 	s.t.Helper()
 	const roles = "arn:aws:iam::" + awslocal.DemoAccount + ":role/"
 	args := append([]string{
-		"task-definition", "-kind", "dataplane", "-port", "8080", "-consul-ecs-image", controlplane.SidecarImage,
+		"task-definition", "-kind", s.kind, "-port", "8080", "-consul-ecs-image", controlplane.SidecarImage,
 		"-server-id", s.Config.Controller[0].ServerID, "-server-addr", "https://" + s.Config.DNSName + ":8501",
 		"-ca-secret", s.Config.Secrets.CACert, "-https-ca-secret", s.Config.Secrets.CACert,
-		"-task-role", roles + "consul-ecs/" + service, "-execution-role", roles + "execution",
+		"-task-role", roles + "consul-ecs/" + s.rolePrefix + service, "-execution-role", roles + "execution",
 	}, flags...)
 	cmd := exec.CommandContext(s.t.Context(), filepath.Join(s.Programs, "lictor"), append(args, "-")...)
 	cmd.Stdin = strings.NewReader(fmt.Sprintf(`{"family": %q, "cpu": "256", "memory": "512", "containerDefinitions": [
 		{"name": "app", "image": %q, "command": ["lictor", "demo-service", "-name", %q, "127.0.0.1:8080"]}]}`,
 		service, controlplane.Image, name))
 	text, err := cmd.Output()
+	s.must(err)
+	var registration ecs.RegisterTaskDefinitionInput // lictor doctor reads it
+	s.must(json.Unmarshal(text, &registration))
+	_, err = ecs.NewFromConfig(s.Operator).RegisterTaskDefinition(s.t.Context(), &registration)
 	s.must(err)
 	definition, err := taskdef.Parse(text)
 	s.must(err)
@@ -87,7 +93,7 @@ func (s *system) runTask(service, name string, flags ...string) *taskrun.Task {
 
 // startCaller starts a task of shop, and returns after its first successful call of api. From then on no call may fail. Each has its
 // own connection, so each needs an instance, certificates and the intention.
-func (s *system) startCaller() {
+func (s *system) startCaller() *taskrun.Task {
 	s.t.Helper()
 	task := s.runTask("shop", "shop", "-upstream", "api:"+upstreamPort)
 	client := &http.Client{Timeout: callTimeout, Transport: &http.Transport{DialContext: task.DialContext, DisableKeepAlives: true}}
@@ -106,6 +112,7 @@ func (s *system) startCaller() {
 		})
 		s.logf("%d of %d calls have failed", failures, calls)
 	})
+	return task
 }
 
 func call(ctx context.Context, client *http.Client, moved *atomic.Bool) error {

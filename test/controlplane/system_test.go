@@ -40,11 +40,13 @@ func seed(t *testing.T) uint64 {
 // system is a control plane with three servers, clients that write, and a task of shop that calls one of api.
 type system struct {
 	*controlplane.Service
-	t      *testing.T
-	client *api.Client // through Cloud Map
-	began  time.Time
-	writes writes
-	api    *taskrun.Task
+	t          *testing.T
+	client     *api.Client // through Cloud Map
+	began      time.Time
+	writes     writes
+	kind       string // of the task definitions
+	rolePrefix string // of the names of the task roles
+	api        *taskrun.Task
 	// For each task of shop, whether it has had a response from the replacement of api.
 	moved []*atomic.Bool
 
@@ -53,9 +55,10 @@ type system struct {
 	clients  sync.WaitGroup
 }
 
-func start(t *testing.T) *system {
+// newSystem returns a system whose service does not exist yet.
+func newSystem(t *testing.T) *system {
 	t.Parallel()
-	s := &system{Service: controlplane.New(t, nil).NewService("mesh"), t: t, began: time.Now()}
+	s := &system{Service: controlplane.New(t, nil).NewService("mesh"), t: t, began: time.Now(), kind: "dataplane"}
 	var cancel context.CancelFunc
 	s.load, cancel = context.WithCancel(t.Context())
 	s.stopLoad = func() {
@@ -64,6 +67,11 @@ func start(t *testing.T) *system {
 	}
 	t.Cleanup(s.stopLoad)
 	s.Config.Timers.MissingSeconds = 60 // the only change to the module: no test waits the hour after which ECS forgets a task
+	return s
+}
+
+func start(t *testing.T) *system {
+	s := newSystem(t)
 	s.Create(3)
 	s.Await("the secrets", 0, func() (err error) {
 		s.client, err = s.Client(nil)
