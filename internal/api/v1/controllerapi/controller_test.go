@@ -112,7 +112,9 @@ func TestCreateNamespace_FixedDefaults(t *testing.T) {
 			t.Errorf("CreateNamespace(%q) = %v, want success = %t", name, err, valid)
 		}
 	}
-	defaults := func(name string) *tenancy.NamespaceACLs { return apitest.Must(w.State.Read().Namespace(nil, "default", name))(t).ACLs }
+	defaults := func(name string) *tenancy.NamespaceACLs {
+		return apitest.Must(w.State.Read().Namespace(nil, "default", name))(t).ACLs
+	}
 	if got := defaults("shop").PolicyDefaults; len(got) != 1 || got[0].ID != policy.ID || defaults("closed") != nil {
 		t.Errorf("defaults = %v and %v, want the policy only in the new namespace", got, defaults("closed"))
 	}
