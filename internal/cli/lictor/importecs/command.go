@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
@@ -26,6 +27,9 @@ type options struct {
 	settings                      taskdefinition.Settings // for all services
 }
 
+// rejectedFlags are the flags of lictor task-definition whose settings checkSettings rejects.
+var rejectedFlags = []string{"service", "port", "named-port", "app", "task-role", "token-secret", "script", "follow-secrets"}
+
 // Command returns lictor import ecs.
 func Command() *command.Command {
 	opts := options{serviceListen: map[string]string{}}
@@ -37,7 +41,7 @@ func Command() *command.Command {
 			"  README.md          what each service needs, and the steps of the move\n" +
 			"  services/          the lines that add the sidecar to each service, for -tool\n" +
 			"  shared.*           what -tool needs once: one security group, and permissions\n" +
-			"  roles.hcl          the existing task roles, for the servers' list\n" +
+			"  roles.hcl          the existing task roles, for the servers' list; also roles.json for cdk and cloudformation\n" +
 			"  mesh/, names/      config entries and the services' host names, for lictor apply\n" +
 			"  task-definitions/  for -tool pipeline, the task definitions with the sidecar\n\n" +
 			"The other flags and the -config file are settings of lictor task-definition, applied to all services.",
@@ -49,7 +53,14 @@ func Command() *command.Command {
 			fs.StringVar(&opts.tool, "tool", pipeline, "`name` of the tool that deploys the services: "+join(toolNames()))
 			fs.StringVar(&opts.securityGroup, "security-group", "",
 				"`ID` of the group that all tasks share, such as task_security_group of the module control-plane (default: a new group)")
-			readSettings = taskdefinition.SettingsFlags(fs)
+			settings := flag.NewFlagSet("", flag.ContinueOnError)
+			readSettings = taskdefinition.SettingsFlags(settings)
+			settings.VisitAll(func(f *flag.Flag) {
+				if !slices.Contains(rejectedFlags, f.Name) {
+					fs.Var(f.Value, f.Name, f.Usage)
+				}
+			})
+			fs.Lookup("transparent").Usage = "only -transparent=false is supported, to override -config"
 			listen := fs.Lookup("listen")
 			listen.Value, listen.Usage = listenFlag{listen.Value, opts.serviceListen}, listenUsage
 			fs.Lookup("kind").Usage = "`kind` of task: sidecar or dataplane (default: sidecar, or dataplane with -envoy-image)"

@@ -104,7 +104,7 @@ func TestImport_PipelineStep(t *testing.T) {
 func TestImport_Decisions(t *testing.T) {
 	const stock80, stock8080, redis = `"port": 80,`, `"port": 8080,`, `{"containerPort": 6379`
 	for _, tc := range []struct{ name, old, new, flags, file, want string }{
-		{"own name", "", "", "", "README.md", "(as api) | unchanged"},
+		{"own name", "", "", "", "README.md", "(as api) | ready"},
 		{"another's name", stock80, stock8080, "", "README.md", "(as api) | listen on 127.0.0.1:8080 |"},
 		{"own name for another port", stock80, `"port": 9090,`, "", "README.md", "| stock | listen on 127.0.0.1:8000, 127.0.0.1:9090 |"},
 		{"port of unknown names", "", "", "-name-port 8080", "services/api.hcl", `listen = "loopback"`},
@@ -115,6 +115,7 @@ func TestImport_Decisions(t *testing.T) {
 		{"dataplane with HTTP", "", "", "-kind dataplane", "task-definitions/Api.json", "envoyproxy/envoy"},
 		{"envoy_image", "", "", "-envoy-image my-envoy", "task-definitions/redis.json", `"image": "my-envoy"`},
 		{"role_path", "", "", "-role-path mesh", "roles.hcl", ":role/mesh/mesh-shop-cache-"},
+		{"roles for CDK", "", "", "-tool cdk", "roles.json", `role/shared":["mailer","web"]`},
 		{"role in a namespace", "", "", "-namespace a", "roles.hcl", `role/shared" = ["mailer.a", "web.a"]`},
 		{"appProtocol in Cloud Map", redis, redis + `, "appProtocol": "http"`, "", "mesh/service-defaults/cache.hcl", `Protocol = "tcp"`},
 		{"UDP of an agent", redis + "}]", redis + `}]}, {"name": "x", "image": "amazon/aws-xray-daemon",
@@ -126,7 +127,7 @@ func TestImport_Decisions(t *testing.T) {
 		{"ingress at the health port", `"tls"`, `"ingressPortOverride": 22000, "tls"`, "", "README.md", "| change ingress port 22000 |"},
 		{"ingress at a name's port", `"tls"`, `"ingressPortOverride": 6379, "tls"`, "", "README.md", "| change ingress port 6379 |"},
 		{"ingress at an upstream", `"tls"`, `"ingressPortOverride": 7001, "tls"`, "-upstream x:7001", "README.md", "ingress port 7001 |"},
-		{"ingress at a free port", `"tls"`, `"ingressPortOverride": 7001, "tls"`, "", "README.md", "(as api) | unchanged"},
+		{"ingress at a free port", `"tls"`, `"ingressPortOverride": 7001, "tls"`, "", "README.md", "(as api) | ready"},
 		{"another revision", `Api:3", "network`, `Api:2", "network`, "", "README.md", "--task-definition Api:2 "},
 		{"several imports", "", "", "-discovery-namespace shop.local", "README.md", "copy all `Names` into one file"},
 		{"rare settings", "", "", "-tool terraform -tag ${x}", "services/api.tf", `$${x}`},
@@ -201,7 +202,7 @@ func TestImport_NamesWhatIsNotImported(t *testing.T) {
 }
 
 func TestImport_FortyServices(t *testing.T) {
-	for step, want := range []string{"40 of 40 services, 0 unchanged", "40 of 40 services, 40 unchanged"} {
+	for step, want := range []string{"40 of 40 services, 0 of them ready", "40 of 40 services, 40 of them ready"} {
 		var saved strings.Builder
 		for i := range 40 {
 			fmt.Fprintf(&saved, `{"serviceName": "s%d", "taskDefinition": "s%[1]d", "serviceConnectConfiguration": {"enabled": true,
@@ -266,6 +267,10 @@ func TestImport_NamesLeftOut(t *testing.T) {
 }
 
 func TestImport_Errors(t *testing.T) {
+	perTask := filepath.Join(t.TempDir(), "mesh.hcl")
+	if err := os.WriteFile(perTask, []byte(`service = "x"`), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	for want, args := range map[string][]string{
 		"-cluster or -from is required":    nil,
 		"is not one of cdk,":               {"-from", shop, "-tool", "pulumi"},
@@ -278,7 +283,8 @@ func TestImport_Errors(t *testing.T) {
 		"has no ECS service":               {"-from", shopWith(t, func(string) string { return "services:\n- serviceName: a\n" })},
 		"services.json: invalid character": {"-from", shopWith(t, strings.NewReplacer(`"failures":`, `"failures"`).Replace)},
 		"is not a URL":                     {"-from", shop, "-server-addr", "ftp://x"},
-		"differ for each task":             {"-from", shop, "-service", "x"},
+		"differ for each task":             {"-from", shop, "-config", perTask},
+		"-service":                         {"-from", shop, "-service", "x"},
 		"is not empty":                     {"-from", shop, "-o", shop},
 		"no service is in the namespace":   {"-from", shop, "-discovery-namespace", "x"},
 	} {

@@ -2,6 +2,7 @@ package importecs
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
@@ -29,7 +30,14 @@ func (m *move) files() (map[string][]byte, error) {
 		return nil, err
 	}
 	if m.logsIn() {
-		files["roles.hcl"] = m.roleList()
+		roles := m.roleList()
+		files["roles.hcl"] = rolesFile(roles)
+		if m.tool == cdk || m.tool == cloudFormation {
+			// Compact, since a parameter has at most 4,096 bytes.
+			if files["roles.json"], err = json.Marshal(roles.At); err != nil {
+				return nil, err
+			}
+		}
 	}
 	for _, s := range m.imported() {
 		for _, e := range s.entries() {

@@ -94,9 +94,10 @@ func (m *move) totals() string {
 		}
 	}
 	if m.incomplete {
-		return fmt.Sprintf("Parts of the input were not read, so services can be missing. Imported: %d, %d unchanged.", len(imported), same)
+		return fmt.Sprintf("Parts of the input were not read, so services can be missing. Imported: %d, %d of them ready to deploy.",
+			len(imported), same)
 	}
-	return fmt.Sprintf("Imported %d of %d services, %d unchanged.", len(imported), len(m.services), same)
+	return fmt.Sprintf("Imported %d of %d services, %d of them ready to deploy.", len(imported), len(m.services), same)
 }
 
 func (m *move) summarize(w io.Writer) {
@@ -121,7 +122,7 @@ func (m *move) report() ([]byte, error) {
 	var explanations []string
 	for _, s := range m.services {
 		actions, more := s.toDo()
-		rows = append(rows, row{s.label, s.name, cmp.Or(strings.Join(actions, "; "), "unchanged")})
+		rows = append(rows, row{s.label, s.name, cmp.Or(strings.Join(actions, "; "), "ready")})
 		explanations = append(explanations, more...)
 	}
 	differences := m.grouped(func(s *service) []point {

@@ -45,13 +45,19 @@ func (m *move) taskRole(s *service) (string, error) {
 	return fmt.Sprintf("arn:%s:iam::%s:role%s%s", partition, account, path, role), nil
 }
 
-// roleList returns the setting roles, which lictor setup and the module control-plane share.
-func (m *move) roleList() []byte {
-	file, roles := strict.NewObject(), strict.NewObject()
+// roleList returns the services of each task role.
+func (m *move) roleList() *strict.Object {
+	roles := strict.NewObject()
 	for _, s := range m.imported() {
 		names, _ := roles.At[s.role].([]any)
 		roles.Set(s.role, append(names, strings.TrimSuffix(s.name+"."+m.settings.Namespace, ".")))
 	}
+	return roles
+}
+
+// rolesFile returns the setting roles, which lictor setup and the module control-plane share.
+func rolesFile(roles *strict.Object) []byte {
+	file := strict.NewObject()
 	file.Set("roles", roles)
 	const header = "# Add this to the module control-plane, or to the file of lictor setup. The roles need no change.\n" +
 		"# Every task with one of these roles can log in as its services, also a task of another ECS cluster.\n"
