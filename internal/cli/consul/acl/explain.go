@@ -60,6 +60,9 @@ func aclExplain() *command.Command {
 			if err != nil {
 				return err
 			}
+			if resource == "intentions" { // its name in rules
+				resource = "intention"
+			}
 			body := map[string]string{"Resource": resource, "Access": access, "Segment": segment}
 			if !self {
 				if body["AccessorID"], err = ref.resolve(env, client, b.Read(ctx), missingAccessor); err != nil {
