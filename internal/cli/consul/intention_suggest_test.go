@@ -69,3 +69,34 @@ func TestIntentionSuggest_DenialBehindWildcard(t *testing.T) {
 		t.Errorf("suggest = %+v, want a file for db", got)
 	}
 }
+
+func TestIntentionSuggest_FileWithoutScope(t *testing.T) {
+	const scope = `"Namespace":"shop","Partition":"eu"`
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/v1/acl/token/self" {
+			_, _ = io.WriteString(w, "{"+scope+"}")
+			return
+		}
+		_, _ = io.WriteString(w, `{"Entries":[{
+			"Entry":{"Kind":"service-intentions","Name":"db","Mode":"audit",`+scope+`,"Sources":[{"Name":"web","Action":"allow",`+scope+`}]},
+			"Added":[{"Source":{"Name":"web",`+scope+`},"Destination":{"Name":"db",`+scope+`}}]}]}`)
+	}))
+	t.Cleanup(server.Close)
+	for name, env := range map[string]map[string]string{
+		"variables":      {"CONSUL_PARTITION": "EU", "CONSUL_NAMESPACE": "shop"},
+		"token":          {"CONSUL_HTTP_TOKEN": "secret"},
+		"all namespaces": {"CONSUL_HTTP_TOKEN": "secret", "CONSUL_NAMESPACE": "*"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			path := filepath.Join(dir, "db.hcl")
+			routestest.Check(t, os.WriteFile(path, []byte("Kind = \"service-intentions\"\nName = \"db\"\nMode = \"audit\"\n"), 0o600))
+			env["CONSUL_HTTP_ADDR"] = server.URL
+			got := clitest.Environment{Env: env}.Run(t, "intention", "suggest", "-o", dir)
+			text, _ := os.ReadFile(path)
+			if files, _ := os.ReadDir(dir); got.Code != 0 || len(files) != 1 || !strings.Contains(string(text), `"web"`) {
+				t.Errorf("suggest = %+v with the files %v and the text %q, want web in the existing file", got, files, text)
+			}
+		})
+	}
+}

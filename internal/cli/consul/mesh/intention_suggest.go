@@ -49,7 +49,13 @@ func intentionSuggest() *command.Command {
 				return err
 			}
 			var text bytes.Buffer
-			if err := s.writeEntries(&text, env.Err, dir); err != nil {
+			var scope fileScope
+			if dir == "" {
+				err = s.writeEntries(&text)
+			} else if scope, err = readFileScope(ctx, env, &b); err == nil {
+				err = s.writeFiles(&text, env.Err, dir, scope)
+			}
+			if err != nil {
 				return command.Errorf("Error writing the entries: %w", err)
 			}
 			return b.Print(env.Out, raw, command.JSONIndent, func(w io.Writer) {
@@ -60,11 +66,7 @@ func intentionSuggest() *command.Command {
 	}
 }
 
-// writeEntries writes the entries to w, or with a directory to files, and their names to w.
-func (s *suggestion) writeEntries(w, warnings io.Writer, dir string) error {
-	if dir != "" {
-		return s.writeFiles(w, warnings, dir)
-	}
+func (s *suggestion) writeEntries(w io.Writer) error {
 	for _, e := range s.Entries {
 		text, err := entryText(e.Entry)
 		if err != nil {

@@ -3,10 +3,12 @@ package mesh
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -14,7 +16,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hashicorp/consul/api"
+
 	"github.com/lictor/lictor/internal/agent/config"
+	"github.com/lictor/lictor/internal/cli/apiconn"
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/lib/atomicfile"
 	"github.com/lictor/lictor/internal/lib/command"
@@ -25,12 +30,33 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
+// fileScope has the scopes from which lictor apply completes a file without a partition or namespace.
+type fileScope struct{ flags, token tenancy.Scope }
+
+func readFileScope(ctx context.Context, env *command.Env, b *apiconn.Base) (scope fileScope, err error) {
+	client, err := b.Config(env)
+	if err != nil {
+		return scope, err
+	}
+	scope.flags.Partition = client.Partition
+	if client.Namespace != tenancy.Wildcard { // it only selects the calls of all namespaces
+		scope.flags.Namespace = client.Namespace
+	}
+	if client.Token != "" {
+		_, err = b.Raw(ctx, env, apiconn.Call{Method: http.MethodGet, Path: "/v1/acl/token/self"}, &scope.token)
+		if status, _ := errors.AsType[api.StatusError](err); err != nil && status.Code != http.StatusUnauthorized { // ACLs are disabled
+			return scope, fmt.Errorf("reading the token: %w", err)
+		}
+	}
+	return scope, nil
+}
+
 // writeFiles writes each entry to its existing file below dir, or to a new one, and the names of the files to w.
-func (s *suggestion) writeFiles(w, warnings io.Writer, dir string) error {
+func (s *suggestion) writeFiles(w, warnings io.Writer, dir string, scope fileScope) error {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return err
 	}
-	files := intentionFiles(dir)
+	files := intentionFiles(dir, scope)
 	for _, e := range s.Entries {
 		text, err := entryText(e.Entry)
 		if err != nil {
@@ -46,7 +72,7 @@ func (s *suggestion) writeFiles(w, warnings io.Writer, dir string) error {
 		path := cmp.Or(files[to].path, filepath.Join(dir, name))
 		if old, err := os.ReadFile(path); !errors.Is(err, fs.ErrNotExist) {
 			var added []string
-			if text, added = extendFile(old, text); text == nil {
+			if text, added = extendFile(old, text, scope); text == nil {
 				command.Fprintf(warnings, "Warning: %s is not updated, because the suggestion would replace its rules, comments or layout: "+
 					"add the callers of %s by hand, or remove the file\n", path, to.String())
 				continue
@@ -84,14 +110,15 @@ func (s *suggestion) overriddenDenial(files map[configentry.Service]intentionFil
 
 // extendFile returns the suggested entry in the format of the old text of its file, and the intentions that this adds. The text is nil
 // if anything else would change.
-func extendFile(old, suggested []byte) (text []byte, added []string) {
-	was, next := parseIntentions(old), parseIntentions(suggested)
+func extendFile(old, suggested []byte, scope fileScope) (text []byte, added []string) {
+	was, next := parseIntentions(old, scope), parseIntentions(suggested, fileScope{})
 	if was == nil || next == nil {
 		return nil, nil
 	}
 	old, _ = textfile.Decode(old) // it was parsed
 	if !bytes.HasPrefix(bytes.TrimSpace(old), []byte("{")) {
-		if !bytes.Equal(old, lictor.HCL(lictor.EntryObject(was))) { // not as lictor export writes it
+		written := parseIntentions(old, fileScope{})
+		if written == nil || !bytes.Equal(old, lictor.HCL(lictor.EntryObject(written))) { // not as lictor export writes it
 			return nil, nil
 		}
 		suggested = lictor.HCL(lictor.EntryObject(next))
@@ -115,7 +142,7 @@ type intentionFile struct {
 }
 
 // intentionFiles returns the readable service-intentions below dir, by their destination in lower case.
-func intentionFiles(dir string) map[configentry.Service]intentionFile {
+func intentionFiles(dir string, scope fileScope) map[configentry.Service]intentionFile {
 	found, files := map[configentry.Service]intentionFile{}, os.DirFS(dir)
 	_ = fs.WalkDir(files, ".", func(path string, d fs.DirEntry, err error) error {
 		hidden, extension := path != "." && strings.HasPrefix(d.Name(), "."), strings.ToLower(filepath.Ext(path))
@@ -124,7 +151,7 @@ func intentionFiles(dir string) map[configentry.Service]intentionFile {
 		}
 		if err == nil && !hidden && (extension == ".hcl" || extension == ".json") {
 			text, _ := fs.ReadFile(files, path)
-			if e := parseIntentions(text); e != nil {
+			if e := parseIntentions(text, scope); e != nil {
 				found[configentry.Service{Name: tenancy.Fold(e.Name), Scope: e.Scope}] = intentionFile{filepath.Join(dir, path), e}
 			}
 		}
@@ -134,14 +161,14 @@ func intentionFiles(dir string) map[configentry.Service]intentionFile {
 }
 
 // parseIntentions returns the normalized service-intentions in a file without their owner, nil for any other text.
-func parseIntentions(text []byte) *configentry.Entry {
+func parseIntentions(text []byte, scope fileScope) *configentry.Entry {
 	text, decodeErr := textfile.Decode(text)
 	e, err := config.EntryText(text)
 	if decodeErr != nil || err != nil || e.ServiceIntentions == nil {
 		return nil
 	}
 	delete(e.Meta, configentry.OwnerKey)
-	if e.Scope, err = tenancy.ParseWildcard(e.Partition, e.Namespace); err != nil || e.Normalize() != nil {
+	if lictor.CompleteScope(e.Entry, scope.flags, scope.token) != nil || e.Normalize() != nil {
 		return nil
 	}
 	return e.Entry

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -66,20 +65,6 @@ func (e *entry) ownedBy(owner string) *configentry.Entry {
 	out.Meta = map[string]string{ownerKey: owner}
 	maps.Copy(out.Meta, e.Meta)
 	return &out
-}
-
-// setScope completes the scope as the servers would: with the flags, then with the scope of the token.
-func (e *entry) setScope(flags, token tenancy.Scope) (err error) {
-	partition, namespace := cmp.Or(e.Partition, flags.Partition, token.Partition), cmp.Or(e.Namespace, flags.Namespace)
-	if strings.EqualFold(partition, token.Partition) {
-		namespace = cmp.Or(namespace, token.Namespace)
-	}
-	if e.Kind == configentry.KindServiceIntentions {
-		e.Scope, err = tenancy.ParseWildcard(partition, namespace)
-	} else {
-		e.Scope, err = tenancy.Parse(partition, namespace)
-	}
-	return err
 }
 
 // dependencyOrder has each kind after the kinds that it can refer to. Other kinds follow.

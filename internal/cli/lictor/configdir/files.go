@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/agent/config"
+	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/textfile"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -108,7 +109,7 @@ func (f *file) read(flags, token tenancy.Scope) (*entry, error) {
 	}
 	e := &entry{Entry: parsed.Entry, file: f}
 	e.takeOwner()
-	if err := errors.Join(e.setScope(flags, token), e.CheckPatternCost()); err != nil {
+	if err := errors.Join(lictor.CompleteScope(e.Entry, flags, token), e.CheckPatternCost()); err != nil {
 		return nil, err
 	}
 	if e.ServiceIntentions == nil {
