@@ -29,11 +29,16 @@ namespace_operators = {
 }
 `
 
-// peopleRoles returns the IAM roles of the profiles. They have no permissions.
+// peopleRoles returns the IAM roles of the profiles. They may read what lictor doctor needs, except secrets.
 func peopleRoles() (roles []awslocal.Role) {
+	read := []awslocal.Permission{{
+		Action:   []string{"ecs:List*", "ecs:Describe*", "ec2:Describe*", "iam:Get*", "iam:SimulatePrincipalPolicy"},
+		Resource: []string{"*"},
+	}}
 	for i, p := range profiles {
 		roles = append(roles, awslocal.Role{
 			Name: p.role, ID: fmt.Sprintf("AROADEMO000000PEOPLE%d", i), Trust: awslocal.Trust{AWS: []string{iamPrefix + "user/operator"}},
+			Permissions: read,
 		})
 	}
 	return roles
