@@ -64,6 +64,9 @@ func TestRunbooks_Theft(t *testing.T) {
 	}
 	w.shell(t, commandsThatNeed(t, "operate/runbooks.md", "a copied key"), "CONSUL_NAMESPACE=team-1", "CONSUL_PARTITION="+dataplanePartition)
 	w.shell(t, "grep -rh connect.revocation.task "+auditDir+` | grep '"Force":false' | grep -c `+stolen.ID)
+	w.shell(t, `ACCESSOR=$(consul acl token create -partition default -node-identity a:dc1 -format json | jq -er .AccessorID);`+
+		commandsThatNeed(t, "operate/runbooks.md", "a stolen token")+`! consul acl token read -partition default -accessor-id $ACCESSOR`,
+		"CONSUL_PARTITION="+dataplanePartition)
 	held := w.connectAs(t, "shop", stolen)
 	w.replaceTokens(t)
 	w.shell(t, commandsThatNeed(t, "operate/runbooks.md", "a review"))
@@ -129,7 +132,9 @@ func (w theftWorld) replaceTokens(t *testing.T) {
 	// The block runs as a script without -e. It deletes nothing while it cannot store the token.
 	old, block := w.management, "BLOCK="+commandsThatNeed(t, "operate/runbooks.md", "stolen tokens")
 	w.shell(t, `mkdir management-token; ! bash -c "$BLOCK" && test ! -e deleted-tokens.json`, block)
-	w.management = w.shell(t, `bash -c "$BLOCK" > log; test "$(find management-token -perm 600)"; cat management-token`, block)
+	w.management = w.shell(t, `bash -c "$BLOCK" > log; test "$(find management-token -perm 600)"; cat management-token`, block,
+		"CONSUL_PARTITION="+dataplanePartition, "CONSUL_NAMESPACE=team-1")
+	w.shell(t, `consul acl token read -self -format json | jq -e '.Partition == "default" and .Namespace == "default"'`)
 	w.servers[0].kill()
 	w.start(w.servers[0])
 	w.awaitLeader()
