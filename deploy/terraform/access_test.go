@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hashicorp/hcl/v2"
 	"github.com/zclconf/go-cty/cty"
 
 	"github.com/lictor/lictor/internal/task/aclsetup"
@@ -31,7 +32,7 @@ func accessErrors(m *module, setting string) (messages string, access ecsserver.
 	variables := "{" + place + `"subnets": ["a-1"], ` + setting + "}"
 	p := m.plan(variables)
 	p.local("access", &access)
-	for _, name := range []string{"namespace_operators", "controllers", "published_consul_ecs"} {
+	for _, name := range []string{"namespace_operators", "controllers", "controller_clusters", "published_consul_ecs"} {
 		messages += m.failed(m.body("variable."+name), "validation", p.context)
 	}
 	return messages + m.failed(m.body("resource.terraform_data.access", "lifecycle"), "precondition", p.context), access
@@ -79,6 +80,42 @@ func TestCloudFormation_SamePatternForPeople(t *testing.T) {
 	for _, name := range []string{"Admins", "Operators", "NamespaceOperators", "Viewers"} {
 		if !strings.Contains(parameters[name].Pattern, strings.Trim(pattern, "^$")) {
 			t.Errorf("the pattern of %s does not contain the module's %s", name, pattern)
+		}
+	}
+}
+
+func TestControlPlane_RejectsMistakes(t *testing.T) {
+	const controller, cluster = `"controllers": [{"role": "` + role + `a", "cluster": "`, `"controller_clusters": [{"arn": "`
+	cases := map[string]string{`"strict": true, "server_id": ""`: "strict needs a server_id", `"strict": false, "server_id": ""`: ""}
+	for _, entry := range []string{controller, cluster} {
+		for rest, want := range map[string]string{
+			`"partiton": "a"`: "only the keys", `"Partition": "a"`: "only the keys", `"partition": "1a"`: "begins with a letter",
+			`"partition": "a"`: "", `"partition": null`: "",
+		} {
+			cases[entry+ecsCluster+`", `+rest+"}]"] = want
+		}
+	}
+	m := controlPlaneModule(t)
+	for setting, want := range cases {
+		if got, _ := accessErrors(m, setting); !strings.Contains(got, want) || (got == "") != (want == "") {
+			t.Errorf("%s: the plan reports %q, want %q", setting, got, want)
+		}
+	}
+}
+
+func TestController_RejectsMistakes(t *testing.T) {
+	m := read(t, "controller")
+	for name, values := range map[string]map[string]bool{
+		"token_secret": {"": false, " ": false, "/a/parameter": true, arn + "t": true},
+		"partition":    {"1a": false, "": false, "a1": true},
+		"cluster":      {"shop": false, role + "a": false, ecsCluster: true},
+		"role_name":    {"": false, "a/b": false, "a": true},
+	} {
+		for value, valid := range values {
+			context := &hcl.EvalContext{Functions: functions, Variables: map[string]cty.Value{"var": object(name, cty.StringVal(value))}}
+			if got := m.failed(m.body("variable."+name), "validation", context); (got == "") != valid {
+				t.Errorf("%s = %q: the plan reports %q, want valid = %t", name, value, got, valid)
+			}
 		}
 	}
 }

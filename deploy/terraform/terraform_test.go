@@ -357,7 +357,8 @@ func TestVariables_Validation(t *testing.T) {
 
 		"ports": `["grpc"]`, "name_ports": `[0]`, "listen": `"port:0"`, "outside": `"shut"`,
 
-		"name": `"Lictor"`, "controller_clusters": `[{"arn": "prod"}]`, "agent_clients": `["sg-1"]`, "backup_days": `0`,
+		"controller_clusters": `[{"arn": "prod", "partition": "1", "x": ""}]`, "token_secret": `""`, "role_name": `""`, "cluster": `"shop"`,
+		"name": `"Lictor"`, "agent_clients": `["sg-1"]`, "backup_days": `0`,
 
 		"service": `"Web"`, "container_definitions": `{"web": {}}`, "container_map": `[{}]`, "iam_roles": `{"task": "web"}`, "proxy": `"nginx"`,
 		"roles": `{"` + strings.Repeat("x", 52000) + `": []}`,
@@ -365,7 +366,7 @@ func TestVariables_Validation(t *testing.T) {
 		"mesh_ca_arns": `["alias/mesh"]`, "vault_address": `"vault:8200"`,
 
 		"published_consul_ecs": `["web"]`, "namespace_operators": `{"a": []}`,
-		"controllers": `[{"role": "a", "cluster": "b"}, {"role": "a", "cluster": "b"}]`,
+		"controllers": `[{"cluster": "b"}, {"cluster": "b"}, {"partition": "1", "x": ""}]`,
 
 		"architecture": `"amd64"`,
 		"launch_type":  `"EXTERNAL"`,

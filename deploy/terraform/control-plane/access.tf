@@ -14,13 +14,15 @@ locals {
     if !can(regex(local.person, arn)) || can(regex("/aws-reserved/sso", arn)) && !can(regex("/AWSReservedSSO_", arn))
   ]])
 
+  controllers = [for c in var.controllers : { role = c.role, cluster = c.cluster, partition = try(c.partition, null) }]
+
   # Access in internal/task/ecsserver.
   access = {
     Admins             = local.admins
     Operators          = var.operators
     NamespaceOperators = var.namespace_operators
     Viewers            = var.viewers
-    Controllers        = var.controllers
+    Controllers        = local.controllers
     RolePath           = local.role_path
     ServerID           = local.server_id
     Strict             = var.strict
@@ -48,12 +50,17 @@ resource "terraform_data" "access" {
     }
 
     precondition {
+      condition     = var.strict != true || var.server_id != ""
+      error_message = "strict needs a server_id, to which the logins of tasks are bound: set one that no other cluster has."
+    }
+
+    precondition {
       condition     = var.strict == null && length(var.published_consul_ecs) == 0 || length(local.controlled) + length(var.controllers) > 0
       error_message = "strict and published_consul_ecs have no effect without controller_clusters or controllers: set them in the file of lictor setup."
     }
 
     precondition {
-      condition     = length(jsonencode([var.roles, var.admins, var.operators, var.namespace_operators, var.viewers, var.controllers, var.published_consul_ecs])) <= 52100
+      condition     = length(jsonencode([var.roles, var.admins, var.operators, var.namespace_operators, var.viewers, local.controllers, var.published_consul_ecs])) <= 52100
       error_message = "The lists of roles, people and controllers do not fit into a task definition: move some to the file of lictor setup."
     }
   }

@@ -7,7 +7,7 @@ locals {
   server_id = var.server_id == null ? "${var.name}.${local.region}.${split(":", var.cluster)[4]}.lictor" : var.server_id
   files     = "/tmp/consul"
 
-  controlled = var.controller_clusters == null ? [{ arn = var.cluster, partition = null }] : var.controller_clusters
+  controlled = var.controller_clusters == null ? [{ arn = var.cluster }] : var.controller_clusters
 
   cluster_tag = var.trust_tags == false ? null : var.name
   trust       = { LICTOR_CLUSTER = local.cluster_tag, LICTOR_ROLES = length(var.roles) > 0 ? jsonencode(var.roles) : null }
@@ -50,7 +50,7 @@ locals {
     BackupDays    = var.backup_days
     RestoreFrom   = var.restore_from
     Join          = [for address in [local.address] : address if var.move_from != null]
-    Controller    = [for c in local.controlled : { ARN = c.arn, Partition = c.partition, RolePath = local.role_path, ServerID = local.server_id }]
+    Controller    = [for c in local.controlled : { ARN = c.arn, Partition = try(c.partition, null), RolePath = local.role_path, ServerID = local.server_id }]
     Agent         = local.agent
     Overlay       = var.extra_config
   }

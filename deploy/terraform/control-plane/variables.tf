@@ -54,9 +54,19 @@ variable "cluster" {
 }
 
 variable "controller_clusters" {
-  description = "ECS clusters of this account for which the leader does the controller's work, each with the admin partition of its tasks if partitions are used. Defaults to the servers' cluster."
-  type        = list(object({ arn = string, partition = optional(string) }))
+  description = "ECS clusters of this account for which the leader does the controller's work, each as { arn, partition }, with the admin partition of its tasks only if partitions are used. Defaults to the servers' cluster."
+  type        = list(map(string)) # an object type would drop a misspelt key
   default     = null
+
+  validation {
+    condition     = var.controller_clusters == null || can([for c in var.controller_clusters : [for key in keys(c) : regex("^(arn|partition)$", key)]])
+    error_message = "An entry in controller_clusters can have only the keys arn and partition."
+  }
+
+  validation {
+    condition     = var.controller_clusters == null || can([for c in var.controller_clusters : regex("^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$", coalesce(try(c.partition, null), "default"))])
+    error_message = "A partition in controller_clusters begins with a letter, and has only lower-case letters, digits and inner hyphens."
+  }
 
   validation {
     condition = var.controller_clusters == null ? true : length([
@@ -166,22 +176,31 @@ variable "viewers" {
 }
 
 variable "controllers" {
-  description = "Separate controllers, such as those of other accounts: the ARNs of each one's task role and ECS cluster, and the admin partition if partitions are used. The task roles of their accounts may log in too. See docs/ecs/controller.md."
-  type        = list(object({ role = string, cluster = string, partition = optional(string) }))
+  description = "Separate controllers, such as those of other accounts, as { role, cluster, partition }: the ARNs of each one's task role and ECS cluster, and the admin partition if partitions are used. The task roles of their accounts may log in too. See docs/ecs/controller.md."
+  type        = list(map(string)) # an object type would drop a misspelt key
   default     = []
   nullable    = false
+
+  validation {
+    condition     = can([for c in var.controllers : [for key in keys(c) : regex("^(role|cluster|partition)$", key)]])
+    error_message = "An entry in controllers can have only the keys role, cluster and partition."
+  }
+
+  validation {
+    condition     = can([for c in var.controllers : regex("^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$", coalesce(try(c.partition, null), "default"))])
+    error_message = "A partition in controllers begins with a letter, and has only lower-case letters, digits and inner hyphens."
+  }
 
   validation {
     condition = can([for c in var.controllers : [
       regex("^arn:aws[a-z-]*:iam::[0-9]{12}:role/([!#-)+-Z^-~]+/)?[\\w+=,.@-]{1,64}$", c.role),
       regex("^arn:${split(":", c.role)[1]}:ecs:[a-z0-9-]+:${split(":", c.role)[4]}:cluster/[\\w-]+$", c.cluster),
-      regex("^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$", coalesce(c.partition, "default")),
     ]])
-    error_message = "Each entry in controllers needs the ARN of a role without wildcards, and that of an ECS cluster in the same account. A partition is in lower case."
+    error_message = "Each entry in controllers needs the ARN of a role without wildcards, and that of an ECS cluster in the same account."
   }
 
   validation {
-    condition     = length(distinct([for c in var.controllers : [c.cluster, coalesce(c.partition, "default")]])) == length(var.controllers)
+    condition     = length(distinct([for c in var.controllers : [try(c.cluster, ""), coalesce(try(c.partition, null), "default")]])) == length(var.controllers)
     error_message = "controllers lists an ECS cluster twice for one partition."
   }
 }

@@ -7,12 +7,22 @@ variable "token_secret" {
   description = "ARN of the secret with a management token. If unset, the controller logs in with its role, which the servers must list in controllers. See docs/ecs/controller.md."
   type        = string
   default     = null
+
+  validation {
+    condition     = var.token_secret == null || can(regex("\\S", var.token_secret))
+    error_message = "token_secret must not be empty: set it to the ARN of a secret, or to null for a controller that logs in."
+  }
 }
 
 variable "role_name" {
   description = "Name of the controller's task role. Defaults to lictor-controller-REGION-CLUSTER, and with token_secret to a generated name."
   type        = string
   default     = null
+
+  validation {
+    condition     = var.role_name == null || can(regex("^[\\w+=,.@-]+$", var.role_name))
+    error_message = "role_name must be the name of an IAM role, without a path."
+  }
 }
 
 variable "partition" {
@@ -21,8 +31,8 @@ variable "partition" {
   default     = null
 
   validation {
-    condition     = var.partition == null || can(regex("^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$", var.partition))
-    error_message = "partition must contain only lower-case letters, digits and hyphens, and must not begin or end with a hyphen."
+    condition     = var.partition == null || can(regex("^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$", var.partition))
+    error_message = "partition must contain only lower-case letters, digits and hyphens, begin with a letter, and not end with a hyphen."
   }
 }
 
@@ -40,6 +50,11 @@ variable "role_path" {
 variable "cluster" {
   description = "ARN of the ECS cluster that the controller manages."
   type        = string
+
+  validation {
+    condition     = can(regex("^arn:[a-z-]+:ecs:[^:]+:[0-9]+:cluster/[^/]+$", var.cluster))
+    error_message = "cluster must be the ARN of an ECS cluster, not its name."
+  }
 }
 
 variable "subnets" {
