@@ -197,7 +197,7 @@ func (p *planner) replaceController(detail string) {
 	})
 }
 
-// ControllerRules returns the policy of a controller. It denies what the namespace's default policy would add, since the checks in
+// ControllerRules returns the policy of a controller. It denies what a default policy of the namespace may add, since the checks in
 // the catalog can have credentials.
 func ControllerRules(clusterARN string) string {
 	return fmt.Sprintf(`controller %q { policy = "write" }

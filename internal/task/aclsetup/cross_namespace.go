@@ -21,7 +21,18 @@ func CrossNamespacePolicy(partition string) api.ACLPolicy {
 	}
 }
 
-// LinkCrossNamespacePolicy makes CrossNamespacePolicy a default of the partition's default namespace.
+// CrossNamespaceRule grants CrossNamespacePolicy to the tasks of the default namespace. Logins into other namespaces skip it.
+// Without the selector, it would admit a role that has no service.
+func CrossNamespaceRule(partition, method string) api.ACLBindingRule {
+	return api.ACLBindingRule{
+		AuthMethod: method, BindType: api.BindingRuleBindTypePolicy, BindName: ecsstatus.CrossNamespacePolicy,
+		Selector:    fmt.Sprintf(`entity_tags[%q] != ""`, TagServiceName),
+		Description: "Let tasks in the default namespace find the services of other namespaces", Partition: partition,
+	}
+}
+
+// LinkCrossNamespacePolicy makes CrossNamespacePolicy a default of the partition's default namespace. In the default partition
+// that includes the anonymous token.
 func LinkCrossNamespacePolicy(ctx context.Context, client *api.Client, partition string) error {
 	ns, _, err := client.Namespaces().Read(tenancy.DefaultName, (&api.QueryOptions{Partition: partition}).WithContext(ctx))
 	if err != nil || ns == nil || readsAcross(ns) {
@@ -36,26 +47,15 @@ func LinkCrossNamespacePolicy(ctx context.Context, client *api.Client, partition
 }
 
 func readsAcross(ns *api.Namespace) bool {
-	return ns != nil && ns.ACLs != nil &&
+	return ns.ACLs != nil &&
 		slices.ContainsFunc(ns.ACLs.PolicyDefaults, func(l api.ACLLink) bool { return l.Name == ecsstatus.CrossNamespacePolicy })
 }
 
-// crossNamespaceReads plans a partition whose default namespace has CrossNamespacePolicy.
+// crossNamespaceReads plans a partition with CrossNamespacePolicy.
 func (p *planner) crossNamespaceReads(ctx context.Context, partition string) error {
 	p.want = Resources{Partition: &api.Partition{Name: partition}, KeepPolicies: true}
 	if err := p.partition(ctx); err != nil {
 		return err
 	}
-	if err := p.policy(ctx, CrossNamespacePolicy(partition)); err != nil {
-		return err
-	}
-	ns, _, err := p.client.Namespaces().Read(tenancy.DefaultName, p.queryOptions(ctx, partition, ""))
-	if err != nil && !p.partitionIsNew(partition) {
-		return fmt.Errorf("failed to read the default namespace of partition %q: %w", partition, err)
-	}
-	if !readsAcross(ns) {
-		p.add(Update, "namespace", tenancy.DefaultName, []string{fmt.Sprintf("policy %q will be a default", ecsstatus.CrossNamespacePolicy)},
-			func(ctx context.Context) error { return LinkCrossNamespacePolicy(ctx, p.client, partition) })
-	}
-	return nil
+	return p.policy(ctx, CrossNamespacePolicy(partition))
 }

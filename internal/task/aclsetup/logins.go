@@ -29,14 +29,17 @@ type Logins struct {
 	Owner              string
 	Strict             *bool    // nil keeps an existing auth method as it is
 	StrictIfNew        bool     // without Strict
-	ServerID           string   // "" is that of the auth method, or else the trust domain
+	ServerID           string   // of the control plane, also for an auth method that is not strict
 	PublishedConsulECS []string // the owner's taskrole.WeakerRoles
 
-	// The single settings of lictor setup.
-	TTL       time.Duration
-	SingleUse *bool
+	// The settings of lictor setup.
+	StrictID      string // the server ID of strict auth methods; "" is the stored one, or else the trust domain
+	TTL           time.Duration
+	SingleUse     *bool
+	KeepPublished bool // instead of applying PublishedConsulECS
+	KeepUnset     bool // without Strict, TTL and SingleUse change only if they are set, as in a strict auth method
 
-	defaultID string
+	defaultID, trustDomain string
 }
 
 // Validate returns an error with the name of an invalid setting.
@@ -67,16 +70,15 @@ func (l Logins) NewMethod(m api.ACLAuthMethod) api.ACLAuthMethod {
 func (l Logins) edit(have strictness, m api.ACLAuthMethod) api.ACLAuthMethod {
 	switch {
 	case equals(l.Strict, true):
-		if id := cmp.Or(l.ServerID, have.ServerIDHeaderValue, l.defaultID); id != have.ServerIDHeaderValue {
-			m = withSetting(withoutSetting(m, taskrole.OtherServerIDsKey), serverIDKey, id)
-		}
-		m = withSetting(m, singleUseKey, true)
+		m = withSetting(l.withServerID(have, m), singleUseKey, true)
 		m.MaxTokenTTL = cmp.Or(l.TTL, have.ttl, strictTTL)
-	case !have.isStrict():
-	case l.Strict == nil:
-		m = withSetting(m, singleUseKey, !equals(l.SingleUse, false))
+	case l.Strict == nil && (have.isStrict() || l.KeepUnset):
+		if have.isStrict() && l.StrictID != "" {
+			m = l.withServerID(have, m)
+		}
+		m = withSetting(m, singleUseKey, *cmp.Or(l.SingleUse, &have.SingleUseTokens))
 		m.MaxTokenTTL = cmp.Or(l.TTL, have.ttl)
-	default:
+	case have.isStrict():
 		m = withSetting(m, singleUseKey, equals(l.SingleUse, true))
 		if m.MaxTokenTTL = l.TTL; l.TTL == 0 {
 			m = withoutSetting(m, "MaxTokenLifetime")
@@ -90,6 +92,9 @@ func (l Logins) edit(have strictness, m api.ACLAuthMethod) api.ACLAuthMethod {
 
 // withWeakerRoles replaces the owner's list. Without any role the key is left out, since older servers reject it.
 func (l Logins) withWeakerRoles(have taskrole.WeakerRoles, m api.ACLAuthMethod) api.ACLAuthMethod {
+	if l.KeepPublished {
+		return m
+	}
 	owners := map[string]any{}
 	for owner, roles := range have {
 		owners[owner] = roles
@@ -144,6 +149,7 @@ func (p *planner) resolveLogins(ctx context.Context) error {
 	}
 	l, missing := *p.want.Logins, []string{}
 	p.want.Logins = &l
+	var ids []string
 	for _, want := range p.want.Methods {
 		have, err := p.readMethod(ctx, want)
 		if err != nil {
@@ -151,26 +157,24 @@ func (p *planner) resolveLogins(ctx context.Context) error {
 		}
 		if have == nil {
 			missing = append(missing, want.Name)
-		} else {
-			s := strictnessOf(*have)
-			l.defaultID, l.StrictIfNew = cmp.Or(l.defaultID, s.ServerIDHeaderValue), l.StrictIfNew || s.isStrict()
+			continue
+		}
+		s := strictnessOf(*have)
+		ids = append(ids, s.ServerIDHeaderValue)
+		l.defaultID, l.StrictIfNew = cmp.Or(l.defaultID, s.ServerIDHeaderValue), l.StrictIfNew || s.isStrict()
+		if owners, _ := ownersOf(have.Config); s.ServerIDHeaderValue != "" && !owners[moduleOwner].IsEmpty() {
+			l.StrictID = "" // the control plane's has precedence
 		}
 	}
 	if p.want.OnlyLogins && len(missing) == len(p.want.Methods) {
 		return fmt.Errorf("no auth method %s exists: set names or partition, or accounts to create them", strings.Join(missing, " or "))
 	}
-	if needed := equals(l.Strict, true) || l.Strict == nil && l.StrictIfNew && len(missing) > 0; !needed || l.ServerID+l.defaultID != "" {
+	changes := len(missing) > 0 || slices.ContainsFunc(ids, func(id string) bool { return id == "" || l.StrictID != "" && id != l.StrictID })
+	mayBind := equals(l.Strict, true) || l.Strict == nil && l.StrictIfNew && (len(missing) > 0 || l.StrictID != "")
+	if !mayBind || !changes || l.ServerID != "" {
 		return nil
 	}
-	roots, _, err := p.client.Connect().CARoots(p.consistentRead(ctx))
-	if err == nil && roots.TrustDomain == "" {
-		err = errors.New("the cluster has no mesh CA")
-	}
-	if err != nil {
-		return fmt.Errorf("strict: failed to read the trust domain, which is the server ID unless task_server_id is set: %w", err)
-	}
-	l.defaultID = roots.TrustDomain
-	return nil
+	return p.resolveServerID(ctx, &l)
 }
 
 // readMethod returns the stored auth method, nil if there is none.

@@ -34,6 +34,8 @@ type Resources struct {
 	OnlyLogins bool
 	// KeepTrusted leaves the trusted ARNs of existing auth methods unchanged.
 	KeepTrusted bool
+	// KeepRulesOf names an auth method that gets its Rules only if it has none.
+	KeepRulesOf string
 	// KeepPolicies leaves existing policies unchanged, and the policies of roles that have any.
 	KeepPolicies bool
 	// ShareMethods adds trusted ARNs to existing auth methods and removes none, so that several clusters and accounts
@@ -253,7 +255,8 @@ func (p *planner) bindingRules(ctx context.Context) error {
 			return fmt.Errorf("failed to list binding rules of %q: %w", want.AuthMethod, err)
 		}
 		list = p.removeDuplicates(list, want)
-		if p.want.ShareMethods && len(list) > 0 && n < len(p.want.Rules) && !p.untrusted[want.AuthMethod] {
+		keep := p.want.ShareMethods || p.want.KeepRulesOf == want.AuthMethod
+		if keep && len(list) > 0 && n < len(p.want.Rules) && !p.untrusted[want.AuthMethod] {
 			continue // an operator has decided what logins grant, which may be less
 		}
 		i := slices.IndexFunc(list, func(r *api.ACLBindingRule) bool { return sameRule(r, want) && r.Selector == want.Selector })

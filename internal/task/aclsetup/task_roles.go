@@ -20,6 +20,8 @@ type TaskRoles struct {
 
 	// OnlyList replaces only Roles. The cluster's name and the trust by tags stay as they are stored.
 	OnlyList bool
+	// KeepList leaves the stored Roles.
+	KeepList bool
 }
 
 // next returns the trust that replaces the owner's stored one.
@@ -28,6 +30,9 @@ func (t TaskRoles) next(owners map[string]taskrole.Trust) taskrole.Trust {
 	if t.OnlyList {
 		next = owners[t.Owner]
 		next.Roles = t.Roles
+	}
+	if t.KeepList {
+		next.Roles = owners[t.Owner].Roles
 	}
 	if next.IsEmpty() {
 		return taskrole.Trust{}

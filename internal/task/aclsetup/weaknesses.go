@@ -33,7 +33,7 @@ func Weaknesses(m *api.ACLAuthMethod) (all []Weakness) {
 	s := strictnessOf(*m)
 	if s.ServerIDHeaderValue == "" {
 		all = append(all, Weakness{Unbound, "accepts logins for other clusters"})
-	} else if len(s.OtherServerIDs) > 0 {
+	} else if s.hasFormerIDs() {
 		all = append(all, Weakness{Unbound, "accepts logins for several server IDs: " + strings.Join(s.serverIDs(), ", ")})
 	}
 	if !s.SingleUseTokens {

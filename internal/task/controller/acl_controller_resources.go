@@ -35,6 +35,9 @@ func (c *controller) resources() aclsetup.Resources {
 	if c.partition != "" {
 		r.Partition = &api.Partition{Name: c.partition}
 		r.Policies = append(r.Policies, aclsetup.CrossNamespacePolicy(c.partition))
+		if c.logins != nil {
+			r.MoreRules = append(r.MoreRules, aclsetup.CrossNamespaceRule(c.partition, services.Name))
+		}
 	}
 	return r
 }

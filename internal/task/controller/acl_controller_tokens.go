@@ -86,5 +86,8 @@ func (c *controller) ensureNamespaces(ctx context.Context, have []string) error 
 		}
 		return c.ensureGatewayRole(ctx, name)
 	})
-	return errors.Join(append(failed, err, aclsetup.LinkCrossNamespacePolicy(ctx, c.consul, c.partition))...)
+	if c.logins == nil { // the embedded controller has a binding rule instead
+		failed = append(failed, aclsetup.LinkCrossNamespacePolicy(ctx, c.consul, c.partition))
+	}
+	return errors.Join(append(failed, err)...)
 }

@@ -213,3 +213,26 @@ func TestController_RoleOfGatewaysInOtherNamespaces(t *testing.T) {
 func root() *command.Command {
 	return &command.Command{Name: "consul-ecs", Sub: []*command.Command{ACLCommand(), Command()}}
 }
+
+// The defaults of the default namespace also apply to the anonymous token. Only the commands add to them, like the published ones.
+func TestController_ReadsAcrossNamespaces(t *testing.T) {
+	for _, logins := range []*aclsetup.Logins{nil, {}} {
+		w := tasktest.New(t)
+		w.Answer = func(*http.Request, string) (int, any) { return 200, map[string]any{"Name": "default"} }
+		config := w.Config(w.DataplaneConfig(""))
+		consul, err := taskenv.ServerClient(config, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := &controller{Env: taskenv.Env{Log: w.Logger(), Config: config}, consul: consul, tasks: runningTasks{}, partition: "default"}
+		c.logins = logins
+		if err := c.ensureNamespaces(t.Context(), nil); err != nil {
+			t.Fatal(err)
+		}
+		byDefault := strings.Contains(fmt.Sprint(w.RequestList()), "cross-namespace-read")
+		byRule := strings.Contains(fmt.Sprint(c.resources().MoreRules), "cross-namespace-read")
+		if embedded := logins != nil; byRule != embedded || byDefault == embedded {
+			t.Errorf("embedded = %t: granted by a rule = %t, by a default = %t", embedded, byRule, byDefault)
+		}
+	}
+}

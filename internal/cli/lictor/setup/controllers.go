@@ -19,8 +19,7 @@ import (
 // controllers returns the file's controllers. Files for different partitions do not remove each other's.
 func (f *SetupFile) controllers() aclsetup.Controllers {
 	c := aclsetup.Controllers{
-		Owner: owner, OnlyPartition: cmp.Or(f.Partition, tenancy.DefaultName),
-		ServerID: cmp.Or(f.TaskServerID, f.ServerID), // a controller shares its settings with tasks
+		Owner: owner, OnlyPartition: cmp.Or(f.Partition, tenancy.DefaultName), ServerID: f.ServerID,
 	}
 	for _, entry := range valueOf(f.Controllers) {
 		entry.Partition = cmp.Or(entry.Partition, f.Partition)
@@ -88,7 +87,12 @@ func (f *SetupFile) withControllers(
 	if err != nil || len(c.List) == 0 {
 		return append(changes, plan...), err // removals edit an auth method that plan may delete
 	}
-	gateways, err := controller.Gateways(f.controllerPartition(), f.Names.ServiceMethod).Plan(ctx, client)
+	partition := f.controllerPartition()
+	want := controller.Gateways(partition, f.Names.ServiceMethod)
+	if partition != "" {
+		want.MoreRules = append(want.MoreRules, aclsetup.CrossNamespaceRule(partition, f.Names.ServiceMethod))
+	}
+	grants, err := want.Plan(ctx, client)
 	isPlanned := func(change aclsetup.Change) bool { return change.Kind == "partition" }
-	return append(plan, slices.DeleteFunc(append(gateways, changes...), isPlanned)...), err
+	return append(plan, slices.DeleteFunc(append(grants, changes...), isPlanned)...), err
 }

@@ -262,3 +262,34 @@ func TestControllers_RealTasks(t *testing.T) {
 		}
 	}
 }
+
+func TestControllers_OnlyTasksReadOtherNamespaces(t *testing.T) {
+	fixture, untagged := awslocal.Demo(), awslocal.DemoServiceRole("nameless", "")
+	untagged.Tags = nil
+	fixture.Accounts[0].Roles = append(fixture.Accounts[0].Roles, untagged)
+	s := newSite(t, fixture)
+	file := controllersFile("", aclsetup.Controller{Role: demoRoles + "controller", ClusterARN: ecsARN, Partition: "default"})
+	file["roles"] = roleList{demoRoles + "other/outsider": {"listed"}}
+	s.setup(file, "-yes")
+	s.setup(file, "-plan")
+	_, _, err := s.client.Namespaces().Create(&api.Namespace{Name: "shop"}, nil)
+	s.must(err)
+	db := &api.AgentService{Service: "db", Namespace: "shop", Port: 1, Connect: &api.AgentServiceConnect{Native: true}}
+	_, err = s.client.Catalog().Register(&api.CatalogRegistration{Node: "n", Address: "127.0.0.1", Service: db}, nil)
+	s.must(err)
+	finds := func(token string) bool {
+		instances, _, err := s.client.Health().Connect("db", "", false, &api.QueryOptions{Namespace: "shop", Token: token})
+		s.must(err)
+		return len(instances) > 0
+	}
+	if finds("anonymous") {
+		t.Error("the anonymous token reads the catalog")
+	}
+	for _, role := range []string{"api", "outsider"} {
+		if s.become(role); !finds(s.send(services, s.sign(""), "").SecretID) {
+			t.Errorf("a task with the role %s does not find the service of another namespace", role)
+		}
+	}
+	s.become("nameless")
+	s.send(services, s.sign(""), "Unexpected response code")
+}

@@ -35,7 +35,8 @@ const maxSetupFile = 1 << 20
 // SetupFile is the configuration of lictor setup, in HCL or JSON.
 type SetupFile struct {
 	// The AWS accounts whose task roles are trusted by path, and with `cluster` by tags: 12 digits each, in quotes. Required, except with
-	// only `roles`: if absent, the trusted paths, the cluster's name and the trust by tags then stay, and `[]` removes them.
+	// only `roles`: if absent, all that the file omits then stays.
+	// `[]` removes the trusted paths, the cluster's name and the trust by tags.
 	Accounts *[]string `json:"accounts"`
 	// The IAM path of the trusted roles, with a slash at both ends. Default: `/consul-ecs/`.
 	RolePath string `json:"role_path"`
@@ -43,7 +44,7 @@ type SetupFile struct {
 	// Default: tags admit no role.
 	Cluster string `json:"cluster"`
 	// The services that a role may log in as, by the role's ARN: `service` or `service.namespace`, with a prefix such as
-	// `mesh-gateway:` for a gateway. These roles need no tag, path or permission.
+	// `mesh-gateway:` for a gateway. These roles need no tag, path or permission. If absent, the list stays; `{}` empties it.
 	Roles *map[string][]string `json:"roles"`
 	// The AWS region of the secrets. It also selects the AWS partition of the accounts, such as GovCloud or China. Default: that of your
 	// AWS configuration.
@@ -58,20 +59,18 @@ type SetupFile struct {
 	// tasks that might no longer log in. `false` undoes it. If absent, strict auth methods stay strict.
 	// In a file without `accounts` and `roles` it changes only this, in the auth methods that exist.
 	Strict *bool `json:"strict"`
-	// The server ID that tasks must sign, with `strict`. Default: that of the auth methods, or else the trust domain, which tasks find
-	// by themselves.
-	TaskServerID string `json:"task_server_id"`
 	// The ARNs of the roles whose tasks run the published consul-ecs. Their logins are weaker: they need no server ID and can be
-	// replayed, and their tokens never expire.
-	PublishedConsulECS []string `json:"published_consul_ecs"`
+	// replayed, and their tokens never expire. If absent, the current ones stay; `[]` removes them.
+	PublishedConsulECS *[]string `json:"published_consul_ecs"`
 	// The lifetime of login tokens, from `1m` to `24h`. Tasks renew their tokens. Default: no expiry, or `4h` with `strict`.
 	TokenTTL string `json:"token_ttl"`
 	// Accept each signed login request only once. `strict` includes this.
 	SingleUse *bool `json:"single_use"`
 	// The URLs of the trusted issuers of web identity tokens that AWS signs. If absent, the current issuers stay.
 	Issuers *[]string `json:"issuers"`
-	// What the logins of people are bound to: a name that no other cluster has, such as the servers' host name. For `lictor connect`, use
-	// `ECS-CLUSTER-ARN/NAME`. Default: the stored one. That of the module `control-plane` has precedence.
+	// What the logins of people, controllers and, with `strict`, tasks are bound to: a name that no other cluster has, such as the
+	// servers' host name. For `lictor connect`, use `ECS-CLUSTER-ARN/NAME`. Default: the stored one, or for tasks the trust domain.
+	// For people and tasks, that of the module `control-plane` has precedence.
 	ServerID string `json:"server_id"`
 	// The ARNs of the IAM roles and users that `lictor login` makes viewers. A file with any of the four settings for people replaces
 	// all four, and needs no `accounts`. Without them, the mapping stays.
@@ -89,10 +88,11 @@ type SetupFile struct {
 	// The secrets that tasks need to connect to the servers. It must name at least one file. If absent, no secret is changed.
 	Secrets *Secrets `json:"secrets"`
 
-	ttl        time.Duration
-	regional   bool // Region is set in the file
-	noTasks    bool // the file has only settings for others, so the objects for tasks stay as they are
-	onlyLogins bool // see hasOnlyLogins
+	ttl         time.Duration
+	regional    bool // Region is set in the file
+	noTasks     bool // the file has only settings for others, so the objects for tasks stay as they are
+	onlyLogins  bool // see hasOnlyLogins
+	keepClients bool // the binding rules of client agents stay, if there are any
 }
 
 // Secrets configures the secrets that tasks need to connect to the servers.
@@ -160,6 +160,7 @@ func (f *SetupFile) fill() {
 		}
 	}
 	f.regional = f.Region != ""
+	f.keepClients = f.Accounts == nil && f.ClientPolicy == ""
 	set(&f.RolePath, aclsetup.DefaultRolePath)
 	set(&f.ClientPolicy, ownNode)
 	if f.ClientPolicy == anyNodeAlias {
@@ -214,7 +215,7 @@ func (f *SetupFile) check() error {
 			return fmt.Errorf("token_ttl: %q is not a duration from 1m to 24h", f.TokenTTL)
 		}
 	}
-	if err := f.checkLogins(); err != nil {
+	if err := f.logins().Validate(); err != nil {
 		return err
 	}
 	for _, issuer := range f.issuers() {

@@ -66,8 +66,8 @@ func (f *SetupFile) resources() aclsetup.Resources {
 	}
 	r := aclsetup.Resources{
 		Methods:   []api.ACLAuthMethod{f.withTokenSettings(clients), f.withTokenSettings(services)},
-		TaskRoles: &aclsetup.TaskRoles{Owner: owner, Trust: f.trust(), OnlyList: f.Accounts == nil}, KeepTrusted: f.Accounts == nil,
-		Logins: f.logins(),
+		TaskRoles: &aclsetup.TaskRoles{Owner: owner, Trust: f.trust(), OnlyList: f.Accounts == nil, KeepList: f.Roles == nil},
+		Logins:    f.logins(), KeepTrusted: f.Accounts == nil,
 	}
 	if f.Partition != "" {
 		r.Partition = &api.Partition{Name: f.Partition}
@@ -78,6 +78,9 @@ func (f *SetupFile) resources() aclsetup.Resources {
 		client, other = other, client
 	}
 	r.Rules, r.Obsolete = []api.ACLBindingRule{client, t.ServiceRule()}, []api.ACLBindingRule{other}
+	if f.keepClients {
+		r.KeepRulesOf, r.Obsolete = clients.Name, nil
+	}
 	return r
 }
 

@@ -11,6 +11,7 @@ import (
 	awsconfig "github.com/aws/aws-sdk-go-v2/config"
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/auth/awsiam"
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/model/reason"
@@ -39,7 +40,7 @@ func Command() *command.Command {
 			"  token_ttl     = \"1h\"               # lifetime of login tokens; tasks renew them\n" +
 			"  issuers       = [\"https://…\"]      # token issuers, from aws iam enable-outbound-web-identity-federation\n" +
 			"  admins        = [\"ARN\"]            # IAM roles for lictor login; also viewers, operators, namespace_operators\n" +
-			"  server_id     = \"consul.acme.com\"  # what their logins are bound to\n" +
+			"  server_id     = \"consul.acme.com\"  # what logins are bound to\n" +
 			"  controllers   = [{ role = \"ARN\", cluster = \"ARN\" }] # controllers that log in; needs server_id\n" +
 			"  secrets {\n" +
 			"    prefix          = \"my-consul\"\n" +
@@ -76,11 +77,11 @@ func Command() *command.Command {
 			if terraform != "" {
 				return writeTerraform(env, terraform, file)
 			}
-			if !destroy && !file.noTasks {
+			if !destroy {
 				for _, note := range file.issuerNotes(ctx) {
 					command.Fprintf(env.Err, "%s\n", note)
 				}
-				if err := file.showDeniedTasks(ctx, env, &c); err != nil {
+				if err := file.showDenied(ctx, env, &c); err != nil {
 					return err
 				}
 			}
@@ -116,12 +117,11 @@ func writeTerraform(env *command.Env, name string, file *SetupFile) error {
 	if err := file.checkSecrets(); err != nil {
 		return err
 	}
-	if file.isStrict() && file.TaskServerID == "" {
-		return errors.New("strict: -terraform does not read the cluster, so set task_server_id, " +
-			"such as to the TrustDomain in /v1/connect/ca/roots")
-	}
-	if !file.people().IsEmpty() && file.ServerID == "" {
+	if (file.isStrict() || !file.people().IsEmpty()) && file.ServerID == "" {
 		return errors.New("server_id: required with -terraform, which does not read the cluster")
+	}
+	if file.isStrict() && !awsiam.IsGeneratedServerID(file.ServerID) {
+		command.Fprintf(env.Err, "With -terraform, every task must set the server ID %q, since it does not end with .lictor.\n", file.ServerID)
 	}
 	if name == "-" {
 		_, err := fmt.Fprint(env.Out, file.terraform())

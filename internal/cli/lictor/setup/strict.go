@@ -2,21 +2,17 @@ package setup
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"reflect"
-	"regexp"
 
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 )
 
-var taskServerID = regexp.MustCompile(`^[!-~]*$`)
-
 func (f *SetupFile) logins() *aclsetup.Logins {
 	return &aclsetup.Logins{
-		Owner: owner, Strict: f.Strict, ServerID: f.TaskServerID, PublishedConsulECS: f.PublishedConsulECS, TTL: f.ttl, SingleUse: f.SingleUse,
+		Owner: owner, Strict: f.Strict, StrictID: f.ServerID, TTL: f.ttl, SingleUse: f.SingleUse, KeepUnset: f.Accounts == nil,
+		PublishedConsulECS: valueOf(f.PublishedConsulECS), KeepPublished: f.PublishedConsulECS == nil,
 	}
 }
 
@@ -27,27 +23,24 @@ func hasOnlyLogins(f SetupFile) bool {
 	if f.isStrict() {
 		f.TokenTTL = ""
 	}
-	f.Strict, f.TaskServerID, f.PublishedConsulECS, f.Partition, f.Names.ClientMethod, f.Names.ServiceMethod = nil, "", nil, "", "", ""
+	f.Strict, f.PublishedConsulECS, f.Partition, f.Names.ClientMethod, f.Names.ServiceMethod = nil, nil, "", "", ""
 	return set && reflect.ValueOf(f).IsZero()
 }
 
 func (f *SetupFile) isStrict() bool { return f.Strict != nil && *f.Strict }
 
-func (f *SetupFile) checkLogins() error {
-	if f.TaskServerID != "" && !f.isStrict() {
-		return errors.New("task_server_id: requires strict = true")
-	}
-	if !taskServerID.MatchString(f.TaskServerID) {
-		return fmt.Errorf("task_server_id: %q may contain only printable ASCII characters without spaces", f.TaskServerID)
-	}
-	return f.logins().Validate()
-}
-
-// showDeniedTasks prints the running tasks whose next login the plan might deny.
-func (f *SetupFile) showDeniedTasks(ctx context.Context, env *command.Env, c *lictor.Conn) error {
+// showDenied prints whose next login the plan might deny.
+func (f *SetupFile) showDenied(ctx context.Context, env *command.Env, c *lictor.Conn) error {
 	client, err := c.Open()
 	if err != nil {
 		return err
+	}
+	others, err := f.otherServerIDs(ctx, client)
+	if err != nil {
+		return err
+	}
+	for _, line := range others {
+		command.Fprintf(env.Out, "! server_id is %q; %s\n", f.ServerID, line)
 	}
 	tasks, err := f.resources().DeniedTasks(ctx, client)
 	if err != nil || len(tasks) == 0 {

@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"strings"
 	"testing"
@@ -168,7 +169,7 @@ func TestStrict_ExistingCluster(t *testing.T) {
 	wantListed(object{"strict": true, "published_consul_ecs": []string{demoRoles + "web"}}, "old", "pinned")
 	s.startTask("api", "current", id)
 	s.wantWeaknesses(services, aclsetup.WeakerRoles)
-	wantListed(object{}, "published")
+	wantListed(object{"published_consul_ecs": []string{}}, "published")
 	s.wantWeaknesses(services)
 	s.setup(demoFile(object{"strict": false}), "-yes")
 	s.setup(demoFile(object{"strict": false}), "-plan")
@@ -225,11 +226,10 @@ func TestStrict_File(t *testing.T) {
 	const accounts = `accounts = ["123456789012"] `
 	for text, want := range map[string]string{
 		`strict = true single_use = false`:                "single_use: cannot",
-		`task_server_id = "a"`:                            "task_server_id: requires",
-		`strict = true task_server_id = "a b"`:            "task_server_id: ",
+		`strict = true server_id = "a b"`:                 "server_id: ",
 		`published_consul_ecs = ["web"]`:                  "published_consul_ecs: ",
 		`published_consul_ecs = ["` + demoRoles + `*/a"]`: "published_consul_ecs: ",
-		`strict = true`:                                   "set task_server_id",
+		`strict = true`:                                   "server_id: required",
 	} {
 		f, err := parseSetup([]byte(accounts + text))
 		if err == nil {
@@ -239,7 +239,7 @@ func TestStrict_File(t *testing.T) {
 			t.Errorf("%s: error = %v, want %q", text, err, want)
 		}
 	}
-	f, err := parseSetup([]byte(accounts + `strict = true task_server_id = "a" published_consul_ecs = ["` + demoRoles + `web"]`))
+	f, err := parseSetup([]byte(accounts + `strict = true server_id = "a" published_consul_ecs = ["` + demoRoles + `web"]`))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -247,5 +247,25 @@ func TestStrict_File(t *testing.T) {
 		if got := f.terraform(); strings.Count(got, want) != 2 {
 			t.Errorf("terraform() = %s\nwant %s in both auth methods", got, want)
 		}
+	}
+}
+
+func TestSetup_PartialFileKeepsTheRest(t *testing.T) {
+	s, roles, published := newSite(t, awslocal.Demo()), roleList{demoRoles + "x": {"x"}}, []string{demoRoles + "web"}
+	file := controllersFile("", aclsetup.Controller{Role: demoRoles + "controller", ClusterARN: ecsARN, Partition: "default"})
+	maps.Copy(file, object{
+		"roles": roles, "published_consul_ecs": published, "token_ttl": "1h", "single_use": true, "client_policy": anyNode,
+		"cluster": "prod", "role_path": "/a/", "namespaces": true, "admins": published,
+	})
+	for _, strict := range []bool{false, true} {
+		file["strict"] = strict
+		s.setup(file, "-yes")
+		for _, name := range []string{"roles", "strict", "published_consul_ecs", "admins"} {
+			s.setup(object{name: file[name]}, "-plan")
+		}
+	}
+	for _, list := range []string{"roles", "published_consul_ecs", "admins", "controllers"} {
+		delete(file, list)
+		s.setup(file, "-plan")
 	}
 }
