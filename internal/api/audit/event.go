@@ -43,6 +43,7 @@ type Result struct {
 type Login struct {
 	AuthMethod string `json:"auth_method"`
 	Principal  string `json:"principal"`
+	Session    string `json:"session,omitempty"`     // of an IAM role: the person, or the ID of the task
 	AccessorID string `json:"accessor_id,omitempty"` // accessor of the new token; empty if the login was refused
 }
 
@@ -96,6 +97,7 @@ type eventRequest struct {
 type eventLogin struct {
 	AuthMethod text `json:"auth_method,omitempty"`
 	Principal  text `json:"principal,omitempty"`
+	Session    text `json:"session,omitempty"`
 	AccessorID text `json:"accessor_id,omitempty"`
 }
 
@@ -143,7 +145,7 @@ func (p *payload) setResult(r *Result) {
 		p.Request.Body = r.Body
 	}
 	if l := r.Login; l != nil {
-		p.Login = &eventLogin{text(l.AuthMethod), text(l.Principal), text(l.AccessorID)}
+		p.Login = &eventLogin{text(l.AuthMethod), text(l.Principal), text(l.Session), text(l.AccessorID)}
 	}
 }
 

@@ -218,6 +218,7 @@ func TestAudit_Callers(t *testing.T) {
 	w.Call("POST", "/v1/acl/login", `{"AuthMethod":"ecs","BearerToken":"web:open sesame"}`)
 	w.Call("POST", "/v1/acl/login", `{"AuthMethod":"ecs","BearerToken":"a.b:open sesame"}`)
 	w.Call("POST", "/v1/acl/login", `{"AuthMethod":"ecs","BearerToken":"web:wrong"}`)
+	w.Call("POST", "/v1/acl/login", `{"AuthMethod":"ecs","BearerToken":"outsider:open sesame"}`)
 	w.Call("POST", "/v1/acl/logout", "", "X-Consul-Token: "+made.SecretID.Reveal())
 	got := tr.pairs()[3:]
 	for i, want := range []struct{ accessor, description, status, err, principal string }{
@@ -227,6 +228,7 @@ func TestAudit_Callers(t *testing.T) {
 		{acl.AnonymousAccessor, "", "200", "", "web"},
 		{acl.AnonymousAccessor, "", "400", `invalid bind name: "a.b"`, "a.b"}, // denied, but with a verified identity
 		{acl.AnonymousAccessor, "", "403", "Permission denied: wrong password", ""},
+		{acl.AnonymousAccessor, "", "403", "", "outsider"},
 		{made.AccessorID, "for ops", "403", "Permission denied: token wasn't created via login", ""},
 	} {
 		p := got[i].complete.Payload
@@ -239,6 +241,9 @@ func TestAudit_Callers(t *testing.T) {
 		}
 		if (p.Login == nil) != (want.principal == "") || p.Login != nil && (p.Login.Principal != want.principal || p.Login.AuthMethod != "ecs" || (p.Login.AccessorID == "") != (want.status != "200")) {
 			t.Errorf("%d: login %+v", i, p.Login)
+		}
+		if want.principal == "outsider" && p.Login != nil && p.Login.Session != "alice" {
+			t.Errorf("%d: login %+v, want the session alice", i, p.Login)
 		}
 		if a := got[i].start.Payload.Auth; (a == nil) != (accessor == "") || a != nil && a.AccessorID != accessor {
 			t.Errorf("%d: begun by %+v", i, a)

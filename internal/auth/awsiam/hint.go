@@ -16,7 +16,7 @@ import (
 // path needs entity details; the error mentions it.
 func (s *settings) notTrusted(arn string, p principal, tags map[string]string) error {
 	denied := errs.Errorf(errs.Denied, "IAM principal %s is not trusted", clip(arn))
-	hint := authmethod.Hint{Principal: arn, Trusted: s.BoundIAMPrincipalARNs}
+	hint := authmethod.Hint{Principal: arn, Session: p.session, Trusted: s.BoundIAMPrincipalARNs}
 	named := func(bound string) bool {
 		b, err := parseARN(bound)
 		return err == nil && b.canonical() == p.canonical() && b.canonical() != bound
@@ -81,7 +81,7 @@ func entityDenied(err error, p principal) error {
 		"Effect": "Allow", "Action": "iam:" + action, "Resource": []string{own + p.name, own + "*/" + p.name}, // with and without a path
 	}}})
 	return authmethod.WithHint(err, authmethod.Hint{
-		Principal: p.canonical(), Change: "the " + p.kind + " needs the permission iam:" + action + " on itself",
+		Principal: p.canonical(), Session: p.session, Change: "the " + p.kind + " needs the permission iam:" + action + " on itself",
 		Command: shellquote.Command("aws", "iam", command, name, p.name, "--policy-name", "consul-login", "--policy-document", string(policy)),
 	})
 }

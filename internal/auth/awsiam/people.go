@@ -31,7 +31,7 @@ func (s *settings) personIdentity(p principal, facts principalDetails) (authmeth
 		const change = "an admin can add it to viewers, operators, namespace_operators or admins, in the module control-plane or for lictor setup"
 		return authmethod.Identity{}, authmethod.WithHint(
 			errs.Errorf(errs.Denied, "IAM principal %s is not trusted: %s", clip(p.canonical()), change),
-			authmethod.Hint{Principal: p.canonical(), Change: "if the principal is yours, " + change})
+			authmethod.Hint{Principal: p.canonical(), Session: p.session, Change: "if the principal is yours, " + change})
 	}
 	id := s.identity(facts)
 	id.Attributes[people.Attribute], id.SingleUse = roles, true

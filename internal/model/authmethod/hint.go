@@ -6,6 +6,7 @@ import "errors"
 type Hint struct {
 	Change    string         // how to make the login succeed
 	Principal string         // verified identity of the login, if known
+	Session   string         // of Principal, if that is an IAM role
 	Trusted   []string       // principals that the auth method trusts
 	Config    map[string]any // settings that the auth method needs for the login, lists without the present elements; nil if the settings are not the cause
 	Command   string         // permits the login; "" if Config does

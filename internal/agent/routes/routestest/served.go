@@ -111,7 +111,8 @@ func (c passwordConfig) Verify(_ context.Context, bearer logging.Secret) (authme
 	}
 	if name == "outsider" {
 		return authmethod.Identity{}, authmethod.WithHint(errs.New(errs.Denied, "IAM principal outsider is not trusted"), authmethod.Hint{
-			Change: "let the auth method trust it", Principal: name, Trusted: []string{"insiders"}, Config: map[string]any{"Password": "open"},
+			Change: "let the auth method trust it", Principal: name, Session: "alice",
+			Trusted: []string{"insiders"}, Config: map[string]any{"Password": "open"},
 		})
 	}
 	return identity(name), nil

@@ -58,8 +58,8 @@ type LoginRequest struct {
 	// same key gets the same accessor with a new secret.
 	IdempotencyKey string
 	// Verified is called with the verified principal, even if the login is denied afterwards; may be nil.
-	Verified func(principal string) `json:"-"`
-	Source   string                 `json:"-"` // see limit.SourceOf
+	Verified func(principal, session string) `json:"-"`
+	Source   string                          `json:"-"` // see limit.SourceOf
 
 	browser *CallbackRequest // replaces BearerToken for browser logins; may be nil
 }
@@ -149,11 +149,15 @@ func (e *Logins) plan(ctx context.Context, req LoginRequest, givenIdentity func(
 		p.steps.Unreachable = unreachable(ctx, m, err, time.Since(begun))
 	}
 	if err != nil {
-		p.steps.setHint(m, authmethod.HintOf(err))
+		hint := authmethod.HintOf(err)
+		if req.Verified != nil && hint.Principal != "" {
+			req.Verified(hint.Principal, hint.Session)
+		}
+		p.steps.setHint(m, hint)
 		return p, p.explainUnbound(err)
 	}
 	if req.Verified != nil {
-		req.Verified(p.id.Principal)
+		req.Verified(p.id.Principal, p.id.Variables["session_name"])
 	}
 	if err := p.selectAliases(req); err != nil {
 		return p, err

@@ -30,8 +30,8 @@ type CallbackRequest struct {
 	ClientNonce string
 	Meta        map[string]string // nil for the Meta of the AuthURLRequest
 
-	Verified func(principal string) `json:"-"` // see LoginRequest
-	Source   string                 `json:"-"`
+	Verified func(principal, session string) `json:"-"` // see LoginRequest
+	Source   string                          `json:"-"`
 }
 
 // AuthURL returns the URL of the provider's login page, without storing anything. It returns errs.Denied for an unknown

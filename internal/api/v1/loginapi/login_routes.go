@@ -44,7 +44,7 @@ func (a *API) login(r *httpserver.Request) (any, error) {
 		return nil, err
 	}
 	req.Source = r.Source()
-	return loginResponse(r, req.AuthMethod, req.Scope, func(proven func(string)) (*acl.Token, error) {
+	return loginResponse(r, req.AuthMethod, req.Scope, func(proven func(string, string)) (*acl.Token, error) {
 		req.Verified = proven
 		return a.Logins.Login(r.Context(), req)
 	})
@@ -68,7 +68,7 @@ func (a *API) callback(r *httpserver.Request) (any, error) {
 		return nil, err
 	}
 	req.Source = r.Source()
-	return loginResponse(r, req.AuthMethod, req.Scope, func(proven func(string)) (*acl.Token, error) {
+	return loginResponse(r, req.AuthMethod, req.Scope, func(proven func(string, string)) (*acl.Token, error) {
 		req.Verified = proven
 		return a.Logins.Callback(r.Context(), req)
 	})
@@ -76,9 +76,11 @@ func (a *API) callback(r *httpserver.Request) (any, error) {
 
 // loginResponse calls login and returns its token. It adds the verified principal to the audit event, and the ID of a
 // denied login to the response.
-func loginResponse(r *httpserver.Request, method string, s tenancy.Scope, login func(proven func(principal string)) (*acl.Token, error)) (any, error) {
+func loginResponse(r *httpserver.Request, method string, s tenancy.Scope,
+	login func(proven func(principal, session string)) (*acl.Token, error),
+) (any, error) {
 	noted := audit.Login{AuthMethod: method}
-	token, err := login(func(principal string) { noted.Principal = principal })
+	token, err := login(func(principal, session string) { noted.Principal, noted.Session = principal, session })
 	if err == nil {
 		noted.AccessorID = token.AccessorID
 	}
