@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"fmt"
+
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/mesh/discoverychain"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -52,6 +54,9 @@ func checkAffected(before, after configentry.Lookup, affected []configentry.Serv
 	for _, s := range affected {
 		// A chain that was broken before, for example by a deleted namespace, must not prevent a repair in steps.
 		if broken := checkChain(after, s); broken != nil && checkChain(before, s) == nil {
+			if !s.IsDefault() { // the text that clients match has only the name
+				return fmt.Errorf("%w (the routes of %q are in partition %q, namespace %q)", broken, s.Name, s.Partition, s.Namespace)
+			}
 			return broken
 		}
 	}
