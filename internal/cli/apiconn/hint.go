@@ -30,7 +30,14 @@ func Hint(env *command.Env, fs *flag.FlagSet, err error) string {
 		return ""
 	}
 	s := settings{env, fs}
-	return cmp.Or(s.tokenHint(err), s.addressHint(err))
+	return cmp.Or(s.tokenHint(err), roleHint(err), s.addressHint(err))
+}
+
+func roleHint(err error) string {
+	if p := reason.MetadataOf(err)[reason.Permission]; p == acl.RevocationWrite.String() || p == acl.RoutingWrite.String() {
+		return "The role operator has " + p + ". An admin can add your IAM role to operators or namespace_operators."
+	}
+	return ""
 }
 
 // settings are the flags and variables of a command that has failed.

@@ -5,8 +5,8 @@ import (
 	"github.com/lictor/lictor/internal/model/acl"
 )
 
-// VersionRoles is the format version of acl.Token.Principal, which older servers drop, and of policies with controller,
-// revocation, routing or secrets rules, which they cannot parse.
+// VersionRoles is the format version of the Principal of tokens and revocations, which older servers drop, and of policies with
+// controller, revocation, routing or secrets rules, which they cannot parse.
 const VersionRoles = state.VersionTokenUses
 
 func (c PolicySet) minVersion() uint64 {

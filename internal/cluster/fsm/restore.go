@@ -82,7 +82,7 @@ func rowVersion(row any) uint64 {
 	case *state.TokenUse:
 		return state.VersionTokenUses
 	case *revocation.Record:
-		return state.VersionRevocations
+		return Revoke{Records: []revocation.Record{*r}}.minVersion()
 	case *peering.Peering:
 		return PeeringSet{Peering: *r}.minVersion()
 	case *peering.Import:

@@ -34,7 +34,8 @@ type Record struct {
 
 	Time        time.Time // of the latest revocation
 	Expires     time.Time // when the certificates have expired, and the record is removed
-	AccessorID  string    `json:",omitempty"` // of the token that requested the latest revocation
+	AccessorID  string    `json:",omitempty"`                    // of the token that requested the latest revocation
+	Principal   string    `json:",omitempty" codec:",omitempty"` // who had logged in for that token; shown with acl:read
 	CreateIndex uint64    // raft index of the creation
 	ModifyIndex uint64    // raft index of the last change
 }
@@ -54,7 +55,7 @@ func (r *Record) Subject() string {
 func (r *Record) Merge(other *Record) {
 	r.Generation, r.Enforced = max(r.Generation, other.Generation), max(r.Enforced, other.Enforced)
 	if other.Time.After(r.Time) {
-		r.Time, r.AccessorID = other.Time, other.AccessorID
+		r.Time, r.AccessorID, r.Principal = other.Time, other.AccessorID, other.Principal
 	}
 	if other.Expires.After(r.Expires) {
 		r.Expires = other.Expires

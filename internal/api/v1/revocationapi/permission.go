@@ -12,8 +12,11 @@ import (
 // authorize requires operator:write, or else revocation:write in each namespace that the revocation affects, with operator:read
 // because a plan names the proxies and peers of all partitions.
 func authorize(tx *state.Tx, caller acl.Caller, target Target) error {
-	if !caller.Authorizer.AllowedSome(acl.RevocationWrite) || caller.Authorizer.Allowed(tenancy.Default, acl.OperatorWrite, "") {
+	if caller.Authorizer.Allowed(tenancy.Default, acl.OperatorWrite, "") {
 		return caller.Require(tenancy.Default, acl.OperatorWrite, "")
+	}
+	if !caller.Authorizer.AllowedSome(acl.RevocationWrite) { // the denial does not advise operator:write, which controls the CA
+		return caller.Require(cmp.Or(target.Service.Scope, tenancy.Default), acl.RevocationWrite, "")
 	}
 	if err := caller.Require(tenancy.Default, acl.OperatorRead, ""); err != nil {
 		return err

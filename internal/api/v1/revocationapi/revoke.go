@@ -118,6 +118,9 @@ func (a *API) Revoke(ctx context.Context, caller acl.Caller, target Target, opts
 	}
 	var cmd fsm.Revoke
 	record := revocation.Record{Time: a.Time().UTC(), Expires: p.Expires, AccessorID: caller.AccessorID}
+	if caller.Token != nil {
+		record.Principal = caller.Token.Principal // has the same format version in both
+	}
 	for _, s := range p.Services {
 		r := record
 		// After a recovery from an older snapshot, the clock is above the generations that were lost.
@@ -144,6 +147,12 @@ func (a *API) List(ctx context.Context, caller acl.Caller, read operation.Read) 
 		}
 		records, err := tx.Revocations(ws)
 		list.Records = append([]*revocation.Record{}, records...)
+		if !caller.Authorizer.Allowed(tenancy.Default, acl.ACLRead, "") {
+			for i, r := range records {
+				list.Records[i] = new(*r)
+				list.Records[i].Principal = ""
+			}
+		}
 		return tx.LastIndex(state.TableRevocations), err
 	})
 	if err == nil && len(list.Records) > 0 {

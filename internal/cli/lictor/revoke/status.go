@@ -108,13 +108,13 @@ func (o *options) printList(ctx context.Context, env *command.Env) error {
 		fmt.Fprintln(env.Out, "Nothing is revoked.")
 		return nil
 	}
-	titles := []string{"Subject", "State", "Revoked", "Expires", "By token"}
+	titles := []string{"Subject", "State", "Revoked", "Expires", "By token", "Principal"}
 	err = command.WriteTable(env.Out, titles, list.Records, func(r *revocation.Record) []string {
 		state := "refused"
 		if r.Renewing() {
 			state = "renewing"
 		}
-		return []string{r.Subject(), state, r.Time.UTC().Format(time.RFC3339), r.Expires.UTC().Format(time.RFC3339), r.AccessorID}
+		return []string{r.Subject(), state, r.Time.UTC().Format(time.RFC3339), r.Expires.UTC().Format(time.RFC3339), r.AccessorID, r.Principal}
 	})
 	if err != nil {
 		return err
