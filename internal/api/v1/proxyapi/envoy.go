@@ -26,7 +26,20 @@ type TaskEnvoy struct {
 
 // envoy handles GET /v1/connect/envoy/{service}.
 func (a *API) envoy(r *httpserver.Request) (any, error) {
-	return a.Envoy(r.Context(), r.Caller, r.Scope, r.PathValue("service"), r.Query.Get("task"))
+	scope, service := r.Scope, r.PathValue("service")
+	var err error
+	switch parts := strings.Split(service, "/"); len(parts) { // no name in the mesh has a slash
+	case 2:
+		service = parts[1]
+		scope, err = tenancy.Parse(scope.Partition, parts[0])
+	case 3:
+		service = parts[2]
+		scope, err = tenancy.Parse(parts[0], parts[1])
+	}
+	if err != nil {
+		return nil, err
+	}
+	return a.Envoy(r.Context(), r.Caller, scope, service, r.Query.Get("task"))
 }
 
 // Envoy returns the state of the Envoy in a task, or without one in the newest task of the service. It needs service:read, and

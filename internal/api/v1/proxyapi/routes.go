@@ -43,7 +43,8 @@ func (a *API) Subject() httpserver.Subject {
 				httpserver.LocalNamespace|httpserver.FromProxy),
 			httpserver.Get("/v1/connect/proxies/unsynced", httpserver.OnServer, "service:read", "connect.proxies.unsynced",
 				a.unsyncedProxies, httpserver.NoNamespace),
-			httpserver.Get("/v1/connect/envoy/{service...}", httpserver.OnServer, "operator:read, service:read", "connect.envoy", a.envoy),
+			httpserver.Get("/v1/connect/envoy/{service...}", httpserver.OnServer, "operator:read, service:read", "connect.envoy", a.envoy,
+				httpserver.InNamespace),
 		),
 		Internal: []httpserver.Route{
 			httpserver.Post("/internal/connect/proxy", httpserver.Local, "service:write", "internal.connect.proxy", a.followProxy, httpserver.AnyPartition|httpserver.FromAgent|httpserver.EntryBody),
