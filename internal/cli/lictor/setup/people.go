@@ -3,11 +3,16 @@ package setup
 import (
 	"context"
 	"fmt"
+	"maps"
 	"regexp"
+	"slices"
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/cli/lictor"
+	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/model/people"
+	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 )
 
@@ -47,6 +52,41 @@ func (f *SetupFile) planPeople(ctx context.Context, client *api.Client, destroy 
 		return aclsetup.People{Owner: owner}.Plan(ctx, client)
 	}
 	return f.people().Plan(ctx, client)
+}
+
+// warnOfPeople prints what is valid in the mapping, but likely a mistake.
+func (f *SetupFile) warnOfPeople(ctx context.Context, env *command.Env, c *lictor.Conn, destroy bool) error {
+	client, err := c.Open()
+	if err != nil || !f.hasPeople() {
+		return err
+	}
+	in := func(partition string) *api.QueryOptions {
+		return (&api.QueryOptions{Partition: partition, Namespace: tenancy.DefaultName}).WithContext(ctx)
+	}
+	if m, _, _ := client.ACL().AuthMethodRead(people.Method, in(tenancy.DefaultName)); m != nil && (destroy || len(valueOf(f.Admins)) == 0) {
+		stored, _ := people.MappingOf(m.Config) // the plan has reported both errors
+		maps.DeleteFunc(stored, func(_ string, grants people.Grants) bool {
+			return !slices.Contains(slices.Concat(slices.Collect(maps.Values(grants))...), people.Admin)
+		})
+		if len(stored) == 1 && stored[owner] != nil {
+			fmt.Fprintln(env.Err, "Warning: no admin remains, so the next change of roles needs the management token")
+		}
+	}
+	if destroy {
+		return nil
+	}
+	for _, role := range f.people().Resources().Roles {
+		s, scoped := people.ScopeOf(role.Name)
+		if !scoped {
+			continue
+		}
+		if found, _, err := client.Namespaces().Read(s.Namespace, in(s.Partition)); err != nil {
+			command.Fprintf(env.Err, "Warning: namespace_operators: cannot read the namespace %s: %v\n", s, err)
+		} else if found == nil {
+			command.Fprintf(env.Err, "Warning: namespace_operators: the namespace %s does not exist yet; check its spelling and partition\n", s)
+		}
+	}
+	return nil
 }
 
 func (f *SetupFile) terraformPeople(block func(kind, name string, lines ...string)) {
