@@ -171,6 +171,11 @@ func endLogin(ctx context.Context, server *logins.Server, l *logins.Login) (know
 
 func (o *loginOptions) logout(ctx context.Context, env *command.Env, args []string) error {
 	store, result := logins.NewStore(env.Getenv), "You are not logged in to this cluster."
+	for _, name := range []string{api.HTTPTokenFileEnvName, api.HTTPTokenEnvName} {
+		if value := env.Getenv(name); value != "" && !isFromConnect(env, value) {
+			fmt.Fprintf(env.Err, "Note: this command ignores %s. To delete a token of lictor login -print-token, run consul logout.\n", name)
+		}
+	}
 	if len(args) == 0 && env.Getenv(logins.ConnectedVariable) == "" && store.Find(func(*logins.Login) bool { return true }) == nil {
 		fmt.Fprintln(env.Out, result)
 		return nil
@@ -209,6 +214,11 @@ func (t *target) forget(ctx context.Context, store logins.Store, l *logins.Login
 	known, err := endLogin(ctx, t.Server, l)
 	if err != nil {
 		return "", fmt.Errorf("the token is still valid, so %s was kept: %w", store.File(l.ServerID), err)
+	}
+	if !known && t.address != "" && t.address != l.Address {
+		return "", fmt.Errorf("the servers at %s do not have your token for %s, which may still be valid: log out through %s, "+
+			"as you logged in. If that cluster no longer exists, delete %s",
+			t.address, l.ServerID, cmp.Or(l.Address, "its tunnel or address"), store.File(l.ServerID))
 	}
 	if !known {
 		return "Removed the token's file. These servers do not have the token: it had ended, or is of another cluster.", store.Remove(l)

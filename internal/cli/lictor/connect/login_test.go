@@ -22,6 +22,7 @@ import (
 	"github.com/lictor/lictor/internal/auth/awsiam"
 	"github.com/lictor/lictor/internal/cli/consul/acl"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor"
+	"github.com/lictor/lictor/internal/cli/lictor/revoke"
 	"github.com/lictor/lictor/internal/cli/lictor/setup"
 	"github.com/lictor/lictor/internal/cli/logins"
 	"github.com/lictor/lictor/internal/dev/awslocal"
@@ -107,7 +108,9 @@ func (s *site) must(err error) {
 func (s *site) run(code int, want, line string, more ...string) string {
 	s.Helper()
 	var out, stderr bytes.Buffer
-	root := &command.Command{Sub: append(acl.Commands(nil)[:1], Login(), Logout(), Command(), setup.Command(), doctor.Command())}
+	root := &command.Command{
+		Sub: append(acl.Commands(nil)[:1], Login(), Logout(), Command(), setup.Command(), doctor.Command(), revoke.Command()),
+	}
 	got := command.Run(s.Context(), &command.Env{Out: &out, Err: &stderr, Getenv: os.Getenv}, root, append(strings.Fields(line), more...))
 	if got != code || !strings.Contains(out.String()+stderr.String(), want) {
 		s.Fatalf("%s: exit code %d, %s%s\nwant %d, %q", line, got, &out, &stderr, code, want)
@@ -148,6 +151,9 @@ func TestLogin_People(t *testing.T) {
 	s.run(0, "role/Admins may log in as admin", "setup -yes -token "+localserver.Management, first)
 	s.run(0, "Nothing to change", "setup -plan -token "+localserver.Management, first)
 	s.run(0, `People = { "lictor setup" = { "`+iam, "setup -terraform -", first)
+	const plan = "setup -plan -token " + localserver.Management
+	s.run(2, "no admin remains", plan, s.file(operators))
+	s.run(2, "default/shpo does not exist", plan, s.file(admins, `namespace_operators = { "@Team" = ["shpo"] }`))
 	s.checkDenials()
 	s.checkToken()
 	s.checkStore()
@@ -202,13 +208,22 @@ func (s *site) checkStore() {
 	if info, err := os.Stat(store.File(clusterID)); err != nil || info.Mode().Perm() != 0o600 {
 		s.Errorf("the token's file = %v, %v, want mode 0600", info, err)
 	}
+	s.run(0, "alice ("+ssoRole+")", "acl token list")
+	s.run(0, "", "revoke -yes -force -now -service web")
+	s.run(0, "alice ("+ssoRole+")", "revoke -list")
 	s.replaced.Store(true)
 	s.run(1, "is now another cluster: run lictor login", self)
 	s.replaced.Store(false)
 	l := store.Of(clusterID)
+	other := httptest.NewServer(http.NotFoundHandler())
+	defer other.Close()
+	s.run(1, "log out through "+s.url, "logout -server-id "+clusterID+" -http-addr "+other.URL)
 	s.run(0, loggedOut, "logout")
 	s.run(1, "ACL not found", self, "-token", l.SecretID)
 	s.run(0, "not logged in", "logout")
+	s.Setenv("CONSUL_HTTP_TOKEN", l.SecretID)
+	s.run(0, "run consul logout", "logout")
+	s.Setenv("CONSUL_HTTP_TOKEN", "")
 	l.ExpirationTime = time.Now()
 	s.must(store.Save(l))
 	s.run(1, "expired at", self)
