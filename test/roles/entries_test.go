@@ -88,7 +88,9 @@ func TestOperator_Namespaces(t *testing.T) {
 		foreign = `{"Name":"db","Port":1,"Service":"db","Namespace":"team","CallerNamespace":"default"}`
 	)
 	for _, tc := range []struct{ role, kind, fields, denial string }{
-		{viewer, "service-resolver", `"Namespace":"team"`, "service:write"},
+		{viewer, "service-resolver", `"Namespace":"team"`, "routing:write"},
+		{viewer, "proxy-defaults", `"Names":[` + own + `]`, "routing:write"},
+		{viewer, "api-gateway", `"Namespace":"team"`, "routing:write"},
 		{teamOperator, "service-resolver", `"Namespace":"team"`, ""},
 		{teamOperator, "service-resolver", `"Namespace":"default"`, "routing:write"},
 		{teamOperator, "tcp-route", `"Namespace":"team","Parents":[{"Kind":"api-gateway","Name":"a"}]`, ""},
@@ -107,7 +109,7 @@ func TestOperator_Namespaces(t *testing.T) {
 	c.write(teamOperator, "service-intentions", "*", `"Namespace":"*","Sources":[{"Name":"a","Action":"allow"}]`, "intention:write")
 }
 
-func (c *cluster) run(role string, code int, args ...string) {
+func (c *cluster) run(role string, code int, args ...string) string {
 	c.t.Helper()
 	result := clitest.Environment{
 		Root: &command.Command{Name: "lictor", Sub: []*command.Command{configdir.Apply(), configdir.Export(), revoke.Command()}},
@@ -116,6 +118,7 @@ func (c *cluster) run(role string, code int, args ...string) {
 	if result.Code != code {
 		c.t.Errorf("lictor %q as %s = %+v, want the exit code %d", args, role, result, code)
 	}
+	return fmt.Sprint(result)
 }
 
 // The directory also has an admin's entry, which stays as it is.
@@ -151,4 +154,57 @@ func TestOperator_Commands(t *testing.T) {
 		c.run(role, 0, "revoke", "-yes", "-force", "-now", "-namespace=team", "-service=web")
 	}
 	c.run(teamOperator, 1, "revoke", "-yes", "-force", "-service=web")
+}
+
+func TestOperator_KeepsOwnerOfProxyDefaults(t *testing.T) {
+	t.Parallel()
+	c, dir := newCluster(t), t.TempDir()
+	const (
+		head  = `{"Kind":"proxy-defaults","Name":"global",`
+		names = `"Names":[{"Name":"db","Port":1,"Service":"db","CallerNamespace":"team"}]`
+	)
+	if err := os.WriteFile(filepath.Join(dir, "names.json"), []byte(head+names+"}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for i, meta := range []string{"", "", `"lictor-owner":""`, `"lictor-owner":"platform"`} {
+		if i > 0 { // the first apply creates the entry
+			c.must("PUT /v1/config", head+`"Meta":{%s}}`, meta)
+		}
+		c.write(teamOperator, "proxy-defaults", "global", names+`,"Meta":{"lictor-owner":"mine"}`, "CallerNamespace")
+		c.run(teamOperator, 0, "apply", "-yes", "-force", "-owner=mine", dir)
+		c.run(teamOperator, 0, "apply", "-plan", "-adopt", "-owner=mine", dir)
+		got := c.must("GET /v1/config/proxy-defaults/global", "").body
+		if !strings.Contains(got, meta) || strings.Contains(got, "mine") || !strings.Contains(got, `"db"`) {
+			t.Errorf("the entry = %s, want the name and the Meta {%s}", got, meta)
+		}
+	}
+}
+
+func TestRoles_ErrorsNameTheCause(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.expect(viewer, "PUT /v1/connect/revocations/service/web", "{}", "revocation:write")
+	c.expect(viewer, "POST /v1/connect/intentions", `{"SourceName":"a","DestinationName":"b","Action":"allow"}`, "intention:write")
+	c.expect(teamOperator, "DELETE /v1/connect/intentions/exact?source=a&destination=b", "", "intention:write")
+
+	const override = `"UpstreamConfig":{"Overrides":[{%s,"EnvoyClusterJSON":"{}"}]}`
+	c.write(admin, "service-defaults", "web", fmt.Sprintf(override, `"Name":"a"`), "")
+	for _, other := range []string{`"Name":"b"`, `"Name":"a","Namespace":"team"`, `"Name":"a","Peer":"p"`} {
+		c.write(operator, "service-defaults", "web", fmt.Sprintf(override, other), "EnvoyClusterJSON")
+	}
+
+	c.write(admin, "proxy-defaults", "global", `"Config":{"protocol":"http"}`, "")
+	c.write(teamOperator, "service-splitter", "pin", `"Namespace":"team","Splits":[{"Weight":100,"Service":"pay","Namespace":"default"}]`, "")
+	const noProxy = `"web" has no proxy in partition default, namespace team`
+	for _, tc := range []struct{ got, want string }{
+		{c.send(admin, "PUT /v1/config", `{"Kind":"service-defaults","Name":"pay","Protocol":"tcp"}`).body, `namespace "team"`},
+		{c.send(viewer, "GET /v1/connect/envoy/web?ns=team", "").body, noProxy},
+		{c.send(viewer, "GET /v1/connect/envoy/team/web", "").body, noProxy},
+		{c.send(viewer, "GET /v1/connect/envoy/default/team/web", "").body, noProxy},
+		{c.run("anonymous", 0, "export", t.TempDir()), "has no token"},
+	} {
+		if !strings.Contains(tc.got, tc.want) {
+			t.Errorf("got %s, want %s", tc.got, tc.want)
+		}
+	}
 }

@@ -30,8 +30,13 @@ type Intentions struct {
 	setting sync.RWMutex // locked while Put compares an index and replaces the intention, read-locked during other writes
 }
 
-// errMayNotWrite has Consul's text for these operations, without the missing permission.
-var errMayNotWrite = errs.New(errs.Denied, "Permission denied")
+// writeDenial returns the error for a missing intention:write. Consul's text for these operations does not name the permission.
+func writeDenial(caller acl.Caller, s tenancy.Scope, destination string) error {
+	if hasLimitedRole(caller) {
+		return caller.Denial(s, acl.IntentionWrite, destination)
+	}
+	return errs.New(errs.Denied, "Permission denied")
+}
 
 // DefaultAllow reports whether services may connect where no intention says anything.
 func (e *Intentions) DefaultAllow() bool {
@@ -236,7 +241,7 @@ func IntentionsTo(tx *state.Tx, to configentry.Service) ([]intention.Intention, 
 // intention:write on the destination. With cas the intention must have that index.
 func (e *Intentions) Put(ctx context.Context, caller acl.Caller, to configentry.Service, s configentry.Source, cas *uint64) error {
 	if !caller.Allowed(to.Scope, acl.IntentionWrite, to.Name) {
-		return errMayNotWrite
+		return writeDenial(caller, to.Scope, to.Name)
 	}
 	s, err := normalizedSource(s, to)
 	if err != nil {
@@ -284,7 +289,7 @@ func (e *Intentions) create(ctx context.Context, caller acl.Caller, to configent
 	id string,
 ) (_ string, err error) {
 	if !caller.Allowed(to.Scope, acl.IntentionWrite, to.Name) {
-		return "", errMayNotWrite
+		return "", writeDenial(caller, to.Scope, to.Name)
 	}
 	if s, err = normalizedSource(s, to); err != nil {
 		return "", err
@@ -326,7 +331,7 @@ func (e *Intentions) writable(caller acl.Caller, id string) (*configentry.Entry,
 	case s == nil:
 		caller.SkipCheck() // there is nothing to ask about
 	case !caller.Allowed(entry.Scope, acl.IntentionWrite, entry.Name):
-		return nil, nil, errMayNotWrite
+		return nil, nil, writeDenial(caller, entry.Scope, entry.Name)
 	}
 	return entry, s, nil
 }
@@ -335,7 +340,7 @@ func (e *Intentions) writable(caller acl.Caller, id string) (*configentry.Entry,
 // its members.
 func (e *Intentions) Delete(ctx context.Context, caller acl.Caller, source, destination configentry.Service, group string) error {
 	if !caller.Allowed(destination.Scope, acl.IntentionWrite, destination.Name) {
-		return errMayNotWrite
+		return writeDenial(caller, destination.Scope, destination.Name)
 	}
 	if group != "" {
 		entry, _, err := e.Store.Read().ConfigEntry(nil, configentry.KindServiceIntentions, destination.Scope, destination.Name)

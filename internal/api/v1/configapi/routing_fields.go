@@ -88,10 +88,18 @@ func walkPrivileged(v reflect.Value, visit func(field string, value any)) {
 			switch {
 			case !field.IsExported() || value.IsZero():
 			case slices.Contains(privilegedFields, v.Type().Name()+"."+field.Name):
-				visit(field.Name, value.Interface())
+				visit(field.Name, withUpstream(v.Interface(), value.Interface()))
 			default:
 				walkPrivileged(value, visit)
 			}
 		}
 	}
+}
+
+// withUpstream adds the upstream to the value of one of its fields, so that a move to another upstream is a change.
+func withUpstream(parent, value any) any {
+	if u, ok := parent.(configentry.UpstreamConfig); ok {
+		return []any{u.Peer, u.Partition, u.Namespace, u.Name, value}
+	}
+	return value
 }

@@ -19,11 +19,11 @@ import (
 func mayWrite(caller acl.Caller, k configentry.Kind, s tenancy.Scope, name string) (routingOnly bool, err error) {
 	unrecorded := caller
 	unrecorded.Uses = nil
-	if !slices.Contains(routingKinds, k) || !caller.Authorizer.AllowedSome(acl.RoutingWrite) ||
-		mayEntry(unrecorded, k, s, name, acl.Write) == nil {
+	routes := caller.Authorizer.AllowedSome(acl.RoutingWrite)
+	if !slices.Contains(routingKinds, k) || !routes && !hasLimitedRole(caller) || mayEntry(unrecorded, k, s, name, acl.Write) == nil {
 		return false, mayEntry(caller, k, s, name, acl.Write)
 	}
-	if k != configentry.KindProxyDefaults { // its namespaces depend on the change
+	if !routes || k != configentry.KindProxyDefaults { // the namespaces of proxy-defaults depend on the change
 		err = caller.Require(s, acl.RoutingWrite, "")
 	}
 	if err == nil && k.Needs() != configentry.NeedsService {
@@ -31,6 +31,10 @@ func mayWrite(caller acl.Caller, k configentry.Kind, s tenancy.Scope, name strin
 	}
 	return true, cmp.Or(err, mayEntry(caller, k, s, name, acl.Read))
 }
+
+// hasLimitedRole reports whether the caller is a viewer or an operator, or has their rule for secrets. Its denials name the least
+// permission that suffices. No token from Consul has that rule, so those keep the texts that their clients match.
+func hasLimitedRole(caller acl.Caller) bool { return caller.Authorizer.HidesSecrets() }
 
 // linkPermission returns the permission for linked entries of other partitions.
 func linkPermission(routingOnly bool) acl.Permission {
@@ -84,9 +88,6 @@ func checkProxyDefaults(caller acl.Caller, partition string, stored, next *confi
 		})
 		before, had := withoutOwnNames(caller, *stored)
 		after, has := withoutOwnNames(caller, *next)
-		if _, owned := before.Meta[configentry.OwnerKey]; !owned { // lictor apply adds its owner
-			delete(after.Meta, configentry.OwnerKey)
-		}
 		if (had || has) && sameContent(before, after) {
 			return nil
 		}
@@ -98,7 +99,7 @@ func checkProxyDefaults(caller acl.Caller, partition string, stored, next *confi
 // withoutOwnNames returns a copy of proxy-defaults without the names for the caller's namespaces, and whether there were any.
 func withoutOwnNames(caller acl.Caller, e configentry.Entry) (rest configentry.Entry, found bool) {
 	all := e.ProxyDefaults.Names
-	e.ProxyDefaults, e.Meta = new(*e.ProxyDefaults), maps.Clone(e.Meta)
+	e.ProxyDefaults = new(*e.ProxyDefaults)
 	e.ProxyDefaults.Names = slices.DeleteFunc(slices.Clone(all), func(n configentry.Name) bool {
 		callers := tenancy.Scope{Partition: e.Partition, Namespace: n.CallerNamespace}
 		return n.CallerNamespace != "" && caller.Allowed(callers, acl.RoutingWrite, "")

@@ -185,5 +185,6 @@ func (s *servers) plan(ctx context.Context, paths []string, opts planOptions) (*
 		fmt.Fprintln(s.env.Err, "Warning: -prune may miss entries: those that the token cannot read are not deleted, and stay in effect; "+
 			"use a token that reads all entries, or limit -prune with -partition and -namespace")
 	}
+	s.markShared(ctx, files, stored, opts.owner)
 	return newPlan(files, stored, opts, s.selected)
 }

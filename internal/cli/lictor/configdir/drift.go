@@ -107,7 +107,7 @@ func (p *plan) noteAudit(e *entry, files []string, ours bool) {
 func (p *plan) noteOwners() {
 	var names []string
 	for _, s := range p.steps {
-		if s.verb == configentry.VerbCheck && s.stored.owner != p.owner {
+		if s.verb == configentry.VerbCheck && s.stored.owner != p.owner && !s.wanted.shared {
 			names = append(names, s.stored.String())
 		}
 	}

@@ -18,6 +18,7 @@ type entry struct {
 	*configentry.Entry
 	owner    string // of a stored entry
 	disowned bool   // Meta has the owner "": somebody has removed the owner, which a file can confirm with the same value
+	shared   bool   // of a file: the stored entry keeps its owner; see markShared
 	index    uint64 // ModifyIndex of a stored entry
 	file     *file  // nil for a stored entry
 }

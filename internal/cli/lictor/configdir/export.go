@@ -67,13 +67,17 @@ func export(ctx context.Context, env *command.Env, dir string, opts exportOption
 	if err != nil {
 		return unchanged(err)
 	}
-	partitions, _, err := s.partitions(ctx)
+	partitions, unlisted, err := s.partitions(ctx)
 	if err != nil {
 		return err
 	}
 	stored, filtered, err := s.entries(ctx, partitions)
 	if err != nil {
 		return err
+	}
+	if unlisted {
+		fmt.Fprintln(env.Err, "Note: the export covers only the default partition, because the token cannot list others; "+
+			"pass -partition, or use a token with operator:read")
 	}
 	if filtered {
 		fmt.Fprintln(env.Err, "Note: some entries were not exported, because the token cannot read them")

@@ -26,6 +26,17 @@ func (s step) entry() *entry {
 	return s.stored
 }
 
+// written returns the entry of the file with the owner that it gets.
+func (s step) written(owner string) *configentry.Entry {
+	switch {
+	case !s.wanted.shared:
+		return s.wanted.ownedBy(owner)
+	case s.stored != nil && (s.stored.owner != "" || s.stored.disowned):
+		return s.wanted.ownedBy(s.stored.owner)
+	}
+	return s.wanted.Entry
+}
+
 // plan has the steps from the stored entries to those of the files, in the order of dependencies.
 type plan struct {
 	owner string
@@ -52,6 +63,13 @@ func newPlan(files, stored []*entry, opts planOptions, prunable func(*entry) boo
 		delete(left, wanted.id())
 		switch {
 		case s.stored == nil:
+		case wanted.shared && p.equal(s.stored, wanted):
+			s.verb = configentry.VerbCheck
+		case wanted.shared:
+			if s.stored.owner != "" {
+				p.notes = append(p.notes, fmt.Sprintf("%s stays with the owner %q, whose next apply undoes this change unless its file has it too",
+					wanted, s.stored.owner))
+			}
 		case p.equal(s.stored, wanted) && !s.stored.lostOwner(wanted) && (!opts.adopt || s.stored.owner == opts.owner):
 			s.verb = configentry.VerbCheck
 		case s.stored.owner != "" && s.stored.owner != opts.owner && !opts.adopt:
@@ -103,7 +121,7 @@ func (p *plan) operations(steps []step) []configentry.TxnOp {
 		}
 		fields := map[string]any{"Kind": e.Kind, "Name": e.Name}
 		if s.verb == configentry.VerbSet {
-			fields = plain(lictor.EntryObject(e.ownedBy(p.owner))).(map[string]any)
+			fields = plain(lictor.EntryObject(s.written(p.owner))).(map[string]any)
 		}
 		fields["Partition"], fields["Namespace"] = e.Partition, e.Namespace
 		ops[i] = configentry.TxnOp{Verb: s.verb, Index: &index, Entry: fields}

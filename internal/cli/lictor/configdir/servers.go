@@ -25,6 +25,8 @@ type servers struct {
 	env   *command.Env
 	flags tenancy.Scope // of -partition and -namespace or their variables; parts can be empty
 	token tenancy.Scope
+
+	noToken bool // the note about it is still to be printed
 }
 
 func connect(ctx context.Context, env *command.Env, conn apiconn.Conn) (*servers, error) {
@@ -41,7 +43,7 @@ func connect(ctx context.Context, env *command.Env, conn apiconn.Conn) (*servers
 		}
 		return env.Getenv(name)
 	}}
-	if config.Token != "" {
+	if s.noToken = config.Token == ""; !s.noToken {
 		_, err = s.conn.Raw(ctx, s.env, apiconn.Call{Method: http.MethodGet, Path: "/v1/acl/token/self"}, &s.token)
 		if err != nil && status(err) != http.StatusUnauthorized { // ACLs are disabled
 			return nil, fmt.Errorf("reading the token: %w", err)
@@ -117,6 +119,10 @@ func (s *servers) namespaces(ctx context.Context, partition string) (names []str
 	header, err := s.conn.Raw(ctx, s.env, call, &list)
 	if err != nil {
 		return nil, false, fmt.Errorf("listing the namespaces of %s: %w", partition, err)
+	}
+	if s.noToken && header.Get("X-Consul-Default-Acl-Policy") == "deny" { // responses to anonymous requests are never marked as filtered
+		s.noToken = false
+		fmt.Fprintln(s.env.Err, "Warning: the command has no token, so ACLs may hide most entries: run lictor login, or set CONSUL_HTTP_TOKEN")
 	}
 	names = []string{tenancy.DefaultName}
 	for _, n := range list {

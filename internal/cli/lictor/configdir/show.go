@@ -55,7 +55,7 @@ func (p printer) plan(owner string, changes []step, denied []configentry.DeniedC
 		}
 		counts[sign]++
 		p.line("", sign, title)
-		if sign == '~' && s.stored.owner != owner {
+		if sign == '~' && s.stored.owner != owner && !s.wanted.shared {
 			p.line("    ", '~', fmt.Sprintf("owner changes from %q to %q", s.stored.owner, owner))
 		}
 		if s.modeSwitch != "" {
