@@ -16,7 +16,11 @@ func authorize(tx *state.Tx, caller acl.Caller, target Target) error {
 		return caller.Require(tenancy.Default, acl.OperatorWrite, "")
 	}
 	if !caller.Authorizer.AllowedSome(acl.RevocationWrite) { // the denial does not advise operator:write, which controls the CA
-		return caller.Require(cmp.Or(target.Service.Scope, tenancy.Default), acl.RevocationWrite, "")
+		scope := target.Service.Scope
+		if target.Task != "" { // its namespace is not that of the request, and the caller may not learn it
+			scope = tenancy.Default
+		}
+		return caller.Require(scope, acl.RevocationWrite, "")
 	}
 	if err := caller.Require(tenancy.Default, acl.OperatorRead, ""); err != nil {
 		return err
