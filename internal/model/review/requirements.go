@@ -55,7 +55,7 @@ func Requirements() Lines {
 		{ID: AdminTokens, Requirement: "Other administrators have to log in"},
 		{ID: TokenExpiry, Requirement: "Tokens expire"},
 		{ID: UnusedTokens, Requirement: "No token is unused for 90 days"},
-		{ID: TaskTokens, Requirement: "No task can write all services, nodes or ACLs"},
+		{ID: TaskTokens, Requirement: "No task can change other services, the mesh or ACLs"},
 		{ID: LoginBinding, Requirement: "An IAM login is bound to this cluster"},
 		{ID: LoginReplay, Requirement: "An IAM login works once"},
 		{ID: LoginExpiry, Requirement: "Auth methods issue tokens that expire"},
@@ -85,6 +85,8 @@ func Manual() []string {
 		"who may read the cluster's secrets and snapshots, open a shell in a server, or sign with the root's key",
 		"encryption of disks and buckets, a copy of the audit log, alarms, and the servers' network and rate limits",
 		"outbound traffic, services without a proxy, ports that no service has registered, and the listeners of gateways",
+		"tasks without a registered proxy, such as a separate controller: their tokens in environment, TLS and trust policies",
+		"what images, scripts and files set in a container, and the access of tasks to keys, sessions, events, queries and agents",
 		"the identity of end users, and applications that trust localhost",
 	}
 }

@@ -81,7 +81,7 @@ func (r *request) checkEmergency(tokens []*acl.Token) error {
 		case err != nil:
 			return err
 		case !last.Before(oldest):
-			r.Fail(review.EmergencyToken, date(last), "token "+t.AccessorID+" was used at "+last.UTC().Format(time.RFC3339),
+			r.Fail(review.EmergencyToken, date(last), "token "+t.AccessorID+" was last used on "+date(last)+" (UTC)",
 				"find its user in the audit log, and let them use lictor login; the finding ends on "+date(last.Add(emergencyQuiet)))
 		case since.After(latest(oldest, t.CreateTime.Add(startDelay))):
 			r.Skip("history", "uses are recorded only since "+date(since), waitUntil(since.Add(emergencyQuiet)), review.EmergencyToken)

@@ -168,36 +168,4 @@ func adminPermission(a *acl.Authorizer) string {
 	return ""
 }
 
-func (r *request) checkTaskTokens(tokens []*acl.Token) error {
-	n, seen := 0, map[string]bool{}
-	for _, t := range tokens {
-		if t.Task() == "" || len(t.ServiceIdentities) == 0 && t.ClaimedTask() == "" { // a pipeline can run as an ECS task too
-			continue
-		}
-		n++
-		links := fmt.Sprint(methodOf(t), t.Scope, t.Policies, t.Roles, len(t.TemplatedPolicies)) // an identity grants only one name
-		if seen[links] {
-			continue
-		}
-		seen[links] = true
-		a, err := r.authorizer(t)
-		if err != nil {
-			return err
-		}
-		granted, fix := adminPermission(a), "remove that rule from the policies that its binding rules or the namespace's defaults grant"
-		switch {
-		case granted != "":
-		case a.Allowed(t.Scope, acl.ServiceWrite, ""):
-			granted = "service:write on any service"
-		case a.Allowed(t.Scope, acl.NodeWrite, ""):
-			granted, fix = "node:write on any node", `set client_policy = "own-node" in the file of lictor setup, and redeploy the tasks`
-		default:
-			continue
-		}
-		r.Fail(review.TaskTokens, methodOf(t), "has issued tokens with "+granted+", such as "+t.AccessorID, fix)
-	}
-	r.Examined(review.Count(n, "token"), review.TaskTokens)
-	return nil
-}
-
 func date(t time.Time) string { return t.UTC().Format(time.DateOnly) }

@@ -3,8 +3,12 @@ package doctor
 import (
 	"bytes"
 	"encoding/json"
+	"io"
 	"maps"
+	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -147,7 +151,7 @@ func (s *secureSite) managementToken(age time.Duration) acl.Token {
 func (s *secureSite) taskToken(rules string, left time.Duration) {
 	s.token(acl.Token{
 		Scope: shop.PartitionRoot(), AuthMethod: "tasks", Description: loginPrefix + `{"consul.hashicorp.com/task-id":"0123"}`,
-		Policies: s.policy("?partition=east", rules),
+		Policies: s.policy("?partition=east", rules), ServiceIdentities: []acl.ServiceIdentity{{ServiceName: "web"}},
 	}, 0, left)
 }
 
@@ -179,6 +183,7 @@ func (s *secureSite) entry(kind, name string, fields object) {
 type service struct {
 	name, role string // default: api
 	env, proxy object
+	secrets    []object
 	open       []int               // ports in the security group, besides the proxy's
 	arn        func(string) string // changes the registered ARN
 }
@@ -193,8 +198,12 @@ func (s *secureSite) deploy(svc service) {
 		variables = append(variables, object{"name": key, "value": value})
 	}
 	s.call("ecs", awsapi.ECS+"RegisterTaskDefinition", object{
-		"family": name, "taskRoleArn": demoRole + role, "networkMode": "awsvpc", "containerDefinitions": []object{
-			{"name": "consul-ecs", "image": "consul-ecs:1", "memory": 64, "command": []string{"sidecar"}, "environment": variables},
+		"family": name, "taskRoleArn": demoRole + role, "executionRoleArn": demoRole + "execution", "networkMode": "awsvpc",
+		"containerDefinitions": []object{
+			{
+				"name": "consul-ecs", "image": "consul-ecs:1", "memory": 64, "command": []string{"sidecar"}, "environment": variables,
+				"secrets": svc.secrets,
+			},
 		},
 	}, new(any))
 	task, err := s.aws.StartTask(awslocal.TaskSpec{Role: role, Cluster: ecsCluster, Family: name, Region: ecsRegion})
@@ -209,6 +218,44 @@ func (s *secureSite) deploy(svc service) {
 	s.put("/v1/catalog/register"+inShop, object{"Node": "prod", "Address": "127.0.0.1", "Service": object{
 		"Kind": "connect-proxy", "Service": name + "-sidecar-proxy", "Port": 20000, "Meta": object{"task-arn": task.ARN}, "Proxy": proxy,
 	}})
+}
+
+// overrides adds an override of the sidecar to the responses of the local ECS, which has none.
+func overrides(fields object) mutation {
+	return func(s *secureSite) {
+		fields["name"] = "consul-ecs"
+		target, _ := url.Parse(s.aws.URL())
+		proxy := httputil.NewSingleHostReverseProxy(target)
+		proxy.ModifyResponse = func(res *http.Response) error {
+			defer res.Body.Close()
+			var body object
+			err := json.NewDecoder(res.Body).Decode(&body)
+			tasks, _ := body["tasks"].([]any)
+			for _, task := range tasks {
+				task.(object)["overrides"] = object{"containerOverrides": []object{fields}}
+			}
+			text, _ := json.Marshal(body)
+			res.Header.Del("Content-Length")
+			res.Body = io.NopCloser(bytes.NewReader(text))
+			return err
+		}
+		server := httptest.NewServer(proxy)
+		s.t.Cleanup(server.Close)
+		s.t.Setenv("AWS_ENDPOINT_URL_ECS", server.URL)
+	}
+}
+
+// binds adds a method for tasks with a binding rule, and a policy and a role "extra" with rules.
+func binds(bindType, name, selector, rules string) mutation {
+	return func(s *secureSite) {
+		p := s.put("/v1/acl/policy", object{"Name": "extra", "Rules": rules})
+		s.put("/v1/acl/role", object{"Name": "extra", "Policies": []acl.Link{{ID: p.ID}}})
+		s.put("/v1/acl/auth-method", object{"Name": "new", "Type": "aws-iam", "MaxTokenTTL": "1h", "Config": object{
+			"BoundIAMPrincipalArns": []string{demoRole + "web"}, "ServerIDHeaderValue": "a.lictor", "SingleUseTokens": true,
+		}})
+		s.put("/v1/acl/binding-rule", object{"AuthMethod": "new", "BindType": "service", "BindName": "${entity_name}"})
+		s.put("/v1/acl/binding-rule", object{"AuthMethod": "new", "BindType": bindType, "BindName": name, "Selector": selector})
+	}
 }
 
 func (s *secureSite) exec(commands []*command.Command, args ...string) (code int, stdout, stderr string) {

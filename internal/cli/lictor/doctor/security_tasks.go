@@ -8,7 +8,6 @@ import (
 	"maps"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -93,13 +92,9 @@ func (d *doctor) reviewCluster(ctx context.Context, lines review.Lines, c taskCl
 	for _, p := range proxies {
 		arns = append(arns, p.TaskARN)
 	}
-	found, _, err := ecs.DescribeTasks(ctx, c.name, unique(arns))
+	byARN, err := describeWithOverrides(ctx, ecs, c.name, unique(arns))
 	if err != nil {
 		return nil, err
-	}
-	byARN := map[string]*ecsTask{}
-	for _, t := range found {
-		byARN[t.TaskARN] = (*ecsTask)(t)
 	}
 	var tasks []reviewedTask
 	for _, p := range proxies {
@@ -111,61 +106,17 @@ func (d *doctor) reviewCluster(ctx context.Context, lines review.Lines, c taskCl
 			if err != nil {
 				return nil, err
 			}
-			tasks = append(tasks, reviewedTask{p, deployment{task: t, definition: *definition, config: definition.meshConfig()}})
+			tasks = append(tasks, reviewedTask{p, t.deployment(*definition)})
 		}
 	}
 	reviewPorts(ctx, lines, config, tasks)
 	return tasks, nil
 }
 
-func (t *reviewedTask) reviewDefinition(lines review.Lines) {
-	if len(t.definition.ContainerDefinitions) == 0 {
-		lines.Skip(t.Service, "cannot read "+t.task.TaskDefinitionARN, "redeploy the service with an active task definition", taskLines...)
-		return
-	}
-	for _, c := range t.definition.ContainerDefinitions {
-		for _, name := range []string{tokenVariable, gossipVariable} {
-			if c.Getenv(name) != "" {
-				lines.Fail(review.TaskSecrets, t.Service, fmt.Sprintf("container %q of %s has %s in environment", c.Name, t.name(), name),
-					"replace the value, keep it in Secrets Manager or Parameter Store, and name it in the container's secrets")
-			}
-		}
-	}
-	if t.config == nil {
-		lines.Skip(t.Service, t.name()+" has no readable configuration of consul-ecs", "review its login and TLS yourself",
-			review.TaskLogins, review.TaskTLS)
-		return
-	}
-	if !t.config.ConsulLogin.Enabled {
-		lines.Fail(review.TaskLogins, t.Service, t.name()+" does not log in",
-			"set taskRoleArn and CONSUL_ECS_LOGIN=true (or consulLogin.enabled), and remove "+tokenVariable)
-	}
-	if what := t.plaintext(); what != "" {
-		lines.Fail(review.TaskTLS, t.Service, t.name()+" "+what,
-			"write the definition again with the servers' https:// address and CA certificate, and without a setting that disables TLS")
-	}
-}
-
-// plaintext returns how a task reaches the servers without verified TLS, "" if it does not.
-func (t *reviewedTask) plaintext() string {
-	if addr := t.config.ConsulHTTPAddr; addr != "" && !strings.HasPrefix(strings.ToLower(addr), "https://") {
-		return "uses HTTP without TLS"
-	}
-	if s := t.config.ConsulServers; s != nil && t.config.Dataplane && !*cmp.Or(s.GRPC.TLS, s.Defaults.TLS, aws.Bool(true)) {
-		return "uses gRPC without TLS"
-	}
-	for _, c := range t.meshContainers() {
-		if verify, err := strconv.ParseBool(c.Getenv("CONSUL_HTTP_SSL_VERIFY")); err == nil && !verify {
-			return "disables CONSUL_HTTP_SSL_VERIFY"
-		}
-	}
-	return ""
-}
-
 func (d *doctor) reviewRoles(ctx context.Context, lines review.Lines, tasks []reviewedTask) {
 	services := map[string][]string{} // by the name of the role; all are in one account
 	for i := range tasks {
-		if role := taskmeta.ResourceName(cmp.Or(tasks[i].task.Overrides.TaskRoleARN, tasks[i].definition.TaskRoleARN)); role != "" {
+		if role := taskmeta.ResourceName(tasks[i].definition.TaskRoleARN); role != "" {
 			services[role] = append(services[role], tasks[i].Service)
 		}
 	}

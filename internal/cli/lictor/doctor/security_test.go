@@ -126,6 +126,18 @@ var mutations = map[review.ID][]mutation{
 		func(s *secureSite) { s.taskToken(`node_prefix "" { policy = "write" }`, day) },
 		func(s *secureSite) { s.taskToken(`service_prefix "" { policy = "write" }`, day) },
 		func(s *secureSite) { s.taskToken(`acl = "write"`, day) },
+		func(s *secureSite) { s.taskToken(`namespace "shop" { service_prefix "" { policy = "write" } }`, day) },
+		func(s *secureSite) { s.taskToken(`namespace "shop" { service "web" { policy = "write" } }`, day) },
+		func(s *secureSite) { s.taskToken(`service "db" { policy = "write" }`, day) },
+		func(s *secureSite) { s.taskToken(`service "db" { policy = "read" intentions = "write" }`, day) },
+		func(s *secureSite) { s.taskToken(`routing = "write"`, day) },
+		func(s *secureSite) { s.taskToken(`revocation = "write"`, day) },
+		func(s *secureSite) { s.taskToken(`mesh = "write"`, day) },
+		binds("policy", "extra", "", `acl = "write"`),
+		binds("policy", "extra", "", `partition "east" { namespace_prefix "" { service_prefix "" { policy = "write" } } }`),
+		binds("role", "ex${entity_name}", `entity_name != "mesh-gateway"`, `mesh = "write"`),
+		binds("role", "extra", "", `service "db" { policy = "write" }`),
+		binds("templated-policy", "builtin/nomad-server", "", ""),
 	},
 	review.LoginBinding:    {addsMethod(object{"ServerIDHeaderValue": ""})},
 	review.LoginReplay:     {addsMethod(object{"SingleUseTokens": false})},
@@ -136,10 +148,22 @@ var mutations = map[review.ID][]mutation{
 		deploys(service{role: "web"}),
 		addsMethod(object{"TaskRoles": object{"setup": object{"Roles": object{demoRole + "both": []string{"a", "b"}}}}}),
 	},
-	review.AssumeRole:  {deploys(service{role: "outsider"})},
-	review.TaskLogins:  {deploys(service{env: object{"CONSUL_ECS_LOGIN": "false"}})},
-	review.TaskTLS:     {deploys(service{env: object{"CONSUL_HTTP_ADDR": "http://127.0.0.1:8500"}})},
-	review.TaskSecrets: {deploys(service{env: object{gossipVariable: secretOfTask}})},
+	review.AssumeRole: {deploys(service{role: "outsider"})},
+	review.TaskLogins: {deploys(service{env: object{"CONSUL_ECS_LOGIN": "false"}})},
+	review.TaskTLS: {
+		deploys(service{env: object{"CONSUL_HTTP_ADDR": "http://127.0.0.1:8500"}}),
+		deploys(service{env: object{"CONSUL_ECS_CONFIG_JSON": `{"consulServers":{"grpc":{"tls":false}}}`}}),
+		deploys(service{env: object{"DP_TLS_INSECURE_SKIP_VERIFY": "true"}}),
+		deploys(service{env: object{"DP_TLS_DISABLED": "1"}}),
+		overrides(object{"environment": []object{{"name": "CONSUL_HTTP_ADDR", "value": "http://127.0.0.1:8500"}}}),
+		overrides(object{"command": []string{"sidecar", "--tls-disabled"}}),
+		overrides(object{"command": []string{"sh", "-c", "DP_TLS_DISABLED='true' consul-ecs sidecar"}}),
+	},
+	review.TaskSecrets: {
+		deploys(service{env: object{gossipVariable: secretOfTask}}),
+		overrides(object{"environment": []object{{"name": tokenVariable, "value": secretOfTask}}}),
+		overrides(object{"command": []string{"sidecar", "-static-token", secretOfTask}}),
+	},
 	review.WildcardAllow: {
 		writes("service-intentions", "it's$db", allows("*")),
 		writes("service-intentions", "*", allows("web")),
@@ -208,6 +232,9 @@ func TestSecurity_Met(t *testing.T) {
 	s.put("/v1/acl/token/"+acl.AnonymousAccessor, object{"Policies": s.policy("", `mesh = "read"`)})
 	s.put("/v1/acl/token/"+acl.AnonymousAccessor, object{}) // the fix of anonymous-token
 	s.used(s.emergency, 9*day)
+	s.taskToken(`service "WEB" { policy = "write" }`, day)
+	binds("role", "extra", `entity_name == "mesh-gateway"`, `mesh = "write"`)(s)
+	overrides(object{"environment": []object{{"name": "DP_TLS_DISABLED", "value": "false"}}})(s)
 	s.used(s.token(acl.Token{Scope: shop}, 300*day, day), 89*day)
 	s.token(acl.Token{Scope: shop}, 300*day, -day)
 	s.root(ca.VaultProvider, `{"auth_method":{"type":"aws"}}`)
@@ -217,6 +244,17 @@ func TestSecurity_Met(t *testing.T) {
 	index := s.Raft.Index
 	if s.want(review.Met, nil); s.Raft.Index != index {
 		t.Errorf("the review wrote %d entries, want none", s.Raft.Index-index)
+	}
+}
+
+// Only the first use of a day is stored, so the time of the last one is unknown.
+func TestSecurity_DayOfUse(t *testing.T) {
+	s := newSecureSite(t)
+	s.used(s.emergency, day)
+	for _, f := range s.want(review.NotMet, []review.ID{review.EmergencyToken}).Find(review.EmergencyToken).Findings {
+		if !strings.HasSuffix(f.What, f.Subject+" (UTC)") {
+			t.Errorf("the finding is %q, want only the day", f.What)
+		}
 	}
 }
 
@@ -251,11 +289,14 @@ func TestSecurity_NotChecked(t *testing.T) {
 			s.t.Setenv("AWS_ACCESS_KEY_ID", "")
 			s.t.Setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", task.CredentialsURI)
 		}},
-		"another account": {ofTasks, registers(awslocal.DemoAccount, "999999999999")},
-		"unknown task":    {ofTasks, registers("/prod/", "/prod/0")},
-		"outside ECS":     {ofTasks, registers("arn:", "")},
-		"hidden service":  {ofPartitions, hides(`service "db" { policy = "deny" }`)},
-		"hidden ACLs":     {ofPartitions, hides(`acl = "deny"`)},
+		"switch in a secret": {[]review.ID{review.TaskTLS}, deploys(service{secrets: []object{{"name": "DP_TLS_DISABLED", "valueFrom": "a"}}})},
+		"own file":           {[]review.ID{review.TaskTLS}, overrides(object{"command": []string{"sidecar", "-config-file=/a.json"}})},
+		"environmentFiles":   {[]review.ID{review.TaskTLS, review.TaskLogins}, overrides(object{"environmentFiles": []object{{"type": "s3"}}})},
+		"another account":    {ofTasks, registers(awslocal.DemoAccount, "999999999999")},
+		"unknown task":       {ofTasks, registers("/prod/", "/prod/0")},
+		"outside ECS":        {ofTasks, registers("arn:", "")},
+		"hidden service":     {ofPartitions, hides(`service "db" { policy = "deny" }`)},
+		"hidden ACLs":        {ofPartitions, hides(`acl = "deny"`)},
 		"failed server": {append([]review.ID{review.AnonymousToken, review.EmergencyToken}, ofServers...), func(s *secureSite) {
 			s.API.Review.Others = func(context.Context) []reviewapi.Server {
 				return []reviewapi.Server{{Name: "n2", Err: errors.New("timeout")}}
@@ -287,6 +328,7 @@ func TestSecurity_Output(t *testing.T) {
 	}{
 		{"", 1, `never expires ("a\nmet \x1b[2J")`},
 		{"", 1, "and 2 more, which -all prints"},
+		{"", 1, "such as a separate controller"},
 		{"", 1, "provider aws-kms, key in alias/mesh"},
 		{"-accept token-expiry:" + token.AccessorID, 1, "1 not met, 0 not checked, 0 accepted"},
 		{"-accept TOKEN-EXPIRY", 0, "0 not met, 0 not checked, 1 accepted"},

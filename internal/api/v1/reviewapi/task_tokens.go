@@ -1,0 +1,191 @@
+package reviewapi
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/authmethod"
+	"github.com/lictor/lictor/internal/model/review"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+const (
+	meshGateway        = "mesh-gateway"
+	terminatingGateway = "terminating-gateway"
+	ownService         = "its-own" // stands for the name that a login would have
+)
+
+var (
+	// ruleHead matches the acl.DecidingRule.Text of a rule for services or nodes.
+	ruleHead = regexp.MustCompile(`^(?:partition\w* "(.*?)" / )?(?:namespace\w* "(.*?)" / )?(service|node)(?:_prefix)? "(.*)"$`)
+	// gatewaySelector matches a selector that compares one value with a kind of gateway.
+	gatewaySelector  = regexp.MustCompile(`^\S+ *== *"(\w+-gateway)"$`)
+	templateVariable = regexp.MustCompile(`\$\{.*?\}`)
+)
+
+// checkTaskTokens reviews the tokens that tasks have, and those that they would get.
+func (r *request) checkTaskTokens(tokens []*acl.Token) error {
+	instances, err := listAll(r, r.tx.Instances)
+	kinds := map[string]string{} // of proxies, by task
+	for _, i := range instances {
+		if i.Kind != "" {
+			kinds[path.Base(i.Meta["task-arn"])] = fmt.Sprint(i.Kind)
+		}
+	}
+	n, seen, methods := 0, map[string]bool{}, map[string]bool{}
+	for _, t := range tokens {
+		kind := kinds[t.Task()]
+		if t.Task() == "" || kind == "" && len(t.ServiceIdentities) == 0 && t.ClaimedTask() == "" { // a pipeline can be an ECS task too
+			continue
+		}
+		n++
+		links := fmt.Sprint(methodOf(t), t.Scope, t.Policies, t.Roles, t.ServiceIdentities, t.TemplatedPolicies, kind)
+		if !seen[links] {
+			seen[links], methods[methodOf(t)] = true, true
+			err = errors.Join(err, r.checkTaskToken(t, cmp.Or(kind, r.kindByRole(t)), methodOf(t), "has issued token "+t.AccessorID+" with "))
+		}
+	}
+	r.Examined(review.Count(n, "token")+", and the binding rules for tasks", review.TaskTokens)
+	return errors.Join(err, r.checkBindingRules(methods))
+}
+
+// kindByRole recognizes a gateway that is not registered yet, or any more, by the role that controllers create for it.
+func (r *request) kindByRole(t *acl.Token) string {
+	for _, kind := range []string{meshGateway, terminatingGateway} {
+		role, _ := r.tx.RoleByName(nil, t.Scope, "consul-ecs-"+kind+"-role")
+		if role != nil && slices.ContainsFunc(t.Roles, func(l acl.Link) bool { return l.ID == role.ID }) {
+			return kind
+		}
+	}
+	return ""
+}
+
+// checkTaskToken adds a finding if t can write more than a proxy of its kind needs, in any partition or namespace.
+func (r *request) checkTaskToken(t *acl.Token, kind, subject, what string) error {
+	own, defaults, err := r.Resolver.Origins(r.tx, acl.Caller{AccessorID: t.AccessorID, Token: t})
+	a := acl.Compile(operation.GrantsOf(own), operation.GrantsOf(defaults), acl.Defaults{})
+	granted := writesOfOthers(operation.GrantsOf(slices.Concat(own, defaults)), kind)
+	for _, p := range []acl.Permission{
+		acl.ACLWrite, acl.OperatorWrite, acl.IntentionWrite, acl.RoutingWrite, acl.RevocationWrite, acl.MeshWrite, acl.PeeringWrite,
+		acl.KeyringWrite, acl.ControllerWrite,
+	} {
+		// A controller is a task too, but has no service.
+		needed := p == acl.MeshWrite && kind == meshGateway || p == acl.ControllerWrite && !a.AllowedSome(acl.ServiceWrite)
+		if a.AllowedSome(p) && !needed {
+			granted = append(granted, p.String())
+		}
+	}
+	if text := strings.Join(granted, ", "); text != "" {
+		fix := "remove that from what the binding rules or the namespace's defaults grant to tasks"
+		if strings.Contains(text, "node_prefix") {
+			fix += `; for client agents, set client_policy = "own-node" in the file of lictor setup, and redeploy the tasks`
+		}
+		r.Fail(review.TaskTokens, subject, what+text, fix)
+	}
+	return err
+}
+
+// writesOfOthers describes the rules that write services or nodes by a prefix, or more than one service.
+func writesOfOthers(grants []acl.Grant, kind string) (granted []string) {
+	services := map[string]bool{}
+	for _, rule := range acl.UnusedRules(grants, nil, nil) { // without uses, all rules
+		switch head, scope := ruleHead.FindStringSubmatch(rule.Text), grants[rule.Grant].Scope; {
+		case head == nil || rule.Access != acl.Write:
+		case strings.Contains(rule.Text, `_prefix "`):
+			granted = append(granted, "write on "+rule.Text)
+		case head[3] == "service":
+			scope = tenancy.Scope{Partition: cmp.Or(head[1], scope.Partition), Namespace: cmp.Or(head[2], scope.Namespace)}
+			services[strings.TrimSuffix(tenancy.Fold(qualified(scope, head[4])), "-sidecar-proxy")] = true
+		}
+	}
+	if len(services) > 1 && kind != terminatingGateway {
+		granted = append(granted, fmt.Sprintf("write on the services %q", slices.Sorted(maps.Keys(services))))
+	}
+	return granted
+}
+
+// checkBindingRules reviews the auth methods that tasks have used, and those for IAM that bind services or have leases.
+func (r *request) checkBindingRules(used map[string]bool) error {
+	methods, err := listAll(r, r.tx.AuthMethods)
+	for _, m := range methods {
+		rules, rulesErr := r.tx.BindingRules(nil, m.Scope, m.Name)
+		namespaces, namespacesErr := r.tx.Namespaces(nil, m.Partition)
+		err = errors.Join(err, rulesErr, namespacesErr)
+		services := slices.ContainsFunc(rules, func(b *authmethod.BindingRule) bool { return b.BindType == authmethod.BindService })
+		ofTasks := used[qualified(m.Scope, m.Name)] || m.Type == "aws-iam" && (services || m.HasConfigKey("LeaseMetaKey"))
+		for _, ns := range namespaces {
+			if !ofTasks || ns.Name != m.Namespace && len(m.NamespaceRules) == 0 {
+				continue
+			}
+			for _, b := range rules {
+				err = errors.Join(err, r.checkBindingRule(b, tenancy.Scope{Partition: m.Partition, Namespace: ns.Name}, services))
+			}
+		}
+	}
+	return err
+}
+
+// checkBindingRule reviews what b grants in a scope. With services, another rule of the method binds the task's service.
+func (r *request) checkBindingRule(b *authmethod.BindingRule, scope tenancy.Scope, services bool) error {
+	kind, what := "", "this binding rule of "+qualified(b.Scope, b.AuthMethod)+" would give a task "
+	if match := gatewaySelector.FindStringSubmatch(b.Selector); match != nil {
+		kind = match[1]
+	}
+	tokens, err := r.boundTokens(b, scope)
+	for _, t := range tokens {
+		sameForAll := b.Selector == "" && b.BindVars == nil && !templateVariable.MatchString(b.BindName)
+		if t.Scope = scope; services && sameForAll {
+			t.ServiceIdentities = []acl.ServiceIdentity{{ServiceName: ownService}}
+		}
+		err = errors.Join(err, r.checkTaskToken(t, kind, b.ID, what))
+	}
+	return err
+}
+
+// boundTokens returns a token for each role or policy that b can name.
+func (r *request) boundTokens(b *authmethod.BindingRule, scope tenancy.Scope) (tokens []*acl.Token, err error) {
+	parts := templateVariable.Split(b.BindName, -1)
+	for i := range parts {
+		parts[i] = regexp.QuoteMeta(parts[i])
+	}
+	names, err := regexp.Compile("(?i)^" + strings.Join(parts, "[^/]*") + "$")
+	if err != nil {
+		return nil, err
+	}
+	switch b.BindType {
+	case authmethod.BindRole:
+		roles, err := r.tx.Roles(nil, scope, "")
+		for _, role := range roles {
+			if names.MatchString(role.Name) {
+				tokens = append(tokens, &acl.Token{Roles: []acl.Link{{ID: role.ID}}})
+			}
+		}
+		return tokens, err
+	case authmethod.BindPolicy:
+		policies, err := r.tx.Policies(nil, scope)
+		for _, p := range policies {
+			if names.MatchString(p.Name) {
+				tokens = append(tokens, &acl.Token{Policies: []acl.Link{{ID: p.ID}}})
+			}
+		}
+		return tokens, err
+	case authmethod.BindTemplatedPolicy:
+		p := acl.TemplatedPolicy{TemplateName: b.BindName}
+		if b.BindVars != nil {
+			p.TemplateVariables = &acl.TemplateVariables{Name: ownService}
+		}
+		if _, invalid := p.SynthesizedPolicy(scope); invalid == nil {
+			return []*acl.Token{{TemplatedPolicies: []acl.TemplatedPolicy{p}}}, nil
+		}
+		r.Skip(b.ID, "cannot tell which template this binding rule grants", "review it yourself", review.TaskTokens)
+	}
+	return []*acl.Token{{}}, nil // it has the namespace's defaults
+}

@@ -1,0 +1,160 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/lictor/lictor/internal/lib/awsapi"
+	"github.com/lictor/lictor/internal/lib/taskdef"
+	"github.com/lictor/lictor/internal/model/review"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+)
+
+// overriddenTask is a task with the overrides of RunTask.
+type overriddenTask struct {
+	ecsTask
+	Overrides struct {
+		TaskRoleARN        string
+		ContainerOverrides []taskdef.Container
+	}
+}
+
+// describeWithOverrides returns the tasks that ECS knows, by ARN.
+func describeWithOverrides(ctx context.Context, ecs awsapi.ECSClient, cluster string, arns []string) (map[string]*overriddenTask, error) {
+	byARN := map[string]*overriddenTask{}
+	for batch := range slices.Chunk(arns, awsapi.ECSBatch) {
+		var out struct{ Tasks []overriddenTask }
+		if err := ecs.JSON(ctx, awsapi.ECS+"DescribeTasks", map[string]any{"cluster": cluster, "tasks": batch}, &out); err != nil {
+			return nil, err
+		}
+		for i := range out.Tasks {
+			byARN[out.Tasks[i].TaskARN] = &out.Tasks[i]
+		}
+	}
+	return byARN, nil
+}
+
+// deployment returns the task with its definition as it runs.
+func (t *overriddenTask) deployment(d taskDefinition) deployment {
+	d.TaskRoleARN, d.ContainerDefinitions = cmp.Or(t.Overrides.TaskRoleARN, d.TaskRoleARN), slices.Clone(d.ContainerDefinitions)
+	for _, o := range t.Overrides.ContainerOverrides {
+		if i := slices.IndexFunc(d.ContainerDefinitions, func(c taskdef.Container) bool { return c.Name == o.Name }); i >= 0 {
+			c := &d.ContainerDefinitions[i]
+			c.Environment = slices.Concat(c.Environment, o.Environment)
+			c.EnvironmentFiles = slices.Concat(c.EnvironmentFiles, o.EnvironmentFiles)
+			if len(o.Command) > 0 {
+				c.Command = o.Command
+			}
+		}
+	}
+	return deployment{task: &t.ecsTask, definition: d, config: d.meshConfig()}
+}
+
+// tlsSwitches has the safe value of each variable and flag that can disable TLS or its verification.
+var tlsSwitches = map[string]bool{
+	"CONSUL_HTTP_SSL_VERIFY": true, "DP_TLS_DISABLED": false, "DP_TLS_INSECURE_SKIP_VERIFY": false,
+	"-tls-disabled": false, "-tls-insecure-skip-verify": false,
+}
+
+var (
+	secretSettings = []string{tokenVariable, gossipVariable, "DP_CREDENTIAL_STATIC_TOKEN", "-static-token"}
+	commandWord    = regexp.MustCompile(`[^\s;&|]+`)
+)
+
+// settingsOf returns a container's variables, and the flags and assignments in its command, which can be a shell's.
+func settingsOf(c *taskdef.Container) []taskdef.NameValue {
+	all := slices.Clone(c.Environment)
+	text := strings.NewReplacer(`"`, "", "'", "", " --", " -").Replace(" " + strings.Join(slices.Concat(c.EntryPoint, c.Command), " "))
+	words := commandWord.FindAllString(text, -1)
+	for i, word := range words {
+		name, value, assigned := strings.Cut(word, "=")
+		switch _, isSwitch := tlsSwitches[name]; {
+		case assigned || !strings.HasPrefix(name, "-"):
+		case isSwitch:
+			value = "true"
+		case i+1 < len(words):
+			value = words[i+1]
+		}
+		all = append(all, taskdef.NameValue{Name: name, Value: value})
+	}
+	return slices.DeleteFunc(all, func(s taskdef.NameValue) bool { return s.Value == "" })
+}
+
+const rewriteWithTLS = "use the servers' https:// address and CA certificate, without a setting or override that disables TLS"
+
+func (t *reviewedTask) reviewDefinition(lines review.Lines) {
+	if len(t.definition.ContainerDefinitions) == 0 {
+		lines.Skip(t.Service, "cannot read "+t.task.TaskDefinitionARN, "redeploy the service with an active task definition", taskLines...)
+		return
+	}
+	for i := range t.definition.ContainerDefinitions {
+		t.reviewContainer(lines, &t.definition.ContainerDefinitions[i])
+	}
+	if t.config == nil {
+		lines.Skip(t.Service, t.name()+" has no readable configuration of consul-ecs", "review its login and TLS yourself",
+			review.TaskLogins, review.TaskTLS)
+		return
+	}
+	t.reviewConfig(lines, t.config)
+	for _, c := range t.meshContainers() { // each has its own copy
+		if config := ecsconfig.WithoutAgent(c.Getenv); config != nil && t.config.Dataplane && !t.config.Sidecar {
+			t.reviewConfig(lines, config)
+		}
+	}
+}
+
+func (t *reviewedTask) reviewContainer(lines review.Lines, c *taskdef.Container) {
+	where, hidden := fmt.Sprintf("container %q of %s", c.Name, t.name()), ""
+	clues := strings.Join(slices.Concat([]string{c.Name, path.Base(c.Image)}, c.EntryPoint, c.Command), " ")
+	ofMesh := c.IsSidecar() || strings.Contains(clues, "dataplane") || strings.Contains(c.Name, "consul-") ||
+		slices.Contains(c.VariableNames(), ecsconfig.EnvironmentVariable)
+	if ofMesh {
+		hidden = hiddenSettings(c)
+	}
+	for _, s := range c.Secrets {
+		if _, isSwitch := tlsSwitches[s.Name]; isSwitch {
+			hidden = "the secret " + s.Name
+		}
+	}
+	for _, s := range settingsOf(c) {
+		safe, isSwitch := tlsSwitches[s.Name]
+		switch on, err := strconv.ParseBool(s.Value); {
+		case slices.Contains(secretSettings, s.Name) && !strings.HasPrefix(s.Value, "$"):
+			lines.Fail(review.TaskSecrets, t.Service, where+" has "+s.Name+" in its environment, command or overrides",
+				"replace the value, keep it in Secrets Manager or Parameter Store, and name it in the container's secrets")
+		case !ofMesh && strings.HasPrefix(s.Name, "-"): // of another program
+		case isSwitch && err != nil:
+			hidden = "an unknown value of " + s.Name
+		case isSwitch && on != safe:
+			lines.Fail(review.TaskTLS, t.Service, fmt.Sprintf("%s has %s=%t", where, s.Name, on), rewriteWithTLS)
+		case s.Name == "-config-file" && (t.config == nil || s.Value != path.Join(t.config.BootstrapDir, "consul-dataplane.json")):
+			hidden = "a -config-file that mesh-init has not written"
+		case ofMesh && (s.Name == ecsconfig.AddressVariable || s.Name == ecsconfig.EnvironmentVariable) && !slices.Contains(c.Environment, s):
+			hidden = s.Name + " in its command"
+		}
+	}
+	if hidden != "" {
+		lines.Skip(t.Service, where+" gets settings from "+hidden, "move them to environment, or review its TLS yourself", review.TaskTLS)
+	}
+}
+
+func (t *reviewedTask) reviewConfig(lines review.Lines, c *ecsconfig.Config) {
+	if !c.ConsulLogin.Enabled {
+		lines.Fail(review.TaskLogins, t.Service, t.name()+" does not log in",
+			"set taskRoleArn and CONSUL_ECS_LOGIN=true (or consulLogin.enabled), and remove "+tokenVariable)
+	}
+	switch s := c.ConsulServers; {
+	case c.ConsulHTTPAddr == "":
+		lines.Skip(t.Service, t.name()+" has no address of the servers", "review the TLS of its client agent yourself", review.TaskTLS)
+	case !strings.HasPrefix(strings.ToLower(c.ConsulHTTPAddr), "https://"):
+		lines.Fail(review.TaskTLS, t.Service, t.name()+" uses HTTP without TLS", rewriteWithTLS)
+	case s != nil && c.Dataplane && !*cmp.Or(s.GRPC.TLS, s.Defaults.TLS, new(true)):
+		lines.Fail(review.TaskTLS, t.Service, t.name()+" uses gRPC without TLS", rewriteWithTLS)
+	}
+}
