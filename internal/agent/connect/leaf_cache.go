@@ -160,7 +160,7 @@ func (l *Leafs) renew(ctx context.Context, e *leafEntry, id leafKey, token loggi
 	e.pause.Reset()
 	e.failure = localapi.RenewalFailure{}
 	e.expires = now.Add(life)
-	e.renewAt = now.Add(life*4/10 + rand.N(life*2/10)) // of the default 72 hours, more than a day is always left
+	e.renewAt = now.Add(life*4/10 + rand.N(life*2/10)) //nolint:gosec // jitter; of the default 72 hours, over a day is left
 	if now.Before(leaf.ValidAfter) {                   // the server's clock is ahead, and may be corrected
 		e.renewAt = now.Add(clockStep)
 	}

@@ -39,7 +39,7 @@ type Token struct {
 	Principal           string            `json:",omitempty" codec:",omitempty"` // who logged in, as the auth method proved it
 	ProvenTask          string            `json:"-" codec:",omitempty"`          // ECS task of the login, if AWS proved it; see Task
 	ExpirationTime      *time.Time        `json:",omitempty"`                    // absent without an expiry
-	ExpirationOffset    int               `json:"-" codec:",omitempty"`          // time zone of the client's ExpirationTime, in seconds east of UTC
+	ExpirationOffset    int               `json:"-" codec:",omitempty"`          // client's zone of ExpirationTime, in seconds east of UTC
 	CreateTime          time.Time         // time of the creation
 	Hash                []byte            // of the content, see hash.go
 	tenancy.Scope

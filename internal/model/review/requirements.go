@@ -16,7 +16,7 @@ const (
 	AnonymousToken   ID = "anonymous-token"
 	EmergencyToken   ID = "emergency-token"
 	AdminTokens      ID = "admin-tokens"
-	TokenExpiry      ID = "token-expiry"
+	TokenExpiry      ID = "token-expiry" //nolint:gosec // not a credential
 	UnusedTokens     ID = "unused-tokens"
 	TaskTokens       ID = "task-tokens"
 	LoginBinding     ID = "login-binding"

@@ -61,5 +61,5 @@ The module has no tests of roles, binding rules, templated policies, logins and 
 own tests cover them with the same client: ` + "`internal/api/httpserver`" + `, ` + "`test/compat`" + ` and ` + "`test/e2e`" + `.
 
 Where a decision of ours differs from what a client may expect, it is recorded: a request that breaks a rule is a 400 and not a 500
-([0002](../decisions/0090-reason-codes.md)). None of those tests depends on it.
+([90](../decisions/0090-reason-codes.md)). None of those tests depends on it.
 `

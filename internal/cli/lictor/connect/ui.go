@@ -45,6 +45,7 @@ func (l *uiLink) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "This link was opened in another browser. Run lictor connect again for a new one.", http.StatusForbidden)
 		return
 	}
+	//nolint:gosec // the tunnel is plain HTTP on the loopback
 	http.SetCookie(w, &http.Cookie{Name: browserCookie, Value: l.browser, Path: l.path, HttpOnly: true, SameSite: http.SameSiteStrictMode})
 	select {
 	case <-l.closed:
