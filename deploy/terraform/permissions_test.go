@@ -69,6 +69,10 @@ var exceptions = map[string]string{
 	"kms:GenerateDataKey":              "S3 does it for snapshots",
 	"kms:GetPublicKey":                 "TestModule_PermissionsAndLogs uses it",
 	"kms:Sign":                         "TestModule_PermissionsAndLogs uses it",
+	"secretsmanager:RestoreSecret":     "the tests of lictor setup use it",
+	"ecs:ExecuteCommand":               "a page warns of it",
+	"ssm:SessionDocumentAccessCheck":   "a condition key",
+	"sts:RoleSessionName":              "a condition key",
 	"kms:Decrypt":                      "S3 does it for snapshots",
 }
 
@@ -363,6 +367,7 @@ func (p *permissionsTest) start(ctx context.Context, role, execution, module, va
 // documentedActions returns the AWS actions in pages and modules.
 func documentedActions(t *testing.T) []string {
 	t.Helper()
+	action := regexp.MustCompile(`\b(ec2|ecr|ecs|iam|kms|logs|secretsmanager|ssm|ssmmessages|sts):[A-Z][a-z][A-Za-z]*`)
 	var all []string
 	for _, pattern := range []string{"../../docs/*/*.md", "*.md", "*/*.tf"} {
 		files, err := filepath.Glob(pattern)
@@ -374,7 +379,7 @@ func documentedActions(t *testing.T) []string {
 			if err != nil {
 				t.Fatal(err)
 			}
-			all = append(all, regexp.MustCompile(`\b(ec2|ecr|ecs|iam|kms|logs|secretsmanager|ssm|ssmmessages|sts):[A-Z][A-Za-z]+`).FindAllString(string(text), -1)...)
+			all = append(all, action.FindAllString(string(text), -1)...)
 		}
 	}
 	slices.Sort(all)
