@@ -12,7 +12,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
@@ -28,7 +27,7 @@ type options struct {
 }
 
 // rejectedFlags are the flags of lictor task-definition whose settings checkSettings rejects.
-var rejectedFlags = []string{"service", "port", "named-port", "app", "task-role", "token-secret", "script", "follow-secrets"}
+var rejectedFlags = []string{"service", "port", "named-port", "app", "task-role", "token-secret", "script", "follow-secrets", "transparent"}
 
 // Command returns lictor import ecs.
 func Command() *command.Command {
@@ -53,14 +52,10 @@ func Command() *command.Command {
 			fs.StringVar(&opts.tool, "tool", pipeline, "`name` of the tool that deploys the services: "+join(toolNames()))
 			fs.StringVar(&opts.securityGroup, "security-group", "",
 				"`ID` of the group that all tasks share, such as task_security_group of the module control-plane (default: a new group)")
-			settings := flag.NewFlagSet("", flag.ContinueOnError)
-			readSettings = taskdefinition.SettingsFlags(settings)
-			settings.VisitAll(func(f *flag.Flag) {
-				if !slices.Contains(rejectedFlags, f.Name) {
-					fs.Var(f.Value, f.Name, f.Usage)
-				}
-			})
-			fs.Lookup("transparent").Usage = "only -transparent=false is supported, to override -config"
+			readSettings = taskdefinition.SettingsFlags(fs)
+			for _, name := range rejectedFlags {
+				fs.Lookup(name).Usage = "not supported by an import, except to clear the setting of -config"
+			}
 			listen := fs.Lookup("listen")
 			listen.Value, listen.Usage = listenFlag{listen.Value, opts.serviceListen}, listenUsage
 			fs.Lookup("kind").Usage = "`kind` of task: sidecar or dataplane (default: sidecar, or dataplane with -envoy-image)"

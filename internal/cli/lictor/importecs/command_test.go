@@ -267,10 +267,6 @@ func TestImport_NamesLeftOut(t *testing.T) {
 }
 
 func TestImport_Errors(t *testing.T) {
-	perTask := filepath.Join(t.TempDir(), "mesh.hcl")
-	if err := os.WriteFile(perTask, []byte(`service = "x"`), 0o600); err != nil {
-		t.Fatal(err)
-	}
 	for want, args := range map[string][]string{
 		"-cluster or -from is required":    nil,
 		"is not one of cdk,":               {"-from", shop, "-tool", "pulumi"},
@@ -283,8 +279,7 @@ func TestImport_Errors(t *testing.T) {
 		"has no ECS service":               {"-from", shopWith(t, func(string) string { return "services:\n- serviceName: a\n" })},
 		"services.json: invalid character": {"-from", shopWith(t, strings.NewReplacer(`"failures":`, `"failures"`).Replace)},
 		"is not a URL":                     {"-from", shop, "-server-addr", "ftp://x"},
-		"differ for each task":             {"-from", shop, "-config", perTask},
-		"-service":                         {"-from", shop, "-service", "x"},
+		"differ for each task":             {"-from", shop, "-service", "x"},
 		"is not empty":                     {"-from", shop, "-o", shop},
 		"no service is in the namespace":   {"-from", shop, "-discovery-namespace", "x"},
 	} {
