@@ -32,7 +32,6 @@ type Task struct {
 	CreatedAt, StoppingAt, StoppedAt  float64
 	Containers                        []Container
 	Tags                              []Tag
-	Overrides                         struct{ TaskRoleARN string }
 	Attachments                       []struct {
 		Details []struct{ Name, Value string }
 	}

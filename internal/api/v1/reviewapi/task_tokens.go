@@ -24,8 +24,6 @@ const (
 )
 
 var (
-	// ruleHead matches the acl.DecidingRule.Text of a rule for services or nodes.
-	ruleHead = regexp.MustCompile(`^(?:partition\w* "(.*?)" / )?(?:namespace\w* "(.*?)" / )?(service|node)(?:_prefix)? "(.*)"$`)
 	// gatewaySelector matches a selector that compares one value with a kind of gateway.
 	gatewaySelector  = regexp.MustCompile(`^\S+ *== *"(\w+-gateway)"$`)
 	templateVariable = regexp.MustCompile(`\$\{.*?\}`)
@@ -96,14 +94,14 @@ func (r *request) checkTaskToken(t *acl.Token, kind, subject, what string) error
 // writesOfOthers describes the rules that write services or nodes by a prefix, or more than one service.
 func writesOfOthers(grants []acl.Grant, kind string) (granted []string) {
 	services := map[string]bool{}
-	for _, rule := range acl.UnusedRules(grants, nil, nil) { // without uses, all rules
-		switch head, scope := ruleHead.FindStringSubmatch(rule.Text), grants[rule.Grant].Scope; {
-		case head == nil || rule.Access != acl.Write:
-		case strings.Contains(rule.Text, `_prefix "`):
-			granted = append(granted, "write on "+rule.Text)
-		case head[3] == "service":
-			scope = tenancy.Scope{Partition: cmp.Or(head[1], scope.Partition), Namespace: cmp.Or(head[2], scope.Namespace)}
-			services[strings.TrimSuffix(tenancy.Fold(qualified(scope, head[4])), "-sidecar-proxy")] = true
+	for _, g := range grants {
+		for _, rule := range g.Writes() {
+			switch {
+			case rule.Prefix && (rule.Resource == acl.Service || rule.Resource == acl.Node):
+				granted = append(granted, "write on "+rule.Text)
+			case rule.Resource == acl.Service:
+				services[strings.TrimSuffix(tenancy.Fold(qualified(rule.Scope, rule.Name)), "-sidecar-proxy")] = true
+			}
 		}
 	}
 	if len(services) > 1 && kind != terminatingGateway {
