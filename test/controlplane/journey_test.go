@@ -80,6 +80,16 @@ func TestJourney_WithoutManagementToken(t *testing.T) {
 	alice.runBlock("< old-accessors")
 	s.expectDenied(previous)
 	alice.replaceStolenTokens()
+	alice.rotateTwice()
+}
+
+// rotateTwice checks that a rotation deletes the token of the previous one, even if no server has read that from the secret.
+func (p *person) rotateTwice() {
+	p.runBlock("> old-accessors")
+	p.run("mv new-secret first; consul acl token read -self -token-file first")
+	p.runBlock("> old-accessors")
+	p.runBlock("< old-accessors")
+	p.run("consul acl token read -self -token-file new-secret; consul acl token read -self -token-file first 2>&1 | grep 403")
 }
 
 // replaceStolenTokens follows the runbook, and checks that the servers and the admin can work afterwards.
