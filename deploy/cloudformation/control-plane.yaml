@@ -15,7 +15,7 @@ Parameters:
     AllowedPattern: 'arn:[a-z-]+:ecs:[^:]+:[0-9]+:cluster/[^/]+'
     ConstraintDescription: must be the ARN of an ECS cluster, not its name
   Vpc:
-    Description: The VPC, which needs DNS support and DNS hostnames.
+    Description: The VPC, which needs DNS support and DNS hostnames. It cannot change later.
     Type: AWS::EC2::VPC::Id
   Subnets:
     Description: Subnets for the servers, one in each of at least three availability zones.
@@ -111,7 +111,7 @@ Parameters:
     AllowedPattern: '[a-z0-9_-]+'
     ConstraintDescription: must be lower-case letters, digits, hyphens and underscores
   Domain:
-    Description: Private DNS domain to create. The servers are reachable at server.DOMAIN. Defaults to NAME.internal.
+    Description: Private DNS domain to create. The servers are reachable at server.DOMAIN. Defaults to NAME.internal. It cannot change later.
     Type: String
     Default: ""
   AssignPublicIp:
@@ -959,6 +959,9 @@ Outputs:
     Description: ID of the servers' security group, for further rules.
     Value: !Ref ServerGroup
     Export: {Name: !Sub "${Name}-server-security-group"}
+  HostedZone:
+    Description: ID of the private hosted zone with the servers' name, to associate with other VPCs.
+    Value: !GetAtt Namespace.HostedZoneId
   ManagementTokenSecret:
     Description: ARN of the secret with the management token, for emergencies. Its use fires an alarm.
     Value: !Ref ManagementToken

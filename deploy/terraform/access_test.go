@@ -32,7 +32,7 @@ func accessErrors(m *module, setting string) (messages string, access ecsserver.
 	variables := "{" + place + `"subnets": ["a-1"], ` + setting + "}"
 	p := m.plan(variables)
 	p.local("access", &access)
-	for _, name := range []string{"namespace_operators", "controllers", "controller_clusters", "published_consul_ecs"} {
+	for _, name := range []string{"namespace_operators", "controllers", "controller_clusters", "published_consul_ecs", "load_balancer", "secrets"} {
 		messages += m.failed(m.body("variable."+name), "validation", p.context)
 	}
 	return messages + m.failed(m.body("resource.terraform_data.access", "lifecycle"), "precondition", p.context), access
@@ -87,6 +87,19 @@ func TestCloudFormation_SamePatternForPeople(t *testing.T) {
 func TestControlPlane_RejectsMistakes(t *testing.T) {
 	const controller, cluster = `"controllers": [{"role": "` + role + `a", "cluster": "`, `"controller_clusters": [{"arn": "`
 	cases := map[string]string{`"strict": true, "server_id": ""`: "strict needs a server_id", `"strict": false, "server_id": ""`: ""}
+	for members, want := range map[string]string{
+		`"clients": ["10.0.0.0/8"], "certficate": "a"`: "only the keys", `"clients": ["10.0.0.0/8"], "certificate": "a"`: "",
+		`"clients": []`: "must be a list", `"clients": "10.0.0.0/8"`: "must be a list", `"certificate": "a"`: "must be a list",
+	} {
+		cases[`"load_balancer": {`+members+"}"] = want
+	}
+	for keys, want := range map[string]string{
+		"ca_cert ca_key": "", "ca_cert server_cert server_key": "", "ca_cert ca_key server_crt": "only the keys",
+		"ca_key": "must include ca_cert", "ca_cert server_cert": "must include either",
+	} {
+		const value = `": "` + arn + `a"`
+		cases[`"secrets": {"`+strings.ReplaceAll(keys+" gossip_key management_token", " ", value+`, "`)+value+"}"] = want
+	}
 	for _, entry := range []string{controller, cluster} {
 		for rest, want := range map[string]string{
 			`"partiton": "a"`: "only the keys", `"Partition": "a"`: "only the keys", `"partition": "1a"`: "begins with a letter",

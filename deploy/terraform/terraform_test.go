@@ -343,7 +343,7 @@ func TestVariables_Validation(t *testing.T) {
 		"containers": `[]`,
 		"upstreams":  `["api:1234", "api"]`,
 		"servers":    `2`,
-		"secrets":    `{"ca_cert": "ca.pem", "gossip_key": "", "management_token": ""}`,
+		"secrets":    `{"ca_cert": "ca.pem", "gossip_key": "", "management_token": "", "x": ""}`,
 		"partition":  `"Team A"`,
 		"namespace":  `"art-"`,
 		"role_path":  `"consul-ecs"`,

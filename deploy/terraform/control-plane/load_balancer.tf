@@ -46,12 +46,17 @@ resource "aws_lb_listener" "api" {
   load_balancer_arn = aws_lb.api[0].arn
   port              = 443
   protocol          = local.protocol
-  certificate_arn   = var.load_balancer.certificate
+  certificate_arn   = try(var.load_balancer.certificate, null)
   ssl_policy        = local.protocol == "TLS" ? "ELBSecurityPolicy-TLS13-1-2-2021-06" : null
 
   default_action {
     type             = "forward"
     target_group_arn = aws_lb_target_group.api[0].arn
+  }
+
+  # An update to TCP would keep the computed ssl_policy, which AWS rejects.
+  lifecycle {
+    replace_triggered_by = [aws_lb_target_group.api[count.index].protocol]
   }
 }
 

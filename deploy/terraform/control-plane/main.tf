@@ -113,6 +113,12 @@ resource "terraform_data" "deletion_protection" {
   depends_on = [aws_ecs_service.server] # a first apply that failed can be destroyed
 
   lifecycle {
-    prevent_destroy = true
+    prevent_destroy      = true
+    replace_triggered_by = [terraform_data.network]
   }
+}
+
+# A change would delete the servers' rules and DNS name. More triggers above would block every plan of an existing state.
+resource "terraform_data" "network" {
+  triggers_replace = [var.vpc, local.domain]
 }

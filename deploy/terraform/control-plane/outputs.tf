@@ -27,6 +27,11 @@ output "load_balancer" {
   value       = one([for lb in aws_lb.api : { dns_name = lb.dns_name, zone_id = lb.zone_id }])
 }
 
+output "hosted_zone" {
+  description = "ID of the private hosted zone with the servers' name, to associate with other VPCs; null while move_from is set."
+  value       = one(aws_service_discovery_private_dns_namespace.server[*].hosted_zone)
+}
+
 output "security_group" {
   description = "ID of the servers' security group."
   value       = aws_security_group.server.id

@@ -27,7 +27,7 @@ variable "datacenter" {
 }
 
 variable "domain" {
-  description = "Private DNS domain to create. The servers are reachable at server.<domain>. Defaults to <name>.internal."
+  description = "Private DNS domain to create. The servers are reachable at server.<domain>. Defaults to <name>.internal. It cannot change later."
   type        = string
   default     = null
 }
@@ -206,7 +206,7 @@ variable "controllers" {
 }
 
 variable "vpc" {
-  description = "ID of the VPC, which needs DNS support and DNS hostnames."
+  description = "ID of the VPC, which needs DNS support and DNS hostnames. It cannot change later."
   type        = string
 }
 
@@ -255,13 +255,18 @@ variable "agent_clients" {
 }
 
 variable "load_balancer" {
-  description = "Creates an internal load balancer for the API and the web UI, at port 443 for the CIDR blocks in clients. It presents certificate, the ARN of an ACM certificate, or else passes TLS on to the servers."
-  type        = object({ clients = list(string), certificate = optional(string) })
+  description = "As { clients, certificate }, creates an internal load balancer for the API and the web UI, at port 443 for the CIDR blocks in clients. It presents certificate, the ARN of an ACM certificate, or else passes TLS on to the servers."
+  type        = any # an object type would drop a misspelt key
   default     = null
 
   validation {
-    condition     = var.load_balancer == null ? true : length(var.load_balancer.clients) > 0
-    error_message = "load_balancer.clients must contain at least one CIDR block."
+    condition     = var.load_balancer == null || can([for key in keys(var.load_balancer) : regex("^(clients|certificate)$", key)])
+    error_message = "load_balancer must be an object with only the keys clients and certificate."
+  }
+
+  validation {
+    condition     = var.load_balancer == null || can(sort(var.load_balancer.clients)[0])
+    error_message = "load_balancer.clients must be a list with at least one CIDR block."
   }
 }
 
@@ -278,16 +283,19 @@ variable "memory" {
 }
 
 variable "secrets" {
-  description = "ARNs of your own secrets: the CA certificate, the gossip key, the management token, and either the CA's key or the servers' shared certificate and key. By default the first server creates the values."
-  type = object({
-    ca_cert          = string
-    ca_key           = optional(string)
-    server_cert      = optional(string)
-    server_key       = optional(string)
-    gossip_key       = string
-    management_token = string
-  })
-  default = null
+  description = "ARNs of your own secrets: ca_cert, gossip_key, management_token, and either ca_key or the servers' shared server_cert and server_key. By default the first server creates the values."
+  type        = map(string) # an object type would drop a misspelt key
+  default     = null
+
+  validation {
+    condition     = var.secrets == null || can([for key in keys(var.secrets) : regex("^((ca|server)_(cert|key)|gossip_key|management_token)$", key)])
+    error_message = "secrets can have only the keys ca_cert, ca_key, server_cert, server_key, gossip_key and management_token."
+  }
+
+  validation {
+    condition     = var.secrets == null || can([for key in ["ca_cert", "gossip_key", "management_token"] : regex(".", var.secrets[key])])
+    error_message = "secrets must include ca_cert, gossip_key and management_token."
+  }
 
   validation {
     condition = var.secrets == null ? true : length([
@@ -297,7 +305,7 @@ variable "secrets" {
   }
 
   validation {
-    condition     = var.secrets == null ? true : var.secrets.ca_key != null || var.secrets.server_cert != null && var.secrets.server_key != null
+    condition     = var.secrets == null || try(var.secrets.ca_key != null, false) || try(var.secrets.server_cert != null && var.secrets.server_key != null, false)
     error_message = "secrets must include either server_cert and server_key, or ca_key."
   }
 }

@@ -1,7 +1,7 @@
-# Three zones, each with its own NAT gateway: servers need S3 and ECS to recover from the loss of a zone.
+# Up to three zones, each with its own NAT gateway: servers need S3 and ECS to recover from the loss of a zone.
 locals {
   network = "10.42.0.0/16"
-  zones   = slice(sort(data.aws_availability_zones.all.names), 0, 3)
+  zones   = slice(sort(data.aws_availability_zones.all.names), 0, min(3, length(data.aws_availability_zones.all.names)))
 
   # Through the associations, so that no task starts before its subnet has a route.
   subnets = aws_route_table_association.private[*].subnet_id
@@ -30,7 +30,7 @@ resource "aws_internet_gateway" "main" {
 }
 
 resource "aws_subnet" "public" {
-  count             = 3
+  count             = length(local.zones)
   vpc_id            = aws_vpc.main.id
   availability_zone = local.zones[count.index]
   cidr_block        = cidrsubnet(local.network, 8, count.index)
@@ -46,32 +46,32 @@ resource "aws_route_table" "public" {
 }
 
 resource "aws_route_table_association" "public" {
-  count          = 3
+  count          = length(local.zones)
   subnet_id      = aws_subnet.public[count.index].id
   route_table_id = aws_route_table.public.id
 }
 
 resource "aws_eip" "nat" {
   #checkov:skip=CKV2_AWS_19:A NAT gateway uses it.
-  count  = 3
+  count  = length(local.zones)
   domain = "vpc"
 }
 
 resource "aws_nat_gateway" "main" {
-  count         = 3
+  count         = length(local.zones)
   allocation_id = aws_eip.nat[count.index].id
   subnet_id     = aws_route_table_association.public[count.index].subnet_id
 }
 
 resource "aws_subnet" "private" {
-  count             = 3
+  count             = length(local.zones)
   vpc_id            = aws_vpc.main.id
   availability_zone = local.zones[count.index]
   cidr_block        = cidrsubnet(local.network, 4, count.index + 1)
 }
 
 resource "aws_route_table" "private" {
-  count  = 3
+  count  = length(local.zones)
   vpc_id = aws_vpc.main.id
 
   route {
@@ -81,7 +81,7 @@ resource "aws_route_table" "private" {
 }
 
 resource "aws_route_table_association" "private" {
-  count          = 3
+  count          = length(local.zones)
   subnet_id      = aws_subnet.private[count.index].id
   route_table_id = aws_route_table.private[count.index].id
 }

@@ -84,6 +84,11 @@ resource "aws_security_group" "gateway" {
   count       = var.load_balancer == null ? 0 : 1
   name_prefix = "${var.family}-gateway-"
   vpc_id      = var.load_balancer.vpc
+
+  # Terraform then updates the service first. AWS cannot delete a group that tasks still have.
+  lifecycle {
+    create_before_destroy = true
+  }
 }
 
 resource "aws_vpc_security_group_ingress_rule" "load_balancer" {

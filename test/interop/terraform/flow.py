@@ -292,6 +292,10 @@ class Example(Directory):
         for command in ["destroy", "-auto-approve"], ["apply", "-auto-approve", "-var=name=renamed", "-target=module.control_plane"]:
             errors = self.refused(*command, "-refresh=false")
             assert GUARD + "[0] has lifecycle.prevent_destroy set" in errors, errors
+        self.write("domain_override.tf", 'module "control_plane" { domain = "other.internal" }\n')
+        errors = self.refused("plan", "-refresh=false", "-target=module.control_plane")
+        assert GUARD + "[0] has lifecycle.prevent_destroy set" in errors, errors
+        os.remove(os.path.join(self.dir, "domain_override.tf"))
         assert (self.inventory(), self.run("terraform", "state", "list")) == before
         self.run("terraform", "state", "rm", GUARD)
         self.terraform("destroyed", "destroy", "-auto-approve", "-refresh=false")
