@@ -32,7 +32,9 @@ func accessErrors(m *module, setting string) (messages string, access ecsserver.
 	variables := "{" + place + `"subnets": ["a-1"], ` + setting + "}"
 	p := m.plan(variables)
 	p.local("access", &access)
-	for _, name := range []string{"namespace_operators", "controllers", "controller_clusters", "published_consul_ecs", "load_balancer", "secrets"} {
+	for _, name := range []string{
+		"namespace_operators", "controllers", "controller_clusters", "published_consul_ecs", "load_balancer", "secrets",
+	} {
 		messages += m.failed(m.body("variable."+name), "validation", p.context)
 	}
 	return messages + m.failed(m.body("resource.terraform_data.access", "lifecycle"), "precondition", p.context), access
