@@ -205,6 +205,7 @@ func TestMetrics_UsedByDashboardsAndAlerts(t *testing.T) {
 	for name := range strings.FieldsSeq(coreMetrics) {
 		asked[name] = true
 	}
+	delete(asked, "consul_acl_management_token_last_use") // only managed servers have it: see TestModule_PermissionsAndLogs
 	if len(asked) < 50 {
 		t.Fatalf("only %d metrics are asked for", len(asked))
 	}

@@ -22,6 +22,14 @@ func TestModule_PermissionsAndLogs(t *testing.T) {
 	s.AwaitSteady()
 	task := s.Tasks()[0]
 
+	client, err := s.Client(task) // with the management token, which has an alarm and an alert
+	s.must(err)
+	metrics, err := client.Agent().Metrics()
+	s.must(err)
+	if !strings.Contains(fmt.Sprint(metrics.Gauges), "acl.management_token.last_use") {
+		t.Errorf("no gauge has the use of the management token: %v", metrics.Gauges)
+	}
+
 	alarms, err := os.ReadFile("../../../deploy/terraform/control-plane/monitoring.tf")
 	if err != nil {
 		t.Fatal(err)
