@@ -139,8 +139,8 @@ func (c Controllers) resources(entry Controller) Resources {
 		Methods: []api.ACLAuthMethod{{
 			Name: name, Type: "aws-iam", Description: description + controllerOwner + c.Owner, Partition: partition, MaxTokenTTL: controllerTTL,
 			Config: map[string]any{
-				boundARNs: []string{entry.principal()}, "ServerIDHeaderValue": ControllerServerID(c.ServerID),
-				"SingleUseTokens": true, leaseMetaKey: MetaTask,
+				boundARNs: []string{entry.principal()}, serverIDKey: ControllerServerID(c.ServerID),
+				singleUseKey: true, leaseMetaKey: MetaTask,
 			},
 		}},
 		Rules: []api.ACLBindingRule{{
@@ -152,9 +152,9 @@ func (c Controllers) resources(entry Controller) Resources {
 func (c Controllers) planEntry(ctx context.Context, p *planner, entry Controller) error {
 	p.want = c.resources(entry)
 	want := p.want.Methods[0]
-	have, _, err := p.client.ACL().AuthMethodRead(want.Name, p.queryOptions(ctx, want.Partition, ""))
-	if err != nil && !IsMissing(err) && !p.partitionIsNew(want.Partition) {
-		return fmt.Errorf("failed to read auth method %q: %w", want.Name, err)
+	have, err := p.readMethod(ctx, want)
+	if err != nil {
+		return err
 	}
 	if have != nil {
 		_, trusted := configList(have.Config, boundARNs)
