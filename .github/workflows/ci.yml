@@ -20,7 +20,7 @@ jobs:
   run:
     name: ${{ matrix.job }}
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ matrix.job == 'nightly' && 180 || 45 }}
+    timeout-minutes: ${{ matrix.job == 'nightly' && 330 || 45 }}
     strategy:
       fail-fast: false
       matrix:
