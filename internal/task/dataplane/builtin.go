@@ -69,6 +69,9 @@ func failure(ctx context.Context) error {
 // check implements sidecar. The built-in proxy is ready until it stops.
 func (b *builtIn) check(context.Context) error { return nil }
 
+// moveCallers implements sidecar. The built-in proxy passes on the application's own GOAWAY.
+func (b *builtIn) moveCallers(context.Context) error { return nil }
+
 // drain implements sidecar.
 func (b *builtIn) drain(context.Context) error {
 	b.mu.Lock()

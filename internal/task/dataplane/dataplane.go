@@ -82,6 +82,8 @@ type sidecar interface {
 	run(ctx context.Context, ready func()) error
 	// check returns an error if the proxy was ready and is not any more.
 	check(ctx context.Context) error
+	// moveCallers makes callers with open connections connect again, without failing a call.
+	moveCallers(ctx context.Context) error
 	// drain stops accepting connections of the mesh.
 	drain(ctx context.Context) error
 }

@@ -40,8 +40,7 @@ type envoyProcess struct {
 }
 
 // run runs Envoy until ctx ends, and then terminates it. An earlier exit of Envoy is an error, except after a SIGTERM:
-// consul-ecs envoy-entrypoint sends SIGTERM to Envoy and to this process, and Envoy may exit before this process
-// receives the signal.
+// if the whole process group gets it, Envoy may exit before this process receives the signal.
 func (c *envoyProcess) run(ctx context.Context, ready func()) error {
 	at, err := net.Listen("tcp", net.JoinHostPort(c.config.XDSServer.BindAddress, strconv.Itoa(c.config.XDSServer.BindPort)))
 	if err != nil {
@@ -99,11 +98,23 @@ func (c *envoyProcess) run(ctx context.Context, ready func()) error {
 		}
 		return fmt.Errorf("Envoy exited: %w", errors.Join(err, errEnvoyExited))
 	case <-ctx.Done():
+		c.flush(ctx)
 	}
 	<-reported                              // the last poll needs Envoy
 	_ = cmd.Process.Signal(syscall.SIGTERM) // Envoy may have exited already
 	c.awaitExit(cmd, ended)
 	return err
+}
+
+// flush lets Envoy finish its calls after the end of ctx, within its drain time.
+func (c *envoyProcess) flush(ctx context.Context) {
+	select {
+	case <-c.ready:
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.drainTime())
+		defer cancel()
+		c.admin().Flush(ctx, c.pid, c.log)
+	default: // it has had no calls
+	}
 }
 
 // terminated reports whether Envoy has exited because of a signal or a request to its admin API: Envoy exits with 0
@@ -261,6 +272,9 @@ func addrPort(ip string, port int) (netip.AddrPort, error) {
 func (c *envoyProcess) check(ctx context.Context) error {
 	return c.admin().call(ctx, http.MethodGet, "/ready", nil)
 }
+
+// moveCallers implements sidecar.
+func (c *envoyProcess) moveCallers(ctx context.Context) error { return c.admin().MoveCallers(ctx) }
 
 // drain implements sidecar.
 func (c *envoyProcess) drain(ctx context.Context) error {

@@ -6,9 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/url"
+	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -27,6 +30,26 @@ const (
 
 // EnvoyAdmin is the address of Envoy's admin API, as host:port.
 type EnvoyAdmin string
+
+// ReadEnvoyAdmin returns the address in a bootstrap file, "" if it is unknown.
+func ReadEnvoyAdmin(file string) EnvoyAdmin {
+	var bootstrap struct {
+		Admin struct {
+			Address struct {
+				Socket struct {
+					Address string
+					Port    int `json:"port_value"`
+				} `json:"socket_address"`
+			}
+		}
+	}
+	text, err := os.ReadFile(file)
+	if err != nil || json.Unmarshal(text, &bootstrap) != nil || bootstrap.Admin.Address.Socket.Port == 0 {
+		return ""
+	}
+	socket := bootstrap.Admin.Address.Socket
+	return EnvoyAdmin(net.JoinHostPort(socket.Address, strconv.Itoa(socket.Port)))
+}
 
 // AwaitReady waits until Envoy has applied its first configuration, or until ctx ends. It returns an error if Envoy keeps
 // rejecting a part of it: Envoy reports itself as ready then, and runs without that part. Later rejections are no error,

@@ -7,6 +7,8 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
+	"net/url"
 	"strconv"
 	"time"
 
@@ -72,6 +74,7 @@ func (d *dataplane) serveReadiness(ctx context.Context) error {
 	if d.embedded != nil {
 		mux.Handle("/", d.embedded.Handler)
 	}
+	mux.HandleFunc("POST "+movePath, d.handleMove)
 	mux.HandleFunc("/ready", func(w http.ResponseWriter, r *http.Request) {
 		if err := d.proxy.check(r.Context()); err != nil {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
@@ -84,6 +87,34 @@ func (d *dataplane) serveReadiness(ctx context.Context) error {
 	d.closeReadyPort = func() { _ = server.Close() }
 	context.AfterFunc(ctx, d.closeReadyPort)
 	return nil
+}
+
+const movePath = "/consul-ecs/move-callers"
+
+// MoveCallers is EnvoyAdmin.MoveCallers for the dataplane with a ready port, as host:port.
+func MoveCallers(ctx context.Context, ready, proxyID string) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+ready+movePath+"?proxy="+url.QueryEscape(proxyID), nil)
+	if err != nil {
+		return err
+	}
+	response, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return errors.New("its ready port returned " + response.Status)
+	}
+	return nil
+}
+
+// handleMove serves only the task's containers: the ready port may be open to a load balancer, or to other tasks of a host.
+func (d *dataplane) handleMove(w http.ResponseWriter, r *http.Request) {
+	if from, _ := netip.ParseAddrPort(r.RemoteAddr); !from.Addr().IsLoopback() || r.URL.Query().Get("proxy") != d.config.Proxy.ID {
+		w.WriteHeader(http.StatusForbidden)
+	} else if err := d.proxy.moveCallers(r.Context()); err != nil {
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+	}
 }
 
 // shutDown waits for the grace period, in which the application can finish. With -shutdown-drain-listeners the proxy

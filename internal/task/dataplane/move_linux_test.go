@@ -35,6 +35,7 @@ type move struct {
 	server *localserver.Server
 	client *api.Client
 	envoy  string // "" for the built-in proxy
+	drain  int    // seconds
 }
 
 func (m *move) write(entry object) {
@@ -52,14 +53,23 @@ func (m *move) register(proxy *api.AgentService, status string) {
 	must(m, err)
 }
 
+// started is a running dataplane.
+type started struct {
+	*api.AgentService
+	ready string // host:port
+	stop  func()
+	ended chan struct{}
+}
+
 // start registers a sidecar at 127.0.0.9, and runs its dataplane until the end of the test.
-func (m *move) start(service string, port int, names dataplane.Names) *api.AgentService {
+func (m *move) start(service string, port int, names dataplane.Names, upstreams ...api.Upstream) *started {
 	ports, err := freeport.Take(4)
 	must(m, err)
+	id := fmt.Sprint(service, "-", ports[0])
 	proxy := &api.AgentService{
-		Kind: api.ServiceKindConnectProxy, ID: service, Service: service + "-sidecar-proxy", Address: "127.0.0.9", Port: ports[0],
+		Kind: api.ServiceKindConnectProxy, ID: id, Service: service + "-sidecar-proxy", Address: "127.0.0.9", Port: ports[0],
 		Proxy: &api.AgentServiceConnectProxyConfig{
-			DestinationServiceName: service, LocalServicePort: port, Config: object{"name_ports": names.Ports},
+			DestinationServiceName: service, LocalServicePort: port, Config: object{"name_ports": names.Ports}, Upstreams: upstreams,
 		},
 	}
 	m.register(proxy, api.HealthPassing)
@@ -68,24 +78,28 @@ func (m *move) start(service string, port int, names dataplane.Names) *api.Agent
 			"Addresses": "127.0.0.1", "GRPCPort": m.server.GRPC, "TLS": object{"CACertsPath": m.server.Files.CA},
 			"Credentials": object{"Type": "static", "Static": object{"Token": localserver.Management}},
 		},
-		"Proxy": object{"NodeName": "tasks", "ID": service}, "Names": names, "Logging": object{"LogLevel": "error"},
+		"Proxy": object{"NodeName": "tasks", "ID": id}, "Names": names, "Logging": object{"LogLevel": "error"},
 		"Envoy": object{
 			"ReadyBindAddress": "127.0.0.1", "ReadyBindPort": ports[1], "GracefulPort": ports[2], "AdminBindPort": ports[3],
-			"ExecutablePath": m.envoy, "DrainTimeSeconds": 1,
+			"ExecutablePath": m.envoy, "DrainTimeSeconds": max(1, m.drain),
 		},
 	})
 	must(m, err)
 	file := filepath.Join(m.TempDir(), "dataplane.json")
 	must(m, os.WriteFile(file, config, 0o600))
-	var running sync.WaitGroup
-	m.Cleanup(running.Wait)
+	ctx, stop := context.WithCancel(m.Context())
+	s := &started{proxy, fmt.Sprint("127.0.0.1:", ports[1]), stop, make(chan struct{})}
+	m.Cleanup(func() { <-s.ended })
 	env := &command.Env{Out: m.Output(), Err: m.Output(), Getenv: func(string) string { return "" }}
-	running.Go(func() { command.Run(m.Context(), env, dataplane.Command(nil), []string{"-config-file", file}) })
+	go func() {
+		defer close(s.ended)
+		command.Run(ctx, env, dataplane.Command(nil), []string{"-config-file", file})
+	}()
 	testkit.Eventually(m, "the proxy of "+service, func() bool {
-		conn, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", ports[1]))
+		conn, err := net.Dial("tcp", s.ready)
 		return err == nil && conn.Close() == nil
 	})
-	return proxy
+	return s
 }
 
 // application responds with a text and the address of the client, and returns its port.
@@ -242,7 +256,7 @@ func (m *move) run(protocol string) {
 	if protocol == "http" {
 		m.write(object{"Kind": "service-router", "Name": service, "Routes": []object{{"Destination": object{"RequestTimeout": "30s"}}}})
 	}
-	callee := m.start(service, m.application("127.0.0.1", "mesh"), dataplane.Names{})
+	callee := m.start(service, m.application("127.0.0.1", "mesh"), dataplane.Names{}).AgentService
 	m.start(source, 1, dataplane.Names{Ports: []int{port}, HostsFile: hosts, Task: "task"})
 	setName := func(fallback bool) {
 		names := []object{{"Name": "api", "Port": port, "Service": service, "Fallback": fallback}}

@@ -3,12 +3,10 @@ package entrypoint
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
 	"log/slog"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -36,6 +34,8 @@ type entrypoint struct {
 	ready func(ctx context.Context) bool
 	// forwardMore forwards the second and later SIGTERMs to the child.
 	forwardMore bool
+	// childOnly leaves the other processes of the group to the child: a dataplane flushes its Envoy before it terminates it.
+	childOnly bool
 	// verify, if set, runs while the child starts. After an error the child is terminated, and the exit code is 1.
 	verify func(ctx context.Context) error
 	// loopbackPorts are the ports at which the child gets the loopback address instead of the wildcard address.
@@ -129,14 +129,23 @@ func EnvoyCommand() *command.Command {
 			if filepath.Base(e.child.Path) == "envoy" && !slices.Contains(e.child.Args, unknown) {
 				e.child.Args = append(e.child.Args, unknown)
 			}
-			if admin := envoyAdmin(e.child.Args); admin != "" {
+			admin := envoyAdmin(e.child.Args)
+			if admin != "" {
 				e.verify = admin.AwaitReady
+				const strategy = "--drain-strategy" // by default Envoy moves callers over 10 minutes
+				if !slices.ContainsFunc(e.child.Args, func(arg string) bool { return strings.HasPrefix(arg, strategy) }) {
+					e.child.Args = append(e.child.Args, strategy, "immediate")
+				}
 			}
+			e.childOnly = filepath.Base(e.child.Path) == taskenv.DataplaneContainer || slices.Index(e.child.Args, "dataplane") == 1
 			e.ready = func(ctx context.Context) bool {
 				if taskenv.UntilApplicationStopped(ctx, env, e.log); ctx.Err() != nil {
 					return false
 				}
 				e.log.Info("application container(s) have stopped, terminating envoy")
+				if admin != "" {
+					admin.Flush(ctx, e.child.Process.Pid, e.log)
+				}
 				return true
 			}
 			return e.run(ctx)
@@ -149,22 +158,7 @@ func envoyAdmin(args []string) dataplane.EnvoyAdmin {
 	if filepath.Base(args[0]) != "envoy" || i == 0 || i == len(args) || slices.Contains(args, "--config-yaml") { // overrides the file
 		return ""
 	}
-	var bootstrap struct {
-		Admin struct {
-			Address struct {
-				Socket struct {
-					Address string
-					Port    int `json:"port_value"`
-				} `json:"socket_address"`
-			}
-		}
-	}
-	text, err := os.ReadFile(args[i])
-	if err != nil || json.Unmarshal(text, &bootstrap) != nil || bootstrap.Admin.Address.Socket.Port == 0 {
-		return ""
-	}
-	socket := bootstrap.Admin.Address.Socket
-	return dataplane.EnvoyAdmin(net.JoinHostPort(socket.Address, strconv.Itoa(socket.Port)))
+	return dataplane.ReadEnvoyAdmin(args[i])
 }
 
 // replaceMissingDataplane runs this program's dataplane with Envoy if the image has no consul-dataplane. The published
@@ -256,7 +250,11 @@ func (e *entrypoint) serve(ctx context.Context) {
 	}
 }
 
-// terminate sends SIGTERM to the child's process group.
+// terminate sends SIGTERM to the child or its process group.
 func (e *entrypoint) terminate() {
-	_ = syscall.Kill(-e.child.Process.Pid, syscall.SIGTERM) // fails if the processes have exited
+	target := -e.child.Process.Pid
+	if e.childOnly {
+		target = e.child.Process.Pid
+	}
+	_ = syscall.Kill(target, syscall.SIGTERM) // fails if the processes have exited
 }

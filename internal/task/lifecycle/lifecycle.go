@@ -212,6 +212,7 @@ func (t *Task) drain(ctx context.Context, awaitProxy func(context.Context)) {
 			}
 		})
 	}
+	t.moveCallers(ctx)
 	awaitProxy(ctx)
 	end()
 	retrying.Wait()
