@@ -227,7 +227,7 @@ func (r *modeRun) apply() {
 	adopt := slices.ContainsFunc(slices.Collect(maps.Keys(r.model.files)), func(destination string) bool {
 		return r.model.entries[destination] != nil && !r.model.entries[destination].owned
 	})
-	r.run("lictor", "", "apply", "-yes", fmt.Sprint("-prune=", prune), fmt.Sprint("-adopt=", adopt), r.dir)
+	r.run("lictor", "", "apply", "-yes", "-force", fmt.Sprint("-prune=", prune), fmt.Sprint("-adopt=", adopt), r.dir)
 	r.model.apply(prune)
 }
 

@@ -44,7 +44,8 @@ func Apply() *command.Command {
 			fs.BoolVar(&opts.planOnly, "plan", false, "only show the plan; exit with 2 if the cluster differs from the files")
 			fs.BoolVar(&opts.yes, "yes", false, "apply the plan without confirmation")
 			fs.BoolVar(&opts.force, "force", false,
-				"apply even if calls to a host name would fail: its service has no proxy or denies its callers, or a new port withdraws it")
+				"apply even if calls to a host name would fail (its service has no proxy or denies its callers, or a new port withdraws it), "+
+					"or a file without Mode would put an explicitly enforced service into audit mode")
 			fs.BoolVar(&opts.prune, "prune", false,
 				"delete the config entries that were applied with the same -owner and no longer have a file in DIR")
 			fs.StringVar(&opts.owner, "owner", "default",
@@ -139,6 +140,9 @@ func apply(ctx context.Context, env *command.Env, dir string, opts applyOptions)
 		return lictor.ErrDrift
 	case breaks && !opts.force:
 		return unchanged(errors.New("the change would break calls of running tasks: see the lines with !, or pass -force"))
+	case len(p.opening) > 0 && !opts.force:
+		return unchanged(fmt.Errorf(`enforced services would inherit audit mode, since there is no Mode in %s: add Mode = "enforce", `+
+			"or pass -force", someOf(p.opening)))
 	case !opts.yes && !lictor.Confirmed(env):
 		return unchanged()
 	}

@@ -65,6 +65,9 @@ func (p *plan) compareModes(stored, files, unfiled []*entry, selected func(*entr
 		case was == nil && now != nil && now != s.wanted:
 			s.modeSwitch = fmt.Sprintf("%s switches from enforce to audit mode, inherited from %s: every caller will get through",
 				describeDestination(d), now)
+			if before[d] != nil && s.wanted != nil {
+				p.opening = append(p.opening, s.wanted.file.path)
+			}
 		case was == nil && now != nil:
 			s.modeSwitch = describeDestination(d) + " switches from enforce to audit mode: every caller will get through"
 		case was != nil && now == nil:

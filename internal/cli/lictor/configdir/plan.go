@@ -43,6 +43,9 @@ type plan struct {
 	steps []step
 	notes []string
 	drift []string // differences from the files that apply does not remove
+
+	// opening has the files that open an explicitly enforced service only because they lack a Mode. With 0.2.0 they kept the stored one.
+	opening []string
 }
 
 type planOptions struct {
