@@ -22,11 +22,12 @@ import (
 )
 
 // leafKey identifies a cached leaf. All callers for a service share a leaf, except callers with a private key of their
-// own, and tokens from logins: their leaves name the task, and are revoked with it.
+// own, and tokens from logins: their leaves name the task, and are revoked with it. A leaf with the name of a sidecar is
+// not shared either, since only a server can authorize it.
 type leafKey struct {
 	ca.ServiceID
-	csr   string // PEM, for a private key of the caller
-	login string // accessor ID of a token from a login
+	csr      string // PEM, for a private key of the caller
+	accessor string // of the token, if the leaf is not shared
 }
 
 // leafEntry is the cached leaf of a service, guarded by Leafs.mu.
@@ -70,7 +71,7 @@ func (l *Leafs) release(e *leafEntry) {
 	defer l.mu.Unlock()
 	e.callers--
 	e.lastUsed = l.checkClock()
-	if e.callers == 0 && (e.id.csr != "" || e.id.login != "" && e.ofProxy) {
+	if e.callers == 0 && (e.id.csr != "" || e.id.accessor != "" && e.ofProxy) {
 		delete(l.entries, e.id) // a restarted proxy has another key or token
 	}
 }

@@ -37,7 +37,9 @@ func (l *Leafs) Leaf(ctx context.Context, q caapi.LeafRead) (leaf caapi.Leaf, ag
 func (l *Leafs) key(ctx context.Context, q *caapi.LeafRead) (leafKey, error) {
 	id := leafKey{ca.ServiceID{Datacenter: l.Datacenter, Service: q.Service, Scope: q.Scope, MeshGateway: q.Service == ""}, q.CSR, ""}
 	if t := q.Caller.Token; t != nil && t.AuthMethod != "" {
-		id.login = t.AccessorID
+		id.accessor = t.AccessorID
+	} else if q.HasSidecarName() {
+		id.accessor = q.Caller.AccessorID
 	}
 	if err := id.Check(); err != nil {
 		return id, err

@@ -600,3 +600,17 @@ func connect(t *testing.T, mine, theirs tls.Certificate, roots *x509.CertPool) e
 	near.Close()
 	return errors.Join(err, <-failed)
 }
+
+// Only a server can decide whether a token gets a leaf with the name of a sidecar.
+func TestLeafs_SidecarNameNotShared(t *testing.T) {
+	inMesh(t, func(t *testing.T, s *meshServer, l *Leafs) {
+		q := s.read("web-sidecar-proxy", "web-sidecar-proxy")
+		mustLeaf(t, l, q)
+		s.fail(errs.New(errs.Denied, "Permission denied"))
+		mustLeaf(t, l, q)
+		q.Caller.AccessorID = "web"
+		if _, _, _, err := l.Leaf(t.Context(), q); errs.KindOf(err) != errs.Denied {
+			t.Errorf("Leaf() with another token = %v, want the server's denial", err)
+		}
+	})
+}

@@ -159,6 +159,9 @@ func (e *Leafs) permit(ctx context.Context, caller acl.Caller, csr ca.ServiceCSR
 	if err := requireLeaf(caller, csr.ID.Scope, csr.ID.Service); err != nil {
 		return p, err
 	}
+	if err := denySidecarName(tx, caller, csr.ID); err != nil {
+		return p, err
+	}
 	if e.Off {
 		return p, ca.ErrNoMesh
 	}

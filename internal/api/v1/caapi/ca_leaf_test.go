@@ -290,3 +290,41 @@ func TestAttack_SigningMonopolized(t *testing.T) {
 		}
 	}
 }
+
+// The permission to register a sidecar is no second identity. A service that really has such a name gets its leaf.
+func TestLeaf_SidecarName(t *testing.T) {
+	w := apitest.NewEntryWorld(t)
+	w.MeshRoot()
+	s := w.In("east", "team")
+	w.Set(s, `{"Kind":"terminating-gateway","Name":"out","Services":[{"Name":"web-sidecar-proxy"}]}`)
+	w.Set(s, `{"Kind":"terminating-gateway","Name":"other","Services":[{"Name":"web"}]}`)
+	identities := func(names ...string) acl.Caller {
+		var token acl.Token
+		for _, name := range names {
+			token.ServiceIdentities = append(token.ServiceIdentities, acl.ServiceIdentity{ServiceName: name})
+		}
+		return w.Resolve(w.Token(s, token).SecretID)
+	}
+	const writesSidecar = `service "web-sidecar-proxy" { policy = "write" }`
+	for name, c := range map[string]struct {
+		caller  acl.Caller
+		allowed bool
+	}{
+		"the identity web":        {identities("web"), false},
+		"its rules in a policy":   {w.Caller(s, writesWeb+"\n"+writesSidecar), false},
+		"the gateway of web":      {identities("other", "web"), false},
+		"its own identity":        {identities("web-sidecar-proxy"), true},
+		"both identities":         {identities("web", "web-sidecar-proxy"), true},
+		"its own rule":            {w.Caller(s, writesSidecar), true},
+		"a prefix":                {w.Caller(s, `service_prefix "web" { policy = "write" }`), true},
+		"its terminating gateway": {identities("out", "web"), true},
+		"a management token":      {w.Root, true},
+	} {
+		for _, service := range []string{"web-sidecar-proxy", "Web-SIDECAR-proxy"} {
+			_, err := w.Leafs().Sign(apitest.Ctx, c.caller, leafRequest(t, apitest.ServiceURI(s, service)))
+			if (err == nil) != c.allowed || err != nil && errs.KindOf(err) != errs.Denied {
+				t.Errorf("%s: Sign(%s) = %v, want allowed = %t", name, service, err, c.allowed)
+			}
+		}
+	}
+}
