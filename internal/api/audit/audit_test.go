@@ -284,7 +284,7 @@ func TestVerify_Tampering(t *testing.T) {
 		{"cut in the middle", func(l []string) []string { return append(l[:4:4], l[7:]...) },
 			"audit.log:5: event 8 follows event 4: 3 events are missing"},
 		{"cut at the end", func(l []string) []string { return l[:9] }, "the log is truncated: 1 event is missing after event 9"},
-		{"cut at the beginning", func(l []string) []string { return l[2:] }, ""}, // same as after a rotation; First has the number
+		{"cut at the beginning", func(l []string) []string { return l[2:] }, "audit.log:1: event 3 was not the first in its file"},
 		{"moved", func(l []string) []string { l[3], l[4] = line(l, 4), line(l, 3); return l },
 			"audit.log:5: event 4 comes after event 5: it was moved or duplicated"},
 		{"repeated", func(l []string) []string { return append(l[:4:4], append([]string{l[3]}, l[4:]...)...) },
@@ -328,7 +328,7 @@ func reseal(lines []string, i int) []string {
 		at.hash = before.hash
 	}
 	event, _, _ := strings.Cut(lines[i], `,"chain":`)
-	lines[i] = strings.TrimSpace(string(at.seal(nil, []byte(strings.Replace(event, "GET", "PUT", 1)))))
+	lines[i] = strings.TrimSpace(string(at.seal(nil, []byte(strings.Replace(event, "GET", "PUT", 1)), s.offset)))
 	return lines
 }
 

@@ -11,9 +11,10 @@ import (
 )
 
 // A line ends with its link: the ID of the chain, the sequence number, the hash of the previous line, and the hash of
-// this line. The last one is the SHA-256 of all bytes before it.
+// this line. The last one is the SHA-256 of all bytes before it. In a file, each line but the first also has its offset in bytes, which
+// distinguishes removed lines from removed files. Releases before 0.3.0 wrote no offset.
 //
-//	…,"chain":{"id":"<UUID>","seq":7,"prev":"<64 hex digits>","hash":"<64 hex digits>"}}
+//	…,"chain":{"id":"<UUID>","seq":7,"offset":4210,"prev":"<64 hex digits>","hash":"<64 hex digits>"}}
 const (
 	hashDigits = 2 * sha256.Size
 	lineEnd    = `"}}`
@@ -33,13 +34,16 @@ func newChain() link { return chainOrigin(uuid.New()) }
 func chainOrigin(id string) link { return link{id: id, hash: sha256.Sum256([]byte(id))} }
 
 // seal appends event and its link as a line to b. The event is open JSON without a chain member.
-func (l *link) seal(b, event []byte) []byte {
+func (l *link) seal(b, event []byte, offset int64) []byte {
 	start := len(b)
 	b = append(b, event...)
 	b = append(b, `,"chain":{"id":"`...)
 	b = append(b, l.id...)
 	b = append(b, `","seq":`...)
 	b = strconv.AppendUint(b, l.seq+1, 10)
+	if offset > 0 {
+		b = strconv.AppendInt(append(b, `,"offset":`...), offset, 10)
+	}
 	b = append(b, `,"prev":"`...)
 	b = hex.AppendEncode(b, l.hash[:])
 	b = append(b, `","hash":"`...)
@@ -51,8 +55,9 @@ func (l *link) seal(b, event []byte) []byte {
 // parsedLine is a parsed line.
 type parsedLine struct {
 	link
-	prev  [sha256.Size]byte
-	valid bool // the hash matches the line
+	prev   [sha256.Size]byte
+	offset int64
+	valid  bool // the hash matches the line
 }
 
 // parseLine parses the link of a line without its newline. ok is false if the line has no link.
@@ -61,6 +66,7 @@ func parseLine(line []byte) (s parsedLine, ok bool) {
 		Chain struct {
 			ID         string `json:"id"`
 			Seq        uint64 `json:"seq"`
+			Offset     int64  `json:"offset"`
 			Prev, Hash string
 		} `json:"chain"`
 	}
@@ -72,7 +78,7 @@ func parseLine(line []byte) (s parsedLine, ok bool) {
 	if string(line[end-hashDigits:end]) != c.Hash || c.Seq == 0 || !uuid.Valid(c.ID) {
 		return s, false
 	}
-	s.id, s.seq = c.ID, c.Seq
+	s.id, s.seq, s.offset = c.ID, c.Seq, c.Offset
 	if !decodeHash(&s.hash, c.Hash) || !decodeHash(&s.prev, c.Prev) {
 		return s, false
 	}

@@ -11,12 +11,16 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/lictor/lictor/internal/lib/logging"
 )
 
 // maxLine is an upper bound for the length of a line, for reading the last line of a file.
 const maxLine = 1 << 20
+
+// noOffset is the offset in an output that is not a regular file.
+const noOffset = -1
 
 // output is the destination of a sink.
 type output interface {
@@ -41,7 +45,8 @@ type fileState struct {
 // file is a log file with a second file for the end of the chain.
 type file struct {
 	*logging.File
-	head string // path of the second file
+	path string
+	now  time.Time // of the last nextOffset, so that no rotation becomes due between that and the write
 }
 
 func openFile(c Sink) (*file, fileState, error) {
@@ -50,10 +55,12 @@ func openFile(c Sink) (*file, fileState, error) {
 	if err != nil {
 		return nil, at, err
 	}
-	f, err := logging.OpenFile(logging.FileConfig{
-		Path: path, Mode: c.Mode, IgnoreUmask: c.Mode != 0, RotateBytes: c.RotateBytes, RotateDuration: c.RotateDuration, MaxFiles: c.MaxFiles, Now: c.now,
+	f := &file{path: path}
+	f.File, err = logging.OpenFile(logging.FileConfig{
+		Path: path, Mode: c.Mode, IgnoreUmask: c.Mode != 0, RotateBytes: c.RotateBytes, RotateDuration: c.RotateDuration,
+		MaxFiles: c.MaxFiles, Now: func() time.Time { return f.now },
 	})
-	return &file{File: f, head: headPath(path)}, at, err
+	return f, at, err
 }
 
 // LogPath returns the file for the path of a sink. It adds .log to a name without an extension.
@@ -65,6 +72,19 @@ func LogPath(path string) string {
 }
 
 func headPath(path string) string { return path + ".head" }
+
+// nextOffset rotates the file if that is due, and returns the offset of the next line, or noOffset.
+func (f *file) nextOffset(now time.Time) int64 {
+	f.now = now
+	if f.Append(nil, false) != nil { // the write reports it
+		return noOffset
+	}
+	info, err := os.Stat(f.path) // logrotate may have truncated or renamed the file
+	if err != nil || !info.Mode().IsRegular() {
+		return noOffset
+	}
+	return info.Size()
+}
 
 func (f *file) write(lines []byte, ends []int, sync bool) (int, error) {
 	if err := f.Append(lines, sync); err != nil {
@@ -79,11 +99,11 @@ func (f *file) close() error { return f.Close() }
 
 // keep replaces the head file atomically.
 func (f *file) keep(l link) error {
-	next := f.head + ".new"
+	next := headPath(f.path) + ".new"
 	if err := os.WriteFile(next, []byte(l.head()+"\n"), 0o600); err != nil {
 		return err
 	}
-	return os.Rename(next, f.head)
+	return os.Rename(next, headPath(f.path))
 }
 
 // resume returns the end of the chain in the file at path, and removes an incomplete last line. Without a head file, a new

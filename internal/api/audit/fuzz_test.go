@@ -12,7 +12,7 @@ import (
 
 func FuzzParseLine(f *testing.F) {
 	at := newChain()
-	line := at.seal(nil, []byte(`{"payload":{"a":"b"}`))
+	line := at.seal(nil, []byte(`{"payload":{"a":"b"}`), 0)
 	f.Add(line[:len(line)-1])
 	f.Add([]byte(`{"chain":{"id":"","seq":18446744073709551615,"prev":"","hash":""}}`))
 	f.Add([]byte(lineEnd))
@@ -20,7 +20,7 @@ func FuzzParseLine(f *testing.F) {
 		if s, ok := parseLine(line); ok && s.valid {
 			// A line with a valid hash has to be a result of seal.
 			again := link{id: s.id, seq: s.seq - 1, hash: s.prev}
-			if again.seal(nil, []byte(`{}`)); again.seq != s.seq {
+			if again.seal(nil, []byte(`{}`), 0); again.seq != s.seq {
 				t.Errorf("%q", line)
 			}
 		}

@@ -44,8 +44,6 @@ type Sink struct {
 	RotateBytes    int64       // 0 for no limit, like RotateDuration
 	RotateDuration time.Duration
 	MaxFiles       int // number of rotated files to keep; 0 keeps all
-
-	now func() time.Time
 }
 
 func (c *Config) now() time.Time {
@@ -105,7 +103,6 @@ func (l *Log) add(c Sink) error {
 	if err := c.Check(); err != nil {
 		return err
 	}
-	c.now = l.cfg.now
 	f, err := newFilter(c.Include, c.Exclude)
 	if err != nil {
 		return err

@@ -45,6 +45,7 @@ type sink struct {
 	recordedLost uint64 // number of lost events that the log already records
 	lastWarning  time.Time
 	buf          []byte
+	offset       int64 // of buf in the file, or noOffset
 	ends         []int
 	after        []link // link after each line in buf
 	waiting      []chan<- error
@@ -148,6 +149,10 @@ func (s *sink) writeNotes() {
 // commit writes first, unless it is empty, and all queued events with one write and one fsync.
 func (s *sink) commit(first entry) {
 	s.buf, s.ends, s.after, s.waiting = s.buf[:0], s.ends[:0], s.after[:0], s.waiting[:0]
+	s.offset = noOffset
+	if f, ok := s.out.(*file); ok {
+		s.offset = f.nextOffset(s.now())
+	}
 	at := s.link
 	lost := s.lost.Load()
 	notes := s.notesLeft
@@ -195,7 +200,11 @@ func (s *sink) commit(first entry) {
 }
 
 func (s *sink) add(at *link, event []byte) {
-	s.buf = at.seal(s.buf, event)
+	offset := s.offset
+	if offset != noOffset {
+		offset += int64(len(s.buf))
+	}
+	s.buf = at.seal(s.buf, event, offset)
 	s.ends = append(s.ends, len(s.buf))
 	s.after = append(s.after, *at)
 }

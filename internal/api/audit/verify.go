@@ -25,6 +25,8 @@ type Report struct {
 	Torn   int    // bytes of an incomplete last line
 	Open   bool   // without a head for the end of the chain, removed lines at the end cannot be detected
 	Faults []string
+
+	SkippedHeads []uint64 `json:",omitempty"` // event numbers of the heads before First, which prove nothing
 }
 
 // maxFaults is the maximum number of faults in a report.
@@ -230,6 +232,9 @@ func (v *verifier) line(name string, n int, line []byte) {
 		if origin := chainOrigin(s.id); s.seq == 1 && s.prev != origin.hash {
 			fault("was altered: it is numbered as the first event, but it refers to a previous one")
 		}
+		if s.seq > 1 && s.offset > 0 {
+			fault("was not the first in its file: the %d bytes before it were removed", s.offset)
+		}
 	case s.id != v.at.id:
 		fault("comes from a different audit log: its chain ID differs from that of the preceding events")
 	case s.seq > v.at.seq+1:
@@ -273,7 +278,9 @@ func (v *verifier) finish() {
 	v.report.Open = len(v.heads) == 0
 	for i, h := range v.heads {
 		switch {
-		case v.seen != nil && v.seen[i], h.id == v.at.id && h.seq < v.report.First, v.at.id == "" && h.seq == 0:
+		case v.seen != nil && v.seen[i], h.seq == 0 && (v.at.id == "" || v.at.id == h.id):
+		case h.id == v.at.id && h.seq < v.report.First:
+			v.report.SkippedHeads = append(v.report.SkippedHeads, h.seq)
 		case h.id == v.at.id && h.seq > v.at.seq:
 			v.fault("the log is truncated: %s missing after event %d", count(h.seq-v.at.seq), v.at.seq)
 		default:

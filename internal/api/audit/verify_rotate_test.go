@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/lictor/lictor/internal/lib/logging"
 )
@@ -20,7 +22,7 @@ func TestVerify_WhileFilesRotate(t *testing.T) {
 			}
 			at := newChain()
 			write := func() {
-				if err := f.Append(at.seal(nil, []byte(`{"created_at":"now"`)), false); err != nil {
+				if err := f.Append(at.seal(nil, []byte(`{"created_at":"now"`), 0), false); err != nil {
 					t.Error(err)
 				}
 			}
@@ -76,7 +78,7 @@ func TestVerify_FileRemovedAfterListing(t *testing.T) {
 			defer f.Close()
 			at := newChain()
 			for range 4 {
-				if err := f.Append(at.seal(nil, []byte(`{"created_at":"now"`)), false); err != nil {
+				if err := f.Append(at.seal(nil, []byte(`{"created_at":"now"`), 0), false); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -101,5 +103,36 @@ func TestVerify_FileRemovedAfterListing(t *testing.T) {
 				t.Errorf("%+v", v.report)
 			}
 		})
+	}
+}
+
+// Retention removes whole files. Each other start of the log is a fault, also after restarts.
+func TestVerify_RemovedBeginning(t *testing.T) {
+	for name, sink := range map[string]Sink{"never": {}, "size": {RotateBytes: 2000}, "age": {RotateDuration: time.Nanosecond}} {
+		sink.Type, sink.Path = TypeFile, filepath.Join(t.TempDir(), "audit.log")
+		for range 4 {
+			l := open(t, Config{Sinks: []Sink{sink}})
+			for range 2 {
+				operate(t, l, 1)
+				sync1(l)
+			}
+			l.Close()
+		}
+		all, err := Verify([]string{sink.Path}, nil, false)
+		if err != nil || (len(all.Files) == 1) != (name == "never") {
+			t.Fatalf("rotation by %s: Verify() = %+v, %v", name, all, err)
+		}
+		for _, path := range all.Files {
+			lines := strings.SplitAfter(string(readFile(t, path)), "\n")
+			for removed := range len(lines) - 1 {
+				write(t, path, strings.Join(lines[removed:], ""))
+				if r, err := Verify([]string{sink.Path}, []string{all.Head}, false); err != nil || len(r.Faults) != min(removed, 1) {
+					t.Errorf("rotation by %s: Verify() without %d lines = %+v, %v, want %d faults", name, removed, r, err, min(removed, 1))
+				}
+			}
+			if err := os.Remove(path); err != nil {
+				t.Fatal(err)
+			}
+		}
 	}
 }

@@ -70,7 +70,10 @@ func writeReport(w io.Writer, r *audit.Report) {
 		fmt.Fprintln(w, "         (save this value; pass it as -head to a later run to detect changes to these events)")
 	}
 	if r.First > 1 {
-		command.Fprintf(w, "Note:    events 1 to %d were not verified: they are in files that were not read\n", r.First-1)
+		command.Fprintf(w, "Note:    events 1 to %d were not verified: they were deleted, or are in files that were not read\n", r.First-1)
+	}
+	for _, event := range r.SkippedHeads {
+		command.Fprintf(w, "Note:    the checkpoint at event %d was not verified: the log begins after it\n", event)
 	}
 	if r.Torn > 0 {
 		command.Fprintf(w, "Note:    the last line is truncated after %d bytes; the agent repairs it when it starts\n", r.Torn)
@@ -81,7 +84,11 @@ func writeReport(w io.Writer, r *audit.Report) {
 	for _, fault := range r.Faults {
 		command.Fprintf(w, "FAULT:   %s\n", fault)
 	}
-	if len(r.Faults) == 0 {
+	switch {
+	case len(r.Faults) > 0:
+	case r.First > 1:
+		command.Fprintf(w, "No fault from event %d on. Check that your retention explains the absence of the earlier events.\n", r.First)
+	default:
 		fmt.Fprintln(w, "The audit log is intact.")
 	}
 }
