@@ -3,6 +3,7 @@ package revocationapi
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/model/acl"
@@ -38,7 +39,8 @@ func authorize(tx *state.Tx, caller acl.Caller, target Target) error {
 	return err
 }
 
-// taskScopes returns the scopes of a task's tokens, instances and earlier revocation.
+// taskScopes returns the scopes of a task's tokens, instances and earlier revocation. It returns none if only instances and
+// unproven logins have the ID: any service can claim that of a task that has stopped elsewhere.
 func taskScopes(tx *state.Tx, text string) (scopes []tenancy.Scope, err error) {
 	id, t, err := resolveTask(tx, text)
 	if t == nil {
@@ -51,6 +53,10 @@ func taskScopes(tx *state.Tx, text string) (scopes []tenancy.Scope, err error) {
 		scopes = append(scopes, i.Scope)
 	}
 	record, err := tx.TaskRevocation(id)
+	proven := slices.ContainsFunc(t.tokens, func(token *acl.Token) bool { return token.ProvenTask != "" })
+	if !proven && (record == nil || len(record.TaskServices) == 0) {
+		return nil, err
+	}
 	if record != nil {
 		for _, s := range record.TaskServices {
 			scopes = append(scopes, s.Scope)
@@ -69,7 +75,7 @@ func requireEverywhere(tx *state.Tx, caller acl.Caller) error {
 	}
 	for _, name := range names {
 		if err := caller.Require(tenancy.Scope{Partition: name, Namespace: tenancy.Wildcard}, all, ""); err != nil {
-			return fmt.Errorf("%w: the servers do not know the task's namespace; check its ID, or revoke its service", err)
+			return fmt.Errorf("%w: no current login proves the task's namespace; check its ID, or revoke its service", err)
 		}
 	}
 	return err

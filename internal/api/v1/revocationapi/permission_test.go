@@ -3,6 +3,7 @@ package revocationapi
 import (
 	"testing"
 
+	"github.com/lictor/lictor/internal/api/apitest"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/revocation"
@@ -34,6 +35,24 @@ func TestRevoke_NarrowPermission(t *testing.T) {
 			_, err := w.api.Revoke(t.Context(), caller, target, revocation.Options{Force: true})
 			if (err == nil) != c.allowed[i] || err != nil && errs.KindOf(err) != errs.Denied {
 				t.Errorf("%s: Revoke(%+v) = %v, want allowed = %t", name, target, err, c.allowed[i])
+			}
+		}
+	}
+}
+
+// Any service can claim the ID of a task that has stopped in another namespace.
+func TestRevoke_ClaimedTask(t *testing.T) {
+	for name, claim := range map[string]func(*world){
+		"an instance": func(w *world) { w.Propose(registration("web", unknown)) },
+		"a login":     func(w *world) { apitest.Must(w.login("no-task", unknown))(t) },
+	} {
+		w := newWorld(t)
+		claim(w)
+		for _, scopes := range [][]tenancy.Scope{{tenancy.Default}, nil} {
+			caller := w.Caller(tenancy.Default, acl.OperatorRules(scopes))
+			_, err := w.api.Revoke(t.Context(), caller, Target{Task: unknown}, revocation.Options{})
+			if allowed := scopes == nil; (err == nil) != allowed || err != nil && errs.KindOf(err) != errs.Denied {
+				t.Errorf("claimed by %s: Revoke() by an operator of %v = %v, want allowed = %t", name, scopes, err, allowed)
 			}
 		}
 	}
