@@ -228,6 +228,24 @@ func TestKeepAlive_ApplicationClosesIdleConnection(t *testing.T) {
 	testkit.Eventually(t, "the end of the client's connection", func() bool { return web.proxy.connections.count() == 0 })
 }
 
+// A client may read until the connection ends. The close of an instance that is being replaced does not reach its clients.
+func TestKeepAlive_CloseReachesSilentClient(t *testing.T) {
+	a := newAgent(t)
+	old, next := startHTTPTask(t, a, "old", echoBody), startHTTPTask(t, a, "new", echoBody)
+	web := a.caller(Config{}, old.address)
+	pooled := newPoster(t, web.at["api"])
+	pooled.mustReach(t, "old")
+	old.CloseClientConnections()
+	a.setInstances(web, next.address)
+	silent := newPoster(t, web.at["api"])
+	silent.mustReach(t, "new")
+	next.CloseClientConnections()
+	if rest, err := io.ReadAll(silent.responses); len(rest) > 0 || err != nil {
+		t.Errorf("ReadAll() = %q, %v; want the end of the connection", rest, err)
+	}
+	pooled.mustReach(t, "new")
+}
+
 func TestKeepAlive_DenialClosesIdleConnection(t *testing.T) {
 	a := newAgent(t)
 	web := a.caller(Config{}, startHTTPTask(t, a, "api", echoBody).address)

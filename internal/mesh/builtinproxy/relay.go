@@ -8,6 +8,8 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/netread"
@@ -110,16 +112,18 @@ func (c *openConn) relay() (size transferred) {
 	c.counters().forwarded.Add(1)
 	c.count(func() { c.isOpen = true })
 	defer c.count(func() { c.isOpen = false })
+	toServer := &flow{to: c.server, from: c.client, ended: make(chan struct{})}
+	toClient := &flow{to: c.client, from: c.server, ended: make(chan struct{})}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		forward(c.server, c.client, func(data []byte, err error) {
+		toServer.forward(toClient, func(data []byte, err error) {
 			size.received += int64(len(data))
 			c.counters().received.Add(int64(len(data)))
 			c.meter.observe(true, data, err)
 		})
 	}()
-	forward(c.client, c.server, func(data []byte, err error) {
+	toClient.forward(toServer, func(data []byte, err error) {
 		size.sent += int64(len(data))
 		c.counters().sent.Add(int64(len(data)))
 		c.meter.observe(false, data, err)
@@ -130,35 +134,57 @@ func (c *openConn) relay() (size transferred) {
 	return size
 }
 
+// resetLinger is how long the data that a side has sent before its reset can take to be forwarded.
+const resetLinger = 2 * time.Second
+
+// flow is one direction of a relayed connection.
+type flow struct {
+	to, from side
+	ended    chan struct{}
+	reset    atomic.Bool // a write to from has consumed its reset, so a read finds a normal end
+}
+
 // forward copies data from one side to the other, then closes the direction. An error aborts both sides. observe receives
 // the result of each read.
-func forward(to, from side, observe func([]byte, error)) {
-	err := copyStream(to, from.reader(), observe)
-	if err == nil {
-		err = to.CloseWrite()
+func (f *flow) forward(opposite *flow, observe func([]byte, error)) {
+	chunks := f.from.reader()
+	readErr, writeErr := copyStream(f.to, chunks, observe)
+	complete := errors.Is(readErr, io.EOF) && !f.reset.Load()
+	if complete {
+		writeErr = f.to.CloseWrite()
 	}
-	if err != nil {
-		to.abort()
-		from.abort()
+	opposite.reset.Store(errors.Is(writeErr, syscall.ECONNRESET))
+	chunks.Release()
+	close(f.ended)
+	if isDisconnected(writeErr) { // its last data is still readable, such as the response to an upload that it has rejected
+		select {
+		case <-opposite.ended:
+		case <-time.After(resetLinger):
+		}
+	}
+	if !complete || writeErr != nil {
+		f.to.abort()
+		f.from.abort()
 	}
 }
 
-// copyStream is io.Copy without a buffer for an idle connection.
-func copyStream(to io.Writer, from chunkReader, observe func([]byte, error)) error {
-	defer from.Release()
+// isDisconnected reports whether a write or a shutdown has failed because the peer has closed the connection.
+func isDisconnected(err error) bool {
+	return errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ENOTCONN)
+}
+
+// copyStream is io.Copy without a buffer for an idle connection. It returns one error, which is io.EOF at the end.
+func copyStream(to io.Writer, from chunkReader, observe func([]byte, error)) (readErr, writeErr error) {
 	for {
 		data, err := from.Next()
 		observe(data, err)
 		if len(data) > 0 {
 			if _, err := to.Write(data); err != nil {
-				return err
+				return nil, err
 			}
 		}
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
 		if err != nil {
-			return err
+			return err, nil
 		}
 	}
 }

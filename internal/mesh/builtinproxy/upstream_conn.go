@@ -28,13 +28,15 @@ type upstreamConn struct {
 	counted atomic.Bool // the last call has been counted as a failure to connect
 
 	mu          sync.Mutex // guards the fields below, and those of link
-	changed     sync.Cond  // signals changes of link, resending, writeClosed and closed
+	changed     sync.Cond  // signals changes of link, resending, writeClosed, readClosed and closed
 	link        *link      // nil while there is no connection to an instance
 	resending   bool       // the data of a refused link is on its way to another one
 	moving      bool       // the writer is replacing the link
 	used        bool       // there was data in either direction
 	writeClosed bool
+	readClosed  bool // the client gets the close of an idle link
 	closed      bool
+	lastClosed  *link         // see forwardCloseLater; nil once another link begins
 	refusals    []instanceKey // of the data in replay
 	unanswered  bool          // the link has had no data from the instance
 	replay      replay
@@ -71,6 +73,7 @@ func (c *upstreamConn) open() (*link, error) {
 // begin continues with a link for data that no instance has received. c.mu must be held.
 func (c *upstreamConn) begin(l *link) {
 	c.link, c.refusals, c.unanswered, c.lastData = l, nil, true, c.proxy.cfg.Now()
+	c.lastClosed = nil
 	c.abortRevoked() // since the handshake
 	c.replay.begin(func() {
 		c.mu.Lock()
@@ -101,6 +104,8 @@ func (c *upstreamConn) Write(data []byte) (int, error) {
 	}
 	if c.movable() {
 		if err := c.beforeRequest(); err != nil {
+			c.closed = true // the reader has no link to wait for
+			c.changed.Broadcast()
 			return 0, err
 		}
 	}
@@ -138,6 +143,7 @@ func (c *upstreamConn) send(l *link, write func() error) error {
 		l.writeErr = err
 		return nil
 	}
+	c.http.closing = c.http.closing || err != nil // the reader ends with this link
 	return err
 }
 
@@ -205,7 +211,7 @@ func (c *upstreamConn) Next() ([]byte, error) {
 	defer c.mu.Unlock()
 	for {
 		c.Release()
-		for c.link == nil && !c.writeClosed && !c.closed {
+		for c.link == nil && !c.writeClosed && !c.readClosed && !c.closed {
 			c.changed.Wait()
 		}
 		l := c.link
@@ -248,6 +254,7 @@ func (c *upstreamConn) linkEnded(l *link, err error) error {
 		// A close of the client's connection could cross its next request. A reset, as after a denial, is forwarded.
 		if !c.writeClosed && !c.moving && !c.withdrawn(l) {
 			c.latest().idleTimeout.observe(c.proxy.cfg.Now(), c.lastData)
+			c.forwardCloseLater(l)
 		}
 		c.link = nil
 		_ = l.Close()
@@ -272,6 +279,25 @@ func (c *upstreamConn) linkEnded(l *link, err error) error {
 		return l.writeErr
 	}
 	return err
+}
+
+// closeDelay is how much later than the proxy a client sees the close of an idle HTTP/1 connection. Idle timeouts and the
+// intervals of requests are mostly whole seconds, so a close after this delay is unlikely to cross a request.
+const closeDelay = 2500 * time.Millisecond
+
+// forwardCloseLater closes the connection for a client that sends no further request, since it may read until the end. The
+// close of an instance that is withdrawn by then is part of a deployment, and stays hidden. c.mu must be held.
+func (c *upstreamConn) forwardCloseLater(l *link) {
+	c.lastClosed = l
+	time.AfterFunc(closeDelay, func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if c.lastClosed == l && !c.closed && !c.moving && !c.withdrawn(l) {
+			c.readClosed = true
+			c.http.stop()
+			c.changed.Broadcast()
+		}
+	})
 }
 
 // resend sends the data of a refused link to another instance. c.mu must be held. After an error the link is unchanged.
