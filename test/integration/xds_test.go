@@ -172,7 +172,8 @@ func TestXDS_Changes(t *testing.T) {
 	}, func(s xdsreader.State) bool {
 		for name, l := range s.Listeners {
 			if strings.HasPrefix(name, "public_listener:") {
-				return strings.HasSuffix(l.FilterChains[0].Filters[0].Name, "http_connection_manager")
+				filters := l.FilterChains[0].Filters
+				return strings.HasSuffix(filters[len(filters)-1].Name, "http_connection_manager")
 			}
 		}
 		return false

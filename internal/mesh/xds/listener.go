@@ -4,17 +4,14 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"math"
 	"net/netip"
 	"strconv"
 
 	cluster "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
 	core "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	listener "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
-	connlimit "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/connection_limit/v3"
 	netrbac "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/rbac/v3"
 	tcpproxy "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/tcp_proxy/v3"
-	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/lictor/lictor/internal/mesh/envoyvalidate"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
@@ -99,7 +96,7 @@ func (b *Part) localService() error {
 	if b.Config.PublicListener != "" {
 		return nil
 	}
-	if err := b.localPorts(); err != nil {
+	if err := errors.Join(b.addLimit(), b.localPorts()); err != nil {
 		return err
 	}
 	return b.publicRoutes(local.Name) // with TCP also needed by connections from before the protocol changed
@@ -127,15 +124,9 @@ func (b *Part) publicListener() (*listener.Listener, error) {
 
 // publicChain returns the filter chain to the local service, without mutual TLS.
 func (b *Part) publicChain() (*listener.FilterChain, error) {
-	var filters []*listener.Filter
-	if n := b.Config.MaxInboundConnections; n > 0 && b.checksRequests() { // for TCP the local cluster has the limit
-		limit, err := NetworkFilter(filterConnLimit, &connlimit.ConnectionLimit{
-			StatPrefix: "inbound_connection_limit", MaxConnections: wrapperspb.UInt64(uint64(min(n, math.MaxInt32))),
-		})
-		if err != nil {
-			return nil, err
-		}
-		filters = append(filters, limit)
+	filters, err := b.limitFilters()
+	if err != nil {
+		return nil, err
 	}
 	last, err := b.inboundFilter()
 	return &listener.FilterChain{Filters: append(filters, last)}, err
