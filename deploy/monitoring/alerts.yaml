@@ -84,6 +84,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "a CA of {{ $labels.job }} expires in {{ $value | humanizeDuration }}"
+      - alert: LictorCAProviderFails
+        expr: consul_mesh_ca_provider_healthy == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use the provider of the mesh CA"
+          description: "Keep the servers running. consul connect ca rotation shows the error and the time left."
       - alert: LictorLoginsRefused
         expr: sum by (job) (increase(consul_acl_login_refused[5m])) > 0
         for: 5m

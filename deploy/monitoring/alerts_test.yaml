@@ -20,6 +20,7 @@ tests:
       - {series: 'consul_agent_tls_cert_expiry{job="c", instance="client"}', values: 90000x180}
       - {series: 'consul_agent_tls_ca_expiry{job="c", instance="a"}', values: 25920000x180}
       - {series: 'consul_mesh_active_root_ca_expiry{job="c", instance="a"}', values: 25920000x180}
+      - {series: 'consul_mesh_ca_provider_healthy{job="c", instance="a"}', values: 1x180}
       - {series: 'consul_acl_login_refused{job="c", instance="a"}', values: 7x180}
       - {series: 'consul_aws_call_count{job="c", instance="a", service="sts", outcome="ok"}', values: 0+90x180}
       - {series: 'consul_aws_call_count{job="c", instance="a", service="sts", outcome="denied"}', values: 0+90x180}
@@ -96,6 +97,7 @@ tests:
       - {series: 'consul_agent_tls_cert_expiry{job="c", instance="a"}', values: 864000x180}
       - {series: 'consul_agent_tls_cert_expiry{job="c", instance="client"}', values: 3600x180}
       - {series: 'consul_mesh_active_root_ca_expiry{job="c", instance="a"}', values: 86400x180}
+      - {series: 'consul_mesh_ca_provider_healthy{job="c", instance="a"}', values: 0x180}
       - {series: 'consul_acl_login_refused{job="c", instance="a"}', values: 0+2x180}
       - {series: 'consul_aws_call_count{job="c", instance="a", service="iam", outcome="throttled"}', values: 0+2x180}
       - {series: 'consul_acl_changes_live{job="c", instance="client"}', values: 0x180}
@@ -121,6 +123,7 @@ tests:
           - {labels: '{alertname="LictorCertificateEnds", instance="a"}', value: 1}
           - {labels: '{alertname="LictorCertificateEnds", instance="client"}', value: 1}
           - {labels: '{alertname="LictorCAEnds", instance="a"}', value: 1}
+          - {labels: '{alertname="LictorCAProviderFails", instance="a"}', value: 1}
           - {labels: '{alertname="LictorLoginsRefused"}', value: 1}
           - {labels: '{alertname="LictorAWSFails"}', value: 1}
           - {labels: '{alertname="LictorRevocationsLate", instance="client"}', value: 1}

@@ -186,13 +186,14 @@ func parseLog(stats map[string]string) (log membership.Log) {
 func (p *plane) watchAgent(ctx context.Context, id string, epoch uint64) {
 	var stopLeading func()
 	var warned time.Time
+	var signing signingCheck
 	for joined, wait := false, pollInterval; pause(ctx, wait); {
 		o, err := p.observe(ctx)
 		if wait = pollInterval; err != nil { // a busy leader continues its work
 			continue
 		}
 		if !joined && o.hasLeader && slices.Contains(o.log.Voters, id) {
-			if joined = p.join(ctx, &warned); joined {
+			if joined = p.join(ctx, &warned, &signing); joined {
 				p.log.Info("the server has joined its cluster", "node", p.node)
 			}
 		}
@@ -212,12 +213,23 @@ func (p *plane) watchAgent(ctx context.Context, id string, epoch uint64) {
 	}
 }
 
-// join makes the task healthy, unless its management token does not work: ECS then keeps the previous tasks, whose token does.
-func (p *plane) join(ctx context.Context, warned *time.Time) bool {
-	if err := p.storeManagementToken(ctx, p.credentials.Load().token); err != nil && !p.hasOlderLeader(ctx) {
+// join makes the task healthy, unless its management token or the mesh CA's provider does not work: ECS then keeps the previous tasks.
+// The server votes either way.
+func (p *plane) join(ctx context.Context, warned *time.Time, signing *signingCheck) bool {
+	warn := func(message string, err error) {
 		if time.Since(*warned) > warningInterval && ctx.Err() == nil {
 			*warned = time.Now()
-			p.log.Warn("this server is not healthy until the value in the management token's secret works", "err", err)
+			p.log.Warn(message, "err", err)
+		}
+	}
+	if err := p.storeManagementToken(ctx, p.credentials.Load().token); err != nil && !p.hasOlderLeader(ctx) {
+		warn("this server is not healthy until the value in the management token's secret works", err)
+		return false
+	}
+	if err := p.checkSigning(ctx, signing); err != nil {
+		if signing.last != nil {
+			warn("this server is not healthy until it can sign the mesh's certificates, so that ECS keeps those that can", err)
+			pause(ctx, time.Second) // each check is a request to ECS
 		}
 		return false
 	}

@@ -13,7 +13,10 @@ const (
 )
 
 // completeStatus adds the values of the control plane to a status line.
-func (p *plane) completeStatus(ctx context.Context, line *status, _ bool) {
+func (p *plane) completeStatus(ctx context.Context, line *status, leader bool) {
+	if leader {
+		defer p.addSigning(ctx, line) // last, so that it takes no time from the write
+	}
 	line.WriteFailed, line.Recovered = new(1), new(0)
 	if r := p.record.Load(); r != nil && time.Since(r.Recovered) < recoveredTime {
 		line.Recovered = new(1)

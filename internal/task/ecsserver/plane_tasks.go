@@ -103,3 +103,16 @@ func (t *tasks) others(ctx context.Context) (members []membership.Member, err er
 	}
 	return members, nil
 }
+
+// isExtra reports whether the cluster tolerates as many failures without this task. It has 1, 3 or 5 servers, so that is true of the task
+// that a deployment adds, and false of one that replaces a lost server.
+func (t *tasks) isExtra(ctx context.Context) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	arns, _, err := t.ecs.ListTasks(ctx, awsapi.TaskFilter{Cluster: t.cluster, Family: t.family, DesiredStatus: "RUNNING"})
+	if err != nil {
+		return false, fmt.Errorf("cannot list the tasks of the family %s: %w", t.family, err)
+	}
+	others := slices.DeleteFunc(arns, func(arn string) bool { return arn == t.self })
+	return len(others)%2 == 1, nil
+}

@@ -22,6 +22,7 @@ type status struct {
 	RefusedLogins      float64  // since the last line
 	WriteFailed        *int     `json:",omitempty"` // from ecs-control-plane
 	Recovered          *int     `json:",omitempty"` // from ecs-control-plane
+	CAProviderFailed   *int     `json:",omitempty"` // from the leader of ecs-control-plane
 	BackupAgeMinutes   *int     `json:",omitempty"` // from the leader
 	FailedCallsPercent *float64 `json:",omitempty"` // from the leader
 }
