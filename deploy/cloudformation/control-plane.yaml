@@ -36,10 +36,10 @@ Parameters:
     Type: String
     Default: ""
   Servers:
-    Description: Number of servers.
+    Description: Number of servers. 0 stops them, to start over.
     Type: Number
     Default: 3
-    AllowedValues: [1, 3, 5]
+    AllowedValues: [0, 1, 3, 5]
   Roles:
     Description: 'Task roles that log in without tags, as JSON: {"arn:aws:iam::111122223333:role/x": ["web", "api.shop"]}.'
     Type: String
@@ -132,7 +132,7 @@ Parameters:
     AllowedPattern: '([0-9.]+/[0-9]+)?'
     ConstraintDescription: must be one IPv4 CIDR block, such as 10.0.0.0/16
   LoadBalancerCertificate:
-    Description: ARN of an ACM certificate for the load balancer. Without one it passes TLS on to the servers.
+    Description: ARN of an ACM certificate for the load balancer. Without one it passes TLS on to the servers. Adding or removing it changes the load balancer's DNS name.
     Type: String
     Default: ""
   Cpu:
@@ -665,7 +665,7 @@ Resources:
     Type: AWS::ElasticLoadBalancingV2::LoadBalancer
     Condition: HasLoadBalancer
     Properties:
-      Name: !Sub ${Name}-api
+      Name: !If [HasCertificate, !Sub "${Name}-api-tls", !Sub "${Name}-api"]
       Type: network
       Scheme: internal
       Subnets: !Ref Subnets
@@ -857,6 +857,29 @@ Resources:
       TreatMissingData: notBreaching
       AlarmActions: !If [HasAlarmActions, !Ref AlarmActions, !Ref "AWS::NoValue"]
       OKActions: !If [HasAlarmActions, !Ref AlarmActions, !Ref "AWS::NoValue"]
+  CaProviderFailsFilter:
+    Type: AWS::Logs::MetricFilter
+    Properties:
+      FilterName: CAProviderFailed
+      LogGroupName: !Ref ServerLogs
+      FilterPattern: "{ $.lictor.CAProviderFailed > -1000000 }"
+      MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: CAProviderFailed, MetricValue: $.lictor.CAProviderFailed}]
+  CaProviderFailsAlarm:
+    Type: AWS::CloudWatch::Alarm
+    DependsOn: [Service, CaProviderFailsFilter]
+    Properties:
+      AlarmName: !Sub ${Name}-ca-provider-fails
+      AlarmDescription: "A server cannot use the mesh CA's key or provider. Keep the servers running. consul connect ca rotation shows the error and the time left."
+      Namespace: !Sub Lictor/${Name}
+      MetricName: CAProviderFailed
+      Statistic: Maximum
+      ComparisonOperator: GreaterThanThreshold
+      Threshold: 0
+      Period: 60
+      EvaluationPeriods: 5
+      TreatMissingData: notBreaching
+      AlarmActions: !If [HasAlarmActions, !Ref AlarmActions, !Ref "AWS::NoValue"]
+      OKActions: !If [HasAlarmActions, !Ref AlarmActions, !Ref "AWS::NoValue"]
   LoginsRefusedFilter:
     Type: AWS::Logs::MetricFilter
     Properties:
@@ -965,6 +988,9 @@ Outputs:
   ManagementTokenSecret:
     Description: ARN of the secret with the management token, for emergencies. Its use fires an alarm.
     Value: !Ref ManagementToken
+  GossipKeySecret:
+    Description: ARN of the secret with the gossip key.
+    Value: !Ref GossipKey
   BackupBucket:
     Description: Name of the bucket with the cluster's record and snapshots.
     Value: !Ref Bucket

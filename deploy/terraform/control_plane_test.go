@@ -54,10 +54,14 @@ func controlPlaneModule(t *testing.T, subnets ...string) *module {
 	data["aws_caller_identity"] = object("current", cty.ObjectVal(map[string]cty.Value{
 		"account_id": cty.StringVal(account), "arn": cty.StringVal("arn:aws:iam::" + account + ":user/colleague"),
 	}))
+	kept := map[string]cty.Value{
+		"first_applier": object("input", cty.StringVal(applier)),
+		"first_subnets": cty.TupleVal([]cty.Value{object("input", cty.ListVal([]cty.Value{cty.StringVal("a-1"), cty.StringVal("b-1")}))}),
+	}
 	m := read(t, "control-plane")
 	m.state = map[string]cty.Value{
 		"data":                      cty.ObjectVal(data),
-		"terraform_data":            object("first_applier", object("input", cty.StringVal(applier))),
+		"terraform_data":            cty.ObjectVal(kept),
 		"aws_s3_bucket":             object("state", resource("state", stateBucket)),
 		"aws_kms_key":               cty.ObjectVal(map[string]cty.Value{"state": resource("1", stateKey), "mesh_ca": resource("2", meshCAKey)}),
 		"aws_security_group":        object("tasks", resource("sg-tasks", "")),
@@ -363,6 +367,7 @@ func TestControlPlane_TwoClusters(t *testing.T) {
 func TestControlPlane_Zones(t *testing.T) {
 	for subnets, want := range map[string]string{
 		"a-1": "[a-1]", "a-1 a-2 b-1": "[a-1 b-1]", "a-1 b-1 c-1": "[a-1 b-1 c-1]", "c-1 a-2 b-1 a-1": "[a-1 b-1 c-1]",
+		"a-0 a-1 b-0 b-1 c-1": "[a-1 b-1 c-1]", "a-3 a-2 b-1": "[a-2 b-1]", // it was created with a-1 and b-1
 	} {
 		p := controlPlaneModule(t, strings.Fields(subnets)...).plan("{" + place + `"consul_image": ""}`)
 		p.want(strings.Contains(want, "c-1"), "check.zones", "assert", "condition")

@@ -4,14 +4,26 @@ locals {
   protocol  = try(var.load_balancer.certificate, null) == null ? "TCP" : "TLS"
 }
 
+# The load balancer has one subnet in each zone, and another choice would replace it. So it prefers those that it was created with.
+resource "terraform_data" "first_subnets" {
+  count = local.balancers
+  input = var.subnets
+
+  lifecycle {
+    ignore_changes = [input]
+  }
+}
+
+# Each protocol has its own. An update of the listener to TCP would keep the computed ssl_policy, which AWS rejects. A second listener
+# would collide with the first under create_before_destroy, which Terraform passes on from the users of the output mesh.
 resource "aws_lb" "api" {
   #checkov:skip=CKV_AWS_91:The audit log records requests with their tokens, which a load balancer's log cannot.
   #checkov:skip=CKV_AWS_150:It has no data, and AWS would refuse in the middle of a destroy. deletion_protection refuses before.
   count              = local.balancers
-  name               = "${var.name}-api"
+  name               = local.protocol == "TLS" ? "${var.name}-api-tls" : "${var.name}-api"
   load_balancer_type = "network"
   internal           = true
-  subnets            = [for ids in values(local.zones) : sort(ids)[0]] # at most one in a zone
+  subnets            = [for ids in values(local.zones) : concat([for id in sort(ids) : id if contains(terraform_data.first_subnets[0].input, id)], sort(ids))[0]]
   security_groups    = [aws_security_group.load_balancer[0].id]
 
   enable_cross_zone_load_balancing = true # a zone may have no server
@@ -52,11 +64,6 @@ resource "aws_lb_listener" "api" {
   default_action {
     type             = "forward"
     target_group_arn = aws_lb_target_group.api[0].arn
-  }
-
-  # An update to TCP would keep the computed ssl_policy, which AWS rejects.
-  lifecycle {
-    replace_triggered_by = [aws_lb_target_group.api[count.index].protocol]
   }
 }
 

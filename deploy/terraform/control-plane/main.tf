@@ -114,11 +114,16 @@ resource "terraform_data" "deletion_protection" {
 
   lifecycle {
     prevent_destroy      = true
-    replace_triggered_by = [terraform_data.network]
+    replace_triggered_by = [terraform_data.network, terraform_data.mesh_ca]
   }
 }
 
 # A change would delete the servers' rules and DNS name. More triggers above would block every plan of an existing state.
 resource "terraform_data" "network" {
   triggers_replace = [var.vpc, local.domain]
+}
+
+# The provider plans a new key while this one is pending deletion. The servers would lose their permission for the root's key.
+resource "terraform_data" "mesh_ca" {
+  triggers_replace = [aws_kms_key.mesh_ca.id]
 }

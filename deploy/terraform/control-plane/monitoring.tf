@@ -52,6 +52,10 @@ locals {
       metric = "CertificateDays", statistic = "Minimum", below = true, limit = 30, minutes = 5, missing = false
       text   = "The certificate of a server or of its CA expires within 30 days."
     }
+    ca-provider-fails = {
+      metric = "CAProviderFailed", statistic = "Maximum", below = false, limit = 0, minutes = 5, missing = false
+      text   = "A server cannot use the mesh CA's key or provider. Keep the servers running. consul connect ca rotation shows the error and the time left."
+    }
     logins-refused = {
       metric = "RefusedLogins", statistic = "Sum", below = false, limit = 0, minutes = 5, missing = false
       text   = "Logins keep failing, so tasks do not start. lictor doctor finds the cause."

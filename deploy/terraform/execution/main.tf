@@ -30,6 +30,12 @@ resource "aws_iam_role" "execution" {
 resource "aws_iam_role_policy_attachment" "execution" {
   role       = aws_iam_role.execution.name
   policy_arn = "arn:${data.aws_partition.current.partition}:iam::aws:policy/service-role/AmazonECSTaskExecutionRolePolicy"
+
+  # A caller's depends_on makes the partition unknown in a plan. With create_before_destroy, the replacement would attach the policy
+  # and then detach it.
+  lifecycle {
+    ignore_changes = [policy_arn]
+  }
 }
 
 moved {

@@ -38,6 +38,9 @@ resource "aws_lb_target_group" "gateway" {
 
   lifecycle {
     create_before_destroy = true
+
+    # ECS registers each task with its own port. A new group would get the traffic while it is empty.
+    ignore_changes = [port]
   }
 }
 

@@ -79,7 +79,7 @@ variable "wan_address" {
 }
 
 variable "load_balancer" {
-  description = "Creates a Network Load Balancer in these subnets, and opens its ports for the clients. Each listener has the load balancer's port, and gateway_port if the gateway listens on a different one."
+  description = "Creates a Network Load Balancer in these subnets, and opens its ports for the clients. Each listener has the load balancer's port, and gateway_port if the gateway listens on a different one. Changing gateway_port takes two applies: see the README."
   type = object({
     vpc     = string
     subnets = list(string)
