@@ -104,7 +104,9 @@ func runEvents(t *testing.T, s *service, random *rand.Rand) map[string]tally {
 			}
 			results[event.name] = e.run(t)
 			tasks[victim], workloads = e.replacement, append(workloads, e.workloads...)
-			if slowest := e.slowestHealthyCall(); len(e.problems) > 0 && slowest > overloaded && attempt < attempts {
+			// Failures that are too few for a problem of this episode still count in the sums.
+			suspect := len(e.problems) > 0 || results[event.name].mesh.failed > results[event.name].direct.failed
+			if slowest := e.slowestHealthyCall(); suspect && slowest > overloaded && attempt < attempts {
 				t.Logf("%s is repeated, since a direct call to a healthy task took %v: %q", event.name, slowest, e.problems)
 				continue
 			}
