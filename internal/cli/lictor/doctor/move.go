@@ -26,6 +26,7 @@ import (
 type moveState struct {
 	services   []*movingService
 	intentions []*configentry.Entry
+	table      configentry.ProxyDefaults
 	observed   observed.List
 }
 
@@ -57,10 +58,11 @@ func (d *doctor) runMove(ctx context.Context) error {
 		return err
 	}
 	var all []moveProgress
+	waiting := state.needOldPath()
 	for _, s := range state.services {
 		if (d.cluster == "" || taskmeta.ResourceName(d.cluster) == s.origin.Cluster) &&
 			(d.role == "" || d.role == s.id.Name || d.role == s.origin.Service) {
-			all = append(all, state.progress(s))
+			all = append(all, state.progress(s, waiting))
 		}
 	}
 	if len(all) == 0 {
@@ -135,17 +137,18 @@ func (d *doctor) readMove(ctx context.Context) (*moveState, error) {
 		return nil, err
 	}
 	state := &moveState{intentions: entries[configentry.KindServiceIntentions]}
+	for _, e := range entries[configentry.KindProxyDefaults] {
+		state.table = *e.ProxyDefaults
+	}
 	for _, e := range entries[configentry.KindServiceDefaults] {
 		origin, ok := lictor.ParseOrigin(e.Meta)
 		if !ok {
 			continue
 		}
 		s := &movingService{id: configentry.Service{Name: tenancy.Fold(e.Name), Scope: e.Scope}, origin: origin}
-		for _, table := range entries[configentry.KindProxyDefaults] {
-			for _, n := range table.ProxyDefaults.Names {
-				if n.Destination(e.Partition) == s.id {
-					s.names = append(s.names, n)
-				}
+		for _, n := range state.table.Names {
+			if n.Destination(e.Partition) == s.id {
+				s.names = append(s.names, n)
 			}
 		}
 		if err := d.readInstances(ctx, s); err != nil {

@@ -31,14 +31,16 @@ type moveProgress struct {
 	Next     []string `json:",omitempty"`
 }
 
-func (m *moveState) progress(s *movingService) moveProgress {
+// progress returns the position of s. waiting is the result of needOldPath, which compares all pairs of services.
+func (m *moveState) progress(s *movingService, waiting []string) moveProgress {
 	p := moveProgress{Service: s.id.String(), Step: 1, Reached: "prepared"}
 	for _, step := range []struct {
 		reached string
 		check   func(*movingService) (obstacle string, next []string)
 	}{
 		{"deployed", m.checkDeployed}, {"switched", m.checkSwitched}, {"reconnected", m.checkReconnected},
-		{"observed", m.checkObserved}, {"enforced", m.checkEnforced}, {"closed", m.checkClosed},
+		{"observed", m.checkObserved}, {"enforced", m.checkEnforced},
+		{"closed", func(s *movingService) (string, []string) { return checkClosed(s, waiting) }},
 	} {
 		if p.Obstacle, p.Next = step.check(s); p.Obstacle != "" {
 			break
@@ -123,6 +125,9 @@ func (m *moveState) checkReconnected(s *movingService) (obstacle string, next []
 		restart := "restart the tasks of " + path.Source.String()
 		if i := slices.IndexFunc(m.services, func(caller *movingService) bool { return caller.id == path.Source }); i >= 0 {
 			restart = m.services[i].update("--force-new-deployment")
+			if m.lacksName(m.services[i], s) {
+				restart = m.portsRemedy(path.Source.String(), s)
+			}
 		}
 		next = append(next, restart)
 	}
@@ -165,17 +170,47 @@ func (m *moveState) checkObserved(s *movingService) (string, []string) {
 	return "", nil
 }
 
-// withoutNames returns the other services with a task that cannot publish a name of s.
+// lacksName reports whether a task of caller cannot publish a name of s. That needs all ports of the name, also those of other services.
+func (m *moveState) lacksName(caller, s *movingService) bool {
+	table, hosts := m.table.NamesFor(caller.id.Namespace), map[string]bool{}
+	for _, n := range table {
+		if n.Destination(caller.id.Partition) == s.id {
+			hosts[n.Name] = true
+		}
+	}
+	return slices.ContainsFunc(caller.proxies, func(p *api.AgentService) bool {
+		task := nameTask(p)
+		return slices.ContainsFunc(table, func(n configentry.Name) bool {
+			use := task.Use(&n)
+			return hosts[n.Name] && use != proxycfg.ToMesh && use != proxycfg.ToOwnTask
+		})
+	})
+}
+
+// withoutNames returns the other services that can call s only on the old path. Their calls are never observed, so only a deliberate
+// denial shows that they need none.
 func (m *moveState) withoutNames(s *movingService) (callers []string) {
 	for _, caller := range m.services {
-		if caller != s && slices.ContainsFunc(caller.proxies, func(p *api.AgentService) bool {
-			task := nameTask(p)
-			return slices.ContainsFunc(s.names, func(n configentry.Name) bool { return task.Use(&n) != proxycfg.ToMesh })
-		}) {
+		if caller != s && m.lacksName(caller, s) && !m.deniesByName(caller.id, s.id) {
 			callers = append(callers, caller.id.String())
 		}
 	}
 	return callers
+}
+
+// deniesByName reports whether the deciding intention is a denial that names the caller.
+func (m *moveState) deniesByName(caller, destination configentry.Service) bool {
+	by := intention.Evaluate(caller, destination, intention.All(m.intentions...), false).By
+	return by != nil && by.Action == configentry.Deny && by.SourceName != tenancy.Wildcard
+}
+
+// portsRemedy returns how a caller gets the names of s. Its calls then need an intention, unless s is in audit mode.
+func (m *moveState) portsRemedy(caller string, s *movingService) string {
+	remedy := "deploy " + caller + " with all ports of the names in name_ports, and with listen if one is its own"
+	if m.audits(s) {
+		return remedy
+	}
+	return "allow the calls, then " + remedy
 }
 
 // deniedCallers returns the observed callers that an enforced service denies, unless an intention names them: that is deliberate.
@@ -184,8 +219,7 @@ func (m *moveState) deniedCallers(s *movingService) (callers []string) {
 		if c.Destination != s.id || c.Forecast.Audit || c.Forecast.Denies != observed.All {
 			continue
 		}
-		by := intention.Evaluate(c.Source, s.id, intention.All(m.intentions...), false).By
-		if by == nil || by.Action != configentry.Deny || by.SourceName == tenancy.Wildcard {
+		if !m.deniesByName(c.Source, s.id) {
 			callers = append(callers, c.Source.String())
 		}
 	}
@@ -197,25 +231,33 @@ func (m *moveState) checkEnforced(s *movingService) (string, []string) {
 		return "its intentions deny the observed calls of " + firstItems(callers),
 			[]string{`add each caller to mesh/service-intentions/` + s.id.Name + `.hcl, with Action = "allow" or "deny"`, applyMesh}
 	}
+	if callers := m.withoutNames(s); len(callers) > 0 {
+		return "calls of " + firstItems(callers) + ", if any, take the old path: their tasks cannot publish its names", []string{
+			m.portsRemedy("each caller", s),
+			`add those that make no calls to mesh/service-intentions/` + s.id.Name + `.hcl, with Action = "deny"`, applyMesh,
+		}
+	}
 	if !m.audits(s) {
 		return "", nil
 	}
-	obstacle := "it is in audit mode: wait until the rarest job has run"
-	if callers := m.withoutNames(s); len(callers) > 0 {
-		obstacle += "; calls of " + firstItems(callers) + ", if any, take the old path: check name_ports and listen"
-	}
-	return obstacle, []string{`set Mode = "enforce" in mesh/service-intentions/` + s.id.Name + ".hcl", applyMesh}
+	return "it is in audit mode: wait until the rarest job has run",
+		[]string{`set Mode = "enforce" in mesh/service-intentions/` + s.id.Name + ".hcl", applyMesh}
 }
 
-func (m *moveState) checkClosed(s *movingService) (string, []string) {
-	var waiting []string // the old path serves their callers, and is their way back
-	for _, other := range m.services {
-		oldPath, _ := m.checkReconnected(other)
-		if other.tasksWithoutMesh() > 0 || len(other.names) < other.origin.Names || len(other.names) > 0 && m.audits(other) ||
-			oldPath != "" || len(m.deniedCallers(other)) > 0 {
-			waiting = append(waiting, other.id.String())
+// needOldPath returns the services for which the old path serves callers, or is the way back.
+func (m *moveState) needOldPath() (names []string) {
+	for _, s := range m.services {
+		undeployed, _ := m.checkDeployed(s)
+		oldPath, _ := m.checkReconnected(s)
+		if len(s.tasks) > 0 && undeployed != "" || len(s.names) < s.origin.Names || len(s.names) > 0 && m.audits(s) ||
+			oldPath != "" || len(m.deniedCallers(s)) > 0 || len(m.withoutNames(s)) > 0 {
+			names = append(names, s.id.String())
 		}
 	}
+	return names
+}
+
+func checkClosed(s *movingService, waiting []string) (string, []string) {
 	open := slices.ContainsFunc(s.proxies, func(p *api.AgentService) bool {
 		return p.Proxy.LocalServicePort != 0 && !nameTask(p).Closed
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/observed"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -52,8 +53,8 @@ func TestMove_Steps(t *testing.T) {
 		{func() { web.tasks, m.observed.OldPaths = moved, nil }, 4, "no call was observed"},
 		{func() { m.observed.Calls = []observed.Call{call} }, 4, "deny calls of web → consul intention suggest"},
 		{func() { m.observed.Calls[0].Forecast.Denies = observed.None }, 5, "service-intentions/db.hcl"},
-		{func() { web.proxies = db.proxies }, 5, "calls of web, if any, take the old path"},
-		{func() { m.intentions = nil }, 6, "enabled=false"},
+		{func() { m.intentions = nil }, 6, "finish the move of web"},
+		{func() { web.proxies = db.proxies }, 6, "enabled=false"},
 		{func() { m.observed.Calls[0].Forecast = observed.Forecast{Denies: observed.All} }, 5, "deny the observed calls of web"},
 		{func() { m.intentions = deny("*") }, 5, "deny the observed calls of web"},
 		{func() { m.intentions = deny("web") }, 6, "enabled=false"},
@@ -66,9 +67,59 @@ func TestMove_Steps(t *testing.T) {
 		{func() { db.names[0].Fallback = true }, 7, "remove Fallback"},
 	} {
 		event.do()
-		p := m.progress(db)
+		p := m.progress(db, m.needOldPath())
 		if text := p.Obstacle + " → " + strings.Join(p.Next, "; "); p.Step != event.step || !strings.Contains(text, event.want) {
 			t.Errorf("after event %d db is at step %d: %s\nwant %d and %q", i, p.Step, text, event.step, event.want)
+		}
+	}
+}
+
+// No call of a task that cannot publish a name is observed, and the count of its connections can miss them all.
+func TestMove_CallerWithoutName(t *testing.T) {
+	service := func(name string) *movingService {
+		config := map[string]any{proxycfg.NamePortsKey: []int{1, 3}, proxycfg.OwnPortsKey: []int{3}}
+		proxy := &api.AgentServiceConnectProxyConfig{DestinationServiceName: name, Config: config}
+		containers := []awsapi.Container{{Name: ecsconfig.SidecarContainer}, {Name: "ecs-service-connect-a"}}
+		return &movingService{
+			id: configentry.Service{Name: name, Scope: tenancy.Default}, tasks: []*ecsTask{{TaskARN: "c/1", Containers: containers}},
+			proxies: []*api.AgentService{{Meta: map[string]string{"task-id": "1"}, Proxy: proxy}},
+		}
+	}
+	db, job := service("db"), service("job")
+	rule := func(from, to string, action configentry.Action) []*configentry.Entry {
+		source := configentry.Source{Name: from, Namespace: tenancy.DefaultName, Partition: tenancy.DefaultName, Action: action}
+		return []*configentry.Entry{(*configentry.Entry)(nil).WithSource(service(to).id, source, nil)}
+	}
+	at := func(port int) []configentry.Name { return []configentry.Name{{Name: "db", Port: port, Service: "db"}} }
+	forOthers := []configentry.Name{{Name: "db", Port: 2, Service: "db", Namespace: "default", CallerNamespace: "a"}}
+	for name, c := range map[string]struct {
+		table      []configentry.Name
+		intentions []*configentry.Entry
+		held       bool
+	}{
+		"published":               {at(1), nil, false},
+		"allowed":                 {at(2), rule("job", "db", configentry.Allow), true},
+		"no intention":            {at(2), nil, true},
+		"audit mode":              {at(2), []*configentry.Entry{(*configentry.Entry)(nil).WithMode(db.id, configentry.Audit)}, true},
+		"all are denied":          {at(2), rule("*", "db", configentry.Deny), true},
+		"denied":                  {at(2), rule("job", "db", configentry.Deny), false},
+		"denied everywhere":       {at(2), rule("job", "*", configentry.Deny), false},
+		"collision":               {at(3), nil, true},
+		"port of another service": {append(at(1), configentry.Name{Name: "db", Port: 2, Service: "admin"}), nil, true},
+		"another namespace":       {forOthers, nil, false},
+	} {
+		m := &moveState{services: []*movingService{db, job}, intentions: c.intentions}
+		m.table.Names, db.names = c.table, c.table[:1]
+		m.observed.Calls = []observed.Call{{Source: db.id, Destination: db.id, Forecast: observed.Forecast{Denies: observed.None}}}
+		if p := m.progress(db, m.needOldPath()); (p.Step < enforceStep) != c.held || strings.Contains(p.Obstacle, "calls of job") != c.held {
+			t.Errorf("%s: %+v, want held back: %t", name, p, c.held)
+		}
+		if p := m.progress(job, m.needOldPath()); slices.Contains(p.Next, "finish the move of db") != c.held {
+			t.Errorf("%s: %+v, want that it keeps Service Connect: %t", name, p, c.held)
+		}
+		m.observed.OldPaths = []observed.OldPath{{Source: job.id, Destination: db.id, Connections: 1}}
+		if p := m.progress(db, m.needOldPath()); c.held && !strings.Contains(p.Next[0], "name_ports") {
+			t.Errorf("%s: %+v, but a restart cannot help", name, p)
 		}
 	}
 }
