@@ -214,3 +214,17 @@ func TestSidecar_EditedHealthChecks(t *testing.T) {
 		})
 	}
 }
+
+func TestSidecar_ImageTooOld(t *testing.T) {
+	const in = `{"family":"web","taskRoleArn":"arn:aws:iam::123456789012:role/t","executionRoleArn":"arn:aws:iam::123456789012:role/e",
+		"containerDefinitions":[{"name":"app","image":"app:0.1.0"}]}`
+	for image, want := range map[string]bool{
+		"e:0.2.0": true, "r:5000/e:v0.1.3": true, "e:0.2": true, "e:0.2.1-arm64": true, "e:0.2.0@sha256:00": true,
+		"e:0.2.0 -proxy=envoy": true, "e:0.3.0 -proxy=envoy -consul-ecs-envoy-image=v:0.2.0": true,
+		"e:0.3.0": false, "e:0.20.0": false, "e:10.2.0": false, "e:1.0.2": false, "e": false, "e:0.2.0 -kind=dataplane": false,
+	} {
+		if r := generate(t, in, sidecarArgs+"-consul-ecs-image="+image); strings.Contains(r.notes, "0.3.0 or later") != want {
+			t.Errorf("%s: the notes are %q, want a warning: %t", image, r.notes, want)
+		}
+	}
+}
