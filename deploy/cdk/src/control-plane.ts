@@ -1,4 +1,4 @@
-import { Annotations, type CfnResource, NestedStack, Token } from 'aws-cdk-lib';
+import { Annotations, type CfnResource, NestedStack, Stack, Token } from 'aws-cdk-lib';
 import type { SubnetSelection } from 'aws-cdk-lib/aws-ec2';
 import type { ICluster, TaskDefinition } from 'aws-cdk-lib/aws-ecs';
 import { CfnInclude } from 'aws-cdk-lib/cloudformation-include';
@@ -113,12 +113,19 @@ export class ControlPlane extends Construct {
         if (pattern) match(key, values, new RegExp(`^(?:${pattern})$`), constraintDescription?.replace('must be ', '') ?? pattern);
       }
     });
-    this.mesh = new ControlPlaneMesh(this, props, {
-      name,
+    const outputs = {
       serverId: this.output('ServerId'),
       serverAddr: this.output('Address'),
       caSecret: this.output('CaSecret'),
       taskSecurityGroup: this.output('TaskSecurityGroup'),
+    };
+    // CDK would drop these exports with the last service, and CloudFormation refuses that while a deployed stack imports them.
+    let root = Stack.of(this);
+    while (root.nestedStackParent) root = root.nestedStackParent;
+    for (const value of Object.values(outputs)) root.exportValue(value);
+    this.mesh = new ControlPlaneMesh(this, props, {
+      name,
+      ...outputs,
       consulEcsImage: props.consulEcsImage,
       consulEcsEnvoyImage: props.consulEcsEnvoyImage,
       namePorts: props.namePorts,

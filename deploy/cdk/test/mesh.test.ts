@@ -1,4 +1,4 @@
-import { App, CfnParameter, Stack } from 'aws-cdk-lib';
+import { App, CfnParameter, NestedStack, Stack } from 'aws-cdk-lib';
 import { Annotations, Match, Template } from 'aws-cdk-lib/assertions';
 import { Schedule } from 'aws-cdk-lib/aws-applicationautoscaling';
 import * as ec2 from 'aws-cdk-lib/aws-ec2';
@@ -187,6 +187,22 @@ test('a service in another stack imports from the servers, but not its image', (
     Parameters: { Roles: { 'Fn::Join': ['', ['{"', arnOf('Listed'), '":["web"]}']] } },
   });
   Annotations.fromStack(team).hasWarning('/Team/Task', Match.stringLikeRegexp('listens on port 8080'));
+});
+
+test('the exports of the servers stay when the last service leaves', () => {
+  for (const nested of [false, true]) {
+    const [used, unused] = [true, false].map((add) => {
+      const { app, cluster } = setUp();
+      const stack = new Stack(app, 'Servers');
+      const { mesh } = new ControlPlane(nested ? new NestedStack(stack, 'Nested') : stack, 'Lictor', { cluster, ...servers });
+      const team = new Stack(app, 'Team');
+      const service = new ecs.FargateService(team, 'Web', { cluster, taskDefinition: definition(team, 'Task') });
+      if (add) mesh.add(service, { name: 'web' });
+      return Template.fromStack(stack).findOutputs('*');
+    });
+    assert.equal(Object.keys(used ?? {}).length, 4);
+    assert.deepEqual(unused, used);
+  }
 });
 
 test('people and controllers become parameters', () => {
