@@ -51,8 +51,13 @@ func TestManual_ServiceConnect(t *testing.T) {
 	m.dir = filepath.Join(m.dir, "move")
 
 	m.run("lictor setup -yes -token " + m.files.management + " roles.hcl")
-	m.next("lictor apply -owner import")
+	m.run("consul intention create -allow pay web; consul intention create -deny job web")
+	m.next("mkdir before")
+	prepare := m.next("lictor apply -owner import")
 	m.next("lictor doctor")
+	m.next("lictor apply -prune")
+	m.run("lictor export after; diff -r before after; consul intention check pay web; ! consul intention check job web")
+	m.run(prepare)
 
 	m.next("cat services/")
 	m.deploy("web", serviceConnect, sidecar)
