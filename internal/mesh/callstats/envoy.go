@@ -29,7 +29,7 @@ const (
 const clusterStats = `^cluster\.(local_app|.+\.internal.+\.consul)\.(grpc\.(.+\.)?([1-9]|1[0-6])|upstream_(` +
 	`cx_((http[123]_)?total|none_healthy|overflow|connect_(fail|attempts_exceeded)|protocol_error|[rt]x_bytes_total` +
 	`|destroy_(local|remote)_with_active_rq)` +
-	`|rq_([145]xx|101|40[134]|429|50[0-4]|active|cancelled|completed|pending_(active|failure_eject|overflow)|retry|[rt]x_reset` +
+	`|rq_([145]xx|101|40[134]|429|50[0-4]|active(_overflow)?|cancelled|completed|pending_(active|failure_eject|overflow)|retry|[rt]x_reset` +
 	`|(per_try_)?timeout|time|total)))$`
 
 // uptimeStat is the number of seconds since Envoy started.
@@ -110,7 +110,11 @@ func (e *Envoy) poll(ctx context.Context, own configentry.Service) ([]Counts, er
 	}
 	for name, c := range now {
 		c.compare(cmp.Or(before[name], &clusterCount{}))
+		if name != localApp {
+			c.countOverflow()
+		}
 	}
+	countIdleTimeouts(now)
 	countAbandonedRetries(now)
 	if !first && e.Status != nil {
 		e.observe()
@@ -163,7 +167,7 @@ func (e *Envoy) get(ctx context.Context, path string, response any) error {
 
 // read requests the statistics of all clusters, and the counters of audit mode.
 func (e *Envoy) read(ctx context.Context) (clusters map[string]*clusterCount, audited map[string]uint64, err error) {
-	filter := strings.Join([]string{clusterStats, listenerStats, statusStats, auditStats, "^" + uptimeStat + "$"}, "|")
+	filter := strings.Join([]string{clusterStats, listenerStats, idleStats, statusStats, auditStats, "^" + uptimeStat + "$"}, "|")
 	query := url.Values{"format": {"json"}, "histogram_buckets": {"cumulative"}, "filter": {filter}}
 	var response struct {
 		Stats []struct {
@@ -221,7 +225,7 @@ func (h *histogram) latencies() (l Latencies) {
 
 // parseCluster returns the service for a cluster name in statistics.
 func parseCluster(cluster string) (configentry.Service, bool) {
-	if strings.HasPrefix(cluster, listenerPrefix) && !strings.HasSuffix(cluster, ".consul") {
+	if strings.HasPrefix(cluster, listenerPrefix) && !strings.HasSuffix(cluster, ".consul") || strings.HasPrefix(cluster, publicListener) {
 		return configentry.Service{}, false // a listener, whose service may be named "internal"
 	}
 	name := cluster[strings.LastIndexByte(cluster, '~')+1:]

@@ -15,11 +15,13 @@ type clusterCount struct {
 	calls    Traffic           // since then
 	activity Activity
 	isHTTP   bool // the protocol of the latest calls
+
+	idle uint64 // requests that an idle timeout has ended; set by countIdleTimeouts
 }
 
 // splitStat returns the cluster or listener of a statistic and its key in counters, or the name and "" for other statistics.
 func splitStat(name string) (cluster, counter string) {
-	if listener, key, found := strings.Cut(name, ".downstream_"); found && strings.HasPrefix(name, listenerPrefix) {
+	if listener, key, found := strings.Cut(name, ".downstream_"); found && strings.HasPrefix(name, "http.") {
 		return listener, key
 	}
 	name = strings.TrimPrefix(name, "cluster.")
@@ -108,16 +110,21 @@ func (c *clusterCount) failedToConnect() uint64 {
 	return c.change("rq_pending_failure_eject")
 }
 
+// resets returns the number of requests that were cancelled on the caller's side, other than by a request timeout.
+func (c *clusterCount) resets() uint64 {
+	n := max(c.change("rq_tx_reset"), c.change("cx_destroy_local_with_active_rq")) + c.change("rq_cancelled")
+	return less(n, c.change("rq_timeout", "rq_per_try_timeout"))
+}
+
 // countUnanswered divides the requests without a response into abandoned and waiting ones. Envoy has no counter for either, and
 // counts the cancellation of a healthy stream like an abandoned request.
 func (c *clusterCount) countUnanswered(earlier Activity) {
-	attempts := c.change("rq_total", "rq_cancelled", "rq_pending_overflow", "cx_none_healthy") + c.failedToConnect()
+	attempts := c.change("rq_total", "rq_cancelled", "cx_none_healthy") + c.rejected() + c.failedToConnect()
 	attempts = less(attempts, less(c.change("cx_total"), c.httpConnections())) // TCP connections, after a change of the protocol
 	open := less(earlier.Waiting+attempts+c.counters["rq_pending_active"],
 		c.earlier["rq_pending_active"]+c.change("rq_retry")+c.calls.Requests)
 	active := c.counters["rq_active"] + c.counters["rq_pending_active"]
-	resets := max(c.change("rq_tx_reset"), c.change("cx_destroy_local_with_active_rq")) + c.change("rq_cancelled")
-	resets = less(resets, c.change("rq_timeout", "rq_per_try_timeout"))
+	resets := c.resets()
 	if c.calls.Requests == 0 && less(open, active) > 2*resets {
 		return // a failover target: its responses count for the cluster of the route
 	}

@@ -1,6 +1,7 @@
 package callstats
 
 import (
+	"context"
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
@@ -9,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -16,12 +18,21 @@ import (
 
 // trafficAfter returns the calls to api in the last of some polls. A poll has fields name=value, in which "." begins a statistic of
 // the cluster and ":" one of the listener.
-func trafficAfter(t *testing.T, polls ...string) (sum Traffic) {
+func trafficAfter(t *testing.T, polls ...string) Traffic {
+	sum, _ := statusAfter(t, polls...)
+	return sum
+}
+
+// statusAfter is trafficAfter with the status of the proxy.
+func statusAfter(t *testing.T, polls ...string) (sum Traffic, status *Status) {
 	const cluster = "cluster.api.default.dc1.internal.td.consul."
 	expand := strings.NewReplacer(" .grpc", " "+cluster+"grpc", " .", " "+cluster+"upstream_",
 		" :", " http.upstream.api.default.default.dc1.downstream_")
 	next := make(chan string, 1)
 	envoy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/stats" {
+			return
+		}
 		var stats []any
 		filter := regexp.MustCompile(r.FormValue("filter"))
 		for field := range strings.FieldsSeq(expand.Replace(" " + <-next)) {
@@ -34,6 +45,7 @@ func trafficAfter(t *testing.T, polls ...string) (sum Traffic) {
 	}))
 	defer envoy.Close()
 	e := &Envoy{Admin: netip.MustParseAddrPort(envoy.Listener.Addr().String()), client: envoy.Client()}
+	e.Status = func(context.Context, *Status) error { return nil }
 	for _, poll := range polls {
 		next <- poll
 		found, err := e.poll(t.Context(), configentry.Service{Name: "web", Scope: tenancy.Default})
@@ -48,7 +60,7 @@ func trafficAfter(t *testing.T, polls ...string) (sum Traffic) {
 		}
 	}
 	sum.Seconds = 0
-	return sum
+	return sum, e.monitor.status(time.Now(), EnvoyProxy)
 }
 
 func TestEnvoy_ChangesOfCounters(t *testing.T) {

@@ -10,7 +10,16 @@ import (
 // listenerStats matches the requests of a sidecar's upstream listeners: http.upstream.<service>.<namespace>.<partition>.<datacenter>.
 const listenerStats = `^http\.upstream\..+\.downstream_(cx_protocol_error|rq_(total|active|[1-5]xx))$`
 
-const listenerPrefix = "http.upstream."
+// Names of listeners in statistics.
+const (
+	listenerPrefix = "http.upstream."
+	publicListener = "http.public_listener"
+)
+
+// listenersOf returns the prefix of the upstream listeners for a service.
+func listenersOf(to configentry.Service) string {
+	return listenerPrefix + strings.Join([]string{envoyconfig.StatName(to.Name), to.Namespace, to.Partition, ""}, ".")
+}
 
 // invalidRequests returns the upstream of a listener, and the requests that it could not parse. They reach no cluster.
 func (c *clusterCount) invalidRequests(name string) (to configentry.Service, t Traffic) {
@@ -39,7 +48,7 @@ func countAbandonedRetries(all map[string]*clusterCount) {
 
 // uncounted returns the number of requests to a service that have ended without a response, and that no cluster has counted.
 func uncounted(all map[string]*clusterCount, to configentry.Service) uint64 {
-	prefix := listenerPrefix + strings.Join([]string{envoyconfig.StatName(to.Name), to.Namespace, to.Partition, ""}, ".")
+	prefix := listenersOf(to)
 	var requests, known uint64
 	for name, c := range all {
 		if strings.HasPrefix(name, prefix) {

@@ -18,8 +18,6 @@ const localApp = "local_app"
 var rejections = map[string]Cause{
 	"rbac.denied": Denied, ".jwt_authn.denied": BadJWT, ".http_local_rate_limit.enforced": RateLimit, ".limited_connections": Overload,
 	".ssl.fail_verify_san": Denied, // TCP services deny callers in the handshake
-
-	"public_listener.downstream_cx_protocol_error": NotHTTP, // the built-in proxy of a caller forwards any protocol
 }
 
 // observe adds the change between two polls to the monitor. Statistics without ".upstream_" have the counter "".
@@ -43,6 +41,8 @@ func (e *Envoy) observe() {
 			if all := e.counts[cluster+".consul"]; all != nil {
 				e.monitor.update(func(p *period) { p.fail(Handshake, to, min(c.change(""), all.calls.Errors)) })
 			}
+		case name == publicListener: // the built-in proxy of a caller forwards any protocol
+			e.monitor.Rejected(NotHTTP, c.change("cx_protocol_error"))
 		case name == localApp:
 			e.monitor.update(c.addInbound)
 			e.monitor.Observe(configentry.Service{}, c.activity)
@@ -75,10 +75,11 @@ func (c *clusterCount) addOutboundCauses(p *period, to configentry.Service) {
 	}
 	for cause, n := range map[Cause]uint64{
 		NoInstance: c.change("cx_none_healthy"), Unreachable: unreachable, Timeout: c.change("rq_timeout"),
-		Overload: c.change("rq_pending_overflow"),
+		IdleTimeout: c.idle, AppProtocol: min(c.change("cx_protocol_error"), c.change("rq_502")),
 	} {
 		p.fail(cause, to, min(n, c.calls.Errors)) // a successful retry is no failure
 	}
+	p.fail(Overload, to, c.limited())
 }
 
 // addInbound adds the calls to the application, and gives each error one cause.
@@ -94,7 +95,7 @@ func (c *clusterCount) addInbound(p *period) {
 		cause Cause
 		count uint64
 	}{
-		{AppRefused, c.failedToConnect()}, {Overload, c.change("rq_pending_overflow")}, {Timeout, c.change("rq_timeout")},
+		{AppRefused, c.failedToConnect()}, {Overload, c.rejected()}, {Timeout, c.change("rq_timeout")}, {IdleTimeout, c.idle},
 		{Abandoned, late}, {Truncated, uint64(c.calls.Codes[CodeTruncated])},
 		{AppProtocol, min(c.change("cx_protocol_error"), c.change("rq_5xx"))}, {AppClosed, closed}, {AppErrors, rest},
 	} {

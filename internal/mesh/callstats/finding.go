@@ -9,7 +9,7 @@ type Cause string
 const (
 	AppRefused  Cause = "not-listening" // no connection to the application
 	AppClosed   Cause = "no-response"   // the application closed the connection without a response
-	AppProtocol Cause = "protocol"      // its response is not HTTP
+	AppProtocol Cause = "protocol"      // its response is not HTTP, or exceeds a header limit; the caller's proxy reports it too
 	AppErrors   Cause = "app-errors"    // its response has the status 5xx, or a server error of gRPC
 	Denied      Cause = "denied"        // by intentions
 	BadJWT      Cause = "jwt"
@@ -38,6 +38,8 @@ const (
 	Slow      Cause = "slow"      // the latency has jumped
 	Truncated Cause = "truncated" // responses end early
 	NotHTTP   Cause = "not-http"  // the service's protocol is HTTP, and callers send something else
+
+	IdleTimeout Cause = "idle-timeout" // the proxy ends requests that have had no data for the configured time
 )
 
 // Causes that the servers derive from the catalog and the config entries.
@@ -45,6 +47,7 @@ const (
 	NoService  Cause = "no-service"
 	NoSidecar  Cause = "no-sidecar"
 	NeedsEnvoy Cause = "needs-envoy"
+	Unhealthy  Cause = "unhealthy" // only in explanations: a problem of a task, proxy or peering on the path
 )
 
 // Finding is a problem with the calls to a service. The overview, the doctor and explain all show these.

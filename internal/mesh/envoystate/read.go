@@ -19,10 +19,11 @@ const maxPage = 16 << 20
 
 // statistics matches the counters and gauges that explain failing calls.
 const statistics = `^server\.uptime$|^control_plane\.connected_state$|\.update_rejected$` +
-	`|\.upstream_(rq_(total|active|[1-5]xx|timeout|retry|cancelled|[rt]x_reset|pending_overflow)` +
+	`|\.upstream_(rq_(total|active|[1-5]xx|timeout|retry|cancelled|[rt]x_reset|pending_active|(pending|active)_overflow)` +
 	`|cx_(total|active|connect_fail|connect_timeout|none_healthy|overflow|protocol_error))$` +
 	`|\.ssl\.(connection_error|fail_verify_.*)$|\.ejections_enforced_total$` +
-	`|^(http|tcp)\..*\.downstream_(cx_total|rq_(total|active|[1-5]xx))$` +
+	`|^(http|tcp)\..*\.downstream_(cx_(total|protocol_error)|rq_(total|active|[1-5]xx|(idle|header)_timeout|too_large))$` +
+	`|http2\.header_(overflow|list_size_too_large)$|\.downstream_(pre_cx|cx_transport_socket_connect)_timeout$` +
 	`|(rbac|jwt_authn)\.(allowed|denied|jwks_fetch_.*)$|rate_limit\.enforced$|limited_connections$`
 
 type statsPage struct {
