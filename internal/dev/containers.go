@@ -99,7 +99,9 @@ func (w *world) startPair(ctx context.Context) (string, error) {
 }
 
 func (w *world) runContainerTask(s *containerService) (*taskrun.Task, error) {
-	return w.containers.Run(taskrun.Spec{Definition: s.definition, Cluster: clusterName, Region: region, Group: "service:" + s.name})
+	spec := w.taskSpec(s.definition)
+	spec.Group = "service:" + s.name
+	return w.containers.Run(spec)
 }
 
 // replace starts another task whenever the task of a service has ended, until ctx ends. A task that was never healthy is

@@ -232,10 +232,16 @@ func (s *service) toUpstream() string  { return loopback(s.upstream) }
 
 func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
+// taskSpec registers a task definition in the local ECS, where lictor doctor reads it, and returns a task of it.
+func (w *world) taskSpec(d *taskdef.Definition) taskrun.Spec {
+	return taskrun.Spec{Definition: d, Revision: w.aws.RegisterDefinition(account, region, d), Cluster: clusterName, Region: region}
+}
+
 // startServices starts a task of each service.
 func (w *world) startServices(services ...*service) (err error) {
 	for _, s := range services {
-		spec := taskrun.Spec{Definition: s.definition, Cluster: clusterName, Region: region, Environment: s.env}
+		spec := w.taskSpec(s.definition)
+		spec.Environment = s.env
 		if s.task, err = w.tasks.Run(spec); err != nil {
 			return err
 		}

@@ -4,9 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 
+	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/internal/model/envoyconfig"
 )
 
@@ -52,5 +56,25 @@ func TestAdaptDefinition_EnvoyAdminAddress(t *testing.T) {
 	}
 	if own.Admin.Address.SocketAddress.PortValue != s.admin || own.Node.Metadata[envoyconfig.AdminKey] != "127.0.0.1:19017" {
 		t.Errorf("got %+v", own)
+	}
+}
+
+func TestTaskSpec_RegistersEachDefinitionOnce(t *testing.T) {
+	aws, err := awslocal.New(awslocal.Demo(), awslocal.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	w, a, b := &world{aws: aws}, &taskdef.Definition{Family: "web"}, &taskdef.Definition{Family: "web"}
+	if got := []int{w.taskSpec(a).Revision, w.taskSpec(b).Revision, w.taskSpec(a).Revision}; !slices.Equal(got, []int{1, 2, 1}) {
+		t.Errorf("got the revisions %v, want 1, 2, 1", got)
+	}
+}
+
+func TestTaskFile_Proxy(t *testing.T) {
+	file := TaskFile{Settings: filepath.Join(t.TempDir(), "settings")}
+	for text, want := range map[string]string{`proxy = "builtin"`: "builtin", `{"Proxy": "envoy"}`: "envoy", "port = 80": "", "": "", "{": ""} {
+		if err := os.WriteFile(file.Settings, []byte(text), 0o600); err != nil || file.proxy() != want {
+			t.Errorf("%s: got %q, %v, want %q", text, file.proxy(), err, want)
+		}
 	}
 }

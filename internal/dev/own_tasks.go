@@ -17,7 +17,6 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
-	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/dev/freeport"
 	"github.com/lictor/lictor/internal/lib/shellquote"
 	"github.com/lictor/lictor/internal/lib/strict"
@@ -68,6 +67,21 @@ func (w *world) readOwnTasks() error {
 
 // role returns the name of the task's role, which differs from those of the demo.
 func (t *ownTask) role() string { return "own-" + t.name }
+
+// proxy returns the proxy that the settings select, or "". Errors in them are left to lictor task-definition.
+func (f TaskFile) proxy() string {
+	text, _ := textfile.Read(f.Settings)
+	settings, err := strict.File([]byte(text))
+	if err != nil {
+		return ""
+	}
+	for key, value := range settings.At {
+		if name, ok := strict.Plain(value).(string); ok && strict.Fold(key) == "proxy" {
+			return name
+		}
+	}
+	return ""
+}
 
 // runOwnTasks starts the user's tasks instead of the demo's, and prints how to use them.
 func (w *world) runOwnTasks(ctx context.Context) error {
@@ -122,7 +136,8 @@ func (w *world) startOwnTask(ctx context.Context, t *ownTask) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	spec := taskrun.Spec{Definition: t.definition, Cluster: clusterName, Region: region, LaunchType: t.launchType}
+	spec := w.taskSpec(t.definition)
+	spec.LaunchType = t.launchType
 	if w.containers == nil {
 		spec.Environment = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + os.Getenv("HOME")}
 	}
@@ -184,6 +199,9 @@ func (w *world) defineOwnTask(ctx context.Context, t *ownTask) error {
 		"-server-addr", "https://" + w.https(), "-ca-secret", ca, "-https-ca-secret", ca,
 		"-login=true", "-service-method", serviceMethod, "-consul-ecs-image", "consul-ecs",
 	}, w.sidecarFlags()...)
+	if proxy := t.proxy(); proxy != "" {
+		args = append(args, "-proxy", proxy) // -envoy sets only the default
+	}
 	text, err := w.tools.run(ctx, nil, "lictor", append(args, t.Definition)...)
 	switch {
 	case err != nil:

@@ -46,11 +46,28 @@ func (s *Server) registerTaskDefinition(who caller, body []byte) (any, *apiError
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	key := familyKey{who.account, who.region, d.Family}
-	r := &registered{Definition: d, revision: len(s.definitions[key]) + 1, by: who.callerARN(), at: epoch{s.now()}}
-	r.arn = definitionARN(who.region, who.account, d.Family, r.revision)
+	return s.addRevision(familyKey{who.account, who.region, d.Family}, d, who.callerARN()).result(), nil
+}
+
+// RegisterDefinition returns the revision of a task definition, and registers it if it is new.
+func (s *Server) RegisterDefinition(account, region string, d *taskdef.Definition) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	key := familyKey{account, region, d.Family}
+	for _, r := range s.definitions[key] {
+		if r.Definition == d {
+			return r.revision
+		}
+	}
+	return s.addRevision(key, d, "arn:aws:iam::"+account+":root").revision
+}
+
+// addRevision adds the next revision of a family. s.mu must be held.
+func (s *Server) addRevision(key familyKey, d *taskdef.Definition, by string) *registered {
+	r := &registered{Definition: d, revision: len(s.definitions[key]) + 1, by: by, at: epoch{s.now()}}
+	r.arn = definitionARN(key.region, key.account, d.Family, r.revision)
 	s.definitions[key] = append(s.definitions[key], r)
-	return r.result(), nil
+	return r
 }
 
 // requireTagging returns an error if a request creates a resource with tags, and the caller lacks ecs:TagResource.
