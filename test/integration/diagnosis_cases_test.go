@@ -140,6 +140,14 @@ var breakages = []breakage{
 		s.write(`{"Kind":"service-defaults","Name":"SVC","Protocol":"http","LocalRequestTimeoutMs":200}`)
 		s.allow().task(1, s.silentApp())
 	}},
+	{name: "idle", envoyOnly: true, cause: "the destination sends nothing within the idle timeout", breaks: func(s *brokenService) {
+		s.http().write(`{"Kind":"service-router","Name":"SVC","Routes":[{"Destination":{"IdleTimeout":"200ms"}}]}`)
+		s.allow().task(1, s.silentApp())
+	}},
+	{name: "leak", held: true, cause: "the caller's connection or request limit is reached", breaks: func(s *brokenService) {
+		s.write(`{"Kind":"service-defaults","Name":"SRC","UpstreamConfig":{"Overrides":[{"Name":"SVC","Limits":{"MaxConnections":1}}]}}`)
+		s.allow().task(1, s.app(http.StatusOK))
+	}},
 	{name: "full", held: true, cause: "Calls to SVC fail: the connection limit is reached", breaks: func(s *brokenService) {
 		s.write(`{"Kind":"service-defaults","Name":"SVC","MaxInboundConnections":1}`)
 		s.allow().task(1, s.app(http.StatusOK))

@@ -432,3 +432,49 @@ func TestDiagnosis_ClientAgents(t *testing.T) {
 		return err == nil && len(found) == 2
 	})
 }
+
+func TestDiagnosis_ExplainShowsThePath(t *testing.T) {
+	t.Parallel()
+	m := startMesh(t)
+	web, db := &brokenService{meshAgent: m, name: "web"}, &brokenService{meshAgent: m, name: "db", source: "web"}
+	register := func(r *api.CatalogRegistration, failure string) {
+		if r.Service.Meta = nil; failure != "" {
+			r.Checks[0].Status, r.Checks[0].Output = api.HealthCritical, failure
+		}
+		web.register(r)
+	}
+	expect := func(code int, text string) {
+		t.Helper()
+		if got := m.command(mesh.Explain(), "web", "db"); got.Code != code || !strings.Contains(got.Out, text) {
+			t.Errorf("got %+v, want exit code %d and %q", got, code, text)
+		}
+	}
+	register(db.allow().registration(1, 1), "")
+	gateway := (&brokenService{meshAgent: m, name: "out"}).registration(1, 1)
+	gateway.Service.Kind, gateway.Service.Service, gateway.Service.Proxy = api.ServiceKindTerminatingGateway, "out", nil
+	register(gateway, "the gateway is broken")
+	expect(0, "arrives\n")
+	register(web.registration(1, 1), "the proxy is not ready: it hangs or has not started")
+	expect(1, "it hangs")
+	register(web.registration(2, 1), "")
+	expect(0, "it hangs")
+	register(db.registration(2, 1), "the disk is full")
+	expect(0, "the disk is full")
+	db.write(`{"Kind":"terminating-gateway","Name":"out","Services":[{"Name":"db"}]}`)
+	expect(0, "the gateway is broken")
+
+	_, _, err := m.client.Partitions().Create(m.ctx, &api.Partition{Name: "team"}, nil)
+	m.must(err)
+	far := db.registration(3, 1)
+	far.Partition = "team"
+	register(far, "")
+	db.write(`{"Kind":"exported-services","Name":"team","Partition":"team","Services":[{"Name":"db","Consumers":[{"Partition":"default"}]}]}`)
+	db.write(`{"Kind":"proxy-defaults","Name":"global","MeshGateway":{"Mode":"local"}}`)
+	db.write(`{"Kind":"service-resolver","Name":"db","Redirect":{"Service":"db","Partition":"team"}}`)
+	gateway.Service.Kind, gateway.Service.Service, gateway.Checks[0].Status = api.ServiceKindMeshGateway, "mesh-gateway", api.HealthPassing
+	register(gateway, "")
+	expect(1, "no healthy mesh gateway in partition team")
+
+	db.write(`{"Kind":"service-resolver","Name":"db","Redirect":{"Service":"db","Datacenter":"dc2"}}`)
+	expect(1, "To change it: remove Datacenter")
+}

@@ -57,7 +57,7 @@ func (a *All) Calls() []grpcserver.Method {
 func (a *All) Subjects() []httpserver.Subject {
 	a.Attention.Findings, a.Proxies.Observed, a.Mesh.EnvoyWarnings = a.Traffic.Findings, a.Traffic.Explain, a.Traffic.EnvoyWarnings
 	a.Mesh.ProxyKinds = a.Traffic.ProxyKinds
-	a.Attention.Streams = a.Proxies.Proxies.AllStreams
+	a.Attention.Streams, a.Proxies.OnPath = a.Proxies.Proxies.AllStreams, a.Attention.OnPath
 	return []httpserver.Subject{
 		a.Access.Subject(), a.Logins.Subject(), a.Keys.Subject(), a.Discovery.Subject(),
 		a.Mesh.Subject(), a.CA.Subject(), a.Proxies.Subject(), a.Traffic.Subject(), a.Node.Subject(),

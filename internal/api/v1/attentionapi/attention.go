@@ -42,7 +42,7 @@ type Item struct {
 	About    string   `json:",omitempty"` // kind of the affected object: service, node, login, token or entry
 	Name     string   `json:",omitempty"` // of the affected object, or the ID of a login
 	tenancy.Scope
-	Cause  string              `json:",omitempty"` // a callstats.Cause; or server-trouble, server-removed, disconnected, rejected
+	Cause  string              `json:",omitempty"` // a callstats.Cause; or server-trouble, server-removed, disconnected, rejected, hanging
 	Source configentry.Service `json:",omitzero"`  // the caller of failing calls
 	Times  int                 `json:",omitempty"` // number of occurrences; 0 for a single one
 	Last   time.Time           `json:",omitzero"`  // time of the last occurrence

@@ -30,6 +30,9 @@ const mirrorPrefix = "lictor-mirror-"
 // portClosed starts the output of a task's checks while its application does not listen.
 const portClosed = "the application does not accept connections on port"
 
+// proxyHangs starts that output while the proxy does not respond.
+const proxyHangs = "the proxy is not ready: it hangs"
+
 // criticalCheck is a critical check visible to the caller.
 type criticalCheck struct {
 	*catalog.Check
@@ -106,6 +109,9 @@ func (l *request) critical(c *Concern, proxies bool) error {
 			item.About, item.Name, item.Headline = "service", i.Identity(), "A proxy of "+i.Identity()+" does not work"
 			item.What = fmt.Sprintf("The proxy of %s %s does not work: %s", i.Identity(), where, output)
 			item.Remedy, item.instance = "check the log of the proxy's container", i.Node+"/"+i.ID
+			if strings.HasPrefix(output, proxyHangs) {
+				item.Cause = Hanging
+			}
 		case check.ServiceID != "":
 			item.About, item.Name, item.Headline = "service", check.ServiceName, "An instance of "+check.ServiceName+" is unhealthy"
 			item.What = fmt.Sprintf("%s %s fails the check %q: %s", check.ServiceName, where, name, output)

@@ -17,6 +17,7 @@ import (
 const (
 	Disconnected = "disconnected"
 	Rejected     = "rejected"
+	Hanging      = "hanging"
 )
 
 const (

@@ -47,7 +47,7 @@ type Explanation struct {
 	Ends                []SplitExplanation // possible destinations
 	Order               []CallOrder        // instances in the order in which calls reach them
 
-	Problems  []callstats.Finding  `json:",omitempty"` // what the proxies report about such calls
+	Problems  []callstats.Finding  `json:",omitempty"` // of such calls, and of the tasks and gateways on their path
 	Upstreams []callstats.Listener `json:",omitempty"` // the addresses at which the source calls its upstreams
 }
 
@@ -83,8 +83,9 @@ type TargetExplanation struct {
 	Tokens    []configentry.JWTRequirement `json:",omitempty"` // required JSON web tokens, all of them
 	Change    string                       `json:",omitempty"` // the change that would allow the request
 
-	service configentry.Service
-	inPeer  bool // Reason also says why there is no instance
+	service  configentry.Service
+	gateways []configentry.Service // on the way to it
+	remote   bool                  // Reason also says why there is no instance
 }
 
 // Explain follows a request with the configuration of the source's proxy and the intentions of the destination. It
@@ -277,7 +278,7 @@ func (x *explainer) target(t *discoverychain.Target, there proxycfg.Endpoints) (
 		if err != nil {
 			return nil, err
 		}
-		out.Unknown, out.Reason, out.Change, out.inPeer = o.unknown, o.reason, o.change, true
+		out.Unknown, out.Reason, out.Change, out.remote = o.unknown, o.reason, o.change, true
 		return out, nil
 	}
 	if x.Source.Peer != "" {
@@ -289,7 +290,11 @@ func (x *explainer) target(t *discoverychain.Target, there proxycfg.Endpoints) (
 	}
 	if t.Datacenter != x.Datacenter {
 		out.Reason = "the target is in another datacenter, which is not supported"
+		out.Change, out.remote = "remove Datacenter from the service-resolver, or use a peer", true
 		return out, nil
+	}
+	if passable, err := x.passGateways(out, t); err != nil || !passable {
+		return out, err
 	}
 	if !x.caller.Allowed(to.Scope, acl.IntentionRead, to.Name) {
 		out.Unknown, out.Reason = true, fmt.Sprintf("the token may not read the intentions of %s", to)
@@ -436,7 +441,7 @@ func (e *SplitExplanation) outcome() TargetExplanation {
 				Change: "use a token with service:read on the service and node:read on its nodes"}
 		}
 	}
-	if t := e.Targets[0]; t.inPeer && !t.Unknown {
+	if t := e.Targets[0]; t.remote && !t.Unknown {
 		return t
 	}
 	first := subsetOf(e.Targets[0].Service, e.Targets[0].Subset)

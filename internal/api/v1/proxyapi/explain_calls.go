@@ -11,20 +11,20 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// Observed returns the problems with calls from source to targets, and the addresses at which source calls its upstreams.
-type Observed func(ctx context.Context, caller acl.Caller, source configentry.Service, targets []configentry.Service,
+// Observed returns the problems with calls from source and gateways to targets, and the addresses of the source's upstreams.
+type Observed func(ctx context.Context, caller acl.Caller, source configentry.Service, targets, gateways []configentry.Service,
 ) ([]callstats.Finding, []callstats.Listener, error)
 
 // addObserved adds what the proxies report to an explanation of the configuration.
-func (e *Explanation) addObserved(ctx context.Context, observed Observed, caller acl.Caller, req *Explain) error {
-	var serving []configentry.Service
+func (e *Explanation) addObserved(ctx context.Context, a *API, caller acl.Caller, req *Explain) error {
+	var serving, gateways []configentry.Service
 	for _, end := range e.Ends {
 		if t := end.outcome(); end.Share > 0 && t.Serves {
-			serving = append(serving, t.service)
+			serving, gateways = append(serving, t.service), append(gateways, t.gateways...)
 		}
 	}
 	var err error
-	if e.Problems, e.Upstreams, err = observed(ctx, caller, req.Source, append(serving, req.Destination)); err != nil {
+	if e.Problems, e.Upstreams, err = a.Observed(ctx, caller, req.Source, append(serving, req.Destination), gateways); err != nil {
 		return err
 	}
 	// The explanation has the decision of the intentions for exactly this request.
@@ -42,7 +42,7 @@ func (e *Explanation) addObserved(ctx context.Context, observed Observed, caller
 			break
 		}
 	}
-	return nil
+	return e.addPath(ctx, a.OnPath, caller, req, append(gateways, serving...))
 }
 
 // explainMissing suggests a similar name for a destination that does not exist, in place of advice that assumes it does.

@@ -42,7 +42,7 @@ func (a *API) explain(r *httpserver.Request) (any, error) {
 	}
 	found, meta, err := a.Explain(r.Context(), r.Caller, req)
 	if err == nil && a.Observed != nil {
-		err = found.addObserved(r.Context(), a.Observed, r.Caller, &req)
+		err = found.addObserved(r.Context(), a, r.Caller, &req)
 	}
 	return r.Answer(found, meta, err)
 }

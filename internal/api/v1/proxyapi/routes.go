@@ -27,6 +27,7 @@ type API struct {
 	Agent    Follower
 	Proxies  *proxyfeed.Proxies
 	Observed Observed // nil explains the configuration alone
+	OnPath   OnPath   // required with Observed
 	// OtherEnvoys requests GET /internal/connect/envoy from the other servers. It may be nil, and so may its result.
 	OtherEnvoys func(context.Context, url.Values) *envoystate.State
 

@@ -28,12 +28,13 @@ func (a *API) Findings(ctx context.Context, caller acl.Caller, tx *state.Tx, par
 	return found, d.err
 }
 
-// Explain returns the problems with calls from source to targets, and the addresses at which source calls its upstreams.
-func (a *API) Explain(ctx context.Context, caller acl.Caller, source configentry.Service, targets []configentry.Service,
+// Explain returns the problems with calls to targets, from source and from the gateways between them, and the addresses at which
+// source calls its upstreams.
+func (a *API) Explain(ctx context.Context, caller acl.Caller, source configentry.Service, targets, gateways []configentry.Service,
 ) ([]callstats.Finding, []callstats.Listener, error) {
 	d := a.Graph.newDiagnosis(ctx, a.Graph.Store.Latest(), caller, a.Calls)
 	found := slices.DeleteFunc(d.findings(concerning(targets...)), func(f callstats.Finding) bool {
-		return !concerning(targets...)(f.Service) || f.Source.Name != "" && f.Source != folded(source)
+		return !concerning(targets...)(f.Service) || f.Source.Name != "" && f.Source != folded(source) && !concerning(gateways...)(f.Source)
 	})
 	listeners := d.listeners(folded(source))
 	return found, listeners, d.err
@@ -117,6 +118,10 @@ type sidecar struct {
 
 func (s *sidecar) revision() string { return s.Meta["task-revision"] }
 
+func (s *sidecar) isGateway() bool {
+	return s.Kind != catalog.KindTypical && s.Kind != catalog.KindConnectProxy
+}
+
 // upstream returns the service of one of the sidecar's upstreams.
 func (s *sidecar) upstream(u *catalog.Upstream) configentry.Service {
 	to := configentry.Service{Scope: s.Scope}.Referenced(u.DestinationName, u.DestinationNamespace, u.DestinationPartition)
@@ -166,6 +171,22 @@ func (d *diagnosis) sidecars(service configentry.Service) []*sidecar {
 	}
 	instances, err := d.tx.ConnectInstances(nil, service.Scope, service.Name)
 	d.check(err)
+	d.proxies[service] = d.withStatus(service, instances)
+	return d.proxies[service]
+}
+
+// callingProxies returns the sidecars of a service, or its instances if it is a gateway.
+func (d *diagnosis) callingProxies(service configentry.Service) []*sidecar {
+	if found := d.sidecars(service); len(found) > 0 || len(d.statuses[service]) == 0 {
+		return found
+	}
+	instances, err := d.tx.ServiceInstances(nil, service.Scope, service.Name)
+	d.check(err)
+	return slices.DeleteFunc(d.withStatus(service, instances), func(s *sidecar) bool { return !s.isGateway() })
+}
+
+func (d *diagnosis) withStatus(service configentry.Service, instances []*catalog.Instance) []*sidecar {
+	var err error
 	found := make([]*sidecar, len(instances))
 	for n, i := range instances {
 		s := &sidecar{Instance: i, status: &callstats.Status{}}
@@ -176,7 +197,6 @@ func (d *diagnosis) sidecars(service configentry.Service) []*sidecar {
 		s.healthy = d.check(err) && !slices.ContainsFunc(s.checks, func(c *catalog.Check) bool { return c.Status == catalog.Critical })
 		found[n] = s
 	}
-	d.proxies[service] = found
 	return found
 }
 

@@ -150,13 +150,13 @@ func (d *diagnosis) evidence() map[configentry.Service]*evidence {
 	}
 	for service := range d.statuses {
 		e := about(service)
-		for _, s := range d.sidecars(service) {
+		for _, s := range d.callingProxies(service) {
 			for _, f := range s.status.Failures {
 				switch {
 				case f.Cause == callstats.Stalled && hasLongPolls(d.statuses[folded(cmp.Or(f.Upstream, service))]):
 				case f.Upstream.Name != "" && !d.stopping(s):
 					about(f.Upstream).of(service).add(f, s)
-				case f.Upstream.Name == "" && s.healthy: // others get no more calls, and their checks are reported
+				case f.Upstream.Name == "" && s.healthy && !s.isGateway(): // others get no more calls, and their checks are reported
 					e.inbound.add(f, s)
 				}
 			}
@@ -175,12 +175,12 @@ func (d *diagnosis) evidence() map[configentry.Service]*evidence {
 	return all
 }
 
-// addPair adds a recent pair, with its errors if the source has no status: a job that has ended, a gateway, or an earlier release.
+// addPair adds a recent pair, with its errors if the source has no status: a job that has ended, or an earlier release.
 func (d *diagnosis) addPair(e *evidence, p *callstats.Counts) {
 	e.recent = append(e.recent, p)
 	t, source := &p.Traffic, folded(p.Source)
 	abandoned := uint64(t.Codes[callstats.CodeAbandoned])
-	if t.Errors == 0 || slices.ContainsFunc(d.sidecars(source), func(s *sidecar) bool { return s.status.Proxy != "" }) {
+	if t.Errors == 0 || slices.ContainsFunc(d.callingProxies(source), func(s *sidecar) bool { return s.status.Proxy != "" }) {
 		return
 	}
 	calls := max(t.Requests+t.Connections, t.Errors)

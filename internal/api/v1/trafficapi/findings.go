@@ -96,7 +96,7 @@ func explains(inbound, caller *callstats.Finding) bool {
 		return false
 	}
 	switch caller.Cause {
-	case callstats.Errors, callstats.Silent, callstats.OneWay:
+	case callstats.Errors, callstats.AppProtocol, callstats.Silent, callstats.OneWay:
 		return true
 	case callstats.Abandoned, callstats.Stalled:
 		return inbound.Cause == callstats.Abandoned || inbound.Cause == callstats.Stalled || inbound.Cause == callstats.Silent
@@ -129,8 +129,12 @@ const (
 	hangRemedy      = "check the application's log, its CPU and the services that it calls, and replace the task if it hangs"
 	deadlineRemedy  = hangRemedy + "; or raise the caller's deadline"
 	truncatedRemedy = "check the called application's log for crashes while it responds, and that its Content-Length is correct"
-	notHTTPRemedy   = `set Protocol = "tcp" in the service-defaults of the called service if it does not use HTTP; ` +
-		"otherwise call it without TLS, and check the size of the headers"
+	notHTTPRemedy   = "if callers get status 431, raise MaxRequestHeadersKB in the service-defaults of the called service, or " +
+		`max_headers_count in proxy-defaults. Otherwise call it without TLS, or set Protocol = "tcp" for it if it does not use HTTP`
+	protocolRemedy = "if responses have large or many headers, raise max_response_headers_kb or max_headers_count in proxy-defaults. " +
+		"Otherwise check the service's port and the Protocol in its service-defaults. The application must accept plaintext, not TLS"
+	orHeaders = ", or with headers above Envoy's limit"
+	notHTTP   = "rejects data that is not valid HTTP, or headers above its limit"
 )
 
 // inboundCauses has the texts for the causes that a called proxy reports. {app} is the application's address.
@@ -138,10 +142,10 @@ var inboundCauses = []causeText{
 	{callstats.AppRefused, "%s does not listen on its port", "nothing listens on {app}",
 		"make the application listen on that address, or register the service with the port that it uses"},
 	{callstats.AppClosed, "%s drops calls", "the application on {app} closes connections without a response", "check the application's log"},
-	{callstats.AppProtocol, "%s responds with the wrong protocol", "the application on {app} responds with the wrong protocol",
-		"check the service's port and the Protocol in its service-defaults. The application must accept plaintext, not TLS"},
+	{callstats.AppProtocol, "%s responds with the wrong protocol or exceeds a header limit",
+		"the application on {app} responds with the wrong protocol" + orHeaders, protocolRemedy},
 	{callstats.Truncated, "%s truncates responses", "responses end before their body is complete", truncatedRemedy},
-	{callstats.NotHTTP, "Calls to %s are not HTTP", "the proxy rejects data that is not valid HTTP", notHTTPRemedy},
+	{callstats.NotHTTP, "Calls to %s are not HTTP or exceed a header limit", "the proxy " + notHTTP, notHTTPRemedy},
 	{callstats.AppErrors, "%s responds with errors", "the application responds with {status}",
 		"check the application's log, or roll back to the previous task definition revision"},
 	{callstats.Abandoned, "%s does not respond in time", "callers give up before the application responds", deadlineRemedy},
@@ -149,6 +153,8 @@ var inboundCauses = []causeText{
 	{callstats.Silent, "%s has stopped responding", "the application accepts connections and no longer sends any data", hangRemedy},
 	{callstats.Timeout, "%s exceeds its timeout", "the application does not respond within the timeout",
 		"check the application's latency, or raise LocalRequestTimeoutMs in the service-defaults"},
+	{callstats.IdleTimeout, "%s exceeds its idle timeout", "the application sends nothing within the idle timeout",
+		"check the application's latency, or raise local_idle_timeout_ms in the proxy's configuration or in proxy-defaults"},
 	{callstats.BadJWT, "Requests to %s have no valid JWT", "requests have no valid JSON web token",
 		"check that requests have a token, and compare its issuer, audience, expiry and key ID (kid) with the jwt-provider. " +
 			"If the provider has new keys, update JSONWebKeySet.Local, or wait for the CacheDuration of Remote (default 5m)"},
@@ -180,6 +186,11 @@ func (d *diagnosis) inboundFindings(to configentry.Service, e *evidence) (found 
 		if health == callstats.Healthy || c.cause == callstats.Stalled && e.inbound[callstats.Abandoned].failed() > 0 && len(found) > 0 {
 			continue
 		}
+		byCallers := c.cause == callstats.Abandoned && d.endedByCallers(to, e)
+		if byCallers {
+			c, health = endedByProxy, callstats.Degraded
+		}
+		c.remedy = d.inboundSetting(to, c.cause) + c.remedy
 		all = all.worst()
 		p := &all[0].proxy.Proxy
 		app := address(p.LocalServiceAddress, p.LocalServicePort, p.LocalServiceSocketPath)
@@ -188,7 +199,7 @@ func (d *diagnosis) inboundFindings(to configentry.Service, e *evidence) (found 
 		f := callstats.Finding{
 			Cause: c.cause, Instances: ids, Headline: fmt.Sprintf(c.headline, to), Remedy: c.remedy,
 			What:    fmt.Sprintf("Calls to %s fail: %s in %s. Failed calls: %s", to, what, where, all.figures(0)),
-			Warning: health == callstats.Degraded, Blocks: all.complete(d.countHealthy(to)),
+			Warning: health == callstats.Degraded, Blocks: !byCallers && all.complete(d.countHealthy(to)),
 		}
 		retriable := c.cause == callstats.AppErrors || c.cause == callstats.AppRefused || c.cause == callstats.AppClosed
 		if retriable && !f.Blocks && e.callersSucceed() {
@@ -208,7 +219,7 @@ func (d *diagnosis) planned(f proxyFailure) bool {
 }
 
 func (d *diagnosis) countHealthy(service configentry.Service) (n int) {
-	for _, s := range d.sidecars(service) {
+	for _, s := range d.callingProxies(service) {
 		if s.healthy {
 			n++
 		}

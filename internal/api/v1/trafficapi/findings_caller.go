@@ -14,15 +14,18 @@ import (
 
 // outboundCauses has the texts for the causes that a caller's proxy reports, the most specific first.
 var outboundCauses = []causeText{
-	{callstats.NotHTTP, "Calls from %s to %s are not HTTP", "the caller's proxy rejects data that is not valid HTTP", notHTTPRemedy},
+	{callstats.NotHTTP, "Calls from %s to %s are not HTTP or exceed a header limit", "the caller's proxy " + notHTTP, notHTTPRemedy},
 	{callstats.Handshake, "TLS from %s to %s fails", "the TLS handshake with the destination proxy fails",
 		"check that the registered address and port are those of that proxy, and compare the clocks and TLS settings of both proxies"},
-	{callstats.Unreachable, "%s cannot reach %s", "the destination proxy does not accept connections",
-		"check that the proxy runs, and that security groups allow its port from the caller"},
+	{callstats.Unreachable, "%s cannot reach %s", "the destination proxy does not accept connections, or not within the connect timeout",
+		"check that the proxy runs, that security groups allow its port from the caller, and that the network passes large packets (MTU)"},
+	{callstats.Overload, "%s is at its limit for %s", "the caller's connection or request limit is reached",
+		"raise Limits under UpstreamConfig in the caller's service-defaults" + orBusy},
+	{callstats.IdleTimeout, "Calls from %s to %s reach the idle timeout", "the destination sends nothing within the idle timeout",
+		"check the destination's latency, or raise IdleTimeout in its service-router"},
 	{callstats.Timeout, "Calls from %s to %s time out", "the destination does not respond within the timeout",
 		"check the destination's latency, or raise RequestTimeout in its service-router or service-resolver"},
-	{callstats.Overload, "%s is at its limit for %s", "the caller's connection or request limit is reached",
-		"raise Limits under UpstreamConfig in the caller's service-defaults"},
+	{callstats.AppProtocol, "%s rejects the responses of %s", "the destination responds with the wrong protocol" + orHeaders, protocolRemedy},
 	{callstats.NoInstance, "%s finds no instance of %s", "the caller's proxy has no healthy instance of the destination",
 		"check whether outlier detection ejected the instances, and that the proxy's token may read the service and its nodes"},
 	{callstats.Abandoned, "%s gets no response from %s in time", "the caller gives up before a response arrives",
@@ -71,7 +74,7 @@ func (d *diagnosis) errorFinding(source, to configentry.Service, e *evidence) *c
 		}
 	}
 	var total uint64
-	if len(failed) < len(d.sidecars(source)) {
+	if len(failed) < len(d.callingProxies(source)) {
 		total = traffic.Requests + traffic.Connections
 	}
 	health := failed.health(total)
@@ -82,12 +85,13 @@ func (d *diagnosis) errorFinding(source, to configentry.Service, e *evidence) *c
 	f := d.missingInstances(to, c.cause == callstats.NoInstance)
 	if f == nil {
 		f = &callstats.Finding{Cause: c.cause, What: c.what, Remedy: c.remedy}
+		d.nameSetting(f, source, to)
 		if codes := traffic.Codes.Sorted(); c.cause == callstats.Errors && len(codes) > 0 {
 			f.What = fmt.Sprintf("the most frequent result is %q", codes[0].Name)
 		} else if c.cause == callstats.Errors && traffic.Errors == 0 && len(d.statuses[to]) > 0 {
 			f.What = "the failures have just begun, and the next report of the called proxy may have the cause"
 		}
-		if instances := d.failedAttempts(to, all[callstats.Attempt]).worst(); len(instances) > 0 {
+		if instances := d.failedAttempts(to, all[callstats.Attempt]).worst(); len(instances) > 0 && c.cause != callstats.Overload {
 			where, ids := d.describe(to, instances.proxies())
 			if f.Instances = ids; c.cause == callstats.Truncated {
 				f.What += " in " + where
@@ -114,6 +118,9 @@ func (d *diagnosis) missingInstances(to configentry.Service, reported bool) *cal
 		return nil
 	}
 	if reported {
+		if f := d.otherDatacenter(to); f != nil {
+			return f
+		}
 		if f := d.emptyTarget(to); f != nil {
 			return f
 		}

@@ -56,7 +56,8 @@ func (s *statusSums) uncounted(to configentry.Service, counted uint64) uint64 {
 	called := s.failed[callstats.Pair{Destination: to}]
 	n := called[callstats.AppProtocol] + called[callstats.NotHTTP]
 	if !s.working[to] {
-		n += called[callstats.AppRefused] + called[callstats.AppClosed] + called[callstats.AppErrors] + called[callstats.Timeout]
+		n += called[callstats.AppRefused] + called[callstats.AppClosed] + called[callstats.AppErrors] + called[callstats.Timeout] +
+			called[callstats.IdleTimeout]
 	}
 	if n < s.inbound[to] && n < 4*counted { // they are those of other callers, with retries
 		return 0

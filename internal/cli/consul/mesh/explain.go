@@ -159,6 +159,8 @@ func (x *explanation) write(w io.Writer) {
 	out.Line("Request", x.Source+" => "+x.Destination+" ("+x.Protocol+")")
 	answer := "does not arrive"
 	switch {
+	case x.Arrives && len(x.Problems) > 0:
+		answer = "arrives, but see the warnings"
 	case x.Arrives:
 		answer = "arrives"
 	case x.Unknown:

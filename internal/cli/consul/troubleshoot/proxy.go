@@ -312,7 +312,7 @@ func (r *report) explain(to configentry.Service) {
 	}
 	x, err := &r.explanation, r.explainErr
 	for _, f := range x.Problems {
-		if f.What != x.Reason {
+		if f.What != x.Reason && f.Cause != callstats.Unhealthy { // the proxy and its endpoints have their own lines
 			r.add(false, f.What, f.Remedy)
 		}
 	}

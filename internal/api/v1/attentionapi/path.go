@@ -1,0 +1,86 @@
+package attentionapi
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// maxOnPath is the number of problems of one kind and service that OnPath returns.
+const maxOnPath = 3
+
+// OnPath returns the problems of the tasks, proxies and peerings of the services that a call passes. A problem blocks if every proxy
+// of its service hangs.
+func (a *API) OnPath(ctx context.Context, caller acl.Caller, services []configentry.Service) (found []callstats.Finding, err error) {
+	tx, open, partitions := a.Store.Latest(), a.readStreams(ctx), map[string]*request{}
+	for _, s := range services {
+		l := partitions[s.Partition]
+		if l == nil {
+			scope := tenancy.Scope{Partition: s.Partition, Namespace: tenancy.Wildcard}
+			l = &request{ctx: ctx, API: a, tx: tx, caller: caller, scope: scope, now: a.Time(), streams: open}
+			if err := l.readCatalog(); err != nil {
+				return nil, err
+			}
+			partitions[s.Partition] = l
+		}
+		items, err := l.itemsOf(s)
+		if err != nil {
+			return nil, err
+		}
+		hangs := l.allHang(s)
+		for _, i := range items {
+			blocks := hangs && strings.Contains(i.What, proxyHangs)
+			found = append(found, callstats.Finding{
+				Cause: callstats.Unhealthy, Service: s, Warning: !blocks, Blocks: blocks,
+				Headline: i.Headline, What: i.What, Remedy: i.Remedy, Command: i.Command,
+			})
+		}
+	}
+	return found, nil
+}
+
+// itemsOf returns the first problems of a service and its nodes, or of its peering.
+func (l *request) itemsOf(s configentry.Service) (all []Item, err error) {
+	nodes := map[string]bool{}
+	for _, i := range l.instances {
+		if i.Scope == s.Scope && tenancy.SameName(cmp.Or(i.Identity(), i.Service.Service), s.Name) {
+			nodes[tenancy.Fold(i.Node)] = true
+		}
+	}
+	unrelated := func(i Item) bool {
+		switch {
+		case s.Peer != "":
+			return i.About != "peering" || i.Name != s.Peer
+		case i.About == "node":
+			return !nodes[tenancy.Fold(i.Name)]
+		}
+		return i.About != "service" || i.Scope != s.Scope || !tenancy.SameName(i.Name, s.Name)
+	}
+	for _, k := range kinds {
+		if !slices.Contains([]string{Proxies, Checks, Peerings}, k.name) {
+			continue
+		}
+		c := &Concern{Kind: k.name}
+		if err := k.find(l, c); err != nil {
+			return nil, err
+		}
+		due := l.History.observe(k.list(s.Partition), slices.DeleteFunc(c.Items, unrelated), l.now, false)
+		all = append(all, due[:min(len(due), maxOnPath)]...)
+	}
+	return all, nil
+}
+
+// allHang reports whether no proxy of a service responds to its check.
+func (l *request) allHang(s configentry.Service) bool {
+	hangs := func(c *catalog.Check) bool { return strings.HasPrefix(c.Output, proxyHangs) }
+	return !slices.ContainsFunc(l.instances, func(i *catalog.Instance) bool {
+		return i.Scope == s.Scope && tenancy.SameName(i.Identity(), s.Name) && !slices.ContainsFunc(l.unhealthy[keyOf(i)], hangs)
+	})
+}

@@ -1,0 +1,65 @@
+package trafficapi_test
+
+import (
+	"cmp"
+	"strings"
+	"testing"
+
+	"github.com/lictor/lictor/internal/api/apitest"
+	"github.com/lictor/lictor/internal/api/v1/trafficapi"
+	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// In each case all calls from web to api fail.
+func TestFindings_NameTheSetting(t *testing.T) {
+	const resolver, defaults = `{"Kind":"service-resolver","Name":"api",`, `{"Kind":"service-defaults","Name":"web","UpstreamConfig":`
+	for _, c := range []struct {
+		kind        catalog.Kind // of web
+		web, api    callstats.Cause
+		entry, want string // want is in the first finding
+	}{
+		{web: "limit", api: "abandoned", want: "raise Limits"},
+		{web: "timeout", api: "abandoned", want: "raise RequestTimeout"},
+		{web: "idle-timeout", api: "abandoned", want: "raise IdleTimeout"},
+		{web: "abandoned", api: "abandoned", want: "callers give up"},
+		{web: "errors", api: "idle-timeout", want: "local_idle_timeout_ms"},
+		{web: "errors", api: "protocol", want: "max_headers_count"},
+		{web: "protocol", want: "max_response_headers_kb"},
+		{web: "not-http", want: "MaxRequestHeadersKB"},
+		{web: "not-http", entry: defaults + `{"Overrides":[{"Name":"api","Protocol":"http"}]}}`, want: "web overrides the protocol"},
+		{web: "unreachable", entry: defaults + `{"Defaults":{"ConnectTimeoutMs":2}}}`, want: "of web, which is only 2ms"},
+		{web: "unreachable", entry: resolver + `"ConnectTimeout":"1ms"}`, want: "of api, which is only 1ms"},
+		{web: "no-instance", entry: resolver + `"Redirect":{"Service":"api","Datacenter":"dc2"}}`, want: "another datacenter"},
+		{kind: catalog.KindIngressGateway, web: "limit", want: "ingress-gateway entry"},
+		{kind: catalog.KindAPIGateway, web: "timeout", want: "http-route"},
+		{kind: catalog.KindTerminatingGateway, web: "unreachable", want: "connect_timeout_ms"},
+	} {
+		w := apitest.WithEntries(apitest.NewWorld(t))
+		if c.entry != "" {
+			w.Set(tenancy.Default, c.entry)
+		}
+		a := &trafficapi.API{Graph: trafficapi.Graph{Intentions: w.Intentions}, Calls: heard()}
+		for service, cause := range map[string]callstats.Cause{"web": c.web, "api": c.api} {
+			proxy, f := registered("n1", service), callstats.Failure{Cause: cause, Failed: 60, Calls: 60, All: true}
+			if service == "web" {
+				proxy.Instance.Kind, f.Upstream = c.kind, traffic("web", "api", 0).Destination
+			}
+			proxy.Instance.Kind = cmp.Or(proxy.Instance.Kind, catalog.KindConnectProxy)
+			proxy.Instance.Proxy.DestinationServiceName = service
+			w.Propose(proxy)
+			status := &callstats.Status{ID: service, Node: "n1", Proxy: callstats.EnvoyProxy, Failures: []callstats.Failure{f}}
+			if f.Cause = callstats.Errors; service == "web" && cause != f.Cause {
+				status.Failures = append(status.Failures, f)
+			}
+			if err := a.Calls.Report(w.Root, callstats.Report{Service: service, Scope: tenancy.Default, Proxy: status}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		got, err := a.Findings(apitest.Ctx, w.Root, a.Graph.Store.Latest(), tenancy.DefaultName)
+		if err != nil || len(got) == 0 || !strings.Contains(got[0].What+got[0].Remedy, c.want) {
+			t.Errorf("%+v: got %+v, %v", c, got, err)
+		}
+	}
+}
