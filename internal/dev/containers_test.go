@@ -22,7 +22,7 @@ func TestStartPair_ReplacesStoppedTasks(t *testing.T) {
 	}
 	defer aws.Close()
 	ctx, cancel := context.WithCancel(t.Context())
-	w := &world{report: &report{out: io.Discard, now: time.Now}}
+	w := &world{aws: aws, report: &report{out: io.Discard, now: time.Now}}
 	if w.containers, err = taskrun.New(aws, taskrun.Options{Dir: t.TempDir(), HealthInterval: pollInterval}); err != nil { // processes do
 		t.Fatal(err)
 	}
