@@ -123,6 +123,7 @@ type explainer struct {
 	view   *proxyfeed.View // of the proxy that the request passes
 	index  uint64          // of the instances
 	path   string          // of the request after a PrefixRewrite; "" without one
+	mode   string          // of mesh gateways, for the source's upstream
 }
 
 func (x *explainer) explain() (*Explanation, error) {
@@ -261,6 +262,8 @@ func (x *explainer) destination() (*proxycfg.Upstream, error) {
 	if err != nil {
 		return nil, err
 	}
+	x.mode = cmp.Or(source.Proxy.Upstreams[0].MeshGateway.Mode, source.Proxy.MeshGateway.Mode)
+	source.Proxy.Upstreams[0].MeshGateway.Mode = x.mode
 	u, err := x.view.Upstream(&source.Proxy.Upstreams[0], from)
 	if err != nil {
 		return nil, err

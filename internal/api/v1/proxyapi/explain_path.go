@@ -45,9 +45,9 @@ func (x *explainer) passGateways(out *TargetExplanation, t *discoverychain.Targe
 	switch crosses := t.Partition != x.Source.Partition && !t.External; {
 	case x.Source.Peer != "":
 		partitions = []string{x.Destination.Partition}
-	case crosses && t.MeshGateway.Mode == "remote":
+	case crosses && x.mode == "remote":
 		partitions = []string{t.Partition}
-	case crosses && t.MeshGateway.Mode == "local": // the instances of the target are only the first gateways
+	case crosses && x.mode == "local": // the instances of the target are only the first gateways
 		partitions = []string{x.Source.Partition, t.Partition}
 		if o, err := x.gatewayObstacle(t.Partition); err != nil {
 			return false, err
