@@ -76,7 +76,7 @@ func (f TaskFile) proxy() string {
 		return ""
 	}
 	for key, value := range settings.At {
-		if name, ok := strict.Plain(value).(string); ok && strict.Fold(key) == "proxy" {
+		if name, ok := value.(string); ok && strings.EqualFold(key, "proxy") {
 			return name
 		}
 	}

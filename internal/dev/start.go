@@ -50,6 +50,11 @@ func (w *world) startAWS(ctx context.Context) (string, error) {
 	for _, t := range w.own {
 		fixture.Accounts[0].Roles = append(fixture.Accounts[0].Roles, awslocal.DemoServiceRole(t.role(), t.name))
 	}
+	for i := range fixture.Accounts[0].Roles {
+		if trust := &fixture.Accounts[0].Roles[i].Trust; len(trust.Service) > 0 {
+			trust.AWS = nil // lictor doctor warns of task roles that users can assume
+		}
+	}
 	if w.aws, err = awslocal.New(fixture, awslocal.Options{}); err != nil {
 		return "", err
 	}

@@ -365,6 +365,8 @@ func (d *doctor) checkController(f *findings, cluster string, c *deployment) {
 	switch {
 	case leader >= 0:
 		f.addOK("the leader of the servers %s does the controller's work for ECS cluster %s", d.controlled[leader].servers, cluster)
+	case c == nil && cluster == "lictor-dev" && strings.Contains(d.aws.arn, "::123456789012:"): // the example account of the local AWS
+		f.addSkipped("lictor dev runs no controller")
 	case c == nil:
 		f.addError("add the ECS cluster to controller_clusters of the Terraform module; if it is there, omit -cluster. Without the module, "+
 			"generate the controller's task definition with lictor task-definition -kind controller, register that, "+
