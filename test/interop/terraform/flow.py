@@ -153,10 +153,10 @@ class Resources(Directory):
                 assert r["change"]["actions"] == expected, "%s: %s, not %s" % (r["address"], r["change"]["actions"], expected)
 
     def rows(self):
-        """How many rows the state has of each kind, but for those that Terraform never deletes and those that record deletions."""
+        """How many rows the state has of each kind, but for those that Terraform never deletes and those that record deletions or uses."""
         self.run("consul", "snapshot", "save", "state.snap")
         stats = json.loads(self.run("consul", "snapshot", "inspect", "-format=json", "state.snap"))["Stats"]
-        return {s["Name"]: s["Count"] for s in stats if s["Name"] not in ("autopilot", "ca-config", "kv-tombstones", "marks")}
+        return {s["Name"]: s["Count"] for s in stats if s["Name"] not in ("autopilot", "ca-config", "kv-tombstones", "marks", "token-uses")}
 
 
 class Example(Directory):
