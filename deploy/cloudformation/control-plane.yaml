@@ -12,7 +12,7 @@ Parameters:
   Cluster:
     Description: ARN of the ECS cluster of the servers and of the mesh's tasks. It cannot change later.
     Type: String
-    AllowedPattern: 'arn:[a-z-]+:ecs:[^:]+:[0-9]+:cluster/[^/]+'
+    AllowedPattern: 'arn:[a-z-]+:ecs:[a-z0-9-]+:[0-9]{12}:cluster/[\w-]+'
     ConstraintDescription: must be the ARN of an ECS cluster, not its name
   Vpc:
     Description: The VPC, which needs DNS support and DNS hostnames. It cannot change later.
@@ -44,8 +44,8 @@ Parameters:
     Description: 'Task roles that log in without tags, as JSON: {"arn:aws:iam::111122223333:role/x": ["web", "api.shop"]}.'
     Type: String
     Default: "{}"
-    AllowedPattern: '\s*\{(\s*"arn:aws[a-z-]*:iam::[0-9]{12}:role/[^*"]+"\s*:\s*\[\s*"[^\]]+\]\s*,?)*\s*\}\s*'
-    ConstraintDescription: must be a JSON object with a list of services for each ARN of a role
+    AllowedPattern: '\s*\{(\s*"arn:aws[a-z-]*:iam::[0-9]{12}:role/([!#-)+-Z^-~]+/)?[\w+=,.@-]{1,64}"\s*:\s*\[(\s*"((api|mesh|ingress|terminating)-gateway:)?[a-z0-9]([a-z0-9_-]{0,254}[a-z0-9])?([.][a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?)?"\s*(,(?=\s*")|(?=\])))+\]\s*(,(?=\s*")|(?=\})))*\s*\}\s*'
+    ConstraintDescription: must be a JSON object with a list of lower-case services for each ARN of a role
   TrustTags:
     Description: Whether roles of this account log in by their tags, at any path.
     Type: String
@@ -90,20 +90,20 @@ Parameters:
     Description: ARN of another ECS cluster of this account with tasks of the mesh.
     Type: String
     Default: ""
-    AllowedPattern: '(arn:[a-z-]+:ecs:[^:]+:[0-9]+:cluster/[^/]+)?'
+    AllowedPattern: '(arn:[a-z-]+:ecs:[a-z0-9-]+:[0-9]{12}:cluster/[\w-]+)?'
     ConstraintDescription: must be the ARN of an ECS cluster, not its name
   ThirdCluster:
     Description: ARN of a third ECS cluster of this account with tasks of the mesh.
     Type: String
     Default: ""
-    AllowedPattern: '(arn:[a-z-]+:ecs:[^:]+:[0-9]+:cluster/[^/]+)?'
+    AllowedPattern: '(arn:[a-z-]+:ecs:[a-z0-9-]+:[0-9]{12}:cluster/[\w-]+)?'
     ConstraintDescription: must be the ARN of an ECS cluster, not its name
   Partition:
     Description: Admin partition of the tasks, if partitions or namespaces are used.
     Type: String
     Default: ""
-    AllowedPattern: '[a-z0-9-]*'
-    ConstraintDescription: must be lower-case letters, digits and hyphens
+    AllowedPattern: '([a-z]([a-z0-9-]{0,61}[a-z0-9])?)?'
+    ConstraintDescription: must be at most 63 lower-case letters, digits and inner hyphens, with a letter first
   Datacenter:
     Description: Name of the datacenter. It cannot change later.
     Type: String
@@ -147,7 +147,7 @@ Parameters:
     Description: ARNs of further KMS keys and Private CAs with which the servers may sign, separated by commas.
     Type: String
     Default: ""
-    AllowedPattern: '(arn:[a-z-]+:(kms:[^:]+:[0-9]+:key|acm-pca:[^:]+:[0-9]+:certificate-authority)/[a-z0-9-]+(,\b|$))*'
+    AllowedPattern: '(arn:[a-z-]+:(kms:[a-z0-9-]+:[0-9]{12}:key|acm-pca:[a-z0-9-]+:[0-9]{12}:certificate-authority)/[a-z0-9-]+(,\b|$))*'
     ConstraintDescription: must be ARNs of KMS keys or Private CAs, separated by commas without spaces
   VaultAddress:
     Description: URL of the Vault at which the servers may log in with their task role, for the CA provider vault.
@@ -872,6 +872,29 @@ Resources:
       AlarmDescription: "A server cannot use the mesh CA's key or provider. Keep the servers running. consul connect ca rotation shows the error and the time left."
       Namespace: !Sub Lictor/${Name}
       MetricName: CAProviderFailed
+      Statistic: Maximum
+      ComparisonOperator: GreaterThanThreshold
+      Threshold: 0
+      Period: 60
+      EvaluationPeriods: 5
+      TreatMissingData: notBreaching
+      AlarmActions: !If [HasAlarmActions, !Ref AlarmActions, !Ref "AWS::NoValue"]
+      OKActions: !If [HasAlarmActions, !Ref AlarmActions, !Ref "AWS::NoValue"]
+  SettingsFailFilter:
+    Type: AWS::Logs::MetricFilter
+    Properties:
+      FilterName: SettingsFailed
+      LogGroupName: !Ref ServerLogs
+      FilterPattern: "{ $.lictor.SettingsFailed > -1000000 }"
+      MetricTransformations: [{MetricNamespace: !Sub "Lictor/${Name}", MetricName: SettingsFailed, MetricValue: $.lictor.SettingsFailed}]
+  SettingsFailAlarm:
+    Type: AWS::CloudWatch::Alarm
+    DependsOn: [Service, SettingsFailFilter]
+    Properties:
+      AlarmName: !Sub ${Name}-settings-fail
+      AlarmDescription: The leader cannot apply who may log in, so a removed role may still do so. See the servers' log for the reason.
+      Namespace: !Sub Lictor/${Name}
+      MetricName: SettingsFailed
       Statistic: Maximum
       ComparisonOperator: GreaterThanThreshold
       Threshold: 0

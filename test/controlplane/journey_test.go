@@ -24,7 +24,6 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/model/acl"
-	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/internal/task/ecsserver"
 )
 
@@ -52,10 +51,7 @@ func TestJourney_WithoutManagementToken(t *testing.T) {
 	alice.run("consul acl token delete -accessor-id " + leader.ControlPlaneAccessor)
 	alice.runBlock("> old-accessors")
 	alice.storeSecret("new-secret")
-	s.changeAccess(func(a *ecsserver.Access) {
-		a.Operators = []string{pipeline.role}
-		a.Controllers = append(a.Controllers, aclsetup.Controller{Role: "invalid"}) // it must stop nothing else
-	})
+	s.changeAccess(func(a *ecsserver.Access) { a.Operators = []string{pipeline.role} })
 	old := s.Tasks()[0]
 	s.Deploy(nil)
 	<-old.Done()

@@ -44,6 +44,7 @@ func TestKMSOutage_DeploymentWaits(t *testing.T) {
 	<-old.Done()
 	s.AwaitSteady()
 	s.awaitLog(`"CAProviderFailed":0`)
+	s.awaitLog(`"SettingsFailed":0`)
 }
 
 func TestKMSOutage_LostServersAreReplaced(t *testing.T) {

@@ -226,7 +226,13 @@ test('invalid settings of the servers name the field', () => {
     [{ viewers: [roleArn, `${roleArn}*`] }, /Viewers: .* must be ARNs/],
     [{ namespaceOperators: { [roleArn]: [] } }, /NamespaceOperators: /],
     [{ controllers: [{ role: roleArn, cluster: 'arn:aws:ecs:eu-west-1:999999999999:cluster/b' }] }, /Controllers: .* one account/],
-    [{ parameters: { Servers: '2' } }, /Servers: "2" must be 1\|3\|5/],
+    [{ parameters: { Servers: '2' } }, /Servers: "2" must be 0\|1\|3\|5/],
+    [{ parameters: { Partition: '1shop' } }, /Partition: "1shop" must be/],
+    [{ parameters: { Partition: 'shop-' } }, /Partition: "shop-" must be/],
+    [{ parameters: { SecondCluster: 'arn:aws:ecs:eu-west-1:1:cluster/a b' } }, /SecondCluster: /],
+    [{ parameters: { MeshCaArns: 'arn:aws:kms:*:111122223333:key/a' } }, /MeshCaArns: /],
+    [{ roles: { [roleArn]: ['web-'] } }, /Roles: /],
+    [{ roles: { [roleArn]: ['edge-gateway:web'] } }, /Roles: /],
     [{ parameters: { Sevrers: '3' } }, /Sevrers/],
     [{ parameters: { Name: 'prod' } }, /Name follows from/],
   ] as const) {
@@ -234,6 +240,20 @@ test('invalid settings of the servers name the field', () => {
     assert.throws(() => new ControlPlane(stack, 'Lictor', { cluster, ...servers, ...props }), message);
   }
   assert.throws(() => setUp({ serverAddr: 'https://tools.example/consul' }), /serverAddr: .* without a path/);
+});
+
+test('the pattern of Roles accepts only JSON', () => {
+  const { stack, cluster } = setUp();
+  const { template } = new ControlPlane(stack, 'Lictor', { cluster, ...servers });
+  const pattern = new RegExp(`^(?:${template.getParameter('Roles').allowedPattern})$`);
+  const valid = JSON.stringify({ [roleArn]: ['web', 'api-gateway:edge.shop'], [`${roleArn}2`]: ['a_b'] }, null, 1);
+  assert.match(valid, pattern);
+  for (let i = 0; i < valid.length; i++) {
+    for (const edit of ['', `,${valid[i]}`, '"', '\\']) {
+      const text = valid.slice(0, i) + edit + valid.slice(i + 1);
+      if (pattern.test(text)) assert.doesNotThrow(() => JSON.parse(text), text);
+    }
+  }
 });
 
 test('invalid options name the definition and the field', () => {

@@ -56,6 +56,10 @@ locals {
       metric = "CAProviderFailed", statistic = "Maximum", below = false, limit = 0, minutes = 5, missing = false
       text   = "A server cannot use the mesh CA's key or provider. Keep the servers running. consul connect ca rotation shows the error and the time left."
     }
+    settings-fail = {
+      metric = "SettingsFailed", statistic = "Maximum", below = false, limit = 0, minutes = 5, missing = false
+      text   = "The leader cannot apply who may log in, so a removed role may still do so. See the servers' log for the reason."
+    }
     logins-refused = {
       metric = "RefusedLogins", statistic = "Sum", below = false, limit = 0, minutes = 5, missing = false
       text   = "Logins keep failing, so tasks do not start. lictor doctor finds the cause."

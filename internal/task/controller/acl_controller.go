@@ -49,6 +49,7 @@ type controller struct {
 	nodeAddress string           // of the ECS cluster's node in the catalog
 	logins      *aclsetup.Logins // nil unless embedded
 	taskRoles   aclsetup.TaskRoles
+	onApply     func(error) // see Embedded
 
 	reported   time.Time             // of the last report
 	noReports  bool                  // the servers are of a release without reports
@@ -115,11 +116,19 @@ func (c *controller) setUpAndRun(ctx context.Context) error {
 	if err := c.setUpFirst(ctx); err != nil && ctx.Err() == nil {
 		return err
 	}
-	if err := errors.Join(c.syncTaskRoles(ctx), c.syncLogins(ctx)); err != nil && ctx.Err() == nil {
+	if err := c.applied(errors.Join(c.syncTaskRoles(ctx), c.syncLogins(ctx))); err != nil && ctx.Err() == nil {
 		c.Log.Error("the auth method is not up to date; retrying", logging.Err, err)
 	}
 	c.run(ctx)
 	return nil
+}
+
+// applied passes the result of applying the settings to onApply, and returns it.
+func (c *controller) applied(err error) error {
+	if c.onApply != nil {
+		c.onApply(err)
+	}
+	return err
 }
 
 // setUpFirst repeats setUp until success, or until the servers have denied all requests for c.denied.
@@ -129,6 +138,9 @@ func (c *controller) setUpFirst(ctx context.Context) error {
 	var since time.Time
 	return taskenv.Retry(ctx, c.Log, "failed to set up ACLs", func(ctx context.Context) error {
 		err := c.setUp(ctx)
+		if err != nil {
+			err = c.applied(err)
+		}
 		if taskenv.ClassOf(err) != taskenv.Refused {
 			since = time.Time{}
 			return err
@@ -186,7 +198,10 @@ func (c *controller) setUp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := c.apply(ctx, plan); err != nil || c.Config == nil {
+	if err := c.apply(ctx, plan); err != nil {
+		return err
+	}
+	if err := c.enableNamespaces(ctx); err != nil || c.Config == nil {
 		return err
 	}
 	return c.registerNode(ctx)
@@ -262,7 +277,7 @@ func (c *controller) run(ctx context.Context) {
 // round does the controller's work once, and logs its error.
 func (c *controller) round(ctx context.Context) (err error) {
 	if c.login == nil {
-		err = errors.Join(c.checkTrustDomain(ctx), c.repairConflicts(ctx), c.syncTaskRoles(ctx), c.syncLogins(ctx))
+		err = c.applied(errors.Join(c.checkTrustDomain(ctx), c.repairConflicts(ctx), c.syncTaskRoles(ctx), c.syncLogins(ctx)))
 	}
 	if c.tasks != nil {
 		err = errors.Join(err, c.reconcile(ctx))

@@ -35,6 +35,8 @@ type Embedded struct {
 
 	// OnlySetUp maintains the logins of tasks, and never calls ECS: a controller that logs in cleans up.
 	OnlySetUp bool
+	// OnApply, which may be nil, gets the result of each attempt to apply the settings.
+	OnApply func(error)
 }
 
 // WithCluster returns t extended by the ClusterARN and the RolePath of a controller.
@@ -53,7 +55,7 @@ func (e Embedded) Run(ctx context.Context) error {
 	c := &controller{
 		Env: taskenv.Env{Config: &ecsconfig.Config{Dataplane: true}, Log: e.Log}, consul: e.Client,
 		interval: reconcileInterval, denied: deniedTimeout,
-		clusterARN: e.ClusterARN, nodeAddress: e.NodeAddress,
+		clusterARN: e.ClusterARN, nodeAddress: e.NodeAddress, onApply: e.OnApply,
 		partition: e.Partition, rolePath: rolePathOrDefault(e.RolePath),
 		taskRoles: aclsetup.TaskRoles{Owner: "control-plane", Trust: e.Trust},
 		logins: &aclsetup.Logins{
@@ -66,5 +68,8 @@ func (e Embedded) Run(ctx context.Context) error {
 	if c.tasks, err = newECSAPI(ctx, e.Getenv, cluster.Region, e.ClusterARN); err != nil {
 		return err
 	}
-	return c.setUpAndRun(ctx)
+	if err = c.setUpAndRun(ctx); err != nil {
+		c.report(ctx, err) // for lictor doctor, since no task stops
+	}
+	return err
 }

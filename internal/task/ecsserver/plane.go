@@ -26,7 +26,7 @@ type plane struct {
 	config        *PlaneConfig
 	trust         taskrole.Trust
 	access        Access
-	accessErr     error // why access is unusable; the server runs all the same
+	failed        failedSettings
 	address       string
 	recoveryToken logging.Secret // of the local agent, which accepts it without a leader
 	bucket        *bucket

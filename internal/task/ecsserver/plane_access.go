@@ -1,15 +1,16 @@
 package ecsserver
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/aws/aws-sdk-go-v2/aws/arn"
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/people"
+	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 )
 
@@ -39,35 +40,43 @@ func parseAccess(text string) (a Access, err error) {
 	return a, nil
 }
 
-// remoteClusters returns the ECS clusters of the valid separate controllers.
+func (a Access) people(serverID string) aclsetup.People {
+	return aclsetup.People{
+		ServerID: serverID, Viewers: a.Viewers, Operators: a.Operators, Admins: a.Admins, NamespaceOperators: a.NamespaceOperators,
+	}
+}
+
+func (a Access) controllers(ownAccount string) aclsetup.Controllers {
+	return aclsetup.Controllers{
+		Owner: "control-plane", ServerID: a.ServerID, List: a.Controllers, RolePath: a.RolePath, OwnAccount: ownAccount,
+	}
+}
+
+// remoteClusters returns the ECS clusters of the separate controllers.
 func (a Access) remoteClusters() (clusters []ControlledCluster) {
-	for entry := range slices.Chunk(a.Controllers, 1) {
-		if c := entry[0]; (aclsetup.Controllers{ServerID: a.ServerID, List: entry}).Validate() == nil {
-			clusters = append(clusters, ControlledCluster{ARN: c.ClusterARN, Partition: c.Partition, RolePath: a.RolePath, ServerID: a.ServerID})
-		}
+	for _, c := range a.Controllers {
+		clusters = append(clusters, ControlledCluster{ARN: c.ClusterARN, Partition: c.Partition, RolePath: a.RolePath, ServerID: a.ServerID})
 	}
 	return clusters
 }
 
 // keepAccess stores who may log in until ctx ends. It repeats that, so that neither a restored snapshot nor a deleted auth method locks
-// the admins out. An invalid list leaves what is stored.
+// the admins out.
 func (p *plane) keepAccess(ctx context.Context) {
 	a := p.access
 	cluster, _ := arn.Parse(p.tasks.cluster) // from ECS
-	persons := aclsetup.People{
-		ServerID: people.ServerID(p.tasks.cluster, p.tasks.family),
-		Viewers:  a.Viewers, Operators: a.Operators, Admins: a.Admins, NamespaceOperators: a.NamespaceOperators,
-	}
-	controllers := aclsetup.Controllers{
-		Owner: "control-plane", ServerID: a.ServerID, List: a.Controllers, RolePath: a.RolePath, OwnAccount: cluster.AccountID,
+	var partitions aclsetup.PlanePartitions
+	for _, c := range append(a.remoteClusters(), p.config.Controller...) {
+		partitions = append(partitions, cmp.Or(c.Partition, tenancy.DefaultName))
 	}
 	for ok := true; ok; ok = pause(ctx, controllerRetry) {
-		p.applyAccess(ctx, persons.Plan)
-		p.applyAccess(ctx, controllers.Plan)
+		p.applyAccess(ctx, "people", a.people(people.ServerID(p.tasks.cluster, p.tasks.family)).Plan)
+		p.applyAccess(ctx, "controllers", a.controllers(cluster.AccountID).Plan)
+		p.applyAccess(ctx, "partitions", partitions.Plan)
 	}
 }
 
-func (p *plane) applyAccess(ctx context.Context, plan func(context.Context, *api.Client) ([]aclsetup.Change, error)) {
+func (p *plane) applyAccess(ctx context.Context, job string, plan func(context.Context, *api.Client) ([]aclsetup.Change, error)) {
 	limited, cancel := context.WithTimeout(ctx, controllerRetry)
 	defer cancel()
 	err := retryDenied(limited, func() error {
@@ -79,6 +88,7 @@ func (p *plane) applyAccess(ctx context.Context, plan func(context.Context, *api
 			p.log.Info("updated who may log in", "change", c.String(), "details", c.Details)
 		})
 	})
+	p.failed.record(job, err)
 	if err != nil && ctx.Err() == nil {
 		p.log.Error("cannot update who may log in; retrying", logging.Err, err)
 	}

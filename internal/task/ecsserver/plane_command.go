@@ -96,8 +96,14 @@ func seconds(n int, otherwise time.Duration) time.Duration {
 }
 
 func newPlane(ctx context.Context, config *PlaneConfig, env *command.Env) (*plane, error) {
-	access, accessErr := parseAccess(env.Getenv(AccessVariable))
-	trust, err := readTrust(len(config.Controller)+len(access.Controllers) > 0 || accessErr != nil, env.Getenv)
+	access, err := parseAccess(env.Getenv(AccessVariable))
+	if err == nil {
+		err = validateLogins(config.Controller, access)
+	}
+	if err != nil {
+		return nil, err
+	}
+	trust, err := readTrust(len(config.Controller)+len(access.Controllers) > 0, env.Getenv)
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +139,7 @@ func newPlane(ctx context.Context, config *PlaneConfig, env *command.Env) (*plan
 		o.UsePathStyle, o.DisableLogOutputChecksumValidationSkipped = o.BaseEndpoint != nil, true
 	})
 	p := &plane{
-		config: config, trust: trust, access: access, accessErr: accessErr, address: task.NodeIP(), recoveryToken: recoveryToken,
+		config: config, trust: trust, access: access, address: task.NodeIP(), recoveryToken: recoveryToken,
 		tasks: &tasks{
 			ecs: ecs, self: task.TaskARN, cluster: cluster, family: task.Family,
 			missingAge: seconds(config.Timers.MissingSeconds, missingAge),

@@ -44,12 +44,7 @@ func (p *plane) trustIn(partition string) taskrole.Trust {
 // runControllers does the controller's work until ctx ends. Each new leader repeats the setup, so a recovery cannot leave it
 // incomplete. Controllers can run side by side, which covers a separate one and a former leader that notices late.
 func (p *plane) runControllers(ctx context.Context) {
-	for p.accessErr != nil { // with empty settings they would remove who is trusted
-		p.log.Error("the controller does not run, and logins stay as they are", logging.Err, p.accessErr)
-		if !pause(ctx, controllerRetry) {
-			return
-		}
-	}
+	defer p.failed.jobs.Clear()
 	_ = p.awaitToken(ctx) // the controllers report a lasting failure
 	var controllers sync.WaitGroup
 	for _, cluster := range p.config.Controller {
@@ -68,6 +63,7 @@ func (p *plane) runController(ctx context.Context, cluster ControlledCluster, on
 		ClusterARN: cluster.ARN, Partition: cluster.Partition, RolePath: cluster.RolePath, ServerID: cluster.ServerID,
 		NodeAddress: p.address, Log: p.log.With("ecs_cluster", cluster.ARN), Getenv: os.Getenv, Trust: p.trustIn(cluster.Partition),
 		OnlySetUp: onlySetUp, Strict: p.access.Strict, PublishedConsulECS: p.access.PublishedConsulECS,
+		OnApply: func(err error) { p.failed.record(&cluster, err) },
 	}
 	c.Log.Info("starting the controller, since this server leads")
 	for ok := true; ok; ok = pause(ctx, controllerRetry) {
@@ -79,6 +75,7 @@ func (p *plane) runController(ctx context.Context, cluster ControlledCluster, on
 		}
 		config.Transport.CloseIdleConnections()
 		if ctx.Err() == nil {
+			c.OnApply(err)
 			c.Log.Error("the controller cannot set up logins; retrying", logging.Err, err)
 		}
 	}

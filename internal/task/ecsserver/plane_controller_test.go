@@ -25,10 +25,9 @@ func TestPlane_OneTrustForAPartition(t *testing.T) {
 	}
 }
 
-func TestPlane_TrustsAccountsOfValidControllers(t *testing.T) {
+func TestPlane_TrustsAccountsOfControllers(t *testing.T) {
 	access, err := parseAccess(`{"ServerID": "a.lictor", "RolePath": "/prod/", "Controllers": [
-		{"role": "arn:aws:iam::222222222222:role/c", "cluster": "arn:aws:ecs:us-east-1:222222222222:cluster/c"},
-		{"role": "arn:aws:iam::222222222222:role/c", "cluster": "arn:aws:ecs:us-east-1:333333333333:cluster/c"}]}`)
+		{"role": "arn:aws:iam::222222222222:role/c", "cluster": "arn:aws:ecs:us-east-1:222222222222:cluster/c"}]}`)
 	p := &plane{trust: taskrole.Trust{Cluster: "prod"}, config: &PlaneConfig{}, access: access}
 	if got, want := p.trustIn("").Accounts, []string{"arn:aws:iam::222222222222:root"}; err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("trusted accounts = %q, %v, want %q", got, err, want)

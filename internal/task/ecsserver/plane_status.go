@@ -15,6 +15,7 @@ const (
 // completeStatus adds the values of the control plane to a status line.
 func (p *plane) completeStatus(ctx context.Context, line *status, leader bool) {
 	if leader {
+		line.SettingsFailed = new(p.failed.count())
 		defer p.addSigning(ctx, line) // last, so that it takes no time from the write
 	}
 	line.WriteFailed, line.Recovered = new(1), new(0)

@@ -23,6 +23,7 @@ type status struct {
 	WriteFailed        *int     `json:",omitempty"` // from ecs-control-plane
 	Recovered          *int     `json:",omitempty"` // from ecs-control-plane
 	CAProviderFailed   *int     `json:",omitempty"` // from the leader of ecs-control-plane
+	SettingsFailed     *int     `json:",omitempty"` // from the leader of ecs-control-plane
 	BackupAgeMinutes   *int     `json:",omitempty"` // from the leader
 	FailedCallsPercent *float64 `json:",omitempty"` // from the leader
 }

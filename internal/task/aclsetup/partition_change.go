@@ -1,0 +1,86 @@
+package aclsetup
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// PlanNamespaces returns the changes that turn the objects of before, which are for the default partition without namespaces, into
+// those of r. Policies and namespace rules that an operator has written stay.
+//
+// It plans nothing once a controller with a management token has run with the partition. Those never add the namespace rule, so the
+// setting is not new, and the rule would change the identity of tasks at a move to the control plane.
+func (r Resources) PlanNamespaces(ctx context.Context, client *api.Client, before Resources) ([]Change, error) {
+	p := &planner{client: client}
+	opts := p.queryOptions(ctx, tenancy.DefaultName, "")
+	ns, _, err := client.Namespaces().Read(tenancy.DefaultName, opts)
+	if err != nil {
+		return nil, fmt.Errorf("failed to read the default namespace: %w", err)
+	}
+	if ns == nil || readsAcross(ns) {
+		return nil, nil
+	}
+	for _, want := range r.Policies {
+		have, _, err := client.ACL().PolicyReadByName(want.Name, opts)
+		if err != nil && !IsMissing(err) {
+			return nil, fmt.Errorf("failed to read policy %q: %w", want.Name, err)
+		}
+		unedited := func(old api.ACLPolicy) bool { return old.Name == have.Name && old.Rules == have.Rules }
+		if have != nil && slices.ContainsFunc(before.Policies, unedited) {
+			if err := p.policy(ctx, want); err != nil {
+				return nil, err
+			}
+		}
+	}
+	for _, want := range r.Methods {
+		have, err := p.readMethod(ctx, want)
+		if err != nil {
+			return nil, err
+		}
+		if have == nil {
+			continue
+		}
+		p.updateMethod(want, have, func(m api.ACLAuthMethod) api.ACLAuthMethod {
+			if len(m.NamespaceRules) == 0 {
+				m.NamespaceRules = want.NamespaceRules
+			}
+			return m
+		})
+	}
+	return p.list, nil
+}
+
+// PlanePartitions are the admin partitions in which the control plane admits tasks.
+type PlanePartitions []string
+
+// Plan returns the changes that remove its trust by tags and by list, and its weaker roles, from all other partitions. A trusted path
+// stays: it has no owner, and a separate controller may depend on it.
+func (names PlanePartitions) Plan(ctx context.Context, client *api.Client) ([]Change, error) {
+	p := &planner{client: client}
+	partitions, _, err := client.Partitions().List(ctx, p.consistentRead(ctx))
+	if err != nil {
+		return nil, fmt.Errorf("failed to list partitions: %w", err)
+	}
+	for _, partition := range partitions {
+		if partition.DeletedAt != nil || slices.Contains(names, partition.Name) {
+			continue
+		}
+		want := api.ACLAuthMethod{Name: DefaultServiceMethod, Partition: partition.Name}
+		have, err := p.readMethod(ctx, want)
+		if err != nil {
+			return nil, err
+		}
+		if have == nil {
+			continue
+		}
+		p.updateMethod(want, have, func(m api.ACLAuthMethod) api.ACLAuthMethod {
+			return Logins{Owner: moduleOwner}.withWeakerRoles(strictnessOf(m).WeakerRoles, TaskRoles{Owner: moduleOwner}.store(m))
+		})
+	}
+	return p.list, nil
+}
