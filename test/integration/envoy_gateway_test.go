@@ -206,7 +206,9 @@ func TestEnvoy_IngressGateway(t *testing.T) {
 		{Port: plain, Protocol: "http", Services: []api.IngressService{
 			{Name: "*"}, {Name: "web", Hosts: []string{"shop.example"}, RequestHeaders: &api.HTTPHeaderModifiers{Set: map[string]string{"x-way": "door"}}},
 		}},
-		{Port: secure, Protocol: "http", TLS: &api.GatewayTLSConfig{Enabled: true}, Services: []api.IngressService{{Name: "web", Hosts: []string{"shop.example"}}, {Name: "api"}}},
+		{Port: secure, Protocol: "http", TLS: &api.GatewayTLSConfig{Enabled: true}, Services: []api.IngressService{
+			{Name: "web", Hosts: []string{"shop.example", fmt.Sprint("port.example:", secure)}}, {Name: "api"},
+		}},
 		{Port: raw, Services: []api.IngressService{{Name: "db"}}},
 	}})
 	m.gateway(api.ServiceKindIngressGateway, "door")
@@ -233,7 +235,7 @@ func TestEnvoy_IngressGateway(t *testing.T) {
 	for _, r := range authorities.Roots {
 		roots.AppendCertsFromPEM([]byte(r.RootCertPEM))
 	}
-	for host, want := range map[string]string{"shop.example": "web", "api.ingress.consul": "api"} {
+	for host, want := range map[string]string{"shop.example": "web", "port.example": "web", "api.ingress.consul": "api"} {
 		testkit.Eventually(t, host+" is called over TLS", func() bool {
 			_, answer := certificateAndResponse(onLoopback(secure), host, roots)
 			return strings.HasPrefix(answer, want)

@@ -1,6 +1,7 @@
 package reference
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +11,9 @@ import (
 
 // fieldValues are some of each type: a field takes at least one of them.
 var fieldValues = []string{`"http"`, `"default"`, `"2030-01-01T00:00:00Z"`, `true`, `7`, `0`, `["http"]`, `[503]`, `{"protocol": "http"}`}
+
+// needsOtherField matches the warnings about a field that works together with another one.
+var needsOtherField = regexp.MustCompile(`only with Mode|listener's protocol is tcp|does not use TLS`)
 
 // entryTables compares the kinds of config entries and their fields with what a write of an entry accepts. A field
 // exists if it has a value without the warning that nothing uses the field.
@@ -26,7 +30,7 @@ func entryTables(t *testing.T) (kinds, fields *table) {
 		for name := range strings.FieldsSeq(line[1]) {
 			fields.add(kind+" "+name, slices.ContainsFunc(fieldValues, func(value string) bool {
 				e, err := configentry.DecodeJSON([]byte(entryText(kind, name, value)))
-				return err == nil && !slices.ContainsFunc(e.Warnings(), func(w string) bool { return !strings.Contains(w, "only with Mode") })
+				return err == nil && !slices.ContainsFunc(e.Warnings(), func(w string) bool { return !needsOtherField.MatchString(w) })
 			}))
 		}
 	}

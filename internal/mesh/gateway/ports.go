@@ -106,11 +106,37 @@ func (x *Entries) Ports(e *configentry.Entry) ([]Port, error) {
 			first.Hosts = append(first.Hosts, w.Hosts...)
 		}
 	}
+	for i := range out {
+		out[i].isolateListeners(all)
+	}
 	return out, nil
 }
 
-// hasHost reports whether a filter chain already has a virtual host for a domain. Envoy rejects duplicates.
-func (w *FilterChain) hasHost(host string) bool {
+// isolateListeners adds a virtual host without routes to each filter chain for every listener of a shared port that has none
+// there. Otherwise a wildcard would serve that listener's host, without its requirements.
+func (p *Port) isolateListeners(all []listener) {
+	sharing := slices.DeleteFunc(slices.Clone(all), func(l listener) bool { return l.Port != p.Port })
+	if p.Protocol == "tcp" || len(sharing) < 2 {
+		return
+	}
+	for i := range p.FilterChains {
+		w := &p.FilterChains[i]
+		for _, l := range sharing {
+			if !w.HasHost(l.Host()) {
+				w.Hosts = append(w.Hosts, VirtualHost{Domains: []string{l.Host()}})
+			}
+		}
+	}
+}
+
+// Misdirected reports whether a virtual host of w belongs to a listener that another SNI name selects.
+func (w *FilterChain) Misdirected(h *VirtualHost) bool {
+	own := slices.Contains(w.Names, h.Domains[0]) || len(w.Names) == 0 && h.Domains[0] == "*"
+	return w.TLS != nil && h.Service == nil && len(h.Routes) == 0 && !own
+}
+
+// HasHost reports whether a filter chain already has a virtual host for a domain. Envoy rejects duplicates.
+func (w *FilterChain) HasHost(host string) bool {
 	return slices.ContainsFunc(w.Hosts, func(h VirtualHost) bool { return slices.Contains(h.Domains, host) })
 }
 
@@ -283,7 +309,7 @@ func (x *Entries) ingressPorts(e *configentry.Entry) ([]Port, error) {
 			}
 			host := VirtualHost{Domains: s.Hosts(), Service: to, RequestHeaders: s.Settings.RequestHeaders, ResponseHeaders: s.Settings.ResponseHeaders}
 			if s.Settings.TLS == nil || s.Settings.TLS.SDS == nil {
-				if !all.hasHost(host.Domains[0]) { // possibly a service with the same host from another partition
+				if !all.HasHost(host.Domains[0]) { // possibly a service with the same host from another partition
 					all.Hosts = append(all.Hosts, host)
 				}
 				continue
@@ -307,7 +333,7 @@ func (x *Entries) ingressPorts(e *configentry.Entry) ([]Port, error) {
 
 func ingressTLS(g *configentry.IngressGateway, l *configentry.IngressListener) *TLS {
 	sds := g.ListenerSDS(l)
-	if !g.TLS.Enabled && (l.TLS == nil || !l.TLS.Enabled) && sds.CertResource == "" {
+	if !g.HasTLS(l) {
 		return nil
 	}
 	out := &TLS{Bounds: *l.TLS.Bounds().Or(g.TLS.Bounds())}

@@ -91,7 +91,7 @@ func TestPorts_SpecificListenersBeforeWildcards(t *testing.T) {
 		`{"Kind":"http-route","Name":"wide","Parents":[{"Name":"door","SectionName":"wide"}],"Hostnames":["a.example"],"Rules":[{"Services":[{"Name":"wide"}]}]}`,
 		`{"Kind":"http-route","Name":"own","Parents":[{"Name":"door","SectionName":"own"}],"Rules":[{"Services":[{"Name":"own"}]}]}`)
 	hosts := w.ports(t, configentry.KindAPIGateway)[0].FilterChains[0].Hosts
-	if len(hosts) != 1 || hosts[0].Routes[0].Services[0].Name != "own" {
+	if len(hosts) != 2 || len(hosts[1].Routes) > 0 || hosts[0].Routes[0].Services[0].Name != "own" {
 		t.Errorf("%+v", hosts)
 	}
 }
@@ -108,7 +108,7 @@ func TestPorts_RouteOfWildcardListener(t *testing.T) {
 		for _, p := range w.ports(t, configentry.KindAPIGateway) {
 			for _, way := range p.FilterChains {
 				for _, h := range way.Hosts {
-					if h.Routes[0].JWT == nil {
+					if len(h.Routes) > 0 && h.Routes[0].JWT == nil {
 						open[p.Port] = append(open[p.Port], h.Domains...)
 					}
 				}

@@ -57,7 +57,7 @@ func (x *Entries) gatewayStatus(e *configentry.Entry, s *status) error {
 	if allMissing {
 		s.add(accepted, false, "InvalidCertificates", "the certificates of all listeners are missing", nil, e)
 	} else {
-		s.add(accepted, true, accepted, "the gateway is valid", nil, e)
+		s.add(accepted, true, accepted, acceptedMessage("gateway", e), nil, e)
 	}
 	for i := range all {
 		l := &all[i]
@@ -85,6 +85,22 @@ func (x *Entries) gatewayStatus(e *configentry.Entry, s *status) error {
 	return nil
 }
 
+// acceptedMessage returns the message for an accepted entry, with its settings that have no effect.
+func acceptedMessage(what string, e *configentry.Entry) string {
+	if warnings := e.Warnings(); len(warnings) > 0 {
+		return "the " + what + " is accepted with warnings: " + strings.Join(warnings, "; ")
+	}
+	return "the " + what + " is valid"
+}
+
+// overrideNote returns a remark if l replaces the JWT requirements of a route, else "".
+func (l *listener) overrideNote(route *configentry.Entry) string {
+	if l.Override == nil || l.Override.JWT == nil || len(route.JWTProviders()) == 0 {
+		return ""
+	}
+	return " (its Override.JWT replaces the route's Filters.JWT)"
+}
+
 // hasConflict reports whether several tcp-routes refer to l.
 func (l *listener) hasConflict() bool {
 	for route := range l.rejected {
@@ -106,7 +122,7 @@ func (x *Entries) routeStatus(e *configentry.Entry, s *status) error {
 		s.add(accepted, false, "InvalidDiscoveryChain",
 			"these services receive no requests, because their protocol does not match the route: "+strings.Join(mismatches, ", "), nil, e)
 	default:
-		s.add(accepted, true, accepted, "the route is valid", nil, e)
+		s.add(accepted, true, accepted, acceptedMessage("route", e), nil, e)
 	}
 	for _, p := range e.Parents() {
 		if err := x.parentStatus(e, p, s); err != nil {
@@ -152,7 +168,7 @@ func (x *Entries) parentStatus(route *configentry.Entry, p configentry.Reference
 			if reason, rejected := l.rejected[newRouteKey(route)]; rejected {
 				reasons = append(reasons, reason)
 			} else {
-				listeners = append(listeners, l.Name)
+				listeners = append(listeners, l.Name+l.overrideNote(route))
 			}
 		}
 	}

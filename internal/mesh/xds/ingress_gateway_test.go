@@ -116,7 +116,7 @@ func TestGateway_PrefixRewriteWithSlash(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		to := all[0].GetRoute()
+		to := all[len(all)-1].GetRoute()
 		got := to.PrefixRewrite + strings.TrimPrefix(c.path, c.prefix)
 		if r := to.RegexRewrite; r != nil {
 			got = regexp.MustCompile(r.Pattern.Regex).ReplaceAllString(c.path, r.Substitution)

@@ -60,7 +60,7 @@ func (b *Part) chainRoutes(u *proxycfg.Upstream) (out []*route.Route) {
 			b.errs = append(b.errs, fmt.Errorf("upstream %q: route %d is invalid and returns status 500: %w", u.DestinationName, i, err))
 			one = ErrorRoute(one.Match)
 		}
-		out = append(out, one)
+		out = append(out, GuardRewrite(one, r.Definition.Destination)...)
 	}
 	return out
 }
@@ -106,20 +106,6 @@ func (b *Part) SetAction(out *route.Route, action *route.RouteAction, d *confige
 	action.RetryPolicy = retryPolicy(d)
 	out.RequestHeadersToAdd, out.RequestHeadersToRemove = b.HeaderOptions(d.RequestHeaders)
 	out.ResponseHeadersToAdd, out.ResponseHeadersToRemove = b.HeaderOptions(d.ResponseHeaders)
-}
-
-// rewritePrefix replaces the matched prefix of a path. If the replacement ends with a slash, the slash after the prefix
-// is replaced too.
-func rewritePrefix(action *route.RouteAction, m *route.RouteMatch, by string) {
-	prefix := m.GetPrefix()
-	if prefix == "" || strings.HasSuffix(prefix, "/") || !strings.HasSuffix(by, "/") {
-		action.PrefixRewrite = by
-		return
-	}
-	action.RegexRewrite = &matcher.RegexMatchAndSubstitute{
-		Pattern:      userRegex(ignorePatternCase("^"+regexp.QuoteMeta(prefix)+"/?", m.CaseSensitive != nil)),
-		Substitution: strings.ReplaceAll(by, `\`, `\\`),
-	}
 }
 
 // NodeAction returns the action for requests at a node of a discovery chain.

@@ -188,11 +188,14 @@ func (b builder) findUpstream(s *ports.WeightedService) *proxycfg.Upstream {
 func (b builder) ingressRoutes(name string, w *ports.FilterChain) error {
 	out := &route.RouteConfiguration{Name: name, IgnorePortInHostMatching: true}
 	for _, h := range w.Hosts {
-		host := &route.VirtualHost{Name: h.Domains[0], Domains: h.Domains, RetryPolicy: xds.ConnectRetries()}
+		host := &route.VirtualHost{Name: h.Domains[0], Domains: withTrailingDots(w, h.Domains), RetryPolicy: xds.ConnectRetries()}
 		host.RequestHeadersToAdd, host.RequestHeadersToRemove = b.HeaderOptions(h.RequestHeaders)
 		host.ResponseHeadersToAdd, host.ResponseHeadersToRemove = b.HeaderOptions(h.ResponseHeaders)
 		if u := b.findUpstream(h.Service); u != nil {
 			host.Routes = b.ServiceRoutes(u)
+		}
+		if w.Misdirected(&h) {
+			host.Routes = []*route.Route{misdirectedRoute()}
 		}
 		for i := range h.Routes {
 			one := b.ingressRoute(&h.Routes[i])
@@ -204,7 +207,11 @@ func (b builder) ingressRoutes(name string, w *ports.FilterChain) error {
 				b.Warn(fmt.Errorf("host %q: route %d is invalid and returns status 500: %w", host.Name, i, err))
 				one = xds.ErrorRoute(one.Match)
 			}
-			host.Routes = append(host.Routes, one)
+			if one.GetRoute().GetRegexRewrite() != nil && requiresJWTBelow(h.Routes[:i], one.Match.GetPrefix()) {
+				// With "/" for "/api", "/apiadmin" has the same result as "/api/admin", but matches another route.
+				host.Routes = append(host.Routes, xds.RejectAfterPrefix(one.Match, "[^/]", "the path needs a slash after the route's prefix"))
+			}
+			host.Routes = append(host.Routes, xds.GuardRewrite(one, h.Routes[i].Destination)...)
 		}
 		if slices.ContainsFunc(host.Routes, xds.MatchesMethod) {
 			xds.RejectLowerCaseMethods(host)

@@ -61,7 +61,7 @@ type APIListenerTLS struct {
 
 // APIPolicy has the requirements for requests to a listener.
 type APIPolicy struct {
-	// The JSON web token that requests must have.
+	// The JSON web token that requests must have. On a `tcp` listener it has no effect, with a warning.
 	JWT *JWTRequirement `json:",omitempty"`
 }
 

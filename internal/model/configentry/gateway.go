@@ -11,8 +11,9 @@ import (
 
 // GatewayTLS configures TLS with clients for all listeners of a gateway. Listeners may override it.
 type GatewayTLS struct {
-	// Ingress gateways: serve TLS with a certificate of the mesh CA for the `Hosts` and `*.ingress.consul`. A host added later is in it
-	// after the next renewal. API gateways ignore it, with a warning.
+	// Ingress gateways: serve TLS with a certificate of the mesh CA for the `Hosts` and `*.ingress.consul`. A gateway that is
+	// already running gets these names at its next renewal: write the entry first, or replace its tasks. API gateways ignore it, with a
+	// warning.
 	Enabled bool
 	// A certificate that Envoy fetches from a secret discovery service (SDS).
 	SDS *GatewaySDS `json:",omitempty"`

@@ -142,7 +142,7 @@ func (s *IngressService) HostNames() []string {
 func (g *IngressGateway) checkServices(own tenancy.Scope, l *IngressListener, at string, wrong *problems) {
 	sds := g.ListenerSDS(l)
 	sds.check(at+".TLS", wrong)
-	tls := g.TLS.Enabled || l.TLS != nil && l.TLS.Enabled || sds.CertResource != ""
+	tls := g.HasTLS(l)
 	switch {
 	case len(l.Services) == 0:
 		wrong.add("no service declared for listener with port %d", l.Port)
@@ -196,6 +196,11 @@ func (g *IngressGateway) checkServices(own tenancy.Scope, l *IngressListener, at
 	}
 }
 
+// HasTLS reports whether a listener has a certificate, apart from those of its services.
+func (g *IngressGateway) HasTLS(l *IngressListener) bool {
+	return g.TLS.Enabled || l.TLS != nil && l.TLS.Enabled || g.ListenerSDS(l).CertResource != ""
+}
+
 // ListenerSDS returns the SDS certificate of a listener, empty if none is configured.
 func (g *IngressGateway) ListenerSDS(l *IngressListener) GatewaySDS {
 	if l.TLS == nil {
@@ -217,8 +222,8 @@ func (g *IngressGateway) CertificateHosts(s tenancy.Scope, datacenter string) []
 	out := []string{"*" + within + "consul", "*" + within + datacenter + ".consul"}
 	for i := range g.Listeners {
 		for _, s := range g.Listeners[i].Services {
-			for _, host := range s.Hosts {
-				if host = strings.ToLower(host); host != "*" && !slices.Contains(out, host) {
+			for _, host := range s.HostNames() {
+				if host != "*" && !slices.Contains(out, host) {
 					out = append(out, host)
 				}
 			}

@@ -94,7 +94,8 @@ type RouteDestination struct {
 	Namespace string `json:",omitempty"`
 	// The destination's partition. Default: that of the router.
 	Partition string `json:",omitempty"`
-	// Replaces the matched part of the path. Needs `PathExact` or `PathPrefix`, and begins with a slash.
+	// Replaces the matched part of the path. Needs `PathExact` or `PathPrefix`, and begins with a slash. A request gets 400 if
+	// the replacement would form a `.` or `..` segment.
 	PrefixRewrite string `json:",omitempty"`
 	// Timeout for the whole request, including retries. Default: that of the `service-resolver`, else none.
 	RequestTimeout jsontype.Duration `json:",omitempty"`

@@ -70,6 +70,8 @@ func (e *Entry) Warnings() []string {
 		e.TCPRoute.warn(f)
 	case e.IngressGateway != nil:
 		e.IngressGateway.warn(f)
+	case e.TerminatingGateway != nil:
+		e.TerminatingGateway.warn(f)
 	case e.ExportedServices != nil:
 		e.ExportedServices.warn(f)
 	}
@@ -189,11 +191,6 @@ func (f *warnings) addDatacenters(set bool, field string) {
 	}
 }
 
-func (g *APIGateway) warn(f *warnings) {
-	f.add(g.TLS.Enabled, "TLS.Enabled", "remove it, and give a certificate to each listener that should use TLS")
-	f.add(g.ExtAuthz != nil, "ExtAuthz", noExtensions)
-}
-
 func (r *HTTPRoute) warn(f *warnings) {
 	for i := range r.Rules {
 		rule, at := &r.Rules[i], fmt.Sprintf("Rules[%d]", i)
@@ -221,14 +218,6 @@ func (r *HTTPRoute) warn(f *warnings) {
 func (r *TCPRoute) warn(f *warnings) {
 	for i := range r.Services {
 		f.addPartition(fmt.Sprintf("Services[%d]", i), r.Services[i].Partition)
-	}
-}
-
-func (g *IngressGateway) warn(f *warnings) {
-	for i := range g.Listeners {
-		for j := range g.Listeners[i].Services {
-			f.addPartition(fmt.Sprintf("Listeners[%d].Services[%d]", i, j), g.Listeners[i].Services[j].Partition)
-		}
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -140,6 +141,7 @@ func (x *explainer) explain() (*Explanation, error) {
 	}
 	out := &Explanation{Source: source, Destination: x.Destination.String(), Protocol: called.Protocol, Routes: []RouteExplanation{}}
 	tried, ends := called.Chain.Trace(&x.Request)
+	rejected := false
 	for _, t := range tried {
 		definition := called.Chain.Nodes[called.Chain.StartNode].Routes[t.Route].Definition
 		route := RouteExplanation{Route: t.Route, Matches: t.Why == "", Why: t.Why, To: x.Destination.String()}
@@ -148,6 +150,7 @@ func (x *explainer) explain() (*Explanation, error) {
 			if m := definition.Match; route.Matches && to.PrefixRewrite != "" && m != nil && m.HTTP != nil {
 				route.Path = rewritePath(x.Request.Path, cmp.Or(m.HTTP.PathExact, m.HTTP.PathPrefix), to.PrefixRewrite)
 				x.path = configentry.NormalizePath(route.Path)
+				rejected = formsDotSegment(x.Request.Path, m.HTTP.PathPrefix, to.PrefixRewrite)
 			}
 		}
 		out.Routes = append(out.Routes, route)
@@ -165,6 +168,11 @@ func (x *explainer) explain() (*Explanation, error) {
 		out.Ends = append(out.Ends, found)
 	}
 	out.setResult()
+	if rejected {
+		out.Arrives, out.Unknown = false, false
+		out.Reason = "the caller's proxy responds with 400, because PrefixRewrite would form a dot segment"
+		out.Change = "remove the dots after the route's prefix from the path"
+	}
 	if err := x.checkEntry(out); err != nil {
 		return nil, err
 	}
@@ -178,6 +186,12 @@ func (x *explainer) explain() (*Explanation, error) {
 		return nil, err
 	}
 	return out, x.explainMissing(out)
+}
+
+// formsDotSegment reports whether the routes of package xds reject a path instead of rewriting it.
+func formsDotSegment(path, prefix, by string) bool {
+	pattern := discoverychain.DotSegmentPattern(prefix, by)
+	return pattern != "" && regexp.MustCompile("^"+pattern).MatchString(path[min(len(prefix), len(path)):])
 }
 
 // rewritePath replaces the prefix that a route has matched, as the routes of package xds do.

@@ -203,3 +203,17 @@ func TestExplain_PrefixRewrite(t *testing.T) {
 		}
 	}
 }
+
+func TestExplain_RewriteFormsDotSegment(t *testing.T) {
+	w := newProxied(t)
+	w.catalog.Sidecar("n1", "10.0.0.1", "api", catalog.Passing)
+	w.Set(tenancy.Default, `{"Kind":"proxy-defaults","Name":"global","Config":{"protocol":"http"}}`)
+	w.Set(tenancy.Default, `{"Kind":"service-intentions","Name":"api","Sources":[{"Name":"web","Action":"allow"}]}`)
+	w.Set(tenancy.Default, `{"Kind":"service-router","Name":"api","Routes":[
+		{"Match":{"HTTP":{"PathPrefix":"/pub"}},"Destination":{"PrefixRewrite":"/static/"}}]}`)
+	for path, want := range map[string]bool{"/pub../admin": false, "/pub.": false, "/pub..x": true, "/pub/x": true} {
+		if x, err := w.explain(w.Root, "web", "api", path, false); err != nil || x.Arrives != want {
+			t.Errorf("%s: %+v, %v, want Arrives = %v", path, x, err, want)
+		}
+	}
+}

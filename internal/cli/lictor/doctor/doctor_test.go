@@ -139,6 +139,7 @@ func (c *testTask) healthy() {
 		"/v1/config/api-gateway":                    []any{},
 		"/v1/config/http-route":                     []any{},
 		"/v1/config/tcp-route":                      []any{},
+		"/v1/config/terminating-gateway":            []any{},
 		"/v1/agent/services":                        map[string]any{},
 		"/v1/acl/auth-methods":                      []any{map[string]any{"Name": "iam-ecs-client-token", "Type": "aws-iam"}},
 		"/v1/acl/binding-rules":                     []any{map[string]any{"BindType": "role", "BindName": "clients"}},

@@ -21,6 +21,7 @@ func (d *doctor) checkEntries(ctx context.Context, f *findings) {
 		configentry.KindProxyDefaults, configentry.KindServiceDefaults, configentry.KindMesh, configentry.KindServiceIntentions,
 		configentry.KindServiceRouter, configentry.KindServiceSplitter, configentry.KindServiceResolver, configentry.KindJWTProvider,
 		configentry.KindIngressGateway, configentry.KindAPIGateway, configentry.KindHTTPRoute, configentry.KindTCPRoute,
+		configentry.KindTerminatingGateway,
 	} {
 		var all []json.RawMessage
 		if _, err := d.servers.client.Raw().Query("/v1/config/"+string(kind), &all, q); err != nil {

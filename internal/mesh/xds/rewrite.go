@@ -1,0 +1,49 @@
+package xds
+
+import (
+	"regexp"
+	"strings"
+
+	route "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
+	matcher "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
+
+	"github.com/lictor/lictor/internal/mesh/discoverychain"
+	"github.com/lictor/lictor/internal/model/configentry"
+)
+
+// rewritePrefix replaces the matched prefix of a path. If the replacement ends with a slash, the slash after the prefix
+// is replaced too.
+func rewritePrefix(action *route.RouteAction, m *route.RouteMatch, by string) {
+	prefix := m.GetPrefix()
+	if prefix == "" || strings.HasSuffix(prefix, "/") || !strings.HasSuffix(by, "/") {
+		action.PrefixRewrite = by
+		return
+	}
+	action.RegexRewrite = &matcher.RegexMatchAndSubstitute{
+		Pattern:      userRegex(ignorePatternCase("^"+regexp.QuoteMeta(prefix)+"/?", m.CaseSensitive != nil)),
+		Substitution: strings.ReplaceAll(by, `\`, `\\`),
+	}
+}
+
+// GuardRewrite returns r, after a route that rejects the paths in which the rewrite of d would form a dot segment. The
+// next proxy would resolve that segment to a path that r does not lead to.
+func GuardRewrite(r *route.Route, d *configentry.RouteDestination) []*route.Route {
+	if d != nil && r.GetRoute() != nil {
+		if rest := discoverychain.DotSegmentPattern(r.Match.GetPrefix(), d.PrefixRewrite); rest != "" {
+			return []*route.Route{RejectAfterPrefix(r.Match, rest, "the rewritten path would have a dot segment"), r}
+		}
+	}
+	return []*route.Route{r}
+}
+
+// RejectAfterPrefix returns a route that responds with 400 to the requests of m whose path continues with the pattern rest.
+func RejectAfterPrefix(m *route.RouteMatch, rest, reason string) *route.Route {
+	prefix := ignorePatternCase(regexp.QuoteMeta(m.GetPrefix()), m.CaseSensitive != nil)
+	return &route.Route{
+		Match: &route.RouteMatch{
+			PathSpecifier: &route.RouteMatch_SafeRegex{SafeRegex: regex(prefix + rest + `\C*`)}, // "." does not match invalid UTF-8
+			Headers:       m.Headers, QueryParameters: m.QueryParameters,
+		},
+		Action: &route.Route_DirectResponse{DirectResponse: &route.DirectResponseAction{Status: 400, Body: inlineString(reason + "\n")}},
+	}
+}
