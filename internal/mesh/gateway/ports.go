@@ -113,10 +113,11 @@ func (x *Entries) Ports(e *configentry.Entry) ([]Port, error) {
 }
 
 // isolateListeners adds a virtual host without routes to each filter chain for every listener of a shared port that has none
-// there. Otherwise a wildcard would serve that listener's host, without its requirements.
+// there. Otherwise a wildcard would serve that listener's host, without its JWT. A port without any JWT stays as it is: behind a load
+// balancer that sends no SNI, its requests would fail.
 func (p *Port) isolateListeners(all []listener) {
 	sharing := slices.DeleteFunc(slices.Clone(all), func(l listener) bool { return l.Port != p.Port })
-	if p.Protocol == "tcp" || len(sharing) < 2 {
+	if p.Protocol == "tcp" || len(sharing) < 2 || !slices.ContainsFunc(sharing, requiresJWT) {
 		return
 	}
 	for i := range p.FilterChains {
@@ -127,6 +128,10 @@ func (p *Port) isolateListeners(all []listener) {
 			}
 		}
 	}
+}
+
+func requiresJWT(l listener) bool {
+	return l.Token(nil) != nil || slices.ContainsFunc(l.routes, func(r *configentry.Entry) bool { return len(r.JWTProviders()) > 0 })
 }
 
 // Misdirected reports whether a virtual host of w belongs to a listener that another SNI name selects.

@@ -91,8 +91,24 @@ func TestPorts_SpecificListenersBeforeWildcards(t *testing.T) {
 		`{"Kind":"http-route","Name":"wide","Parents":[{"Name":"door","SectionName":"wide"}],"Hostnames":["a.example"],"Rules":[{"Services":[{"Name":"wide"}]}]}`,
 		`{"Kind":"http-route","Name":"own","Parents":[{"Name":"door","SectionName":"own"}],"Rules":[{"Services":[{"Name":"own"}]}]}`)
 	hosts := w.ports(t, configentry.KindAPIGateway)[0].FilterChains[0].Hosts
-	if len(hosts) != 2 || len(hosts[1].Routes) > 0 || hosts[0].Routes[0].Services[0].Name != "own" {
+	if len(hosts) != 1 || hosts[0].Routes[0].Services[0].Name != "own" {
 		t.Errorf("%+v", hosts)
+	}
+}
+
+// Behind a load balancer that sends no SNI, the listener without a host name serves all hosts.
+func TestPorts_IsolatedOnlyForJWT(t *testing.T) {
+	const jwt = `{"JWT":{"Providers":[{"Name":"okta"}]}}`
+	for _, tc := range []struct{ listener, rule string }{{"{}", "{}"}, {jwt, "{}"}, {"{}", jwt}} {
+		w := &storedEntries{}
+		w.write(t, allHTTP, `{"Kind":"api-gateway","Name":"door","TLS":{"SDS":{"ClusterName":"sds","CertResource":"all"}},"Listeners":[
+			{"Name":"all","Port":80,"Protocol":"http"},
+			{"Name":"own","Port":80,"Protocol":"http","Hostname":"a.example","Default":`+tc.listener+`}]}`,
+			`{"Kind":"http-route","Name":"r","Parents":[{"Name":"door"}],"Rules":[{"Filters":`+tc.rule+`,"Services":[{"Name":"a"}]}]}`)
+		withoutSNI := w.ports(t, configentry.KindAPIGateway)[0].FilterChains[1]
+		if got, want := withoutSNI.HasHost("a.example"), tc.listener == jwt || tc.rule == jwt; got != want {
+			t.Errorf("%+v: a.example is isolated: %t, want %t", tc, got, want)
+		}
 	}
 }
 
