@@ -84,7 +84,7 @@ func (a Address) ipv6Loopback() (_ Address, ok bool) {
 
 // Default timeouts.
 const (
-	defaultLocalConnect = time.Second
+	defaultLocalConnect = 5 * time.Second // as with Envoy: a full listen queue delays a connection by 1 s or more
 	defaultHandshake    = 10 * time.Second
 	defaultConnect      = 10 * time.Second
 )
