@@ -145,6 +145,9 @@ var knownDifferences = map[string]map[string][]rawCall{
 		sends(getLine, "Connection: Upgrade", "Upgrade: SPDY/3.1"), sends(getLine, "Connection: Upgrade", "Upgrade: tcp"),
 		sends(getLine, "Connection: Upgrade", "Upgrade: h2c"), sends(getLine, "Connection: Upgrade", "Upgrade: TLS/1.2, IRC/6.9"),
 	}},
+	"`Upgrade: websocket` on an ordinary request": {"another body": {
+		ignoresUpgrade(okLine), ignoresUpgrade("HTTP/1.1 302 Found"),
+	}},
 	"framing": {
 		"+content-length: 0":          {sends("POST / HTTP/1.1"), sends("OPTIONS / HTTP/1.1"), sends("PROPFIND / HTTP/1.1")},
 		"-Content-Length: 0":          {receives("HTTP/1.1 204 No Content", noBody)},
@@ -169,6 +172,13 @@ var knownDifferences = map[string]map[string][]rawCall{
 	"informational responses": {"1 requests and 2 responses": {
 		receives("HTTP/1.1 102 Processing", "", "HTTP/1.1 102 Processing", "", emptyResponse),
 	}},
+}
+
+// ignoresUpgrade returns a call whose offer of a WebSocket gets an ordinary response.
+func ignoresUpgrade(status string) rawCall {
+	call := sends(getLine, "Connection: Upgrade", "Upgrade: websocket")
+	call.response = crlf(status, "Content-Length: 3", "", "abc")
+	return call
 }
 
 // manualRows returns the first column of the table in a section of the manual's page on HTTP.
