@@ -6,9 +6,14 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/task/taskenv"
 )
+
+// drainTimeout limits a drain that waits for the servers. It is above the time of a leader election, and below the default
+// stopTimeout of ECS, 30 s.
+const drainTimeout = 25 * time.Second
 
 // drainCommand exits some time after SIGTERM. Its container depends on the application, so ECS stops the application
 // only then, and callers have removed the instance meanwhile. Unlike app-entrypoint it needs no change of the application.
@@ -16,6 +21,8 @@ func drainCommand() *command.Command {
 	var delay time.Duration
 	return &command.Command{
 		Name: "drain", Short: "Delay the application's shutdown after SIGTERM while traffic drains",
+		Long: "With consul-ecs sidecar, the delay starts when the servers have marked the task critical.\n" +
+			"The command exits at most 25 s after SIGTERM, unless the delay is longer.",
 		Flags: func(fs *flag.FlagSet) {
 			fs.DurationVar(&delay, "delay", 3*time.Second, "`time` to wait after SIGTERM before exiting")
 		},
@@ -26,12 +33,23 @@ func drainCommand() *command.Command {
 			running, stop := taskenv.UntilTerminated(ctx, env)
 			defer stop()
 			<-running.Done()
-			ctx, cancel := context.WithTimeout(ctx, delay)
-			defer cancel()
-			// A sidecar gets its SIGTERM after the application. Tasks of other kinds have none, and health-sync gets it now.
-			_, _ = callSidecar(ctx, env.Getenv, http.MethodPost, drainPath)
-			<-ctx.Done()
+			awaitCallers(ctx, delay, func(ctx context.Context) error {
+				// A sidecar gets its SIGTERM after the application. Tasks of other kinds have none, and health-sync gets it now.
+				_, err := callSidecar(ctx, env.Getenv, http.MethodPost, drainPath)
+				return err
+			})
 			return nil
 		},
 	}
+}
+
+// awaitCallers waits for delay after reportStop has succeeded, since callers learn nothing before. If it fails, its time counts.
+func awaitCallers(ctx context.Context, delay time.Duration, reportStop func(context.Context) error) {
+	ctx, cancel := context.WithTimeout(ctx, max(delay, drainTimeout))
+	defer cancel()
+	start := time.Now()
+	if reportStop(ctx) != nil {
+		delay -= time.Since(start)
+	}
+	backoff.For(ctx, delay)
 }

@@ -1,13 +1,24 @@
 package task
 
 import (
+	"cmp"
+	"context"
+	"net/http"
+	"net/http/httptest"
 	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
+	"github.com/lictor/lictor/internal/task/lifecycle"
+	"github.com/lictor/lictor/internal/task/tasktest"
 )
 
 func TestDrain_ExitsAfterDelay(t *testing.T) {
@@ -21,4 +32,65 @@ func TestDrain_ExitsAfterDelay(t *testing.T) {
 			t.Errorf("drain exits with %d after %v, want 0 after %v", code, took, want)
 		}
 	})
+}
+
+func TestDrain_WaitsForLeaderElection(t *testing.T) {
+	const failures = 2
+	w := tasktest.New(t)
+	var updates atomic.Int32
+	w.Answer = func(_ *http.Request, body string) (int, any) {
+		if strings.Contains(body, "shutting down") && updates.Add(1) <= failures {
+			return http.StatusInternalServerError, "No cluster leader"
+		}
+		return http.StatusOK, nil
+	}
+	portOf := func(url string) string { return url[strings.LastIndex(url, ":")+1:] }
+	life, err := lifecycle.New(w.TaskEnv(w.DataplaneConfig(`,"proxy":{"healthCheckPort":` + portOf(w.URL) + `}`)))
+	if err == nil {
+		err = life.Resume(t.Context(), t.Context())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	serving, drain := context.WithCancel(t.Context())
+	server := httptest.NewServer(sidecarHandler(life, drain))
+	defer server.Close()
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	running.Go(func() { _ = life.Run(t.Context(), serving, func(ctx context.Context) { <-ctx.Done() }) })
+
+	signals := make(chan os.Signal, 1)
+	signals <- syscall.SIGTERM
+	vars := map[string]string{ecsconfig.HealthPortVariable: portOf(server.URL)}
+	env, start := &command.Env{Signals: signals, Getenv: func(name string) string { return vars[name] }}, time.Now()
+	code := command.Run(t.Context(), env, Root(), []string{"drain", "-delay=20ms"})
+	if got, took := updates.Load(), time.Since(start); code != 0 || got != failures+1 || took >= drainTimeout {
+		t.Errorf("drain exits with %d after %d updates and %v, want 0 right after update %d", code, got, took, failures+1)
+	}
+}
+
+func TestDrain_Duration(t *testing.T) {
+	const s = time.Second
+	for _, tc := range []struct {
+		name                string
+		delay, report, want time.Duration
+		err                 error
+	}{
+		{"an election", 3 * s, 8 * s, 11 * s, nil},
+		{"a late report", 3 * s, 24 * s, 25 * s, nil},
+		{"an outage", 3 * s, time.Hour, 25 * s, nil},
+		{"a delay that fills the stopTimeout", 29 * s, 8 * s, 29 * s, nil},
+		{"the sidecar exits", 3 * s, 2 * s, 3 * s, syscall.ECONNRESET},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			start := time.Now()
+			awaitCallers(t.Context(), tc.delay, func(ctx context.Context) error {
+				backoff.For(ctx, tc.report)
+				return cmp.Or(ctx.Err(), tc.err)
+			})
+			if took := time.Since(start); took != tc.want {
+				t.Errorf("%s: the drain takes %v, want %v", tc.name, took, tc.want)
+			}
+		})
+	}
 }

@@ -22,15 +22,22 @@ const checkTimeout = 5 * time.Second
 
 // Paths of a sidecar's health port, beside the dataplane's /ready.
 const (
-	drainPath       = "/consul-ecs/drain"
+	drainPath       = "/consul-ecs/drain"       // responds when the servers have stored that the task stops
 	applicationPath = "/consul-ecs/application" // with names, the response is the ID with which the hosts file is marked
 )
 
-// sidecarHandler serves the other containers of the task. No response depends on the servers, or ECS would replace all tasks
+// sidecarHandler serves the other containers of the task. No health check depends on the servers, or ECS would replace all tasks
 // during an outage.
 func sidecarHandler(life *lifecycle.Task, drain func()) http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("POST "+drainPath, func(http.ResponseWriter, *http.Request) { drain() })
+	mux.HandleFunc("POST "+drainPath, func(w http.ResponseWriter, r *http.Request) {
+		drain()
+		select {
+		case <-life.StopReported():
+		case <-r.Context().Done():
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	})
 	mux.HandleFunc("GET "+applicationPath, func(w http.ResponseWriter, r *http.Request) {
 		if err := life.CheckApplication(r.Context()); err != nil {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
@@ -47,8 +54,6 @@ func callSidecar(ctx context.Context, getenv func(string) string, method, path s
 	if err != nil {
 		return "", err
 	}
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
-	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, method, "http://"+probe.Local(port)+path, nil)
 	if err != nil {
 		return "", err
@@ -76,6 +81,8 @@ func healthCommand() *command.Command {
 			if err := taskenv.NoArguments(args); err != nil {
 				return err
 			}
+			ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+			defer cancel()
 			if !application {
 				_, err := callSidecar(ctx, env.Getenv, http.MethodGet, "/ready")
 				return err

@@ -76,11 +76,15 @@ func (t *Task) endStart(task *taskmeta.Task) {
 // CheckApplication returns an error if the task must not replace another one in a deployment. It does not depend on the servers,
 // and is safe for concurrent use.
 func (t *Task) CheckApplication(ctx context.Context) error {
-	switch c := t.Config; {
+	c, closed := t.Config, 0
+	if probe.ChecksPort(c) {
+		closed = probe.New(t.Env).Quiet().Closed(ctx)
+	}
+	switch {
 	case c.Gateway == nil && c.Service.Port == 0:
 		return errors.New("the sidecar has no CONSUL_ECS_PORT")
-	case probe.ChecksPort(c) && !probe.New(t.Env).Quiet().Open(ctx):
-		return fmt.Errorf("the application does not listen on port %d", c.LocalPort())
+	case closed != 0:
+		return fmt.Errorf("the application does not listen on port %d", closed)
 	case len(c.HealthSyncContainers) > 0 && !t.wasHealthy.Load():
 		return fmt.Errorf("the containers %q in CONSUL_ECS_HEALTH_SYNC have not been healthy yet", c.HealthSyncContainers)
 	}
@@ -138,7 +142,9 @@ func (t *Task) observe(ctx context.Context, task *taskmeta.Task, port *probe.Por
 	if isStarting(h.Proxy) && t.proxyReady(ctx) {
 		h.Proxy = taskmeta.Healthy
 	}
-	h.PortClosed = !ignoresPort && !port.Open(ctx)
+	if !ignoresPort {
+		h.ClosedPort = port.Closed(ctx)
+	}
 	return h
 }
 
@@ -151,7 +157,7 @@ func (t *Task) proxyReady(ctx context.Context) bool {
 }
 
 func (t *Task) passing(h registration.Health) bool {
-	return h.Proxy == taskmeta.Healthy && !h.PortClosed && h.Task.AllHealthy(t.Config.HealthSyncContainers)
+	return h.Proxy == taskmeta.Healthy && h.ClosedPort == 0 && h.Task.AllHealthy(t.Config.HealthSyncContainers)
 }
 
 // failed reports whether ECS lists the proxy or a synced container as unhealthy.

@@ -45,11 +45,12 @@ type Task struct {
 	checkInterval time.Duration   // of the registration
 	removal       time.Duration   // timeout of the deregistration, and of a logout
 
-	quietUntil time.Time // the end of startPeriod
-	restored   time.Time // the last check of the registration
-	restoreDue atomic.Bool
-	wasHealthy atomic.Bool // the task has passed once
-	wake       chan struct{}
+	quietUntil   time.Time // the end of startPeriod
+	restored     time.Time // the last check of the registration
+	restoreDue   atomic.Bool
+	wasHealthy   atomic.Bool // the task has passed once
+	wake         chan struct{}
+	stopReported chan struct{}
 }
 
 // New returns the task of a configuration, without sending a request.
@@ -59,7 +60,7 @@ func New(env *taskenv.Env) (*Task, error) {
 		return nil, err
 	}
 	t := &Task{
-		Env: env, Token: token, tokens: []*tasktoken.IAM{token}, wake: make(chan struct{}, 1),
+		Env: env, Token: token, tokens: []*tasktoken.IAM{token}, wake: make(chan struct{}, 1), stopReported: make(chan struct{}),
 		waits: taskenv.MetadataWaits, checkInterval: time.Minute, removal: taskenv.RemovalTimeout,
 	}
 	if !env.Config.Dataplane {
@@ -194,6 +195,9 @@ func (t *Task) serve(ctx, serving context.Context, awaitProxy func(context.Conte
 	t.drain(ctx, awaitProxy)
 }
 
+// StopReported returns a channel that is closed when the servers have stored that the task stops.
+func (t *Task) StopReported() <-chan struct{} { return t.stopReported }
+
 // drain sets all checks to critical, and retries that until awaitProxy returns.
 func (t *Task) drain(ctx context.Context, awaitProxy func(context.Context)) {
 	t.Log.Info("the task is stopping; its checks are set to critical so that it gets no new requests")
@@ -201,8 +205,10 @@ func (t *Task) drain(ctx context.Context, awaitProxy func(context.Context)) {
 		err := t.registry.Report(ctx, registration.Health{Stopping: true})
 		if err != nil {
 			t.Log.Warn("failed to set Consul health status to critical; the stopping task may still get requests", logging.Err, err)
+			return false
 		}
-		return err == nil
+		close(t.stopReported)
+		return true
 	}
 	draining, end := context.WithCancel(ctx)
 	var retrying sync.WaitGroup

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/backoff"
@@ -35,23 +36,38 @@ func ChecksPort(c *ecsconfig.Config) bool {
 }
 
 // ServiceAddress returns the address at which the proxy connects to the application.
-func ServiceAddress(c *ecsconfig.Config) string {
-	return net.JoinHostPort(cmp.Or(c.Proxy.LocalServiceAddress, loopback), strconv.Itoa(c.LocalPort()))
+func ServiceAddress(c *ecsconfig.Config) string { return localAddress(c, c.LocalPort()) }
+
+func localAddress(c *ecsconfig.Config, port int) string {
+	return net.JoinHostPort(cmp.Or(c.Proxy.LocalServiceAddress, loopback), strconv.Itoa(port))
 }
 
-// Port finds out whether the application listens on its port. A nil Port is open. It is not safe for concurrent use.
+// Port finds out whether the application listens on its ports. A nil Port is open. It is not safe for concurrent use.
 type Port struct {
 	log      *slog.Logger
 	port     int
 	local    string   // where the proxy connects to
 	addrs    []string // where the application may listen
 	accepted bool     // the application has accepted a connection, so its service is not UDP
+	named    []Port   // the other named ports
 }
 
-// New returns the probe of the task's application.
+// New returns the probe of the task's application. Only a sidecar checks all named ports: other tasks have always been healthy
+// with one that never listens.
 func New(t *taskenv.Env) *Port {
 	c := t.Config
-	p := &Port{log: t.Log, port: c.LocalPort(), local: ServiceAddress(c)}
+	p := newPort(t, c.LocalPort())
+	for _, named := range c.Service.Ports {
+		if c.Sidecar && named.Port != c.Service.Port {
+			p.named = append(p.named, *newPort(t, named.Port))
+		}
+	}
+	return p
+}
+
+func newPort(t *taskenv.Env, port int) *Port {
+	c := t.Config
+	p := &Port{log: t.Log, port: port, local: localAddress(c, port)}
 	p.addrs = slices.Compact([]string{p.local, net.JoinHostPort(t.Task.NodeIP(), strconv.Itoa(p.port))})
 	if c.Application.Listen != "" {
 		p.addrs = p.addrs[:1] // at the task's address the dataplane would accept the connection
@@ -63,11 +79,32 @@ func New(t *taskenv.Env) *Port {
 	return p
 }
 
-// Open reports whether the application accepts TCP connections, or has only a UDP socket at its port.
-func (p *Port) Open(ctx context.Context) bool {
-	if p == nil {
-		return true
+// Open reports whether the application listens on all its ports.
+func (p *Port) Open(ctx context.Context) bool { return p.Closed(ctx) == 0 }
+
+// Closed returns the first port on which the application does not listen, or 0.
+func (p *Port) Closed(ctx context.Context) int {
+	for _, port := range p.all() {
+		if !port.listens(ctx) {
+			return port.port
+		}
 	}
+	return 0
+}
+
+func (p *Port) all() []*Port {
+	if p == nil {
+		return nil
+	}
+	all := []*Port{p}
+	for i := range p.named {
+		all = append(all, &p.named[i])
+	}
+	return all
+}
+
+// listens reports whether the application accepts TCP connections, or has only a UDP socket, at one port.
+func (p *Port) listens(ctx context.Context) bool {
 	for _, addr := range p.addrs {
 		if !Accepts(ctx, addr) {
 			continue
@@ -88,13 +125,20 @@ func (p *Port) Opened(ctx context.Context) <-chan struct{} {
 	if p == nil {
 		return nil
 	}
-	return WhenOpen(ctx, p.Quiet().Open)
+	closed := p.Quiet().all() // an open port gets no further connections
+	return WhenOpen(ctx, func(ctx context.Context) bool {
+		closed = slices.DeleteFunc(closed, func(port *Port) bool { return port.listens(ctx) })
+		return len(closed) == 0
+	})
 }
 
 // Quiet returns a copy of p that logs nothing.
 func (p *Port) Quiet() *Port {
 	quiet := *p
-	quiet.log = slog.New(slog.DiscardHandler)
+	quiet.named = slices.Clone(p.named)
+	for _, port := range quiet.all() {
+		port.log = slog.New(slog.DiscardHandler)
+	}
 	return &quiet
 }
 
@@ -141,9 +185,17 @@ func Accepts(ctx context.Context, addr string) bool {
 
 const watchInterval = 250 * time.Millisecond
 
-// Watch calls closed each time the application closes its listener, until ctx is done. It opens no connection, and
+// Watch calls closed each time the application closes a listener, until ctx is done. It opens no connection, and
 // returns at once where the kernel does not list sockets.
 func (p *Port) Watch(ctx context.Context, closed func()) {
+	var watching sync.WaitGroup
+	for _, port := range p.all() {
+		watching.Go(func() { port.watch(ctx, closed) })
+	}
+	watching.Wait()
+}
+
+func (p *Port) watch(ctx context.Context, closed func()) {
 	at, err := netip.ParseAddrPort(p.local)
 	for open := false; err == nil && backoff.For(ctx, watchInterval); {
 		wasOpen := open

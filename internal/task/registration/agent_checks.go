@@ -79,7 +79,7 @@ func (a *Agent) reportContainer(ctx context.Context, h Health, name string) erro
 }
 
 func (a *Agent) reportPort(ctx context.Context, h Health) error {
-	status, output := checkStatus(!h.PortClosed), portOutput(a.Config.LocalPort(), !h.PortClosed)
+	status, output := checkStatus(h.ClosedPort == 0), portOutput(a.Config.LocalPort(), h.ClosedPort == 0)
 	switch {
 	case h.Stopping && a.portStatus != "":
 		status, output = api.HealthCritical, stoppingOutput()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/hashicorp/consul/api"
@@ -131,8 +132,9 @@ func (t *Catalog) withStatus(e *api.CatalogRegistration) *api.CatalogRegistratio
 func (t *Catalog) setStatus(check *api.HealthCheck, health string) {
 	check.Status = checkStatus(health == taskmeta.Healthy)
 	switch container := strings.TrimPrefix(check.CheckID, check.ServiceID+"-"); {
-	case health == portClosed:
-		check.Output = portOutput(t.Config.Service.Port, false)
+	case strings.HasPrefix(health, portClosed):
+		named, _ := strconv.Atoi(strings.TrimPrefix(health, portClosed+":")) // 0 for the default port
+		check.Output = portOutput(cmp.Or(named, t.Config.Service.Port), false)
 	case health == taskStopping:
 		check.Output = stoppingOutput()
 	case !t.Config.Sidecar:
@@ -163,7 +165,9 @@ func (t *Catalog) statusOf(h Health, container string) string {
 		return h.Task.Health(container)
 	case !h.Task.AllHealthy(t.Config.HealthSyncContainers):
 		return taskmeta.Unhealthy
-	case h.PortClosed:
+	case h.ClosedPort != 0 && h.ClosedPort != t.Config.LocalPort():
+		return portClosed + ":" + strconv.Itoa(h.ClosedPort)
+	case h.ClosedPort != 0:
 		return portClosed
 	}
 	return h.Proxy

@@ -17,7 +17,7 @@ import (
 type Health struct {
 	Task       *taskmeta.Task // has the health of the synced containers
 	Proxy      string         // as an ECS health status; a client agent checks the proxy itself
-	PortClosed bool           // the application does not listen
+	ClosedPort int            // a port on which the application does not listen, or 0
 	Stopping   bool           // overrides the other fields
 }
 
