@@ -119,7 +119,7 @@ func (l *listener) rejectReason(r *configentry.Entry) string {
 		return fmt.Sprintf("listener %q has the host %q, which matches none of the route's Hostnames", l.Name, l.Host())
 	case r.TCPRoute != nil && len(l.routes) > 0:
 		return fmt.Sprintf("listener %q is already bound to %s", l.Name, routeName(l.routes[0]))
-	case len(routeServices(r)) == 0:
+	case len(RouteServices(r)) == 0:
 		return "the route has no backend services"
 	}
 	return ""
@@ -155,8 +155,8 @@ func compareHosts(a, b string) int {
 	return -cmp.Compare(len(strings.TrimPrefix(a, "*")), len(strings.TrimPrefix(b, "*")))
 }
 
-// routeServices returns the destination services of a route.
-func routeServices(r *configentry.Entry) (all []configentry.Service) {
+// RouteServices returns the destination services of a route.
+func RouteServices(r *configentry.Entry) (all []configentry.Service) {
 	own := configentry.Service{Scope: r.Scope}
 	if r.TCPRoute != nil {
 		for _, s := range r.TCPRoute.Services {

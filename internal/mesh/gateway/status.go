@@ -116,7 +116,7 @@ func (x *Entries) routeStatus(e *configentry.Entry, s *status) error {
 	switch {
 	case err != nil:
 		return err
-	case len(routeServices(e)) == 0:
+	case len(RouteServices(e)) == 0:
 		s.add(accepted, false, "NoUpstreamServicesTargeted", "the route has no backend services", nil, e)
 	case len(mismatches) > 0:
 		s.add(accepted, false, "InvalidDiscoveryChain",
@@ -134,7 +134,7 @@ func (x *Entries) routeStatus(e *configentry.Entry, s *status) error {
 
 // protocolMismatches returns the services of a route with a different protocol.
 func (x *Entries) protocolMismatches(r *configentry.Entry) (all []string, err error) {
-	for _, s := range routeServices(r) {
+	for _, s := range RouteServices(r) {
 		protocol, err := configentry.ProtocolOf(x.Find, s)
 		if err != nil {
 			return nil, err

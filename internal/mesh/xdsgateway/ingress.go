@@ -207,7 +207,7 @@ func (b builder) ingressRoutes(name string, w *ports.FilterChain) error {
 				b.Warn(fmt.Errorf("host %q: route %d is invalid and returns status 500: %w", host.Name, i, err))
 				one = xds.ErrorRoute(one.Match)
 			}
-			if one.GetRoute().GetRegexRewrite() != nil && requiresJWTBelow(h.Routes[:i], one.Match.GetPrefix()) {
+			if one.GetRoute().GetRegexRewrite() != nil && ports.RequiresJWTBelow(h.Routes[:i], one.Match.GetPrefix()) {
 				// With "/" for "/api", "/apiadmin" has the same result as "/api/admin", but matches another route.
 				host.Routes = append(host.Routes, xds.RejectAfterPrefix(one.Match, "[^/]", "the path needs a slash after the route's prefix"))
 			}

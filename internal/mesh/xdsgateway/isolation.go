@@ -33,11 +33,3 @@ func withTrailingDots(w *ports.FilterChain, domains []string) []string {
 	}
 	return out
 }
-
-// requiresJWTBelow reports whether one of the routes requires a JWT for some paths below a prefix. A regular expression may.
-func requiresJWTBelow(routes []ports.Route, prefix string) bool {
-	return slices.ContainsFunc(routes, func(r ports.Route) bool {
-		m := r.Match.HTTP
-		return r.JWT != nil && (m.PathRegex != "" || strings.HasPrefix(m.PathExact+m.PathPrefix, prefix+"/"))
-	})
-}

@@ -79,6 +79,7 @@ const (
 	Recoveries   = "recoveries"
 	Calls        = "calls"
 	Certificates = "certificates"
+	Gateways     = "gateways"
 	Proxies      = "proxies"
 	Checks       = "checks"
 	Peerings     = "peerings"
@@ -105,6 +106,7 @@ var kinds = []kind{
 	{Recoveries, "Recovery of the servers", true, (*request).recovery},
 	{Calls, "Calls between services", false, (*request).calls},
 	{Certificates, "Certificates", true, (*request).certificates},
+	{Gateways, "Gateways", false, (*request).gateways},
 	{Proxies, "Proxies", false, (*request).proxies},
 	{Checks, "Health checks", false, (*request).checks},
 	{Peerings, "Peers", false, (*request).peerings},

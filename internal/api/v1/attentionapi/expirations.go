@@ -13,6 +13,7 @@ import (
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/mesh/gateway"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -63,6 +64,16 @@ func (a *API) Expirations(ctx context.Context, caller acl.Caller, partition stri
 		} else {
 			out.Needs = append(out.Needs, acl.OperatorRead.String())
 		}
+		used, err := usedCertificates(tx, ws, partition)
+		if err != nil {
+			return 0, err
+		}
+		for _, u := range used {
+			if a.CanRead(caller, u.entry) {
+				_, until := gateway.Validity(u.entry.InlineCertificate)
+				out.add(Expiration{What: "gateway certificate " + u.entry.Name, Ends: until, Scope: u.entry.Scope})
+			}
+		}
 		if a.Resolver.Enabled {
 			if err := a.expiringTokens(tx, caller, partition, out); err != nil {
 				return 0, err
@@ -70,7 +81,7 @@ func (a *API) Expirations(ctx context.Context, caller acl.Caller, partition stri
 		}
 		slices.SortStableFunc(out.Next, func(a, b Expiration) int { return a.Ends.Compare(b.Ends) })
 		out.Next = out.Next[:min(len(out.Next), maxExpirations)]
-		return tx.LastIndex(state.TableCARoots), nil
+		return tx.LastIndex(state.TableCARoots, state.TableConfigEntries), nil
 	})
 	return out, meta, err
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/http"
 	"regexp"
 	"slices"
 	"strings"
@@ -32,6 +33,8 @@ type Explain struct {
 	Request             configentry.Request
 	JWT                 bool // assume a valid token for every JWT requirement
 	operation.Read
+
+	anyPath bool // the path is only a default
 }
 
 // Explanation is the answer.
@@ -105,7 +108,8 @@ func (a *API) Explain(ctx context.Context, caller acl.Caller, req Explain) (*Exp
 				return 0, err
 			}
 		}
-		x := &explainer{Proxies: a.Proxies, Explain: &req, tx: tx, ws: ws, caller: caller}
+		own := req // gets defaults that depend on the state
+		x := &explainer{Proxies: a.Proxies, Explain: &own, tx: tx, ws: ws, caller: caller}
 		if x.view, err = a.Proxies.NewView(caller, tx, ws); err != nil {
 			return 0, err
 		}
@@ -125,6 +129,9 @@ type explainer struct {
 	index  uint64          // of the instances
 	path   string          // of the request after a PrefixRewrite; "" without one
 	mode   string          // of mesh gateways, for the source's upstream
+
+	headers     []*configentry.HeaderModifier // of the routes that the request passes
+	skipsRouter bool                          // see passage
 }
 
 func (x *explainer) explain() (*Explanation, error) {
@@ -140,13 +147,25 @@ func (x *explainer) explain() (*Explanation, error) {
 		source += " of peer " + x.Source.Peer
 	}
 	out := &Explanation{Source: source, Destination: x.Destination.String(), Protocol: called.Protocol, Routes: []RouteExplanation{}}
-	tried, ends := called.Chain.Trace(&x.Request)
+	if called.Protocol == proxycfg.GRPC {
+		x.Request.Method = cmp.Or(x.Request.Method, http.MethodPost)
+	}
+	x.Request.Method = cmp.Or(x.Request.Method, http.MethodGet)
+	entrance, err := x.enterGateway()
+	if err != nil {
+		return nil, err
+	}
+	x.path, x.headers, x.skipsRouter = entrance.path, entrance.headers, entrance.skipsRouter
+	tried, ends := x.trace(*called.Chain)
 	rejected := false
 	for _, t := range tried {
 		definition := called.Chain.Nodes[called.Chain.StartNode].Routes[t.Route].Definition
 		route := RouteExplanation{Route: t.Route, Matches: t.Why == "", Why: t.Why, To: x.Destination.String()}
 		if to := definition.Destination; to != nil {
 			route.To = subsetOf(x.Destination.Referenced(to.Service, to.Namespace, to.Partition).String(), to.ServiceSubset)
+			if route.Matches {
+				x.headers = append(x.headers, to.RequestHeaders)
+			}
 			if m := definition.Match; route.Matches && to.PrefixRewrite != "" && m != nil && m.HTTP != nil {
 				route.Path = rewritePath(x.Request.Path, cmp.Or(m.HTTP.PathExact, m.HTTP.PathPrefix), to.PrefixRewrite)
 				x.path = configentry.NormalizePath(route.Path)
@@ -173,6 +192,7 @@ func (x *explainer) explain() (*Explanation, error) {
 		out.Reason = "the caller's proxy responds with 400, because PrefixRewrite would form a dot segment"
 		out.Change = "remove the dots after the route's prefix from the path"
 	}
+	entrance.apply(out)
 	if err := x.checkEntry(out); err != nil {
 		return nil, err
 	}
@@ -186,6 +206,14 @@ func (x *explainer) explain() (*Explanation, error) {
 		return nil, err
 	}
 	return out, x.explainMissing(out)
+}
+
+// trace follows the request through a discovery chain.
+func (x *explainer) trace(chain discoverychain.Chain) ([]discoverychain.TracedRoute, []discoverychain.Destination) {
+	if routes := chain.Nodes[chain.StartNode].Routes; x.skipsRouter && len(routes) > 0 {
+		chain.StartNode = routes[len(routes)-1].NextNode
+	}
+	return chain.Trace(&x.Request)
 }
 
 // formsDotSegment reports whether the routes of package xds reject a path instead of rewriting it.
@@ -331,9 +359,10 @@ func (x *explainer) target(t *discoverychain.Target, there proxycfg.Endpoints) (
 	}
 	protocol, _ := own.Proxy.Config["protocol"].(string)
 	x.evaluateIntentions(out, to, intention.All(entries...), proxycfg.ProtocolOf(protocol))
-	if out.Audit = configentry.Audits(entries, to); out.Audit && !out.Allowed {
+	if out.Audit = configentry.Audits(entries, to); out.Audit && !out.Allowed && !out.Unknown {
 		out.Allowed, out.WouldDeny, out.Reason = true, true, intention.WouldDenyPrefix+out.Reason
 	} else if out.Audit {
+		out.Allowed, out.Unknown = true, false
 		out.Reason += fmt.Sprintf("; %s is in audit mode", to)
 	}
 	return out, nil
@@ -378,6 +407,12 @@ func (x *explainer) evaluateRequest(out *TargetExplanation, to configentry.Servi
 			func(*configentry.JWTRequirement) bool { return tokens })
 	}
 	d, best := with(x.JWT), with(true)
+	if name := x.changedHeader(d); name != "" {
+		out.Allowed, out.Unknown = false, true
+		out.Reason += ": the decision depends on the header " + name + ", which a route changes"
+		out.Change = "compare the route's header changes with the intention's rules"
+		return
+	}
 	out.Allowed = d.Allowed
 	if best.Allowed {
 		out.Tokens = best.Tokens

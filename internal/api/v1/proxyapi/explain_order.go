@@ -110,7 +110,7 @@ func (x *explainer) orderFrom(from catalog.Location) (all []CallOrder, err error
 	if err != nil {
 		return nil, err
 	}
-	_, ends := called.Chain.Trace(&x.Request)
+	_, ends := x.trace(*called.Chain)
 	for _, end := range ends {
 		if end.Share == 0 {
 			continue

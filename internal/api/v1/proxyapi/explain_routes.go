@@ -36,7 +36,7 @@ func (a *API) explain(r *httpserver.Request) (any, error) {
 			return nil, errs.Errorf(errs.Invalid, "%s is a wildcard; name one service", s)
 		}
 	}
-	req := Explain{Source: from, Destination: to, JWT: r.Query.Has("jwt"), Read: r.Read}
+	req := Explain{Source: from, Destination: to, JWT: r.Query.Has("jwt"), Read: r.Read, anyPath: r.Query.Get("path") == ""}
 	if req.Request, err = parseRequest(r.Query.Get("method"), r.Query.Get("path"), r.Query.Get("query"), r.Query["header"]); err != nil {
 		return nil, err
 	}
@@ -50,9 +50,6 @@ func (a *API) explain(r *httpserver.Request) (any, error) {
 // parseRequest returns a request in the form that proxies match.
 func parseRequest(method, path, query string, headers []string) (configentry.Request, error) {
 	out := configentry.Request{Method: strings.ToUpper(method), Path: path, Query: query, Header: map[string]string{}}
-	if out.Method == "" {
-		out.Method = "GET"
-	}
 	if out.Path == "" {
 		out.Path = "/"
 	}

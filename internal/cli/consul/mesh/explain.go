@@ -83,7 +83,7 @@ func Explain() *command.Command {
 		Flags: func(fs *flag.FlagSet) {
 			b.Scoped(fs)
 			b.FormatFlag(fs)
-			fs.StringVar(&method, "method", "GET", "HTTP `method` of the request")
+			fs.StringVar(&method, "method", "", "HTTP `method` of the request; by default POST for a grpc service, and otherwise GET")
 			fs.StringVar(&query, "query", "", "`query` string of the request, such as a=1&b=2; can also be part of PATH")
 			fs.Var(&headers, "header", "request header as `Name:value`; can be repeated")
 			fs.StringVar(&peer, "source-peer", "", "`name` of the peered cluster that SRC is in")
@@ -97,7 +97,10 @@ func Explain() *command.Command {
 			if err := b.Check(); err != nil {
 				return checkFailed(env, err)
 			}
-			asked := url.Values{"source": args[:1], "destination": args[1:2], "path": args[2:], "method": {method}, "header": headers}
+			asked := url.Values{"source": args[:1], "destination": args[1:2], "path": args[2:], "header": headers}
+			if method != "" {
+				asked.Set("method", method)
+			}
 			if query != "" {
 				asked["query"] = []string{query}
 			}

@@ -7,6 +7,8 @@ import (
 	"github.com/lictor/lictor/internal/cli/clitest"
 )
 
+const explainWebAPI = "GET /v1/connect/explain?destination=api&source=web"
+
 const explainedRequest = `{"Source":"web","Destination":"api","Protocol":"http","Arrives":false,"Reason":"Matched L7 intention: default/web => default/spare (Precedence: 9, Action: ALLOW with a JWT), without a token",` +
 	`"Change":"the request has to have a JSON web token of okta","Routes":[{"Route":0,"Matches":false,"Why":"the path \"/a\" is not \"/b\"","To":"api"},{"Route":1,"Matches":true,"To":"api subset v2"}],` +
 	`"Ends":[{"Share":90,"Targets":[{"ID":"v2.api.default.default.dc1","Service":"api","Subset":"v2","Filter":"Service.Meta.version == v2","Instances":[{"Address":"10.0.0.2","Port":21000,"Weight":1,"Healthy":false}],"Serves":false,"Allowed":true,"Reason":"Default behavior configured by ACLs"},` +
@@ -24,9 +26,9 @@ func TestConnectExplain(t *testing.T) {
 		}
 		clitest.Golden(t, c.golden, got.Out)
 	}
-	clitest.CheckOutput(t, clitest.Answers{"GET /v1/connect/explain?destination=api&method=GET&source=web": explainedRequest}, "connect", "explain", "web", "api")
+	clitest.CheckOutput(t, clitest.Answers{explainWebAPI: explainedRequest}, "connect", "explain", "web", "api")
 	unregistered := strings.Replace(explainedRequest, `"Arrives":false`, `"Arrives":false,"Unregistered":["api"],"SameName":["team-1/api","demo/default/api"]`, 1)
-	got := clitest.NewAPI(t, clitest.Answers{"GET /v1/connect/explain?destination=api&method=GET&source=web": unregistered}).Run(t, "connect", "explain", "web", "api")
+	got := clitest.NewAPI(t, clitest.Answers{explainWebAPI: unregistered}).Run(t, "connect", "explain", "web", "api")
 	clitest.Contains(t, "stdout", got.Out, "no service is registered as api; did you mean team-1/api or demo/default/api?\n")
 	arrives := strings.Replace(explainedRequest, `"Arrives":false`, `"Arrives":true`, 1)
 	for _, c := range []struct {
@@ -39,7 +41,7 @@ func TestConnectExplain(t *testing.T) {
 		{"connect explain web", arrives, "Error: command requires two or three arguments: SRC DST [PATH]\n", 2},
 		{"connect explain -format x web api", arrives, "Unknown format: x\nUse pretty or json.\n", 2},
 	} {
-		got := clitest.NewAPI(t, clitest.Answers{"GET /v1/connect/explain?destination=api&method=GET&source=web": c.answer}).Run(t, strings.Fields(c.command)...)
+		got := clitest.NewAPI(t, clitest.Answers{explainWebAPI: c.answer}).Run(t, strings.Fields(c.command)...)
 		if got.Code != c.code || got.Err != c.err {
 			t.Errorf("%s: exit code %d, %q", c.command, got.Code, got.Err)
 		}

@@ -93,7 +93,7 @@ func (d *doctor) addConcern(f *findings, c *attentionapi.Concern) {
 // Those of the servers' certificates and of the mesh CA affect every task, so they always are.
 func (d *doctor) addItem(f *findings, kind string, i *attentionapi.Item) {
 	outage := slices.Contains([]string{attentionapi.Calls, attentionapi.Issuers, attentionapi.Controllers, attentionapi.Deployments}, kind) ||
-		kind == attentionapi.Proxies && i.Cause != ""
+		kind == attentionapi.Gateways || kind == attentionapi.Proxies && i.Cause != ""
 	level, what := warning, i.What
 	if i.Severity == attentionapi.Failure && (outage && d.role == "" && d.config == nil || kind == attentionapi.Certificates) {
 		level = failure
