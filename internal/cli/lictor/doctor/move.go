@@ -120,15 +120,27 @@ func (d *doctor) readMoveEntries(ctx context.Context) (map[configentry.Kind][]*c
 			return nil, err
 		}
 		for _, text := range texts {
-			e, err := configentry.DecodeJSON(text)
+			e, err := decodeEntry(text)
 			if err != nil {
 				return nil, fmt.Errorf("cannot read an entry of %s: %w", l.kind, err)
 			}
-			e.Partition, e.Namespace = cmp.Or(e.Partition, tenancy.DefaultName), cmp.Or(e.Namespace, tenancy.DefaultName)
 			entries[e.Kind] = append(entries[e.Kind], e)
 		}
 	}
 	return entries, nil
+}
+
+// decodeEntry decodes a config entry of a response, and restores the scopes that the servers omit.
+func decodeEntry(text []byte) (*configentry.Entry, error) {
+	e, err := configentry.DecodeJSON(text)
+	if err != nil {
+		return nil, err
+	}
+	e.Partition, e.Namespace = cmp.Or(e.Partition, tenancy.DefaultName), cmp.Or(e.Namespace, tenancy.DefaultName)
+	if e.ServiceIntentions != nil {
+		_ = e.Normalize() // the servers have accepted it, possibly by the rules of another version
+	}
+	return e, nil
 }
 
 func (d *doctor) readMove(ctx context.Context) (*moveState, error) {

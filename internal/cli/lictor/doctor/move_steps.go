@@ -91,7 +91,10 @@ func (m *moveState) checkDeployed(s *movingService) (string, []string) {
 	})
 	switch without := s.tasksWithoutMesh(); {
 	case len(s.tasks) == 0:
-		return "no task runs in ECS cluster " + s.origin.Cluster, deploy
+		return "no task runs in ECS cluster " + s.origin.Cluster + ", so its step is unknown", []string{
+			"run a task of " + s.origin.Service + " with the sidecar",
+			"if the service is retired, remove Meta from mesh/service-defaults/" + s.id.Name + ".hcl, and run " + applyMesh,
+		}
 	case without == len(s.tasks) && len(s.names) > 0 && !m.audits(s):
 		return "no task has the sidecar, and the service is enforced: calls to its names fail", append(deploy, s.intentionCommand("audit"))
 	case without > 0:
@@ -144,6 +147,16 @@ func (m *moveState) outsideMesh() (names []string) {
 	return names
 }
 
+// idle returns the services without a task. Any of them can start without the mesh, or make a call that was never observed.
+func (m *moveState) idle() (names []string) {
+	for _, s := range m.services {
+		if len(s.tasks) == 0 {
+			names = append(names, s.id.String())
+		}
+	}
+	return names
+}
+
 func (m *moveState) checkObserved(s *movingService) (string, []string) {
 	if !m.audits(s) {
 		return "", nil
@@ -156,12 +169,14 @@ func (m *moveState) checkObserved(s *movingService) (string, []string) {
 	}
 	coverage := observed.Coverage{Gaps: slices.Clone(m.observed.Gaps), Silent: m.observed.Silent}
 	coverage.KeepGaps(func(destination configentry.Service) bool { return destination == s.id })
-	switch outside, warnings := m.outsideMesh(), coverage.Warnings(); {
+	switch outside, idle, warnings := m.outsideMesh(), m.idle(), coverage.Warnings(); {
 	case len(s.names) > 0 && len(outside) > 0:
 		return "calls from outside the mesh are not observed", []string{"deploy " + firstItems(outside)}
 	case len(atRisk) > 0:
 		return "enforcing would deny calls of " + firstItems(atRisk),
 			[]string{s.intentionCommand("suggest", "-o", "mesh/service-intentions"), applyMesh}
+	case len(s.names) > 0 && len(idle) > 0:
+		return "a service without a task can be a caller", []string{"run a task of " + firstItems(idle) + ", until it has made its calls"}
 	case len(warnings) > 0:
 		return warnings[0], []string{s.intentionCommand("observed")}
 	case len(s.names) > 0 && !called:
@@ -249,7 +264,7 @@ func (m *moveState) needOldPath() (names []string) {
 	for _, s := range m.services {
 		undeployed, _ := m.checkDeployed(s)
 		oldPath, _ := m.checkReconnected(s)
-		if len(s.tasks) > 0 && undeployed != "" || len(s.names) < s.origin.Names || len(s.names) > 0 && m.audits(s) ||
+		if undeployed != "" || len(s.names) < s.origin.Names || len(s.names) > 0 && m.audits(s) ||
 			oldPath != "" || len(m.deniedCallers(s)) > 0 || len(m.withoutNames(s)) > 0 {
 			names = append(names, s.id.String())
 		}

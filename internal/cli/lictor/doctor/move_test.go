@@ -53,7 +53,9 @@ func TestMove_Steps(t *testing.T) {
 		{func() { web.tasks, m.observed.OldPaths = moved, nil }, 4, "no call was observed"},
 		{func() { m.observed.Calls = []observed.Call{call} }, 4, "deny calls of web → consul intention suggest"},
 		{func() { m.observed.Calls[0].Forecast.Denies = observed.None }, 5, "service-intentions/db.hcl"},
+		{func() { web.tasks = nil }, 4, "→ run a task of web"},
 		{func() { m.intentions = nil }, 6, "finish the move of web"},
+		{func() { web.tasks = moved }, 6, "finish the move of web"},
 		{func() { web.proxies = db.proxies }, 6, "enabled=false"},
 		{func() { m.observed.Calls[0].Forecast = observed.Forecast{Denies: observed.All} }, 5, "deny the observed calls of web"},
 		{func() { m.intentions = deny("*") }, 5, "deny the observed calls of web"},
@@ -121,6 +123,18 @@ func TestMove_CallerWithoutName(t *testing.T) {
 		if p := m.progress(db, m.needOldPath()); c.held && !strings.Contains(p.Next[0], "name_ports") {
 			t.Errorf("%s: %+v, but a restart cannot help", name, p)
 		}
+	}
+}
+
+// The servers omit the default scope of a source.
+func TestMove_StoredDenial(t *testing.T) {
+	e, err := decodeEntry([]byte(`{"Kind": "service-intentions", "Name": "db", "Sources": [{"Name": "job", "Action": "deny"}]}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := &moveState{intentions: []*configentry.Entry{e}}
+	if !m.deniesByName(configentry.Service{Name: "job", Scope: tenancy.Default}, e.Destination()) {
+		t.Errorf("deniesByName(job, db) = false with %+v, want true", e.ServiceIntentions.Sources)
 	}
 }
 
