@@ -106,7 +106,7 @@ func (m *move) firstArguments(s *service) []argument {
 		}
 		all = []argument{{"source", "./lictor/deploy/terraform/sidecar"}, {"mesh", expression("local.mesh")}, {"service", s.name}, containers}
 	}
-	if len(s.ports) > 1 {
+	if len(s.settings.Ports) > 0 {
 		all = append(all, argument{"ports", s.settings.Ports})
 	} else if len(s.ports) == 1 && !slices.Equal(s.applicationPorts(), []int{s.ports[0].number}) {
 		all = append(all, argument{"port", s.ports[0].number})

@@ -50,6 +50,9 @@ func newMove(in *input, opts options) (*move, error) {
 	if err := m.selectServices(in); err != nil {
 		return nil, err
 	}
+	if err := m.checkScopes(); err != nil {
+		return nil, err
+	}
 	m.assignNames()
 	if err := m.assignListen(); err != nil {
 		return nil, err
@@ -114,28 +117,42 @@ func (m *move) imported() []*service {
 	return slices.DeleteFunc(slices.Clone(m.services), func(s *service) bool { return !s.imported() })
 }
 
-// assignNames gives each service a name and a family of its own.
+// assignNames gives each service a name and a family of its own. Those that have a sidecar keep theirs.
 func (m *move) assignNames() {
 	wanted, names, families := map[string]int{}, map[string]bool{}, map[string]bool{}
 	for _, s := range m.services {
 		s.name = cmp.Or(meshName(s.discovery), meshName(s.ecs.ServiceName), "service")
+		if s.deployed != nil {
+			if s.name = s.deployed.Service.Name; names[s.name] {
+				s.problem, s.aliases = "its sidecar has the name "+s.name+", like that of another ECS service", nil
+			}
+			names[s.name] = true
+			s.assignFamily(families)
+		}
 		wanted[s.name]++
 	}
 	for _, s := range m.services {
+		if s.deployed != nil {
+			continue
+		}
 		if wanted[s.name] > 1 {
 			s.name = cmp.Or(meshName(s.ecs.ServiceName), s.name)
 		}
 		for base, n := s.name, 2; names[s.name]; n++ {
 			s.name = fmt.Sprint(base, "-", n)
 		}
-		if names[s.name] = true; s.definition == nil {
-			continue
+		if names[s.name] = true; s.definition != nil {
+			s.assignFamily(families)
 		}
-		for s.family = s.definition.Family; families[strings.ToLower(s.family)]; {
-			s.family += "-" + s.name
-		}
-		families[strings.ToLower(s.family)] = true
 	}
+}
+
+// assignFamily gives s a family that is not in families, and adds it there.
+func (s *service) assignFamily(families map[string]bool) {
+	for s.family = s.definition.Family; families[strings.ToLower(s.family)]; {
+		s.family += "-" + s.name
+	}
+	families[strings.ToLower(s.family)] = true
 }
 
 func (m *move) hasHTTP() bool {
@@ -155,10 +172,11 @@ func (m *move) decorate(s *service) error {
 		t.Port = &s.ports[0].number
 	}
 	for _, p := range s.ports {
-		if len(s.ports) > 1 {
+		if len(s.ports) > 1 || s.deployed != nil && len(s.deployed.Service.Ports) > 0 {
 			t.Ports = append(t.Ports, fmt.Sprint(p.name, ":", p.number))
 		}
 	}
+	s.keepDeployed(&t)
 	m.setListen(s, &t)
 	// The caller's proxy applies timeouts and retries, and a service that nobody calls by name is a caller.
 	if s.servesHTTP() || len(s.aliases) == 0 && m.hasHTTP() {

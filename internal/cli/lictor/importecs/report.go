@@ -22,6 +22,9 @@ func (s *service) toDo() (actions, explanations []string) {
 	if !s.imported() {
 		return []string{"**not imported**"}, nil
 	}
+	if s.deployed != nil {
+		add("**merge its entries**", "**Merge**: the service is "+alreadyDeployed)
+	}
 	if addresses := s.newAddresses(); len(addresses) > 0 {
 		add("listen on "+join(addresses), "**Listen**: the proxy needs the application's old address. Set `HOST`, `SERVER_ADDRESS` or the "+
 			"like in the same deployment. Or import with `-listen SERVICE=trace`, which moves it for you, or `SERVICE=unchanged` if it "+
@@ -104,13 +107,20 @@ func (m *move) summarize(w io.Writer) {
 	for _, line := range m.omissions() {
 		command.Fprintf(w, "%s\n", line)
 	}
+	var deployed []string
 	for _, s := range m.imported() {
+		if s.deployed != nil {
+			deployed = append(deployed, s.label)
+		}
 		if s.closesCloudMap() {
 			command.Fprintf(w, "%s: %s\n", s.label, closedTooEarly)
 		}
 		if len(s.unlisted) > 0 {
 			command.Fprintf(w, "%s: calls to %s would fail after the switch: the name table lacks the port\n", s.label, join(s.unlisted))
 		}
+	}
+	if len(deployed) > 0 {
+		command.Fprintf(w, "%s: %s\n", join(deployed), alreadyDeployed)
 	}
 	command.Fprintf(w, "%s Read %s.\n", m.totals(), filepath.Join(m.out, "README.md"))
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
 
 // The defaults of Service Connect for HTTP.
@@ -20,7 +21,8 @@ const (
 // service is an ECS service as a service of the mesh.
 type service struct {
 	ecs        *ecsService
-	definition *definition // nil if it is missing
+	definition *definition       // nil if it is missing
+	deployed   *ecsconfig.Config // nil unless the definition already has the mesh
 	name       string
 	discovery  string // its only name in Service Connect or Cloud Map, if it has one
 	connects   bool   // it uses Service Connect
@@ -93,6 +95,10 @@ func newService(in *input, ecs *ecsService) *service {
 	if s.definition == nil {
 		s.problem = "its task definition is missing: save the output of aws ecs describe-task-definition --task-definition " +
 			cmp.Or(resourceID(ecs.definitionID()), "FAMILY:REVISION") + " --include TAGS"
+		return s
+	}
+	if err := s.readDeployed(); err != nil {
+		s.problem = "cannot read the settings of its sidecar: " + oneLine(err.Error())
 		return s
 	}
 	if s.connects {

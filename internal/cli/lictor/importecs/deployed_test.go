@@ -1,0 +1,63 @@
+package importecs
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/lictor/lictor/internal/cli/clitest"
+)
+
+// deployedShop returns the input after the definitions of an import were deployed, with further replacements.
+func deployedShop(t *testing.T, files map[string]string, replacements ...string) string {
+	t.Helper()
+	var deploy []string
+	for i, family := range []string{"Api", "stock", "redis"} {
+		start := `{"revision": 3, "taskDefinitionArn": "arn:aws:ecs:eu-west-1:123456789012:task-definition/` + family + `:3",`
+		text := strings.Join(strings.Fields(files["task-definitions/"+family+".json"]), " ")
+		deploy = append(deploy, strings.Split(shopFile(t, "definitions.txt"), "\n")[i+1], strings.Replace(text, "{", start, 1))
+	}
+	return shopWith(t, func(text string) string {
+		return strings.NewReplacer(replacements...).Replace(strings.NewReplacer(deploy...).Replace(text))
+	})
+}
+
+func TestReimport_SameOutput(t *testing.T) {
+	for _, tc := range []struct{ both, first string }{
+		{"", ""}, {"-kind dataplane", ""}, {"-namespace a", ""}, {"", "-proxy envoy -name-port 77"}, {"", "-outside closed"},
+		{"-name-port 8080", "-listen api=port:8081"},
+	} {
+		_, first := imported(t, append(strings.Fields(tc.both+" "+tc.first), "-from", shop)...)
+		result, second := imported(t, append(strings.Fields(tc.both), "-from", deployedShop(t, first))...)
+		for _, name := range []string{
+			"task-definitions/Api.json", "task-definitions/stock.json", "task-definitions/redis.json", "services/api.hcl",
+			"names/proxy-defaults.hcl", "roles.hcl", "mesh/service-defaults/stock.hcl", "mesh/service-defaults/cache.hcl",
+		} {
+			if first[name] == "" || second[name] != first[name] {
+				t.Errorf("%v: %s is %s%s\nwant %s", tc, name, result.Err, second[name], first[name])
+			}
+		}
+	}
+}
+
+func TestReimport_ChangedServices(t *testing.T) {
+	for _, kind := range []string{sidecarKind, dataplaneKind} {
+		_, first := imported(t, "-kind", kind, "-from", shop)
+		for _, tc := range []struct{ name, old, new, flags, file, want string }{
+			{"new first port", `"containerPort": 6379`, `"containerPort": 6000}, {"containerPort": 6379`, "", "services/cache.hcl",
+				`["port-6379:6379", "port-6000:6000"]`},
+			{"discovery name", `"discoveryName": "api"`, `"discoveryName": "v2"`, "", "services/api.hcl", `service = "api"`},
+			{"name is wanted", `"serviceName": "mailer"`, `"serviceName": "api"`, "", "mesh/service-defaults/api.hcl", "api-service"},
+			{"port name", `ame": "rpc"`, `ame": "v2"`, "", "names/proxy-defaults.hcl", `ServicePort = "rpc"`},
+			{"no Service Connect", `"enabled": true`, `"enabled": false`, "", "services/stock.hcl", `["http:8000", "rpc:9090"]`},
+			{"shared sidecar", "lost:3", "Api:3", "", "README.md", "lost: not imported: its sidecar has the name api"},
+			{"report", "", "", "", "README.md", "**merge its entries**"},
+			{"warning", "", "", "", "stdout", "api-service, redis, stock: already in the mesh"},
+			{"namespace", "", "", "-namespace a", "stderr", "-partition default -namespace default"},
+			{"partition", "", "", "-partition a", "stderr", "-partition default -namespace default"},
+		} {
+			result, files := imported(t, append(strings.Fields(tc.flags), "-kind", kind, "-from", deployedShop(t, first, tc.old, tc.new))...)
+			files["stdout"], files["stderr"] = result.Out, result.Err
+			clitest.Contains(t, kind+": "+tc.name, files[tc.file], tc.want)
+		}
+	}
+}
