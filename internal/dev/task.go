@@ -32,7 +32,7 @@ func (w *world) startTask(role string) (*task, error) {
 		Role:    "arn:aws:iam::" + account + ":role/" + role,
 		Cluster: clusterName,
 		Region:  region,
-		Family:  role[strings.LastIndexByte(role, '/')+1:],
+		Family:  "login-example", // with the family of a service, lictor doctor would expect the task in the catalog
 	})
 	if err != nil {
 		return nil, err
