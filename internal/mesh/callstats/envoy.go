@@ -228,6 +228,9 @@ func parseCluster(cluster string) (configentry.Service, bool) {
 	if strings.HasPrefix(cluster, listenerPrefix) && !strings.HasSuffix(cluster, ".consul") || strings.HasPrefix(cluster, publicListener) {
 		return configentry.Service{}, false // a listener, whose service may be named "internal"
 	}
+	if strings.HasPrefix(cluster, "intentions~") {
+		return configentry.Service{}, false // at a terminating gateway, connections pass it before the cluster of the service
+	}
 	name := cluster[strings.LastIndexByte(cluster, '~')+1:]
 	scope := tenancy.Default
 	before, _, partitioned := strings.Cut(name, ".internal-v1.")

@@ -76,6 +76,9 @@ func TestEnvoy_ChangesOfCounters(t *testing.T) {
 		{"TCP becomes HTTP", ".rq_total=50 .cx_total=50", ".rq_total=70 .rq_completed=20 .cx_total=51 .cx_http1_total=1", `{"Requests":20}`},
 		{"the caller does not send HTTP", "", ":cx_protocol_error=20 :rq_total=20 :rq_4xx=20",
 			`{"Requests":20,"Errors":20,"Codes":{"invalid request":20}}`},
+		{"a terminating gateway has two clusters for a connection", "",
+			".cx_connect_attempts_exceeded=5 cluster.intentions~api.default.dc1.internal.td.consul.upstream_rq_total=5",
+			`{"Connections":5,"Errors":5,"Codes":{"no connection":5}}`},
 		{"client errors", before, after + ".rq_4xx=9 .rq_404=7 .grpc.P.A.8=3 .grpc.P.A.6=1 .grpc.P.A.0=7",
 			`{"Requests":20,"Codes":{"404":7,"gRPC ResourceExhausted":3,"other 4xx":2,"other gRPC":1}}`},
 	} {
