@@ -106,9 +106,8 @@ func matchesWildcard(n *catalog.ServiceName) bool {
 	return n.Kind == catalog.KindTypical && fold(n.Name) != catalog.ServersName
 }
 
-// LinkedGateways returns the instances of the terminating gateways with a link to a service, and the index of the
-// response.
-func (tx *Tx) LinkedGateways(ws memdb.WatchSet, s tenancy.Scope, service string) ([]*catalog.Instance, uint64, error) {
+// LinkingEntries returns the terminating-gateway entries with a link to a service, once for each link, and the index of the response.
+func (tx *Tx) LinkingEntries(ws memdb.WatchSet, s tenancy.Scope, service string) ([]*configentry.Entry, uint64, error) {
 	index, err := tx.linksIndex()
 	if err != nil {
 		return nil, 0, err
@@ -141,6 +140,16 @@ func (tx *Tx) LinkedGateways(ws memdb.WatchSet, s tenancy.Scope, service string)
 				linking = append(linking, wide...)
 			}
 		}
+	}
+	return linking, index, nil
+}
+
+// LinkedGateways returns the instances of the terminating gateways with a link to a service, and the index of the
+// response.
+func (tx *Tx) LinkedGateways(ws memdb.WatchSet, s tenancy.Scope, service string) ([]*catalog.Instance, uint64, error) {
+	linking, index, err := tx.LinkingEntries(ws, s, service)
+	if err != nil {
+		return nil, 0, err
 	}
 	var out []*catalog.Instance
 	seen := map[*configentry.Entry]bool{}

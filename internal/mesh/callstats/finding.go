@@ -63,6 +63,9 @@ type Finding struct {
 	Remedy    string              // what to do, as text
 	Command   string              `json:",omitempty"` // solves or explains the problem
 	Instances []string            `json:",omitempty"` // IDs of the first affected proxies
+
+	// Unconfirmed is set if a proxy has found no instance and the catalog shows no reason, as just after a repair.
+	Unconfirmed bool `json:"-"`
 }
 
 // Listener is an address at which an application calls an upstream.

@@ -56,6 +56,8 @@ type Item struct {
 
 	instance string // node and ID of the affected proxy
 	subject  string // see subjectOf
+
+	unconfirmed bool // see callstats.Finding
 }
 
 // Concern lists the problems of a kind.

@@ -6,7 +6,7 @@ func (l *request) calls(c *Concern) error {
 	for _, f := range found {
 		item := Item{
 			Severity: Failure, What: f.What, Remedy: f.Remedy, Command: f.Command, Cause: string(f.Cause), Source: f.Source,
-			About: "service", Name: f.Service.Name, Scope: f.Service.Scope, Headline: f.Headline,
+			About: "service", Name: f.Service.Name, Scope: f.Service.Scope, Headline: f.Headline, unconfirmed: f.Unconfirmed,
 		}
 		if f.Warning {
 			item.Severity = Warning

@@ -39,6 +39,8 @@ type record struct {
 	Needs   []need
 	Pending bool      // the problem has not lasted for Item.delay yet
 	Found   time.Time // the last time
+
+	confirmed time.Time // the last time that Item was found with its cause; not copied
 }
 
 // list returns the name of the kind's records in a partition.
@@ -70,7 +72,16 @@ func (h *History) observe(list string, items []Item, now time.Time, complete boo
 	}
 	due := []Item{}
 	for _, item := range items {
+		if former := repaired(records, &item, now); former != nil {
+			former.Found, item = now, former.Item
+			item.Remedy = "this cause has just been removed: wait a minute for the next reports of the caller's proxies"
+			due = append(due, item)
+			continue
+		}
 		r := record{Key: item.identity(), Subject: item.subject, Needs: item.needs, Found: now}
+		if !item.unconfirmed {
+			r.confirmed = now
+		}
 		n, known := open[r.Key]
 		if known = known && (item.delay == 0 || records[n].Item.Resolved.IsZero()); known {
 			item.Since = records[n].Item.Since

@@ -20,6 +20,21 @@ func subjectOf(kind string, i *Item) string {
 	return ""
 }
 
+// repaired returns the record whose failed calls an item still counts after the repair of their cause, or nil.
+func repaired(records []record, i *Item, now time.Time) (latest *record) {
+	if !i.unconfirmed {
+		return nil
+	}
+	for n := range records {
+		r := &records[n]
+		same := r.Subject == i.subject && r.Item.Source == i.Source && r.Item.Headline == i.Headline
+		if same && r.Item.Resolved.IsZero() && now.Sub(r.confirmed) < changeTime && (latest == nil || r.confirmed.After(latest.confirmed)) {
+			latest = r
+		}
+	}
+	return latest
+}
+
 // mergeOutages removes the records that have just ended and are part of another one, which gets their times.
 func mergeOutages(records []record, now time.Time) []record {
 	var ended []*record

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lictor/lictor/internal/api/v1/attentionapi"
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/acl"
@@ -64,4 +65,35 @@ func TestOutage_CauseOfProxyChanges(t *testing.T) {
 	l.task(catalog.Critical, "closed")
 	l.pass(20 * time.Second)
 	l.want(0, "closed")
+}
+
+func TestOutage_KeepsCauseAfterRepair(t *testing.T) {
+	for _, cause := range []callstats.Cause{callstats.NoService, callstats.NoInstance} {
+		for lasts, want := range map[time.Duration]string{time.Minute: "missing", 2 * time.Minute: "ejected"} {
+			l, api := newLeader(t), configentry.Service{Name: "api", Scope: tenancy.Default}
+			found := []callstats.Finding{{Service: api, Cause: cause, Headline: "no instance", What: "missing"}}
+			l.watcher.API.Findings = func(context.Context, acl.Caller, *state.Tx, string) ([]callstats.Finding, error) { return found, nil }
+			l.pass(40 * time.Second)
+			found[0].Cause, found[0].What, found[0].Unconfirmed = callstats.NoInstance, "ejected", true
+			l.pass(lasts)
+			l.want(0, want)
+			found = nil
+			l.pass(20 * time.Second)
+			if got := l.want(1)[0]; got.What != want {
+				t.Errorf("resolved problem = %+v, want %q", got, want)
+			}
+		}
+	}
+}
+
+// The doctor needs the severity and the cause to report an error.
+func TestOutage_HangingProxy(t *testing.T) {
+	l := newLeader(t)
+	l.task(catalog.Passing, "")
+	l.pass(time.Hour)
+	l.task(catalog.Critical, "the proxy is not ready: it hangs")
+	l.pass(time.Minute)
+	if got := l.want(0, "it hangs")[0]; got.Severity != attentionapi.Failure || got.Cause != attentionapi.Hanging {
+		t.Errorf("problem = %+v, want an error with the cause hanging", got)
+	}
 }

@@ -1,6 +1,7 @@
 package proxyapi
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -36,6 +37,9 @@ func (e *Explanation) addObserved(ctx context.Context, a *API, caller acl.Caller
 		if f.Cause == callstats.BadJWT && req.JWT {
 			continue // this request has a valid token
 		}
+		if f.Cause == callstats.NoSidecar && len(serving) == 0 && !e.Unknown {
+			e.Change = f.Remedy
+		}
 		stopped := f.Cause == callstats.NoInstance && len(serving) == 0 && slices.Contains(e.Unregistered, e.Destination) // not misspelled
 		if stopped || f.Blocks && serves && (e.Arrives || f.Cause == callstats.NeedsEnvoy) {
 			e.Arrives, e.Unknown, e.Reason, e.Change = false, false, f.What, f.Remedy
@@ -49,7 +53,7 @@ func (e *Explanation) addObserved(ctx context.Context, a *API, caller acl.Caller
 func (x *explainer) explainMissing(out *Explanation) error {
 	to := x.Destination
 	if !slices.Contains(out.Unregistered, to.String()) || out.Unknown {
-		return nil
+		return x.nameTerminatingGateway(out)
 	}
 	all, err := x.tx.ServiceNames(nil, to.Scope)
 	var names []string
@@ -61,5 +65,28 @@ func (x *explainer) explainMissing(out *Explanation) error {
 	if similar := strict.Suggest(to.Name, names...); similar != "" {
 		out.Reason, out.Change = "there is no service "+to.String()+similar, "correct the name, or start the service"
 	}
-	return err
+	return cmp.Or(err, x.nameTerminatingGateway(out))
+}
+
+// nameTerminatingGateway corrects the advice for a target without a healthy instance, if its instances are those of a gateway.
+func (x *explainer) nameTerminatingGateway(out *Explanation) error {
+	for _, end := range out.Ends {
+		t, result := end.Targets[0], end.outcome()
+		if result.Serves || result.Unknown || t.remote || result.Reason != out.Reason {
+			continue
+		}
+		entries, _, err := x.tx.LinkingEntries(x.ws, t.service.Scope, t.service.Name)
+		if err != nil {
+			return err
+		}
+		for _, e := range entries {
+			if x.caller.Allowed(e.Scope, acl.ServiceRead, e.Name) {
+				gateway := configentry.Service{Name: e.Name, Scope: e.Scope}
+				out.Reason += ": it is behind the terminating gateway " + gateway.String()
+				out.Change = "start a task of " + gateway.String() + ", or fix its failing checks"
+				return nil
+			}
+		}
+	}
+	return nil
 }

@@ -57,6 +57,7 @@ func (d *diagnosis) findings(wanted func(configentry.Service) bool) []callstats.
 func (d *diagnosis) diagnose(to configentry.Service, e *evidence) []callstats.Finding {
 	inbound := d.inboundFindings(to, e)
 	found := slices.Concat(inbound, d.envoyFindings(to, e))
+	causes := slices.Concat(inbound, d.behindGateways(to, e))
 	covered := func(source configentry.Service) bool {
 		return slices.ContainsFunc(found, func(f callstats.Finding) bool { return !f.Warning && f.Source == source })
 	}
@@ -70,7 +71,7 @@ func (d *diagnosis) diagnose(to configentry.Service, e *evidence) []callstats.Fi
 			continue
 		}
 		f := d.outboundFinding(source, to, e)
-		if f == nil || slices.ContainsFunc(inbound, func(in callstats.Finding) bool { return explains(&in, f) }) {
+		if f == nil || !d.isTerminating(source) && slices.ContainsFunc(causes, func(in callstats.Finding) bool { return explains(&in, f) }) {
 			continue
 		}
 		if i := e.likelyCause(inbound, source); i >= 0 && f.Cause == callstats.Errors && !f.Blocks {
@@ -272,6 +273,11 @@ func (d *diagnosis) denials(to configentry.Service, e *evidence) (found []callst
 		switch by := decision.By; {
 		case decision.Allowed:
 			continue
+		case p.Reason == callstats.DeniedAtSource && d.isUnknown(to): // an intention would not help
+			missing := d.absent(to)
+			d.nameEntry(missing, f.Source, to)
+			f.Cause, f.Headline, f.Blocks = missing.Cause, fmt.Sprintf(noInstanceHeadline, p.Source, to), true
+			f.What, f.Remedy = fmt.Sprintf("Calls from %s to %s fail: %s", p.Source, to, missing.What), missing.Remedy
 		case by == nil:
 			f.What = fmt.Sprintf("Calls from %s to %s are denied: no intention allows them, and the default is deny", p.Source, to)
 			f.Remedy, f.Blocks = "create an intention if these calls should be allowed", true

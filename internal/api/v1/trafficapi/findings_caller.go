@@ -26,13 +26,16 @@ var outboundCauses = []causeText{
 	{callstats.Timeout, "Calls from %s to %s time out", "the destination does not respond within the timeout",
 		"check the destination's latency, or raise RequestTimeout in its service-router or service-resolver"},
 	{callstats.AppProtocol, "%s rejects the responses of %s", "the destination responds with the wrong protocol" + orHeaders, protocolRemedy},
-	{callstats.NoInstance, "%s finds no instance of %s", "the caller's proxy has no healthy instance of the destination",
-		"check whether outlier detection ejected the instances, and that the proxy's token may read the service and its nodes"},
+	{callstats.NoInstance, noInstanceHeadline, "the caller's proxy has no healthy instance of the destination",
+		"after a repair or a start, wait a minute. Otherwise " +
+			"check whether outlier detection ejected the instances, and that the proxy's token may read the service and its nodes"},
 	{callstats.Abandoned, "%s gets no response from %s in time", "the caller gives up before a response arrives",
 		noResponseRemedy + "; or raise the caller's deadline"},
 	{callstats.Truncated, "%s gets truncated responses from %s", "responses end before their body is complete", truncatedRemedy},
 	{callstats.Errors, "Calls from %s to %s fail", "no proxy reports the cause", "check the logs of the called application and its proxy"},
 }
+
+const noInstanceHeadline = "%s finds no instance of %s"
 
 const noResponseRemedy = "check whether the called task hangs or is overloaded, and whether the network drops its packets"
 
@@ -83,8 +86,13 @@ func (d *diagnosis) errorFinding(source, to configentry.Service, e *evidence) *c
 	}
 	c := outboundCauses[slices.IndexFunc(outboundCauses, func(c causeText) bool { return all[c.cause].failed() > failed.failed()/4 })]
 	f := d.missingInstances(to, c.cause == callstats.NoInstance)
+	if f == nil && c.cause == callstats.NoInstance {
+		f = d.missingPort(source, to)
+	}
 	if f == nil {
 		f = &callstats.Finding{Cause: c.cause, What: c.what, Remedy: c.remedy}
+		hidden := func(t target) bool { return !mayReadCalls(d.caller, t.Service) }
+		f.Unconfirmed = c.cause == callstats.NoInstance && !slices.ContainsFunc(d.targets(to), hidden)
 		d.nameSetting(f, source, to)
 		if codes := traffic.Codes.Sorted(); c.cause == callstats.Errors && len(codes) > 0 {
 			f.What = fmt.Sprintf("the most frequent result is %q", codes[0].Name)
@@ -100,6 +108,9 @@ func (d *diagnosis) errorFinding(source, to configentry.Service, e *evidence) *c
 			}
 		}
 	}
+	if f.Cause == callstats.NoService && d.isUnknown(to) {
+		d.nameEntry(f, source, to)
+	}
 	f.Headline = fmt.Sprintf(c.headline, source, to)
 	f.What = fmt.Sprintf("Calls from %s to %s fail, %s: %s", source, to, failed.figures(total), f.What)
 	f.Warning = health == callstats.Degraded
@@ -113,8 +124,7 @@ func (d *diagnosis) errorFinding(source, to configentry.Service, e *evidence) *c
 // missingInstances returns why no instance gets the calls to a service, or nil if the catalog shows no reason. reported is
 // whether a proxy has found none.
 func (d *diagnosis) missingInstances(to configentry.Service, reported bool) *callstats.Finding {
-	gateways, _, err := d.tx.LinkedGateways(nil, to.Scope, to.Name)
-	if !d.check(err) || len(gateways) > 0 || to.Peer != "" {
+	if to.Peer != "" || d.hasHealthyGateway(to) {
 		return nil
 	}
 	if reported {
@@ -132,19 +142,29 @@ func (d *diagnosis) missingInstances(to configentry.Service, reported bool) *cal
 	return d.absent(to)
 }
 
-// absent returns why a service has no healthy sidecar, or nil if it has one.
+// absent returns why a service has no healthy sidecar or terminating gateway, or nil if it has one.
 func (d *diagnosis) absent(to configentry.Service) *callstats.Finding {
 	name, err := d.tx.ServiceName(to.Scope, to.Name)
-	switch {
-	case !d.check(err) || d.countHealthy(to) > 0:
+	switch gateways := d.gatewaysOf(to); {
+	case !d.check(err) || d.countHealthy(to) > 0 || d.hasHealthyGateway(to):
 		return nil
 	case len(d.sidecars(to)) > 0:
 		return &callstats.Finding{
 			Cause: callstats.NoInstance, What: fmt.Sprintf("no instance of %s is healthy", to), Remedy: "inspect the failing health checks",
 		}
+	case len(gateways) > 0:
+		gateway := "terminating gateway"
+		if g := gateways[0]; d.caller.Allowed(g.Scope, acl.ServiceRead, g.Name) {
+			gateway += " " + g.String()
+		}
+		return &callstats.Finding{
+			Cause: callstats.NoInstance, What: fmt.Sprintf("the %s, which serves %s, has no healthy instance", gateway, to),
+			Remedy: "start a task of the gateway, or inspect its failing health checks",
+		}
 	case name != nil:
 		return &callstats.Finding{
-			Cause: callstats.NoSidecar, What: fmt.Sprintf("%s has no sidecar proxy", to), Remedy: "add a sidecar proxy (see docs/ecs/ecs.md)",
+			Cause: callstats.NoSidecar, What: fmt.Sprintf("%s has no sidecar proxy", to),
+			Remedy: "add a sidecar proxy (see docs/ecs/ecs.md), or for an external service add it to Services in a terminating-gateway entry",
 		}
 	case d.hasRun(to):
 		return &callstats.Finding{
@@ -165,14 +185,15 @@ func (d *diagnosis) hasRun(service configentry.Service) bool {
 	})
 }
 
-// emptyTarget returns a target of a service's splitter or resolver without a healthy instance, or nil.
-func (d *diagnosis) emptyTarget(to configentry.Service) *callstats.Finding {
-	type target struct {
-		configentry.Service
-		subset string
-		kind   configentry.Kind
-	}
-	var targets []target
+// target is a service to which an entry of some kind sends calls.
+type target struct {
+	configentry.Service
+	subset string
+	kind   configentry.Kind
+}
+
+// targets returns the targets of a service's splitter and resolver, and the subsets of its router.
+func (d *diagnosis) targets(to configentry.Service) (targets []target) {
 	if e := d.entry(configentry.KindServiceSplitter, to); e != nil {
 		for _, s := range e.ServiceSplitter.Splits {
 			if s.Weight > 0 {
@@ -194,8 +215,13 @@ func (d *diagnosis) emptyTarget(to configentry.Service) *callstats.Finding {
 			targets = append(targets, target{to, subset, e.Kind})
 		}
 	}
-	for _, t := range targets {
-		if !mayReadCalls(d.caller, t.Service) {
+	return targets
+}
+
+// emptyTarget returns a target of a service's splitter or resolver without a healthy instance, or nil.
+func (d *diagnosis) emptyTarget(to configentry.Service) *callstats.Finding {
+	for _, t := range d.targets(to) {
+		if !mayReadCalls(d.caller, t.Service) || d.hasHealthyGateway(t.Service) {
 			continue
 		}
 		serves := func(s *sidecar) bool { return s.healthy && slices.Contains(d.subsetsOf(t.Service, s), t.subset) }
