@@ -121,6 +121,10 @@ func TestEnvoy_RewriteStaysBelowTarget(t *testing.T) {
 	expect(front, "/PUB../admin", "400")
 	expect(door, "/api/admin", "401")
 	expect(door, "/apiadmin", "400")
+	expect(door, "/api%61dmin/x?y", "400")
+	for _, rest := range []string{"-docs", ".json", "v2/admin"} {
+		expect(door, "/api"+rest, "200 web /static/"+rest)
+	}
 	expect(door, "/api/x", "200 web /static/x")
 	expect(door, "/api?x", "200 web /static/")
 }

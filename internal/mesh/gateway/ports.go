@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -144,14 +143,6 @@ func (w *FilterChain) Misdirected(h *VirtualHost) bool {
 // HasHost reports whether a filter chain already has a virtual host for a domain. Envoy rejects duplicates.
 func (w *FilterChain) HasHost(host string) bool {
 	return slices.ContainsFunc(w.Hosts, func(h VirtualHost) bool { return slices.Contains(h.Domains, host) })
-}
-
-// RequiresJWTBelow reports whether one of the routes requires a JWT for some paths below a prefix. A regular expression may.
-func RequiresJWTBelow(routes []Route, prefix string) bool {
-	return slices.ContainsFunc(routes, func(r Route) bool {
-		m := r.Match.HTTP
-		return r.JWT != nil && (m.PathRegex != "" || strings.HasPrefix(m.PathExact+m.PathPrefix, prefix+"/"))
-	})
 }
 
 // RequiredJWTProviders returns the names of the jwt-providers required by the routes of some ports.

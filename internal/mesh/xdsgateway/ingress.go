@@ -207,9 +207,8 @@ func (b builder) ingressRoutes(name string, w *ports.FilterChain) error {
 				b.Warn(fmt.Errorf("host %q: route %d is invalid and returns status 500: %w", host.Name, i, err))
 				one = xds.ErrorRoute(one.Match)
 			}
-			if one.GetRoute().GetRegexRewrite() != nil && ports.RequiresJWTBelow(h.Routes[:i], one.Match.GetPrefix()) {
-				// With "/" for "/api", "/apiadmin" has the same result as "/api/admin", but matches another route.
-				host.Routes = append(host.Routes, xds.RejectAfterPrefix(one.Match, "[^/]", "the path needs a slash after the route's prefix"))
+			for _, g := range h.SlashGuards(i) {
+				host.Routes = append(host.Routes, slashGuardRoute(one.Match, g))
 			}
 			host.Routes = append(host.Routes, xds.GuardRewrite(one, h.Routes[i].Destination)...)
 		}
@@ -224,6 +223,14 @@ func (b builder) ingressRoutes(name string, w *ports.FilterChain) error {
 	}
 	b.RetryUnreached(out, nil)
 	return b.Add(xds.Route, name, out)
+}
+
+// slashGuardRoute rejects the requests that match both m and g.
+func slashGuardRoute(m *route.RouteMatch, g ports.SlashGuard) *route.Route {
+	out, also := xds.RejectAfterPrefix(m, g.Rest, "the path needs a slash after the route's prefix"), xds.RouteMatch(g.Conditions)
+	out.Match.Headers = slices.Concat(m.Headers, also.Headers)
+	out.Match.QueryParameters = slices.Concat(m.QueryParameters, also.QueryParameters)
+	return out
 }
 
 func (b builder) ingressRoute(r *ports.Route) *route.Route {

@@ -6,6 +6,7 @@ import (
 	"math"
 	"net"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -200,13 +201,16 @@ func (x *explainer) followHost(h *gateway.VirtualHost) (p *passage, why string) 
 	}
 	r, path := &h.Routes[i], x.Request.Path
 	prefix, by := r.Match.HTTP.PathPrefix, r.Destination.PrefixRewrite
+	rejects := func(g gateway.SlashGuard) bool {
+		return regexp.MustCompile("^"+g.Rest).MatchString(strings.TrimPrefix(path, prefix)) &&
+			(&configentry.RouteMatch{HTTP: g.Conditions}).Mismatch(&x.Request) == ""
+	}
 	switch {
 	case r.JWT != nil && !x.JWT:
 		p = stopped("send the request with a JWT", "the gateway requires a JWT%s", tokensText([]configentry.JWTRequirement{*r.JWT}))
 	case by != "" && formsDotSegment(path, prefix, by):
 		p = stopped("remove the dots after the route's prefix from the path", "the gateway responds with 400: URLRewrite forms a dot segment")
-	case strings.HasSuffix(by, "/") && !strings.HasPrefix(path+"/", strings.TrimSuffix(prefix, "/")+"/") &&
-		gateway.RequiresJWTBelow(h.Routes[:i], prefix):
+	case slices.ContainsFunc(h.SlashGuards(i), rejects):
 		p = stopped("correct the path", "the gateway responds with 400: the path needs a slash after %s", prefix)
 	default:
 		p = &passage{}
