@@ -67,6 +67,11 @@ func TestEnvoy_RewriteStaysBelowTarget(t *testing.T) {
 	}
 	private := api.HTTPFilters{JWT: &api.JWTFilter{Providers: staff}}
 	rules := []api.HTTPRouteRule{{Filters: private, Services: web}, {Matches: below("/api/admin"), Filters: private, Services: web}}
+	edit := api.HTTPMatch{
+		Path:  api.HTTPPathMatch{Match: api.HTTPPathMatchExact, Value: "/api/page"},
+		Query: []api.HTTPQueryMatch{{Match: api.HTTPQueryMatchPresent, Name: "edit"}},
+	}
+	rules[1].Matches = append(rules[1].Matches, edit)
 	var routes []api.ServiceRoute
 	rewrites := map[string]string{
 		"/pub": "/static/", "/api": "/static/", "/b/": "/static/", "/c": "/static/.", "/d/.": "/static/", "/e": "/static/%2E", "/f": "/static/f",
@@ -122,7 +127,9 @@ func TestEnvoy_RewriteStaysBelowTarget(t *testing.T) {
 	expect(door, "/api/admin", "401")
 	expect(door, "/apiadmin", "400")
 	expect(door, "/api%61dmin/x?y", "400")
-	for _, rest := range []string{"-docs", ".json", "v2/admin"} {
+	expect(door, "/apipage?edit=1", "400")
+	expect(door, "/apipages?edit=1", "200 web /static/pages")
+	for _, rest := range []string{"page", "-docs", ".json", "v2/admin"} {
 		expect(door, "/api"+rest, "200 web /static/"+rest)
 	}
 	expect(door, "/api/x", "200 web /static/x")

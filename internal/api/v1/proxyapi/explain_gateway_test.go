@@ -93,6 +93,12 @@ func TestExplain_APIGateway(t *testing.T) {
 	w.expect("door", "", "/o/pay", "no", "another route")
 	w.expect("door", "", "/o/admin", "no", "rule 1")
 	w.expect("door", "", "/o../x", "no", "400")
+	w.Set(tenancy.Default, `{"Kind":"http-route","Name":"staff","Parents":[{"Kind":"api-gateway","Name":"door"}],"Rules":[{"Matches":[
+		{"Path":{"Match":"prefix","Value":"/o/staff"}},{"Path":{"Match":"prefix","Value":"/o/edit"},"Method":"POST"}],
+		"Services":[{"Name":"orders"}],"Filters":{"JWT":{"Providers":[{"Name":"okta"}]}}}]}`)
+	w.expect("door", "", "/ostaff", "no", "needs a slash")
+	w.expect("door", "", "/o-docs", "yes", "")
+	w.expect("door", "", "/oedit", "yes", "")
 	w.Clock = w.Clock.Add(2 * time.Hour)
 	w.expect("door", "", "/o", "unknown", "shop has expired")
 	route("tls", "orders", "")
