@@ -58,7 +58,7 @@ func (c *clusterCount) compare(earlier *clusterCount) {
 		earlier = &clusterCount{}
 	}
 	c.earlier = earlier.counters
-	c.isHTTP = c.change("rq_completed")+c.httpConnections() > 0 || earlier.isHTTP && c.change("cx_total") == 0
+	c.isHTTP = c.change("rq_completed")+c.httpConnections() > 0 || earlier.isHTTP && c.change("cx_total", "cx_none_healthy") == 0
 	for i, n := range c.latency {
 		if c.calls.Latency[i] = n; n >= earlier.latency[i] {
 			c.calls.Latency[i] -= earlier.latency[i]

@@ -94,3 +94,12 @@ func TestEnvoy_TCPConnectionAfterHTTPDoesNotWait(t *testing.T) {
 		t.Errorf("got %+v and %+v, want 10 requests, and none that waits", c.calls, c.activity)
 	}
 }
+
+// An HTTP upstream becomes a TCP one without endpoints when the proxy's token may no longer read it.
+func TestCluster_BecomesTCPWithoutEndpoints(t *testing.T) {
+	earlier := &clusterCount{isHTTP: true, counters: map[string]uint64{"rq_total": 10, "rq_completed": 10}}
+	c := &clusterCount{counters: map[string]uint64{"rq_total": 10, "rq_completed": 10, "cx_none_healthy": 30}}
+	if c.compare(earlier); c.calls.Errors != 30 || c.calls.Connections != 30 {
+		t.Errorf("got %+v, want 30 failed connections", c.calls)
+	}
+}
