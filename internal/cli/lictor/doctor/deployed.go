@@ -21,6 +21,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/shellquote"
 	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
@@ -398,14 +399,37 @@ func (d *doctor) checkUpstreams(ctx context.Context, f *findings, one *deploymen
 			destination = u.DestinationPartition + "/" + destination
 		}
 		allowed, _, err := d.servers.client.Connect().IntentionCheck(&api.IntentionCheck{Source: service, Destination: destination}, q)
+		byRequest := false
+		if err == nil && !allowed {
+			byRequest, err = d.decidedByRequest(q, service, destination)
+		}
 		switch {
 		case err != nil:
 			what, _ := explain(err)
 			f.addSkipped("cannot check whether %s may call %s: %s", service, destination, what)
+		case byRequest:
+			f.addSkipped("whether %s may call %s depends on the request's path, headers or JWT: check one with consul connect explain",
+				service, destination)
 		case !allowed:
 			f.addError(shellquote.Command("consul", "intention", "create", "-allow", service, destination), "%s cannot call %s: no intention allows it", service, destination)
 		default:
 			f.addOK("%s may call %s", service, destination)
 		}
 	}
+}
+
+// decidedByRequest reports whether the servers deny a connection only because its intention has L7 permissions or requires a JWT.
+func (d *doctor) decidedByRequest(q *api.QueryOptions, service, destination string) (bool, error) {
+	match := &api.IntentionMatch{By: api.IntentionMatchDestination, Names: []string{destination}}
+	found, _, err := d.servers.client.Connect().IntentionMatch(match, q)
+	covers := func(pattern, name string) bool {
+		return pattern == tenancy.Wildcard || strings.EqualFold(cmp.Or(pattern, tenancy.DefaultName), cmp.Or(name, tenancy.DefaultName))
+	}
+	for _, i := range found[destination] { // by precedence
+		if i.SourcePeer == "" && covers(i.SourcePartition, cmp.Or(q.Partition, i.DestinationPartition)) &&
+			covers(i.SourceNS, q.Namespace) && covers(i.SourceName, service) {
+			return i.Action != api.IntentionActionDeny, nil
+		}
+	}
+	return false, err
 }

@@ -42,10 +42,24 @@ func (d *doctor) checkEntries(ctx context.Context, f *findings) {
 			for _, idle := range entry.Warnings() {
 				f.addWarning("correct or remove the setting", "%s/%s: %s", kind, entry.Name, idle)
 			}
+			if r := entry.ServiceResolver; r != nil && r.Redirect != nil && r.Redirect.Peer != "" {
+				d.checkRedirectPeer(ctx, f, q, entry.Name, r.Redirect.Peer)
+			}
 		}
 	}
 	f.addOK("checked %d config entries", n)
 	d.checkProxies(ctx, f)
+}
+
+// checkRedirectPeer reports a redirect to a peer that does not exist. No proxy reports these failures.
+func (d *doctor) checkRedirectPeer(ctx context.Context, f *findings, q *api.QueryOptions, service, peer string) {
+	if found, _, err := d.servers.client.Peerings().Read(ctx, peer, q); err != nil {
+		what, _ := explain(err)
+		f.addSkipped("cannot check the peer of service-resolver/%s: %s", service, what)
+	} else if found == nil {
+		f.addWarning("correct Redirect.Peer, or establish the peering",
+			"service-resolver/%s: all calls that it redirects fail, because the partition has no peering %s", service, peer)
+	}
 }
 
 // checkProxies is checkEntries for the proxies of the task's agent.
