@@ -365,7 +365,10 @@ func (x *explainer) target(t *discoverychain.Target, there proxycfg.Endpoints) (
 		out.Allowed, out.Unknown = true, false
 		out.Reason += fmt.Sprintf("; %s is in audit mode", to)
 	}
-	return out, nil
+	if proxycfg.ProtocolOf(protocol) == proxycfg.TCP {
+		return out, nil
+	}
+	return out, x.applyNormalization(out)
 }
 
 func (x *explainer) evaluateIntentions(out *TargetExplanation, to configentry.Service, intentions []intention.Intention, protocol string) {
@@ -424,6 +427,9 @@ func (x *explainer) evaluateRequest(out *TargetExplanation, to configentry.Servi
 	}
 	switch {
 	case d.Allowed:
+	case best.Allowed && request.Header["authorization"] != "":
+		out.Reason += "; it needs a JWT, and explain does not verify the Authorization header"
+		out.Change = "use -jwt to assume a valid JWT" + tokensText(best.Tokens)
 	case best.Allowed:
 		out.Reason += "; the request has no JWT"
 		out.Change = "send the request with a JWT" + tokensText(best.Tokens)

@@ -217,3 +217,39 @@ func TestExplain_RewriteFormsDotSegment(t *testing.T) {
 		}
 	}
 }
+
+func TestExplain_MeshRejects(t *testing.T) {
+	w := newProxied(t)
+	w.catalog.Sidecar("n1", "127.0.0.1", "api", catalog.Passing)
+	w.Set(tenancy.Default, `{"Kind":"service-intentions","Name":"api","Sources":[{"Name":"web","Action":"allow"}]}`)
+	const slashes, underscores, reject = "PathWithEscapedSlashesAction", "HeadersWithUnderscoresAction", "REJECT_REQUEST"
+	for _, c := range []struct {
+		protocol, field, action, path, header, route string
+		arrives                                      bool
+	}{
+		{"tcp", slashes, reject, "/a%2Fb", "x", "", true},
+		{"http", slashes, reject, "/a%2Fb", "x", "", false},
+		{"http", slashes, reject, "/a%5cb", "x", "", false},
+		{"http", slashes, reject, "/a/b", "x_y", "", true},
+		{"http", slashes, "UNESCAPE_AND_REDIRECT", "/a%2fb", "x", "", false},
+		{"http", slashes, "KEEP_UNCHANGED", "/a%2Fb", "x", "", true},
+		{"http", underscores, reject, "/", "x_y", "", false},
+		{"http", underscores, reject, "/a%2Fb", "x-y", "", true},
+		{"http", underscores, "DROP_HEADER", "/", "x_y", "", true},
+		{"http", underscores, reject, "/", "x_y", `{"Remove":["X_Y"]}`, true},
+		{"http", underscores, reject, "/", "x", `{"Set":{"X_Y":"1"}}`, false},
+	} {
+		w.Set(tenancy.Default, `{"Kind":"service-defaults","Name":"api","Protocol":"`+c.protocol+`"}`)
+		w.Set(tenancy.Default, fmt.Sprintf(`{"Kind":"mesh","HTTP":{"Incoming":{"RequestNormalization":{%q:%q}}}}`, c.field, c.action))
+		if c.route != "" {
+			w.Set(tenancy.Default, `{"Kind":"service-router","Name":"api","Routes":[{"Destination":{"RequestHeaders":`+c.route+`}}]}`)
+		}
+		x, _, err := w.api.Explain(apitest.Ctx, w.Root, proxyapi.Explain{
+			Source: configentry.Service{Name: "web", Scope: tenancy.Default}, Destination: configentry.Service{Name: "api", Scope: tenancy.Default},
+			Request: configentry.Request{Path: c.path, Header: map[string]string{c.header: "1"}},
+		})
+		if err != nil || x.Arrives != c.arrives || strings.Contains(x.Reason, c.field) == c.arrives {
+			t.Errorf("%+v: got %+v, %v", c, x, err)
+		}
+	}
+}
