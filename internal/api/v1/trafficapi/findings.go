@@ -285,6 +285,9 @@ func (d *diagnosis) denials(to configentry.Service, e *evidence) (found []callst
 				words := shellquote.Positional(p.Source.String(), to.String())
 				f.Command = shellquote.Command(append([]string{"consul", "intention", "create", "-allow"}, words...)...)
 			}
+		case by.ByRequest() && len(by.Permissions) == 0:
+			f.What = fmt.Sprintf("Requests to %s are denied by the JWT requirement of the intention that applies to the caller %s", to, p.Source)
+			f.Remedy = "check that the requests have a token that no route removes, and compare its claims with VerifyClaims"
 		case by.ByRequest():
 			f.What = fmt.Sprintf("Requests to %s are denied by the L7 permissions of the intention that applies to the caller %s", to, p.Source)
 			f.Remedy = "compare the path, method, headers and JWT of the requests with the intention's permissions"

@@ -16,7 +16,8 @@ import (
 var outboundCauses = []causeText{
 	{callstats.NotHTTP, "Calls from %s to %s are not HTTP or exceed a header limit", "the caller's proxy " + notHTTP, notHTTPRemedy},
 	{callstats.Handshake, "TLS from %s to %s fails", "the TLS handshake with the destination proxy fails",
-		"check that the registered address and port are those of that proxy, and compare the clocks and TLS settings of both proxies"},
+		"check that the registered address and port are those of that proxy, and compare the clocks and TLS settings of both proxies. " +
+			"CipherSuites in the mesh entry, if set, needs an ECDSA suite"},
 	{callstats.Unreachable, "%s cannot reach %s", "the destination proxy does not accept connections, or not within the connect timeout",
 		"check that the proxy runs, that security groups allow its port from the caller, and that the network passes large packets (MTU)"},
 	{callstats.Overload, "%s is at its limit for %s", "the caller's connection or request limit is reached",
@@ -28,7 +29,8 @@ var outboundCauses = []causeText{
 	{callstats.AppProtocol, "%s rejects the responses of %s", "the destination responds with the wrong protocol" + orHeaders, protocolRemedy},
 	{callstats.NoInstance, noInstanceHeadline, "the caller's proxy has no healthy instance of the destination",
 		"after a repair or a start, wait a minute. Otherwise " +
-			"check whether outlier detection ejected the instances, and that the proxy's token may read the service and its nodes"},
+			"check whether outlier detection ejected the instances, and that the proxy's token may read the service and its nodes. " +
+			"A service of another partition must be exported to the caller's (consul services export)"},
 	{callstats.Abandoned, "%s gets no response from %s in time", "the caller gives up before a response arrives",
 		noResponseRemedy + "; or raise the caller's deadline"},
 	{callstats.Truncated, "%s gets truncated responses from %s", "responses end before their body is complete", truncatedRemedy},

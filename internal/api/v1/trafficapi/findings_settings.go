@@ -58,7 +58,19 @@ func (d *diagnosis) inboundSetting(to configentry.Service, cause callstats.Cause
 	if e := d.entry(configentry.KindServiceDefaults, to); e != nil && cause == callstats.AppRefused {
 		return raiseIfShort(time.Duration(e.ServiceDefaults.LocalConnectTimeoutMs)*time.Millisecond, "LocalConnectTimeoutMs", e.Kind, to)
 	}
+	if cause == callstats.NotHTTP && d.rejectsUnderscores(to) {
+		return `if callers get status 400, rename headers that contain "_": HeadersWithUnderscoresAction in the mesh entry rejects them; `
+	}
 	return ""
+}
+
+func (d *diagnosis) rejectsUnderscores(to configentry.Service) bool {
+	e := d.entry(configentry.KindMesh, configentry.Service{Name: configentry.MeshName, Scope: to.Scope})
+	if e == nil || e.Mesh == nil || e.Mesh.HTTP == nil || e.Mesh.HTTP.Incoming == nil {
+		return false
+	}
+	n := e.Mesh.HTTP.Incoming.RequestNormalization
+	return n != nil && n.HeadersWithUnderscoresAction == "REJECT_REQUEST"
 }
 
 func raiseIfShort(timeout time.Duration, field string, kind configentry.Kind, of configentry.Service) string {

@@ -32,6 +32,8 @@ func TestFindings_NameTheSetting(t *testing.T) {
 		{web: "unreachable", entry: defaults + `{"Defaults":{"ConnectTimeoutMs":2}}}`, want: "of web, which is only 2ms"},
 		{web: "unreachable", entry: resolver + `"ConnectTimeout":"1ms"}`, want: "of api, which is only 1ms"},
 		{web: "no-instance", entry: resolver + `"Redirect":{"Service":"api","Datacenter":"dc2"}}`, want: "another datacenter"},
+		{web: "errors", api: "not-http", want: "HeadersWithUnderscoresAction",
+			entry: `{"Kind":"mesh","HTTP":{"Incoming":{"RequestNormalization":{"HeadersWithUnderscoresAction":"REJECT_REQUEST"}}}}`},
 		{kind: catalog.KindIngressGateway, web: "limit", want: "ingress-gateway entry"},
 		{kind: catalog.KindAPIGateway, web: "timeout", want: "http-route"},
 		{kind: catalog.KindTerminatingGateway, web: "unreachable", want: "connect_timeout_ms"},
