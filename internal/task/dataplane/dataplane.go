@@ -159,6 +159,8 @@ func (d *dataplane) run(ctx context.Context, args []string) error {
 			}
 		})
 	}
+	stopped := make(chan time.Time, 1)
+	defer context.AfterFunc(work, func() { stopped <- time.Now() })()
 	err = d.proxy.run(work, sync.OnceFunc(func() {
 		select {
 		case <-published: // applications such as nginx exit without their names
@@ -174,6 +176,9 @@ func (d *dataplane) run(ctx context.Context, args []string) error {
 	}))
 	if work.Err() != nil {
 		err = failure(work) // errors after the cancellation are a consequence of it
+		if err == nil {
+			d.flushRelays(connected, (<-stopped).Add(flushTimeout))
+		}
 	}
 	return err
 }

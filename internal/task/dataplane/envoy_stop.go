@@ -35,14 +35,21 @@ func (a EnvoyAdmin) Flush(ctx context.Context, pid int, log *slog.Logger) {
 	if a.MoveCallers(ctx) != nil || a.call(ctx, http.MethodPost, "/drain_listeners?inboundonly", nil) != nil {
 		return // Envoy has exited, hangs, or has not started
 	}
-	for wasIdle := false; ; { // one sample can miss data between two sockets
-		idle := !hasQueuedData(pid) && !a.hasRequests(ctx)
+	anySocket := func(_, _ string) bool { return true }
+	if !awaitIdle(ctx, func() bool { return !hasQueuedData(pid, anySocket) && !a.hasRequests(ctx) }) {
+		log.Warn("stopping Envoy before it has finished all requests and delivered all data")
+	}
+}
+
+// awaitIdle reports whether isIdle was true twice in a row before ctx ended. One sample can miss data between two sockets.
+func awaitIdle(ctx context.Context, isIdle func() bool) bool {
+	for wasIdle := false; ; {
+		idle := isIdle()
 		if idle && wasIdle {
-			return
+			return true
 		}
 		if wasIdle = idle; !backoff.For(ctx, flushInterval) {
-			log.Warn("stopping Envoy before it has finished all requests and delivered all data")
-			return
+			return false
 		}
 	}
 }
@@ -67,8 +74,9 @@ func (a EnvoyAdmin) hasRequests(ctx context.Context) bool {
 
 // hasQueuedData reports whether a TCP socket of a process has unread or unacknowledged data. Envoy buffers the data of a
 // connection only while the socket's queue is full. The result is false without /proc: see proc_net(5).
-func hasQueuedData(pid int) bool {
-	const queuesField, inodeField = 4, 9
+// match selects sockets by their addresses, in the hexadecimal form of /proc.
+func hasQueuedData(pid int, match func(local, remote string) bool) bool {
+	const localField, remoteField, queuesField, inodeField = 1, 2, 4, 9
 	files := map[string]bool{}
 	links, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid))
 	for _, link := range links {
@@ -79,7 +87,7 @@ func hasQueuedData(pid int) bool {
 		sockets, _ := os.ReadFile(fmt.Sprintf("/proc/%d/net/%s", pid, table))
 		for line := range strings.Lines(string(sockets)) {
 			fields := strings.Fields(line)
-			if len(fields) <= inodeField || !files["socket:["+fields[inodeField]+"]"] {
+			if len(fields) <= inodeField || !files["socket:["+fields[inodeField]+"]"] || !match(fields[localField], fields[remoteField]) {
 				continue
 			}
 			for queue := range strings.SplitSeq(fields[queuesField], ":") {

@@ -8,6 +8,8 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -112,6 +114,26 @@ func (d *dataplane) serveApplication(ctx context.Context) (closing func(), err e
 		all.tasks.Go(func() { relay.run(ctx) })
 	}
 	return closing, nil
+}
+
+// flushRelays waits until clients have received what the application has sent through its relays, or until a deadline.
+// Idle connections are not waited for.
+func (d *dataplane) flushRelays(ctx context.Context, deadline time.Time) {
+	relays := d.config.Application.Relays
+	if len(relays) == 0 {
+		return
+	}
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	ofRelay := func(local, remote string) bool {
+		return slices.ContainsFunc(relays, func(r Relay) bool {
+			return strings.HasSuffix(local, fmt.Sprintf(":%04X", r.From.Port())) || strings.HasSuffix(remote, fmt.Sprintf(":%04X", r.To.Port()))
+		})
+	}
+	idle := func() bool { return !hasQueuedData(os.Getpid(), ofRelay) }
+	if !awaitIdle(ctx, idle) && !idle() { // the proxy may have used all the time
+		d.log.Warn("closing connections from outside the mesh before all their data is delivered")
+	}
 }
 
 // relay copies between two connections until both directions or ctx have ended, and closes them.
