@@ -225,5 +225,9 @@ func (t *Task) drain(ctx context.Context, awaitProxy func(context.Context)) {
 }
 
 func (t *Task) deregister(ctx context.Context) error {
-	return taskenv.RetryCleanup(ctx, t.Log, t.removal, "deregistration failed", t.registry.Deregister)
+	return taskenv.RetryCleanup(ctx, t.Log, t.removal, "deregistration failed", func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, t.removal/2) // a hung server must leave time for another
+		defer cancel()
+		return t.registry.Deregister(ctx)
+	})
 }
