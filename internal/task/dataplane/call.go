@@ -41,10 +41,14 @@ const (
 )
 
 const (
-	tokenHeader  = "x-consul-token"
-	maxMessage   = 50 << 20         // bytes; the configuration of a proxy with many upstreams is large
-	pingInterval = 30 * time.Second // on an idle connection
-	pingTimeout  = 15 * time.Second
+	tokenHeader = "x-consul-token"
+	maxMessage  = 50 << 20 // bytes; the configuration of a proxy with many upstreams is large
+)
+
+// A task leaves a silent server after the sum of these times. Until then its proxy learns of no new or stopped instance.
+const (
+	pingInterval = 16 * time.Second // on an idle connection; servers of Consul close it below 15 s, and those of Lictor below 5 s
+	pingTimeout  = 10 * time.Second // a server that stalls for less keeps its tasks
 )
 
 // conn is a gRPC connection to one server. Its errors have a kind of package errs.
