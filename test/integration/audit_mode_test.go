@@ -55,7 +55,7 @@ func TestAuditMode_Envoy(t *testing.T) {
 		return httpStatus("http://"+at["api"]+"/admin") == http.StatusOK &&
 			slices.Equal(decisions, []observed.Decision{observed.ByRequest, observed.WouldDeny, observed.WouldDeny})
 	})
-	if stats := callee.stats(t, "shadow_denied"); !regexp.MustCompile(`[1-9]\d*\s*$`).MatchString(stats) {
+	if stats := callee.stats(t, "public_listener.rbac.shadow_denied"); !regexp.MustCompile(`[1-9]\d*\s*$`).MatchString(stats) {
 		t.Errorf("Envoy's counter of requests that would be denied: %q", stats)
 	}
 	m.write(&auditEntry{api.ServiceIntentionsConfigEntry{Kind: api.ServiceIntentions, Name: "*"}, "enforce"})
