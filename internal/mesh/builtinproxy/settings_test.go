@@ -29,7 +29,9 @@ func TestFromRegistration(t *testing.T) {
 	upstream := func(change func(*api.Upstream)) func(*api.AgentService) {
 		return func(s *api.AgentService) { change(&s.Proxy.Upstreams[0]) }
 	}
-	public := Public{Bind: TCP("0.0.0.0", 21000), Local: TCP("127.0.0.1", 8080), ConnectTimeout: 5 * time.Second, HandshakeTimeout: 10 * time.Second}
+	public := Public{
+		Bind: TCP("0.0.0.0", 21000), Local: TCP("127.0.0.1", 8080), ConnectTimeout: 5 * time.Second, HandshakeTimeout: 10 * time.Second,
+	}
 	tests := []struct {
 		name   string
 		change func(*api.AgentService)

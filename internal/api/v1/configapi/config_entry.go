@@ -186,7 +186,8 @@ func keptWarnings(e *configentry.Entry, kept []string) (warnings []string) {
 			warnings = append(warnings, fmt.Sprintf("the entry stays with the owner %q, so lictor apply may overwrite or prune it; "+
 				`to take it over, set %q to "" in Meta`, e.Meta[name], name))
 		case "Mode":
-			warnings = append(warnings, fmt.Sprintf(`the stored Mode %q is kept; to clear it, write Mode = ""`+withCurrentCLI, e.ServiceIntentions.Mode))
+			warnings = append(warnings, fmt.Sprintf(`the stored Mode %q is kept; to clear it, write Mode = ""`+withCurrentCLI,
+				e.ServiceIntentions.Mode))
 		default:
 			warnings = append(warnings, fmt.Sprintf(`the stored value of %s is kept; to clear it, write %[1]s = ""`+withCurrentCLI, name))
 		}
