@@ -47,6 +47,12 @@ func (m *moveState) progress(s *movingService, waiting []string) moveProgress {
 		}
 		p.Step, p.Reached = p.Step+1, step.reached
 	}
+	if len(s.tasks) == 0 || s.tasksWithoutMesh() > 0 {
+		if callees := m.mayDeny(s); len(callees) > 0 {
+			p.Next = slices.Insert(p.Next, 0, "with the sidecar, its calls to enforced services can be denied: "+
+				"first allow them, or restore audit mode, for "+strings.Join(callees, ", "))
+		}
+	}
 	if p.Obstacle == "" && slices.ContainsFunc(s.names, func(n configentry.Name) bool { return n.Fallback }) {
 		p.Next = []string{"remove Fallback from its names, so that tasks stop reporting the old path"}
 	}
@@ -54,6 +60,21 @@ func (m *moveState) progress(s *movingService, waiting []string) moveProgress {
 }
 
 func (m *moveState) audits(s *movingService) bool { return configentry.Audits(m.intentions, s.id) }
+
+// mayDeny returns the enforced services with names, unless an intention allows the caller or denies it by name.
+func (m *moveState) mayDeny(caller *movingService) (names []string) {
+	all := intention.All(m.intentions...)
+	for _, s := range m.services {
+		if s == caller || len(s.names) == 0 || m.audits(s) {
+			continue
+		}
+		if by := intention.Evaluate(caller.id, s.id, all, false).By; by == nil ||
+			by.Action != configentry.Allow && by.SourceName == tenancy.Wildcard {
+			names = append(names, s.id.String())
+		}
+	}
+	return names
+}
 
 // tasksWith returns the number of tasks with a container whose name has one of the prefixes.
 func (s *movingService) tasksWith(prefixes ...string) int {

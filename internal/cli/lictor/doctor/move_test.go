@@ -126,6 +126,28 @@ func TestMove_CallerWithoutName(t *testing.T) {
 	}
 }
 
+func TestMove_LateCaller(t *testing.T) {
+	db := &movingService{id: configentry.Service{Name: "db", Scope: tenancy.Default}, names: []configentry.Name{{Name: "db"}}}
+	for fields, want := range map[string]bool{
+		`"Mode": "audit"`: false,
+		`"Sources": [{"Name": "job", "Action": "allow"}]`: false,
+		`"Sources": [{"Name": "web", "Action": "allow"}]`: true,
+		`"Sources": [{"Name": "*", "Action": "deny"}]`:    true,
+	} {
+		e, err := decodeEntry([]byte(`{"Kind": "service-intentions", "Name": "db", ` + fields + "}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, tasks := range [][]*ecsTask{nil, {{TaskARN: "c/old"}}} {
+			job := &movingService{id: configentry.Service{Name: "job", Scope: tenancy.Default}, tasks: tasks}
+			m := &moveState{services: []*movingService{db, job}, intentions: []*configentry.Entry{e}}
+			if p := m.progress(job, nil); strings.Contains(p.Next[0], "audit mode, for db") != want {
+				t.Errorf("with %s: %+v, want a warning: %t", fields, p, want)
+			}
+		}
+	}
+}
+
 // The servers omit the default scope of a source.
 func TestMove_StoredDenial(t *testing.T) {
 	e, err := decodeEntry([]byte(`{"Kind": "service-intentions", "Name": "db", "Sources": [{"Name": "job", "Action": "deny"}]}`))
