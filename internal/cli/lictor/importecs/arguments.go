@@ -90,10 +90,33 @@ func (m *move) serviceArguments(s *service) ([]argument, error) {
 	if containers := take("health_sync"); len(t.HealthSync) > 0 {
 		variables["CONSUL_ECS_HEALTH_SYNC"] = containers
 	}
+	if m.tool == cdk { // the library rejects the variables that it derives
+		if upstreams := take("upstreams"); upstreams != "" {
+			all = append(all, argument{"upstreams", strings.Split(upstreams, ",")})
+		}
+		if err := removeDerivedConfig(variables); err != nil {
+			return nil, err
+		}
+	}
 	if len(variables) > 0 {
 		all = append(all, argument{"environment", variables})
 	}
 	return withoutEmpty(all), nil
+}
+
+// removeDerivedConfig removes the configuration that the CDK library derives from port mappings. It cannot merge that with other settings.
+func removeDerivedConfig(variables map[string]string) error {
+	const name = "CONSUL_ECS_CONFIG_JSON"
+	var config map[string]any
+	if err := json.Unmarshal([]byte(cmp.Or(variables[name], "{}")), &config); err != nil || config["application"] == nil {
+		return err
+	}
+	if delete(config, "application"); len(config) > 0 {
+		return fmt.Errorf("a container maps the port of a name, and -tool cdk cannot combine that with %s: "+
+			"remove those settings, or move the container to another port", jsonText(config))
+	}
+	delete(variables, name)
+	return nil
 }
 
 // firstArguments returns the arguments for the service's name, containers and ports.

@@ -131,11 +131,25 @@ func TestImport_Decisions(t *testing.T) {
 		{"another revision", `Api:3", "network`, `Api:2", "network`, "", "README.md", "--task-definition Api:2 "},
 		{"several imports", "", "", "-discovery-namespace shop.local", "README.md", "copy all `Names` into one file"},
 		{"rare settings", "", "", "-tool terraform -tag ${x}", "services/api.tf", `$${x}`},
+		{"no mappings", redis + "}]", redis + `}]}, {"name": "fpm", "image": "php"`, "", "README.md", "redis (fpm)"},
+		{"derived by CDK", redis + "}]", redis + `}]}, {"name": "x", "image": "datadog/agent", "portMappings": [{"containerPort": 9090}]`,
+			"-tool cdk", "services/cache.ts", `listen: "loopback" });`},
+		{"upstreams for CDK", "", "", "-tool cdk -upstream x:7001", "services/api.ts", `upstreams: ["x:7001"]`},
 		{"existing group", "", "", "-tool cdk -security-group sg-1a", "shared.ts", `taskSecurityGroup: "sg-1a"`},
 	} {
 		dir := shopWith(t, strings.NewReplacer(tc.old, tc.new).Replace)
 		result, files := imported(t, append(strings.Fields(tc.flags), "-from", dir)...)
 		clitest.Contains(t, tc.name+result.Err, files[tc.file], tc.want)
+	}
+}
+
+func TestImport_WorkerWithAgent(t *testing.T) {
+	saved := clitest.File(t, "saved", `{"serviceName": "job", "taskDefinition": "job"} {"family": "job", "cpu": "256", "memory": "512",
+		"executionRoleArn": "arn:aws:iam::123456789012:role/e", "containerDefinitions": [{"name": "a", "image": "a"},
+		{"name": "b", "image": "datadog/agent", "portMappings": [{"containerPort": 4317}]}]}`)
+	for listen, want := range map[string]string{"loopback": "-listen job=unchanged", "job=unchanged": "Imported 1 of 1"} {
+		result, _ := imported(t, "-from", saved, "-name-port", "4317", "-listen", listen)
+		clitest.Contains(t, listen, result.Out+result.Err, want)
 	}
 }
 
@@ -274,6 +288,8 @@ func TestImport_Errors(t *testing.T) {
 		"adds only the sidecar":            {"-from", shop, "-tool", "terraform", "-kind", "dataplane"},
 		`there is no service "x"`:          {"-from", shop, "-listen", "x=trace"},
 		`the mode "x"`:                     {"-from", shop, "-listen", "api=x"},
+		"reserves port 20000":              {"-from", shop, "-tool", "terraform", "-public-listener-port", "21000"},
+		"setting health_sync":              {"-from", shop, "-tool", "cdk", "-health-sync", "none"},
 		"is not an ID":                     {"-from", shop, "-security-group", "mesh"},
 		"no service is in the cluster":     {"-from", shop, "-cluster", "x"},
 		"has no ECS service":               {"-from", shopWith(t, func(string) string { return "services:\n- serviceName: a\n" })},

@@ -178,6 +178,10 @@ func (m *move) decorate(s *service) error {
 	}
 	s.keepDeployed(&t)
 	m.setListen(s, &t)
+	if ports := m.collisions(s); len(s.ports) == 0 && len(ports) > 0 && t.Listen != "" {
+		return fmt.Errorf("a container maps port %s, which the proxy needs for names: move the container to another port, "+
+			"or import with -listen %s=%s if the service calls no name at that port", join(ports), s.name, listenUnchanged)
+	}
 	// The caller's proxy applies timeouts and retries, and a service that nobody calls by name is a caller.
 	if s.servesHTTP() || len(s.aliases) == 0 && m.hasHTTP() {
 		t.Proxy = cmp.Or(t.Proxy, ecsconfig.ProxyEnvoy)
@@ -219,6 +223,12 @@ const maxSecurityGroups = 5 // of an ECS service
 
 // reportTask adds the open points of the new task definition.
 func (m *move) reportTask(s *service) {
+	for _, c := range s.definition.ContainerDefinitions {
+		if len(c.PortMappings) == 0 && len(s.settings.NamePorts) > 0 {
+			s.open(c.Name, "**Only mapped ports were checked**, and the container maps none. It cannot start if it listens on a name's port ("+
+				join(m.namePorts())+"). In that case map the port, and import again.")
+		}
+	}
 	if s.role != "" && slices.ContainsFunc(m.imported(), func(o *service) bool { return o != s && o.role == s.role }) {
 		s.open("", "Services that share a task role can log in as each other.")
 	}

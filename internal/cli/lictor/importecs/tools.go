@@ -42,6 +42,11 @@ func checkTool(tool string, s taskdefinition.Settings) error {
 		return nil
 	case s.Kind != sidecarKind:
 		return fmt.Errorf("-tool %s adds only the sidecar: remove the settings kind and envoy_image; -proxy envoy selects Envoy", tool)
+	case s.PublicPort != 0 && s.PublicPort != ecsconfig.DefaultPublicPort:
+		return fmt.Errorf("-tool %s reserves port %d for the sidecar: remove -public-listener-port and move any application off that port, "+
+			"or use -tool pipeline or cloudformation", tool, ecsconfig.DefaultPublicPort)
+	case tool == cdk && len(s.HealthSync) > 0:
+		return errors.New("-tool cdk reports the health of all essential containers with a health check: remove the setting health_sync")
 	case tool == cdk && s.CASecret != "" && s.CASecret != s.HTTPSCASecret:
 		return errors.New("-tool cdk has one CA certificate for HTTPS and gRPC: set only https_ca_secret")
 	}
