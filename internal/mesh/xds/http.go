@@ -18,7 +18,6 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
-	"github.com/lictor/lictor/internal/model/configentry"
 )
 
 const (
@@ -127,10 +126,7 @@ func (b *Part) requestRules() *httprbac.RBAC {
 // NormalizePaths sets the path normalization of the mesh config entry, so that gateway routes and intentions match the same
 // path.
 func (b *Part) NormalizePaths(m *manager.HttpConnectionManager) {
-	n := &configentry.RequestNormalization{}
-	if b.Mesh != nil && b.Mesh.HTTP != nil && b.Mesh.HTTP.Incoming != nil && b.Mesh.HTTP.Incoming.RequestNormalization != nil {
-		n = b.Mesh.HTTP.Incoming.RequestNormalization
-	}
+	n := b.Mesh.Normalization()
 	m.NormalizePath = wrapperspb.Bool(!n.InsecureDisablePathNormalization)
 	m.MergeSlashes = n.MergeSlashes
 	m.PathWithEscapedSlashesAction = manager.HttpConnectionManager_PathWithEscapedSlashesAction(

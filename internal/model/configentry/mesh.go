@@ -76,6 +76,14 @@ type RequestNormalization struct {
 	HeadersWithUnderscoresAction string `json:",omitempty"`
 }
 
+// Normalization returns the settings for incoming requests, or their defaults. m may be nil.
+func (m *Mesh) Normalization() RequestNormalization {
+	if m == nil || m.HTTP == nil || m.HTTP.Incoming == nil || m.HTTP.Incoming.RequestNormalization == nil {
+		return RequestNormalization{}
+	}
+	return *m.HTTP.Incoming.RequestNormalization
+}
+
 // MeshPeering is how peers reach each other's servers.
 type MeshPeering struct {
 	// Send the encrypted traffic between the clusters' servers through the mesh gateways of the default partition.
@@ -99,13 +107,11 @@ func (m *Mesh) check(e *Entry, wrong *problems) {
 		m.TLS.Incoming.check("TLS.Incoming", wrong)
 		m.TLS.Outgoing.check("TLS.Outgoing", wrong)
 	}
-	if m.HTTP != nil && m.HTTP.Incoming != nil && m.HTTP.Incoming.RequestNormalization != nil {
-		n := m.HTTP.Incoming.RequestNormalization
-		const at = "HTTP.Incoming.RequestNormalization."
-		wrong.oneOf(at+"PathWithEscapedSlashesAction", n.PathWithEscapedSlashesAction,
-			"", "IMPLEMENTATION_SPECIFIC_DEFAULT", "KEEP_UNCHANGED", "REJECT_REQUEST", "UNESCAPE_AND_REDIRECT", "UNESCAPE_AND_FORWARD")
-		wrong.oneOf(at+"HeadersWithUnderscoresAction", n.HeadersWithUnderscoresAction, "", "ALLOW", "REJECT_REQUEST", "DROP_HEADER")
-	}
+	n := m.Normalization()
+	const at = "HTTP.Incoming.RequestNormalization."
+	wrong.oneOf(at+"PathWithEscapedSlashesAction", n.PathWithEscapedSlashesAction,
+		"", "IMPLEMENTATION_SPECIFIC_DEFAULT", "KEEP_UNCHANGED", "REJECT_REQUEST", "UNESCAPE_AND_REDIRECT", "UNESCAPE_AND_FORWARD")
+	wrong.oneOf(at+"HeadersWithUnderscoresAction", n.HeadersWithUnderscoresAction, "", "ALLOW", "REJECT_REQUEST", "DROP_HEADER")
 }
 
 func (d *DirectionalTLS) check(at string, wrong *problems) {

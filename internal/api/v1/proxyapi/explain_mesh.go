@@ -13,7 +13,7 @@ import (
 // applyNormalization denies a request that the target's Envoy does not forward because of the mesh config entry.
 func (x *explainer) applyNormalization(out *TargetExplanation) error {
 	e, err := x.view.Entry(configentry.KindMesh, out.service.Scope, configentry.MeshName)
-	if err != nil || e.Mesh == nil || e.Mesh.HTTP == nil || e.Mesh.HTTP.Incoming == nil || e.Mesh.HTTP.Incoming.RequestNormalization == nil {
+	if err != nil {
 		return err
 	}
 	deny := func(status int, what, field, action string) {
@@ -21,7 +21,7 @@ func (x *explainer) applyNormalization(out *TargetExplanation) error {
 		out.Reason = fmt.Sprintf("Envoy responds with %d to %s, because the mesh config entry has %s = %q", status, what, field, action)
 		out.Change = fmt.Sprintf("send the request without %s, or change %s if no intention relies on it", what, field)
 	}
-	n, path := e.Mesh.HTTP.Incoming.RequestNormalization, strings.ToUpper(cmp.Or(x.path, x.Request.Path))
+	n, path := e.Mesh.Normalization(), strings.ToUpper(cmp.Or(x.path, x.Request.Path))
 	status := map[string]int{"REJECT_REQUEST": 400, "UNESCAPE_AND_REDIRECT": 307}[n.PathWithEscapedSlashesAction]
 	if name := x.headerWithUnderscore(); name != "" && n.HeadersWithUnderscoresAction == "REJECT_REQUEST" {
 		deny(400, "the header "+name, "HeadersWithUnderscoresAction", n.HeadersWithUnderscoresAction)
