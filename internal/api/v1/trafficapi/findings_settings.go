@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -66,11 +67,7 @@ func (d *diagnosis) inboundSetting(to configentry.Service, cause callstats.Cause
 
 func (d *diagnosis) rejectsUnderscores(to configentry.Service) bool {
 	e := d.entry(configentry.KindMesh, configentry.Service{Name: configentry.MeshName, Scope: to.Scope})
-	if e == nil || e.Mesh == nil || e.Mesh.HTTP == nil || e.Mesh.HTTP.Incoming == nil {
-		return false
-	}
-	n := e.Mesh.HTTP.Incoming.RequestNormalization
-	return n != nil && n.HeadersWithUnderscoresAction == "REJECT_REQUEST"
+	return e != nil && e.Mesh.Normalization().HeadersWithUnderscoresAction == "REJECT_REQUEST"
 }
 
 func raiseIfShort(timeout time.Duration, field string, kind configentry.Kind, of configentry.Service) string {
@@ -111,17 +108,11 @@ func (d *diagnosis) nameSetting(f *callstats.Finding, source, to configentry.Ser
 
 // upstreamConfig returns what a caller overrides for its calls to a service.
 func (d *diagnosis) upstreamConfig(source, to configentry.Service) (protocol string, connectTimeout time.Duration) {
-	apply := func(u *configentry.UpstreamConfig) {
-		protocol, connectTimeout = cmp.Or(u.Protocol, protocol), cmp.Or(time.Duration(u.ConnectTimeoutMs)*time.Millisecond, connectTimeout)
-	}
-	if e := d.entry(configentry.KindServiceDefaults, source); e != nil && e.ServiceDefaults.UpstreamConfig != nil {
-		all := e.ServiceDefaults.UpstreamConfig
-		apply(cmp.Or(all.Defaults, &configentry.UpstreamConfig{}))
-		for i := range all.Overrides {
-			if u := &all.Overrides[i]; u.Peer == "" && folded(source.Referenced(u.Name, u.Namespace, u.Partition)) == to {
-				apply(u)
-			}
-		}
+	if e := d.entry(configentry.KindServiceDefaults, source); e != nil {
+		config := proxycfg.ResolveCentral(source.Scope, nil, e.ServiceDefaults).Upstream(to, nil).Config
+		protocol, _ = config["protocol"].(string)
+		ms, _ := config["connect_timeout_ms"].(float64)
+		connectTimeout = time.Duration(ms) * time.Millisecond
 	}
 	for _, s := range d.sidecars(source) {
 		for i := range s.Proxy.Upstreams {
