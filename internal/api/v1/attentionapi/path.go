@@ -19,24 +19,20 @@ const maxOnPath = 3
 // OnPath returns the problems of the tasks, proxies and peerings of the services that a call passes. A problem blocks if every proxy
 // of its service hangs.
 func (a *API) OnPath(ctx context.Context, caller acl.Caller, services []configentry.Service) (found []callstats.Finding, err error) {
-	tx, open, partitions := a.Store.Latest(), a.readStreams(ctx), map[string]*request{}
+	tx, open, partitions := a.Store.Latest(), a.readStreams(ctx), map[string]*pathProblems{}
 	for _, s := range services {
-		l := partitions[s.Partition]
-		if l == nil {
+		p := partitions[s.Partition]
+		if p == nil {
 			scope := tenancy.Scope{Partition: s.Partition, Namespace: tenancy.Wildcard}
-			l = &request{ctx: ctx, API: a, tx: tx, caller: caller, scope: scope, now: a.Time(), streams: open}
-			if err := l.readCatalog(); err != nil {
+			p = &pathProblems{request: &request{ctx: ctx, API: a, tx: tx, caller: caller, scope: scope, now: a.Time(), streams: open}}
+			if err := p.read(); err != nil {
 				return nil, err
 			}
-			partitions[s.Partition] = l
+			partitions[s.Partition] = p
 		}
-		items, err := l.itemsOf(s)
-		if err != nil {
-			return nil, err
-		}
-		hangs := l.allHang(s)
-		for _, i := range items {
-			blocks := hangs && strings.Contains(i.What, proxyHangs)
+		hangs := p.allHang(s)
+		for _, i := range p.itemsOf(s) {
+			blocks := hangs && i.Cause == Hanging
 			found = append(found, callstats.Finding{
 				Cause: callstats.Unhealthy, Service: s, Warning: !blocks, Blocks: blocks,
 				Headline: i.Headline, What: i.What, Remedy: i.Remedy, Command: i.Command,
@@ -46,10 +42,38 @@ func (a *API) OnPath(ctx context.Context, caller acl.Caller, services []configen
 	return found, nil
 }
 
+// pathProblems has the problems of a partition that can affect a call.
+type pathProblems struct {
+	*request
+	found []kindItems
+}
+
+type kindItems struct {
+	kind  kind
+	items []Item
+}
+
+func (p *pathProblems) read() error {
+	if err := p.readCatalog(); err != nil {
+		return err
+	}
+	for _, k := range kinds {
+		if !slices.Contains([]string{Proxies, Checks, Peerings}, k.name) {
+			continue
+		}
+		c := &Concern{Kind: k.name}
+		if err := k.find(p.request, c); err != nil {
+			return err
+		}
+		p.found = append(p.found, kindItems{k, c.Items})
+	}
+	return nil
+}
+
 // itemsOf returns the first problems of a service and its nodes, or of its peering.
-func (l *request) itemsOf(s configentry.Service) (all []Item, err error) {
+func (p *pathProblems) itemsOf(s configentry.Service) (all []Item) {
 	nodes := map[string]bool{}
-	for _, i := range l.instances {
+	for _, i := range p.instances {
 		if i.Scope == s.Scope && tenancy.SameName(cmp.Or(i.Identity(), i.Service.Service), s.Name) {
 			nodes[tenancy.Fold(i.Node)] = true
 		}
@@ -63,18 +87,11 @@ func (l *request) itemsOf(s configentry.Service) (all []Item, err error) {
 		}
 		return i.About != "service" || i.Scope != s.Scope || !tenancy.SameName(i.Name, s.Name)
 	}
-	for _, k := range kinds {
-		if !slices.Contains([]string{Proxies, Checks, Peerings}, k.name) {
-			continue
-		}
-		c := &Concern{Kind: k.name}
-		if err := k.find(l, c); err != nil {
-			return nil, err
-		}
-		due := l.History.observe(k.list(s.Partition), slices.DeleteFunc(c.Items, unrelated), l.now, false)
+	for _, f := range p.found {
+		due := p.History.observe(f.kind.list(s.Partition), slices.DeleteFunc(slices.Clone(f.items), unrelated), p.now, false)
 		all = append(all, due[:min(len(due), maxOnPath)]...)
 	}
-	return all, nil
+	return all
 }
 
 // allHang reports whether no proxy of a service responds to its check.
