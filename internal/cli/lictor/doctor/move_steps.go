@@ -226,8 +226,9 @@ func (m *moveState) lacksName(caller, s *movingService) bool {
 // withoutNames returns the other services that can call s only on the old path. Their calls are never observed, so only a deliberate
 // denial shows that they need none.
 func (m *moveState) withoutNames(s *movingService) (callers []string) {
+	all := intention.All(m.intentions...)
 	for _, caller := range m.services {
-		if caller != s && m.lacksName(caller, s) && !m.deniesByName(caller.id, s.id) {
+		if caller != s && m.lacksName(caller, s) && !deniesByName(all, caller.id, s.id) {
 			callers = append(callers, caller.id.String())
 		}
 	}
@@ -235,8 +236,8 @@ func (m *moveState) withoutNames(s *movingService) (callers []string) {
 }
 
 // deniesByName reports whether the deciding intention is a denial that names the caller.
-func (m *moveState) deniesByName(caller, destination configentry.Service) bool {
-	by := intention.Evaluate(caller, destination, intention.All(m.intentions...), false).By
+func deniesByName(all []intention.Intention, caller, destination configentry.Service) bool {
+	by := intention.Evaluate(caller, destination, all, false).By
 	return by != nil && by.Action == configentry.Deny && by.SourceName != tenancy.Wildcard
 }
 
@@ -251,11 +252,12 @@ func (m *moveState) portsRemedy(caller string, s *movingService) string {
 
 // deniedCallers returns the observed callers that an enforced service denies, unless an intention names them: that is deliberate.
 func (m *moveState) deniedCallers(s *movingService) (callers []string) {
+	all := intention.All(m.intentions...)
 	for _, c := range m.observed.Calls {
 		if c.Destination != s.id || c.Forecast.Audit || c.Forecast.Denies != observed.All {
 			continue
 		}
-		if !m.deniesByName(c.Source, s.id) {
+		if !deniesByName(all, c.Source, s.id) {
 			callers = append(callers, c.Source.String())
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/observed"
@@ -154,8 +155,7 @@ func TestMove_StoredDenial(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := &moveState{intentions: []*configentry.Entry{e}}
-	if !m.deniesByName(configentry.Service{Name: "job", Scope: tenancy.Default}, e.Destination()) {
+	if !deniesByName(intention.All(e), configentry.Service{Name: "job", Scope: tenancy.Default}, e.Destination()) {
 		t.Errorf("deniesByName(job, db) = false with %+v, want true", e.ServiceIntentions.Sources)
 	}
 }
