@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strconv"
 	"strings"
 
 	"github.com/hashicorp/consul/api"
@@ -20,12 +19,12 @@ type Catalog struct {
 	*taskenv.Env
 	token   *tasktoken.IAM
 	entries []*api.CatalogRegistration
-	sent    map[string]string // last ECS status sent to the servers, by check
+	sent    map[string]containerStatus // last ECS status sent to the servers, by check
 }
 
 // NewCatalog returns the registration of a task whose metadata has been read.
 func NewCatalog(env *taskenv.Env, token *tasktoken.IAM) (*Catalog, error) {
-	t := &Catalog{Env: env, token: token, sent: map[string]string{}}
+	t := &Catalog{Env: env, token: token, sent: map[string]containerStatus{}}
 	var err error
 	t.entries, err = t.catalogEntries()
 	return t, err
@@ -128,13 +127,13 @@ func (t *Catalog) withStatus(e *api.CatalogRegistration) *api.CatalogRegistratio
 	return &now
 }
 
-// setStatus sets the status of a check from the ECS health status, or from portClosed.
-func (t *Catalog) setStatus(check *api.HealthCheck, health string) {
+// setStatus sets the status and output of a check.
+func (t *Catalog) setStatus(check *api.HealthCheck, status containerStatus) {
+	health := status.health
 	check.Status = checkStatus(health == taskmeta.Healthy)
 	switch container := strings.TrimPrefix(check.CheckID, check.ServiceID+"-"); {
-	case strings.HasPrefix(health, portClosed):
-		named, _ := strconv.Atoi(strings.TrimPrefix(health, portClosed+":")) // 0 for the default port
-		check.Output = portOutput(cmp.Or(named, t.Config.Service.Port), false)
+	case health == portClosed:
+		check.Output = portOutput(cmp.Or(status.namedPort, t.Config.Service.Port), false)
 	case health == taskStopping:
 		check.Output = stoppingOutput()
 	case !t.Config.Sidecar:
@@ -155,22 +154,28 @@ const (
 	portClosed   = "PORT_CLOSED" // replaces the health of the proxy while the application does not listen
 )
 
+// containerStatus is what a check reports about a container.
+type containerStatus struct {
+	health    string // the ECS health status, taskStopping or portClosed
+	namedPort int    // with portClosed; 0 for the default port
+}
+
 // statusOf returns the status for the check of a container. The proxy is unhealthy without a healthy application, since it
 // has no destination.
-func (t *Catalog) statusOf(h Health, container string) string {
+func (t *Catalog) statusOf(h Health, container string) containerStatus {
 	switch {
 	case h.Stopping:
-		return taskStopping
+		return containerStatus{health: taskStopping}
 	case container != taskenv.DataplaneContainer:
-		return h.Task.Health(container)
+		return containerStatus{health: h.Task.Health(container)}
 	case !h.Task.AllHealthy(t.Config.HealthSyncContainers):
-		return taskmeta.Unhealthy
+		return containerStatus{health: taskmeta.Unhealthy}
 	case h.ClosedPort != 0 && h.ClosedPort != t.Config.LocalPort():
-		return portClosed + ":" + strconv.Itoa(h.ClosedPort)
+		return containerStatus{health: portClosed, namedPort: h.ClosedPort}
 	case h.ClosedPort != 0:
-		return portClosed
+		return containerStatus{health: portClosed}
 	}
-	return h.Proxy
+	return containerStatus{health: h.Proxy}
 }
 
 // Report sends the checks that have changed.
@@ -185,7 +190,7 @@ func (t *Catalog) Report(ctx context.Context, h Health) error {
 // sendChecks sends all changed checks in one request.
 func (t *Catalog) sendChecks(ctx context.Context, h Health) error {
 	var changed []checkBody
-	sent := map[string]string{}
+	sent := map[string]containerStatus{}
 	for _, e := range t.entries {
 		for i, container := range t.synced(e.Service) {
 			check, status := *e.Checks[i], t.statusOf(h, container)
@@ -209,7 +214,7 @@ func (t *Catalog) sendChecks(ctx context.Context, h Health) error {
 	}
 	for id, status := range sent {
 		t.sent[id] = status
-		t.Log.Info("container health check updated in Consul", "check", id, "status", status)
+		t.Log.Info("container health check updated in Consul", "check", id, "status", status.health)
 	}
 	return nil
 }

@@ -230,7 +230,7 @@ func TestCatalog_ChecksOfSidecarNameItsContainers(t *testing.T) {
 	}
 	for _, check := range slices.Concat(entries[0].Checks, entries[1].Checks) {
 		for _, status := range []string{taskmeta.Healthy, taskmeta.Unhealthy, "UNKNOWN", portClosed, taskStopping} {
-			c.setStatus(check, status)
+			c.setStatus(check, containerStatus{health: status})
 			for _, absent := range []string{taskenv.DataplaneContainer, "health-sync", check.CheckID} {
 				if text := check.Name + ": " + check.Notes + " " + check.Output; strings.Contains(text, absent) {
 					t.Errorf("the check has the texts %q, want no container %s", text, absent)
