@@ -16,6 +16,7 @@ import (
 	"github.com/lictor/lictor/internal/task/taskenv"
 	"github.com/lictor/lictor/internal/task/tasktest"
 	"github.com/lictor/lictor/internal/task/tasktoken"
+	"github.com/lictor/lictor/test/support/testkit"
 )
 
 func TestHealthSync_Shutdown(t *testing.T) {
@@ -130,7 +131,8 @@ func TestHealthSync_WithoutAgent(t *testing.T) {
 	w.Set("app", "UNKNOWN")
 	w.Set(taskenv.DataplaneContainer, "HEALTHY")
 	signals := make(chan os.Signal, 1)
-	env := w.Env(w.DataplaneConfig(tasktest.LoginJSON(w)+`,"service":{"name":"shop","port":0},"healthSyncContainers":["app"]`), signals)
+	const service = `,"service":{"name":"shop","port":0},"healthSyncContainers":["app"]`
+	env := w.Env(w.DataplaneConfig(tasktest.LoginJSON(w)+noProxy(t)+service), signals)
 	done := make(chan int, 1)
 	go func() { done <- command.Run(t.Context(), env, Root(), []string{"health-sync"}) }()
 	expect := func(want ...string) { tasktest.ExpectWrites(t, w, want...) }
@@ -155,7 +157,8 @@ func TestHealthSync_StoppedImmediately(t *testing.T) {
 	w.Silent = -1
 	w.Stopped = true
 	signals := make(chan os.Signal, 1)
-	env := w.Env(w.DataplaneConfig(`,"gateway":{"kind":"mesh-gateway","name":"edge"}`), signals)
+	gateway := fmt.Sprintf(`,"gateway":{"kind":"mesh-gateway","name":"edge","healthCheckPort":%d}`, testkit.FreePort(t))
+	env := w.Env(w.DataplaneConfig(gateway), signals)
 	done := make(chan int, 1)
 	go func() { done <- command.Run(t.Context(), env, Root(), []string{"health-sync"}) }()
 	w.Next()
@@ -212,7 +215,7 @@ func TestHealthSync_SharedToken(t *testing.T) {
 			}
 			w.Set(taskenv.DataplaneContainer, "HEALTHY")
 			signals, done := make(chan os.Signal, 1), make(chan int, 1)
-			env := w.Env(w.DataplaneConfig(tasktest.LoginJSON(w)+`,"service":{"name":"shop","port":0}`), signals)
+			env := w.Env(w.DataplaneConfig(tasktest.LoginJSON(w)+noProxy(t)+`,"service":{"name":"shop","port":0}`), signals)
 			go func() { done <- command.Run(t.Context(), env, Root(), []string{"health-sync"}) }()
 			tasktest.ExpectWrites(t, w, tc.start...)
 			w.Mu.Lock()
@@ -234,4 +237,10 @@ func TestHealthSync_SharedToken(t *testing.T) {
 			}
 		})
 	}
+}
+
+// noProxy returns the JSON for a proxy that does not listen.
+func noProxy(t *testing.T) string {
+	t.Helper()
+	return fmt.Sprintf(`,"proxy":{"healthCheckPort":%d}`, testkit.FreePort(t))
 }

@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -15,12 +16,15 @@ import (
 	"github.com/lictor/lictor/internal/task/taskenv"
 	"github.com/lictor/lictor/internal/task/tasktest"
 	"github.com/lictor/lictor/internal/task/tasktoken"
+	"github.com/lictor/lictor/test/support/testkit"
 )
 
 // resumed returns a task as health-sync finds it, which polls fast.
 func resumed(w *tasktest.World, config string) *Task {
 	w.T.Helper()
-	s, err := New(w.TaskEnv(config))
+	env := w.TaskEnv(config)
+	env.Config.Proxy.HealthCheckPort = cmp.Or(env.Config.Proxy.HealthCheckPort, testkit.FreePort(w.T))
+	s, err := New(env)
 	if err == nil {
 		err = s.Resume(w.T.Context(), w.T.Context())
 	}
