@@ -6,8 +6,11 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/pem"
 	"math/big"
+	"slices"
+	"strconv"
 	"testing"
 	"time"
 )
@@ -53,4 +56,21 @@ func PEM(t testing.TB, c *tls.Certificate) (certificate, key string) {
 	}
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Certificate[0]})),
 		string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
+}
+
+// Chain returns a leaf and its CAs as PEM, and the leaf's key. Each certificate is signed by the next, and the last by itself. They
+// are valid in the 1,000 days before their expiry.
+func Chain(t testing.TB, expiries ...time.Time) (chain, key string) {
+	t.Helper()
+	var issuer *tls.Certificate
+	for i, expiry := range slices.Backward(expiries) {
+		issuer = Certificate(t, x509.Certificate{
+			Subject: pkix.Name{CommonName: strconv.Itoa(i)}, NotBefore: expiry.AddDate(0, 0, -1000), NotAfter: expiry,
+			IsCA: i > 0, BasicConstraintsValid: true,
+		}, issuer)
+		var certificate string
+		certificate, key = PEM(t, issuer)
+		chain = certificate + chain
+	}
+	return chain, key
 }

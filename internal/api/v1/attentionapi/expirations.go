@@ -70,8 +70,8 @@ func (a *API) Expirations(ctx context.Context, caller acl.Caller, partition stri
 		}
 		for _, u := range used {
 			if a.CanRead(caller, u.entry) {
-				_, until := gateway.Validity(u.entry.InlineCertificate)
-				out.add(Expiration{What: "gateway certificate " + u.entry.Name, Ends: until, Scope: u.entry.Scope})
+				required, _ := gateway.Validity(u.entry.InlineCertificate)
+				out.add(Expiration{What: "gateway certificate " + u.entry.Name, Ends: required.Until, Scope: u.entry.Scope})
 			}
 		}
 		if a.Resolver.Enabled {

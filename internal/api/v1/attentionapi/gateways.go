@@ -133,9 +133,18 @@ func usedCertificates(tx *state.Tx, ws memdb.WatchSet, partition string) (all []
 	return all, err
 }
 
+// dateProblem is Period.Problem with an advance notice.
+func (l *request) dateProblem(p gateway.Period) string {
+	problem := p.Problem(l.now)
+	if problem == "" && p.Until.Sub(l.now) < certificateNotice {
+		return "expires soon"
+	}
+	return problem
+}
+
 func (l *request) gatewayCertificates(c *Concern) error {
-	all, err := usedCertificates(l.tx, l.ws, l.scope.Partition)
-	for _, u := range all {
+	used, err := usedCertificates(l.tx, l.ws, l.scope.Partition)
+	for _, u := range used {
 		if !l.CanRead(l.caller, u.entry) {
 			continue
 		}
@@ -143,19 +152,21 @@ func (l *request) gatewayCertificates(c *Concern) error {
 		if err != nil {
 			return err
 		}
-		from, until := gateway.Validity(u.entry.InlineCertificate)
-		item.Headline = "The gateway certificate " + u.entry.Name
-		switch {
-		case !l.now.Before(until):
-			item.Headline += " has expired"
-		case l.now.Before(from):
-			item.Headline += " is not valid yet"
-		case until.Sub(l.now) < certificateNotice:
-			item.Severity, item.Headline = Warning, item.Headline+" expires soon"
-		default:
+		required, all := gateway.Validity(u.entry.InlineCertificate)
+		name, period := "gateway certificate "+u.entry.Name, required
+		if required.Problem(l.now) == "" {
+			item.Severity = Warning
+		}
+		if item.Headline = "The " + name; l.dateProblem(required) == "" {
+			item.Headline, period = "A CA certificate that some clients may need for the "+name, all
+		}
+		problem := l.dateProblem(period)
+		if problem == "" {
 			continue
 		}
-		item.What = fmt.Sprintf("%s: its chain is valid from %s until %s", item.Headline, from.Format(time.RFC3339), until.Format(time.RFC3339))
+		item.Headline += " " + problem
+		item.What = fmt.Sprintf("%s: its chain is valid from %s until %s",
+			item.Headline, period.From.Format(time.RFC3339), period.Until.Format(time.RFC3339))
 		item.Remedy, item.Command = "write the inline-certificate again, with a current chain", "consul config write FILE"
 		item.key = item.Name
 		c.add(item)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lictor/lictor/internal/api/apitest"
 	"github.com/lictor/lictor/internal/api/operation"
@@ -52,6 +53,22 @@ func TestAttention_Gateways(t *testing.T) {
 	expect("error The gateway certificate shop is not valid yet")
 	certificate(-1, 29)
 	expect("warning The gateway certificate shop expires soon")
+	past, soon, later := w.Clock.AddDate(0, 0, -1), w.Clock.AddDate(0, 0, 29), w.Clock.AddDate(0, 0, 90)
+	const optional = "warning A CA certificate that some clients may need for the gateway certificate shop "
+	for _, c := range []struct {
+		expiries []time.Time // from the leaf to the root
+		want     string
+	}{
+		{[]time.Time{later, past, later}, "error The gateway certificate shop has expired"},
+		{[]time.Time{later, later, past, later}, optional + "has expired"},
+		{[]time.Time{later, past}, optional + "has expired"},
+		{[]time.Time{later, later, soon}, optional + "expires soon"},
+		{[]time.Time{soon, later, past}, "warning The gateway certificate shop expires soon"},
+	} {
+		chain, key := testkit.Chain(t, c.expiries...)
+		set(`{"Kind":"inline-certificate","Name":"shop","Certificate":%q,"PrivateKey":%q}`, chain, key)
+		expect(c.want)
+	}
 	certificate(-1, 31)
 	set(route, "tls", "orders")
 	expect("")

@@ -237,11 +237,14 @@ func (x *explainer) certificateObstacle(t *gateway.TLS) *obstacle {
 		return nil
 	}
 	var invalid []string
+	usable := len(t.Inline) + len(t.Files)
 	for _, c := range t.Inline {
-		if from, until := gateway.Validity(c.InlineCertificate); !x.Time().Before(until) {
-			invalid = append(invalid, c.Name+" has expired")
-		} else if x.Time().Before(from) {
-			invalid = append(invalid, c.Name+" is not valid yet")
+		required, all := gateway.Validity(c.InlineCertificate)
+		if problem := required.Problem(x.Time()); problem != "" {
+			invalid = append(invalid, c.Name+" "+problem)
+			usable--
+		} else if problem := all.Problem(x.Time()); problem != "" {
+			invalid = append(invalid, c.Name+" includes a CA certificate that "+problem+", which some clients may need")
 		}
 	}
 	if invalid == nil {
@@ -249,6 +252,6 @@ func (x *explainer) certificateObstacle(t *gateway.TLS) *obstacle {
 	}
 	return &obstacle{
 		reason: "the gateway certificate " + strings.Join(invalid, ", and "), change: "write the inline-certificate again, with a current chain",
-		unknown: len(invalid) < len(t.Inline)+len(t.Files),
+		unknown: usable > 0,
 	}
 }

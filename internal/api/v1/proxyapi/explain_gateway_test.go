@@ -103,4 +103,8 @@ func TestExplain_APIGateway(t *testing.T) {
 	w.expect("door", "", "/o", "unknown", "shop has expired")
 	route("tls", "orders", "")
 	w.expect("door", "", "/o", "no", "shop has expired")
+	valid := w.Clock.Add(time.Hour)
+	cert, key = testkit.Chain(t, valid, valid, w.Clock, valid)
+	w.Set(tenancy.Default, fmt.Sprintf(`{"Kind":"inline-certificate","Name":"shop","Certificate":%q,"PrivateKey":%q}`, cert, key))
+	w.expect("door", "", "/o", "unknown", "some clients may need")
 }
