@@ -1,6 +1,7 @@
 package callstats
 
 import (
+	"net/http"
 	"strconv"
 	"strings"
 )
@@ -100,6 +101,15 @@ func (c *clusterCount) countResponses() {
 	// A truncated HTTP/1 response is a protocol error. One that was active at the previous poll may be a stream.
 	truncated := min(c.change("cx_protocol_error"), c.change("cx_destroy_remote_with_active_rq"))
 	t.AddCode(CodeTruncated, less(truncated, c.change("rq_502", "rq_101", "rq_retry")+c.earlier["rq_active"]))
+	t.AddHTTPStatus(http.StatusServiceUnavailable, c.lostFailures())
+}
+
+// lostFailures returns the failed requests whose status is no longer counted. The start and the end of an outage replace a cluster,
+// which removes the counters of statuses, but not those of requests that found no instance or could not be retried again.
+func (c *clusterCount) lostFailures() uint64 {
+	withoutStatus := less(c.change("rq_completed"), c.change("rq_1xx", "rq_2xx", "rq_3xx", "rq_4xx", "rq_5xx"))
+	failed := c.change("cx_none_healthy", "rq_retry_limit_exceeded", "rq_retry_overflow")
+	return min(withoutStatus, less(failed, c.calls.Errors))
 }
 
 // failedToConnect returns the number of attempts that got no connection. With HTTP/2 the counter also has requests that lost theirs.
