@@ -10,6 +10,7 @@ import (
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/strict"
+	"github.com/lictor/lictor/internal/lib/textfile"
 )
 
 type sample struct {
@@ -81,6 +82,7 @@ func FuzzDecodeJSON(f *testing.F) {
 		`{"Name":"a","Count":1,"List":[{"Name":"b"}],"Meta":{"k":"v"},"Any":[1,2.5,null,true,"x"]}`,
 		`{"Name":"a","name":"b"}`, `{"Meta":{"a":"","A":""}}`, `[[[[[[]]]]]]`, `{"Any":{"a":{"a":{}}}}`,
 		``, `null`, `{}{}`, `{"Name":"\ud800"}`, "{\"\xff\":1,\"\xfe\":2}", `{"Liſt":1,"List":2}`, `{"a":1,}`,
+		"0\x00", "\ufeff{}",
 	} {
 		f.Add([]byte(seed))
 	}
@@ -93,7 +95,7 @@ func FuzzDecodeJSON(f *testing.F) {
 			}
 			return
 		}
-		if !json.Valid(data) {
+		if text, err := textfile.Decode(data); err != nil || !json.Valid(text) { // such as UTF-16
 			t.Fatal("accepted what is no JSON")
 		}
 		if depth(free) > httpserver.MaxDepth {
