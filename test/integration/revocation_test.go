@@ -41,12 +41,12 @@ func TestEnvoy_RevokedLeaf(t *testing.T) {
 	m.builtIn("builtin", greetingServer(t))
 	builtIn, _, err := m.client.Agent().Service("builtin-sidecar-proxy", nil)
 	m.must(err)
-	const draining = "a replaced filter chain"
+	const withBuiltIn, draining = "the built-in proxy in audit mode", "a replaced filter chain"
 	targets := map[string]string{
-		"the built-in proxy in audit mode": onLoopback(builtIn.Port),
-		"Envoy in audit mode":              m.sidecar("envoy", greetingServer(t)).public,
-		"a terminating gateway":            m.terminating("out", `service "db" { policy = "write" }`).public,
-		draining:                           m.sidecar("changing", greetingServer(t)).public,
+		withBuiltIn:             onLoopback(builtIn.Port),
+		"Envoy in audit mode":   m.sidecar("envoy", greetingServer(t)).public,
+		"a terminating gateway": m.terminating("out", `service "db" { policy = "write" }`).public,
+		draining:                m.sidecar("changing", greetingServer(t)).public,
 	}
 	copied, other := m.caller("Web", ""), m.caller("shop", "")
 	revoked, kept := map[string]openTCP{}, map[string]openTCP{}
@@ -59,6 +59,12 @@ func TestEnvoy_RevokedLeaf(t *testing.T) {
 
 	m.revokeNow("web")
 	for name, at := range targets {
+		if name != withBuiltIn && realenvoy.Version(t) < "1.38.2" { // it gets no filter
+			if !kept[name].works() {
+				t.Errorf("%s has closed the connection of another service", name)
+			}
+			continue
+		}
 		_ = revoked[name].SetDeadline(time.Now().Add(soon))
 		if _, err := revoked[name].Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("%s keeps an idle connection of a revoked leaf: %v", name, err)

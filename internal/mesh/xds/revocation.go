@@ -36,7 +36,7 @@ var revocationModule []byte
 
 // HasWasm reports whether a proxy can run the filter for revocations.
 func HasWasm(n *core.Node) bool {
-	return !VersionOf(n).Before(filterDiscovery) &&
+	return !VersionOf(n).Before(lateWasm) &&
 		slices.ContainsFunc(n.GetExtensions(), func(e *core.Extension) bool { return e.Name == wasmRuntime && !e.Disabled })
 }
 

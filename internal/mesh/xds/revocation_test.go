@@ -15,7 +15,9 @@ import (
 	"testing"
 	"time"
 
+	core "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	discovery "github.com/envoyproxy/go-control-plane/envoy/service/discovery/v3"
+	envoytype "github.com/envoyproxy/go-control-plane/envoy/type/v3"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 
@@ -206,5 +208,20 @@ func TestEnvoy_RevocationModule(t *testing.T) {
 	}
 	if resumed == 0 {
 		t.Error("no refused connection has resumed a session")
+	}
+}
+
+func TestHasWasm_Versions(t *testing.T) {
+	for version, want := range map[Version]bool{{1, 36, 4}: false, {1, 37, 0}: false, {1, 38, 2}: true, {1, 40, 0}: true} {
+		build := &core.BuildVersion{
+			Version: &envoytype.SemanticVersion{MajorNumber: version.Major, MinorNumber: version.Minor, Patch: version.Patch},
+		}
+		node := &core.Node{
+			UserAgentVersionType: &core.Node_UserAgentBuildVersion{UserAgentBuildVersion: build},
+			Extensions:           []*core.Extension{{Name: wasmRuntime}},
+		}
+		if got := HasWasm(node); got != want {
+			t.Errorf("HasWasm(Envoy %v) = %t, want %t", version, got, want)
+		}
 	}
 }

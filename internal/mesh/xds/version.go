@@ -54,6 +54,10 @@ var RequestBufferLimit = Version{Major: 1, Minor: 36}
 // functions.
 var extractFunctions = Version{Major: 1, Minor: 34}
 
+// lateWasm is the first release known to survive a Wasm module that is loaded after its workers have started. Earlier ones crash on
+// CPUs with memory protection keys: V8 allocates a key, to which existing threads have no access.
+var lateWasm = Version{Major: 1, Minor: 38, Patch: 2}
+
 // filterDiscovery is the first release that gets filter configurations from ECDS: the oldest release in the tests.
 var filterDiscovery = Version{Major: 1, Minor: 36}
 
