@@ -6,10 +6,15 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/lictor/lictor/test/support/programs"
 )
 
 // TestEveryPlatformHasAllPackages finds, without compiling, packages that a platform lacks or that need C.
 func TestEveryPlatformHasAllPackages(t *testing.T) {
+	if err := programs.DependOnSource(); err != nil {
+		t.Fatal(err)
+	}
 	for _, platform := range []string{"linux/amd64", "linux/arm64", "darwin/amd64", "darwin/arm64"} {
 		t.Run(platform, func(t *testing.T) {
 			t.Parallel()

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lictor/lictor/test/support/programs"
 )
 
 const (
@@ -135,6 +137,9 @@ func TestImports_LargeAWSClients(t *testing.T) {
 // goList returns the non-empty lines that go list prints.
 func goList(t *testing.T, args ...string) []string {
 	t.Helper()
+	if err := programs.DependOnSource("test", "deploy"); err != nil {
+		t.Fatal(err)
+	}
 	out, err := exec.Command("go", append([]string{"list"}, args...)...).Output()
 	if err != nil {
 		t.Fatalf("go list %s: %v", strings.Join(args, " "), err)

@@ -35,7 +35,7 @@ func newLoopbackMesh(t *testing.T, services []string) *loopbackMesh {
 	must(t, os.Chmod(filepath.Dir(dir), 0o755)) // sidecars drop root
 	caFile := filepath.Join(dir, "ca.pem")
 	must(t, os.WriteFile(caFile, authority.Cert, 0o644))
-	m.ecs, err = ecstask.NewTLS(dir, os.Getenv(current.variable), caFile, m.aws, 4*len(services))
+	m.ecs, err = ecstask.NewTLS(dir, current.dir(), caFile, m.aws, 4*len(services))
 	must(t, err)
 	t.Cleanup(func() { must(t, m.ecs.Close()) })
 	return m

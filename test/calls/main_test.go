@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/programs"
 )
 
 const (
@@ -34,16 +34,19 @@ var (
 	release = build{"d7b552c", "LICTOR_TEST_RELEASE", "consul-ecs-release"} // from which streams are upgraded
 )
 
-func (b build) binary(name string) string { return filepath.Join(os.Getenv(b.variable), name) }
+func (b build) dir() string {
+	if dir := os.Getenv(b.variable); dir != "" {
+		return dir
+	}
+	return programs.Dir("cmd/consul", "cmd/consul-ecs", "cmd/lictor")
+}
+
+func (b build) binary(name string) string { return filepath.Join(b.dir(), name) }
 
 func (b build) create(dir string) error {
-	err := os.Mkdir(dir, 0o755)
+	var err error
 	for _, name := range []string{"consul", "consul-ecs", "lictor"} {
-		if b.commit == "" {
-			err = errors.Join(err, cluster.BuildCommand(name, filepath.Join(dir, name), "-s -w"))
-			continue
-		}
-		cached, failed := cluster.BuildRelease(name, b.commit)
+		cached, failed := programs.Release(name, b.commit)
 		err = errors.Join(err, failed, os.Symlink(cached, filepath.Join(dir, name)))
 	}
 	return err
@@ -59,7 +62,7 @@ func TestMain(m *testing.M) {
 	case long.Enabled() && os.Geteuid() == 0 && os.Getenv(isolatedVariable) == "":
 		err = runIsolated()
 	default:
-		os.Exit(m.Run())
+		os.Exit(programs.Run(m))
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -67,7 +70,7 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// runIsolated builds the binaries, and runs the tests in a network namespace, so that they change no route or filter of this machine.
+// runIsolated builds the release, and runs the tests in a network namespace, so that they change no route or filter of this machine.
 func runIsolated() error {
 	dir, err := os.MkdirTemp("", "lictor-calls-")
 	if err != nil {
@@ -75,14 +78,11 @@ func runIsolated() error {
 	}
 	defer os.RemoveAll(dir)
 	env := append(os.Environ(), isolatedVariable+"=1", "GOMAXPROCS=8") // a thread that starts a container blocks its processor
-	for _, b := range []build{current, release} {
-		if os.Getenv(b.variable) != "" {
-			continue
-		}
-		if err := b.create(filepath.Join(dir, b.image)); err != nil {
+	if os.Getenv(release.variable) == "" {
+		if err := release.create(dir); err != nil {
 			return err
 		}
-		env = append(env, b.variable+"="+filepath.Join(dir, b.image))
+		env = append(env, release.variable+"="+dir)
 	}
 	runtime.LockOSThread() // Pdeathsig follows the thread
 	cmd := exec.Command("sh", append([]string{"-ec", `ip link set lo up; exec "$@"`, "-"}, os.Args...)...)

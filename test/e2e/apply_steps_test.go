@@ -95,7 +95,7 @@ func (m *applyMesh) runProxy(name, upstream string, at *local.Agent, envoy bool)
 				"--", "--concurrency", "1", "--log-level", "warning")
 		}
 	}
-	cmd, log := exec.Command(filepath.Join(binaries, program), args...), &testkit.Buffer{}
+	cmd, log := exec.Command(filepath.Join(binaries(), program), args...), &testkit.Buffer{}
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, &syscall.SysProcAttr{Setpgid: true}
 	m.must(cmd.Start())
 	m.t.Cleanup(func() {
@@ -141,7 +141,7 @@ func (l *applyLane) apply(round int, flags ...string) (string, error) {
 	agents := append([]*local.Agent{l.Clients[0]}, l.Servers...)
 	at := agents[round%len(agents)]
 	args := []string{"apply", "-yes", "-prune", "-owner", l.prefix, "-http-addr", at.HTTP, "-token", local.Management}
-	out, err := exec.Command(filepath.Join(binaries, "lictor"), append(append(args, flags...), l.dir)...).CombinedOutput()
+	out, err := exec.Command(filepath.Join(binaries(), "lictor"), append(append(args, flags...), l.dir)...).CombinedOutput()
 	return string(out), err
 }
 
@@ -196,7 +196,7 @@ func TestApply_MovesUnderLoad(t *testing.T) {
 	long.Test(t)
 	realenvoy.Path(t)
 	c, err := local.New(local.Config{
-		Dir: t.TempDir(), Binary: filepath.Join(binaries, "consul"), Servers: 3, Clients: 1, RaftMultiplier: 10,
+		Dir: t.TempDir(), Binary: filepath.Join(binaries(), "consul"), Servers: 3, Clients: 1, RaftMultiplier: 10,
 	})
 	m := &applyMesh{Cluster: c, t: t}
 	m.must(err)

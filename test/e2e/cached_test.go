@@ -17,7 +17,7 @@ import (
 // agent, with its age, and new results after that.
 func TestCached_Outage(t *testing.T) {
 	t.Parallel()
-	c, err := local.New(local.Config{Dir: t.TempDir(), Binary: filepath.Join(binaries, "consul"), Servers: 3, Clients: 1, RaftMultiplier: 3})
+	c, err := local.New(local.Config{Dir: t.TempDir(), Binary: filepath.Join(binaries(), "consul"), Servers: 3, Clients: 1, RaftMultiplier: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +49,8 @@ func TestCached_Outage(t *testing.T) {
 	list := func() (names, note string) {
 		t.Helper()
 		var out, notes strings.Builder
-		cmd := exec.Command(filepath.Join(binaries, "consul"), "catalog", "services", "-cached", "-http-addr", c.Clients[0].HTTP, "-token", local.Management)
+		cmd := exec.Command(filepath.Join(binaries(), "consul"), "catalog", "services", "-cached",
+			"-http-addr", c.Clients[0].HTTP, "-token", local.Management)
 		cmd.Stdout, cmd.Stderr = &out, &notes
 		if err := cmd.Run(); err != nil {
 			t.Fatalf("%v: %s", err, &notes)

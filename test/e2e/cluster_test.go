@@ -257,7 +257,7 @@ partition = %[7]q
 // command runs consul on the host, and returns its output and exit code.
 func (h *host) command(env []string, args ...string) (out string, code int) {
 	h.cluster.t.Helper()
-	run := exec.Command(filepath.Join(binaries, "consul"), args...)
+	run := exec.Command(filepath.Join(binaries(), "consul"), args...)
 	run.Dir = h.dir
 	run.Env = append(append(os.Environ(), "CONSUL_HTTP_ADDR="+h.http), env...)
 	err := h.cluster.network.on(h.number, func() error {

@@ -5,7 +5,6 @@ package e2e
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"syscall"
@@ -14,12 +13,13 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/programs"
 )
 
-// binaries is the directory of the built commands.
-var binaries string
+// binaries returns the directory of the built commands.
+func binaries() string { return programs.Dir("cmd/consul", "cmd/consul-ecs", "cmd/lictor") }
 
-// TestMain builds the commands, and adds commands for scripts.
+// TestMain adds commands for scripts.
 func TestMain(m *testing.M) {
 	testscript.Main(builder{m}, map[string]func(){"bearer": bearerCommand, "fetch": fetchCommand, "strangers": loadClientsCommand})
 }
@@ -27,29 +27,12 @@ func TestMain(m *testing.M) {
 // builder runs the tests with the built commands.
 type builder struct{ *testing.M }
 
-// Run builds the commands, runs the tests and returns the exit code.
+// Run runs the tests and returns the exit code.
 func (b builder) Run() int {
 	if signal.Ignored(syscall.SIGHUP) { // nohup ignores SIGHUP, but tests need its default action in child processes
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 	}
-	dir, err := os.MkdirTemp("", "lictor-e2e-")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	defer os.RemoveAll(dir)
-	binaries = dir
-	args := []string{"build", "-ldflags", "-s -w", "-o", dir + string(filepath.Separator), "./cmd/..."} // linking without debug information takes half the time
-	if long.Enabled() {
-		args = append(args, "./test/e2e/standin", "./test/e2e/dataplane")
-	}
-	build := exec.Command("go", args...)
-	build.Dir = filepath.Join("..", "..")
-	if out, err := build.CombinedOutput(); err != nil {
-		fmt.Fprintf(os.Stderr, "build: %v\n%s", err, out)
-		return 1
-	}
-	return b.M.Run()
+	return programs.Run(b.M)
 }
 
 func TestScripts(t *testing.T) {
@@ -58,7 +41,7 @@ func TestScripts(t *testing.T) {
 		RequireExplicitExec: true,
 		RequireUniqueNames:  true,
 		Setup: func(env *testscript.Env) error {
-			env.Setenv("PATH", binaries+string(filepath.ListSeparator)+env.Getenv("PATH"))
+			env.Setenv("PATH", binaries()+string(filepath.ListSeparator)+env.Getenv("PATH"))
 			env.Setenv("NET", fmt.Sprintf("127.%d.%d", 64+os.Getpid()/256%128, os.Getpid()%256)) // reserved for this process, for agents with default ports
 			env.Setenv("CONSUL_HTTP_ADDR", "127.0.0.1:1")                                        // until a script starts a server, so that tests never use a Consul of this machine
 			env.Setenv("LICTOR_TEST_ENVOY", os.Getenv("LICTOR_TEST_ENVOY"))

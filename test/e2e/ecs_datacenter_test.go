@@ -46,12 +46,12 @@ type datacenter struct {
 func startDatacenter(t *testing.T, ctx context.Context, name, partition string) *datacenter {
 	t.Helper()
 	dc := &datacenter{name: name, partition: partition, balancer: name + ".elb.example.com", hostsFile: filepath.Join(t.TempDir(), "hosts")}
-	ours, envoy := filepath.Join(binaries, "consul-ecs"), realenvoy.Path(t)
+	ours, envoy := filepath.Join(binaries(), "consul-ecs"), realenvoy.Path(t)
 	all := images()
 	for image, files := range map[string]map[string]string{
 		"built-in": {"/usr/local/bin/consul-dataplane": ours},
 		"envoy":    {"/usr/local/bin/envoy": envoy}, // the same path as in Envoy's image
-		"demo":     {"/usr/local/bin/lictor": filepath.Join(binaries, "lictor")},
+		"demo":     {"/usr/local/bin/lictor": filepath.Join(binaries(), "lictor")},
 	} {
 		files["/etc/hosts"] = dc.hostsFile
 		all[image] = taskrun.Image{Files: files}

@@ -18,6 +18,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/programs"
 	"github.com/lictor/lictor/test/support/realenvoy"
 )
 
@@ -46,10 +47,10 @@ func TestTasks_WithoutAgent(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
 	all := images()
-	all["demo"] = taskrun.Image{Files: map[string]string{"/usr/local/bin/lictor": filepath.Join(binaries, "lictor")}}
-	all["ours"] = taskrun.Image{Files: map[string]string{"/usr/local/bin/consul-dataplane": filepath.Join(binaries, "consul-ecs")}}
+	all["demo"] = taskrun.Image{Files: map[string]string{"/usr/local/bin/lictor": filepath.Join(binaries(), "lictor")}}
+	all["ours"] = taskrun.Image{Files: map[string]string{"/usr/local/bin/consul-dataplane": filepath.Join(binaries(), "consul-ecs")}}
 	all["published"] = taskrun.Image{Files: map[string]string{
-		"/usr/local/bin/consul-dataplane": filepath.Join(binaries, "dataplane"), "/usr/local/bin/envoy": realenvoy.Path(t),
+		"/usr/local/bin/consul-dataplane": programs.Path("test/e2e/dataplane"), "/usr/local/bin/envoy": realenvoy.Path(t),
 	}}
 	base := newECS(t, "", taskrun.Options{HealthInterval: time.Second, Images: all})
 	ctx, cancel := context.WithTimeout(t.Context(), lifeTime)

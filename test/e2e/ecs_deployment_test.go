@@ -164,7 +164,7 @@ func (d *deployment) watchOverview(t *testing.T) (problems func() []string) {
 func newDeployment(t *testing.T, args []string) *deployment {
 	t.Helper()
 	all := images()
-	all["app"] = taskrun.Image{Files: map[string]string{"/usr/local/bin/lictor": filepath.Join(binaries, "lictor")}}
+	all["app"] = taskrun.Image{Files: map[string]string{"/usr/local/bin/lictor": filepath.Join(binaries(), "lictor")}}
 	all["envoy"] = taskrun.Image{Files: map[string]string{"/usr/local/bin/envoy": realenvoy.Path(t)}}
 	all["consul-ecs-envoy"] = sidecarWithEnvoy(t)
 	base := newDatacenter(t, "dc1", 1, "", taskrun.Options{HealthInterval: time.Second, RestartPeriod: time.Second, Images: all})

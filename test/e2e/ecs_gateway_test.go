@@ -27,9 +27,9 @@ func TestEnvoyGateways_Tasks(t *testing.T) {
 	t.Parallel()
 	all := images()
 	all["envoy"] = taskrun.Image{Files: map[string]string{"/usr/local/bin/envoy": realenvoy.Path(t)}} // the same path as in Envoy's image
-	all["demo"] = taskrun.Image{Files: map[string]string{"/usr/local/bin/lictor": filepath.Join(binaries, "lictor")}}
+	all["demo"] = taskrun.Image{Files: map[string]string{"/usr/local/bin/lictor": filepath.Join(binaries(), "lictor")}}
 	all["ours"] = taskrun.Image{Files: map[string]string{
-		"/usr/local/bin/consul-dataplane": filepath.Join(binaries, "consul-ecs"), "/usr/local/bin/envoy": realenvoy.Path(t),
+		"/usr/local/bin/consul-dataplane": filepath.Join(binaries(), "consul-ecs"), "/usr/local/bin/envoy": realenvoy.Path(t),
 	}}
 	all["consul-ecs-envoy"] = sidecarWithEnvoy(t)
 	base := newECS(t, "", taskrun.Options{HealthInterval: time.Second, Images: all})

@@ -17,6 +17,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/programs"
 )
 
 // Names of the tasks' secrets, as in Consul's documentation.
@@ -137,15 +138,16 @@ func isolation(programs []string) (*taskrun.Network, error) {
 
 // images returns the images of the documented task definition, and one of an application.
 func images() map[string]taskrun.Image {
-	binary := func(name string) string { return filepath.Join(binaries, name) }
+	standIn := programs.Path("test/e2e/standin")
+	binary := func(name string) string { return filepath.Join(binaries(), name) }
 	return map[string]taskrun.Image{
 		"consul": {User: "65532", Files: map[string]string{"/bin/consul": binary("consul"), "/bin/consul-ecs": binary("consul-ecs")}},
 		"consul-ecs": {
 			User: "65532", EntryPoint: []string{"/bin/consul-ecs"}, Path: []string{"/bin/consul-inject"},
 			Files: map[string]string{"/bin/consul-ecs": binary("consul-ecs")},
 		},
-		"envoy": {Files: map[string]string{"/usr/local/bin/envoy": binary("standin"), "/usr/local/bin/nc": binary("standin")}},
-		"app":   {Files: map[string]string{"/usr/local/bin/app": binary("standin"), "/usr/local/bin/nc": binary("standin")}},
+		"envoy": {Files: map[string]string{"/usr/local/bin/envoy": standIn, "/usr/local/bin/nc": standIn}},
+		"app":   {Files: map[string]string{"/usr/local/bin/app": standIn, "/usr/local/bin/nc": standIn}},
 	}
 }
 
@@ -176,7 +178,7 @@ func (w *ecsWorld) operate(t *testing.T, args ...string) {
 // lictor runs lictor as the operator and returns its standard output.
 func (w *ecsWorld) lictor(t *testing.T, args ...string) []byte {
 	t.Helper()
-	cmd := exec.Command(filepath.Join(binaries, "lictor"), args...)
+	cmd := exec.Command(filepath.Join(binaries(), "lictor"), args...)
 	cmd.Env = append(os.Environ(), "CONSUL_HTTP_ADDR="+w.servers[0].http, "CONSUL_HTTP_TOKEN="+w.management)
 	var out, complaints bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &complaints

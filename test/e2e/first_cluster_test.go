@@ -28,9 +28,9 @@ func TestFirstCluster(t *testing.T) {
 	const registry = newAccountID + ".dkr.ecr." + region + ".amazonaws.com/"
 	w := newECS(t, "", taskrun.Options{HealthInterval: time.Second, Images: map[string]taskrun.Image{
 		registry + "consul-ecs:" + version.Lictor: {
-			EntryPoint: []string{"/bin/consul-ecs"}, Files: map[string]string{"/bin/consul-ecs": filepath.Join(binaries, "consul-ecs")},
+			EntryPoint: []string{"/bin/consul-ecs"}, Files: map[string]string{"/bin/consul-ecs": filepath.Join(binaries(), "consul-ecs")},
 		},
-		registry + "lictor:" + version.Lictor: {Files: map[string]string{"/usr/local/bin/lictor": filepath.Join(binaries, "lictor")}},
+		registry + "lictor:" + version.Lictor: {Files: map[string]string{"/usr/local/bin/lictor": filepath.Join(binaries(), "lictor")}},
 	}}, "aws", "bash", "curl", "jq")
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "consul-agent-ca.pem"), w.authority.Cert, 0o600); err != nil {
@@ -47,7 +47,7 @@ func TestFirstCluster(t *testing.T) {
 	cmd.Env = append(w.aws.environ(), "AWS_ENDPOINT_URL="+w.aws.URL(), "AWS_ACCESS_KEY_ID="+newAccessKey, "AWS_SECRET_ACCESS_KEY="+awslocal.DemoSecret,
 		"AWS_CONFIG_FILE="+os.DevNull, "AWS_SHARED_CREDENTIALS_FILE="+os.DevNull, "AWS_EC2_METADATA_DISABLED=true",
 		"HTTPS_PROXY=http://127.0.0.1:1", "NO_PROXY="+w.servers[0].addr(), // an old aws command would connect to Amazon
-		"PATH="+binaries+":"+os.Getenv("PATH"), "HOME="+dir)
+		"PATH="+binaries()+":"+os.Getenv("PATH"), "HOME="+dir)
 	cmd.Stdin = strings.NewReader(w.management + "\n")
 	cmd.WaitDelay = processTimeout
 	out, err := cmd.CombinedOutput()

@@ -90,7 +90,7 @@ func (f *serverFiles) consul(t testing.TB, in string, args ...string) string {
 }
 
 func (f *serverFiles) try(in string, args ...string) (string, error) {
-	cmd := exec.Command(cmp.Or(f.program, filepath.Join(binaries, "consul")), args...)
+	cmd := exec.Command(cmp.Or(f.program, filepath.Join(binaries(), "consul")), args...)
 	cmd.Env = []string{"CONSUL_HTTP_ADDR=" + f.http, "CONSUL_HTTP_TOKEN=" + f.management}
 	cmd.Stdin = strings.NewReader(in)
 	out, err := cmd.CombinedOutput()

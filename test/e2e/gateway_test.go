@@ -65,7 +65,7 @@ func TestEnvoyTerminatingGateway_OneCommand(t *testing.T) {
 // run runs a command with the management token until the end of the test.
 func (f *serverFiles) run(t *testing.T, args ...string) {
 	t.Helper()
-	cmd := exec.Command(filepath.Join(binaries, "consul"), args...)
+	cmd := exec.Command(filepath.Join(binaries(), "consul"), args...)
 	cmd.Env = []string{"CONSUL_HTTP_ADDR=" + f.http, "CONSUL_HTTP_TOKEN=" + f.management}
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	if err != nil {

@@ -124,7 +124,7 @@ func (s *apiServer) awaitBlocked(n int) {
 // restartProgram takes the time that a program needs to start and reach the server, also on a busy machine.
 func (s *apiServer) restartProgram() {
 	s.t.Helper()
-	cmd := exec.Command(filepath.Join(binaries, "consul"), "members", "-http-addr", s.files.http, "-token", s.files.management)
+	cmd := exec.Command(filepath.Join(binaries(), "consul"), "members", "-http-addr", s.files.http, "-token", s.files.management)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		s.t.Fatalf("consul members: %v\n%s", err, out)
 	}

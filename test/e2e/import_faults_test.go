@@ -57,7 +57,7 @@ func fillMany(t testing.TB, f *serverFiles, keys, tokens int) {
 func TestImport_Faults(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	c, err := local.New(local.Config{Dir: t.TempDir(), Binary: filepath.Join(binaries, "consul"), Servers: 3, Clients: 1, RaftMultiplier: 3})
+	c, err := local.New(local.Config{Dir: t.TempDir(), Binary: filepath.Join(binaries(), "consul"), Servers: 3, Clients: 1, RaftMultiplier: 3})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -98,7 +98,7 @@ func (c *meshCluster) start(t *testing.T, name string) *meshInstance {
 	c.must(t, "PUT", "agent/service/register", `{"Kind":"connect-proxy","Name":"%[1]s-proxy","Address":"127.0.0.1","Port":%d,
 		"Check":{"CheckID":"%[1]s-ready","TTL":"1h"},"Proxy":{"DestinationServiceName":%[1]q,"DestinationServiceID":%[1]q,
 		"LocalServicePort":%[3]s,"Config":{"bind_address":"127.0.0.1"},"Upstreams":[%s]}}`, name, i.public, appPort, upstreams)
-	cmd := exec.Command(cmp.Or(c.program, filepath.Join(binaries, "consul")), "connect", "proxy", "-proxy-id", name+"-proxy")
+	cmd := exec.Command(cmp.Or(c.program, filepath.Join(binaries(), "consul")), "connect", "proxy", "-proxy-id", name+"-proxy")
 	cmd.Env = []string{"CONSUL_HTTP_ADDR=" + c.http, "CONSUL_HTTP_TOKEN=" + c.management}
 	if c.grpc != 0 {
 		cmd.Args = []string{cmd.Path, "connect", "envoy", "-bootstrap", "-proxy-id", name + "-proxy",

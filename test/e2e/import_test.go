@@ -78,7 +78,7 @@ func (m *move) command(name string, args ...string) *exec.Cmd {
 	if name != "finish" {
 		args = append([]string{"-from", "http://" + m.from.http, "-from-token-file", "token"}, args...)
 	}
-	cmd := exec.Command(filepath.Join(binaries, "lictor"), append([]string{"import", name}, args...)...)
+	cmd := exec.Command(filepath.Join(binaries(), "lictor"), append([]string{"import", name}, args...)...)
 	if cmd.Dir, cmd.Env = m.dir, []string{}; m.to != nil {
 		cmd.Env = []string{"CONSUL_HTTP_ADDR=http://" + m.to.http, "CONSUL_HTTP_TOKEN=" + m.to.management}
 	}

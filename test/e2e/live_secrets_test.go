@@ -263,7 +263,8 @@ func (b *loadedServer) debugged(v secretsByKind) map[string][]byte {
 	t := b.t
 	t.Helper()
 	out := filepath.Join(t.TempDir(), "debug")
-	cmd := exec.Command(filepath.Join(binaries, "consul"), "debug", "-duration=10s", "-interval=5s", "-output="+out, "-http-addr="+b.files.http)
+	cmd := exec.Command(filepath.Join(binaries(), "consul"), "debug", "-duration=10s", "-interval=5s",
+		"-output="+out, "-http-addr="+b.files.http)
 	cmd.Env = append(os.Environ(), "CONSUL_HTTP_TOKEN="+b.files.management)
 	ended := make(chan error, 1)
 	go func() {

@@ -159,7 +159,7 @@ func (m *pageMove) deploy(name string, containers ...string) {
 	if len(containers) == 1 {
 		return
 	}
-	p := &agentproc.Process{Cmd: exec.Command(filepath.Join(binaries, "consul-ecs"), "sidecar")}
+	p := &agentproc.Process{Cmd: exec.Command(filepath.Join(binaries(), "consul-ecs"), "sidecar")}
 	p.Cmd.Env = append(m.aws.environ(), "AWS_EC2_METADATA_DISABLED=true", "AWS_CONTAINER_CREDENTIALS_FULL_URI="+task.CredentialsURI,
 		"ECS_CONTAINER_METADATA_URI_V4="+task.ContainerMetadataURI(1), "CONSUL_HTTP_ADDR=http://"+m.files.http,
 		"CONSUL_ECS_GRPC_PORT="+m.grpc, "CONSUL_ECS_HOSTS_FILE="+m.hosts, fmt.Sprint("CONSUL_ECS_HEALTH_PORT=", testkit.FreePort(m.t)),
@@ -181,7 +181,7 @@ func (m *pageMove) run(commands string) string {
 		"import ecs", "import ecs -from saved", "lictor apply", "lictor apply -yes", "doctor -move", "doctor -move || [ $? = 2 ]",
 	).Replace(commands))
 	cmd.Dir = m.dir
-	cmd.Env = append(m.aws.environ(), "PATH="+binaries+":"+os.Getenv("PATH"), "HOME="+m.dir, "AWS_EC2_METADATA_DISABLED=true",
+	cmd.Env = append(m.aws.environ(), "PATH="+binaries()+":"+os.Getenv("PATH"), "HOME="+m.dir, "AWS_EC2_METADATA_DISABLED=true",
 		"CONSUL_HTTP_ADDR="+m.files.http, "CONSUL_HTTP_TOKEN="+m.operator, "AWS_REGION="+region, "AWS_ENDPOINT_URL="+m.aws.URL(),
 		"AWS_ACCESS_KEY_ID="+awslocal.DemoAccessKey, "AWS_SECRET_ACCESS_KEY="+awslocal.DemoSecret)
 	out, err := cmd.CombinedOutput()

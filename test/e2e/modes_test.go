@@ -43,7 +43,7 @@ func TestModes_RandomCommands(t *testing.T) {
 	}
 	for seed, policy := range []string{"allow", "deny"} {
 		t.Run(policy, func(t *testing.T) {
-			c, err := local.New(local.Config{Dir: t.TempDir(), Binary: filepath.Join(binaries, "consul"), Servers: servers, RaftMultiplier: 5,
+			c, err := local.New(local.Config{Dir: t.TempDir(), Binary: filepath.Join(binaries(), "consul"), Servers: servers, RaftMultiplier: 5,
 				Settings: fmt.Sprintf("default_intention_policy = %q", policy)})
 			if err == nil {
 				t.Cleanup(c.Close)
@@ -85,7 +85,7 @@ func (r *modeRun) run(program, stdin string, args ...string) string {
 	r.Helper()
 	r.history = append(r.history, strings.Join(append([]string{program}, args...), " ")+" "+stdin)
 	at := *r.server()
-	at.program = filepath.Join(binaries, program)
+	at.program = filepath.Join(binaries(), program)
 	out, err := at.try(stdin, args...)
 	if err != nil {
 		r.fail("%v: %s", err, out)

@@ -299,7 +299,7 @@ func (w *moveWorld) awaitSteps(t *testing.T, want string) (next []string) {
 
 // operator returns a command with access to the servers and the local AWS.
 func (w *moveWorld) operator(program string, args ...string) *exec.Cmd {
-	cmd := exec.Command(filepath.Join(binaries, program), args...)
+	cmd := exec.Command(filepath.Join(binaries(), program), args...)
 	cmd.Env = append(w.aws.environ(), "CONSUL_HTTP_ADDR="+w.servers[0].http, "CONSUL_HTTP_TOKEN="+w.management, "AWS_REGION="+region,
 		"AWS_ENDPOINT_URL="+w.aws.URL(), "AWS_ACCESS_KEY_ID="+awslocal.DemoAccessKey, "AWS_SECRET_ACCESS_KEY="+awslocal.DemoSecret,
 		"AWS_CONFIG_FILE="+os.DevNull, "AWS_SHARED_CREDENTIALS_FILE="+os.DevNull, "AWS_EC2_METADATA_DISABLED=true")

@@ -132,7 +132,7 @@ func machineImages(t *testing.T) map[string]taskrun.Image {
 	}
 	image, err := ecstask.MachineImage(t.Context(), map[string]string{
 		"/app": apps, "/opt/envoy": realenvoy.Path(t),
-		"/opt/lictor": filepath.Join(binaries, "lictor"), "/opt/consul-ecs": filepath.Join(binaries, "consul-ecs"),
+		"/opt/lictor": filepath.Join(binaries(), "lictor"), "/opt/consul-ecs": filepath.Join(binaries(), "consul-ecs"),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -352,7 +352,7 @@ func (w *namesWorld) manyNames(t *testing.T) {
 
 func (w *namesWorld) doctor(t *testing.T) {
 	w.setNames(t, configentry.Name{Name: "elsewhere", Port: 7000, Service: "absent"})
-	cmd := exec.Command(filepath.Join(binaries, "lictor"), "doctor")
+	cmd := exec.Command(filepath.Join(binaries(), "lictor"), "doctor")
 	cmd.Env = append(os.Environ(), "CONSUL_HTTP_ADDR="+w.servers[0].http, "CONSUL_HTTP_TOKEN="+w.management, "AWS_EC2_METADATA_DISABLED=true")
 	out, _ := cmd.CombinedOutput() // other findings determine the exit code
 	text := strings.Join(strings.Fields(string(out)), " ")

@@ -18,7 +18,8 @@ func TestPeering_ManualCommands(t *testing.T) {
 		c.start(c.servers...)
 		c.awaitLeader()
 		environment[name] = []string{
-			"PATH=" + binaries + string(filepath.ListSeparator) + os.Getenv("PATH"), "CONSUL_HTTP_ADDR=" + c.servers[0].http, "CONSUL_HTTP_TOKEN=" + c.management,
+			"PATH=" + binaries() + string(filepath.ListSeparator) + os.Getenv("PATH"),
+			"CONSUL_HTTP_ADDR=" + c.servers[0].http, "CONSUL_HTTP_TOKEN=" + c.management,
 		}
 	}
 	dir, printed := t.TempDir(), ""

@@ -113,7 +113,7 @@ func startAgent(dir string, env []string, args ...string) (*server, error) {
 
 // launchAgent runs the built consul agent in dir.
 func launchAgent(dir string, env []string, args ...string) (*server, error) {
-	cmd := exec.Command(filepath.Join(binaries, "consul"), append([]string{"agent"}, args...)...)
+	cmd := exec.Command(filepath.Join(binaries(), "consul"), append([]string{"agent"}, args...)...)
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), env...)
 	s := &server{&agentproc.Process{Cmd: cmd}}

@@ -9,7 +9,7 @@ import (
 // The limit is from docs/decisions/0001-dependencies.md.
 func TestConsulECS_Size(t *testing.T) {
 	const bound = 22 << 20
-	file, err := os.Stat(filepath.Join(binaries, "consul-ecs"))
+	file, err := os.Stat(filepath.Join(binaries(), "consul-ecs"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -29,8 +29,8 @@ type theftWorld struct{ *dataplaneWorld }
 func TestRunbooks_Theft(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	all, dataplane := images(), filepath.Join(binaries, "consul-ecs")
-	all["demo"] = taskrun.Image{Files: map[string]string{"/usr/local/bin/lictor": filepath.Join(binaries, "lictor")}}
+	all, dataplane := images(), filepath.Join(binaries(), "consul-ecs")
+	all["demo"] = taskrun.Image{Files: map[string]string{"/usr/local/bin/lictor": filepath.Join(binaries(), "lictor")}}
 	all["builtin"] = taskrun.Image{Files: map[string]string{"/usr/local/bin/consul-dataplane": dataplane}}
 	all["envoy"] = taskrun.Image{Files: map[string]string{
 		"/usr/local/bin/consul-dataplane": dataplane, "/usr/local/bin/envoy": realenvoy.Path(t),
@@ -86,7 +86,7 @@ func (w theftWorld) shell(t *testing.T, commands string, env ...string) string {
 	cmd, start := exec.CommandContext(w.ctx, "bash", "-euo", "pipefail", "-c", commands), time.Now()
 	cmd.Dir, cmd.Env = t.TempDir(), slices.Concat(env, []string{
 		"HOME=" + t.TempDir(),
-		"PATH=" + binaries + ":" + os.Getenv("PATH"), "CONSUL_HTTP_ADDR=" + w.servers[0].http, "CONSUL_HTTP_TOKEN=" + w.management,
+		"PATH=" + binaries() + ":" + os.Getenv("PATH"), "CONSUL_HTTP_ADDR=" + w.servers[0].http, "CONSUL_HTTP_TOKEN=" + w.management,
 		"AWS_ENDPOINT_URL=" + w.aws.URL(), "AWS_ACCESS_KEY_ID=" + awslocal.DemoAccessKey, "AWS_SECRET_ACCESS_KEY=" + awslocal.DemoSecret,
 		"AWS_DEFAULT_REGION=" + region, "AWS_EC2_METADATA_DISABLED=true",
 		"HTTPS_PROXY=http://127.0.0.1:1", // an old aws command would connect to Amazon

@@ -100,7 +100,7 @@ func (w *transparent) addr6(host int) string { return fmt.Sprintf("fd77::%d", ho
 // start runs a built command on a host until the end of the test.
 func (w *transparent) start(host int, name string, args ...string) {
 	w.t.Helper()
-	w.run(host, exec.Command(filepath.Join(binaries, name), args...))
+	w.run(host, exec.Command(filepath.Join(binaries(), name), args...))
 }
 
 // run runs a command and its child processes on a host until the end of the test.
@@ -158,7 +158,7 @@ func (w *transparent) task(host int, name string, proxy ...string) {
 	if err := w.ip(host, "route add default via "+w.addr(serverHost)); err != nil {
 		w.t.Fatal(err)
 	}
-	redirect := exec.Command(filepath.Join(binaries, "consul"), "connect", "redirect-traffic", "-http-addr", w.addr(serverHost)+":8500",
+	redirect := exec.Command(filepath.Join(binaries(), "consul"), "connect", "redirect-traffic", "-http-addr", w.addr(serverHost)+":8500",
 		"-node-name", name, "-proxy-id", name+"-proxy", "-proxy-uid", "0", "-consul-dns-port", "8600")
 	if err := w.on(host, func() error {
 		if out, err := redirect.CombinedOutput(); err != nil {

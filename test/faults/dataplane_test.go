@@ -181,7 +181,7 @@ func TestDataplanes_ServersStop(t *testing.T) {
 func TestDataplanes_FullServer(t *testing.T) {
 	long.Test(t)
 	aws := startAWS(t)
-	c := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: oldBinary, Servers: 3, FirstStreams: 2})
+	c := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 3, FirstStreams: 2})
 	m := startTasks(t, c, aws)
 	stop := m.traffic()
 	var clients []*dataplaneClient

@@ -4,52 +4,21 @@ package faults
 
 import (
 	"errors"
-	"fmt"
 	"net"
 	"net/http"
 	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/test/support/cluster"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/programs"
 )
 
-// Two builds of the same source with different build dates.
-const (
-	oldBuild = "2026-01-01T00:00:00Z"
-	newBuild = "2026-02-02T00:00:00Z"
-)
+func TestMain(m *testing.M) { os.Exit(programs.Run(m)) }
 
-var oldBinary, newBinary string
-
-func TestMain(m *testing.M) {
-	dir, err := os.MkdirTemp("", "lictor-faults-")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
-	code := run(m, dir)
-	_ = os.RemoveAll(dir)
-	os.Exit(code)
-}
-
-func run(m *testing.M, dir string) int {
-	if !long.Enabled() {
-		return m.Run() // no test needs the builds
-	}
-	oldBinary, newBinary = filepath.Join(dir, "consul-old"), filepath.Join(dir, "consul-new")
-	for path, date := range map[string]string{oldBinary: oldBuild, newBinary: newBuild} {
-		if err := cluster.Build(path, "-s -w -X github.com/lictor/lictor/internal/lib/version.BuildDate="+date); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			return 1
-		}
-	}
-	return m.Run()
-}
+func consulBinary() string { return programs.Path("cmd/consul") }
 
 // startCluster starts three servers and some client agents. Their output is logged if the test fails.
 func startCluster(t *testing.T, clients int) *cluster.Cluster {
@@ -66,7 +35,7 @@ func startStableCluster(t *testing.T, clients int) *cluster.Cluster {
 
 func start(t *testing.T, dir string, clients, raftMultiplier int) *cluster.Cluster {
 	t.Helper()
-	return startWith(t, cluster.Config{Dir: dir, Binary: oldBinary, Servers: 3, Clients: clients, RaftMultiplier: raftMultiplier})
+	return startWith(t, cluster.Config{Dir: dir, Binary: consulBinary(), Servers: 3, Clients: clients, RaftMultiplier: raftMultiplier})
 }
 
 func startWith(t *testing.T, cfg cluster.Config, settingsOfAllAgents ...string) *cluster.Cluster {

@@ -68,7 +68,7 @@ func churnService(n int) string { return fmt.Sprintf("service-%02d", n%churnServ
 const sharedNode = "ecs-cluster"
 
 func startChurn(t *testing.T) *churn {
-	servers := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: oldBinary, Servers: 1, RaftMultiplier: 5}).Servers
+	servers := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 1, RaftMultiplier: 5}).Servers
 	issuer := jwttest.New(t)
 	c := &churn{
 		t: t, addr: servers[0].HTTP,

@@ -91,7 +91,7 @@ func TestMeshCA_Rotations(t *testing.T) {
 func TestMesh_AgentsCrash(t *testing.T) {
 	long.Test(t)
 	// On a busy machine a restart takes longer than the 4 s after which gossip fails the agent's services, as it should.
-	c := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: oldBinary, Servers: 3, Clients: 2}, "gossip_lan { suspicion_mult = 60 }")
+	c := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 3, Clients: 2}, "gossip_lan { suspicion_mult = 60 }")
 	m := startMesh(t, c)
 	stop := m.traffic()
 	for _, a := range c.Clients {
@@ -263,7 +263,7 @@ func startMesh(t *testing.T, c *cluster.Cluster) *mesh {
 func startProxy(t *testing.T, a *cluster.Agent, service, token string) {
 	t.Helper()
 	var out bytes.Buffer
-	cmd := exec.Command(oldBinary, "connect", "proxy", "-sidecar-for", service, "-http-addr", a.HTTP, "-token", token)
+	cmd := exec.Command(consulBinary(), "connect", "proxy", "-sidecar-for", service, "-http-addr", a.HTTP, "-token", token)
 	cmd.Stdout, cmd.Stderr = &out, &out
 	must(t, cmd.Start())
 	t.Cleanup(func() {

@@ -437,7 +437,7 @@ func (p *peers) awaitState(state api.PeeringState) time.Duration {
 
 func peerCluster(t *testing.T) *cluster.Cluster {
 	t.Helper()
-	return startWith(t, cluster.Config{Dir: t.TempDir(), Binary: oldBinary, Servers: 3, Clients: 1, Peering: true})
+	return startWith(t, cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 3, Clients: 1, Peering: true})
 }
 
 // clusterPeer returns a cluster whose services are registered with its client agent.
@@ -453,7 +453,8 @@ func clusterPeer(t *testing.T, c *cluster.Cluster) *peerSide {
 		side.servers = append(side.servers, s.GRPCTLS)
 	}
 	side.proxy = func(args ...string) func() {
-		cmd := exec.Command(oldBinary, append([]string{"connect", "proxy", "-http-addr", agent.HTTP, "-token", cluster.Management}, args...)...)
+		proxy := []string{"connect", "proxy", "-http-addr", agent.HTTP, "-token", cluster.Management}
+		cmd := exec.Command(consulBinary(), append(proxy, args...)...)
 		must(t, cmd.Start())
 		return sync.OnceFunc(func() {
 			_ = cmd.Process.Signal(syscall.SIGKILL)

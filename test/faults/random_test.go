@@ -36,7 +36,7 @@ func TestServers_RandomFaults(t *testing.T) {
 		t.Run(fmt.Sprintf("seed %d, %d servers", seed, servers), func(t *testing.T) {
 			r := &randomRun{t: t, random: rand.New(rand.NewPCG(seed, 0))}
 			r.Cluster = startWith(t, cluster.Config{
-				Dir: t.TempDir(), Binary: oldBinary, Servers: servers, RaftMultipliers: []int{5, 0, 0, 1},
+				Dir: t.TempDir(), Binary: consulBinary(), Servers: servers, RaftMultipliers: []int{5, 0, 0, 1},
 				Settings: "raft_snapshot_threshold = 20\nraft_snapshot_interval = \"1s\"\nraft_trailing_logs = 5\n",
 			})
 			leaderOf(t, r.Cluster)

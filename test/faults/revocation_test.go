@@ -19,6 +19,7 @@ import (
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/ecstask"
 	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/programs"
 	"github.com/lictor/lictor/test/support/realenvoy"
 )
 
@@ -96,8 +97,7 @@ func (m *revocationMesh) awaitEnforced() {
 
 func TestRevocation_CopiedLeaf(t *testing.T) {
 	long.Test(t)
-	envoy, lictor := realenvoy.Path(t), filepath.Join(t.TempDir(), "lictor")
-	must(t, cluster.BuildCommand("lictor", lictor, "-s -w"))
+	envoy, lictor := realenvoy.Path(t), programs.Path("cmd/lictor")
 	m := startRevocationMesh(t, 3)
 	services := []ecstask.Service{
 		{Name: "web", Upstream: "envoy-tcp", Envoy: envoy},

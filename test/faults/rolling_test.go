@@ -7,12 +7,15 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
+	"github.com/lictor/lictor/internal/lib/version"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/programs"
 )
 
 // openTime is how long a server without a response must have kept the connection open to count as accepting it.
@@ -25,11 +28,14 @@ func TestServers_RollingChanges(t *testing.T) {
 	if long.Soak() {
 		rounds = 10
 	}
+	const versions, otherDate = "github.com/lictor/lictor/internal/lib/version", "2026-02-02T00:00:00Z"
+	other := filepath.Join(t.TempDir(), "consul")
+	must(t, programs.Build(other, "cmd/consul", "-ldflags", "-X "+versions+".BuildDate="+otherDate))
 	c := startCluster(t, 1)
 	tr := startTraffic(t, c)
-	binaries := []string{newBinary, oldBinary}
+	builds := []struct{ binary, date string }{{other, otherDate}, {consulBinary(), version.BuildDate}}
 	for i := range rounds {
-		tr.phase("servers to another binary", func(t *testing.T) { rotate(t, c, binaries[i%2]) })
+		tr.phase("servers to another binary", func(t *testing.T) { rotate(t, c, builds[i%2].binary, builds[i%2].date) })
 		tr.phase("gossip key", func(t *testing.T) { changeGossipKey(t, c) })
 		tr.phase("CA", func(t *testing.T) { changeCA(t, c) })
 	}
@@ -37,15 +43,11 @@ func TestServers_RollingChanges(t *testing.T) {
 	tr.verify()
 }
 
-// rotate restarts the servers one after the other with a binary.
-func rotate(t *testing.T, c *cluster.Cluster, binary string) {
+// rotate restarts the servers one after the other with a binary, and checks that they report its build date.
+func rotate(t *testing.T, c *cluster.Cluster, binary, want string) {
 	for _, s := range c.Servers {
 		s.Use(binary)
 		restart(t, s)
-	}
-	want := oldBuild
-	if binary == newBinary {
-		want = newBuild
 	}
 	for _, s := range c.Servers {
 		var v struct{ BuildDate time.Time }

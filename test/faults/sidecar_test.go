@@ -45,7 +45,7 @@ func TestSidecar_EndsAtEachStep(t *testing.T) {
 	long.Test(t)
 	steps := []string{"", "login success", "registered", "connected to a server", "the proxy is ready", "status=HEALTHY"}
 	aws := startAWS(t)
-	c := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: oldBinary, Servers: 1})
+	c := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 1})
 	m, ecs := prepareTasks(t, c, aws)
 	runUntil := func(step string) *taskrun.Task {
 		task, _, err := ecs.Run(ecstask.Service{Name: "api", Port: m.application, Upstream: "web", Sidecar: true}, nil)
@@ -85,7 +85,7 @@ func TestSidecar_EndsAtEachStep(t *testing.T) {
 func TestSidecar_TokenDeleted(t *testing.T) {
 	long.Test(t)
 	aws := startAWS(t)
-	m, ecs := prepareTasks(t, startWith(t, cluster.Config{Dir: t.TempDir(), Binary: oldBinary, Servers: 1}), aws)
+	m, ecs := prepareTasks(t, startWith(t, cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 1}), aws)
 	m.run(ecs, "api")
 	acl := m.client.ACL()
 	deleteToken := func() {

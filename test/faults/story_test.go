@@ -246,7 +246,7 @@ func startStory(t *testing.T) *rebuildTest {
 		t.Log("LICTOR_TEST_ENVOY names no Envoy: all tasks have the built-in proxy")
 	}
 	s.c = startWith(t, cluster.Config{
-		Dir: t.TempDir(), Binary: oldBinary, Servers: 3, Clients: storyAgents, RaftMultiplier: 5, Settings: meshSettings(t), Moves: 1,
+		Dir: t.TempDir(), Binary: consulBinary(), Servers: 3, Clients: storyAgents, RaftMultiplier: 5, Settings: meshSettings(t), Moves: 1,
 	})
 	s.awaitServers()
 	s.allowTasks()
@@ -322,7 +322,7 @@ func (s *rebuildTest) startWithAgent(a *cluster.Agent, service int, upstream, en
 		startProxy(s.t, a, name, token)
 		return
 	}
-	cmd := exec.Command(oldBinary, "connect", "envoy", "-sidecar-for", name, "-http-addr", a.HTTP, "-grpc-addr", a.GRPC, "-token", token,
+	cmd := exec.Command(consulBinary(), "connect", "envoy", "-sidecar-for", name, "-http-addr", a.HTTP, "-grpc-addr", a.GRPC, "-token", token,
 		"-admin-bind", net.JoinHostPort(host, strconv.Itoa(admin)), "-envoy-binary", envoy, "--", "--concurrency", "1", "--log-level", "warn")
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out

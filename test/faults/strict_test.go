@@ -174,7 +174,7 @@ func TestStrict_TokensEnd(t *testing.T) {
 func TestStrict_PublishedClient(t *testing.T) {
 	long.Test(t)
 	aws := startAWS(t)
-	c := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: oldBinary, Servers: 1})
+	c := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 1})
 	m, ecs := prepareTasks(t, c, aws)
 	strict := aclsetup.Logins{Owner: "test", Strict: new(true), PublishedConsulECS: []string{ecstask.RolePath + "web"}}
 	plan, _, err := strict.Plan(t.Context(), m.client, api.ACLAuthMethod{Name: ecstask.Method})

@@ -99,7 +99,7 @@ func TestTransition_PublicGuide(t *testing.T) {
 // startPlaintextCluster starts three servers and some client agents without TLS, and creates the certificates of the guide.
 func startPlaintextCluster(t *testing.T, clients int) *cluster.Cluster {
 	t.Helper()
-	c, err := cluster.New(cluster.Config{Dir: t.TempDir(), Binary: newBinary, Servers: 3, Clients: clients, RaftMultiplier: 5,
+	c, err := cluster.New(cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 3, Clients: clients, RaftMultiplier: 5,
 		Settings: "raft_snapshot_threshold = 100\nraft_snapshot_interval = \"1s\"\nraft_trailing_logs = 10\n"})
 	must(t, err)
 	t.Cleanup(func() {
@@ -112,7 +112,7 @@ func startPlaintextCluster(t *testing.T, clients int) *cluster.Cluster {
 	})
 	dir := t.TempDir()
 	for _, command := range []string{"tls ca create", "tls cert create -server -dc dc1", "tls cert create -client -dc dc1"} {
-		create := exec.Command(newBinary, strings.Fields(command)...)
+		create := exec.Command(consulBinary(), strings.Fields(command)...)
 		create.Dir = dir
 		if out, err := create.CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v\n%s", command, err, out)

@@ -73,7 +73,7 @@ func (s *uiSession) follow(texts ...string) error {
 func TestUI_TwoServersDown(t *testing.T) {
 	long.Test(t)
 	const ui = "ui_config { enabled = true }"
-	c := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: oldBinary, Servers: 3, Clients: 1, Settings: ui})
+	c := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 3, Clients: 1, Settings: ui})
 	client := c.Clients[0]
 	must(t, client.Configure(ui))
 	must(t, client.Stop())

@@ -18,9 +18,9 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/lib/taskdef"
-	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/controlplane"
 	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/programs"
 )
 
 const (
@@ -44,7 +44,7 @@ type site struct {
 func newSite(t *testing.T) *site {
 	long.Test(t)
 	s := &site{t: t, programs: t.TempDir(), efs: t.TempDir()}
-	lictor, err := cluster.BuildRelease("lictor", release)
+	lictor, err := programs.Release("lictor", release)
 	s.must(err)
 	for _, name := range []string{"lictor", "consul", "consul-ecs"} {
 		s.must(os.Symlink(lictor, filepath.Join(s.programs, name)))

@@ -20,6 +20,7 @@ import (
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/ecstask"
 	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/programs"
 	"github.com/lictor/lictor/test/support/testkit"
 )
 
@@ -27,7 +28,7 @@ import (
 func TestRotation_ProviderHangs(t *testing.T) {
 	long.Test(t)
 	aws, m := startAWS(t), &mesh{T: t, consul: filepath.Join(t.TempDir(), "consul")}
-	m.must(cluster.Build(m.consul, "-s -w"))
+	m.must(programs.Build(m.consul, "cmd/consul"))
 	target, err := url.Parse(aws.URL())
 	m.must(err)
 	var hangs, trying atomic.Bool

@@ -21,6 +21,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/freeport"
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/ecstask"
+	"github.com/lictor/lictor/test/support/programs"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
 )
@@ -47,7 +48,7 @@ type mesh struct {
 
 func startMesh(t *testing.T, aws *awslocal.Server) *mesh {
 	m := &mesh{T: t, consul: filepath.Join(t.TempDir(), "consul"), calls: map[string]func() error{}, counts: map[string]int{}}
-	m.must(cluster.Build(m.consul, "-s -w"))
+	m.must(programs.Build(m.consul, "cmd/consul"))
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, response) }))
 	t.Cleanup(server.Close)
 	m.application = server.Listener.Addr().(*net.TCPAddr).Port

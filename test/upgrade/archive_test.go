@@ -20,8 +20,8 @@ import (
 	"github.com/rogpeppe/go-internal/txtar"
 
 	"github.com/lictor/lictor/internal/dev/agentproc"
-	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/programs"
 	"github.com/lictor/lictor/test/support/testkit"
 )
 
@@ -32,10 +32,10 @@ func TestNextArchive(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
 	reserveAddresses(t)
-	binary, archive := currentBinary, filepath.Join(t.TempDir(), "data.tar.gz")
+	binary, archive := currentBinary(), filepath.Join(t.TempDir(), "data.tar.gz")
 	if *newRelease != "" {
 		var err error
-		binary, err = cluster.BuildRelease("consul", *newRelease)
+		binary, err = programs.Release("consul", *newRelease)
 		must(t, err)
 		archive = archivePath(*newRelease)
 	}

@@ -114,7 +114,7 @@ func TestMeshCA_ProviderAway(t *testing.T) {
 	long.Test(t)
 	kms := startKMS(t)
 	kms.away.Store(true)
-	c := startCACluster(t, cluster.Config{Binary: currentBinary, Settings: fmt.Sprintf(
+	c := startCACluster(t, cluster.Config{Binary: currentBinary(), Settings: fmt.Sprintf(
 		"\nconnect { ca_provider = \"aws-kms\" ca_config { key_id = %q csr_max_per_second = 0 } }\n", kms.key)})
 	server := c.Servers[0]
 	clientOf(server).awaitWritable(t)
@@ -172,7 +172,7 @@ func TestMeshCA_RotationFromRelease(t *testing.T) {
 	restart := func(servers ...*cluster.Agent) {
 		for _, s := range c.Servers {
 			s.Kill()
-			s.Use(currentBinary)
+			s.Use(currentBinary())
 		}
 		for _, s := range servers {
 			must(t, s.Start())

@@ -17,7 +17,7 @@ func TestObservedGaps_WithRelease(t *testing.T) {
 	must(t, err)
 	t.Cleanup(c.Close)
 	server, agent := c.Servers[0], c.Clients[0]
-	agent.Use(currentBinary)
+	agent.Use(currentBinary())
 	must(t, c.Start())
 	clientOf(server).awaitWritable(t)
 	const report = `{"Service": "api", "Calls": [{"Source": {"Name": "*", "Namespace": "*"},

@@ -25,8 +25,8 @@ func TestPeering_WithRelease(t *testing.T) {
 	t.Parallel()
 	reserveAddresses(t)
 	old := releaseBinaries[firstWithPeering]
-	t.Run("the release dials", func(t *testing.T) { testPeers(t, newSite(t, old, ""), newSite(t, currentBinary, "")) })
-	t.Run("the release accepts", func(t *testing.T) { testPeers(t, newSite(t, currentBinary, ""), newSite(t, old, "")) })
+	t.Run("the release dials", func(t *testing.T) { testPeers(t, newSite(t, old, ""), newSite(t, currentBinary(), "")) })
+	t.Run("the release accepts", func(t *testing.T) { testPeers(t, newSite(t, currentBinary(), ""), newSite(t, old, "")) })
 }
 
 // testPeers follows a peering through new tokens, a restart, its deletion and an upgrade. Each cluster calls the other one "other".
@@ -82,11 +82,11 @@ func testPeers(t *testing.T, dials, accepts *site) {
 
 	// The release's cluster is upgraded, and keeps the peering.
 	upgraded, name, running := dials, "server", &dialer
-	if dials.binary == currentBinary {
+	if dials.binary == currentBinary() {
 		upgraded, name, running = accepts, "peer", &acceptor
 	}
 	upgraded.stop(*running)
-	upgraded.binary = currentBinary
+	upgraded.binary = currentBinary()
 	*running = upgraded.start(name)
 	exchange("after-the-upgrade")
 }

@@ -5,7 +5,6 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
 	"testing"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/freeport"
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/programs"
 	"github.com/lictor/lictor/test/support/testkit"
 )
 
@@ -29,14 +29,13 @@ func testProxyStream(t *testing.T, release string) {
 	var oldECS, newECS string
 	if long.Soak() { // needs two more programs
 		var err error
-		oldECS, err = cluster.BuildRelease("consul-ecs", release)
+		oldECS, err = programs.Release("consul-ecs", release)
 		must(t, err)
-		newECS = filepath.Join(t.TempDir(), "consul-ecs")
-		must(t, cluster.BuildCommand("consul-ecs", newECS, "-s -w"))
+		newECS = programs.Path("cmd/consul-ecs")
 	}
 	for _, tc := range []struct{ name, server, client, ecs string }{
-		{"old server", releaseBinaries[release], currentBinary, newECS},
-		{"old client", currentBinary, releaseBinaries[release], oldECS},
+		{"old server", releaseBinaries[release], currentBinary(), newECS},
+		{"old client", currentBinary(), releaseBinaries[release], oldECS},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c, err := cluster.New(cluster.Config{Dir: t.TempDir(), Binary: tc.server, Servers: 1, Clients: 1})

@@ -53,10 +53,10 @@ func TestReasons_WithRelease(t *testing.T) {
 	}
 	t.Run("current", func(t *testing.T) {
 		t.Parallel()
-		c := startPair(t, currentBinary, currentBinary)
+		c := startPair(t, currentBinary(), currentBinary())
 		checkSameCauses(t, clientOf(c.Clients[0]))
 		checkReasons(t, c, func(string) bool { return true })
-		checkDisabledFeatures(t, currentBinary)
+		checkDisabledFeatures(t, currentBinary())
 	})
 }
 

@@ -110,7 +110,7 @@ func reword(t *testing.T, texts []string, shift byte) string {
 	for _, text := range texts {
 		pairs = append(pairs, text, shiftLetters(text, shift))
 	}
-	program, err := os.ReadFile(currentBinary)
+	program, err := os.ReadFile(currentBinary())
 	must(t, err)
 	path := filepath.Join(t.TempDir(), "consul")
 	must(t, os.WriteFile(path, []byte(strings.NewReplacer(pairs...).Replace(string(program))), 0o700)) //nolint:gosec // a program
@@ -167,7 +167,7 @@ func checkRevocation(t *testing.T, c *cluster.Cluster) {
 	must(t, err)
 	must(t, admin.put("connect/intentions/exact?source=*&destination=api", `{"Action": "allow"}`))
 	registerProxy(t, admin, "api", "api", ports[0], "[]")
-	startProxy(t, currentBinary, "connect", "proxy", "-http-addr", admin.addr, "-token", admin.token,
+	startProxy(t, currentBinary(), "connect", "proxy", "-http-addr", admin.addr, "-token", admin.token,
 		"-service", "api", "-service-addr", app.Listener.Addr().String(), "-listen", fmt.Sprint("127.0.0.1:", ports[0]))
 	snapshot, err := admin.do(http.MethodGet, "snapshot", "")
 	must(t, err)
@@ -208,7 +208,7 @@ type caller struct {
 func startCaller(t *testing.T, admin client, service string, port int) caller {
 	t.Helper()
 	owner, accessor := admin.newToken(t, fmt.Sprintf(`{"ServiceIdentities": [{"ServiceName": %q}]}`, service))
-	cmd := exec.Command(currentBinary, "connect", "proxy", "-http-addr", owner.addr, "-token", owner.token,
+	cmd := exec.Command(currentBinary(), "connect", "proxy", "-http-addr", owner.addr, "-token", owner.token,
 		"-service", service, "-upstream", fmt.Sprint("api:", port))
 	p := caller{&agentproc.Process{Cmd: cmd}, service, accessor, net.JoinHostPort("127.0.0.1", strconv.Itoa(port))}
 	must(t, p.Start())

@@ -107,7 +107,7 @@ func TestRollback_AfterTheUpgrade(t *testing.T) {
 			return nil
 		})
 	}
-	last.Use(currentBinary)
+	last.Use(currentBinary())
 	must(t, last.Start())
 	awaitEqualStates(t, servers)
 }

@@ -118,7 +118,7 @@ func writeSettings(t *testing.T, c *cluster.Cluster, a *cluster.Agent, release s
 func upgrade(t *testing.T, a *cluster.Agent) {
 	t.Helper()
 	must(t, a.Stop())
-	a.Use(currentBinary)
+	a.Use(currentBinary())
 	must(t, a.Start())
 	clientOf(a).awaitWritable(t)
 }

@@ -110,7 +110,7 @@ func (s *site) start(name string) agent {
 		must(s.t, os.WriteFile(files.Config, []byte(config), 0o600))
 	} else {
 		server := agentproc.Server{Name: host.node, Files: files, Expect: 1, GossipKey: archiveGossipKey, Management: archiveToken}
-		if s.binary == currentBinary {
+		if s.binary == currentBinary() {
 			server.More = `observed_calls_retention = "876000h"` // the calls in an archive would expire after 30 days
 		}
 		must(s.t, server.WriteConfig())

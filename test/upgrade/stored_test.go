@@ -34,9 +34,9 @@ func TestStoredData(t *testing.T) {
 
 // testArchive opens the data of an archive in three ways.
 func testArchive(t *testing.T, archive string) {
-	t.Run("data directories", func(t *testing.T) { testDataDirectories(t, newSite(t, currentBinary, archive)) })
+	t.Run("data directories", func(t *testing.T) { testDataDirectories(t, newSite(t, currentBinary(), archive)) })
 	t.Run("log alone", func(t *testing.T) { // the last snapshot covers the whole log: without it every command is applied
-		s := newSite(t, currentBinary, archive)
+		s := newSite(t, currentBinary(), archive)
 		must(t, os.RemoveAll(s.path("server/raft/snapshots")))
 		server := s.start("server")
 		s.awaitRecorded(server, "expected.json", differsAlone)
@@ -45,7 +45,7 @@ func testArchive(t *testing.T, archive string) {
 		}
 	})
 	t.Run("snapshot restore", func(t *testing.T) {
-		s := newSite(t, currentBinary, archive)
+		s := newSite(t, currentBinary(), archive)
 		server := s.start("restored")
 		s.run(s.command(server, "snapshot", "restore", s.path("all.snap")))
 		server.awaitWritable(t)

@@ -3,7 +3,6 @@ package upgrade
 import (
 	"fmt"
 	"net"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/ecstask"
 	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/programs"
 )
 
 // A controller trusts roles by tags and by list once all servers are upgraded. Tasks of a release then log in with them, and the
@@ -33,9 +33,8 @@ func TestTaskRoles_WithRelease(t *testing.T) {
 	}
 	must(t, servers[2].Stop()) // an upgraded server leads from now on
 
-	current := filepath.Join(t.TempDir(), "consul-ecs")
-	must(t, cluster.BuildCommand("consul-ecs", current, "-s -w"))
-	released, err := cluster.BuildRelease("consul-ecs", "d7b552c")
+	current := programs.Path("cmd/consul-ecs")
+	released, err := programs.Release("consul-ecs", "d7b552c")
 	must(t, err)
 	host, port, _ := net.SplitHostPort(servers[0].HTTP)
 	dirs := t.TempDir()

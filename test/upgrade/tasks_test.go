@@ -24,7 +24,7 @@ import (
 func TestTasks_OneToken(t *testing.T) {
 	long.Test(t)
 	aws := startAWS(t)
-	binaries := map[string]string{"033c1a6": releaseBinaries["033c1a6"], "d7b552c": releaseBinaries["d7b552c"], "current": currentBinary}
+	binaries := map[string]string{"033c1a6": releaseBinaries["033c1a6"], "d7b552c": releaseBinaries["d7b552c"], "current": currentBinary()}
 	for name, binary := range binaries {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -6,12 +6,11 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/programs"
 )
 
 // releases has one released commit for each stored format, oldest first.
@@ -20,37 +19,27 @@ var releases = []string{"ea99f54", "1353c8e", "033c1a6", "d7b552c"}
 // formats has the highest data format of the releases that record the format in use (decision 40).
 var formats = map[string]uint64{"d7b552c": 145}
 
-var (
-	currentBinary   string
-	releaseBinaries = map[string]string{} // by commit
-)
+var releaseBinaries = map[string]string{} // by commit
+
+func currentBinary() string { return programs.Path("cmd/consul") }
 
 func TestMain(m *testing.M) {
-	if !long.Enabled() {
-		os.Exit(m.Run())
+	if long.Enabled() {
+		if err := buildReleases(); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
 	}
-	dir, err := os.MkdirTemp("", "lictor-upgrade-")
-	if err == nil {
-		err = buildAll(dir)
-	}
-	code := 1
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-	} else {
-		code = m.Run()
-	}
-	_ = os.RemoveAll(dir)
-	os.Exit(code)
+	os.Exit(programs.Run(m))
 }
 
-func buildAll(dir string) (err error) {
+func buildReleases() (err error) {
 	for _, commit := range releases {
-		if releaseBinaries[commit], err = cluster.BuildRelease("consul", commit); err != nil {
+		if releaseBinaries[commit], err = programs.Release("consul", commit); err != nil {
 			return err
 		}
 	}
-	currentBinary = filepath.Join(dir, "consul")
-	return cluster.Build(currentBinary, "-s -w")
+	return nil
 }
 
 func run(dir, name string, args ...string) error {

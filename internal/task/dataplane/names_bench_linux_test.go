@@ -20,6 +20,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/freeport"
 	"github.com/lictor/lictor/internal/task/hostsfile"
 	"github.com/lictor/lictor/test/support/cluster"
+	"github.com/lictor/lictor/test/support/programs"
 	"github.com/lictor/lictor/test/support/realenvoy"
 )
 
@@ -32,8 +33,8 @@ type object = map[string]any
 func BenchmarkNames(b *testing.B) {
 	dir := b.TempDir()
 	consul, ecs := filepath.Join(dir, "consul"), filepath.Join(dir, "consul-ecs")
-	must(b, cluster.Build(consul, "-s -w"))
-	must(b, cluster.BuildCommand("consul-ecs", ecs, "-s -w"))
+	must(b, programs.Build(consul, "cmd/consul"))
+	must(b, programs.Build(ecs, "cmd/consul-ecs"))
 	c, err := cluster.New(cluster.Config{Dir: dir, Binary: consul, Servers: 1})
 	must(b, err)
 	b.Cleanup(c.Close)

@@ -1,24 +1,22 @@
 package controlplane
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
 	"runtime/debug"
-	"sync"
 	"syscall"
 	"testing"
 
-	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/programs"
 )
 
 // isolatedVariable is set in a test process that has its own network namespace.
 const isolatedVariable = "LICTOR_TEST_ISOLATED"
-
-var programsDir string // set by Main
 
 // Main is the TestMain of a package that uses New. For long tests it moves the process into a network namespace of its own, since
 // each VPC adds an interface and routes.
@@ -31,20 +29,12 @@ func Main(m *testing.M) {
 	// delays a garbage collection, until the kernel has run it: on a busy machine two processors would stall all requests.
 	runtime.GOMAXPROCS(32)
 	debug.SetGCPercent(1000)
-	code := m.Run()
-	if programsDir != "" {
-		_ = os.RemoveAll(programsDir)
-	}
-	os.Exit(code)
+	os.Exit(programs.Run(m))
 }
 
-func isolate() (err error) {
-	if !long.Enabled() || os.Geteuid() != 0 {
+func isolate() error {
+	if !long.Enabled() || os.Geteuid() != 0 || os.Getenv(isolatedVariable) != "" {
 		return nil
-	}
-	if os.Getenv(isolatedVariable) != "" {
-		programsDir, err = os.MkdirTemp("", "programs-")
-		return err
 	}
 	unshare, err := exec.LookPath("unshare")
 	if err != nil {
@@ -54,15 +44,11 @@ func isolate() (err error) {
 	return syscall.Exec(unshare, args, append(os.Environ(), isolatedVariable+"=1")) //nolint:gosec // the test's own arguments
 }
 
-// buildPrograms builds lictor, consul and consul-ecs in programsDir.
-var buildPrograms = sync.OnceValue(func() error {
-	if err := cluster.BuildCommand("lictor", filepath.Join(programsDir, "lictor"), "-s -w"); err != nil {
-		return err
-	}
-	for _, name := range []string{"consul", "consul-ecs"} {
-		if err := os.Symlink("lictor", filepath.Join(programsDir, name)); err != nil {
-			return err
-		}
-	}
-	return nil
-})
+// linkPrograms fills a directory like the image, in which lictor is also consul and consul-ecs.
+func linkPrograms(dir string) error {
+	return errors.Join(
+		os.Link(programs.Path("cmd/lictor"), filepath.Join(dir, "lictor")),
+		os.Symlink("lictor", filepath.Join(dir, "consul")),
+		os.Symlink("lictor", filepath.Join(dir, "consul-ecs")),
+	)
+}

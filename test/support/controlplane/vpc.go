@@ -53,11 +53,11 @@ type VPC struct {
 func New(t testing.TB, images map[string]string) *VPC {
 	t.Helper()
 	long.Test(t)
-	if programsDir == "" {
+	if os.Getenv(isolatedVariable) == "" {
 		t.Skip("needs root, and controlplane.Main as TestMain")
 	}
-	v := &VPC{t: t, dir: t.TempDir(), Programs: programsDir}
-	v.must(buildPrograms())
+	v := &VPC{t: t, dir: t.TempDir(), Programs: t.TempDir()}
+	v.must(linkPrograms(v.Programs))
 	var err error
 	v.AWS, err = awslocal.New(awslocal.Demo(), awslocal.Options{Fault: v.injectFault})
 	v.must(err)
@@ -76,7 +76,7 @@ func New(t testing.TB, images map[string]string) *VPC {
 	resolvConf := filepath.Join(v.dir, "resolv.conf")
 	v.must(os.WriteFile(resolvConf, []byte("nameserver "+v.Network.Addr()+"\n"), 0o644)) //nolint:gosec // a sidecar drops root
 	options := taskrun.Options{Dir: v.dir, Network: v.Network, StartInterval: 2 * time.Second, Images: map[string]taskrun.Image{}}
-	dirs := map[string]string{Image: programsDir}
+	dirs := map[string]string{Image: v.Programs}
 	maps.Copy(dirs, images)
 	for name, dir := range dirs {
 		options.Images[name] = taskrun.Image{Path: []string{dir}, Files: map[string]string{"/etc/resolv.conf": resolvConf}}

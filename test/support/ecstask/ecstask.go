@@ -19,6 +19,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/freeport"
 	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/test/support/cluster"
+	"github.com/lictor/lictor/test/support/programs"
 )
 
 const (
@@ -74,7 +75,7 @@ const taskPorts = 5
 // New returns an ECS of a started local AWS, whose tasks register with the servers of c. What it keeps is in dir, with a
 // consul-ecs that it builds. It is to be closed. There is room for a number of tasks, whose health checks run each interval.
 func New(dir string, aws *awslocal.Server, c *cluster.Cluster, tasks int, interval time.Duration) (*ECS, error) {
-	if err := cluster.BuildCommand("consul-ecs", filepath.Join(dir, "consul-ecs"), "-s -w"); err != nil {
+	if err := programs.Build(filepath.Join(dir, "consul-ecs"), "cmd/consul-ecs"); err != nil {
 		return nil, err
 	}
 	e := &ECS{dir: dir, hosts: c.Hosts(), fixedHosts: c.FixedHosts(), servers: c.Ports}
@@ -102,7 +103,7 @@ const releasedImage = "released"
 
 // AddRelease builds the consul-ecs of a commit, for Service.Released.
 func (e *ECS) AddRelease(commit string) error {
-	program, err := cluster.BuildRelease("consul-ecs", commit)
+	program, err := programs.Release("consul-ecs", commit)
 	if err != nil {
 		return err
 	}

@@ -24,9 +24,9 @@ import (
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/internal/task/controller"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
-	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/localserver"
 	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/programs"
 )
 
 func controllersFile(partition string, list ...aclsetup.Controller) object {
@@ -177,7 +177,7 @@ func TestControllers_RealTasks(t *testing.T) {
 	long.Test(t)
 	program := filepath.Join(t.TempDir(), "consul-ecs")
 	s := newSite(t, awslocal.Demo())
-	s.must(cluster.BuildCommand("consul-ecs", program, "-s -w"))
+	s.must(programs.Build(program, "cmd/consul-ecs"))
 	runner, err := taskrun.New(s.aws, taskrun.Options{Dir: t.TempDir()})
 	s.must(err)
 	defer runner.Close()

@@ -1,4 +1,4 @@
-package cluster
+package programs
 
 import (
 	"errors"
@@ -8,11 +8,15 @@ import (
 	"path/filepath"
 )
 
-// BuildRelease returns the path of a command as of a commit. It builds it from the git history once, and keeps it in the
-// user's cache directory. The working directory is that of a package in test/.
-func BuildRelease(command, commit string) (string, error) {
+// Release returns the path of a command as of a commit. It builds it from the git history once, and keeps it in the
+// user's cache directory.
+func Release(command, commit string) (string, error) {
 	if err := run(".", "git", "cat-file", "-e", commit+"^{commit}"); err != nil {
 		return "", fmt.Errorf("release %s is not in this clone; if it is shallow, run git fetch --unshallow: %w", commit, err)
+	}
+	root, err := moduleRoot()
+	if err != nil {
+		return "", err
 	}
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -30,7 +34,7 @@ func BuildRelease(command, commit string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	err = run("../..", "git", "archive", "--output", filepath.Join(source, "source.tar"), commit)
+	err = run(root, "git", "archive", "--output", filepath.Join(source, "source.tar"), commit)
 	if err == nil {
 		err = run(source, "tar", "-xf", "source.tar")
 	}
