@@ -7,7 +7,7 @@ import (
 
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/lib/errs"
-	"github.com/lictor/lictor/internal/mesh/envoyvalidate"
+	"github.com/lictor/lictor/internal/mesh/accessvalidate"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -127,7 +127,7 @@ func (c ConfigEntrySet) precheck(tx *state.Tx) error {
 
 // check is precheck without discovery chains. after has the other changes of a ConfigEntryTxn.
 func (c ConfigEntrySet) check(tx, after *state.Tx) error {
-	if err := envoyvalidate.AccessEntry(&c.Entry); err != nil {
+	if err := accessvalidate.Entry(&c.Entry); err != nil {
 		return err
 	}
 	if err := checkProvidersExist(after, c.Entry.Scope, c.Entry.JWTProviders()); err != nil {

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/mesh/accessvalidate"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/envoyconfig"
 )
@@ -16,30 +17,14 @@ func Entry(e *configentry.Entry) error { return checkEntry(e, anyFields) }
 // EntryFields is Entry, and also rejects fields that are unknown to the generated types of Envoy's API.
 func EntryFields(e *configentry.Entry) error { return checkEntry(e, knownFields) }
 
-// AccessEntry is Entry for intentions and JWT providers, which control access. Other kinds are accepted with any
-// settings, as in released versions. Call AccessEntry only before an entry is written to the log: stored entries may be
-// invalid.
-func AccessEntry(e *configentry.Entry) error {
-	if e.ServiceIntentions == nil && e.JWTProvider == nil {
-		return nil
-	}
-	return Entry(e)
-}
-
 func checkEntry(e *configentry.Entry, options protojson.UnmarshalOptions) error {
 	switch {
-	case e.ServiceIntentions != nil:
-		for i := range e.ServiceIntentions.Sources {
-			if err := e.ServiceIntentions.Sources[i].CheckPermissions(); err != nil {
-				return err
-			}
-		}
+	case e.ServiceIntentions != nil, e.JWTProvider != nil:
+		return accessvalidate.Entry(e)
 	case e.ProxyDefaults != nil:
 		return proxyDefaults(e.ProxyDefaults, options)
 	case e.ServiceDefaults != nil:
 		return serviceDefaults(e.ServiceDefaults, options)
-	case e.JWTProvider != nil:
-		return checkKeySet(e.JWTProvider)
 	}
 	return e.CheckHeaders()
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lictor/lictor/internal/mesh/accessvalidate"
 	"github.com/lictor/lictor/internal/model/configentry"
 )
 
@@ -111,7 +112,7 @@ func TestEntryRefused_Kinds(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := AccessEntry(e); (err != nil) != refused {
+		if err := accessvalidate.Entry(e); (err != nil) != refused {
 			t.Errorf("%s: %v", text, err)
 		}
 		if Entry(e) == nil {

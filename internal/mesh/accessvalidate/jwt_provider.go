@@ -1,4 +1,4 @@
-package envoyvalidate
+package accessvalidate
 
 import (
 	"crypto/x509"

@@ -1,4 +1,4 @@
-package envoyvalidate
+package accessvalidate
 
 import (
 	"encoding/base64"
