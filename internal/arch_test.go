@@ -2,6 +2,7 @@
 package internal_test
 
 import (
+	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -130,6 +131,28 @@ func TestImports_LargeAWSClients(t *testing.T) {
 			if name == "github.com/aws/aws-sdk-go-v2/service/"+service {
 				t.Errorf("a program links %s: internal/lib/awsapi makes single calls", name)
 			}
+		}
+	}
+}
+
+// Envoy's generated types slow down the linking of every program and test that imports the replicated state.
+func TestImports_ClusterWithoutEnvoy(t *testing.T) {
+	for _, name := range goList(t, "-deps", "./cluster/...", "./api/operation", "./api/httpserver") {
+		if strings.HasPrefix(name, "github.com/envoyproxy/") {
+			t.Fatalf("cluster or the base of the API depends on %s", name)
+		}
+	}
+}
+
+// Each of these clients takes longer to compile than the tests of most packages take to run.
+func TestImports_LargeAWSClientsInTests(t *testing.T) {
+	modules, err := os.ReadFile("../go.mod")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, service := range []string{"ec2", "ssm"} {
+		if strings.Contains(string(modules), "github.com/aws/aws-sdk-go-v2/service/"+service+" ") {
+			t.Errorf("go.mod requires the client of %s: record its results instead, as in internal/lib/awsapi", service)
 		}
 	}
 }

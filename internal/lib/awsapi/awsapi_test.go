@@ -14,7 +14,6 @@ import (
 	awsconfig "github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/ecs"
-	"github.com/aws/aws-sdk-go-v2/service/ssm"
 	"github.com/aws/smithy-go"
 
 	"github.com/lictor/lictor/internal/lib/errs"
@@ -55,19 +54,48 @@ func TestService_Endpoints(t *testing.T) {
 	}
 }
 
+// ssmHosts are recorded from the resolver of the SDK's service/ssm v1.85.1, which is slow to compile: the default host, and
+// those with FIPS, dual-stack and both.
+var ssmHosts = map[string][4]string{
+	"us-east-1": {
+		"ssm.us-east-1.amazonaws.com", "ssm-fips.us-east-1.amazonaws.com",
+		"ssm.us-east-1.api.aws", "ssm-fips.us-east-1.api.aws",
+	},
+	"us-gov-east-1": {
+		"ssm.us-gov-east-1.amazonaws.com", "ssm.us-gov-east-1.amazonaws.com",
+		"ssm.us-gov-east-1.api.aws", "ssm-fips.us-gov-east-1.api.aws",
+	},
+	"cn-northwest-1": {
+		"ssm.cn-northwest-1.amazonaws.com.cn", "ssm-fips.cn-northwest-1.amazonaws.com.cn",
+		"ssm.cn-northwest-1.api.amazonwebservices.com.cn", "ssm-fips.cn-northwest-1.api.amazonwebservices.com.cn",
+	},
+	"eusc-de-east-1": {
+		"ssm.eusc-de-east-1.amazonaws.eu", "ssm-fips.eusc-de-east-1.amazonaws.eu",
+		"ssm.eusc-de-east-1.api.amazonwebservices.eu", "ssm-fips.eusc-de-east-1.api.amazonwebservices.eu",
+	},
+	"us-isob-east-1": {
+		"ssm.us-isob-east-1.sc2s.sgov.gov", "ssm-fips.us-isob-east-1.sc2s.sgov.gov",
+		"ssm.us-isob-east-1.api.aws.scloud", "ssm-fips.us-isob-east-1.api.aws.scloud",
+	},
+	"us-isof-south-1": {
+		"ssm.us-isof-south-1.csp.hci.ic.gov", "ssm-fips.us-isof-south-1.csp.hci.ic.gov",
+		"ssm.us-isof-south-1.api.aws.hci.ic.gov", "ssm-fips.us-isof-south-1.api.aws.hci.ic.gov",
+	},
+}
+
 // The derived host names must be the same as in the SDK's clients for the services.
 func TestEndpointURL_MatchesSDK(t *testing.T) {
-	for _, region := range []string{"us-east-1", "us-gov-east-1", "cn-northwest-1", "eusc-de-east-1", "us-isob-east-1", "us-isof-south-1"} {
-		for _, kind := range [][2]bool{{false, false}, {true, false}, {false, true}, {true, true}} {
+	for region, ofSSM := range ssmHosts {
+		for n, kind := range [][2]bool{{false, false}, {true, false}, {false, true}, {true, true}} {
 			for i, variable := range []string{"AWS_USE_FIPS_ENDPOINT", "AWS_USE_DUALSTACK_ENDPOINT"} {
 				t.Setenv(variable, map[bool]string{true: "true", false: "false"}[kind[i]])
 			}
-			ofSSM, err1 := ssm.NewDefaultEndpointResolverV2().ResolveEndpoint(t.Context(), ssm.EndpointParameters{Region: &region, UseFIPS: &kind[0], UseDualStack: &kind[1]})
-			ofECS, err2 := ecs.NewDefaultEndpointResolverV2().ResolveEndpoint(t.Context(), ecs.EndpointParameters{Region: &region, UseFIPS: &kind[0], UseDualStack: &kind[1]})
-			if err := errors.Join(err1, err2); err != nil {
+			ofECS, err := ecs.NewDefaultEndpointResolverV2().ResolveEndpoint(t.Context(),
+				ecs.EndpointParameters{Region: &region, UseFIPS: &kind[0], UseDualStack: &kind[1]})
+			if err != nil {
 				t.Fatal(err)
 			}
-			for service, want := range map[string]string{"ssm": ofSSM.URI.Host, "ecs": ofECS.URI.Host} {
+			for service, want := range map[string]string{"ssm": ofSSM[n], "ecs": ofECS.URI.Host} {
 				s, err := New(t.Context(), in(t, region), service, "")
 				if err != nil {
 					t.Fatal(err)
