@@ -25,6 +25,10 @@ type Options struct {
 	Ready    func()                        // called once all listeners serve requests; may be nil
 	Inspect  func(ServerParts)             // called before a server runs, by tests that play another cluster; may be nil
 	Service  systemd.Service               // notified when the agent is ready, reloads and stops
+
+	// NoDrain closes the connections of the HTTP API as soon as the agent stops, for tests whose requests have ended. A drain
+	// keeps an idle HTTP/2 connection for a second after GOAWAY, since a request or a response can be in transit.
+	NoDrain bool
 }
 
 // ServerParts are the parts of a server that the API gives no direct access to.

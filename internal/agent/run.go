@@ -187,6 +187,9 @@ func (b *base) stopSync() {
 func (b *base) drain() {
 	ctx, cancel := context.WithTimeout(context.Background(), drainTime)
 	defer cancel()
+	if b.opts.NoDrain {
+		cancel()
+	}
 	var closing sync.WaitGroup
 	for _, l := range b.listeners {
 		closing.Go(func() { l.shutdown(ctx) })
