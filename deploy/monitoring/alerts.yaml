@@ -23,7 +23,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has fewer servers than it had in the last day"
       - alert: LictorNoRecentBackup
-        # Servers count the snapshots that they return, not whether these were stored.
+        # Servers count the snapshots that they have sent completely, not whether these were stored.
         expr: >-
           count by (job) (consul_server_isLeader)
           unless sum by (job) (increase(consul_http_operation_count{operation="snapshot.save", outcome="ok"}[2h])) > 0

@@ -10,7 +10,7 @@ import (
 )
 
 // measure records the metrics of a request. The path label is the fixed part of the route's path; outcome is "ok",
-// "forwarded" or the kind of an error. forwarded can be nil.
+// "forwarded", "aborted" or the kind of an error. forwarded can be nil.
 func (a *API) measure(row *Route, begun time.Time, outcome string, forwarded *forwardedWriter) {
 	m := a.Metrics
 	if m == nil {

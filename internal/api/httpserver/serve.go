@@ -37,7 +37,8 @@ func (e *StatusError) Error() string { return e.Text }
 
 // serve serves a request of row.
 func (a *API) serve(w http.ResponseWriter, req *http.Request, row *Route) {
-	begun, outcome := time.Now(), "ok"
+	begun := time.Now()
+	outcome := "aborted" // stays after a panic, such as the http.ErrAbortHandler of an incomplete response
 	var elsewhere *forwardedWriter
 	defer func() { a.measure(row, begun, outcome, elsewhere) }()
 	if row.counter != "" && a.forwards(row) {

@@ -3,17 +3,20 @@ package operatorapi_test
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
 	"github.com/lictor/lictor/internal/lib/snapshot"
+	"github.com/lictor/lictor/internal/lib/telemetry"
 )
 
 func TestSnapshot_PublishedClient(t *testing.T) {
@@ -68,7 +71,9 @@ func TestSnapshot_Headers(t *testing.T) {
 }
 
 func TestSnapshot_Truncated(t *testing.T) {
-	w := routestest.NewWorld(t)
+	now := time.Now()
+	metrics := telemetry.New(telemetry.Config{Now: func() time.Time { return now }})
+	w := routestest.NewWorld(t, func(a *routestest.Served) { a.Metrics = metrics })
 	w.Saved.Tail = os.ErrClosed
 	srv := httptest.NewServer(w.Handler)
 	req, err := http.NewRequest(http.MethodGet, srv.URL+"/v1/snapshot?token="+routestest.Management, nil)
@@ -84,5 +89,8 @@ func TestSnapshot_Truncated(t *testing.T) {
 	srv.Close()
 	if !strings.Contains(w.Log.String(), "a snapshot download was interrupted") {
 		t.Errorf("logged %s", w.Log)
+	}
+	if got := fmt.Sprint(metrics.Summary()); !strings.Contains(got, "outcome:aborted") || strings.Contains(got, "outcome:ok") {
+		t.Errorf("the metrics are %s, want only the outcome aborted: LictorNoRecentBackup counts ok as a backup", got)
 	}
 }
