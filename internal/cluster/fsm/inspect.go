@@ -1,7 +1,14 @@
 package fsm
 
 import (
+	"bufio"
+	"bytes"
+	"crypto/sha256"
+	"errors"
+	"fmt"
 	"io"
+	"maps"
+	"slices"
 
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/model/kv"
@@ -14,6 +21,34 @@ func Verify(r io.Reader) (number uint64, err error) {
 		number = 0
 	}
 	return number, err
+}
+
+// VerifyChecksum reads a whole snapshot and returns an error unless it is complete and unchanged. It decodes nothing, so it accepts
+// the snapshots of later releases.
+func VerifyChecksum(r io.Reader) error {
+	in := bufio.NewReaderSize(r, chunkSize)
+	sum := sha256.New()
+	for {
+		data, err := in.Peek(chunkSize)
+		atEnd := errors.Is(err, io.EOF)
+		if err != nil && !atEnd {
+			return err
+		}
+		content := len(data) - sha256.Size // the rest may be the checksum
+		if content < 0 {
+			return errTruncatedSnapshot
+		}
+		sum.Write(data[:content])
+		if atEnd {
+			if !bytes.Equal(data[content:], sum.Sum(nil)) {
+				return errChecksum
+			}
+			return nil
+		}
+		if _, err := in.Discard(content); err != nil {
+			return err
+		}
+	}
 }
 
 // Content is the size of a table in a snapshot.
@@ -32,7 +67,11 @@ func Inspect(r io.Reader, pair func(key string, bytes int64)) ([]Content, error)
 		imported bool
 	}
 	parts := map[part]*Content{}
+	tables := map[uint64]bool{} // by kind
 	err := eachRow(r, func(in *rowRecord) error {
+		if !isMeta(in.kind) {
+			tables[in.kind] = true
+		}
 		size := in.size()
 		if p, ok := in.row.(*kv.Pair); ok && pair != nil {
 			pair(p.Key, size)
@@ -52,7 +91,8 @@ func Inspect(r io.Reader, pair func(key string, bytes int64)) ([]Content, error)
 		return nil, err
 	}
 	out := []Content{}
-	add := func(kind uint64, table string) {
+	for _, kind := range append(slices.Sorted(maps.Keys(tables)), metaKind, versionFormatInUse) {
+		table := tableName(kind)
 		if c := parts[part{kind, false}]; c != nil {
 			c.Table = table
 			out = append(out, *c)
@@ -62,19 +102,30 @@ func Inspect(r io.Reader, pair func(key string, bytes int64)) ([]Content, error)
 			out = append(out, *c)
 		}
 	}
-	for _, t := range state.Tables() {
-		add(t.Number, t.Name)
-	}
-	add(metaKind, "meta")
-	add(versionFormatInUse, "meta")
 	return out, nil
 }
 
-// Rows calls do with each row of a snapshot and the name of its table.
-func Rows(r io.Reader, do func(table string, row any) error) error {
-	names := map[uint64]string{metaKind: "meta", versionFormatInUse: "meta"}
-	for _, t := range state.Tables() {
-		names[t.Number] = t.Name
+// tableName returns the name of the table of a record kind.
+func tableName(kind uint64) string {
+	if isMeta(kind) {
+		return "meta"
 	}
-	return eachRow(r, func(in *rowRecord) error { return do(names[in.kind], in.row) })
+	if t := state.TableNumber(kind); t != nil {
+		return t.Name
+	}
+	return fmt.Sprint("unknown-", kind)
+}
+
+// Rows calls do with each row of a snapshot and the name of its table. A row of a later release's table is a map of its stored
+// fields, or its encoded bytes if it has no such form.
+func Rows(r io.Reader, do func(table string, row any) error) error {
+	return eachRow(r, func(in *rowRecord) error {
+		if encoded, ok := in.row.(unknownRow); ok {
+			var fields map[string]any
+			if unmarshal(encoded, &fields) == nil {
+				in.row = fields
+			}
+		}
+		return do(tableName(in.kind), in.row)
+	})
 }

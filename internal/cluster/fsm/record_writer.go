@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"runtime"
+
+	"github.com/lictor/lictor/internal/cluster/state"
 )
 
 const (
@@ -27,20 +29,25 @@ type batch struct {
 func (b *batch) encode() {
 	b.data = b.data[:0]
 	for ; b.done < len(b.rows) && len(b.data) < batchBytes && b.err == nil; b.done++ {
-		b.data, b.err = appendRecord(b.data, b.rows[b.done].kind, b.rows[b.done].row)
+		b.data, b.err = appendRecord(b.data, &b.rows[b.done])
 	}
 }
 
 // appendRecord appends a row after checking that it can be decoded again, because raft deletes the log entries before a
 // snapshot. A row shorter than maxNesting bytes can be neither too large nor nested too deeply, so the check is
 // skipped.
-func appendRecord(out []byte, kind uint64, row any) ([]byte, error) {
-	body, err := marshal(row)
+func appendRecord(out []byte, r *rowRecord) ([]byte, error) {
+	kind := r.kind
+	body, err := marshal(r.row)
 	if err == nil && len(body) > maxNesting {
 		_, err = readRow(kind, body)
 	}
+	if err == nil && r.inEnvelope {
+		kind = envelopeKind
+		body, err = marshal(envelope{Format: versionEnvelopes, RowKind: r.kind, Row: body})
+	}
 	if err != nil {
-		return nil, fmt.Errorf("failed to write snapshot: %T: %w", row, err)
+		return nil, fmt.Errorf("failed to write snapshot: %T: %w", r.row, err)
 	}
 	out = binary.AppendUvarint(binary.AppendUvarint(out, kind), uint64(len(body)))
 	return append(out, body...), nil
@@ -49,6 +56,7 @@ func appendRecord(out []byte, kind uint64, row any) ([]byte, error) {
 // recordWriter writes records and keeps the first error.
 type recordWriter struct {
 	w       io.Writer
+	format  uint64 // in use, from the state.Meta, which is the first record
 	count   uint64
 	err     error
 	next    *batch   // is being filled; nil without rows
@@ -64,10 +72,13 @@ func (o *recordWriter) bytes(b []byte) {
 
 // record adds a row to the current batch.
 func (o *recordWriter) record(kind uint64, row any) {
+	if meta, ok := row.(*state.Meta); ok {
+		o.format = meta.Format
+	}
 	if o.next == nil {
 		o.next = o.newBatch()
 	}
-	o.next.rows = append(o.next.rows, rowRecord{kind: kind, row: row})
+	o.next.rows = append(o.next.rows, rowRecord{kind: kind, row: row, inEnvelope: needsEnvelope(kind, o.format)})
 	o.count++
 	if len(o.next.rows) == batchRows {
 		o.encode()

@@ -19,6 +19,26 @@ type rowRecord struct {
 	kind       uint64
 	begin, end int // of the encoded row, in chunk.raw
 	row        any
+	inEnvelope bool // kind and row are the content of an envelope
+}
+
+// unknownRow is an encoded row of a table of a later release.
+type unknownRow []byte
+
+// decode sets the row from the body of its record.
+func (r *rowRecord) decode(body []byte) (err error) {
+	if r.kind == envelopeKind {
+		var e envelope
+		if err := unmarshal(body, &e); err != nil {
+			return fmt.Errorf("record of kind %d: %w", r.kind, err)
+		}
+		if e.RowKind != 0 {
+			r.kind, body = e.RowKind, e.Row
+			r.inEnvelope = true
+		}
+	}
+	r.row, err = readRow(r.kind, body)
+	return err
 }
 
 func (r *rowRecord) size() int64 { return int64(r.end - r.begin) }
@@ -38,14 +58,14 @@ func (c *chunk) decode() {
 	defer close(c.decoded)
 	for i := range c.records {
 		r := &c.records[i]
-		if r.row, c.err = readRow(r.kind, c.raw.Bytes()[r.begin:r.end]); c.err != nil {
+		if c.err = r.decode(c.raw.Bytes()[r.begin:r.end]); c.err != nil {
 			c.records = c.records[:i]
 			return
 		}
 	}
 }
 
-// eachRow calls do with each row of a snapshot and then verifies the number of rows and the checksum.
+// eachRow calls do with each row of a snapshot and then verifies the number of rows and the checksum. A row can be an unknownRow.
 func eachRow(r io.Reader, do func(in *rowRecord) error) error {
 	chunks, stop := make(chan *chunk, 2), make(chan struct{})
 	used := sync.Pool{New: func() any { return &chunk{} }}
@@ -148,7 +168,10 @@ func (in *recordReader) next(n int) (begin, end int, err error) {
 	return begin, begin + n, asTruncated(err)
 }
 
-var errTruncatedSnapshot = errors.New("truncated")
+var (
+	errTruncatedSnapshot = errors.New("truncated")
+	errChecksum          = errors.New("checksum mismatch")
+)
 
 func asTruncated(err error) error {
 	if errors.Is(err, io.EOF) {
@@ -184,9 +207,6 @@ func (in *recordReader) record() (bool, error) {
 	if kind == endKind {
 		return false, nil
 	}
-	if err := checkKind(kind); err != nil {
-		return false, err
-	}
 	size, err := binary.ReadUvarint(in)
 	if err != nil {
 		return false, asTruncated(err)
@@ -203,9 +223,9 @@ func (in *recordReader) record() (bool, error) {
 }
 
 func readRow(kind uint64, body []byte) (any, error) {
-	row, err := newRow(kind)
-	if err != nil {
-		return nil, err
+	row := newRow(kind)
+	if row == nil {
+		return unknownRow(bytes.Clone(body)), nil
 	}
 	if len(body) > maxRecordBytes {
 		return nil, fmt.Errorf("a stored record of type %T is too large for a snapshot: it has %d bytes, the limit is %d",
@@ -233,7 +253,7 @@ func (in *recordReader) trailer(count uint64) error {
 		return err
 	}
 	if !bytes.Equal(in.to.raw.Bytes()[begin:end], sum) {
-		return errors.New("checksum mismatch")
+		return errChecksum
 	}
 	if _, err := in.r.ReadByte(); !errors.Is(err, io.EOF) {
 		return errors.New("the snapshot is damaged: unexpected data after the last record")

@@ -29,10 +29,11 @@ func (f *FSM) restore(r io.Reader) (number uint64, err error) {
 	next := f.store.Restore()
 	err = eachRow(r, func(in *rowRecord) error {
 		number = max(number, in.kind, rowVersion(in.row))
-		if meta, ok := in.row.(*state.Meta); ok {
-			if err := checkFormat(meta.Format); err != nil {
-				return err
-			}
+		if in.inEnvelope {
+			number = max(number, versionEnvelopes)
+		}
+		if err := checkSupported(in); err != nil {
+			return err
 		}
 		return next.Put(in.row)
 	})

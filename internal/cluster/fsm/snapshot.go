@@ -17,7 +17,8 @@ import (
 )
 
 // A snapshot consists of a magic string and a format byte; records of kind, length and msgpack row; kind 0 and the
-// number of records; and the SHA-256 of all preceding bytes. Kinds and lengths are uvarints.
+// number of records; and the SHA-256 of all preceding bytes. Kinds and lengths are uvarints. Released command lines verify
+// this layout when they save, so it never changes; see envelope.
 const (
 	snapshotMagic  = "lictor snapshot\n"
 	snapshotFormat = 1
@@ -40,22 +41,26 @@ const (
 // isMeta reports whether records of a kind are a state.Meta.
 func isMeta(kind uint64) bool { return kind == metaKind || kind == versionFormatInUse }
 
-func newRow(kind uint64) (any, error) {
+// newRow returns an empty row of a kind, or nil if this release does not know the kind.
+func newRow(kind uint64) any {
 	if isMeta(kind) {
-		return new(state.Meta), nil
+		return new(state.Meta)
 	}
 	if t := state.TableNumber(kind); t != nil {
-		return t.NewRow(), nil
+		return t.NewRow()
 	}
-	return nil, checkKind(kind)
+	return nil
 }
 
-// checkKind returns an error for a kind that this version does not know.
-func checkKind(kind uint64) error {
-	if isMeta(kind) || state.TableNumber(kind) != nil {
-		return nil
+// checkSupported returns an error if a record shows that this release would lose tables or fields of a later one.
+func checkSupported(in *rowRecord) error {
+	switch row := in.row.(type) {
+	case *state.Meta:
+		return checkFormat(row.Format)
+	case unknownRow:
+		return fmt.Errorf("unknown record kind %d: the snapshot was written by a newer version", in.kind)
 	}
-	return fmt.Errorf("unknown record kind %d: the snapshot was written by a newer version", kind)
+	return nil
 }
 
 // Snapshot implements raft.FSM and is cheap, since the captured view is immutable.
@@ -106,12 +111,10 @@ func WriteSnapshot(w io.Writer, tx *state.Tx) error {
 func CopyWithoutPeerings(w io.Writer, r io.Reader, now time.Time) error {
 	return writeRecords(w, func(out *recordWriter) error {
 		return eachRow(r, func(in *rowRecord) error {
-			switch row := in.row.(type) {
-			case *state.Meta:
-				if err := checkFormat(row.Format); err != nil {
-					return err // the copy would lose the fields of a later release
-				}
-			case *peering.Peering:
+			if err := checkSupported(in); err != nil {
+				return fmt.Errorf("only the consul of the release that wrote this snapshot, or a later one, can remove its peerings: %w", err)
+			}
+			if row, ok := in.row.(*peering.Peering); ok {
 				row.State, row.DeletedAt = peering.Deleting, &now
 				row.Dialer, row.TokenHash, row.ConnectedHash = nil, nil, nil
 			}

@@ -105,7 +105,8 @@ func appendToName(client *api.Client, file, suffix string) (string, error) {
 	return name + extension, nil
 }
 
-// saveSnapshot writes a snapshot to file. The file is created only after the snapshot is complete and verified.
+// saveSnapshot writes a snapshot to file. The file is created only after the snapshot is complete and its checksums match. No
+// row is decoded, since the servers may run a later release.
 func saveSnapshot(env *command.Env, client *api.Client, q *api.QueryOptions, file string) (index uint64, err error) {
 	tmp, err := atomicfile.Create(file)
 	if err != nil {
@@ -123,11 +124,11 @@ func saveSnapshot(env *command.Env, client *api.Client, q *api.QueryOptions, fil
 	if _, err := tmp.Seek(0, io.SeekStart); err != nil {
 		return 0, err
 	}
-	about, err := inspect(tmp.File, nil)
+	meta, err := readSnapshot(tmp.File, fsm.VerifyChecksum)
 	if err != nil {
 		return 0, command.Errorf("the received snapshot failed verification: %w", err)
 	}
-	return about.Meta.Index, tmp.Commit(0o600, true)
+	return meta.Index, tmp.Commit(0o600, true)
 }
 
 func snapshotRestore() *command.Command {

@@ -2,6 +2,7 @@ package operator
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -85,6 +86,27 @@ func TestSnapshotSave(t *testing.T) {
 				t.Error("the file is not what the API said")
 			}
 		})
+	}
+}
+
+func TestSnapshotSave_LaterRelease(t *testing.T) {
+	for name, content := range map[string]string{
+		"a new table":    "lictor snapshot\n\x01\x63\x01\x80\x00\x01",
+		"a changed row":  "lictor snapshot\n\x01\x07\x01\xc3\x00\x01",
+		"a new encoding": "lictor snapshot\n\x02anything",
+	} {
+		sum := sha256.Sum256([]byte(content))
+		content += string(sum[:])
+		var archive bytes.Buffer
+		meta := &raft.SnapshotMeta{Version: 1, Index: 7, Size: int64(len(content))}
+		if err := snapshot.Write(&archive, meta, strings.NewReader(content)); err != nil {
+			t.Fatal(err)
+		}
+		file := filepath.Join(t.TempDir(), "backup.snap")
+		got := clitest.NewAPI(t, clitest.Answers{"GET /v1/snapshot": archive.String()}).Run(t, "snapshot", "save", file)
+		if saved, err := os.ReadFile(file); got.Code != 0 || !bytes.Equal(saved, archive.Bytes()) {
+			t.Errorf("snapshot save with %s = %+v, %v, want the archive in the file", name, got, err)
+		}
 	}
 }
 
