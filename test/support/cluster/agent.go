@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -34,6 +35,7 @@ type Agent struct {
 	bind, advertise string
 	streams         int                    // see Config.FirstStreams
 	multiplier      int                    // see Config.RaftMultiplier
+	env             []string               // see Config.Env
 	binary          atomic.Pointer[string] // for the next start
 
 	news *agentproc.Notifier // notified of all agents' output
@@ -66,7 +68,7 @@ func (a *Agent) Launch() error {
 		cmd.Args = append(cmd.Args, "-config-file", file)
 	}
 	cmd.Dir = a.Dir
-	cmd.Env = append(os.Environ(), "CONSUL_HTTP_ADDR=", "CONSUL_HTTP_TOKEN=")
+	cmd.Env = slices.Concat(os.Environ(), []string{"CONSUL_HTTP_ADDR=", "CONSUL_HTTP_TOKEN="}, a.env)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	p := &agentproc.Process{Cmd: cmd, News: a.news}

@@ -29,6 +29,8 @@ type Config struct {
 	Servers int
 	Clients int // client agents with certificates from auto_encrypt
 
+	Env []string // additional environment variables of all agents
+
 	// RaftMultiplier is performance.raft_multiplier, a factor for raft timeouts. 0 is the default of the binary.
 	RaftMultiplier int
 	// RaftMultipliers replace RaftMultiplier for the first servers.
@@ -98,7 +100,7 @@ func (c *Cluster) agents() []*Agent {
 }
 
 func (c *Cluster) agent(cfg Config, name string, at int, server bool) *Agent {
-	a := &Agent{Name: name, ports: c.Ports, Dir: filepath.Join(cfg.Dir, name), Server: server, news: c.news}
+	a := &Agent{Name: name, ports: c.Ports, Dir: filepath.Join(cfg.Dir, name), Server: server, news: c.news, env: cfg.Env}
 	c.place(a, at)
 	a.GRPC = net.JoinHostPort(a.bind, strconv.Itoa(c.Ports.GRPC))
 	if server && cfg.Peering {

@@ -289,7 +289,7 @@ func (n *Network) forget(c net.Conn) {
 // agents do not bind it.
 func (n *Network) caller(c net.Conn) string {
 	inode, err := socketInode(addrPort(c.RemoteAddr()), addrPort(c.LocalAddr()))
-	if err != nil || inode == "" {
+	if err != nil {
 		return ""
 	}
 	n.mu.Lock()
