@@ -6,15 +6,33 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/xeipuuv/gojsonschema"
 
 	"github.com/lictor/lictor/internal/lib/strict"
 )
 
+// schemas caches the compiled Schema for commands that validate many tasks. A task validates only at its start, and the
+// garbage collector then empties the pool.
+var schemas sync.Pool
+
+func takeSchema() (*gojsonschema.Schema, error) {
+	if schema, ok := schemas.Get().(*gojsonschema.Schema); ok {
+		return schema, nil
+	}
+	return gojsonschema.NewSchema(gojsonschema.NewBytesLoader(Schema))
+}
+
 // validate returns all violations of the schema in a JSON text, sorted by field.
 func validate(text []byte) ([]string, error) {
-	result, err := gojsonschema.Validate(gojsonschema.NewBytesLoader(Schema), gojsonschema.NewBytesLoader(text))
+	schema, err := takeSchema()
+	if err != nil {
+		return nil, err
+	}
+	defer schemas.Put(schema)
+
+	result, err := schema.Validate(gojsonschema.NewBytesLoader(text))
 	if err != nil || result.Valid() {
 		return nil, err
 	}
