@@ -6,6 +6,7 @@ import (
 	"syscall"
 
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/task/clientagent"
 	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
@@ -14,7 +15,7 @@ func healthSync(ctx context.Context, env *command.Env, args []string) error {
 	serving, stop := context.WithCancel(ctx)
 	defer stop()
 	go awaitTerm(serving, env.Signals, stop)
-	life, err := loadTask(ctx, env, args)
+	life, err := loadTask(ctx, env, args, clientagent.Wait)
 	if err != nil {
 		return err
 	}

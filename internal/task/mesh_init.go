@@ -2,6 +2,7 @@ package task
 
 import (
 	"context"
+	"time"
 
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/task/clientagent"
@@ -12,9 +13,14 @@ import (
 
 // meshInit starts the task, and writes the configuration of the other containers into the shared volume.
 func meshInit(ctx context.Context, env *command.Env, args []string) error {
+	return initTask(ctx, env, args, clientagent.Wait)
+}
+
+// initTask is meshInit with the time to wait for a sign of a client agent.
+func initTask(ctx context.Context, env *command.Env, args []string, agentWait time.Duration) error {
 	ctx, stop := taskenv.UntilTerminated(ctx, env)
 	defer stop()
-	life, err := loadTask(ctx, env, args)
+	life, err := loadTask(ctx, env, args, agentWait)
 	if err != nil {
 		return err
 	}
@@ -30,7 +36,7 @@ func meshInit(ctx context.Context, env *command.Env, args []string) error {
 }
 
 // loadTask returns the task in CONSUL_ECS_CONFIG_JSON.
-func loadTask(ctx context.Context, env *command.Env, args []string) (*lifecycle.Task, error) {
+func loadTask(ctx context.Context, env *command.Env, args []string, agentWait time.Duration) (*lifecycle.Task, error) {
 	if err := taskenv.NoArguments(args); err != nil {
 		return nil, err
 	}
@@ -38,6 +44,6 @@ func loadTask(ctx context.Context, env *command.Env, args []string) (*lifecycle.
 	if err != nil {
 		return nil, err
 	}
-	clientagent.DetectKind(ctx, &loaded, clientagent.Wait)
+	clientagent.DetectKind(ctx, &loaded, agentWait)
 	return lifecycle.New(&loaded)
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/task/taskenv"
@@ -180,8 +181,8 @@ func TestMeshInit_ServersAlone(t *testing.T) {
 	tasktest.NoAgent(t)
 	config := w.DataplaneConfig(`,"service":{"name":"shop","port":8080}`)
 	env := w.Env(strings.Replace(config, `,"transparentProxy":{"enabled":false}`, "", 1), nil)
-	if code := command.Run(t.Context(), env, Root(), []string{"mesh-init"}); code != 0 {
-		t.Fatalf("exit code %d:\n%s", code, w.Log)
+	if err := initTask(t.Context(), env, nil, 100*time.Millisecond); err != nil {
+		t.Fatalf("initTask() = %v:\n%s", err, w.Log)
 	}
 	if got := w.RequestList(); len(got) != 1 || tasktest.Summarize(got[0]) != tasktest.Registered("critical") {
 		t.Errorf("requests = %q, want the registration in the catalog", got)

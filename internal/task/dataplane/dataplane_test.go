@@ -218,6 +218,7 @@ func TestDataplane_StoppedDuringStart(t *testing.T) {
 
 // Such a server can be reached and accepts the dataplane's token.
 func TestDataplane_ServerWithoutLeader(t *testing.T) {
+	t.Parallel()
 	for _, method := range []string{followMethod, xdsMethod} {
 		c := newCluster(t)
 		c.serve()

@@ -44,6 +44,7 @@ const waitTimeout = time.Minute
 type cluster struct {
 	t            *testing.T
 	recoveryTime time.Duration // of the dataplanes that run starts
+	started      []*server
 
 	mu      sync.Mutex // guards the fields below
 	changed chan struct{}
@@ -92,7 +93,16 @@ func newCluster(t *testing.T) *cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &cluster{t: t, changed: make(chan struct{}), tokens: map[string]bool{}, errors: map[string]error{}, leafs: root, rules: proxycfg.Rules{DefaultAllow: true}, life: time.Hour, kind: catalog.KindConnectProxy}
+	c := &cluster{
+		t: t, changed: make(chan struct{}), tokens: map[string]bool{}, errors: map[string]error{}, leafs: root,
+		rules: proxycfg.Rules{DefaultAllow: true}, life: time.Hour, kind: catalog.KindConnectProxy,
+	}
+	t.Cleanup(func() { // after the dataplanes, whose logout would wait for a server
+		for _, s := range c.started {
+			s.grpc.Stop()
+		}
+	})
+	return c
 }
 
 // start starts a server on a loopback address. All servers of a cluster have the same port.
@@ -116,7 +126,7 @@ func (c *cluster) startCutOff(ip string, port int, method string) *server {
 	s := &server{cluster: c, address: l.Addr().(*net.TCPAddr).AddrPort(), cutOff: method}
 	s.grpc = grpc.NewServer(grpc.ForceServerCodec(serverCodec{}), grpc.MaxRecvMsgSize(maxMessage), grpc.UnknownServiceHandler(s.answer))
 	go func() { _ = s.grpc.Serve(l) }()
-	c.t.Cleanup(s.grpc.Stop)
+	c.started = append(c.started, s)
 	return s
 }
 

@@ -175,6 +175,7 @@ func (m *move) awaitOldPath(source, destination string, connections int) {
 }
 
 func TestMove(t *testing.T) {
+	t.Parallel()
 	server := localserver.Start(t)
 	client := server.Client(t)
 	testkit.Eventually(t, "a write", func() bool { _, err := client.KV().Put(&api.KVPair{Key: "ready"}, nil); return err == nil })

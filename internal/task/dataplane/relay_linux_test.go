@@ -12,6 +12,7 @@ import (
 
 // A slow client gets the whole response of an application that has exited. Its idle connection then delays nothing.
 func TestRelay_DeliversAtStop(t *testing.T) {
+	t.Parallel()
 	const chunk, chunks = 32 << 10, 32
 	at := loopbackPorts(t, 2)
 	app, err := net.Listen("tcp", at[1].String())

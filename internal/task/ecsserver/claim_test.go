@@ -36,6 +36,7 @@ func loseLock(t *testing.T, c *claim) {
 }
 
 func TestClaim_LostLockKillsTheAgent(t *testing.T) {
+	t.Parallel()
 	for name, lose := range map[string]func(*testing.T, *claim){
 		"writes through the lock fail": func(_ *testing.T, c *claim) { _ = c.lock.Close() },
 		"another task has the lock": func(t *testing.T, c *claim) {
@@ -53,7 +54,7 @@ func TestClaim_LostLockKillsTheAgent(t *testing.T) {
 			t.Parallel()
 			c := takeClaim(t, t.TempDir(), time.Hour)
 			if name == "the file system hangs" {
-				c.timeout = 5 * time.Second
+				c.timeout = 4 * pollInterval
 			}
 			agent := exec.CommandContext(t.Context(), "sh", "-c", `trap "" TERM; echo started; exec sleep 3600`)
 			out, err := agent.StdoutPipe()

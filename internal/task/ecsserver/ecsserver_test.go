@@ -54,6 +54,7 @@ func TestRenewCA_EitherCertificateVerifies(t *testing.T) {
 }
 
 func TestHandover_OneServerAtATime(t *testing.T) {
+	t.Parallel()
 	data, shared := t.TempDir(), t.TempDir()
 	old, successor, other := newHandover(data, shared), newHandover(data, shared), newHandover(t.TempDir(), shared)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -83,6 +84,7 @@ func TestHandover_OneServerAtATime(t *testing.T) {
 }
 
 func TestHandover_FailedTaskKeepsTheTurn(t *testing.T) {
+	t.Parallel()
 	data, shared := t.TempDir(), t.TempDir()
 	old, failed, other := newHandover(data, shared), newHandover(data, shared), newHandover(t.TempDir(), shared)
 	for _, lock := range []*fileLock{&failed.owner, &failed.turn} {

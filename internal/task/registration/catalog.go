@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/hashicorp/consul/api"
 
@@ -20,11 +21,13 @@ type Catalog struct {
 	token   *tasktoken.IAM
 	entries []*api.CatalogRegistration
 	sent    map[string]containerStatus // last ECS status sent to the servers, by check
+
+	readTimeout time.Duration // taskenv.UpdateTimeout, except in tests
 }
 
 // NewCatalog returns the registration of a task whose metadata has been read.
 func NewCatalog(env *taskenv.Env, token *tasktoken.IAM) (*Catalog, error) {
-	t := &Catalog{Env: env, token: token, sent: map[string]containerStatus{}}
+	t := &Catalog{Env: env, token: token, sent: map[string]containerStatus{}, readTimeout: taskenv.UpdateTimeout}
 	var err error
 	t.entries, err = t.catalogEntries()
 	return t, err
@@ -101,7 +104,7 @@ func (t *Catalog) readChecks(ctx context.Context) error {
 			reads = append(reads, txnOp{Check: &checkOp{api.CheckGet, key}})
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, taskenv.UpdateTimeout) // a server that does not respond must not delay updates
+	ctx, cancel := context.WithTimeout(ctx, t.readTimeout) // a server that does not respond must not delay updates
 	defer cancel()
 	return t.put(ctx, "/v1/txn", reads, &api.TxnResponse{})
 }

@@ -40,7 +40,12 @@ func TestCatalog_TimeoutWithoutResponse(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), taskenv.RequestTimeout/2)
 	defer cancel()
-	if err := newCatalog(w, w.DataplaneConfig("")).Restore(ctx); err == nil || ctx.Err() != nil {
+	c := newCatalog(w, w.DataplaneConfig(""))
+	if c.readTimeout != taskenv.UpdateTimeout {
+		t.Errorf("readTimeout = %v, want %v", c.readTimeout, taskenv.UpdateTimeout)
+	}
+	c.readTimeout /= 50
+	if err := c.Restore(ctx); err == nil || ctx.Err() != nil {
 		t.Errorf("Restore() = %v, want its own timeout; that of the test: %v", err, ctx.Err())
 	}
 }
