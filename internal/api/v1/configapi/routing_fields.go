@@ -10,16 +10,16 @@ import (
 	"github.com/lictor/lictor/internal/model/envoyconfig"
 )
 
-// routingKinds are the kinds that routing:write may change. The others hold keys, or decide whom the mesh trusts.
-var routingKinds = []configentry.Kind{
+// RoutingKinds are the kinds that routing:write may change. The others hold keys, or decide whom the mesh trusts.
+var RoutingKinds = []configentry.Kind{
 	configentry.KindServiceDefaults, configentry.KindServiceRouter, configentry.KindServiceSplitter, configentry.KindServiceResolver,
 	configentry.KindHTTPRoute, configentry.KindTCPRoute, configentry.KindAPIGateway, configentry.KindIngressGateway,
 	configentry.KindProxyDefaults,
 }
 
-// privilegedFields are the fields of these kinds, as Type.Field, that could disclose a proxy's token, its keys or the AWS
+// PrivilegedFields are the fields of these kinds, as Type.Field, that could disclose a proxy's token, its keys or the AWS
 // credentials of its task. A test lists all other fields, so that a new one needs a decision.
-var privilegedFields = []string{
+var PrivilegedFields = []string{
 	// Code and raw configuration.
 	"ProxyDefaults.EnvoyExtensions", "ServiceDefaults.EnvoyExtensions", "UpstreamConfig.EnvoyListenerJSON", "UpstreamConfig.EnvoyClusterJSON",
 	"APIGateway.ExtAuthz", "HTTPFilters.ExtAuthz", "HTTPFilters.ExtProc",
@@ -87,7 +87,7 @@ func walkPrivileged(v reflect.Value, visit func(field string, value any)) {
 		for field, value := range v.Fields() {
 			switch {
 			case !field.IsExported() || value.IsZero():
-			case slices.Contains(privilegedFields, v.Type().Name()+"."+field.Name):
+			case slices.Contains(PrivilegedFields, v.Type().Name()+"."+field.Name):
 				visit(field.Name, withUpstream(v.Interface(), value.Interface()))
 			default:
 				walkPrivileged(value, visit)

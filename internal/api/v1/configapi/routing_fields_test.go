@@ -1,4 +1,4 @@
-package configapi
+package configapi_test
 
 import (
 	"maps"
@@ -8,10 +8,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/model/configentry"
 )
 
-// A new field of a config entry must be added to privilegedFields, or else to the file.
+// A new field of a config entry must be added to PrivilegedFields, or else to the file.
 func TestRouting_EveryFieldIsReviewed(t *testing.T) {
 	found := map[string]bool{}
 	var walk func(reflect.Type)
@@ -22,14 +23,14 @@ func TestRouting_EveryFieldIsReviewed(t *testing.T) {
 		case reflect.Struct:
 			for f := range of.Fields() {
 				if name := of.Name() + "." + f.Name; f.IsExported() {
-					if found[name] = true; !slices.Contains(privilegedFields, name) {
+					if found[name] = true; !slices.Contains(configapi.PrivilegedFields, name) {
 						walk(f.Type)
 					}
 				}
 			}
 		}
 	}
-	for _, kind := range routingKinds {
+	for _, kind := range configapi.RoutingKinds {
 		content, _ := reflect.TypeFor[configentry.Entry]().FieldByNameFunc(func(name string) bool {
 			return strings.EqualFold(name, strings.ReplaceAll(string(kind), "-", ""))
 		})
@@ -39,7 +40,7 @@ func TestRouting_EveryFieldIsReviewed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	reviewed := slices.Clone(privilegedFields)
+	reviewed := slices.Clone(configapi.PrivilegedFields)
 	for line := range strings.Lines(string(text)) {
 		of, fields, _ := strings.Cut(line, ":")
 		for field := range strings.FieldsSeq(fields) {
@@ -53,6 +54,6 @@ func TestRouting_EveryFieldIsReviewed(t *testing.T) {
 		delete(found, name)
 	}
 	for _, name := range slices.Sorted(maps.Keys(found)) {
-		t.Errorf("%s is new: if it can disclose a credential, add it to privilegedFields, else to testdata/routing_fields.txt", name)
+		t.Errorf("%s is new: if it can disclose a credential, add it to PrivilegedFields, else to testdata/routing_fields.txt", name)
 	}
 }

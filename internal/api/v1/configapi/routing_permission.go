@@ -20,7 +20,7 @@ func mayWrite(caller acl.Caller, k configentry.Kind, s tenancy.Scope, name strin
 	unrecorded := caller
 	unrecorded.Uses = nil
 	routes := caller.Authorizer.AllowedSome(acl.RoutingWrite)
-	if !slices.Contains(routingKinds, k) || !routes && !hasLimitedRole(caller) || mayEntry(unrecorded, k, s, name, acl.Write) == nil {
+	if !slices.Contains(RoutingKinds, k) || !routes && !hasLimitedRole(caller) || mayEntry(unrecorded, k, s, name, acl.Write) == nil {
 		return false, mayEntry(caller, k, s, name, acl.Write)
 	}
 	if !routes || k != configentry.KindProxyDefaults { // the namespaces of proxy-defaults depend on the change
