@@ -5,6 +5,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
 
 	"github.com/hashicorp/hcl/v2"
@@ -82,17 +83,30 @@ func read(t *testing.T, name string) *module {
 	}
 	m := &module{t: t, name: name, called: map[string]cty.Value{}}
 	for _, file := range files {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		parsed, problems := hclsyntax.ParseConfig(text, file, hcl.InitialPos)
-		if problems.HasErrors() {
-			t.Fatal(problems)
-		}
-		m.blocks = append(m.blocks, parsed.Body.(*hclsyntax.Body).Blocks...)
+		m.blocks = append(m.blocks, parseFile(t, file)...)
 	}
 	return m
+}
+
+// parsedFiles caches blocks by the name of their file. Tests only read them.
+var parsedFiles sync.Map
+
+func parseFile(t *testing.T, file string) hclsyntax.Blocks {
+	t.Helper()
+	if blocks, ok := parsedFiles.Load(file); ok {
+		return blocks.(hclsyntax.Blocks)
+	}
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	parsed, problems := hclsyntax.ParseConfig(text, file, hcl.InitialPos)
+	if problems.HasErrors() {
+		t.Fatal(problems)
+	}
+	blocks := parsed.Body.(*hclsyntax.Body).Blocks
+	parsedFiles.Store(file, blocks)
+	return blocks
 }
 
 // named returns the blocks of a kind by their labels.
@@ -148,10 +162,12 @@ func (m *module) variables(given string) cty.Value {
 func (m *module) locals(given string) map[string]cty.Value {
 	m.t.Helper()
 	left, done := map[string]hcl.Expression{}, map[string]cty.Value{}
+	uses := map[string][]hcl.Traversal{}
 	for _, b := range m.blocks {
 		if b.Type == "locals" {
 			for name, a := range b.Body.Attributes {
 				left[name] = a.Expr
+				uses[name] = a.Expr.Variables()
 			}
 		}
 	}
@@ -159,7 +175,7 @@ func (m *module) locals(given string) map[string]cty.Value {
 	for progress := true; progress; {
 		progress = false
 		for name, expr := range left {
-			if !ready(expr, done) {
+			if !ready(uses[name], done) {
 				continue
 			}
 			value, problems := expr.Value(m.evaluation(variables, done))
@@ -276,8 +292,8 @@ func (m *module) policies(variables, role string) (all []string) {
 	return all
 }
 
-func ready(expr hcl.Expression, done map[string]cty.Value) bool {
-	for _, used := range expr.Variables() {
+func ready(uses []hcl.Traversal, done map[string]cty.Value) bool {
+	for _, used := range uses {
 		if used.RootName() != "local" {
 			continue
 		}

@@ -255,12 +255,13 @@ func TestCVE_2025_1296_SecretsInLogsAndResponses(t *testing.T) {
 
 // Lists and pages once contained names hidden from their caller.
 func TestCVE_2022_3920_HiddenNamesInResponses(t *testing.T) {
+	shared := fixtures{}
 	sent := 0
 	for row, e := range expected(t) {
 		if row.Method != http.MethodGet || !row.NeedsPermissionCheck() {
 			continue
 		}
-		c := newFixture(t, rulesFor(*row, e))
+		c := shared.forRoute(t, row, e)
 		var hidden []string
 		for _, name := range []string{c.objects.Replace("<token>"), c.objects.Replace("<policy>"), c.objects.Replace("<role>"), c.objects.Replace("<rule>"), routestest.ManagementAccessor, "web1", "srv1"} {
 			if !strings.Contains(c.path.Replace(row.Path), name) {

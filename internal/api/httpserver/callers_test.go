@@ -387,6 +387,21 @@ type fixture struct {
 	objects *strings.Replacer  // of what stands for IDs in expectations
 }
 
+// fixtures are the fixtures that routes which only read have in common, by the rules of the caller right.
+type fixtures map[string]*fixture
+
+// forRoute returns a fixture to which no other route has written.
+func (f fixtures) forRoute(t *testing.T, row *httpserver.Route, e expectation) *fixture {
+	rules := rulesFor(*row, e)
+	if row.Method != http.MethodGet {
+		return newFixture(t, rules)
+	}
+	if f[rules] == nil {
+		f[rules] = newFixture(t, rules)
+	}
+	return f[rules]
+}
+
 // newFixture returns a fixture whose caller right has a token with rules.
 func newFixture(t *testing.T, rules string) *fixture {
 	w, _, port := routestest.NewPort(t, routestest.WithGossip(routestest.SomeCluster()), routestest.OnServer)
@@ -540,13 +555,14 @@ func expected(t *testing.T) map[*httpserver.Route]expectation {
 }
 
 func TestCVE_2020_7955_PermissionOfEveryRoute(t *testing.T) {
+	shared := fixtures{}
 	for row, e := range expected(t) {
 		internal := strings.HasPrefix(row.Path, "/internal/")
 		for _, onPort := range []bool{false, true} {
 			if onPort == (row.Target == httpserver.Local && !internal) || !onPort && internal {
 				continue
 			}
-			c := newFixture(t, rulesFor(*row, e))
+			c := shared.forRoute(t, row, e)
 			h := c.Handler
 			if onPort {
 				h = c.port
@@ -574,8 +590,9 @@ func scoped(t *testing.T) map[*httpserver.Route]expectation {
 
 // The permissions of a token must not apply to other namespaces, regardless of how a request specifies the namespace.
 func TestNamespaces_TokenOfTheDefaultNamespace(t *testing.T) {
+	shared := fixtures{}
 	for row, e := range scoped(t) {
-		c := newFixture(t, rulesFor(*row, e))
+		c := shared.forRoute(t, row, e)
 		for _, tc := range []struct{ scope, where string }{
 			{"ns=team", ` in namespace "team"`},
 			{"namespace=TEAM", ` in namespace "team"`},
@@ -598,11 +615,12 @@ func TestNamespaces_TokenOfTheDefaultNamespace(t *testing.T) {
 
 // Only lists accept the wildcard for all namespaces, and routes without namespaces ignore the parameter.
 func TestNamespaces_InARequest(t *testing.T) {
+	shared := fixtures{}
 	for row, e := range expected(t) {
 		if row.Target == httpserver.Local || len(e.answers) > 1 && row.Namespaced() {
 			continue
 		}
-		c := newFixture(t, rulesFor(*row, e))
+		c := shared.forRoute(t, row, e)
 		want := c.want(*row, e, right, "")
 		if row.Namespaced() && (row.Options()&httpserver.AnyNamespace == 0 || strings.HasPrefix(row.Operation, "config.")) { // an entry of the default namespace
 			want = `400 Invalid namespace "*": wildcard is not allowed$`
@@ -615,11 +633,12 @@ func TestNamespaces_InARequest(t *testing.T) {
 
 // With all permissions in one namespace, the ID of an object in another namespace is not found, and nothing changes.
 func TestNamespaces_IDsOfOtherNamespaces(t *testing.T) {
+	shared := fixtures{}
 	for row, e := range scoped(t) {
 		if !strings.Contains(row.Path, "{") || strings.HasPrefix(row.Operation, "acl.template.") {
 			continue
 		}
-		c := newFixture(t, rulesFor(*row, e))
+		c := shared.forRoute(t, row, e)
 		before := c.dump()
 		for _, tc := range []struct {
 			who   caller

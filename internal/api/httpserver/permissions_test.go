@@ -306,7 +306,7 @@ func TestPermissions_OfEveryRoute(t *testing.T) {
 	for _, d := range all {
 		want, secrets := shared.expects(t, d)
 		c := shared
-		if lacks := want["no token"]; lacks == served { // and may change something
+		if want["no token"] == served && !strings.HasPrefix(d.route, "GET ") { // and may change something
 			c = newFixture(t, "")
 			c.secrets[unknown], c.secrets[unrelated] = c.invalidTokens()
 			want, secrets = c.expects(t, d)

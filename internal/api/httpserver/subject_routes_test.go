@@ -2,9 +2,11 @@ package httpserver_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -21,22 +23,31 @@ type subjectTests struct {
 	}
 }
 
-func loadSubjectTests(t testing.TB) (all []subjectTests) {
-	t.Helper()
+var readSubjectTests = sync.OnceValues(func() ([]subjectTests, error) {
+	var all []subjectTests
 	files, err := filepath.Glob("../v1/*/testdata/routes.json")
 	if err != nil {
-		t.Fatal(err)
+		return nil, err
 	}
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
-			t.Fatal(err)
+			return nil, err
 		}
 		var one subjectTests
 		if err := json.Unmarshal(text, &one); err != nil {
-			t.Fatalf("%s: %v", file, err)
+			return nil, fmt.Errorf("%s: %w", file, err)
 		}
 		all = append(all, one)
+	}
+	return all, nil
+})
+
+func loadSubjectTests(t testing.TB) []subjectTests {
+	t.Helper()
+	all, err := readSubjectTests()
+	if err != nil {
+		t.Fatal(err)
 	}
 	return all
 }

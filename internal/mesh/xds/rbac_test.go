@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	rbac "github.com/envoyproxy/go-control-plane/envoy/config/rbac/v3"
@@ -139,10 +140,21 @@ func matches(m *matcher.StringMatcher, value string) bool {
 	case *matcher.StringMatcher_Contains:
 		return equal(strings.Contains, p.Contains)
 	case *matcher.StringMatcher_SafeRegex:
-		found := regexp.MustCompile("^(?:" + p.SafeRegex.Regex + ")$").MatchString(value)
-		return found
+		return compilePattern(p.SafeRegex.Regex).MatchString(value)
 	}
 	panic("a pattern that is not made here")
+}
+
+// compiledPatterns caches regular expressions by their text, which random intentions often repeat.
+var compiledPatterns sync.Map
+
+func compilePattern(pattern string) *regexp.Regexp {
+	compiled, ok := compiledPatterns.Load(pattern)
+	if !ok {
+		compiled = regexp.MustCompile("^(?:" + pattern + ")$")
+		compiledPatterns.Store(pattern, compiled)
+	}
+	return compiled.(*regexp.Regexp)
 }
 
 var names = []string{"web", "api", "Api", "a.i", "*"}
