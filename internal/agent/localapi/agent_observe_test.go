@@ -64,6 +64,7 @@ func TestMonitor_Stream(t *testing.T) {
 }
 
 func TestMonitor_PermissionRevoked(t *testing.T) {
+	t.Parallel()
 	w, log := newLogged(t)
 	reader := w.Token("reader", `agent "n1" { policy = "read" }`)
 	lines := openStream(t, w.Listen(httpserver.Limits{}), "/v1/agent/monitor", reader)

@@ -31,6 +31,7 @@ func TestProfiles(t *testing.T) {
 }
 
 func TestProfiles_TokenDeleted(t *testing.T) {
+	t.Parallel()
 	w := routestest.NewWorld(t)
 	var token acl.Token
 	w.Must("PUT", "/v1/acl/token", `{"Policies":[{"Name":"global-management"}]}`, &token)

@@ -168,6 +168,7 @@ func newLargeSite(t testing.TB) *site {
 }
 
 func TestPage_SizeOnLargeCluster(t *testing.T) {
+	t.Parallel()
 	s := newLargeSite(t)
 	for _, target := range []string{"/ui/", "/ui/map", "/ui/map?group=team07", "/ui/map?service=default/default/team07-service0007"} {
 		if page := s.get(target); page.Code != 200 || page.Body.Len() > 200_000 {

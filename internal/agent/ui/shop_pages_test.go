@@ -94,6 +94,7 @@ func TestPermissions_RuleSuffices(t *testing.T) {
 }
 
 func TestLeaderless_StaleReads(t *testing.T) {
+	t.Parallel()
 	s := newTeamSite(t, 3)
 	index := s.get("/ui/services").Header().Get("Lictor-Index")
 	update := make(chan *httptest.ResponseRecorder)
@@ -113,6 +114,7 @@ func TestLeaderless_StaleReads(t *testing.T) {
 
 // A page that follows several reads learns of the loss in its first read. The later ones must not wait for a change.
 func TestLeaderless_LostBetweenReads(t *testing.T) {
+	t.Parallel()
 	s := newTeamSite(t, 3)
 	index := s.get("/ui/nodes").Header().Get("Lictor-Index")
 	s.earlier = func(q url.Values) {

@@ -196,6 +196,7 @@ func (s *xdsServer) allow(prefix string, count int) {
 }
 
 func TestXDS_LeafRotatesDuringChanges(t *testing.T) {
+	t.Parallel()
 	s := serveXDS(t)
 	e := s.connect("web-1", 21001)
 	for n := range 100 {
@@ -216,6 +217,7 @@ func TestXDS_LeafRotatesDuringChanges(t *testing.T) {
 // A proxy that reads nothing delays no other, and changes do not queue up for it. Once it reads again, it learns that its
 // token is gone.
 func TestXDS_ProxyDoesNotRead(t *testing.T) {
+	t.Parallel()
 	const changes = 40
 	s := serveXDS(t)
 	s.allow("first", 200)

@@ -230,6 +230,7 @@ func TestKeepAlive_ApplicationClosesIdleConnection(t *testing.T) {
 
 // A client may read until the connection ends. The close of an instance that is being replaced does not reach its clients.
 func TestKeepAlive_CloseReachesSilentClient(t *testing.T) {
+	t.Parallel()
 	a := newAgent(t)
 	old, next := startHTTPTask(t, a, "old", echoBody), startHTTPTask(t, a, "new", echoBody)
 	web := a.caller(Config{}, old.address)

@@ -69,6 +69,7 @@ func (z *zonedService) change(name string, do func(), want map[string]int) {
 
 // Where calls go from each of three zones, of which a has three healthy instances, b has one, and c has none.
 func TestLocality_ThreeZones(t *testing.T) {
+	t.Parallel()
 	z := newZonedService(t, "a", "a", "a", "b", "c")
 	for _, test := range []struct {
 		from string

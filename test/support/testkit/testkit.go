@@ -3,10 +3,21 @@ package testkit
 
 import (
 	"bytes"
+	"flag"
+	"runtime"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
 )
+
+// RaiseParallel runs at least n parallel tests at a time, unless -parallel is given. TestMain calls it in packages whose
+// tests mostly wait, since the default is the number of cores.
+func RaiseParallel(n int) {
+	if err := flag.Set("test.parallel", strconv.Itoa(max(n, runtime.GOMAXPROCS(0)))); err != nil {
+		panic(err) // outside a test binary
+	}
+}
 
 // Eventually polls a condition that has no event, and fails the test if it is still false after a minute.
 func Eventually(t testing.TB, what string, ok func() bool) {

@@ -21,9 +21,11 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/observed"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/testkit"
 )
 
 func TestMain(m *testing.M) {
+	testkit.RaiseParallel(4)
 	clitest.Main(m, func() []*command.Command { return []*command.Command{Apply(), Export()} })
 }
 

@@ -56,6 +56,7 @@ func newFilledCluster(t *testing.T) *cluster {
 }
 
 func TestExport_RoundTrip(t *testing.T) {
+	t.Parallel()
 	for _, format := range []string{"hcl", "json"} {
 		t.Run(format, func(t *testing.T) {
 			c := newFilledCluster(t)

@@ -113,12 +113,14 @@ func TestApply_ResumesBeforeRevocation(t *testing.T) {
 }
 
 func TestApply_OldProxies(t *testing.T) {
+	t.Parallel()
 	c := startMove(t)
 	c.proxyOfWeb(func() proxycfg.SyncState { return proxycfg.Unknown })
 	c.run("apply -yes", 0, "cannot confirm a step", `"web-1" of web on n2`, "Step 2 of 2 (route)")
 }
 
 func TestApply_StepsOfOldServers(t *testing.T) {
+	t.Parallel()
 	c := startMove(t)
 	current := c.Handler
 	c.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -171,6 +173,7 @@ func TestApply_StepsWithProtocols(t *testing.T) {
 }
 
 func TestApply_RenameSamenessGroup(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	write := func(group string) {
 		for name, text := range map[string]string{

@@ -1,0 +1,12 @@
+package ui_test
+
+import (
+	"testing"
+
+	"github.com/lictor/lictor/test/support/testkit"
+)
+
+func TestMain(m *testing.M) {
+	testkit.RaiseParallel(4)
+	m.Run()
+}

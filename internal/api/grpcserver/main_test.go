@@ -1,0 +1,12 @@
+package grpcserver
+
+import (
+	"testing"
+
+	"github.com/lictor/lictor/test/support/testkit"
+)
+
+func TestMain(m *testing.M) {
+	testkit.RaiseParallel(4)
+	m.Run()
+}

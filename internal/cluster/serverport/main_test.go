@@ -1,0 +1,12 @@
+package serverport
+
+import (
+	"testing"
+
+	"github.com/lictor/lictor/test/support/testkit"
+)
+
+func TestMain(m *testing.M) {
+	testkit.RaiseParallel(6)
+	m.Run()
+}
