@@ -11,8 +11,11 @@ import (
 	"github.com/lictor/lictor/internal/lib/notify"
 )
 
-// portPollInterval is the pause between attempts to connect to an application that does not listen, and their timeout.
+// portPollInterval is the pause between attempts to connect to an application that does not listen.
 const portPollInterval = 25 * time.Millisecond
+
+// portPollTimeout limits such an attempt. A timeout counts as a full listen queue, so it has to outlast a stall of the proxy.
+const portPollTimeout = 2 * time.Second
 
 // closedPorts are the addresses at which the application has refused a connection and does not listen yet. Handshakes for
 // them are rejected, so that callers of any kind try another instance before they send data.
@@ -72,7 +75,7 @@ func (c *closedPorts) isClosed(at Address) bool {
 }
 
 func refusesConnections(ctx context.Context, at Address) bool {
-	conn, err := dial(ctx, at, portPollInterval)
+	conn, err := dial(ctx, at, portPollTimeout)
 	if err == nil {
 		_ = conn.Close()
 	}

@@ -1,6 +1,7 @@
 package builtinproxy
 
 import (
+	"context"
 	"crypto/tls"
 	"io"
 	"net"
@@ -276,6 +277,22 @@ func TestClosedPort_HandshakesFailUntilApplicationListens(t *testing.T) {
 		t.Fatalf("the first call after the application listens: %v", err)
 	}
 	_ = conn.Close()
+}
+
+// stalledContext delays a dial after its timeout has begun, as CPU throttling does.
+type stalledContext struct{ context.Context }
+
+func (c stalledContext) Value(key any) any {
+	time.Sleep(2 * portPollInterval)
+	return c.Context.Value(key)
+}
+
+func TestClosedPort_StalledPoll(t *testing.T) {
+	t.Parallel()
+	closed := publicFor("api", unusedAddress(t)).Public.Local
+	if !refusesConnections(stalledContext{t.Context()}, closed) {
+		t.Error("refusesConnections() = false for a closed port, want true")
+	}
 }
 
 // A certificate is public: crypto/tls calls VerifyConnection before the client has proved that it has the key.
