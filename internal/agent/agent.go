@@ -7,6 +7,7 @@ import (
 	"errors"
 	"log/slog"
 	"os"
+	"time"
 
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/cluster/peerstream"
@@ -29,6 +30,8 @@ type Options struct {
 	// NoDrain closes the connections of the HTTP API as soon as the agent stops, for tests whose requests have ended. A drain
 	// keeps an idle HTTP/2 connection for a second after GOAWAY, since a request or a response can be in transit.
 	NoDrain bool
+	// RegistrationTimeout shortens, for tests, how long a server waits for a proxy that is missing or hidden from the caller.
+	RegistrationTimeout time.Duration
 }
 
 // ServerParts are the parts of a server that the API gives no direct access to.

@@ -148,6 +148,7 @@ func (s *server) assemble() (*httpserver.API, []grpcserver.Method) {
 	}
 	catalog := &catalogapi.Catalog{
 		Backend: backend, Datacenter: s.cfg.Datacenter, Coordinates: s.gossip.Coordinates, DuplicateID: s.gossip.DuplicateOf, Metrics: s.metrics,
+		RegistrationTimeout: s.opts.RegistrationTimeout,
 	}
 	s.mesh.proxies = &proxyfeed.Proxies{
 		Backend: backend, Intentions: intentions, Datacenter: s.cfg.Datacenter, Catalog: catalog, Node: s.cfg.NodeName, Local: ownProxies{s.local},

@@ -72,7 +72,9 @@ func (s *Server) run(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ready, ended := make(chan struct{}), make(chan error, 1)
 	go func() {
-		ended <- agent.Run(ctx, cfg, agent.Options{Log: slog.New(slog.DiscardHandler), Ready: func() { close(ready) }, NoDrain: true})
+		ended <- agent.Run(ctx, cfg, agent.Options{
+			Log: slog.New(slog.DiscardHandler), Ready: func() { close(ready) }, NoDrain: true, RegistrationTimeout: time.Second,
+		})
 	}()
 	t.Cleanup(func() {
 		cancel()

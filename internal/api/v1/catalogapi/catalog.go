@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/hashicorp/go-memdb"
 
@@ -31,6 +32,8 @@ type Catalog struct {
 	// DuplicateID returns the live agent with an ID under another name or address. nil disables the check.
 	DuplicateID func(id, name, addr string) (gossip.Member, bool)
 	Metrics     *telemetry.Metrics // may be nil
+	// RegistrationTimeout is how long Proxy waits for a missing registration; 0 is 10 seconds.
+	RegistrationTimeout time.Duration
 
 	answers    operation.WeakCache[healthKey, HealthAnswer]
 	endpoints  refcache.Cache[endpointsKey, *proxycfg.Endpoints]

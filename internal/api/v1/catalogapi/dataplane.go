@@ -38,7 +38,7 @@ func (e *Catalog) Proxy(ctx context.Context, caller acl.Caller, p ProxyName) (*c
 	if e.WaitConsistent != nil {
 		behind = e.WaitConsistent(ctx, operation.Read{})
 	}
-	waiting, cancel := context.WithTimeout(ctx, registrationTimeout)
+	waiting, cancel := context.WithTimeout(ctx, cmp.Or(e.RegistrationTimeout, registrationTimeout))
 	defer cancel()
 	for {
 		ws := memdb.NewWatchSet()
