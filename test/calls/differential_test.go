@@ -18,10 +18,7 @@ import (
 	"github.com/lictor/lictor/test/support/realenvoy"
 )
 
-const (
-	instances = 3
-	attempts  = 3 // of an event that fails while the machine is overloaded
-)
+const instances = 3
 
 // Each service has three tasks and two clients, and goes through all kinds of events. The same clients call it through the mesh and
 // directly. README.md explains the comparison.
@@ -91,6 +88,8 @@ func runEvents(t *testing.T, s *service, random *rand.Rand) map[string]tally {
 	for range instances {
 		tasks = append(tasks, s.start(t))
 	}
+	traffic.RLock()
+	defer traffic.RUnlock()
 	results := map[string]tally{}
 	var workloads []*workload
 	defer func() { s.checkLedger(t, workloads) }()
@@ -104,10 +103,8 @@ func runEvents(t *testing.T, s *service, random *rand.Rand) map[string]tally {
 			}
 			results[event.name] = e.run(t)
 			tasks[victim], workloads = e.replacement, append(workloads, e.workloads...)
-			// Failures that are too few for a problem of this episode still count in the sums.
-			suspect := len(e.problems) > 0 || results[event.name].mesh.failed > results[event.name].direct.failed
-			if slowest := e.slowestHealthyCall(); suspect && slowest > overloaded && attempt < attempts {
-				t.Logf("%s is repeated, since a direct call to a healthy task took %v: %q", event.name, slowest, e.problems)
+			if !counts(t, e.String(), attempt, e.delay, maxEventDelay) {
+				t.Logf("REPORT: %s: not counted: %s, with the problems %q", e, results[event.name], e.problems)
 				continue
 			}
 			for _, problem := range e.problems {

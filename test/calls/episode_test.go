@@ -10,9 +10,6 @@ import (
 	"time"
 )
 
-// overloaded is the duration of a direct call to a healthy task from which the machine counts as too busy for any bound.
-const overloaded = 25 * workTime
-
 // episode is one event under constant calls.
 type episode struct {
 	*service
@@ -20,6 +17,7 @@ type episode struct {
 	victim, replacement *task
 	workloads           []*workload
 	began               time.Time
+	delay               time.Duration // see watchScheduler
 	problems            []string
 
 	// Calls through the mesh that begin in the period succeed must do so, whatever happens to direct ones. Those on an opaque connection
@@ -46,10 +44,12 @@ func (e *episode) problemf(format string, args ...any) {
 
 // run lets the event happen, waits until the replacement has taken the victim's place, and checks the calls.
 func (e *episode) run(t *testing.T) (total tally) {
+	stopWatching := watchScheduler(t.Context())
 	<-time.After(instances * pace) // each session makes a call
 	e.began = time.Now()
 	e.event.run(t, e)
 	e.awaitPassing(t, e.victim, false)
+	e.delay = stopWatching() // failing calls prolong the rest, which would make a repeat more likely
 	awaitResponse(t, e.workloads, e.replacement)
 	for _, w := range e.workloads {
 		w.stop()
@@ -116,16 +116,4 @@ func (e *episode) checkSuccess(t *testing.T, w *workload) {
 	if n := len(failures); n > 0 {
 		e.problemf("%s: %d calls fail that must succeed, first:\n%s", w.client, n, strings.Join(failures[:min(n, 3)], "\n"))
 	}
-}
-
-// slowestHealthyCall measures how busy the machine was, with calls that involve neither the mesh nor the event.
-func (e *episode) slowestHealthyCall() (slowest time.Duration) {
-	for _, w := range e.workloads {
-		for _, o := range w.directCalls {
-			if o.addr != e.victim.addr() {
-				slowest = max(slowest, o.duration)
-			}
-		}
-	}
-	return slowest
 }

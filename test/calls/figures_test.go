@@ -111,16 +111,26 @@ func choosePairs(seed uint64) (all []*pair) {
 	return all
 }
 
-// The load generator is the oracle for the success rates and the findings. README.md has the rules. It runs before the other
-// tests, whose load would make healthy calls miss their deadlines.
+// The load generator is the oracle for the success rates and the findings. README.md has the rules.
 func TestFigures_AsCallersCount(t *testing.T) {
 	needPrograms(t, "iptables")
 	realenvoy.Path(t)
+	t.Parallel()
+	traffic.Lock()
+	defer traffic.Unlock()
 	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("LICTOR_TEST_SEED"), "1"), 10, 64)
 	must(t, err)
 	t.Logf("LICTOR_TEST_SEED=%d", seed)
-	pairs := choosePairs(seed)
+	for attempt, repeat := 1, true; repeat; attempt++ {
+		repeat = false
+		t.Run(fmt.Sprint("attempt ", attempt), func(t *testing.T) { repeat = !compareFigures(t, choosePairs(seed), attempt) })
+	}
+}
+
+// compareFigures runs the pairs in a new datacenter. It checks their figures if the attempt counts, and reports whether it does.
+func compareFigures(t *testing.T, pairs []*pair, attempt int) bool {
 	m := startPairs(t, pairs)
+	stopWatching := watchScheduler(t.Context())
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -131,25 +141,32 @@ func TestFigures_AsCallersCount(t *testing.T) {
 	deployed := make(chan bool, 1)
 	running.Go(func() { deployed <- t.Run("deployments", func(t *testing.T) { m.deploy(t, pairs[len(pairs)-2:]) }) })
 	m.watchFindings(t, pairs[len(pairs)-2:], healthyTime)
+	healthyUntil := time.Now()
 	for _, p := range pairs {
-		if got := p.load.success(time.Time{}, time.Now()); got < 100-tolerance {
-			t.Fatalf("%.0f%% of the calls to %s succeed before any fault; the test needs half a core", got, p.service)
-		}
 		m.inject(t, p)
 	}
 	began := time.Now()
 	m.watchFindings(t, pairs, findingTime)
 	ended := time.Now()
 	shown, until := m.readMap(t)
+	delay := stopWatching()
 	for len(deployed) == 0 {
 		m.watchFindings(t, pairs[len(pairs)-2:], 10*time.Second)
 	}
+	if !counts(t, "success rates and findings", attempt, delay, maxFiguresDelay) {
+		return false
+	}
+
 	for _, p := range pairs {
 		t.Run(p.service, func(t *testing.T) {
+			if got := p.load.success(time.Time{}, healthyUntil); got < 100-tolerance {
+				t.Fatalf("%.0f%% of the calls succeed before any fault", got)
+			}
 			p.checkSuccess(t, shown[p.service], p.load.success(until.Add(-time.Minute), until))
 			p.checkFindings(t, p.load.success(began, ended))
 		})
 	}
+	return true
 }
 
 // startPairs starts all services, and a caller for each proxy.
@@ -245,8 +262,9 @@ func (m *loopbackMesh) inject(t *testing.T, p *pair) {
 		case "denied":
 			m.setIntention(t, p, api.IntentionActionDeny)
 		case "dropped": // in the test's own network namespace
-			rule := fmt.Sprintf("-w -A INPUT -i lo -d 127.0.0.1 -p tcp --dport %d -j DROP", m.awaitProxy(t, p.tasks[i]))
-			must(t, exec.Command("iptables", strings.Fields(rule)...).Run())
+			rule := fmt.Sprintf("INPUT -i lo -d 127.0.0.1 -p tcp --dport %d -j DROP", m.awaitProxy(t, p.tasks[i]))
+			must(t, exec.Command("iptables", strings.Fields("-w -A "+rule)...).Run())
+			t.Cleanup(func() { must(t, exec.Command("iptables", strings.Fields("-w -D "+rule)...).Run()) })
 		}
 	}
 }

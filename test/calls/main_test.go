@@ -3,12 +3,14 @@
 package calls
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -31,7 +33,8 @@ type build struct {
 
 var (
 	current = build{"", "LICTOR_TEST_BINARIES", "consul-ecs"}
-	release = build{"d7b552c", "LICTOR_TEST_RELEASE", "consul-ecs-release"} // from which streams are upgraded
+	// release is the one from which streams are upgraded.
+	release = build{cmp.Or(os.Getenv("LICTOR_TEST_RELEASE_COMMIT"), "da3bcf4"), "LICTOR_TEST_RELEASE", "consul-ecs-release"}
 )
 
 func (b build) dir() string {
@@ -40,6 +43,9 @@ func (b build) dir() string {
 	}
 	return programs.Dir("cmd/consul", "cmd/consul-ecs", "cmd/lictor")
 }
+
+// hasSidecars reports whether the build has tasks of the kind sidecar, which 0.2.0 lacks.
+func (b build) hasSidecars() bool { return !strings.HasPrefix(b.commit, "d7b552c") }
 
 func (b build) binary(name string) string { return filepath.Join(b.dir(), name) }
 
@@ -59,7 +65,12 @@ func TestMain(m *testing.M) {
 		err = serveClients()
 	case os.Getenv(serveVariable) != "":
 		err = serve(os.Getenv(serveVariable))
-	case long.Enabled() && os.Geteuid() == 0 && os.Getenv(isolatedVariable) == "":
+	case os.Getenv(isolatedVariable) != "":
+		if err := raisePriority(); err != nil {
+			fmt.Println("REPORT: other work can starve the tasks, since their priority cannot be raised:", err)
+		}
+		os.Exit(programs.Run(m))
+	case long.Enabled() && os.Geteuid() == 0:
 		err = runIsolated()
 	default:
 		os.Exit(programs.Run(m))
@@ -87,7 +98,7 @@ func runIsolated() error {
 	runtime.LockOSThread() // Pdeathsig follows the thread
 	cmd := exec.Command("sh", append([]string{"-ec", `ip link set lo up; exec "$@"`, "-"}, os.Args...)...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = env, os.Stdout, os.Stderr
-	// Linux shares the cores between sessions first, so that other tests do not starve the tasks, nor these the other tests.
+	// With a session of their own, raisePriority affects only these tests.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		return err

@@ -152,9 +152,15 @@ func (s *service) start(t *testing.T) *task {
 	t.Helper()
 	starting <- struct{}{}
 	defer func() { <-starting }()
-	k := s.dc.run(t, fmt.Sprintf("%s-%d", s.proxy.serviceName(s.application), lastTask.Add(1)), s.definition)
+	k := s.launch(t)
 	s.awaitPassing(t, k, true)
 	return k
+}
+
+// launch starts a task without waiting for it.
+func (s *service) launch(t *testing.T) *task {
+	t.Helper()
+	return s.dc.run(t, fmt.Sprintf("%s-%d", s.proxy.serviceName(s.application), lastTask.Add(1)), s.definition)
 }
 
 // meshAddr is where the caller reaches the service through its proxy.

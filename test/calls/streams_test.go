@@ -79,15 +79,19 @@ func (d *datacenter) startGeneration(t *testing.T, clock *envoyClock) (g generat
 			applications = append(applications, redis)
 		}
 		caller := d.run(t, p.callerName(), clock.use(d.defineCaller(t, p, applications, map[string]string{appContainer: "sleep infinity"})))
+		launched := map[*service]*task{}
 		for _, a := range applications {
 			s := d.newService(t, p, a, caller)
 			clock.use(s.definition)
-			k := s.start(t)
+			launched[s] = s.launch(t)
+		}
+		for s, k := range launched {
+			s.awaitPassing(t, k, true)
 			g.tasks = append(g.tasks, k)
-			if p.layer7 && a.name == goServer.name {
+			if p.layer7 && s.name == goServer.name {
 				g.limited = s.openLimitedStream(t, k)
 			}
-			for _, kind := range a.streams {
+			for _, kind := range s.streams {
 				g.streams = append(g.streams, s.openStream(t, kind, k))
 			}
 		}

@@ -48,7 +48,7 @@ var proxies = []proxy{
 // kindFlags returns the flags of lictor task-definition that choose the kind of task and its proxy.
 func (d *datacenter) kindFlags(p proxy) []string {
 	flags := []string{"-kind=sidecar", "-proxy=envoy"}
-	if d.build == release || os.Getenv("LICTOR_TEST_KIND") == "dataplane" {
+	if !d.build.hasSidecars() || os.Getenv("LICTOR_TEST_KIND") == "dataplane" {
 		flags = []string{"-kind=dataplane", "-envoy-image=envoy"}
 	}
 	if !p.envoy {
@@ -70,11 +70,11 @@ func images(t *testing.T) map[string]taskrun.Image {
 	for _, b := range []build{current, release} {
 		const path = "/bin/consul-ecs"
 		all[b.image] = taskrun.Image{User: "65532", EntryPoint: []string{path}, Files: map[string]string{path: b.binary("consul-ecs")}}
+		withEnvoy := all[b.image]
+		withEnvoy.Files = maps.Clone(withEnvoy.Files)
+		maps.Copy(withEnvoy.Files, all["envoy"].Files)
+		all[b.image+"-envoy"] = withEnvoy
 	}
-	withEnvoy := all[current.image]
-	withEnvoy.Files = maps.Clone(withEnvoy.Files)
-	maps.Copy(withEnvoy.Files, all["envoy"].Files)
-	all[current.image+"-envoy"] = withEnvoy
 	return all
 }
 
