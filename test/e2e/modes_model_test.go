@@ -81,3 +81,18 @@ func (m *modeModel) apply(prune bool) {
 		m.entries[destination] = &modelEntry{allows: maps.Clone(file.allows), mode: file.mode, owned: true}
 	}
 }
+
+// openedByApply returns the destinations for which apply needs -force: they are explicitly enforced, and would inherit audit mode
+// because their files have no mode.
+func (m *modeModel) openedByApply(prune bool) (opened []string) {
+	after := modeModel{entries: maps.Clone(m.entries), files: m.files}
+	after.apply(prune)
+	for destination, file := range m.files {
+		stored := m.entries[destination]
+		enforced := stored != nil && stored.mode == "enforce"
+		if enforced && file.mode == "" && after.audits(destination) {
+			opened = append(opened, destination)
+		}
+	}
+	return opened
+}

@@ -2,10 +2,12 @@ package e2e
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -28,10 +30,11 @@ var (
 type modeRun struct {
 	*testing.T
 	*rand.Rand
-	model   modeModel
-	servers []*serverFiles
-	dir     string
-	history []string
+	model    modeModel
+	servers  []*serverFiles
+	dir      string
+	history  []string
+	refusals int // of lictor apply
 }
 
 // After each command every pair of services has the model's decision, and consul intention status agrees with it.
@@ -63,10 +66,14 @@ func TestModes_RandomCommands(t *testing.T) {
 			})
 			r.model.setMode("default/payments", "enforce")
 			r.servers[0].must(t, "PUT", "namespace/shop", "{}")
-			commands := []func(){r.audit, r.enforce, r.writeFile, r.writeAsTerraform, r.create, r.delete, r.editFiles, r.apply}
+			commands := []func(){r.audit, r.enforce, r.writeFile, r.writeAsTerraform, r.create, r.delete, r.editFiles, r.apply, r.applyToEnforced}
 			for range steps {
 				commands[r.IntN(len(commands))]()
 				r.compare()
+			}
+			t.Logf("lictor apply needed -force %d times", r.refusals)
+			if r.refusals == 0 {
+				t.Error("the seed leads to no apply that needs -force: choose another one")
 			}
 		})
 	}
@@ -81,12 +88,16 @@ func (r *modeRun) fail(format string, args ...any) {
 	r.Fatalf("%s, after:\n%s", fmt.Sprintf(format, args...), strings.Join(r.history[max(0, len(r.history)-25):], "\n"))
 }
 
-func (r *modeRun) run(program, stdin string, args ...string) string {
-	r.Helper()
+func (r *modeRun) try(program, stdin string, args ...string) (string, error) {
 	r.history = append(r.history, strings.Join(append([]string{program}, args...), " ")+" "+stdin)
 	at := *r.server()
 	at.program = filepath.Join(binaries(), program)
-	out, err := at.try(stdin, args...)
+	return at.try(stdin, args...)
+}
+
+func (r *modeRun) run(program, stdin string, args ...string) string {
+	r.Helper()
+	out, err := r.try(program, stdin, args...)
 	if err != nil {
 		r.fail("%v: %s", err, out)
 	}
@@ -196,26 +207,46 @@ func (r *modeRun) delete() {
 	})
 }
 
+func (r *modeRun) path(destination string) string {
+	return filepath.Join(r.dir, strings.NewReplacer("/", "-", "*", "all").Replace(destination)+".hcl")
+}
+
 func (r *modeRun) editFiles() {
 	destination := r.pick(modeTargets...)
-	path := filepath.Join(r.dir, strings.NewReplacer("/", "-", "*", "all").Replace(destination)+".hcl")
-	var err error
-	if r.model.files[destination] != nil && len(r.model.files) > 1 && r.IntN(3) > 0 {
-		r.history = append(r.history, "the file of "+destination+" is removed")
-		delete(r.model.files, destination)
-		err = os.Remove(path)
-	} else {
-		file, line := &modelEntry{allows: r.sources(), mode: r.pick("", "", "audit", "enforce")}, ""
-		if file.mode != "" {
-			line = fmt.Sprintf("Mode = %q", file.mode)
-		}
-		r.history = append(r.history, fmt.Sprint("the file of ", destination, " becomes ", *file))
-		r.model.files[destination] = file
-		err = os.WriteFile(path, []byte(modeFile(destination, file.allows, line)), 0o600)
+	remove := r.model.files[destination] != nil && len(r.model.files) > 1 && r.IntN(3) > 0
+	if !remove {
+		r.setFile(destination)
+		return
 	}
-	if err != nil {
+	r.history = append(r.history, "the file of "+destination+" is removed")
+	delete(r.model.files, destination)
+	if err := os.Remove(r.path(destination)); err != nil {
 		r.Fatal(err)
 	}
+}
+
+func (r *modeRun) setFile(destination string) {
+	file, line := &modelEntry{allows: r.sources(), mode: r.pick("", "", "audit", "enforce")}, ""
+	if file.mode != "" {
+		line = fmt.Sprintf("Mode = %q", file.mode)
+	}
+	r.history = append(r.history, fmt.Sprint("the file of ", destination, " becomes ", *file))
+	r.model.files[destination] = file
+	if err := os.WriteFile(r.path(destination), []byte(modeFile(destination, file.allows, line)), 0o600); err != nil {
+		r.Fatal(err)
+	}
+}
+
+// applyToEnforced applies a file for an enforced destination below a wildcard in audit mode. Single commands seldom lead there.
+func (r *modeRun) applyToEnforced() {
+	destination := r.pick(modeTargets...)
+	wildcard := r.pick(widening(destination)[1:]...)
+	r.run("consul", "", "intention", "audit", wildcard)
+	r.model.setMode(wildcard, "audit")
+	r.run("consul", "", "intention", "enforce", destination)
+	r.model.setMode(destination, "enforce")
+	r.setFile(destination)
+	r.apply()
 }
 
 // apply adopts only entries that have no owner, so that it does not repair an owner that a write has dropped.
@@ -227,8 +258,38 @@ func (r *modeRun) apply() {
 	adopt := slices.ContainsFunc(slices.Collect(maps.Keys(r.model.files)), func(destination string) bool {
 		return r.model.entries[destination] != nil && !r.model.entries[destination].owned
 	})
-	r.run("lictor", "", "apply", "-yes", "-force", fmt.Sprint("-prune=", prune), fmt.Sprint("-adopt=", adopt), r.dir)
+	args := []string{"apply", "-yes", fmt.Sprint("-prune=", prune), fmt.Sprint("-adopt=", adopt)}
+	if opened := r.model.openedByApply(prune); len(opened) > 0 {
+		r.checkRefusal(opened, append(args, r.dir))
+		args = append(args, "-force")
+	}
+	r.run("lictor", "", append(args, r.dir)...)
 	r.model.apply(prune)
+}
+
+// checkRefusal checks that lictor fails, names the file of a destination that it would open, and writes no entry.
+func (r *modeRun) checkRefusal(opened, args []string) {
+	const entries = "config/service-intentions?ns=*&consistent"
+	r.refusals++
+	before := r.server().read(r, entries)
+	if got := strings.Count(before, `"Kind"`); got != len(r.model.entries) {
+		r.fail("the servers list %d entries, want %d: %s", got, len(r.model.entries), before)
+	}
+	out, err := r.try("lictor", "", args...)
+	var exit *exec.ExitError
+	if !errors.As(err, &exit) || exit.ExitCode() != 1 {
+		r.fail("SAFETY: an apply that opens %q returns %v, want exit code 1:\n%s", opened, err, out)
+	}
+
+	_, reason, _ := strings.Cut(out, "would inherit audit mode")
+	named := slices.ContainsFunc(opened, func(destination string) bool { return strings.Contains(reason, r.path(destination)) })
+	if !named || !strings.Contains(reason, "-force") {
+		r.fail("the error lacks -force or the file of one of %q:\n%s", opened, out)
+	}
+	if after := r.server().read(r, entries); after != before {
+		r.fail("SAFETY: a refused apply has changed the entries from\n%s\nto\n%s", before, after)
+	}
+	r.compare()
 }
 
 func (r *modeRun) eachPair(do func(from, to string)) {
