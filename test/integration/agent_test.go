@@ -35,7 +35,30 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", "8"); err != nil {
 		panic(err)
 	}
+	if err := withoutAWS(); err != nil {
+		panic(err)
+	}
+	// Closing an httptest.Server closes connections of the default transport, which can fail a request of another test.
+	http.DefaultClient.Transport = &http.Transport{}
 	os.Exit(m.Run())
+}
+
+// withoutAWS keeps agents and the doctor from finding credentials. A test that used t.Setenv for it could not be parallel.
+func withoutAWS() error {
+	ports, err := freeport.Take(1)
+	if err != nil {
+		return err
+	}
+	for name, value := range map[string]string{
+		"EC2_METADATA_DISABLED": "true", "ENDPOINT_URL": "http://" + onLoopback(ports[0]),
+		"CONFIG_FILE": os.DevNull, "SHARED_CREDENTIALS_FILE": os.DevNull, "ACCESS_KEY_ID": "", "PROFILE": "", "WEB_IDENTITY_TOKEN_FILE": "",
+		"CONTAINER_CREDENTIALS_RELATIVE_URI": "", "CONTAINER_CREDENTIALS_FULL_URI": "",
+	} {
+		if err := os.Setenv("AWS_"+name, value); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // testConfig returns the configuration of a server on free ports of loopback.
@@ -166,6 +189,7 @@ func TestSignals(t *testing.T) {
 }
 
 func TestRestart_KeepsData(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t)
 	url := fmt.Sprintf("http://127.0.0.1:%d/v1/acl/token/self", cfg.Ports.HTTP)
 	r := start(t, cfg, nil)
@@ -182,6 +206,7 @@ func TestRestart_KeepsData(t *testing.T) {
 }
 
 func TestStart_DataDirectoryInUse(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t)
 	start(t, cfg, nil)
 	cfg.Ports = config.Ports{HTTP: freePort(t), HTTPS: -1, Server: freePort(t), SerfLAN: freePort(t)}
@@ -192,6 +217,7 @@ func TestStart_DataDirectoryInUse(t *testing.T) {
 }
 
 func TestStart_InvalidConfig(t *testing.T) {
+	t.Parallel()
 	tests := []struct {
 		name   string
 		change func(*config.Config)
@@ -349,6 +375,7 @@ func TestReload_CertificateAndTokens(t *testing.T) {
 }
 
 func TestSelf_JoinAddress(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t)
 	start(t, cfg, nil)
 	var self struct {
@@ -371,6 +398,7 @@ func TestSelf_JoinAddress(t *testing.T) {
 
 // consul debug fails without the first field, and consul connect envoy before 1.14 uses port 8502 without the second.
 func TestSelf_DebugConfigForOldCommands(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t)
 	cfg.Ports.GRPC = freePort(t)
 	start(t, cfg, nil)
@@ -390,6 +418,7 @@ func TestSelf_DebugConfigForOldCommands(t *testing.T) {
 }
 
 func TestAutopilot_ConfiguredDefaults(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t)
 	cfg.Autopilot = autopilot.Default()
 	cfg.Autopilot.ServerStabilizationTime = 42 * time.Second

@@ -21,6 +21,7 @@ type auditEntry struct {
 
 // Audit mode lets denied connections and requests through, they are observed, and enforcing ends them.
 func TestAuditMode_Envoy(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)
 	m.setProtocol("api", "http")

@@ -52,6 +52,7 @@ func TestServiceMap_ClientAgents(t *testing.T) {
 
 // A dataplane without a client agent reports its calls to the server.
 func TestServiceMap_Dataplanes(t *testing.T) {
+	t.Parallel()
 	m := startMesh(t)
 	pair := callstats.Pair{
 		Source:      configentry.Service{Name: "web", Scope: tenancy.Default},

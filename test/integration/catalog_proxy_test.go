@@ -30,6 +30,7 @@ func (m *meshAgent) registerTask(s *api.AgentService) {
 }
 
 func TestXDS_ProxyInTheCatalog(t *testing.T) {
+	t.Parallel()
 	m := startMesh(t)
 	token := m.token()
 	r := m.read(xdsreader.Proxy{ID: "web-1-sidecar-proxy", Node: taskNode, Token: token.SecretID})
@@ -54,6 +55,7 @@ func TestXDS_ProxyInTheCatalog(t *testing.T) {
 
 // Envoy opens its listeners after the first responses, and ECS stops a task without an open port.
 func TestXDS_GatewayWithoutConfiguration(t *testing.T) {
+	t.Parallel()
 	m := startMesh(t)
 	for kind, listeners := range map[api.ServiceKind]int{api.ServiceKindAPIGateway: 0, api.ServiceKindMeshGateway: 1, api.ServiceKindTerminatingGateway: 1} {
 		m.registerTask(&api.AgentService{Kind: kind, ID: string(kind) + "-1", Service: string(kind), Address: "10.0.0.8", Port: 8443})

@@ -15,6 +15,7 @@ import (
 // TestNodeID_MissingFile starts with a raft log but without the node-id file. A new ID would make it look like the log
 // of a removed server.
 func TestNodeID_MissingFile(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t)
 	first := start(t, cfg, nil)
 	first.signals <- syscall.SIGTERM
@@ -42,6 +43,7 @@ func TestNodeID_MissingFile(t *testing.T) {
 
 // TestOpen_ForeignData expects an error for a data directory with another program's log, and unchanged files.
 func TestOpen_ForeignData(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t)
 	log := filepath.Join(cfg.DataDir, "raft", "raft.db")
 	if err := errors.Join(os.MkdirAll(filepath.Dir(log), 0o700), os.WriteFile(log, []byte("log"), 0o600)); err != nil {

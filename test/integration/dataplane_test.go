@@ -42,6 +42,7 @@ func webSidecar() *api.AgentService {
 }
 
 func TestDataplane_Bootstrap(t *testing.T) {
+	t.Parallel()
 	m := startMesh(t)
 	_, _, err := m.client.ConfigEntries().Set(&api.ProxyConfigEntry{
 		Kind: api.ProxyDefaults, Name: api.ProxyConfigGlobal, Config: map[string]any{"envoy_prometheus_bind_addr": "0.0.0.0:20200"},
@@ -95,6 +96,7 @@ func TestDataplane_Bootstrap(t *testing.T) {
 }
 
 func TestDataplane_LoggedErrors(t *testing.T) {
+	t.Parallel()
 	for _, verify := range []bool{true, false} {
 		cfg := testConfig(t)
 		cfg.Ports.GRPCTLS = freePort(t)
@@ -108,6 +110,7 @@ func TestDataplane_LoggedErrors(t *testing.T) {
 }
 
 func TestDataplane_DNS(t *testing.T) {
+	t.Parallel()
 	m := startMesh(t)
 	question := dnsmessage.Question{Name: dnsmessage.MustNewName("web.virtual.consul."), Type: dnsmessage.TypeA, Class: dnsmessage.ClassINET}
 	asked := dnsmessage.Message{Header: dnsmessage.Header{ID: 7, RecursionDesired: true}, Questions: []dnsmessage.Question{question}}
@@ -201,6 +204,7 @@ func TestDataplane_BusyServer(t *testing.T) {
 }
 
 func TestDataplane_PublishedClientWithTLS(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t)
 	cfg.Ports.GRPCTLS = freePort(t)
 	cfg.TLS.GRPC, _ = certFiles(t, t.TempDir())

@@ -174,24 +174,10 @@ func (m *meshAgent) command(root *command.Command, args ...string) clitest.Resul
 	return clitest.Environment{Root: root}.Run(m.T, append([]string{"-http-addr", m.address, "-token", management}, args...)...)
 }
 
-// withoutAWS keeps the doctor from finding credentials.
-func withoutAWS(t *testing.T) {
-	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
-	t.Setenv("AWS_ENDPOINT_URL", "http://"+onLoopback(freePort(t)))
-	for _, name := range []string{"CONFIG_FILE", "SHARED_CREDENTIALS_FILE"} {
-		t.Setenv("AWS_"+name, t.TempDir()+"/none")
-	}
-	for _, name := range []string{
-		"ACCESS_KEY_ID", "PROFILE", "WEB_IDENTITY_TOKEN_FILE", "CONTAINER_CREDENTIALS_RELATIVE_URI", "CONTAINER_CREDENTIALS_FULL_URI",
-	} {
-		t.Setenv("AWS_"+name, "")
-	}
-}
-
 func TestDiagnosis_BuiltInAndEnvoy(t *testing.T) {
+	t.Parallel()
 	long.Test(t)
 	realenvoy.Path(t)
-	withoutAWS(t)
 	for _, kind := range []string{"builtin", "envoy"} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
@@ -364,7 +350,7 @@ func TestDiagnosis_EnvoyOfAgent(t *testing.T) {
 }
 
 func TestDiagnosis_NoQuorum(t *testing.T) {
-	withoutAWS(t)
+	t.Parallel()
 	cfgs := threeServers(t)
 	for i := range cfgs {
 		cfgs[i].ConnectEnabled, cfgs[i].Ports.GRPC = true, freePort(t)
@@ -397,7 +383,7 @@ func TestDiagnosis_NoQuorum(t *testing.T) {
 
 // Without AWS credentials the doctor cannot see that no task has a client agent.
 func TestDiagnosis_NoFindingIsHidden(t *testing.T) {
-	withoutAWS(t)
+	t.Parallel()
 	m := startMesh(t)
 	listener, _ := certFiles(t, t.TempDir())
 	got := m.command(doctor.Command(), "-certificate", listener.CertFile, "-expires-within", "1000000h")

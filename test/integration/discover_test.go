@@ -12,6 +12,7 @@ import (
 )
 
 func TestClientAgent_CloudDiscovery(t *testing.T) {
+	t.Parallel()
 	ec2 := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/xml")
 		fmt.Fprint(w, `<DescribeInstancesResponse><reservationSet><item><reservationId>r-1</reservationId><instancesSet>
@@ -19,9 +20,6 @@ func TestClientAgent_CloudDiscovery(t *testing.T) {
 			</instancesSet></item></reservationSet></DescribeInstancesResponse>`)
 	}))
 	t.Cleanup(ec2.Close)
-	for key, value := range map[string]string{"AWS_CONFIG_FILE": "/dev/null", "AWS_SHARED_CREDENTIALS_FILE": "/dev/null", "AWS_PROFILE": ""} {
-		t.Setenv(key, value)
-	}
 	server := testConfig(t)
 	start(t, server, nil)
 	cfg := testConfig(t)

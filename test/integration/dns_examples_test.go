@@ -14,6 +14,7 @@ import (
 // TestDNS_DocumentedExamples sends the DNS queries in Consul's documentation and compares the answers. It
 // also has a query of each kind for another namespace and partition.
 func TestDNS_DocumentedExamples(t *testing.T) {
+	t.Parallel()
 	cfg, ask := startNames(t, func(cfg *config.Config) { cfg.NodeName, cfg.DNS.AltDomain = "foobar", "test-domain" })
 	must(t, cfg, "PUT", "/v1/partition", `{"Name":"east"}`)
 	must(t, cfg, "PUT", "/v1/namespace", `{"Name":"team","Partition":"east"}`)

@@ -81,6 +81,7 @@ func plainly(m *mdns.Msg) string {
 }
 
 func TestDNS_Reference(t *testing.T) {
+	t.Parallel()
 	cfg, ask := startNames(t, nil)
 	must(t, cfg, "PUT", "/v1/partition", `{"Name":"east"}`)
 	must(t, cfg, "PUT", "/v1/namespace", `{"Name":"team","Partition":"east"}`)
@@ -159,6 +160,7 @@ func TestDNS_Reference(t *testing.T) {
 }
 
 func TestDNS_ResponseSize(t *testing.T) {
+	t.Parallel()
 	cfg, ask := startNames(t, func(cfg *config.Config) { cfg.DNS.Truncate = true })
 	for i := range 60 {
 		must(t, cfg, "PUT", "/v1/catalog/register", fmt.Sprintf(`{"Node":"a-node-with-a-long-name-%d","Address":"10.1.0.%d","Service":{"Service":"web","Port":%d}}`, i, i+1, i+1))
@@ -185,6 +187,7 @@ func TestDNS_ResponseSize(t *testing.T) {
 }
 
 func TestDNS_CatalogChanges(t *testing.T) {
+	t.Parallel()
 	cfg, ask := startNames(t, nil)
 	for i := range 5 {
 		body := fmt.Sprintf(`{"Node":"n","Address":"10.1.0.%d","Service":{"Service":"web","Port":80}}`, i+1)
@@ -197,6 +200,7 @@ func TestDNS_CatalogChanges(t *testing.T) {
 }
 
 func TestDNS_AgentPermissions(t *testing.T) {
+	t.Parallel()
 	cfg, ask := startNames(t, func(cfg *config.Config) { cfg.ACL.Tokens.DNS = "" })
 	must(t, cfg, "PUT", "/v1/catalog/register", `{"Node":"n","Address":"10.1.0.1","Service":{"Service":"web","Port":80}}`)
 	must(t, cfg, "POST", "/v1/query", `{"Name":"geo","Service":{"Service":"web"}}`)
@@ -230,6 +234,7 @@ func TestDNS_AgentPermissions(t *testing.T) {
 }
 
 func TestDNS_Recursors(t *testing.T) {
+	t.Parallel()
 	packets, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -268,6 +273,7 @@ func TestDNS_Recursors(t *testing.T) {
 }
 
 func TestDNS_OtherResolvers(t *testing.T) {
+	t.Parallel()
 	cfg, _ := startNames(t, nil)
 	must(t, cfg, "PUT", "/v1/catalog/register", `{"Node":"n","Address":"10.1.0.1","Service":{"Service":"web","Port":80}}`)
 	at := fmt.Sprintf("127.0.0.1:%d", cfg.Ports.DNS)
@@ -285,6 +291,7 @@ func TestDNS_OtherResolvers(t *testing.T) {
 }
 
 func TestDNS_Dig(t *testing.T) {
+	t.Parallel()
 	dig := long.Program(t, "dig")
 	cfg, _ := startNames(t, nil)
 	must(t, cfg, "PUT", "/v1/catalog/register", `{"Node":"n","Address":"10.1.0.1","Service":{"Service":"web","Port":80}}`)
@@ -296,6 +303,7 @@ func TestDNS_Dig(t *testing.T) {
 
 // TestDNS_VirtualNamesWithoutProxies asks a server and a client agent.
 func TestDNS_VirtualNamesWithoutProxies(t *testing.T) {
+	t.Parallel()
 	server, agent := testConfig(t), testConfig(t)
 	agent.NodeName, agent.Server, agent.Bootstrap, agent.Ports.Server = "task1", false, false, server.Ports.Server
 	agent.RetryJoin = []string{fmt.Sprintf("127.0.0.1:%d", server.Ports.SerfLAN)}
@@ -337,6 +345,7 @@ func TestDNS_VirtualNamesWithoutProxies(t *testing.T) {
 
 // TestDNS_NearTheClient executes a prepared query over HTTP, and over DNS with a client subnet.
 func TestDNS_NearTheClient(t *testing.T) {
+	t.Parallel()
 	cfg, _ := startNames(t, nil)
 	for i := range 3 {
 		must(t, cfg, "PUT", "/v1/catalog/register", fmt.Sprintf(`{"Node":"n%d","Address":"10.1.0.%d","Service":{"Service":"web","Port":80}}`, i, i))
@@ -384,6 +393,7 @@ func TestDNS_NearTheClient(t *testing.T) {
 // TestDNS_Unbound configures unbound as documented, with aggressive caching of missing names. The first
 // queries are for parent names.
 func TestDNS_Unbound(t *testing.T) {
+	t.Parallel()
 	unbound := long.Program(t, "unbound")
 	cfg, _ := startNames(t, nil)
 	must(t, cfg, "PUT", "/v1/catalog/register", `{"Node":"n","Address":"10.1.0.1","Service":{"Service":"web","Port":80,"Tags":["v1.2"]}}`)

@@ -39,6 +39,7 @@ import (
 func TestEnforce_FailuresAreAnnounced(t *testing.T) { checkAnnouncements(t, long.Rounds(2, 6), false) }
 
 func TestEnforce_FailuresAreAnnouncedWithEnvoy(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	checkAnnouncements(t, 4, true)
 }

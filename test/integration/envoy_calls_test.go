@@ -14,6 +14,7 @@ import (
 
 // The agent reads the called services from Envoy, and the results from the intentions.
 func TestServiceMap_Envoy(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)
 	m.setProtocol("api", "http")
@@ -31,6 +32,7 @@ func TestServiceMap_Envoy(t *testing.T) {
 
 // Calls through an ingress gateway have the gateway as their source.
 func TestServiceMap_IngressGateway(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.setProtocol("api", "http")

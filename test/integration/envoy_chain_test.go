@@ -62,6 +62,7 @@ func (m *meshAgent) callContinuously(url string) (lost func() int) {
 }
 
 func TestEnvoy_DiscoveryChains(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.write(&api.ProxyConfigEntry{Kind: api.ProxyDefaults, Name: "global", Config: map[string]any{"protocol": "http"}})
@@ -116,6 +117,7 @@ func TestEnvoy_DiscoveryChains(t *testing.T) {
 }
 
 func TestEnvoy_DiscoveryChainsOfTCP(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.write(&api.ServiceResolverConfigEntry{Kind: api.ServiceResolver, Name: "old", Redirect: &api.ServiceResolverRedirect{Service: "db"}})

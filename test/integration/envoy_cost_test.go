@@ -20,6 +20,7 @@ import (
 // Every old root signs the next one, so each rotation adds a certificate to the chain. Applications reject requests
 // with large headers.
 func TestEnvoy_ForwardedClientCertificate(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.setProtocol("api", "http")
@@ -55,6 +56,7 @@ func TestEnvoy_ForwardedClientCertificate(t *testing.T) {
 
 // Dashboards find a proxy's metrics by these names and tags.
 func TestEnvoy_MetricsForDashboards(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.write(&api.ProxyConfigEntry{Kind: api.ProxyDefaults, Name: "global", Config: map[string]any{"protocol": "http"}})

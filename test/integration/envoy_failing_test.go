@@ -184,6 +184,7 @@ func (m *meshAgent) importSettings() {
 // At most half of the instances are ejected for statuses. An ejected one gets the calls once it is the last that passes, also
 // as a failover target, and a critical one gets none.
 func TestEnvoy_EjectedInstances(t *testing.T) {
+	t.Parallel()
 	m := openMesh(t, map[string]string{"two": "http", "four": "http", "main": "http"})
 	m.importSettings()
 	m.failOver("main", "two")
@@ -223,6 +224,7 @@ func TestEnvoy_EjectedInstances(t *testing.T) {
 
 // The only passing instance refuses connections, and its replacement is still critical.
 func TestEnvoy_FailoverAfterRefusedConnections(t *testing.T) {
+	t.Parallel()
 	for _, imported := range []bool{false, true} {
 		t.Run(fmt.Sprint("imported settings ", imported), func(t *testing.T) {
 			m := openMesh(t, map[string]string{"api": "http", "spare": "http"})
@@ -252,6 +254,7 @@ func TestEnvoy_FailoverAfterRefusedConnections(t *testing.T) {
 
 // An application has closed its port, and its proxy still runs.
 func TestEnvoy_ClosedApplicationPort(t *testing.T) {
+	t.Parallel()
 	m := openMesh(t, map[string]string{"api": "http", "rpc": "grpc", "only": "http"})
 	apps := map[string]*countingApp{"api": newCountingApp(t, "api"), "rpc": newCountingApp(t, "rpc")}
 	for name, app := range apps {
@@ -311,6 +314,7 @@ func TestEnvoy_ClosedApplicationPort(t *testing.T) {
 
 // An application with the built-in proxy can pass on the mark that one of its own calls got.
 func TestEnvoy_MarkOfAnotherCall(t *testing.T) {
+	t.Parallel()
 	m := openMesh(t, map[string]string{"api": "http", "web": "http"})
 	app := newCountingApp(t, "app")
 	m.addInstance("api-1", app.port, withBuiltIn)
@@ -336,6 +340,7 @@ func TestEnvoy_MarkOfAnotherCall(t *testing.T) {
 
 // The built-in proxy recognizes the mark as Envoy writes it.
 func TestEnvoy_MarkForBuiltInCaller(t *testing.T) {
+	t.Parallel()
 	m := openMesh(t, map[string]string{"api": "http"})
 	m.addInstance("api-closed", freePort(t), withEnvoy)
 	port := freePort(t)
@@ -374,6 +379,7 @@ func (m *meshAgent) markOf(caller, callee string) string {
 
 // An instance that was unreachable for a moment gets the calls when the other one crashes, also for a gateway and with timeouts.
 func TestEnvoy_InstancesFailInTurn(t *testing.T) {
+	t.Parallel()
 	m := openMesh(t, map[string]string{"api": "http"})
 	m.write(&api.ServiceResolverConfigEntry{Kind: api.ServiceResolver, Name: "api", RequestTimeout: time.Minute})
 	first, second := newCountingApp(t, "api-1"), newCountingApp(t, "api-2")
@@ -393,6 +399,7 @@ func TestEnvoy_InstancesFailInTurn(t *testing.T) {
 
 // The mesh closes an idle connection to an application that would keep it, so no request crosses the application's own FIN.
 func TestEnvoy_ClosesIdleConnectionsFirst(t *testing.T) {
+	t.Parallel()
 	m := openMesh(t, map[string]string{"envoy": "http", "builtin": "http"})
 	apps := map[string]*countingApp{"envoy": newCountingApp(t, "app"), "builtin": newCountingApp(t, "app")}
 	m.addInstance("envoy-1", apps["envoy"].port, withEnvoy)
@@ -411,6 +418,7 @@ func TestEnvoy_ClosesIdleConnectionsFirst(t *testing.T) {
 
 // Callers with keep-alive lose no call while each instance is replaced, and while the last one leaves to a failover target.
 func TestEnvoy_PlannedStops(t *testing.T) {
+	t.Parallel()
 	m := openMesh(t, map[string]string{"api": "http", "spare": "http"})
 	m.failOver("api", "spare")
 	apps := map[string]*countingApp{}
@@ -443,6 +451,7 @@ func TestEnvoy_PlannedStops(t *testing.T) {
 }
 
 func TestEnvoy_SlowStart(t *testing.T) {
+	t.Parallel()
 	m := openMesh(t, map[string]string{"api": "http"})
 	_, err := m.client.Raw().Write("/v1/config", map[string]any{"Kind": api.ServiceResolver, "Name": "api", "SlowStart": "5s"}, nil, nil)
 	m.must(err)

@@ -60,6 +60,7 @@ func startJWTMesh(t *testing.T) (*meshAgent, []*api.APIGatewayJWTProvider) {
 }
 
 func TestEnvoy_RewriteStaysBelowTarget(t *testing.T) {
+	t.Parallel()
 	m, staff := startJWTMesh(t)
 	door, front, web := freePort(t), freePort(t), []api.HTTPService{{Name: "web"}}
 	below := func(prefix string) []api.HTTPMatch {
@@ -137,6 +138,7 @@ func TestEnvoy_RewriteStaysBelowTarget(t *testing.T) {
 }
 
 func TestEnvoy_ListenerIsolation(t *testing.T) {
+	t.Parallel()
 	m, staff := startJWTMesh(t)
 	plain, secure, roots := freePort(t), freePort(t), x509.NewCertPool()
 	var listeners []api.APIGatewayListener

@@ -45,6 +45,7 @@ func (m *meshAgent) gateway(kind api.ServiceKind, name string) sidecar {
 
 // The example from Consul's documentation: two http-routes, one with two services.
 func TestEnvoy_APIGateway(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)
 	for _, name := range []string{"client", "server-one", "server-two"} {
@@ -137,6 +138,7 @@ func inlineCertificate(t *testing.T, name, host string) (*x509.Certificate, *api
 }
 
 func TestEnvoy_APIGatewayCertificates(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.setProtocol("web", "http")
@@ -194,6 +196,7 @@ func TestEnvoy_APIGatewayCertificates(t *testing.T) {
 }
 
 func TestEnvoy_IngressGateway(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	for _, name := range []string{"web", "api"} {

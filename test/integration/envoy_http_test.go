@@ -242,6 +242,7 @@ func (a *rawApp) awaitStatus(t *testing.T, path, address string, call rawCall, w
 
 // The oracle is the same call without proxies. The manual lists exactly what differs.
 func TestEnvoyHTTP_ComparedWithDirectCalls(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	app := newRawApp(t)

@@ -16,6 +16,7 @@ import (
 
 // Upstreams at localhost work over IPv4 whatever holds their port on ::1, and also on a machine without IPv6.
 func TestEnvoy_UpstreamsOnIPv6Loopback(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	plain, named, taken, twice := freePort(t), freePort(t), freePort(t), freePort(t)
@@ -40,6 +41,7 @@ func TestEnvoy_UpstreamsOnIPv6Loopback(t *testing.T) {
 
 // A dual-stack instance is called at its IPv4 address, unless the caller prefers IPv6.
 func TestEnvoy_DualStackInstance(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	public := freePort(t)

@@ -53,6 +53,7 @@ func (m *meshAgent) status(url string, header ...string) int {
 func bearer(token string) []string { return []string{"Authorization", "Bearer " + token} }
 
 func TestEnvoy_JWTs(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)
 	m.setProtocol("api", "http")
@@ -123,6 +124,7 @@ func TestEnvoy_JWTs(t *testing.T) {
 }
 
 func TestEnvoy_APIGatewayJWTs(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)
 	m.setProtocol("api", "http")
@@ -168,6 +170,7 @@ func TestEnvoy_APIGatewayJWTs(t *testing.T) {
 
 // The claims of a token reach the service with any number of providers, and cannot be forged by clients.
 func TestEnvoy_JWTClaimsInHeaders(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)
 	m.setProtocol("api", "http")

@@ -37,6 +37,7 @@ func (c *caller) upgrade(address string) openTCP {
 
 // The limit is set, raised, lowered and removed. Each value applies, and none drains the listener.
 func TestEnvoy_ConnectionLimitKeepsWebSockets(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.drainTime = "600"

@@ -20,6 +20,7 @@ import (
 // Envoy has default limits: 15 s for a request, 5 minutes for an idle stream, an hour for an idle TCP connection, and
 // 1,024 concurrent requests. The configuration must disable them.
 func TestEnvoy_DefaultLimits(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	silent := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
@@ -84,6 +85,7 @@ func TestEnvoy_DefaultLimits(t *testing.T) {
 
 // Large headers pass both sidecars, wherever the limit is set.
 func TestEnvoy_MaxRequestHeaders(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	app := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))

@@ -25,6 +25,7 @@ func (m *meshAgent) teamProxy(s *api.AgentService) {
 }
 
 func TestEnvoy_MeshGatewayToAnotherPartition(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)
 	_, _, err := m.client.Partitions().Create(m.ctx, &api.Partition{Name: team}, nil)

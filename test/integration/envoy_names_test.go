@@ -33,6 +33,7 @@ func nameAt(address string) string {
 
 // A service can have the same name as a subset of another service.
 func TestEnvoy_ServiceNamedLikeASubset(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	_, _, err := m.client.Partitions().Create(m.ctx, &api.Partition{Name: team}, nil)

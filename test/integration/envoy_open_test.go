@@ -200,6 +200,7 @@ func (s sidecar) draining() (sum int) {
 
 // A denial closes the open connections of the caller, and no others, after any earlier change.
 func TestEnvoy_DeniedAfterAnotherChange(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.drainTime = "600"
@@ -301,6 +302,7 @@ func TestEnvoy_DeniedAfterAnotherChange(t *testing.T) {
 
 // Names count in any case and in any length, and wildcards in any namespace.
 func TestEnvoy_DeniedByAWildcard(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	db := m.sidecar("db", greetingServer(t))
@@ -335,6 +337,7 @@ func TestEnvoy_DeniedByAWildcard(t *testing.T) {
 
 // Envoy frees replaced rules while worker threads may still evaluate them.
 func TestEnvoy_RulesReplacedUnderLoad(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	db := m.sidecar("db", greetingServer(t))
@@ -355,6 +358,7 @@ func TestEnvoy_RulesReplacedUnderLoad(t *testing.T) {
 
 // What changes about requests counts for the next one on an open connection, and no request that is allowed fails.
 func TestEnvoy_ChangesOnAnOpenConnection(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.drainTime = "600"
@@ -436,6 +440,7 @@ func TestEnvoy_ChangesOnAnOpenConnection(t *testing.T) {
 
 // TCP connections outlive listeners and clusters that a change replaces, and still end when they are denied.
 func TestEnvoy_OpenTCPConnectionAfterTheDrainTime(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	for _, name := range []string{"spare", "other"} { // they get connections that cross the end of a denial, and greet with their name
@@ -508,6 +513,7 @@ func TestEnvoy_OpenTCPConnectionAfterTheDrainTime(t *testing.T) {
 }
 
 func TestEnvoy_PlaintextConnectionWithStrictTLS(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.drainTime = "600"
@@ -535,6 +541,7 @@ func TestEnvoy_PlaintextConnectionWithStrictTLS(t *testing.T) {
 
 // Applications keep their connections to the sidecar while the clusters of an upstream are renamed.
 func TestEnvoy_CallsDuringClusterChanges(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.drainTime = "600"
@@ -570,6 +577,7 @@ func TestEnvoy_CallsDuringClusterChanges(t *testing.T) {
 
 // A caller can have open connections to the TCP listener of a service whose protocol has become HTTP.
 func TestEnvoy_DeniedHTTPRequestOverTCPListener(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.drainTime = "600"
@@ -590,6 +598,7 @@ func TestEnvoy_DeniedHTTPRequestOverTCPListener(t *testing.T) {
 }
 
 func TestEnvoy_JWTRequiredOnAnOpenConnection(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.drainTime = "600"

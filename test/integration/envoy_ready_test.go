@@ -22,6 +22,7 @@ func logsTo(path string) *api.AccessLogsConfig {
 
 // A task is ready only if its Envoy has accepted all of its first configuration. Envoy itself is ready in each case.
 func TestEnvoy_ReadyWithoutRejections(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	missing := filepath.Join(t.TempDir(), "missing", "file")
@@ -76,6 +77,7 @@ func TestEnvoy_ReadyWithoutRejections(t *testing.T) {
 
 // An Envoy that rejects an update serves as before, and the ready port of its task, which reads /ready, stays up.
 func TestEnvoy_RejectedUpdate(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.setProtocol("api", "http")
@@ -104,6 +106,7 @@ func TestEnvoy_RejectedUpdate(t *testing.T) {
 
 // The server replaces a custom cluster that Envoy rejects. The task is ready, and can find out that it has to warn.
 func TestEnvoy_ReadyWithoutCustomCluster(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	ctx, cancel := context.WithTimeout(t.Context(), 4*soon)

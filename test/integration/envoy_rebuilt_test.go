@@ -15,6 +15,7 @@ import (
 
 // Restored servers without data receive the registrations of the mesh one by one, while proxies continue.
 func TestEnvoy_MeshGatewayWithRebuiltServers(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	cfg := testConfig(t)
 	cfg.ConnectEnabled, cfg.Ports.GRPC = true, freePort(t)

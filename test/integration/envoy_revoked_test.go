@@ -52,6 +52,7 @@ func (m *meshAgent) registerWith(token *api.ACLToken, name string, port, public 
 
 // An Envoy that gets no more intentions admits nobody, until it has a valid token again.
 func TestEnvoy_DeletedToken(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.setProtocol("api", "http")
@@ -84,6 +85,7 @@ func TestEnvoy_DeletedToken(t *testing.T) {
 
 // A task logs out while its agent leaves, and its Envoy serves until the application has stopped.
 func TestEnvoy_DeletedTokenAtClientAgent(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	for _, leaves := range []bool{false, true} {
 		t.Run(fmt.Sprint("the agent leaves: ", leaves), func(t *testing.T) {
@@ -182,6 +184,7 @@ func TestEnvoy_ExpiredToken(t *testing.T) {
 
 // The dataplane passes the last configuration on to its Envoy, since nothing can replace a static token.
 func TestEnvoy_DeletedTokenOfDataplane(t *testing.T) {
+	t.Parallel()
 	envoy := realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	token, port, log := m.tokenOf("db"), freePort(t), &testkit.Buffer{}

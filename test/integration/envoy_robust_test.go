@@ -20,6 +20,7 @@ import (
 // An application may use the port of an upstream for a moment during its start. Releasing the port causes no change in
 // the mesh.
 func TestEnvoy_PortInUse(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.sidecar("db", greetingServer(t))
@@ -34,6 +35,7 @@ func TestEnvoy_PortInUse(t *testing.T) {
 
 // Left to itself Envoy asks less and less often, every 30 s in the end: it would not get to this number before the test gives up.
 func TestEnvoy_ReconnectToTheAgent(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	cfg := testConfig(t)
 	cfg.ConnectEnabled, cfg.Ports.GRPC = true, freePort(t)
@@ -55,6 +57,7 @@ func TestEnvoy_ReconnectToTheAgent(t *testing.T) {
 }
 
 func TestSelf_SupportedEnvoyReleases(t *testing.T) {
+	t.Parallel()
 	var port int
 	m := startMesh(t, func(c *config.Config) { port = c.Ports.HTTP })
 	m.register()

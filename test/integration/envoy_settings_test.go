@@ -23,6 +23,7 @@ func (m *meshAgent) write(e api.ConfigEntry) {
 }
 
 func TestEnvoy_TLS13Only(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.setProtocol("api", "http")
@@ -33,6 +34,7 @@ func TestEnvoy_TLS13Only(t *testing.T) {
 
 // Configurations in Envoy's own format work in all common notations, even with filters unknown to Consul.
 func TestEnvoy_CustomJSON(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	port := helloServer(t)
@@ -65,6 +67,7 @@ func TestEnvoy_CustomJSON(t *testing.T) {
 
 // Fields of config entries: rate limits, access logs, and permissive mutual TLS for callers outside of the mesh.
 func TestEnvoy_ConfigEntryFields(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)
 	log := filepath.Join(t.TempDir(), "access.log")
@@ -93,6 +96,7 @@ func TestEnvoy_ConfigEntryFields(t *testing.T) {
 
 // An error that only Envoy can detect does not stop a service: the invalid part is left out.
 func TestEnvoy_InvalidCustomJSON(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.setProtocol("api", "http")

@@ -58,6 +58,7 @@ func (l *load) of(answer string) int {
 // TestEnvoy_WeightedSubsets is blue/green under load: four steps, ten in a soak run, no call lost, and each share within two
 // percent.
 func TestEnvoy_WeightedSubsets(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.write(&api.ProxyConfigEntry{Kind: api.ProxyDefaults, Name: "global", Config: map[string]any{"protocol": "http"}})
@@ -116,6 +117,7 @@ func TestEnvoy_WeightedSubsets(t *testing.T) {
 
 // TestEnvoy_SubsetFailover measures the time until the failover.
 func TestEnvoy_SubsetFailover(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.write(&api.ProxyConfigEntry{Kind: api.ProxyDefaults, Name: "global", Config: map[string]any{"protocol": "http"}})

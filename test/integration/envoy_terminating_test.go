@@ -63,6 +63,7 @@ func (m *meshAgent) outside(name, address string, port int) {
 }
 
 func TestEnvoy_TerminatingGateway(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)
 	m.outside("mail", "localhost", greetingServer(t))
@@ -111,6 +112,7 @@ func pair(t *testing.T, dir, name string, ca *tls.Certificate) *tls.Certificate 
 }
 
 func TestEnvoy_TerminatingGatewayTLS(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	dir := t.TempDir()
 	ca := pair(t, dir, "ca", nil)

@@ -105,6 +105,7 @@ func httpStatus(url string) int {
 }
 
 func TestEnvoy_InvalidConfigEntry(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)
 	_, _, err := m.client.ConfigEntries().Set(&api.ProxyConfigEntry{Kind: api.ProxyDefaults, Name: "global", Config: map[string]any{"protocol": "HTTP"}}, nil)
@@ -206,6 +207,7 @@ func echoes(c net.Conn) bool {
 // A denied client receives nothing from a service that sends data first, and open connections of a newly denied client
 // are closed. Other connections stay open.
 func TestEnvoy_DeniedTCP(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	for _, c := range []struct{ policy, address string }{{"deny", ""}, {"allow", ""}, {"deny", "localhost"}, {"deny", "a socket"}} {
 		policy := c.policy
@@ -254,6 +256,7 @@ func TestEnvoy_DeniedTCP(t *testing.T) {
 }
 
 func TestEnvoy_DeniedHTTP(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)
 	m.setProtocol("api", "http2")
@@ -294,6 +297,7 @@ func TestEnvoy_DeniedHTTP(t *testing.T) {
 
 // The sidecar of a stopping task serves until its connections are closed.
 func TestEnvoy_DeregisteredServiceClosesDeniedConnections(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)
 	m.sidecar("db", greetingServer(t))

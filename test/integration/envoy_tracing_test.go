@@ -127,6 +127,7 @@ func traceparent(trace int, flags string) string {
 
 // One setting, written while the proxies run, sends whole traces to a collector.
 func TestEnvoy_OpenTelemetry(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	for name, overHTTP := range map[string]bool{"gRPC": false, "HTTP": true} {
 		t.Run(name, func(t *testing.T) {
@@ -176,6 +177,7 @@ func TestEnvoy_OpenTelemetry(t *testing.T) {
 
 // A tracer in the bootstrap, as in Consul's documentation, keeps the decision of the application.
 func TestEnvoy_BootstrapTracer(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.setProtocol("api", "http")
@@ -195,6 +197,7 @@ func TestEnvoy_BootstrapTracer(t *testing.T) {
 }
 
 func TestEnvoy_GatewayBehindLoadBalancer(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.setProtocol("api", "http")

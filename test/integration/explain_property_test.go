@@ -49,6 +49,7 @@ var explainedNames = []string{"a", "b", "v"}
 // Over random changes of exports, groups, resolvers, intentions and health, explain says that a call arrives exactly when a
 // call through Envoy does. The health of gateways does not change: a critical one that still works is the last resort.
 func TestEnvoyPeers_ExplainMatchesCalls(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	seeds, steps := uint64(1), 30
 	if long.Soak() {

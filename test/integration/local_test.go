@@ -10,6 +10,7 @@ import (
 // Registrations missing in a restored snapshot are repeated at once by the agent, without waiting for the next periodic
 // comparison.
 func TestRestore_LocalRegistrations(t *testing.T) {
+	t.Parallel()
 	_, clients := meshAgents(t)
 	must := func(err error) {
 		t.Helper()

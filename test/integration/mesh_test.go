@@ -135,6 +135,7 @@ func TestMeshCA_Rotations(t *testing.T) {
 }
 
 func TestAuthorize_OnEveryAgent(t *testing.T) {
+	t.Parallel()
 	_, clients := meshAgents(t)
 	list, _, err := clients[0].Connect().CARoots(nil)
 	if err != nil {

@@ -68,6 +68,7 @@ func TestMetrics_Server(t *testing.T) {
 }
 
 func TestMetrics_FormerLeader(t *testing.T) {
+	t.Parallel()
 	cfgs := threeServers(t)
 	startAll(t, cfgs)
 	var first string

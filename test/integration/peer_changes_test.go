@@ -41,6 +41,7 @@ func (m *peeredMesh) replace(other *peeredMesh) {
 
 // Whoever may not call any more loses open connections too: after a change of intentions or exports, and with the peering.
 func TestPeers_OpenConnections(t *testing.T) {
+	t.Parallel()
 	for _, builtIn := range []bool{true, false} {
 		for _, policy := range []string{"deny", "allow"} {
 			name := "Envoy"
@@ -101,6 +102,7 @@ func TestPeers_OpenConnections(t *testing.T) {
 
 // The same for requests over connections that clients and proxies keep open.
 func TestEnvoyPeers_PooledRequests(t *testing.T) {
+	t.Parallel()
 	for _, policy := range []string{"deny", "allow"} {
 		t.Run(policy+" by default", func(t *testing.T) { endPooledRequests(t, policy) })
 	}
@@ -158,6 +160,7 @@ func endPooledRequests(t *testing.T, policy string) {
 
 // Peerings and exports come and go without an effect on the connections between local services.
 func TestEnvoyPeers_LocalConnectionsStay(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	shop, east := startPeered(t, "shop", func(c *config.Config) { c.DefaultIntentionPolicy = "allow" }), startPeered(t, "east")
 	shop.setProtocol("api", "http")
@@ -193,6 +196,7 @@ func TestEnvoyPeers_LocalConnectionsStay(t *testing.T) {
 
 // A WebSocket is one request, and still ends with the permission of its caller, or with the export that it has called.
 func TestEnvoyPeers_WebSocket(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	shop, east := startPeered(t, "shop"), startPeered(t, "east")
 	shop.drainTime = "600"

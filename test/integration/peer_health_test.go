@@ -40,6 +40,7 @@ func (m *peeredMesh) dials(other *peeredMesh) *forwarder {
 
 // Calls go to the first member of a group whose gateway and sidecars are healthy, and at last to one that does not answer.
 func TestPeers_HealthOfPath(t *testing.T) {
+	t.Parallel()
 	for _, builtIn := range []bool{true, false} {
 		t.Run(fmt.Sprintf("built-in proxy %v", builtIn), func(t *testing.T) {
 			if !builtIn {
@@ -85,6 +86,7 @@ func TestPeers_HealthOfPath(t *testing.T) {
 
 // A splitter has no instances, and its protocol reaches the peer all the same.
 func TestEnvoyPeers_ExportedSplitter(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	here, shop := startStreaming(t, "here"), startStreaming(t, "shop")
 	shop.setProtocol("api", "http")

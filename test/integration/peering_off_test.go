@@ -15,6 +15,7 @@ import (
 
 // After a restart with peering.enabled = false a stored peering has no effect, and can be deleted.
 func TestPeering_TurnedOff(t *testing.T) {
+	t.Parallel()
 	east := startPeered(t, "east")
 	cfg := testConfig(t)
 	cfg.ConnectEnabled, cfg.PeeringEnabled, cfg.Ports.GRPC = true, true, freePort(t)

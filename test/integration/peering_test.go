@@ -128,6 +128,7 @@ func awaitImport(t *testing.T, s *server, state peering.State, critical int) *pe
 
 // Releases without peering did not open ports.grpc_tls without a certificate, so its default can be in use.
 func TestPeering_PortInUse(t *testing.T) {
+	t.Parallel()
 	for name, inUse := range map[string]func(*testing.T, *config.Config){
 		"by HTTP": func(_ *testing.T, c *config.Config) { c.Ports.GRPCTLS = c.Ports.HTTP },
 		"by another program": func(t *testing.T, c *config.Config) {

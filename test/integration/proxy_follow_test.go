@@ -70,6 +70,7 @@ func (m *meshAgent) until(told <-chan *proxycfg.Snapshot, what string, enough fu
 }
 
 func TestProxyStream_WithoutAnAgent(t *testing.T) {
+	t.Parallel()
 	m := startMesh(t)
 	token := m.token()
 	csr, key, err := ca.NewCSR()

@@ -103,6 +103,7 @@ func (m *meshAgent) deniesWeb(callers map[string]int, before func()) {
 }
 
 func TestProxy_DeregisteredServiceClosesDeniedConnections(t *testing.T) {
+	t.Parallel()
 	m := startMesh(t)
 	m.builtIn("db", greetingServer(t))
 	callers := map[string]int{"web": freePort(t), "job": freePort(t)}
@@ -116,6 +117,7 @@ func TestProxy_DeregisteredServiceClosesDeniedConnections(t *testing.T) {
 }
 
 func TestEnvoy_TerminatingGatewayClosesConnectionsOfBuiltInProxies(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	for _, link := range []string{"db", "*"} {
 		for _, gone := range []bool{false, true} {
@@ -140,6 +142,7 @@ func TestEnvoy_TerminatingGatewayClosesConnectionsOfBuiltInProxies(t *testing.T)
 }
 
 func TestAgent_RefusesLongServiceNames(t *testing.T) {
+	t.Parallel()
 	m := startMesh(t)
 	name := strings.Repeat("n", 64)
 	refused := func(what string, err error) {
@@ -159,6 +162,7 @@ func TestAgent_RefusesLongServiceNames(t *testing.T) {
 }
 
 func TestProxy_AccessLogsOfOneService(t *testing.T) {
+	t.Parallel()
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	for _, name := range []string{"api", "web"} {
 		entry := map[string]any{"Kind": "service-defaults", "Name": name, "AccessLogs": map[string]any{"Enabled": true}}

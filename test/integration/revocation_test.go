@@ -24,6 +24,7 @@ func (m *meshAgent) revokeNow(service string) {
 
 // Leaves without a mark, as those of earlier releases, are revoked with their service wherever intentions let them pass.
 func TestEnvoy_RevokedLeaf(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.drainTime = "600"
@@ -93,6 +94,7 @@ func speaksHTTP(c *caller, address string) bool {
 }
 
 func TestRevocation_NativeApplication(t *testing.T) {
+	t.Parallel()
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	check := func(leaf *api.LeafCert, serial string, want bool) {
 		t.Helper()

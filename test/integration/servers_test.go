@@ -297,6 +297,7 @@ func askPort(t *testing.T, c *serverport.Client, cfg config.Config, path string)
 }
 
 func TestReload_ServerPortConnections(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	old, next := newAuthority(t), newAuthority(t)
 	cfg := testConfig(t)

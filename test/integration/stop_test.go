@@ -19,6 +19,7 @@ import (
 
 // Requests in progress are completed when the agent stops.
 func TestStop_RequestInProgress(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t)
 	r := start(t, cfg, nil)
 	addr := net.JoinHostPort("127.0.0.1", strconv.Itoa(cfg.Ports.HTTP))

@@ -16,6 +16,7 @@ import (
 
 // TestSystemd_Notifications runs one as a unit with Type=notify does.
 func TestSystemd_Notifications(t *testing.T) {
+	t.Parallel()
 	socket := filepath.Join(t.TempDir(), "notify")
 	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket, Net: "unixgram"})
 	if err != nil {

@@ -45,6 +45,7 @@ func registerWebTask(m *meshAgent, as *api.Client) {
 }
 
 func TestTask_WithoutAnAgent(t *testing.T) {
+	t.Parallel()
 	m := startMesh(t)
 	_, err := m.client.Catalog().Register(&api.CatalogRegistration{Node: taskNode, Address: "127.0.0.1", NodeMeta: map[string]string{"synthetic-node": "true"}}, nil)
 	m.must(err)

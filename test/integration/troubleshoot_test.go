@@ -38,6 +38,7 @@ func (m *meshAgent) finds(s sidecar, command string, lines ...string) {
 }
 
 func TestEnvoy_TroubleshootCauses(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)
 	m.sidecar("api", helloServer(t))
@@ -73,6 +74,7 @@ func TestEnvoy_TroubleshootCauses(t *testing.T) {
 }
 
 func TestEnvoy_TroubleshootDiscoveryChain(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)
 	m.setProtocol("api", "http")
@@ -86,6 +88,7 @@ func TestEnvoy_TroubleshootDiscoveryChain(t *testing.T) {
 }
 
 func TestEnvoy_TroubleshootVirtualIPs(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)
 	m.sidecar("api", helloServer(t))
@@ -113,6 +116,7 @@ func TestEnvoy_TroubleshootVirtualIPs(t *testing.T) {
 
 // A proxy gets no configuration before its registration, or without its agent.
 func TestEnvoy_TroubleshootNoCertificate(t *testing.T) {
+	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)
 	for id, agent := range map[string]string{"unregistered": m.grpc, "alone": onLoopback(freePort(t))} {

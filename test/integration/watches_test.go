@@ -12,6 +12,7 @@ import (
 )
 
 func TestWatches_HandlerDuringAReload(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	file := func(name string) string { return filepath.Join(dir, name) }
 	handler := func(name string) config.Watch { // waits for a file, then creates one

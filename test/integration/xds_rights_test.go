@@ -11,6 +11,7 @@ import (
 
 // A proxy is notified of changed permissions of its token without a change of an instance.
 func TestXDS_UpstreamPermissions(t *testing.T) {
+	t.Parallel()
 	cfgs, _ := meshAgents(t, func(c *config.Config) { c.Ports.GRPC = freePort(t) })
 	m := dialMesh(t, cfgs[1], nil)
 	m.register()

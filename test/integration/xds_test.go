@@ -220,6 +220,7 @@ func (m *meshAgent) endsWith(r *xdsreader.Reader, code codes.Code, text string) 
 func configured(s xdsreader.State) bool { return len(s.Listeners) == 2 }
 
 func TestXDS_TokenDeleted(t *testing.T) {
+	t.Parallel()
 	m := startMesh(t)
 	m.register()
 	token := m.token()
@@ -243,6 +244,7 @@ func TestXDS_TokenDeleted(t *testing.T) {
 }
 
 func TestXDS_Denied(t *testing.T) {
+	t.Parallel()
 	m := startMesh(t)
 	m.register()
 	other, _, err := m.client.ACL().TokenCreate(&api.ACLToken{ServiceIdentities: []*api.ACLServiceIdentity{{ServiceName: "api"}}}, nil)
@@ -276,6 +278,7 @@ func TestXDS_Denied(t *testing.T) {
 }
 
 func TestXDS_InvalidRequests(t *testing.T) {
+	t.Parallel()
 	m := startMesh(t)
 	m.register()
 	open := func() discovery.AggregatedDiscoveryService_DeltaAggregatedResourcesClient {
@@ -313,6 +316,7 @@ func TestXDS_InvalidRequests(t *testing.T) {
 
 // Without an intention, the default intention policy applies, which can differ from the default ACL policy.
 func TestXDS_DefaultIntentionPolicy(t *testing.T) {
+	t.Parallel()
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" }) // with ACLs the default is to deny
 	m.register()
 	r := m.read(xdsreader.Proxy{ID: "web-sidecar-proxy", Token: m.token().SecretID})
@@ -324,6 +328,7 @@ func TestXDS_DefaultIntentionPolicy(t *testing.T) {
 // A client agent forwards configurations from servers, and serves them over TLS with its certificate from auto_encrypt.
 // Its own default policy has no effect on connections.
 func TestXDS_ClientAgent(t *testing.T) {
+	t.Parallel()
 	cfgs, clients := meshAgents(t, func(c *config.Config) {
 		c.Ports.GRPC, c.Ports.GRPCTLS, c.TLS.GRPC.UseAutoCert = freePort(t), freePort(t), true
 		c.ACL.DefaultPolicy = "allow"
@@ -358,6 +363,7 @@ func TestXDS_ClientAgent(t *testing.T) {
 }
 
 func TestSelf_XDSPorts(t *testing.T) {
+	t.Parallel()
 	m := startMesh(t)
 	self, err := m.client.Agent().Self()
 	m.must(err)
@@ -368,6 +374,7 @@ func TestSelf_XDSPorts(t *testing.T) {
 }
 
 func TestXDS_Audit(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "audit.json")
 	m := startMesh(t, func(c *config.Config) {
 		c.Audit = config.Audit{Enabled: true, Sinks: []config.AuditSink{{Name: "file", Type: "file", Format: "json", Path: path, DeliveryGuarantee: config.Enforced}}}
