@@ -390,7 +390,10 @@ func TestEnvoy_InstancesFailInTurn(t *testing.T) {
 	testkit.Eventually(t, "an ejection", func() bool { call(); return web.clusterStat(t, "api", "ejections_active") == 1 })
 	m.runBuiltIn("api-1-sidecar-proxy", "api")
 	second.Close()
-	testkit.Eventually(t, "calls at api-1", func() bool { return call() == "200 api-1" })
+	// A call can reach api-1 before any has found the closed port, and the first that finds it fails.
+	testkit.Eventually(t, "the ejection of api-2, and calls at api-1", func() bool {
+		return call() == "200 api-1" && web.clusterStat(t, "api", "ejections_enforced_total") >= 2
+	})
 	if n := web.clusterStat(t, "api", "ejections_overflow"); n > 0 {
 		t.Errorf("a limit prevented %d ejections, so calls failed until the first one ended", n)
 	}

@@ -56,9 +56,8 @@ func (l *load) of(answer string) int {
 }
 
 // TestEnvoy_WeightedSubsets is blue/green under load: four steps, ten in a soak run, no call lost, and each share within two
-// percent.
+// percent. It is not parallel, since its callers take all cores.
 func TestEnvoy_WeightedSubsets(t *testing.T) {
-	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.write(&api.ProxyConfigEntry{Kind: api.ProxyDefaults, Name: "global", Config: map[string]any{"protocol": "http"}})

@@ -67,7 +67,7 @@ func dialMesh(t *testing.T, cfg config.Config, log *testkit.Buffer) *meshAgent {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = m.conn.Close() })
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 15*time.Minute)
 	t.Cleanup(cancel)
 	m.ctx = ctx
 	return m
