@@ -31,30 +31,34 @@ var newRelease = flag.String("release", "", "make the archive of this commit in 
 func TestNextArchive(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	reserveAddresses(t)
+	network := freeNetwork(t)
 	binary, archive := currentBinary(), filepath.Join(t.TempDir(), "data.tar.gz")
 	if *newRelease != "" {
 		var err error
 		binary, err = programs.Release("consul", *newRelease)
 		must(t, err)
 		archive = archivePath(*newRelease)
+		network = archiveNetwork
+		reserve(t, archiveNetwork+"254")
 	}
-	if t.Run("make", func(t *testing.T) { makeArchive(t, binary, archive) }) {
-		testArchive(t, archive)
+	if t.Run("make", func(t *testing.T) { makeArchive(t, newSite(t, binary, network, ""), archive) }) {
+		testArchive(t, network, archive)
 	}
 }
 
-func makeArchive(t *testing.T, binary, archive string) {
-	s := newSite(t, binary, "")
+// fill starts the agents of an archive and stores its data. It returns them by name, and their requestSender.
+func (s *site) fill() (map[string]agent, func(section, name string)) {
+	t := s.t
 	server, clientAgent, peer := s.start("server"), s.start("client"), s.start("peer")
 	sts := startSTS(t)
-	send := requestSender(t, sts, map[string]agent{"server": server, "client": clientAgent, "peer": peer})
+	agents := map[string]agent{"server": server, "client": clientAgent, "peer": peer}
+	send := requestSender(t, sts, agents)
 
 	send("base", "")
 	storeKeys(t, server)
 	login := s.command(server, "login", "-method=ecs", "-type=aws-iam", "-aws-auto-bearer-token", "-aws-region=eu-central-1",
 		"-aws-sts-endpoint="+sts, "-token-sink-file="+s.path("login-token"), "-meta=pod=x")
-	login.Env = append(login.Env, "AWS_ACCESS_KEY_ID=AKIDEXAMPLE", "AWS_SECRET_ACCESS_KEY=secret", "AWS_EC2_METADATA_DISABLED=true")
+	login.Env = append(login.Env, "AWS_ACCESS_KEY_ID=AKIDEXAMPLE", "AWS_SECRET_ACCESS_KEY=secret")
 	s.run(login)
 
 	request := fmt.Sprintf(`{"PeerName": "east", "PeeringToken": %q, "Meta": {"account": "b"}}`, peeringToken(t, peer, "west"))
@@ -73,7 +77,12 @@ func makeArchive(t *testing.T, binary, archive string) {
 		s.run(s.command(server, "keyring", arg))
 	}
 	s.awaitSync(clientAgent, server)
+	return agents, send
+}
 
+func makeArchive(t *testing.T, s *site, archive string) {
+	agents, _ := s.fill()
+	server, clientAgent, peer := agents["server"], agents["client"], agents["peer"]
 	s.record("expected.json", server.dump(t))
 	s.record("expected-peer.json", peer.dump(t))
 	s.record("agent-services.json", without(clientAgent.mustGet(t, "agent/services"), "ContentHash"))

@@ -12,21 +12,33 @@ import (
 	"testing"
 )
 
+type jsonObject = map[string]any
+
 // reworded maps status messages of earlier releases to today's. They are computed on each read, not stored.
 var reworded = strings.NewReplacer(
 	"the gateway's listeners are served", "the gateway is valid",
 	"all that the listener names is there", "all references of the listener are resolved",
 )
 
+// recorded returns the JSON object in a file of the archive.
+func (s *site) recorded(file string) (content jsonObject) {
+	s.t.Helper()
+	must(s.t, json.Unmarshal([]byte(reworded.Replace(string(s.read(file)))), &content))
+	if len(content) == 0 {
+		s.t.Fatalf("%s is empty", file)
+	}
+	return content
+}
+
 // awaitRecorded waits until a server's responses contain those in a file of the archive, but for differences that match
 // ignore. Agents and peers that have just started need some time to report.
 func (s *site) awaitRecorded(server agent, file string, ignore *regexp.Regexp) {
 	s.t.Helper()
-	var recorded map[string]any // responses by path
-	must(s.t, json.Unmarshal([]byte(reworded.Replace(string(s.read(file)))), &recorded))
-	if len(recorded) == 0 {
-		s.t.Fatalf("%s is empty", file)
+	recorded := s.recorded(file) // responses by path
+	if revocationsExpired(recorded) {
+		without(recorded["connect/ca/roots"], "Generations") // they follow from the revocations
 	}
+	withoutExpired(recorded, expiryHorizon)
 	if exports, ok := recorded["exported-services"].([]any); ok { // 033c1a6 listed the mesh gateway as exported by "*"
 		recorded["exported-services"] = slices.DeleteFunc(exports, func(e any) bool { return e.(map[string]any)["Service"] == "gate" })
 	}
@@ -40,7 +52,7 @@ func (s *site) awaitRecorded(server agent, file string, ignore *regexp.Regexp) {
 			if err != nil {
 				return err
 			}
-			lost = append(lost, missing(recorded[path], got, "/"+path)...)
+			lost = append(lost, missing(recorded[path], withoutExpired(got, expiryHorizon), "/"+path)...)
 		}
 		if ignore != nil {
 			lost = slices.DeleteFunc(lost, ignore.MatchString)

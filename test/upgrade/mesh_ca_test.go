@@ -16,6 +16,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/test/support/cluster"
@@ -28,6 +29,7 @@ const rotationPath = "connect/ca/rotation"
 // localKMS is a key in the local AWS, behind a proxy that counts and denies requests.
 type localKMS struct {
 	key   string
+	env   []string // of servers
 	calls atomic.Int64
 	away  atomic.Bool
 }
@@ -49,12 +51,8 @@ func startKMS(t *testing.T) *localKMS {
 		httputil.NewSingleHostReverseProxy(target).ServeHTTP(w, r)
 	}))
 	t.Cleanup(proxy.Close)
-	for name, value := range map[string]string{
-		"ENDPOINT_URL_KMS": proxy.URL, "CONTAINER_CREDENTIALS_FULL_URI": task.CredentialsURI,
-		"ACCESS_KEY_ID": "", "PROFILE": "", "SHARED_CREDENTIALS_FILE": os.DevNull, "CONFIG_FILE": os.DevNull,
-	} {
-		t.Setenv("AWS_"+name, value)
-	}
+	k.env = append(awsEnv(aws), "AWS_ENDPOINT_URL_KMS="+proxy.URL, "AWS_CONTAINER_CREDENTIALS_FULL_URI="+task.CredentialsURI,
+		"AWS_ACCESS_KEY_ID=", "AWS_PROFILE=", "AWS_SHARED_CREDENTIALS_FILE="+os.DevNull, "AWS_CONFIG_FILE="+os.DevNull)
 	return k
 }
 
@@ -112,9 +110,10 @@ func dataHasKey(t *testing.T, server *cluster.Agent) (found bool) {
 // A new cluster with aws-kms, whose provider is away at first, and again when a server restarts.
 func TestMeshCA_ProviderAway(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	kms := startKMS(t)
 	kms.away.Store(true)
-	c := startCACluster(t, cluster.Config{Binary: currentBinary(), Settings: fmt.Sprintf(
+	c := startCACluster(t, cluster.Config{Binary: currentBinary(), Env: kms.env, Settings: fmt.Sprintf(
 		"\nconnect { ca_provider = \"aws-kms\" ca_config { key_id = %q csr_max_per_second = 0 } }\n", kms.key)})
 	server := c.Servers[0]
 	clientOf(server).awaitWritable(t)
@@ -124,13 +123,15 @@ func TestMeshCA_ProviderAway(t *testing.T) {
 		awaitText(t, server, rotationPath, `"`+s.Name+`","Until"`)
 	}
 
+	begun := time.Now()
 	before := kms.calls.Load()
 	for i := range 1000 {
 		must(t, clientOf(c.Servers[i%3]).get(fmt.Sprint("agent/connect/ca/leaf/web", i), new(any)))
 	}
 	calls := kms.calls.Load() - before
-	if t.Logf("%d calls to KMS during 1,000 leaves", calls); calls > 3 {
-		t.Error("want at most the periodic check of each server")
+	checks := 3 * int64(1+time.Since(begun)/time.Minute) // each server checks its provider once a minute
+	if calls > checks {
+		t.Errorf("%d calls to KMS during 1,000 leaves, want at most the %d periodic checks", calls, checks)
 	}
 
 	archive := takeSnapshot(t, server)
@@ -160,8 +161,9 @@ func TestMeshCA_ProviderAway(t *testing.T) {
 // The data of a release moves to aws-kms, across a change of the leader. Its client agent is not upgraded.
 func TestMeshCA_RotationFromRelease(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	kms := startKMS(t)
-	c := startCACluster(t, cluster.Config{Binary: releaseBinaries["d7b552c"], Clients: 1})
+	c := startCACluster(t, cluster.Config{Binary: releaseBinaries["d7b552c"], Clients: 1, Env: kms.env})
 	server, old := c.Servers[0], c.Clients[0]
 	if !snapshotHasKey(t, server) || !dataHasKey(t, server) {
 		t.Fatal("the search does not find the key of the provider consul")

@@ -23,10 +23,17 @@ const firstWithPeering = "033c1a6"
 func TestPeering_WithRelease(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	reserveAddresses(t)
 	old := releaseBinaries[firstWithPeering]
-	t.Run("the release dials", func(t *testing.T) { testPeers(t, newSite(t, old, ""), newSite(t, currentBinary(), "")) })
-	t.Run("the release accepts", func(t *testing.T) { testPeers(t, newSite(t, currentBinary(), ""), newSite(t, old, "")) })
+	for _, tc := range []struct{ name, dials, accepts string }{
+		{"the release dials", old, currentBinary()},
+		{"the release accepts", currentBinary(), old},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			t.Parallel()
+			network := freeNetwork(t)
+			testPeers(t, newSite(t, tc.dials, network, ""), newSite(t, tc.accepts, network, ""))
+		})
+	}
 }
 
 // testPeers follows a peering through new tokens, a restart, its deletion and an upgrade. Each cluster calls the other one "other".

@@ -20,7 +20,7 @@ import (
 func TestProxyStream_WithRelease(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	for _, release := range []string{"033c1a6", "d7b552c"} { // without and with differences
+	for _, release := range []string{"033c1a6", "d7b552c", "da3bcf4"} { // the first has no differences
 		t.Run(release, func(t *testing.T) { testProxyStream(t, release) })
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/hashicorp/consul/api"
@@ -45,6 +46,7 @@ const unverifiedAccessor = "primary-dc-down"
 // proxy between the processes, that also covers the server port.
 func TestRewording(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	texts := errorTexts(t)
 	server, clientAgent := reword(t, texts, 13), reword(t, texts, 7)
 	aws := startAWS(t)
@@ -113,7 +115,12 @@ func reword(t *testing.T, texts []string, shift byte) string {
 	program, err := os.ReadFile(currentBinary())
 	must(t, err)
 	path := filepath.Join(t.TempDir(), "consul")
-	must(t, os.WriteFile(path, []byte(strings.NewReplacer(pairs...).Replace(string(program))), 0o700)) //nolint:gosec // a program
+	program = []byte(strings.NewReplacer(pairs...).Replace(string(program)))
+
+	// A process that another test forks meanwhile would keep the file open for writing, and so prevent its execution.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	must(t, os.WriteFile(path, program, 0o700)) //nolint:gosec // a program
 	return path
 }
 

@@ -18,9 +18,9 @@ const resolver = `{"Kind": "service-resolver", "Name": "api", "Subsets": {"v1": 
 	"Failover": {"v1": {"Datacenters": ["dc2"]}, "v2": {"Datacenters": ["dc3"]}}}`
 
 // startServers starts three servers of a release, which take no snapshots by themselves.
-func startServers(t *testing.T, release string) []*cluster.Agent {
+func startServers(t *testing.T, release string, env ...string) []*cluster.Agent {
 	t.Helper()
-	c, err := cluster.New(cluster.Config{Dir: t.TempDir(), Binary: releaseBinaries[release], Servers: 3, RaftMultiplier: 2})
+	c, err := cluster.New(cluster.Config{Dir: t.TempDir(), Binary: releaseBinaries[release], Servers: 3, RaftMultiplier: 2, Env: env})
 	must(t, err)
 	t.Cleanup(func() {
 		c.Close()
@@ -143,4 +143,30 @@ func TestRollback_DuringTheUpgrade(t *testing.T) {
 	})
 	upgrade(t, last)
 	awaitEqualStates(t, servers)
+}
+
+// While a server of da3bcf4 remains, the tables that came with it have to be in snapshots as it reads them. Afterwards they are in
+// envelopes, so that the command line of d7b552c saves again.
+func TestSnapshots_DuringTheUpgrade(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	servers := startServers(t, "da3bcf4")
+	first, last := servers[0], servers[2]
+	await(t, "a revocation", func() error { return clientOf(first).put("connect/revocations/service/stolen", `{"Force": true}`) })
+	for _, server := range servers[:2] {
+		upgrade(t, server)
+		awaitHealthy(t, server)
+	}
+	must(t, last.Stop()) // an upgraded server leads from now on
+	archive := takeSnapshot(t, first)
+	await(t, "snapshot save of da3bcf4", func() error { return saveWith(t, releaseBinaries["da3bcf4"], first) })
+	must(t, last.Start())
+	awaitHealthy(t, first)
+	await(t, "a restore, which sends the snapshot to all followers", func() error { return clientOf(first).put("snapshot", string(archive)) })
+	must(t, last.Await("Installed remote snapshot", 1))
+	awaitText(t, last, "connect/revocations?stale", "stolen")
+
+	upgrade(t, last)
+	awaitEqualStates(t, servers)
+	await(t, "snapshot save of d7b552c", func() error { return saveWith(t, releaseBinaries["d7b552c"], first) })
 }

@@ -31,7 +31,9 @@ func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	for _, release := range releases {
 		t.Run(release, func(t *testing.T) {
+			t.Parallel()
 			c := startRelease(t, release)
+			await(t, "a snapshot with the command line of this commit", func() error { return saveWith(t, currentBinary(), c.Servers[0]) })
 			w := startWriter(t, clientOf(c.Clients[0]))
 			w.awaitMore(t)
 			for _, server := range c.Servers {
@@ -57,6 +59,11 @@ func TestRollingUpgrade(t *testing.T) {
 }
 
 func clientOf(a *cluster.Agent) client { return client{addr: a.HTTP, token: cluster.Management} }
+
+// saveWith runs snapshot save of a binary.
+func saveWith(t *testing.T, binary string, server *cluster.Agent) error {
+	return run(t.TempDir(), binary, "snapshot", "save", "-http-addr", server.HTTP, "-token", cluster.Management, "backup.snap")
+}
 
 // startRelease starts three servers and a client agent of a release, with every setting that it documents.
 func startRelease(t *testing.T, release string) *cluster.Cluster {

@@ -26,17 +26,17 @@ func archivePath(release string) string { return "testdata/data-" + release + ".
 func TestStoredData(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	reserveAddresses(t)
+	reserve(t, archiveNetwork+"254")
 	for _, release := range releases {
-		t.Run(release, func(t *testing.T) { testArchive(t, archivePath(release)) })
+		t.Run(release, func(t *testing.T) { testArchive(t, archiveNetwork, archivePath(release)) })
 	}
 }
 
 // testArchive opens the data of an archive in three ways.
-func testArchive(t *testing.T, archive string) {
-	t.Run("data directories", func(t *testing.T) { testDataDirectories(t, newSite(t, currentBinary(), archive)) })
+func testArchive(t *testing.T, network, archive string) {
+	t.Run("data directories", func(t *testing.T) { testDataDirectories(t, newSite(t, currentBinary(), network, archive)) })
 	t.Run("log alone", func(t *testing.T) { // the last snapshot covers the whole log: without it every command is applied
-		s := newSite(t, currentBinary(), archive)
+		s := newSite(t, currentBinary(), network, archive)
 		must(t, os.RemoveAll(s.path("server/raft/snapshots")))
 		server := s.start("server")
 		s.awaitRecorded(server, "expected.json", differsAlone)
@@ -45,7 +45,7 @@ func testArchive(t *testing.T, archive string) {
 		}
 	})
 	t.Run("snapshot restore", func(t *testing.T) {
-		s := newSite(t, currentBinary(), archive)
+		s := newSite(t, currentBinary(), network, archive)
 		server := s.start("restored")
 		s.run(s.command(server, "snapshot", "restore", s.path("all.snap")))
 		server.awaitWritable(t)
@@ -54,6 +54,16 @@ func testArchive(t *testing.T, archive string) {
 }
 
 func testDataDirectories(t *testing.T, s *site) {
+	if s.activeRoot("expected.json").expired() {
+		t.Log("the root of the mesh CA has expired, so neither the client agent nor the peer can connect")
+		server := s.start("server")
+		s.awaitRecorded(server, "expected.json", differsAlone)
+		testTokens(t, s, server)
+		testLockHeld(t, server)
+		testVirtualAddress(t, server)
+		return
+	}
+	s.renewChecks()
 	var peer agent
 	if _, err := os.Stat(s.path("peer")); err == nil {
 		peer = s.start("peer")
@@ -65,12 +75,7 @@ func testDataDirectories(t *testing.T, s *site) {
 	server = s.start("server")
 	s.awaitRecorded(server, "expected.json", nil)
 
-	const secret = "aaaaaaaa-0000-0000-0000-00000000000"
-	for i, token := range []string{secret + "1", secret + "2", secret + "3", strings.TrimSpace(string(s.read("login-token")))} {
-		if err := (client{server.addr, token}).get("acl/token/self", new(any)); err != nil {
-			t.Errorf("SAFETY: stored token %d is denied: %v", i+1, err)
-		}
-	}
+	testTokens(t, s, server)
 	testLockHeld(t, server)
 	must(t, server.get("agent/connect/ca/leaf/web", new(any)))
 	testClientAgent(t, s, clientAgent)
@@ -78,6 +83,15 @@ func testDataDirectories(t *testing.T, s *site) {
 		testPeering(t, s, server, peer)
 	}
 	testVirtualAddress(t, server)
+}
+
+func testTokens(t *testing.T, s *site, server agent) {
+	const secret = "aaaaaaaa-0000-0000-0000-00000000000"
+	for i, token := range []string{secret + "1", secret + "2", secret + "3", strings.TrimSpace(string(s.read("login-token")))} {
+		if err := (client{server.addr, token}).get("acl/token/self", new(any)); err != nil {
+			t.Errorf("SAFETY: stored token %d is denied: %v", i+1, err)
+		}
+	}
 }
 
 // testAuthors tests the authors of the changes of the service "second". They are in the log, and in no snapshot.

@@ -22,11 +22,13 @@ import (
 // controller cleans up after the one that stops, though no task has tags.
 func TestTaskRoles_WithRelease(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	const roles = "arn:aws:iam::" + awslocal.DemoAccount + ":role/"
 	tagged, listed := awslocal.DemoServiceRole("tagged", "web"), awslocal.DemoServiceRole("listed", "other")
 	tagged.Path, tagged.Tags[taskrole.TagCluster], tagged.Permissions[0].Resource = "/", "prod", []string{roles + "tagged"}
 	listed.Path, listed.Permissions = "/team/", nil
-	aws, servers := startAWS(t, tagged, listed), startServers(t, "d7b552c")
+	aws := startAWS(t, tagged, listed)
+	servers := startServers(t, "d7b552c", awsEnv(aws)...)
 	for _, server := range servers[:2] {
 		upgrade(t, server)
 		awaitHealthy(t, server)

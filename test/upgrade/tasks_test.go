@@ -19,12 +19,18 @@ import (
 	"github.com/lictor/lictor/test/support/long"
 )
 
-// TestTasks_OneToken runs tasks of this commit with servers of the last two releases and of this commit. A task has one
+// TestTasks_OneToken runs tasks of this commit with servers of the releases since 033c1a6 and of this commit. A task has one
 // token, and leaves none: after a normal stop, after the deletion of its token, and after health-sync was killed.
 func TestTasks_OneToken(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	aws := startAWS(t)
-	binaries := map[string]string{"033c1a6": releaseBinaries["033c1a6"], "d7b552c": releaseBinaries["d7b552c"], "current": currentBinary()}
+	binaries := map[string]string{"current": currentBinary()}
+	for release, binary := range releaseBinaries {
+		if since(release, "033c1a6") {
+			binaries[release] = binary
+		}
+	}
 	for name, binary := range binaries {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -75,7 +81,7 @@ func TestTasks_OneToken(t *testing.T) {
 	}
 }
 
-// startAWS starts a local AWS for the servers that the test starts afterwards.
+// startAWS starts a local AWS with the demo's roles and these.
 func startAWS(t *testing.T, roles ...awslocal.Role) *awslocal.Server {
 	t.Helper()
 	fixture := awslocal.Demo()
@@ -84,10 +90,12 @@ func startAWS(t *testing.T, roles ...awslocal.Role) *awslocal.Server {
 	must(t, err)
 	must(t, aws.Start(t.Context(), "127.0.0.1:0"))
 	t.Cleanup(func() { _ = aws.Close() })
-	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
-	t.Setenv("AWS_ENDPOINT_URL_STS", aws.URL())
-	t.Setenv("AWS_ENDPOINT_URL_IAM", aws.URL())
 	return aws
+}
+
+// awsEnv returns the environment of servers that use a local AWS.
+func awsEnv(aws *awslocal.Server) []string {
+	return []string{"AWS_EC2_METADATA_DISABLED=true", "AWS_ENDPOINT_URL_STS=" + aws.URL(), "AWS_ENDPOINT_URL_IAM=" + aws.URL()}
 }
 
 const taskTokenTTL = time.Minute
@@ -101,7 +109,7 @@ type taskSite struct {
 }
 
 func newTaskSite(t *testing.T, aws *awslocal.Server, binary string) *taskSite {
-	c, err := cluster.New(cluster.Config{Dir: t.TempDir(), Binary: binary, Servers: 1})
+	c, err := cluster.New(cluster.Config{Dir: t.TempDir(), Binary: binary, Servers: 1, Env: awsEnv(aws)})
 	must(t, err)
 	t.Cleanup(c.Close)
 	must(t, c.Start())

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"testing"
 	"time"
 
@@ -14,10 +15,15 @@ import (
 )
 
 // releases has one released commit for each stored format, oldest first.
-var releases = []string{"ea99f54", "1353c8e", "033c1a6", "d7b552c"}
+var releases = []string{"ea99f54", "1353c8e", "033c1a6", "d7b552c", "da3bcf4"}
+
+// since reports whether a release is first or a later one.
+func since(release, first string) bool {
+	return slices.Index(releases, release) >= slices.Index(releases, first)
+}
 
 // formats has the highest data format of the releases that record the format in use (decision 40).
-var formats = map[string]uint64{"d7b552c": 145}
+var formats = map[string]uint64{"d7b552c": 145, "da3bcf4": 154}
 
 var releaseBinaries = map[string]string{} // by commit
 
@@ -33,13 +39,20 @@ func TestMain(m *testing.M) {
 	os.Exit(programs.Run(m))
 }
 
+// buildReleases builds all released programs of the tests. CI does that first, while it can still download their modules.
 func buildReleases() (err error) {
 	for _, commit := range releases {
 		if releaseBinaries[commit], err = programs.Release("consul", commit); err != nil {
 			return err
 		}
+		if since(commit, "d7b552c") {
+			if _, err := programs.Release("lictor", commit); err != nil {
+				return err
+			}
+		}
 	}
-	return nil
+	_, err = programs.Release("consul-ecs", "d7b552c")
+	return err
 }
 
 func run(dir, name string, args ...string) error {

@@ -50,6 +50,7 @@ func TestLoad_EverySettingOfEarlierReleases(t *testing.T) {
 		{"agent", "server"}, {"agent", "server", "1353c8e"}, {"agent", "server", "1353c8e", "033c1a6"},
 		{"agent", "client"}, {"agent", "client", "1353c8e"}, {"agent", "client", "1353c8e", "033c1a6"},
 		{"agent", "server", "1353c8e", "033c1a6", "d7b552c"}, {"agent", "client", "1353c8e", "033c1a6", "d7b552c"},
+		{"agent", "server", "1353c8e", "033c1a6", "d7b552c", "da3bcf4"}, {"agent", "client", "1353c8e", "033c1a6", "d7b552c", "da3bcf4"},
 	} {
 		var args []string
 		for _, name := range names {
