@@ -5,6 +5,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 ci=$PWD/.ci
 
 export GOFLAGS=-trimpath CGO_ENABLED=0 # as releases are built, so that nothing is compiled twice
+GOFLAGS+=" \"-toolexec='$ci/toolexec'\""
 
 # Tools stay here between runs. Tests run some as other users, who cannot read root's home directory.
 if [ "$(id -u)" = 0 ]; then
@@ -82,6 +83,13 @@ use_envoy() { # [VERSION]
 	export LICTOR_TEST_ENVOY
 }
 
+# build_programs writes programs of the working tree to a directory. It shares their link with test/support/programs.
+build_programs() { # DIRECTORY NAME...
+	local name
+	mkdir -p "$1"
+	for name in "${@:2}"; do go run -exec cp "./cmd/$name" "$1/$name"; done
+}
+
 # build_dist builds the release for this machine, without a registry.
 build_dist() (
 	use_envoy
@@ -133,14 +141,17 @@ use_calls_tests() {
 go_test() { # [-allow-skips] PACKAGE... [-- FLAG...]
 	section go test "$@"
 	# The job lint runs vet, which go test would repeat for every dependency.
-	GOFLAGS="$GOFLAGS -vet=off" go run ./test/support/testrun -flaky "${LICTOR_CI_FLAKY:-/dev/stdout}" "$@"
+	GOFLAGS="$GOFLAGS -vet=off" go run ./test/support/testrun -retry .ci/retried -record "${LICTOR_CI_RECORD:-/dev/null}" "$@"
 }
 
 # race_test is go_test with the race detector.
 race_test() { CGO_ENABLED=1 go_test "$@" -race -timeout 30m; } # PACKAGE... -- [FLAG...]
 
+# directories prints the directories of the files on its input, as go expects packages.
+directories() { xargs --no-run-if-empty dirname | sort -u | sed 's|^|./|'; }
+
 # packages_with prints the directories of the Go files that match a regular expression.
-packages_with() { git grep -lE "$1" -- "${@:2}" ':!*/testdata/*' | xargs dirname | sort -u | sed 's|^|./|'; } # PATTERN PATHSPEC...
+packages_with() { git grep -lE "$1" -- "${@:2}" ':!*/testdata/*' | directories; } # PATTERN PATHSPEC...
 
 # race_packages prints the packages that run in the test's own process, and have goroutines or locks. Those whose tests take minutes
 # under the race detector, mostly in one goroutine or a browser, are left to nightly; test/integration still runs the servers' code.
@@ -152,6 +163,9 @@ race_packages() {
 		packages_with '^package ' 'test/integration/*.go' ':(glob)test/compat/*.go'
 	} | sort -u
 }
+
+# envoy_packages prints those of race_packages that have tests with a real Envoy.
+envoy_packages() { comm -12 <(race_packages) <(packages_with '^func (Test|Fuzz).*Envoy' '*_test.go'); }
 
 # all runs each command, also after one has failed, and fails if any has.
 all() { # COMMAND...

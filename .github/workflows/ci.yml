@@ -17,17 +17,35 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
+  list:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      jobs: ${{ steps.list.outputs.jobs }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - id: list
+        shell: bash
+        env:
+          # A release runs nightly too. Its event is that of release.yml, the push of a tag.
+          NIGHTLY: ${{ github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag' }}
+        run: |
+          {
+            find .ci/jobs -type f ! -name build ! -name nightly -printf '%f\n'
+            if [ "$NIGHTLY" = true ]; then .ci/jobs/nightly -list | sed 's/^/nightly:/'; fi
+          } | jq -Rnr '"jobs=" + ([inputs] | tojson)' >>"$GITHUB_OUTPUT"
+
   run:
     name: ${{ matrix.job }}
+    needs: list
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ matrix.job == 'nightly' && 330 || 45 }}
+    timeout-minutes: ${{ matrix.job == 'nightly:silence' && 100 || 45 }}
     strategy:
       fail-fast: false
       matrix:
-        job: [lint, vuln, unit, race, envoy, e2e, faults, upgrade, calls, packages, images, interop, nightly]
-        exclude:
-          # A release runs nightly too. Its event is that of release.yml, the push of a tag.
-          - job: ${{ (github.event_name == 'push' && github.ref_type != 'tag' || github.event_name == 'pull_request') && 'nightly' || '' }}
+        job: ${{ fromJSON(needs.list.outputs.jobs) }}
     container:
       image: golang:1.26-bookworm
       options: --privileged --init # tests create network namespaces and mounts
@@ -39,7 +57,7 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/setup
         with:
-          cache: ${{ matrix.job }}
+          cache: ${{ startsWith(matrix.job, 'nightly') && 'nightly' || matrix.job }}
       - name: Lint the lines of the pull request
         if: github.event_name == 'pull_request'
         run: echo "LINT_BASE=$(git merge-base HEAD "origin/$GITHUB_BASE_REF")" >>"$GITHUB_ENV"

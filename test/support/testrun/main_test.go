@@ -27,16 +27,13 @@ func TestOK(t *testing.T) { first(t); t.Log("SAFETY: in the output of a test tha
 func TestRun(t *testing.T) {
 	long.Test(t) // each case links a test binary
 	const flaky = `func TestA(t *testing.T) { if first(t) { %s } }`
-	var many string
-	for i := range maxRetried + 1 {
-		many += fmt.Sprintf("func Test%d(t *testing.T) { t.Fail() }\n", i)
-	}
+	retried := retryList{{"fixture", "TestA"}: "a reason", {"fixture", "TestScripts/a+b"}: "a reason"}
 	for _, tc := range []struct {
 		name, code         string
 		allowSkips         bool
 		flags              []string
 		runs, flaky, error string
-		output             string
+		output, record     string
 	}{
 		{name: "pass", runs: "TestOK", output: "ok  \tfixture"},
 		{name: "flaky", code: fmt.Sprintf(flaky, `t.Error("why")`), runs: "TestOK TestA TestA", flaky: "fixture TestA", output: "why"},
@@ -53,7 +50,10 @@ func TestRun(t *testing.T) {
 		{name: "build error", code: `var x int = ""`, error: "build error", output: "cannot use"},
 		{name: "skip", code: fmt.Sprintf(flaky, `t.Skip("needs dig")`), runs: "TestOK TestA", error: "was skipped", output: "needs dig"},
 		{name: "allowed skip", code: fmt.Sprintf(flaky, `t.Skip()`), allowSkips: true, runs: "TestOK TestA"},
-		{name: "too many", code: many, runs: "TestOK", error: "more than"},
+		{name: "not listed", code: `func TestB(t *testing.T) { if first(t) { t.Error("accepts a revoked leaf") } }`,
+			runs: "TestOK TestB", error: "fixture TestB failed", record: "fail\tfixture\tTestB\t"},
+		{name: "report", code: fmt.Sprintf(flaky, `t.Log("REPORT: 2 repeats")`), runs: "TestOK TestA",
+			record: "report\tfixture\tTestA\t2 repeats\npass\tfixture\tTestA\t"},
 		{name: "no test", flags: []string{"-run", "Nothing"}, error: "no test has run"},
 		{name: "one script", code: `func TestScripts(t *testing.T) {
 			for _, name := range []string{"a", "a+b"} { t.Run(name, func(t *testing.T) { if first(t) && name != "a" { t.Fail() } }) }
@@ -66,10 +66,20 @@ func TestRun(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			var out strings.Builder
-			flaky, err := runner{dir: dir, flags: append(tc.flags, "-vet=off"), allowSkips: tc.allowSkips, out: &out}.run([]string{"."})
+			var out, record strings.Builder
+			r := runner{dir: dir, flags: append(tc.flags, "-vet=off"), allowSkips: tc.allowSkips, retried: retried, out: &out, record: &record}
+			err := r.run([]string{"."})
 			if (err == nil) != (tc.error == "") || err != nil && !strings.Contains(err.Error(), tc.error) {
 				t.Errorf("run() = %v, want an error with %q", err, tc.error)
+			}
+			if !strings.Contains(record.String(), tc.record) {
+				t.Errorf("record = %q, want %q in it", record.String(), tc.record)
+			}
+			var flaky []string
+			for line := range strings.Lines(record.String()) {
+				if fields := strings.Fields(line); fields[0] == "flaky" {
+					flaky = append(flaky, fields[1]+" "+fields[2])
+				}
 			}
 			if got := strings.Join(flaky, ", "); got != tc.flaky {
 				t.Errorf("flaky tests = %q, want %q", got, tc.flaky)
@@ -81,5 +91,21 @@ func TestRun(t *testing.T) {
 				t.Errorf("output = %q, want %q in it", out.String(), tc.output)
 			}
 		})
+	}
+}
+
+func TestParseRetryList(t *testing.T) {
+	list, err := parseRetryList("# a comment\r\n\r\npkg TestA: why: because\r\n")
+	if err != nil || len(list) != 1 || list[testID{"pkg", "TestA"}] != "why: because" {
+		t.Errorf("parseRetryList() = %v, %v, want TestA with its reason", list, err)
+	}
+	var many strings.Builder
+	for i := range maxRetried + 1 {
+		fmt.Fprintf(&many, "pkg Test%d: why\n", i)
+	}
+	for _, text := range []string{"pkg TestA", "pkg TestA: ", "TestA: why", many.String()} {
+		if _, err := parseRetryList(text); err == nil {
+			t.Errorf("parseRetryList(%q) returned no error", text)
+		}
 	}
 }

@@ -12,7 +12,13 @@ import (
 )
 
 // event is a line of go test -json.
-type event struct{ Action, Package, Test, Output string }
+type event struct {
+	Action, Package, Test, Output string
+	Elapsed                       float64 // seconds
+}
+
+// isResult reports whether the event ends a test or a package.
+func (e event) isResult() bool { return slices.Contains([]string{"pass", "fail", "skip"}, e.Action) }
 
 // testID names what can be retried: a test function with all its subtests, which may depend on each other, or one script.
 type testID struct{ pkg, name string }
@@ -73,14 +79,24 @@ func (r runner) read(stdout io.Reader, res *result) error {
 		switch {
 		case e.Package == "": // of the build
 			fmt.Fprint(r.out, e.Output)
-		case e.Test == "" && slices.Contains([]string{"pass", "fail", "skip"}, e.Action):
+		case e.Test == "" && e.isResult():
 			r.report(e, running[e.Package], res)
 			delete(running, e.Package)
 		default:
+			r.recordEvent(e)
 			running[e.Package] = append(running[e.Package], e)
 		}
 	}
 	return nil
+}
+
+func (r runner) recordEvent(e event) {
+	if e.isResult() && e.Test == e.id().name {
+		r.recordLine(e.Action, e.id(), e.Elapsed)
+	}
+	if _, text, found := strings.Cut(e.Output, "REPORT: "); found {
+		r.recordLine("report", testID{e.Package, e.Test}, strings.TrimSpace(text))
+	}
 }
 
 // report prints the outcome of a package and adds it to res.
