@@ -194,6 +194,7 @@ func (l *applyLane) moveUnderLoad(rounds int) map[string]int {
 // gateway, the other TCP services behind the built-in proxy. Proxies are at a client agent and at all servers.
 func TestApply_MovesUnderLoad(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	realenvoy.Path(t)
 	c, err := local.New(local.Config{
 		Dir: t.TempDir(), Binary: filepath.Join(binaries(), "consul"), Servers: 3, Clients: 1, RaftMultiplier: 10,

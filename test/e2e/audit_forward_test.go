@@ -68,6 +68,7 @@ func (h *host) trail(t *testing.T) []auditEvent {
 // server's audit log has the forwarded requests with the same content, and the agent's name.
 func TestAuditLog_ForwardedRequests(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	c := auditedCluster(t)
 	task, server := c.agents[0], c.servers[0]
 	load := &auditLoad{checker: newChecker(), token: c.management}
@@ -127,6 +128,7 @@ func hostOf(addr string) string {
 // token, and an unknown method.
 func TestAuditLog_XDSStreams(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	c := auditedCluster(t)
 	task := c.agents[0]
 	client := task.api()

@@ -329,6 +329,7 @@ audit {
 // The audit log of a client agent has each forwarded request once, with its token and the principal of a login.
 func TestAuditLog_ClientAgent(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	c := auditedCluster(t)
 	task, server := c.agents[0], c.servers[0]
 	operator := []string{"CONSUL_HTTP_TOKEN=" + c.management}

@@ -28,6 +28,7 @@ type subject struct {
 // An agent runs a check of each kind against a real target. All targets fail and recover, and the catalog follows.
 func TestChecks_FailAndRecover(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	dir := t.TempDir()
 	ports, err := freeport.Take(3)
 	if err != nil {

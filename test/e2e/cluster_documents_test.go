@@ -14,6 +14,7 @@ import (
 // key and the task's role, writes agent-defaults.hcl and runs the agent.
 func TestClusterGuide_StartScript(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	c := newCluster(t, 3, 2)
 	operator, task, other := c.servers[0], c.agents[0], c.agents[1]
 	operator.file("client-token-policy-ent.hcl", `

@@ -19,6 +19,7 @@ import (
 // cluster. A truncated or modified snapshot is rejected without any change.
 func TestSnapshot_OtherServer(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	c := newCluster(t, 3, 1)
 	c.startAgents()
 	acls := c.servers[0].api().ACL()

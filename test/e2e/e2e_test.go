@@ -14,6 +14,7 @@ import (
 
 	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/programs"
+	"github.com/lictor/lictor/test/support/testkit"
 )
 
 // binaries returns the directory of the built commands.
@@ -32,10 +33,12 @@ func (b builder) Run() int {
 	if signal.Ignored(syscall.SIGHUP) { // nohup ignores SIGHUP, but tests need its default action in child processes
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 	}
+	testkit.RaiseParallel(5)
 	return programs.Run(b.M)
 }
 
 func TestScripts(t *testing.T) {
+	t.Parallel()
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata",
 		RequireExplicitExec: true,

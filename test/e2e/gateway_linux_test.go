@@ -13,6 +13,7 @@ import (
 // a service outside of the mesh, with a DNS name as its address, by its virtual name.
 func TestEnvoyTerminatingGateway_TransparentProxy(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	for _, kind := range []string{"BuiltIn", "Envoy"} {
 		t.Run(kind, func(t *testing.T) {
 			executable := []string{"-envoy-executable-path", realenvoy.Path(t)}

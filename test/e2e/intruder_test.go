@@ -23,6 +23,7 @@ import (
 // The test makes agents join that the cluster has to reject, and checks the logged reasons.
 func TestCluster_RejectsAgents(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	c := newCluster(t, 3, 8)
 	for i, story := range []struct {
 		name string

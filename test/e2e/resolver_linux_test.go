@@ -14,6 +14,7 @@ import (
 // glibc resolves names with an agent on port 53, and through systemd-resolved, configured as in the manual.
 func TestDNS_SystemResolvers(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	for _, c := range []struct{ name, program, config, nameserver string }{
 		{"glibc", "getent", `ports { dns = 53 }`, "127.0.0.1"},
 		{"systemd-resolved", "systemd-resolved", `ports { dns = 8600 }`, "127.0.0.53"},

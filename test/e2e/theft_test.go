@@ -71,9 +71,7 @@ func TestRunbooks_Theft(t *testing.T) {
 	w.replaceTokens(t)
 	w.shell(t, commandsThatNeed(t, "operate/runbooks.md", "a review"))
 	w.replaceRoot(t)
-	if long.Soak() { // the deployments take up to a minute
-		w.redeploy(t, held)
-	}
+	w.redeploy(t, held)
 	if w.healthy("web", "team-1", 1) != nil || reached(call(ctx, stolen)) == nil {
 		t.Error("the revoked task is back")
 	}

@@ -55,6 +55,7 @@ auto_encrypt {
 // query open. No write fails, except that clients of an agent that restarts use another one.
 func TestTLS_GuideForRunningCluster(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	m := newTLSMove(t)
 	m.createCertificates()
 	m.run(func() {

@@ -252,6 +252,7 @@ func plainResponse(conn net.Conn) string {
 // services as long as allowed by the mesh.
 func TestTransparentProxy_Tasks(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	for _, kind := range []string{"BuiltIn", "Envoy"} {
 		t.Run(kind, func(t *testing.T) {
 			var proxy []string

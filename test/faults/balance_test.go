@@ -77,8 +77,9 @@ func proxyCounts(t *testing.T, c *cluster.Cluster) (open []int, ended int) {
 // connection.
 func TestDataplanes_Balanced(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	aws := startAWS(t)
-	c := startStableCluster(t, 0)
+	c := startStableCluster(t, 0, awsEnv(aws)...)
 	m := startTasks(t, c, aws)
 	ctx, cancel := context.WithCancel(t.Context())
 	var proxies sync.WaitGroup

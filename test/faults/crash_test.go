@@ -14,6 +14,7 @@ const minRequests = 100
 // in progress on the affected server may stay without a response, since the result is unknown.
 func TestAgentReads_ServersCrash(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	rounds := 1
 	if long.Soak() {
 		rounds = 10

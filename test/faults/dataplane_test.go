@@ -9,8 +9,6 @@ import (
 	"github.com/hashicorp/consul-server-connection-manager/discovery"
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/auth/awsiam"
-	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/ecstask"
 	"github.com/lictor/lictor/test/support/long"
@@ -54,33 +52,6 @@ func serverAt(c *cluster.Cluster, addr string) *cluster.Agent {
 	return nil
 }
 
-// startAWS starts a local AWS for agents that are started later.
-func startAWS(t *testing.T, roles ...awslocal.Role) *awslocal.Server {
-	t.Helper()
-	fixture := awslocal.Demo()
-	fixture.Accounts[0].Roles = append(fixture.Accounts[0].Roles, roles...)
-	aws, err := awslocal.New(fixture, awslocal.Options{})
-	must(t, err)
-	must(t, aws.Start(t.Context(), "127.0.0.1:0"))
-	t.Cleanup(func() { _ = aws.Close() })
-	t.Setenv("AWS_ENDPOINT_URL_STS", aws.URL())
-	t.Setenv("AWS_ENDPOINT_URL_IAM", aws.URL())
-	return aws
-}
-
-// bearers returns a function that creates bearer tokens of one task of web.
-func bearers(t *testing.T, aws *awslocal.Server) func() string {
-	t.Helper()
-	task, err := aws.StartTask(awslocal.TaskSpec{Role: ecstask.RolePath + "web", Cluster: "shop", Region: ecstask.Region})
-	must(t, err)
-	t.Setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", task.CredentialsURI)
-	return func() string {
-		token, err := awsiam.NewBearerToken(t.Context(), awsiam.BearerInput{Region: ecstask.Region, IncludeEntity: true})
-		must(t, err)
-		return token.Reveal()
-	}
-}
-
 func logins(t *testing.T, client *api.Client) (count int) {
 	t.Helper()
 	again(t, func() error {
@@ -101,10 +72,12 @@ func logins(t *testing.T, client *api.Client) (count int) {
 // api, both without a client agent, and no call fails.
 func TestDataplanes_ServersStop(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	aws := startAWS(t)
-	c := startCluster(t, 0)
+	c := startCluster(t, 0, awsEnv(aws)...)
 	m := startTasks(t, c, aws)
-	client, bearer := m.client, bearers(t, aws)
+	client := m.client
+	_, bearer := bearers(t, aws, "")
 	_, err := client.Catalog().Register(&api.CatalogRegistration{Node: ecstask.Node, Address: "127.0.0.1", Service: &api.AgentService{
 		Kind: api.ServiceKindConnectProxy, ID: "web-1-sidecar-proxy", Service: "web-sidecar-proxy", Address: "10.0.0.7", Port: 20000,
 		Proxy: &api.AgentServiceConnectProxyConfig{DestinationServiceName: "web", LocalServicePort: 8080},
@@ -180,8 +153,9 @@ func TestDataplanes_ServersStop(t *testing.T) {
 // The first server accepts few streams. All clients can connect, and no call between tasks fails.
 func TestDataplanes_FullServer(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	aws := startAWS(t)
-	c := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 3, FirstStreams: 2})
+	c := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 3, FirstStreams: 2, Env: awsEnv(aws)})
 	m := startTasks(t, c, aws)
 	stop := m.traffic()
 	var clients []*dataplaneClient

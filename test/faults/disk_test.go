@@ -87,6 +87,7 @@ func (r *registerTest) report() {
 // reason, reads succeed, and no restart is necessary. The same applies to a client agent.
 func TestDiskSpace_Full(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	dir := t.TempDir()
 	disks := map[string]disk{}
 	for _, name := range []string{"srv1", "srv2", "srv3", "task1"} {
@@ -175,6 +176,7 @@ func (r *registerTest) awaitFullDisks(servers int) {
 // recovers all data automatically.
 func TestLog_Corrupted(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	r := newRun(t, startCluster(t, 0))
 	servers := r.cluster.Servers
 	r.load(func() {
@@ -223,6 +225,7 @@ func change(path string, do func(rest []byte)) error {
 // The test kills all servers and starts them with other addresses.
 func TestServers_NewAddresses(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	r := newRun(t, startCluster(t, 0))
 	for range 2 {
 		r.load(func() {

@@ -14,28 +14,35 @@ import (
 
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/programs"
+	"github.com/lictor/lictor/test/support/testkit"
 )
 
-func TestMain(m *testing.M) { os.Exit(programs.Run(m)) }
+func TestMain(m *testing.M) {
+	if serverID, found := os.LookupEnv(signVariable); found {
+		os.Exit(printBearer(serverID))
+	}
+	testkit.RaiseParallel(5)
+	os.Exit(programs.Run(m))
+}
 
 func consulBinary() string { return programs.Path("cmd/consul") }
 
 // startCluster starts three servers and some client agents. Their output is logged if the test fails.
-func startCluster(t *testing.T, clients int) *cluster.Cluster {
+func startCluster(t *testing.T, clients int, env ...string) *cluster.Cluster {
 	t.Helper()
-	return start(t, t.TempDir(), clients, 0)
+	return start(t, t.TempDir(), clients, 0, env...)
 }
 
 // startStableCluster is startCluster with longer raft timeouts, for tests in which no server crashes or pauses: a busy machine
 // causes no election.
-func startStableCluster(t *testing.T, clients int) *cluster.Cluster {
+func startStableCluster(t *testing.T, clients int, env ...string) *cluster.Cluster {
 	t.Helper()
-	return start(t, t.TempDir(), clients, 5)
+	return start(t, t.TempDir(), clients, 5, env...)
 }
 
-func start(t *testing.T, dir string, clients, raftMultiplier int) *cluster.Cluster {
+func start(t *testing.T, dir string, clients, raftMultiplier int, env ...string) *cluster.Cluster {
 	t.Helper()
-	return startWith(t, cluster.Config{Dir: dir, Binary: consulBinary(), Servers: 3, Clients: clients, RaftMultiplier: raftMultiplier})
+	return startWith(t, cluster.Config{Dir: dir, Binary: consulBinary(), Servers: 3, Clients: clients, RaftMultiplier: raftMultiplier, Env: env})
 }
 
 func startWith(t *testing.T, cfg cluster.Config, settingsOfAllAgents ...string) *cluster.Cluster {

@@ -31,11 +31,11 @@ const (
 // until 15 minutes after its expiry, and the counters of former services, kept for an hour.
 func TestServer_HeapAfterManyTasks(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	first, all := 5_000, 10_000 // after 5,000 the server's lists of recent changes are full
 	if long.Soak() {
 		first, all = 20_000, 200_000
 	}
-	t.Setenv("GOGC", "400") // saves CPU time, and does not change the live heap
 	c := startChurn(t)
 	c.runUntil(first)
 	before := c.liveHeap()
@@ -68,7 +68,8 @@ func churnService(n int) string { return fmt.Sprintf("service-%02d", n%churnServ
 const sharedNode = "ecs-cluster"
 
 func startChurn(t *testing.T) *churn {
-	servers := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 1, RaftMultiplier: 5}).Servers
+	env := []string{"GOGC=400"} // saves CPU time, and does not change the live heap
+	servers := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 1, RaftMultiplier: 5, Env: env}).Servers
 	issuer := jwttest.New(t)
 	c := &churn{
 		t: t, addr: servers[0].HTTP,

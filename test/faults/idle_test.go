@@ -25,8 +25,9 @@ func idleTime() time.Duration {
 // a while. The logs of the servers must not grow.
 func TestCluster_IdleWithoutWrites(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	aws := startAWS(t)
-	c := startStableCluster(t, 2)
+	c := startStableCluster(t, 2, awsEnv(aws)...)
 	startTasks(t, c, aws)
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(w, time.Now()) // changes of the output alone are synced later (check_update_interval)

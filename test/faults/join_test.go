@@ -14,6 +14,7 @@ import (
 // Every server's first join succeeds without reaching all three: the last server starts late and finds only itself.
 func TestRetryJoin_OnlyItself(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	c, err := cluster.New(cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 3})
 	must(t, err)
 	t.Cleanup(c.Close)

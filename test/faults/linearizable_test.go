@@ -30,6 +30,7 @@ const (
 // are linearizable, and no acknowledged write is lost.
 func TestRegisters_Linearizable(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	r := newRun(t, startCluster(t, 0))
 	faults := r.faults()
 	rounds := len(faults)

@@ -68,6 +68,7 @@ func rotations() int {
 // the change.
 func TestMeshCA_Rotations(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	m := startMesh(t, startStableCluster(t, 2))
 	stop := m.traffic()
 	for round := range rotations() {
@@ -90,6 +91,7 @@ func TestMeshCA_Rotations(t *testing.T) {
 // no call fails.
 func TestMesh_AgentsCrash(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	// On a busy machine a restart takes longer than the 4 s after which gossip fails the agent's services, as it should.
 	c := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 3, Clients: 2}, "gossip_lan { suspicion_mult = 60 }")
 	m := startMesh(t, c)

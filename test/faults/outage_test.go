@@ -35,6 +35,7 @@ func outageDuration() time.Duration {
 // and later changes arrive.
 func TestMesh_ServersCrash(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	c := startCluster(t, 2)
 	m := startMesh(t, c)
 	kept := m.keepsInstances(c.Clients[0])

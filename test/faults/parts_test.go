@@ -49,6 +49,7 @@ func TestParts_PlannedAndBroken(t *testing.T) {
 	if !long.Soak() {
 		t.Skip("takes three minutes: set LICTOR_LONG=soak")
 	}
+	t.Parallel()
 	var stsDown atomic.Bool
 	aws, err := awslocal.New(awslocal.Demo(), awslocal.Options{Fault: func(service, _ string) awslocal.Fault {
 		return awslocal.Fault{Cut: service == "sts" && stsDown.Load()}
@@ -56,8 +57,7 @@ func TestParts_PlannedAndBroken(t *testing.T) {
 	must(t, err)
 	must(t, aws.Start(t.Context(), "127.0.0.1:0"))
 	t.Cleanup(func() { _ = aws.Close() })
-	t.Setenv("AWS_ENDPOINT_URL", aws.URL())
-	c := startStableCluster(t, 0)
+	c := startStableCluster(t, 0, awsEnv(aws)...)
 	m, ecs := prepareTasks(t, c, aws)
 	client, tick := m.client, time.Tick(time.Second/4)
 	expect := func(want ...string) {
@@ -98,7 +98,8 @@ func TestParts_PlannedAndBroken(t *testing.T) {
 	}
 
 	const sts, loop = "The servers cannot reach AWS STS", "cart:7 is in a crash loop"
-	login := &api.ACLLoginParams{AuthMethod: ecstask.Method, BearerToken: bearers(t, aws)()}
+	_, sign := bearers(t, aws, "")
+	login := &api.ACLLoginParams{AuthMethod: ecstask.Method, BearerToken: sign()}
 	for _, want := range []string{sts, "resolved: " + sts} {
 		stsDown.Store(want == sts)
 		client.ACL().Login(login, nil)
@@ -135,8 +136,9 @@ func TestParts_Frozen(t *testing.T) {
 	if !long.Soak() {
 		t.Skip("takes two minutes: set LICTOR_LONG=soak")
 	}
+	t.Parallel()
 	aws := startAWS(t)
-	c := startStableCluster(t, 0)
+	c := startStableCluster(t, 0, awsEnv(aws)...)
 	m, ecs := prepareTasks(t, c, aws)
 	client, tick := m.client, time.Tick(time.Second/4)
 	problems := func(kind string) (text string) {

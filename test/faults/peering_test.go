@@ -338,6 +338,7 @@ func localPeer(t *testing.T) *peerSide {
 // after 30 s without a network.
 func TestPeers_Faults(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	west, east := peerCluster(t), peerCluster(t)
 	p := newPeers(t, clusterPeer(t, west), clusterPeer(t, east))
 	stop := p.traffic()

@@ -27,6 +27,7 @@ const (
 // 20 s, all states are equal without a repair, and no acknowledged write is missing. A soak run has further seeds.
 func TestServers_RandomFaults(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	seeds := uint64(2)
 	if long.Soak() {
 		seeds = 16
@@ -34,6 +35,7 @@ func TestServers_RandomFaults(t *testing.T) {
 	for seed := range seeds {
 		servers := 3 + 2*int(seed%2)
 		t.Run(fmt.Sprintf("seed %d, %d servers", seed, servers), func(t *testing.T) {
+			t.Parallel()
 			r := &randomRun{t: t, random: rand.New(rand.NewPCG(seed, 0))}
 			r.Cluster = startWith(t, cluster.Config{
 				Dir: t.TempDir(), Binary: consulBinary(), Servers: servers, RaftMultipliers: []int{5, 0, 0, 1},

@@ -16,6 +16,7 @@ import (
 // while the agent is stopped, the status changes after the first check, not after a whole interval.
 func TestRestart_AgentOfAHealthyService(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	c := startStableCluster(t, 1)
 	probed := make(chan struct{}, 1000)
 	app := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { probed <- struct{}{} }))

@@ -49,7 +49,7 @@ func startRevocationMesh(t *testing.T, servers int) *revocationMesh {
 	}
 	aws := startAWS(t, roles...)
 	m := &revocationMesh{t: t, app: serveHealth(t)}
-	m.Cluster = startWith(t, cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: servers, RaftMultiplier: 3})
+	m.Cluster = startWith(t, cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: servers, RaftMultiplier: 3, Env: awsEnv(aws)})
 	if m.server = m.Servers[0]; m.server == leaderOf(t, m.Cluster) {
 		m.server = m.Servers[servers-1]
 	}

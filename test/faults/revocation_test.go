@@ -97,6 +97,7 @@ func (m *revocationMesh) awaitEnforced() {
 
 func TestRevocation_CopiedLeaf(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	envoy, lictor := realenvoy.Path(t), programs.Path("cmd/lictor")
 	m := startRevocationMesh(t, 3)
 	services := []ecstask.Service{

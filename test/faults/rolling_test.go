@@ -24,6 +24,7 @@ const openTime = 500 * time.Millisecond
 // The test changes binary, gossip key and CA one server at a time, under load. No request fails.
 func TestServers_RollingChanges(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	rounds := 1
 	if long.Soak() {
 		rounds = 10

@@ -43,9 +43,10 @@ func leftovers(t *testing.T, client *api.Client) error {
 // After SIGTERM at any step of its life a sidecar leaves nothing. After SIGKILL the controller cleans up.
 func TestSidecar_EndsAtEachStep(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	steps := []string{"", "login success", "registered", "connected to a server", "the proxy is ready", "status=HEALTHY"}
 	aws := startAWS(t)
-	c := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 1})
+	c := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 1, Env: awsEnv(aws)})
 	m, ecs := prepareTasks(t, c, aws)
 	runUntil := func(step string) *taskrun.Task {
 		task, _, err := ecs.Run(ecstask.Service{Name: "api", Port: m.application, Upstream: "web", Sidecar: true}, nil)
@@ -84,8 +85,9 @@ func TestSidecar_EndsAtEachStep(t *testing.T) {
 // A sidecar replaces a deleted token without a failed call. If its login is denied, it accepts no calls.
 func TestSidecar_TokenDeleted(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	aws := startAWS(t)
-	m, ecs := prepareTasks(t, startWith(t, cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 1}), aws)
+	m, ecs := prepareTasks(t, startWith(t, cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 1, Env: awsEnv(aws)}), aws)
 	m.run(ecs, "api")
 	acl := m.client.ACL()
 	deleteToken := func() {

@@ -25,6 +25,7 @@ import (
 // stopped tasks remains in the cluster.
 func TestSpotInterruption(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	tasks, limit := 12, awslocal.Limit{Rate: 5, Burst: 5}
 	if long.Soak() {
 		tasks, limit = 200, awslocal.Limit{Rate: 20, Burst: 50} // request limit of ECS
@@ -33,7 +34,7 @@ func TestSpotInterruption(t *testing.T) {
 	for _, api := range []string{"sts", "iam", "ecs"} {
 		aws.Throttle(api, limit)
 	}
-	c := startStableCluster(t, 0)
+	c := startStableCluster(t, 0, awsEnv(aws)...)
 	ecs, err := ecstask.New(t.TempDir(), aws, c, tasks, 5*time.Second)
 	must(t, err)
 	t.Cleanup(func() { must(t, ecs.Close()) })

@@ -67,6 +67,7 @@ type rebuildTest struct {
 // agent, with Envoy and with the built-in proxy.
 func TestTasks_ServersReplaced(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	s := startStory(t)
 	s.step("nothing changes", func() {})
 	s.step("servers are replaced one by one", func() {
@@ -247,6 +248,7 @@ func startStory(t *testing.T) *rebuildTest {
 	}
 	s.c = startWith(t, cluster.Config{
 		Dir: t.TempDir(), Binary: consulBinary(), Servers: 3, Clients: storyAgents, RaftMultiplier: 5, Settings: meshSettings(t), Moves: 1,
+		Env: awsEnv(aws),
 	})
 	s.awaitServers()
 	s.allowTasks()

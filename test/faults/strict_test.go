@@ -11,7 +11,6 @@ import (
 	"github.com/hashicorp/consul-server-connection-manager/discovery"
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/auth/awsiam"
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/task/aclsetup"
@@ -91,11 +90,10 @@ func (f *strictFleet) awaitNewTokens(since time.Time) {
 // No call fails while the cluster becomes strict, tokens reach MaxTokenLifetime, and all tokens expire without servers.
 // TestLeafs_RenewedDuringWait has the time that is left on certificates.
 func TestStrict_TokensEnd(t *testing.T) {
-	if !long.Soak() {
-		t.Skip("takes five minutes: set LICTOR_LONG=soak")
-	}
+	long.Test(t)
+	t.Parallel()
 	aws := startAWS(t)
-	c := startStableCluster(t, 0)
+	c := startStableCluster(t, 0, awsEnv(aws)...)
 	f := &strictFleet{}
 	f.mesh, f.ecs = prepareTasks(t, c, aws)
 	must(t, f.ecs.AddRelease("d7b552c"))
@@ -123,11 +121,8 @@ func TestStrict_TokensEnd(t *testing.T) {
 	registered := f.instances()
 	f.awaitNewTokens(time.Now())
 
-	bearers(t, aws) // for its credentials
-	bearer, err := awsiam.NewBearerToken(t.Context(),
-		awsiam.BearerInput{Region: ecstask.Region, IncludeEntity: true, ServerIDHeaderValue: roots.TrustDomain})
-	must(t, err)
-	captured := &api.ACLLoginParams{AuthMethod: ecstask.Method, BearerToken: bearer.Reveal()}
+	_, sign := bearers(t, aws, roots.TrustDomain)
+	captured := &api.ACLLoginParams{AuthMethod: ecstask.Method, BearerToken: sign()}
 	_, _, err = f.client.ACL().Login(captured, nil)
 	must(t, err)
 
@@ -173,19 +168,17 @@ func TestStrict_TokensEnd(t *testing.T) {
 // The published client logs in twice with one request, and the controller deletes its tokens.
 func TestStrict_PublishedClient(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	aws := startAWS(t)
-	c := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 1})
+	c := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 1, Env: awsEnv(aws)})
 	m, ecs := prepareTasks(t, c, aws)
 	strict := aclsetup.Logins{Owner: "test", Strict: new(true), PublishedConsulECS: []string{ecstask.RolePath + "web"}}
 	plan, _, err := strict.Plan(t.Context(), m.client, api.ACLAuthMethod{Name: ecstask.Method})
 	must(t, err)
 	must(t, aclsetup.Apply(t.Context(), plan, nil))
-	task, err := aws.StartTask(awslocal.TaskSpec{Role: ecstask.RolePath + "web", Cluster: "shop", Region: ecstask.Region})
-	must(t, err)
-	sign := bearers(t, aws)
-	t.Setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", task.CredentialsURI)
+	taskID, sign := bearers(t, aws, "")
 	login := discovery.LoginCredential{
-		AuthMethod: ecstask.Method, BearerToken: sign(), Meta: map[string]string{aclsetup.MetaTask: task.ID, aclsetup.MetaCluster: ecstask.Node},
+		AuthMethod: ecstask.Method, BearerToken: sign(), Meta: map[string]string{aclsetup.MetaTask: taskID, aclsetup.MetaCluster: ecstask.Node},
 	}
 	for range 2 {
 		p := connect(t, c, discovery.Credentials{Type: discovery.CredentialsTypeLogin, Login: login})
@@ -195,7 +188,7 @@ func TestStrict_PublishedClient(t *testing.T) {
 	if got := logins(t, m.client); got != 2 {
 		t.Fatalf("the task has %d tokens, want 2", got)
 	}
-	aws.StopTask(task.ID)
+	aws.StopTask(taskID)
 	_, err = ecs.RunController(cluster.Management)
 	must(t, err)
 	await(t, func() error { return leftovers(t, m.client) })

@@ -114,6 +114,7 @@ func (m *mesh) awaitHealthy(service string) {
 // in and register again, and no call fails.
 func TestTasks_ServersRebuilt(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	aws := startAWS(t)
 	for _, withSidecar := range []string{"web", "api"} {
 		t.Run("the sidecar is in "+withSidecar, func(t *testing.T) {
@@ -124,7 +125,7 @@ func TestTasks_ServersRebuilt(t *testing.T) {
 }
 
 func rebuildUnderTasks(t *testing.T, aws *awslocal.Server, withSidecar string) {
-	c := startCluster(t, 0)
+	c := startCluster(t, 0, awsEnv(aws)...)
 	m, ecs := prepareTasks(t, c, aws)
 	saved := t.TempDir()
 	outage(t, c, func(s *cluster.Agent) { copyDir(t, filepath.Join(s.Dir, "data"), filepath.Join(saved, s.Name)) })

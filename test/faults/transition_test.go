@@ -55,6 +55,7 @@ key_file = "dc1-client-consul-0-key.pem"
 // fails.
 func TestTransition_PublicGuide(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	for _, way := range []struct{ name, server, agent string }{
 		{"auto_encrypt", signForAgents, requestCertificate},
 		{"certificates from the operator", "", agentFiles},

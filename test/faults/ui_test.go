@@ -72,6 +72,7 @@ func (s *uiSession) follow(texts ...string) error {
 // The leader and another server are killed. Open pages on the last server and on a client agent name them, and users can log in.
 func TestUI_TwoServersDown(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
 	const ui = "ui_config { enabled = true }"
 	c := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 3, Clients: 1, Settings: ui})
 	client := c.Clients[0]
