@@ -74,7 +74,7 @@ func (c *cachedReads) register(service string) {
 
 // read returns the names of the services; index 0 returns at once.
 func (c *cachedReads) read(index uint64) ([]string, *api.QueryMeta, error) {
-	services, meta, err := c.client.Catalog().Services(&api.QueryOptions{UseCache: true, WaitIndex: index, WaitTime: time.Minute})
+	services, meta, err := c.client.Catalog().Services(&api.QueryOptions{UseCache: true, WaitIndex: index, WaitTime: 10 * time.Minute})
 	names := make([]string, 0, len(services))
 	for name := range services {
 		names = append(names, name)
@@ -307,7 +307,7 @@ func TestCached_Full(t *testing.T) {
 	}
 	select {
 	case got := <-blocked:
-		t.Errorf("the blocking query has ended: %+v", got)
+		t.Fatalf("the blocking query has ended: %+v", got)
 	default:
 	}
 	c.register("web-api")
