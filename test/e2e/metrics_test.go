@@ -194,7 +194,6 @@ func monitored(t *testing.T) (asked []string) {
 
 func TestMetrics_UsedByDashboardsAndAlerts(t *testing.T) {
 	long.Test(t)
-	t.Parallel()
 	asked := map[string]bool{}
 	for _, expr := range monitored(t) {
 		for _, name := range metricName.FindAllString(expr, -1) {
