@@ -29,7 +29,10 @@ type strictFleet struct {
 }
 
 func (f *strictFleet) add(s ecstask.Service) {
-	caller := &mesh{t: f.t, interval: 5 * meshTick}
+	caller := &mesh{t: f.t, interval: 20 * meshTick}
+	if long.Soak() {
+		caller.interval = 5 * meshTick
+	}
 	for _, names := range [][2]string{{"api", "web"}, {"web", "api"}} {
 		s.Name, s.Upstream, s.Port = names[0], names[1], f.application
 		task, upstream, err := f.ecs.Run(s, nil)
