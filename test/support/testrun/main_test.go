@@ -47,6 +47,9 @@ func TestRun(t *testing.T) {
 		{name: "panic", code: fmt.Sprintf(flaky, `panic("boom")`), runs: "TestOK TestA", error: "panic", output: "boom"},
 		{name: "exit after a failure", code: fmt.Sprintf(flaky, `t.Fail()`) + "\nfunc TestB(t *testing.T) { os.Exit(1) }",
 			runs: "TestOK TestA", error: "exit"},
+		{name: "timeout", flags: []string{"-timeout", "2s", "-parallel", "2", "-skip", "OK"}, code: `var started = make(chan bool)
+			func TestHangs(t *testing.T) { t.Parallel(); close(started); select {} }
+			func TestEnds(t *testing.T) { t.Parallel(); <-started }`, error: "timeout", output: "test timed out"},
 		{name: "build error", code: `var x int = ""`, error: "build error", output: "cannot use"},
 		{name: "skip", code: fmt.Sprintf(flaky, `t.Skip("needs dig")`), runs: "TestOK TestA", error: "was skipped", output: "needs dig"},
 		{name: "allowed skip", code: fmt.Sprintf(flaky, `t.Skip()`), allowSkips: true, runs: "TestOK TestA"},

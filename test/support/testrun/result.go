@@ -120,12 +120,14 @@ func (r runner) report(end event, events []event, res *result) {
 		}
 	}
 	var output strings.Builder
-	race, finished := false, false
+	var race, finished, panicked bool
 	for _, e := range events {
 		race = race || strings.Contains(e.Output, "WARNING: DATA RACE")
 		finished = finished || e.Test == "" && e.Output == "FAIL\n" // missing after a panic or a timeout: other tests have not run
 		noise := strings.HasPrefix(e.Output, "=== ") || e.Test == "" && end.Action != "fail" && !strings.HasPrefix(e.Output, "ok ")
-		if !quiet[e.Test] && !noise {
+		// go test attributes the stacks of a timeout to the last test that has printed, which may have passed.
+		panicked = panicked || end.Action == "fail" && strings.HasPrefix(e.Output, "panic: ")
+		if panicked || !quiet[e.Test] && !noise {
 			output.WriteString(e.Output)
 		}
 	}
