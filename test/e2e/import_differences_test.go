@@ -92,11 +92,11 @@ func TestImport_MirrorConfirmsDeregistrations(t *testing.T) {
 			if !strings.Contains(m.to.read(t, "agent/services"), mirroredID) {
 				t.Fatalf("SAFETY: %+v deregisters the copy", f)
 			}
-			return strings.Contains(m.to.read(t, attention), problem)
+			return m.to.hasProblem(t, problem)
 		})
 		m.run(t, "finish -plan -from-token-file token -from http://"+from.http, 1)
 		fault.Store(nil)
-		m.to.awaitText(t, attention, problem, false)
+		waitUntil(t, "the problem is gone", func() bool { return !m.to.hasProblem(t, problem) })
 	}
 	old.must(t, "PUT", "agent/service/deregister/web", "")
 	m.to.awaitText(t, "agent/services", mirroredID, false)

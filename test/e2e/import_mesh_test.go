@@ -275,5 +275,5 @@ func TestImport_StoppedMirror(t *testing.T) {
 	m.run(t, "finish -yes", 1, "no running mirror reports their health", "service web: 1")
 	m.run(t, "finish -yes -from-token-file token -from http://"+m.from.http, 1, "healthy instances", "service web: 1")
 	m.run(t, "finish -yes -force", 0)
-	waitUntil(t, "the problem is gone", func() bool { return !strings.Contains(m.to.read(t, "operator/attention"), problem) })
+	waitUntil(t, "the problem is gone", func() bool { return !m.to.hasProblem(t, problem) })
 }

@@ -55,6 +55,21 @@ const (
 	mirroredID   = "lictor-mirror-"
 )
 
+// hasProblem reports whether a current problem has a text. The response also lists the resolved ones that the leader has recorded.
+func (f *serverFiles) hasProblem(t *testing.T, text string) bool {
+	t.Helper()
+	var concerns []struct{ Items json.RawMessage }
+	if err := json.Unmarshal([]byte(f.read(t, attention)), &concerns); err != nil {
+		t.Fatal(err)
+	}
+	for _, concern := range concerns {
+		if strings.Contains(string(concern.Items), text) {
+			return true
+		}
+	}
+	return false
+}
+
 func TestImport_MirrorStartsDespiteProblems(t *testing.T) {
 	long.Test(t)
 	t.Parallel()

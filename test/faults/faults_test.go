@@ -42,7 +42,9 @@ func startStableCluster(t *testing.T, clients int, env ...string) *cluster.Clust
 
 func start(t *testing.T, dir string, clients, raftMultiplier int, env ...string) *cluster.Cluster {
 	t.Helper()
-	return startWith(t, cluster.Config{Dir: dir, Binary: consulBinary(), Servers: 3, Clients: clients, RaftMultiplier: raftMultiplier, Env: env})
+	return startWith(t, cluster.Config{
+		Dir: dir, Binary: consulBinary(), Servers: 3, Clients: clients, RaftMultiplier: raftMultiplier, Env: env,
+	})
 }
 
 func startWith(t *testing.T, cfg cluster.Config, settingsOfAllAgents ...string) *cluster.Cluster {

@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"log/slog"
@@ -32,9 +31,7 @@ const management = "9b3f6f0e-0a51-4c55-8f0e-1d2c3b4a5968"
 
 // TestMain runs more tests in parallel than there are processors, because agents mostly wait for each other.
 func TestMain(m *testing.M) {
-	if err := flag.Set("test.parallel", "8"); err != nil {
-		panic(err)
-	}
+	testkit.RaiseParallel(8)
 	if err := withoutAWS(); err != nil {
 		panic(err)
 	}

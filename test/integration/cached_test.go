@@ -3,6 +3,7 @@ package integration
 import (
 	"fmt"
 	"net/http"
+	"runtime/pprof"
 	"slices"
 	"strings"
 	"syscall"
@@ -139,8 +140,24 @@ func stop(t *testing.T, servers ...*running) {
 	}
 }
 
+// awaitBlocked waits until a read blocks in the client agent, and its refresh on a server. A change of permissions raises no index, so
+// it ends only the queries that are already waiting. The agents' goroutines must have the test's name as a label.
+func awaitBlocked(t *testing.T) {
+	t.Helper()
+	for _, function := range []string{"readcache.(*Cache).await", "/catalogapi."} {
+		testkit.Eventually(t, "a goroutine in "+function, func() bool {
+			var profile strings.Builder
+			pprof.Lookup("goroutine").WriteTo(&profile, 1)
+			return slices.ContainsFunc(strings.Split(profile.String(), "\n\n"), func(stack string) bool {
+				return strings.Contains(stack, t.Name()) && strings.Contains(stack, function)
+			})
+		})
+	}
+}
+
 func TestCached_Changes(t *testing.T) {
 	t.Parallel()
+	pprof.SetGoroutineLabels(pprof.WithLabels(t.Context(), pprof.Labels("test", t.Name())))
 	servers := threeServers(t)
 	all := startAll(t, servers)
 	c := startCachedReads(t, servers, 2*time.Second)
@@ -159,12 +176,14 @@ func TestCached_Changes(t *testing.T) {
 	c.reads("web", "web-api")
 
 	blocked = c.wait()
+	awaitBlocked(t)
 	c.allow("service")
 	c.returns(blocked, "web")
 	c.reads("web")
 
 	blocked = c.wait()
 	must(t, c.agent, http.MethodPut, "/v1/agent/reload", "")
+	awaitBlocked(t)
 	c.allow("service_prefix")
 	c.returns(blocked, "web", "web-api")
 
