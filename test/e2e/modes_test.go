@@ -46,6 +46,7 @@ func TestModes_RandomCommands(t *testing.T) {
 	}
 	for seed, policy := range []string{"allow", "deny"} {
 		t.Run(policy, func(t *testing.T) {
+			t.Parallel()
 			c, err := local.New(local.Config{Dir: t.TempDir(), Binary: filepath.Join(binaries(), "consul"), Servers: servers, RaftMultiplier: 5,
 				Settings: fmt.Sprintf("default_intention_policy = %q", policy)})
 			if err == nil {
