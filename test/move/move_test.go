@@ -26,22 +26,17 @@ import (
 	"github.com/lictor/lictor/internal/model/recovery"
 	"github.com/lictor/lictor/internal/task/ecsserver"
 	"github.com/lictor/lictor/test/support/controlplane"
-	"github.com/lictor/lictor/test/support/long"
 )
 
 func TestMain(m *testing.M) { controlplane.Main(m) }
 
-// TestMove moves a cluster under load. A soak run adds setbacks, and the deployment of step 3.
+// TestMove moves a cluster under load, with setbacks and the deployment of step 3.
 func TestMove(t *testing.T) {
 	m := startMove(t)
-	if long.Soak() {
-		m.setbacks()
-	}
+	m.setbacks()
 	m.removeOld("1 2 3")
-	if long.Soak() {
-		m.Config.Join = nil
-		m.Deploy(nil)
-	}
+	m.Config.Join = nil
+	m.Deploy(nil)
 	m.awaitVoters(3)
 
 	// The leader replaces the old controller, and accepts the logins of the old tasks' roles.
