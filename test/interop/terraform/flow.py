@@ -23,6 +23,8 @@ os.environ["MOTO_IAM_LOAD_MANAGED_POLICIES"] = "true"  # read when moto is impor
 os.environ["MOTO_ECS_SERVICE_RUNNING"] = "1"  # the module waits for its servers, and moto starts no tasks
 
 import boto3
+from moto.core.common_types import TYPE_RESPONSE
+from moto.core.responses import BaseResponse
 from moto.ec2.models.security_groups import SecurityGroupRule
 from moto.ecs.responses import EC2ContainerServiceResponse
 from moto.iam.access_control import PermissionResult
@@ -478,6 +480,25 @@ def keep_descriptions():
     SecurityGroupRule.description = property(lambda rule: (rule.ip_range or rule.source_group).get("Description"))
 
 
+def replay_retries() -> None:
+    """The SDK retries a request whose response it has lost, and a second attempt to remove a rule, for example, fails the apply.
+    A retry therefore gets the response of the attempt that succeeded."""
+    call_action = BaseResponse.call_action
+    succeeded: dict[str, TYPE_RESPONSE] = {}
+
+    def once(self: BaseResponse) -> TYPE_RESPONSE:
+        invocation = self.headers.get("Amz-Sdk-Invocation-Id")
+        if invocation in succeeded:
+            print("replayed the response to a retry of", self._get_action(), flush=True)
+            return succeeded[invocation]
+        response = call_action(self)
+        if invocation and response[0] == 200:
+            succeeded[invocation] = response
+        return response
+
+    BaseResponse.call_action = once
+
+
 def ignore_bucket_policies():
     """moto applies a denial whatever its conditions are. TestControlPlane_BucketPolicy evaluates the policy."""
     FakeBucket.get_permission = lambda *_: PermissionResult.NEUTRAL
@@ -487,6 +508,7 @@ def main():
     add_deployments()
     allow_two_domains()
     keep_descriptions()
+    replay_retries()
     ignore_bucket_policies()
     logging.getLogger("werkzeug").setLevel(logging.ERROR)  # it tells of each call
     moto = ThreadedMotoServer(ip_address="127.0.0.1", port=0, verbose=False)

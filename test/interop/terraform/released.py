@@ -172,6 +172,7 @@ class Released(flow.Directory):
 def main():
     flow.add_deployments()
     flow.keep_descriptions()
+    flow.replay_retries()
     logging.getLogger("werkzeug").setLevel(logging.ERROR)
     moto = ThreadedMotoServer(ip_address="127.0.0.1", port=0, verbose=False)
     moto.start()
