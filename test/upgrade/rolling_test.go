@@ -124,7 +124,14 @@ func writeSettings(t *testing.T, c *cluster.Cluster, a *cluster.Agent, release s
 // upgrade restarts an agent with the binary of this commit, and the same configuration and data.
 func upgrade(t *testing.T, a *cluster.Agent) {
 	t.Helper()
-	must(t, a.Stop())
+	// A server of 0.1.0 can hang at its stop. A service manager then kills it, and the upgrade has to work all the same.
+	if err := a.Stop(); err != nil {
+		if a.PID() == 0 {
+			t.Fatal(err)
+		}
+		t.Logf("REPORT: the released agent is killed: %v", err)
+		a.Kill()
+	}
 	a.Use(currentBinary())
 	must(t, a.Start())
 	clientOf(a).awaitWritable(t)
