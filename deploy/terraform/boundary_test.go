@@ -117,7 +117,7 @@ func TestBoundary_EveryCloudFormationRole(t *testing.T) {
 }
 
 func TestBoundary_ManualHasAllActions(t *testing.T) {
-	_, section, _ := strings.Cut(string(must(os.ReadFile("../../docs/start/aws.md"))), "### Permissions boundary\n")
+	_, section, _ := strings.Cut(string(must(os.ReadFile("../../docs/reference/iam-permissions.md"))), "## Permissions boundary\n")
 	section, _, _ = strings.Cut(section, "\n#")
 	notLimited := []string{
 		"sts:AssumeRole", "sts:GetCallerIdentity", // by ECS; allowed for everybody

@@ -95,7 +95,7 @@ const (
 	importer = "lictor import ecs uses it, and the local ECS has no services"
 )
 
-// account with the roles of the modules and of first-cluster.md.
+// account with the roles of the modules and of setup-by-hand.md.
 type permissionsTest struct {
 	*testing.T
 	server *localserver.Server
@@ -422,10 +422,10 @@ func doctorPermissions(t *testing.T) []string {
 	return all
 }
 
-// pagePolicies returns the policies of the roles in first-cluster.md, created by the function allow on the page.
+// pagePolicies returns the policies of the roles in setup-by-hand.md, created by the function allow on the page.
 func pagePolicies(t *testing.T) map[string][]string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "start", "first-cluster.md"))
+	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "ecs", "setup-by-hand.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -436,7 +436,7 @@ func pagePolicies(t *testing.T) map[string][]string {
 		all[role] = append(all[role], fmt.Sprintf(`{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": %q, "Resource": %q}]}`, found[2], values.Replace(found[3])))
 	}
 	if len(all) != 3 {
-		t.Fatalf("first-cluster.md has policies for %d roles", len(all))
+		t.Fatalf("setup-by-hand.md has policies for %d roles", len(all))
 	}
 	return all
 }

@@ -91,9 +91,9 @@ func newAccount() (awslocal.Account, error) {
 	return awslocal.Account{ID: newAccountID, Users: []awslocal.User{operator}}, err
 }
 
-// pagePermissions returns the permissions that first-cluster.md requires for the operator.
+// pagePermissions returns the permissions that setup-by-hand.md requires for the operator.
 func pagePermissions() ([]string, error) {
-	text, err := os.ReadFile(filepath.Join(manual, "start/first-cluster.md"))
+	text, err := os.ReadFile(filepath.Join(manual, "ecs/setup-by-hand.md"))
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +102,7 @@ func pagePermissions() ([]string, error) {
 			return strings.Fields(b.text), nil
 		}
 	}
-	return nil, errors.New("first-cluster.md names no permissions")
+	return nil, errors.New("setup-by-hand.md names no permissions")
 }
 
 // taskRole returns the role for tasks of a service, with its tags.

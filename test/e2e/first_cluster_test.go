@@ -19,7 +19,7 @@ import (
 // machine.
 const pageTime = 8 * time.Minute
 
-// The test runs all commands of docs/start/first-cluster.md with the local AWS. With a Docker engine, the tasks of the page run in
+// The test runs all commands of docs/ecs/setup-by-hand.md with the local AWS. With a Docker engine, the tasks of the page run in
 // containers from the images of this commit. The servers are processes, because the page requires them and does not start
 // them.
 func TestFirstCluster(t *testing.T) {
@@ -38,7 +38,7 @@ func TestFirstCluster(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), pageTime)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", script(t, "start/first-cluster.md",
+	cmd := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", script(t, "ecs/setup-by-hand.md",
 		"server.consul.internal", w.servers[0].addr(),
 		"lictor setup cluster.hcl", "lictor setup -yes cluster.hcl",
 		"curl --retry", strings.TrimSpace(commandsThatNeed(t, "operate/doctor.md", "a cluster with tasks"))+" || true\ncurl --retry",
