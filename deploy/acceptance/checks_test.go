@@ -93,7 +93,7 @@ func riskiestChecks() []*check {
 	}, {
 		name: "beside_service_connect", run: besideServiceConnect, mesh: []string{"connected"}, target: oneGroup, tasks: 2, minutes: 6,
 		assumption: "Service Connect runs beside the sidecar, writes /etc/hosts before it, and calls the application on loopback",
-		source:     "docs/start/from-service-connect.md",
+		source:     "docs/operate/move.md",
 	}, {
 		name: "restarted_container", run: restartedContainer, mesh: []string{"restarted"}, tasks: 2, minutes: 6,
 		assumption: "a container that its restartPolicy restarts keeps its task and its volume, and gets calls again",

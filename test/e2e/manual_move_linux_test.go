@@ -32,6 +32,54 @@ import (
 // oldAddress is where Service Connect serves the name stock. No other test may use it: web reports all sockets of this machine.
 const oldAddress = "127.0.0.93"
 
+// Output that the page relies on, but does not show.
+const (
+	preparePlan = `…
++ service-intentions stock (mesh/service-intentions/stock.hcl)
+    ! stock switches from enforce to audit mode: every caller will get through
+…
+Changes applied: 4.
+`
+	stockTerraform = `# For stock. Move its current container_definitions to local.containers_stock.
+module "mesh_stock" {
+  source                = "./lictor/deploy/terraform/sidecar"
+  mesh                  = local.mesh
+  service               = "stock"
+  container_definitions = local.containers_stock
+}
+
+# In its aws_ecs_task_definition:
+#   container_definitions = module.mesh_stock.container_definitions
+# In the network_configuration of its aws_ecs_service:
+#   security_groups = [local.mesh.task_security_group] # and the current ones
+`
+	deployedProgress = `stock  2 deployed     the name table has 0 of its 1 name
+       → lictor apply -owner names names
+web    5 observed     it is in audit mode: wait until the rarest job has run
+…
+`
+	switchPlan = `+ proxy-defaults global (names/proxy-defaults.hcl)
+…
+Warning: … observed calls to stock keep the old path (in the tasks of web): …
+Changes applied: 1.
+`
+	pooledProgress = `stock  3 switched     web has 1 connection on the old path
+       → aws ecs update-service --cluster prod --service web --force-new-deployment
+…
+`
+	suggestPlan = `…
+Allow:   web => stock (calls: …)
+Wrote mesh/service-intentions/stock.hcl
+…
+Changes applied: 1.
+`
+	enforcePlan = `~ service-intentions stock (mesh/service-intentions/stock.hcl)
+    ! stock switches from audit to enforce mode: its intentions will apply to mesh calls
+…
+Changes applied: 1.
+`
+)
+
 // pageMove is the example of the page: web calls stock. The sidecars are processes, and the test is both applications.
 type pageMove struct {
 	t          *testing.T
@@ -59,29 +107,29 @@ func TestManual_ServiceConnect(t *testing.T) {
 	const serviceConnect, sidecar = "ecs-service-connect-1", "consul-ecs-sidecar"
 	m.deploy("web", serviceConnect)
 	m.deploy("stock", serviceConnect)
-	m.next("lictor import ecs")
+	m.nextPrints("lictor import ecs", "…\nImported 2 of 2 services, 2 of them can be deployed. Not observed yet: read move/README.md.\n")
 	m.dir = filepath.Join(m.dir, "move")
 
 	m.run("lictor setup -yes -token " + m.files.management + " roles.hcl")
 	m.run("consul intention create -allow pay web; consul intention create -deny job web")
-	m.next("mkdir before")
-	prepare := m.next("lictor apply -owner import")
+	m.nextPrints("mkdir before", "Files in before: …\n")
+	prepare := m.nextPrints("lictor apply -owner import", preparePlan)
 	m.next("lictor doctor")
-	m.next("lictor apply -prune")
+	m.nextPrints("lictor apply -prune", "…\nChanges applied: 4.\n")
 	m.run("lictor export after; diff -r before after; consul intention check pay web; ! consul intention check job web")
 	m.run(prepare)
 
-	m.next("cat services/")
+	m.expect("cat services/stock.tf", stockTerraform)
 	m.deploy("web", serviceConnect, sidecar)
 	m.deploy("stock", serviceConnect, sidecar)
-	m.next("lictor doctor")
+	m.expect("lictor doctor -move", deployedProgress)
 	pooled, err := net.Dial("tcp", oldAddress+":"+m.port)
 	m.check(err)
 	testkit.Eventually(t, "the report of web", func() bool {
 		return strings.Contains(m.run("lictor doctor -move"), "it calls stock:8080 on the old path")
 	})
 
-	names := m.next("lictor apply -owner names")
+	names := m.nextPrints("lictor apply -owner names", switchPlan)
 	m.awaitPath("old")
 	m.next("lictor doctor")
 	m.namePorts = m.port
@@ -93,15 +141,15 @@ func TestManual_ServiceConnect(t *testing.T) {
 	m.edit("names/proxy-defaults.hcl", "# { Name", "{ Name")
 	m.run(names)
 	m.awaitPath("mesh")
-	m.next("lictor doctor")
+	m.expect("lictor doctor -move", pooledProgress)
 	m.check(pooled.Close())
-	m.next("lictor doctor")
+	m.expect("lictor doctor -move", "stock  4 reconnected  enforcing would deny calls of web\n…\n")
 
-	m.next("consul intention suggest")
+	m.nextPrints("consul intention suggest", suggestPlan)
 	m.edit("mesh/service-intentions/stock.hcl", `"audit"`, `"enforce"`)
-	m.next("lictor apply -owner import")
+	m.nextPrints("lictor apply -owner import", enforcePlan)
 	m.awaitPath("mesh")
-	m.next("consul intention audit")
+	m.nextPrints("consul intention audit", "…\nstock is in audit mode: calls that the intentions deny are allowed and counted.\n")
 	m.edit("names/proxy-defaults.hcl", "{ Name", "# { Name")
 	m.run(names)
 	m.awaitPath("old")
@@ -291,25 +339,45 @@ func (m *pageMove) run(commands string) string {
 	return strings.ReplaceAll(string(out), m.port, "8080")
 }
 
-// next runs and returns the next block, and compares its output with the block after it, in which … stands for any text. It
-// retries the doctor, since tasks report at intervals.
-func (m *pageMove) next(prefix string) string {
+// next runs the next block, and compares its output with the block after it.
+func (m *pageMove) next(prefix string) {
 	m.t.Helper()
-	if len(m.blocks) < 2 || !strings.HasPrefix(m.blocks[0].text, prefix) {
-		m.t.Fatalf("the page continues with %q, want %q and its output", m.blocks, prefix)
+	commands := m.takeBlock(prefix)
+	m.expect(commands, m.takeBlock(""))
+}
+
+// nextPrints runs and returns the next block, whose output the page does not show.
+func (m *pageMove) nextPrints(prefix, output string) string {
+	m.t.Helper()
+	commands := m.takeBlock(prefix)
+	m.expect(commands, output)
+	return commands
+}
+
+func (m *pageMove) takeBlock(prefix string) string {
+	m.t.Helper()
+	if len(m.blocks) == 0 || !strings.HasPrefix(m.blocks[0].text, prefix) {
+		m.t.Fatalf("the page continues with %q, want a block that starts with %q", m.blocks, prefix)
 	}
-	commands, shown := m.blocks[0].text, m.blocks[1].text
-	m.blocks = m.blocks[2:]
-	want := regexp.MustCompile(`(?s)\A` + strings.ReplaceAll(regexp.QuoteMeta(shown), "…", ".*") + `\z`)
+	text := m.blocks[0].text
+	m.blocks = m.blocks[1:]
+	return text
+}
+
+// expect runs commands, and compares what they print with output, in which … stands for any text. It retries the doctor, since tasks
+// report at intervals.
+func (m *pageMove) expect(commands, output string) {
+	m.t.Helper()
+	want := regexp.MustCompile(`(?s)\A` + strings.ReplaceAll(regexp.QuoteMeta(output), "…", ".*") + `\z`)
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for deadline := time.Now().Add(time.Minute); ; <-tick.C {
 		got := m.run(commands)
 		if want.MatchString(got) {
-			return commands
+			return
 		}
-		if prefix != "lictor doctor" || time.Now().After(deadline) {
-			m.t.Fatalf("%sprints\n%s\nand the page shows\n%s", commands, got, shown)
+		if !strings.HasPrefix(commands, "lictor doctor") || time.Now().After(deadline) {
+			m.t.Fatalf("%q prints\n%s\nwant\n%s", commands, got, output)
 		}
 	}
 }

@@ -40,7 +40,7 @@ func fortySpecs() (names []string, specs []harness.ServiceSpec) {
 	return names, specs
 }
 
-// Forty services move as lictor doctor -move says. The guide has the counts.
+// Forty services move as lictor doctor -move says. docs/operate/move.md has the counts.
 func TestMove_FortyServices(t *testing.T) {
 	if os.Getenv(fortyVariable) == "" {
 		t.Skipf("starts 95 tasks: set %s=1 to run it", fortyVariable)
