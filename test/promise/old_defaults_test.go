@@ -21,7 +21,7 @@ import (
 	"github.com/lictor/lictor/test/support/long"
 )
 
-// beforeNewDefaults is 0.3.0. These tests compare it with the working tree, which gets the ways back in upgradePage.
+// beforeNewDefaults is 0.3.0. These tests compare it with the working tree, which gets the ways back in docs/older/upgrades.md.
 const beforeNewDefaults build = "da3bcf4"
 
 func needOldRelease(t *testing.T) {
@@ -49,7 +49,7 @@ type sidecarCase struct {
 	Options       object // named as in the module sidecar
 }
 
-// oldSidecarCases returns the cases that 0.3.0 can express, without the one whose result upgradePage lists as corrected.
+// oldSidecarCases returns the cases that 0.3.0 can express, without the one whose result docs/older/upgrades.md lists as corrected.
 func oldSidecarCases(t *testing.T) (cases []sidecarCase) {
 	laterOptions := []string{"rollback", "loadBalancerPort", "harden", "agentsWait", "startTimeout"}
 	for line := range strings.Lines(readFile(t, workingTree.source(t, "deploy/cdk/test/definitions.jsonl"))) {

@@ -136,7 +136,7 @@ func testSave(t *testing.T, s *site, server agent) {
 	})
 }
 
-// testSaveFails tests the limit that docs/operate/upgrades.md has for 0.1.0, and then downloads all.snap.
+// testSaveFails tests the limit that docs/older/upgrades.md has for 0.1.0, and then downloads all.snap.
 func testSaveFails(t *testing.T, s *site, server agent) {
 	output, err := s.command(server, "snapshot", "save", s.path("all.snap")).CombinedOutput()
 	if err == nil || !strings.Contains(string(output), "unknown record kind 140") {

@@ -5,7 +5,7 @@ const { Mesh } = require('lictor-cdk');
 const { readFileSync } = require('node:fs');
 
 const laterOptions = new Set(['rollback', 'loadBalancerPort', 'harden', 'agentsWait', 'startTimeout']);
-const corrected = new Set(['multiline logs', 'a moved low port']); // docs/operate/upgrades.md lists them
+const corrected = new Set(['multiline logs', 'a moved low port']); // docs/older/upgrades.md lists them
 
 const app = new App();
 const stack = new Stack(app, 'Cases');
