@@ -23,10 +23,28 @@ func (e *Entry) ValueWarnings() []string {
 			*f = append(*f, "Config: "+text)
 		}
 	}
+	if e.Mesh != nil && e.Mesh.TLS != nil {
+		f.addMeshCipherSuites("TLS.Incoming", e.Mesh.TLS.Incoming)
+		f.addMeshCipherSuites("TLS.Outgoing", e.Mesh.TLS.Outgoing)
+	}
 	for _, content := range []any{e.ServiceDefaults, e.IngressGateway, e.APIGateway, e.HTTPRoute, e.TCPRoute} {
 		f.addPassiveChecks("", reflect.ValueOf(content))
 	}
 	return *f
+}
+
+// addMeshCipherSuites adds a warning if no suite works with the EC keys of leaf certificates. settings may be nil.
+func (f *warnings) addMeshCipherSuites(path string, settings *DirectionalTLS) {
+	if settings == nil || len(settings.CipherSuites) == 0 {
+		return
+	}
+	for _, name := range settings.CipherSuites {
+		if strings.Contains(name, "ECDSA") { // in both IANA's and OpenSSL's names
+			return
+		}
+	}
+	*f = append(*f, path+".CipherSuites has no ECDSA suite, which the certificates of services need, so calls with TLS 1.2 will fail. "+
+		"Add one, such as TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256")
 }
 
 // addPassiveChecks adds the warnings of each PassiveHealthCheck in v, whose path is "" or ends with a dot.
