@@ -50,12 +50,16 @@ func (a *API) configPut(r *httpserver.Request) (any, error) {
 	}
 	idle := slices.Concat(entry.Warnings(), entry.ValueWarnings(), entry.Converted)
 	before := a.Entries.Store.Read()
+	unknownPeer, err := peerWarnings(before, r.Caller, entry.Entry)
+	if err != nil {
+		return nil, err
+	}
 	out, err := a.Entries.Set(r.Context(), r.Caller, *entry.Entry, cas, entry.Cleared...)
 	if out.Done {
 		if err := envoyvalidate.EntryFields(entry.Entry); err != nil {
 			idle = append(idle, err.Error())
 		}
-		r.Warn(append(out.Warnings, idle...))
+		r.Warn(slices.Concat(out.Warnings, idle, unknownPeer))
 		a.warnOfChange(r, before, entry.Kind, entry.Destination())
 		a.warnOfProxies(r, entry.Kind, configentry.Service{Name: entry.Name, Scope: entry.Scope})
 	}

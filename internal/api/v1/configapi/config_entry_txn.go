@@ -191,6 +191,11 @@ func (e *ConfigEntries) txnOp(caller acl.Caller, c entryChange, review bool) (op
 		if err := envoyvalidate.EntryFields(entry); err != nil {
 			warnings = append(warnings, err.Error())
 		}
+		unknownPeer, err := peerWarnings(e.Store.Read(), caller, entry)
+		if err != nil {
+			return op, nil, err
+		}
+		warnings = append(warnings, unknownPeer...)
 		op.Set = new(e.setCommand(caller, *entry, c.index))
 	case c.verb != configentry.VerbDelete && c.verb != configentry.VerbCheck:
 		err = errs.Errorf(errs.Invalid, "unknown Verb %.40q: use set, delete or check", c.verb)
