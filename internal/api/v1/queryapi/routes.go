@@ -5,6 +5,7 @@ package queryapi
 import (
 	"context"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -63,6 +64,9 @@ func (a *API) create(r *httpserver.Request) (any, error) {
 		create = a.Import
 	}
 	id, err := create(r.Context(), r.Caller, r.API.Datacenter, q)
+	if err == nil {
+		warnOfOtherDatacenters(r, q.Service.Failover)
+	}
 	return struct{ ID string }{id}, err
 }
 
@@ -73,7 +77,24 @@ func (a *API) update(r *httpserver.Request) (any, error) {
 		return nil, err
 	}
 	q.ID = r.PathValue("query")
-	return httpserver.Empty{}, a.Update(r.Context(), r.Caller, r.API.Datacenter, q)
+	err := a.Update(r.Context(), r.Caller, r.API.Datacenter, q)
+	if err == nil {
+		warnOfOtherDatacenters(r, q.Service.Failover)
+	}
+	return httpserver.Empty{}, err
+}
+
+// warnOfOtherDatacenters adds a warning to the response if a query relies on Consul's federation. Executions skip such a failover.
+func warnOfOtherDatacenters(r *httpserver.Request, failover state.QueryFailover) {
+	names := slices.Clone(failover.Datacenters)
+	for _, target := range failover.Targets {
+		names = append(names, target.Datacenter)
+	}
+
+	isOther := func(name string) bool { return name != "" && !strings.EqualFold(name, r.API.Datacenter) }
+	if failover.NearestN > 0 || slices.ContainsFunc(names, isOther) {
+		r.Warn([]string{"Failover finds no instances in other datacenters, since a cluster is one datacenter: name peers in Failover.Targets"})
+	}
 }
 
 // delete handles DELETE /v1/query/:id.
