@@ -197,7 +197,7 @@ func parsePublic(s *api.AgentService) (*Public, error) {
 
 func parseUpstream(u *api.Upstream, own tenancy.Scope) (Upstream, error) {
 	if u.DestinationType != "" && u.DestinationType != api.UpstreamDestTypeService {
-		return Upstream{}, fmt.Errorf("a destination of type %q needs Envoy", u.DestinationType)
+		return Upstream{}, fmt.Errorf(`upstreams of type %q are not supported: set DestinationType to "service"`, u.DestinationType)
 	}
 	scope, err := tenancy.Parse(cmp.Or(u.DestinationPartition, own.Partition), cmp.Or(u.DestinationNamespace, own.Namespace))
 	if err != nil {
