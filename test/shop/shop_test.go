@@ -40,11 +40,15 @@ type shop struct {
 
 // openShop starts the services with and without the mesh, and waits until all calls succeed.
 func openShop(t *testing.T, specs []harness.ServiceSpec) *shop {
-	config := prepareShop(t)
+	s := newShop(t, prepareShop(t))
+	s.open(t, specs)
+	return s
+}
+
+func newShop(t *testing.T, config harness.Config) *shop {
 	s := &shop{mesh: harness.New(t, config)}
 	config.WithoutMesh = true
 	s.direct = harness.New(t, config)
-	s.open(t, specs)
 	return s
 }
 
@@ -62,6 +66,11 @@ func prepareShop(t *testing.T) harness.Config {
 }
 
 func (s *shop) open(t *testing.T, specs []harness.ServiceSpec) {
+	s.start(t, specs)
+	s.checkHealthy(t)
+}
+
+func (s *shop) start(t *testing.T, specs []harness.ServiceSpec) {
 	s.pairs = pairsOf(specs)
 	s.standing = map[string]bool{}
 	s.both(t, func(t *testing.T, system *harness.System) {
@@ -72,7 +81,6 @@ func (s *shop) open(t *testing.T, specs []harness.ServiceSpec) {
 
 	s.awaitCalm(t)
 	s.checkPaths(t)
-	s.checkHealthy(t)
 }
 
 func (s *shop) systems() []*harness.System {
