@@ -1,6 +1,10 @@
 package discoverychain
 
-import "github.com/lictor/lictor/internal/model/configentry"
+import (
+	"slices"
+
+	"github.com/lictor/lictor/internal/model/configentry"
+)
 
 // TracedRoute is a route that was compared with a request.
 type TracedRoute struct {
@@ -33,4 +37,9 @@ func (c *Chain) Trace(r *configentry.Request) (tried []TracedRoute, ends []Desti
 		ends = append(ends, Destination{c.Nodes[s.NextNode], s.Weight, s.Definition})
 	}
 	return tried, ends
+}
+
+// NamesPaths reports whether one of the chain's routes depends on the path of a request.
+func (c *Chain) NamesPaths() bool {
+	return slices.ContainsFunc(c.Nodes[c.StartNode].Routes, func(r Route) bool { return r.Definition.NamesPaths() })
 }

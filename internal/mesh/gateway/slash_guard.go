@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -52,4 +53,9 @@ func patternBelow(m *configentry.RouteHTTPMatch, dir string) string {
 		return regexp.QuoteMeta(rest) + "$"
 	}
 	return regexp.QuoteMeta(rest)
+}
+
+// NamesPaths reports whether one of the host's own routes depends on the path of a request.
+func (h *VirtualHost) NamesPaths() bool {
+	return slices.ContainsFunc(h.Routes, func(r Route) bool { return r.NamesPaths() })
 }

@@ -16,9 +16,23 @@ func (i *Intention) ByRequest() bool {
 // NameMethods reports whether one of the intentions depends on the method of a request.
 func NameMethods(all []Intention) bool {
 	isMethod := func(h configentry.HeaderPermission) bool { return strings.EqualFold(h.Name, ":method") }
+	return anyPermission(all, func(p *configentry.HTTPPermission) bool {
+		return len(p.Methods) > 0 || slices.ContainsFunc(p.Header, isMethod)
+	})
+}
+
+// NamePaths reports whether one of the intentions depends on the path of a request.
+func NamePaths(all []Intention) bool {
+	isPath := func(h configentry.HeaderPermission) bool { return strings.EqualFold(h.Name, ":path") }
+	return anyPermission(all, func(p *configentry.HTTPPermission) bool {
+		return p.PathExact != "" || p.PathRegex != "" || len(p.PathPrefix) > len("/") || slices.ContainsFunc(p.Header, isPath)
+	})
+}
+
+func anyPermission(all []Intention, matches func(*configentry.HTTPPermission) bool) bool {
 	for i := range all {
 		for _, p := range all[i].Permissions {
-			if p.HTTP != nil && (len(p.HTTP.Methods) > 0 || slices.ContainsFunc(p.HTTP.Header, isMethod)) {
+			if p.HTTP != nil && matches(p.HTTP) {
 				return true
 			}
 		}

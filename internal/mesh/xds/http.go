@@ -117,6 +117,9 @@ func (b *Part) publicRoutes(local string) error {
 	}
 	b.LimitHTTP2Retries(routes.VirtualHosts[0], b.protocol())
 	b.routeFirstAttempts(routes.VirtualHosts[0], local)
+	if intention.NamePaths(b.Intentions) && !b.Audit {
+		b.RejectHiddenDotSegments(routes.VirtualHosts[0])
+	}
 	if intention.NameMethods(b.Intentions) {
 		RejectLowerCaseMethods(routes.VirtualHosts[0])
 	}

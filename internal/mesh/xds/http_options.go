@@ -111,6 +111,15 @@ func RejectLowerCaseMethods(host *route.VirtualHost) {
 	})
 }
 
+// RejectHiddenDotSegments adds a first route that responds with 400 to a path such as "/public/%2e%2e;/admin", for a host whose
+// rules name paths. It would match a rule for /public/, but can lead to /admin.
+func (b *Part) RejectHiddenDotSegments(host *route.VirtualHost) {
+	if segment := b.Mesh.Normalization().HiddenDotSegment(); segment != "" {
+		reject := RejectAfterPrefix(&route.RouteMatch{}, `\C*`+segment, "the path has a dot segment with a parameter or an escaped slash")
+		host.Routes = slices.Insert(host.Routes, 0, reject)
+	}
+}
+
 const headerMethod = ":method"
 
 // MatchesMethod reports whether a route depends on the method of a request.

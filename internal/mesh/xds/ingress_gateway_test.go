@@ -3,6 +3,7 @@ package xds
 import (
 	"cmp"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -56,7 +57,7 @@ func TestGateway_PathNormalization(t *testing.T) {
 	}
 }
 
-// hostRoutes returns the routes of a gateway's virtual host, and the error of Build.
+// hostRoutes returns the routes of a gateway's virtual host without the one for dot segments, and the error of Build.
 func hostRoutes(t *testing.T, s *proxycfg.Snapshot) ([]*route.Route, error) {
 	t.Helper()
 	all, err := build(s, Version{})
@@ -64,7 +65,10 @@ func hostRoutes(t *testing.T, s *proxycfg.Snapshot) ([]*route.Route, error) {
 	if err := all[Route]["8080/shop"].Body.UnmarshalTo(out); err != nil {
 		t.Fatal(err)
 	}
-	return out.VirtualHosts[0].Routes, err
+	rejectsDots := func(r *route.Route) bool {
+		return strings.Contains(r.GetMatch().GetSafeRegex().GetRegex(), configentry.RequestNormalization{}.HiddenDotSegment())
+	}
+	return slices.DeleteFunc(out.VirtualHosts[0].Routes, rejectsDots), err
 }
 
 // toStock returns a route from a path to the service stock.

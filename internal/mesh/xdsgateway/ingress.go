@@ -193,8 +193,10 @@ func (b builder) ingressRoutes(name, protocol string, w *ports.FilterChain) erro
 		host := &route.VirtualHost{Name: h.Domains[0], Domains: withTrailingDots(w, h.Domains), RetryPolicy: xds.ConnectRetries()}
 		host.RequestHeadersToAdd, host.RequestHeadersToRemove = b.HeaderOptions(h.RequestHeaders)
 		host.ResponseHeadersToAdd, host.ResponseHeadersToRemove = b.HeaderOptions(h.ResponseHeaders)
+		namesPaths := h.NamesPaths()
 		if u := b.findUpstream(h.Service); u != nil {
 			host.Routes = b.ServiceRoutes(u)
+			namesPaths = u.Chain != nil && u.Chain.NamesPaths()
 		}
 		if w.Misdirected(&h) {
 			host.Routes = []*route.Route{misdirectedRoute()}
@@ -213,6 +215,9 @@ func (b builder) ingressRoutes(name, protocol string, w *ports.FilterChain) erro
 				host.Routes = append(host.Routes, slashGuardRoute(one.Match, g))
 			}
 			host.Routes = append(host.Routes, xds.GuardRewrite(one, h.Routes[i].Destination)...)
+		}
+		if namesPaths {
+			b.RejectHiddenDotSegments(host)
 		}
 		if slices.ContainsFunc(host.Routes, xds.MatchesMethod) {
 			xds.RejectLowerCaseMethods(host)

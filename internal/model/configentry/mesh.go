@@ -70,7 +70,8 @@ type RequestNormalization struct {
 	// Replace repeated slashes in a path with one.
 	MergeSlashes bool `json:",omitempty"`
 	// What to do with `%2F` and `%5C` in a path: `IMPLEMENTATION_SPECIFIC_DEFAULT` (default), `KEEP_UNCHANGED`, `REJECT_REQUEST`,
-	// `UNESCAPE_AND_REDIRECT` or `UNESCAPE_AND_FORWARD`.
+	// `UNESCAPE_AND_REDIRECT` or `UNESCAPE_AND_FORWARD`. The default keeps them too, but where rules name paths it rejects them
+	// beside the segment `..`.
 	PathWithEscapedSlashesAction string `json:",omitempty"`
 	// What to do with header names that contain `_`: `ALLOW` (default), `REJECT_REQUEST` or `DROP_HEADER`.
 	HeadersWithUnderscoresAction string `json:",omitempty"`
@@ -78,6 +79,7 @@ type RequestNormalization struct {
 
 // Values of PathWithEscapedSlashesAction and HeadersWithUnderscoresAction, which are also Envoy's names.
 const (
+	keepUnchanged       = "KEEP_UNCHANGED"
 	RejectRequest       = "REJECT_REQUEST"
 	UnescapeAndRedirect = "UNESCAPE_AND_REDIRECT"
 	UnescapeAndForward  = "UNESCAPE_AND_FORWARD"
@@ -118,7 +120,7 @@ func (m *Mesh) check(e *Entry, wrong *problems) {
 	n := m.Normalization()
 	const at = "HTTP.Incoming.RequestNormalization."
 	wrong.oneOf(at+"PathWithEscapedSlashesAction", n.PathWithEscapedSlashesAction,
-		"", "IMPLEMENTATION_SPECIFIC_DEFAULT", "KEEP_UNCHANGED", RejectRequest, UnescapeAndRedirect, UnescapeAndForward)
+		"", "IMPLEMENTATION_SPECIFIC_DEFAULT", keepUnchanged, RejectRequest, UnescapeAndRedirect, UnescapeAndForward)
 	wrong.oneOf(at+"HeadersWithUnderscoresAction", n.HeadersWithUnderscoresAction, "", "ALLOW", RejectRequest, DropHeader)
 }
 

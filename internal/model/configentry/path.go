@@ -49,6 +49,20 @@ func (n RequestNormalization) normalize(path string, prepare func(string) string
 	return path, err
 }
 
+// HiddenDotSegment returns a regular expression for a dot segment that is left in a normalized path, and that an application or the
+// next proxy may resolve: servlet containers read "..;a" as "..", and nginx reads "..%2f" as "../". A proxy whose rules name paths
+// rejects such a path. The result is "" if paths are not normalized.
+func (n RequestNormalization) HiddenDotSegment() string {
+	if n.InsecureDisablePathNormalization {
+		return ""
+	}
+	slash := "(?:/|%2f|%5c)"
+	if n.PathWithEscapedSlashesAction == keepUnchanged {
+		slash = "/"
+	}
+	return `(?i:` + slash + `(?:\.\.?(?:;|%3b)|\.\.(?:$|` + slash + `)))`
+}
+
 // mergeSlashes replaces repeated slashes with one. Like Envoy, it returns "//" for a path of nothing else.
 func mergeSlashes(path string) string {
 	merged := "/" + strings.Join(strings.FieldsFunc(path, func(c rune) bool { return c == '/' }), "/")

@@ -112,6 +112,18 @@ func (r *ServiceRoute) NamesMethods() bool {
 	return r.Match != nil && r.Match.HTTP != nil && len(r.Match.HTTP.Methods) > 0
 }
 
+// NamesPaths reports whether the route is for some paths only, or rewrites them.
+func (r *ServiceRoute) NamesPaths() bool {
+	if r.Destination != nil && r.Destination.PrefixRewrite != "" {
+		return true
+	}
+	if r.Match == nil || r.Match.HTTP == nil {
+		return false
+	}
+	m := r.Match.HTTP
+	return m.PathExact != "" || m.PathRegex != "" || len(m.PathPrefix) > len("/")
+}
+
 // Mismatch returns the reason why m does not match a request, "" if it matches. nil matches all requests.
 func (m *RouteMatch) Mismatch(r *Request) string {
 	if m == nil || m.HTTP == nil {

@@ -140,6 +140,10 @@ var (
 		Code: "explain-lower-case-method", Headline: "The method is not in upper case",
 		What: "{proxy} responds with 400 to the method {method}, because its rules name methods", Remedy: "send the method in upper case",
 	})
+	ExplainHiddenDotSegment = defineExplain(Definition{
+		Code: "explain-hidden-dot-segment", Headline: "The path could bypass a rule",
+		What: "{proxy} responds with 400 to {segment} in the path, because its rules name paths", Remedy: "send the path without dot segments",
+	})
 	ExplainEscapedSlash = defineExplain(Definition{
 		Code: "explain-escaped-slash", Headline: "The mesh entry rejects escaped slashes",
 		What:   "Envoy responds with 400 to %2F or %5C in the path" + becauseOfSlashes + `"REJECT_REQUEST"`,

@@ -240,6 +240,9 @@ func (x *explainer) followHost(h *gateway.VirtualHost) (all []entrance, why stri
 		if slices.ContainsFunc(routes, func(r discoverychain.Route) bool { return r.Definition.NamesMethods() }) {
 			e.problem = x.lowerCaseMethod(atGateway, x.request)
 		}
+		if e.problem == nil && chain.NamesPaths() {
+			e.problem = x.hiddenDotSegment(atGateway, x.request)
+		}
 		return []entrance{e}, ""
 	}
 
@@ -251,6 +254,9 @@ func (x *explainer) followHost(h *gateway.VirtualHost) (all []entrance, why stri
 		if problem := x.lowerCaseMethod(atGateway, x.request); problem != nil {
 			return []entrance{{problem: problem}}, ""
 		}
+	}
+	if problem := x.hiddenDotSegment(atGateway, x.request); problem != nil && h.NamesPaths() {
+		return []entrance{{problem: problem}}, ""
 	}
 	for i, r := range h.Routes {
 		if header := x.request.undecidedRoute(r.Match); header != "" {

@@ -41,8 +41,11 @@ func (x *explainer) authorize(t *TargetExplanation) (Stage, error) {
 		s.Status, err = x.denialStatus(to, entries)
 		return s, err
 	}
-	if intention.NameMethods(intentions) { // the route comes after the filter with the intentions
-		return deciding([]Stage{s, stageOf(x.lowerCaseMethod(atTarget, t.request))}), nil
+	if intention.NameMethods(intentions) { // the routes come after the filter with the intentions
+		s = deciding([]Stage{s, stageOf(x.lowerCaseMethod(atTarget, t.request))})
+	}
+	if intention.NamePaths(intentions) && !t.Audit {
+		s = deciding([]Stage{s, stageOf(x.hiddenDotSegment(atTarget, t.request))})
 	}
 	return s, nil
 }

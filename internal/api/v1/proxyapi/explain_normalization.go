@@ -61,6 +61,7 @@ func (x *explainer) normalize(proxy string, scope tenancy.Scope, r *request) (St
 		}
 	}
 	r.Path = path
+	r.normalization = settings
 	return s, nil
 }
 
@@ -99,6 +100,15 @@ func (x *explainer) lowerCaseMethod(proxy string, r request) *finding.Finding {
 		return nil
 	}
 	return x.problem(finding.ExplainLowerCaseMethod, finding.Values{"proxy": proxy, "method": r.Method})
+}
+
+// hiddenDotSegment returns the finding of a proxy whose rules name paths, or nil.
+func (x *explainer) hiddenDotSegment(proxy string, r request) *finding.Finding {
+	segment := regexp.MustCompile(r.normalization.HiddenDotSegment()).FindString(r.Path)
+	if segment == "" {
+		return nil
+	}
+	return x.problem(finding.ExplainHiddenDotSegment, finding.Values{"proxy": proxy, "segment": strconv.Quote(segment)})
 }
 
 // enterTarget is the stage in which the called proxy receives the request.

@@ -15,7 +15,8 @@ import (
 // request is an HTTP request between two proxies. Its maps are shared, so a change copies them.
 type request struct {
 	configentry.Request
-	opaque []string // headers whose values only a proxy knows
+	opaque        []string                         // headers whose values only a proxy knows
+	normalization configentry.RequestNormalization // of the last proxy that has received it
 }
 
 // proxyHeaders are set or removed by proxies, whatever the client sends.

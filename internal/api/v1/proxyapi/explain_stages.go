@@ -73,6 +73,7 @@ var statuses = map[finding.Code]int{
 	finding.ExplainMalformedURL:           http.StatusBadRequest,
 	finding.ExplainNullInPath:             http.StatusBadRequest,
 	finding.ExplainQueryWithoutType:       http.StatusBadRequest,
+	finding.ExplainHiddenDotSegment:       http.StatusBadRequest,
 	finding.ExplainLowerCaseMethod:        http.StatusBadRequest,
 	finding.ExplainEscapedSlash:           http.StatusBadRequest,
 	finding.ExplainUnderscoreHeader:       http.StatusBadRequest,

@@ -57,6 +57,9 @@ func TestExplain_Normalization(t *testing.T) {
 		{settings: unescape, path: "/v1%5cadmin", want: "explain-request-denied"},
 		{path: "/v1/%61dmin", want: "explain-request-denied"},
 		{path: "/v1/public/..;/admin", want: "explain-request-denied"},
+		{path: "/v1/public/%2e%2e;/admin", want: "explain-hidden-dot-segment"},
+		{path: "/v1/%2e;/admin", want: "explain-hidden-dot-segment"},
+		{path: "/v1/public/..%2Fadmin", want: "explain-hidden-dot-segment"},
 		{settings: disabled, path: "/v1/public/../admin", want: "/v1/public/../admin"},
 		{path: "/v1/admin", header: "x_staff", want: "/v1/admin"},
 		{settings: drop, path: "/v1/admin", header: "x_staff", want: "explain-request-denied"},
@@ -104,9 +107,9 @@ func TestExplain_DependsOnEnvoyVersion(t *testing.T) {
 		{"Action":"deny","HTTP":{"Header":[{"Name":"x-role","Exact":"guest"}]}},{"Action":"allow","HTTP":{"PathPrefix":"/public/"}}]}]}`)
 	const unknown = "unknown explain-envoy-version"
 	for _, c := range []struct{ method, path, roles, want string }{
-		{path: "/public/..;/admin", want: unknown},
+		{path: "/public/..;/admin", want: "bad explain-request-denied"},
 		{path: "/admin/..;/public/a", want: unknown},
-		{path: "/public/a/..;/b", want: "good "},
+		{path: "/public/a/..;/b", want: unknown},
 		{path: "/admin/a/..;/b", want: "bad explain-request-denied"},
 		{path: "/public/../admin", want: "bad explain-request-denied"},
 		{method: "QUERY", path: "/public/a", want: unknown},
