@@ -85,9 +85,15 @@ func (m *moveState) settings(s *movingService) *callerSettings {
 	return m.caller(s).Settings(slices.DeleteFunc(called, func(to configentry.Service) bool { return !m.needsSettings(s, to) }))
 }
 
-// settingsRemedy returns the steps that give s its settings. Unlisted ports come first, since a published name refuses them.
+// settingsRemedy returns the steps that give s its settings. Unlisted ports and intentions come first: the settings move its calls
+// to all services into the mesh, where they would fail without those.
 func (m *moveState) settingsRemedy(s *movingService, c *callerSettings) (next []string) {
+	denying := m.mayDeny(s)
 	for _, to := range slices.SortedFunc(maps.Keys(s.uses), configentry.Service.Compare) {
+		if m.needsSettings(s, to) && slices.Contains(denying, to.String()) {
+			const allow = `first add %s to mesh/service-intentions/%s.hcl, with Action = "allow", and run %s`
+			next = append(next, fmt.Sprintf(allow, s.id, to.Name, applyMesh))
+		}
 		publishes := to != s.id || c.Listen != ""
 		if ports := s.uses[to].Unlisted; len(ports) > 0 && publishes {
 			next = append(next, fmt.Sprintf("first add port %s to %s and to its names, unless %s calls it there by address",

@@ -104,7 +104,7 @@ func TestMove_Sockets(t *testing.T) {
 			"deploy web with name_ports = [4317]\n", "listen ="},
 		{"a caller through Service Connect", func(m *moveState) {
 			m.add("web", 80, observed.DirectCall{Host: "otel", Port: 4317}, callTo("otel", 15000))
-		}, "otel 3: web calls it on the old path", "first add"},
+		}, "otel 3: web calls it on the old path", "first add port"},
 		{"a caller at its own port", func(m *moveState) { m.add("web", 4317, callTo("otel", 4317)) },
 			`name_ports = [4317] and listen = "loopback", and bind its port 4317 to 127.0.0.1`, "held back"},
 		{"a collector", func(m *moveState) { collector(m.add("web", 80)) }, "otel:4317 is held back in its tasks", "name_ports"},

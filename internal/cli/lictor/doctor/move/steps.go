@@ -173,6 +173,9 @@ func (m *moveState) checkDeployed(s *movingService) (string, []string) {
 	case without == len(s.tasks) && len(s.names) > 0 && !m.audits(s):
 		return "no task has the sidecar, and the service is enforced: calls to its names fail", append(deploy, s.intentionCommand("audit"))
 	case without > 0:
+		if without < len(s.tasks) {
+			deploy[0] += ", unless that deployment is still in progress"
+		}
 		return fmt.Sprintf("the sidecar is missing in %d of %s", without, plural.Count(len(s.tasks), "task")), deploy
 	case unhealthy > 0:
 		return fmt.Sprintf("the mesh has no healthy instance for %d of %s", unhealthy, plural.Count(len(s.tasks), "task")),
@@ -201,9 +204,6 @@ func (m *moveState) checkReconnected(s *movingService) (obstacle string, next []
 		if m.needsSettings(caller, s.id) {
 			needSettings[caller.id] = true
 			callers = append(callers, fmt.Sprintf("%s calls it on the old path", caller.id))
-			if !m.audits(s) {
-				next = append(next, fmt.Sprintf("allow the calls of %s", caller.id))
-			}
 			next = append(next, m.settingsRemedy(caller, m.settings(caller))...)
 		}
 	}

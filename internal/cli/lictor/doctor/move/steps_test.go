@@ -42,7 +42,7 @@ func TestMove_Steps(t *testing.T) {
 		want string
 	}{
 		{func() { web.tasks = old }, 1, "no task runs"},
-		{func() { db.tasks = slices.Concat(old, moved) }, 1, "missing in 1 of 2 tasks → deploy DB"},
+		{func() { db.tasks = slices.Concat(old, moved) }, 1, "missing in 1 of 2 tasks → deploy DB with services/db.*, unless"},
 		{func() { db.tasks = moved }, 1, "lictor doctor -role db"},
 		{func() { db.proxies, db.names = []*api.AgentService{proxy}, names[:1] }, 2, "not observed yet"},
 		{func() { db.reported = true }, 2, "1 of its 2 names → lictor apply -owner names"},
@@ -161,5 +161,24 @@ func TestMove_StartingTask(t *testing.T) {
 		if got := m.text(); !strings.Contains(got, want) || strings.Contains(got, "still starting: 1 task") != (age == time.Second) {
 			t.Errorf("beside an unregistered task of the age %v the doctor shows\n%swant %q, and a note for a new one", age, got, want)
 		}
+	}
+}
+
+// After a pilot, stock is enforced. The deployment that moves the calls to cache also moves those to stock.
+func TestMove_AllowsBeforeEachDeployment(t *testing.T) {
+	m := &moveState{intentions: []*configentry.Entry{(*configentry.Entry)(nil).WithMode(serviceID("cache"), configentry.Audit)}}
+	m.add("cache", 11211)
+	m.add("stock", 8080)
+	m.add("worker", 80, callTo("cache", 11211), callTo("stock", 8080))
+	const deploy = "deploy worker with name_ports = [8080, 11211]"
+	const allow = `first add worker to mesh/service-intentions/stock.hcl, with Action = "allow", and run ` + applyMesh
+	if got := m.text(); strings.Count(got, allow+" | "+deploy) != 2 || strings.Contains(got, "cache.hcl") {
+		t.Errorf("the report is\n%swant %q before both deployments", got, allow)
+	}
+
+	source := configentry.Source{Name: "worker", Namespace: tenancy.DefaultName, Partition: tenancy.DefaultName, Action: configentry.Allow}
+	m.intentions = append(m.intentions, (*configentry.Entry)(nil).WithSource(serviceID("stock"), source, nil))
+	if got := m.text(); strings.Count(got, "old path | "+deploy) != 2 {
+		t.Errorf("with the intention, the report is\n%swant only the deployment", got)
 	}
 }
