@@ -177,9 +177,12 @@ func (r *socketReporter) sample() (*callstats.Sockets, error) {
 	}, nil
 }
 
-// addListeners returns the ports at which the task accepts connections.
+// addListeners returns the ports at which the task accepts connections, or has done so: closed connections outlast their listener.
 func (r *socketReporter) addListeners(all []sockets.Socket) map[uint16]bool {
 	ports := map[uint16]bool{}
+	for earlier := range r.listeners {
+		ports[earlier.Port()] = true
+	}
 	for _, socket := range all {
 		if socket.State != sockets.Listening || isNameAddress(socket.Local.Addr()) {
 			continue

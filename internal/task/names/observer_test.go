@@ -130,3 +130,20 @@ func TestSockets_Details(t *testing.T) {
 		*current = fixedSample{}
 	}
 }
+
+// Linux lists a closed connection for a minute, so it outlasts the listener of an application that stops or restarts.
+func TestSockets_InboundAfterListenerCloses(t *testing.T) {
+	current := &fixedSample{all: []sockets.Socket{socket("0.0.0.0:8080", "0.0.0.0:0", sockets.Listening)}}
+	r := &socketReporter{hostsFile: os.DevNull, sampler: current}
+	if _, err := r.sample(); err != nil {
+		t.Fatal(err)
+	}
+	current.all = []sockets.Socket{socket("192.0.2.1:8080", "192.0.2.3:40514", sockets.TimeWait)}
+	report, err := r.sample()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := fmt.Sprint(report.Inbound, report.Outbound), "[192.0.2.3:8080] []"; got != want {
+		t.Errorf("the inbound and outbound connections are %s, want %s", got, want)
+	}
+}
