@@ -39,6 +39,14 @@ func TestReimport_SameOutput(t *testing.T) {
 	}
 }
 
+func TestReimport_NoAdviceForOwnContainers(t *testing.T) {
+	_, first := imported(t, "-name-port", "77", "-from", shop)
+	_, second := imported(t, "-from", deployedShop(t, first))
+	if report := second["README.md"]; report == "" || strings.Contains(report, "(consul-ecs-") {
+		t.Errorf("the report is missing, or asks for a change of the mesh's containers:\n%s", report)
+	}
+}
+
 func TestReimport_ChangedServices(t *testing.T) {
 	for _, kind := range []string{sidecarKind, dataplaneKind} {
 		_, first := imported(t, "-kind", kind, "-from", shop)

@@ -251,7 +251,8 @@ func (m *move) reportTask(s *service) {
 		s.open("", generatedName)
 	}
 	for _, c := range s.definition.ContainerDefinitions {
-		if len(c.PortMappings) == 0 && len(s.settings.NamePorts) > 0 {
+		ofMesh := c.Name == ecsconfig.SidecarContainer || c.Name == ecsconfig.DrainContainer
+		if len(c.PortMappings) == 0 && len(s.settings.NamePorts) > 0 && !ofMesh {
 			s.open(c.Name, "**Only mapped ports were checked**, and the container maps none. It cannot start if it listens on a name's port ("+
 				join(s.settings.NamePorts)+"). In that case map the port, and import again.")
 		}
