@@ -28,8 +28,8 @@ func (e *Explanation) measure(t *callstats.Traffic) *Measured {
 		m.What = "no new call in the last minute"
 	}
 	if e.Protocol == proxycfg.TCP {
-		m.What += "; with the protocol tcp, Envoy measures only connections, and not responses such as 500: " +
-			"if " + e.Destination + ` speaks HTTP, set Protocol = "http" in its service-defaults`
+		m.What += fmt.Sprintf(`; if %s has Envoy and %s speaks HTTP, set Protocol = "http" in its service-defaults: `+
+			"with tcp, Envoy measures only connections, and not responses such as 500", e.Source, e.Destination)
 	}
 	return m
 }

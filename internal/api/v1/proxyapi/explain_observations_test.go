@@ -49,6 +49,7 @@ func TestExplain_Measured(t *testing.T) {
 		want, what     string // want has Result, Arrives and Succeeded
 	}{
 		{name: "no call yet", protocol: "http", want: "good true 0", what: "no new call"},
+		{name: "no call yet with tcp", protocol: "tcp", want: "good true 0", what: "no new call in the last minute; if web has Envoy"},
 		{name: "successful calls", protocol: "http", evidence: calldiag.Evidence{Traffic: traffic{Requests: 900, Errors: 1}},
 			want: "good true 899", what: "899 of 900 requests"},
 		{name: "only 404", protocol: "http", evidence: calldiag.Evidence{Traffic: traffic{Requests: 9, Codes: notFound}},
@@ -58,7 +59,7 @@ func TestExplain_Measured(t *testing.T) {
 		{name: "just allowed", protocol: "http", evidence: calldiag.Evidence{Traffic: traffic{Requests: 2, Errors: 2}, Denied: true},
 			want: "good true 0", what: "0 of 2 requests"},
 		{name: "only connections", protocol: "tcp", evidence: calldiag.Evidence{Traffic: traffic{Connections: 7}},
-			want: "good true 0", what: `if orders speaks HTTP, set Protocol = "http"`},
+			want: "good true 0", what: `orders speaks HTTP, set Protocol = "http"`},
 	} {
 		w.Set(tenancy.Default, `{"Kind":"service-defaults","Name":"orders","Protocol":"`+c.protocol+`"}`)
 		w.observe(c.evidence, nil, nil)
