@@ -57,8 +57,19 @@ func (a *API) writeIntention(r *httpserver.Request, to configentry.Service, sour
 			r.Warn(source.Warnings(to.Name))
 		}
 		a.warnOfChange(r, before, configentry.KindServiceIntentions, to)
+		warnOfOwner(r, before, to)
 	}
 	return err
+}
+
+// warnOfOwner adds a warning if files manage the intentions of a destination.
+func warnOfOwner(r *httpserver.Request, before *state.Tx, to configentry.Service) {
+	e, _, err := before.ConfigEntry(nil, configentry.KindServiceIntentions, to.Scope, to.Name)
+	if err != nil || e == nil || e.Meta[configentry.OwnerKey] == "" {
+		return
+	}
+	const text = "the intentions of %s have the owner %q: make the same change in its files, or the next lictor apply undoes it"
+	r.Warn([]string{fmt.Sprintf(text, to, e.Meta[configentry.OwnerKey])})
 }
 
 // warnOfChange adds the warnings about the completed write of an entry to the response.

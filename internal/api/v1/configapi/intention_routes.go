@@ -365,6 +365,7 @@ func (a *API) intentionDeleteByID(r *httpserver.Request) (any, error) {
 	entry, source, err := before.IntentionByID(nil, strings.ToLower(id))
 	if source != nil {
 		a.warnOfChange(r, before, entry.Kind, entry.Destination())
+		warnOfOwner(r, before, entry.Destination())
 	}
 	return true, err
 }
