@@ -18,6 +18,9 @@ const (
 	pendingDelay = 10 * time.Minute // ECS has launched all, which may wait for an instance or a large image
 )
 
+// noSidecarDelay is for a service without any sidecar, which has no registration to wait for. Its callers fail meanwhile.
+const noSidecarDelay = 10 * time.Second
+
 // ECSService is an ECS service whose controller has found it in the mesh.
 type ECSService struct {
 	ecsstatus.Service
@@ -83,6 +86,9 @@ func (s *ECSService) unregisteredTasks(partition string) finding.Finding {
 		code = finding.TasksWithoutSidecar
 	}
 	f := s.finding(code, partition)
+	if s.Sidecars+s.Registered == 0 {
+		f.Delay = noSidecarDelay
+	}
 	mayHaveLeft := s.LacksSidecar() && (s.Discovery || !s.HasIntention)
 	if mayHaveLeft || 2*s.Registered >= s.expected() {
 		f.Severity = finding.Warning

@@ -38,7 +38,8 @@ var (
 	CalledWithoutSidecar = defineAbsence("called-without-sidecar", "no-sidecar", "{target} has no sidecar proxy",
 		"add a sidecar proxy (see docs/ecs/ecs.md), or for an external service add it to Services in a terminating-gateway entry")
 	CalledStopped = defineAbsence("called-stopped", "no-instance", "the last task of {target} has stopped",
-		"read the task's stopped reason in ECS and its log, and check the desired count of the service")
+		"read the task's stopped reason in ECS and its log, and check the desired count of the service. If tasks run, "+
+			"check that they have the sidecar")
 	CalledUnknown = defineAbsence("called-unknown", "no-service",
 		"there is no service {target}", "correct the name, or start the service")
 	CalledNameUnknown = defineNoInstance("called-name-unknown", "no-service",

@@ -116,11 +116,13 @@ func TestTasks_Counts(t *testing.T) {
 		{name: "sidecars do not register", counts: counts{Desired: 2, Running: 2, Sidecars: 2},
 			want: `error tasks-not-registered of "api" after 2m0s, blocks true`},
 		{name: "the sidecar is dropped", counts: counts{Desired: 2, Running: 2}, intention: true,
-			want: `error tasks-without-sidecar of "api" after 2m0s, blocks true`},
+			want: `error tasks-without-sidecar of "api" after 10s, blocks true`},
+		{name: "one task lacks the sidecar", counts: counts{Desired: 2, Running: 2, Sidecars: 1}, registered: 1, intention: true,
+			want: `warning tasks-without-sidecar of "api" after 2m0s, blocks false`},
 		{name: "back at Service Connect", counts: counts{Desired: 2, Running: 2, Discovery: true}, intention: true,
-			want: `warning tasks-without-sidecar of "api" after 2m0s, blocks false`},
+			want: `warning tasks-without-sidecar of "api" after 10s, blocks false`},
 		{name: "removed with its intentions", counts: counts{Desired: 2, Running: 2},
-			want: `warning tasks-without-sidecar of "api" after 2m0s, blocks false`},
+			want: `warning tasks-without-sidecar of "api" after 10s, blocks false`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := newCounted(t)
