@@ -2,6 +2,7 @@ package rules
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/facts"
@@ -92,9 +93,10 @@ func pathsOf(f *facts.Facts, n *inspect.Network) (paths []*groupPath, unknown []
 func securityGroups(r report, n *inspect.Network, p *groupPath) {
 	r.affects = p.joining
 	blocked := func(code finding.Code, own, peer *inspect.NetworkInterface) {
-		f := r.aboutThe(finding.AboutSecurityGroup, own.Groups[0]).finding(code, values{
+		group, peerGroup := groupsForRule(own.Groups, peer.Groups)
+		f := r.aboutThe(finding.AboutSecurityGroup, group).finding(code, values{
 			"task": p.first.Name(), "target": p.target, "port": p.target.Port,
-			"groups": strings.Join(own.Groups, ", "), "group": own.Groups[0], "peer_group": peer.Groups[0],
+			"groups": strings.Join(own.Groups, ", "), "group": group, "peer_group": peerGroup,
 		})
 		f.Calls = p.calls
 		r.addFinding(f)
@@ -115,4 +117,15 @@ func securityGroups(r report, n *inspect.Network, p *groupPath) {
 	case inspect.Allowed:
 		r.aboutService(p.first).ok("security groups let %s connect to %s", p.first.Name(), p.target)
 	}
+}
+
+// groupsForRule prefers a group that both ends have, since one rule in the mesh's group repairs the calls of all services. The tools
+// append that group to a service's own.
+func groupsForRule(own, peer []string) (group, peerGroup string) {
+	for _, id := range slices.Backward(own) {
+		if slices.Contains(peer, id) {
+			return id, id
+		}
+	}
+	return own[0], peer[0]
 }
