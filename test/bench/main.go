@@ -80,7 +80,7 @@ func parseFlags(args []string, stderr io.Writer) (*options, error) {
 		help += fmt.Sprintf("\n  %-9s %s", p.name, p.help)
 	}
 	only := flags.String("only", "small,builtin,memory,fleet", help+"\n")
-	flags.IntVar(&o.tasks, "n", 1000, "number of simulated tasks in the phase fleet")
+	flags.IntVar(&o.tasks, "n", 1000, "number of tasks in the phases fleet and sidecars")
 	flags.IntVar(&o.large, "large", 4000, "number of simulated tasks in the phases large and failover")
 	flags.IntVar(&o.replace, "replace", 10, "number of tasks that a measured deployment replaces in each service")
 	flags.IntVar(&o.rounds, "rounds", 1, "number of runs of each phase; the table has the medians, and the most elections and failed calls")

@@ -11,7 +11,7 @@ import (
 // phase is a measurement with servers and tasks of its own.
 type phase struct {
 	name, help string
-	size       func(*options) int // number of simulated tasks
+	size       func(*options) int // number of tasks
 	once       bool               // the baseline skips it: it has no figures, or measures both builds itself
 	run        func(*fleet) error
 }
@@ -25,6 +25,7 @@ var phases = []phase{
 	{name: "proxy", help: "the same for the built-in proxy, in turns with -against", size: smallSize, once: true, run: (*fleet).measureProxy},
 	{name: "alb", help: "the cost of a load balancer's call", size: smallSize, once: true, run: (*fleet).measureLoadBalancer},
 	{name: "fleet", help: "deployments and real tasks among -n tasks", size: fleetSize, run: (*fleet).measureAll},
+	{name: "sidecars", help: "start and replace -n real sidecars; 100 need a core", size: fleetSize, run: (*fleet).checkSidecars},
 	{name: "large", help: "start and replace -large tasks without an election or a failed call", size: largeSize, run: (*fleet).checkLarge},
 	{name: "failover", help: "the same, and kill the leader during each", size: largeSize, once: true, run: (*fleet).checkFailover},
 }

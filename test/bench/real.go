@@ -46,7 +46,8 @@ type realSpec struct {
 	sidecar   bool     // consul-ecs sidecar replaces the containers of the kind dataplane
 	baseline  bool     // the task has the programs of -against
 
-	loadBalancerPort int // needs sidecar
+	loadBalancerPort int   // needs sidecar
+	sharedPorts      []int // the public port and those of upstreams, at the task's own address; needs sidecar and app
 }
 
 // realTask is a running task. Its application runs outside of it.
@@ -62,6 +63,23 @@ type realTask struct {
 type taskPorts struct {
 	app, public, ready, graceful, admin int
 	upstreams                           []int
+	upstreamIP                          string
+}
+
+// takePorts needs only one free port for a task with sharedPorts, since a process has too few for a fleet.
+func takePorts(spec realSpec, ip string) (taskPorts, error) {
+	if shared := spec.sharedPorts; shared != nil {
+		free, err := freeport.Take(1)
+		if err != nil {
+			return taskPorts{}, err
+		}
+		return taskPorts{app: spec.app, public: shared[0], ready: free[0], upstreams: shared[1:], upstreamIP: ip}, nil
+	}
+	free, err := freeport.Take(5 + len(spec.upstreams))
+	if err != nil {
+		return taskPorts{}, err
+	}
+	return taskPorts{cmp.Or(spec.app, free[0]), free[1], free[2], free[3], free[4], free[5:], "127.0.0.1"}, nil
 }
 
 func serviceNames(services []*service) (names []string) {
@@ -72,16 +90,15 @@ func serviceNames(services []*service) (names []string) {
 }
 
 func (f *fleet) runReal(spec realSpec) (*realTask, error) {
-	free, err := freeport.Take(6 + len(spec.upstreams))
+	ip := taskIP(f.serial.Add(1))
+	ports, err := takePorts(spec, ip)
 	if err != nil {
 		return nil, err
 	}
-	ports := taskPorts{cmp.Or(spec.app, free[0]), free[1], free[2], free[3], free[4], free[5:]}
 	d, err := f.taskDefinition(spec, ports.app)
 	if err != nil {
 		return nil, err
 	}
-	ip := taskIP(f.serial.Add(1))
 	dir, err := os.MkdirTemp(f.dir, spec.service+"-")
 	if err != nil {
 		return nil, err
@@ -96,8 +113,8 @@ func (f *fleet) runReal(spec realSpec) (*realTask, error) {
 		}
 	}
 	t.began = time.Now()
-	if len(ports.upstreams) > 0 {
-		t.upstream = loopback(ports.upstreams[0])
+	if len(spec.upstreams) > 0 {
+		t.upstream = net.JoinHostPort(ports.upstreamIP, strconv.Itoa(ports.upstreams[0]))
 	}
 	if t.Task, err = f.ecs.Run(taskrun.Spec{Definition: d, Cluster: ecsCluster, Region: region, IPv4: ip}); err != nil {
 		return nil, err
@@ -210,7 +227,7 @@ func (f *fleet) localConfig(original, dir, ip string, spec realSpec, ports taskP
 	}
 	upstreams := []object{}
 	for i, name := range spec.upstreams {
-		upstreams = append(upstreams, object{"destinationName": name, "localBindPort": ports.upstreams[i]})
+		upstreams = append(upstreams, object{"destinationName": name, "localBindAddress": ports.upstreamIP, "localBindPort": ports.upstreams[i]})
 	}
 	config["bootstrapDir"] = dir
 	if spec.sidecar {

@@ -85,6 +85,12 @@ func (o *options) rows() []row {
 		{"the same: Envoy", "MiB", taskMemory("envoy")},
 		{"from the start of two sidecars to their first call, p50", "ms", figures(smallFleet, "sidecar.delay")},
 		{"called sidecar's memory, p50", "MiB", figures(smallFleet, "sidecar.memory")},
+		{"time to start; to replace " + number(float64(o.tasks)) + " sidecars", "s", figures(o.tasks, "sidecars.start", "sidecars.replace")},
+		{"their elections; failed calls; calls", "", figures(o.tasks, "sidecars.elections", "sidecars.failed", "sidecars.calls")},
+		{"servers' CPU while they call each other", "ms/s", figures(o.tasks, "sidecars.steady")},
+		{"servers' CPU for a replaced sidecar", "ms", figures(o.tasks, "sidecars.cpu")},
+		{"raft entries; logins for it", "", figures(o.tasks, "sidecars.entries", "sidecars.logins")},
+		{"leader's peak memory with sidecars", "MiB", figures(o.tasks, "sidecars.memory")},
 	}
 }
 
