@@ -25,7 +25,7 @@ func TestUpkeep(t *testing.T) {
 	s.play(t,
 		episode{
 			name: "upgrade of the servers", harmless: true,
-			begin: onlyInMesh(func(t *testing.T, system *harness.System) { system.Upgrade(t) }),
+			begin: onlyInMesh(func(_ *testing.T, system *harness.System) { system.Upgrade(t) }), // the programs outlast the episode
 		},
 		episode{
 			name: "upgrade of the tasks", harmless: true,
