@@ -16,7 +16,7 @@ import (
 
 // The shop begins with the last release, whose tools are not judged.
 func TestUpkeep(t *testing.T) {
-	harness.Need(t, "curl", "jq")
+	harness.Need(t, "curl")
 	config := prepareShop(t)
 	config.Commit = programs.LastRelease
 	config.Upgradable = true
@@ -36,11 +36,11 @@ func TestUpkeep(t *testing.T) {
 			operate: rotateRoot,
 		},
 		episode{
-			name: "a job with a rule for one path", harmless: true,
-			begin:   inOrder(deploy(useEnvoy, "mail"), awaitSteady("mail")),
-			operate: runJob,
+			name: "a change to Envoy", harmless: true,
+			begin: inOrder(deploy(useEnvoy, "mail"), awaitSteady("mail")),
 		},
 	)
+	t.Run("a job with a rule for one path", s.runJob) // last, since the doctor reports its denied calls
 }
 
 func deployInTurn(services ...string) action {
@@ -53,11 +53,11 @@ func deployInTurn(services ...string) action {
 
 func useEnvoy(spec *harness.ServiceSpec) { spec.Flags = append(spec.Flags, "-proxy=envoy") }
 
+// rotateRoot changes from KMS to the built-in provider, which has the same steps as a change to another key in KMS.
 func rotateRoot(t *testing.T, s *shop) {
 	before, _, err := s.mesh.API.Connect().CARoots(nil)
 	harness.Must(t, err)
-	succeed(t, s.mesh.Laptop("admin"), `consul connect ca get-config | jq '.Config.PrivateKeyBits = 384' >new.json
-		consul connect ca set-config -config-file new.json`)
+	succeed(t, s.mesh.Laptop("admin"), `echo '{"Provider": "consul", "Config": {}}' | consul connect ca set-config -config-file -`)
 	after, _, err := s.mesh.API.Connect().CARoots(nil)
 	harness.Must(t, err)
 	if after.ActiveRootID == before.ActiveRootID {
@@ -66,7 +66,7 @@ func rotateRoot(t *testing.T, s *shop) {
 }
 
 // runJob runs a standalone task, which may only read the status of mail, and has to leave nothing behind.
-func runJob(t *testing.T, s *shop) {
+func (s *shop) runJob(t *testing.T) {
 	s.mesh.Write(t, &api.ServiceConfigEntry{Kind: api.ServiceDefaults, Name: "mail", Protocol: "http"})
 	rule := &api.IntentionHTTPPermission{PathExact: "/status", Methods: []string{"GET"}}
 	_, err := s.mesh.API.Connect().IntentionUpsert(&api.Intention{
