@@ -77,7 +77,9 @@ func TestEnvoy_HiddenDotSegments(t *testing.T) {
 	t.Run("intention", func(t *testing.T) { checkStaysPublic(t, toFiles, "files") })
 	t.Run("JWT of a gateway", func(t *testing.T) { checkStaysPublic(t, door, "web") })
 
-	arrives := func(port int, path string) bool { return strings.HasPrefix(literalGet(port, nil, "shop.example", path), "200 ") }
+	arrives := func(port int, path string) bool {
+		return strings.HasPrefix(literalGet(port, nil, "shop.example", path), "200 ")
+	}
 	testkit.Eventually(t, "the path at a service without rules", func() bool { return arrives(toWeb, "/public/%2e%2e;/admin") })
 	m.write(&api.MeshConfigEntry{HTTP: &api.MeshHTTPConfig{Incoming: &api.MeshDirectionalHTTPConfig{
 		RequestNormalization: &api.RequestNormalizationMeshConfig{PathWithEscapedSlashesAction: "KEEP_UNCHANGED"},
