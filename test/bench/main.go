@@ -6,7 +6,7 @@
 //	go run ./test/bench -only calls -envoy ENVOY
 //	go run ./test/bench -only proxy -envoy ENVOY -against COMMIT
 //	go run ./test/bench -only large,failover      # fails after an election or a failed call
-//	go run ./test/bench -only all -plot cost.svg
+//	go run ./test/bench -only all -n 200 -plot cost.svg
 package main
 
 import (

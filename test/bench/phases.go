@@ -98,7 +98,9 @@ func (f *fleet) measureStart() error {
 	return nil
 }
 
-func (f *fleet) measureIdle() error {
+func (f *fleet) measureIdle() error { return f.measureIdleAs("idle.cpu") }
+
+func (f *fleet) measureIdleAs(name string) error {
 	f.logf("idle")
 	if err := f.sleep(f.idle / 5); err != nil { // the garbage of the start is collected
 		return err
@@ -108,7 +110,7 @@ func (f *fleet) measureIdle() error {
 		return err
 	}
 	f.idleCores = u.cpu.Seconds() / u.elapsed.Seconds()
-	f.record("idle.cpu", 1000*f.idleCores)
+	f.record(name, 1000*f.idleCores)
 	return nil
 }
 
@@ -127,10 +129,12 @@ func (f *fleet) measureBuiltin() error {
 	return f.measureDeployment("builtin", f.ordinaryServices())
 }
 
-func (f *fleet) recordPeak() error {
+func (f *fleet) recordPeak() error { return f.recordPeakAs("leader.memory") }
+
+func (f *fleet) recordPeakAs(name string) error {
 	leader, err := f.servers.leader(f.ctx)
 	if err == nil {
-		f.record("leader.memory", float64(leader.peak.Load())/mebibyte)
+		f.record(name, float64(leader.peak.Load())/mebibyte)
 	}
 	return err
 }

@@ -47,12 +47,10 @@ func (f *fleet) checkSidecars() error {
 		t.stopCalls()
 	}
 
-	leader, err := f.servers.leader(f.ctx)
-	if err != nil {
+	if err := f.recordPeakAs("sidecars.memory"); err != nil {
 		return err
 	}
 	elections := f.servers.elections() - before
-	f.record("sidecars.memory", float64(leader.peak.Load())/mebibyte)
 	f.record("sidecars.elections", float64(elections))
 	f.record("sidecars.calls", float64(s.calls.Load()))
 	f.record("sidecars.failed", float64(s.failed.Load()))
@@ -90,18 +88,7 @@ func (s *sidecarFleet) start() error {
 	return s.forAll("called from", s.startCalls)
 }
 
-func (s *sidecarFleet) measureSteady() error {
-	if err := s.sleep(s.idle / 5); err != nil { // the garbage of the start is collected
-		return err
-	}
-	u, err := s.measure("steady", func() error { return s.sleep(s.idle) })
-	if err != nil {
-		return err
-	}
-	s.idleCores = u.cpu.Seconds() / u.elapsed.Seconds()
-	s.record("sidecars.steady", 1000*s.idleCores)
-	return nil
-}
+func (s *sidecarFleet) measureSteady() error { return s.measureIdleAs("sidecars.steady") }
 
 func (s *sidecarFleet) replaceAll() error {
 	u, err := s.measure("replace", func() error {
