@@ -40,10 +40,12 @@ func TestReimport_SameOutput(t *testing.T) {
 }
 
 func TestReimport_NoAdviceForOwnContainers(t *testing.T) {
-	_, first := imported(t, "-name-port", "77", "-from", shop)
-	_, second := imported(t, "-from", deployedShop(t, first))
-	if report := second["README.md"]; report == "" || strings.Contains(report, "(consul-ecs-") {
-		t.Errorf("the report is missing, or asks for a change of the mesh's containers:\n%s", report)
+	for _, kind := range []string{sidecarKind, dataplaneKind} {
+		_, first := imported(t, "-kind", kind, "-name-port", "77", "-from", shop)
+		_, second := imported(t, "-kind", kind, "-from", deployedShop(t, first))
+		if report := second["README.md"]; report == "" || strings.Contains(report, "(consul-") {
+			t.Errorf("%s: the report is missing, or asks for a change of the mesh's containers:\n%s", kind, report)
+		}
 	}
 }
 

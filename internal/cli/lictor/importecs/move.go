@@ -250,9 +250,8 @@ func (m *move) reportTask(s *service) {
 	if s.generatedName {
 		s.open("", generatedName)
 	}
-	for _, c := range s.definition.ContainerDefinitions {
-		ofMesh := c.Name == ecsconfig.SidecarContainer || c.Name == ecsconfig.DrainContainer
-		if len(c.PortMappings) == 0 && len(s.settings.NamePorts) > 0 && !ofMesh {
+	for _, c := range s.definition.containers() {
+		if len(c.PortMappings) == 0 && len(s.settings.NamePorts) > 0 && !taskdefinition.IsHelper(c) {
 			s.open(c.Name, "**Only mapped ports were checked**, and the container maps none. It cannot start if it listens on a name's port ("+
 				join(s.settings.NamePorts)+"). In that case map the port, and import again.")
 		}

@@ -93,7 +93,8 @@ func (d *decorator) carry(old *inherited, helpers []taskdef.Container) {
 		}
 	}
 	for _, c := range d.original.Containers {
-		if !isHelper(c) && slices.ContainsFunc(c.DependsOn, func(dep taskdef.Dependency) bool { return isHelper(d.container(dep.Container)) }) {
+		isOnHelper := func(dep taskdef.Dependency) bool { return IsHelper(d.container(dep.Container)) }
+		if !IsHelper(c) && slices.ContainsFunc(c.DependsOn, isOnHelper) {
 			more.Apps = append(more.Apps, c.Name)
 		}
 	}

@@ -21,7 +21,7 @@ func ServiceSettings(described []byte) (*ecsconfig.Config, error) {
 	if err := json.Unmarshal(described, &output); err != nil {
 		return nil, err
 	}
-	if !slices.ContainsFunc(output.TaskDefinition.ContainerDefinitions, isHelper) {
+	if !slices.ContainsFunc(output.TaskDefinition.ContainerDefinitions, IsHelper) {
 		return nil, nil
 	}
 

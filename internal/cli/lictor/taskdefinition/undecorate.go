@@ -20,9 +20,9 @@ func imageName(image string) string {
 	return name
 }
 
-// isHelper reports whether a container belongs to Lictor or consul-ecs. Definitions that are written by hand have
+// IsHelper reports whether a container belongs to Lictor or consul-ecs. Definitions that are written by hand have
 // other names than the modules.
-func isHelper(c taskdef.Container) bool {
+func IsHelper(c taskdef.Container) bool {
 	return c.Name != sidecarProxy && slices.Contains(helperNames, c.Name) || c.Name == controlPlane || c.IsSidecar() ||
 		slices.Contains([]string{"consul-ecs", "consul-dataplane"}, imageName(c.Image)) && !slices.Contains(c.EntryPoint, "app-entrypoint") ||
 		slices.Contains(c.EntryPoint, "envoy-entrypoint")
@@ -45,14 +45,14 @@ func (d *decorator) undecorate() error {
 	}
 	var helpers []taskdef.Container
 	var names []string
-	inMesh := slices.ContainsFunc(d.original.Containers, isHelper)
+	inMesh := slices.ContainsFunc(d.original.Containers, IsHelper)
 	for i, c := range d.original.Containers {
 		switch {
 		case c.Name == "":
 			return fmt.Errorf("containerDefinitions[%d].name: required", i)
 		case c.Name == sidecarProxy && !inMesh:
 			return fmt.Errorf("container %q: this name is reserved for the mesh's proxy: rename the container", c.Name)
-		case c.Name == sidecarProxy, isHelper(c), c.IsDrainOf(d.original.Containers):
+		case c.Name == sidecarProxy, IsHelper(c), c.IsDrainOf(d.original.Containers):
 			helpers, names = append(helpers, c), append(names, c.Name)
 		}
 	}
