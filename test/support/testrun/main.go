@@ -6,8 +6,8 @@
 // with a data race, or with "SAFETY:" in the output of a failure.
 //
 // The file of -record gets a line for each test, with tabs between its result, package, name and seconds. A test that passed on
-// retry has a further line with "flaky", and each message that a test logs after "REPORT: " has one with "report" and the text. The last
-// messages of a failed test have lines with "message".
+// retry has a further line with "flaky", and each message that a test logs after "REPORT: " has one with "report" and the text. The first
+// and last messages of a failed test have lines with "message".
 package main
 
 import (

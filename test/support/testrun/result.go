@@ -100,13 +100,16 @@ func (r runner) recordEvent(e event) {
 	}
 }
 
-// maxMessages is the number of a failed test's messages that the results repeat.
-const maxMessages = 10
+// The numbers of a failed test's messages that the results repeat. The failure can precede a cleanup's logs, or follow a story's.
+const (
+	firstMessages = 5
+	lastMessages  = 10
+)
 
 // message matches the first line of what a test or a script has logged.
 var message = regexp.MustCompile(`^\s*(\w+\.go:\d+|FAIL): .{1,300}`)
 
-// recordMessages records how the last messages of a failed test begin. In the output, the logs of its servers bury them.
+// recordMessages records how the first and last messages of a failed test begin. In the output, the logs of its servers bury them.
 func (r runner) recordMessages(test testID, events []event, quiet map[string]bool) {
 	var lines []string
 	for _, e := range events {
@@ -115,7 +118,10 @@ func (r runner) recordMessages(test testID, events []event, quiet map[string]boo
 		}
 	}
 	lines = slices.Compact(lines)
-	for _, line := range lines[max(0, len(lines)-maxMessages):] {
+	if len(lines) > firstMessages+lastMessages {
+		lines = slices.Replace(lines, firstMessages, len(lines)-lastMessages, "...")
+	}
+	for _, line := range lines {
 		r.recordLine("message", test, line)
 	}
 }
