@@ -66,6 +66,12 @@ func TestMove_Closing(t *testing.T) {
 		{name: "no caller outside", change: func(*moveState) {}, want: revoke, none: "authorize"},
 		{name: "an unknown address", change: func(m *moveState) { report(m).Callers = calledBy("10.0.9.9", 8080) },
 			want: "api 6: callers outside the mesh use the rule for port 8080 in sg-api: 10.0.9.9", none: "revoke"},
+		{name: "an unknown address with an earlier call", change: func(m *moveState) {
+			callers := append(calledBy("10.0.9.9", 0), calledBy("10.0.9.9", 8080)...)
+			callers[0].Last = callers[1].Last.Add(-time.Hour)
+			report(m).Callers = callers
+			m.now = callers[1].Last.Add(time.Second)
+		}, want: "10.0.9.9, last seen 1s ago", none: "last seen 1h"},
 		{name: "an unknown address before -since", change: func(m *moveState) {
 			report(m).Callers = calledBy("10.0.9.9", 8080)
 			m.since = time.Unix(1e9+1, 0)

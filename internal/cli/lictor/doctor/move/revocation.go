@@ -179,8 +179,14 @@ func (m *moveState) isOutsideGroup(group string) bool {
 func (m *moveState) unidentifiedCallers(rule inspect.Rule, callers []outsider) hindrance {
 	h := hindrance{obstacle: fmt.Sprintf("callers outside the mesh use the rule for %s in %s: %s",
 		rule.Ports(), m.network.Name(rule.Group), describeOutsiders(callers))}
+	lastCalls := map[string]time.Time{} // a caller has an entry for each service and port
 	for _, o := range callers {
-		last := m.now.Sub(o.Last).Round(time.Second)
+		if o.Last.After(lastCalls[o.String()]) {
+			lastCalls[o.String()] = o.Last
+		}
+	}
+	for _, o := range callers {
+		last := m.now.Sub(lastCalls[o.String()]).Round(time.Second)
 		if len(o.interfaces) > 0 {
 			h.next = appendNew(h.next, fmt.Sprintf("give %s a security group that no task of the mesh has, or bring it into the mesh", o))
 		} else {
