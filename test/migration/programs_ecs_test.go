@@ -109,6 +109,10 @@ func startPrograms(t *testing.T, s *harness.System) {
 	t.Helper()
 	for _, p := range twelvePrograms {
 		service := s.Create(t, p.spec(t))
+		// checkWork calls from outside the mesh. The doctor closes no rule that such a caller depends on.
+		s.VPC.Authorize(controlplane.Rule{
+			Group: service.Group, Protocol: "tcp", FromPort: p.ports[0], ToPort: p.ports[0], CIDR: s.VPC.Network.Addr() + "/32",
+		})
 		s.VPC.Register(p.name+".shop.local", func() []awslocal.ServiceTask {
 			if p.cloudMap {
 				return service.State().Tasks
