@@ -34,6 +34,9 @@ type Options struct {
 	Latency time.Duration                      // delay of every response
 	Observe func(Call)                         // called for every request before the response is sent
 	Fault   func(service, action string) Fault // returns a simulated error for a request
+
+	// NoKeepAlive is for a process that plays thousands of tasks. Their idle connections would use up its file descriptors.
+	NoKeepAlive bool
 }
 
 // Call is a request with the result.
@@ -186,6 +189,7 @@ func (s *Server) Start(ctx context.Context, addr string) error {
 		IdleTimeout:       time.Minute,
 		MaxHeaderBytes:    maxHeader,
 	}, make(chan struct{})
+	server.SetKeepAlivesEnabled(!s.options.NoKeepAlive)
 	s.url, s.server, s.serveDone = "http://"+l.Addr().String(), server, served
 	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
 	go func() {

@@ -53,7 +53,7 @@ type site struct {
 func newSite(t *testing.T, fixture awslocal.Fixture, configFiles ...string) *site {
 	s := &site{t: t}
 	var err error
-	s.aws, err = awslocal.New(fixture, awslocal.Options{Fault: func(service, _ string) awslocal.Fault {
+	s.aws, err = awslocal.New(fixture, awslocal.Options{NoKeepAlive: true, Fault: func(service, _ string) awslocal.Fault {
 		return awslocal.Fault{Cut: service == "iam" && s.iamDown.Load()}
 	}})
 	s.must(err)
