@@ -40,6 +40,7 @@ type fault struct {
 	partial   bool            // it may affect only the first instance
 	opaque    bool            // a TCP proxy can see it
 	noFailure bool            // it has a finding although no call ends with an error
+	warning   finding.Code    // that it may have although all calls succeed
 }
 
 var faults = []fault{
@@ -53,7 +54,7 @@ var faults = []fault{
 	{name: "denied", cause: callstats.Denied, opaque: true},
 	{name: "no-deadline", behaviour: behaviour{delay: time.Hour}, deadline: time.Hour, cause: callstats.Stalled, noFailure: true},
 	{name: "slow", behaviour: behaviour{delay: 3 * time.Second}, deadline: time.Minute, cause: callstats.Slow, noFailure: true},
-	{name: "not-found", behaviour: behaviour{status: 404, code: codes.NotFound, every: 2}},
+	{name: "not-found", behaviour: behaviour{status: 404, code: codes.NotFound, every: 2}, warning: finding.ClientErrorsRise},
 	{name: "streams", behaviour: behaviour{endless: true, every: 2}},
 	{name: "long-polls", behaviour: behaviour{delay: 12 * time.Second, every: 10}, deadline: time.Minute},
 	{name: "retried", behaviour: behaviour{status: 503, every: 4}},
@@ -273,9 +274,12 @@ func watchFindings(t *testing.T, system *harness.System, pairs []*pair, period t
 		_, err := system.API.Raw().Query("/v1/connect/problems", &found, nil)
 		harness.Must(t, err)
 		for _, f := range found {
-			if i := slices.IndexFunc(pairs, func(p *pair) bool { return p.service == f.Service.Name }); i >= 0 {
-				pairs[i].findings[callstats.Cause(f.Cause)], pairs[i].found = f.What, cmp.Or(pairs[i].found, time.Since(began))
+			i := slices.IndexFunc(pairs, func(p *pair) bool { return p.service == f.Service.Name })
+			if i < 0 || f.Warning && f.Code == pairs[i].warning {
+				continue
 			}
+			pairs[i].findings[callstats.Cause(f.Cause)] = f.What
+			pairs[i].found = cmp.Or(pairs[i].found, time.Since(began))
 		}
 	}
 }
