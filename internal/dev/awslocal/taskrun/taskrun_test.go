@@ -126,7 +126,9 @@ func newWorld(t *testing.T, o Options) *world {
 // path on this machine.
 func (w *world) run(containers string) (*Task, string) {
 	w.Helper()
-	volume, path := `{"name":"v"}`, "/consul"
+	// The image has nothing below this path. Docker can fail to create containers that copy the same directory into a volume at the
+	// same time: https://github.com/moby/moby/issues/43068.
+	volume, path := `{"name":"v"}`, "/consul/data"
 	if !w.isolated {
 		path = w.TempDir()
 		volume = `{"name":"v","host":{"sourcePath":"` + path + `"}}`
