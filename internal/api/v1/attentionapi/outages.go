@@ -109,12 +109,18 @@ func extend(f, earlier *finding.Finding) {
 	sameCause := earlier.Code == f.Code || earlier.Cause != "" && earlier.Cause == f.Cause
 	switch {
 	case !f.CauseSince.IsZero():
-	case sameCause || causeWasUnknown:
+	case sameCause || causeWasUnknown || continuesWithoutCause(f, earlier):
 		f.CauseSince = earlier.CauseSince
 	default:
 		f.CauseSince = f.Since
 	}
 	f.Since = earlier.Since
+}
+
+// continuesWithoutCause reports whether a finding of unknown cause follows an equally grave one without a pause. That is no new cause:
+// callers report failed calls for a minute after the failing tasks have stopped.
+func continuesWithoutCause(f, earlier *finding.Finding) bool {
+	return f.Cause == string(callstats.Errors) && f.Severity == earlier.Severity && !f.Since.After(earlier.Resolved)
 }
 
 // isPartOf reports whether a resolved item is the same outage as another of its subject: they began together, or one began when the
