@@ -216,6 +216,8 @@ func groupDetails(list []proxycfg.Endpoint, prefersNear bool, from *catalog.Loca
 	switch {
 	case shares != "" && total > 0:
 		details[catalog.SameZone] = ", the nearest instances of each revision" + shares
+	case leaving > 0 && leaving == total:
+		details[catalog.SameZone] = ", in zones with spare instances, since the caller's zone has no healthy one"
 	case leaving > 0:
 		percent := 100 * float64(leaving) / float64(total)
 		details[catalog.SameZone] += fmt.Sprintf("; %.0f%% of the calls overflow to zones with spare instances", percent)

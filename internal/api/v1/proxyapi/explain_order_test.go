@@ -112,3 +112,17 @@ func TestExplain_OrderInSamenessGroup(t *testing.T) {
 		t.Errorf("a service that runs in another member is called misspelled: %+v, %v", x, err)
 	}
 }
+
+func TestExplain_OrderWithoutInstanceInZone(t *testing.T) {
+	w := newProxied(t)
+	w.inZone("web", "west-a", catalog.Passing)
+	w.inZone("api", "west-b", catalog.Passing)
+	w.Set(tenancy.Default, `{"Kind":"service-resolver","Name":"api","PrioritizeByLocality":{"Mode":"proportional"}}`)
+	want := []string{
+		"Calls from west-a",
+		"> api, it is the destination, in zones with spare instances, since the caller's zone has no healthy one: west-b",
+	}
+	if got := w.order(); !slices.Equal(got, want) {
+		t.Errorf("order = %q, want %q", got, want)
+	}
+}
