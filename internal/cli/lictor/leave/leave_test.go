@@ -18,6 +18,7 @@ import (
 	"github.com/lictor/lictor/internal/cli/awscreds"
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
 	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/test/support/testkit"
 )
@@ -191,7 +192,7 @@ func (s *site) chain() {
 func TestLeave_CallersFirst(t *testing.T) {
 	s := newSite(t)
 	s.chain()
-	s.leave("", "-plan mesh", 0, "1. web\n  2. api\n  3. db\n")
+	s.leave("", "-plan mesh", 0, "1. web\n  2. api\n  3. db\n", "before its application listens")
 	s.leave("", "-plan", 0, "1. api, web\n  2. db\n")
 	s.leave("no\n", "mesh", 1, "nothing was changed")
 	if got := s.state("web").Revision; got != 1 {
@@ -235,6 +236,17 @@ func TestLeave_ResumesDuringRelease(t *testing.T) {
 	s.edit("leave/prod/db/db.2.json", `"image": "app"`, `"image": "fixed"`)
 	s.leave("", "-yes -timeout 20s mesh", 0)
 	s.expectStopped("web web api api db db")
+}
+
+func TestIsHealthy_WithoutHealthCheck(t *testing.T) {
+	r := &rollout{account: &account{definitions: map[string]*definition{"api:2": {}}}}
+	now := float64(time.Now().Unix())
+	for startedAt, want := range map[float64]bool{0: false, now: false, now - 60: true} {
+		task := &awsapi.Task{TaskDefinitionARN: "api:2", LastStatus: running, DesiredStatus: running, StartedAt: startedAt}
+		if got := r.isHealthy(&service{}, task); got != want {
+			t.Errorf("isHealthy() = %t at %.0f for startedAt %.0f, want %t", got, now, startedAt, want)
+		}
+	}
 }
 
 func TestLeave_MisspelledCluster(t *testing.T) {

@@ -280,5 +280,6 @@ func (p *plan) print(w io.Writer) {
 		}
 	}
 	fmt.Fprintln(w, "\nThe new tasks call each other without mutual TLS and intentions, at the applications' ports.\n"+
-		"Their security groups must allow that already: this command does not check them.")
+		"Their security groups must allow that already: this command does not check them.\n"+
+		"Service Connect and Cloud Map can send calls to a new task before its application listens. Those calls can fail.")
 }

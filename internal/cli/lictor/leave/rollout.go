@@ -174,8 +174,10 @@ func (r *rollout) isHealthy(s *service, t *awsapi.Task) bool {
 		return false
 	case r.account.definitions[t.TaskDefinitionARN].checked:
 		return t.HealthStatus == "HEALTHY"
+	case len(s.ecs.LoadBalancers) > 0:
+		return true
 	}
-	return len(s.ecs.LoadBalancers) > 0 || time.Since(awsapi.Time(t.StartedAt)) >= uncheckedWait
+	return t.StartedAt != 0 && time.Since(awsapi.Time(t.StartedAt)) >= uncheckedWait
 }
 
 // deploymentFailure returns an error if the deployment of this run has failed or was replaced. One that is not listed yet is neither,
