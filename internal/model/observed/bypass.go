@@ -64,7 +64,7 @@ func (b Bypassing) PastMesh(sockets []Sockets) (all []string) {
 		}
 	}
 	if len(b.WithoutNames) > 0 {
-		all = append(all, fmt.Sprintf("Tasks of %s lack name_ports, so calls of theirs by name would bypass the mesh, "+
+		all = append(all, fmt.Sprintf("Tasks of %s lack name_ports for some or all names, so calls to those would bypass the mesh, "+
 			"although none was reported so far. Run 'lictor doctor -move' after they have made their calls.", someNames(b.WithoutNames)))
 	}
 	return all
