@@ -34,7 +34,9 @@ func TestAddChanges_AfterRepair(t *testing.T) {
 			service := configentry.Service{Name: "api", Scope: tenancy.Default}
 			tasks := []servicehistory.Task{{Family: "api", Revision: "1"}}
 			var found []finding.Finding
-			a.Findings = func(context.Context, acl.Caller, *state.Tx, string) ([]finding.Finding, error) { return slices.Clone(found), nil }
+			a.Findings = func(context.Context, acl.Caller, *state.Tx, string) ([]finding.Finding, error) {
+				return slices.Clone(found), nil
+			}
 			a.Changes = &servicehistory.History{}
 			a.RecordChanges = func(context.Context) error {
 				a.Changes.Record(&servicehistory.Observation{Now: l.Clock, Tasks: map[configentry.Service][]servicehistory.Task{service: tasks}})
