@@ -1,6 +1,7 @@
 package builtinproxy
 
 import (
+	"bufio"
 	"crypto/tls"
 	"io"
 	"net"
@@ -10,8 +11,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/lictor/lictor/test/support/testkit"
 )
 
 // freezingApp is an echo service with a backlog of 5.
@@ -19,6 +18,8 @@ type freezingApp struct {
 	address string
 	frozen  sync.RWMutex
 	calls   atomic.Int64
+
+	longHolds bool // callers reach its sidecar through extendHolds
 }
 
 // stuckCalls is the number of connections that a frozen application takes: its backlog and one more, and that of its last accept.
@@ -52,6 +53,9 @@ func callerOf(t *testing.T, apps ...*freezingApp) (address string) {
 	a := newAgent(t)
 	for _, app := range apps {
 		instance := a.sidecar(app.address)
+		if app.longHolds {
+			instance = extendHolds(t, instance)
+		}
 		a.change(func() { a.instances["api"] = append(a.instances["api"], instance) })
 	}
 	settings := upstreamTo("web", "api")
@@ -74,20 +78,60 @@ func checkEcho(t *testing.T, address, text string) {
 	}
 }
 
-// On a busy machine a handshake with the healthy instance can outlast handshakeHold, so the test may need several freezes.
-func TestFullBacklog_CallsGoToOtherInstance(t *testing.T) {
-	t.Parallel()
-	testkit.Eventually(t, "a freeze that delays only the calls in the backlog", func() bool { return callsAtFrozenApp(t) <= stuckCalls })
+// extendHolds returns the address of a relay to a sidecar. If the sidecar has held a handshake for so long that the caller has to try
+// another instance, the relay holds it for longer. The other handshake would otherwise have only half a second to win, which is
+// too little on a busy machine. The hold still ends before the connect timeout, so a caller that tries no other instance gets through.
+func extendHolds(t *testing.T, sidecar string) string {
+	l := listenWithBacklog(t, 128)
+	forward := func(caller net.Conn) {
+		defer caller.Close()
+		began := time.Now()
+		conn, err := net.Dial("tcp", sidecar)
+		if err != nil {
+			return
+		}
+		defer conn.Close()
+		callerDone := make(chan struct{})
+		go func() {
+			defer close(callerDone)
+			_, _ = io.Copy(conn, caller)
+			_ = conn.(*net.TCPConn).CloseWrite()
+		}()
+
+		response := bufio.NewReader(conn)
+		_, _ = response.Peek(1)
+		if time.Since(began) > handshakeDelay(defaultConnect) {
+			select {
+			case <-callerDone:
+			case <-time.After(defaultConnect / 2):
+			}
+		}
+		_, _ = io.Copy(caller, response)
+		_ = caller.(*net.TCPConn).CloseWrite()
+		<-callerDone
+	}
+	go func() {
+		for {
+			caller, err := l.Accept()
+			if err != nil {
+				return
+			}
+			go forward(caller)
+		}
+	}()
+	return l.Addr().String()
 }
 
-// callsAtFrozenApp freezes one of two applications under load, and returns how many calls it gets. None may fail or run twice.
-func callsAtFrozenApp(t *testing.T) int64 {
+// The test is not parallel: the sidecar hands calls back only until handshakeHold, and must not queue behind other tests' goroutines.
+func TestFullBacklog_CallsGoToOtherInstance(t *testing.T) {
 	const clients, calls = 30, 300
 	frozen, healthy := newFreezingApp(t), newFreezingApp(t)
+	frozen.longHolds = true
 	address := callerOf(t, frozen, healthy)
+
 	frozen.frozen.Lock()
 	resume := sync.OnceFunc(frozen.frozen.Unlock)
-	defer time.AfterFunc(10*time.Second, resume).Stop()
+	defer time.AfterFunc(testTimeout/2, resume).Stop() // if too many calls are stuck, they are counted before they time out
 	var begun atomic.Int64
 	var work sync.WaitGroup
 	for range clients {
@@ -101,10 +145,13 @@ func callsAtFrozenApp(t *testing.T) int64 {
 		})
 	}
 	work.Wait()
+
+	if got := frozen.calls.Load(); got > stuckCalls {
+		t.Errorf("the frozen application has received %d calls, want at most the %d in its backlog", got, stuckCalls)
+	}
 	if got := frozen.calls.Load() + healthy.calls.Load(); got != calls {
 		t.Errorf("SAFETY: the applications have received %d calls, want %d", got, calls)
 	}
-	return frozen.calls.Load()
 }
 
 func TestFullBacklog_OnlyInstanceLosesNoCall(t *testing.T) {

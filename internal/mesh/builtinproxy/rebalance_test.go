@@ -190,6 +190,7 @@ func TestRebalance_FailedInstanceRecovers(t *testing.T) {
 	settings.Public.Bind.Addr = late
 	p.start(Config{Settings: settings, Drain: 1})
 	testkit.Eventually(t, "half of the calls at the instance that had failed", func() bool { return math.Abs(p.canaryPercent()-50) <= 5 })
+	p.expect(50)
 }
 
 // Connections of an unknown protocol cannot move, so the first choice is all there is.
