@@ -11,7 +11,6 @@ import (
 
 	"github.com/lictor/lictor/internal/dev/awslocal/ecsdeploy"
 	"github.com/lictor/lictor/test/support/harness"
-	"github.com/lictor/lictor/test/support/knownfailure"
 	"github.com/lictor/lictor/test/support/workload"
 )
 
@@ -70,7 +69,7 @@ func (s *shop) checkRollbacks(t *testing.T, names, quiet []string) {
 		if results[i].Exit == 0 && count.Failed > 0 {
 			passes = fmt.Errorf("%v calls have failed, and it exits with 0", count)
 		}
-		knownfailure.Check(t, "deployment wait is right about "+name, passes)
+		checkClaim(t, "deployment wait is right about "+name, passes)
 
 		if slices.Contains(quiet, name) {
 			continue
@@ -79,6 +78,6 @@ func (s *shop) checkRollbacks(t *testing.T, names, quiet []string) {
 		if status := s.mesh.Service(name).Deployment().Status; status == ecsdeploy.Successful {
 			stays = fmt.Errorf("its deployment is %s", status)
 		}
-		knownfailure.Check(t, name+" is rolled back", stays)
+		checkClaim(t, name+" is rolled back", stays)
 	}
 }

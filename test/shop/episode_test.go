@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/test/support/harness"
-	"github.com/lictor/lictor/test/support/knownfailure"
 	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/workload"
 )
@@ -35,6 +34,8 @@ type episode struct {
 	overload bool
 	// onlyAfter compares the calls only after the episode.
 	onlyAfter bool
+	// extraFailures bounds a known limit: during the episode, a pair may fail so many more calls than without the mesh.
+	extraFailures map[workload.Pair]int
 	// denied are the pairs that the mesh has to deny during the episode.
 	denied []workload.Pair
 
@@ -132,7 +133,7 @@ func (l *timeline) recovery(pair workload.Pair) time.Duration {
 	return max(0, failed[len(failed)-1].Began.Sub(l.ended).Round(time.Millisecond))
 }
 
-func (e episode) compare(t *testing.T, pair workload.Pair, mesh, direct *timeline) {
+func (e episode) compare(t testing.TB, pair workload.Pair, mesh, direct *timeline) {
 	during := mesh.during.Of(pair)
 	switch {
 	case slices.Contains(e.denied, pair):
@@ -140,17 +141,37 @@ func (e episode) compare(t *testing.T, pair workload.Pair, mesh, direct *timelin
 			t.Errorf("SAFETY: no call of %s was denied", pair)
 		}
 	case e.harmless:
-		knownfailure.Check(t, pair.String()+" loses no call", failures(during, direct.during.Of(pair)))
+		checkClaim(t, pair.String()+" loses no call", failures(during, direct.during.Of(pair)))
+	case e.extraFailures[pair] > 0:
+		checkExtraFailures(t, pair, during.Count(), direct.during.Of(pair).Count(), e.extraFailures[pair])
 	case !e.onlyAfter:
-		knownfailure.Check(t, pair.String()+" is no worse during it", noWorse(during, direct.during.Of(pair), unluckyCalls))
+		checkClaim(t, pair.String()+" is no worse during it", noWorse(during, direct.during.Of(pair), unluckyCalls))
 	}
-	knownfailure.Check(t, pair.String()+" is no worse after it", noWorse(mesh.after.Of(pair), direct.after.Of(pair), 0))
+	checkClaim(t, pair.String()+" is no worse after it", noWorse(mesh.after.Of(pair), direct.after.Of(pair), 0))
 	if e.overload {
 		checkRecovery(t, pair, mesh, direct)
 	}
 }
 
-func checkRecovery(t *testing.T, pair workload.Pair, mesh, direct *timeline) {
+// checkClaim fails the test if there is a problem.
+func checkClaim(t testing.TB, claim string, problem error) {
+	t.Helper()
+	if problem != nil {
+		t.Errorf("%s: not met: %v", claim, problem)
+	}
+}
+
+func checkExtraFailures(t testing.TB, pair workload.Pair, mesh, direct workload.Count, limit int) {
+	t.Logf("REPORT: known limit: %s: %v calls fail with the mesh, and %v without", pair, mesh, direct)
+	if mesh.Calls == 0 || direct.Calls == 0 {
+		t.Errorf("%s: there are %d calls with the mesh, and %d without", pair, mesh.Calls, direct.Calls)
+	}
+	if extra := mesh.Failed - direct.Failed; extra > limit {
+		t.Errorf("%s: %d more calls fail with the mesh than without, want at most %d", pair, extra, limit)
+	}
+}
+
+func checkRecovery(t testing.TB, pair workload.Pair, mesh, direct *timeline) {
 	withMesh, without := mesh.recovery(pair), direct.recovery(pair)
 	t.Logf("%s: %v calls fail with the mesh, until %v after the end; without it %v, until %v",
 		pair, mesh.during.Of(pair).Count(), withMesh, direct.during.Of(pair).Count(), without)
@@ -158,7 +179,7 @@ func checkRecovery(t *testing.T, pair workload.Pair, mesh, direct *timeline) {
 	if withMesh > without+recoveryLag {
 		late = fmt.Errorf("it takes %v with the mesh, and %v without", withMesh, without)
 	}
-	knownfailure.Check(t, pair.String()+" recovers in time", late)
+	checkClaim(t, pair.String()+" recovers in time", late)
 }
 
 // noWorse returns an error if more calls fail through the mesh than chance explains, or more than an allowance while none fails without.

@@ -12,7 +12,6 @@ import (
 
 	"github.com/lictor/lictor/internal/dev/awslocal/ecsdeploy"
 	"github.com/lictor/lictor/test/support/harness"
-	"github.com/lictor/lictor/test/support/knownfailure"
 	"github.com/lictor/lictor/test/support/workload"
 )
 
@@ -205,5 +204,5 @@ func checkVerdictTime(t *testing.T, claim string, took time.Duration) {
 	if took > verdictTime {
 		late = fmt.Errorf("it takes %v", took)
 	}
-	knownfailure.Check(t, claim, late)
+	checkClaim(t, claim, late)
 }

@@ -8,9 +8,12 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/test/support/harness"
-	"github.com/lictor/lictor/test/support/knownfailure"
 	"github.com/lictor/lictor/test/support/workload"
 )
+
+// Each timeout costs a handshake, and a quarter of a core manages fewer than 200 a second. A stall has therefore failed 1,031 calls
+// against 853 without the mesh. The bound is the calls of two seconds, a little over twice that difference.
+var stallFailures = map[workload.Pair]int{{From: "web", To: "api"}: 400}
 
 func TestNight(t *testing.T) {
 	openShop(t, nightServices()).play(t,
@@ -43,7 +46,7 @@ func TestNight(t *testing.T) {
 			operate: followAdvice,
 		},
 		episode{
-			name: "stall under load", nightly: true, overload: true,
+			name: "stall under load", nightly: true, overload: true, extraFailures: stallFailures,
 			begin:   inOrder(deploy(usePool, "web"), awaitSteady("web"), setRate("web", "api", 200)),
 			lasts:   5 * time.Second,
 			end:     stall("api", 5*time.Second),
@@ -81,7 +84,7 @@ func checkSpread(t *testing.T, s *shop) {
 	if mesh, direct := calledTasks(s.mesh), calledTasks(s.direct); len(mesh) < len(runningTasks(s.mesh, "stock")) {
 		idle = fmt.Errorf("the calls by task are %v with the mesh, and %v without", mesh, direct)
 	}
-	knownfailure.Check(t, "the callers use all tasks of stock", idle)
+	checkClaim(t, "the callers use all tasks of stock", idle)
 }
 
 func killLeader(t *testing.T, system *harness.System) {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/lictor/lictor/test/support/controlplane"
 	"github.com/lictor/lictor/test/support/harness"
-	"github.com/lictor/lictor/test/support/knownfailure"
 	"github.com/lictor/lictor/test/support/workload"
 )
 
@@ -83,7 +82,7 @@ func (th *theft) checkReports(t *testing.T, s *shop) {
 	if found := s.doctor(t); !slices.ContainsFunc(found, advisesStop) {
 		missed = fmt.Errorf("its errors are %+v", found)
 	}
-	knownfailure.Check(t, "the doctor advises stopping the task", missed)
+	checkClaim(t, "the doctor advises stopping the task", missed)
 }
 
 func (th *theft) stopTask(t *testing.T, system *harness.System) {

@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/test/support/knownfailure"
 	"github.com/lictor/lictor/test/support/workload"
 )
 
@@ -87,7 +86,7 @@ func (s *shop) checkHealthy(t *testing.T) {
 	for _, f := range errorsOf(found) {
 		unfounded = errors.Join(unfounded, errors.New(f.What))
 	}
-	knownfailure.Check(t, "the doctor has no error for the healthy shop", unfounded)
+	checkClaim(t, "the doctor has no error for the healthy shop", unfounded)
 }
 
 // checkTools compares the doctor and explain with the callers' counts.
@@ -112,14 +111,14 @@ func (s *shop) checkTools(t *testing.T, when string) {
 		if actual == broken && !slices.ContainsFunc(found, func(f finding) bool { return f.names(pair.To) }) {
 			missed = fmt.Errorf("%s, and no error names %s", counts, pair.To)
 		}
-		knownfailure.Check(t, fmt.Sprintf("the doctor is right about %s %s it", pair, when), missed)
+		checkClaim(t, fmt.Sprintf("the doctor is right about %s %s it", pair, when), missed)
 
 		if code, ok := exitCodes[pair]; ok {
 			var wrong error
 			if verdict := explainVerdicts[code]; verdict != unclear && actual != unclear && verdict != actual {
 				wrong = fmt.Errorf("%s, and it exits with %d", counts, code)
 			}
-			knownfailure.Check(t, fmt.Sprintf("explain is right about %s %s it", pair, when), wrong)
+			checkClaim(t, fmt.Sprintf("explain is right about %s %s it", pair, when), wrong)
 		}
 	}
 
@@ -131,7 +130,7 @@ func (s *shop) checkTools(t *testing.T, when string) {
 			unfounded = errors.Join(unfounded, fmt.Errorf("no such call has failed: %s: %s", f.Code, f.What))
 		}
 	}
-	knownfailure.Check(t, "the doctor has no false error "+when+" it", unfounded)
+	checkClaim(t, "the doctor has no false error "+when+" it", unfounded)
 }
 
 // explainVerdicts has what the exit codes of consul connect explain mean.

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
-	"github.com/lictor/lictor/test/support/knownfailure"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
 )
@@ -47,8 +46,10 @@ func TestEnvoyUpstreams_OneFailureEjectsVanishedInstance(t *testing.T) {
 // A call counts as late by its attempts, since its seconds depend on the machine's load.
 func TestEnvoyUpstreams_ConcurrentCallsLeaveVanishedInstance(t *testing.T) {
 	realenvoy.Path(t)
+	// Envoy's TCP proxy cannot exclude the previous host, and its backoff is random from zero, so a retry can precede the ejection.
+	// On a busy machine that made 6 of 600 calls late. The bound is ten times that rate.
 	// Without the ejection after one failure, the round robin leads back to the vanished instance in half of the services.
-	const services, maxLate = 60, 20
+	const services, maxLate = 60, 6
 	u := caller{t, shop()}
 	u.snapshot.Proxy.Port = takePorts(t, 1)[0]
 	vanished := instanceAt(net.TCPAddrFromAddrPort(netip.MustParseAddrPort(testkit.Unresponsive(t))))
@@ -93,8 +94,8 @@ func TestEnvoyUpstreams_ConcurrentCallsLeaveVanishedInstance(t *testing.T) {
 			late = append(late, fmt.Errorf("a call to %s has waited %d times for the vanished instance", name, n))
 		}
 	}
+	t.Logf("REPORT: known limit: a call misses its deadline in %d of %d services", len(late), services)
 	if len(late) > maxLate {
-		t.Errorf("a call misses its deadline in %d of %d services, want at most %d", len(late), services, maxLate)
+		t.Errorf("%d services have a late call, want at most %d:\n%v", len(late), maxLate, errors.Join(late...))
 	}
-	knownfailure.Check(t, "each call meets a deadline of 5 s", errors.Join(late...))
 }
