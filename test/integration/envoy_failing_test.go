@@ -457,19 +457,36 @@ func TestEnvoy_PlannedStops(t *testing.T) {
 func TestEnvoy_SlowStart(t *testing.T) {
 	t.Parallel()
 	m := openMesh(t, map[string]string{"api": "http"})
-	_, err := m.client.Raw().Write("/v1/config", map[string]any{"Kind": api.ServiceResolver, "Name": "api", "SlowStart": "5s"}, nil, nil)
+	const window = 5 * time.Second
+	resolver := map[string]any{"Kind": api.ServiceResolver, "Name": "api", "SlowStart": window.String()}
+	_, err := m.client.Raw().Write("/v1/config", resolver, nil, nil)
 	m.must(err)
 	m.addInstance("api-old", newCountingApp(t, "old").port, withBuiltIn)
 	_, at := m.webCalls(map[string]int{"api": 1})
 	call := func() string { return post("http://" + at["api"]) }
-	// The first instance is new too. Try until it has been there for long enough.
+	testkit.Eventually(t, "a call to the first instance", func() bool { return call() == "200 old" })
+	warm := time.Now().Add(window) // the first instance is new too
 	m.addInstance("api-new", newCountingApp(t, "new").port, withBuiltIn)
-	testkit.Eventually(t, "a new instance that gets few calls", func() bool {
-		m.must(m.client.Agent().EnableServiceMaintenance("api-new", ""))
-		testkit.Eventually(t, "no calls", func() bool { return tally(30, call)["200 old"] == 30 })
-		m.must(m.client.Agent().DisableServiceMaintenance("api-new"))
-		testkit.Eventually(t, "the first call", func() bool { return call() == "200 new" })
-		return tally(40, call)["200 new"] < 10
+	testkit.Eventually(t, "a call to the second instance", func() bool { return call() == "200 new" })
+	m.must(m.client.Agent().EnableServiceMaintenance("api-new", ""))
+	testkit.Eventually(t, "only the first instance, after its window", func() bool {
+		return time.Now().After(warm) && tally(30, call)["200 old"] == 30
 	})
+
+	// The weight grows with time, from a tenth. The limit follows it, so that a busy machine does not fail the test.
+	began := time.Now()
+	m.must(m.client.Agent().DisableServiceMaintenance("api-new"))
+	testkit.Eventually(t, "the first call", func() bool { return call() == "200 new" })
+	limit := 3.0 // for the position in the round robin
+	got := tally(40, func() string {
+		result := call()
+		weight := min(1, max(0.1, time.Since(began).Seconds()/window.Seconds()))
+		limit += weight / (1 + weight)
+		return result
+	})["200 new"]
+	t.Logf("the new instance gets %d of 40 calls within %v, with a limit of %.1f", got, time.Since(began), limit)
+	if float64(got) > limit {
+		t.Errorf("the new instance gets %d of 40 calls, want at most %.1f", got, limit)
+	}
 	testkit.Eventually(t, "its full share", func() bool { return tally(40, call)["200 new"] >= 19 })
 }

@@ -140,22 +140,30 @@ func TestLocality_Overflow(t *testing.T) {
 			} else {
 				m.envoy(envoyconfig.Bootstrap{ID: "web-a-sidecar-proxy", Cluster: "web", Token: management})
 			}
+			// localCalls returns how many of 40 calls stay in the zone, or -1 if one fails.
+			localCalls := func() (local int) {
+				for range 40 {
+					c, id := greeting(t, onLoopback(port))
+					if id == "" {
+						return -1
+					}
+					_ = c.Close()
+					if id == "db-1a" {
+						local++
+					}
+				}
+				return local
+			}
 			expect := func(what string, want int) {
 				t.Helper()
 				testkit.Eventually(t, fmt.Sprintf("%s: %d of 40 calls stay in the zone", what, want), func() bool {
-					local := 0
-					for range 40 {
-						c, id := greeting(t, onLoopback(port))
-						if id == "" {
-							return false
-						}
-						_ = c.Close()
-						if id == "db-1a" {
-							local++
-						}
-					}
+					local := localCalls()
 					return local >= want-2 && local <= want+2
 				})
+				// One of many samples can match by chance, or because the share changes during it.
+				if local := localCalls(); local < want-4 || local > want+4 {
+					t.Errorf("%s: %d of the next 40 calls stay in the zone, want %d", what, local, want)
+				}
 			}
 			mode := func(name string) *api.ServiceResolverPrioritizeByLocality {
 				return &api.ServiceResolverPrioritizeByLocality{Mode: name}
