@@ -238,8 +238,9 @@ func (tr *traffic) phase(name string, change func(t *testing.T)) {
 		if len(tr.failures) > 0 {
 			t.Errorf("%d requests failed:\n%s", a.failed+s.failed, strings.Join(tr.failures, "\n"))
 		}
-		if len(tr.lost) > 0 && tr.stalls() == stalls {
-			t.Errorf("%d writes were given up, although no agent had stalled:\n%s", len(tr.lost), strings.Join(tr.lost, "\n"))
+		// A stall explains only the writes that were in progress, of which each worker has one.
+		if limit := (tr.stalls() - stalls) * len(tr.workers); len(tr.lost) > limit {
+			t.Errorf("%d writes were given up, and stalls of agents explain at most %d:\n%s", len(tr.lost), limit, strings.Join(tr.lost, "\n"))
 		}
 		if !enough {
 			t.Errorf("too little load to say anything")
