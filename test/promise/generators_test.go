@@ -36,6 +36,9 @@ func taskDefinitions(t *testing.T, b build) object {
 		"transparent":     "-kind=sidecar -transparent -launch-type=EC2 web.json",
 		"agents":          "-kind=sidecar agents.json",
 		"agents-names":    "-kind=sidecar -name-port=6379 agents.json",
+		"load-balancer":   "-kind=sidecar -load-balancer-port=20080 web.json",
+		"log-group":       "-kind=sidecar -sidecar-log-group=mesh -region=us-west-2 web.json",
+		"ways-back":       "-kind=sidecar -name-port=6379 -harden=false -agents-wait=false -start-timeout=0 agents.json",
 	} {
 		cmd := b.command(t, "lictor task-definition"+meshFlags+args)
 		cmd.Dir = "testdata"
@@ -52,6 +55,14 @@ func importedFiles(t *testing.T, b build) object {
 		cmd.Dir = t.TempDir()
 		output(t, cmd)
 		tools[tool] = readGenerated(t, filepath.Join(cmd.Dir, "move"))
+	}
+
+	dir := t.TempDir()
+	for _, flags := range []string{"-only=api-service", "-add -only=stock"} {
+		cmd := b.command(t, "lictor import ecs"+meshFlags+"-o=move -tool=terraform "+flags, "-from", saved)
+		cmd.Dir = dir
+		output(t, cmd)
+		tools[flags] = readGenerated(t, filepath.Join(dir, "move"))
 	}
 	return tools
 }

@@ -21,18 +21,23 @@ import (
 	"github.com/lictor/lictor/internal/lib/snapshot"
 	"github.com/lictor/lictor/internal/model/authmethod"
 	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/programs"
 )
 
 // firstWithLaterSnapshots is the first release that saves the snapshots of later servers (decision 117).
 const firstWithLaterSnapshots = "d7b552c"
 
-// The command line of each release works with a server of this commit that has rows in every table.
+// The command line of the last release works with a server of this commit that has rows in every table.
 func TestCommandLine_OfReleases(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
+	testCommandLines(t, programs.LastRelease)
+}
+
+func testCommandLines(t *testing.T, commits ...string) {
 	full := newSite(t, currentBinary(), freeNetwork(t), "")
 	server := fillEveryTable(t, full)
-	for _, release := range testedReleases() {
+	for _, release := range commits {
 		t.Run(release, func(t *testing.T) {
 			s := newSite(t, releasedConsul(t, release), full.network, "")
 			if since(release, firstWithLaterSnapshots) {

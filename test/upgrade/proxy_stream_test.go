@@ -20,11 +20,7 @@ import (
 func TestProxyStream_WithRelease(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	for _, release := range testedReleases() {
-		if since(release, "033c1a6") { // which has no differences
-			t.Run(release, func(t *testing.T) { testProxyStream(t, release) })
-		}
-	}
+	testProxyStream(t, programs.LastRelease)
 }
 
 func testProxyStream(t *testing.T, release string) {

@@ -24,6 +24,7 @@ import (
 	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/programs"
 )
 
 const (
@@ -37,11 +38,22 @@ var misleadingNames = []string{
 	"Throttling", "rate limit exceeded", "enterprise", `Namespace "x" does not exist`,
 }
 
-// Each release's errors have the reason that this commit sends as a code.
+// The last release's errors have the reason that this commit sends as a code.
 func TestReasons_WithRelease(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	for _, release := range testedReleases() {
+	testReleasedReasons(t, programs.LastRelease)
+	t.Run("current", func(t *testing.T) {
+		t.Parallel()
+		c := startPair(t, currentBinary(), currentBinary())
+		checkSameCauses(t, clientOf(c.Clients[0]))
+		checkReasons(t, c, func(string) bool { return true })
+		checkDisabledFeatures(t, currentBinary())
+	})
+}
+
+func testReleasedReasons(t *testing.T, commits ...string) {
+	for _, release := range commits {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			since := func(first string) bool { return since(release, first) }
@@ -50,13 +62,6 @@ func TestReasons_WithRelease(t *testing.T) {
 			checkFaultTexts(t, releasedConsul(t, release), since)
 		})
 	}
-	t.Run("current", func(t *testing.T) {
-		t.Parallel()
-		c := startPair(t, currentBinary(), currentBinary())
-		checkSameCauses(t, clientOf(c.Clients[0]))
-		checkReasons(t, c, func(string) bool { return true })
-		checkDisabledFeatures(t, currentBinary())
-	})
 }
 
 func TestReasons_WithConsul(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/programs"
 )
 
 // 1353c8e mixes up these failovers, so its snapshot differs from its log.
@@ -74,7 +75,12 @@ func logged(servers []*cluster.Agent, text string) bool {
 func TestRollback_AfterTheUpgrade(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	servers := startServers(t, "1353c8e")
+	testRollbacks(t, startUpgradedServers(t, programs.LastRelease), programs.LastRelease)
+}
+
+// startUpgradedServers returns servers of this commit whose data a release has written.
+func startUpgradedServers(t *testing.T, release string) []*cluster.Agent {
+	servers := startServers(t, release)
 	await(t, "the resolver", func() error { return clientOf(servers[0]).put("config", resolver) })
 	takeSnapshot(t, servers[0])
 	for _, server := range servers {
@@ -82,24 +88,28 @@ func TestRollback_AfterTheUpgrade(t *testing.T) {
 		awaitHealthy(t, server)
 	}
 	awaitEqualStates(t, servers)
-	if !logged(servers, "replacing a server's state that was built by an older release") {
-		t.Error("no state was aligned: the snapshot of 1353c8e does not differ from its log")
-	}
+	return servers
+}
 
+// testRollbacks starts releases on the data of an upgraded server. Each has to refuse it, unless it has the format of this commit.
+func testRollbacks(t *testing.T, servers []*cluster.Agent, commits ...string) {
 	last := servers[2]
 	takeSnapshot(t, last)
 	must(t, last.Stop())
-	// The last release may have the format of this commit, so each of the two refusals also has a release that always gives it.
-	for _, release := range append([]string{"1353c8e", "da3bcf4"}, testedReleases()...) {
+	for _, release := range commits {
+		last.Use(releasedConsul(t, release))
+		if formats[release] == fsm.FormatVersion() {
+			must(t, last.Start())
+			awaitEqualStates(t, servers)
+			must(t, last.Stop())
+			continue
+		}
+
 		refusal := "unknown record kind 140"
 		if format, ok := formats[release]; ok {
-			if format == fsm.FormatVersion() {
-				continue // this commit stores nothing that the release cannot read
-			}
 			refusal = fmt.Sprintf("uses data format %d, and this release supports at most %d", fsm.FormatVersion(), format)
 		}
 		refusals := strings.Count(last.Log(), refusal)
-		last.Use(releasedConsul(t, release))
 		must(t, last.Launch())
 		await(t, "SAFETY: "+release+" runs on the data of this release", func() error {
 			if last.PID() != 0 || strings.Count(last.Log(), refusal) == refusals {

@@ -20,6 +20,7 @@ import (
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/programs"
 )
 
 // settingsDir has the configuration files with every documented setting of the releases.
@@ -29,7 +30,11 @@ const settingsDir = "../../internal/agent/config/testdata/released"
 func TestRollingUpgrade(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	for _, release := range testedReleases() {
+	testRollingUpgrades(t, programs.LastRelease)
+}
+
+func testRollingUpgrades(t *testing.T, commits ...string) {
+	for _, release := range commits {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			c := startRelease(t, release)

@@ -21,6 +21,9 @@ var (
 	differsRestored = regexp.MustCompile(differsAlone.String() + `|/(Modify|Create)Index:`)
 )
 
+// controllerRoute accepts the reports about the ECS cluster in the archives.
+const controllerRoute = "controller/deployments/arn:aws:ecs:eu-central-1:123456789012:cluster/prod"
+
 func archivePath(release string) string { return "testdata/data-" + release + ".tar.gz" }
 
 func TestStoredData(t *testing.T) {
@@ -41,6 +44,8 @@ func testArchive(t *testing.T, network, archive string) {
 		server := s.start("server")
 		s.awaitRecorded(server, "expected.json", differsAlone)
 		testDeployments(t, s, server)
+		testStoppingTasks(t, s, server)
+		testDigests(t, s, server)
 		if s.has("authors.json") {
 			testAuthors(t, s, server)
 		}
@@ -52,6 +57,8 @@ func testArchive(t *testing.T, network, archive string) {
 		server.awaitWritable(t)
 		s.awaitRecorded(server, "expected.json", differsRestored)
 		testDeployments(t, s, server)
+		testStoppingTasks(t, s, server)
+		testDigests(t, s, server)
 		if s.has(serverRows) {
 			testDecodedRows(t, s, "all.snap", serverRows)
 		}
@@ -81,6 +88,8 @@ func testDataDirectories(t *testing.T, s *site) {
 	s.awaitRecorded(server, "expected.json", nil)
 
 	testDeployments(t, s, server)
+	testStoppingTasks(t, s, server)
+	testDigests(t, s, server)
 	testTokens(t, s, server)
 	testLockHeld(t, server)
 	must(t, server.get("agent/connect/ca/leaf/web", new(any)))
@@ -113,7 +122,7 @@ func testDeployments(t *testing.T, s *site, server agent) {
 			Stop       bool
 		}
 	}
-	must(t, server.call(http.MethodPut, "controller/deployments/arn:aws:ecs:eu-central-1:123456789012:cluster/prod", "{}", &response))
+	must(t, server.call(http.MethodPut, controllerRoute, "{}", &response))
 	var stopped []string
 	for _, deployment := range response.Open {
 		if deployment.Stop {
@@ -122,6 +131,56 @@ func testDeployments(t *testing.T, s *site, server agent) {
 	}
 	if want := []string{"failing"}; !slices.Equal(stopped, want) {
 		t.Errorf("SAFETY: the controller has to roll back %q, want %q", stopped, want)
+	}
+}
+
+// testStoppingTasks tests the stored stopping tasks, and the task that the login of an instance has proved. No route shows the latter,
+// so it reports two more tasks as stopping: the one that an instance only claims has to be ignored.
+func testStoppingTasks(t *testing.T, s *site, server agent) {
+	if !s.has(serverRows) || s.recorded(serverRows)["stopping-instances"] == nil {
+		return // Releases before d40a413 store neither.
+	}
+	const (
+		proved  = "b0000000000000000000000000000abc"
+		claimed = "c0000000000000000000000000000abc"
+	)
+	for _, step := range []struct {
+		status string
+		want   []string
+	}{
+		{status: "Stopping", want: []string{proved, "draining1", "draining4"}},
+		{status: "Running", want: []string{"draining1", "draining4"}},
+	} {
+		report := fmt.Sprintf(`{%q: [%q, %q]}`, step.status, proved, claimed)
+		var response struct{ Stopping []string }
+		must(t, server.call(http.MethodPut, controllerRoute, report, &response))
+		if !slices.Equal(response.Stopping, step.want) {
+			t.Errorf("SAFETY: after the report %s the tasks %q are stopping, want %q", report, response.Stopping, step.want)
+		}
+	}
+}
+
+// testDigests tests that the values of -accept that a pipeline has stored still match the findings of the security review.
+func testDigests(t *testing.T, s *site, server agent) {
+	if !s.has("digests.json") {
+		return // Releases before d40a413 have no such digests.
+	}
+	var review struct {
+		Lines []struct {
+			ID       string
+			Findings []struct{ Subject, Digest string }
+		}
+	}
+	must(t, server.get("operator/security", &review))
+
+	values := jsonObject{}
+	for _, line := range review.Lines {
+		for _, finding := range line.Findings {
+			values[line.ID+":"+finding.Subject+"@"+finding.Digest] = true
+		}
+	}
+	if lost := missing(s.recorded("digests.json"), values, ""); len(lost) > 0 {
+		t.Errorf("the review has the values %q for -accept, but:\n%s", slices.Sorted(maps.Keys(values)), strings.Join(lost, "\n"))
 	}
 }
 

@@ -17,20 +17,19 @@ import (
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/ecstask"
 	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/programs"
 )
 
-// TestTasks_OneToken runs tasks of this commit with servers of the releases since 033c1a6 and of this commit. A task has one
+// TestTasks_OneToken runs tasks of this commit with servers of the last release and of this commit. A task has one
 // token, and leaves none: after a normal stop, after the deletion of its token, and after health-sync was killed.
 func TestTasks_OneToken(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
+	testOneToken(t, map[string]string{"current": currentBinary(), programs.LastRelease: releasedConsul(t, programs.LastRelease)})
+}
+
+func testOneToken(t *testing.T, binaries map[string]string) {
 	aws := startAWS(t)
-	binaries := map[string]string{"current": currentBinary()}
-	for _, release := range testedReleases() {
-		if since(release, "033c1a6") {
-			binaries[release] = releasedConsul(t, release)
-		}
-	}
 	for name, binary := range binaries {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

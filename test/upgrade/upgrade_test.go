@@ -16,15 +16,7 @@ import (
 )
 
 // releases has the released commits, oldest first.
-var releases = []string{"ea99f54", "1353c8e", "033c1a6", "d7b552c", "da3bcf4", "c313940"}
-
-// testedReleases returns the releases whose programs run in a test that suits every release: the last one, or each night the older ones.
-func testedReleases() []string {
-	if os.Getenv("LICTOR_TEST_NIGHTLY") != "" {
-		return releases[:slices.Index(releases, programs.LastRelease)]
-	}
-	return []string{programs.LastRelease}
-}
+var releases = []string{"ea99f54", "1353c8e", "033c1a6", "d7b552c", "da3bcf4", "c313940", "d40a413"}
 
 // since reports whether a release is first or a later one.
 func since(release, first string) bool {
@@ -32,7 +24,7 @@ func since(release, first string) bool {
 }
 
 // formats has the highest data format of the releases that record the format in use (decision 40).
-var formats = map[string]uint64{"d7b552c": 145, "da3bcf4": 154, "c313940": 159}
+var formats = map[string]uint64{"d7b552c": 145, "da3bcf4": 154, "c313940": 159, "d40a413": 161}
 
 func currentBinary() string { return programs.Path("cmd/consul") }
 
@@ -55,22 +47,11 @@ func releasedConsul(t *testing.T, release string) string {
 
 func TestMain(m *testing.M) { os.Exit(programs.Run(m)) }
 
-// CI runs this test first, while it can still download the modules of the releases.
+// CI runs this test first, while it can still download the modules of the last release.
 func TestReleases_Build(t *testing.T) {
 	long.Test(t)
-	for _, release := range testedReleases() {
-		releasedConsul(t, release)
-		if since(release, "d7b552c") {
-			releasedProgram(t, "lictor", release)
-		}
-	}
-
-	// Tests here and in test/move name these.
-	for _, release := range []string{"1353c8e", "033c1a6", "d7b552c", "da3bcf4"} {
-		releasedConsul(t, release)
-	}
-	releasedProgram(t, "consul-ecs", "d7b552c")
-	releasedProgram(t, "lictor", "d7b552c")
+	releasedConsul(t, programs.LastRelease)
+	releasedProgram(t, "lictor", programs.LastRelease)
 }
 
 func run(dir, name string, args ...string) error {

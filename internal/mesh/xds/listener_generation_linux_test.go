@@ -13,11 +13,12 @@ import (
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 )
 
-// The files have the hashes of what a release builds: 0.4.0 for itself, and 0.3.0 also for older proxies. A difference closes connections
+// The files have the hashes of what a release builds: each for itself, and 0.3.0 also for older proxies. A difference closes connections
 // during an upgrade, so they are never rewritten.
 func TestListenerGeneration_ReleasedListenersStay(t *testing.T) {
 	compareListeners(t, "testdata/released_listeners.txt", Listeners030, LegacyListeners)
 	compareListeners(t, "testdata/released_listeners_040.txt", Listeners040)
+	compareListeners(t, "testdata/released_listeners_050.txt", CurrentListeners)
 }
 
 func compareListeners(t *testing.T, file string, generations ...ListenerGeneration) {

@@ -77,7 +77,21 @@ module "names" {
   proxy                 = "envoy"
 }
 
+module "options" {
+  source                = "./modules/sidecar"
+  mesh                  = module.control_plane.mesh
+  service               = "web"
+  container_definitions = [merge(local.containers[0], { healthCheck = { command = ["CMD", "/web", "-check"] } })]
+  cluster               = local.cluster
+  vpc                   = "vpc-1"
+  load_balancer_port    = 20080
+  sidecar_log_group     = "mesh"
+  harden                = false
+  agents_wait           = false
+  start_timeout         = 0
+}
+
 output "outputs" {
-  value     = { mesh = module.control_plane.mesh, sidecar = module.sidecar, names = module.names }
+  value     = { mesh = module.control_plane.mesh, sidecar = module.sidecar, names = module.names, options = module.options }
   sensitive = true
 }

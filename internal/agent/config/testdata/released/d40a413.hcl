@@ -1,0 +1,1 @@
+# No setting came with d40a413.
