@@ -3,8 +3,8 @@
 package promise
 
 import (
-	"errors"
 	"fmt"
+	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -25,21 +25,29 @@ const (
 
 // entry is a line of entriesFile.
 type entry struct {
-	kind    string
-	subject string
-	path    string
-	pattern *regexp.Regexp // of path
-	text    string         // the reason for an addition; for a corrected result, a quotation from upgradePage
+	kind     string
+	subject  string
+	path     string
+	pattern  *regexp.Regexp // of path
+	text     string         // the reason for an addition; for a corrected result, a quotation from upgradePage
+	evidence string         // what a corrected result has fixed, in a form of evidenceRule
 }
 
-var entryLine = regexp.MustCompile(`^(` + addition + `|` + corrected + `) +\| (.+?) +\| ([^|]+)$`)
+// Only a path can contain "|", as a script with a pipe does.
+var (
+	additionLine  = regexp.MustCompile(`^` + addition + ` +\| (.+?) +\| ([^|]+)$`)
+	correctedLine = regexp.MustCompile(`^` + corrected + ` +\| (.+?) +\| ([^|]+?) +\| ([^|]+)$`)
+)
 
 func parseEntry(line string) (entry, error) {
-	match := entryLine.FindStringSubmatch(line)
-	if match == nil {
-		return entry{}, errors.New(`want "addition | PATH | REASON" or "corrected | PATH | QUOTATION"`)
+	var e entry
+	if match := additionLine.FindStringSubmatch(line); match != nil {
+		e = entry{kind: addition, path: match[1], text: match[2]}
+	} else if match := correctedLine.FindStringSubmatch(line); match != nil {
+		e = entry{kind: corrected, path: match[1], text: match[2], evidence: match[3]}
+	} else {
+		return entry{}, fmt.Errorf("want %q or %q\n%s", "addition | PATH | REASON", "corrected | PATH | WORDS | EVIDENCE", evidenceRule)
 	}
-	e := entry{kind: match[1], path: match[2], text: match[3]}
 	e.subject, _, _ = strings.Cut(e.path, "/")
 
 	// Only a whole element before the last one is a wildcard, so that an entry always names its value.
@@ -99,8 +107,8 @@ func remedy(d difference) string {
 		return fmt.Sprintf("If it changes what unchanged input does, make it opt-in. Otherwise add to %s:\n\t%s | %s | WHY NOTHING ELSE CHANGES",
 			entriesFile, addition, d.path)
 	}
-	return fmt.Sprintf("Restore it, also if the new default is better. Only if the released result was wrong, list it in %s, and add to %s:\n"+
-		"\t%s | %s | SOME OF THE NEW WORDS ON THAT PAGE", upgradePage, entriesFile, corrected, d.path)
+	return fmt.Sprintf("Restore it. Only if the released result was wrong, list it in %s, and add to %s:\n"+
+		"\t%s | %s | SOME OF THE NEW WORDS ON THAT PAGE | EVIDENCE\n%s", upgradePage, entriesFile, corrected, d.path, evidenceRule)
 }
 
 func TestEntries_HaveSubjects(t *testing.T) {
@@ -111,15 +119,16 @@ func TestEntries_HaveSubjects(t *testing.T) {
 	}
 }
 
-func TestEntries_CorrectionsAreOnUpgradePage(t *testing.T) {
+func TestEntries_CorrectionsHaveEvidence(t *testing.T) {
 	long.Test(t)
-	page := func(b build) string { return strings.Join(strings.Fields(readFile(t, b.source(t, upgradePage))), " ") }
-	released := page(release)
-	current := page(workingTree)
+	tr := trees{released: os.DirFS(release.source(t, ".")), current: os.DirFS(workingTree.source(t, "."))}
 
 	for _, e := range readEntries(t) {
-		if e.kind == corrected && strings.Count(current, e.text) <= strings.Count(released, e.text) {
-			t.Errorf("%s has not gained the words %q since the release: list the corrected result %s there", upgradePage, e.text, e.path)
+		if e.kind != corrected {
+			continue
+		}
+		if err := tr.checkCorrection(e); err != nil {
+			t.Errorf("%s: %s: %v", entriesFile, e.path, err)
 		}
 	}
 }
@@ -135,12 +144,12 @@ func TestReview(t *testing.T) {
 		wantProblems         int
 	}{
 		{name: "addition", current: extended, entry: "addition | agent/a/c | why"},
-		{name: "corrected result", current: changed, entry: "corrected | agent/*/b | words"},
+		{name: "corrected result", current: changed, entry: "corrected | agent/*/b | words | evidence"},
 		{name: "entry of another subject", current: extended, entry: "addition | flags/a/c | why", wantProblems: 1},
 		{name: "stale entry", current: released, entry: "addition | agent/a/c | why", wantProblems: 1},
 		{name: "addition for a change", current: changed, entry: "addition | agent/a/b | why", wantProblems: 2},
 		{name: "addition for a removal", current: `{"a": {}}`, entry: "addition | agent/a/b | why", wantProblems: 2},
-		{name: "wildcard at the end", current: changed, entry: "corrected | agent/a/* | words", wantProblems: 2},
+		{name: "wildcard at the end", current: changed, entry: "corrected | agent/a/* | words | evidence", wantProblems: 2},
 	} {
 		e, err := parseEntry(tc.entry)
 		must(t, err)
