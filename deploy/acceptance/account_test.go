@@ -105,7 +105,7 @@ type infrastructure struct {
 	logsEndpoint string // "" for the default
 	// shell runs a script on the user's machine, and returns its standard output.
 	shell func(ctx context.Context, script string) (string, error)
-	// terraform runs in the applied directory. It needs terraformState.
+	// terraform runs in the applied directory. It needs terraformState, and for a change also ownResources.
 	terraform func(ctx context.Context, args ...string) (string, error)
 	workDir   string // for files of the run
 	began     time.Time

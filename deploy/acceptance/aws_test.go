@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -90,10 +91,20 @@ func (a *awsAccount) open(ctx context.Context) error {
 	}
 	fmt.Fprintf(a.out, "The account is %s, in %s. Logs are in %s\n", accountID, a.config.Region, a.workDir)
 	if a.applied == "" {
-		return nil
+		a.reportIgnoredVariables()
+		return copySources(a.workDir)
 	}
 	a.existing = a.infrastructure()
 	return a.readState(ctx, a.existing)
+}
+
+func (a *awsAccount) reportIgnoredVariables() {
+	for _, entry := range os.Environ() {
+		if ignoredVariable(entry) {
+			name, _, _ := strings.Cut(entry, "=")
+			fmt.Fprintf(a.out, "Ignoring %s: the run has a state of its own.\n", name)
+		}
+	}
 }
 
 // reopen continues an earlier run. In another account or region, Terraform would find nothing and forget the resources.
@@ -108,6 +119,9 @@ func (a *awsAccount) reopen(ctx context.Context, workDir string) (err error) {
 	}
 	if err := json.Unmarshal(text, &a.record); err != nil {
 		return err
+	}
+	if !runName.MatchString(a.record.Name) {
+		return fmt.Errorf("%q in %s is not the name of a run", a.record.Name, runFile)
 	}
 	accountID, err := a.identify(ctx)
 	if err != nil {
@@ -141,6 +155,9 @@ func (a *awsAccount) create(ctx context.Context, needed request) (*infrastructur
 		return nil, err
 	}
 	if _, err := a.terraform(ctx, "init", "-input=false"); err != nil {
+		return nil, err
+	}
+	if err := checkOwnState(a.exampleDir(), a.record.Name); err != nil {
 		return nil, err
 	}
 
@@ -199,24 +216,8 @@ func (a *awsAccount) readState(ctx context.Context, infra *infrastructure) error
 	return errors.Join(err, expect(servers.Name != "", "the state in %s has no servers of the module control_plane", a.exampleDir()))
 }
 
-// writeExample copies the modules, so that the run has a state of its own. The file of variables overrides those in the environment.
+// writeExample completes the copy of the example. The file of variables overrides those in the environment.
 func (a *awsAccount) writeExample(needed request) error {
-	modules := os.DirFS(filepath.Join(sourceDir, "../terraform"))
-	err := fs.WalkDir(modules, ".", func(name string, entry fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-			return err
-		case entry.Name() == ".terraform":
-			return fs.SkipDir
-		case path.Ext(name) != ".tf":
-			return nil
-		}
-		return copyFile(filepath.Join(sourceDir, "../terraform", name), filepath.Join(a.workDir, "terraform", name))
-	})
-	if err != nil {
-		return err
-	}
-
 	files := map[string]object{
 		"acceptance.auto.tfvars.json": {
 			"name": a.record.Name, "cluster": a.record.Name, "existing_cluster": false, "other_clusters": []string{}, "restore_from": nil,
@@ -229,24 +230,18 @@ func (a *awsAccount) writeExample(needed request) error {
 			return err
 		}
 	}
-	return copyFile(filepath.Join(sourceDir, "probes.tf"), filepath.Join(a.exampleDir(), "probes.tf"))
-}
-
-func copyFile(from, to string) error {
-	content, err := os.ReadFile(from)
-	if err != nil {
-		return err
-	}
-	if err := os.MkdirAll(filepath.Dir(to), 0o700); err != nil {
-		return err
-	}
-	return os.WriteFile(to, content, 0o600)
+	return os.Rename(filepath.Join(a.workDir, "acceptance/probes.tf"), filepath.Join(a.exampleDir(), "probes.tf"))
 }
 
 func (a *awsAccount) destroy(ctx context.Context) error {
 	if _, err := os.Stat(filepath.Join(a.workDir, runFile)); errors.Is(err, fs.ErrNotExist) {
 		return nil // nothing was created
 	}
+	if err := checkOwnState(a.exampleDir(), a.record.Name); err != nil {
+		return fmt.Errorf("nothing was destroyed: %w\nDo not run terraform destroy there. What is left of %s costs money: "+
+			"see Cleanup in docs/start/acceptance.md", err, a.record.Name)
+	}
+
 	fmt.Fprintf(a.out, "Destroying %s.\n", a.record.Name)
 	s := newSession(ctx, a.infrastructure(), nil)
 	var problems []error
@@ -321,6 +316,9 @@ func (s *session) deregisterDefinitions(ctx context.Context) error {
 	}
 	var own []string
 	for _, family := range families.Families { // a page has 100, which is more than a run has of families or of revisions
+		if family != s.Name && !strings.HasPrefix(family, s.Name+"-") {
+			continue
+		}
 		out, err := s.ecs.ListTaskDefinitions(ctx, &ecs.ListTaskDefinitionsInput{FamilyPrefix: &family})
 		if err != nil {
 			return err
@@ -356,7 +354,7 @@ func (a *awsAccount) terraform(ctx context.Context, args ...string) (string, err
 	}
 	cmd := exec.CommandContext(ctx, "terraform", args...)
 	cmd.Dir = a.exampleDir()
-	cmd.Env = append(os.Environ(), "TF_IN_AUTOMATION=true", "TF_CLI_ARGS=-no-color "+os.Getenv("TF_CLI_ARGS"))
+	cmd.Env = a.terraformEnv()
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	if args[0] == "apply" || args[0] == "destroy" {
 		cmd.Stdout = log // a pipe would end Terraform, without its state, if this process is killed
@@ -366,6 +364,15 @@ func (a *awsAccount) terraform(ctx context.Context, args ...string) (string, err
 		return "", fmt.Errorf("terraform %s: %w", args[0], err)
 	}
 	return out, nil
+}
+
+// terraformEnv has all of the user's variables only with -in, which needs them to read the user's state.
+func (a *awsAccount) terraformEnv() []string {
+	env := append(os.Environ(), "TF_IN_AUTOMATION=true")
+	if a.applied != "" {
+		return append(env, "TF_CLI_ARGS=-no-color "+os.Getenv("TF_CLI_ARGS"))
+	}
+	return append(slices.DeleteFunc(env, ignoredVariable), "TF_CLI_ARGS=-no-color")
 }
 
 func shell(ctx context.Context, script string) (string, error) {

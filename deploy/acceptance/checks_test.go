@@ -284,7 +284,7 @@ func serverChecks() []*check {
 		name: "rollback", run: serverRollback, minutes: 10,
 		assumption: "the circuit breaker rolls back servers that do not start",
 	}, {
-		name: "failed_apply", run: failedApply, needs: []feature{terraformState}, minutes: 15,
+		name: "failed_apply", run: failedApply, needs: []feature{terraformState, ownResources}, minutes: 15,
 		assumption: "terraform apply fails after that rollback",
 	}, {
 		name: "restart", run: restartServers, minutes: 6,

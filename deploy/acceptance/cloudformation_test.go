@@ -26,7 +26,7 @@ var retained = regexp.MustCompile(`(?m)^ +DeletionPolicy: Retain.*\n`)
 
 // ownTemplate returns one of our templates without retained resources. changes has pairs of a text and its replacement.
 func ownTemplate(name string, changes ...string) (string, error) {
-	content, err := os.ReadFile(filepath.Join(sourceDir, "../cloudformation", name))
+	content, err := readSource("cloudformation/" + name)
 	if err != nil {
 		return "", err
 	}

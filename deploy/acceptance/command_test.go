@@ -47,6 +47,9 @@ func command(args []string) int {
 	if _, missing := os.Stat(a.applied); a.applied != "" && missing != nil {
 		err = fmt.Errorf("-in: %w", missing)
 	}
+	if a.applied != "" && *leftover != "" {
+		err = errors.New("-in and -destroy cannot be combined: the test never destroys an example that you have applied")
+	}
 	if err != nil {
 		return exitWith(exitUsage, err)
 	}

@@ -1,12 +1,14 @@
-"""deploy/acceptance/run against moto, in an account that is in use: a whole run, an interrupt, and a cleanup that fails. moto starts no
-tasks, so only the check of the state runs. Its arguments are those of flow.py."""
+"""deploy/acceptance/run against moto, in a clone whose example is in production with a backend: a whole run, an interrupt, and a cleanup
+that fails. moto starts no tasks, so only the check of the state runs. Its arguments are those of flow.py."""
 
 import json
 import os
 import re
+import shutil
 import signal
 import subprocess
 import tempfile
+from pathlib import Path
 from typing import Any
 
 import flow  # first, since it configures moto
@@ -19,18 +21,58 @@ from moto.s3.models import FakeBucket
 
 CONTAINERS = [{"name": "app", "image": "app", "memory": 128}]
 STACK = {"Resources": {"Bucket": {"Type": "AWS::S3::Bucket", "Properties": {"VersioningConfiguration": {"Status": "Enabled"}}}}}
+BACKEND = """
+terraform {
+  backend "s3" {
+    bucket         = "team-state"
+    key            = "lictor.tfstate"
+    use_path_style = true
+    use_lockfile   = true
+  }
+}
+"""
+IMPORT = """
+import {
+  to = aws_cloudwatch_log_group.shop
+  id = "shop"
+}
+
+resource "aws_cloudwatch_log_group" "shop" {
+  name = "shop"
+}
+"""
 
 
 class Account(flow.Example):
     def __init__(self, directory: str, moto: str) -> None:
-        flow.Directory.__init__(self, directory, moto)
-        self.env.update(flow.go_environment(), TMPDIR=directory, TF_CLI_ARGS_init="-plugin-dir=" + flow.TERRAFORM + "/plugins")
-        self.env.update(TF_VAR_cluster="prod", TF_VAR_existing_cluster="true")  # left from the guide
+        self.clone = Path(directory, "clone")
+        shutil.copytree("deploy", self.clone / "deploy", ignore=shutil.ignore_patterns("cdk"))
+        flow.Directory.__init__(self, str(self.clone / "deploy/terraform/example"), moto)
+        self.env.update(flow.go_environment(), HOME=directory, TMPDIR=directory)
+        self.env.update(TF_CLI_ARGS_init="-plugin-dir=" + flow.TERRAFORM + "/plugins")
+        self.env.update(TF_VAR_cluster="prod", TF_VAR_existing_cluster="true", TF_VAR_name="lictor")  # left from the guide
+        self.run(flow.ACCEPTANCE, "-list")  # This builds the program. In the clone, Go would compile all its packages again.
         self.ecs = self.aws("ecs")
         self.ecs.create_cluster(clusterName="prod")
         for name in "web", "api", "check-weights":
             self.add_service("prod", name, name)
+        self.apply_production()
         self.before = self.everything()
+
+    def apply_production(self) -> None:
+        """The state's bucket has versions, so that even a lock leaves a trace."""
+        s3 = self.aws("s3")
+        s3.create_bucket(Bucket="team-state", CreateBucketConfiguration={"LocationConstraint": flow.REGION})
+        s3.put_bucket_versioning(Bucket="team-state", VersioningConfiguration={"Status": "Enabled"})
+        self.aws("logs").create_log_group(logGroupName="shop")
+        self.write("backend.tf", BACKEND)
+        self.write("shop.tf", IMPORT)
+        self.write("team.auto.tfvars", 'name = "lictor"\ndeletion_protection = false\n')
+        self.init()
+        self.terraform("production: applied", "apply", "-auto-approve")
+        bucket = self.run("terraform", "output", "-raw", "backup_bucket")
+        s3.put_object(Bucket=bucket, Key="snapshots/1.snap", Body=b"data")
+        self.write("terraform.tfstate", self.run("terraform", "state", "pull"))
 
     def add_service(self, cluster: str, name: str, family: str) -> None:
         self.ecs.register_task_definition(family=family, containerDefinitions=CONTAINERS)
@@ -38,8 +80,11 @@ class Account(flow.Example):
 
     def everything(self) -> dict[str, Any]:
         definitions = self.ecs.list_task_definitions()["taskDefinitionArns"]
+        inventory = self.inventory()
         return {
-            **self.inventory(),
+            **inventory,
+            "objects": {bucket: self.aws("s3").list_object_versions(Bucket=bucket).get("Versions") for bucket in inventory["buckets"]},
+            "local states": {str(file): hash(file.read_bytes()) for file in self.clone.rglob("*.tfstate*") if file.is_file()},
             "clusters": self.ecs.list_clusters()["clusterArns"],
             "services": self.ecs.list_services(cluster="prod")["serviceArns"],
             "task definitions": [d for d in definitions if self.ecs.describe_task_definition(taskDefinition=d)["taskDefinition"]["status"] == "ACTIVE"],
@@ -49,20 +94,56 @@ class Account(flow.Example):
             "stacks": [s["StackName"] for s in self.aws("cloudformation").describe_stacks()["Stacks"] if s["StackStatus"] != "DELETE_COMPLETE"],
         }
 
-    def start(self, *args: str) -> subprocess.Popen[str]:
-        return subprocess.Popen([flow.ACCEPTANCE, *args], env=self.env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, process_group=0)
+    def start(self, *args: str, **env: str) -> subprocess.Popen[str]:
+        command = ["bin/acceptance.test", "aws", str(self.clone / "deploy/acceptance"), *args]
+        return subprocess.Popen(command, env=self.env | env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, process_group=0)
 
     def finish(self, what: str, process: subprocess.Popen[str], code: int) -> str:
         out = process.communicate()[0]
+        state = self.aws("s3").list_object_versions(Bucket="team-state")["Versions"]
+        assert state == self.before["objects"]["team-state"], "SAFETY: %s has written to the team's backend\n%s" % (what, out)
         assert process.returncode == code, "%s: exit code %d\n%s" % (what, process.returncode, out)
         print(what + ":", out.splitlines()[-2:], flush=True)
         return out
 
     def unchanged(self) -> None:
-        assert self.everything() == self.before, (self.everything(), self.before)
+        changes = {kind: (self.before[kind], now) for kind, now in self.everything().items() if now != self.before[kind]}
+        assert not changes, "SAFETY: the account has changed (before, after): %s" % changes
+
+    def team_variables(self) -> dict[str, str]:
+        """Each leads to a state or a name of the team."""
+        arguments = "-var=name=lictor -state=" + self.dir + "/terraform.tfstate"
+        return {
+            "TF_DATA_DIR": self.dir + "/.terraform", "TF_WORKSPACE": "prod", "TF_CLI_ARGS_apply": arguments,
+            "TF_CLI_ARGS_destroy": arguments, "TF_CLI_ARGS_init": self.env["TF_CLI_ARGS_init"] + " -backend-config=bucket=team-state",
+        }
+
+    def edited_example(self) -> None:
+        original = Path(self.dir, "main.tf").read_text()
+        self.write("main.tf", original + BACKEND)
+        assert "main.tf was edited" in self.finish("a backend in main.tf", self.start("-local"), 2)
+        self.write("main.tf", original)
+        self.unchanged()
+
+    def earlier_directory(self) -> None:
+        """A run of 0.5.0 has left an initialized copy of the team's example."""
+        logs = self.clone.with_name("earlier")
+        example = logs / "terraform/example"
+        shutil.copytree(self.clone / "deploy/terraform", logs / "terraform", symlinks=True)
+        (logs / "run.json").write_text(json.dumps({"Name": "lictor-acc-abcdef", "Account": "123456789012", "Region": flow.REGION}))
+        assert "has a backend" in self.finish("-destroy with a backend", self.start("-destroy", str(logs)), 1)
+
+        (example / ".terraform/terraform.tfstate").unlink()
+        out = self.finish("-destroy with a copy of the state", self.start("-destroy", str(logs)), 1)
+        assert "aws_cloudwatch_log_group.shop" in out and "aws_s3_bucket.state" in out, out
+
+        (example / "terraform.tfstate").unlink()
+        out = self.finish("-destroy with a backend in TF_DATA_DIR", self.start("-destroy", str(logs), **self.team_variables()), 1)
+        assert "Backend initialization required" in out, out
+        self.unchanged()
 
     def whole_run(self) -> None:
-        out = self.finish("a whole run", self.start("-local"), 0)
+        out = self.finish("a whole run", self.start("-local", TF_VAR_alarm_emails='["oncall@example.com"]'), 0)
         assert re.match(r"\d+ checks take about \d+ minutes and cost about \$", out) and "1 passed, 0 failed" in out, out
         self.unchanged()
 
@@ -89,7 +170,7 @@ class Account(flow.Example):
             raise JsonRESTError("AccessDeniedException", "arn:aws:iam::123456789012:user/jane may not do that")
 
         EC2ContainerServiceBackend.delete_cluster = denied
-        out = self.finish("a cleanup that fails", self.start("-local", "-checks", "state"), 1)
+        out = self.finish("a cleanup that fails", self.start("-local", "-checks", "state", **self.team_variables()), 1)
         EC2ContainerServiceBackend.delete_cluster = delete
         assert "module.cluster.aws_ecs_cluster.new[0]" in out and "user/jane" in out, out
         logs = out.split("To remove it, run: ")[1].split()[2]
@@ -101,7 +182,7 @@ class Account(flow.Example):
         self.env["AWS_REGION"] = "us-gov-east-1"
         assert "the run was in" in self.finish("-destroy in another region", self.start("-destroy", logs), 2)
         self.env["AWS_REGION"] = flow.REGION
-        self.finish("-destroy", self.start("-destroy", logs), 0)
+        self.finish("-destroy", self.start("-destroy", logs, **self.team_variables()), 0)
         self.unchanged()
 
     def leave_resources_of_checks(self, record_file: str) -> None:
@@ -144,9 +225,13 @@ def main() -> None:
     moto, endpoint = flow.start_moto()
     with tempfile.TemporaryDirectory() as directory:
         account = Account(directory, endpoint)
+        account.edited_example()
+        account.earlier_directory()
         account.whole_run()
         account.interrupt()
         account.failed_cleanup()
+        os.remove(account.dir + "/terraform.tfstate")
+        account.terraform("production: no change", "plan", "-detailed-exitcode")
     moto.stop()
 
 
