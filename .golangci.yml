@@ -1,14 +1,18 @@
-# .ci/jobs/lint applies this to new and changed lines only (CONTRIBUTING.md).
+# .ci/jobs/lint applies govet, staticcheck and unused to changed packages, and the other linters to changed lines (CONTRIBUTING.md).
 version: "2"
 
 run:
-  timeout: 30m
+  timeout: 60m
+  build-tags: [ci, release]
   allow-parallel-runners: true
 
 linters:
   default: none
-  enable: [bodyclose, errcheck, errorlint, gosec, lll]
+  enable: [bodyclose, errcheck, errorlint, gosec, govet, lll, staticcheck, unused]
   settings:
+    staticcheck:
+      # ST1005 (error strings) is off: compatibility fixes many texts with capitals and full stops. QF has refactorings for editors.
+      checks: [all, -ST1005, -ST1003, -QF*]
     lll:
       line-length: 140
     errorlint:
@@ -39,4 +43,5 @@ linters:
 
 issues:
   max-issues-per-linter: 0
+  uniq-by-line: false
   max-same-issues: 0

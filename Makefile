@@ -1,15 +1,15 @@
-# Shortcuts. `go run ./cmd/lictor dev` and `go test ./...` need none of this.
+# Shortcuts. `go run -v ./cmd/lictor dev` and `go test ./...` need none of this.
 FUZZTIME ?= 30s
 COUNT ?= 100
 PKG ?= ./...
 
-.PHONY: help build dist dev-docker test test-race test-repeat test-long compat bench docs fuzz fmt lint vuln check ci
+.PHONY: help build dist dev-docker test test-race test-repeat test-release compat bench docs fuzz fmt lint vuln check ci
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 build: ## stripped binaries in bin/
-	go build -trimpath -ldflags '-s -w' -o bin/ ./cmd/...
+	go build -ldflags '-s -w' -o bin/ ./cmd/...
 
 dist: ## what is released, for all platforms, in dist/; needs jq and mmdebstrap
 	build/dist
@@ -21,7 +21,7 @@ dev-docker: ## the images for this machine, and lictor dev with containers of th
 	go build -o bin/ ./cmd/lictor
 	$(SUDO) bin/lictor dev -docker
 
-test: ## all but the long tests
+test: ## the tests of the tier unit
 	go test ./...
 
 test-race: ## the same with the race detector
@@ -30,9 +30,8 @@ test-race: ## the same with the race detector
 test-repeat: ## tests again and again in random order, to find those that fail by chance: make test-repeat PKG=./internal/cluster/gossip
 	go test -count=$(COUNT) -shuffle=on -timeout 60m $(PKG)
 
-test-long: ## the long tests too, for longer than continuous integration runs them: more logins, more faults, ten million ACL decisions
-	LICTOR_LONG=soak go test -count=1 -timeout 60m ./internal/model/acl ./internal/cluster/fsm ./internal/cluster/raftnode
-	LICTOR_LONG=soak go test -count=1 -timeout 60m -p 1 ./test/...
+test-release: ## the parts of the tier release that have not passed at this commit; takes hours
+	.ci/release
 
 compat: ## clients that others have published against our consul; needs the network for what they consist of
 	go run ./test/compat/clienttests
@@ -42,7 +41,7 @@ bench: ## a fleet of tasks under deployments: the figures of docs/evaluate/perfo
 	go run ./test/bench
 
 docs: ## regenerate the generated pages in docs/reference
-	go test ./cmd/lictor ./internal/agent/config ./internal/mesh/proxysupport ./internal/model/finding ./test/reference -run '^TestReference' -update
+	go test ./cmd/lictor ./deploy/acceptance ./internal/agent/config ./internal/mesh/proxysupport ./internal/model/finding ./test/reference -run '^TestReference' -update
 
 fuzz: ## each fuzz target for FUZZTIME
 	.ci/fuzz $(FUZZTIME)
@@ -54,7 +53,7 @@ lint: ## the linters; needs micromamba
 	.ci/run lint
 
 vuln: ## govulncheck; needs the vulnerability database over the network
-	.ci/run vuln
+	.ci/run release:vuln
 
 check: ## lint and the unit tests, before every commit
 	.ci/run lint unit

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/test/support/programs"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -141,6 +142,7 @@ func TestImports_ConsulECS(t *testing.T) {
 
 // Only lictor reads and writes images. go-containerregistry brings Docker's configuration, a logger and two compressors.
 func TestImports_ContainerRegistry(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, program := range []string{"consul", "consul-ecs"} {
 		for _, name := range goList(t, "-deps", "../cmd/"+program) {
 			if strings.HasPrefix(name, "github.com/google/go-containerregistry/") {
@@ -153,6 +155,7 @@ func TestImports_ContainerRegistry(t *testing.T) {
 // The commands that a person runs get their AWS credentials from cli/awscreds, with its options and its prompt. The other packages
 // here run in tasks and agents.
 func TestImports_AWSConfiguration(t *testing.T) {
+	tier.In(t, "ci:long")
 	allowed := []string{"cli/awscreds", "auth/awsiam", "auth/caprovider", "cluster/autojoin", "task/ecsserver", "task/taskenv"}
 	for _, line := range goList(t, "-f", `{{.ImportPath}} {{join .Imports " "}}`, "./...", "../cmd/...") {
 		paths := strings.Fields(line)
@@ -164,6 +167,7 @@ func TestImports_AWSConfiguration(t *testing.T) {
 
 // Without its Config, a BearerInput has the default credentials, whatever profile the command has selected.
 func TestBearerInput_HasConfigInCommands(t *testing.T) {
+	tier.In(t, "ci:long")
 	literal := regexp.MustCompile(`awsiam\.BearerInput\{\s*(\w*)`)
 	for _, file := range goList(t, "-f", `{{range .GoFiles}}{{$.Dir}}/{{.}}{{"\n"}}{{end}}`, "./cli/...") {
 		source, err := os.ReadFile(file)
@@ -180,6 +184,7 @@ func TestBearerInput_HasConfigInCommands(t *testing.T) {
 
 // Rules are functions from facts to findings, so they cannot read the state, the network or a file.
 func TestImports_PureRules(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, rules := range []string{"./mesh/calldiag", "./mesh/taskcompare", "./mesh/servicehistory", "./cluster/clusterdiag"} {
 		for _, name := range goList(t, "-f", `{{join .Imports "\n"}}`, rules) {
 			if slices.Contains([]string{"context", "net/http", "os", module + "cluster/state"}, name) {

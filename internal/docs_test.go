@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 var (
@@ -26,6 +28,7 @@ var (
 
 // The manual and the decisions name only paths and Go identifiers that exist.
 func TestDocs_PathsAndIdentifiers(t *testing.T) {
+	tier.In(t, "ci:long")
 	tree := readTree(t)
 	checked := 0
 	for _, page := range tree.files {
@@ -49,6 +52,7 @@ func TestDocs_PathsAndIdentifiers(t *testing.T) {
 }
 
 func TestDocs_MissingNames(t *testing.T) {
+	tier.In(t, "ci:long")
 	tree := readTree(t)
 	for span, exists := range map[string]bool{
 		"internal/lib/errs": true, "internal/errs": false, "go test ./internal/rest": false, "go test ./internal/...": true,

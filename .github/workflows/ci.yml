@@ -4,8 +4,6 @@ on:
   push:
     branches: [main]
   pull_request:
-  schedule:
-    - cron: "17 2 * * *"
   workflow_dispatch:
   workflow_call:
 
@@ -26,22 +24,26 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: go.mod
+          cache: false
       - id: list
         shell: bash
         env:
-          # A release runs nightly too. Its event is that of release.yml, the push of a tag.
-          NIGHTLY: ${{ github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag' }}
+          # The event of a release is that of release.yml, the push of a tag.
+          RELEASE: ${{ github.event_name == 'workflow_dispatch' || github.ref_type == 'tag' }}
         run: |
           {
-            find .ci/jobs -type f ! -name build ! -name nightly -printf '%f\n'
-            if [ "$NIGHTLY" = true ]; then .ci/jobs/nightly -list | sed 's/^/nightly:/'; fi
+            find .ci/jobs -type f ! -name build -printf '%f\n'
+            if [ "$RELEASE" = true ]; then .ci/parts -list | sed 's/^/release:/'; else echo release:vuln; fi
           } | jq -Rnr '"jobs=" + ([inputs] | tojson)' >>"$GITHUB_OUTPUT"
 
   run:
     name: ${{ matrix.job }}
     needs: list
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ matrix.job == 'nightly:silence' && 100 || 45 }}
+    timeout-minutes: ${{ matrix.job == 'release:silence' && 100 || 45 }}
     strategy:
       fail-fast: false
       matrix:
@@ -57,7 +59,7 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/setup
         with:
-          cache: ${{ startsWith(matrix.job, 'nightly') && 'nightly' || matrix.job }}
+          cache: ${{ startsWith(matrix.job, 'release') && 'release' || matrix.job }}
       - name: Lint the lines of the pull request
         if: github.event_name == 'pull_request'
         run: echo "LINT_BASE=$(git merge-base HEAD "origin/$GITHUB_BASE_REF")" >>"$GITHUB_ENV"

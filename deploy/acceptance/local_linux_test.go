@@ -22,6 +22,7 @@ import (
 	"github.com/lictor/lictor/test/support/controlplane"
 	"github.com/lictor/lictor/test/support/harness"
 	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -32,9 +33,24 @@ const (
 
 func runTests(m *testing.M) { harness.Suite{}.Main(m) }
 
-// LICTOR_TEST_CHECKS selects checks, as the option -checks does.
 func TestLocal_Passes(t *testing.T) {
-	r, ok := runLocally(t, os.Getenv("LICTOR_TEST_CHECKS"), &localAccount{t: t})
+	tier.In(t, "release:acceptance-short")
+	checkPasses(t, "state,start,short,servers")
+}
+
+func TestLocal_PassesTasks(t *testing.T) {
+	tier.In(t, "release:acceptance-tasks")
+	checkPasses(t, "tasks")
+}
+
+func TestLocal_PassesDeployments(t *testing.T) {
+	tier.In(t, "release:acceptance-deployments")
+	checkPasses(t, "deployments")
+}
+
+// checkPasses runs the checks that the option -checks would select.
+func checkPasses(t *testing.T, checks string) {
+	r, ok := runLocally(t, checks, &localAccount{t: t})
 	t.Logf("REPORT: %s", r.summary())
 	for _, c := range r.checks {
 		if result := r.results[c]; result.outcome == notRun {
@@ -49,6 +65,7 @@ func TestLocal_Passes(t *testing.T) {
 
 // Each check fails, for its own reason, if the local AWS does the opposite of what is assumed.
 func TestLocal_OtherBehavior(t *testing.T) {
+	tier.In(t, "release:acceptance-switches")
 	tests := map[string]struct {
 		behavior ecsdeploy.Behavior
 		want     string

@@ -93,6 +93,6 @@ func TestReference_SourceSums(t *testing.T) {
 	}
 	if sums.String() != sourceSums {
 		t.Error("sources.sum is out of date. If the changes in deploy are for Lictor itself, and not for your own deployment, run: " +
-			"go test ./deploy/acceptance -run TestReference -update\nAfter adding a resource, check its cleanup with: .ci/terraform acceptance.py")
+			"go test ./deploy/acceptance -run TestReference -update\nAfter adding a resource, run: .ci/run release:acceptance-terraform")
 	}
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/lib/taskdef"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/installed"
 	"github.com/lictor/lictor/test/support/relay"
 )
 
@@ -49,7 +49,7 @@ func must[T any](value T, err error) T {
 }
 
 func newLocalAccount(t *testing.T, image string) *localAccount {
-	engine := must(taskrun.OpenEngine(t.Context(), long.Docker(t)))
+	engine := must(taskrun.OpenEngine(t.Context(), installed.Docker(t)))
 	local := must(awslocal.New(awslocal.Fixture{Accounts: []awslocal.Account{{ID: account, Users: []awslocal.User{{
 		Name: "administrator", ID: "AIDA0000000000001",
 		AccessKeys:  []awslocal.AccessKey{{ID: "AKIA0000000000001", Secret: awslocal.DemoSecret}},

@@ -2,7 +2,6 @@ package terraform
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -20,13 +19,16 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // TestDocker_ManagedServers runs the servers of the module in containers, and types older/servers-module.md.
 // It needs a network of its own,
 // and consul in the PATH.
 func TestDocker_ManagedServers(t *testing.T) {
-	a := newLocalAccount(t, cmp.Or(os.Getenv("LICTOR_TEST_IMAGE"), "consul"))
+	tier.In(t, "release:containers")
+	a := newLocalAccount(t, "consul")
 	if err := a.deploy(`"consul_image": "consul:1"`); err != nil {
 		t.Fatal(err)
 	}

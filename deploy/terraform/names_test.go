@@ -11,6 +11,7 @@ import (
 
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // webWith returns a container at port 9090 with more fields, and other containers after it.
@@ -64,6 +65,7 @@ func settingsFile(t *testing.T, settings string) string {
 
 // TestTaskDefinitions_RefusedLikeLictorCommand expects an error with the same cause from the module and from the command.
 func TestTaskDefinitions_RefusedLikeLictorCommand(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, tc := range []struct{ containers, settings, cause string }{
 		{simple, `"name_ports": [9090]`, "listen must be set"},
 		{simple, `"name_ports": [0]`, "name_ports"},

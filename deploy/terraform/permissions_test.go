@@ -26,7 +26,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/task"
 	"github.com/lictor/lictor/test/support/localserver"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -106,7 +106,7 @@ type permissionsTest struct {
 // TestPermissions_AllNeeded runs the controller, logins of tasks and gateways, and lictor doctor with the roles of the
 // modules and the documentation. Every permission has to be used, and no request may be denied.
 func TestPermissions_AllNeeded(t *testing.T) {
-	long.Test(t) // a controller reads the tasks only after 10 seconds
+	tier.In(t, "release:seeds") // a controller reads the tasks only after 10 seconds
 	user := func(name, key string, actions ...string) awslocal.User {
 		return awslocal.User{
 			Name: name, ID: "AIDA000000000" + key, AccessKeys: []awslocal.AccessKey{{ID: "AKIA000000000" + key, Secret: awslocal.DemoSecret}},

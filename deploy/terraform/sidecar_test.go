@@ -11,6 +11,7 @@ import (
 
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const sidecarMesh = `"service": "web", "mesh": {"server_addr": "https://consul.internal:8501", "https_ca_secret": "` + arn + `ca",
@@ -48,6 +49,7 @@ func fromJSON[T any](text string) (value T) {
 }
 
 func TestSidecar_EqualsLictorCommand(t *testing.T) {
+	tier.In(t, "ci:long")
 	const builtin = `"proxy": "builtin"`
 	const checkedAgent = `{"name": "dd", "image": "datadog/agent", "healthCheck": {"command": ["CMD", "true"]}}`
 	for _, tc := range append([]struct{ containers, settings string }{
@@ -128,6 +130,7 @@ func TestSidecar_KeysInAnyCase(t *testing.T) {
 
 // In the spelling of each version of terraform-aws-modules/ecs, the map has all that the list has.
 func TestSidecar_MapEqualsList(t *testing.T) {
+	tier.In(t, "ci:long")
 	const containers = `[{"name": "log", "image": "l", "firelensConfiguration": {"type": "fluentbit"},
 		 "logConfiguration": {"logDriver": "awslogs"}},
 		{"name": "web", "image": "w", "entryPoint": ["/web"], "portMappings": [{"containerPort": 9090}],

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -79,6 +80,7 @@ var cdkNames = strings.NewReplacer(
 
 // The command is the reference. The tests of deploy/cdk compare with its results in a file, so that these need only Go.
 func TestStacks_SameContainers(t *testing.T) {
+	tier.In(t, "ci:long")
 	const (
 		file     = "../cdk/test/definitions.jsonl"
 		limited  = `[{"name": "web", "image": "w", "memory": 64, "portMappings": [{"containerPort": 9090}]}]`

@@ -26,6 +26,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 var modules = []string{
@@ -97,6 +98,7 @@ const (
 
 // TestTaskDefinitions_EqualLictorCommand compares the task definitions of the modules and of the command.
 func TestTaskDefinitions_EqualLictorCommand(t *testing.T) {
+	tier.In(t, "ci:long")
 	secured := []string{"-log-group=/ecs/mesh", "-region=us-west-2", "-server-addr=https://consul.internal:8501", "-https-ca-secret=" + arn + "ca"}
 	type comparison struct {
 		name, module, variables, family, containers string

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package main
 
 import (
@@ -5,9 +7,12 @@ import (
 	"io"
 	"strings"
 	"testing"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestParseFlags_Invalid(t *testing.T) {
+	tier.In(t, "release:benchmarks")
 	for args, want := range map[string]string{
 		"-n 130":           "multiples of 20",
 		"-large 80":        "from 100",
@@ -30,6 +35,7 @@ func exampleBuilds() []*build {
 }
 
 func TestTable_MediansAndRatios(t *testing.T) {
+	tier.In(t, "release:benchmarks")
 	o := &options{tasks: 1000, large: 4000, phases: phases}
 	const want = `| figure | new | old | ratio |
 | --- | --- | --- | --- |
@@ -43,6 +49,7 @@ func TestTable_MediansAndRatios(t *testing.T) {
 
 // A median would hide the elections and failed calls of a minority of rounds.
 func TestTable_WorstRound(t *testing.T) {
+	tier.In(t, "release:benchmarks")
 	o := &options{tasks: 1000, large: 4000, phases: phases}
 	b := &build{name: "new", results: results{
 		{"start.elections", 1000}: {0, 2, 0},
@@ -59,6 +66,7 @@ func TestTable_WorstRound(t *testing.T) {
 }
 
 func TestPlot_MissingFigures(t *testing.T) {
+	tier.In(t, "release:benchmarks")
 	svg := plot([]int{100, 1000, 4000}, exampleBuilds())
 	var image struct {
 		Points []struct{} `xml:"g>circle"`
@@ -69,6 +77,7 @@ func TestPlot_MissingFigures(t *testing.T) {
 }
 
 func TestCallTable_AddedLatencyAndRatios(t *testing.T) {
+	tier.In(t, "release:benchmarks")
 	b := &build{name: "new", results: results{}}
 	if got := callTable(b); got != "" {
 		t.Errorf("callTable() without figures = %q, want none", got)
@@ -88,6 +97,7 @@ func TestCallTable_AddedLatencyAndRatios(t *testing.T) {
 }
 
 func TestProxyTable_Ratios(t *testing.T) {
+	tier.In(t, "release:benchmarks")
 	b := &build{name: "new", results: results{}}
 	for path, micros := range map[string]float64{direct: 40, haproxyPair: 140, "built-in": 120, baselinePair.label: 240} {
 		for _, load := range callLoads {

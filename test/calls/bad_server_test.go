@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package calls
 
@@ -12,6 +12,7 @@ import (
 
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/test/support/harness"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -34,6 +35,7 @@ func cutOff(t *testing.T, server *harness.Task) {
 
 // A name and its intention are written during the fault, so a call succeeds once both of its proxies have another server.
 func TestBadServer_TasksLeave(t *testing.T) {
+	tier.In(t, "release:bad-servers")
 	harness.Need(t, "iptables")
 	faults := []serverFault{{"frozen", freeze}, {"without a leader", cutOff}}
 	together(t, faults, func(f serverFault) string { return f.name }, func(t *testing.T, f serverFault) {
@@ -55,6 +57,7 @@ func TestBadServer_TasksLeave(t *testing.T) {
 
 // The servers' name still leads to the frozen server, so the task's HTTP requests need the addresses that it has from gRPC.
 func TestBadServer_TaskStops(t *testing.T) {
+	tier.In(t, "release:bad-servers")
 	m := startBehindFollower(t)
 	freeze(t, m.follower)
 	stopping := m.called.task
@@ -71,6 +74,7 @@ func TestBadServer_TaskStops(t *testing.T) {
 
 // Without a quorum, tasks keep their configuration and seldom change servers.
 func TestBadServer_NoLeaderAtAll(t *testing.T) {
+	tier.In(t, "release:bad-servers")
 	harness.Need(t, "iptables")
 	// After its first connection, a task can leave each server as that becomes stale, two more after 7 s, and then one every 14 to 21 s.
 	const outage, maxConnections = time.Minute, 1 + 3 + 2 + 2

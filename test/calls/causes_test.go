@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package calls
 
@@ -25,6 +25,7 @@ import (
 	"github.com/lictor/lictor/test/support/controlplane"
 	"github.com/lictor/lictor/test/support/harness"
 	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -91,9 +92,10 @@ func limitFiles(t *testing.T, _ *harness.System, n *node) {
 // The test knows where it has planted each fault, and the applications count their failed calls. README.md has the rules.
 // It is not parallel: its 60 tasks need most of a core, and a service that waits for CPU time is a second fault.
 func TestFigures_PlantedCause(t *testing.T) {
+	tier.In(t, "release:calls")
 	harness.Need(t, "setpriv", "prlimit", "socat")
 	realenvoy.Path(t)
-	seed := readSeed(t)
+	seed := tier.Seed(t)
 	for attempt, repeat := 1, true; repeat; attempt++ {
 		repeat = false
 		t.Run(fmt.Sprint("attempt ", attempt), func(t *testing.T) { repeat = !checkCauses(t, seed, attempt) })

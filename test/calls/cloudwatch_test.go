@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package calls
 
@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/test/support/harness"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // extractMetrics returns the values in the embedded metrics of a log, by service and metric.
@@ -54,6 +55,7 @@ func (s *metered) measured() bool { return s.proxy.layer7 || !s.proxy.envoy }
 
 // The client's own counts are the oracle for the sums of all lines. The test waits for two real minutes.
 func TestCloudWatch_AsClientsCount(t *testing.T) {
+	tier.In(t, "release:cloudwatch")
 	system := newSystem(t, harness.Config{})
 	services := startMetered(t, system)
 	layer7 := services[2]

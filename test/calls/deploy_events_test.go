@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package calls
 
@@ -10,10 +10,12 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal/ecsdeploy"
 	"github.com/lictor/lictor/internal/model/deployment"
 	"github.com/lictor/lictor/test/support/harness"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // This test only waits for events, so it also passes on a busy machine.
 func TestBlueGreen_CallsFollowAndReturn(t *testing.T) {
+	tier.In(t, "release:deployments")
 	system := newSystem(t, harness.Config{})
 	startCallers(t, system, "checkout")
 	s := createService(t, system, ecsSpec{name: "checkout", tasks: 1, strategy: blueGreenStrategy(), behavior: shortMinute})

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package calls
 
@@ -9,6 +9,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/test/support/controlplane"
 	"github.com/lictor/lictor/test/support/harness"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // outage is something that happens to a datacenter during deployments.
@@ -102,6 +103,7 @@ func (o outageCalls) all() (calls deployCalls) {
 }
 
 func TestDeploymentFaults_NoWorseThanRelease(t *testing.T) {
+	tier.In(t, "release:deployment-faults")
 	harness.Need(t)
 	var before, now []outageCalls // by outage
 	runs := map[string]func(*testing.T){

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package calls
 
@@ -10,10 +10,12 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal/ecsdeploy"
 	"github.com/lictor/lictor/internal/model/deployment"
 	"github.com/lictor/lictor/test/support/harness"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // The mesh withdraws a bad revision while nobody can tell ECS, and ECS rolls back once somebody can.
 func TestDeploymentFaults_VerdictOutlastsOutage(t *testing.T) {
+	tier.In(t, "release:deployment-faults")
 	system := newSystem(t, harness.Config{Servers: 3, AllowRollback: true})
 	startCallers(t, system, "stock")
 	s := createService(t, system, ecsSpec{name: "stock", tasks: 1, headless: true})

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package calls
 
@@ -9,6 +9,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal/ecsdeploy"
 	"github.com/lictor/lictor/internal/model/deployment"
 	"github.com/lictor/lictor/test/support/harness"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -33,6 +34,7 @@ var rollbackCases = []rollbackCase{
 }
 
 func TestDeployments_Rollback(t *testing.T) {
+	tier.In(t, "release:deployments")
 	var names []string
 	for _, c := range rollbackCases {
 		names = append(names, c.name)

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package calls
 
@@ -14,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/model/deployment"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/test/support/harness"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -52,6 +53,7 @@ var (
 )
 
 func TestDeployments_CallsFollowECS(t *testing.T) {
+	tier.In(t, "release:deployments")
 	var names []string
 	var scenarios []func(*testing.T, *harness.System)
 	for _, c := range shiftCases {

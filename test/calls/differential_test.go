@@ -1,21 +1,19 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package calls
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"os/exec"
 	"slices"
-	"strconv"
 	"sync"
 	"testing"
 
 	"github.com/lictor/lictor/test/support/harness"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const instances = 3
@@ -23,12 +21,13 @@ const instances = 3
 // Each service has three tasks and two clients, and goes through all kinds of events. The same clients call it through the mesh and
 // directly. README.md explains the comparison.
 func TestCalls_NoWorseThanDirect(t *testing.T) {
+	tier.In(t, "ci:calls", "release:calls", "release:containers-calls")
 	harness.Need(t, "node", "gunicorn", "redis-server", "iptables")
 	if exec.Command("/usr/bin/python3", "-c", "import redis").Run() != nil {
 		t.Skip("needs Debian's python3-redis")
 	}
 	t.Parallel()
-	seed := readSeed(t)
+	seed := tier.Seed(t)
 	system := newSystem(t, harness.Config{})
 	together(t, proxies, func(p proxy) string { return p.name }, func(t *testing.T, p proxy) {
 		applications := chooseApplications(p, seed)
@@ -57,13 +56,6 @@ func TestCalls_NoWorseThanDirect(t *testing.T) {
 			t.Error("all events: the mesh is worse")
 		}
 	})
-}
-
-func readSeed(t *testing.T) uint64 {
-	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("LICTOR_TEST_SEED"), "1"), 10, 64)
-	harness.Must(t, err)
-	t.Logf("LICTOR_TEST_SEED=%d", seed)
-	return seed
 }
 
 // chooseApplications returns three applications for a proxy. Each run has all applications, and three seeds in a row all combinations.

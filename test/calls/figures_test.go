@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package calls
 
@@ -23,6 +23,7 @@ import (
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/test/support/harness"
 	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -113,12 +114,13 @@ func choosePairs(seed uint64) (all []*pair) {
 
 // The load generator is the oracle for the success rates and the findings. README.md has the rules.
 func TestFigures_AsCallersCount(t *testing.T) {
+	tier.In(t, "release:calls")
 	harness.Need(t, "iptables")
 	realenvoy.Path(t)
 	t.Parallel()
 	traffic.Lock()
 	defer traffic.Unlock()
-	seed := readSeed(t)
+	seed := tier.Seed(t)
 	for attempt, repeat := 1, true; repeat; attempt++ {
 		repeat = false
 		t.Run(fmt.Sprint("attempt ", attempt), func(t *testing.T) { repeat = !compareFigures(t, choosePairs(seed), attempt) })

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package calls
 
@@ -10,10 +10,12 @@ import (
 
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/test/support/harness"
+	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/workload"
 )
 
 func TestParts_MissingTasks(t *testing.T) {
+	tier.In(t, "release:diagnosis")
 	t.Parallel()
 	system := newSystem(t, harness.Config{})
 	system.Start(t,

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package calls
 
@@ -20,6 +20,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/test/support/controlplane"
 	"github.com/lictor/lictor/test/support/harness"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // The times within which the overview has to follow a change.
@@ -88,6 +89,7 @@ func checkInstances(system *harness.System, service string, onlyPassing bool, wa
 }
 
 func TestParts_PlannedAndBroken(t *testing.T) {
+	tier.In(t, "release:diagnosis")
 	t.Parallel()
 	system := newSystem(t, harness.Config{Servers: 3})
 	quietUntil := func(service string, onlyPassing bool, instances int) {
@@ -169,6 +171,7 @@ func checkProblem(t *testing.T, client *api.Client, kind, want string) error {
 }
 
 func TestParts_Frozen(t *testing.T) {
+	tier.In(t, "release:diagnosis")
 	t.Parallel()
 	system := newSystem(t, harness.Config{Servers: 5}) // of three, the control plane removes none that ECS still runs
 	freezeEnvoy(t, system)

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package calls
 
@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/test/support/harness"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // exception is a difference from a direct call that only Envoy could remove. It applies if either proxy is Envoy.
@@ -93,6 +94,7 @@ func findException(r route, p plan, got, want result) string {
 }
 
 func TestExceptions_AreDocumented(t *testing.T) {
+	tier.In(t, "ci:calls")
 	page, err := os.ReadFile("../../docs/reference/http.md")
 	harness.Must(t, err)
 	for _, e := range exceptions {

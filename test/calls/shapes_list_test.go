@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package calls
 
@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -46,7 +46,7 @@ func eachFraming(i int) framing { return []framing{withLength, chunked, untilClo
 func largeSize(i int, r *rand.Rand) int { return i*6*mib + between(r, 8*mib, 12*mib) }
 
 func burstSize() int {
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		return 1000
 	}
 	return 500

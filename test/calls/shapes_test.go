@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package calls
 
@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/test/support/harness"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // round is the conditions under which the shapes run.
@@ -25,7 +25,7 @@ type round struct {
 
 func chooseRounds() []round {
 	quarter := round{name: "quarter-core", limitCallers: true, limitTasks: true, stages: stages}
-	if !long.Soak() {
+	if !tier.Release.Enabled() {
 		return []round{{name: "whole-cores", stages: stages[:1]}, quarter}
 	}
 	return []round{{name: "whole-cores", stages: stages}, quarter, {name: "upstreams", limitTasks: true, upstreams: true, stages: stages}}
@@ -34,11 +34,12 @@ func chooseRounds() []round {
 // Each call of a load shape has the same result through the mesh as without it. README.md explains the comparison.
 // The test is not parallel: its load would disturb the deadlines of the others.
 func TestShapes_SameAsDirect(t *testing.T) {
+	tier.In(t, "ci:calls", "release:shapes")
 	harness.Need(t)
-	seed := readSeed(t)
+	seed := tier.Seed(t)
 	for _, r := range chooseRounds() {
 		t.Run(r.name, func(t *testing.T) {
-			if !long.Soak() { // the short round mostly waits
+			if !tier.Release.Enabled() { // the short round mostly waits
 				t.Parallel()
 			}
 			targets := startTargets(t, r)

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package calls
 
@@ -15,8 +15,8 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/test/support/harness"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/programs"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -36,13 +36,14 @@ type generation struct {
 }
 
 // Streams stay open through an upgrade from the last release in the order of the manual, and through an hour without a message. The
-// hour is real in a soak run. Otherwise only Envoy has it, on a fake clock.
+// hour is real in a release run. Otherwise only Envoy has it, on a fake clock.
 func TestStreams_UpgradeAndSilence(t *testing.T) {
+	tier.In(t, "ci:calls", "release:silence", "release:older-streams")
 	harness.Need(t, "redis-server", "gcc")
 	t.Parallel()
 	clock := newEnvoyClock(t)
 	config := harness.Config{Commit: releaseCommit, Upgradable: true, Files: map[string]string{"/clock": clock.dir}}
-	if long.Soak() || releaseCommit != programs.LastRelease { // the nightly runs: each deployment then takes a minute
+	if tier.Release.Enabled() || releaseCommit != programs.LastRelease { // each deployment then takes a minute
 		config.Servers = 3
 	}
 	system := newSystem(t, config)
@@ -168,7 +169,7 @@ func preloadClock(definition *ecs.RegisterTaskDefinitionInput) {
 
 // pass lets the silence pass.
 func (c *envoyClock) pass(t *testing.T) {
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		<-time.After(silence)
 		return
 	}

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package compat
 
 import (
@@ -6,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // scopes are scopes that can contain all kinds of objects.
@@ -29,6 +33,7 @@ func newScopedWorld(t *testing.T) *world {
 
 // The test creates an object of each kind in each scope with all fields, and reads them before and after a restart.
 func TestACLObjects(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := newScopedWorld(t)
 	for _, scope := range scopes {
 		t.Run(scope.name, func(t *testing.T) {
@@ -264,6 +269,7 @@ func (o *objects) remove(t *testing.T, c *api.ACL) {
 }
 
 func TestBootstrap(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := newWorld(t, "")
 	nobody := w.client("", "", "").ACL()
 	_, _, err := w.client("who-knows", "", "").ACL().TokenList(nil)
@@ -286,6 +292,7 @@ func TestBootstrap(t *testing.T) {
 }
 
 func TestTemplatedPolicies(t *testing.T) {
+	tier.In(t, "ci:race")
 	c := newWorld(t, management).client(management, "", "").ACL()
 	all := must(c.TemplatedPolicyList(nil))(t)
 	for _, name := range []string{

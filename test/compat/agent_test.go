@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package compat
 
 import (
@@ -6,9 +8,12 @@ import (
 	"time"
 
 	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestAgent(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := newWorld(t, management)
 	c := w.client(management, "", "")
 	self, err := c.Agent().Self()
@@ -51,6 +56,7 @@ func TestAgent(t *testing.T) {
 }
 
 func TestAgentTokens(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := newWorld(t, management)
 	c := w.client(management, "", "")
 	token := must(c.ACL().TokenCreate(&api.ACLToken{Description: "for everybody"}, nil))(t)
@@ -79,6 +85,7 @@ func TestAgentTokens(t *testing.T) {
 
 // The test waits for a change with a blocking query.
 func TestBlockingQuery(t *testing.T) {
+	tier.In(t, "ci:race")
 	c := newWorld(t, management).client(management, "", "").ACL()
 	before, meta, err := c.PolicyList(nil)
 	if err != nil {

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package compat
 
 import (
@@ -14,11 +16,13 @@ import (
 	"github.com/lictor/lictor/internal/cli/consul"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Terraform and similar tools create an auth method of type kubernetes whose API server cannot be reached, expect all
 // values of its Config unchanged, and replace the method with one of type jwt and the same name.
 func TestAuthMethodsAsCode(t *testing.T) {
+	tier.In(t, "ci:race")
 	c := newWorld(t, management).client(management, "", "").ACL()
 	issuer := testkit.Certificate(t, x509.Certificate{}, nil)
 	der, err := x509.MarshalPKIXPublicKey(issuer.Leaf.PublicKey)
@@ -62,6 +66,7 @@ func TestAuthMethodsAsCode(t *testing.T) {
 
 // A SPIFFE JWT-SVID has the workload in sub and the recipient in aud.
 func TestJWTLogin(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := newWorld(t, management)
 	c := w.client(management, "", "").ACL()
 	issuer, stranger := jwttest.New(t), jwttest.New(t)

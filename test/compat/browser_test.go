@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package compat
 
 import (
@@ -20,6 +22,7 @@ import (
 	"github.com/lictor/lictor/internal/auth/jwt/jwttest"
 	"github.com/lictor/lictor/internal/cli/consul"
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // loginResult is the result of a login in the browser.
@@ -84,6 +87,7 @@ func getPage(t *testing.T, issuer *jwttest.Issuer, address string) (status int, 
 }
 
 func TestBrowserLogin(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := newWorld(t, management)
 	c := w.client(management, "", "").ACL()
 	issuer := jwttest.New(t)

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package compat
 
 import (
@@ -17,10 +19,12 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lictor/lictor/internal/agent/config"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Tasks without a client agent log in over gRPC. The audit log contains these logins like those over HTTP.
 func TestGRPCLogin(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := newWorld(t, management)
 	w.stop()
 	trail := filepath.Join(t.TempDir(), "audit.json")

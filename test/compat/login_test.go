@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package compat
 
 import (
@@ -9,6 +11,7 @@ import (
 
 	"github.com/lictor/lictor/internal/auth/awsiam"
 	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // bearer returns the bearer token of a task with an IAM role.
@@ -53,6 +56,7 @@ func setUp(t *testing.T, c *api.ACL, namespaceRules ...*api.ACLAuthMethodNamespa
 }
 
 func TestLoginAndLogout(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := newWorld(t, management)
 	c := w.client(management, "", "").ACL()
 	policy := must(c.PolicyCreate(&api.ACLPolicy{Name: "ecs"}, nil))(t)
@@ -100,6 +104,7 @@ func TestLoginAndLogout(t *testing.T) {
 }
 
 func TestLoginIntoANamespace(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := newScopedWorld(t)
 	c := w.client(management, "team-a", "").ACL()
 	setUp(t, c, &api.ACLAuthMethodNamespaceRule{

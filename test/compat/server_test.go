@@ -1,3 +1,5 @@
+//go:build ci || release
+
 // Package compat tests a server with the published Go client, like tools and libraries: all read requests return the
 // written objects, also after a restart, and denied requests return Consul's error messages.
 package compat

@@ -1,12 +1,17 @@
+//go:build ci || release
+
 package compat
 
 import (
 	"testing"
 
 	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestPartitionsAndNamespaces(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := newWorld(t, management)
 	c := w.client(management, "", "")
 	partition := must(c.Partitions().Create(t.Context(), &api.Partition{Name: "team-a", Description: "Team A"}, nil))(t)

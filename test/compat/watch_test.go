@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package compat
 
 import (
@@ -9,10 +11,13 @@ import (
 	"github.com/hashicorp/consul/api"
 	"github.com/hashicorp/consul/api/watch"
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // The test runs the client's unmodified watch package: each plan reports the initial state and then a change.
 func TestWatchPlans(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := newWorld(t, management)
 	c := w.client(management, "", "")
 	service := func(status string, tags ...string) *api.CatalogRegistration {

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package controlplane
 
 import (
@@ -16,8 +18,8 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/model/people"
 	"github.com/lictor/lictor/test/support/controlplane"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // access is a system with tasks and people, whose access is compared with a model all the time.
@@ -86,17 +88,18 @@ func accessRound(r *rand.Rand) []accessEvent {
 	return append(round, accessEvent{name: "old roots are removed before a restore", run: (*access).endTrust, away: []string{"iam"}})
 }
 
-// Whoever was refused stays refused unless a command has said otherwise, and nobody else loses a call. A soak run has three rounds.
+// Whoever was refused stays refused unless a command has said otherwise, and nobody else loses a call. A release run has three rounds.
 func TestAccess_AgainstModel(t *testing.T) {
+	tier.In(t, "ci:servers", "release:access")
 	a := startAccess(t)
 	rounds := 1
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		rounds = 3
 	}
 	for range rounds {
 		a.save()
 		for _, e := range accessRound(a.rand) {
-			a.logf("seed %d: %s; away: %v", seed(t), e.name, e.away)
+			a.logf("seed %d: %s; away: %v", tier.Seed(t), e.name, e.away)
 			a.setAway(e.away)
 			e.run(a)
 			a.setAway(nil)
@@ -112,7 +115,7 @@ func TestAccess_AgainstModel(t *testing.T) {
 
 func startAccess(t *testing.T) *access {
 	a := &access{
-		system: newSystem(t), rand: rand.New(rand.NewPCG(seed(t), 0)), tasks: map[string]*taskrun.Task{}, leaves: map[string][]string{},
+		system: newSystem(t), rand: rand.New(rand.NewPCG(tier.Seed(t), 0)), tasks: map[string]*taskrun.Task{}, leaves: map[string][]string{},
 		model: model{granted: map[string]bool{}, revoked: map[string]bool{}, exempt: map[string]bool{}},
 	}
 	a.kind = "sidecar"

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package controlplane
 
 import (
@@ -18,6 +20,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/uuid"
 	"github.com/lictor/lictor/internal/model/recovery"
 	"github.com/lictor/lictor/test/support/controlplane"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // idle is a control plane without clients, whose bucket and secrets a test changes.
@@ -145,6 +148,7 @@ func (s *idle) awaitLog(text string) {
 
 // No periodic snapshot can save the last write.
 func TestStopAll_NothingIsLost(t *testing.T) {
+	tier.In(t, "ci:servers")
 	t.Parallel()
 	s := newIdle(t, controlplane.New(t, controlplane.Options{}), "mesh")
 	s.Config.Timers.SnapshotSeconds = 3600
@@ -162,6 +166,7 @@ func TestStopAll_NothingIsLost(t *testing.T) {
 }
 
 func TestDeletedRecord_AndNewToken(t *testing.T) {
+	tier.In(t, "ci:servers")
 	t.Parallel()
 	s := newIdle(t, controlplane.New(t, controlplane.Options{}), "mesh")
 	s.Config.Timers.SnapshotSeconds = 3600
@@ -183,6 +188,7 @@ func TestDeletedRecord_AndNewToken(t *testing.T) {
 }
 
 func TestSecondRecovery_ReportsBothLosses(t *testing.T) {
+	tier.In(t, "release:servers")
 	t.Parallel()
 	s := newIdle(t, controlplane.New(t, controlplane.Options{}), "mesh")
 	s.Create(1)
@@ -201,6 +207,7 @@ func TestSecondRecovery_ReportsBothLosses(t *testing.T) {
 }
 
 func TestSnapshots_DamagedCopiedAndDeleted(t *testing.T) {
+	tier.In(t, "ci:servers")
 	t.Parallel()
 	v := controlplane.New(t, controlplane.Options{})
 	s := newIdle(t, v, "mesh")
@@ -245,6 +252,7 @@ func TestSnapshots_DamagedCopiedAndDeleted(t *testing.T) {
 
 // A server with such a token could save no snapshots, so it must not replace one that can.
 func TestTokenWithoutPermissions(t *testing.T) {
+	tier.In(t, "ci:servers")
 	t.Parallel()
 	s := newIdle(t, controlplane.New(t, controlplane.Options{}), "mesh")
 	s.Create(1)

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package controlplane
 
 import (
@@ -24,10 +26,12 @@ import (
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/task/ecsserver"
 	"github.com/lictor/lictor/test/support/controlplane"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // From an empty account to a pipeline's change. The local AWS has no Session Manager, so people use lictor login.
 func TestJourney_WithoutManagementToken(t *testing.T) {
+	tier.In(t, "release:servers")
 	s := newSystem(t)
 	s.kind, s.rolePrefix = "sidecar", "task-"
 	s.createTaskRoles("api", "shop")

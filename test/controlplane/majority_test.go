@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package controlplane
 
 import (
@@ -13,6 +15,7 @@ import (
 	"github.com/lictor/lictor/internal/model/recovery"
 	"github.com/lictor/lictor/internal/model/revocation"
 	"github.com/lictor/lictor/test/support/controlplane"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // What the manual states.
@@ -23,6 +26,7 @@ const (
 
 // The survivor is a follower, and nothing that it has received is lost.
 func TestLostMajority_TwoTasks(t *testing.T) {
+	tier.In(t, "ci:servers")
 	s := start(t)
 	leader, others := s.Leader()
 	client, err := s.Client(others[1])
@@ -41,6 +45,7 @@ func TestLostMajority_TwoTasks(t *testing.T) {
 
 // A task that has started after the last snapshot is unknown to the recovered cluster, and has to keep working too.
 func TestLostMajority_AllTasks(t *testing.T) {
+	tier.In(t, "ci:servers")
 	s := start(t)
 	s.hold(time.Until(s.writes.durable()[0].acknowledged.Add(lossBound + 10*time.Second))) // so that some writes must not be lost
 	s.startCaller()
@@ -50,6 +55,7 @@ func TestLostMajority_AllTasks(t *testing.T) {
 
 // Without periodic snapshots, the bucket has a revocation and a denial, but not the deployment after them.
 func TestLostMajority_AfterRevocationAndDeployment(t *testing.T) {
+	tier.In(t, "ci:servers")
 	s := newSystem(t)
 	s.Config.Timers.SnapshotSeconds = 3600
 	s.Create(1)
@@ -136,6 +142,7 @@ func (s *system) loseMajority(from string, tasks ...*taskrun.Task) {
 
 // Tasks that ECS does not report as stopped may return, however silent they are.
 func TestCutOff_NoRecovery(t *testing.T) {
+	tier.In(t, "ci:servers")
 	const silence = 45 * time.Second // several times what a recovery takes to begin
 	s := start(t)
 	cut := func(tasks ...*taskrun.Task) func() {

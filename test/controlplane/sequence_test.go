@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package controlplane
 
 import (
@@ -15,7 +17,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/task/ecsserver"
 	"github.com/lictor/lictor/test/support/controlplane"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // event is something that happens to a settled service of three tasks. The service need not have settled again when run returns.
@@ -108,20 +110,21 @@ func sequences(r *rand.Rand, clusters int) [][]step {
 	return dealt
 }
 
-// No acknowledged write is lost, no call fails, there is always one cluster, and no operator is needed. In a soak run one cluster
+// No acknowledged write is lost, no call fails, there is always one cluster, and no operator is needed. In a release run one cluster
 // gets all events.
 func TestRandomSequence(t *testing.T) {
+	tier.In(t, "release:control-plane")
 	t.Parallel()
 	clusters := 4
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		clusters = 1
 	}
-	for i, steps := range sequences(rand.New(rand.NewPCG(seed(t), 0)), clusters) {
+	for i, steps := range sequences(rand.New(rand.NewPCG(tier.Seed(t), 0)), clusters) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
-			s, r := start(t), rand.New(rand.NewPCG(seed(t), uint64(i+1)))
+			s, r := start(t), rand.New(rand.NewPCG(tier.Seed(t), uint64(i+1)))
 			for _, step := range steps {
 				began := time.Now()
-				s.logf("seed %d: %s while %s", seed(t), step.event.name, step.condition.name)
+				s.logf("seed %d: %s while %s", tier.Seed(t), step.event.name, step.condition.name)
 				s.impose(step.condition, r.Uint64())
 				step.run(s, r)
 				s.settle()

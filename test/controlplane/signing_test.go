@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package controlplane
 
 import (
@@ -8,6 +10,7 @@ import (
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/test/support/controlplane"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func failKMS(service, _ string) awslocal.Fault {
@@ -18,6 +21,7 @@ func failKMS(service, _ string) awslocal.Fault {
 }
 
 func TestKMSOutage_DeploymentWaits(t *testing.T) {
+	tier.In(t, "ci:servers")
 	t.Parallel()
 	s := newIdle(t, controlplane.New(t, controlplane.Options{}), "mesh")
 	s.Create(1)
@@ -48,6 +52,7 @@ func TestKMSOutage_DeploymentWaits(t *testing.T) {
 }
 
 func TestKMSOutage_LostServersAreReplaced(t *testing.T) {
+	tier.In(t, "release:servers")
 	t.Parallel()
 	s := newIdle(t, controlplane.New(t, controlplane.Options{}), "mesh")
 	s.Create(3)

@@ -1,13 +1,12 @@
+//go:build ci || release
+
 package controlplane
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
-	"os"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -25,14 +24,6 @@ import (
 func TestMain(m *testing.M) {
 	testkit.RaiseParallel(8)
 	controlplane.Main(m)
-}
-
-func seed(t *testing.T) uint64 {
-	n, err := strconv.ParseUint(cmp.Or(os.Getenv("LICTOR_TEST_SEED"), "1"), 10, 64)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return n
 }
 
 // system is a control plane with three servers, clients that write, and a task of shop that calls one of api.

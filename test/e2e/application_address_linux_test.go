@@ -5,7 +5,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -17,19 +16,17 @@ import (
 
 	"github.com/lictor/lictor/internal/dev/agentproc"
 	"github.com/lictor/lictor/internal/dev/awslocal"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/installed"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Calls follow an application from the task's address, as for Next.js on Fargate, to the others that it can have after a restart.
 func TestSidecar_ApplicationAddress(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	const taskIP = "127.0.0.3"
 	for _, tc := range []struct{ proxy, protocol string }{{"builtin", "tcp"}, {"envoy", "tcp"}, {"envoy", "http"}} {
-		if tc.proxy == "envoy" && os.Getenv("LICTOR_TEST_ENVOY") == "" {
-			continue
-		}
 		t.Run(tc.proxy+"_"+tc.protocol, func(t *testing.T) {
 			m := newSidecarWorld(t)
 			m.write("stock.hcl", fmt.Sprintf("Kind = \"service-defaults\"\nName = \"stock\"\nProtocol = %q", tc.protocol))
@@ -66,7 +63,7 @@ func TestSidecar_ApplicationAddress(t *testing.T) {
 
 // It takes a minute, for which a sidecar waits for the port.
 func TestSidecar_WorkerWithPort(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	m := newSidecarWorld(t)
 	health := fmt.Sprint("CONSUL_ECS_HEALTH_PORT=", testkit.FreePort(t))
@@ -88,7 +85,7 @@ func TestSidecar_WorkerWithPort(t *testing.T) {
 // newSidecarWorld starts a server that admits the services web and stock.
 func newSidecarWorld(t *testing.T) *pageMove {
 	t.Helper()
-	long.Program(t, "bash")
+	installed.Program(t, "bash")
 	m := newPageMove(t, []block{{}})
 	const role = "arn:aws:iam::" + awslocal.DemoAccount + ":role/moved-"
 	m.write("roles.hcl", fmt.Sprintf(`roles = { %q = ["web"], %q = ["stock"] }`, role+"web", role+"stock"))
@@ -109,7 +106,7 @@ func (m *pageMove) startSidecar(name, address string, variables ...string) *agen
 		fmt.Sprintf(`CONSUL_ECS_CONFIG_JSON={"proxy": {"publicListenerPort": %d}}`, testkit.FreePort(m.t)))
 	p.Cmd.Env = append(p.Cmd.Env, variables...)
 	if slices.Contains(variables, "CONSUL_ECS_PROXY=envoy") {
-		p.Cmd.Env = append(p.Cmd.Env, "DP_ENVOY_EXECUTABLE_PATH="+os.Getenv("LICTOR_TEST_ENVOY"))
+		p.Cmd.Env = append(p.Cmd.Env, "DP_ENVOY_EXECUTABLE_PATH="+installed.Tool(m.t, "envoy"))
 	}
 	m.check(p.Start())
 	m.t.Cleanup(func() {

@@ -21,9 +21,9 @@ import (
 
 	"github.com/lictor/lictor/internal/dev/freeport"
 	local "github.com/lictor/lictor/test/support/cluster"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // applyMesh is three servers and a client agent, with TLS, ACLs and default deny.
@@ -193,7 +193,7 @@ func (l *applyLane) moveUnderLoad(rounds int) map[string]int {
 // Two directories move their routes and intentions 25 times each, at the same time. One has HTTP services behind Envoy and a
 // gateway, the other TCP services behind the built-in proxy. Proxies are at a client agent and at all servers.
 func TestApply_MovesUnderLoad(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	realenvoy.Path(t)
 	c, err := local.New(local.Config{

@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/xdsreader"
 )
 
@@ -67,13 +67,13 @@ func (h *host) trail(t *testing.T) []auditEvent {
 // The test sends requests to a client agent, which forwards most of them. The agent's audit log has all requests. The
 // server's audit log has the forwarded requests with the same content, and the agent's name.
 func TestAuditLog_ForwardedRequests(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:load")
 	t.Parallel()
 	c := auditedCluster(t)
 	task, server := c.agents[0], c.servers[0]
 	load := &auditLoad{checker: newChecker(), token: c.management}
 	requests := 60
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		requests = 3000
 	}
 	var working sync.WaitGroup
@@ -127,7 +127,7 @@ func hostOf(addr string) string {
 // The test opens xDS streams on a client agent: a stream ended by the proxy, a denied stream, a stream with a deleted
 // token, and an unknown method.
 func TestAuditLog_XDSStreams(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	c := auditedCluster(t)
 	task := c.agents[0]

@@ -20,7 +20,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/lictor/lictor/internal/api/audit"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const anonymous = "00000000-0000-0000-0000-000000000002"
@@ -93,7 +93,7 @@ func cmdAudited(ts *testscript.TestScript, neg bool, args []string) {
 // The test sends unusual, pipelined and concurrent requests over HTTP/1.0, HTTP/1.1 and HTTP/2, resets some, and
 // compares all of them with the audit log.
 func TestAuditLog_Complete(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e", "release:guarantees")
 	files, err := newServerFiles(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -105,7 +105,7 @@ func TestAuditLog_Complete(t *testing.T) {
 	}
 	defer server.Kill()
 	requests := 200
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		requests = 2000
 	}
 	secure := &http.Client{Transport: &http.Transport{
@@ -228,9 +228,9 @@ func (l *auditLoad) request(client *http.Client, url string, i int) error {
 // The test kills a server with SIGKILL under load. Each answered request has both events on disk, each applied write
 // has its start event, and the hash chain is intact.
 func TestAuditLog_ServerKilled(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:load")
 	kills := 6
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		kills = 100
 	}
 	files, err := newServerFiles(t.TempDir())
@@ -328,7 +328,7 @@ audit {
 
 // The audit log of a client agent has each forwarded request once, with its token and the principal of a login.
 func TestAuditLog_ClientAgent(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	c := auditedCluster(t)
 	task, server := c.agents[0], c.servers[0]

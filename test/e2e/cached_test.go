@@ -11,11 +11,13 @@ import (
 
 	local "github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // All servers are killed and started again. The command and the published client get the last result from a client
 // agent, with its age, and new results after that.
 func TestCached_Outage(t *testing.T) {
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	c, err := local.New(local.Config{Dir: t.TempDir(), Binary: filepath.Join(binaries(), "consul"), Servers: 3, Clients: 1, RaftMultiplier: 3})
 	if err != nil {

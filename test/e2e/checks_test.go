@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/dev/freeport"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // subject is the target of a health check, which can fail and recover.
@@ -27,7 +27,7 @@ type subject struct {
 
 // An agent runs a check of each kind against a real target. All targets fail and recover, and the catalog follows.
 func TestChecks_FailAndRecover(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:tasks")
 	t.Parallel()
 	dir := t.TempDir()
 	ports, err := freeport.Take(3)

@@ -7,13 +7,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // The test starts a client agent like the start script in Consul's documentation: it logs in with the CA, the gossip
 // key and the task's role, writes agent-defaults.hcl and runs the agent.
 func TestClusterGuide_StartScript(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	c := newCluster(t, 3, 2)
 	operator, task, other := c.servers[0], c.agents[0], c.agents[1]

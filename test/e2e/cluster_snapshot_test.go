@@ -12,13 +12,13 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // The test saves a snapshot on one server and restores the snapshot through another server, in the same and in a new
 // cluster. A truncated or modified snapshot is rejected without any change.
 func TestSnapshot_OtherServer(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	c := newCluster(t, 3, 1)
 	c.startAgents()

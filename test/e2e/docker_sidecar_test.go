@@ -21,12 +21,14 @@ import (
 	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/installed"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // The manual's container, added by hand to two definitions whose roles are outside /consul-ecs/.
 func TestDocker_Sidecar(t *testing.T) {
-	long.Docker(t)
+	tier.In(t, "release:containers", "release:containers-publish")
+	installed.Docker(t)
 	all := map[string]taskrun.Image{"app": {Name: "consul"}, "envoy": {Name: "consul-ecs-envoy"}}
 	base := newDatacenter(t, "dc1", 1, "", taskrun.Options{StartInterval: time.Second, Images: all})
 	ctx, cancel := context.WithTimeout(t.Context(), lifeTime)
@@ -143,7 +145,8 @@ func meshMemory(t *testing.T, task *taskrun.Task, d *taskdef.Definition) (mib fl
 // processStatus returns /proc/PID/status of a container's first process and its descendants, which excludes health checks.
 func processStatus(t *testing.T, task *taskrun.Task, container string) (status string) {
 	t.Helper()
-	out, err := exec.Command("docker", "--host", long.DockerHost(), "inspect", "--format={{.State.Pid}}", task.DockerName(container)).Output()
+	host := installed.DockerHost()
+	out, err := exec.Command("docker", "--host", host, "inspect", "--format={{.State.Pid}}", task.DockerName(container)).Output()
 	if err != nil {
 		t.Fatalf("docker inspect %s: %v", container, err)
 	}

@@ -11,14 +11,16 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/lib/taskdef"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/installed"
 	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Applications of tasks with a transparent proxy call services by name, without configured upstreams. The definitions are
 // those of lictor task-definition.
 func TestDocker_TransparentProxy(t *testing.T) {
-	long.Docker(t)
+	tier.In(t, "release:containers", "release:containers-publish")
+	installed.Docker(t)
 	all := images()
 	all["envoy"] = taskrun.Image{Files: map[string]string{"/usr/local/bin/envoy": realenvoy.Path(t)}}
 	w := newECS(t, "", taskrun.Options{HealthInterval: time.Second, Images: all})

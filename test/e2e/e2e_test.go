@@ -12,9 +12,10 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/installed"
 	"github.com/lictor/lictor/test/support/programs"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // binaries returns the directory of the built commands.
@@ -38,6 +39,7 @@ func (b builder) Run() int {
 }
 
 func TestScripts(t *testing.T) {
+	tier.In(t, "unit", "ci:e2e")
 	t.Parallel()
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata",
@@ -47,17 +49,17 @@ func TestScripts(t *testing.T) {
 			env.Setenv("PATH", binaries()+string(filepath.ListSeparator)+env.Getenv("PATH"))
 			env.Setenv("NET", fmt.Sprintf("127.%d.%d", 64+os.Getpid()/256%128, os.Getpid()%256)) // reserved for this process, for agents with default ports
 			env.Setenv("CONSUL_HTTP_ADDR", "127.0.0.1:1")                                        // until a script starts a server, so that tests never use a Consul of this machine
-			env.Setenv("LICTOR_TEST_ENVOY", os.Getenv("LICTOR_TEST_ENVOY"))
+			env.Setenv("ENVOY", installed.Find("envoy"))
 			env.Setenv("AWS_EC2_METADATA_DISABLED", "true")
 			env.Values[scriptStateKey{}] = &scriptState{}
 			return nil
 		},
 		Condition: func(name string) (bool, error) {
 			switch name {
-			case "long":
-				return long.Enabled(), nil
+			case "ci":
+				return tier.CI.Enabled(), nil
 			case "envoy":
-				return os.Getenv("LICTOR_TEST_ENVOY") != "", nil
+				return installed.Find("envoy") != "", nil
 			case "root":
 				return os.Geteuid() == 0, nil
 			}

@@ -17,9 +17,9 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/internal/task/aclsetup"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/programs"
 	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Scopes of tasks without a client agent.
@@ -44,7 +44,7 @@ type dataplaneWorld struct {
 // the servers, and with our own dataplane. Calls through the mesh follow the intentions, and stopped tasks leave no
 // data in the cluster.
 func TestTasks_WithoutAgent(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:tasks", "release:containers")
 	t.Parallel()
 	all := images()
 	all["demo"] = taskrun.Image{Files: map[string]string{"/usr/local/bin/lictor": filepath.Join(binaries(), "lictor")}}

@@ -18,8 +18,8 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const healthSyncContainer = "consul-ecs-health-sync"
@@ -33,7 +33,7 @@ type deployment struct {
 // Under constant calls, a revision that takes 10 s to listen replaces another one. Then its helpers are killed,
 // and an application takes the port of an upstream.
 func TestTasks_RollingDeployment(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:tasks")
 	t.Parallel()
 	for _, tc := range []struct {
 		name, proxy, essential string
@@ -88,7 +88,7 @@ func TestTasks_RollingDeployment(t *testing.T) {
 // Under constant calls a service changes from the kind dataplane to a sidecar whose application starts late, and then to a sidecar
 // with the other proxy.
 func TestTasks_ChangeToSidecar(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:tasks", "release:containers-faults")
 	t.Parallel()
 	d := newDeployment(t, nil)
 	const serve = "exec lictor demo-service -name %s 127.0.0.1:9090"

@@ -16,14 +16,14 @@ import (
 
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/lib/taskdef"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // The test combines the public ECS examples for an API gateway and a terminating gateway: external calls are
 // distributed over two services, which call a third one outside of the mesh.
 func TestEnvoyGateways_Tasks(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:tasks", "release:containers")
 	t.Parallel()
 	all := images()
 	all["envoy"] = taskrun.Image{Files: map[string]string{"/usr/local/bin/envoy": realenvoy.Path(t)}} // the same path as in Envoy's image

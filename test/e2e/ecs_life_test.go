@@ -17,7 +17,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/lib/taskdef"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const lifeTime = 8 * time.Minute // timeout for a task's start and for each event
@@ -34,7 +34,7 @@ type taskTest struct {
 // The test runs tasks from start to end: with an agent started by the documented script, and with consul-ecs client, in
 // the default partition and in a second partition.
 func TestTasks_StartToEnd(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e", "release:containers")
 	t.Parallel()
 	w := newECS(t, "", taskrun.Options{HealthInterval: time.Second}, "curl", "jq")
 	ctx, cancel := context.WithTimeout(t.Context(), lifeTime)

@@ -8,13 +8,13 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // The test follows the published ECS example for locality-aware routing: a client, and a server in two availability zones. Calls
 // stay in the client's zone as long as the server runs there.
 func TestLocalityAwareRouting_Tasks(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:tasks")
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), lifeTime)
 	defer cancel()

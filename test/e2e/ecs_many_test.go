@@ -19,8 +19,8 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/lib/taskdef"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Time limits for removing the data of killed tasks.
@@ -43,7 +43,7 @@ type manyTasks struct {
 }
 
 func chosenMany() manyTasks {
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		return manyTasks{
 			tasks: 200, health: 30 * time.Second, ttl: 5 * time.Minute, calls: awslocal.Limit{Rate: 20, Burst: 40},
 			gossip:   "gossip_lan { gossip_interval = \"500ms\" probe_interval = \"5s\" probe_timeout = \"3s\" }\n",
@@ -59,7 +59,7 @@ func chosenMany() manyTasks {
 // Many tasks start at once while AWS throttles, and half of them are killed without a signal. In a long run some are
 // killed before the ACL controller starts.
 func TestManyTasks(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:load")
 	t.Parallel()
 	run := chosenMany()
 	w := newECS(t, run.gossip, taskrun.Options{HealthInterval: run.health})

@@ -13,13 +13,13 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // The test follows the published ECS example for cluster peering: two clusters that are peered through their mesh gateways. A
 // client in one gets its response from a service in the other, as an intention from before the peering allows it.
 func TestClusterPeering_Tasks(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:tasks")
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), lifeTime)
 	defer cancel()

@@ -11,13 +11,13 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // The test follows the published ECS example for sameness groups: a service runs in two partitions of a datacenter and in a peer.
 // While it is scaled to 0 in the client's partition, the other partition answers, and then the peer.
 func TestServiceSameness_Tasks(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:tasks")
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), lifeTime)
 	defer cancel()

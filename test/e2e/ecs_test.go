@@ -16,8 +16,9 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/lib/taskdef"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/installed"
 	"github.com/lictor/lictor/test/support/programs"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Names of the tasks' secrets, as in Consul's documentation.
@@ -80,7 +81,7 @@ func newDatacenter(t *testing.T, name string, servers int, settings string, o ta
 	t.Helper()
 	n, err := isolation(programs)
 	if err != nil {
-		if long.Soak() || os.Getenv("CI") != "" {
+		if tier.Release.Enabled() || os.Getenv("CI") != "" {
 			t.Fatalf("tasks cannot run: %v", err)
 		}
 		t.Skipf("no task runs here: %v", err)
@@ -110,7 +111,7 @@ func newDatacenter(t *testing.T, name string, servers int, settings string, o ta
 	if err := os.Mkdir(o.Dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if host := long.DockerHost(); host != "" {
+	if host := installed.DockerHost(); host != "" {
 		if o.Engine, err = taskrun.OpenEngine(t.Context(), host); err != nil {
 			t.Fatal(err)
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/lib/version"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // pageTime is the time limit for a page. The aws command starts some thirty times, which takes minutes on a busy
@@ -23,7 +23,7 @@ const pageTime = 8 * time.Minute
 // containers from the images of this commit. The servers are processes, because the page requires them and does not start
 // them.
 func TestFirstCluster(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:tasks", "release:containers")
 	t.Parallel()
 	const registry = newAccountID + ".dkr.ecr." + region + ".amazonaws.com/"
 	w := newECS(t, "", taskrun.Options{HealthInterval: time.Second, Images: map[string]taskrun.Image{

@@ -12,17 +12,13 @@ import (
 
 	"github.com/lictor/lictor/internal/dev/agentproc"
 	"github.com/lictor/lictor/internal/dev/freeport"
+	"github.com/lictor/lictor/test/support/installed"
 )
 
 // published returns the path of a published Consul binary, and skips the test without one.
 func published(t *testing.T) string {
 	t.Helper()
-	const variable = "LICTOR_TEST_CONSUL"
-	program := os.Getenv(variable)
-	if program == "" {
-		t.Skipf("needs a published Consul in %s: conda-forge has 1.7.3", variable)
-	}
-	return program
+	return installed.Tool(t, "consul")
 }
 
 // aServer starts a server with a management token until the end of the test.

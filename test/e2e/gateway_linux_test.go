@@ -5,14 +5,14 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // The public ECS example for a terminating gateway with transparent proxies: a task without configured upstreams calls
 // a service outside of the mesh, with a DNS name as its address, by its virtual name.
 func TestEnvoyTerminatingGateway_TransparentProxy(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:tasks")
 	t.Parallel()
 	for _, kind := range []string{"BuiltIn", "Envoy"} {
 		t.Run(kind, func(t *testing.T) {

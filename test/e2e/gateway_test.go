@@ -14,13 +14,13 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/dev/freeport"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // One command registers and starts a gateway. Then a service of the mesh calls an external service through the gateway.
 func TestEnvoyTerminatingGateway_OneCommand(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:tasks")
 	t.Parallel()
 	binary := realenvoy.Path(t)
 	files, err := newServerFiles(t.TempDir())

@@ -18,7 +18,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/auth/awsiam"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -31,9 +31,9 @@ const (
 // agents, while servers are paused, the leader is killed and a server is isolated. No issued token is ever rejected.
 // After each logout the test measures how long each agent still accepts the token.
 func TestTokenGuarantee(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e", "release:guarantees")
 	load := load{logins: 2000, workers: 24, measured: 1, calm: 250}
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		load.logins, load.workers, load.measured, load.calm = 100_000, 64, 4, 1000
 	}
 	run := newGuaranteeRun(t, load)
@@ -362,7 +362,7 @@ func (r *guaranteeRun) verify() {
 	})
 }
 
-// report logs the results. Slow revocation fails only a soak run, which has the machine for itself.
+// report logs the results. Slow revocation fails only a release run, which has the machine for itself.
 func (r *guaranteeRun) report(elapsed time.Duration) {
 	r.t.Logf("%s; %d logins in %v, %d pauses of followers, %d kills of the leader, %d partitions",
 		r.cluster.network.name(), r.logins.Load(), elapsed.Round(time.Second), r.pauses, r.kills, r.cuts)
@@ -373,7 +373,7 @@ func (r *guaranteeRun) report(elapsed time.Duration) {
 		all := r.revocation[agents]
 		p99 := r.percentiles("logout to refusal on "+where, all)
 		r.percentiles("the same while one server leads", slices.DeleteFunc(slices.Clone(all), func(s revoked) bool { return s.changed }))
-		if long.Soak() && p99 >= revocationLimit {
+		if tier.Release.Enabled() && p99 >= revocationLimit {
 			r.t.Errorf("the 99th percentile of logout to refusal on %s is %v, want less than %v", where, p99, revocationLimit)
 		}
 	}

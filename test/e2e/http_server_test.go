@@ -26,6 +26,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // apiServer is a server with TLS and ACLs, for tests of its HTTP connections.
@@ -131,6 +132,7 @@ func (s *apiServer) restartProgram() {
 }
 
 func TestHTTP_BlockingQueriesShareResponse(t *testing.T) {
+	tier.In(t, "ci:e2e")
 	const instances, perTxn, maxGrowth = 2000, 50, 32 << 20
 	s := startAPIServer(t, "")
 	s.memory() // skips other systems than Linux
@@ -182,6 +184,7 @@ func TestHTTP_BlockingQueriesShareResponse(t *testing.T) {
 }
 
 func TestHTTP_RestartedClientKeepsItsConnectionLimit(t *testing.T) {
+	tier.In(t, "ci:e2e")
 	const watches, path = 80, "/v1/kv/flag" // without a token, since only such connections count
 	for _, scheme := range []string{"http", "https"} {
 		t.Run(scheme, func(t *testing.T) {
@@ -209,6 +212,7 @@ func TestHTTP_RestartedClientKeepsItsConnectionLimit(t *testing.T) {
 }
 
 func TestHTTP_AbandonedLoginCreatesNoToken(t *testing.T) {
+	tier.In(t, "ci:e2e")
 	for _, scheme := range []string{"http", "https"} {
 		t.Run(scheme, func(t *testing.T) {
 			aws, err := startAWS()

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -35,7 +35,7 @@ func (f *serverFiles) mayWrite(t *testing.T, n int) bool {
 }
 
 func TestImport_RevokesDuringConflict(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	m := newMove(t, aServer(t, oldManagement), aServer(t, newManagement))
 	old := m.from
@@ -94,7 +94,7 @@ func TestImport_RevokesDuringConflict(t *testing.T) {
 }
 
 func TestImport_ChangesThatDependOnEachOther(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	m := newMove(t, aServer(t, oldManagement), aServer(t, newManagement))
 	old := m.from

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // routeFault makes a proxy drop the token of the matching paths, or replace their responses and keep the headers.
@@ -45,7 +45,7 @@ func behindFaults(t *testing.T, f *serverFiles) (*serverFiles, *atomic.Pointer[r
 }
 
 func TestImport_DroppedToken(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	old := aPublishedServer(t, published(t))
 	from, fault := behindFaults(t, old)
@@ -74,7 +74,7 @@ func TestImport_DroppedToken(t *testing.T) {
 }
 
 func TestImport_MirrorConfirmsDeregistrations(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	old := aPublishedServer(t, published(t))
 	from, fault := behindFaults(t, old)
@@ -103,7 +103,7 @@ func TestImport_MirrorConfirmsDeregistrations(t *testing.T) {
 }
 
 func TestImport_LetterCase(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	m := newMove(t, aPublishedServer(t, published(t)), aServer(t, newManagement))
 	m.from.must(t, "PUT", "catalog/register", `{"Node":"n","Address":"127.0.0.1","Service":{"Service":"Cart"}}`)
@@ -130,7 +130,7 @@ func TestImport_LetterCase(t *testing.T) {
 }
 
 func TestImport_SidecarOfExternalNode(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	m := aSharedRoot(t, aPublishedServer(t, published(t)))
 	const register = `{"Node":%q,"Address":"127.0.0.1","Service":{"ID":"s",%s},"Check":{"Name":"c","Status":%q,"ServiceID":"s"}}`

@@ -19,7 +19,7 @@ import (
 	"testing/iotest"
 
 	local "github.com/lictor/lictor/test/support/cluster"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // through returns f behind a proxy that passes each response to intercept. An error cuts the connection.
@@ -55,7 +55,7 @@ func fillMany(t testing.TB, f *serverFiles, keys, tokens int) {
 }
 
 func TestImport_Faults(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	c, err := local.New(local.Config{Dir: t.TempDir(), Binary: filepath.Join(binaries(), "consul"), Servers: 3, Clients: 1, RaftMultiplier: 3})
 	if err != nil {

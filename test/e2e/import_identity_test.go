@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/auth/jwt/jwttest"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // rewritten returns the move with the old cluster behind a proxy that changes requests, or their target.
@@ -31,7 +31,7 @@ func (m *move) finishPlan() string {
 }
 
 func TestImport_MisroutedRequests(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	const autoEncrypt = "auto_encrypt { allow_tls = true }"
 	m := aSharedRoot(t, aServer(t, oldManagement), autoEncrypt)
@@ -89,7 +89,7 @@ func TestImport_MisroutedRequests(t *testing.T) {
 }
 
 func TestImport_FinishWaitsForGateways(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	m := aSharedRoot(t, aServer(t, oldManagement))
 	for _, kind := range []string{"ingress-gateway", "api-gateway", "mesh-gateway"} {
@@ -100,7 +100,7 @@ func TestImport_FinishWaitsForGateways(t *testing.T) {
 }
 
 func TestImport_ReplacedObjects(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	m := newMove(t, aServer(t, oldManagement), aServer(t, newManagement))
 	const node = `{"Node":%q,"ID":%q,"Address":"127.0.0.%d","Service":{"Service":%q},"Check":{"Name":%[4]q,"ServiceID":%[4]q}}`

@@ -19,18 +19,18 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/dev/freeport"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestImport_MeshOfPublishedConsul(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	moveMesh(t, &meshCluster{serverFiles: aPublishedServer(t, published(t))})
 }
 
 func TestImport_MeshWithEnvoy(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	realenvoy.Path(t)
 	moveMesh(t, aMeshCluster(t, true, oldManagement, ""))
@@ -249,7 +249,7 @@ func moveMesh(t *testing.T, old *meshCluster) {
 }
 
 func TestImport_StoppedMirror(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	m := aSharedRoot(t, aPublishedServer(t, published(t)))
 	for _, f := range []*serverFiles{m.from, m.to} {

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // aSharedRoot returns a move from old to a new server that has the same root.
@@ -71,7 +71,7 @@ func (f *serverFiles) hasProblem(t *testing.T, text string) bool {
 }
 
 func TestImport_MirrorStartsDespiteProblems(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	for _, tc := range []struct {
 		name, named string
@@ -130,7 +130,7 @@ func TestImport_MirrorStartsDespiteProblems(t *testing.T) {
 }
 
 func TestImport_MirrorWaitsForCluster(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	m := aSharedRoot(t, aServer(t, oldManagement))
 	m.from.registerPassing(t, "web", "")
@@ -152,7 +152,7 @@ func TestImport_MirrorWaitsForCluster(t *testing.T) {
 }
 
 func TestImport_OverviewShowsDeadWatch(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	m := newMove(t, aServer(t, oldManagement), aServer(t, newManagement))
 	m.from.awaitText(t, "connect/ca/roots", "BEGIN", true)
@@ -180,7 +180,7 @@ func TestImport_OverviewShowsDeadWatch(t *testing.T) {
 }
 
 func TestImport_MirrorOfNamespaces(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	m := aSharedRoot(t, aServer(t, oldManagement))
 	old, next := m.from, m.to
@@ -289,7 +289,7 @@ func (f *serverFiles) inPartition(t *testing.T, partition string) *serverFiles {
 }
 
 func TestImport_MirrorOfPartition(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	const autoEncrypt = "auto_encrypt { allow_tls = true }"
 	servers := aSharedRoot(t, aServer(t, oldManagement, autoEncrypt), autoEncrypt)
@@ -317,7 +317,7 @@ func TestImport_MirrorOfPartition(t *testing.T) {
 }
 
 func TestImport_FinishWaitsForOldInstances(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	m := aSharedRoot(t, aServer(t, oldManagement))
 	m.from.must(t, "PUT", "namespace", `{"Name":"shop"}`)

@@ -16,7 +16,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // wrongResponses are what a load balancer, a cache or a weak token makes of a list. Some keep the cluster's headers.
@@ -452,7 +452,7 @@ func (m *importModel) run(rounds int) {
 
 // At rest, the new cluster grants nothing that the old one has revoked, and denies nothing that it allows, unless the report names it.
 func TestImport_Model(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/task/aclsetup"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // expect checks that a response has each text, and lacks those that start with "!".
@@ -33,7 +33,7 @@ func (f *serverFiles) addToken(t *testing.T, n int) {
 }
 
 func TestImport_IntentionsByIDAndName(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	m := newMove(t, aServer(t, oldManagement), aServer(t, newManagement))
 	const byID = `{"SourceName":%q,"DestinationName":"db","Action":%q,"Meta":{"team":"a"}}`
@@ -65,7 +65,7 @@ func TestImport_IntentionsByIDAndName(t *testing.T) {
 }
 
 func TestImport_Record(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	from, to := aServer(t, oldManagement), aServer(t, newManagement)
 	for n := range 5 {
@@ -110,7 +110,7 @@ func TestImport_Record(t *testing.T) {
 
 // The objects and their state file are from an import by release d7b552c8.
 func TestImport_EarlierStateFile(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	const clusterID = "11111111-2222-3333-4444-555555555555"
 	m := newMove(t, aServer(t, oldManagement, `connect { ca_config { cluster_id = "`+clusterID+`" } }`), aServer(t, newManagement))
@@ -144,7 +144,7 @@ func fillEarlierImport(t *testing.T, f *serverFiles) {
 }
 
 func TestImport_WrongResponses(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	old, to := aServer(t, oldManagement), aServer(t, newManagement)
 	old.must(t, "PUT", "partition", `{"Name":"east"}`)
@@ -190,7 +190,7 @@ func TestImport_WrongResponses(t *testing.T) {
 }
 
 func TestImport_RestoredCluster(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	m := newMove(t, aPublishedServer(t, published(t)), aServer(t, newManagement))
 	m.from.addToken(t, 1)
@@ -242,7 +242,7 @@ func setUpController(t *testing.T, f *serverFiles, account string) []aclsetup.Ch
 }
 
 func TestImport_TwoControllers(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	m := newMove(t, aServer(t, oldManagement), aServer(t, newManagement))
 	const method, role = "acl/auth-method/" + aclsetup.DefaultServiceMethod, "acl/role/name/consul-ecs-terminating-gateway-role"
@@ -284,7 +284,7 @@ func TestImport_TwoControllers(t *testing.T) {
 }
 
 func TestImport_EntriesConverge(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	old, to := aServer(t, oldManagement), aServer(t, newManagement)
 	from := aGateway(t, old)

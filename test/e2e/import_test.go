@@ -14,7 +14,8 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/dev/agentproc"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/installed"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -251,7 +252,7 @@ terraform {
 
 func (m *move) terraform(t *testing.T, f *serverFiles, args ...string) {
 	t.Helper()
-	cmd := exec.Command(filepath.Join(os.Getenv("LICTOR_TEST_TERRAFORM"), "bin", "terraform"),
+	cmd := exec.Command(filepath.Join(installed.Find("terraform"), "bin", "terraform"),
 		append([]string{args[0], "-no-color"}, args[1:]...)...)
 	cmd.Dir = m.dir
 	cmd.Env = []string{"CHECKPOINT_DISABLE=1", "HOME=" + m.dir, "CONSUL_HTTP_ADDR=" + f.http, "CONSUL_HTTP_TOKEN=" + f.management}
@@ -262,10 +263,7 @@ func (m *move) terraform(t *testing.T, f *serverFiles, args ...string) {
 
 // importAll adds the common objects to the old cluster, imports it, and compares the clusters.
 func (m *move) importAll(t *testing.T, report ...string) {
-	terraform := os.Getenv("LICTOR_TEST_TERRAFORM")
-	if terraform == "" {
-		t.Skip("needs a directory with bin/terraform and the Consul provider in plugins/ in LICTOR_TEST_TERRAFORM")
-	}
+	terraform := installed.Tool(t, "terraform")
 	random, from := rand.New(rand.NewPCG(1, 2)), m.from //nolint:gosec // test data
 	fillKinds(t, from, m.to.ca, "?")
 	fillACLs(t, from, random, "", 0)
@@ -303,7 +301,7 @@ func (m *move) importAll(t *testing.T, report ...string) {
 }
 
 func TestImport_PublishedConsul(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	m := newMove(t, aPublishedServer(t, published(t)), aServer(t, newManagement))
 	m.from.must(t, "PUT", "acl/create", `{"Name":"legacy","Type":"client","Rules":"key \"\" { policy = \"read\" }"}`)
@@ -314,7 +312,7 @@ func TestImport_PublishedConsul(t *testing.T) {
 }
 
 func TestImport_Partitions(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	m := newMove(t, aServer(t, oldManagement), aServer(t, newManagement))
 	random, from := rand.New(rand.NewPCG(3, 4)), m.from //nolint:gosec // test data
@@ -378,7 +376,7 @@ func TestImport_Partitions(t *testing.T) {
 }
 
 func TestImport_StopsBeforeWriting(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	from, to := aServer(t, oldManagement), aServer(t, newManagement)
 	from.must(t, "PUT", "kv/a", "1")
@@ -398,7 +396,7 @@ func TestImport_StopsBeforeWriting(t *testing.T) {
 }
 
 func TestImport_TLS(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	m := newMove(t, aServer(t, oldManagement), aServer(t, newManagement))
 	m.from.must(t, "PUT", "config", `{"Kind":"api-gateway","Name":"g","TLS":{"Enabled":true},"Listeners":
@@ -409,7 +407,7 @@ func TestImport_TLS(t *testing.T) {
 }
 
 func TestImport_KeptIDs(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	f, id := aServer(t, newManagement), "7d0c1a52-7a4b-4a7e-8d0e-6f0a4b8f1c33"
 	f.must(t, "PUT", "namespace", `{"Name":"shop"}`)
@@ -442,7 +440,7 @@ func TestImport_KeptIDs(t *testing.T) {
 }
 
 func TestImport_Watch(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	m := newMove(t, aServer(t, oldManagement), aServer(t, newManagement))
 	fillKinds(t, m.from, m.to.ca, "?")

@@ -17,12 +17,12 @@ import (
 
 	"github.com/lictor/lictor/internal/dev/agentproc"
 	"github.com/lictor/lictor/internal/model/ca"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // The test makes agents join that the cluster has to reject, and checks the logged reasons.
 func TestCluster_RejectsAgents(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	c := newCluster(t, 3, 8)
 	for i, story := range []struct {

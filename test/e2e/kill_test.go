@@ -16,15 +16,15 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/auth/awsiam"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // The test kills the server with SIGKILL at random times while workers log in and out. After each restart all
 // acknowledged tokens are valid, and all tokens with an acknowledged logout are not.
 func TestLogins_ServerKilled(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e", "release:guarantees")
 	logins, kills := int64(1000), 10
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		logins, kills = 20000, 100
 	}
 	run := newKillRun(t)

@@ -25,7 +25,7 @@ import (
 	"github.com/lictor/lictor/internal/auth/awsiam"
 	"github.com/lictor/lictor/internal/dev/agentproc"
 	"github.com/lictor/lictor/internal/lib/logging"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 var inRaft = []string{"raft/*", "raft/*/*", "raft/*/*/*"}
@@ -376,7 +376,7 @@ func searchFiles(t *testing.T, v secretsByKind, dir string, stored map[string][]
 // The test searches all files and responses of a server for all valid secrets. Secrets may exist only in the places
 // documented in docs/access/secrets.md, in files of one user.
 func TestAttack_LiveSecretsAreWhereTheyAreStored(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	b, v := newServerWithSecrets(t)
 	outputs := b.outputs(v)
 	bytesSeen := 0

@@ -20,7 +20,7 @@ import (
 
 	"github.com/lictor/lictor/internal/dev/agentproc"
 	"github.com/lictor/lictor/internal/lib/uuid"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // newSecret creates a secret of a kind.
@@ -179,7 +179,7 @@ func (b *loadedServer) say(method, path, body, bearer string) {
 // The test logs in, registers services and reads leaf certificates through a client agent with the log level trace, and
 // searches the files and logs of the agent and its server.
 func TestAttack_LiveSecretsOnAClientAgent(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	v := secretsByKind{}
 	c := prepareCluster(t, 1, 1)
 	task, server := c.agents[0], c.servers[0]

@@ -25,8 +25,9 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/model/acl"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/installed"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // oldAddress is where Service Connect serves the name stock. No other test may use it: web reports all sockets of this machine.
@@ -97,8 +98,8 @@ type pageMove struct {
 
 // The commands of the page print what it shows. test/migration has the generated task definitions, under constant calls.
 func TestManual_ServiceConnect(t *testing.T) {
-	long.Test(t)
-	long.Program(t, "bash")
+	tier.In(t, "ci:e2e")
+	installed.Program(t, "bash")
 	t.Parallel()
 	if repeatInOwnNetwork(t) {
 		return
@@ -172,7 +173,7 @@ func repeatInOwnNetwork(t *testing.T) (repeated bool) {
 	if os.Getenv(variable) != "" || os.Geteuid() != 0 {
 		return false
 	}
-	long.Program(t, "ip")
+	installed.Program(t, "ip")
 	binaries() // the build may need the network
 	self, err := os.Executable()
 	if err != nil {

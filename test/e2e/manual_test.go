@@ -54,13 +54,13 @@ var notTyped = map[string]string{
 	"older/servers-module.md: a connection to managed servers":       "TestDocker_ManagedServers types it",
 	"older/servers-module.md: a new connection":                      "TestDocker_ManagedServers types it",
 
-	"test/promise/README.md: a clone with its history, and Go": "the job e2e runs these tests",
+	"test/promise/README.md: a clone with its history, and Go": "the job upgrade runs these tests",
 	"test/upgrade/README.md: a clone with its history, and Go": "the first is a job of CI, and the second one of its tests",
 
 	"README.md: a clone, Go and some minutes":                      "TestScripts/dev runs lictor dev as a binary, and .ci/run the tests",
-	"reference/attacks.md: a clone and Go":                         ".ci/run runs these tests with all others",
+	"reference/attacks.md: a clone and Go":                         ".ci/run and .ci/release run these tests",
 	"operate/doctor.md: a running task whose container has lictor": "the local AWS has no execute-command",
-	"evaluate/faults.md: a clone, Go, and up to an hour":           ".ci/run runs the first command; the others take too long",
+	"evaluate/faults.md: a clone, Go, and up to an hour":           ".ci/run and .ci/release run these jobs",
 	"operate/upgrades.md: AWS":                                     "the local AWS cannot run Terraform's modules",
 	"ecs/local-aws.md: the AWS CLI and jq":                         "these tests have no AWS CLI; TestService_Scaled makes the same requests",
 	"ecs/local-aws.md: lictor dev -docker":                         "too slow for .ci/run; tests of the harness make such requests",
@@ -70,7 +70,7 @@ var notTyped = map[string]string{
 	"start/install.md: a clone, Go and some minutes":               "it writes to the home directory; .ci/install runs go install from git",
 	"evaluate/performance.md: a clone, Go and a quiet machine":     "measurements on a shared machine prove nothing",
 	"operate/monitoring.md: CloudWatch":                            "the local AWS sends no notifications",
-	"start/acceptance.md: AWS":                                     "nightly:acceptance-terraform starts the same command",
+	"start/acceptance.md: AWS":                                     "release:acceptance-terraform starts the same command",
 	"start/aws.md: AWS":                                            "TestGuide in test/firstday types them",
 
 	"operate/runbooks.md: AWS":                    "Terraform runs only against moto, which starts no tasks; .ci/terraform destroys there",

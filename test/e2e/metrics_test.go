@@ -20,7 +20,7 @@ import (
 	"github.com/prometheus/common/model"
 
 	"github.com/lictor/lictor/internal/lib/logging"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // scrape returns a server's metrics.
@@ -193,7 +193,7 @@ func monitored(t *testing.T) (asked []string) {
 }
 
 func TestMetrics_UsedByDashboardsAndAlerts(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	asked := map[string]bool{}
 	for _, expr := range monitored(t) {
 		for _, name := range metricName.FindAllString(expr, -1) {

@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	local "github.com/lictor/lictor/test/support/cluster"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 var (
@@ -39,9 +39,10 @@ type modeRun struct {
 
 // After each command every pair of services has the model's decision, and consul intention status agrees with it.
 func TestModes_RandomCommands(t *testing.T) {
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	servers, steps := 1, 80
-	if long.Enabled() {
+	if tier.CI.Enabled() {
 		servers, steps = 3, 250
 	}
 	for seed, policy := range []string{"allow", "deny"} {

@@ -23,8 +23,9 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/test/support/ecstask"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/installed"
 	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // namedApp is an application that knows nothing of the mesh. Its setting for the address, if any, is in the command.
@@ -57,7 +58,8 @@ type namesWorld struct {
 }
 
 func TestDocker_Names(t *testing.T) {
-	long.Docker(t)
+	tier.In(t, "release:containers")
+	installed.Docker(t)
 	options := taskrun.Options{HealthInterval: 2 * time.Second, HealthBackoff: true, Images: machineImages(t)}
 	base := newDatacenter(t, "dc1", 1, "", options, "/usr/bin/python3", "node", "javac", "nginx", "redis-server")
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)

@@ -6,10 +6,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // The commands in peering.md run in two clusters, whose names they have in comments.
 func TestPeering_ManualCommands(t *testing.T) {
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	environment := map[string][]string{}
 	for _, name := range []string{"east", "west"} {

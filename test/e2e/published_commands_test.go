@@ -8,10 +8,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // The test runs the commands of a published Consul binary against our server.
 func TestPublishedCommands(t *testing.T) {
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	server := aServer(t, "5c1f0b4e-9a3d-4c55-8f0e-1d2c3b4a5968")
 	server.program = published(t)

@@ -8,12 +8,12 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // glibc resolves names with an agent on port 53, and through systemd-resolved, configured as in the manual.
 func TestDNS_SystemResolvers(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:tasks")
 	t.Parallel()
 	for _, c := range []struct{ name, program, config, nameserver string }{
 		{"glibc", "getent", `ports { dns = 53 }`, "127.0.0.1"},

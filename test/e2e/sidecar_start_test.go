@@ -11,12 +11,13 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/installed"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // A generated task whose sidecar cannot start stops with the cause. One that can start does, without root.
 func TestTasks_SidecarStart(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:tasks")
 	t.Parallel()
 	d := newDeployment(t, nil)
 	define := func(args ...string) (*taskdef.Definition, *taskdef.Container) {
@@ -44,7 +45,7 @@ func TestTasks_SidecarStart(t *testing.T) {
 	}
 
 	definition, sidecar := define("-upstream=web.service.consul:80")
-	if long.DockerHost() == "" { // the image has no shell
+	if installed.DockerHost() == "" { // the image has no shell
 		sidecar.Secrets = []taskdef.Secret{{Name: "CA", ValueFrom: sidecar.Secrets[0].ValueFrom}}
 		const script = `echo "$CA" >%[1]s; CONSUL_CACERT=%[1]s exec consul-ecs sidecar`
 		sidecar.EntryPoint, sidecar.Command = []string{"sh", "-ec"}, []string{fmt.Sprintf(script, "/tmp/ca.pem")}

@@ -22,7 +22,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/logging"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -186,7 +186,7 @@ func (b *loadedServer) memory() (now, most int64) {
 }
 
 // checkLoad fails the test if the server has used too much memory. The duration of valid logins is checked only in a
-// soak run, which has the machine for itself.
+// release run, which has the machine for itself.
 func (b *loadedServer) checkLoad(calm, besieged []time.Duration) {
 	b.t.Helper()
 	now, most := b.memory()
@@ -194,7 +194,7 @@ func (b *loadedServer) checkLoad(calm, besieged []time.Duration) {
 	last := func(d []time.Duration) time.Duration { return d[len(d)-1].Round(time.Millisecond) }
 	b.t.Logf("an honest login takes %v in the median and at most %v when all is calm, %v and %v under attack; memory %d MiB, at most %d MiB",
 		median(calm), last(calm), median(besieged), last(besieged), now>>20, most>>20)
-	if long.Soak() && (median(besieged) > 2*median(calm)+extraLoginTime/10 || last(besieged) > 3*last(calm)+extraLoginTime) {
+	if tier.Release.Enabled() && (median(besieged) > 2*median(calm)+extraLoginTime/10 || last(besieged) > 3*last(calm)+extraLoginTime) {
 		b.t.Error("an honest client is kept waiting")
 	}
 	if most > mostMemory {
@@ -203,9 +203,9 @@ func (b *loadedServer) checkLoad(calm, besieged []time.Duration) {
 }
 
 func TestAttack_LoginStorm(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:load")
 	logins := 1990
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		logins = 19_900
 	}
 	b := newLoadedServer(t)
@@ -221,7 +221,7 @@ func TestAttack_LoginStorm(t *testing.T) {
 }
 
 func TestAttack_SlowAndHostileClients(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:load")
 	const post = "POST /v1/acl/login HTTP/1.1\r\nHost: x\r\n"
 	chunk := fmt.Sprintf("%x\r\n%s\r\n", 8192, strings.Repeat(" ", 8192))
 	b := newLoadedServer(t)
@@ -252,7 +252,7 @@ func TestAttack_SlowAndHostileClients(t *testing.T) {
 
 // 500 tasks log in at once from one address. Other clients at this address repeat logins that are denied.
 func TestLogins_SharedSourceAddress(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	const tasks, neighbours = 500, 50
 	b := newLoadedServer(t)
 	bearers := b.bearers()
@@ -300,7 +300,7 @@ func TestLogins_SharedSourceAddress(t *testing.T) {
 // The test opens connections beyond the limit of an address, and keeps the connections open. Clients at other addresses
 // can still connect.
 func TestAttack_OneSourceHasItsShareOfConnections(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	b := newLoadedServer(t)
 	ctx, cancel := context.WithTimeout(t.Context(), processTimeout)
 	defer cancel()

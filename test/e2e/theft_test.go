@@ -18,8 +18,8 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/lib/backoff"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // theftWorld is a cluster in which an operator types the runbooks for a theft.
@@ -27,7 +27,7 @@ type theftWorld struct{ *dataplaneWorld }
 
 // A task with the built-in proxy calls a service with both proxies throughout, and none of its calls fails.
 func TestRunbooks_Theft(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:tasks")
 	t.Parallel()
 	all, dataplane := images(), filepath.Join(binaries(), "consul-ecs")
 	all["demo"] = taskrun.Image{Files: map[string]string{"/usr/local/bin/lictor": filepath.Join(binaries(), "lictor")}}

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/dev/agentproc"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // The settings of Consul's guide for a cluster without TLS, in its three steps.
@@ -54,7 +54,7 @@ auto_encrypt {
 // A cluster without TLS gets it with the commands of Consul's guide, while every agent receives writes and has a blocking
 // query open. No write fails, except that clients of an agent that restarts use another one.
 func TestTLS_GuideForRunningCluster(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:tasks")
 	t.Parallel()
 	m := newTLSMove(t)
 	m.createCertificates()

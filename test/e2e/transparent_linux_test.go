@@ -17,8 +17,9 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/installed"
 	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Hosts of a cluster with transparent proxies.
@@ -43,7 +44,7 @@ type transparent struct {
 func needs(t *testing.T, hosts int, programs ...string) *namespaces {
 	t.Helper()
 	for _, name := range programs {
-		long.Program(t, name)
+		installed.Program(t, name)
 	}
 	n, err := newNamespaces(hosts)
 	if err != nil {
@@ -251,7 +252,7 @@ func plainResponse(conn net.Conn) string {
 // A task without configured upstreams calls a service by the virtual name, if allowed by an intention, and external
 // services as long as allowed by the mesh.
 func TestTransparentProxy_Tasks(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	for _, kind := range []string{"BuiltIn", "Envoy"} {
 		t.Run(kind, func(t *testing.T) {

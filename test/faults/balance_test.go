@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package faults
 
 import (
@@ -16,7 +18,7 @@ import (
 
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/ecstask"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/xdsreader"
 )
 
@@ -76,7 +78,7 @@ func proxyCounts(t *testing.T, c *cluster.Cluster) (open []int, ended int) {
 // servers have their share again, and then no stream is ended. No call between tasks fails, nor one over an open
 // connection.
 func TestDataplanes_Balanced(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:faults")
 	t.Parallel()
 	aws := startAWS(t)
 	c := startStableCluster(t, 0, awsEnv(aws)...)
@@ -132,7 +134,7 @@ func TestDataplanes_Balanced(t *testing.T) {
 	if open, after := proxyCounts(t, c); after != before {
 		t.Errorf("%d streams were ended while the proxies were spread evenly: %v", after-before, open)
 	}
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		c.Servers[0].Kill()
 		m.pass()
 		must(t, c.Servers[0].Start())

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package faults
 
 import (
@@ -11,12 +13,12 @@ import (
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/test/support/cluster"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // A service is reset from four tasks to one, and then fails. Every server shows that change, also after each has been restarted.
 func TestChanges_SurviveRollingRestart(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:faults")
 	t.Parallel()
 	const settings = "ui_config { enabled = true }"
 	c := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 3, Settings: settings})

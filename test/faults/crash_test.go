@@ -1,10 +1,12 @@
+//go:build ci || release
+
 package faults
 
 import (
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // minRequests is the number of successful requests required after a fault.
@@ -13,10 +15,10 @@ const minRequests = 100
 // The test kills and pauses the servers one after the other. Reads through the client agent do not fail. Only a write
 // in progress on the affected server may stay without a response, since the result is unknown.
 func TestAgentReads_ServersCrash(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:faults")
 	t.Parallel()
 	rounds := 1
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		rounds = 10
 	}
 	c := startCluster(t, 1)

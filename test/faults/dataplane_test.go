@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package faults
 
 import (
@@ -11,7 +13,7 @@ import (
 
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/ecstask"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/xdsreader"
 )
 
@@ -71,7 +73,7 @@ func logins(t *testing.T, client *api.Client) (count int) {
 // another server when theirs is killed, and after a restart of all servers. Meanwhile a task of web calls a task of
 // api, both without a client agent, and no call fails.
 func TestDataplanes_ServersStop(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:faults")
 	t.Parallel()
 	aws := startAWS(t)
 	c := startCluster(t, 0, awsEnv(aws)...)
@@ -152,7 +154,7 @@ func TestDataplanes_ServersStop(t *testing.T) {
 
 // The first server accepts few streams. All clients can connect, and no call between tasks fails.
 func TestDataplanes_FullServer(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:faults")
 	t.Parallel()
 	aws := startAWS(t)
 	c := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 3, FirstStreams: 2, Env: awsEnv(aws)})

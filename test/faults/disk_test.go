@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package faults
 
 import (
@@ -13,7 +15,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/test/support/cluster"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -86,7 +88,7 @@ func (r *registerTest) report() {
 // The test fills the disk of the leader, and then those of all servers. Without disk space writes are rejected with the
 // reason, reads succeed, and no restart is necessary. The same applies to a client agent.
 func TestDiskSpace_Full(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:faults")
 	t.Parallel()
 	dir := t.TempDir()
 	disks := map[string]disk{}
@@ -175,7 +177,7 @@ func (r *registerTest) awaitFullDisks(servers int) {
 // The test corrupts the log of each server while the server is stopped. The server logs the name of the file and
 // recovers all data automatically.
 func TestLog_Corrupted(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:faults")
 	t.Parallel()
 	r := newRun(t, startCluster(t, 0))
 	servers := r.cluster.Servers
@@ -224,7 +226,7 @@ func change(path string, do func(rest []byte)) error {
 
 // The test kills all servers and starts them with other addresses.
 func TestServers_NewAddresses(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:faults")
 	t.Parallel()
 	r := newRun(t, startCluster(t, 0))
 	for range 2 {

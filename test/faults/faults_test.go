@@ -1,3 +1,5 @@
+//go:build ci || release
+
 // Package faults tests clusters of real agents under load during crashes, pauses, partitions and rolling changes, and
 // verifies all responses.
 package faults

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package faults
 
 import (
@@ -15,7 +17,7 @@ import (
 
 	"github.com/lictor/lictor/internal/auth/jwt/jwttest"
 	"github.com/lictor/lictor/test/support/cluster"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -30,10 +32,10 @@ const (
 // The test runs weeks of deployments in minutes, so it avoids what only time removes: the proof of each bearer token, kept
 // until 15 minutes after its expiry, and the counters of former services, kept for an hour.
 func TestServer_HeapAfterManyTasks(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:heap")
 	t.Parallel()
 	first, all := 5_000, 10_000 // after 5,000 the server's lists of recent changes are full
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		first, all = 20_000, 200_000
 	}
 	c := startChurn(t)

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package faults
 
 import (
@@ -9,6 +11,8 @@ import (
 	"time"
 
 	"github.com/anishathalye/porcupine"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // operation is a read or write of a register as seen by the caller. Times are from one monotonic clock.
@@ -144,6 +148,7 @@ func prepare(ops []operation) []porcupine.Operation {
 }
 
 func TestHistory_Linearizable(t *testing.T) {
+	tier.In(t, "ci:faults")
 	const open = math.MaxInt64
 	w := func(value string, call, answer int64) operation { return operation{0, "r", true, value, call, answer} }
 	r := func(value string, call, answer int64) operation { return operation{1, "r", false, value, call, answer} }

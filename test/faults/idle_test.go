@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package faults
 
 import (
@@ -16,12 +18,12 @@ import (
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/lib/snapshot"
 	"github.com/lictor/lictor/test/support/cluster"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // idleTime is how long an idle cluster must not write to its log.
 func idleTime() time.Duration {
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		return time.Minute
 	}
 	return 10 * time.Second
@@ -30,7 +32,7 @@ func idleTime() time.Duration {
 // Three servers, two client agents with passing checks every second, and two tasks without a client agent are idle for
 // a while. The logs of the servers must not grow.
 func TestCluster_IdleWithoutWrites(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:faults")
 	t.Parallel()
 	aws := startAWS(t)
 	useStored := time.Now().Add(time.Minute) // at the earliest

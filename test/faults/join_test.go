@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package faults
 
 import (
@@ -8,12 +10,12 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/test/support/cluster"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Every server's first join succeeds without reaching all three: the last server starts late and finds only itself.
 func TestRetryJoin_OnlyItself(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:faults")
 	t.Parallel()
 	c, err := cluster.New(cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 3})
 	must(t, err)

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package faults
 
 import (
@@ -12,7 +14,7 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/test/support/cluster"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -29,12 +31,12 @@ const (
 // The test reads and writes registers through all servers while servers are killed, paused and isolated. All operations
 // are linearizable, and no acknowledged write is lost.
 func TestRegisters_Linearizable(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:faults", "release:long-faults")
 	t.Parallel()
 	r := newRun(t, startCluster(t, 0))
 	faults := r.faults()
 	rounds := len(faults)
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		rounds = 15 * len(faults)
 	}
 	began := time.Now()

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package faults
 
 import (
@@ -28,7 +30,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/freeport"
 	"github.com/lictor/lictor/internal/dev/oneconn"
 	"github.com/lictor/lictor/test/support/cluster"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/xdsreader"
 )
 
@@ -36,7 +38,7 @@ const (
 	meshCallers = 3
 	meshTick    = 20 * time.Millisecond // interval between the calls of a client
 	meshTimeout = 30 * time.Second
-	changeLimit = time.Second // limit for a change to reach a proxy, in a soak run
+	changeLimit = time.Second // limit for a change to reach a proxy, in a release run
 )
 
 // mesh is the service web, which calls api through two built-in proxies. Each proxy is a process with a separate client
@@ -59,7 +61,7 @@ type mesh struct {
 
 // rotations is the number of root rotations of the mesh CA.
 func rotations() int {
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		return 12
 	}
 	return 3
@@ -69,7 +71,7 @@ func rotations() int {
 // fails. An xDS client receives each new root, its leaf certificate, and a changed intention soon after the response to
 // the change.
 func TestMeshCA_Rotations(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:faults", "release:long-faults")
 	t.Parallel()
 	m := startMesh(t, startStableCluster(t, 2))
 	stop := m.traffic()
@@ -92,7 +94,7 @@ func TestMeshCA_Rotations(t *testing.T) {
 // The agents of both proxies and the leader are killed while web calls api. The proxies keep their configuration, and
 // no call fails.
 func TestMesh_AgentsCrash(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:faults")
 	t.Parallel()
 	// On a busy machine a restart takes longer than the 4 s after which gossip fails the agent's services, as it should.
 	c := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 3, Clients: 2}, "gossip_lan { suspicion_mult = 60 }")
@@ -172,7 +174,7 @@ func certificates(text string) (all []*x509.Certificate) {
 	}
 }
 
-// awaitChange waits until the reader has received a change. In a soak run, which has the machine for itself, the limit is a
+// awaitChange waits until the reader has received a change. In a release run, which has the machine for itself, the limit is a
 // second.
 func (m *mesh) awaitChange(what string, began time.Time, enough func(publicListener) bool) {
 	m.t.Helper()
@@ -183,7 +185,7 @@ func (m *mesh) awaitChange(what string, began time.Time, enough func(publicListe
 	}
 	took := time.Since(began)
 	m.seen[what] = max(m.seen[what], took)
-	if long.Soak() && took > changeLimit {
+	if tier.Release.Enabled() && took > changeLimit {
 		m.t.Errorf("%s is seen after %v", what, took)
 	}
 }

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package faults
 
 import (
@@ -18,13 +20,13 @@ import (
 
 	"github.com/lictor/lictor/internal/dev/agentproc"
 	"github.com/lictor/lictor/test/support/cluster"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/xdsreader"
 )
 
 // outageDuration is how long all servers are stopped.
 func outageDuration() time.Duration {
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		return time.Minute
 	}
 	return 10 * time.Second // agents retry requests for 7 s
@@ -34,7 +36,7 @@ func outageDuration() time.Duration {
 // the first outage, and so with lower indexes. No call fails, an xDS client always has the instances of web's upstream,
 // and later changes arrive.
 func TestMesh_ServersCrash(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:faults", "release:long-faults")
 	t.Parallel()
 	c := startCluster(t, 2)
 	m := startMesh(t, c)

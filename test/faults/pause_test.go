@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package faults
 
 import (
@@ -11,7 +13,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -22,7 +23,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/ecstask"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -43,14 +44,13 @@ var tokenPaths = []string{"/v1/agent/members", "/v1/agent/self", "/v1/catalog/no
 
 // Each process is paused in a seeded order, while tokens are created, used on all agents and deleted. The test compares every response
 // with its own record of the tokens: a valid token is never denied, and a deleted one passes no longer than the guarantee allows.
-// Tasks keep their tokens and registrations, and can be called again. A soak run has further rounds, also with short pauses.
+// Tasks keep their tokens and registrations, and can be called again. A release run has further rounds, also with short pauses.
 func TestPauses_TokenGuarantee(t *testing.T) {
-	long.Test(t)
-	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("LICTOR_TEST_SEED"), "1"), 10, 64)
-	must(t, err)
+	tier.In(t, "release:pauses")
+	seed := tier.Seed(t)
 	r := startPauseRun(t, seed)
 	minPauses := []time.Duration{longPause}
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		minPauses = append(minPauses, 0, 0, 0)
 	}
 

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package faults
 
 import (
@@ -24,8 +26,8 @@ import (
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/localserver"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/relay"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -301,6 +303,7 @@ func (p *peers) report() {
 // Two servers in this process are peered. Calls continue after a second without a network, and through the other gateway
 // when one ends.
 func TestPeers_Network(t *testing.T) {
+	tier.In(t, "ci:faults")
 	p := newPeers(t, localPeer(t), localPeer(t))
 	stop := p.traffic()
 	p.phase("a second without a network", func() { p.interrupt(time.Second) })
@@ -337,7 +340,7 @@ func localPeer(t *testing.T) *peerSide {
 // Two clusters are peered. Calls from one to the other continue while the leaders of both, and a mesh gateway, are killed, and
 // after 30 s without a network.
 func TestPeers_Faults(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:faults", "release:long-faults")
 	t.Parallel()
 	west, east := peerCluster(t), peerCluster(t)
 	p := newPeers(t, clusterPeer(t, west), clusterPeer(t, east))
@@ -358,7 +361,7 @@ func TestPeers_Faults(t *testing.T) {
 	if outage := p.phase("all servers are killed", func() { p.killServers(west, east) }); outage > 0 {
 		t.Errorf("calls failed for %v", outage)
 	}
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		p.withoutStream()
 	}
 	if outage := p.phase("30 s without a network", func() { p.interrupt(30 * time.Second) }); outage > 30*time.Second+2*peerCallTimeout {

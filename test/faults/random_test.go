@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package faults
 
 import (
@@ -14,7 +16,7 @@ import (
 	"github.com/lictor/lictor/internal/cluster/statecheck"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/test/support/cluster"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -24,12 +26,12 @@ const (
 )
 
 // Servers with unequal timeouts accept writes during overlapping faults in a seeded order. Afterwards writes succeed within
-// 20 s, all states are equal without a repair, and no acknowledged write is missing. A soak run has further seeds.
+// 20 s, all states are equal without a repair, and no acknowledged write is missing. A release run has further seeds.
 func TestServers_RandomFaults(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:faults", "release:long-faults")
 	t.Parallel()
 	seeds := uint64(2)
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		seeds = 16
 	}
 	for seed := range seeds {

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package faults
 
 import (
@@ -9,13 +11,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // The test kills a client agent and starts it again: the service stays passing in the catalog. If the application ends
 // while the agent is stopped, the status changes after the first check, not after a whole interval.
 func TestRestart_AgentOfAHealthyService(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:faults")
 	t.Parallel()
 	c := startStableCluster(t, 1)
 	probed := make(chan struct{}, 1000)

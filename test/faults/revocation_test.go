@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package faults
 
 import (
@@ -18,9 +20,9 @@ import (
 	"github.com/lictor/lictor/internal/model/revocation"
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/ecstask"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/programs"
 	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // holdAll opens a connection with a leaf to each task, for gRPC with a stream.
@@ -96,7 +98,7 @@ func (m *revocationMesh) awaitEnforced() {
 }
 
 func TestRevocation_CopiedLeaf(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:faults")
 	t.Parallel()
 	envoy, lictor := realenvoy.Path(t), programs.Path("cmd/lictor")
 	m := startRevocationMesh(t, 3)
@@ -188,9 +190,7 @@ func (k *meshTask) cpu(t *testing.T) (sum time.Duration) {
 
 // Two clusters, one with 1,000 revocations, get the same calls in turns.
 func TestRevocation_Cost(t *testing.T) {
-	if !long.Soak() {
-		t.Skip("a benchmark: needs LICTOR_LONG=soak")
-	}
+	tier.In(t, "release:benchmarks")
 	var tasks [2][]*meshTask
 	var leaves [2]*tls.Config
 	for side := range 2 {

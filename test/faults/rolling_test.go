@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package faults
 
 import (
@@ -14,8 +16,8 @@ import (
 	"github.com/lictor/lictor/internal/lib/version"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/test/support/cluster"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/programs"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // openTime is how long a server without a response must have kept the connection open to count as accepting it.
@@ -23,10 +25,10 @@ const openTime = 500 * time.Millisecond
 
 // The test changes binary, gossip key and CA one server at a time, under load. No request fails.
 func TestServers_RollingChanges(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:faults", "release:long-faults")
 	t.Parallel()
 	rounds := 1
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		rounds = 10
 	}
 	const versions, otherDate = "github.com/lictor/lictor/internal/lib/version", "2026-02-02T00:00:00Z"

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package faults
 
 import (
@@ -12,7 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/ecstask"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // awaitLine waits until a sidecar has logged a text.
@@ -42,7 +44,7 @@ func leftovers(t *testing.T, client *api.Client) error {
 // After SIGTERM at any step of its life a sidecar leaves nothing. After SIGKILL the controller cleans up. The simulation in
 // internal/task/lifecycle tries all moments; this test has those at which the real proxy or the real controller matters.
 func TestSidecar_EndsAtEachStep(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:faults", "release:containers-faults")
 	t.Parallel()
 	aws := startAWS(t)
 	c := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 1, Env: awsEnv(aws)})
@@ -75,7 +77,7 @@ func TestSidecar_EndsAtEachStep(t *testing.T) {
 
 // A sidecar replaces a deleted token without a failed call. If its login is denied, it accepts no calls.
 func TestSidecar_TokenDeleted(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:faults", "release:containers-faults")
 	t.Parallel()
 	aws := startAWS(t)
 	m, ecs := prepareTasks(t, startWith(t, cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 1, Env: awsEnv(aws)}), aws)

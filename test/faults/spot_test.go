@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package faults
 
 import (
@@ -17,17 +19,17 @@ import (
 	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/ecstask"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Many tasks and the controller start at once, while the servers elect a leader, AWS throttles and ECS does not list
 // the new tasks yet. Then half of the tasks lose their machines, some with SIGTERM and the others without. No data of
 // stopped tasks remains in the cluster.
 func TestSpotInterruption(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:faults")
 	t.Parallel()
 	tasks, limit := 12, awslocal.Limit{Rate: 5, Burst: 5}
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		tasks, limit = 200, awslocal.Limit{Rate: 20, Burst: 50} // request limit of ECS
 	}
 	aws := startAWS(t)

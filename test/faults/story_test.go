@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package faults
 
 import (
@@ -24,7 +26,8 @@ import (
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/ecstask"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/installed"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Ten tasks of three services with calls in a circle: web calls api, api calls shop, shop calls web.
@@ -66,7 +69,7 @@ type rebuildTest struct {
 // The servers are replaced, moved and rebuilt without data, while ten tasks call each other: with and without a client
 // agent, with Envoy and with the built-in proxy.
 func TestTasks_ServersReplaced(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:faults")
 	t.Parallel()
 	s := startStory(t)
 	s.step("nothing changes", func() {})
@@ -242,10 +245,7 @@ config_entries {
 func startStory(t *testing.T) *rebuildTest {
 	t.Helper()
 	aws := startAWS(t)
-	s := &rebuildTest{t: t, envoy: os.Getenv("LICTOR_TEST_ENVOY"), errors: map[string]int{}}
-	if s.envoy == "" {
-		t.Log("LICTOR_TEST_ENVOY names no Envoy: all tasks have the built-in proxy")
-	}
+	s := &rebuildTest{t: t, envoy: installed.Tool(t, "envoy"), errors: map[string]int{}}
 	s.c = startWith(t, cluster.Config{
 		Dir: t.TempDir(), Binary: consulBinary(), Servers: 3, Clients: storyAgents, RaftMultiplier: 5, Settings: meshSettings(t), Moves: 1,
 		Env: awsEnv(aws),

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package faults
 
 import (
@@ -16,8 +18,9 @@ import (
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/ecstask"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/programs"
 	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // strictFleet has a task of web and one of api for each kind of task, with tokens of one minute.
@@ -30,7 +33,7 @@ type strictFleet struct {
 
 func (f *strictFleet) add(s ecstask.Service) {
 	caller := &mesh{t: f.t, interval: 20 * meshTick}
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		caller.interval = 5 * meshTick
 	}
 	for _, names := range [][2]string{{"api", "web"}, {"web", "api"}} {
@@ -93,13 +96,17 @@ func (f *strictFleet) awaitNewTokens(since time.Time) {
 // No call fails while the cluster becomes strict, tokens reach MaxTokenLifetime, and all tokens expire without servers.
 // TestLeafs_RenewedDuringWait has the time that is left on certificates.
 func TestStrict_TokensEnd(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:faults", "release:strict-logins")
 	t.Parallel()
 	aws := startAWS(t)
 	c := startStableCluster(t, 0, awsEnv(aws)...)
 	f := &strictFleet{}
 	f.mesh, f.ecs = prepareTasks(t, c, aws)
-	must(t, f.ecs.AddRelease("d7b552c"))
+	release := programs.LastRelease
+	if tier.Release.Enabled() {
+		release = "d7b552c"
+	}
+	must(t, f.ecs.AddRelease(release))
 	method, _, err := f.client.ACL().AuthMethodRead(ecstask.Method, nil)
 	must(t, err)
 	method.MaxTokenTTL, method.Config["MaxTokenLifetime"] = time.Minute, "80s"
@@ -170,7 +177,7 @@ func TestStrict_TokensEnd(t *testing.T) {
 
 // The published client logs in twice with one request, and the controller deletes its tokens.
 func TestStrict_PublishedClient(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:faults")
 	t.Parallel()
 	aws := startAWS(t)
 	c := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 1, Env: awsEnv(aws)})

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package faults
 
 import (
@@ -17,7 +19,8 @@ import (
 	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/ecstask"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/installed"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // startTasks starts web with a sidecar and api with a dataplane, and waits for a successful call.
@@ -44,7 +47,7 @@ func prepareTasks(t *testing.T, c *cluster.Cluster, aws *awslocal.Server) (*mesh
 
 // newECS runs tasks as processes, or as containers if the tests have a Docker engine.
 func newECS(t *testing.T, c *cluster.Cluster, aws *awslocal.Server, application int) (*ecstask.ECS, error) {
-	if long.DockerHost() == "" {
+	if installed.DockerHost() == "" {
 		return ecstask.New(t.TempDir(), aws, c, 14, time.Second)
 	}
 	network, err := taskrun.NewNetwork()
@@ -113,7 +116,7 @@ func (m *mesh) awaitHealthy(service string) {
 // All servers restart with a state from before the start of the tasks, without their tokens and services. The tasks log
 // in and register again, and no call fails.
 func TestTasks_ServersRebuilt(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:faults", "release:containers-faults")
 	t.Parallel()
 	aws := startAWS(t)
 	for _, withSidecar := range []string{"web", "api"} {

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package faults
 
 import (
@@ -8,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/test/support/cluster"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // The settings of the public guide for TLS in a running cluster, with auto_encrypt and without.
@@ -54,7 +56,7 @@ key_file = "dc1-client-consul-0-key.pem"
 // of an agent another server leads. Servers keep few log entries, so that a restarted one receives a snapshot. No request
 // fails.
 func TestTransition_PublicGuide(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:faults")
 	t.Parallel()
 	for _, way := range []struct{ name, server, agent string }{
 		{"auto_encrypt", signForAgents, requestCertificate},

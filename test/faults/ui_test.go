@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package faults
 
 import (
@@ -14,7 +16,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/test/support/cluster"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // uiSession is a browser that has logged in at an agent.
@@ -71,7 +73,7 @@ func (s *uiSession) follow(texts ...string) error {
 
 // The leader and another server are killed. Open pages on the last server and on a client agent name them, and users can log in.
 func TestUI_TwoServersDown(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:faults")
 	t.Parallel()
 	const ui = "ui_config { enabled = true }"
 	c := startWith(t, cluster.Config{Dir: t.TempDir(), Binary: consulBinary(), Servers: 3, Clients: 1, Settings: ui})
@@ -79,7 +81,7 @@ func TestUI_TwoServersDown(t *testing.T) {
 	must(t, client.Configure(ui))
 	must(t, client.Stop())
 	must(t, client.Start())
-	if long.Soak() { // takes minutes
+	if tier.Release.Enabled() { // takes minutes
 		graphsSurviveRestart(t, c)
 	}
 	leader := currentLeader(t, c)

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package firstday
 
@@ -15,6 +15,8 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/shellquote"
 	"github.com/lictor/lictor/test/support/harness"
+	"github.com/lictor/lictor/test/support/installed"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestMain(m *testing.M) { harness.Suite{}.Main(m) }
@@ -43,10 +45,7 @@ export -f lictor
 
 // newAccount calls report for each change that the local AWS rejects.
 func newAccount(t *testing.T, report func(string, ...any)) *account {
-	terraform := os.Getenv("LICTOR_TEST_TERRAFORM")
-	if terraform == "" || os.Getenv("LICTOR_TEST_MOTO") == "" {
-		t.Skip("needs Terraform and moto: .ci/account runs it")
-	}
+	terraform := installed.Tool(t, "terraform")
 	harness.Need(t, "socat", "curl", "aws", "git")
 	system := harness.New(t, harness.Config{WithoutMesh: true, SecurityGroups: true})
 	a := &account{System: system, laptop: system.Laptop("admin"), t: t}
@@ -68,7 +67,7 @@ func newAccount(t *testing.T, report func(string, ...any)) *account {
 }
 
 func startMoto(t *testing.T, terraform string) *url.URL {
-	python := filepath.Join(os.Getenv("LICTOR_TEST_MOTO"), "bin/python")
+	python := filepath.Join(installed.Tool(t, "moto"), "bin/python")
 	cmd := exec.CommandContext(t.Context(), python, "-B", "../interop/terraform/serve.py", ".", terraform)
 	cmd.Stderr = os.Stderr
 	_, err := cmd.StdinPipe() // it ends with this process
@@ -139,10 +138,13 @@ func (a *account) run(what, script string) string {
 }
 
 // TestHold keeps an account open for a person, until the script laptop in the directory LICTOR_TEST_HOLD is deleted.
+// Without that variable it runs one command with the script, and ends.
 func TestHold(t *testing.T) {
+	tier.In(t, "release:first-day")
 	dir := os.Getenv("LICTOR_TEST_HOLD")
-	if dir == "" {
-		t.Skip("needs a directory: .ci/account hold runs it")
+	unattended := dir == ""
+	if unattended {
+		dir = t.TempDir()
 	}
 	a := newAccount(t, t.Logf)
 	harness.Must(t, os.MkdirAll(filepath.Join(dir, "logs"), 0o750))
@@ -172,6 +174,13 @@ func TestHold(t *testing.T) {
 		case <-credentials:
 			a.run("new credentials", ":")
 		case <-logs:
+			script := filepath.Join(dir, "laptop")
+			if _, err := os.Stat(script); err == nil && unattended {
+				if out, err := exec.Command(script, "-c", "aws sts get-caller-identity").CombinedOutput(); err != nil {
+					t.Errorf("a command on the laptop: %v\n%s", err, out)
+				}
+				harness.Must(t, os.Remove(script))
+			}
 			for name, text := range a.VPC.Logs() {
 				harness.Must(t, os.WriteFile(filepath.Join(dir, "logs", name), []byte(text), 0o600))
 			}

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package firstday
 
@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/test/support/harness"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // teamResources prints what the team has in its account, in the detail that a takeover would change. The output as text
@@ -37,6 +38,7 @@ aws ec2 describe-security-groups --query 'SecurityGroups[].[GroupName,IpPermissi
 `
 
 func TestGuide(t *testing.T) {
+	tier.In(t, "release:first-day")
 	a := newAccount(t, t.Errorf)
 	guide := readPage(t, "start/aws.md")
 	before := a.run("reading the account", teamResources+allNames)

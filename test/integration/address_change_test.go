@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -13,11 +15,13 @@ import (
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/dev/freeport"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // TestServers_NewAddresses stops all servers of a cluster and starts them at other addresses, as
 // containers do.
 func TestServers_NewAddresses(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	for _, tc := range []struct {
 		name    string

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 // Package integration runs whole agents in the test's process, with Envoy, peers and DNS, under the race detector.
 package integration
 
@@ -25,6 +27,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/freeport"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const management = "9b3f6f0e-0a51-4c55-8f0e-1d2c3b4a5968"
@@ -159,6 +162,7 @@ func get(t *testing.T, client *http.Client, url, token string) (int, string) {
 }
 
 func TestSignals(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	tests := []struct {
 		name   string
@@ -186,6 +190,7 @@ func TestSignals(t *testing.T) {
 }
 
 func TestRestart_KeepsData(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfg := testConfig(t)
 	url := fmt.Sprintf("http://127.0.0.1:%d/v1/acl/token/self", cfg.Ports.HTTP)
@@ -203,6 +208,7 @@ func TestRestart_KeepsData(t *testing.T) {
 }
 
 func TestStart_DataDirectoryInUse(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfg := testConfig(t)
 	start(t, cfg, nil)
@@ -214,6 +220,7 @@ func TestStart_DataDirectoryInUse(t *testing.T) {
 }
 
 func TestStart_InvalidConfig(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	tests := []struct {
 		name   string
@@ -270,6 +277,7 @@ func certFiles(t *testing.T, dir string) (config.TLSListener, *http.Client) {
 }
 
 func TestReload_FirstHTTPSCertificate(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfg := testConfig(t)
 	cfg.Ports.HTTPS = freePort(t)
@@ -314,6 +322,7 @@ func TestReload_FirstHTTPSCertificate(t *testing.T) {
 }
 
 func TestReload_CertificateAndTokens(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfg := testConfig(t)
 	cfg.Ports.HTTPS, cfg.Ports.GRPCTLS = freePort(t), freePort(t)
@@ -372,6 +381,7 @@ func TestReload_CertificateAndTokens(t *testing.T) {
 }
 
 func TestSelf_JoinAddress(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfg := testConfig(t)
 	start(t, cfg, nil)
@@ -395,6 +405,7 @@ func TestSelf_JoinAddress(t *testing.T) {
 
 // consul debug fails without the first field, and consul connect envoy before 1.14 uses port 8502 without the second.
 func TestSelf_DebugConfigForOldCommands(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfg := testConfig(t)
 	cfg.Ports.GRPC = freePort(t)
@@ -415,6 +426,7 @@ func TestSelf_DebugConfigForOldCommands(t *testing.T) {
 }
 
 func TestAutopilot_ConfiguredDefaults(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfg := testConfig(t)
 	cfg.Autopilot = autopilot.Default()
@@ -428,6 +440,7 @@ func TestAutopilot_ConfiguredDefaults(t *testing.T) {
 }
 
 func TestLeave_Response(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	server := testConfig(t)
 	start(t, server, nil)

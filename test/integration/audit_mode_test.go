@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -12,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/model/observed"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 type auditEntry struct {
@@ -21,6 +24,7 @@ type auditEntry struct {
 
 // Audit mode lets denied connections and requests through, they are observed, and enforcing ends them.
 func TestAuditMode_Envoy(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)

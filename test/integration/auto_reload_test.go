@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -11,10 +13,12 @@ import (
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/cluster/serverport"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // With auto_reload_config a new certificate and changed settings apply by themselves, a new CA after a reload.
 func TestAutoReload(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	dir := t.TempDir()
 	old, next := newAuthority(t), newAuthority(t)

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -6,10 +8,12 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // The called proxy is the built-in one. Only the call with which it finds the full backlog has to wait, unless there is no other instance.
 func TestEnvoy_FrozenApplicationBehindBuiltIn(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	for _, protocol := range []string{"http", "tcp"} {
 		t.Run(protocol, func(t *testing.T) {

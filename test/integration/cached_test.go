@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -14,6 +16,7 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // The secret and the accessor of a token for services.
@@ -156,6 +159,7 @@ func awaitBlocked(t *testing.T) {
 }
 
 func TestCached_Changes(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	pprof.SetGoroutineLabels(pprof.WithLabels(t.Context(), pprof.Labels("test", t.Name())))
 	servers := threeServers(t)
@@ -204,6 +208,7 @@ func TestCached_Changes(t *testing.T) {
 }
 
 func TestCached_RebuiltServers(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	server := testConfig(t)
 	r := start(t, server, nil)
@@ -265,6 +270,7 @@ const togetherReads = 40
 
 // The first reads of a service are under way while the servers change.
 func TestCached_FirstReads(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	server := testConfig(t)
 	r := start(t, server, nil)
@@ -309,6 +315,7 @@ func TestCached_FirstReads(t *testing.T) {
 
 // Another token fills the cache while a blocking query waits.
 func TestCached_Full(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	server := testConfig(t)
 	start(t, server, nil)

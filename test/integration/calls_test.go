@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -16,10 +18,12 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // The call counters of a client agent and of a server are on the map of every agent.
 func TestServiceMap_ClientAgents(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	_, clients := meshAgents(t)
 	for i, source := range []string{"web", "jobs"} {
@@ -52,6 +56,7 @@ func TestServiceMap_ClientAgents(t *testing.T) {
 
 // A dataplane without a client agent reports its calls to the server.
 func TestServiceMap_Dataplanes(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	m := startMesh(t)
 	pair := callstats.Pair{

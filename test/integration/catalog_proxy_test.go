@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -11,6 +13,7 @@ import (
 	"github.com/lictor/lictor/test/support/xdsreader"
 
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // taskNode is the node of every task in a cluster of ECS.
@@ -30,6 +33,7 @@ func (m *meshAgent) registerTask(s *api.AgentService) {
 }
 
 func TestXDS_ProxyInTheCatalog(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	m := startMesh(t)
 	token := m.token()
@@ -55,6 +59,7 @@ func TestXDS_ProxyInTheCatalog(t *testing.T) {
 
 // Envoy opens its listeners after the first responses, and ECS stops a task without an open port.
 func TestXDS_GatewayWithoutConfiguration(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	m := startMesh(t)
 	for kind, listeners := range map[api.ServiceKind]int{api.ServiceKindAPIGateway: 0, api.ServiceKindMeshGateway: 1, api.ServiceKindTerminatingGateway: 1} {

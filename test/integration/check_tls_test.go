@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -12,10 +14,12 @@ import (
 	"github.com/lictor/lictor/internal/agent/check"
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // A service accepts only clients with a certificate of the agents' CA, and has such a certificate itself.
 func TestChecks_WithTheAgentsCertificate(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	authority := newAuthority(t)
 	for _, tc := range []struct {

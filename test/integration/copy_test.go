@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -15,11 +17,13 @@ import (
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/lib/uuid"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // TestClientAgent_CopiedDataDirectory starts an agent with a copy of the data directory of a running one, and then restarts the
 // original at another address, like a container.
 func TestClientAgent_CopiedDataDirectory(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	server := testConfig(t)
 	start(t, server, nil)

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -10,11 +12,13 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/internal/agent"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // TestNodeID_MissingFile starts with a raft log but without the node-id file. A new ID would make it look like the log
 // of a removed server.
 func TestNodeID_MissingFile(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfg := testConfig(t)
 	first := start(t, cfg, nil)
@@ -43,6 +47,7 @@ func TestNodeID_MissingFile(t *testing.T) {
 
 // TestOpen_ForeignData expects an error for a data directory with another program's log, and unchanged files.
 func TestOpen_ForeignData(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfg := testConfig(t)
 	log := filepath.Join(cfg.DataDir, "raft", "raft.db")

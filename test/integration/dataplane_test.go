@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -27,6 +29,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/serverchoice"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func (m *meshAgent) as(token string) context.Context {
@@ -43,6 +46,7 @@ func webSidecar() *api.AgentService {
 }
 
 func TestDataplane_Bootstrap(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	m := startMesh(t)
 	_, _, err := m.client.ConfigEntries().Set(&api.ProxyConfigEntry{
@@ -97,6 +101,7 @@ func TestDataplane_Bootstrap(t *testing.T) {
 }
 
 func TestDataplane_LoggedErrors(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	for _, verify := range []bool{true, false} {
 		cfg := testConfig(t)
@@ -111,6 +116,7 @@ func TestDataplane_LoggedErrors(t *testing.T) {
 }
 
 func TestDataplane_DNS(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	m := startMesh(t)
 	question := dnsmessage.Question{Name: dnsmessage.MustNewName("web.virtual.consul."), Type: dnsmessage.TypeA, Class: dnsmessage.ClassINET}
@@ -139,6 +145,7 @@ func TestDataplane_DNS(t *testing.T) {
 }
 
 func TestDataplane_WatchServers(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfgs := threeServers(t)
 	for i := range cfgs {
@@ -198,6 +205,7 @@ func TestDataplane_WatchServers(t *testing.T) {
 }
 
 func TestDataplane_BusyServer(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfgs := threeServers(t)
 	for i := range cfgs {
@@ -224,6 +232,7 @@ func TestDataplane_BusyServer(t *testing.T) {
 }
 
 func TestDataplane_PublishedClientWithTLS(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfg := testConfig(t)
 	cfg.Ports.GRPCTLS = freePort(t)
@@ -250,6 +259,7 @@ func TestDataplane_PublishedClientWithTLS(t *testing.T) {
 
 // A task registers at one server, and its dataplane connects to another at once.
 func TestDataplane_ProxyOnEveryServer(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfgs := threeServers(t)
 	for i := range cfgs {

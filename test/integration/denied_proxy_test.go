@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -13,8 +15,8 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/cli/consul/mesh"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // loginAs creates the auth method tasks, and returns the token of a login as a service.
@@ -40,8 +42,8 @@ func (m *meshAgent) loginAs(service string) *api.ACLToken {
 }
 
 func TestDiagnosis_DeniedProxy(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
-	long.Test(t)
 	for code, c := range map[string]struct {
 		deny func(*api.ACL, *api.ACLToken) error
 		want string

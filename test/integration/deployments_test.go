@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -14,6 +16,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/model/deployment"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -54,6 +57,7 @@ func awaitDeployment(t *testing.T, at config.Config, what string, report func(),
 }
 
 func TestDeployments_NewLeaderAndRestore(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfgs := threeServers(t)
 	for i := range cfgs {
@@ -109,6 +113,7 @@ func TestDeployments_NewLeaderAndRestore(t *testing.T) {
 }
 
 func TestDeployments_ClientAgent(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfgs, _ := meshAgents(t)
 	must(t, cfgs[1], http.MethodPut, "/v1/agent/service/register", `{"Name": "api-proxy", `+deployedProxy("new")+`}`)

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -18,16 +20,16 @@ import (
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // With many tasks that all report to one server, the figures by instance add at most a tenth to its memory. The time of the
-// overview is logged. A soak run has 5,000 tasks.
+// overview is logged. A release run has 5,000 tasks.
 func TestDiagnosis_ManyTasks(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:load")
 	const services = 40
 	tasks := 400
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		tasks = 5000
 	}
 	m := startMesh(t, func(c *config.Config) { c.UIEnabled, c.UIPath = true, "/ui/" })

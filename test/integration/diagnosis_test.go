@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -28,9 +30,9 @@ import (
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/task/dataplane"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // brokenService is a service whose tasks have no agent, and whose proxies are of one kind: "envoy" or "builtin".
@@ -184,8 +186,8 @@ func (m *meshAgent) command(root *command.Command, args ...string) clitest.Resul
 }
 
 func TestDiagnosis_BuiltInAndEnvoy(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
-	long.Test(t)
 	realenvoy.Path(t)
 	for _, kind := range []string{"builtin", "envoy"} {
 		t.Run(kind, func(t *testing.T) {
@@ -344,6 +346,7 @@ func checkDeployment(s *brokenService) {
 
 // The agent reads the statistics of an Envoy itself.
 func TestDiagnosis_EnvoyOfAgent(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)
@@ -360,6 +363,7 @@ func TestDiagnosis_EnvoyOfAgent(t *testing.T) {
 }
 
 func TestDiagnosis_NoQuorum(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfgs := threeServers(t)
 	for i := range cfgs {
@@ -393,6 +397,7 @@ func TestDiagnosis_NoQuorum(t *testing.T) {
 
 // Without AWS credentials the doctor cannot see that no task has a client agent.
 func TestDiagnosis_NoFindingIsHidden(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	m := startMesh(t)
 	listener, _ := certFiles(t, t.TempDir())
@@ -405,6 +410,7 @@ func TestDiagnosis_NoFindingIsHidden(t *testing.T) {
 
 // The status of a proxy reaches the servers through its client agent.
 func TestDiagnosis_ClientAgents(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	_, clients := meshAgents(t)
 	for i, client := range clients {
@@ -430,6 +436,7 @@ func TestDiagnosis_ClientAgents(t *testing.T) {
 }
 
 func TestDiagnosis_ExplainShowsThePath(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	m := startMesh(t)
 	web, db := &brokenService{meshAgent: m, name: "web"}, &brokenService{meshAgent: m, name: "db", source: "web"}

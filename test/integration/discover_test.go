@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -9,9 +11,11 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestClientAgent_CloudDiscovery(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	ec2 := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/xml")

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -9,11 +11,13 @@ import (
 	mdns "github.com/miekg/dns"
 
 	"github.com/lictor/lictor/internal/agent/config"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // TestDNS_DocumentedExamples sends the DNS queries in Consul's documentation and compares the answers. It
 // also has a query of each kind for another namespace and partition.
 func TestDNS_DocumentedExamples(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfg, ask := startNames(t, func(cfg *config.Config) { cfg.NodeName, cfg.DNS.AltDomain = "foobar", "test-domain" })
 	must(t, cfg, "PUT", "/v1/partition", `{"Name":"east"}`)

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -22,8 +24,9 @@ import (
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/agent/localapi"
 	"github.com/lictor/lictor/internal/api/dnsserver"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/installed"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // startNames starts a server with DNS. The returned function sends a query and returns the answers, sorted and without
@@ -81,6 +84,7 @@ func plainly(m *mdns.Msg) string {
 }
 
 func TestDNS_Reference(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfg, ask := startNames(t, nil)
 	must(t, cfg, "PUT", "/v1/partition", `{"Name":"east"}`)
@@ -160,6 +164,7 @@ func TestDNS_Reference(t *testing.T) {
 }
 
 func TestDNS_ResponseSize(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfg, ask := startNames(t, func(cfg *config.Config) { cfg.DNS.Truncate = true })
 	for i := range 60 {
@@ -187,6 +192,7 @@ func TestDNS_ResponseSize(t *testing.T) {
 }
 
 func TestDNS_CatalogChanges(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfg, ask := startNames(t, nil)
 	for i := range 5 {
@@ -200,6 +206,7 @@ func TestDNS_CatalogChanges(t *testing.T) {
 }
 
 func TestDNS_AgentPermissions(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfg, ask := startNames(t, func(cfg *config.Config) { cfg.ACL.Tokens.DNS = "" })
 	must(t, cfg, "PUT", "/v1/catalog/register", `{"Node":"n","Address":"10.1.0.1","Service":{"Service":"web","Port":80}}`)
@@ -234,6 +241,7 @@ func TestDNS_AgentPermissions(t *testing.T) {
 }
 
 func TestDNS_Recursors(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	packets, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
@@ -273,6 +281,7 @@ func TestDNS_Recursors(t *testing.T) {
 }
 
 func TestDNS_OtherResolvers(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfg, _ := startNames(t, nil)
 	must(t, cfg, "PUT", "/v1/catalog/register", `{"Node":"n","Address":"10.1.0.1","Service":{"Service":"web","Port":80}}`)
@@ -291,8 +300,9 @@ func TestDNS_OtherResolvers(t *testing.T) {
 }
 
 func TestDNS_Dig(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
-	dig := long.Program(t, "dig")
+	dig := installed.Program(t, "dig")
 	cfg, _ := startNames(t, nil)
 	must(t, cfg, "PUT", "/v1/catalog/register", `{"Node":"n","Address":"10.1.0.1","Service":{"Service":"web","Port":80}}`)
 	out, err := exec.Command(dig, "@127.0.0.1", "-p", fmt.Sprint(cfg.Ports.DNS), "+short", "+subnet=10.0.0.0/8", "web.service.consul").CombinedOutput()
@@ -303,6 +313,7 @@ func TestDNS_Dig(t *testing.T) {
 
 // TestDNS_VirtualNamesWithoutProxies asks a server and a client agent.
 func TestDNS_VirtualNamesWithoutProxies(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	server, agent := testConfig(t), testConfig(t)
 	agent.NodeName, agent.Server, agent.Bootstrap, agent.Ports.Server = "task1", false, false, server.Ports.Server
@@ -345,6 +356,7 @@ func TestDNS_VirtualNamesWithoutProxies(t *testing.T) {
 
 // TestDNS_NearTheClient executes a prepared query over HTTP, and over DNS with a client subnet.
 func TestDNS_NearTheClient(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfg, _ := startNames(t, nil)
 	for i := range 3 {
@@ -393,8 +405,9 @@ func TestDNS_NearTheClient(t *testing.T) {
 // TestDNS_Unbound configures unbound as documented, with aggressive caching of missing names. The first
 // queries are for parent names.
 func TestDNS_Unbound(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
-	unbound := long.Program(t, "unbound")
+	unbound := installed.Program(t, "unbound")
 	cfg, _ := startNames(t, nil)
 	must(t, cfg, "PUT", "/v1/catalog/register", `{"Node":"n","Address":"10.1.0.1","Service":{"Service":"web","Port":80,"Tags":["v1.2"]}}`)
 	port, dir := freePort(t), t.TempDir()
@@ -438,6 +451,7 @@ remote-control:
 
 // A server that has lost the others continues to answer, and counts these queries.
 func TestDNS_StaleQueries(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfgs := threeServers(t)
 	cfg := cfgs[0]

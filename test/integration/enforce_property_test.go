@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -29,23 +31,27 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/envoyconfig"
 	"github.com/lictor/lictor/internal/model/observed"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // With random rules and traffic, the calls that fail after the end of audit mode are those that observed and the plan announced.
 // The suggested intentions then keep the other calls working without any wildcard.
-func TestEnforce_FailuresAreAnnounced(t *testing.T) { checkAnnouncements(t, long.Rounds(2, 6), false) }
+func TestEnforce_FailuresAreAnnounced(t *testing.T) {
+	tier.In(t, "ci:race", "release:seeds")
+	checkAnnouncements(t, tier.Rounds(2, 6), false)
+}
 
 func TestEnforce_FailuresAreAnnouncedWithEnvoy(t *testing.T) {
+	tier.In(t, "ci:envoy", "release:seeds")
 	t.Parallel()
 	realenvoy.Path(t)
 	checkAnnouncements(t, 4, true)
 }
 
 func checkAnnouncements(t *testing.T, seeds int, envoy bool) {
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		seeds *= 8
 	}
 	for seed := range uint64(seeds) {

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -11,10 +13,12 @@ import (
 
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // A task starts although it cannot write the file of its access log, as in a read-only container. Other tasks keep the file.
 func TestEnvoy_UnwritableAccessLog(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	s := &brokenService{meshAgent: startMesh(t), kind: "envoy", name: "api", source: "api"}

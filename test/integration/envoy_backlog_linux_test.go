@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -12,6 +14,7 @@ import (
 
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // frozenApp has a full backlog, and accepts no connection until resume is called.
@@ -49,6 +52,7 @@ func frozenApp(t *testing.T, requests *atomic.Int64) (port int, resume func()) {
 
 // Calls leave a frozen application for another one. If there is none that works, they wait as they would without the mesh.
 func TestEnvoy_FrozenApplication(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	const calls = 8
 	m := openMesh(t, map[string]string{"half": "http", "all": "http", "only": "http"})

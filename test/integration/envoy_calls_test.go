@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -10,10 +12,12 @@ import (
 	"github.com/lictor/lictor/internal/model/envoyconfig"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // The agent reads the called services from Envoy, and the results from the intentions.
 func TestServiceMap_Envoy(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)
@@ -32,6 +36,7 @@ func TestServiceMap_Envoy(t *testing.T) {
 
 // Calls through an ingress gateway have the gateway as their source.
 func TestServiceMap_IngressGateway(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -14,6 +16,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // namedHTTPServer starts an HTTP server that returns name, the path and the header x-way, and returns its port.
@@ -62,6 +65,7 @@ func (m *meshAgent) callContinuously(url string) (lost func() int) {
 }
 
 func TestEnvoy_DiscoveryChains(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
@@ -117,6 +121,7 @@ func TestEnvoy_DiscoveryChains(t *testing.T) {
 }
 
 func TestEnvoy_DiscoveryChainsOfTCP(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })

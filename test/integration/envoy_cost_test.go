@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -15,11 +17,13 @@ import (
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Every old root signs the next one, so each rotation adds a certificate to the chain. Applications reject requests
 // with large headers.
 func TestEnvoy_ForwardedClientCertificate(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
@@ -56,6 +60,7 @@ func TestEnvoy_ForwardedClientCertificate(t *testing.T) {
 
 // Dashboards find a proxy's metrics by these names and tags.
 func TestEnvoy_MetricsForDashboards(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })

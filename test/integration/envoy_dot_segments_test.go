@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -10,6 +12,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 var pathParameter = regexp.MustCompile(`;[^/]*`)
@@ -51,6 +54,7 @@ func checkStaysPublic(t *testing.T, port int, service string) {
 }
 
 func TestEnvoy_HiddenDotSegments(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	m, staff := startJWTMesh(t)
 	toFiles, toWeb, door := freePort(t), freePort(t), freePort(t)

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -17,6 +19,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // countingApp is an HTTP/1.1 and HTTP/2 server that responds with its name, and with status 500 at /fail and /fail/NAME.
@@ -184,6 +187,7 @@ func (m *meshAgent) importSettings() {
 // At most half of the instances are ejected for statuses. An ejected one gets the calls once it is the last that passes, also
 // as a failover target, and a critical one gets none.
 func TestEnvoy_EjectedInstances(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	m := openMesh(t, map[string]string{"two": "http", "four": "http", "main": "http"})
 	m.importSettings()
@@ -224,6 +228,7 @@ func TestEnvoy_EjectedInstances(t *testing.T) {
 
 // The only passing instance refuses connections, and its replacement is still critical.
 func TestEnvoy_FailoverAfterRefusedConnections(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	for _, imported := range []bool{false, true} {
 		t.Run(fmt.Sprint("imported settings ", imported), func(t *testing.T) {
@@ -254,6 +259,7 @@ func TestEnvoy_FailoverAfterRefusedConnections(t *testing.T) {
 
 // An application has closed its port, and its proxy still runs.
 func TestEnvoy_ClosedApplicationPort(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	m := openMesh(t, map[string]string{"api": "http", "rpc": "grpc", "only": "http"})
 	apps := map[string]*countingApp{"api": newCountingApp(t, "api"), "rpc": newCountingApp(t, "rpc")}
@@ -315,6 +321,7 @@ func TestEnvoy_ClosedApplicationPort(t *testing.T) {
 
 // An application with the built-in proxy can pass on the mark that one of its own calls got.
 func TestEnvoy_MarkOfAnotherCall(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	m := openMesh(t, map[string]string{"api": "http", "web": "http"})
 	app := newCountingApp(t, "app")
@@ -341,6 +348,7 @@ func TestEnvoy_MarkOfAnotherCall(t *testing.T) {
 
 // The built-in proxy recognizes the mark as Envoy writes it.
 func TestEnvoy_MarkForBuiltInCaller(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	m := openMesh(t, map[string]string{"api": "http"})
 	m.addInstance("api-closed", freePort(t), withEnvoy)
@@ -380,6 +388,7 @@ func (m *meshAgent) markOf(caller, callee string) string {
 
 // An instance that was unreachable for a moment gets the calls when the other one crashes, also for a gateway and with timeouts.
 func TestEnvoy_InstancesFailInTurn(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	m := openMesh(t, map[string]string{"api": "http"})
 	m.write(&api.ServiceResolverConfigEntry{Kind: api.ServiceResolver, Name: "api", RequestTimeout: time.Minute})
@@ -403,6 +412,7 @@ func TestEnvoy_InstancesFailInTurn(t *testing.T) {
 
 // The mesh closes an idle connection to an application that would keep it, so no request crosses the application's own FIN.
 func TestEnvoy_ClosesIdleConnectionsFirst(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	m := openMesh(t, map[string]string{"envoy": "http", "builtin": "http"})
 	apps := map[string]*countingApp{"envoy": newCountingApp(t, "app"), "builtin": newCountingApp(t, "app")}
@@ -422,6 +432,7 @@ func TestEnvoy_ClosesIdleConnectionsFirst(t *testing.T) {
 
 // Callers with keep-alive lose no call while each instance is replaced, and while the last one leaves to a failover target.
 func TestEnvoy_PlannedStops(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	m := openMesh(t, map[string]string{"api": "http", "spare": "http"})
 	m.failOver("api", "spare")
@@ -455,6 +466,7 @@ func TestEnvoy_PlannedStops(t *testing.T) {
 }
 
 func TestEnvoy_SlowStart(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	m := openMesh(t, map[string]string{"api": "http"})
 	const window = 5 * time.Second

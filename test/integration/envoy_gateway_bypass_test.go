@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -18,6 +20,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // literalGet sends a host and a path without escaping them, over TLS unless secure is nil. It returns the status, and
@@ -60,6 +63,7 @@ func startJWTMesh(t *testing.T) (*meshAgent, []*api.APIGatewayJWTProvider) {
 }
 
 func TestEnvoy_RewriteStaysBelowTarget(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	m, staff := startJWTMesh(t)
 	door, front, web := freePort(t), freePort(t), []api.HTTPService{{Name: "web"}}
@@ -138,6 +142,7 @@ func TestEnvoy_RewriteStaysBelowTarget(t *testing.T) {
 }
 
 func TestEnvoy_ListenerIsolation(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	m, staff := startJWTMesh(t)
 	plain, secure, roots := freePort(t), freePort(t), x509.NewCertPool()

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -18,6 +20,7 @@ import (
 	"github.com/lictor/lictor/internal/model/envoyconfig"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // taskCluster is the node of all ECS tasks.
@@ -45,6 +48,7 @@ func (m *meshAgent) gateway(kind api.ServiceKind, name string) sidecar {
 
 // The example from Consul's documentation: two http-routes, one with two services.
 func TestEnvoy_APIGateway(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)
@@ -138,6 +142,7 @@ func inlineCertificate(t *testing.T, name, host string) (*x509.Certificate, *api
 }
 
 func TestEnvoy_APIGatewayCertificates(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
@@ -196,6 +201,7 @@ func TestEnvoy_APIGatewayCertificates(t *testing.T) {
 }
 
 func TestEnvoy_IngressGateway(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -17,6 +19,7 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -242,6 +245,7 @@ func (a *rawApp) awaitStatus(t *testing.T, path, address string, call rawCall, w
 
 // The oracle is the same call without proxies. The manual lists exactly what differs.
 func TestEnvoyHTTP_ComparedWithDirectCalls(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })

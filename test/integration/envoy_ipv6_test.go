@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -12,10 +14,12 @@ import (
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Upstreams at localhost work over IPv4 whatever holds their port on ::1, and also on a machine without IPv6.
 func TestEnvoy_UpstreamsOnIPv6Loopback(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
@@ -41,6 +45,7 @@ func TestEnvoy_UpstreamsOnIPv6Loopback(t *testing.T) {
 
 // A dual-stack instance is called at its IPv4 address, unless the caller prefers IPv6.
 func TestEnvoy_DualStackInstance(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -14,6 +16,7 @@ import (
 	"github.com/lictor/lictor/internal/auth/jwt/jwttest"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // keysOf returns the public keys of an issuer.
@@ -53,6 +56,7 @@ func (m *meshAgent) status(url string, header ...string) int {
 func bearer(token string) []string { return []string{"Authorization", "Bearer " + token} }
 
 func TestEnvoy_JWTs(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)
@@ -124,6 +128,7 @@ func TestEnvoy_JWTs(t *testing.T) {
 }
 
 func TestEnvoy_APIGatewayJWTs(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)
@@ -170,6 +175,7 @@ func TestEnvoy_APIGatewayJWTs(t *testing.T) {
 
 // The claims of a token reach the service with any number of providers, and cannot be forged by clients.
 func TestEnvoy_JWTClaimsInHeaders(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)

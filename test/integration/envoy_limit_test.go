@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -17,6 +19,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // upgrade opens a WebSocket. It is unusable if the proxy rejects the connection.
@@ -37,6 +40,7 @@ func (c *caller) upgrade(address string) openTCP {
 
 // The limit is set, raised, lowered and removed. Each value applies, and none drains the listener.
 func TestEnvoy_ConnectionLimitKeepsWebSockets(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -15,11 +17,13 @@ import (
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Envoy has default limits: 15 s for a request, 5 minutes for an idle stream, an hour for an idle TCP connection, and
 // 1,024 concurrent requests. The configuration must disable them.
 func TestEnvoy_DefaultLimits(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
@@ -86,6 +90,7 @@ func TestEnvoy_DefaultLimits(t *testing.T) {
 
 // Large headers pass both sidecars, wherever the limit is set.
 func TestEnvoy_MaxRequestHeaders(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })

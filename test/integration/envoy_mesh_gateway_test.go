@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -10,6 +12,7 @@ import (
 	"github.com/lictor/lictor/internal/model/envoyconfig"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // team is a partition.
@@ -25,6 +28,7 @@ func (m *meshAgent) teamProxy(s *api.AgentService) {
 }
 
 func TestEnvoy_MeshGatewayToAnotherPartition(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -12,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/model/envoyconfig"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // namedTCPServer starts a TCP server that sends name, and returns its port.
@@ -33,6 +36,7 @@ func nameAt(address string) string {
 
 // A service can have the same name as a subset of another service.
 func TestEnvoy_ServiceNamedLikeASubset(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })

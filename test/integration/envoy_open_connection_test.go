@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -18,11 +20,13 @@ import (
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // An open connection stays open during changes of certificates, roots and the permissions of other services. Envoy
 // closes connections of replaced listeners after its drain time, an hour by default and a second here.
 func TestEnvoy_OpenConnectionDuringUnrelatedChanges(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -21,6 +23,7 @@ import (
 	"github.com/lictor/lictor/internal/auth/jwt/jwttest"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // caller is a service without a sidecar.
@@ -200,6 +203,7 @@ func (s sidecar) draining() (sum int) {
 
 // A denial closes the open connections of the caller, and no others, after any earlier change.
 func TestEnvoy_DeniedAfterAnotherChange(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
@@ -302,6 +306,7 @@ func TestEnvoy_DeniedAfterAnotherChange(t *testing.T) {
 
 // Names count in any case and in any length, and wildcards in any namespace.
 func TestEnvoy_DeniedByAWildcard(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
@@ -337,6 +342,7 @@ func TestEnvoy_DeniedByAWildcard(t *testing.T) {
 
 // Envoy frees replaced rules while worker threads may still evaluate them.
 func TestEnvoy_RulesReplacedUnderLoad(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
@@ -358,6 +364,7 @@ func TestEnvoy_RulesReplacedUnderLoad(t *testing.T) {
 
 // What changes about requests counts for the next one on an open connection, and no request that is allowed fails.
 func TestEnvoy_ChangesOnAnOpenConnection(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
@@ -440,6 +447,7 @@ func TestEnvoy_ChangesOnAnOpenConnection(t *testing.T) {
 
 // TCP connections outlive listeners and clusters that a change replaces, and still end when they are denied.
 func TestEnvoy_OpenTCPConnectionAfterTheDrainTime(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
@@ -513,6 +521,7 @@ func TestEnvoy_OpenTCPConnectionAfterTheDrainTime(t *testing.T) {
 }
 
 func TestEnvoy_PlaintextConnectionWithStrictTLS(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
@@ -541,6 +550,7 @@ func TestEnvoy_PlaintextConnectionWithStrictTLS(t *testing.T) {
 
 // Applications keep their connections to the sidecar while the clusters of an upstream are renamed.
 func TestEnvoy_CallsDuringClusterChanges(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
@@ -577,6 +587,7 @@ func TestEnvoy_CallsDuringClusterChanges(t *testing.T) {
 
 // Envoy chooses the route at the headers, and needs its cluster only once it has the body.
 func TestEnvoy_UploadDuringRouteChange(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
@@ -610,6 +621,7 @@ func TestEnvoy_UploadDuringRouteChange(t *testing.T) {
 
 // A caller can have open connections to the TCP listener of a service whose protocol has become HTTP.
 func TestEnvoy_DeniedHTTPRequestOverTCPListener(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
@@ -631,6 +643,7 @@ func TestEnvoy_DeniedHTTPRequestOverTCPListener(t *testing.T) {
 }
 
 func TestEnvoy_JWTRequiredOnAnOpenConnection(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })

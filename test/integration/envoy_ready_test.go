@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -14,6 +16,7 @@ import (
 	"github.com/lictor/lictor/internal/task/dataplane"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func logsTo(path string) *api.AccessLogsConfig {
@@ -22,6 +25,7 @@ func logsTo(path string) *api.AccessLogsConfig {
 
 // A task is ready only if its Envoy has accepted all of its first configuration. Envoy itself is ready in each case.
 func TestEnvoy_ReadyWithoutRejections(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
@@ -77,6 +81,7 @@ func TestEnvoy_ReadyWithoutRejections(t *testing.T) {
 
 // An Envoy that rejects an update serves as before, and the ready port of its task, which reads /ready, stays up.
 func TestEnvoy_RejectedUpdate(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
@@ -106,6 +111,7 @@ func TestEnvoy_RejectedUpdate(t *testing.T) {
 
 // The server replaces a custom cluster that Envoy rejects. The task is ready, and can find out that it has to warn.
 func TestEnvoy_ReadyWithoutCustomCluster(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -12,10 +14,12 @@ import (
 	"github.com/lictor/lictor/internal/model/envoyconfig"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Restored servers without data receive the registrations of the mesh one by one, while proxies continue.
 func TestEnvoy_MeshGatewayWithRebuiltServers(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	cfg := testConfig(t)
@@ -82,6 +86,7 @@ func TestEnvoy_MeshGatewayWithRebuiltServers(t *testing.T) {
 
 // Envoy reconnects to servers whose catalog has only an instance that was replaced since.
 func TestEnvoy_RecoveredServers(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	cfg := testConfig(t)

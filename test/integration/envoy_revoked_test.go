@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -21,6 +23,7 @@ import (
 	"github.com/lictor/lictor/internal/task/dataplane"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // sidecarWithToken runs the Envoy of a service with a token of its own, and returns the token.
@@ -52,6 +55,7 @@ func (m *meshAgent) registerWith(token *api.ACLToken, name string, port, public 
 
 // An Envoy that gets no more intentions admits nobody, until it has a valid token again.
 func TestEnvoy_DeletedToken(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
@@ -85,6 +89,7 @@ func TestEnvoy_DeletedToken(t *testing.T) {
 
 // A task logs out while its agent leaves, and its Envoy serves until the application has stopped.
 func TestEnvoy_DeletedTokenAtClientAgent(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	for _, leaves := range []bool{false, true} {
@@ -122,6 +127,7 @@ func TestEnvoy_DeletedTokenAtClientAgent(t *testing.T) {
 // The expiry of a login cuts no calls: the published dataplane never logs in again, and a task with a client agent may do so
 // only later. Then its Envoy gets intentions again. The expiry of another token, and the deletion of a renewed one, revoke.
 func TestEnvoy_ExpiredToken(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	realenvoy.Path(t)
 	t.Parallel()
 	cfgs := meshConfigs(t, func(c *config.Config) { c.Ports.GRPC = freePort(t) })
@@ -184,6 +190,7 @@ func TestEnvoy_ExpiredToken(t *testing.T) {
 
 // The dataplane passes the last configuration on to its Envoy, since nothing can replace a static token.
 func TestEnvoy_DeletedTokenOfDataplane(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	envoy := realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -15,11 +17,13 @@ import (
 	"github.com/lictor/lictor/internal/agent/localapi"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // An application may use the port of an upstream for a moment during its start. Releasing the port causes no change in
 // the mesh.
 func TestEnvoy_PortInUse(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
@@ -35,6 +39,7 @@ func TestEnvoy_PortInUse(t *testing.T) {
 
 // Left to itself Envoy asks less and less often, every 30 s in the end: it would not get to this number before the test gives up.
 func TestEnvoy_ReconnectToTheAgent(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	cfg := testConfig(t)
@@ -57,6 +62,7 @@ func TestEnvoy_ReconnectToTheAgent(t *testing.T) {
 }
 
 func TestSelf_SupportedEnvoyReleases(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	var port int
 	m := startMesh(t, func(c *config.Config) { port = c.Ports.HTTP })

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -13,6 +15,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // write writes a config entry.
@@ -23,6 +26,7 @@ func (m *meshAgent) write(e api.ConfigEntry) {
 }
 
 func TestEnvoy_TLS13Only(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
@@ -34,6 +38,7 @@ func TestEnvoy_TLS13Only(t *testing.T) {
 
 // Configurations in Envoy's own format work in all common notations, even with filters unknown to Consul.
 func TestEnvoy_CustomJSON(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
@@ -67,6 +72,7 @@ func TestEnvoy_CustomJSON(t *testing.T) {
 
 // Fields of config entries: rate limits, access logs, and permissive mutual TLS for callers outside of the mesh.
 func TestEnvoy_ConfigEntryFields(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)
@@ -96,6 +102,7 @@ func TestEnvoy_ConfigEntryFields(t *testing.T) {
 
 // An error that only Envoy can detect does not stop a service: the invalid part is left out.
 func TestEnvoy_InvalidCustomJSON(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })

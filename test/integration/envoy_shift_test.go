@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -12,9 +14,9 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/agent/config"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // load is a set of continuous callers with their responses.
@@ -55,9 +57,10 @@ func (l *load) of(answer string) int {
 	return l.heard[answer]
 }
 
-// TestEnvoy_WeightedSubsets is blue/green under load: four steps, ten in a soak run, no call lost, and each share within two
+// TestEnvoy_WeightedSubsets is blue/green under load: four steps, ten in a release run, no call lost, and each share within two
 // percent. It is not parallel, since its callers take all cores.
 func TestEnvoy_WeightedSubsets(t *testing.T) {
+	tier.In(t, "ci:envoy", "release:seeds")
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	m.write(&api.ProxyConfigEntry{Kind: api.ProxyDefaults, Name: "global", Config: map[string]any{"protocol": "http"}})
@@ -85,7 +88,7 @@ func TestEnvoy_WeightedSubsets(t *testing.T) {
 	const enough, most, tolerance = 2500, 24000, 0.02
 	calls := m.load(8, url)
 	total, change := 0, 25
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		change = 10
 	}
 	for green := 0; green <= 100; green += change {
@@ -116,6 +119,7 @@ func TestEnvoy_WeightedSubsets(t *testing.T) {
 
 // TestEnvoy_SubsetFailover measures the time until the failover.
 func TestEnvoy_SubsetFailover(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -19,6 +21,7 @@ import (
 	"github.com/lictor/lictor/internal/model/envoyconfig"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // terminating registers a terminating gateway and starts its Envoy with a separate token.
@@ -63,6 +66,7 @@ func (m *meshAgent) outside(name, address string, port int) {
 }
 
 func TestEnvoy_TerminatingGateway(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)
@@ -112,6 +116,7 @@ func pair(t *testing.T, dir, name string, ca *tls.Certificate) *tls.Certificate 
 }
 
 func TestEnvoy_TerminatingGatewayTLS(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	dir := t.TempDir()

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -18,6 +20,7 @@ import (
 	"github.com/lictor/lictor/internal/model/envoyconfig"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // onLoopback returns a loopback address.
@@ -105,6 +108,7 @@ func httpStatus(url string) int {
 }
 
 func TestEnvoy_InvalidConfigEntry(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)
@@ -207,6 +211,7 @@ func echoes(c net.Conn) bool {
 // A denied client receives nothing from a service that sends data first, and open connections of a newly denied client
 // are closed. Other connections stay open.
 func TestEnvoy_DeniedTCP(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	for _, c := range []struct{ policy, address string }{{"deny", ""}, {"allow", ""}, {"deny", "localhost"}, {"deny", "a socket"}} {
@@ -256,6 +261,7 @@ func TestEnvoy_DeniedTCP(t *testing.T) {
 }
 
 func TestEnvoy_DeniedHTTP(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)
@@ -297,6 +303,7 @@ func TestEnvoy_DeniedHTTP(t *testing.T) {
 
 // The sidecar of a stopping task serves until its connections are closed.
 func TestEnvoy_DeregisteredServiceClosesDeniedConnections(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -21,6 +23,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 type span struct{ service, id, parent string }
@@ -127,6 +130,7 @@ func traceparent(trace int, flags string) string {
 
 // One setting, written while the proxies run, sends whole traces to a collector.
 func TestEnvoy_OpenTelemetry(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	for name, overHTTP := range map[string]bool{"gRPC": false, "HTTP": true} {
@@ -177,6 +181,7 @@ func TestEnvoy_OpenTelemetry(t *testing.T) {
 
 // A tracer in the bootstrap, as in Consul's documentation, keeps the decision of the application.
 func TestEnvoy_BootstrapTracer(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
@@ -197,6 +202,7 @@ func TestEnvoy_BootstrapTracer(t *testing.T) {
 }
 
 func TestEnvoy_GatewayBehindLoadBalancer(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -15,6 +17,7 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/kernel"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // link forwards connections until it is cut. Then the kernel drops all packets to its sockets, so each side has vanished for
@@ -89,6 +92,7 @@ func (m *meshAgent) behindLink(name string, port int) *link {
 // Callers avoid a host whose packets are dropped, and its connections end on both sides. A slow reader keeps its connection.
 // Without these defaults each wait takes a quarter of an hour, so the test needs no clock; it logs the times.
 func TestEnvoy_VanishedHost(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	m := openMesh(t, map[string]string{"api": "http", "rpc": "http2"})
 	m.rtoMax = kernel.HasTCPRTOMax()

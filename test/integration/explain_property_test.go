@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -14,8 +16,8 @@ import (
 
 	"github.com/lictor/lictor/internal/api/v1/proxyapi"
 	"github.com/lictor/lictor/internal/model/finding"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // explain returns the explanation for a query.
@@ -50,10 +52,11 @@ var explainedNames = []string{"a", "b", "v"}
 // Over random changes of exports, groups, resolvers, intentions and health, explain says that a call arrives exactly when a
 // call through Envoy does. The health of gateways does not change: a critical one that still works is the last resort.
 func TestEnvoyPeers_ExplainMatchesCalls(t *testing.T) {
+	tier.In(t, "release:explain")
 	t.Parallel()
 	realenvoy.Path(t)
 	seeds, steps := uint64(1), 30
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		seeds, steps = 4, 80
 	}
 	for seed := range seeds {

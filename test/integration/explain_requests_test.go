@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -12,7 +14,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,23 +26,21 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/proxyapi"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/finding"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // For random entries and requests, explain names the status, the service and the path that a request through Envoy gets.
 // LICTOR_TEST_SEED selects others.
 func TestEnvoy_ExplainMatchesRequests(t *testing.T) {
+	tier.In(t, "release:explain")
 	t.Parallel()
 	realenvoy.Path(t)
-	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("LICTOR_TEST_SEED"), "1"), 10, 64)
-	if err != nil {
-		t.Fatal(err)
-	}
+	seed := tier.Seed(t)
 	m := startRouted(t, rand.New(rand.NewPCG(seed, 0)))
 	normalizations, configurations, requests := 5, 6, 50
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		normalizations = 30
 	}
 	for range normalizations {

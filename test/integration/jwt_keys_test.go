@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -9,12 +11,12 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestDiagnosis_JWTKeysOutOfReach(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	s := &brokenService{meshAgent: startMesh(t), kind: "envoy", name: "api", source: "api"}

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -5,11 +7,14 @@ import (
 	"testing"
 
 	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Registrations missing in a restored snapshot are repeated at once by the agent, without waiting for the next periodic
 // comparison.
 func TestRestore_LocalRegistrations(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	_, clients := meshAgents(t)
 	must := func(err error) {

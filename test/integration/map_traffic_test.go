@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -14,13 +16,14 @@ import (
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/api/v1/trafficapi"
 	"github.com/lictor/lictor/internal/mesh/callstats"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // The traffic on the map is exactly what a load generator sent, for each kind of proxy.
 func TestServiceMap_TrafficOfLoad(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	for _, c := range []struct {
 		name  string
@@ -36,7 +39,6 @@ func TestServiceMap_TrafficOfLoad(t *testing.T) {
 			if c.name == "Envoy" {
 				realenvoy.Path(t)
 			}
-			long.Test(t) // the map shows calls 10 to 20 seconds later
 			m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 			m.setProtocol("api", "http")
 			callee := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

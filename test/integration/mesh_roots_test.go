@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -11,11 +13,13 @@ import (
 	"github.com/lictor/lictor/internal/agent"
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // A starting server without a leader has not applied its log with the mesh CA. It must still accept client agents,
 // since they would otherwise assume that their certificates are invalid.
 func TestStart_ClientAgentCertificates(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	authority := newAuthority(t)
 	servers := threeServers(t)

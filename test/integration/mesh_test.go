@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -16,6 +18,7 @@ import (
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // meshAgents starts a server with TLS and a client agent with a certificate from auto_encrypt. It returns both
@@ -87,6 +90,7 @@ func checkLeaf(t *testing.T, leaf *api.LeafCert, roots *x509.CertPool) *x509.Cer
 // The root is replaced three times while a server and a client agent with a certificate of the mesh CA issue leaf
 // certificates.
 func TestMeshCA_Rotations(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfgs, clients := meshAgents(t)
 	server := clients[0]
@@ -135,6 +139,7 @@ func TestMeshCA_Rotations(t *testing.T) {
 }
 
 func TestAuthorize_OnEveryAgent(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	_, clients := meshAgents(t)
 	list, _, err := clients[0].Connect().CARoots(nil)

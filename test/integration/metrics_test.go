@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -11,10 +13,12 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Gauges about stored objects, and about the machine if enabled.
 func TestMetrics_Server(t *testing.T) {
+	tier.In(t, "ci:race")
 	cfg := testConfig(t)
 	cfg.Telemetry.HostMetrics = true
 	start(t, cfg, nil)
@@ -68,6 +72,7 @@ func TestMetrics_Server(t *testing.T) {
 }
 
 func TestMetrics_FormerLeader(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfgs := threeServers(t)
 	startAll(t, cfgs)
@@ -93,6 +98,7 @@ func TestMetrics_FormerLeader(t *testing.T) {
 }
 
 func TestMetrics_SIGUSR1(t *testing.T) {
+	tier.In(t, "ci:race")
 	r := start(t, testConfig(t), nil)
 	r.signals <- syscall.SIGUSR1
 	r.signals <- syscall.SIGTERM

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -25,6 +27,7 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // peeredMesh is a cluster with a mesh gateway. A test writes what the stream between clusters would.
@@ -134,6 +137,7 @@ func (m *peeredMesh) caller(builtIn bool, name string, other *peeredMesh, servic
 
 // Connections from other clusters are encrypted from sidecar to sidecar.
 func TestPeers_TCP(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	for _, builtIn := range []bool{true, false} {
 		t.Run(fmt.Sprintf("built-in proxy %v", builtIn), func(t *testing.T) {
@@ -198,6 +202,7 @@ func callByTCP(t *testing.T, builtIn bool) {
 
 // A peer takes over without a local instance, and gives back as soon as no imported instance is healthy.
 func TestPeers_Failover(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	for _, builtIn := range []bool{true, false} {
 		t.Run(fmt.Sprintf("built-in proxy %v", builtIn), func(t *testing.T) {
@@ -249,6 +254,7 @@ func (m *peeredMesh) rotateRoots() {
 
 // Requests of other clusters are distributed by the config entries of the exporter, and permitted by their callers.
 func TestEnvoyPeers_HTTP(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	shop, east, west := startPeered(t, "shop"), startPeered(t, "east"), startPeered(t, "west")
@@ -327,6 +333,7 @@ func TestEnvoyPeers_HTTP(t *testing.T) {
 
 // A cluster signs any certificate that it likes, and still its callers are not those of another cluster.
 func TestEnvoyPeers_ForgedCertificate(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	const eastDomain, westDomain = "22222222-2222-3333-4444-555555555555.consul", "33333333-2222-3333-4444-555555555555.consul"

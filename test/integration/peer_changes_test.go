@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -17,6 +19,7 @@ import (
 	"github.com/lictor/lictor/internal/model/peering"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // forget deletes the peering to another cluster, which has no imported services.
@@ -41,6 +44,7 @@ func (m *peeredMesh) replace(other *peeredMesh) {
 
 // Whoever may not call any more loses open connections too: after a change of intentions or exports, and with the peering.
 func TestPeers_OpenConnections(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	for _, builtIn := range []bool{true, false} {
 		for _, policy := range []string{"deny", "allow"} {
@@ -102,6 +106,7 @@ func TestPeers_OpenConnections(t *testing.T) {
 
 // The same for requests over connections that clients and proxies keep open.
 func TestEnvoyPeers_PooledRequests(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	for _, policy := range []string{"deny", "allow"} {
 		t.Run(policy+" by default", func(t *testing.T) { endPooledRequests(t, policy) })
@@ -160,6 +165,7 @@ func endPooledRequests(t *testing.T, policy string) {
 
 // Peerings and exports come and go without an effect on the connections between local services.
 func TestEnvoyPeers_LocalConnectionsStay(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	shop, east := startPeered(t, "shop", func(c *config.Config) { c.DefaultIntentionPolicy = "allow" }), startPeered(t, "east")
@@ -196,6 +202,7 @@ func TestEnvoyPeers_LocalConnectionsStay(t *testing.T) {
 
 // A WebSocket is one request, and still ends with the permission of its caller, or with the export that it has called.
 func TestEnvoyPeers_WebSocket(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	shop, east := startPeered(t, "shop"), startPeered(t, "east")

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -14,6 +16,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // startStreaming starts a cluster whose peerings have real streams, which fail after two seconds.
@@ -40,6 +43,7 @@ func (m *peeredMesh) dials(other *peeredMesh) *forwarder {
 
 // Calls go to the first member of a group whose gateway and sidecars are healthy, and at last to one that does not answer.
 func TestPeers_HealthOfPath(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	for _, builtIn := range []bool{true, false} {
 		t.Run(fmt.Sprintf("built-in proxy %v", builtIn), func(t *testing.T) {
@@ -86,6 +90,7 @@ func TestPeers_HealthOfPath(t *testing.T) {
 
 // A splitter has no instances, and its protocol reaches the peer all the same.
 func TestEnvoyPeers_ExportedSplitter(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	here, shop := startStreaming(t, "here"), startStreaming(t, "shop")

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -12,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/uuid"
 	"github.com/lictor/lictor/internal/model/peering"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // tokenFor returns a peering token for a peer that reaches the cluster at an address.
@@ -68,6 +71,7 @@ func awaitExchange(t *testing.T, from config.Config, fromName string, to config.
 const attentionPath = "/v1/operator/attention"
 
 func TestPeering_EstablishAgainAtFollower(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	theirs := threeServers(t)
 	for i := range theirs {
@@ -114,6 +118,7 @@ func TestPeering_EstablishAgainAtFollower(t *testing.T) {
 }
 
 func TestPeering_SecondServesAfterFirstIsDeleted(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	dialer, acceptor := peeringServerWith(t, "dc1", time.Minute), peeringServerWith(t, "dc2", time.Minute)
 	awaitIdentity := func(name string) {
@@ -136,6 +141,7 @@ func TestPeering_SecondServesAfterFirstIsDeleted(t *testing.T) {
 
 // The attention list names a remedy for each loss, and it works.
 func TestPeering_Remedies(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	dialer, acceptor := peeringServer(t, "dc1"), peeringServer(t, "dc2")
 	gateway := newForwarder(t, acceptor.peeringAddress())
@@ -186,6 +192,7 @@ func TestPeering_Remedies(t *testing.T) {
 }
 
 func TestPeering_RestoredCopyIsRefused(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	production, acceptor := peeringServerWith(t, "dc1", time.Minute), peeringServerWith(t, "dc2", time.Minute)
 	establishWith(t, production.cfg, "dc2", tokenFor(t, acceptor.cfg, "dc1", acceptor.peeringAddress()))

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -11,10 +13,12 @@ import (
 	"github.com/lictor/lictor/internal/agent"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // After a restart with peering.enabled = false a stored peering has no effect, and can be deleted.
 func TestPeering_TurnedOff(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	east := startPeered(t, "east")
 	cfg := testConfig(t)

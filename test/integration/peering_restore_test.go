@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -11,9 +13,11 @@ import (
 	"github.com/lictor/lictor/internal/cli/consul/operator"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestPeering_RestoreWithoutPeerings(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	production, acceptor := peeringServerWith(t, "dc1", time.Minute), peeringServerWith(t, "dc2", time.Minute)
 	establishWith(t, production.cfg, "dc2", tokenFor(t, acceptor.cfg, "dc1", acceptor.peeringAddress()))

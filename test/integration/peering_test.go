@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -21,6 +23,7 @@ import (
 	"github.com/lictor/lictor/internal/model/peering"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // server is a running server with access to its parts.
@@ -128,6 +131,7 @@ func awaitImport(t *testing.T, s *server, state peering.State, critical int) *pe
 
 // Releases without peering did not open ports.grpc_tls without a certificate, so its default can be in use.
 func TestPeering_PortInUse(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	for name, inUse := range map[string]func(*testing.T, *config.Config){
 		"by HTTP": func(_ *testing.T, c *config.Config) { c.Ports.GRPCTLS = c.Ports.HTTP },
@@ -152,6 +156,7 @@ func TestPeering_PortInUse(t *testing.T) {
 }
 
 func TestPeering_StreamBetweenServers(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	dialer, acceptor := peeringServer(t, "dc1"), peeringServer(t, "dc2")
 	p := peerServers(t, dialer, acceptor, acceptor.peeringAddress())
@@ -253,6 +258,7 @@ func (f *forwarder) set(cut bool) {
 // Both clusters use their mesh gateways for the stream. It is interrupted for longer than the limit, while the mesh CA is
 // replaced without a cross-signature.
 func TestPeering_ThroughGateways(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	dialer, acceptor := peeringServer(t, "dc1"), peeringServer(t, "dc2")
 	theirs := newForwarder(t, acceptor.peeringAddress())
@@ -295,6 +301,7 @@ func TestPeering_ThroughGateways(t *testing.T) {
 
 // The stream moves to the new leader of the other cluster, and a restarted dialer connects again.
 func TestPeering_LeaderStops(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	theirs := threeServers(t)
 	for i := range theirs {

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -16,6 +18,7 @@ import (
 	"github.com/lictor/lictor/internal/api/grpcserver"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/ca"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // asJSON is the content-subtype of the call.
@@ -70,6 +73,7 @@ func (m *meshAgent) until(told <-chan *proxycfg.Snapshot, what string, enough fu
 }
 
 func TestProxyStream_WithoutAnAgent(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	m := startMesh(t)
 	token := m.token()

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -21,6 +23,7 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // builtIn registers a service on a port with a sidecar, and starts the sidecar as a built-in proxy.
@@ -103,6 +106,7 @@ func (m *meshAgent) deniesWeb(callers map[string]int, before func()) {
 }
 
 func TestProxy_DeregisteredServiceClosesDeniedConnections(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	m := startMesh(t)
 	m.builtIn("db", greetingServer(t))
@@ -117,6 +121,7 @@ func TestProxy_DeregisteredServiceClosesDeniedConnections(t *testing.T) {
 }
 
 func TestEnvoy_TerminatingGatewayClosesConnectionsOfBuiltInProxies(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	for _, link := range []string{"db", "*"} {
@@ -142,6 +147,7 @@ func TestEnvoy_TerminatingGatewayClosesConnectionsOfBuiltInProxies(t *testing.T)
 }
 
 func TestAgent_RefusesLongServiceNames(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	m := startMesh(t)
 	name := strings.Repeat("n", 64)
@@ -162,6 +168,7 @@ func TestAgent_RefusesLongServiceNames(t *testing.T) {
 }
 
 func TestProxy_AccessLogsOfOneService(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	for _, name := range []string{"api", "web"} {

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -10,10 +12,12 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // A rejected connection gets an error, and is logged for the operator.
 func TestConnections_Rejected(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfg := testConfig(t)
 	cfg.ConnectEnabled, cfg.Ports.GRPC = true, freePort(t)

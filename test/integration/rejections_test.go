@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -12,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/cli/consul/troubleshoot"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func (m *meshAgent) showEnvoy(args ...string) string {
@@ -21,6 +24,7 @@ func (m *meshAgent) showEnvoy(args ...string) string {
 }
 
 func TestRejections_OverviewAndCommand(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	s := &brokenService{meshAgent: startMesh(t), kind: "envoy", name: "api", source: "api"}

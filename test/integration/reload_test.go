@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -15,9 +17,11 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestReload_Settings(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfg := testConfig(t)
 	cfg.Ports.DNS = freePort(t)
@@ -77,6 +81,7 @@ func TestReload_Settings(t *testing.T) {
 }
 
 func TestReload_DiscardUnchangedOutput(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfg := testConfig(t)
 	var discard atomic.Bool

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -14,6 +16,7 @@ import (
 	"github.com/lictor/lictor/internal/model/revocation"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func (m *meshAgent) revokeNow(service string) {
@@ -24,6 +27,7 @@ func (m *meshAgent) revokeNow(service string) {
 
 // Leaves without a mark, as those of earlier releases, are revoked with their service wherever intentions let them pass.
 func TestEnvoy_RevokedLeaf(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
@@ -94,6 +98,7 @@ func speaksHTTP(c *caller, address string) bool {
 }
 
 func TestRevocation_NativeApplication(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
 	check := func(leaf *api.LeafCert, serial string, want bool) {

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -7,10 +9,12 @@ import (
 
 	"github.com/lictor/lictor/internal/model/peering"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // A rotation waits for a disconnected proxy here and for one of a peer, and ends once both are deregistered.
 func TestRotation_Stragglers(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	peer, own := peeringServer(t, "dc1"), peeringServer(t, "dc2")
 	peerServers(t, peer, own, own.peeringAddress())

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -16,6 +18,7 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // forgets removes the peering to another cluster with everything that it exports.
@@ -66,6 +69,7 @@ func (m *peeredMesh) membersOf(service string) (now func() string) {
 // A service of this partition, of another one and of a peer is the same. Everything on which the group depends changes,
 // while a connection, a blocking query and the configuration stream of the caller's proxy are open.
 func TestSamenessGroup_ChangesInUse(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	for _, builtIn := range []bool{true, false} {

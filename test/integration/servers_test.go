@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -21,6 +23,7 @@ import (
 	"github.com/lictor/lictor/internal/cluster/serverport"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // threeServers returns configurations that form a cluster.
@@ -139,6 +142,7 @@ func raftNames(t *testing.T, cfg config.Config) (names []string, leader string) 
 }
 
 func TestLeave_LeaderRejoins(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfgs := threeServers(t)
 	all := startAll(t, cfgs)
@@ -183,6 +187,7 @@ func inOrder(t *testing.T, log string, lines ...string) {
 }
 
 func TestClientAgent_SIGTERM(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	server := testConfig(t)
 	start(t, server, nil)
@@ -204,6 +209,7 @@ func TestClientAgent_SIGTERM(t *testing.T) {
 }
 
 func TestPeersJSON_LostMajority(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfgs := threeServers(t)
 	all := startAll(t, cfgs)
@@ -297,6 +303,7 @@ func askPort(t *testing.T, c *serverport.Client, cfg config.Config, path string)
 }
 
 func TestReload_ServerPortConnections(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	dir := t.TempDir()
 	old, next := newAuthority(t), newAuthority(t)
@@ -346,6 +353,7 @@ func TestReload_ServerPortConnections(t *testing.T) {
 
 // A server that leaves passes requests on, until leave_drain_time ends.
 func TestLeave_DrainTime(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfgs := threeServers(t)
 	for i := range cfgs {

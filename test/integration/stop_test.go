@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -15,10 +17,12 @@ import (
 
 	"github.com/lictor/lictor/internal/agent"
 	"github.com/lictor/lictor/internal/model/ca"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Requests in progress are completed when the agent stops.
 func TestStop_RequestInProgress(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfg := testConfig(t)
 	r := start(t, cfg, nil)
@@ -71,6 +75,7 @@ func newAuthority(t *testing.T) *ca.AgentCA {
 
 // http_config limits the time for a body, and between two requests.
 func TestHTTP_Timeouts(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfg := testConfig(t)
 	cfg.HTTP.ReadTimeout, cfg.HTTP.IdleTimeout = 2*time.Second, 2*time.Second

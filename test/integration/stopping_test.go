@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -23,6 +25,7 @@ import (
 	"github.com/lictor/lictor/internal/task/deploymentwatch"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -79,6 +82,7 @@ func (m *meshAgent) deactivatingTask(local *awslocal.Server, name string) (id st
 }
 
 func TestStopping_ConnectionLeavesTheTask(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	for _, tc := range []struct{ proxy, protocol string }{{"built-in", "http"}, {"built-in", "http2"}, {"envoy", "http"}, {"envoy", "http2"}} {
 		t.Run(tc.proxy+" "+tc.protocol, func(t *testing.T) {

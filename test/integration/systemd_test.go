@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -12,10 +14,12 @@ import (
 	"github.com/lictor/lictor/internal/agent"
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/lib/systemd"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // TestSystemd_Notifications runs one as a unit with Type=notify does.
 func TestSystemd_Notifications(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	socket := filepath.Join(t.TempDir(), "notify")
 	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket, Net: "unixgram"})

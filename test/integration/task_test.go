@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -9,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func decodeBody(res *http.Response, out any) error {
@@ -45,6 +49,7 @@ func registerWebTask(m *meshAgent, as *api.Client) {
 }
 
 func TestTask_WithoutAnAgent(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	m := startMesh(t)
 	_, err := m.client.Catalog().Register(&api.CatalogRegistration{Node: taskNode, Address: "127.0.0.1", NodeMeta: map[string]string{"synthetic-node": "true"}}, nil)

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -14,6 +16,7 @@ import (
 	"github.com/lictor/lictor/internal/model/envoyconfig"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // finds waits until a troubleshoot command about a proxy prints all lines.
@@ -38,6 +41,7 @@ func (m *meshAgent) finds(s sidecar, command string, lines ...string) {
 }
 
 func TestEnvoy_TroubleshootCauses(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)
@@ -75,6 +79,7 @@ func TestEnvoy_TroubleshootCauses(t *testing.T) {
 }
 
 func TestEnvoy_TroubleshootDiscoveryChain(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)
@@ -89,6 +94,7 @@ func TestEnvoy_TroubleshootDiscoveryChain(t *testing.T) {
 }
 
 func TestEnvoy_TroubleshootVirtualIPs(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)
@@ -117,6 +123,7 @@ func TestEnvoy_TroubleshootVirtualIPs(t *testing.T) {
 
 // A proxy gets no configuration before its registration, or without its agent.
 func TestEnvoy_TroubleshootNoCertificate(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)

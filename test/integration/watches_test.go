@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -9,9 +11,11 @@ import (
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/agent/watch"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestWatches_HandlerDuringAReload(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	dir := t.TempDir()
 	file := func(name string) string { return filepath.Join(dir, name) }

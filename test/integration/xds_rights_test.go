@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -6,11 +8,13 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/agent/config"
+	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/xdsreader"
 )
 
 // A proxy is notified of changed permissions of its token without a change of an instance.
 func TestXDS_UpstreamPermissions(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfgs, _ := meshAgents(t, func(c *config.Config) { c.Ports.GRPC = freePort(t) })
 	m := dialMesh(t, cfgs[1], nil)

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package integration
 
 import (
@@ -23,6 +25,7 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/xdsreader"
 )
 
@@ -147,6 +150,7 @@ func located(want ...string) func(xdsreader.State) bool {
 const nobody = "nobody" // what the URI of a caller would have to be
 
 func TestXDS_Changes(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	m := startMesh(t)
 	r := m.read(xdsreader.Proxy{ID: "web-sidecar-proxy", Token: management, Envoy: [3]uint32{1, 26, 2}})
@@ -220,6 +224,7 @@ func (m *meshAgent) endsWith(r *xdsreader.Reader, code codes.Code, text string) 
 func configured(s xdsreader.State) bool { return len(s.Listeners) == 2 }
 
 func TestXDS_TokenDeleted(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	m := startMesh(t)
 	m.register()
@@ -244,6 +249,7 @@ func TestXDS_TokenDeleted(t *testing.T) {
 }
 
 func TestXDS_Denied(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	m := startMesh(t)
 	m.register()
@@ -278,6 +284,7 @@ func TestXDS_Denied(t *testing.T) {
 }
 
 func TestXDS_InvalidRequests(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	m := startMesh(t)
 	m.register()
@@ -316,6 +323,7 @@ func TestXDS_InvalidRequests(t *testing.T) {
 
 // Without an intention, the default intention policy applies, which can differ from the default ACL policy.
 func TestXDS_DefaultIntentionPolicy(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" }) // with ACLs the default is to deny
 	m.register()
@@ -328,6 +336,7 @@ func TestXDS_DefaultIntentionPolicy(t *testing.T) {
 // A client agent forwards configurations from servers, and serves them over TLS with its certificate from auto_encrypt.
 // Its own default policy has no effect on connections.
 func TestXDS_ClientAgent(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	cfgs, clients := meshAgents(t, func(c *config.Config) {
 		c.Ports.GRPC, c.Ports.GRPCTLS, c.TLS.GRPC.UseAutoCert = freePort(t), freePort(t), true
@@ -363,6 +372,7 @@ func TestXDS_ClientAgent(t *testing.T) {
 }
 
 func TestSelf_XDSPorts(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	m := startMesh(t)
 	self, err := m.client.Agent().Self()
@@ -374,6 +384,7 @@ func TestSelf_XDSPorts(t *testing.T) {
 }
 
 func TestXDS_Audit(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "audit.json")
 	m := startMesh(t, func(c *config.Config) {

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package migration
 
@@ -16,6 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ecs"
 
 	"github.com/lictor/lictor/test/support/harness"
+	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/workload"
 )
 
@@ -29,7 +30,7 @@ type dayTwo struct {
 
 // The steps of docs/ecs/day-two.md under constant calls.
 func TestDayTwo(t *testing.T) {
-	needNightly(t, "move-daytwo")
+	tier.In(t, "release:move-daytwo")
 	harness.Need(t, "socat")
 	d := &dayTwo{
 		System: harness.New(t, harness.Config{SecurityGroups: true}),

@@ -1,22 +1,21 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package migration
 
 import (
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/lictor/lictor/test/support/harness"
 	"github.com/lictor/lictor/test/support/mover"
+	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/workload"
 )
 
 const (
-	fortyVariable = "LICTOR_TEST_NIGHTLY"
 	fortyServices = 40
 	fortyCallers  = 15
 )
@@ -42,9 +41,7 @@ func fortySpecs() (names []string, specs []harness.ServiceSpec) {
 
 // Forty services move as lictor doctor -move says. docs/operate/move.md has the counts.
 func TestMove_FortyServices(t *testing.T) {
-	if os.Getenv(fortyVariable) == "" {
-		t.Skipf("starts 95 tasks: set %s=1 to run it", fortyVariable)
-	}
+	tier.In(t, "release:move-forty")
 	names, specs := fortySpecs()
 	s := harness.New(t, harness.Config{SecurityGroups: true})
 	s.Start(t, specs...)

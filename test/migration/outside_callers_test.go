@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package migration
 
@@ -24,6 +24,7 @@ import (
 	"github.com/lictor/lictor/test/support/controlplane"
 	"github.com/lictor/lictor/test/support/harness"
 	"github.com/lictor/lictor/test/support/programs"
+	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/workload"
 )
 
@@ -35,7 +36,7 @@ const (
 
 // The three ways of docs/ecs/outside-callers.md, each with a caller that is allowed and one that is not.
 func TestOutsideCallers(t *testing.T) {
-	needNightly(t, "move-callers")
+	tier.In(t, "release:move-callers")
 	harness.Need(t, "socat", "aws", "curl", "openssl")
 	s := harness.New(t, harness.Config{SecurityGroups: true})
 	called := moved("api", 8080)

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package migration
 
@@ -10,9 +10,6 @@ import (
 
 	"github.com/lictor/lictor/test/support/harness"
 )
-
-// pagesVariable enables the tests that follow a page of the manual.
-const pagesVariable = "LICTOR_TEST_PAGES"
 
 var shellBlock = regexp.MustCompile("(?ms)^ *```sh[^\n]*\n(.*?)^ *```$")
 
@@ -44,13 +41,6 @@ func (p page) commands(t *testing.T, with string) string {
 	}
 	t.Fatalf("%s has no commands with %q", p.name, with)
 	return ""
-}
-
-func needNightly(t *testing.T, part string) {
-	t.Helper()
-	if os.Getenv(pagesVariable) == "" {
-		t.Skip("takes minutes: .ci/run nightly:" + part + " runs it")
-	}
 }
 
 // runAs runs a script of a person inside lictor connect, and returns its output.

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package migration
 
@@ -17,10 +17,8 @@ import (
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/test/support/controlplane"
 	"github.com/lictor/lictor/test/support/harness"
+	"github.com/lictor/lictor/test/support/installed"
 )
-
-// programsVariable has the directories in which .ci/move has installed the programs.
-const programsVariable = "LICTOR_TEST_PROGRAMS"
 
 // program is an ECS service before the move.
 type program struct {
@@ -43,12 +41,15 @@ type program struct {
 
 func (p program) spec(t *testing.T) harness.ServiceSpec {
 	t.Helper()
+	// The file has the directories in which .ci/move has installed the programs.
+	directories, err := os.ReadFile(installed.Tool(t, "programs-path"))
+	harness.Must(t, err)
 	spec := harness.ServiceSpec{
 		Name: p.name, Protocol: cmp.Or(p.protocol, "tcp"), Tasks: p.replicas, NoSidecar: true, ServiceConnect: p.connects, ClientOnly: !p.alias,
 		Containers: map[string]string{},
 		Environment: map[string]string{
-			"NAME": p.name, "NEXT_SERVER": os.Getenv("LICTOR_TEST_NEXT"), "PYTHONDONTWRITEBYTECODE": "1",
-			"PATH": os.Getenv(programsVariable) + ":/usr/local/bin:/usr/bin:/usr/sbin",
+			"NAME": p.name, "NEXT_SERVER": installed.Find("next"), "PYTHONDONTWRITEBYTECODE": "1",
+			"PATH": string(directories) + ":/usr/local/bin:/usr/bin:/usr/sbin",
 		},
 	}
 	if !p.neverListens {

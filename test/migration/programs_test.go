@@ -1,16 +1,16 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package migration
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"testing"
 
 	"github.com/lictor/lictor/test/support/harness"
 	"github.com/lictor/lictor/test/support/mover"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // A program takes the address for a port from HOST or HOST_PORT, which is 127.0.0.1 if the doctor asks for that.
@@ -65,9 +65,7 @@ var twelvePrograms = []program{
 // Twelve real programs go through the guide and two more deployments, by the advice of lictor doctor -move. After each step each has
 // to do the work that it did without the mesh.
 func TestMove_Programs(t *testing.T) {
-	if os.Getenv(programsVariable) == "" {
-		t.Skip("needs twelve programs: .ci/run nightly:move-programs installs them")
-	}
+	tier.In(t, "release:move-programs")
 	files, err := filepath.Abs(filepath.Join("testdata", "programs"))
 	harness.Must(t, err)
 	s := harness.New(t, harness.Config{SecurityGroups: true, Files: map[string]string{"/app": files}})

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package migration
 
@@ -15,6 +15,7 @@ import (
 	"github.com/lictor/lictor/test/support/controlplane"
 	"github.com/lictor/lictor/test/support/harness"
 	"github.com/lictor/lictor/test/support/mover"
+	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/workload"
 )
 
@@ -33,6 +34,7 @@ var sixServices = []string{"ledger", "orders", "pay", "search", "stock", "web"}
 
 // The steps of the guide under constant calls, with the way back from the middle and a stale deployment.
 func TestMove_Steps(t *testing.T) {
+	tier.In(t, "ci:migration")
 	harness.Need(t, "ss", "curl", "aws")
 	s := harness.New(t, harness.Config{SecurityGroups: true})
 	s.Start(t,

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 // Package move tests docs/older/move-servers.md with the servers, the controller and the mesh tasks of a release.
 package move
 
@@ -26,12 +28,14 @@ import (
 	"github.com/lictor/lictor/internal/model/recovery"
 	"github.com/lictor/lictor/internal/task/ecsserver"
 	"github.com/lictor/lictor/test/support/controlplane"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestMain(m *testing.M) { controlplane.Main(m) }
 
 // TestMove moves a cluster under load, with setbacks and the deployment of step 3.
 func TestMove(t *testing.T) {
+	tier.In(t, "release:older-formats")
 	m := startMove(t)
 	m.setbacks()
 	m.removeOld("1 2 3")

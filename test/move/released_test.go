@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package move
 
 import (
@@ -19,7 +21,6 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/test/support/controlplane"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/programs"
 )
 
@@ -42,7 +43,6 @@ type site struct {
 }
 
 func newSite(t *testing.T) *site {
-	long.Test(t)
 	s := &site{t: t, programs: t.TempDir(), efs: t.TempDir()}
 	lictor, err := programs.Release("lictor", release)
 	s.must(err)

@@ -1,10 +1,9 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package promise
 
 import (
 	"encoding/json"
-	"os"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -12,6 +11,8 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/lictor/lictor/test/support/installed"
 )
 
 func cloudFormationTemplates(t *testing.T, b build) object {
@@ -26,10 +27,7 @@ func cloudFormationTemplates(t *testing.T, b build) object {
 
 // cdkTemplates reads what .ci/cdk has synthesized from the same programs with both libraries.
 func cdkTemplates(t *testing.T) (released, current any) {
-	dir := os.Getenv("LICTOR_TEST_CDK_TEMPLATES")
-	if dir == "" {
-		t.Skip("needs the templates of both libraries: .ci/cdk runs it")
-	}
+	dir := installed.Tool(t, "cdk-templates")
 	read := func(library string) object {
 		templates := object{}
 		for _, file := range glob(t, filepath.Join(dir, library, "*.template.json")) {

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package promise
 
@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 type object = map[string]any
@@ -140,6 +142,7 @@ func abbreviate(value any) string {
 }
 
 func TestDiff(t *testing.T) {
+	tier.In(t, "ci:upgrade")
 	for _, tc := range []struct{ name, released, current, want string }{
 		{name: "equal", released: `{"a": [1], "b": null}`, current: `{"b": null, "a": [1]}`},
 		{name: "changed", released: `{"a": 1}`, current: `{"a": 2}`, want: "/a changed from 1 to 2"},

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package promise
 
@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -112,15 +112,16 @@ func remedy(d difference) string {
 }
 
 func TestEntries_HaveSubjects(t *testing.T) {
+	tier.In(t, "ci:upgrade")
 	for _, e := range readEntries(t) {
-		if subjects[e.subject] == nil {
+		if subjects[e.subject] == nil && e.subject != cdkSubject {
 			t.Errorf("%s: %q is no subject", entriesFile, e.subject)
 		}
 	}
 }
 
 func TestEntries_CorrectionsHaveEvidence(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:upgrade")
 	tr := trees{released: os.DirFS(release.source(t, ".")), current: os.DirFS(workingTree.source(t, "."))}
 
 	for _, e := range readEntries(t) {
@@ -134,6 +135,7 @@ func TestEntries_CorrectionsHaveEvidence(t *testing.T) {
 }
 
 func TestReview(t *testing.T) {
+	tier.In(t, "ci:upgrade")
 	const (
 		released = `{"a": {"b": 1}}`
 		changed  = `{"a": {"b": 2}}`

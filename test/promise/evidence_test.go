@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package promise
 
@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const evidenceRule = `A correction shows what was broken, with one of these as its EVIDENCE:
@@ -133,6 +135,7 @@ func functionSource(tree fs.FS, file, name string) (string, error) {
 
 // With these entries 0.5.0 changed defaults. They passed because its upgrade page had gained their words.
 func TestCorrection_NewDefaultsAreRefused(t *testing.T) {
+	tier.In(t, "ci:upgrade")
 	for _, line := range []string{
 		"corrected | server/xds/*/hide_grpc_status | The status of a gRPC call ejects no instance",
 		"corrected | server/xds/*/local_app~~first_attempt | A request leaves a frozen application after 5 s",
@@ -154,6 +157,7 @@ func TestCorrection_NewDefaultsAreRefused(t *testing.T) {
 }
 
 func TestCorrection_Evidence(t *testing.T) {
+	tier.In(t, "ci:upgrade")
 	const (
 		page    = "# Calls\n\n- **No call is lost.** With Envoy, a call\n  is retried.\n\n| `wait` | 5 s by default |\n"
 		oldTest = "package a\n" + `func TestOld(t *testing.T) { t.Error("a key is lost") }` + "\n"

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package promise
 
@@ -17,6 +17,7 @@ import (
 
 	"github.com/lictor/lictor/test/support/harness"
 	"github.com/lictor/lictor/test/support/mover"
+	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/workload"
 )
 
@@ -24,6 +25,7 @@ import (
 var ignoredLines = regexp.MustCompile(`(?m)^(# Note: .*|(harden|agents_wait) *= false)\n`)
 
 func TestOldDefaults_Import(t *testing.T) {
+	tier.In(t, "release:ways-back")
 	needOldRelease(t)
 	saved := release.source(t, "internal/cli/lictor/importecs/testdata/shop")
 	generate := func(b build, flags string) map[string]string {
@@ -79,6 +81,7 @@ func checkSameFiles(t *testing.T, flags string, released, current map[string]str
 
 // The guide of 0.3.0 deploys each service once, since its import wrote name_ports.
 func TestOldDefaults_MeshScript(t *testing.T) {
+	tier.In(t, "release:ways-back-mesh")
 	needOldRelease(t)
 	t.Run("unchanged", func(t *testing.T) {
 		printed, call := runOldScript(t)

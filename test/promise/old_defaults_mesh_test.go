@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package promise
 
@@ -15,11 +15,13 @@ import (
 	"github.com/lictor/lictor/internal/model/deployment"
 	"github.com/lictor/lictor/test/support/harness"
 	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/workload"
 )
 
 // Each mesh is checked by the doctors of both builds, as during an upgrade.
 func TestOldDefaults_MeshDoctor(t *testing.T) {
+	tier.In(t, "release:ways-back-mesh")
 	needOldRelease(t)
 	harness.Need(t, "socat", "nft")
 	const (
@@ -63,6 +65,7 @@ func TestOldDefaults_MeshDoctor(t *testing.T) {
 
 // Blue/green deployments wait at 0 percent while the mesh is upgraded. With 0.3.0 the new task has half of the calls.
 func TestOldDefaults_MeshShift(t *testing.T) {
+	tier.In(t, "release:ways-back-mesh")
 	needOldRelease(t)
 	realenvoy.Path(t)
 	s := harness.New(t, harness.Config{Commit: string(release), Upgradable: true})

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package promise
 
@@ -18,7 +18,7 @@ import (
 
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 	"github.com/lictor/lictor/test/support/harness"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // beforeNewDefaults is 0.3.0. These tests compare it with the working tree, which gets the ways back in docs/older/upgrades.md.
@@ -26,9 +26,8 @@ const beforeNewDefaults build = "da3bcf4"
 
 func needOldRelease(t *testing.T) {
 	t.Helper()
-	long.Test(t)
 	if release != beforeNewDefaults {
-		t.Skipf("needs LICTOR_TEST_RELEASE_COMMIT=%s: .ci/run nightly:ways_back-programs runs it", beforeNewDefaults)
+		t.Skipf("needs LICTOR_TEST_RELEASE_COMMIT=%s: .ci/run release:ways-back runs it", beforeNewDefaults)
 	}
 	t.Parallel()
 }
@@ -64,6 +63,7 @@ func oldSidecarCases(t *testing.T) (cases []sidecarCase) {
 }
 
 func TestOldDefaults_Command(t *testing.T) {
+	tier.In(t, "release:ways-back")
 	needOldRelease(t)
 	generate := func(b build, c sidecarCase, flags string) string {
 		input := object{"family": "web", "networkMode": "awsvpc", "containerDefinitions": c.Containers}
@@ -90,6 +90,7 @@ func TestOldDefaults_Command(t *testing.T) {
 }
 
 func TestOldDefaults_Terraform(t *testing.T) {
+	tier.In(t, "release:ways-back")
 	needOldRelease(t)
 	released, current := plannedContainers(t, release), plannedContainers(t, workingTree)
 	for name := range released {
@@ -231,6 +232,7 @@ func writeJSON(t *testing.T, name string, value any) {
 }
 
 func TestOldDefaults_Tasks(t *testing.T) {
+	tier.In(t, "release:ways-back")
 	needOldRelease(t)
 	harness.Need(t, "curl")
 	var waiting []*harness.Task

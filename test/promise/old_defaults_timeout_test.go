@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package promise
 
@@ -19,6 +19,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/freeport"
 	"github.com/lictor/lictor/test/support/harness"
 	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -29,6 +30,7 @@ const (
 
 // A call waits for an application whose backlog is full.
 func TestOldDefaults_ConnectTimeout(t *testing.T) {
+	tier.In(t, "release:ways-back")
 	needOldRelease(t)
 	envoy := realenvoy.Path(t)
 	const (

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package promise
 
@@ -13,8 +13,8 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/test/support/harness"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/programs"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // subjects has what is compared. A name is the first element of the paths in differences.txt.
@@ -30,33 +30,43 @@ var subjects = map[string]func(*testing.T) (released, current any){
 	"terraform-variables": withBoth(terraformVariables),
 	"terraform":           terraformResources,
 	"cloudformation":      withBoth(cloudFormationTemplates),
-	"cdk":                 cdkTemplates,
 	"mesh":                healthyMeshes,
 }
 
 func TestMain(m *testing.M) { harness.Suite{Commits: []string{string(release)}}.Main(m) }
 
 func TestPromise(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:upgrade")
 	must(t, programs.DependOnSource("deploy/terraform", "deploy/cloudformation", "test/promise/settings"))
-	entries := readEntries(t)
 
 	for name, observe := range subjects {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			released, current := observe(t)
-			released = normalize(released)
-			current = normalize(current)
-			count := countValues(released)
-			if count == 0 {
-				t.Fatal("the release has no values to compare")
-			}
-			t.Logf("compared %d values", count)
-
-			for _, problem := range review(name, diff(name, released, current), entries) {
-				t.Error(problem)
-			}
+			checkSubject(t, name, observe)
 		})
+	}
+}
+
+// cdkSubject has a test of its own, since .ci/cdk has to synthesize the templates first.
+const cdkSubject = "cdk"
+
+func TestPromise_CDK(t *testing.T) {
+	tier.In(t, "ci:cdk")
+	checkSubject(t, cdkSubject, cdkTemplates)
+}
+
+func checkSubject(t *testing.T, name string, observe func(*testing.T) (released, current any)) {
+	released, current := observe(t)
+	released = normalize(released)
+	current = normalize(current)
+	count := countValues(released)
+	if count == 0 {
+		t.Fatal("the release has no values to compare")
+	}
+	t.Logf("compared %d values", count)
+
+	for _, problem := range review(name, diff(name, released, current), readEntries(t)) {
+		t.Error(problem)
 	}
 }
 

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package promise
 
@@ -28,7 +28,7 @@ func settingsProgram(t *testing.T, b build) string {
 	if _, err := os.Stat(dir); err != nil {
 		must(t, os.CopyFS(dir, os.DirFS(workingTree.source(t, pkg))))
 	}
-	output(t, exec.Command("go", "-C", dir, "build", "-trimpath", "-buildvcs=false"))
+	output(t, exec.Command("go", "-C", dir, "build", "-buildvcs=false"))
 	return filepath.Join(dir, "settings")
 }
 

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package promise
 
@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/lictor/lictor/test/support/installed"
 )
 
 // terraformVariables returns the variables and the names of the outputs of each module. A type has the defaults of optional attributes.
@@ -58,10 +60,7 @@ func (b build) linkModules(t *testing.T, dir string) {
 
 // initTerraform initializes a configuration, and returns a function for its further commands.
 func initTerraform(t *testing.T, dir string) func(args ...string) *exec.Cmd {
-	installation := os.Getenv("LICTOR_TEST_TERRAFORM")
-	if installation == "" {
-		t.Skip("needs Terraform and its AWS provider in LICTOR_TEST_TERRAFORM")
-	}
+	installation := installed.Tool(t, "terraform")
 	terraform := func(args ...string) *exec.Cmd {
 		cmd := exec.Command(filepath.Join(installation, "bin", "terraform"), args...)
 		cmd.Dir = dir

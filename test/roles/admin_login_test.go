@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package roles
 
 import (
@@ -14,6 +16,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/routes"
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/test/support/localserver"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // logins creates an auth method with the built-in roles, and returns a function that logs in with it.
@@ -41,6 +44,7 @@ func (c *cluster) logins() func(role, name string) response {
 
 // An admin's login reads neither the management token nor the secret of a colleague, at any route but that of snapshots.
 func TestAdminLogin_Secrets(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	const alice, plan = "alice", "GET /v1/connect/revocations/person/alice"
 	c := newCluster(t)

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package roles
 
 import (
@@ -12,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/cli/lictor/configdir"
 	"github.com/lictor/lictor/internal/cli/lictor/revoke"
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // write writes an entry alone and in a transaction. denial is a part of the expected error, "" for success.
@@ -41,6 +44,7 @@ func (c *cluster) expect(role, request, body, denial string) {
 }
 
 func TestOperator_PrivilegedFields(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	c := newCluster(t)
 	const (
@@ -83,6 +87,7 @@ func TestOperator_PrivilegedFields(t *testing.T) {
 }
 
 func TestOperator_CleansUpAfterRevocation(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	c := newCluster(t)
 	const (
@@ -109,6 +114,7 @@ func TestOperator_CleansUpAfterRevocation(t *testing.T) {
 }
 
 func TestOperator_Namespaces(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	c := newCluster(t)
 	const (
@@ -152,6 +158,7 @@ func (c *cluster) run(role string, code int, args ...string) string {
 
 // The directory also has an admin's entry, which stays as it is.
 func TestOperator_Commands(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	c := newCluster(t)
 	c.must("PUT /v1/config", `{"Kind":"mesh","ValidateClusters":true}`)
@@ -186,6 +193,7 @@ func TestOperator_Commands(t *testing.T) {
 }
 
 func TestOperator_KeepsOwnerOfProxyDefaults(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	c, dir := newCluster(t), t.TempDir()
 	const (
@@ -210,6 +218,7 @@ func TestOperator_KeepsOwnerOfProxyDefaults(t *testing.T) {
 }
 
 func TestRoles_ErrorsNameTheCause(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	c := newCluster(t)
 	c.expect(viewer, "PUT /v1/connect/revocations/service/web", "{}", "revocation:write")

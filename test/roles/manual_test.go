@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package roles
 
 import (
@@ -12,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/envoyconfig"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func readManual(t *testing.T) string {
@@ -47,6 +50,7 @@ func (c *cluster) withLogins() *cluster {
 
 // A new key fails until the manual gives it to the operator or to the admin.
 func TestManual_ConfigKeys(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	c := newCluster(t).withLogins()
 	manual := readManual(t)
@@ -79,6 +83,7 @@ func TestManual_ConfigKeys(t *testing.T) {
 }
 
 func TestManual_KindsAndFields(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	c := newCluster(t).withLogins()
 	manual := readManual(t)
@@ -141,6 +146,7 @@ var tableRequests = map[string][]string{
 }
 
 func TestManual_Table(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	c := newCluster(t).withLogins()
 	c.must("PUT /v1/catalog/register", `{"Node":"n","Address":"127.0.0.1","Service":{"Service":"web"}}`)

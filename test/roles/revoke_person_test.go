@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package roles
 
 import (
@@ -5,10 +7,13 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // The plan has a command for each certificate that an admin could have fetched, and that command ends the certificate.
 func TestRevokePerson_Certificates(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	c := newCluster(t)
 	login := c.logins()
@@ -57,6 +62,7 @@ func TestRevokePerson_Certificates(t *testing.T) {
 }
 
 func TestRevoke_Lists(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	c := newCluster(t)
 	login := c.logins()

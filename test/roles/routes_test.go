@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package roles
 
 import (
@@ -12,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/routes"
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/cli/clitest"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // limitedRoles has the operator last, since it deletes what the others try to change.
@@ -20,6 +23,7 @@ var limitedRoles = []string{controller, viewer, teamOperator, operator}
 // The golden file has each role's outcome for each route and method, so a new one fails until somebody has read its line.
 // Rewrite it with -update. A list that is allowed may be empty, and a deletion of nothing may be allowed.
 func TestRoles_EveryRoute(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	c := newCluster(t)
 	c.plantSecrets()

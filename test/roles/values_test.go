@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package roles
 
 import (
@@ -5,9 +7,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestOperator_GetsWarningsForValues(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	c := newCluster(t)
 	const (

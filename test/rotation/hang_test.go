@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package rotation
 
 import (
@@ -19,14 +21,14 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/ecstask"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/programs"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // KMS accepts requests and never responds.
 func TestRotation_ProviderHangs(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:rotation")
 	aws, m := startAWS(t), &mesh{T: t, consul: filepath.Join(t.TempDir(), "consul")}
 	m.must(programs.Build(m.consul, "cmd/consul"))
 	target, err := url.Parse(aws.URL())

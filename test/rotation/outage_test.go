@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package rotation
 
 import (
@@ -25,10 +27,10 @@ import (
 	"github.com/lictor/lictor/internal/dev/freeport"
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/ecstask"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/programs"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // outage is one server that signs with KMS, ECS tasks, and an AWS whose services a test takes away.
@@ -42,7 +44,6 @@ type outage struct {
 
 // startOutage calls patch, which may be nil, with the bytes of the server's program.
 func startOutage(t *testing.T, patch func([]byte)) *outage {
-	long.Test(t)
 	dir, err := os.MkdirTemp("", "lictor-outage-")
 	o := &outage{mesh: &mesh{T: t, consul: filepath.Join(dir, "consul"), calls: map[string]func() error{}, counts: map[string]int{}}}
 	o.must(err)
@@ -126,6 +127,7 @@ func (o *outage) startGateway(kind string) {
 
 // The server restarts while KMS refuses and IAM does not respond.
 func TestOutage_Restart(t *testing.T) {
+	tier.In(t, "ci:faults")
 	o, envoy := startOutage(t, nil), realenvoy.Path(t)
 	client := o.client(o.server)
 	o.run(ecstask.Service{Name: "web", Upstream: "api", Sidecar: true})
@@ -175,6 +177,7 @@ func TestOutage_Restart(t *testing.T) {
 
 // Tasks of each kind lose the trust in their role, and get it back.
 func TestOutage_UnlistedRole(t *testing.T) {
+	tier.In(t, "release:rotation")
 	o, envoy := startOutage(t, nil), realenvoy.Path(t)
 	client, lictor := o.client(o.server), filepath.Join(t.TempDir(), "lictor")
 	o.must(programs.Build(lictor, "cmd/lictor"))
@@ -241,6 +244,7 @@ const trappingModule = "AGFzbQEAAAABFQRgAABgAX8Bf2ACf38AYAN/f38BfwMFBAABAgMFAwEA
 	"cmVhbV9kYXRhAAMKEAQCAAsEAEEICwIACwMAAAs="
 
 func TestOutage_WasmTrap(t *testing.T) {
+	tier.In(t, "release:rotation")
 	o := startOutage(t, func(program []byte) {
 		original, unread := os.ReadFile("../../internal/mesh/xds/revocation.wasm")
 		module, invalid := base64.StdEncoding.DecodeString(trappingModule)

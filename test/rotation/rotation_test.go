@@ -1,3 +1,5 @@
+//go:build ci || release
+
 // Package rotation moves the mesh CA of real agents, proxies and tasks through all providers.
 package rotation
 
@@ -18,16 +20,16 @@ import (
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/test/support/ecstask"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/realvault"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 type object = map[string]any
 
 // Each rotation ends the trust in the old root, so the calls after it succeed only with the new chains.
 func TestRotation_AllProviders(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:rotation")
 	realenvoy.Path(t)
 	vault, aws := realvault.Start(t), startAWS(t)
 	vault.TrustAWS(aws.URL(), "arn:aws:iam::"+awslocal.DemoAccount+":role/server")

@@ -1,10 +1,11 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package shop
 
 import (
 	"testing"
 
+	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/workload"
 )
 
@@ -17,6 +18,7 @@ func (r *failureRecorder) Errorf(string, ...any) { r.failed = true }
 func (r *failureRecorder) Logf(string, ...any)   {}
 
 func TestCompare_ExtraFailures(t *testing.T) {
+	tier.In(t, "ci:stories")
 	for _, tc := range []struct {
 		name, to                  string
 		failedDuring, failedAfter int

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package shop
 
@@ -11,6 +11,7 @@ import (
 
 	"github.com/lictor/lictor/internal/dev/awslocal/ecsdeploy"
 	"github.com/lictor/lictor/test/support/harness"
+	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/workload"
 )
 
@@ -19,6 +20,7 @@ var withBadRevision = []string{"stock", "payments", "mail", "web"}
 
 // The long form has 20 deployments. The old tasks of api drain for AWS's 300 s, so it is deployed last.
 func TestDayOfDeployments(t *testing.T) {
+	tier.In(t, "ci:day", "release:stories-day")
 	openShop(t, services(0)).play(t,
 		episode{
 			name: "good revisions", harmless: true,
@@ -26,13 +28,13 @@ func TestDayOfDeployments(t *testing.T) {
 			end:   awaitDeployments,
 		},
 		episode{
-			name: "bad revisions", nightly: true,
+			name: "bad revisions", releaseOnly: true,
 			begin:   deploy(badRevision, withBadRevision...),
 			operate: func(t *testing.T, s *shop) { s.checkRollbacks(t, withBadRevision, []string{"mail"}) },
 			end:     inOrder(deploy(goodRevision, withBadRevision...), awaitDeployments),
 		},
 		episode{
-			name: "all at once", nightly: true, harmless: true,
+			name: "all at once", releaseOnly: true, harmless: true,
 			begin: deploy(goodRevision, "web", "api", "worker", "stock", "payments", "cart", "mail"),
 			end:   awaitSteady("api"),
 		},

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package shop
 
@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/test/support/harness"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/workload"
 )
 
@@ -26,8 +26,8 @@ const (
 
 // episode is one thing that happens in a story. Only the name is required.
 type episode struct {
-	name    string
-	nightly bool // runs only with LICTOR_LONG=soak
+	name        string
+	releaseOnly bool
 	// harmless is for what a team does on purpose, or because a tool advises it: no call may fail, even if some do without the mesh.
 	harmless bool
 	// overload adds the claim of recoveryLag.
@@ -49,7 +49,7 @@ type episode struct {
 // play runs episodes as subtests, each with the checks that every story has.
 func (s *shop) play(t *testing.T, episodes ...episode) {
 	for _, e := range episodes {
-		if e.nightly && !long.Soak() {
+		if e.releaseOnly && !tier.Release.Enabled() {
 			continue
 		}
 		aborted := false

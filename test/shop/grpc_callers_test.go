@@ -1,14 +1,14 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package shop
 
 import (
 	"fmt"
-	"os"
 	"os/exec"
 	"testing"
 
 	"github.com/lictor/lictor/test/support/harness"
+	"github.com/lictor/lictor/test/support/installed"
 	"github.com/lictor/lictor/test/support/workload"
 )
 
@@ -22,8 +22,8 @@ func grpcCallers(t *testing.T, load workload.Load) []harness.ServiceSpec {
 	commands := map[string]string{
 		// The optimizing compiler would take the task's quarter of a core for minutes.
 		"java":   fmt.Sprintf("exec java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xmx128m -cp '%s' Client", compileJava(t)),
-		"nodejs": fmt.Sprintf("NODE_PATH='%s/node_modules' exec node /srv/grpc/client.js", library(t, "LICTOR_TEST_GRPC_NODE")),
-		"python": fmt.Sprintf("exec '%s/bin/python' /srv/grpc/client.py", library(t, "LICTOR_TEST_GRPC_PYTHON")),
+		"nodejs": fmt.Sprintf("NODE_PATH='%s/node_modules' exec node /srv/grpc/client.js", installed.Tool(t, "grpc-node")),
+		"python": fmt.Sprintf("exec '%s/bin/python' /srv/grpc/client.py", installed.Tool(t, "grpc-python")),
 	}
 	environment := map[string]string{
 		"TARGET": fmt.Sprint(load.To, ":", paymentsPort), "STREAM": fmt.Sprint(load.Stream),
@@ -40,18 +40,9 @@ func grpcCallers(t *testing.T, load workload.Load) []harness.ServiceSpec {
 	return specs
 }
 
-// library returns the directory of a gRPC library.
-func library(t *testing.T, variable string) string {
-	dir := os.Getenv(variable)
-	if dir == "" {
-		t.Skipf("needs %s: .ci/run nightly:stories-GRPC installs the gRPC libraries", variable)
-	}
-	return dir
-}
-
 // compileJava returns the class path of the client.
 func compileJava(t *testing.T) string {
-	jars := library(t, "LICTOR_TEST_GRPC_JAVA") + "/*"
+	jars := installed.Tool(t, "grpc-java") + "/*"
 	classes := t.TempDir()
 	cmd := exec.CommandContext(t.Context(), "javac", "-cp", jars, "-d", classes, "testdata/grpc/Client.java")
 	if out, err := cmd.CombinedOutput(); err != nil {

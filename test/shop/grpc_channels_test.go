@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package shop
 
@@ -15,6 +15,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal/ecsdeploy"
 	"github.com/lictor/lictor/test/support/controlplane"
 	"github.com/lictor/lictor/test/support/harness"
+	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/workload"
 )
 
@@ -29,6 +30,7 @@ const (
 
 // Each language has one channel, which only the built-in proxy's GOAWAY can move. No call may fail in any step.
 func TestGRPC_Channels(t *testing.T) {
+	tier.In(t, "release:stories-grpc")
 	callers := grpcCallers(t, workload.Load{To: "payments", Rate: 25, Stream: true})
 	system := harness.New(t, harness.Config{Files: containerFiles(t)})
 	system.Start(t, append(callers, paymentsWithCanary())...)

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package shop
 
@@ -7,11 +7,13 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/test/support/harness"
+	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/workload"
 )
 
 // This shop has only payments, which does not handle SIGTERM, and its callers.
 func TestGRPC_Story(t *testing.T) {
+	tier.In(t, "release:stories-grpc")
 	const usualRate = 5
 	payments := harness.ServiceSpec{
 		Name: "payments", Port: paymentsPort, Protocol: "grpc", Tasks: 2, HealthCheck: true,

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package shop
 
@@ -12,6 +12,7 @@ import (
 
 	"github.com/lictor/lictor/internal/dev/awslocal/ecsdeploy"
 	"github.com/lictor/lictor/test/support/harness"
+	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/workload"
 )
 
@@ -73,6 +74,7 @@ func kindServices() []harness.ServiceSpec {
 
 // TestKinds has the stories about deployments for HTTP and gRPC, busy and quiet, behind a load balancer and in the mesh.
 func TestKinds(t *testing.T) {
+	tier.In(t, "release:stories-kinds")
 	all, balanced := kindNames(anyKind), kindNames(isBalanced)
 	openShop(t, kindServices()).play(t,
 		episode{

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package shop
 
@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/test/support/harness"
+	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/workload"
 )
 
@@ -16,6 +17,7 @@ import (
 var stages = []stage{deployed, reconnected, portsClosed, cleanedUp}
 
 func TestLeave_WithServers(t *testing.T) {
+	tier.In(t, "release:leave-with-servers")
 	for _, from := range stages {
 		t.Run(from.String(), func(t *testing.T) {
 			e := openExit(t, from, services(shortDraining))
@@ -30,6 +32,7 @@ func TestLeave_WithServers(t *testing.T) {
 }
 
 func TestLeave_WithoutServers(t *testing.T) {
+	tier.In(t, "release:leave-without-servers")
 	for _, from := range stages {
 		t.Run(from.String(), func(t *testing.T) {
 			e := openExit(t, from, services(shortDraining))
@@ -44,6 +47,7 @@ func TestLeave_WithoutServers(t *testing.T) {
 // The hardest case: no servers and no Service Connect, two services that call each other, of which one drains for a load balancer, and
 // a caller whose application has to change.
 func TestLeave_HardCycle(t *testing.T) {
+	tier.In(t, "release:leave-hard")
 	specs := threeServices()
 	specs[0].Calls[0].Addr = "localhost:9191"
 	specs[0].Flags = []string{"-upstream=api:9191"}
@@ -63,6 +67,7 @@ func TestLeave_HardCycle(t *testing.T) {
 
 // A task that crashes without servers has no replacement, so calls to it fail as they do with an expired certificate.
 func TestLeave_HardFailingCalls(t *testing.T) {
+	tier.In(t, "release:leave-hard")
 	e := openExit(t, portsClosed, threeServices())
 	e.stopServers(t)
 	for _, task := range e.mesh.Service("stock").Tasks() {

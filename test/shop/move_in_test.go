@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package shop
 
@@ -8,6 +8,7 @@ import (
 
 	"github.com/lictor/lictor/test/support/harness"
 	"github.com/lictor/lictor/test/support/mover"
+	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/workload"
 )
 
@@ -16,6 +17,7 @@ const closed = 7
 
 // The operator does only what lictor doctor -move says. The oracle stays on Service Connect.
 func TestMoveIn(t *testing.T) {
+	tier.In(t, "release:stories-move-in")
 	s := openShop(t, onServiceConnect())
 	move := mover.New(t, s.mesh)
 	s.play(t,

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package shop
 
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/test/support/harness"
+	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/workload"
 )
 
@@ -16,6 +17,7 @@ import (
 var stallFailures = map[workload.Pair]int{{From: "web", To: "api"}: 400}
 
 func TestNight(t *testing.T) {
+	tier.In(t, "ci:stories", "release:stories-night")
 	openShop(t, nightServices()).play(t,
 		episode{
 			name: "rush", harmless: true, // 36 calls a second, for three tasks that manage 20 each
@@ -29,7 +31,7 @@ func TestNight(t *testing.T) {
 			end: repair("web"),
 		},
 		episode{
-			name: "crash", nightly: true,
+			name: "crash", releaseOnly: true,
 			begin: func(t *testing.T, system *harness.System) {
 				calledTask(t, system, "api").Kill()
 				calledTask(t, system, "payments").Kill()
@@ -37,16 +39,16 @@ func TestNight(t *testing.T) {
 			end: awaitDeployments,
 		},
 		episode{
-			name: "lost leader", nightly: true,
+			name: "lost leader", releaseOnly: true,
 			begin: onlyInMesh(killLeader),
 		},
 		episode{
-			name: "lost intention", nightly: true, denied: []workload.Pair{{From: "web", To: "api"}},
+			name: "lost intention", releaseOnly: true, denied: []workload.Pair{{From: "web", To: "api"}},
 			begin: onlyInMesh(deleteIntention), lasts: noticeTime,
 			operate: followAdvice,
 		},
 		episode{
-			name: "stall under load", nightly: true, overload: true, extraFailures: stallFailures,
+			name: "stall under load", releaseOnly: true, overload: true, extraFailures: stallFailures,
 			begin:   inOrder(deploy(usePool, "web"), awaitSteady("web"), setRate("web", "api", 200)),
 			lasts:   5 * time.Second,
 			end:     stall("api", 5*time.Second),

@@ -1,15 +1,12 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package shop
 
 import (
-	"cmp"
 	"errors"
 	"math/rand/v2"
-	"os"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -17,6 +14,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ecs"
 
 	"github.com/lictor/lictor/test/support/harness"
+	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/workload"
 )
 
@@ -57,9 +55,8 @@ var faults = []fault{
 
 // Each fault has a shop of its own, since the alarms have their real periods.
 func TestOutage_WakesSomebody(t *testing.T) {
-	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("LICTOR_TEST_SEED"), "1"), 10, 64)
-	harness.Must(t, err)
-	t.Logf("LICTOR_TEST_SEED=%d", seed)
+	tier.In(t, "release:outages")
+	seed := tier.Seed(t)
 	random := rand.New(rand.NewPCG(seed, 0))
 
 	for _, f := range faults {
@@ -75,6 +72,7 @@ func TestOutage_WakesSomebody(t *testing.T) {
 }
 
 func TestOutage_HealthyDay(t *testing.T) {
+	tier.In(t, "release:healthy-day")
 	s := openWithoutOracle(t, measuredServices())
 	all := []string{"web", "api", "worker", "stock", "payments", "cart", "mail"}
 	began := time.Now()

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package shop
 
@@ -11,12 +11,14 @@ import (
 
 	"github.com/lictor/lictor/test/support/controlplane"
 	"github.com/lictor/lictor/test/support/harness"
+	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/workload"
 )
 
 // The operator follows the runbook for a stolen task. A task of api calls others, among them payments on one lasting connection, and
 // is called through the mesh and by a load balancer. A task of payments is at the other end of such a connection.
 func TestTheft(t *testing.T) {
+	tier.In(t, "ci:stories", "release:stories-theft")
 	harness.Need(t, "aws")
 	s := openShop(t, services(shortDraining))
 	api := &theft{shop: s, service: "api"}
@@ -29,13 +31,13 @@ func TestTheft(t *testing.T) {
 			end:     inOrder(api.stopTask, awaitDeployments, onlyInMesh(api.checkLockedOut)),
 		},
 		episode{
-			name: "a task of payments", nightly: true,
+			name: "a task of payments", releaseOnly: true,
 			begin: onlyInMesh(payments.revoke), lasts: noticeTime,
 			operate: payments.checkReports,
 			end:     inOrder(payments.stopTask, awaitDeployments, onlyInMesh(payments.checkLockedOut)),
 		},
 		episode{
-			name: "copied keys", nightly: true,
+			name: "copied keys", releaseOnly: true,
 			operate: revokeServices,
 		},
 	)

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package shop
 
@@ -11,11 +11,13 @@ import (
 
 	"github.com/lictor/lictor/test/support/harness"
 	"github.com/lictor/lictor/test/support/programs"
+	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/workload"
 )
 
 // The shop begins with the last release, whose tools are not judged.
 func TestUpkeep(t *testing.T) {
+	tier.In(t, "release:stories-upkeep")
 	harness.Need(t, "curl")
 	config := prepareShop(t)
 	config.Commit = programs.LastRelease

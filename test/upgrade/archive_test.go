@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package upgrade
 
 import (
@@ -20,16 +22,16 @@ import (
 	"github.com/rogpeppe/go-internal/txtar"
 
 	"github.com/lictor/lictor/internal/dev/agentproc"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/programs"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 var newRelease = flag.String("release", "", "make the archive of this commit in testdata")
 
 // Without -release the archive is a temporary one of this commit, which has to open its own data too.
 func TestNextArchive(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:upgrade")
 	t.Parallel()
 	network := freeNetwork(t)
 	binary, archive := currentBinary(), filepath.Join(t.TempDir(), "data.tar.gz")

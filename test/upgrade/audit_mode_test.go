@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package upgrade
 
 import (
@@ -8,13 +10,13 @@ import (
 
 	"github.com/lictor/lictor/internal/model/observed"
 	"github.com/lictor/lictor/test/support/cluster"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Audit mode and observed calls need upgraded servers. After that, pairs survive a killed leader, a restored snapshot and the
 // loss of all memory.
 func TestObservedCalls_UpgradeAndFaults(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:older-formats")
 	t.Parallel()
 	servers := startServers(t, "033c1a6")
 	for _, server := range servers[:2] {

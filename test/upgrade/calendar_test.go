@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package upgrade
 
 import (
@@ -9,6 +11,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // An archive never changes, but what it contains expires. This file keeps the results of the tests independent of the date.
@@ -94,6 +98,7 @@ func (s *site) renewChecks() {
 }
 
 func TestWithoutExpired(t *testing.T) {
+	tier.In(t, "ci:upgrade")
 	const (
 		recorded = `{"list":[{"Expires":"2020-01-01T00:00:00Z"},{"Expires":"2022-01-01T00:00:00Z"},{"Expires":"0001-01-01T00:00:00Z"},1],
 			"token":{"ExpirationTime":"2020-01-01T00:00:00.5Z"}}`

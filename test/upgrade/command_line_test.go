@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package upgrade
 
 import (
@@ -20,8 +22,8 @@ import (
 	"github.com/lictor/lictor/internal/dev/agentproc"
 	"github.com/lictor/lictor/internal/lib/snapshot"
 	"github.com/lictor/lictor/internal/model/authmethod"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/programs"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // firstWithLaterSnapshots is the first release that saves the snapshots of later servers (decision 117).
@@ -29,7 +31,7 @@ const firstWithLaterSnapshots = "d7b552c"
 
 // The command line of the last release works with a server of this commit that has rows in every table.
 func TestCommandLine_OfReleases(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:upgrade")
 	t.Parallel()
 	testCommandLines(t, programs.LastRelease)
 }

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package upgrade
 
 import (
@@ -10,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 type jsonObject = map[string]any
@@ -113,6 +117,7 @@ func isEmpty(value any) bool {
 }
 
 func TestMissing(t *testing.T) {
+	tier.In(t, "ci:upgrade")
 	for _, tc := range []struct {
 		want, got string
 		lost      int

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package upgrade
 
 import (
@@ -21,7 +23,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/ecstask"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const rotationPath = "connect/ca/rotation"
@@ -109,7 +111,7 @@ func dataHasKey(t *testing.T, server *cluster.Agent) (found bool) {
 
 // A new cluster with aws-kms, whose provider is away at first, and again when a server restarts.
 func TestMeshCA_ProviderAway(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:upgrade")
 	t.Parallel()
 	kms := startKMS(t)
 	kms.away.Store(true)
@@ -160,7 +162,7 @@ func TestMeshCA_ProviderAway(t *testing.T) {
 
 // The data of a release moves to aws-kms, across a change of the leader. Its client agent is not upgraded.
 func TestMeshCA_RotationFromRelease(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:older-formats")
 	t.Parallel()
 	kms := startKMS(t)
 	c := startCACluster(t, cluster.Config{Binary: releasedConsul(t, "d7b552c"), Clients: 1, Env: kms.env})

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package upgrade
 
 import (
@@ -6,12 +8,12 @@ import (
 
 	"github.com/lictor/lictor/internal/model/observed"
 	"github.com/lictor/lictor/test/support/cluster"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // A server without gaps accepts the counts of a client agent that has some. Its pairs stay after the upgrade, and the gap is stored.
 func TestObservedGaps_WithRelease(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:older-formats")
 	t.Parallel()
 	c, err := cluster.New(cluster.Config{Dir: t.TempDir(), Binary: releasedConsul(t, "d7b552c"), Servers: 1, Clients: 1})
 	must(t, err)

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package upgrade
 
 import (
@@ -12,7 +14,7 @@ import (
 
 	"github.com/lictor/lictor/internal/dev/agentproc"
 	"github.com/lictor/lictor/internal/dev/freeport"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // firstWithPeering is the first release that has cluster peering.
@@ -21,7 +23,7 @@ const firstWithPeering = "033c1a6"
 // TestPeering_WithRelease peers a cluster of the release with one of this commit, each as the dialer. Each runs the built-in
 // proxies of its own release, and calls the other one.
 func TestPeering_WithRelease(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:older-formats")
 	t.Parallel()
 	old := releasedConsul(t, firstWithPeering)
 	for _, tc := range []struct{ name, dials, accepts string }{

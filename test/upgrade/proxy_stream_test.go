@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package upgrade
 
 import (
@@ -11,21 +13,21 @@ import (
 
 	"github.com/lictor/lictor/internal/dev/freeport"
 	"github.com/lictor/lictor/test/support/cluster"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/programs"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Servers send differences only to proxies and client agents that request them, and those also accept whole snapshots.
 func TestProxyStream_WithRelease(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:upgrade", "release:older-releases")
 	t.Parallel()
 	testProxyStream(t, programs.LastRelease)
 }
 
 func testProxyStream(t *testing.T, release string) {
 	var oldECS, newECS string
-	if long.Soak() { // needs two more programs
+	if tier.Release.Enabled() { // needs two more programs
 		var err error
 		oldECS, err = programs.Release("consul-ecs", release)
 		must(t, err)

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package upgrade
 
 import (
@@ -23,8 +25,9 @@ import (
 	"github.com/lictor/lictor/internal/lib/apiclient"
 	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/test/support/cluster"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/installed"
 	"github.com/lictor/lictor/test/support/programs"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -40,7 +43,7 @@ var misleadingNames = []string{
 
 // The last release's errors have the reason that this commit sends as a code.
 func TestReasons_WithRelease(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:upgrade")
 	t.Parallel()
 	testReleasedReasons(t, programs.LastRelease)
 	t.Run("current", func(t *testing.T) {
@@ -65,12 +68,9 @@ func testReleasedReasons(t *testing.T, commits ...string) {
 }
 
 func TestReasons_WithConsul(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:upgrade")
 	t.Parallel()
-	consul := os.Getenv("LICTOR_TEST_CONSUL")
-	if consul == "" {
-		t.Skip("needs a published Consul in LICTOR_TEST_CONSUL: conda-forge has 1.7.3")
-	}
+	consul := installed.Tool(t, "consul")
 	admin := startDev(t, consul, map[string]any{
 		"enabled": true, "default_policy": "deny", "tokens": map[string]string{"master": cluster.Management},
 	})
@@ -97,7 +97,7 @@ func startDev(t *testing.T, binary string, acl map[string]any) client {
 	ports, err := freeport.Take(3)
 	must(t, err)
 	listeners := map[string]int{"http": ports[0], "server": ports[1], "serf_lan": ports[2], "serf_wan": -1, "dns": -1, "grpc": -1}
-	if binary != os.Getenv("LICTOR_TEST_CONSUL") {
+	if binary != installed.Find("consul") {
 		listeners["grpc_tls"] = -1
 	}
 	config, err := json.Marshal(map[string]any{

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package upgrade
 
 import (
@@ -35,7 +37,7 @@ import (
 	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/ecstask"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // unverifiedAccessor is in the denial of a token that a client agent cannot verify.
@@ -45,7 +47,7 @@ const unverifiedAccessor = "primary-dc-down"
 // commit's binary in which the letters of those texts are shifted, by different amounts; proxies and tasks are unchanged. Unlike a
 // proxy between the processes, that also covers the server port.
 func TestRewording(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:upgrade")
 	t.Parallel()
 	texts := errorTexts(t)
 	server, clientAgent := reword(t, texts, 13), reword(t, texts, 7)

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package upgrade
 
 import (
@@ -10,8 +12,8 @@ import (
 
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/test/support/cluster"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/programs"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // 1353c8e mixes up these failovers, so its snapshot differs from its log.
@@ -73,7 +75,7 @@ func logged(servers []*cluster.Agent, text string) bool {
 }
 
 func TestRollback_AfterTheUpgrade(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:upgrade")
 	t.Parallel()
 	testRollbacks(t, startUpgradedServers(t, programs.LastRelease), programs.LastRelease)
 }
@@ -125,7 +127,7 @@ func testRollbacks(t *testing.T, servers []*cluster.Agent, commits ...string) {
 
 // While a server of 033c1a6 remains, snapshots have to be readable for it, and so are for 1353c8e.
 func TestRollback_DuringTheUpgrade(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:older-formats")
 	t.Parallel()
 	servers := startServers(t, "033c1a6")
 	upgraded, last := servers[:2], servers[2]
@@ -159,7 +161,7 @@ func TestRollback_DuringTheUpgrade(t *testing.T) {
 // While a server of da3bcf4 remains, the tables that came with it have to be in snapshots as it reads them. Afterwards they are in
 // envelopes, so that the command line of d7b552c saves again.
 func TestSnapshots_DuringTheUpgrade(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:older-formats")
 	t.Parallel()
 	servers := startServers(t, "da3bcf4")
 	first, last := servers[0], servers[2]

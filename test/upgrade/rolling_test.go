@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package upgrade
 
 import (
@@ -19,8 +21,8 @@ import (
 	"github.com/lictor/lictor/internal/lib/uuid"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/test/support/cluster"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/programs"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // settingsDir has the configuration files with every documented setting of the releases.
@@ -28,7 +30,7 @@ const settingsDir = "../../internal/agent/config/testdata/released"
 
 // Servers are upgraded one at a time while a client agent of the release writes. Then the client agent is upgraded.
 func TestRollingUpgrade(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:upgrade")
 	t.Parallel()
 	testRollingUpgrades(t, programs.LastRelease)
 }
@@ -131,7 +133,9 @@ func upgrade(t *testing.T, a *cluster.Agent) {
 	t.Helper()
 	// A server of 0.1.0 can hang at its stop. A service manager then kills it, and the upgrade has to work all the same.
 	if err := a.Stop(); err != nil {
-		if a.PID() == 0 {
+		program, _ := os.Readlink(fmt.Sprintf("/proc/%d/exe", a.PID())) // it is empty if the agent has exited
+		release := strings.TrimPrefix(filepath.Base(program), "consul-")
+		if !slices.Contains(releases, release) || since(release, "d7b552c") {
 			t.Fatal(err)
 		}
 		t.Logf("REPORT: the released agent is killed: %v", err)

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package upgrade
 
 import (
@@ -12,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Responses that differ where the client agent and the peer do not run, and also in a restored cluster.
@@ -27,7 +29,7 @@ const controllerRoute = "controller/deployments/arn:aws:ecs:eu-central-1:1234567
 func archivePath(release string) string { return "testdata/data-" + release + ".tar.gz" }
 
 func TestStoredData(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:upgrade")
 	t.Parallel()
 	reserve(t, archiveNetwork+"254")
 	for _, release := range releases {

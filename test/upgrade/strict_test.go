@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package upgrade
 
 import (
@@ -15,7 +17,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/test/support/ecstask"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -26,7 +28,7 @@ const (
 
 // The strict cluster has what needs AWS or Vault, and what expires. It is opened in three ways, and has to act on its data.
 func TestStoredData_StrictCluster(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:upgrade")
 	t.Parallel()
 	reserve(t, archiveNetwork+"253") // its addresses differ from those of the other clusters in archives
 	for _, release := range releases {

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package upgrade
 
 import (
@@ -14,14 +16,14 @@ import (
 	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/ecstask"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/programs"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // A controller trusts roles by tags and by list once all servers are upgraded. Tasks of a release then log in with them, and the
 // controller cleans up after the one that stops, though no task has tags.
 func TestTaskRoles_WithRelease(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "release:older-formats")
 	t.Parallel()
 	const roles = "arn:aws:iam::" + awslocal.DemoAccount + ":role/"
 	tagged, listed := awslocal.DemoServiceRole("tagged", "web"), awslocal.DemoServiceRole("listed", "other")

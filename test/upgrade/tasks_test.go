@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package upgrade
 
 import (
@@ -16,14 +18,14 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/ecstask"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/programs"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // TestTasks_OneToken runs tasks of this commit with servers of the last release and of this commit. A task has one
 // token, and leaves none: after a normal stop, after the deletion of its token, and after health-sync was killed.
 func TestTasks_OneToken(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:upgrade", "release:older-releases")
 	t.Parallel()
 	testOneToken(t, map[string]string{"current": currentBinary(), programs.LastRelease: releasedConsul(t, programs.LastRelease)})
 }
@@ -39,7 +41,7 @@ func testOneToken(t *testing.T, binaries map[string]string) {
 			killed, _ := s.run("web", "api")
 			s.awaitCall(upstream)
 			token := s.onlyToken(caller)
-			if long.Soak() {
+			if tier.Release.Enabled() {
 				<-time.After(taskTokenTTL + 15*time.Second)
 				if s.awaitCall(upstream); s.onlyToken(caller) != token {
 					t.Error("the token was replaced instead of renewed")
@@ -117,7 +119,7 @@ func newTaskSite(t *testing.T, aws *awslocal.Server, binary string) *taskSite {
 	s.client, err = api.NewClient(&api.Config{Address: c.Servers[0].HTTP, Token: cluster.Management})
 	must(t, err)
 	must(t, ecstask.SetUp(s.client))
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		method, _, err := s.client.ACL().AuthMethodRead(ecstask.Method, nil)
 		must(t, err)
 		method.MaxTokenTTL = taskTokenTTL

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 // Package upgrade tests the guarantees of docs/operate/upgrades.md: this commit opens the data that each release has stored, and
 // replaces the agents of each release in a running cluster. See README.md.
 package upgrade
@@ -11,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/programs"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // releases has the released commits, oldest first.
@@ -49,7 +51,7 @@ func TestMain(m *testing.M) { os.Exit(programs.Run(m)) }
 
 // CI runs this test first, while it can still download the modules of the last release.
 func TestReleases_Build(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:upgrade")
 	releasedConsul(t, programs.LastRelease)
 	releasedProgram(t, "lictor", programs.LastRelease)
 }

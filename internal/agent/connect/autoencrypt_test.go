@@ -25,6 +25,7 @@ import (
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const clusterID = "0f1e2d3c-0000-4000-8000-000000000001"
@@ -300,6 +301,7 @@ func TestAutoEncrypt_ServerAddresses(t *testing.T) {
 }
 
 func TestAutoEncrypt_RenewalTime(t *testing.T) {
+	tier.In(t, "ci:long")
 	synctest.Test(t, func(t *testing.T) {
 		s := newSigner(t)
 		c, stop := newClientWithCertificate(t, s)
@@ -379,6 +381,7 @@ func TestAutoEncrypt_RenewsWhenTheMachineWakes(t *testing.T) {
 }
 
 func TestAutoEncrypt_ExpiredDuringOutage(t *testing.T) {
+	tier.In(t, "ci:long")
 	synctest.Test(t, func(t *testing.T) {
 		s := newSigner(t)
 		c, stop := newClientWithCertificate(t, s)

@@ -21,7 +21,7 @@ import (
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/tenancy"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // meshServer signs leafs like a server. Its tokens are the names of the services they may write.
@@ -396,7 +396,8 @@ func TestLeafs_RenewalFailures(t *testing.T) {
 
 // After an outage of any length, callers get a leaf soon after servers can sign again.
 func TestLeafs_AfterOutage(t *testing.T) {
-	for range long.Rounds(10, 50) {
+	tier.In(t, "unit", "release:seeds")
+	for range tier.Rounds(10, 50) {
 		inMesh(t, func(t *testing.T, s *meshServer, l *Leafs) {
 			s.fail(errs.New(errs.Throttled, "Rate limit reached, try again later"))
 			for range 10 {
@@ -507,6 +508,7 @@ func TestLeafs_IndexAfterRestart(t *testing.T) {
 }
 
 func TestLeafs_RemovesUnused(t *testing.T) {
+	tier.In(t, "ci:long")
 	inMesh(t, func(t *testing.T, s *meshServer, l *Leafs) {
 		s.life = 200 * time.Hour
 		mustLeaf(t, l, s.read("web", "web"))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
 	"github.com/lictor/lictor/test/support/browser"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // sample has an object for every kind of page.
@@ -38,6 +39,7 @@ var sample = []struct{ path, body string }{
 
 // TestBrowser runs user scenarios, all in one browser.
 func TestBrowser(t *testing.T) {
+	tier.In(t, "release:browser")
 	w := browser.Start(t).Open(t)
 	for _, story := range []struct {
 		name string
@@ -171,8 +173,8 @@ var pages = []string{
 	"auth-method?id=tasks", "binding-rules", "namespaces", "namespace?id=team", "partitions", "places", "key?name=nowhere",
 }
 
-// checker is the variable that names the file of an accessibility checker, axe.min.js of npm's axe-core.
-const checker = "LICTOR_TEST_AXE"
+// checker is the tool that checks accessibility, axe.min.js of npm's axe-core.
+const checker = "axe"
 
 func testPagesRender(s *site, w *browser.Window, ui string) {
 	for _, one := range sample {

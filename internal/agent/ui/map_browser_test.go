@@ -14,6 +14,8 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/browser"
+	"github.com/lictor/lictor/test/support/installed"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // reportTraffic reports traffic of the last minute, as the proxy of the source measures it.
@@ -99,6 +101,7 @@ var meshes = []struct {
 
 // The map in a real browser, at every size that people use. Set LICTOR_TEST_PICTURES to a folder to store screenshots.
 func TestMapBrowser_Sizes(t *testing.T) {
+	tier.In(t, "release:browser")
 	w := browser.Start(t).Open(t)
 	axe := readChecker(t)
 	for _, mesh := range meshes {
@@ -158,7 +161,7 @@ if (!window.axe) return found.join("\n");
 return axe.run().then((r) => found.concat(r.violations.map((v) => v.id + ": " + v.nodes.slice(0, 3).map((n) => n.html).join(" "))).join("\n"));`
 
 func readChecker(t *testing.T) string {
-	file := os.Getenv(checker)
+	file := installed.Find(checker)
 	if file == "" {
 		return ""
 	}
@@ -171,6 +174,7 @@ func readChecker(t *testing.T) string {
 
 // TestMapBrowser_Use runs what people do on the map, while services come and go.
 func TestMapBrowser_Use(t *testing.T) {
+	tier.In(t, "release:browser")
 	w := browser.Start(t).Open(t)
 	s := newSite(t)
 	s.stopTrafficClock()

@@ -7,10 +7,12 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
 	"github.com/lictor/lictor/test/support/browser"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // The map of an open page follows the first and the last service. Names are only text.
 func TestMapBrowser_FirstService(t *testing.T) {
+	tier.In(t, "release:browser")
 	w := browser.Start(t).Open(t)
 	s := newSite(t)
 	s.API.Mesh.Intentions.DefaultPolicy = "allow"

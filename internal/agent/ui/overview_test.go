@@ -13,6 +13,7 @@ import (
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const markup = `<script>alert("1")</script>`
@@ -169,6 +170,7 @@ func newLargeSite(t testing.TB) *site {
 }
 
 func TestPage_SizeOnLargeCluster(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	s := newLargeSite(t)
 	for _, target := range []string{"/ui/", "/ui/map", "/ui/map?group=team07", "/ui/map?service=default/default/team07-service0007"} {

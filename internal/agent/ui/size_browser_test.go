@@ -9,6 +9,7 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
 	"github.com/lictor/lictor/test/support/browser"
+	"github.com/lictor/lictor/test/support/installed"
 )
 
 // testPagesWithServices shows the most used pages with a number of services in all looks. Pictures and the accessibility
@@ -37,7 +38,7 @@ type viewer struct {
 func newViewer(t testing.TB, w *browser.Window) *viewer {
 	t.Helper()
 	v := &viewer{t: t, w: w, folder: os.Getenv("LICTOR_TEST_PICTURES")}
-	if file := os.Getenv(checker); file != "" {
+	if file := installed.Find(checker); file != "" {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
@@ -84,6 +85,6 @@ func (v *viewer) check(page string) {
 // finish skips the test if there was no accessibility checker.
 func (v *viewer) finish() {
 	if v.axe == "" {
-		v.t.Skipf("the pages are as wide as they may be; %s names no accessibility checker", checker)
+		v.t.Skipf("the pages are as wide as they may be; the accessibility checker %s is not installed", checker)
 	}
 }

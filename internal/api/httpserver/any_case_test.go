@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package httpserver_test
 
 import (
@@ -8,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // byName are requests with an object name, NAME, for which case must not matter.
@@ -92,6 +95,7 @@ var varies = regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f-]{27}|"(create|update)[a-z]
 
 // A denied service was once readable with its name in upper case.
 func TestAttack_NamesInAnyCase(t *testing.T) {
+	tier.In(t, "ci:long")
 	const (
 		allButIt = `service_prefix "" { policy = "write" intentions = "write" } service "payments" { policy = "deny" }
 			node_prefix "" { policy = "write" } node "payments" { policy = "deny" }
@@ -127,6 +131,7 @@ func TestAttack_NamesInAnyCase(t *testing.T) {
 
 // A token without permission for one service could once write the intention on all services.
 func TestAttack_IntentionOnAllServices(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t)
 	tokens := map[string]string{
 		"all":         w.Token("all", `service_prefix "" { policy = "write" intentions = "write" }`),

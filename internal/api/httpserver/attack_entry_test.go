@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package httpserver_test
 
 import (
@@ -8,10 +10,12 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Every unusual config entry is either rejected, or readable in all derived responses.
 func TestCVE_2020_12758_UnusualConfigEntries(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t)
 	long := strings.Repeat("x", 5000)
 	stored := 0
@@ -68,6 +72,7 @@ func TestCVE_2020_12758_UnusualConfigEntries(t *testing.T) {
 
 // A body is never unpacked: what is small on the wire stays small.
 func TestAttack_CompressedBodies(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t)
 	var bomb bytes.Buffer
 	z := gzip.NewWriter(&bomb)

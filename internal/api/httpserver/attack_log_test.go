@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package httpserver_test
 
 import (
@@ -7,6 +9,7 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
 	"github.com/lictor/lictor/internal/api/httpserver"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // noOps are requests about missing objects or without effect, in addition to the expectation of each row.
@@ -36,6 +39,7 @@ var noOps = []expectation{
 // A caller without permissions must not add entries to the log: each entry costs every server time, even if applying it
 // changes nothing.
 func TestAttack_WritesWithoutPermission(t *testing.T) {
+	tier.In(t, "ci:long")
 	c := newFixture(t, "")
 	ask := func(row *httpserver.Route, e expectation) {
 		t.Helper()
@@ -65,6 +69,7 @@ func TestAttack_WritesWithoutPermission(t *testing.T) {
 
 // Whoever may know is told why.
 func TestTxn_CheckOfAnUnknownService(t *testing.T) {
+	tier.In(t, "ci:long")
 	c := newFixture(t, "")
 	got := c.Call("PUT", "/v1/txn", `[{"Check":{"Verb":"set","Check":{"Node":"web1","CheckID":"c","ServiceID":"next"}}}]`, routestest.AsManagement)
 	if want := `{"Results":null,"Errors":[{"OpIndex":0,"What":"Unknown service ID 'next' for check ID 'c'"}]}`; got.Code != http.StatusConflict || got.Body.String() != want {
@@ -79,6 +84,7 @@ func TestTxn_CheckOfAnUnknownService(t *testing.T) {
 
 // What is wrong with an operation is the caller's to know, and no fault of the server.
 func TestTxn_InvalidOperations(t *testing.T) {
+	tier.In(t, "ci:long")
 	c := newFixture(t, "")
 	const id = `"ID":"aaaaaaaa-0000-4000-8000-00000000000a"`
 	for _, op := range []string{

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package httpserver_test
 
 import (
@@ -7,10 +9,12 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
 	"github.com/lictor/lictor/internal/api/httpserver"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // A secret that stands where another parameter's value belongs is no less secret.
 func TestAttack_SecretInAnotherParameter(t *testing.T) {
+	tier.In(t, "ci:long")
 	const secret, own = "cafebabe-0000-4000-8000-00000000cafe", "not-a-uuid"
 	w := newTestRows(t, &handlerInput{}, func(*httpserver.Request) (any, error) { return nil, errors.New("broken") })
 	for _, query := range []string{
@@ -31,6 +35,7 @@ func TestAttack_SecretInAnotherParameter(t *testing.T) {
 
 // A cache kept the secrets of tokens, the keys of certificates and of gossip, and whole snapshots.
 func TestAttack_CacheHeaders(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t)
 	for _, row := range routestest.Routes {
 		for _, as := range []string{"", routestest.Management} {

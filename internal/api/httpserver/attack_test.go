@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package httpserver_test
 
 import (
@@ -20,10 +22,12 @@ import (
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Filters once revealed hidden fields by matching or not.
 func TestAttack_21950_FilterOnHiddenFields(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t)
 	w.WithLogins()
 	stranger := "X-Consul-Token: " + w.Token("stranger", `acl = "deny"`)
@@ -46,6 +50,7 @@ func TestAttack_21950_FilterOnHiddenFields(t *testing.T) {
 
 // For a caller without read permissions no route even parses the filter.
 func TestAttack_FilterWithoutPermission(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t)
 	for _, row := range routestest.Routes {
 		if row.Method != http.MethodGet {
@@ -61,6 +66,7 @@ func TestAttack_FilterWithoutPermission(t *testing.T) {
 
 // Expired tokens were once accepted. Now every route treats them as unknown.
 func TestCVE_2020_25816_ExpiredToken(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t)
 	end := time.Now().Add(-time.Nanosecond)
 	expired := acl.Token{AccessorID: "eeeeeeee-0000-4000-8000-000000000000", SecretID: "eeeeeeee-0000-4000-8000-000000000001", Scope: tenancy.Default,
@@ -84,6 +90,7 @@ func TestCVE_2020_25816_ExpiredToken(t *testing.T) {
 
 // Unusual spellings of a path once bypassed checks of its normal form.
 func TestCVE_2021_28156_UnusualPaths(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t)
 	for _, path := range []string{
 		"//v1/acl/tokens", "/v1//acl/tokens", "/v1/./acl/tokens", "/v1/../v1/acl/tokens", "/x/../v1/acl/tokens", "/v1/acl/tokens/", "/v1/acl/tokens/.", "/v1/acl/policy/../tokens",
@@ -112,6 +119,7 @@ func TestCVE_2021_28156_UnusualPaths(t *testing.T) {
 
 // Answers were shown as pages of the API's own origin.
 func TestCVE_2020_25864_ContentTypes(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t)
 	const script = "%3Cscript%3Ealert(1)%3C%2Fscript%3E"
 	for _, row := range routestest.Routes {
@@ -131,6 +139,7 @@ func TestCVE_2020_25864_ContentTypes(t *testing.T) {
 
 // Any web page could use the API of an agent on its visitor's machine.
 func TestCVE_2026_45021_OtherOrigins(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t)
 	for _, method := range []string{"OPTIONS", "GET", "PUT"} {
 		rec := w.Call(method, "/v1/acl/tokens", "", "Origin: https://evil.example", "Access-Control-Request-Method: GET", routestest.AsManagement)
@@ -147,6 +156,7 @@ func TestCVE_2026_45021_OtherOrigins(t *testing.T) {
 
 // Headers that a proxy or another agent would set named a caller.
 func TestCVE_2025_49825_IdentityInHeaders(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t)
 	for _, header := range []string{
 		"X-Forwarded-For: 127.0.0.1", "X-Forwarded-User: root", "X-Real-Ip: 127.0.0.1", "Forwarded: for=127.0.0.1", "X-Remote-User: root", "X-Lictor-Hops: 1", "X-Lictor-Not-Applied: true",
@@ -163,6 +173,7 @@ func TestCVE_2025_49825_IdentityInHeaders(t *testing.T) {
 
 // Deep or costly JSON was read before anybody had proven anything.
 func TestCVE_2025_59043_JSONBeforeALogin(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t)
 	var zipped bytes.Buffer
 	z := gzip.NewWriter(&zipped)
@@ -200,6 +211,7 @@ func TestCVE_2025_59043_JSONBeforeALogin(t *testing.T) {
 
 // Tokens of workloads were found in logs: what comes in as a secret comes out nowhere.
 func TestCVE_2025_1296_SecretsInLogsAndResponses(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t)
 	w.WithLogins()
 	const canary = "cafebabe-0000-4000-8000-00000000cafe"
@@ -255,6 +267,7 @@ func TestCVE_2025_1296_SecretsInLogsAndResponses(t *testing.T) {
 
 // Lists and pages once contained names hidden from their caller.
 func TestCVE_2022_3920_HiddenNamesInResponses(t *testing.T) {
+	tier.In(t, "ci:long")
 	shared := fixtures{}
 	sent := 0
 	for row, e := range expected(t) {
@@ -289,6 +302,7 @@ func TestCVE_2022_3920_HiddenNamesInResponses(t *testing.T) {
 // Responses with text from the request once had no content type, and browsers displayed them as a page. Now every
 // response with a body has a type, checked on a real connection, and text from the request is plain text.
 func TestCVE_2024_10086_MissingContentType(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t, func(a *routestest.Served) { a.Config.BlockEndpoints = []string{"/v1/<blocked"} })
 	w.WithLogins()
 	server := httptest.NewServer(w.Handler)
@@ -365,6 +379,7 @@ func (d *endlessBody) Read(p []byte) (int, error) {
 // Bodies were once read and parsed before authentication. Now a body with an unknown token is not read, all others are
 // read up to their limit, and parsing needs memory of only a few times the size.
 func TestCVE_2025_12044_BodiesWithoutAuthentication(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t)
 	send := func(row httpserver.Route, begin, token string) (read int, allocated uint64) {
 		body := &endlessBody{begin: strings.NewReader(begin)}

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package httpserver_test
 
 import (
@@ -6,11 +8,13 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // A proxy receives the connections for its service. Registering one requires the permission for both services, on every
 // route.
 func TestCVE_2021_38698_ProxyForAnotherService(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t)
 	w.Must("PUT", "/v1/catalog/register", `{"Node":"n","Address":"192.0.2.1"}`, nil)
 	evil := w.Token("evil", `node_prefix "" { policy = "write" } service "evil" { policy = "write" } service "evil-sidecar-proxy" { policy = "write" }`)
@@ -43,6 +47,7 @@ func TestCVE_2021_38698_ProxyForAnotherService(t *testing.T) {
 // If a registration, transaction or deregistration contains the ID of an existing check, the permission depends on the
 // stored check, not on the service in the request.
 func TestCVE_2026_105608_ChecksOfOtherServices(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t)
 	w.Must("PUT", "/v1/catalog/register", `{"Node":"n","Address":"192.0.2.1","Service":{"ID":"db","Service":"db"},
 		"Checks":[{"CheckID":"c","Name":"c","ServiceID":"db","Status":"critical"},{"CheckID":"node","Name":"node","Status":"critical"}]}`, nil)
@@ -81,6 +86,7 @@ func TestCVE_2026_105608_ChecksOfOtherServices(t *testing.T) {
 
 // The permission applies to the decoded key, for every spelling of the path.
 func TestCVE_2025_11392_KeyOutsideThePrefix(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t)
 	w.Must("PUT", "/v1/kv/secret/a", "untouched", nil)
 	mine := "X-Consul-Token: " + w.Token("mine", `key_prefix "mine/" { policy = "write" }`)

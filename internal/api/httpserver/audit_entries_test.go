@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package httpserver_test
 
 import (
@@ -7,9 +9,11 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestAudit_LargeConfigTxn(t *testing.T) {
+	tier.In(t, "ci:long")
 	tr := newTrail(t)
 	w := routestest.NewWorld(t, tr.on)
 	ops := []string{`{"Verb":"check","Index":0,"Entry":{"Kind":"mesh","Name":"mesh"}}`}

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package httpserver_test
 
 import (
@@ -8,9 +10,11 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
 	"github.com/lictor/lictor/internal/api/audit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestAudit_CredentialsDespiteFilter(t *testing.T) {
+	tier.In(t, "ci:long")
 	tr := &trail{t: t}
 	sink := audit.Sink{Name: "out", Type: audit.TypeFile, Path: "/dev/stdout", Exclude: []string{"GET"}}
 	tr.open(audit.Config{Stdout: &tr.out, Sinks: []audit.Sink{sink}})
@@ -31,6 +35,7 @@ func TestAudit_CredentialsDespiteFilter(t *testing.T) {
 }
 
 func TestAudit_GrantsOfLargeMethod(t *testing.T) {
+	tier.In(t, "ci:long")
 	tr := newTrail(t)
 	var grants []string
 	for i := range 400 {

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package httpserver_test
 
 import (
@@ -21,6 +23,7 @@ import (
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/cluster/serverport"
 	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // trail is an audit trail that a test reads.
@@ -116,6 +119,7 @@ func pairsOf(t testing.TB, data []byte) []pair {
 }
 
 func TestAudit_EveryRoute(t *testing.T) {
+	tier.In(t, "ci:long")
 	tr := newTrail(t)
 	w := routestest.NewWorld(t, tr.on)
 	var want []string
@@ -139,6 +143,7 @@ func TestAudit_EveryRoute(t *testing.T) {
 }
 
 func TestCVE_2021_28156_AuditOfUnusualURLs(t *testing.T) {
+	tier.In(t, "ci:long")
 	tr := newTrail(t)
 	w := routestest.NewWorld(t, tr.on, func(a *routestest.Served) { a.Config.BlockEndpoints = []string{"/v1/status/"} })
 	cases := []struct{ method, target, endpoint, action, status string }{
@@ -178,6 +183,7 @@ func TestCVE_2021_28156_AuditOfUnusualURLs(t *testing.T) {
 
 // What net/http would answer itself, or take for a page of the UI, is no way around the trail.
 func TestCVE_2021_28156_AuditWithoutAPath(t *testing.T) {
+	tier.In(t, "ci:long")
 	tr := newTrail(t)
 	addr := routestest.NewWorld(t, tr.on).Listen(httpserver.Limits{})
 	cases := []struct{ line, operation, endpoint, status string }{
@@ -208,6 +214,7 @@ func TestCVE_2021_28156_AuditWithoutAPath(t *testing.T) {
 }
 
 func TestAudit_Callers(t *testing.T) {
+	tier.In(t, "ci:long")
 	tr := newTrail(t)
 	w := routestest.NewWorld(t, tr.on)
 	w.WithLogins()
@@ -256,6 +263,7 @@ func TestAudit_Callers(t *testing.T) {
 }
 
 func TestCVE_2025_62513_SecretsInAuditEvents(t *testing.T) {
+	tier.In(t, "ci:long")
 	tr := newTrail(t)
 	w := routestest.NewWorld(t, tr.on)
 	w.WithLogins()
@@ -335,6 +343,7 @@ var failingRows = []httpserver.Route{
 }
 
 func TestAudit_FailingHandlers(t *testing.T) {
+	tier.In(t, "ci:long")
 	tr := newTrail(t)
 	w := routestest.NewWorld(t, tr.on)
 	server := httptest.NewUnstartedServer(w.API.HandlerOf(failingRows))
@@ -379,6 +388,7 @@ type brokenReader struct{}
 func (brokenReader) Read([]byte) (int, error) { return 0, io.ErrUnexpectedEOF }
 
 func TestAudit_EnforcedWithoutSink(t *testing.T) {
+	tier.In(t, "ci:long")
 	dir := t.TempDir()
 	path := filepath.Join(dir, "audit.log")
 	tr := &trail{t: t}
@@ -463,6 +473,7 @@ func pairsSoFar(t *testing.T, path string) []string {
 }
 
 func TestAudit_ForwardedRequest(t *testing.T) {
+	tier.In(t, "ci:long")
 	tr := newTrail(t)
 	w, _, h := routestest.NewPort(t, tr.on)
 	w.WithLogins()
@@ -507,6 +518,7 @@ func TestAudit_ForwardedRequest(t *testing.T) {
 
 // A client agent may have no audit log, so the servers record each certificate that they sign for its callers.
 func TestAudit_CertificateRequests(t *testing.T) {
+	tier.In(t, "ci:long")
 	const sign, leaf = "internal.connect.sign", "agent.connect.ca.leaf"
 	for _, tc := range []struct{ exclude, want []string }{
 		{[]string{"GET"}, []string{sign, leaf}},
@@ -538,6 +550,7 @@ func TestAudit_CertificateRequests(t *testing.T) {
 }
 
 func TestAudit_InternalHeaders(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, on := range []bool{true, false} {
 		e := &fakeForward{here: true}
 		w := routestest.NewWorld(t, func(a *routestest.Served) {

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package httpserver_test
 
 import (
@@ -14,10 +16,12 @@ import (
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/reason"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // A server without a leader serves reads with ?cached from its own tables, as old as Cache-Control permits.
 func TestCached_ServerWithoutLeader(t *testing.T) {
+	tier.In(t, "ci:long")
 	down := false
 	w := routestest.NewWorld(t, func(s *routestest.Served) {
 		s.All.Backend.Contact = func() (bool, time.Duration) { return !down, 20 * time.Second }
@@ -61,6 +65,7 @@ func (unverifyingResolver) Resolve(context.Context, logging.Secret) (acl.Caller,
 
 // A token that a client agent cannot verify gets no cached or filtered response. A server may still serve its read.
 func TestCached_UnverifiedToken(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t, func(s *routestest.Served) {
 		s.Resolver = unverifyingResolver{s.Resolver}
 		s.Forward = &fakeForward{}

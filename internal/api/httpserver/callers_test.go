@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package httpserver_test
 
 import (
@@ -15,6 +17,7 @@ import (
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/cluster/serverport"
 	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // caller is a kind of caller for every route. All except right have no permissions for the objects of the tests, which
@@ -565,6 +568,7 @@ func expected(t *testing.T) map[*httpserver.Route]expectation {
 }
 
 func TestCVE_2020_7955_PermissionOfEveryRoute(t *testing.T) {
+	tier.In(t, "ci:long")
 	shared := fixtures{}
 	for row, e := range expected(t) {
 		internal := strings.HasPrefix(row.Path, "/internal/")
@@ -600,6 +604,7 @@ func scoped(t *testing.T) map[*httpserver.Route]expectation {
 
 // The permissions of a token must not apply to other namespaces, regardless of how a request specifies the namespace.
 func TestNamespaces_TokenOfTheDefaultNamespace(t *testing.T) {
+	tier.In(t, "ci:long")
 	shared := fixtures{}
 	for row, e := range scoped(t) {
 		c := shared.forRoute(t, row, e)
@@ -625,6 +630,7 @@ func TestNamespaces_TokenOfTheDefaultNamespace(t *testing.T) {
 
 // Only lists accept the wildcard for all namespaces, and routes without namespaces ignore the parameter.
 func TestNamespaces_InARequest(t *testing.T) {
+	tier.In(t, "ci:long")
 	shared := fixtures{}
 	for row, e := range expected(t) {
 		if row.Target == httpserver.Local || len(e.answers) > 1 && row.Namespaced() {
@@ -643,6 +649,7 @@ func TestNamespaces_InARequest(t *testing.T) {
 
 // With all permissions in one namespace, the ID of an object in another namespace is not found, and nothing changes.
 func TestNamespaces_IDsOfOtherNamespaces(t *testing.T) {
+	tier.In(t, "ci:long")
 	shared := fixtures{}
 	for row, e := range scoped(t) {
 		if !strings.Contains(row.Path, "{") || strings.HasPrefix(row.Operation, "acl.template.") {

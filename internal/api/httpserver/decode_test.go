@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package httpserver_test
 
 import (
@@ -11,6 +13,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/strict"
 	"github.com/lictor/lictor/internal/lib/textfile"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 type sample struct {
@@ -22,6 +25,7 @@ type sample struct {
 }
 
 func TestDecodeJSON(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, c := range []struct{ name, body, err string }{
 		{name: "a plain object", body: `{"Name":"a","Count":1}`},
 		{name: "field names in any capitals", body: `{"name":"a","COUNT":1}`},
@@ -78,6 +82,7 @@ func TestDecodeJSON(t *testing.T) {
 
 // FuzzDecodeJSON checks decoded texts with a second, recursive parser: valid JSON, no duplicate keys, limited depth.
 func FuzzDecodeJSON(f *testing.F) {
+	tier.In(f, "ci:long")
 	for _, seed := range []string{
 		`{"Name":"a","Count":1,"List":[{"Name":"b"}],"Meta":{"k":"v"},"Any":[1,2.5,null,true,"x"]}`,
 		`{"Name":"a","name":"b"}`, `{"Meta":{"a":"","A":""}}`, `[[[[[[]]]]]]`, `{"Any":{"a":{"a":{}}}}`,
@@ -150,6 +155,7 @@ func foldedTwice(v any) error {
 }
 
 func FuzzCamelCase(f *testing.F) {
+	tier.In(f, "ci:long")
 	for _, seed := range []string{`{}`, `[]`, `{"tagged_addresses":{"a_b":{"port":1}}}`, `{"a":[[{"b":null}]]}`, `{"connect":{"sidecar_service":{}}}`, `{"Name":"a","name":"b"}`} {
 		f.Add([]byte(seed))
 	}

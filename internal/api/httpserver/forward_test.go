@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package httpserver_test
 
 import (
@@ -16,6 +18,7 @@ import (
 	"github.com/lictor/lictor/internal/cluster/serverport"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // fakeForward is a Forward that records its calls.
@@ -50,6 +53,7 @@ func (e *fakeForward) Forward(w http.ResponseWriter, r *http.Request, onLeader, 
 }
 
 func TestForward_NotNecessary(t *testing.T) {
+	tier.In(t, "ci:long")
 	e := &fakeForward{certain: true}
 	w := routestest.NewWorld(t, func(a *routestest.Served) { a.Forward = e })
 	if rec := w.Call("GET", "/v1/acl/token/self", "", routestest.AsManagement); rec.Code != http.StatusOK || e.got != nil {
@@ -58,6 +62,7 @@ func TestForward_NotNecessary(t *testing.T) {
 }
 
 func TestForward_Requests(t *testing.T) {
+	tier.In(t, "ci:long")
 	e := &fakeForward{}
 	w := routestest.NewWorld(t, func(a *routestest.Served) { a.Forward = e })
 	for _, row := range routestest.Routes {
@@ -73,6 +78,7 @@ func TestForward_Requests(t *testing.T) {
 }
 
 func TestForward_ReturnedToThisAgent(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, read := range []bool{false, true} {
 		e := &fakeForward{here: true, read: read}
 		w := routestest.NewWorld(t, func(a *routestest.Served) { a.Forward = e })
@@ -88,6 +94,7 @@ func TestForward_ReturnedToThisAgent(t *testing.T) {
 }
 
 func TestForward_Error(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, tc := range []struct {
 		err  error
 		code int
@@ -107,6 +114,7 @@ func TestForward_Error(t *testing.T) {
 
 // The agent that receives a request without a token adds its own default token; no agent behind it does.
 func TestForward_Token(t *testing.T) {
+	tier.In(t, "ci:long")
 	e := &fakeForward{}
 	own := map[string]logging.Secret{localapi.TokenDefault: "the-agents-own"}
 	w := routestest.NewWorld(t, func(a *routestest.Served) { a.Forward, a.Node.Agent.Tokens = e, localapi.NewAgentTokens(own, nil, nil) })
@@ -142,6 +150,7 @@ func TestForward_Token(t *testing.T) {
 }
 
 func TestForward_HopsHeaderOfAClient(t *testing.T) {
+	tier.In(t, "ci:long")
 	e := &fakeForward{}
 	w := routestest.NewWorld(t, func(a *routestest.Served) { a.Forward = e })
 	w.Call("GET", "/v1/acl/tokens", "", serverport.HopsHeader+": 3")
@@ -160,6 +169,7 @@ func TestForward_HopsHeaderOfAClient(t *testing.T) {
 // Only the server port marks repeatable requests: reads after any temporary error, writes only if certainly not
 // applied.
 func TestForward_NotAppliedHeader(t *testing.T) {
+	tier.In(t, "ci:long")
 	broken := errs.New(errs.Unavailable, "connection reset")
 	for _, tc := range []struct {
 		name, method, path string
@@ -187,6 +197,7 @@ func TestForward_NotAppliedHeader(t *testing.T) {
 }
 
 func TestForward_BodyReadTwice(t *testing.T) {
+	tier.In(t, "ci:long")
 	req := httpserver.WithBody(httptest.NewRequest("PUT", "/", strings.NewReader("old")), []byte("new"))
 	if data, err := io.ReadAll(req.Body); string(data) != "new" || err != nil {
 		t.Errorf("%s, %v", data, err)
@@ -198,6 +209,7 @@ func TestForward_BodyReadTwice(t *testing.T) {
 
 // A session without a node belongs to the agent that received the request, even if another agent responds.
 func TestForward_NodeOfASession(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewKVWorld(t)
 	req := routestest.ManagementRequest("PUT", "/v1/session/create", "")
 	row := func(path string) *httpserver.Route {
@@ -230,6 +242,7 @@ type follower struct{ fakeForward }
 func (*follower) IsLocal(onLeader bool) bool { return !onLeader }
 
 func TestForward_ReadOnlyTransaction(t *testing.T) {
+	tier.In(t, "ci:long")
 	const get, set = `{"KV":{"Verb":"get-or-empty","Key":"a"},"Node":null}`, `{"KV":{"Verb":"set","Key":"a"}}`
 	for _, tc := range []struct {
 		name, body string
@@ -256,6 +269,7 @@ func TestForward_ReadOnlyTransaction(t *testing.T) {
 }
 
 func TestForward_ReadOnlyTransactionForTheLeader(t *testing.T) {
+	tier.In(t, "ci:long")
 	const body = `[{"KV":{"Verb":"get-or-empty","Key":"a"}}]`
 	w := routestest.NewWorld(t, func(a *routestest.Served) { a.Forward = &follower{} })
 	if rec := w.Call("PUT", "/v1/txn?stale&max_stale=1s", body, routestest.AsManagement); rec.Code != http.StatusTeapot {
@@ -270,6 +284,7 @@ func TestForward_ReadOnlyTransactionForTheLeader(t *testing.T) {
 
 // A long body is denied before a follower has caught up, and the token may just have got its first permission.
 func TestForward_ReadOnlyTransactionWithoutPermissions(t *testing.T) {
+	tier.In(t, "ci:long")
 	body := `[{"KV":{"Verb":"get-or-empty","Key":"a"}}` + strings.Repeat(" ", 1<<10) + "]"
 	e := &follower{fakeForward{read: true}}
 	w := routestest.NewWorld(t, func(a *routestest.Served) { a.Forward = e })

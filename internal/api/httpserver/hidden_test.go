@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package httpserver_test
 
 import (
@@ -8,10 +10,12 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
 	"github.com/lictor/lictor/internal/api/httpserver"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Hidden and missing objects have the same response, including headers.
 func TestAttack_HiddenAndMissingObjects(t *testing.T) {
+	tier.In(t, "ci:long")
 	c := newFixture(t, "")
 	for _, later := range [][2]string{ // so that no object is the last of its kind
 		{"/v1/catalog/register", `{"Node":"later","Address":"10.0.0.9","Service":{"Service":"later","Connect":{"Native":true}},"Check":{"CheckID":"later"}}`},

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package httpserver_test
 
 import (
@@ -5,9 +7,11 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestHandler_Mistakes(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t)
 	for _, c := range []struct {
 		method, path, body string
@@ -42,6 +46,7 @@ func TestHandler_Mistakes(t *testing.T) {
 }
 
 func TestHandler_MistakesWithEmptyResponse(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t)
 	const secret = "cafebabe-0000-4000-8000-00000000cafe"
 	for _, c := range []struct{ filter, header, want string }{

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package httpserver_test
 
 import (
@@ -16,9 +18,11 @@ import (
 	"github.com/lictor/lictor/internal/cluster/raftnode"
 	"github.com/lictor/lictor/internal/cluster/serverport"
 	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestInternalRoutes_WithoutACertificate(t *testing.T) {
+	tier.In(t, "ci:long")
 	w, _, port := routestest.NewPort(t)
 	for _, row := range routestest.InternalRoutes {
 		for _, prefix := range []string{"", "/", "/v1/.."} {
@@ -43,6 +47,7 @@ func TestInternalRoutes_WithoutACertificate(t *testing.T) {
 }
 
 func TestInternalRoutes_StateOnlyForServers(t *testing.T) {
+	tier.In(t, "ci:long")
 	_, _, port := routestest.NewPort(t)
 	for path, method := range map[string]string{"hash?at=1": "GET", "verdict": "POST", "snapshot": "POST"} {
 		for kind, want := range map[serverport.Kind]int{serverport.Agent: http.StatusForbidden, serverport.Server: http.StatusOK} {
@@ -64,6 +69,7 @@ func sharesPath(row httpserver.Route) bool {
 }
 
 func TestInternalRoutes_ReadIndexAndServers(t *testing.T) {
+	tier.In(t, "ci:long")
 	_, raft, port := routestest.NewPort(t)
 	for target, index := range map[string]uint64{"/internal/read-index": 7, "/internal/read-index?verify": 8} {
 		var got raftnode.Commitment
@@ -88,6 +94,7 @@ func TestInternalRoutes_ReadIndexAndServers(t *testing.T) {
 }
 
 func TestInternalRoutes_Resolve(t *testing.T) {
+	tier.In(t, "ci:long")
 	_, _, port := routestest.NewPort(t)
 	resolve := func(body string) *httptest.ResponseRecorder {
 		return routestest.CallPort(port, serverport.Agent, "POST", "/internal/acl/resolve", body)
@@ -111,6 +118,7 @@ func TestInternalRoutes_Resolve(t *testing.T) {
 }
 
 func TestInternalRoutes_SigningPermission(t *testing.T) {
+	tier.In(t, "ci:long")
 	_, _, port := routestest.NewPort(t)
 	body := `{"CSR": "x", "NodeName": "n2", "Datacenter": "dc1", "Partition": "default"}`
 	rec := routestest.CallPort(port, serverport.Unidentified, "POST", serverport.SignPath, body)
@@ -126,6 +134,7 @@ func TestInternalRoutes_SigningPermission(t *testing.T) {
 }
 
 func TestInternalRoutes_Changes(t *testing.T) {
+	tier.In(t, "ci:long")
 	w, _, port := routestest.NewPort(t)
 	srv := httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) { port.ServeHTTP(rw, routestest.AsAgent(r)) }))
 	defer srv.Close()
@@ -166,6 +175,7 @@ func TestInternalRoutes_Changes(t *testing.T) {
 // On the server port the caller's address is taken from the last agent's header, if the sender is an agent. Settings of
 // the public ports do not apply.
 func TestPeerHandler_ClientAddress(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, tc := range []struct {
 		name, hops, chain string
 		kind              serverport.Kind

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package httpserver_test
 
 import (
@@ -18,9 +20,11 @@ import (
 	"github.com/lictor/lictor/internal/cluster/serverport"
 	"github.com/lictor/lictor/internal/lib/limit"
 	"github.com/lictor/lictor/internal/lib/telemetry"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestRates(t *testing.T) {
+	tier.In(t, "ci:long")
 	now := time.Unix(1_800_000_000, 0)
 	once := func() *limit.Rate {
 		return &limit.Rate{PerSecond: 0.1, Burst: 1, Now: func() time.Time { return now }}
@@ -78,6 +82,7 @@ func TestRates(t *testing.T) {
 
 // The source of a request is the address of its connection, or the header of another server.
 func TestAttack_ForgedSource(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, c := range []struct {
 		name string
 		port bool // the server port
@@ -110,6 +115,7 @@ func TestAttack_ForgedSource(t *testing.T) {
 
 // Bodies of unauthenticated callers use limited memory, and a single source cannot use all of it.
 func TestAttack_BodiesInMemory(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t, func(a *routestest.Served) {
 		a.Limits = httpserver.NewRequestLimits(httpserver.Rates{})
 		a.SetBodyTimeout(2 * routestest.Timeout) // the bodies stay until the test is done
@@ -165,6 +171,7 @@ func TestAttack_BodiesInMemory(t *testing.T) {
 }
 
 func TestRequestLimits_ReleaseAfterABody(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t, func(a *routestest.Served) { a.Limits = httpserver.NewRequestLimits(httpserver.Rates{}) })
 	for range 3 {
 		w.From("192.0.2.7:1", "POST", "/v1/acl/login", `{"AuthMethod":"x"}`)
@@ -177,6 +184,7 @@ func TestRequestLimits_ReleaseAfterABody(t *testing.T) {
 }
 
 func TestRequestLimits_QueueOfLongBodies(t *testing.T) {
+	tier.In(t, "ci:long")
 	limits := httpserver.NewRequestLimits(httpserver.Rates{})
 	limits.Texts().Slots, limits.Texts().MaxWait = 1, routestest.Timeout
 	w := routestest.NewWorld(t, func(a *routestest.Served) { a.Limits = limits })

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package httpserver_test
 
 import (
@@ -10,11 +12,13 @@ import (
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/telemetry"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // After a change of the agent's default token, a waiting blocking query returns with the permissions of the new token,
 // and a stream ends.
 func TestDefaultToken_ReplacedWhileRequestsWait(t *testing.T) {
+	tier.In(t, "ci:long")
 	synctest.Test(t, func(t *testing.T) {
 		w := routestest.NewWorld(t, func(a *routestest.Served) { a.Node.Agent.Metrics = telemetry.New(telemetry.Config{}) })
 		w.Must("PUT", "/v1/kv/secret", "x", nil)

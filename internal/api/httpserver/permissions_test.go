@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package httpserver_test
 
 import (
@@ -20,6 +22,7 @@ import (
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // permissionCase is a line of testdata/permissions.md, where the columns are described.
@@ -289,6 +292,7 @@ func (c *fixture) expects(t *testing.T, d permissionCase) (want, secrets map[str
 }
 
 func TestPermissions_OfEveryRoute(t *testing.T) {
+	tier.In(t, "ci:long")
 	all, shared := permissionCases(t), newFixture(t, "")
 	cases := 0
 	for _, table := range [][]httpserver.Route{routestest.Routes, routestest.InternalRoutes} {

@@ -1,4 +1,4 @@
-//go:build race
+//go:build race && (ci || release)
 
 package httpserver_test
 

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package httpserver_test
 
 import (
@@ -11,6 +13,7 @@ import (
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/cluster/raftnode"
 	"github.com/lictor/lictor/internal/cluster/serverport"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // formerLeader is a server that loses leadership during a write and then knows the new leader.
@@ -30,6 +33,7 @@ func (s *formerLeader) Forward(w http.ResponseWriter, r *http.Request, onLeader,
 }
 
 func TestRespond_LeadershipLostDuringAWrite(t *testing.T) {
+	tier.In(t, "ci:long")
 	s := &formerLeader{}
 	w := routestest.NewWorld(t, func(a *routestest.Served) {
 		a.Forward = s

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package httpserver_test
 
 import (
@@ -13,10 +15,12 @@ import (
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/cluster/raftnode"
 	"github.com/lictor/lictor/internal/cluster/serverport"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Requests between servers fail during every election. An operator does not need these errors.
 func TestErrorLog_DuringElections(t *testing.T) {
+	tier.In(t, "ci:long")
 	w, raft, port := routestest.NewPort(t)
 	for _, tc := range []struct {
 		name string
@@ -41,6 +45,7 @@ func TestErrorLog_DuringElections(t *testing.T) {
 
 // An agent with a full disk responds with a temporary error.
 func TestStatus_FullDisk(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, cause := range []error{syscall.ENOSPC, syscall.EDQUOT} {
 		err := fmt.Errorf("keep the service: %w", &os.PathError{Op: "write", Path: "/data/services/x", Err: cause})
 		if code, text := httpserver.Status(err); code != http.StatusServiceUnavailable || text != raftnode.ErrDiskFull.Error() {

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package httpserver_test
 
 import (
@@ -19,6 +21,7 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
 	"github.com/lictor/lictor/internal/api/httpserver"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // send writes raw to a server and returns the first answer.
@@ -49,6 +52,7 @@ func exchange(t *testing.T, addr, raw string, end bool) (*http.Response, string,
 }
 
 func TestCVE_2025_11374_HostileBodies(t *testing.T) {
+	tier.In(t, "ci:long")
 	addr := routestest.NewWorld(t).Listen(httpserver.Limits{})
 	impatient := routestest.NewWorld(t, func(a *routestest.Served) { a.SetBodyTimeout(50 * time.Millisecond) }).Listen(httpserver.Limits{})
 	const head = "PUT /v1/acl/policy HTTP/1.1\r\nHost: x\r\nX-Consul-Token: " + routestest.Management + "\r\n"
@@ -88,6 +92,7 @@ func TestCVE_2025_11374_HostileBodies(t *testing.T) {
 
 // Clients send the whole body before they read the response, and a busy one takes seconds for it.
 func TestServer_UnreadBody(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, tc := range []struct {
 		name, method, target, token string
 		size, code                  int
@@ -126,6 +131,7 @@ func TestServer_UnreadBody(t *testing.T) {
 
 // The time for an unread body is limited, and none is read of a body that is much too long.
 func TestAttack_UnreadBodyWithoutEnd(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, tc := range []struct {
 		name, header string
 		most         time.Duration
@@ -153,6 +159,7 @@ func TestAttack_UnreadBodyWithoutEnd(t *testing.T) {
 }
 
 func TestQuery_Parameters(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t)
 	for n, code := range map[int]int{256: http.StatusOK, 257: http.StatusBadRequest} { // as docs/reference/limits.md has it
 		if rec := w.Call("GET", "/v1/status/leader?a"+strings.Repeat("&a", n-1), "", routestest.AsManagement); rec.Code != code {
@@ -167,6 +174,7 @@ func length(n int, value string) string { return exact(value + strings.Repeat(" 
 func exact(body string) string { return fmt.Sprintf("Content-Length: %d\r\n\r\n%s", len(body), body) }
 
 func TestServer_SlowHeader(t *testing.T) {
+	tier.In(t, "ci:long")
 	addr := routestest.NewWorld(t).Listen(httpserver.Limits{HeaderTimeout: 50 * time.Millisecond})
 	if _, _, err := send(t, addr, "GET /v1/status/leader HTTP/1.1\r\nX-Slow:"); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Fatalf("the connection is still open: %v", err)
@@ -204,6 +212,7 @@ func (l oneConn) Addr() net.Addr { return &net.TCPAddr{} }
 
 // A handler may take longer than the deadline of the body.
 func TestServer_BodyDeadline(t *testing.T) {
+	tier.In(t, "ci:long")
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestRows(t, &handlerInput{}, func(r *httpserver.Request) (any, error) {
 			select {
@@ -228,6 +237,7 @@ func TestServer_BodyDeadline(t *testing.T) {
 }
 
 func TestCVE_2020_7219_ConnectionsPerClient(t *testing.T) {
+	tier.In(t, "ci:long")
 	addr := routestest.NewWorld(t).Listen(httpserver.Limits{MaxConnsPerClient: 2})
 	ask := func() (net.Conn, error) {
 		conn, err := net.Dial("tcp", addr)
@@ -265,6 +275,7 @@ func TestCVE_2020_7219_ConnectionsPerClient(t *testing.T) {
 
 // Many tasks can share an address, for example behind a load balancer or NAT.
 func TestConnections_WithAToken(t *testing.T) {
+	tier.In(t, "ci:long")
 	addr := routestest.NewWorld(t).Listen(httpserver.Limits{MaxConnsPerClient: 2})
 	ask := func(token string) int {
 		conn, err := net.Dial("tcp", addr)
@@ -294,6 +305,7 @@ func TestConnections_WithAToken(t *testing.T) {
 
 // TestConnections_SharedSourceAddress opens 500 connections at once, while another client keeps its connections open.
 func TestConnections_SharedSourceAddress(t *testing.T) {
+	tier.In(t, "ci:long")
 	addr := routestest.NewWorld(t).Listen(httpserver.Limits{})
 	conns := make([]net.Conn, 700)
 	for i := range conns {
@@ -315,6 +327,7 @@ func TestConnections_SharedSourceAddress(t *testing.T) {
 }
 
 func TestServer_HTTP2(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t)
 	srv := httptest.NewUnstartedServer(nil)
 	srv.Config = httpserver.NewServer(w.Handler, httpserver.Limits{}, w.API.Log)
@@ -335,6 +348,7 @@ func TestServer_HTTP2(t *testing.T) {
 }
 
 func TestServer_FailedHandshake(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	routestest.Check(t, err)
@@ -371,6 +385,7 @@ func TestServer_FailedHandshake(t *testing.T) {
 }
 
 func TestServer_LongRestore(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t, func(a *routestest.Served) { a.SetBodyTimeout(time.Nanosecond) })
 	srv := httptest.NewServer(w.Handler)
 	t.Cleanup(srv.Close)
@@ -399,6 +414,7 @@ func TestServer_LongRestore(t *testing.T) {
 
 // What an agent is told about a proxy may change once a week.
 func TestServer_IdleStream(t *testing.T) {
+	tier.In(t, "ci:long")
 	synctest.Test(t, func(t *testing.T) {
 		source := 0
 		w := newTestRows(t, &handlerInput{}, func(r *httpserver.Request) (any, error) {

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package httpserver_test
 
 import (
@@ -13,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // raceDetector is set in a build in which pools, such as that of encoding/json, drop buffers at random.
@@ -28,6 +31,7 @@ func allocated(f func()) uint64 {
 }
 
 func TestStreamWriter_Memory(t *testing.T) {
+	tier.In(t, "ci:long")
 	const keys, size = 64, 256 << 10
 	w := routestest.NewWorld(t)
 	for i := range keys {

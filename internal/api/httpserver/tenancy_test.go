@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package httpserver_test
 
 import (
@@ -6,9 +8,11 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestNamespaces_MarkedForDeletion(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t)
 	c := w.Client(routestest.Management)
 	n, _, err := c.Namespaces().Create(&api.Namespace{Name: "team"}, nil)
@@ -43,6 +47,7 @@ func TestNamespaces_MarkedForDeletion(t *testing.T) {
 
 // A token can read its own partition, and no other.
 func TestPartitions_ReadByOwnToken(t *testing.T) {
+	tier.In(t, "ci:long")
 	c := newFixture(t, "")
 	for _, tc := range []struct {
 		who  caller

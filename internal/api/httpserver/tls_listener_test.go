@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package httpserver_test
 
 import (
@@ -19,6 +21,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // pipeServer is an HTTPS server on connections in memory, for tests with synctest.
@@ -75,6 +78,7 @@ func untilClosed(conn net.Conn) time.Duration {
 }
 
 func TestTLSListener_Timeouts(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, tc := range []struct{ handshake, header time.Duration }{{time.Second, time.Minute}, {time.Minute, time.Second}} {
 		synctest.Test(t, func(t *testing.T) {
 			s := startPipeServer(t, tc.handshake, httpserver.Limits{HeaderTimeout: tc.header})
@@ -89,6 +93,7 @@ func TestTLSListener_Timeouts(t *testing.T) {
 }
 
 func TestTLSListener_IdleTimeouts(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, tc := range []struct {
 		http2           bool
 		setting, closed time.Duration
@@ -121,6 +126,7 @@ func TestTLSListener_IdleTimeouts(t *testing.T) {
 }
 
 func TestTLSListener_SlowHandshakeDelaysNoOther(t *testing.T) {
+	tier.In(t, "ci:long")
 	synctest.Test(t, func(t *testing.T) {
 		s := startPipeServer(t, time.Minute, httpserver.Limits{HeaderTimeout: time.Minute})
 		defer s.dial().Close()
@@ -136,6 +142,7 @@ func TestTLSListener_SlowHandshakeDelaysNoOther(t *testing.T) {
 }
 
 func TestTLSListener_PlainHTTP(t *testing.T) {
+	tier.In(t, "ci:long")
 	synctest.Test(t, func(t *testing.T) {
 		conn := startPipeServer(t, 0, httpserver.Limits{}).dial()
 		_, err := io.WriteString(conn, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
@@ -148,6 +155,7 @@ func TestTLSListener_PlainHTTP(t *testing.T) {
 
 // The listener closes a probe of the port without net/http, and the next client gets its slot.
 func TestTLSListener_PortProbe(t *testing.T) {
+	tier.In(t, "ci:long")
 	socket, err := net.Listen("tcp", "127.0.0.1:0")
 	routestest.Check(t, err)
 	config := &tls.Config{Certificates: []tls.Certificate{*testkit.Certificate(t, x509.Certificate{}, nil)}}
@@ -179,6 +187,7 @@ func TestTLSListener_PortProbe(t *testing.T) {
 }
 
 func TestServer_ShutdownClosesUnusedConnections(t *testing.T) {
+	tier.In(t, "ci:long")
 	synctest.Test(t, func(t *testing.T) {
 		s := startPipeServer(t, time.Hour, httpserver.Limits{HeaderTimeout: time.Hour})
 		var clients sync.WaitGroup

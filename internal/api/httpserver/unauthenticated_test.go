@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package httpserver_test
 
 import (
@@ -12,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/cluster/serverport"
 	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // unreadableBody fails the test if it is read.
@@ -23,6 +26,7 @@ func (u unreadableBody) Read([]byte) (int, error) {
 }
 
 func TestAttack_LongBodyWithoutPermissions(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t)
 	rows := 0
 	for _, row := range routestest.Routes {
@@ -45,6 +49,7 @@ func TestAttack_LongBodyWithoutPermissions(t *testing.T) {
 // Long bodies of callers with few permissions are parsed only in a limited number at a time, on every route, even if
 // forwarded.
 func TestAttack_LongBodiesAreQueued(t *testing.T) {
+	tier.In(t, "ci:long")
 	limits := httpserver.NewRequestLimits(httpserver.Rates{})
 	limits.Texts().Slots = 1
 	w := routestest.NewWorld(t, func(a *routestest.Served) { a.Limits = limits })
@@ -86,6 +91,7 @@ func TestAttack_LongBodiesAreQueued(t *testing.T) {
 
 // Bodies and queries without authentication must be cheap to parse.
 func TestAttack_ManyValuesWithoutAToken(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t)
 	rows := 0
 	for _, row := range routestest.Routes {

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package httpserver_test
 
 import (
@@ -9,9 +11,11 @@ import (
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestRoutes_Complete(t *testing.T) {
+	tier.In(t, "ci:long")
 	seen := map[string]bool{}
 	for _, r := range httpserver.Public((&routes.All{}).Subjects()) {
 		name := r.Method + " " + r.Path
@@ -36,6 +40,7 @@ func TestRoutes_Complete(t *testing.T) {
 }
 
 func TestRoutes_EmptyLastParameter(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t)
 	for _, row := range routestest.Routes {
 		base, part, varies := strings.Cut(row.Path, "{")
@@ -51,6 +56,7 @@ func TestRoutes_EmptyLastParameter(t *testing.T) {
 
 // A part that may hold a slash may be empty too.
 func TestRoutes_EmptyName(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t)
 	for _, row := range routestest.Routes {
 		base, open := strings.CutSuffix(row.Path, "...}")
@@ -65,6 +71,7 @@ func TestRoutes_EmptyName(t *testing.T) {
 }
 
 func TestRoutes_ACLsDisabled(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t, func(a *routestest.Served) { a.Resolver.(*operation.Resolver).Enabled = false })
 	for _, row := range routestest.Routes {
 		rec := w.Call(row.Method, routestest.Parts.Replace(row.Path), "{}", "X-Consul-Token: whatever")
@@ -84,6 +91,7 @@ func TestRoutes_ACLsDisabled(t *testing.T) {
 }
 
 func TestRoutes_WriteWithoutAQuorum(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t)
 	w.Raft.Down = true
 	rec := w.Call("PUT", "/v1/acl/policy", `{"Name":"p"}`, routestest.AsManagement)

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package httpserver_test
 
 import (
@@ -26,6 +28,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // handlerInput is what a test's handler was given.
@@ -87,6 +90,7 @@ func newTestRows(t testing.TB, got *handlerInput, response func(*httpserver.Requ
 }
 
 func TestHandler_PathsAndMethods(t *testing.T) {
+	tier.In(t, "ci:long")
 	const (
 		unknown = "Invalid URL path: not a recognized HTTP API endpoint\n"
 		outside = "Invalid URL path: if attempting to use the HTTP API, ensure the path starts with '/v1/'\n"
@@ -134,6 +138,7 @@ func TestHandler_PathsAndMethods(t *testing.T) {
 }
 
 func TestHandler_UI(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t, func(a *routestest.Served) {
 		a.UI = httpserver.UI{Path: "/look/", Serve: func(api http.Handler) http.Handler {
 			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -163,6 +168,7 @@ func TestHandler_UI(t *testing.T) {
 }
 
 func TestRequest_Token(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, c := range []struct {
 		name, target string
 		headers      []string
@@ -201,6 +207,7 @@ func TestRequest_Token(t *testing.T) {
 }
 
 func TestRequest_Scope(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, c := range []struct {
 		name, method, target, body string
 		headers                    []string
@@ -248,6 +255,7 @@ func TestRequest_Scope(t *testing.T) {
 }
 
 func TestRequest_ReadOptions(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, c := range []struct {
 		name, query string
 		want        operation.Read
@@ -287,6 +295,7 @@ func TestRequest_ReadOptions(t *testing.T) {
 }
 
 func TestStatus_OfErrors(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, c := range []struct {
 		name string
 		err  error
@@ -328,6 +337,7 @@ func TestStatus_OfErrors(t *testing.T) {
 }
 
 func TestCVE_2025_1296_SecretsInTheErrorLog(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := newTestRows(t, &handlerInput{}, func(*httpserver.Request) (any, error) { return nil, errors.New("broken") })
 	w.Call("GET", "/v1/open?dc=dc1&token=hunter2&%74oken=hunter2&TOKEN=hunter2;secret=hunter2", "")
 	w.Call("GET", "/v1/open?dc=dc1&token=hunter2&%74oken=hunter2&TOKEN=hunter2&x=%25", "")
@@ -344,6 +354,7 @@ func TestCVE_2025_1296_SecretsInTheErrorLog(t *testing.T) {
 
 // A secret that was typed in place of an accessor or of another ID is no less secret.
 func TestCVE_2025_1296_SecretInAPath(t *testing.T) {
+	tier.In(t, "ci:long")
 	const secret = "cafebabe-0000-4000-8000-00000000cafe"
 	w := routestest.NewWorld(t)
 	w.Raft.Down = true
@@ -383,6 +394,7 @@ func TestCVE_2025_1296_SecretInAPath(t *testing.T) {
 
 // Global tokens live in the primary datacenter, whichever a request names.
 func TestRequest_DatacenterOfAToken(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := routestest.NewWorld(t)
 	var global, local acl.Token
 	w.Must("PUT", "/v1/acl/token?dc=dc2", `{}`, &global)
@@ -408,6 +420,7 @@ func TestRequest_DatacenterOfAToken(t *testing.T) {
 }
 
 func TestHandler_Panic(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := newTestRows(t, &handlerInput{}, func(*httpserver.Request) (any, error) { panic("oops") })
 	rec := w.Call("GET", "/v1/open", "")
 	if rec.Code != 500 || strings.Contains(rec.Body.String(), "oops") {
@@ -425,6 +438,7 @@ func TestHandler_Panic(t *testing.T) {
 }
 
 func TestHandler_CanceledRequest(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := newTestRows(t, &handlerInput{}, func(r *httpserver.Request) (any, error) { return nil, r.Context().Err() })
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -437,6 +451,7 @@ func TestHandler_CanceledRequest(t *testing.T) {
 
 // A holder of a lock keeps it while a server restarts, or no server can be reached.
 func TestHandler_LockReadDuringAnOutage(t *testing.T) {
+	tier.In(t, "ci:long")
 	stopped, stop := context.WithCancel(t.Context())
 	stop()
 	for _, c := range []struct {
@@ -460,6 +475,7 @@ func TestHandler_LockReadDuringAnOutage(t *testing.T) {
 }
 
 func TestHandler_Gzip(t *testing.T) {
+	tier.In(t, "ci:long")
 	long := strings.Repeat("long ", 1000)
 	w := newTestRows(t, &handlerInput{}, func(*httpserver.Request) (any, error) { return long, nil })
 	for accept, zipped := range map[string]bool{
@@ -485,6 +501,7 @@ func TestHandler_Gzip(t *testing.T) {
 }
 
 func TestHandler_DevMode(t *testing.T) {
+	tier.In(t, "ci:long")
 	w := newTestRows(t, &handlerInput{}, func(*httpserver.Request) (any, error) { return map[string]int{"a": 1}, nil },
 		func(a *routestest.Served) { a.Dev = true })
 	if got := w.Call("GET", "/v1/open", "").Body.String(); got != "{\n    \"a\": 1\n}\n" {
@@ -493,6 +510,7 @@ func TestHandler_DevMode(t *testing.T) {
 }
 
 func TestHandler_HTTPConfig(t *testing.T) {
+	tier.In(t, "ci:long")
 	blocked := func(a *routestest.Served) {
 		a.Config.BlockEndpoints = []string{"/v1/thing"}
 		a.Config.ResponseHeaders = map[string]string{"X-Ours": "yes"}
@@ -514,6 +532,7 @@ func TestHandler_HTTPConfig(t *testing.T) {
 }
 
 func TestHandler_AllowWriteHTTPFrom(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, c := range []struct {
 		name, network, from, method string
 		code                        int
@@ -541,6 +560,7 @@ func TestHandler_AllowWriteHTTPFrom(t *testing.T) {
 }
 
 func TestHandler_NoPermissionCheck(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, c := range []struct {
 		name   string
 		answer func(*httpserver.Request) (any, error)

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package operation_test
 
 import (
@@ -21,6 +23,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/jsontype"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // countingQuery returns a query on tokens and the number of its calls.
@@ -34,6 +37,7 @@ func countingQuery() (func(acl.Caller, *state.Tx, memdb.WatchSet) (uint64, error
 }
 
 func TestBlock_NoWait(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := apitest.NewWorld(t)
 	w.Contact = func() (bool, time.Duration) { return false, time.Second }
 	q, runs := countingQuery()
@@ -62,6 +66,7 @@ func TestBlock_NoWait(t *testing.T) {
 }
 
 func TestBlock_IndexAheadOfTheState(t *testing.T) {
+	tier.In(t, "ci:race")
 	for _, index := range []uint64{0, 50} {
 		synctest.Test(t, func(t *testing.T) {
 			w := apitest.NewWorld(t)
@@ -88,6 +93,7 @@ func TestBlock_IndexAheadOfTheState(t *testing.T) {
 
 // A stale read with the index of a more recent server does not return older data.
 func TestBlock_StaleServerIsBehindTheIndex(t *testing.T) {
+	tier.In(t, "ci:race")
 	const known = 100 // to the client
 	for _, c := range []struct {
 		name       string
@@ -117,6 +123,7 @@ func TestBlock_StaleServerIsBehindTheIndex(t *testing.T) {
 
 // A stale read with a maximum age catches up if the last contact with the leader is older.
 func TestBlock_MaxStale(t *testing.T) {
+	tier.In(t, "ci:race")
 	for _, c := range []struct {
 		name  string
 		read  operation.Read
@@ -157,6 +164,7 @@ func TestBlock_MaxStale(t *testing.T) {
 // A blocking query ends with a change, the requested or maximum wait time, the expiration of the caller's token, or a
 // restored snapshot.
 func TestBlock_EndOfTheWait(t *testing.T) {
+	tier.In(t, "ci:race")
 	for _, c := range []struct {
 		name     string
 		wait     time.Duration
@@ -194,6 +202,7 @@ func TestBlock_EndOfTheWait(t *testing.T) {
 
 // A query that began before this server was found in the minority waits for the repair like a new one.
 func TestBlock_StateFoundWrongWhileWaiting(t *testing.T) {
+	tier.In(t, "ci:race")
 	wrong := errs.New(errs.Unavailable, "the state is being replaced")
 	for _, c := range []struct {
 		name     string
@@ -237,6 +246,7 @@ func TestBlock_StateFoundWrongWhileWaiting(t *testing.T) {
 
 // A blocking query ends with the token of its request.
 func TestCVE_2020_25816_BlockedQueryOfADeletedToken(t *testing.T) {
+	tier.In(t, "ci:race")
 	for _, c := range []struct {
 		name  string
 		end   func(w *apitest.World, t *acl.Token)
@@ -274,6 +284,7 @@ func TestCVE_2020_25816_BlockedQueryOfADeletedToken(t *testing.T) {
 
 // A blocking query hides data once the caller loses the permission.
 func TestBlock_PermissionRemoved(t *testing.T) {
+	tier.In(t, "ci:race")
 	synctest.Test(t, func(t *testing.T) {
 		w := apitest.NewWorld(t)
 		p := w.Policy(tenancy.Default, "p", `acl = "read"`)
@@ -294,6 +305,7 @@ func TestBlock_PermissionRemoved(t *testing.T) {
 
 // Changed permissions change the result for the same rows, so the query returns regardless of the index.
 func TestBlock_PermissionsChanged(t *testing.T) {
+	tier.In(t, "ci:race")
 	for _, c := range []struct {
 		name   string
 		change func(w *apitest.World, p *acl.Policy, r *acl.Role, t *acl.Token) // after a second
@@ -350,6 +362,7 @@ func TestBlock_PermissionsChanged(t *testing.T) {
 
 // A change between the evaluation of a query and its wait is not missed.
 func TestBlock_ChangeDuringTheEvaluation(t *testing.T) {
+	tier.In(t, "ci:race")
 	for _, c := range []struct {
 		name   string
 		change func(w *apitest.World, p *acl.Policy, t *acl.Token)
@@ -387,6 +400,7 @@ func TestBlock_ChangeDuringTheEvaluation(t *testing.T) {
 
 // A token can be created again in another namespace while a query waits. The query then depends on the new token.
 func TestBlock_TokenInAnotherNamespace(t *testing.T) {
+	tier.In(t, "ci:race")
 	synctest.Test(t, func(t *testing.T) {
 		w := apitest.NewWorld(t)
 		team := w.In(tenancy.DefaultName, "team")
@@ -410,6 +424,7 @@ func TestBlock_TokenInAnotherNamespace(t *testing.T) {
 
 // Cloud Map returns a new server too while none is healthy.
 func TestBlock_StaleReadWithoutData(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := apitest.NewWorld(t)
 	w.WaitConsistent = func(context.Context, operation.Read) error { return raftnode.ErrNoLeader }
 	anonymous, err := (&operation.Resolver{Enabled: true, Store: state.New()}).Resolve(apitest.Ctx, "")

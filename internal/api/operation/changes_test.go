@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package operation_test
 
 import (
@@ -18,6 +20,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // receive returns all changes of a feed within a time.
@@ -38,6 +41,7 @@ func receive(t *testing.T, f *operation.ChangeFeed, within time.Duration) (chang
 }
 
 func TestChanges_SentToAgents(t *testing.T) {
+	tier.In(t, "ci:race")
 	web := tenancy.Scope{Partition: "default", Namespace: "web"}
 	for _, tc := range []struct {
 		name   string
@@ -108,6 +112,7 @@ func TestChanges_SentToAgents(t *testing.T) {
 }
 
 func TestChanges_SlowAgent(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := apitest.NewWorld(t)
 	c := &operation.Changes{}
 	w.State.Observe(c.Observe)
@@ -136,6 +141,7 @@ func TestChanges_SlowAgent(t *testing.T) {
 
 // A heartbeat confirms that no change was missed. A server not known to be up to date sends none.
 func TestChanges_HeartbeatOfAStaleServer(t *testing.T) {
+	tier.In(t, "ci:race")
 	synctest.Test(t, func(t *testing.T) {
 		w := apitest.NewWorld(t)
 		var down, hang atomic.Bool
@@ -190,6 +196,7 @@ func TestChanges_HeartbeatOfAStaleServer(t *testing.T) {
 
 // A logout must not wake the streams of all other tasks.
 func TestChanges_WakeByToken(t *testing.T) {
+	tier.In(t, "ci:race")
 	const tokens = 1000
 	accessor := func(i int) string { return fmt.Sprintf("%08x-0000-4000-8000-000000000000", i) }
 	deleted := func(from, to int) (rows memdb.Changes) {

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package operation_test
 
 import (
@@ -18,6 +20,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // replica is a fake Replica.
@@ -61,6 +64,7 @@ type leaderRequest struct {
 }
 
 func TestConsistency_Modes(t *testing.T) {
+	tier.In(t, "ci:race")
 	tests := []struct {
 		name    string
 		replica *replica
@@ -107,6 +111,7 @@ func TestConsistency_Modes(t *testing.T) {
 }
 
 func TestConsistency_NoLeader(t *testing.T) {
+	tier.In(t, "ci:race")
 	cut := errors.New("connection refused")
 	tests := []struct {
 		name   string
@@ -172,6 +177,7 @@ func TestConsistency_NoLeader(t *testing.T) {
 }
 
 func TestConsistency_CanceledRequest(t *testing.T) {
+	tier.In(t, "ci:race")
 	synctest.Test(t, func(t *testing.T) {
 		c := &operation.Consistency{Raft: &replica{}}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -184,6 +190,7 @@ func TestConsistency_CanceledRequest(t *testing.T) {
 }
 
 func TestResolve_TokenNotReplicatedYet(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := apitest.NewWorld(t)
 	lost := errs.New(errs.Unavailable, "No cluster leader")
 	var issued *acl.Token
@@ -258,6 +265,7 @@ func TestResolve_TokenNotReplicatedYet(t *testing.T) {
 
 // A default read on a follower uses the token's state after waiting for the leader's index.
 func TestRead_TokenDeletedWhileWaiting(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := apitest.NewWorld(t)
 	w.Policy(tenancy.Default, "reader", `acl = "read"`)
 	caller := w.Caller(tenancy.Default, `acl = "read"`)

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package operation
 
 // CachedTokens returns the number of cached tokens.

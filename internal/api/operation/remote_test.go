@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package operation_test
 
 import (
@@ -10,6 +12,7 @@ import (
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // compiled returns the authorizer that a client agent builds from a response.
@@ -37,6 +40,7 @@ func compiled(t *testing.T, a *operation.ResolveResponse) *acl.Authorizer {
 }
 
 func TestDescribe_SameDecisionsOnAgentAndServer(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := apitest.NewWorld(t)
 	team := w.In("default", "team")
 	policy := w.Policy(team, "p", `key_prefix "app/" { policy = "write" } key "app/secret" { policy = "deny" }`)
@@ -79,6 +83,7 @@ func TestDescribe_SameDecisionsOnAgentAndServer(t *testing.T) {
 }
 
 func TestDescribe_Tokens(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := apitest.NewWorld(t)
 	if _, err := w.Resolver.Describe(apitest.Ctx, operation.ResolveRequest{Secret: "nobody's"}); !errors.Is(err, acl.ErrNotFound) {
 		t.Errorf("an unknown secret: %v", err)

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package operation_test
 
 import (
@@ -15,6 +17,7 @@ import (
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func taskToken(w *apitest.World, n int) *acl.Token {
@@ -34,6 +37,7 @@ func awaitFreed[T any](t *testing.T, what string, p weak.Pointer[T]) {
 }
 
 func TestResolver_DeletedTokenIsFreed(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := apitest.NewWorld(t)
 	w.State.Observe(w.Resolver.Observe)
 	token := taskToken(w, 1)
@@ -46,6 +50,7 @@ func TestResolver_DeletedTokenIsFreed(t *testing.T) {
 }
 
 func TestResolver_TokenDeletedDuringRequest(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := apitest.NewWorld(t)
 	w.State.Observe(w.Resolver.Observe)
 	before, token := w.Resolver.CachedTokens(), taskToken(w, 1)
@@ -58,6 +63,7 @@ func TestResolver_TokenDeletedDuringRequest(t *testing.T) {
 }
 
 func TestResolver_RestoredSnapshot(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := apitest.NewWorld(t)
 	kept, lost := taskToken(w, 1), taskToken(w, 2)
 	uses := w.Resolve(kept.SecretID).Uses
@@ -74,6 +80,7 @@ func TestResolver_RestoredSnapshot(t *testing.T) {
 }
 
 func TestResolver_SharedAuthorizerAfterGC(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := apitest.NewWorld(t)
 	first := w.Resolve(taskToken(w, 1).SecretID).Authorizer
 	runtime.GC()
@@ -83,6 +90,7 @@ func TestResolver_SharedAuthorizerAfterGC(t *testing.T) {
 }
 
 func TestWeakCache_KeyIsFreedWithValue(t *testing.T) {
+	tier.In(t, "ci:race")
 	var cache operation.WeakCache[*acl.Authorizer, acl.Token]
 	key := new(acl.Authorizer)
 	freed := weak.Make(key)

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package operation_test
 
 import (
@@ -16,9 +18,11 @@ import (
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestResolve_DenyOfADatacenterInCapitals(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := apitest.NewWorld(t)
 	w.Policy(tenancy.Default, "all", `key_prefix "" { policy = "read" }`)
 	apitest.Must(w.Policies.Create(apitest.Ctx, w.Root, acl.Policy{
@@ -31,6 +35,7 @@ func TestResolve_DenyOfADatacenterInCapitals(t *testing.T) {
 }
 
 func TestResolve_LinkedPolicies(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := apitest.NewWorld(t)
 	local := tenancy.Default
 	there := w.In("default", "team")
@@ -82,6 +87,7 @@ func TestResolve_LinkedPolicies(t *testing.T) {
 }
 
 func TestCVE_2020_12797_ResolveAfterChanges(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := apitest.NewWorld(t)
 	p := w.Policy(tenancy.Default, "p", `key "a" { policy = "read" }`)
 	r := w.Role(tenancy.Default, acl.Role{Name: "r"})
@@ -126,6 +132,7 @@ func TestCVE_2020_12797_ResolveAfterChanges(t *testing.T) {
 }
 
 func TestResolve_UnknownSecrets(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := apitest.NewWorld(t)
 	if caller := w.Resolve(""); !caller.Anonymous() {
 		t.Error("no secret is not the anonymous token")
@@ -162,6 +169,7 @@ func TestResolve_UnknownSecrets(t *testing.T) {
 }
 
 func TestResolve_BeforeBootstrap(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := apitest.EmptyWorld(t)
 	_, err := w.Resolver.Resolve(apitest.Ctx, "x")
 	apitest.WantError(t, err, errs.Denied, "ACL system must be bootstrapped before making any requests that require authorization: ACL not found")
@@ -175,6 +183,7 @@ func TestResolve_BeforeBootstrap(t *testing.T) {
 }
 
 func TestResolve_ExpiredToken(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := apitest.NewWorld(t)
 	token := apitest.Must(w.Tokens.Create(apitest.Ctx, w.Root, aclapi.TokenWrite{
 		Token: acl.Token{Scope: tenancy.Default}, ExpirationTTL: jsontype.OptionalDuration(time.Minute),
@@ -188,6 +197,7 @@ func TestResolve_ExpiredToken(t *testing.T) {
 }
 
 func TestResolve_ACLsDisabled(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := apitest.NewWorld(t)
 	w.Resolver.Enabled = false
 	if caller := w.Resolve("whatever"); !caller.Allowed(tenancy.Default, acl.ACLWrite, "") {
@@ -196,6 +206,7 @@ func TestResolve_ACLsDisabled(t *testing.T) {
 }
 
 func TestResolve_NamespaceDefaults(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := apitest.NewWorld(t)
 	team := w.In("default", "team")
 	p := w.Policy(tenancy.Default, "floor", `namespace "team" {
@@ -228,6 +239,7 @@ func TestResolve_NamespaceDefaults(t *testing.T) {
 
 // Resolving during policy changes returns the old or the new version, but never the old one after the new one.
 func TestResolve_DuringPolicyChanges(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := apitest.NewWorld(t)
 	p := w.Policy(tenancy.Default, "p", `key "v0" { policy = "read" }`)
 	token := w.Token(tenancy.Default, acl.Token{Policies: []acl.Link{{ID: p.ID}}})
@@ -271,6 +283,7 @@ func TestResolve_DuringPolicyChanges(t *testing.T) {
 }
 
 func TestResolve_AllocationsWithCache(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := apitest.NewWorld(t)
 	caller := w.Caller(tenancy.Default, `key "a" { policy = "read" }`)
 	secret := caller.Token.SecretID
@@ -281,6 +294,7 @@ func TestResolve_AllocationsWithCache(t *testing.T) {
 }
 
 func TestResolve_SharedAuthorizer(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := apitest.NewWorld(t)
 	a := w.Policy(tenancy.Default, "a", `key "a" { policy = "read" }`)
 	b := w.Policy(tenancy.Default, "b", `key "b" { policy = "read" }`)
@@ -300,6 +314,7 @@ func TestResolve_SharedAuthorizer(t *testing.T) {
 }
 
 func TestResolver_PermissionsKey(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := apitest.NewWorld(t)
 	key := func(secret logging.Secret) string { return apitest.Must(w.Resolver.PermissionsKey(secret))(t) }
 	identity := acl.Token{ServiceIdentities: []acl.ServiceIdentity{{ServiceName: "web"}}}
@@ -319,6 +334,7 @@ func TestResolver_PermissionsKey(t *testing.T) {
 }
 
 func TestCache_Eviction(t *testing.T) {
+	tier.In(t, "ci:race")
 	g := operation.NewCache[int, int](32)
 	for i := range 1000 {
 		g.Put(i, i)
@@ -340,6 +356,7 @@ func TestCache_Eviction(t *testing.T) {
 
 // Unknown tokens once filled a cache without bound.
 func TestCVE_2020_13250_UnknownSecrets(t *testing.T) {
+	tier.In(t, "ci:race")
 	w := apitest.NewWorld(t)
 	w.Resolve(w.Root.Token.SecretID)
 	before := w.Resolver.CachedTokens()

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package operation_test
 
 import (
@@ -18,6 +20,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/stall/stalltest"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // pausedFollower returns the Consistency of a follower in p. onRequest runs for each request to the leader.
@@ -38,6 +41,7 @@ func pauseFor(t *testing.T, p *stalltest.Process, length time.Duration) {
 
 // A request waits for the leader's response while this server is paused.
 func TestConsistency_PausedDuringWait(t *testing.T) {
+	tier.In(t, "ci:race")
 	marks := map[string]func(context.Context) context.Context{"own": context.WithoutCancel, "forwarded": operation.WithShortWait}
 	for name, mark := range marks {
 		synctest.Test(t, func(t *testing.T) {
@@ -59,6 +63,7 @@ func TestConsistency_PausedDuringWait(t *testing.T) {
 
 // A token is deleted while this server is paused. It applies the deletion only when it catches up.
 func TestResolver_DeletedDuringPause(t *testing.T) {
+	tier.In(t, "ci:race")
 	for name, use := range map[string]func(*apitest.World, *acl.Token) error{
 		"Resolve": func(w *apitest.World, token *acl.Token) error {
 			_, err := w.Resolver.Resolve(apitest.Ctx, token.SecretID)
@@ -90,6 +95,7 @@ func TestResolver_DeletedDuringPause(t *testing.T) {
 
 // Only the first requests after a pause wait, with a leader and without.
 func TestConsistency_WaitAfterPauseEnds(t *testing.T) {
+	tier.In(t, "ci:race")
 	for failure, want := range map[error]time.Duration{nil: time.Millisecond, raftnode.ErrNoLeader: 7 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			p := stalltest.Start(t)
@@ -112,6 +118,7 @@ func TestConsistency_WaitAfterPauseEnds(t *testing.T) {
 
 // A blocking query reaches the expiry of its token on a server that has not applied the renewal yet.
 func TestBlock_RenewedWhileBehind(t *testing.T) {
+	tier.In(t, "ci:race")
 	synctest.Test(t, func(t *testing.T) {
 		w := apitest.NewWorld(t)
 		expiry := w.Clock.Add(time.Minute)

@@ -21,6 +21,7 @@ import (
 	"github.com/lictor/lictor/internal/model/peering"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // sidecarStream is the open stream of a registered sidecar, with resources built as for Envoy.
@@ -98,6 +99,7 @@ func versionsOf(t testing.TB, b *xds.Builder, s *proxycfg.Snapshot) map[string]s
 
 // After any change each sidecar with an open stream has the same resources as one whose configuration is not shared.
 func TestProxyFeed_RandomChanges(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	const rounds = 100
 	random := rand.New(rand.NewPCG(3, 1))

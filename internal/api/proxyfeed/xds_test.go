@@ -27,6 +27,7 @@ import (
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // xdsServer serves xDS over TCP.
@@ -217,6 +218,7 @@ func TestXDS_LeafRotatesDuringChanges(t *testing.T) {
 // A proxy that reads nothing delays no other, and changes do not queue up for it. Once it reads again, it learns that its
 // token is gone.
 func TestXDS_ProxyDoesNotRead(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	const changes = 40
 	s := serveXDS(t)

@@ -16,9 +16,9 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/ca"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/realvault"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func method(kind string, params object) object {
@@ -37,7 +37,7 @@ func secretFile(t *testing.T, content any) string {
 }
 
 func TestVault_Real(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:long")
 	v := realvault.Start(t)
 	t.Setenv("VAULT_ADDR", v.Address+"/")
 	with := func(more object) trial {

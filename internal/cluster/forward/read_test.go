@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/logging"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Every server returns all earlier writes to a default read, also during leader changes.
@@ -48,7 +48,7 @@ func TestRead_AfterAWriteOnAnotherServer(t *testing.T) {
 }
 
 func TestRead_StaleHeaders(t *testing.T) {
-	long.Test(t) // a follower without its leader reports it only after 3 to 6 seconds
+	tier.In(t, "ci:long") // a follower without its leader reports it only after 3 to 6 seconds
 	c := newCluster(t, quick)
 	follower := c.followers(c.leader())[0]
 	read := func(query string) (code int, known string, last int) {

@@ -17,6 +17,7 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/kv"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func nested(levels int) any {
@@ -194,6 +195,7 @@ func TestPrecheck_NameLength(t *testing.T) {
 // Commands from a server with other validation, or never produced by API requests, may fail, but must not stop a server
 // or change the state.
 func TestApply_InvalidCommands(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, start := range []func() *machine{newMachine, func() *machine { return setUp(t) }} {
 		one, other := start(), start()
 		for _, kind := range slices.Sorted(maps.Keys(kinds)) { // the order matters: each command finds what the earlier ones left

@@ -8,6 +8,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // precheckAndApply applies an entry if its precheck succeeds.
@@ -63,6 +64,7 @@ func TestConfigEntry_RepairOfABrokenChain(t *testing.T) {
 }
 
 func TestConfigEntry_ManyServicesRouteToOne(t *testing.T) {
+	tier.In(t, "ci:long")
 	m := newMachine()
 	for i := range 5000 {
 		m.apply(t, ConfigEntrySet{Entry: entry(tenancy.Default, fmt.Sprintf(`{"Kind":"service-resolver","Name":"s%d","Failover":{"*":{"Service":"spare"}}}`, i))})

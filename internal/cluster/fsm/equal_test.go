@@ -15,14 +15,15 @@ import (
 
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/lib/errs"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Two state machines apply the same log. The second is restarted repeatedly from the last snapshot and the following
-// log entries. LICTOR_LONG=soak uses a million commands.
+// log entries. The tier release uses a million commands.
 func TestApply_SameStateOnTwoServers(t *testing.T) {
-	commands, every := long.Rounds(8000, 20_000), 500
-	if long.Soak() {
+	tier.In(t, "ci:long", "release:seeds")
+	commands, every := tier.Rounds(8000, 20_000), 500
+	if tier.Release.Enabled() {
 		commands, every = 1_000_000, 2000
 	}
 	for kind, c := range kinds {

@@ -20,11 +20,13 @@ import (
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/authmethod"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")
 
 func TestCommands_AppliedTwiceAndRestored(t *testing.T) {
+	tier.In(t, "ci:long")
 	seen := map[uint64]bool{}
 	for _, tc := range samples() {
 		seen[tc.kind] = true

@@ -7,6 +7,7 @@ import (
 
 	"github.com/lictor/lictor/internal/model/kv"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // liveMemory measures the memory in use while a snapshot is written.
@@ -25,6 +26,7 @@ func (m *liveMemory) Write(b []byte) (int, error) {
 
 // Only a few large rows are in memory at once, with any number of processors.
 func TestWriteSnapshot_MemoryForLargeRows(t *testing.T) {
+	tier.In(t, "ci:long")
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(8))
 	m := newMachine()
 	tx, value := m.store.Write(m.index), make([]byte, 512<<10)

@@ -12,11 +12,13 @@ import (
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Older servers check a new token in this order: its accessor, its secret, its links. All servers must return the same
 // error, and an error must change nothing.
 func TestTokenSet_FirstError(t *testing.T) {
+	tier.In(t, "ci:long")
 	r := &random{Rand: rand.New(rand.NewPCG(5, 6))}
 	m, seen := setUp(t), map[error]int{}
 	for range 150 {

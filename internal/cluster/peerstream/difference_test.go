@@ -12,6 +12,7 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/peering"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // upgrade records that all servers are of this release.
@@ -108,6 +109,7 @@ func TestDifferences_OneCheck(t *testing.T) {
 
 // A service that is larger than a command is stored in parts. Beyond the limit it is critical, until it is smaller again.
 func TestDifferences_LargeService(t *testing.T) {
+	tier.In(t, "ci:long")
 	exporting(t, (*cluster).upgrade, func(a, b *cluster) {
 		a.registerLarge(9)
 		waitSent()

@@ -28,6 +28,7 @@ import (
 	"github.com/lictor/lictor/internal/model/peering"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // cluster is the leader of a cluster, with a log that applies each command at once.
@@ -380,6 +381,7 @@ func TestAccept_Secrets(t *testing.T) {
 
 // Random changes on both sides, and interruptions, end in equal content.
 func TestExchange_RandomChanges(t *testing.T) {
+	tier.In(t, "ci:long")
 	for seed := range uint64(20) {
 		synctest.Test(t, func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 40))

@@ -193,7 +193,7 @@ func TestAppendEntries_CommitBeyondRequest(t *testing.T) {
 		c.network.set(leader.cfg.ID, "a", func(data []byte, _ bool) bool { return bytes.Contains(data, []byte("marker")) })
 		c.network.set("a", leader.cfg.ID, nil)
 		req := raft.AppendEntriesRequest{
-			//lint:ignore SA1019 the unused field marks this request for the link
+			//nolint:staticcheck // the unused field marks this request for the link
 			RPCHeader: leader.header(), Leader: []byte("marker"), Term: leader.raft.CurrentTerm(),
 			PrevLogEntry: index, PrevLogTerm: term, LeaderCommitIndex: leader.raft.CommitIndex(),
 		}

@@ -15,7 +15,7 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/internal/cluster/state"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // crashDir makes a re-executed test binary act as the server to kill.
@@ -80,11 +80,12 @@ func writeForever(dir, from string) error {
 // TestOpen_AfterKill repeatedly kills a server during writes and snapshots. All acknowledged writes must be present
 // after each restart.
 func TestOpen_AfterKill(t *testing.T) {
+	tier.In(t, "unit", "ci:long")
 	t.Parallel()
 	dir, last := t.TempDir(), 0
 	acked := map[int]bool{}
 	random := rand.New(rand.NewPCG(15, 2))
-	for round := range long.Rounds(4, 10) {
+	for round := range tier.Rounds(4, 10) {
 		cmd := exec.Command(os.Args[0])
 		cmd.Env = append(os.Environ(), crashDir+"="+dir, crashFrom+"="+strconv.Itoa(last))
 		cmd.Stderr = os.Stderr

@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/raft-wal/metadb"
 
 	"github.com/lictor/lictor/internal/cluster/fsm"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // damages are kinds of damage to the raft directory of a stopped server.
@@ -141,6 +141,7 @@ func remove(t *testing.T, path string) string {
 // TestDamage_RestoredFromOtherServers damages the servers of a cluster in turn. Each logs the damaged file, does not
 // vote, and receives all data again.
 func TestDamage_RestoredFromOtherServers(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := (&cluster{segmentSize: smallSegment}).start(t, 3, true)
@@ -260,6 +261,7 @@ var raceDetector bool
 
 // TestDamage_FlippedBit flips a bit at any position. The server either names the damaged file or has all its data.
 func TestDamage_FlippedBit(t *testing.T) {
+	tier.In(t, "unit", "release:seeds")
 	t.Parallel()
 	const writes = 60
 	cfg := Config{DataDir: t.TempDir(), segmentSize: smallSegment, TrailingLogs: 15}
@@ -286,7 +288,7 @@ func TestDamage_FlippedBit(t *testing.T) {
 	}
 	slices.Sort(paths)
 	chance := rand.New(rand.NewPCG(15, 8))
-	for range long.Rounds(25, 100) {
+	for range tier.Rounds(25, 100) {
 		path := paths[chance.IntN(len(paths))]
 		data := []byte(whole[path])
 		at, bit := chance.IntN(len(strings.TrimRight(whole[path], "\x00"))), chance.IntN(8)

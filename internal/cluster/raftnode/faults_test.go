@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // faulty is a cluster with continuous writes, for one fault at a time.
@@ -26,11 +26,12 @@ type faulty struct {
 }
 
 // TestFaults_AcknowledgedWrites stops, damages, disconnects and delays servers during writes. Each acknowledged write
-// must be visible to the next read, and finally present on every server. LICTOR_LONG=soak runs many rounds.
+// must be visible to the next read, and finally present on every server. The tier release runs many rounds.
 func TestFaults_AcknowledgedWrites(t *testing.T) {
+	tier.In(t, "ci:long", "release:seeds")
 	t.Parallel()
 	runs := uint64(1)
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		runs = 50
 	}
 	for seed := range runs {

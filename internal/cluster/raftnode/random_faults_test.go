@@ -11,14 +11,15 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Overlapping faults of links and servers, in synctest time and with a snapshot in place of each missed entry. This reaches
 // more orders of events than TestServers_RandomFaults in test/faults, which has real processes.
 func TestFaults_Links(t *testing.T) {
-	seeds := long.Rounds(1, 4)
-	if long.Soak() {
+	tier.In(t, "unit", "ci:long", "release:seeds")
+	seeds := tier.Rounds(1, 4)
+	if tier.Release.Enabled() {
 		seeds = 200
 	}
 	for seed := range seeds {

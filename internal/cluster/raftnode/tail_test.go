@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // TestOpen_CrashBetweenSegments stops a server after filling a segment, before the next one is recorded.
@@ -112,6 +112,7 @@ func (k *keptLog) snapshot(t *testing.T, index uint64) {
 
 // TestLog_RandomOperations writes, truncates, compacts and replaces entries, and reopens the log at random moments.
 func TestLog_RandomOperations(t *testing.T) {
+	tier.In(t, "unit", "release:seeds")
 	t.Parallel()
 	r := rand.New(rand.NewPCG(15, 1))
 	k := &keptLog{data: t.TempDir(), entries: map[uint64][]byte{}}
@@ -119,7 +120,7 @@ func TestLog_RandomOperations(t *testing.T) {
 		t.Fatal(err)
 	}
 	k.open(t)
-	for range long.Rounds(150, 400) {
+	for range tier.Rounds(150, 400) {
 		first := k.last + 1 - uint64(len(k.entries))
 		some := first + r.Uint64N(uint64(len(k.entries))+1) // or the next
 		switch op := r.IntN(20); {

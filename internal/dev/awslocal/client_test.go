@@ -19,7 +19,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/aws/smithy-go"
 
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // client is an official AWS client that uses the server. Its environment has the credentials and the endpoints.
@@ -36,7 +36,7 @@ type client struct {
 // clients returns the AWS SDK and, in long test runs, the aws command line if it is installed.
 func clients() []client {
 	all := []client{{"sdk", sdkCaller, sdkRole, sdkAssume}}
-	if _, err := exec.LookPath("aws"); err == nil && long.Enabled() {
+	if _, err := exec.LookPath("aws"); err == nil && tier.CI.Enabled() {
 		all = append(all, client{"aws command line", cliCaller, cliRole, cliAssume})
 	}
 	return all
@@ -73,6 +73,7 @@ func operatorEnv() map[string]string {
 }
 
 func TestClients(t *testing.T) {
+	tier.In(t, "unit", "release:local-aws")
 	s := start(t, Demo(), Options{})
 	for _, c := range clients() {
 		t.Run(c.name+" as a task", func(t *testing.T) {

@@ -14,7 +14,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ecs"
 	"github.com/aws/aws-sdk-go-v2/service/ecs/types"
 	"github.com/lictor/lictor/internal/lib/taskdef"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/installed"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // askJSON sends a signed request with the JSON protocol to us-west-2 and decodes the response.
@@ -255,7 +256,8 @@ func command(t *testing.T, s *Server, into any, args ...string) error {
 
 // The aws command line validates requests and responses with the models of AWS.
 func TestCommandLine(t *testing.T) {
-	long.Program(t, "aws")
+	tier.In(t, "release:local-aws")
+	installed.Program(t, "aws")
 	s := start(t, Demo(), Options{})
 	if _, err := s.PutSecret(DemoAccount, "us-west-2", "gossip", "key"); err != nil {
 		t.Fatal(err)

@@ -16,6 +16,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/smithy-go"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 var testBucket = aws.String("state")
@@ -79,6 +81,7 @@ func TestS3_Conditions(t *testing.T) {
 
 // Concurrent clients that count with conditional writes lose no increment.
 func TestS3_ConcurrentWrites(t *testing.T) {
+	tier.In(t, "unit", "release:local-aws")
 	s, client := startS3(t, Options{})
 	mustPut(t, client, "count", "0", "*")
 	var clients sync.WaitGroup

@@ -4,12 +4,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/installed"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // The aws command sends the rules of lictor doctor's remedies.
 func TestSecurityGroups_Command(t *testing.T) {
-	long.Program(t, "aws")
+	tier.In(t, "release:local-aws")
+	installed.Program(t, "aws")
 	s := start(t, Demo(), Options{})
 	type printed struct {
 		GroupID        string `json:"GroupId"`

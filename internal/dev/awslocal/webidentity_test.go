@@ -17,7 +17,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sts/types"
 	"github.com/go-jose/go-jose/v4"
 
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // issuingClient is an official AWS client that enables federation for an account and requests a token.
@@ -31,7 +31,7 @@ func issuingClients() []issuingClient {
 	all := []issuingClient{{"sdk", enableBySDK, func(t *testing.T, algorithm string) (string, error) {
 		return askSDK(t, &sts.GetWebIdentityTokenInput{Audience: []string{"lictor:test"}, SigningAlgorithm: &algorithm})
 	}}}
-	if !long.Enabled() || exec.Command("aws", "sts", "get-web-identity-token", "--generate-cli-skeleton").Run() != nil {
+	if !tier.CI.Enabled() || exec.Command("aws", "sts", "get-web-identity-token", "--generate-cli-skeleton").Run() != nil {
 		return all // not installed, or a version without this command, or a short test run
 	}
 	return append(all, issuingClient{"aws command line", func(t *testing.T) (string, error) {
@@ -62,6 +62,7 @@ func askSDK(t *testing.T, in *sts.GetWebIdentityTokenInput) (string, error) {
 }
 
 func TestGetWebIdentityToken_Issuer(t *testing.T) {
+	tier.In(t, "unit", "release:local-aws")
 	for _, c := range issuingClients() {
 		t.Run(c.name, func(t *testing.T) {
 			s := start(t, Demo(), Options{})

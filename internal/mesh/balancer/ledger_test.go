@@ -5,6 +5,8 @@ import (
 	"math"
 	"testing"
 	"time"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // eachService runs a test for 1 to 50 callers and 1 to 10 tasks with each protocol. The service gets 2 to 40 calls a second, so that
@@ -30,6 +32,7 @@ func eachService(test func(name string, w *world, tasks int)) {
 }
 
 func TestSimulation_SharesOfTasks(t *testing.T) {
+	tier.In(t, "ci:long")
 	worst := 0.0
 	eachService(func(name string, w *world, tasks int) {
 		w.run(5 * time.Minute)
@@ -45,6 +48,7 @@ func TestSimulation_SharesOfTasks(t *testing.T) {
 }
 
 func TestSimulation_Probation(t *testing.T) {
+	tier.In(t, "ci:long")
 	least, most := 1.0, 0.0
 	eachService(func(name string, w *world, tasks int) {
 		w.run(time.Minute)
@@ -68,6 +72,7 @@ func TestSimulation_Probation(t *testing.T) {
 
 // Four of the six callers are too many for one task.
 func TestSimulation_TasksWithCapacity(t *testing.T) {
+	tier.In(t, "ci:long")
 	for seed := range uint64(100) {
 		for _, p := range protocols {
 			w := newWorld(seed, tasksOf("old", 3, 0))
@@ -107,6 +112,7 @@ func TestSimulation_AnyWindow(t *testing.T) {
 
 // The connections of a busy pool spread once, and do not swing between the tasks.
 func TestSimulation_ScaleOutUnderLoad(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, p := range []protocol{keepAlive, multiplexed} {
 		w := newWorld(1, tasksOf("old", 1, 0))
 		w.addBusyCaller(p, 32)
@@ -130,6 +136,7 @@ func TestSimulation_ScaleOutUnderLoad(t *testing.T) {
 }
 
 func TestSimulation_RateOfMoves(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, p := range []protocol{keepAlive, multiplexed} {
 		for _, rate := range []float64{0.5, 5, 50, 500} {
 			for _, tasks := range []int{1, 2, 10} {

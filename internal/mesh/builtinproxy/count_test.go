@@ -7,9 +7,11 @@ import (
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestProxy_ReportsAllowedAndDeniedConnections(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	a, book := newAgent(t), &callstats.History{}
 	api := a.start(Config{Settings: publicFor("api", echo(t, "api")), Report: func(_ context.Context, f []callstats.Counts) error {

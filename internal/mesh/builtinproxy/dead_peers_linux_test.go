@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // dropPackets makes a socket drop all packets, as a host that has vanished.
@@ -35,7 +35,7 @@ func dropPackets(t *testing.T, conn net.Conn) {
 
 // With the real timers: both proxies end the connections of a vanished peer, and keep those of a live one.
 func TestPeers_VanishedHost(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:long")
 	t.Parallel()
 	type connection struct{ client, server net.Conn }
 	connect := func(vanish bool) connection {

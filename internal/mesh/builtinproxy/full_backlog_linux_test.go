@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // freezingApp is an echo service with a backlog of 5.
@@ -155,6 +157,7 @@ func TestFullBacklog_CallsGoToOtherInstance(t *testing.T) {
 }
 
 func TestFullBacklog_OnlyInstanceLosesNoCall(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	const calls = 30
 	app := newFreezingApp(t)

@@ -22,6 +22,7 @@ import (
 
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // namedServer responds with its name.
@@ -330,6 +331,7 @@ func TestGoAway_OnlyForClientsThatReconnect(t *testing.T) {
 }
 
 func TestGoAway_ProxyClosesAfterLastStream(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	p := newPatientPool(t)
 	release := make(chan struct{})

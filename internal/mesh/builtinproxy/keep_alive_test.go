@@ -21,6 +21,7 @@ import (
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // httpTask is an instance of api with an HTTP server.
@@ -234,6 +235,7 @@ func TestKeepAlive_ApplicationClosesIdleConnection(t *testing.T) {
 
 // A client may read until the connection ends. The close of an instance that is being replaced does not reach its clients.
 func TestKeepAlive_CloseReachesSilentClient(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	a := newAgent(t)
 	old, next := startHTTPTask(t, a, "old", echoBody), startHTTPTask(t, a, "new", echoBody)
@@ -252,6 +254,7 @@ func TestKeepAlive_CloseReachesSilentClient(t *testing.T) {
 }
 
 func TestKeepAlive_DenialClosesIdleConnection(t *testing.T) {
+	tier.In(t, "ci:long")
 	a := newAgent(t)
 	web := a.caller(Config{}, startHTTPTask(t, a, "api", echoBody).address)
 	client := newPoster(t, web.at["api"])
@@ -262,6 +265,7 @@ func TestKeepAlive_DenialClosesIdleConnection(t *testing.T) {
 
 // A proxy that is killed resets its connections, and so do some applications at their idle timeout.
 func TestKeepAlive_IdleConnectionSurvivesReset(t *testing.T) {
+	tier.In(t, "ci:long")
 	a := newAgent(t)
 	accepted := make(chan net.Conn, 2)
 	server := httptest.NewUnstartedServer(http.HandlerFunc(echoBody))

@@ -17,6 +17,7 @@ import (
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // zonedService is the service api with instances in several zones, and a caller.
@@ -68,6 +69,7 @@ func (z *zonedService) change(name string, do func(), want map[string]int) {
 
 // Where calls go from each of three zones, of which a has three healthy instances, b has one, and c has none.
 func TestLocality_ThreeZones(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	z := newZonedService(t, "a", "a", "a", "b", "c")
 	for _, test := range []struct {

@@ -26,6 +26,7 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestProxy_CallThroughTwoProxies(t *testing.T) {
@@ -203,6 +204,7 @@ func TestIntention_ClosesOpenConnections(t *testing.T) {
 
 // A leaf is valid days longer than its token; the connections of the proxy must not be.
 func TestToken_DeniedClosesConnections(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	for _, service := range []string{"web", "api"} { // the client and the server side
 		t.Run(service, func(t *testing.T) {

@@ -9,9 +9,11 @@ import (
 
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/deployment"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestJudge_BrokenOldRevision(t *testing.T) {
+	tier.In(t, "ci:long")
 	const runs = 100
 	for _, c := range []struct {
 		rate, customers, failing float64
@@ -142,6 +144,7 @@ func TestJudge_FailuresOutlastTheCounts(t *testing.T) {
 
 // A service has some failed calls with any revision. They must seldom fail its pipeline, with rollback or without.
 func TestJudge_NoiseShowsNoFailure(t *testing.T) {
+	tier.In(t, "ci:long")
 	const runs = 200
 	for _, noise := range []float64{0.001, 0.01} {
 		random := rand.New(rand.NewPCG(12, 0))

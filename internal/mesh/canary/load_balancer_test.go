@@ -10,7 +10,7 @@ import (
 
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/deployment"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // addLoadBalancer adds calls of customers, which all tasks measure.
@@ -54,8 +54,9 @@ func (s *simulation) firstCustomer() int {
 }
 
 func TestJudge_GoodDeploymentsStayBehindLoadBalancer(t *testing.T) {
-	runs := 400
-	if long.Soak() {
+	tier.In(t, "unit", "release:seeds")
+	runs := tier.Rounds(20, 400)
+	if tier.Release.Enabled() {
 		runs = 5000
 	}
 	for seed, strategy := range strategies {
@@ -79,6 +80,7 @@ func TestJudge_GoodDeploymentsStayBehindLoadBalancer(t *testing.T) {
 }
 
 func TestJudge_FailedCustomersRollBack(t *testing.T) {
+	tier.In(t, "ci:long")
 	const runs = 100
 	for _, c := range []struct {
 		customers, mesh, failing, abandoned float64
@@ -123,6 +125,7 @@ func TestJudge_FailedCustomersRollBack(t *testing.T) {
 
 // An outage is tried at every few seconds. Only one that begins with the switch of a service without mesh calls looks like a fault.
 func TestJudge_OutagesBehindLoadBalancer(t *testing.T) {
+	tier.In(t, "ci:long")
 	random := rand.New(rand.NewPCG(7, 0))
 	for _, strategy := range strategies {
 		for _, mesh := range []float64{0, 20} {

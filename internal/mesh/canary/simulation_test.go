@@ -9,7 +9,7 @@ import (
 
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/deployment"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -230,8 +230,9 @@ func (s *simulation) addWeather() {
 var strategies = []deployment.Strategy{deployment.Rolling, deployment.BlueGreen, deployment.Canary, deployment.Linear}
 
 func TestJudge_GoodDeploymentsStay(t *testing.T) {
-	runs := 400
-	if long.Soak() {
+	tier.In(t, "unit", "release:seeds")
+	runs := tier.Rounds(20, 400)
+	if tier.Release.Enabled() {
 		runs = 5000
 	}
 	for seed, strategy := range strategies {
@@ -254,6 +255,7 @@ func TestJudge_GoodDeploymentsStay(t *testing.T) {
 }
 
 func TestJudge_BadDeploymentsAreWithdrawn(t *testing.T) {
+	tier.In(t, "ci:long")
 	const runs = 100
 	for _, c := range []struct {
 		rate, failing float64
@@ -365,6 +367,7 @@ func TestJudge_WhatProxiesSee(t *testing.T) {
 }
 
 func TestJudge_FailingRevisionIsNeverNoWorse(t *testing.T) {
+	tier.In(t, "ci:long")
 	random := rand.New(rand.NewPCG(4, 0))
 	for run := range 200 {
 		s := newSimulation(random, strategies[run%len(strategies)], 1+random.IntN(3), 0.1*math.Pow(100, random.Float64()))

@@ -13,7 +13,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // entries are config entries of the default scope, by key.
@@ -150,7 +150,8 @@ func TestCompile_FailoverWithRedirect(t *testing.T) {
 
 // Random chains are compared with a simple evaluation of the entries.
 func TestCompile_RandomEntries(t *testing.T) {
-	rounds := long.Rounds(800, 4000)
+	tier.In(t, "unit", "release:seeds")
+	rounds := tier.Rounds(800, 4000)
 	good := 0
 	for seed := range uint64(rounds) {
 		all := randomEntries(t, rand.New(rand.NewPCG(seed, 1)))

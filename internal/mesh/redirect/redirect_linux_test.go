@@ -12,13 +12,14 @@ import (
 	"github.com/hashicorp/consul/sdk/iptables"
 	"golang.org/x/sys/unix"
 
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/installed"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // newNamespace returns the path of a network namespace, which is deleted after the test.
 func newNamespace(t *testing.T) string {
 	t.Helper()
-	long.Program(t, "iptables")
+	installed.Program(t, "iptables")
 	made, done := make(chan error), make(chan struct{})
 	path := ""
 	go func() {
@@ -58,6 +59,7 @@ func rulesIn(t *testing.T, ns string) (list []string) {
 }
 
 func TestApply_ReplacesOwnRules(t *testing.T) {
+	tier.In(t, "ci:long")
 	ns := newNamespace(t)
 	if err := inNamespace(ns, func() error {
 		_, err := run("", "iptables", "-t", "nat", "-A", "OUTPUT", "-p", "tcp", "--dport", "9", "-j", "RETURN")
@@ -113,6 +115,7 @@ func TestApply_ReplacesOwnRules(t *testing.T) {
 }
 
 func TestApply_IPv6Bypass(t *testing.T) {
+	tier.In(t, "ci:long")
 	ns := newNamespace(t)
 	tools := t.TempDir()
 	for _, name := range []string{"iptables-save", "iptables-restore"} {
@@ -124,7 +127,7 @@ func TestApply_IPv6Bypass(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	ip := long.Program(t, "ip")
+	ip := installed.Program(t, "ip")
 	t.Setenv("PATH", tools) // without ip6tables
 	c := iptables.Config{NetNS: ns, ProxyUserID: "5995", ProxyInboundPort: 20000}
 	if err := Apply(c); err != nil {

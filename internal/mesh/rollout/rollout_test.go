@@ -12,7 +12,7 @@ import (
 	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // entries are config entries by their identity.
@@ -237,7 +237,8 @@ func decisions(t *testing.T, all entries, defaultAllow bool) map[string][]bool {
 
 // The oracle is the evaluation of intentions that proxies use.
 func TestPlan_RandomChanges(t *testing.T) {
-	rounds, ordered := long.Rounds(100, 400), 0
+	tier.In(t, "unit", "ci:long")
+	rounds, ordered := tier.Rounds(100, 400), 0
 	for seed := range uint64(rounds) {
 		g := generator{rand.New(rand.NewPCG(seed, 1))}
 		defaultAllow, group := g.IntN(2) == 0, g.one("shops", "shops", "shops", "renamed")

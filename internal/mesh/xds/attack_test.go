@@ -51,7 +51,7 @@ func requiredNames(t *testing.T, all Resources, c *tls.CommonTlsContext) (names 
 	if verify == nil {
 		verify = trusted
 	}
-	names = verify.GetMatchSubjectAltNames() //lint:ignore SA1019 of older proxies
+	names = verify.GetMatchSubjectAltNames() //nolint:staticcheck // of older proxies
 	for _, typed := range verify.MatchTypedSubjectAltNames {
 		if typed.SanType == tls.SubjectAltNameMatcher_URI {
 			names = append(names, typed.Matcher)
@@ -118,7 +118,7 @@ func TestCVE_2021_32574_ExternalServiceIdentity(t *testing.T) {
 				t.Fatal(err)
 			}
 			verify := up.CommonTlsContext.GetValidationContext()
-			names := verify.GetMatchSubjectAltNames() //lint:ignore SA1019 of older proxies
+			names := verify.GetMatchSubjectAltNames() //nolint:staticcheck // of older proxies
 			for _, typed := range verify.MatchTypedSubjectAltNames {
 				names = append(names, typed.Matcher)
 			}

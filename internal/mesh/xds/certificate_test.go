@@ -28,6 +28,7 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // block returns a PEM block.
@@ -49,6 +50,7 @@ func signed(t *testing.T, key crypto.Signer, until time.Time) string {
 // Certificates exist in many forms. Envoy must accept every form accepted by the servers; otherwise the gateway would
 // miss the certificate.
 func TestEnvoyCertificates_AllAcceptedForms(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	realenvoy.Path(t)
 	own, _ := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	ofRSA, _ := rsa.GenerateKey(rand.Reader, 2048)

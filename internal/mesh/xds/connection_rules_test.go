@@ -15,7 +15,7 @@ import (
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/envoyconfig"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // evaluate returns the value of an expression in connectionRules, as computed by Envoy.
@@ -55,8 +55,9 @@ func evaluate(x *expr.Expr, uri string, rules map[string]any) any {
 }
 
 func TestConnectionRules_RandomIntentions(t *testing.T) {
+	tier.In(t, "unit", "release:seeds")
 	random := rand.New(rand.NewPCG(5, 6))
-	for range long.Rounds(250, 1000) {
+	for range tier.Rounds(250, 1000) {
 		all := randomIntentions(random, func() []configentry.Permission { return []configentry.Permission{{Action: configentry.Allow}} })
 		for _, defaultAllow := range []bool{true, false} {
 			b := &Part{Snapshot: shop(intended(all...), func(s *proxycfg.Snapshot) { s.DefaultAllow = defaultAllow })}
@@ -88,11 +89,12 @@ func TestRuleList_RuleInAName(t *testing.T) {
 
 // Lists of any length and with common prefixes result in correct patterns within Envoy's limits.
 func TestCallerPatterns_LongLists(t *testing.T) {
+	tier.In(t, "ci:long")
 	random := rand.New(rand.NewPCG(7, 8))
 	for _, c := range []struct {
 		names, length int
 		begin         string
-	}{{long.Rounds(1000, 4000), 4, "service-"}, {60, 24, ""}, {300, 36, ""}, {70, 255, ""}} {
+	}{{tier.Rounds(1000, 4000), 4, "service-"}, {60, 24, ""}, {300, 36, ""}, {70, 255, ""}} {
 		for _, action := range []configentry.Action{configentry.Allow, configentry.Deny} {
 			var all []intention.Intention
 			named := map[string]bool{}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // withEndpoints returns a sidecar's snapshot with the result of change for each list of endpoints.
@@ -58,6 +59,7 @@ func TestBuilder_EndpointsAlone(t *testing.T) {
 
 // After any changes of endpoints, each shape of a sidecar has the resources and errors of a full build.
 func TestBuilder_RandomEndpoints(t *testing.T) {
+	tier.In(t, "ci:long")
 	random, updates := rand.New(rand.NewPCG(5, 6)), 0
 	var cache Cache
 	change := func(list []proxycfg.Endpoint) []proxycfg.Endpoint {

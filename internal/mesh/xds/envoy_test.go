@@ -15,11 +15,13 @@ import (
 
 	"github.com/lictor/lictor/internal/model/envoyconfig"
 	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // A real Envoy accepts all golden resources and reports no deprecated fields. Secrets and dynamic resources are covered
 // by test/integration.
 func TestEnvoy_AcceptsGoldenResources(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	realenvoy.Path(t)
 	for _, c := range golden {
 		t.Run(c.name, func(t *testing.T) {

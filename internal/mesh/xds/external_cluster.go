@@ -53,7 +53,7 @@ func (b *Part) externalCluster(name string, s externalServer) (*cluster.Cluster,
 		}
 		verify := &tls.CertificateValidationContext{TrustedCa: s.trustedCA}
 		if b.Version.Before(typedNames) {
-			//lint:ignore SA1019 see requireNames
+			//nolint:staticcheck // see requireNames
 			verify.MatchSubjectAltNames = []*matcher.StringMatcher{san.Matcher}
 		} else {
 			verify.MatchTypedSubjectAltNames = []*tls.SubjectAltNameMatcher{san}

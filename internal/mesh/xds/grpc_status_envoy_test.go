@@ -13,6 +13,7 @@ import (
 	ports "github.com/lictor/lictor/internal/mesh/gateway"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const lastGRPCCode = 16
@@ -79,6 +80,7 @@ func startSnapshot(t *testing.T, s *proxycfg.Snapshot) envoyAPI {
 
 // Each status arrives as in a direct call, and none leads to the standby or to a failover target.
 func TestEnvoyStatuses_EjectNoInstance(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	realenvoy.Path(t)
 	var diverted atomic.Int64
 	app, other := failingInstance(t, new(atomic.Int64)), failingInstance(t, &diverted)
@@ -128,6 +130,7 @@ func TestEnvoyStatuses_EjectNoInstance(t *testing.T) {
 }
 
 func TestEnvoyStatuses_RetriedByRoute(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	realenvoy.Path(t)
 	var attempts atomic.Int64
 	app := failingInstance(t, &attempts)

@@ -198,7 +198,7 @@ func (b *Part) metadataPermission(value *matcher.ValueMatcher, at ...string) *rb
 		m.Path = append(m.Path, &matcher.MetadataMatcher_PathSegment{Segment: &matcher.MetadataMatcher_PathSegment_Key{Key: key}})
 	}
 	if b.Version.Before(sourcedMetadataVersion) {
-		//lint:ignore SA1019 see sourcedMetadataVersion
+		//nolint:staticcheck // see sourcedMetadataVersion
 		return &rbac.Permission{Rule: &rbac.Permission_Metadata{Metadata: m}}
 	}
 	return &rbac.Permission{Rule: &rbac.Permission_SourcedMetadata{SourcedMetadata: &rbac.SourcedMetadata{MetadataMatcher: m}}}

@@ -15,6 +15,7 @@ import (
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Services stay reachable if an intention names any valid JWT provider.
@@ -81,6 +82,7 @@ func TestJWTProvider_PrefersIPv4(t *testing.T) {
 
 // Older releases stored keys rejected by Envoy, together with each listener for the provider.
 func TestEnvoyJWTProvider_InvalidStoredKeys(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	realenvoy.Path(t)
 	with := func(text string) *configentry.JWTProvider {
 		return &configentry.JWTProvider{JSONWebKeySet: &configentry.JSONWebKeySet{Local: &configentry.LocalJWKS{JWKS: logging.Secret(base64.StdEncoding.EncodeToString([]byte(text)))}}}

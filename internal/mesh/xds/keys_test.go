@@ -27,6 +27,7 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // published returns a key as published by a provider, with changed fields.
@@ -78,6 +79,7 @@ func token(t *testing.T, by jose.SignatureAlgorithm, key any, kid string) string
 
 // Providers publish keys in many forms. Envoy must verify tokens with all key sets accepted by the servers.
 func TestEnvoyJWTProvider_AllAcceptedKeySets(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	realenvoy.Path(t)
 	rsaKey, _ := rsa.GenerateKey(rand.Reader, 2048)
 	otherRSA, _ := rsa.GenerateKey(rand.Reader, 2048)

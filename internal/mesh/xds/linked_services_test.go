@@ -15,6 +15,7 @@ import (
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // serverNamesOf returns the SNI names of all filter chains, and fails if Envoy would reject the listener.
@@ -158,6 +159,7 @@ func anyLinked(r *rand.Rand) *proxycfg.Snapshot {
 }
 
 func TestEnvoyTerminatingGateway_RandomServices(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	realenvoy.Path(t)
 	for seed := range uint64(25) {
 		all, _ := (&Builder{Internal: seed%2 == 0, Gateway: BuildGateway}).Build(anyLinked(rand.New(rand.NewPCG(seed, 0))))

@@ -23,6 +23,7 @@ import (
 	"github.com/lictor/lictor/internal/model/envoyconfig"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // runtimeOf returns the part of a bootstrap with the runtime keys of a kind of proxy.
@@ -143,6 +144,7 @@ func grpcInstance(t *testing.T, streams uint32) proxycfg.Endpoint {
 }
 
 func TestEnvoyLoad_HTTP2(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	realenvoy.Path(t)
 	for _, side := range []struct {
 		listener, cluster string
@@ -184,6 +186,7 @@ func TestEnvoyLoad_HTTP2(t *testing.T) {
 }
 
 func TestEnvoyLoad_Gateway(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	realenvoy.Path(t)
 	gateway, port := apiGateway(ports.VirtualHost{Domains: []string{"*"}, Routes: []ports.Route{toStock("/shop", nil)}}), takePorts(t, 1)[0]
 	gateway.Proxy.Address, gateway.Ports[0].Port = "127.0.0.1", port
@@ -216,6 +219,7 @@ func TestEnvoyLoad_Gateway(t *testing.T) {
 
 // The application responds first, and then reads the request.
 func TestEnvoyLoad_EarlyResponse(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	realenvoy.Path(t)
 	const size = 1 << 20
 	received := make(chan int64, 1)

@@ -10,6 +10,7 @@ import (
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // zone returns the locality of a zone in a region, nil for "".
@@ -70,6 +71,7 @@ func in(name string, e proxycfg.Endpoint) proxycfg.Endpoint {
 
 // Where requests go from each of three zones, of which a has three healthy instances, b has one, and c has none.
 func TestEnvoyLocality_ThreeZones(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	realenvoy.Path(t)
 	const calls = 300
 	list := []proxycfg.Endpoint{in("b", httpInstance(t, answers("b"))), in("c", critical(stopped(t)))}
@@ -91,6 +93,7 @@ func TestEnvoyLocality_ThreeZones(t *testing.T) {
 
 // Each target of a failover has its own zones, in order.
 func TestEnvoyLocality_Failover(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	realenvoy.Path(t)
 	const calls = 50
 	near := func(name, more string) string {
@@ -143,6 +146,7 @@ func TestEnvoyLocality_Failover(t *testing.T) {
 
 // Requests through a gateway reach the next zone too, while the instance in its own has stopped and its checks still pass.
 func TestEnvoyLocality_Gateway(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	realenvoy.Path(t)
 	const calls = 20
 	u := callerIn(t, "a")

@@ -14,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // versions returns the versions of all resources.
@@ -51,6 +52,7 @@ var oddSettings = []func(*proxycfg.Snapshot){
 
 // Proxies with shared and cached resources get the same resources and errors as without, after any changes.
 func TestBuilder_SharedParts(t *testing.T) {
+	tier.In(t, "ci:long")
 	var cache Cache
 	random := rand.New(rand.NewPCG(1, 2))
 	type proxy struct {

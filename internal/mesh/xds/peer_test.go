@@ -14,7 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 var (
@@ -142,8 +142,9 @@ func TestPeers_ForgedCaller(t *testing.T) {
 
 // Envoy decides about callers here and in two other clusters, which have equal names, as the intentions say.
 func TestPeers_RandomIntentions(t *testing.T) {
+	tier.In(t, "ci:long")
 	random := rand.New(rand.NewPCG(9, 10))
-	for range long.Rounds(1500, 10000) {
+	for range tier.Rounds(1500, 10000) {
 		all := randomIntentions(random, nil)
 		for _, peer := range []string{"east", "west"} {
 			for _, i := range randomIntentions(random, nil) {

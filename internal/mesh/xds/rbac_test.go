@@ -16,7 +16,7 @@ import (
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // request is the input of RBAC rules; an empty path means a connection.
@@ -244,6 +244,7 @@ func TestAttack_ForeignTrustDomain(t *testing.T) {
 }
 
 func TestCVE_2021_36213_RandomPermissions(t *testing.T) {
+	tier.In(t, "unit", "release:seeds")
 	random := rand.New(rand.NewPCG(3, 4))
 	pick := func(of ...string) string { return of[random.IntN(len(of))] }
 	required := func() *configentry.JWTRequirement {
@@ -287,7 +288,7 @@ func TestCVE_2021_36213_RandomPermissions(t *testing.T) {
 		}
 		return list
 	}
-	for range long.Rounds(1000, 6000) {
+	for range tier.Rounds(1000, 6000) {
 		all := randomIntentions(random, permissions)
 		if random.IntN(2) == 0 && len(all) > 0 {
 			all[0].JWT = required()

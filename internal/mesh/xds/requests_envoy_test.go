@@ -24,6 +24,7 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // raw sends the text of a request and returns the status line and body of the response.
@@ -80,6 +81,7 @@ func serveAll(t *testing.T, protocol string, server proxycfg.Endpoint, others ..
 }
 
 func TestEnvoyRequests_Defaults(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	realenvoy.Path(t)
 	server := httpInstance(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Upgrade") == "websocket" {
@@ -138,6 +140,7 @@ func http2Server(t *testing.T, answer http.HandlerFunc) proxycfg.Endpoint {
 }
 
 func TestEnvoyStreams_Defaults(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	realenvoy.Path(t)
 	const many = 1100 // Envoy's default limit is 1,024 streams per connection
 	var arrived atomic.Int64
@@ -197,6 +200,7 @@ func TestEnvoyStreams_Defaults(t *testing.T) {
 
 // Clients outside the mesh can use little memory of a gateway, without limiting requests permitted by a route.
 func TestEnvoyGateway_Limits(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	realenvoy.Path(t)
 	var calls atomic.Int64
 	server := httpInstance(t, func(w http.ResponseWriter, r *http.Request) {
@@ -248,6 +252,7 @@ func TestEnvoyGateway_Limits(t *testing.T) {
 
 // Connections without a TLS handshake are closed after the timeout.
 func TestEnvoyListeners_HandshakeTimeout(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	realenvoy.Path(t)
 	chainPEM, keyPEM := testkit.PEM(t, testkit.Certificate(t, x509.Certificate{DNSNames: []string{"shop.example"}}, nil))
 	certificate := &tls.TlsCertificate{CertificateChain: inlineString(chainPEM), PrivateKey: inlineString(keyPEM)}

@@ -28,9 +28,11 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestRevocationModule_MatchesSource(t *testing.T) {
+	tier.In(t, "ci:long")
 	if _, err := exec.LookPath("wat2wasm"); err != nil {
 		t.Skip("needs wat2wasm: the Debian package wabt has it")
 	}
@@ -132,6 +134,7 @@ func (c markedConn) receives(t *testing.T, data string) bool {
 
 // Envoy's module decides like ca.Revocations while connections come and go, and while revocations come, go and return.
 func TestEnvoy_RevocationModule(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	realenvoy.Path(t)
 	settings := ca.Settings{Config: ca.DefaultConfig(), ClusterID: "11111111-2222-3333-4444-555555555555"}
 	root, err := ca.BuiltIn{}.NewRoot(t.Context(), ca.RootSpec{Settings: settings, Now: time.Now()})

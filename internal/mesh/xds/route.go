@@ -139,7 +139,7 @@ func (b *Part) NodeAction(c *discoverychain.Chain, n *discoverychain.Node) *rout
 		longest = MaxTimeout(longest, time.Duration(end.RequestTimeout), len(shares.Clusters) == 1)
 	}
 	if b.Version.Before(NewRouteFields) {
-		//lint:ignore SA1019 see NewRouteFields
+		//nolint:staticcheck // see NewRouteFields
 		shares.TotalWeight = wrapperspb.UInt32(total)
 	}
 	out.Timeout = durationpb.New(longest)
@@ -262,7 +262,7 @@ func (b *Part) HeaderOptions(h *configentry.HeaderModifier) (add []*core.HeaderV
 				KeepEmptyValue: values[name] == "",
 			}
 			if b.Version.Before(NewRouteFields) {
-				//lint:ignore SA1019 see NewRouteFields
+				//nolint:staticcheck // see NewRouteFields
 				one.Append = wrapperspb.Bool(appends)
 			} else {
 				one.AppendAction = action

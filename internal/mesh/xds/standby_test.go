@@ -18,6 +18,7 @@ import (
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func onStandby(e proxycfg.Endpoint) proxycfg.Endpoint {
@@ -99,6 +100,7 @@ func TestRevisions_PoliciesWithoutShares(t *testing.T) {
 
 // No server reports that instances have stopped. The first calls come one at a time, and cannot rely on the failures of others.
 func TestEnvoyStandby(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	realenvoy.Path(t)
 	var ten []proxycfg.Endpoint
 	for i := range 10 {
@@ -180,6 +182,7 @@ func TestEnvoyStandby(t *testing.T) {
 
 // Instances change between priorities while requests run. None fails, and Envoy keeps its connections.
 func TestEnvoyStandby_Switch(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	realenvoy.Path(t)
 	blue, green := httpInstance(t, answers("blue")), httpInstance(t, answers("green"))
 	u := caller{t, shop()}
@@ -228,6 +231,7 @@ func TestEnvoyStandby_Switch(t *testing.T) {
 }
 
 func TestEnvoyRevisions_AllPolicies(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	realenvoy.Path(t)
 	const calls = 600
 	list := []proxycfg.Endpoint{

@@ -122,7 +122,7 @@ func (b *Part) requireNames(
 	verify *tls.CertificateValidationContext, of tls.SubjectAltNameMatcher_SanType, names []*matcher.StringMatcher,
 ) {
 	if b.Version.Before(typedNames) {
-		//lint:ignore SA1019 older proxies would not look at the newer field, and so at no name at all
+		//nolint:staticcheck // older proxies would not look at the newer field, and so at no name at all
 		verify.MatchSubjectAltNames = names
 		return
 	}

@@ -11,10 +11,12 @@ import (
 
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Envoy does not check the expiry of the client's certificate in a resumed session.
 func TestEnvoyListeners_NoResumption(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	realenvoy.Path(t)
 	all, err := build(shop(allowed), Version{})
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const uploadSize = 900_000
@@ -73,6 +74,7 @@ func (a envoyAPI) allocatedMiB(t *testing.T) (n int) {
 
 // All senders pause before their last byte.
 func TestEnvoyUploads_BoundedMemory(t *testing.T) {
+	tier.In(t, "ci:long")
 	const senders, maxMiB = 150, 75 // they send 129 MiB
 	envoy, addresses := startBudgeted(t, countBody)
 	for name, address := range addresses {
@@ -100,6 +102,7 @@ func TestEnvoyUploads_BoundedMemory(t *testing.T) {
 
 // Together the uploads exceed the budget, so each has to return its part.
 func TestEnvoyUploads_RetriedWithinBudget(t *testing.T) {
+	tier.In(t, "ci:long")
 	var attempts, aborted atomic.Int64
 	envoy, addresses := startBudgeted(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/aborted" {
@@ -138,6 +141,7 @@ func TestEnvoyUploads_RetriedWithinBudget(t *testing.T) {
 
 // Beyond the budget an early response truncates its request, which the client must see. Aborted uploads return their part.
 func TestEnvoyUploads_EarlyResponse(t *testing.T) {
+	tier.In(t, "ci:long")
 	var streamed atomic.Int64
 	envoy, addresses := startBudgeted(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/early" {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // callTimeout limits calls without a response.
@@ -142,6 +143,7 @@ func results(n, atOnce int, call func(i int) string) map[string]int {
 
 // Envoy's behavior for upstreams of a sidecar without configuration.
 func TestEnvoyUpstreams_Defaults(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	realenvoy.Path(t)
 	u := caller{t, shop()}
 	u.snapshot.Proxy.Port = takePorts(t, 1)[0]

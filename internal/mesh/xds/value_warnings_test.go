@@ -6,10 +6,12 @@ import (
 
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/envoyconfig"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // If two numbers give Envoy the same resources, one of them was limited or replaced, and has to get a warning.
 func TestBuild_ChangedValuesGetWarnings(t *testing.T) {
+	tier.In(t, "ci:long")
 	build := func(key string, value any) string {
 		var text strings.Builder
 		for _, protocol := range []string{proxycfg.HTTP, proxycfg.GRPC} {

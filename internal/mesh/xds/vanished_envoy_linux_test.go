@@ -13,11 +13,13 @@ import (
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Other connections advance the round robin while one waits, so only an ejection keeps its next attempt from the same instance.
 // The connections here are sequential, since Envoy's random backoff can end before its worker has learned of the ejection.
 func TestEnvoyUpstreams_OneFailureEjectsVanishedInstance(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	realenvoy.Path(t)
 	u := caller{t, shop()}
 	u.snapshot.Proxy.Port = takePorts(t, 1)[0]
@@ -45,6 +47,7 @@ func TestEnvoyUpstreams_OneFailureEjectsVanishedInstance(t *testing.T) {
 // Each service has a vanished instance and gets two calls at once. An attempt there takes up to 3 s, so a deadline of 5 s allows one.
 // A call counts as late by its attempts, since its seconds depend on the machine's load.
 func TestEnvoyUpstreams_ConcurrentCallsLeaveVanishedInstance(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	realenvoy.Path(t)
 	// Envoy's TCP proxy cannot exclude the previous host, and its backoff is random from zero, so a retry can precede the ejection.
 	// On a busy machine that made 6 of 600 calls late. The bound is ten times that rate.

@@ -100,7 +100,7 @@ func setRegexEngines(m message) error {
 	return protorange.Range(m.ProtoReflect(), func(at protopath.Values) error {
 		if part, ok := at.Index(-1).Value.Interface().(protoreflect.Message); ok {
 			if r, ok := part.Interface().(*matcher.RegexMatcher); ok {
-				//lint:ignore SA1019 see optionalRegexEngine
+				//nolint:staticcheck // see optionalRegexEngine
 				r.EngineType = &matcher.RegexMatcher_GoogleRe2{GoogleRe2: &matcher.RegexMatcher_GoogleRE2{}}
 			}
 		}

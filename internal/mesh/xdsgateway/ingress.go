@@ -299,7 +299,7 @@ func (b builder) weightedClusters(all []ports.WeightedService) *route.RouteActio
 		return nil
 	}
 	if b.Version.Before(xds.NewRouteFields) {
-		//lint:ignore SA1019 see xds.NewRouteFields
+		//nolint:staticcheck // see xds.NewRouteFields
 		weights.TotalWeight = wrapperspb.UInt32(sum)
 	}
 	out.Timeout = durationpb.New(longest)

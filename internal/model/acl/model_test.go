@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/lictor/lictor/internal/model/tenancy"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // modelRule is a rule of the model: in a layer (0 the token's own, 1 the namespace's defaults), for a partition, a
@@ -314,10 +314,11 @@ func drawQuestion(t *rapid.T) permissionCheck {
 }
 
 // In CVE-2019-12291 a prefix rule applied to other names: the authorizer and the model have to decide every check
-// alike. LICTOR_LONG=soak runs ten million checks.
+// alike. The tier release runs ten million checks.
 func TestCVE_2019_12291_AuthorizerEqualsModel(t *testing.T) {
+	tier.In(t, "unit", "release:seeds")
 	wanted, decisions := 100_000, 0
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		wanted = 10_000_000
 	}
 	for decisions < wanted && !t.Failed() {

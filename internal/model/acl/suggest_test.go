@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/model/tenancy"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 var noon = time.Date(2026, 3, 4, 12, 0, 0, 0, time.UTC)
@@ -70,6 +70,7 @@ namespace "team" {
 
 // A suggested policy allows all uses.
 func TestSuggest_AllowsAllUses(t *testing.T) {
+	tier.In(t, "unit", "release:seeds")
 	scopes := []tenancy.Scope{
 		tenancy.Default, {Partition: "default", Namespace: "team"}, {Partition: "default", Namespace: "*"},
 		{Partition: "east", Namespace: "default"}, {Partition: "east", Namespace: "team"}, {Partition: "east", Namespace: "*"},
@@ -79,7 +80,7 @@ func TestSuggest_AllowsAllUses(t *testing.T) {
 		NodeRead, NodeWrite, OperatorRead, OperatorWrite, ServiceRead, ServiceWrite, SessionRead, SessionWrite, KeyWritePrefix, ServiceReadPrefix,
 	}
 	names := []string{"a", "b", "ab", "A", "a\"b", `a\b`, "a${b", "${b}", "$${", "%{a", "a\nb", "\u00e9", "a\x00b", "a\xffb", "*"}
-	for seed := range uint64(long.Rounds(500, 3000)) {
+	for seed := range uint64(tier.Rounds(500, 3000)) {
 		r := rand.New(rand.NewPCG(seed, 2))
 		u := &Uses{}
 		u.At(noon)

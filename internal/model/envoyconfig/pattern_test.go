@@ -9,6 +9,7 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/test/support/realenvoy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // patterns are valid in Go; the value is true for patterns accepted for proxies.
@@ -47,6 +48,7 @@ func TestPattern_SameMatches(t *testing.T) {
 }
 
 func TestEnvoy_AcceptsPatterns(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	var routes []any
 	for text := range patterns {
 		known, err := RE2Pattern(text)

@@ -84,7 +84,7 @@ func (d *dataplane) parameters(ctx context.Context, options ...grpc.CallOption) 
 		NodeSpec: &pbdataplane.GetEnvoyBootstrapParamsRequest_NodeName{NodeName: p.NodeName},
 		ProxyId:  p.ID, Partition: p.Partition, Namespace: p.Namespace,
 	}
-	//lint:ignore SA1019 older servers of Consul know only this field
+	//nolint:staticcheck // older servers of Consul know only this field
 	params.ServiceId = p.ID
 	if p.NodeID != "" {
 		params.NodeSpec = &pbdataplane.GetEnvoyBootstrapParamsRequest_NodeId{NodeId: p.NodeID}

@@ -257,7 +257,7 @@ func (c *envoyProcess) bootstrap(ctx context.Context, at netip.AddrPort) ([]byte
 	if err != nil {
 		return nil, err
 	}
-	//lint:ignore SA1019 older servers of Consul set only this field
+	//nolint:staticcheck // older servers of Consul set only this field
 	name := cmp.Or(p.Identity, p.Service)
 	c.service, c.node = configentry.Service{Name: name, Scope: scope}, p.NodeName
 	e, prometheus := c.config.Envoy, c.config.Telemetry.Prometheus

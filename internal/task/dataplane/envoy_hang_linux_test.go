@@ -13,6 +13,7 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestAwaitHang_FrozenOrBusy(t *testing.T) {
@@ -64,6 +65,7 @@ func TestReadActivity_RealProcess(t *testing.T) {
 }
 
 func TestAwaitExit_FrozenEnvoy(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	admin, err := net.Listen("tcp", "127.0.0.1:0") // never responds
 	if err != nil {

@@ -15,9 +15,11 @@ import (
 	"github.com/lictor/lictor/test/support/localserver"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestEnvoyStop(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	envoy, server := realenvoy.Path(t), localserver.Start(t)
 	client := server.Client(t)
 	testkit.Eventually(t, "a write", func() bool { _, err := client.KV().Put(&api.KVPair{Key: "ready"}, nil); return err == nil })

@@ -27,6 +27,7 @@ import (
 	"github.com/lictor/lictor/test/support/localserver"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // move is a server with the dataplanes of a test.
@@ -175,6 +176,7 @@ func (m *move) awaitOldPath(source, destination string, connections int) {
 }
 
 func TestMove(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	t.Parallel()
 	server := localserver.Start(t)
 	client := server.Client(t)

@@ -12,7 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/installed"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Orphans become children of the main thread. The tracer must not get that thread by chance.
@@ -45,6 +46,7 @@ func inContainer(t *testing.T, ipv6 bool, args ...string) string {
 
 // The application is a grandchild with several threads. It succeeds exactly if it does without the wrapper.
 func TestTrace_Addresses(t *testing.T) {
+	tier.In(t, "unit", "ci:long")
 	for _, tc := range []struct {
 		listen string
 		ipv6   bool
@@ -78,6 +80,7 @@ func TestTrace_Addresses(t *testing.T) {
 
 // Without the wrapper, a shell is process 1, and signals for the container go to the application.
 func TestTrace_SameAsWithout(t *testing.T) {
+	tier.In(t, "unit", "ci:long")
 	const signal = `sleep 60 & worker=$!; until grep -q sleep /proc/$worker/comm; do :; done
 		trap 'kill -VTALRM $worker; wait $worker; echo worker $?; exit 3' %[1]s; kill -%[1]s ${CONTAINER:-$$}; wait`
 	for name, script := range map[string]string{
@@ -99,8 +102,9 @@ func TestTrace_SameAsWithout(t *testing.T) {
 
 // nginx starts as a daemon, serves, reloads and stops.
 func TestTrace_Nginx(t *testing.T) {
-	long.Program(t, "nginx")
-	long.Program(t, "curl")
+	tier.In(t, "ci:long")
+	installed.Program(t, "nginx")
+	installed.Program(t, "curl")
 	dir := t.TempDir()
 	const config = `pid pid; events {} http { access_log off; server { listen 80; listen [::]:80; return 200 "first "; } }`
 	app := []string{"sh", "-ec", `cd $0; get() { curl --silent --noproxy '*' 127.0.0.1; }; nginx -e stderr -p $0 -c conf; get

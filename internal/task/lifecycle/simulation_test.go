@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // The simulation runs Decide, the runner, the token's owner and the retries on the virtual clock of synctest. ECS, the servers and the
@@ -165,6 +167,7 @@ func useOneThread(t *testing.T) {
 }
 
 func TestSimulation(t *testing.T) {
+	tier.In(t, "ci:long")
 	useOneThread(t)
 	for seed := range *runs {
 		if w := simulate(t, seed, Decide); len(w.violated) > 0 {

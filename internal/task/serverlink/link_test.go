@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 var (
@@ -22,6 +24,7 @@ var (
 )
 
 func TestLink_OneBadServer(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, topology := range topologies {
 		silence := 13 * time.Second
 		if topology.oldServers {
@@ -115,6 +118,7 @@ func TestLink_WithoutDNS(t *testing.T) {
 }
 
 func TestLink_OutageOfAllServers(t *testing.T) {
+	tier.In(t, "ci:long")
 	restart := func(c *cluster) { c.setAll(working) }
 	for _, tc := range []struct {
 		name    string

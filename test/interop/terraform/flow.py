@@ -555,10 +555,9 @@ def main():
             Resources(directory, endpoint).check()
             example, private = Example(directory, endpoint), Example(directory, endpoint, "example-private")
             example.whole()
-            if os.environ.get("LICTOR_TEST_NIGHTLY"):
-                with concurrent.futures.ThreadPoolExecutor() as pool:  # both mostly wait
-                    for done in [pool.submit(example.again), pool.submit(private.private)]:
-                        done.result()
+            with concurrent.futures.ThreadPoolExecutor() as pool:  # both mostly wait
+                for done in [pool.submit(example.again), pool.submit(private.private)]:
+                    done.result()
         finally:
             for agent in agents:
                 agent.send_signal(signal.SIGTERM)

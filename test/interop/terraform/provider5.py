@@ -1,11 +1,12 @@
 """The first deployment of the module control-plane with version 5 of the AWS provider, for which running tasks are steady, healthy or
-not. Run it with .ci/run nightly:provider5. It needs a clone with its history."""
+not. Run it with .ci/run release:provider5. It needs a clone with its history."""
 
 import glob
 import json
 import os
 import shutil
 import subprocess
+import sys
 import tempfile
 
 import flow
@@ -14,7 +15,7 @@ RELEASE = "da3bcf49"
 BOUNDARY = "arn:aws-us-gov:iam::123456789012:policy/boundary"
 APPLY = "apply", "-auto-approve", "-target=module.control_plane"
 
-flow.TERRAFORM = os.environ["LICTOR_TEST_PROVIDER5"]
+flow.TERRAFORM = sys.argv[3]
 
 
 class Example(flow.Example):

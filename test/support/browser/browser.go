@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/dev/freeport"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/installed"
 )
 
 // Driver is a running chromedriver. Create it with Start.
@@ -44,7 +44,7 @@ var startedOnPort = regexp.MustCompile(`successfully on port (\d+)`)
 // Start starts chromedriver for the duration of a test. The test is skipped in short runs and without chromedriver.
 func Start(t testing.TB) *Driver {
 	t.Helper()
-	path := long.Program(t, "chromedriver")
+	path := installed.Program(t, "chromedriver")
 	ports, err := freeport.Take(1) // with port 0, chromedriver does not print the port on machines without IPv6
 	if err != nil {
 		t.Fatal(err)

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package cluster
 
 import (
@@ -5,12 +7,12 @@ import (
 	"os"
 	"testing"
 
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // A connection whose caller is unknown would pass every cut link.
 func TestNetwork_FindsCaller(t *testing.T) {
-	long.Test(t) // like the tests that cut links, it needs a kernel with sock_diag
+	tier.In(t, "release:local-aws") // like the tests that cut links, it needs a kernel with sock_diag
 	listener, err := net.Listen("tcp", "127.0.0.2:0")
 	if err != nil {
 		t.Fatal(err)

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package controlplane
 
 import (
@@ -13,6 +15,7 @@ import (
 	"github.com/lictor/lictor/internal/model/lasting"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/alarm"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // night models the way from the calls to a service to the module's alarms, in whole seconds from the first failed call. Reports, rounds,
@@ -104,6 +107,7 @@ func (n *night) fired(t *testing.T, r *rand.Rand, m *module, name string, by int
 }
 
 func TestAlarms_LastingErrors(t *testing.T) {
+	tier.In(t, "release:local-aws")
 	const first, another = "lictor-lasting-error", "lictor-another-lasting-error"
 	m, err := readModule("")
 	if err != nil {

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package controlplane
 
 import (
@@ -11,12 +13,14 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ecs/types"
 
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestMain(m *testing.M) { Main(m) }
 
 // The faults are real: a test that relies on them must not pass because they do nothing.
 func TestVPC_NamesAndFaults(t *testing.T) {
+	tier.In(t, "release:local-aws")
 	s := New(t, Options{}).NewService("demo")
 	server := &s.Definition.ContainerDefinitions[0]
 	server.EntryPoint = []string{"lictor", "demo-service", "0.0.0.0:8080"}

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/programs"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // IsolatedVariable is set in a test process that has its own network namespace.
@@ -33,7 +33,7 @@ func Main(m *testing.M) {
 }
 
 func isolate() error {
-	if !long.Enabled() || os.Geteuid() != 0 || os.Getenv(IsolatedVariable) != "" {
+	if !tier.CI.Enabled() || os.Geteuid() != 0 || os.Getenv(IsolatedVariable) != "" {
 		return nil
 	}
 	unshare, err := exec.LookPath("unshare")

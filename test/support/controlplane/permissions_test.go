@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package controlplane
 
 import (
@@ -10,11 +12,13 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // With the task role of the Terraform module, a server starts a cluster and another takes over. No request may be denied, they must use
 // every permission, and the logs must have what the alarms and the audit log group read.
 func TestModule_PermissionsAndLogs(t *testing.T) {
+	tier.In(t, "release:local-aws")
 	t.Parallel()
 	s := New(t, Options{}).NewService("lictor")
 	s.Config.Timers.SnapshotSeconds, s.Config.Timers.StatusSeconds = 1, 1

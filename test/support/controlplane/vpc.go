@@ -19,7 +19,6 @@ import (
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
-	"github.com/lictor/lictor/test/support/long"
 )
 
 // Names in the local AWS.
@@ -61,7 +60,6 @@ type Options struct {
 // New starts a VPC that ends with the test, and marks the test as long.
 func New(t testing.TB, o Options) *VPC {
 	t.Helper()
-	long.Test(t)
 	if os.Getenv(IsolatedVariable) == "" {
 		t.Skip("needs root, and controlplane.Main as TestMain")
 	}

@@ -16,15 +16,15 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/test/support/cluster"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/installed"
 )
 
 const sharedVolume = "/consul"
 
-// NewInDocker is New for containers of the image consul-ecs in the engine of long.DockerHost. Each task has an address in the
+// NewInDocker is New for containers of the image consul-ecs in the engine of installed.DockerHost. Each task has an address in the
 // network, and reaches the servers and one application at their loopback addresses.
 func NewInDocker(ctx context.Context, aws *awslocal.Server, c *cluster.Cluster, n *taskrun.Network, application int) (*ECS, error) {
-	engine, err := taskrun.OpenEngine(ctx, long.DockerHost())
+	engine, err := taskrun.OpenEngine(ctx, installed.DockerHost())
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +51,7 @@ func shareVolume(d *taskdef.Definition) {
 	}
 }
 
-// MachineImage returns an image of long.DockerHost that has the programs of this machine, and more files by their path in it.
+// MachineImage returns an image of installed.DockerHost that has the programs of this machine, and more files by their path in it.
 func MachineImage(ctx context.Context, more map[string]string) (taskrun.Image, error) {
 	var files bytes.Buffer
 	archive := tar.NewWriter(&files)
@@ -67,7 +67,7 @@ func MachineImage(ctx context.Context, more map[string]string) (taskrun.Image, e
 	}
 	const name, path = "machine", "/opt:/usr/bin:/usr/sbin:/usr/local/bin"
 	cmd := exec.CommandContext(ctx, "docker", "import", "--change", "ENV PATH="+path, "-", name)
-	cmd.Stdin, cmd.Env = &files, append(cmd.Environ(), "DOCKER_HOST="+long.DockerHost())
+	cmd.Stdin, cmd.Env = &files, append(cmd.Environ(), "DOCKER_HOST="+installed.DockerHost())
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return taskrun.Image{}, fmt.Errorf("docker import: %w: %s", err, out)
 	}

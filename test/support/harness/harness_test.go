@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package harness
 
@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/workload"
 )
 
@@ -13,6 +14,7 @@ func TestMain(m *testing.M) { Suite{}.Main(m) }
 
 // A comparison means nothing unless one side uses the mesh and the other does not.
 func TestStart_PathOfCalls(t *testing.T) {
+	tier.In(t, "release:local-aws")
 	for name, withMesh := range map[string]bool{"mesh": true, "oracle": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -4,13 +4,12 @@ package harness
 
 import (
 	"maps"
-	"os"
 	"testing"
 
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/test/support/controlplane"
 	"github.com/lictor/lictor/test/support/ecstask"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/installed"
 	"github.com/lictor/lictor/test/support/programs"
 	"github.com/lictor/lictor/test/support/realenvoy"
 )
@@ -30,7 +29,7 @@ func vpcOptions(t testing.TB, c Config) controlplane.Options {
 	t.Helper()
 	images := map[string]taskrun.Image{appImage: withFiles(c, map[string]string{appPath: programs.Path(appPackage)})}
 	o := controlplane.Options{Lictor: program(t, "lictor", c.Commit), Images: images}
-	if long.DockerHost() != "" {
+	if installed.DockerHost() != "" {
 		useEngine(t, c, &o)
 		return o
 	}
@@ -68,7 +67,7 @@ func useEngine(t testing.TB, c Config, o *controlplane.Options) {
 		t.Fatalf("the Docker engine has no images of the commit %s", c.Commit)
 	}
 	var err error
-	o.Engine, err = taskrun.OpenEngine(t.Context(), long.DockerHost())
+	o.Engine, err = taskrun.OpenEngine(t.Context(), installed.DockerHost())
 	Must(t, err)
 	o.Images[appImage], err = ecstask.MachineImage(t.Context(), o.Images[appImage].Files)
 	Must(t, err)
@@ -85,7 +84,7 @@ func withFiles(c Config, files map[string]string) taskrun.Image {
 	return taskrun.Image{Files: files}
 }
 
-func hasEnvoy() bool { return os.Getenv(realenvoy.Variable) != "" }
+func hasEnvoy() bool { return installed.Find("envoy") != "" }
 
 func program(t testing.TB, name, commit string) string {
 	t.Helper()

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package harness
 
@@ -10,11 +10,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/workload"
 )
 
 // The limits are real: a story that relies on them must not pass because they do nothing.
 func TestSystem_Limits(t *testing.T) {
+	tier.In(t, "release:local-aws")
 	Need(t, "socat")
 	t.Parallel()
 	s := New(t, Config{SecurityGroups: true})

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (ci || release)
 
 package harness
 
@@ -7,11 +7,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/workload"
 )
 
 // The load balancer's security group admits it to a port that is closed to the VPC.
 func TestLoadBalancer_DeploymentBehindClosedPort(t *testing.T) {
+	tier.In(t, "release:local-aws")
 	for _, protocol := range []string{"http", "grpc"} {
 		t.Run(protocol, func(t *testing.T) {
 			t.Parallel()

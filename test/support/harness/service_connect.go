@@ -3,12 +3,12 @@
 package harness
 
 import (
-	"os"
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/service/ecs/types"
 
 	"github.com/lictor/lictor/internal/dev/awslocal/serviceconnect"
+	"github.com/lictor/lictor/test/support/installed"
 	"github.com/lictor/lictor/test/support/realenvoy"
 )
 
@@ -19,7 +19,7 @@ const (
 
 func (s *System) startServiceConnect(t testing.TB) {
 	t.Helper()
-	connect, err := serviceconnect.Start(s.AWS, s.VPC.Runner, serviceconnect.Options{Envoy: os.Getenv(realenvoy.Variable)})
+	connect, err := serviceconnect.Start(s.AWS, s.VPC.Runner, serviceconnect.Options{Envoy: installed.Find("envoy")})
 	Must(t, err)
 	t.Cleanup(func() { Must(t, connect.Close()) })
 }

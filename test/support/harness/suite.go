@@ -14,8 +14,9 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/test/support/controlplane"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/installed"
 	"github.com/lictor/lictor/test/support/programs"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // niceness gives a suite 28 times the share of CPU time that other work gets.
@@ -31,7 +32,7 @@ type Suite struct {
 
 // Main runs the tests and exits. Long tests run in a network namespace, so that they change no route or filter of this machine.
 func (s Suite) Main(m *testing.M) {
-	if long.Enabled() && os.Geteuid() == 0 && !isolated() {
+	if tier.CI.Enabled() && os.Geteuid() == 0 && !isolated() {
 		if err := s.runIsolated(); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
@@ -87,7 +88,7 @@ func raisePriority() error {
 func Need(t testing.TB, names ...string) {
 	t.Helper()
 	for _, name := range append(names, "ip") {
-		long.Program(t, name)
+		installed.Program(t, name)
 	}
 	if !isolated() {
 		t.Skip("needs root for network namespaces, and harness.Suite.Main as TestMain")

@@ -12,13 +12,14 @@ import (
 const LastRelease = "d40a413"
 
 // Release returns the path of a command as of a commit. It builds it from the git history once, and keeps it in the
-// user's cache directory.
+// user's cache directory. It sets no flag for the compiler, so that it shares the packages that the tests have compiled.
 func Release(command, commit string) (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		return "", err
 	}
-	cache = filepath.Join(cache, "lictor", "releases")
+	// A sidecar behaves differently with cgo, so a run by hand must not leave its programs to a job.
+	cache = filepath.Join(cache, "lictor", "releases", "cgo"+os.Getenv("CGO_ENABLED"))
 	binary := filepath.Join(cache, command+"-"+commit)
 	if _, err := os.Stat(binary); err == nil {
 		return binary, nil
@@ -32,7 +33,7 @@ func Release(command, commit string) (string, error) {
 	}
 	err = Extract(source, commit)
 	if err == nil {
-		err = run(source, "go", "build", "-trimpath", "-buildvcs=false", "-ldflags", "-s -w", "-o", command, "./cmd/"+command)
+		err = run(source, "go", "build", "-buildvcs=false", "-ldflags", "-s -w", "-o", command, "./cmd/"+command)
 	}
 	if err == nil {
 		err = os.Rename(filepath.Join(source, command), binary)

@@ -1,4 +1,4 @@
-// Package realvault runs the Vault that LICTOR_TEST_VAULT names, in development mode on a loopback address.
+// Package realvault runs a real Vault in development mode on a loopback address.
 package realvault
 
 import (
@@ -7,13 +7,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/lictor/lictor/internal/dev/freeport"
+	"github.com/lictor/lictor/test/support/installed"
 	"github.com/lictor/lictor/test/support/testkit"
 )
 
@@ -32,10 +32,7 @@ type Vault struct {
 // Start runs a Vault until the end of the test, which is skipped without the program.
 func Start(t testing.TB) *Vault {
 	t.Helper()
-	program := os.Getenv("LICTOR_TEST_VAULT")
-	if program == "" {
-		t.Skip("needs Vault: set LICTOR_TEST_VAULT to its path")
-	}
+	program := installed.Tool(t, "vault")
 	ports, err := freeport.Take(2) // Vault also listens at the following port
 	if err != nil {
 		t.Fatal(err)

@@ -1,13 +1,15 @@
-// Command testrun runs go test for continuous integration.
+// Command testrun runs the tests that declare a job with tier.In.
 //
-//	testrun [-allow-skips] [-retry FILE] [-record FILE] PACKAGE... [-- flags of go test]
+//	testrun [-record FILE] [-short] JOB[,JOB...] [PACKAGE...] [-- flags of go test]
+//	testrun -list
 //
-// A failed test fails the run, unless the file of -retry lists it and it passes a second time. No test is retried in a package
-// with a data race, or with "SAFETY:" in the output of a failure.
+// The run fails unless each of those tests has run and passed, and no test is retried. A skip is a failure too, except in the job
+// unit for a test that has another job.
 //
-// The file of -record gets a line for each test, with tabs between its result, package, name and seconds. A test that passed on
-// retry has a further line with "flaky", and each message that a test logs after "REPORT: " has one with "report" and the text. The first
-// and last messages of a failed test have lines with "message".
+// The file of -record gets a line for each test, with tabs between its result, package, name and seconds. Each message that a test
+// logs after "REPORT: " has a line with "report" and the text. The first and last messages of a failed test have lines with "message".
+//
+// -list prints a line for each test, with tabs between its tier, package, name and jobs.
 package main
 
 import (
@@ -16,18 +18,20 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 type runner struct {
-	dir        string // of the module; empty for the working directory
-	flags      []string
-	allowSkips bool
-	retried    retryList
-	out        io.Writer
-	record     io.Writer
+	// dir is that of the module, or empty for the working directory.
+	dir string
+	// short runs the tests of a release part in the form that they have in the tier ci.
+	short  bool
+	flags  []string
+	out    io.Writer
+	record io.Writer
 }
 
 func main() {
@@ -38,64 +42,99 @@ func main() {
 }
 
 func runCommand() error {
-	r := runner{out: os.Stdout}
-	flag.BoolVar(&r.allowSkips, "allow-skips", false, "pass although tests are skipped")
-	retryFile := flag.String("retry", os.DevNull, "retry the tests that this `file` lists")
+	list := flag.Bool("list", false, "print each test with its tier and its jobs")
 	recordFile := flag.String("record", os.DevNull, "append the result of each test to this `file`")
+	short := flag.Bool("short", false, "run the tests of a release part as the tier ci does")
 	flag.Parse()
-	packages := flag.Args()
+	r := runner{out: os.Stdout, short: *short}
+	if *list {
+		return r.list()
+	}
+	if flag.NArg() == 0 {
+		return errors.New("name a job, such as unit")
+	}
+
+	packages := flag.Args()[1:]
 	if i := slices.Index(packages, "--"); i >= 0 {
 		packages, r.flags = packages[:i], packages[i+1:]
 	}
-
-	list, err := os.ReadFile(*retryFile)
-	if err != nil {
-		return err
-	}
-	if r.retried, err = parseRetryList(string(list)); err != nil {
-		return fmt.Errorf("%s: %w", *retryFile, err)
+	if len(packages) == 0 {
+		packages = []string{"./..."}
 	}
 	record, err := os.OpenFile(*recordFile, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
 	if err != nil {
 		return err
 	}
 	r.record = record
-	return errors.Join(r.run(packages), record.Close())
+	return errors.Join(r.run(strings.Split(flag.Arg(0), ","), packages), record.Close())
 }
 
-// run tests the packages.
-func (r runner) run(packages []string) error {
-	if len(packages) == 0 {
-		return errors.New("no packages to test")
-	}
-	first, err := r.goTest(slices.Concat(r.flags, packages))
+func (r runner) list() error {
+	tests, err := readTests(r.dir, []string{"./..."})
 	if err != nil {
 		return err
 	}
-	problems := first.problems
-	for _, test := range first.retryable {
-		problems = append(problems, r.retry(test))
+	for _, test := range tests {
+		fmt.Fprintf(r.out, "%s\t%s\t%s\t%s\n", test.tier, test.pkg, test.name, strings.Join(test.jobs, " "))
 	}
-	return errors.Join(problems...)
-}
-
-// retry returns an error for a failed test, unless it is listed and passes now.
-func (r runner) retry(test testID) error {
-	reason, listed := r.retried[test]
-	if !listed {
-		return fmt.Errorf("%v failed", test)
-	}
-	fmt.Fprintf(r.out, "== retry %v: %s\n", test, reason)
-	pattern := "^" + strings.ReplaceAll(regexp.QuoteMeta(test.name), "/", "$/^") + "$"
-	second, err := r.goTest(slices.Concat(r.flags, []string{"-run", pattern, test.pkg}))
-	if err != nil {
-		return err
-	}
-	if len(second.problems)+len(second.retryable) > 0 || !second.passed[test] {
-		return fmt.Errorf("%v failed twice", test)
-	}
-	r.recordLine("flaky", test, reason)
 	return nil
+}
+
+// run runs those tests of the packages that have one of the jobs, in the tier of the last job.
+func (r runner) run(jobs, packages []string) error {
+	level, err := tier.Of(jobs[len(jobs)-1])
+	if err != nil {
+		return err
+	}
+	if r.short {
+		level = min(level, tier.CI)
+	}
+	all, err := readTests(r.dir, packages)
+	if err != nil {
+		return err
+	}
+	selected := slices.DeleteFunc(slices.Clone(all), func(test declaredTest) bool { return !test.inAny(jobs) })
+	if len(selected) == 0 {
+		return fmt.Errorf("no test has the job %s", strings.Join(jobs, " or "))
+	}
+
+	args := packages
+	res := &result{ended: map[testID]bool{}, maySkip: map[testID]bool{}}
+	if level == tier.Unit {
+		for _, test := range all {
+			res.maySkip[test.testID] = !slices.Equal(test.jobs, unitOnly)
+		}
+	} else {
+		args = selectionArgs(level, selected)
+	}
+	if err := r.goTest(slices.Concat(r.flags, args), res); err != nil {
+		return err
+	}
+	if len(res.problems) > 0 {
+		return errors.Join(res.problems...)
+	}
+
+	var missing []error
+	for _, test := range selected {
+		if !res.ended[test.testID] {
+			missing = append(missing, fmt.Errorf("%v has not run: if its file has a build tag, declare a job of that tier", test.testID))
+		}
+	}
+	return errors.Join(missing...)
+}
+
+// selectionArgs returns the arguments with which go test runs the tests. A test that has the name of a selected one in another
+// package runs too.
+func selectionArgs(level tier.Tier, tests []declaredTest) []string {
+	var names, packages []string
+	for _, test := range tests {
+		names = append(names, test.name)
+		packages = append(packages, test.pkg)
+	}
+	packages = slices.Compact(packages)
+	// The suites in test/ take longest, so they start first.
+	slices.Reverse(packages)
+	return append([]string{"-tags", level.String(), "-run", "^(" + strings.Join(names, "|") + ")$"}, packages...)
 }
 
 func (r runner) recordLine(kind string, test testID, value any) {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -21,7 +20,7 @@ type event struct {
 // isResult reports whether the event ends a test or a package.
 func (e event) isResult() bool { return slices.Contains([]string{"pass", "fail", "skip"}, e.Action) }
 
-// testID names what can be retried: a test function with all its subtests, which may depend on each other, or one script.
+// testID names a test function with all its subtests, or one script.
 type testID struct{ pkg, name string }
 
 func (id testID) String() string { return id.pkg + " " + id.name }
@@ -39,35 +38,32 @@ func (e event) id() testID {
 
 // result is the outcome of one go test.
 type result struct {
-	passed    map[testID]bool
-	retryable []testID
-	problems  []error // failures that are final
+	maySkip  map[testID]bool
+	ended    map[testID]bool
+	problems []error
 }
 
 // goTest runs go test, and prints the closing line of each package and the output of what has failed.
-func (r runner) goTest(args []string) (*result, error) {
+func (r runner) goTest(args []string, res *result) error {
 	cmd := exec.Command("go", append([]string{"test", "-json", "-count=1"}, args...)...)
 	cmd.Dir, cmd.Stderr = r.dir, os.Stderr
 	stdout, err := cmd.StdoutPipe()
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if err := cmd.Start(); err != nil {
-		return nil, err
+		return err
 	}
-	res := &result{passed: map[testID]bool{}}
 	readErr := r.read(stdout, res)
 	_, _ = io.Copy(io.Discard, stdout) // after an error, so that go test can exit
 	err = cmd.Wait()
-	switch failed := len(res.retryable)+len(res.problems) > 0; {
+	switch failed := len(res.problems) > 0; {
 	case readErr != nil:
-		return nil, fmt.Errorf("read the output of go test: %w", readErr)
+		return fmt.Errorf("read the output of go test: %w", readErr)
 	case err != nil && (!failed || cmd.ProcessState.ExitCode() != 1):
-		return nil, fmt.Errorf("go test: %w", err)
-	case !failed && len(res.passed) == 0:
-		return nil, errors.New("no test has run")
+		return fmt.Errorf("go test: %w", err)
 	}
-	return res, nil
+	return nil
 }
 
 func (r runner) read(stdout io.Reader, res *result) error {
@@ -131,12 +127,17 @@ func (r runner) report(end event, events []event, res *result) {
 	quiet := map[string]bool{} // tests whose output is not printed
 	var failed []testID
 	for _, e := range events {
+		if e.isResult() {
+			res.ended[testID{e.Package, e.Test}] = true
+		}
 		switch e.Action {
 		case "pass":
-			quiet[e.Test], res.passed[e.id()] = true, true
+			quiet[e.Test] = true
 		case "skip":
-			if quiet[e.Test] = r.allowSkips; !r.allowSkips {
-				res.problems = append(res.problems, fmt.Errorf("%s %s was skipped: its job has to install what it needs", e.Package, e.Test))
+			function, _, _ := strings.Cut(e.Test, "/")
+			quiet[e.Test] = res.maySkip[testID{e.Package, function}]
+			if !quiet[e.Test] {
+				res.problems = append(res.problems, fmt.Errorf("%s %s was skipped: declare a job that installs what it needs", e.Package, e.Test))
 			}
 		case "fail":
 			// A test function ends after its subtests.
@@ -161,21 +162,12 @@ func (r runner) report(end event, events []event, res *result) {
 	fmt.Fprint(r.out, output.String())
 	for _, test := range failed {
 		r.recordMessages(test, events, quiet)
+		res.problems = append(res.problems, fmt.Errorf("%v failed", test))
 	}
-
-	reason := ""
 	switch {
 	case race:
-		reason = "a data race"
-	case end.Action != "fail":
-		return
-	case strings.Contains(output.String(), "SAFETY:"):
-		reason = "a safety assertion"
-	case !finished || len(failed) == 0:
-		reason = "a build error, panic, timeout or exit"
-	default:
-		res.retryable = append(res.retryable, failed...)
-		return
+		res.problems = append(res.problems, fmt.Errorf("%s has a data race", end.Package))
+	case end.Action == "fail" && (!finished || len(failed) == 0):
+		res.problems = append(res.problems, fmt.Errorf("%s failed with a build error, panic, timeout or exit", end.Package))
 	}
-	res.problems = append(res.problems, fmt.Errorf("%s failed and is not retried after %s: %v", end.Package, reason, failed))
 }

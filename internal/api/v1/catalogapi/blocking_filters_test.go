@@ -14,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 type catalogRead func(catalogapi.Find) (any, operation.Meta, error)
@@ -72,6 +73,7 @@ func filteredQueries(w *apitest.CatalogWorld, scopes []tenancy.Scope) (all []fil
 
 // Whenever the result of a query changes, a blocking query must be woken and find a higher index.
 func TestBlocking_FilteredQueries(t *testing.T) {
+	tier.In(t, "ci:long")
 	w, r := apitest.NewCatalogWorld(t), rand.New(rand.NewPCG(1, 0))
 	scopes := []tenancy.Scope{tenancy.Default, w.In("default", "team")}
 	entries := apitest.WithEntries(w.World)

@@ -51,7 +51,7 @@ func (a *API) dataplaneFeatures(c *grpcserver.Call, _ *pbdataplane.GetSupportedD
 func (a *API) dataplaneBootstrap(c *grpcserver.Call, q *pbdataplane.GetEnvoyBootstrapParamsRequest) (*pbdataplane.GetEnvoyBootstrapParamsResponse, error) {
 	name := ProxyName{Node: q.GetNodeName(), NodeID: q.GetNodeId(), ID: q.ProxyId}
 	if name.ID == "" {
-		//lint:ignore SA1019 what older dataplanes send
+		//nolint:staticcheck // what older dataplanes send
 		name.ID = q.GetServiceId()
 	}
 	c.SetAuditFields(map[string]string{"proxy_id": name.ID, "node": name.Node + name.NodeID})
@@ -64,7 +64,7 @@ func (a *API) dataplaneBootstrap(c *grpcserver.Call, q *pbdataplane.GetEnvoyBoot
 		return nil, err
 	}
 	out := &pbdataplane.GetEnvoyBootstrapParamsResponse{
-		//lint:ignore SA1019 what older dataplanes read
+		//nolint:staticcheck // what older dataplanes read
 		Service:  i.Identity(),
 		Identity: i.Identity(), Namespace: i.Namespace, Partition: i.Partition,
 		Datacenter: a.Catalog.Datacenter, NodeName: i.Node, Config: &structpb.Struct{},

@@ -20,11 +20,13 @@ import (
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Random changes of the catalog and of permissions; a server with cached answers and a server without a cache have to
 // return the same.
 func TestNames_CacheEqualsNewServer(t *testing.T) {
+	tier.In(t, "ci:long")
 	for seed := range uint64(8) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		pick := func(of ...string) string { return of[random.IntN(len(of))] }

@@ -19,6 +19,7 @@ import (
 	"github.com/lictor/lictor/internal/model/authmethod"
 	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -115,6 +116,7 @@ func (c *taskCluster) changeStored(change func(*authmethod.IAMEntity)) {
 }
 
 func TestLogin_IAMDown(t *testing.T) {
+	tier.In(t, "ci:long")
 	age := func(d time.Duration) func(*taskCluster) {
 		return func(c *taskCluster) { c.changeStored(func(e *authmethod.IAMEntity) { e.Time = e.Time.Add(-d) }) }
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const ecsNode = "arn:aws:ecs:us-east-1:" + awslocal.DemoAccount + ":cluster/shop"
@@ -60,6 +61,7 @@ func (c *taskCluster) distrust() {
 }
 
 func TestLoginChecks(t *testing.T) {
+	tier.In(t, "ci:long")
 	const valid, expiring, expired = time.Minute, time.Hour - 10*time.Second, 2 * time.Hour
 	unverified := func(source string) func(*taskCluster) {
 		return func(c *taskCluster) { _, _ = c.logIn("deleted", source) }
@@ -145,6 +147,7 @@ func TestLoginChecks_ClaimOfAnotherService(t *testing.T) {
 }
 
 func TestRunningTasks(t *testing.T) {
+	tier.In(t, "ci:long")
 	list := func(services ...string) func(*taskCluster) {
 		owners := map[string]any{"setup": map[string]any{"Roles": map[string]any{webRole: services}}}
 		return func(c *taskCluster) { c.trust(map[string]any{taskrole.ConfigKey: owners}) }

@@ -17,7 +17,7 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/observed"
 	"github.com/lictor/lictor/internal/model/tenancy"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // token returns a caller that may write the services with a prefix.
@@ -88,6 +88,7 @@ func TestObserver_CallsToSubsetsAndPeers(t *testing.T) {
 
 // After a flood that fills every limit, the pairs of others are still recorded, and every leader announces the gap.
 func TestObserver_NobodyCrowdsOutOthers(t *testing.T) {
+	tier.In(t, "unit", "ci:long")
 	for name, flood := range map[string]func(w *observing, blog acl.Caller, n string){
 		"one token calls as many services": func(w *observing, blog acl.Caller, n string) {
 			w.mustReport(blog, "blog"+n, "blog"+n, "ledger", callstats.Counts{Made: 1})
@@ -101,8 +102,8 @@ func TestObserver_NobodyCrowdsOutOthers(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if name != "one token calls as many services" {
-				long.Test(t)
+			if name != "one token calls as many services" && !tier.CI.Enabled() {
+				t.Skip("needs -tags ci")
 			}
 			w := newObserving(t)
 			w.Propose(registered("n1", "ledger"))

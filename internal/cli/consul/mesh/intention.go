@@ -247,7 +247,7 @@ func findIntention(client *api.Client, args []string, q *api.QueryOptions) (i *a
 	missing := ""
 	switch len(args) {
 	case 1:
-		//lint:ignore SA1019 an intention with an ID is reached by that alone
+		//nolint:staticcheck // an intention with an ID is reached by that alone
 		i, _, err = client.Connect().IntentionGet(args[0], q)
 		missing = fmt.Sprintf("ID %q", args[0])
 	case 2:
@@ -311,7 +311,7 @@ func intentionDelete() *command.Command {
 			case missing != nil && missing.others != "":
 				return command.Errorf("Nothing was deleted: there is no intention with %s%s", missing.key, missing.others)
 			case len(args) == 1:
-				//lint:ignore SA1019 an intention with an ID is reached by that alone
+				//nolint:staticcheck // an intention with an ID is reached by that alone
 				_, err = client.Connect().IntentionDelete(args[0], c.Write(ctx))
 			case len(args) == 2:
 				_, err = client.Connect().IntentionDeleteExact(args[0], args[1], c.Write(ctx))

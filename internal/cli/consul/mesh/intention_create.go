@@ -130,7 +130,7 @@ func (o *intentionOptions) write(client *api.Client, i *api.Intention, r *api.Qu
 			if i.ID == "" {
 				_, err = connect.IntentionUpsert(i, w)
 			} else {
-				//lint:ignore SA1019 an intention with an ID is reached by that alone
+				//nolint:staticcheck // an intention with an ID is reached by that alone
 				_, err = connect.IntentionUpdate(i, w)
 			}
 			if err != nil {
@@ -139,7 +139,7 @@ func (o *intentionOptions) write(client *api.Client, i *api.Intention, r *api.Qu
 			return "Replaced", nil
 		}
 	}
-	//lint:ignore SA1019 the other replaces what is there
+	//nolint:staticcheck // the other replaces what is there
 	if _, _, err := connect.IntentionCreate(i, w); err != nil {
 		return "", command.Errorf("Error creating intention %q: %w", describe(i), err)
 	}

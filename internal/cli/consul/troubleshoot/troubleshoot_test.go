@@ -16,6 +16,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/freeport"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestMain(m *testing.M) { clitest.Main(m, Commands) }
@@ -90,6 +91,7 @@ func selfSigned(t *testing.T, from time.Time) (chain, key string) {
 }
 
 func TestProxy_CertificateNotValid(t *testing.T) {
+	tier.In(t, "ci:envoy")
 	realenvoy.Path(t)
 	type object = map[string]any
 	const now = -time.Minute

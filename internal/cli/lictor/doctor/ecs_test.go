@@ -18,6 +18,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/test/support/localserver"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // intercept calls answer for each AWS request. Without an error code the local AWS responds.
@@ -46,6 +47,7 @@ func (s *testSite) intercept(answer func(action, body string) (code string)) *at
 }
 
 func TestDoctor_HealthyTasks(t *testing.T) {
+	tier.In(t, "ci:long")
 	server := localserver.Start(t)
 	setUpACLs(t, server)
 	ended := func(code, reason string, exit int) func(*testSite) {
@@ -118,6 +120,7 @@ func TestDoctor_WithoutPermissions(t *testing.T) {
 }
 
 func TestDoctor_ManyServices(t *testing.T) {
+	tier.In(t, "ci:long")
 	server := localserver.Start(t)
 	setUpACLs(t, server)
 	const tasks, services = 3000, 200

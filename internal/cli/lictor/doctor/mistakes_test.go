@@ -38,6 +38,7 @@ import (
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 	"github.com/lictor/lictor/test/support/localserver"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -318,6 +319,7 @@ func setUpACLs(t *testing.T, server *localserver.Server) {
 }
 
 func TestDoctor_Misconfigurations(t *testing.T) {
+	tier.In(t, "ci:long")
 	server, other := localserver.Start(t), localserver.Start(t)
 	setUpACLs(t, server)
 	role := func(name string, change func(*awslocal.Role)) func(*awslocal.Fixture) {

@@ -32,6 +32,7 @@ import (
 	"github.com/lictor/lictor/internal/model/review"
 	"github.com/lictor/lictor/internal/model/revocation"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 type mutation = func(*secureSite)
@@ -230,6 +231,7 @@ var mutations = map[review.ID][]mutation{
 
 // TestSecurity_EachLine breaks each line alone, accepts the finding, and runs its command if it has one.
 func TestSecurity_EachLine(t *testing.T) {
+	tier.In(t, "ci:long")
 	page, err := os.ReadFile("../../../../docs/access/review.md")
 	if err != nil {
 		t.Fatal(err)

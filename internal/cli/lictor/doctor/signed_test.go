@@ -10,9 +10,11 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/task/aclsetup"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestCheckSigned_Problems(t *testing.T) {
+	tier.In(t, "ci:long")
 	// makes the service method trust an issuer, by default the account's own if on is set
 	signed := func(on bool, issuer string, wanted any) func(c *testTask) {
 		return func(c *testTask) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/lictor/lictor/internal/cli/clitest"
 	"github.com/lictor/lictor/internal/lib/strict"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // outputDirectory is the directory of several imports.
@@ -108,6 +109,7 @@ func withoutOrder(t *testing.T, name, text string) string {
 }
 
 func TestAdd_EqualsOneImport(t *testing.T) {
+	tier.In(t, "ci:long")
 	for seed := range uint64(15) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		names := strings.Fields("a b c d e f g")
@@ -162,6 +164,7 @@ func TestOnly_SharedHostName(t *testing.T) {
 }
 
 func TestAdd_KeepsEdits(t *testing.T) {
+	tier.In(t, "ci:long")
 	_, complete := imported(t, "-from", shop)
 	for tool, extension := range extensions {
 		d, shared := newOutput(t), "shared."+extension
@@ -264,6 +267,7 @@ func TestAdd_ChangedService(t *testing.T) {
 }
 
 func TestAdd_Errors(t *testing.T) {
+	tier.In(t, "ci:long")
 	otherCluster := shopWith(t, strings.NewReplacer("cluster/shop", "cluster/test").Replace)
 	for _, tc := range []struct{ from, flags, file, old, new, want string }{
 		{flags: "-tool cdk", want: `-tool was "terraform", and is now "cdk"`},

@@ -19,6 +19,7 @@ import (
 	"github.com/lictor/lictor/internal/cli/clitest"
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestMain(m *testing.M) {
@@ -110,6 +111,7 @@ func TestImport_PipelineStep(t *testing.T) {
 }
 
 func TestImport_Decisions(t *testing.T) {
+	tier.In(t, "ci:long")
 	const stock80, stock8080, redis = `"port": 80,`, `"port": 8080,`, `{"containerPort": 6379`
 	for _, tc := range []struct{ name, old, new, flags, file, want string }{
 		{"own name", "", "", "-listen loopback", "README.md", "(as api) | not observed yet |"},
@@ -181,6 +183,7 @@ func TestImport_FirstDeploymentOnlyObserves(t *testing.T) {
 }
 
 func TestImport_GeneratedNames(t *testing.T) {
+	tier.In(t, "ci:long")
 	for name, want := range map[string]bool{
 		"ShopStack-MailerService5D771A1C-x7KqP2mZr9Tb": true, "shop-prod-mailer-Service-1A2B3C4D5E6F7": true,
 		"DbServiceCloudmapService7A1B2C3D-q1w2e3r4t5y6": true, "DbService7A1B2C3D-qwertzuiopas": true, "db-q1w2e3r4t5y6": true,
@@ -279,6 +282,7 @@ func TestImport_TwoClusters(t *testing.T) {
 }
 
 func TestImport_NamesWhatIsNotImported(t *testing.T) {
+	tier.In(t, "ci:long")
 	const service = `{"serviceName": "extra", "taskDefinition": "extra", "events": [{"message": "EVENT"}]}` + "\n"
 	const definition = `{"family": "extra", "cpu": "256", "memory": "512", "executionRoleArn": "arn:aws:iam::123456789012:role/e",
 		"containerDefinitions": [{"name": "a", "image": "a", "command": ["http://ARG#"]}]}` + "\n"

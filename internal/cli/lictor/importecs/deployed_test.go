@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/internal/cli/clitest"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // deployedShop returns the input after the definitions of an import were deployed, with further replacements.
@@ -22,6 +23,7 @@ func deployedShop(t *testing.T, files map[string]string, replacements ...string)
 }
 
 func TestReimport_SameOutput(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, tc := range []struct{ both, first string }{
 		{"", ""}, {"-kind dataplane", ""}, {"-namespace a", ""}, {"", "-proxy envoy -name-port 77"}, {"", "-outside closed"},
 		{"-name-port 8080", "-listen api=port:8081"}, {"", "-listen api=unchanged -listen stock=loopback"},
@@ -50,6 +52,7 @@ func TestReimport_NoAdviceForOwnContainers(t *testing.T) {
 }
 
 func TestReimport_ChangedServices(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, kind := range []string{sidecarKind, dataplaneKind} {
 		_, first := imported(t, "-kind", kind, "-from", shop)
 		for _, tc := range []struct{ name, old, new, flags, file, want string }{

@@ -21,6 +21,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/containerimage"
 	"github.com/lictor/lictor/internal/lib/version"
 	"github.com/lictor/lictor/test/support/mfaaccount"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func check(t *testing.T, err error) {
@@ -107,6 +108,7 @@ func enterClone(t *testing.T) {
 }
 
 func TestPublish_RepositoryOfOtherImages(t *testing.T) {
+	tier.In(t, "ci:long")
 	startECR(t).repositories["consul"] = true
 	args := standIns(t)
 	enterClone(t)
@@ -119,6 +121,7 @@ func TestPublish_RepositoryOfOtherImages(t *testing.T) {
 }
 
 func TestPublish_TagsNeverMove(t *testing.T) {
+	tier.In(t, "ci:long")
 	ecr := startECR(t)
 	args := standIns(t)
 	enterClone(t)
@@ -153,6 +156,7 @@ func TestPublish_TagsNeverMove(t *testing.T) {
 }
 
 func TestPublish_SameCommitSameDigests(t *testing.T) {
+	tier.In(t, "ci:long")
 	registry := "-registry=" + startRegistry(t) + "/acme"
 	args := standIns(t)
 	enterClone(t)
@@ -184,6 +188,7 @@ func TestPublish_SameCommitSameDigests(t *testing.T) {
 }
 
 func TestPublish_SourceIsNotTheCommit(t *testing.T) {
+	tier.In(t, "ci:long")
 	args := append(standIns(t), "-registry="+startRegistry(t))
 	enterClone(t)
 	write(t, "cmd/lictor/text", "edited\n")

@@ -25,7 +25,7 @@ import (
 	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/internal/task/aclsetup"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // accessRun changes the ACLs of a real server, and reads its review as a person would who knows the IAM roles.
@@ -47,8 +47,9 @@ var (
 )
 
 func TestReview_EqualsLogins(t *testing.T) {
+	tier.In(t, "ci:long", "release:review")
 	seed, rounds := uint64(1), 12
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		seed = rand.Uint64()
 	}
 	r := newAccessRun(t, seed)

@@ -25,8 +25,8 @@ import (
 	"github.com/lictor/lictor/internal/task/controller"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 	"github.com/lictor/lictor/test/support/localserver"
-	"github.com/lictor/lictor/test/support/long"
 	"github.com/lictor/lictor/test/support/programs"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func controllersFile(partition string, list ...aclsetup.Controller) object {
@@ -174,7 +174,7 @@ func TestControllers_TrustEndsWithLastEntry(t *testing.T) {
 
 // Two ECS clusters have the same name in two regions. One controller replaces one with a management token.
 func TestControllers_RealTasks(t *testing.T) {
-	long.Test(t)
+	tier.In(t, "ci:long")
 	program := filepath.Join(t.TempDir(), "consul-ecs")
 	s := newSite(t, awslocal.Demo())
 	s.must(programs.Build(program, "cmd/consul-ecs"))

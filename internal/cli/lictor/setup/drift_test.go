@@ -25,6 +25,7 @@ import (
 	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/test/support/localserver"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -193,6 +194,7 @@ func TestReview_Commands(t *testing.T) {
 
 // Each mistake is made after all earlier ones were accepted, so an acceptance must not cover the next change of its object.
 func TestReview_Mistakes(t *testing.T) {
+	tier.In(t, "ci:long")
 	s, file := newSite(t, awslocal.Demo()), reviewedFile()
 	s.put("namespace", object{"Name": "shop"})
 	s.put("acl/policy", object{"Name": "keys", "Rules": `key_prefix "" { policy = "read" }`})
@@ -377,6 +379,7 @@ func TestReview_PrintsQueries(t *testing.T) {
 }
 
 func TestSetup_RemovesOtherServerIDs(t *testing.T) {
+	tier.In(t, "ci:long")
 	s := newSite(t, awslocal.Demo())
 	for _, file := range []object{reviewedFile(), demoFile(object{"strict": true}), {"strict": true, "server_id": "a.lictor"}} {
 		s.setup(file, "-yes")

@@ -14,7 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/internal/task/aclsetup"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 var modelAccounts = []string{awslocal.DemoAccount, "210987654321"}
@@ -119,8 +119,9 @@ func predict(owners []modelOwner, role *modelRole, namespace string, issuers boo
 
 // lictor setup and the controller take turns with random settings, and random roles log in.
 func TestRoles_Model(t *testing.T) {
+	tier.In(t, "ci:long", "release:seeds")
 	seed, rounds := uint64(1), 6
-	if long.Soak() {
+	if tier.Release.Enabled() {
 		seed, rounds = rand.Uint64(), 16 // the AWS clients of each login leave idle connections
 	}
 	r := rand.New(rand.NewPCG(seed, 0))

@@ -28,6 +28,7 @@ import (
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/internal/task/controller"
 	"github.com/lictor/lictor/test/support/localserver"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -199,6 +200,7 @@ func (s *site) wantLogin(role, want string) {
 func (s *site) iamCalls() int { return s.aws.Total(awslocal.Counter{Service: "iam"}).Calls }
 
 func TestRoles_ListWithoutIAM(t *testing.T) {
+	tier.In(t, "ci:long")
 	s := newSite(t, awslocal.Demo())
 	roles := roleList{demoRoles + "no-getrole": {"web"}}
 	for i := range 499 {
@@ -270,6 +272,7 @@ func TestRoles_MethodInANamespace(t *testing.T) {
 }
 
 func TestRoles_ClusterName(t *testing.T) {
+	tier.In(t, "ci:long")
 	account := awslocal.Account{ID: awslocal.DemoAccount}
 	for cluster, path := range map[string]string{"prod": "/", "staging": "/consul-ecs/"} {
 		account.Roles = append(account.Roles, awslocal.Role{

@@ -7,9 +7,7 @@ import (
 	"io"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -22,7 +20,7 @@ import (
 	"github.com/lictor/lictor/internal/model/review"
 	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/internal/model/tenancy"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -48,10 +46,8 @@ var provenLines = []review.ID{
 }
 
 func TestReview_MetIsTrue(t *testing.T) {
-	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("LICTOR_TEST_SEED"), "1"), 10, 64)
-	if err != nil {
-		t.Fatal(err)
-	}
+	tier.In(t, "ci:long", "release:review")
+	seed := tier.Seed(t)
 	r := newSentenceRun(t, seed)
 	empty, _, err := r.client.Snapshot().Save(nil)
 	r.must(err)
@@ -59,8 +55,8 @@ func TestReview_MetIsTrue(t *testing.T) {
 	r.must(cmp.Or(err, empty.Close()))
 
 	mistakes := r.mistakes()
-	setups := long.Rounds(6, len(mistakes))
-	if long.Soak() {
+	setups := tier.Rounds(6, len(mistakes))
+	if tier.Release.Enabled() {
 		setups = 500
 	}
 	met, notMet, refuted := map[review.ID]int{}, map[review.ID]int{}, map[review.ID]int{}

@@ -12,6 +12,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/containerimage"
 	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -108,6 +109,7 @@ func TestSidecar_Settings(t *testing.T) {
 
 // A conversion without settings gives the same sidecar as the settings give for the plain definition.
 func TestSidecar_RandomConversions(t *testing.T) {
+	tier.In(t, "ci:long")
 	common := []string{
 		"-service=cart", "-tag=v1", "-meta=a=b", "-upstream=a.b.c:81 -upstream=d.e.peer:1235", "-namespace=art", "-log-level=debug",
 		"-public-listener-port=21000", "-ca-secret=grpc", "-service-method=m", "-shutdown-delay=5s", "-health-sync=none", "-app=web",

@@ -21,7 +21,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/shellquote/shelltest"
 	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const definitions = "testdata"
@@ -119,6 +119,7 @@ func TestTaskDefinition_Golden(t *testing.T) {
 }
 
 func TestTaskDefinition_Idempotent(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, first := range testCases {
 		for _, second := range testCases {
 			if first.file != second.file || first.name == "logs" && second.name != "logs" { // the application keeps its logConfiguration
@@ -149,6 +150,7 @@ func TestTaskDefinition_Idempotent(t *testing.T) {
 
 // The definitions are validated with the models of the AWS SDK and, in long tests, of the installed aws command line.
 func TestTaskDefinition_ValidForAWS(t *testing.T) {
+	tier.In(t, "unit", "release:seeds")
 	aws, err := exec.LookPath("aws")
 	for _, k := range testCases {
 		file := filepath.Join(definitions, k.name+".golden.json")
@@ -161,7 +163,8 @@ func TestTaskDefinition_ValidForAWS(t *testing.T) {
 			}
 			checkEnums(t, reflect.ValueOf(input), "")
 		})
-		if !long.Enabled() || err != nil || k.name != "script" && k.name != "ec2" { // the aws command starts slowly, and these two definitions contain all fields
+		// The aws command starts slowly, and these two definitions contain all fields.
+		if !tier.CI.Enabled() || err != nil || k.name != "script" && k.name != "ec2" {
 			continue
 		}
 		t.Run(k.name+" in the aws command line", func(t *testing.T) {

@@ -7,6 +7,8 @@ import (
 
 	"github.com/hashicorp/go-memdb"
 	"pgregory.net/rapid"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // memdbWords is words in a table of memdb, by the same keys.
@@ -81,6 +83,7 @@ func readMemdb(tx *memdb.Txn, at string, ws []memdb.WatchSet) []string {
 // TestTree_SameAsMemdb compares results and watches with those of memdb, whose tables this package replaces. A watch has to fire if
 // the result has changed, and may not fire if that of memdb has not.
 func TestTree_SameAsMemdb(t *testing.T) {
+	tier.In(t, "ci:long")
 	rapid.Check(t, func(t *rapid.T) {
 		db, other := Open(words), must(memdb.NewMemDB(memdbWords))
 		var views []*view

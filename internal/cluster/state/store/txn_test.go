@@ -10,11 +10,13 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // TestTxn_SameAsAMap makes many random changes in each transaction, which change pages of indexes in place, and compares this
 // transaction and the views before it with maps. Watches have to fire if a result has changed.
 func TestTxn_SameAsAMap(t *testing.T) {
+	tier.In(t, "ci:long")
 	rapid.Check(t, func(t *rapid.T) {
 		db, model := Open(pets), map[string]pet{}
 		for range rapid.IntRange(1, 12).Draw(t, "transactions") {

@@ -23,6 +23,7 @@ import (
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // app is the application of all tasks of a service.
@@ -68,6 +69,7 @@ func echo(conn *websocket.Conn) error {
 }
 
 func TestListener_HTTP(t *testing.T) {
+	tier.In(t, "release:local-aws")
 	s, a := newService(t, defaultGroup()), new(app)
 	s.call("/connection", http.StatusServiceUnavailable)
 	s.run(2, a.serve)
@@ -98,6 +100,7 @@ func TestListener_HTTP(t *testing.T) {
 }
 
 func TestListener_SilentTarget(t *testing.T) {
+	tier.In(t, "release:local-aws")
 	s := newService(t, defaultGroup())
 	s.run(1, new(app).serve)
 	s.awaitSteady()
@@ -109,6 +112,7 @@ func TestListener_SilentTarget(t *testing.T) {
 }
 
 func TestListener_GRPC(t *testing.T) {
+	tier.In(t, "release:local-aws")
 	standard := defaultGroup()
 	standard.HealthCheckPath = new("/grpc.health.v1.Health/Check")
 	standard.Matcher = &types.Matcher{GrpcCode: new("0")}
@@ -132,6 +136,7 @@ func TestListener_GRPC(t *testing.T) {
 }
 
 func TestService_DeploymentEndsWhileDraining(t *testing.T) {
+	tier.In(t, "release:local-aws")
 	s := newService(t, defaultGroup())
 	s.run(1, new(app).serve)
 	testkit.Eventually(t, "an activating task", func() bool {
@@ -174,6 +179,7 @@ func TestService_DeploymentEndsWhileDraining(t *testing.T) {
 }
 
 func TestService_StopTaskAfterDelay(t *testing.T) {
+	tier.In(t, "release:local-aws")
 	s := newService(t, defaultGroup())
 	_, err := s.elb.ModifyTargetGroupAttributes(t.Context(), &elb.ModifyTargetGroupAttributesInput{
 		TargetGroupArn: s.group, Attributes: []types.TargetGroupAttribute{{Key: new("deregistration_delay.timeout_seconds"), Value: new("3")}},
@@ -197,6 +203,7 @@ func TestService_StopTaskAfterDelay(t *testing.T) {
 }
 
 func TestService_UnhealthyTarget(t *testing.T) {
+	tier.In(t, "release:local-aws")
 	s, a := newService(t, defaultGroup()), new(app)
 	a.unready.Store(true)
 	s.run(1, a.serve)
@@ -256,6 +263,7 @@ func TestStartProxy_NotInstalled(t *testing.T) {
 }
 
 func TestAPI_LabelsAndDefaults(t *testing.T) {
+	tier.In(t, "release:local-aws")
 	tags := []types.Tag{{Key: new("empty")}, {Key: new("team"), Value: new("shop")}}
 	group := defaultGroup()
 	group.Tags = tags

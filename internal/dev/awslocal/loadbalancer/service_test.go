@@ -19,7 +19,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/dev/awslocal/ecsdeploy"
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/installed"
 	"github.com/lictor/lictor/test/support/testkit"
 )
 
@@ -68,7 +68,7 @@ func defaultGroup() *elb.CreateTargetGroupInput {
 
 // newService creates the load balancer, with the fastest health checks.
 func newService(t *testing.T, group *elb.CreateTargetGroupInput) *service {
-	long.Program(t, "haproxy")
+	installed.Program(t, "haproxy")
 	network, err := taskrun.NewNetwork()
 	if errors.Is(err, taskrun.ErrIsolation) {
 		t.Skip(err)

@@ -18,7 +18,8 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/taskdef"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/installed"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -40,7 +41,7 @@ type vpc struct {
 }
 
 func newVPC(t *testing.T) *vpc {
-	long.Program(t, "nft")
+	installed.Program(t, "nft")
 	t.Parallel()
 	v := &vpc{T: t}
 	network, err := taskrun.NewNetwork()
@@ -172,6 +173,7 @@ func isTimeout(err error) bool {
 }
 
 func TestFirewall_Sources(t *testing.T) {
+	tier.In(t, "release:local-aws")
 	v := newVPC(t)
 	first, second, callers := v.group("first"), v.group("second"), v.group("callers")
 	api := v.task(first, second).IPv4
@@ -195,6 +197,7 @@ func TestFirewall_Sources(t *testing.T) {
 }
 
 func TestFirewall_Host(t *testing.T) {
+	tier.In(t, "release:local-aws")
 	v := newVPC(t)
 	tasks, balancers := v.group("tasks"), v.group("balancers")
 	v.change(authorize, tasks, "tcp", "8080", balancers)
@@ -213,6 +216,7 @@ func TestFirewall_Host(t *testing.T) {
 }
 
 func TestFirewall_Unfiltered(t *testing.T) {
+	tier.In(t, "release:local-aws")
 	v := newVPC(t)
 	filtered := v.task(v.group("closed"))
 	v.wantOpen(filtered, v.task().IPv4+":8080")
@@ -221,6 +225,7 @@ func TestFirewall_Unfiltered(t *testing.T) {
 }
 
 func TestFirewall_RevokedRule(t *testing.T) {
+	tier.In(t, "release:local-aws")
 	for _, c := range []struct {
 		name, cidr               string
 		noOutbound, wantSurvives bool

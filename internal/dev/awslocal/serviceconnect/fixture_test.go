@@ -20,7 +20,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/lib/awsapi"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/installed"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
 )
@@ -36,7 +36,7 @@ type account struct {
 // newAccount runs tasks in Docker if tests have an engine.
 func newAccount(t *testing.T) *account {
 	t.Helper()
-	long.Program(t, "nft")
+	installed.Program(t, "nft")
 	envoy := realenvoy.Path(t)
 	t.Parallel()
 	network, err := taskrun.NewNetwork()
@@ -50,7 +50,7 @@ func newAccount(t *testing.T) *account {
 	a.must(err)
 	a.must(a.server.Start(t.Context(), ""))
 	options := taskrun.Options{Network: network}
-	if host := long.DockerHost(); host != "" {
+	if host := installed.DockerHost(); host != "" {
 		options.Engine, err = taskrun.OpenEngine(t.Context(), host)
 		a.must(err)
 	}

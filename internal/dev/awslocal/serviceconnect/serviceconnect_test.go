@@ -12,6 +12,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal/ecsdeploy"
 	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestCheck_Invalid(t *testing.T) {
@@ -63,6 +64,7 @@ func TestCheck_Invalid(t *testing.T) {
 }
 
 func TestEnvoy_Paths(t *testing.T) {
+	tier.In(t, "release:local-aws", "release:containers")
 	a := newAccount(t)
 	rpc := a.create("rpc", "grpc", 1, offer("rpc", `, "timeout": {"perRequestTimeoutSeconds": 3}`))[0]
 	db := a.create("db", "", 1, offer("db", `, "ingressPortOverride": 9000`))[0]
@@ -89,6 +91,7 @@ func TestEnvoy_Paths(t *testing.T) {
 }
 
 func TestEnvoy_NamesOfDeployment(t *testing.T) {
+	tier.In(t, "release:local-aws")
 	a := newAccount(t)
 	a.create("web", "", 0, "")
 	a.create("api", "http", 1, offer("api", ""))
@@ -106,6 +109,7 @@ func TestEnvoy_NamesOfDeployment(t *testing.T) {
 }
 
 func TestEnvoy_FailingTask(t *testing.T) {
+	tier.In(t, "release:local-aws")
 	a := newAccount(t)
 	api := a.create("api", "http", 2, offer("api", ""))
 	web := a.create("web", "", 2, "")
@@ -128,6 +132,7 @@ func TestEnvoy_FailingTask(t *testing.T) {
 }
 
 func TestEnvoy_RollingDeployment(t *testing.T) {
+	tier.In(t, "release:local-aws")
 	for name, protocol := range map[string]string{"HTTP": "http", "TCP": ""} {
 		t.Run(name, func(t *testing.T) {
 			a := newAccount(t)
@@ -150,6 +155,7 @@ func TestEnvoy_RollingDeployment(t *testing.T) {
 }
 
 func TestEnvoy_Canary(t *testing.T) {
+	tier.In(t, "release:local-aws")
 	a := newAccount(t)
 	old := a.create("api", "http", 1, offer("api", ""))[0]
 	a.server.SetDeploymentBehavior("", ecsdeploy.Behavior{Minute: time.Millisecond})

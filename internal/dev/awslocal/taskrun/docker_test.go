@@ -7,9 +7,11 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestDocker_Container(t *testing.T) {
+	tier.In(t, "release:containers")
 	t.Parallel()
 	w := newDockerWorld(t, Options{})
 	run := func(fields, command string) *Task {
@@ -50,6 +52,7 @@ func TestDocker_Container(t *testing.T) {
 
 // The memory limit of a task applies to the sum of its containers: each of these needs less.
 func TestDocker_TaskMemory(t *testing.T) {
+	tier.In(t, "release:containers")
 	t.Parallel()
 	w := newDockerWorld(t, Options{})
 	const container = `{"name":"%s","image":"sh","stopTimeout":2,"command":["head -c 40M /dev/zero >/dev/shm/x; sleep infinity"]}`
@@ -68,6 +71,7 @@ func TestDocker_TaskMemory(t *testing.T) {
 }
 
 func TestDocker_MissingImage(t *testing.T) {
+	tier.In(t, "release:containers")
 	t.Parallel()
 	w := newDockerWorld(t, Options{})
 	task, err := w.runner.Run(Spec{Definition: w.parse(`"containerDefinitions":[{"name":"app","image":"lictor-has-no-such-image"}]`)})
@@ -82,6 +86,7 @@ func TestDocker_MissingImage(t *testing.T) {
 
 // docker stop of a container ends the task.
 func TestDocker_StopByUser(t *testing.T) {
+	tier.In(t, "release:containers")
 	t.Parallel()
 	w := newDockerWorld(t, Options{})
 	task, _ := w.run(`{"name":"app","command":["` + idle + `","app"]},{"name":"side","command":["` + idle + `","side"]}`)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/lib/taskdef"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Isolated tasks provide everything that the start-up script of the guide uses.
@@ -97,6 +98,7 @@ func TestIsolatedTasks(t *testing.T) {
 
 // As on Fargate, only root binds ports below 1024, unless a container of the task has the kernel parameter.
 func TestLowPorts(t *testing.T) {
+	tier.In(t, "unit", "release:local-aws")
 	t.Parallel()
 	n := network(t)
 	if n == nil {

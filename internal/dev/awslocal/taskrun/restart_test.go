@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/taskdef"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -13,6 +14,7 @@ const (
 )
 
 func TestRestartPolicy_Restarts(t *testing.T) {
+	tier.In(t, "unit", "release:containers")
 	everywhere(t, Options{RestartPeriod: time.Nanosecond}, func(w *world) {
 		task, _ := w.run(`{"name":"app",` + failsTwice + `,` + restartOnFailure + `}`)
 		w.ended(task)
@@ -31,6 +33,7 @@ func TestRestartPolicy_Restarts(t *testing.T) {
 }
 
 func TestRestartPolicy_EarlyExit(t *testing.T) {
+	tier.In(t, "unit", "release:containers")
 	everywhere(t, Options{}, func(w *world) {
 		task, _ := w.run(`{"name":"app",` + failsTwice + `,` + restartOnFailure + `}`)
 		w.ended(task)

@@ -20,7 +20,8 @@ import (
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/lib/taskdef"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/installed"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -54,7 +55,7 @@ func everywhere(t *testing.T, o Options, test func(*world)) {
 			test(newWorld(t, o))
 		})
 	}
-	if long.DockerHost() != "" {
+	if installed.DockerHost() != "" {
 		t.Run("in containers of Docker", func(t *testing.T) {
 			t.Parallel()
 			test(newDockerWorld(t, o))
@@ -83,7 +84,7 @@ func network(t *testing.T) *Network {
 
 func newDockerWorld(t *testing.T, o Options) *world {
 	t.Helper()
-	engine, err := OpenEngine(t.Context(), long.Docker(t))
+	engine, err := OpenEngine(t.Context(), installed.Docker(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -217,6 +218,7 @@ func (w *world) write(path string) {
 const idle = `tail -f /dev/null & trap 'exit 0' TERM; touch $V/$0.ready; while :; do wait; done`
 
 func TestContainers_StartOrder(t *testing.T) {
+	tier.In(t, "unit", "release:containers")
 	everywhere(t, Options{}, func(w *world) {
 		task, volume := w.run(`
 			{"name":"app","command":["cat $V/order; echo app >>$V/order"],
@@ -245,6 +247,7 @@ func TestContainers_StartOrder(t *testing.T) {
 }
 
 func TestDependency_Failure(t *testing.T) {
+	tier.In(t, "unit", "release:containers")
 	everywhere(t, Options{}, func(w *world) {
 		task, _ := w.run(`
 			{"name":"app","command":["echo ran"],"dependsOn":[{"containerName":"init","condition":"SUCCESS"}]},
@@ -261,6 +264,7 @@ func TestDependency_Failure(t *testing.T) {
 }
 
 func TestHealth(t *testing.T) {
+	tier.In(t, "unit", "release:containers")
 	everywhere(t, Options{HealthInterval: 10 * time.Millisecond}, func(w *world) {
 		task, volume := w.run(`
 			{"name":"app","command":["` + idle + `","app"],"dependsOn":[{"containerName":"side","condition":"HEALTHY"}]},
@@ -343,6 +347,7 @@ type containerMetadata struct {
 }
 
 func TestEnvironment(t *testing.T) {
+	tier.In(t, "unit", "release:containers")
 	everywhere(t, Options{Environment: []string{"ALL=all", "OWN=all"}}, func(w *world) {
 		secret, err := w.aws.PutSecret(awslocal.DemoAccount, region, "my-consul-ca-cert", "two\nlines")
 		if err != nil {
@@ -377,6 +382,7 @@ func TestEnvironment(t *testing.T) {
 }
 
 func TestSecret_Unreadable(t *testing.T) {
+	tier.In(t, "unit", "release:containers")
 	everywhere(t, Options{}, func(w *world) {
 		task, _ := w.run(`{"name":"app","command":["echo ran"],"secrets":[{"name":"CA","valueFrom":"nothing"}]}`)
 		w.ended(task)
@@ -387,6 +393,7 @@ func TestSecret_Unreadable(t *testing.T) {
 }
 
 func TestStop(t *testing.T) {
+	tier.In(t, "unit", "release:containers")
 	everywhere(t, Options{}, func(w *world) {
 		task, volume := w.run(`
 			{"name":"app","command":["` + idle + `","app"]},
@@ -428,6 +435,7 @@ func TestStop(t *testing.T) {
 
 // ECS stops dependent containers first.
 func TestStop_Order(t *testing.T) {
+	tier.In(t, "unit", "release:containers")
 	everywhere(t, Options{}, func(w *world) {
 		stop := func(name string) string {
 			return `["tail -f /dev/null & trap 'echo ` + name + ` >>$V/order; exit' TERM; touch $V/` + name + `.ready; while :; do wait; done"]`
@@ -457,6 +465,7 @@ func (w *world) ready(task *Task, name string) {
 }
 
 func TestKill(t *testing.T) {
+	tier.In(t, "unit", "release:containers")
 	everywhere(t, Options{}, func(w *world) {
 		task, volume := w.run(`
 			{"name":"app","command":["trap 'touch $V/term' TERM; setsid tail -f /dev/null & touch $V/app.ready; while :; do wait; done"]},
@@ -483,6 +492,7 @@ func TestKill(t *testing.T) {
 }
 
 func TestExec_OutputStaysOpen(t *testing.T) {
+	tier.In(t, "unit", "release:containers")
 	everywhere(t, Options{}, func(w *world) {
 		task, _ := w.run(`{"name":"app","command":["` + idle + `","app"]}`)
 		w.ready(task, "app")
@@ -495,6 +505,7 @@ func TestExec_OutputStaysOpen(t *testing.T) {
 }
 
 func TestStop_KillsChildProcesses(t *testing.T) {
+	tier.In(t, "unit", "release:containers")
 	everywhere(t, Options{}, func(w *world) {
 		task, _ := w.run(`{"name":"app","command":["setsid tail -f /dev/null & exit 0"]}`)
 		w.ended(task)
@@ -502,6 +513,7 @@ func TestStop_KillsChildProcesses(t *testing.T) {
 }
 
 func TestContainer_InvalidCommand(t *testing.T) {
+	tier.In(t, "unit", "release:containers")
 	everywhere(t, Options{}, func(w *world) {
 		task, _ := w.run(`{"name":"app","entryPoint":["no-such-program"]}`)
 		w.ended(task)

@@ -22,7 +22,8 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/taskdef"
-	"github.com/lictor/lictor/test/support/long"
+	"github.com/lictor/lictor/test/support/installed"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -164,7 +165,8 @@ func TestStartSession_Errors(t *testing.T) {
 }
 
 func TestPlugin_ChannelNotAllowed(t *testing.T) {
-	long.Program(t, "socat")
+	tier.In(t, "release:local-aws")
+	installed.Program(t, "socat")
 	a := newAccount(t, setup{resources: []string{"arn:aws:ecs:*:*:task/*", "arn:aws:ssm:*::document/*"}})
 	out, err := a.pluginCommand(toTask, nil).Output()
 	if want := "the data channel cannot be opened"; err != nil || !strings.Contains(string(out), want) {
@@ -213,7 +215,8 @@ func (a *account) connect(document string) *openTunnel {
 }
 
 func TestPlugin_ForwardsUntilTheEnd(t *testing.T) {
-	long.Program(t, "socat")
+	tier.In(t, "release:local-aws")
+	installed.Program(t, "socat")
 	network, err := taskrun.NewNetwork()
 	if err != nil {
 		t.Skip(err)

@@ -1,0 +1,24 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/lictor/lictor/test/support/tier"
+)
+
+// The scripts run the commands of .ci that record and summarize results, with stand-ins for the jobs.
+func TestCIScripts(t *testing.T) {
+	tier.In(t, "ci:long")
+	testscript.Run(t, testscript.Params{
+		Dir:                 "testdata",
+		RequireExplicitExec: true,
+		Setup: func(env *testscript.Env) error {
+			env.Setenv("HOME", env.WorkDir)
+			return os.CopyFS(filepath.Join(env.WorkDir, "repo", ".ci"), os.DirFS("../../../.ci"))
+		},
+	})
+}
