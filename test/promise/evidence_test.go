@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"go/ast"
 	"go/parser"
+	"go/printer"
 	"go/token"
 	"io/fs"
 	"regexp"
@@ -73,11 +74,14 @@ func (tr trees) checkManual(page, quoted string) error {
 	if err != nil {
 		return fmt.Errorf("read the released manual: %w", err)
 	}
-	if !strings.Contains(sentences(string(text)), sentences(quoted)) {
-		return fmt.Errorf("the released %s lacks the whole sentence %q", page, quoted)
+	if !strings.Contains(sentences(tableHeader.ReplaceAllString(string(text), "")), sentences(quoted)) {
+		return fmt.Errorf("the released %s lacks the whole sentence %q: quote its Markdown, with links", page, quoted)
 	}
 	return nil
 }
+
+// tableHeader matches the names of columns, which promise nothing.
+var tableHeader = regexp.MustCompile(`(?m)^ *\|.*\n *\| *:?--.*`)
 
 // sentenceEnd matches the end of a sentence, a paragraph, a list item or a table cell.
 var sentenceEnd = regexp.MustCompile(`\.(\s|$)|\n\n|(?m:^ *- )|\|`)
@@ -115,7 +119,10 @@ func (tr trees) checkTest(file, name, failure string) error {
 	return nil
 }
 
-// functionSource returns "" if the file has no such function.
+// tierDeclaration also matches the form of 0.5.0. A test that has only moved to another job is unchanged.
+var tierDeclaration = regexp.MustCompile(`\s*(tier\.In|long\.Test)\(.*\)`)
+
+// functionSource returns the code of a function without its comments and its tier, or "" if the file has no such function.
 func functionSource(tree fs.FS, file, name string) (string, error) {
 	source, err := fs.ReadFile(tree, file)
 	if err != nil {
@@ -127,7 +134,9 @@ func functionSource(tree fs.FS, file, name string) (string, error) {
 	}
 	for _, declaration := range parsed.Decls {
 		if function, ok := declaration.(*ast.FuncDecl); ok && function.Name.Name == name {
-			return string(source[function.Pos()-parsed.FileStart : function.End()-parsed.FileStart]), nil
+			var code strings.Builder
+			err := printer.Fprint(&code, token.NewFileSet(), function)
+			return tierDeclaration.ReplaceAllString(code.String(), ""), err
 		}
 	}
 	return "", nil
@@ -159,9 +168,10 @@ func TestCorrection_NewDefaultsAreRefused(t *testing.T) {
 func TestCorrection_Evidence(t *testing.T) {
 	tier.In(t, "ci:upgrade")
 	const (
-		page    = "# Calls\n\n- **No call is lost.** With Envoy, a call\n  is retried.\n\n| `wait` | 5 s by default |\n"
+		page = "# Calls\n\n- **No call is lost.** With Envoy, a call\n  is retried.\n\n" +
+			"| name | what it is |\n| --- | --- |\n| `wait` | 5 s by default |\n"
 		oldTest = "package a\n" + `func TestOld(t *testing.T) { t.Error("a key is lost") }` + "\n"
-		newTest = oldTest + `func TestNew(t *testing.T) { t.Error("a row is lost") }`
+		newTest = oldTest + `func TestNew(t *testing.T) { t.Error("a row is lost") /* it is nicer */ }`
 	)
 	file := func(text string) *fstest.MapFile { return &fstest.MapFile{Data: []byte(text)} }
 	tr := trees{
@@ -175,6 +185,8 @@ func TestCorrection_Evidence(t *testing.T) {
 		"new | manual docs/a.md: 5 s by default":                   "",
 		"old | manual docs/a.md: No call is lost.":                 "has not gained",
 		"new | manual docs/a.md: a call is retried.":               "lacks the whole sentence",
+		"new | manual docs/a.md: what it is":                       "lacks the whole sentence",
+		"new | test a_test.go TestNew loses data: it is nicer":     "has no TestNew with",
 		"new | manual docs/b.md: No call is lost.":                 "read the released manual",
 		"new | manual docs/decisions/a.md: No call is lost.":       "not part of the manual",
 		"new | protocol RFC 1 section 2.3: A proxy MUST wait.":     "",
