@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -35,8 +36,9 @@ var testName = regexp.MustCompile(`^(Test|Fuzz)($|[^a-z])`)
 
 // readTests returns the tests of all tiers in the packages, ordered by package.
 func readTests(dir string, packages []string) ([]declaredTest, error) {
-	const line = "{{$.ImportPath}} {{$.Dir}}/{{.}}\n"
-	const format = "{{range .TestGoFiles}}" + line + "{{end}}{{range .XTestGoFiles}}" + line + "{{end}}"
+	const format = `{{range .TestGoFiles}}compiled {{$.ImportPath}} {{$.Dir}}/{{println .}}{{end}}` +
+		`{{range .XTestGoFiles}}compiled {{$.ImportPath}} {{$.Dir}}/{{println .}}{{end}}` +
+		`{{range .IgnoredGoFiles}}ignored {{$.ImportPath}} {{$.Dir}}/{{println .}}{{end}}`
 	cmd := exec.Command("go", append([]string{"list", "-find", "-tags", "ci,release", "-f", format}, packages...)...)
 	cmd.Dir = dir
 	cmd.Stderr = os.Stderr
@@ -47,12 +49,18 @@ func readTests(dir string, packages []string) ([]declaredTest, error) {
 
 	var tests []declaredTest
 	for line := range strings.Lines(string(out)) {
-		pkg, path, _ := strings.Cut(strings.TrimSpace(line), " ")
+		state, file, _ := strings.Cut(strings.TrimSpace(line), " ")
+		pkg, path, _ := strings.Cut(file, " ")
 		inFile, err := readFile(pkg, path)
 		if err != nil {
 			return nil, err
 		}
-		tests = append(tests, inFile...)
+		switch {
+		case state == "compiled":
+			tests = append(tests, inFile...)
+		case len(inFile) > 0 && runtime.GOOS == "linux": // Other systems ignore the tests that need Linux.
+			return nil, fmt.Errorf("%s: no job compiles %s: the only tags for tests are ci || release", path, inFile[0].name)
+		}
 	}
 	return tests, nil
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -145,5 +146,20 @@ func TestList_InvalidDeclarations(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("readTests() of %s = %v, want an error with %q", code, err, want)
 		}
+	}
+}
+
+func TestList_UnknownBuildTag(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("the jobs run on Linux")
+	}
+	dir := writeModule(t, "", "")
+	const code = "//go:build integration\n\npackage fixture\n" + `func TestA(t *testing.T) {}`
+	if err := os.WriteFile(filepath.Join(dir, "c_test.go"), []byte(code), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	_, err := readTests(dir, []string{"."})
+	if err == nil || !strings.Contains(err.Error(), "no job compiles") {
+		t.Errorf("readTests() = %v, want an error for the file that no job compiles", err)
 	}
 }
