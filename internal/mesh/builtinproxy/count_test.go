@@ -11,7 +11,7 @@ import (
 )
 
 func TestProxy_ReportsAllowedAndDeniedConnections(t *testing.T) {
-	tier.In(t, "ci:long")
+	tier.In(t, "ci:race")
 	t.Parallel()
 	a, book := newAgent(t), &callstats.History{}
 	api := a.start(Config{Settings: publicFor("api", echo(t, "api")), Report: func(_ context.Context, f []callstats.Counts) error {

@@ -35,7 +35,7 @@ func dropPackets(t *testing.T, conn net.Conn) {
 
 // With the real timers: both proxies end the connections of a vanished peer, and keep those of a live one.
 func TestPeers_VanishedHost(t *testing.T) {
-	tier.In(t, "ci:long")
+	tier.In(t, "ci:race")
 	t.Parallel()
 	type connection struct{ client, server net.Conn }
 	connect := func(vanish bool) connection {

@@ -157,7 +157,7 @@ func TestFullBacklog_CallsGoToOtherInstance(t *testing.T) {
 }
 
 func TestFullBacklog_OnlyInstanceLosesNoCall(t *testing.T) {
-	tier.In(t, "ci:long")
+	tier.In(t, "ci:race")
 	t.Parallel()
 	const calls = 30
 	app := newFreezingApp(t)

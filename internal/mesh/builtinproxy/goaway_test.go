@@ -331,7 +331,7 @@ func TestGoAway_OnlyForClientsThatReconnect(t *testing.T) {
 }
 
 func TestGoAway_ProxyClosesAfterLastStream(t *testing.T) {
-	tier.In(t, "ci:long")
+	tier.In(t, "ci:race")
 	t.Parallel()
 	p := newPatientPool(t)
 	release := make(chan struct{})

@@ -235,7 +235,7 @@ func TestKeepAlive_ApplicationClosesIdleConnection(t *testing.T) {
 
 // A client may read until the connection ends. The close of an instance that is being replaced does not reach its clients.
 func TestKeepAlive_CloseReachesSilentClient(t *testing.T) {
-	tier.In(t, "ci:long")
+	tier.In(t, "ci:race")
 	t.Parallel()
 	a := newAgent(t)
 	old, next := startHTTPTask(t, a, "old", echoBody), startHTTPTask(t, a, "new", echoBody)
@@ -254,7 +254,7 @@ func TestKeepAlive_CloseReachesSilentClient(t *testing.T) {
 }
 
 func TestKeepAlive_DenialClosesIdleConnection(t *testing.T) {
-	tier.In(t, "ci:long")
+	tier.In(t, "ci:race")
 	a := newAgent(t)
 	web := a.caller(Config{}, startHTTPTask(t, a, "api", echoBody).address)
 	client := newPoster(t, web.at["api"])
@@ -265,7 +265,7 @@ func TestKeepAlive_DenialClosesIdleConnection(t *testing.T) {
 
 // A proxy that is killed resets its connections, and so do some applications at their idle timeout.
 func TestKeepAlive_IdleConnectionSurvivesReset(t *testing.T) {
-	tier.In(t, "ci:long")
+	tier.In(t, "ci:race")
 	a := newAgent(t)
 	accepted := make(chan net.Conn, 2)
 	server := httptest.NewUnstartedServer(http.HandlerFunc(echoBody))

@@ -69,7 +69,7 @@ func (z *zonedService) change(name string, do func(), want map[string]int) {
 
 // Where calls go from each of three zones, of which a has three healthy instances, b has one, and c has none.
 func TestLocality_ThreeZones(t *testing.T) {
-	tier.In(t, "ci:long")
+	tier.In(t, "ci:race")
 	t.Parallel()
 	z := newZonedService(t, "a", "a", "a", "b", "c")
 	for _, test := range []struct {

@@ -204,7 +204,7 @@ func TestIntention_ClosesOpenConnections(t *testing.T) {
 
 // A leaf is valid days longer than its token; the connections of the proxy must not be.
 func TestToken_DeniedClosesConnections(t *testing.T) {
-	tier.In(t, "ci:long")
+	tier.In(t, "ci:race")
 	t.Parallel()
 	for _, service := range []string{"web", "api"} { // the client and the server side
 		t.Run(service, func(t *testing.T) {
