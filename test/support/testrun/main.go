@@ -117,7 +117,7 @@ func (r runner) run(jobs, packages []string) error {
 	var missing []error
 	for _, test := range selected {
 		if !res.ended[test.testID] {
-			missing = append(missing, fmt.Errorf("%v has not run: a file with build tags needs ci || release, and tier.In in each test", test.testID))
+			missing = append(missing, fmt.Errorf("%v has not run: a tagged file needs ci || release, and tier.In in each test", test.testID))
 		}
 	}
 	return errors.Join(missing...)
