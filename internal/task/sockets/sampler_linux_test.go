@@ -12,17 +12,19 @@ import (
 
 // The oracle is the clients' own record of the addresses from which they have called.
 func TestSampler_FindsEveryShortClient(t *testing.T) {
-	listener, err := net.Listen("tcp4", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer listener.Close()
-	server := netip.MustParseAddrPort(listener.Addr().String())
-
-	// All sockets are in one network namespace here. The client's have 127.0.0.1 as their peer, so they account for no client.
+	// All sockets are in one network namespace here, so Linux also caches the server as a peer of each client. It hashes only the peer's
+	// address, and keeps six entries in a bucket. With one address for the server, those entries would evict a client in its bucket.
 	call := func(from netip.Addr) (closeConnection func()) {
+		octets := from.As4()
+		server := net.IPv4(127, 34, octets[2], octets[3])
+		listener, err := net.ListenTCP("tcp4", &net.TCPAddr{IP: server})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer listener.Close()
+
 		dialer := net.Dialer{LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, 0))}
-		client, err := dialer.Dial("tcp4", server.String())
+		client, err := dialer.Dial("tcp4", listener.Addr().String())
 		if err != nil {
 			t.Fatal(err)
 		}
