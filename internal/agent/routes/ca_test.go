@@ -1,4 +1,4 @@
-package caapi_test
+package routes_test
 
 import (
 	"encoding/json"

@@ -1,4 +1,4 @@
-package kvapi_test
+package routes_test
 
 import (
 	"encoding/json"

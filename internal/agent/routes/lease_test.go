@@ -1,4 +1,4 @@
-package loginapi_test
+package routes_test
 
 import (
 	"encoding/json"

@@ -1,4 +1,4 @@
-package reviewapi_test
+package routes_test
 
 import (
 	"net/http"
@@ -10,7 +10,7 @@ import (
 	"github.com/lictor/lictor/internal/cluster/serverport"
 )
 
-func TestRoutes_OnlyServers(t *testing.T) {
+func TestReviewRoutes_OnlyServers(t *testing.T) {
 	w := routestest.NewWorld(t)
 	for _, route := range w.API.Review.Subject().Internal {
 		for _, sender := range []serverport.Identity{{}, {Kind: serverport.Agent}, {Kind: serverport.Server}} {

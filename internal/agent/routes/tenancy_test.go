@@ -1,4 +1,4 @@
-package aclapi_test
+package routes_test
 
 import (
 	"testing"

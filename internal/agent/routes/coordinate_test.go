@@ -1,4 +1,4 @@
-package catalogapi_test
+package routes_test
 
 import (
 	"strings"

@@ -1,4 +1,4 @@
-package queryapi_test
+package routes_test
 
 import (
 	"strings"
