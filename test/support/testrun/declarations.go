@@ -6,7 +6,6 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"go/types"
 	"os"
 	"os/exec"
 	"regexp"
@@ -109,7 +108,11 @@ func readJobs(body *ast.BlockStmt) ([]string, error) {
 	}
 	var jobs []string
 	for _, arg := range calls[0].Args[1:] {
-		job, err := strconv.Unquote(types.ExprString(arg))
+		literal, ok := arg.(*ast.BasicLit)
+		if !ok {
+			return nil, errMisplaced
+		}
+		job, err := strconv.Unquote(literal.Value)
 		if err != nil {
 			return nil, errMisplaced
 		}
@@ -122,9 +125,18 @@ func readJobs(body *ast.BlockStmt) ([]string, error) {
 func findDeclarations(root ast.Node) []*ast.CallExpr {
 	var calls []*ast.CallExpr
 	for node := range ast.Preorder(root) {
-		if call, ok := node.(*ast.CallExpr); ok && types.ExprString(call.Fun) == "tier.In" {
+		if call, ok := node.(*ast.CallExpr); ok && isDeclaration(call) {
 			calls = append(calls, call)
 		}
 	}
 	return calls
+}
+
+func isDeclaration(call *ast.CallExpr) bool {
+	selector, ok := call.Fun.(*ast.SelectorExpr)
+	if !ok {
+		return false
+	}
+	pkg, ok := selector.X.(*ast.Ident)
+	return ok && pkg.Name == "tier" && selector.Sel.Name == "In"
 }
