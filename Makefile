@@ -41,7 +41,7 @@ bench: ## a fleet of tasks under deployments: the figures of docs/evaluate/perfo
 	go run ./test/bench
 
 docs: ## regenerate the generated pages in docs/reference
-	go test ./cmd/lictor ./deploy/acceptance ./internal/agent/config ./internal/mesh/proxysupport ./internal/model/finding ./test/reference -run '^TestReference' -update
+	go test -tags ci ./cmd/lictor ./deploy/acceptance ./internal/agent/config ./internal/mesh/proxysupport ./internal/model/finding ./test/reference -run '^TestReference' -update
 
 fuzz: ## each fuzz target for FUZZTIME
 	.ci/fuzz $(FUZZTIME)

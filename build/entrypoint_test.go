@@ -1,3 +1,5 @@
+//go:build ci || release
+
 // Package build tests the parts of what is released that need neither an engine nor a package manager.
 package build
 
@@ -7,10 +9,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // TestEntrypoint runs the images' entry point with programs that print how they are called.
 func TestEntrypoint(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, test := range []struct {
 		name string
 		env  []string
@@ -54,6 +59,7 @@ func TestEntrypoint(t *testing.T) {
 }
 
 func TestEntrypointWritesTheLocalConfiguration(t *testing.T) {
+	tier.In(t, "ci:long")
 	dir := t.TempDir()
 	program(t, dir, "id", "echo 65532")
 	program(t, dir, "consul", "cat "+dir+"/config/local.json")
@@ -65,6 +71,7 @@ func TestEntrypointWritesTheLocalConfiguration(t *testing.T) {
 
 // Docker copies the image's directories only into an empty volume, and mesh-init may have written to it first.
 func TestEntrypointCreatesTheDefaultDirectories(t *testing.T) {
+	tier.In(t, "ci:long")
 	dir := t.TempDir()
 	program(t, dir, "id", "echo 65532")
 	program(t, dir, "mkdir", `echo mkdir "$@"; exit 1`) // as in a read-only volume

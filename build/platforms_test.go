@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package build
 
 import (
@@ -8,10 +10,12 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/test/support/programs"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // TestEveryPlatformHasAllPackages finds, without compiling, packages that a platform lacks or that need C.
 func TestEveryPlatformHasAllPackages(t *testing.T) {
+	tier.In(t, "ci:long")
 	if err := programs.DependOnSource(); err != nil {
 		t.Fatal(err)
 	}

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package build
 
 import (
@@ -6,10 +8,13 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // TestTheAgentMayWriteWhereTheManualHasIt looks up where the unit lets it.
 func TestTheAgentMayWriteWhereTheManualHasIt(t *testing.T) {
+	tier.In(t, "ci:long")
 	unit, err := os.ReadFile("package/consul.service")
 	if err != nil {
 		t.Fatal(err)

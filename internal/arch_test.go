@@ -213,6 +213,7 @@ func TestImports_PureDoctorRules(t *testing.T) {
 
 // Trying lictor dev compiles it first, and the clients of these AWS services take as long as everything else.
 func TestImports_LargeAWSClients(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, name := range goList(t, "-deps", "../cmd/...") {
 		for _, service := range []string{"ec2", "ecs", "ssm"} {
 			if name == "github.com/aws/aws-sdk-go-v2/service/"+service {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 var (
@@ -19,6 +21,7 @@ var (
 // docs/reference/attacks.md names tests that exist, has every advisory that a test is named for, and no
 // row without a test or the reason why there is none.
 func TestAttacks_DocumentedTests(t *testing.T) {
+	tier.In(t, "ci:long")
 	page, err := os.ReadFile(filepath.Join("..", "docs", "reference", "attacks.md"))
 	if err != nil {
 		t.Fatal(err)

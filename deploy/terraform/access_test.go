@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package terraform
 
 import (
@@ -11,9 +13,11 @@ import (
 
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/internal/task/ecsserver"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestControlPlane_FirstApplierIsAdmin(t *testing.T) {
+	tier.In(t, "ci:long")
 	const sso, user = "AWSReservedSSO_Admin_0123456789abcdef", "arn:aws:iam::" + account + ":user/team/bob"
 	for caller, want := range map[string]string{
 		applier: role + "Administrator",
@@ -41,6 +45,7 @@ func accessErrors(m *module, setting string) (messages string, access ecsserver.
 }
 
 func TestControlPlane_PlanRejectsWhatServersReject(t *testing.T) {
+	tier.In(t, "ci:long")
 	m := controlPlaneModule(t)
 	var settings []string
 	for _, arn := range []string{
@@ -69,6 +74,7 @@ func TestControlPlane_PlanRejectsWhatServersReject(t *testing.T) {
 }
 
 func TestControlPlane_ListsMustFit(t *testing.T) {
+	tier.In(t, "ci:long")
 	list := "[" + strings.Repeat(`"`+role+strings.Repeat("path/", 100)+`a", `, 50) + `"` + role + `a"]`
 	if messages, _ := accessErrors(controlPlaneModule(t), `"viewers": `+list+`, "operators": `+list); !strings.Contains(messages, "not fit") {
 		t.Errorf("the plan reports %q, want that the lists do not fit", messages)
@@ -76,6 +82,7 @@ func TestControlPlane_ListsMustFit(t *testing.T) {
 }
 
 func TestCloudFormation_SamePatternForPeople(t *testing.T) {
+	tier.In(t, "ci:long")
 	var pattern string
 	controlPlane(t).local("person", &pattern)
 	parameters := readTemplate(t, "control-plane.yaml", nil).Parameters
@@ -87,6 +94,7 @@ func TestCloudFormation_SamePatternForPeople(t *testing.T) {
 }
 
 func TestControlPlane_RejectsMistakes(t *testing.T) {
+	tier.In(t, "ci:long")
 	const controller, cluster = `"controllers": [{"role": "` + role + `a", "cluster": "`, `"controller_clusters": [{"arn": "`
 	cases := map[string]string{`"strict": true, "server_id": ""`: "strict needs a server_id", `"strict": false, "server_id": ""`: ""}
 	for members, want := range map[string]string{
@@ -119,6 +127,7 @@ func TestControlPlane_RejectsMistakes(t *testing.T) {
 }
 
 func TestController_RejectsMistakes(t *testing.T) {
+	tier.In(t, "ci:long")
 	m := read(t, "controller")
 	for name, values := range map[string]map[string]bool{
 		"token_secret": {"": false, " ": false, "/a/parameter": true, arn + "t": true},

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package terraform
 
 import (
@@ -8,9 +10,12 @@ import (
 
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/function/stdlib"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestControlPlane_AlarmEmails(t *testing.T) {
+	tier.In(t, "ci:long")
 	m := controlPlaneModule(t)
 	m.state["aws_sns_topic"] = object("alarms", cty.TupleVal([]cty.Value{object("arn", cty.StringVal("arn:topic"))}))
 	p := m.plan("{" + place + `"consul_image": "c:1", "consul_ecs_image": "e:1", "alarm_actions": ["arn:a"], "alarm_emails": ["a@b.example"]}`)
@@ -29,6 +34,7 @@ func TestControlPlane_AlarmEmails(t *testing.T) {
 }
 
 func TestControlPlane_AlarmsLeadToHeadlines(t *testing.T) {
+	tier.In(t, "ci:long")
 	const command = "aws logs tail /ecs/prod --region us-west-2 --since 1h --format short --filter-pattern ErrorHeadline"
 	var names []any
 	for _, alarm := range controlPlane(t, `"name": "prod"`).resources("aws_cloudwatch_metric_alarm") {

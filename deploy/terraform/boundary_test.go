@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package terraform
 
 import (
@@ -13,6 +15,8 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/zclconf/go-cty/cty"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const boundary = "arn:aws:iam::" + account + ":policy/company/boundary"
@@ -63,6 +67,7 @@ func needsBoundary(m *module, b *hclsyntax.Block) bool {
 }
 
 func TestBoundary_EveryTerraformRole(t *testing.T) {
+	tier.In(t, "ci:long")
 	found := 0
 	for _, directory := range terraformDirectories(t) {
 		m := read(t, directory)
@@ -84,6 +89,7 @@ func TestBoundary_EveryTerraformRole(t *testing.T) {
 }
 
 func TestBoundary_FromMesh(t *testing.T) {
+	tier.In(t, "ci:long")
 	mesh := controlPlane(t, `"permissions_boundary": "`+boundary+`"`).value("output.mesh", "value")
 	settings := read(t, "mesh").variables(string(must(json.Marshal(map[string]any{"mesh": mesh}))))
 	shared := settings.GetAttr("mesh").GetAttr("permissions_boundary")
@@ -99,6 +105,7 @@ func TestBoundary_FromMesh(t *testing.T) {
 }
 
 func TestBoundary_EveryCloudFormationRole(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, file := range must(os.ReadDir("../cloudformation")) {
 		for value, want := range map[string]any{"": nil, boundary: boundary} {
 			template := readTemplate(t, file.Name(), map[string]any{
@@ -117,6 +124,7 @@ func TestBoundary_EveryCloudFormationRole(t *testing.T) {
 }
 
 func TestBoundary_ManualHasAllActions(t *testing.T) {
+	tier.In(t, "ci:long")
 	_, section, _ := strings.Cut(string(must(os.ReadFile("../../docs/reference/iam-permissions.md"))), "## Permissions boundary\n")
 	section, _, _ = strings.Cut(section, "\n#")
 	notLimited := []string{

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package terraform
 
 import (
@@ -14,6 +16,8 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/function/stdlib"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // logicalIDs has the template's names for the module's resources. The key of for_each precedes it, in Pascal case.
@@ -51,6 +55,7 @@ var notCompared = []string{
 
 // Every setting of every resource is compared, in both directions.
 func TestCloudFormation_EqualsControlPlane(t *testing.T) {
+	tier.In(t, "ci:long")
 	const cluster = "arn:aws:ecs:us-west-2:" + account + ":cluster/"
 	for name, tc := range map[string]struct {
 		both, variables string // members of a JSON object
@@ -100,6 +105,7 @@ func TestCloudFormation_EqualsControlPlane(t *testing.T) {
 
 // aws cloudformation deploy needs a bucket for a larger template.
 func TestCloudFormation_Size(t *testing.T) {
+	tier.In(t, "ci:long")
 	const limit = 51_200
 	if size := len(must(os.ReadFile("../cloudformation/control-plane.yaml"))); size > limit {
 		t.Errorf("control-plane.yaml has %d bytes, want at most %d", size, limit)
@@ -107,6 +113,7 @@ func TestCloudFormation_Size(t *testing.T) {
 }
 
 func TestCloudFormation_Parameters(t *testing.T) {
+	tier.In(t, "ci:long")
 	documented := []string{ // in docs/ecs/cloudformation.md
 		"controller_clusters", "load_balancer", "client_security_groups", "agent_clients", "deletion_protection",
 		"name_ports", "secrets", "role_path", "server_id", "move_from", "alarm_emails",

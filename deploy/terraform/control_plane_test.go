@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package terraform
 
 import (
@@ -16,6 +18,7 @@ import (
 
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 	"github.com/lictor/lictor/internal/task/ecsserver"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -139,6 +142,7 @@ const (
 )
 
 func TestControlPlane_OneTaskAtATime(t *testing.T) {
+	tier.In(t, "ci:long")
 	definition := controlPlane(t).value(serverDefinition, "container_definitions")
 	for _, n := range []int{1, 3, 5} {
 		p := controlPlane(t, fmt.Sprint(`"servers": `, n))
@@ -156,6 +160,7 @@ func TestControlPlane_OneTaskAtATime(t *testing.T) {
 }
 
 func TestControlPlane_Containers(t *testing.T) {
+	tier.In(t, "ci:long")
 	p := controlPlane(t, `"controller_clusters": [{"arn": "`+ecsCluster+`2", "partition": "team-a"}]`)
 	var containers []struct {
 		Essential        bool
@@ -184,6 +189,7 @@ func TestControlPlane_Containers(t *testing.T) {
 }
 
 func TestControlPlane_Trust(t *testing.T) {
+	tier.In(t, "ci:long")
 	const roles = `{"` + role + `teams/x":["web","api-gateway:edge.shop"]}`
 	for _, tc := range []struct{ settings, roles, want string }{
 		{`"name": "prod"`, "{}", "[{LICTOR_CLUSTER prod}]"},
@@ -264,6 +270,7 @@ func (s statement) applies(action, resource string, request map[string]string) b
 }
 
 func TestControlPlane_BucketPolicy(t *testing.T) {
+	tier.In(t, "ci:long")
 	const sse, keyID = "s3:x-amz-server-side-encryption", "s3:x-amz-server-side-encryption-aws-kms-key-id"
 	const snapshot, admin = stateBucket + "/snapshots/1.snap", role + "administrator"
 	policy := controlPlane(t, `"snapshot_readers": ["`+role+`backup-*"]`).policy("resource.aws_s3_bucket_policy.state")
@@ -304,6 +311,7 @@ func TestControlPlane_BucketPolicy(t *testing.T) {
 
 // .ci/terraform checks that ReadOnlyAccess lacks kms:Decrypt.
 func TestControlPlane_Key(t *testing.T) {
+	tier.In(t, "ci:long")
 	p := controlPlane(t)
 	p.want(stateKey, "resource.aws_s3_bucket_server_side_encryption_configuration.state", "rule",
 		"apply_server_side_encryption_by_default", "kms_master_key_id")
@@ -315,6 +323,7 @@ func TestControlPlane_Key(t *testing.T) {
 }
 
 func TestControlPlane_OnlyServersSign(t *testing.T) {
+	tier.In(t, "ci:long")
 	policy := controlPlane(t, `"snapshot_readers": ["`+role+`backup"]`).policy("resource.aws_kms_key.mesh_ca")
 	for _, caller := range []string{serverRole, role + "lictor-server-rebuilt", role + "staging-server-1", role + "backup"} {
 		for _, action := range []string{"kms:Sign", "kms:PutKeyPolicy"} {
@@ -329,6 +338,7 @@ func TestControlPlane_OnlyServersSign(t *testing.T) {
 }
 
 func TestControlPlane_CurrentObjectsNeverExpire(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, rule := range read(t, "control-plane").body("resource.aws_s3_bucket_lifecycle_configuration.state").Blocks {
 		for _, b := range rule.Body.Blocks {
 			if b.Type == "transition" || b.Type == "expiration" && (b.Body.Attributes["days"] != nil || b.Body.Attributes["date"] != nil) {
@@ -339,6 +349,7 @@ func TestControlPlane_CurrentObjectsNeverExpire(t *testing.T) {
 }
 
 func TestControlPlane_TwoClusters(t *testing.T) {
+	tier.In(t, "ci:long")
 	const balanced = `"load_balancer": {"clients": ["10.0.0.0/8"]}`
 	a, b := controlPlane(t, balanced), controlPlane(t, balanced, `"name": "lictor-b"`)
 	each := cty.ObjectVal(map[string]cty.Value{"key": cty.StringVal("key"), "value": cty.StringVal("value")})
@@ -374,6 +385,7 @@ func TestControlPlane_TwoClusters(t *testing.T) {
 }
 
 func TestControlPlane_Zones(t *testing.T) {
+	tier.In(t, "ci:long")
 	for subnets, want := range map[string]string{
 		"a-1": "[a-1]", "a-1 a-2 b-1": "[a-1 b-1]", "a-1 b-1 c-1": "[a-1 b-1 c-1]", "c-1 a-2 b-1 a-1": "[a-1 b-1 c-1]",
 		"a-0 a-1 b-0 b-1 c-1": "[a-1 b-1 c-1]", "a-3 a-2 b-1": "[a-2 b-1]", // it was created with a-1 and b-1
@@ -385,6 +397,7 @@ func TestControlPlane_Zones(t *testing.T) {
 }
 
 func TestControlPlane_Ports(t *testing.T) {
+	tier.In(t, "ci:long")
 	for settings, want := range map[string]string{
 		`"name": "lictor"`: "[]",
 		`"clients": ["a"]`: "[8501/tcp a 8503/tcp a]",
@@ -407,6 +420,7 @@ func TestControlPlane_Ports(t *testing.T) {
 }
 
 func TestControlPlane_LoadBalancer(t *testing.T) {
+	tier.In(t, "ci:long")
 	controlPlane(t).want(0, "resource.aws_lb.api", "count")
 	for certificate, protocol := range map[string]string{"null": "TCP", `"arn:certificate"`: "TLS"} {
 		p := controlPlane(t, `"load_balancer": {"clients": ["10.0.0.0/8"], "certificate": `+certificate+"}")
@@ -419,6 +433,7 @@ func TestControlPlane_LoadBalancer(t *testing.T) {
 
 // A task that starts before its policy, log group or encryption exists counts toward the circuit breaker, or writes in plain text.
 func TestControlPlane_ServiceStartsLast(t *testing.T) {
+	tier.In(t, "ci:long")
 	m := read(t, "control-plane")
 	needed := regexp.MustCompile(`role_policy|log_group|bucket_(server_side|versioning|policy)|egress_rule|lb_listener`)
 	before := uses(m.body(serverService))

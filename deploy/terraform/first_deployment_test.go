@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package terraform
 
 import (
@@ -6,10 +8,13 @@ import (
 	"testing"
 
 	"github.com/zclconf/go-cty/cty"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // test/interop/terraform/provider5.py runs these resources with Terraform.
 func TestControlPlane_FirstDeployment(t *testing.T) {
+	tier.In(t, "ci:long")
 	const moveFrom = `"move_from": {"name": "a", "datacenter": "dc1", "domain": "d", "registry": "r",
 		"security_group": "g", "secrets": null}`
 	var (

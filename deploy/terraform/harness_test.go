@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package terraform
 
 import (
@@ -11,12 +13,14 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/internal/task/ecsserver"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")
 
 // The tests that run the control plane in the local ECS read what the module produces from a file.
 func TestControlPlane_IsWhatTestsRun(t *testing.T) {
+	tier.In(t, "ci:long")
 	const file = "../../test/support/controlplane/module.json"
 	p := controlPlane(t, `"role_path": "/consul-ecs/"`)
 	var containers []map[string]any
@@ -65,7 +69,7 @@ func TestControlPlane_IsWhatTestsRun(t *testing.T) {
 		}
 	}
 	if want := must(os.ReadFile(file)); !bytes.Equal(got, want) {
-		t.Errorf("%s is out of date: run go test ./deploy/terraform -run %s -update", file, t.Name())
+		t.Errorf("%s is out of date: run go test -tags ci ./deploy/terraform -run %s -update", file, t.Name())
 	}
 }
 

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package terraform
 
 import (
@@ -128,6 +130,7 @@ func TestTaskDefinitions_RefusedLikeLictorCommand(t *testing.T) {
 
 // The module has no shutdown_delay, so a container that needs one has app-entrypoint and its volume already.
 func TestTask_TraceWithShutdownDelay(t *testing.T) {
+	tier.In(t, "ci:long")
 	containers := webWith(`"entryPoint": ["/consul/consul-ecs", "app-entrypoint", "-shutdown-delay", "5s", "/web"],
 		"mountPoints": [{"sourceVolume": "consul_data", "containerPath": "/consul"}]`)
 	locals := read(t, "task").locals("{" + open + `, "family": "web", "containers": ` + containers + ", " + traced + "}")

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package terraform
 
 import (
@@ -9,9 +11,11 @@ import (
 	"github.com/zclconf/go-cty/cty"
 
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestControlPlane_TakenName(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, tc := range []struct {
 		name      string
 		firstPlan cty.Value
@@ -46,6 +50,7 @@ func meshOf(t *testing.T, settings ...string) string {
 }
 
 func TestSidecar_Place(t *testing.T) {
+	tier.In(t, "ci:long")
 	const cluster = "arn:aws:ecs:us-west-2:" + account + ":cluster/"
 	for _, tc := range []struct{ plane, service, want string }{
 		{plane: `"servers": 3`, service: `"cluster": "prod", "vpc": "vpc-1"`},
@@ -68,6 +73,7 @@ func TestSidecar_Place(t *testing.T) {
 }
 
 func TestTaskAndGateway_Place(t *testing.T) {
+	tier.In(t, "ci:long")
 	const shop = `"cluster": "arn:aws:ecs:us-west-2:` + account + `:cluster/shop"`
 	mesh := meshOf(t)
 	for _, tc := range []struct{ service, want string }{
@@ -91,6 +97,7 @@ func TestTaskAndGateway_Place(t *testing.T) {
 
 // The module warns of the same logs as the command, and neither does with sidecar_log_group.
 func TestSidecar_WarnsOfLostMetrics(t *testing.T) {
+	tier.In(t, "ci:long")
 	const router = `{"name": "log", "image": "l", "firelensConfiguration": {"type": "fluentbit"}}`
 	for logs, lost := range map[string]bool{
 		`null`: false,
@@ -117,6 +124,7 @@ func TestSidecar_WarnsOfLostMetrics(t *testing.T) {
 }
 
 func TestSidecar_LogGroupOutlastsRuns(t *testing.T) {
+	tier.In(t, "ci:long")
 	input := `{"family": "web", "cpu": "256", "memory": "512", "containerDefinitions": ` +
 		webWith(`"logConfiguration": {"logDriver": "splunk"}`) + "}"
 	first, _ := decorateWithLogGroup(t, input, "/ecs/mesh")
@@ -142,6 +150,7 @@ func decorateWithLogGroup(t *testing.T, definition, group string) (output, notes
 
 // A rollback deletes a nested stack that was complete, so whatever outlives a deletion may also outlive a failed first deployment.
 func TestCloudFormation_FailedStackBlocksNothing(t *testing.T) {
+	tier.In(t, "ci:long")
 	stack := func(id string) *cfnTemplate {
 		return readTemplate(t, "control-plane.yaml", map[string]any{"UniqueAuditLog": "true", "AWS::StackId": stackARN + id})
 	}

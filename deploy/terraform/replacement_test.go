@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package terraform
 
 import (
@@ -7,6 +9,8 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func ignoresChanges(resource *hclsyntax.Body, argument string) bool {
@@ -28,6 +32,7 @@ func (m *module) readsData(expr hcl.Expression) bool {
 
 // With depends_on on a module, a plan does not know its data sources.
 func TestReplacement_NotByDataSources(t *testing.T) {
+	tier.In(t, "ci:long")
 	updatedInPlace := []string{"aws_iam_role_policy.policy", "aws_kms_key.policy", "aws_s3_bucket_policy.policy", "aws_lb.subnets"}
 	for _, name := range []string{"control-plane", "controller", "execution", "gateway", "servers", "sidecar", "task"} {
 		m := read(t, name)
@@ -53,6 +58,7 @@ func TestReplacement_NotByDataSources(t *testing.T) {
 }
 
 func TestReplacement_KeysAreProtected(t *testing.T) {
+	tier.In(t, "ci:long")
 	m := read(t, "control-plane")
 	const guard = "resource.terraform_data.deletion_protection"
 	protected := uses(m.body(guard))
@@ -68,6 +74,7 @@ func TestReplacement_KeysAreProtected(t *testing.T) {
 
 // With create_before_destroy, the old and the new one exist at the same time.
 func TestReplacement_CertificateChangesNames(t *testing.T) {
+	tier.In(t, "ci:long")
 	tcp := controlPlane(t, `"load_balancer": {"clients": []}`)
 	tls := controlPlane(t, `"load_balancer": {"clients": [], "certificate": "arn:c"}`)
 	for _, resource := range []string{"resource.aws_lb.api", "resource.aws_lb_target_group.api"} {
@@ -78,6 +85,7 @@ func TestReplacement_CertificateChangesNames(t *testing.T) {
 }
 
 func TestReplacement_NotByGatewayPort(t *testing.T) {
+	tier.In(t, "ci:long")
 	if !ignoresChanges(read(t, "gateway").body("resource.aws_lb_target_group.gateway"), "port") {
 		t.Error("another gateway_port replaces the target group with an empty one")
 	}

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package terraform
 
 import (
@@ -6,9 +8,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestRollback_Permissions(t *testing.T) {
+	tier.In(t, "ci:long")
 	const prefix = "arn:aws:ecs:us-west-2:" + account + ":"
 	for _, allowed := range []bool{false, true} {
 		setting := fmt.Sprint(`"allow_rollback": `, allowed)
@@ -37,6 +42,7 @@ func TestRollback_Permissions(t *testing.T) {
 }
 
 func TestRollback_WarnsWithoutPermission(t *testing.T) {
+	tier.In(t, "ci:long")
 	const service = `"rollback": true, "container_definitions": ` + simple
 	for servers, quiet := range map[string]bool{
 		`"allow_rollback": false`: false,
@@ -51,6 +57,7 @@ func TestRollback_WarnsWithoutPermission(t *testing.T) {
 }
 
 func TestRollback_RefusedByModuleTask(t *testing.T) {
+	tier.In(t, "ci:long")
 	variables := "{" + place + `"mesh": {}, "family": "web", "rollback": true, "containers": ` + simple + "}"
 	if got := read(t, "task").failedValidations(variables); !strings.Contains(got, "requires the module sidecar") {
 		t.Errorf("the module task with rollback: %q, want an error that names the module sidecar", got)

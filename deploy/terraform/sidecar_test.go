@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package terraform
 
 import (
@@ -98,6 +100,7 @@ func TestSidecar_EqualsLictorCommand(t *testing.T) {
 }
 
 func TestSidecar_KeepsOtherFields(t *testing.T) {
+	tier.In(t, "ci:long")
 	const unusual = `[{"name": "web", "image": "w", "futureField": {"a": [1, "2", null]}, "cpu": 0, "mountPoints": [], "user": null,
 		"dockerLabels": {"Mixed_Case": "${x} %{y} <ü>\n"}}]`
 	for _, containers := range []string{unusual, nulls, agents, migration} {
@@ -115,6 +118,7 @@ func TestSidecar_KeepsOtherFields(t *testing.T) {
 
 // The provider decodes keys in any case, so a second dependsOn would replace the team's DependsOn.
 func TestSidecar_KeysInAnyCase(t *testing.T) {
+	tier.In(t, "ci:long")
 	upper := strings.NewReplacer(`"name"`, `"Name"`, "dependsOn", "DependsOn", "containerName", "ContainerName", "healthCheck", "healthcheck",
 		"portMappings", "PortMappings", "containerPort", "ContainerPort", "protocol", "Protocol", "firelensC", "FirelensC")
 	lower := func(containers string) any {
@@ -173,6 +177,7 @@ func TestSidecar_MapEqualsList(t *testing.T) {
 
 // terraform-aws-modules/ecs gives the router a log group, unless that is turned off.
 func TestSidecar_MapWithLogRouter(t *testing.T) {
+	tier.In(t, "ci:long")
 	for setting, waits := range map[string]bool{`"image": "l"`: true, `"enable_cloudwatch_logging": false`: false} {
 		p := validSidecar(t, `"name_ports": [4317], "container_map": {"log": {"firelensConfiguration": {"type": "fluentbit"}, `+setting+`},
 			"web": {"enable_cloudwatch_logging": false, "logConfiguration": {"logDriver": "awsfirelens"}}}`)
@@ -186,6 +191,7 @@ func TestSidecar_MapWithLogRouter(t *testing.T) {
 }
 
 func TestSidecar_MapKeepsEntryPointsOfImages(t *testing.T) {
+	tier.In(t, "ci:long")
 	p := validSidecar(t, traced, `"container_map": {"web": {"command": ["/web"], "portMappings": [{"containerPort": 9090}]}, "cron": {}}`)
 	for name, c := range p.value("output.container_map", "value").(map[string]any) {
 		if entry := c.(map[string]any)["entrypoint"]; (entry != nil) != (name == "web") {
@@ -195,12 +201,14 @@ func TestSidecar_MapKeepsEntryPointsOfImages(t *testing.T) {
 }
 
 func TestSidecar_WarnsOfReplacedEntryPoint(t *testing.T) {
+	tier.In(t, "ci:long")
 	for field, quiet := range map[string]bool{`"command": ["/web"]`: false, `"entryPoint": ["/web"]`: true} {
 		validSidecar(t, traced, `"container_definitions": `+webWith(field)).want(quiet, "check.entry_point", "assert", "condition")
 	}
 }
 
 func TestSidecar_WarnsOfStartTimeoutWithOldImage(t *testing.T) {
+	tier.In(t, "ci:long")
 	for settings, quiet := range map[string]bool{
 		`"a:0.3.0"}, "start_timeout": 0`: false, `"a:0.3.0"}`: true,
 		`"a:0.4.0"}, "start_timeout": 0`: true, `"a:0.30"}, "start_timeout": 0`: true,
@@ -211,6 +219,7 @@ func TestSidecar_WarnsOfStartTimeoutWithOldImage(t *testing.T) {
 }
 
 func TestSidecar_EnvoyImage(t *testing.T) {
+	tier.In(t, "ci:long")
 	for images, want := range map[string]string{
 		`"consul-ecs"`:               "consul-ecs-envoy",
 		`"consul-ecs-envoy:1"`:       "consul-ecs-envoy:1",
@@ -223,6 +232,7 @@ func TestSidecar_EnvoyImage(t *testing.T) {
 }
 
 func TestSidecar_Roles(t *testing.T) {
+	tier.In(t, "ci:long")
 	const repository = "arn:aws:ecr:eu-west-1:210987654321:repository/mesh/consul-ecs"
 	for mesh, want := range map[string]string{
 		`"a"`: "[{[sts:GetCallerIdentity] [*]}]",
@@ -241,6 +251,7 @@ func TestSidecar_Roles(t *testing.T) {
 }
 
 func TestSidecar_MeshOfControlPlane(t *testing.T) {
+	tier.In(t, "ci:long")
 	mesh := must(json.Marshal(controlPlane(t, `"name": "prod", "name_ports": [9090, 80]`).value("output.mesh", "value")))
 	settings := `"container_definitions": ` + simple + `, "mesh": ` + string(mesh)
 	p := validSidecar(t, settings, `"namespace": "art"`)
@@ -253,6 +264,7 @@ func TestSidecar_MeshOfControlPlane(t *testing.T) {
 }
 
 func TestSidecar_Refused(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, tc := range []struct{ settings, cause string }{
 		{`"container_definitions": "[{"`, "valid JSON"},
 		{`"container_definitions": "{\"containerDefinitions\": []}"`, "must be a list"},

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package terraform
 
 import (
@@ -188,11 +190,12 @@ func TestStacks_SameContainers(t *testing.T) {
 		}
 	}
 	if !bytes.Equal(results.Bytes(), must(os.ReadFile(file))) {
-		t.Errorf("%s is out of date: run go test ./deploy/terraform -run %s -update, and then .ci/cdk", file, t.Name())
+		t.Errorf("%s is out of date: run go test -tags ci ./deploy/terraform -run %s -update, and then .ci/cdk", file, t.Name())
 	}
 }
 
 func TestStacks_CloudFormationSnippet(t *testing.T) {
+	tier.In(t, "ci:long")
 	servers := readTemplate(t, "control-plane.yaml", map[string]any{"CaCert": arn + "ca", "ConsulEcsImage": stackImage, "Cluster": ecsCluster})
 	values := map[string]any{"Image": "web:1", "Cluster": "prod", "Subnets": "a-1", "SecurityGroup": "sg-1"}
 	for _, node := range servers.Outputs {
@@ -249,6 +252,7 @@ func TestStacks_CloudFormationSnippet(t *testing.T) {
 }
 
 func TestStacks_SnippetInManual(t *testing.T) {
+	tier.In(t, "ci:long")
 	var snippet, loadBalancer, manual []string
 	for line := range strings.Lines(string(must(os.ReadFile("../cloudformation/service.yaml")))) {
 		if added, ok := strings.CutSuffix(line, " # mesh\n"); ok {

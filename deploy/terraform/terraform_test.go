@@ -1,3 +1,5 @@
+//go:build ci || release
+
 // Package terraform tests the modules without the provider's schema.
 package terraform
 
@@ -35,6 +37,7 @@ var modules = []string{
 }
 
 func TestFilesAreFormatted(t *testing.T) {
+	tier.In(t, "ci:long")
 	err := filepath.WalkDir(".", func(file string, _ fs.DirEntry, err error) error {
 		if err != nil || filepath.Ext(file) != ".tf" {
 			return err
@@ -188,6 +191,7 @@ func TestTaskDefinitions_EqualLictorCommand(t *testing.T) {
 }
 
 func TestGateways_StartTimeout(t *testing.T) {
+	tier.In(t, "ci:long")
 	const gateway = "{" + secure + `, "family": "edge", "kind": "api-gateway"`
 	for variables, want := range map[string][]any{"}": nil, `, "start_timeout": 0}`: {"consul-ecs-mesh-init", "consul-dataplane"}} {
 		var got []any
@@ -202,6 +206,7 @@ func TestGateways_StartTimeout(t *testing.T) {
 
 // TestGateways_Configuration reads the configuration of a gateway as consul-ecs does.
 func TestGateways_Configuration(t *testing.T) {
+	tier.In(t, "ci:long")
 	const balanced = `, "load_balancer": {"vpc": "vpc-1", "subnets": ["subnet-1"], "clients": ["0.0.0.0/0"], "listeners": [{"port": 443, "gateway_port": 8443}, {"port": 8080}]}`
 	for _, tc := range []struct {
 		kind, variables string
@@ -275,6 +280,7 @@ func readConfig(t *testing.T, containers any) any {
 }
 
 func TestTask_ExecutionRoleReads(t *testing.T) {
+	tier.In(t, "ci:long")
 	locals := read(t, "task").locals("{" + open + `, "family": "web", "containers": [{"name": "web", "image": "w",
 		"secrets": [{"name": "A", "valueFrom": "secret"}], "repositoryCredentials": {"credentialsParameter": "registry"},
 		"logConfiguration": {"logDriver": "splunk", "secretOptions": [{"name": "splunk-token", "valueFrom": "log"}]},
@@ -297,6 +303,7 @@ const serverVariables = `"consul_image": "consul:1", "clients": ["10.0.0.0/16"],
 
 // TestServers_Configuration runs consul validate on the servers' configuration.
 func TestServers_Configuration(t *testing.T) {
+	tier.In(t, "ci:long")
 	locals := read(t, "servers").locals("{" + place + serverVariables + "}")
 	containers := plain(t, locals["containers"]).([]any)
 	if len(containers) != 3 {
@@ -329,6 +336,7 @@ func TestServers_Configuration(t *testing.T) {
 
 // A change of the servers' task definitions replaces all servers at once, so no upgrade of the module may cause one.
 func TestServers_Logs(t *testing.T) {
+	tier.In(t, "ci:long")
 	created := cty.MapVal(map[string]cty.Value{"lictor:logs": cty.StringVal("optional")})
 	for _, tc := range []struct {
 		name, variable string
@@ -360,6 +368,7 @@ func TestServers_Logs(t *testing.T) {
 
 // TestVariables_Validation has an invalid value for each validation.
 func TestVariables_Validation(t *testing.T) {
+	tier.In(t, "ci:long")
 	wrong := map[string]string{
 		"mesh":       `{"server_addr": "consul.internal", "execution_role": "", "consul_ecs_image": ""}`,
 		"family":     `"a b"`,
@@ -415,6 +424,7 @@ func TestVariables_Validation(t *testing.T) {
 }
 
 func TestController_LoginPreconditions(t *testing.T) {
+	tier.In(t, "ci:long")
 	bound := strings.Replace(secure, `"log_group"`, `"server_id": "prod", "log_group"`, 1)
 	for variables, holds := range map[string]bool{
 		bound: true, secure: false, secure + `, "token_secret": "t", "role_path": "/a/"`: true,
@@ -429,6 +439,7 @@ func TestController_LoginPreconditions(t *testing.T) {
 
 // TestPorts_Preconditions tries the preconditions of a task definition.
 func TestPorts_Preconditions(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, tc := range []struct {
 		name, containers, variables string
 		holds                       bool
@@ -448,6 +459,7 @@ func TestPorts_Preconditions(t *testing.T) {
 }
 
 func TestServers_SecretsPreconditions(t *testing.T) {
+	tier.In(t, "ci:long")
 	const caKey, cert, key = `"ca_key": "` + arn + `k"`, `"server_cert": "` + arn + `c"`, `"server_key": "` + arn + `s"`
 	for _, tc := range []struct {
 		secrets, managed string
@@ -472,6 +484,7 @@ func TestServers_SecretsPreconditions(t *testing.T) {
 
 // TestReferences_Exist looks up each referenced variable, local value and resource, and the arguments of modules.
 func TestReferences_Exist(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, name := range modules {
 		m := read(t, name)
 		declared := map[string]bool{}
@@ -533,6 +546,7 @@ func (m *module) checkCall(call *hclsyntax.Block) {
 
 // The mount targets keep the subnets of the state, in the order of the first apply.
 func TestServers_SubnetsPrecondition(t *testing.T) {
+	tier.In(t, "ci:long")
 	for subnets, holds := range map[string]bool{`"b", "a"`: true, `"a", "b"`: true, `"b", "c"`: false} {
 		m, given := read(t, "servers"), "{"+place+`"consul_image": "consul:1", "clients": [], "subnets": [`+subnets+"]}"
 		targets := []cty.Value{object("subnet_id", cty.StringVal("b")), object("subnet_id", cty.StringVal("a"))}

@@ -63,7 +63,7 @@ func TestSidecar_ApplicationAddress(t *testing.T) {
 
 // It takes a minute, for which a sidecar waits for the port.
 func TestSidecar_WorkerWithPort(t *testing.T) {
-	tier.In(t, "ci:e2e")
+	tier.In(t, "release:tasks")
 	t.Parallel()
 	m := newSidecarWorld(t)
 	health := fmt.Sprint("CONSUL_ECS_HEALTH_PORT=", testkit.FreePort(t))

@@ -17,7 +17,7 @@ import (
 // All servers are killed and started again. The command and the published client get the last result from a client
 // agent, with its age, and new results after that.
 func TestCached_Outage(t *testing.T) {
-	tier.In(t, "ci:e2e")
+	tier.In(t, "release:load")
 	t.Parallel()
 	c, err := local.New(local.Config{Dir: t.TempDir(), Binary: filepath.Join(binaries(), "consul"), Servers: 3, Clients: 1, RaftMultiplier: 3})
 	if err != nil {

@@ -40,9 +40,19 @@ func (b builder) Run() int {
 
 func TestScripts(t *testing.T) {
 	tier.In(t, "unit", "ci:e2e")
+	runScripts(t, "testdata")
+}
+
+// Each of these scripts takes over a minute. The job e2e runs only the tour of lictor dev.
+func TestDev_Scripts(t *testing.T) {
+	tier.In(t, "release:dev")
+	runScripts(t, "testdata/dev")
+}
+
+func runScripts(t *testing.T, dir string) {
 	t.Parallel()
 	testscript.Run(t, testscript.Params{
-		Dir:                 "testdata",
+		Dir:                 dir,
 		RequireExplicitExec: true,
 		RequireUniqueNames:  true,
 		Setup: func(env *testscript.Env) error {

@@ -45,7 +45,7 @@ func behindFaults(t *testing.T, f *serverFiles) (*serverFiles, *atomic.Pointer[r
 }
 
 func TestImport_DroppedToken(t *testing.T) {
-	tier.In(t, "ci:e2e")
+	tier.In(t, "release:import")
 	t.Parallel()
 	old := aPublishedServer(t, published(t))
 	from, fault := behindFaults(t, old)

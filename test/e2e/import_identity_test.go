@@ -31,7 +31,7 @@ func (m *move) finishPlan() string {
 }
 
 func TestImport_MisroutedRequests(t *testing.T) {
-	tier.In(t, "ci:e2e")
+	tier.In(t, "release:import")
 	t.Parallel()
 	const autoEncrypt = "auto_encrypt { allow_tls = true }"
 	m := aSharedRoot(t, aServer(t, oldManagement), autoEncrypt)

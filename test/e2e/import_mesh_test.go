@@ -24,7 +24,7 @@ import (
 )
 
 func TestImport_MeshOfPublishedConsul(t *testing.T) {
-	tier.In(t, "ci:e2e")
+	tier.In(t, "release:import")
 	t.Parallel()
 	moveMesh(t, &meshCluster{serverFiles: aPublishedServer(t, published(t))})
 }
@@ -249,7 +249,7 @@ func moveMesh(t *testing.T, old *meshCluster) {
 }
 
 func TestImport_StoppedMirror(t *testing.T) {
-	tier.In(t, "ci:e2e")
+	tier.In(t, "release:import")
 	t.Parallel()
 	m := aSharedRoot(t, aPublishedServer(t, published(t)))
 	for _, f := range []*serverFiles{m.from, m.to} {

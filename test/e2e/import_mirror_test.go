@@ -152,7 +152,7 @@ func TestImport_MirrorWaitsForCluster(t *testing.T) {
 }
 
 func TestImport_OverviewShowsDeadWatch(t *testing.T) {
-	tier.In(t, "ci:e2e")
+	tier.In(t, "release:import")
 	t.Parallel()
 	m := newMove(t, aServer(t, oldManagement), aServer(t, newManagement))
 	m.from.awaitText(t, "connect/ca/roots", "BEGIN", true)
@@ -289,7 +289,7 @@ func (f *serverFiles) inPartition(t *testing.T, partition string) *serverFiles {
 }
 
 func TestImport_MirrorOfPartition(t *testing.T) {
-	tier.In(t, "ci:e2e")
+	tier.In(t, "release:import")
 	t.Parallel()
 	const autoEncrypt = "auto_encrypt { allow_tls = true }"
 	servers := aSharedRoot(t, aServer(t, oldManagement, autoEncrypt), autoEncrypt)

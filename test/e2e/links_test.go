@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 var (
@@ -17,6 +19,7 @@ var (
 )
 
 func TestManual_Links(t *testing.T) {
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	var pages []string
 	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "docs/*/*/*.md", "deploy/*.md", "deploy/*/*.md"} {

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const manual = "../../docs"
@@ -57,7 +59,7 @@ var notTyped = map[string]string{
 	"test/promise/README.md: a clone with its history, and Go": "the job upgrade runs these tests",
 	"test/upgrade/README.md: a clone with its history, and Go": "the first is a job of CI, and the second one of its tests",
 
-	"README.md: a clone, Go and some minutes":                      "TestScripts/dev runs lictor dev as a binary, and .ci/run the tests",
+	"README.md: a clone, Go and some minutes":                      "TestDev_Scripts runs lictor dev as a binary, and .ci/run the tests",
 	"reference/attacks.md: a clone and Go":                         ".ci/run and .ci/release run these tests",
 	"operate/doctor.md: a running task whose container has lictor": "the local AWS has no execute-command",
 	"evaluate/faults.md: a clone, Go, and up to an hour":           ".ci/run and .ci/release run these jobs",
@@ -171,12 +173,13 @@ func commandsWithNeeds(page, needs string) (commands string, err error) {
 
 // Each command on a page is run by a test, or is in notTyped with the reason.
 func TestManual_TestedCommands(t *testing.T) {
+	tier.In(t, "ci:e2e")
 	t.Parallel()
 	var tests, pages, run []string
 	runWithNeeds, left := map[string]bool{}, maps.Clone(notTyped)
 	for pattern, files := range map[string]*[]string{
 		"testdata/*.txtar": &tests, "*_test.go": &tests, "../../*.md": &pages, "../../*/*.md": &pages, "../../*/*/*.md": &pages,
-		manual + "/*/*/*.md": &pages,
+		manual + "/*/*/*.md": &pages, "testdata/dev/*.txtar": &tests,
 	} {
 		found, err := filepath.Glob(pattern)
 		if err != nil || len(found) == 0 {

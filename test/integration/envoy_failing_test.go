@@ -466,7 +466,7 @@ func TestEnvoy_PlannedStops(t *testing.T) {
 }
 
 func TestEnvoy_SlowStart(t *testing.T) {
-	tier.In(t, "ci:envoy")
+	tier.In(t, "release:envoy-faults")
 	t.Parallel()
 	m := openMesh(t, map[string]string{"api": "http"})
 	const window = 5 * time.Second

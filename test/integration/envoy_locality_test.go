@@ -116,7 +116,7 @@ func TestEnvoy_LocalityChanges(t *testing.T) {
 
 // A zone with more callers than instances keeps only a part of its calls, which follows the callers.
 func TestLocality_Overflow(t *testing.T) {
-	tier.In(t, "ci:envoy")
+	tier.In(t, "release:envoy-faults")
 	t.Parallel()
 	for _, builtIn := range []bool{true, false} {
 		t.Run(fmt.Sprintf("built-in proxy %v", builtIn), func(t *testing.T) {

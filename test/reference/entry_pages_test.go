@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package reference
 
 import (
@@ -16,6 +18,7 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/refdoc"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // guides are the pages of the manual that show how to use a kind.
@@ -55,6 +58,7 @@ var unsupportedObjects = map[reflect.Type]bool{
 }
 
 func TestReference_ConfigEntries(t *testing.T) {
+	tier.In(t, "ci:long")
 	docs := newComments(t)
 	var index refdoc.Page
 	index.Block("# Config entries")
@@ -202,6 +206,7 @@ func example(t *testing.T, kind configentry.Kind) map[string]any {
 
 // TestServer_MatchesReference also writes the examples to a server.
 func TestExamples_ValidWithoutWarnings(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, kind := range configentry.Kinds() {
 		entry, err := configentry.Decode(example(t, kind))
 		if err != nil {

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package reference
 
 import (
@@ -9,6 +11,7 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/routes"
 	"github.com/lictor/lictor/test/support/refdoc"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const metricsFile = "internal/agent/metrics.txt"
@@ -64,6 +67,7 @@ func findMetric(all []metric, name, kind string) *metric {
 }
 
 func TestReference_Metrics(t *testing.T) {
+	tier.In(t, "ci:long")
 	all, page := readMetrics(t)
 	refdoc.Check(t, ".", "`"+metricsFile+"`", map[string]string{"metrics.md": page})
 

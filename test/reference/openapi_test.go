@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package reference
 
 import (
@@ -18,9 +20,11 @@ import (
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/test/support/refdoc"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestReference_OpenAPI(t *testing.T) {
+	tier.In(t, "ci:long")
 	text := openAPI(t)
 	loadOpenAPI(t, text)
 	refdoc.Check(t, ".", "", map[string]string{"openapi.json": text})
@@ -28,6 +32,7 @@ func TestReference_OpenAPI(t *testing.T) {
 
 // A route is either Consul's or has an entry in extensions.
 func TestOpenAPI_HasEveryRoute(t *testing.T) {
+	tier.In(t, "ci:long")
 	documented := lines(t, "routes.txt")
 	found := 0
 	for _, r := range publicRoutes() {

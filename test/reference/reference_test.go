@@ -1,3 +1,5 @@
+//go:build ci || release
+
 // Package reference compares this program with Consul's public reference: its commands and flags, routes, parameters
 // and fields, settings, metrics, variables and kinds of config entries. testdata has the names, and reasons.txt says
 // why some are missing here. Its tests also generate most of docs/reference, and compare it with a real server.
@@ -12,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/test/support/refdoc"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // table has the documented names of a kind.
@@ -49,6 +52,7 @@ func lines(t *testing.T, file string) (all [][]string) {
 // TestReference_MissingNamesHaveReasons fails for a documented name that is missing without a reason in reasons.txt, and
 // for a reason without a missing name. With -v it prints the totals.
 func TestReference_MissingNamesHaveReasons(t *testing.T) {
+	tier.In(t, "ci:long")
 	source := readSource(t)
 	commands, flags := commandTables(t)
 	routes, parameters := routeTables(t, source)

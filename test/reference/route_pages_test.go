@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package reference
 
 import (
@@ -12,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/api/xdsserver"
 	"github.com/lictor/lictor/test/support/refdoc"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // routePages are the pages of docs/reference/api, each with the words after /v1/ of its routes.
@@ -29,6 +32,7 @@ func publicRoutes() []httpserver.Route { return httpserver.Public((&routes.All{}
 func routeName(r httpserver.Route) string { return r.Method + " " + r.Path }
 
 func TestReference_Routes(t *testing.T) {
+	tier.In(t, "ci:long")
 	var index refdoc.Page
 	index.Block("# API")
 	index.Block("Lictor serves [Consul's HTTP API](https://developer.hashicorp.com/consul/api-docs), with these " +

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package reference
 
 import (
@@ -28,6 +30,7 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/test/support/localserver"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // conformance sends requests to a real server, and compares them and their responses with the OpenAPI description.
@@ -51,6 +54,7 @@ func strictOpenAPI(t *testing.T) *openapi3.T {
 }
 
 func TestOpenAPI_RejectsOtherResponses(t *testing.T) {
+	tier.In(t, "ci:long")
 	responses := strictOpenAPI(t).Paths.Value("/v1/config-txn").Put.Responses
 	schema := responses.Status(http.StatusConflict).Value.Content.Get("application/json").Schema.Value
 	for _, tc := range []struct {
@@ -70,6 +74,7 @@ func TestOpenAPI_RejectsOtherResponses(t *testing.T) {
 }
 
 func TestServer_MatchesReference(t *testing.T) {
+	tier.In(t, "ci:long")
 	c := &conformance{t: t, server: localserver.Start(t), token: localserver.Management, called: map[*openapi3.Operation]bool{}}
 	var err error
 	if c.client, err = api.NewHttpClient(&http.Transport{}, api.TLSConfig{CAFile: c.server.Files.CA}); err != nil {

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package reference
 
 import (
@@ -18,6 +20,7 @@ import (
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 	"github.com/lictor/lictor/test/support/refdoc"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 type object = map[string]any
@@ -39,6 +42,7 @@ type taskReference struct {
 }
 
 func TestReference_TaskAndToolSettings(t *testing.T) {
+	tier.In(t, "ci:long")
 	var schema object
 	if err := json.Unmarshal(ecsconfig.Schema, &schema); err != nil {
 		t.Fatal(err)
@@ -87,6 +91,7 @@ func TestReference_TaskAndToolSettings(t *testing.T) {
 }
 
 func TestReference_SidecarVariables(t *testing.T) {
+	tier.In(t, "ci:long")
 	var page refdoc.Page
 	page.Block("# The sidecar's variables")
 	page.Block("`consul-ecs sidecar` reads these environment variables. Lists are separated by commas, and an empty value counts as " +

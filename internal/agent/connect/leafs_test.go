@@ -312,6 +312,7 @@ func TestLeafs_NewerRoot(t *testing.T) {
 }
 
 func TestLeafs_ServersCannotSign(t *testing.T) {
+	tier.In(t, "ci:long")
 	inMesh(t, func(t *testing.T, s *meshServer, l *Leafs) {
 		q := s.read("web", "web")
 		s.fail(errs.New(errs.Throttled, "Rate limit reached, try again later"))
@@ -358,6 +359,7 @@ func TestLeafs_ServersCannotSign(t *testing.T) {
 }
 
 func TestLeafs_RenewalFailures(t *testing.T) {
+	tier.In(t, "ci:long")
 	inMesh(t, func(t *testing.T, s *meshServer, l *Leafs) {
 		if all := l.Certificates(); len(all) != 0 {
 			t.Fatalf("without callers: %+v", all)

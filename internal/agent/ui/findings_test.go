@@ -10,6 +10,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/finding"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // reportStatus reports the requests that the sidecar of a task has received in the last minute.
@@ -38,6 +39,7 @@ func (s *site) breakShop() {
 }
 
 func TestFailingCalls_AreShown(t *testing.T) {
+	tier.In(t, "ci:long")
 	s := newShop(t)
 	s.breakShop()
 	const misspelt = "call?source=default/default/support&destination=default/default/ordres"
@@ -108,6 +110,7 @@ func TestOverview_AdviceIsNoProblem(t *testing.T) {
 }
 
 func TestOverview_CausesFirstWithCodes(t *testing.T) {
+	tier.In(t, "ci:long")
 	s := newSite(t)
 	s.logIn(routestest.Management)
 	s.failure = func(w http.ResponseWriter) {

@@ -80,12 +80,12 @@ func writeForever(dir, from string) error {
 // TestOpen_AfterKill repeatedly kills a server during writes and snapshots. All acknowledged writes must be present
 // after each restart.
 func TestOpen_AfterKill(t *testing.T) {
-	tier.In(t, "unit", "ci:long")
+	tier.In(t, "ci:long")
 	t.Parallel()
 	dir, last := t.TempDir(), 0
 	acked := map[int]bool{}
 	random := rand.New(rand.NewPCG(15, 2))
-	for round := range tier.Rounds(4, 10) {
+	for round := range 10 {
 		cmd := exec.Command(os.Args[0])
 		cmd.Env = append(os.Environ(), crashDir+"="+dir, crashFrom+"="+strconv.Itoa(last))
 		cmd.Stderr = os.Stderr
@@ -128,6 +128,7 @@ func TestOpen_AfterKill(t *testing.T) {
 
 // TestOpen_TornRecord damages the end of the log like a crash during a write.
 func TestOpen_TornRecord(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	tests := []struct {
 		name string

@@ -92,6 +92,7 @@ func TestSimulation_TasksWithCapacity(t *testing.T) {
 
 // At 40 requests a second, any 10 s have the shares, with few moves.
 func TestSimulation_AnyWindow(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, p := range protocols {
 		for _, clients := range []int{1, 2, 4, 50} {
 			for _, percent := range []int{1, 10, 25, 50, 90} {
@@ -178,6 +179,7 @@ func TestSimulation_LongStreams(t *testing.T) {
 
 // Round robin by request would fail a third of the calls.
 func TestSimulation_TaskHangs(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, p := range []protocol{keepAlive, multiplexed} {
 		for seed := range uint64(20) {
 			tasks := tasksOf("old", 3, 0)
@@ -202,6 +204,7 @@ func TestSimulation_TaskHangs(t *testing.T) {
 
 // Equal shares would take nearly all connections of a pool to the slow task. The oracle is a pool that leaves a third there.
 func TestSimulation_SlowTask(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, p := range []protocol{keepAlive, multiplexed} {
 		for _, delay := range []time.Duration{50 * time.Millisecond, 900 * time.Millisecond} {
 			tasks := tasksOf("old", 3, 0)

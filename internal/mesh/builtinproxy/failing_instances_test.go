@@ -19,6 +19,7 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // unusedAddress returns an address that refuses connections, and at which a test can listen later.
@@ -92,6 +93,7 @@ func mustCall(t *testing.T, address, text, want string) {
 }
 
 func TestUpstream_HungInstanceDelaysOneCall(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	a := newAgent(t)
 	hung, attempts := serveAt(t, "127.0.0.1:0", func(conn net.Conn) { _, _ = io.Copy(io.Discard, conn) })
@@ -316,6 +318,7 @@ func TestAttack_CertificateWithoutKey(t *testing.T) {
 }
 
 func TestMeshGateway_FailingInstances(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	a := newAgent(t)
 	hung, _ := serveAt(t, "127.0.0.1:0", func(conn net.Conn) { _, _ = io.Copy(io.Discard, conn) })

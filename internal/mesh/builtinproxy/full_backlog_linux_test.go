@@ -126,6 +126,7 @@ func extendHolds(t *testing.T, sidecar string) string {
 
 // The test is not parallel: the sidecar hands calls back only until handshakeHold, and must not queue behind other tests' goroutines.
 func TestFullBacklog_CallsGoToOtherInstance(t *testing.T) {
+	tier.In(t, "ci:race")
 	const clients, calls = 30, 300
 	frozen, healthy := newFreezingApp(t), newFreezingApp(t)
 	frozen.longHolds = true

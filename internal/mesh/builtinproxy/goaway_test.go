@@ -217,6 +217,7 @@ func newImpatientPool(t *testing.T) *pool {
 }
 
 func TestGoAway_FrozenApplicationFailsNoGRPCCall(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	p := newImpatientPool(t)
 	p.setEndpoints(p.startGRPCTask("working"), p.startFrozenTask())
@@ -225,6 +226,7 @@ func TestGoAway_FrozenApplicationFailsNoGRPCCall(t *testing.T) {
 
 // This client sends its requests without waiting for the server's first frame, so they cannot go elsewhere.
 func TestGoAway_ClientLeavesFrozenApplication(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Parallel()
 	p := newImpatientPool(t)
 	working := p.startHTTP2Task(func(_ http.ResponseWriter, r *http.Request) {

@@ -24,6 +24,7 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // longName is a long service name with capitals.
@@ -73,6 +74,7 @@ var serviceChanges = []struct {
 // After any change, the connections of a denied caller are closed, in whatever state. Connections of other callers stay
 // open.
 func TestProxy_IntentionChangeWithOpenConnections(t *testing.T) {
+	tier.In(t, "ci:race")
 	var work sync.WaitGroup
 	defer work.Wait()
 	for _, one := range serviceChanges {
@@ -126,6 +128,7 @@ func TestProxy_IntentionChangeWithOpenConnections(t *testing.T) {
 
 // No new connection fails while the settings of either proxy change.
 func TestProxy_CallsDuringSettingsChange(t *testing.T) {
+	tier.In(t, "ci:race")
 	t.Run("of the callee", func(t *testing.T) {
 		c := newChangedService(t, "job")
 		var all []func()

@@ -21,6 +21,7 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/envoyconfig"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // supportSample is a line of testdata/support.txt, which describes the fields.
@@ -173,6 +174,7 @@ func envoyResult(a *fakeAgent, s *proxycfg.Snapshot) any {
 // A setting changes what a proxy derives exactly if the declaration says that the proxy applies it. The test has both proxies, and is
 // in this package because the built-in proxy's results are not exported.
 func TestSupport_MatchesBothProxies(t *testing.T) {
+	tier.In(t, "ci:long")
 	proxies := []struct {
 		name      string
 		has       proxysupport.Needs

@@ -12,6 +12,7 @@ import (
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func (w *world) baselines() Baselines { return w.history.Baselines(w.now, named("api")) }
@@ -165,6 +166,7 @@ func TestHistory_NoiseKeepsWhatMatters(t *testing.T) {
 }
 
 func TestHistory_Limits(t *testing.T) {
+	tier.In(t, "ci:long")
 	var h History
 	o := &Observation{Now: time.Unix(1e9, 0), Tasks: map[configentry.Service][]Task{}}
 	for i := range maxServices + 100 {

@@ -17,6 +17,7 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const round = 10 * time.Second
@@ -204,6 +205,7 @@ func (w *world) act(next int) []string {
 
 // The history has exactly what was done, whatever the order of a rollout's steps, the noise of the calls, and the leader.
 func TestHistory_Model(t *testing.T) {
+	tier.In(t, "ci:long")
 	for seed := range uint64(12) {
 		w := newWorld(t, seed, 100)
 		for step := range 25 {

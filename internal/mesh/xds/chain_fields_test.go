@@ -7,6 +7,7 @@ import (
 
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // notRouted are the fields of routers, splitters and resolvers missing in routeEntries.
@@ -19,6 +20,7 @@ var notRouted = map[string]string{
 
 // Removing any value from the config entries of a service changes Envoy's resources or the service's instances.
 func TestChain_EveryFieldHasAnEffect(t *testing.T) {
+	tier.In(t, "ci:long")
 	told := func(entries []string) string {
 		u, err := compiled(stock(func(u *proxycfg.Upstream) { u.Protocol = proxycfg.HTTP }), entries...)
 		if err != nil {

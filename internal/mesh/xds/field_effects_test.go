@@ -13,6 +13,7 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/envoyconfig"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -209,6 +210,7 @@ func resourcesWith(t *testing.T, e *configentry.Entry) string {
 }
 
 func TestConfigEntries_EveryFieldHasAnEffect(t *testing.T) {
+	tier.In(t, "ci:long")
 	known := map[string]bool{}
 	for _, c := range fieldEffects {
 		known[string(c.kind)+" "+c.field] = true

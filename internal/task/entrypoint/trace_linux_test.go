@@ -80,7 +80,7 @@ func TestTrace_Addresses(t *testing.T) {
 
 // Without the wrapper, a shell is process 1, and signals for the container go to the application.
 func TestTrace_SameAsWithout(t *testing.T) {
-	tier.In(t, "unit", "ci:long")
+	tier.In(t, "ci:long")
 	const signal = `sleep 60 & worker=$!; until grep -q sleep /proc/$worker/comm; do :; done
 		trap 'kill -VTALRM $worker; wait $worker; echo worker $?; exit 3' %[1]s; kill -%[1]s ${CONTAINER:-$$}; wait`
 	for name, script := range map[string]string{

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package programs
 
 import (
@@ -7,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const suite = `package programs
@@ -28,6 +32,7 @@ func TestProgram(t *testing.T) {
 
 // A copy of this package runs a suite in a module of its own.
 func TestPath_ChangedSourceIsTestedAgain(t *testing.T) {
+	tier.In(t, "ci:long")
 	root := t.TempDir()
 	write := func(name, content string) {
 		t.Helper()

@@ -16,11 +16,13 @@ import (
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Services and their config entries change while a reader waits for each service: a reader has to see every change of
 // its result, and no index may decrease.
 func TestHealth_ConcurrentReads(t *testing.T) {
+	tier.In(t, "ci:long")
 	for seed := range uint64(8) {
 		synctest.Test(t, func(t *testing.T) { waitThroughChanges(t, rand.New(rand.NewPCG(seed, 0))) })
 	}

@@ -88,7 +88,7 @@ func TestObserver_CallsToSubsetsAndPeers(t *testing.T) {
 
 // After a flood that fills every limit, the pairs of others are still recorded, and every leader announces the gap.
 func TestObserver_NobodyCrowdsOutOthers(t *testing.T) {
-	tier.In(t, "unit", "ci:long")
+	tier.In(t, "ci:long")
 	for name, flood := range map[string]func(w *observing, blog acl.Caller, n string){
 		"one token calls as many services": func(w *observing, blog acl.Caller, n string) {
 			w.mustReport(blog, "blog"+n, "blog"+n, "ledger", callstats.Counts{Made: 1})
@@ -102,9 +102,6 @@ func TestObserver_NobodyCrowdsOutOthers(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if name != "one token calls as many services" && !tier.CI.Enabled() {
-				t.Skip("needs -tags ci")
-			}
 			w := newObserving(t)
 			w.Propose(registered("n1", "ledger"))
 			blog, ledger := w.token("blog"), w.token("ledger")

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 var secretKeys = base64.StdEncoding.EncodeToString([]byte(`{"keys":[{"kty":"oct","k":"c2VjcmV0c2VjcmV0c2VjcmV0c2VjcmV0c2VjcmV0c2U"}]}`))
@@ -56,6 +57,7 @@ func newFilledCluster(t *testing.T) *cluster {
 }
 
 func TestExport_RoundTrip(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	for _, format := range []string{"hcl", "json"} {
 		t.Run(format, func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func redirect(to string) string {
@@ -113,6 +114,7 @@ func TestApply_ResumesBeforeRevocation(t *testing.T) {
 }
 
 func TestApply_OldProxies(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	c := startMove(t)
 	c.proxyOfWeb(func() proxycfg.SyncState { return proxycfg.Unknown })
@@ -120,6 +122,7 @@ func TestApply_OldProxies(t *testing.T) {
 }
 
 func TestApply_StepsOfOldServers(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	c := startMove(t)
 	current := c.Handler
@@ -173,6 +176,7 @@ func TestApply_StepsWithProtocols(t *testing.T) {
 }
 
 func TestApply_RenameSamenessGroup(t *testing.T) {
+	tier.In(t, "ci:long")
 	t.Parallel()
 	c := newCluster(t)
 	write := func(group string) {

@@ -35,6 +35,7 @@ import (
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 	"github.com/lictor/lictor/test/support/testkit"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -314,6 +315,7 @@ func serversReport(kind string, f finding.Finding) func(*testTask) {
 }
 
 func TestDoctor_ClusterProblems(t *testing.T) {
+	tier.In(t, "ci:long")
 	const permission = "Permission denied: token with AccessorID '6f0c' lacks permission"
 	no := errorResponse{403, permission}
 	members := func(own, other int) func(*testTask) {

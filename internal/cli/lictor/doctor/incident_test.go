@@ -18,6 +18,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/freeport"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/test/support/localserver"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // printedProblems returns the first error as it is printed, and the rest of the output.
@@ -106,6 +107,7 @@ func TestDoctor_EmptyServers(t *testing.T) {
 }
 
 func TestDoctor_ConsequencesAreRelated(t *testing.T) {
+	tier.In(t, "ci:long")
 	server := localserver.Start(t)
 	setUpACLs(t, server)
 	s := newSite(t, server, &misconfiguration{age: time.Hour})

@@ -21,6 +21,7 @@ import (
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/localserver"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // ec2 sends a request of the operator to the local AWS, and returns the ID of a created group.
@@ -68,6 +69,7 @@ func (s *testSite) cure(command string) {
 
 // TestDoctor_SecurityGroups closes ports, and opens them with the commands of the findings.
 func TestDoctor_SecurityGroups(t *testing.T) {
+	tier.In(t, "ci:long")
 	server := localserver.Start(t)
 	setUpACLs(t, server)
 	serverTask := func(s *testSite, group string) {

@@ -12,9 +12,11 @@ import (
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/test/support/localserver"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 func TestDoctor_WaysOfTrust(t *testing.T) {
+	tier.In(t, "ci:long")
 	server := localserver.Start(t)
 	setUpACLs(t, server)
 	const outsider = "arn:aws:iam::123456789012:role/other/outsider"

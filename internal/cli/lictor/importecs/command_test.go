@@ -316,6 +316,7 @@ func TestImport_NamesWhatIsNotImported(t *testing.T) {
 }
 
 func TestImport_FortyServices(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, tc := range []struct {
 		step        int // between the services' ports
 		flags, want string
@@ -364,6 +365,7 @@ func TestImport_FormsOfFiles(t *testing.T) {
 }
 
 func TestImport_NamesLeftOut(t *testing.T) {
+	tier.In(t, "ci:long")
 	for _, tc := range []struct{ name, old, new, absent, want string }{
 		{"two services", `"port": 80, "dnsName": "stock"`, `"port": 8080, "dnsName": "api"`, `"api", Port`,
 			"stock (api:8080): The name is left out"},
@@ -493,6 +495,7 @@ func simulatePolicy(w http.ResponseWriter, r *http.Request) {
 }
 
 func TestImport_PagesAndThrottling(t *testing.T) {
+	tier.In(t, "ci:long")
 	server := httptest.NewServer(fakeAWS(t))
 	defer server.Close()
 	for name, value := range map[string]string{

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/internal/cli/clitest"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -26,6 +27,7 @@ func subjects(report, text string) string {
 }
 
 func TestImport_LoadBalancers(t *testing.T) {
+	tier.In(t, "ci:long")
 	const (
 		balancer = `"loadBalancers": [{"containerPort": 3000}]`
 		balanced = `"loadBalancers": [{"containerPort": 8080}],`

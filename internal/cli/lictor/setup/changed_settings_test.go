@@ -14,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/internal/task/controller"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // lead applies the settings of a control plane once.
@@ -66,6 +67,7 @@ func (s *site) grants(partition string) string {
 }
 
 func TestPlane_ChangedSettingsEqualNewCluster(t *testing.T) {
+	tier.In(t, "ci:long")
 	changed := newSite(t, awslocal.Demo())
 	changed.must(changed.lead(controller.Embedded{ServerID: "a.lictor"}))
 	trust := taskrole.Trust{Cluster: "prod", Roles: roleList{demoRoles + "a": {"web.shop"}}}

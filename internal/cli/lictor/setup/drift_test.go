@@ -145,6 +145,7 @@ func TestReview_NoDriftAfterSetup(t *testing.T) {
 }
 
 func TestReview_Commands(t *testing.T) {
+	tier.In(t, "ci:long")
 	s := newSite(t, awslocal.Demo())
 	s.setup(reviewedFile(), "-yes")
 	s.edit("acl/role/name/"+people.Viewer, "acl/role/", func(o object) { add(o, "Policies", object{"Name": "global-management"}) })

@@ -18,6 +18,7 @@ import (
 	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/test/support/localserver"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -251,6 +252,7 @@ func TestStrict_File(t *testing.T) {
 }
 
 func TestSetup_PartialFileKeepsTheRest(t *testing.T) {
+	tier.In(t, "ci:long")
 	s, roles, published := newSite(t, awslocal.Demo()), roleList{demoRoles + "x": {"x"}}, []string{demoRoles + "web"}
 	file := controllersFile("", aclsetup.Controller{Role: demoRoles + "controller", ClusterARN: ecsARN, Partition: "default"})
 	maps.Copy(file, object{

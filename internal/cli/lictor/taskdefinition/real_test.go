@@ -9,6 +9,7 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // Parts of task definitions in the shapes that teams keep.
@@ -154,6 +155,7 @@ func TestRealDefinitions_InitContainers(t *testing.T) {
 }
 
 func TestRealDefinitions_Changes(t *testing.T) {
+	tier.In(t, "ci:long")
 	const (
 		envoy = `{"name":"envoy","image":"example.com/mirror:1","user":"1337",` +
 			`"healthCheck":{"command":["CMD","true"]},"portMappings":[{"containerPort":9901}]}`
