@@ -41,10 +41,7 @@ type modeRun struct {
 func TestModes_RandomCommands(t *testing.T) {
 	tier.In(t, "ci:e2e")
 	t.Parallel()
-	servers, steps := 1, 80
-	if tier.CI.Enabled() {
-		servers, steps = 3, 250
-	}
+	servers, steps := 3, 250
 	for seed, policy := range []string{"allow", "deny"} {
 		t.Run(policy, func(t *testing.T) {
 			t.Parallel()

@@ -40,7 +40,7 @@ import (
 // The suggested intentions then keep the other calls working without any wildcard.
 func TestEnforce_FailuresAreAnnounced(t *testing.T) {
 	tier.In(t, "ci:race", "release:seeds")
-	checkAnnouncements(t, tier.Rounds(2, 6), false)
+	checkAnnouncements(t, 6, false)
 }
 
 func TestEnforce_FailuresAreAnnouncedWithEnvoy(t *testing.T) {

@@ -22,7 +22,7 @@ import (
 // log entries. The tier release uses a million commands.
 func TestApply_SameStateOnTwoServers(t *testing.T) {
 	tier.In(t, "ci:long", "release:seeds")
-	commands, every := tier.Rounds(8000, 20_000), 500
+	commands, every := 20_000, 500
 	if tier.Release.Enabled() {
 		commands, every = 1_000_000, 2000
 	}

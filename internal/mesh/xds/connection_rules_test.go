@@ -94,7 +94,7 @@ func TestCallerPatterns_LongLists(t *testing.T) {
 	for _, c := range []struct {
 		names, length int
 		begin         string
-	}{{tier.Rounds(1000, 4000), 4, "service-"}, {60, 24, ""}, {300, 36, ""}, {70, 255, ""}} {
+	}{{4000, 4, "service-"}, {60, 24, ""}, {300, 36, ""}, {70, 255, ""}} {
 		for _, action := range []configentry.Action{configentry.Allow, configentry.Deny} {
 			var all []intention.Intention
 			named := map[string]bool{}

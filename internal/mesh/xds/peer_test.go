@@ -144,7 +144,7 @@ func TestPeers_ForgedCaller(t *testing.T) {
 func TestPeers_RandomIntentions(t *testing.T) {
 	tier.In(t, "ci:long")
 	random := rand.New(rand.NewPCG(9, 10))
-	for range tier.Rounds(1500, 10000) {
+	for range 10000 {
 		all := randomIntentions(random, nil)
 		for _, peer := range []string{"east", "west"} {
 			for _, i := range randomIntentions(random, nil) {

@@ -27,7 +27,7 @@ import (
 type runner struct {
 	// dir is that of the module, or empty for the working directory.
 	dir string
-	// short runs the tests of a release part in the form that they have in the tier ci.
+	// short runs the tests of a release part in their short form.
 	short  bool
 	flags  []string
 	out    io.Writer
@@ -44,7 +44,7 @@ func main() {
 func runCommand() error {
 	list := flag.Bool("list", false, "print each test with its tier and its jobs")
 	recordFile := flag.String("record", os.DevNull, "append the result of each test to this `file`")
-	short := flag.Bool("short", false, "run the tests of a release part as the tier ci does")
+	short := flag.Bool("short", false, "run the tests of a release part in their short form")
 	flag.Parse()
 	r := runner{out: os.Stdout, short: *short}
 	if *list {
@@ -86,9 +86,6 @@ func (r runner) run(jobs, packages []string) error {
 	if err != nil {
 		return err
 	}
-	if r.short {
-		level = min(level, tier.CI)
-	}
 	all, err := readTests(r.dir, packages)
 	if err != nil {
 		return err
@@ -105,7 +102,7 @@ func (r runner) run(jobs, packages []string) error {
 			res.maySkip[test.testID] = !slices.Equal(test.jobs, unitOnly)
 		}
 	} else {
-		args = selectionArgs(level, selected)
+		args = r.selectionArgs(level, selected)
 	}
 	if err := r.goTest(slices.Concat(r.flags, args), res); err != nil {
 		return err
@@ -125,7 +122,7 @@ func (r runner) run(jobs, packages []string) error {
 
 // selectionArgs returns the arguments with which go test runs the tests. A test that has the name of a selected one in another
 // package runs too.
-func selectionArgs(level tier.Tier, tests []declaredTest) []string {
+func (r runner) selectionArgs(level tier.Tier, tests []declaredTest) []string {
 	var names, packages []string
 	for _, test := range tests {
 		names = append(names, test.name)
@@ -134,7 +131,11 @@ func selectionArgs(level tier.Tier, tests []declaredTest) []string {
 	packages = slices.Compact(packages)
 	// The suites in test/ take longest, so they start first.
 	slices.Reverse(packages)
-	return append([]string{"-tags", level.String(), "-run", "^(" + strings.Join(names, "|") + ")$"}, packages...)
+	tags := level.String()
+	if r.short {
+		tags += ",short"
+	}
+	return append([]string{"-tags", tags, "-run", "^(" + strings.Join(names, "|") + ")$"}, packages...)
 }
 
 func (r runner) recordLine(kind string, test testID, value any) {

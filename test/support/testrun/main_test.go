@@ -63,6 +63,7 @@ func TestRun(t *testing.T) {
 		name, job        string
 		code, taggedCode string
 		flags            []string
+		short            bool
 		runs, error      string
 		output, record   string
 	}{
@@ -70,6 +71,8 @@ func TestRun(t *testing.T) {
 		{name: "unit", code: allTiers, runs: "TestOK TestBoth", record: "1 rounds"},
 		{name: "ci", job: "ci:a", code: allTiers, runs: "TestCI"},
 		{name: "release", job: "release:a", code: allTiers, runs: "TestRelease TestBoth", record: "9 rounds"},
+		{name: "short form", job: "release:a", short: true, runs: "TestA", record: "long: false",
+			code: `func TestA(t *testing.T) { tier.In(t, "release:a"); first(t); t.Log("REPORT: long:", tier.Release.Enabled()) }`},
 		{name: "two jobs", job: "unit,ci:b", code: allTiers, runs: "TestOK TestCIToo TestBoth"},
 		{name: "unknown job", job: "ci:c", code: allTiers, error: "no test has the job ci:c"},
 		{name: "tag without a job", taggedCode: `import "testing"; func TestA(t *testing.T) {}`, runs: "TestOK", error: "TestA has not run"},
@@ -102,7 +105,7 @@ func TestRun(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			dir := writeModule(t, tc.code, tc.taggedCode)
 			var out, record strings.Builder
-			r := runner{dir: dir, flags: append(tc.flags, "-vet=off"), out: &out, record: &record}
+			r := runner{dir: dir, short: tc.short, flags: append(tc.flags, "-vet=off"), out: &out, record: &record}
 			err := r.run(strings.Split(cmp.Or(tc.job, "unit"), ","), []string{"."})
 			if (err == nil) != (tc.error == "") || err != nil && !strings.Contains(err.Error(), tc.error) {
 				t.Errorf("run() = %v, want an error with %q", err, tc.error)

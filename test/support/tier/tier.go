@@ -5,7 +5,8 @@
 //	ci       ci:NAME       go test -tags ci
 //	release  release:NAME  go test -tags release
 //
-// A test without a declaration is in the job unit. By hand, a tier also runs the tests of the tiers before it.
+// A test without a declaration is in the job unit. By hand, a tier also runs the tests of the tiers before it. With
+// -tags release,short all tests run, but in their short form.
 package tier
 
 import (
@@ -50,17 +51,21 @@ func Of(jobs ...string) (Tier, error) {
 	return first, nil
 }
 
-// current is read from the linked binary. If it came from files with build constraints, every package that depends on this one
+// tags are read from the linked binary. If they came from files with build constraints, every package that depends on this one
 // would be compiled once for each tier.
-var current = func() Tier {
-	var tags []string
+var tags = func() []string {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, setting := range info.Settings {
 			if setting.Key == "-tags" {
-				tags = strings.Split(setting.Value, ",")
+				return strings.Split(setting.Value, ",")
 			}
 		}
 	}
+	return nil
+}()
+
+// current is the last tier whose tests run.
+var current = func() Tier {
 	for _, t := range []Tier{Release, CI} {
 		if slices.Contains(tags, t.String()) {
 			return t
@@ -69,10 +74,15 @@ var current = func() Tier {
 	return Unit
 }()
 
-// Enabled reports whether the tests of the tier run.
-func (t Tier) Enabled() bool { return current >= t }
+// Enabled reports whether tests take the form that they have in the tier.
+func (t Tier) Enabled() bool {
+	if t == Release && slices.Contains(tags, "short") {
+		return false
+	}
+	return current >= t
+}
 
-// In declares the jobs that run a test, and skips it unless the tier of one of them is enabled. A test has several jobs if it does
+// In declares the jobs that run a test, and skips it unless the tier of one of them runs. A test has several jobs if it does
 // more in a later tier. The call has to be the first statement of the test function, with string literals, since
 // test/support/testrun reads it from the source.
 func In(t testing.TB, job string, more ...string) {
@@ -81,7 +91,7 @@ func In(t testing.TB, job string, more ...string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !first.Enabled() {
+	if current < first {
 		t.Skipf("needs -tags %s: .ci/run %s runs it", first, job)
 	}
 }

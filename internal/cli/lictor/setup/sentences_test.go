@@ -55,7 +55,7 @@ func TestReview_MetIsTrue(t *testing.T) {
 	r.must(cmp.Or(err, empty.Close()))
 
 	mistakes := r.mistakes()
-	setups := tier.Rounds(6, len(mistakes))
+	setups := len(mistakes)
 	if tier.Release.Enabled() {
 		setups = 500
 	}
