@@ -9,8 +9,9 @@ export GOFLAGS
 
 # build_as_released selects the flags of a release. Tasks need them: with cgo, a sidecar cannot keep a capability when it drops root.
 # Go compiles everything again for other flags, so no command but a release's build sets its own.
+# Releases and tests are linked without the information for debuggers, which takes a fifth of the compiler's time.
 build_as_released() {
-	GOFLAGS+=' -trimpath'
+	GOFLAGS+=' -trimpath -gcflags=all=-dwarf=false'
 	export CGO_ENABLED=0
 }
 
@@ -200,8 +201,9 @@ go_test() { # [-short] JOB[,JOB...] [PACKAGE...] [-- FLAG...]
 	GOFLAGS="$GOFLAGS -vet=off -timeout=40m" testrun -record "${LICTOR_CI_RECORD:-/dev/null}" "$@"
 }
 
-# race_test compiles everything again in any case, so it can leave out the information for debuggers.
-race_test() { CGO_ENABLED=1 go_test "$@" -- -race -gcflags=all=-dwarf=false; } # JOB[,JOB...] [PACKAGE...]
+# Everything is compiled again for the race detector, and a third faster without inlining. The standard library keeps it for its crypto.
+race_flags=(-race '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false)
+race_test() { CGO_ENABLED=1 go_test "$@" -- "${race_flags[@]}"; } # JOB[,JOB...] [PACKAGE...]
 
 # upgrade_tests runs tests of released programs. These would dial the addresses in stored data, so they get no network.
 upgrade_tests() { # JOB TEST that builds the releases, while it can download their modules

@@ -190,10 +190,10 @@ func (l *applyLane) moveUnderLoad(rounds int) map[string]int {
 	return results
 }
 
-// Two directories move their routes and intentions 25 times each, at the same time. One has HTTP services behind Envoy and a
+// Two directories move their routes and intentions repeatedly, at the same time. One has HTTP services behind Envoy and a
 // gateway, the other TCP services behind the built-in proxy. Proxies are at a client agent and at all servers.
 func TestApply_MovesUnderLoad(t *testing.T) {
-	tier.In(t, "ci:e2e")
+	tier.In(t, "ci:e2e", "release:seeds")
 	t.Parallel()
 	realenvoy.Path(t)
 	c, err := local.New(local.Config{
@@ -244,10 +244,14 @@ func TestApply_MovesUnderLoad(t *testing.T) {
 		}
 	}
 
+	moves := 9
+	if tier.Release.Enabled() {
+		moves = 25
+	}
 	var lanes sync.WaitGroup
 	for _, l := range []*applyLane{envoy, builtIn} {
 		lanes.Go(func() {
-			results := l.moveUnderLoad(25)
+			results := l.moveUnderLoad(moves)
 			if t.Log(results); len(results) != 2 || results[l.target(0)] == 0 || results[l.target(1)] == 0 {
 				t.Errorf("SAFETY: the results of the calls are %v, want only responses of both targets", results)
 			}
