@@ -202,8 +202,9 @@ go_test() { # [-short] JOB[,JOB...] [PACKAGE...] [-- FLAG...]
 }
 
 # Everything is compiled again for the race detector, and a third faster without inlining. The standard library keeps it for its crypto.
-race_flags=(-race '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false)
-race_test() { CGO_ENABLED=1 go_test "$@" -- "${race_flags[@]}"; } # JOB[,JOB...] [PACKAGE...]
+race_test() { # [-short] JOB[,JOB...] [PACKAGE...]
+	CGO_ENABLED=1 go_test "$@" -- -race '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false
+}
 
 # upgrade_tests runs tests of released programs. These would dial the addresses in stored data, so they get no network.
 upgrade_tests() { # JOB TEST that builds the releases, while it can download their modules

@@ -35,7 +35,7 @@ jobs:
           RELEASE: ${{ github.event_name == 'workflow_dispatch' || github.ref_type == 'tag' }}
         run: |
           {
-            find .ci/jobs -type f ! -name 'build*' -printf '%f\n'
+            find .ci/jobs -type f ! -name build -printf '%f\n'
             if [ "$RELEASE" = true ]; then .ci/parts -list | sed 's/^/release:/'; else echo release:vuln; fi
           } | jq -Rnr '"jobs=" + ([inputs] | tojson)' >>"$GITHUB_OUTPUT"
 

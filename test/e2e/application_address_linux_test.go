@@ -23,7 +23,7 @@ import (
 
 // Calls follow an application from the task's address, as for Next.js on Fargate, to the others that it can have after a restart.
 func TestSidecar_ApplicationAddress(t *testing.T) {
-	tier.In(t, "ci:e2e")
+	tier.In(t, "release:tasks")
 	t.Parallel()
 	const taskIP = "127.0.0.3"
 	for _, tc := range []struct{ proxy, protocol string }{{"builtin", "tcp"}, {"envoy", "tcp"}, {"envoy", "http"}} {

@@ -244,7 +244,8 @@ func TestApply_MovesUnderLoad(t *testing.T) {
 		}
 	}
 
-	moves := 9
+	// Both numbers end with the route of round 1. Otherwise pauseCaller could pause a proxy that is still behind, which apply skips.
+	moves := 7
 	if tier.Release.Enabled() {
 		moves = 25
 	}

@@ -43,7 +43,7 @@ func TestScripts(t *testing.T) {
 	runScripts(t, "testdata")
 }
 
-// Each of these scripts takes over a minute. The job e2e runs only the tour of lictor dev.
+// Each of these scripts starts the whole system. The job e2e runs only the tour of lictor dev.
 func TestDev_Scripts(t *testing.T) {
 	tier.In(t, "release:dev")
 	runScripts(t, "testdata/dev")

@@ -98,7 +98,7 @@ type pageMove struct {
 
 // The commands of the page print what it shows. test/migration has the generated task definitions, under constant calls.
 func TestManual_ServiceConnect(t *testing.T) {
-	tier.In(t, "ci:e2e")
+	tier.In(t, "release:import")
 	installed.Program(t, "bash")
 	t.Parallel()
 	if repeatInOwnNetwork(t) {

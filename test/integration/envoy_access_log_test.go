@@ -18,7 +18,7 @@ import (
 
 // A task starts although it cannot write the file of its access log, as in a read-only container. Other tasks keep the file.
 func TestEnvoy_UnwritableAccessLog(t *testing.T) {
-	tier.In(t, "ci:envoy")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	s := &brokenService{meshAgent: startMesh(t), kind: "envoy", name: "api", source: "api"}

@@ -228,7 +228,7 @@ func TestEnvoy_EjectedInstances(t *testing.T) {
 
 // The only passing instance refuses connections, and its replacement is still critical.
 func TestEnvoy_FailoverAfterRefusedConnections(t *testing.T) {
-	tier.In(t, "ci:envoy")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	for _, imported := range []bool{false, true} {
 		t.Run(fmt.Sprint("imported settings ", imported), func(t *testing.T) {
@@ -412,7 +412,7 @@ func TestEnvoy_InstancesFailInTurn(t *testing.T) {
 
 // The mesh closes an idle connection to an application that would keep it, so no request crosses the application's own FIN.
 func TestEnvoy_ClosesIdleConnectionsFirst(t *testing.T) {
-	tier.In(t, "ci:envoy")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	m := openMesh(t, map[string]string{"envoy": "http", "builtin": "http"})
 	apps := map[string]*countingApp{"envoy": newCountingApp(t, "app"), "builtin": newCountingApp(t, "app")}
@@ -466,7 +466,7 @@ func TestEnvoy_PlannedStops(t *testing.T) {
 }
 
 func TestEnvoy_SlowStart(t *testing.T) {
-	tier.In(t, "release:envoy-faults")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	m := openMesh(t, map[string]string{"api": "http"})
 	const window = 5 * time.Second

@@ -45,7 +45,7 @@ func TestEnvoy_UpstreamsOnIPv6Loopback(t *testing.T) {
 
 // A dual-stack instance is called at its IPv4 address, unless the caller prefers IPv6.
 func TestEnvoy_DualStackInstance(t *testing.T) {
-	tier.In(t, "ci:envoy")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })

@@ -90,7 +90,7 @@ func TestEnvoy_DefaultLimits(t *testing.T) {
 
 // Large headers pass both sidecars, wherever the limit is set.
 func TestEnvoy_MaxRequestHeaders(t *testing.T) {
-	tier.In(t, "ci:envoy")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })

@@ -22,7 +22,7 @@ import (
 // Calls follow each change of the setting, of the health and of the locality of instances. No call fails meanwhile, and open
 // connections stay open.
 func TestEnvoy_LocalityChanges(t *testing.T) {
-	tier.In(t, "ci:envoy")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
@@ -116,7 +116,7 @@ func TestEnvoy_LocalityChanges(t *testing.T) {
 
 // A zone with more callers than instances keeps only a part of its calls, which follows the callers.
 func TestLocality_Overflow(t *testing.T) {
-	tier.In(t, "release:envoy-faults")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	for _, builtIn := range []bool{true, false} {
 		t.Run(fmt.Sprintf("built-in proxy %v", builtIn), func(t *testing.T) {

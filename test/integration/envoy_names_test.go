@@ -36,7 +36,7 @@ func nameAt(address string) string {
 
 // A service can have the same name as a subset of another service.
 func TestEnvoy_ServiceNamedLikeASubset(t *testing.T) {
-	tier.In(t, "ci:envoy")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })

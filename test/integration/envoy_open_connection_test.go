@@ -26,7 +26,7 @@ import (
 // An open connection stays open during changes of certificates, roots and the permissions of other services. Envoy
 // closes connections of replaced listeners after its drain time, an hour by default and a second here.
 func TestEnvoy_OpenConnectionDuringUnrelatedChanges(t *testing.T) {
-	tier.In(t, "ci:envoy")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })

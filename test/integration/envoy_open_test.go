@@ -447,7 +447,7 @@ func TestEnvoy_ChangesOnAnOpenConnection(t *testing.T) {
 
 // TCP connections outlive listeners and clusters that a change replaces, and still end when they are denied.
 func TestEnvoy_OpenTCPConnectionAfterTheDrainTime(t *testing.T) {
-	tier.In(t, "ci:envoy")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
@@ -550,7 +550,7 @@ func TestEnvoy_PlaintextConnectionWithStrictTLS(t *testing.T) {
 
 // Applications keep their connections to the sidecar while the clusters of an upstream are renamed.
 func TestEnvoy_CallsDuringClusterChanges(t *testing.T) {
-	tier.In(t, "ci:envoy")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
@@ -587,7 +587,7 @@ func TestEnvoy_CallsDuringClusterChanges(t *testing.T) {
 
 // Envoy chooses the route at the headers, and needs its cluster only once it has the body.
 func TestEnvoy_UploadDuringRouteChange(t *testing.T) {
-	tier.In(t, "ci:envoy")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })

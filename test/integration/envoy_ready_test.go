@@ -25,7 +25,7 @@ func logsTo(path string) *api.AccessLogsConfig {
 
 // A task is ready only if its Envoy has accepted all of its first configuration. Envoy itself is ready in each case.
 func TestEnvoy_ReadyWithoutRejections(t *testing.T) {
-	tier.In(t, "ci:envoy")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
@@ -111,7 +111,7 @@ func TestEnvoy_RejectedUpdate(t *testing.T) {
 
 // The server replaces a custom cluster that Envoy rejects. The task is ready, and can find out that it has to warn.
 func TestEnvoy_ReadyWithoutCustomCluster(t *testing.T) {
-	tier.In(t, "ci:envoy")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })

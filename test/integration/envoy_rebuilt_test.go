@@ -19,7 +19,7 @@ import (
 
 // Restored servers without data receive the registrations of the mesh one by one, while proxies continue.
 func TestEnvoy_MeshGatewayWithRebuiltServers(t *testing.T) {
-	tier.In(t, "ci:envoy")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	cfg := testConfig(t)

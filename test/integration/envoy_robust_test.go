@@ -23,7 +23,7 @@ import (
 // An application may use the port of an upstream for a moment during its start. Releasing the port causes no change in
 // the mesh.
 func TestEnvoy_PortInUse(t *testing.T) {
-	tier.In(t, "ci:envoy")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
@@ -39,7 +39,7 @@ func TestEnvoy_PortInUse(t *testing.T) {
 
 // Left to itself Envoy asks less and less often, every 30 s in the end: it would not get to this number before the test gives up.
 func TestEnvoy_ReconnectToTheAgent(t *testing.T) {
-	tier.In(t, "ci:envoy")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	cfg := testConfig(t)

@@ -119,7 +119,7 @@ func TestEnvoy_WeightedSubsets(t *testing.T) {
 
 // TestEnvoy_SubsetFailover measures the time until the failover.
 func TestEnvoy_SubsetFailover(t *testing.T) {
-	tier.In(t, "ci:envoy")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })

@@ -92,7 +92,7 @@ func (m *meshAgent) behindLink(name string, port int) *link {
 // Callers avoid a host whose packets are dropped, and its connections end on both sides. A slow reader keeps its connection.
 // Without these defaults each wait takes a quarter of an hour, so the test needs no clock; it logs the times.
 func TestEnvoy_VanishedHost(t *testing.T) {
-	tier.In(t, "release:envoy-faults")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	m := openMesh(t, map[string]string{"api": "http", "rpc": "http2"})
 	m.rtoMax = kernel.HasTCPRTOMax()

@@ -16,7 +16,7 @@ import (
 )
 
 func TestDiagnosis_JWTKeysOutOfReach(t *testing.T) {
-	tier.In(t, "ci:envoy")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	s := &brokenService{meshAgent: startMesh(t), kind: "envoy", name: "api", source: "api"}

@@ -202,7 +202,7 @@ func callByTCP(t *testing.T, builtIn bool) {
 
 // A peer takes over without a local instance, and gives back as soon as no imported instance is healthy.
 func TestPeers_Failover(t *testing.T) {
-	tier.In(t, "ci:envoy")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	for _, builtIn := range []bool{true, false} {
 		t.Run(fmt.Sprintf("built-in proxy %v", builtIn), func(t *testing.T) {

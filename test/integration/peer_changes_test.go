@@ -44,7 +44,7 @@ func (m *peeredMesh) replace(other *peeredMesh) {
 
 // Whoever may not call any more loses open connections too: after a change of intentions or exports, and with the peering.
 func TestPeers_OpenConnections(t *testing.T) {
-	tier.In(t, "ci:envoy")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	for _, builtIn := range []bool{true, false} {
 		for _, policy := range []string{"deny", "allow"} {
@@ -106,7 +106,7 @@ func TestPeers_OpenConnections(t *testing.T) {
 
 // The same for requests over connections that clients and proxies keep open.
 func TestEnvoyPeers_PooledRequests(t *testing.T) {
-	tier.In(t, "ci:envoy")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	for _, policy := range []string{"deny", "allow"} {
 		t.Run(policy+" by default", func(t *testing.T) { endPooledRequests(t, policy) })

@@ -43,7 +43,7 @@ func (m *peeredMesh) dials(other *peeredMesh) *forwarder {
 
 // Calls go to the first member of a group whose gateway and sidecars are healthy, and at last to one that does not answer.
 func TestPeers_HealthOfPath(t *testing.T) {
-	tier.In(t, "release:envoy-faults")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	for _, builtIn := range []bool{true, false} {
 		t.Run(fmt.Sprintf("built-in proxy %v", builtIn), func(t *testing.T) {
@@ -90,7 +90,7 @@ func TestPeers_HealthOfPath(t *testing.T) {
 
 // A splitter has no instances, and its protocol reaches the peer all the same.
 func TestEnvoyPeers_ExportedSplitter(t *testing.T) {
-	tier.In(t, "ci:envoy")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	here, shop := startStreaming(t, "here"), startStreaming(t, "shop")

@@ -24,7 +24,7 @@ func (m *meshAgent) showEnvoy(args ...string) string {
 }
 
 func TestRejections_OverviewAndCommand(t *testing.T) {
-	tier.In(t, "ci:envoy")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	s := &brokenService{meshAgent: startMesh(t), kind: "envoy", name: "api", source: "api"}

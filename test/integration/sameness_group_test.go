@@ -69,7 +69,7 @@ func (m *peeredMesh) membersOf(service string) (now func() string) {
 // A service of this partition, of another one and of a peer is the same. Everything on which the group depends changes,
 // while a connection, a blocking query and the configuration stream of the caller's proxy are open.
 func TestSamenessGroup_ChangesInUse(t *testing.T) {
-	tier.In(t, "ci:envoy")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	for _, builtIn := range []bool{true, false} {

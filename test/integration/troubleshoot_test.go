@@ -41,7 +41,7 @@ func (m *meshAgent) finds(s sidecar, command string, lines ...string) {
 }
 
 func TestEnvoy_TroubleshootCauses(t *testing.T) {
-	tier.In(t, "ci:envoy")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)
@@ -94,7 +94,7 @@ func TestEnvoy_TroubleshootDiscoveryChain(t *testing.T) {
 }
 
 func TestEnvoy_TroubleshootVirtualIPs(t *testing.T) {
-	tier.In(t, "ci:envoy")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	realenvoy.Path(t)
 	m := startMesh(t)

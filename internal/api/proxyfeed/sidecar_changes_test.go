@@ -99,7 +99,7 @@ func versionsOf(t testing.TB, b *xds.Builder, s *proxycfg.Snapshot) map[string]s
 
 // After any change each sidecar with an open stream has the same resources as one whose configuration is not shared.
 func TestProxyFeed_RandomChanges(t *testing.T) {
-	tier.In(t, "ci:long")
+	tier.In(t, "release:seeds")
 	t.Parallel()
 	const rounds = 100
 	random := rand.New(rand.NewPCG(3, 1))

@@ -13,7 +13,7 @@ import (
 )
 
 func TestJudge_BrokenOldRevision(t *testing.T) {
-	tier.In(t, "ci:long")
+	tier.In(t, "release:seeds")
 	const runs = 100
 	for _, c := range []struct {
 		rate, customers, failing float64

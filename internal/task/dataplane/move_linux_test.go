@@ -176,7 +176,7 @@ func (m *move) awaitOldPath(source, destination string, connections int) {
 }
 
 func TestMove(t *testing.T) {
-	tier.In(t, "ci:envoy")
+	tier.In(t, "release:envoy")
 	t.Parallel()
 	server := localserver.Start(t)
 	client := server.Client(t)

@@ -57,7 +57,7 @@ func TestBoth(t *testing.T) { tier.In(t, "unit", "release:a"); first(t); t.Log("
 
 // Each case links a test binary.
 func TestRun(t *testing.T) {
-	tier.In(t, "ci:long")
+	tier.In(t, "release:testrun")
 	const flaky = `func TestA(t *testing.T) { if first(t) { %s } }`
 	for _, tc := range []struct {
 		name, job        string

@@ -174,7 +174,7 @@ func TestControllers_TrustEndsWithLastEntry(t *testing.T) {
 
 // Two ECS clusters have the same name in two regions. One controller replaces one with a management token.
 func TestControllers_RealTasks(t *testing.T) {
-	tier.In(t, "ci:long")
+	tier.In(t, "release:tasks")
 	program := filepath.Join(t.TempDir(), "consul-ecs")
 	s := newSite(t, awslocal.Demo())
 	s.must(programs.Build(program, "cmd/consul-ecs"))
