@@ -1,9 +1,6 @@
 package builtinproxy
 
 import (
-	"math"
-	"strings"
-
 	"golang.org/x/net/http2"
 )
 
@@ -32,28 +29,6 @@ func (m *requestMeter) channel() channelState {
 		lastStream:    s.lastStream,
 		idle:          len(s.open) == 0 && s.client.skip == 0,
 	}
-}
-
-// retryLimits has the size of a request's body from which a client can lose it to a GOAWAY, by a part of its User-Agent. Clients
-// retry a request that the frame has overtaken, if they still have the body. Those without a row lose calls of any size, or were not
-// tried: Python's httpx fails one at each GOAWAY, and Node's http2 leaves it to the application to reconnect.
-var retryLimits = map[string]int{
-	"curl/":           math.MaxInt,
-	"Go-http-client/": 1, // it cannot read a streamed body again, such as that of a reverse proxy
-	"grpc-node-js/":   1 << 20,
-}
-
-// retryLimit returns that size for the client of a first request. gRPC demands that its clients cope.
-func retryLimit(userAgent, contentType string) int {
-	for product, own := range retryLimits {
-		if strings.Contains(userAgent, product) {
-			return own
-		}
-	}
-	if mediaType, _, _ := strings.Cut(contentType, "+"); mediaType == "application/grpc" {
-		return math.MaxInt
-	}
-	return 0
 }
 
 // openStreams has the sides that still send, by stream.

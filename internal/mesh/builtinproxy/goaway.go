@@ -20,6 +20,8 @@ const drainCheck = time.Second
 type goAway struct {
 	step      goAwayStep
 	decidedBy *instanceSet
+	// filter is set with the first frame. Node responds to that with a GOAWAY of its own, at which some servers cancel the open calls.
+	filter *goAwayFilter
 }
 
 type goAwayStep int
@@ -97,6 +99,7 @@ func (c *upstreamConn) dueGoAway() []byte {
 	c.goAway.step = goAwaySent
 	l.interruptRead(drainCheck)
 	if step == goAwayDue {
+		c.goAway.filter = c.meter.newGoAwayFilter()
 		return goAwayFrames(math.MaxInt32, !l.answered)
 	}
 	if !channel.idle {

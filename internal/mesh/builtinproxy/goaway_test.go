@@ -282,7 +282,7 @@ func (p *pool) newFrameClient() *frameClient {
 func (c *frameClient) send(path, userAgent string) {
 	var block bytes.Buffer
 	encoder := hpack.NewEncoder(&block)
-	for _, f := range [][2]string{{":method", "GET"}, {":scheme", "http"}, {":path", path}, {"user-agent", userAgent}} {
+	for _, f := range [][2]string{{":method", "POST"}, {":scheme", "http"}, {":path", path}, {"user-agent", userAgent}} {
 		c.pool.must(encoder.WriteField(hpack.HeaderField{Name: f[0], Value: f[1]}))
 	}
 	c.stream = (c.stream + 1) | 1
@@ -311,8 +311,9 @@ func TestGoAway_OnlyForClientsThatReconnect(t *testing.T) {
 		setting   any
 		want      bool
 	}{
-		{userAgent: "Go-http-client/2.0", want: true},
-		{userAgent: "Go-http-client/2.0", setting: false},
+		{userAgent: "grpc-go/1.76.0", want: true},
+		{userAgent: "curl/8.5.0"},
+		{userAgent: "grpc-go/1.76.0", setting: false},
 		{userAgent: "python-httpx/0.28.1"},
 		{userAgent: "okhttp/4.12.0", setting: true, want: true},
 	} {
@@ -322,7 +323,7 @@ func TestGoAway_OnlyForClientsThatReconnect(t *testing.T) {
 		client := p.newFrameClient()
 		for n := 0; n < 30 && client.goAways == nil; n++ {
 			p.clock.advance(time.Second)
-			client.send("/", test.userAgent)
+			client.send("/shop.Stock/Get", test.userAgent)
 			client.await(http2.FrameHeaders)
 			p.awaitHandshakes()
 		}
@@ -358,5 +359,36 @@ func TestGoAway_ProxyClosesAfterLastStream(t *testing.T) {
 	client.send("/late", "")
 	if _, err := client.ReadFrame(); !errors.Is(err, io.EOF) || !slices.Equal(client.goAways, []uint32{math.MaxInt32, 1}) {
 		t.Errorf("ReadFrame() = %v after GOAWAY for the streams %v, want the end after one for all and one for the first", err, client.goAways)
+	}
+}
+
+// Node responds to a GOAWAY with its own, at which grpclib's server would cancel the open calls.
+func TestGoAway_ServerGetsNoneFromClient(t *testing.T) {
+	p := newPatientPool(t)
+	application, _ := serveAt(t, "127.0.0.1:0", func(conn net.Conn) {
+		_, _ = io.CopyN(io.Discard, conn, int64(len(http2.ClientPreface)))
+		server := http2.NewFramer(conn, conn)
+		_ = server.WriteSettings()
+		for {
+			frame, err := server.ReadFrame()
+			if err != nil || frame.Header().Type == http2.FrameGoAway {
+				return
+			}
+			if ping, ok := frame.(*http2.PingFrame); ok {
+				_ = server.WritePing(true, ping.Data)
+			}
+		}
+	})
+	p.setEndpoints(endpoint(p.sidecar(application)))
+	client := p.newFrameClient()
+	client.send("/", "")
+	client.await(http2.FrameSettings)
+	p.setEndpoints(p.startHTTP2Task(echoBody))
+	client.await(http2.FrameGoAway)
+
+	p.must(client.WriteGoAway(0, http2.ErrCodeNo, nil))
+	p.must(client.WritePing(false, [8]byte{}))
+	if !client.await(http2.FramePing) {
+		t.Error("the server has ended the connection while a stream was open")
 	}
 }

@@ -30,6 +30,7 @@ type streamMeter struct {
 	streams        map[uint32]meteredStream // without a result
 	open           openStreams
 	lastStream     uint32
+	settings       []http2.SettingID // of the client
 	decoder        *hpack.Decoder
 	block          headerBlock
 	inHeaders      bool // the server has begun a header block, which no other frame may interrupt
@@ -104,6 +105,8 @@ func (m *streamMeter) clientFrame(h http2.FrameHeader, payload []byte) {
 		m.largestRequest = max(m.largestRequest, s.size)
 		m.lastStream = max(m.lastStream, h.StreamID)
 		m.failed = m.failed || len(m.streams) > maxMeteredStreams
+	case h.Type == http2.FrameSettings && m.settings == nil:
+		m.settings = settingIDs(payload)
 	case h.Type == http2.FrameRSTStream:
 		m.cancelled = true
 		m.reset(h.StreamID, callstats.CodeAbandoned)
@@ -121,20 +124,17 @@ func (m *streamMeter) beginStream(h http2.FrameHeader, payload []byte) {
 }
 
 func (m *streamMeter) readFirstRequest(block []byte) {
-	var userAgent, contentType string
+	opening := clientOpening{settings: m.settings, block: block}
 	decoder := hpack.NewDecoder(maxHeaderTable, func(f hpack.HeaderField) {
-		switch f.Name {
-		case "user-agent":
-			userAgent = f.Value
-		case "content-type":
-			contentType = f.Value
+		if f.Name == "user-agent" {
+			opening.userAgent = f.Value
 		}
 		if m.firstHeader != nil {
 			m.firstHeader([]byte(f.Name), []byte(f.Value))
 		}
 	})
 	_, _ = decoder.Write(block) // an error is for the server to report
-	m.retryLimit = retryLimit(userAgent, contentType)
+	m.retryLimit = opening.retryLimit()
 }
 
 func (m *streamMeter) serverFrame(h http2.FrameHeader, payload []byte) {
@@ -237,6 +237,16 @@ func (m *streamMeter) reset(id uint32, code callstats.Code) {
 	}
 }
 
+const frameHeaderSize = 9
+
+// frameHeader decodes the first frameHeaderSize bytes.
+func frameHeader(data []byte) http2.FrameHeader {
+	return http2.FrameHeader{
+		Length: binary.BigEndian.Uint32(data) >> 8, Type: http2.FrameType(data[3]), Flags: http2.Flags(data[4]),
+		StreamID: binary.BigEndian.Uint32(data[5:]) &^ (1 << 31),
+	}
+}
+
 // frameScanner finds the frames in one direction of a connection. http2.Framer would need a goroutine, and a copy of all data.
 type frameScanner struct {
 	skip    int    // bytes until the next frame
@@ -245,21 +255,17 @@ type frameScanner struct {
 
 // scan calls frame for each frame, without the payload of DATA. It returns false for another frame that is too long.
 func (s *frameScanner) scan(data []byte, frame func(http2.FrameHeader, []byte)) bool {
-	const headerSize = 9
 	if s.partial != nil {
 		s.partial = append(s.partial, data...)
 		data = s.partial
 	}
 	for {
 		n := min(s.skip, len(data))
-		if s.skip, data = s.skip-n, data[n:]; len(data) < headerSize {
+		if s.skip, data = s.skip-n, data[n:]; len(data) < frameHeaderSize {
 			break
 		}
-		h := http2.FrameHeader{
-			Length: binary.BigEndian.Uint32(data) >> 8, Type: http2.FrameType(data[3]), Flags: http2.Flags(data[4]),
-			StreamID: binary.BigEndian.Uint32(data[5:]) &^ (1 << 31),
-		}
-		size := headerSize + int(h.Length)
+		h := frameHeader(data)
+		size := frameHeaderSize + int(h.Length)
 		if h.Type == http2.FrameData {
 			frame(h, nil)
 		} else if h.Length > maxHead {
@@ -267,7 +273,7 @@ func (s *frameScanner) scan(data []byte, frame func(http2.FrameHeader, []byte)) 
 		} else if len(data) < size {
 			break
 		} else {
-			frame(h, data[headerSize:size])
+			frame(h, data[frameHeaderSize:size])
 		}
 		s.skip = size
 	}

@@ -169,8 +169,13 @@ func (c *upstreamConn) Write(data []byte) (int, error) {
 	if sent.requests > 0 && sent.framed {
 		c.reviewChannel()
 	}
+
+	forwarded := data
+	if c.goAway.filter != nil {
+		forwarded = c.goAway.filter.apply(data)
+	}
 	return len(data), c.send(l, func() error {
-		_, err := l.Write(data)
+		_, err := l.Write(forwarded)
 		return err
 	})
 }
