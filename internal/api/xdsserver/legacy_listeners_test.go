@@ -45,12 +45,13 @@ func TestStream_LegacyListeners(t *testing.T) {
 	}
 	const name = "public_listener:0.0.0.0:21000"
 	for generation, versions := range map[xds.ListenerGeneration]map[string]string{
-		xds.CurrentListeners: nil, xds.Listeners040: {name: "2-3-00ff"}, xds.Listeners030: {name: "2-00ff"}, xds.LegacyListeners: {name: "00ff"},
+		xds.CurrentListeners: nil, xds.Listeners050: {name: "2-3-4-00ff"},
+		xds.Listeners030: {name: "2-00ff"}, xds.LegacyListeners: {name: "00ff"},
 	} {
 		got := listeners(versions)
 		if len(got) != 1 || bytes.Contains(got[0].Resource.Value, []byte("preserve_case")) != (generation != xds.LegacyListeners) ||
-			bytes.Contains(got[0].Resource.Value, []byte("http.buffer")) != (generation <= xds.Listeners040) ||
-			bytes.Contains(got[0].Resource.Value, []byte("upload_budget")) != (generation == xds.CurrentListeners) {
+			bytes.Contains(got[0].Resource.Value, []byte("http.buffer")) != (generation < xds.Listeners030) ||
+			bytes.Contains(got[0].Resource.Value, []byte("upload_budget")) != (generation == xds.Listeners050) {
 			t.Fatalf("listeners for a proxy with the versions %v: %v", versions, got)
 		}
 		if again := listeners(map[string]string{got[0].Name: got[0].Version}); len(again) > 0 {

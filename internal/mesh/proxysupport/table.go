@@ -99,8 +99,8 @@ var Table = map[Place][]Row{
 		{Side: Callee, Needs: Envoy | HTTP, Paths: keys("rate_limits local_request_timeout_ms local_idle_timeout_ms")},
 		{Side: Both, Needs: Envoy | HTTP, Paths: fields("MaxRequestHeadersKB")},
 		{Side: Both, Needs: Envoy | HTTP, Paths: keys(`max_request_headers_kb max_response_headers_kb max_headers_count
-			http_pool_idle_timeout_ms http_request_buffer_kb http2_retry_buffer_kb http2_stream_window_kb http2_max_concurrent_streams
-			otel_endpoint otel_sampling_percent envoy_listener_tracing_json`)},
+			http_pool_idle_timeout_ms http_request_buffer_kb http_retry_buffer_kb http2_retry_buffer_kb http2_stream_window_kb
+			http2_max_concurrent_streams otel_endpoint otel_sampling_percent envoy_listener_tracing_json`)},
 
 		{Side: Both, Needs: Unsupported, Paths: fields("EnvoyExtensions")},
 		{Anyway: true, Paths: fields("MutualTLSMode=strict Config.mutual_tls_mode=strict AccessLogs.Type=stdout AccessLogs.Type=stderr")},

@@ -19,8 +19,8 @@ const (
 	http1Buffer = 256 << 10 // of other HTTP/1 connections
 	unsentLimit = 128 << 10 // in the kernel
 
-	retryBuffer      = xdstransport.LongRequest // of a request
-	http2RetryBuffer = 16 << 20                 // of a request on a route with retries of its own; Envoy's default
+	retryBuffer      = 1 << 20  // of a request
+	http2RetryBuffer = 16 << 20 // of a request on a route with retries of its own; Envoy's default
 )
 
 // The default and the maximum of http_request_buffer_kb. By default a request is kept for retries anyway.
@@ -49,8 +49,8 @@ func (b *Part) LimitBuffers(l *listener.Listener, protocol string) {
 	if current || b.atEdge() {
 		l.PerConnectionBufferLimitBytes = b.bufferLimit(protocol)
 	}
-	if b.budgetsUploads(protocol) && !b.atEdge() { // each upload beyond the budget holds a few of these buffers
-		l.PerConnectionBufferLimitBytes = wrapperspb.UInt32(xdstransport.ShortRequest)
+	if b.hasFilter050(protocol) && !b.atEdge() {
+		l.PerConnectionBufferLimitBytes = wrapperspb.UInt32(64 << 10)
 	}
 	if current && onLinux && l.Address.GetPipe() == nil {
 		l.SocketOptions = append(l.SocketOptions, xdstransport.UnsentLimit(unsentLimit))
@@ -80,12 +80,19 @@ func (b *Part) setRetryBuffers(host *route.VirtualHost, protocol string) {
 	}
 }
 
-// LimitHTTP2Retries replaces the sizes of a host's buffers for retries with http2_retry_buffer_kb.
-func (b *Part) LimitHTTP2Retries(host *route.VirtualHost, protocol string) {
-	if b.Config.RetryBufferKB <= 0 || !usesHTTP2(protocol) || b.Version.Before(RequestBufferLimit) {
+// LimitRetryBuffers replaces the sizes of a host's buffers for retries with http_retry_buffer_kb or http2_retry_buffer_kb.
+func (b *Part) LimitRetryBuffers(host *route.VirtualHost, protocol string) {
+	kb := 0
+	switch {
+	case usesHTTP2(protocol):
+		kb = b.Config.RetryBufferKB
+	case b.Config.HTTP1RetryBufferKB > 0:
+		kb = max(b.Config.HTTP1RetryBufferKB, shortRequest>>10) // Called proxies rely on the retry of a short request.
+	}
+	if kb <= 0 || b.Version.Before(RequestBufferLimit) {
 		return
 	}
-	host.RequestBodyBufferLimit = wrapperspb.UInt64(uint64(min(b.Config.RetryBufferKB, maxRequestBufferKB)) << 10)
+	host.RequestBodyBufferLimit = wrapperspb.UInt64(uint64(min(kb, maxRequestBufferKB)) << 10)
 	for _, r := range host.Routes {
 		r.RequestBodyBufferLimit = nil
 	}
@@ -101,7 +108,7 @@ func (b *Part) AddRequestBuffer(c *HTTPFilters, protocol string) {
 	if kb <= 0 || protocol != proxycfg.HTTP || !b.listenersSince040(RequestBufferLimit) {
 		return
 	}
-	filter, err := xdstransport.RequestBuffer(uint32(kb)<<10, b.budgetsUploads(protocol))
+	filter, err := xdstransport.RequestBuffer(uint32(kb)<<10, b.hasFilter050(protocol))
 	if err != nil {
 		c.Err = cmp.Or(c.Err, err)
 		return

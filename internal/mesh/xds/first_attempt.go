@@ -10,7 +10,6 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
-	"github.com/lictor/lictor/internal/mesh/xdstransport"
 )
 
 // A called proxy cannot tell a frozen application from one with a burst in its backlog, and only the caller knows whether a request
@@ -20,6 +19,10 @@ const (
 	headerAttempt = "x-envoy-attempt-count"
 	// firstAttemptSuffix has two tildes, since one is followed by the name of a port.
 	firstAttemptSuffix = "~~first_attempt"
+	// shortRequest is the length up to which every Envoy keeps a request for retries.
+	shortRequest = 64 << 10
+	// methodsWithoutBody tells requests without a body from chunked ones, whose Transfer-Encoding Envoy removes before it routes them.
+	methodsWithoutBody = "GET|HEAD|OPTIONS|DELETE"
 )
 
 // numbersAttempts reports whether requests to some upstreams should leave a full backlog. They stay while there is a standby, to
@@ -65,10 +68,10 @@ func (b *Part) routeFirstAttempts(host *route.VirtualHost, local string) {
 		return
 	}
 	first := headerInRange(headerAttempt, 1, 1)
-	short := headerInRange("content-length", 0, xdstransport.ShortRequest)
+	short := headerInRange("content-length", 0, shortRequest)
 	noLength := &route.HeaderMatcher{Name: "content-length", HeaderMatchSpecifier: &route.HeaderMatcher_PresentMatch{PresentMatch: false}}
 	noBody := &route.HeaderMatcher{
-		Name: headerMethod, HeaderMatchSpecifier: &route.HeaderMatcher_StringMatch{StringMatch: RegexMatcher(xdstransport.MethodsWithoutBody)},
+		Name: headerMethod, HeaderMatchSpecifier: &route.HeaderMatcher_StringMatch{StringMatch: RegexMatcher(methodsWithoutBody)},
 	}
 	for _, conditions := range [][]*route.HeaderMatcher{{first, short}, {first, noLength, noBody}} {
 		last := len(host.Routes) - 1

@@ -115,7 +115,7 @@ func (b *Part) publicRoutes(local string) error {
 	if err := b.addUpgradeRoutes(routes.VirtualHosts[0], local); err != nil {
 		return err
 	}
-	b.LimitHTTP2Retries(routes.VirtualHosts[0], b.protocol())
+	b.LimitRetryBuffers(routes.VirtualHosts[0], b.protocol())
 	b.routeFirstAttempts(routes.VirtualHosts[0], local)
 	if intention.NamePaths(b.Intentions) && !b.Audit {
 		b.RejectHiddenDotSegments(routes.VirtualHosts[0])
@@ -127,9 +127,9 @@ func (b *Part) publicRoutes(local string) error {
 		if err := b.HideGRPCStatus(routes, b.linked.Upstream); err != nil {
 			return err
 		}
-		b.RetryWithinBudget(routes, b.protocol())
-	} else {
-		b.removeBudgetHeader(routes, b.protocol())
+	}
+	if err := b.DisableFilter050(routes, b.protocol()); err != nil {
+		return err
 	}
 	b.nameAuditRoutes(routes.VirtualHosts[0])
 	return b.Add(Route, routes.Name, routes)
@@ -165,7 +165,7 @@ func (b *Part) NormalizePaths(m *manager.HttpConnectionManager) {
 // upstreamManager returns the HTTP connection manager for requests of the local service to an upstream.
 func (b *Part) upstreamManager(u *proxycfg.Upstream) (*manager.HttpConnectionManager, error) {
 	c := &HTTPFilters{}
-	b.AddUploadBudget(c, u.Protocol)
+	b.KeepFilter050(c, u.Protocol)
 	b.AddGRPCFor(c, u.Protocol, true)
 	b.AddRequestBuffer(c, u.Protocol)
 	c.Add("envoy.filters.http.router", &router.Router{})
@@ -233,7 +233,7 @@ func (b *Part) publicFilters() ([]*manager.HttpFilter, error) {
 			f.Disabled = f.Name != FilterHTTPRBAC
 		}
 	}
-	b.AddUploadBudget(c, b.protocol()) // all routes have the same intentions
+	b.KeepFilter050(c, b.protocol())
 	b.AddGRPCFor(c, b.protocol(), false)
 	b.addCallerFilter(c)
 	b.AddRequestBuffer(c, b.protocol())

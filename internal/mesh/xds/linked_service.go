@@ -32,6 +32,7 @@ func (b *Part) LinkedChain(l *proxycfg.LinkedService) (*listener.FilterChain, er
 		PoolIdleTimeoutMs: b.Config.PoolIdleTimeoutMs, RequestBufferKB: b.Config.RequestBufferKB, StreamWindowKB: b.Config.StreamWindowKB,
 		ConcurrentStreams: b.Config.ConcurrentStreams, RetryBufferKB: b.Config.RetryBufferKB, Gateway: b.Config.Gateway,
 		MaxHeadersCount: b.Config.MaxHeadersCount, MaxResponseHeadersKB: b.Config.MaxResponseHeadersKB,
+		HTTP1RetryBufferKB: b.Config.HTTP1RetryBufferKB,
 	}
 	if n := max(b.Config.MaxRequestHeadersKB, l.MaxHeadersKB); n > DefaultHeadersKB && !b.legacyListeners() {
 		own.Config.MaxRequestHeadersKB = n

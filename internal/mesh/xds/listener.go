@@ -269,9 +269,9 @@ func (b *Part) AddUpstreamClusters(u *proxycfg.Upstream) (*envoyconfig.UpstreamS
 		if b.common.Kind != catalog.KindConnectProxy {
 			return settings, nil // gateways add their own routes
 		}
-		return settings, b.upstreamRoutes(u, settings)
+		return settings, b.upstreamRoutes(u)
 	}
-	return settings, errors.Join(b.failoverClusters(u, settings), b.upstreamRoutes(u, settings))
+	return settings, errors.Join(b.failoverClusters(u, settings), b.upstreamRoutes(u))
 }
 
 // upstreamListener returns the listener for connections of the local service to an upstream.

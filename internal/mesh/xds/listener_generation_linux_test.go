@@ -17,8 +17,8 @@ import (
 // during an upgrade, so they are never rewritten.
 func TestListenerGeneration_ReleasedListenersStay(t *testing.T) {
 	compareListeners(t, "testdata/released_listeners.txt", Listeners030, LegacyListeners)
-	compareListeners(t, "testdata/released_listeners_040.txt", Listeners040)
-	compareListeners(t, "testdata/released_listeners_050.txt", CurrentListeners)
+	compareListeners(t, "testdata/released_listeners_040.txt", CurrentListeners)
+	compareListeners(t, "testdata/released_listeners_050.txt", Listeners050)
 }
 
 func compareListeners(t *testing.T, file string, generations ...ListenerGeneration) {

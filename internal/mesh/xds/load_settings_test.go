@@ -20,7 +20,6 @@ func TestBuild_SettingsOverrideLoadDefaults(t *testing.T) {
 		{"a local timeout with tcp", waits, allowed, configured("local_connect_timeout_ms", 5000)},
 		{"a local timeout with http", `"connect_timeout":"120s"`, withHTTP, configured("local_connect_timeout_ms", 5000)},
 		{"no request buffer", "max_request_bytes", withHTTP, configured("http_request_buffer_kb", 0)},
-		{"whole requests", "upload_budget", withHTTP, configured("http_request_buffer_kb", 1024)},
 		{"a local timeout for all attempts", firstAttemptSuffix, withHTTP, configured("local_connect_timeout_ms", 60000)},
 		{"one limit for all attempts", firstAttemptSuffix, withHTTP, configured("max_inbound_connections", 1)},
 		{"a buffer for retries", `"request_body_buffer_limit":"1048576"`, callsGRPC, configured("http2_retry_buffer_kb", 64)},

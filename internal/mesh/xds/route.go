@@ -25,7 +25,7 @@ import (
 
 // upstreamRoutes adds the routes of an upstream, or the TCP proxy configuration. Both are separate resources, so that
 // the listener and open connections stay when clusters are replaced.
-func (b *Part) upstreamRoutes(u *proxycfg.Upstream, settings *envoyconfig.UpstreamSettings) error {
+func (b *Part) upstreamRoutes(u *proxycfg.Upstream) error {
 	if u.Protocol == proxycfg.TCP {
 		return b.AddTCPProxy(ListenerName(u), b.upstreamTCP(u))
 	}
@@ -33,7 +33,7 @@ func (b *Part) upstreamRoutes(u *proxycfg.Upstream, settings *envoyconfig.Upstre
 		Name: upstreamStatName(b.Snapshot, u), Domains: []string{"*"}, Routes: b.ServiceRoutes(u), RetryPolicy: ConnectRetries(),
 	}
 	b.setRetryBuffers(host, u.Protocol)
-	b.LimitHTTP2Retries(host, u.Protocol)
+	b.LimitRetryBuffers(host, u.Protocol)
 	if b.Consumers != nil {
 		host.TypedPerFilterConfig = map[string]*anypb.Any{FilterHTTPRBAC: b.Consumers}
 	}
@@ -49,8 +49,8 @@ func (b *Part) upstreamRoutes(u *proxycfg.Upstream, settings *envoyconfig.Upstre
 	if err := b.HideGRPCStatus(routes, *u); err != nil {
 		return err
 	}
-	if settings.Listener == "" {
-		b.RetryWithinBudget(routes, u.Protocol)
+	if err := b.DisableFilter050(routes, u.Protocol); err != nil {
+		return err
 	}
 	return b.Add(Route, name, routes)
 }

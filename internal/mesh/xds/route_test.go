@@ -97,8 +97,8 @@ func TestChain_InvalidRoute(t *testing.T) {
 	if err := all[Route]["stock:127.0.0.1:9191"].Body.UnmarshalTo(routes); err != nil {
 		t.Fatal(err)
 	}
-	got := routes.VirtualHosts[0].Routes // the valid one has a copy for uploads
-	if len(got) != 3 || got[0].Match.GetPrefix() != "/a" || got[0].GetDirectResponse().GetStatus() != 500 {
+	got := routes.VirtualHosts[0].Routes
+	if len(got) != 2 || got[0].Match.GetPrefix() != "/a" || got[0].GetDirectResponse().GetStatus() != 500 {
 		t.Errorf("%v", got)
 	}
 }

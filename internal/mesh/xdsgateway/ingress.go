@@ -105,7 +105,7 @@ func (b builder) ingressFilter(p *ports.Port, w *ports.FilterChain) (*listener.F
 		return nil, err
 	}
 	c := &xds.HTTPFilters{}
-	b.AddUploadBudget(c, p.Protocol)
+	b.KeepFilter050(c, p.Protocol)
 	b.AddJWTFilter(c)
 	if err := errors.Join(b.AddJWTConfig(), b.AddJWKSClusters()); err != nil {
 		return nil, err
@@ -223,7 +223,7 @@ func (b builder) ingressRoutes(name, protocol string, w *ports.FilterChain) erro
 			xds.RejectLowerCaseMethods(host)
 		}
 		b.limitHost(host)
-		b.LimitHTTP2Retries(host, protocol)
+		b.LimitRetryBuffers(host, protocol)
 		if err := xds.RetryFallbacks(host, b.Upstreams...); err != nil {
 			return err
 		}
@@ -233,7 +233,9 @@ func (b builder) ingressRoutes(name, protocol string, w *ports.FilterChain) erro
 	if err := b.HideGRPCStatus(out, b.Upstreams...); err != nil {
 		return err
 	}
-	b.RetryWithinBudget(out, protocol)
+	if err := b.DisableFilter050(out, protocol); err != nil {
+		return err
+	}
 	return b.Add(xds.Route, name, out)
 }
 

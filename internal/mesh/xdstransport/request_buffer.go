@@ -22,18 +22,18 @@ type predicate = match.Matcher_MatcherList_Predicate
 
 // RequestBuffer returns the filter that receives a whole request before it is forwarded: once an HTTP/1 response is complete, Envoy
 // discards the rest of the request. It skips requests that are longer than limit or of unknown length, to which it could respond
-// with 413, and those whose client waits for 100 Continue. If budgeted, it also skips those for which UploadBudget has no room.
-func RequestBuffer(limit uint32, budgeted bool) (*matching.ExtensionWithMatcher, error) {
+// with 413, and those whose client waits for 100 Continue. After Filter050 it keeps a condition on that filter's header.
+func RequestBuffer(limit uint32, afterFilter050 bool) (*matching.ExtensionWithMatcher, error) {
 	fits, fitsErr := headerMatches("content-length", numbersUpTo(limit))
 	waits, waitsErr := headerMatches("expect", ".+")
-	noRoom, roomErr := headerMatches(BudgetHeader, budgetStreamed)
-	if err := errors.Join(fitsErr, waitsErr, roomErr); err != nil {
+	marked, markedErr := headerMatches(header050, "streamed")
+	if err := errors.Join(fitsErr, waitsErr, markedErr); err != nil {
 		return nil, err
 	}
 
 	streamed := []*predicate{not(fits), waits}
-	if budgeted {
-		streamed = append(streamed, noRoom)
+	if afterFilter050 {
+		streamed = append(streamed, marked)
 	}
 	return skipIfAny("buffer", &buffer.Buffer{MaxRequestBytes: wrapperspb.UInt32(limit)}, streamed...)
 }

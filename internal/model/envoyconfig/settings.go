@@ -26,6 +26,7 @@ type Settings struct {
 	HandshakeTimeoutMs        int               `mapstructure:"handshake_timeout_ms"`
 	PoolIdleTimeoutMs         int               `mapstructure:"http_pool_idle_timeout_ms"`
 	RequestBufferKB           *int              `mapstructure:"http_request_buffer_kb"`
+	HTTP1RetryBufferKB        int               `mapstructure:"http_retry_buffer_kb"`
 	RetryBufferKB             int               `mapstructure:"http2_retry_buffer_kb"`
 	StreamWindowKB            int               `mapstructure:"http2_stream_window_kb"`
 	ConcurrentStreams         int               `mapstructure:"http2_max_concurrent_streams"`

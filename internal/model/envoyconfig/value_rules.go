@@ -76,6 +76,7 @@ var integerKeys = map[string]bounds{
 	"xds_fetch_timeout_ms":      {most: maxMilliseconds, below: usesDefault, above: overflows},
 
 	"http_request_buffer_kb":       clamped(0, MaxBufferKB, meansNone),
+	"http_retry_buffer_kb":         clamped(64, MaxBufferKB, usesDefault),
 	"http2_retry_buffer_kb":        clamped(1, MaxBufferKB, usesDefault),
 	"http2_stream_window_kb":       clamped(MinWindowKB, MaxBufferKB, usesDefault),
 	"http2_max_concurrent_streams": clamped(1, math.MaxInt32, usesDefault),
