@@ -64,6 +64,9 @@ func (p *planner) methods(ctx context.Context) error {
 			})
 			continue
 		}
+		if p.onlyMissing {
+			continue
+		}
 		if !p.want.ShareMethods {
 			p.updateMethod(want, have, p.merge(want))
 			continue

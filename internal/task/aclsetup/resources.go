@@ -82,15 +82,21 @@ type planner struct {
 	list      []Change
 	untrusted map[string]bool // auth methods without an existing trusted role
 	trust     []func()        // functions that plan the trusted ARNs of auth methods
+
+	onlyMissing bool // see PlanMissing
 }
 
 // Plan returns the necessary changes, in the order to apply them; empty if there are none.
 func (r Resources) Plan(ctx context.Context, client *api.Client) ([]Change, error) {
 	p := &planner{client: client, want: r, untrusted: map[string]bool{}}
-	for _, step := range []func(context.Context) error{
+	return p.run(ctx,
 		p.partition, p.policies, p.roles, p.resolveLogins, p.methods, p.bindingRules,
 		p.trustRoles, p.deleteObsolete, p.taskRoles, p.anonymous,
-	} {
+	)
+}
+
+func (p *planner) run(ctx context.Context, steps ...func(context.Context) error) ([]Change, error) {
+	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return nil, err
 		}
@@ -207,7 +213,11 @@ func (p *planner) policy(ctx context.Context, want api.ACLPolicy) error {
 
 // partitionIsNew reports whether the plan creates the partition, so that reads in it fail.
 func (p *planner) partitionIsNew(name string) bool {
-	return name != "" && slices.ContainsFunc(p.list, func(c Change) bool { return c.Kind == "partition" && c.Name == name })
+	return name != "" && p.creates("partition", name)
+}
+
+func (p *planner) creates(kind, name string) bool {
+	return slices.ContainsFunc(p.list, func(c Change) bool { return c.Action == Create && c.Kind == kind && c.Name == name })
 }
 
 func (p *planner) roles(ctx context.Context) error {
@@ -232,6 +242,9 @@ func (p *planner) roles(ctx context.Context) error {
 		}
 		var d details
 		for _, link := range want.Policies {
+			if p.onlyMissing && !p.creates("policy", link.Name) {
+				continue // an operator has detached it
+			}
 			if !slices.ContainsFunc(have.Policies, func(l *api.ACLLink) bool { return l.Name == link.Name }) {
 				d = append(d, fmt.Sprintf("policy %q will be attached", link.Name))
 				have.Policies = append(have.Policies, link)
@@ -265,10 +278,7 @@ func (p *planner) bindingRules(ctx context.Context) error {
 		}
 		name := ruleName(want)
 		if i < 0 {
-			p.add(Create, "binding rule", name, nil, func(ctx context.Context) error {
-				_, _, err := p.client.ACL().BindingRuleCreate(&want, writeOptions(ctx, want.Partition, want.Namespace))
-				return err
-			})
+			p.createRule(want)
 			continue
 		}
 		have := list[i]
@@ -284,6 +294,13 @@ func (p *planner) bindingRules(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func (p *planner) createRule(want api.ACLBindingRule) {
+	p.add(Create, "binding rule", ruleName(want), nil, func(ctx context.Context) error {
+		_, _, err := p.client.ACL().BindingRuleCreate(&want, writeOptions(ctx, want.Partition, want.Namespace))
+		return err
+	})
 }
 
 // Duplicates returns the changes that delete duplicate binding rules. Several processes can create the same rule at the

@@ -45,11 +45,13 @@ type controller struct {
 	interval   time.Duration
 	denied     time.Duration // deniedTimeout; shorter in tests
 	clusterARN string
-	rolePath   string   // path of the trusted IAM roles, without leading and trailing slash; "" trusts all
-	partition  string   // "" without partitions
-	repaired   bool     // nothing left to repair; see repairConflicts
-	withRole   []string // namespaces with the role for terminating gateways
-	domain     string   // trust domain of the servers; "" if unknown or without a mesh CA
+	rolePath   string // path of the trusted IAM roles, without leading and trailing slash; "" trusts all
+	partition  string // "" without partitions
+	repaired   bool   // nothing left to repair; see repairConflicts
+	domain     string // trust domain of the servers; "" if unknown or without a mesh CA
+
+	// methodsCreated is the highest CreateIndex that detectNewMethods has seen.
+	methodsCreated uint64
 
 	nodeAddress string           // of the ECS cluster's node in the catalog
 	logins      *aclsetup.Logins // nil unless embedded
@@ -230,7 +232,8 @@ func (c *controller) checkTrustDomain(ctx context.Context) error {
 		if err := c.setUp(ctx); err != nil {
 			return err
 		}
-		c.repaired, c.withRole = false, nil
+		c.methodsCreated = 0
+		c.repaired = false
 	}
 	c.domain = roots.TrustDomain
 	return nil
@@ -295,7 +298,7 @@ func (c *controller) run(ctx context.Context) {
 // round does the controller's work once, and logs its error.
 func (c *controller) round(ctx context.Context) (err error) {
 	if c.login == nil {
-		err = c.applied(errors.Join(c.checkTrustDomain(ctx), c.repairConflicts(ctx), c.syncTaskRoles(ctx), c.syncLogins(ctx)))
+		err = c.applied(errors.Join(c.checkTrustDomain(ctx), c.restoreACLs(ctx), c.restoreNode(ctx), c.syncTaskRoles(ctx), c.syncLogins(ctx)))
 	}
 	if c.tasks != nil {
 		err = errors.Join(err, c.reconcile(ctx))

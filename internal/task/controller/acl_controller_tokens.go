@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/hashicorp/consul/api"
 
@@ -74,7 +73,6 @@ func (c *controller) ensureNamespaces(ctx context.Context, have []string) error 
 		return nil
 	}
 	var failed []error
-	c.withRole = slices.DeleteFunc(c.withRole, func(namespace string) bool { return !slices.Contains(have, namespace) }) // removes deleted namespaces
 	for _, namespace := range have {
 		failed = append(failed, c.ensureGatewayRole(ctx, namespace))
 	}

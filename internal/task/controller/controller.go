@@ -113,7 +113,7 @@ func (c *controller) gatewayRoles() []api.ACLRole {
 // Operators add these permissions to the role. Other gateways only read services, which the policy
 // cross-namespace-read permits.
 func (c *controller) ensureGatewayRole(ctx context.Context, namespace string) error {
-	if c.Config == nil || namespace == tenancy.DefaultName || slices.Contains(c.withRole, namespace) {
+	if c.Config == nil || namespace == tenancy.DefaultName {
 		return nil
 	}
 	role := c.gatewayRoles()[slices.IndexFunc(c.gateways(), func(g gatewayKind) bool { return g.kind == terminatingGateway })]
@@ -125,7 +125,6 @@ func (c *controller) ensureGatewayRole(ctx context.Context, namespace string) er
 	if err != nil {
 		return fmt.Errorf("failed to set up the ACL role for terminating gateways in namespace %q: %w", namespace, err)
 	}
-	c.withRole = append(c.withRole, namespace)
 	return nil
 }
 

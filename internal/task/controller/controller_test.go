@@ -168,16 +168,19 @@ func TestController_RebuiltServers(t *testing.T) {
 
 func TestController_RoleOfGatewaysInOtherNamespaces(t *testing.T) {
 	w := tasktest.New(t)
+	created := false
 	w.Answer = func(r *http.Request, _ string) (int, any) {
 		switch {
 		case r.URL.Path == "/v1/namespaces":
 			return 200, []any{map[string]any{"Name": "default"}, map[string]any{"Name": "team"}}
 		case r.URL.Path == "/v1/acl/tokens":
 			return 200, []any{}
-		case strings.HasPrefix(r.URL.Path, "/v1/acl/role/name/"):
+		case strings.HasPrefix(r.URL.Path, "/v1/acl/role/name/") && !created:
 			return 404, "ACL not found"
 		case r.URL.Path == "/v1/acl/role" && (r.URL.Query().Get("ns") != "team" || r.URL.Query().Get("partition") != "p"):
 			t.Errorf("a role in %s", r.URL)
+		case r.URL.Path == "/v1/acl/role":
+			created = true
 		}
 		return 200, map[string]any{"Name": "default"}
 	}
