@@ -35,6 +35,12 @@ func (p *plane) addSigning(ctx context.Context, line *status) {
 	if s.SignsUntil.IsZero() || slices.ContainsFunc(s.Servers, func(s signingServer) bool { return s.Error != "" }) {
 		line.CAProviderFailed = new(1)
 	}
+
+	// Intermediates always expire within days, so they count only while no server can renew its own.
+	renews := func(s signingServer) bool { return s.Error == "" && !s.Until.IsZero() }
+	if !s.SignsUntil.IsZero() && !slices.ContainsFunc(s.Servers, renews) {
+		line.CertificateDays = min(line.CertificateDays, daysUntil(s.SignsUntil))
+	}
 }
 
 // maxSigningErrors is how often a new task repeats a failed request for the status. There is none if the mesh is off, or the leader

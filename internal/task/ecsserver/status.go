@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hashicorp/consul/api"
+
 	"github.com/lictor/lictor/internal/model/lasting"
 )
 
@@ -75,7 +77,7 @@ func (a *agent) printJSON(line any) {
 func (a *agent) status(ctx context.Context, refused *float64) (line status, leader bool) {
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
-	line = status{Node: a.node, CertificateDays: int(time.Until(a.credentials.Load().expiry()) / day)}
+	line = status{Node: a.node, CertificateDays: a.certificateDays(ctx)}
 	if totals, err := a.metricTotals(ctx); err == nil {
 		line.RefusedLogins, *refused = max(0, totals.refusedLogins-*refused), totals.refusedLogins
 		line.WithdrawnRevisions = totals.withdrawnRevisions
@@ -102,6 +104,27 @@ func (a *agent) status(ctx context.Context, refused *float64) (line status, lead
 	}
 	return line, true
 }
+
+// certificateDays returns the days until this server's certificate, its CA or the mesh's active root expires.
+func (a *agent) certificateDays(ctx context.Context) int {
+	days := daysUntil(a.credentials.Load().expiry())
+	var list struct {
+		Roots []struct {
+			Active   bool
+			NotAfter time.Time
+		}
+	}
+	// A stale read does not wait for a leader. It fails if the mesh is off.
+	_, _ = a.client.Raw().Query("/v1/connect/ca/roots", &list, (&api.QueryOptions{AllowStale: true}).WithContext(ctx))
+	for _, root := range list.Roots {
+		if root.Active {
+			days = min(days, daysUntil(root.NotAfter))
+		}
+	}
+	return days
+}
+
+func daysUntil(expiry time.Time) int { return int(time.Until(expiry) / day) }
 
 // totals are sums of the agent's metrics.
 type totals struct {
