@@ -24,5 +24,5 @@ func main() {
 		memlimit.TuneSidecarGC()
 	}
 	memlimit.SetFromCgroup()
-	os.Exit(command.Run(context.Background(), task.OSEnv(), task.Root(), args))
+	os.Exit(task.Main(context.Background(), args))
 }

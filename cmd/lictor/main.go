@@ -47,7 +47,7 @@ func run(name string, args []string) int {
 	case "consul":
 		return command.Run(context.Background(), command.OSEnv(), consul.Root(), args)
 	case "consul-ecs":
-		return command.Run(context.Background(), task.OSEnv(), task.Root(), args)
+		return task.Main(context.Background(), args)
 	default:
 		return command.Run(context.Background(), command.OSEnv(), root(), args)
 	}

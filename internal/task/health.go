@@ -6,7 +6,9 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/command"
@@ -31,12 +33,17 @@ const (
 // sidecarHandler serves the other containers of the task. No health check depends on the servers, or ECS would replace all tasks
 // during an outage.
 func sidecarHandler(task *taskenv.Env, life *lifecycle.Task, health *taskhealth.Observer) http.Handler {
-	mux := http.NewServeMux()
+	mux := applicationChecks(task, health)
 	mux.HandleFunc("POST "+drainPath, func(w http.ResponseWriter, r *http.Request) {
 		if life.Drain(r.Context()) != nil {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
 	})
+	return mux
+}
+
+func applicationChecks(task *taskenv.Env, health *taskhealth.Observer) *http.ServeMux {
+	mux := http.NewServeMux()
 	writeMark := func(w http.ResponseWriter, _ *http.Request) {
 		if len(task.Config.Names.Ports) > 0 {
 			_, _ = io.WriteString(w, task.Task.ID())
@@ -51,6 +58,44 @@ func sidecarHandler(task *taskenv.Env, life *lifecycle.Task, health *taskhealth.
 		writeMark(w, r)
 	})
 	return mux
+}
+
+// stayHealthyAfterRestart serves the health checks of a restarted sidecar until release is called, which frees the port for the proxy.
+// ECS would otherwise stop a running application while the sidecar waits for the servers.
+func stayHealthyAfterRestart(ctx context.Context, task *taskenv.Env, health *taskhealth.Observer) (release func(), err error) {
+	// A transparent task has to be replaced: its rules redirect the new login to the proxy, which does not run yet.
+	if task.Config.Transparent() || !wasHealthyBeforeRestart(ctx, task) {
+		return func() {}, nil
+	}
+	listener, err := net.Listen("tcp", probe.Local(task.Config.ReadyPort()))
+	if err != nil {
+		return nil, err
+	}
+	task.Log.Warn("the sidecar was restarted; until it has logged in, only calls outside the mesh work")
+	if !task.Config.Rollback && task.Task.AllHealthy(task.Config.HealthSyncContainers) {
+		health.MarkHealthy()
+	}
+
+	mux := applicationChecks(task, health)
+	mux.HandleFunc("/ready", func(http.ResponseWriter, *http.Request) {})
+	server := &http.Server{Handler: mux, ReadHeaderTimeout: checkTimeout}
+	var serving sync.WaitGroup
+	serving.Go(func() { _ = server.Serve(listener) }) // ends with Close
+	return func() {
+		_ = server.Close()
+		serving.Wait()
+	}, nil
+}
+
+// wasHealthyBeforeRestart tells the restart of a sidecar that has served from that of one whose start has failed. Its own health status
+// may have been reset, but ECS starts consul-ecs-drain only after the sidecar has been healthy.
+func wasHealthyBeforeRestart(ctx context.Context, task *taskenv.Env) bool {
+	drain := task.Task.Container(ecsconfig.DrainContainer)
+	if drain == nil || drain.KnownStatus != taskmeta.Running {
+		return false
+	}
+	sidecar, err := task.Metadata.Container(ctx)
+	return err == nil && sidecar.RestartCount > 0
 }
 
 // callSidecar sends a request to the sidecar of the task, and returns the body of a successful response.

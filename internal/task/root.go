@@ -8,8 +8,10 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"log"
 	"os"
 	"os/signal"
+	"slices"
 
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/version"
@@ -18,16 +20,37 @@ import (
 	"github.com/lictor/lictor/internal/task/dataplane"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 	"github.com/lictor/lictor/internal/task/entrypoint"
+	"github.com/lictor/lictor/internal/task/logqueue"
+	"github.com/lictor/lictor/internal/task/stopbudget"
 	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
-// OSEnv returns the environment of the process. It handles the signals of the process from then on.
-func OSEnv() *command.Env {
+// longRunning are the commands that must keep working while their log is blocked. The command client becomes the agent.
+var longRunning = []string{
+	"acl-controller", "app-entrypoint", "await-proxy", "controller", "dataplane", "drain", "envoy-entrypoint", "health-sync", "mesh-init",
+	"sidecar",
+}
+
+// Main runs consul-ecs as the program of this process, with all its signals, and returns the exit code.
+func Main(ctx context.Context, args []string) int {
 	signals := make(chan os.Signal, 16)
 	signal.Notify(signals)
 	env := command.OSEnv()
 	env.Signals = signals
-	return env
+	if len(args) == 0 || !slices.Contains(longRunning, args[0]) {
+		return command.Run(ctx, env, Root(), args)
+	}
+
+	stdout, stderr := logqueue.New(env.Out), logqueue.New(env.Err)
+	env.Out, env.Err = stdout, stderr
+	log.SetOutput(stderr) // for net/http
+	defer func() {
+		ctx, cancel := context.WithTimeout(ctx, stopbudget.LastLines)
+		defer cancel()
+		stdout.Flush(ctx)
+		stderr.Flush(ctx)
+	}()
+	return command.Run(ctx, env, Root(), args)
 }
 
 // Root returns the consul-ecs command with all subcommands.

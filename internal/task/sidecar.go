@@ -72,10 +72,11 @@ func runSidecar(ctx context.Context, env *command.Env, task *taskenv.Env, envoyA
 	catalog.RequestPartialNames()
 
 	setup := proxysetup.New(task, token, catalog.Proxy())
-	proxy, err := setup.PrepareEmbedded(link, envoyArgs)
+	proxy, err := setup.PrepareEmbedded(ctx, env, link, envoyArgs)
 	if err != nil {
 		return err
 	}
+	defer proxy.Relays.Close()
 	health := taskhealth.New(task, taskhealth.Config{
 		Proxy:                proxy,
 		NamedPorts:           task.Config.Service.Ports,
@@ -83,7 +84,13 @@ func runSidecar(ctx context.Context, env *command.Env, task *taskenv.Env, envoyA
 		WatchesPorts:         true, // the first sign of a stop without consul-ecs drain
 		WarnsOfMissingHealth: true,
 	})
+	releaseHealthPort, err := stayHealthyAfterRestart(ctx, task, health)
+	if err != nil {
+		return err
+	}
+	defer releaseHealthPort()
 	setUp := func(ctx context.Context) error {
+		releaseHealthPort()
 		releaseLog()
 		return setup.ConfigureEmbedded(ctx, proxy)
 	}

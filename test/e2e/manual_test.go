@@ -76,6 +76,7 @@ var notTyped = map[string]string{
 	"start/aws.md: AWS":                                            "TestGuide in test/firstday types them",
 
 	"operate/runbooks.md: AWS":                    "Terraform runs only against moto, which starts no tasks; .ci/terraform destroys there",
+	"operate/runbooks.md: Auto Scaling":           "the local AWS scales no service",
 	"operate/runbooks.md: CloudWatch Logs":        "the local AWS stores no logs",
 	"operate/runbooks.md: a login":                "TestAccess_AgainstModel types it",
 	"operate/runbooks.md: managed servers":        "TestJourney types them, with stubs for aws and terraform",

@@ -3,8 +3,6 @@ package dataplane
 import (
 	"cmp"
 	"context"
-	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"net"
@@ -13,7 +11,6 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/mesh/builtinproxy"
 	"github.com/lictor/lictor/internal/mesh/callstats"
@@ -25,16 +22,14 @@ import (
 	"github.com/lictor/lictor/internal/task/serverlink"
 )
 
-// builtIn is the built-in proxy. It continues with the last configuration while no server can be reached.
+// builtIn is the built-in proxy. It continues with the last configuration while no server can be reached. It also outlives its
+// certificate, since the task may have callers outside the mesh, and a replacement could not start.
 type builtIn struct {
 	*dataplane
 	ready func()
 	fail  func(error) // stops the proxy with an error
 
 	mu      sync.Mutex          // guards the fields below
-	expires *time.Timer         // stops the proxy when its certificate expires
-	chain   string              // of that certificate
-	denied  bool                // servers have denied the task since it got that certificate
 	proxy   *builtinproxy.Proxy // nil until the first snapshot with a certificate
 	started chan struct{}       // closed when proxy is set
 }
@@ -54,7 +49,6 @@ func (b *builtIn) run(ctx context.Context, ready func()) error {
 	case <-work.Done():
 		return failure(work)
 	}
-	defer b.stopExpiry()
 	if err := b.proxy.Run(work); err != nil {
 		return err
 	}
@@ -118,7 +112,6 @@ func (b *builtIn) revoke() {
 	defer b.mu.Unlock()
 	if b.proxy != nil {
 		b.proxy.Revoke()
-		b.denied = true
 	}
 }
 
@@ -197,48 +190,5 @@ func (b *builtIn) applySnapshot(snapshot *proxycfg.Snapshot) (applied bool) {
 		b.log.Error("failed to apply the new proxy configuration", logging.Err, err)
 		return false
 	}
-	if chain := snapshot.Leaf.Chain; chain != "" && chain != b.chain {
-		b.chain = chain
-		b.denied = false
-		b.setExpiry(chain)
-	}
 	return true
-}
-
-var errExpired = errs.New(errs.Unavailable, "the proxy's certificate expired and could not be renewed; check the connection to the servers")
-
-// setExpiry stops the proxy when its certificate expires, unless a newer certificate arrives first. b.mu is held.
-func (b *builtIn) setExpiry(chain string) {
-	block, _ := pem.Decode([]byte(chain))
-	if block == nil {
-		return // the proxy has logged the error
-	}
-	leaf, err := x509.ParseCertificate(block.Bytes)
-	if err != nil {
-		return
-	}
-	if b.expires != nil {
-		b.expires.Stop()
-	}
-	b.expires = time.AfterFunc(time.Until(leaf.NotAfter), func() {
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		switch {
-		case time.Now().Before(leaf.NotAfter): // the clock was set back
-			b.setExpiry(chain)
-		case b.denied || b.token.Failed(): // a replacement could not log in either, so ECS would stop every task
-			b.log.Error("the proxy's certificate has expired; the task keeps running until it can log in again")
-		default:
-			b.fail(errExpired)
-		}
-	})
-}
-
-// stopExpiry stops the timer of the certificate.
-func (b *builtIn) stopExpiry() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.expires != nil {
-		b.expires.Stop()
-	}
 }

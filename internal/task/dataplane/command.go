@@ -31,7 +31,7 @@ func Command(stopped func(context.Context, *command.Env, *slog.Logger)) *command
 				return err
 			}
 			log = logging.Named(log, "dataplane")
-			d, err := newStandalone(config, env.Getenv, log)
+			d, err := newStandalone(config, env, log)
 			if err != nil {
 				return err
 			}
@@ -73,8 +73,8 @@ func awaitSignal(ctx context.Context, env *command.Env, log *slog.Logger, stoppe
 type awaitFunc = func(context.Context, *command.Env, *slog.Logger)
 
 // newStandalone returns a dataplane in a container of its own, with its own link and token.
-func newStandalone(config *Config, getenv func(string) string, log *slog.Logger) (*dataplane, error) {
-	d := newDataplane(config, getenv, log)
+func newStandalone(config *Config, env *command.Env, log *slog.Logger) (*dataplane, error) {
+	d := newDataplane(config, env, log)
 	d.hooks = hooks{
 		addRoutes:        func(*http.ServeMux) {},
 		readinessChanged: func() {},

@@ -6,13 +6,13 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
-	"os"
 	"sync/atomic"
 
 	"github.com/hashicorp/consul/proto-public/pbdataplane"
 	"google.golang.org/grpc"
 
 	"github.com/lictor/lictor/internal/auth/awsiam"
+	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/task/embeddedmetrics"
 	"github.com/lictor/lictor/internal/task/serverlink"
@@ -62,16 +62,16 @@ type hooks struct {
 }
 
 // newDataplane returns a dataplane without its hooks and its link.
-func newDataplane(config *Config, getenv func(string) string, log *slog.Logger) *dataplane {
+func newDataplane(config *Config, env *command.Env, log *slog.Logger) *dataplane {
 	for _, name := range config.unusedFlags() {
 		log.Warn("ignoring unsupported flag", "flag", name)
 	}
 	return &dataplane{
 		config:  config,
-		getenv:  getenv,
+		getenv:  env.Getenv,
 		log:     log,
-		metrics: &embeddedmetrics.Writer{Out: os.Stdout, Log: log},
-		traps:   NewTrapDetector(os.Stderr),
+		metrics: &embeddedmetrics.Writer{Out: env.Out, Log: log},
+		traps:   NewTrapDetector(env.Err),
 		ready:   make(chan struct{}),
 		resign:  awsiam.Resign,
 	}

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lictor/lictor/internal/dev/freeport"
+	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/mesh/builtinproxy"
 	"github.com/lictor/lictor/internal/mesh/intention"
@@ -38,6 +39,10 @@ type running struct {
 	ahead  atomic.Int64 // how far the clock of the token is ahead
 }
 
+func envWith(variables map[string]string) *command.Env {
+	return &command.Env{Out: os.Stdout, Err: os.Stderr, Getenv: func(name string) string { return variables[name] }}
+}
+
 // run starts a dataplane with the address of one server.
 func (c *cluster) run(first *server, change func(*Config)) *running {
 	c.t.Helper()
@@ -53,7 +58,7 @@ func (c *cluster) run(first *server, change func(*Config)) *running {
 	config.Envoy.GracefulPort, config.Envoy.ReadyBindPort, config.Envoy.DrainTimeSeconds = ports[0], ports[1], 0
 	change(config)
 	log, text := logTo(c.t)
-	d, err := newStandalone(config, func(string) string { return "" }, log)
+	d, err := newStandalone(config, envWith(nil), log)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -167,32 +172,6 @@ func TestDataplane_TokenExpires(t *testing.T) {
 	}
 	if len(c.tokens) > 0 {
 		t.Error("its token is still there")
-	}
-}
-
-func TestDataplane_CertificateOfDeniedTaskExpires(t *testing.T) {
-	c := newCluster(t)
-	c.serve()
-	r := c.run(c.start("127.0.0.1", 0), func(*Config) {})
-	r.awaitReady()
-	csr, _, err := ca.NewCSR()
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.mu.Lock()
-	c.life = time.Second
-	chain := (&server{cluster: c}).sign(string(csr))
-	c.mu.Unlock()
-
-	proxy := r.proxy.(*builtIn)
-	proxy.revoke()
-	proxy.mu.Lock()
-	proxy.setExpiry(chain)
-	proxy.mu.Unlock()
-	testkit.Eventually(t, "the expiry", func() bool { return strings.Contains(r.log.String(), "the task keeps running") })
-	r.stop()
-	if err := r.end(); err != nil {
-		t.Errorf("run() = %v, want nil", err)
 	}
 }
 
@@ -385,23 +364,30 @@ func TestDataplane_CannotServe(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer taken.Close()
-	for _, tc := range []struct {
-		name   string
-		break_ func(*cluster)
-		want   string
-	}{
-		{"port in use", func(c *cluster) { c.public = taken.Addr().(*net.TCPAddr).Port }, "address already in use"},
-		{"expired certificate", func(c *cluster) { c.life = time.Second }, errExpired.Error()},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			c := newCluster(t)
-			c.serve()
-			tc.break_(c)
-			r := c.run(c.start("127.0.0.1", 0), func(*Config) {})
-			if err := r.end(); err == nil || !strings.Contains(err.Error(), tc.want) {
-				t.Errorf("it has ended with %v", err)
-			}
-		})
+	c := newCluster(t)
+	c.serve()
+	c.public = taken.Addr().(*net.TCPAddr).Port
+	r := c.run(c.start("127.0.0.1", 0), func(*Config) {})
+	if err := r.end(); err == nil || !strings.Contains(err.Error(), "address already in use") {
+		t.Errorf("it has ended with %v", err)
+	}
+}
+
+func TestDataplane_OutlivesItsCertificate(t *testing.T) {
+	c := newCluster(t)
+	c.serve()
+	c.life = -time.Second
+	r := c.run(c.start("127.0.0.1", 0), func(*Config) {})
+	r.awaitReady()
+	if c.call() == nil {
+		t.Error("SAFETY: a call with an expired certificate has succeeded")
+	}
+
+	r.proxy.(*builtIn).revoke() // a denied task keeps running too
+	c.change(func() { c.life = time.Hour })
+	testkit.Eventually(t, "a call with a new certificate", func() bool { return c.call() == nil || len(r.ended) > 0 })
+	if len(r.ended) > 0 {
+		t.Errorf("the dataplane has ended with %v", r.end())
 	}
 }
 

@@ -127,7 +127,7 @@ func TestDNS_WithoutServers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		config := &Config{}
 		config.Consul.TLS.Disabled = true
-		d, err := newStandalone(config, nil, slog.New(slog.DiscardHandler))
+		d, err := newStandalone(config, envWith(nil), slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"sync/atomic"
 
+	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
@@ -25,9 +26,10 @@ type Embedded struct {
 	Token   *tasktoken.Owner // the caller logs it out
 	CA      string           // PEM certificates for gRPC; "" for those in Config
 	Hosts   *hostsfile.File  // nil without names; Run closes it
+	Relays  *Relays          // the caller closes them
 	Handler http.Handler     // serves the other paths of the ready port
 	Args    []string         // of Envoy
-	Getenv  func(string) string
+	Env     *command.Env
 	Log     *slog.Logger
 
 	running atomic.Pointer[dataplane] // nil until Run has built it
@@ -39,14 +41,14 @@ func (e *Embedded) Run(ctx context.Context, changed func()) error {
 	config.Envoy.GracefulPort = noPort
 	config.Consul.TLS.caPEM = e.CA
 	config.Names.hosts = e.Hosts
-	if err := new(flagValues).override(config, e.Getenv); err != nil {
+	if err := new(flagValues).override(config, e.Env.Getenv); err != nil {
 		return err
 	}
 	if config.Consul.Credentials.Type != "" {
 		return errs.New(errs.Invalid, "DP_CREDENTIAL_TYPE: the proxy of a sidecar uses the task's token: remove the variable")
 	}
 
-	d := newDataplane(config, e.Getenv, logging.Named(e.Log, "dataplane"))
+	d := newDataplane(config, e.Env, logging.Named(e.Log, "dataplane"))
 	d.hooks = hooks{
 		addRoutes:        func(mux *http.ServeMux) { mux.Handle("/", e.Handler) },
 		readinessChanged: changed,
@@ -57,7 +59,7 @@ func (e *Embedded) Run(ctx context.Context, changed func()) error {
 		return err
 	}
 	e.running.Store(d)
-	return d.run(ctx, e.Args)
+	return d.runBeside(ctx, e.Relays, e.Args)
 }
 
 // Status reports the proxy as healthy while its ready port is open.

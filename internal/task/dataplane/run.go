@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/errs"
-	"github.com/lictor/lictor/internal/mesh/builtinproxy"
-	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/task/retry"
 	"github.com/lictor/lictor/internal/task/stopbudget"
 )
@@ -15,10 +13,20 @@ import (
 var errNotConfigured = errs.New(errs.Unavailable, "the proxy has not received its configuration and certificate: run lictor doctor")
 
 // run serves until ctx ends. It returns an error if the proxy cannot serve.
+func (d *dataplane) run(ctx context.Context, envoyArgs []string) error {
+	relays, err := OpenRelays(ctx, d.config.Application, d.config.Names.Ports, d.log)
+	if err != nil {
+		return err
+	}
+	defer relays.Close()
+	return d.runBeside(ctx, relays, envoyArgs)
+}
+
+// runBeside is run with relays that are open.
 //
 // It has two lifetimes. The end of proxyCtx makes the proxy drain. linkCtx lasts until the proxy has closed its last connection, since
-// it needs a server, names and relays until then.
-func (d *dataplane) run(ctx context.Context, envoyArgs []string) error {
+// it needs a server and names until then.
+func (d *dataplane) runBeside(ctx context.Context, relays *Relays, envoyArgs []string) error {
 	limit, err := retry.NewStartLimit(d.getenv)
 	if err != nil {
 		return err
@@ -27,10 +35,8 @@ func (d *dataplane) run(ctx context.Context, envoyArgs []string) error {
 	d.servers.StartLimit = limit
 	d.servers.GiveUp = stopProxy
 	d.chooseEngine(envoyArgs)
-	if application := &d.config.Application; application.HasLoadBalancer() {
-		d.metrics.LoadBalancer = new(callstats.Tally)
-		application.Meter = builtinproxy.NewLoadBalancerMeter(d.metrics.LoadBalancer)
-	}
+	d.config.Application = relays.application
+	d.metrics.LoadBalancer = relays.calls
 
 	linkCtx, disconnect := context.WithCancel(context.WithoutCancel(ctx))
 	var tasks sync.WaitGroup
@@ -80,12 +86,6 @@ func (d *dataplane) serve(proxyCtx, linkCtx context.Context, stopProxy func(erro
 		}
 		defer closeDNS()
 	}
-
-	closeRelays, err := d.config.Application.Serve(linkCtx, d.config.Names.Ports, d.log)
-	if err != nil {
-		return err
-	}
-	defer closeRelays()
 
 	published, closeNames, err := d.serveNames(linkCtx)
 	if err != nil {

@@ -19,7 +19,7 @@ func TestStartLimit_GRPCPortClosed(t *testing.T) {
 	config.Envoy.GracefulPort = noPort
 	env := map[string]string{"ECS_CONTAINER_METADATA_URI_V4": tasktest.New(t).URL + "/meta", "CONSUL_ECS_START_TIMEOUT": "1s"}
 	log, _ := logTo(t)
-	d, err := newStandalone(config, func(name string) string { return env[name] }, log)
+	d, err := newStandalone(config, envWith(env), log)
 	if err != nil {
 		t.Fatal(err)
 	}

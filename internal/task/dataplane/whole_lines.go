@@ -11,7 +11,7 @@ const maxLine = 64 << 10
 // wholeLines passes on only complete lines. Envoy writes its access log in blocks that end anywhere, and CloudWatch ignores
 // metrics in the middle of another line.
 type wholeLines struct {
-	out     io.Writer // must not mix concurrent writes; an os.File does not
+	out     io.Writer // must not mix concurrent writes
 	partial []byte
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/task/dataplane"
+	"github.com/lictor/lictor/internal/task/logqueue"
 	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
@@ -70,7 +71,8 @@ func entrypointCommand(name, short string, flags func(*flag.FlagSet),
 				return err
 			}
 			child := exec.Command(args[0], args[1:]...)
-			child.Stdin, child.Stdout, child.Stderr = os.Stdin, env.RawOut(), env.Err
+			// Whether an application waits for its log is for the log driver to decide.
+			child.Stdin, child.Stdout, child.Stderr = os.Stdin, logqueue.Unqueued(env.RawOut()), logqueue.Unqueued(env.Err)
 			child.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 			return run(ctx, env, &entrypoint{log: logging.Named(log, "consul-ecs"), signals: env.Signals, child: child})
 		},
@@ -131,6 +133,7 @@ func EnvoyCommand() *command.Command {
 			}
 			admin := envoyAdmin(e.child.Args)
 			if admin != "" {
+				e.child.Stdout, e.child.Stderr = env.RawOut(), env.Err
 				e.watchEnvoy(admin)
 				const strategy = "--drain-strategy" // by default Envoy moves callers over 10 minutes
 				if !slices.ContainsFunc(e.child.Args, func(arg string) bool { return strings.HasPrefix(arg, strategy) }) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/task/dataplane"
 	"github.com/lictor/lictor/internal/task/hostsfile"
@@ -22,8 +23,8 @@ const (
 )
 
 // PrepareEmbedded is the first step for a proxy in this process. It drops root before the first request to a server, except in a
-// transparent task, whose rules come from the servers.
-func (s *Setup) PrepareEmbedded(link *serverlink.Link, envoyArgs []string) (*dataplane.Embedded, error) {
+// transparent task, whose rules come from the servers. The caller closes the proxy's Relays.
+func (s *Setup) PrepareEmbedded(ctx context.Context, env *command.Env, link *serverlink.Link, args []string) (*dataplane.Embedded, error) {
 	if err := cmp.Or(s.canRedirect(), s.findEnvoy()); err != nil {
 		return nil, err
 	}
@@ -42,13 +43,19 @@ func (s *Setup) PrepareEmbedded(link *serverlink.Link, envoyArgs []string) (*dat
 			s.Log.Warn("the sidecar keeps running as root", logging.Err, err)
 		}
 	}
+
+	relays, err := dataplane.OpenRelays(ctx, applicationPorts(s.Config, s.Task), s.Config.Names.Ports, logging.Named(s.Log, "dataplane"))
+	if err != nil {
+		return nil, err
+	}
 	return &dataplane.Embedded{
 		Link:   link,
 		Token:  s.token.Owner,
 		CA:     s.Config.GRPCCA,
 		Hosts:  hosts,
-		Args:   envoyArgs,
-		Getenv: s.Getenv,
+		Args:   args,
+		Relays: relays,
+		Env:    env,
 		Log:    s.Log,
 	}, nil
 }

@@ -34,8 +34,11 @@ var (
 	// Deregistration has time for a second attempt, however late it begins.
 	Deregistration = Step{Reserve: 4 * time.Second}
 	// Logout leaves the time to log its failure.
-	Logout = Step{Reserve: time.Second}
+	Logout = Step{Reserve: LastLines}
 )
+
+// LastLines is how long a process waits for its log before it exits.
+const LastLines = time.Second
 
 // Timeouts of requests within the steps.
 const (
