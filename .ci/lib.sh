@@ -93,6 +93,16 @@ from_maven() { # DIRECTORY PROJECT CHECKSUM
 		org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies
 }
 
+# from_cargo builds a program without optimization. Clippy is the compiler of its own source, so that no dependency is compiled twice.
+from_cargo() ( # DIRECTORY PROJECT CHECKSUM
+	cached rust from_conda rust=1.95.0
+	cargo=(env "PATH=$tool/bin:$PATH" cargo)
+	cd "$2"
+	"${cargo[@]}" fmt --check
+	"$ci/retry" "${cargo[@]}" fetch --quiet --locked
+	RUSTC_WORKSPACE_WRAPPER=clippy-driver "${cargo[@]}" build --quiet --frozen --target-dir "$1"
+)
+
 # from_deb unpacks a package that would start a service if it were installed.
 from_deb() { # DIRECTORY PACKAGE
 	mkdir "$1"
@@ -187,6 +197,22 @@ use_grpc_clients() {
 	provide grpc-node "$tool"
 	cached grpc-python from_pip grpcio==1.86.1 typing-extensions==4.16.0
 	provide grpc-python "$tool"
+}
+
+libraries=test/calls/testdata/libraries
+
+# use_libraries installs the further clients and servers of the part libraries.
+use_libraries() {
+	use_grpc_java
+	cached node from_conda nodejs=22.21.1
+	provide node "$tool/bin/node"
+	cached libraries-node from_npm_lock $libraries "$(cksum <$libraries/package-lock.json)"
+	provide libraries-node "$tool"
+	mapfile -t requirements <$libraries/requirements.txt
+	cached libraries-python from_pip "${requirements[@]}"
+	provide libraries-python "$tool"
+	cached libraries-rust from_cargo $libraries "$(cat $libraries/{Cargo.*,driver.rs} | cksum)"
+	provide libraries-rust "$tool/debug/driver"
 }
 
 testrun() { go run ./test/support/testrun "$@"; }

@@ -1,0 +1,77 @@
+"""Runs the server that its argument names. Each handles SIGTERM as its library's manual shows, and imports only that library."""
+
+import asyncio
+import os
+import sys
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+HOST = os.environ["HOST"]
+PORT = int(os.environ["PORT"])
+LEDGER = os.open("/ledger", os.O_CREAT | os.O_WRONLY | os.O_APPEND)
+WORK_SECONDS = 0.05
+
+Event = dict[str, Any]
+
+
+async def execute(call_id: str) -> str:
+    os.write(LEDGER, f"{call_id}\n".encode())
+    await asyncio.sleep(WORK_SECONDS)
+    return os.environ["HOSTNAME"]
+
+
+def serve_aiohttp() -> None:
+    from aiohttp import web
+
+    async def call(request: web.Request) -> web.Response:
+        return web.Response(text=await execute(await request.text()))
+
+    application = web.Application()
+    application.router.add_route("*", "/call", call)
+    web.run_app(application, host=HOST, port=PORT)
+
+
+async def serve_grpclib() -> None:
+    from google.protobuf.wrappers_pb2 import StringValue  # type: ignore[import-untyped]
+    from grpclib.const import Cardinality, Handler
+    from grpclib.server import Server, Stream
+    from grpclib.utils import graceful_exit
+
+    class Echo:
+        async def call(self, stream: Stream) -> None:
+            request = await stream.recv_message()
+            await stream.send_message(StringValue(value=await execute(request.value)))
+
+        def __mapping__(self) -> dict[str, Handler]:
+            return {"/calls.Echo/Call": Handler(self.call, Cardinality.UNARY_UNARY, StringValue, StringValue)}
+
+    server = Server([Echo()])
+    with graceful_exit([server]):
+        await server.start(HOST, PORT)
+        await server.wait_closed()
+
+
+async def serve_hypercorn() -> None:
+    from hypercorn.asyncio import serve
+    from hypercorn.config import Config
+
+    async def call(scope: Event, receive: Callable[[], Awaitable[Event]], send: Callable[[Event], Awaitable[None]]) -> None:
+        if scope["type"] != "http":
+            return
+        events = [await receive()]
+        while events[-1].get("more_body"):
+            events.append(await receive())
+        instance = await execute(b"".join(event["body"] for event in events).decode())
+        await send({"type": "http.response.start", "status": 200})
+        await send({"type": "http.response.body", "body": instance.encode()})
+
+    await serve(call, Config.from_mapping(bind=f"{HOST}:{PORT}"))
+
+
+match sys.argv[1]:
+    case "aiohttp":
+        serve_aiohttp()
+    case "grpclib":
+        asyncio.run(serve_grpclib())
+    case "hypercorn":
+        asyncio.run(serve_hypercorn())
