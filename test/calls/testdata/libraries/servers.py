@@ -1,4 +1,4 @@
-"""Runs the server that its argument names. Each handles SIGTERM as its library's manual shows, and imports only that library."""
+"""Runs the server that its argument names. Each imports only its own library, so that tasks start quickly."""
 
 import asyncio
 import os
@@ -65,7 +65,9 @@ async def serve_hypercorn() -> None:
         await send({"type": "http.response.start", "status": 200})
         await send({"type": "http.response.body", "body": instance.encode()})
 
-    await serve(call, Config.from_mapping(bind=f"{HOST}:{PORT}"))
+    # With a trigger of its own, the process exits at SIGTERM. Hypercorn's graceful shutdown hangs if a POST arrives beside an open call
+    # of an HTTP/2 connection, also without a proxy.
+    await serve(call, Config.from_mapping(bind=f"{HOST}:{PORT}"), shutdown_trigger=asyncio.Event().wait)
 
 
 match sys.argv[1]:
