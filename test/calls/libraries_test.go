@@ -75,13 +75,19 @@ func (r *libraryRun) callAtRest(t *testing.T, tasks []*harness.Task) {
 	if r.proxy.envoy {
 		calls = restCallsEnvoy
 	}
+	pause := restPace
+	if r.protocol == "http" { // At the full rate, httpx and its three servers would delay all clients of its driver by seconds.
+		pause *= 2
+		calls /= 2
+	}
+
 	for _, l := range clientLibraries[r.protocol] {
 		w := r.newLoad(l)
 		r.awaitReached(t, w.client, tasks)
 		// A second session gets the other task. One that stays would leave an imbalance, which the next client evens out without moving.
-		w.overlapCalls(t.Context(), restPace, calls/2)
+		w.overlapCalls(t.Context(), pause, calls/2)
 		w.mesh[0] = w.open(r.caller, r.meshAddr())
-		w.overlapCalls(t.Context(), restPace, calls/2)
+		w.overlapCalls(t.Context(), pause, calls/2)
 		r.compare(t, atRest, w, 0)
 
 		if moves := countMoves(w.meshCalls); l.rebalanced && !r.proxy.envoy && moves < minMoves {
