@@ -69,9 +69,3 @@ func clientStateOf(conn net.Conn) clientState {
 	}
 	return clientFinished
 }
-
-// receivedLessThan reports whether a connection is known to have received fewer bytes than limit, read or not.
-func receivedLessThan(conn net.Conn, limit uint64) bool {
-	info, err := tcpInfo(conn.(syscall.Conn))
-	return err == nil && info.Bytes_received > 0 && info.Bytes_received < limit
-}

@@ -21,6 +21,3 @@ func peerClosed(net.Conn) bool { return false }
 
 // clientStateOf is not known on this system.
 func clientStateOf(net.Conn) clientState { return clientOpen }
-
-// receivedLessThan is not known on this system.
-func receivedLessThan(net.Conn, uint64) bool { return false }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/notify"
-	"github.com/lictor/lictor/internal/lib/relay"
 )
 
 // While an application accepts no connection, its proxy steers callers to other instances. It does not know whether there are any,
@@ -24,17 +23,9 @@ const (
 	maxRejections  = 4
 	rejectionPause = 10 * time.Second
 	maxRejected    = 4096 // hosts
-
-	// Connections that were past their handshakes are handed back after handBackDelay. handBackPause spares those of an application
-	// that is only slow from being handed back again and again.
-	handBackDelay = 500 * time.Millisecond
-	handBackPause = 10 * time.Second
 )
 
-var (
-	errFrozen     = errors.New("the application accepts no connections")
-	errHandedBack = errors.New("the application's backlog is full; the caller connects again")
-)
+var errFrozen = errors.New("the application accepts no connections")
 
 // backlog is what the proxy knows of the backlog at one address.
 type backlog struct {
@@ -45,7 +36,6 @@ type backlog struct {
 	waiting      int
 	stalledSince time.Time             // since then connections wait, and none was accepted; zero if none waits
 	rejected     map[string]rejections // during this stall, by the caller's host
-	handedBackIn time.Time             // the last stalledSince with connections that were handed back
 }
 
 type rejections struct {
@@ -127,56 +117,4 @@ func (b *backlog) staysStalled(ctx context.Context, d time.Duration) bool {
 	case <-ctx.Done():
 	}
 	return false
-}
-
-// takeHandBack reports whether a connection that has waited for handBackDelay is handed back, and whether it is the first of the stall.
-// One that is later than handshakeHold has been delayed, and its caller has stayed.
-func (b *backlog) takeHandBack() (due, first bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	stalled := time.Since(b.stalledSince)
-	first = !b.handedBackIn.Equal(b.stalledSince)
-	if stalled < handBackDelay/2 || stalled > handshakeHold || first && time.Since(b.handedBackIn) < handBackPause {
-		return false, false
-	}
-	b.handedBackIn = b.stalledSince
-	return true, first
-}
-
-// dialOrHandBack connects to the application, or returns errHandedBack after it has made the caller connect again.
-func (in *public) dialOrHandBack(ctx context.Context, s *Public, to Address, remote *relay.Conn) (*relay.Conn, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	handedBack := make(chan bool, 1)
-	handBack := func() {
-		var due, first bool
-		if in.canHandBack(remote) {
-			due, first = in.backlogs.at(to).takeHandBack()
-		}
-		if due {
-			refuse(remote, handBackLabel)
-		}
-		if due && !first { // the first goes on dialing, to find the end of the stall
-			cancel()
-		}
-		handedBack <- due
-	}
-
-	var timer *time.Timer
-	local, err := in.backlogs.dial(ctx, s, to, func() {
-		in.logFullBacklog(to)
-		timer = time.AfterFunc(handBackDelay, handBack)
-	})
-	if timer == nil || timer.Stop() || !<-handedBack {
-		return local, err
-	}
-	if err == nil {
-		_ = local.Close()
-	}
-	return nil, errHandedBack
-}
-
-// canHandBack reports whether a caller is able to send its data again. Only proxies that know handBackLabel resume sessions.
-func (in *public) canHandBack(remote *relay.Conn) bool {
-	return !in.draining.Load() && remote.TLS.ConnectionState().DidResume && receivedLessThan(remote.Raw(), minReplay)
 }

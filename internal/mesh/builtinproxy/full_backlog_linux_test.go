@@ -12,6 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/lictor/lictor/internal/lib/relay"
+	"github.com/lictor/lictor/test/support/testkit"
 	"github.com/lictor/lictor/test/support/tier"
 )
 
@@ -21,11 +23,13 @@ type freezingApp struct {
 	frozen  sync.RWMutex
 	calls   atomic.Int64
 
+	sidecar   *runningProxy
 	longHolds bool // callers reach its sidecar through extendHolds
 }
 
 // stuckCalls is the number of connections that a frozen application takes: its backlog and one more, and that of its last accept.
-const stuckCalls = 7
+// With one further call, its sidecar finds the backlog full.
+const stuckCalls = 7 + 1
 
 func newFreezingApp(t *testing.T) *freezingApp {
 	l := listenWithBacklog(t, 5)
@@ -54,7 +58,8 @@ func newFreezingApp(t *testing.T) *freezingApp {
 func callerOf(t *testing.T, apps ...*freezingApp) (address string) {
 	a := newAgent(t)
 	for _, app := range apps {
-		instance := a.sidecar(app.address)
+		app.sidecar = a.start(Config{Settings: publicFor("api", app.address)})
+		instance := app.sidecar.at[PublicListener]
 		if app.longHolds {
 			instance = extendHolds(t, instance)
 		}
@@ -124,7 +129,6 @@ func extendHolds(t *testing.T, sidecar string) string {
 	return l.Addr().String()
 }
 
-// The test is not parallel: the sidecar hands calls back only until handshakeHold, and must not queue behind other tests' goroutines.
 func TestFullBacklog_CallsGoToOtherInstance(t *testing.T) {
 	tier.In(t, "ci:race")
 	const clients, calls = 30, 300
@@ -134,27 +138,59 @@ func TestFullBacklog_CallsGoToOtherInstance(t *testing.T) {
 
 	frozen.frozen.Lock()
 	resume := sync.OnceFunc(frozen.frozen.Unlock)
-	defer time.AfterFunc(testTimeout/2, resume).Stop() // if too many calls are stuck, they are counted before they time out
-	var begun atomic.Int64
+	defer time.AfterFunc(testTimeout/2, resume).Stop() // if calls are stuck, they are counted before they time out
+	frozen.fillBacklog(t)
+
 	var work sync.WaitGroup
 	for range clients {
 		work.Go(func() {
-			for begun.Add(1) <= calls {
+			for range calls / clients {
 				checkEcho(t, address, "x")
-				if healthy.calls.Load() >= calls-stuckCalls {
-					resume()
-				}
 			}
 		})
 	}
 	work.Wait()
+	resume()
 
-	if got := frozen.calls.Load(); got > stuckCalls {
-		t.Errorf("the frozen application has received %d calls, want at most the %d in its backlog", got, stuckCalls)
+	if got := healthy.calls.Load(); got != calls {
+		t.Errorf("the healthy application has received %d calls, want all %d", got, calls)
 	}
 	if got := frozen.calls.Load() + healthy.calls.Load(); got != calls {
 		t.Errorf("SAFETY: the applications have received %d calls, want %d", got, calls)
 	}
+}
+
+// fillBacklog opens connections without data, until one waits in the sidecar.
+func (app *freezingApp) fillBacklog(t *testing.T) {
+	identity := app.sidecar.proxy.identity
+	for range stuckCalls {
+		conn := relay.NewConn(dialTest(t, app.sidecar.at[PublicListener]))
+		if err := identity.connectTLS(t.Context(), conn, identity.clientTLS(serviceID("api"), "", "")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	testkit.Eventually(t, "a full backlog", func() bool { return strings.Contains(app.sidecar.log.String(), "backlog may be full") })
+}
+
+// A sidecar of 0.5.0 hands back the connections that wait for a full backlog, also if it is the only instance.
+func TestFullBacklog_HandedBackCallIsSentAgain(t *testing.T) {
+	a := newAgent(t)
+	config := newSessionEnd(t, a, "api").serverTLS()
+	var handedBack atomic.Bool
+	instance, _ := serveAt(t, "127.0.0.1:0", func(raw net.Conn) {
+		conn := relay.NewConn(raw)
+		defer conn.Close()
+		if !acceptTLS(t, conn, config) {
+			return
+		}
+		data, _ := io.ReadAll(conn.TLS)
+		if handedBack.Swap(true) {
+			_, _ = conn.Write(data)
+		} else {
+			refuse(conn, handBackLabel)
+		}
+	})
+	checkEcho(t, a.caller(Config{}, instance).at["api"], "x")
 }
 
 func TestFullBacklog_OnlyInstanceLosesNoCall(t *testing.T) {

@@ -30,7 +30,6 @@ type public struct {
 	handshakes *handshakeQueue
 	backlogs   backlogs
 	closed     closedPorts
-	draining   atomic.Bool   // the listener is closed
 	watchPort  func(Address) // adds to closed
 	log        *slog.Logger
 	logLimit   logLimiter
@@ -56,10 +55,6 @@ func (p *Proxy) listenPublic(ctx context.Context, s Public) (*listener, error) {
 	if err != nil {
 		return nil, listenError(PublicListener, err)
 	}
-	p.tasks.Go(func() {
-		<-l.done
-		in.draining.Store(true)
-	})
 	l.update = func(next any) {
 		s := next.(Public)
 		in.settings.Store(&s)
@@ -98,9 +93,6 @@ func (in *public) open(ctx context.Context, remote *relay.Conn, conn *connection
 		return nil
 	}
 	local, err := in.connect(ctx, source, remote)
-	if errors.Is(err, errHandedBack) {
-		return nil
-	}
 	if err != nil {
 		in.log.Info("connection refused", "source", source.URI(), "address", raw.RemoteAddr(), logging.Err, err)
 		if errors.Is(err, errNotDelivered) {
@@ -153,7 +145,7 @@ func (in *public) connect(ctx context.Context, source source, remote *relay.Conn
 		in.log.Warn("audit mode: connection would be denied", "source", source.URI(), "reason", d.Reason())
 	}
 	local, err := in.dial(ctx, remote)
-	if err != nil && !errors.Is(err, errHandedBack) {
+	if err != nil {
 		in.traffic.failed.Add(1)
 		in.traffic.unreachable.Add(1)
 		if !errors.Is(err, errClosedEarly) {
@@ -173,10 +165,8 @@ func (in *public) dial(ctx context.Context, remote *relay.Conn) (*relay.Conn, er
 		if err != nil {
 			return nil, err
 		}
-		local, err := in.dialOrHandBack(ctx, s, to, remote)
+		local, err := in.backlogs.dial(ctx, s, to, func() { in.logFullBacklog(to) })
 		switch {
-		case errors.Is(err, errHandedBack):
-			return nil, err
 		case ctx.Err() != nil: // denied during the dial: the service must not receive data of the client
 			if err == nil {
 				local.Abort()

@@ -15,7 +15,7 @@ import (
 // after that alert. See decision 94.
 const (
 	refusalLabel = "EXPERIMENTAL lictor not delivered"
-	// handBackLabel is for an application that may only be busy. The caller tries the same instance again, and others if that is slow.
+	// handBackLabel comes only from proxies of 0.5.0, whose application may only be busy. The caller tries the same instance again.
 	handBackLabel = "EXPERIMENTAL lictor connect again"
 	refusalSize   = 16
 )
