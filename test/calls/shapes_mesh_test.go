@@ -149,11 +149,13 @@ func launchCaller(t *testing.T, system *harness.System, p proxy, r round, target
 		spec.Flags = append(spec.Flags, fmt.Sprint("-name-port=", namePort))
 	}
 	if !r.limitCallers {
-		spec.EditDefinition = func(definition *ecs.RegisterTaskDefinitionInput) {
-			definition.Cpu, definition.Memory = new("2048"), new("4096")
-		}
+		spec.EditDefinition = withTwoCores
 	}
 	return system.Run(t, system.Register(t, spec))
+}
+
+func withTwoCores(definition *ecs.RegisterTaskDefinitionInput) {
+	definition.Cpu, definition.Memory = new("2048"), new("4096")
 }
 
 func (g *target) launch(t *testing.T, system *harness.System) {
