@@ -46,7 +46,7 @@ func (p *Proxy) watchAgent(ctx context.Context) {
 		if errors.As(err, &status) && status.Code == http.StatusNotFound {
 			err = errAgentTooOld
 			select {
-			case <-p.identity.ready:
+			case <-p.identity.Ready():
 			default:
 				p.agentTooOld <- err
 				return

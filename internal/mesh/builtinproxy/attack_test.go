@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/meshtls"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/testkit"
@@ -148,7 +149,8 @@ func TestAttack_PlaintextClient(t *testing.T) {
 	a := newAgent(t)
 	address, got := plainSink(t)
 	in := a.start(Config{Settings: publicFor("api", address)})
-	for _, text := range []string{"GET / HTTP/1.1\r\nHost: api\r\n\r\n", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "\x00", strings.Repeat("x", maxHandshake+1)} {
+	tooLong := strings.Repeat("x", meshtls.MaxHandshakeSize+1)
+	for _, text := range []string{"GET / HTTP/1.1\r\nHost: api\r\n\r\n", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "\x00", tooLong} {
 		if response, err := call(in.at[PublicListener], text); err == nil && strings.Contains(response, "HTTP/1.1 200") {
 			t.Errorf("%.20q is answered: %q", text, response)
 		}
@@ -204,11 +206,11 @@ func TestAttack_CachedLeafExpires(t *testing.T) {
 	}
 	server := a.certWith(func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth} })
 	id := in.proxy.identity
-	chain := []*x509.Certificate{parseDER(t, server.Certificate[0])}
-	if _, err := id.verify(id.roots.Load(), chain, x509.ExtKeyUsageServerAuth); err != nil {
+	state := tls.ConnectionState{PeerCertificates: []*x509.Certificate{parseDER(t, server.Certificate[0])}}
+	if err := id.ClientTLS(serviceID("web"), "", "").VerifyConnection(state); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := id.verify(id.roots.Load(), chain, x509.ExtKeyUsageClientAuth); err == nil {
+	if err := id.ServerTLS().VerifyConnection(state); err == nil {
 		t.Error("what is good for one use is good for the other")
 	}
 	now.advance(2 * time.Hour)
@@ -378,12 +380,12 @@ func TestAttack_LongHandshake(t *testing.T) {
 	a := newAgent(t)
 	in := a.start(Config{Settings: publicFor("api", echo(t, "api"))})
 	huge := a.certWith(func(c *x509.Certificate) {
-		c.ExtraExtensions = append(c.ExtraExtensions, extension(bytes.Repeat([]byte{1}, maxHandshake)))
+		c.ExtraExtensions = append(c.ExtraExtensions, extension(bytes.Repeat([]byte{1}, meshtls.MaxHandshakeSize)))
 	})
 	if _, err := a.dial(t, in.at["public listener"], huge); err == nil {
 		t.Error("it is let in")
 	}
-	testkit.Eventually(t, "the reason in the proxy's log", func() bool { return strings.Contains(in.log.String(), errHandshakeTooLong.Error()) })
+	testkit.Eventually(t, "the reason in the proxy's log", func() bool { return strings.Contains(in.log.String(), "exceeds the size limit") })
 }
 
 func extension(value []byte) pkix.Extension {

@@ -7,9 +7,11 @@ import (
 	"reflect"
 	"sync"
 
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/meshtls"
 	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
 // authorizer decides by the latest intentions which sources may connect to the service.
@@ -53,13 +55,13 @@ func (a *authorizer) destination() configentry.Service {
 }
 
 // authorize returns whether source may connect under the current intentions.
-func (a *authorizer) authorize(source source) intention.Decision {
+func (a *authorizer) authorize(source meshtls.Source) intention.Decision {
 	a.mu.Lock()
 	service, rules, peers := a.service, a.rules, a.peers
 	a.mu.Unlock()
 	from, all := configentry.Service{Name: source.Service, Scope: source.Scope}, rules.Intentions
-	if source.peer != "" {
-		if peers[source.peer] != source.TrustDomain {
+	if source.Peer != "" {
+		if peers[source.Peer] != source.TrustDomain {
 			return intention.Decision{} // not exported any more, or another cluster has the name now
 		}
 		all = peerIntentions(all, source)
@@ -83,4 +85,15 @@ func (a *authorizer) enforce(ctx context.Context, all *connections) {
 			}
 		}
 	}
+}
+
+// peerIntentions returns the intentions for clients in the cluster of s, as they would be there.
+func peerIntentions(all []intention.Intention, s meshtls.Source) (out []intention.Intention) {
+	for _, i := range all {
+		if tenancy.SameName(i.SourcePeer, s.Peer) {
+			i.SourcePeer, i.SourcePartition = "", s.Partition
+			out = append(out, i)
+		}
+	}
+	return out
 }

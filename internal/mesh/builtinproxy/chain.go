@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/lictor/lictor/internal/mesh/balancer"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/proxymetrics"
 	"github.com/lictor/lictor/internal/mesh/discoverychain"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/ca"
@@ -27,7 +28,7 @@ type target struct {
 	service  ca.ServiceID
 	name     string      // the server name (SNI)
 	tls      *tls.Config // verifies the identity of the instance
-	traffic  *traffic
+	traffic  *proxymetrics.Traffic
 	remote   bool // in another partition or cluster: an address can be a mesh gateway, with many instances behind it
 	far      bool // in another cluster, where a handshake may take longer than many calls
 	fallback bool // the only address is proxycfg.Upstream.Fallback, which has no TLS
@@ -56,7 +57,7 @@ func (u *upstream) routing(s *proxycfg.Upstream, rebalance proxycfg.Rebalance) r
 // directRouting is routing to the service itself. sticky is as in balancer.Target.
 func (u *upstream) directRouting(s *proxycfg.Upstream, sticky bool) routing {
 	if s.FallsBack() {
-		to := u.newTarget(destination{id: u.destination}, nil)
+		to := u.newTarget(proxymetrics.Destination{ID: u.destination}, nil)
 		to.fallback = true
 		socket := balancer.Instance{Address: s.Fallback, Weight: 1}
 		return singleTarget(to, []balancer.Target{{Name: to.key(), Groups: [][]balancer.Instance{{socket}}}})
@@ -67,13 +68,13 @@ func (u *upstream) directRouting(s *proxycfg.Upstream, sticky bool) routing {
 	peer, peered := s.Remote[""]
 	switch {
 	case u.Peer == "":
-		config = u.proxy.identity.clientTLS(u.destination, "", s.ExternalSNI)
+		config = u.proxy.identity.ClientTLS(u.destination, "", s.ExternalSNI)
 	case peered:
-		config = u.proxy.identity.peerTLS(&peer, u.Scope.Namespace, u.Service)
+		config = u.proxy.identity.PeerTLS(&peer, u.Scope.Namespace, u.Service)
 	default:
 		endpoints = nil
 	}
-	to := u.newTarget(destination{id: u.destination, peer: u.Peer}, config)
+	to := u.newTarget(proxymetrics.Destination{ID: u.destination, Peer: u.Peer}, config)
 	return singleTarget(to, to.withEndpoints(endpoints, s.Locality, sticky))
 }
 
@@ -112,23 +113,24 @@ func (u *upstream) chainRouting(s *proxycfg.Upstream, sticky bool) routing {
 
 func (u *upstream) chainTarget(s *proxycfg.Upstream, id string) *target {
 	t := s.Chain.Targets[id]
-	to := newDestination(t)
+	to := proxymetrics.NewDestination(t)
 	if peer, remote := s.Remote[id]; remote {
-		return u.newTarget(to, u.proxy.identity.peerTLS(&peer, t.Namespace, t.Service))
+		return u.newTarget(to, u.proxy.identity.PeerTLS(&peer, t.Namespace, t.Service))
 	}
 	external := ""
 	if t.External {
 		external = t.SNI
 	}
-	return u.newTarget(to, u.proxy.identity.clientTLS(to.id, t.ServiceSubset, external))
+	return u.newTarget(to, u.proxy.identity.ClientTLS(to.ID, t.ServiceSubset, external))
 }
 
-func (u *upstream) newTarget(to destination, config *tls.Config) *target {
-	own := destination{id: u.destination, peer: u.Peer}
-	local := u.proxy.identity.leaf.Load().id
-	t := &target{service: to.id, tls: config, traffic: u.proxy.metrics.get(trafficKey{outbound, own, to})}
-	t.far = to.peer != "" || to.id.Datacenter != local.Datacenter
-	t.remote = t.far || to.id.Partition != local.Partition
+func (u *upstream) newTarget(to proxymetrics.Destination, config *tls.Config) *target {
+	own := proxymetrics.Destination{ID: u.destination, Peer: u.Peer}
+	local := u.proxy.identity.ID()
+	key := proxymetrics.Key{Direction: proxymetrics.Outbound, Service: own, Destination: to}
+	t := &target{service: to.ID, tls: config, traffic: u.proxy.metrics.Get(key)}
+	t.far = to.Peer != "" || to.ID.Datacenter != local.Datacenter
+	t.remote = t.far || to.ID.Partition != local.Partition
 	if config != nil {
 		t.name = config.ServerName
 	}

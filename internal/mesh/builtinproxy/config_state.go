@@ -106,7 +106,7 @@ func (p *Proxy) applySnapshot(s *proxycfg.Snapshot) error {
 	s = p.state.memory.Apply(s)
 	p.scheduleExpiry()
 	if p.cfg.Settings.MeshGateway == nil {
-		p.identity.update(s)
+		p.identity.Update(s)
 	}
 	p.authorizer.setRules(service, s.Rules, s.Importers)
 	if s.LacksLocality() {
@@ -130,7 +130,7 @@ func (p *Proxy) applySnapshot(s *proxycfg.Snapshot) error {
 		}
 	})
 	p.setRevocations(s.Revocations) // after the instances, so that callers continue with the others
-	p.identity.signalReady(p.cfg.Settings.MeshGateway != nil)
+	p.identity.SignalReady(p.cfg.Settings.MeshGateway != nil)
 	return nil
 }
 
@@ -161,7 +161,7 @@ func (p *Proxy) Revoke() {
 	p.state.updating.Lock()
 	p.state.received = nil // the expiry timer must not apply it again
 	p.state.updating.Unlock()
-	p.identity.revoked.Store(true)
+	p.identity.Revoke()
 	if n := p.connections.closeIf(func(*connection) bool { return true }); n > 0 {
 		p.cfg.Log.Warn("connections closed: the proxy's token is no longer authorized for the service", "connections", n)
 	}

@@ -171,7 +171,7 @@ func TestRevoke_DuringExpiry(t *testing.T) {
 		p.Revoke()
 		time.Sleep(time.Until(waits) + time.Minute) // the fake clock of the synctest bubble
 		synctest.Wait()
-		if !p.identity.revoked.Load() {
+		if !p.identity.Revoked() {
 			t.Error("it serves again")
 		}
 	})
@@ -180,7 +180,6 @@ func TestRevoke_DuringExpiry(t *testing.T) {
 // Clients that retry connect as soon as the address is open.
 func TestUpstream_ConnectionDuringListenerStart(t *testing.T) {
 	p := New(Config{Settings: Settings{Service: "web", Scope: tenancy.Default}, Log: discard()})
-	p.identity.leaf.Store(&leaf{})
 	p.state.snapshot = &proxycfg.Snapshot{}
 	p.state.version = 1
 	to := Upstream{Service: "api", Scope: tenancy.Default, Bind: Address{Network: "unix", Addr: filepath.Join(t.TempDir(), "s")}, ConnectTimeout: time.Millisecond}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"net"
 	"time"
+
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/pacing"
 )
 
 const (
@@ -19,20 +21,20 @@ const (
 
 // connectQueue paces the new connections to a target.
 type connectQueue struct {
-	remote *pacer // for the CPU of the instances
-	local  *pacer // for that of this proxy
+	remote *pacing.Pacer // for the CPU of the instances
+	local  *pacing.Pacer // for that of this proxy
 }
 
 // full reports whether another connection would have to wait.
-func (q *connectQueue) full() bool { return q.remote.full() || q.local.full() }
+func (q *connectQueue) full() bool { return q.remote.Full() || q.local.Full() }
 
 // queueFor returns the queue of the target with a server name.
 func (u *upstream) queueFor(name string) *connectQueue {
 	q, found := u.queues.Load(name)
 	if !found {
 		q, _ = u.queues.LoadOrStore(name, &connectQueue{
-			remote: &pacer{slots: maxConnecting, stall: connectStall, oldestEvery: oldestClientEvery},
-			local:  newHandshakePacer(oldestClientEvery),
+			remote: pacing.NewPacer(maxConnecting, connectStall, oldestClientEvery),
+			local:  pacing.NewHandshakePacer(oldestClientEvery),
 		})
 	}
 	return q.(*connectQueue)
@@ -46,8 +48,8 @@ func (u *upstream) awaitTurn(ctx context.Context, name string, client net.Conn) 
 	waiter.checkAfter(abandonInterval)
 
 	q := u.queueFor(name)
-	leaveRemote, waitedRemote := q.remote.enter(ctx)
-	leaveLocal, waitedLocal := q.local.enter(ctx)
+	leaveRemote, waitedRemote := q.remote.Enter(ctx)
+	leaveLocal, waitedLocal := q.local.Enter(ctx)
 	if waitedRemote || waitedLocal {
 		waiter.check()
 	}

@@ -1,11 +1,15 @@
 package builtinproxy
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"sync/atomic"
 	"time"
 
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/callmeter"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/meshtls"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/sockets"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/model/ca"
@@ -16,7 +20,7 @@ import (
 const openReportInterval = callstats.Retention / 4
 
 // countConnection counts an allowed or denied connection for Config.Report.
-func (p *Proxy) countConnection(source source, d intention.Decision) {
+func (p *Proxy) countConnection(source meshtls.Source, d intention.Decision) {
 	if p.counter == nil {
 		return
 	}
@@ -29,9 +33,9 @@ func (p *Proxy) countConnection(source source, d intention.Decision) {
 	p.counter.Add(f)
 }
 
-func (p *Proxy) pair(source source) callstats.Pair {
+func (p *Proxy) pair(source meshtls.Source) callstats.Pair {
 	to := p.authorizer.destination()
-	return callstats.Pair{Source: source.service(to.Scope), Destination: to}
+	return callstats.Pair{Source: source.NamedIn(to.Scope), Destination: to}
 }
 
 // countConnection counts a connection to a service for Config.Report.
@@ -42,14 +46,14 @@ func (u *upstream) countConnection(to ca.ServiceID) {
 }
 
 // countCall counts a call to an instance for Config.Report.
-func (u *upstream) countCall(c *candidate, r result) {
+func (u *upstream) countCall(c *candidate, r callmeter.Result) {
 	t := r.Traffic
-	u.isHTTP.Store(t.Connections == 0 && !r.framed)
+	u.isHTTP.Store(t.Connections == 0 && !r.Framed)
 	if t.Codes[callstats.CodeAbandoned]+t.Codes[callstats.CodeNoResponse]+t.Codes[callstats.CodeTruncated] > 0 {
 		u.countFailedAttempt(*c)
 	}
-	if r.succeeded {
-		u.instances.measure(c.Key, r.took)
+	if r.Succeeded {
+		u.instances.measure(c.Key, r.Took)
 	}
 	u.countTraffic(c.to.service, t, callstats.Errors)
 }
@@ -62,9 +66,9 @@ func (u *upstream) countFailedAttempt(c candidate) {
 // countFailure counts a connection to a service that could not be established. Its protocol is unknown, so it counts like
 // the last one.
 func (u *upstream) countFailure(to ca.ServiceID, cause callstats.Cause) {
-	r := failedConnection()
+	r := callmeter.FailedConnection()
 	if u.isHTTP.Load() {
-		r = failedResult(callstats.CodeNoConnection)
+		r = callmeter.FailedResult(callstats.CodeNoConnection)
 	}
 	u.countTraffic(to, r.Traffic, cause)
 }
@@ -78,7 +82,7 @@ func (u *upstream) watchClient(client net.Conn, counted *atomic.Bool) (stop func
 	stopped := make(chan struct{})
 	established := u.established.Load()
 	timer := time.AfterFunc(abandonInterval, func() {
-		for !peerClosed(client) {
+		for !sockets.PeerClosed(client) {
 			select {
 			case <-stopped:
 				return
@@ -109,7 +113,7 @@ func (u *upstream) countTraffic(to ca.ServiceID, t callstats.Traffic, cause call
 
 // pairTo returns the pair of the proxy's own service and a called service.
 func (u *upstream) pairTo(to ca.ServiceID) callstats.Pair {
-	own := u.proxy.identity.leaf.Load().id
+	own := u.proxy.identity.ID()
 	called := configentry.Service{Name: to.Service, Scope: to.Scope}
 	if to == u.destination {
 		called.Peer = u.Peer
@@ -131,4 +135,13 @@ func (p *Proxy) countOpenConnections(ctx context.Context) {
 			p.counter.Add(callstats.Counts{Pair: p.pair(source), Last: p.cfg.Now().UTC()})
 		}
 	}
+}
+
+// target returns a called service for Config.Tally: the zero value for that of a peer, whose datacenter may have any name.
+func (u *upstream) target(to ca.ServiceID) callstats.Target {
+	own := u.proxy.identity.ID()
+	if to == u.destination && u.Peer != "" || cmp.Or(to.TrustDomain, own.TrustDomain) != own.TrustDomain {
+		return callstats.Target{}
+	}
+	return callstats.Target{Name: to.Service, Scope: to.Scope, Datacenter: cmp.Or(to.Datacenter, own.Datacenter)}
 }

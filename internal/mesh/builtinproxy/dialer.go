@@ -12,6 +12,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/ownstack"
 	"github.com/lictor/lictor/internal/lib/relay"
 	"github.com/lictor/lictor/internal/mesh/balancer"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/sockets"
 )
 
 // attemptDelay is how long an instance may take to accept a connection before the next one is tried too (RFC 8305). A longer timeout
@@ -67,7 +68,7 @@ func (d *dialer) probe(c candidate) {
 	defer unaccepted.Stop()
 
 	began := time.Now()
-	conn, err := d.attempt(ctx, c, new(dialSocket), func() { unaccepted.Stop() })
+	conn, err := d.attempt(ctx, c, new(sockets.DialSocket), func() { unaccepted.Stop() })
 	if err != nil {
 		d.addFault(c, balancer.Failed)
 		return
@@ -129,7 +130,7 @@ func (d *dialer) connect(ctx context.Context, all []candidate) (*relay.Conn, can
 	overdue := time.NewTimer(attemptDelay(d.timeout))
 	defer overdue.Stop()
 	attempts := make([]progress, len(all))
-	sockets := make([]dialSocket, len(all))
+	sockets := make([]sockets.DialSocket, len(all))
 	awaited := -1 // the index of the attempt that is not overdue yet
 
 	var errs []error
@@ -148,7 +149,7 @@ func (d *dialer) connect(ctx context.Context, all []candidate) (*relay.Conn, can
 		case <-ctx.Done():
 			return nil, candidate{}, ctx.Err()
 		case <-overdue.C:
-			if attempts[awaited] == connecting && sockets[awaited].connected() { // it is this proxy that is late
+			if attempts[awaited] == connecting && sockets[awaited].Connected() { // it is this proxy that is late
 				attempts[awaited] = handshaking
 				overdue.Reset(handshakeDelay(d.timeout))
 				continue
@@ -169,12 +170,12 @@ func (d *dialer) connect(ctx context.Context, all []candidate) (*relay.Conn, can
 				}
 			case r.err == nil:
 				d.addSuccess(c, r.began)
-				d.proxy.peers.watch(r.conn.Raw(), func() { d.instances.observe(c.Key, balancer.Failed) })
+				d.proxy.peers.Watch(r.conn.Raw(), func() { d.instances.observe(c.Key, balancer.Failed) })
 				return r.conn, c, nil
 			case ctx.Err() == nil:
 				attempts[r.index] = givenUp
 				d.addFault(c, balancer.Failed)
-				c.to.traffic.unreachable.Add(1)
+				c.to.traffic.Unreachable.Add(1)
 				errs = append(errs, fmt.Errorf("%s: %w", c.Address, r.err))
 				if r.index == awaited {
 					awaited = -1
@@ -200,7 +201,7 @@ func (d *dialer) connectBriefly(ctx context.Context, all []candidate) (*relay.Co
 }
 
 // report makes an attempt and sends its results, unless ctx ends.
-func (d *dialer) report(ctx context.Context, index int, c candidate, socket *dialSocket, results chan<- attemptResult) {
+func (d *dialer) report(ctx context.Context, index int, c candidate, socket *sockets.DialSocket, results chan<- attemptResult) {
 	ownstack.Grow()
 	send := func(r attemptResult) bool {
 		select {
@@ -219,7 +220,7 @@ func (d *dialer) report(ctx context.Context, index int, c candidate, socket *dia
 
 // attempt connects to a candidate. It calls accepted before each handshake. Envoy as a mesh gateway does not retry a handshake
 // that an instance closes, but chooses again for the next connection.
-func (d *dialer) attempt(ctx context.Context, c candidate, socket *dialSocket, accepted func()) (*relay.Conn, error) {
+func (d *dialer) attempt(ctx context.Context, c candidate, socket *sockets.DialSocket, accepted func()) (*relay.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.timeout)
 	defer cancel()
 	for n := 1; ; n++ {
@@ -232,11 +233,11 @@ func (d *dialer) attempt(ctx context.Context, c candidate, socket *dialSocket, a
 }
 
 // dial opens one connection, with its handshake.
-func (d *dialer) dial(ctx context.Context, c candidate, socket *dialSocket, accepted func()) (*relay.Conn, error) {
+func (d *dialer) dial(ctx context.Context, c candidate, socket *sockets.DialSocket, accepted func()) (*relay.Conn, error) {
 	if c.to.fallback {
-		return dial(ctx, Address{Network: "unix", Addr: c.Address}, d.timeout)
+		return sockets.Dial(ctx, "unix", c.Address, d.timeout)
 	}
-	tcp := net.Dialer{Control: socket.set, KeepAlive: -1} // peers.watch sets the keepalive
+	tcp := net.Dialer{Control: socket.Set, KeepAlive: -1} // peers.Watch sets the keepalive
 	raw, err := tcp.DialContext(ctx, "tcp", c.Address)
 	if err != nil {
 		return nil, err

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/sockettest"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -17,14 +18,14 @@ import (
 // The kernel closes the sockets of a killed proxy, and Envoy takes a FIN for the end of the data even without close_notify.
 func TestProxy_KillResetsEveryConnection(t *testing.T) {
 	a := newAgent(t)
-	application, _ := serveAt(t, "127.0.0.1:0", func(conn net.Conn) { _, _ = io.Copy(conn, conn) })
+	application, _ := sockettest.ServeAt(t, "127.0.0.1:0", func(conn net.Conn) { _, _ = io.Copy(conn, conn) })
 	api := a.sidecar(application)
 	gateway := startMeshGateway(t, &proxycfg.Snapshot{
 		Datacenter: "dc1", TrustDomain: clusterID + ".consul", Proxy: catalog.Service{Kind: catalog.KindMeshGateway, Scope: tenancy.Default},
 		Upstreams: []proxycfg.Upstream{{Upstream: catalog.Upstream{DestinationName: "api"}, Scope: tenancy.Default, Endpoints: endpoint(api)}},
 	})
 	web := a.caller(Config{}, gateway).at["api"]
-	conn := dialTest(t, web)
+	conn := sockettest.Dial(t, web)
 	_, _ = io.WriteString(conn, "x")
 	if _, err := io.ReadFull(conn, make([]byte, 1)); err != nil {
 		t.Fatal(err)

@@ -1,18 +1,16 @@
 package builtinproxy
 
 import (
-	"context"
 	"crypto/tls"
 	"io"
 	"net"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/internal/dev/freeport"
 	"github.com/lictor/lictor/internal/mesh/balancer"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/sockettest"
 	"github.com/lictor/lictor/internal/mesh/discoverychain"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/catalog"
@@ -21,41 +19,6 @@ import (
 	"github.com/lictor/lictor/test/support/testkit"
 	"github.com/lictor/lictor/test/support/tier"
 )
-
-// unusedAddress returns an address that refuses connections, and at which a test can listen later.
-func unusedAddress(t *testing.T) string {
-	t.Helper()
-	ports, err := freeport.Take(1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return TCP("127.0.0.1", ports[0]).Addr
-}
-
-// serveAt calls handle for each connection to an address, and returns the address and the number of connections.
-func serveAt(t *testing.T, address string, handle func(net.Conn)) (string, *atomic.Int64) {
-	t.Helper()
-	l, err := net.Listen("tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = l.Close() })
-	accepted := new(atomic.Int64)
-	go func() {
-		for {
-			conn, err := l.Accept()
-			if err != nil {
-				return
-			}
-			accepted.Add(1)
-			go func() {
-				defer conn.Close()
-				handle(conn)
-			}()
-		}
-	}()
-	return l.Addr().String(), accepted
-}
 
 // sidecar starts a proxy of api for an application, and returns its address.
 func (a *fakeAgent) sidecar(application string) string {
@@ -96,7 +59,7 @@ func TestUpstream_HungInstanceDelaysOneCall(t *testing.T) {
 	tier.In(t, "ci:race")
 	t.Parallel()
 	a := newAgent(t)
-	hung, attempts := serveAt(t, "127.0.0.1:0", func(conn net.Conn) { _, _ = io.Copy(io.Discard, conn) })
+	hung, attempts := sockettest.ServeAt(t, "127.0.0.1:0", func(conn net.Conn) { _, _ = io.Copy(io.Discard, conn) })
 	instances := []string{hung, a.sidecar(echo(t, "api"))}
 	a.change(func() { a.instances["api"] = instances })
 	settings := upstreamTo("web", "api")
@@ -112,7 +75,7 @@ func TestUpstream_HungInstanceDelaysOneCall(t *testing.T) {
 
 func TestUpstream_FailedInstanceReturns(t *testing.T) {
 	a := newAgent(t)
-	late := unusedAddress(t)
+	late := sockettest.UnusedAddress(t)
 	web := a.caller(Config{}, late, a.sidecar(echo(t, "one")), a.sidecar(echo(t, "two")))
 	for range 3 {
 		_, _ = call(web.at["api"], "")
@@ -136,7 +99,7 @@ func TestUpstream_FailedInstanceReturns(t *testing.T) {
 
 func TestUpstream_OnlyFailedInstancesAreTried(t *testing.T) {
 	a := newAgent(t)
-	late := unusedAddress(t)
+	late := sockettest.UnusedAddress(t)
 	web := a.caller(Config{Now: stoppedClock()}, late)
 	if _, err := call(web.at["api"], "x"); err == nil {
 		t.Fatal("a call without an instance succeeds")
@@ -162,10 +125,11 @@ func TestUpstream_RefusalLeadsToFailover(t *testing.T) {
 	a.must(err)
 	var many []proxycfg.Endpoint
 	for range balancer.MaxAttempts + 2 {
-		many = append(many, endpoint(unusedAddress(t))...)
+		many = append(many, endpoint(sockettest.UnusedAddress(t))...)
 	}
 	for name, primary := range map[string][]proxycfg.Endpoint{
-		"a dead task": endpoint(unusedAddress(t)), "many dead tasks": many, "a closed port": endpoint(a.sidecar(unusedAddress(t))),
+		"a dead task": endpoint(sockettest.UnusedAddress(t)), "many dead tasks": many,
+		"a closed port": endpoint(a.sidecar(sockettest.UnusedAddress(t))),
 	} {
 		a.change(func() {
 			a.upstream = func(u *proxycfg.Upstream) {
@@ -198,10 +162,10 @@ func TestClosedPort_CallGoesToAnotherInstance(t *testing.T) {
 			if test.tls12 {
 				a.mesh = &configentry.Mesh{TLS: &configentry.MeshTLS{Outgoing: &configentry.DirectionalTLS{TLSMaxVersion: "TLSv1_2"}}}
 			}
-			application, accepted := serveAt(t, "127.0.0.1:0", func(conn net.Conn) { _, _ = io.Copy(conn, conn) })
-			web := a.caller(Config{}, a.sidecar(application), a.sidecar(unusedAddress(t)), a.sidecar(unusedAddress(t)))
+			application, accepted := sockettest.ServeAt(t, "127.0.0.1:0", func(conn net.Conn) { _, _ = io.Copy(conn, conn) })
+			web := a.caller(Config{}, a.sidecar(application), a.sidecar(sockettest.UnusedAddress(t)), a.sidecar(sockettest.UnusedAddress(t)))
 			for range 4 {
-				conn := dialTest(t, web.at["api"])
+				conn := sockettest.Dial(t, web.at["api"])
 				go func() {
 					_, _ = io.WriteString(conn, test.text)
 					_ = conn.CloseWrite()
@@ -217,23 +181,12 @@ func TestClosedPort_CallGoesToAnotherInstance(t *testing.T) {
 	}
 }
 
-func dialTest(t *testing.T, address string) *net.TCPConn {
-	t.Helper()
-	conn, err := net.Dial("tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = conn.Close() })
-	_ = conn.SetDeadline(time.Now().Add(testTimeout))
-	return conn.(*net.TCPConn)
-}
-
 func TestClosedPort_ServerSpeaksFirst(t *testing.T) {
 	a := newAgent(t)
-	application, _ := serveAt(t, "127.0.0.1:0", func(conn net.Conn) { _, _ = io.WriteString(conn, "220 ready") })
-	web := a.caller(Config{}, a.sidecar(application), a.sidecar(unusedAddress(t)))
+	application, _ := sockettest.ServeAt(t, "127.0.0.1:0", func(conn net.Conn) { _, _ = io.WriteString(conn, "220 ready") })
+	web := a.caller(Config{}, a.sidecar(application), a.sidecar(sockettest.UnusedAddress(t)))
 	for range 2 {
-		if got, err := io.ReadAll(dialTest(t, web.at["api"])); err != nil || string(got) != "220 ready" {
+		if got, err := io.ReadAll(sockettest.Dial(t, web.at["api"])); err != nil || string(got) != "220 ready" {
 			t.Fatalf("greeting = %q, %v", got, err)
 		}
 	}
@@ -243,7 +196,7 @@ func TestClosedPort_ServerSpeaksFirst(t *testing.T) {
 func TestUpstream_DeliveredCallIsNotRepeated(t *testing.T) {
 	for _, linger := range []int{-1, 0} {
 		a := newAgent(t)
-		application, accepted := serveAt(t, "127.0.0.1:0", func(conn net.Conn) {
+		application, accepted := sockettest.ServeAt(t, "127.0.0.1:0", func(conn net.Conn) {
 			_, _ = conn.Read(make([]byte, 100))
 			_ = conn.(*net.TCPConn).SetLinger(linger)
 		})
@@ -258,7 +211,7 @@ func TestUpstream_DeliveredCallIsNotRepeated(t *testing.T) {
 // Envoy and native clients try another instance only if the handshake fails.
 func TestClosedPort_HandshakesFailUntilApplicationListens(t *testing.T) {
 	a := newAgent(t)
-	application := unusedAddress(t)
+	application := sockettest.UnusedAddress(t)
 	api, cert := a.sidecar(application), a.certificate(serviceID("web"), time.Hour)
 	config := &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{cert}}
 	first, err := tls.Dial("tcp", api, config)
@@ -273,8 +226,8 @@ func TestClosedPort_HandshakesFailUntilApplicationListens(t *testing.T) {
 		_ = second.Close()
 		t.Error("a handshake succeeds after a refusal")
 	}
-	dialTest(t, api) // as a health check
-	serveAt(t, application, func(conn net.Conn) { _, _ = io.Copy(conn, conn) })
+	sockettest.Dial(t, api) // as a health check
+	sockettest.ServeAt(t, application, func(conn net.Conn) { _, _ = io.Copy(conn, conn) })
 	conn, err := a.dial(t, api, cert)
 	if err != nil {
 		t.Fatalf("the first call after the application listens: %v", err)
@@ -282,26 +235,10 @@ func TestClosedPort_HandshakesFailUntilApplicationListens(t *testing.T) {
 	_ = conn.Close()
 }
 
-// stalledContext delays a dial after its timeout has begun, as CPU throttling does.
-type stalledContext struct{ context.Context }
-
-func (c stalledContext) Value(key any) any {
-	time.Sleep(2 * portPollInterval)
-	return c.Context.Value(key)
-}
-
-func TestClosedPort_StalledPoll(t *testing.T) {
-	t.Parallel()
-	closed := publicFor("api", unusedAddress(t)).Public.Local
-	if !refusesConnections(stalledContext{t.Context()}, closed) {
-		t.Error("refusesConnections() = false for a closed port, want true")
-	}
-}
-
 // A certificate is public: crypto/tls calls VerifyConnection before the client has proved that it has the key.
 func TestAttack_CertificateWithoutKey(t *testing.T) {
 	a := newAgent(t)
-	application, accepted := serveAt(t, "127.0.0.1:0", func(conn net.Conn) { _, _ = io.Copy(conn, conn) })
+	application, accepted := sockettest.ServeAt(t, "127.0.0.1:0", func(conn net.Conn) { _, _ = io.Copy(conn, conn) })
 	api, cert := a.sidecar(application), a.certificate(serviceID("web"), time.Hour)
 	stolen := tls.Certificate{Certificate: cert.Certificate, PrivateKey: a.certificate(serviceID("job"), time.Hour).PrivateKey}
 	if _, err := a.dial(t, api, stolen); err == nil {
@@ -321,8 +258,8 @@ func TestMeshGateway_FailingInstances(t *testing.T) {
 	tier.In(t, "ci:race")
 	t.Parallel()
 	a := newAgent(t)
-	hung, _ := serveAt(t, "127.0.0.1:0", func(conn net.Conn) { _, _ = io.Copy(io.Discard, conn) })
-	closed := a.sidecar(unusedAddress(t))
+	hung, _ := sockettest.ServeAt(t, "127.0.0.1:0", func(conn net.Conn) { _, _ = io.Copy(io.Discard, conn) })
+	closed := a.sidecar(sockettest.UnusedAddress(t))
 	if _, err := a.dial(t, closed, a.certificate(serviceID("web"), time.Hour)); err == nil {
 		t.Fatal("a call to a closed port succeeds")
 	}
@@ -330,7 +267,7 @@ func TestMeshGateway_FailingInstances(t *testing.T) {
 		Datacenter: "dc1", TrustDomain: clusterID + ".consul", Proxy: catalog.Service{Kind: catalog.KindMeshGateway, Scope: tenancy.Default},
 		Upstreams: []proxycfg.Upstream{{
 			Upstream: catalog.Upstream{DestinationName: "api"}, Scope: tenancy.Default,
-			Endpoints: slices.Concat(endpoint(a.sidecar(echo(t, "api"))), endpoint(closed), endpoint(hung), endpoint(unusedAddress(t))),
+			Endpoints: slices.Concat(endpoint(a.sidecar(echo(t, "api"))), endpoint(closed), endpoint(hung), endpoint(sockettest.UnusedAddress(t))),
 		}},
 	}))
 	for range 8 {

@@ -2,17 +2,18 @@ package builtinproxy
 
 import (
 	"bufio"
-	"crypto/tls"
 	"io"
 	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/relay"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/appport"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/meshtls"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/sockettest"
 	"github.com/lictor/lictor/test/support/testkit"
 	"github.com/lictor/lictor/test/support/tier"
 )
@@ -32,7 +33,7 @@ type freezingApp struct {
 const stuckCalls = 7 + 1
 
 func newFreezingApp(t *testing.T) *freezingApp {
-	l := listenWithBacklog(t, 5)
+	l := sockettest.ListenWithBacklog(t, 5)
 	app := &freezingApp{address: l.Addr().String()}
 	go func() {
 		for {
@@ -89,7 +90,7 @@ func checkEcho(t *testing.T, address, text string) {
 // another instance, the relay holds it for longer. The other handshake would otherwise have only half a second to win, which is
 // too little on a busy machine. The hold still ends before the connect timeout, so a caller that tries no other instance gets through.
 func extendHolds(t *testing.T, sidecar string) string {
-	l := listenWithBacklog(t, 128)
+	l := sockettest.ListenWithBacklog(t, 128)
 	forward := func(caller net.Conn) {
 		defer caller.Close()
 		began := time.Now()
@@ -164,8 +165,8 @@ func TestFullBacklog_CallsGoToOtherInstance(t *testing.T) {
 func (app *freezingApp) fillBacklog(t *testing.T) {
 	identity := app.sidecar.proxy.identity
 	for range stuckCalls {
-		conn := relay.NewConn(dialTest(t, app.sidecar.at[PublicListener]))
-		if err := identity.connectTLS(t.Context(), conn, identity.clientTLS(serviceID("api"), "", "")); err != nil {
+		conn := relay.NewConn(sockettest.Dial(t, app.sidecar.at[PublicListener]))
+		if err := identity.Connect(t.Context(), conn, identity.ClientTLS(serviceID("api"), "", "")); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -175,19 +176,19 @@ func (app *freezingApp) fillBacklog(t *testing.T) {
 // A sidecar of 0.5.0 hands back the connections that wait for a full backlog, also if it is the only instance.
 func TestFullBacklog_HandedBackCallIsSentAgain(t *testing.T) {
 	a := newAgent(t)
-	config := newSessionEnd(t, a, "api").serverTLS()
+	api := newSessionEnd(t, a, "api")
 	var handedBack atomic.Bool
-	instance, _ := serveAt(t, "127.0.0.1:0", func(raw net.Conn) {
+	instance, _ := sockettest.ServeAt(t, "127.0.0.1:0", func(raw net.Conn) {
 		conn := relay.NewConn(raw)
 		defer conn.Close()
-		if !acceptTLS(t, conn, config) {
+		if _, err := api.Accept(t.Context(), conn, api.ServerTLS()); err != nil {
 			return
 		}
 		data, _ := io.ReadAll(conn.TLS)
 		if handedBack.Swap(true) {
 			_, _ = conn.Write(data)
 		} else {
-			refuse(conn, handBackLabel)
+			meshtls.Refuse(conn, meshtls.HandBackLabel)
 		}
 	})
 	checkEcho(t, a.caller(Config{}, instance).at["api"], "x")
@@ -200,7 +201,7 @@ func TestFullBacklog_OnlyInstanceLosesNoCall(t *testing.T) {
 	app := newFreezingApp(t)
 	address := callerOf(t, app)
 	app.frozen.Lock()
-	time.AfterFunc(2*handshakeHold, app.frozen.Unlock)
+	time.AfterFunc(2*appport.HandshakeHold, app.frozen.Unlock)
 	var work sync.WaitGroup
 	for n := range calls {
 		work.Go(func() { checkEcho(t, address, strings.Repeat("x", 1+n%2*maxReplay)) })
@@ -209,29 +210,4 @@ func TestFullBacklog_OnlyInstanceLosesNoCall(t *testing.T) {
 	if got := app.calls.Load(); got != calls {
 		t.Errorf("SAFETY: the application has received %d calls, want %d", got, calls)
 	}
-}
-
-func TestFullBacklog_RejectsEnvoyUntilItInsists(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		conn, _ := net.Pipe()
-		var b backlog
-		expect := func(when string, wantRejections int, wantDelay time.Duration) {
-			start, rejections := time.Now(), 0
-			for b.admit(t.Context(), &tls.ClientHelloInfo{Conn: conn}, time.Minute) != nil {
-				rejections++
-			}
-			if delay := time.Since(start); rejections != wantRejections || delay != wantDelay {
-				t.Errorf("%s: admitted after %d rejections and %v, want %d and %v", when, rejections, delay, wantRejections, wantDelay)
-			}
-		}
-		done := b.wait()
-		time.AfterFunc(time.Second, b.accepted)
-		expect("a burst", 0, time.Second)
-		expect("frozen", maxRejections, frozenAfter)
-		expect("no other instance", 0, 0)
-		time.Sleep(rejectionPause)
-		expect("after the ejection", maxRejections, 0)
-		done()
-		expect("recovered", 0, 0)
-	})
 }

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/net/http2"
 
 	"github.com/lictor/lictor/internal/mesh/balancer"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/callmeter"
 )
 
 // drainCheck is how often a connection is checked for open streams after its GOAWAY.
@@ -21,7 +22,7 @@ type goAway struct {
 	step      goAwayStep
 	decidedBy *instanceSet
 	// filter is set with the first frame. Node responds to that with a GOAWAY of its own, at which some servers cancel the open calls.
-	filter *goAwayFilter
+	filter *callmeter.GoAwayFilter
 }
 
 type goAwayStep int
@@ -46,18 +47,18 @@ func (c *upstreamConn) reviewChannel() {
 	if !c.inUse() {
 		return
 	}
-	channel := c.meter.channel()
-	if !channel.movable {
+	channel := c.meter.Channel()
+	if !channel.Movable {
 		return
 	}
 	// Before the server's first frame, the client would acknowledge settings that the server has not sent, for which some close the
 	// connection. That is worth it only once the client gives up calls.
-	if !c.link.answered && !channel.cancelled {
+	if !c.link.answered && !channel.Cancelled {
 		return
 	}
 
 	instances := c.instances()
-	if place := instances.goAway(c.place, c.link, channel.reconnects || !c.link.answered); place != nil {
+	if place := instances.goAway(c.place, c.link, channel.Reconnects || !c.link.answered); place != nil {
 		c.goAway = goAway{step: goAwayPreparing, decidedBy: instances}
 		go c.prepareGoAway(instances, place)
 	}
@@ -90,8 +91,8 @@ func (c *upstreamConn) dueGoAway() []byte {
 	if step != goAwayDue && step != goAwayChecking {
 		return nil
 	}
-	channel := c.meter.channel()
-	if !channel.movable || !channel.betweenFrames {
+	channel := c.meter.Channel()
+	if !channel.Movable || !channel.BetweenFrames {
 		return nil
 	}
 
@@ -99,16 +100,16 @@ func (c *upstreamConn) dueGoAway() []byte {
 	c.goAway.step = goAwaySent
 	l.interruptRead(drainCheck)
 	if step == goAwayDue {
-		c.goAway.filter = c.meter.newGoAwayFilter()
+		c.goAway.filter = c.meter.NewGoAwayFilter()
 		return goAwayFrames(math.MaxInt32, !l.answered)
 	}
-	if !channel.idle {
+	if !channel.Idle {
 		return nil
 	}
 	c.link = nil
 	c.enter(stateDrained)
 	_ = l.Close()
-	return goAwayFrames(channel.lastStream, false)
+	return goAwayFrames(channel.LastStream, false)
 }
 
 // goAwayFrames returns a GOAWAY. As the first frame of a connection, a client accepts only settings.
@@ -144,7 +145,7 @@ func (c *upstreamConn) readInterrupted(l *link) {
 // awaitSettings limits the wait for the first frame of an HTTP/2 server. The kernel accepts connections for a frozen application, and a
 // gRPC client fails all its calls while it waits for that frame, which it does for 20 s.
 func (c *upstreamConn) awaitSettings(l *link) {
-	if !l.to.remote && c.meter.channel().movable {
+	if !l.to.remote && c.meter.Channel().Movable {
 		l.interruptRead(briefWait(c.latest().ConnectTimeout))
 	}
 }
@@ -160,8 +161,8 @@ func (c *upstreamConn) settingsOverdue(l *link) {
 	instances := c.instances()
 	instances.observe(l.Key, balancer.ApplicationSlow)
 	c.latest().countRequests(c.place, 0) // for the probes of the others, since this client sends no request meanwhile
-	channel := c.meter.channel()
-	if c.state != stateResendable || !channel.movable || channel.lastStream > 0 {
+	channel := c.meter.Channel()
+	if c.state != stateResendable || !channel.Movable || channel.LastStream > 0 {
 		c.reviewChannel()
 		return
 	}

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	testpb "google.golang.org/grpc/interop/grpc_testing"
 
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/sockettest"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/test/support/testkit"
 	"github.com/lictor/lictor/test/support/tier"
@@ -62,7 +63,7 @@ func (p *pool) startGRPCServer(name string) (address string) {
 
 // startFrozenTask starts a task whose application never responds.
 func (p *pool) startFrozenTask() []proxycfg.Endpoint {
-	application, _ := serveAt(p.t, "127.0.0.1:0", func(conn net.Conn) { _, _ = io.Copy(io.Discard, conn) })
+	application, _ := sockettest.ServeAt(p.t, "127.0.0.1:0", func(conn net.Conn) { _, _ = io.Copy(io.Discard, conn) })
 	return endpoint(p.sidecar(application))
 }
 
@@ -271,7 +272,7 @@ type frameClient struct {
 }
 
 func (p *pool) newFrameClient() *frameClient {
-	conn := dialTest(p.t, p.web.at["api"])
+	conn := sockettest.Dial(p.t, p.web.at["api"])
 	_, err := io.WriteString(conn, http2.ClientPreface)
 	p.must(err)
 	c := &frameClient{Framer: http2.NewFramer(conn, conn), pool: p}
@@ -365,7 +366,7 @@ func TestGoAway_ProxyClosesAfterLastStream(t *testing.T) {
 // Node responds to a GOAWAY with its own, at which grpclib's server would cancel the open calls.
 func TestGoAway_ServerGetsNoneFromClient(t *testing.T) {
 	p := newPatientPool(t)
-	application, _ := serveAt(t, "127.0.0.1:0", func(conn net.Conn) {
+	application, _ := sockettest.ServeAt(t, "127.0.0.1:0", func(conn net.Conn) {
 		_, _ = io.CopyN(io.Discard, conn, int64(len(http2.ClientPreface)))
 		server := http2.NewFramer(conn, conn)
 		_ = server.WriteSettings()

@@ -15,7 +15,7 @@ import (
 const closeDelay = 2500 * time.Millisecond
 
 // betweenRequests reports whether the client's next data begins an HTTP/1 request that can go to any instance.
-func (c *upstreamConn) betweenRequests() bool { return !c.ended() && c.meter.idle() }
+func (c *upstreamConn) betweenRequests() bool { return !c.ended() && c.meter.Idle() }
 
 // beforeRequest replaces a link that is closed or should not get the next request.
 func (c *upstreamConn) beforeRequest() error {

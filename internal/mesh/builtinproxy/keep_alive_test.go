@@ -18,6 +18,9 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/relay"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/proxymetrics"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/sockets"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/sockettest"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/testkit"
@@ -58,7 +61,7 @@ type poster struct {
 }
 
 func newPoster(t *testing.T, address string) *poster {
-	conn := dialTest(t, address)
+	conn := sockettest.Dial(t, address)
 	return &poster{conn, bufio.NewReader(conn)}
 }
 
@@ -156,7 +159,7 @@ func TestKeepAlive_WithdrawnInstanceIsTheLastOne(t *testing.T) {
 	web := a.caller(Config{}, startHTTPTask(t, a, "old", echoBody).address)
 	client := newPoster(t, web.at["api"])
 	client.mustReach(t, "old")
-	for _, instances := range [][]string{nil, {unusedAddress(t)}} {
+	for _, instances := range [][]string{nil, {sockettest.UnusedAddress(t)}} {
 		a.setInstances(web, instances...)
 		client.mustReach(t, "old")
 	}
@@ -167,7 +170,8 @@ func TestKeepAlive_NextInstanceHasClosedItsPort(t *testing.T) {
 	web := a.caller(Config{}, startHTTPTask(t, a, "old", echoBody).address)
 	client := newPoster(t, web.at["api"])
 	client.mustReach(t, "old")
-	a.setInstances(web, a.sidecar(unusedAddress(t)), startHTTPTask(t, a, "new", echoBody).address, a.sidecar(unusedAddress(t)))
+	working := startHTTPTask(t, a, "new", echoBody)
+	a.setInstances(web, a.sidecar(sockettest.UnusedAddress(t)), working.address, a.sidecar(sockettest.UnusedAddress(t)))
 	client.mustReach(t, "new")
 }
 
@@ -186,15 +190,15 @@ func TestKeepAlive_StreamsStay(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			a := newAgent(t)
 			turns := [][2]string{start, {request, response}, {request, response}}
-			application, _ := serveAt(t, "127.0.0.1:0", func(conn net.Conn) {
+			application, _ := sockettest.ServeAt(t, "127.0.0.1:0", func(conn net.Conn) {
 				for _, turn := range turns {
 					_, _ = io.ReadFull(conn, make([]byte, len(turn[0])))
 					_, _ = io.WriteString(conn, turn[1])
 				}
 			})
 			web := a.caller(Config{}, a.sidecar(application))
-			other, accepted := serveAt(t, "127.0.0.1:0", func(net.Conn) {})
-			conn := dialTest(t, web.at["api"])
+			other, accepted := sockettest.ServeAt(t, "127.0.0.1:0", func(net.Conn) {})
+			conn := sockettest.Dial(t, web.at["api"])
 			for _, turn := range turns {
 				_, _ = io.WriteString(conn, turn[0])
 				got := make([]byte, len(turn[1]))
@@ -225,7 +229,7 @@ func TestKeepAlive_ApplicationClosesIdleConnection(t *testing.T) {
 	}{{0, 2}, {time.Second, 2}, {119 * time.Second, 3}} { // the last request would cross the close
 		now.advance(step.idle)
 		client.mustReach(t, "api")
-		if got := task.proxy.proxy.metrics.get(inboundKey("api", tenancy.Default)).forwarded.Load(); got != step.connections {
+		if got := task.proxy.proxy.metrics.Get(proxymetrics.InboundKey("api", tenancy.Default)).Forwarded.Load(); got != step.connections {
 			t.Errorf("%d connections after a pause of %v, want %d", got, step.idle, step.connections)
 		}
 	}
@@ -280,7 +284,7 @@ func TestKeepAlive_IdleConnectionSurvivesReset(t *testing.T) {
 	client.mustReach(t, "")
 	relay.Reset(<-accepted)
 	_ = client.SetDeadline(time.Now().Add(closeDelay / 5))
-	if _, err := client.Read(make([]byte, 1)); !isTimeout(err) {
+	if _, err := client.Read(make([]byte, 1)); !sockets.IsTimeout(err) {
 		t.Fatalf("Read() = %v, want an open connection", err)
 	}
 	testkit.Eventually(t, "the end of the connection", func() bool { return api.proxy.connections.count() == 0 })
@@ -299,7 +303,8 @@ func TestKeepAlive_UnusedConnectionMoves(t *testing.T) {
 	web := a.caller(Config{}, old.address)
 	first, second := newPoster(t, web.at["api"]), newPoster(t, web.at["api"])
 	testkit.Eventually(t, "both connections", func() bool {
-		return web.proxy.metrics.get(trafficKey{outbound, apiDestination, apiDestination}).open.Load() == 2
+		key := proxymetrics.Key{Direction: proxymetrics.Outbound, Service: apiDestination, Destination: apiDestination}
+		return web.proxy.metrics.Get(key).Open.Load() == 2
 	})
 	next := startHTTPTask(t, a, "new", echoBody)
 	a.setInstances(web, next.address)
@@ -309,4 +314,4 @@ func TestKeepAlive_UnusedConnectionMoves(t *testing.T) {
 	second.mustReach(t, "new")
 }
 
-var apiDestination = destination{id: ca.ServiceID{Datacenter: "dc1", Service: "api", Scope: tenancy.Default}}
+var apiDestination = proxymetrics.Destination{ID: ca.ServiceID{Datacenter: "dc1", Service: "api", Scope: tenancy.Default}}

@@ -2,23 +2,23 @@ package builtinproxy
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
 	"net"
 	"strconv"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/appport"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/sockettest"
 	"github.com/lictor/lictor/test/support/testkit"
 )
 
 // Linux drops a SYN while the listen queue is full, and repeats it after 1 s at the earliest.
 func TestPublic_DefaultTimeoutOutlastsFullListenQueue(t *testing.T) {
 	t.Parallel()
-	app := listenWithBacklog(t, 1)
+	app := sockettest.ListenWithBacklog(t, 1)
 	s := NewPublic(Address{}, Address{Network: "tcp", Addr: app.Addr().String()})
 	testkit.Eventually(t, "a full queue", func() bool {
 		conn, err := net.DialTimeout("tcp", s.Local.Addr, 100*time.Millisecond)
@@ -32,7 +32,7 @@ func TestPublic_DefaultTimeoutOutlastsFullListenQueue(t *testing.T) {
 			_ = conn.Close()
 		}
 	})
-	conn, err := new(backlogs).dial(t.Context(), s, s.Local, func() {})
+	conn, err := new(appport.Backlogs).Dial(t.Context(), s.Source, s.Local.appPort(), s.ConnectTimeout, func() {})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +46,7 @@ func TestPublic_BurstAtSmallBacklog(t *testing.T) {
 	for name, greeting := range map[string]string{"the client speaks first": "", "the server speaks first": "hello"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			app := listenWithBacklog(t, 2)
+			app := sockettest.ListenWithBacklog(t, 2)
 			go func() {
 				for {
 					conn, err := app.Accept()
@@ -64,7 +64,7 @@ func TestPublic_BurstAtSmallBacklog(t *testing.T) {
 			web := a.caller(Config{}, a.sidecar(app.Addr().String()))
 			var burst sync.WaitGroup
 			for range calls {
-				conn := dialTest(t, web.at["api"])
+				conn := sockettest.Dial(t, web.at["api"])
 				burst.Go(func() {
 					_, greetingErr := io.ReadFull(conn, make([]byte, len(greeting)))
 					_, writeErr := conn.Write(make([]byte, size))
@@ -78,22 +78,4 @@ func TestPublic_BurstAtSmallBacklog(t *testing.T) {
 			burst.Wait()
 		})
 	}
-}
-
-func listenWithBacklog(t *testing.T, backlog int) net.Listener {
-	t.Helper()
-	app, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = app.Close() })
-	raw, err := app.SyscallConn()
-	if err != nil {
-		t.Fatal(err)
-	}
-	var listenErr error
-	if err := raw.Control(func(fd uintptr) { listenErr = syscall.Listen(int(fd), backlog) }); err != nil || listenErr != nil {
-		t.Fatal(errors.Join(err, listenErr))
-	}
-	return app
 }

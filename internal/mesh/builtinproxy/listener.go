@@ -7,13 +7,11 @@ import (
 	"io/fs"
 	"net"
 	"os"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/backoff"
-	"github.com/lictor/lictor/internal/model/ca"
 )
 
 // listener accepts connections until closed. Fields other than done are used only by the goroutine of Proxy.Run.
@@ -111,124 +109,4 @@ func (l *listener) close() {
 // lacksIPv6 reports whether listening at ::1 has failed because the system has no IPv6.
 func lacksIPv6(err error) bool {
 	return errors.Is(err, syscall.EADDRNOTAVAIL) || errors.Is(err, syscall.EAFNOSUPPORT)
-}
-
-// connections is the set of open connections. The zero value is ready to use.
-type connections struct {
-	mu      sync.Mutex // guards the fields below
-	open    map[*connection]struct{}
-	waiting []chan struct{} // closed once no connection is open
-	closed  bool            // new connections are aborted
-}
-
-// connection is an open connection.
-type connection struct {
-	source source // the authenticated client of the service; empty before authentication and for connections to an upstream
-	abort  func() // safe to call at any time
-
-	mark     ca.Mark       // in the leaf of source
-	upstream *upstreamConn // nil for connections to the service
-}
-
-// add adds a connection until done is called. After closeAll the connection is aborted.
-func (c *connections) add(conn *connection) (done func()) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.closed {
-		conn.abort()
-	}
-	if c.open == nil {
-		c.open = map[*connection]struct{}{}
-	}
-	c.open[conn] = struct{}{}
-	return func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		delete(c.open, conn)
-		if len(c.open) == 0 {
-			for _, wake := range c.waiting {
-				close(wake)
-			}
-			c.waiting = nil
-		}
-	}
-}
-
-// setSource sets the authenticated source of a connection.
-func (c *connections) setSource(conn *connection, source source, mark ca.Mark) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	conn.source, conn.mark = source, mark
-}
-
-// idle returns a channel that is closed once no connection is open.
-func (c *connections) idle() <-chan struct{} {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	wake := make(chan struct{})
-	if len(c.open) == 0 {
-		close(wake)
-		return wake
-	}
-	c.waiting = append(c.waiting, wake)
-	return wake
-}
-
-func (c *connections) count() int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return len(c.open)
-}
-
-// sources returns the authenticated sources of the open connections.
-func (c *connections) sources() map[source]struct{} {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	found := map[source]struct{}{}
-	for conn := range c.open {
-		if conn.source != (source{}) {
-			found[conn.source] = struct{}{}
-		}
-	}
-	return found
-}
-
-// outbound returns the open connections to upstreams.
-func (c *connections) outbound() (found []*upstreamConn) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for conn := range c.open {
-		if conn.upstream != nil {
-			found = append(found, conn.upstream)
-		}
-	}
-	return found
-}
-
-// closeFrom closes all connections of a source and returns their number.
-func (c *connections) closeFrom(source source) int {
-	return c.closeIf(func(conn *connection) bool { return conn.source == source })
-}
-
-// closeAll closes all connections, and aborts any added later.
-func (c *connections) closeAll() {
-	c.mu.Lock()
-	c.closed = true
-	c.mu.Unlock()
-	c.closeIf(func(*connection) bool { return true })
-}
-
-func (c *connections) closeIf(is func(*connection) bool) int {
-	c.mu.Lock()
-	var found []*connection
-	for conn := range c.open {
-		if is(conn) {
-			found = append(found, conn)
-		}
-	}
-	c.mu.Unlock()
-	for _, conn := range found {
-		conn.abort()
-	}
-	return len(found)
 }

@@ -2,17 +2,18 @@ package builtinproxy
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/relay"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/meshtls"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/pacing"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/proxymetrics"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -22,9 +23,9 @@ import (
 // them: the proxies at both ends authenticate each other.
 type meshGateway struct {
 	proxy      *Proxy
-	handshakes *handshakeQueue
+	handshakes *pacing.HandshakeQueue
 	logLimit   logLimiter
-	traffic    *traffic
+	traffic    *proxymetrics.Traffic
 
 	mu     sync.Mutex              // guards routes
 	routes map[string]*instanceSet // by server name
@@ -35,8 +36,8 @@ const maxGatewayRoutes = 4096
 
 func (p *Proxy) listenMeshGateway(ctx context.Context, at Address) (*listener, error) {
 	const name = "mesh gateway"
-	g := &meshGateway{proxy: p, handshakes: newHandshakeQueue(maxWaiting, maxHandshakes)}
-	g.traffic = p.metrics.get(inboundKey("", p.cfg.Settings.Scope))
+	g := &meshGateway{proxy: p, handshakes: pacing.NewHandshakeQueue()}
+	g.traffic = p.metrics.Get(proxymetrics.InboundKey("", p.cfg.Settings.Scope))
 	l, err := p.listen(at, func(conn net.Conn) { g.serve(ctx, conn) })
 	if err != nil {
 		return nil, listenError(name, err)
@@ -64,23 +65,23 @@ func (g *meshGateway) serve(ctx context.Context, conn net.Conn) {
 		if errors.Is(err, io.EOF) {
 			return // a health check that only connects
 		}
-		g.traffic.failed.Add(1)
+		g.traffic.Failed.Add(1)
 		if g.logLimit.allow(g.proxy.cfg.Now()) {
 			g.proxy.cfg.Log.Warn("the mesh gateway failed to forward a connection", "address", conn.RemoteAddr(), logging.Err, err)
 		}
 		return
 	}
-	g.proxy.peers.watch(conn, func() {})
+	g.proxy.peers.Watch(conn, func() {})
 	(&openConn{client: client.ResetAtExit(), server: server.ResetAtExit(), traffic: g.traffic}).relay(ctx)
 }
 
 // connect reads the start of the TLS handshake and sends it to an endpoint for the server name.
 func (g *meshGateway) connect(ctx context.Context, conn *relay.Conn) (*relay.Conn, error) {
-	leave, err := g.handshakes.enter(ctx, conn, defaultHandshake)
+	leave, err := g.handshakes.Enter(ctx, conn, defaultHandshake)
 	if err != nil {
 		return nil, err
 	}
-	name, start, err := readServerName(ctx, conn.Raw())
+	name, start, err := meshtls.ReadServerName(ctx, conn.Raw(), defaultHandshake)
 	leave()
 	if err != nil {
 		return nil, err
@@ -92,7 +93,7 @@ func (g *meshGateway) connect(ctx context.Context, conn *relay.Conn) (*relay.Con
 	}
 	instances := g.instancesFor(name)
 	instances.update(version, func() routing {
-		to := &target{name: name, traffic: new(traffic)}
+		to := &target{name: name, traffic: new(proxymetrics.Traffic)}
 		return singleTarget(to, to.withEndpoints(endpoints, nil, false))
 	})
 
@@ -140,39 +141,6 @@ func forwardHello(ctx context.Context, conn *relay.Conn, hello []byte) error {
 }
 
 var errHelloRejected = errors.New("the endpoint has closed the connection")
-
-// readServerName reads the first message of a TLS client, and returns the server name in it and all bytes that were read.
-func readServerName(ctx context.Context, conn net.Conn) (name string, start []byte, err error) {
-	if err := conn.SetReadDeadline(time.Now().Add(defaultHandshake)); err != nil {
-		return "", nil, err
-	}
-	recorded := &helloRecorder{Conn: conn}
-	found := errors.New("TLS handshake stopped on purpose after reading the server name")
-	err = tls.Server(&tlsTransport{Conn: recorded}, &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		name = tenancy.Fold(hello.ServerName)
-		return nil, found
-	}}).HandshakeContext(ctx)
-	if !errors.Is(err, found) {
-		return "", nil, err
-	}
-	return name, recorded.read, conn.SetReadDeadline(time.Time{})
-}
-
-// helloRecorder keeps what is read from a connection. It writes nothing, so that the client does not receive an alert.
-type helloRecorder struct {
-	net.Conn
-	read []byte
-}
-
-// Read implements net.Conn.
-func (r *helloRecorder) Read(b []byte) (int, error) {
-	n, err := r.Conn.Read(b)
-	r.read = append(r.read, b[:n]...)
-	return n, err
-}
-
-// Write implements net.Conn.
-func (r *helloRecorder) Write(b []byte) (int, error) { return len(b), nil }
 
 // gatewayRoute returns the endpoints for a server name: instances of an exported service, the mesh gateways of
 // another partition or cluster, or servers for streams between clusters.

@@ -53,13 +53,3 @@ func TestFromSnapshot_NoListenersForNames(t *testing.T) {
 		t.Errorf("FromSnapshot() has the upstreams %+v, %v, want only db", settings.Upstreams, err)
 	}
 }
-
-func TestMetrics_UnusedUpstream(t *testing.T) {
-	web := newProxyPair(t).web.proxy
-	api := destination{id: serviceID("api")}
-	api.id.TrustDomain = ""
-	key := trafficKey{outbound, api, api}
-	if web.countersWithUnused()[key] == nil || web.metrics.counters[key] != nil {
-		t.Errorf("an unused upstream has the counters %v, want zeros only in the response", web.countersWithUnused())
-	}
-}

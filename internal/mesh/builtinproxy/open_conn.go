@@ -3,9 +3,12 @@ package builtinproxy
 import (
 	"context"
 	"sync"
+	"time"
 
 	"github.com/lictor/lictor/internal/lib/ownstack"
 	"github.com/lictor/lictor/internal/lib/relay"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/callmeter"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/proxymetrics"
 	"github.com/lictor/lictor/internal/model/configentry"
 )
 
@@ -13,11 +16,11 @@ import (
 type openConn struct {
 	client, server relay.Side                 // client is the side that opened the connection
 	describe       func() []any               // returns the fields for the access log
-	meter          *requestMeter              // may be nil
+	meter          *callmeter.Meter           // may be nil
 	upstream       func() configentry.Service // returns the called service; nil for inbound connections
 
 	mu      sync.Mutex // guards the fields below
-	traffic *traffic
+	traffic *proxymetrics.Traffic
 	isOpen  bool // the connection counts as open in traffic
 	isHTTP  bool // there was a request; see countRequests
 }
@@ -28,9 +31,9 @@ func (c *openConn) count(change func()) {
 	defer c.mu.Unlock()
 	add := func(n int64) {
 		if c.isOpen {
-			c.traffic.open.Add(n)
+			c.traffic.Open.Add(n)
 			if c.isHTTP {
-				c.traffic.requests.open.Add(n)
+				c.traffic.Requests.Open.Add(n)
 			}
 		}
 	}
@@ -40,7 +43,7 @@ func (c *openConn) count(change func()) {
 }
 
 // counters returns those of the current destination.
-func (c *openConn) counters() *traffic {
+func (c *openConn) counters() *proxymetrics.Traffic {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.traffic
@@ -62,23 +65,23 @@ func (p *Proxy) relayOpened(ctx context.Context, open func() *openConn) {
 
 // relay copies data between both sides until the streams end, a side fails or ctx ends, and then closes both connections.
 func (c *openConn) relay(ctx context.Context) (size transferred) {
-	c.counters().forwarded.Add(1)
+	c.counters().Forwarded.Add(1)
 	c.count(func() { c.isOpen = true })
 	defer c.count(func() { c.isOpen = false })
 	relay.Run(ctx, c.client, c.server, func(client bool, data []byte, err error) {
 		if client {
 			size.received += int64(len(data))
-			c.counters().received.Add(int64(len(data)))
+			c.counters().Received.Add(int64(len(data)))
 		} else {
 			size.sent += int64(len(data))
-			c.counters().sent.Add(int64(len(data)))
+			c.counters().Sent.Add(int64(len(data)))
 		}
 		if c.meter != nil {
 			c.measure(client, data, err)
 		}
 	})
 	if c.meter != nil {
-		c.meter.close()
+		c.meter.Close()
 	}
 	return size
 }
@@ -88,5 +91,27 @@ func (c *openConn) measure(client bool, data []byte, err error) {
 	if c.upstream != nil {
 		data = nil // an upstreamConn passes it itself, once it has chosen the instance
 	}
-	c.meter.observe(client, data, err)
+	c.meter.Observe(client, data, err)
+}
+
+// countRequests adds metrics of the requests, before the relay starts. The client has connected at opened. report receives the calls.
+func (c *openConn) countRequests(now func() time.Time, opened time.Time, report func(callmeter.Result)) {
+	c.meter = callmeter.New(now, opened, func(r callmeter.Result) {
+		if r.Requests > 0 {
+			c.count(func() {
+				c.isHTTP = true
+				c.traffic.Requests.Add(&r)
+			})
+		}
+		report(r)
+	})
+}
+
+// transferred has the bytes from and to the caller of a connection.
+type transferred struct{ received, sent int64 }
+
+// logConnection writes the access log's line for a connection that has ended. Denied and failed connections are always logged.
+func (p *Proxy) logConnection(start time.Time, size transferred, peer ...any) {
+	duration := p.cfg.Now().Sub(start).Milliseconds()
+	p.cfg.Log.Info("connection closed", append(peer, "duration_ms", duration, "bytes_received", size.received, "bytes_sent", size.sent)...)
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/meshtls"
 	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/ca"
@@ -102,12 +103,12 @@ func TestPeer_RandomIntentions(t *testing.T) {
 			}
 			all = append(all, i)
 		}
-		from := source{ServiceID: ca.ServiceID{TrustDomain: "own.consul", Datacenter: "dc1", Service: pick("web", "Web", "job", "other"),
+		from := meshtls.Source{ServiceID: ca.ServiceID{TrustDomain: "own.consul", Datacenter: "dc1", Service: pick("web", "Web", "job", "other"),
 			Scope: tenancy.Scope{Partition: pick("default", "team"), Namespace: pick("default", "blue")}}}
 		caller := configentry.Service{Name: from.Service, Scope: from.Scope}
 		if n := random.IntN(3); n < len(peers) {
 			p := &peers[n]
-			from = source{p.ServiceID(from.Namespace, from.Service), p.Name}
+			from = meshtls.Source{ServiceID: p.ServiceID(from.Namespace, from.Service), Peer: p.Name}
 			caller.Peer, caller.Partition = p.Name, ""
 		}
 		for _, defaultAllow := range []bool{true, false} {

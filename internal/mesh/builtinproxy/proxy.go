@@ -18,6 +18,10 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/callmeter"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/meshtls"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/proxymetrics"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/sockets"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 )
@@ -51,7 +55,7 @@ type Config struct {
 	// Tally, if set, gets all measured calls. It needs ReportStatus.
 	Tally *callstats.Tally
 	// LoadBalancer, if set, has calls for the status that do not pass the proxy.
-	LoadBalancer *LoadBalancerMeter
+	LoadBalancer *callmeter.LoadBalancerMeter
 	// Serving, if set, is called once all listeners have started.
 	Serving func()
 }
@@ -59,7 +63,7 @@ type Config struct {
 // Proxy is a sidecar proxy. Create it with New and call Run once.
 type Proxy struct {
 	cfg             Config
-	identity        *identity
+	identity        *meshtls.Identity
 	authorizer      *authorizer
 	connections     connections
 	state           configState
@@ -70,13 +74,14 @@ type Proxy struct {
 	counter         *callstats.Counter       // connection counts for Config.Report; nil without Report
 	monitor         *callstats.Monitor       // nil without Config.ReportStatus
 	metered         sync.Map                 // the keys are the *openConn that monitor includes
-	metrics         metrics
+	metrics         proxymetrics.Counters
+	metricsServed   atomic.Bool // there was a listener for metrics
 	started         time.Time
 	logConnections  atomic.Bool
 	transparent     transparentListener
 	named           namedUpstreams
 	noLocality      sync.Once // for the warning that the proxy has no locality
-	peers           peers
+	peers           sockets.Peers
 	replayed        atomic.Int64  // see replay
 	stopped         chan struct{} // closed when Run ends
 }
@@ -101,7 +106,7 @@ func New(cfg Config) *Proxy {
 	p := &Proxy{cfg: cfg, started: cfg.Now(), state: configState{settings: cfg.Settings}, agentTooOld: make(chan error, 1), listeners: map[listenerID]*listener{}}
 	p.transparent.proxy = p
 	p.stopped = make(chan struct{})
-	p.identity = newIdentity(cfg.Now, cfg.Log)
+	p.identity = meshtls.NewIdentity(cfg.Now, cfg.Log)
 	p.authorizer = newAuthorizer(cfg.Log)
 	if cfg.Report != nil {
 		p.counter = callstats.NewCounter()
@@ -121,7 +126,7 @@ func (p *Proxy) Run(ctx context.Context) error {
 	defer stop()
 	defer close(p.stopped)
 	p.tasks.Go(func() { p.authorizer.enforce(work, &p.connections) })
-	p.tasks.Go(func() { p.peers.run(work) })
+	p.tasks.Go(func() { p.peers.Run(work) })
 	p.tasks.Go(func() { p.reviewChannels(work) })
 	if p.cfg.Agent != nil {
 		p.tasks.Go(func() { p.watchAgent(work) })
@@ -134,7 +139,7 @@ func (p *Proxy) Run(ctx context.Context) error {
 		p.tasks.Go(func() { p.reportStatus(work) })
 	}
 	select {
-	case <-p.identity.ready:
+	case <-p.identity.Ready():
 	case err := <-p.agentTooOld:
 		return err
 	case <-ctx.Done():

@@ -368,7 +368,10 @@ func TestCertificates_RenewedDuringTransfer(t *testing.T) {
 			}
 		})
 	}
-	serial := func(r *runningProxy) string { return r.proxy.identity.leaf.Load().cert.Leaf.SerialNumber.String() }
+	serial := func(r *runningProxy) string {
+		cert, _ := r.proxy.identity.ServerTLS().GetCertificate(nil)
+		return cert.Leaf.SerialNumber.String()
+	}
 	for range 3 {
 		web, api, before := serial(p.web), serial(p.api), calls.Load()
 		p.agent.rotate()

@@ -17,6 +17,11 @@ import (
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/ownstack"
 	"github.com/lictor/lictor/internal/lib/relay"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/appport"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/meshtls"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/pacing"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/proxymetrics"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/sockets"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 )
@@ -27,23 +32,25 @@ type public struct {
 	limit      connectionLimit
 	proxy      *Proxy
 	tls        *tls.Config
-	handshakes *handshakeQueue
-	backlogs   backlogs
-	closed     closedPorts
+	handshakes *pacing.HandshakeQueue
+	backlogs   appport.Backlogs
+	closed     appport.ClosedPorts
 	watchPort  func(Address) // adds to closed
 	log        *slog.Logger
 	logLimit   logLimiter
 
-	traffic *traffic
+	traffic *proxymetrics.Traffic
 }
 
 func (p *Proxy) listenPublic(ctx context.Context, s Public) (*listener, error) {
-	in := &public{proxy: p, tls: p.identity.serverTLS(), handshakes: newHandshakeQueue(maxWaiting, maxHandshakes), log: p.cfg.Log}
+	in := &public{proxy: p, tls: p.identity.ServerTLS(), handshakes: pacing.NewHandshakeQueue(), log: p.cfg.Log}
 	in.settings.Store(&s)
 	in.tls.GetConfigForClient = in.configForClient
-	in.watchPort = func(at Address) { in.closed.watch(ctx, &p.tasks, at, func() bool { return in.forwardsTo(at) }) }
+	in.watchPort = func(at Address) {
+		in.closed.Watch(ctx, &p.tasks, at.appPort(), func() bool { return in.forwardsTo(at) })
+	}
 	about := p.authorizer.destination()
-	in.traffic = p.metrics.get(inboundKey(about.Name, about.Scope))
+	in.traffic = p.metrics.Get(proxymetrics.InboundKey(about.Name, about.Scope))
 	l, err := p.listen(s.Bind, func(conn net.Conn) {
 		if !in.limit.admit(in.settings.Load().MaxConnections, conn) {
 			p.monitor.Rejected(callstats.Overload, 1)
@@ -87,8 +94,9 @@ func (in *public) open(ctx context.Context, remote *relay.Conn, conn *connection
 		in.logHandshakeError(raw, err)
 		return nil
 	}
-	in.proxy.connections.setSource(conn, source, peerMark(remote)) // before the decisions, so that a change during them closes the connection
-	if source.revoked(in.proxy.identity.revocations.Load(), conn.mark) {
+	// This precedes the decisions, so that a change during them closes the connection.
+	in.proxy.connections.setSource(conn, source, meshtls.PeerMark(remote))
+	if source.Revoked(in.proxy.identity.Revocations(), conn.mark) {
 		remote.Abort()
 		return nil
 	}
@@ -96,48 +104,45 @@ func (in *public) open(ctx context.Context, remote *relay.Conn, conn *connection
 	if err != nil {
 		in.log.Info("connection refused", "source", source.URI(), "address", raw.RemoteAddr(), logging.Err, err)
 		if errors.Is(err, errNotDelivered) {
-			refuse(remote, refusalLabel)
+			meshtls.Refuse(remote, meshtls.RefusalLabel)
 		} else {
 			_ = remote.Close()
 		}
 		return nil
 	}
 	remote.ResetAtExit() // Envoy takes a close without close_notify for the end of the data
-	in.proxy.peers.watch(raw, func() {})
+	in.proxy.peers.Watch(raw, func() {})
 	c := &openConn{client: remote, server: local, traffic: in.traffic, describe: func() []any {
 		return []any{"direction", "inbound", "source", conn.source.URI(), "address", raw.RemoteAddr()}
 	}}
-	if in.proxy.monitor != nil || in.proxy.metrics.served.Load() {
+	if in.proxy.monitor != nil || in.proxy.metricsServed.Load() {
 		c.countRequests(in.proxy.cfg.Now, in.proxy.cfg.Now(), in.proxy.countInbound)
 	}
 	return c
 }
 
 // handshake performs the TLS handshake within limits of time and bytes, and returns the client.
-func (in *public) handshake(ctx context.Context, conn *relay.Conn) (source, error) {
+func (in *public) handshake(ctx context.Context, conn *relay.Conn) (meshtls.Source, error) {
 	timeout := in.settings.Load().HandshakeTimeout
-	leave, err := in.handshakes.enter(ctx, conn, timeout)
+	leave, err := in.handshakes.Enter(ctx, conn, timeout)
 	if err != nil {
-		return source{}, err
+		return meshtls.Source{}, err
 	}
 	defer leave()
-	if peerClosed(conn.Raw()) { // it has given up, and its retry needs the CPU time
-		return source{}, errHandshakeAbandoned
+	if sockets.PeerClosed(conn.Raw()) { // it has given up, and its retry needs the CPU time
+		return meshtls.Source{}, errHandshakeAbandoned
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if err := handshake(ctx, conn, asServer, restrictTLS(in.tls, in.proxy.identity.tlsSettings.Load().incoming)); err != nil {
-		return source{}, err
-	}
-	return in.proxy.identity.client(conn.TLS.ConnectionState()) // again, and cached: VerifyConnection returns only an error
+	return in.proxy.identity.Accept(ctx, conn, in.tls)
 }
 
 // connect checks the intentions for source and connects to the local service.
-func (in *public) connect(ctx context.Context, source source, remote *relay.Conn) (*relay.Conn, error) {
+func (in *public) connect(ctx context.Context, source meshtls.Source, remote *relay.Conn) (*relay.Conn, error) {
 	d := in.proxy.authorizer.authorize(source)
 	in.proxy.countConnection(source, d)
 	if !d.Allowed {
-		in.traffic.denied.Add(1)
+		in.traffic.Denied.Add(1)
 		in.proxy.monitor.Rejected(callstats.Denied, 1)
 		return nil, errors.New(d.Reason())
 	}
@@ -146,8 +151,8 @@ func (in *public) connect(ctx context.Context, source source, remote *relay.Conn
 	}
 	local, err := in.dial(ctx, remote)
 	if err != nil {
-		in.traffic.failed.Add(1)
-		in.traffic.unreachable.Add(1)
+		in.traffic.Failed.Add(1)
+		in.traffic.Unreachable.Add(1)
 		if !errors.Is(err, errClosedEarly) {
 			in.proxy.monitor.Inbound(callstats.Traffic{Connections: 1, Errors: 1}, cmp.Or(exhaustedResource(err), callstats.AppRefused))
 			err = fmt.Errorf("%w: %w", errNotDelivered, err)
@@ -165,7 +170,7 @@ func (in *public) dial(ctx context.Context, remote *relay.Conn) (*relay.Conn, er
 		if err != nil {
 			return nil, err
 		}
-		local, err := in.backlogs.dial(ctx, s, to, func() { in.logFullBacklog(to) })
+		local, err := in.backlogs.Dial(ctx, s.Source, to.appPort(), s.ConnectTimeout, func() { in.logFullBacklog(to) })
 		switch {
 		case ctx.Err() != nil: // denied during the dial: the service must not receive data of the client
 			if err == nil {
@@ -173,7 +178,7 @@ func (in *public) dial(ctx context.Context, remote *relay.Conn) (*relay.Conn, er
 			}
 			return nil, errClosedEarly
 		case err == nil || in.settings.Load().Local == s.Local:
-			if err != nil && !isTimeout(err) && exhaustedResource(err) == "" {
+			if err != nil && !sockets.IsTimeout(err) && exhaustedResource(err) == "" {
 				in.watchPort(to)
 			}
 			return local, err
@@ -206,7 +211,7 @@ func (in *public) configForClient(hello *tls.ClientHelloInfo) (*tls.Config, erro
 		_ = hello.Conn.Close() // callers would count an alert as a problem with certificates
 		return nil, err
 	}
-	return in.proxy.identity.resumingTLS(hello), nil
+	return in.proxy.identity.ResumingTLS(hello), nil
 }
 
 // checkPort returns an error if a client should try another instance, since the local service does not listen or accept.
@@ -216,12 +221,12 @@ func (in *public) checkPort(hello *tls.ClientHelloInfo) error {
 	if err != nil {
 		return nil //nolint:nilerr // only an authenticated client learns which ports there are
 	}
-	if in.closed.isClosed(to) {
-		in.traffic.unreachable.Add(1)
+	if in.closed.IsClosed(to.appPort()) {
+		in.traffic.Unreachable.Add(1)
 		in.proxy.monitor.Inbound(callstats.Traffic{Connections: 1, Errors: 1}, callstats.AppRefused)
 		return fmt.Errorf("the application does not listen at %s", to.Addr)
 	}
-	return in.backlogs.at(to).admit(hello.Context(), hello, s.HandshakeTimeout/2)
+	return in.backlogs.At(to.appPort()).Admit(hello.Context(), hello, s.HandshakeTimeout/2)
 }
 
 var errHandshakeAbandoned = errors.New("the client has closed the connection before the handshake began")
@@ -234,7 +239,7 @@ func (in *public) logHandshakeError(conn net.Conn, err error) {
 	if errors.Is(err, io.EOF) {
 		return
 	}
-	in.traffic.failed.Add(1)
+	in.traffic.Failed.Add(1)
 	if in.logLimit.allow(in.proxy.cfg.Now()) {
 		in.log.Warn("handshake failed", "address", conn.RemoteAddr(), logging.Err, err)
 	}
@@ -253,3 +258,5 @@ func (q *logLimiter) allow(now time.Time) bool {
 	next := q.next.Load()
 	return now.UnixNano() >= next && q.next.CompareAndSwap(next, now.Add(time.Second).UnixNano())
 }
+
+var errNotDelivered = errors.New("no connection to the application")

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/sockettest"
 	"github.com/lictor/lictor/internal/mesh/discoverychain"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/catalog"
@@ -123,7 +124,7 @@ func TestRebalance_ReturnsFromFailover(t *testing.T) {
 	p.split(100, p.canary)
 	p.expect(100)
 
-	late := unusedAddress(t) // its checks pass all the time
+	late := sockettest.UnusedAddress(t) // its checks pass all the time
 	p.split(100, endpoint(late))
 	p.expect(0)
 	settings := publicFor("api", startHTTPTask(t, p.fakeAgent, "canary", echoBody).Listener.Addr().String())
@@ -182,7 +183,7 @@ func TestRebalance_ReconnectsKeepTheirShare(t *testing.T) {
 // The checks of the instance pass all the time.
 func TestRebalance_FailedInstanceRecovers(t *testing.T) {
 	p := newPool(t)
-	late := unusedAddress(t)
+	late := sockettest.UnusedAddress(t)
 	p.configure(func(u *proxycfg.Upstream) { u.Endpoints = slices.Concat(p.stable, endpoint(late)) })
 	p.expect(0)
 	p.expect(0)

@@ -7,10 +7,13 @@ import (
 	"net/http/httptest"
 	"net/http/httptrace"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/proxymetrics"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/sockettest"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/test/support/testkit"
 )
@@ -46,12 +49,12 @@ func newPatientPool(t *testing.T) *pool {
 
 // handshakes returns the number of connections that the caller has opened to instances.
 func (p *pool) handshakes() (n int64) {
-	m := &p.web.proxy.metrics
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, t := range m.counters {
-		n += t.forwarded.Load()
-	}
+	var text strings.Builder
+	snapshot, _ := p.web.proxy.state.current()
+	p.web.proxy.metrics.Expose(&text, proxymetrics.State{Snapshot: snapshot})
+	_, series, _ := strings.Cut(text.String(), `lictor_proxy_connections_total{direction="outbound"`)
+	_, err := fmt.Sscan(series, new(string), &n)
+	p.must(err)
 	return n
 }
 
@@ -130,7 +133,7 @@ func TestRevisions_KeptAliveBesideNewConnections(t *testing.T) {
 // A revision that cannot be reached fails no request, and does not make a connection move again and again.
 func TestRevisions_OneIsUnreachable(t *testing.T) {
 	p := newPatientPool(t)
-	p.setEndpoints(asRevision(p.stable, "old", 1), asRevision(endpoint(unusedAddress(t)), "new", 1))
+	p.setEndpoints(asRevision(p.stable, "old", 1), asRevision(endpoint(sockettest.UnusedAddress(t)), "new", 1))
 	client := newPoster(t, p.web.at["api"])
 	for range 100 {
 		client.mustReach(t, "stable")
@@ -143,8 +146,8 @@ func TestRevisions_OneIsUnreachable(t *testing.T) {
 // No server reports that the instances have stopped.
 func TestStandby_AllOthersStop(t *testing.T) {
 	for name, stopped := range map[string]func(*pool) string{
-		"tasks":        func(p *pool) string { return unusedAddress(p.t) },
-		"applications": func(p *pool) string { return p.sidecar(unusedAddress(p.t)) },
+		"tasks":        func(p *pool) string { return sockettest.UnusedAddress(p.t) },
+		"applications": func(p *pool) string { return p.sidecar(sockettest.UnusedAddress(p.t)) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newPatientPool(t)

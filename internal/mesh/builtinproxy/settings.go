@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/appport"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/mesh/proxysupport"
 	"github.com/lictor/lictor/internal/model/envoyconfig"
@@ -65,6 +66,9 @@ type Address struct {
 	Addr    string // host:port, or a path
 	Mode    fs.FileMode
 }
+
+// appPort returns the address as that of the application.
+func (a Address) appPort() appport.Address { return appport.Address{Network: a.Network, Addr: a.Addr} }
 
 // family returns the network for net.Listen: 0.0.0.0 listens on IPv4 only.
 func (a Address) family() string {

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/relay"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/pacing"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/sockettest"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/test/support/testkit"
 )
@@ -30,7 +32,7 @@ func TestSlowHandshake_GivesNewRevisionNoMoreCalls(t *testing.T) {
 			settings.Upstreams[0].ConnectTimeout = 2 * defaultConnect
 			p.web = p.start(Config{Settings: settings})
 			resume := make(chan struct{})
-			stalled, _ := serveAt(t, "127.0.0.1:0", func(client net.Conn) {
+			stalled, _ := sockettest.ServeAt(t, "127.0.0.1:0", func(client net.Conn) {
 				<-resume
 				if server, err := net.Dial("tcp", p.stableTask.address); err == nil {
 					relay.Run(t.Context(), relay.NewConn(client), relay.NewConn(server), nil)
@@ -67,7 +69,7 @@ func TestSlowHandshake_DelaysOneMove(t *testing.T) {
 	p.setEndpoints(p.stable)
 	client := newPoster(t, p.web.at["api"])
 	client.mustReach(t, "stable")
-	hung, attempts := serveAt(t, "127.0.0.1:0", func(conn net.Conn) { _, _ = io.Copy(io.Discard, conn) })
+	hung, attempts := sockettest.ServeAt(t, "127.0.0.1:0", func(conn net.Conn) { _, _ = io.Copy(io.Discard, conn) })
 	p.setEndpoints(p.stable, endpoint(hung))
 	for range 100 {
 		client.mustReach(t, "stable")
@@ -86,9 +88,9 @@ func TestFullQueue_ConnectionIsNotEvenedOut(t *testing.T) {
 
 	conn := p.web.proxy.connections.outbound()[0]
 	u := conn.latest()
-	slot := &pacer{slots: 1, stall: time.Hour, oldestEvery: 1}
-	u.queues.Store(u.instances.target(conn.place).name, &connectQueue{remote: slot, local: newHandshakePacer(1)})
-	leave, _ := slot.enter(t.Context())
+	slot := pacing.NewPacer(1, time.Hour, 1)
+	u.queues.Store(u.instances.target(conn.place).name, &connectQueue{remote: slot, local: pacing.NewHandshakePacer(1)})
+	leave, _ := slot.Enter(t.Context())
 	p.setEndpoints(p.stable, p.canary)
 	for range 30 {
 		client.mustReach(t, "stable")

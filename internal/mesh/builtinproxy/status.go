@@ -7,6 +7,7 @@ import (
 	"net"
 	"syscall"
 
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/callmeter"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/configentry"
 )
@@ -14,7 +15,7 @@ import (
 // reportStatus sends the status to Config.ReportStatus from the first snapshot on, until ctx ends.
 func (p *Proxy) reportStatus(ctx context.Context) {
 	select {
-	case <-p.identity.ready:
+	case <-p.identity.Ready():
 		p.monitor.Run(ctx, func() {
 			for c := range p.metered.Range {
 				p.countActivity(c.(*openConn))
@@ -41,21 +42,12 @@ func (p *Proxy) countActivity(c *openConn) {
 	if c.upstream != nil {
 		upstream = c.upstream()
 	}
-	p.monitor.Observe(upstream, c.meter.activity())
+	p.monitor.Observe(upstream, c.meter.Activity())
 }
 
 // countInbound counts a call to the application.
-func (p *Proxy) countInbound(r result) { p.monitor.Inbound(r.Traffic, inboundCause(r)) }
-
-// inboundCause returns why a call to the application has failed, if it has.
-func inboundCause(r result) callstats.Cause {
-	switch {
-	case r.Errors == 0 || r.status != 0:
-		return callstats.AppErrors
-	case r.Latency == (callstats.Latencies{}):
-		return callstats.AppClosed
-	}
-	return callstats.AppProtocol
+func (p *Proxy) countInbound(r callmeter.Result) {
+	p.monitor.Inbound(r.Traffic, callmeter.InboundCause(r))
 }
 
 // connectCause returns the cause of an error of upstream.connect.

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/mesh/balancer"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/sockets"
 )
 
 // successorWait is how long a link waits for the client's new connection. A quiet client opens that only with its next call.
@@ -35,7 +36,7 @@ func (s *instanceSet) open() (*balancer.Conn, *link) {
 	next := s.successors[0]
 	s.successors[0] = successor{}
 	s.successors = s.successors[1:]
-	if s.balancer.Withdrawn(next.link.Key) || peerClosed(next.link.Raw()) || !next.expiry.Stop() {
+	if s.balancer.Withdrawn(next.link.Key) || sockets.PeerClosed(next.link.Raw()) || !next.expiry.Stop() {
 		return next.place, nil
 	}
 	return next.place, next.link

@@ -146,8 +146,7 @@ func builtInResult(a *fakeAgent, s *proxycfg.Snapshot) any {
 	a.must(p.SetSnapshot(s))
 	_, meshOnly := p.transparent.find(netip.AddrPort{})
 	splits := p.newUpstream(settings.Upstreams[0]).routing(&s.Upstreams[0], s.Rebalance()).splits
-	tls := p.identity.tlsSettings.Load()
-	return []any{settings, meshOnly, tls.incoming, tls.outgoing, splits}
+	return []any{settings, meshOnly, p.identity.Settings(), splits}
 }
 
 // envoyResult returns Envoy's bootstrap, and the versions of its resources.

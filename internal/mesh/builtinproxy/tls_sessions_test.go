@@ -2,15 +2,15 @@ package builtinproxy
 
 import (
 	"crypto/tls"
-	"errors"
 	"io"
 	"net"
 	"slices"
-	"strconv"
 	"testing"
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/relay"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/meshtls"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/sockettest"
 	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/ca"
@@ -23,7 +23,7 @@ import (
 // sessionEnd is a proxy with a clock of its own, and a leaf that outlasts a ticket key.
 type sessionEnd struct {
 	*runningProxy
-	*identity
+	*meshtls.Identity
 	agent *fakeAgent
 	clock clock
 }
@@ -31,16 +31,31 @@ type sessionEnd struct {
 func newSessionEnd(t *testing.T, a *fakeAgent, service string) *sessionEnd {
 	e := &sessionEnd{agent: a}
 	e.runningProxy = a.start(Config{Settings: publicFor(service, echo(t, "")), Now: e.clock.now})
-	e.identity = e.proxy.identity
+	e.Identity = e.proxy.identity
 	e.renew(24 * time.Hour)
 	return e
 }
 
 func (e *sessionEnd) renew(life time.Duration) {
-	e.setLeaf(e.agent.sign(&e.agent.roots[0], e.leaf.Load().id, life))
+	e.edit(func(s *proxycfg.Snapshot) { s.Leaf = e.agent.sign(&e.agent.roots[0], e.ID(), life) })
 }
 
-func (e *sessionEnd) apiTLS() *tls.Config { return e.clientTLS(serviceID("api"), "", "") }
+// edit gives the identity a changed snapshot, which by default keeps its leaf.
+func (e *sessionEnd) edit(change func(*proxycfg.Snapshot)) {
+	current, _ := e.proxy.state.current()
+	next := *current
+	next.Leaf = proxycfg.Leaf{}
+	change(&next)
+	e.Update(&next)
+}
+
+func (e *sessionEnd) restrict(to *configentry.DirectionalTLS) {
+	e.edit(func(s *proxycfg.Snapshot) {
+		s.Mesh = &configentry.Mesh{TLS: &configentry.MeshTLS{Incoming: to, Outgoing: to}}
+	})
+}
+
+func (e *sessionEnd) apiTLS() *tls.Config { return e.ClientTLS(serviceID("api"), "", "") }
 
 // The results of sessionEnd.connect.
 const (
@@ -52,9 +67,9 @@ const (
 // connect exchanges a byte with an echo service.
 func (e *sessionEnd) connect(t *testing.T, address string, config *tls.Config) string {
 	t.Helper()
-	conn := relay.NewConn(dialTest(t, address))
+	conn := relay.NewConn(sockettest.Dial(t, address))
 	defer conn.Close()
-	if e.connectTLS(t.Context(), conn, config) != nil {
+	if e.Connect(t.Context(), conn, config) != nil {
 		return failedCall
 	}
 	return exchangeByte(t, conn.TLS)
@@ -63,7 +78,7 @@ func (e *sessionEnd) connect(t *testing.T, address string, config *tls.Config) s
 func exchangeByte(t *testing.T, conn *tls.Conn) string {
 	t.Helper()
 	_, _ = io.WriteString(conn, "x") // the read fails too
-	if readByte(conn) != nil {
+	if sockettest.ReadByte(conn) != nil {
 		return failedCall
 	}
 	state := conn.ConnectionState()
@@ -89,30 +104,30 @@ func (e *sessionEnd) expect(t *testing.T, address string, config *tls.Config, wa
 
 // Only one end learns of each change, so that the other cannot make up for it.
 func TestSessions_AfterChange(t *testing.T) {
-	const leafLife = ticketKeyLifetime / 2
+	const leafLife = meshtls.TicketKeyLifetime / 2
 	tls12 := &configentry.DirectionalTLS{TLSMaxVersion: "TLSv1_2"}
 	tls13 := &configentry.DirectionalTLS{TLSMinVersion: "TLSv1_3"}
-	otherRoots := newSessionEnd(t, newAgent(t), "other").roots.Load()
+	otherRoots := func(s *proxycfg.Snapshot) { s.Roots = []string{newAgent(t).roots[0].RootCert} }
 	for _, c := range []struct {
 		name   string
 		change func(end, other *sessionEnd)
 		want   []string
 	}{
 		{name: "expiry", change: func(e, _ *sessionEnd) { e.clock.advance(leafLife + time.Minute) }, want: []string{failedCall}},
-		{name: "removed root", change: func(e, _ *sessionEnd) { e.roots.Store(otherRoots) }, want: []string{failedCall}},
-		{name: "own token denied", change: func(e, _ *sessionEnd) { e.revoked.Store(true) }, want: []string{failedCall}},
+		{name: "removed root", change: func(e, _ *sessionEnd) { e.edit(otherRoots) }, want: []string{failedCall}},
+		{name: "own token denied", change: func(e, _ *sessionEnd) { e.Revoke() }, want: []string{failedCall}},
 		{name: "revocation", want: []string{failedCall}, change: func(e, other *sessionEnd) {
-			e.proxy.setRevocations(&ca.Revocations{Services: map[uint64]uint64{ca.ServiceKey(other.leaf.Load().id): 1}})
+			e.proxy.setRevocations(&ca.Revocations{Services: map[uint64]uint64{ca.ServiceKey(other.ID()): 1}})
 		}},
 		{name: "renewal and expiry of the old leaf", want: []string{fullHandshake, resumedSession}, change: func(e, other *sessionEnd) {
 			e.renew(time.Hour)
 			other.clock.advance(leafLife + time.Minute)
 		}},
 		{name: "only TLS 1.2", want: []string{fullHandshake, fullHandshake}, change: func(e, _ *sessionEnd) {
-			e.tlsSettings.Store(&tlsSettings{incoming: tls12, outgoing: tls12})
+			e.restrict(tls12)
 		}},
 		{name: "only TLS 1.3", want: []string{resumedSession}, change: func(e, _ *sessionEnd) {
-			e.tlsSettings.Store(&tlsSettings{incoming: tls13, outgoing: tls13})
+			e.restrict(tls13)
 		}},
 	} {
 		for n, side := range []string{"caller", "callee"} {
@@ -147,7 +162,7 @@ func TestSessions_TicketKeyExpires(t *testing.T) {
 	a := newAgent(t)
 	web, api := newSessionEnd(t, a, "web"), newSessionEnd(t, a, "api")
 	web.expect(t, api.at[PublicListener], web.apiTLS(), fullHandshake, resumedSession)
-	api.clock.advance(ticketKeyLifetime)
+	api.clock.advance(meshtls.TicketKeyLifetime)
 	web.expect(t, api.at[PublicListener], web.apiTLS(), fullHandshake, resumedSession)
 }
 
@@ -161,15 +176,10 @@ func TestSessions_OneForEachInstance(t *testing.T) {
 		called[got] = true
 		return called["x1"] && called["x2"]
 	})
-	web := &sessionEnd{identity: caller.proxy.identity}
+	web := &sessionEnd{Identity: caller.proxy.identity}
 	for _, address := range instances {
 		web.expect(t, address, web.apiTLS(), resumedSession)
 	}
-
-	for n := range maxSessions {
-		web.leaf.Load().sessions.Put(strconv.Itoa(n), &tls.ClientSessionState{})
-	}
-	web.expect(t, instances[0], web.apiTLS(), fullHandshake, resumedSession)
 }
 
 func TestSessions_NoneWithOtherServers(t *testing.T) {
@@ -180,7 +190,7 @@ func TestSessions_NoneWithOtherServers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			config.Certificates = []tls.Certificate{a.certificate(serviceID("api"), time.Hour)}
-			address, _ := serveAt(t, "127.0.0.1:0", func(raw net.Conn) {
+			address, _ := sockettest.ServeAt(t, "127.0.0.1:0", func(raw net.Conn) {
 				conn := tls.Server(raw, config)
 				_, _ = io.Copy(conn, conn)
 			})
@@ -202,7 +212,7 @@ func TestSessions_NoneWithOtherClients(t *testing.T) {
 		config.ClientSessionCache = tls.NewLRUClientSessionCache(1)
 		edit(config)
 		for range 2 {
-			if got := exchangeByte(t, tls.Client(dialTest(t, api.at[PublicListener]), config)); got != fullHandshake {
+			if got := exchangeByte(t, tls.Client(sockettest.Dial(t, api.at[PublicListener]), config)); got != fullHandshake {
 				t.Errorf("%s: the connection was %s, want %s", name, got, fullHandshake)
 			}
 		}
@@ -222,53 +232,13 @@ func TestSessions_PeerThroughMeshGateway(t *testing.T) {
 		}}},
 	})
 	peer := proxycfg.PeerService{Peer: east.asPeer("east", "west"), Protocol: proxycfg.TCP}
-	config := web.peerTLS(&peer, "default", "api")
+	config := web.PeerTLS(&peer, "default", "api")
 	web.expect(t, gateway, config, fullHandshake, resumedSession)
 
 	peer.Roots = []string{west.roots[0].RootCert}
-	web.expect(t, gateway, web.peerTLS(&peer, "default", "api"), failedCall)
+	web.expect(t, gateway, web.PeerTLS(&peer, "default", "api"), failedCall)
 
 	web.expect(t, gateway, config, resumedSession)
-	api.importers.Store(nil)
+	api.edit(func(s *proxycfg.Snapshot) { s.Importers = nil })
 	web.expect(t, gateway, config, failedCall)
-}
-
-// shortReads reads at most size bytes at a time.
-type shortReads struct {
-	net.Conn
-	size int
-}
-
-func (c shortReads) Read(b []byte) (int, error) { return c.Conn.Read(b[:min(len(b), c.size)]) }
-
-// acceptTLS performs the handshake of a public listener.
-func acceptTLS(t *testing.T, conn *relay.Conn, config *tls.Config) bool {
-	err := handshake(t.Context(), conn, asServer, config)
-	if err != nil {
-		t.Errorf("handshake() = %v", err)
-	}
-	return err == nil
-}
-
-func TestSessions_RefusalAfterTicket(t *testing.T) {
-	a := newAgent(t)
-	web, api := newSessionEnd(t, a, "web"), newSessionEnd(t, a, "api")
-	config := api.serverTLS()
-	enableTickets(config)
-	address, _ := serveAt(t, "127.0.0.1:0", func(raw net.Conn) {
-		if conn := relay.NewConn(raw); acceptTLS(t, conn, config) {
-			refuse(conn, refusalLabel)
-		}
-	})
-	for size := 1; size < 3*refusalSize; size++ {
-		conn := relay.NewConn(dialTest(t, address))
-		if err := web.connectTLS(t.Context(), conn, web.apiTLS()); err != nil {
-			t.Fatal(err)
-		}
-		transport := conn.TLS.NetConn().(*tlsTransport)
-		transport.Conn = shortReads{Conn: transport.Conn, size: size}
-		if _, err := conn.Next(); !errors.Is(err, io.EOF) || !isRefused(conn, refusalLabel) {
-			t.Errorf("with reads of %d bytes: Next() = %v, want a proven refusal", size, err)
-		}
-	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/relay"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/sockets"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 )
 
@@ -45,7 +46,7 @@ func (p *Proxy) listenTransparent(work context.Context, at Address) (*listener, 
 
 // serve handles a connection until the end.
 func (c *transparentListener) serve(work context.Context, conn net.Conn) {
-	at, err := originalDestination(conn)
+	at, err := sockets.OriginalDestination(conn)
 	if err != nil || at.String() == conn.LocalAddr().String() { // a direct connection, not a redirected one
 		relay.Reset(conn)
 		return
@@ -73,7 +74,7 @@ func (c *transparentListener) serve(work context.Context, conn net.Conn) {
 func (c *transparentListener) passThrough(work context.Context, conn net.Conn, at netip.AddrPort) {
 	local := relay.NewConn(conn).ResetAtExit()
 	defer c.proxy.connections.add(&connection{abort: local.Abort})()
-	remote, err := dial(work, Address{Network: "tcp", Addr: at.String()}, defaultConnect)
+	remote, err := sockets.Dial(work, "tcp", at.String(), defaultConnect)
 	if err != nil {
 		local.Abort()
 		return

@@ -6,13 +6,10 @@ import (
 	"github.com/lictor/lictor/internal/mesh/balancer"
 )
 
-// unreachedHeader is in Envoy's 503 for an application that does not listen. It has the identities of caller and callee.
-const unreachedHeader = "X-Lictor-Unreached"
-
-// observeUnreached reports whether the value of unreachedHeader is for this call, and then sends the next request elsewhere. This
+// observeUnreached reports whether the value of UnreachedHeader is for this call, and then sends the next request elsewhere. This
 // request is not retried, since an application can relay the header: see decision 93. c.mu must be held.
 func (c *upstreamConn) observeUnreached(l *link, mark string) bool {
-	caller, callee := c.proxy.identity.leaf.Load().id, l.to.service
+	caller, callee := c.proxy.identity.ID(), l.to.service
 	callee.TrustDomain = caller.TrustDomain
 	l.unreached = strings.EqualFold(mark, caller.URI().String()+" "+callee.URI().String())
 	if l.unreached && !l.to.remote { // a mesh gateway's other connections can lead to working instances

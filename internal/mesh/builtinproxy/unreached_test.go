@@ -13,6 +13,9 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/relay"
 	"github.com/lictor/lictor/internal/mesh/balancer"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/meshtls"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/proxymetrics"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/sockettest"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/test/support/testkit"
 )
@@ -47,7 +50,7 @@ func (a *fakeAgent) changingEnvoy(datacenter string, callerOfRequest func() stri
 // the instances in turn, whatever becomes of their handshakes.
 func (a *fakeAgent) callerThroughGateway(t *testing.T, instances ...string) string {
 	var sequence atomic.Int64
-	gateway, _ := serveAt(t, "127.0.0.1:0", func(client net.Conn) {
+	gateway, _ := sockettest.ServeAt(t, "127.0.0.1:0", func(client net.Conn) {
 		if server, err := net.Dial("tcp", instances[int(sequence.Add(1)-1)%len(instances)]); err == nil {
 			relay.Run(t.Context(), relay.NewConn(client), relay.NewConn(server), nil)
 		}
@@ -101,7 +104,8 @@ func TestUnreached_ConnectionsReturnAfterOneCall(t *testing.T) {
 		clients = append(clients, newPoster(t, web.at["api"]))
 	}
 	testkit.Eventually(t, "all connections", func() bool {
-		return web.proxy.metrics.get(trafficKey{outbound, apiDestination, apiDestination}).open.Load() == poolSize
+		key := proxymetrics.Key{Direction: proxymetrics.Outbound, Service: apiDestination, Destination: apiDestination}
+		return web.proxy.metrics.Get(key).Open.Load() == poolSize
 	})
 	round := func() int64 {
 		calls.Store(0)
@@ -157,8 +161,8 @@ func TestUnreached_BehindMeshGateway(t *testing.T) {
 
 func TestClosedPort_BehindMeshGateway(t *testing.T) {
 	a := newAgent(t)
-	closed, _ := serveAt(t, "127.0.0.1:0", func(conn net.Conn) { _, _, _ = readServerName(t.Context(), conn) })
-	reset, _ := serveAt(t, "127.0.0.1:0", func(conn net.Conn) { relay.Reset(conn) })
+	closed, _ := sockettest.ServeAt(t, "127.0.0.1:0", func(conn net.Conn) { _, _, _ = meshtls.ReadServerName(t.Context(), conn, testTimeout) })
+	reset, _ := sockettest.ServeAt(t, "127.0.0.1:0", func(conn net.Conn) { relay.Reset(conn) })
 	web := a.callerThroughGateway(t, closed, reset, a.fakeEnvoy("dc2", ""))
 	for range 3 {
 		newPoster(t, web).mustReach(t, "open")

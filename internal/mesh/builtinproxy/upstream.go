@@ -13,6 +13,8 @@ import (
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/relay"
 	"github.com/lictor/lictor/internal/mesh/balancer"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/callmeter"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/meshtls"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -35,7 +37,7 @@ type upstream struct {
 }
 
 func (p *Proxy) newUpstream(s Upstream) *upstream {
-	want := ca.ServiceID{Datacenter: cmp.Or(s.Datacenter, p.identity.leaf.Load().id.Datacenter), Service: s.Service, Scope: s.Scope}
+	want := ca.ServiceID{Datacenter: cmp.Or(s.Datacenter, p.identity.ID().Datacenter), Service: s.Service, Scope: s.Scope}
 	log := p.cfg.Log.With("upstream", s.Name())
 	if s.Datacenter != "" {
 		log = log.With("datacenter", s.Datacenter)
@@ -116,13 +118,13 @@ func (u *upstream) open(local *relay.Conn, remote *upstreamConn) *openConn {
 	}}
 	remote.moved = func(l *link) {
 		last.Store(new(l.candidate))
-		l.to.traffic.forwarded.Add(1)
+		l.to.traffic.Forwarded.Add(1)
 		c.count(func() { c.traffic = l.to.traffic })
 		u.countConnection(l.to.service)
 	}
 	c.upstream = func() configentry.Service { return u.pairTo(last.Load().to.service).Destination }
 	u.countConnection(first.to.service)
-	c.countRequests(u.proxy.cfg.Now, opened, func(r result) {
+	c.countRequests(u.proxy.cfg.Now, opened, func(r callmeter.Result) {
 		if !remote.counted.Load() {
 			u.countCall(last.Load(), r)
 		}
@@ -181,11 +183,11 @@ func (u *upstream) connect(ctx context.Context, place *balancer.Conn, mode conne
 	all := mode.order(d.candidates(place))
 	err := errNoInstance
 	if len(all) > 0 {
-		l := link{generation: u.proxy.identity.leaf.Load().generation}
+		l := link{generation: u.proxy.identity.Generation()}
 		if l.Conn, l.candidate, err = connect(ctx, all); err == nil {
 			u.instances.settle(place, l.Key)
 			u.established.Add(1)
-			l.mark = peerMark(l.Conn)
+			l.mark = meshtls.PeerMark(l.Conn)
 			l.ResetAtExit()
 			return &l, nil
 		}
@@ -198,10 +200,10 @@ func (u *upstream) connect(ctx context.Context, place *balancer.Conn, mode conne
 	if len(all) > 0 {
 		traffic, service = all[0].to.traffic, all[0].to.service
 	} else {
-		traffic.noInstance.Add(1)
+		traffic.NoInstance.Add(1)
 	}
-	if traffic.failed.Add(1); u.isHTTP.Load() {
-		traffic.requests.add(new(failedResult(callstats.CodeNoConnection)))
+	if traffic.Failed.Add(1); u.isHTTP.Load() {
+		traffic.Requests.Add(new(callmeter.FailedResult(callstats.CodeNoConnection)))
 	}
 	if !counted.Swap(true) {
 		u.countFailure(service, connectCause(err))
@@ -229,5 +231,5 @@ func (u *upstream) dialer() *dialer {
 
 // handshake verifies the identity of an instance.
 func (u *upstream) handshake(ctx context.Context, to *target, conn *relay.Conn) error {
-	return u.proxy.identity.connectTLS(ctx, conn, to.tls)
+	return u.proxy.identity.Connect(ctx, conn, to.tls)
 }

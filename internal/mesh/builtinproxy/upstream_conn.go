@@ -13,6 +13,8 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/relay"
 	"github.com/lictor/lictor/internal/mesh/balancer"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/callmeter"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/meshtls"
 	"github.com/lictor/lictor/internal/model/ca"
 )
 
@@ -24,7 +26,7 @@ type upstreamConn struct {
 	latest   func() *upstream // returns the upstream with the instances of the latest snapshot
 	moved    func(*link)      // is called for each link after the first
 	freeSlot func()           // lets the client replace the connection despite Upstream.MaxConnections
-	meter    *requestMeter    // is set before the first read or write
+	meter    *callmeter.Meter // is set before the first read or write
 	place    *balancer.Conn
 	proxy    *Proxy
 	reading  *link       // used only by the reader
@@ -82,7 +84,7 @@ type link struct {
 
 // hasProof reports whether the instance has ended the link with a proof that it has delivered nothing.
 func (l *link) hasProof(label string) bool {
-	return !l.answered && !l.to.fallback && isRefused(l.Conn, label)
+	return !l.answered && !l.to.fallback && meshtls.IsRefused(l.Conn, label)
 }
 
 func (c *upstreamConn) instances() *instanceSet { return c.latest().instances }
@@ -108,7 +110,7 @@ func (c *upstreamConn) open() (l *link, err error) {
 	c.changed.L = &c.mu
 	c.replay.total = &c.proxy.replayed
 	c.place, l = c.instances().open()
-	if l != nil && c.proxy.identity.revoked.Load() { // since the handshake
+	if l != nil && c.proxy.identity.Revoked() { // since the handshake
 		l.Abort()
 		l = nil
 	}
@@ -150,7 +152,7 @@ func (c *upstreamConn) Write(data []byte) (int, error) {
 			return 0, err
 		}
 	}
-	sent := c.meter.clientData(data)
+	sent := c.meter.ClientData(data)
 	l := c.link
 	if l == nil {
 		return 0, net.ErrClosed
@@ -163,16 +165,16 @@ func (c *upstreamConn) Write(data []byte) (int, error) {
 	if c.state == stateResendable && !c.replay.add(data) {
 		c.enter(stateCommitted)
 	}
-	if sent.requests > 0 {
-		c.latest().countRequests(c.place, sent.requests)
+	if sent.Requests > 0 {
+		c.latest().countRequests(c.place, sent.Requests)
 	}
-	if sent.requests > 0 && sent.framed {
+	if sent.Requests > 0 && sent.Framed {
 		c.reviewChannel()
 	}
 
 	forwarded := data
 	if c.goAway.filter != nil {
-		forwarded = c.goAway.filter.apply(data)
+		forwarded = c.goAway.filter.Apply(data)
 	}
 	return len(data), c.send(l, func() error {
 		_, err := l.Write(forwarded)
@@ -277,12 +279,12 @@ func (c *upstreamConn) received(l *link, data []byte) {
 		c.enter(stateCommitted)
 	}
 
-	seen := c.meter.serverData(data)
-	unreached := seen.unreached != "" && c.observeUnreached(l, seen.unreached)
-	if seen.responded && !unreached {
+	seen := c.meter.ServerData(data)
+	unreached := seen.Unreached != "" && c.observeUnreached(l, seen.Unreached)
+	if seen.Responded && !unreached {
 		c.instances().observe(l.Key, balancer.Responded)
 	}
-	if first && c.meter.channel().movable {
+	if first && c.meter.Channel().Movable {
 		l.established = c.lastData
 		l.interruptRead(balancer.MinAge) // for a change of the instances until then
 	}
@@ -300,14 +302,14 @@ func (c *upstreamConn) linkEnded(l *link, err error) error {
 	case c.endedBetweenRequests(l, closed):
 		c.detach(l, err)
 		return nil
-	case closed && l.hasProof(handBackLabel):
+	case closed && l.hasProof(meshtls.HandBackLabel):
 		if c.hasAllData() && c.sendAgain(l, connectMode{optional: true, first: &l.candidate, refusals: slices.Clone(c.replay.refusals)}) {
 			return nil
 		}
 		err = errNotDelivered
-	case closed && l.hasProof(refusalLabel):
+	case closed && l.hasProof(meshtls.RefusalLabel):
 		c.instances().observe(l.Key, balancer.Failed)
-		l.to.traffic.unreachable.Add(1)
+		l.to.traffic.Unreachable.Add(1)
 		if c.hasAllData() && c.resend(l) {
 			return nil
 		}
@@ -319,7 +321,7 @@ func (c *upstreamConn) linkEnded(l *link, err error) error {
 		}
 	}
 
-	c.meter.truncate()
+	c.meter.Truncate()
 	if !c.ended() {
 		c.enter(stateEnding)
 	}

@@ -6,26 +6,14 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/sockets"
 )
 
-const (
-	// minClientTimeout is the pause between a client's last data and its close from which the close counts as a timeout.
-	minClientTimeout = 200 * time.Millisecond
-	// maxClosedWait is how long any client that has closed its side can wait. It bounds the memory during a lasting overload.
-	maxClosedWait = time.Minute
-)
+// maxClosedWait is how long any client that has closed its side can wait. It bounds the memory during a lasting overload.
+const maxClosedWait = time.Minute
 
 var errClientGaveUp = errors.New("the client has given up")
-
-// clientState is what a socket shows of its peer. TCP does not distinguish a close from a half-close, so the time of the close has to.
-type clientState int
-
-const (
-	clientOpen     clientState = iota
-	clientFinished             // has closed right after its data, and may wait for a response or expect none
-	clientTimedOut             // has closed after a pause
-	clientReset
-)
 
 // waitingClient drops a client that gives up while the proxy has no connection for it.
 type waitingClient struct {
@@ -35,7 +23,7 @@ type waitingClient struct {
 
 	mu    sync.Mutex // guards the fields below
 	conn  net.Conn   // nil if there is nothing to check
-	state clientState
+	state sockets.ClientState
 	timer *time.Timer
 }
 
@@ -56,8 +44,8 @@ func (w *waitingClient) check() {
 	if w.conn == nil {
 		return
 	}
-	if w.state == clientOpen { // later, keepalives hide the time of the close
-		w.state = clientStateOf(w.conn)
+	if w.state == sockets.ClientOpen { // later, keepalives hide the time of the close
+		w.state = sockets.ClientStateOf(w.conn)
 	}
 	if w.hasGivenUp(time.Since(w.since)) {
 		w.drop(errClientGaveUp)
@@ -68,11 +56,11 @@ func (w *waitingClient) check() {
 
 func (w *waitingClient) hasGivenUp(waited time.Duration) bool {
 	switch w.state {
-	case clientReset: // unless the proxy is far behind, the data before a reset arrives as it would directly
+	case sockets.ClientReset: // unless the proxy is far behind, the data before a reset arrives as it would directly
 		return waited >= abandonInterval
-	case clientTimedOut: // in other protocols the client may expect no response, and take its data for delivered
+	case sockets.ClientTimedOut: // in other protocols the client may expect no response, and take its data for delivered
 		return w.upstream.isHTTP.Load() || waited >= max(w.upstream.ConnectTimeout, defaultConnect)
-	case clientFinished:
+	case sockets.ClientFinished:
 		return waited >= max(w.upstream.ConnectTimeout, maxClosedWait)
 	default:
 		return false

@@ -11,12 +11,14 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/relay"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/sockets"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/sockettest"
 	"github.com/lictor/lictor/test/support/testkit"
 )
 
 // stallable forwards connections to an address, but no new ones while stall is locked.
 func stallable(t *testing.T, to string, stall *sync.RWMutex) (address string, accepted *atomic.Int64) {
-	return serveAt(t, "127.0.0.1:0", func(conn net.Conn) {
+	return sockettest.ServeAt(t, "127.0.0.1:0", func(conn net.Conn) {
 		stall.RLock()
 		far, err := net.Dial("tcp", to)
 		stall.RUnlock()
@@ -33,7 +35,7 @@ func TestUpstream_DropsOnlyClientsThatGaveUp(t *testing.T) {
 		"half-closes": func(c *net.TCPConn) { _ = c.CloseWrite() },
 		"forgets":     func(c *net.TCPConn) { _ = c.Close() },
 		"resets":      func(c *net.TCPConn) { relay.Reset(c) },
-		"times-out":   func(c *net.TCPConn) { time.AfterFunc(2*minClientTimeout, func() { _ = c.Close() }) },
+		"times-out":   func(c *net.TCPConn) { time.AfterFunc(2*sockets.MinClientTimeout, func() { _ = c.Close() }) },
 	}
 	for protocol, dropped := range map[string][]string{"HTTP/1.1": {"resets", "times-out"}, "other": {"resets"}} {
 		t.Run(protocol, func(t *testing.T) {
@@ -41,7 +43,7 @@ func TestUpstream_DropsOnlyClientsThatGaveUp(t *testing.T) {
 			const response = "HTTP/1.1 204 No Content\r\n\r\n"
 			request := func(name string) string { return "GET /" + name + " " + protocol + "\r\nHost: api\r\n\r\n" }
 			var received testkit.Buffer
-			app, _ := serveAt(t, "127.0.0.1:0", func(conn net.Conn) {
+			app, _ := sockettest.ServeAt(t, "127.0.0.1:0", func(conn net.Conn) {
 				data := make([]byte, 100)
 				n, _ := conn.Read(data)
 				_, _ = received.Write(data[:n])
@@ -63,7 +65,7 @@ func TestUpstream_DropsOnlyClientsThatGaveUp(t *testing.T) {
 			stall.Lock()
 			accepted.Store(0)
 			for name, end := range ends {
-				conn := dialTest(t, web.at["api"])
+				conn := sockettest.Dial(t, web.at["api"])
 				_, _ = io.WriteString(conn, request(name))
 				end(conn)
 			}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"log/slog"
 
-	"github.com/lictor/lictor/internal/mesh/builtinproxy"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/callmeter"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/task/relays"
 )
@@ -23,7 +23,7 @@ func OpenRelays(ctx context.Context, application relays.Application, namePorts [
 	r = &Relays{application: application}
 	if application.HasLoadBalancer() {
 		r.calls = new(callstats.Tally)
-		r.application.Meter = builtinproxy.NewLoadBalancerMeter(r.calls)
+		r.application.Meter = callmeter.NewLoadBalancerMeter(r.calls)
 	}
 	r.Close, err = r.application.Serve(context.WithoutCancel(ctx), namePorts, log)
 	return r, err

@@ -14,7 +14,7 @@ import (
 	"syscall"
 
 	"github.com/lictor/lictor/internal/lib/relay"
-	"github.com/lictor/lictor/internal/mesh/builtinproxy"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/callmeter"
 	"github.com/lictor/lictor/internal/task/hostsfile"
 	"github.com/lictor/lictor/internal/task/sockets"
 )
@@ -27,7 +27,7 @@ type Application struct {
 	// Kept are the name ports at which the application listens on the wildcard address.
 	Kept []int `json:",omitempty"`
 	// Meter is required if a relay is for a load balancer.
-	Meter *builtinproxy.LoadBalancerMeter `json:"-"`
+	Meter *callmeter.LoadBalancerMeter `json:"-"`
 }
 
 // Relay forwards the connections to an address that the application has given up, or that a load balancer calls.

@@ -9,7 +9,7 @@ import (
 	"syscall"
 
 	"github.com/lictor/lictor/internal/lib/relay"
-	"github.com/lictor/lictor/internal/mesh/builtinproxy"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/callmeter"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 )
 
@@ -18,7 +18,7 @@ const maxConnections = 20000
 
 // loadBalancer is what the relays for a load balancer share.
 type loadBalancer struct {
-	meter *builtinproxy.LoadBalancerMeter
+	meter *callmeter.LoadBalancerMeter
 	limit int64
 	log   *slog.Logger
 

@@ -24,7 +24,7 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/lictor/lictor/internal/mesh/builtinproxy"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/callmeter"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/test/support/testkit"
 )
@@ -37,7 +37,7 @@ var taskAddress = netip.MustParseAddr("127.0.0.7")
 // balancedTask is an application behind the relay for a load balancer.
 type balancedTask struct {
 	addr  string // of the relay
-	meter *builtinproxy.LoadBalancerMeter
+	meter *callmeter.LoadBalancerMeter
 }
 
 func startBalancedTask(t *testing.T, serve func(net.Listener) error) *balancedTask {
@@ -51,7 +51,7 @@ func startBalancedTask(t *testing.T, serve func(net.Listener) error) *balancedTa
 	t.Cleanup(func() { _ = app.Close() })
 	go func() { _ = serve(app) }() // ends with the listener
 
-	config := Application{Relays: []Relay{{From: from, To: to, LoadBalancer: true}}, Meter: builtinproxy.NewLoadBalancerMeter(nil)}
+	config := Application{Relays: []Relay{{From: from, To: to, LoadBalancer: true}}, Meter: callmeter.NewLoadBalancerMeter(nil)}
 	stop, err := config.Serve(t.Context(), nil, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
@@ -252,7 +252,7 @@ func TestLoadBalancer_ServerSpeaksFirst(t *testing.T) {
 }
 
 func TestLoadBalancer_ConnectionLimit(t *testing.T) {
-	balancer := &loadBalancer{meter: builtinproxy.NewLoadBalancerMeter(nil), limit: 2, log: slog.New(slog.DiscardHandler)}
+	balancer := &loadBalancer{meter: callmeter.NewLoadBalancerMeter(nil), limit: 2, log: slog.New(slog.DiscardHandler)}
 	at := loopbackPorts(t, 2)
 	ctx, cancel := context.WithCancel(t.Context())
 	var listeners Listeners

@@ -1,0 +1,58 @@
+package callmeter
+
+import (
+	"time"
+
+	"github.com/lictor/lictor/internal/mesh/callstats"
+)
+
+// Result is a measured call.
+type Result struct {
+	callstats.Traffic
+	Status int // of HTTP; 0 without a valid response
+	Took   time.Duration
+	Framed bool // of HTTP/2, whose clients fail calls themselves while they have no connection
+
+	Succeeded bool // the status is no error, not even one of the client
+}
+
+func responseResult(status int, took time.Duration) Result {
+	r := Result{Traffic: callstats.Traffic{Requests: 1}, Status: status, Took: took, Succeeded: status > 0 && status < 400}
+	r.Latency.Add(float64(took)/float64(time.Millisecond), 1)
+	if r.AddHTTPStatus(status, 1); status == 0 {
+		r.AddCode(callstats.CodeNoResponse, 1)
+	}
+	return r
+}
+
+// FailedResult is a request that has failed without a response.
+func FailedResult(code callstats.Code) (r Result) {
+	r.Requests = 1
+	r.AddCode(code, 1)
+	return r
+}
+
+// unansweredResult is a request that has ended without a response after a time.
+func unansweredResult(code callstats.Code, took time.Duration) Result {
+	r := FailedResult(code)
+	r.Took = took
+	return r
+}
+
+// FailedConnection is a connection that has failed before any request.
+func FailedConnection() (r Result) {
+	r.Connections = 1
+	r.AddCode(callstats.CodeNoConnection, 1)
+	return r
+}
+
+// InboundCause returns why a call to the application has failed, if it has.
+func InboundCause(r Result) callstats.Cause {
+	switch {
+	case r.Errors == 0 || r.Status != 0:
+		return callstats.AppErrors
+	case r.Latency == (callstats.Latencies{}):
+		return callstats.AppClosed
+	}
+	return callstats.AppProtocol
+}
