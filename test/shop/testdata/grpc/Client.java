@@ -2,8 +2,10 @@ import com.google.gson.JsonObject;
 import io.grpc.CallOptions;
 import io.grpc.Channel;
 import io.grpc.ClientCall;
+import io.grpc.ConnectivityState;
 import io.grpc.Grpc;
 import io.grpc.InsecureChannelCredentials;
+import io.grpc.ManagedChannel;
 import io.grpc.Metadata;
 import io.grpc.MethodDescriptor;
 import io.grpc.MethodDescriptor.MethodType;
@@ -13,6 +15,7 @@ import java.io.InputStream;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Instant;
+import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 
 /** Calls payments with the defaults of grpc-java, and prints each call as a workload.Call. See grpcCallers for its variables. */
@@ -22,13 +25,23 @@ public final class Client {
   private Client() {}
 
   public static void main(String[] args) throws InterruptedException {
-    Channel channel = Grpc.newChannelBuilder(System.getenv("TARGET"), InsecureChannelCredentials.create()).build();
+    ManagedChannel channel = Grpc.newChannelBuilder(System.getenv("TARGET"), InsecureChannelCredentials.create()).build();
+    awaitReady(channel);
     if (Boolean.parseBoolean(System.getenv("STREAM"))) {
       beginCall(channel, "StreamingOutputCall", MethodType.SERVER_STREAMING, CallOptions.DEFAULT);
     }
     while (true) {
       beginCall(channel, "EmptyCall", MethodType.UNARY, CallOptions.DEFAULT.withDeadlineAfter(TIMEOUT_SECONDS, TimeUnit.SECONDS));
       Thread.sleep(Math.round(1000 / rate()));
+    }
+  }
+
+  /** A new JVM needs longer for its first connection than a call may take, also without the mesh. */
+  private static void awaitReady(ManagedChannel channel) throws InterruptedException {
+    for (var state = channel.getState(true); state != ConnectivityState.READY; state = channel.getState(true)) {
+      var changed = new CountDownLatch(1);
+      channel.notifyWhenStateChanged(state, changed::countDown);
+      changed.await();
     }
   }
 
