@@ -130,7 +130,7 @@ func (d *dialer) connect(ctx context.Context, all []candidate) (*relay.Conn, can
 	overdue := time.NewTimer(attemptDelay(d.timeout))
 	defer overdue.Stop()
 	attempts := make([]progress, len(all))
-	sockets := make([]sockets.DialSocket, len(all))
+	dials := make([]sockets.DialSocket, len(all))
 	awaited := -1 // the index of the attempt that is not overdue yet
 
 	var errs []error
@@ -141,7 +141,7 @@ func (d *dialer) connect(ctx context.Context, all []candidate) (*relay.Conn, can
 			if awaited >= 0 {
 				attempts[awaited] = connecting
 				overdue.Reset(attemptDelay(d.timeout))
-				go d.report(ctx, awaited, all[awaited], &sockets[awaited], results)
+				go d.report(ctx, awaited, all[awaited], &dials[awaited], results)
 			}
 		}
 
@@ -149,7 +149,7 @@ func (d *dialer) connect(ctx context.Context, all []candidate) (*relay.Conn, can
 		case <-ctx.Done():
 			return nil, candidate{}, ctx.Err()
 		case <-overdue.C:
-			if attempts[awaited] == connecting && sockets[awaited].Connected() { // it is this proxy that is late
+			if attempts[awaited] == connecting && dials[awaited].Connected() { // it is this proxy that is late
 				attempts[awaited] = handshaking
 				overdue.Reset(handshakeDelay(d.timeout))
 				continue

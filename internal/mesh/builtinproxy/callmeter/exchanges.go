@@ -47,7 +47,7 @@ func (e *exchanges) stop() {
 	e.pinned = true
 }
 
-// ClientData receives the next data of the client.
+// clientData receives the next data of the client.
 func (e *exchanges) clientData(data []byte) {
 	for len(data) > 0 && !e.request.lost {
 		var err error
@@ -138,7 +138,7 @@ func authenticatesConnection(line []byte) bool {
 	return hasPrefixFold(value, "NTLM") || hasPrefixFold(value, "Negotiate") || hasPrefixFold(value, "Kerberos")
 }
 
-// ServerData receives the next data of the server.
+// serverData receives the next data of the server.
 func (e *exchanges) serverData(data []byte) {
 	for len(data) > 0 && !e.response.lost {
 		var err error

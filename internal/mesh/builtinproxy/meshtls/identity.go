@@ -27,7 +27,7 @@ type Identity struct {
 	revocations atomic.Pointer[ca.Revocations]
 	importers   atomic.Pointer[map[string]importer]
 	tlsSettings atomic.Pointer[Settings] // of the mesh config entry
-	ready       chan struct{}            // closed once leaf, roots and Settings are set
+	ready       chan struct{}            // closed once leaf, roots and tlsSettings are set
 	revoked     atomic.Bool              // the proxy's token is no longer allowed to use the leaf
 	once        sync.Once
 	now         func() time.Time
