@@ -1,4 +1,4 @@
-// Package awsapi sends single requests to AWS services. It uses the signer and the credential chain of the AWS SDK, but
+// Package awsapi sends single requests to AWS services. It uses the signer, credentials, retries and settings of the AWS SDK, but
 // not the SDK's clients: their types for whole services compile for minutes, and add megabytes to every task.
 package awsapi
 
@@ -23,7 +23,6 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/smithy-go"
 
-	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/version"
 )
@@ -31,7 +30,6 @@ import (
 const (
 	callTime = 10 * time.Second
 	maxBytes = 8 << 20
-	tries    = 3
 	maxSkew  = 4 * time.Minute // clock offset; AWS rejects signatures with an offset of five minutes
 )
 
@@ -48,13 +46,14 @@ type Service struct {
 	cfg         aws.Config
 	name        string // in signatures
 	endpoint    string
+	retryer     aws.Retryer
 	clockOffset atomic.Int64 // clock offset of the service as a time.Duration; 0 for small offsets
 }
 
-// New returns a service, such as ecs, in the region of cfg. Without an endpoint it uses the endpoint in cfg, or the
-// default of the SDK.
+// New returns a service, such as ecs, in the region of cfg. Without an endpoint it uses the one that a client of the SDK would,
+// so a caller reads no variable such as AWS_ENDPOINT_URL_ECS.
 func New(ctx context.Context, cfg aws.Config, name, endpoint string) (*Service, error) {
-	s := &Service{cfg: cfg, name: name, endpoint: cmp.Or(endpoint, aws.ToString(cfg.BaseEndpoint))}
+	s := &Service{cfg: cfg, name: name, endpoint: cmp.Or(endpoint, configuredEndpoint(ctx, cfg, name)), retryer: newRetryer(cfg)}
 	if s.endpoint != "" {
 		return s, nil
 	}
@@ -111,41 +110,28 @@ func (s *Service) Query(ctx context.Context, apiVersion, action string, form url
 	return nil
 }
 
-// call sends a request and retries after temporary errors.
-func (s *Service) call(ctx context.Context, action string, body []byte, header http.Header) ([]byte, error) {
-	pause := backoff.Backoff{First: 200 * time.Millisecond, Last: 2 * time.Second}
-	for try := 1; ; try++ {
-		answer, again, err := s.send(ctx, body, header.Clone())
-		if err == nil {
-			return answer, nil
-		}
-		if try == tries || !again || !pause.Wait(ctx) {
-			return nil, fmt.Errorf("%s: %w", action, err)
-		}
-	}
-}
-
-// send sends a request once. again reports whether a retry can help.
-func (s *Service) send(ctx context.Context, body []byte, header http.Header) (answer []byte, again bool, err error) {
+// send sends a request once.
+func (s *Service) send(ctx context.Context, body []byte, header http.Header) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTime)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, s.endpoint, bytes.NewReader(body))
 	if err != nil {
-		return nil, false, err
+		return nil, err
 	}
 	req.Header = header
 	sum := sha256.Sum256(body)
 	req.Header.Set("User-Agent", "lictor/"+version.Lictor)
 	if s.cfg.Credentials == nil {
-		return nil, false, errors.New("no AWS credentials found")
+		return nil, errors.New("no AWS credentials found")
 	}
 	creds, err := s.cfg.Credentials.Retrieve(ctx)
 	if err != nil {
-		return nil, false, fmt.Errorf("no AWS credentials found: %w", err)
+		// The provider has made its own attempts.
+		return nil, retryOverride{error: fmt.Errorf("no AWS credentials found: %w", err), retryable: false}
 	}
 	at := time.Now().Add(time.Duration(s.clockOffset.Load()))
 	if err := v4.NewSigner().SignHTTP(ctx, creds, req, hex.EncodeToString(sum[:]), s.name, s.cfg.Region, at); err != nil {
-		return nil, false, err
+		return nil, err
 	}
 	var client aws.HTTPClient = http.DefaultClient
 	if s.cfg.HTTPClient != nil {
@@ -153,18 +139,22 @@ func (s *Service) send(ctx context.Context, body []byte, header http.Header) (an
 	}
 	res, err := client.Do(req)
 	if err != nil {
-		return nil, true, errs.Errorf(errs.Unavailable, "%w", err)
+		return nil, errs.Errorf(errs.Unavailable, "%w", connectionError{err})
 	}
 	defer res.Body.Close()
-	answer, err = io.ReadAll(io.LimitReader(res.Body, maxBytes))
+	answer, err := io.ReadAll(io.LimitReader(res.Body, maxBytes))
 	if err != nil {
-		return nil, true, errs.Errorf(errs.Unavailable, "%w", err)
+		return nil, errs.Errorf(errs.Unavailable, "%w", connectionError{err})
 	}
-	if res.StatusCode != http.StatusOK {
-		err = responseError(res, answer)
-		return nil, res.StatusCode >= http.StatusInternalServerError || errs.KindOf(err) == errs.Throttled || s.setClock(res), err
+	if res.StatusCode == http.StatusOK {
+		return answer, nil
 	}
-	return answer, false, nil
+
+	err = statusError{error: responseError(res, answer), status: res.StatusCode}
+	if res.StatusCode < http.StatusInternalServerError && s.setClock(res) {
+		return nil, retryOverride{error: err, retryable: true}
+	}
+	return nil, err
 }
 
 // setClock stores the clock offset from a response, and reports whether the signature had another one.

@@ -117,11 +117,11 @@ func TestService_Errors(t *testing.T) {
 		code       string
 		tries      int
 	}{
-		{"throttled", `{"__type":"ThrottlingException","message":"Rate exceeded"}`, 400, errs.Throttled, "ThrottlingException", tries},
+		{"throttled", `{"__type":"ThrottlingException","message":"Rate exceeded"}`, 400, errs.Throttled, "ThrottlingException", 3},
 		{"denied", `{"__type":"com.amazonaws#AccessDeniedException","message":"no"}`, 400, errs.Denied, "AccessDeniedException", 1},
 		{"denied by EC2", `<Response><Errors><Error><Code>UnauthorizedOperation</Code><Message>no</Message></Error></Errors></Response>`, 403, errs.Denied, "UnauthorizedOperation", 1},
 		{"not found", `{"__type":"ParameterNotFound"}`, 400, errs.Unavailable, "ParameterNotFound", 1},
-		{"a fault", `<html>`, 503, errs.Unavailable, "503 Service Unavailable", tries},
+		{"a fault", `<html>`, 503, errs.Unavailable, "503 Service Unavailable", 3},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			asked := 0

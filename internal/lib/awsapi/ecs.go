@@ -1,9 +1,7 @@
 package awsapi
 
 import (
-	"cmp"
 	"context"
-	"os"
 	"slices"
 	"time"
 
@@ -16,9 +14,9 @@ const ECSBatch = 100
 // ECSClient reads clusters, tasks and task definitions. Its errors are those of Service.JSON.
 type ECSClient struct{ *Service }
 
-// NewECS is New for ECS. AWS_ENDPOINT_URL_ECS is the default of endpoint.
+// NewECS is New for ECS.
 func NewECS(ctx context.Context, cfg aws.Config, endpoint string) (ECSClient, error) {
-	s, err := New(ctx, cfg, "ecs", cmp.Or(endpoint, os.Getenv("AWS_ENDPOINT_URL_ECS")))
+	s, err := New(ctx, cfg, "ecs", endpoint)
 	return ECSClient{s}, err
 }
 

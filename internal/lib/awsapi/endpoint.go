@@ -1,16 +1,61 @@
 package awsapi
 
 import (
+	"cmp"
 	"context"
+	"os"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	awsconfig "github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/service/secretsmanager"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 	smithyendpoints "github.com/aws/smithy-go/endpoints"
 
 	"github.com/lictor/lictor/internal/lib/errs"
 )
+
+// serviceIDs has the names of services in the SDK's settings, where they differ by more than case from those in signatures.
+var serviceIDs = map[string]string{
+	"acm-pca":                 "ACM PCA",
+	"application-autoscaling": "Application Auto Scaling",
+	"elasticloadbalancing":    "Elastic Load Balancing v2",
+	"monitoring":              "CloudWatch",
+	"secretsmanager":          "Secrets Manager",
+}
+
+// endpointSource is the environment or a profile. The SDK's function that searches them is internal.
+type endpointSource interface {
+	GetServiceBaseEndpoint(ctx context.Context, serviceID string) (string, bool, error)
+}
+
+// configuredEndpoint returns the URL that the SDK's settings have for a service, or "".
+func configuredEndpoint(ctx context.Context, cfg aws.Config, service string) string {
+	general := aws.ToString(cfg.BaseEndpoint)
+	if ignore, _, _ := awsconfig.GetIgnoreConfiguredEndpoints(ctx, cfg.ConfigSources); ignore {
+		return general // only code can have set it
+	}
+	for _, source := range sourcesOf[endpointSource](cfg) {
+		if _, isProfile := source.(awsconfig.SharedConfig); isProfile && os.Getenv("AWS_ENDPOINT_URL") != "" {
+			break // the variable for all services overrides a profile's setting for one
+		}
+		url, found, err := source.GetServiceBaseEndpoint(ctx, cmp.Or(serviceIDs[service], service))
+		if found && err == nil {
+			return url
+		}
+	}
+	return general
+}
+
+// sourcesOf returns the sources of cfg that have the type T, in the order of their precedence.
+func sourcesOf[T any](cfg aws.Config) (sources []T) {
+	for _, source := range cfg.ConfigSources {
+		if typed, ok := source.(T); ok {
+			sources = append(sources, typed)
+		}
+	}
+	return sources
+}
 
 // endpointURL returns the URL of a service in the SDK, for any AWS partition. Most host names follow the pattern of
 // STS, whose client is linked anyway.

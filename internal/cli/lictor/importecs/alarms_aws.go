@@ -26,19 +26,19 @@ func (r *reader) readMonitoring(ctx context.Context, config aws.Config) error {
 		return nil
 	}
 	for _, api := range []struct {
-		what, permission, name, variable, action string
-		request                                  map[string]any
+		what, permission, name, action string
+		request                        map[string]any
 	}{
 		{
-			"alarms", "cloudwatch:DescribeAlarms", "monitoring", "AWS_ENDPOINT_URL_CLOUDWATCH", awsapi.CloudWatch + "DescribeAlarms",
+			"alarms", "cloudwatch:DescribeAlarms", "monitoring", awsapi.CloudWatch + "DescribeAlarms",
 			map[string]any{"AlarmTypes": []string{"MetricAlarm", "CompositeAlarm"}, "MaxRecords": 100},
 		},
 		{
 			"scaling policies", "application-autoscaling:DescribeScalingPolicies", "application-autoscaling",
-			"AWS_ENDPOINT_URL_APPLICATION_AUTO_SCALING", autoScaling + "DescribeScalingPolicies", map[string]any{"ServiceNamespace": "ecs"},
+			autoScaling + "DescribeScalingPolicies", map[string]any{"ServiceNamespace": "ecs"},
 		},
 	} {
-		service, err := awsapi.New(ctx, config, api.name, r.env.Getenv(api.variable))
+		service, err := awsapi.New(ctx, config, api.name, "")
 		if err == nil {
 			err = r.readPages(ctx, service, api.action, api.request)
 		}
@@ -55,7 +55,7 @@ func (r *reader) readMonitoring(ctx context.Context, config aws.Config) error {
 func (r *reader) readPages(ctx context.Context, service *awsapi.Service, action string, request map[string]any) error {
 	for {
 		var page monitoringPage
-		if err := r.call(ctx, service, action, request, &page); err != nil {
+		if err := service.JSON(ctx, action, request, &page); err != nil {
 			return err
 		}
 		r.alarms = append(append(r.alarms, page.MetricAlarms...), page.CompositeAlarms...)

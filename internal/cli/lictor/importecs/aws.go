@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/lictor/lictor/internal/lib/awsapi"
-	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/errs"
 )
@@ -17,7 +15,6 @@ import (
 const (
 	cloudMap      = "Route53AutoNaming_v20170314." // prefix of actions
 	describeBatch = 10                             // the most services in a request of DescribeServices
-	maxThrottled  = 12                             // retries of a call, for about two minutes
 )
 
 // reader reads a cluster with the APIs of ECS and Cloud Map.
@@ -36,13 +33,14 @@ func readCluster(ctx context.Context, env *command.Env, opts options) (*input, e
 	if err != nil {
 		return nil, err
 	}
+	config = awsapi.OutlastThrottling(config, func() { fmt.Fprintln(env.Err, "AWS is throttling requests; retrying") })
 	r := &reader{env: env}
 	ecs, err := awsapi.NewECS(ctx, config, "")
 	if err != nil {
 		return nil, err
 	}
 	r.ecs = ecs.Service
-	if r.cloudMap, err = awsapi.New(ctx, config, "servicediscovery", env.Getenv("AWS_ENDPOINT_URL_SERVICEDISCOVERY")); err != nil {
+	if r.cloudMap, err = awsapi.New(ctx, config, "servicediscovery", ""); err != nil {
 		return nil, err
 	}
 	if err := r.readServices(ctx, cluster); err != nil {
@@ -66,24 +64,9 @@ func readCluster(ctx context.Context, env *command.Env, opts options) (*input, e
 	return &r.input, r.readMonitoring(ctx, config)
 }
 
-// call retries for longer than awsapi while AWS throttles: other tools of the account share the limit.
-func (r *reader) call(ctx context.Context, service *awsapi.Service, action string, request, response any) error {
-	pause := backoff.Backoff{First: 250 * time.Millisecond, Last: 20 * time.Second}
-	for retries := 0; ; retries++ {
-		err := service.JSON(ctx, action, request, response)
-		if err == nil || errs.KindOf(err) != errs.Throttled || retries == maxThrottled {
-			return err
-		}
-		fmt.Fprintln(r.env.Err, "AWS is throttling requests; retrying")
-		if !pause.Wait(ctx) {
-			return err
-		}
-	}
-}
-
-// optional is call for what the import can do without. If AWS rejects the request, the report says so.
+// optional sends a request for what the import can do without. If AWS rejects the request, the report says so.
 func (r *reader) optional(ctx context.Context, service *awsapi.Service, action string, request, response any) error {
-	err := r.call(ctx, service, action, request, response)
+	err := service.JSON(ctx, action, request, response)
 	if errs.KindOf(err) != errs.Denied {
 		return err
 	}
@@ -99,7 +82,7 @@ func (r *reader) readServices(ctx context.Context, cluster string) error {
 			ServiceARNs []string
 			NextToken   string
 		}
-		if err := r.call(ctx, r.ecs, awsapi.ECS+"ListServices", request, &page); err != nil {
+		if err := r.ecs.JSON(ctx, awsapi.ECS+"ListServices", request, &page); err != nil {
 			return err
 		}
 		for batch := range slices.Chunk(page.ServiceARNs, describeBatch) {
@@ -108,7 +91,7 @@ func (r *reader) readServices(ctx context.Context, cluster string) error {
 				Failures []struct{ ARN, Reason string }
 			}
 			describe := map[string]any{"cluster": cluster, "services": batch}
-			if err := r.call(ctx, r.ecs, awsapi.ECS+"DescribeServices", describe, &described); err != nil {
+			if err := r.ecs.JSON(ctx, awsapi.ECS+"DescribeServices", describe, &described); err != nil {
 				return err
 			}
 			for _, s := range described.Services {
@@ -132,7 +115,7 @@ func (r *reader) readDetails(ctx context.Context, s *ecsService) error {
 	if id := s.definitionID(); id != "" && r.definition(id) == nil {
 		var described json.RawMessage
 		request := map[string]any{"taskDefinition": id, "include": []string{"TAGS"}}
-		if err := r.call(ctx, r.ecs, awsapi.ECS+"DescribeTaskDefinition", request, &described); err != nil {
+		if err := r.ecs.JSON(ctx, awsapi.ECS+"DescribeTaskDefinition", request, &described); err != nil {
 			return err
 		}
 		if _, err := r.add("", described, 0); err != nil {

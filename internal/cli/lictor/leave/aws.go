@@ -14,15 +14,12 @@ import (
 
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
 	"github.com/lictor/lictor/internal/lib/awsapi"
-	"github.com/lictor/lictor/internal/lib/backoff"
-	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
 
 const (
 	protectionBatch   = 10
 	protectionMinutes = 2880 // the maximum: an expiry would stop all old tasks at once
-	maxThrottled      = 12   // retries of a call, for about two minutes
 	elbVersion        = "2015-12-01"
 )
 
@@ -60,6 +57,7 @@ type ecsDeployment struct {
 }
 
 func openAccount(ctx context.Context, config aws.Config) (_ *account, err error) {
+	config = awsapi.OutlastThrottling(config, nil) // many services exceed the rate limits of ECS
 	a := &account{region: config.Region, definitions: map[string]*definition{}}
 	if a.ecs, err = awsapi.NewECS(ctx, config, ""); err != nil {
 		return nil, err
@@ -68,19 +66,8 @@ func openAccount(ctx context.Context, config aws.Config) (_ *account, err error)
 	return a, err
 }
 
-// retryThrottled retries for longer than awsapi does, since many services exceed the rate limits of ECS.
-func retryThrottled(ctx context.Context, call func() error) error {
-	pause := backoff.Backoff{First: 250 * time.Millisecond, Last: 20 * time.Second}
-	for retries := 0; ; retries++ {
-		err := call()
-		if err == nil || errs.KindOf(err) != errs.Throttled || retries == maxThrottled || !pause.Wait(ctx) {
-			return err
-		}
-	}
-}
-
 func (a *account) callECS(ctx context.Context, action string, input, output any) error {
-	return retryThrottled(ctx, func() error { return a.ecs.JSON(ctx, awsapi.ECS+action, input, output) })
+	return a.ecs.JSON(ctx, awsapi.ECS+action, input, output)
 }
 
 // readServices returns the services that deploy the mesh's containers, or still have tasks with them.
@@ -175,21 +162,16 @@ func (a *account) describeServices(ctx context.Context, cluster string, services
 
 // liveTasks returns the tasks whose containers have not stopped, by their group. ECS lists a draining task among the stopped ones.
 func (a *account) liveTasks(ctx context.Context, cluster string) (map[string][]*awsapi.Task, error) {
-	var tasks []*awsapi.Task
-	err := retryThrottled(ctx, func() error {
-		var arns []string
-		for _, status := range []string{running, stopped} {
-			listed, _, err := a.ecs.ListTasks(ctx, awsapi.TaskFilter{Cluster: cluster, DesiredStatus: status})
-			if err != nil {
-				return err
-			}
-			arns = append(arns, listed...)
+	var arns []string
+	for _, status := range []string{running, stopped} {
+		listed, _, err := a.ecs.ListTasks(ctx, awsapi.TaskFilter{Cluster: cluster, DesiredStatus: status})
+		if err != nil {
+			return nil, err
 		}
-		slices.Sort(arns)
-		var err error
-		tasks, _, err = a.ecs.DescribeTasks(ctx, cluster, slices.Compact(arns))
-		return err
-	})
+		arns = append(arns, listed...)
+	}
+	slices.Sort(arns)
+	tasks, _, err := a.ecs.DescribeTasks(ctx, cluster, slices.Compact(arns))
 
 	byGroup := map[string][]*awsapi.Task{}
 	for _, t := range tasks {
@@ -309,9 +291,7 @@ func (a *account) healthyTargets(ctx context.Context, group string) (addresses [
 			State   string `xml:"TargetHealth>State"`
 		} `xml:"DescribeTargetHealthResult>TargetHealthDescriptions>member"`
 	}
-	err := retryThrottled(ctx, func() error {
-		return a.elb.Query(ctx, elbVersion, "DescribeTargetHealth", url.Values{"TargetGroupArn": {group}}, &output)
-	})
+	err := a.elb.Query(ctx, elbVersion, "DescribeTargetHealth", url.Values{"TargetGroupArn": {group}}, &output)
 	for _, target := range output.Targets {
 		// These are the states of a target without health checks, and of one that no listener uses.
 		if target.State == "healthy" || target.State == "unavailable" || target.State == "unused" {
@@ -327,9 +307,7 @@ func (a *account) drainTime(ctx context.Context, s *service) (longest time.Durat
 		var output struct {
 			Attributes []struct{ Key, Value string } `xml:"DescribeTargetGroupAttributesResult>Attributes>member"`
 		}
-		err := retryThrottled(ctx, func() error {
-			return a.elb.Query(ctx, elbVersion, "DescribeTargetGroupAttributes", url.Values{"TargetGroupArn": {group}}, &output)
-		})
+		err := a.elb.Query(ctx, elbVersion, "DescribeTargetGroupAttributes", url.Values{"TargetGroupArn": {group}}, &output)
 		if err != nil {
 			return 0, fmt.Errorf("target group of %s: %w", s.name, err)
 		}
