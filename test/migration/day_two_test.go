@@ -102,13 +102,10 @@ func (d *dayTwo) renameStock(t *testing.T) {
 
 	d.names["stock"] = "inventory"
 	d.writeFiles(t)
-	apply := strings.TrimSpace(d.page.commands(t, "lictor apply"))
-	for line := range strings.Lines(d.Laptop("operator").Run(strings.Replace(apply, "-yes", "-plan", 1)).Stdout) {
-		if strings.HasPrefix(line, "! ") && !strings.Contains(line, "(in the tasks of stock)") {
-			t.Errorf("the plan has %q, want it to stop only for the tasks of stock", line)
-		}
+	result := d.Laptop("operator").Run(d.page.commands(t, "lictor apply"))
+	if result.Exit != 0 || strings.Contains(result.Stdout, "\n! ") || strings.Contains(result.Stderr, "calls from") {
+		t.Fatalf("the rename: %v\nwant no stop, and no warning about calls", result)
 	}
-	runAs(t, d.System, "operator", strings.Replace(apply, "-yes", "-yes -force", 1))
 
 	callers := d.sources["stock"]
 	for _, caller := range callers {

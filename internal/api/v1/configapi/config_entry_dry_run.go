@@ -56,6 +56,9 @@ func (a *API) tryTxn(ctx context.Context, caller acl.Caller, cmd fsm.ConfigEntry
 			result.Warnings = append(result.Warnings, r.nameWarnings(caller, name.Partition, list, i)...)
 		}
 	}
+	denials, deniedCalls := r.addressDenials(caller, run)
+	result.Warnings = append(result.Warnings, denials...)
+	result.Denied = deniedCalls
 	if a.CallWarnings != nil {
 		calls, err := a.CallWarnings(caller, run)
 		if err != nil {

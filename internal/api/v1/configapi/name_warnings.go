@@ -164,24 +164,29 @@ func (p *namePlan) addRemoved(task *proxycfg.NameTask, old, next []configentry.N
 // compare adds the effects on a task of changing the entries of one host name.
 func (p *namePlan) compare(task *proxycfg.NameTask, old, next []configentry.Name) {
 	wasPublished := len(old) > 0 && firstUnusable(task, old) < 0
+	usable := func(n configentry.Name) bool { return task.Use(&n) == proxycfg.ToMesh }
 	if i := firstUnusable(task, next); i >= 0 {
-		usable := func(n configentry.Name) bool { return task.Use(&n) == proxycfg.ToMesh }
 		if !task.PartialNames || !slices.ContainsFunc(next, usable) {
 			if wasPublished {
-				p.add(task, withdrawn(&next[i], task.Use(&next[i])))
+				p.add(task, withdrawn(task, old, &next[i]))
 			}
 			return
 		}
 	}
-	if !wasPublished {
+	if !wasPublished && slices.ContainsFunc(next, usable) {
 		p.add(task, nameEffect{
 			what:   "at a port that is not in the table, a call to a new name is refused, or reaches the caller itself if it listens there",
 			remedy: "list every port that callers use",
 		})
 	}
+	keepsPorts := wasPublished && slices.EqualFunc(old, next, func(a, b configentry.Name) bool { return a.Port == b.Port })
 	for _, n := range next {
 		to, isNew := n.Destination(""), !wasPublished || !slices.ContainsFunc(old, func(o configentry.Name) bool { return sameRoute(o, n) })
-		if isNew && n.Fallback && task.Use(&n) == proxycfg.ToMesh {
+		// Where intentions have decided about the calls so far, addressPlan compares them.
+		wasEnforced := wasPublished && slices.ContainsFunc(old, func(o configentry.Name) bool {
+			return o.Port == n.Port && !p.rulesOf(p.before, o.Destination("")).Audit
+		})
+		if isNew && n.Fallback && usable(n) && !wasEnforced {
 			p.moved[n] = append(p.moved[n], task)
 		}
 		switch {
@@ -190,7 +195,7 @@ func (p *namePlan) compare(task *proxycfg.NameTask, old, next []configentry.Name
 			p.add(task, unknownProxy(to))
 		case isNew && !p.backend(n).exists:
 			p.add(task, noProxy(n, "would lead"))
-		case to != task.Service:
+		case to != task.Service && !keepsPorts:
 			p.addSelfCalls(task, next, p.backend(n).ports)
 		}
 	}
@@ -208,10 +213,15 @@ func noProxy(n configentry.Name, verb string) nameEffect {
 	return nameEffect{what, "deploy it with the mesh first, or leave the name out", true}
 }
 
-// withdrawn describes an entry that takes its published name from a task.
-func withdrawn(n *configentry.Name, use proxycfg.NameUse) nameEffect {
+// withdrawn describes an entry that takes its published name from a task. old has the entries of that name before the change.
+func withdrawn(task *proxycfg.NameTask, old []configentry.Name, n *configentry.Name) nameEffect {
+	ledToOthers := slices.ContainsFunc(old, func(o configentry.Name) bool { return o.Destination("") != task.Service })
+	hadPort := slices.ContainsFunc(old, func(o configentry.Name) bool { return o.Port == n.Port })
+	if hadPort && !ledToOthers && n.Destination("") != task.Service { // Every rename does this to the old service.
+		return nameEffect{what: n.Name + " would no longer lead to the task itself", remedy: "that matters if they call their own name"}
+	}
 	what := n.Name + " would be withdrawn at all its ports, because "
-	if use == proxycfg.PortCollision {
+	if task.Use(n) == proxycfg.PortCollision {
 		what += fmt.Sprintf("port %d collides with the application's own", n.Port)
 		return nameEffect{what, "first deploy them with listen, and with the port in name_ports", true}
 	}

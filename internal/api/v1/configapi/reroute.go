@@ -35,23 +35,28 @@ type sidecar struct {
 // denied returns the calls of a pair that the change denies, at each service that they reach afterwards.
 func (r *rerouter) denied(c *observed.Call) (all []configentry.DeniedCall) {
 	for _, to := range r.destinations(c) {
-		call, rules := *c, r.rulesOf(r.after, to)
-		if to != c.Destination {
-			call.Destination, call.ByDestination = to, 0
-			if slices.ContainsFunc(r.sidecarsOf(to), func(s sidecar) bool { return s.proxy == callstats.BuiltInProxy }) {
-				rules = new(*rules)
-				rules.unparsed = true
-			}
-		}
-		if rules.Decide(c.Source).ByRequest() && r.changesRequests(c) { // like other parsing, it outdates the counted requests
-			rules = new(*rules)
-			rules.parsing = append(slices.Clip(rules.parsing), "rewritten")
-		}
-		if denied, changed := newlyDenied(&call, r.rulesOf(r.before, c.Destination), rules); changed {
+		if denied, changed := r.deniedAt(c, to); changed {
 			all = append(all, denied)
 		}
 	}
 	return all
+}
+
+// deniedAt is newlyDenied for the calls of a pair that reach a service after the change.
+func (r *rerouter) deniedAt(c *observed.Call, to configentry.Service) (configentry.DeniedCall, bool) {
+	call, rules := *c, r.rulesOf(r.after, to)
+	if to != c.Destination {
+		call.Destination, call.ByDestination = to, 0
+		if slices.ContainsFunc(r.sidecarsOf(to), func(s sidecar) bool { return s.proxy == callstats.BuiltInProxy }) {
+			rules = new(*rules)
+			rules.unparsed = true
+		}
+	}
+	if rules.Decide(c.Source).ByRequest() && r.changesRequests(c) { // like other parsing, it outdates the counted requests
+		rules = new(*rules)
+		rules.parsing = append(slices.Clip(rules.parsing), "rewritten")
+	}
+	return newlyDenied(&call, r.rulesOf(r.before, c.Destination), rules)
 }
 
 // changesRequests reports whether routers or splitters may give the requests of a pair other paths or headers after the change.
@@ -164,9 +169,7 @@ func (r *rerouter) upstreams(s *sidecar, names []configentry.Service) (all []cat
 			}
 		}
 		if implicit && len(all) == count {
-			all = append(all, catalog.Upstream{
-				DestinationName: name.Name, DestinationNamespace: name.Namespace, DestinationPartition: name.Partition,
-			})
+			all = append(all, upstreamTo(name, ""))
 		}
 	}
 	return all

@@ -42,10 +42,11 @@ type evidence struct {
 
 // verdict is what the configuration does with the calls of a pair, whatever the request and the health of the instances.
 type verdict struct {
-	problem *finding.Finding // nil if they arrive
-	missing *missingAddress  // set if that is the problem
-	absent  bool             // the destination has no instance
-	hidden  bool             // the token cannot read enough to tell
+	problem *finding.Finding    // nil if they arrive
+	missing *missingAddress     // set if that is the problem
+	absent  bool                // the destination has no instance
+	hidden  bool                // the token cannot read enough to tell
+	called  configentry.Service // the entrance that was explained
 }
 
 // isWorseThan reports whether a verdict with a problem replaces one whose calls arrive, or may arrive where they now cannot.
@@ -202,6 +203,12 @@ func (s *survey) judge(p pair) (verdict, error) {
 		}
 	}
 
+	return s.judgeEntrance(p, called)
+}
+
+// judgeEntrance returns the verdict for the calls of a pair that are addressed to called. The source has been read.
+func (s *survey) judgeEntrance(p pair, called configentry.Service) (verdict, error) {
+	source := s.sources[p.source]
 	if !s.mayReadPair(p) || !s.view.MayRead(called) || source.addressing == hiddenTasks {
 		return verdict{hidden: source.addressing != unknownAddress}, nil
 	}
@@ -238,7 +245,7 @@ func (s *survey) source(service configentry.Service) (*sourceTasks, error) {
 
 // verdict leaves out the stages that depend on the request or on health. The plan has its own list of denied calls.
 func (x *explainer) verdict() verdict {
-	v := verdict{missing: x.missing}
+	v := verdict{missing: x.missing, called: x.Destination}
 	for _, stage := range x.out.Stages {
 		if stage.Finding == nil {
 			continue

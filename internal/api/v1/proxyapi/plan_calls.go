@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/mesh/tasknames"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -153,8 +154,17 @@ func (plan *callPlan) effectOn(p pair, e evidence, wasAllowed bool) (effect, err
 	namingOp, named := firstOp(plan.named, entrances)
 	if changed && !newlyAllowed {
 		before, err := plan.before.judge(p)
-		if err != nil || after.isWorseThan(before) {
-			return effect{lost, op, after}, err
+		if err != nil {
+			return effect{}, err
+		}
+		if after.missing != nil && after.isWorseThan(before) {
+			after, err = plan.followAddresses(p, before.called)
+			if err != nil || after.problem == nil {
+				return effect{op: op, after: after}, err
+			}
+		}
+		if after.isWorseThan(before) {
+			return effect{lost, op, after}, nil
 		}
 	}
 	switch {
@@ -171,6 +181,37 @@ func (plan *callPlan) effectOn(p pair, e evidence, wasAllowed bool) (effect, err
 		return effect{opened, op, after}, nil
 	}
 	return effect{}, nil
+}
+
+// followAddresses returns the verdict after the change for the addresses at which the source has called a service. The application
+// keeps calling them, wherever they lead.
+func (plan *callPlan) followAddresses(p pair, called configentry.Service) (verdict, error) {
+	old, next := plan.before.sources[p.source], plan.after.sources[p.source]
+	var successors []configentry.Service
+	for _, n := range old.Entries(called) {
+		served := slices.ContainsFunc(old.Tasks, func(t tasknames.Task) bool { return t.Use(&n) == proxycfg.ToMesh })
+		if !served || !old.LeadsTo(&n, called) {
+			continue
+		}
+		to := called
+		if i := slices.IndexFunc(next.Table, func(kept configentry.Name) bool { return kept.Name == n.Name && kept.Port == n.Port }); i >= 0 {
+			to = next.Table[i].Destination(p.source.Partition)
+		}
+		successors = append(successors, to)
+	}
+	if len(successors) == 0 { // It has an upstream.
+		successors = append(successors, called)
+	}
+
+	hidden := false
+	for _, to := range successors {
+		v, err := plan.after.judgeEntrance(p, to)
+		if err != nil || v.problem != nil {
+			return v, err
+		}
+		hidden = hidden || v.hidden
+	}
+	return verdict{hidden: hidden}, nil
 }
 
 // firstOp returns the operation for the first of the services that has one.
