@@ -159,6 +159,15 @@ func TestPermissions_AllNeeded(t *testing.T) {
 	// The controllers run one after the other, each with a login of a service's task in the meantime.
 	ctx, end := context.WithCancel(t.Context())
 	var ended []<-chan int
+	var seen []string
+	awaitCall := func(role, action string) {
+		matches := func(call string) bool {
+			return strings.Contains(call, "/"+role+"/") && strings.HasSuffix(call, " "+action)
+		}
+		for !slices.ContainsFunc(seen, matches) {
+			seen = append(seen, <-calls)
+		}
+	}
 	for _, c := range []struct {
 		role, execution, variables string
 		policies                   []string
@@ -167,6 +176,7 @@ func TestPermissions_AllNeeded(t *testing.T) {
 		{"consul-controller", p.role("execution", "/", "", documented["execution"]...), controller(tokenSecret), documented["consul-controller"]},
 	} {
 		ended = append(ended, p.start(ctx, p.role(c.role, "/", "", c.policies...), c.execution, "controller", c.variables, "controller"))
+		awaitCall(c.role, "ListTasks") // the AWS SDK has read its variables, which the next container replaces
 	}
 	module := func(name string) func(string) []string {
 		return func(role string) []string {
@@ -187,14 +197,8 @@ func TestPermissions_AllNeeded(t *testing.T) {
 			t.Fatalf("%s: exit code %d", task.role, code)
 		}
 	}
-	waiting := []string{"module-controller ListTasks", "module-controller DescribeTasks", "consul-controller ListTasks", "consul-controller DescribeTasks"}
-	for len(waiting) > 0 {
-		call := <-calls
-		waiting = slices.DeleteFunc(waiting, func(one string) bool {
-			role, action, _ := strings.Cut(one, " ")
-			return strings.Contains(call, "/"+role+"/") && strings.HasSuffix(call, " "+action)
-		})
-	}
+	awaitCall("module-controller", "DescribeTasks")
+	awaitCall("consul-controller", "DescribeTasks")
 	end()
 	for _, e := range ended {
 		<-e
@@ -366,23 +370,14 @@ func (p *permissionsTest) start(ctx context.Context, role, execution, module, va
 	p.environment(environment)
 	var log bytes.Buffer
 	code := make(chan int, 1)
-	configured := make(chan struct{}) // the AWS SDK has read its variables, which the next container replaces
-	once := sync.OnceFunc(func() { close(configured) })
-	env := &command.Env{Out: &log, Err: &log, Getenv: func(name string) string {
-		if name == "AWS_ENDPOINT_URL" {
-			once()
-		}
-		return environment[name]
-	}}
+	env := &command.Env{Out: &log, Err: &log, Getenv: func(name string) string { return environment[name] }}
 	go func() {
 		result := command.Run(ctx, env, task.Root(), []string{subcommand})
 		if result != 0 {
 			p.Logf("%s: %s", subcommand, &log)
 		}
 		code <- result
-		once()
 	}()
-	<-configured
 	return code
 }
 

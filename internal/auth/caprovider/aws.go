@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws/arn"
@@ -34,7 +33,7 @@ func openAWS(ctx context.Context, name, target, id string) (awsResource, error) 
 	if cfg.Region == "" {
 		return r, invalid("the region of %s is unknown: use its ARN, or set AWS_REGION on the servers", id)
 	}
-	r.api, err = awsapi.New(ctx, cfg, name, os.Getenv("AWS_ENDPOINT_URL_"+strings.ToUpper(strings.ReplaceAll(name, "-", "_"))))
+	r.api, err = awsapi.New(ctx, cfg, name, "")
 	return r, err
 }
 

@@ -1,7 +1,6 @@
 package autojoin
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/url"
@@ -40,7 +39,7 @@ func findAWS(ctx context.Context, settings map[string]string) ([]string, error) 
 		}
 		return tasks(ctx, ecs, settings)
 	}
-	ec2, err := awsapi.New(ctx, cfg, "ec2", cmp.Or(settings["endpoint"], os.Getenv("AWS_ENDPOINT_URL_EC2")))
+	ec2, err := awsapi.New(ctx, cfg, "ec2", settings["endpoint"])
 	if err != nil {
 		return nil, err
 	}

@@ -41,6 +41,10 @@ func TestService_Endpoints(t *testing.T) {
 		{"AWS_USE_FIPS_ENDPOINT", "us-gov-west-1", "acm-pca", "https://acm-pca.us-gov-west-1.amazonaws.com"},
 		{"AWS_USE_FIPS_ENDPOINT", "us-east-1", "ec2", "https://ec2-fips.us-east-1.amazonaws.com"},
 		{"AWS_USE_DUALSTACK_ENDPOINT", "eu-central-1", "ecs", "https://ecs.eu-central-1.api.aws"},
+		// These are from the SDK's service/ecr v1.72.2 and service/servicediscovery v1.50.0.
+		{"AWS_USE_FIPS_ENDPOINT", "us-gov-west-1", "ecr", "https://api.ecr-fips.us-gov-west-1.amazonaws.com"},
+		{"AWS_USE_DUALSTACK_ENDPOINT", "us-east-1", "ecr", "https://ecr.us-east-1.api.aws"},
+		{"AWS_USE_FIPS_ENDPOINT", "us-gov-west-1", "servicediscovery", "https://servicediscovery-fips.us-gov-west-1.amazonaws.com"},
 	} {
 		t.Run(tc.variable+" "+tc.region+" "+tc.service, func(t *testing.T) {
 			if tc.variable != "" {

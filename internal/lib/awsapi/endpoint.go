@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -13,6 +14,7 @@ import (
 	smithyendpoints "github.com/aws/smithy-go/endpoints"
 
 	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/textfile"
 )
 
 // serviceIDs has the names of services in the SDK's settings, where they differ by more than case from those in signatures.
@@ -31,7 +33,7 @@ type endpointSource interface {
 
 // configuredEndpoint returns the URL that the SDK's settings have for a service, or "".
 func configuredEndpoint(ctx context.Context, cfg aws.Config, service string) string {
-	general := aws.ToString(cfg.BaseEndpoint)
+	general := textfile.Trim(aws.ToString(cfg.BaseEndpoint))
 	if ignore, _, _ := awsconfig.GetIgnoreConfiguredEndpoints(ctx, cfg.ConfigSources); ignore {
 		return general // only code can have set it
 	}
@@ -39,8 +41,9 @@ func configuredEndpoint(ctx context.Context, cfg aws.Config, service string) str
 		if _, isProfile := source.(awsconfig.SharedConfig); isProfile && os.Getenv("AWS_ENDPOINT_URL") != "" {
 			break // the variable for all services overrides a profile's setting for one
 		}
-		url, found, err := source.GetServiceBaseEndpoint(ctx, cmp.Or(serviceIDs[service], service))
-		if found && err == nil {
+		url, _, err := source.GetServiceBaseEndpoint(ctx, cmp.Or(serviceIDs[service], service))
+		url = textfile.Trim(url)
+		if err == nil && url != "" {
 			return url
 		}
 	}
@@ -69,11 +72,14 @@ func endpointURL(ctx context.Context, cfg aws.Config, service string) (string, e
 	} else {
 		at, err = sts.NewDefaultEndpointResolverV2().ResolveEndpoint(ctx, sts.EndpointParameters{Region: &cfg.Region, UseFIPS: &fips, UseDualStack: &dual}.WithDefaults())
 		name, domain, _ := strings.Cut(at.URI.Host, ".")
-		if fips && (service == "ecs" || service == "ecr" || service == "kms" || service == "codedeploy") {
+		if fips && slices.Contains([]string{"codedeploy", "ecr", "ecs", "kms", "servicediscovery"}, service) {
 			name = "sts-fips" // unlike STS, these have a -fips host in GovCloud too
 		}
+		if service == "monitoring" && strings.HasPrefix(cfg.Region, "us-gov-") {
+			name = "sts" // CloudWatch has no -fips host there, not even for dual-stack
+		}
 		at.URI.Host = service + strings.TrimPrefix(name, "sts") + "." + domain
-		if service == "ecr" {
+		if service == "ecr" && !dual {
 			at.URI.Host = "api." + at.URI.Host
 		}
 	}

@@ -13,8 +13,7 @@ import (
 
 // secretReader reads secrets from Secrets Manager and SSM by ARN.
 type secretReader struct {
-	getenv func(string) string
-	byARN  map[string]*awsapi.Service // clients by ARN
+	byARN map[string]*awsapi.Service // clients by ARN
 }
 
 // read returns the value of a secret in Secrets Manager or of an SSM parameter. As in a task definition, the ARN of a
@@ -34,7 +33,7 @@ func (s *secretReader) read(ctx context.Context, arn string) (logging.Secret, er
 }
 
 func (s *secretReader) secret(ctx context.Context, region, arn string) (logging.Secret, error) {
-	a, err := s.api(ctx, region, "secretsmanager", "SECRETS_MANAGER")
+	a, err := s.api(ctx, region, "secretsmanager")
 	if err != nil {
 		return "", err
 	}
@@ -76,7 +75,7 @@ func (s *secretReader) secret(ctx context.Context, region, arn string) (logging.
 }
 
 func (s *secretReader) parameter(ctx context.Context, region, arn string) (logging.Secret, error) {
-	a, err := s.api(ctx, region, "ssm", "SSM")
+	a, err := s.api(ctx, region, "ssm")
 	if err != nil {
 		return "", err
 	}
@@ -92,12 +91,12 @@ func (s *secretReader) parameter(ctx context.Context, region, arn string) (loggi
 	return logging.Secret(out.Parameter.Value), nil
 }
 
-func (s *secretReader) api(ctx context.Context, region, service, variable string) (*awsapi.Service, error) {
+func (s *secretReader) api(ctx context.Context, region, service string) (*awsapi.Service, error) {
 	key := service + " " + region
 	if a := s.byARN[key]; a != nil {
 		return a, nil
 	}
-	a, err := taskenv.OpenAWS(ctx, s.getenv, region, service, variable)
+	a, err := taskenv.OpenAWS(ctx, region, service)
 	if err != nil {
 		return nil, err
 	}

@@ -80,7 +80,7 @@ func Command() *command.Command {
 			if check {
 				return agentReady(ctx, env)
 			}
-			c.secrets = &secretReader{getenv: env.Getenv}
+			c.secrets = &secretReader{}
 			if err := c.prepare(ctx, env); err != nil {
 				return err
 			}

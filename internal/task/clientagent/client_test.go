@@ -22,7 +22,7 @@ import (
 )
 
 // secretsOf serves mock versions of Secrets Manager and SSM, with values by ARN.
-func secretsOf(t *testing.T, values func(arn string) string) string {
+func secretsOf(t *testing.T, values func(arn string) string) {
 	t.Helper()
 	t.Setenv("AWS_ACCESS_KEY_ID", "AKIDEXAMPLE")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
@@ -45,7 +45,7 @@ func secretsOf(t *testing.T, values func(arn string) string) string {
 		_, _ = w.Write([]byte(`{"__type":"AccessDeniedException","message":"no"}`))
 	}))
 	t.Cleanup(ts.Close)
-	return ts.URL
+	t.Setenv("AWS_ENDPOINT_URL", ts.URL)
 }
 
 const (
@@ -60,7 +60,7 @@ func newClientRun(w *tasktest.World, vars map[string]string) *clientRun {
 			Config: w.Config(fmt.Sprintf(`{"bootstrapDir":%q}`, w.Dir)), Log: w.Logger(), Getenv: getenv,
 			Task: &taskmeta.Task{Cluster: "prod", TaskARN: tasktest.TaskARN},
 		},
-		secrets: &secretReader{getenv: getenv}, ip: "10.0.3.17", interval: time.Millisecond,
+		secrets: &secretReader{}, ip: "10.0.3.17", interval: time.Millisecond,
 	}
 }
 
@@ -75,8 +75,8 @@ func TestAgent_Configuration(t *testing.T) {
 
 func TestSecrets_ARNForms(t *testing.T) {
 	const objectARN = "arn:aws:secretsmanager:us-west-2:123456789012:secret:object"
-	url := secretsOf(t, func(arn string) string { return map[string]string{caARN: "PEM", objectARN: `{"key":"PEM","n":1}`}[arn] })
-	s := &secretReader{getenv: func(name string) string { return map[string]string{"AWS_ENDPOINT_URL": url}[name] }}
+	secretsOf(t, func(arn string) string { return map[string]string{caARN: "PEM", objectARN: `{"key":"PEM","n":1}`}[arn] })
+	s := &secretReader{}
 	for arn, want := range map[string]string{
 		caARN: "", caARN + ":::": "", caARN + "::AWSPREVIOUS:": "", objectARN + ":key::": "", objectARN + ":key:AWSPREVIOUS:": "",
 		caARN + ":key::": "the secret is not a JSON object", objectARN + ":other::": `no string value for the JSON key "other"`, objectARN +
@@ -92,9 +92,9 @@ func TestSecrets_ARNForms(t *testing.T) {
 
 func TestSecrets_Sources(t *testing.T) {
 	w := tasktest.New(t)
-	url := secretsOf(t, func(arn string) string { return map[string]string{caARN: "CERT\n\n", gossipARN: "a2V5"}[arn] })
+	secretsOf(t, func(arn string) string { return map[string]string{caARN: "CERT\n\n", gossipARN: "a2V5"}[arn] })
 	c := newClientRun(w, map[string]string{
-		"AWS_ENDPOINT_URL": url, "CONSUL_CACERT_ARN": caARN, "CONSUL_HTTPS_CACERT_PEM": "HTTPS CERT", "CONSUL_GOSSIP_ENCRYPTION_KEY_ARN": gossipARN,
+		"CONSUL_CACERT_ARN": caARN, "CONSUL_HTTPS_CACERT_PEM": "HTTPS CERT", "CONSUL_GOSSIP_ENCRYPTION_KEY_ARN": gossipARN,
 	})
 	changed, err := c.readSecrets(t.Context())
 	if err != nil || !changed || c.gossipKey != "a2V5" {
@@ -113,7 +113,7 @@ func TestSecrets_Sources(t *testing.T) {
 		"arn:aws:s3:us-west-2:123456789012:x":                        "is not the ARN of a Secrets Manager secret or an SSM parameter",
 		"ca":                                                         "is not the ARN of a Secrets Manager secret",
 	} {
-		c := newClientRun(w, map[string]string{"AWS_ENDPOINT_URL": url, "CONSUL_CACERT_ARN": arn})
+		c := newClientRun(w, map[string]string{"CONSUL_CACERT_ARN": arn})
 		if _, err := c.readSecrets(t.Context()); err == nil || !strings.Contains(err.Error(), want) || !strings.HasPrefix(err.Error(), "CONSUL_CACERT_ARN: ") {
 			t.Errorf("%s: %v", arn, err)
 		}
@@ -126,14 +126,14 @@ func TestClient_ReloadsChangedCA(t *testing.T) {
 	answers := make(chan string, 1)
 	answers <- "FIRST"
 	value := "FIRST"
-	url := secretsOf(t, func(string) string {
+	secretsOf(t, func(string) string {
 		select {
 		case value = <-answers:
 		default:
 		}
 		return value
 	})
-	c := newClientRun(w, map[string]string{"AWS_ENDPOINT_URL": url, "CONSUL_CACERT_ARN": caARN})
+	c := newClientRun(w, map[string]string{"CONSUL_CACERT_ARN": caARN})
 	if _, err := c.readSecrets(t.Context()); err != nil || !c.followsSecrets() {
 		t.Fatal(err)
 	}

@@ -182,7 +182,7 @@ func (c *controller) connect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err = c.openAWS(ctx, c.Getenv, region); err != nil {
+	if err = c.openAWS(ctx, region); err != nil {
 		return err
 	}
 	if c.Config != nil {

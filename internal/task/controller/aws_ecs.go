@@ -39,8 +39,8 @@ type ecsAPI struct {
 	addressByID  map[string]taskowner.Task // of running tasks
 }
 
-func newECSAPI(ctx context.Context, getenv func(string) string, region, cluster string) (*ecsAPI, error) {
-	a, err := taskenv.OpenAWS(ctx, getenv, region, "ecs", "ECS")
+func newECSAPI(ctx context.Context, region, cluster string) (*ecsAPI, error) {
+	a, err := taskenv.OpenAWS(ctx, region, "ecs")
 	return &ecsAPI{aws: awsapi.ECSClient{Service: a}, cluster: cluster, now: time.Now, tagged: map[string]ecsTask{}}, err
 }
 

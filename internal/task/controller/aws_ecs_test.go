@@ -42,9 +42,10 @@ func newCluster(t *testing.T) *cluster {
 	} {
 		t.Setenv(name, value)
 	}
-	getenv := func(name string) string { return map[string]string{"AWS_ENDPOINT_URL_ECS": aws.URL()}[name] }
+	t.Setenv("AWS_ENDPOINT_URL_ECS", aws.URL())
+	t.Setenv("AWS_ENDPOINT_URL_CODEDEPLOY", aws.URL())
 	c := &cluster{t: t, aws: aws, now: time.Now()}
-	if c.ecs, err = newECSAPI(t.Context(), getenv, "us-west-2", clusterARN); err != nil {
+	if c.ecs, err = newECSAPI(t.Context(), "us-west-2", clusterARN); err != nil {
 		t.Fatal(err)
 	}
 	c.ecs.now = func() time.Time { return c.now }

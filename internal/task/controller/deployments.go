@@ -12,12 +12,12 @@ import (
 )
 
 // openAWS creates the parts of the controller that call AWS.
-func (c *controller) openAWS(ctx context.Context, getenv func(string) string, region string) error {
-	tasks, err := newECSAPI(ctx, getenv, region, c.clusterARN)
+func (c *controller) openAWS(ctx context.Context, region string) error {
+	tasks, err := newECSAPI(ctx, region, c.clusterARN)
 	if err != nil {
 		return err
 	}
-	codeDeploy, err := taskenv.OpenAWS(ctx, getenv, region, "codedeploy", "CODEDEPLOY")
+	codeDeploy, err := taskenv.OpenAWS(ctx, region, "codedeploy")
 	if err != nil {
 		return err
 	}

@@ -43,7 +43,7 @@ func TestDeployments_BesideTheCleanup(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := &controller{Env: taskenv.Env{Log: w.Logger()}, consul: consul, clusterARN: clusterARN, interval: time.Hour}
-	if err := c.openAWS(ctx, func(string) string { return ecs.aws.URL() }, "us-west-2"); err != nil {
+	if err := c.openAWS(ctx, "us-west-2"); err != nil {
 		t.Fatal(err)
 	}
 	if err := c.reconcile(ctx); err != nil {

@@ -31,7 +31,6 @@ type Embedded struct {
 	NodeAddress string // of the cluster's node in the catalog
 	Client      *api.Client
 	Log         *slog.Logger
-	Getenv      func(string) string
 
 	// OnlySetUp maintains the logins of tasks, and never calls ECS: a controller that logs in cleans up.
 	OnlySetUp bool
@@ -65,7 +64,7 @@ func (e Embedded) Run(ctx context.Context) error {
 	if e.OnlySetUp {
 		return c.setUpAndRun(ctx)
 	}
-	if err = c.openAWS(ctx, e.Getenv, cluster.Region); err != nil {
+	if err = c.openAWS(ctx, cluster.Region); err != nil {
 		return err
 	}
 	if err = c.setUpAndRun(ctx); err != nil {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"sync"
 	"time"
 
@@ -61,7 +60,7 @@ func (p *plane) runControllers(ctx context.Context) {
 func (p *plane) runController(ctx context.Context, cluster ControlledCluster, onlySetUp bool) {
 	c := controller.Embedded{
 		ClusterARN: cluster.ARN, Partition: cluster.Partition, RolePath: cluster.RolePath, ServerID: cluster.ServerID,
-		NodeAddress: p.address, Log: p.log.With("ecs_cluster", cluster.ARN), Getenv: os.Getenv, Trust: p.trustIn(cluster.Partition),
+		NodeAddress: p.address, Log: p.log.With("ecs_cluster", cluster.ARN), Trust: p.trustIn(cluster.Partition),
 		OnlySetUp: onlySetUp, Strict: p.access.Strict, PublishedConsulECS: p.access.PublishedConsulECS,
 		OnApply: func(err error) { p.failed.record(&cluster, err) },
 	}

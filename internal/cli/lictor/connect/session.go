@@ -41,13 +41,13 @@ var defaultTimeouts = timeouts{
 
 func openAccount(ctx context.Context, env *command.Env, config aws.Config) (a *account, err error) {
 	a = &account{config: config, warnings: env.Err, timeouts: defaultTimeouts}
-	if a.ecs, err = awsapi.New(ctx, config, "ecs", env.Getenv("AWS_ENDPOINT_URL_ECS")); err != nil {
+	if a.ecs, err = awsapi.New(ctx, config, "ecs", ""); err != nil {
 		return nil, err
 	}
-	if a.ssm, err = awsapi.New(ctx, config, "ssm", env.Getenv("AWS_ENDPOINT_URL_SSM")); err != nil {
+	if a.ssm, err = awsapi.New(ctx, config, "ssm", ""); err != nil {
 		return nil, err
 	}
-	a.secrets, err = awsapi.New(ctx, config, "secretsmanager", env.Getenv("AWS_ENDPOINT_URL_SECRETS_MANAGER"))
+	a.secrets, err = awsapi.New(ctx, config, "secretsmanager", "")
 	return a, err
 }
 

@@ -121,7 +121,7 @@ func (s *site) control(trust taskrole.Trust) {
 	defer cancel()
 	c := controller.Embedded{
 		ClusterARN: ecsARN, RolePath: "/plane/", NodeAddress: "127.0.0.1", Trust: controller.WithCluster(trust, ecsARN, "/plane/"),
-		Client: s.client, Log: slog.New(slog.NewTextHandler(s.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})), Getenv: os.Getenv,
+		Client: s.client, Log: slog.New(slog.NewTextHandler(s.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
 	}
 	running.Go(func() {
 		defer cancel()

@@ -94,7 +94,7 @@ func (f *SetupFile) secretStore(ctx context.Context) (secretStore, error) {
 		return nil, err
 	}
 	if f.Secrets.Store == parameterStore {
-		store, err := awsapi.New(ctx, cfg, "ssm", os.Getenv("AWS_ENDPOINT_URL_SSM"))
+		store, err := awsapi.New(ctx, cfg, "ssm", "")
 		return &parameterStoreClient{store}, err
 	}
 	return &secretsManagerStore{secretsmanager.NewFromConfig(cfg)}, nil

@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -155,7 +154,7 @@ func (c *Collector) unreachableFrom(ctx context.Context, caller configentry.Serv
 // interfacesOf reads the network interfaces of tasks, and then those of their targets that are not among them.
 func (c *Collector) interfacesOf(ctx context.Context, targets map[*facts.Deployment][]facts.Target) (*inspect.Network, error) {
 	n := &inspect.Network{}
-	ec2, err := awsapi.New(ctx, c.AWS.Config, "ec2", os.Getenv("AWS_ENDPOINT_URL_EC2"))
+	ec2, err := awsapi.New(ctx, c.AWS.Config, "ec2", "")
 	if err != nil {
 		return n, err
 	}

@@ -3,7 +3,6 @@ package collect
 import (
 	"context"
 	"encoding/json"
-	"os"
 	"strings"
 
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/facts"
@@ -31,7 +30,7 @@ func (c *Collector) secret(ctx context.Context, from string) (string, error) {
 	if parts := strings.Split(from, ":"); len(parts) >= 7 && parts[0] == "arn" && parts[2] == "secretsmanager" {
 		return c.readSecretsManager(ctx, parts)
 	}
-	client, err := awsapi.New(ctx, c.AWS.Config, "ssm", os.Getenv("AWS_ENDPOINT_URL_SSM"))
+	client, err := awsapi.New(ctx, c.AWS.Config, "ssm", "")
 	if err != nil {
 		return "", err
 	}
@@ -43,7 +42,7 @@ func (c *Collector) secret(ctx context.Context, from string) (string, error) {
 // readSecretsManager reads a secret. Its ARN has seven parts, optionally followed by a JSON key, a version stage and a
 // version ID.
 func (c *Collector) readSecretsManager(ctx context.Context, parts []string) (string, error) {
-	client, err := awsapi.New(ctx, c.AWS.Config, "secretsmanager", os.Getenv("AWS_ENDPOINT_URL_SECRETS_MANAGER"))
+	client, err := awsapi.New(ctx, c.AWS.Config, "secretsmanager", "")
 	if err != nil {
 		return "", err
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"time"
 
@@ -57,7 +56,7 @@ func (r *reader) readNetwork(ctx context.Context, m *moveState) error {
 	if err := r.readInterfaceIDs(ctx, m); err != nil {
 		return err
 	}
-	ec2, err := awsapi.New(ctx, r.AWS.Config, "ec2", os.Getenv("AWS_ENDPOINT_URL_EC2"))
+	ec2, err := awsapi.New(ctx, r.AWS.Config, "ec2", "")
 	if err != nil {
 		return err
 	}

@@ -2,7 +2,6 @@ package security
 
 import (
 	"context"
-	"os"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
@@ -32,7 +31,7 @@ func reviewPorts(ctx context.Context, lines review.Lines, config aws.Config, tas
 		}
 	}
 	var n inspect.Network
-	ec2, err := awsapi.New(ctx, config, "ec2", os.Getenv("AWS_ENDPOINT_URL_EC2"))
+	ec2, err := awsapi.New(ctx, config, "ec2", "")
 	if err == nil {
 		err = n.Read(ctx, ec2, "network-interface-id", inspect.Unique(ids))
 	}
