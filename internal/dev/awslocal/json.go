@@ -44,6 +44,7 @@ var jsonServices = map[string]jsonService{
 		"ListServiceDeployments":     with((*Server).listServiceDeployments),
 		"DescribeServiceDeployments": with((*Server).describeServiceDeployments),
 		"StopServiceDeployment":      with((*Server).stopServiceDeployment),
+		"GetTaskProtection":          with((*Server).getTaskProtection),
 		"UpdateTaskProtection":       with((*Server).updateTaskProtection),
 	}},
 	"codedeploy": {"CodeDeploy_20141006", map[string]jsonAction{

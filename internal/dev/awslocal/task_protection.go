@@ -29,6 +29,36 @@ type taskProtectionResult struct {
 	Failures []failure        `json:"failures"`
 }
 
+type getTaskProtectionInput struct {
+	Cluster string   `json:"cluster"`
+	Tasks   []string `json:"tasks"` // IDs or ARNs
+}
+
+func (s *Server) getTaskProtection(who caller, in getTaskProtectionInput) (any, *apiError) {
+	cluster, err := who.cluster(in.Cluster)
+	if err != nil {
+		return nil, err
+	}
+	result := taskProtectionResult{Tasks: []taskProtection{}, Failures: []failure{}}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, ref := range in.Tasks {
+		arn, t := s.findTask(who, cluster, ref)
+		if err := who.requireIn(cluster, "ecs:GetTaskProtection", arn); err != nil {
+			return nil, err
+		}
+		switch reason := s.protectionFailure(t, false); {
+		case reason != "":
+			result.Failures = append(result.Failures, failure{arn, reason})
+		case t.protectedUntil.After(s.now()):
+			result.Tasks = append(result.Tasks, taskProtection{ARN: arn, Enabled: true, Expires: epoch{t.protectedUntil}})
+		default:
+			result.Tasks = append(result.Tasks, taskProtection{ARN: arn})
+		}
+	}
+	return result, nil
+}
+
 // updateTaskProtection sets or clears the scale-in protection of tasks. A protected task stays in its target groups and in Service
 // Connect, which ECS makes it leave only when it stops it.
 func (s *Server) updateTaskProtection(who caller, in updateTaskProtectionInput) (any, *apiError) {
@@ -83,7 +113,9 @@ func (s *Server) protectionFailure(t *task, enable bool) string {
 			others++
 		}
 	}
-	if enable && others >= s.observe(v).Describe().Desired {
+	// AWS's list of failure reasons also has this one while protected tasks keep a deployment from its steady state.
+	state := s.observe(v)
+	if enable && (others >= state.Describe().Desired || state.BlockedByProtection()) {
 		return "DEPLOYMENT_BLOCKED"
 	}
 	return ""

@@ -46,6 +46,16 @@ func TestTaskProtection_OutlastsDeployment(t *testing.T) {
 		t.Errorf("protecting more than the desired tasks fails with %q, want DEPLOYMENT_BLOCKED", got)
 	}
 
+	if got := s.protect(true, 0); !slices.Equal(got, []string{"DEPLOYMENT_BLOCKED"}) {
+		t.Errorf("renewing a protection that holds up the deployment fails with %q, want DEPLOYMENT_BLOCKED", got)
+	}
+	in := &ecs.GetTaskProtectionInput{Cluster: new("default"), Tasks: []string{before[0].ID, s.tasks()[3].ID}}
+	read, err := s.client.GetTaskProtection(t.Context(), in)
+	s.must(err)
+	if got := read.ProtectedTasks; len(got) != 2 || !got[0].ProtectionEnabled || got[0].ExpirationDate == nil || got[1].ProtectionEnabled {
+		t.Errorf("GetTaskProtection() = %+v, want a protected task with its expiry, and an unprotected one", got)
+	}
+
 	s.set(Unhealthy, 0)
 	s.expect("HHHHH")
 	s.protect(false, 0)

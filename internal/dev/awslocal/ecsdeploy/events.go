@@ -69,6 +69,9 @@ func (s *Service) reportSteadyState() {
 	s.wasSteady = steady
 }
 
+// BlockedByProtection reports whether the scheduler has found that only protected tasks keep a deployment from its end.
+func (s *Service) BlockedByProtection() bool { return s.blockingTasks > 0 }
+
 // reportProtection adds an event if only protected tasks of earlier revisions keep a deployment from its end.
 func (s *Service) reportProtection() {
 	var blocking []Task
