@@ -195,6 +195,7 @@ func (e *exit) openOldPath(t *testing.T) {
 
 // emptyNameTable checks what the page says of open connections.
 func (e *exit) emptyNameTable(t *testing.T) {
+	e.mustRun(t, e.operator.RunLocal, e.script(t, "leave -plan"))
 	e.mustRun(t, e.operator.Run, e.script(t, ".Names = []"))
 
 	written := time.Now()

@@ -39,6 +39,7 @@ var (
 	}
 	leaveActions = []string{
 		"ecs:UpdateTaskProtection", "elasticloadbalancing:DescribeTargetHealth", "elasticloadbalancing:DescribeTargetGroupAttributes",
+		"ecs:GetTaskProtection", "application-autoscaling:DescribeScalableTargets",
 	}
 	// deployActions are what somebody who runs the services has anyway.
 	deployActions = []string{

@@ -1,6 +1,7 @@
 package leave
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -17,17 +18,16 @@ import (
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
 
-const (
-	protectionBatch   = 10
-	protectionMinutes = 2880 // the maximum: an expiry would stop all old tasks at once
-	elbVersion        = "2015-12-01"
-)
+const elbVersion = "2015-12-01"
+
+// uncheckedWait is how long a task without any health check has to run until ECS counts it as healthy.
+const uncheckedWait = 40 * time.Second
 
 type object = map[string]any
 
 // account is the APIs of AWS in one region.
 type account struct {
-	region      string
+	config      aws.Config
 	ecs         awsapi.ECSClient
 	elb         *awsapi.Service
 	definitions map[string]*definition // by ARN
@@ -40,25 +40,61 @@ type definition struct {
 	checked bool              // an essential container has a health check
 }
 
+// withoutMesh returns the input for RegisterTaskDefinition.
+func (d *definition) withoutMesh() (object, error) {
+	text, err := taskdefinition.WithoutMesh(d.text)
+	if err != nil {
+		return nil, err
+	}
+	return decodeObject(text)
+}
+
+func decodeObject(text []byte) (decoded object, _ error) {
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.UseNumber()
+	err := decoder.Decode(&decoded)
+	return decoded, err
+}
+
 // ecsService is a service in the format of the ECS API.
 type ecsService struct {
 	ServiceName, Status, TaskDefinition string
 	DesiredCount                        int
 	DeploymentController                struct{ Type string }
-	DeploymentConfiguration             struct{ MaximumPercent int }
+	DeploymentConfiguration             deploymentConfiguration
 	LoadBalancers                       []object
 	ServiceRegistries                   []object
 	Deployments                         []ecsDeployment // the primary one first
 }
 
+type deploymentConfiguration struct {
+	MaximumPercent int
+	Strategy       string
+	Alarms         struct {
+		AlarmNames []string
+		Enable     bool
+	}
+}
+
 type ecsDeployment struct {
-	ID, RolloutState            string
-	ServiceConnectConfiguration object
+	ID, RolloutState, TaskDefinition string
+	CreatedAt                        float64
+	FailedTasks                      int
+	ServiceConnectConfiguration      object
+	NetworkConfiguration             object
+}
+
+// serviceConnect returns the configuration of Service Connect, nil if that is not enabled.
+func (d ecsDeployment) serviceConnect() object {
+	if d.ServiceConnectConfiguration["enabled"] == true {
+		return d.ServiceConnectConfiguration
+	}
+	return nil
 }
 
 func openAccount(ctx context.Context, config aws.Config) (_ *account, err error) {
 	config = awsapi.OutlastThrottling(config, nil) // many services exceed the rate limits of ECS
-	a := &account{region: config.Region, definitions: map[string]*definition{}}
+	a := &account{config: config, definitions: map[string]*definition{}}
 	if a.ecs, err = awsapi.NewECS(ctx, config, ""); err != nil {
 		return nil, err
 	}
@@ -70,19 +106,20 @@ func (a *account) callECS(ctx context.Context, action string, input, output any)
 	return a.ecs.JSON(ctx, awsapi.ECS+action, input, output)
 }
 
-// readServices returns the services that deploy the mesh's containers, or still have tasks with them.
+// readServices returns all services of some clusters.
 func (a *account) readServices(ctx context.Context, clusters []string) (services []*service, _ error) {
 	for _, cluster := range clusters {
 		all, err := a.readCluster(ctx, cluster)
 		if err != nil {
-			return nil, fmt.Errorf("cannot read the cluster %s in %s: %w", cluster, a.region, err)
+			return nil, fmt.Errorf("cannot read the cluster %s in %s: %w", cluster, a.config.Region, err)
 		}
 		if len(all) == 0 {
-			return nil, fmt.Errorf("the cluster %s in %s has no services: check its name, the region and the AWS profile", cluster, a.region)
+			return nil, fmt.Errorf("the cluster %s in %s has no services: check its name, the region and the AWS profile",
+				cluster, a.config.Region)
 		}
-		services = append(services, slices.DeleteFunc(all, func(s *service) bool { return s.mesh == nil })...)
+		services = append(services, all...)
 	}
-	for _, s := range services {
+	for _, s := range filter(services, (*service).inMesh) {
 		var err error
 		if s.drainTime, err = a.drainTime(ctx, s); err != nil {
 			return nil, err
@@ -104,9 +141,15 @@ func (a *account) readCluster(ctx context.Context, cluster string) ([]*service, 
 		return nil, err
 	}
 	for _, s := range services {
-		switch {
+		s.source = revision{ecsDeployment: s.ecs.primary(), definition: s.current}
+		s.source.TaskDefinition = s.ecs.TaskDefinition
+		switch serving := s.servingOldTasks(); {
 		case s.deploysMesh():
-			s.mesh = s.current.mesh
+			s.original = s.current
+			s.mesh = s.original.mesh
+		case len(serving) > 0:
+			s.original = a.definitions[serving[0].TaskDefinitionARN]
+			s.mesh = s.original.mesh
 		case len(s.oldTasks) > 0:
 			s.mesh = a.definitions[s.oldTasks[0].TaskDefinitionARN].mesh
 		}
@@ -257,30 +300,32 @@ func (a *account) update(ctx context.Context, s *service, input object) (deploym
 	return output.Service.primary().ID, err
 }
 
-// setProtection sets or clears the scale-in protection of tasks. A task that has begun to stop meanwhile is no error.
-func (a *account) setProtection(ctx context.Context, cluster string, tasks []*awsapi.Task, enabled bool) error {
-	for batch := range slices.Chunk(tasks, protectionBatch) {
-		var arns []string
-		for _, t := range batch {
-			arns = append(arns, t.TaskARN)
+// healthyTasks returns those tasks of a service that pass the health checks of their containers and of its load balancers.
+func (a *account) healthyTasks(ctx context.Context, s *service, tasks []*awsapi.Task) ([]*awsapi.Task, error) {
+	tasks = filter(tasks, func(t *awsapi.Task) bool { return a.isHealthy(s, t) })
+	for _, group := range s.targetGroups() {
+		if len(tasks) == 0 {
+			break
 		}
-		input := object{"cluster": cluster, "tasks": arns, "protectionEnabled": enabled}
-		if enabled {
-			input["expiresInMinutes"] = protectionMinutes
+		healthy, err := a.healthyTargets(ctx, group)
+		if err != nil {
+			return nil, err
 		}
-		var output struct {
-			Failures []struct{ ARN, Reason string }
-		}
-		if err := a.callECS(ctx, "UpdateTaskProtection", input, &output); err != nil {
-			return err
-		}
-		for _, f := range output.Failures {
-			if f.Reason == "DEPLOYMENT_BLOCKED" {
-				return fmt.Errorf("%s: %s: more tasks would be protected than the desired count; raise that", f.ARN, f.Reason)
-			}
-		}
+		tasks = filter(tasks, func(t *awsapi.Task) bool { return slices.Contains(healthy, t.Attachment("privateIPv4Address")) })
 	}
-	return nil
+	return tasks, nil
+}
+
+func (a *account) isHealthy(s *service, t *awsapi.Task) bool {
+	switch {
+	case !isRunning(t):
+		return false
+	case a.definitions[t.TaskDefinitionARN].checked:
+		return t.HealthStatus == "HEALTHY"
+	case len(s.ecs.LoadBalancers) > 0:
+		return true
+	}
+	return t.StartedAt != 0 && time.Since(awsapi.Time(t.StartedAt)) >= uncheckedWait
 }
 
 // healthyTargets returns the addresses that pass the health check of a target group.

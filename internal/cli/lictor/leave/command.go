@@ -15,7 +15,7 @@ import (
 )
 
 type options struct {
-	clusters                  command.ListFlag
+	clusters, revisions       command.ListFlag
 	aws                       awscreds.Options
 	dir                       string // for the new task definitions
 	namespace                 string // of Service Connect
@@ -34,7 +34,8 @@ func newCommand(pollInterval time.Duration) *command.Command {
 		Long: "The command needs no servers. It removes the mesh's containers from the task definitions that the services run now,\n" +
 			"shows its plan, and asks for confirmation. It protects the old tasks from scale-in, deploys the services, and\n" +
 			"releases the old tasks when all new ones are healthy, callers first. If it is interrupted, run it again.\n\n" +
-			"Each DIR has config entries, as for lictor apply or from lictor export. Their intentions and names give the order.\n" +
+			"Each DIR has config entries, as for lictor apply or from lictor export. Their intentions and names give the order,\n" +
+			"and the plan checks that each name leads to the same service afterwards.\n" +
 			"Without them, all services that both call and serve stop their old tasks together.\n\n" +
 			"First let the tasks reach each other's application ports: the command does not read or change security groups.",
 		Flags: func(fs *flag.FlagSet) {
@@ -43,6 +44,8 @@ func newCommand(pollInterval time.Duration) *command.Command {
 			fs.StringVar(&o.dir, "o", "leave", "`directory` for the new task definitions; a file that you have edited there is used as it is")
 			fs.StringVar(&o.namespace, "service-connect", "",
 				"give Service Connect in this `namespace` to services without it, with the names in DIR")
+			fs.Var(&o.revisions, "revision",
+				"`family:number` of the task definition that a service with an unfinished deployment leaves with; can be repeated")
 			fs.BoolVar(&o.now, "now", false, "do not keep the old tasks, because their calls fail already")
 			fs.BoolVar(&o.force, "force", false, "deploy although the plan has problems")
 			fs.BoolVar(&o.planOnly, "plan", false, "only write the task definitions and show the plan")
@@ -72,23 +75,23 @@ func (o *options) run(ctx context.Context, env *command.Env, dirs []string) erro
 	if err != nil {
 		return err
 	}
-	services, err := account.readServices(ctx, slices.Compact(slices.Sorted(slices.Values(o.clusters))))
+	all, err := account.readServices(ctx, slices.Compact(slices.Sorted(slices.Values(o.clusters))))
 	if err != nil {
 		return err
 	}
-	if len(services) == 0 {
-		command.Fprintf(env.Out, "No service of %s in %s has the mesh's containers.\n", o.clusters.String(), account.region)
+	if !slices.ContainsFunc(all, (*service).inMesh) {
+		command.Fprintf(env.Out, "No service of %s in %s has the mesh's containers.\n", o.clusters.String(), config.Region)
 		return nil
 	}
 
-	p, err := newPlan(services, entries, o)
+	p, err := newPlan(ctx, account, all, entries, o)
 	if err != nil {
 		return err
 	}
 	p.print(env.Out)
 	switch {
 	case p.hasProblems() && !o.force:
-		return errors.New("nothing was changed: solve the problems marked with !, or pass -force")
+		return errors.New("nothing was changed: the plan has problems, which are marked with !")
 	case o.planOnly:
 		return nil
 	case !o.yes && !lictor.Confirmed(env):

@@ -20,6 +20,7 @@ const maxFileBytes = 4 << 20
 // entries is what the operator's files show of the calls in the mesh.
 type entries struct {
 	intentions []*configentry.Entry
+	routing    []*configentry.Entry // routers, splitters and resolvers
 	names      []configentry.Name
 }
 
@@ -60,6 +61,8 @@ func (all *entries) add(path string) error {
 	switch e := parsed.Entry; {
 	case e.ServiceIntentions != nil:
 		all.intentions = append(all.intentions, e)
+	case e.ServiceRouter != nil, e.ServiceSplitter != nil, e.ServiceResolver != nil:
+		all.routing = append(all.routing, e)
 	case e.ProxyDefaults != nil:
 		all.names = append(all.names, e.ProxyDefaults.Names...)
 	}

@@ -2,9 +2,11 @@ package leave
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"flag"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -18,8 +20,10 @@ import (
 	"github.com/lictor/lictor/internal/cli/awscreds"
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
 	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/dev/awslocal/ecsdeploy"
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/test/support/testkit"
 )
 
@@ -87,28 +91,49 @@ func (s *site) runTask(r awslocal.RunRequest) (string, error) {
 	}
 	id.Store(task.ID)
 	health := awslocal.Healthy
-	if !old && s.broken.Load() && r.Definition.Containers[0].Image != "fixed" {
+	hangs := slices.ContainsFunc(r.Definition.Containers, func(c taskdef.Container) bool { return c.Image == "hangs" })
+	if hangs || !old && s.broken.Load() && r.Definition.Containers[0].Image != "fixed" {
 		health = awslocal.Unknown
 	}
 	return task.ID, s.aws.SetContainer(task.ID, awslocal.Container{Name: "app", Known: awslocal.Running, Health: health})
 }
 
-// create starts a service in the mesh, at port 8080 and with two tasks. settings are further fields of CreateService.
-func (s *site) create(name string, settings object, flags ...string) {
+// define registers a definition in the mesh, at port 8080. app has further fields of its container.
+func (s *site) define(name string, app object, flags ...string) (arn string) {
 	s.t.Helper()
+	if app != nil && !slices.Contains(flags, "-named-port=http:8080") {
+		flags = append(flags, "-port=8080")
+	}
 	fs := flag.NewFlagSet("", flag.ContinueOnError)
 	read := taskdefinition.SettingsFlags(fs)
 	s.must(fs.Parse(append(flags, "-kind=sidecar", "-server-addr=https://server.internal:8501", "-consul-ecs-image=consul-ecs:1")))
 	mesh, err := read()
 	s.must(err)
+	container := object{
+		"name": "app", "image": "app", "portMappings": []object{{"containerPort": 8080}},
+		"healthCheck": object{"command": []string{"CMD", "true"}},
+	}
+	maps.Copy(container, app)
+	text, err := json.Marshal(container)
+	s.must(err)
 	definition, _, err := taskdefinition.Decorate(fmt.Appendf(nil, `{"family": %q, "cpu": "256", "memory": "512",
 		"taskRoleArn": "arn:aws:iam::123456789012:role/consul-ecs/web", "executionRoleArn": "arn:aws:iam::123456789012:role/execution",
-		"containerDefinitions": [{"name": "app", "image": "app", "portMappings": [{"containerPort": 8080}],
-			"healthCheck": {"command": ["CMD", "true"]}}]}`, name), *mesh)
+		"containerDefinitions": [%s]}`, name, text), *mesh)
 	s.must(err)
-	arn, err := s.account.register(s.t.Context(), definition)
+	arn, err = s.account.register(s.t.Context(), definition)
 	s.must(err)
+	return arn
+}
 
+// create starts a service in the mesh, with two tasks. settings are further fields of CreateService.
+func (s *site) create(name string, settings object, flags ...string) {
+	s.t.Helper()
+	s.createWith(name, nil, settings, flags...)
+}
+
+func (s *site) createWith(name string, app, settings object, flags ...string) {
+	s.t.Helper()
+	arn := s.define(name, app, flags...)
 	input := object{
 		"cluster": "prod", "serviceName": name, "taskDefinition": arn, "desiredCount": 2,
 		"networkConfiguration": object{"awsvpcConfiguration": object{"subnets": awslocal.DefaultSubnets(), "assignPublicIp": "ENABLED"}},
@@ -150,16 +175,22 @@ func (s *site) edit(pattern, from, to string) {
 	s.must(os.WriteFile(files[0], bytes.ReplaceAll(text, []byte(from), []byte(to)), 0o600))
 }
 
-// leave runs the command with an input, and fails unless it has an exit code and prints some texts.
-func (s *site) leave(input, args string, wantExit int, want ...string) {
-	s.t.Helper()
+func runLeave(ctx context.Context, input, args string) (exit int, output string) {
 	var out bytes.Buffer
 	env := &command.Env{In: strings.NewReader(input), Out: &out, Err: &out, Getenv: os.Getenv}
 	root := &command.Command{Name: "lictor", Sub: []*command.Command{newCommand(10 * time.Millisecond)}}
-	exit := command.Run(s.t.Context(), env, root, strings.Fields("leave -cluster prod -timeout 1m "+args))
-	if exit != wantExit || slices.ContainsFunc(want, func(text string) bool { return !strings.Contains(out.String(), text) }) {
-		s.t.Fatalf("lictor leave %s: exit code %d, want %d and %q:\n%s", args, exit, wantExit, want, &out)
+	exit = command.Run(ctx, env, root, strings.Fields("leave -cluster prod -timeout 1m "+args))
+	return exit, out.String()
+}
+
+// leave runs the command with an input, and fails unless it has an exit code and prints some texts.
+func (s *site) leave(input, args string, wantExit int, want ...string) (output string) {
+	s.t.Helper()
+	exit, output := runLeave(s.t.Context(), input, args)
+	if exit != wantExit || slices.ContainsFunc(want, func(text string) bool { return !strings.Contains(output, text) }) {
+		s.t.Fatalf("lictor leave %s: exit code %d, want %d and %q:\n%s", args, exit, wantExit, want, output)
 	}
+	return output
 }
 
 func (s *site) stoppedOldTasks() []string {
@@ -199,7 +230,10 @@ func TestLeave_CallersFirst(t *testing.T) {
 		t.Fatalf("web has revision %d before a confirmation, want 1", got)
 	}
 
-	s.leave("yes\n", "mesh", 0, "Out of the mesh: 3 services")
+	output := s.leave("yes\n", "mesh", 0, "Out of the mesh: 3 services")
+	if got := strings.Count(output, "not checked: whether scaling"); got != 1 {
+		t.Errorf("a note of all services is printed %d times, want once:\n%s", got, output)
+	}
 	s.expectStopped("web web api api db db")
 	s.leave("", "mesh", 0, "No service of prod")
 }
@@ -239,11 +273,11 @@ func TestLeave_ResumesDuringRelease(t *testing.T) {
 }
 
 func TestIsHealthy_WithoutHealthCheck(t *testing.T) {
-	r := &rollout{account: &account{definitions: map[string]*definition{"api:2": {}}}}
+	a := &account{definitions: map[string]*definition{"api:2": {}}}
 	now := float64(time.Now().Unix())
 	for startedAt, want := range map[float64]bool{0: false, now: false, now - 60: true} {
 		task := &awsapi.Task{TaskDefinitionARN: "api:2", LastStatus: running, DesiredStatus: running, StartedAt: startedAt}
-		if got := r.isHealthy(&service{}, task); got != want {
+		if got := a.isHealthy(&service{}, task); got != want {
 			t.Errorf("isHealthy() = %t at %.0f for startedAt %.0f, want %t", got, now, startedAt, want)
 		}
 	}
@@ -291,6 +325,7 @@ func TestLeave_DeniedProtectionDeploysNothing(t *testing.T) {
 
 func TestLeave_WaitsForCodeDeploy(t *testing.T) {
 	s := newSite(t)
+	s.aws.SetDeploymentBehavior("", ecsdeploy.Behavior{Minute: 10 * time.Millisecond})
 	const group = "arn:aws:elasticloadbalancing:us-west-2:123456789012:targetgroup/web/0123456789abcdef"
 	s.create("db", inServiceConnect)
 	s.create("web", object{
@@ -300,6 +335,20 @@ func TestLeave_WaitsForCodeDeploy(t *testing.T) {
 	s.leave("", "-yes", 1, "! web cannot find it without Service Connect")
 	s.leave("", "-yes -force -timeout 500ms", 1, "task-definition/web:2 now.", "timeout")
 	s.expectStopped("")
+
+	config, err := awscreds.Options{}.Load(t.Context(), &command.Env{})
+	s.must(err)
+	codeDeploy, err := awsapi.New(t.Context(), config, "codedeploy", "")
+	s.must(err)
+	call := func(action, key string, value any) {
+		input := object{"applicationName": "shop", "deploymentGroupName": "web", key: value}
+		s.must(codeDeploy.JSON(t.Context(), "CodeDeploy_20141006."+action, input, &struct{}{}))
+	}
+	call("CreateDeploymentGroup", "ecsServices", []object{{"clusterName": "prod", "serviceName": "web"}})
+	const appSpec = `{"Resources": [{"TargetService": {"Properties": {"TaskDefinition": "web:2"}}}]}`
+	call("CreateDeployment", "revision", object{"revisionType": "AppSpecContent", "appSpecContent": object{"content": appSpec}})
+	s.leave("", "-yes -force", 0)
+	s.expectStopped("web web db db")
 }
 
 // lictor import ecs writes HCL, and audit mode without sources.

@@ -2,6 +2,7 @@ package leave
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,11 +11,11 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/lictor/lictor/internal/cli/lictor"
-	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -24,112 +25,190 @@ import (
 // plan is what the command will do.
 type plan struct {
 	*options
-	services []*service
-	waves    [][]*service // callers first
+	files     *entries
+	services  []*service   // that leave
+	waves     [][]*service // callers first
+	cloudMap  cloudMap
+	endpoints []endpoint // of all services of the clusters
 }
 
 // newPlan writes the new task definitions, and changes nothing in AWS.
-func newPlan(services []*service, files *entries, o *options) (*plan, error) {
-	p := &plan{options: o, services: services}
-	for _, s := range services {
-		s.callers = slices.DeleteFunc(slices.Clone(services), func(caller *service) bool { return !files.mayCall(caller, s) })
+func newPlan(ctx context.Context, a *account, all []*service, files *entries, o *options) (*plan, error) {
+	p := &plan{options: o, files: files, services: filter(all, (*service).inMesh)}
+	if err := a.chooseSources(ctx, p.services, o.revisions); err != nil {
+		return nil, err
 	}
-	p.waves = inWaves(services)
+	if err := checkRevisions(all, o.revisions); err != nil {
+		return nil, err
+	}
+	for _, s := range p.services {
+		s.callers = filter(p.services, func(caller *service) bool { return files.mayCall(caller, s) })
+	}
+	p.waves = inWaves(p.services)
 
-	for _, s := range services {
+	for _, s := range p.services {
+		if err := a.readProtection(ctx, s, o.dir); err != nil {
+			return nil, err
+		}
 		if s.current == nil {
-			s.note("you have to replace its task sets by ones without the mesh")
+			s.note("its deployment controller is EXTERNAL: the command waits for task sets without the mesh, and does not check them")
 			continue
 		}
 		if err := p.planService(s, files.namesOf(s)); err != nil {
 			return nil, fmt.Errorf("service %s: %w", s.name, err)
 		}
 	}
-	for _, s := range services {
+
+	p.cloudMap = a.readCloudMap(ctx, all, o.namespace)
+	for _, s := range all {
+		p.endpoints = append(p.endpoints, p.cloudMap.endpointsOf(s)...)
+	}
+	if err := p.checkResult(); err != nil {
+		return nil, err
+	}
+	a.checkMetrics(ctx, p.services)
+	return p, ctx.Err()
+}
+
+// checkResult finds what works only with the mesh, in the definitions and settings that the new tasks get.
+func (p *plan) checkResult() error {
+	for _, s := range p.services {
+		p.checkProtection(s)
 		switch {
-		case len(files.names) == 0:
+		case len(p.files.names) == 0:
 			s.checkOldPath(s.hasServiceConnect()) // a client of Service Connect may have no name in the mesh either
-		case len(files.namesOf(s)) > 0:
+		case len(p.files.namesOf(s)) > 0:
 			s.checkOldPath(len(s.connectPorts()) > 0)
 		}
 	}
-	return p, nil
+	for _, s := range p.services {
+		if s.result == nil || s.original == nil || s.original.mesh == nil {
+			continue
+		}
+		before, err := s.original.withoutMesh()
+		if err != nil {
+			return fmt.Errorf("service %s: %w", s.name, err)
+		}
+		s.settings = compareSettings(before, s.result)
+		s.checkMovedPort()
+		s.checkLoopback()
+		p.checkCalls(s)
+	}
+	return nil
 }
 
 func (p *plan) planService(s *service, names []configentry.Name) error {
-	text, err := taskdefinition.WithoutMesh(s.current.text)
+	definition, err := s.source.definition.withoutMesh()
 	if err != nil {
-		return err
-	}
-	var definition object
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.UseNumber()
-	if err := decoder.Decode(&definition); err != nil {
 		return err
 	}
 	lacksServiceConnect := !s.hasServiceConnect() || len(names) > 0 && len(s.connectPorts()) == 0
 	if p.namespace != "" && lacksServiceConnect && s.deployedByECS() {
 		s.addServiceConnect(p.namespace, names, definition)
 	}
-	s.moveLoadBalancers(definition)
-
-	edited, err := p.writeDefinition(s, definition)
-	if err != nil {
+	if err := p.writeDefinition(s, definition); err != nil {
 		return err
 	}
-	switch {
-	case edited:
-		s.note("you have edited its file")
-	case s.deploysMesh():
-		s.checkApplication()
-	case s.ecs.primary().RolloutState == rolloutFailed:
+	s.moveLoadBalancers(s.result)
+	s.checkMappings()
+
+	switch deployed := s.deploysResult(); {
+	case deployed && s.ecs.primary().RolloutState == rolloutFailed:
 		s.note("its deployment without the mesh has failed, and is repeated")
-	case s.serviceConnect == nil:
+	case deployed:
 		s.definition = nil
 		s.note("it is deployed already, and has %s left", plural.Count(len(s.oldTasks), "old task"))
 		return nil
+	case !reflect.DeepEqual(s.result, definition):
+		s.note("you have edited its file")
 	}
 	if !s.deployedByECS() {
 		s.note("its deployment controller is %s: you have to deploy the revision that this command registers", s.ecs.DeploymentController.Type)
 	}
-	if room := s.room(); p.protects(s) && room < s.ecs.DesiredCount {
-		s.note("its maximumPercent lets only %d of %d new tasks start before the old ones stop", room, s.ecs.DesiredCount)
-	}
 	return nil
+}
+
+// deploysResult reports whether the primary deployment is the planned one already.
+func (s *service) deploysResult() bool {
+	if s.deploysMesh() {
+		return false
+	}
+	deployed, err := s.current.withoutMesh()
+	return err == nil && reflect.DeepEqual(deployed, s.result) && len(s.changedSettings()) == 0
+}
+
+// changedSettings returns the input of UpdateService, without the task definition. ECS keeps the others from the primary deployment.
+func (s *service) changedSettings() object {
+	input := object{}
+	if s.loadBalancers != nil {
+		input["loadBalancers"] = s.loadBalancers
+	}
+	switch next := s.nextServiceConnect(); {
+	case !s.changesServiceConnect():
+	case next == nil:
+		input["serviceConnectConfiguration"] = object{"enabled": false}
+	default:
+		input["serviceConnectConfiguration"] = next
+	}
+	if network := s.source.NetworkConfiguration; network != nil && !reflect.DeepEqual(network, s.ecs.primary().NetworkConfiguration) {
+		input["networkConfiguration"] = network
+	}
+	return input
 }
 
 // protects reports whether the old tasks of a service have to outlive its deployment. An earlier run may have protected them for
 // callers that have left since.
-func (p *plan) protects(s *service) bool { return !p.now && (len(s.callers) > 0 || !s.deploysMesh()) }
+func (p *plan) protects(s *service) bool { return !p.now && len(s.callers)+len(s.protection.own) > 0 }
+
+func (p *plan) checkProtection(s *service) {
+	if count := len(s.protection.foreign); count > 0 {
+		s.note("something else has protected %s from scale-in: the command waits for that to end, whatever the order",
+			plural.Count(count, "old task"))
+	}
+	if !p.protects(s) {
+		return
+	}
+	if s.protection.unreadable {
+		s.note("not checked: whether its tasks protect themselves, which the command overrides; that needs ecs:GetTaskProtection")
+	}
+	switch room := s.room(); {
+	case room == s.ecs.DesiredCount:
+	case room == 0 && s.gainsNames() && len(s.callers) > 0:
+		s.problem("its maximumPercent lets no new task start before the old ones stop, and new callers cannot find the old ones")
+	default:
+		s.note("its maximumPercent lets only %d of %d new tasks start before the old ones stop", room, s.ecs.DesiredCount)
+	}
+}
 
 // writeDefinition sets the service's new task definition from its file, which it writes if there is none. The name has the present
 // revision, so that the file of an earlier rehearsal cannot bring back an old image.
-func (p *plan) writeDefinition(s *service, definition object) (edited bool, _ error) {
+func (p *plan) writeDefinition(s *service, definition object) error {
 	var generated bytes.Buffer
 	encoder := json.NewEncoder(&generated)
 	encoder.SetEscapeHTML(false)
 	encoder.SetIndent("", "  ")
 	if err := encoder.Encode(definition); err != nil {
-		return false, err
+		return err
 	}
 
-	revision := strings.ReplaceAll(filepath.Base(s.ecs.TaskDefinition), ":", ".")
+	revision := strings.ReplaceAll(s.source.name(), ":", ".")
 	if s.serviceConnect != nil {
 		revision += ".service-connect" // its ports have names
 	}
-	s.file = filepath.Join(p.dir, filepath.Base(s.cluster), s.name, revision+".json")
+	s.file = filepath.Join(s.directory(p.dir), revision+".json")
 	text, err := lictor.ReadBounded(s.file, maxFileBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		text = generated.Bytes()
 		err = errors.Join(os.MkdirAll(filepath.Dir(s.file), 0o700), os.WriteFile(s.file, text, 0o600))
 	}
 	if err != nil {
-		return false, err
+		return err
 	}
 	if err := json.Unmarshal(text, &s.definition); err != nil {
-		return false, fmt.Errorf("%s: %w", s.file, err)
+		return fmt.Errorf("%s: %w", s.file, err)
 	}
-	return !bytes.Equal(bytes.TrimSpace(text), bytes.TrimSpace(generated.Bytes())), nil
+	s.result, err = decodeObject(text)
+	return err
 }
 
 // objects returns the objects in the list at key.
@@ -172,15 +251,14 @@ func (s *service) addServiceConnect(namespace string, names []configentry.Name, 
 			s.problem("it loses the name %s:%d, since no container maps port %d", n.Name, n.Port, port)
 			continue
 		case taken[port]:
-			s.problem("it loses the name %s:%d, since Service Connect has one name for a port: keep the right one in a copy of the table",
-				n.Name, n.Port)
+			s.note("it loses the name %s:%d, since Service Connect has one name for a port", n.Name, n.Port)
 			continue
 		case mapping["name"] == nil:
 			mapping["name"] = fmt.Sprint("port-", port)
 		}
 		taken[port] = true
 		alias := object{"dnsName": n.Name, "port": n.Port}
-		served = append(served, object{"portName": mapping["name"], "discoveryName": discoveryName, "clientAliases": []object{alias}})
+		served = append(served, object{"portName": mapping["name"], "discoveryName": discoveryName, "clientAliases": []any{alias}})
 		s.note("it gets Service Connect, as %s:%d", n.Name, n.Port)
 	}
 
@@ -218,46 +296,65 @@ func (s *service) moveLoadBalancers(definition object) {
 	}
 }
 
-// checkApplication finds the settings of the application that work only with the mesh.
-func (s *service) checkApplication() {
-	settings := s.mesh
-	port := settings.Service.Port
-	switch moved := settings.Application.MovedPort(); {
-	case moved != 0:
-		s.problem("the application listens on port %d: edit the file, so that it listens on 0.0.0.0:%d", moved, port)
-	case settings.Application.Listen == ecsconfig.ListenLoopback && !s.receivesThroughServiceConnect():
-		s.problem("the application listens on 127.0.0.1: edit the file, so that it listens on 0.0.0.0:%d", port)
+// checkMappings finds ports that the new definition lacks. ECS would reject it only after other services have been deployed.
+func (s *service) checkMappings() {
+	for _, served := range s.connectPorts() {
+		if s.containerPort(served) == 0 {
+			s.problem("Service Connect calls its port %s, which the file does not map", served["portName"])
+		}
 	}
-	for _, u := range settings.Proxy.Upstreams {
-		s.problem("the application calls %s at localhost:%d: edit the file, so that it calls that service's name",
-			u.DestinationName, u.LocalBindPort)
+	balancers := s.loadBalancers
+	if balancers == nil {
+		balancers = s.ecs.LoadBalancers
 	}
-	if settings.Transparent() {
-		s.problem("the application may call names that end in .consul: edit the file, so that it calls other names")
+	for _, balancer := range balancers {
+		port := intAt(balancer, "containerPort")
+		mapped := slices.ContainsFunc(objects(s.result, "containerDefinitions"), func(c object) bool {
+			return slices.ContainsFunc(objects(c, "portMappings"), func(m object) bool { return intAt(m, "containerPort") == port })
+		})
+		if !mapped {
+			s.problem("its load balancer calls port %d, which the file does not map", port)
+		}
 	}
 }
 
 // checkOldPath finds callers that cannot resolve the service without the mesh.
 func (s *service) checkOldPath(inServiceConnect bool) {
-	const remedy = "pass -service-connect NAMESPACE"
 	if len(s.callers) == 0 || len(s.ecs.ServiceRegistries) > 0 {
 		return
 	}
 	if !inServiceConnect {
-		s.problem("it has no name in Service Connect or Cloud Map, so its callers cannot find it: %s", remedy)
+		s.lacksOldPath = true
+		s.problem("it has no name in Service Connect or Cloud Map, so its callers cannot find it%s", serviceConnectAdvice(s))
 		return
 	}
 	without := slices.DeleteFunc(slices.Clone(s.callers), (*service).hasServiceConnect)
 	if len(without) > 0 {
-		s.problem("%s cannot find it without Service Connect: %s", strings.Join(namesOf(without), ", "), remedy)
+		s.lacksOldPath = true
+		s.problem("%s cannot find it without Service Connect%s", strings.Join(namesOf(without), ", "), serviceConnectAdvice(without...))
 	}
+}
+
+// serviceConnectAdvice returns the end of a message, which is empty if the flag cannot help one of the services.
+func serviceConnectAdvice(services ...*service) string {
+	if slices.ContainsFunc(services, func(s *service) bool { return !s.deployedByECS() || s.serviceConnect != nil }) {
+		return ""
+	}
+	return ": pass -service-connect NAMESPACE"
 }
 
 func (p *plan) hasProblems() bool {
 	return slices.ContainsFunc(p.services, func(s *service) bool { return len(s.problems) > 0 })
 }
 
-func (p *plan) print(w io.Writer) {
+// printServices prints a note of several services once, after them.
+func (p *plan) printServices(w io.Writer) {
+	noted := map[string][]string{}
+	for _, s := range p.services {
+		for _, note := range s.notes {
+			noted[note] = append(noted[note], s.name)
+		}
+	}
 	for _, s := range p.services {
 		mark := "~"
 		if s.definition == nil {
@@ -265,12 +362,27 @@ func (p *plan) print(w io.Writer) {
 		}
 		command.Fprintf(w, "%s %s  %s\n", mark, s.name, s.file)
 		for _, note := range s.notes {
-			command.Fprintf(w, "    %s\n", note)
+			if len(noted[note]) == 1 {
+				command.Fprintf(w, "    %s\n", note)
+			}
 		}
 		for _, problem := range s.problems {
 			command.Fprintf(w, "    ! %s\n", problem)
 		}
 	}
+	for _, note := range slices.Sorted(maps.Keys(noted)) {
+		switch names := noted[note]; len(names) {
+		case 1:
+		case len(p.services):
+			command.Fprintf(w, "Each service: %s\n", note)
+		default:
+			command.Fprintf(w, "Each of %s: %s\n", strings.Join(names, ", "), note)
+		}
+	}
+}
+
+func (p *plan) print(w io.Writer) {
+	p.printServices(w)
 	if p.now {
 		fmt.Fprintln(w, "\nECS replaces the old tasks in any order, so their calls can fail.")
 	} else {
@@ -279,7 +391,7 @@ func (p *plan) print(w io.Writer) {
 			command.Fprintf(w, "  %d. %s\n", i+1, strings.Join(namesOf(wave), ", "))
 		}
 	}
-	fmt.Fprintln(w, "\nThe new tasks call each other without mutual TLS and intentions, at the applications' ports.\n"+
+	fmt.Fprintln(w, "\nThe new tasks call each other without mutual TLS, intentions and routes, at the applications' ports.\n"+
 		"Their security groups must allow that already: this command does not check them.\n"+
 		"Service Connect and Cloud Map can send calls to a new task before its application listens. Those calls can fail.")
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/lictor/lictor/internal/lib/plural"
 )
 
-// uncheckedWait is how long a task without any health check has to run until ECS counts it as healthy.
-const uncheckedWait = 40 * time.Second
+// progressInterval is the least time between two lines about one wait.
+const progressInterval = time.Minute
 
 // rollout carries out a plan.
 //
@@ -36,35 +36,43 @@ func (r *rollout) logf(format string, args ...any) {
 
 func (r *rollout) run(ctx context.Context) error {
 	fmt.Fprintln(r.out)
-	for _, step := range []func(context.Context) error{r.protect, r.deploy, r.release} {
+	for _, step := range []func(context.Context) error{r.checkUnchanged, r.protect, r.deploy, r.release} {
 		if err := step(ctx); err != nil {
 			return fmt.Errorf("%w\nOld tasks can still be protected from scale-in, for 48 hours. Run the command again to go on", err)
 		}
 	}
-	r.logf("Out of the mesh: %s. Remove the sidecars from your stacks and pipelines before these deploy again.",
+	r.logf("Out of the mesh: %s. A stack or pipeline that still has the sidecar brings it back.",
 		plural.Count(len(r.services), "service"))
+	return nil
+}
+
+// checkUnchanged fails if the plan is outdated, since the operator may have taken long to confirm.
+func (r *rollout) checkUnchanged(ctx context.Context) error {
+	planned := map[*service]ecsService{}
+	for _, s := range r.services {
+		planned[s] = s.ecs
+	}
+	if err := r.account.refresh(ctx, r.services); err != nil {
+		return err
+	}
+	for _, s := range r.services {
+		replaced := s.ecs.TaskDefinition != planned[s].TaskDefinition || s.ecs.primary().ID != planned[s].primary().ID
+		sourceListed := slices.ContainsFunc(s.ecs.Deployments, func(d ecsDeployment) bool { return d.ID == s.source.ID })
+		if replaced || s.source.ID != "" && !sourceListed {
+			return fmt.Errorf("the deployments of %s have changed since the plan", s.name)
+		}
+	}
 	return nil
 }
 
 // protect also clears the protection of an earlier run, if this one has -now.
 func (r *rollout) protect(ctx context.Context) error {
-	if err := r.account.refresh(ctx, r.services); err != nil { // the operator may have taken long to confirm
-		return err
-	}
 	count := 0
 	for _, s := range r.services {
-		if len(s.callers) == 0 && s.deploysMesh() { // its application may have protected its tasks itself
-			continue
-		}
-		tasks := s.servingOldTasks()
-		err := r.account.setProtection(ctx, s.cluster, tasks, !r.now)
-		switch {
-		case err != nil && r.now:
-			r.logf("Cannot release the old tasks of %s, which matters only if they are protected: %v", s.name, err)
-		case err != nil:
+		if err := r.protectService(ctx, s); err != nil {
 			return fmt.Errorf("cannot protect the old tasks of %s: %w", s.name, err)
 		}
-		count += len(tasks)
+		count += len(s.protection.own)
 	}
 	if !r.now {
 		r.logf("Protected from scale-in: %s.", plural.Count(count, "old task"))
@@ -72,11 +80,37 @@ func (r *rollout) protect(ctx context.Context) error {
 	return nil
 }
 
+func (r *rollout) protectService(ctx context.Context, s *service) error {
+	if err := r.account.readProtection(ctx, s, r.dir); err != nil {
+		return err
+	}
+	if r.now {
+		if err := r.account.release(ctx, s); err != nil {
+			r.logf("Cannot release the old tasks of %s, which matters only if they are protected: %v", s.name, err)
+		}
+		return nil
+	}
+	if len(s.callers) == 0 {
+		return s.protection.save() // an empty record shows a later run that no protection is ours
+	}
+
+	switch blocked, err := r.account.protect(ctx, s); {
+	case err != nil:
+		return err
+	case blocked > 0 && s.deploysMesh():
+		return errors.New("DEPLOYMENT_BLOCKED: other protected tasks hold up its deployment, or reach its desired count")
+	case blocked > 0: // its deployment runs already, so stopping here would not keep these tasks either
+		r.logf("ECS does not protect %s of %s, which can stop out of order.", plural.Count(blocked, "old task"), s.name)
+	}
+	return nil
+}
+
 // deploy returns when the new tasks are healthy. If the old tasks are in Service Connect or Cloud Map, new callers can use them, so all
 // services are deployed together. Otherwise a service has to be ready before its callers.
 func (r *rollout) deploy(ctx context.Context) error {
+	outdated := filter(r.services, r.lacksNames) // this needs the deployments as they are before this run
 	batches := [][]*service{r.services}
-	if slices.ContainsFunc(r.services, func(s *service) bool { return s.serviceConnect != nil }) {
+	if slices.ContainsFunc(r.services, func(s *service) bool { return s.changesServiceConnect() || s.gainsNames() }) {
 		batches = slices.Clone(r.waves)
 		slices.Reverse(batches)
 	}
@@ -86,7 +120,7 @@ func (r *rollout) deploy(ctx context.Context) error {
 				return fmt.Errorf("cannot deploy %s: %w", s.name, err)
 			}
 		}
-		if err := r.redeployCycles(ctx, batch); err != nil {
+		if err := r.redeploy(ctx, batch, outdated); err != nil {
 			return err
 		}
 		if err := r.await(ctx, "healthy new tasks of", batch, r.isReady); err != nil {
@@ -110,13 +144,8 @@ func (r *rollout) deployService(ctx context.Context, s *service) error {
 		return nil
 	}
 
-	input := object{"taskDefinition": arn}
-	if s.loadBalancers != nil {
-		input["loadBalancers"] = s.loadBalancers
-	}
-	if s.serviceConnect != nil {
-		input["serviceConnectConfiguration"] = s.serviceConnect
-	}
+	input := s.changedSettings()
+	input["taskDefinition"] = arn
 	if s.deployment, err = r.account.update(ctx, s, input); err != nil {
 		return err
 	}
@@ -124,12 +153,20 @@ func (r *rollout) deployService(ctx context.Context, s *service) error {
 	return nil
 }
 
-// redeployCycles deploys a service again if one that it calls has got Service Connect after it. A task knows only the names that
-// existed when its deployment began.
-func (r *rollout) redeployCycles(ctx context.Context, batch []*service) error {
+// lacksNames reports whether a service that is deployed already began that deployment before one that it calls had its names.
+func (r *rollout) lacksNames(s *service) bool {
+	return s.definition == nil && slices.ContainsFunc(r.services, func(called *service) bool {
+		since, gainsNames := called.namedSince()
+		return gainsNames && slices.Contains(called.callers, s) && (since == 0 || since >= s.ecs.primary().CreatedAt)
+	})
+}
+
+// redeploy deploys a service again if one that it calls has got Service Connect after it, in this batch or in an earlier run. A task
+// knows only the names that existed when its deployment began.
+func (r *rollout) redeploy(ctx context.Context, batch, outdated []*service) error {
 	for i, s := range batch {
-		lacksName := slices.ContainsFunc(batch[i+1:], func(later *service) bool {
-			return later.serviceConnect != nil && slices.Contains(later.callers, s)
+		lacksName := slices.Contains(outdated, s) || slices.ContainsFunc(batch[i+1:], func(later *service) bool {
+			return later.changesServiceConnect() && slices.Contains(later.callers, s)
 		})
 		if !lacksName || !s.deployedByECS() {
 			continue
@@ -152,32 +189,9 @@ func (r *rollout) isReady(ctx context.Context, s *service) (bool, error) {
 		wanted = s.room()
 	}
 
-	tasks := slices.DeleteFunc(slices.Clone(s.newTasks), func(t *awsapi.Task) bool { return !r.isHealthy(s, t) })
-	for _, group := range s.targetGroups() {
-		if len(tasks) < wanted {
-			break
-		}
-		healthy, err := r.account.healthyTargets(ctx, group)
-		if err != nil {
-			return false, err
-		}
-		tasks = slices.DeleteFunc(tasks, func(t *awsapi.Task) bool { return !slices.Contains(healthy, t.Attachment("privateIPv4Address")) })
-	}
-	return len(tasks) >= wanted, nil
-}
-
-func (r *rollout) isHealthy(s *service, t *awsapi.Task) bool {
-	switch {
-	case t.LastStatus != running || t.DesiredStatus != running:
-		return false
-	case s.deployedByECS() && t.StartedBy != s.deployment:
-		return false
-	case r.account.definitions[t.TaskDefinitionARN].checked:
-		return t.HealthStatus == "HEALTHY"
-	case len(s.ecs.LoadBalancers) > 0:
-		return true
-	}
-	return t.StartedAt != 0 && time.Since(awsapi.Time(t.StartedAt)) >= uncheckedWait
+	tasks := filter(s.newTasks, func(t *awsapi.Task) bool { return !s.deployedByECS() || t.StartedBy == s.deployment })
+	healthy, err := r.account.healthyTasks(ctx, s, tasks)
+	return len(healthy) >= wanted, err
 }
 
 // deploymentFailure returns an error if the deployment of this run has failed or was replaced. One that is not listed yet is neither,
@@ -206,23 +220,29 @@ func (r *rollout) release(ctx context.Context) error {
 			return err
 		}
 	}
-	return nil
+	// A low maximumPercent lets some new tasks start only now.
+	return r.await(ctx, "the remaining new tasks of", r.services, r.isReady)
 }
 
 // releaseTogether releases old tasks so that their applications get the signal at the same time, which is the best that a cycle can
 // have. ECS first lets load balancers drain, so a service with less draining is released that much later.
 func (r *rollout) releaseTogether(ctx context.Context, wave []*service) error {
-	protected := slices.DeleteFunc(slices.Clone(wave), func(s *service) bool { return !r.protects(s) || len(s.oldTasks) == 0 })
+	protected := filter(wave, func(s *service) bool { return !r.now && len(s.protection.own) > 0 && len(s.oldTasks) > 0 })
 	slices.SortStableFunc(protected, func(a, b *service) int { return cmp.Compare(b.drainTime, a.drainTime) })
 	began := time.Now()
 	for _, s := range protected {
 		if !backoff.For(ctx, protected[0].drainTime-s.drainTime-time.Since(began)) {
 			return ctx.Err()
 		}
-		if err := r.account.setProtection(ctx, s.cluster, s.oldTasks, false); err != nil {
+		if err := r.account.readProtection(ctx, s, r.dir); err != nil { // a task may have begun a job meanwhile
+			return err
+		}
+		if err := r.account.release(ctx, s); err != nil {
 			return fmt.Errorf("cannot release the old tasks of %s: %w", s.name, err)
 		}
-		r.logf("Released the old tasks of %s.", s.name)
+	}
+	if len(protected) > 0 {
+		r.logf("Released the old tasks of %s.", strings.Join(namesOf(protected), ", "))
 	}
 	return nil
 }
@@ -231,6 +251,7 @@ func (r *rollout) releaseTogether(ctx context.Context, wave []*service) error {
 func (r *rollout) await(ctx context.Context, what string, services []*service, done func(context.Context, *service) (bool, error)) error {
 	deadline := time.Now().Add(r.timeout)
 	logged := ""
+	var loggedAt time.Time
 	for {
 		if err := r.account.refresh(ctx, services); err != nil {
 			return err
@@ -250,9 +271,10 @@ func (r *rollout) await(ctx context.Context, what string, services []*service, d
 			return nil
 		case time.Now().After(deadline):
 			return fmt.Errorf("timeout after %v of waiting for %s %s: see their events in ECS", r.timeout, what, list)
-		case list != logged:
+		case list != logged && time.Since(loggedAt) >= progressInterval:
 			r.logf("Waiting for %s %s.", what, list)
 			logged = list
+			loggedAt = time.Now()
 		}
 		if !backoff.For(ctx, r.pollInterval) {
 			return ctx.Err()
