@@ -75,3 +75,23 @@ var (
 		Remedy:   "correct or remove the value",
 	})
 )
+
+// Rules about paths that a request can bypass. Writes and the security review report them.
+var (
+	PathRuleBypassable = define(Definition{
+		Code: "path-rule-bypassable", Group: adviceGroup, Severity: Warning, Permission: ReadEntry,
+		What: "{call}: {restriction} can be bypassed, because requests that it does not match, " +
+			"such as other spellings of the path, are allowed by {allow}",
+		Remedy: "list all paths that callers need, and deny the rest",
+	})
+	NormalizationWeakened = define(Definition{
+		Code: "normalization-weakened", Group: adviceGroup, Severity: Warning, Permission: ReadEntry,
+		What:   "{setting} weakens every rule about paths: a rule for /public/ also allows {path}",
+		Remedy: "check that no application behind such a rule resolves that path",
+	})
+	PathRulesNotCompared = define(Definition{
+		Code: "path-rules-not-compared", Group: adviceGroup, Severity: Warning, Permission: ReadEntry,
+		What:   "{entry} has too many rules about paths to compare them all",
+		Remedy: "check that no restriction comes before a wider allow",
+	})
+)

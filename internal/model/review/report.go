@@ -20,10 +20,19 @@ type Report struct {
 	Partitions []string  // those that were reviewed, with all their namespaces
 	Lines      Lines     // one for each requirement; those for auth methods and tasks are not checked
 	Proxies    []Proxy   // registered sidecars and gateways, for the lines that need AWS
+	Advice     []Advice  // rules about paths that a request can bypass; servers up to 0.5.0 send none
 
 	Access        []access.Entry     `json:",omitempty"` // who can obtain which access
 	Privileges    []access.Privilege `json:",omitempty"` // what a task would get with a role that the servers do not know as a task's
 	RevokedPeople []string           `json:",omitempty"` // names under which no login succeeds, whatever Access has for their role
+}
+
+// Advice is a finding that belongs to no line, and changes no status or exit code.
+type Advice struct {
+	Code    finding.Code // stable across releases, and described in docs/reference/findings.md
+	Subject string       // the kind and the name of a config entry
+	What    string       // what was found
+	Fix     string       // what to change or check
 }
 
 // Proxy is a registered sidecar or gateway.

@@ -19,6 +19,7 @@ type change struct {
 	before, after *state.Tx
 	intentions    *Intentions
 	rules         map[serviceInState]*DestinationRules
+	pathsChecked  []*configentry.Entry
 	err           error // the first error of a read
 }
 
@@ -75,7 +76,7 @@ func warnOfOwner(r *httpserver.Request, before *state.Tx, to configentry.Service
 // warnOfChange adds the warnings about the completed write of an entry to the response.
 func (a *API) warnOfChange(r *httpserver.Request, before *state.Tx, kind configentry.Kind, name configentry.Service) {
 	c := a.newChange(before, a.Intentions.Store.Read())
-	warnings := c.warnings(r.Caller, kind, name)
+	warnings := append(c.warnings(r.Caller, kind, name), c.pathWarnings(r.Caller, kind, name)...)
 	if kind == configentry.KindServiceIntentions {
 		for _, call := range c.openedCalls(name) {
 			// Whoever deletes a denial or adds a grant expects to open calls, unlike one who deletes a grant.

@@ -29,8 +29,12 @@ type CallWarnings func(acl.Caller, DryRun) ([]configentry.TxnMessage, error)
 func (a *API) tryTxn(ctx context.Context, caller acl.Caller, cmd fsm.ConfigEntryTxn, result *configentry.TxnResult) error {
 	before := a.Entries.Store.Read()
 	after, err := cmd.Try(before)
-	if err != nil || !slices.ContainsFunc(cmd.Ops, changesIntentions) {
+	if err != nil {
 		return err
+	}
+	result.Warnings = append(result.Warnings, a.newChange(before, after).txnPathWarnings(caller, cmd.Ops)...)
+	if !slices.ContainsFunc(cmd.Ops, changesIntentions) {
+		return nil
 	}
 	list, err := a.Observed(ctx)
 	if err != nil {

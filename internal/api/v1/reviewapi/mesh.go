@@ -10,7 +10,9 @@ import (
 
 	"github.com/hashicorp/go-memdb"
 
+	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/lib/plural"
+	"github.com/lictor/lictor/internal/mesh/pathrules"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -49,6 +51,29 @@ func (r *request) checkIntentions() error {
 	}
 	r.Examined(plural.Count(len(entries), "destination"), review.AuditMode, review.WildcardAllow)
 	return err
+}
+
+// checkPathRules adds advice. A line would fail pipelines that pass today: with such a rule, and whenever lictor is newer than the servers.
+func (r *request) checkPathRules() error {
+	r.report.Advice = []review.Advice{}
+	defaultAllow := slices.ContainsFunc(r.servers, func(s Server) bool { return !s.Settings.IntentionsDeny })
+	related := operation.ConfigEntries(r.tx, nil, nil)
+	for _, kind := range pathrules.Kinds {
+		entries, err := r.entries(kind)
+		if err != nil {
+			return err
+		}
+		for _, e := range entries {
+			found, err := pathrules.Check(e, defaultAllow, &related)
+			if err != nil {
+				return err
+			}
+			for _, f := range found {
+				r.report.Advice = append(r.report.Advice, review.Advice{Code: f.Code, Subject: f.Name, What: f.What, Fix: f.Remedy})
+			}
+		}
+	}
+	return nil
 }
 
 // wildcardFinding returns the finding for an intention. remote is the peer or sameness group of its source, if any.

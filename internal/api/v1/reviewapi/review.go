@@ -48,6 +48,9 @@ func (a *API) Review(ctx context.Context, caller acl.Caller) (*review.Report, er
 	if err != nil {
 		return nil, err
 	}
+	if err := r.checkPathRules(); err != nil {
+		return nil, err
+	}
 	r.Conclude()
 	return report, nil
 }

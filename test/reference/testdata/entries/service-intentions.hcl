@@ -4,7 +4,10 @@ Name = "api"
 Sources = [
   { Name = "web", Action = "allow" },
   {
-    Name        = "reports"
-    Permissions = [{ Action = "allow", HTTP = { PathPrefix = "/orders", Methods = ["GET"] } }]
+    Name = "reports"
+    Permissions = [
+      { Action = "allow", HTTP = { PathPrefix = "/orders", Methods = ["GET"] } },
+      { Action = "deny", HTTP = { PathPrefix = "/" } },
+    ]
   },
 ]

@@ -67,7 +67,7 @@ func Run(ctx context.Context, c Config) error {
 		err = out.Encode(map[string]any{
 			"Status": worst, "Datacenter": report.Datacenter, "Time": report.Time, "Partitions": append([]string{}, report.Partitions...),
 			"Lines": report.Lines, "Manual": review.Manual(), "Access": report.Access,
-			"RevokedPeople": append([]string{}, report.RevokedPeople...),
+			"RevokedPeople": append([]string{}, report.RevokedPeople...), "Advice": report.Advice,
 		})
 	} else {
 		r.showReview(report)
@@ -120,6 +120,23 @@ func (r *reviewer) accept(lines review.Lines) error {
 	return err
 }
 
+// showAdvice prints the rules about paths that a request can bypass. Servers that have found none send an empty list.
+func (r *reviewer) showAdvice(advice []review.Advice) {
+	out := r.Env.Out
+	if advice == nil {
+		command.Fprintf(out, "\nRules about paths were not reviewed, since the servers are of an earlier release.\n")
+	}
+	if len(advice) > 0 {
+		command.Fprintf(out, "\nRules about paths that a request can bypass; these change no exit code:\n")
+	}
+	for i, a := range advice {
+		command.Fprintf(out, "    %s: %s\n", a.Subject, a.What)
+		if i+1 == len(advice) || advice[i+1].Code != a.Code {
+			command.Fprintf(out, "      → %s\n        see %s\n", a.Fix, a.Code.Reference())
+		}
+	}
+}
+
 func (r *reviewer) showReview(report *review.Report) {
 	out, count := r.Env.Out, map[review.Status]int{}
 	command.Fprintf(out, "Security review of %s at %s; all namespaces of the partitions: %s\n\n", report.Datacenter,
@@ -154,6 +171,7 @@ func (r *reviewer) showReview(report *review.Report) {
 			command.Fprintf(out, "    and %d more, which -all prints\n", more)
 		}
 	}
+	r.showAdvice(report.Advice)
 	command.Fprintf(out, "\nNo line covers these; review them yourself:\n")
 	for _, text := range review.Manual() {
 		command.Fprintf(out, "  - %s\n", text)

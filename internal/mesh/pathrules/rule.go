@@ -1,0 +1,127 @@
+package pathrules
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/finding"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// maxWork bounds the time for an entry, whose rules are compared in pairs. A unit is about one comparison of short strings.
+const maxWork = 10_000_000
+
+// rule is a permission of an intention, a route of a gateway, or the default after them.
+type rule struct {
+	name        string
+	paths       *paths
+	methods     []string // empty for all
+	conditional bool     // some requests with such a path and method are left to later rules
+	deny        bool
+	isDefault   bool
+	tokens      []configentry.JWTRequirement // all are required
+}
+
+func (r *rule) hasMethod(method string) bool {
+	return len(r.methods) == 0 || slices.Contains(r.methods, method)
+}
+
+// spend counts work, and reports whether the search may continue.
+func (c *checker) spend(work int) bool {
+	c.work += work
+	return c.work <= maxWork
+}
+
+// checkRules reports the first restriction that has a wider allow after it, and returns whether there is one.
+func (c *checker) checkRules(call string, rules []rule, restricts func(first, later *rule) bool) bool {
+	for i := range rules {
+		first := &rules[i]
+		if first.paths.all {
+			continue
+		}
+		for j := i + 1; j < len(rules) && c.spend(1); j++ {
+			later := &rules[j]
+			if later.deny || !first.paths.mayOverlap(later.paths) || !restricts(first, later) {
+				continue
+			}
+			if c.isWider(later, first, rules[:j]) && c.work <= maxWork {
+				c.report(finding.PathRuleBypassable, finding.Values{"call": call, "restriction": first.name, "allow": later.name})
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// isWider reports whether allow matches a request of restriction, and also gets one with another path despite the earlier rules.
+func (c *checker) isWider(allow, restriction *rule, earlier []rule) bool {
+	var others []string
+	overlaps := false
+	for _, path := range candidates(allow.paths, restriction.paths) {
+		if !c.matches(allow.paths, path) {
+			continue
+		}
+		if c.matches(restriction.paths, path) {
+			overlaps = true
+		} else {
+			others = append(others, path)
+		}
+	}
+	if !overlaps {
+		return false
+	}
+
+	const unlisted = "" // stands for each method that neither rule names
+	for _, method := range slices.Concat(restriction.methods, allow.methods, []string{unlisted}) {
+		if !c.spend(len(restriction.methods)+len(allow.methods)) || !restriction.hasMethod(method) || !allow.hasMethod(method) {
+			continue
+		}
+		if slices.ContainsFunc(others, func(path string) bool { return !c.decided(earlier, method, path) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// decided reports whether one of the rules matches every request with a method and a path.
+func (c *checker) decided(rules []rule, method, path string) bool {
+	return slices.ContainsFunc(rules, func(r rule) bool {
+		return c.spend(1+len(r.methods)) && !r.conditional && r.hasMethod(method) && c.matches(r.paths, path)
+	})
+}
+
+// implies reports whether a request that meets all requirements of given is certain to meet those of wanted.
+func (c *checker) implies(given, wanted []configentry.JWTRequirement) bool {
+	for _, w := range wanted {
+		if !slices.ContainsFunc(given, func(g configentry.JWTRequirement) bool { return c.acceptsAll(w, g.Providers) }) {
+			return false
+		}
+	}
+	return true
+}
+
+func (c *checker) acceptsAll(wanted configentry.JWTRequirement, tokens []configentry.RequiredJWT) bool {
+	for _, token := range tokens {
+		if !slices.ContainsFunc(wanted.Providers, func(w configentry.RequiredJWT) bool { return c.accepts(w, token) }) {
+			return false
+		}
+	}
+	return true
+}
+
+func (c *checker) accepts(wanted, token configentry.RequiredJWT) bool {
+	sameProvider := wanted.Name == tenancy.Wildcard || strings.EqualFold(wanted.Name, token.Name)
+	if !c.spend(1+len(wanted.VerifyClaims)*len(token.VerifyClaims)) || !sameProvider {
+		return false
+	}
+	for _, claim := range wanted.VerifyClaims {
+		same := func(other configentry.JWTClaim) bool {
+			return other.Value == claim.Value && slices.Equal(other.Path, claim.Path)
+		}
+		if !slices.ContainsFunc(token.VerifyClaims, same) {
+			return false
+		}
+	}
+	return true
+}
