@@ -52,7 +52,7 @@ module "mesh_stock" {
 # In its aws_ecs_task_definition:
 #   container_definitions = module.mesh_stock.container_definitions
 # In the network_configuration of its aws_ecs_service:
-#   security_groups = [local.mesh.task_security_group] # and the current ones
+#   security_groups = concat(CURRENT_GROUPS, [local.mesh.task_security_group])
 `
 	deployedProgress = `stock  2 deployed     the name table has 0 of its 1 name
        → lictor apply -owner names names

@@ -158,7 +158,7 @@ func cleanUp(t *testing.T, s *harness.System, m *mover.Move) {
 	m.Deploy(t, func(spec *harness.ServiceSpec) {
 		m.WithSidecar(spec)
 		mover.WithoutServiceConnect(spec)
-		if strings.Contains(m.Read(t, "README.md"), spec.Name+" | listen on 127.0.0.1") {
+		if strings.Contains(m.Read(t, "services/"+spec.Name+".sh"), "To do: listen on 127.0.0.1") {
 			spec.Environment["HOST"] = "127.0.0.1"
 		}
 	}, sixServices...)

@@ -24,6 +24,14 @@ import (
 // ignoredLines matches advice, and the settings with which the import passes on the other ways back to a later command.
 var ignoredLines = regexp.MustCompile(`(?m)^(# Note: .*|(harden|agents_wait) *= false)\n`)
 
+// checkLines matches the lines with which a script stops if its service has changed since the import.
+var checkLines = regexp.MustCompile(`(?m)^(sh check\.sh .*|echo "\$definition" >>registered)\n`)
+
+// groupsComment restores the earlier wording of a comment for Terraform.
+var groupsComment = strings.NewReplacer(
+	"concat(CURRENT_GROUPS, [local.mesh.task_security_group])", "[local.mesh.task_security_group] # and the current ones",
+)
+
 func TestOldDefaults_Import(t *testing.T) {
 	tier.In(t, "release:ways-back")
 	needOldRelease(t)
@@ -54,12 +62,13 @@ func TestOldDefaults_Import(t *testing.T) {
 	t.Logf("REPORT: compared %d files of the import", files)
 }
 
-// readImported returns the files below a directory, without the report, the record for -add, and ignoredLines.
+// readImported returns the files below a directory, without the report, the record for -add, the scripts' check, and ignoredLines.
 func readImported(t *testing.T, dir string) map[string]string {
 	files := map[string]string{}
 	must(t, fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error {
-		if err == nil && !entry.IsDir() && name != "README.md" && name != "import.json" {
-			files[name] = ignoredLines.ReplaceAllString(readFile(t, filepath.Join(dir, name)), "")
+		if err == nil && !entry.IsDir() && name != "README.md" && name != "import.json" && name != "check.sh" {
+			text := ignoredLines.ReplaceAllString(readFile(t, filepath.Join(dir, name)), "")
+			files[name] = groupsComment.Replace(checkLines.ReplaceAllString(text, ""))
 		}
 		return err
 	}))

@@ -61,6 +61,9 @@ func (m *move) addToDirectory(w io.Writer) error {
 // editors returns how the existing files change, by path.
 func (a *addition) editors() map[string]editor {
 	editors := map[string]editor{nameTableFile: a.addNames, a.sharedFile(): a.mergeShared}
+	if a.files[checkFile] != nil {
+		editors[checkFile] = a.keepCheck
+	}
 	if a.files[rolesFile] != nil {
 		editors[rolesFile] = a.addRoles
 	}
@@ -174,6 +177,14 @@ func (a *addition) mergeShared(text []byte) ([]byte, error) {
 	return []byte(merged), nil
 }
 
+// keepCheck writes check.sh only into a directory that lacks it, such as one of version 0.5.
+func (a *addition) keepCheck(text []byte) ([]byte, error) {
+	if text == nil {
+		return a.files[checkFile], nil
+	}
+	return text, nil
+}
+
 func (a *addition) addRoles(text []byte) ([]byte, error) {
 	if text == nil {
 		return a.files[rolesFile], nil
@@ -245,7 +256,7 @@ func (a *addition) summarizeChanges(w io.Writer) {
 
 	command.Fprintf(w, "Next, in %s:\n", a.out)
 	if slices.Contains(a.changed, rolesFile) {
-		fmt.Fprintln(w, "  give the servers the new roles.hcl: in the list of the module or stack, or with lictor setup")
+		fmt.Fprintln(w, "  add the new roles of roles.hcl to the servers' list: in the module or stack, or in the file of lictor setup")
 	}
 	if slices.Contains(a.changed, a.sharedFile()) && a.tool == pipeline {
 		fmt.Fprintln(w, "  sh shared.sh")

@@ -14,7 +14,7 @@ import (
 // dependent is an alarm or a scaling policy that depends on Service Connect.
 type dependent struct {
 	Kind, Name string
-	Changes    []string // what replaces each of its parts
+	Changes    []point // the mesh's counterpart of each of its parts
 }
 
 // monitoring is the part of the report about alarms and scaling policies.
@@ -42,7 +42,7 @@ func (m *move) findDependents(in *input) monitoring {
 		strings.ToLower(cmp.Or(m.settings.Partition, tenancy.DefaultName)),
 		strings.ToLower(cmp.Or(m.settings.Datacenter, "that of the servers (by default dc1)")))
 
-	changes := map[string][]string{} // by the name of the alarm
+	changes := map[string][]point{} // by the name of the alarm
 	for i := range in.alarms {
 		a := &in.alarms[i]
 		metrics := a.connectMetrics()
@@ -72,14 +72,29 @@ func (m *move) reportLogs() {
 	}
 	for _, s := range m.imported() {
 		if slices.ContainsFunc(s.notes, func(note string) bool { return strings.HasPrefix(note, taskdefinition.MetricsNote) }) {
-			s.open("", "**The application's log driver hides the new metrics from CloudWatch.** Import again with `-sidecar-log-group`, "+
-				"such as the control plane's `/ecs/NAME/tasks`.")
+			s.open("", "**The application's log driver hides the new metrics from CloudWatch.** Import again with `-sidecar-log-group` "+
+				"and an existing group such as the control plane's `/ecs/NAME/tasks`.")
 		}
 	}
 }
 
+func dependsOn(alarm string) point {
+	return point{text: "The alarm in parentheses loses its data.", detail: alarm}
+}
+
+// lines returns each counterpart once, after the alarms and policies that it is for.
+func (m monitoring) lines() []string {
+	var list pointList
+	for _, d := range m.Dependents {
+		for _, change := range d.Changes {
+			list.add(d.Kind+" "+d.Name, change)
+		}
+	}
+	return list.lines(nil)
+}
+
 // addComposites adds the composite alarms that refer to an alarm in changes, also through other composite alarms.
-func addComposites(alarms []alarm, changes map[string][]string) {
+func addComposites(alarms []alarm, changes map[string][]point) {
 	names := map[string]string{} // by name and by ARN
 	for i := range alarms {
 		names[alarms[i].AlarmName] = alarms[i].AlarmName
@@ -90,7 +105,7 @@ func addComposites(alarms []alarm, changes map[string][]string) {
 		for i := range alarms {
 			a := &alarms[i]
 			for _, child := range a.children() {
-				change := "refer to the replacement of " + names[child]
+				change := dependsOn(names[child])
 				if changes[names[child]] != nil && !slices.Contains(changes[a.AlarmName], change) {
 					changes[a.AlarmName] = append(changes[a.AlarmName], change)
 					grown = true
@@ -103,7 +118,7 @@ func addComposites(alarms []alarm, changes map[string][]string) {
 const targetTracking = "TargetTrackingScaling"
 
 // dependentAlarms leaves out the alarms that AWS manages for target tracking.
-func dependentAlarms(in *input, changes map[string][]string) (found []dependent) {
+func dependentAlarms(in *input, changes map[string][]point) (found []dependent) {
 	for i := range in.alarms {
 		a := &in.alarms[i]
 		managed := slices.ContainsFunc(in.policies, func(p scalingPolicy) bool {
@@ -116,56 +131,56 @@ func dependentAlarms(in *input, changes map[string][]string) (found []dependent)
 		if a.AlarmRule != "" {
 			kind = "Composite alarm"
 		}
-		found = append(found, dependent{kind, a.AlarmName, unique(changes[a.AlarmName])})
+		found = append(found, dependent{kind, a.AlarmName, changes[a.AlarmName]})
 	}
 	return found
 }
 
-func (m *move) dependentPolicies(in *input, alarmChanges map[string][]string) (found []dependent) {
+func (m *move) dependentPolicies(in *input, alarmChanges map[string][]point) (found []dependent) {
 	for i := range in.policies {
 		p := &in.policies[i]
 		changes := m.replacements(p.connectMetrics())
 		for j := range in.alarms {
 			if a := &in.alarms[j]; p.PolicyType != targetTracking && alarmChanges[a.AlarmName] != nil && p.isTriggeredBy(a) {
-				changes = append(changes, "trigger it with the replacement of the alarm "+a.AlarmName)
+				changes = append(changes, dependsOn(a.AlarmName))
 			}
 		}
 		if len(changes) > 0 {
 			name := p.PolicyName + " of " + strings.TrimPrefix(p.ResourceID, "service/")
-			found = append(found, dependent{"Scaling policy", name, unique(changes)})
+			found = append(found, dependent{"Scaling policy", name, changes})
 		}
 	}
 	return found
 }
 
 // deploymentAlarms returns the alarms with which ECS fails a deployment, if they depend on Service Connect or were not read.
-func (m *move) deploymentAlarms(in *input, changes map[string][]string) (found []dependent) {
+func (m *move) deploymentAlarms(in *input, changes map[string][]point) (found []dependent) {
 	for _, s := range m.imported() {
 		configured := s.ecs.DeploymentConfiguration.Alarms
 		if !configured.Enable {
 			continue
 		}
 		for _, name := range configured.AlarmNames {
-			change := "`rollback = true` for failing calls, or the alarm's replacement in `deploymentConfiguration`"
+			change := "ECS no longer sees failing mesh calls through this alarm. The mesh's counterpart is `rollback = true`."
 			if !slices.ContainsFunc(in.alarms, func(a alarm) bool { return a.AlarmName == name }) {
-				change = "**not checked**, since the alarm was not found. If it uses Service Connect's metrics: " + change
+				change = "The alarm was not found, so it was **not checked** for Service Connect's metrics."
 			} else if changes[name] == nil {
 				continue
 			}
-			found = append(found, dependent{"Deployment alarm", name + " of " + s.label, []string{change}})
+			found = append(found, dependent{"Deployment alarm", name + " of " + s.label, []point{{text: change}}})
 		}
 	}
 	return found
 }
 
 // replacements returns what replaces those metrics of Service Connect that lose calls in the move.
-func (m *move) replacements(metrics []metricStat) (texts []string) {
+func (m *move) replacements(metrics []metricStat) (points []point) {
 	for _, old := range metrics {
 		if called, affected := m.calledServices(old.Metric); affected {
-			texts = append(texts, fmt.Sprintf("`%s` → %s", old.Metric.MetricName, replacement(old, called)))
+			points = append(points, replacement(old, called))
 		}
 	}
-	return texts
+	return points
 }
 
 // calledServices returns the imported services whose calls a metric counts. A metric of an imported caller can be affected without any.
@@ -191,7 +206,8 @@ func (m *move) calledServices(old metric) (called []*service, affected bool) {
 }
 
 // replacement returns our metric for one of Service Connect, with its statistic and its service.
-func replacement(old metricStat, called []*service) string {
+func replacement(old metricStat, called []*service) point {
+	none := fmt.Sprintf("`%s` has **no counterpart**", old.Metric.MetricName)
 	name, stat := "`"+embeddedmetrics.Requests+"`", "Sum"
 	switch old.Metric.MetricName {
 	case "RequestCount", "GrpcRequestCount":
@@ -206,17 +222,18 @@ func replacement(old metricStat, called []*service) string {
 		name += " minus `" + embeddedmetrics.Errors + "`, which includes 3xx and 4xx"
 	case "TargetResponseTime":
 		if old.Stat == "Sum" || old.Stat == "SampleCount" {
-			return "**none** with the statistic " + old.Stat
+			return point{text: none + " with the statistic " + old.Stat + "."}
 		}
 		name, stat = "`"+embeddedmetrics.Latency+"`", cmp.Or(old.Stat, "Average")
 	case "NewConnectionCount":
 		if slices.ContainsFunc(called, (*service).servesHTTP) {
-			return "**none**"
+			return point{text: none + "."}
 		}
 	default:
-		return "**none**"
+		return point{text: none + "."}
 	}
-	return name + ", " + stat + ", " + serviceDimension(old.Metric, called)
+	text := fmt.Sprintf("`%s` corresponds to the %s of %s.", old.Metric.MetricName, stat, name)
+	return point{text: text, detail: serviceDimension(old.Metric, called)}
 }
 
 func serviceDimension(old metric, called []*service) string {
@@ -224,12 +241,12 @@ func serviceDimension(old metric, called []*service) string {
 	for _, s := range called {
 		names = append(names, s.name)
 	}
-	text := "`Service` = " + join(names)
+	text := join(names)
 	switch {
 	case len(called) == 0:
 		return "once " + old.discoveryName() + " is in the mesh"
 	case len(called) > 1:
-		text = "for each " + text
+		text = "each of " + text
 	case len(called[0].ports) > 1:
 		text += ", for all its ports"
 	}

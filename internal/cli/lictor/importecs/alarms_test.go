@@ -64,7 +64,7 @@ func TestImport_AlarmsAndPolicies(t *testing.T) {
 		t.Errorf("the import exits with %d %s and reports\n%s\nwant 0, and only what depends on Service Connect",
 			result.Code, result.Err, report)
 	}
-	clitest.Contains(t, "stdout", result.Out, "\nAlarm api 5xx: `HTTPCode_Target_5XX_Count` → `CallerErrors`, Sum, `Service` = api\n")
+	clitest.Contains(t, "stdout", result.Out, "\nThe report lists 16 of your alarms and scaling policies,")
 	clitest.Contains(t, "report", report, "The alarm staging uses Service Connect's metrics of a service that is not imported.")
 	if strings.Contains(report, "This log setting") {
 		t.Errorf("the report warns of a log option that the sidecar does not get:\n%s", report)
@@ -83,7 +83,7 @@ func TestImport_Strategies(t *testing.T) {
 	strategy := func(name string) string { return `"deploymentConfiguration": {"strategy": "` + name + `"},` }
 	for _, tc := range []struct{ after, added, want string }{
 		{apiService, strategy("CANARY"), "api-service (CANARY): **The strategy needs Service Connect"},
-		{apiService, strategy("LINEAR"), "ROLLING or BLUE_GREEN, with `rollback = true`"},
+		{apiService, strategy("LINEAR"), "ROLLING or BLUE_GREEN. With `rollback = true`"},
 		{apiService, strategy("BLUE_GREEN"), "api-service (BLUE_GREEN): The strategy also works without Service Connect"},
 		{apiService, strategy("BLUE_GREEN"), "api-service (x-amzn-ecs-blue-green-test): Test traffic"},
 		{apiService, strategy("CANARY") + lattice, "api-service (CANARY), mailer (CODE_DEPLOY): Mesh calls follow"},
@@ -148,15 +148,15 @@ func TestImport_ReadsMonitoring(t *testing.T) {
 	}{
 		{
 			map[string][]string{alarms: {"Throttling", "Throttling", "Throttling"}},
-			[]string{"Alarm a:", "Alarm a2:", "Scaling policy p of default/api:", "Scaling policy p2 of"}, "checked",
+			[]string{"Alarm a (api)", "Alarm a2 (api)", "Scaling policy p of default/api (api)", "Scaling policy p2 of"}, "checked",
 		},
 		{
 			map[string][]string{alarms: {"com.amazon.coral.service#AccessDeniedException"}},
-			[]string{"Alarm a:", "policy p2 of", "not all alarms were checked", "cloudwatch:DescribeAlarms"}, "not all scaling",
+			[]string{"Alarm a (api)", "policy p2 of", "not all alarms were checked", "cloudwatch:DescribeAlarms"}, "not all scaling",
 		},
 		{
 			map[string][]string{policies: {"InvalidNextTokenException"}},
-			[]string{"Alarm a2:", "not all scaling policies were checked", "InvalidNextTokenException"}, "not all alarms",
+			[]string{"Alarm a2 (api)", "not all scaling policies were checked", "InvalidNextTokenException"}, "not all alarms",
 		},
 	} {
 		server := httptest.NewServer(monitoringAWS(t, tc.codes))
@@ -167,12 +167,15 @@ func TestImport_ReadsMonitoring(t *testing.T) {
 		} {
 			t.Setenv(name, value)
 		}
-		result, _ := imported(t, "-cluster", "default", "-region", "eu-west-1")
+		result, files := imported(t, "-cluster", "default", "-region", "eu-west-1")
 		if result.Code != 0 || strings.Contains(result.Out, tc.absent) {
 			t.Errorf("the import exits with %d and prints %s%s, want 0 and no %q", result.Code, result.Out, result.Err, tc.absent)
 		}
 		for _, want := range tc.want {
-			clitest.Contains(t, "stdout", result.Out, want)
+			clitest.Contains(t, "report", files[reportFile], want)
+			if strings.HasPrefix(want, "not all") {
+				clitest.Contains(t, "stdout", result.Out, want)
+			}
 		}
 	}
 }
@@ -181,7 +184,7 @@ func TestImport_Rollback(t *testing.T) {
 	shop := shopWith(t, func(text string) string { return text })
 	usual, without := imported(t, "-from", shop)
 	result, files := imported(t, "-from", shop, "-rollback")
-	clitest.Contains(t, result.Err, files["README.md"], "set `allow_rollback`")
+	clitest.Contains(t, result.Err, files["README.md"], "`allow_rollback` in its module")
 	if len(files) != len(without) || result.Code != usual.Code {
 		t.Errorf("-rollback gives %d files and the exit code %d, want %d and %d: %s",
 			len(files), result.Code, len(without), usual.Code, result.Out+result.Err)

@@ -55,7 +55,9 @@ func readCluster(ctx context.Context, env *command.Env, opts options) (*input, e
 	}
 	r.clusters = described.Clusters
 	for i, s := range r.services {
-		command.Fprintf(env.Err, "[%d/%d] %s\n", i+1, len(r.services), s.ServiceName)
+		if (i+1)%describeBatch == 0 || i+1 == len(r.services) {
+			command.Fprintf(env.Err, "[%d/%d] %s\n", i+1, len(r.services), s.ServiceName)
+		}
 		if err := r.readDetails(ctx, s); err != nil {
 			return nil, fmt.Errorf("cannot read the details of service %s: %w", s.ServiceName, err)
 		}

@@ -52,6 +52,7 @@ func Command() *command.Command {
 			"  roles.hcl          the existing task roles, for the servers' list; also roles.json for cdk and cloudformation\n" +
 			"  mesh/, names/      config entries and the services' host names, for lictor apply\n" +
 			"  task-definitions/  for -tool pipeline, the task definitions with the sidecar\n" +
+			"  check.sh           for -tool pipeline, stops a script in services/ if its service has changed since the import\n" +
 			"  import.json        what was imported, for -add\n\n" +
 			"For a pilot, select services with -only. Later, repeat the command with -add, which keeps your edits in these files.\n" +
 			"The other flags and the -config file are settings of lictor task-definition, applied to all services.",

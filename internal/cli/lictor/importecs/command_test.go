@@ -138,13 +138,13 @@ func TestImport_Decisions(t *testing.T) {
 		{"port not in the table", `"image": "Api"`, `"image": "api:7", "command": ["http://stock/", "https://stock/"],
 			"environment": [{"name": "A", "value": "redis://u:p@Cache.shop.local:8080/0"}]`, "", "README.md",
 			"| check cache.shop.local:8080, stock:443;"},
-		{"ingress at the public port", `"tls"`, `"ingressPortOverride": 20000, "tls"`, "", "README.md", "| change ingress port 20000;"},
-		{"ingress at the health port", `"tls"`, `"ingressPortOverride": 22000, "tls"`, "", "README.md", "| change ingress port 22000;"},
+		{"ingress at the public port", `"tls"`, `"ingressPortOverride": 20000, "tls"`, "", "README.md", "** at ingress port 20000;"},
+		{"ingress at the health port", `"tls"`, `"ingressPortOverride": 22000, "tls"`, "", "README.md", "** at ingress port 22000;"},
 		{"ingress at a name's port", `"tls"`, `"ingressPortOverride": 6379, "tls"`, "-listen loopback", "README.md", "ingress port 6379;"},
 		{"ingress at an upstream", `"tls"`, `"ingressPortOverride": 7001, "tls"`, "-upstream x:7001", "README.md", "ingress port 7001;"},
 		{"ingress at a free port", `"tls"`, `"ingressPortOverride": 7001, "tls"`, "", "README.md", "(as api) | not observed yet |"},
 		{"another revision", `Api:3", "network`, `Api:2", "network`, "", "README.md", "--task-definition Api:2 "},
-		{"several imports", "", "", "-discovery-namespace shop.local", "README.md", "copy all `Names` into one file"},
+		{"several imports", "", "", "-discovery-namespace shop.local", "README.md", "share one name table"},
 		{"rare settings", "", "", "-tool terraform -tag ${x}", "services/api.tf", `$${x}`},
 		{"no mappings", redis + "}]", redis + `}]}, {"name": "fpm", "image": "php"`, "-listen loopback", "README.md", "redis (fpm)"},
 		{"derived by CDK", redis + "}]", redis + `}]}, {"name": "x", "image": "datadog/agent", "portMappings": [{"containerPort": 9090}]`,
@@ -161,6 +161,7 @@ func TestImport_Decisions(t *testing.T) {
 	} {
 		dir := shopWith(t, strings.NewReplacer(tc.old, tc.new).Replace)
 		result, files := imported(t, append(strings.Fields(tc.flags), "-from", dir)...)
+		files[reportFile] = rowPerService(files[reportFile])
 		clitest.Contains(t, tc.name+result.Err, files[tc.file], tc.want)
 	}
 }
@@ -322,10 +323,10 @@ func TestImport_FortyServices(t *testing.T) {
 		flags, want string
 		words       int
 	}{
-		{0, "", "40 of 40 services, 40 of them can be deployed", 550},
-		{1, "", "40 of 40 services, 40 of them can be deployed", 550},
-		{0, "-listen loopback", "40 of 40 services, 0 of them can be deployed", 700},
-		{1, "-listen loopback", "40 of 40 services, 40 of them can be deployed", 550},
+		{0, "", "40 of 40 services, 40 of them can be deployed", 480},
+		{1, "", "40 of 40 services, 40 of them can be deployed", 480},
+		{0, "-listen loopback", "40 of 40 services, 0 of them can be deployed", 550},
+		{1, "-listen loopback", "40 of 40 services, 40 of them can be deployed", 480},
 	} {
 		var saved strings.Builder
 		for i := range 40 {

@@ -25,6 +25,7 @@ const (
 	reportFile    = "README.md"
 	recordFile    = "import.json"
 	nameTableFile = "names/proxy-defaults.hcl"
+	checkFile     = "check.sh"
 	rolesFile     = "roles.hcl"
 	rolesJSONFile = "roles.json"
 )
@@ -119,6 +120,7 @@ func (m *move) nameTable() []byte {
 	var b strings.Builder
 	b.WriteString("# This replaces proxy-defaults: add the fields of your current entry.\n# If you comment out a name, its callers keep " +
 		"using Service Connect or Cloud Map instead of the mesh.\n")
+	b.WriteString("# Note: step 7 closes that path, so from then on their calls would fail.\n")
 	b.WriteString("Kind = \"proxy-defaults\"\nName = \"global\"\n")
 	if m.settings.Partition != "" {
 		fmt.Fprintf(&b, "Partition = %q\n", m.settings.Partition)

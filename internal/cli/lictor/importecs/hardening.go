@@ -26,6 +26,6 @@ func (m *move) reportHardening(s *service) {
 		return
 	}
 	s.open("", "**With `name_ports` the definition is no longer hardened**: the sidecar starts as root, with a writable root file system. "+
-		"In Security Hub and AWS Config that breaks "+strings.Join(rules, " and ")+". To comply, give the service no `name_ports`, but "+
-		"`upstreams = [\"SERVICE:9191\"]` with a free port for each service that it calls, and let the application call `localhost:9191`.")
+		"In Security Hub and AWS Config that breaks "+strings.Join(rules, " and ")+". `upstreams` need neither, but the application "+
+		"has to call them at localhost, and they have no fallback to a service without the sidecar.")
 }

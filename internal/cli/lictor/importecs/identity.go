@@ -112,8 +112,8 @@ func (m *move) rename() error {
 		case renamed[s] && s.name != name:
 			return fmt.Errorf("-rename: %s is renamed twice, to %s and %s", s.label, s.name, name)
 		case s.deployed != nil && s.name != name:
-			return fmt.Errorf("-rename: %s already has a sidecar with the name %s, which its intentions and names refer to: "+
-				"deploy it without the sidecar first, or keep the name", s.label, s.name)
+			return fmt.Errorf("-rename: %s already has a sidecar with the name %s, which its intentions and names refer to, so the "+
+				"import cannot rename it: see docs/ecs/day-two.md", s.label, s.name)
 		}
 		s.name = name
 		s.generatedName = false

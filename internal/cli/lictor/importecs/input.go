@@ -15,7 +15,7 @@ type ecsService struct {
 
 	ServiceConnectConfiguration *connectConfig // in the input of create-service
 	Deployments                 []struct {
-		Status                      string
+		Status, TaskDefinition      string
 		ServiceConnectConfiguration *connectConfig
 	}
 	TaskSets             []struct{ Status, TaskDefinition string }
@@ -108,7 +108,7 @@ func (s *ecsService) definitionID() string {
 }
 
 type definition struct {
-	TaskDefinitionARN, Family, TaskRoleARN, ExecutionRoleARN string
+	TaskDefinitionARN, Family, TaskRoleARN, ExecutionRoleARN, NetworkMode string
 
 	Revision             int
 	ContainerDefinitions []struct {

@@ -7,19 +7,6 @@ import (
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
 )
 
-// loadBalancerSteps has, by tool, how a service gets load_balancer_port.
-var loadBalancerSteps = map[string]string{
-	terraform:        terraformSteps,
-	terraformModules: terraformSteps,
-	cdk:              "add `loadBalancerPort: 20080` to its options (docs/ecs/cdk.md)",
-	cloudFormation:   "add the lines for `LoadBalancerPort` (docs/ecs/cloudformation.md)",
-	pipeline: "add `load_balancer_port = 20080` to `services/NAME.hcl`, and follow the notes of `lictor task-definition` " +
-		"(docs/ecs/pipeline.md)",
-}
-
-const terraformSteps = "set `load_balancer_port = 20080`, admit the load balancer at that port, and pass the output `load_balancer` to " +
-	"the ECS service (docs/ecs/terraform.md)"
-
 // reportLoadBalancers adds what the mesh does not do for the calls of the service's load balancers.
 func (m *move) reportLoadBalancers(s *service) {
 	const unmeasured = "**The load balancer's calls are not measured**, so the map, alarms and `rollback` miss their failures. "
@@ -36,15 +23,15 @@ func (m *move) reportLoadBalancers(s *service) {
 			s.open(port, unmeasured+"The task definition has `load_balancer_port`, but ECS still registers the application's port "+
 				"(docs/ecs/load-balancer.md).")
 		default:
-			s.open(port, unmeasured+"To measure them, "+loadBalancerSteps[m.tool]+".")
+			s.open(port, unmeasured+"`load_balancer_port` measures them. It also changes the load balancer's target, the rule that "+
+				"admits it, and the address at which its calls arrive (docs/ecs/load-balancer.md).")
 		}
 	}
 }
 
 // trustLocalhost ends a point about calls that no longer come from 127.0.0.1.
 const trustLocalhost = " By default gunicorn and uvicorn trust `X-Forwarded-Proto` only from localhost, so redirects and links would " +
-	"change to `http://`. First set `forwarded_allow_ips` (the variable `FORWARDED_ALLOW_IPS`), or your server's list of trusted " +
-	"proxies, to 127.0.0.1 and the VPC's range. gunicorn before 24.1 accepts no range: use `*`, and limit the clients with security groups."
+	"change to `http://`. Their list of trusted proxies is `FORWARDED_ALLOW_IPS`, in which gunicorn before 24.1 accepts no range."
 
 // reportLocalCalls adds the calls that Service Connect's proxy delivers from 127.0.0.1, and that will come from another address.
 func (s *service) reportLocalCalls() {
@@ -60,7 +47,7 @@ func (s *service) reportLocalCalls() {
 	}
 }
 
-// reportReadiness adds the health check that an application needs if only its load balancer checks whether it is ready.
+// reportReadiness adds what follows if only the load balancer checks whether an application is ready.
 // The import may not read target groups, so it gives the command that prints the path.
 func (s *service) reportReadiness() {
 	if len(s.ecs.LoadBalancers) == 0 && !s.rollsBack() || s.syncsApplication() {
@@ -74,11 +61,10 @@ func (s *service) reportReadiness() {
 	if group != "" {
 		detail += ", " + group
 	}
-	s.open(detail, "**The mesh calls a task as soon as its port is open**, and does not see a load balancer's health check. If the "+
-		"application listens before it can serve, those calls fail, and `rollback` takes a good revision for a bad one. Give its "+
-		"container a `healthCheck` such as `[\"CMD-SHELL\", \"curl -fs http://localhost:PORT/PATH\"]`, if its image has curl, with a "+
-		"`startPeriod` for its start, and import again. `aws elbv2 describe-target-groups --target-group-arns ARN` shows the load "+
-		"balancer's `HealthCheckPath`.")
+	s.open(detail, "**The mesh calls a task as soon as its port is open**, and does not see a load balancer's health check (`aws "+
+		"elbv2 describe-target-groups` shows it). If the application listens before it can serve, those calls fail, and `rollback` "+
+		"takes a good revision for a bad one. The mesh waits for a container `healthCheck` that the import has read. ECS stops every "+
+		"task that fails such a check, also if the cause is a missing curl or a database that is down.")
 }
 
 // syncsApplication reports whether the mesh follows the health check of a container that is no monitoring agent.

@@ -85,6 +85,7 @@ func newMove(in *input, opts options) (*move, error) {
 	m.applyOnly()
 
 	for _, s := range m.imported() {
+		m.reportRisks(s)
 		m.reportTask(s)
 		m.reportLoadBalancers(s)
 		s.reportLocalCalls()
@@ -192,8 +193,8 @@ func (m *move) decorate(s *service) error {
 	s.keepDeployed(&t)
 	m.setNames(s, &t)
 	if ports := m.collisions(s); len(s.ports) == 0 && len(ports) > 0 && t.Listen != "" {
-		return fmt.Errorf("a container maps port %s, which the proxy needs for names: move the container to another port, "+
-			"or import with -listen %s=%s if the service calls no name at that port", join(ports), s.name, listenUnchanged)
+		return fmt.Errorf("a container maps port %s, which the proxy needs for names: import with -listen %s=%s if the service calls "+
+			"no name at that port", join(ports), s.name, listenUnchanged)
 	}
 	// The caller's proxy applies timeouts and retries, and a service that nobody calls by name is a caller.
 	if s.earlier != nil {
@@ -237,18 +238,16 @@ func (s *service) definitionText() ([]byte, error) {
 	return json.Marshal(outer)
 }
 
-const maxSecurityGroups = 5 // of an ECS service
-
 // reportTask adds the open points of the new task definition.
 func (m *move) reportTask(s *service) {
 	if s.rollsBack() {
-		s.open("", "With `rollback`, the controller needs `ecs:StopServiceDeployment`: set `allow_rollback` in its module.")
+		s.open("", "With `rollback`, the controller needs `ecs:StopServiceDeployment`, which `allow_rollback` in its module grants.")
 	}
 	if s.staysOpen() {
-		s.open("", closedInVain)
+		s.warn("", closedInVain)
 	}
 	if s.generatedName {
-		s.open("", generatedName)
+		s.warn("", generatedName)
 	}
 	for _, c := range s.definition.containers() {
 		if len(c.PortMappings) == 0 && len(s.settings.NamePorts) > 0 && !taskdefinition.IsHelper(c) {
@@ -261,10 +260,6 @@ func (m *move) reportTask(s *service) {
 	}
 	if s.settings.EnvoyImage == "" && !strings.EqualFold(s.settings.Proxy, ecsconfig.ProxyEnvoy) && s.connects && m.hasHTTP() {
 		s.open("", "Calls from the built-in proxy get no HTTP timeouts or retries. `-proxy envoy` gives all tasks Envoy.")
-	}
-	if groups := s.ecs.NetworkConfiguration.AWSVPCConfiguration.SecurityGroups; len(groups) >= maxSecurityGroups &&
-		!slices.Contains(groups, m.securityGroup) {
-		s.open("", "**ECS allows five security groups**: merge two before you add that of the mesh.")
 	}
 }
 

@@ -54,7 +54,8 @@ func (m *move) leaveOutAlias(s *service, a alias, reason string) {
 		s.leaveOut(a.address(), reason)
 		return
 	}
-	text := "**Put `#` before the name**, which an earlier import has written. " + reason
+	text := "**The name of an earlier import no longer fits**, and stays in the table. Without it, its callers need the old path, " +
+		"which step 7 closes. " + reason
 	s.leftOut = append(s.leftOut, point{text: text, detail: a.address()})
 }
 
@@ -90,7 +91,7 @@ func (m *move) hostProblem(uses []aliasUse) string {
 		case slices.ContainsFunc(uses, func(b aliasUse) bool { return b.service != a.service && b.namespace != a.namespace }):
 			return "Two namespaces have this name: import each with `-discovery-namespace` and its own `-namespace`."
 		case slices.ContainsFunc(uses, func(b aliasUse) bool { return b.number == a.number && b.to != a.to }):
-			return "The name has two destinations at one port: use a service-splitter."
+			return "The name has two destinations at one port, and the name table allows only one."
 		}
 	}
 	return ""

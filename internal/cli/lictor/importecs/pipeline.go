@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
+	"github.com/lictor/lictor/internal/lib/shellquote"
 	"github.com/lictor/lictor/internal/lib/strict"
 )
 
@@ -51,4 +53,20 @@ func (m *move) otherNetwork(s *service) string {
 		}
 	}
 	return text
+}
+
+// checkArguments returns what the import has read of s, quoted for check.sh. It is "" if the input may describe no running service.
+func (m *move) checkArguments(s *service) string {
+	deploys := m.otherNetwork(s) != ""
+	if !deploys && s.ecs.ServiceARN == "" {
+		return ""
+	}
+
+	var settings []string
+	if deploys {
+		network := s.ecs.NetworkConfiguration.AWSVPCConfiguration
+		settings = slices.Concat(network.Subnets, network.SecurityGroups, []string{cmp.Or(network.AssignPublicIP, "DISABLED")})
+		settings = slices.DeleteFunc(settings, func(id string) bool { return id == m.securityGroup })
+	}
+	return shellquote.Command(s.ecs.clusterID(), s.ecs.ServiceName, resourceID(s.ecs.definitionID()), join(settings))
 }

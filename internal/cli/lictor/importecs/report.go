@@ -34,56 +34,80 @@ func (s *service) toDo() (actions, explanations []string) {
 		add("**merge its entries**", "**Merge**: the service is "+alreadyDeployed)
 	}
 	if addresses := s.newAddresses(); len(addresses) > 0 {
-		add("listen on "+join(addresses), "**Listen**: the proxy needs the application's old address. Set `HOST`, `SERVER_ADDRESS` or the "+
-			"like in the same deployment. Or import with `-listen SERVICE=trace`, which moves it for you, or `SERVICE=unchanged` if it "+
-			"calls no name at that port.")
+		add("listen on "+join(addresses), "**Listen**: the proxy needs the application's old address, so the application has to move "+
+			"in the same deployment. 127.0.0.1 takes a setting such as `HOST`. If it has only one such as `PORT`, import with "+
+			"`-listen SERVICE=port:N` and a free port, which writes `listen = \"port:N\"`. `SERVICE=trace` needs neither, but has "+
+			"limits (docs/ecs/names.md). `SERVICE=unchanged` is for a service that calls no name at that port.")
 	}
 	if s.closesCloudMap() {
 		add("**close only at step 7**", "**Close**: "+closedTooEarly)
 	}
 	if ports := s.ingressCollisions(); len(ports) > 0 {
-		add("change ingress port "+join(ports), "**Ingress port**: Service Connect listens at `ingressPortOverride`, and the mesh needs "+
-			"that port. Before step 2, choose another one and allow it in the security groups.")
+		add("**conflict** at ingress port "+join(ports), "**Ingress port**: Service Connect listens at `ingressPortOverride`, and "+
+			"the mesh needs that port, so the new tasks cannot start. Callers reach another ingress port only if the security groups "+
+			"allow it.")
 	}
 	if s.settings.TaskRole != "" {
-		add("use a task role", "**Task role**: the service has none, and needs one to log in. Step 1 creates it, without permissions. "+
-			"On EC2, add those that the application gets from the instance's role today.")
+		add("use a task role", "**Task role**: the service has none, and needs one to log in. Step 1 creates it, without permissions.")
 	}
 	if s.family != s.definition.Family {
 		add("use the family "+s.family, "**Family**: two services share a task definition, and each needs its own.")
 	}
 	if len(s.unlisted) > 0 {
-		add("check "+join(s.unlisted), "**Check**: its definition has this address, whose port is not in the name table. "+
-			"If it is called, map the port in the callee, and import again.")
+		add("check "+join(s.unlisted), "**Check**: its definition has this address, and calls to it would fail after the switch. The "+
+			"name table has only the ports of `clientAliases`, or with Cloud Map the callee's mapped ports.")
+	}
+	if s.groupsFull {
+		actions = append(actions, "**no room for a security group**")
+	}
+	if s.deployed == nil && s.ecs.hasOtherRevision() {
+		actions = append(actions, "**import again after its deployment**")
 	}
 	return actions, explanations
 }
 
+// pointList collects the subjects of each text, so that a text is written once.
+type pointList struct {
+	texts    []string            // in the order of their first use
+	subjects map[string][]string // by text, each with its detail
+}
+
+func (l *pointList) add(subject string, p point) {
+	if l.subjects == nil {
+		l.subjects = map[string][]string{}
+	}
+	if l.subjects[p.text] == nil {
+		l.texts = append(l.texts, p.text)
+	}
+	if p.detail != "" {
+		subject += " (" + p.detail + ")"
+	}
+	l.subjects[p.text] = append(l.subjects[p.text], subject)
+}
+
+// lines returns each text after its subjects. It abbreviates a list that equals allServices.
+func (l *pointList) lines(allServices []string) (lines []string) {
+	for _, text := range l.texts {
+		subjects := join(l.subjects[text])
+		if subjects == join(allServices) && len(allServices) > 1 {
+			subjects = "all services"
+		}
+		lines = append(lines, subjects+": "+text)
+	}
+	return lines
+}
+
 // grouped returns each text of the services' points once, after the services that it is about.
-func (m *move) grouped(points func(*service) []point) (lines []string) {
-	var texts, all []string
-	subjects := map[string][]string{}
+func (m *move) grouped(points func(*service) []point) []string {
+	var list pointList
+	var all []string
 	for _, s := range m.services {
 		all = append(all, s.label)
 		for _, p := range points(s) {
-			subject := s.label
-			if p.detail != "" {
-				subject += " (" + p.detail + ")"
-			}
-			if subjects[p.text] == nil {
-				texts = append(texts, p.text)
-			}
-			subjects[p.text] = append(subjects[p.text], subject)
+			list.add(s.label, p)
 		}
 	}
-	for _, text := range texts {
-		list := join(subjects[text])
-		if list == join(all) && len(all) > 1 {
-			list = "all services"
-		}
-		lines = append(lines, list+": "+text)
-	}
-	return lines
+	return list.lines(all)
 }
 
 // omissions returns a line for everything that was not imported: parts of the input, services and names.
@@ -95,6 +119,9 @@ func (m *move) omissions() []string {
 	return slices.Concat(m.notes, oldPath, m.grouped(func(s *service) []point {
 		if !s.imported() && s.earlier != nil {
 			return []point{{text: "imported earlier, but not checked again: " + s.problem}}
+		}
+		if !s.imported() && s.usesInstanceNetwork() {
+			return []point{{text: "not imported: " + s.problem}, {text: newInterface}}
 		}
 		if !s.imported() {
 			return []point{{text: "not imported: " + s.problem}}
@@ -122,47 +149,38 @@ func (m *move) totals() string {
 	return fmt.Sprintf("Imported %d of %s, %d of them can be deployed.", len(imported), total, deployable)
 }
 
+// warnings returns the points of s that the command prints.
+func (s *service) warnings() []point {
+	if !s.imported() {
+		return nil
+	}
+	points := slices.DeleteFunc(slices.Clone(s.points), func(p point) bool { return !p.warning })
+	if s.needsMerge() {
+		points = append(points, point{text: alreadyDeployed})
+	}
+	if s.closesCloudMap() {
+		points = append(points, point{text: closedTooEarly})
+	}
+	if len(s.unlisted) > 0 {
+		const text = "Calls to this address would fail after the switch, since the name table lacks the port."
+		points = append(points, point{text: text, detail: join(s.unlisted)})
+	}
+	return points
+}
+
 func (m *move) summarize(w io.Writer) {
-	for _, line := range m.omissions() {
+	for _, line := range slices.Concat(m.omissions(), m.grouped((*service).warnings)) {
 		command.Fprintf(w, "%s\n", line)
 	}
-	var deployed, generated, open []string
-	for _, s := range m.imported() {
-		if s.generatedName {
-			generated = append(generated, s.label)
-		}
-		if s.needsMerge() {
-			deployed = append(deployed, s.label)
-		}
-		if s.closesCloudMap() {
-			command.Fprintf(w, "%s: %s\n", s.label, closedTooEarly)
-		}
-		if s.staysOpen() {
-			open = append(open, s.label)
-		}
-		if len(s.unlisted) > 0 {
-			command.Fprintf(w, "%s: calls to %s would fail after the switch: the name table lacks the port\n", s.label, join(s.unlisted))
-		}
-	}
-	if len(open) > 0 {
-		command.Fprintf(w, "%s: %s\n", join(open), closedInVain)
-	}
-	if len(generated) > 0 {
-		command.Fprintf(w, "%s: %s\n", join(generated), generatedName)
-	}
-	if len(deployed) > 0 {
-		command.Fprintf(w, "%s: %s\n", join(deployed), alreadyDeployed)
-	}
-	for _, d := range m.monitoring.Dependents {
-		command.Fprintf(w, "%s %s: %s\n", d.Kind, d.Name, strings.Join(d.Changes, "; "))
+	if count := len(m.monitoring.Dependents); count > 0 {
+		command.Fprintf(w, "The report lists %d of your alarms and scaling policies, which can lose their data in steps 3 and 4.\n", count)
 	}
 	command.Fprintf(w, "%s Not observed yet: read %s.\n", m.totals(), filepath.Join(m.out, reportFile))
 }
 
 // report returns README.md.
 func (m *move) report() ([]byte, error) {
-	type row struct{ Service, Name, ToDo string }
-	var rows []row
+	var table pointList
 	var explanations []string
 	for _, s := range m.services {
 		actions, more := s.toDo()
@@ -171,8 +189,18 @@ func (m *move) report() ([]byte, error) {
 		} else if s.earlier != nil {
 			actions = append(actions, "imported earlier")
 		}
-		rows = append(rows, row{s.label, s.name, strings.Join(actions, "; ")})
+		subject := s.label
+		if s.name != s.label {
+			subject += " (as " + s.name + ")"
+		}
+		table.add(subject, point{text: strings.Join(actions, "; ")})
 		explanations = append(explanations, more...)
+	}
+
+	type row struct{ Services, ToDo string }
+	var rows []row
+	for _, text := range table.texts {
+		rows = append(rows, row{Services: join(table.subjects[text]), ToDo: text})
 	}
 	differences := m.grouped(func(s *service) []point {
 		if !s.imported() {
@@ -183,7 +211,7 @@ func (m *move) report() ([]byte, error) {
 	return render(reportFile, map[string]any{
 		"Totals": m.totals(), "Rows": rows, "Explanations": unique(explanations), "Omissions": m.omissions(), "Differences": differences,
 		"Pipeline": m.tool == pipeline, "Extension": extensions[m.tool], "LogsIn": m.logsIn(), "AllGetNames": m.allGetNames(),
-		"Monitoring": m.monitoring, "Unchecked": strings.Join(m.monitoring.Unchecked, " and "),
+		"Monitoring": m.monitoring, "Unchecked": strings.Join(m.monitoring.Unchecked, " and "), "Counterparts": m.monitoring.lines(),
 	})
 }
 

@@ -42,6 +42,7 @@ type service struct {
 	problem    string   // why it is not imported
 
 	generatedName bool // name is derived from one that a tool has generated
+	groupsFull    bool // ECS would reject the security group of the mesh
 
 	settings taskdefinition.Settings
 	family   string            // of the new definition
@@ -72,12 +73,17 @@ func (a alias) address() string { return fmt.Sprint(a.host, ":", a.number) }
 
 // point is what has no equal in the mesh, or needs a decision.
 type point struct {
-	text   string // the same for all services, so that the report has it once
-	detail string // the service's own value, if any
+	text    string // the same for all services, so that the report has it once
+	detail  string // the service's own value, if any
+	warning bool   // the command prints it too
 }
 
 func (s *service) open(detail any, text string) {
 	s.points = append(s.points, point{text: text, detail: fmt.Sprint(detail)})
+}
+
+func (s *service) warn(detail, text string) {
+	s.points = append(s.points, point{text: text, detail: detail, warning: true})
 }
 
 // leaveOut records why calls to a name will not go through the mesh.
@@ -201,7 +207,7 @@ func (s *service) addConnect(config *connectConfig) {
 		s.open("", "The proxy logs where the application does, not to Service Connect's `logConfiguration`.")
 	}
 	if len(config.AccessLogConfiguration) > 0 {
-		s.open("", "`accessLogConfiguration` is not carried over: set `AccessLogs` in proxy-defaults.")
+		s.open("", "`accessLogConfiguration` is not carried over. The mesh's setting is `AccessLogs` in proxy-defaults.")
 	}
 }
 
@@ -227,8 +233,8 @@ func (s *service) reportEndpoint(endpoint connectService, p *port) {
 	case p.protocol != "tcp" && p != s.ports[0]:
 		s.open(p.number, "Timeouts and retries are carried over only for a service's first port.")
 	case p.protocol != "tcp":
-		s.open("", "**A request can run three times, also a POST**: as in Service Connect, it is retried twice after a 503. "+
-			"If that is unsafe, remove `RetryOnStatusCodes` in `mesh/service-router`.")
+		s.open("", "**A request can run three times, also a POST**: as in Service Connect, it is retried twice after a 503. The "+
+			"setting is `RetryOnStatusCodes` in `mesh/service-router`.")
 	}
 	if endpoint.IngressPortOverride != 0 {
 		s.ingress = append(s.ingress, endpoint.IngressPortOverride)

@@ -14,15 +14,15 @@ func (s *service) reportStrategy() {
 	case controller == "CODE_DEPLOY":
 		s.open(controller, follows)
 	case controller != "ECS":
-		s.open(controller, "An external deployment controller does not control mesh calls, which go to all healthy tasks: "+
-			"use a service-splitter.")
+		s.open(controller, "An external deployment controller does not control mesh calls, which go to all healthy tasks unless a "+
+			"service-splitter divides them.")
 	case !s.shiftsTraffic():
 	case onlyConnect && strategy == "BLUE_GREEN":
-		s.open(strategy, "The strategy also works without Service Connect: mesh calls follow its switch. Add `rollback = true` to have "+
-			"the new revision judged.")
+		s.open(strategy, "The strategy also works without Service Connect: mesh calls follow its switch. Only with `rollback = true` "+
+			"does the mesh judge the new revision.")
 	case onlyConnect:
-		s.open(strategy, "**The strategy needs Service Connect or a load balancer.** Mesh calls follow it. Before the clean-up, "+
-			"change it to ROLLING or BLUE_GREEN, with `rollback = true`: a new revision then starts with a tenth of the calls.")
+		s.open(strategy, "**The strategy needs Service Connect or a load balancer.** Mesh calls follow it. After the clean-up, ECS "+
+			"accepts only ROLLING or BLUE_GREEN. With `rollback = true`, a new revision then starts with a tenth of the calls.")
 	default:
 		s.open(strategy, follows)
 	}
@@ -44,7 +44,7 @@ func (s *service) reportEarlyStops() {
 	}
 	s.open(*percent, "**With `minimumHealthyPercent` below 100, ECS can stop old tasks before `rollback` has a verdict.** The remaining "+
 		"ones then get nine tenths of the calls, or all during a rollback, and without any the mesh has nothing to compare with or "+
-		"return to. Set it to 100.")
+		"return to. At 100, a deployment needs room for more tasks, in `maximumPercent` and in the cluster.")
 }
 
 // reportTestTraffic adds the header with which callers of an alias reach a new revision before the others.
@@ -56,6 +56,6 @@ func (s *service) reportTestTraffic(rules testTrafficRules) {
 	if exact := rules.Header.Value.Exact; exact != "" {
 		header += ": " + exact
 	}
-	s.open(cmp.Or(header, defaultTestHeader), "Test traffic (`testTrafficRules`) is not carried over. In `mesh/service-router`, "+
-		"add a route for the header to a subset with the new `task-revision`. Its callers need Envoy.")
+	s.open(cmp.Or(header, defaultTestHeader), "Test traffic (`testTrafficRules`) is not carried over. In the mesh that takes a route "+
+		"for the header to a subset by `task-revision`, and Envoy in the callers.")
 }

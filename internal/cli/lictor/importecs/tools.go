@@ -43,8 +43,8 @@ func checkTool(tool string, s taskdefinition.Settings) error {
 	case s.Kind != sidecarKind:
 		return fmt.Errorf("-tool %s adds only the sidecar: remove the settings kind and envoy_image; -proxy envoy selects Envoy", tool)
 	case s.PublicPort != 0 && s.PublicPort != ecsconfig.DefaultPublicPort:
-		return fmt.Errorf("-tool %s reserves port %d for the sidecar: remove -public-listener-port and move any application off that port, "+
-			"or use -tool pipeline or cloudformation", tool, ecsconfig.DefaultPublicPort)
+		return fmt.Errorf("-tool %s reserves port %d for the sidecar, so no application can listen there: -public-listener-port "+
+			"requires -tool pipeline or cloudformation", tool, ecsconfig.DefaultPublicPort)
 	case tool == cdk && len(s.HealthSync) > 0:
 		return errors.New("-tool cdk reports the health of all essential containers with a health check: remove the setting health_sync")
 	case tool == cdk && s.CASecret != "" && s.CASecret != s.HTTPSCASecret:
@@ -111,6 +111,7 @@ type serviceView struct {
 	Arguments    []argument
 	Properties   []string // lines for CloudFormation
 	OtherNetwork string   // the network configuration for the AWS CLI, up to the mesh's group
+	Check        string   // see checkArguments
 }
 
 // sharedView returns what the services of r need.
@@ -153,6 +154,7 @@ func (m *move) toolFiles(r *record) (files map[string][]byte, err error) {
 		switch m.tool {
 		case pipeline:
 			v.OtherNetwork = m.otherNetwork(s)
+			v.Check = m.checkArguments(s)
 			files["task-definitions/"+s.family+".json"], files["services/"+s.name+".hcl"] = s.output, settingsFile(s.settings)
 		case cloudFormation:
 			v.Properties, err = s.changedProperties()
@@ -164,6 +166,12 @@ func (m *move) toolFiles(r *record) (files map[string][]byte, err error) {
 		}
 		if err != nil {
 			return nil, fmt.Errorf("cannot write the lines for %s: %w", s.label, err)
+		}
+	}
+	if m.tool == pipeline {
+		files[checkFile], err = render(checkFile, nil)
+		if err != nil {
+			return nil, err
 		}
 	}
 	files[m.sharedFile()], err = render(m.sharedFile(), shared)
