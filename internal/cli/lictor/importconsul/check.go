@@ -244,7 +244,8 @@ func (p *plan) checkToken(o *object, token fields) verdict {
 			" of the new cluster already has the same secret: no action is needed"}
 	case taken && other.accessor != o.id:
 		return verdict{stop: "token " + other.accessor +
-			" of the new cluster has the same secret as this token, but different permissions: delete one of the two tokens"}
+			" of the new cluster has the same secret as this token, but different permissions. The import stops while both exist, " +
+			"and deleting one denies its users in that cluster"}
 	case !uuid.Valid(secret):
 		return verdict{skip: "its secret is not a UUID, which Lictor requires: give its users a new token"}
 	case err == nil && time.Until(expiry) < 2*time.Minute && !taken:
@@ -257,12 +258,13 @@ func (p *plan) checkEntry(o *object, entry fields) verdict {
 	entryKind := entry.text("Kind")
 	if !p.from.lictor { // these have no effect in a Lictor cluster either
 		if entryKind == "api-gateway" && entry.object("TLS")["Enabled"] == true {
-			return verdict{skip: "with TLS.Enabled it serves HTTPS in Consul 2.1, but would serve plain HTTP in Lictor: " +
-				"give its listeners a certificate, and remove TLS.Enabled"}
+			return verdict{skip: "with TLS.Enabled it serves HTTPS in Consul 2.1, but would serve plain HTTP in Lictor, where each " +
+				"HTTPS listener needs a certificate. Clients that trust only the current one reject another"}
 		}
 		for _, name := range []string{"EnvoyExtensions", "ExtAuthz"} {
 			if entry[name] != nil && entry.object(name)["Enabled"] != false {
-				return verdict{stop: name + " can deny calls in Consul, but has no effect in Lictor: replace it with intentions, and remove it"}
+				return verdict{stop: name + " can deny calls in Consul, but has no effect in Lictor, so the import stops while the " +
+					"entry has it. Without it, only intentions restrict these calls, also in the old cluster"}
 			}
 		}
 	}

@@ -111,7 +111,8 @@ func checkDrained(ctx context.Context, env *command.Env, from source, to *cluste
 	var reasons []string
 	if len(r.healthy) > 0 {
 		reasons = append(reasons, "these services have healthy instances in the old cluster, which get calls:"+listServices(r.healthy)+
-			"\nKeep lictor import consul -mesh running, deploy them to the new cluster, and stop their old instances.")
+			"\nKeep lictor import consul -mesh running, and deploy them to the new cluster. "+
+			"Their old instances are needed until the new ones are healthy.")
 	}
 	if len(r.unknown) > 0 {
 		reasons = append(reasons, "these services had instances in the old cluster, and no running mirror reports their health:"+

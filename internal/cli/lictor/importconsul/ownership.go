@@ -252,7 +252,7 @@ func (p *plan) keep(o *object, reason string) {
 		reason += ", so its login tokens stay valid"
 	}
 	p.notes = append(p.notes,
-		o.String()+": deleted in the old cluster, but kept in the new one because "+reason+". Delete it by hand if it is no longer needed")
+		o.String()+": deleted in the old cluster, but kept in the new one because "+reason+". The import cannot tell whether it is in use")
 }
 
 // findLocal lists what makes the new cluster decide differently without having been imported. Without a record, that includes

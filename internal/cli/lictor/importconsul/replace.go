@@ -45,11 +45,11 @@ func (p *plan) findReplacements() {
 			}
 		case o.kind == kindNode:
 			o.keepNodeID(existing)
-			p.notes = append(p.notes, o.String()+": it keeps its ID, because the new cluster also uses it. "+
-				"To get the old cluster's new ID, deregister it in the new cluster, and import again")
+			p.notes = append(p.notes, o.String()+": it keeps its ID, because the new cluster also uses it. Deregistering it there "+
+				"would also remove the instances that the import cannot restore")
 		default:
 			p.notes = append(p.notes, o.String()+": deleted and created again in the old cluster, but its login tokens stay valid, "+
-				"because the new cluster also uses it. To revoke them, delete it in the new cluster, and import again")
+				"because the new cluster also uses it. Deleting it there would revoke them, and also those of the new cluster's tasks")
 		}
 	}
 	p.changes = slices.DeleteFunc(p.changes, func(c *change) bool { return replaced[c.ref] && !c.replaced })
