@@ -14,6 +14,9 @@ const (
 	TerminatingGatewayRole = "consul-ecs-terminating-gateway-role"
 )
 
+// ControllerPrefix begins the names of the auth methods and policies of controllers.
+const ControllerPrefix = "lictor-controller-"
+
 // Cluster is the parsed ARN of an ECS cluster.
 type Cluster struct{ AWSPartition, Account, Name string }
 

@@ -17,9 +17,6 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// ControllerPrefix begins the names of the auth methods and policies of controllers.
-const ControllerPrefix = "lictor-controller-"
-
 const (
 	controllerTTL = time.Hour
 
@@ -53,7 +50,7 @@ type Controllers struct {
 // ControllerMethod returns the name of the auth method and the policy for the controller of an ECS cluster.
 func ControllerMethod(clusterARN string) string {
 	name, sum := clusterARN[strings.LastIndexByte(clusterARN, '/')+1:], sha256.Sum256([]byte(clusterARN))
-	return fmt.Sprintf("%s%.64s-%x", ControllerPrefix, strings.ToLower(name), sum[:8])
+	return fmt.Sprintf("%s%.64s-%x", ecsstatus.ControllerPrefix, strings.ToLower(name), sum[:8])
 }
 
 // ControllerServerID returns what a controller signs in a cluster with serverID. No server can make a task sign it.

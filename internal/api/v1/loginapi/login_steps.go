@@ -15,6 +15,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/authmethod"
+	"github.com/lictor/lictor/internal/model/ecsstatus"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -259,6 +260,14 @@ func (b *BindingStep) name(tx *state.Tx, links authmethod.Bindings, method, s te
 
 // explainNoLinks records how a login without any links could get one.
 func (x *LoginSteps) explainNoLinks(s tenancy.Scope) {
+	// A controller needs the policy that was generated for its ECS cluster. With any other link it would log in without its permissions.
+	if strings.HasPrefix(x.AuthMethod, ecsstatus.ControllerPrefix) {
+		x.Change = "run lictor setup with the file that lists this controller, which restores its binding rule and policy; " +
+			"the servers of control-plane restore those of their own controllers"
+		x.Command = ""
+		return
+	}
+
 	for _, b := range x.BindingRules {
 		if b.Missing {
 			x.Change = fmt.Sprintf("create the %s %q in namespace %q: a binding rule grants it, but it does not exist", b.BindType, b.Name,

@@ -293,3 +293,44 @@ func TestControllers_OnlyTasksReadOtherNamespaces(t *testing.T) {
 	s.become("nameless")
 	s.send(services, s.sign(""), "Unexpected response code")
 }
+
+// A binding rule for a service would let the controller log in, but without its permissions.
+func TestControllers_AdviceAfterDeletion(t *testing.T) {
+	s := newPlaneSite(t, awslocal.Demo())
+	acl := s.client.ACL()
+	name := aclsetup.ControllerMethod(ecsARN)
+	id := aclsetup.ControllerServerID("prod")
+	file := controllersFile("", aclsetup.Controller{Role: demoRoles + "controller", ClusterARN: ecsARN})
+	s.setup(file, "-yes")
+
+	for deleted, remove := range map[string]func(){
+		"binding rule": func() {
+			rules, _, err := acl.BindingRuleList(name, nil)
+			s.must(err)
+			_, err = acl.BindingRuleDelete(rules[0].ID, nil)
+			s.must(err)
+		},
+		"policy": func() {
+			policy, _, err := acl.PolicyReadByName(name, nil)
+			s.must(err)
+			_, err = acl.PolicyDelete(policy.ID, nil)
+			s.must(err)
+		},
+	} {
+		remove()
+		if s.controllerLogin("controller", id)() == nil {
+			t.Fatalf("a login succeeded without the %s", deleted)
+		}
+		bearer, err := awsiam.NewBearerToken(t.Context(), awsiam.BearerInput{ServerIDHeaderValue: id})
+		s.must(err)
+		var advice struct{ Change, Command string }
+		_, err = s.client.Raw().Write("/v1/acl/login/explain", object{"AuthMethod": name, "BearerToken": bearer.Reveal()}, &advice, nil)
+		s.must(err)
+		if !strings.Contains(advice.Change, "run lictor setup") || advice.Command != "" {
+			t.Errorf("without the %s the advice is %q, want only lictor setup", deleted, advice)
+		}
+
+		s.setup(file, "-yes")
+		s.must(s.controllerLogin("controller", id)())
+	}
+}
