@@ -229,7 +229,8 @@ var (
 	ServicesBypassIntentions = defineLocal(Definition{
 		Code: "services-bypass-intentions", Severity: Warning,
 		What: "these services accept connections that bypass intentions: {services}",
-		Remedy: `let their security groups admit only load balancers and other outside callers to the application's port, as ` +
-			`lictor doctor -move shows; without such callers and without Service Connect, outside = "closed" does it too`,
+		Remedy: "for imported services, lictor doctor -move shows which security group rules no observed call needs. A rule applies " +
+			"to every task in its group. Without Service Connect, outside = \"closed\" closes the port of one service, also to load " +
+			"balancers",
 	})
 )

@@ -310,14 +310,16 @@ var (
 	ApplicationPortOpen = defineReview(Definition{
 		Code: "application-port-open", Severity: Error,
 		What: "{opening}, past its intentions",
-		Remedy: `remove that rule; without Service Connect, you can instead let the application listen on 127.0.0.1 ` +
-			`with listen = "loopback" and outside = "closed"`,
+		Remedy: "the port is closed without that rule, or with outside = \"closed\" in a task without Service Connect. Both cut off " +
+			"load balancers and callers outside the mesh, and a rule applies to every task in its group. For imported services, " +
+			"lictor doctor -move shows the observed calls that need it",
 	})
 	MetricsPortOpen = defineReview(Definition{
 		Code: "metrics-port-open", Severity: Error,
 		Headline: "A security group opens the metrics port of a proxy",
 		What:     "{opening}",
-		Remedy:   "remove that rule, or bind the metrics to 127.0.0.1 for a collector in the task",
+		Remedy: "the port is closed without that rule, or with the metrics bound to 127.0.0.1. Both cut off a collector outside the " +
+			"task, and the rule may also admit calls at other ports, to every task in its group",
 	})
 	RoleUsedBySeveral = defineReview(Definition{
 		Code: "role-used-by-several", Severity: Error,

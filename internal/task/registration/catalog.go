@@ -84,7 +84,7 @@ func (t *Catalog) warnOfServiceConnect() {
 	}
 	if t.Config.Service.Port != 0 && t.HasServiceConnect() {
 		t.Log.Warn("the task is not closed: Service Connect forwards calls to the application, past intentions", "setting", setting,
-			"remedy", "close the application's port with security groups, or remove Service Connect")
+			"remedy", "lictor doctor -move shows whether security groups can close the application's port")
 	}
 }
 

@@ -191,7 +191,7 @@ func (g *gapSearch) serviceConnect() error {
 		service := configentry.Service{Name: tenancy.Fold(i.Proxy.DestinationServiceName), Scope: i.Scope}
 		gap := intention.Gap{
 			What: service.String() + ` has outside = "closed", but Service Connect forwards calls to it past intentions: ` +
-				"remove Service Connect, or replace the setting by closed security groups",
+				"beside Service Connect only security groups close the port, and callers outside the mesh may need both",
 		}
 		if !slices.Contains(g.Gaps, gap) {
 			g.add(g.mayRead(service), gap)
