@@ -66,6 +66,16 @@ type DirectUse struct {
 	Unlisted []int // the other ports, at which a published name would not work
 }
 
+// CalledNames returns the part of a name table on which the result of Uses depends.
+func (s *Sockets) CalledNames(names *configentry.NameIndex) []configentry.Name {
+	var hosts []string
+	for _, c := range s.Calls {
+		hosts = append(hosts, c.Host)
+		hosts = append(hosts, names.Hosts(c.Service)...)
+	}
+	return names.Entries(hosts...)
+}
+
 // Uses returns the services of a name table that the tasks call past the mesh. appPorts returns the ports of a service's
 // application, which the proxy of Service Connect calls in place of the name's port.
 func (s *Sockets) Uses(table []configentry.Name, appPorts func(configentry.Service) []int) map[configentry.Service]DirectUse {

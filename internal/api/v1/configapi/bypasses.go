@@ -110,6 +110,9 @@ func bypassesOf(source *tasknames.Caller, list *observed.List, wanted func(confi
 		}
 	}
 
+	if len(lacking) == 0 {
+		return all
+	}
 	change := source.Describe(source.Advise(lacking))
 	for i := range all {
 		if slices.Contains(lacking, tasknames.Target{Service: all[i].Destination}) {
@@ -165,6 +168,13 @@ func stillBypasses(source *tasknames.Caller, b observed.Bypass, list *observed.L
 
 // bypassWarnings returns what passes the proxies of the services whose audit mode the operations end.
 func (c *change) bypassWarnings(caller acl.Caller, list *observed.List, ops []fsm.ConfigEntryOp) (all []configentry.TxnMessage) {
+	setsMode := func(op fsm.ConfigEntryOp) bool {
+		kind, to := target(op)
+		return kind == configentry.KindServiceIntentions && c.rulesOf(c.before, to).Audit != c.rulesOf(c.after, to).Audit
+	}
+	if !slices.ContainsFunc(ops, setsMode) {
+		return nil
+	}
 	enforced := func(to configentry.Service) bool {
 		return c.rulesOf(c.before, to).Audit && !c.rulesOf(c.after, to).Audit
 	}

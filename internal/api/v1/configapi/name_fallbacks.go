@@ -17,8 +17,9 @@ type fallback struct {
 	entry configentry.Name
 }
 
-// fallbacks returns the fallbacks of all partitions by destination, without the entries that the change removes or redirects.
-func (c *change) fallbacks() map[configentry.Service][]fallback {
+// fallbacks returns the fallbacks of all partitions by destination, without the entries that the change removes or redirects. It skips
+// the host names without a selected entry, since each name costs an element for each task.
+func (c *change) fallbacks(selected func(configentry.Name) bool) map[configentry.Service][]fallback {
 	all := map[configentry.Service][]fallback{}
 	partitions, err := c.before.Partitions(nil)
 	c.err = cmp.Or(c.err, err)
@@ -30,11 +31,17 @@ func (c *change) fallbacks() map[configentry.Service][]fallback {
 		if !slices.ContainsFunc(old.Names, active) {
 			continue
 		}
+		before, after := map[string]map[string][]configentry.Name{}, map[string]map[string][]configentry.Name{} // by namespace
 		for _, task := range c.nameTasks(partition.Name) {
-			before := byHostname(old, task)
-			for name, entries := range byHostname(next, task) {
+			namespace := task.Service.Namespace
+			if before[namespace] == nil {
+				before[namespace] = byHostname(old, task)
+				after[namespace] = byHostname(next, task)
+				maps.DeleteFunc(after[namespace], func(_ string, entries []configentry.Name) bool { return !slices.ContainsFunc(entries, selected) })
+			}
+			for name, entries := range after[namespace] {
 				for _, n := range entries {
-					had := slices.ContainsFunc(before[name], func(o configentry.Name) bool { return sameRoute(o, n) && active(o) })
+					had := slices.ContainsFunc(before[namespace][name], func(o configentry.Name) bool { return sameRoute(o, n) && active(o) })
 					if to := n.Destination(""); had && firstUnusable(task, entries) < 0 && task.Use(&n) == proxycfg.ToMesh {
 						all[to] = append(all[to], fallback{task, n})
 					}
@@ -49,7 +56,7 @@ func (c *change) fallbacks() map[configentry.Service][]fallback {
 func (c *change) fallbackWarnings(caller acl.Caller, opOf func(configentry.Service) int) (
 	all []configentry.TxnMessage, services []configentry.Service,
 ) {
-	fallbacks := c.fallbacks()
+	fallbacks := c.fallbacks(func(n configentry.Name) bool { return !n.Fallback || !c.rulesOf(c.after, n.Destination("")).Audit })
 	for _, to := range slices.SortedFunc(maps.Keys(fallbacks), configentry.Service.Compare) {
 		p := c.newNamePlan(caller)
 		for _, f := range fallbacks[to] {
@@ -72,7 +79,7 @@ func (e *Intentions) FallingBack(tx *state.Tx, caller acl.Caller) (all []confige
 	c := &change{before: tx, after: tx, intentions: e, rules: map[serviceInState]*DestinationRules{}}
 	p := c.newNamePlan(caller)
 	absent := func(f fallback) bool { return !p.backend(f.entry).exists }
-	for to, fallbacks := range c.fallbacks() {
+	for to, fallbacks := range c.fallbacks(func(n configentry.Name) bool { return !p.backend(n).exists }) {
 		if caller.Allowed(to.Scope, acl.ServiceRead, to.Name) && slices.ContainsFunc(fallbacks, absent) {
 			all = append(all, to)
 		}

@@ -36,12 +36,18 @@ func (p *namePlan) addSockets(partition string, old, next *configentry.ProxyDefa
 		tasks[task.Service] = append(tasks[task.Service], task)
 	}
 	byService := map[configentry.Service]*observed.Sockets{}
+	indexes := map[tenancy.Scope]*configentry.NameIndex{}
 	for i := range reports {
 		s := &reports[i]
 		byService[s.Service] = s
-		if s.Service.Partition == partition {
-			p.addDirectCalls(s, tasks[s.Service], next, switched)
+		scope := s.Service.Scope
+		if scope.Partition != partition {
+			continue
 		}
+		if indexes[scope] == nil {
+			indexes[scope] = next.IndexNames(scope)
+		}
+		p.addDirectCalls(s, tasks[s.Service], indexes[scope], switched)
 	}
 	var moved []configentry.Name
 	for to, entries := range switched {
@@ -94,14 +100,14 @@ func (p *namePlan) addListeners(to configentry.Service, portName string, s *obse
 }
 
 // addDirectCalls adds the calls of s to switched services that no setting moves into the mesh. tasks are those of s with name ports.
-func (p *namePlan) addDirectCalls(s *observed.Sockets, tasks []*proxycfg.NameTask, next *configentry.ProxyDefaults,
+func (p *namePlan) addDirectCalls(s *observed.Sockets, tasks []*proxycfg.NameTask, next *configentry.NameIndex,
 	switched map[configentry.Service][]configentry.Name,
 ) {
 	appPorts := func(to configentry.Service) []int {
 		return p.backend(configentry.Name{Service: to.Name, Namespace: to.Namespace, Partition: to.Partition}).ports
 	}
 	source := &proxycfg.NameTask{Service: s.Service}
-	for to, use := range s.Uses(next.NamesFor(s.Service.Namespace), appPorts) {
+	for to, use := range s.Uses(s.CalledNames(next), appPorts) {
 		if switched[to] == nil {
 			continue
 		}

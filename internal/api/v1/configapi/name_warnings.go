@@ -81,24 +81,54 @@ func (c *change) nameWarnings(caller acl.Caller, partition string, list *observe
 		return nil
 	}
 	p := c.newNamePlan(caller)
+	changes := map[tenancy.Scope][]hostChange{}
 	for _, task := range c.nameTasks(partition) {
-		before, after := byHostname(old, task), byHostname(next, task)
-		for name, entries := range after {
-			if !slices.EqualFunc(before[name], entries, sameRoute) {
-				p.compare(task, before[name], entries)
-			}
+		scope := task.Service.Scope
+		if _, known := changes[scope]; !known {
+			changes[scope] = changedHosts(byHostname(old, task), byHostname(next, task))
 		}
-		named := map[configentry.Service]bool{}
-		for _, n := range slices.Concat(slices.Collect(maps.Values(after))...) {
-			named[n.Destination("")] = true
-		}
-		for name, entries := range before {
-			p.addRemoved(task, entries, after[name], named)
+		for _, host := range changes[scope] {
+			p.compare(task, host.old, host.next)
+			p.addRemoved(task, host)
 		}
 	}
 	p.addDenials(list.Calls)
 	p.addSockets(partition, old, next, list.Sockets)
 	return p.messages(op)
+}
+
+// hostChange has the entries of one host name before and after a change.
+type hostChange struct {
+	old, next []configentry.Name
+	// removed are the entries that go while their host name stays, or while their service stays named, so that the pair still arrives.
+	removed []configentry.Name
+}
+
+// changedHosts compares two results of byHostname.
+func changedHosts(before, after map[string][]configentry.Name) (all []hostChange) {
+	named := map[configentry.Service]bool{}
+	for name, entries := range after {
+		for _, n := range entries {
+			named[n.Destination("")] = true
+		}
+		if before[name] == nil {
+			all = append(all, hostChange{next: entries})
+		}
+	}
+	for name, entries := range before {
+		host := hostChange{old: entries, next: after[name]}
+		stays := len(host.next) > 0
+		for _, n := range entries {
+			kept := slices.ContainsFunc(host.next, func(other configentry.Name) bool { return other.Port == n.Port })
+			if !kept && (stays || named[n.Destination("")]) {
+				host.removed = append(host.removed, n)
+			}
+		}
+		if len(host.removed) > 0 || stays && !slices.EqualFunc(host.old, host.next, sameRoute) {
+			all = append(all, host)
+		}
+	}
+	return all
 }
 
 // messages returns the added effects as warnings about an operation.
@@ -139,16 +169,13 @@ func firstUnusable(task *proxycfg.NameTask, entries []configentry.Name) int {
 	})
 }
 
-// addRemoved adds the entries of one host name that a task loses and may call, while their service stays named, so that the pair still
-// arrives. They do not stop a plan: that is how a move is undone.
-func (p *namePlan) addRemoved(task *proxycfg.NameTask, old, next []configentry.Name, named map[configentry.Service]bool) {
-	for _, n := range old {
+// addRemoved adds the removed entries that a task may call. They do not stop a plan: that is how a move is undone.
+func (p *namePlan) addRemoved(task *proxycfg.NameTask, host hostChange) {
+	for _, n := range host.removed {
 		switch {
-		case slices.ContainsFunc(next, func(kept configentry.Name) bool { return kept.Port == n.Port }):
-		case len(next) == 0 && !named[n.Destination("")]:
-		case firstUnusable(task, old) >= 0 || task.Use(&n) != proxycfg.ToMesh:
+		case firstUnusable(task, host.old) >= 0 || task.Use(&n) != proxycfg.ToMesh:
 		case p.readsIntentions(n) && !p.mayCall(p.before, task, n):
-		case len(next) == 0:
+		case len(host.next) == 0:
 			p.add(task, nameEffect{
 				what: n.Name + " is removed, so calls to it leave the mesh", remedy: "they fail unless its earlier address still works",
 			})

@@ -130,6 +130,7 @@ func (a *API) Explain(ctx context.Context, caller acl.Caller, req Explain) (*Exp
 		if x.view, err = a.Proxies.NewView(caller, tx, ws); err != nil {
 			return 0, err
 		}
+		x.survey = a.surveyOf(caller, tx, x.view, x.sockets)
 		if err := x.explain(); err != nil {
 			return 0, err
 		}
@@ -160,8 +161,7 @@ type explainer struct {
 	out    *Explanation
 
 	sockets func() ([]observed.Sockets, error) // of all services
-	source  *sourceTasks                       // nil until it is read
-	missing *missingAddress                    // nil if the source has an address for the destination
+	survey  *survey                            // has what the explanations of one state share
 
 	older       []string // the proxies that are assumed to run an Envoy before 1.40
 	differences []string // what such an Envoy would do differently with the request
@@ -178,7 +178,10 @@ func (x *explainer) explain() (err error) {
 	if x.Destination.Peer != "" {
 		return x.explainToPeer()
 	}
-	if err := x.follow(); err != nil {
+	if err := x.start(); err != nil {
+		return err
+	}
+	if err := x.runStages(); err != nil {
 		return err
 	}
 	if x.out.Order, err = x.order(); err != nil {
@@ -187,8 +190,8 @@ func (x *explainer) explain() (err error) {
 	return x.findUnregistered()
 }
 
-// follow sets x.out to the stages of a request to a destination in this cluster.
-func (x *explainer) follow() (err error) {
+// start prepares x for the stages of a request to a destination in this cluster.
+func (x *explainer) start() (err error) {
 	if x.called, err = x.destination(); err != nil {
 		return err
 	}
@@ -198,7 +201,7 @@ func (x *explainer) follow() (err error) {
 		x.out.Source += " of peer " + x.Source.Peer
 	}
 	x.request = newRequest(x.Request, x.called.Protocol)
-	return x.runStages()
+	return nil
 }
 
 // problem returns a finding about the request. The placeholders {source} and {service} are its two ends.
@@ -221,6 +224,20 @@ func (x *explainer) destination() (*proxycfg.Upstream, error) {
 	if x.Source.Peer != "" {
 		return x.exported()
 	}
+	upstream, err := x.upstream()
+	if err != nil {
+		return nil, err
+	}
+	x.mode = upstream.MeshGateway.Mode
+	u, err := x.view.Upstream(upstream, x.Source.Scope)
+	if err != nil {
+		return nil, err
+	}
+	return &u, x.view.CompleteChain(&u, x.Destination)
+}
+
+// upstream returns the settings that config entries give to the source's calls to the destination.
+func (x *explainer) upstream() (*catalog.Upstream, error) {
 	to, from := x.Destination, x.Source.Scope
 	x.view.Partition = from.Partition
 	source, err := proxycfg.WithDefaults(catalog.Service{Kind: catalog.KindConnectProxy, Scope: from, Proxy: catalog.Proxy{
@@ -230,11 +247,7 @@ func (x *explainer) destination() (*proxycfg.Upstream, error) {
 	if err != nil {
 		return nil, err
 	}
-	x.mode = cmp.Or(source.Proxy.Upstreams[0].MeshGateway.Mode, source.Proxy.MeshGateway.Mode)
-	source.Proxy.Upstreams[0].MeshGateway.Mode = x.mode
-	u, err := x.view.Upstream(&source.Proxy.Upstreams[0], from)
-	if err != nil {
-		return nil, err
-	}
-	return &u, x.view.CompleteChain(&u, to)
+	u := &source.Proxy.Upstreams[0]
+	u.MeshGateway.Mode = cmp.Or(u.MeshGateway.Mode, source.Proxy.MeshGateway.Mode)
+	return u, nil
 }

@@ -33,6 +33,27 @@ const (
 type sourceTasks struct {
 	tasknames.Caller
 	addressing addressing
+	names      *configentry.NameIndex // of Table
+}
+
+// Entries is Caller.Entries without a scan of the table.
+func (s *sourceTasks) Entries(to configentry.Service) []configentry.Name {
+	return s.names.Entries(s.names.Hosts(to)...)
+}
+
+// advise is Caller.Advise on the entries of the source and the targets. Only the choice of a new host name needs the whole table.
+func (s *sourceTasks) advise(targets []tasknames.Target) tasknames.Advice {
+	hosts := s.names.Hosts(s.Service)
+	for _, t := range targets {
+		named := s.names.Hosts(t.Service)
+		if len(named) == 0 {
+			return s.Advise(targets)
+		}
+		hosts = append(hosts, named...)
+	}
+	narrowed := s.Caller
+	narrowed.Table = s.names.Entries(hosts...)
+	return narrowed.Advise(targets)
 }
 
 // missingAddress is why the source's application cannot call the destination.
@@ -52,7 +73,7 @@ func (m *missingAddress) hostPort() string {
 
 // readSource returns the sidecars of the source, with the sockets that they have reported.
 func (x *explainer) readSource() (*sourceTasks, error) {
-	s := &sourceTasks{}
+	s := &sourceTasks{names: &configentry.NameIndex{}}
 	s.Service = configentry.Service{Name: tenancy.Fold(x.Source.Name), Scope: x.Source.Scope}
 	sidecars, err := x.tx.ConnectInstances(x.ws, x.Source.Scope, x.Source.Name)
 	if err != nil || len(sidecars) == 0 {
@@ -76,18 +97,16 @@ func (x *explainer) readSource() (*sourceTasks, error) {
 		s.Tasks = append(s.Tasks, task)
 	}
 
-	defaults, err := x.view.Entry(configentry.KindProxyDefaults, x.Source.Scope, configentry.GlobalName)
+	s.names, err = x.survey.namesOf(x.Source.Scope)
 	if err != nil {
 		return nil, err
 	}
-	s.Table = defaults.ProxyDefaults.NamesFor(x.Source.Namespace)
+	s.Table = s.names.Table
 	if !x.caller.Allowed(x.Source.Scope, acl.IntentionRead, x.Source.Name) {
 		return s, nil
 	}
-	reports, err := x.sockets()
-	if i := slices.IndexFunc(reports, func(r observed.Sockets) bool { return r.Service == s.Service }); i >= 0 {
-		s.Sockets = reports[i]
-	}
+	reports, err := x.survey.reports()
+	s.Sockets = reports[s.Service]
 	return s, err
 }
 
@@ -97,25 +116,28 @@ func (x *explainer) mayReadTask(i *catalog.Instance) bool {
 
 // checkAddress returns a finding if no task of the source has an address for the destination. Its remedy has all that is missing.
 func (x *explainer) checkAddress() (*finding.Finding, error) {
-	var err error
-	if x.source == nil {
-		if x.source, err = x.readSource(); err != nil {
-			return nil, err
-		}
+	source, err := x.readSource()
+	if err != nil {
+		return nil, err
 	}
-	if x.missing = x.source.findMissing(x.Destination); x.missing == nil {
+	missing := source.findMissing(x.Destination)
+	if missing == nil {
 		return nil, nil
 	}
-	x.missing.target.Service = x.Destination
-	if x.missing.target.Port, err = x.destinationPort(); err != nil {
+	missing.target.Service = x.Destination
+	if missing.target.Port, err = x.destinationPort(); err != nil {
 		return nil, err
 	}
 
-	advice := x.source.Advise([]tasknames.Target{x.missing.target})
+	advice := source.advise([]tasknames.Target{missing.target})
 	x.out.Missing = &advice
-	f := x.problem(x.missing.code, finding.Values{"host": x.missing.entry.Name, "port": x.missing.entry.Port})
-	f.Remedy = x.source.Describe(advice)
+	f := missing.problem(x.Explain)
+	f.Remedy = source.Describe(advice)
 	return f, nil
+}
+
+func (m *missingAddress) problem(e *Explain) *finding.Finding {
+	return e.problem(m.code, finding.Values{"host": m.entry.Name, "port": m.entry.Port})
 }
 
 // destinationPort returns the port of the destination's application, or of a service that its routes lead to.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/lictor/lictor/internal/api/proxyfeed"
 	"github.com/lictor/lictor/internal/api/v1/configapi"
@@ -66,16 +67,44 @@ type survey struct {
 	list    *observed.List
 	anyNode bool // see Explain
 
+	reports func() (map[configentry.Service]observed.Sockets, error)
 	sources map[configentry.Service]*sourceTasks
 	rules   map[configentry.Service]*configapi.DestinationRules
+	names   map[tenancy.Scope]*configentry.NameIndex
+	// arriving has the routes that lead to instances, each with the result of destinationPort. Problems are not cached, since they name
+	// their source.
+	arriving map[routeKey]int
+}
+
+// routeKey has all that decides where a call goes once it has reached its sidecar.
+type routeKey struct {
+	from                  tenancy.Scope
+	to                    configentry.Service
+	protocol, gatewayMode string
 }
 
 func (a *API) newSurvey(caller acl.Caller, tx *state.Tx, list *observed.List) (*survey, error) {
 	view, err := a.Proxies.NewView(caller, tx, nil)
+	s := a.surveyOf(caller, tx, view, func() ([]observed.Sockets, error) { return list.Sockets, nil })
+	s.list = list
+	return s, err
+}
+
+// surveyOf returns a survey without a list of calls. It reads the sockets at most once.
+func (a *API) surveyOf(caller acl.Caller, tx *state.Tx, view *proxyfeed.View, sockets func() ([]observed.Sockets, error)) *survey {
 	return &survey{
-		proxies: a.Proxies, caller: caller, tx: tx, view: view, list: list,
+		proxies: a.Proxies, caller: caller, tx: tx, view: view,
 		sources: map[configentry.Service]*sourceTasks{}, rules: map[configentry.Service]*configapi.DestinationRules{},
-	}, err
+		names: map[tenancy.Scope]*configentry.NameIndex{}, arriving: map[routeKey]int{},
+		reports: sync.OnceValues(func() (map[configentry.Service]observed.Sockets, error) {
+			list, err := sockets()
+			byService := map[configentry.Service]observed.Sockets{}
+			for _, report := range list {
+				byService[report.Service] = report
+			}
+			return byService, err
+		}),
+	}
 }
 
 // allowedPairs returns the pairs that an intention allows by name, at least for some requests. A wildcard, the default policy and
@@ -135,9 +164,9 @@ func (s *survey) oldPathPairs() (pairs map[pair]evidence, err error) {
 	}
 	pairs = map[pair]evidence{}
 	for _, report := range s.list.Sockets {
-		table, readErr := s.nameTable(report.Service.Partition)
+		names, readErr := s.namesOf(report.Service.Scope)
 		err = cmp.Or(err, readErr)
-		for to, use := range report.Uses(table.NamesFor(report.Service.Namespace), appPorts) {
+		for to, use := range report.Uses(report.CalledNames(names), appPorts) {
 			if use.Listed {
 				pairs[pair{report.Service, to}] = evidence{oldPath: true}
 			}
@@ -150,6 +179,16 @@ func (s *survey) oldPathPairs() (pairs map[pair]evidence, err error) {
 func (s *survey) nameTable(partition string) (*configentry.ProxyDefaults, error) {
 	e, err := s.view.Entry(configentry.KindProxyDefaults, tenancy.Scope{Partition: partition}.PartitionRoot(), configentry.GlobalName)
 	return cmp.Or(e.ProxyDefaults, &configentry.ProxyDefaults{}), err
+}
+
+// namesOf returns the name table for the callers in a scope, never nil.
+func (s *survey) namesOf(scope tenancy.Scope) (*configentry.NameIndex, error) {
+	if names := s.names[scope]; names != nil {
+		return names, nil
+	}
+	table, err := s.nameTable(scope.Partition)
+	s.names[scope] = table.IndexNames(scope)
+	return s.names[scope], err
 }
 
 // isWanted reports whether the intentions let the calls of a pair through. One that denies it by name also counts in audit mode.
@@ -213,10 +252,14 @@ func (s *survey) judgeEntrance(p pair, called configentry.Service) (verdict, err
 		return verdict{hidden: source.addressing != unknownAddress}, nil
 	}
 	x := s.explainer(pair{p.source, called})
-	if err := x.follow(); err != nil {
-		return verdict{}, err
+	v, port, err := s.judgeRoute(x)
+	v.called = called
+	v.missing = source.findMissing(called)
+	if v.missing != nil {
+		v.missing.target = tasknames.Target{Service: called, Port: port}
+		v.problem = v.missing.problem(x.Explain)
 	}
-	return x.verdict(), nil
+	return v, err
 }
 
 func (s *survey) mayReadPair(p pair) bool {
@@ -226,9 +269,8 @@ func (s *survey) mayReadPair(p pair) bool {
 
 func (s *survey) explainer(p pair) *explainer {
 	return &explainer{
-		Proxies: s.proxies, tx: s.tx, caller: s.caller, view: s.view, source: s.sources[p.source],
+		Proxies: s.proxies, tx: s.tx, caller: s.caller, view: s.view, survey: s,
 		Explain: &Explain{Source: p.source, Destination: p.destination, Request: configentry.Request{Path: "/"}, anyNode: s.anyNode},
-		sockets: func() ([]observed.Sockets, error) { return s.list.Sockets, nil },
 	}
 }
 
@@ -243,21 +285,48 @@ func (s *survey) source(service configentry.Service) (*sourceTasks, error) {
 	return s.sources[service], nil
 }
 
-// verdict leaves out the stages that depend on the request or on health. The plan has its own list of denied calls.
-func (x *explainer) verdict() verdict {
-	v := verdict{missing: x.missing, called: x.Destination}
-	for _, stage := range x.out.Stages {
-		if stage.Finding == nil {
-			continue
-		}
-		noInstance := stage.Finding.Code == finding.ExplainNoInstance
-		v.absent = v.absent || noInstance
-		counts := noInstance || stage.Name == StageCaller && x.missing != nil || stage.Name == StageBetween && stage.Result == Bad
-		if counts && v.problem == nil {
-			v.problem = stage.Finding
-		}
+// judgeRoute returns the verdict for a call that has reached its sidecar, and the result of destinationPort.
+func (s *survey) judgeRoute(x *explainer) (v verdict, port int, err error) {
+	u, err := x.upstream()
+	if err != nil {
+		return v, 0, err
 	}
-	return v
+	key := routeKey{from: x.Source.Scope, to: x.Destination, gatewayMode: u.MeshGateway.Mode}
+	key.protocol, _ = u.Config["protocol"].(string)
+	if port, arrives := s.arriving[key]; arrives {
+		return v, port, nil
+	}
+
+	if v, err = x.routeVerdict(); err != nil {
+		return v, 0, err
+	}
+	port, err = x.destinationPort()
+	if err == nil && v.problem == nil {
+		s.arriving[key] = port
+	}
+	return v, port, err
+}
+
+// routeVerdict leaves out the stages that depend on the request or on health. The plan has its own list of denied calls.
+func (x *explainer) routeVerdict() (verdict, error) {
+	if err := x.start(); err != nil {
+		return verdict{}, err
+	}
+	if _, err := x.followRoutes(); err != nil {
+		return verdict{}, err
+	}
+	targets, err := x.selectTargets()
+	if targets.Finding != nil && targets.Finding.Code == finding.ExplainNoInstance {
+		return verdict{problem: targets.Finding, absent: true}, err
+	}
+	if err != nil {
+		return verdict{}, err
+	}
+	between, err := forEachTarget((*explainer).passGateways)(x)
+	if between.Result == Bad {
+		return verdict{problem: between.Finding}, err
+	}
+	return verdict{}, err
 }
 
 // remedies returns the change for each failing pair. The pairs of a source without an address share one, since it has one name_ports.
@@ -271,7 +340,7 @@ func (s *survey) remedies(failing map[pair]verdict) map[pair]string {
 	advice := map[configentry.Service]string{}
 	for service, all := range targets {
 		source := s.sources[service]
-		advice[service] = source.Describe(source.Advise(all))
+		advice[service] = source.Describe(source.advise(all))
 	}
 
 	remedies := map[pair]string{}

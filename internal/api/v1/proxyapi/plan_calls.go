@@ -194,8 +194,10 @@ func (plan *callPlan) followAddresses(p pair, called configentry.Service) (verdi
 			continue
 		}
 		to := called
-		if i := slices.IndexFunc(next.Table, func(kept configentry.Name) bool { return kept.Name == n.Name && kept.Port == n.Port }); i >= 0 {
-			to = next.Table[i].Destination(p.source.Partition)
+		for _, kept := range next.names.Entries(n.Name) {
+			if kept.Port == n.Port {
+				to = kept.Destination(p.source.Partition)
+			}
 		}
 		successors = append(successors, to)
 	}
