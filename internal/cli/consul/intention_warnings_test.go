@@ -13,7 +13,9 @@ func TestIntentionWrites_WarnOfEffects(t *testing.T) {
 	}
 	const (
 		jwt   = `JWT = { Providers = [{ Name = "p" }] }, Sources = [{ Name = "web", Action = "allow" }]`
-		paths = `Sources = [{ Name = "web", Permissions = [{ Action = "allow", HTTP = { PathPrefix = "/pub" } }] }]`
+		open  = `Sources = [{ Name = "web", Permissions = [{ Action = "allow", HTTP = { PathPrefix = "/pub" } }] }]`
+		paths = `Sources = [{ Name = "web", Permissions = [{ Action = "allow", HTTP = { PathPrefix = "/pub" } },
+			{ Action = "deny", HTTP = { PathPrefix = "/" } }] }]`
 		tcp   = "api has the protocol tcp"
 		deny  = "intention create -deny * *"
 		audit = "api is in audit mode"
@@ -48,6 +50,7 @@ func TestIntentionWrites_WarnOfEffects(t *testing.T) {
 		{"allow in audit mode", []string{"intention audit *", "intention create web api"}, ""},
 		{"enforced deny", []string{"intention audit *", "intention enforce api", "intention create -deny web api"}, ""},
 		{"paths for http", []string{http, apiPaths}, ""},
+		{"paths left to the default", []string{http, write("service-intentions", "api", open)}, "allowed by the servers' default policy"},
 		{"paths for tcp", []string{apiPaths}, tcp},
 		{"paths of a wildcard for tcp", []string{allPaths}, tcp},
 		{"protocol of the registration", []string{write("service-intentions", "db", paths)}, ""},
