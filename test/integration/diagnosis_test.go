@@ -483,5 +483,5 @@ func TestDiagnosis_ExplainShowsThePath(t *testing.T) {
 	expect(1, "no healthy mesh gateway in partition team")
 
 	db.write(`{"Kind":"service-resolver","Name":"db","Redirect":{"Service":"db","Datacenter":"dc2"}}`)
-	expect(1, "To change it: remove Datacenter")
+	expect(1, "To change it: Datacenter in the service-resolver")
 }

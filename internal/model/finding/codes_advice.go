@@ -15,7 +15,7 @@ func defineAdvice(d Definition) Code {
 const (
 	withoutEffect = "No effect {where}: {settings} in {origin}. "
 	deployEnvoy   = `deploy {runs} with Envoy (proxy = "envoy")`
-	setProtocol   = `set Protocol to "http", "http2" or "grpc" for {called}`
+	setProtocol   = `set Protocol to "http", "http2" or "grpc" for {called}, if its application uses that`
 )
 
 // Settings that a proxy does not apply. Each finding has all services with the same cause.
@@ -23,22 +23,22 @@ var (
 	SettingNeedsEnvoy = defineAdvice(Definition{
 		Code: "setting-needs-envoy", Headline: "A setting in {origin} needs Envoy",
 		What:   withoutEffect + "The built-in proxy runs in {tasks}, and this needs Envoy",
-		Remedy: deployEnvoy + ", or remove the setting",
+		Remedy: deployEnvoy,
 	})
 	SettingNeedsEnvoyAndHTTP = defineAdvice(Definition{
 		Code: "setting-needs-envoy-and-http", Headline: "A setting in {origin} needs Envoy and an HTTP protocol",
 		What:   withoutEffect + "The built-in proxy runs in {tasks}, and this needs Envoy and an HTTP protocol",
-		Remedy: deployEnvoy + " and " + setProtocol + ", or remove the setting",
+		Remedy: deployEnvoy + " and " + setProtocol,
 	})
 	SettingNeedsHTTP = defineAdvice(Definition{
 		Code: "setting-needs-http", Headline: "A setting in {origin} needs an HTTP protocol",
 		What:   withoutEffect + "This applies to requests, and the protocol is tcp",
-		Remedy: setProtocol + ", or remove the setting",
+		Remedy: setProtocol,
 	})
 	SettingNeedsBuiltIn = defineAdvice(Definition{
 		Code: "setting-needs-built-in-proxy", Headline: "A setting in {origin} needs the built-in proxy",
 		What:   withoutEffect + "Envoy runs in {tasks}, and this needs the built-in proxy",
-		Remedy: "remove the setting, or deploy {runs} with the built-in proxy",
+		Remedy: "see docs/mesh/proxies.md for what each proxy applies",
 	})
 	SettingUnsupported = defineAdvice(Definition{
 		Code: "setting-unsupported", Headline: "A setting in {origin} has no effect",

@@ -67,7 +67,7 @@ var (
 	})
 	CallsDeniedByIntention = defineCaller(Definition{
 		Code: "calls-denied-by-intention", Cause: "denied", Headline: callsDenied,
-		What: callsDenied + " by the intention {intention}", Remedy: "change the intention, or stop the calls",
+		What: callsDenied + " by the intention {intention}", Remedy: "check whether these calls should be allowed",
 	})
 	CallsDeniedByJWT = defineCaller(Definition{
 		Code: "calls-denied-by-jwt", Cause: "denied", Headline: callsDenied,
@@ -86,7 +86,7 @@ func defineNeedsEnvoy(code Code, severity Severity, kind, what string) Code {
 	return defineCalls(Definition{
 		Code: code, Severity: severity, Cause: "needs-envoy", Headline: "The " + kind + " entry of {service} needs Envoy",
 		What:   what + ": this needs Envoy, but {runs} runs Lictor's built-in proxy instead (in {tasks})",
-		Remedy: deployEnvoy + ", or remove the setting",
+		Remedy: deployEnvoy,
 	})
 }
 

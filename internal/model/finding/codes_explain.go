@@ -39,7 +39,7 @@ var ExplainCallsFailed = defineExplain(Definition{
 var (
 	ExplainGatewayNoEntry = defineExplain(Definition{
 		Code: "explain-gateway-no-entry", Headline: "The gateway has no config entry",
-		What: "{source} has no {kind} entry, so it has no listeners", Remedy: "write the entry",
+		What: "{source} has no {kind} entry, so it has no listeners", Remedy: "its listeners are set in that entry (see docs/mesh/gateways.md)",
 	})
 	ExplainGatewayHidden = defineExplain(Definition{
 		Code: "explain-gateway-hidden", Unknown: true, Headline: "The routes of the gateway are hidden",
@@ -52,12 +52,12 @@ var (
 	ExplainGatewayNoRoute = defineExplain(Definition{
 		Code: "explain-gateway-no-route", Headline: "The API gateway has no route to the service",
 		What:   "gateway {source} has no working route to {service}",
-		Remedy: "add a route, or run lictor doctor, which lists the routes that are not accepted or not bound",
+		Remedy: "run lictor doctor, which lists the routes that are not accepted or not bound",
 	})
 	ExplainGatewayMismatch = defineExplain(Definition{
 		Code: "explain-gateway-mismatch", Headline: "The request matches no host or route to the service",
 		What:   "gateway {source} does not route this request to {service}: {mismatches}",
-		Remedy: "correct the request, or the gateway's hosts and routes",
+		Remedy: "compare the request with the gateway's hosts and routes",
 	})
 	ExplainListenersDiffer = defineExplain(Definition{
 		Code: "explain-listeners-differ", Unknown: true, Headline: "Only some listeners or hosts forward the request",
@@ -92,6 +92,10 @@ var (
 )
 
 const renewCertificate = "write the inline-certificate again, with a current chain"
+
+// AddressAffectsOthers accompanies the advice to add a name or a name port. Calls past the mesh are observed only during a move.
+const AddressAffectsOthers = "a new name applies to all callers with its port, and a new name port to all names at it: " +
+	"calls that bypass the mesh today then need an intention, and a sidecar at their service"
 
 // The address at which the source calls the destination. In an explanation, the remedy has the entries and settings for the pair.
 var (
@@ -134,7 +138,8 @@ var (
 	})
 	ExplainConnectMethod = defineExplain(Definition{
 		Code: "explain-connect-method", Headline: "Proxies do not forward CONNECT",
-		What: "{proxy} has no route for the method CONNECT", Remedy: `set Protocol = "tcp" in the service-defaults of {service}`,
+		What:   "{proxy} has no route for the method CONNECT",
+		Remedy: "only the protocol tcp forwards it, under which {service} can have no routes and no rules for requests",
 	})
 	ExplainLowerCaseMethod = defineExplain(Definition{
 		Code: "explain-lower-case-method", Headline: "The method is not in upper case",
@@ -158,7 +163,7 @@ var (
 		Code: "explain-underscore-header", Headline: "The mesh entry rejects underscores in header names",
 		What: "Envoy responds with 400 to the header {header}, " +
 			`because the mesh config entry has HeadersWithUnderscoresAction = "REJECT_REQUEST"`,
-		Remedy: "send the request without the header {header}, or change HeadersWithUnderscoresAction if no intention relies on it",
+		Remedy: "send the request without the header {header}",
 	})
 	ExplainDotSegment = defineExplain(Definition{
 		Code: "explain-dot-segment", Headline: "The router's rewrite would leave its directory",
@@ -179,8 +184,7 @@ var (
 
 const (
 	becauseOfSlashes    = ", because the mesh config entry has PathWithEscapedSlashesAction = "
-	avoidEscapedSlashes = "send the request without %2F or %5C in the path, " +
-		"or change PathWithEscapedSlashesAction if no intention relies on it"
+	avoidEscapedSlashes = "send the request without %2F or %5C in the path"
 )
 
 // The instances of the targets.
@@ -194,12 +198,12 @@ var (
 		Code: "explain-no-instance", ExplainedBy: atSubject(CalledStopped, CalledWithoutSidecar),
 		Headline: "A target has no instance",
 		What:     "no instance of {target} is in the mesh",
-		Remedy:   "register an instance of {target} with a sidecar proxy, or add a failover to its service-resolver",
+		Remedy:   "register an instance of {target} with a sidecar proxy",
 	})
 	ExplainNoHealthyInstance = defineExplain(Definition{
 		Code: "explain-no-healthy-instance", Headline: "A target has no healthy instance",
 		What:   "no instance of {target} is healthy",
-		Remedy: "fix the failing checks of {target}, or add a failover to its service-resolver",
+		Remedy: "fix the failing checks of {target}",
 	})
 	ExplainTerminatingGatewayDown = defineExplain(Definition{
 		Code: "explain-terminating-gateway-down", Headline: "The terminating gateway of a target has no healthy instance",
@@ -209,7 +213,7 @@ var (
 	ExplainOtherDatacenter = defineExplain(Definition{
 		Code: "explain-other-datacenter", Headline: "A target is in another datacenter",
 		What:   "the target is in another datacenter, which is not supported",
-		Remedy: "remove Datacenter from the service-resolver, or use a peer",
+		Remedy: "Datacenter in the service-resolver selects it; another cluster is reachable only as a peer",
 	})
 )
 
@@ -249,12 +253,12 @@ var (
 	ExplainPeerUnidentified = defineExplain(Definition{
 		Code: "explain-peer-unidentified", Headline: "The mesh entry hides the callers of peers",
 		What:   "the mesh config entry removes the X-Forwarded-Client-Cert header, so intentions cannot identify callers from peers",
-		Remedy: "set HTTP.SanitizeXForwardedClientCert = false in the mesh config entry",
+		Remedy: "HTTP.SanitizeXForwardedClientCert in the mesh config entry decides that, for all services of the partition",
 	})
 	ExplainPeerToTerminatingGateway = defineExplain(Definition{
 		Code: "explain-peer-to-terminating-gateway", Headline: "A peer calls an external service",
 		What:   "{target} is behind a terminating gateway, which does not accept calls from peers",
-		Remedy: "run the instances of {target} with sidecar proxies instead",
+		Remedy: "peers reach only instances with sidecar proxies",
 	})
 	ExplainPeerDoesNotExport = defineExplain(Definition{
 		Code: "explain-peer-does-not-export", Headline: "The peer does not export the service",
@@ -299,13 +303,13 @@ var (
 	})
 	ExplainDeniedByIntention = defineExplain(Definition{
 		Code: "explain-denied-by-intention", Headline: "An intention denies the call",
-		What: "{decision}", Remedy: "change the intention {intention} to allow: {create_command}",
+		What: "{decision}", Remedy: "override the intention {intention} for this pair: {create_command}",
 	})
 	ExplainPermissionsNeedHTTP = defineExplain(Definition{
 		Code: "explain-permissions-need-http", ExplainedBy: atSubject(IntentionNeedsEnvoy),
 		Headline: "An L7 intention denies a TCP service",
 		What:     "{decision}; {target} uses TCP, so L7 permissions cannot be evaluated",
-		Remedy:   `set Protocol = "http" in the service-defaults of {target}`,
+		Remedy:   `they need Protocol = "http", "http2" or "grpc" for {target}; one that its application does not use fails all calls`,
 	})
 	ExplainRequestDenied = defineExplain(Definition{
 		Code: "explain-request-denied", ExplainedBy: atSubject(IntentionNeedsEnvoy),

@@ -135,8 +135,7 @@ func (c *change) jwtWarnings(to configentry.Service, old, next *configentry.Entr
 		return nil
 	}
 	if old != nil && old.ServiceIntentions.JWT != nil {
-		return []string{fmt.Sprintf("this removes the JWT requirement of %s, also for intentions that are created later; "+
-			"to require a token, write its service-intentions with JWT", to)}
+		return []string{fmt.Sprintf("this removes the JWT requirement of %s, also for intentions that are created later", to)}
 	}
 	for _, wider := range c.rulesOf(c.after, to).intentions {
 		if wider.JWT == nil || !wider.ByRequest() {
@@ -144,8 +143,7 @@ func (c *change) jwtWarnings(to configentry.Service, old, next *configentry.Entr
 		}
 		for _, i := range written {
 			if i.Action != configentry.Deny && (wider.Source().Covers(i.Source()) || i.Source().Covers(wider.Source())) {
-				return []string{fmt.Sprintf("%s needs no JWT, and overrides %s; to require a token, set JWT in the service-intentions of %s",
-					i.Summary(), wider.Summary(), to)}
+				return []string{fmt.Sprintf("%s needs no JWT, and overrides %s", i.Summary(), wider.Summary())}
 			}
 		}
 	}
@@ -182,7 +180,7 @@ func (c *change) protocolWarnings(caller acl.Caller, to configentry.Service, sel
 		if rules.Audit {
 			effect += " once audit mode ends"
 		}
-		all = append(all, fmt.Sprintf(`%s has the protocol tcp, so the intention %s %s: set Protocol = "http" in the service-defaults of %[1]s`,
+		all = append(all, fmt.Sprintf("%s has the protocol tcp, so the intention %s %s: rules for requests need an HTTP protocol",
 			s, rules.intentions[n].Summary(), effect))
 	}
 	return all

@@ -21,7 +21,7 @@ func (p *namePlan) addDenials(calls []observed.Call) {
 	for n, tasks := range p.moved {
 		to := n.Destination("")
 		what := fmt.Sprintf("%s:%d would lead to %s, which ", n.Name, n.Port, to)
-		remedy := fmt.Sprintf("first put %s in audit mode, or allow its callers", to)
+		const remedy = "first allow its callers"
 		hasCaller := slices.ContainsFunc(tasks, func(t *proxycfg.NameTask) bool { return t.Service != to && p.mayCall(p.after, t, n) })
 		for _, task := range tasks {
 			switch {
@@ -33,7 +33,7 @@ func (p *namePlan) addDenials(calls []observed.Call) {
 			case hasCaller:
 				p.add(task, nameEffect{what: what + "denies some tasks", remedy: "if they call it, " + remedy})
 			default:
-				p.add(task, nameEffect{what + "denies every task that gets the name", remedy + "; if it has none, remove Fallback", true})
+				p.add(task, nameEffect{what + "denies every task that gets the name", remedy, true})
 			}
 		}
 	}

@@ -117,9 +117,8 @@ func (p *namePlan) addDirectCalls(s *observed.Sockets, tasks []*proxycfg.NameTas
 		switch {
 		case publishes && to == s.Service:
 			p.add(source, nameEffect{
-				what: "a service's own name would lead to one instance at a time, although its tasks call each other",
-				remedy: "if they find their peers by it, the cluster splits without an error: " +
-					"first deploy them without listen and without that name's ports in name_ports",
+				what:   "a service's own name would lead to one instance at a time, although its tasks call each other",
+				remedy: "if they find their peers by it, the cluster splits without an error",
 			})
 		case publishes:
 		case to == s.Service:
@@ -130,7 +129,7 @@ func (p *namePlan) addDirectCalls(s *observed.Sockets, tasks []*proxycfg.NameTas
 		}
 		for _, port := range use.Unlisted {
 			what := fmt.Sprintf("%s was called at port %d, which is not in the table", to, port)
-			p.add(source, nameEffect{what, "add that port to the service and to its names, unless they call it by address", publishes})
+			p.add(source, nameEffect{what, "at that port, a name in the mesh does not reach it", publishes})
 		}
 	}
 }

@@ -182,7 +182,7 @@ func (p *namePlan) addRemoved(task *proxycfg.NameTask, host hostChange) {
 		default:
 			p.add(task, nameEffect{
 				what:   fmt.Sprintf("%s:%d is removed while the name stays, so calls at that port fail", n.Name, n.Port),
-				remedy: "if they call it, keep the entry, or remove the name at all its ports",
+				remedy: "if they call it, keep the entry",
 			})
 		}
 	}
@@ -203,7 +203,7 @@ func (p *namePlan) compare(task *proxycfg.NameTask, old, next []configentry.Name
 	if !wasPublished && slices.ContainsFunc(next, usable) {
 		p.add(task, nameEffect{
 			what:   "at a port that is not in the table, a call to a new name is refused, or reaches the caller itself if it listens there",
-			remedy: "list every port that callers use",
+			remedy: "check at which ports they call",
 		})
 	}
 	keepsPorts := wasPublished && slices.EqualFunc(old, next, func(a, b configentry.Name) bool { return a.Port == b.Port })
@@ -237,7 +237,7 @@ func noProxy(n configentry.Name, verb string) nameEffect {
 	if n.ServicePort != "" {
 		what += fmt.Sprintf(" and the port %q", n.ServicePort)
 	}
-	return nameEffect{what, "deploy it with the mesh first, or leave the name out", true}
+	return nameEffect{what, "deploy it with the mesh first", true}
 }
 
 // withdrawn describes an entry that takes its published name from a task. old has the entries of that name before the change.
@@ -247,12 +247,13 @@ func withdrawn(task *proxycfg.NameTask, old []configentry.Name, n *configentry.N
 	if hadPort && !ledToOthers && n.Destination("") != task.Service { // Every rename does this to the old service.
 		return nameEffect{what: n.Name + " would no longer lead to the task itself", remedy: "that matters if they call their own name"}
 	}
+	const consequence = "calls to it fail unless its earlier address still works"
 	what := n.Name + " would be withdrawn at all its ports, because "
 	if task.Use(n) == proxycfg.PortCollision {
 		what += fmt.Sprintf("port %d collides with the application's own", n.Port)
-		return nameEffect{what, "first deploy them with listen, and with the port in name_ports", true}
+		return nameEffect{what, consequence, true}
 	}
-	return nameEffect{what + fmt.Sprintf("name_ports lacks %d", n.Port), "first deploy them with the port in name_ports", true}
+	return nameEffect{what + fmt.Sprintf("name_ports lacks %d", n.Port), consequence, true}
 }
 
 // addSelfCalls adds the ports of a called application that are not among the entries of its name, and that the caller has too.
@@ -263,7 +264,7 @@ func (p *namePlan) addSelfCalls(task *proxycfg.NameTask, entries []configentry.N
 		if port != 0 && !reserved && !listed && slices.Contains(called, port) {
 			p.add(task, nameEffect{
 				what:   fmt.Sprintf("%s:%d is not in the table, so a call to it would reach the caller itself", entries[0].Name, port),
-				remedy: "if they call that port, deploy them with listen and with the port in name_ports, and add the entry",
+				remedy: "that matters if they call that port",
 			})
 		}
 	}

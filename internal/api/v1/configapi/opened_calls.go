@@ -29,8 +29,7 @@ func (o openedCall) String() string {
 	if o.now.By != nil {
 		by = o.now.By.Summary()
 	}
-	return fmt.Sprintf("this change opens %s: %s decides instead of %s; to prevent that, give the caller an intention of its own",
-		call, by, o.was.Summary())
+	return fmt.Sprintf("this change opens %s: %s decides instead of %s", call, by, o.was.Summary())
 }
 
 // needsJWT reports whether i, which may be nil, requires a token for any request.

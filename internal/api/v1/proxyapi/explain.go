@@ -62,6 +62,8 @@ type Explanation struct {
 	Problems  []finding.CallProblem `json:",omitempty"` // of such calls, and of the tasks and gateways on their path
 	Advice    []finding.Finding     `json:",omitempty"` // settings without effect on the path, and calls that are not measured
 	Upstreams []callstats.Listener  `json:",omitempty"` // the addresses at which the source calls its upstreams
+
+	lacksAddress bool // also if no advice for it is safe, so that Missing is nil
 }
 
 // RouteExplanation is the result of matching the request with a route.

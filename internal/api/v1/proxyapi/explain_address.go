@@ -129,11 +129,10 @@ func (x *explainer) checkAddress() (*finding.Finding, error) {
 		return nil, err
 	}
 
-	advice := source.advise([]tasknames.Target{missing.target})
-	x.out.Missing = &advice
 	f := missing.problem(x.Explain)
-	f.Remedy = source.Describe(advice)
-	return f, nil
+	x.out.lacksAddress = true
+	x.out.Missing, f.Remedy, err = x.survey.adviseAddress(source, []tasknames.Target{missing.target})
+	return f, err
 }
 
 func (m *missingAddress) problem(e *Explain) *finding.Finding {

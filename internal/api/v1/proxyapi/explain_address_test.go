@@ -79,9 +79,9 @@ func TestExplain_AllChangesAtOnce(t *testing.T) {
 	w := newProxied(t)
 	w.runTask("web", newTaskSpec(8080))
 	w.runTask("api", newTaskSpec(8080))
-	const want = `add { Name = "api", Port = 8080, Service = "api" } to Names in the proxy-defaults; ` +
-		`deploy web with name_ports = [8080] and listen = "loopback", and bind its port 8080 to 127.0.0.1; ` +
-		"consul intention create -allow web api"
+	const want = "consul intention create -allow web api; " +
+		`add { Name = "api", Port = 8080, Service = "api" } to Names in the proxy-defaults; ` +
+		`deploy web with name_ports = [8080] and listen = "loopback", and bind its port 8080 to 127.0.0.1`
 	if x, err := w.explain(w.Root, "web", "api", "/", false); err != nil || x.Arrives || x.Change != want {
 		t.Errorf("explain() = %+v, %v, want the change %s", x, err, want)
 	}
@@ -205,6 +205,7 @@ func TestExplain_AdviceWorksAtFirstTry(t *testing.T) {
 			w.api.Sockets = func(context.Context) ([]observed.Sockets, error) { return []observed.Sockets{s.sockets}, nil }
 			w.runTask("api", newTaskSpec(s.apiPort))
 			w.setNames(s.table)
+			w.allow("db", "web")
 			if s.allowed {
 				w.allow("api", "web")
 			}
@@ -212,13 +213,14 @@ func TestExplain_AdviceWorksAtFirstTry(t *testing.T) {
 				leadsToAPI := func(n proxycfg.Name) bool { return n.Service == "api" }
 				return len(s.web.upstreams) > 0 || slices.ContainsFunc(w.meshNames(t, sidecar, s.web), leadsToAPI)
 			}
+			before := w.meshNames(t, w.runTask("web", s.web), s.web)
 			reached := reaches(w.runTask("web", s.web))
 			x, err := w.explain(w.Root, "web", "api", "/", false)
 			if err != nil || x.Arrives != reached {
 				t.Fatalf("explain() = %+v, %v, but the task reaches api: %t; %+v", x, err, reached, s)
 			}
 
-			if strings.HasSuffix(x.Change, "consul intention create -allow web api") {
+			if strings.HasPrefix(x.Change, "consul intention create -allow web api") {
 				advised["intention"]++
 				w.allow("api", "web")
 			}
@@ -234,6 +236,12 @@ func TestExplain_AdviceWorksAtFirstTry(t *testing.T) {
 			reached = reaches(w.runTask("web", s.web))
 			if again, err := w.explain(w.Root, "web", "api", "/", false); err != nil || !again.Arrives || !reached {
 				t.Fatalf("after %q explain() = %+v, %v, and the task reaches api: %t; %+v", x.Change, again, err, reached, s)
+			}
+			after := w.meshNames(t, w.runTask("web", s.web), s.web)
+			for _, n := range before {
+				if !slices.ContainsFunc(after, func(o proxycfg.Name) bool { return o.Name == n.Name && o.Port == n.Port && o.Service == n.Service }) {
+					t.Errorf("SAFETY: after %q, %s:%d no longer leads to %s", x.Change, n.Name, n.Port, n.Service)
+				}
 			}
 			served, _ := s.web.SplitNamePorts()
 			if slices.ContainsFunc(served, func(port int) bool { return slices.Contains(s.web.wildcard, port) }) {

@@ -113,4 +113,7 @@ func TestExplain_APIGateway(t *testing.T) {
 	cert, key = testkit.Chain(t, valid, valid, w.Clock, valid)
 	w.Set(tenancy.Default, fmt.Sprintf(`{"Kind":"inline-certificate","Name":"shop","Certificate":%q,"PrivateKey":%q}`, cert, key))
 	w.expect("door", "", "/o", "unknown", "some clients may need")
+	cert, key = testkit.Chain(t, valid, valid, valid, valid)
+	w.Set(tenancy.Default, fmt.Sprintf(`{"Kind":"inline-certificate","Name":"shop","Certificate":%q,"PrivateKey":%q}`, cert, key))
+	w.expect("door", "", "/o", "yes", "")
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
+	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
 // authorize is the stage of a target's intentions, with their JWT requirements.
@@ -143,9 +144,13 @@ func (x *explainer) evaluateRequest(t *TargetExplanation, intentions []intention
 	case withTokens.Allowed:
 		return stageOf(x.missingJWT(finding.ExplainJWTMissing, t.request, decision, withTokens.Tokens...))
 	}
-	return stageOf(x.problem(finding.ExplainRequestDenied, finding.Values{
+	f := x.problem(finding.ExplainRequestDenied, finding.Values{
 		"decision": decision, "intention": intentionName(d.By), "method": t.request.Method, "path": t.request.Path,
-	}))
+	})
+	if d.By.SourceName == tenancy.Wildcard || d.By.DestinationName == tenancy.Wildcard {
+		f.Remedy = "the rules of the intention " + intentionName(d.By) + " also apply to other services, so a change affects their calls too"
+	}
+	return stageOf(f)
 }
 
 func intentionName(i *intention.Intention) string {

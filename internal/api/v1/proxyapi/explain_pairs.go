@@ -45,6 +45,7 @@ type evidence struct {
 type verdict struct {
 	problem *finding.Finding    // nil if they arrive
 	missing *missingAddress     // set if that is the problem
+	behind  *finding.Finding    // with missing, the problem that the calls would have with an address
 	absent  bool                // the destination has no instance
 	hidden  bool                // the token cannot read enough to tell
 	called  configentry.Service // the entrance that was explained
@@ -71,6 +72,7 @@ type survey struct {
 	sources map[configentry.Service]*sourceTasks
 	rules   map[configentry.Service]*configapi.DestinationRules
 	names   map[tenancy.Scope]*configentry.NameIndex
+	callers map[observed.DirectCall][]configentry.Service // caches directCallers; the keys have no port
 	// arriving has the routes that lead to instances, each with the result of destinationPort. Problems are not cached, since they name
 	// their source.
 	arriving map[routeKey]int
@@ -193,17 +195,20 @@ func (s *survey) namesOf(scope tenancy.Scope) (*configentry.NameIndex, error) {
 
 // isWanted reports whether the intentions let the calls of a pair through. One that denies it by name also counts in audit mode.
 func (s *survey) isWanted(p pair) (bool, error) {
-	rules := s.rules[p.destination]
-	if rules == nil {
-		var err error
-		if rules, err = s.proxies.Intentions.RulesOf(s.tx, p.destination); err != nil {
-			return false, err
-		}
-		s.rules[p.destination] = rules
+	rules, err := s.rulesOf(p.destination)
+	if err != nil {
+		return false, err
 	}
 	d := rules.Decide(p.source)
 	deniedByName := d.By != nil && d.By.Source().Folded() == p.source
 	return d.Allowed || d.ByRequest() || rules.Audit && !deniedByName, nil
+}
+
+func (s *survey) rulesOf(to configentry.Service) (rules *configapi.DestinationRules, err error) {
+	if s.rules[to] == nil {
+		s.rules[to], err = s.proxies.Intentions.RulesOf(s.tx, to)
+	}
+	return s.rules[to], err
 }
 
 // entrances returns a service, and those whose routes lead to it. Intentions and observed calls have the service that is reached, which
@@ -257,6 +262,7 @@ func (s *survey) judgeEntrance(p pair, called configentry.Service) (verdict, err
 	v.missing = source.findMissing(called)
 	if v.missing != nil {
 		v.missing.target = tasknames.Target{Service: called, Port: port}
+		v.behind = v.problem
 		v.problem = v.missing.problem(x.Explain)
 	}
 	return v, err
@@ -330,25 +336,29 @@ func (x *explainer) routeVerdict() (verdict, error) {
 }
 
 // remedies returns the change for each failing pair. The pairs of a source without an address share one, since it has one name_ports.
-func (s *survey) remedies(failing map[pair]verdict) map[pair]string {
+// No address is advised for calls that would fail with it, since they may work on their old path.
+func (s *survey) remedies(failing map[pair]verdict) (remedies map[pair]string, err error) {
 	targets := map[configentry.Service][]tasknames.Target{}
 	for _, p := range slices.SortedFunc(maps.Keys(failing), pair.compare) {
-		if m := failing[p].missing; m != nil && !slices.Contains(targets[p.source], m.target) {
-			targets[p.source] = append(targets[p.source], m.target)
+		if v := failing[p]; v.lacksOnlyAddress() && !slices.Contains(targets[p.source], v.missing.target) {
+			targets[p.source] = append(targets[p.source], v.missing.target)
 		}
 	}
 	advice := map[configentry.Service]string{}
 	for service, all := range targets {
-		source := s.sources[service]
-		advice[service] = source.Describe(source.advise(all))
+		if _, advice[service], err = s.adviseAddress(s.sources[service], all); err != nil {
+			return nil, err
+		}
 	}
 
-	remedies := map[pair]string{}
+	remedies = map[pair]string{}
 	for p, v := range failing {
-		remedies[p] = v.problem.Remedy
-		if v.missing != nil {
+		remedies[p] = cmp.Or(v.behind, v.problem).Remedy
+		if v.lacksOnlyAddress() {
 			remedies[p] = advice[p.source]
 		}
 	}
-	return remedies
+	return remedies, nil
 }
+
+func (v verdict) lacksOnlyAddress() bool { return v.missing != nil && v.behind == nil }

@@ -77,6 +77,11 @@ func TestExplain_SourceInPeer(t *testing.T) {
 	w.expectExplained(web, api, "stops", "SanitizeXForwardedClientCert")
 	w.api.Proxies.PeeringOff = true
 	w.expectExplained(web, api, "stops", "peering is disabled")
+
+	w.api.Proxies.PeeringOff = false
+	w.Set(tenancy.Default, `{"Kind":"mesh"}`)
+	w.expectExplained(web, api, "arrives", "")
+	w.expectExplained(job, api, "stops", "-allow job api")
 }
 
 func TestExplain_DestinationInPeer(t *testing.T) {

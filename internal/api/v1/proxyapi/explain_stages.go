@@ -217,7 +217,8 @@ func (e *Explanation) decide() {
 	}
 }
 
-// changes returns the change for the deciding stage, with the address and the intentions that are missing too, in the order of the path.
+// changes returns the change for the deciding stage, with the address and the intentions that are missing too. The address comes
+// last, since it takes the calls from their old path.
 func (e *Explanation) changes(decisive *Stage) string {
 	if decisive.Name == StageService || decisive.diverges { // the later stages may be about another service or request
 		return decisive.change()
@@ -228,8 +229,12 @@ func (e *Explanation) changes(decisive *Stage) string {
 			all = append(all, change)
 		}
 	}
+	address := &Stage{}
 	for i := range e.Stages {
-		if s := &e.Stages[i]; s.Name == decisive.Name || s.Name == StageCaller && e.Missing != nil {
+		switch s := &e.Stages[i]; {
+		case e.lacksAddress && s.Name == StageCaller:
+			address = s
+		case s.Name == decisive.Name, e.lacksAddress && s.Name == StageTargets && s.Result == Bad:
 			add(s)
 		}
 	}
@@ -242,6 +247,7 @@ func (e *Explanation) changes(decisive *Stage) string {
 			add(&s)
 		}
 	}
+	add(address)
 	return strings.Join(all, "; ")
 }
 

@@ -54,7 +54,10 @@ func (a *API) Unreachable(ctx context.Context, caller acl.Caller, partition stri
 	}
 
 	all = []Unreachable{}
-	remedies := s.remedies(failing)
+	remedies, err := s.remedies(failing)
+	if err != nil {
+		return nil, false, err
+	}
 	for _, p := range slices.SortedFunc(maps.Keys(failing), pair.compare) {
 		v := failing[p]
 		u := Unreachable{Source: p.source, Destination: p.destination, Code: v.problem.Code, Reason: v.problem.What, Change: remedies[p]}

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/api/v1/configapi"
-	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/mesh/tasknames"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -30,6 +29,12 @@ const (
 	keepsOldPath         // the change names the service that they call past the mesh
 	opened               // the change allows them, or names their service
 )
+
+// losesName reports whether the change removes the pair's last name. That gets no advice, since a suggested entry need not have the host
+// name and the port that the application calls.
+func (o outcome) losesName(problem *finding.Finding) bool {
+	return o == lost && problem.Code == finding.ExplainNoAddress
+}
 
 // callPlan compares the calls before and after a change of config entries. Its maps have the index of the responsible operation.
 type callPlan struct {
@@ -189,8 +194,7 @@ func (plan *callPlan) followAddresses(p pair, called configentry.Service) (verdi
 	old, next := plan.before.sources[p.source], plan.after.sources[p.source]
 	var successors []configentry.Service
 	for _, n := range old.Entries(called) {
-		served := slices.ContainsFunc(old.Tasks, func(t tasknames.Task) bool { return t.Use(&n) == proxycfg.ToMesh })
-		if !served || !old.LeadsTo(&n, called) {
+		if !old.serves(&n) || !old.LeadsTo(&n, called) {
 			continue
 		}
 		to := called
@@ -233,7 +237,7 @@ func (plan *callPlan) callWarnings(pairs map[pair]evidence) ([]configentry.TxnMe
 		return nil, err
 	}
 	effects, failing := map[pair]effect{}, map[pair]verdict{}
-	hiddenOp := -1
+	hiddenOp, addressOp := -1, -1
 	for p, e := range pairs {
 		found, err := plan.effectOn(p, e, allowedBefore[p].allowed)
 		if err != nil {
@@ -242,15 +246,28 @@ func (plan *callPlan) callWarnings(pairs map[pair]evidence) ([]configentry.TxnMe
 		if found.after.hidden {
 			hiddenOp = max(hiddenOp, found.op)
 		}
+		if found.outcome == opened && found.after.lacksOnlyAddress() {
+			addressOp = max(addressOp, found.op)
+		}
 		if found.outcome != unchanged {
-			effects[p], failing[p] = found, found.after
+			effects[p] = found
+		}
+		if found.outcome != unchanged && !found.outcome.losesName(found.after.problem) {
+			failing[p] = found.after
 		}
 	}
 
-	all := describeEffects(effects, plan.after.remedies(failing))
+	remedies, err := plan.after.remedies(failing)
+	if err != nil {
+		return nil, err
+	}
+	all := describeEffects(effects, remedies)
 	if more := len(all) - maxCallWarnings; more > 0 {
 		all = all[:maxCallWarnings+1]
 		all[maxCallWarnings].What = fmt.Sprintf("%d more warnings are about calls that would not arrive", more)
+	}
+	if addressOp >= 0 {
+		all = append(all, configentry.TxnMessage{OpIndex: addressOp, What: finding.AddressAffectsOthers})
 	}
 	if hiddenOp >= 0 {
 		const text = "Some calls are not checked: the token cannot read their services or intentions."
@@ -294,8 +311,9 @@ func (g callGroup) describe(destinations string, problem *finding.Finding) strin
 	switch {
 	case g.outcome == keepsOldPath:
 		return fmt.Sprintf("Names: observed calls to %s keep the old path (in the tasks of %s): %s", destinations, g.source, g.remedy)
-	case g.outcome == lost && problem.Code == finding.ExplainNoAddress:
-		verb = "would leave the mesh, and fail unless their earlier address still works"
+	case g.outcome.losesName(problem):
+		return fmt.Sprintf("calls from %s to %s would leave the mesh, and fail unless their earlier address still works: %s",
+			g.source, destinations, problem.What)
 	case problem.Code.Definition().Unknown:
 		verb = "may not arrive"
 	case g.outcome == lost:

@@ -36,7 +36,7 @@ func (plan *callPlan) localSourceWarnings(pairs map[pair]evidence, targets *load
 		}
 		text := fmt.Sprintf("LocalSource: calls through the mesh will reach %s from its task's address instead of 127.0.0.1, and %s. "+
 			"If the application trusts X-Forwarded-Proto only from 127.0.0.1, as gunicorn does, it will take forwarded HTTPS requests "+
-			"for HTTP: first let it trust its task's address, as with FORWARDED_ALLOW_IPS", service, exposure)
+			"for HTTP, unless it also trusts its task's address, as with FORWARDED_ALLOW_IPS", service, exposure)
 		all = append(all, configentry.TxnMessage{OpIndex: op, What: text})
 	}
 	return all, nil

@@ -42,6 +42,7 @@ type explanation struct {
 	Upstreams []callstats.Listener
 
 	// Servers up to 0.4.0 send none of these.
+	Missing  *struct{} // Change has advice about an address
 	Changes  []finding.Change
 	Measured *struct {
 		Succeeded, Requests, Connections uint64

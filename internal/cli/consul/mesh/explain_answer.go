@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/model/finding"
 )
 
 // answer returns the result in a few words. Scripts match the beginnings "arrives", "allowed", "not known" and "does not arrive".
@@ -51,6 +52,9 @@ func (x *explanation) writeAnswer(w io.Writer) {
 		out.Line("Changed", c.String())
 	}
 	out.LineIf("To change it", x.Change)
+	if x.Missing != nil {
+		out.Line("Note", finding.AddressAffectsOthers)
+	}
 	if x.Code != "" {
 		out.Line("Code", string(x.Code)+", see "+x.Code.Reference())
 	}

@@ -10,6 +10,9 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
+// exportHint ends a line about drift. Removing the entry at once could deny calls, which only the plan of its file shows.
+const exportHint = "; add the file with lictor export, and change it there"
+
 // modes has the service-intentions that set a Mode, by their destination in lower case.
 type modes map[configentry.Service]*entry
 
@@ -102,7 +105,7 @@ func (p *plan) noteAudit(e *entry, files []string, ours bool) {
 	}
 	switch {
 	case ours && len(files) > 0:
-		p.drift = append(p.drift, fmt.Sprintf("%s; run consul intention enforce '%s', or add the file with lictor export", text, e.Destination()))
+		p.drift = append(p.drift, text+exportHint)
 	case ours || len(files) > 0:
 		p.notes = append(p.notes, text)
 	}

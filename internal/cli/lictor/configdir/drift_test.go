@@ -36,7 +36,7 @@ func TestApply_AuditWithoutFile(t *testing.T) {
 		{"the service", "db", `"Name":"db"`, "", 2, "db switches from audit to enforce mode"},
 		{"its namespace", "db", `"Name":"*"`, "", 2, "! service-intentions * sets audit mode, and has no file in this directory: " +
 			"the denials of f.hcl are not enforced"},
-		{"all namespaces", "db", `"Name":"*","Namespace":"*"`, "", 2, "consul intention enforce '*/*'"},
+		{"all namespaces", "db", `"Name":"*","Namespace":"*"`, "", 2, "service-intentions */* sets audit mode"},
 		{"a service below a wildcard", "*", `"Name":"db"`, "", 2, "the denials of the file for * are not enforced"},
 		{"another service", "db", `"Name":"api"`, "", 0, "Note: service-intentions api sets audit mode"},
 		{"of another directory", "db", `"Name":"*"`, `"lictor-owner":"platform"`, 0, "Note: service-intentions * sets audit mode"},

@@ -25,7 +25,7 @@ func (p *plan) noteGrants(files, unfiled []*entry, selected func(*entry) bool) {
 		byHand := e.owner == "" && selected(e)
 		switch {
 		case byHand && wildcard && len(affected) > 0:
-			p.drift = append(p.drift, text+"; remove the grant with consul intention delete, or add the file with lictor export")
+			p.drift = append(p.drift, text+exportHint)
 		case byHand && wildcard, len(affected) > 0 && (byHand || wildcard):
 			p.notes = append(p.notes, text)
 		}

@@ -50,6 +50,13 @@ func TestApply_NameOfMoveDenied(t *testing.T) {
 			if got := c.run("apply -yes -wait 0", tc.code, tc.want); tc.want == "" && strings.Contains(got, "which denies") {
 				t.Errorf("the plan reports a denial:\n%s", got)
 			}
+			if tc.code != 0 { // The advice removes the stop.
+				c.write("api.hcl", allow("api", "web"))
+				if got := c.run("apply -plan", 2); strings.Contains(got, "! ") {
+					t.Errorf("api allows its caller, and the plan stops:\n%s", got)
+				}
+				c.write("api.hcl", tc.entry)
+			}
 			c.run("apply -yes -wait 0 -force", 0)
 			c.write("names.hcl", tc.table+`, Config = { protocol = "http" }`)
 			c.run("apply -yes -wait 0", 0) // the name is no longer new
