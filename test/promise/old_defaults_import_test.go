@@ -27,9 +27,10 @@ var ignoredLines = regexp.MustCompile(`(?m)^(# Note: .*|(harden|agents_wait) *= 
 // checkLines matches the lines with which a script stops if its service has changed since the import.
 var checkLines = regexp.MustCompile(`(?m)^(sh check\.sh .*|echo "\$definition" >>registered)\n`)
 
-// groupsComment restores the earlier wording of a comment for Terraform.
-var groupsComment = strings.NewReplacer(
+// oldComments restores the earlier wording of two comments.
+var oldComments = strings.NewReplacer(
 	"concat(CURRENT_GROUPS, [local.mesh.task_security_group])", "[local.mesh.task_security_group] # and the current ones",
+	"# Rollback, which removes the sidecar. Undo the later steps of the move first, or calls will fail:", "# Rollback:",
 )
 
 func TestOldDefaults_Import(t *testing.T) {
@@ -68,7 +69,7 @@ func readImported(t *testing.T, dir string) map[string]string {
 	must(t, fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error {
 		if err == nil && !entry.IsDir() && name != "README.md" && name != "import.json" && name != "check.sh" {
 			text := ignoredLines.ReplaceAllString(readFile(t, filepath.Join(dir, name)), "")
-			files[name] = groupsComment.Replace(checkLines.ReplaceAllString(text, ""))
+			files[name] = oldComments.Replace(checkLines.ReplaceAllString(text, ""))
 		}
 		return err
 	}))
