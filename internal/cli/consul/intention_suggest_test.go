@@ -52,6 +52,28 @@ func TestIntentionSuggest_ExistingFiles(t *testing.T) {
 	}
 }
 
+func TestIntentionSuggest_NamesEachCallerOnce(t *testing.T) {
+	const scope = `"Namespace":"default","Partition":"default"`
+	dir := t.TempDir()
+	var entries []string
+	for name, stored := range map[string]string{"api": "", "db": "", "mail": `,{"Name":"job","Action":"allow"}`} {
+		head := `{"Kind":"service-intentions","Name":"` + name + `","Mode":"audit"`
+		routestest.Check(t, os.WriteFile(filepath.Join(dir, name+".json"), []byte(head+"}"), 0o600))
+		entries = append(entries, `{"Entry":`+head+`,"Sources":[{"Name":"web","Action":"allow"}`+stored+`]},
+			"Added":[{"Source":{"Name":"web",`+scope+`},"Destination":{"Name":"`+name+`",`+scope+`}}]}`)
+	}
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"Entries":[`+strings.Join(entries, ",")+`]}`)
+	}))
+	t.Cleanup(server.Close)
+	got := clitest.Environment{Env: map[string]string{"CONSUL_HTTP_ADDR": server.URL}}.Run(t, "intention", "suggest", "-o", dir)
+	for _, text := range []string{"web => api", "web => db", "job => mail", "existed"} {
+		if strings.Count(got.Err, text) != 1 {
+			t.Errorf("suggest prints\n%s\nwant %q once", got.Err, text)
+		}
+	}
+}
+
 // * => db takes precedence over web => *, so the suggestion opens nothing.
 func TestIntentionSuggest_DenialBehindWildcard(t *testing.T) {
 	const scope = `"Namespace":"default","Partition":"default"`

@@ -57,6 +57,7 @@ func (s *suggestion) writeFiles(w, warnings io.Writer, dir string, scope fileSco
 		return err
 	}
 	files := intentionFiles(dir, scope)
+	var extended []string
 	for _, e := range s.Entries {
 		text, err := entryText(e.Entry)
 		if err != nil {
@@ -71,14 +72,21 @@ func (s *suggestion) writeFiles(w, warnings io.Writer, dir string, scope fileSco
 		name := url.PathEscape(fmt.Sprintf("service-intentions.%s.%s.%s.json", to.Partition, to.Namespace, to.Name))
 		path := cmp.Or(files[to].path, filepath.Join(dir, name))
 		if old, err := os.ReadFile(path); !errors.Is(err, fs.ErrNotExist) {
-			var added []string
+			var added []meshintention.Intention
 			if text, added = extendFile(old, text, scope); text == nil {
 				command.Fprintf(warnings, "Warning: %s is not updated, because the suggestion would replace its rules, comments or layout: "+
 					"add the callers of %s by hand, or remove the file\n", path, to.String())
 				continue
 			}
-			if len(added) > 0 {
-				command.Fprintf(warnings, "Warning: %s exists; review the intentions that are added to it: %s\n", path, strings.Join(added, ", "))
+			// The summary has the observed callers, but not the stored intentions that the file lacks.
+			unlisted := slices.ContainsFunc(added, func(i meshintention.Intention) bool {
+				return !slices.ContainsFunc(e.Added, func(c observed.Call) bool { return c.Source == i.Source() })
+			})
+			if len(added) > 0 && !unlisted {
+				extended = append(extended, path)
+			}
+			if unlisted {
+				command.Fprintf(warnings, "Warning: %s exists; review the intentions that are added to it: %s\n", path, summaries(added))
 			}
 		}
 		if err := atomicfile.Write(path, 0o644, false, bytes.NewReader(text)); err != nil {
@@ -86,7 +94,18 @@ func (s *suggestion) writeFiles(w, warnings io.Writer, dir string, scope fileSco
 		}
 		command.Fprintf(w, "Wrote %s\n", path)
 	}
+	if len(extended) > 0 {
+		command.Fprintf(warnings, "Warning: %s existed; review the callers that were added\n", strings.Join(extended, ", "))
+	}
 	return nil
+}
+
+func summaries(all []meshintention.Intention) string {
+	var texts []string
+	for _, i := range all {
+		texts = append(texts, i.Summary())
+	}
+	return strings.Join(texts, ", ")
 }
 
 // overriddenDenial returns a file that denies one of the callers by name for a wildcard destination, and that intention.
@@ -110,7 +129,7 @@ func (s *suggestion) overriddenDenial(files map[configentry.Service]intentionFil
 
 // extendFile returns the suggested entry in the format of the old text of its file, and the intentions that this adds. The text is nil
 // if anything else would change.
-func extendFile(old, suggested []byte, scope fileScope) (text []byte, added []string) {
+func extendFile(old, suggested []byte, scope fileScope) (text []byte, added []meshintention.Intention) {
 	was, next := parseIntentions(old, scope), parseIntentions(suggested, fileScope{})
 	if was == nil || next == nil {
 		return nil, nil
@@ -126,7 +145,7 @@ func extendFile(old, suggested []byte, scope fileScope) (text []byte, added []st
 	next.ServiceIntentions.Sources = slices.DeleteFunc(next.ServiceIntentions.Sources, func(s configentry.Source) bool {
 		missing := was.Source(s.Service()) == nil
 		if missing {
-			added = append(added, new(meshintention.Of(next, &s)).Summary())
+			added = append(added, meshintention.Of(next, &s))
 		}
 		return missing
 	})

@@ -108,8 +108,6 @@ func TestApply_PlanAskAndDrift(t *testing.T) {
 	c.write("a.hcl", splitter("v1"), "b/c.JSON", resolver("v1"), "z.hcl", defaults("api", "HTTP"),
 		"README.md", "text", ".git/x.json", "{", "web.yaml", "Kind: mesh")
 	c.run("apply -plan", 2, "Note: web.yaml is ignored", "Plan: 3 to create, 0 to change, 0 to delete.", `+ service-defaults api (z.hcl)
-    + Kind = "service-defaults"
-    + Name = "api"
     + Protocol = "http"
 + service-resolver api (b/c.JSON)`)
 	c.run("apply", 1, "Type yes", "nothing was changed")

@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/lictor/lictor/internal/cli/lictor"
@@ -50,6 +51,7 @@ func (p printer) line(indent string, sign byte, text string) {
 
 func (p printer) plan(owner string, changes []step, denied []configentry.DeniedCall) {
 	counts := map[byte]int{}
+	firstWith := map[string]*entry{} // by the lines of a difference
 	for _, s := range changes {
 		sign, title := byte('-'), s.entry().String()
 		if s.wanted != nil {
@@ -58,6 +60,20 @@ func (p printer) plan(owner string, changes []step, denied []configentry.DeniedC
 			}
 		}
 		counts[sign]++
+
+		// Sources are shown for each service, since they decide who may call it.
+		lines := s.difference()
+		key := fmt.Sprint(s.entry().Kind, lines)
+		hasSources := s.entry().Kind == configentry.KindServiceIntentions && slices.ContainsFunc(lines, func(l diffLine) bool {
+			return !strings.HasPrefix(l.text, "Mode = ")
+		})
+		if first := firstWith[key]; first != nil && len(lines) > 0 && !hasSources {
+			title += ": the same lines as " + first.Destination().String()
+			lines = nil
+		} else {
+			firstWith[key] = s.entry()
+		}
+
 		p.line("", sign, title)
 		if sign == '~' && s.stored.owner != owner && !s.wanted.shared {
 			p.line("    ", '~', fmt.Sprintf("owner changes from %q to %q", s.stored.owner, owner))
@@ -65,7 +81,9 @@ func (p printer) plan(owner string, changes []step, denied []configentry.DeniedC
 		if s.modeSwitch != "" {
 			p.line("    ", '!', s.modeSwitch)
 		}
-		p.difference(s)
+		for _, l := range lines {
+			p.line("    ", l.sign, l.text)
+		}
 	}
 	fmt.Fprintf(p.out, "\nPlan: %d to create, %d to change, %d to delete.\n", counts['+'], counts['~'], counts['-'])
 	if len(denied) > 0 {
@@ -103,7 +121,8 @@ func (p printer) steps(changes []step, steps []configentry.TxnStep) {
 	}
 }
 
-func (p printer) difference(s step) {
+// difference returns the changed lines of an entry with their context. It leaves out the kind and the name, which the title has.
+func (s step) difference() (shown []diffLine) {
 	var secrets []logging.Secret
 	hide := func(secret logging.Secret) string { // shows only whether secrets differ
 		if secrets = append(secrets, secret); !secret.Equal(secrets[0]) {
@@ -114,20 +133,34 @@ func (p printer) difference(s step) {
 	var texts [2][]string
 	for i, e := range []*entry{s.stored, s.wanted} {
 		if e != nil {
-			texts[i] = lictor.HCLLines(lictor.EntryObject(e.Entry), hide)
+			texts[i] = fold(lictor.HCLLines(lictor.EntryObject(e.Entry), hide), s.stored != nil && s.wanted != nil)
+			texts[i] = slices.DeleteFunc(texts[i], func(line string) bool {
+				return strings.HasPrefix(line, "Kind = ") || line == fmt.Sprintf("Name = %q", s.entry().Name)
+			})
 		}
 	}
-	lines, skipped := diff(texts[0], texts[1]), false
+
+	lines := diff(texts[0], texts[1])
+	needsContext := make([]bool, len(lines))
+	parentChanged := false
 	for i, l := range lines {
-		near := lines[max(0, i-contextLines):min(len(lines), i+contextLines+1)]
-		if !slices.ContainsFunc(near, func(l diffLine) bool { return l.sign != ' ' }) {
+		if indentation(l.text) == 0 {
+			parentChanged = l.sign != ' '
+		}
+		needsContext[i] = l.sign != ' ' && !parentChanged
+	}
+	skipped := false
+	for i, l := range lines {
+		near := needsContext[max(0, i-contextLines):min(len(lines), i+contextLines+1)]
+		if l.sign == ' ' && !slices.Contains(near, true) {
 			skipped = true
 			continue
 		}
-		if skipped {
-			p.line("    ", ' ', "...")
+		if skipped && indentation(l.text) > 0 {
+			shown = append(shown, diffLine{' ', "..."})
 		}
 		skipped = false
-		p.line("    ", l.sign, l.text)
+		shown = append(shown, l)
 	}
+	return shown
 }
