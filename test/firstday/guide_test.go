@@ -58,7 +58,9 @@ func TestGuide(t *testing.T) {
 	}
 
 	a.join(guide)
+	addName := strings.Replace(guide.block("lictor apply"), "lictor apply", "lictor apply -yes", 1)
 	a.run("the team's services join", guide.block("-chdir=../shop"))
+	a.run("api gets its name", addName+guide.block("connect explain"))
 	a.awaitOutput("lictor connect -service web curl --silent http://127.0.0.1:8080/api", "Hello from api.") // only the mesh has that name
 	a.expectUnknownCluster()
 	a.run("the demo is removed", guide.block("demo = false"))

@@ -94,7 +94,28 @@ func (c *change) nameWarnings(caller acl.Caller, partition string, list *observe
 	}
 	p.addDenials(list.Calls)
 	p.addSockets(partition, old, next, list.Sockets)
-	return p.messages(op)
+	return append(p.messages(op), p.earlyNames(partition, old, next, op)...)
+}
+
+// earlyNames warns about new names that no task gets yet, and whose service has no proxy. They do not stop a plan, since a new mesh often
+// has its table before its tasks.
+func (p *namePlan) earlyNames(partition string, old, next *configentry.ProxyDefaults, op int) []configentry.TxnMessage {
+	var services []string
+	for to, entries := range switchedEntries(old, next, partition) {
+		isEarly := func(n configentry.Name) bool {
+			n = withDestination(n, partition)
+			return !n.Fallback && !p.backend(n).exists && p.affected[noProxy(n, "would lead")] == nil
+		}
+		if p.caller.Allowed(to.Scope, acl.ServiceRead, to.Name) && slices.ContainsFunc(entries, isEarly) {
+			services = append(services, to.String())
+		}
+	}
+	if len(services) == 0 {
+		return nil
+	}
+	slices.Sort(services)
+	const text = "Names: no instance with a proxy serves the new names of %s: calls to them fail if a caller gets its name_ports first"
+	return []configentry.TxnMessage{{OpIndex: op, What: fmt.Sprintf(text, strings.Join(services, ", "))}}
 }
 
 // hostChange has the entries of one host name before and after a change.
@@ -149,11 +170,15 @@ func (p *namePlan) messages(op int) (all []configentry.TxnMessage) {
 func byHostname(table *configentry.ProxyDefaults, task *proxycfg.NameTask) map[string][]configentry.Name {
 	all := map[string][]configentry.Name{}
 	for _, n := range table.NamesFor(task.Service.Namespace) {
-		to := n.Destination(task.Service.Partition)
-		n.Service, n.Namespace, n.Partition, n.CallerNamespace = to.Name, to.Namespace, to.Partition, ""
-		all[n.Name] = append(all[n.Name], n)
+		all[n.Name] = append(all[n.Name], withDestination(n, task.Service.Partition))
 	}
 	return all
+}
+
+func withDestination(n configentry.Name, partition string) configentry.Name {
+	to := n.Destination(partition)
+	n.Service, n.Namespace, n.Partition, n.CallerNamespace = to.Name, to.Namespace, to.Partition, ""
+	return n
 }
 
 // sameRoute reports whether two entries from byHostname have the same port and destination.

@@ -29,7 +29,7 @@ func (c *cluster) names(entries ...string) {
 func TestApply_NameWithoutProxy(t *testing.T) {
 	c := newCluster(t)
 	c.names("first:80")
-	c.run("apply -yes", 0) // no task gets the name
+	c.run("apply -yes", 0, "no instance with a proxy serves the new names of first") // no task gets the name
 	c.task("web", `"name_ports":[80]`)
 	c.names("first:80", "api:80")
 	const problem = "api:80 would lead to api, which has no instance with a proxy (in the tasks of web)"
