@@ -55,8 +55,9 @@ module "mesh_stock" {
 #   security_groups = concat(CURRENT_GROUPS, [local.mesh.task_security_group])
 `
 	deployedProgress = `stock  2 deployed     the name table has 0 of its 1 name
-       → lictor apply -owner names names
 web    5 observed     it is in audit mode: wait until the rarest job has run
+…
+  → lictor apply -owner names names
 …
 `
 	switchPlan = `+ proxy-defaults global (names/proxy-defaults.hcl)
@@ -65,7 +66,8 @@ Warning: … observed calls to stock keep the old path (in the tasks of web): �
 Changes applied: 1.
 `
 	pooledProgress = `stock  3 switched     web has 1 connection on the old path
-       → aws ecs update-service --cluster prod --service web --force-new-deployment
+…
+  → aws ecs update-service --cluster prod --service web --force-new-deployment
 …
 `
 	suggestPlan = `…
@@ -127,7 +129,7 @@ func TestManual_ServiceConnect(t *testing.T) {
 	pooled, err := net.Dial("tcp", oldAddress+":"+m.port)
 	m.check(err)
 	testkit.Eventually(t, "the report of web", func() bool {
-		return strings.Contains(m.run("lictor doctor -move"), "it calls stock:8080 on the old path")
+		return strings.Contains(m.run("lictor doctor -move -all"), "it calls stock:8080 on the old path")
 	})
 
 	names := m.nextPrints("lictor apply -owner names", switchPlan)

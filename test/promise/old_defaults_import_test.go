@@ -95,7 +95,7 @@ func TestOldDefaults_MeshScript(t *testing.T) {
 	needOldRelease(t)
 	t.Run("unchanged", func(t *testing.T) {
 		printed, call := runOldScript(t)
-		want := []string{"Calls of web to stock bypass the mesh", "deploy web with name_ports = [8080]", "own port is open unless"}
+		want := []string{"Calls of web to stock bypass the mesh", "The caller lacks name_ports", "own port is open unless"}
 		if call.InMesh() || slices.ContainsFunc(want, func(text string) bool { return !strings.Contains(printed, text) }) {
 			t.Errorf("web makes the call %+v, and enforce prints\n%s\nwant a call past the mesh, and %q", call, printed, want)
 		}

@@ -36,7 +36,7 @@ func TestIntentionEnforce_ShowsBypasses(t *testing.T) {
 
 	const byName, byAddress = "Calls of web to api bypass the mesh", "Calls of job to api bypass the mesh"
 	report("web", `"Calls":[{"Host":"api","Port":80}]`)
-	c.run("intention enforce -plan api", 0, byName, "deploy web with name_ports = [80]", "Tasks of job lack name_ports")
+	c.run("intention enforce -plan api", 0, byName, "The caller lacks name_ports", "Tasks of job lack name_ports")
 	report("api", `"Inbound":["127.0.0.12:9090"]`)
 	c.run("intention observed -format=json api", 0, `"Bypasses"`, `"Change": "deploy job with name_ports = [80]"`)
 	expectWithout(c.run("intention enforce -plan web", 0), "bypass the mesh")

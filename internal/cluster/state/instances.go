@@ -50,6 +50,16 @@ func (tx *Tx) Instance(ws memdb.WatchSet, s tenancy.Scope, node, id string) (*ca
 	return instances.rows.Get(tx.db, ws, s, onNode(node, id))
 }
 
+// ServicePort returns the port of the instance that a sidecar stands for, or else the one at which it calls the application. They differ
+// if the sidecar relays a port that the application has given up.
+func (tx *Tx) ServicePort(sidecar *catalog.Instance) (int, error) {
+	own, err := tx.Instance(nil, sidecar.Scope, sidecar.Node, sidecar.Proxy.DestinationServiceID)
+	if own == nil || own.Port == 0 {
+		return sidecar.Proxy.LocalServicePort, err
+	}
+	return own.Port, nil
+}
+
 // Instances returns the instances of s by node and ID. s may be the wildcard namespace.
 func (tx *Tx) Instances(ws memdb.WatchSet, s tenancy.Scope) ([]*catalog.Instance, error) {
 	return instances.rows.List(tx.db, ws, s)

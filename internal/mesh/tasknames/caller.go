@@ -3,6 +3,7 @@
 package tasknames
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -26,6 +27,8 @@ type Caller struct {
 type Task struct {
 	proxycfg.NameTask
 	Upstreams []catalog.Upstream
+	// ServicePort is that of the service's own registration, or 0. It differs from the default port with listen = "port:N".
+	ServicePort int
 }
 
 // NewTask reads the registration of a sidecar.
@@ -89,6 +92,25 @@ func (c *Caller) AppPorts() (ports []int) {
 		ports = slices.AppendSeq(ports, maps.Values(t.Ports))
 	}
 	return slices.DeleteFunc(unique(ports), func(port int) bool { return port == 0 })
+}
+
+// CalledPorts returns the ports at which calls past the mesh reach the application. The sidecar relays one that it has given up.
+func (c *Caller) CalledPorts() []int {
+	ports := c.AppPorts()
+	for _, t := range c.Tasks {
+		if t.ServicePort != 0 {
+			ports = append(ports, t.ServicePort)
+		}
+	}
+	return unique(ports)
+}
+
+// ServicePort returns the default port of the application without listen, or 0.
+func (c *Caller) ServicePort() int {
+	if len(c.Tasks) == 0 {
+		return 0
+	}
+	return cmp.Or(c.Tasks[0].ServicePort, c.Tasks[0].Ports[""])
 }
 
 // NamePorts returns the name ports that any task has.

@@ -6,12 +6,15 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/observed"
 )
 
 const (
 	listenLoopback = "loopback"
 	// firstUpstreamPort is where the search for the local port of an upstream begins.
 	firstUpstreamPort = 9191
+	// firstSparePort is where the search for another port of the application begins.
+	firstSparePort = 18080
 )
 
 // Settings are what a service has to be deployed with, so that its calls go through the mesh.
@@ -19,6 +22,8 @@ type Settings struct {
 	NamePorts []int  // the complete list for `name_ports`
 	Listen    string `json:",omitempty"` // the value for `listen`, if the application has to free a port
 	Loopback  []int  `json:",omitempty"` // the ports at which its containers have to listen on 127.0.0.1
+	// SparePort is set if `listen = "port:N"` with this port does as well as Listen and Loopback.
+	SparePort int `json:",omitempty"`
 	// Upstreams are to be added in place of the names at a port that the tasks need for their peers.
 	Upstreams []string `json:",omitempty"`
 }
@@ -42,24 +47,72 @@ func (c *Caller) Settings(services []configentry.Service) *Settings {
 	}
 
 	s := &Settings{NamePorts: unique(slices.Concat(needed, c.NamePorts()))}
+	c.freePorts(s, needed)
+	s.Upstreams = c.upstreamsFor(withoutNames, s.NamePorts)
+	return s
+}
+
+// freePorts adds to s what makes the task's containers leave the needed ports to the sidecar.
+func (c *Caller) freePorts(s *Settings, needed []int) {
 	own := c.AppPorts()
 	for _, port := range needed {
-		if slices.Contains(own, port) || c.Sockets.Occupies(port) {
-			s.Loopback = append(s.Loopback, port)
-		}
 		if slices.Contains(own, port) {
 			s.Listen = listenLoopback
-			s.Loopback = append(s.Loopback, c.Tasks[0].Ports[""]) // listen always applies to the default port
+		} else if c.Sockets.Occupies(port) && port != c.ServicePort() {
+			s.Loopback = append(s.Loopback, port)
 		}
 	}
-	for _, port := range s.NamePorts {
-		if s.Listen != "" && slices.Contains(own, port) { // listen also frees the ports that name_ports had before
-			s.Loopback = append(s.Loopback, port)
+	if s.Listen != "" {
+		// listen always applies to the default port, and also frees the ports that name_ports had before.
+		s.Loopback = append(s.Loopback, c.ServicePort())
+		for _, port := range s.NamePorts {
+			if slices.Contains(own, port) && port != c.Tasks[0].Ports[""] {
+				s.Loopback = append(s.Loopback, port)
+			}
 		}
 	}
 	s.Loopback = unique(s.Loopback)
-	s.Upstreams = c.upstreamsFor(withoutNames, s.NamePorts)
-	return s
+
+	// port:N moves only the default port, and a closed application has to bind 127.0.0.1 in any case.
+	if s.Listen != "" && len(s.Loopback) == 1 && !c.Tasks[0].Closed {
+		s.SparePort = c.unusedPort(firstSparePort, s.NamePorts)
+	}
+}
+
+// unusedPort returns the first port from a given one that neither the caller nor a name has. namePorts are the caller's next ones.
+func (c *Caller) unusedPort(port int, namePorts []int) int {
+	taken := slices.Concat(namePorts, c.CalledPorts())
+	for _, n := range c.Table {
+		taken = append(taken, n.Port)
+	}
+	for _, t := range c.Tasks {
+		for _, u := range t.Upstreams {
+			taken = append(taken, u.LocalBindPort)
+		}
+	}
+	for slices.Contains(taken, port) || c.Sockets.Listens(port) {
+		port++
+	}
+	return port
+}
+
+// RiskAtOtherPorts describes the observed calls to a service that new name ports could cut, or returns "". unlisted are the called
+// ports that the table lacks.
+func (c *Caller) RiskAtOtherPorts(to configentry.Service, unlisted, namePorts []int) string {
+	if len(unlisted) == 0 || to == c.Service || !c.LacksName(to) {
+		return ""
+	}
+	mayUse := func(n configentry.Name) bool {
+		// All calls to a name of /etc/hosts are reported with that name. Those to a name of DNS look like calls by address.
+		byHost := slices.DeleteFunc(slices.Clone(c.Sockets.Calls), func(call observed.DirectCall) bool { return call.Host != n.Name })
+		atUnlisted := slices.ContainsFunc(byHost, func(call observed.DirectCall) bool { return slices.Contains(unlisted, call.Port) })
+		return slices.Contains(namePorts, n.Port) && (len(byHost) == 0 || atUnlisted)
+	}
+	if !slices.ContainsFunc(c.Entries(to), mayUse) {
+		return ""
+	}
+	return fmt.Sprintf("%s also calls %s at port %s, which the name table lacks: if it uses a name for that, name_ports = [%s] would cut "+
+		"those calls", c.Service, to, JoinPorts(unlisted), JoinPorts(namePorts))
 }
 
 // RisksPeers reports whether the settings for the names of a service could take the caller's own name from its peers.
@@ -79,12 +132,6 @@ func (c *Caller) RisksPeers(to configentry.Service) bool {
 // upstreamsFor returns an upstream for each named port of the services, at local ports that the caller does not use. namePorts are
 // its next ones.
 func (c *Caller) upstreamsFor(services []configentry.Service, namePorts []int) (upstreams []string) {
-	taken := slices.Concat(namePorts, c.AppPorts())
-	for _, t := range c.Tasks {
-		for _, u := range t.Upstreams {
-			taken = append(taken, u.LocalBindPort)
-		}
-	}
 	port := firstUpstreamPort
 	for _, to := range services {
 		name := to.Name
@@ -92,9 +139,7 @@ func (c *Caller) upstreamsFor(services []configentry.Service, namePorts []int) (
 			name += "." + to.Namespace + "." + to.Partition
 		}
 		for _, servicePort := range c.servicePorts(to) {
-			for slices.Contains(taken, port) || c.Sockets.Listens(port) {
-				port++
-			}
+			port = c.unusedPort(port, namePorts)
 			upstreams = append(upstreams, strings.TrimSuffix(fmt.Sprintf("%s:%d/%s", name, port, servicePort), "/"))
 			port++
 		}
@@ -128,6 +173,12 @@ func (c *Caller) Steps(name string, s *Settings) (steps []string) {
 	}
 	if len(s.Loopback) > 0 {
 		deploy += ", and bind its port " + JoinPorts(s.Loopback) + " to 127.0.0.1"
+	}
+	if s.Listen != "" && c.ServicePort() != c.Tasks[0].Ports[""] {
+		deploy += fmt.Sprint(", in place of port ", c.Tasks[0].Ports[""])
+	}
+	if s.SparePort != 0 {
+		deploy += fmt.Sprintf(`; or use listen = "port:%d", and set its port to %[1]d`, s.SparePort)
 	}
 	return append(steps, deploy)
 }

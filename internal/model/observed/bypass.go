@@ -44,7 +44,8 @@ func (b Bypass) String() string {
 	if b.Change == "" {
 		return text + " Connections from before a switch can last some minutes; otherwise see 'lictor doctor -move'."
 	}
-	return fmt.Sprintf("%s Allow them, and then %s.", text, b.Change)
+	// Change can take other calls into the mesh too, which only the doctor and explain check.
+	return text + " The caller lacks name_ports: see 'lictor doctor -move' or 'lictor explain'."
 }
 
 // PastMesh returns a sentence for each way in which calls pass no proxy, or may do so. sockets are those of the destinations.

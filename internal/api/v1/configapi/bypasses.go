@@ -78,6 +78,8 @@ func (c *change) callers(sockets []observed.Sockets) []*tasknames.Caller {
 		for _, i := range instances {
 			if i.Kind == catalog.KindConnectProxy {
 				task := tasknames.NewTask(i.Scope, &i.Proxy)
+				task.ServicePort, err = c.after.ServicePort(i)
+				c.err = cmp.Or(c.err, err)
 				source := callerOf(task.Service)
 				source.Tasks = append(source.Tasks, task)
 			}

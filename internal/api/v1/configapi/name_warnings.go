@@ -328,6 +328,9 @@ func (p *namePlan) backend(n configentry.Name) *nameBackend {
 			ports := proxycfg.NewNameTask(i.Scope, &i.Proxy).Ports
 			_, hasPort := ports[n.ServicePort]
 			b.exists, b.ports = b.exists || hasPort, slices.AppendSeq(b.ports, maps.Values(ports))
+			relayed, err := p.after.ServicePort(i)
+			p.err = cmp.Or(p.err, err)
+			b.ports = append(b.ports, relayed)
 		}
 	}
 	p.backends[n] = b

@@ -94,6 +94,9 @@ func (x *explainer) readSource() (*sourceTasks, error) {
 		if !x.mayReadTask(i) {
 			s.addressing = hiddenTasks
 		}
+		if task.ServicePort, err = x.tx.ServicePort(i); err != nil {
+			return nil, err
+		}
 		s.Tasks = append(s.Tasks, task)
 	}
 
@@ -154,7 +157,7 @@ func (x *explainer) destinationPort() (int, error) {
 		}
 		for _, i := range sidecars {
 			if i.Proxy.LocalServicePort != 0 && x.view.MayRead(s) && x.mayReadTask(i) {
-				return i.Proxy.LocalServicePort, nil
+				return x.tx.ServicePort(i)
 			}
 		}
 	}

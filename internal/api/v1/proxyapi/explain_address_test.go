@@ -81,7 +81,8 @@ func TestExplain_AllChangesAtOnce(t *testing.T) {
 	w.runTask("api", newTaskSpec(8080))
 	const want = "consul intention create -allow web api; " +
 		`add { Name = "api", Port = 8080, Service = "api" } to Names in the proxy-defaults; ` +
-		`deploy web with name_ports = [8080] and listen = "loopback", and bind its port 8080 to 127.0.0.1`
+		`deploy web with name_ports = [8080] and listen = "loopback", and bind its port 8080 to 127.0.0.1; ` +
+		`or use listen = "port:18080", and set its port to 18080`
 	if x, err := w.explain(w.Root, "web", "api", "/", false); err != nil || x.Arrives || x.Change != want {
 		t.Errorf("explain() = %+v, %v, want the change %s", x, err, want)
 	}

@@ -21,6 +21,9 @@ func (s *survey) adviseAddress(source *sourceTasks, targets []tasknames.Target) 
 		return nil, "", err
 	}
 	if advice.Settings != nil {
+		if risk, err := s.riskAtOtherPorts(source, advice.Settings.NamePorts); risk != "" || err != nil {
+			return nil, risk, err
+		}
 		moved = append(moved, source.movedByPorts(advice.Settings.NamePorts)...)
 	}
 
@@ -43,6 +46,20 @@ func (s *survey) adviseAddress(source *sourceTasks, targets []tasknames.Target) 
 		return nil, text + listOf(slices.Sorted(maps.Keys(cut))), nil
 	}
 	return &advice, source.Describe(advice), nil
+}
+
+// riskAtOtherPorts describes a call at a port outside the table that some name ports could cut, or returns "".
+func (s *survey) riskAtOtherPorts(source *sourceTasks, namePorts []int) (string, error) {
+	if len(source.Sockets.Calls) == 0 {
+		return "", nil
+	}
+	uses, err := s.directUses(&source.Sockets)
+	for _, to := range slices.SortedFunc(maps.Keys(uses), configentry.Service.Compare) {
+		if risk := source.RiskAtOtherPorts(to, uses[to].Unlisted, namePorts); risk != "" && s.mayReadPair(pair{source.Service, to}) {
+			return risk, err
+		}
+	}
+	return "", err
 }
 
 // movedByPorts returns the source's calls past the mesh that some name ports would take into it.

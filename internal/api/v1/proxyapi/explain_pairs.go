@@ -153,22 +153,32 @@ func (s *survey) expectedPairs() (map[pair]evidence, error) {
 	return pairs, nil
 }
 
-// oldPathPairs returns the pairs that were seen to call past the mesh, at a port that the name table has.
-func (s *survey) oldPathPairs() (pairs map[pair]evidence, err error) {
-	appPorts := func(service configentry.Service) []int {
+// directUses returns the services of the name table that a report has seen called past the mesh.
+func (s *survey) directUses(report *observed.Sockets) (map[configentry.Service]observed.DirectUse, error) {
+	names, err := s.namesOf(report.Service.Scope)
+	calledPorts := func(service configentry.Service) []int {
 		sidecars, readErr := s.tx.ConnectInstances(nil, service.Scope, service.Name)
 		err = cmp.Or(err, readErr)
 		var called tasknames.Caller
 		for _, i := range sidecars {
-			called.Tasks = append(called.Tasks, tasknames.NewTask(i.Scope, &i.Proxy))
+			task := tasknames.NewTask(i.Scope, &i.Proxy)
+			task.ServicePort, readErr = s.tx.ServicePort(i)
+			err = cmp.Or(err, readErr)
+			called.Tasks = append(called.Tasks, task)
 		}
-		return called.AppPorts()
+		return called.CalledPorts()
 	}
+	uses := report.Uses(report.CalledNames(names), calledPorts)
+	return uses, err
+}
+
+// oldPathPairs returns the pairs that were seen to call past the mesh, at a port that the name table has.
+func (s *survey) oldPathPairs() (pairs map[pair]evidence, err error) {
 	pairs = map[pair]evidence{}
 	for _, report := range s.list.Sockets {
-		names, readErr := s.namesOf(report.Service.Scope)
+		uses, readErr := s.directUses(&report)
 		err = cmp.Or(err, readErr)
-		for to, use := range report.Uses(report.CalledNames(names), appPorts) {
+		for to, use := range uses {
 			if use.Listed {
 				pairs[pair{report.Service, to}] = evidence{oldPath: true}
 			}

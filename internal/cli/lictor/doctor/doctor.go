@@ -41,12 +41,12 @@ func (o *options) register(fs *flag.FlagSet) {
 	o.Conn.Register(fs)
 	fs.StringVar(&o.AgentAddr, "agent-addr", "", "`address` of the task's agent (default: 127.0.0.1:8500 inside a task, otherwise none)")
 	fs.StringVar(&o.format, "format", "pretty", "output `format`: pretty or json")
-	fs.BoolVar(&o.all, "all", false, "print all findings, not only errors and warnings")
+	fs.BoolVar(&o.all, "all", false, "print all findings, not only errors and warnings; with -move, also the calls past the mesh")
 	fs.BoolVar(&o.move, "move", false, "in place of the checks, show for each service of lictor import ecs its step, what holds it back, "+
 		"and the next command; exit with 2 until all are enforced")
 	fs.BoolVar(&o.cleanUp, "clean-up", false, "with -move, show for each service the risks of removing Service Connect")
-	fs.DurationVar(&o.since, "since", 0, "with -move, ignore the calls past the mesh that were not seen within this `duration`, such as 2h "+
-		"(default: as long as the servers keep them)")
+	fs.DurationVar(&o.since, "since", 0, "with -move, ignore the calls past the mesh that were not seen within this `duration`, such as 2h; "+
+		"the advice can then cut those of a rarer job (default: as long as the servers keep them)")
 	fs.BoolVar(&o.security, "security", false, "in place of the checks, print who can obtain which access, and review the security; "+
 		"exit with 1 if a requirement is not met, else with 2 if one was not checked")
 	fs.Func("accept", "print the warnings with a code, such as audit-mode, as advice that changes no exit code; with -security, accept "+

@@ -34,7 +34,7 @@ func (o *options) runMove(ctx context.Context, env *command.Env) error {
 	partition, _ := c.Facts.NamedPartition()
 	return move.Run(ctx, move.Config{
 		Env: env, Servers: c.Servers, AWS: c.AWS, Partition: partition, Cluster: o.Cluster, Role: o.Role, JSON: o.format == "json",
-		CleanUp: o.cleanUp, Since: o.since, Now: o.Now,
+		All: o.all || o.Role != "", CleanUp: o.cleanUp, Since: o.since, Now: o.Now,
 	})
 }
 

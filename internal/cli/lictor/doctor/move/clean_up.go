@@ -41,8 +41,7 @@ func (m *moveState) needsServiceConnect(s *movingService) string {
 		return "callers outside the mesh can use its name there: " + describeOutsiders(others)
 	}
 	if port := s.loopbackOnlyPort(); port != 0 && (len(callers) > 0 || s.origin.LoadBalanced) {
-		return fmt.Sprintf("it listens only on 127.0.0.1:%d, where only Service Connect passes on calls from outside; "+
-			`deploy it with listen = "loopback" first`, port)
+		return fmt.Sprintf("it listens only on 127.0.0.1:%d, where only Service Connect passes on calls from outside", port)
 	}
 	if !s.reported || s.sockets.Full {
 		return "its calls are not all known; tasks report them while a name has Fallback"
@@ -85,7 +84,7 @@ func (m *moveState) cleanUpRisks(s *movingService) (risks []string) {
 	if s.origin.LoadBalanced {
 		risks = append(risks,
 			"risk: the load balancer's calls no longer come from 127.0.0.1. An application that trusts X-Forwarded-Proto only from "+
-				"there, such as gunicorn, then takes them for HTTP: set its forwarded_allow_ips first",
+				"there, such as gunicorn, then takes them for HTTP, unless its forwarded_allow_ips has the VPC",
 			"risk: Service Connect no longer measures those calls, and the mesh does only with load_balancer_port")
 	}
 	if len(s.namePorts()) == 0 {
@@ -98,7 +97,7 @@ func (m *moveState) cleanUpRisks(s *movingService) (risks []string) {
 
 // cleanUpFooter has the risks that all services share.
 const cleanUpFooter = `
-The clean-up is optional. Before it, replace the alarms and the CANARY or LINEAR strategies that the import's README.md names.
+The clean-up is optional. The import's README.md names the alarms and the CANARY or LINEAR strategies that need Service Connect.
 After it, only lictor leave takes calls out of the mesh, and it needs the Cloud Map namespace.
 Remove Fallback from the names last, which ends the tasks' reports.
 `

@@ -77,8 +77,8 @@ func (m *moveState) checkOpenConnections(s *movingService) (string, []string) {
 	if len(callers) == 0 {
 		return "", nil
 	}
-	return "its rules are closed, but connections from before stay open, and fail at their next reconnect: " + inspect.FirstItems(callers),
-		[]string{"admit these callers if they need it; otherwise end the connections with " + s.update("--force-new-deployment")}
+	return "its rules are closed, but connections from before stay open, and fail at their next reconnect: " +
+		inspect.FirstItems(callers), nil
 }
 
 // isAdmitted reports whether a rule lets an outsider call s.
@@ -99,31 +99,35 @@ func (m *moveState) needsOldPath(s *movingService) hindrance {
 		return h
 	}
 	if remaining := m.remainingCalls(s); len(remaining) > 0 {
-		const keep = "keep its Cloud Map service or Service Connect, its security group rules, and Fallback on its names; " +
-			"if those calls have ended, pass -since"
-		return hindrance{"its old path has to stay: " + strings.Join(remaining, "; "), append([]string{keep}, m.resolverRemedy(s)...)}
+		return hindrance{obstacle: "its old path has to stay: " + strings.Join(remaining, "; ")}
 	}
-	if possible := inspect.Unique(slices.Concat(m.outsideMesh(), m.idle())); len(possible) > 0 && len(s.names) > 0 {
-		return hindrance{"other services can still need its old path", []string{"finish step 2 for " + inspect.FirstItems(possible)}}
+	if possible := inspect.Unique(slices.Concat(m.outsideMesh(), m.idle())); len(possible) > 0 {
+		return hindrance{obstacle: "other services can still need its old path, until they reach step 2: " + inspect.FirstItems(possible)}
 	}
 	if !m.table.HasFallback() && !s.reported {
-		return hindrance{"its callers outside the mesh are unknown, since its tasks do not report",
-			[]string{"set Fallback = true on a name, run " + applyNames + ", and wait until the rarest job has run"}}
+		return hindrance{obstacle: "its callers outside the mesh are unknown, since its tasks report only while a name has Fallback"}
+	}
+	if awaited := m.awaitedCalls(s); awaited != "" {
+		return hindrance{obstacle: awaited}
 	}
 	if unreported := m.unreported(); len(unreported) > 0 {
 		return hindrance{notObserved + "not all tasks of " + inspect.FirstItems(unreported) + " have reported their sockets",
 			[]string{awaitReports}}
 	}
 	if m.observed.Silent > 0 {
-		return hindrance{notObserved + "an agent did not respond in time", []string{"run lictor doctor -move again"}}
+		return hindrance{notObserved + "an agent did not respond in time", []string{runAgain}}
 	}
 	if s.sockets.Full {
-		return hindrance{"it has more callers than the servers keep", []string{"find them in VPC Flow Logs, and change its rules by hand"}}
+		return hindrance{obstacle: "it has more callers than the servers keep; only VPC Flow Logs show them all"}
 	}
-	hasBalancerRule := len(s.exceptions) > 0 || slices.ContainsFunc(m.outsideCallers(s), outsider.isLoadBalancer)
-	if s.origin.LoadBalanced && !hasBalancerRule {
-		return hindrance{"it is behind a load balancer that has no rule of its own, and that was not seen to call it",
-			[]string{"add a rule for the load balancer's security group"}}
+	knowsBalancer := slices.ContainsFunc(s.exceptions, m.network.mayAdmitLoadBalancer) ||
+		slices.ContainsFunc(m.outsideCallers(s), outsider.isLoadBalancer)
+	if s.origin.LoadBalanced && !knowsBalancer {
+		return hindrance{obstacle: "it is behind a load balancer that has no rule of its own, and that was not seen to call it"}
 	}
 	return hindrance{}
+}
+
+func (n *network) mayAdmitLoadBalancer(r inspect.Rule) bool {
+	return !r.HasGroupPeer() || slices.ContainsFunc(n.Members(r.Peer), (*inspect.NetworkInterface).IsLoadBalancer)
 }

@@ -27,7 +27,7 @@ func (m *moveState) outlastsRestart(path observed.OldPath, s *movingService) boo
 // ignoringNames returns the callers that have the names of s, and still call its tasks past the mesh. They query DNS themselves, or
 // know addresses. The count of open connections misses short ones, so recent calls count too.
 func (m *moveState) ignoringNames(s *movingService) (callers []string) {
-	ports := s.appPorts()
+	ports := s.asCaller().CalledPorts()
 	for _, caller := range m.services {
 		open := slices.ContainsFunc(m.observed.OldPaths, func(p observed.OldPath) bool {
 			return p.Source == caller.id && p.Destination == s.id && m.outlastsRestart(p, s)
@@ -35,7 +35,7 @@ func (m *moveState) ignoringNames(s *movingService) (callers []string) {
 		recent := slices.ContainsFunc(caller.sockets.Recent, func(c observed.DirectCall) bool {
 			return c.Service == s.id && slices.Contains(ports, c.Port)
 		})
-		if open || recent && len(s.names) > 0 && !m.lacksName(caller, s.id) {
+		if open || recent && len(s.names) > 0 && (!m.lacksName(caller, s.id) || caller.hasUpstream(s.id)) {
 			callers = append(callers, caller.id.String())
 		}
 	}
@@ -53,7 +53,11 @@ func (m *moveState) idleConnections(s *movingService) hindrance {
 		mayBeIdle := caller != s && caller.hasServiceConnect() && slices.ContainsFunc(caller.proxies, isOlder)
 		if mayBeIdle && slices.Contains(ignoring, caller.id.String()) {
 			callers = append(callers, caller.id.String())
-			h.next = append(h.next, caller.update("--force-new-deployment"))
+			restart := m.restart(caller)
+			if restart.exists() {
+				return restart
+			}
+			h.next = appendNew(h.next, restart.next...)
 		}
 	}
 	if len(callers) > 0 {
@@ -62,12 +66,6 @@ func (m *moveState) idleConnections(s *movingService) hindrance {
 	return h
 }
 
-// resolverRemedy returns how the callers of ignoringNames get into the mesh, if there are any.
-func (m *moveState) resolverRemedy(s *movingService) []string {
-	callers := m.ignoringNames(s)
-	if len(callers) == 0 {
-		return nil
-	}
-	return []string{"or make " + inspect.FirstItems(callers) + " resolve its names with /etc/hosts, which dns_sd_configs of Prometheus " +
-		"and the resolvers of nginx and HAProxy ignore; those calls then need an intention"}
-}
+// resolverNote names the usual reasons for the callers of ignoringNames.
+const resolverNote = "a caller that has its names stays past the mesh if it ignores /etc/hosts, as dns_sd_configs of Prometheus and " +
+	"the resolvers of nginx and HAProxy do"

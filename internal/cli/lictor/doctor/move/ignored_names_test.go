@@ -17,12 +17,12 @@ func TestMove_IgnoredNames(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, tc := range []struct {
-		name                  string
-		started, healthySince uint64
-		open                  int
-		recent, audit         bool
-		serviceConnect        bool
-		want, none            string
+		name                   string
+		started, healthySince  uint64
+		open                   int
+		recent, audit          bool
+		serviceConnect, inMesh bool
+		want, none             string
 	}{
 		{name: "a pool from before the switch", started: 9, open: 1, want: restart, none: "has to stay"},
 		{name: "a connection of a new task", started: 11, open: 1, want: stays, none: restart},
@@ -30,10 +30,12 @@ func TestMove_IgnoredNames(t *testing.T) {
 		{name: "a possible fallback", started: 11, healthySince: 12, open: 1, audit: true, want: restart, none: "has to stay"},
 		{name: "a new task of an enforced service", started: 11, healthySince: 12, open: 1, want: stays, none: restart},
 		{name: "short connections", started: 11, recent: true, want: stays, none: restart},
-		{name: "short connections of an older task", started: 9, recent: true, want: "or make scraper resolve its names", none: restart},
+		{name: "short connections of an older task", started: 9, recent: true, want: "if it ignores /etc/hosts", none: restart},
 		{name: "an idle pool", started: 11, healthySince: 12, recent: true, serviceConnect: true, want: restart, none: "has to stay"},
 		{name: "the same after a restart", started: 13, healthySince: 12, recent: true, serviceConnect: true, want: stays, none: restart},
-		{name: "only calls of an earlier task", started: 11, want: "api 6: it can be called past the mesh", none: "has to stay"},
+		{name: "only calls of an earlier task", started: 11, inMesh: true, want: "api 6: it can be called past the mesh", none: "has to stay"},
+		{name: "a rare job", started: 11, want: "api 6: not observed yet: the calls of scraper", none: "sg-api"},
+		{name: "a rare job in audit mode", started: 11, audit: true, want: "api 4: not observed yet: the calls of scraper", none: "enforce"},
 	} {
 		m := &moveState{tableIndex: table.ModifyIndex}
 		m.add("api", 8000)
@@ -47,6 +49,9 @@ func TestMove_IgnoredNames(t *testing.T) {
 		}
 		if tc.serviceConnect {
 			scraper.addServiceConnect()
+		}
+		if tc.inMesh {
+			m.addMeshCalls(scraper.id, report.Calls)
 		}
 		if tc.recent {
 			report.Recent = report.Calls

@@ -10,6 +10,7 @@ import (
 
 const (
 	notObserved  = "not observed yet: "
+	runAgain     = "run lictor doctor -move again"
 	awaitReports = "wait a minute; tasks report while their service is in audit mode or a name has Fallback, " +
 		"if both they and the servers are newer than 0.3.0"
 )
@@ -25,7 +26,7 @@ func (m *moveState) missingCalls(s *movingService) (obstacle, next string) {
 		return "", ""
 	}
 	if m.observed.Silent > 0 {
-		return notObserved + plural.Count(m.observed.Silent, "agent") + " did not respond in time", "run lictor doctor -move again"
+		return notObserved + plural.Count(m.observed.Silent, "agent") + " did not respond in time", runAgain
 	}
 	if callers := m.unobservedCallers(s); len(callers) > 0 {
 		return notObserved + "the calls of " + inspect.FirstItems(callers), awaitReports

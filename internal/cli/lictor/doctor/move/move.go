@@ -48,7 +48,8 @@ type movingService struct {
 	proxies []*api.AgentService
 	names   []configentry.Name // its entries in the name table
 
-	healthySince uint64 // the index since which one of proxies has been healthy
+	healthySince uint64         // the index since which one of proxies has been healthy
+	servicePorts map[string]int // of its instances, by ID
 
 	sockets  observed.Sockets
 	reported bool // all its tasks report their sockets
@@ -69,6 +70,7 @@ type Config struct {
 	Partition     string
 	Cluster, Role string // select services; "" for all
 	JSON          bool
+	All           bool          // also print the calls of each service past the mesh
 	CleanUp       bool          // show the risks of removing Service Connect, in place of the next step
 	Since         time.Duration // ignore what was not observed within this time; 0 for no limit
 }
@@ -224,6 +226,15 @@ func (r *reader) readInstances(ctx context.Context, s *movingService) error {
 			s.healthySince = min(s.healthySince, lastChange(instance))
 		}
 	}
+	applications, _, err := r.Servers.Client.Catalog().Service(s.id.Name, "", q)
+	if err != nil {
+		return fmt.Errorf("cannot read the instances of %s: %w", s.id, err)
+	}
+	s.servicePorts = map[string]int{}
+	for _, application := range applications {
+		s.servicePorts[application.ServiceID] = application.ServicePort
+	}
+
 	tasks, err := r.ecs.Tasks(ctx, r.ecsClient, s.origin.Cluster, "RUNNING")
 	if err != nil {
 		return fmt.Errorf("cannot read the tasks of ECS cluster %s in %s: %w", s.origin.Cluster, r.AWS.Config.Region, err)

@@ -50,6 +50,16 @@ func (n *network) ownerOf(o observed.Outsider) observed.Owner {
 	return observed.Owner{}
 }
 
+// describe returns the user of a network interface. EC2 knows the service of a task only with ECS's managed tags.
+func (n *network) describe(i *inspect.NetworkInterface) string {
+	for owner, ids := range n.owned {
+		if slices.Contains(ids, i.ID) {
+			return describeOwner(owner)
+		}
+	}
+	return i.Owner()
+}
+
 // readNetwork reads the security groups of the services' tasks, their other members, and the owners of the addresses in the reports.
 func (r *reader) readNetwork(ctx context.Context, m *moveState) error {
 	n := &m.network
@@ -117,7 +127,7 @@ func (r *reader) readInterfaceIDs(ctx context.Context, m *moveState) error {
 				owner := observed.Owner{Cluster: cluster, Group: t.Group}
 				n.services[id] = m.serviceOf(owner)
 				n.tasks = append(n.tasks, ownedTask{(*awsapi.Task)(t), owner})
-				if id != "" && status == "RUNNING" {
+				if id != "" && t.LastStatus != "STOPPED" { // a task still calls while its load balancer drains
 					n.owned[owner] = append(n.owned[owner], id)
 				}
 			}

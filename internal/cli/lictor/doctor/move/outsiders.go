@@ -104,8 +104,8 @@ func (m *moveState) outsideCallers(s *movingService) []outsider {
 	return m.outsiders(s, s.sockets.Callers)
 }
 
-// outsideNotes returns the callers and destinations of s that are not part of the move.
-func (m *moveState) outsideNotes(s *movingService) (notes []string) {
+// callerNotes returns the callers of s that are not part of the move.
+func (m *moveState) callerNotes(s *movingService) (notes []string) {
 	var callers, undirected []outsider
 	for _, o := range m.outsideCallers(s) {
 		if o.Undirected && !o.isLoadBalancer() {
@@ -120,7 +120,14 @@ func (m *moveState) outsideNotes(s *movingService) (notes []string) {
 	if len(undirected) > 0 {
 		notes = append(notes, "probably called from outside the mesh, over short connections, by "+describeOutsiders(undirected))
 	}
+	return notes
+}
 
+// destinationNotes returns what s calls past the mesh.
+func (m *moveState) destinationNotes(s *movingService) (notes []string) {
+	if called := s.calledAddresses(); len(called) > 0 && len(s.namePorts()) == 0 {
+		notes = append(notes, "it calls "+inspect.FirstItems(called)+" on the old path")
+	}
 	var destinations []string
 	for _, o := range m.outsiders(s, s.sockets.Destinations) {
 		if o.Owner != "" || o.Address.IsPrivate() { // AWS's own APIs alone have dozens of addresses

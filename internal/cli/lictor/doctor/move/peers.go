@@ -36,11 +36,10 @@ func (m *moveState) peersNote(s *movingService) string {
 	switch {
 	case (s.callsPeers() || inMesh) && s.publishesOwnName():
 		return "warning: its tasks call each other, but in them its own name leads to one instance at a time. If they find their peers " +
-			"by that name, the cluster splits without an error: keep Cloud Map, and deploy it without listen and without that name's " +
-			"ports in name_ports"
+			"by that name, the cluster splits without an error. The cause is listen, or that name's port in name_ports"
 	case s.callsPeers():
 		return "its tasks call each other: Cloud Map or Service Connect has to stay. With listen, or a port of its own name in " +
-			"name_ports, a cluster can lose its peers: call other services at such a port through upstreams"
+			"name_ports, a cluster can lose its peers"
 	}
 	return ""
 }

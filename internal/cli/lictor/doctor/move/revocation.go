@@ -73,7 +73,7 @@ func (m *moveState) membersOf(rule inspect.Rule) (members []*movingService, _ hi
 	for _, i := range m.network.Members(rule.Group) {
 		switch s := m.network.services[i.ID]; {
 		case s == nil:
-			others = append(others, i.Owner())
+			others = append(others, m.network.describe(i))
 		case !slices.Contains(members, s):
 			members = append(members, s)
 		}
@@ -85,13 +85,11 @@ func (m *moveState) membersOf(rule inspect.Rule) (members []*movingService, _ hi
 	}
 
 	shared := fmt.Sprintf("the rule for %s in %s also applies to ", rule.Ports(), m.network.Name(rule.Group))
-	const ownGroup = "deploy the service with a security group of its own in place of that one, at first with the same rules"
 	switch {
 	case len(others) > 0:
-		return nil, hindrance{shared + inspect.FirstItems(inspect.Unique(others)) + ", whose callers are not observed", []string{ownGroup}}
+		return nil, hindrance{obstacle: shared + inspect.FirstItems(inspect.Unique(others)) + ", whose callers are not observed"}
 	case len(waiting) > 0:
-		names := inspect.FirstItems(inspect.Unique(waiting))
-		return nil, hindrance{shared + names + ", where it is still needed", []string{"finish the move of " + names + ", or " + ownGroup}}
+		return nil, hindrance{obstacle: shared + inspect.FirstItems(inspect.Unique(waiting)) + ", where it is still needed"}
 	}
 	return members, hindrance{}
 }
@@ -177,25 +175,21 @@ func (m *moveState) isOutsideGroup(group string) bool {
 }
 
 func (m *moveState) unidentifiedCallers(rule inspect.Rule, callers []outsider) hindrance {
-	h := hindrance{obstacle: fmt.Sprintf("callers outside the mesh use the rule for %s in %s: %s",
-		rule.Ports(), m.network.Name(rule.Group), describeOutsiders(callers))}
 	lastCalls := map[string]time.Time{} // a caller has an entry for each service and port
 	for _, o := range callers {
 		if o.Last.After(lastCalls[o.String()]) {
 			lastCalls[o.String()] = o.Last
 		}
 	}
+	var facts []string
 	for _, o := range callers {
 		last := m.now.Sub(lastCalls[o.String()]).Round(time.Second)
 		if len(o.interfaces) > 0 {
-			h.next = appendNew(h.next, fmt.Sprintf("give %s a security group that no task of the mesh has, or bring it into the mesh", o))
+			facts = appendNew(facts, fmt.Sprintf("%s has no security group that sets it apart from the mesh's tasks", o))
 		} else {
-			h.next = appendNew(h.next, fmt.Sprintf("%s, last seen %s ago, has no network interface now: admit its security group or "+
-				"its addresses, or bring it into the mesh", o, max(last, 0)))
+			facts = appendNew(facts, fmt.Sprintf("%s, last seen %s ago, has no network interface now", o, max(last, 0)))
 		}
 	}
-	const most = 10
-	h.next = append(h.next[:min(len(h.next), most)], "to leave out callers that are gone or admitted, pass a time in which they "+
-		"have not called, as in -since 1h")
-	return h
+	return hindrance{obstacle: fmt.Sprintf("callers outside the mesh use the rule for %s in %s: %s",
+		rule.Ports(), m.network.Name(rule.Group), inspect.FirstItems(facts))}
 }

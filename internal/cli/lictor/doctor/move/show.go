@@ -17,6 +17,7 @@ func (c Config) show(all []moveProgress) error {
 		}
 	} else {
 		c.showServices(all)
+		c.showNext(all)
 		c.showFooter(all)
 	}
 	if slices.ContainsFunc(all, func(p moveProgress) bool { return p.Step < enforceStep }) {
@@ -27,34 +28,50 @@ func (c Config) show(all []moveProgress) error {
 
 func changesRule(line string) bool { return strings.HasPrefix(line, "aws ec2 ") }
 
-// showServices prints each service. The commands for a shared rule are printed once, since EC2 rejects a repetition.
+// showServices prints a line for each service, and then each note once, with the services that have it.
 func (c Config) showServices(all []moveProgress) {
 	width := 0
 	for _, p := range all {
 		width = max(width, len(p.Service))
 	}
-	indent := strings.Repeat(" ", width)
 
-	printedFor := map[string]string{}
+	var notes []string
+	services := map[string][]string{} // by note
 	for _, p := range all {
 		line := fmt.Sprintf("%-*s  %d %-11s  %s", width, p.Service, p.Step, p.Reached, p.Obstacle)
 		command.Fprintf(c.Env.Out, "%s\n", strings.TrimSpace(line))
 		for _, note := range p.Notes {
-			command.Fprintf(c.Env.Out, "%s  %s\n", indent, note)
-		}
-
-		var lines []string
-		for _, next := range p.Next {
-			if first, printed := printedFor[next]; printed {
-				next = "run the commands that are shown for " + first
-			} else if changesRule(next) {
-				printedFor[next] = p.Service
+			if c.All || !slices.Contains(p.details, note) {
+				notes = appendNew(notes, note)
+				services[note] = append(services[note], p.Service)
 			}
-			lines = appendNew(lines, next)
 		}
-		for _, next := range lines {
-			command.Fprintf(c.Env.Out, "%s  → %s\n", indent, next)
+	}
+	if len(notes) > 0 {
+		fmt.Fprintln(c.Env.Out)
+	}
+	for _, note := range notes {
+		command.Fprintf(c.Env.Out, "%s: %s\n", strings.Join(services[note], ", "), note)
+	}
+}
+
+// showNext prints each action once. One apply follows all edits. New names come last, since the other actions are meant for the
+// present table.
+func (c Config) showNext(all []moveProgress) {
+	var actions []string
+	for _, p := range all {
+		actions = appendNew(actions, p.Next...)
+	}
+	for _, last := range []string{applyMesh, applyNames} {
+		if i := slices.Index(actions, last); i >= 0 {
+			actions = append(slices.Delete(actions, i, i+1), last)
 		}
+	}
+	if len(actions) > 0 {
+		fmt.Fprintln(c.Env.Out, "\nNext, in this order, in the directory of the import:")
+	}
+	for _, action := range actions {
+		command.Fprintf(c.Env.Out, "  → %s\n", action)
 	}
 }
 
@@ -66,14 +83,23 @@ func (c Config) showFooter(all []moveProgress) {
 	c.showCallers(all)
 	c.showHardening(all)
 	if slices.ContainsFunc(all, func(p moveProgress) bool { return slices.ContainsFunc(p.Next, changesRule) }) {
-		command.Fprintf(c.Env.Out, "\nChange the rules in this order, and in your stacks too. A caller that was never observed would time out:\n"+
+		command.Fprintf(c.Env.Out, "\nChange the rules in your stacks too. A caller that was never observed would time out:\n"+
 			"to go back, repeat a revocation with authorize in place of revoke.\n")
 	}
 
+	if !slices.ContainsFunc(all, func(p moveProgress) bool { return p.Step < enforceStep || len(p.Next) > 0 }) &&
+		slices.ContainsFunc(all, func(p moveProgress) bool { return p.Step == enforceStep }) {
+		command.Fprintf(c.Env.Out, stopFooter)
+	}
+
 	enforced := countFunc(all, func(p moveProgress) bool { return p.Step >= enforceStep })
-	command.Fprintf(c.Env.Out, "\n%d of %s at step %d or later. Paths are relative to the directory of the import.\n",
-		enforced, plural.Count(len(all), "service"), enforceStep)
+	command.Fprintf(c.Env.Out, "\n%d of %s at step %d or later.\n", enforced, plural.Count(len(all), "service"), enforceStep)
 }
+
+const stopFooter = `
+No further step is known to be safe. A service can stay at step 6, where calls through the mesh have mutual TLS and intentions.
+A security group also identifies a caller, so a task that leaves one loses all that admits that group, such as its database.
+`
 
 // showCallers prints the services that need another deployment.
 func (c Config) showCallers(all []moveProgress) {
@@ -97,9 +123,7 @@ func (c Config) showCallers(all []moveProgress) {
 
 // showHardening prints what name ports cost, if a service is to get some.
 func (c Config) showHardening(all []moveProgress) {
-	asksForPorts := func(p moveProgress) bool {
-		return p.Settings != nil && len(p.Settings.NamePorts) > 0 || strings.Contains(strings.Join(p.Next, "\n"), "name_ports")
-	}
+	asksForPorts := func(p moveProgress) bool { return strings.Contains(strings.Join(p.Next, "\n"), "name_ports") }
 	if slices.ContainsFunc(all, asksForPorts) {
 		command.Fprintf(c.Env.Out, "\nWith name_ports the sidecar starts as root, with a writable root file system. To keep a definition "+
 			"hardened,\ngive it upstreams = [\"SERVICE:9191\"] instead, and let the application call localhost:9191.\n")

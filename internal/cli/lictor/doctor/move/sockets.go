@@ -1,8 +1,8 @@
 package move
 
 import (
+	"cmp"
 	"fmt"
-	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -29,7 +29,7 @@ func (m *moveState) addSockets() {
 	}
 	appPorts := func(id configentry.Service) []int {
 		if s := byID[id]; s != nil {
-			return s.appPorts()
+			return s.asCaller().CalledPorts()
 		}
 		return nil
 	}
@@ -39,7 +39,23 @@ func (m *moveState) addSockets() {
 			sockets.Full = sockets.Full && !sockets.LastDropped.Before(m.since)
 			s.sockets, s.reported = sockets, sockets.Unreported == 0
 			s.uses = sockets.Uses(m.table.NamesFor(s.id.Namespace), appPorts)
+			s.addUnnamedUses(byID)
 		}
+	}
+}
+
+// addUnnamedUses adds the calls of s to services without a name in the table. Only an upstream can move them into the mesh.
+func (s *movingService) addUnnamedUses(services map[configentry.Service]*movingService) {
+	for _, c := range s.sockets.Calls {
+		to := services[c.Service]
+		if to == nil || len(to.names) > 0 || s.hasUpstream(to.id) && !slices.Contains(s.sockets.Recent, c) {
+			continue
+		}
+		use := s.uses[to.id]
+		if port := cmp.Or(c.Port, to.asCaller().ServicePort()); !slices.Contains(use.Unlisted, port) {
+			use.Unlisted = append(use.Unlisted, port)
+		}
+		s.uses[to.id] = use
 	}
 }
 
@@ -47,7 +63,9 @@ func (m *moveState) addSockets() {
 func (s *movingService) asCaller() *tasknames.Caller {
 	c := &tasknames.Caller{Service: s.id, Sockets: s.sockets}
 	for _, p := range s.proxies {
-		c.Tasks = append(c.Tasks, inspect.CallerTask(p))
+		task := inspect.CallerTask(p)
+		task.ServicePort = s.servicePorts[p.Proxy.DestinationServiceID]
+		c.Tasks = append(c.Tasks, task)
 	}
 	return c
 }
@@ -70,39 +88,6 @@ func (m *moveState) lacksName(caller *movingService, to configentry.Service) boo
 	return m.caller(caller).LacksName(to)
 }
 
-// needsSettings reports whether caller was seen to call another service, and cannot call it through the mesh. Observed calls outlast
-// the deployment that adds an upstream, so with one only recent calls count.
-func (m *moveState) needsSettings(caller *movingService, to configentry.Service) bool {
-	if to == caller.id || !caller.uses[to].Listed || !m.lacksName(caller, to) {
-		return false
-	}
-	return !caller.hasUpstream(to) || slices.ContainsFunc(caller.sockets.Recent, func(c observed.DirectCall) bool { return c.Service == to })
-}
-
-// settings returns the settings for all observed calls of s, or nil if it has them.
-func (m *moveState) settings(s *movingService) *callerSettings {
-	called := slices.SortedFunc(maps.Keys(s.uses), configentry.Service.Compare)
-	return m.caller(s).Settings(slices.DeleteFunc(called, func(to configentry.Service) bool { return !m.needsSettings(s, to) }))
-}
-
-// settingsRemedy returns the steps that give s its settings. Unlisted ports and intentions come first: the settings move its calls
-// to all services into the mesh, where they would fail without those.
-func (m *moveState) settingsRemedy(s *movingService, c *callerSettings) (next []string) {
-	denying := m.mayDeny(s)
-	for _, to := range slices.SortedFunc(maps.Keys(s.uses), configentry.Service.Compare) {
-		if m.needsSettings(s, to) && slices.Contains(denying, to.String()) {
-			const allow = `first add %s to mesh/service-intentions/%s.hcl, with Action = "allow", and run %s`
-			next = append(next, fmt.Sprintf(allow, s.id, to.Name, applyMesh))
-		}
-		publishes := to != s.id || c.Listen != ""
-		if ports := s.uses[to].Unlisted; len(ports) > 0 && publishes {
-			next = append(next, fmt.Sprintf("first add port %s to %s and to its names, unless %s calls it there by address",
-				joinPorts(ports), to, s.id))
-		}
-	}
-	return append(next, m.caller(s).Steps(s.origin.Service, c)...)
-}
-
 // remainingCalls returns the observed calls to s that no setting moves into the mesh.
 func (m *moveState) remainingCalls(s *movingService) (all []string) {
 	if _, callsItself := s.uses[s.id]; callsItself {
@@ -112,7 +97,7 @@ func (m *moveState) remainingCalls(s *movingService) (all []string) {
 		all = append(all, caller+" has its names, and calls it past the mesh")
 	}
 	for _, other := range m.services {
-		if ports := other.uses[s.id].Unlisted; len(ports) > 0 {
+		if ports := other.uses[s.id].Unlisted; len(ports) > 0 && other != s {
 			all = append(all, fmt.Sprintf("%s calls it at port %s", other.id, joinPorts(ports)))
 		}
 	}
@@ -124,9 +109,6 @@ func (m *moveState) notes(s *movingService) (all []string) {
 	if _, starting := m.withoutInstance(s); starting > 0 {
 		all = append(all, "not counted, since still starting: "+plural.Count(starting, "task"))
 	}
-	if called := s.calledAddresses(); len(called) > 0 && len(s.namePorts()) == 0 {
-		all = append(all, "it calls "+inspect.FirstItems(called)+" on the old path")
-	}
 	if note := m.peersNote(s); note != "" {
 		all = append(all, note)
 	}
@@ -136,7 +118,7 @@ func (m *moveState) notes(s *movingService) (all []string) {
 			all = append(all, fmt.Sprintf("nothing listens on its port %d", port))
 		}
 		if at, ok := s.unreachableListener(port); ok {
-			all = append(all, fmt.Sprintf("it listens on %s, where the proxy does not call it: bind it to 127.0.0.1", at))
+			all = append(all, fmt.Sprintf("it listens on %s, where the proxy does not call it, instead of 127.0.0.1", at))
 		}
 	}
 	var held []string

@@ -44,6 +44,15 @@ func (m *moveState) add(name string, port int, calls ...observed.DirectCall) *ob
 	return &m.observed.Sockets[len(m.observed.Sockets)-1]
 }
 
+// addMeshCalls repeats calls of the old path through the mesh.
+func (m *moveState) addMeshCalls(from configentry.Service, calls []observed.DirectCall) {
+	for _, c := range calls {
+		m.observed.Calls = append(m.observed.Calls, observed.Call{
+			Source: from, Destination: c.Service, Forecast: observed.Forecast{Denies: observed.None},
+		})
+	}
+}
+
 // addOwnGroups gives each service without a network interface one in a group of its own, which opens its ports to the VPC.
 func (m *moveState) addOwnGroups() {
 	for i, s := range m.services {
@@ -104,9 +113,19 @@ func TestMove_Sockets(t *testing.T) {
 			"deploy web with name_ports = [4317]\n", "listen ="},
 		{"a caller through Service Connect", func(m *moveState) {
 			m.add("web", 80, observed.DirectCall{Host: "otel", Port: 4317}, callTo("otel", 15000))
-		}, "otel 3: web calls it on the old path", "first add port"},
+		}, "otel 3: web calls it on the old path", "the name table lacks"},
 		{"a caller at its own port", func(m *moveState) { m.add("web", 4317, callTo("otel", 4317)) },
-			`name_ports = [4317] and listen = "loopback", and bind its port 4317 to 127.0.0.1`, "held back"},
+			`name_ports = [4317] and listen = "loopback", and bind its port 4317 to 127.0.0.1; or use listen = "port:18080"`, "held back"},
+		{"an alias at another port, and an application that has left its own", func(m *moveState) {
+			m.add("api", 80)
+			lastProxy(m).LocalServicePort = 8081
+			m.services[1].servicePorts = map[string]int{"": 8080}
+			m.add("web", 81, observed.DirectCall{Host: "api", Port: 80}, callTo("api", 0), callTo("api", 8080))
+		}, "deploy web with name_ports = [80]", "at port 8080"},
+		{"a caller that has moved to the port of a name", func(m *moveState) {
+			m.add("web", 4317, callTo("otel", 4317))
+			m.services[1].servicePorts = map[string]int{"": 8080}
+		}, "bind its port 8080 to 127.0.0.1, in place of port 4317; or", "held back"},
 		{"a collector", func(m *moveState) { collector(m.add("web", 80)) }, "otel:4317 is held back in its tasks", "name_ports"},
 		{"a collector that forwards", func(m *moveState) { collector(m.add("web", 80, callTo("otel", 4317))) },
 			"name_ports = [4317], and bind its port 4317 to 127.0.0.1", "listen ="},
@@ -136,7 +155,7 @@ func TestMove_Sockets(t *testing.T) {
 			lastProxy(m).Upstreams = []api.Upstream{{DestinationName: "otel", LocalBindPort: 9191}}
 		}, "otel 6", "calls of job"},
 		{"a port that is not in the table", func(m *moveState) { m.add("web", 80, callTo("otel", 4317), callTo("otel", 4318)) },
-			"first add port 4318 to otel and to its names", "closed"},
+			"web also calls otel at port 4318, which the name table lacks", "deploy web"},
 		{"only such a port", func(m *moveState) { m.add("web", 80, callTo("otel", 4318)) },
 			"otel 6: its old path has to stay: web calls it at port 4318", "name_ports"},
 		{"a service that calls nothing", func(m *moveState) { m.add("job", 80) }, "otel 6: it can be called past the mesh", "name_ports"},
@@ -173,6 +192,7 @@ func TestMove_SharedPort(t *testing.T) {
 		}
 		if c != nil {
 			s.proxies[0].Proxy.Config = map[string]any{proxycfg.NamePortsKey: c.NamePorts}
+			m.addMeshCalls(s.id, s.sockets.Calls)
 		}
 	}
 	if got := m.text(); strings.Count(got, " 6: it can be called past the mesh") != 40 {
@@ -187,7 +207,7 @@ func TestMove_ListenMovesEarlierNamePorts(t *testing.T) {
 	proxy := m.services[1].proxies[0].Proxy
 	proxy.LocalServicePorts = api.ServicePorts{{Name: "a", Port: 4317, Default: true}, {Name: "b", Port: 9090}}
 	proxy.Config = map[string]any{proxycfg.NamePortsKey: []int{9090}, proxycfg.OwnPortsKey: []int{4317, 9090}}
-	if got, want := m.text(), "bind its port 4317, 9090 to"; !strings.Contains(got, want) {
+	if got, want := m.text(), "bind its port 4317, 9090 to 127.0.0.1\n"; !strings.Contains(got, want) {
 		t.Errorf("the doctor shows\n%swant %q", got, want)
 	}
 }

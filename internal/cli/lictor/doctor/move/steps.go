@@ -40,7 +40,8 @@ type moveProgress struct {
 	// Callers and Destinations are the other ends of its connections that have no sidecar.
 	Callers, Destinations []outsider `json:",omitempty"`
 
-	reported bool // without that, Settings can be incomplete
+	reported bool     // without that, Settings can be incomplete
+	details  []string // the Notes that only list calls, and ask for no attention at this step
 }
 
 // step is one of the guide. check returns an obstacle unless a service has completed it.
@@ -73,20 +74,25 @@ func (m *moveState) reach(s *movingService, steps []step) moveProgress {
 // progress returns the position of s.
 func (m *moveState) progress(s *movingService) moveProgress {
 	p := m.reach(s, append(m.stepsToEnforced(), step{"closed", m.checkClosed}))
-	p.Notes = slices.Concat(m.notes(s), m.outsideNotes(s))
+	callers := m.callerNotes(s)
+	p.details = m.destinationNotes(s)
+	p.Notes = slices.Concat(m.notes(s), callers, p.details)
+	if !slices.ContainsFunc(p.Next, changesRule) {
+		p.details = append(p.details, callers...)
+	}
 	p.Settings = m.settings(s)
 	p.Callers = m.outsideCallers(s)
 	p.Destinations = m.outsiders(s, s.sockets.Destinations)
 	p.reported = s.reported
 
 	if len(s.tasks) == 0 || s.tasksWithoutMesh() > 0 {
-		if callees := m.mayDeny(s); len(callees) > 0 {
-			p.Next = slices.Insert(p.Next, 0, "with the sidecar, its calls to enforced services can be denied: "+
-				"first allow them, or restore audit mode, for "+strings.Join(callees, ", "))
-		}
+		m.warnOfDenials(s, &p)
 	}
 	if m.isClosedToCaller(s) {
 		p.Notes = slices.Insert(p.Notes, 0, "warning: its security groups are closed, so the calls on the old path fail")
+	}
+	if p.Step == enforceStep && len(m.ignoringNames(s)) > 0 {
+		p.Notes = append(p.Notes, resolverNote)
 	}
 	if p.Step == closeStep && len(s.exceptions) > 0 {
 		p.Notes = append(p.Notes, "still open, without intentions, to "+m.network.DescribePeers(s.exceptions))
@@ -94,10 +100,27 @@ func (m *moveState) progress(s *movingService) moveProgress {
 	return p
 }
 
+// warnOfDenials is for a service without the sidecar, whose first deployment may have name ports.
+func (m *moveState) warnOfDenials(s *movingService, p *moveProgress) {
+	var others []string
+	for _, to := range m.mayDeny(s) {
+		if slices.ContainsFunc(to.sockets.Callers, func(o observed.Outsider) bool {
+			return m.network.ownerOf(o) == s.owner() && !o.Last.Before(m.since)
+		}) {
+			p.Next = slices.Insert(p.Next, 0, allowFirst(s, to))
+		} else {
+			others = append(others, to.id.String())
+		}
+	}
+	if len(others) > 0 {
+		p.Notes = append(p.Notes, "once it has name_ports, any call of it to these enforced services is denied: "+strings.Join(others, ", "))
+	}
+}
+
 func (m *moveState) audits(s *movingService) bool { return configentry.Audits(m.intentions, s.id) }
 
 // mayDeny returns the enforced services with names, unless an intention allows the caller or denies it by name.
-func (m *moveState) mayDeny(caller *movingService) (names []string) {
+func (m *moveState) mayDeny(caller *movingService) (services []*movingService) {
 	all := intention.All(m.intentions...)
 	for _, s := range m.services {
 		if s == caller || len(s.names) == 0 || m.audits(s) {
@@ -105,10 +128,10 @@ func (m *moveState) mayDeny(caller *movingService) (names []string) {
 		}
 		if by := intention.Evaluate(caller.id, s.id, all, false).By; by == nil ||
 			by.Action != configentry.Allow && by.SourceName == tenancy.Wildcard {
-			names = append(names, s.id.String())
+			services = append(services, s)
 		}
 	}
-	return names
+	return services
 }
 
 // tasksWith returns the number of tasks with a container whose name has one of the prefixes.
@@ -142,6 +165,11 @@ func (s *movingService) intentionCommand(words ...string) string {
 		words = append(words, "-namespace", s.id.Namespace)
 	}
 	return "consul intention " + shellquote.Command(append(words, shellquote.Positional(s.id.Name)...)...)
+}
+
+// explainCommand returns the command that shows what a caller lacks to reach s.
+func (s *movingService) explainCommand(caller string) string {
+	return "lictor explain " + shellquote.Command(shellquote.Positional(caller, s.id.String())...)
 }
 
 // withoutInstance counts the tasks of s without a healthy instance. New ones are starting if another task shows the service's step.
@@ -197,42 +225,6 @@ func (m *moveState) checkSwitched(s *movingService) (string, []string) {
 		[]string{applyNames}
 }
 
-func (m *moveState) checkReconnected(s *movingService) (obstacle string, next []string) {
-	var callers []string
-	needSettings := map[configentry.Service]bool{}
-	for _, caller := range m.services {
-		if m.needsSettings(caller, s.id) {
-			needSettings[caller.id] = true
-			callers = append(callers, fmt.Sprintf("%s calls it on the old path", caller.id))
-			next = append(next, m.settingsRemedy(caller, m.settings(caller))...)
-		}
-	}
-	for _, path := range m.observed.OldPaths {
-		staysOnOldPath := path.Source == s.id && (m.lacksName(s, s.id) || s.callsPeers()) // see remainingCalls
-		if path.Destination != s.id || needSettings[path.Source] || staysOnOldPath || m.outlastsRestart(path, s) {
-			continue
-		}
-		if path.Connections > 0 {
-			callers = append(callers, fmt.Sprintf("%s has %s on the old path", path.Source, plural.Count(path.Connections, "connection")))
-		} else {
-			callers = append(callers, fmt.Sprintf("%s has not reported its connections", path.Source))
-		}
-		restart := "restart the tasks of " + path.Source.String()
-		if i := slices.IndexFunc(m.services, func(caller *movingService) bool { return caller.id == path.Source }); i >= 0 {
-			restart = m.services[i].update("--force-new-deployment")
-			if m.lacksName(m.services[i], s.id) {
-				restart = m.portsRemedy(m.services[i].origin.Service, s)
-			}
-		}
-		next = append(next, restart)
-	}
-	if missing, remedy := m.missingCalls(s); missing != "" {
-		callers = append(callers, missing)
-		next = append(next, remedy)
-	}
-	return strings.Join(callers, "; "), next
-}
-
 // outsideMesh returns the ECS services that have tasks without the mesh. Any of them can be a caller on the old path.
 func (m *moveState) outsideMesh() (names []string) {
 	for _, s := range m.services {
@@ -267,18 +259,40 @@ func (m *moveState) checkObserved(s *movingService) (string, []string) {
 	coverage.KeepGaps(func(destination configentry.Service) bool { return destination == s.id })
 	switch outside, idle, warnings := m.outsideMesh(), m.idle(), coverage.Warnings(); {
 	case len(s.names) > 0 && len(outside) > 0:
-		return "calls from outside the mesh are not observed", []string{"deploy " + inspect.FirstItems(outside)}
+		return "calls from outside the mesh are not observed: " + inspect.FirstItems(outside) + " may make some", nil
 	case len(atRisk) > 0:
 		return "enforcing would deny calls of " + inspect.FirstItems(atRisk),
 			[]string{s.intentionCommand("suggest", "-o", "mesh/service-intentions"), applyMesh}
 	case len(s.names) > 0 && len(idle) > 0:
-		return "a service without a task can be a caller", []string{"run a task of " + inspect.FirstItems(idle) + ", until it has made its calls"}
+		return "a service without a task can be a caller: " + inspect.FirstItems(idle), nil
+	case m.awaitedCalls(s) != "":
+		return m.awaitedCalls(s), nil
 	case len(warnings) > 0:
 		return warnings[0], []string{s.intentionCommand("observed")}
 	case len(s.names) > 0 && !called && len(m.outsideCallers(s)) == 0:
 		return "no call was observed: wait for one, or enforce if it has no callers", []string{s.intentionCommand("observed")}
 	}
 	return "", nil
+}
+
+// awaitedCalls returns an obstacle if a service has called s on the old path, but not yet through the mesh, and no intention names it.
+// That can be a rare job, which enforcing would deny, or one that ignores the names, which closing would cut off.
+func (m *moveState) awaitedCalls(s *movingService) string {
+	var callers []string
+	for _, caller := range m.services {
+		isPair := func(c observed.Call) bool { return c.Source == caller.id && c.Destination == s.id }
+		if caller == s || !caller.uses[s.id].Listed || slices.ContainsFunc(m.observed.Calls, isPair) {
+			continue
+		}
+		by := intention.Evaluate(caller.id, s.id, intention.All(m.intentions...), false).By
+		if (by == nil || by.SourceName == tenancy.Wildcard) && !slices.Contains(m.ignoringNames(s), caller.id.String()) {
+			callers = append(callers, caller.id.String())
+		}
+	}
+	if len(callers) == 0 {
+		return ""
+	}
+	return notObserved + "the calls of " + inspect.FirstItems(callers) + " were seen only on the old path, and have no intention"
 }
 
 // withoutNames returns the other services that an intention allows by name, and that can call s only on the old path.
@@ -298,15 +312,6 @@ func (m *moveState) withoutNames(s *movingService) (callers []string) {
 func deniesByName(all []intention.Intention, caller, destination configentry.Service) bool {
 	by := intention.Evaluate(caller, destination, all, false).By
 	return by != nil && by.Action == configentry.Deny && by.SourceName != tenancy.Wildcard
-}
-
-// portsRemedy returns how a caller gets the names of s. Its calls then need an intention, unless s is in audit mode.
-func (m *moveState) portsRemedy(caller string, s *movingService) string {
-	remedy := "deploy " + caller + " with all ports of the names in name_ports, and with listen if one is its own"
-	if m.audits(s) {
-		return remedy
-	}
-	return "allow the calls, then " + remedy
 }
 
 // deniedCallers returns the observed callers that an enforced service denies, unless an intention names them: that is deliberate.
@@ -329,10 +334,8 @@ func (m *moveState) checkEnforced(s *movingService) (string, []string) {
 			[]string{`add each caller to mesh/service-intentions/` + s.id.Name + `.hcl, with Action = "allow" or "deny"`, applyMesh}
 	}
 	if callers := m.withoutNames(s); len(callers) > 0 {
-		return "calls of " + inspect.FirstItems(callers) + ", if any, take the old path: their tasks cannot publish its names", []string{
-			m.portsRemedy("each caller", s),
-			`add those that make no calls to mesh/service-intentions/` + s.id.Name + `.hcl, with Action = "deny"`, applyMesh,
-		}
+		return "an intention allows the calls of " + inspect.FirstItems(callers) + ", which take the old path if there are any: " +
+			"their tasks cannot publish its names", []string{s.explainCommand(callers[0])}
 	}
 	if !m.audits(s) {
 		return "", nil

@@ -46,21 +46,21 @@ func TestMove_Steps(t *testing.T) {
 		{func() { db.tasks = moved }, 1, "lictor doctor -role db"},
 		{func() { db.proxies, db.names = []*api.AgentService{proxy}, names[:1] }, 2, "not observed yet"},
 		{func() { db.reported = true }, 2, "1 of its 2 names → lictor apply -owner names"},
-		{func() { db.names = names }, 4, "not observed → deploy Web"},
+		{func() { db.names = names }, 4, "not observed: Web may"},
 		{func() { m.observed.OldPaths = []observed.OldPath{{Source: web.id, Destination: db.id, Unknown: 1}} }, 3, "web has not reported"},
 		{func() { m.observed.OldPaths[0].Connections = 2 }, 3, "old path → aws ecs update-service --cluster c --service Web"},
 		{func() { web.tasks, m.observed.OldPaths = moved, nil }, 3, "not observed yet: the calls of web"},
 		{func() { web.reported = true }, 4, "no call was observed"},
 		{func() { m.observed.Calls = []observed.Call{call} }, 4, "deny calls of web → consul intention suggest"},
 		{func() { m.observed.Calls[0].Forecast.Denies = observed.None }, 5, "service-intentions/db.hcl"},
-		{func() { web.tasks = nil }, 4, "→ run a task of Web"},
-		{func() { m.intentions = nil }, 6, "finish step 2 for Web"},
+		{func() { web.tasks = nil }, 4, "can be a caller: Web"},
+		{func() { m.intentions = nil }, 6, "until they reach step 2: Web"},
 		{func() { web.tasks = moved }, 6, "revoke-security-group-ingress --group-id sg-db --protocol tcp --port 1 --cidr 10.0.0.0/16"},
 		{func() { m.observed.Calls[0].Forecast = observed.Forecast{Denies: observed.All} }, 5, "deny the observed calls of web"},
 		{func() { m.intentions = deny("*") }, 5, "deny the observed calls of web"},
 		{func() { m.intentions = deny("web") }, 6, "revoke-security-group-ingress"},
 		{func() { db.tasks = old }, 1, "consul intention audit db"},
-		{func() { db.tasks, web.tasks = moved, old }, 6, "finish step 2 for Web"},
+		{func() { db.tasks, web.tasks = moved, old }, 6, "until they reach step 2: Web"},
 		{func() { m.network.SetGroup(inspect.SecurityGroup{ID: "sg-db"}) }, 7, ""},
 	} {
 		event.do()
@@ -113,7 +113,7 @@ func TestMove_CallerWithoutName(t *testing.T) {
 			t.Errorf("%s: %+v, want held back: %t", name, p, c.held)
 		}
 		m.observed.OldPaths = []observed.OldPath{{Source: job.id, Destination: db.id, Connections: 1}}
-		if p := m.progress(db); c.held && !strings.Contains(p.Next[0], "name_ports") {
+		if p := m.progress(db); c.held && p.Next[0] != "lictor explain job db" {
 			t.Errorf("%s: %+v, but a restart cannot help", name, p)
 		}
 	}
@@ -134,7 +134,7 @@ func TestMove_LateCaller(t *testing.T) {
 		for _, tasks := range [][]*inspect.Task{nil, {{TaskARN: "c/old"}}} {
 			job := &movingService{id: configentry.Service{Name: "job", Scope: tenancy.Default}, tasks: tasks}
 			m := &moveState{services: []*movingService{db, job}, intentions: []*configentry.Entry{e}}
-			if p := m.progress(job); strings.Contains(p.Next[0], "audit mode, for db") != want {
+			if p := m.progress(job); strings.Contains(strings.Join(p.Notes, "\n"), "is denied: db") != want {
 				t.Errorf("with %s: %+v, want a warning: %t", fields, p, want)
 			}
 		}
