@@ -46,6 +46,7 @@ type exit struct {
 	from  stage
 	began time.Time
 	delay func() time.Duration
+	lines int // that the commands have printed
 }
 
 // openExit starts services in the state that a move leaves at a stage.
@@ -186,6 +187,7 @@ func (e *exit) mustRun(t *testing.T, run func(string) harness.Result, script str
 	if result.Exit != 0 {
 		t.Fatalf("%s: %s", script, result)
 	}
+	e.lines += strings.Count(result.Stdout, "\n")
 	t.Logf("%s\n%.4000s", strings.TrimPrefix(script, e.variables()), result.Stdout)
 }
 
@@ -269,8 +271,8 @@ func (e *exit) report(t *testing.T) (failed workload.Calls) {
 
 	calls := e.mesh.Calls().Between(e.began, left.Add(afterTime))
 	failed = calls.Where(workload.Call.Failed)
-	t.Logf("REPORT: %s: %.1f minutes; %d of %d calls have failed; the scheduling delay is %v",
-		t.Name(), left.Sub(e.began).Minutes(), len(failed), len(calls), e.delay())
+	t.Logf("REPORT: %s: %.1f minutes; %d of %d calls have failed; %d lines of output; the scheduling delay is %v",
+		t.Name(), left.Sub(e.began).Minutes(), len(failed), len(calls), e.lines, e.delay())
 	for _, pair := range e.pairs {
 		if lost := failed.Of(pair); len(lost) > 0 {
 			first, last := lost[0], lost[len(lost)-1]

@@ -31,6 +31,7 @@ type Move struct {
 	Deployments int
 	Commands    int // of lictor and consul, apart from the doctor and the deployments
 	RuleChanges int // of security groups
+	Lines       int // that those commands have printed, and one run of the doctor for each step
 
 	system *harness.System
 }
@@ -55,6 +56,7 @@ func (m *Move) runAs(t testing.TB, role, command string) string {
 		t.Fatalf("%s: %s", command, result)
 	}
 	m.Commands++
+	m.Lines += strings.Count(result.Stdout, "\n")
 	t.Logf("%s\n%.2000s", command, result.Stdout)
 	return result.Stdout
 }
