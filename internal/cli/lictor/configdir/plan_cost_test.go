@@ -72,7 +72,9 @@ func BenchmarkPlan_BySize(b *testing.B) {
 				}
 			})
 		}
-		plan := func(name, entry string) { measure(name, "PUT", "/v1/config-txn?dry-run", `[{"Verb":"set","Entry":`+entry+`}]`) }
+		plan := func(name, entry string) {
+			measure(name, "PUT", "/v1/config-txn?dry-run", `[{"Verb":"set","Entry":`+entry+`}]`)
+		}
 
 		measure("unreachable", "GET", "/v1/connect/unreachable", "")
 		plan("one intention", `{"Kind":"service-intentions","Name":"service-0","Sources":[{"Name":"service-1","Action":"allow"}]}`)
