@@ -28,7 +28,8 @@ type namePlan struct {
 	caller   acl.Caller
 	affected map[nameEffect]map[string]bool // the calling services
 	backends map[configentry.Name]*nameBackend
-	moved    map[configentry.Name][]*proxycfg.NameTask // the tasks that newly get an entry with Fallback
+	moved    map[configentry.Name][]*proxycfg.NameTask     // the tasks that newly get an entry with Fallback
+	direct   map[configentry.Service][]observed.DirectCall // the reported calls past the mesh, by source
 }
 
 // nameEffect is a warning without the services that it affects.
@@ -81,6 +82,10 @@ func (c *change) nameWarnings(caller acl.Caller, partition string, list *observe
 		return nil
 	}
 	p := c.newNamePlan(caller)
+	p.direct = map[configentry.Service][]observed.DirectCall{}
+	for _, s := range list.Sockets {
+		p.direct[s.Service] = s.Calls
+	}
 	changes := map[tenancy.Scope][]hostChange{}
 	for _, task := range c.nameTasks(partition) {
 		scope := task.Service.Scope
@@ -238,7 +243,10 @@ func (p *namePlan) compare(task *proxycfg.NameTask, old, next []configentry.Name
 		wasEnforced := wasPublished && slices.ContainsFunc(old, func(o configentry.Name) bool {
 			return o.Port == n.Port && !p.rulesOf(p.before, o.Destination("")).Audit
 		})
-		if isNew && n.Fallback && usable(n) && !wasEnforced {
+		switch {
+		case !wasPublished && usable(n) && p.deniesDirectCalls(task, n):
+			p.add(task, observedDenial(n))
+		case isNew && n.Fallback && usable(n) && !wasEnforced:
 			p.moved[n] = append(p.moved[n], task)
 		}
 		switch {

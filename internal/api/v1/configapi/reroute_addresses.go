@@ -1,10 +1,12 @@
 package configapi
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 
+	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
@@ -190,6 +192,7 @@ func (p *addressPlan) check(call observed.Call, a address, to configentry.Servic
 	i := slices.IndexFunc(p.calls[was], func(c observed.Call) bool { return c.Source == source })
 	if i >= 0 {
 		call = p.calls[was][i]
+		p.compareProtocols(call, a, to)
 	}
 	denied, changed := p.deniedAt(&call, to)
 	if !changed || denied.Partly && !a.repointed {
@@ -216,6 +219,22 @@ func (p *addressPlan) check(call observed.Call, a address, to configentry.Servic
 		effect.remedy = "no such call was observed"
 	}
 	p.add(source, a, effect)
+}
+
+// compareProtocols only warns, since many clients work with several protocols. Routes cannot change the protocol.
+func (p *addressPlan) compareProtocols(call observed.Call, a address, to configentry.Service) {
+	if !a.repointed || a.old.DestinationPort+a.next.DestinationPort != "" {
+		return
+	}
+	old, oldErr := configentry.ProtocolOf(operation.ConfigEntries(p.before, nil, nil).Find, call.Destination)
+	next, nextErr := configentry.ProtocolOf(operation.ConfigEntries(p.after, nil, nil).Find, to)
+	p.err = cmp.Or(p.err, oldErr, nextErr)
+	if old != next {
+		p.add(call.Source, a, nameEffect{
+			what:   fmt.Sprintf("%s would lead to %s, whose protocol is %s instead of %s", a.label, to, next, old),
+			remedy: "their calls fail unless it understands them",
+		})
+	}
 }
 
 func (p *addressPlan) add(source configentry.Service, a address, effect nameEffect) {

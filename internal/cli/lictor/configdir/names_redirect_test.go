@@ -187,3 +187,24 @@ func TestApply_RenameTakesOwnName(t *testing.T) {
 		t.Errorf("the plan prints\n%s\nwant one warning", got)
 	}
 }
+
+func TestApply_NewNameTakesObservedCalls(t *testing.T) {
+	c := newStockCluster(t, nil)
+	c.API.Mesh.Observed = func(context.Context) (*observed.List, error) {
+		web := configentry.Service{Name: "web", Scope: tenancy.Default}
+		return &observed.List{Sockets: []observed.Sockets{{Service: web, Calls: []observed.DirectCall{{Host: "shipping", Port: 80}}}}}, nil
+	}
+	for _, fields := range []string{"", "Fallback = true"} {
+		c.write("names.hcl", nameTable(nameEntry("stock", "stock"), nameEntry("shipping", "depot", fields)))
+		c.run("apply -yes", 1, "shipping:80 would lead to depot, which denies calls that were observed (in the tasks of web)")
+	}
+	c.write("names.hcl", nameTable(nameEntry("stock", "stock"), nameEntry("unused", "depot"), nameEntry("shipping", "stock")))
+	c.run("apply -yes", 0)
+}
+
+func TestApply_NameGetsOtherProtocol(t *testing.T) {
+	c := newStockCluster(t, []string{"web"}, "depot.hcl", allow("depot", "web"),
+		"defaults.hcl", `Kind = "service-defaults", Name = "depot", Protocol = "grpc"`)
+	c.write("names.hcl", nameTable(nameEntry("stock", "depot")))
+	c.run("apply -plan", 2, "stock:80 would lead to depot, whose protocol is grpc instead of http (in the tasks of web)")
+}
