@@ -62,6 +62,12 @@ func (c *Caller) newEntry(t Target) configentry.Name {
 			break
 		}
 	}
+	// The entry hides an earlier address of its name, so it needs the port at which that was called.
+	for _, call := range c.Sockets.Calls {
+		if call.Host == n.Name && call.Port != 0 {
+			n.Port = call.Port
+		}
+	}
 	return n
 }
 

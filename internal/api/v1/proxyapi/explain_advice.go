@@ -15,6 +15,12 @@ import (
 // adviseAddress returns what gives a source an address for some targets, and its text. A name applies to all callers, and a name port to
 // all names. If the advice would thereby cut a call that was observed, it is nil, and the text names that call.
 func (s *survey) adviseAddress(source *sourceTasks, targets []tasknames.Target) (*tasknames.Advice, string, error) {
+	targets = slices.DeleteFunc(slices.Clone(targets), func(t tasknames.Target) bool {
+		return t.Service.Folded() == source.Service && source.CallsPeers()
+	})
+	if len(targets) == 0 {
+		return nil, "its tasks call each other on the old path; in the mesh they would find only one peer at a time", nil
+	}
 	advice := source.advise(targets)
 	moved, err := s.movedByNames(source.Service.Partition, advice.Names)
 	if err != nil {

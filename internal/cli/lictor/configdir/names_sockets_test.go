@@ -61,6 +61,19 @@ func TestApply_SwitchFromSockets(t *testing.T) {
 		t.Errorf("explain advises %q, want %q", explained.Change, want)
 	}
 
+	c.Must("GET", "/v1/connect/explain?source=api&destination=api", "", &explained)
+	if want := "only one peer at a time"; !strings.Contains(explained.Change, want) {
+		t.Errorf("explain advises %q, want %q", explained.Change, want)
+	}
+
+	// A name at the application's port would cut the calls to an alias at another one.
+	report("job", `"Calls":[{"Host":"meshed","Port":81}]`)
+	c.run("apply -plan", 2) // stores the report
+	c.Must("GET", "/v1/connect/explain?source=job&destination=meshed", "", &explained)
+	if want := `Name = "meshed", Port = 81`; !strings.Contains(explained.Change, want) {
+		t.Errorf("explain advises %q, want %q", explained.Change, want)
+	}
+
 	c.task("web", `"name_ports":[80]`)
 	report("web", `"Calls":[{"Host":"api","Port":9000}]`)
 	c.run("apply -yes", 1, "api was called at port 9000, which is not in the table (in the tasks of web)")
