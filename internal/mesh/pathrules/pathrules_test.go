@@ -173,3 +173,11 @@ func TestCheck_LongLists(t *testing.T) {
 		}
 	}
 }
+
+func TestCheck_NamesEachRestriction(t *testing.T) {
+	found, err := Check(entryOf("deny /admin, deny /debug, allow /", false), false, nil)
+	const want = "Permissions[0] (prefix /admin), Permissions[1] (prefix /debug) can be bypassed"
+	if err != nil || len(found) != 1 || !strings.Contains(found[0].What, want) {
+		t.Errorf("Check() = %+v, %v, want one finding with %q", found, err, want)
+	}
+}

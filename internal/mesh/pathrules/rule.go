@@ -1,6 +1,7 @@
 package pathrules
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -33,8 +34,9 @@ func (c *checker) spend(work int) bool {
 	return c.work <= maxWork
 }
 
-// checkRules reports the first restriction that has a wider allow after it, and returns whether there is one.
+// checkRules reports the restrictions that have a wider allow after them in one finding, and returns whether there are any.
 func (c *checker) checkRules(call string, rules []rule, restricts func(first, later *rule) bool) bool {
+	var restrictions, allows []string
 	for i := range rules {
 		first := &rules[i]
 		if first.paths.all {
@@ -46,12 +48,26 @@ func (c *checker) checkRules(call string, rules []rule, restricts func(first, la
 				continue
 			}
 			if c.isWider(later, first, rules[:j]) && c.work <= maxWork {
-				c.report(finding.PathRuleBypassable, finding.Values{"call": call, "restriction": first.name, "allow": later.name})
-				return true
+				restrictions = append(restrictions, first.name)
+				if !slices.Contains(allows, later.name) {
+					allows = append(allows, later.name)
+				}
+				break
 			}
 		}
 	}
-	return false
+	if len(restrictions) > 0 {
+		c.report(finding.PathRuleBypassable, finding.Values{"call": call, "restriction": listOf(restrictions), "allow": listOf(allows)})
+	}
+	return len(restrictions) > 0
+}
+
+func listOf(names []string) string {
+	const most = 5
+	if len(names) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+	}
+	return strings.Join(names, ", ")
 }
 
 // isWider reports whether allow matches a request of restriction, and also gets one with another path despite the earlier rules.
