@@ -2,6 +2,8 @@ package leave
 
 import (
 	"cmp"
+	"encoding/json"
+	"os"
 	"strings"
 	"testing"
 )
@@ -218,4 +220,18 @@ func TestLeave_NoRoomForNewName(t *testing.T) {
 	s.leave("", "-yes -service-connect shop mesh", 1, "! its maximumPercent")
 	s.call("UpdateService", object{"service": "db", "deploymentConfiguration": object{"maximumPercent": 200}}, &struct{}{})
 	s.leave("", "-yes -service-connect shop mesh", 0)
+}
+
+func TestLeave_WrongFile(t *testing.T) {
+	s := newSite(t)
+	s.create("api", inServiceConnect)
+	s.leave("", "-plan", 0)
+	const file = "leave/prod/api/*.json"
+	s.edit(file, `"family": "api"`, `"family": "web"`)
+	s.leave("", "-plan", 0, "its file has the family web instead of api")
+
+	var described struct{ TaskDefinition json.RawMessage }
+	s.must(json.Unmarshal(s.read("api").current.text, &described))
+	s.must(os.WriteFile("leave/prod/api/api.1.json", described.TaskDefinition, 0o600))
+	s.leave("", "-plan", 1, "! its file still has the mesh's containers")
 }

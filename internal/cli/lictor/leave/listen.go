@@ -25,9 +25,11 @@ func (s *service) checkMovedPort() {
 	case len(remaining) == 0 && len(at(s.settings.added, port)) > 0:
 	case len(remaining) == 0 && (deleted || hidden):
 		s.note("not checked: the file does not show whether the application listens on port %d", port)
+	case len(remaining) == 0 && len(removed) > 0:
+		s.problem("the new port %s is not the service's: edit the file, so that it listens on 0.0.0.0:%d", where(removed), port)
 	default:
 		s.problem("the application listens on port %d (%s): edit the file, so that it listens on 0.0.0.0:%d",
-			moved, where(slices.Concat(remaining, removed)), port)
+			moved, where(remaining), port)
 	}
 }
 

@@ -16,8 +16,10 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/cli/lictor"
+	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/plural"
+	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
@@ -111,13 +113,14 @@ func (p *plan) planService(s *service, names []configentry.Name) error {
 	}
 	s.moveLoadBalancers(s.result)
 	s.checkMappings()
+	s.checkFile(definition)
 
 	switch deployed := s.deploysResult(); {
 	case deployed && s.ecs.primary().RolloutState == rolloutFailed:
 		s.note("its deployment without the mesh has failed, and is repeated")
 	case deployed:
 		s.definition = nil
-		s.note("it is deployed already, and has %s left", plural.Count(len(s.oldTasks), "old task"))
+		s.note("it is deployed already, and has %s left; edits of its earlier files have no effect", plural.Count(len(s.oldTasks), "old task"))
 		return nil
 	case !reflect.DeepEqual(s.result, definition):
 		s.note("you have edited its file")
@@ -126,6 +129,17 @@ func (p *plan) planService(s *service, names []configentry.Name) error {
 		s.note("its deployment controller is %s: you have to deploy the revision that this command registers", s.ecs.DeploymentController.Type)
 	}
 	return nil
+}
+
+// checkFile finds a file that was replaced by another definition than the generated one.
+func (s *service) checkFile(generated object) {
+	var parsed struct{ ContainerDefinitions []taskdef.Container }
+	if json.Unmarshal(s.definition, &parsed) == nil && slices.ContainsFunc(parsed.ContainerDefinitions, taskdefinition.IsHelper) {
+		s.problem("its file still has the mesh's containers")
+	}
+	if family := stringAt(s.result, "family"); family != stringAt(generated, "family") {
+		s.note("its file has the family %s instead of %s", family, generated["family"])
+	}
 }
 
 // deploysResult reports whether the primary deployment is the planned one already.

@@ -75,7 +75,7 @@ func (r *rollout) protect(ctx context.Context) error {
 		count += len(s.protection.own)
 	}
 	if !r.now {
-		r.logf("Protected from scale-in: %s.", plural.Count(count, "old task"))
+		r.logf("Protected from scale-in: %s. After an interrupt, run the command again to release them.", plural.Count(count, "old task"))
 	}
 	return nil
 }
