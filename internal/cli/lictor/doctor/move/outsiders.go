@@ -125,7 +125,11 @@ func (m *moveState) callerNotes(s *movingService) (notes []string) {
 
 // destinationNotes returns what s calls past the mesh.
 func (m *moveState) destinationNotes(s *movingService) (notes []string) {
-	if called := s.calledAddresses(); len(called) > 0 && len(s.namePorts()) == 0 {
+	called := s.calledAddresses()
+	if len(s.namePorts()) > 0 {
+		called = m.hostsOutsideMesh(s)
+	}
+	if len(called) > 0 {
 		notes = append(notes, "it calls "+inspect.FirstItems(called)+" on the old path")
 	}
 	var destinations []string

@@ -8,9 +8,13 @@ import (
 
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
 	"github.com/lictor/lictor/internal/lib/plural"
+	"github.com/lictor/lictor/internal/mesh/tasknames"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/observed"
 )
+
+const awaitConnections = "wait a minute; a task cannot report its connections without a server, with an old sidecar, " +
+	"or while it keeps one to an address that DNS does not show"
 
 // checkReconnected is step 4.
 func (m *moveState) checkReconnected(s *movingService) (obstacle string, next []string) {
@@ -33,11 +37,11 @@ func (m *moveState) checkReconnected(s *movingService) (obstacle string, next []
 		if path.Destination != s.id || slices.Contains(callers, path.Source.String()) || staysOnOldPath || m.outlastsRestart(path, s) {
 			continue
 		}
-		if path.Connections > 0 {
-			facts = append(facts, fmt.Sprintf("%s has %s on the old path", path.Source, plural.Count(path.Connections, "connection")))
-		} else {
-			facts = append(facts, fmt.Sprintf("%s has not reported its connections", path.Source))
+		if path.Connections == 0 {
+			add(hindrance{path.Source.String() + " has not reported its connections", []string{awaitConnections}})
+			continue
 		}
+		facts = append(facts, fmt.Sprintf("%s has %s on the old path", path.Source, plural.Count(path.Connections, "connection")))
 		i := slices.IndexFunc(m.services, func(caller *movingService) bool { return caller.id == path.Source })
 		if i < 0 || m.lacksName(m.services[i], s.id) {
 			next = append(next, s.explainCommand(path.Source.String()))
@@ -83,6 +87,9 @@ func (m *moveState) restart(s *movingService) hindrance {
 // call. The new tasks move their calls to all services into the mesh, whichever of them the deployment is for. namePorts are nil if
 // they stay.
 func (m *moveState) redeploy(s *movingService, namePorts []int, steps ...string) hindrance {
+	if s.isDeploying() {
+		return hindrance{obstacle: s.id.String() + " has an unfinished deployment"}
+	}
 	var first []string
 	denying := m.mayDeny(s)
 	caller := m.caller(s)
@@ -105,6 +112,13 @@ func (m *moveState) redeploy(s *movingService, namePorts []int, steps ...string)
 		}
 	}
 	return hindrance{next: append(first, steps...)}
+}
+
+// isDeploying reports whether the tasks of s differ, so that its next settings are unknown. A draining task has only its proxy here.
+func (s *movingService) isDeploying() bool {
+	proxies := s.asCaller().Tasks
+	return slices.ContainsFunc(s.tasks, func(t *inspect.Task) bool { return t.TaskDefinitionARN != s.tasks[0].TaskDefinitionARN }) ||
+		slices.ContainsFunc(proxies, func(t tasknames.Task) bool { return !slices.Equal(t.NamePorts, proxies[0].NamePorts) })
 }
 
 func allowFirst(caller, to *movingService) string {

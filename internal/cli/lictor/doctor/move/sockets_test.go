@@ -221,3 +221,15 @@ func TestMove_ShowsCostOfNamePorts(t *testing.T) {
 		}
 	}
 }
+
+// The settings of an unfinished deployment are unknown, so advice could undo them.
+func TestMove_WaitsForDeployment(t *testing.T) {
+	m := &moveState{}
+	m.add("api", 8080)
+	m.add("web", 8080, callTo("api", 8080))
+	web := m.services[1]
+	web.tasks = append(web.tasks, &inspect.Task{TaskARN: "c/2", TaskDefinitionARN: "web:2", Containers: web.tasks[0].Containers})
+	if got := m.text(); !strings.Contains(got, "web has an unfinished deployment") || strings.Contains(got, "deploy web") {
+		t.Errorf("the doctor shows\n%swant no advice for web", got)
+	}
+}
