@@ -220,7 +220,8 @@ func (t *task) describe() any {
 	described := object{
 		"taskArn": t.arn(), "taskDefinitionArn": t.deployment.arn, "group": "service:" + t.service.name, "startedBy": t.deployment.id,
 		"lastStatus":    []string{starting: "PENDING", serving: "RUNNING", draining: "DEACTIVATING", stopped: "STOPPED"}[t.state],
-		"desiredStatus": t.desiredStatus(), "createdAt": t.created.Unix(), "containers": containers, "attachments": []object{{"details": details}},
+		"desiredStatus": t.desiredStatus(), "createdAt": t.created.Unix(), "containers": containers,
+		"attachments": []object{{"details": details}},
 	}
 	if t.runs() {
 		described["healthStatus"] = "HEALTHY"

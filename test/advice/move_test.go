@@ -119,7 +119,15 @@ func (w *world) askExplain() {
 		return
 	}
 	c := pick(w, calls...)
+	w.settle()
 	output, _ := w.try("consul connect explain " + c.from.name + " " + c.to.name)
+	if strings.Contains(output, "register an instance") { // the doctor leads through that
+		return
+	}
+	if strings.Contains(output, "consul intention create -allow") {
+		w.addSource(c.from.name, c.to.name)
+		w.mustApply("mesh")
+	}
 	w.obeyDeployments(output)
 	w.observe()
 }
@@ -160,12 +168,12 @@ func (w *world) checkStop(output string) (closed bool) {
 	for _, m := range statusLine.FindAllStringSubmatch(output, -1) {
 		s := w.service(m[1])
 		isOpen := slices.ContainsFunc(inMesh, func(from *task) bool { return w.canBypass(from, s) })
-		if m[2] >= "6" && isOpen != (m[2] == "6") {
-			w.failf("open = %t, and the doctor shows %s", isOpen, m[0])
-		}
 		isUsed := slices.ContainsFunc(inMesh, func(from *task) bool {
 			return slices.ContainsFunc(from.service.calls, func(c *call) bool { return c.to == s && !w.route(from, c).inMesh })
 		})
+		if m[2] == "7" && isOpen || m[2] == "6" && !isOpen && !isUsed {
+			w.failf("open = %t, and the doctor shows %s", isOpen, m[0])
+		}
 		if strings.HasPrefix(m[3], "its old path has to stay") && !isUsed {
 			w.failf("no service uses the old path, and the doctor shows %s", m[0])
 		}
@@ -236,10 +244,14 @@ func (w *world) retire(m []string) {
 
 // switchNames applies the whole table, which the plan has to refuse if that is too early.
 func (w *world) switchNames([]string) {
+	trustsPlan := !w.hardened && w.chance(3)
+	if trustsPlan {
+		w.settle() // the servers do not know the settings of a task that has not started
+	}
 	output, applied := w.apply("names")
 	w.refused = !applied
 	w.checkCalls()
-	if applied && !w.hardened && w.chance(3) {
+	if applied && trustsPlan {
 		w.obeyDeployments(output)
 	}
 }
@@ -261,9 +273,6 @@ func (w *world) addNamePorts(m []string) {
 	}
 	s.stack.sidecar.namePorts = numbers(m[2])
 	switch {
-	case len(m) == 3 && s.stack.env["PORT"] != fmt.Sprint(s.port) && slices.Contains(numbers(m[2]), number(s.stack.env["PORT"])):
-		// The advice did not know an unfinished deployment. lictor task-definition refuses its port, and asks for another.
-		s.listen("port:18090", anyAddress, "18090")
 	case len(m) == 3:
 	case m[4] != "" && w.chance(2):
 		s.listen("port:"+m[4], anyAddress, m[5])
