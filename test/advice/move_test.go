@@ -30,7 +30,8 @@ var moveAdvice = slices.Concat(settingsAdvice, []advice{
 		w.update(s, *s.deployments[0])
 		w.settle()
 	}),
-	on(`^consul intention (suggest|audit) .*`, func(w *world, m []string) {
+	on(`^consul intention suggest .*`, (*world).suggest),
+	on(`^consul intention audit .*`, func(w *world, m []string) {
 		w.run(m[0])
 		w.readEntries()
 	}),
@@ -315,6 +316,17 @@ func (w *world) addUpstreams(m []string) {
 		}
 	}
 	w.deploy(s)
+}
+
+// suggest adds the callers by hand if the command asks for that, as it does for a file that was edited.
+func (w *world) suggest(m []string) {
+	output, _ := w.try(m[0])
+	if !strings.Contains(output, "by hand") {
+		return
+	}
+	for _, pair := range regexp.MustCompile(`Allow: +(\w+) => (\w+)`).FindAllStringSubmatch(output, -1) {
+		w.addSource(pair[1], pair[2])
+	}
 }
 
 // revoke also tries the way back that the doctor names.

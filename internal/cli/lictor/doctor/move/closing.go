@@ -104,6 +104,9 @@ func (m *moveState) needsOldPath(s *movingService) hindrance {
 	if possible := inspect.Unique(slices.Concat(m.outsideMesh(), m.idle())); len(possible) > 0 {
 		return hindrance{obstacle: "other services can still need its old path, until they reach step 2: " + inspect.FirstItems(possible)}
 	}
+	if draining := m.drainingOutsideMesh(); len(draining) > 0 {
+		return hindrance{obstacle: notObserved + "the calls of " + inspect.FirstItems(draining) + ", whose tasks without the sidecar still drain"}
+	}
 	if !m.table.HasFallback() && !s.reported {
 		return hindrance{obstacle: "its callers outside the mesh are unknown, since its tasks report only while a name has Fallback"}
 	}
@@ -126,6 +129,20 @@ func (m *moveState) needsOldPath(s *movingService) hindrance {
 		return hindrance{obstacle: "it is behind a load balancer that has no rule of its own, and that was not seen to call it"}
 	}
 	return hindrance{}
+}
+
+// drainingOutsideMesh returns the services with a stopping task that has no sidecar. It keeps calling during the deregistration delay.
+func (m *moveState) drainingOutsideMesh() (names []string) {
+	for _, t := range m.network.tasks {
+		runs := slices.Contains([]string{"RUNNING", "DEACTIVATING", "STOPPING"}, t.LastStatus)
+		if !runs || slices.ContainsFunc(t.Containers, isSidecar) {
+			continue
+		}
+		if s := m.serviceOf(t.owner); s != nil {
+			names = appendNew(names, s.origin.Service)
+		}
+	}
+	return names
 }
 
 func (n *network) mayAdmitLoadBalancer(r inspect.Rule) bool {

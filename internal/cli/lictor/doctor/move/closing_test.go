@@ -91,6 +91,10 @@ func TestMove_Closing(t *testing.T) {
 			report(m).Callers = calledBy("10.0.9.9", 8080)
 			m.addStoppedTask(t, "10.0.9.9", 1e9-30)
 		}, want: revoke, none: "10.0.9.9"},
+		{name: "such a task while it drains", change: func(m *moveState) {
+			m.addStoppedTask(t, "10.0.9.9", 0)
+			m.network.tasks[0].LastStatus = "DEACTIVATING"
+		}, want: "whose tasks without the sidecar still drain", none: "revoke"},
 		{name: "a later user of such a task's address", change: func(m *moveState) {
 			report(m).Callers = calledBy("10.0.9.9", 8080)
 			m.addStoppedTask(t, "10.0.9.9", 1e9-600)

@@ -88,6 +88,11 @@ func (m *moveState) progress(s *movingService) moveProgress {
 	if len(s.tasks) == 0 || s.tasksWithoutMesh() > 0 {
 		m.warnOfDenials(s, &p)
 	}
+	if p.Step < enforceStep-1 && len(m.deniedCallers(s)) > 0 { // an earlier step must not hide calls that fail now
+		denial, next := m.checkEnforced(s)
+		p.Notes = slices.Insert(p.Notes, 0, "warning: "+denial)
+		p.Next = appendNew(p.Next, next...)
+	}
 	if m.isClosedToCaller(s) {
 		p.Notes = slices.Insert(p.Notes, 0, "warning: its security groups are closed, so the calls on the old path fail")
 	}
@@ -134,17 +139,12 @@ func (m *moveState) mayDeny(caller *movingService) (services []*movingService) {
 	return services
 }
 
-// tasksWith returns the number of tasks with a container whose name has one of the prefixes.
-func (s *movingService) tasksWith(prefixes ...string) int {
-	return countFunc(s.tasks, func(t *inspect.Task) bool {
-		return slices.ContainsFunc(t.Containers, func(c awsapi.Container) bool {
-			return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(c.Name, prefix) })
-		})
-	})
+func isSidecar(c awsapi.Container) bool {
+	return strings.HasPrefix(c.Name, ecsconfig.SidecarContainer) || strings.HasPrefix(c.Name, "consul-dataplane")
 }
 
 func (s *movingService) tasksWithoutMesh() int {
-	return len(s.tasks) - s.tasksWith(ecsconfig.SidecarContainer, "consul-dataplane")
+	return countFunc(s.tasks, func(t *inspect.Task) bool { return !slices.ContainsFunc(t.Containers, isSidecar) })
 }
 
 func (s *movingService) hasServiceConnect() bool {
