@@ -329,7 +329,8 @@ func (m *pageMove) deploy(name string, containers ...string) {
 func (m *pageMove) run(commands string) string {
 	m.t.Helper()
 	cmd := exec.Command("bash", "-ec", strings.NewReplacer(
-		"lictor apply", "lictor apply -yes", "doctor -move", "doctor -move || [ $? = 2 ]",
+		"lictor apply", "lictor apply -yes", "doctor -move -all", "doctor -move -all || [ $? = 2 ]",
+		"doctor -move", "doctor -move || [ $? = 2 ]",
 	).Replace(commands))
 	cmd.Dir = m.dir
 	cmd.Env = append(m.aws.environ(), "PATH="+binaries()+":"+os.Getenv("PATH"), "HOME="+m.dir, "AWS_EC2_METADATA_DISABLED=true",
