@@ -198,6 +198,13 @@ func (e *exit) openOldPath(t *testing.T) {
 // emptyNameTable checks what the page says of open connections.
 func (e *exit) emptyNameTable(t *testing.T) {
 	e.mustRun(t, e.operator.RunLocal, e.script(t, "leave -plan"))
+	// grpc-go resolves a name at most every 30 s. A younger channel reconnects to the sidecar's address, which hides the path from InMesh.
+	harness.Await(t, "the gRPC channels can resolve their name again", func() error {
+		if age := time.Since(e.began); age < 30*time.Second {
+			return fmt.Errorf("they may be only %v old", age)
+		}
+		return nil
+	})
 	e.mustRun(t, e.operator.Run, e.script(t, ".Names = []"))
 
 	written := time.Now()
