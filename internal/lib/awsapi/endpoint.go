@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	awsconfig "github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/service/secretsmanager"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 	smithyendpoints "github.com/aws/smithy-go/endpoints"
@@ -34,20 +33,34 @@ type endpointSource interface {
 // configuredEndpoint returns the URL that the SDK's settings have for a service, or "".
 func configuredEndpoint(ctx context.Context, cfg aws.Config, service string) string {
 	general := textfile.Trim(aws.ToString(cfg.BaseEndpoint))
-	if ignore, _, _ := awsconfig.GetIgnoreConfiguredEndpoints(ctx, cfg.ConfigSources); ignore {
+	if ignoresEndpoints(ctx, cfg) {
 		return general // only code can have set it
 	}
+	id := cmp.Or(serviceIDs[service], service)
+	ownVariable := "AWS_ENDPOINT_URL_" + strings.ToUpper(strings.ReplaceAll(id, " ", "_"))
+	if os.Getenv("AWS_ENDPOINT_URL") != "" && textfile.Getenv(ownVariable) == "" {
+		return general // the variable for all services overrides a profile's setting for one
+	}
 	for _, source := range sourcesOf[endpointSource](cfg) {
-		if _, isProfile := source.(awsconfig.SharedConfig); isProfile && os.Getenv("AWS_ENDPOINT_URL") != "" {
-			break // the variable for all services overrides a profile's setting for one
-		}
-		url, _, err := source.GetServiceBaseEndpoint(ctx, cmp.Or(serviceIDs[service], service))
+		url, _, err := source.GetServiceBaseEndpoint(ctx, id)
 		url = textfile.Trim(url)
 		if err == nil && url != "" {
 			return url
 		}
 	}
 	return general
+}
+
+func ignoresEndpoints(ctx context.Context, cfg aws.Config) bool {
+	type ignoreSource interface {
+		GetIgnoreConfiguredEndpoints(context.Context) (ignore, found bool, err error)
+	}
+	for _, source := range sourcesOf[ignoreSource](cfg) {
+		if ignore, found, err := source.GetIgnoreConfiguredEndpoints(ctx); found && err == nil {
+			return ignore
+		}
+	}
+	return false
 }
 
 // sourcesOf returns the sources of cfg that have the type T, in the order of their precedence.
