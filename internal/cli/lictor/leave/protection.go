@@ -1,6 +1,7 @@
 package leave
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/cli/lictor"
+	"github.com/lictor/lictor/internal/lib/atomicfile"
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/errs"
 )
@@ -118,10 +120,7 @@ func (p *protection) save() error {
 	if err := os.MkdirAll(filepath.Dir(p.file), 0o700); err != nil {
 		return err
 	}
-	if err := os.WriteFile(p.file+".new", text, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(p.file+".new", p.file)
+	return atomicfile.Write(p.file, 0o600, false, bytes.NewReader(text))
 }
 
 // protect protects the serving old tasks of a service, and returns how many stay unprotected because of DEPLOYMENT_BLOCKED. ECS can
