@@ -87,8 +87,9 @@ func (c Config) showFooter(all []moveProgress) {
 			"to go back, repeat a revocation with authorize in place of revoke.\n")
 	}
 
-	if !slices.ContainsFunc(all, func(p moveProgress) bool { return p.Step < enforceStep || len(p.Next) > 0 }) &&
-		slices.ContainsFunc(all, func(p moveProgress) bool { return p.Step == enforceStep }) {
+	inProgress := slices.ContainsFunc(all, func(p moveProgress) bool { return p.Step < enforceStep || len(p.Next) > 0 })
+	anyOpen := slices.ContainsFunc(all, func(p moveProgress) bool { return p.Step == enforceStep })
+	if anyOpen && !inProgress {
 		command.Fprintf(c.Env.Out, stopFooter)
 	}
 

@@ -257,6 +257,7 @@ func (m *moveState) checkObserved(s *movingService) (string, []string) {
 	}
 	coverage := observed.Coverage{Gaps: slices.Clone(m.observed.Gaps), Silent: m.observed.Silent}
 	coverage.KeepGaps(func(destination configentry.Service) bool { return destination == s.id })
+	awaited := m.awaitedCalls(s)
 	switch outside, idle, warnings := m.outsideMesh(), m.idle(), coverage.Warnings(); {
 	case len(s.names) > 0 && len(outside) > 0:
 		return "calls from outside the mesh are not observed: " + inspect.FirstItems(outside) + " may make some", nil
@@ -265,8 +266,8 @@ func (m *moveState) checkObserved(s *movingService) (string, []string) {
 			[]string{s.intentionCommand("suggest", "-o", "mesh/service-intentions"), applyMesh}
 	case len(s.names) > 0 && len(idle) > 0:
 		return "a service without a task can be a caller: " + inspect.FirstItems(idle), nil
-	case m.awaitedCalls(s) != "":
-		return m.awaitedCalls(s), nil
+	case awaited != "":
+		return awaited, nil
 	case len(warnings) > 0:
 		return warnings[0], []string{s.intentionCommand("observed")}
 	case len(s.names) > 0 && !called && len(m.outsideCallers(s)) == 0:
