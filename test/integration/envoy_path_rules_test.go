@@ -64,7 +64,7 @@ func TestEnvoy_JWTExample(t *testing.T) {
 		Local: &api.LocalJWKS{JWKS: base64.StdEncoding.EncodeToString([]byte(keysOf(t, okta)))},
 	}})
 	m.setIntention("web", "*", api.IntentionActionAllow)
-	m.writeWithWarning(releasedJWTExample, "Permissions[0] (prefix /admin) can be bypassed")
+	m.writeWithWarning(releasedJWTExample, "Permissions[0] (prefix /admin), Permissions[1] (prefix /admin) can be bypassed")
 	port := freePort(t)
 	m.sidecar("api", namedHTTPServer(t, "api"))
 	m.sidecar("web", freePort(t), api.Upstream{DestinationName: "api", LocalBindPort: port})
