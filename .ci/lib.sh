@@ -152,6 +152,13 @@ use_terraform() {
 	provide terraform "$tool"
 }
 
+# use_trivy sets $trivy to the program. With --skip-check-update it uses the checks that it was built with, and needs no network.
+use_trivy() {
+	cached trivy from_conda trivy=0.70.0
+	trivy=$tool/bin/trivy
+	provide trivy "$trivy"
+}
+
 # use_test_tools installs the programs that most tests of the tiers ci and release need.
 use_test_tools() {
 	need gcc:build-essential curl jq python3 iptables ip:iproute2 dig:bind9-dnsutils openssl zsh unbound \
