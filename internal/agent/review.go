@@ -79,12 +79,14 @@ func allLocal(addrs []string) bool {
 	return !slices.ContainsFunc(addrs, func(a string) bool { return !strings.HasPrefix(a, "unix://") && !net.ParseIP(a).IsLoopback() })
 }
 
-// auditsWrites reports whether a sink includes all writes, and excludes only reads.
+// auditsWrites reports whether a sink includes all writes, and excludes only reads and accepted status reports.
 func auditsWrites(sink config.AuditSink) bool {
 	includes := func(pattern string) bool { return slices.Contains(sink.Include, pattern) }
 	included := len(sink.Include) == 0 || includes("*") || includes("PUT") && includes("POST") && includes("DELETE")
-	return included && sink.Path != "/dev/null" &&
-		!slices.ContainsFunc(sink.Exclude, func(pattern string) bool { return pattern != "GET" && !strings.HasPrefix(pattern, "GET ") })
+	matchesWrites := func(pattern string) bool {
+		return pattern != "GET" && !strings.HasPrefix(pattern, "GET ") && pattern != audit.AcceptedReports
+	}
+	return included && sink.Path != "/dev/null" && !slices.ContainsFunc(sink.Exclude, matchesWrites)
 }
 
 // reviewOthers requests the settings of the other Raft peers, and of living servers that are no peers yet.

@@ -75,6 +75,7 @@ func TestReview_ConfiguredSettings(t *testing.T) {
 		{"GossipVerified", "", `encrypt_verify_incoming = false`},
 		{"GossipVerified", "", `encrypt_verify_outgoing = false`},
 		{"AuditsWrites", sink(`exclude = ["GET"]`), sink(`exclude = ["acl.*"]`)},
+		{"AuditsWrites", sink(`exclude = ["GET", "accepted-reports"]`), sink(`exclude = ["GET", "proxy.report"]`)},
 		{"AuditsWrites", sink(`include = ["*"]`), sink(`include = ["PUT"]`)},
 	} {
 		if slices.Contains(insecure(c.secure), c.field) || !slices.Contains(insecure(c.change), c.field) {

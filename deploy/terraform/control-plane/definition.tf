@@ -29,7 +29,7 @@ locals {
     ui_config    = { enabled = true }
     audit = {
       enabled = true
-      sink    = { stdout = { type = "file", format = "json", path = "/dev/stdout", delivery_guarantee = "best-effort", exclude = [for method in ["GET"] : method if !var.audit_reads] } }
+      sink    = { stdout = local.audit_sink }
     }
   }
 

@@ -2,6 +2,7 @@ package audit
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -57,11 +58,25 @@ func (p pattern) isMethodOnly() bool { return p.method != "" && p.text == "" }
 // application may poll it.
 const leafAction = "agent.connect.ca.leaf"
 
+// AcceptedReports in Sink.Exclude omits the status reports that succeed. It has the form of an operation's name, so that an older
+// release starts with the same configuration, as after a rollback of the image.
+const AcceptedReports = "accepted-reports"
+
+// statusReports are the periodic requests that only carry observations. A controller's report of deployments is not among them,
+// since it is stored and sets the weights of tasks.
+var statusReports = []string{
+	"proxy.report", "agent.connect.calls",
+	"controller.addresses.report", "controller.load_balancers.report", "controller.services.report",
+}
+
 // filter selects the operations of a sink.
-type filter struct{ include, exclude []pattern }
+type filter struct {
+	include, exclude     []pattern
+	omitsAcceptedReports bool
+}
 
 func newFilter(include, exclude []string) (filter, error) {
-	var f filter
+	f := filter{omitsAcceptedReports: slices.Contains(exclude, AcceptedReports)}
 	for _, list := range []struct {
 		from []string
 		to   *[]pattern
@@ -90,6 +105,11 @@ func (f *filter) wants(r *Request) bool {
 		in = in && !p.matches(r)
 	}
 	return in
+}
+
+// wantsOnlyFailure reports whether r is wanted, but only if it is denied or fails.
+func (f *filter) wantsOnlyFailure(r *Request) bool {
+	return f.omitsAcceptedReports && slices.Contains(statusReports, r.Action) && f.wants(r)
 }
 
 // isMandatory reports whether every sink gets an operation, whatever its filter. These are reads, which most sinks exclude, but they

@@ -7,6 +7,7 @@ import (
 	"hash"
 	"io"
 	"log/slog"
+	"net/http"
 	"os"
 	"sync"
 	"time"
@@ -37,7 +38,7 @@ type Sink struct {
 	Enforced bool   // refuse operations whose event cannot be written to disk; for files only
 
 	// Include and Exclude are patterns of operations, such as "GET /v1/kv/*" or "acl.token.*". An empty Include matches
-	// every operation.
+	// every operation. Exclude may also have AcceptedReports.
 	Include, Exclude []string
 
 	Mode           os.FileMode // of new files; 0 is 0600
@@ -182,6 +183,9 @@ type Record struct {
 	log     *Log
 	sinks   []*sink
 	payload payload // of the last event
+
+	// onFailure are the sinks that get only the second event, and only if the operation is denied or fails.
+	onFailure []*sink
 }
 
 // Begin writes the event before an operation is executed. After an error, which wraps ErrUnavailable, the operation
@@ -190,15 +194,21 @@ type Record struct {
 func (l *Log) Begin(r *Request, auth *Auth) (*Record, error) {
 	rec := &Record{log: l}
 	for _, s := range l.sinks {
-		if s.filter.wants(r) || isMandatory(r, auth) {
+		switch {
+		case s.filter.wantsOnlyFailure(r):
+			rec.onFailure = append(rec.onFailure, s)
+		case s.filter.wants(r) || isMandatory(r, auth):
 			rec.sinks = append(rec.sinks, s)
 		}
 	}
-	if len(rec.sinks) == 0 {
+	if len(rec.sinks) == 0 && len(rec.onFailure) == 0 {
 		return nil, nil
 	}
 	happened := l.cfg.now()
 	rec.payload = httpPayload(r, auth)
+	if len(rec.sinks) == 0 {
+		return rec, nil
+	}
 	return rec, rec.put(rec.payload.encode(happened, l.cfg.now()))
 }
 
@@ -218,6 +228,12 @@ func (rec *Record) Enforced() bool {
 // Complete writes the event with the result. After an error, which wraps ErrUnavailable, the response must not be sent.
 func (rec *Record) Complete(r Result) error {
 	if rec == nil {
+		return nil
+	}
+	if r.Status != http.StatusOK || r.Error != "" {
+		rec.sinks = append(rec.sinks, rec.onFailure...)
+	}
+	if len(rec.sinks) == 0 {
 		return nil
 	}
 	happened := rec.log.cfg.now()

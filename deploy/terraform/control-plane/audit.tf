@@ -1,0 +1,18 @@
+variable "audit_reports" {
+  description = "Whether the audit log records the accepted status reports of sidecars and controllers. Denied and failed ones are always recorded."
+  type        = bool
+  default     = true
+  nullable    = false
+}
+
+locals {
+  audit_sink = {
+    type               = "file"
+    format             = "json"
+    path               = "/dev/stdout"
+    delivery_guarantee = "best-effort"
+
+    # For an image of 0.5.0 or earlier, accepted-reports matches no operation: the servers start, and record all reports.
+    exclude = concat(var.audit_reads ? [] : ["GET"], var.audit_reports ? [] : ["accepted-reports"])
+  }
+}
