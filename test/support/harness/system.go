@@ -35,6 +35,8 @@ type Config struct {
 	QuarterCore bool
 	// AllowRollback is allow_rollback of the module control-plane.
 	AllowRollback bool
+	// ExtraConfig is extra_config of that module.
+	ExtraConfig map[string]any
 	// SecurityGroups gives the servers and the tasks with a sidecar the groups of the module, and each service one of its own.
 	SecurityGroups bool
 }
@@ -101,6 +103,7 @@ func (s *System) startPlane(t testing.TB) {
 	}
 	s.VPC.Runner.Attach(s.serverLog.follow)
 	s.Plane.AllowRollback = s.config.AllowRollback
+	s.Plane.Config.Overlay = s.config.ExtraConfig
 	s.Plane.Create(cmp.Or(s.config.Servers, 1))
 	s.Plane.AwaitSteady()
 	s.alarmsCreated = time.Now()
