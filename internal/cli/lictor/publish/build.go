@@ -133,7 +133,7 @@ func (b *builder) assemble(assembler *images.Assembler, systems map[string][]*im
 	}
 	build := images.Build{Version: version.Lictor, Commit: b.clone.revision(), Time: b.clone.time, Read: read}
 
-	result := release{architectures: b.architectures}
+	result := release{version: version.Lictor, architectures: b.architectures}
 	hash := sha256.New()
 	for _, name := range images.Names() {
 		b.progress.printf("Assembling %s", name)

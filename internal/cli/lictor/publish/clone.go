@@ -48,7 +48,8 @@ func openClone(ctx context.Context, progress *progress) (*clone, error) {
 		source, err = os.ReadFile(filepath.Join(dir, versionFile))
 	}
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, errors.New("this directory is not in a clone of Lictor: run the command in one, or name a directory with built images")
+		return nil, errors.New("this directory is not in a clone of Lictor: run the command in one, or name a directory with built images, " +
+			"such as the unpacked lictor-images_VERSION.tar of a release")
 	}
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,11 +11,13 @@ import (
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/layout"
+	"github.com/google/go-containerregistry/pkg/v1/partial"
 
 	"github.com/lictor/lictor/internal/cli/lictor/publish/images"
+	"github.com/lictor/lictor/internal/lib/version"
 )
 
-// tagAnnotation has the tag of the release in a layout that -output wrote.
+// tagAnnotation has the tag of the release in a layout that -output wrote, or in the archive of build/dist.
 const tagAnnotation = "lictor.tag"
 
 // buildDirectory builds the images into dir, and prints their paths.
@@ -60,9 +63,31 @@ func readDirectory(dir string, progress *progress) (*release, error) {
 		result.images = append(result.images, image)
 		result.tag = tag
 	}
-	var err error
+
+	label, err := versionLabel(result.images[0])
+	if err != nil {
+		return nil, fmt.Errorf("consul.oci in %s: %w", dir, err)
+	}
+	result.version = cmp.Or(label, version.Lictor)
 	result.architectures, err = architecturesOf(result.images[0])
 	return &result, err
+}
+
+// versionLabel returns the version that the first variant of an index names, or "".
+func versionLabel(i image) (string, error) {
+	index, ok := i.content.(v1.ImageIndex)
+	if !ok {
+		return "", nil
+	}
+	variants, err := partial.FindImages(index, func(v1.Descriptor) bool { return true })
+	if err != nil || len(variants) == 0 {
+		return "", err
+	}
+	config, err := variants[0].ConfigFile()
+	if err != nil {
+		return "", err
+	}
+	return config.Config.Labels["org.opencontainers.image.version"], nil
 }
 
 func architecturesOf(i image) (architectures []string, err error) {

@@ -29,8 +29,9 @@ other images. The same commit gives the same digests.
 The system in the images comes from public images that are pinned by digest. The options that end in -image replace
 them with a mirror or your own. BusyBox, curl and jq are read only if the base lacks their commands.
 
-DIRECTORY contains consul.oci, consul-ecs.oci, consul-ecs-envoy.oci and lictor.oci, from -output or from "make dist".
-Those of "make dist" get the tag VERSION or -tag, even if other images have it.`
+DIRECTORY contains consul.oci, consul-ecs.oci, consul-ecs-envoy.oci and lictor.oci, and needs neither a clone nor Go.
+It is the unpacked lictor-images_VERSION.tar of a release, whose tag is VERSION, or comes from -output or "make dist".
+The images of "make dist" get the tag VERSION or -tag, even if other images have it.`
 
 // timeout ends a transfer that hangs, and leaves a slow machine time to compile.
 const timeout = 3 * time.Hour
@@ -51,8 +52,10 @@ type options struct {
 // release is the images that are published together.
 type release struct {
 	images []image
-	// tag is derived from the content. It is empty for images of make dist.
+	// tag is derived from the content, or is the version of a downloaded release. It is empty for images of make dist.
 	tag string
+	// version is that of the images, which in a directory may differ from that of this program.
+	version string
 	// architectures are empty if the images do not name theirs.
 	architectures []string
 }
@@ -117,6 +120,11 @@ func (o *options) run(ctx context.Context, env *command.Env, args []string) erro
 		target, err := o.openTarget(ctx, loadAWS, progress)
 		if err != nil {
 			return err
+		}
+		if target.ecr != nil {
+			if err := target.warnOfOtherRepositories(ctx); err != nil {
+				return err
+			}
 		}
 		return target.publish(ctx, built, o.tag, env.Out)
 	}

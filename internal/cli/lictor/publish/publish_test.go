@@ -267,6 +267,47 @@ func TestPublish_Dist(t *testing.T) {
 	}
 }
 
+// writeRelease writes images of a version, with their tag as -output and build/dist record it.
+func writeRelease(t *testing.T, release, tag, content string) string {
+	t.Helper()
+	dir := t.TempDir()
+	config := v1.Config{Labels: map[string]string{"org.opencontainers.image.version": release}}
+	for _, name := range images.Names() {
+		image, err := mutate.Config(imagetest.Image(t, "amd64", imagetest.Files{name: content}), config)
+		check(t, err)
+		index := mutate.AppendManifests(empty.Index, mutate.IndexAddendum{Add: image})
+		check(t, images.WriteLayout(filepath.Join(dir, name+".oci"), index, map[string]string{tagAnnotation: tag}))
+	}
+	return dir
+}
+
+func TestPublish_DownloadedRelease(t *testing.T) {
+	ecr := startECR(t)
+	ecr.makeImmutable()
+	ecr.repositories["consul"] = true
+	t.Chdir(t.TempDir())
+	t.Setenv("PATH", "")
+
+	dir := writeRelease(t, version.Lictor, version.Lictor, "first")
+	publish(t, 0, "the repository consul exists", dir)
+	publish(t, 0, "/consul:"+version.Lictor, dir)
+	publish(t, 1, "is taken", writeRelease(t, version.Lictor, version.Lictor, "second"))
+}
+
+func TestPublish_ImagesOfAnotherVersion(t *testing.T) {
+	ecr := startECR(t)
+	fork := version.Lictor + "-acme.1"
+	for release, tag := range map[string]string{fork: fork, "99.0.0": "99.0.0", "0.5.0": "0.5.0-0123456789ab-01234567"} {
+		publish(t, 0, "/consul:"+tag, writeRelease(t, release, tag, "content"))
+		if ecr.digest("consul:"+release) == "" {
+			t.Errorf("consul:%s is missing, want the images of %s", release, tag)
+		}
+	}
+	if got := ecr.digest("consul:" + version.Lictor); got != "" {
+		t.Errorf("consul:%s is %s, want no image of another version", version.Lictor, got)
+	}
+}
+
 func TestPublish_ProfileWithMFA(t *testing.T) {
 	ecr := startECR(t)
 	account := mfaaccount.Start(t)

@@ -116,22 +116,26 @@ func (t *target) publish(ctx context.Context, r *release, requested string, out 
 	return nil
 }
 
-// tagVersion gives the first images of a version its number as a tag, which is the default of the examples.
+// tagVersion gives the first images of a version its number as a tag, which is the default of the modules and examples.
 func (t *target) tagVersion(ctx context.Context, r *release) error {
-	other, err := t.otherImage(ctx, r, version.Lictor)
+	if r.tag == r.version {
+		t.progress.printf("\nThe images have the tag %s, which the Terraform modules of that release use by default.", r.version)
+		return nil
+	}
+	other, err := t.otherImage(ctx, r, r.version)
 	if err != nil {
 		return err
 	}
 	if other != "" {
-		t.progress.printf("\nThe tag %s stays with earlier images. A stack runs the new ones only with the settings below.", version.Lictor)
+		t.progress.printf("\nThe tag %s stays with earlier images. A stack runs the new ones only with the settings below.", r.version)
 		return nil
 	}
 	for _, image := range r.images {
-		if err := t.push(ctx, image, version.Lictor); err != nil {
+		if err := t.push(ctx, image, r.version); err != nil {
 			return err
 		}
 	}
-	t.progress.printf("\nThe images also have the tag %s, which the examples use by default.", version.Lictor)
+	t.progress.printf("\nThe images also have the tag %s, which the Terraform modules of that release use by default.", r.version)
 	return nil
 }
 
