@@ -32,6 +32,7 @@ var functions = map[string]function.Function{
 	"trimprefix": stdlib.TrimPrefixFunc, "try": tryfunc.TryFunc, "values": stdlib.ValuesFunc,
 	"format": stdlib.FormatFunc, "sort": stdlib.SortFunc, "ceil": stdlib.CeilFunc, "jsondecode": stdlib.JSONDecodeFunc,
 	"regexall": stdlib.RegexAllFunc, "sensitive": stdlib.MakeToFunc(cty.String), "nonsensitive": stdlib.MakeToFunc(cty.String),
+	"trimsuffix": stdlib.TrimSuffixFunc, "toset": stdlib.MakeToFunc(cty.Set(cty.String)),
 	"plantimestamp": function.New(&function.Spec{
 		Type: function.StaticReturnType(cty.String),
 		Impl: func([]cty.Value, cty.Type) (cty.Value, error) { return cty.StringVal(planTime), nil },

@@ -1,10 +1,12 @@
 # The containers of a server's task. Nothing here depends on the number of servers, so a new count replaces no task.
 locals {
+  partition = split(":", var.cluster)[1]
   region    = split(":", var.cluster)[3]
+  account   = split(":", var.cluster)[4]
   domain    = coalesce(var.domain, "${var.name}.internal")
   address   = "server.${local.domain}"
   role_path = coalesce(var.role_path, "/${var.name}/")
-  server_id = var.server_id == null ? "${var.name}.${local.region}.${split(":", var.cluster)[4]}.lictor" : var.server_id
+  server_id = var.server_id == null ? "${var.name}.${local.region}.${local.account}.lictor" : var.server_id
   files     = "/tmp/consul"
 
   controlled = var.controller_clusters == null ? [{ arn = var.cluster }] : var.controller_clusters
@@ -56,7 +58,7 @@ locals {
   }
 
   container = {
-    image           = var.consul_image
+    image           = local.consul_image
     entryPoint      = ["lictor", "ecs-control-plane"]
     environment     = [{ name = "LICTOR_CONTROL_PLANE", value = jsonencode(local.config) }]
     linuxParameters = { initProcessEnabled = true }

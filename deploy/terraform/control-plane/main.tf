@@ -87,7 +87,7 @@ resource "aws_ecs_service" "server" {
   # All that a task needs exists before it starts, and until it has stopped.
   depends_on = [
     module.execution, aws_iam_role_policy.server, aws_cloudwatch_log_group.server, aws_cloudwatch_log_group.audit,
-    aws_cloudwatch_log_group.tasks,
+    aws_cloudwatch_log_group.tasks, aws_iam_role_policy_attachment.sidecar,
     aws_s3_bucket_server_side_encryption_configuration.state, aws_s3_bucket_versioning.state, aws_s3_bucket_policy.state,
     aws_vpc_security_group_ingress_rule.servers, aws_vpc_security_group_egress_rule.all, aws_lb_listener.api,
     aws_vpc_security_group_ingress_rule.from_load_balancer, aws_vpc_security_group_egress_rule.to_servers,

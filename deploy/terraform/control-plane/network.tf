@@ -3,6 +3,24 @@ data "aws_subnet" "server" {
   id    = var.subnets[count.index]
 }
 
+# tflint-ignore: terraform_unused_declarations # It exists for its postconditions.
+data "aws_vpc" "checked" {
+  count = var.check_vpc ? 1 : 0
+  id    = var.vpc
+
+  lifecycle {
+    postcondition {
+      condition     = alltrue([for subnet in data.aws_subnet.server : subnet.vpc_id == var.vpc])
+      error_message = "subnets must all be in one VPC, ${var.vpc}."
+    }
+
+    postcondition {
+      condition     = self.enable_dns_support && self.enable_dns_hostnames
+      error_message = "Tasks find the servers in a private DNS zone: turn on DNS resolution and DNS hostnames in ${var.vpc}."
+    }
+  }
+}
+
 locals {
   zones = { for subnet in data.aws_subnet.server : subnet.availability_zone => subnet.id... }
 }
@@ -80,6 +98,7 @@ resource "aws_vpc_security_group_ingress_rule" "servers" {
   ip_protocol                  = "-1"
 }
 
+#trivy:ignore:AWS-0104 The module cannot know the addresses of AWS's APIs, registries, identity providers and peers.
 resource "aws_vpc_security_group_egress_rule" "all" {
   description       = "AWS, identity providers, client agents and peers"
   security_group_id = aws_security_group.server.id

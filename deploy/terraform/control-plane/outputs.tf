@@ -8,7 +8,7 @@ output "mesh" {
   value = {
     server_addr           = "https://${local.address}:8501"
     https_ca_secret       = local.secrets.ca_cert
-    consul_ecs_image      = var.consul_ecs_image
+    consul_ecs_image      = local.consul_ecs_image
     create_execution_role = true
     permissions_boundary  = var.permissions_boundary
     log_group             = aws_cloudwatch_log_group.tasks.name
@@ -22,9 +22,29 @@ output "mesh" {
     region                = local.region
     vpc                   = var.vpc
     ecs_clusters          = concat([for c in local.controlled : c.arn], [for c in var.controllers : c.cluster])
+    execution_roles       = local.execution_roles
   }
 
-  depends_on = [aws_ecs_service.server, terraform_data.first_leader] # the first server writes the CA's certificate
+  depends_on = [
+    aws_ecs_service.server, terraform_data.first_leader, # the first server writes the CA's certificate
+    aws_vpc_security_group_ingress_rule.from_service_load_balancers,
+  ]
+}
+
+output "pipeline_settings" {
+  description = "Settings that all services share, for a pipeline: as JSON, they are the file of lictor task-definition -config."
+  value = {
+    kind              = "sidecar"
+    server_addr       = "https://${local.address}:8501"
+    server_id         = local.server_id
+    https_ca_secret   = local.secrets.ca_cert
+    consul_ecs_image  = local.consul_ecs_image
+    name_ports        = var.name_ports
+    sidecar_log_group = aws_cloudwatch_log_group.tasks.name
+    region            = local.region
+  }
+
+  depends_on = [aws_ecs_service.server, terraform_data.first_leader] # a failed upgrade of the servers leaves the old image here
 }
 
 output "load_balancer" {

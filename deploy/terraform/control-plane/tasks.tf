@@ -1,4 +1,4 @@
-# The security group that tasks in the mesh have beside their own. It opens nothing but the way to other proxies and to the servers.
+# The security group that tasks in the mesh have beside their own. It opens only the mesh's ports.
 resource "aws_security_group" "tasks" {
   #checkov:skip=CKV2_AWS_5:The teams' services attach it.
   name_prefix = "${var.name}-tasks-"
@@ -42,4 +42,15 @@ resource "aws_vpc_security_group_ingress_rule" "tasks" {
   from_port                    = each.value.port
   to_port                      = each.value.port
   ip_protocol                  = each.value.protocol
+}
+
+# A rule in the team's own group would be deleted by each apply if that group has inline rules.
+resource "aws_vpc_security_group_ingress_rule" "from_service_load_balancers" {
+  for_each                     = var.service_load_balancers
+  description                  = "Load balancer of services"
+  security_group_id            = aws_security_group.tasks.id
+  referenced_security_group_id = each.value
+  from_port                    = 20080
+  to_port                      = 20080
+  ip_protocol                  = "tcp"
 }

@@ -32,16 +32,6 @@ variable "domain" {
   default     = null
 }
 
-variable "consul_image" {
-  description = "The consul image of a Lictor release."
-  type        = string
-}
-
-variable "consul_ecs_image" {
-  description = "The consul-ecs image, passed on in the mesh output."
-  type        = string
-}
-
 variable "name_ports" {
   description = "Ports at which services call each other by name, passed on in the mesh output as the default of the module sidecar."
   type        = list(number)
@@ -51,6 +41,11 @@ variable "name_ports" {
 variable "cluster" {
   description = "ARN of the ECS cluster in which the servers run. It cannot change later."
   type        = string
+
+  validation {
+    condition     = can(split(":", var.cluster)[4])
+    error_message = "cluster must be the ARN of an ECS cluster, not its name: arn:aws:ecs:REGION:ACCOUNT:cluster/NAME."
+  }
 }
 
 variable "controller_clusters" {
@@ -217,6 +212,13 @@ variable "vpc" {
   type        = string
 }
 
+variable "check_vpc" {
+  description = "Whether the plan fails unless vpc has the subnets, DNS support and DNS hostnames. It needs ec2:DescribeVpcs and ec2:DescribeVpcAttribute."
+  type        = bool
+  default     = false
+  nullable    = false
+}
+
 variable "subnets" {
   description = "Subnets for the servers, in any order. They should span at least three availability zones."
   type        = list(string)
@@ -248,6 +250,18 @@ variable "client_security_groups" {
   description = "IDs of the security groups that may reach the servers' API and gRPC port, by a name of your choice."
   type        = map(string)
   default     = {}
+}
+
+variable "service_load_balancers" {
+  description = "IDs of the security groups of the services' load balancers, by a name of your choice. They may reach tasks in the mesh at port 20080, for load_balancer_port of the module sidecar. Keep an entry, and its name, until the last such task has stopped."
+  type        = map(string)
+  default     = {}
+  nullable    = false
+
+  validation {
+    condition     = can([for id in var.service_load_balancers : regex("^([0-9]{12}/)?sg-", id)])
+    error_message = "Each value of service_load_balancers must be the ID of a load balancer's security group, such as sg-0a1b."
+  }
 }
 
 variable "agent_clients" {

@@ -1,7 +1,13 @@
+# tflint-ignore-file: terraform_required_providers # The modules set the versions. Terraform allows one such block, which may be yours.
+
 # The example in the private subnets of a new VPC, with an internal load balancer for the API and the web UI.
 locals {
   region = split(":", module.cluster.arn)[3]
   images = "${data.aws_caller_identity.current.account_id}.dkr.ecr.${local.region}.${data.aws_partition.current.dns_suffix}"
+}
+
+terraform {
+  required_version = ">= 1.5"
 }
 
 provider "aws" {} # AWS_REGION or the profile has the region
@@ -36,6 +42,9 @@ module "control_plane" {
   consul_ecs_image     = "${local.images}/${var.image_prefix}consul-ecs:${var.release}"
   snapshot_readers     = var.snapshot_readers
   restore_from         = var.restore_from
+  allow_rollback       = var.allow_rollback
+  audit_reports        = var.audit_reports
+  execution_roles      = var.execution_roles
   alarm_actions        = var.alarm_actions
   alarm_emails         = var.alarm_emails
   admins               = var.admins

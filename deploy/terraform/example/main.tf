@@ -1,7 +1,13 @@
+# tflint-ignore-file: terraform_required_providers # The modules set the versions. Terraform allows one such block, which may be yours.
+
 # Three servers and a demo, in the default VPC or in yours. ../example-private creates a VPC with private subnets.
 locals {
   region = split(":", module.cluster.arn)[3]
   images = "${data.aws_caller_identity.current.account_id}.dkr.ecr.${local.region}.${data.aws_partition.current.dns_suffix}"
+}
+
+terraform {
+  required_version = ">= 1.5"
 }
 
 provider "aws" {} # AWS_REGION or the profile has the region
@@ -23,6 +29,7 @@ module "control_plane" {
   cluster              = module.cluster.arn
   controller_clusters  = [for arn in concat([module.cluster.arn], module.cluster.other_arns) : { arn = arn }]
   vpc                  = local.vpc
+  check_vpc            = var.subnets != null
   subnets              = local.subnets
   assign_public_ip     = local.assign_public_ip
   servers              = var.servers
@@ -32,6 +39,9 @@ module "control_plane" {
   consul_ecs_image     = "${local.images}/${var.image_prefix}consul-ecs:${var.release}"
   snapshot_readers     = var.snapshot_readers
   restore_from         = var.restore_from
+  allow_rollback       = var.allow_rollback
+  audit_reports        = var.audit_reports
+  execution_roles      = var.execution_roles
   alarm_actions        = var.alarm_actions
   alarm_emails         = var.alarm_emails
   admins               = var.admins

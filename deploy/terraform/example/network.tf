@@ -1,3 +1,5 @@
+# tflint-ignore-file: terraform_required_providers # The modules set the versions. Terraform allows one such block, which may be yours.
+
 # The team's subnets, or those of the default VPC.
 locals {
   subnets          = var.subnets == null ? one(data.aws_subnets.default[*].ids) : var.subnets
@@ -29,16 +31,4 @@ data "aws_subnet" "given" {
 data "aws_vpc" "selected" {
   default = var.subnets == null ? true : null
   id      = try(values(data.aws_subnet.given)[0].vpc_id, null)
-
-  lifecycle {
-    postcondition {
-      condition     = alltrue([for subnet in data.aws_subnet.given : subnet.vpc_id == self.id])
-      error_message = "subnets must all be in one VPC."
-    }
-
-    postcondition {
-      condition     = var.subnets == null || self.enable_dns_support && self.enable_dns_hostnames
-      error_message = "Tasks find the servers in a private DNS zone: turn on DNS resolution and DNS hostnames in ${self.id}."
-    }
-  }
 }

@@ -87,6 +87,24 @@ variable "restore_from" {
   default     = null
 }
 
+variable "allow_rollback" {
+  description = "Passed to the variable of the same name in the control-plane module."
+  type        = bool
+  default     = false
+}
+
+variable "audit_reports" {
+  description = "Passed to the variable of the same name in the control-plane module."
+  type        = bool
+  default     = true
+}
+
+variable "execution_roles" {
+  description = "Passed to the variable of the same name in the control-plane module."
+  type        = list(string)
+  default     = []
+}
+
 variable "alarm_actions" {
   description = "Passed to the variable of the same name in the control-plane module."
   type        = list(string)

@@ -35,3 +35,17 @@ resource "aws_iam_role_policy" "sidecar" {
   role        = regex("[^/]*$", var.iam_roles[each.key])
   policy      = jsonencode({ Version = "2012-10-17", Statement = [for s in local.statements[each.key] : merge({ Effect = "Allow" }, s)] })
 }
+
+# A module cannot count the policies that others add to a role. It knows only whether its own repeats the control plane's.
+locals {
+  execution_role    = regex("[^/]*$", try(var.iam_roles.execution, ""))
+  needs_own_policy  = local.has_log_group && var.sidecar_log_group != var.mesh.log_group || var.mesh.consul_ecs_envoy_image != null
+  has_shared_policy = contains(var.mesh.execution_roles, local.execution_role)
+}
+
+check "execution_role" {
+  assert {
+    condition     = !local.has_shared_policy || local.needs_own_policy
+    error_message = nonsensitive(sensitive("${var.service}: ${local.execution_role} is in execution_roles of the control plane. Once that is applied, remove execution from iam_roles: IAM allows a role only about 12 of these inline policies."))
+  }
+}

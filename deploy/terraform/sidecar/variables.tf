@@ -14,6 +14,8 @@ variable "mesh" {
     ecs_clusters           = optional(list(string), []) # ARNs of those that have a controller; for the variable cluster
     vpc                    = optional(string)           # of the servers; for the variable vpc
     region                 = optional(string)           # for sidecar_log_group
+    log_group              = optional(string)           # of the control plane; only for a warning
+    execution_roles        = optional(list(string), []) # names of those with its policy; only for a warning
   })
 
   validation {
@@ -69,7 +71,7 @@ variable "container_map" {
 }
 
 variable "iam_roles" {
-  description = "ARNs of the roles that get an inline policy: task may read its own tags, and execution may read the CA certificate and the sidecar's images, and write to sidecar_log_group. A role that is left out is not changed."
+  description = "ARNs of the roles that get an inline policy: task may read its own tags, and execution may read the CA certificate and the sidecar's images, and write to sidecar_log_group. A role that is left out is not changed. List an execution role that services share in execution_roles of the module control-plane instead: IAM allows about 12 of these policies."
   type        = map(string) # a plan knows its keys before the roles exist
   default     = {}
   nullable    = false
