@@ -74,6 +74,7 @@ var notTyped = map[string]string{
 	"operate/monitoring.md: CloudWatch":                            "the local AWS sends no notifications",
 	"start/acceptance.md: AWS":                                     "release:acceptance-terraform starts the same command",
 	"start/aws.md: AWS":                                            "TestGuide in test/firstday types them",
+	"start/aws-demo.md: AWS":                                       "TestDemo in test/firstday types them",
 
 	"operate/runbooks.md: AWS":                    "Terraform runs only against moto, which starts no tasks; .ci/terraform destroys there",
 	"operate/runbooks.md: Auto Scaling":           "the local AWS scales no service",
