@@ -5,6 +5,11 @@ on:
     branches: [main]
   pull_request:
   workflow_dispatch:
+    inputs:
+      release:
+        description: Also run the tier release, which takes hours
+        type: boolean
+        default: true
   workflow_call:
 
 permissions:
@@ -25,18 +30,22 @@ jobs:
         with:
           persist-credentials: false
       - uses: actions/setup-go@v5
+        if: inputs.release
         with:
           go-version-file: go.mod
           cache: false
       - id: list
         shell: bash
         env:
-          # The event of a release is that of release.yml, the push of a tag.
-          RELEASE: ${{ github.event_name == 'workflow_dispatch' || github.ref_type == 'tag' }}
+          RELEASE: ${{ inputs.release }}
         run: |
           {
             find .ci/jobs -type f ! -name build -printf '%f\n'
-            if [ "$RELEASE" = true ]; then .ci/parts -list | sed 's/^/release:/'; else echo release:vuln; fi
+            if [ "$RELEASE" = true ]; then
+              .ci/parts -list | sed 's/^/release:/'
+            elif [ "$GITHUB_REF_TYPE" != tag ]; then
+              echo release:vuln # Its database changes daily, and whether a tag is published must depend only on its commit.
+            fi
           } | jq -Rnr '"jobs=" + ([inputs] | tojson)' >>"$GITHUB_OUTPUT"
 
   run:
