@@ -338,7 +338,11 @@ func TestImport_FortyServices(t *testing.T) {
 		}
 		result, files := imported(t, append(strings.Fields(tc.flags), "-from", clitest.File(t, "saved", saved.String()))...)
 		clitest.Contains(t, "stdout", result.Out, tc.want)
-		if words := len(strings.Fields(strings.ReplaceAll(files["README.md"], "|", ""))); words > tc.words {
+		if count := strings.Count(files["shared.sh"], "put-role-policy"); count != 1 {
+			t.Errorf("the services' one execution role gets %d policies, want 1:\n%s", count, files["shared.sh"])
+		}
+		steps, _, _ := strings.Cut(files["README.md"], settingsHeading) // TestReport_OffersSettings limits the rest
+		if words := len(strings.Fields(strings.ReplaceAll(steps, "|", ""))); words > tc.words {
 			t.Errorf("the report has %d words, want a page:\n%s", words, files["README.md"])
 		}
 	}
