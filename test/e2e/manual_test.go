@@ -68,6 +68,8 @@ var notTyped = map[string]string{
 	"ecs/local-aws.md: lictor dev -docker":                         "too slow for .ci/run; tests of the harness make such requests",
 	"operate/images.md: a container engine":                        ".ci/docker starts and calls the same file, on free ports",
 	"operate/packages.md: a machine of its own":                    ".ci/install installs the same files, without sudo and systemd",
+	"operate/releasing.md: a fork on GitHub":                       "it starts a workflow on GitHub",
+	"start/install.md: a fork on GitHub":                           "it downloads from GitHub; .ci/install checks the files",
 	"start/install.md: AWS":                                        "the local AWS has no ECR; the tests of publish have a fake one",
 	"start/install.md: a clone, Go and some minutes":               "it writes to the home directory; .ci/install runs go install from git",
 	"evaluate/performance.md: a clone, Go and a quiet machine":     "measurements on a shared machine prove nothing",
