@@ -1,48 +1,48 @@
-# The resources of deploy/terraform/control-plane, whose comments explain them. TestCloudFormation_EqualsControlPlane compares the two.
-# The first three levels are indented by one space, since a template of over 51,200 bytes needs a bucket.
+# The resources of deploy/terraform/control-plane, whose comments explain them.
+# Levels are indented by one space, since a template of over 51,200 bytes needs a bucket.
 AWSTemplateFormatVersion: "2010-09-09"
 Description: Lictor servers on Fargate
 
 Parameters:
  Name:
-  Description: Name of this cluster of servers, unique in the account. It cannot change later.
+  Description: Unique in the account. Never change it.
   Type: String
   Default: lictor
   AllowedPattern: '[a-z]([a-z0-9-]{0,22}[a-z0-9])?'
   ConstraintDescription: must be at most 24 lower-case letters, digits and hyphens, with a letter first and no hyphen last
  Cluster:
-  Description: ARN of the ECS cluster of the servers and of the mesh's tasks. It cannot change later.
+  Description: ARN of the ECS cluster of servers and tasks. Never change it.
   Type: String
   AllowedPattern: 'arn:[a-z-]+:ecs:[a-z0-9-]+:[0-9]{12}:cluster/[\w-]+'
   ConstraintDescription: must be the ARN of an ECS cluster, not its name
  Vpc:
-  Description: The VPC, which needs DNS support and DNS hostnames. It cannot change later.
+  Description: It needs DNS support and DNS hostnames. Never change it.
   Type: AWS::EC2::VPC::Id
  Subnets:
-  Description: Subnets for the servers, one in each of at least three availability zones.
+  Description: One in each of at least three availability zones.
   Type: List<AWS::EC2::Subnet::Id>
  ConsulImage:
-  Description: The consul image of a Lictor release.
+  Description: From a Lictor release.
   Type: String
  ConsulEcsImage:
-  Description: The consul-ecs image, which services read from the SSM parameter /lictor/NAME/consul-ecs-image.
+  Description: For the SSM parameter /lictor/NAME/consul-ecs-image.
   Type: String
  Admins:
-  Description: IAM roles and users that may do everything. For yourself, the Arn of aws sts get-caller-identity.
+  Description: ARNs that may do everything. For yourself, the Arn of aws sts get-caller-identity.
   Type: CommaDelimitedList
   AllowedPattern: '(?![^"]*/aws-reserved/sso(?![^"]*/AWSReservedSSO_))arn:aws[a-z-]*:(iam::[0-9]{12}:((role|user)/([!#-)+-Z^-~]+/)?[\w+=,.@-]{1,64}|role/([!#-)+-Z^-~]+/)?AWSReservedSSO_[\w+=,.@-]{1,32}_[*])|sts::[0-9]{12}:assumed-role/[\w+=,.@-]{1,64}/[\w+=,.@-]+)'
-  ConstraintDescription: must be ARNs of IAM roles or users, separated by commas
+  ConstraintDescription: must be ARNs of IAM roles or users
  ConsulEcsEnvoyImage:
-  Description: The consul-ecs-envoy image, for the SSM parameter /lictor/NAME/consul-ecs-envoy-image.
+  Description: For the SSM parameter /lictor/NAME/consul-ecs-envoy-image.
   Type: String
   Default: ""
  Servers:
-  Description: Number of servers. 0 stops them, to start over.
+  Description: 0 stops them, to start over.
   Type: Number
   Default: 3
   AllowedValues: [0, 1, 3, 5]
  Roles:
-  Description: 'Task roles that log in without tags, as JSON: {"arn:aws:iam::111122223333:role/x": ["web", "api.shop"]}.'
+  Description: 'Task roles that log in without tags, as JSON: {"ROLE-ARN": ["web", "api.shop"]}.'
   Type: String
   Default: "{}"
   AllowedPattern: '\s*\{(\s*"arn:aws[a-z-]*:iam::[0-9]{12}:role/([!#-)+-Z^-~]+/)?[\w+=,.@-]{1,64}"\s*:\s*\[(\s*"((api|mesh|ingress|terminating)-gateway:)?[a-z0-9]([a-z0-9_-]{0,254}[a-z0-9])?([.][a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?)?"\s*(,(?=\s*")|(?=\])))+\]\s*(,(?=\s*")|(?=\})))*\s*\}\s*'
@@ -53,23 +53,23 @@ Parameters:
   Default: "true"
   AllowedValues: ["true", "false"]
  Operators:
-  Description: IAM roles and users that may change intentions, routes and names, and revoke.
+  Description: ARNs that may change intentions, routes and names, and revoke.
   Type: CommaDelimitedList
   Default: ""
   AllowedPattern: '((?![^"]*/aws-reserved/sso(?![^"]*/AWSReservedSSO_))arn:aws[a-z-]*:(iam::[0-9]{12}:((role|user)/([!#-)+-Z^-~]+/)?[\w+=,.@-]{1,64}|role/([!#-)+-Z^-~]+/)?AWSReservedSSO_[\w+=,.@-]{1,32}_[*])|sts::[0-9]{12}:assumed-role/[\w+=,.@-]{1,64}/[\w+=,.@-]+))?'
-  ConstraintDescription: must be ARNs of IAM roles or users, separated by commas
+  ConstraintDescription: must be ARNs of IAM roles or users
  NamespaceOperators:
-  Description: 'Operators of some namespaces, as JSON: {"arn:aws:iam::111122223333:role/x": ["shop", "PARTITION/billing"]}.'
+  Description: 'Operators of some namespaces, as JSON: {"ROLE-ARN": ["shop", "PARTITION/billing"]}.'
   Type: String
   Default: "{}"
   AllowedPattern: '\s*\{(\s*"(?![^"]*/aws-reserved/sso(?![^"]*/AWSReservedSSO_))arn:aws[a-z-]*:(iam::[0-9]{12}:((role|user)/([!#-)+-Z^-~]+/)?[\w+=,.@-]{1,64}|role/([!#-)+-Z^-~]+/)?AWSReservedSSO_[\w+=,.@-]{1,32}_[*])|sts::[0-9]{12}:assumed-role/[\w+=,.@-]{1,64}/[\w+=,.@-]+)"\s*:\s*\[(\s*"([a-z]([a-z0-9-]{0,61}[a-z0-9])?/)?[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?"\s*(,(?=\s*")|(?=\])))+\]\s*(,(?=\s*")|(?=\})))*\s*\}\s*'
   ConstraintDescription: must be a JSON object with a list of lower-case namespaces for each ARN of a role or user
  Viewers:
-  Description: IAM roles and users that may see services, traffic and configuration.
+  Description: ARNs that may see services, traffic and configuration.
   Type: CommaDelimitedList
   Default: ""
   AllowedPattern: '((?![^"]*/aws-reserved/sso(?![^"]*/AWSReservedSSO_))arn:aws[a-z-]*:(iam::[0-9]{12}:((role|user)/([!#-)+-Z^-~]+/)?[\w+=,.@-]{1,64}|role/([!#-)+-Z^-~]+/)?AWSReservedSSO_[\w+=,.@-]{1,32}_[*])|sts::[0-9]{12}:assumed-role/[\w+=,.@-]{1,64}/[\w+=,.@-]+))?'
-  ConstraintDescription: must be ARNs of IAM roles or users, separated by commas
+  ConstraintDescription: must be ARNs of IAM roles or users
  Controllers:
   Description: 'Controllers in other accounts, as JSON: [{"role": "ARN", "cluster": "ARN", "partition": "optional"}].'
   Type: String
@@ -82,63 +82,63 @@ Parameters:
   Default: ""
   AllowedValues: ["", "true", "false"]
  PublishedConsulEcs:
-  Description: Task roles that run the published consul-ecs. They get the weaker login that it needs.
+  Description: Task roles that get the weaker login for the published consul-ecs.
   Type: CommaDelimitedList
   Default: ""
   AllowedPattern: '(arn:aws[a-z-]*:iam::[0-9]{12}:role/([!#-)+-Z^-~]+/)?[\w+=,.@-]{1,64})?'
-  ConstraintDescription: must be ARNs of IAM roles, separated by commas
+  ConstraintDescription: must be ARNs of IAM roles
  SecondCluster:
-  Description: ARN of another ECS cluster of this account with tasks of the mesh.
+  Description: ARN of another ECS cluster of the mesh, in this account.
   Type: String
   Default: ""
   AllowedPattern: '(arn:[a-z-]+:ecs:[a-z0-9-]+:[0-9]{12}:cluster/[\w-]+)?'
   ConstraintDescription: must be the ARN of an ECS cluster, not its name
  ThirdCluster:
-  Description: ARN of a third ECS cluster of this account with tasks of the mesh.
+  Description: Like SecondCluster.
   Type: String
   Default: ""
   AllowedPattern: '(arn:[a-z-]+:ecs:[a-z0-9-]+:[0-9]{12}:cluster/[\w-]+)?'
   ConstraintDescription: must be the ARN of an ECS cluster, not its name
  AllowRollback:
-  Description: Whether the servers may stop a deployment in these ECS clusters, so that ECS rolls back a bad revision.
+  Description: Whether the servers may stop a bad deployment, so that ECS rolls it back.
   Type: String
   Default: "false"
   AllowedValues: ["true", "false"]
  Partition:
-  Description: Admin partition of the tasks, if partitions or namespaces are used.
+  Description: The tasks' admin partition, also needed for namespaces.
   Type: String
   Default: ""
   AllowedPattern: '([a-z]([a-z0-9-]{0,61}[a-z0-9])?)?'
   ConstraintDescription: must be at most 63 lower-case letters, digits and inner hyphens, with a letter first
  Datacenter:
-  Description: Name of the datacenter. It cannot change later.
+  Description: Never change it.
   Type: String
   Default: dc1
   AllowedPattern: '[a-z0-9_-]+'
   ConstraintDescription: must be lower-case letters, digits, hyphens and underscores
  Domain:
-  Description: Private DNS domain to create. The servers are reachable at server.DOMAIN. Defaults to NAME.internal. It cannot change later.
+  Description: Private DNS domain to create for server.DOMAIN, by default NAME.internal. Never change it.
   Type: String
   Default: ""
  AssignPublicIp:
-  Description: Whether the servers get public IP addresses. Without them, they need a NAT gateway or VPC endpoints.
+  Description: Without it, the servers need a NAT gateway or VPC endpoints.
   Type: String
   Default: "false"
   AllowedValues: ["true", "false"]
  Clients:
-  Description: CIDR block that may reach the servers' API and gRPC port, in addition to the tasks' security group.
+  Description: CIDR block that may reach the API and gRPC, beside the tasks.
   Type: String
   Default: ""
   AllowedPattern: '([0-9.]+/[0-9]+)?'
   ConstraintDescription: must be one IPv4 CIDR block, such as 10.0.0.0/16
  LoadBalancerClients:
-  Description: Creates an internal load balancer for the API and the web UI, at port 443 for this CIDR block.
+  Description: CIDR block that gets the API and web UI from an internal load balancer.
   Type: String
   Default: ""
   AllowedPattern: '([0-9.]+/[0-9]+)?'
   ConstraintDescription: must be one IPv4 CIDR block, such as 10.0.0.0/16
  LoadBalancerCertificate:
-  Description: ARN of an ACM certificate for the load balancer. Without one it passes TLS on to the servers. Adding or removing it changes the load balancer's DNS name.
+  Description: ARN in ACM. Without it, TLS ends at the servers. Adding or removing it changes the DNS name.
   Type: String
   Default: ""
  Cpu:
@@ -150,38 +150,38 @@ Parameters:
   Type: Number
   Default: 2048
  MeshCaArns:
-  Description: ARNs of further KMS keys and Private CAs with which the servers may sign, separated by commas.
+  Description: Further KMS keys and Private CAs to sign with, separated by commas.
   Type: String
   Default: ""
   AllowedPattern: '(arn:[a-z-]+:(kms:[a-z0-9-]+:[0-9]{12}:key|acm-pca:[a-z0-9-]+:[0-9]{12}:certificate-authority)/[a-z0-9-]+(,\b|$))*'
   ConstraintDescription: must be ARNs of KMS keys or Private CAs, separated by commas without spaces
  VaultAddress:
-  Description: URL of the Vault at which the servers may log in with their task role, for the CA provider vault.
+  Description: URL at which the servers log in with their role, for the CA provider vault.
   Type: String
   Default: ""
   AllowedPattern: '(https?://.+)?'
   ConstraintDescription: must be a URL, such as https://vault.example.com:8200
  ExtraConfig:
-  Description: Additional agent configuration, as JSON. It is stored in the task definition, so it must not contain secrets.
+  Description: More agent configuration, as JSON. It must not contain secrets.
   Type: String
   Default: "{}"
   AllowedPattern: '\s*\{[\s\S]*\}\s*'
   ConstraintDescription: must be a JSON object
  SessionManager:
-  Description: Whether lictor connect and aws ecs execute-command can reach the servers.
+  Description: Whether lictor connect and ECS Exec can reach the servers.
   Type: String
   Default: "true"
   AllowedValues: ["true", "false"]
  LogDays:
-  Description: Retention of server and task logs, in days.
+  Description: Retention of server and task logs.
   Type: Number
   Default: 30
  AuditDays:
-  Description: Retention of audit events, in days.
+  Description: Retention of audit events.
   Type: Number
   Default: 365
  UniqueAuditLog:
-  Description: Whether the audit log's name ends in the stack's ID, so that it never blocks another stack. Set it for new stacks.
+  Description: Whether the audit log's name ends in the stack's ID. Set it for new stacks.
   Type: String
   Default: "false"
   AllowedValues: ["true", "false"]
@@ -189,6 +189,11 @@ Parameters:
   Description: Whether the audit log also records GET requests.
   Type: String
   Default: "false"
+  AllowedValues: ["true", "false"]
+ AuditReports:
+  Description: Whether the audit log records accepted status reports.
+  Type: String
+  Default: "true"
   AllowedValues: ["true", "false"]
  AlarmActions:
   Description: ARNs that alarms notify, such as SNS topics.
@@ -205,13 +210,13 @@ Parameters:
   Type: CommaDelimitedList
   Default: ""
  RestoreFrom:
-  Description: The snapshot that a new cluster starts from. It has no effect once the bucket records a cluster.
+  Description: The snapshot to start from, until the bucket records a cluster.
   Type: String
   Default: ""
   AllowedPattern: '(s3://[^/"]+/[^"]+)?'
   ConstraintDescription: must be s3://BUCKET/KEY
  PermissionsBoundary:
-  Description: ARN of the IAM policy that is the permissions boundary of the stack's roles.
+  Description: ARN of an IAM policy, for the stack's roles.
   Type: String
   Default: ""
   AllowedPattern: '(arn:aws[a-z-]*:iam::([0-9]{12}|aws):policy/[!-~]+)?'
@@ -228,6 +233,7 @@ Conditions:
  HasOneServer: !Equals [!Ref Servers, "1"]
  HasThreeServers: !Equals [!Ref Servers, "3"]
  AuditsReads: !Equals [!Ref AuditReads, "true"]
+ AuditsReports: !Equals [!Ref AuditReports, "true"]
  HasUniqueAuditLog: !Equals [!Ref UniqueAuditLog, "true"]
  RollsBack: !Equals [!Ref AllowRollback, "true"]
  TrustsTags: !Equals [!Ref TrustTags, "true"]
@@ -268,16 +274,18 @@ Resources:
    PropagateTags: SERVICE
    HealthCheckGracePeriodSeconds: !If [HasLoadBalancer, 300, 0]
    DeploymentConfiguration:
-     MinimumHealthyPercent: 100
-     MaximumPercent: !If [HasOneServer, 200, !If [HasThreeServers, 134, 120]] # room for exactly one more task
-     DeploymentCircuitBreaker: {Enable: true, Rollback: true}
+    MinimumHealthyPercent: 100
+    MaximumPercent: !If [HasOneServer, 200, !If [HasThreeServers, 134, 120]] # room for exactly one more task
+    DeploymentCircuitBreaker: {Enable: true, Rollback: true}
    NetworkConfiguration:
-     AwsvpcConfiguration:
-       Subnets: !Ref Subnets
-       SecurityGroups: [!Ref ServerGroup]
-       AssignPublicIp: !If [HasPublicIp, ENABLED, DISABLED]
+    AwsvpcConfiguration:
+     Subnets: !Ref Subnets
+     SecurityGroups: [!Ref ServerGroup]
+     AssignPublicIp: !If [HasPublicIp, ENABLED, DISABLED]
    ServiceRegistries: [{RegistryArn: !GetAtt Registry.Arn}]
    LoadBalancers: !If [HasLoadBalancer, [{TargetGroupArn: !Ref TargetGroup, ContainerName: consul, ContainerPort: 8501}], []]
+ # The volume is not EFS, and the variables have only the ARNs of secrets.
+ #trivy:ignore:AWS-0035
  TaskDefinition:
   Type: AWS::ECS::TaskDefinition
   Properties:
@@ -290,6 +298,7 @@ Resources:
    Memory: !Ref Memory
    Volumes: [{Name: data}]
    ContainerDefinitions:
+   #trivy:ignore:AWS-0036
    - Name: consul
      Essential: true
      PortMappings: [{ContainerPort: 8501, HostPort: 8501, Protocol: tcp}]
@@ -298,13 +307,13 @@ Resources:
      Ulimits: [{Name: nofile, SoftLimit: 1048576, HardLimit: 1048576}]
      StopTimeout: 120
      LogConfiguration:
-       LogDriver: awslogs
-       Options:
-         awslogs-group: !Ref ServerLogs
-         awslogs-region: !Ref AWS::Region
-         awslogs-stream-prefix: !Ref Name
-         mode: non-blocking
-         max-buffer-size: 25m
+      LogDriver: awslogs
+      Options:
+       awslogs-group: !Ref ServerLogs
+       awslogs-region: !Ref AWS::Region
+       awslogs-stream-prefix: !Ref Name
+       mode: non-blocking
+       max-buffer-size: 25m
      Image: !Ref ConsulImage
      EntryPoint: [lictor, ecs-control-plane]
      LinuxParameters: {InitProcessEnabled: true}
@@ -330,7 +339,8 @@ Resources:
          "delivery_guarantee": "best-effort", "exclude": ${Unaudited}}}}},
          "Overlay": ${ExtraConfig}}
        - DomainName: !If [HasDomain, !Ref Domain, !Sub "${Name}.internal"]
-         Unaudited: !If [AuditsReads, "[]", '["GET"]']
+         Unaudited: !If [AuditsReports, !If [AuditsReads, "[]", '["GET"]'],
+          !If [AuditsReads, '["accepted-reports"]', '["GET", "accepted-reports"]']]
          Second: !If
          - HasSecondCluster
          - !Sub ', {"ARN": "${SecondCluster}", "Partition": "${Partition}", "RolePath": "/${Name}/",
@@ -357,12 +367,13 @@ Resources:
      - {Name: LICTOR_MESH_CA_KEY, Value: !GetAtt MeshCaKey.Arn}
      - {Name: LICTOR_ROLES, Value: !Ref Roles}
      - !If [HasVault, {Name: VAULT_ADDR, Value: !Ref VaultAddress}, !Ref "AWS::NoValue"]
+   #trivy:ignore:AWS-0036
    - Name: audit
      Essential: false
      Command: [-audit]
      LogConfiguration:
-       LogDriver: awslogs
-       Options: {awslogs-group: !Ref AuditLogs, awslogs-region: !Ref "AWS::Region", awslogs-stream-prefix: !Ref Name, mode: blocking}
+      LogDriver: awslogs
+      Options: {awslogs-group: !Ref AuditLogs, awslogs-region: !Ref "AWS::Region", awslogs-stream-prefix: !Ref Name, mode: blocking}
      # The rest is as above: CloudFormation has no variables.
      Image: !Ref ConsulImage
      EntryPoint: [lictor, ecs-control-plane]
@@ -389,7 +400,8 @@ Resources:
          "delivery_guarantee": "best-effort", "exclude": ${Unaudited}}}}},
          "Overlay": ${ExtraConfig}}
        - DomainName: !If [HasDomain, !Ref Domain, !Sub "${Name}.internal"]
-         Unaudited: !If [AuditsReads, "[]", '["GET"]']
+         Unaudited: !If [AuditsReports, !If [AuditsReads, "[]", '["GET"]'],
+          !If [AuditsReads, '["accepted-reports"]', '["GET", "accepted-reports"]']]
          Second: !If
          - HasSecondCluster
          - !Sub ', {"ARN": "${SecondCluster}", "Partition": "${Partition}", "RolePath": "/${Name}/",
@@ -406,8 +418,8 @@ Resources:
   Properties:
    PermissionsBoundary: !If [HasBoundary, !Ref PermissionsBoundary, !Ref "AWS::NoValue"]
    AssumeRolePolicyDocument:
-     Version: "2012-10-17"
-     Statement: [{Effect: Allow, Principal: {Service: ecs-tasks.amazonaws.com}, Action: "sts:AssumeRole"}]
+    Version: "2012-10-17"
+    Statement: [{Effect: Allow, Principal: {Service: ecs-tasks.amazonaws.com}, Action: "sts:AssumeRole"}]
    ManagedPolicyArns: [!Sub "arn:${AWS::Partition}:iam::aws:policy/service-role/AmazonECSTaskExecutionRolePolicy"]
  ServerRole:
   Type: AWS::IAM::Role
@@ -416,118 +428,118 @@ Resources:
    # It matches NAME-server-*, so another cluster's SnapshotReaders can name it before it exists.
    RoleName: !Sub ${Name}-server-${AWS::Region}
    AssumeRolePolicyDocument:
-     Version: "2012-10-17"
-     Statement: [{Effect: Allow, Principal: {Service: ecs-tasks.amazonaws.com}, Action: "sts:AssumeRole"}]
+    Version: "2012-10-17"
+    Statement: [{Effect: Allow, Principal: {Service: ecs-tasks.amazonaws.com}, Action: "sts:AssumeRole"}]
  ServerPolicy:
   Type: AWS::IAM::Policy
   Properties:
    PolicyName: server
    Roles: [!Ref ServerRole]
    PolicyDocument:
-     Version: "2012-10-17"
-     Statement:
-     - Effect: Allow
-       Action: ["secretsmanager:GetSecretValue"]
-       Resource: [!Ref CaCert, !Ref CaKey, !Ref GossipKey, !Ref ManagementToken]
-     - {Effect: Allow, Action: ["s3:ListBucket"], Resource: [!GetAtt Bucket.Arn]}
-     - Effect: Allow
-       Action: ["s3:GetObject", "s3:PutObject"]
-       Resource: [!Sub "${Bucket.Arn}/cluster.json", !Sub "${Bucket.Arn}/snapshots/*"]
-     - {Effect: Allow, Action: ["s3:DeleteObject"], Resource: [!Sub "${Bucket.Arn}/snapshots/*"]}
-     - {Effect: Allow, Action: ["kms:GenerateDataKey", "kms:Decrypt"], Resource: [!GetAtt Key.Arn]}
-     - {Effect: Allow, Action: ["kms:GetPublicKey", "kms:Sign"], Resource: [!GetAtt MeshCaKey.Arn]}
-     - Effect: Allow
-       Action: ["ecs:DescribeTasks"]
-       Resource:
-       - !Join [":task/", !Split [":cluster/", !Sub "${Cluster}/*"]]
-       - !If [HasSecondCluster, !Join [":task/", !Split [":cluster/", !Sub "${SecondCluster}/*"]], !Ref "AWS::NoValue"]
-       - !If [HasThirdCluster, !Join [":task/", !Split [":cluster/", !Sub "${ThirdCluster}/*"]], !Ref "AWS::NoValue"]
-     - Effect: Allow
-       Action: ["ecs:ListTasks"]
-       Resource: ["*"]
-       Condition:
-         ArnEquals:
-           ecs:cluster:
-           - !Ref Cluster
-           - !If [HasSecondCluster, !Ref SecondCluster, !Ref "AWS::NoValue"]
-           - !If [HasThirdCluster, !Ref ThirdCluster, !Ref "AWS::NoValue"]
-     - Effect: Allow
-       Action:
-       - ecs:DescribeServices
-       - ecs:ListServiceDeployments
-       - ecs:DescribeServiceDeployments
-       - !If [RollsBack, "ecs:StopServiceDeployment", !Ref "AWS::NoValue"]
-       Resource:
-       - !Join [":service/", !Split [":cluster/", !Sub "${Cluster}/*"]]
-       - !Join [":service-deployment/", !Split [":cluster/", !Sub "${Cluster}/*"]]
-       - !If [HasSecondCluster, !Join [":service/", !Split [":cluster/", !Sub "${SecondCluster}/*"]], !Ref "AWS::NoValue"]
-       - !If [HasSecondCluster, !Join [":service-deployment/", !Split [":cluster/", !Sub "${SecondCluster}/*"]], !Ref "AWS::NoValue"]
-       - !If [HasThirdCluster, !Join [":service/", !Split [":cluster/", !Sub "${ThirdCluster}/*"]], !Ref "AWS::NoValue"]
-       - !If [HasThirdCluster, !Join [":service-deployment/", !Split [":cluster/", !Sub "${ThirdCluster}/*"]], !Ref "AWS::NoValue"]
-     - {Effect: Allow, Action: ["codedeploy:GetDeploymentTarget"], Resource: ["*"]}
-     - Effect: Allow
-       Action: ["secretsmanager:PutSecretValue"]
-       Resource: [!Ref CaCert, !Ref CaKey, !Ref GossipKey, !Ref ManagementToken]
-     - !If
-       - HasRestoreFrom
-       - Effect: Allow
-         Action: ["s3:GetObject"]
-         Resource: [!Join ["", !Split ["s3://", !Sub "arn:${AWS::Partition}:s3:::${RestoreFrom}"]]]
-       - !Ref AWS::NoValue
-     - !If
-       - HasRestoreFrom
-       - Effect: Allow
-         Action: ["kms:Decrypt"]
-         Resource: ["*"]
-         Condition:
-           StringEquals:
-             kms:EncryptionContext:aws:s3:arn:
-             - !Join ["", !Split ["s3://", !Sub "arn:${AWS::Partition}:s3:::${RestoreFrom}"]]
-             - !Sub ["arn:${AWS::Partition}:s3:::${Source}", {Source: !Select [2, !Split [/, !Sub "${RestoreFrom}//"]]}]
-       - !Ref AWS::NoValue
-     - !If
-       - HasSessionManager
-       - Effect: Allow
-         Action:
-         - ssmmessages:CreateControlChannel
-         - ssmmessages:CreateDataChannel
-         - ssmmessages:OpenControlChannel
-         - ssmmessages:OpenDataChannel
-         Resource: ["*"]
-       - !Ref AWS::NoValue
-     - !If
-       - HasMeshCaArns
-       - Effect: Allow
-         Action:
-         - kms:GetPublicKey
-         - kms:Sign
-         - acm-pca:DescribeCertificateAuthority
-         - acm-pca:GetCertificateAuthorityCertificate
-         - acm-pca:IssueCertificate
-         - acm-pca:GetCertificate
-         Resource: !Split [",", !Ref MeshCaArns]
-       - !Ref AWS::NoValue
+    Version: "2012-10-17"
+    Statement:
+    - Effect: Allow
+      Action: ["secretsmanager:GetSecretValue"]
+      Resource: [!Ref CaCert, !Ref CaKey, !Ref GossipKey, !Ref ManagementToken]
+    - {Effect: Allow, Action: ["s3:ListBucket"], Resource: [!GetAtt Bucket.Arn]}
+    - Effect: Allow
+      Action: ["s3:GetObject", "s3:PutObject"]
+      Resource: [!Sub "${Bucket.Arn}/cluster.json", !Sub "${Bucket.Arn}/snapshots/*"]
+    - {Effect: Allow, Action: ["s3:DeleteObject"], Resource: [!Sub "${Bucket.Arn}/snapshots/*"]}
+    - {Effect: Allow, Action: ["kms:GenerateDataKey", "kms:Decrypt"], Resource: [!GetAtt Key.Arn]}
+    - {Effect: Allow, Action: ["kms:GetPublicKey", "kms:Sign"], Resource: [!GetAtt MeshCaKey.Arn]}
+    - Effect: Allow
+      Action: ["ecs:DescribeTasks"]
+      Resource:
+      - !Join [":task/", !Split [":cluster/", !Sub "${Cluster}/*"]]
+      - !If [HasSecondCluster, !Join [":task/", !Split [":cluster/", !Sub "${SecondCluster}/*"]], !Ref "AWS::NoValue"]
+      - !If [HasThirdCluster, !Join [":task/", !Split [":cluster/", !Sub "${ThirdCluster}/*"]], !Ref "AWS::NoValue"]
+    - Effect: Allow
+      Action: ["ecs:ListTasks"]
+      Resource: ["*"]
+      Condition:
+       ArnEquals:
+        ecs:cluster:
+        - !Ref Cluster
+        - !If [HasSecondCluster, !Ref SecondCluster, !Ref "AWS::NoValue"]
+        - !If [HasThirdCluster, !Ref ThirdCluster, !Ref "AWS::NoValue"]
+    - Effect: Allow
+      Action:
+      - ecs:DescribeServices
+      - ecs:ListServiceDeployments
+      - ecs:DescribeServiceDeployments
+      - !If [RollsBack, "ecs:StopServiceDeployment", !Ref "AWS::NoValue"]
+      Resource:
+      - !Join [":service/", !Split [":cluster/", !Sub "${Cluster}/*"]]
+      - !Join [":service-deployment/", !Split [":cluster/", !Sub "${Cluster}/*"]]
+      - !If [HasSecondCluster, !Join [":service/", !Split [":cluster/", !Sub "${SecondCluster}/*"]], !Ref "AWS::NoValue"]
+      - !If [HasSecondCluster, !Join [":service-deployment/", !Split [":cluster/", !Sub "${SecondCluster}/*"]], !Ref "AWS::NoValue"]
+      - !If [HasThirdCluster, !Join [":service/", !Split [":cluster/", !Sub "${ThirdCluster}/*"]], !Ref "AWS::NoValue"]
+      - !If [HasThirdCluster, !Join [":service-deployment/", !Split [":cluster/", !Sub "${ThirdCluster}/*"]], !Ref "AWS::NoValue"]
+    - {Effect: Allow, Action: ["codedeploy:GetDeploymentTarget"], Resource: ["*"]}
+    - Effect: Allow
+      Action: ["secretsmanager:PutSecretValue"]
+      Resource: [!Ref CaCert, !Ref CaKey, !Ref GossipKey, !Ref ManagementToken]
+    - !If
+      - HasRestoreFrom
+      - Effect: Allow
+        Action: ["s3:GetObject"]
+        Resource: [!Join ["", !Split ["s3://", !Sub "arn:${AWS::Partition}:s3:::${RestoreFrom}"]]]
+      - !Ref AWS::NoValue
+    - !If
+      - HasRestoreFrom
+      - Effect: Allow
+        Action: ["kms:Decrypt"]
+        Resource: ["*"]
+        Condition:
+         StringEquals:
+          kms:EncryptionContext:aws:s3:arn:
+          - !Join ["", !Split ["s3://", !Sub "arn:${AWS::Partition}:s3:::${RestoreFrom}"]]
+          - !Sub ["arn:${AWS::Partition}:s3:::${Source}", {Source: !Select [2, !Split [/, !Sub "${RestoreFrom}//"]]}]
+      - !Ref AWS::NoValue
+    - !If
+      - HasSessionManager
+      - Effect: Allow
+        Action:
+        - ssmmessages:CreateControlChannel
+        - ssmmessages:CreateDataChannel
+        - ssmmessages:OpenControlChannel
+        - ssmmessages:OpenDataChannel
+        Resource: ["*"]
+      - !Ref AWS::NoValue
+    - !If
+      - HasMeshCaArns
+      - Effect: Allow
+        Action:
+        - kms:GetPublicKey
+        - kms:Sign
+        - acm-pca:DescribeCertificateAuthority
+        - acm-pca:GetCertificateAuthorityCertificate
+        - acm-pca:IssueCertificate
+        - acm-pca:GetCertificate
+        Resource: !Split [",", !Ref MeshCaArns]
+      - !Ref AWS::NoValue
 
  # For the stacks of services. A role cannot name itself in its own properties, so this policy finds it by its tags.
  TaskPolicy:
   Type: AWS::IAM::ManagedPolicy
   Properties:
    PolicyDocument:
-     Version: "2012-10-17"
-     Statement:
-     - Effect: Allow
-       Action: iam:GetRole
-       Resource: !Sub arn:${AWS::Partition}:iam::${AWS::AccountId}:role/*
-       Condition:
-         StringEquals:
-           iam:ResourceTag/lictor.cluster: !Ref Name
-           iam:ResourceTag/consul.hashicorp.com.service-name: ${aws:PrincipalTag/consul.hashicorp.com.service-name}
+    Version: "2012-10-17"
+    Statement:
+    - Effect: Allow
+      Action: iam:GetRole
+      Resource: !Sub arn:${AWS::Partition}:iam::${AWS::AccountId}:role/*
+      Condition:
+       StringEquals:
+        iam:ResourceTag/lictor.cluster: !Ref Name
+        iam:ResourceTag/consul.hashicorp.com.service-name: ${aws:PrincipalTag/consul.hashicorp.com.service-name}
  ExecutionPolicy:
   Type: AWS::IAM::ManagedPolicy
   Properties:
    PolicyDocument:
-     Version: "2012-10-17"
-     Statement: [{Effect: Allow, Action: "secretsmanager:GetSecretValue", Resource: !Ref CaCert}]
+    Version: "2012-10-17"
+    Statement: [{Effect: Allow, Action: "secretsmanager:GetSecretValue", Resource: !Ref CaCert}]
  # Images are not exports, which cannot change while a stack imports them. They change after the servers are upgraded.
  SidecarImage:
   Type: AWS::SSM::Parameter
@@ -540,20 +552,28 @@ Resources:
   Properties: {Name: !Sub "/lictor/${Name}/consul-ecs-envoy-image", Type: String, Value: !Ref ConsulEcsEnvoyImage}
 
  # The cluster's data outlives the stack. The first server writes the secrets' values.
+ #trivy:ignore:AWS-0098
  CaCert:
   Type: AWS::SecretsManager::Secret
+  #checkov:skip=CKV_AWS_149:The certificate is public.
   DeletionPolicy: RetainExceptOnCreate
   UpdateReplacePolicy: Retain
+ #trivy:ignore:AWS-0098
  CaKey:
   Type: AWS::SecretsManager::Secret
+  #checkov:skip=CKV_AWS_149:IAM limits who reads it.
   DeletionPolicy: RetainExceptOnCreate
   UpdateReplacePolicy: Retain
+ #trivy:ignore:AWS-0098
  GossipKey:
   Type: AWS::SecretsManager::Secret
+  #checkov:skip=CKV_AWS_149:IAM limits who reads it.
   DeletionPolicy: RetainExceptOnCreate
   UpdateReplacePolicy: Retain
+ #trivy:ignore:AWS-0098
  ManagementToken:
   Type: AWS::SecretsManager::Secret
+  #checkov:skip=CKV_AWS_149:IAM limits who reads it.
   DeletionPolicy: RetainExceptOnCreate
   UpdateReplacePolicy: Retain
  Key:
@@ -564,13 +584,13 @@ Resources:
    Description: !Sub Snapshots of the Lictor cluster ${Name}
    EnableKeyRotation: true
    KeyPolicy:
-     Version: "2012-10-17"
-     Statement:
-     - Sid: IAMPolicies
-       Effect: Allow
-       Principal: {AWS: !Sub "arn:${AWS::Partition}:iam::${AWS::AccountId}:root"}
-       Action: kms:*
-       Resource: "*"
+    Version: "2012-10-17"
+    Statement:
+    - Sid: IAMPolicies
+      Effect: Allow
+      Principal: {AWS: !Sub "arn:${AWS::Partition}:iam::${AWS::AccountId}:root"}
+      Action: kms:*
+      Resource: "*"
  MeshCaKey:
   Type: AWS::KMS::Key
   DeletionPolicy: RetainExceptOnCreate
@@ -580,36 +600,38 @@ Resources:
    KeyUsage: SIGN_VERIFY
    KeySpec: ECC_NIST_P256
    KeyPolicy:
-     Version: "2012-10-17"
-     Statement:
-     - Sid: IAMPolicies
-       Effect: Allow
-       Principal: {AWS: !Sub "arn:${AWS::Partition}:iam::${AWS::AccountId}:root"}
-       Action: kms:*
-       Resource: "*"
-     - Sid: DenyOtherSigners
-       Effect: Deny
-       Principal: "*"
-       Action: kms:Sign
-       Resource: "*"
-       Condition: {ArnNotLike: {"aws:PrincipalArn": !Sub "arn:${AWS::Partition}:iam::${AWS::AccountId}:role/${Name}-server-*"}}
+    Version: "2012-10-17"
+    Statement:
+    - Sid: IAMPolicies
+      Effect: Allow
+      Principal: {AWS: !Sub "arn:${AWS::Partition}:iam::${AWS::AccountId}:root"}
+      Action: kms:*
+      Resource: "*"
+    - Sid: DenyOtherSigners
+      Effect: Deny
+      Principal: "*"
+      Action: kms:Sign
+      Resource: "*"
+      Condition: {ArnNotLike: {"aws:PrincipalArn": !Sub "arn:${AWS::Partition}:iam::${AWS::AccountId}:role/${Name}-server-*"}}
+ #trivy:ignore:AWS-0089
  Bucket:
   Type: AWS::S3::Bucket
+  #checkov:skip=CKV_AWS_18:It needs a second bucket. CloudTrail can log reads.
   DeletionPolicy: Retain # a rollback would fail at its objects
   UpdateReplacePolicy: Retain
   Properties:
    PublicAccessBlockConfiguration: {BlockPublicAcls: true, BlockPublicPolicy: true, IgnorePublicAcls: true, RestrictPublicBuckets: true}
    BucketEncryption:
-     ServerSideEncryptionConfiguration:
-     - {BucketKeyEnabled: true, ServerSideEncryptionByDefault: {SSEAlgorithm: "aws:kms", KMSMasterKeyID: !GetAtt Key.Arn}}
+    ServerSideEncryptionConfiguration:
+    - {BucketKeyEnabled: true, ServerSideEncryptionByDefault: {SSEAlgorithm: "aws:kms", KMSMasterKeyID: !GetAtt Key.Arn}}
    VersioningConfiguration: {Status: Enabled}
    LifecycleConfiguration:
-     Rules:
-     - Id: earlier-versions
-       Status: Enabled
-       NoncurrentVersionExpiration: {NoncurrentDays: 3}
-       ExpiredObjectDeleteMarker: true
-       AbortIncompleteMultipartUpload: {DaysAfterInitiation: 1}
+    Rules:
+    - Id: earlier-versions
+      Status: Enabled
+      NoncurrentVersionExpiration: {NoncurrentDays: 3}
+      ExpiredObjectDeleteMarker: true
+      AbortIncompleteMultipartUpload: {DaysAfterInitiation: 1}
  BucketPolicy:
   Type: AWS::S3::BucketPolicy
   DeletionPolicy: RetainExceptOnCreate
@@ -617,34 +639,34 @@ Resources:
   Properties:
    Bucket: !Ref Bucket
    PolicyDocument:
-     Version: "2012-10-17"
-     Statement:
-     - Sid: DenyOtherEncryption
-       Effect: Deny
-       Principal: "*"
-       Action: ["s3:PutObject"]
-       Resource: [!Sub "${Bucket.Arn}/*"]
-       Condition:
-         "Null": {"s3:x-amz-server-side-encryption": "false"}
-         StringNotEquals: {"s3:x-amz-server-side-encryption-aws-kms-key-id": !GetAtt Key.Arn}
-     - Sid: DenyOtherPrincipals
-       Effect: Deny
-       Principal: "*"
-       Action: ["s3:GetObject", "s3:GetObjectVersion", "s3:PutObject"]
-       Resource: [!Sub "${Bucket.Arn}/*"]
-       Condition:
-         ArnNotLike:
-           aws:PrincipalArn: !Split
-           - ","
-           - !Sub
-             - ${ServerRole.Arn},arn:${AWS::Partition}:iam::${AWS::AccountId}:root${Comma}${Readers}
-             - {Comma: !If [HasSnapshotReaders, ",", ""], Readers: !Join [",", !Ref SnapshotReaders]}
-     - Sid: DenyPlainHTTP
-       Effect: Deny
-       Principal: "*"
-       Action: ["s3:*"]
-       Resource: [!GetAtt Bucket.Arn, !Sub "${Bucket.Arn}/*"]
-       Condition: {Bool: {"aws:SecureTransport": "false"}}
+    Version: "2012-10-17"
+    Statement:
+    - Sid: DenyOtherEncryption
+      Effect: Deny
+      Principal: "*"
+      Action: ["s3:PutObject"]
+      Resource: [!Sub "${Bucket.Arn}/*"]
+      Condition:
+       "Null": {"s3:x-amz-server-side-encryption": "false"}
+       StringNotEquals: {"s3:x-amz-server-side-encryption-aws-kms-key-id": !GetAtt Key.Arn}
+    - Sid: DenyOtherPrincipals
+      Effect: Deny
+      Principal: "*"
+      Action: ["s3:GetObject", "s3:GetObjectVersion", "s3:PutObject"]
+      Resource: [!Sub "${Bucket.Arn}/*"]
+      Condition:
+       ArnNotLike:
+        aws:PrincipalArn: !Split
+        - ","
+        - !Sub
+          - ${ServerRole.Arn},arn:${AWS::Partition}:iam::${AWS::AccountId}:root${Comma}${Readers}
+          - {Comma: !If [HasSnapshotReaders, ",", ""], Readers: !Join [",", !Ref SnapshotReaders]}
+    - Sid: DenyPlainHTTP
+      Effect: Deny
+      Principal: "*"
+      Action: ["s3:*"]
+      Resource: [!GetAtt Bucket.Arn, !Sub "${Bucket.Arn}/*"]
+      Condition: {Bool: {"aws:SecureTransport": "false"}}
 
  Namespace:
   Type: AWS::ServiceDiscovery::PrivateDnsNamespace
@@ -661,44 +683,55 @@ Resources:
    HealthCheckCustomConfig: {FailureThreshold: 1}
  ServerGroup:
   Type: AWS::EC2::SecurityGroup
+  #checkov:skip=CKV_AWS_23:Editing inline rules can drop traffic.
   Properties:
    GroupDescription: Lictor servers
    VpcId: !Ref Vpc
+   # AWS's APIs and peers have no fixed addresses.
+   #trivy:ignore:AWS-0104 trivy:ignore:AWS-0124
    SecurityGroupEgress: [{CidrIp: 0.0.0.0/0, IpProtocol: "-1"}]
  TaskGroup:
   Type: AWS::EC2::SecurityGroup
+  #checkov:skip=CKV_AWS_23:Editing inline rules can drop traffic.
   Properties:
    GroupDescription: Tasks in the Lictor mesh
    VpcId: !Ref Vpc
    SecurityGroupEgress: # these replace the default rule, which allows all
+   #trivy:ignore:AWS-0124
    - {DestinationSecurityGroupId: !Ref ServerGroup, IpProtocol: tcp, FromPort: 8501, ToPort: 8501}
+   #trivy:ignore:AWS-0124
    - {DestinationSecurityGroupId: !Ref ServerGroup, IpProtocol: tcp, FromPort: 8503, ToPort: 8503}
  FromServers:
   Type: AWS::EC2::SecurityGroupIngress
-  Properties: {GroupId: !Ref ServerGroup, SourceSecurityGroupId: !Ref ServerGroup, IpProtocol: "-1"}
+  Properties: {GroupId: !Ref ServerGroup, SourceSecurityGroupId: !Ref ServerGroup, IpProtocol: "-1", Description: Servers}
  HttpsFromTasks:
   Type: AWS::EC2::SecurityGroupIngress
-  Properties: {GroupId: !Ref ServerGroup, SourceSecurityGroupId: !Ref TaskGroup, IpProtocol: tcp, FromPort: 8501, ToPort: 8501}
+  Properties: {GroupId: !Ref ServerGroup, SourceSecurityGroupId: !Ref TaskGroup, IpProtocol: tcp, FromPort: 8501, ToPort: 8501,
+   Description: API}
  GrpcFromTasks:
   Type: AWS::EC2::SecurityGroupIngress
-  Properties: {GroupId: !Ref ServerGroup, SourceSecurityGroupId: !Ref TaskGroup, IpProtocol: tcp, FromPort: 8503, ToPort: 8503}
+  Properties: {GroupId: !Ref ServerGroup, SourceSecurityGroupId: !Ref TaskGroup, IpProtocol: tcp, FromPort: 8503, ToPort: 8503,
+   Description: gRPC}
  HttpsFromClients:
   Type: AWS::EC2::SecurityGroupIngress
   Condition: HasClients
-  Properties: {GroupId: !Ref ServerGroup, CidrIp: !Ref Clients, IpProtocol: tcp, FromPort: 8501, ToPort: 8501}
+  Properties: {GroupId: !Ref ServerGroup, CidrIp: !Ref Clients, IpProtocol: tcp, FromPort: 8501, ToPort: 8501, Description: API}
  GrpcFromClients:
   Type: AWS::EC2::SecurityGroupIngress
   Condition: HasClients
-  Properties: {GroupId: !Ref ServerGroup, CidrIp: !Ref Clients, IpProtocol: tcp, FromPort: 8503, ToPort: 8503}
+  Properties: {GroupId: !Ref ServerGroup, CidrIp: !Ref Clients, IpProtocol: tcp, FromPort: 8503, ToPort: 8503, Description: gRPC}
  MeshFromTasks:
   Type: AWS::EC2::SecurityGroupIngress
-  Properties: {GroupId: !Ref TaskGroup, SourceSecurityGroupId: !Ref TaskGroup, IpProtocol: tcp, FromPort: 20000, ToPort: 20000}
+  Properties: {GroupId: !Ref TaskGroup, SourceSecurityGroupId: !Ref TaskGroup, IpProtocol: tcp, FromPort: 20000, ToPort: 20000,
+   Description: Proxies}
  MeshToTasks:
   Type: AWS::EC2::SecurityGroupEgress
-  Properties: {GroupId: !Ref TaskGroup, DestinationSecurityGroupId: !Ref TaskGroup, IpProtocol: tcp, FromPort: 20000, ToPort: 20000}
+  Properties: {GroupId: !Ref TaskGroup, DestinationSecurityGroupId: !Ref TaskGroup, IpProtocol: tcp, FromPort: 20000, ToPort: 20000,
+   Description: Proxies}
 
  LoadBalancer:
   Type: AWS::ElasticLoadBalancingV2::LoadBalancer
+  #checkov:skip=CKV_AWS_91:The servers have an audit log.
   Condition: HasLoadBalancer
   Properties:
    Name: !If [HasCertificate, !Sub "${Name}-api-tls", !Sub "${Name}-api"]
@@ -723,6 +756,8 @@ Resources:
    UnhealthyThresholdCount: 10
  Listener:
   Type: AWS::ElasticLoadBalancingV2::Listener
+  #checkov:skip=CKV_AWS_2:TLS 1.2+ ends here or at the servers.
+  #checkov:skip=CKV_AWS_103:TLS 1.2+ ends here or at the servers.
   Condition: HasLoadBalancer
   Properties:
    LoadBalancerArn: !Ref LoadBalancer
@@ -733,25 +768,35 @@ Resources:
    DefaultActions: [{Type: forward, TargetGroupArn: !Ref TargetGroup}]
  LoadBalancerGroup:
   Type: AWS::EC2::SecurityGroup
+  #checkov:skip=CKV_AWS_23:Editing inline rules can drop traffic.
   Condition: HasLoadBalancer
   Properties:
    GroupDescription: Load balancer of the Lictor servers
    VpcId: !Ref Vpc
+   #trivy:ignore:AWS-0124
    SecurityGroupIngress: [{CidrIp: !Ref LoadBalancerClients, IpProtocol: tcp, FromPort: 443, ToPort: 443}]
+   #trivy:ignore:AWS-0124
    SecurityGroupEgress: [{DestinationSecurityGroupId: !Ref ServerGroup, IpProtocol: tcp, FromPort: 8501, ToPort: 8501}]
  FromLoadBalancer:
   Type: AWS::EC2::SecurityGroupIngress
   Condition: HasLoadBalancer
-  Properties: {GroupId: !Ref ServerGroup, SourceSecurityGroupId: !Ref LoadBalancerGroup, IpProtocol: tcp, FromPort: 8501, ToPort: 8501}
+  Properties: {GroupId: !Ref ServerGroup, SourceSecurityGroupId: !Ref LoadBalancerGroup, IpProtocol: tcp, FromPort: 8501, ToPort: 8501,
+   Description: API}
 
+ #trivy:ignore:AWS-0017
  ServerLogs:
   Type: AWS::Logs::LogGroup
+  #checkov:skip=CKV_AWS_158:CloudWatch encrypts it.
   Properties: {LogGroupName: !Sub "/ecs/${Name}", RetentionInDays: !Ref LogDays}
+ #trivy:ignore:AWS-0017
  TaskLogs:
   Type: AWS::Logs::LogGroup
+  #checkov:skip=CKV_AWS_158:CloudWatch encrypts it.
   Properties: {LogGroupName: !Sub "/ecs/${Name}/tasks", RetentionInDays: !Ref LogDays}
+ #trivy:ignore:AWS-0017
  AuditLogs:
   Type: AWS::Logs::LogGroup
+  #checkov:skip=CKV_AWS_158:CloudWatch encrypts it.
   DeletionPolicy: RetainExceptOnCreate
   UpdateReplacePolicy: Retain
   Properties:
@@ -975,59 +1020,55 @@ Resources:
 
 Outputs:
  Address:
-  Description: URL of the servers' API, for CONSUL_HTTP_ADDR.
+  Description: For CONSUL_HTTP_ADDR.
   Value: !If [HasDomain, !Sub "https://server.${Domain}:8501", !Sub "https://server.${Name}.internal:8501"]
   Export: {Name: !Sub "${Name}-address"}
  ServerId:
-  Description: Value that tasks sign into their logins, for CONSUL_ECS_SERVER_ID.
+  Description: For CONSUL_ECS_SERVER_ID.
   Value: !Sub ${Name}.${AWS::Region}.${AWS::AccountId}.lictor
   Export: {Name: !Sub "${Name}-server-id"}
  LoginServerId:
-  Description: Value for lictor login -server-id, at the servers' address or the load balancer.
+  Description: For lictor login -server-id.
   Value: !Sub ${Cluster}/${Name}
  CaSecret:
-  Description: ARN of the secret with the CA certificate, for CONSUL_CACERT_PEM.
+  Description: For CONSUL_CACERT_PEM.
   Value: !Ref CaCert
   Export: {Name: !Sub "${Name}-ca-secret"}
  TaskSecurityGroup:
-  Description: ID of the security group for all tasks of the mesh.
+  Description: For all tasks of the mesh.
   Value: !Ref TaskGroup
   Export: {Name: !Sub "${Name}-task-security-group"}
  TaskPolicy:
-  Description: ARN of the policy for task roles that log in by tags.
+  Description: For task roles that log in by tags.
   Value: !Ref TaskPolicy
   Export: {Name: !Sub "${Name}-task-policy"}
  ExecutionPolicy:
-  Description: ARN of the policy for the tasks' execution roles.
+  Description: For the tasks' execution roles.
   Value: !Ref ExecutionPolicy
   Export: {Name: !Sub "${Name}-execution-policy"}
  SecurityGroup:
-  Description: ID of the servers' security group, for further rules.
+  Description: The servers' group, for further rules.
   Value: !Ref ServerGroup
   Export: {Name: !Sub "${Name}-server-security-group"}
  HostedZone:
-  Description: ID of the private hosted zone with the servers' name, to associate with other VPCs.
+  Description: To associate with other VPCs.
   Value: !GetAtt Namespace.HostedZoneId
  ManagementTokenSecret:
-  Description: ARN of the secret with the management token, for emergencies. Its use fires an alarm.
+  Description: For emergencies. Its use fires an alarm.
   Value: !Ref ManagementToken
  GossipKeySecret:
-  Description: ARN of the secret with the gossip key.
   Value: !Ref GossipKey
  BackupBucket:
-  Description: Name of the bucket with the cluster's record and snapshots.
   Value: !Ref Bucket
  MeshCaKey:
-  Description: ARN of the KMS key for the mesh CA.
   Value: !GetAtt MeshCaKey.Arn
  TaskRoleArn:
-  Description: ARN of the servers' task role.
+  Description: The servers' role.
   Value: !GetAtt ServerRole.Arn
  LoadBalancer:
-  Description: DNS name of the load balancer.
   Condition: HasLoadBalancer
   Value: !GetAtt LoadBalancer.DNSName
  LoadBalancerZone:
-  Description: Hosted zone of the load balancer, for an alias record.
+  Description: For an alias record.
   Condition: HasLoadBalancer
   Value: !GetAtt LoadBalancer.CanonicalHostedZoneID

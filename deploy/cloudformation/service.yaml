@@ -94,6 +94,7 @@ Resources:
     Condition: Relays # load balancer
     Metadata: {cfn-lint: {config: {ignore_checks: [W1030]}}} # Rules rejects the empty default of LoadBalancerSecurityGroup
     Properties: # load balancer
+      Description: Load balancer to the sidecar of Lictor # load balancer
       GroupId: !Ref SecurityGroup # load balancer
       SourceSecurityGroupId: !Ref LoadBalancerSecurityGroup # load balancer
       IpProtocol: tcp # load balancer
@@ -119,6 +120,8 @@ Resources:
           SecurityGroups:
             - !Ref SecurityGroup
             - !ImportValue lictor-task-security-group # mesh
+  #trivy:ignore:AWS-0017
   Logs:
     Type: AWS::Logs::LogGroup
+    #checkov:skip=CKV_AWS_158:CloudWatch encrypts it. Set KmsKeyId if your application's log needs a key of your own.
     Properties: {RetentionInDays: 30}

@@ -61,7 +61,9 @@ func TestCloudFormation_EqualsControlPlane(t *testing.T) {
 		both, variables string // members of a JSON object
 		parameters      map[string]any
 	}{
-		"defaults": {},
+		"defaults":              {},
+		"no reports":            {both: `"audit_reports": false,`},
+		"reads, but no reports": {both: `"audit_reports": false, "audit_reads": true,`},
 		"one server behind a load balancer": {
 			`"servers": 1,`, `"load_balancer": {"clients": ["10.1.0.0/16"]},`, map[string]any{"LoadBalancerClients": "10.1.0.0/16"},
 		},
