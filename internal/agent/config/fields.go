@@ -160,7 +160,7 @@ var auditFields = []field{
 	{key: "audit.sink[*].include", kind: list, inSink: func(s *sink) any { return &s.Include },
 		note: "Patterns of the operations to log, such as GET /v1/kv/* or acl.token.*; empty means all."},
 	{key: "audit.sink[*].exclude", kind: list, inSink: func(s *sink) any { return &s.Exclude },
-		note: "Patterns of the operations not to log."},
+		note: "Patterns of the operations not to log. With accepted-reports, status reports are logged only if denied or failed."},
 	{key: "audit.sink[*].mode", inSink: func(s *sink) any { return &s.Mode }, note: "Permissions of the audit log file, in octal."},
 	{key: "audit.sink[*].name", inSink: func(s *sink) any { return &s.Name }, missingFeature: nothing,
 		note: "Deprecated: name the sink with its block label instead, as in sink \"NAME\" { ... }."},
