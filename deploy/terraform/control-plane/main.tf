@@ -9,6 +9,7 @@ module "execution" {
   permissions_boundary = var.permissions_boundary
 }
 
+#trivy:ignore:AWS-0036 LICTOR_CONTROL_PLANE has the ARNs of the secrets, not their values.
 resource "aws_ecs_task_definition" "server" {
   #checkov:skip=CKV_AWS_336:ECS Exec, which lictor connect uses, does not support a read-only root file system.
   family                   = var.name
@@ -36,6 +37,7 @@ resource "aws_ecs_task_definition" "server" {
 }
 
 resource "aws_ecs_service" "server" {
+  #checkov:skip=CKV_AWS_332:Without platform_version ECS uses the latest. A later plan shows what ECS has reported.
   #checkov:skip=CKV_AWS_333:Only with assign_public_ip, for a VPC without another way out.
   name                          = var.name
   cluster                       = var.cluster

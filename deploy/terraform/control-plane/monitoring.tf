@@ -3,6 +3,7 @@ locals {
   audit_group = "/ecs/${var.name}/audit"
 }
 
+#trivy:ignore:AWS-0017 CloudWatch Logs encrypts logs with its own keys.
 resource "aws_cloudwatch_log_group" "server" {
   #checkov:skip=CKV_AWS_158:Logs have no secrets, and CloudWatch Logs encrypts them with its own keys.
   #checkov:skip=CKV_AWS_338:These logs are for diagnosis. Audit events are kept for a year.
@@ -18,6 +19,7 @@ resource "aws_cloudwatch_log_group" "server" {
 }
 
 # For the tasks of the output mesh. In the servers' group a line of an application could set the metrics of the alarms.
+#trivy:ignore:AWS-0017 CloudWatch Logs encrypts logs with its own keys.
 resource "aws_cloudwatch_log_group" "tasks" {
   #checkov:skip=CKV_AWS_158:CloudWatch Logs encrypts logs with its own keys.
   #checkov:skip=CKV_AWS_338:These logs are for diagnosis. Audit events are kept for a year.
@@ -25,6 +27,7 @@ resource "aws_cloudwatch_log_group" "tasks" {
   retention_in_days = var.log_days
 }
 
+#trivy:ignore:AWS-0017 CloudWatch Logs encrypts logs with its own keys.
 resource "aws_cloudwatch_log_group" "audit" {
   #checkov:skip=CKV_AWS_158:Audit events have hashes in place of secrets, and CloudWatch Logs encrypts them with its own keys.
   name              = local.audit_group
@@ -105,6 +108,7 @@ locals {
 }
 
 # The default policy of a topic lets the alarms of its account publish.
+#trivy:ignore:AWS-0095 Notifications have no secrets, and CloudWatch cannot publish to a topic with the AWS managed key.
 resource "aws_sns_topic" "alarms" {
   #checkov:skip=CKV_AWS_26:Notifications have no secrets, and CloudWatch cannot publish to a topic with the AWS managed key.
   count = length(var.alarm_emails) > 0 ? 1 : 0

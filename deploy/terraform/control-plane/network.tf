@@ -64,6 +64,7 @@ resource "aws_service_discovery_service" "server" {
 }
 
 resource "aws_security_group" "server" {
+  #checkov:skip=CKV_AWS_382:The module cannot know the addresses of AWS's APIs, registries, identity providers and peers.
   name_prefix = "${var.name}-"
   description = "Lictor servers"
   vpc_id      = var.vpc

@@ -2,6 +2,7 @@
 # deleted secret for 30 days.
 
 # Terraform creates them without values, and the first server fills them: no value enters the state.
+#trivy:ignore:AWS-0098 With another key each execution role would need that key for the CA's certificate.
 resource "aws_secretsmanager_secret" "generated" {
   #checkov:skip=CKV_AWS_149:Reading a value needs its own permission. With another key each execution role would need that key for the CA's certificate.
   #checkov:skip=CKV2_AWS_57:The servers renew certificates themselves, and the token's rotation needs a deployment: docs/operate/runbooks.md.
@@ -51,6 +52,7 @@ resource "aws_kms_key" "state" {
   })
 }
 
+#trivy:ignore:AWS-0089 Access logs need a second bucket. CloudTrail's data events can record access.
 resource "aws_s3_bucket" "state" {
   #checkov:skip=CKV_AWS_18:Access logs need a second bucket. Only the servers and snapshot_readers can read, and CloudTrail's data events can record that.
   #checkov:skip=CKV_AWS_144:A replica in another region would be a second copy of all secrets, and is the operator's choice.

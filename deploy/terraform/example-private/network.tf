@@ -1,3 +1,5 @@
+# tflint-ignore-file: terraform_required_providers # The modules set the versions. Terraform allows one such block, which may be yours.
+
 # Up to three zones, each with its own NAT gateway: servers need S3 and ECS to recover from the loss of a zone.
 locals {
   network = "10.42.0.0/16"
@@ -15,6 +17,7 @@ data "aws_availability_zones" "all" {
   }
 }
 
+#trivy:ignore:AWS-0178 Flow logs belong to the account's own logging.
 resource "aws_vpc" "main" {
   #checkov:skip=CKV2_AWS_11:Flow logs belong to the account's own logging.
   cidr_block           = local.network

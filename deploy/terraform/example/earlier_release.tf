@@ -1,3 +1,5 @@
+# tflint-ignore-file: terraform_required_providers # The modules set the versions. Terraform allows one such block, which may be yours.
+
 # Earlier releases of this example used the module servers. With their state, a plan fails here instead of deleting the servers' data.
 moved {
   from = module.servers.aws_efs_file_system.data

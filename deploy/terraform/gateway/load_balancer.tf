@@ -6,6 +6,7 @@ locals {
   )
 }
 
+#trivy:ignore:AWS-0053 It is the entry for load_balancer.clients, and admits no others. load_balancer.internal makes it private.
 resource "aws_lb" "gateway" {
   #checkov:skip=CKV_AWS_150:It has no data, and AWS would refuse in the middle of a destroy.
   #checkov:skip=CKV_AWS_91:Only TLS listeners write access logs, and TLS ends at the gateway, which has its own.
@@ -56,6 +57,7 @@ resource "aws_lb_listener" "gateway" {
   }
 }
 
+#trivy:ignore:AWS-0099 A new description would replace the groups that exist.
 resource "aws_security_group" "load_balancer" {
   #checkov:skip=CKV_AWS_23:A new description would replace the groups that exist.
   count       = var.load_balancer == null ? 0 : 1
@@ -82,6 +84,7 @@ resource "aws_vpc_security_group_egress_rule" "gateways" {
 }
 
 # The tasks have it too, so that the load balancer reaches them.
+#trivy:ignore:AWS-0099 A new description would replace the groups that exist.
 resource "aws_security_group" "gateway" {
   #checkov:skip=CKV_AWS_23:A new description would replace the groups that exist.
   count       = var.load_balancer == null ? 0 : 1

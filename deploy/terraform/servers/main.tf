@@ -1,6 +1,9 @@
 # With cloudwatch_logs, servers write their log there, and the tasks of the output mesh theirs. It exists without that too, so
 # that switching it off deletes no logs.
+#trivy:ignore:AWS-0017 CloudWatch Logs encrypts logs with its own keys.
 resource "aws_cloudwatch_log_group" "consul" {
+  #checkov:skip=CKV_AWS_158:CloudWatch Logs encrypts logs with its own keys.
+  #checkov:skip=CKV_AWS_338:log_days sets the retention.
   name              = local.log_group
   retention_in_days = var.log_days
 
@@ -36,7 +39,9 @@ resource "aws_service_discovery_service" "server" {
   }
 }
 
+#trivy:ignore:AWS-0099 A new description would replace the groups that exist.
 resource "aws_security_group" "server" {
+  #checkov:skip=CKV_AWS_23:A new description would replace the groups that exist.
   name_prefix = "${var.name}-"
   vpc_id      = var.vpc
 }
@@ -46,7 +51,9 @@ locals {
   open  = { for pair in setproduct(keys(local.ports), var.clients) : "${pair[0]} ${pair[1]}" => { port = local.ports[pair[0]], from = pair[1] } }
 }
 
+#trivy:ignore:AWS-0124 An upgrade of this older module changes no rule that exists.
 resource "aws_vpc_security_group_ingress_rule" "clients" {
+  #checkov:skip=CKV_AWS_23:An upgrade of this older module changes no rule that exists.
   for_each          = local.open
   security_group_id = aws_security_group.server.id
   cidr_ipv4         = each.value.from
@@ -56,19 +63,25 @@ resource "aws_vpc_security_group_ingress_rule" "clients" {
 }
 
 # The servers reach each other and their disks.
+#trivy:ignore:AWS-0124 An upgrade of this older module changes no rule that exists.
 resource "aws_vpc_security_group_ingress_rule" "servers" {
+  #checkov:skip=CKV_AWS_23:An upgrade of this older module changes no rule that exists.
   security_group_id            = aws_security_group.server.id
   referenced_security_group_id = aws_security_group.server.id
   ip_protocol                  = "-1"
 }
 
+#trivy:ignore:AWS-0104 The module cannot know the addresses of AWS's APIs, registries, identity providers and peers.
+#trivy:ignore:AWS-0124 An upgrade of this older module changes no rule that exists.
 resource "aws_vpc_security_group_egress_rule" "all" {
+  #checkov:skip=CKV_AWS_23:An upgrade of this older module changes no rule that exists.
   security_group_id = aws_security_group.server.id
   cidr_ipv4         = "0.0.0.0/0"
   ip_protocol       = "-1"
 }
 
 resource "aws_efs_file_system" "data" {
+  #checkov:skip=CKV_AWS_184:Another key would replace the file system, and lose its data.
   encrypted = true
 
   tags = {

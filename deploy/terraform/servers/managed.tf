@@ -2,7 +2,10 @@
 data "aws_partition" "current" {}
 
 # Terraform creates them without values, and the first server fills them: no value enters the state.
+#trivy:ignore:AWS-0098 With another key each execution role would need that key for the CA's certificate.
 resource "aws_secretsmanager_secret" "generated" {
+  #checkov:skip=CKV_AWS_149:With another key each execution role would need that key for the CA's certificate.
+  #checkov:skip=CKV2_AWS_57:The servers renew certificates themselves, and the token's rotation needs a deployment.
   for_each    = var.secrets == null ? { ca_cert = "ca-cert", ca_key = "ca-key", gossip_key = "gossip-key", management_token = "management-token" } : {}
   name_prefix = "${var.name}-${each.value}-"
 }
@@ -27,7 +30,11 @@ resource "aws_efs_access_point" "shared" {
   }
 }
 
+#trivy:ignore:AWS-0089 Access logs need a second bucket. CloudTrail's data events can record access.
 resource "aws_s3_bucket" "backups" {
+  #checkov:skip=CKV_AWS_18:Access logs need a second bucket. CloudTrail's data events can record access.
+  #checkov:skip=CKV_AWS_144:A replica would be a second copy of all secrets.
+  #checkov:skip=CKV2_AWS_62:Nothing consumes notifications.
   count         = local.managed ? 1 : 0
   bucket_prefix = "${substr(replace(lower(var.name), "_", "-"), 0, 28)}-backups-"
   force_destroy = var.destroy_backups
@@ -65,6 +72,7 @@ resource "aws_s3_bucket_versioning" "backups" {
 }
 
 resource "aws_s3_bucket_lifecycle_configuration" "backups" {
+  #checkov:skip=CKV_AWS_300:The rule aborts failed uploads below the prefix that the servers write to.
   count  = length(aws_s3_bucket.backups)
   bucket = aws_s3_bucket_versioning.backups[0].bucket
 

@@ -124,6 +124,7 @@ locals {
       local.changes[i],
     )],
     [for c in concat([local.sidecar], [for c in [local.drain] : c if var.drain && local.port != 0]) : merge(
+      # tflint-ignore: terraform_empty_list_equality # Some values are numbers or booleans, which have no length.
       { for key, value in c : key => value if value != null && value != [] },
       { for key, value in { logConfiguration = local.logs } : key => value if length(value) > 0 },
     )],

@@ -134,6 +134,7 @@ variable "envoy_image" {
   default     = null
 }
 
+# tflint-ignore: terraform_unused_declarations # It exists for the message of its validation.
 variable "rollback" {
   description = "Must be false: only the tasks of the module sidecar support it."
   type        = bool
@@ -146,6 +147,7 @@ variable "rollback" {
   }
 }
 
+# tflint-ignore: terraform_unused_declarations # It exists for the message of its validation.
 variable "load_balancer_port" {
   description = "Must be 0: only the tasks of the module sidecar support it."
   type        = number

@@ -17,6 +17,7 @@ data "aws_ecs_cluster" "other" {
   cluster_name = each.key
 }
 
+#trivy:ignore:AWS-0034 Container Insights costs extra, and the alarms do not need it.
 resource "aws_ecs_cluster" "new" {
   #checkov:skip=CKV_AWS_65:Container Insights costs extra, and the alarms do not need it.
   count = var.existing ? 0 : 1

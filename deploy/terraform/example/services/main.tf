@@ -26,6 +26,7 @@ module "service" {
 }
 
 resource "aws_security_group" "outbound" {
+  #checkov:skip=CKV_AWS_382:Registries and AWS's APIs have no fixed addresses.
   #checkov:skip=CKV2_AWS_5:The module service attaches it.
   name_prefix = "mesh-outbound-"
   description = "Outbound traffic of the example"
@@ -37,6 +38,7 @@ resource "aws_security_group" "outbound" {
   }
 }
 
+#trivy:ignore:AWS-0104 Registries and AWS's APIs have no fixed addresses.
 resource "aws_vpc_security_group_egress_rule" "all" {
   description       = "Registries and AWS"
   security_group_id = aws_security_group.outbound.id
