@@ -36,7 +36,7 @@ const (
 	connectProxyUser
 )
 
-// Ports that the security group of checks opens to its members. Listeners have consecutive ones.
+// The security group of checks opens appPort to its members, and the consecutive ports of the listeners.
 const (
 	appPort      = 9090
 	relayPort    = 20080 // load_balancer_port
@@ -100,6 +100,7 @@ type infrastructure struct {
 	ShiftRole                    string            // with which ECS and CodeDeploy change a listener
 	Registry                     string            // ARN of a service in Cloud Map
 	GatewayService, StackCluster string
+	JourneyGroup, JourneyRole    string // a security group and an execution role, which know nothing of the mesh
 
 	aws          aws.Config
 	logsEndpoint string // "" for the default
@@ -109,6 +110,8 @@ type infrastructure struct {
 	terraform func(ctx context.Context, args ...string) (string, error)
 	workDir   string // for files of the run
 	began     time.Time
+	// deregistrationLag is how long ECS may treat a deregistered task definition as active.
+	deregistrationLag time.Duration
 }
 
 // demoService has the names of a service of the example.

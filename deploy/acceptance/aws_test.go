@@ -143,7 +143,8 @@ func (a *awsAccount) infrastructure() *infrastructure {
 	const maxClockOffset = 5 * time.Minute // AWS accepts no more
 	return &infrastructure{
 		Name: a.record.Name, Cluster: a.record.Name, aws: a.config, shell: shell, terraform: a.terraform,
-		began: time.Now().Add(-maxClockOffset),
+		began:             time.Now().Add(-maxClockOffset),
+		deregistrationLag: 10 * time.Minute, // by the reference of DeregisterTaskDefinition
 	}
 }
 
@@ -221,9 +222,9 @@ func (a *awsAccount) writeExample(needed request) error {
 	files := map[string]object{
 		"acceptance.auto.tfvars.json": {
 			"name": a.record.Name, "cluster": a.record.Name, "existing_cluster": false, "other_clusters": []string{}, "restore_from": nil,
-			"demo": true, "deletion_protection": false, "acceptance": needed,
+			"demo": true, "deletion_protection": false, "allow_rollback": true, "execution_roles": []string{}, "acceptance": needed,
 		},
-		"acceptance_override.tf.json": {"module": object{"control_plane": object{"allow_rollback": true}}},
+		"acceptance_override.tf.json": {"module": object{"control_plane": object{"controller_clusters": "${local.check_clusters}"}}},
 	}
 	for name, content := range files {
 		if err := os.WriteFile(filepath.Join(a.exampleDir(), name), []byte(encode(content)), 0o600); err != nil {
@@ -250,10 +251,10 @@ func (a *awsAccount) destroy(ctx context.Context) error {
 			problems = append(problems, describeLeft("the stack "+s.Name+suffix, s.deleteStack(ctx, suffix)))
 		}
 	}
-	problems = append(problems,
-		describeLeft("the ECS services "+checkPrefix+"* in the cluster "+s.Cluster, s.deleteServices(ctx)),
-		describeLeft("the task definitions "+s.Name+"-*", s.deregisterDefinitions(ctx)),
-	)
+	for _, cluster := range []string{s.Cluster, s.Cluster + journeyCluster} {
+		problems = append(problems, describeLeft("the ECS services "+checkPrefix+"* in the cluster "+cluster, s.deleteServices(ctx, cluster)))
+	}
+	problems = append(problems, describeLeft("the task definitions "+s.Name+"-*", s.deregisterDefinitions(ctx)))
 	if _, err := a.terraform(ctx, "destroy", "-auto-approve", "-input=false"); err != nil {
 		addresses, _ := a.terraform(context.WithoutCancel(ctx), "state", "list") // without the list the error still has the remedy
 		problems = append(problems, describeLeft("these resources of Terraform:\n"+indent(addresses)+"\n", err))
@@ -274,9 +275,9 @@ func describeLeft(what string, err error) error {
 }
 
 // deleteServices deletes the ECS services of checks, and waits until they no longer use what Terraform has created.
-func (s *session) deleteServices(ctx context.Context) error {
+func (s *session) deleteServices(ctx context.Context, cluster string) error {
 	var deleted []string
-	for pages := ecs.NewListServicesPaginator(s.ecs, &ecs.ListServicesInput{Cluster: &s.Cluster}); pages.HasMorePages(); {
+	for pages := ecs.NewListServicesPaginator(s.ecs, &ecs.ListServicesInput{Cluster: &cluster}); pages.HasMorePages(); {
 		page, err := pages.NextPage(ctx)
 		if errorCode(err) == "ClusterNotFoundException" {
 			return nil
@@ -293,14 +294,17 @@ func (s *session) deleteServices(ctx context.Context) error {
 
 	var problems []error
 	for _, arn := range deleted {
-		_, err := s.ecs.DeleteService(ctx, &ecs.DeleteServiceInput{Cluster: &s.Cluster, Service: &arn, Force: new(true)})
+		// A killed run can leave tasks that lictor leave has protected for 48 hours, and AWS does not document that a deletion stops those.
+		// If that matters and this request fails, the wait below reports the service.
+		_ = s.releaseTasks(ctx, cluster, path.Base(arn))
+		_, err := s.ecs.DeleteService(ctx, &ecs.DeleteServiceInput{Cluster: &cluster, Service: &arn, Force: new(true)})
 		problems = append(problems, err)
 	}
 	if err := errors.Join(problems...); err != nil {
 		return err
 	}
 	for _, arn := range deleted {
-		in := &ecs.DescribeServicesInput{Cluster: &s.Cluster, Services: []string{arn}}
+		in := &ecs.DescribeServicesInput{Cluster: &cluster, Services: []string{arn}}
 		if err := ecs.NewServicesInactiveWaiter(s.ecs).Wait(ctx, in, awaitTimeout); err != nil {
 			return err
 		}

@@ -13,6 +13,8 @@ type check struct {
 	source     string // the file that makes the assumption, if it is one of the local AWS or of the manual
 	run        func(*trial)
 
+	formerNames []string // of released checks that it has replaced, which still select it
+
 	needs  []feature      // beside those of its group
 	mesh   []string       // its services with a sidecar, apart from callers
 	target *targetRequest // nil without a load balancer
@@ -48,7 +50,14 @@ func groups() []*group {
 			name: "no_secret_values", run: noSecretValues, assumption: "Terraform's state has the servers' secrets without their values",
 		}}},
 		{name: "start", needs: []feature{runningTasks}, checks: startChecks()},
-		{name: "short", needs: []feature{runningTasks, ownResources}, concurrent: true, checks: riskiestChecks()},
+		// The journey replaces the name table, so it runs alone, and before the checks that write theirs.
+		{name: "short", needs: []feature{runningTasks, ownResources}, checks: []*check{{
+			name: "journey", formerNames: []string{"rollback_behind_alb", "beside_service_connect"},
+			run: wholeJourney, mesh: []string{journeyWeb, journeyStock}, target: oneGroup, tasks: 5, minutes: 50,
+			assumption: "from Service Connect into the mesh and out again, only a bad revision fails calls, and that is rolled back",
+			source:     "docs/operate/move.md",
+		}}},
+		{name: "platform", needs: []feature{runningTasks, ownResources}, concurrent: true, checks: platformChecks()},
 		{name: "tasks", needs: []feature{runningTasks, ownResources}, concurrent: true, checks: taskChecks()},
 		{name: "deployments", needs: []feature{runningTasks, ownResources}, concurrent: true, checks: deploymentChecks()},
 		{name: "servers", needs: []feature{runningTasks}, checks: serverChecks()},
@@ -81,26 +90,18 @@ func startChecks() []*check {
 	}}
 }
 
-func riskiestChecks() []*check {
+func platformChecks() []*check {
 	return []*check{{
 		name: "deployment_calls", run: deploymentCalls, mesh: []string{"deployed"}, target: oneGroup, tasks: 5, minutes: 9,
-		assumption: "no call fails during a rolling deployment, through the mesh or through a load balancer",
+		assumption: "no call fails during a rolling deployment, through the built-in proxy or through a load balancer",
 		source:     "docs/ecs/ecs-tasks.md",
-	}, {
-		name: "rollback_behind_alb", run: rollbackBehindALB, mesh: []string{"rolled-back"}, target: oneGroup, tasks: 3, minutes: 10,
-		assumption: "the mesh has ECS roll back a revision that fails only the calls of a load balancer",
-		source:     "docs/ecs/load-balancer.md",
-	}, {
-		name: "beside_service_connect", run: besideServiceConnect, mesh: []string{"connected"}, target: oneGroup, tasks: 2, minutes: 6,
-		assumption: "Service Connect runs beside the sidecar, writes /etc/hosts before it, and calls the application on loopback",
-		source:     "docs/operate/move.md",
 	}, {
 		name: "restarted_container", run: restartedContainer, mesh: []string{"restarted"}, tasks: 2, minutes: 6,
 		assumption: "a container that its restartPolicy restarts keeps its task and its volume, and gets calls again",
 		source:     localAWS + "taskrun/container.go",
 	}, {
 		name: "restarted_exec_agent", run: restartedExecAgent, tasks: 1, minutes: 5,
-		assumption: "Session Manager still reaches a container that its restartPolicy has restarted",
+		assumption: "Session Manager reaches a container, and may lose it when its restartPolicy restarts it",
 		source:     localAWS + "tunnel/manager.go",
 	}, {
 		name: "metric_lines", run: metricLines, mesh: []string{"logged"}, tasks: 2, minutes: 6,
@@ -203,8 +204,8 @@ func deploymentChecks() []*check {
 		assumption: "StopServiceDeployment rolls back, keeps the target, and can be repeated five times a second",
 		source:     localECS + "deployment.go",
 	}, {
-		name: "inactive_rollback", run: inactiveRollback, tasks: 2, minutes: 7,
-		assumption: "ECS rolls back to a task definition that is deregistered, and starts tasks of it",
+		name: "inactive_rollback", run: inactiveRollback, tasks: 2, minutes: 17,
+		assumption: "ECS rolls back to a task definition that was deregistered over ten minutes ago, and starts tasks of it",
 		source:     "docs/mesh/canary.md",
 	}, {
 		name: "scarce_room", run: scarceRoom, tasks: 4, minutes: 5,
@@ -311,8 +312,9 @@ func selectChecks(list string) (selected []*check, err error) {
 	var known []string
 	for _, g := range groups() {
 		for _, c := range g.checks {
-			known = append(known, g.name, c.name)
-			if len(names) == 0 || slices.Contains(names, g.name) || slices.Contains(names, c.name) {
+			own := append([]string{g.name, c.name}, c.formerNames...)
+			known = append(known, own...)
+			if len(names) == 0 || slices.ContainsFunc(own, func(name string) bool { return slices.Contains(names, name) }) {
 				selected = append(selected, c)
 			}
 		}

@@ -41,9 +41,13 @@ func serve(name string, flags ...string) string {
 
 func server(name string) object { return application(serve(name)) }
 
+// brokenResponse is that of brokenServer, as callLoop logs it.
+const brokenResponse = "This revision of broken fails on purpose. 500"
+
 // brokenServer fails every call but those of /health.
-func brokenServer() object {
-	return application("lictor demo-service 127.0.0.1:9091 &", serve("broken", "-broken", "-upstream health=127.0.0.1:9091"))
+func brokenServer(host string) object {
+	const broken = "lictor demo-service -name broken -broken -upstream health=127.0.0.1:9091 %s:%d &"
+	return application("lictor demo-service 127.0.0.1:9091 &", fmt.Sprintf(broken, host, appPort))
 }
 
 // late returns a revision that becomes healthy as late as consul-ecs-drain does with rollback.

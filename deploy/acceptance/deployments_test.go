@@ -116,9 +116,11 @@ func stopRollsBack(t *trial) {
 func inactiveRollback(t *trial) {
 	s := t.start(plain(server("old")))
 	old := s.awaitTask()
-	deployment := s.deploy(late())
 	_, err := t.ecs.DeregisterTaskDefinition(t.ctx, &ecs.DeregisterTaskDefinitionInput{TaskDefinition: old.TaskDefinitionArn})
 	t.must(err)
+	t.pause(t.deregistrationLag)
+
+	deployment := s.deploy(late())
 	s.record(deployment, sample.hasTwoTasks)
 	t.must(t.stopDeployment(deployment))
 	t.wantStatus(s.record(deployment, sample.ended), types.ServiceDeploymentStatusRollbackSuccessful)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -33,9 +34,31 @@ const (
 
 func runTests(m *testing.M) { harness.Suite{}.Main(m) }
 
-func TestLocal_Passes(t *testing.T) {
+// The checks after the journey show that it leaves the mesh and the demo in order.
+func TestLocal_PassesJourney(t *testing.T) {
 	tier.In(t, "release:acceptance-short")
-	checkPasses(t, "state,start,short,servers")
+	checkPasses(t, "short,shared_hosts,stop_order")
+}
+
+// Every command succeeds here, so only the customer's count can fail the journey.
+func TestLocal_JourneyWithFailedCalls(t *testing.T) {
+	tier.In(t, "release:acceptance-switches")
+	outage := stage{name: "an outage", run: func(j *journey) {
+		j.replaceTasks(func() { j.stop(j.stock.awaitTask()) }, j.stock)
+	}}
+	r := newLocalRunner(t, "journey", &localAccount{t: t, withoutMesh: true})
+	r.checks[0].run = func(t *trial) { runStages(t, []stage{stages[0], outage}) }
+
+	ok := r.run(t.Context(), t.Context())
+	got := r.results[r.checks[0]]
+	if ok || !regexp.MustCompile(`an outage: [1-9]\d* of \d+ calls failed, one with`).MatchString(got.text) {
+		t.Errorf("got %s\nwant a failure with the count of the outage", got)
+	}
+}
+
+func TestLocal_PassesPlatform(t *testing.T) {
+	tier.In(t, "release:acceptance-platform")
+	checkPasses(t, "state,start,platform,servers")
 }
 
 func TestLocal_PassesTasks(t *testing.T) {
@@ -50,7 +73,8 @@ func TestLocal_PassesDeployments(t *testing.T) {
 
 // checkPasses runs the checks that the option -checks would select.
 func checkPasses(t *testing.T, checks string) {
-	r, ok := runLocally(t, checks, &localAccount{t: t})
+	r := newLocalRunner(t, checks, &localAccount{t: t})
+	ok := r.run(t.Context(), t.Context())
 	t.Logf("REPORT: %s", r.summary())
 	for _, c := range r.checks {
 		if result := r.results[c]; result.outcome == notRun {
@@ -85,7 +109,8 @@ func TestLocal_OtherBehavior(t *testing.T) {
 		a.behaviors[serviceOf(name)] = tt.behavior
 	}
 
-	r, _ := runLocally(t, strings.Join(names, ","), a)
+	r := newLocalRunner(t, strings.Join(names, ","), a)
+	r.run(t.Context(), t.Context())
 	for _, c := range r.checks {
 		got, want := r.results[c], tests[c.name].want
 		if got.outcome != failed || !strings.Contains(got.text, want) {
@@ -94,12 +119,11 @@ func TestLocal_OtherBehavior(t *testing.T) {
 	}
 }
 
-func runLocally(t *testing.T, names string, a *localAccount) (r *runner, ok bool) {
-	harness.Need(t, "haproxy", "nft", "socat", "curl", "jq", realenvoy.Path(t))
+func newLocalRunner(t *testing.T, names string, a *localAccount) *runner {
+	harness.Need(t, "haproxy", "nft", "socat", "curl", "jq", "aws", realenvoy.Path(t))
 	selected, err := selectChecks(names)
 	harness.Must(t, err)
-	r = &runner{account: a, where: "the local AWS", checks: selected, workDir: t.TempDir(), out: t.Output()}
-	return r, r.run(t.Context(), t.Context())
+	return &runner{account: a, where: "the local AWS", checks: selected, workDir: t.TempDir(), out: t.Output()}
 }
 
 // localAccount is the local AWS, with the laptop of its admin.
@@ -131,7 +155,9 @@ func (a *localAccount) destroy(context.Context) error { return nil }
 
 func (a *localAccount) create(_ context.Context, needed request) (*infrastructure, error) {
 	began := time.Now()
-	s := harness.New(a.t, harness.Config{Servers: 3, AllowRollback: true, SecurityGroups: true, WithoutMesh: a.withoutMesh})
+	s := harness.New(a.t, harness.Config{
+		Servers: 3, AllowRollback: true, SecurityGroups: true, WithoutMesh: a.withoutMesh, OtherCluster: controlplane.Cluster + journeyCluster,
+	})
 	a.system = s
 	s.AWS.SetDeploymentBehavior("", ecsdeploy.Behavior{Minute: localMinute})
 	for name, behavior := range a.behaviors {
@@ -148,6 +174,8 @@ func (a *localAccount) create(_ context.Context, needed request) (*infrastructur
 	for _, name := range needed.MeshServices {
 		infra.Roles[name] = a.createRole(infra.Name, name)
 	}
+	infra.JourneyGroup = s.VPC.CreateGroup("journey")
+	infra.JourneyRole = a.createRole(infra.Name, "execution") // it may not read the CA's secret
 	infra.Targets = a.createTargets(infra.CheckGroup, needed.Targets)
 	if !a.withoutMesh {
 		infra.Bucket = s.Plane.Config.Bucket
@@ -196,7 +224,7 @@ func (a *localAccount) startDemo(infra *infrastructure) {
 func (a *localAccount) createGroup(listeners int) string {
 	vpc := a.system.VPC
 	id := vpc.CreateGroup("checks")
-	for from, to := range map[int]int{appPort: appPort, relayPort: relayPort, listenerPort: listenerPort + listeners} {
+	for from, to := range map[int]int{appPort: appPort, listenerPort: listenerPort + listeners} {
 		vpc.Authorize(controlplane.Rule{Group: id, Protocol: "tcp", FromPort: from, ToPort: to, PeerGroup: id})
 	}
 	return id

@@ -9,7 +9,8 @@ variable "acceptance" {
 }
 
 locals {
-  check_mesh = module.control_plane.mesh
+  check_mesh     = module.control_plane.mesh
+  check_clusters = [{ arn = module.cluster.arn }, { arn = aws_ecs_cluster.journey.arn }] # overrides controller_clusters
   check_groups = merge([
     for name, target in var.acceptance.targets : { for i in range(target.shifted_by == "" ? 1 : 2) : "${name}-${i}" => target }
   ]...)
@@ -23,7 +24,7 @@ resource "aws_security_group" "checks" {
 
 # The sidecar's port is left to the module's group.
 resource "aws_vpc_security_group_ingress_rule" "checks" {
-  for_each                     = { application = [9090, 9090], relay = [20080, 20080], listeners = [8000, 8099] }
+  for_each                     = { application = [9090, 9090], listeners = [8000, 8099] }
   description                  = each.key
   security_group_id            = aws_security_group.checks.id
   referenced_security_group_id = aws_security_group.checks.id
@@ -70,6 +71,37 @@ module "check_execution" {
   name                 = "${var.name}-check"
   secrets              = [local.check_mesh.https_ca_secret]
   permissions_boundary = var.permissions_boundary
+}
+
+resource "aws_ecs_cluster" "journey" {
+  name = "${var.name}-journey"
+}
+
+# The journey adds the inbound rules. Some name the group of the checks, which can be deleted only after this one.
+resource "aws_security_group" "journey" {
+  name_prefix = "${var.name}-journey-"
+  description = "The services that move into the mesh"
+  vpc_id      = aws_security_group.checks.vpc_id
+}
+
+resource "aws_vpc_security_group_egress_rule" "journey" {
+  description       = "Registries, AWS and each other"
+  security_group_id = aws_security_group.journey.id
+  cidr_ipv4         = "0.0.0.0/0"
+  ip_protocol       = "-1"
+}
+
+# The import's shared.sh adds the policy that the sidecar needs.
+resource "aws_iam_role" "journey" {
+  name_prefix           = "${var.name}-journey-"
+  permissions_boundary  = var.permissions_boundary
+  assume_role_policy    = aws_iam_role.check["caller"].assume_role_policy
+  force_detach_policies = true
+}
+
+resource "aws_iam_role_policy_attachment" "journey" {
+  role       = aws_iam_role.journey.name
+  policy_arn = "arn:${data.aws_partition.current.partition}:iam::aws:policy/service-role/AmazonECSTaskExecutionRolePolicy"
 }
 
 resource "aws_lb" "checks" {
@@ -225,6 +257,8 @@ output "acceptance" {
     Registry       = aws_service_discovery_service.check.arn
     GatewayService = "${var.name}-gateway"
     StackCluster   = aws_ecs_cluster.stacks.arn
+    JourneyGroup   = aws_security_group.journey.id
+    JourneyRole    = aws_iam_role.journey.arn
     Targets = { for name, target in var.acceptance.targets : name => {
       URL      = "http://${aws_lb.checks[0].dns_name}:${target.port}/"
       Listener = aws_lb_listener.check[name].arn

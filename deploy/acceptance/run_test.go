@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
+
+	"github.com/lictor/lictor/internal/lib/plural"
 )
 
 const (
@@ -78,8 +80,8 @@ func (r *runner) runnable() []*check {
 // estimate returns the time and the cost of checks on AWS.
 func estimate(checks []*check) string {
 	minutes := estimateMinutes(checks)
-	return fmt.Sprintf("%d checks take about %d minutes and cost about $%.2f on AWS, by an estimate. They need 6 vCPUs of Fargate's quota.",
-		len(checks), minutes, dollarsAnHour*float64(minutes)/60)
+	return fmt.Sprintf("A run of %s takes about %d minutes and costs about $%.2f on AWS, by an estimate. It needs 6 vCPUs of Fargate.",
+		plural.Count(len(checks), "check"), minutes, dollarsAnHour*float64(minutes)/60)
 }
 
 func estimateMinutes(checks []*check) int {
@@ -147,15 +149,20 @@ func (r *runner) runChecks(ctx, cleanupCtx context.Context, s *session, checks [
 func (r *runner) runCheck(cleanupCtx context.Context, t *trial) {
 	ctx := t.ctx
 	began := time.Now()
+	t.progress = func(text string) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		fmt.Fprintf(r.out, "%-8v %s: %s\n", time.Since(began).Round(time.Second), t.check.name, text)
+	}
 	t.step(func() { t.check.run(t) })
-	outcome := result{check: t.check, outcome: passed, text: strings.Join(t.notes, "; "), took: time.Since(began)}
+	outcome := result{check: t.check, outcome: passed, text: strings.Join(t.notes, "\n"), took: time.Since(began)}
 	switch {
 	case t.failure != "" && ctx.Err() != nil:
 		outcome.outcome = notRun
 		outcome.text = "interrupted"
 	case t.failure != "":
 		outcome.outcome = failed
-		outcome.text = t.failure
+		outcome.text = strings.Join(append(t.notes, t.failure), "\n")
 		for _, s := range t.services {
 			t.step(s.diagnose)
 		}

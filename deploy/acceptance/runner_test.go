@@ -189,6 +189,11 @@ func TestChecks_AreSelectedByName(t *testing.T) {
 			t.Errorf("the source of %s: %v", c.name, err)
 		}
 	}
+	for _, names := range []string{"short", "rollback_behind_alb", "beside_service_connect,journey"} {
+		if selected, err := selectChecks(names); len(selected) != 1 || selected[0].name != "journey" {
+			t.Errorf("selectChecks(%q) returns %d checks and %v, want only the journey", names, len(selected), err)
+		}
+	}
 	if _, err := selectChecks("short,typo"); err == nil {
 		t.Error("selectChecks(short,typo) succeeds")
 	}

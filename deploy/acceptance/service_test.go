@@ -2,6 +2,7 @@ package acceptance
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -25,6 +26,10 @@ type definition struct {
 	containers []object
 	mesh       string   // the service in the mesh; "" for no sidecar
 	flags      []string // further ones of lictor task-definition
+
+	// These replace mesh for a service that is imported.
+	role   string // the service whose task role it has
+	config string // the file for lictor task-definition; "" for no sidecar
 }
 
 func plain(containers ...object) definition { return definition{containers: containers} }
@@ -96,15 +101,15 @@ func (s *service) register(d definition) string {
 	}
 	text := encode(object{
 		"family": s.family(), "cpu": "256", "memory": "1024", "networkMode": "awsvpc", "requiresCompatibilities": []string{"FARGATE"},
-		"taskRoleArn": t.Roles[cmp.Or(d.mesh, callerService)], "executionRoleArn": t.ExecutionRole,
+		"taskRoleArn": t.Roles[cmp.Or(d.mesh, d.role, callerService)], "executionRoleArn": t.ExecutionRole,
 		"containerDefinitions": d.containers, "volumes": []object{{"name": volumeName}},
 	})
-	if d.mesh != "" {
+	switch {
+	case d.config != "":
+		text = t.addSidecar(text, "-config", d.config)
+	case d.mesh != "":
 		t.must(t.prepareMesh())
-		command := slices.Concat([]string{"lictor", "task-definition", "-kind=sidecar", "-service=" + d.mesh}, t.ServerFlags, d.flags)
-		var err error
-		text, err = t.shell(t.ctx, "printf %s "+shellquote.Quote(text)+" | "+shellquote.Command(command...)+" -")
-		t.must(err)
+		text = t.addSidecar(text, slices.Concat([]string{"-kind=sidecar", "-service=" + d.mesh}, t.ServerFlags, d.flags)...)
 	}
 
 	var in ecs.RegisterTaskDefinitionInput
@@ -112,6 +117,12 @@ func (s *service) register(d definition) string {
 	out, err := t.ecs.RegisterTaskDefinition(t.ctx, &in)
 	t.must(err)
 	return *out.TaskDefinition.TaskDefinitionArn
+}
+
+func (t *trial) addSidecar(definition string, flags ...string) string {
+	out, err := t.shell(t.ctx, "printf %s "+shellquote.Quote(definition)+" | lictor task-definition "+shellquote.Command(flags...)+" -")
+	t.must(err)
+	return out
 }
 
 func withTasks(n int32) option { return func(in *ecs.CreateServiceInput) { in.DesiredCount = &n } }
@@ -129,9 +140,13 @@ func (t *trial) target() target { return t.Targets[t.check.name] }
 // behindBalancer registers a port in the check's first target group.
 func (t *trial) behindBalancer(container string, port int32) option {
 	return func(in *ecs.CreateServiceInput) {
-		in.LoadBalancers = []types.LoadBalancer{{TargetGroupArn: &t.target().Groups[0], ContainerName: &container, ContainerPort: &port}}
+		in.LoadBalancers = t.loadBalancers(container, port)
 		in.HealthCheckGracePeriodSeconds = new(int32(300))
 	}
+}
+
+func (t *trial) loadBalancers(container string, port int32) []types.LoadBalancer {
+	return []types.LoadBalancer{{TargetGroupArn: &t.target().Groups[0], ContainerName: &container, ContainerPort: &port}}
 }
 
 func (t *trial) connectClient(in *ecs.CreateServiceInput) {
@@ -188,6 +203,21 @@ func (s *service) awaitSteady() {
 		}
 		return expect(complete && v.RunningCount == v.DesiredCount, "it is %s with %d running tasks", d.RolloutState, v.RunningCount)
 	})
+}
+
+// replaceTasks calls deploy, and waits until the earlier tasks of some services have stopped.
+func (t *trial) replaceTasks(deploy func(), services ...*service) {
+	var old []types.Task
+	for _, s := range services {
+		old = append(old, s.tasks()...)
+	}
+	deploy()
+	for _, task := range old {
+		t.awaitStatus(task, "STOPPED")
+	}
+	for _, s := range services {
+		s.awaitSteady()
+	}
 }
 
 // tasks returns those that ECS is not stopping, the oldest first.
@@ -250,21 +280,34 @@ func (t *trial) stop(task types.Task) {
 
 // protect sets the scale-in protection of a task, until release is called or the check ends.
 func (t *trial) protect(task types.Task) (release func()) {
-	in := ecs.UpdateTaskProtectionInput{
-		Cluster: &t.Cluster, Tasks: []string{*task.TaskArn}, ProtectionEnabled: true, ExpiresInMinutes: new(int32(30)),
+	if reason := t.requestProtection(task); reason != "" {
+		t.fatalf("UpdateTaskProtection fails: %s", reason)
 	}
-	out, err := t.ecs.UpdateTaskProtection(t.ctx, &in)
-	t.must(err)
-	if len(out.Failures) > 0 {
-		t.fatalf("UpdateTaskProtection fails: %s", aws.ToString(out.Failures[0].Reason))
-	}
-
-	release = func() { // for a task that has stopped the response has a failure, but is no error
-		_, err := t.ecs.UpdateTaskProtection(t.ctx, &ecs.UpdateTaskProtectionInput{Cluster: in.Cluster, Tasks: in.Tasks})
-		t.must(err)
-	}
+	release = func() { t.must(t.releaseTasks(t.ctx, t.Cluster, strings.TrimPrefix(*task.Group, "service:"))) }
 	t.cleanup(release)
 	return release
+}
+
+// requestProtection returns why ECS does not protect a task, or "".
+func (t *trial) requestProtection(task types.Task) string {
+	out, err := t.ecs.UpdateTaskProtection(t.ctx, &ecs.UpdateTaskProtectionInput{
+		Cluster: &t.Cluster, Tasks: []string{*task.TaskArn}, ProtectionEnabled: true, ExpiresInMinutes: new(int32(30)),
+	})
+	t.must(err)
+	if len(out.Failures) > 0 {
+		return aws.ToString(out.Failures[0].Reason)
+	}
+	return ""
+}
+
+// releaseTasks clears the scale-in protection of a service's tasks. One request takes ten, which is more than a check has.
+func (s *session) releaseTasks(ctx context.Context, cluster, service string) error {
+	list, err := s.ecs.ListTasks(ctx, &ecs.ListTasksInput{Cluster: &cluster, ServiceName: &service})
+	if err != nil || len(list.TaskArns) == 0 {
+		return err
+	}
+	_, err = s.ecs.UpdateTaskProtection(ctx, &ecs.UpdateTaskProtectionInput{Cluster: &cluster, Tasks: list.TaskArns})
+	return err
 }
 
 func (t *trial) targetHealth(group string) []elbtypes.TargetHealthDescription {

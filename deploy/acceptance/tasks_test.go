@@ -1,6 +1,7 @@
 package acceptance
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,7 +15,6 @@ import (
 
 const (
 	drainSeconds = 30
-	hostsMark    = "^# names of the mesh"
 	taskMetadata = "curl -s $ECS_CONTAINER_METADATA_URI_V4/task"
 	// schedulerTime is how long a check watches for something that ECS is assumed not to do.
 	schedulerTime = time.Minute
@@ -39,6 +39,8 @@ func protectedTarget(t *trial) {
 			t.fatalf("the deployment counts %d failed tasks", failed)
 		}
 	})
+	// A second run of lictor leave renews a protection in this state, and accepts DEPLOYMENT_BLOCKED.
+	t.notef("a renewal of the protection: %s", cmp.Or(t.requestProtection(old), "accepted"))
 	release()
 	t.wantStatus(s.record(deployment, sample.ended), types.ServiceDeploymentStatusSuccessful)
 }
@@ -79,8 +81,8 @@ func serviceConnectEjection(t *trial) {
 	s, caller, _ := startConnectPair(t, server("old"))
 	url := s.connectURL()
 	t.protect(s.awaitTask())
-	s.deploy(plain(brokenServer()))
-	firstFailure := caller.awaitResponse(url, "This revision of broken fails on purpose. 500")
+	s.deploy(plain(brokenServer("0.0.0.0")))
+	firstFailure := caller.awaitResponse(url, brokenResponse)
 
 	// Round robin would alternate between the two tasks.
 	responses := caller.awaitCalls(url, firstFailure, 60)

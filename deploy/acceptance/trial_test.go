@@ -111,6 +111,8 @@ type trial struct {
 	*session
 	ctx   context.Context
 	check *check
+	// progress prints what a long check does next.
+	progress func(string)
 
 	failure  string
 	notes    []string // what was measured

@@ -143,9 +143,38 @@ class Account(flow.Example):
         self.unchanged()
 
     def whole_run(self) -> None:
-        out = self.finish("a whole run", self.start("-local", TF_VAR_alarm_emails='["oncall@example.com"]'), 0)
-        assert re.match(r"\d+ checks take about \d+ minutes and cost about \$", out) and "1 passed, 0 failed" in out, out
+        """Its cleanup also has to remove what the commands of a journey have added to the resources of Terraform."""
+        list_services = EC2ContainerServiceBackend.list_services
+        left = []
+
+        def first_request_of_cleanup(backend: EC2ContainerServiceBackend, cluster: str, *args: Any, **kwargs: Any) -> Any:
+            EC2ContainerServiceBackend.list_services = list_services
+            self.leave_resources_of_journey(cluster)
+            left.append(cluster)
+            return list_services(backend, cluster, *args, **kwargs)
+
+        EC2ContainerServiceBackend.list_services = first_request_of_cleanup
+        variables = {"TF_VAR_alarm_emails": '["oncall@example.com"]', "TF_VAR_execution_roles": '["arn:aws:iam::123456789012:role/shop"]'}
+        out = self.finish("a whole run", self.start("-local", **variables), 0)
+        assert re.match(r"A run of 1 check takes about \d+ minutes and costs about \$", out) and "1 passed, 0 failed" in out, out
+        assert left, "the cleanup has not listed the services"
         self.unchanged()
+
+    def leave_resources_of_journey(self, name: str) -> None:
+        servers = self.ecs.describe_task_definition(taskDefinition=name)["taskDefinition"]
+        assert "cluster/%s-journey" % name in json.dumps(servers["containerDefinitions"]), "the servers do not manage the journey's cluster"
+        self.add_service(name + "-journey", "check-journey-web", name + "-check-journey-web")
+
+        iam = self.aws("iam")
+        role, = [r["RoleName"] for r in iam.list_roles()["Roles"] if r["RoleName"].startswith(name + "-journey-")]
+        policy = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "ecr:GetAuthorizationToken", "Resource": "*"}]}
+        iam.put_role_policy(RoleName=role, PolicyName="mesh", PolicyDocument=json.dumps(policy))
+
+        ec2 = self.aws("ec2")
+        groups = {g["GroupName"].rpartition("-")[0]: g["GroupId"] for g in ec2.describe_security_groups()["SecurityGroups"]}
+        for group, source in ("-journey", "-checks"), ("-tasks", "-tasks"):
+            rule = {"IpProtocol": "tcp", "FromPort": 0, "ToPort": 65535, "UserIdGroupPairs": [{"GroupId": groups[name + source]}]}
+            ec2.authorize_security_group_ingress(GroupId=groups[name + group], IpPermissions=[rule])
 
     def interrupt(self) -> None:
         """Ctrl-C reaches the whole process group, while Terraform creates the cluster. Other requests are in progress then."""

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
@@ -109,6 +110,17 @@ func (s *Service) ChangeAccess(change func(*ecsserver.Access)) {
 			*variable.Value = s.encode(access)
 		}
 	}
+}
+
+// AddCluster adds an ECS cluster to controller_clusters, for the next Create or Deploy.
+func (s *Service) AddCluster(name string) {
+	added := s.Config.Controller[0]
+	added.ARN = strings.TrimSuffix(ClusterARN, Cluster) + name
+	s.Config.Controller = append(s.Config.Controller, added)
+
+	// The policy has the ARNs of the first cluster only in lists.
+	arns := regexp.MustCompile(`("arn:aws:ecs:[^"/]+/)` + Cluster + `((/\*)?")`)
+	s.module.Policy = arns.ReplaceAll(s.module.Policy, []byte("$0, ${1}"+name+"$2"))
 }
 
 // Change changes a single revision of the task definition.

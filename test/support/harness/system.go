@@ -35,6 +35,8 @@ type Config struct {
 	QuarterCore bool
 	// AllowRollback is allow_rollback of the module control-plane.
 	AllowRollback bool
+	// OtherCluster is the name of a second ECS cluster in its controller_clusters.
+	OtherCluster string
 	// ExtraConfig is extra_config of that module.
 	ExtraConfig map[string]any
 	// SecurityGroups gives the servers and the tasks with a sidecar the groups of the module, and each service one of its own.
@@ -104,6 +106,9 @@ func (s *System) startPlane(t testing.TB) {
 	s.VPC.Runner.Attach(s.serverLog.follow)
 	s.Plane.AllowRollback = s.config.AllowRollback
 	s.Plane.Config.Overlay = s.config.ExtraConfig
+	if s.config.OtherCluster != "" {
+		s.Plane.AddCluster(s.config.OtherCluster)
+	}
 	s.Plane.Create(cmp.Or(s.config.Servers, 1))
 	s.Plane.AwaitSteady()
 	s.alarmsCreated = time.Now()

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"path"
-	"slices"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -27,60 +26,10 @@ func wantCallsSurviveDeployment(t *trial, s, caller *service, response string, u
 		first[url] = caller.awaitResponse(url, response)
 	}
 
-	old := s.tasks()
-	s.redeploy()
-	for _, task := range old {
-		t.awaitStatus(task, "STOPPED")
-	}
-	s.awaitSteady()
+	t.replaceTasks(func() { s.redeploy() }, s)
 	for _, url := range urls {
 		caller.wantNoFailure(url, first[url])
 	}
-}
-
-func rollbackBehindALB(t *trial) {
-	const name = "rolled-back"
-	relay := fmt.Sprint("-load-balancer-port=", relayPort)
-	s := t.start(meshServer(name, relay), t.behindBalancer(sidecarContainer, relayPort))
-	good := *s.describe().TaskDefinition
-	url := t.target().URL
-	caller := t.startCaller(plain(client(url)))
-	caller.awaitCalls(url, caller.awaitResponse(url, hello(name)), 60) // the old revision needs calls to compare with
-
-	deployment := s.deploy(definition{containers: []object{brokenServer()}, mesh: name, flags: []string{relay, "-rollback"}})
-	samples := s.record(deployment, sample.ended)
-	t.wantStatus(samples, types.ServiceDeploymentStatusRollbackSuccessful)
-	s.awaitSteady()
-	if now := *s.describe().TaskDefinition; now != good {
-		t.fatalf("the service has the task definition %s, want %s", now, good)
-	}
-
-	t.await("calls succeed again", func() error {
-		responses := caller.responses(url)
-		failed := func(response string) bool { return !succeeded(response) }
-		return expect(!slices.ContainsFunc(responses[len(responses)-20:], failed), "some of the last 20 have failed")
-	})
-	failures := slices.DeleteFunc(caller.responses(url), func(r string) bool { return r != "This revision of broken fails on purpose. 500" })
-	if len(failures) == 0 {
-		t.fatalf("ECS has rolled back a revision that has failed no call")
-	}
-	t.notef("the revision failed %d calls", len(failures))
-}
-
-func besideServiceConnect(t *trial) {
-	const name = "connected"
-	onLoopback := application(fmt.Sprintf("lictor demo-service -name %s 127.0.0.1:%d &", name, appPort))
-	s := t.start(definition{containers: []object{onLoopback}, mesh: name}, t.connectServer, t.behindBalancer(appContainer, appPort))
-
-	// The sidecar appends its mark, so the lines above it were there before.
-	earlier := fmt.Sprintf(`grep -q '%[1]s' /etc/hosts && sed '/%[1]s/q' /etc/hosts | grep -q %[2]s.connect && echo yes`, hostsMark, s.name)
-	urls := []string{s.connectURL(), meshURL(name), t.target().URL}
-	probe := script(appContainer, printFact("earlier-lines", earlier), callLoop(urls[0]), callLoop(urls[1]), callLoop(urls[2]))
-	caller := t.startCaller(meshCaller(probe), t.connectClient)
-	for _, url := range urls {
-		caller.awaitResponse(url, hello(name))
-	}
-	caller.wantFact("earlier-lines", "yes")
 }
 
 // restarting returns a server that exits once, after the least time for which ECS restarts a container.
@@ -112,6 +61,7 @@ func restartedContainer(t *trial) {
 	})
 }
 
+// restartedExecAgent only reports what follows the restart. AWS is known to lose the agent then, and lictor connect tries the next server.
 func restartedExecAgent(t *trial) {
 	s := t.newService("")
 	t.must(s.create(plain(restarting()), func(in *ecs.CreateServiceInput) { in.EnableExecuteCommand = true }))
@@ -119,8 +69,13 @@ func restartedExecAgent(t *trial) {
 	t.awaitWithin(2*time.Minute, "Session Manager reaches the container", func() error { return t.openSession(task) })
 
 	s.wantFact("RestartCount", "1")
-	t.pause(30 * time.Second) // Session Manager does not notice at once that an agent has gone
-	t.awaitWithin(2*time.Minute, "Session Manager reaches the restarted container", func() error { return t.openSession(task) })
+	t.pause(schedulerTime) // Session Manager does not notice at once that an agent has gone, or is back
+	if err := t.openSession(task); err != nil {
+		t.must(t.ctx.Err())
+		t.notef("it does not reach the restarted container: %v", err)
+		return
+	}
+	t.notef("it reaches the restarted container")
 }
 
 // openSession starts a session to the only container of a task, and ends it.
