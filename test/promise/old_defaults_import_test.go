@@ -21,8 +21,9 @@ import (
 	"github.com/lictor/lictor/test/support/workload"
 )
 
-// ignoredLines matches advice, and the settings with which the import passes on the other ways back to a later command.
-var ignoredLines = regexp.MustCompile(`(?m)^(# Note: .*|(harden|agents_wait) *= false)\n`)
+// ignoredLines matches advice, comments for validators, and the settings with which the import passes on the other ways back to a later
+// command.
+var ignoredLines = regexp.MustCompile(`(?m)^(# Note: .*| *#(checkov|trivy):.*|(harden|agents_wait) *= false)\n`)
 
 // checkLines matches the lines with which a script stops if its service has changed since the import.
 var checkLines = regexp.MustCompile(`(?m)^(sh check\.sh .*|echo "\$definition" >>registered)\n`)
