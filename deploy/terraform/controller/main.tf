@@ -81,6 +81,7 @@ resource "aws_ecs_task_definition" "controller" {
 }
 
 resource "aws_ecs_service" "controller" {
+  #checkov:skip=CKV_AWS_333:Only with assign_public_ip, for a VPC without another way out.
   name            = "consul-ecs-controller"
   cluster         = var.cluster
   task_definition = aws_ecs_task_definition.controller.arn

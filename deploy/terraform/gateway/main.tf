@@ -75,6 +75,7 @@ resource "aws_ecs_task_definition" "gateway" {
 }
 
 resource "aws_ecs_service" "gateway" {
+  #checkov:skip=CKV_AWS_333:Only with assign_public_ip, for a VPC without another way out.
   name            = var.family
   cluster         = var.cluster
   task_definition = aws_ecs_task_definition.gateway.arn
