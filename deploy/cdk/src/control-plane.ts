@@ -1,6 +1,7 @@
 import { Annotations, type CfnResource, NestedStack, Stack, Token } from 'aws-cdk-lib';
 import type { SubnetSelection } from 'aws-cdk-lib/aws-ec2';
 import type { ICluster, TaskDefinition } from 'aws-cdk-lib/aws-ecs';
+import type { IRole, ManagedPolicy } from 'aws-cdk-lib/aws-iam';
 import { Topic } from 'aws-cdk-lib/aws-sns';
 import { EmailSubscription } from 'aws-cdk-lib/aws-sns-subscriptions';
 import { CfnInclude } from 'aws-cdk-lib/cloudformation-include';
@@ -10,6 +11,8 @@ import type { List } from './list';
 import { Mesh } from './mesh';
 import { match, type MeshProps, type ServiceOptions, type SharedProps } from './options';
 import { placeWarnings } from './place';
+import { createSharedPolicy, isSameRole } from './roles';
+import { suppressInTemplate, suppressInTopic } from './server-findings';
 import { withPath } from './synthesis';
 
 /** A controller in another account. */
@@ -57,6 +60,10 @@ export interface ControlPlaneProps extends SharedProps {
    * @default false, with a warning
    */
   readonly uniqueAuditLog?: boolean;
+  /** Whether the audit log records accepted status reports. Denied and failed ones are always recorded. @default true */
+  readonly auditReports?: boolean;
+  /** Execution roles that services share. They get one managed policy for all sidecars, in place of an inline policy from each stack. */
+  readonly executionRoles?: List<IRole>;
   /** Subnets of the servers. In public subnets they get public addresses. @default the private subnets of the cluster's VPC */
   readonly vpcSubnets?: SubnetSelection;
   /** Task roles that log in without tags: for each ARN its services, as `service[.namespace]`. */
@@ -66,8 +73,15 @@ export interface ControlPlaneProps extends SharedProps {
 }
 
 class ControlPlaneMesh extends Mesh {
+  private readonly executionPolicy?: ManagedPolicy;
+
   constructor(scope: Construct, private readonly servers: ControlPlaneProps, props: MeshProps) {
     super(scope, 'Mesh', props);
+    if (servers.executionRoles?.length) this.executionPolicy = createSharedPolicy(scope, props, servers.executionRoles);
+  }
+
+  protected override sharedPolicyOf(role: IRole): ManagedPolicy | undefined {
+    return this.servers.executionRoles?.some((listed) => isSameRole(listed, role)) ? this.executionPolicy : undefined;
   }
 
   protected override clusterWarnings(cluster: ICluster): Iterable<[string, string]> {
@@ -135,12 +149,14 @@ export class ControlPlane extends Construct {
       Strict: String(props.strict ?? ''),
       PublishedConsulEcs: (props.publishedConsulEcs ?? []).join(','),
       ...(props.allowRollback === undefined ? {} : { AllowRollback: String(props.allowRollback) }),
+      ...(props.auditReports === undefined ? {} : { AuditReports: String(props.auditReports) }),
       ...(props.uniqueAuditLog ? { UniqueAuditLog: 'true' } : {}),
       ...(props.permissionsBoundaryArn ? { PermissionsBoundary: props.permissionsBoundaryArn } : {}),
     };
     const parameters = { ...derived, ...props.parameters, ...this.notifyByEmail(props) };
     const stack = new NestedStack(this, 'Servers', { parameters });
     this.template = new CfnInclude(stack, 'Template', { templateFile: join(__dirname, 'control-plane.yaml') });
+    if (props.suppressFindings) suppressInTemplate(this.template, parameters);
     this.resource = stack.nestedStackResource as CfnResource;
     this.resource.node.addDependency(subnets.internetConnectivityEstablished);
     withPath(this, () => {
@@ -175,6 +191,7 @@ export class ControlPlane extends Construct {
       consulEcsEnvoyImage: props.consulEcsEnvoyImage,
       namePorts: props.namePorts,
       permissionsBoundaryArn: props.permissionsBoundaryArn ?? props.parameters?.PermissionsBoundary,
+      suppressFindings: props.suppressFindings,
     });
   }
 
@@ -185,9 +202,10 @@ export class ControlPlane extends Construct {
   }
 
   /** Creates the topic for alarmEmails, and returns the parameters that it changes. */
-  private notifyByEmail({ alarmEmails = [], parameters }: ControlPlaneProps): Record<string, string> {
+  private notifyByEmail({ alarmEmails = [], parameters, suppressFindings }: ControlPlaneProps): Record<string, string> {
     if (alarmEmails.length === 0) return {};
     const topic = new Topic(this, 'Alarms'); // its default policy lets the alarms of the account publish
+    if (suppressFindings) suppressInTopic(topic);
     for (const address of new Set(alarmEmails)) topic.addSubscription(new EmailSubscription(address));
     return { AlarmActions: [parameters?.AlarmActions, topic.topicArn].filter(Boolean).join(',') };
   }

@@ -1,6 +1,7 @@
 import { Annotations, Aspects, Fn, Stack, Stage } from 'aws-cdk-lib';
 import { BaseService, type CfnService, type CfnTaskDefinition, type ICluster, NetworkMode, TaskDefinition } from 'aws-cdk-lib/aws-ecs';
 import type { CfnRule } from 'aws-cdk-lib/aws-events';
+import type { IRole, ManagedPolicy } from 'aws-cdk-lib/aws-iam';
 import { Construct } from 'constructs';
 import { isDeepStrictEqual } from 'node:util';
 import { applications, type Container } from './application';
@@ -8,10 +9,11 @@ import { admitLoadBalancers, redirectTargets, type Target, targetsToAdmit } from
 import { type ExportedMeshProps, match, type MeshProps, type ServiceOptions, validateOptions } from './options';
 import { declaredPlaceWarnings } from './place';
 import { configuredPort, servicePort } from './ports';
-import { grantExecutionRole, tagTaskRole } from './roles';
+import { grantExecutionRole, tagTaskRole, useSharedPolicy } from './roles';
 import { warnOfEarlyStops } from './rollback';
 import { addToRule, addToService, warnOfSharedRules } from './security-group';
 import { withSidecar } from './sidecar';
+import { suppressVariables } from './suppressions';
 import { changed, withPath } from './synthesis';
 import type { MeshTarget } from './target';
 import { binaryMount } from './trace';
@@ -82,6 +84,22 @@ export class Mesh extends Construct {
    */
   protected clusterWarnings?(cluster: ICluster): Iterable<[string, string]>;
 
+  /**
+   * Returns the policy that an execution role has for all its services. Only a ControlPlane creates one.
+   *
+   * @jsii ignore
+   */
+  protected sharedPolicyOf?(role: IRole): ManagedPolicy | undefined;
+
+  private grantSidecar(definition: TaskDefinition, options: ServiceOptions): void {
+    const policy = definition.executionRole && this.sharedPolicyOf?.(definition.executionRole);
+    if (policy) {
+      useSharedPolicy(definition, policy, this.props, options);
+    } else {
+      grantExecutionRole(definition, Stack.of(this), this.props, options);
+    }
+  }
+
   private warnOfCluster(scope: Construct, cluster: ICluster): void {
     const warnings = this.clusterWarnings?.(cluster) ?? declaredPlaceWarnings(cluster, this.props);
     for (const [id, message] of warnings) Annotations.of(scope).addWarningV2(`lictor:${id}`, message);
@@ -143,7 +161,7 @@ export class Mesh extends Construct {
     }
     if (options.transparent && !definition.isEc2Compatible) throw new Error('transparent: Fargate does not grant NET_ADMIN: use namePorts');
     if (options.tagRole ?? true) tagTaskRole(definition.taskRole, this.props, options);
-    if (options.grantExecutionRole ?? true) grantExecutionRole(definition, Stack.of(this), this.props, options);
+    if (options.grantExecutionRole ?? true) this.grantSidecar(definition, options);
     for (const [key, value] of scopeTags(options)) resource.tags.setTag(key, value);
     if (options.listen === 'trace') definition.addVolume({ name: binaryMount.sourceVolume });
 
@@ -155,6 +173,8 @@ export class Mesh extends Construct {
       const task = { containers, hasMemory: resource.memory !== undefined, balancedPorts: this.balancedPorts(definition), region, warn };
       return withSidecar(task, this.props, options);
     });
+    const hasAppVariables = Object.keys(options.environment ?? {}).length > 0;
+    if (this.props.suppressFindings && !hasAppVariables) suppressVariables(definition, this.ownContainers.get(definition));
     // Every service of the definition runs the sidecar. With an external deployment controller, its task sets have the network.
     Aspects.of(Stage.of(definition) ?? definition.stack).add({
       visit: (c) => {

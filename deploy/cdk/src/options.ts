@@ -15,6 +15,8 @@ export interface SharedProps {
    * These are the servers' roles, and the execution role of a task definition that had none. A boundary of the stack or app overrides it.
    */
   readonly permissionsBoundaryArn?: string;
+  /** Whether to suppress what cdk-nag and Checkov find in the library's own additions, each with its reason. @default false */
+  readonly suppressFindings?: boolean;
 }
 
 /** Settings of a mesh whose other values are exports of CloudFormation. */
@@ -163,8 +165,14 @@ export function match(field: string, values: readonly (string | undefined)[] | u
 /** Returns the image of a service's sidecar. */
 export function sidecarImage(mesh: MeshProps, options: ServiceOptions): string {
   if (options.proxy !== 'envoy') return mesh.consulEcsImage;
+  const image = envoyImage(mesh);
+  if (!image) throw new Error('proxy: consulEcsImage has a digest, or is known only at deployment: set consulEcsEnvoyImage');
+  return image;
+}
+
+/** Returns the image of a sidecar with Envoy, if it is set or follows from consulEcsImage. */
+export function envoyImage(mesh: MeshProps): string | undefined {
   if (mesh.consulEcsEnvoyImage) return mesh.consulEcsEnvoyImage;
   const [, repository, tag = ''] = /^((?:[^@]*\/)?[\w.-]+)(:[^/@]+)?$/.exec(mesh.consulEcsImage) ?? [];
-  if (!repository) throw new Error('proxy: consulEcsImage has a digest, or is known only at deployment: set consulEcsEnvoyImage');
-  return `${repository}-envoy${tag}`;
+  return repository ? `${repository}-envoy${tag}` : undefined;
 }
