@@ -17,15 +17,18 @@ import (
 	"github.com/lictor/lictor/test/support/harness"
 	"github.com/lictor/lictor/test/support/installed"
 	"github.com/lictor/lictor/test/support/tier"
+	"github.com/lictor/lictor/test/support/workload"
 )
 
 func TestMain(m *testing.M) { harness.Suite{}.Main(m) }
 
-// account has the stack of testdata/shop, which is applied from shop on the admin's laptop.
+// account has the stack of testdata/shop, which is applied from shop on the admin's laptop. Customers call its load balancer.
 type account struct {
 	*harness.System
-	laptop *harness.Laptop
-	t      *testing.T
+	laptop     *harness.Laptop
+	gateway    *gateway
+	repository string // Lictor's, with the working tree
+	t          *testing.T
 }
 
 // profile prepares each shell of the laptop. It stands in for the internet, and for a team that has installed nothing of Lictor.
@@ -46,23 +49,28 @@ export -f lictor
 // newAccount calls report for each change that the local AWS rejects.
 func newAccount(t *testing.T, report func(string, ...any)) *account {
 	terraform := installed.Tool(t, "terraform")
-	harness.Need(t, "socat", "curl", "aws", "git")
+	harness.Need(t, "socat", "curl", "aws", "git", "haproxy")
 	system := harness.New(t, harness.Config{WithoutMesh: true, SecurityGroups: true})
-	a := &account{System: system, laptop: system.Laptop("admin"), t: t}
+	a := &account{System: system, laptop: system.Laptop("admin"), repository: commitWorkingTree(t), t: t}
 	a.laptop.Timeout = 20 * time.Minute
-	a.laptop.AWS = &gateway{
+	a.gateway = &gateway{
 		system: system, moto: startMoto(t, terraform), report: report,
 		localIDs: map[string]string{}, definitions: map[string]string{},
 		roleTags: map[string]map[string]string{}, rules: map[string]url.Values{},
+		policies: map[string]*managedPolicy{}, balancers: map[string]string{},
 	}
+	a.laptop.AWS = a.gateway
 
-	variables := []string{"export", "TERRAFORM=" + terraform, "URL=" + commitWorkingTree(t)}
+	variables := []string{"export", "TERRAFORM=" + terraform, "URL=" + a.repository}
 	for _, name := range []string{"GOCACHE", "GOMODCACHE", "GOFLAGS", "CGO_ENABLED"} {
 		variables = append(variables, name+"="+output(t, "go env "+name))
 	}
 	a.write(".profile", shellquote.Command(variables...)+profile)
 	harness.Must(t, os.CopyFS(a.path("shop"), os.DirFS("testdata/shop")))
 	a.run("the team's stack", "terraform -chdir=shop init; terraform -chdir=shop apply")
+	system.StartCaller(t, "customers", workload.Load{
+		To: "web", Addr: a.gateway.balancerHost("public") + ":80", Protocol: "http", Rate: 5, Timeout: time.Minute,
+	})
 	return a
 }
 
@@ -113,6 +121,7 @@ func (a *account) path(name string) string { return filepath.Join(a.laptop.Dir, 
 
 func (a *account) write(name, text string) {
 	a.t.Helper()
+	harness.Must(a.t, os.MkdirAll(filepath.Dir(a.path(name)), 0o750))
 	harness.Must(a.t, os.WriteFile(a.path(name), []byte(text), 0o600))
 }
 
@@ -135,6 +144,12 @@ func (a *account) run(what, script string) string {
 	}
 	a.t.Logf("REPORT: %s: %v", what, time.Since(began).Round(time.Second))
 	return result.Stdout
+}
+
+// customers returns the customers' own count of their calls.
+func (a *account) customers() string {
+	calls := a.Calls()
+	return fmt.Sprintf("%d of %d calls to the load balancer failed", len(calls.Where(workload.Call.Failed)), len(calls))
 }
 
 // TestHold keeps an account open for a person, until the script laptop in the directory LICTOR_TEST_HOLD is deleted.
@@ -181,6 +196,7 @@ func TestHold(t *testing.T) {
 				}
 				harness.Must(t, os.Remove(script))
 			}
+			harness.Must(t, os.WriteFile(filepath.Join(dir, "customers"), []byte(a.customers()+"\n"), 0o600))
 			for name, text := range a.VPC.Logs() {
 				harness.Must(t, os.WriteFile(filepath.Join(dir, "logs", name), []byte(text), 0o600))
 			}

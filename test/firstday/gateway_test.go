@@ -54,10 +54,12 @@ type gateway struct {
 	report func(format string, args ...any) // of a change that the local AWS rejects
 
 	mu          sync.Mutex        // guards the fields below, and orders the changes
-	localIDs    map[string]string // of secrets, keys and security groups, by moto's
+	localIDs    map[string]string // of secrets, keys, security groups and the parts of load balancers, by moto's
 	definitions map[string]string // the same for task definitions, whose ARNs can be prefixes of each other
 	roleTags    map[string]map[string]string
-	rules       map[string]url.Values // the requests that created inbound rules, by the rule's ID
+	rules       map[string]url.Values     // the requests that created inbound rules, by the rule's ID
+	policies    map[string]*managedPolicy // by ARN
+	balancers   map[string]string         // the local hosts of load balancers, by name
 }
 
 // call is a request that moto has executed.
@@ -110,7 +112,7 @@ func (g *gateway) execute(r *http.Request, c *call) (response *httptest.Response
 
 	c.response = response.Body.Bytes()
 	switch c.service {
-	case "iam", "ec2":
+	case "iam", "ec2", elbService:
 		c.form, err = url.ParseQuery(string(c.body))
 		if err == nil {
 			err = g.mirrorQuery(ctx, c)

@@ -6,12 +6,13 @@ import (
 	"errors"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
+	"github.com/lictor/lictor/internal/lib/version"
 	"github.com/lictor/lictor/test/support/harness"
 	"github.com/lictor/lictor/test/support/tier"
+	"github.com/lictor/lictor/test/support/workload"
 )
 
 // teamResources prints what the team has in its account, in the detail that a takeover would change. The output as text
@@ -30,6 +31,7 @@ aws ec2 describe-subnets --query 'Subnets[].[SubnetId,VpcId,CidrBlock,Tags]'
 const allNames = `
 aws ecs list-clusters
 aws iam list-roles --query 'Roles[].RoleName'
+aws iam list-policies --scope Local --query 'Policies[].PolicyName'
 aws logs describe-log-groups --query 'logGroups[].logGroupName'
 aws s3api list-buckets --query 'Buckets[].Name'
 aws secretsmanager list-secrets --query 'SecretList[?!DeletedDate].Name'
@@ -40,65 +42,87 @@ aws ec2 describe-security-groups --query 'SecurityGroups[].[GroupName,IpPermissi
 func TestGuide(t *testing.T) {
 	tier.In(t, "release:first-day")
 	a := newAccount(t, t.Errorf)
-	guide := readPage(t, "start/aws.md")
+	guide := a.readPage("start/aws.md")
 	before := a.run("reading the account", teamResources+allNames)
-	tasks := a.teamTasks()
 
-	a.run("steps 2 to 5", guide.block("git clone"))
-	a.expectRefusal("terraform -chdir=deploy/terraform/example init; terraform -chdir=deploy/terraform/example plan",
-		"existing_cluster = true")
-	subnets := a.run("reading the subnets", "terraform -chdir=../shop output -json subnets")
-	a.run("the settings", strings.Replace(guide.block("existing_cluster"), `["subnet-0a", "subnet-0b", "subnet-0c"]`, subnets, 1))
-	a.run("the recipient", guide.block("alarm_emails"))
-	steps, call, _ := strings.Cut(guide.block("-service demo-web"), "lictor connect -service")
-	a.run("steps 6 to 8", steps)
-	a.awaitOutput("lictor connect -service"+call, strings.TrimSpace(call[strings.Index(call, "#")+1:]))
-	if got := a.run("reading the team's resources", teamResources); !strings.HasPrefix(before, got) || !slices.Equal(a.teamTasks(), tasks) {
-		t.Errorf("the example has changed the team's resources to\n%s\nor replaced their tasks %q. They were\n%s", got, tasks, before)
-	}
+	a.install(guide)
+	a.run("the team's repository", "cd ../shop; git init --quiet; printf '.terraform*\n*.tfstate*\n' >.gitignore; git add --all")
+	a.write("shop/lictor.tf", guide.block(`module "control_plane"`))
+	a.joinWebAndAPI(guide)
+	t.Log("REPORT: lines:\n" + a.run("counting the lines", "git add --intent-to-add .; git diff --stat"))
+	a.expectNoWarning(a.run("commands 2 and 3", guide.block("terraform init")))
+	a.firstCall(guide)
+	a.awaitMetrics()
 
-	a.join(guide)
-	addName := strings.Replace(guide.block("lictor apply"), "lictor apply", "lictor apply -yes", 1)
-	a.run("the team's services join", guide.block("-chdir=../shop"))
-	a.run("api gets its name", addName+guide.block("connect explain"))
-	a.awaitOutput("lictor connect -service web curl --silent http://127.0.0.1:8080/api", "Hello from api.") // only the mesh has that name
+	a.joinPipelineService(guide)
+	a.run("a second plan has no changes", "terraform plan -detailed-exitcode")
 	a.expectUnknownCluster()
-	a.run("the demo is removed", guide.block("demo = false"))
-	a.awaitOutput("lictor connect consul catalog services | xargs echo services:", "services: api api-sidecar-proxy consul web")
+	a.expectUpgradeByPin(guide)
 
-	a.run("the names are deleted", "lictor connect consul config delete -kind proxy-defaults -name global")
-	a.leave()
-	a.run("destroy", "(cd deploy/terraform/example\n"+readPage(t, "operate/runbooks.md").block("terraform destroy")+")")
-	a.run("the team's plan has no changes", "terraform -chdir=../shop plan -detailed-exitcode")
-	if after := a.run("reading the account", teamResources+allNames); after != before {
-		t.Errorf("after destroy the account has\n%s\nwant\n%s", after, before)
+	a.run("the names are deleted", guide.block("config delete"))
+	a.leavePipelineService(guide)
+	a.run("the team's services leave", "git checkout api.tf web.tf reports.tf; rm mesh.tf; terraform init; terraform apply")
+	a.run("the servers are deleted", "rm lictor.tf; terraform apply")
+	a.expectAsBefore(before)
+}
+
+// install builds the programs, and runs the guide's first command.
+func (a *account) install(guide page) {
+	a.run("the programs", `git clone "$URL" lictor; cd lictor; PATH=$PWD/bin:$PATH; go build -o bin/ ./cmd/lictor ./cmd/consul`)
+	a.run("command 1", guide.block("lictor publish"))
+}
+
+func (a *account) firstCall(guide page) {
+	a.t.Log(a.run("commands 4 and 5", guide.block("connect explain")))
+	a.awaitOutput("lictor connect -service web curl --silent http://127.0.0.1:8080/api", "Hello from api.") // only the mesh has that name
+	a.expectNoFailedCustomer()
+}
+
+func (a *account) expectNoFailedCustomer() {
+	a.t.Helper()
+	a.t.Log("REPORT:", a.customers())
+	calls := a.Calls()
+	if failed := calls.Where(workload.Call.Failed); len(failed) > 0 || len(calls) == 0 {
+		a.t.Errorf("%s, first %+v", a.customers(), failed[:min(3, len(failed))])
 	}
 }
 
-// page is a page of the manual.
-type page struct {
-	t    *testing.T
-	text string
+var countedCustomers = regexp.MustCompile(`"LoadBalancerRequests": ?[1-9]`)
+
+func (a *account) awaitMetrics() {
+	harness.Await(a.t, "a sidecar logs the customers' calls for CloudWatch", func() error {
+		for _, text := range a.VPC.Logs() {
+			if countedCustomers.MatchString(text) {
+				return nil
+			}
+		}
+		return errors.New("none has")
+	})
 }
 
-func readPage(t *testing.T, name string) page {
-	text, err := os.ReadFile("../../docs/" + name)
-	harness.Must(t, err)
-	return page{t, string(text)}
-}
-
-var fence = regexp.MustCompile("(?ms)^```[^\n]*\n(.*?)^```")
-
-// block returns the first code block that contains a text.
-func (p page) block(text string) string {
-	p.t.Helper()
-	for _, match := range fence.FindAllStringSubmatch(p.text, -1) {
-		if strings.Contains(match[1], text) {
-			return match[1]
+// expectUpgradeByPin plans the step to a release that differs only in its version, and then restores the pin.
+func (a *account) expectUpgradeByPin(guide page) {
+	a.run("a new release", `(cd ../lictor; sed -i 's/"`+version.Lictor+`"/"9.9.9"/' deploy/terraform/control-plane/images.tf
+		git -c user.name=test -c user.email=test@example.com commit --quiet --all --message next; git tag v9.9.9; git push origin v9.9.9)`)
+	a.run("the pin changes", `sed -i 's/ref=[0-9a-f]*/ref=v9.9.9/' lictor.tf; terraform init`)
+	const definition = "aws_ecs_task_definition."
+	plan := a.expectDeletions(definition+"api", definition+"reports", definition+"web", "module.control_plane."+definition+"server")
+	for _, image := range []string{"/consul:9.9.9", "/consul-ecs:9.9.9"} {
+		if !strings.Contains(plan, image) {
+			a.t.Errorf("the plan has no image %s", image)
 		}
 	}
-	p.t.Fatalf("no block of the page contains %q", text)
-	return ""
+	a.write("shop/lictor.tf", guide.block(`module "control_plane"`))
+}
+
+// expectAsBefore checks that nothing of Lictor is left, and that the team has lost nothing.
+func (a *account) expectAsBefore(before string) {
+	a.t.Helper()
+	a.run("the team's plan has no changes", "terraform -chdir=../shop plan -detailed-exitcode")
+	if after := a.run("reading the account", teamResources+allNames); after != before {
+		a.t.Errorf("the account has\n%s\nwant\n%s", after, before)
+	}
+	a.expectNoFailedCustomer()
 }
 
 func (a *account) teamTasks() (ids []string) {
@@ -120,57 +144,20 @@ func (a *account) awaitOutput(script, want string) {
 	})
 }
 
-func (a *account) expectRefusal(script, want string) {
+// expectRefusal returns the standard output, on one line.
+func (a *account) expectRefusal(script, want string) string {
 	a.t.Helper()
 	result := a.try(script)
 	if result.Exit != 1 || !strings.Contains(strings.Join(strings.Fields(result.Stderr), " "), want) {
 		a.t.Errorf("%s: %v\nwant an error with %q", script, result, want)
 	}
-}
-
-// join edits the team's stack as the guide says.
-func (a *account) join(guide page) {
-	a.write("shop/mesh.tf", guide.block("terraform_remote_state"))
-	for _, name := range []string{"api", "web"} {
-		original, err := os.ReadFile("testdata/shop/" + name + ".tf")
-		harness.Must(a.t, err)
-		a.write("shop/"+name+".tf", a.patch(string(original), strings.ReplaceAll(guide.block("+  tags"), "api", name)))
-	}
-}
-
-// patch applies a diff without line numbers, in which each added line follows a line of the original or replaces one.
-func (a *account) patch(text, diff string) string {
-	previous := ""
-	for line := range strings.Lines(diff) {
-		added, isAdded := strings.CutPrefix(line, "+")
-		switch {
-		case !isAdded:
-			previous = line
-		case !strings.Contains(text, previous[1:]):
-			a.t.Fatalf("the team's stack has no line %q", previous[1:])
-		case previous[0] == '-':
-			text = strings.Replace(text, previous[1:], added, 1)
-		default:
-			text = strings.Replace(text, previous[1:], previous[1:]+added, 1)
-		}
-	}
-	return text
-}
-
-// leave undoes join.
-func (a *account) leave() {
-	for _, name := range []string{"api.tf", "web.tf"} {
-		original, err := os.ReadFile("testdata/shop/" + name)
-		harness.Must(a.t, err)
-		a.write("shop/"+name, string(original))
-	}
-	a.run("the team's services leave", "rm ../shop/mesh.tf; terraform -chdir=../shop apply")
+	return strings.Join(strings.Fields(result.Stdout), " ")
 }
 
 // expectUnknownCluster starts api in a cluster that the servers do not know, first with Terraform and then without it.
 func (a *account) expectUnknownCluster() {
 	a.write("shop/batch_override.tf", `module "api_mesh" { cluster = "batch" }`)
-	a.expectRefusal("terraform -chdir=../shop plan -refresh=false", "other_clusters")
+	a.expectRefusal("terraform plan -refresh=false", "controller_clusters")
 	harness.Must(a.t, os.Remove(a.path("shop/batch_override.tf")))
 
 	a.run("a service in another cluster", `aws ecs create-cluster --cluster-name batch

@@ -18,11 +18,8 @@ import (
 	"github.com/lictor/lictor/test/support/controlplane"
 )
 
-// publishedImage matches an image of lictor publish. The harness has the images under the names of the programs.
-var publishedImage = regexp.MustCompile(`\d{12}\.dkr\.ecr\.[^"]*/(consul|consul-ecs|consul-ecs-envoy|lictor):[\w.-]+`)
-
-// emptyPolicy replaces a deleted one, since the local AWS deletes nothing.
-const emptyPolicy = `{"Version": "2012-10-17", "Statement": {"Effect": "Allow", "Action": "sts:GetCallerIdentity", "Resource": "*"}}`
+// publishedImage matches an image of lictor publish or of a release. The harness has the images under the names of the programs.
+var publishedImage = regexp.MustCompile(`(?:\d{12}\.dkr\.ecr\.|ghcr\.io/)[^"]*/(consul|consul-ecs|consul-ecs-envoy|lictor):[\w.-]+`)
 
 func (g *gateway) mirrorBucket(r *http.Request) {
 	name := strings.Trim(r.URL.Path, "/")
@@ -32,17 +29,20 @@ func (g *gateway) mirrorBucket(r *http.Request) {
 }
 
 func (g *gateway) mirrorQuery(ctx context.Context, c *call) (err error) {
+	if c.service == elbService {
+		return g.mirrorLoadBalancer(ctx, c)
+	}
 	switch c.form.Get("Action") {
 	case "CreateRole":
 		return g.createRole(ctx, c)
 	case "TagRole", "UntagRole":
 		g.tagRole(c)
-	case "PutRolePolicy", "AttachRolePolicy":
+	case "PutRolePolicy":
 		_, err = g.localQuery(ctx, "iam", c.form, "RoleName", "Policy")
 	case "DeleteRolePolicy":
-		c.form.Set("Action", "PutRolePolicy")
-		c.form.Set("PolicyDocument", emptyPolicy)
-		_, err = g.localQuery(ctx, "iam", c.form, "RoleName", "Policy")
+		return g.putPolicy(ctx, c.form.Get("RoleName"), c.form.Get("PolicyName"), emptyPolicy)
+	case "CreatePolicy", "CreatePolicyVersion", "AttachRolePolicy", "DetachRolePolicy":
+		return g.mirrorManagedPolicy(ctx, c)
 	case "CreateSecurityGroup":
 		return g.createGroup(ctx, c)
 	case "AuthorizeSecurityGroupIngress":
@@ -125,14 +125,15 @@ func serviceARN(cluster, service string) string {
 
 // serviceChange has the fields of CreateService and UpdateService that the local AWS gets.
 type serviceChange struct {
-	Cluster    string `json:"cluster"`
-	Service    string `json:"service,omitempty"`
-	Name       string `json:"serviceName,omitempty"`
-	Definition string `json:"taskDefinition,omitempty"`
-	Count      *int   `json:"desiredCount,omitempty"`
-	Exec       *bool  `json:"enableExecuteCommand,omitempty"`
-	Force      bool   `json:"forceNewDeployment,omitempty"`
-	Deployment object `json:"deploymentConfiguration,omitempty"`
+	Cluster    string   `json:"cluster"`
+	Service    string   `json:"service,omitempty"`
+	Name       string   `json:"serviceName,omitempty"`
+	Definition string   `json:"taskDefinition,omitempty"`
+	Count      *int     `json:"desiredCount,omitempty"`
+	Exec       *bool    `json:"enableExecuteCommand,omitempty"`
+	Force      bool     `json:"forceNewDeployment,omitempty"`
+	Deployment object   `json:"deploymentConfiguration,omitempty"`
+	Balancers  []object `json:"loadBalancers,omitzero"`
 	Network    *struct {
 		VPC struct {
 			Subnets  []string `json:"subnets"`

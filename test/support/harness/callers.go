@@ -92,9 +92,11 @@ func (s *System) encodeLoads(t testing.TB, loads []workload.Load) string {
 	t.Helper()
 	var complete []workload.Load
 	for _, load := range loads {
-		called := s.Service(load.To).Spec()
-		load.Addr = cmp.Or(load.Addr, fmt.Sprint(called.Name, ":", called.Port))
-		load.Protocol = cmp.Or(load.Protocol, called.protocol())
+		if load.Addr == "" || load.Protocol == "" { // otherwise the system need not know the service
+			called := s.Service(load.To).Spec()
+			load.Addr = cmp.Or(load.Addr, fmt.Sprint(called.Name, ":", called.Port))
+			load.Protocol = cmp.Or(load.Protocol, called.protocol())
+		}
 		if load.Rate > 0 {
 			complete = append(complete, load)
 		}

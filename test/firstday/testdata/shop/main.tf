@@ -1,4 +1,4 @@
-# What a team has before the mesh: a VPC, the ECS cluster prod, and web, which calls api.
+# What a team has before the mesh: a VPC, the ECS cluster prod, and web and reports, which call api.
 provider "aws" {}
 
 locals {
@@ -28,6 +28,14 @@ resource "aws_ecs_cluster" "prod" {
 resource "aws_iam_role" "execution" {
   name               = "shop-execution"
   assume_role_policy = local.trust
+}
+
+output "vpc" {
+  value = aws_vpc.main.id
+}
+
+output "load_balancer_security_group" {
+  value = aws_security_group.load_balancer.id
 }
 
 output "subnets" {

@@ -47,4 +47,12 @@ resource "aws_ecs_service" "web" {
     subnets         = aws_subnet.private[*].id
     security_groups = [aws_security_group.web.id]
   }
+
+  load_balancer {
+    target_group_arn = aws_lb_target_group.web.arn
+    container_name   = "web"
+    container_port   = 8080
+  }
+
+  depends_on = [aws_lb_listener.web]
 }

@@ -1,0 +1,43 @@
+//go:build linux && (ci || release)
+
+package firstday
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lictor/lictor/test/support/tier"
+)
+
+func TestDemo(t *testing.T) {
+	tier.In(t, "release:first-day-demo")
+	a := newAccount(t, t.Errorf)
+	demo := a.readPage("start/aws-demo.md")
+	before := a.run("reading the account", teamResources+allNames)
+	tasks := a.teamTasks()
+
+	a.run("the images", demo.block("git clone"))
+	a.expectRefusal("terraform -chdir=deploy/terraform/example init; terraform -chdir=deploy/terraform/example plan",
+		"existing_cluster = true")
+	a.run("the settings", demo.block("existing_cluster"))
+	steps, call, _ := strings.Cut(demo.block("-service demo-web"), "lictor connect -service")
+	a.run("the servers and the demo start", steps)
+	a.awaitOutput("lictor connect -service"+call, strings.TrimSpace(call[strings.Index(call, "#")+1:]))
+	if got := a.run("reading the team's resources", teamResources); !strings.HasPrefix(before, got) || !slices.Equal(a.teamTasks(), tasks) {
+		t.Errorf("the example has changed the team's resources to\n%s\nor replaced their tasks %q. They were\n%s", got, tasks, before)
+	}
+
+	a.run("the demo is removed", demo.block("demo = false"))
+	a.awaitOutput(`echo "services: $(lictor connect consul catalog services)."`, "services: consul.")
+	a.run("the servers get data", "lictor connect consul kv put owner shop")
+	a.writePlatform(a.readPage("start/aws.md"))
+	a.run("the state moves", demo.block("state rm module.cluster"))
+	a.run("entering the new stack", "cd ../platform")
+	a.expectDeletions("module.control_plane.aws_ecs_task_definition.server")
+	a.run("the servers get the guide's settings", "terraform apply")
+	a.awaitOutput("lictor connect consul kv get owner", "shop")
+
+	a.run("destroy", a.readPage("operate/runbooks.md").block("terraform destroy"))
+	a.expectAsBefore(before)
+}

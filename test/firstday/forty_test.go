@@ -1,0 +1,61 @@
+//go:build linux && (ci || release)
+
+package firstday
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/lictor/lictor/test/support/harness"
+	"github.com/lictor/lictor/test/support/tier"
+)
+
+// The servers have a repository of their own, which is empty at first. Of the 40 services, only web and api have tasks.
+func TestGuide_FortyServices(t *testing.T) {
+	tier.In(t, "release:first-day-forty")
+	a := newAccount(t, t.Errorf)
+	guide := a.readPage("start/aws.md")
+	a.install(guide)
+	a.writePlatform(guide)
+	a.run("the servers start", "cd ../platform\n"+guide.block("terraform init"))
+
+	guide.text = strings.ReplaceAll(guide.text, "module.control_plane.mesh", "local.mesh")
+	a.write("shop/lictor.tf", guide.block("terraform_remote_state"))
+	a.joinWebAndAPI(guide)
+	idle := strings.NewReplacer("desired_count         = 1", "desired_count = 0", "wait_for_steady_state = true", "")
+	var names []string
+	for i := range 38 {
+		name := fmt.Sprint("service", i)
+		names = append(names, name)
+		a.write("shop/"+name+".json", strings.ReplaceAll(a.original("api.json"), "api", name))
+		a.joinLikeAPI(guide, name, idle.Replace(strings.ReplaceAll(a.original("api.tf"), "api", name)))
+	}
+	a.run("the modules are installed", "cd ../shop; terraform init")
+	t.Log("REPORT: 40 modules on the disk:", a.run("measuring them", "du -sh .terraform/modules"))
+
+	a.expectInlineLimit(names[:13])
+	a.expectNoWarning(a.run("40 services join", "terraform apply"))
+	a.firstCall(guide)
+	a.awaitOutput(`echo "inline: $(aws iam list-role-policies --role-name shop-execution --query 'length(PolicyNames)')," \
+		"attached: $(aws iam list-attached-role-policies --role-name shop-execution --query 'length(AttachedPolicies)')."`,
+		"inline: 0, attached: 1.")
+	a.run("the last service starts a task", "aws ecs update-service --cluster prod --service service37 --desired-count 1")
+	a.awaitOutput("lictor connect consul catalog services", "service37-sidecar-proxy")
+}
+
+// expectInlineLimit shows that the account enforces IAM's limit. It leaves the role full, as that of a team that has met the limit.
+func (a *account) expectInlineLimit(names []string) {
+	var overrides, targets strings.Builder
+	for _, name := range names {
+		fmt.Fprintf(&overrides, "module \"%s_mesh\" { iam_roles = { execution = aws_iam_role.execution.arn } }\n", name)
+		fmt.Fprintf(&targets, " -target module.%s_mesh", name)
+	}
+	a.write("shop/inline_override.tf", overrides.String())
+	output := a.expectRefusal("terraform apply"+targets.String(), "LimitExceeded")
+	if !strings.Contains(output, "remove execution from iam_roles") {
+		a.t.Errorf("the plan has no warning of the inline policies: %s", output)
+	}
+	harness.Must(a.t, os.Remove(a.path("shop/inline_override.tf")))
+}

@@ -1,0 +1,93 @@
+//go:build linux && (ci || release)
+
+package firstday
+
+import (
+	"encoding/json"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/lictor/lictor/test/support/harness"
+)
+
+// original returns a file of the team's stack without the mesh.
+func (a *account) original(name string) string {
+	text, err := os.ReadFile("testdata/shop/" + name)
+	harness.Must(a.t, err)
+	return string(text)
+}
+
+// writePlatform creates a repository that has only the servers.
+func (a *account) writePlatform(guide page) {
+	a.run("an empty repository", "git init --quiet "+a.path("platform"))
+	a.write("platform/lictor.tf", guide.block(`module "control_plane"`)+guide.block(`provider "aws"`))
+}
+
+// joinWebAndAPI edits the team's stack as the guide says.
+func (a *account) joinWebAndAPI(guide page) {
+	a.write("shop/mesh.tf", guide.block(`module "api_mesh"`))
+	diff := guide.block("+  tags")
+	a.write("shop/api.tf", a.patch(a.original("api.tf"), diff))
+	a.write("shop/web.tf", a.patch(a.original("web.tf"), strings.ReplaceAll(diff, "api", "web")+guide.block("load_balancer {")))
+	for _, name := range []string{"mesh/proxy-defaults/global.hcl", "mesh/service-intentions/api.hcl"} {
+		a.write("shop/"+name, guide.block("# "+name))
+	}
+}
+
+// joinLikeAPI writes the resources of a service, with the block and the changes that the guide has for api.
+func (a *account) joinLikeAPI(guide page, name, resources string) {
+	block, _, _ := strings.Cut(guide.block(`module "api_mesh"`), `module "web_mesh"`)
+	diff := strings.ReplaceAll(guide.block("+  tags"), "api", name)
+	a.write("shop/"+name+".tf", strings.ReplaceAll(block, "api", name)+a.patch(resources, diff))
+}
+
+// patch applies a diff without line numbers, in which each added line follows the line before it, or replaces that.
+func (a *account) patch(text, diff string) string {
+	previous := ""
+	for line := range strings.Lines(diff) {
+		added, isAdded := strings.CutPrefix(line, "+")
+		switch {
+		case !isAdded:
+		case !strings.Contains(text, previous[1:]):
+			a.t.Fatalf("the team's stack has no line %q", previous[1:])
+		case previous[0] == '-':
+			text = strings.Replace(text, previous[1:], added, 1)
+		default:
+			text = strings.Replace(text, previous[1:], previous[1:]+added, 1)
+		}
+		previous = line
+	}
+	return text
+}
+
+// expectDeletions checks which resources a plan of the current directory deletes or replaces. It returns the plan as JSON.
+func (a *account) expectDeletions(want ...string) string {
+	a.t.Helper()
+	text := a.run("a plan", `terraform plan -out="$HOME/plan" >&2; terraform show -json "$HOME/plan"`)
+	var plan struct {
+		Changes []struct {
+			Address string
+			Change  struct{ Actions []string }
+		} `json:"resource_changes"`
+	}
+	harness.Must(a.t, json.Unmarshal([]byte(text), &plan))
+	var got []string
+	for _, c := range plan.Changes {
+		if slices.Contains(c.Change.Actions, "delete") {
+			got = append(got, c.Address)
+		}
+	}
+	if !slices.Equal(got, want) {
+		a.t.Errorf("the plan deletes %q, want %q", got, want)
+	}
+	return text
+}
+
+// expectNoWarning checks that no module has objected in the output of an apply.
+func (a *account) expectNoWarning(output string) {
+	a.t.Helper()
+	if _, warning, found := strings.Cut(output, "Check block assertion failed"); found {
+		a.t.Errorf("the apply warns: %.1000s", warning)
+	}
+}
