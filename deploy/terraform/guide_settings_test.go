@@ -79,20 +79,3 @@ func TestSidecar_WarnsOfRepeatedPolicy(t *testing.T) {
 	}
 	sidecarOf(t, controlPlane(t), listed).want(true, "check.execution_role", "assert", "condition")
 }
-
-func TestControlPlane_RefusesMistakenNames(t *testing.T) {
-	tier.In(t, "ci:long")
-	for setting, want := range map[string]string{
-		`"cluster": "prod"`:                        "not its name",
-		`"image_registry": "https://ghcr.io/a"`:    "without https://",
-		`"image_registry": "ghcr.io/a/consul:1"`:   "or a tag",
-		`"image_tag": "consul:1"`:                  "only the tag",
-		`"execution_roles": ["` + applier + `"]`:   "the ARN of an IAM role",
-		`"service_load_balancers": {"a": "arn:a"}`: "security group",
-	} {
-		variables := "{" + place + `"subnets": ["a"], ` + setting + "}"
-		if got := read(t, "control-plane").failedValidations(variables); !strings.Contains(got, want) {
-			t.Errorf("%s: %q, want an error with %q", setting, got, want)
-		}
-	}
-}

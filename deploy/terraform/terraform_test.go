@@ -395,6 +395,9 @@ func TestVariables_Validation(t *testing.T) {
 		"service": `"Web"`, "container_definitions": `{"web": {}}`, "container_map": `[{}]`, "iam_roles": `{"task": "web"}`, "proxy": `"nginx"`,
 		"roles": `{"` + strings.Repeat("x", 52000) + `": []}`,
 
+		"image_registry": `"https://ghcr.io/a"`, "image_tag": `"consul:1"`, "execution_roles": `["` + applier + `"]`,
+		"service_load_balancers": `{"a": "arn:a"}`,
+
 		"mesh_ca_arns": `["alias/mesh"]`, "vault_address": `"vault:8200"`, "rollback": `true`, "load_balancer_port": `20080`,
 
 		"published_consul_ecs": `["web"]`, "namespace_operators": `{"a": []}`,

@@ -25,7 +25,11 @@ func terraformVariables(t *testing.T, b build) object {
 			attributes := block.(object)
 			switch {
 			case strings.HasPrefix(name, "variable."):
-				declared[module+"/"+name] = object{"type": attributes["type"], "default": attributes["default"]}
+				variable := object{"type": attributes["type"]}
+				if value, optional := attributes["default"]; optional { // so that the first default of a required variable is a new value
+					variable["default"] = value
+				}
+				declared[module+"/"+name] = variable
 			case strings.HasPrefix(name, "output."):
 				declared[module+"/"+name] = "an output"
 			}
