@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path"
 	"regexp"
 	"strings"
 	"testing"
@@ -44,7 +45,7 @@ func TestLocal_PassesJourney(t *testing.T) {
 func TestLocal_JourneyWithFailedCalls(t *testing.T) {
 	tier.In(t, "release:acceptance-switches")
 	outage := stage{name: "an outage", run: func(j *journey) {
-		j.replaceTasks(func() { j.stop(j.stock.awaitTask()) }, j.stock)
+		j.replaceTasks(func() { j.stock.scale(0) }, j.stock)
 	}}
 	r := newLocalRunner(t, "journey", &localAccount{t: t, withoutMesh: true})
 	r.checks[0].run = func(t *trial) { runStages(t, []stage{stages[0], outage}) }
@@ -53,6 +54,22 @@ func TestLocal_JourneyWithFailedCalls(t *testing.T) {
 	got := r.results[r.checks[0]]
 	if ok || !regexp.MustCompile(`an outage: [1-9]\d* of \d+ calls failed, one with`).MatchString(got.text) {
 		t.Errorf("got %s\nwant a failure with the count of the outage", got)
+	}
+}
+
+func TestLocal_LostExecAgent(t *testing.T) {
+	tier.In(t, "release:acceptance-switches")
+	a := &localAccount{t: t, withoutMesh: true}
+	r := newLocalRunner(t, "restarted_exec_agent", a)
+	r.checks[0].run = func(t *trial) {
+		task := awaitRestartWithAgent(t)
+		a.system.Sessions.StopAgent(path.Base(*task.TaskArn), appContainer)
+		reportAgent(t, task)
+	}
+
+	ok := r.run(t.Context(), t.Context())
+	if got := r.results[r.checks[0]]; !ok || !strings.Contains(got.text, "TargetNotConnected") {
+		t.Errorf("got %s\nwant a pass that reports TargetNotConnected", got)
 	}
 }
 

@@ -61,15 +61,24 @@ func restartedContainer(t *trial) {
 	})
 }
 
-// restartedExecAgent only reports what follows the restart. AWS is known to lose the agent then, and lictor connect tries the next server.
+// restartedExecAgent only reports what follows the restart. Users report that the agent can be lost, and lictor connect tries the next server.
 func restartedExecAgent(t *trial) {
+	task := awaitRestartWithAgent(t)
+	t.pause(schedulerTime) // Session Manager does not notice at once that an agent has gone, or is back
+	reportAgent(t, task)
+}
+
+func awaitRestartWithAgent(t *trial) types.Task {
 	s := t.newService("")
 	t.must(s.create(plain(restarting()), func(in *ecs.CreateServiceInput) { in.EnableExecuteCommand = true }))
 	task := t.awaitStatus(s.awaitTask(), "RUNNING")
 	t.awaitWithin(2*time.Minute, "Session Manager reaches the container", func() error { return t.openSession(task) })
 
 	s.wantFact("RestartCount", "1")
-	t.pause(schedulerTime) // Session Manager does not notice at once that an agent has gone, or is back
+	return task
+}
+
+func reportAgent(t *trial, task types.Task) {
 	if err := t.openSession(task); err != nil {
 		t.must(t.ctx.Err())
 		t.notef("it does not reach the restarted container: %v", err)
