@@ -4,6 +4,7 @@ those of flow.py. It needs a clone with its history."""
 import concurrent.futures
 import json
 import os
+import re
 import shutil
 import subprocess
 import tempfile
@@ -12,6 +13,7 @@ import flow
 
 # The commit, the example, and its variables. The releases share an account, so only one keeps the defaults.
 RELEASED = [
+    ("d40a413", "example", {"name": "last", "cluster": "last"}),
     ("c313940", "example", {}),
     ("c313940", "example-private", {}),
     ("da3bcf4", "example", {"name": "older", "cluster": "older"}),
@@ -32,6 +34,7 @@ class Released(flow.Example):
         """Only task definitions are replaced, and the demo keeps its names in the mesh."""
         self.init()
         self.terraform(self.label + ": applied", "apply", "-auto-approve")
+        names = self.mesh_names()
         shutil.copytree("deploy/terraform", self.root, dirs_exist_ok=True)
         self.init()
         self.terraform(self.label + ": planned the upgrade", "plan", "-out=plan")
@@ -42,8 +45,11 @@ class Released(flow.Example):
         self.terraform(self.label + ": no change", "plan", "-detailed-exitcode")
 
         state = self.run("terraform", "state", "pull")
-        assert '"consul.hashicorp.com.service-name": "web"' in state and '"family": "web"' not in state, state
+        assert len(names) == 2 and self.mesh_names() == names and '"family": "web"' not in state, state
         assert json.loads(state)["outputs"]["mesh"]["value"]["ecs_clusters"], state
+
+    def mesh_names(self) -> set[str]:
+        return set(re.findall(r'"consul.hashicorp.com.service-name": "([^"]+)"', self.run("terraform", "state", "pull")))
 
 
 class Mistakes(flow.Example):
