@@ -45,7 +45,7 @@ func TestGuide_FortyServices(t *testing.T) {
 	a.awaitOutput("lictor connect consul catalog services", "service37-sidecar-proxy")
 }
 
-// expectInlineLimit shows that the account enforces IAM's limit. It leaves the role full, as that of a team that has met the limit.
+// expectInlineLimit shows that the account enforces IAM's limit. The next apply removes the policies that did fit.
 func (a *account) expectInlineLimit(names []string) {
 	var overrides, targets strings.Builder
 	for _, name := range names {
@@ -53,9 +53,10 @@ func (a *account) expectInlineLimit(names []string) {
 		fmt.Fprintf(&targets, " -target module.%s_mesh", name)
 	}
 	a.write("shop/inline_override.tf", overrides.String())
-	output := a.expectRefusal("terraform apply"+targets.String(), "LimitExceeded")
-	if !strings.Contains(output, "remove execution from iam_roles") {
-		a.t.Errorf("the plan has no warning of the inline policies: %s", output)
+	plan := a.run("a plan with inline policies", "terraform plan"+targets.String())
+	if !strings.Contains(strings.Join(strings.Fields(plan), " "), "remove execution from iam_roles") {
+		a.t.Errorf("the plan has no warning of the inline policies: %s", plan)
 	}
+	a.expectRefusal("terraform apply"+targets.String(), "LimitExceeded")
 	harness.Must(a.t, os.Remove(a.path("shop/inline_override.tf")))
 }

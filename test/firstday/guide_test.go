@@ -75,6 +75,7 @@ func (a *account) install(guide page) {
 func (a *account) firstCall(guide page) {
 	a.t.Log(a.run("commands 4 and 5", guide.block("connect explain")))
 	a.awaitOutput("lictor connect -service web curl --silent http://127.0.0.1:8080/api", "Hello from api.") // only the mesh has that name
+	a.awaitOutput("lictor connect consul connect explain web api | tr -s ' '", "observations good")
 	a.expectNoFailedCustomer()
 }
 
@@ -144,14 +145,12 @@ func (a *account) awaitOutput(script, want string) {
 	})
 }
 
-// expectRefusal returns the standard output, on one line.
-func (a *account) expectRefusal(script, want string) string {
+func (a *account) expectRefusal(script, want string) {
 	a.t.Helper()
 	result := a.try(script)
 	if result.Exit != 1 || !strings.Contains(strings.Join(strings.Fields(result.Stderr), " "), want) {
 		a.t.Errorf("%s: %v\nwant an error with %q", script, result, want)
 	}
-	return strings.Join(strings.Fields(result.Stdout), " ")
 }
 
 // expectUnknownCluster starts api in a cluster that the servers do not know, first with Terraform and then without it.
