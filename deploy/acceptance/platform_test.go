@@ -61,7 +61,8 @@ func restartedContainer(t *trial) {
 	})
 }
 
-// restartedExecAgent only reports what follows the restart. Users report that the agent can be lost, and lictor connect tries the next server.
+// restartedExecAgent only reports what follows the restart. Users report that the agent can be lost, and lictor connect tries the
+// next server.
 func restartedExecAgent(t *trial) {
 	task := awaitRestartWithAgent(t)
 	t.pause(schedulerTime) // Session Manager does not notice at once that an agent has gone, or is back

@@ -53,9 +53,9 @@ func (a *account) expectInlineLimit(names []string) {
 		fmt.Fprintf(&targets, " -target module.%s_mesh", name)
 	}
 	a.write("shop/inline_override.tf", overrides.String())
-	plan := a.run("a plan with inline policies", "terraform plan"+targets.String())
+	plan := a.run("a plan with inline policies", "terraform plan") // with targets it would skip the checks
 	if !strings.Contains(strings.Join(strings.Fields(plan), " "), "remove execution from iam_roles") {
-		a.t.Errorf("the plan has no warning of the inline policies: %s", plan)
+		a.t.Errorf("the plan has no warning of the inline policies: %s", plan[max(0, len(plan)-2000):])
 	}
 	a.expectRefusal("terraform apply"+targets.String(), "LimitExceeded")
 	harness.Must(a.t, os.Remove(a.path("shop/inline_override.tf")))
