@@ -396,7 +396,7 @@ func TestVariables_Validation(t *testing.T) {
 		"roles": `{"` + strings.Repeat("x", 52000) + `": []}`,
 
 		"image_registry": `"https://ghcr.io/a"`, "image_tag": `"consul:1"`, "execution_roles": `["` + applier + `"]`,
-		"service_load_balancers": `{"a": "arn:a"}`,
+		"service_load_balancers": `{"a": "arn:a", "b": "arn:a"}`,
 
 		"mesh_ca_arns": `["alias/mesh"]`, "vault_address": `"vault:8200"`, "rollback": `true`, "load_balancer_port": `20080`,
 

@@ -5,6 +5,7 @@ package firstday
 import (
 	"bufio"
 	"fmt"
+	"net"
 	"net/url"
 	"os"
 	"os/exec"
@@ -68,9 +69,10 @@ func newAccount(t *testing.T, report func(string, ...any)) *account {
 	a.write(".profile", shellquote.Command(variables...)+profile)
 	harness.Must(t, os.CopyFS(a.path("shop"), os.DirFS("testdata/shop")))
 	a.run("the team's stack", "terraform -chdir=shop init; terraform -chdir=shop apply")
-	system.StartCaller(t, "customers", workload.Load{
-		To: "web", Addr: a.gateway.balancerHost("public") + ":80", Protocol: "http", Rate: 5, Timeout: time.Minute,
-	})
+	for service, port := range map[string]string{"web": "80", "reports": "81"} {
+		addr := net.JoinHostPort(a.gateway.balancerHost("public"), port)
+		system.StartCaller(t, "customers", workload.Load{To: service, Addr: addr, Protocol: "http", Rate: 3, Timeout: time.Minute})
+	}
 	return a
 }
 

@@ -21,6 +21,9 @@ func TestGuide_FortyServices(t *testing.T) {
 	a.writePlatform(guide)
 	a.run("the servers start", "cd ../platform\n"+guide.block("terraform init"))
 
+	a.write("shop/keep_override.tf", `resource "aws_ecs_task_definition" "api" { skip_destroy = true }`)
+	a.run("skip_destroy is applied alone", "terraform -chdir=../shop apply; rm ../shop/keep_override.tf")
+
 	guide.text = strings.ReplaceAll(guide.text, "module.control_plane.mesh", "local.mesh")
 	a.write("shop/lictor.tf", guide.block("terraform_remote_state"))
 	a.joinWebAndAPI(guide)
@@ -30,7 +33,7 @@ func TestGuide_FortyServices(t *testing.T) {
 		name := fmt.Sprint("service", i)
 		names = append(names, name)
 		a.write("shop/"+name+".json", strings.ReplaceAll(a.original("api.json"), "api", name))
-		a.joinLikeAPI(guide, name, idle.Replace(strings.ReplaceAll(a.original("api.tf"), "api", name)))
+		a.joinLikeAPI(guide, name, idle.Replace(strings.ReplaceAll(a.original("api.tf"), "api", name)), guide.block("+  tags"))
 	}
 	a.run("the modules are installed", "cd ../shop; terraform init")
 	t.Log("REPORT: 40 modules on the disk:", a.run("measuring them", "du -sh .terraform/modules"))
@@ -38,6 +41,7 @@ func TestGuide_FortyServices(t *testing.T) {
 	a.expectInlineLimit(names[:13])
 	a.expectNoWarning(a.run("40 services join", "terraform apply"))
 	a.firstCall(guide)
+	a.awaitOutput("aws ecs describe-task-definition --task-definition api:1 --query taskDefinition.status", `"ACTIVE"`)
 	a.awaitOutput(`echo "inline: $(aws iam list-role-policies --role-name shop-execution --query 'length(PolicyNames)')," \
 		"attached: $(aws iam list-attached-role-policies --role-name shop-execution --query 'length(AttachedPolicies)')."`,
 		"inline: 0, attached: 1.")

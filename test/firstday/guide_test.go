@@ -52,7 +52,7 @@ func TestGuide(t *testing.T) {
 	t.Log("REPORT: lines:\n" + a.run("counting the lines", "git add --intent-to-add .; git diff --stat"))
 	a.expectNoWarning(a.run("commands 2 and 3", guide.block("terraform init")))
 	a.firstCall(guide)
-	a.awaitMetrics()
+	a.awaitMetrics("web")
 
 	a.joinPipelineService(guide)
 	a.run("a second plan has no changes", "terraform plan -detailed-exitcode")
@@ -90,14 +90,14 @@ func (a *account) expectNoFailedCustomer() {
 
 var countedCustomers = regexp.MustCompile(`"LoadBalancerRequests": ?[1-9]`)
 
-func (a *account) awaitMetrics() {
-	harness.Await(a.t, "a sidecar logs the customers' calls for CloudWatch", func() error {
+func (a *account) awaitMetrics(service string) {
+	harness.Await(a.t, service+" logs the customers' calls for CloudWatch", func() error {
 		for _, text := range a.VPC.Logs() {
-			if countedCustomers.MatchString(text) {
+			if countedCustomers.MatchString(text) && strings.Contains(text, `"Service":"`+service+`"`) {
 				return nil
 			}
 		}
-		return errors.New("none has")
+		return errors.New("no task has")
 	})
 }
 
@@ -107,7 +107,7 @@ func (a *account) expectUpgradeByPin(guide page) {
 		git -c user.name=test -c user.email=test@example.com commit --quiet --all --message next; git tag v9.9.9; git push origin v9.9.9)`)
 	a.run("the pin changes", `sed -i 's/ref=[0-9a-f]*/ref=v9.9.9/' lictor.tf; terraform init`)
 	const definition = "aws_ecs_task_definition."
-	plan := a.expectDeletions(definition+"api", definition+"reports", definition+"web", "module.control_plane."+definition+"server")
+	plan := a.expectDeletions(definition+"api", definition+"web", "module.control_plane."+definition+"server")
 	for _, image := range []string{"/consul:9.9.9", "/consul-ecs:9.9.9"} {
 		if !strings.Contains(plan, image) {
 			a.t.Errorf("the plan has no image %s", image)

@@ -2,23 +2,49 @@
 
 package firstday
 
-import "strings"
+import (
+	"os"
+	"strings"
+
+	"github.com/lictor/lictor/test/support/harness"
+)
 
 const awaitReports = "aws ecs wait services-stable --cluster prod --services reports"
 
 // joinPipelineService adds reports, whose pipeline registers a file of its own.
 func (a *account) joinPipelineService(guide page) {
-	a.joinLikeAPI(guide, "reports", a.original("reports.tf")+guide.block(`output "pipeline_settings"`))
+	changes := strings.Split(guide.block("+  tags"), "\n\n") // of the role, the task definition and the service
+	a.joinLikeAPI(guide, "reports", a.original("reports.tf")+guide.block(`output "pipeline_settings"`), changes[0]+"\n"+changes[2])
 	const intentions = "mesh/service-intentions/api.hcl"
 	a.write("shop/"+intentions, strings.Replace(guide.block("# "+intentions), "}]", `}, { Name = "reports", Action = "allow" }]`, 1))
-
 	a.run("Terraform prepares reports", guide.block("> lictor.json"))
-	a.run("the pipeline deploys reports", guide.block("lictor task-definition")+awaitReports)
+	a.awaitOutput("aws ecs describe-task-definition --task-definition reports --query taskDefinition.taskDefinitionArn", `/reports:1"`)
+
+	pipeline := strings.Replace(guide.block("lictor task-definition"), "-rollback", "-rollback -load-balancer-port 20080", 1)
+	a.run("the pipeline deploys reports", pipeline+awaitReports)
 	a.awaitOutput("lictor connect -service reports curl --silent http://127.0.0.1:8080/api", "Hello from api.")
+
+	resources, err := os.ReadFile(a.path("shop/reports.tf"))
+	harness.Must(a.t, err)
+	a.write("reports-with-own-target.tf", string(resources))
+	a.write("shop/reports.tf", a.patch(string(resources), guide.block(`"consul-ecs-sidecar"`)))
+	a.run("the load balancer calls the sidecar of reports", "terraform apply")
+	a.awaitMetrics("reports")
+
+	// A pipeline that copies the latest revision has to take the new image after an upgrade.
+	addSidecar, _, _ := strings.Cut(pipeline, "\n")
+	copied := a.run("a copy of the latest revision", `(mkdir ../copy; cd ../copy
+		sed -E 's/consul-ecs:[0-9.]+/consul-ecs:9.9.9/' ../shop/lictor.json >lictor.json
+		aws ecs describe-task-definition --task-definition reports --query taskDefinition >task.json
+		`+addSidecar+"; cat task-mesh.json)")
+	if strings.Count(copied, "/consul-ecs:") != 2 || strings.Count(copied, "/consul-ecs:9.9.9") != 2 {
+		a.t.Errorf("the copy is %s, want the mesh's two containers with the new image", copied)
+	}
 }
 
-// leavePipelineService runs the pipeline as it was.
+// leavePipelineService restores the load balancer's target, and runs the pipeline as it was.
 func (a *account) leavePipelineService(guide page) {
+	a.run("the load balancer calls reports itself", "mv ../reports-with-own-target.tf reports.tf; terraform init; terraform apply")
 	_, deployment, _ := strings.Cut(guide.block("lictor task-definition"), "\n")
 	a.run("the pipeline deploys reports without the sidecar", strings.ReplaceAll(deployment, "task-mesh.json", "task.json")+awaitReports)
 }

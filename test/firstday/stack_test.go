@@ -35,11 +35,11 @@ func (a *account) joinWebAndAPI(guide page) {
 	}
 }
 
-// joinLikeAPI writes the resources of a service, with the block and the changes that the guide has for api.
-func (a *account) joinLikeAPI(guide page, name, resources string) {
+// joinLikeAPI writes the resources of a service, with the guide's block for api and a diff for api.
+func (a *account) joinLikeAPI(guide page, name, resources, diff string) {
 	block, _, _ := strings.Cut(guide.block(`module "api_mesh"`), `module "web_mesh"`)
-	diff := strings.ReplaceAll(guide.block("+  tags"), "api", name)
-	a.write("shop/"+name+".tf", strings.ReplaceAll(block, "api", name)+a.patch(resources, diff))
+	rename := strings.NewReplacer("api", name).Replace
+	a.write("shop/"+name+".tf", rename(block)+a.patch(resources, rename(diff)))
 }
 
 // patch applies a diff without line numbers, in which each added line follows the line before it, or replaces that.

@@ -54,7 +54,7 @@ resource "aws_iam_policy" "sidecar" {
 
 # The key is the role's name. With any other, a change of the list could attach the policy to a role and then detach it.
 resource "aws_iam_role_policy_attachment" "sidecar" {
-  for_each   = toset(local.execution_roles)
+  for_each   = toset(local.execution_roles) # If a plan cannot know this, list a new role by its name, not by its ARN.
   role       = each.key
   policy_arn = aws_iam_policy.sidecar[0].arn
 }

@@ -262,6 +262,11 @@ variable "service_load_balancers" {
     condition     = can([for id in var.service_load_balancers : regex("^([0-9]{12}/)?sg-", id)])
     error_message = "Each value of service_load_balancers must be the ID of a load balancer's security group, such as sg-0a1b."
   }
+
+  validation {
+    condition     = length(distinct(values(var.service_load_balancers))) == length(var.service_load_balancers)
+    error_message = "service_load_balancers has a security group twice. List it once, however many load balancers share it."
+  }
 }
 
 variable "agent_clients" {

@@ -5,7 +5,7 @@ resource "aws_security_group" "load_balancer" {
   ingress {
     protocol    = "tcp"
     from_port   = 80
-    to_port     = 80
+    to_port     = 81
     cidr_blocks = ["0.0.0.0/0"]
   }
 
@@ -40,5 +40,25 @@ resource "aws_lb_listener" "web" {
   default_action {
     type             = "forward"
     target_group_arn = aws_lb_target_group.web.arn
+  }
+}
+
+resource "aws_lb_target_group" "reports" {
+  name                 = "reports"
+  vpc_id               = aws_vpc.main.id
+  target_type          = "ip"
+  protocol             = "HTTP"
+  port                 = 8080
+  deregistration_delay = 15
+}
+
+resource "aws_lb_listener" "reports" {
+  load_balancer_arn = aws_lb.public.arn
+  protocol          = "HTTP"
+  port              = 81
+
+  default_action {
+    type             = "forward"
+    target_group_arn = aws_lb_target_group.reports.arn
   }
 }

@@ -48,6 +48,14 @@ resource "aws_ecs_service" "reports" {
     security_groups = [aws_security_group.reports.id]
   }
 
+  load_balancer {
+    target_group_arn = aws_lb_target_group.reports.arn
+    container_name   = "reports"
+    container_port   = 8080
+  }
+
+  depends_on = [aws_lb_listener.reports]
+
   lifecycle {
     ignore_changes = [task_definition] # a pipeline deploys task.json
   }
