@@ -157,7 +157,7 @@ func (a *account) customers() string {
 // TestHold keeps an account open for a person, until the script laptop in the directory LICTOR_TEST_HOLD is deleted.
 // Without that variable it runs one command with the script, and ends.
 func TestHold(t *testing.T) {
-	tier.In(t, "release:first-day")
+	tier.In(t, "release:first-day-demo") // first-day alone takes 20 minutes
 	dir := os.Getenv("LICTOR_TEST_HOLD")
 	unattended := dir == ""
 	if unattended {
