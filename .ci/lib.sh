@@ -152,6 +152,10 @@ use_terraform() {
 	provide terraform "$tool"
 }
 
+# These two set $tool to the directory of a Python environment.
+use_moto() { cached moto from_pip 'moto[server]==5.2.7'; }
+use_checkov() { cached checkov from_pip checkov==3.3.30; }
+
 # use_trivy sets $trivy to the program. With --skip-check-update it uses the checks that it was built with, and needs no network.
 use_trivy() {
 	cached trivy from_conda trivy=0.70.0
