@@ -5,6 +5,7 @@ locals {
   account   = split(":", var.cluster)[4]
   domain    = coalesce(var.domain, "${var.name}.internal")
   address   = "server.${local.domain}"
+  url       = "https://${local.address}:8501"
   role_path = coalesce(var.role_path, "/${var.name}/")
   server_id = var.server_id == null ? "${var.name}.${local.region}.${local.account}.lictor" : var.server_id
   files     = "/tmp/consul"

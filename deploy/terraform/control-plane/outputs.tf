@@ -1,12 +1,12 @@
 output "address" {
   description = "URL of the servers' API, for CONSUL_HTTP_ADDR."
-  value       = "https://${local.address}:8501"
+  value       = local.url
 }
 
 output "mesh" {
   description = "Value for the mesh variable of the sidecar, task, gateway and controller modules. Tasks join its task_security_group."
   value = {
-    server_addr           = "https://${local.address}:8501"
+    server_addr           = local.url
     https_ca_secret       = local.secrets.ca_cert
     consul_ecs_image      = local.consul_ecs_image
     create_execution_role = true
@@ -35,7 +35,7 @@ output "pipeline_settings" {
   description = "Settings that all services share, for a pipeline: as JSON, they are the file of lictor task-definition -config."
   value = {
     kind              = "sidecar"
-    server_addr       = "https://${local.address}:8501"
+    server_addr       = local.url
     server_id         = local.server_id
     https_ca_secret   = local.secrets.ca_cert
     consul_ecs_image  = local.consul_ecs_image
