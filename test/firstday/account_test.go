@@ -29,6 +29,7 @@ type account struct {
 	laptop     *harness.Laptop
 	gateway    *gateway
 	repository string // Lictor's, with the working tree
+	values     *strings.Replacer
 	t          *testing.T
 }
 
@@ -69,6 +70,7 @@ func newAccount(t *testing.T, report func(string, ...any)) *account {
 	a.write(".profile", shellquote.Command(variables...)+profile)
 	harness.Must(t, os.CopyFS(a.path("shop"), os.DirFS("testdata/shop")))
 	a.run("the team's stack", "terraform -chdir=shop init; terraform -chdir=shop apply")
+	a.values = a.readValues()
 	for service, port := range map[string]string{"web": "80", "reports": "81"} {
 		addr := net.JoinHostPort(a.gateway.balancerHost("public"), port)
 		system.StartCaller(t, "customers", workload.Load{To: service, Addr: addr, Protocol: "http", Rate: 3, Timeout: time.Minute})

@@ -3,6 +3,7 @@
 package firstday
 
 import (
+	"encoding/json"
 	"os"
 	"regexp"
 	"strings"
@@ -17,23 +18,27 @@ type page struct {
 	text string
 }
 
-// readPage returns a page in which the account's values have replaced the examples, and lictor apply has its answer.
+// readPage returns a page as it is typed in this account.
 func (a *account) readPage(name string) page {
 	text, err := os.ReadFile("../../docs/" + name)
 	harness.Must(a.t, err)
-	value := func(output string) string {
-		return strings.TrimSpace(a.run("reading "+output, "terraform -chdir="+a.path("shop")+" output -json "+output))
-	}
-	values := strings.NewReplacer(
+	return page{a.t, a.values.Replace(string(text))}
+}
+
+// readValues returns what replaces the manual's examples with the account's values, and gives lictor apply its answer.
+func (a *account) readValues() *strings.Replacer {
+	var outputs map[string]struct{ Value json.RawMessage }
+	text := a.run("reading the stack's outputs", "terraform -chdir=shop output -json")
+	harness.Must(a.t, json.Unmarshal([]byte(text), &outputs))
+	return strings.NewReplacer(
 		"git::URL", "git::file://"+a.repository,
 		"ref=RELEASE", "ref="+output(a.t, "git -C "+a.repository+" rev-parse HEAD"),
-		`"vpc-0a"`, value("vpc"),
-		`["subnet-0a", "subnet-0b", "subnet-0c"]`, value("subnets"),
-		`"sg-0a"`, value("load_balancer_security_group"),
+		`"vpc-0a"`, string(outputs["vpc"].Value),
+		`["subnet-0a", "subnet-0b", "subnet-0c"]`, string(outputs["subnets"].Value),
+		`"sg-0a"`, string(outputs["load_balancer_security_group"].Value),
 		"role/admin", "role/Administrator",
 		"lictor apply", "lictor apply -yes",
 	)
-	return page{a.t, values.Replace(string(text))}
 }
 
 var fence = regexp.MustCompile("(?ms)^```[^\n]*\n(.*?)^```")
