@@ -238,8 +238,9 @@ func TestCached_RebuiltServers(t *testing.T) {
 
 	server.DataDir = t.TempDir()
 	start(t, server, nil)
-	c.createToken()
+	// The service comes first: a query that finds the token and an empty catalog rightly returns no names.
 	c.register("web-new")
+	c.createToken()
 	if got := <-blocked; got.err != nil && !strings.Contains(got.err.Error(), "came back without this token") { // before createToken
 		t.Errorf("the blocking query: %v", got.err)
 	} else if got.err == nil && !slices.Equal(got.names, []string{"web-new"}) {
