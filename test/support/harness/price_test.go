@@ -30,7 +30,7 @@ func BenchmarkPrice(b *testing.B) {
 		"exclude": []string{"GET", "accepted-reports"},
 	}
 	s := New(b, Config{Servers: 3, AllowRollback: true, ExtraConfig: object{"audit": object{"sink": object{"second": sink}}}})
-	reportVolumes(b, s, "only the servers", func() { time.Sleep(time.Minute) })
+	reportVolumes(b, s, "only the servers", func() { time.Sleep(time.Minute) }) // The sleep is the period that is measured.
 	s.Start(b, pricedServices()...)
 
 	var defaults object
@@ -39,7 +39,7 @@ func BenchmarkPrice(b *testing.B) {
 	defaults["Config"] = object{"cloudwatch_metrics": true}
 	s.write(b, defaults)
 
-	reportVolumes(b, s, "ten tasks", func() { time.Sleep(2 * time.Minute) })
+	reportVolumes(b, s, "ten tasks", func() { time.Sleep(2 * time.Minute) }) // The sleep is the period that is measured.
 	reportVolumes(b, s, "a deployment of one task", func() {
 		service := s.Service("service-4")
 		service.Deploy(b, func(*ServiceSpec) {})
