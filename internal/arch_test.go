@@ -20,16 +20,17 @@ const (
 
 // layers maps each directory of internal/ to the other directories that its packages may import.
 var layers = map[string][]string{
-	"lib":     {},
-	"model":   {"lib"},
-	"auth":    {"lib", "model"},
-	"mesh":    {"lib", "model"},
-	"cluster": {"lib", "model", "mesh"},
-	"api":     {"lib", "model", "auth", "mesh", "cluster"},
-	"agent":   {"lib", "model", "auth", "mesh", "cluster", "api"},
-	"task":    {"lib", "model", "auth", "mesh"},
-	"cli":     {"lib", "model", "auth", "mesh", "cluster", "api", "agent", "task"},
-	"dev":     {"lib", "model"},
+	"lib":       {},
+	"model":     {"lib"},
+	"auth":      {"lib", "model"},
+	"mesh":      {"lib", "model"},
+	"cluster":   {"lib", "model", "mesh"},
+	"diagnosis": {"lib", "model", "mesh", "cluster"},
+	"api":       {"lib", "model", "auth", "mesh", "cluster", "diagnosis"},
+	"agent":     {"lib", "model", "auth", "mesh", "cluster", "diagnosis", "api"},
+	"task":      {"lib", "model", "auth", "mesh"},
+	"cli":       {"lib", "model", "auth", "mesh", "cluster", "diagnosis", "api", "agent", "task"},
+	"dev":       {"lib", "model"},
 }
 
 // subjectParents are the directories whose packages are subjects, which do not import each other.
@@ -86,7 +87,7 @@ func TestImports_Layers(t *testing.T) {
 		pkg := strings.TrimPrefix(paths[0], repository)
 		layer, _, _ := strings.Cut(strings.TrimPrefix(paths[0], module), "/")
 		if _, placed := layers[layer]; !placed {
-			t.Errorf("%s is in none of the ten directories: see docs/contributing/architecture.md", pkg)
+			t.Errorf("%s is in none of the directories: see docs/contributing/architecture.md", pkg)
 			continue
 		}
 		seen[layer] = true
@@ -185,7 +186,7 @@ func TestBearerInput_HasConfigInCommands(t *testing.T) {
 // Rules are functions from facts to findings, so they cannot read the state, the network or a file.
 func TestImports_PureRules(t *testing.T) {
 	tier.In(t, "ci:long")
-	for _, rules := range []string{"./mesh/calldiag", "./mesh/taskcompare", "./mesh/servicehistory", "./cluster/clusterdiag"} {
+	for _, rules := range []string{"./diagnosis/calldiag", "./diagnosis/taskcompare", "./diagnosis/servicehistory", "./diagnosis/clusterdiag"} {
 		for _, name := range goList(t, "-f", `{{join .Imports "\n"}}`, rules) {
 			if slices.Contains([]string{"context", "net/http", "os", module + "cluster/state"}, name) {
 				t.Errorf("%s imports %s", rules, name)

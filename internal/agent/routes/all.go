@@ -25,8 +25,8 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/reviewapi"
 	"github.com/lictor/lictor/internal/api/v1/revocationapi"
 	"github.com/lictor/lictor/internal/api/v1/trafficapi"
+	"github.com/lictor/lictor/internal/diagnosis/servicehistory"
 	"github.com/lictor/lictor/internal/mesh/loadbalancer"
-	"github.com/lictor/lictor/internal/mesh/servicehistory"
 	"github.com/lictor/lictor/internal/mesh/taskowner"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/lictor/lictor/internal/api/v1/attentionapi"
 	"github.com/lictor/lictor/internal/api/v1/loginapi"
-	"github.com/lictor/lictor/internal/cluster/clusterdiag"
+	"github.com/lictor/lictor/internal/diagnosis/clusterdiag"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
-	"github.com/lictor/lictor/internal/mesh/canary"
+	"github.com/lictor/lictor/internal/diagnosis/canary"
 	"github.com/lictor/lictor/internal/model/deployment"
 	"github.com/lictor/lictor/test/support/browser"
 )

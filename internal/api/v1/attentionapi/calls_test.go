@@ -8,9 +8,9 @@ import (
 
 	"github.com/lictor/lictor/internal/api/apitest"
 	"github.com/lictor/lictor/internal/api/operation"
-	"github.com/lictor/lictor/internal/cluster/clusterdiag"
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/cluster/raftnode"
+	"github.com/lictor/lictor/internal/diagnosis/clusterdiag"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/api/httpserver"
-	"github.com/lictor/lictor/internal/cluster/clusterdiag"
 	"github.com/lictor/lictor/internal/cluster/leader"
+	"github.com/lictor/lictor/internal/diagnosis/clusterdiag"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/access"
 	"github.com/lictor/lictor/internal/model/acl"

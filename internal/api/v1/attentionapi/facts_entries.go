@@ -6,8 +6,8 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"github.com/lictor/lictor/internal/api/operation"
-	"github.com/lictor/lictor/internal/cluster/clusterdiag"
 	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/diagnosis/clusterdiag"
 	"github.com/lictor/lictor/internal/mesh/envoyvalidate"
 	"github.com/lictor/lictor/internal/mesh/gateway"
 	"github.com/lictor/lictor/internal/model/acl"

@@ -1,7 +1,7 @@
 package attentionapi
 
 import (
-	"github.com/lictor/lictor/internal/cluster/clusterdiag"
+	"github.com/lictor/lictor/internal/diagnosis/clusterdiag"
 	"github.com/lictor/lictor/internal/model/acl"
 )
 

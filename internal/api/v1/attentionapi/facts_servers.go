@@ -4,8 +4,8 @@ import (
 	"encoding/json"
 	"strings"
 
-	"github.com/lictor/lictor/internal/cluster/clusterdiag"
 	"github.com/lictor/lictor/internal/cluster/meshca"
+	"github.com/lictor/lictor/internal/diagnosis/clusterdiag"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/recovery"
 	"github.com/lictor/lictor/internal/model/tenancy"

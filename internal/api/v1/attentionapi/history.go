@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lictor/lictor/internal/diagnosis/servicehistory"
 	"github.com/lictor/lictor/internal/mesh/loadbalancer"
-	"github.com/lictor/lictor/internal/mesh/servicehistory"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/lasting"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/api/httpserver"
-	"github.com/lictor/lictor/internal/cluster/clusterdiag"
+	"github.com/lictor/lictor/internal/diagnosis/clusterdiag"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/configentry"

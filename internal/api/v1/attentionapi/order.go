@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/lictor/lictor/internal/cluster/clusterdiag"
+	"github.com/lictor/lictor/internal/diagnosis/clusterdiag"
 	"github.com/lictor/lictor/internal/model/finding"
 )
 

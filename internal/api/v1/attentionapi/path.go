@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/lictor/lictor/internal/cluster/clusterdiag"
+	"github.com/lictor/lictor/internal/diagnosis/clusterdiag"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"

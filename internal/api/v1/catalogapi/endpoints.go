@@ -9,9 +9,9 @@ import (
 	"github.com/hashicorp/go-memdb"
 
 	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/diagnosis/canary"
 	"github.com/lictor/lictor/internal/lib/filter"
 	"github.com/lictor/lictor/internal/lib/refcache"
-	"github.com/lictor/lictor/internal/mesh/canary"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"

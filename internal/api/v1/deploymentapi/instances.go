@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/lictor/lictor/internal/cluster/state"
-	"github.com/lictor/lictor/internal/mesh/canary"
+	"github.com/lictor/lictor/internal/diagnosis/canary"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/deployment"

@@ -12,8 +12,8 @@ import (
 	"github.com/lictor/lictor/internal/api/apitest"
 	"github.com/lictor/lictor/internal/api/audit"
 	"github.com/lictor/lictor/internal/cluster/fsm"
+	"github.com/lictor/lictor/internal/diagnosis/canary"
 	"github.com/lictor/lictor/internal/mesh/callstats"
-	"github.com/lictor/lictor/internal/mesh/canary"
 	"github.com/lictor/lictor/internal/model/deployment"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lictor/lictor/internal/mesh/servicehistory"
+	"github.com/lictor/lictor/internal/diagnosis/servicehistory"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/tenancy"

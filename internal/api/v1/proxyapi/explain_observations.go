@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/lictor/lictor/internal/mesh/calldiag"
+	"github.com/lictor/lictor/internal/diagnosis/calldiag"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/configentry"

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/internal/api/v1/proxyapi"
-	"github.com/lictor/lictor/internal/mesh/calldiag"
+	"github.com/lictor/lictor/internal/diagnosis/calldiag"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"

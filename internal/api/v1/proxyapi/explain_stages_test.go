@@ -9,7 +9,7 @@ import (
 
 	"github.com/lictor/lictor/internal/api/apitest"
 	"github.com/lictor/lictor/internal/api/v1/proxyapi"
-	"github.com/lictor/lictor/internal/mesh/calldiag"
+	"github.com/lictor/lictor/internal/diagnosis/calldiag"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"

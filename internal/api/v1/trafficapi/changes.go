@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"github.com/lictor/lictor/internal/cluster/state"
-	"github.com/lictor/lictor/internal/mesh/calldiag"
-	"github.com/lictor/lictor/internal/mesh/servicehistory"
-	"github.com/lictor/lictor/internal/mesh/taskcompare"
+	"github.com/lictor/lictor/internal/diagnosis/calldiag"
+	"github.com/lictor/lictor/internal/diagnosis/servicehistory"
+	"github.com/lictor/lictor/internal/diagnosis/taskcompare"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"

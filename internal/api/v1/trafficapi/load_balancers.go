@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/lictor/lictor/internal/cluster/state"
-	"github.com/lictor/lictor/internal/mesh/calldiag"
+	"github.com/lictor/lictor/internal/diagnosis/calldiag"
 	"github.com/lictor/lictor/internal/mesh/loadbalancer"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/lictor/lictor/internal/cluster/state"
-	"github.com/lictor/lictor/internal/mesh/calldiag"
+	"github.com/lictor/lictor/internal/diagnosis/calldiag"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/configentry"

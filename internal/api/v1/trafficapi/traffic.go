@@ -10,7 +10,7 @@ import (
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/cluster/state"
-	"github.com/lictor/lictor/internal/mesh/calldiag"
+	"github.com/lictor/lictor/internal/diagnosis/calldiag"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/loadbalancer"
 	"github.com/lictor/lictor/internal/model/acl"

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lictor/lictor/internal/diagnosis/canary"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/plural"
-	"github.com/lictor/lictor/internal/mesh/canary"
 	"github.com/lictor/lictor/internal/model/deployment"
 )
 

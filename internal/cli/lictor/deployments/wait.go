@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lictor/lictor/internal/diagnosis/canary"
 	"github.com/lictor/lictor/internal/lib/command"
-	"github.com/lictor/lictor/internal/mesh/canary"
 	"github.com/lictor/lictor/internal/model/deployment"
 )
 

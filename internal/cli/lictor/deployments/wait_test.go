@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/cli/clitest"
+	"github.com/lictor/lictor/internal/diagnosis/canary"
 	"github.com/lictor/lictor/internal/lib/command"
-	"github.com/lictor/lictor/internal/mesh/canary"
 	"github.com/lictor/lictor/internal/model/deployment"
 )
 

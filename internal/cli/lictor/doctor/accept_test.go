@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/internal/api/v1/attentionapi"
-	"github.com/lictor/lictor/internal/cluster/clusterdiag"
+	"github.com/lictor/lictor/internal/diagnosis/clusterdiag"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/internal/mesh/canary"
+	"github.com/lictor/lictor/internal/diagnosis/canary"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/deployment"
 	"github.com/lictor/lictor/internal/model/finding"

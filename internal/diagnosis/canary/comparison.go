@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lictor/lictor/internal/diagnosis/taskcompare"
 	"github.com/lictor/lictor/internal/mesh/callstats"
-	"github.com/lictor/lictor/internal/mesh/taskcompare"
 	"github.com/lictor/lictor/internal/model/deployment"
 )
 

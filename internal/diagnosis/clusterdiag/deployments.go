@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lictor/lictor/internal/diagnosis/canary"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
-	"github.com/lictor/lictor/internal/mesh/canary"
 	"github.com/lictor/lictor/internal/model/deployment"
 	"github.com/lictor/lictor/internal/model/finding"
 )

@@ -8,10 +8,10 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/lictor/lictor/internal/diagnosis/servicehistory"
+	"github.com/lictor/lictor/internal/diagnosis/taskcompare"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/intention"
-	"github.com/lictor/lictor/internal/mesh/servicehistory"
-	"github.com/lictor/lictor/internal/mesh/taskcompare"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"

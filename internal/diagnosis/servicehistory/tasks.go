@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lictor/lictor/internal/mesh/taskcompare"
+	"github.com/lictor/lictor/internal/diagnosis/taskcompare"
 	"github.com/lictor/lictor/internal/model/finding"
 )
 

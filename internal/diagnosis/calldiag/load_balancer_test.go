@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lictor/lictor/internal/diagnosis/taskcompare"
 	"github.com/lictor/lictor/internal/mesh/callstats"
-	"github.com/lictor/lictor/internal/mesh/taskcompare"
 	"github.com/lictor/lictor/internal/model/finding"
 )
 

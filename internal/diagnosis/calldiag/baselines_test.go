@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lictor/lictor/internal/diagnosis/taskcompare"
 	"github.com/lictor/lictor/internal/mesh/callstats"
-	"github.com/lictor/lictor/internal/mesh/taskcompare"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"

@@ -3,8 +3,8 @@ package calldiag
 import (
 	"slices"
 
+	"github.com/lictor/lictor/internal/diagnosis/taskcompare"
 	"github.com/lictor/lictor/internal/mesh/callstats"
-	"github.com/lictor/lictor/internal/mesh/taskcompare"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
 )
