@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lictor/lictor/internal/diagnosis/taskcompare"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/finding"
 )
@@ -50,7 +50,7 @@ func risingRejections(c *calls) (found []*problem) {
 // addSlowdown adds the slow requests of a minute as failures, if the latency has crept up from usualMs. A proxy notices only a jump,
 // and forgets it. proxy is nil for the calls of a pair.
 func (all failuresByCause) addSlowdown(usualMs float64, minute *callstats.Traffic, proxy *Proxy) {
-	slow, requests := taskcompare.SampleOf(minute).SlowRequests(usualMs)
+	slow, requests := judge.SampleOf(minute).SlowRequests(usualMs)
 	if slow > 0 && 4*slow >= requests {
 		f := callstats.Failure{Cause: callstats.Slow, Failed: slow, Calls: requests, UsualMs: usualMs}
 		all[callstats.Slow] = append(all[callstats.Slow], proxyFailure{Failure: f, proxy: proxy, lasting: true})

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/internal/diagnosis/taskcompare"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
@@ -30,9 +30,9 @@ func TestFindings_MissingPaths(t *testing.T) {
 		m.upstreams["api"] = nil
 		m.addTask("api", c.running, "a", works)
 		m.Service(named("api")).NotFoundAt = m.Now.Add(-c.age)
-		m.Service(named("api")).NotFound = taskcompare.Difference{
-			Verdict: taskcompare.MoreErrors, Name: "7", Group: taskcompare.Sample{Calls: 240, Failed: c.notFound},
-			Others: taskcompare.Baseline{Revision: "6", Sample: taskcompare.Sample{Calls: 600}},
+		m.Service(named("api")).NotFound = judge.Difference{
+			Verdict: judge.MoreErrors, Name: "7", Group: judge.Sample{Calls: 240, Failed: c.notFound},
+			Others: judge.Baseline{Revision: "6", Sample: judge.Sample{Calls: 600}},
 		}
 		wantFirst(t, c.name, m.run("web", 240), c.want...)
 	}
@@ -92,9 +92,9 @@ func TestFindings_CallerOfMissingPathFails(t *testing.T) {
 	m.addTask("api", "1", "a", fails)
 	m.addTask("store", "7", "a", works)
 	m.Service(named("store")).NotFoundAt = m.Now
-	m.Service(named("store")).NotFound = taskcompare.Difference{
-		Verdict: taskcompare.MoreErrors, Name: "7", Group: taskcompare.Sample{Calls: 600, Failed: 240},
-		Others: taskcompare.Baseline{Revision: "6", Sample: taskcompare.Sample{Calls: 600}},
+	m.Service(named("store")).NotFound = judge.Difference{
+		Verdict: judge.MoreErrors, Name: "7", Group: judge.Sample{Calls: 600, Failed: 240},
+		Others: judge.Baseline{Revision: "6", Sample: judge.Sample{Calls: 600}},
 	}
 	pair := callstats.Pair{Source: named("api"), Destination: named("store")}
 	m.pairs[pair] = &callstats.Counts{Pair: pair, Last: m.Now, Traffic: callstats.Traffic{Seconds: 60, Requests: 600}}

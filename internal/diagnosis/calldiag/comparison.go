@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/lictor/lictor/internal/diagnosis/taskcompare"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/finding"
 )
@@ -12,17 +12,17 @@ import (
 // slowTasks finds the tasks that are much slower than the others, or than the previous revision was.
 func slowTasks(c *calls) []*problem {
 	proxies := c.service.healthyProxies()
-	tasks := make([]taskcompare.Task, len(proxies))
+	tasks := make([]judge.Task, len(proxies))
 	for i, p := range proxies {
 		tasks[i] = p.Task()
 		tasks[i].Sample = ownLatency(p)
 	}
 	previous := c.service.Previous
 	previous.Failed = 0
-	revision, zone := taskcompare.ByRevision(tasks, previous), taskcompare.ByZone(tasks)
+	revision, zone := judge.ByRevision(tasks, previous), judge.ByZone(tasks)
 
 	// The tasks of a slow revision or zone may each have too few calls to be judged.
-	indexes, others := taskcompare.SlowTasks(tasks)
+	indexes, others := judge.SlowTasks(tasks)
 	include := func(i int) bool { _, found := slices.BinarySearch(indexes, i); return found }
 	if revision.Verdict.Worse() && revision.Tasks >= max(zone.Tasks, len(indexes)) {
 		others, include = revision.Others.Sample, func(i int) bool { return tasks[i].Revision == revision.Name }
@@ -30,7 +30,7 @@ func slowTasks(c *calls) []*problem {
 		others, include = zone.Others.Sample, func(i int) bool { return tasks[i].Zone == zone.Name }
 	}
 	var slow []*Proxy
-	var sum taskcompare.Sample
+	var sum judge.Sample
 	for i, p := range proxies {
 		if include(i) {
 			slow = append(slow, p)
@@ -48,14 +48,14 @@ func slowTasks(c *calls) []*problem {
 }
 
 // ownLatency returns the requests of a task without as many of the slowest as it has had slow calls to upstreams.
-func ownLatency(p *Proxy) taskcompare.Sample {
+func ownLatency(p *Proxy) judge.Sample {
 	var waited uint64
 	for _, f := range p.Status.Failures {
 		if f.Upstream.Name != "" && (f.Cause == callstats.Slow || f.Cause == callstats.Timeout) {
 			waited += f.Failed
 		}
 	}
-	s := taskcompare.Sample{Latency: p.Status.Inbound.Latency}
+	s := judge.Sample{Latency: p.Status.Inbound.Latency}
 	for i, n := range slices.Backward(s.Latency[:]) {
 		removed := min(uint64(n), waited)
 		waited -= removed
@@ -65,7 +65,7 @@ func ownLatency(p *Proxy) taskcompare.Sample {
 	return s
 }
 
-func latency(s taskcompare.Sample) string { return fmt.Sprintf("%.0f ms", s.P95()) }
+func latency(s judge.Sample) string { return fmt.Sprintf("%.0f ms", s.P95()) }
 
 // inTraffic are the causes of inbound failures that count as errors of a task's traffic, and so in the sample of a previous revision.
 var inTraffic = []callstats.Cause{
@@ -79,23 +79,23 @@ func (p *problem) compareTasks() {
 		return
 	}
 	c := p.calls
-	var previous taskcompare.Baseline
+	var previous judge.Baseline
 	if p.Source.Name == "" && p.is(inTraffic...) {
 		previous = c.service.Previous
 		previous.Latency = callstats.Latencies{}
 	}
 	tasks := c.withFailures(p.failures)
-	p.revision, p.zone = taskcompare.ByRevision(tasks, previous), taskcompare.ByZone(tasks)
+	p.revision, p.zone = judge.ByRevision(tasks, previous), judge.ByZone(tasks)
 	p.differs = p.revision.Verdict.Worse() || c.onlySome(p.failures)
 }
 
 // withFailures returns the tasks of the service, counting only some failures as their failed calls.
-func (c *calls) withFailures(all failures) (tasks []taskcompare.Task) {
+func (c *calls) withFailures(all failures) (tasks []judge.Task) {
 	return tasksWith(c.service.healthyProxies(), all, func(p *Proxy) uint64 { return countCalls(&p.Status.Inbound) })
 }
 
 // tasksWith returns a task for each proxy. count returns the calls of one whose failures do not have that number.
-func tasksWith(proxies []*Proxy, all failures, count func(*Proxy) uint64) (tasks []taskcompare.Task) {
+func tasksWith(proxies []*Proxy, all failures, count func(*Proxy) uint64) (tasks []judge.Task) {
 	failed := map[*Proxy]callstats.Failure{}
 	for _, f := range all {
 		failed[f.proxy] = f.Failure
@@ -106,7 +106,7 @@ func tasksWith(proxies []*Proxy, all failures, count func(*Proxy) uint64) (tasks
 			f.Calls = max(count(p), f.Failed)
 		}
 		task := p.Task()
-		task.Sample = taskcompare.Sample{Calls: f.Calls, Failed: f.Failed}
+		task.Sample = judge.Sample{Calls: f.Calls, Failed: f.Failed}
 		tasks = append(tasks, task)
 	}
 	return tasks
@@ -114,7 +114,7 @@ func tasksWith(proxies []*Proxy, all failures, count func(*Proxy) uint64) (tasks
 
 // onlySome reports whether other tasks of the service get calls without these failures.
 func (c *calls) onlySome(all failures) bool {
-	var affected, others taskcompare.Sample
+	var affected, others judge.Sample
 	for _, t := range c.withFailures(all.worst()) {
 		if t.Failed > 0 {
 			affected.Add(t.Sample)
@@ -123,7 +123,7 @@ func (c *calls) onlySome(all failures) bool {
 		}
 	}
 	others.Failed = all.failed() - all.worst().failed()
-	return taskcompare.Compare(affected, others).Worse()
+	return judge.Compare(affected, others).Worse()
 }
 
 // nameCallingTasks adds the revision or zone of the caller to its problem, if only their calls fail.
@@ -138,7 +138,7 @@ func (c *calls) nameCallingTasks(p *problem) {
 	each := (total - min(total, counted)) / uint64(len(proxies)-len(all))
 	tasks := tasksWith(proxies, all, func(*Proxy) uint64 { return each })
 
-	revision, zone := taskcompare.ByRevision(tasks, taskcompare.Baseline{}), taskcompare.ByZone(tasks)
+	revision, zone := judge.ByRevision(tasks, judge.Baseline{}), judge.ByZone(tasks)
 	switch {
 	case revision.Verdict.Worse() && revision.Tasks >= zone.Tasks:
 		p.What += fmt.Sprintf(". Only revision %s of %s is affected", revision.Name, p.Source)

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/diagnosis/servicehistory"
-	"github.com/lictor/lictor/internal/diagnosis/taskcompare"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/model/acl"
@@ -70,8 +70,8 @@ type Proxy struct {
 func (p *Proxy) Revision() string { return p.Meta["task-revision"] }
 
 // Task returns the proxy's inbound calls for a comparison.
-func (p *Proxy) Task() taskcompare.Task {
-	return taskcompare.Task{Revision: p.Revision(), Zone: p.Zone, Sample: taskcompare.SampleOf(&p.Status.Inbound)}
+func (p *Proxy) Task() judge.Task {
+	return judge.Task{Revision: p.Revision(), Zone: p.Zone, Sample: judge.SampleOf(&p.Status.Inbound)}
 }
 
 // UpstreamService returns the service of one of the proxy's upstreams.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lictor/lictor/internal/diagnosis/taskcompare"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/finding"
 )
@@ -106,7 +106,7 @@ func TestLoadBalancer_Cases(t *testing.T) {
 		}, want: []string{"error app-errors: Calls to api .* The load balancer's calls are affected too: 240 of 240"}},
 		{name: "worse than the previous revision", change: func(m *mesh, p *Proxy) {
 			p.Meta["task-revision"] = "2"
-			m.Service(named("api")).PreviousAtLoadBalancer = taskcompare.Baseline{Revision: "1", Sample: taskcompare.Sample{Calls: 240}}
+			m.Service(named("api")).PreviousAtLoadBalancer = judge.Baseline{Revision: "1", Sample: judge.Sample{Calls: 240}}
 			failing(callstats.AppErrors, 240)(m, p)
 		}, want: []string{"error revision-fails: Calls from the load balancer .* roll back api to revision 1"}},
 	} {
@@ -132,7 +132,7 @@ func TestFindings_NoRollbackOfAFix(t *testing.T) {
 			m.upstreams = map[string][]string{"web": {"api"}}
 			m.addTask("api", "2", "a", f)
 			m.addTask("api", "3", "a", works)
-			good := taskcompare.Baseline{Revision: "1", Sample: taskcompare.Sample{Calls: 240}}
+			good := judge.Baseline{Revision: "1", Sample: judge.Sample{Calls: 240}}
 			good.Latency.Add(50, 240)
 			m.Service(named("api")).Previous = good
 			m.Service(named("api")).PreviousAtLoadBalancer = good

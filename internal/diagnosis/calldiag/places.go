@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/lictor/lictor/internal/diagnosis/taskcompare"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
@@ -82,21 +82,21 @@ func (p *problem) nameRevision() {
 // newestRevision returns the highest revision among the tasks that ECS keeps running, or "".
 func (s *Service) newestRevision() (newest string) {
 	for _, p := range s.Proxies() {
-		if !p.Stopping && !p.Draining && taskcompare.CompareRevisions(p.Revision(), newest) > 0 {
+		if !p.Stopping && !p.Draining && judge.CompareRevisions(p.Revision(), newest) > 0 {
 			newest = p.Revision()
 		}
 	}
 	return newest
 }
 
-func failedCalls(s taskcompare.Sample) string { return fmt.Sprintf("%d of %d", s.Failed, s.Calls) }
+func failedCalls(s judge.Sample) string { return fmt.Sprintf("%d of %d", s.Failed, s.Calls) }
 
 // zoneProblem merges the problems of a zone, of which the gravest is the first.
 func zoneProblem(zone finding.Subject, problems []*problem) *problem {
 	merged, code := &problem{}, finding.ZoneSlow
 	var services []configentry.Service
 	var names, symptoms, instances []string
-	var inside, outside taskcompare.Sample
+	var inside, outside judge.Sample
 	for _, p := range problems {
 		if !p.is(callstats.Slow) {
 			code = finding.ZoneFails

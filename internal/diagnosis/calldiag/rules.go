@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/lictor/lictor/internal/diagnosis/taskcompare"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/lib/shellquote"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/catalog"
@@ -74,8 +74,8 @@ type problem struct {
 	calls    *calls
 	failures failures // that the called proxies have reported, or the failed attempts of a caller at them
 
-	revision, zone taskcompare.Difference // what the affected tasks have in common
-	differs        bool                   // other tasks of the service are not affected
+	revision, zone judge.Difference // what the affected tasks have in common
+	differs        bool             // other tasks of the service are not affected
 
 	upstreams    []configentry.Service // whose problems account for the failures
 	unexplained  int64                 // failures beyond the failed calls to upstreams

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/internal/diagnosis/taskcompare"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/finding"
@@ -189,7 +189,7 @@ func TestFindings_Cases(t *testing.T) {
 		}, "error zone-fails b", "the tasks of api in zone b"},
 		{"a slow revision after its rollout", func(m *mesh) {
 			m.addTask("api", "7", "a", isSlow)
-			previous := taskcompare.Baseline{Revision: "6", Sample: taskcompare.Sample{Calls: 600}}
+			previous := judge.Baseline{Revision: "6", Sample: judge.Sample{Calls: 600}}
 			previous.Latency.Add(50, 600)
 			m.Service(named("api")).Previous = previous
 		}, "warning revision-slow api", "in revision 6"},
@@ -210,7 +210,7 @@ func TestFindings_Cases(t *testing.T) {
 			m.pairs[pair] = &callstats.Counts{Pair: pair, Last: m.Now, Traffic: callstats.Traffic{Seconds: 60, Requests: 240}}
 			m.pairs[pair].Traffic.Latency.Add(2000, 240)
 			m.addTask("api", "7", "a", isSlow)
-			m.Service(named("api")).Previous = taskcompare.Baseline{Revision: "6", Sample: taskcompare.Sample{Calls: 600}}
+			m.Service(named("api")).Previous = judge.Baseline{Revision: "6", Sample: judge.Sample{Calls: 600}}
 			m.Service(named("api")).Previous.Latency.Add(50, 600)
 		}, "error app-errors store, warning consequence api", ""},
 		{"a denied caller responds with errors", func(m *mesh) {

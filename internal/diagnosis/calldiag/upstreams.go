@@ -3,7 +3,7 @@ package calldiag
 import (
 	"slices"
 
-	"github.com/lictor/lictor/internal/diagnosis/taskcompare"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
@@ -154,9 +154,9 @@ func isTolerated(p *problem, failed map[*Proxy]uint64) bool {
 	for _, f := range p.failures.worst() {
 		hasProblem[f.proxy] = true
 	}
-	var with, without taskcompare.Sample
+	var with, without judge.Sample
 	for _, proxy := range p.calls.service.healthyProxies() {
-		sample := taskcompare.Sample{Calls: countCalls(&proxy.Status.Inbound), Failed: failed[proxy]}
+		sample := judge.Sample{Calls: countCalls(&proxy.Status.Inbound), Failed: failed[proxy]}
 		if hasProblem[proxy] {
 			with.Add(sample)
 		} else {
@@ -221,7 +221,7 @@ func (g *graph) slowsDown(p *problem, to configentry.Service) bool {
 	if !p.is(callstats.Slow) {
 		return false
 	}
-	outbound, inbound := taskcompare.SampleOf(g.calls[to].traffic(p.calls.to)), taskcompare.SampleOf(&p.calls.total)
+	outbound, inbound := judge.SampleOf(g.calls[to].traffic(p.calls.to)), judge.SampleOf(&p.calls.total)
 	if !slices.ContainsFunc(g.problemsFor(p.calls.to, to), func(p *problem) bool { return p.is(waits...) }) {
 		// An application that has waited in vain responds with an error. Tasks that differ from the others have a cause of their own.
 		allTasks := !p.differs || len(p.Instances) == len(p.calls.service.healthyProxies())

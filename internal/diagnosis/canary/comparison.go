@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lictor/lictor/internal/diagnosis/taskcompare"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/deployment"
 )
@@ -69,7 +69,7 @@ func (c *comparison) verdict(now time.Time, in calls) deployment.Verdict {
 
 	switch v.Result {
 	case deployment.NotJudged:
-		if v.Source.Calls < taskcompare.EnoughCalls { // the old tasks may be gone, and some failures be usual for the service
+		if v.Source.Calls < judge.EnoughCalls { // the old tasks may be gone, and some failures be usual for the service
 			v.Source = c.usual
 		}
 		return c.withEarlierFailure(c.withEarlierResult(v), &in.target)
@@ -118,8 +118,8 @@ func (c *comparison) compare(now time.Time, in *calls) (result deployment.Result
 	if in.switched {
 		comparable = baseline.Calls
 	}
-	found := taskcompare.Compare(sampleOf(candidate), sampleOf(concurrent))
-	worse := found == taskcompare.MoreErrors && (manyFail(candidate) || isStuck(target)) && !blind && !in.unrelated
+	found := judge.Compare(sampleOf(candidate), sampleOf(concurrent))
+	worse := found == judge.MoreErrors && (manyFail(candidate) || isStuck(target)) && !blind && !in.unrelated
 	c.remember(round{at: now, share: in.share, failed: candidate.Failed, worse: worse})
 	switch {
 	case worse && c.continues(now, candidate):
@@ -128,11 +128,11 @@ func (c *comparison) compare(now time.Time, in *calls) (result deployment.Result
 		return deployment.NotJudged, ReasonUnsure
 	case target.Requests == 0 && target.Connections > 0, source.Requests == 0 && source.Connections > 0:
 		return deployment.NotJudged, ReasonProtocol
-	case min(candidate.Calls, comparable) < taskcompare.EnoughCalls:
+	case min(candidate.Calls, comparable) < judge.EnoughCalls:
 		return deployment.NotJudged, ReasonFewCalls
 	case in.unrelated && suspect(candidate, baseline):
 		return deployment.NotJudged, ReasonLate
-	case suspect(candidate, baseline), found != taskcompare.NoWorse && !in.switched && failedShare(candidate) >= minFailedShare:
+	case suspect(candidate, baseline), found != judge.NoWorse && !in.switched && failedShare(candidate) >= minFailedShare:
 		return deployment.NotJudged, ReasonUnsure
 	case mostFail(candidate):
 		return deployment.NotJudged, ReasonOutage
@@ -205,8 +205,8 @@ func (c *comparison) worseSince(t time.Time) (round, bool) {
 func (c *comparison) compareSources(in *calls, v deployment.Verdict) {
 	c.sourcesWorse = false
 	responds := in.target.Requests >= minBetter // a connection is never known to succeed
-	found := taskcompare.Compare(sampleOf(v.Source), sampleOf(v.Target))
-	fail := found == taskcompare.MoreErrors && (manyFail(v.Source) || isStuck(&in.source))
+	found := judge.Compare(sampleOf(v.Source), sampleOf(v.Target))
+	fail := found == judge.MoreErrors && (manyFail(v.Source) || isStuck(&in.source))
 	if in.obstacle != "" || in.switched || !responds || !fail {
 		c.sourcesFail = time.Time{}
 		return

@@ -3,7 +3,7 @@ package canary
 import (
 	"strings"
 
-	"github.com/lictor/lictor/internal/diagnosis/taskcompare"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/deployment"
 )
@@ -28,7 +28,7 @@ func ShowsFailure(v deployment.Verdict) bool {
 		return true
 	}
 	degraded := v.Target.Failed >= minFailed && callstats.HealthOf(v.Target.Failed, v.Target.Calls) == callstats.Degraded
-	return degraded && v.Source.Calls < taskcompare.EnoughCalls
+	return degraded && v.Source.Calls < judge.EnoughCalls
 }
 
 // failing is false for a single failure beside a success.
@@ -63,14 +63,14 @@ func suspect(candidate, baseline deployment.Counts) bool {
 // failsMore reports whether a candidate fails more often than a baseline beyond chance, though perhaps seldom.
 func failsMore(candidate, baseline deployment.Counts) bool {
 	noted := candidate.Failed >= minFailed && failedShare(candidate) >= max(minNotedShare, minNotedFactor*failedShare(baseline))
-	return noted && taskcompare.FailsMore(sampleOf(candidate), sampleOf(baseline))
+	return noted && judge.FailsMore(sampleOf(candidate), sampleOf(baseline))
 }
 
 // sampleOf omits the latency, which is not judged: a task is often slow until its caches are warm.
-func sampleOf(c deployment.Counts) taskcompare.Sample {
-	return taskcompare.Sample{Calls: c.Calls, Failed: c.Failed}
+func sampleOf(c deployment.Counts) judge.Sample {
+	return judge.Sample{Calls: c.Calls, Failed: c.Failed}
 }
 
 func countsOf(t *callstats.Traffic) deployment.Counts {
-	return deployment.Counts{Calls: taskcompare.SampleOf(t).Calls + t.Waiting, Failed: t.Errors + t.Waiting}
+	return deployment.Counts{Calls: judge.SampleOf(t).Calls + t.Waiting, Failed: t.Errors + t.Waiting}
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lictor/lictor/internal/diagnosis/taskcompare"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
@@ -49,7 +49,7 @@ type rate struct {
 }
 
 type latency struct {
-	Recent   taskcompare.Window
+	Recent   judge.Window
 	UsualMs  float64   // the 95th percentile; 0 until there have been enough calls
 	Measured time.Time `json:",omitzero"` // when there first were
 
@@ -63,9 +63,9 @@ func (h *History) recordCalls(now time.Time, elapsed time.Duration, all []callst
 	for _, s := range h.services {
 		pairs += len(s.Callers)
 	}
-	minutes := map[*caller]taskcompare.Sample{}
+	minutes := map[*caller]judge.Sample{}
 	for i := range all {
-		minute := taskcompare.SampleOf(&all[i].Traffic)
+		minute := judge.SampleOf(&all[i].Traffic)
 		if minute.Calls == 0 {
 			continue
 		}
@@ -175,7 +175,7 @@ func (l *latency) update(now time.Time, elapsed time.Duration, minute callstats.
 	if !l.isSlow() {
 		minute[len(callstats.LatencyBounds)] = 0 // long polls, whose share depends on the time of day
 	}
-	requests := taskcompare.Sample{Latency: minute}
+	requests := judge.Sample{Latency: minute}
 	for _, n := range minute {
 		requests.Calls += uint64(n)
 	}

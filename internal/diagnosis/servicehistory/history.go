@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lictor/lictor/internal/diagnosis/taskcompare"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/configentry"
 )
@@ -40,7 +40,7 @@ type Task struct {
 	Family, Revision string // of its task definition; "" if they are unknown
 	Stopping         bool
 
-	Inbound, LoadBalancer taskcompare.Sample // its calls of the last minute
+	Inbound, LoadBalancer judge.Sample // its calls of the last minute
 }
 
 // History has the changes of all services. The leader records them, and the other servers copy its JSON. The zero value is empty.
@@ -68,8 +68,8 @@ type service struct {
 	Families map[string]*family `json:",omitempty"`
 	Rollout  *rollout           `json:",omitempty"`
 
-	Callers                 []*caller             `json:",omitempty"`
-	Revisions, LoadBalanced taskcompare.Revisions `json:",omitzero"` // for the calls of the mesh and of a load balancer
+	Callers                 []*caller       `json:",omitempty"`
+	Revisions, LoadBalanced judge.Revisions `json:",omitzero"` // for the calls of the mesh and of a load balancer
 }
 
 // Index returns the raft index of the last write that the history has.
@@ -136,9 +136,9 @@ func isTooLong(s configentry.Service) bool {
 
 // Baselines is what the calls to a service are compared with.
 type Baselines struct {
-	Previous, PreviousAtLoadBalancer taskcompare.Baseline   // see taskcompare.ByRevision
-	NotFound                         taskcompare.Difference // see taskcompare.Revisions.NotFound
-	NotFoundAt                       time.Time              // when the last minute has last had such a response
+	Previous, PreviousAtLoadBalancer judge.Baseline   // see judge.ByRevision
+	NotFound                         judge.Difference // see judge.Revisions.NotFound
+	NotFoundAt                       time.Time        // when the last minute has last had such a response
 
 	// Slowed has the callers whose calls have become slow, with their earlier 95th percentile in milliseconds. The zero service is the
 	// load balancer.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lictor/lictor/internal/diagnosis/taskcompare"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -84,11 +84,11 @@ func (w *world) call() map[int]*callstats.Traffic {
 
 func (w *world) observe() *Observation {
 	pair := callstats.Counts{Pair: callstats.Pair{Source: named("web"), Destination: named("api")}}
-	inbound := map[int]taskcompare.Sample{}
+	inbound := map[int]judge.Sample{}
 	for i, calls := range w.rounds {
 		for revision, traffic := range calls {
 			sum := inbound[revision]
-			sum.Add(taskcompare.SampleOf(traffic))
+			sum.Add(judge.SampleOf(traffic))
 			inbound[revision] = sum
 			if i >= w.lost {
 				pair.Traffic.Add(traffic)

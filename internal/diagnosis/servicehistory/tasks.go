@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lictor/lictor/internal/diagnosis/taskcompare"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/model/finding"
 )
 
@@ -58,7 +58,7 @@ func runningRevisions(tasks []Task) (revisions map[string][]string, count int) {
 		}
 	}
 	for i, name := range slices.Sorted(maps.Keys(revisions)) {
-		slices.SortFunc(revisions[name], taskcompare.CompareRevisions)
+		slices.SortFunc(revisions[name], judge.CompareRevisions)
 		if i >= maxFamilies {
 			delete(revisions, name)
 		}
@@ -88,11 +88,11 @@ func (s *service) recordTasks(now time.Time, tasks []Task) {
 	}
 	s.Tasks = count
 
-	inbound, balanced := make([]taskcompare.Task, len(tasks)), make([]taskcompare.Task, len(tasks))
+	inbound, balanced := make([]judge.Task, len(tasks)), make([]judge.Task, len(tasks))
 	for i := range tasks {
 		if t := &tasks[i]; len(t.Revision) <= maxRevision {
-			inbound[i] = taskcompare.Task{Revision: t.Revision, Sample: t.Inbound}
-			balanced[i] = taskcompare.Task{Revision: t.Revision, Sample: t.LoadBalancer}
+			inbound[i] = judge.Task{Revision: t.Revision, Sample: t.Inbound}
+			balanced[i] = judge.Task{Revision: t.Revision, Sample: t.LoadBalancer}
 		}
 	}
 	s.Revisions.Record(now, inbound)

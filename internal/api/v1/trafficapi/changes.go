@@ -5,8 +5,8 @@ import (
 
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/diagnosis/calldiag"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/diagnosis/servicehistory"
-	"github.com/lictor/lictor/internal/diagnosis/taskcompare"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -70,10 +70,10 @@ func readTasks(tx *state.Tx, statuses calldiag.Statuses) (map[configentry.Servic
 func taskOf(p *calldiag.Proxy) servicehistory.Task {
 	task := servicehistory.Task{
 		Family: p.Meta["task-family"], Revision: p.Revision(), Stopping: p.Stopping || p.Draining,
-		Inbound: taskcompare.SampleOf(&p.Status.Inbound),
+		Inbound: judge.SampleOf(&p.Status.Inbound),
 	}
 	if balanced := p.Status.LoadBalancer; balanced != nil {
-		task.LoadBalancer = taskcompare.SampleOf(&balanced.Traffic)
+		task.LoadBalancer = judge.SampleOf(&balanced.Traffic)
 	}
 	return task
 }

@@ -1,5 +1,5 @@
-// Package taskcompare compares the calls to some tasks of a service with those to others. It has no I/O and no clock.
-package taskcompare
+// Package judge compares the calls to some tasks of a service with those to others. It has no I/O and no clock.
+package judge
 
 import (
 	"math"

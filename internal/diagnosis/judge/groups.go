@@ -1,4 +1,4 @@
-package taskcompare
+package judge
 
 import (
 	"cmp"
