@@ -1,0 +1,250 @@
+package diagnosis
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/lictor/lictor/internal/model/finding"
+	"github.com/lictor/lictor/internal/model/lasting"
+)
+
+// property is a claim of README.md.
+type property string
+
+const (
+	readersAgree     property = "the overview, the map, the pages and explain agree"
+	followersAgree   property = "a follower agrees with the leader"
+	gaugesAgree      property = "the gauges agree with the overview"
+	alarmAgrees      property = "the alarm has the overview's texts"
+	tokenSeesSubset  property = "a restricted token sees a subset"
+	namesStayHidden  property = "a restricted token sees no other service's name"
+	sinceStays       property = "Since never moves"
+	sinceIsOwn       property = "an outage has its own start"
+	alarmHasSince    property = "the alarm has the overview's Since"
+	alarmIsListed    property = "an alarm has a listed error"
+	alarmIsExplained property = "explain shows the error of an alarm"
+	liveComesFirst   property = "an old error never stands above a live outage"
+	readingIsPure    property = "reading changes nothing"
+	noFalseAlarm     property = "an alarm names only a service with a planted fault"
+	alarmFires       property = "a lasting fault fires the alarm"
+	alarmEnds        property = "the alarm ends after the repair"
+	rollbackHelps    property = "a rollback is advised if and only if it helps"
+)
+
+const (
+	// alarmTime is the longest time from the first failed call to the alarm, and from the repair to its end.
+	alarmTime = 5 * time.Minute
+	// reportedTime is how long a failed call can be in the proxies' reports.
+	reportedTime = 90 * time.Second
+	// reportLag is the time after which it is certain to be there.
+	reportLag = 30 * time.Second
+)
+
+// oracle compares the responses with each other, and with what was planted.
+type oracle struct {
+	*world
+	sampler  *rand.Rand
+	starts   map[string]*start // by service
+	previous *reading          // after this leader's last round; nil before its first
+	reported time.Time         // from when the reports are complete after an election
+}
+
+// reading is what an administrator gets from the leader at one instant.
+type reading struct {
+	overview findings
+	alarm    lasting.Report
+}
+
+func (r *reading) String() string {
+	return "\nthe overview:" + r.overview.String() + "\nthe alarm: " + toJSON(r.alarm)
+}
+
+func (r *reading) errorsOf(service string) findings {
+	return r.overview.withEffects().errors().about(service)
+}
+
+func (r *reading) alarms(service string) bool {
+	return slices.ContainsFunc(r.alarm.Errors, func(e lasting.Error) bool { return serviceOf(e) == service })
+}
+
+// start is the Since of a service's errors.
+type start struct {
+	since  time.Time
+	listed time.Time // when the errors were first listed
+	read   time.Time // when they first had this value
+	fixed  bool      // a round has recorded it
+}
+
+func newOracle(w *world) *oracle {
+	return &oracle{world: w, sampler: rand.New(rand.NewPCG(w.seed, 1)), starts: map[string]*start{}}
+}
+
+func (o *oracle) afterRound() {
+	r := o.checkInstant()
+	o.checkGauges(r)
+	o.checkAlarmTexts(r)
+	o.previous = r
+
+	isCalm := len(r.overview.errors()) == 0 && r.alarm.Count == 0
+	if isCalm && o.sampler.IntN(6) > 0 {
+		return
+	}
+	o.checkReaders(r)
+	o.checkRestricted(r)
+	o.after(time.Duration(1+o.sampler.IntN(9))*time.Second, func() {
+		if o.leader != nil {
+			o.checkInstant()
+		}
+	})
+}
+
+// afterElection excuses what a new leader cannot know: all since its last copy, and the calls of the gap without a leader or reports.
+func (o *oracle) afterElection(gap time.Duration) {
+	o.previous = nil
+	o.reported = time.Now().Add(gap + reportLag)
+	for name, s := range o.starts {
+		if !s.fixed || !s.read.Before(o.leader.copied) {
+			delete(o.starts, name)
+		}
+	}
+	for _, s := range o.services {
+		if s.isDown() && s.outage.alarmDue.After(o.leader.copied) {
+			s.outage.alarmDue = s.outage.alarmDue.Add(gap)
+		}
+	}
+	o.checkInstant()
+}
+
+// checkInstant checks the properties that also hold between two rounds.
+func (o *oracle) checkInstant() *reading {
+	r := &reading{overview: o.admin().overview(), alarm: o.admin().alarm()}
+	for _, s := range o.services {
+		o.checkSince(r, s)
+		o.checkFired(r, s)
+	}
+	for _, e := range r.alarm.Errors {
+		o.checkPlanted(r, e)
+		o.checkListed(r, e)
+	}
+	o.checkOrder(r)
+	return r
+}
+
+func (o *oracle) checkSince(r *reading, s *service) {
+	now := time.Now()
+	listed, known := r.errorsOf(s.name), o.starts[s.name]
+	if len(listed) == 0 {
+		continues := s.isDown() && known != nil && known.fixed
+		if !continues {
+			delete(o.starts, s.name)
+		}
+		return
+	}
+	if known == nil {
+		known = &start{listed: now}
+		o.starts[s.name] = known
+	}
+
+	since := listed.since()
+	if !since.Equal(known.since) {
+		if known.fixed {
+			o.violate(sinceStays, "the errors of %s began at %s, and now at %s%v", s.name, clock(known.since), clock(since), r)
+		}
+		known.since = since
+		known.read = now
+	}
+
+	// Until a round has looked at the calls, a new error has no start, or the time of the request.
+	known.fixed = !since.IsZero() && since.Before(now)
+	if !known.fixed && now.Sub(known.listed) > callsInterval {
+		o.violate(sinceStays, "the errors of %s are listed since %s, and have no fixed start%v", s.name, clock(known.listed), r)
+	}
+	if known.fixed && s.isDown() && since.Before(s.outage.planted) {
+		o.violate(sinceIsOwn, "the errors of %s began at %s, before its fault%v", s.name, clock(since), r)
+	}
+}
+
+func (o *oracle) checkFired(r *reading, s *service) {
+	if !s.isDown() || s.outage.alarmDue.IsZero() || time.Now().Before(s.outage.alarmDue) {
+		return
+	}
+	if !r.alarms(s.name) {
+		o.violate(alarmFires, "no alarm names %s, which was due at %s%v", s.name, clock(s.outage.alarmDue), r)
+	}
+}
+
+func (o *oracle) checkPlanted(r *reading, e lasting.Error) {
+	s := o.service(serviceOf(e))
+	if s == nil || s.outage == nil {
+		o.violate(noFalseAlarm, "the alarm names %s%v", e.Subject, r)
+		return
+	}
+	if s.isDown() {
+		return
+	}
+
+	limit := alarmTime
+	if s.lastSuccess.Before(s.outage.repaired) { // no call has shown the repair
+		limit += reportedTime + callsInterval
+	}
+	if time.Since(s.outage.repaired) > limit {
+		o.violate(alarmEnds, "the alarm names %s, %v after its repair%v", s.name, time.Since(s.outage.repaired), r)
+	}
+}
+
+func (o *oracle) checkListed(r *reading, e lasting.Error) {
+	name := serviceOf(e)
+	switch listed := r.errorsOf(name); {
+	case len(listed) == 0:
+		o.violate(alarmIsListed, "the overview has no error of %s%v", e.Subject, r)
+	case !listed.since().Equal(e.Since):
+		o.violate(alarmHasSince, "the errors of %s began at %s, and its alarm at %s%v", name, clock(listed.since()), clock(e.Since), r)
+	}
+
+	var explained findings
+	calls := o.meshFlows(func(f *flow) bool { return f.to == name })
+	for _, f := range calls {
+		explained = append(explained, o.admin().problems(explainPath(f))...)
+		if len(explained.withEffects().errors().about(name)) > 0 {
+			return
+		}
+	}
+	if len(calls) > 0 {
+		o.violate(alarmIsExplained, "for the calls to %s, explain has:%v%v", name, explained, r)
+	}
+}
+
+func (w *world) meshFlows(keep func(*flow) bool) []*flow {
+	return slices.DeleteFunc(slices.Clone(w.flows), func(f *flow) bool { return f.from == loadBalancer || !keep(f) })
+}
+
+func (o *oracle) checkOrder(r *reading) {
+	if time.Now().Before(o.reported) {
+		return
+	}
+	var old string
+	live := map[string]bool{}
+	for _, f := range r.overview.errors() {
+		switch s := o.service(f.Name); {
+		case s == nil || s.outage == nil || live[s.name]:
+		case s.isKnownRepaired(f.Code):
+			old = s.name
+		case s.isKnownFailing():
+			live[s.name] = true
+			if old != "" {
+				o.violate(liveComesFirst, "the repaired %s stands above %s%v", old, s.name, r)
+			}
+		}
+	}
+}
+
+// isKnownRepaired reports whether the servers can know that an error is over. The catalog shows at once that tasks have returned.
+func (s *service) isKnownRepaired(code finding.Code) bool {
+	return !s.isDown() && (time.Since(s.lastFailure) > reportedTime || code == finding.CalledStopped)
+}
+
+// isKnownFailing reports whether the proxies' current reports have failed calls of an outage.
+func (s *service) isKnownFailing() bool {
+	return s.isDown() && time.Since(s.firstFailure) > reportLag && time.Since(s.lastFailure) < reportLag
+}
