@@ -85,6 +85,10 @@ func (a *All) Subjects() []httpserver.Subject {
 	a.Attention.Succeeding = a.Traffic.Succeeding
 	a.Traffic.Graph.LoadBalancers = &a.loadBalancers
 	a.Attention.StreamEnds = a.Proxies.Proxies.StreamEnds
+	a.Deployments.Usual = a.Traffic.Usual
+	if a.Traffic.Calls != nil {
+		a.Traffic.Calls.Usual = a.Traffic.Usual
+	}
 	var owners *taskowner.Owners
 	if a.Traffic.Observer != nil { // a client agent has none, and forwards the reports
 		owners = &a.Traffic.Observer.Owners

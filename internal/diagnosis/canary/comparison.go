@@ -15,8 +15,8 @@ const (
 	minBetter = 3   // calls to a target before its sources can be worse
 	minGrowth = 1.1 // of the failures from one report to the next, while they continue
 
-	reportTime = 10 * time.Second // between two reports of a proxy
-	windowTime = time.Minute      // of the counts in a report
+	reportTime = judge.ReportTime
+	windowTime = time.Minute // of the counts in a report
 	memoryTime = windowTime + 2*reportTime
 )
 
@@ -34,7 +34,7 @@ type calls struct {
 type comparison struct {
 	rounds  []round            // of the last memoryTime, and one before
 	noWorse deployment.Verdict // the latest with that result
-	usual   deployment.Counts  // the sources' minute with the most calls
+	sources judge.Record       // stands in for their calls once these are too few
 	failure deployment.Verdict // the one with the most failed calls, until successful ones outweigh them
 
 	sourcesFail  time.Time // since when they fail much more often than the target; zero if they do not
@@ -56,9 +56,7 @@ func (c *comparison) verdict(now time.Time, in calls) deployment.Verdict {
 	v := deployment.Verdict{Result: deployment.NotJudged, Reason: in.obstacle, At: now}
 	v.Target = countsOf(&in.target)
 	v.Source = countsOf(&in.source)
-	if v.Source.Calls >= c.usual.Calls {
-		c.usual = v.Source
-	}
+	c.sources.Update(now, sampleOf(v.Source))
 	if in.obstacle == "" {
 		v.Result, v.Reason = c.compare(now, &in)
 	}
@@ -70,12 +68,23 @@ func (c *comparison) verdict(now time.Time, in calls) deployment.Verdict {
 	switch v.Result {
 	case deployment.NotJudged:
 		if v.Source.Calls < judge.EnoughCalls { // the old tasks may be gone, and some failures be usual for the service
-			v.Source = c.usual
+			v = c.withEarlierSources(v)
 		}
 		return c.withEarlierFailure(c.withEarlierResult(v), &in.target)
 	case deployment.NoWorse:
 		c.noWorse = v
 		c.failure = deployment.Verdict{}
+	}
+	return v
+}
+
+// withEarlierSources gives a verdict that is not judged the counts that the sources had when they last got calls.
+func (c *comparison) withEarlierSources(v deployment.Verdict) deployment.Verdict {
+	minute := c.sources.Minute()
+	v.Source = deployment.Counts{Calls: minute.Calls, Failed: minute.Failed}
+	lacksSources := v.Reason == ReasonFirst || v.Reason == ReasonFewCalls
+	if lacksSources && manyFail(v.Target) && mostFail(v.Target) && mostFail(v.Source) {
+		v.Reason = ReasonOutage
 	}
 	return v
 }

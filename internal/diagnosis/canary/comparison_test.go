@@ -4,6 +4,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -191,5 +192,80 @@ func TestJudge_ReasonOutlastsTheOldTasks(t *testing.T) {
 func TestJudge_HangingCallsAreNoConnections(t *testing.T) {
 	if got := figuresOf(&callstats.Traffic{Waiting: 660}); !got.Measured || got.Failed != 660 {
 		t.Errorf("660 waiting requests are %+v", got)
+	}
+}
+
+// A database fails, so that callers make fewer calls. Then the old task stops, and then the leader changes.
+func TestJudge_OutageOutlastsTheOldTasks(t *testing.T) {
+	for _, strategy := range []deployment.Strategy{deployment.Rolling, deployment.BlueGreen} {
+		for _, balanced := range []bool{false, true} {
+			d := newDeployment(strategy, 1, 50)
+			tasks := []Task{{Instance: addTasks(d, blue, 1, false)[0]}, {Instance: addTasks(d, green, 1, true)[0]}}
+			old, target := &tasks[0].Inbound, &tasks[1].Inbound
+			if balanced {
+				old, target = &tasks[0].LoadBalancer, &tasks[1].LoadBalancer
+			}
+			var judge Judge
+			var view deployment.View
+			now := time.Unix(1, 0)
+			for _, step := range []callstats.Traffic{{Requests: 193}, {Requests: 180, Errors: 25}, {Requests: 141, Errors: 141}} {
+				*old, *target = step, step
+				now = now.Add(30 * time.Second)
+				*d, _ = judge.Round(now, *d, tasks)
+			}
+
+			for _, leader := range []*Judge{&judge, {}} {
+				now = now.Add(2 * time.Minute)
+				*d, view = leader.Round(now, *d, tasks[1:])
+				got := view.Verdict
+				if got.Source != (deployment.Counts{Calls: 141, Failed: 141}) || !strings.HasPrefix(got.Reason, ReasonOutage) {
+					t.Errorf("%s, with a load balancer: %t: the verdict is %+v, want an outage with 141 of 141", strategy, balanced, got)
+				}
+			}
+		}
+	}
+}
+
+func TestJudge_AbandonedLongPolls(t *testing.T) {
+	polls := func(answered, abandoned, waiting uint64) callstats.Traffic {
+		calls := callstats.Traffic{Requests: answered + abandoned, Waiting: waiting}
+		calls.Latency.Add(30000, answered)
+		calls.AddCode(callstats.CodeAbandoned, abandoned)
+		return calls
+	}
+	for _, c := range []struct {
+		name   string
+		usual  bool
+		target callstats.Traffic
+		want   deployment.Result
+		failed uint64
+	}{
+		{name: "as every day", usual: true, target: polls(71, 18, 0), want: deployment.NoWorse},
+		{name: "few calls", usual: true, target: polls(16, 4, 0), want: deployment.NotJudged},
+		{name: "before the first response", usual: true, target: polls(0, 18, 71), want: deployment.NotJudged},
+		{name: "a hang", usual: true, target: polls(0, 89, 40), want: deployment.Worse, failed: 89},
+		{name: "both newly time out", target: polls(71, 18, 0), want: deployment.NoWorse, failed: 18},
+	} {
+		for _, balanced := range []bool{false, true} {
+			d := newDeployment(deployment.Rolling, 1, 0)
+			tasks := []Task{{Instance: addTasks(d, blue, 1, false)[0]}, {Instance: addTasks(d, green, 1, true)[0]}}
+			for n, calls := range []callstats.Traffic{polls(640, 160, 0), c.target} {
+				if balanced {
+					tasks[n].LoadBalancer = calls
+					tasks[n].Usual.LoadBalancer = c.usual
+				} else {
+					tasks[n].Inbound = calls
+					tasks[n].Usual.Mesh = c.usual
+				}
+			}
+			var judge Judge
+			var view deployment.View
+			for second := int64(0); second <= 30; second += 2 {
+				*d, view = judge.Round(time.Unix(second, 0), *d, tasks)
+			}
+			if got := view.Verdict; got.Result != c.want || got.Target.Failed != c.failed {
+				t.Errorf("%s, with a load balancer: %t: the verdict is %+v, want %q with %d failed", c.name, balanced, got, c.want, c.failed)
+			}
+		}
 	}
 }

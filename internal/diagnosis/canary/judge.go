@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/loadbalancer"
 	"github.com/lictor/lictor/internal/model/deployment"
@@ -46,6 +47,7 @@ type Task struct {
 	Instance
 	Inbound      callstats.Traffic // from the mesh
 	LoadBalancer callstats.Traffic
+	Usual        judge.UsualPolls // of its service
 }
 
 // Judge compares the target of one deployment with its sources. The zero value has seen no round.
@@ -114,10 +116,17 @@ func (j *Judge) resume(stored deployment.Verdict) {
 	} else if ShowsFailure(stored) {
 		c.failure = stored
 	}
+	if mostFail(stored.Source) {
+		c.sources.Update(stored.At, sampleOf(stored.Source))
+	}
 }
 
-// needsStoring reports whether the next leader has to know a verdict: it has another result, or failures have begun or ended.
+// needsStoring reports whether the next leader has to know a verdict: it has another result, failures have begun or ended,
+// or they have turned out to be an outage of both revisions.
 func needsStoring(v, stored deployment.Verdict) bool {
+	if ShowsFailure(v) && mostFail(v.Source) && !mostFail(stored.Source) {
+		return true
+	}
 	return v.Result != deployment.NotJudged && v.Result != stored.Result || ShowsFailure(v) != ShowsFailure(stored)
 }
 

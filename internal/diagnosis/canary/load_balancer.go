@@ -22,8 +22,9 @@ const (
 // loadBalancerComparison judges the target by a load balancer's calls, whose shares the mesh does not decide.
 type loadBalancerComparison struct {
 	comparison
-	abandoned float64  // the share of the sources' calls that customers abandoned before the target had any
-	opening   *opening // nil until the target has a part of the production traffic
+	abandoned float64      // the share of the sources' calls that customers abandoned before the target had any
+	excused   excusedCalls // in the latest verdict with a result
+	opening   *opening     // nil until the target has a part of the production traffic
 }
 
 // opening is the moment at which a target's first calls were reported.
@@ -43,7 +44,10 @@ func (c *loadBalancerComparison) verdict(now time.Time, s *survey, mesh calls) d
 	case source.measuring == 0:
 		in.obstacle = ReasonNoBaseline
 	}
-	c.omitAbandoned(&in)
+	if c.abandoned == 0 || countsOf(&in.target).Calls == 0 {
+		c.abandoned = abandonedShare(&s.reported)
+	}
+	excused := excusedCalls{target: c.excuse(&in.target), source: c.excuse(&in.source)}
 
 	if s.Strategy != deployment.Rolling { // also if the mesh does not follow the weights
 		in.share = s.target().Weight / 100
@@ -52,26 +56,46 @@ func (c *loadBalancerComparison) verdict(now time.Time, s *survey, mesh calls) d
 		// A load balancer gives each task the same share. Where the number of its targets is in doubt, the higher share is the safer.
 		in.share = float64(target.measuring) / float64(target.measuring+source.accepting)
 	}
-	return c.comparison.verdict(now, in)
+
+	v := c.comparison.verdict(now, in)
+	if v.Result == deployment.NotJudged { // its counts decide whether a pipeline fails
+		return v
+	}
+	if v.At.Equal(now) {
+		if in.switched { // the sources' counts are their highest
+			excused.source = max(excused.source, c.excused.source)
+		}
+		c.excused = excused
+	}
+	return c.excused.addTo(v)
 }
 
-// omitAbandoned leaves out the calls that customers would abandon at any revision, as when they close a page. Those beyond that
-// count, since a revision that hangs has no other failures.
-func (c *loadBalancerComparison) omitAbandoned(in *calls) {
-	if c.abandoned == 0 || countsOf(&in.target).Calls == 0 {
-		abandoned := float64(in.source.Codes[callstats.CodeAbandoned])
-		abandoned += assumedAbandoned + math.Sqrt(abandoned) // they may have been few by chance
-		c.abandoned = min(maxAbandoned, abandoned/float64(in.source.Requests+assumedCalls))
+// excusedCalls are failed calls that the comparison leaves out, since they are no fault of the target. Its result still shows them.
+type excusedCalls struct{ target, source uint64 }
+
+func (e excusedCalls) addTo(v deployment.Verdict) deployment.Verdict {
+	v.Target = deployment.Counts{Calls: v.Target.Calls + e.target, Failed: v.Target.Failed + e.target}
+	v.Source = deployment.Counts{Calls: v.Source.Calls + e.source, Failed: v.Source.Failed + e.source}
+	return v
+}
+
+func abandonedShare(source *callstats.Traffic) float64 {
+	abandoned := float64(source.Codes[callstats.CodeAbandoned])
+	abandoned += assumedAbandoned + math.Sqrt(abandoned) // they may have been few by chance
+	return min(maxAbandoned, abandoned/float64(source.Requests+assumedCalls))
+}
+
+// excuse removes the calls that customers would abandon at any revision, and returns their number. Those beyond that count, since a
+// revision that hangs has no other failures.
+func (c *loadBalancerComparison) excuse(t *callstats.Traffic) uint64 {
+	if t.Errors >= t.Requests { // nothing shows that it works
+		return 0
 	}
-	for _, t := range []*callstats.Traffic{&in.target, &in.source} {
-		if t.Errors >= t.Requests { // nothing shows that it works
-			continue
-		}
-		usual := c.abandoned * float64(t.Requests)
-		omitted := min(uint64(t.Codes[callstats.CodeAbandoned]), t.Errors, uint64(usual+3*math.Sqrt(usual)))
-		t.Requests -= omitted
-		t.Errors -= omitted
-	}
+	expected := c.abandoned * float64(t.Requests)
+	excused := min(uint64(t.Codes[callstats.CodeAbandoned]), t.Errors, uint64(expected+3*math.Sqrt(expected)))
+	t.Requests -= excused
+	t.Errors -= excused
+	return excused
 }
 
 // followSwitch handles a target that gets all calls at once, or a share that is unknown. The sources then have no calls in the same

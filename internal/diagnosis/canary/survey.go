@@ -3,6 +3,7 @@ package canary
 import (
 	"slices"
 
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/deployment"
 )
@@ -11,6 +12,9 @@ import (
 type survey struct {
 	*plan
 	traffic map[string]*revisionCalls // by revision; nil without an instance
+
+	// reported is the load balancer's calls to the sources, with all abandoned ones.
+	reported callstats.Traffic
 }
 
 // revisionCalls are the calls to the instances of a revision.
@@ -48,7 +52,25 @@ func newSurvey(d *deployment.Deployment, tasks []Task) *survey {
 		}
 		s.traffic[r.ID].add(&tasks[n])
 	}
+	if len(tasks) > 0 {
+		s.omitUsual(tasks[0].Usual)
+	}
 	return s
+}
+
+// omitUsual leaves out the abandoned long polls, as all other figures do. They count if the target has more of them than the sources:
+// with its small share of the calls, that would take longer than the probation to become unusual for the service.
+func (s *survey) omitUsual(usual judge.UsualPolls) {
+	target, source := s.sides()
+	s.reported = source.loadBalancer
+	for _, c := range s.traffic {
+		if usual.Mesh && !judge.AbandonsMore(&target.mesh, &source.mesh) {
+			c.mesh.OmitAbandoned()
+		}
+		if usual.LoadBalancer && !judge.AbandonsMore(&target.loadBalancer, &source.loadBalancer) {
+			c.loadBalancer.OmitAbandoned()
+		}
+	}
 }
 
 func (s *survey) target() *revision { return s.byID[s.Target] }

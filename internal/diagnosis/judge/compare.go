@@ -12,12 +12,21 @@ import (
 type Sample struct {
 	Calls, Failed uint64
 	NotFound      uint64              `json:",omitempty"` // responses with the status 404, which are not in Failed
+	Abandoned     uint64              `json:"-"`          // those in Failed that their caller gave up; only Polls needs it
 	Latency       callstats.Latencies // of the calls that are requests
 }
 
 // SampleOf returns the sample for a task's inbound traffic.
 func SampleOf(t *callstats.Traffic) Sample {
-	return Sample{Calls: max(t.Requests+t.Connections, t.Errors), Failed: t.Errors, NotFound: t.Codes.NotFound(), Latency: t.Latency}
+	return Sample{
+		Calls: max(t.Requests+t.Connections, t.Errors), Failed: t.Errors, NotFound: t.Codes.NotFound(), Abandoned: t.Abandoned(),
+		Latency: t.Latency,
+	}
+}
+
+// WithoutAbandoned is callstats.Traffic.OmitAbandoned for a sample.
+func (s Sample) WithoutAbandoned() Sample {
+	return Sample{Calls: less(s.Calls, s.Abandoned), Failed: less(s.Failed, s.Abandoned), NotFound: s.NotFound, Latency: s.Latency}
 }
 
 // Add adds the calls of other tasks.
@@ -25,6 +34,7 @@ func (s *Sample) Add(other Sample) {
 	s.Calls += other.Calls
 	s.Failed += other.Failed
 	s.NotFound += other.NotFound
+	s.Abandoned += other.Abandoned
 	for i, n := range other.Latency {
 		s.Latency[i] += n
 	}

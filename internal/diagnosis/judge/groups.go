@@ -16,6 +16,15 @@ type Task struct {
 type Baseline struct {
 	Revision string
 	Sample
+	inOutage bool // see Record
+}
+
+// replaces reports whether a remembered baseline is better evidence than the last minute of the tasks that still run.
+func (b Baseline) replaces(running Baseline) bool {
+	if b.inOutage && b.Revision == running.Revision {
+		return failures(b.Sample).share() > failures(running.Sample).share()
+	}
+	return running.Calls < EnoughCalls && b.Calls > running.Calls
 }
 
 // Difference is a revision or a zone whose tasks are worse than the others. The zero value means that there is none.
@@ -37,7 +46,7 @@ func ByRevision(tasks []Task, previous Baseline) (found Difference) {
 	var earlier Baseline
 	for _, revision := range slices.SortedFunc(maps.Keys(groups), CompareRevisions) {
 		baseline := earlier
-		if baseline.Calls < EnoughCalls && previous.Calls > baseline.Calls && CompareRevisions(previous.Revision, revision) < 0 {
+		if previous.replaces(earlier) && CompareRevisions(previous.Revision, revision) < 0 {
 			baseline = previous
 		}
 		if d := difference(revision, groups[revision], baseline); d.Verdict.Worse() {

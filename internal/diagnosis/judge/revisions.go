@@ -16,8 +16,7 @@ const (
 	recoveryTime = time.Hour
 	retention    = 24 * time.Hour
 
-	baselineCalls = 10 * EnoughCalls
-	minNotFound   = 10 // fewer can be those of one user
+	minNotFound = 10 // fewer can be those of one user
 )
 
 // Window is the calls of the last minute, or of as many minutes as a quiet service needs for a comparison.
@@ -55,22 +54,22 @@ func (s *Sample) halve() {
 // Revisions remembers the calls to a service's previous revision, since a rollout removes the baseline. Servers exchange it as JSON.
 // The zero value is empty.
 type Revisions struct {
-	Newest, Previous record    `json:",omitzero"`
-	Recent           Window    `json:",omitzero"` // the latest calls to Newest
-	Regressed        time.Time `json:",omitzero"` // when Newest was last worse, if it was so at the changeover
-	NotFoundAt       time.Time `json:",omitzero"` // the last time that a minute of Newest had a 404
-	Changeover       time.Time `json:",omitzero"` // when the revision before Newest last had calls
+	Newest, Previous revisionRecord `json:",omitzero"`
+	Recent           Window         `json:",omitzero"` // the latest calls to Newest
+	Regressed        time.Time      `json:",omitzero"` // when Newest was last worse, if it was so at the changeover
+	NotFoundAt       time.Time      `json:",omitzero"` // the last time that a minute of Newest had a 404
+	Changeover       time.Time      `json:",omitzero"` // when the revision before Newest last had calls
 }
 
-type record struct {
+type revisionRecord struct {
 	Revision string
-	Calls    Window
-	Seen     time.Time // when it last had calls
+	Record
+	Seen time.Time // when it last had calls
 }
 
-func (r *record) update(now time.Time, minute Sample) {
+func (r *revisionRecord) update(now time.Time, minute Sample) {
 	r.Seen = now
-	r.Calls.Update(now, minute, baselineCalls)
+	r.Update(now, minute)
 }
 
 // Record adds the last minute of a service's tasks. Call it at least every minute.
@@ -115,7 +114,7 @@ func (r *Revisions) Record(now time.Time, tasks []Task) {
 }
 
 func (r *Revisions) replaceNewest(revision string) {
-	next := record{Revision: revision}
+	next := revisionRecord{Revision: revision}
 	switch {
 	case revision == r.Previous.Revision: // a rollback
 		next = r.Previous
@@ -133,7 +132,7 @@ func (r *Revisions) replaceNewest(revision string) {
 
 // judge forgets the previous revision once the newest one has proved to be no worse.
 func (r *Revisions) judge(now time.Time) {
-	worse := Compare(r.Recent.Sample, r.Previous.Calls.Sample).Worse() || r.findsLess()
+	worse := Compare(r.Recent.Sample, r.Previous.sample()).Worse() || r.findsLess()
 	inChangeover := now.Sub(r.Changeover) <= changeoverTime || r.Newest.Calls.Calls < 2*EnoughCalls
 	switch {
 	case worse && (inChangeover || !r.Regressed.IsZero()):
@@ -146,13 +145,13 @@ func (r *Revisions) judge(now time.Time) {
 }
 
 func (r *Revisions) forgetPrevious() {
-	r.Previous = record{}
+	r.Previous = revisionRecord{}
 	r.Regressed = time.Time{}
 }
 
 // Baseline returns the baseline for ByRevision, which is zero if there is none.
 func (r *Revisions) Baseline() Baseline {
-	return Baseline{Revision: r.Previous.Revision, Sample: r.Previous.Calls.Sample}
+	return Baseline{Revision: r.Previous.Revision, Sample: r.Previous.sample(), inOutage: r.Previous.inOutage()}
 }
 
 // findsLess reports whether the newest revision responds with 404 far more often than the previous one did.

@@ -39,7 +39,8 @@ type caller struct {
 	Rate    rate                `json:",omitzero"`
 	Latency latency             `json:",omitzero"`
 
-	Rejections rejections `json:",omitzero"`
+	Rejections rejections  `json:",omitzero"`
+	Polls      judge.Polls `json:",omitzero"` // only of a caller in the mesh
 }
 
 type rate struct {
@@ -84,6 +85,9 @@ func (h *History) recordCalls(now time.Time, elapsed time.Duration, all []callst
 		}
 		s.Callers[n].Last = now
 		s.Callers[n].Rejections.update(now, elapsed, &all[i].Traffic)
+		if source.Name != "" {
+			s.Callers[n].Polls.Update(now, elapsed, minute)
+		}
 		minutes[s.Callers[n]] = minute
 	}
 
@@ -98,6 +102,32 @@ func (h *History) recordCalls(now time.Time, elapsed time.Duration, all []callst
 			s.recordLatency(now, elapsed, c, minutes[c].Latency)
 		}
 	}
+}
+
+// recordInbound records the calls that the tasks have received, from the mesh and from a load balancer.
+func (s *service) recordInbound(now time.Time, elapsed time.Duration, tasks []Task) {
+	record := func(polls *judge.Polls, revisions *judge.Revisions, callsOf func(*Task) judge.Sample) {
+		byID := map[string]judge.Sample{}
+		for i := range tasks {
+			byID[tasks[i].ID] = callsOf(&tasks[i])
+		}
+		polls.UpdateTasks(now, elapsed, byID)
+		asUsual := polls.AsUsual(now)
+
+		var judged []judge.Task
+		for i := range tasks {
+			task := judge.Task{Revision: tasks[i].Revision, Sample: callsOf(&tasks[i])}
+			if asUsual {
+				task.Sample = task.WithoutAbandoned()
+			}
+			if len(task.Revision) <= maxRevision {
+				judged = append(judged, task)
+			}
+		}
+		revisions.Record(now, judged)
+	}
+	record(&s.Polls, &s.Revisions, func(t *Task) judge.Sample { return t.Inbound })
+	record(&s.BalancedPolls, &s.LoadBalanced, func(t *Task) judge.Sample { return t.LoadBalancer })
 }
 
 // isJump reports whether a number of calls in a minute is far above another.

@@ -37,6 +37,7 @@ type Observation struct {
 
 // Task is a registered task, or another instance.
 type Task struct {
+	ID               string
 	Family, Revision string // of its task definition; "" if they are unknown
 	Stopping         bool
 
@@ -70,6 +71,7 @@ type service struct {
 
 	Callers                 []*caller       `json:",omitempty"`
 	Revisions, LoadBalanced judge.Revisions `json:",omitzero"` // for the calls of the mesh and of a load balancer
+	Polls, BalancedPolls    judge.Polls     `json:",omitzero"` // the same
 }
 
 // Index returns the raft index of the last write that the history has.
@@ -107,6 +109,7 @@ func (h *History) Record(o *Observation) {
 	h.recordCalls(now, max(elapsed, 0), o.Calls)
 	for name, s := range h.services {
 		s.recordTasks(now, o.Tasks[name])
+		s.recordInbound(now, max(elapsed, 0), o.Tasks[name])
 		s.prune(now, len(h.services))
 		if s.Tasks == 0 && len(s.Events)+len(s.Callers) == 0 {
 			delete(h.services, name)
@@ -171,6 +174,29 @@ func (h *History) Baselines(now time.Time, name configentry.Service) Baselines {
 		}
 	}
 	return b
+}
+
+// Usual returns what is usual for the calls to each service. It is empty if the history is not current, so that every failure counts.
+func (h *History) Usual(now time.Time) judge.Usual {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !h.isCurrent(now) {
+		return nil
+	}
+
+	usual := judge.Usual{}
+	for name, s := range h.services {
+		polls := judge.UsualPolls{Mesh: s.Polls.AsUsual(now), LoadBalancer: s.BalancedPolls.AsUsual(now)}
+		for _, c := range s.Callers {
+			if c.Polls.AsUsual(now) && !s.Polls.Unusual(now) { // only the service's own counts show a single task that hangs
+				polls.Callers = append(polls.Callers, c.Name)
+			}
+		}
+		if polls.Mesh || polls.LoadBalancer || len(polls.Callers) > 0 {
+			usual[name] = polls
+		}
+	}
+	return usual
 }
 
 // isCurrent is false on a server that cannot copy the leader's history. h.mu must be held.

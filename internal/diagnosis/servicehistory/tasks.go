@@ -87,16 +87,6 @@ func (s *service) recordTasks(now time.Time, tasks []Task) {
 		s.recordCount(now, count)
 	}
 	s.Tasks = count
-
-	inbound, balanced := make([]judge.Task, len(tasks)), make([]judge.Task, len(tasks))
-	for i := range tasks {
-		if t := &tasks[i]; len(t.Revision) <= maxRevision {
-			inbound[i] = judge.Task{Revision: t.Revision, Sample: t.Inbound}
-			balanced[i] = judge.Task{Revision: t.Revision, Sample: t.LoadBalancer}
-		}
-	}
-	s.Revisions.Record(now, inbound)
-	s.LoadBalanced.Record(now, balanced)
 }
 
 // recordFamilies updates s.Families. A service without tasks keeps its last ones, for the comparison with its next tasks.

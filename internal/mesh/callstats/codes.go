@@ -117,9 +117,17 @@ func (c Codes) GRPCErrors() (sum uint64) {
 // NotFound returns the number of responses with the status 404.
 func (c Codes) NotFound() uint64 { return uint64(c[http404]) }
 
-// late returns the number of calls that missed their caller's deadline.
-func (t *Traffic) late() uint64 {
+// Abandoned returns the number of calls that their caller gave up, or that missed its deadline.
+func (t *Traffic) Abandoned() uint64 {
 	return uint64(t.Codes[CodeAbandoned]) + uint64(t.Codes[grpcDeadlineExceeded])
+}
+
+// OmitAbandoned removes the calls that Abandoned counts.
+func (t *Traffic) OmitAbandoned() {
+	t.Requests = less(t.Requests, t.Abandoned())
+	t.Errors = less(t.Errors, t.Abandoned())
+	t.Codes[CodeAbandoned] = 0
+	t.Codes[grpcDeadlineExceeded] = 0
 }
 
 // AddCode records the result of n calls, which Requests or Connections count.

@@ -27,7 +27,7 @@ func (c *clusterCount) limited() uint64 {
 		if c.calls.Requests+c.change("rq_total") == 0 && c.earlier["rq_pending_active"] > 0 {
 			return n
 		}
-		n = min(n, c.calls.late()+c.change("rq_timeout")+c.idle)
+		n = min(n, c.calls.Abandoned()+c.change("rq_timeout")+c.idle)
 	}
 	return min(n+c.rejected(), c.calls.Errors)
 }

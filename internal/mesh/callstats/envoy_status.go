@@ -94,7 +94,7 @@ func (c *clusterCount) addOutboundCauses(p *period, to configentry.Service) {
 // addInbound adds the calls to the application, and gives each error one cause.
 func (c *clusterCount) addInbound(p *period) {
 	p.add(configentry.Service{}, &c.calls)
-	late, closed := c.calls.late(), c.change("cx_destroy_remote_with_active_rq")
+	late, closed := c.calls.Abandoned(), c.change("cx_destroy_remote_with_active_rq")
 	if closed > 0 {
 		closed = max(closed, c.change("rq_pending_failure_eject"))
 	}

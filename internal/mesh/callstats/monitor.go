@@ -103,8 +103,8 @@ func (m *Monitor) Inbound(t Traffic, cause Cause) {
 	m.update(func(p *period) {
 		m.Tally.AddInbound(&t)
 		p.add(configentry.Service{}, &t)
-		p.fail(Abandoned, configentry.Service{}, t.late())
-		p.fail(cause, configentry.Service{}, less(t.Errors, t.late()))
+		p.fail(Abandoned, configentry.Service{}, t.Abandoned())
+		p.fail(cause, configentry.Service{}, less(t.Errors, t.Abandoned()))
 	})
 }
 
@@ -122,7 +122,7 @@ func (m *Monitor) Rejected(cause Cause, n uint64) {
 func (m *Monitor) Outbound(upstream configentry.Service, t Traffic, cause Cause) {
 	m.update(func(p *period) {
 		p.add(upstream, &t)
-		p.fail(Abandoned, upstream, t.late())
+		p.fail(Abandoned, upstream, t.Abandoned())
 		p.fail(Truncated, upstream, uint64(t.Codes[CodeTruncated]))
 		if p.fail(Errors, upstream, t.Errors); cause != Errors {
 			p.fail(cause, upstream, t.Errors)

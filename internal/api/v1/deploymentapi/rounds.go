@@ -11,6 +11,7 @@ import (
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/diagnosis/canary"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/deployment"
@@ -93,9 +94,15 @@ func (a *API) updateStatuses(ctx context.Context, withAgents bool) error {
 		all = append(all, members...)
 	}
 	received := a.collect(ctx, statusQuery(all, withAgents))
+	var usual judge.Usual
+	if a.Usual != nil {
+		usual = a.Usual()
+	}
+
 	a.term.mu.Lock()
 	defer a.term.mu.Unlock()
 	a.term.statuses = a.term.statuses.merge(received, a.Time())
+	a.term.usual = usual
 	return nil
 }
 
@@ -137,7 +144,7 @@ func (t *term) judge(row *state.Deployment, members []member, now time.Time) {
 	row.Stale = row.Stale || now.Sub(p.reported) > staleTime
 
 	var view deployment.View
-	row.Deployment, view = p.judge.Round(now, row.Deployment, t.statuses.tasksOf(members))
+	row.Deployment, view = p.judge.Round(now, row.Deployment, t.tasksOf(members))
 	p.remember(view.Verdict)
 
 	overlaps := slices.ContainsFunc(members, func(m member) bool { return m.revision != members[0].revision })

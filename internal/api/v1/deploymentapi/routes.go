@@ -10,6 +10,7 @@ import (
 	"github.com/lictor/lictor/internal/api/audit"
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/loadbalancer"
 )
@@ -25,6 +26,7 @@ type API struct {
 	Log    *slog.Logger // may be nil
 
 	LoadBalancers *loadbalancer.Targets // may be nil
+	Usual         func() judge.Usual    // may be nil
 
 	term term
 }

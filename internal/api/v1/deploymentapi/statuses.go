@@ -132,10 +132,12 @@ func withUnanswered(t callstats.Traffic, failures []callstats.Failure) callstats
 	return t
 }
 
-func (s statuses) tasksOf(members []member) []canary.Task {
+// tasksOf returns the members with their calls. t.mu must be held.
+func (t *term) tasksOf(members []member) []canary.Task {
 	tasks := make([]canary.Task, len(members))
 	for n, m := range members {
-		tasks[n] = canary.Task{Instance: m.Instance, Inbound: s[m.proxy].inbound, LoadBalancer: s[m.proxy].loadBalancer}
+		calls := t.statuses[m.proxy]
+		tasks[n] = canary.Task{Instance: m.Instance, Inbound: calls.inbound, LoadBalancer: calls.loadBalancer, Usual: t.usual[m.proxy.service]}
 	}
 	return tasks
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/diagnosis/canary"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/model/deployment"
 )
 
@@ -15,6 +16,7 @@ type term struct {
 	mu       sync.Mutex // guards the fields below
 	running  map[state.DeploymentKey]*progress
 	statuses statuses
+	usual    judge.Usual
 	problems map[clusterKey]problemReport
 }
 

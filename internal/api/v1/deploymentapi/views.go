@@ -111,5 +111,5 @@ func (a *API) judgedView(tx *state.Tx, row *state.Deployment) (deployment.View, 
 	verdict, _ := a.term.verdictsOf(row)
 	a.term.mu.Lock()
 	defer a.term.mu.Unlock()
-	return canary.ViewOf(&row.Deployment, a.term.statuses.tasksOf(members), verdict), nil
+	return canary.ViewOf(&row.Deployment, a.term.tasksOf(members), verdict), nil
 }

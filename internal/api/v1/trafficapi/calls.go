@@ -7,6 +7,7 @@ import (
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/cluster/gossip"
 	"github.com/lictor/lictor/internal/diagnosis/calldiag"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/acl"
@@ -24,6 +25,7 @@ type Calls struct {
 	Others    func(ctx context.Context) []callstats.AgentCounts // counters of the other servers and their client agents
 	Members   func() []gossip.Member                            // all agents
 	Recorded  *callstats.Series                                 // traffic of the last hour
+	Usual     func() judge.Usual                                // may be nil
 }
 
 // Timeouts for the counters of an agent, and for the collected counters of another server.
@@ -69,8 +71,17 @@ func (c *Calls) Local(ctx context.Context) []callstats.AgentCounts {
 	return append(found, c.History.AgentCounts(c.Node))
 }
 
-// OfAgents returns the counters of each agent that responds in time.
+// OfAgents returns the counters of each agent that responds in time, as the judge counts them.
 func (c *Calls) OfAgents(ctx context.Context) []callstats.AgentCounts {
+	reports := c.reported(ctx)
+	if c.Usual == nil {
+		return reports
+	}
+	return c.Usual().Apply(reports)
+}
+
+// reported returns the counters as the proxies have reported them. Only the history, which learns what is usual, reads these.
+func (c *Calls) reported(ctx context.Context) []callstats.AgentCounts {
 	ctx, cancel := context.WithTimeout(ctx, serverTimeout)
 	defer cancel()
 	others := make(chan []callstats.AgentCounts, 1)

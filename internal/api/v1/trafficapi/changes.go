@@ -15,7 +15,7 @@ import (
 
 // RecordChanges adds the present state of all services to Graph.Changes. The leader calls it every few seconds.
 func (a *API) RecordChanges(ctx context.Context) error {
-	responses := a.Calls.OfAgents(ctx)
+	responses := a.Calls.reported(ctx)
 	tx, statuses := a.Graph.Store.Read(), latestStatuses(responses)
 	tasks, err := readTasks(tx, statuses)
 	if err != nil {
@@ -31,6 +31,9 @@ func (a *API) RecordChanges(ctx context.Context) error {
 	a.Graph.Changes.Record(o)
 	return nil
 }
+
+// Usual returns what RecordChanges has found to be usual for the calls to each service.
+func (a *API) Usual() judge.Usual { return a.Graph.Changes.Usual(a.Graph.Time()) }
 
 // readTasks returns the proxies of each service, or its instances if it has none.
 func readTasks(tx *state.Tx, statuses calldiag.Statuses) (map[configentry.Service][]servicehistory.Task, error) {
@@ -69,9 +72,12 @@ func readTasks(tx *state.Tx, statuses calldiag.Statuses) (map[configentry.Servic
 
 func taskOf(p *calldiag.Proxy) servicehistory.Task {
 	task := servicehistory.Task{
-		Family: p.Meta["task-family"], Revision: p.Revision(), Stopping: p.Stopping || p.Draining,
-		Inbound: judge.SampleOf(&p.Status.Inbound),
+		ID: p.Node + "/" + p.ID, Family: p.Meta["task-family"], Revision: p.Revision(), Stopping: p.Stopping || p.Draining,
 	}
+	if p.Stopping { // the calls that fail while an application exits are no outage of its revision
+		return task
+	}
+	task.Inbound = judge.SampleOf(&p.Status.Inbound)
 	if balanced := p.Status.LoadBalancer; balanced != nil {
 		task.LoadBalancer = judge.SampleOf(&balanced.Traffic)
 	}

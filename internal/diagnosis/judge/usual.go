@@ -1,0 +1,94 @@
+package judge
+
+import (
+	"slices"
+
+	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/model/configentry"
+)
+
+// Usual has the services with calls that proxies report as failed, and that are not, by their names in lower case. nil has none.
+type Usual map[configentry.Service]UsualPolls
+
+// UsualPolls has the callers of a service whose abandoned calls are the usual long polls; see Polls.
+type UsualPolls struct {
+	Mesh, LoadBalancer bool                  // as the service's own tasks count them
+	Callers            []configentry.Service // as the proxies of these count them
+}
+
+func (u Usual) polls(source, to configentry.Service) bool {
+	return slices.Contains(u[to.Folded()].Callers, source.Folded())
+}
+
+// Apply returns the reports of agents without the abandoned calls that are usual. These count neither as failed nor as succeeded.
+// It does not change the reports.
+func (u Usual) Apply(reports []callstats.AgentCounts) []callstats.AgentCounts {
+	if len(u) == 0 {
+		return reports
+	}
+	reports = slices.Clone(reports)
+	for n := range reports {
+		r := &reports[n]
+		r.Figures = slices.Clone(r.Figures)
+		for i := range r.Figures {
+			if pair := &r.Figures[i]; u.polls(pair.Source, pair.Destination) {
+				pair.Traffic.OmitAbandoned()
+			}
+		}
+		r.Proxies = slices.Clone(r.Proxies)
+		for i := range r.Proxies {
+			u.applyToStatus(&r.Proxies[i])
+		}
+	}
+	return reports
+}
+
+func (u Usual) applyToStatus(s *callstats.KnownStatus) {
+	var inbound configentry.Service
+	for _, f := range s.Failures {
+		if f.Cause == callstats.Abandoned && u.polls(s.Service, f.Upstream) {
+			s.Failures = withoutAbandoned(s.Failures, f.Upstream, f.Failed)
+		}
+	}
+	if u[s.Service].Mesh {
+		s.Failures = withoutAbandoned(s.Failures, inbound, s.Inbound.Abandoned())
+		s.Inbound.OmitAbandoned()
+	}
+	if u[s.Service].LoadBalancer && s.LoadBalancer != nil {
+		calls := *s.LoadBalancer
+		calls.Failures = withoutAbandoned(calls.Failures, inbound, calls.Traffic.Abandoned())
+		calls.Traffic.OmitAbandoned()
+		s.LoadBalancer = &calls
+	}
+}
+
+// withoutAbandoned returns the failures of a proxy without a number of abandoned calls to an upstream, or to its application.
+func withoutAbandoned(all []callstats.Failure, upstream configentry.Service, abandoned uint64) (kept []callstats.Failure) {
+	var attempts uint64
+	for _, f := range all {
+		if f.Upstream == upstream && f.Cause == callstats.Attempt {
+			attempts += f.Failed
+		}
+	}
+	for _, f := range all {
+		if f.Upstream == upstream {
+			// The report does not have which attempts were abandoned, so they all stay if there are others among them.
+			if f.Cause == callstats.Abandoned || f.Cause == callstats.Errors || f.Cause == callstats.Attempt && attempts <= abandoned {
+				f.Failed = less(f.Failed, abandoned)
+			}
+			f.Calls = max(less(f.Calls, abandoned), f.Failed)
+		}
+		if f.Failed > 0 {
+			kept = append(kept, f)
+		}
+	}
+	return kept
+}
+
+// AbandonsMore reports whether callers abandon a larger share of the calls to a candidate than to a baseline, beyond chance.
+// Waiting calls count as answered, since the first polls of a new task that end are the abandoned ones.
+func AbandonsMore(candidate, baseline *callstats.Traffic) bool {
+	return rate{candidate.Abandoned(), candidate.Requests + candidate.Waiting}.exceeds(rate{baseline.Abandoned(), baseline.Requests})
+}
+
+func less(a, b uint64) uint64 { return a - min(a, b) }
