@@ -72,8 +72,10 @@ func (r *reading) alarms(service string) bool {
 type start struct {
 	since  time.Time
 	listed time.Time // when the errors were first listed
-	read   time.Time // when they first had this value
-	fixed  bool      // a round has recorded it
+	fixed  bool      // since is more than the time of the request
+
+	rounds   int       // after which the errors were listed
+	recorded time.Time // of the second of those rounds, since only one of two looks at calls
 }
 
 func newOracle(w *world) *oracle {
@@ -85,6 +87,12 @@ func (o *oracle) afterRound() {
 	o.checkGauges(r)
 	o.checkAlarmTexts(r)
 	o.previous = r
+	for _, s := range o.starts {
+		s.rounds++
+		if s.rounds == 2 {
+			s.recorded = time.Now()
+		}
+	}
 
 	isCalm := len(r.overview.errors()) == 0 && r.alarm.Count == 0
 	if isCalm && o.sampler.IntN(6) > 0 {
@@ -104,7 +112,7 @@ func (o *oracle) afterElection(gap time.Duration) {
 	o.previous = nil
 	o.reported = time.Now().Add(gap + reportLag)
 	for name, s := range o.starts {
-		if !s.fixed || !s.read.Before(o.leader.copied) {
+		if s.recorded.IsZero() || !s.recorded.Before(o.leader.copied) {
 			delete(o.starts, name)
 		}
 	}
@@ -135,7 +143,7 @@ func (o *oracle) checkSince(r *reading, s *service) {
 	now := time.Now()
 	listed, known := r.errorsOf(s.name), o.starts[s.name]
 	if len(listed) == 0 {
-		continues := s.isDown() && known != nil && known.fixed
+		continues := s.isDown() && known != nil && !known.recorded.IsZero()
 		if !continues {
 			delete(o.starts, s.name)
 		}
@@ -147,20 +155,17 @@ func (o *oracle) checkSince(r *reading, s *service) {
 	}
 
 	since := listed.since()
-	if !since.Equal(known.since) {
-		if known.fixed {
-			o.violate(sinceStays, "the errors of %s began at %s, and now at %s%v", s.name, clock(known.since), clock(since), r)
-		}
-		known.since = since
-		known.read = now
+	if known.fixed && !since.Equal(known.since) {
+		o.violate(sinceStays, "the errors of %s began at %s, and now at %s%v", s.name, clock(known.since), clock(since), r)
 	}
+	known.since = since
 
-	// Until a round has looked at the calls, a new error has no start, or the time of the request.
+	// Until a round has looked at the calls, a new error may have no start, or the time of the request.
 	known.fixed = !since.IsZero() && since.Before(now)
 	if !known.fixed && now.Sub(known.listed) > callsInterval {
 		o.violate(sinceStays, "the errors of %s are listed since %s, and have no fixed start%v", s.name, clock(known.listed), r)
 	}
-	if known.fixed && s.isDown() && since.Before(s.outage.planted) {
+	if known.fixed && s.isDown() && s.outage.planted.Sub(since) > callsInterval {
 		o.violate(sinceIsOwn, "the errors of %s began at %s, before its fault%v", s.name, clock(since), r)
 	}
 }

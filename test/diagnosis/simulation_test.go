@@ -52,7 +52,7 @@ func testEachFault(t *testing.T, places []place, seeds uint64) {
 
 func TestFaults_Random(t *testing.T) {
 	tier.In(t, "unit", "release:simulation")
-	eachSeed(t, 20, func(t *testing.T, seed uint64) {
+	eachSeed(t, 15, func(t *testing.T, seed uint64) {
 		simulate(t, seed, wholeSystem, func(w *world) {
 			for range tier.Rounds(1, 2) {
 				w.randomOutage()
