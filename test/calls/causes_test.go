@@ -19,6 +19,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/finding"
@@ -210,7 +211,7 @@ func readFailingPairs(t *testing.T, system *harness.System, graphs []*graph) map
 				continue
 			}
 			if slices.ContainsFunc(serviceMap.Calls, func(c callstats.Counts) bool {
-				return c.Source.Name == e.from.name && c.Destination.Name == e.to.name && c.Traffic.Health() == callstats.Healthy
+				return c.Source.Name == e.from.name && c.Destination.Name == e.to.name && judge.Health(&c.Traffic) == callstats.Healthy
 			}) {
 				failing[e] = append(failing[e], "the map")
 			}

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/test/support/harness"
@@ -306,7 +307,7 @@ func readMap(t *testing.T, system *harness.System) (map[string]callstats.Traffic
 
 func (p *pair) checkSuccess(t *testing.T, shown callstats.Traffic, counted float64) {
 	shown.Waiting = 0 // the generator counts a call when it ends
-	share, measured := shown.Success()
+	share, measured := judge.Success(&shown)
 	t.Logf("%d of %d instances, deadline %v: counted %.1f%%, shown %.1f%% (measured: %t) %v",
 		p.affected, p.instances, p.deadline, counted, 100*share, measured, shown.Codes.Sorted())
 	switch {

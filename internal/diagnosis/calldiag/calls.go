@@ -1,12 +1,12 @@
 package calldiag
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -43,19 +43,14 @@ func (f *Facts) callsByService() map[configentry.Service]*calls {
 		if !s.Reported {
 			continue
 		}
-		c := about(name)
+		about(name).addInbound()
 		for _, p := range s.Proxies() {
-			c.total.Add(&p.Status.Inbound)
 			for _, failure := range p.Status.Failures {
-				if failure.Cause == callstats.Stalled {
-					failure.All = isHang(failure, p.Status.Failures)
+				if failure.Upstream.Name == "" || p.Stopping {
+					continue
 				}
-				switch outbound := failure.Upstream.Name != ""; {
-				case failure.Cause == callstats.Stalled && f.Service(cmp.Or(failure.Upstream, name).Folded()).LongPolls:
-				case outbound && !p.Stopping:
+				if failure, counts := judge.Failure(failure, p.Status, f.Service(failure.Upstream.Folded()).LongPolls); counts {
 					about(failure.Upstream).of(name).add(failure, p)
-				case !outbound && p.Healthy && len(s.Sidecars) > 0: // others get no more calls, and their checks are reported
-					c.inbound.add(failure, p)
 				}
 			}
 			if p.Status.Proxy == callstats.BuiltInProxy {
@@ -71,6 +66,21 @@ func (f *Facts) callsByService() map[configentry.Service]*calls {
 		}
 	}
 	return all
+}
+
+// addInbound adds the calls that the proxies of the service have received.
+func (c *calls) addInbound() {
+	for _, p := range c.service.Proxies() {
+		c.total.Add(&p.Status.Inbound)
+		if !p.Healthy || len(c.service.Sidecars) == 0 { // it gets no more calls, and its checks are reported; or it is a gateway
+			continue
+		}
+		for _, f := range p.Status.Failures {
+			if f, counts := judge.Failure(f, p.Status, c.service.LongPolls); counts && f.Upstream.Name == "" {
+				c.inbound.add(f, p)
+			}
+		}
+	}
 }
 
 func (c *calls) of(source configentry.Service) failuresByCause {
@@ -125,7 +135,7 @@ func (c *calls) mayAffectCallers() bool {
 		}
 	}
 	for _, p := range c.recent {
-		if p.Traffic.Requests == 0 && p.Traffic.Health() != callstats.NotMeasured {
+		if p.Traffic.Requests == 0 && judge.Health(&p.Traffic) != callstats.NotMeasured {
 			return true
 		}
 	}
@@ -135,7 +145,7 @@ func (c *calls) mayAffectCallers() bool {
 // callersSucceed reports whether all callers measure their requests, and none has errors.
 func (c *calls) callersSucceed() bool {
 	for _, p := range c.recent {
-		if p.Traffic.Health() != callstats.Healthy {
+		if judge.Health(&p.Traffic) != callstats.Healthy {
 			return false
 		}
 	}

@@ -42,7 +42,7 @@ type Service struct {
 	Gateways   []*Proxy // its instances, if it is a gateway
 	Registered bool     // it has an instance, with or without a sidecar
 	Reported   bool     // one of its proxies has reported recently, even if it has stopped
-	LongPolls  bool     // see HasLongPolls
+	LongPolls  bool     // see judge.HasLongPolls
 	servicehistory.Baselines
 
 	TerminatingGateways []configentry.Service // those whose entries have the service, even without instances

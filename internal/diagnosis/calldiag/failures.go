@@ -4,11 +4,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 )
-
-// minSlow is the number of slow requests from which a jump in latency is reported.
-const minSlow = 10
 
 // proxyFailure is a failure that a proxy reports. The proxy is nil for the counters of a pair.
 type proxyFailure struct {
@@ -56,12 +54,12 @@ func (all failures) health(total uint64) callstats.Health {
 	case callstats.OneWay:
 		return callstats.Degraded
 	case callstats.Slow:
-		if failed < minSlow && !slices.ContainsFunc(all, func(f proxyFailure) bool { return f.lasting }) {
+		if failed < judge.MinSlow && !slices.ContainsFunc(all, func(f proxyFailure) bool { return f.lasting }) {
 			return callstats.Healthy
 		}
 		return callstats.Degraded
 	}
-	health := callstats.HealthOf(failed, max(calls, total))
+	health := judge.HealthOf(failed, max(calls, total))
 	if slices.ContainsFunc(all, func(f proxyFailure) bool { return f.All }) { // one broken task among hundreds
 		return health.Worse(callstats.Degraded)
 	}

@@ -120,12 +120,3 @@ func exhaustedProxies(c *calls) (found []*problem) {
 func (p *Proxy) reports(causes ...callstats.Cause) bool {
 	return slices.ContainsFunc(p.Status.Failures, func(f callstats.Failure) bool { return slices.Contains(causes, f.Cause) })
 }
-
-// isHang reports whether stalled requests are more than slow: they wait for long, and responses were quick before, or callers give up.
-func isHang(stalled callstats.Failure, ofProxy []callstats.Failure) bool {
-	wasQuick := stalled.UsualMs > 0 && stalled.UsualMs < callstats.LatencyBounds[len(callstats.LatencyBounds)-1]
-	ends := func(f callstats.Failure) bool {
-		return f.Upstream == stalled.Upstream && (f.Cause == callstats.Abandoned || f.Cause == callstats.Timeout)
-	}
-	return stalled.All && (wasQuick || slices.ContainsFunc(ofProxy, ends))
-}

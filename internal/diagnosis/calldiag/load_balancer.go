@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
@@ -41,7 +42,7 @@ func (c *calls) fromLoadBalancer() *calls {
 		if p.Status.LoadBalancer != nil {
 			copied := p.forLoadBalancer()
 			balanced.copies[p] = copied
-			balanced.total.Add(&copied.Status.Inbound)
+			service.LongPolls = service.LongPolls || judge.HasLateResponse(&copied.Status.Inbound)
 			service.Sidecars = append(service.Sidecars, copied)
 		}
 	}
@@ -49,18 +50,7 @@ func (c *calls) fromLoadBalancer() *calls {
 		return nil
 	}
 
-	service.LongPolls = service.LongPolls || hasLongPolls(&balanced.total)
-	for _, p := range service.healthyProxies() {
-		for _, f := range p.Status.Failures {
-			if f.Upstream.Name != "" || f.Cause == callstats.Stalled && service.LongPolls {
-				continue
-			}
-			if f.Cause == callstats.Stalled {
-				f.All = isHang(f, p.Status.Failures)
-			}
-			balanced.inbound.add(f, p)
-		}
-	}
+	balanced.addInbound()
 	if usualMs := c.service.Slowed[configentry.Service{}]; usualMs > 0 && !balanced.inbound.reportsJump() {
 		delete(balanced.inbound, callstats.Slow)
 		for _, p := range service.healthyProxies() {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/loadbalancer"
 	"github.com/lictor/lictor/internal/model/catalog"
@@ -13,53 +14,9 @@ import (
 	"github.com/lictor/lictor/internal/model/finding"
 )
 
-// LoadBalancerCounts returns the traffic of load balancers by called service, for sums. The counts have no source, and must not get
-// among those of pairs.
-func LoadBalancerCounts(statuses Statuses) (all []callstats.Counts) {
-	for _, service := range sources(statuses) {
-		if t := loadBalancerTraffic(statuses[service]); t.Seconds > 0 {
-			all = append(all, callstats.Counts{Pair: callstats.Pair{Destination: service}, Traffic: t})
-		}
-	}
-	return all
-}
-
-// loadBalancerTraffic returns the sum of a service's proxies, with the calls that hang or are slow, as AddStatuses does for a pair.
-func loadBalancerTraffic(proxies map[ProxyKey]*callstats.KnownStatus) (sum callstats.Traffic) {
-	var hanging, pending, slow uint64
-	for _, s := range proxies {
-		if s.LoadBalancer == nil {
-			continue
-		}
-		sum.Add(&s.LoadBalancer.Traffic)
-		for _, f := range s.LoadBalancer.Failures {
-			switch {
-			case f.Cause == callstats.Slow:
-				slow += f.Failed
-			case f.Cause == callstats.Stalled && isHang(f, s.LoadBalancer.Failures):
-				hanging += f.Failed
-			case f.Cause == callstats.Stalled:
-				pending += f.Failed
-			}
-		}
-	}
-
-	if slow >= minSlow {
-		sum.Slow += slow
-	}
-	if !hasLongPolls(&sum) && !HasLongPolls(proxies) {
-		sum.Waiting += hanging
-		sum.Slow += pending
-	}
-	if sum.Seconds == 0 && sum.Waiting+sum.Slow > 0 {
-		sum.Seconds = 60 // no call has ended yet
-	}
-	return sum
-}
-
 // LoadBalancers returns the calls to each service that has a sidecar among the instances, and a load balancer or the setting for one.
 // The result is sorted. targets may be nil.
-func LoadBalancers(instances []*catalog.Instance, targets *loadbalancer.Targets, statuses Statuses) (all []loadbalancer.Calls) {
+func LoadBalancers(instances []*catalog.Instance, targets *loadbalancer.Targets, statuses judge.Statuses) (all []loadbalancer.Calls) {
 	byService := map[configentry.Service]*loadbalancer.Calls{}
 	for _, i := range instances {
 		gap, port := targets.Gap(i), loadbalancer.MeasuredPort(i)
@@ -86,9 +43,9 @@ func LoadBalancers(instances []*catalog.Instance, targets *loadbalancer.Targets,
 	for _, service := range sources(byService) {
 		c := byService[service]
 		c.UnmeasuredPorts = slices.Compact(slices.Sorted(slices.Values(c.UnmeasuredPorts)))
-		c.Traffic = loadBalancerTraffic(statuses[service])
+		c.Traffic = judge.LoadBalancerTraffic(statuses[service])
 		c.NotMeasured = cmp.Or(c.NotMeasured, loadbalancer.GapOf(&c.Traffic))
-		c.Health = c.Traffic.Health()
+		c.Health = judge.Health(&c.Traffic)
 		if c.NotMeasured != "" && c.Health == callstats.Healthy {
 			c.Health = callstats.NotMeasured
 		}

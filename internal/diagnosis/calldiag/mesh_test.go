@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
@@ -72,9 +73,9 @@ func (m *mesh) run(caller string, requests int) *Facts {
 	for i := range requests {
 		m.callUpstreams(tasks[i%len(tasks)], []string{caller})
 	}
-	statuses := Statuses{}
+	statuses := judge.Statuses{}
 	for name, s := range m.Services {
-		statuses[name] = map[ProxyKey]*callstats.KnownStatus{}
+		statuses[name] = map[judge.ProxyKey]*callstats.KnownStatus{}
 		for _, p := range s.Sidecars {
 			for f, n := range m.failures[p] {
 				f.Failed, f.Calls = n, max(n, p.Status.Inbound.Requests)
@@ -84,13 +85,13 @@ func (m *mesh) run(caller string, requests int) *Facts {
 				f.All = f.Failed == f.Calls
 				p.Status.Failures = append(p.Status.Failures, f)
 			}
-			statuses[name][ProxyKey{ID: p.ID}] = &callstats.KnownStatus{Status: *p.Status}
+			statuses[name][judge.ProxyKey{ID: p.ID}] = &callstats.KnownStatus{Status: *p.Status}
 		}
 	}
 	for _, p := range m.pairs {
 		m.Pairs = append(m.Pairs, *p)
 	}
-	AddStatuses(m.Pairs, statuses)
+	judge.AddStatuses(m.Pairs, statuses)
 	return m.Facts
 }
 

@@ -106,9 +106,9 @@ func TestFindings_FirstNamesThePlantedFault(t *testing.T) {
 			}
 		}
 		for _, p := range m.Pairs {
-			failed := p.Traffic.Errors + countClientErrors(&p.Traffic)
-			if 2*failed > p.Traffic.Requests && p.Traffic.Health() != callstats.Failing {
-				t.Errorf("%s: most calls of %+v fail, and they are %s", input, p.Pair, p.Traffic.Health())
+			failed := p.Traffic.Errors + p.Traffic.Rejected()
+			if 2*failed > p.Traffic.Requests && judge.Health(&p.Traffic) != callstats.Failing {
+				t.Errorf("%s: most calls of %+v fail, and they are %s", input, p.Pair, judge.Health(&p.Traffic))
 			}
 		}
 	}

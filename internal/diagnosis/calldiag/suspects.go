@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
@@ -138,7 +139,7 @@ func (g *graph) suspectUpstreams(p *problem) {
 	var unmeasured []configentry.Service
 	allWork := true
 	for _, to := range sources(upstreams) {
-		health := upstreams[to].Health()
+		health := judge.Health(upstreams[to])
 		allWork = allWork && health == callstats.Healthy && len(g.problemsFor(p.calls.to, to)) == 0
 		if health == callstats.NotMeasured && g.mayReadCalls(to) {
 			unmeasured = append(unmeasured, to)

@@ -50,7 +50,7 @@ type round struct {
 
 // verdict returns the verdict of this round.
 func (c *comparison) verdict(now time.Time, in calls) deployment.Verdict {
-	if hasLongPolls(&in.source) { // until its first response, a new task with long polls looks like one that hangs
+	if judge.HasManyLongPolls(&in.source) { // until its first response, a new task with long polls looks like one that hangs
 		in.target.Waiting = 0
 	}
 	v := deployment.Verdict{Result: deployment.NotJudged, Reason: in.obstacle, At: now}
@@ -230,9 +230,3 @@ func (c *comparison) compareSources(in *calls, v deployment.Verdict) {
 
 // isStuck reports whether calls wait, and none has had a response. They can be few, since callers without a deadline make no more.
 func isStuck(t *callstats.Traffic) bool { return t.Requests == 0 && t.Waiting >= minStuck }
-
-// hasLongPolls reports whether a fifth of the responses take longer than proxies wait before they report a hang.
-func hasLongPolls(t *callstats.Traffic) bool {
-	slow := uint64(t.Latency[len(callstats.LatencyBounds)])
-	return slow > 0 && 5*slow >= t.Requests
-}

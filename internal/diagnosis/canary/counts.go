@@ -27,7 +27,7 @@ func ShowsFailure(v deployment.Verdict) bool {
 	case failing(v.Target), failsMore(v.Target, v.Source), strings.HasPrefix(v.Reason, ReasonLate):
 		return true
 	}
-	degraded := v.Target.Failed >= minFailed && callstats.HealthOf(v.Target.Failed, v.Target.Calls) == callstats.Degraded
+	degraded := v.Target.Failed >= minFailed && judge.HealthOf(v.Target.Failed, v.Target.Calls) == callstats.Degraded
 	return degraded && v.Source.Calls < judge.EnoughCalls
 }
 
@@ -36,7 +36,7 @@ func failing(c deployment.Counts) bool {
 	if c.Failed == 1 {
 		return c.Calls == 1
 	}
-	return callstats.HealthOf(c.Failed, c.Calls) == callstats.Failing
+	return judge.HealthOf(c.Failed, c.Calls) == callstats.Failing
 }
 
 // outweighs reports whether later calls have had so many successes that earlier failures were isolated.

@@ -1,4 +1,3 @@
-// Package judge compares the calls to some tasks of a service with those to others. It has no I/O and no clock.
 package judge
 
 import (
@@ -63,6 +62,9 @@ func (v Verdict) Worse() bool { return v == MoreErrors || v == Slower }
 // EnoughCalls is what NoWorse needs on both sides.
 const EnoughCalls = 30
 
+// MinSlow is the number of slow requests from which they count.
+const MinSlow = 10
+
 const (
 	minZScore = 3 // a difference by chance exceeds it in one of 700 comparisons
 
@@ -71,13 +73,12 @@ const (
 	slowFactor = 3   // times the baseline's 95th percentile
 	slowMs     = 100 // less is never slow
 	slowShare  = 0.25
-	minSlow    = 10 // requests, on both sides
 )
 
 // Compare reports whether the calls of a candidate, such as a new revision, are worse than those of a baseline.
 func Compare(candidate, baseline Sample) Verdict {
 	failed, usuallyFailed := failures(candidate), failures(baseline)
-	moreErrors := callstats.HealthOf(failed.bad, failed.all) != callstats.Healthy && failed.share() >= errorFactor*usuallyFailed.share()
+	moreErrors := HealthOf(failed.bad, failed.all) != callstats.Healthy && failed.share() >= errorFactor*usuallyFailed.share()
 	if moreErrors && failed.exceeds(usuallyFailed) {
 		return MoreErrors
 	}
@@ -86,7 +87,7 @@ func Compare(candidate, baseline Sample) Verdict {
 	slow, usuallySlow := slowRequests(candidate), slowRequests(baseline)
 	slower := slow.share() >= slowShare
 	switch {
-	case slower && min(slow.bad, usuallySlow.all) >= minSlow && slow.exceeds(usuallySlow):
+	case slower && min(slow.bad, usuallySlow.all) >= MinSlow && slow.exceeds(usuallySlow):
 		return Slower
 	case moreErrors || slower || min(candidate.Calls, baseline.Calls) < EnoughCalls:
 		return NotJudged

@@ -79,7 +79,7 @@ func ByZone(tasks []Task) Difference {
 func SlowTasks(tasks []Task) (slow []int, fastest Sample) {
 	total := sum(tasks).Calls
 	for _, t := range slices.SortedFunc(slices.Values(tasks), func(a, b Task) int { return cmp.Compare(a.P95(), b.P95()) }) {
-		if t.P95() > 0 && fastest.Calls < max(minSlow, total/10) {
+		if t.P95() > 0 && fastest.Calls < max(MinSlow, total/10) {
 			fastest.Add(t.Sample)
 		}
 	}

@@ -72,7 +72,7 @@ func (p *Polls) Update(now time.Time, elapsed time.Duration, minute Sample) {
 		p.Long = max(p.Long, long)
 	}
 
-	manyAbandoned := callstats.HealthOf(minute.Abandoned, minute.Calls) != callstats.Healthy
+	manyAbandoned := HealthOf(minute.Abandoned, minute.Calls) != callstats.Healthy
 	p.Slowed = long > 2*p.Long && (p.Slowed || manyAbandoned && p.lacksQuickCalls(quick, long))
 	p.Excess += (abandoned - p.tolerance()*long) * elapsed.Minutes()
 	p.Excess = min(max(p.Excess, 0), maxExcess+2) // the limit lets it end soon after a repair

@@ -52,7 +52,7 @@ func (r *Record) updateOutage(now time.Time, minute Sample) {
 	switch {
 	case !r.inOutage():
 		// It takes a new failure, since the share of the earlier ones rises by itself while the counts of a draining task run out.
-		isHealthy := callstats.HealthOf(minute.Failed, minute.Calls) == callstats.Healthy
+		isHealthy := HealthOf(minute.Failed, minute.Calls) == callstats.Healthy
 		if minute.Failed > r.Failed && !isHealthy && FailsMore(minute, r.Calls.Sample) {
 			*o = outage{Worst: minute, Began: now, Seen: now}
 		}

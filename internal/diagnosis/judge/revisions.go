@@ -157,7 +157,7 @@ func (r *Revisions) Baseline() Baseline {
 // findsLess reports whether the newest revision responds with 404 far more often than the previous one did.
 func (r *Revisions) findsLess() bool {
 	recent := r.Recent.notFound()
-	many := recent.Failed >= minNotFound && callstats.HealthOf(recent.Failed, recent.Calls) == callstats.Failing
+	many := recent.Failed >= minNotFound && HealthOf(recent.Failed, recent.Calls) == callstats.Failing
 	return many && Compare(recent, r.Previous.Calls.notFound()) == MoreErrors
 }
 

@@ -29,7 +29,6 @@ const (
 	slowTime = 90 * time.Second
 
 	minLatencyCalls = 20
-	minSlowCalls    = 10
 )
 
 // caller has the calls of one source to a service.
@@ -237,7 +236,7 @@ func (s *service) recordLatency(now time.Time, elapsed time.Duration, c *caller,
 	}
 
 	slow, all := l.Recent.SlowRequests(l.UsualMs)
-	if !l.isSlow() && slow >= minSlowCalls && 2*slow >= all {
+	if !l.isSlow() && slow >= judge.MinSlow && 2*slow >= all {
 		l.SlowSince = now
 		l.BeforeMs = l.UsualMs
 		s.add(now, event{Kind: finding.ChangeOfLatency, Key: key, Caller: c.Name})

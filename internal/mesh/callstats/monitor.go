@@ -17,6 +17,9 @@ const (
 	expectedFailures = 5
 )
 
+// minFailed is the number of failures from which they are more than isolated ones.
+const minFailed = 3
+
 // Monitor measures the last minute of one proxy, for its Status. The zero value is empty, and nil ignores all calls.
 type Monitor struct {
 	Tally *Tally // if set, gets the calls of Inbound too

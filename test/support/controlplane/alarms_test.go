@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
@@ -72,7 +73,7 @@ func (n *night) statusLines(r *rand.Rand) (log []alarm.Event) {
 				failed, calls = 0, 0
 			}
 			var found []finding.Finding
-			if callstats.HealthOf(failed, calls) == callstats.Failing {
+			if judge.HealthOf(failed, calls) == callstats.Failing {
 				found = append(found, errorOf(codes[r.IntN(len(codes))], "api"))
 			}
 			if n.standing {

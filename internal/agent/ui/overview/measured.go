@@ -3,6 +3,7 @@ package overview
 import (
 	"github.com/lictor/lictor/internal/agent/ui/objects"
 	"github.com/lictor/lictor/internal/agent/ui/traffic"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/configentry"
 )
@@ -29,7 +30,7 @@ func measure(services []*objects.ServiceSummary, calls []callstats.ServiceTraffi
 		m.All++
 		t := byService[traffic.Key(s.Partition, s.Namespace, s.Name)]
 		switch {
-		case t.Succeeded() > 0:
+		case judge.Succeeded(&t) > 0:
 			m.Succeeded++
 		case t.Requests > 0: // they have failed
 		case len(m.Unmeasured) < maxUnmeasured:

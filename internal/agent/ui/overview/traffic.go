@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/agent/ui/traffic"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 )
 
@@ -32,7 +33,7 @@ func describeTraffic(t *callstats.Traffic, used bool) trafficText {
 	case total+t.Waiting == 0:
 		return trafficText{Traffic: "no calls in the last minute", Failing: lineClasses[callstats.NotMeasured]}
 	}
-	text := trafficText{Rate: float64(total) / t.Seconds, Failing: lineClasses[t.Health()], succeeded: t.Succeeded() > 0}
+	text := trafficText{Rate: float64(total) / t.Seconds, Failing: lineClasses[judge.Health(t)], succeeded: judge.Succeeded(t) > 0}
 	var parts []string
 	for _, p := range []struct {
 		n    uint64
@@ -59,7 +60,7 @@ func describeTraffic(t *callstats.Traffic, used bool) trafficText {
 
 // describeErrors describes the result of some calls in a few words.
 func describeErrors(t *callstats.Traffic) string {
-	switch share, measured := t.Success(); {
+	switch share, measured := judge.Success(t); {
 	case measured && share == 1:
 		return "no errors"
 	case measured:

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/agent/ui/frame"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/loadbalancer"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -53,8 +54,8 @@ func FiguresOf(t callstats.Traffic) (f Figures) {
 	if f.Rate = FormatRate(float64(calls)/t.Seconds) + "/s"; calls+t.Waiting == 0 {
 		return f
 	}
-	f.Success, f.Status = string(callstats.NotMeasured), StatusOf(t.Health())
-	if share, ok := t.Success(); ok { // rounded down, so that only calls without errors have 100%
+	f.Success, f.Status = string(callstats.NotMeasured), StatusOf(judge.Health(&t))
+	if share, ok := judge.Success(&t); ok { // rounded down, so that only calls without errors have 100%
 		f.Success = strconv.FormatFloat(math.Floor(1000*share+1e-9)/10, 'f', -1, 64) + "%"
 	}
 	if median, ok := t.Latency.Quantile(0.5); ok {

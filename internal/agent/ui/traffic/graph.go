@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/agent/ui/frame"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/finding"
 )
@@ -164,7 +165,7 @@ func (h *History) Graphs() (graphs []Graph) {
 			return float64(t.Requests+t.Connections) / t.Seconds, true
 		}, func(n float64) string { return FormatRate(n) + "/s" }, 0},
 		{"Errors", func(t *callstats.Traffic) (float64, bool) {
-			if share, ok := t.Success(); ok {
+			if share, ok := judge.Success(t); ok {
 				return 1 - share, true
 			}
 			return float64(t.Errors) / float64(max(t.Requests+t.Connections, 1)), t.Errors > 0 || t.Connections+t.Waiting == 0

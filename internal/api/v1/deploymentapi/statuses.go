@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/diagnosis/canary"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -37,9 +38,9 @@ type measurement struct {
 }
 
 func measurementOf(status *callstats.Status, reported time.Time) measurement {
-	m := measurement{inbound: withUnanswered(status.Inbound, status.Failures), reported: reported}
+	m := measurement{inbound: judge.WithUnanswered(status.Inbound, status.Failures), reported: reported}
 	if calls := status.LoadBalancer; calls != nil {
-		m.loadBalancer = withUnanswered(calls.Traffic, calls.Failures)
+		m.loadBalancer = judge.WithUnanswered(calls.Traffic, calls.Failures)
 	}
 	return m
 }
@@ -114,22 +115,6 @@ func (s statuses) merge(received []callstats.KnownStatus, now time.Time) statuse
 	}
 	maps.DeleteFunc(s, func(_ proxyKey, m measurement) bool { return now.Sub(m.reported) > figuresTTL })
 	return s
-}
-
-// withUnanswered adds the failed calls that t lacks: those that hang, and those above a limit of connections. Calls that intentions, a
-// JWT or a rate limit have denied are no failures of the task.
-func withUnanswered(t callstats.Traffic, failures []callstats.Failure) callstats.Traffic {
-	t.Waiting = 0
-	for _, f := range failures {
-		switch f.Cause {
-		case callstats.Stalled:
-			t.Waiting += f.Failed
-		case callstats.Overload: // requests above a limit are in t.Errors already
-			rejected := f.Calls - min(f.Calls, t.Requests+t.Connections)
-			t.Waiting += min(f.Failed, rejected)
-		}
-	}
-	return t
 }
 
 // tasksOf returns the members with their calls. t.mu must be held.

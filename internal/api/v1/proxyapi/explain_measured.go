@@ -3,6 +3,7 @@ package proxyapi
 import (
 	"fmt"
 
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
@@ -17,7 +18,7 @@ type Measured struct {
 }
 
 func (e *Explanation) measure(t *callstats.Traffic) *Measured {
-	m := &Measured{Succeeded: t.Succeeded(), Requests: t.Requests, Connections: t.Connections}
+	m := &Measured{Succeeded: judge.Succeeded(t), Requests: t.Requests, Connections: t.Connections}
 	switch {
 	case m.Requests > 0:
 		m.What = fmt.Sprintf("%d of %s succeeded in the last minute", m.Succeeded, plural.Count(m.Requests, "request"))

@@ -101,7 +101,7 @@ func mergeFigures(responses []callstats.AgentCounts) []callstats.Counts {
 // merge returns the merged counters of the responses, and the agents without one.
 func (c *Calls) merge(responses []callstats.AgentCounts) (all []callstats.Counts, silent []gossip.Member) {
 	all = mergeFigures(responses)
-	calldiag.AddStatuses(all, latestStatuses(responses))
+	judge.AddStatuses(all, latestStatuses(responses))
 	return all, silentAgents(c.Members(), responses)
 }
 

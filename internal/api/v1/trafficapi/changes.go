@@ -26,7 +26,7 @@ func (a *API) RecordChanges(ctx context.Context) error {
 		return err
 	}
 
-	o := &servicehistory.Observation{Now: a.Graph.Time(), Tasks: tasks, Calls: append(calls, calldiag.LoadBalancerCounts(statuses)...)}
+	o := &servicehistory.Observation{Now: a.Graph.Time(), Tasks: tasks, Calls: append(calls, judge.LoadBalancerCounts(statuses)...)}
 	o.Writes, o.WritesSince = a.Writes(a.Graph.Changes.Index())
 	a.Graph.Changes.Record(o)
 	return nil
@@ -36,7 +36,7 @@ func (a *API) RecordChanges(ctx context.Context) error {
 func (a *API) Usual() judge.Usual { return a.Graph.Changes.Usual(a.Graph.Time()) }
 
 // readTasks returns the proxies of each service, or its instances if it has none.
-func readTasks(tx *state.Tx, statuses calldiag.Statuses) (map[configentry.Service][]servicehistory.Task, error) {
+func readTasks(tx *state.Tx, statuses judge.Statuses) (map[configentry.Service][]servicehistory.Task, error) {
 	partitions, err := tx.Partitions(nil)
 	if err != nil {
 		return nil, err

@@ -9,6 +9,7 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/diagnosis/calldiag"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/diagnosis/servicehistory"
 	"github.com/lictor/lictor/internal/lib/filter"
 	"github.com/lictor/lictor/internal/mesh/callstats"
@@ -22,7 +23,7 @@ import (
 type factReader struct {
 	*calldiag.Facts
 	tx       *state.Tx
-	statuses calldiag.Statuses
+	statuses judge.Statuses
 	history  *servicehistory.History // may be nil
 	err      error                   // the first error of the state
 }
@@ -36,7 +37,7 @@ func (e Graph) readFacts(tx *state.Tx, caller acl.Caller, responses []callstats.
 	}}
 	r.ReadsEntry = configapi.Reads
 	r.Pairs, r.err = withoutSubsets(tx, mergeFigures(responses))
-	calldiag.AddStatuses(r.Pairs, r.statuses)
+	judge.AddStatuses(r.Pairs, r.statuses)
 
 	for _, service := range more {
 		r.add(service)
@@ -61,15 +62,15 @@ func (e Graph) readFacts(tx *state.Tx, caller acl.Caller, responses []callstats.
 }
 
 // latestStatuses returns the latest status of each proxy, by service.
-func latestStatuses(responses []callstats.AgentCounts) calldiag.Statuses {
-	all := calldiag.Statuses{}
+func latestStatuses(responses []callstats.AgentCounts) judge.Statuses {
+	all := judge.Statuses{}
 	for _, r := range responses {
 		for i := range r.Proxies {
 			s := &r.Proxies[i]
 			if all[s.Service] == nil {
-				all[s.Service] = map[calldiag.ProxyKey]*callstats.KnownStatus{}
+				all[s.Service] = map[judge.ProxyKey]*callstats.KnownStatus{}
 			}
-			key := calldiag.ProxyKey{Node: tenancy.Fold(cmp.Or(s.Node, r.Node)), ID: s.ID}
+			key := judge.ProxyKey{Node: tenancy.Fold(cmp.Or(s.Node, r.Node)), ID: s.ID}
 			if other := all[s.Service][key]; other == nil || s.Age < other.Age {
 				all[s.Service][key] = s
 			}
@@ -78,8 +79,8 @@ func latestStatuses(responses []callstats.AgentCounts) calldiag.Statuses {
 	return all
 }
 
-func keyOf(i *catalog.Instance) calldiag.ProxyKey {
-	return calldiag.ProxyKey{Node: tenancy.Fold(i.Node), ID: i.ID}
+func keyOf(i *catalog.Instance) judge.ProxyKey {
+	return judge.ProxyKey{Node: tenancy.Fold(i.Node), ID: i.ID}
 }
 
 // check keeps the first error.
@@ -91,7 +92,7 @@ func (r *factReader) add(name configentry.Service) *calldiag.Service {
 	if s := r.Services[name]; s != nil {
 		return s
 	}
-	s := &calldiag.Service{Reported: len(r.statuses[name]) > 0, LongPolls: calldiag.HasLongPolls(r.statuses[name])}
+	s := &calldiag.Service{Reported: len(r.statuses[name]) > 0, LongPolls: judge.HasLongPolls(r.statuses[name])}
 	s.Baselines = r.history.Baselines(r.Now, name)
 	r.Services[name] = s
 	if name.Peer != "" {

@@ -12,6 +12,7 @@ import (
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/diagnosis/calldiag"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/loadbalancer"
 	"github.com/lictor/lictor/internal/model/acl"
@@ -168,8 +169,8 @@ func (out *ServiceFigures) addPairs(facts *calldiag.Facts, service configentry.S
 }
 
 func newPairFigures(other configentry.Service, t *callstats.Traffic) PairFigures {
-	f := PairFigures{Service: other, Traffic: *t, Health: t.Health()}
-	if share, measured := t.Success(); measured {
+	f := PairFigures{Service: other, Traffic: *t, Health: judge.Health(t)}
+	if share, measured := judge.Success(t); measured {
 		f.Success = &share
 	}
 	return f

@@ -5,6 +5,7 @@ import (
 
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/diagnosis/calldiag"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/loadbalancer"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
@@ -17,13 +18,13 @@ func allNamespaces(partition string) tenancy.Scope {
 }
 
 // loadBalancersIn returns the calls of load balancers to the services of a scope, which may have the wildcard namespace.
-func (e Graph) loadBalancersIn(tx *state.Tx, caller acl.Caller, s tenancy.Scope, statuses calldiag.Statuses) ([]loadbalancer.Calls, error) {
+func (e Graph) loadBalancersIn(tx *state.Tx, caller acl.Caller, s tenancy.Scope, statuses judge.Statuses) ([]loadbalancer.Calls, error) {
 	instances, err := tx.Instances(nil, s)
 	return e.readableLoadBalancers(caller, instances, statuses), err
 }
 
 // loadBalancersOf is loadBalancersIn for some services.
-func (e Graph) loadBalancersOf(tx *state.Tx, caller acl.Caller, statuses calldiag.Statuses, services ...configentry.Service,
+func (e Graph) loadBalancersOf(tx *state.Tx, caller acl.Caller, statuses judge.Statuses, services ...configentry.Service,
 ) ([]loadbalancer.Calls, error) {
 	var instances []*catalog.Instance
 	for _, s := range services {
@@ -39,7 +40,7 @@ func (e Graph) loadBalancersOf(tx *state.Tx, caller acl.Caller, statuses calldia
 	return e.readableLoadBalancers(caller, instances, statuses), nil
 }
 
-func (e Graph) readableLoadBalancers(caller acl.Caller, instances []*catalog.Instance, statuses calldiag.Statuses) []loadbalancer.Calls {
+func (e Graph) readableLoadBalancers(caller acl.Caller, instances []*catalog.Instance, statuses judge.Statuses) []loadbalancer.Calls {
 	all := calldiag.LoadBalancers(instances, e.LoadBalancers, statuses)
 	return slices.DeleteFunc(all, func(c loadbalancer.Calls) bool { return !mayReadCalls(caller, c.Service) })
 }
@@ -50,7 +51,7 @@ type MapLoadBalancer struct {
 	Group string `json:",omitempty"` // of the service, if it is not listed individually
 }
 
-func (e Graph) mapLoadBalancers(tx *state.Tx, caller acl.Caller, req *MapRead, statuses calldiag.Statuses) ([]MapLoadBalancer, error) {
+func (e Graph) mapLoadBalancers(tx *state.Tx, caller acl.Caller, req *MapRead, statuses judge.Statuses) ([]MapLoadBalancer, error) {
 	var all []loadbalancer.Calls
 	var err error
 	if req.Service.Name != "" {

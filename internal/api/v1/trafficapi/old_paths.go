@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/lictor/lictor/internal/cluster/state"
-	"github.com/lictor/lictor/internal/diagnosis/calldiag"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -15,7 +15,7 @@ import (
 
 type taskKey struct {
 	service configentry.Service
-	calldiag.ProxyKey
+	judge.ProxyKey
 }
 
 // oldPaths joins the reports of connections that bypass the mesh with the registered tasks that have name ports.
@@ -23,7 +23,7 @@ func oldPaths(tx *state.Tx, agents []callstats.AgentCounts) (all []observed.OldP
 	latest := map[taskKey]callstats.KnownOldPaths{}
 	for _, a := range agents {
 		for _, r := range a.OldPaths {
-			key := taskKey{r.Service, calldiag.ProxyKey{Node: tenancy.Fold(r.Node), ID: r.ID}}
+			key := taskKey{r.Service, judge.ProxyKey{Node: tenancy.Fold(r.Node), ID: r.ID}}
 			if other, found := latest[key]; !found || r.Age < other.Age {
 				latest[key] = r
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/model/acl"
@@ -250,7 +251,7 @@ func (t *destinationRules) indexOf(p *callstats.Pair) int {
 
 // add adds a pair to the map. exact is the index in to of the intention for exactly this pair.
 func (m *mapBuilder) add(f *callstats.Counts, to *destinationRules, exact int) {
-	c := MapCall{Counts: *f, Health: f.Traffic.Health(), Audit: to.audit, rules: to.rules, exact: exact}
+	c := MapCall{Counts: *f, Health: judge.Health(&f.Traffic), Audit: to.audit, rules: to.rules, exact: exact}
 	toPeer := f.Destination.Peer != "" // whose intentions are not known here: connections that were made are allowed
 	decision := intention.Evaluate(f.Source, f.Destination, to.rules, m.DefaultAllow || toPeer)
 	c.Open, c.requests = decision.Allowed, decision.By != nil && decision.By.ByRequest()

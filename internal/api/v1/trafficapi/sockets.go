@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/lictor/lictor/internal/cluster/state"
-	"github.com/lictor/lictor/internal/diagnosis/calldiag"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -22,7 +22,7 @@ func uniqueCalls(calls []observed.DirectCall) []observed.DirectCall {
 }
 
 func keyOfReport(r *callstats.KnownSockets) taskKey {
-	return taskKey{r.Service, calldiag.ProxyKey{Node: tenancy.Fold(r.Node), ID: r.ID}}
+	return taskKey{r.Service, judge.ProxyKey{Node: tenancy.Fold(r.Node), ID: r.ID}}
 }
 
 // runningTasks returns the latest report of each registered task that is still reporting.

@@ -3,6 +3,7 @@ package trafficapi
 import (
 	"context"
 
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/configentry"
 )
@@ -16,7 +17,7 @@ func (a *API) Succeeding(ctx context.Context) map[configentry.Service]bool {
 func succeeding(responses []callstats.AgentCounts) map[configentry.Service]bool {
 	services := map[configentry.Service]bool{}
 	add := func(service configentry.Service, t *callstats.Traffic) {
-		if t.Requests+t.Connections > t.Errors+t.Waiting {
+		if judge.Works(t) {
 			services[service.Folded()] = true
 		}
 	}

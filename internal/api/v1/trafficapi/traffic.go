@@ -10,7 +10,7 @@ import (
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/cluster/state"
-	"github.com/lictor/lictor/internal/diagnosis/calldiag"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/loadbalancer"
 	"github.com/lictor/lictor/internal/model/acl"
@@ -54,7 +54,7 @@ func (e Graph) Traffic(ctx context.Context, caller acl.Caller, known *Calls, par
 			return 0, err
 		}
 		statuses := latestStatuses(responses)
-		figures = append(figures, calldiag.LoadBalancerCounts(statuses)...)
+		figures = append(figures, judge.LoadBalancerCounts(statuses)...)
 		out = sumTraffic(figures, partition, func(s configentry.Service) bool { return mayReadCalls(caller, s) })
 		out.Silent = silent
 		out.LoadBalancers, err = e.loadBalancersIn(tx, caller, allNamespaces(partition), statuses)
@@ -88,7 +88,7 @@ func sumTraffic(figures []callstats.Counts, partition string, mayRead func(confi
 			services[to] = &callstats.ServiceTraffic{Service: f.Destination}
 		}
 		services[to].Add(&f.Traffic)
-		services[to].Health = services[to].Health.Worse(f.Traffic.Health())
+		services[to].Health = services[to].Health.Worse(judge.Health(&f.Traffic))
 	}
 	for _, s := range services {
 		out.Services = append(out.Services, *s)

@@ -10,7 +10,7 @@ import (
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/cluster/state"
-	"github.com/lictor/lictor/internal/diagnosis/calldiag"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/diagnosis/servicehistory"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/mesh/callstats"
@@ -83,7 +83,7 @@ func (e Graph) RecordTraffic(ctx context.Context, known *Calls, recorded func(co
 		responses := known.OfAgents(ctx)
 		figures, silent := known.merge(responses)
 		if figures, err := withoutSubsets(e.Store.Read(), figures); err == nil { // otherwise the minute stays unknown
-			figures = append(figures, calldiag.LoadBalancerCounts(latestStatuses(responses))...)
+			figures = append(figures, judge.LoadBalancerCounts(latestStatuses(responses))...)
 			known.Recorded.Add(now, figures, len(silent) == 0)
 		}
 		if !copied && now.Sub(start) < callstats.Retention {

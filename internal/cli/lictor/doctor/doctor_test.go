@@ -26,6 +26,7 @@ import (
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/collect"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/facts"
 	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/mesh/callstats"
@@ -165,7 +166,7 @@ func measuredCall(from, to string, requests, failed uint64) (call facts.Call) {
 	call.Source = configentry.Service{Name: from, Scope: tenancy.Default}
 	call.Destination = configentry.Service{Name: to, Scope: tenancy.Default}
 	call.Traffic = callstats.Traffic{Seconds: 60, Requests: requests, Errors: failed}
-	call.Health = call.Traffic.Health()
+	call.Health = judge.Health(&call.Traffic)
 	return call
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/attentionapi"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/facts"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/finding"
@@ -54,7 +55,7 @@ func successfulCalls(r report, f *facts.Facts) {
 	for _, p := range f.Partitions.Checked {
 		unread = cmp.Or(unread, p.Calls.Err())
 		for _, c := range p.Calls.Value() {
-			if share, _ := c.Traffic.Success(); share > 0 {
+			if share, _ := judge.Success(&c.Traffic); share > 0 {
 				succeeded = append(succeeded, c.Pair)
 			}
 		}

@@ -1,6 +1,7 @@
-package calldiag
+package judge
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/lictor/lictor/internal/mesh/callstats"
@@ -77,18 +78,6 @@ func (s *statusSums) uncounted(to configentry.Service, counted uint64) uint64 {
 	return n
 }
 
-// HasLongPolls reports whether a service has responded after more than 10 s in the last minute. A new proxy does not know that yet.
-func HasLongPolls(proxies map[ProxyKey]*callstats.KnownStatus) bool {
-	for _, s := range proxies {
-		if hasLongPolls(&s.Inbound) {
-			return true
-		}
-	}
-	return false
-}
-
-func hasLongPolls(t *callstats.Traffic) bool { return t.Latency[len(callstats.LatencyBounds)] > 0 }
-
 // AddStatuses completes the traffic of pairs with what only the statuses of proxies have, so that it agrees with the findings.
 // The called proxies do not count by caller, so each caller gets its share of what only they can see.
 func AddStatuses(figures []callstats.Counts, statuses Statuses) {
@@ -109,15 +98,15 @@ func AddStatuses(figures []callstats.Counts, statuses Statuses) {
 			failed := share(called[callstats.AppRefused] + called[callstats.AppErrors] + called[callstats.Abandoned])
 			t.AddCode(callstats.CodeNoResponse, failed-min(failed, t.Errors))
 		}
-		if callstats.HealthOf(sums.callerErrors(&figures[i]), t.Requests+t.Connections) != callstats.Failing {
+		if HealthOf(sums.callerErrors(&figures[i]), t.Requests+t.Connections) != callstats.Failing {
 			n := sums.uncounted(to, counted[to])
 			failed := min(share(n), n+n/4) // the periods differ, but other instances may not report
 			t.AddCode(callstats.CodeNoResponse, failed-min(failed, t.Errors))
 		}
 		either := func(cause callstats.Cause) uint64 { return max(caller[cause], share(called[cause])) }
-		t.Errors += min(either(callstats.ClientErrors), countClientErrors(t))
+		t.Errors += min(either(callstats.ClientErrors), t.Rejected())
 		t.Waiting, t.Slow = either(callstats.Silent), 0
-		if caller[callstats.Slow] >= minSlow {
+		if caller[callstats.Slow] >= MinSlow {
 			t.Slow = caller[callstats.Slow]
 		}
 		if !sums.longPoll[to] {
@@ -130,10 +119,46 @@ func AddStatuses(figures []callstats.Counts, statuses Statuses) {
 	}
 }
 
-// countClientErrors returns the responses such as 404, which count as successes unless a proxy reports callstats.ClientErrors.
-func countClientErrors(t *callstats.Traffic) (sum uint64) {
-	for _, code := range t.Codes.ClientErrors() {
-		sum += uint64(code.Count)
+// LoadBalancerCounts returns the traffic of load balancers by called service, for sums. The counts have no source, and must not get
+// among those of pairs.
+func LoadBalancerCounts(statuses Statuses) (all []callstats.Counts) {
+	for _, service := range slices.SortedFunc(maps.Keys(statuses), configentry.Service.Compare) {
+		if t := LoadBalancerTraffic(statuses[service]); t.Seconds > 0 {
+			all = append(all, callstats.Counts{Pair: callstats.Pair{Destination: service}, Traffic: t})
+		}
+	}
+	return all
+}
+
+// LoadBalancerTraffic returns the sum of a service's proxies, with the calls that hang or are slow, as AddStatuses does for a pair.
+func LoadBalancerTraffic(proxies map[ProxyKey]*callstats.KnownStatus) (sum callstats.Traffic) {
+	var hanging, pending, slow uint64
+	for _, s := range proxies {
+		if s.LoadBalancer == nil {
+			continue
+		}
+		sum.Add(&s.LoadBalancer.Traffic)
+		for _, f := range s.LoadBalancer.Failures {
+			switch {
+			case f.Cause == callstats.Slow:
+				slow += f.Failed
+			case f.Cause == callstats.Stalled && isHang(f, s.LoadBalancer.Failures):
+				hanging += f.Failed
+			case f.Cause == callstats.Stalled:
+				pending += f.Failed
+			}
+		}
+	}
+
+	if slow >= MinSlow {
+		sum.Slow += slow
+	}
+	if !HasLateResponse(&sum) && !HasLongPolls(proxies) {
+		sum.Waiting += hanging
+		sum.Slow += pending
+	}
+	if sum.Seconds == 0 && sum.Waiting+sum.Slow > 0 {
+		sum.Seconds = 60 // no call has ended yet
 	}
 	return sum
 }
