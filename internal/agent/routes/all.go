@@ -68,11 +68,10 @@ func (a *All) Subjects() []httpserver.Subject {
 	a.Review.RunningTasks = a.Logins.Logins.RunningTasks
 	a.Review.Controllers = a.Attention.RunningControllers
 	a.Traffic.Graph.Changes = &a.changes
-	a.Traffic.Graph.AddChanges = a.Attention.AddChanges
+	a.Traffic.Graph.Complete = a.Attention.CompleteCalls
 	a.Traffic.Writes = a.History.History.Writes
 	a.Attention.Changes = &a.changes
 	a.Attention.RecordChanges = a.Traffic.RecordChanges
-	a.Traffic.KeepRepairedCauses = a.Attention.KeepRepairedCauses
 	a.Mesh.ProxyKinds = a.Traffic.ProxyKinds
 	a.Mesh.CallWarnings = a.Proxies.CallWarnings
 	a.Proxies.ObservedCalls = a.Mesh.Observed

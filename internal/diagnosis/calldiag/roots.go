@@ -53,6 +53,7 @@ func (p *problem) withConsequences() []finding.Finding {
 // named returns the finding of a problem with its final texts.
 func (p *problem) named() finding.Finding {
 	f := p.Finding
+	f.FailedOutside = p.failedOutside()
 	if f.LoadBalancer {
 		f.NameLoadBalancer()
 	}

@@ -118,6 +118,9 @@ type Finding struct {
 	Key   string        `json:"-"` // distinguishes the findings with the same code, subject and source
 	Delay time.Duration `json:"-"` // how long the problem has to last before it is reported
 
+	// FailedOutside is the number of failed calls in the last minute, if only a load balancer or a gateway has made them.
+	FailedOutside uint64 `json:"-"`
+
 	// What a rule knows about causes and effects, beyond the row of the code. See Group.
 	Follows     []ID                  `json:"-"` // its causes, whatever their severity
 	Explains    []Relation            `json:"-"` // as in Definition; share the slice between findings, so that Group joins them once
@@ -170,4 +173,9 @@ func (f *Finding) Called() []configentry.Service {
 		return f.Services
 	}
 	return []configentry.Service{f.Service()}
+}
+
+// InPartition reports whether a partition has the subject or the caller.
+func (f *Finding) InPartition(name string) bool {
+	return f.Partition == name || f.Source.Partition == name
 }

@@ -122,14 +122,24 @@ func (g *causeGraph) addRelations() {
 		return nodes
 	}
 	for r, effects := range asEffect {
-		g.join(selected(r), effects, r.At.ofCause, r.At.ofEffect)
+		g.relate(selected(r), effects, r.At)
 	}
 	for r, causes := range asCause {
-		g.join(causes, selected(r), r.At.ofCause, r.At.ofEffect)
+		g.relate(causes, selected(r), r.At)
 	}
 }
 
-// addNamedCauses adds the edges of Follows, and those of Origin for findings that have lost that field in JSON.
+// relate joins causes with the effects at a place. A paused finding may be repaired, so it explains only other paused ones.
+func (g *causeGraph) relate(causes, effects []int, at Place) {
+	only := func(nodes []int, paused bool) []int {
+		return slices.DeleteFunc(slices.Clone(nodes), func(n int) bool { return g.findings[n].isPaused() != paused })
+	}
+	g.join(only(causes, false), effects, at.ofCause, at.ofEffect)
+	g.join(only(causes, true), only(effects, true), at.ofCause, at.ofEffect)
+}
+
+// addNamedCauses adds the edges of Follows, and those of Origin for findings that have lost that field in JSON, or whose cause is listed
+// under the code that it had before a repair.
 func (g *causeGraph) addNamedCauses() {
 	byID := map[ID]int{}
 	for n, f := range slices.Backward(g.findings) {
@@ -137,14 +147,16 @@ func (g *causeGraph) addNamedCauses() {
 	}
 	var origins, consequences []int
 	for n, f := range g.findings {
+		named := false
 		for _, id := range f.Follows {
 			if cause, found := byID[id]; found {
 				g.addEdge(cause, n)
+				named = true
 			}
 		}
 		if f.Origin.Name == "" {
 			origins = append(origins, n)
-		} else if len(f.Follows) == 0 {
+		} else if !named {
 			consequences = append(consequences, n)
 		}
 	}

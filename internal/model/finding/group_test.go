@@ -154,7 +154,9 @@ func TestGroup_AfterJSON(t *testing.T) {
 	earlier := New(Consequence, OfService(service("web")), nil)
 	earlier.Origin = caller.Subject
 
-	text, err := json.Marshal(append(Summaries(Group([]Finding{caller, check})), earlier))
+	problem := Group([]Finding{caller, check})[0]
+	problem.Cause.Since, problem.Cause.CauseSince = problem.Start()
+	text, err := json.Marshal([]Finding{problem.Summary(), earlier})
 	if err != nil {
 		t.Fatal(err)
 	}

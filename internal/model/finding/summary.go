@@ -1,6 +1,7 @@
 package finding
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -38,12 +39,11 @@ func Summaries(problems []Problem) []Finding {
 	return all
 }
 
-// Summary returns a problem as one finding: the cause, which lists its effects and those that they have listed. If an effect that is
-// as severe has begun earlier, so has the problem. A cause without changes gets those of an effect at its service.
+// Summary returns a problem as one finding: the cause, which lists its effects and those that they have listed. A cause without
+// changes gets those of an effect at its service.
 func (p *Problem) Summary() Finding {
 	f := p.Cause
 	f.Effects = slices.Clone(f.Effects)
-	since := f.Since
 	for n := range p.Effects {
 		e := &p.Effects[n]
 		f.Effects = append(append(f.Effects, e.outline()), e.Effects...)
@@ -54,16 +54,8 @@ func (p *Problem) Summary() Finding {
 		if p.SharedWith(e) {
 			f.UsePlural()
 		}
-		if e.Severity == f.Severity && !e.Since.IsZero() && e.Since.Before(since) {
-			since = e.Since
-		}
 	}
-	if p.beganBeforeCause(since) {
-		f.Since = since
-		if f.CauseSince.IsZero() {
-			f.CauseSince = p.Cause.Since
-		}
-	}
+
 	if extra := len(f.Effects) - maxEffects; extra > 0 {
 		f.Effects = f.Effects[:maxEffects]
 		f.MoreEffects += extra
@@ -87,7 +79,20 @@ func (f *Finding) UsePlural() {
 	}
 }
 
-func (p *Problem) beganBeforeCause(since time.Time) bool { return p.Cause.Since.Sub(since) > sameStart }
+// Start returns Since and CauseSince for a cause that has just been found. If an effect that is as severe has begun earlier, so has the
+// problem.
+func (p *Problem) Start() (since, causeSince time.Time) {
+	since = p.Cause.Since
+	for _, e := range p.Effects {
+		if e.Severity == p.Cause.Severity && !e.Since.IsZero() && e.Since.Before(since) {
+			since = e.Since
+		}
+	}
+	if p.Cause.Since.Sub(since) <= sameStart {
+		return p.Cause.Since, p.Cause.CauseSince
+	}
+	return since, cmp.Or(p.Cause.CauseSince, p.Cause.Since)
+}
 
 // SharedWith reports whether an effect is only the same finding for another caller, and so does not follow from the cause.
 func (p *Problem) SharedWith(effect *Finding) bool {

@@ -10,10 +10,11 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/diagnosis/judge"
+	"github.com/lictor/lictor/internal/diagnosis/tracker"
+	"github.com/lictor/lictor/internal/diagnosis/view"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
-	"github.com/lictor/lictor/internal/model/lasting"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/alarm"
 	"github.com/lictor/lictor/test/support/tier"
@@ -59,11 +60,12 @@ func errorOf(code finding.Code, service string) finding.Finding {
 func (n *night) statusLines(r *rand.Rand) (log []alarm.Event) {
 	codes := []finding.Code{finding.AppErrors, finding.AppClientErrors, finding.CallsFail, finding.CalledStopped}
 	round, line := r.IntN(20), r.IntN(30)
-	var outages, copied lasting.Outages
+	var state tracker.State
+	var copied tracker.Copy
 	for at := nightStart; at < nightEnd; at++ {
 		now, sinceElection := time.Unix(int64(at), 0), at-n.election
 		if n.election != 0 && sinceElection >= 0 && sinceElection < leaderless {
-			outages = copied
+			state = copied.State()
 			continue
 		}
 
@@ -72,18 +74,20 @@ func (n *night) statusLines(r *rand.Rand) (log []alarm.Event) {
 			if n.election != 0 && sinceElection >= 0 && sinceElection < leaderless+unreported {
 				failed, calls = 0, 0
 			}
-			var found []finding.Finding
+			checks := tracker.List{Kind: "checks", Partition: tenancy.DefaultName}
+			found := tracker.Findings{tracker.Calls: nil, checks: nil}
 			if judge.HealthOf(failed, calls) == callstats.Failing {
-				found = append(found, errorOf(codes[r.IntN(len(codes))], "api"))
+				found[tracker.Calls] = []finding.Finding{errorOf(codes[r.IntN(len(codes))], "api")}
 			}
 			if n.standing {
-				found = append(found, errorOf(finding.InstanceUnhealthy, "legacy"))
+				found[checks] = []finding.Finding{errorOf(finding.InstanceUnhealthy, "legacy")}
 			}
-			copied = outages
-			outages = outages.With(found, now).WithoutEnded(now, func(configentry.Service) bool { return calls > failed })
+			copied = state.Copy()
+			succeeding := map[configentry.Service]bool{{Name: "api", Scope: tenancy.Default}: calls > failed}
+			state = tracker.Step(state, tracker.Round{Now: now, Found: found, Succeeding: succeeding})
 		}
 		if (at-line)%30 == 0 {
-			report := outages.Report(now, func(...finding.Need) bool { return true })
+			report := view.Unrestricted(state, now).Alarms()
 			message := fmt.Sprintf(`{"lictor": {"LastingErrors": %d, "AnotherError": %d}}`, report.Count, report.Another)
 			log = append(log, alarm.Event{Time: now.Add(ingestion * time.Second), Message: message})
 		}

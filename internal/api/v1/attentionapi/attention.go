@@ -1,5 +1,5 @@
 // Package attentionapi lists the problems of a cluster that an operator should solve. It collects the facts, passes them to the rules
-// in package clusterdiag, and keeps the history of the findings.
+// in package clusterdiag, and runs the rounds of the tracker.
 package attentionapi
 
 import (
@@ -17,6 +17,8 @@ import (
 	"github.com/lictor/lictor/internal/cluster/statecheck"
 	"github.com/lictor/lictor/internal/diagnosis/clusterdiag"
 	"github.com/lictor/lictor/internal/diagnosis/servicehistory"
+	"github.com/lictor/lictor/internal/diagnosis/tracker"
+	"github.com/lictor/lictor/internal/diagnosis/view"
 	"github.com/lictor/lictor/internal/mesh/loadbalancer"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/acl"
@@ -41,6 +43,7 @@ type Concern struct {
 	Resolved []finding.Finding `json:",omitempty"` // the latest problems that ended in the last day
 	Advice   []finding.Finding `json:",omitempty"` // the first unmeasured calls and settings without effect; no problems
 
+	list    tracker.List
 	partial bool // a source has not responded, so a missing item may not be resolved
 }
 
@@ -145,19 +148,14 @@ func (a *API) Attention(ctx context.Context, caller acl.Caller, partition string
 		if out, err = l.find(kinds); err != nil {
 			return 0, err
 		}
-		for n, c := range out {
-			c.Items = l.observe(&kinds[n], c.Items, false)
-			c.Resolved = l.resolved(kinds[n].list(partition), c.Kind)
-			if c.Kind == Calls {
-				l.keepLasting(c, kinds[n].list(partition))
-			}
+		l.complete(out)
+		for _, c := range out {
+			c.Resolved = l.view.Resolved(c.list, partition, c.Items, maxItems)
 		}
 		foldEffects(out)
 		for _, c := range out {
 			c.Count = len(c.Items)
 			c.Items = c.Items[:min(c.Count, maxItems)]
-			a.AddChanges(caller, c.Items)
-			a.AddChanges(caller, c.Resolved)
 		}
 		return tx.LastIndex(state.TableChecks, state.TableConfigEntries, state.TableCARoots, state.TablePeerings), nil
 	})
@@ -174,12 +172,13 @@ type request struct {
 	scope   tenancy.Scope  // all namespaces of the partition
 	streams *streams
 	facts   clusterdiag.Facts
+	view    *view.View
 }
 
 func (a *API) newRequest(ctx context.Context, caller acl.Caller, tx *state.Tx, partition string, open *streams) *request {
 	return &request{
 		API: a, ctx: ctx, caller: caller, tx: tx, scope: tenancy.Scope{Partition: partition, Namespace: tenancy.Wildcard}, streams: open,
-		facts: clusterdiag.Facts{Now: a.Time(), Partition: partition},
+		facts: clusterdiag.Facts{Now: a.Time(), Partition: partition}, view: a.viewOf(caller, tx),
 	}
 }
 
@@ -190,14 +189,14 @@ func (l *request) find(kinds []kind) ([]*Concern, error) {
 	}
 	concerns, byKind := make([]*Concern, len(kinds)), map[string]*Concern{}
 	for n, k := range kinds {
-		concerns[n] = &Concern{Kind: k.name, Title: k.title, Cluster: k.cluster}
+		concerns[n] = &Concern{Kind: k.name, Title: k.title, Cluster: k.cluster, list: k.list(l.scope.Partition)}
 		byKind[k.name] = concerns[n]
 		if err := k.collect(l, concerns[n]); err != nil {
 			return nil, err
 		}
 	}
 
-	readable := slices.DeleteFunc(clusterdiag.Find(&l.facts), func(f finding.Finding) bool { return !l.allowed(f.Required()...) })
+	readable := slices.DeleteFunc(clusterdiag.Find(&l.facts), func(f finding.Finding) bool { return !l.view.Allowed(f.Required()...) })
 	for _, f := range readable {
 		if c := byKind[f.Code.Definition().Group]; c != nil {
 			c.Items = append(c.Items, f)
@@ -207,4 +206,23 @@ func (l *request) find(kinds []kind) ([]*Concern, error) {
 		}
 	}
 	return concerns, nil
+}
+
+// complete replaces the results of find with what the view lists for them.
+func (l *request) complete(concerns []*Concern) {
+	found := tracker.Findings{}
+	for _, c := range concerns {
+		found[c.list] = c.Items
+	}
+	current := l.view.Current(found)
+	for _, c := range concerns {
+		c.Items = slices.DeleteFunc(current[c.list], func(f finding.Finding) bool {
+			return c.Kind == Calls && !f.InPartition(l.scope.Partition)
+		})
+	}
+}
+
+// CompleteCalls returns what the view lists for a caller's findings about calls. It works on any server.
+func (a *API) CompleteCalls(caller acl.Caller, tx *state.Tx, found []finding.Finding) []finding.Finding {
+	return a.viewOf(caller, tx).Calls(found)
 }

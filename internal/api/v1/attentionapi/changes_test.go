@@ -16,7 +16,7 @@ import (
 )
 
 // When the failing tasks have stopped, their callers still report the failed calls, now without a cause.
-func TestAddChanges_AfterRepair(t *testing.T) {
+func TestChanges_AfterRepair(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		cause finding.Code
@@ -54,8 +54,7 @@ func TestAddChanges_AfterRepair(t *testing.T) {
 			found = []finding.Finding{finding.New(finding.CallsFailWithResult, finding.OfService(service), nil)}
 			l.Clock = l.Clock.Add(time.Second)
 			for round := range 4 {
-				unrecorded := slices.Clone(found) // as the service's page has them
-				a.AddChanges(l.Root, unrecorded)
+				unrecorded := a.CompleteCalls(l.Root, a.Store.Latest(), found) // as the service's page has them
 				current, _ := l.read(l.Root)
 				for _, f := range []finding.Finding{unrecorded[0], current[0]} {
 					if !strings.Contains(f.Remedy, c.want) {

@@ -8,6 +8,7 @@ import (
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/cluster/leader"
 	"github.com/lictor/lictor/internal/diagnosis/clusterdiag"
+	"github.com/lictor/lictor/internal/diagnosis/tracker"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/access"
 	"github.com/lictor/lictor/internal/model/acl"
@@ -91,14 +92,21 @@ func (h *History) setController(report controllerReport) error {
 	return nil
 }
 
-// controllerReports returns the reports of the partition. It forgets a controller without tasks a day after its last report.
-func (l *request) controllerReports() []controllerReport {
+// forgetControllers removes the partition's controllers without tasks a day after their last report.
+func (l *request) forgetControllers() {
 	h := l.History
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.controllers = slices.DeleteFunc(h.controllers, func(r controllerReport) bool {
-		return r.Partition == l.scope.Partition && l.facts.Now.Sub(r.Received) > retention && !l.hasTasks(&r)
+		return r.Partition == l.scope.Partition && l.facts.Now.Sub(r.Received) > tracker.Retention && !l.hasTasks(&r)
 	})
+}
+
+// controllerReports returns the reports of the partition.
+func (l *request) controllerReports() []controllerReport {
+	h := l.History
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(h.controllers), func(r controllerReport) bool { return r.Partition != l.scope.Partition })
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/diagnosis/clusterdiag"
+	"github.com/lictor/lictor/internal/diagnosis/tracker"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/ecsstatus"
@@ -98,12 +99,11 @@ func (l *request) markIntentions() error {
 }
 
 // ecsServices returns the current counts of a partition, and the ARNs of the clusters whose controllers send any. registered has the
-// service of each registered task, from which it learns the members.
+// service of each registered task.
 func (h *History) ecsServices(partition string, registered map[string]configentry.Service, now time.Time,
 ) (all []clusterdiag.ECSService, contacted []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.clusters = slices.DeleteFunc(h.clusters, func(c ecsCluster) bool { return now.Sub(c.Contacted) > retention })
 	for n := range h.clusters {
 		c := &h.clusters[n]
 		if c.Partition == partition && now.Sub(c.Contacted) <= countsValidity {
@@ -114,23 +114,13 @@ func (h *History) ecsServices(partition string, registered map[string]configentr
 	return all, contacted
 }
 
-// join returns the current counts with their registered tasks, and updates the members. One that is deleted in ECS, or has left the
-// mesh, is forgotten after a day.
+// join returns the current counts with their registered tasks.
 func (c *ecsCluster) join(registered map[string]configentry.Service, now time.Time) (all []clusterdiag.ECSService) {
-	members := map[string]member{}
-	for name, m := range c.Members {
-		if now.Sub(m.Seen) <= retention {
-			members[name] = m
-		}
-	}
-	c.Members = members
 	if now.Sub(c.Received) > countsValidity {
 		return nil
 	}
-
 	for _, counts := range c.Services {
-		m := members[counts.Name]
-		s := clusterdiag.ECSService{Service: counts, Cluster: c.ARN, Mesh: m.Service}
+		s := clusterdiag.ECSService{Service: counts, Cluster: c.ARN, Mesh: c.Members[counts.Name].Service}
 		for _, task := range counts.Tasks {
 			if service, found := registered[task]; found {
 				s.Mesh = service
@@ -138,15 +128,42 @@ func (c *ecsCluster) join(registered map[string]configentry.Service, now time.Ti
 			}
 		}
 		all = append(all, s)
+	}
+	return all
+}
 
+// storeMembers learns the members of a partition's clusters from the result of ecsServices.
+func (h *History) storeMembers(partition string, services []clusterdiag.ECSService, now time.Time) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.clusters = slices.DeleteFunc(h.clusters, func(c ecsCluster) bool { return now.Sub(c.Contacted) > tracker.Retention })
+	for n := range h.clusters {
+		if c := &h.clusters[n]; c.Partition == partition {
+			c.updateMembers(services, now)
+		}
+	}
+}
+
+// updateMembers forgets a member a day after it was deleted in ECS, or has left the mesh.
+func (c *ecsCluster) updateMembers(services []clusterdiag.ECSService, now time.Time) {
+	members := map[string]member{}
+	for name, m := range c.Members {
+		if now.Sub(m.Seen) <= tracker.Retention {
+			members[name] = m
+		}
+	}
+	for _, s := range services {
+		m, known := members[s.Name]
+		joins := s.Registered > 0 && len(members) < ecsstatus.MaxServices
+		if s.Cluster != c.ARN || !known && !joins {
+			continue
+		}
 		m.Service = s.Mesh
 		m.Left = s.Registered == 0 && (m.Left || s.LacksSidecar())
 		if !m.Left {
 			m.Seen = now
 		}
-		if _, known := members[s.Name]; known || s.Registered > 0 && len(members) < ecsstatus.MaxServices {
-			members[s.Name] = m
-		}
+		members[s.Name] = m
 	}
-	return all
+	c.Members = members
 }

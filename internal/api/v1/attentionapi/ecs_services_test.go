@@ -83,6 +83,10 @@ func (c *counted) report(services ...ecsstatus.Service) []finding.Finding {
 
 func (c *counted) find() []finding.Finding {
 	c.t.Helper()
+	watcher := attentionapi.Watcher{API: c.api, Leads: func() bool { return true }}
+	if err := watcher.Round(apitest.Ctx); err != nil {
+		c.t.Fatal(err)
+	}
 	all, _, err := c.api.Attention(apitest.Ctx, c.Root, tenancy.DefaultName, operation.Read{})
 	if err != nil {
 		c.t.Fatal(err)

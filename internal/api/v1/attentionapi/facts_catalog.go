@@ -48,7 +48,7 @@ func (l *request) readCatalog() error {
 			return err
 		}
 	}
-	l.History.addMilestones(l.scope.Partition, l.facts.Instances)
+	l.History.addMilestones(l.facts.Instances)
 	return nil
 }
 
@@ -86,21 +86,27 @@ func (l *request) proxies(c *Concern) error {
 // milestones is what this leader has ever found of an instance.
 type milestones struct{ healthy, connected bool }
 
-// addMilestones records the present state of a partition's instances, and sets their fields WasHealthy and WasConnected.
-func (h *History) addMilestones(partition string, instances []clusterdiag.Instance) {
+// addMilestones sets the fields WasHealthy and WasConnected of some instances.
+func (h *History) addMilestones(instances []clusterdiag.Instance) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	present := make(map[instanceKey]milestones, len(instances))
 	for n := range instances {
 		i := &instances[n]
-		key := keyOf(i.Instance)
-		i.WasHealthy = h.instances[key].healthy || len(i.Critical) == 0
-		i.WasConnected = h.instances[key].connected || i.Stream != nil
-		present[key] = milestones{i.WasHealthy, i.WasConnected}
+		known := h.instances[keyOf(i.Instance)]
+		i.WasHealthy = known.healthy || len(i.Critical) == 0
+		i.WasConnected = known.connected || i.Stream != nil
 	}
+}
+
+// storeMilestones keeps these fields of all instances of a partition.
+func (h *History) storeMilestones(partition string, instances []clusterdiag.Instance) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	if h.instances == nil {
 		h.instances = map[instanceKey]milestones{}
 	}
 	maps.DeleteFunc(h.instances, func(key instanceKey, _ milestones) bool { return key.scope.Partition == partition })
-	maps.Copy(h.instances, present)
+	for _, i := range instances {
+		h.instances[keyOf(i.Instance)] = milestones{healthy: i.WasHealthy, connected: i.WasConnected}
+	}
 }

@@ -1,5 +1,7 @@
 package attentionapi
 
+import "github.com/lictor/lictor/internal/diagnosis/tracker"
+
 // Kinds of problems, in their order among equally urgent ones. Each is the Group of its codes.
 const (
 	Logins       = "logins"
@@ -52,12 +54,12 @@ var kinds = []kind{
 	{TaskRoles, "Roles of running tasks", false, (*request).taskRoles},
 }
 
-// list returns the name of the kind's records in a partition.
-func (k *kind) list(partition string) string {
-	if k.cluster {
-		return k.name
+// list returns the tracker's list for the kind in a partition.
+func (k *kind) list(partition string) tracker.List {
+	if k.cluster || k.name == Calls {
+		return tracker.List{Kind: k.name}
 	}
-	return k.name + "/" + partition
+	return tracker.List{Kind: k.name, Partition: partition}
 }
 
 // calls adds the findings about calls, which have rules of their own and are in the order in which to solve them.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/lictor/lictor/internal/diagnosis/clusterdiag"
 	"github.com/lictor/lictor/internal/model/finding"
 )
 
@@ -35,15 +34,4 @@ func foldEffects(all []*Concern) {
 		}
 		return finding.CompareUrgency(a.Items[0], b.Items[0])
 	})
-}
-
-// observe records the findings of a kind, and returns those that have lasted for their delay, each once for all tasks that have it.
-// The delay is for each task, since a deployment passes through them one after another. The start is that of the service's problem,
-// whose tasks may change. For complete, see History.observe.
-func (l *request) observe(k *kind, found []finding.Finding, complete bool) []finding.Finding {
-	list := k.list(l.scope.Partition)
-	if k.name == Proxies || k.name == Checks {
-		found = clusterdiag.MergeTasks(l.History.observe(byTask+list, "", found, l.facts.Now, complete))
-	}
-	return l.History.observe(list, k.name, found, l.facts.Now, complete)
 }

@@ -110,13 +110,14 @@ func TestOutage_NamesStartOfItsCause(t *testing.T) {
 		l, api := newLeader(t), finding.OfService(configentry.Service{Name: "api", Scope: tenancy.Default})
 		found := []finding.Finding{finding.New(first, api, nil)}
 		l.watcher.API.Findings = func(context.Context, acl.Caller, *state.Tx, string) ([]finding.Finding, error) { return found, nil }
+		l.pass(20 * time.Second)
 		began := l.want(0, "")[0].Since
 		l.pass(5 * time.Minute)
 		found = nil
 		l.pass(40 * time.Second)
 		found = []finding.Finding{finding.New(finding.AppErrors, api, nil)}
 		var want time.Time
-		l.read(l.Root)
+		l.pass(20 * time.Second)
 		if isAnotherCause {
 			want = l.Clock
 		}
@@ -128,7 +129,7 @@ func TestOutage_NamesStartOfItsCause(t *testing.T) {
 }
 
 // A server that has only copied the history may get the request.
-func TestKeepRepairedCauses_AgreesWithOverview(t *testing.T) {
+func TestCompleteCalls_AgreesWithOverview(t *testing.T) {
 	l, api := newLeader(t), finding.OfService(configentry.Service{Name: "api", Scope: tenancy.Default})
 	missing := finding.New(finding.CalledUnknown, api, nil)
 	missing.Blocks = true
@@ -139,9 +140,9 @@ func TestKeepRepairedCauses_AgreesWithOverview(t *testing.T) {
 	l.elect()
 	for _, want := range []finding.Code{finding.CalledUnknown, finding.ProxyHasNoInstance} {
 		found := []finding.Finding{finding.New(finding.ProxyHasNoInstance, api, nil)}
-		l.watcher.API.KeepRepairedCauses(found)
+		found = l.watcher.API.CompleteCalls(l.Root, l.watcher.API.Store.Latest(), found)
 		if got := found[0]; got.Code != want || got.Blocks || strings.Contains(got.Remedy, "removed") != (want == finding.CalledUnknown) {
-			t.Errorf("KeepRepairedCauses() = %v with the remedy %q and Blocks %t, want %s, not blocking", got, got.Remedy, got.Blocks, want)
+			t.Errorf("CompleteCalls() = %v with the remedy %q and Blocks %t, want %s, not blocking", got, got.Remedy, got.Blocks, want)
 		}
 		l.Clock = l.Clock.Add(2 * time.Minute)
 	}

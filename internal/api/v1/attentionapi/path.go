@@ -34,6 +34,7 @@ func (a *API) OnPath(ctx context.Context, caller acl.Caller, services []configen
 			if concerns[s.Partition], err = requests[s.Partition].find(pathKinds); err != nil {
 				return nil, err
 			}
+			requests[s.Partition].complete(concerns[s.Partition])
 		}
 		found = append(found, requests[s.Partition].ofService(s, concerns[s.Partition])...)
 	}
@@ -42,8 +43,8 @@ func (a *API) OnPath(ctx context.Context, caller acl.Caller, services []configen
 
 func (l *request) ofService(s configentry.Service, concerns []*Concern) (found []finding.Finding) {
 	var failedTasks []finding.Finding // apart, since a summary would not show that one of their effects blocks
-	for n, c := range concerns {
-		current := l.observe(&pathKinds[n], clusterdiag.Affecting(s, &l.facts, c.Items), false)
+	for _, c := range concerns {
+		current := clusterdiag.Affecting(s, &l.facts, c.Items)
 		if c.Kind == Deployments {
 			failedTasks = current
 		} else {
@@ -55,13 +56,12 @@ func (l *request) ofService(s configentry.Service, concerns []*Concern) (found [
 	found = append(found, failedTasks...)
 	if !slices.ContainsFunc(found, func(f finding.Finding) bool { return f.Blocks }) {
 		for _, f := range clusterdiag.Unverified(s, &l.facts) {
-			if l.allowed(f.Required()...) {
-				found = append(found, f)
+			if l.view.Allowed(f.Required()...) {
+				found = append(found, l.view.WithChanges(f))
 			}
 		}
 	}
 
-	l.AddChanges(l.caller, found)
 	for n := range found {
 		f := &found[n]
 		f.Subject = finding.OfService(s)

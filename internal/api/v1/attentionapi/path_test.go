@@ -35,6 +35,7 @@ func TestOnPath_Evidence(t *testing.T) {
 	const unknown = "proxies-unverified blocks=false "
 	readsWeb := l.Caller(tenancy.Default, `service "web" { policy = "read" }`)
 	l.task(catalog.Passing, "")
+	l.pass(10 * time.Second)
 	want("connected", l.Root, "")
 
 	l.task(catalog.Critical, reason.CheckOutput(reason.ProxyHangs, "any text"))

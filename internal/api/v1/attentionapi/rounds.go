@@ -4,11 +4,10 @@ import (
 	"context"
 	"log/slog"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/lictor/lictor/internal/api/httpserver"
-	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/diagnosis/tracker"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/acl"
@@ -17,6 +16,9 @@ import (
 )
 
 const roundInterval = 10 * time.Second
+
+// roundList has an error while rounds fail, so that the absence of findings does not pass for health.
+var roundList = tracker.List{Kind: "findings"}
 
 // Watcher keeps the History of a server current, also while nobody requests the problems. All exported fields are required.
 type Watcher struct {
@@ -52,64 +54,70 @@ func (w *Watcher) Round(ctx context.Context) error {
 	}
 
 	w.rounds++
-	listed, err := w.recordAll(ctx)
-	switch {
-	case err != nil:
-		w.API.recordFailedRound()
-	case w.includesCalls():
-		w.API.recordOutages(ctx, listed)
+	round := tracker.Round{Found: tracker.Findings{}, Partial: map[tracker.List]bool{}}
+	err := w.collect(ctx, &round)
+	if err != nil {
+		unknown := finding.Finding{Severity: finding.Error, Headline: "The leader cannot compute the findings", What: "Its log has the reason"}
+		round = tracker.Round{Found: tracker.Findings{roundList: {unknown}}}
+	}
+	round.Now = w.API.Time()
+	w.API.History.step(round)
+	return err
+}
+
+// collect runs the rules for all partitions, with all permissions.
+func (w *Watcher) collect(ctx context.Context, round *tracker.Round) error {
+	a := w.API
+	if a.Changes != nil {
+		if err := a.RecordChanges(ctx); err != nil {
+			return err
+		}
+	}
+
+	tx, caller := a.Store.Read(), acl.Caller{Authorizer: acl.AllowAll()}
+	partitions, err := tx.Partitions(nil)
+	if err != nil {
+		return err
+	}
+	open := a.newStreams(ctx)
+	for _, p := range partitions {
+		round.Partitions = append(round.Partitions, p.Name)
+		if err := a.newRequest(ctx, caller, tx, p.Name, open).addTo(round); err != nil {
+			return err
+		}
+	}
+	a.History.keepPartitions(round.Partitions)
+
+	// A finding about calls lasts for a minute, and takes a request to every client agent. So every other round is enough.
+	if w.rounds%2 == 0 {
+		return nil
+	}
+	calls, err := a.Findings(ctx, caller, tx, tenancy.Wildcard)
+	round.Found[tracker.Calls] = slices.DeleteFunc(calls, func(f finding.Finding) bool { return f.Code.IsAdvice() })
+	round.Found[roundList] = nil
+	if len(a.History.state().Problems) > 0 {
+		round.Succeeding = a.Succeeding(ctx)
 	}
 	return err
 }
 
-// includesCalls is true in every other round. A finding about calls lasts for a minute, and takes a request to every client agent.
-func (w *Watcher) includesCalls() bool { return w.rounds%2 == 1 }
-
-// recordAll returns the current problems of all partitions.
-func (w *Watcher) recordAll(ctx context.Context) (listed []finding.Finding, err error) {
-	if w.API.Changes != nil {
-		if err := w.API.RecordChanges(ctx); err != nil {
-			return nil, err
-		}
-	}
-
-	a, tx, caller := *w.API, w.API.Store.Read(), acl.Caller{Authorizer: acl.AllowAll()}
-	findings := sync.OnceValues(func() ([]finding.Finding, error) { return w.API.Findings(ctx, caller, tx, tenancy.Wildcard) })
-	a.Findings = func(_ context.Context, _ acl.Caller, _ *state.Tx, partition string) ([]finding.Finding, error) {
-		all, err := findings()
-		return slices.DeleteFunc(slices.Clone(all), func(f finding.Finding) bool {
-			return f.Partition != partition && f.Source.Partition != partition
-		}), err
-	}
-	partitions, err := tx.Partitions(nil)
-	if err != nil {
-		return nil, err
-	}
-	var names []string
-	open := a.newStreams(ctx)
-	for _, p := range partitions {
-		names = append(names, p.Name)
-		current, err := w.record(a.newRequest(ctx, caller, tx, p.Name, open))
-		if err != nil {
-			return nil, err
-		}
-		listed = append(listed, finding.Summaries(finding.Group(current))...)
-	}
-	a.History.keepPartitions(names)
-	a.History.markEffects(a.Time())
-	return listed, nil
-}
-
-// record returns the findings of a partition that have lasted for their delay. It also resolves problems, since its caller sees all.
-func (w *Watcher) record(l *request) (current []finding.Finding, err error) {
+// addTo adds the findings of a partition to a round, without those about calls, and stores the facts that later rounds need.
+func (l *request) addTo(round *tracker.Round) error {
 	due := slices.DeleteFunc(slices.Clone(kinds), func(k kind) bool {
-		return k.cluster && l.scope.Partition != tenancy.DefaultName || k.name == Calls && !w.includesCalls()
+		return k.cluster && l.scope.Partition != tenancy.DefaultName || k.name == Calls
 	})
 	concerns, err := l.find(due)
-	for n, c := range concerns {
-		current = append(current, l.observe(&due[n], c.Items, !c.partial)...)
+	if err != nil {
+		return err
 	}
-	return current, err
+	for _, c := range concerns {
+		round.Found[c.list] = c.Items
+		round.Partial[c.list] = c.partial
+	}
+	l.History.storeMilestones(l.scope.Partition, l.facts.Instances)
+	l.History.storeMembers(l.scope.Partition, l.facts.ECSServices, l.facts.Now)
+	l.forgetControllers()
+	return nil
 }
 
 // copyHistory handles GET /internal/attention, a request from another server.

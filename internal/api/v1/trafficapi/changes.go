@@ -7,10 +7,8 @@ import (
 	"github.com/lictor/lictor/internal/diagnosis/calldiag"
 	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/diagnosis/servicehistory"
-	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
-	"github.com/lictor/lictor/internal/model/finding"
 )
 
 // RecordChanges adds the present state of all services to Graph.Changes. The leader calls it every few seconds.
@@ -82,12 +80,4 @@ func taskOf(p *calldiag.Proxy) servicehistory.Task {
 		task.LoadBalancer = judge.SampleOf(&balanced.Traffic)
 	}
 	return task
-}
-
-// withChanges adds to findings what has changed for their services.
-func (e Graph) withChanges(caller acl.Caller, found []finding.Finding) []finding.Finding {
-	if e.AddChanges != nil {
-		e.AddChanges(caller, found)
-	}
-	return found
 }

@@ -8,7 +8,9 @@ import (
 	"github.com/lictor/lictor/internal/api/apitest"
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/api/v1/trafficapi"
+	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
@@ -77,7 +79,10 @@ func TestFindings_NameTheSetting(t *testing.T) {
 func TestFindings_RepairedCause(t *testing.T) {
 	w := apitest.WithEntries(apitest.NewWorld(t))
 	a := &trafficapi.API{Graph: trafficapi.Graph{Intentions: w.Intentions}, Calls: heard()}
-	a.KeepRepairedCauses = func(found []finding.Finding) { found[0].Remedy = "repaired" }
+	a.Graph.Complete = func(_ acl.Caller, _ *state.Tx, found []finding.Finding) []finding.Finding {
+		found[0].Remedy = "repaired"
+		return found
+	}
 	pair, proxy := traffic("web", "api", 0).Pair, registered("n1", "web")
 	proxy.Instance.Kind = catalog.KindConnectProxy
 	proxy.Instance.Proxy.DestinationServiceName = "web"

@@ -83,7 +83,7 @@ func (e Graph) Instances(ctx context.Context, caller acl.Caller, known *Calls, s
 		}
 		out = serviceFigures(facts, service)
 		out.addPairs(facts, service)
-		out.Problems = finding.CallProblems(e.withChanges(caller, findingsOf(facts, concerning(service))))
+		out.Problems = finding.CallProblems(findingsOf(e.listed(tx, facts), concerning(service)))
 
 		balancers, err := e.loadBalancersOf(tx, caller, latestStatuses(responses), service)
 		if len(balancers) > 0 {

@@ -23,7 +23,8 @@ import (
 func (a *API) Findings(ctx context.Context, caller acl.Caller, tx *state.Tx, partition string) ([]finding.Finding, error) {
 	responses := a.Calls.OfAgents(ctx)
 	facts, err := a.Graph.readFacts(tx, caller, responses)
-	found := findingsOf(facts, func(s configentry.Service) bool { return partition == tenancy.Wildcard || s.Partition == partition })
+	inPartition := func(s configentry.Service) bool { return partition == tenancy.Wildcard || s.Partition == partition }
+	found := findingsOf(calldiag.Findings(facts), inPartition)
 	if err != nil || partition == tenancy.Wildcard {
 		return found, err
 	}
@@ -32,8 +33,8 @@ func (a *API) Findings(ctx context.Context, caller acl.Caller, tx *state.Tx, par
 }
 
 // findingsOf returns the problems of which wanted accepts a called service or the source.
-func findingsOf(facts *calldiag.Facts, wanted func(configentry.Service) bool) []finding.Finding {
-	return slices.DeleteFunc(calldiag.Findings(facts), func(f finding.Finding) bool {
+func findingsOf(all []finding.Finding, wanted func(configentry.Service) bool) []finding.Finding {
+	return slices.DeleteFunc(all, func(f finding.Finding) bool {
 		return !slices.ContainsFunc(f.Called(), wanted) && (f.Source.Name == "" || !wanted(f.Source))
 	})
 }
@@ -51,7 +52,7 @@ func (a *API) Explain(ctx context.Context, caller acl.Caller, source configentry
 		return nil, calldiag.Evidence{}, err
 	}
 	found := []finding.Finding{}
-	for _, f := range a.Graph.withChanges(caller, a.withRepairedCauses(calldiag.Findings(facts))) {
+	for _, f := range a.Graph.listed(tx, facts) {
 		if f.LoadBalancer && f.Severity != finding.Error {
 			continue
 		}
@@ -73,12 +74,13 @@ func (a *API) Explain(ctx context.Context, caller acl.Caller, source configentry
 	return append(found, calldiag.LoadBalancerAdvice(balancers)...), evidence, err
 }
 
-// withRepairedCauses makes findings agree with the overview. Findings does not use it, since the overview's history is made of those.
-func (a *API) withRepairedCauses(found []finding.Finding) []finding.Finding {
-	if a.KeepRepairedCauses != nil {
-		a.KeepRepairedCauses(found)
+// listed returns the findings about calls as the overview has them. Findings does not use it, since it supplies the tracker and the view.
+func (e Graph) listed(tx *state.Tx, facts *calldiag.Facts) []finding.Finding {
+	found := calldiag.Findings(facts)
+	if e.Complete == nil {
+		return found
 	}
-	return found
+	return e.Complete(facts.Reader, tx, found)
 }
 
 // ProxyKinds returns which proxy each sidecar has last reported to be.
@@ -119,7 +121,7 @@ func (a *API) Problems(ctx context.Context, caller acl.Caller, wanted func(confi
 	r.MinIndex = 0
 	meta, err = a.Graph.Block(ctx, caller, r, func(caller acl.Caller, tx *state.Tx, _ memdb.WatchSet) (uint64, error) {
 		facts, err := a.Graph.readFacts(tx, caller, a.Calls.OfAgents(ctx))
-		found = finding.CallProblems(a.Graph.withChanges(caller, a.withRepairedCauses(findingsOf(facts, wanted))))
+		found = finding.CallProblems(findingsOf(a.Graph.listed(tx, facts), wanted))
 		return tx.LastIndex(state.TableChecks, state.TableConfigEntries), err
 	})
 	return found, meta, err

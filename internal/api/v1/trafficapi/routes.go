@@ -6,6 +6,7 @@ import (
 
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/diagnosis/servicehistory"
 	"github.com/lictor/lictor/internal/mesh/loadbalancer"
 	"github.com/lictor/lictor/internal/model/acl"
@@ -16,8 +17,9 @@ import (
 type Graph struct {
 	*configapi.Intentions
 
-	Changes    *servicehistory.History             // may be nil, except for RecordChanges
-	AddChanges func(acl.Caller, []finding.Finding) // adds them to findings; may be nil
+	Changes *servicehistory.History // may be nil, except for RecordChanges
+	// Complete returns what the view lists for the findings of the rules. It may be nil.
+	Complete func(acl.Caller, *state.Tx, []finding.Finding) []finding.Finding
 
 	LoadBalancers *loadbalancer.Targets // may be nil
 }
@@ -30,8 +32,6 @@ type API struct {
 
 	// Writes returns the writes of config entries after a raft index, and since when it has all. RecordChanges needs it.
 	Writes func(after uint64) ([]servicehistory.Write, time.Time)
-
-	KeepRepairedCauses func([]finding.Finding) // gives findings the cause that they had before its repair; may be nil
 }
 
 // Subject returns the routes of calls and of the map.

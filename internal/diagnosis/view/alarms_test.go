@@ -1,4 +1,4 @@
-package lasting
+package view
 
 import (
 	"fmt"
@@ -7,8 +7,10 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/lictor/lictor/internal/diagnosis/tracker"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
+	"github.com/lictor/lictor/internal/model/lasting"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -26,18 +28,40 @@ func errorOf(code finding.Code, name string) finding.Finding {
 	return f
 }
 
+// listsOf sorts findings into the lists that these tests use.
+func listsOf(all ...finding.Finding) tracker.Findings {
+	found := tracker.Findings{tracker.Calls: nil}
+	for _, kind := range []string{"logins", "deployments", "checks", "proxies"} {
+		found[tracker.List{Kind: kind, Partition: tenancy.DefaultName}] = nil
+	}
+	for _, f := range all {
+		list := tracker.List{Kind: f.Code.Definition().Group}
+		if list != tracker.Calls {
+			list.Partition = tenancy.DefaultName
+		}
+		found[list] = append(found[list], f)
+	}
+	return found
+}
+
+// step runs a round. succeeds is whether calls to api, web and db do.
+func step(state tracker.State, now time.Time, succeeds bool, found ...finding.Finding) tracker.State {
+	succeeding := map[configentry.Service]bool{service("api"): succeeds, service("web"): succeeds, service("db"): succeeds}
+	return tracker.Step(state, tracker.Round{Now: now, Found: listsOf(found...), Succeeding: succeeding})
+}
+
 // reportAfter runs a round every 20 s, while calls to all services succeed.
-func reportAfter(length time.Duration, found func(now time.Time) []finding.Finding) (last Report, everLasted bool) {
-	var outages Outages
+func reportAfter(length time.Duration, found func(now time.Time) []finding.Finding) (last lasting.Report, everLasted bool) {
+	var state tracker.State
 	for now := start; now.Sub(start) <= length; now = now.Add(20 * time.Second) {
-		outages = outages.With(found(now), now).WithoutEnded(now, func(configentry.Service) bool { return true })
-		last = outages.Report(now, func(...finding.Need) bool { return true })
+		state = step(state, now, true, found(now)...)
+		last = Unrestricted(state, now).Alarms()
 		everLasted = everLasted || last.Count > 0
 	}
 	return last, everLasted
 }
 
-func TestOutages_RecordsOfThePast(t *testing.T) {
+func TestAlarms_RecordsOfThePast(t *testing.T) {
 	login := finding.New(finding.LoginDenied, finding.Subject{About: finding.AboutLogin, Scope: tenancy.Default}, nil)
 	crashLoop := finding.New(finding.CrashLoop, finding.Subject{Scope: tenancy.Default}, nil)
 	for _, c := range []struct {
@@ -72,12 +96,14 @@ func TestOutages_RecordsOfThePast(t *testing.T) {
 }
 
 // The cause changes in each round, and no cause lasts by itself.
-func TestOutages_EffectsLast(t *testing.T) {
+func TestAlarms_EffectsLast(t *testing.T) {
 	effect := errorOf(finding.CallsFail, "api")
 	withdrawn := errorOf(finding.RevisionWithdrawn, "db")
+	rollback := []finding.Finding{withdrawn}
 	for _, name := range []string{"api", "web"} {
-		subject := finding.OfService(service(name))
-		withdrawn.Effects = append(withdrawn.Effects, finding.Effect{Code: effect.Code, Severity: effect.Severity, Subject: subject})
+		follower := errorOf(effect.Code, name)
+		follower.Follows = []finding.ID{withdrawn.ID()}
+		rollback = append(rollback, follower)
 	}
 	zone := finding.New(finding.ZoneFails, finding.Subject{About: finding.AboutZone, Name: "a"}, nil)
 	zone.Services = []configentry.Service{service("API")}
@@ -89,14 +115,15 @@ func TestOutages_EffectsLast(t *testing.T) {
 		case age < 3*time.Minute:
 			return []finding.Finding{zone}
 		}
-		return []finding.Finding{withdrawn}
+		return rollback
 	})
 	if got.Count != 1 || got.Errors[0].Subject != "service db" || !got.Errors[0].Since.Equal(start) {
-		t.Errorf("Report() = %+v, want one error of db since %v", got, start)
+		t.Errorf("Alarms() = %+v, want one error of db since %v", got, start)
 	}
 }
 
-func TestReport_Bounded(t *testing.T) {
+func TestAlarms_Bounded(t *testing.T) {
+	const maxLabel = 200
 	got, _ := reportAfter(10*time.Minute, func(now time.Time) (found []finding.Finding) {
 		for n := range 100 {
 			f := errorOf(finding.InstanceUnhealthy, fmt.Sprint("standing-", n))
@@ -108,11 +135,12 @@ func TestReport_Bounded(t *testing.T) {
 		}
 		return found
 	})
-	if got.Count != 101 || got.Another != 1 || len(got.Errors) != MaxErrors {
-		t.Fatalf("Report() has Count %d, Another %d and %d errors; want 101, 1 and %d", got.Count, got.Another, len(got.Errors), MaxErrors)
+	if got.Count != 101 || got.Another != 1 || len(got.Errors) != lasting.MaxErrors {
+		t.Fatalf("Alarms() has Count %d, Another %d and %d errors; want 101, 1 and %d",
+			got.Count, got.Another, len(got.Errors), lasting.MaxErrors)
 	}
-	if first, last := got.Errors[0], got.Errors[MaxErrors-1]; first.Subject != "service standing-0" || last.Subject != "service new" {
-		t.Errorf("Report() lists %s to %s, want the most urgent one to the new one", first.Subject, last.Subject)
+	if first, last := got.Errors[0], got.Errors[lasting.MaxErrors-1]; first.Subject != "service standing-0" || last.Subject != "service new" {
+		t.Errorf("Alarms() lists %s to %s, want the most urgent one to the new one", first.Subject, last.Subject)
 	}
 	if headline := got.Errors[0].Headline; len(headline) > maxLabel || !utf8.ValidString(headline) {
 		t.Errorf("the headline is %q, want at most %d bytes of UTF-8", headline, maxLabel)

@@ -1,0 +1,162 @@
+package tracker
+
+import (
+	"cmp"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lictor/lictor/internal/model/finding"
+	"github.com/lictor/lictor/internal/model/lasting"
+)
+
+// timersPrefix starts the name of a list in a Copy whose records only count delays.
+const timersPrefix = "tasks/"
+
+// Copy is a state as the other servers get it from the leader. Servers of 0.5.0 read and write it too, without its newer fields.
+type Copy struct {
+	Records map[string][]copiedRecord // by the name of their list
+	Outages map[string]copiedProblem  `json:",omitempty"`
+}
+
+type copiedRecord struct {
+	Record
+	Pending bool // the finding has not lasted for its delay yet
+}
+
+// copiedProblem adds the fields from which a server of 0.5.0 makes an alarm.
+type copiedProblem struct {
+	Problem
+	Error lasting.Error // its Since is Problem.First
+	Needs []finding.Need
+}
+
+func (l List) name() string { return path.Join(l.Kind, l.Partition) }
+
+func parseList(name string) List {
+	kind, partition, _ := strings.Cut(name, "/")
+	if kind == Calls.Kind {
+		return Calls
+	}
+	return List{Kind: kind, Partition: partition}
+}
+
+// Copy returns the state for another server.
+func (s *State) Copy() Copy {
+	c := Copy{Records: map[string][]copiedRecord{}, Outages: map[string]copiedProblem{}}
+	for list, records := range s.Records {
+		for _, r := range records {
+			for _, name := range listNames(list, &r.Item) {
+				c.Records[name] = append(c.Records[name], copiedRecord{Record: r})
+			}
+		}
+	}
+	for list, timers := range s.timers {
+		c.addTimers(list, timers)
+	}
+	for key, p := range s.Problems {
+		first := slices.MinFunc(p.Errors, func(a, b Record) int { return finding.CompareUrgency(a.Item, b.Item) })
+		c.Outages[key] = copiedProblem{Problem: p, Error: lasting.NewError(&first.Item, key, p.First), Needs: first.Needs}
+	}
+	return c
+}
+
+// listNames returns the lists of a Copy that have a finding. Calls between two partitions are in the lists of both.
+func listNames(list List, f *finding.Finding) (names []string) {
+	if list != Calls {
+		return []string{list.name()}
+	}
+	for _, partition := range slices.Compact([]string{f.Partition, f.Source.Partition}) {
+		if partition != "" {
+			names = append(names, List{Kind: list.Kind, Partition: partition}.name())
+		}
+	}
+	return names
+}
+
+// addTimers adds the timers of a list that its records do not imply.
+func (c *Copy) addTimers(list List, all timers) {
+	name := list.name()
+	if list.isByTask() {
+		name = timersPrefix + name
+	}
+	for _, key := range slices.Sorted(maps.Keys(all)) {
+		if t := all[key]; list.isByTask() || !t.due {
+			r := Record{Key: key, Item: finding.Finding{Code: t.code, Since: t.since}}
+			c.Records[name] = append(c.Records[name], copiedRecord{Record: r, Pending: !t.due})
+		}
+	}
+}
+
+// State returns the state that a leader has sent.
+func (c *Copy) State() State {
+	s := State{Records: map[List][]Record{}, Problems: map[string]Problem{}, timers: map[List]timers{}, copied: true}
+	for _, name := range slices.Sorted(maps.Keys(c.Records)) {
+		s.addCopied(name, c.Records[name])
+	}
+	sortRecords(s.Records[Calls])
+	for key, p := range c.Outages {
+		for n := range p.Errors {
+			p.Errors[n].restoreID()
+		}
+		if p.Phase == "" {
+			p.upgrade(key, &s)
+		}
+		if len(p.Errors) > 0 {
+			s.Problems[key] = p.Problem
+		}
+	}
+	return s
+}
+
+func (s *State) addCopied(name string, records []copiedRecord) {
+	// The kind "tasks" has the same prefix, but no further slash.
+	onlyTimers := strings.Count(name, "/") > 1
+	list := parseList(name)
+	if onlyTimers {
+		list = parseList(strings.TrimPrefix(name, timersPrefix))
+	}
+	if s.timers[list] == nil {
+		s.timers[list] = timers{}
+	}
+
+	for _, r := range records {
+		if r.List != list { // A leader of 0.5.0 sends neither field.
+			r.List = list
+			r.Closed = r.isResolved()
+		}
+		r.Began = cmp.Or(r.Began, r.Item.CauseSince, r.Item.Since)
+		r.restoreID()
+		if !r.isResolved() && onlyTimers == list.isByTask() {
+			s.timers[list][r.Key] = timer{code: r.Item.Code, since: r.Began, due: !r.Pending}
+		}
+		inOtherList := list == Calls && slices.ContainsFunc(s.Records[list], func(other Record) bool {
+			return other.Key == r.Key && other.Item.Resolved.Equal(r.Item.Resolved)
+		})
+		if !onlyTimers && !r.Pending && !inOtherList {
+			s.Records[list] = append(s.Records[list], r.Record)
+		}
+	}
+}
+
+// upgrade derives the fields that a leader of 0.5.0 does not send.
+func (p *copiedProblem) upgrade(key string, s *State) {
+	p.Phase = Failing
+	if !p.Lasting.IsZero() {
+		p.Phase = Lasting
+	}
+	p.Since = p.Error.Since
+	p.First = p.Error.Since
+	p.Surplus = maxSurplus
+	for _, list := range SortedLists(s.Records) {
+		for _, r := range s.Records[list] {
+			isLatest := !r.isResolved() || r.Item.Resolved.After(p.Last)
+			if isLatest && r.Item.Severity == finding.Error && slices.Contains(r.ProblemKeys(), key) {
+				r.Item.Resolved = time.Time{}
+				p.Errors = append(p.Errors, r)
+			}
+		}
+	}
+}

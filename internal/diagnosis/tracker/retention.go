@@ -1,0 +1,91 @@
+package tracker
+
+import (
+	"slices"
+	"time"
+
+	"github.com/lictor/lictor/internal/model/finding"
+)
+
+const (
+	// Retention is how long a resolved finding is kept.
+	Retention = 24 * time.Hour
+	// maxRecords is the limit for a kind in a partition. The oldest resolved ones go first.
+	maxRecords = 500
+)
+
+// EndedAsEffect reports whether a resolved finding has ended with its cause, or as soon afterwards as the callers' reports allow.
+func (r *Record) EndedAsEffect() bool {
+	return r.Item.Resolved.Sub(r.Explained) < changeTime+reopenTime
+}
+
+// retained returns the records of a list to keep after a round, in their order.
+func retained(records []Record, now time.Time) (kept []Record) {
+	replaced := replacedRecords(records, now)
+	counts := map[string]int{}
+	for n := range records {
+		r := &records[n]
+		r.Closed = r.isResolved() && (r.Closed || r.isStray() || now.Sub(r.Item.Resolved) >= reopenTime)
+		expired := r.isResolved() && now.Sub(r.Item.Resolved) >= Retention
+		if !replaced[r] && !expired && counts[r.Item.Partition] < maxRecords {
+			counts[r.Item.Partition]++
+			kept = append(kept, *r)
+		}
+	}
+	sortRecords(kept)
+	return kept
+}
+
+// sortRecords puts the current records first, and then the resolved ones from the newest.
+func sortRecords(records []Record) {
+	slices.SortStableFunc(records, func(a, b Record) int {
+		if a.isResolved() && b.isResolved() {
+			return b.Item.Resolved.Compare(a.Item.Resolved)
+		}
+		return a.Item.Resolved.Compare(b.Item.Resolved)
+	})
+}
+
+// replacedRecords returns the resolved records that another one stands for, so that the history has an outage once, with its last cause.
+func replacedRecords(records []Record, now time.Time) map[*Record]bool {
+	var resolved []*Record
+	latest := map[finding.Subject][]*Record{} // those that are current, or have ended in this round
+	for n := range records {
+		r := &records[n]
+		if r.isResolved() {
+			resolved = append(resolved, r)
+		}
+		if !r.isResolved() || r.Item.Resolved.Equal(now) {
+			latest[subjectOf(&r.Item)] = append(latest[subjectOf(&r.Item)], r)
+		}
+	}
+
+	replaced := map[*Record]bool{}
+	slices.SortStableFunc(resolved, func(a, b *Record) int { return a.Began.Compare(b.Began) })
+	for _, r := range resolved {
+		for _, next := range latest[subjectOf(&r.Item)] {
+			switch {
+			case next == r, replaced[r], replaced[next], !next.follows(r):
+			case next.Item.Severity.Compare(r.Item.Severity) >= 0:
+				replaced[r] = true
+				if !r.EndedAsEffect() {
+					next.Explained = time.Time{} // It now stands for a problem of its own.
+				}
+			case next.isResolved(): // A warning does not replace an error, but the outage has ended with it.
+				replaced[next] = true
+				r.Item.Resolved = next.Item.Resolved
+			}
+		}
+	}
+	return replaced
+}
+
+// follows reports whether a record is a later part of the outage of a resolved one, and has not stood beside it from long before.
+func (r *Record) follows(resolved *Record) bool {
+	if resolved.isStray() && r.isStray() && resolved.Item.Resolved.Sub(resolved.Item.Since) <= changeTime {
+		return r.repeats(resolved) // The calls of a bot would fill the history.
+	}
+	sameOutage := r.Item.Since.Sub(resolved.Item.Since).Abs() < reopenTime
+	isOlder := resolved.Began.Sub(r.Began) >= reopenTime
+	return sameOutage && !isOlder && (r.repeats(resolved) || r.canReplace(resolved))
+}
