@@ -96,7 +96,9 @@ func (r *Record) update(f finding.Finding, now time.Time) {
 	f.CauseSince = r.Item.CauseSince
 	r.Item = f
 	r.Needs = f.Required()
-	r.Confirmed = now
+	if f.Code != finding.ProxyHasNoInstance {
+		r.Confirmed = now
+	}
 }
 
 // noInstanceCauses are the causes of the findings that explain finding.ProxyHasNoInstance.
@@ -109,7 +111,7 @@ func repairedCause(records []Record, f *finding.Finding, now time.Time) (cause R
 	}
 	for _, r := range records {
 		sameCalls := r.Item.Subject == f.Subject && r.Item.Source == f.Source
-		explains := r.Item.Code != f.Code && slices.Contains(noInstanceCauses, callstats.Cause(r.Item.Cause))
+		explains := slices.Contains(noInstanceCauses, callstats.Cause(r.Item.Cause))
 		if sameCalls && explains && !r.isResolved() && now.Sub(r.Confirmed) < changeTime {
 			return r, true
 		}
