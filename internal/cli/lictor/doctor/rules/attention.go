@@ -55,18 +55,15 @@ func attention(r report, f *facts.Facts, p *facts.Partition) {
 		return
 	}
 
-	var found Report
-	unsorted := r
-	unsorted.out = &found
+	// The problems of the whole cluster are shown under the first partition whose findings were read.
+	first := slices.IndexFunc(f.Partitions.Checked, func(p *facts.Partition) bool { return f.Partitions.Concerns[p.Query].Err() == nil })
 	for i := range concerns {
 		c := &concerns[i]
-		if c.Kind != attentionapi.Servers && c.Kind != attentionapi.Settings && (!c.Cluster || p == firstWithConcerns(f)) {
-			concern(unsorted, f, c)
+		if c.Kind != attentionapi.Servers && c.Kind != attentionapi.Settings && (!c.Cluster || p == f.Partitions.Checked[first]) {
+			concern(r, f, c)
 		}
 	}
-	r.out.Results = append(r.out.Results, byUrgency(found.Results)...)
-	r.out.Advice = append(r.out.Advice, found.Advice...)
-	r.out.Resolved = append(r.out.Resolved, found.Resolved...)
+	slices.SortStableFunc(r.out.Results[r.start:], byUrgency)
 	skipForOldServers(r, f, p, "denied proxies, bad revisions and running tasks that can no longer log in")
 
 	// Servers omit a finding if the token cannot read its subject, and earlier releases give no notice of that.
@@ -83,20 +80,7 @@ func attention(r report, f *facts.Facts, p *facts.Partition) {
 	unmeasuredCalls(r, f, p)
 }
 
-func byUrgency(results []Result) []Result {
-	compare := func(a, b Result) int { return finding.CompareUrgency(a.weighed(), b.weighed()) }
-	return slices.SortedStableFunc(slices.Values(results), compare)
-}
-
-// firstWithConcerns returns the partition under which the problems of the whole cluster are shown.
-func firstWithConcerns(f *facts.Facts) *facts.Partition {
-	for _, p := range f.Partitions.Checked {
-		if f.Partitions.Concerns[p.Query].Err() == nil {
-			return p
-		}
-	}
-	return nil
-}
+func byUrgency(a, b Result) int { return finding.CompareUrgency(a.weighed(), b.weighed()) }
 
 // skipForOldServers names what servers before 0.4.0 do not find, if the partition's findings have come from those. Servers list each
 // kind that they know, also without a finding, and 0.4.0 has added TaskRoles.
@@ -155,7 +139,7 @@ func concern(r report, f *facts.Facts, c *attentionapi.Concern) {
 			open = append(open, weigh(r, f, selection, c, item))
 		}
 	}
-	open = byUrgency(open)
+	slices.SortStableFunc(open, byUrgency)
 	if !slices.Contains([]string{attentionapi.Calls, attentionapi.Servers, attentionapi.Settings}, c.Kind) {
 		open = open[:min(len(open), shownItems)]
 	}

@@ -113,10 +113,8 @@ func withoutRepeats(results []Result) (kept []Result) {
 
 // identity is what a problem has in common wherever it is found.
 type identity struct {
-	kind, cause string // for the findings of releases without codes
-	code        finding.Code
-	subject     finding.Subject
-	source      configentry.Service
+	finding.ID
+	kind, cause string              // for the findings of releases without codes
 	firstCaller configentry.Service // of advice
 	lastStop    int64
 	family      string
@@ -131,11 +129,11 @@ func (r *Result) identities() []identity {
 	case r.kind == attentionapi.Deployments && !f.Last.IsZero(): // an ECS service belongs to no partition
 		ids := []identity{{kind: r.kind, lastStop: f.Last.UnixMilli()}}
 		if f.Family != "" { // ECS may know of later stops than the controller's report. Earlier releases send no family
-			ids = append(ids, identity{kind: r.kind, code: f.Code, family: f.Family})
+			ids = append(ids, identity{ID: finding.ID{Code: f.Code}, kind: r.kind, family: f.Family})
 		}
 		return ids
 	}
-	id := identity{kind: r.kind, cause: f.Cause, code: f.Code, subject: f.Subject, source: f.Source}
+	id := identity{ID: f.ID(), kind: r.kind, cause: f.Cause}
 	if len(f.Services) > 0 {
 		id.firstCaller = f.Services[0]
 	}
