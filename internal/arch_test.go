@@ -198,10 +198,11 @@ func TestImports_PureRules(t *testing.T) {
 // The doctor's facts have types of packages that also have clients. Without a context or a client in these files, none can be used.
 func TestImports_PureDoctorRules(t *testing.T) {
 	impure := regexp.MustCompile(`"(context|os|os/exec|net/http|crypto/tls)"|doctor/collect"|aws-sdk-go-v2/(service|config)|` +
-		`\btime\.(Now|Since|Until)\b|\bnet\.(Dial|Lookup|Default)|\binspect\.(Endpoint|Connect|Account|FindCredentials|ECSCache)\b|` +
+		`\btime\.(Now|Since|Until)\b|\bnet\.(Dial|Lookup|Default)|\bawsapi\.(New|Service|ECSClient)|` +
 		`\bapi\.(New)?Client\b|\blictor\.Read`)
 	const files = `{{range .GoFiles}}{{$.Dir}}/{{.}}{{"\n"}}{{end}}`
-	for _, file := range goList(t, "-f", files, "./cli/lictor/doctor/facts", "./cli/lictor/doctor/rules") {
+	const doctor = "./cli/lictor/doctor/"
+	for _, file := range goList(t, "-f", files, doctor+"facts", doctor+"rules", doctor+"move", doctor+"security") {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

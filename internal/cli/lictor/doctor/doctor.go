@@ -13,8 +13,11 @@ import (
 
 	"github.com/lictor/lictor/internal/cli/awscreds"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/collect"
+	"github.com/lictor/lictor/internal/cli/lictor/doctor/facts"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
+	"github.com/lictor/lictor/internal/cli/lictor/doctor/move"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/rules"
+	"github.com/lictor/lictor/internal/cli/lictor/doctor/security"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/review"
@@ -32,7 +35,6 @@ type options struct {
 	all      bool
 	move     bool
 	cleanUp  bool
-	since    time.Duration
 	security bool
 	accepted review.Acceptances
 }
@@ -45,7 +47,7 @@ func (o *options) register(fs *flag.FlagSet) {
 	fs.BoolVar(&o.move, "move", false, "in place of the checks, show for each service of lictor import ecs its step, what holds it back, "+
 		"and the next command; exit with 2 until all are enforced")
 	fs.BoolVar(&o.cleanUp, "clean-up", false, "with -move, show for each service the risks of removing Service Connect")
-	fs.DurationVar(&o.since, "since", 0, "with -move, ignore the calls past the mesh that were not seen within this `duration`, such as 2h; "+
+	fs.DurationVar(&o.Since, "since", 0, "with -move, ignore the calls past the mesh that were not seen within this `duration`, such as 2h; "+
 		"the advice can then cut those of a rarer job (default: as long as the servers keep them)")
 	fs.BoolVar(&o.security, "security", false, "in place of the checks, print who can obtain which access, and review the security; "+
 		"exit with 1 if a requirement is not met, else with 2 if one was not checked")
@@ -93,18 +95,16 @@ func Command() *command.Command {
 			o.Getenv = env.Getenv
 			o.Now = time.Now
 			switch {
-			case (o.cleanUp || o.since != 0) && !o.move:
+			case (o.cleanUp || o.Since != 0) && !o.move:
 				return errors.New("-clean-up and -since need -move")
-			case o.since < 0:
-				return fmt.Errorf("-since %v is negative", o.since)
-			case o.security:
-				return o.runSecurity(ctx, env)
+			case o.Since < 0:
+				return fmt.Errorf("-since %v is negative", o.Since)
+			case o.security && (o.move || o.Role != "" || o.Cluster != "" || o.Partition != ""):
+				return errors.New("-security reviews the whole cluster: omit -move, -role, -cluster and -partition")
 			case o.move && len(o.accepted) > 0:
 				return errors.New("-move cannot be used with -accept")
-			case o.move:
-				return o.runMove(ctx, env)
 			}
-			if err := checkAccepted(o.accepted); err != nil {
+			if err := checkAccepted(o.accepted); err != nil && !o.security {
 				return err
 			}
 			return o.run(ctx, env)
@@ -124,10 +124,40 @@ func checkAccepted(values []string) error {
 	return nil
 }
 
-// run reads the facts of all checks with a line of progress each, and then prints what the rules find.
+// run runs the selected mode. The checks have a timeout each, and the other modes one for all their requests.
 func (o *options) run(ctx context.Context, env *command.Env) error {
-	o.Credentials = inspect.FindCredentials(ctx, env, o.aws)
+	o.Credentials = facts.Of(o.aws.Config(ctx, env)) // it may prompt for an MFA code, so it precedes the timeouts
 	c := collect.New(o.Config)
+	if !o.move && !o.security {
+		return o.runChecks(ctx, env, c)
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, collect.AllTasks*o.Timeout)
+	defer cancel()
+	if o.move {
+		return o.runMove(ctx, env, c)
+	}
+	c.ReadReview(ctx, o.aws.Region)
+	return security.Show(c.Facts, security.Config{Env: env, Accepted: o.accepted, All: o.all, JSON: o.format == "json"})
+}
+
+func (o *options) runMove(ctx context.Context, env *command.Env, c *collect.Collector) error {
+	for _, check := range []facts.Check{facts.CheckTask, facts.CheckServers, facts.CheckCredentials} {
+		c.Read(ctx, check)
+		if found := rules.Find(c.Facts).Problems(); len(found) > 0 && found[0].Level == finding.Error {
+			return fmt.Errorf("%s; %s", found[0].Finding.What, found[0].Remedy)
+		}
+	}
+	if err := c.Facts.AWS.Region.Err(); err != nil {
+		return fmt.Errorf("-move needs AWS credentials to find the tasks without the mesh: set -profile or AWS_PROFILE, or log in to AWS (%w)",
+			inspect.WhyNoCredentials(err))
+	}
+	c.ReadMove(ctx)
+	return move.Show(c.Facts, move.Config{Env: env, JSON: o.format == "json", All: o.all || o.Role != "", CleanUp: o.cleanUp})
+}
+
+// runChecks reads the facts of all checks with a line of progress each, and then prints what the rules find.
+func (o *options) runChecks(ctx context.Context, env *command.Env, c *collect.Collector) error {
 	checks := c.Checks()
 	for i, check := range checks {
 		command.Fprintf(env.Err, "[%d/%d] %s\n", i+1, len(checks), check)

@@ -3,6 +3,7 @@ package collect
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"net/url"
 	"slices"
@@ -47,7 +48,7 @@ func (c *Collector) readRoleUse(ctx context.Context, use facts.RoleUse) {
 		c.readNamespace(ctx, facts.Namespace{Partition: use.Partition, Name: service.Namespace})
 		return
 	}
-	role, err := onceFor(&f.Roles.IAM, use.Name, func() (facts.Role, error) { return c.role(ctx, use.Name) }).Get()
+	role, err := c.readRole(ctx, use.Name).Get()
 	if err == nil && !f.Distrusts(role, use.Partition) && !f.TestsOwnLogin() { // the own role has just read itself
 		onceFor(&f.Roles.Permissions, use.Name, func() (facts.Permissions, error) { return c.permissions(ctx, role.ARN) })
 	}
@@ -62,10 +63,17 @@ func (c *Collector) readNamespace(ctx context.Context, n facts.Namespace) {
 	}
 }
 
+func (c *Collector) readRole(ctx context.Context, name string) facts.Read[facts.Role] {
+	return onceFor(&c.Facts.Roles.IAM, name, func() (facts.Role, error) { return c.role(ctx, name) })
+}
+
 func (c *Collector) role(ctx context.Context, name string) (facts.Role, error) {
 	out, err := iam.NewFromConfig(c.AWS.Config).GetRole(ctx, &iam.GetRoleInput{RoleName: &name})
 	if err != nil {
 		return facts.Role{}, err
+	}
+	if out.Role == nil {
+		return facts.Role{}, errors.New("the response has no role")
 	}
 	role := facts.Role{
 		ARN: aws.ToString(out.Role.Arn), Path: aws.ToString(out.Role.Path), Name: name, ID: aws.ToString(out.Role.RoleId),
@@ -198,9 +206,8 @@ func (c *Collector) readWebIdentity(ctx context.Context, method string) {
 // tokens signed by AWS.
 func (c *Collector) testIssuers(ctx context.Context) {
 	f := c.Facts
-	methods, meta, err := c.Servers.Client.ACL().AuthMethodList(queryOptions(ctx, f.Partitions.Login, tenancy.Wildcard))
-	f.Auth.Listed = facts.Of(methods, c.incomplete(meta, err))
-	for _, m := range methods {
+	f.Auth.Listed = facts.Of(c.methodsIn(ctx, f.Partitions.Login))
+	for _, m := range f.Auth.Listed.Value() {
 		if m.Type == "aws-iam" && len(f.Method(m.Name).Value().Issuers()) == 0 {
 			continue
 		}
@@ -211,6 +218,11 @@ func (c *Collector) testIssuers(ctx context.Context) {
 			return
 		}
 	}
+}
+
+func (c *Collector) methodsIn(ctx context.Context, partition string) ([]*api.ACLAuthMethodListEntry, error) {
+	methods, meta, err := c.Servers.Client.ACL().AuthMethodList(queryOptions(ctx, partition, tenancy.Wildcard))
+	return methods, c.incomplete(meta, err)
 }
 
 // explainLogin simulates a login on the servers, without creating a token.

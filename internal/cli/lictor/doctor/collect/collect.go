@@ -1,4 +1,4 @@
-// Package collect reads the facts for lictor doctor. It judges nothing: a request that fails is a fact too, and each is made once.
+// Package collect makes all requests of lictor doctor, also for -move and -security. It judges nothing: a failure is a fact too.
 // To add a check, give it a name and its facts in package facts, a line in steps, and a rule in package rules.
 package collect
 
@@ -8,9 +8,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/facts"
-	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
@@ -26,7 +27,7 @@ type Config struct {
 
 	Conn          lictor.Conn
 	AgentAddr     string
-	Credentials   inspect.Credentials
+	Credentials   facts.Read[aws.Config]
 	Certificates  []string // files
 	GossipKeyFile string
 	Timeout       time.Duration // of each check
@@ -34,13 +35,12 @@ type Config struct {
 
 // Collector has the clients, and the facts that they have read so far.
 type Collector struct {
-	Servers *inspect.Endpoint // nil if the settings are invalid
-	AWS     *inspect.Account  // nil without credentials
+	Servers *Endpoint // nil if the settings are invalid
+	AWS     *Account  // nil without credentials
 	Facts   *facts.Facts
 
 	config Config
-	agent  *inspect.Endpoint // nil without an agent
-	ecs    inspect.ECSCache
+	agent  *Endpoint // nil without an agent
 }
 
 // New returns a Collector that has read nothing.
@@ -156,4 +156,12 @@ func onceFor[K comparable, T any](all *map[K]facts.Read[T], key K, read func() (
 	fact := (*all)[key]
 	(*all)[key] = once(&fact, read)
 	return fact
+}
+
+// untilRead is onceFor, but repeats a request that has failed, since a later check has a timeout of its own.
+func untilRead[K comparable, T any](all *map[K]facts.Read[T], key K, read func() (T, error)) (T, error) {
+	if (*all)[key].Err() != nil {
+		delete(*all, key)
+	}
+	return onceFor(all, key, read).Get()
 }

@@ -24,7 +24,8 @@ func TestConnectServers_ServerName(t *testing.T) {
 		}
 		c := New(Config{})
 		c.Facts.Own.Config = config
-		if e, err := c.ConnectServers(t.Context()); err != nil || e.TLS.Address != "server.dc1.consul" {
+		c.connectServers(t.Context())
+		if e, err := c.Servers, c.Facts.Servers.Invalid; err != nil || e.TLS.Address != "server.dc1.consul" {
 			t.Errorf("%s: %+v, %v", kind, e, err)
 		}
 	}

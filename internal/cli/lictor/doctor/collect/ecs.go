@@ -82,7 +82,7 @@ func (c *Collector) readNodes(ctx context.Context, partition string) {
 
 // listDeployments returns the names of the ECS clusters to check, and the deployments in those that may be read.
 func (c *Collector) listDeployments(ctx context.Context) (clusters []string, all []*facts.Deployment, err error) {
-	client, err := awsapi.NewECS(ctx, c.AWS.Config, "")
+	client, err := c.AWS.ecs(ctx, "")
 	if err != nil {
 		return nil, nil, err
 	}
@@ -94,7 +94,7 @@ func (c *Collector) listDeployments(ctx context.Context) (clusters []string, all
 	}
 	for _, one := range arns {
 		cluster := taskmeta.ResourceName(one)
-		found, err := c.deploymentsIn(ctx, client, cluster)
+		found, err := c.deploymentsIn(ctx, cluster)
 		if inspect.AccessDenied(err) { // permissions can differ by cluster
 			c.Facts.ECS.Denied = append(c.Facts.ECS.Denied, "in ECS cluster "+cluster)
 		} else if err != nil {
@@ -107,11 +107,11 @@ func (c *Collector) listDeployments(ctx context.Context) (clusters []string, all
 }
 
 // deploymentsIn returns a deployment for each task family of the mesh in a cluster.
-func (c *Collector) deploymentsIn(ctx context.Context, client awsapi.ECSClient, cluster string) (found []*facts.Deployment, err error) {
+func (c *Collector) deploymentsIn(ctx context.Context, cluster string) (found []*facts.Deployment, err error) {
 	e := &c.Facts.ECS
 	newest := map[string]*facts.Deployment{}
 	for _, status := range []string{taskmeta.Running, taskmeta.Stopped} {
-		tasks, err := c.ecs.Tasks(ctx, client, cluster, status)
+		tasks, err := c.tasks(ctx, cluster, status)
 		if err != nil {
 			return nil, err
 		}
@@ -133,7 +133,7 @@ func (c *Collector) deploymentsIn(ctx context.Context, client awsapi.ECSClient, 
 
 	for _, family := range slices.Sorted(maps.Keys(newest)) {
 		d := newest[family]
-		definition, err := c.ecs.Definition(ctx, client, d.Task.TaskDefinitionARN)
+		definition, err := c.definition(ctx, "", d.Task.TaskDefinitionARN)
 		if err != nil {
 			return found, err
 		}
@@ -148,6 +148,39 @@ func (c *Collector) deploymentsIn(ctx context.Context, client awsapi.ECSClient, 
 		}
 	}
 	return found, nil
+}
+
+// tasks returns the tasks of a cluster with the desired status RUNNING or STOPPED. ECS lists stopped tasks for an hour.
+func (c *Collector) tasks(ctx context.Context, cluster, status string) ([]*inspect.Task, error) {
+	filter := awsapi.TaskFilter{Cluster: cluster, DesiredStatus: status}
+	return untilRead(&c.Facts.ECS.Tasks, filter, func() (tasks []*inspect.Task, err error) {
+		client, err := c.AWS.ecs(ctx, "")
+		if err != nil {
+			return nil, err
+		}
+		found, err := client.Tasks(ctx, filter)
+		for _, t := range found {
+			tasks = append(tasks, (*inspect.Task)(t))
+		}
+		return tasks, err
+	})
+}
+
+// definition returns a task definition. A deleted one is empty.
+func (c *Collector) definition(ctx context.Context, region, arn string) (*inspect.Definition, error) {
+	return untilRead(&c.Facts.ECS.Definitions, arn, func() (*inspect.Definition, error) {
+		client, err := c.AWS.ecs(ctx, region)
+		if err != nil {
+			return nil, err
+		}
+		definition := &inspect.Definition{}
+		tags, err := client.DescribeTaskDefinition(ctx, arn, definition)
+		if err != nil && !lictor.IsErrorCode(err, "ClientException") {
+			return nil, err
+		}
+		definition.Tags = tags
+		return definition, nil
+	})
 }
 
 // rank ranks the tasks of a family: running tasks first, then stopped tasks. A task that ECS has started after a
@@ -183,37 +216,18 @@ func (c *Collector) recordControlPlane(d *facts.Deployment) {
 	}
 }
 
+// readTags reads the definitions of the running tasks without the tag of the mesh, until a request fails.
 func (c *Collector) readTags(ctx context.Context) {
-	if cluster := c.Facts.Cluster(); cluster != "" && c.Facts.AWS.Identified() {
-		c.Facts.ECS.Tags = facts.Of(c.tagsIn(ctx, taskmeta.ResourceName(cluster)))
+	if c.Facts.Cluster() == "" || !c.Facts.AWS.Identified() {
+		return
 	}
-}
-
-func (c *Collector) tagsIn(ctx context.Context, cluster string) (tags facts.Tags, err error) {
-	client, err := awsapi.NewECS(ctx, c.AWS.Config, "")
-	if err != nil {
-		return tags, err
-	}
-	running, err := c.ecs.Tasks(ctx, client, cluster, taskmeta.Running)
-	if err != nil {
-		return tags, err
-	}
-	untagged := map[string]*inspect.Task{} // by definition
-	for _, t := range running {
-		if facts.HasMeshTag(t.Tags) {
-			tags.Tagged++
-		} else {
-			untagged[t.TaskDefinitionARN] = t
+	running, _ := c.tasks(ctx, taskmeta.ResourceName(c.Facts.Cluster()), taskmeta.Running) // the rule reports the error
+	untagged, _ := facts.Untagged(running)
+	for _, arn := range slices.Sorted(maps.Keys(untagged)) {
+		if _, err := c.definition(ctx, "", arn); err != nil {
+			return
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(untagged)) {
-		definition, err := c.ecs.Definition(ctx, client, name)
-		if err != nil {
-			return tags, err
-		}
-		tags.Untagged = append(tags.Untagged, facts.UntaggedTask{Task: untagged[name], Definition: definition})
-	}
-	return tags, nil
 }
 
 // readServices reads the registrations of the running deployments, and the intentions for their upstreams.

@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/hashicorp/consul/api"
 
@@ -34,12 +33,7 @@ const maxFile = 1 << 20
 func (c *Collector) readOwn(ctx context.Context) {
 	f := c.Facts
 	f.Own = readTask(ctx, c.config.Getenv)
-
-	c.Servers, f.Servers.Invalid = c.ConnectServers(ctx)
-	if f.Servers.Invalid == nil {
-		f.Servers.URL = c.Servers.URL
-		f.Servers.HasToken = c.Servers.Token != ""
-	}
+	c.connectServers(ctx)
 
 	if c.config.AgentAddr == "" && (f.Own.Task == nil || f.WithoutAgent()) {
 		return
@@ -78,15 +72,20 @@ func readTask(ctx context.Context, getenv func(string) string) facts.Own {
 	return own
 }
 
-// ConnectServers connects to the address from the flags, the task's configuration or the environment, in this order.
-func (c *Collector) ConnectServers(ctx context.Context) (*inspect.Endpoint, error) {
+// connectServers connects to the address from the flags, the task's configuration or the environment, in this order.
+func (c *Collector) connectServers(ctx context.Context) {
+	s := &c.Facts.Servers
 	config := api.DefaultConfig()
 	if task := c.Facts.Own.Config; task != nil && task.ConsulHTTPAddr != "" {
-		if err := applyTask(ctx, task, config); err != nil {
-			return nil, err
-		}
+		s.Invalid = applyTask(ctx, task, config)
 	}
-	return c.connect(config, c.config.Conn.Addr, "service-token")
+	if s.Invalid == nil {
+		c.Servers, s.Invalid = c.connect(config, c.config.Conn.Addr, "service-token")
+	}
+	if s.Invalid == nil {
+		s.URL = c.Servers.URL
+		s.HasToken = c.Servers.Token != ""
+	}
 }
 
 func applyTask(ctx context.Context, task *ecsconfig.Config, config *api.Config) error {
@@ -112,7 +111,7 @@ func applyTask(ctx context.Context, task *ecsconfig.Config, config *api.Config) 
 }
 
 // connect connects to addr with the settings of config, overridden by flags. In a task without a configured token it reads tokenFile.
-func (c *Collector) connect(config *api.Config, addr, tokenFile string) (*inspect.Endpoint, error) {
+func (c *Collector) connect(config *api.Config, addr, tokenFile string) (*Endpoint, error) {
 	flags := c.config.Conn
 	flags.Addr = addr
 	flags.Override(config)
@@ -125,7 +124,7 @@ func (c *Collector) connect(config *api.Config, addr, tokenFile string) (*inspec
 	if err := apiclient.Read(config); err != nil {
 		return nil, err
 	}
-	return inspect.Connect(config, c.config.Now)
+	return newEndpoint(config, c.config.Now)
 }
 
 // bootstrapFile returns the path of a file in the task's bootstrap directory, "" if it does not exist.
@@ -145,34 +144,18 @@ func (c *Collector) bootstrapFile(name string) string {
 func (c *Collector) readCredentials(ctx context.Context) {
 	var taskRegion string
 	if task := c.Facts.Own.Task; task != nil {
-		taskRegion, _ = task.Region() // without any region Account fails
+		taskRegion, _ = task.Region() // without any region there is no account
 	}
-	account, err := c.config.Credentials.Account(ctx, "", taskRegion, c.config.Now)
-	if err != nil {
-		c.Facts.AWS.Region = facts.Of("", err)
-		return
-	}
-	c.AWS = account
-	c.Facts.AWS.Region = facts.Of(account.Config.Region, nil)
-	err = account.Identify(ctx)
-	c.Facts.AWS.Caller = facts.Of(account.ARN, err)
+	c.identify(ctx, "", taskRegion)
 }
-
-var errNoTime = errors.New("no response had a time")
 
 // readClocks takes the offsets from the responses to earlier steps.
 func (c *Collector) readClocks(context.Context) {
-	offsetOf := func(clock *inspect.Clock) facts.Read[time.Duration] {
-		if ahead, known := clock.Offset(); known {
-			return facts.Of(ahead, nil)
-		}
-		return facts.Of[time.Duration](0, errNoTime)
-	}
 	if c.Facts.Servers.URL != nil {
-		c.Facts.Servers.Clock = offsetOf(c.Servers.Clock)
+		c.Facts.Servers.Clock = facts.Of(c.Servers.Clock.Offset())
 	}
 	if c.AWS != nil {
-		c.Facts.AWS.Clock = offsetOf(c.AWS.Clock)
+		c.Facts.AWS.Clock = facts.Of(c.AWS.Clock.Offset())
 	}
 }
 

@@ -20,7 +20,6 @@ import (
 
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/facts"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
-	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -152,17 +151,12 @@ func (c *Collector) unreachableFrom(ctx context.Context, caller configentry.Serv
 }
 
 // interfacesOf reads the network interfaces of tasks, and then those of their targets that are not among them.
-func (c *Collector) interfacesOf(ctx context.Context, targets map[*facts.Deployment][]facts.Target) (*inspect.Network, error) {
-	n := &inspect.Network{}
-	ec2, err := awsapi.New(ctx, c.AWS.Config, "ec2", "")
-	if err != nil {
-		return n, err
-	}
+func (c *Collector) interfacesOf(ctx context.Context, targets map[*facts.Deployment][]facts.Target) (n inspect.Network, err error) {
 	var ids, addrs []string
 	for d := range targets {
 		ids = append(ids, d.Task.NetworkInterface())
 	}
-	if err := n.Read(ctx, ec2, "network-interface-id", inspect.Unique(ids)); err != nil {
+	if n, err = c.withInterfaces(ctx, n, "", "network-interface-id", ids); err != nil {
 		return n, err
 	}
 	for d := range targets {
@@ -173,7 +167,60 @@ func (c *Collector) interfacesOf(ctx context.Context, targets map[*facts.Deploym
 			}
 		}
 	}
-	return n, n.Read(ctx, ec2, "addresses.private-ip-address", inspect.Unique(addrs))
+	return c.withInterfaces(ctx, n, "", "addresses.private-ip-address", addrs)
+}
+
+const maxFilterValues = 200 // in a request of the EC2 API
+
+// withInterfaces returns a copy of n with the network interfaces that a filter finds by keys, and their security groups.
+func (c *Collector) withInterfaces(ctx context.Context, n inspect.Network, region, filter string, keys []string) (inspect.Network, error) {
+	n = n.Clone()
+	ec2, err := c.AWS.service(ctx, "ec2", region)
+	if err != nil {
+		return n, err
+	}
+	var unknown []string
+	for some := range slices.Chunk(distinct(keys), maxFilterValues) {
+		form := url.Values{"Filter.1.Name": {filter}}
+		for i, value := range some {
+			form.Set("Filter.1.Value."+strconv.Itoa(i+1), value)
+		}
+		var page struct {
+			Interfaces []inspect.NetworkInterface `xml:"networkInterfaceSet>item"`
+		}
+		if err := ec2.EC2(ctx, "DescribeNetworkInterfaces", form, &page); err != nil {
+			return n, err
+		}
+		for _, i := range page.Interfaces {
+			n.Add(i)
+			for _, id := range i.Groups {
+				if !n.HasGroup(id) && !slices.Contains(unknown, id) {
+					unknown = append(unknown, id)
+				}
+			}
+		}
+	}
+	for some := range slices.Chunk(unknown, maxFilterValues) {
+		form := url.Values{}
+		for i, id := range some {
+			form.Set("GroupId."+strconv.Itoa(i+1), id)
+		}
+		var page struct {
+			Groups []inspect.SecurityGroup `xml:"securityGroupInfo>item"`
+		}
+		if err := ec2.EC2(ctx, "DescribeSecurityGroups", form, &page); err != nil {
+			return n, err
+		}
+		for _, g := range page.Groups {
+			n.SetGroup(g)
+		}
+	}
+	return n, nil
+}
+
+// distinct returns the sorted IDs without repeated and empty ones.
+func distinct(ids []string) []string {
+	return slices.DeleteFunc(inspect.Unique(ids), func(id string) bool { return id == "" })
 }
 
 // readSettings connects to the servers with the settings of each task, and reads its partition.
@@ -189,7 +236,7 @@ func (c *Collector) readSettings(ctx context.Context) {
 		}
 		if partition, _ := d.Config.Scope(); partition != "" && partition != tenancy.DefaultName && f.Servers.Up() {
 			onceFor(&f.Settings.Partitions, partition, func() (bool, error) {
-				return exists(c.Servers.Client.Partitions().Read(ctx, partition, inspect.QueryOptions(ctx)))
+				return exists(c.Servers.Client.Partitions().Read(ctx, partition, queryOptions(ctx, "", "")))
 			})
 		}
 	}

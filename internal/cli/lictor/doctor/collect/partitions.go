@@ -53,7 +53,7 @@ func (c *Collector) selectPartitions(ctx context.Context) {
 }
 
 func (c *Collector) partitionNames(ctx context.Context) (names []string, err error) {
-	listed, meta, err := c.Servers.Client.Partitions().List(ctx, inspect.QueryOptions(ctx))
+	listed, meta, err := c.Servers.Client.Partitions().List(ctx, queryOptions(ctx, "", ""))
 	for _, p := range listed {
 		names = append(names, p.Name)
 	}
@@ -89,12 +89,12 @@ func (c *Collector) readEntries(ctx context.Context, p *facts.Partition) {
 			namespace = tenancy.Wildcard
 		}
 		onceFor(&p.Entries, kind, func() ([]facts.Entry, error) {
-			return list[facts.Entry](ctx, c, "/v1/config/"+string(kind), queryOf(p.Query, namespace))
+			return list[[]facts.Entry](ctx, c, "/v1/config/"+string(kind), queryOf(p.Query, namespace))
 		})
 	}
 	if c.Facts.Agent.URL != nil {
 		once(&c.Facts.Agent.Proxies, func() (map[string]*api.AgentService, error) {
-			return c.agent.Client.Agent().ServicesWithFilterOpts(sidecarFilter, inspect.QueryOptions(ctx))
+			return c.agent.Client.Agent().ServicesWithFilterOpts(sidecarFilter, queryOptions(ctx, "", ""))
 		})
 	}
 }
@@ -105,7 +105,7 @@ func (c *Collector) readNames(ctx context.Context, p *facts.Partition) {
 	if len(names) == 0 {
 		return
 	}
-	p.Unreachable = facts.Of(list[proxyapi.Unreachable](ctx, c, "/v1/connect/unreachable", queryOf(p.Query, "")))
+	p.Unreachable = facts.Of(list[[]proxyapi.Unreachable](ctx, c, "/v1/connect/unreachable", queryOf(p.Query, "")))
 	p.Proxies = facts.Of(c.sidecarsIn(ctx, p.Query))
 	for _, n := range names {
 		to := n.Destination(p.Name)

@@ -30,22 +30,14 @@ func (c *Collector) secret(ctx context.Context, from string) (string, error) {
 	if parts := strings.Split(from, ":"); len(parts) >= 7 && parts[0] == "arn" && parts[2] == "secretsmanager" {
 		return c.readSecretsManager(ctx, parts)
 	}
-	client, err := awsapi.New(ctx, c.AWS.Config, "ssm", "")
-	if err != nil {
-		return "", err
-	}
 	var out struct{ Parameter struct{ Value string } }
-	err = client.JSON(ctx, awsapi.SSM+"GetParameter", map[string]any{"Name": from, "WithDecryption": true}, &out)
+	err := c.AWS.call(ctx, "ssm", "", awsapi.SSM+"GetParameter", map[string]any{"Name": from, "WithDecryption": true}, &out)
 	return out.Parameter.Value, err
 }
 
 // readSecretsManager reads a secret. Its ARN has seven parts, optionally followed by a JSON key, a version stage and a
 // version ID.
 func (c *Collector) readSecretsManager(ctx context.Context, parts []string) (string, error) {
-	client, err := awsapi.New(ctx, c.AWS.Config, "secretsmanager", "")
-	if err != nil {
-		return "", err
-	}
 	parts = append(parts, "", "", "")
 	in := map[string]any{"SecretId": strings.Join(parts[:7], ":")}
 	if parts[8] != "" {
@@ -55,7 +47,7 @@ func (c *Collector) readSecretsManager(ctx context.Context, parts []string) (str
 		in["VersionId"] = parts[9]
 	}
 	var out struct{ SecretString string }
-	if err := client.JSON(ctx, "secretsmanager.GetSecretValue", in, &out); err != nil || parts[7] == "" {
+	if err := c.AWS.call(ctx, "secretsmanager", "", "secretsmanager.GetSecretValue", in, &out); err != nil || parts[7] == "" {
 		return out.SecretString, err
 	}
 	var object map[string]string

@@ -12,7 +12,6 @@ import (
 
 	"github.com/lictor/lictor/internal/api/v1/attentionapi"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/facts"
-	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
 	"github.com/lictor/lictor/internal/model/people"
 )
 
@@ -27,14 +26,14 @@ func (c *Collector) readServers(ctx context.Context) {
 		return
 	}
 	trace := &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { s.Private = isPrivate(got.Conn.RemoteAddr()) }}
-	s.Leader = facts.Of(c.Servers.Client.Status().LeaderWithQueryOptions(inspect.QueryOptions(httptrace.WithClientTrace(ctx, trace))))
+	s.Leader = facts.Of(c.Servers.Client.Status().LeaderWithQueryOptions(queryOptions(httptrace.WithClientTrace(ctx, trace), "", "")))
 	if s.Up() {
 		s.Token = facts.Of(c.ownToken(ctx))
 	}
 }
 
 func (c *Collector) ownToken(ctx context.Context) (facts.Token, error) {
-	t, _, err := c.Servers.Client.ACL().TokenReadSelf(inspect.QueryOptions(ctx))
+	t, _, err := c.Servers.Client.ACL().TokenReadSelf(queryOptions(ctx, "", ""))
 	if err != nil {
 		return facts.Token{}, err
 	}
@@ -52,7 +51,7 @@ func (c *Collector) readMembers(ctx context.Context) facts.Read[[]api.AgentMembe
 func (c *Collector) readKeyring(ctx context.Context) {
 	if c.Facts.Servers.Up() {
 		once(&c.Facts.Servers.Keyring, func() ([]*api.KeyringResponse, error) {
-			return c.Servers.Client.Operator().KeyringList(inspect.QueryOptions(ctx))
+			return c.Servers.Client.Operator().KeyringList(queryOptions(ctx, "", ""))
 		})
 	}
 }
@@ -60,7 +59,7 @@ func (c *Collector) readKeyring(ctx context.Context) {
 // readHealth reads the servers' findings about themselves, and the evidence for their health.
 func (c *Collector) readHealth(ctx context.Context) {
 	c.readConcerns(ctx, c.Facts.Partitions.Home())
-	c.Facts.Servers.Health = facts.Of(c.Servers.Client.Operator().AutopilotServerHealth(inspect.QueryOptions(ctx)))
+	c.Facts.Servers.Health = facts.Of(c.Servers.Client.Operator().AutopilotServerHealth(queryOptions(ctx, "", "")))
 }
 
 // readGRPC connects to the servers' port for gRPC with TLS.
@@ -114,7 +113,7 @@ func (c *Collector) readAgent(ctx context.Context) {
 	if a.URL == nil {
 		return
 	}
-	a.Leader = facts.Of(c.agent.Client.Status().LeaderWithQueryOptions(inspect.QueryOptions(ctx)))
+	a.Leader = facts.Of(c.agent.Client.Status().LeaderWithQueryOptions(queryOptions(ctx, "", "")))
 	if a.Leader.Value() == "" {
 		return
 	}
@@ -128,7 +127,7 @@ func (c *Collector) readAgent(ctx context.Context) {
 	a.Members = facts.Of(members, err)
 
 	if node := c.Facts.AgentNode(); node != "" {
-		checks, _, err := c.agent.Client.Health().Node(node, inspect.QueryOptions(ctx))
+		checks, _, err := c.agent.Client.Health().Node(node, queryOptions(ctx, "", ""))
 		a.Checks = facts.Of(checks, err)
 	}
 }

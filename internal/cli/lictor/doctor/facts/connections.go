@@ -60,7 +60,8 @@ type Network struct {
 	Targets    map[*Deployment][]Target // has each running deployment with a network interface
 	Unresolved []string                 // the names of servers that have no address on this machine
 	Unread     error                    // why some targets are unknown
-	EC2        Read[*inspect.Network]
+	EC2        Read[inspect.Network]
+	Members    Read[inspect.Network] // EC2 with all members of the groups that -move needs
 
 	Problems map[string]Read[[]finding.Finding] // of the calls, by the partition of their callers
 }

@@ -14,10 +14,13 @@ import (
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
 
-// ECS has the tasks of the mesh. Only Tags is read inside a task.
+// ECS has the tasks of the mesh. Only Tasks and Definitions are read inside a task, and for -move and -security.
 type ECS struct {
 	Clusters Read[[]string] // names; its error is also that of any list of tasks, unless access was denied
 	Denied   []string       // where tasks cannot be read, such as "in ECS cluster prod"
+
+	Tasks       map[awsapi.TaskFilter]Read[[]*inspect.Task] // by cluster and desired status
+	Definitions map[string]Read[*inspect.Definition]        // by ARN
 
 	Selected    []*Deployment          // by -role; all without it
 	Deployments []*Deployment          // those of Selected that the later checks examine; all have a Config
@@ -29,7 +32,6 @@ type ECS struct {
 	ManagedServers []ManagedServer // one of each control plane
 
 	Nodes map[string]Read[[]*api.Node] // of the catalog, by partition
-	Tags  Read[Tags]
 }
 
 // ManagedServer is a task of the module control-plane. Host, the name of all its servers, resolves only in their VPC.
@@ -53,16 +55,22 @@ func (e *ECS) ControlledBy(cluster string) string {
 	return ""
 }
 
-// Tags has the running tasks of an ECS cluster, by whether they have the tag of the mesh.
-type Tags struct {
-	Tagged   int
-	Untagged []UntaggedTask // one for each task definition
+// TasksIn returns the tasks of an ECS cluster with a desired status.
+func (e *ECS) TasksIn(cluster, status string) ([]*inspect.Task, error) {
+	return e.Tasks[awsapi.TaskFilter{Cluster: cluster, DesiredStatus: status}].Get()
 }
 
-// UntaggedTask is a task without the tag of the mesh.
-type UntaggedTask struct {
-	Task       *inspect.Task
-	Definition *inspect.Definition
+// Untagged returns a task without the tag of the mesh for each task definition that has one, and the number of tasks with the tag.
+func Untagged(tasks []*inspect.Task) (byDefinition map[string]*inspect.Task, tagged int) {
+	byDefinition = map[string]*inspect.Task{}
+	for _, t := range tasks {
+		if HasMeshTag(t.Tags) {
+			tagged++
+		} else {
+			byDefinition[t.TaskDefinitionARN] = t
+		}
+	}
+	return byDefinition, tagged
 }
 
 // HasMeshTag reports whether the tags are those of a task or a definition of the mesh.

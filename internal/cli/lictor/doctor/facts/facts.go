@@ -59,6 +59,8 @@ type Facts struct {
 	Services     Services
 	Partitions   Partitions
 	Alarms       Alarms
+	Move         Read[Move]
+	Review       Review
 }
 
 // Options are the flags that select what is checked, and by which limits.
@@ -66,6 +68,7 @@ type Options struct {
 	Cluster, Role, RolePath, Partition string
 	ClientMethod, ServiceMethod        string
 	ExpiresWithin, MinStaleAge         time.Duration
+	Since                              time.Duration // -move ignores what was not observed within this time; 0 for no limit
 	CompareGossip                      bool
 }
 

@@ -85,6 +85,9 @@ type AWS struct {
 // Identified reports whether AWS has accepted the credentials.
 func (a *AWS) Identified() bool { return a.Caller.Err() == nil }
 
+// IsOf reports whether the credentials are known to be of an account.
+func (a *AWS) IsOf(account string) bool { return strings.Contains(a.Caller.Value(), "::"+account+":") }
+
 // RoleARN returns the ARN of a role. A name is in the account of the credentials, and gets no path.
 func (a *AWS) RoleARN(nameOrARN string) string {
 	if arn.IsARN(nameOrARN) {

@@ -15,6 +15,7 @@ import (
 	"github.com/aws/smithy-go"
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/cli/awscreds"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/reason"
 )
@@ -116,4 +117,13 @@ func awsCode(err smithy.APIError) finding.Code {
 		return finding.AWSThrottles
 	}
 	return finding.AWSRequestFailed
+}
+
+// WhyNoCredentials shortens awscreds.ErrNoCredentials, unless the person can renew them. The SDK's text for a machine without any
+// is long.
+func WhyNoCredentials(err error) error {
+	if awscreds.NeedsLogin(err) {
+		return err
+	}
+	return awscreds.ErrNoCredentials
 }

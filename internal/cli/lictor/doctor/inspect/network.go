@@ -2,14 +2,10 @@ package inspect
 
 import (
 	"cmp"
-	"context"
 	"fmt"
-	"net/url"
+	"maps"
 	"slices"
-	"strconv"
 	"strings"
-
-	"github.com/lictor/lictor/internal/lib/awsapi"
 )
 
 // NetworkInterface is a network interface in the format of the EC2 API.
@@ -83,48 +79,13 @@ type Network struct {
 	groups     map[string]SecurityGroup
 }
 
-const maxFilterValues = 200 // in a request of the EC2 API
-
-// Read reads the network interfaces with the given values of filter, and their security groups.
-func (n *Network) Read(ctx context.Context, ec2 *awsapi.Service, filter string, values []string) error {
-	var unknown []string
-	for some := range slices.Chunk(values, maxFilterValues) {
-		form := url.Values{"Filter.1.Name": {filter}}
-		for i, value := range some {
-			form.Set("Filter.1.Value."+strconv.Itoa(i+1), value)
-		}
-		var page struct {
-			Interfaces []NetworkInterface `xml:"networkInterfaceSet>item"`
-		}
-		if err := ec2.EC2(ctx, "DescribeNetworkInterfaces", form, &page); err != nil {
-			return err
-		}
-		for _, i := range page.Interfaces {
-			n.Add(i)
-			for _, id := range i.Groups {
-				if _, known := n.groups[id]; !known && !slices.Contains(unknown, id) {
-					unknown = append(unknown, id)
-				}
-			}
-		}
-	}
-	for some := range slices.Chunk(unknown, maxFilterValues) {
-		form := url.Values{}
-		for i, id := range some {
-			form.Set("GroupId."+strconv.Itoa(i+1), id)
-		}
-		var page struct {
-			Groups []SecurityGroup `xml:"securityGroupInfo>item"`
-		}
-		if err := ec2.EC2(ctx, "DescribeSecurityGroups", form, &page); err != nil {
-			return err
-		}
-		for _, g := range page.Groups {
-			n.SetGroup(g)
-		}
-	}
-	return nil
+// Clone returns a copy to which more can be added.
+func (n *Network) Clone() Network {
+	return Network{interfaces: slices.Clone(n.interfaces), byID: maps.Clone(n.byID), groups: maps.Clone(n.groups)}
 }
+
+// HasGroup reports whether a security group was read.
+func (n *Network) HasGroup(id string) bool { return n.groups[id].ID != "" }
 
 // Add adds a network interface, unless it is known.
 func (n *Network) Add(i NetworkInterface) {
@@ -147,7 +108,8 @@ func (n *Network) SetGroup(g SecurityGroup) {
 
 // Interface returns the network interface with an ID, nil unless it and all its security groups were read.
 func (n *Network) Interface(id string) *NetworkInterface {
-	if i := n.byID[id]; i != nil && len(i.Groups) > 0 && n.HasGroupsOf(i) {
+	isUnread := func(group string) bool { return !n.HasGroup(group) }
+	if i := n.byID[id]; i != nil && len(i.Groups) > 0 && !slices.ContainsFunc(i.Groups, isUnread) {
 		return i
 	}
 	return nil
@@ -176,19 +138,15 @@ func (n *Network) Name(peer string) string {
 	return peer
 }
 
-// Find returns the first network interface that matches, nil if there is none with security groups.
-func (n *Network) Find(matches func(NetworkInterface) bool) *NetworkInterface {
-	i := slices.IndexFunc(n.interfaces, func(i *NetworkInterface) bool { return len(i.Groups) > 0 && matches(*i) })
-	if i < 0 {
-		return nil
-	}
-	return n.interfaces[i]
-}
-
 // Peer returns the network interface at an address, as seen from the VPC of from. Different VPCs may have the same
 // private addresses.
 func (n *Network) Peer(from *NetworkInterface, addr string) *NetworkInterface {
-	return n.Find(func(i NetworkInterface) bool { return i.VPC == from.VPC && slices.Contains(i.Addresses, addr) })
+	for _, i := range n.interfaces {
+		if len(i.Groups) > 0 && i.VPC == from.VPC && slices.Contains(i.Addresses, addr) {
+			return i
+		}
+	}
+	return nil
 }
 
 // Verdict is the effect of security groups on a connection.
@@ -241,9 +199,4 @@ func (n *Network) Openings(own *NetworkInterface, ports []int) (all []string) {
 		}
 	}
 	return all
-}
-
-// HasGroupsOf reports whether all security groups of a network interface were read.
-func (n *Network) HasGroupsOf(own *NetworkInterface) bool {
-	return !slices.ContainsFunc(own.Groups, func(id string) bool { return n.groups[id].ID == "" })
 }

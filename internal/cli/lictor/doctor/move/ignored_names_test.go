@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/observed"
@@ -12,7 +13,7 @@ import (
 // scraper has the name of api, and finds its tasks in DNS. The table was written at index 10.
 func TestMove_IgnoredNames(t *testing.T) {
 	const stays, restart = "api 6: its old path has to stay: scraper has its names, and calls it past the mesh", "--force-new-deployment"
-	table, err := decodeEntry([]byte(`{"Kind": "proxy-defaults", "Name": "global", "ModifyIndex": 10}`))
+	table, err := inspect.DecodeEntry([]byte(`{"Kind": "proxy-defaults", "Name": "global", "ModifyIndex": 10}`))
 	if err != nil {
 		t.Fatal(err)
 	}

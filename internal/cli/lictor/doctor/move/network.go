@@ -1,14 +1,12 @@
 package move
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
-	"github.com/hashicorp/consul/api"
-
+	"github.com/lictor/lictor/internal/cli/lictor/doctor/facts"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/errs"
@@ -60,65 +58,65 @@ func (n *network) describe(i *inspect.NetworkInterface) string {
 	return i.Owner()
 }
 
-// readNetwork reads the security groups of the services' tasks, their other members, and the owners of the addresses in the reports.
-func (r *reader) readNetwork(ctx context.Context, m *moveState) error {
-	n := &m.network
-	if err := r.readInterfaceIDs(ctx, m); err != nil {
-		return err
-	}
-	ec2, err := awsapi.New(ctx, r.AWS.Config, "ec2", "")
-	if err != nil {
-		return err
-	}
+// Needs has the IDs of what the last step needs from AWS. Groups are known only after the rest was read.
+type Needs struct{ Interfaces, Addresses, Definitions, Groups []string }
 
-	var ids, addresses []string
+// NeedsOf returns what the facts refer to.
+func NeedsOf(f *facts.Facts) (needs Needs) {
+	m := newState(f)
+	n := &m.network
 	for _, s := range m.services {
-		ids = append(ids, n.owned[s.owner()]...)
+		needs.Interfaces = append(needs.Interfaces, n.owned[s.owner()]...)
 		for _, o := range slices.Concat(s.sockets.Callers, s.sockets.Destinations) {
-			ids = append(ids, n.owned[n.ownerOf(o)]...)
-			addresses = append(addresses, o.Address.String())
+			needs.Interfaces = append(needs.Interfaces, n.owned[n.ownerOf(o)]...)
+			needs.Addresses = append(needs.Addresses, o.Address.String())
+		}
+		for _, t := range s.tasks {
+			if s.proxyOf(t) != nil {
+				needs.Definitions = append(needs.Definitions, t.TaskDefinitionARN)
+			}
+		}
+		for _, rule := range s.bypasses {
+			needs.Groups = append(needs.Groups, rule.Group)
+		}
+		for _, rule := range s.exceptions {
+			if rule.HasGroupPeer() { // for its name; a request by ID fails for a group of another account
+				needs.Groups = append(needs.Groups, rule.Peer)
+			}
 		}
 	}
-	if err := n.Read(ctx, ec2, "network-interface-id", inspect.Unique(ids)); err != nil {
-		return err
-	}
-	if err := n.Read(ctx, ec2, "addresses.private-ip-address", inspect.Unique(addresses)); err != nil {
-		return err
-	}
+	return needs
+}
 
+// addNetwork adds what AWS has reported, up to the first fact that is missing.
+func (m *moveState) addNetwork(f *facts.Facts) (err error) {
+	n := &m.network
+	if err := m.addInterfaceIDs(f); err != nil {
+		return err
+	}
+	if n.Network, err = f.Network.EC2.Get(); err != nil {
+		return err
+	}
 	for _, s := range m.services {
-		if err := r.readExposures(ctx, n, s); err != nil {
+		if err := s.addExposures(f, n); err != nil {
 			return err
 		}
 	}
 	m.classifyRules()
-	var groups []string
-	for rule := range n.bypasses {
-		groups = append(groups, rule.Group)
-	}
-	for _, s := range m.services {
-		for _, rule := range s.exceptions {
-			if rule.HasGroupPeer() { // for its name; a request by ID fails for a group of another account
-				groups = append(groups, rule.Peer)
-			}
-		}
-	}
-	return n.Read(ctx, ec2, "group-id", inspect.Unique(groups))
+
+	// The members come last. A task that EC2 returns only among them could add a bypass in a group whose members are unknown.
+	n.Network, err = f.Network.Members.Get()
+	return err
 }
 
-// readInterfaceIDs finds the network interfaces of all tasks in the ECS clusters of the services.
-func (r *reader) readInterfaceIDs(ctx context.Context, m *moveState) error {
+// addInterfaceIDs finds the network interfaces of all tasks in the ECS clusters of the services.
+func (m *moveState) addInterfaceIDs(f *facts.Facts) error {
 	n := &m.network
 	n.services = map[string]*movingService{}
 	n.owned = map[observed.Owner][]string{}
-	var clusters []string
-	for _, s := range m.services {
-		clusters = append(clusters, s.origin.Cluster)
-	}
-
-	for _, cluster := range inspect.Unique(clusters) {
+	for _, cluster := range f.Move.Value().Clusters {
 		for _, status := range []string{"RUNNING", "STOPPED"} {
-			tasks, err := r.ecs.Tasks(ctx, r.ecsClient, cluster, status)
+			tasks, err := f.ECS.TasksIn(cluster, status)
 			if err != nil {
 				return err
 			}
@@ -136,20 +134,20 @@ func (r *reader) readInterfaceIDs(ctx context.Context, m *moveState) error {
 	return nil
 }
 
-// readExposures finds where the tasks of s can be called past the mesh. A task without an instance is starting, or holds back step 2.
-func (r *reader) readExposures(ctx context.Context, n *network, s *movingService) error {
+// addExposures finds where the tasks of s can be called past the mesh. A task without an instance is starting, or holds back step 2.
+func (s *movingService) addExposures(f *facts.Facts, n *network) error {
 	for _, t := range s.tasks {
-		i := slices.IndexFunc(s.proxies, func(p *api.AgentService) bool { return p.Meta["task-id"] == t.ID() })
-		if i < 0 {
+		proxy := s.proxyOf(t)
+		if proxy == nil {
 			continue
 		}
-		definition, err := r.ecs.Definition(ctx, r.ecsClient, t.TaskDefinitionARN)
+		definition, err := f.ECS.Definitions[t.TaskDefinitionARN].Get()
 		if err != nil {
 			return err
 		}
 		config := definition.MeshConfig()
 		s.relaysOutside = config != nil && config.Application.Listen != "" && config.Application.Outside != ecsconfig.OutsideClosed
-		ports := inspect.ApplicationPorts(t, inspect.RegisteredPorts(t, s.proxies[i]), config)
+		ports := inspect.ApplicationPorts(t, inspect.RegisteredPorts(t, proxy), config)
 		if t.HasServiceConnect() {
 			ports = append(ports, s.origin.IngressPorts...)
 		}

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hashicorp/consul/api"
-
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
 	"github.com/lictor/lictor/internal/diagnosis/clusterdiag"
 	"github.com/lictor/lictor/internal/lib/awsapi"
@@ -176,7 +174,7 @@ func (s *movingService) explainCommand(caller string) string {
 func (m *moveState) withoutInstance(s *movingService) (unhealthy, starting int) {
 	for _, t := range s.tasks {
 		switch age := m.now.Sub(time.Unix(int64(t.CreatedAt), 0)); {
-		case slices.ContainsFunc(s.proxies, func(p *api.AgentService) bool { return p.Meta["task-id"] == t.ID() }):
+		case s.proxyOf(t) != nil:
 		case age.Abs() < clusterdiag.StartGrace:
 			starting++
 		default:

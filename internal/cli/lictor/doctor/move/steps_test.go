@@ -127,7 +127,7 @@ func TestMove_LateCaller(t *testing.T) {
 		`"Sources": [{"Name": "web", "Action": "allow"}]`: true,
 		`"Sources": [{"Name": "*", "Action": "deny"}]`:    true,
 	} {
-		e, err := decodeEntry([]byte(`{"Kind": "service-intentions", "Name": "db", ` + fields + "}"))
+		e, err := inspect.DecodeEntry([]byte(`{"Kind": "service-intentions", "Name": "db", ` + fields + "}"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -143,7 +143,7 @@ func TestMove_LateCaller(t *testing.T) {
 
 // The servers omit the default scope of a source.
 func TestMove_StoredDenial(t *testing.T) {
-	e, err := decodeEntry([]byte(`{"Kind": "service-intentions", "Name": "db", "Sources": [{"Name": "job", "Action": "deny"}]}`))
+	e, err := inspect.DecodeEntry([]byte(`{"Kind": "service-intentions", "Name": "db", "Sources": [{"Name": "job", "Action": "deny"}]}`))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/facts"
-	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
 	"github.com/lictor/lictor/internal/model/finding"
 )
 
@@ -21,7 +20,7 @@ func alarms(r report, f *facts.Facts) {
 		r.skip(finding.SkippedAsUnneeded, "the region has no CloudWatch alarms of managed servers")
 	}
 
-	byServers := map[string][]inspect.Alarm{}
+	byServers := map[string][]facts.Alarm{}
 	for _, alarm := range all {
 		byServers[alarm.Servers] = append(byServers[alarm.Servers], alarm)
 	}
@@ -31,7 +30,7 @@ func alarms(r report, f *facts.Facts) {
 }
 
 // recipients gives advice if none of the alarms of a control plane notifies anybody.
-func recipients(r report, servers string, alarms []inspect.Alarm, subscribed map[string]facts.Read[bool]) {
+func recipients(r report, servers string, alarms []facts.Alarm, subscribed map[string]facts.Read[bool]) {
 	var enabled []string
 	reason := "they have no action"
 	for _, alarm := range alarms {
@@ -42,7 +41,7 @@ func recipients(r report, servers string, alarms []inspect.Alarm, subscribed map
 		}
 	}
 
-	delivers := func(action string) bool { return !inspect.IsTopic(action) || subscribed[action].Value() }
+	delivers := func(action string) bool { return !facts.IsTopic(action) || subscribed[action].Value() }
 	if n := slices.IndexFunc(enabled, delivers); n >= 0 {
 		r.ok("an alarm of %s notifies %s", servers, enabled[n])
 		return

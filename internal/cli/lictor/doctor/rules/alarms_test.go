@@ -8,7 +8,6 @@ import (
 	"github.com/aws/smithy-go"
 
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/facts"
-	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
 )
 
 func TestAlarms_Recipients(t *testing.T) {
@@ -17,27 +16,27 @@ func TestAlarms_Recipients(t *testing.T) {
 	subscribed := map[string]facts.Read[bool]{
 		topic + "confirmed": facts.Of(true, nil), topic + "pending": facts.Of(false, nil), topic + "foreign": facts.Of(false, denied),
 	}
-	alarm := func(actions ...string) inspect.Alarm {
-		return inspect.Alarm{Servers: "prod", Actions: actions, Enabled: true}
+	alarm := func(actions ...string) facts.Alarm {
+		return facts.Alarm{Servers: "prod", Actions: actions, Enabled: true}
 	}
-	disabled := inspect.Alarm{Servers: "prod", Actions: []string{topic + "confirmed"}}
-	other := inspect.Alarm{Servers: "a-test", Actions: []string{topic + "confirmed"}, Enabled: true}
+	disabled := facts.Alarm{Servers: "prod", Actions: []string{topic + "confirmed"}}
+	other := facts.Alarm{Servers: "a-test", Actions: []string{topic + "confirmed"}, Enabled: true}
 
 	for _, c := range []struct {
 		name                    string
-		alarms                  []inspect.Alarm
+		alarms                  []facts.Alarm
 		err                     error
 		wantResults, wantAdvice string
 	}{
 		{name: "no alarm", wantResults: "skipped"},
 		{name: "no permission", err: denied, wantResults: "skipped"},
-		{name: "no action", alarms: []inspect.Alarm{alarm(), alarm()}, wantAdvice: "no action"},
-		{name: "disabled", alarms: []inspect.Alarm{disabled, alarm()}, wantAdvice: "disabled"},
-		{name: "not confirmed", alarms: []inspect.Alarm{alarm(topic + "pending")}, wantAdvice: "pending has no confirmed subscription"},
-		{name: "one of several", alarms: []inspect.Alarm{alarm(), alarm(topic+"foreign", topic+"confirmed")}, wantResults: "ok"},
-		{name: "a function", alarms: []inspect.Alarm{alarm("arn:aws:lambda:us-west-2:123456789012:function:page")}, wantResults: "ok"},
-		{name: "an unreadable topic", alarms: []inspect.Alarm{alarm(topic+"pending", topic+"foreign")}, wantResults: "skipped"},
-		{name: "only another cluster has one", alarms: []inspect.Alarm{other, alarm()}, wantResults: "ok", wantAdvice: "alarms of prod"},
+		{name: "no action", alarms: []facts.Alarm{alarm(), alarm()}, wantAdvice: "no action"},
+		{name: "disabled", alarms: []facts.Alarm{disabled, alarm()}, wantAdvice: "disabled"},
+		{name: "not confirmed", alarms: []facts.Alarm{alarm(topic + "pending")}, wantAdvice: "pending has no confirmed subscription"},
+		{name: "one of several", alarms: []facts.Alarm{alarm(), alarm(topic+"foreign", topic+"confirmed")}, wantResults: "ok"},
+		{name: "a function", alarms: []facts.Alarm{alarm("arn:aws:lambda:us-west-2:123456789012:function:page")}, wantResults: "ok"},
+		{name: "an unreadable topic", alarms: []facts.Alarm{alarm(topic+"pending", topic+"foreign")}, wantResults: "skipped"},
+		{name: "only another cluster has one", alarms: []facts.Alarm{other, alarm()}, wantResults: "ok", wantAdvice: "alarms of prod"},
 	} {
 		f := &facts.Facts{Checks: []facts.Check{facts.CheckAlarms}, Alarms: facts.Alarms{All: facts.Of(c.alarms, c.err), Subscribed: subscribed}}
 		f.AWS.Caller = facts.Of("arn:aws:iam::123456789012:user/reader", nil)

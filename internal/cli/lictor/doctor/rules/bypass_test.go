@@ -61,7 +61,7 @@ func TestBypasses_SecurityGroups(t *testing.T) {
 		}
 
 		proxies := []*api.AgentService{sidecarOf("api", map[string]any{"outside": tc.outside})}
-		f := &facts.Facts{ECS: facts.ECS{Deployments: []*facts.Deployment{one}}, Network: facts.Network{EC2: facts.Of(&n, nil)}}
+		f := &facts.Facts{ECS: facts.ECS{Deployments: []*facts.Deployment{one}}, Network: facts.Network{EC2: facts.Of(n, nil)}}
 		got := resultsOf(func(r report) {
 			bypasses(r, f, proxiesWithNames([]configentry.Name{{Name: "api", Service: "api"}}, proxies))
 		})

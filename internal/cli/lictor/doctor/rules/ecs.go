@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -203,10 +204,13 @@ func taskTags(r report, f *facts.Facts) {
 	}
 
 	r = r.aboutThe(finding.AboutECSCluster, taskmeta.ResourceName(cluster))
-	tags, err := f.ECS.Tags.Get()
-	for _, u := range tags.Untagged {
-		if facts.HasMeshTag(u.Definition.Tags) {
-			droppedTags(r, cluster, u.Task)
+	running, err := f.ECS.TasksIn(taskmeta.ResourceName(cluster), taskmeta.Running)
+	untagged, tagged := facts.Untagged(running)
+	for _, name := range slices.Sorted(maps.Keys(untagged)) {
+		definition := f.ECS.Definitions[name]
+		err = cmp.Or(err, definition.Err())
+		if err == nil && facts.HasMeshTag(definition.Value().Tags) {
+			droppedTags(r, cluster, untagged[name])
 		}
 	}
 	switch {
@@ -217,7 +221,7 @@ func taskTags(r report, f *facts.Facts) {
 		r.fail(err, "cannot read the tasks of cluster %s", cluster)
 	case r.isEmpty():
 		r.ok("checked %s in ECS cluster %s: no task is missing the tag consul.hashicorp.com/mesh that its task definition sets",
-			plural.Count(tags.Tagged, "task"), cluster)
+			plural.Count(tagged, "task"), cluster)
 	}
 }
 

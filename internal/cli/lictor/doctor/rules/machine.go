@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/lictor/lictor/internal/cli/awscreds"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/facts"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
 	"github.com/lictor/lictor/internal/model/finding"
@@ -52,7 +53,7 @@ func ownTask(r report, f *facts.Facts) {
 func credentials(r report, f *facts.Facts) {
 	r = r.about(thisMachine)
 	_, err := f.AWS.Region.Get()
-	switch missing := errors.Is(err, inspect.ErrNoCredentials); {
+	switch missing := errors.Is(err, awscreds.ErrNoCredentials); {
 	case err == nil:
 		callerIdentity(r, f)
 	case missing && f.Own.Task != nil:
@@ -61,7 +62,7 @@ func credentials(r report, f *facts.Facts) {
 		r.add(finding.CredentialsMissing, values{"error": err})
 	case missing:
 		r.skip(finding.SkippedForAWSAccess, "%v", inspect.WhyNoCredentials(err))
-	case errors.Is(err, inspect.ErrNoRegion):
+	case errors.Is(err, awscreds.ErrNoRegion):
 		r.add(finding.RegionMissing, nil)
 	default:
 		r.add(finding.AWSConfigInvalid, values{"error": err})

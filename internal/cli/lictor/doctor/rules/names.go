@@ -109,7 +109,7 @@ func proxiesWithNames(table []configentry.Name, proxies []*api.AgentService) map
 // bypasses finds the services with names whose applications can be called past the mesh. Security groups that were not read count as
 // open, and the check network has reported that.
 func bypasses(r report, f *facts.Facts, proxies map[configentry.Service][]*api.AgentService) {
-	n := cmp.Or(f.Network.EC2.Value(), &inspect.Network{})
+	n := f.Network.EC2.Value()
 	running := map[configentry.Service][]*facts.Deployment{}
 	var mesh []*inspect.NetworkInterface
 	for _, d := range f.ECS.Deployments {
@@ -129,7 +129,7 @@ func bypasses(r report, f *facts.Facts, proxies map[configentry.Service][]*api.A
 		}
 		var exceptions []inspect.Rule
 		isOpen := false
-		for _, e := range exposuresOf(proxies[service], running[service], n) {
+		for _, e := range exposuresOf(proxies[service], running[service], &n) {
 			if e.Interface == nil {
 				isOpen = true
 				continue

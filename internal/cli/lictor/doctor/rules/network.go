@@ -28,9 +28,9 @@ func network(r report, f *facts.Facts) {
 		return
 	}
 
-	paths, unknown := pathsOf(f, n)
+	paths, unknown := pathsOf(f, &n)
 	for _, p := range paths {
-		securityGroups(r, n, p)
+		securityGroups(r, &n, p)
 	}
 	if r.isEmpty() {
 		r.skip(finding.SkippedAsUndecidable, "no security groups to check: the network interfaces of the tasks or their destinations "+

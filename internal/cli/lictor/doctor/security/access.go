@@ -14,8 +14,8 @@ import (
 const shownEntries = 10
 
 // showAccess prints who can obtain which access.
-func (r *reviewer) showAccess(report *review.Report) {
-	out := r.Env.Out
+func (c Config) showAccess(report *review.Report) {
+	out := c.Env.Out
 	if len(report.Access) == 0 {
 		command.Fprintf(out, "Who can obtain which access: not checked; see the line %s\n\n", review.SetupDrift)
 		return
@@ -35,8 +35,8 @@ func (r *reviewer) showAccess(report *review.Report) {
 		} else if seen[e.Method] == 1 {
 			command.Fprintf(out, "\nBy a login with %s\n", e.Method)
 		}
-		if r.All || e.Method == people.Method || seen[e.Method] <= shownEntries {
-			r.showEntry(e)
+		if c.All || e.Method == people.Method || seen[e.Method] <= shownEntries {
+			c.showEntry(e)
 		} else if seen[e.Method] == total[e.Method] {
 			command.Fprintf(out, "  and %d more, which -all prints\n", total[e.Method]-shownEntries)
 		}
@@ -44,8 +44,8 @@ func (r *reviewer) showAccess(report *review.Report) {
 	command.Fprintf(out, "\n")
 }
 
-func (r *reviewer) showEntry(e access.Entry) {
-	out := r.Env.Out
+func (c Config) showEntry(e access.Entry) {
+	out := c.Env.Out
 	for _, who := range e.Who {
 		command.Fprintf(out, "  %s\n", who)
 	}

@@ -2,7 +2,6 @@ package security
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"path"
 	"regexp"
@@ -11,57 +10,12 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
-	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/internal/lib/uuid"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/review"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
-
-// overriddenTask is a task with the overrides of RunTask.
-type overriddenTask struct {
-	inspect.Task
-	Overrides struct {
-		TaskRoleARN        string
-		ContainerOverrides []taskdef.Container
-	}
-}
-
-// describeWithOverrides returns the tasks that ECS knows, by ARN.
-func describeWithOverrides(ctx context.Context, ecs awsapi.ECSClient, cluster string, arns []string) (map[string]*overriddenTask, error) {
-	byARN := map[string]*overriddenTask{}
-	for batch := range slices.Chunk(arns, awsapi.ECSBatch) {
-		var out struct{ Tasks []overriddenTask }
-		if err := ecs.JSON(ctx, awsapi.ECS+"DescribeTasks", map[string]any{"cluster": cluster, "tasks": batch}, &out); err != nil {
-			return nil, err
-		}
-		for i := range out.Tasks {
-			byARN[out.Tasks[i].TaskARN] = &out.Tasks[i]
-		}
-	}
-	return byARN, nil
-}
-
-// withProxy returns the task with its definition as it runs.
-func (t *overriddenTask) withProxy(p review.Proxy, d inspect.Definition) reviewedTask {
-	d.TaskRoleARN, d.ContainerDefinitions = cmp.Or(t.Overrides.TaskRoleARN, d.TaskRoleARN), slices.Clone(d.ContainerDefinitions)
-	for _, o := range t.Overrides.ContainerOverrides {
-		if i := slices.IndexFunc(d.ContainerDefinitions, func(c taskdef.Container) bool { return c.Name == o.Name }); i >= 0 {
-			c := &d.ContainerDefinitions[i]
-			c.Environment = slices.Concat(c.Environment, o.Environment)
-			c.EnvironmentFiles = slices.Concat(c.EnvironmentFiles, o.EnvironmentFiles)
-			if len(o.Command) > 0 {
-				c.Command = o.Command
-			}
-		}
-	}
-	reviewed := reviewedTask{Proxy: p, task: &t.Task, definition: d, config: d.MeshConfig()}
-	if len(p.Ports) == 0 && t.HasServiceConnect() { // a sidecar of 0.4.0 registers as closed all the same
-		reviewed.Ports = inspect.ApplicationPorts(&t.Task, nil, reviewed.config)
-	}
-	return reviewed
-}
 
 // tlsSwitches has the safe value of each variable and flag that can disable TLS or its verification.
 var tlsSwitches = map[string]bool{

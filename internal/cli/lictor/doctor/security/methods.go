@@ -1,7 +1,6 @@
 package security
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strconv"
@@ -9,6 +8,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/cli/lictor/doctor/facts"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
 	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/model/authmethod"
@@ -36,19 +36,13 @@ var weaknessLines = map[aclsetup.WeaknessKind]struct {
 }
 
 // reviewMethods completes the lines about auth methods.
-func (r *reviewer) reviewMethods(ctx context.Context, report *review.Report) {
+func reviewMethods(f *facts.Facts, report *review.Report) {
 	n := 0
 	listings := map[string][]listing{}
 	for _, partition := range report.Partitions {
-		q := inspect.QueryOptions(ctx)
-		q.Partition, q.Namespace = partition, tenancy.Wildcard
-		list, meta, err := r.servers.Client.ACL().AuthMethodList(q)
-		if err == nil && meta.ResultsFilteredByACLs {
-			err = errors.New("the token cannot read all of them")
-		}
-		for _, listed := range list {
-			q.Namespace = listed.Namespace
-			m, _, readErr := r.servers.Client.ACL().AuthMethodRead(listed.Name, q)
+		methods, err := f.Review.Methods[partition].Get()
+		for _, method := range methods {
+			m, readErr := method.Get()
 			if m != nil {
 				n++
 				readErr = reviewMethod(report.Lines, m, listings)

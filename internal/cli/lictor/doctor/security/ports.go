@@ -1,12 +1,8 @@
 package security
 
 import (
-	"context"
-
-	"github.com/aws/aws-sdk-go-v2/aws"
-
+	"github.com/lictor/lictor/internal/cli/lictor/doctor/facts"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
-	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/review"
 )
@@ -23,27 +19,16 @@ func portLines(p review.Proxy) (ids []review.ID) {
 }
 
 // reviewPorts reports the ports without mutual TLS that a security group opens to any source.
-func reviewPorts(ctx context.Context, lines review.Lines, config aws.Config, tasks []reviewedTask) {
-	var ids []string
-	for i := range tasks {
-		if id := tasks[i].task.NetworkInterface(); id != "" {
-			ids = append(ids, id)
-		}
-	}
-	var n inspect.Network
-	ec2, err := awsapi.New(ctx, config, "ec2", "")
-	if err == nil {
-		err = n.Read(ctx, ec2, "network-interface-id", inspect.Unique(ids))
-	}
+func reviewPorts(lines review.Lines, ec2 facts.Read[inspect.Network], tasks []reviewedTask) {
+	n, err := ec2.Get()
 	why := "EC2 did not return them"
 	if err != nil {
 		why = inspect.Describe(err)
 	}
 	for i := range tasks {
 		t := &tasks[i]
-		id := t.task.NetworkInterface()
-		own := n.Find(func(i inspect.NetworkInterface) bool { return i.ID == id })
-		if own == nil || !n.HasGroupsOf(own) {
+		own := n.Interface(t.task.NetworkInterface())
+		if own == nil {
 			lines.Report(finding.SecurityGroupsNotReviewed, t.Service, finding.Values{"error": why}, portLines(t.Proxy)...)
 			continue
 		}

@@ -1,19 +1,16 @@
-// Package security implements lictor doctor -security. It adds auth methods and what only AWS knows to the servers' review.
+// Package security judges the facts of lictor doctor -security. It adds auth methods and what only AWS knows to the servers' review.
 package security
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/hashicorp/consul/api"
-
+	"github.com/lictor/lictor/internal/cli/lictor/doctor/facts"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/model/finding"
@@ -23,45 +20,33 @@ import (
 // shownFindings is the number of findings of a line that are printed without -all.
 const shownFindings = 3
 
-// Config is what a review needs.
+// Config selects what is accepted and printed.
 type Config struct {
-	Env         *command.Env
-	Connect     func(context.Context) (*inspect.Endpoint, error) // to the servers
-	Credentials inspect.Credentials
-	Region      string // of AWS; "" for that of a registered task
-	Accepted    review.Acceptances
-	All         bool // print all findings and entries
-	JSON        bool
+	Env      *command.Env
+	Accepted review.Acceptances
+	All      bool // print all findings and entries
+	JSON     bool
 }
 
-// reviewer is a review in progress.
-type reviewer struct {
-	Config
-	servers *inspect.Endpoint
-	aws     *inspect.Account // nil without credentials or tasks
-	ecs     inspect.ECSCache
-}
-
-// Run prints the review. The error is the exit code 1 if a requirement is not met, else 2 if one was not checked.
-func Run(ctx context.Context, c Config) error {
-	r := &reviewer{Config: c}
-	report, err := r.readReview(ctx)
+// Show prints the review. The error is the exit code 1 if a requirement is not met, else 2 if one was not checked.
+func Show(f *facts.Facts, c Config) error {
+	report, err := complete(f)
 	if err != nil {
 		return err
 	}
-	r.reviewMethods(ctx, report)
-	r.reviewTasks(ctx, report)
-	for _, l := range report.Lines {
-		if l.Evidence == "" && len(l.Findings) == 0 {
-			report.Lines.Report(finding.LineOfOtherRelease, "release", nil, l.ID)
+
+	outcomes, err := c.Accepted.Apply(report.Lines)
+	for _, o := range outcomes {
+		if message := o.Message(); message != "" { // the value matches nothing, or lacks a digest
+			command.Fprintf(c.Env.Err, "%s\n", message)
 		}
 	}
-	if err := r.accept(report.Lines); err != nil {
+	if err != nil {
 		return err
 	}
 	worst := report.Lines.Conclude()
-	if r.JSON {
-		out := json.NewEncoder(r.Env.Out)
+	if c.JSON {
+		out := json.NewEncoder(c.Env.Out)
 		out.SetIndent("", "  ")
 		out.SetEscapeHTML(false)
 		err = out.Encode(map[string]any{
@@ -70,7 +55,7 @@ func Run(ctx context.Context, c Config) error {
 			"RevokedPeople": append([]string{}, report.RevokedPeople...), "Advice": report.Advice,
 		})
 	} else {
-		r.showReview(report)
+		c.showReview(report)
 	}
 	switch {
 	case err != nil, worst == review.Met, worst == review.Accepted:
@@ -81,15 +66,11 @@ func Run(ctx context.Context, c Config) error {
 	return command.ExitCode(1)
 }
 
-// readReview returns the servers' report, with a line for each requirement that they or this program know.
-func (r *reviewer) readReview(ctx context.Context) (*review.Report, error) {
-	var report review.Report
-	var err error
-	if r.servers, err = r.Connect(ctx); err == nil {
-		_, err = r.servers.Call(ctx, http.MethodGet, review.Path, nil, nil, &report)
-	}
-	switch status, _ := errors.AsType[api.StatusError](err); {
-	case status.Code == http.StatusNotFound:
+// complete returns a completed copy of the servers' report, with a line for each requirement that they or this program know.
+func complete(f *facts.Facts) (*review.Report, error) {
+	report := f.Review.Report.Value()
+	switch err := cmp.Or(f.Servers.Invalid, f.Review.Report.Err()); {
+	case inspect.NoRoute(err):
 		return nil, errors.New("nothing was reviewed: this agent or the leader is too old for -security; upgrade it")
 	case inspect.Denied(err):
 		return nil, fmt.Errorf("nothing was reviewed: log in as a viewer, or use a token with operator:read: %w", err)
@@ -97,7 +78,13 @@ func (r *reviewer) readReview(ctx context.Context) (*review.Report, error) {
 		failure := inspect.Failure("nothing was reviewed", err)
 		return nil, fmt.Errorf("%s; %s", failure.What, failure.Remedy)
 	case len(report.Lines) == 0 || slices.Contains(report.Lines, nil):
-		return nil, fmt.Errorf("nothing was reviewed: the response of %s is not a review", r.servers.URL.Redacted())
+		return nil, fmt.Errorf("nothing was reviewed: the response of %s is not a review", f.Servers.URL.Redacted())
+	}
+
+	report.Lines = slices.Clone(report.Lines)
+	for i, l := range report.Lines {
+		report.Lines[i] = new(*l)
+		report.Lines[i].Findings = slices.Clone(l.Findings)
 	}
 	for _, l := range review.Requirements() {
 		if sent := report.Lines.Find(l.ID); sent == nil {
@@ -106,23 +93,20 @@ func (r *reviewer) readReview(ctx context.Context) (*review.Report, error) {
 			sent.Requirement = l.Requirement
 		}
 	}
+
+	reviewMethods(f, &report)
+	reviewTasks(f, &report)
+	for _, l := range report.Lines {
+		if l.Evidence == "" && len(l.Findings) == 0 {
+			report.Lines.Report(finding.LineOfOtherRelease, "release", nil, l.ID)
+		}
+	}
 	return &report, nil
 }
 
-// accept applies -accept, and reports the values that match nothing or lack a digest.
-func (r *reviewer) accept(lines review.Lines) error {
-	outcomes, err := r.Accepted.Apply(lines)
-	for _, o := range outcomes {
-		if message := o.Message(); message != "" {
-			command.Fprintf(r.Env.Err, "%s\n", message)
-		}
-	}
-	return err
-}
-
 // showAdvice prints the rules about paths that a request can bypass. Servers that have found none send an empty list.
-func (r *reviewer) showAdvice(advice []review.Advice) {
-	out := r.Env.Out
+func (c Config) showAdvice(advice []review.Advice) {
+	out := c.Env.Out
 	if advice == nil {
 		command.Fprintf(out, "\nRules about paths were not reviewed, since the servers are of an earlier release.\n")
 	}
@@ -137,16 +121,16 @@ func (r *reviewer) showAdvice(advice []review.Advice) {
 	}
 }
 
-func (r *reviewer) showReview(report *review.Report) {
-	out, count := r.Env.Out, map[review.Status]int{}
+func (c Config) showReview(report *review.Report) {
+	out, count := c.Env.Out, map[review.Status]int{}
 	command.Fprintf(out, "Security review of %s at %s; all namespaces of the partitions: %s\n\n", report.Datacenter,
 		report.Time.Format(time.RFC3339), cmp.Or(strings.Join(report.Partitions, ", "), "none"))
-	r.showAccess(report)
+	c.showAccess(report)
 	for _, l := range report.Lines {
 		count[l.Status]++
 		command.Fprintf(out, "%-12s %-20s %s (%s)\n", l.Status, l.ID, l.Requirement, cmp.Or(l.Evidence, "nothing examined"))
 		shown := l.Findings
-		if !r.All {
+		if !c.All {
 			shown = shown[:min(len(shown), shownFindings)]
 		}
 		for i, f := range shown {
@@ -171,7 +155,7 @@ func (r *reviewer) showReview(report *review.Report) {
 			command.Fprintf(out, "    and %d more, which -all prints\n", more)
 		}
 	}
-	r.showAdvice(report.Advice)
+	c.showAdvice(report.Advice)
 	command.Fprintf(out, "\nNo line covers these; review them yourself:\n")
 	for _, text := range review.Manual() {
 		command.Fprintf(out, "  - %s\n", text)

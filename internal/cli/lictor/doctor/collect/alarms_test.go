@@ -1,4 +1,4 @@
-package inspect
+package collect
 
 import (
 	"net/http/httptest"
@@ -9,6 +9,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials"
 
+	"github.com/lictor/lictor/internal/cli/lictor/doctor/facts"
+	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
 	"github.com/lictor/lictor/internal/dev/awslocal"
 )
 
@@ -45,7 +47,7 @@ func TestAlarms_OnLaterPages(t *testing.T) {
 		awslocal.Alarm{Name: "test-no-leader", Namespace: "Lictor/test", Actions: []string{alarmTopics + "b"}, ActionsDisabled: true},
 	)...)
 
-	want := []Alarm{
+	want := []facts.Alarm{
 		{Servers: "prod", Actions: []string{alarmTopics + "a"}, Enabled: true},
 		{Servers: "test", Actions: []string{alarmTopics + "b"}},
 	}
@@ -70,10 +72,10 @@ func TestHasSubscriber(t *testing.T) {
 
 func TestAlarms_WithoutPermission(t *testing.T) {
 	_, account := localAccount(t, "ecs:ListTasks")
-	if _, err := account.Alarms(t.Context()); !AccessDenied(err) {
+	if _, err := account.Alarms(t.Context()); !inspect.AccessDenied(err) {
 		t.Errorf("Alarms() returns %v, want a denial", err)
 	}
-	if _, err := account.HasSubscriber(t.Context(), alarmTopics+"a"); !AccessDenied(err) {
+	if _, err := account.HasSubscriber(t.Context(), alarmTopics+"a"); !inspect.AccessDenied(err) {
 		t.Errorf("HasSubscriber() returns %v, want a denial", err)
 	}
 }
