@@ -27,6 +27,7 @@ type callKind int
 const (
 	httpCall callKind = iota
 	grpcCall
+	tcpCall  // has a connection of its own, whose protocol the proxies do not read
 	longPoll // a fifth of them are abandoned
 	botCall  // gets 501
 	scan     // gets 404
@@ -54,6 +55,7 @@ var (
 	busyMesh    = []flow{{from: "storefront", to: "orders", calls: 3, interval: time.Second}}
 	busyPublic  = chain[:1]
 	grpcMesh    = []flow{{from: "orders", to: "payments", kind: grpcCall, calls: 2, interval: time.Second}}
+	tcpMesh     = []flow{{from: "storefront", to: "cart", kind: tcpCall, calls: 1, interval: time.Second}}
 	quietMesh   = []flow{{from: "orders", to: "mailer", calls: 1, interval: 30 * time.Second}}
 	quietPublic = []flow{{from: loadBalancer, to: "portal", calls: 1, interval: 30 * time.Second}}
 	pollsMesh   = []flow{{from: "worker", to: "inbox", kind: longPoll, calls: 1, interval: time.Second}}
@@ -63,7 +65,8 @@ var (
 	wholeSystem = slices.Concat(chain, grpcMesh, quietMesh, quietPublic, pollsMesh, pollsPublic, idlePublic)
 
 	usualTasks = map[string]int{
-		"storefront": 2, "orders": 2, "stock": 2, "worker": 3, "payments": 2, "mailer": 1, "portal": 1, "inbox": 1, "landing": 1,
+		"storefront": 2, "orders": 2, "stock": 2, "worker": 3, "payments": 2,
+		"cart": 1, "mailer": 1, "portal": 1, "inbox": 1, "landing": 1,
 	}
 )
 
@@ -99,7 +102,7 @@ func (w *world) call(f *flow, caller *task) callmeter.Result {
 		caller.mesh.waiting[s.id()]++
 	}
 	w.after(result.Took, func() {
-		s.record(result.Errors > 0)
+		s.record(result.Errors > 0 || s.fault == hanging)
 		if caller != nil {
 			caller.mesh.waiting[s.id()]--
 			caller.countOutbound(s, called, &result)
@@ -110,6 +113,9 @@ func (w *world) call(f *flow, caller *task) callmeter.Result {
 
 // failToConnect returns the result of a call that has reached no application.
 func (f *flow) failToConnect(code callstats.Code) callmeter.Result {
+	if f.kind == tcpCall {
+		return callmeter.FailedConnection()
+	}
 	if f.kind != grpcCall {
 		return callmeter.FailedResult(code)
 	}
@@ -123,7 +129,7 @@ func (t *task) countOutbound(s *service, called *task, result *callmeter.Result)
 	cause := callstats.Errors
 	if called == nil {
 		cause = callstats.NoInstance
-	} else if result.Status == 0 {
+	} else if result.Errors > 0 && result.Status == 0 {
 		t.mesh.FailedAttempts(s.id(), called.address+":20000", 1)
 	}
 	t.mesh.Outbound(s.id(), result.Traffic, cause)
@@ -162,6 +168,12 @@ func (w *world) receive(f *flow, caller, called *task) callmeter.Result {
 	f.backoff = 0
 	result := w.respond(f, called)
 	var inbound configentry.Service
+	if f.kind == tcpCall {
+		activity := callstats.Activity{Opened: 1, Received: called.service.fault != hanging}
+		m.Observe(inbound, activity)
+		caller.mesh.Observe(called.service.id(), activity)
+	}
+
 	m.waiting[inbound]++
 	w.after(result.Took, func() {
 		m.waiting[inbound]--
@@ -174,6 +186,8 @@ func (w *world) receive(f *flow, caller, called *task) callmeter.Result {
 func (w *world) respond(f *flow, t *task) callmeter.Result {
 	took := time.Duration(2+w.random.IntN(20)) * time.Millisecond
 	switch fault := t.service.fault; {
+	case f.kind == tcpCall:
+		return callmeter.Result{Traffic: callstats.Traffic{Connections: 1}}
 	case fault == hanging && f.kind == longPoll:
 		return abandoned(pollTime + callDeadline)
 	case fault == hanging:

@@ -17,15 +17,13 @@ const (
 	notFound       fault = "404"
 )
 
-// faultsOf returns the faults that have to fire the alarm. No intention applies to a load balancer, and nothing sees its calls to a
-// service that is meant to have no task.
-func faultsOf(public bool) []fault {
-	faults := []fault{serverErrors, notListening, hanging, noCapacity, badRevision}
-	if public {
-		return faults
-	}
-	return append(faults, scaledToZero, lostIntentions)
-}
+// The faults that have to fire the alarm. No intention applies to a load balancer, and nothing sees its calls to a service that is meant
+// to have no task. The proxies do not see the errors of a TCP service.
+var (
+	meshFaults   = []fault{serverErrors, notListening, hanging, noCapacity, badRevision, scaledToZero, lostIntentions}
+	publicFaults = []fault{serverErrors, notListening, hanging, noCapacity, badRevision}
+	tcpFaults    = []fault{notListening, hanging, noCapacity, scaledToZero, lostIntentions}
+)
 
 // outage is the time from a planted fault until its repair. Its cause may change.
 type outage struct {

@@ -1,7 +1,6 @@
 package diagnosis
 
 import (
-	"slices"
 	"testing"
 	"time"
 
@@ -15,11 +14,15 @@ const recoveryTime = alarmTime + time.Minute
 type place struct {
 	service string
 	flows   []flow
+	faults  []fault
 }
 
 var (
-	quietPlaces = []place{{"mailer", quietMesh}, {"portal", quietPublic}}
-	busyPlaces  = []place{{"storefront", chain}, {"orders", chain}, {"stock", chain}, {"payments", grpcMesh}, {"inbox", pollsPublic}}
+	quietPlaces = []place{{"mailer", quietMesh, meshFaults}, {"portal", quietPublic, publicFaults}}
+	busyPlaces  = []place{
+		{"storefront", chain, publicFaults}, {"orders", chain, meshFaults}, {"stock", chain, meshFaults},
+		{"payments", grpcMesh, meshFaults}, {"inbox", pollsPublic, publicFaults}, {"cart", tcpMesh, tcpFaults},
+	}
 )
 
 func TestFaults_TwoCallsAMinute(t *testing.T) {
@@ -34,9 +37,7 @@ func TestFaults_BusyServices(t *testing.T) {
 
 func testEachFault(t *testing.T, places []place, seeds uint64) {
 	for _, p := range places {
-		public := slices.ContainsFunc(p.flows, func(f flow) bool { return f.from == loadBalancer && f.to == p.service })
-		faults := faultsOf(public)
-		for _, f := range faults[:tier.Rounds(4, len(faults))] {
+		for _, f := range p.faults[:tier.Rounds(4, len(p.faults))] {
 			story := func(w *world) {
 				w.plant(p.service, f)
 				w.run(alarmTime + time.Minute)
@@ -64,7 +65,11 @@ func TestFaults_Random(t *testing.T) {
 // randomOutage plays a fault with two elections. Its cause may change, and an unrelated service may fail too.
 func (w *world) randomOutage() {
 	name := pick(w.random, []string{"storefront", "orders", "stock", "payments", "mailer"})
-	faults := faultsOf(w.isPublic(w.service(name)))
+	faults := meshFaults
+	if w.isPublic(w.service(name)) {
+		faults = publicFaults
+	}
+
 	length := w.between(6*time.Minute, 9*time.Minute)
 	w.plant(name, pick(w.random, faults))
 	w.after(length, func() { w.repair(name) })
@@ -75,7 +80,7 @@ func (w *world) randomOutage() {
 		w.after(w.between(time.Minute, length-time.Minute), func() { w.plant(name, pick(w.random, faults)) })
 	}
 	if w.random.IntN(2) == 0 {
-		w.after(w.between(0, 3*time.Minute), func() { w.plant("portal", pick(w.random, faultsOf(true))) })
+		w.after(w.between(0, 3*time.Minute), func() { w.plant("portal", pick(w.random, publicFaults)) })
 		length += 3 * time.Minute
 		w.after(length, func() { w.repair("portal") })
 	}
