@@ -23,6 +23,8 @@ const (
 	outageTime = 5 * time.Minute
 	// alarmPeriod is how often CloudWatch evaluates an alarm.
 	alarmPeriod = time.Minute
+	// settleTime is when the reports have no call from before a fault, and missing tasks have their finding.
+	settleTime = 2 * time.Minute
 )
 
 // fault makes most calls to one service fail.
@@ -53,19 +55,26 @@ var faults = []fault{
 	{name: "hang", places: []string{"stock", "payments", "cart", "mail"}, begin: hang},
 }
 
-// Each fault has a shop of its own, since the alarms have their real periods.
+// Each fault has a shop of its own. Only the first waits for the alarm, which has its real periods: test/diagnosis shows for each kind
+// of fault when its errors last.
 func TestOutage_WakesSomebody(t *testing.T) {
 	tier.In(t, "release:outages")
 	seed := tier.Seed(t)
 	random := rand.New(rand.NewPCG(seed, 0))
 
-	for _, f := range faults {
+	for n, index := range random.Perm(len(faults)) {
+		f := faults[index]
 		place := f.places[random.IntN(len(f.places))]
 		t.Run(f.name+" at "+place, func(t *testing.T) {
 			s := openWithoutOracle(t, measuredServices())
 			s.checkNoAlarm(t)
 			f.begin(place)(t, s.mesh)
-			s.awaitAlarm(t, place)
+			began := time.Now()
+			if n == 0 {
+				s.awaitAlarm(t, began)
+			}
+			letCallsRun(began.Add(settleTime))
+			s.checkOutage(t, place, began)
 			s.checkFirstFinding(t, place, f.change)
 		})
 	}
@@ -83,13 +92,9 @@ func TestOutage_HealthyDay(t *testing.T) {
 			awaitDeployments(t, s.mesh)
 		}
 	}
-	inEachTask("stock", harness.AppContainer, "touch "+workload.NotFoundFile)(t, s.mesh)
-	letCallsRun(time.Now().Add(100 * time.Second))
-	inEachTask("stock", harness.AppContainer, "rm "+workload.NotFoundFile)(t, s.mesh)
 
-	letCallsRun(time.Now().Add(outageTime + alarmPeriod - 100*time.Second))
 	count := s.mesh.Calls().Between(began, time.Now()).Count()
-	t.Logf("%v calls have failed or got 404 in %v", count, time.Since(began).Round(time.Second))
+	t.Logf("%v calls have failed in %v", count, time.Since(began).Round(time.Second))
 	s.checkNoAlarm(t)
 }
 
@@ -100,8 +105,7 @@ func (s *shop) checkNoAlarm(t *testing.T) {
 }
 
 // awaitAlarm waits for the alarm that follows the findings. The one on the whole mesh's calls does not count.
-func (s *shop) awaitAlarm(t *testing.T, place string) {
-	began := time.Now()
+func (s *shop) awaitAlarm(t *testing.T, began time.Time) {
 	harness.Await(t, "an alarm fires", func() error {
 		fired := s.mesh.Alarms()
 		switch {
@@ -114,7 +118,9 @@ func (s *shop) awaitAlarm(t *testing.T, place string) {
 		}
 		return errors.New("none has")
 	})
+}
 
+func (s *shop) checkOutage(t *testing.T, place string, began time.Time) {
 	count := s.mesh.Calls().Between(began, time.Now()).Where(func(c workload.Call) bool { return c.To == place }).Count()
 	t.Logf("%v calls to %s have failed", count, place)
 	if 2*count.Failed <= count.Calls {

@@ -12,9 +12,6 @@ import (
 // FailFile makes a server fail all calls while it exists in its container. The health check still passes.
 const FailFile = "/run/workload-fail"
 
-// NotFoundFile makes an HTTP server respond to all calls with 404 while it exists in its container.
-const NotFoundFile = "/run/workload-not-found"
-
 // EndStreamsFile makes a gRPC server finish its streams, which last until it exists in its container.
 const EndStreamsFile = "/run/workload-end-streams"
 

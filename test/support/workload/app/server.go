@@ -103,9 +103,7 @@ func (s *server) serveHTTP(listener net.Listener) error {
 		}
 		w.Header().Set(hostnameHeader, s.hostname)
 		w.Header().Set(revisionHeader, s.revision)
-		if _, err := os.Stat(workload.NotFoundFile); err == nil {
-			w.WriteHeader(http.StatusNotFound)
-		} else if err := s.work(); err != nil {
+		if err := s.work(); err != nil {
 			http.Error(w, err.Error(), http.StatusInternalServerError)
 		}
 	})
