@@ -32,3 +32,15 @@ func TestFindings_UnroutedRequests(t *testing.T) {
 		}
 	}
 }
+
+func TestFindings_FailedOutside(t *testing.T) {
+	for kind, want := range map[catalog.Kind]uint64{catalog.KindIngressGateway: 3, catalog.KindAPIGateway: 3, catalog.KindConnectProxy: 0} {
+		m := newMesh(1)
+		m.addTask("edge", "1", "a", works).Kind = kind
+		m.addTask("api", "1", "a", fails)
+		m.upstreams["edge"] = []string{"api"}
+		if got := Findings(m.run("edge", 3)); len(got) != 1 || got[0].FailedOutside != want {
+			t.Errorf("with the caller's kind %s, Findings() = %#v, want one with FailedOutside %d", kind, got, want)
+		}
+	}
+}
