@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"net/url"
 	"slices"
-	"time"
 
 	"github.com/hashicorp/consul/api"
 
@@ -52,46 +51,13 @@ func ReadFindings(r *frame.Request) (all Findings, err error) {
 	return slices.Concat(all.where(func(f *Finding) bool { return !f.Warning }), all.where(func(f *Finding) bool { return f.Warning })), err
 }
 
-// AddPeriods adds since when the leader knows each finding. Pages work without that.
+// AddPeriods adds since when the leader knows each finding. Servers up to 0.5.0 do not send that.
 func (all Findings) AddPeriods(r *frame.Request) {
-	if len(all) == 0 {
-		return
-	}
-	var concerns []struct{ Items []finding.Finding }
-	_, _ = r.Client.Raw().Query("/v1/operator/attention", &concerns, frame.NeedsLeader(r.Once()))
-	periods := map[identity]string{}
-	for _, c := range concerns {
-		for _, i := range c.Items {
-			for _, e := range i.Effects {
-				if !e.Since.IsZero() {
-					effect := finding.Finding{Subject: e.Subject, Source: e.Source, LoadBalancer: e.LoadBalancer}
-					effect.Cause = e.Code.Definition().Cause
-					periods[identityOf(&effect, e.Code)] = frame.FormatPeriod(e.Since, time.Time{}, r.Now())
-					periods[identityOf(&effect, finding.Consequence)] = periods[identityOf(&effect, e.Code)]
-				}
-			}
-			if !i.Since.IsZero() {
-				period := frame.FormatPeriod(i.Since, i.CauseSince, r.Now())
-				periods[identityOf(&i, i.Code)] = period
-				periods[identityOf(&i, "")] = period
-			}
+	for _, f := range all {
+		if !f.Since.IsZero() {
+			f.Period = frame.FormatPeriod(f.Since, f.CauseSince, r.Now())
 		}
 	}
-	for _, f := range all {
-		f.Period = cmp.Or(periods[identityOf(&f.Finding, f.Code)], periods[identityOf(&f.Finding, "")])
-	}
-}
-
-// identity joins a finding with the leader's record of it. Either may be from a server of an earlier release, which sends no code.
-type identity struct {
-	code            finding.Code
-	cause           string
-	subject, source configentry.Service
-	loadBalancer    bool
-}
-
-func identityOf(f *finding.Finding, code finding.Code) identity {
-	return identity{code, f.Cause, Key(f.Partition, f.Namespace, f.Name), KeyOf(f.Source), f.LoadBalancer}
 }
 
 // Folded returns one finding for each problem, the most urgent first.
