@@ -39,6 +39,8 @@ type Polls struct {
 	Quick, Long float64 `json:",omitempty"`
 	// Answered and Abandoned count the long calls, the older ones with less weight.
 	Answered, Abandoned float64 `json:",omitempty"`
+	// Pending counts the abandoned calls since the last answer. They may be the start of a hang.
+	Pending float64 `json:",omitempty"`
 
 	// Each of these can make the abandoned calls unusual.
 	Excess   float64              `json:",omitempty"` // abandoned calls beyond the tolerance, as a cumulative sum
@@ -73,22 +75,24 @@ func (p *Polls) Update(now time.Time, elapsed time.Duration, minute Sample) {
 	}
 
 	manyAbandoned := HealthOf(minute.Abandoned, minute.Calls) != callstats.Healthy
-	p.Slowed = long > 2*p.Long && (p.Slowed || manyAbandoned && p.lacksQuickCalls(quick, long))
+	longRose := long > 2*p.Long+4*math.Sqrt(p.Long)
+	p.Slowed = longRose && (p.Slowed || manyAbandoned && p.lacksQuickCalls(quick, long))
 	p.Excess += (abandoned - p.tolerance()*long) * elapsed.Minutes()
 	p.Excess = min(max(p.Excess, 0), maxExcess+2) // the limit lets it end soon after a repair
-	if p.Slowed {
-		return
-	}
 
-	// The rates follow whatever else happens, as long as few calls are abandoned.
-	if !manyAbandoned || !p.Unusual(now) {
+	// The rates also follow while an old excess remains, as it does for a caller without long polls.
+	if !p.Unusual(now) || !p.Slowed && !manyAbandoned {
 		p.Quick += (quick - p.Quick) * float64(elapsed) / float64(rateMemory)
 		p.Long += (long - p.Long) * float64(elapsed) / float64(rateMemory)
 	}
-	if answered > 0 && !p.Unusual(now) {
+	p.Pending += abandoned * elapsed.Minutes()
+	if p.Unusual(now) {
+		p.Pending = 0
+	} else if answered > 0 {
 		kept := 1 - float64(elapsed)/float64(shareMemory)
 		p.Answered = kept*p.Answered + answered*elapsed.Minutes()
-		p.Abandoned = kept*p.Abandoned + abandoned*elapsed.Minutes()
+		p.Abandoned = kept*p.Abandoned + p.Pending
+		p.Pending = 0
 	}
 }
 

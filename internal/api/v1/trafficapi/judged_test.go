@@ -16,6 +16,7 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 // story has calls to api, from web or from a load balancer. The monitors of real proxies count them.
@@ -78,8 +79,11 @@ var (
 	dailyPolls = mix(0.2, isAbandoned, longPoll)
 )
 
-// runStories runs a story for both kinds of callers, and for each number of calls in a minute.
+// runStories runs a story for both kinds of callers, and for each number of calls in a minute. The tier unit takes the first.
 func runStories(t *testing.T, name string, rates []float64, run func(*story)) {
+	if !tier.Release.Enabled() {
+		rates = rates[:1]
+	}
 	for _, balanced := range []bool{false, true} {
 		for _, rate := range rates {
 			t.Run(fmt.Sprintf("%s,balanced=%t,rate=%v", name, balanced, rate), func(t *testing.T) {
@@ -221,13 +225,14 @@ func (s *story) wantFailing(want bool) func() {
 }
 
 func TestFindings_OutageDuringRollout(t *testing.T) {
+	tier.In(t, "unit", "release:seeds")
 	for _, c := range []struct {
 		name           string
 		fault          behaviour
 		rates          []float64
 		before, during time.Duration // how long the fault lasts before the rollout, and until the first old task stops
 	}{
-		{name: "during", fault: broken, rates: []float64{12, 193, 1200}, during: 70 * time.Second},
+		{name: "during", fault: broken, rates: []float64{193, 12, 1200}, during: 70 * time.Second},
 		{name: "before", fault: broken, rates: []float64{4, 193}, before: time.Minute},
 		{name: "at the end", fault: broken, rates: []float64{193, 1200}},
 		{name: "a third", fault: mix(0.33, broken, quick), rates: []float64{193}, during: 30 * time.Second},
@@ -257,7 +262,8 @@ func TestFindings_OutageDuringRollout(t *testing.T) {
 }
 
 func TestFindings_BadRevisionAfterOutage(t *testing.T) {
-	runStories(t, "a burst", []float64{12, 193, 1200}, func(s *story) {
+	tier.In(t, "unit", "release:seeds")
+	runStories(t, "a burst", []float64{193, 12, 1200}, func(s *story) {
 		s.start(1, "6", quick)
 		s.pass(8 * time.Minute)
 		s.changeAll(broken)
@@ -273,13 +279,14 @@ func TestFindings_BadRevisionAfterOutage(t *testing.T) {
 }
 
 func TestFindings_AbandonedLongPolls(t *testing.T) {
+	tier.In(t, "unit", "release:seeds")
 	for name, respond := range map[string]behaviour{
 		"only polls":  dailyPolls,
 		"short polls": mix(0.2, isAbandoned, responds(200, 8*time.Second)),
 		"gRPC":        mix(0.2, missesGRPCDeadline, longPoll),
 		"mixed":       mix(0.5, dailyPolls, quick),
 	} {
-		runStories(t, name, []float64{6, 90, 600}, func(s *story) {
+		runStories(t, name, []float64{90, 6, 600}, func(s *story) {
 			s.start(2, "6", respond)
 			s.pass(time.Duration(2+60/s.perMinute) * time.Minute) // until some polls were answered, and some abandoned
 			s.pass(10*time.Minute, s.wantFailing(false))
