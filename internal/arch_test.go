@@ -186,7 +186,7 @@ func TestBearerInput_HasConfigInCommands(t *testing.T) {
 // Rules are functions from facts to findings, so they cannot read the state, the network or a file.
 func TestImports_PureRules(t *testing.T) {
 	tier.In(t, "ci:long")
-	for _, rules := range []string{"./diagnosis/calldiag", "./diagnosis/judge", "./diagnosis/servicehistory", "./diagnosis/clusterdiag"} {
+	for _, rules := range goList(t, "./diagnosis/...") {
 		for _, name := range goList(t, "-f", `{{join .Imports "\n"}}`, rules) {
 			if slices.Contains([]string{"context", "net/http", "os", module + "cluster/state"}, name) {
 				t.Errorf("%s imports %s", rules, name)
