@@ -29,10 +29,13 @@ func (o *oracle) checkReaders(r *reading) {
 		return
 	}
 	call := pick(o.sampler, calls)
-	explained := o.admin().problems(explainPath(call))
+	explained := read[explanation](o.admin(), explainPath(call))
 	ofCall := unfolded.about(call.to).where(func(f finding.Finding) bool { return f.Source.Name == "" || f.Source.Name == call.from })
-	o.checkHas(readersAgree, explainPath(call), explained.withEffects(), ofCall, byCalls)
-	o.checkHas(readersAgree, mapPath, slices.Concat(folded, unfolded), explained, byTexts)
+	if explained.denies() {
+		ofCall = ofCall.where(func(f finding.Finding) bool { return f.Cause != "denied" })
+	}
+	o.checkHas(readersAgree, explainPath(call), explained.Problems.withEffects(), ofCall, byCalls)
+	o.checkHas(readersAgree, mapPath, slices.Concat(folded, unfolded), explained.Problems, byTexts)
 }
 
 // checkHas checks that a response has all errors about calls that another reader has got.

@@ -101,8 +101,10 @@ func (w *world) call(f *flow, caller *task) callmeter.Result {
 	if caller != nil {
 		caller.mesh.waiting[s.id()]++
 	}
+	began := time.Now()
+	failed := result.Errors > 0 || s.fault == hanging // no proxy counts a silent connection as an error
 	w.after(result.Took, func() {
-		s.record(result.Errors > 0 || s.fault == hanging)
+		s.record(began, failed)
 		if caller != nil {
 			caller.mesh.waiting[s.id()]--
 			caller.countOutbound(s, called, &result)

@@ -28,14 +28,14 @@ var (
 // outage is the time from a planted fault until its repair. Its cause may change.
 type outage struct {
 	planted  time.Time
-	alarmDue time.Time // zero until a call has failed
+	alarmDue time.Time // zero until a call that began after it has failed
 	repaired time.Time
 }
 
 func (s *service) isDown() bool { return s.outage != nil && s.outage.repaired.IsZero() }
 
 // record notes the result of a call to the service.
-func (s *service) record(failed bool) {
+func (s *service) record(began time.Time, failed bool) {
 	now := time.Now()
 	if !failed {
 		s.lastSuccess = now
@@ -45,7 +45,7 @@ func (s *service) record(failed bool) {
 		s.firstFailure = now
 	}
 	s.lastFailure = now
-	if s.isDown() && s.outage.alarmDue.IsZero() {
+	if s.isDown() && s.outage.alarmDue.IsZero() && began.After(s.outage.planted) {
 		s.outage.alarmDue = now.Add(alarmTime)
 	}
 }

@@ -70,9 +70,9 @@ func (r *reading) alarms(service string) bool {
 
 // start is the Since of a service's errors.
 type start struct {
-	since  time.Time
+	errors findings  // as last listed
 	listed time.Time // when the errors were first listed
-	fixed  bool      // since is more than the time of the request
+	fixed  bool      // their Since is more than the time of the request
 
 	rounds   int       // after which the errors were listed
 	recorded time.Time // of the second of those rounds, since only one of two looks at calls
@@ -155,17 +155,17 @@ func (o *oracle) checkSince(r *reading, s *service) {
 	}
 
 	since := listed.since()
-	if known.fixed && !since.Equal(known.since) {
-		o.violate(sinceStays, "the errors of %s began at %s, and now at %s%v", s.name, clock(known.since), clock(since), r)
+	if known.fixed && !since.Equal(known.errors.since()) {
+		o.violate(sinceStays, "the errors of %s now begin at %s%v\nbefore, they were:%v", s.name, clock(since), r, known.errors)
 	}
-	known.since = since
+	known.errors = listed
 
 	// Until a round has looked at the calls, a new error may have no start, or the time of the request.
 	known.fixed = !since.IsZero() && since.Before(now)
 	if !known.fixed && now.Sub(known.listed) > callsInterval {
 		o.violate(sinceStays, "the errors of %s are listed since %s, and have no fixed start%v", s.name, clock(known.listed), r)
 	}
-	if known.fixed && s.isDown() && s.outage.planted.Sub(since) > callsInterval {
+	if known.fixed && s.isDown() && since.Before(s.outage.planted) {
 		o.violate(sinceIsOwn, "the errors of %s began at %s, before its fault%v", s.name, clock(since), r)
 	}
 }
@@ -210,8 +210,9 @@ func (o *oracle) checkListed(r *reading, e lasting.Error) {
 	var explained findings
 	calls := o.meshFlows(func(f *flow) bool { return f.to == name })
 	for _, f := range calls {
-		explained = append(explained, o.admin().problems(explainPath(f))...)
-		if len(explained.withEffects().errors().about(name)) > 0 {
+		response := read[explanation](o.admin(), explainPath(f))
+		explained = append(explained, response.Problems...)
+		if response.denies() || len(explained.withEffects().errors().about(name)) > 0 {
 			return
 		}
 	}

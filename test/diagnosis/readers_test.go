@@ -64,6 +64,19 @@ func (r reader) problems(path string) findings {
 	return read[struct{ Problems findings }](r, path).Problems
 }
 
+// explanation is the response of explain.
+type explanation struct {
+	Problems findings
+	Stages   []stage
+}
+
+type stage struct{ Name, Result string }
+
+// denies reports whether the intentions deny the call. That stage then stands for the findings about denied calls.
+func (e *explanation) denies() bool {
+	return slices.Contains(e.Stages, stage{Name: "intentions", Result: "bad"})
+}
+
 // serviceOf returns the name of the service that an alarm is about.
 func serviceOf(e lasting.Error) string { return strings.TrimPrefix(e.Subject, "service ") }
 
