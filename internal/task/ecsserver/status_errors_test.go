@@ -2,6 +2,7 @@ package ecsserver
 
 import (
 	"errors"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -44,5 +45,29 @@ func TestLastingErrorLog_Names(t *testing.T) {
 `
 	if !strings.HasSuffix(out.String(), want) {
 		t.Errorf("the log is %s, want it to end with %s", &out, want)
+	}
+}
+
+// Each character is a status line, with the subject of the leader's error or with a count.
+func TestLastingErrorLog_Relapse(t *testing.T) {
+	const (
+		subjects    = "-aa---a--bb-----c"
+		wantLasting = "01111111111111001"
+		wantAnother = "00000000010000000"
+	)
+	var log lastingErrorLog
+	var gotLasting, gotAnother string
+	for n, subject := range subjects {
+		var report lasting.Report
+		if subject != '-' {
+			report = lasting.Report{Count: 1, Errors: []lasting.Error{{Subject: string(subject)}}}
+		}
+		var line status
+		log.add(&line, report, nil, time.Unix(1e9, 0).Add(time.Duration(n)*statusInterval))
+		gotLasting += strconv.Itoa(*line.LastingErrors)
+		gotAnother += strconv.Itoa(*line.AnotherError)
+	}
+	if gotLasting != wantLasting || gotAnother != wantAnother {
+		t.Errorf("the counts are %s and %s, want %s and %s", gotLasting, gotAnother, wantLasting, wantAnother)
 	}
 }
