@@ -30,6 +30,8 @@ type outage struct {
 	planted  time.Time
 	alarmDue time.Time // zero until a call that began after it has failed
 	repaired time.Time
+
+	lackedCapacity bool
 }
 
 func (s *service) isDown() bool { return s.outage != nil && s.outage.repaired.IsZero() }
@@ -62,6 +64,7 @@ func (w *world) plant(name string, f fault) {
 	s.fault = f
 	switch f {
 	case noCapacity:
+		s.outage.lackedCapacity = true
 		w.setTasks(s, 0)
 	case scaledToZero:
 		w.scale(s, 0)

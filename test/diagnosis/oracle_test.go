@@ -39,6 +39,8 @@ const (
 	reportedTime = 90 * time.Second
 	// reportLag is the time after which it is certain to be there.
 	reportLag = 30 * time.Second
+	// missingTasksTime is the delay of the finding tasks-missing, if ECS cannot place any task.
+	missingTasksTime = time.Minute
 )
 
 // oracle compares the responses with each other, and with what was planted.
@@ -171,7 +173,7 @@ func (o *oracle) checkSince(r *reading, s *service) {
 }
 
 func (o *oracle) checkFired(r *reading, s *service) {
-	if !s.isDown() || s.outage.alarmDue.IsZero() || time.Now().Before(s.outage.alarmDue) {
+	if !s.isDown() || s.outage.alarmDue.IsZero() || time.Since(s.outage.alarmDue) < o.blindTime(s) {
 		return
 	}
 	if !r.alarms(s.name) {
@@ -179,7 +181,34 @@ func (o *oracle) checkFired(r *reading, s *service) {
 	}
 }
 
+// blindTime returns for how long no proxy may see the failed calls to a service. The alarm needs an error at the end of its time, or
+// it would also fire for a short outage after which nobody calls.
+func (o *oracle) blindTime(s *service) (longest time.Duration) {
+	calls := o.meshFlows(func(f *flow) bool { return f.to == s.name })
+	if len(calls) == 0 && s.outage.lackedCapacity {
+		return missingTasksTime
+	}
+	for _, f := range calls {
+		longest = max(longest, f.backoff-time.Minute) // Reports keep each attempt for a minute.
+	}
+	return longest
+}
+
+// followsRepair reports whether a service has failed with an upstream that was just repaired. Their reports do not end together.
+func (o *oracle) followsRepair(name string) bool {
+	return slices.ContainsFunc(o.flows, func(f *flow) bool {
+		if f.from != name || f.interval != 0 {
+			return false
+		}
+		upstream := o.service(f.to).outage
+		return upstream != nil && time.Since(upstream.repaired) <= reportedTime || o.followsRepair(f.to)
+	})
+}
+
 func (o *oracle) checkPlanted(r *reading, e lasting.Error) {
+	if o.followsRepair(serviceOf(e)) {
+		return
+	}
 	s := o.service(serviceOf(e))
 	if s == nil || s.outage == nil {
 		o.violate(noFalseAlarm, "the alarm names %s%v", e.Subject, r)

@@ -216,6 +216,8 @@ func (q *query) relevance(c *change) relevance {
 	ofOtherCaller := source.Name != "" && c.Caller.Name != "" && c.Caller != source && c.Kind != finding.ChangeOfRate
 	distance := q.distance(c.event)
 	switch {
+	case q.finding.IsPaused() && c.Time.After(q.finding.Last): // it may be the repair
+		return unrelated
 	case q.isSubject(c):
 		return likelyCause
 	case c.Time.Sub(q.start) > lagTime, ofOtherCaller, q.isOnlyCaller(c.service) && c.isAboutInbound():

@@ -29,6 +29,8 @@ type Record struct {
 	Repaired        bool `json:",omitempty"` // its cause is gone, while the proxies still count its failed calls
 	EndedByElection bool `json:",omitempty"` // it is resolved, and only an earlier leader has found it
 
+	// Dated is set once Item.Since is final. A leader of 0.5.0 has moved it to the start of the effects for each request.
+	Dated bool `json:",omitempty"`
 	// Closed is set once a new finding no longer continues it. A round decides that, so that readers before the next one agree with it.
 	Closed bool `json:",omitempty"`
 }
@@ -45,8 +47,8 @@ func (s *State) match(round *Round) State {
 		next.timers[list] = timers
 		next.Records[list] = s.matchList(list, due, round)
 	}
-	added := next.inheritStarts(round.Now)
-	next.linkEffects(round, added)
+	next.inheritStarts(round.Now)
+	next.linkEffects(round)
 	return next
 }
 
@@ -119,9 +121,9 @@ func repairedCause(records []Record, f *finding.Finding, now time.Time) (cause R
 	return Record{}, false
 }
 
-// linkEffects notes which findings of a round are effects, so that a problem is one finding in the history too. A cause that was added
+// linkEffects notes which findings of a round are effects, so that a problem is one finding in the history too. A new cause
 // begins with its effects. The other lists are shared with the previous state, and stay as they are.
-func (s *State) linkEffects(round *Round, added map[*Record]bool) {
+func (s *State) linkEffects(round *Round) {
 	var all []finding.Finding
 	ofRound := map[finding.ID]*Record{}
 	current := s.Current()
@@ -137,7 +139,7 @@ func (s *State) linkEffects(round *Round, added map[*Record]bool) {
 	}
 
 	for _, group := range finding.Group(all) {
-		if cause := ofRound[group.Cause.ID()]; added[cause] {
+		if cause := ofRound[group.Cause.ID()]; cause != nil && !cause.Dated {
 			cause.Item.Since, cause.Item.CauseSince = group.Start()
 		}
 		needs := group.Cause.Required()

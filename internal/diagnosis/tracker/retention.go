@@ -25,6 +25,7 @@ func retained(records []Record, now time.Time) (kept []Record) {
 	counts := map[string]int{}
 	for n := range records {
 		r := &records[n]
+		r.Dated = true
 		r.Closed = r.isResolved() && (r.Closed || r.isStray() || now.Sub(r.Item.Resolved) >= reopenTime)
 		expired := r.isResolved() && now.Sub(r.Item.Resolved) >= Retention
 		if !replaced[r] && !expired && counts[r.Item.Partition] < maxRecords {

@@ -16,8 +16,8 @@ const (
 	sameStart = 30 * time.Second
 )
 
-// inheritStarts sets Since in the records that have none, and returns these. No later round changes it.
-func (s *State) inheritStarts(now time.Time) map[*Record]bool {
+// inheritStarts sets Since in the records that have none.
+func (s *State) inheritStarts(now time.Time) {
 	recent := map[string][]*Record{} // by the key of their problem
 	index := func(r *Record) {
 		for _, key := range r.ProblemKeys() {
@@ -36,19 +36,19 @@ func (s *State) inheritStarts(now time.Time) map[*Record]bool {
 		}
 	}
 
-	added := map[*Record]bool{}
-	slices.SortStableFunc(undated, func(a, b *Record) int { return a.Began.Compare(b.Began) })
+	// A record for all callers comes last, since it continues those of each caller.
+	slices.SortStableFunc(undated, func(a, b *Record) int {
+		return cmp.Or(a.Began.Compare(b.Began), cmp.Compare(b.Item.Source.Name, a.Item.Source.Name))
+	})
 	for _, r := range undated {
 		// A record without a code has lost its Key, and so belongs to the problem that is named after its kind.
 		candidates := slices.Clone(recent[keyOfKind(r.List.Kind, "", r.Item.Partition)])
 		for _, key := range slices.Concat(r.ProblemKeys(), keysOfServices(r.Item.Affects)) {
 			candidates = append(candidates, recent[key]...)
 		}
-		r.inherit(slices.DeleteFunc(candidates, func(earlier *Record) bool { return !r.continues(earlier) }), now)
+		r.inherit(slices.DeleteFunc(candidates, func(earlier *Record) bool { return !r.continues(earlier, now) }), now)
 		index(r)
-		added[r] = true
 	}
-	return added
 }
 
 // isLastError reports whether a record has had one of the last errors of a problem that goes on.
@@ -59,18 +59,26 @@ func (s *State) isLastError(r *Record) bool {
 }
 
 // continues reports whether a new record belongs to the same outage as a recent one of its subject.
-func (r *Record) continues(earlier *Record) bool {
+func (r *Record) continues(earlier *Record, now time.Time) bool {
 	switch {
 	case r.repeats(earlier):
 		return true
-	case earlier.Item.Code == "", earlier.Item.Code.Definition().Past:
+	case earlier.Item.Code == "", earlier.Item.Code.Definition().Past, r.beginsBeside(earlier, now):
 		return false
-	case r.isIntended() != earlier.isIntended(), r.hasOtherCaller(earlier) && !r.hasSameCause(earlier):
-		return false // The earlier one may have stood for days.
 	case r.Item.Severity == finding.Error && earlier.Item.Severity == finding.Error:
 		return true
+	case r.hasSameCause(earlier):
+		return r.List == earlier.List && r.hasChangingCause()
 	}
-	return r.canReplace(earlier) && (earlier.isResolved() || r.hasSameCause(earlier))
+	return r.canReplace(earlier) && (earlier.isResolved() || earlier.Item.Severity == finding.Error)
+}
+
+// beginsBeside reports whether an earlier record has another cause and concerns other calls, so that it may have stood for days.
+func (r *Record) beginsBeside(earlier *Record, now time.Time) bool {
+	if r.hasSameCause(earlier) || earlier.Item.Resolved.Equal(now) {
+		return false
+	}
+	return r.hasOtherCaller(earlier) || earlier.isIntended() && r.Item.Source != earlier.Item.Source
 }
 
 // inherit sets the start of a new record from those that it continues.

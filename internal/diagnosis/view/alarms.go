@@ -113,5 +113,9 @@ func (v *View) lastingError(f finding.Finding, subject string) lasting.Error {
 	if !v.ReadsCatalog {
 		f.What = ""
 	}
-	return lasting.NewError(&f, subject, cmp.Or(v.State.Problems[subject].Since, f.Since))
+	since := f.Since
+	if p, found := v.State.Problems[subject]; found && p.Since.Before(since) {
+		since = p.Since
+	}
+	return lasting.NewError(&f, subject, since)
 }

@@ -4,6 +4,7 @@ package view
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -87,13 +88,18 @@ func (v *View) listed(current map[tracker.List][]tracker.Record) (listed []track
 // pausedErrors returns the last errors of the lasting problems without a current one, so that whoever an alarm wakes finds its cause.
 // They are by Record.Key.
 func (v *View) pausedErrors(current map[tracker.List][]tracker.Record) map[string]tracker.Record {
-	failing, found := map[string]bool{}, map[string]bool{}
+	// Each list decides for itself, since the map and explain do not run the rules of all.
+	type problemInList struct {
+		key  string
+		list tracker.List
+	}
+	failing, found := map[problemInList]bool{}, map[string]bool{}
 	for _, records := range current {
 		for _, r := range records {
 			if r.IsActiveError(v.Now) {
 				found[r.Key] = true
 				for _, key := range r.ProblemKeys() {
-					failing[key] = true
+					failing[problemInList{key, r.List}] = true
 				}
 			}
 		}
@@ -102,13 +108,16 @@ func (v *View) pausedErrors(current map[tracker.List][]tracker.Record) map[strin
 	paused := map[string]tracker.Record{}
 	for _, key := range slices.Sorted(maps.Keys(v.State.Problems)) {
 		p := v.State.Problems[key]
-		if p.Phase != tracker.Lasting || failing[key] {
+		if p.Phase != tracker.Lasting {
 			continue
 		}
 		for _, r := range p.Errors {
-			if _, requested := current[r.List]; requested && !found[r.Key] && v.Allowed(r.Needs...) {
+			_, requested := current[r.List]
+			isCurrent := found[r.Key] || failing[problemInList{key, r.List}]
+			if requested && !isCurrent && v.Allowed(r.Needs...) {
 				r.Item = v.past(&r)
-				r.Item.What += ". That was at " + p.Last.UTC().Format(time.TimeOnly) + " UTC, and " + missingEvidence(&p)
+				r.Item.What = fmt.Sprintf("Last found at %s UTC, and %s. At that time: %s",
+					r.Found.UTC().Format(time.TimeOnly), missingEvidence(&p), r.Item.What)
 				paused[r.Key] = r
 			}
 		}
@@ -121,7 +130,7 @@ func missingEvidence(p *tracker.Problem) string {
 	if p.Called.Name != "" && p.Succeeded.IsZero() {
 		return "the leader has seen no successful call since"
 	}
-	return "it stays listed until the recovery has lasted"
+	return "listed until the recovery has lasted"
 }
 
 // past returns a finding that is listed although the rules no longer find it. The next call may arrive.

@@ -3,13 +3,16 @@ package view
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 	"unicode"
 
+	"github.com/lictor/lictor/internal/diagnosis/servicehistory"
 	"github.com/lictor/lictor/internal/diagnosis/tracker"
+	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/lasting"
 )
@@ -129,7 +132,7 @@ func TestCurrent_StartOfNewError(t *testing.T) {
 		{name: "another kind", earlier: errorOf(finding.InstanceUnhealthy, "API"), next: errorOf(finding.AppErrors, "api"), continues: true},
 		{name: "another service", earlier: errorOf(finding.AppErrors, "db"), next: errorOf(finding.AppErrors, "api")},
 		{name: "after a rollback", earlier: errorOf(finding.RevisionWithdrawn, "api"), next: errorOf(finding.AppErrors, "api")},
-		{name: "beside a denial", earlier: errorOf(finding.CallsDeniedByDefault, "api"), next: errorOf(finding.AppErrors, "api")},
+		{name: "beside a denial", earlier: withCaller(errorOf(finding.CallsDeniedByDefault, "api"), "job"), next: errorOf(finding.AppErrors, "api")},
 		{
 			name:    "beside another caller",
 			earlier: withCaller(errorOf(finding.HandshakeFails, "api"), "job"), next: withCaller(errorOf(finding.CallsFail, "api"), "web"),
@@ -196,5 +199,39 @@ func TestAlarms_MissingResultIsNoRecovery(t *testing.T) {
 		if got := Unrestricted(state, now).Alarms(); got.Count != 1 {
 			t.Fatalf("after %v without results Alarms() = %+v, want one error", now.Sub(last), got)
 		}
+	}
+}
+
+func TestCalls_RepairIsNoCause(t *testing.T) {
+	state, last := lasted(errorOf(finding.AppErrors, "api"))
+	last = last.Add(roundTime)
+	state = step(state, last, false, errorOf(finding.CalledUnhealthy, "api"))
+
+	v := Unrestricted(state, last.Add(time.Minute))
+	v.Changes = &servicehistory.History{}
+	for now := start; !now.After(v.Now); now = now.Add(10 * time.Second) {
+		task := servicehistory.Task{Family: "api", Revision: "1"}
+		if now.After(last) {
+			task.Revision = "2"
+		}
+		v.Changes.Record(&servicehistory.Observation{Now: now, Tasks: map[configentry.Service][]servicehistory.Task{service("api"): {task}}})
+	}
+	if got := v.Calls(nil)[0]; !strings.Contains(fmt.Sprint(got.Changes), "revision 2") || strings.Contains(got.Remedy, "revision 2") {
+		t.Errorf("the past error has the changes %v and the remedy %q, want revision 2 only among the changes", got.Changes, got.Remedy)
+	}
+}
+
+// A leader of 0.5.0 stores the start of a cause, and shows that of its earlier effects.
+func TestAlarms_CauseFromRelease(t *testing.T) {
+	cause, effect := errorOf(finding.AppErrors, "db"), errorOf(finding.CallsFail, "api")
+	effect.Follows = []finding.ID{cause.ID()}
+	state, now := lasted(cause, effect)
+	state.Records[tracker.Calls][0].Item.Since = now
+	state.Records[tracker.Calls][0].Dated = false
+	delete(state.Problems, "service db")
+
+	state = step(copyOf(t, state), now.Add(roundTime), false, cause, effect)
+	if got := Unrestricted(state, state.Time).Alarms(); got.Count != 1 || !got.Errors[0].Since.Equal(start) {
+		t.Errorf("Alarms() = %+v, want one since %v", got, start)
 	}
 }

@@ -132,7 +132,7 @@ func (g *causeGraph) addRelations() {
 // relate joins causes with the effects at a place. A paused finding may be repaired, so it explains only other paused ones.
 func (g *causeGraph) relate(causes, effects []int, at Place) {
 	only := func(nodes []int, paused bool) []int {
-		return slices.DeleteFunc(slices.Clone(nodes), func(n int) bool { return g.findings[n].isPaused() != paused })
+		return slices.DeleteFunc(slices.Clone(nodes), func(n int) bool { return g.findings[n].IsPaused() != paused })
 	}
 	g.join(only(causes, false), effects, at.ofCause, at.ofEffect)
 	g.join(only(causes, true), only(effects, true), at.ofCause, at.ofEffect)

@@ -15,7 +15,7 @@ func (f *Finding) hasEffects() int { return min(len(f.Effects)+f.MoreEffects, 1)
 
 func (f *Finding) rank() int {
 	switch d := f.Code.Definition(); {
-	case f.isPaused(), f.Code == RevisionWithdrawn && f.hasEffects() == 0: // these may be repaired
+	case f.IsPaused(), f.Code == RevisionWithdrawn && f.hasEffects() == 0: // these may be repaired
 		return 4
 	case d.Precedes:
 		return -1
@@ -31,8 +31,8 @@ func (f *Finding) rank() int {
 	return 1
 }
 
-// isPaused reports whether a finding about a service stays listed although the rules no longer find it. Only then do findings of these
+// IsPaused reports whether a finding about a service stays listed although the rules no longer find it. Only then do findings of these
 // groups have Last, so clients can tell it from JSON.
-func (f *Finding) isPaused() bool {
+func (f *Finding) IsPaused() bool {
 	return !f.Last.IsZero() && slices.Contains([]string{"calls", "checks", "proxies", "tasks"}, f.Code.Definition().Group)
 }
