@@ -9,23 +9,34 @@ import (
 // ReportTime is the time between two reports of a proxy, each of which covers a minute.
 const ReportTime = 10 * time.Second
 
-const baselineCalls = 10 * EnoughCalls
+const (
+	baselineCalls = 10 * EnoughCalls
+
+	// A recovery takes minRecovered calls, whose share of failures is lower than before by recoveryFactor.
+	minRecovered   = 5
+	recoveryFactor = 2 * errorFactor
+)
 
 // Record is how a revision did when it last had calls, which is the baseline for its successor. The zero value has seen no calls.
 //
 // Its last minute alone would be too small a sample, since calls run out while tasks drain. A large sample alone would hide an outage,
 // since callers often make fewer calls when these fail. So it keeps a large sample, and an outage takes its place while that lasts.
+// After a recovery the sample begins again, since the earlier failures would excuse a bad successor.
 type Record struct {
 	Calls  Window
 	Outage outage `json:",omitzero"`
 	Failed uint64 `json:",omitempty"` // in the latest minute
 
-	busiest Sample
+	Better    Window `json:",omitzero"`  // the latest calls, while far fewer of them fail but that may be chance
+	Discarded uint64 `json:",omitempty"` // the calls that recoveries have removed from Calls
+
+	busiest     Sample
+	latestCalls uint64
 }
 
 // outage is a time in which a revision fails more calls than it did before.
 type outage struct {
-	Worst       Sample // the minute with the most failed calls
+	Worst       Sample // the minute with the most failed calls; it stays after the end, until the recovery is certain
 	Began, Seen time.Time
 }
 
@@ -36,7 +47,9 @@ func (r *Record) Update(now time.Time, minute Sample) {
 		return
 	}
 	r.updateOutage(now, minute)
+	r.updateRecovery(now, minute)
 	r.Failed = minute.Failed
+	r.latestCalls = minute.Calls
 
 	if minute.Calls >= r.busiest.Calls || FailsMore(r.busiest, minute) {
 		r.busiest = minute
@@ -62,9 +75,30 @@ func (r *Record) updateOutage(now time.Time, minute Sample) {
 			o.Worst = minute
 		}
 	case FailsMore(o.Worst, minute), now.Sub(o.Seen) > time.Minute:
-		*o = outage{}
+		*o = outage{Worst: o.Worst}
 	}
 }
+
+// updateRecovery does not depend on an outage, since a revision that has failed from its first calls on has none.
+func (r *Record) updateRecovery(now time.Time, minute Sample) {
+	before := r.Calls.Sample
+	if failures(r.Outage.Worst).share() > failures(before).share() {
+		before = r.Outage.Worst
+	}
+	if recoveryFactor*failures(minute).share() >= failures(before).share() {
+		r.Better = Window{}
+		return
+	}
+
+	r.Better.Update(now, minute, baselineCalls)
+	mayBeDraining := minute.Calls < r.latestCalls // quick failures then leave the counts before slow successes do
+	if !mayBeDraining && r.Better.Calls >= minRecovered && FailsMore(before, r.Better.Sample) {
+		*r = Record{Calls: r.Better, Discarded: less(r.observedCalls(), r.Better.Calls)}
+	}
+}
+
+// observedCalls returns a lower bound of the calls that the revision has had.
+func (r *Record) observedCalls() uint64 { return r.Calls.Calls + r.Discarded }
 
 func (r *Record) inOutage() bool { return !r.Outage.Began.IsZero() }
 

@@ -121,7 +121,7 @@ func (r *Revisions) replaceNewest(revision string) {
 	case CompareRevisions(revision, r.Newest.Revision) > 0:
 		r.Changeover = r.Newest.Seen
 		// A second bad revision is compared with the last good one.
-		if r.Regressed.IsZero() && r.Newest.Calls.Calls >= min(EnoughCalls, r.Previous.Calls.Calls) {
+		if r.Regressed.IsZero() && r.Newest.observedCalls() >= min(EnoughCalls, r.Previous.Calls.Calls) {
 			r.Previous = r.Newest
 		}
 	}
@@ -133,7 +133,7 @@ func (r *Revisions) replaceNewest(revision string) {
 // judge forgets the previous revision once the newest one has proved to be no worse.
 func (r *Revisions) judge(now time.Time) {
 	worse := Compare(r.Recent.Sample, r.Previous.sample()).Worse() || r.findsLess()
-	inChangeover := now.Sub(r.Changeover) <= changeoverTime || r.Newest.Calls.Calls < 2*EnoughCalls
+	inChangeover := now.Sub(r.Changeover) <= changeoverTime || r.Newest.observedCalls() < 2*EnoughCalls
 	switch {
 	case worse && (inChangeover || !r.Regressed.IsZero()):
 		r.Regressed = now

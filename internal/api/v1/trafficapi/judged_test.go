@@ -278,6 +278,82 @@ func TestFindings_BadRevisionAfterOutage(t *testing.T) {
 	})
 }
 
+func TestFindings_BadRevisionAfterRecovery(t *testing.T) {
+	const long, short = 8 * time.Minute, 70 * time.Second
+	for _, c := range []struct {
+		name     string
+		usual    behaviour
+		rates    []float64
+		outages  []time.Duration
+		deployed bool          // the old revision began in the first outage
+		wait     time.Duration // after each outage
+	}{
+		{name: "long", usual: quick, rates: []float64{12, 60, 1200}, outages: []time.Duration{long}, wait: 90 * time.Second},
+		{name: "short", usual: quick, rates: []float64{12, 120}, outages: []time.Duration{short}, wait: 90 * time.Second},
+		{name: "quiet", usual: quick, rates: []float64{2, 4}, outages: []time.Duration{long}, wait: 10 * time.Minute},
+		{name: "deployed", usual: quick, rates: []float64{6, 60, 120}, outages: []time.Duration{long}, deployed: true, wait: 3 * time.Minute},
+		{name: "twice", usual: quick, rates: []float64{12, 60}, outages: []time.Duration{long, short}, deployed: true, wait: 3 * time.Minute},
+		{name: "some always fail", usual: mix(0.05, broken, quick), rates: []float64{60}, outages: []time.Duration{long}, wait: 3 * time.Minute},
+	} {
+		runStories(t, c.name, c.rates, func(s *story) {
+			s.start(1, "5", c.usual)
+			s.pass(3 * time.Minute)
+			for n, outage := range c.outages {
+				s.changeAll(broken)
+				if c.deployed && n == 0 {
+					s.pass(time.Minute)
+					s.start(1, "6", broken)
+					s.stopOldest()
+				}
+				s.pass(outage)
+				s.changeAll(c.usual)
+				s.pass(c.wait)
+			}
+
+			s.start(1, "7", broken)
+			s.stopOldest()
+			s.pass(time.Minute)
+			s.pass(4*time.Minute, s.wantRollback(true))
+		})
+	}
+}
+
+func TestFindings_NoLastingRecovery(t *testing.T) {
+	runStories(t, "the outage returns", []float64{12, 60, 193}, func(s *story) {
+		s.start(1, "6", broken)
+		s.pass(5 * time.Minute)
+		s.changeAll(quick)
+		s.pass(3 * time.Minute)
+		s.start(1, "7", quick)
+		s.changeAll(broken)
+		s.pass(40 * time.Second)
+		s.stopOldest()
+		s.pass(4*time.Minute, s.wantRollback(false))
+	})
+
+	runStories(t, "only successes end while a task drains", []float64{120}, func(s *story) {
+		s.start(1, "6", mix(0.5, broken, longPoll))
+		s.pass(8 * time.Minute)
+		s.start(1, "7", mix(0.5, broken, longPoll))
+		s.stopOldest()
+		s.pass(90 * time.Second)
+		s.pass(3*time.Minute, s.wantRollback(false))
+	})
+
+	runStories(t, "a bad revision fails again", []float64{30}, func(s *story) {
+		s.start(1, "6", quick)
+		s.pass(5 * time.Minute)
+		s.start(1, "7", broken)
+		s.stopOldest()
+		s.pass(6 * time.Minute)
+		s.changeAll(quick)
+		s.pass(5 * time.Minute)
+		s.changeAll(broken)
+		s.pass(time.Minute)
+		s.wantRollback(true)()
+	})
+}
+
 func TestFindings_AbandonedLongPolls(t *testing.T) {
 	tier.In(t, "unit", "release:seeds")
 	for name, respond := range map[string]behaviour{
