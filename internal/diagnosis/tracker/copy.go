@@ -132,7 +132,7 @@ func (s *State) addCopied(name string, records []copiedRecord) {
 		if !r.isResolved() && onlyTimers == list.isByTask() {
 			s.timers[list][r.Key] = timer{code: r.Item.Code, since: r.Began, due: !r.Pending}
 		}
-		inOtherList := list == Calls && slices.ContainsFunc(s.Records[list], func(other Record) bool {
+		inOtherList := len(listNames(list, &r.Item)) > 1 && slices.ContainsFunc(s.Records[list], func(other Record) bool {
 			return other.Key == r.Key && other.Item.Resolved.Equal(r.Item.Resolved)
 		})
 		if !onlyTimers && !r.Pending && !inOtherList {

@@ -235,3 +235,21 @@ func TestAlarms_CauseFromRelease(t *testing.T) {
 		t.Errorf("Alarms() = %+v, want one since %v", got, start)
 	}
 }
+
+func TestResolved_CallsBetweenPartitions(t *testing.T) {
+	f := withCaller(errorOf(finding.CallsFail, "api"), "web")
+	f.Partition = "shop"
+	state, now := lasted(f)
+	now = now.Add(roundTime)
+	state = copyOf(t, step(state, now, true))
+	for partition, want := range map[string]int{"shop": 1, "default": 1, "other": 0} {
+		if got := Unrestricted(state, now).Resolved(tracker.Calls, partition, nil, 10); len(got) != want {
+			t.Errorf("Resolved() in %s = %v, want %d", partition, got, want)
+		}
+	}
+
+	state = tracker.Step(state, tracker.Round{Now: now, Partitions: []string{"other"}})
+	if got := Unrestricted(state, now).Resolved(tracker.Calls, "shop", nil, 10); len(got) > 0 {
+		t.Errorf("after the deletion of its partitions Resolved() = %v, want nothing", got)
+	}
+}
