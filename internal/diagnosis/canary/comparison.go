@@ -83,7 +83,10 @@ func (c *comparison) withEarlierSources(v deployment.Verdict) deployment.Verdict
 	minute := c.sources.Minute()
 	v.Source = deployment.Counts{Calls: minute.Calls, Failed: minute.Failed}
 	lacksSources := v.Reason == ReasonFirst || v.Reason == ReasonFewCalls
-	if lacksSources && manyFail(v.Target) && mostFail(v.Target) && mostFail(v.Source) {
+	// The last minute of the sources can have successes from before the outage.
+	failedAlike := manyFail(v.Source) && judge.Compare(sampleOf(v.Target), minute) == judge.NoWorse
+	sourcesFailed := mostFail(v.Source) || failedAlike
+	if lacksSources && manyFail(v.Target) && mostFail(v.Target) && sourcesFailed {
 		v.Reason = ReasonOutage
 	}
 	return v

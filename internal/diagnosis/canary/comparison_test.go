@@ -226,6 +226,22 @@ func TestJudge_OutageOutlastsTheOldTasks(t *testing.T) {
 	}
 }
 
+func TestJudge_OldTasksStopEarlyInAnOutage(t *testing.T) {
+	for failed, want := range map[uint64]string{30: ReasonOutage, 6: ReasonFirst} {
+		d := newDeployment(deployment.Rolling, 1, 0)
+		tasks := []Task{
+			{Instance: addTasks(d, blue, 1, false)[0], Inbound: callstats.Traffic{Requests: 88, Errors: failed}},
+			{Instance: addTasks(d, green, 1, true)[0], Inbound: callstats.Traffic{Requests: 51, Errors: 46}},
+		}
+		var judge Judge
+		*d, _ = judge.Round(time.Unix(1, 0), *d, tasks)
+		_, view := judge.Round(time.Unix(11, 0), *d, tasks[1:])
+		if got := view.Verdict; got.Result != deployment.NotJudged || got.Reason != want || !ShowsFailure(got) {
+			t.Errorf("%d of 88 old calls failed: the verdict is %+v, want failures that are not judged, with %q", failed, got, want)
+		}
+	}
+}
+
 func TestJudge_AbandonedLongPolls(t *testing.T) {
 	polls := func(answered, abandoned, waiting uint64) callstats.Traffic {
 		calls := callstats.Traffic{Requests: answered + abandoned, Waiting: waiting}
