@@ -12,6 +12,7 @@ type Sample struct {
 	Calls, Failed uint64
 	NotFound      uint64              `json:",omitempty"` // responses with the status 404, which are not in Failed
 	Abandoned     uint64              `json:"-"`          // those in Failed that their caller gave up; only Polls needs it
+	Waiting       uint64              `json:"-"`          // stalled requests of one task, which are not in Calls; only Polls needs it
 	Latency       callstats.Latencies // of the calls that are requests
 }
 
@@ -19,7 +20,7 @@ type Sample struct {
 func SampleOf(t *callstats.Traffic) Sample {
 	return Sample{
 		Calls: max(t.Requests+t.Connections, t.Errors), Failed: t.Errors, NotFound: t.Codes.NotFound(), Abandoned: t.Abandoned(),
-		Latency: t.Latency,
+		Waiting: t.Waiting, Latency: t.Latency,
 	}
 }
 

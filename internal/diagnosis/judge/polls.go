@@ -116,8 +116,10 @@ func (p *Polls) UpdateTasks(now time.Time, elapsed time.Duration, tasks map[stri
 	for id, minute := range tasks {
 		all.Add(minute)
 		_, answered := minute.splitByDuration()
-		tolerated := p.tolerance() * (answered + float64(minute.Abandoned))
-		if float64(minute.Abandoned) > max(2, tolerated+2*math.Sqrt(tolerated*(1-p.tolerance()))) {
+		switch {
+		case p.hangs(minute):
+			outliers[id] = now.Add(-firstAnswerTime)
+		case p.exceedsTolerance(float64(minute.Abandoned), answered):
 			outliers[id] = cmp.Or(p.Outliers[id], now)
 		}
 	}
@@ -126,6 +128,19 @@ func (p *Polls) UpdateTasks(now time.Time, elapsed time.Duration, tasks map[stri
 		p.Outliers = outliers
 	}
 	p.Update(now, elapsed, all)
+}
+
+// hangs reports whether a task has answered nothing, and would have too many abandoned calls even if it answered all waiting ones.
+// That does not depend on how long polls take, which reports do not have beyond 10 s.
+func (p *Polls) hangs(minute Sample) bool {
+	stalled := minute.Waiting > 0 && minute.Abandoned == minute.Calls
+	return stalled && minute.Abandoned > maxExcess && p.exceedsTolerance(float64(minute.Abandoned), float64(minute.Waiting))
+}
+
+// exceedsTolerance reports whether a task has too many abandoned calls beside its other long ones, allowing for chance.
+func (p *Polls) exceedsTolerance(abandoned, others float64) bool {
+	tolerated := p.tolerance() * (abandoned + others)
+	return abandoned > max(2, tolerated+2*math.Sqrt(tolerated*(1-p.tolerance())))
 }
 
 // Unusual reports whether more calls are abandoned than long polls explain.

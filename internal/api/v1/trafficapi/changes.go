@@ -75,9 +75,9 @@ func taskOf(p *calldiag.Proxy) servicehistory.Task {
 	if p.Stopping { // the calls that fail while an application exits are no outage of its revision
 		return task
 	}
-	task.Inbound = judge.SampleOf(&p.Status.Inbound)
+	task.Inbound = judge.SampleOf(new(judge.WithUnanswered(p.Status.Inbound, p.Status.Failures)))
 	if balanced := p.Status.LoadBalancer; balanced != nil {
-		task.LoadBalancer = judge.SampleOf(&balanced.Traffic)
+		task.LoadBalancer = judge.SampleOf(new(judge.WithUnanswered(balanced.Traffic, balanced.Failures)))
 	}
 	return task
 }

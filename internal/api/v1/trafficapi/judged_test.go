@@ -37,6 +37,9 @@ type storyTask struct {
 	monitor  callstats.Monitor
 	respond  behaviour
 	draining bool
+
+	waiting        uint64
+	reportsWaiting bool
 }
 
 // behaviour returns the result of a call and its duration, for a random number below 1.
@@ -132,7 +135,9 @@ func (s *story) call() {
 	s.made++
 	result, took := task.respond(s.random.Float64())
 	end := s.Clock.Add(took).Unix()
+	task.waiting++
 	s.ending[end] = append(s.ending[end], func() {
+		task.waiting--
 		task.monitor.Inbound(result, callstats.AppErrors)
 		if s.balanced {
 			return
@@ -145,6 +150,9 @@ func (s *story) call() {
 }
 
 func (s *story) sendStatus(service configentry.Service, task *storyTask) {
+	if task.reportsWaiting {
+		task.monitor.Observe(configentry.Service{}, callstats.Activity{Waiting: task.waiting})
+	}
 	calls := task.monitor.LoadBalancerCalls(s.Clock)
 	status := &callstats.Status{ID: task.id, Node: "n1", Proxy: callstats.BuiltInProxy}
 	if s.balanced {
@@ -382,6 +390,31 @@ func TestFindings_AbandonedLongPolls(t *testing.T) {
 		s.pass(3 * time.Minute)
 		s.pass(10*time.Minute, s.wantFailing(false))
 	})
+}
+
+func TestFindings_NewTaskWithLongPolls(t *testing.T) {
+	deploy := func(s *story, poll time.Duration, respond behaviour) {
+		s.start(1, "6", mix(0.2, isAbandoned, responds(200, poll)))
+		s.pass(10 * time.Minute)
+		s.start(1, "7", respond)
+		s.tasks[1].reportsWaiting = true
+	}
+	timesOut := func(float64) (callstats.Traffic, time.Duration) {
+		result, _ := isAbandoned(0)
+		return result, 14 * time.Second
+	}
+	runStories(t, "hangs", []float64{60, 120, 600}, func(s *story) {
+		deploy(s, 12*time.Second, mix(0.2, isAbandoned, timesOut))
+		s.pass(20 * time.Second)
+		s.pass(3*time.Minute, s.wantFailing(true))
+	})
+
+	for _, poll := range []time.Duration{12 * time.Second, 30 * time.Second, time.Minute} {
+		runStories(t, fmt.Sprint("responds after ", poll), []float64{60, 12, 600}, func(s *story) {
+			deploy(s, poll, mix(0.2, isAbandoned, responds(200, poll)))
+			s.pass(3*time.Minute, s.wantFailing(false))
+		})
+	}
 }
 
 func TestFindings_TimeoutsNeverBecomeUsual(t *testing.T) {
