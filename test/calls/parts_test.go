@@ -79,6 +79,22 @@ func expectHeadlines(t *testing.T, system *harness.System, want ...string) {
 	})
 }
 
+// awaitRecorded waits for the leader's round that records the current problems. Until then their start is the time of the request.
+func awaitRecorded(t *testing.T, system *harness.System) {
+	t.Helper()
+	harness.Await(t, "the leader has recorded the problems", func() error {
+		requested := time.Now()
+		for _, c := range readOverview(t, system.API) {
+			for _, i := range c.Items {
+				if !i.Since.Before(requested) {
+					return fmt.Errorf("%q is new", i.Headline)
+				}
+			}
+		}
+		return nil
+	})
+}
+
 // checkInstances returns an error unless the catalog has a number of instances of a service.
 func checkInstances(system *harness.System, service string, onlyPassing bool, want int) error {
 	found, _, err := system.API.Health().Connect(service, "", onlyPassing, nil)
@@ -119,6 +135,7 @@ func TestParts_PlannedAndBroken(t *testing.T) {
 		t.Fatal("a login succeeds without STS")
 	}
 	expectHeadlines(t, system, sts)
+	awaitRecorded(t, system)
 	system.AWS.SetFault("sts:GetCallerIdentity", awslocal.Fault{})
 	_, err = system.LogInAsAdmin(t.Context())
 	harness.Must(t, err)
