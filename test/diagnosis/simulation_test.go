@@ -39,6 +39,9 @@ func testEachFault(t *testing.T, places []place, seeds uint64) {
 	for _, p := range places {
 		for _, f := range p.faults[:tier.Rounds(4, len(p.faults))] {
 			story := func(w *world) {
+				if p.service == "inbox" { // New long polls are an error for a minute, which the fault would continue.
+					w.run(2 * time.Minute)
+				}
 				w.plant(p.service, f)
 				w.run(alarmTime + time.Minute)
 				w.repair(p.service)
