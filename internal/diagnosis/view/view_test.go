@@ -132,7 +132,10 @@ func TestCurrent_StartOfNewError(t *testing.T) {
 		{name: "another kind", earlier: errorOf(finding.InstanceUnhealthy, "API"), next: errorOf(finding.AppErrors, "api"), continues: true},
 		{name: "another service", earlier: errorOf(finding.AppErrors, "db"), next: errorOf(finding.AppErrors, "api")},
 		{name: "after a rollback", earlier: errorOf(finding.RevisionWithdrawn, "api"), next: errorOf(finding.AppErrors, "api")},
-		{name: "beside a denial", earlier: withCaller(errorOf(finding.CallsDeniedByDefault, "api"), "job"), next: errorOf(finding.AppErrors, "api")},
+		{
+			name:    "beside a denial",
+			earlier: withCaller(errorOf(finding.CallsDeniedByDefault, "api"), "job"), next: errorOf(finding.AppErrors, "api"),
+		},
 		{
 			name:    "beside another caller",
 			earlier: withCaller(errorOf(finding.HandshakeFails, "api"), "job"), next: withCaller(errorOf(finding.CallsFail, "api"), "web"),
