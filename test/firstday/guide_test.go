@@ -73,9 +73,9 @@ func (a *account) install(guide page) {
 }
 
 func (a *account) firstCall(guide page) {
-	a.t.Log(a.run("commands 4 and 5", guide.block("connect explain")))
+	a.t.Log(a.run("commands 4 and 5", guide.block("lictor apply")+guide.block("lictor explain")))
 	a.awaitOutput("lictor connect -service web curl --silent http://127.0.0.1:8080/api", "Hello from api.") // only the mesh has that name
-	a.awaitOutput("lictor connect consul connect explain web api | tr -s ' '", "observations good")
+	a.awaitOutput("lictor connect lictor explain web api | tr -s ' '", "observations good")
 	a.expectNoFailedCustomer()
 }
 
