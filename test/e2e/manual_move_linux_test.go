@@ -33,6 +33,12 @@ import (
 // oldAddress is where Service Connect serves the name stock. No other test may use it: web reports all sockets of this machine.
 const oldAddress = "127.0.0.93"
 
+// pipelineSettings stands in for the output of the module control-plane, which the page's first block passes on.
+const pipelineSettings = `{"kind": "sidecar", "server_addr": "https://server.lictor.internal:8501", "server_id": "SERVER-ID",
+	"https_ca_secret": "arn:aws:secretsmanager:us-west-2:123456789012:secret:lictor-ca-cert-AbC123",
+	"consul_ecs_image": "123456789012.dkr.ecr.us-west-2.amazonaws.com/consul-ecs:0.6.0",
+	"name_ports": [], "sidecar_log_group": "/ecs/lictor/tasks", "region": "us-west-2"}`
+
 // Output that the page relies on, but does not show.
 const (
 	preparePlan = `…
@@ -47,6 +53,7 @@ module "mesh_stock" {
   mesh                  = local.mesh
   service               = "stock"
   container_definitions = local.containers_stock
+  sidecar_log_group     = "/ecs/lictor/tasks"
 }
 
 # In its aws_ecs_task_definition:
@@ -110,7 +117,7 @@ func TestManual_ServiceConnect(t *testing.T) {
 	const serviceConnect, sidecar = "ecs-service-connect-1", "consul-ecs-sidecar"
 	m.deploy("web", serviceConnect)
 	m.deploy("stock", serviceConnect)
-	m.nextPrints("lictor import ecs", "…\nImported 2 of 2 services, 2 of them can be deployed. Not observed yet: read move/README.md.\n")
+	m.nextPrints("terraform output", "…\nImported 2 of 2 services, 2 of them can be deployed. Not observed yet: read move/README.md.\n")
 	m.dir = filepath.Join(m.dir, "move")
 
 	m.run("lictor setup -yes -token " + m.files.management + " roles.hcl")
@@ -219,7 +226,7 @@ func newPageMove(t *testing.T, page []block) *pageMove {
 	m.createService("stock", m.port, "",
 		`{"portName": "main", "discoveryName": "stock", "clientAliases": [{"dnsName": "stock", "port": `+m.port+`}]}`)
 	m.createGroups()
-	m.write("mesh.hcl", page[0].text)
+	m.write("output.json", pipelineSettings)
 	m.check(os.WriteFile(m.hosts, []byte(oldAddress+" stock\n"), 0o644)) //nolint:gosec // the sidecar reads it without root
 	m.check(os.Chmod(filepath.Dir(m.dir), 0o755))                        //nolint:gosec // the same
 	m.check(os.Chmod(m.dir, 0o755))                                      //nolint:gosec // the same
@@ -330,7 +337,7 @@ func (m *pageMove) run(commands string) string {
 	m.t.Helper()
 	cmd := exec.Command("bash", "-ec", strings.NewReplacer(
 		"lictor apply", "lictor apply -yes", "doctor -move -all", "doctor -move -all || [ $? = 2 ]",
-		"doctor -move", "doctor -move || [ $? = 2 ]",
+		"doctor -move", "doctor -move || [ $? = 2 ]", "terraform output -json pipeline_settings", "cat output.json",
 	).Replace(commands))
 	cmd.Dir = m.dir
 	cmd.Env = append(m.aws.environ(), "PATH="+binaries()+":"+os.Getenv("PATH"), "HOME="+m.dir, "AWS_EC2_METADATA_DISABLED=true",
