@@ -192,7 +192,7 @@ groups:
         # Envoy's own responses to gRPC are errors of both kinds.
         expr: lictor:abandoned:5m + (lictor:grpc_errors:5m > lictor:http_errors:5m or lictor:http_errors:5m)
       - alert: LictorCallsFail
-        # The rule of the findings: docs/operate/failing-calls.md.
+        # The rule of the findings: docs/reference/thresholds.md.
         expr: >-
           (lictor:failed:5m >= 3) / (lictor:responses:5m + lictor:abandoned:5m) >= 0.05
           or lictor:failed:5m / (lictor:responses:5m + lictor:abandoned:5m) >= 0.25
