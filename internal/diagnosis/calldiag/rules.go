@@ -118,7 +118,7 @@ func (c *calls) callerProblem(source configentry.Service, code finding.Code, val
 
 // explainCommand adds what a row of the table cannot express: the peers, and "--" before a name that looks like a flag.
 func explainCommand(source, to configentry.Service) string {
-	words := []string{"consul", "connect", "explain"}
+	words := []string{"lictor", "explain"}
 	if source.Peer != "" {
 		words = append(words, "-source-peer", source.Peer)
 	}

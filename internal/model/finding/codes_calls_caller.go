@@ -7,7 +7,7 @@ func atCaller(what string) string { return "Calls from {source} to {service} fai
 
 // defineCaller adds a row for a problem of the calls from {source} to {service}.
 func defineCaller(d Definition) Code {
-	d.Command = "consul connect explain {source} {service}"
+	d.Command = "lictor explain {source} {service}"
 	return defineCalls(d)
 }
 

@@ -6,7 +6,7 @@ var (
 		Code: "route-rewrites-path", ExplainedBy: atEitherProxy(proxyDenies...),
 		Headline: "{service} rejects requests whose path a route rewrites",
 		What:     "{details}. Before they arrive, {changes}",
-		Remedy:   "check that rewrite, also its slashes: 'consul connect explain' shows the path that the application gets. Otherwise {remedy}",
+		Remedy:   "check that rewrite, also its slashes: 'lictor explain' shows the path that the application gets. Otherwise {remedy}",
 		Plural:   "{headline}",
 	})
 	RouteChangesHeaders = defineCalls(Definition{

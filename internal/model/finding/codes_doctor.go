@@ -56,7 +56,7 @@ var (
 	SkippedAsUndecidable = defineLocal(Definition{
 		Code: "skipped-as-undecidable", Severity: Skipped, Unknown: true,
 		What:   "The result depends on something that lictor doctor cannot see from this machine",
-		Remedy: "run lictor doctor in the task, or test a call with consul connect explain",
+		Remedy: "run lictor doctor in the task, or test a call with lictor explain",
 	})
 	SkippedAsUnmeasured = defineLocal(Definition{
 		Code: "skipped-as-unmeasured", Severity: Skipped, Unknown: true,

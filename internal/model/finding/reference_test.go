@@ -62,7 +62,7 @@ func TestReference_Findings(t *testing.T) {
 
 	var page refdoc.Page
 	page.Block("# Findings")
-	page.Block("The overview, `lictor doctor` and `consul connect explain` report problems with these codes. In JSON a code is the field " +
+	page.Block("The overview, `lictor doctor` and `lictor explain` report problems with these codes. In JSON a code is the field " +
 		"`Code`. Match it in scripts, since texts can change. An error is reported as a warning if it affects few calls. Words in upper " +
 		"case stand for the values of a finding. [Troubleshooting](../operate/troubleshooting.md) describes the tools.")
 	links := []string{"[The commonest](#the-commonest)"}

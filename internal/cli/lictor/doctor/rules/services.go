@@ -172,7 +172,7 @@ func upstreams(r report, f *facts.Facts, d *facts.Deployment) {
 			r.ok("%s may call %s", u.Source, u.Destination)
 		case isDecidedByRequest(u, access.Intentions):
 			r.skip(finding.SkippedAsUndecidable,
-				"whether %s may call %s depends on the request's path, headers or JWT: check one with consul connect explain",
+				"whether %s may call %s depends on the request's path, headers or JWT: check one with lictor explain",
 				u.Source, u.Destination)
 		default:
 			missing := finding.New(finding.UpstreamWithoutIntention, finding.OfService(u.Service),
