@@ -59,7 +59,14 @@ func root() *command.Command {
 	return &command.Command{
 		Name:  "lictor",
 		Short: "A secure service mesh for AWS ECS",
-		Hint:  apiconn.Hint,
+		Long: `Lictor adds a proxy to each of your ECS tasks. The proxies encrypt the calls between your services, allow
+only the calls that you permit, and show why calls fail. Begin with one of these commands:
+
+  lictor dev             Try Lictor on this machine, without an AWS account.
+  lictor connect         Open a shell in which the other commands reach your Lictor servers in AWS.
+  lictor doctor SERVICE  Find out why the calls of a service fail.
+  lictor COMMAND -h      See what a command is for, with examples.`,
+		Hint: apiconn.Hint,
 
 		Mistaken: map[string]string{"plan": "apply -plan", "diff": "apply -plan"},
 		Sub: slices.Concat(
@@ -76,7 +83,9 @@ func root() *command.Command {
 			command.InSection("Add and configure services",
 				taskdefinition.Command(),
 				&command.Command{
-					Name: "import", Short: "Import from another system", Sub: append(importconsul.Commands(), importecs.Command()),
+					Name: "import", Short: "Move to Lictor from Service Connect, Cloud Map or Consul",
+					Long: "From Service Connect or Cloud Map, you need only lictor import ecs. The other commands are for Consul.",
+					Sub:  append(importconsul.Commands(), importecs.Command()),
 				},
 				configdir.Apply(),
 				configdir.Export(),

@@ -23,6 +23,9 @@ func TestExamples_Parse(t *testing.T) {
 			t.Errorf("%s has no two examples in internal/lib/command/examples.go", path)
 		}
 		for _, line := range lines {
+			if strings.HasPrefix(line, "# ") {
+				continue
+			}
 			args, found := exampleArgs(line, path)
 			fs := flag.NewFlagSet(path, flag.ContinueOnError)
 			fs.SetOutput(io.Discard)

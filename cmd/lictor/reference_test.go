@@ -105,13 +105,18 @@ func (r *commandReference) section(p *refdoc.Page, level, path string, c *comman
 	}
 }
 
-// summary adds the description of a command. Indented paragraphs are preformatted.
+// summary adds the description of a command.
 func (r *commandReference) summary(p *refdoc.Page, path string, c *command.Command) {
 	if c.Short == "" {
 		r.t.Errorf("%s has no description", path)
 	}
 	p.Block("%s.", refdoc.Text(c.Short))
-	for paragraph := range strings.SplitSeq(strings.Trim(c.Long, "\n"), "\n\n") {
+	addParagraphs(p, c.Long)
+}
+
+// addParagraphs adds a text of the help. Indented paragraphs are preformatted.
+func addParagraphs(p *refdoc.Page, text string) {
+	for paragraph := range strings.SplitSeq(strings.Trim(text, "\n"), "\n\n") {
 		switch {
 		case strings.HasPrefix(paragraph, " ") || strings.Contains(paragraph, "\n "):
 			p.Block("```text\n%s\n```", paragraph)
@@ -121,7 +126,7 @@ func (r *commandReference) summary(p *refdoc.Page, path string, c *command.Comma
 	}
 }
 
-// usage adds the synopsis, the flags and the examples of a command.
+// usage adds the synopsis, the examples, the flags and the details of a command.
 func (r *commandReference) usage(p *refdoc.Page, path string, c *command.Command) {
 	fs := flag.NewFlagSet(path, flag.ContinueOnError)
 	if c.Flags != nil {
@@ -130,7 +135,11 @@ func (r *commandReference) usage(p *refdoc.Page, path string, c *command.Command
 	synopsis := path
 	fs.VisitAll(func(*flag.Flag) { synopsis = path + " [options]" })
 	p.Block("```text\n%s\n```", strings.TrimSpace(synopsis+" "+c.Args))
+	if examples := command.Examples()[path]; examples != "" {
+		p.Block("Examples:\n\n```text\n%s\n```", examples)
+	}
 
+	var own []*flag.Flag
 	var shared, hidden []string
 	fs.VisitAll(func(f *flag.Flag) {
 		switch common := r.shared.Lookup(f.Name); {
@@ -141,18 +150,25 @@ func (r *commandReference) usage(p *refdoc.Page, path string, c *command.Command
 		case common != nil && common.Usage == f.Usage:
 			shared = append(shared, "-"+f.Name)
 		default:
-			addFlag(p, f)
+			own = append(own, f)
 		}
 	})
+	groups := c.GroupFlags(own)
+	for _, group := range groups {
+		if len(groups) > 1 {
+			p.Block("%s:", group.Title)
+		}
+		for _, f := range group.Flags {
+			addFlag(p, f)
+		}
+	}
 	if len(shared) > 0 {
 		p.Block("[Shared flags](README.md#shared-flags): %s.", refdoc.Code(shared...))
 	}
 	if len(hidden) > 0 && !strings.HasPrefix(path, "lictor ") {
 		p.Block("Flags of Consul that are [not supported](../differences.md): %s.", refdoc.Code(hidden...))
 	}
-	if examples := command.Examples()[path]; examples != "" {
-		p.Block("Examples:\n\n```text\n%s\n```", examples)
-	}
+	addParagraphs(p, c.Details)
 }
 
 func addFlag(p *refdoc.Page, f *flag.Flag) {

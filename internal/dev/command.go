@@ -17,66 +17,73 @@ import (
 	"github.com/lictor/lictor/internal/lib/procgroup"
 )
 
+const commandDetails = `The demo is secured like a real mesh: the servers use mutual TLS and encrypted gossip, and deny whatever is
+not allowed. web and api run the sidecar. shop runs a client agent, as in Consul's guide for ECS.
+
+With -once or -tour, a tour first takes the tasks from start to stop, and prints a line for each step:
+
+  definition  lictor task-definition adds the sidecar to an application.
+  login       The tasks log in with their IAM roles, and the client agent joins the servers.
+  mesh        web calls api through two proxies, while access rules and the root certificate change.
+  shutdown    On SIGTERM, the tasks leave the mesh and log out.
+
+A changed access rule (an intention) takes effect within a second. On a busy machine, the tour allows five
+seconds and reports the delay.
+
+The last line of the output names the file try.txt, which has more things to try. For example, if you kill a
+server, the others elect a leader, and the server restarts after ten seconds.`
+
 // Command returns the lictor dev command. ecs returns the consul-ecs command.
 func Command(ecs func() *command.Command) *command.Command {
 	opts := Options{ECS: ecs}
 	var tour, tourSet bool
 	return &command.Command{
 		Name:  "dev",
-		Short: "Run a complete local cluster and mesh on this machine",
-		Long: `Starts a local AWS and a cluster of servers with mutual TLS, encrypted gossip and
-ACLs in default deny. It sets up ACLs as in Consul's guide for ECS, and starts three ECS
-tasks: web and api with the sidecar, and shop with a client agent. web and shop keep
-calling api. A link that logs one browser in to the web UI is printed as soon as the
-servers run. At the end follow the UI's URL, a token, and how to break and repair api,
-or to deploy a bad revision of it, which the mesh rolls back.
-
-With -once or -tour, a tour first runs these tasks from start to stop:
-
-  definition  lictor task-definition adds the sidecar to an application
-  login       tasks log in with their IAM role; the client agent joins with the CA and the gossip key
-  mesh        web calls api through two proxies, subject to intentions, and during a CA root rotation
-  shutdown    on SIGTERM, tasks deregister and log out
-
-Each step prints one line with its title, result and duration. More things to try are in
-try.txt, whose path is in the last line. You need no AWS account, network access or root.
-
-A server that exits, for example after kill -9, restarts after ten seconds. Meanwhile
-the others elect a leader.
-
-A change to an intention takes effect within a second. On a busy machine, the tour allows
-up to five seconds and reports the delay.`,
+		Short: "Try Lictor on this machine, without an AWS account",
+		Long: `It starts Lictor's servers, a simulated AWS and three demo tasks, in which web and shop keep calling api. It
+prints a link to the web UI, and commands with which you can break api, repair it, or deploy a bad revision.
+You need neither network access nor root.`,
+		Usual:   []string{"once", "task", "task-config", "docker"},
+		Details: commandDetails,
 		Flags: func(fs *flag.FlagSet) {
-			fs.BoolVar(&opts.Once, "once", false, "run the tour and exit; the exit code is 0 only if every step succeeded")
-			fs.BoolFunc("tour", "run the tour first; the web UI then shows the failures that it provokes", func(text string) (err error) {
-				tourSet = true
-				if tour, err = strconv.ParseBool(text); err != nil {
-					return errors.New("must be true or false")
-				}
-				return nil
-			})
-			fs.IntVar(&opts.Servers, "servers", 3, "number of servers: 1, 3 or 5")
+			fs.BoolVar(&opts.Once, "once", false,
+				"Run a tour that tests the mesh step by step, and exit. The exit code is 0 only if every step succeeded")
+			fs.BoolFunc("tour",
+				"Run the tour, and keep running. The web UI then shows the failures that the tour has "+
+					"caused on purpose", func(text string) (err error) {
+					tourSet = true
+					if tour, err = strconv.ParseBool(text); err != nil {
+						return errors.New("must be true or false")
+					}
+					return nil
+				})
+			fs.IntVar(&opts.Servers, "servers", 3, "The number of servers: 1, 3 or 5")
 			fs.StringVar(&opts.Envoy, "envoy", "",
-				"Envoy executable to use for sidecars instead of the built-in proxy; \"auto\" uses envoy from PATH if it is installed")
-			fs.BoolVar(&opts.Docker, "docker", false, "use Docker (DOCKER_HOST) to run two extra demo services, "+
-				"tasks started with \"aws ecs run-task\", and those of -task; requires root on Linux")
-			fs.BoolVar(&opts.Peer, "peer", false, "start a second cluster, peer it with the first, and call a service there")
-			fs.Func("task", "run the task definition in this `file` instead of the built-in demo (can be repeated). "+
-				"Its containers run as local processes, or in Docker with -docker", func(file string) error {
-				opts.Tasks = append(opts.Tasks, TaskFile{Definition: file})
-				return nil
-			})
-			fs.Func("task-config", "`file` with lictor task-definition settings for the preceding -task", func(file string) error {
-				if len(opts.Tasks) == 0 {
-					return errors.New("-task-config must follow a -task flag")
-				}
-				opts.Tasks[len(opts.Tasks)-1].Settings = file
-				return nil
-			})
-			fs.StringVar(&opts.Dir, "dir", "", "directory for files, logs and data; by default a temporary directory")
-			fs.IntVar(&opts.HTTPPort, "http-port", 0, "port of the HTTP API; by default 8500, or a free port if that is in use")
-			fs.IntVar(&opts.HTTPSPort, "https-port", 0, "port of the HTTPS API; by default 8501, or a free port if that is in use")
-			fs.IntVar(&opts.DNSPort, "dns-port", 0, "DNS port; by default 8600, or a free port if that is in use")
+				"Run this Envoy executable in place of the built-in proxy. With \"auto\", use envoy from the PATH if it is installed")
+			fs.BoolVar(&opts.Docker, "docker", false,
+				"Use Docker (DOCKER_HOST) for -task, for \"aws ecs run-task\", and for two more demo services. Needs root on Linux")
+			fs.BoolVar(&opts.Peer, "peer", false,
+				"Also start a second Lictor cluster, connect the two as peers, and call a service there")
+			fs.Func("task",
+				"Run the task definition in this `file` in place of the demo. Its containers run as local "+
+					"processes, unless you add -docker. Can be repeated", func(file string) error {
+					opts.Tasks = append(opts.Tasks, TaskFile{Definition: file})
+					return nil
+				})
+			fs.Func("task-config",
+				"Read the lictor task-definition settings for the preceding -task from this `file`", func(file string) error {
+					if len(opts.Tasks) == 0 {
+						return errors.New("-task-config must follow a -task flag")
+					}
+					opts.Tasks[len(opts.Tasks)-1].Settings = file
+					return nil
+				})
+			fs.StringVar(&opts.Dir, "dir", "", "Keep files, logs and data in this directory (default: a temporary directory)")
+			fs.IntVar(&opts.HTTPPort, "http-port", 0,
+				"The port of the HTTP API. Without this option it is 8500, or a free port if 8500 is in use")
+			fs.IntVar(&opts.HTTPSPort, "https-port", 0,
+				"The port of the HTTPS API. Without this option it is 8501, or a free port if 8501 is in use")
+			fs.IntVar(&opts.DNSPort, "dns-port", 0, "The DNS port. Without this option it is 8600, or a free port if 8600 is in use")
 		},
 		Run: func(ctx context.Context, env *command.Env, args []string) error {
 			if len(args) > 0 {

@@ -36,15 +36,18 @@ func Service() *command.Command {
 	s := &demoService{}
 	var sick string
 	return &command.Command{
-		Name: "demo-service", Args: "ADDRESS", Short: "Run the demo HTTP service that \"lictor dev\" uses",
+		Name: "demo-service", Args: "ADDRESS", Short: "Run the small HTTP service that the demos use",
+		Long:  `It listens on ADDRESS, and responds with a greeting. It can also call another service, or fail on purpose.`,
+		Usual: []string{"name", "upstream"},
 		Flags: func(fs *flag.FlagSet) {
-			fs.StringVar(&s.name, "name", "demo-service", "service name to put in responses")
+			fs.StringVar(&s.name, "name", "demo-service", "The service's name in the greeting")
 			fs.StringVar(&sick, "healthy-unless", "",
-				"run as a health check: succeed if the service at ADDRESS responds and this `file` does not exist")
+				"Run as a health check, which succeeds if the service at ADDRESS responds and this `file` does not exist")
 			fs.StringVar(&s.faultFile, "fault-file", "",
-				"`file` to read for each request: with \"errors\" every third one fails, with \"hang\" none gets a response")
-			fs.BoolVar(&s.broken, "broken", false, "respond to every request with 500, while the health check passes")
-			fs.StringVar(&s.upstream, "upstream", "", "upstream as `NAME=ADDRESS`; requests for /NAME are forwarded to it")
+				"Read this `file` for each request. If it says \"errors\", every third request fails. If it says \"hang\", no request "+
+					"gets a response")
+			fs.BoolVar(&s.broken, "broken", false, "Respond to every request with status 500, but keep passing the health check")
+			fs.StringVar(&s.upstream, "upstream", "", "Forward the requests for /NAME to another service, given as `NAME=ADDRESS`")
 		},
 		Run: func(ctx context.Context, _ *command.Env, args []string) error {
 			if len(args) != 1 {
@@ -116,11 +119,13 @@ func (s *demoService) handler() http.Handler {
 func Proxy() *command.Command {
 	var bootstrap string
 	return &command.Command{
-		Name: "demo-proxy", Short: "Run the built-in proxy from an Envoy bootstrap file, as \"lictor dev\" does for sidecars",
+		Name: "demo-proxy", Short: "Run the built-in proxy in place of Envoy, for lictor dev",
+		Long: `lictor dev starts this command in a task that would otherwise need Envoy. You do not need to run it
+yourself.`,
 		Flags: func(fs *flag.FlagSet) {
 			fs.StringVar(&bootstrap, "config-path", "",
-				"Envoy bootstrap `file` from consul-ecs mesh-init, in the same directory as the service token")
-			fs.Bool("allow-unknown-static-fields", false, "ignored; accepted for compatibility with Envoy")
+				"The Envoy bootstrap `file` from consul-ecs mesh-init. The service's token must be in the same directory")
+			fs.Bool("allow-unknown-static-fields", false, "This option of Envoy is accepted, and has no effect")
 		},
 		Run: func(_ context.Context, env *command.Env, _ []string) error {
 			args, err := proxyArgs(bootstrap)

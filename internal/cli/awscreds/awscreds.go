@@ -45,12 +45,12 @@ type Options struct {
 // Register registers -profile and -region.
 func (o *Options) Register(fs *flag.FlagSet) {
 	o.RegisterProfile(fs, "profile")
-	fs.StringVar(&o.Region, "region", "", "AWS `region` (env: AWS_REGION; default: that of the profile)")
+	fs.StringVar(&o.Region, "region", "", "The AWS `region` (env: AWS_REGION; default: the region of the profile)")
 }
 
 // RegisterProfile registers the flag for the profile, for a command that has its own for the region.
 func (o *Options) RegisterProfile(fs *flag.FlagSet, name string) {
-	fs.StringVar(&o.Profile, name, "", "`name` of the AWS profile (env: AWS_PROFILE)")
+	fs.StringVar(&o.Profile, name, "", "The `name` of the AWS profile (env: AWS_PROFILE)")
 }
 
 // Load returns a configuration that has a region and credentials.

@@ -19,11 +19,13 @@ import (
 type Conn struct{ Addr, Token, tokenFile, caFile, serverName string }
 
 func (c *Conn) Register(fs *flag.FlagSet) {
-	fs.StringVar(&c.Addr, "http-addr", "", "`address` of the servers' HTTP API (env: CONSUL_HTTP_ADDR)")
-	fs.StringVar(&c.Token, "token", "", "ACL `token` to use (env: CONSUL_HTTP_TOKEN)")
-	fs.StringVar(&c.tokenFile, "token-file", "", "`file` with the ACL token to use (env: CONSUL_HTTP_TOKEN_FILE)")
-	fs.StringVar(&c.caFile, "ca-file", "", "`file` with the CA certificate of the HTTP API (env: CONSUL_CACERT)")
-	fs.StringVar(&c.serverName, "tls-server-name", "", "server `name` to verify in the API's certificate (env: CONSUL_TLS_SERVER_NAME)")
+	fs.StringVar(&c.Addr, "http-addr", "", "The `address` of the Lictor servers. lictor connect sets it for you (env: CONSUL_HTTP_ADDR)")
+	fs.StringVar(&c.Token, "token", "", "Use this access `token` in place of your login (env: CONSUL_HTTP_TOKEN)")
+	fs.StringVar(&c.tokenFile, "token-file", "", "Read the access token from this `file` (env: CONSUL_HTTP_TOKEN_FILE)")
+	fs.StringVar(&c.caFile, "ca-file", "",
+		"Verify the servers' HTTPS certificate with the CA certificate in this `file` (env: CONSUL_CACERT)")
+	fs.StringVar(&c.serverName, "tls-server-name", "",
+		"Expect this `name` in the servers' HTTPS certificate (env: CONSUL_TLS_SERVER_NAME)")
 }
 
 // Override overrides config with the flags that are set.

@@ -22,7 +22,12 @@ type Command struct {
 	Name  string
 	Args  string // positional arguments in the usage, such as "[FILE|-]"
 	Short string // one line without a period
-	Long  string // paragraphs of the usage; may be empty
+	Long  string // paragraphs before the examples; may be empty
+
+	// Usual names the flags that most users need. The help lists them first, in this order.
+	Usual []string
+	// Details has the paragraphs that follow the flags, such as the exit codes; may be empty.
+	Details string
 
 	Flags     func(*flag.FlagSet)
 	FlagError string // prefix of errors about flags
@@ -247,8 +252,15 @@ func (c *Command) usage(w io.Writer, path string, fs *flag.FlagSet) {
 	if lines := examples[path]; lines != "" {
 		fmt.Fprintf(w, "\nExamples:\n\n%s", Indent("  ", lines+"\n"))
 	}
-	printFlags(w, "Options", own)
-	printFlags(w, "API connection options", common)
+	// The flags of consul commands keep one line each. Commands with usual flags describe them in sentences, which need more.
+	wrap := len(c.Usual) > 0
+	for _, group := range c.GroupFlags(own) {
+		printFlags(w, group, wrap)
+	}
+	printFlags(w, FlagGroup{Title: "API connection options", Flags: common}, wrap)
+	if c.Details != "" {
+		fmt.Fprintf(w, "\nDetails:\n\n%s", Indent("  ", c.Details+"\n"))
+	}
 }
 
 // usageLine returns the first line of the usage.
@@ -299,13 +311,16 @@ func (c *Command) groupUsage(w io.Writer, path string) {
 	}
 }
 
-func printFlags(w io.Writer, title string, flags []*flag.Flag) {
-	if len(flags) == 0 {
+func printFlags(w io.Writer, group FlagGroup, wrap bool) {
+	if len(group.Flags) == 0 {
 		return
 	}
-	fmt.Fprintf(w, "\n%s:\n\n", title)
-	for _, f := range flags {
+	fmt.Fprintf(w, "\n%s:\n\n", group.Title)
+	for _, f := range group.Flags {
 		value, usage := describe(f)
+		if wrap {
+			usage = strings.Join(wrapDescription(usage), "\n        ")
+		}
 		fmt.Fprintf(w, "  %s\n        %s\n", strings.TrimSpace("-"+f.Name+" "+value), usage)
 	}
 }

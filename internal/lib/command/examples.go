@@ -3,48 +3,157 @@ package command
 import "maps"
 
 // Examples returns the examples in the help of commands, by the command's path: a line each, for a shell. Every command
-// with arguments has at least two; a test in cmd/lictor parses them.
+// with arguments has at least two. Every command of lictor has two or three, each after a line with a comment. A test in
+// cmd/lictor parses them all, and the scripts of test/e2e run some with "example".
 func Examples() map[string]string { return maps.Clone(examples) }
 
 var examples = map[string]string{
-	"lictor apply": `lictor apply -plan mesh
+	"lictor apply": `# Show what would change.
+lictor apply -plan mesh
+# Apply the files in the directory mesh, after you confirm.
+lictor apply mesh
+# In a pipeline: do not ask, and delete the entries whose files you have removed.
 lictor apply -yes -prune -owner shop mesh`,
-	"lictor completion": `source <(lictor completion bash)
+
+	"lictor completion": `# Complete commands and flags in this bash session.
+source <(lictor completion bash)
+# Install the script for fish.
 lictor completion fish >~/.config/fish/completions/lictor.fish`,
-	"lictor connect": `lictor connect consul members
-lictor connect -cluster staging -service web curl http://127.0.0.1:8080/`,
-	"lictor leave": `lictor leave -cluster prod -plan mesh names
-lictor leave -cluster prod -service-connect shop mesh names`,
-	"lictor publish": `lictor publish
-lictor publish -region eu-west-1 -prefix mesh/
-lictor publish -registry ghcr.io/acme -platform linux/amd64
-lictor publish -output images
-lictor publish dist`,
-	"lictor demo-service": `lictor demo-service -name api 127.0.0.1:9091
-lictor demo-service -name web -upstream api=127.0.0.1:9191 127.0.0.1:9090`,
-	"lictor deployment wait": `lictor deployment wait -task-definition api:8 api
-lictor deployment wait -namespace shop -deployment ecs-svc/1234567890123456789 -allow-not-judged -format json api`,
-	"lictor doctor": `lictor doctor api
-lictor doctor -all shop/api
-lictor doctor -role web`,
-	"lictor explain": `lictor explain web api
-lictor explain -method POST -header 'x-team: core' web api '/orders?new=1'
-lictor explain -jwt -format json web api /admin`,
-	"lictor export": `lictor export mesh
+
+	"lictor connect": `# Open a shell that is connected to the servers in the ECS cluster prod.
+lictor connect
+# Run one command against the servers in the ECS cluster staging.
+lictor connect -cluster staging lictor doctor api
+# Call the service web from your laptop.
+lictor connect -service web curl http://127.0.0.1:8080/`,
+
+	"lictor demo-proxy": `# Run the proxy of a task.
+lictor demo-proxy -config-path envoy-bootstrap.json
+# Do the same with the arguments that Envoy would get.
+lictor demo-proxy --config-path envoy-bootstrap.json --allow-unknown-static-fields`,
+
+	"lictor demo-service": `# Respond with "Hello from api."
+lictor demo-service -name api 127.0.0.1:9091
+# Run a second service, which forwards requests for /api to the first.
+lictor demo-service -name web -upstream api=127.0.0.1:9091 127.0.0.1:9090`,
+
+	"lictor deployment wait": `# Wait for the deployment of api that is running now, or starts soon.
+lictor deployment wait api
+# In a pipeline: name the revision that you have deployed.
+lictor deployment wait -task-definition api:2 api
+# Also succeed if api had too few calls for a comparison.
+lictor deployment wait -task-definition api:2 -allow-not-judged api`,
+
+	"lictor dev": `# Run the demo until you press Ctrl-C.
+lictor dev
+# Check that Lictor works on this machine, and exit.
+lictor dev -once
+# Run your own task definitions in place of the demo.
+lictor dev -task web.json -task api.json`,
+
+	"lictor doctor": `# Find out why calls to or from api fail.
+lictor doctor api
+# Find out why the tasks of web do not start, or do not join the mesh.
+lictor doctor -role web
+# Check the servers and all tasks.
+lictor doctor`,
+
+	"lictor ecs-control-plane": `# Run the server, as the container's command.
+lictor ecs-control-plane
+# Check the server, as the container's health check.
+lictor ecs-control-plane -check`,
+
+	"lictor ecs-server": `# Run the server, as the container's command.
+lictor ecs-server
+# Check the server, as the container's health check.
+lictor ecs-server -check`,
+
+	"lictor explain": `# Can web call api?
+lictor explain web api
+# Check one particular request.
+lictor explain -method POST -header 'x-team: core' web api '/orders?new=1'`,
+
+	"lictor export": `# Write the configuration to the directory mesh.
+lictor export mesh
+# Write only the entries of the namespace shop, as JSON.
 lictor export -namespace shop -format json mesh`,
-	"lictor import ecs": `lictor import ecs -cluster prod -config mesh.hcl -tool terraform -listen web=trace -o move
-lictor import ecs -from saved -config mesh.hcl -only web,stock -o move
-lictor import ecs -from saved -config mesh.hcl -add -o move`,
-	"lictor import shared-ca": `lictor import shared-ca -from https://old.internal:8501 ca.json
+
+	"lictor import consul": `# Show what would be copied.
+lictor import consul -from https://old.internal:8501 -from-token-file old.token -plan
+# Copy it, after you confirm.
+lictor import consul -from https://old.internal:8501 -from-token-file old.token`,
+
+	"lictor import ecs": `# Prepare all services of the cluster prod, which Terraform deploys.
+lictor import ecs -cluster prod -config mesh.hcl -tool terraform -o move
+# Or begin with two services.
+lictor import ecs -cluster prod -config mesh.hcl -tool terraform -only web,stock -o pilot
+# Add the remaining services later.
+lictor import ecs -cluster prod -config mesh.hcl -tool terraform -add -o pilot`,
+
+	"lictor import finish": `# Before you stop lictor import consul -mesh, check that no old instance can still get calls.
+lictor import finish -from https://old.internal:8501 -from-token-file old.token -plan
+# Finish the migration, after you confirm.
+lictor import finish -from https://old.internal:8501 -from-token-file old.token`,
+
+	"lictor import shared-ca": `# Write the shared configuration to ca.json.
+lictor import shared-ca -from https://old.internal:8501 -from-token-file old.token ca.json
+# Do the same if a private CA has signed the HTTPS certificate of the old cluster.
 lictor import shared-ca -from https://old.internal:8501 -from-token-file old.token -from-ca-file old-ca.pem ca.json`,
-	"lictor manual": `lictor manual man
+
+	"lictor leave": `# Show the plan. The directories mesh and names have your files for lictor apply.
+lictor leave -cluster prod -plan mesh names
+# Remove the mesh, and return to Service Connect in the namespace shop.
+lictor leave -cluster prod -service-connect shop mesh names`,
+
+	"lictor login": `# Log in with your current AWS credentials.
+lictor login
+# Log in to the servers in the ECS cluster staging, with the AWS profile operator.
+lictor login -cluster staging -profile operator
+# Print a token for Terraform, curl or the web UI.
+lictor login -print-token`,
+
+	"lictor logout": `# Log out.
+lictor logout
+# Log out of the servers in the ECS cluster staging.
+lictor logout -cluster staging`,
+
+	"lictor manual": `# Write the pages to the directory man.
+lictor manual man
+# Install the pages for your user.
 lictor manual ~/.local/share/man/man1`,
-	"lictor revoke": `lictor revoke -task 3f9c2a71
-lictor revoke -yes -now -service web`,
-	"lictor setup": `lictor setup -plan cluster.hcl
-lictor setup -yes cluster.hcl`,
-	"lictor task-definition": `lictor task-definition -config mesh.hcl -o web-mesh.json web.json
-aws ecs describe-task-definition --task-definition web --query taskDefinition | lictor task-definition -config mesh.hcl -`,
+
+	"lictor publish": `# Push the images to ECR, in the account and region of your AWS profile.
+lictor publish
+# Push to another region, into repositories whose names begin with mesh/.
+lictor publish -region eu-west-1 -prefix mesh/
+# Only write the images to the directory images.
+lictor publish -output images`,
+
+	"lictor revoke": `# Lock one task out of the mesh.
+lictor revoke -task 3f9c2a71
+# Give the tasks of web new certificates, and revoke the old ones.
+lictor revoke -service web
+# End the logins of a person, and deny new ones.
+lictor revoke -person alice@example.com`,
+
+	"lictor setup": `# Show what would change.
+lictor setup -plan cluster.hcl
+# Make the changes, after you confirm.
+lictor setup cluster.hcl
+# Write the same resources as Terraform, and change nothing.
+lictor setup -terraform lictor.tf cluster.hcl`,
+
+	"lictor task-definition": `# Add the sidecar to web.json.
+lictor task-definition -kind sidecar -config mesh.hcl -o web-mesh.json web.json
+# Also let web call the service api at localhost:9191.
+lictor task-definition -kind sidecar -config mesh.hcl -upstream api:9191 -o web-mesh.json web.json
+# Or let web call host names at port 9090, and have a failing revision withdrawn.
+lictor task-definition -kind sidecar -config mesh.hcl -name-port 9090 -rollback -o web-mesh.json web.json`,
+
+	"lictor version": `# Show the version of Lictor, and the version of Consul that it is compatible with.
+lictor version
+# Print the versions as JSON, for a script.
+lictor version -format json`,
 
 	"consul acl bootstrap": `consul acl bootstrap
 consul acl bootstrap secret.txt`,

@@ -17,7 +17,7 @@ import (
 func Manual(programs func() []*Command) *Command {
 	return &Command{
 		Name: "manual", Args: "DIR", Short: "Write man pages for all commands to a directory",
-		Long: "To read a page:\n\n  man DIR/consul-acl.1",
+		Long: "The pages have the same text as -h. To read a page, run man DIR/lictor-doctor.1.",
 		Run: func(_ context.Context, _ *Env, args []string) error {
 			dir, err := OneArgument(args, "the directory")
 			if err != nil {
@@ -122,13 +122,23 @@ func (c *Command) manualUse(w io.Writer, path string) {
 	fmt.Fprintf(w, ".B %s\n%s", roff(path), lineOf(roff(args)))
 }
 
-// manualOptions writes the flags of c and returns the common flags for the API connection.
+// manualOptions writes the flags and the details of c, and returns the common flags for the API connection.
 func (c *Command) manualOptions(w io.Writer) (common []*flag.Flag) {
 	if c.Run == nil {
 		return nil
 	}
 	own, common := splitFlags(c.flagSet())
-	manualFlags(w, own)
+	groups := c.GroupFlags(own)
+	for _, group := range groups {
+		if len(groups) > 1 {
+			fmt.Fprintf(w, ".SS \"%s\"\n", group.Title)
+		}
+		manualFlags(w, group.Flags)
+	}
+	if c.Details != "" {
+		fmt.Fprint(w, ".SS Details\n")
+		manualText(w, c.Details)
+	}
 	return common
 }
 

@@ -30,19 +30,23 @@ const (
 	readyFile = "ready" // in FilesDir, from when the server has found its cluster until it stops
 )
 
+const serverDetails = `The command first creates missing secrets. It waits until the server of the previous task can stop safely,
+and takes over that server's data directory. Then it runs the server and the snapshot agent.
+
+It also renews certificates, restores a backup into new servers, and prints the metrics for the alarms.`
+
 // Command returns lictor ecs-server.
 func Command() *command.Command {
 	var check bool
 	return &command.Command{
 		Name:  "ecs-server",
-		Short: "Run a server in an ECS task of the Terraform module",
-		Long: `Runs the server agent and the snapshot agent. First it creates missing secrets, waits until the
-previous task's server can stop safely, and takes over that server's data directory. It also renews
-certificates, restores a backup into new servers, and prints the metrics for the alarms.
-The Terraform module deploy/terraform/servers configures this command with the variable
-` + ConfigVariable + `.`,
+		Short: "Run a Lictor server in a task of the Terraform module \"servers\"",
+		Long: `The module deploy/terraform/servers starts this command, and configures it with the variable ` + ConfigVariable + `.
+You do not need to run it yourself.`,
+		Details: serverDetails,
 		Flags: func(fs *flag.FlagSet) {
-			fs.BoolVar(&check, "check", false, "health check: exit with 0 if this task's server is running and has joined its cluster")
+			fs.BoolVar(&check, "check", false,
+				"Run as a health check: exit with 0 if this task's server is running and has joined the other servers")
 		},
 		Run: func(ctx context.Context, env *command.Env, args []string) error {
 			if err := command.NoArguments(args); err != nil {

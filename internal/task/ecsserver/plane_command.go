@@ -23,23 +23,33 @@ import (
 	"github.com/lictor/lictor/internal/lib/uuid"
 )
 
+const planeDetails = `The server keeps its data on the task's own disk. It joins the servers that its S3 bucket lists, or starts a
+new cluster, and leaves at SIGTERM. The leader saves snapshots in the bucket, and does the work of
+consul-ecs controller. If a majority of the servers has stopped for good, the remaining tasks recover the
+cluster.
+
+The command reads these variables:
+
+  LICTOR_CONTROL_PLANE  the server's settings
+  LICTOR_CLUSTER        the value of the tag that lets a task role log in
+  LICTOR_ROLES          a list of further task roles that may log in
+  LICTOR_ACCESS         the people and controllers who may log in, and whether logins are strict
+  LICTOR_MESH_CA_KEY    the KMS key for the certificate authority of a new mesh`
+
 // PlaneCommand returns lictor ecs-control-plane.
 func PlaneCommand() *command.Command {
 	var check, audit bool
 	return &command.Command{
 		Name:  "ecs-control-plane",
-		Short: "Run a server in a task of the control plane's ECS service",
-		Long: `Runs a server agent on the task's own disk. The task joins the cluster that its S3 bucket records,
-or starts it, and leaves the cluster at SIGTERM. The leader saves snapshots in the bucket, and does
-the work of consul-ecs controller. If a majority of the servers has stopped for good, the remaining
-tasks recover the cluster.
-The Terraform module deploy/terraform/control-plane configures this command with the variable
-` + PlaneVariable + `. LICTOR_CLUSTER and LICTOR_ROLES admit task roles by tags and by list.
-` + AccessVariable + ` has the people and controllers who may log in, and whether logins are strict.
-` + MeshCAKeyVariable + ` is the KMS key for the mesh CA of a new cluster.`,
+		Short: "Run a Lictor server in a task of the control plane's ECS service",
+		Long: `The module deploy/terraform/control-plane starts and configures this command. You do not need to run it
+yourself.`,
+		Details: planeDetails,
 		Flags: func(fs *flag.FlagSet) {
-			fs.BoolVar(&check, "check", false, "health check: exit with 0 if this task's server is running and has joined its cluster")
-			fs.BoolVar(&audit, "audit", false, "print the audit events of this task's server, for a container with its own log group")
+			fs.BoolVar(&check, "check", false,
+				"Run as a health check: exit with 0 if this task's server is running and has joined the other servers")
+			fs.BoolVar(&audit, "audit", false,
+				"Print the audit events of this task's server, so that a second container can send them to its log group")
 		},
 		Run: func(ctx context.Context, env *command.Env, args []string) error {
 			if err := command.NoArguments(args); err != nil {

@@ -12,7 +12,9 @@ import (
 func connect() *command.Command {
 	return &command.Command{
 		Name: "connect", Short: "Manage the service mesh and run its proxies",
-		Sub: []*command.Command{connectCA(), connectEnvoy(execEnvoy), Explain(), connectExpose(), connectProxy(), connectRedirect(redirect.Apply)},
+		Sub: []*command.Command{
+			connectCA(), connectEnvoy(execEnvoy), connectExplain(), connectExpose(), connectProxy(), connectRedirect(redirect.Apply),
+		},
 	}
 }
 

@@ -106,6 +106,27 @@ type explanationTarget struct {
 	Reason, Change, Path             string
 }
 
+const explainDetails = `The exit code is:
+
+  0  The request would arrive.
+  1  The request would not arrive.
+  2  The result is unknown, for example because some such calls fail, or either service has an error.
+
+The output also has the failover targets, and the status codes of the requests to DST in the last minute. It
+says "arrives" only if calls have succeeded in that minute. If no calls were measured, it says so, and the
+exit code depends on the configuration alone. No proxy notices a response that hangs after its headers.
+
+From outside the VPC, run lictor connect first. Your token needs service:read on both services, and you see
+only what it may read.`
+
+// connectExplain returns the explain command with the help layout of the other consul commands.
+func connectExplain() *command.Command {
+	c := Explain()
+	c.Long += "\n\n" + c.Details
+	c.Usual, c.Details = nil, ""
+	return c
+}
+
 // Explain returns the explain command, which consul connect and lictor share.
 func Explain() *command.Command {
 	var b apiconn.Base
@@ -113,23 +134,21 @@ func Explain() *command.Command {
 	var headers command.ListFlag
 	var jwt bool
 	return &command.Command{
-		Name: "explain", Args: "SRC DST [PATH]", Short: "Trace a request through routes and intentions",
-		Long: "Shows which routes match the request, the subsets and instances that it can reach, the failover targets,\n" +
-			"and the intention that applies to each, with the statuses of the requests to DST in the last minute. No request is sent.\n\n" +
-			"The exit code is 0 if the request would arrive, 1 if it would not, and 2 if that is unknown, as it is while some\n" +
-			"such calls fail or either end has an error. The answer is \"arrives\" only if calls have succeeded in the\n" +
-			"last minute. Without measured calls it says so, and the exit code is that of the configuration.\n" +
-			"A request that arrives can still get a response that hangs after its headers, which no proxy notices.\n" +
-			"The token needs service:read on both services; only what it can read is shown.",
+		Name: "explain", Args: "SRC DST [PATH]", Short: "Show whether one service can call another, and why",
+		Long: `It follows a request from the service SRC to the service DST, without sending it. You see which route
+matches, which tasks can get the request, and which intention (access rule) allows or denies it.`,
+		Usual:   []string{"method", "header"},
+		Details: explainDetails,
 		Flags: func(fs *flag.FlagSet) {
 			b.Scoped(fs)
 			b.FormatFlag(fs)
-			fs.StringVar(&method, "method", "", "HTTP `method` of the request; by default POST for a grpc service, and otherwise GET")
-			fs.StringVar(&query, "query", "", "`query` string of the request, such as a=1&b=2; can also be part of PATH")
-			fs.Var(&headers, "header", "request header as `Name:value`; can be repeated")
-			fs.StringVar(&peer, "source-peer", "", "`name` of the peered cluster that SRC is in")
-			fs.StringVar(&destinationPeer, "destination-peer", "", "`name` of the peered cluster that DST is in")
-			fs.BoolVar(&jwt, "jwt", false, "assume that the request carries every JWT that the intentions require")
+			fs.Lookup("format").Usage = "The output `format`: pretty or json"
+			fs.StringVar(&method, "method", "", "The HTTP `method` of the request (default: POST for a gRPC service, otherwise GET)")
+			fs.StringVar(&query, "query", "", "The `query` string of the request, unless PATH has it. Example: -query 'a=1&b=2'")
+			fs.Var(&headers, "header", "A header of the request, as `Name:value`. Can be repeated")
+			fs.StringVar(&peer, "source-peer", "", "If SRC runs in a peered cluster, the `name` of that peer")
+			fs.StringVar(&destinationPeer, "destination-peer", "", "If DST runs in a peered cluster, the `name` of that peer")
+			fs.BoolVar(&jwt, "jwt", false, "Assume that the request has every JSON Web Token that the intentions require")
 		},
 		Run: func(ctx context.Context, env *command.Env, args []string) error {
 			if len(args) != 2 && len(args) != 3 {

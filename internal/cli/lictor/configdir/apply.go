@@ -26,37 +26,53 @@ type applyOptions struct {
 	color, force  bool
 }
 
+const applyDetails = `From outside the VPC, run lictor connect first. The files have the same format as for consul config write.
+
+The command writes nothing if a file is invalid, if you lack a permission, or if someone has changed an
+entry since the plan was shown.
+
+It usually writes all changes in one transaction. If you change routes together with the intentions that
+they need, it takes three steps: it allows the new calls, changes the routes, and then denies the old calls.
+Before each step, it waits until the proxies have confirmed the previous step.
+
+Without -force, the command refuses these changes:
+
+  - Calls to a host name would fail, because its service has no proxy or denies its callers, or because
+    the name would be withdrawn for a new port.
+  - A service that you have set to enforce its intentions would inherit audit mode, which denies no call.
+  - -yes -prune would delete all entries, or all intentions.
+
+-partition and -namespace apply to files that do not set their own. They also limit what -prune deletes.`
+
 // Apply returns lictor apply.
 func Apply() *command.Command {
 	var opts applyOptions
 	var flags *flag.FlagSet
 	return &command.Command{
-		Name: "apply", Args: "DIR", Short: "Sync config entries with a directory of files",
-		Long: "Each .hcl and .json file in and below DIR holds one config entry, as for consul config write. lictor apply shows\n" +
-			"the diff, and any recent calls between services that the new intentions would deny. After confirmation, it writes\n" +
-			"all changes in one transaction. If routes change together with the intentions that they need, it writes grants,\n" +
-			"then routes, then revocations, each after the proxies have confirmed the step before.\n" +
-			"Nothing is written if a file is invalid, a permission is missing, or an entry has changed since the plan.\n\n" +
-			"-partition and -namespace are the defaults for files that do not set them, and limit -prune.",
+		Name: "apply", Args: "DIR", Short: "Apply the mesh's configuration from a directory of files",
+		Long: `Each .hcl or .json file in and below DIR holds one config entry, such as the intentions of a service, which
+say who may call it. The command shows what would change and which recent calls would be denied, and asks
+before it writes.`,
+		Usual:   []string{"plan", "yes", "prune", "owner"},
+		Details: applyDetails,
 		Flags: func(fs *flag.FlagSet) {
 			flags = fs
 			opts.conn.Client(fs)
 			opts.conn.Tenancy(fs)
-			fs.BoolVar(&opts.planOnly, "plan", false, "only show the plan; exit with 2 if the cluster differs from the files")
-			fs.BoolVar(&opts.yes, "yes", false, "apply the plan without confirmation")
-			fs.BoolVar(&opts.force, "force", false,
-				"apply even if calls to a host name would fail (its service has no proxy or denies its callers, or a new port withdraws it), "+
-					"an explicitly enforced service would inherit audit mode, or -yes -prune would delete all entries or all intentions")
+			fs.BoolVar(&opts.planOnly, "plan", false, "Only show what would change. Exit with 2 if there are changes")
+			fs.BoolVar(&opts.yes, "yes", false, "Do not ask for confirmation")
+			fs.BoolVar(&opts.force, "force", false, "Apply changes that the command refuses as dangerous. The details below list them")
 			fs.BoolVar(&opts.prune, "prune", false,
-				"delete the config entries that were applied with the same -owner and no longer have a file in DIR")
+				"Delete the entries that were applied with the same -owner, but no longer have a file in DIR")
 			fs.StringVar(&opts.owner, "owner", "default",
-				"`name` that marks the written config entries as managed by this directory, for -prune; use one name per directory")
+				"Mark the written entries with this `name`, for -prune. Give each directory its own name")
 			fs.BoolVar(&opts.adopt, "adopt", false,
-				"record -owner in every config entry that has a file in DIR, even if the entry is unchanged or has another owner")
+				"Mark every entry in DIR with -owner, even if the entry is unchanged or has another owner")
 			fs.DurationVar(&opts.wait, "wait", 30*time.Second,
-				"how long the proxies may take to confirm a step before apply stops; 0 writes all changes in one transaction")
-			fs.DurationVar(&opts.drain, "drain", time.Second, "how long calls on the old routes may continue before their intentions are revoked")
-			fs.BoolVar(&opts.color, "color", false, "color the diff; on by default in a terminal, unless NO_COLOR is set")
+				"Stop if the proxies do not confirm a step within this time. With 0, write all changes at once")
+			fs.DurationVar(&opts.drain, "drain", time.Second,
+				"After a route changes, let calls on the old route continue for this long before denying them")
+			fs.BoolVar(&opts.color, "color", false, "Color the changes. This is the default in a terminal, unless NO_COLOR is set")
 		},
 		Run: func(ctx context.Context, env *command.Env, args []string) error {
 			if len(args) != 1 {

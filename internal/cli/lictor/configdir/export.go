@@ -32,19 +32,26 @@ type exportOptions struct {
 	secrets bool
 }
 
+const exportDetails = `From outside the VPC, run lictor connect first. To export only a part, set -partition or -namespace.
+
+Each entry goes to DIR/KIND/NAME.hcl. Entries outside the default partition and namespace go below
+DIR/PARTITION/NAMESPACE/. The command keeps an existing file if it has the same meaning as the entry, and
+replaces the file otherwise.`
+
 // Export returns lictor export.
 func Export() *command.Command {
 	var opts exportOptions
 	return &command.Command{
-		Name: "export", Args: "DIR", Short: "Export config entries as files for lictor apply",
-		Long: "Writes each entry that the token may read to DIR/KIND/NAME.hcl, below PARTITION/NAMESPACE/ unless both are\n" +
-			"default. An existing file for an entry is kept if its content is equivalent, and replaced otherwise.\n\n" +
-			"-partition and -namespace select the entries.",
+		Name: "export", Args: "DIR", Short: "Save the mesh's configuration as files for lictor apply",
+		Long: `It writes one file for each config entry that you may read, such as the routes or the allowed callers of a
+service. Use it to put the configuration under version control.`,
+		Usual:   []string{"format"},
+		Details: exportDetails,
 		Flags: func(fs *flag.FlagSet) {
 			opts.conn.Client(fs)
 			opts.conn.Tenancy(fs)
-			fs.StringVar(&opts.format, "format", "hcl", "`format` of new files: hcl or json")
-			fs.BoolVar(&opts.secrets, "secrets", false, "also export entries that contain private keys")
+			fs.StringVar(&opts.format, "format", "hcl", "The `format` of new files: hcl or json")
+			fs.BoolVar(&opts.secrets, "secrets", false, "Also export the entries that contain private keys")
 		},
 		Run: func(ctx context.Context, env *command.Env, args []string) error {
 			if len(args) != 1 {

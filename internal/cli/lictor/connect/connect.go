@@ -33,11 +33,24 @@ type options struct {
 // registerCluster registers the flags that select credentials and servers.
 func (o *options) registerCluster(fs *flag.FlagSet) {
 	o.aws.Register(fs)
-	fs.StringVar(&o.cluster, "cluster", "prod", "`name` or ARN of the ECS cluster")
-	fs.StringVar(&o.name, "name", "", "`name` of the servers: the Terraform module's \"name\" variable (default: consul-server or lictor)")
-	fs.StringVar(&o.serverID, "server-id", "", "`ID` of the cluster that the login is bound to "+
-		"(default: ECS-CLUSTER-ARN/NAME for a tunnel; else LICTOR_SERVER_ID, or the host name of the address)")
+	fs.StringVar(&o.cluster, "cluster", "prod", "The `name` or ARN of the ECS cluster in which the Lictor servers run")
+	fs.StringVar(&o.name, "name", "", "The `name` that you gave the servers in their Terraform module (default: consul-server or lictor)")
+	fs.StringVar(&o.serverID, "server-id", "",
+		"The server `ID` that the servers expect in a login (default: ECS-CLUSTER-ARN/NAME with a tunnel; otherwise "+
+			"LICTOR_SERVER_ID, or the host name of the address)")
 }
+
+const connectDetails = `COMMAND gets these variables:
+
+  CONSUL_HTTP_ADDR   the local address of the tunnel
+  CONSUL_HTTP_TOKEN  your access token
+  LICTOR_UI_URL      a link that logs one browser in to the web UI
+
+If CONSUL_HTTP_TOKEN or CONSUL_HTTP_TOKEN_FILE is already set, the command keeps that token. Otherwise it
+uses the token from lictor login, or logs in with your AWS credentials until COMMAND ends.
+
+The servers need no open port. If a server fails or stops, the tunnel moves to another server. -profile
+and -region also apply to the lictor and consul commands that you run inside.`
 
 // Command returns lictor connect.
 func Command() *command.Command {
@@ -45,22 +58,23 @@ func Command() *command.Command {
 	return &command.Command{
 		Name:  "connect",
 		Args:  "[COMMAND [ARGUMENT...]]",
-		Short: "Open a tunnel to the API and web UI of servers on ECS",
-		Long: `Forwards a local port through Session Manager to a server that the Terraform module deployed.
-Then runs COMMAND, or your shell, with variables set: CONSUL_HTTP_ADDR is the local address,
-CONSUL_HTTP_TOKEN is your token, and LICTOR_UI_URL is a link that logs one browser in to the web UI.
-The token is that of lictor login, or else from a login with your AWS credentials that ends with COMMAND.
-A token that is already in CONSUL_HTTP_TOKEN or CONSUL_HTTP_TOKEN_FILE is kept. The servers need no open port.
-If a server does not work or stops, the tunnel moves to another. -profile and -region also apply to
-lictor and consul commands inside. It needs AWS's session-manager-plugin in the PATH.`,
+		Short: "Reach the Lictor servers and their web UI from your laptop",
+		Long: `It opens a tunnel through AWS Session Manager, logs you in, and runs COMMAND or your shell. There,
+lictor and consul commands work without further settings. You need AWS's session-manager-plugin in your
+PATH.`,
+		Usual:   []string{"cluster", "profile", "region", "service"},
+		Details: connectDetails,
 		Flags: func(fs *flag.FlagSet) {
 			o.registerCluster(fs)
 			fs.BoolVar(&o.management, "management-token", false,
-				"read the management token from Secrets Manager instead of logging in; for emergencies")
-			fs.IntVar(&o.server, "server", 0, "`number` of a server of the module servers, such as 2 for consul-server-2 (default: one that works)")
-			fs.IntVar(&o.port, "port", 8500, "local `port` of the API and the web UI")
-			fs.StringVar(&o.service, "service", "", "`name` of a service to forward a second local port to, bypassing the mesh")
-			fs.IntVar(&o.servicePort, "service-port", 8080, "local `port` for -service")
+				"For emergencies: do not log in, but read the token with all permissions from Secrets Manager")
+			fs.IntVar(&o.server, "server", 0,
+				"With the Terraform module \"servers\", connect to the server with this `number`, such as 2 for consul-server-2 "+
+					"(default: any server that works)")
+			fs.IntVar(&o.port, "port", 8500, "The local `port` for the servers' API and web UI")
+			fs.StringVar(&o.service, "service", "",
+				"Also forward a local port to the service with this `name`. These calls bypass the mesh")
+			fs.IntVar(&o.servicePort, "service-port", 8080, "The local `port` for -service")
 		},
 		Run: o.run,
 	}

@@ -28,20 +28,21 @@ type loginOptions struct {
 	printToken bool
 }
 
-const whichCluster = `
-The cluster is the one at -http-addr or CONSUL_HTTP_ADDR. Without either, or with -cluster or -name,
-it is reached through a tunnel, as for lictor connect.`
+const whichCluster = `The command uses the servers at -http-addr or CONSUL_HTTP_ADDR. If neither is set, or if you give -cluster
+or -name, it opens a tunnel to the servers as lictor connect does.`
 
 // Login returns lictor login.
 func Login() *command.Command {
 	var o loginOptions
 	return &command.Command{
 		Name: "login", Short: "Log in with your AWS credentials, for 12 hours",
-		Long: `Exchanges your AWS credentials for a token with the role viewer, operator or admin. The token is stored
-in a file that only you can read. lictor and consul commands use it unless a flag or variable has another.` + whichCluster,
+		Long: `You get an access token as a viewer, operator or admin, depending on your IAM role. The token is stored in a
+file that only you can read. Later lictor and consul commands use it, unless you give them another token.`,
+		Usual:   []string{"cluster", "profile", "region", "print-token"},
+		Details: whichCluster,
 		Flags: func(fs *flag.FlagSet) {
 			o.register(fs)
-			fs.BoolVar(&o.printToken, "print-token", false, "print the token's secret instead of storing it, for Terraform, curl or the web UI")
+			fs.BoolVar(&o.printToken, "print-token", false, "Print the token, and do not store it")
 		},
 		Run: o.login,
 	}
@@ -51,9 +52,11 @@ in a file that only you can read. lictor and consul commands use it unless a fla
 func Logout() *command.Command {
 	var o loginOptions
 	return &command.Command{
-		Name: "logout", Short: "Delete the token of lictor login",
-		Long:  "Deletes the token of lictor login at the servers, and its file." + whichCluster,
-		Flags: o.register, Run: o.logout,
+		Name: "logout", Short: "End the session that lictor login started",
+		Long:    `It deletes your access token, both on the servers and on this machine.`,
+		Usual:   []string{"cluster", "profile", "region"},
+		Details: whichCluster,
+		Flags:   o.register, Run: o.logout,
 	}
 }
 

@@ -12,19 +12,6 @@ import (
 	"github.com/lictor/lictor/internal/lib/command"
 )
 
-const waitHelp = `Run it after you have started a deployment in ECS. It prints the revisions with their shares, calls and errors, and
-ends with the verdict. "No worse" counts only once ECS has finished. The token needs service:read on the mesh service.
-
-Name the deployment with -task-definition or -deployment. Without them it follows one that is running or starts soon,
-never one that has already ended. If several ECS services deploy the mesh service, the worst result counts.
-
-The exit code is:
-
-  0  ECS has finished the deployment, and the new revision was no worse
-  1  the result is unknown: a timeout, an error, no such deployment, or a later one has replaced it
-  2  ECS has finished it, but the mesh has not judged it; -allow-not-judged excuses that unless calls have failed
-  3  the new revision is worse, or ECS has rolled the deployment back or stopped it`
-
 type options struct {
 	conn apiconn.Conn
 	command.Printer
@@ -39,15 +26,32 @@ type options struct {
 // Command returns lictor deployment.
 func Command() *command.Command {
 	return &command.Command{
-		Name: "deployment", Short: "Follow the deployments of ECS services",
+		Name: "deployment", Short: "Wait for an ECS deployment, and report how it went",
 		Sub: []*command.Command{waitCommand(&options{now: time.Now, sleep: backoff.For})},
 	}
 }
 
+const waitDetails = `The exit code is:
+
+  0  ECS has finished the deployment, and the new revision was no worse than the old revision.
+  1  The result is unknown: a timeout, an error, no such deployment, or a later deployment has replaced it.
+  2  ECS has finished the deployment, but the mesh has not judged it, for example for lack of calls.
+  3  The new revision is worse, or ECS has rolled the deployment back or stopped it.
+
+Without -task-definition or -deployment, the command follows a deployment that is running or starts soon. It
+ignores deployments that have already ended.
+
+SERVICE is the name in the mesh. If several ECS services run under this name, the worst result counts. Your
+token needs service:read on SERVICE. From outside the VPC, run the command inside lictor connect.`
+
 func waitCommand(o *options) *command.Command {
 	return &command.Command{
-		Name: "wait", Args: "SERVICE", Short: "Wait for a service's deployment and its verdict", Long: waitHelp,
-		Flags: o.register,
+		Name: "wait", Args: "SERVICE", Short: "Wait for an ECS deployment, and fail if the new revision is worse",
+		Long: `Run it in your pipeline, after you have started a deployment. It prints the calls and errors of the old and
+the new revision. It succeeds once ECS has finished and the mesh has found the new revision to be no worse.`,
+		Usual:   []string{"task-definition", "allow-not-judged", "timeout"},
+		Details: waitDetails,
+		Flags:   o.register,
 		Run: func(ctx context.Context, env *command.Env, args []string) error {
 			service, err := command.OneArgument(args, "the name of the mesh service")
 			if err != nil {
@@ -72,14 +76,17 @@ func (o *options) register(fs *flag.FlagSet) {
 	o.conn.Client(fs)
 	o.conn.Tenancy(fs)
 	o.FormatFlag(fs)
-	fs.Func("task-definition", "follow the deployment of this task definition: `FAMILY:REVISION` or its ARN", o.setTaskDefinition)
-	fs.Func("deployment", "follow the deployment with this `ID`: ecs-svc/N from update-service, the ARN of a service deployment, "+
-		"or CodeDeploy's ID", setText(&o.id))
-	fs.Func("ecs-service", "follow only the ECS service with this `name` or ARN", setName(&o.ecsService))
-	fs.Func("cluster", "follow only the ECS cluster with this `name` or ARN", setText(&o.cluster))
-	fs.DurationVar(&o.timeout, "timeout", time.Hour, "how long to wait for the result")
-	fs.DurationVar(&o.startTimeout, "start-timeout", 5*time.Minute, "how long to wait until the controller reports the deployment")
-	fs.DurationVar(&o.maxAge, "max-age", time.Hour, "with -task-definition, ignore a deployment that ended longer ago than this")
+	fs.Lookup("format").Usage = "The output `format`: pretty or json"
+	fs.Func("task-definition",
+		"Wait for the deployment of this task definition, given as `FAMILY:REVISION` or as an ARN", o.setTaskDefinition)
+	fs.Func("deployment",
+		"Wait for the deployment with this `ID`. Give the ecs-svc/N that aws ecs update-service prints, the ARN "+
+			"of a service deployment, or CodeDeploy's ID", setText(&o.id))
+	fs.Func("ecs-service", "Look only at the ECS service with this `name` or ARN", setName(&o.ecsService))
+	fs.Func("cluster", "Look only at the ECS cluster with this `name` or ARN", setText(&o.cluster))
+	fs.DurationVar(&o.timeout, "timeout", time.Hour, "Give up if there is no result after this time")
+	fs.DurationVar(&o.startTimeout, "start-timeout", 5*time.Minute, "Give up if Lictor has not seen the deployment after this time")
+	fs.DurationVar(&o.maxAge, "max-age", time.Hour, "With -task-definition, ignore a deployment that ended longer ago than this")
 	fs.BoolVar(&o.allowNotJudged, "allow-not-judged", false,
-		"exit with 0 instead of 2 if ECS has finished a deployment that the mesh has not judged, unless its calls have failed")
+		"Also succeed if ECS has finished but the mesh has not judged the new revision, unless its calls have failed")
 }

@@ -41,54 +41,77 @@ type options struct {
 
 func (o *options) register(fs *flag.FlagSet) {
 	o.Conn.Register(fs)
-	fs.StringVar(&o.AgentAddr, "agent-addr", "", "`address` of the task's agent (default: 127.0.0.1:8500 inside a task, otherwise none)")
-	fs.StringVar(&o.format, "format", "pretty", "output `format`: pretty or json")
-	fs.BoolVar(&o.all, "all", false, "print all findings, not only errors and warnings; with -move, also the calls past the mesh; "+
-		"with SERVICE, all its problems and failing requests")
-	fs.BoolVar(&o.move, "move", false, "in place of the checks, show for each service of lictor import ecs its step, what holds it back, "+
-		"and the next command; exit with 2 until all are enforced")
-	fs.BoolVar(&o.cleanUp, "clean-up", false, "with -move, show for each service the risks of removing Service Connect")
-	fs.DurationVar(&o.Since, "since", 0, "with -move, ignore the calls past the mesh that were not seen within this `duration`, such as 2h; "+
-		"the advice can then cut those of a rarer job (default: as long as the servers keep them)")
-	fs.BoolVar(&o.security, "security", false, "in place of the checks, print who can obtain which access, and review the security; "+
-		"exit with 1 if a requirement is not met, else with 2 if one was not checked")
-	fs.Func("accept", "print the warnings with a code, such as audit-mode, as advice that changes no exit code; with -security, accept "+
-		"the findings of a line. The form is `ID[:SUBJECT]`, where a subject selects only its own; can be repeated", o.accepted.Add)
+	fs.StringVar(&o.AgentAddr, "agent-addr", "",
+		"The `address` of the task's Consul client agent, if the task has one (default: 127.0.0.1:8500 inside a task, "+
+			"otherwise none)")
+	fs.StringVar(&o.format, "format", "pretty", "The output `format`: pretty or json")
+	fs.BoolVar(&o.all, "all", false,
+		"Print everything: passed and skipped checks, all failing requests of SERVICE, or with -move the calls that still "+
+			"bypass the mesh")
+	fs.BoolVar(&o.move, "move", false, "After lictor import ecs, show how far each service has moved into the mesh, and what to run next")
+	fs.BoolVar(&o.cleanUp, "clean-up", false, "With -move, show what could break if you removed Service Connect from each service")
+	fs.DurationVar(&o.Since, "since", 0,
+		"With -move, ignore calls outside the mesh that were last seen more than this `duration` ago. The advice can then "+
+			"break a job that runs less often. Example: -since 2h (default: all calls that the servers remember)")
+	fs.BoolVar(&o.security, "security", false, "Review the security of the mesh, and show who can get which access")
+	fs.Func("accept",
+		"Do not fail on this warning, given as `ID[:SUBJECT]`. Can be repeated. Example: -accept audit-mode:api", o.accepted.Add)
 	fs.DurationVar(&o.Timeout, "timeout", 10*time.Second,
-		"timeout of each check, multiplied by "+strconv.Itoa(collect.AllTasks)+" for checks that read all tasks")
+		"The time limit for each check. Checks that read all tasks get "+strconv.Itoa(collect.AllTasks)+" times as long")
 	o.aws.Register(fs)
-	fs.StringVar(&o.Cluster, "cluster", "", "`name` or ARN of the ECS cluster to check (default: all, or the current one inside a task)")
-	fs.StringVar(&o.Role, "role", "", "`name` of the task role or service to check (default: all, or the current one inside a task)")
-	fs.StringVar(&o.RolePath, "role-path", "/consul-ecs/", "expected IAM `path` of task roles")
-	fs.StringVar(&o.Partition, "partition", "", "admin `partition` to check (default: the task's, else CONSUL_PARTITION, else all)")
-	fs.StringVar(&o.ClientMethod, "client-method", aclsetup.DefaultClientMethod, "`name` of the auth method that client agents log in with")
+	fs.StringVar(&o.Cluster, "cluster", "",
+		"Check only the tasks in the ECS cluster with this `name` or ARN (default: all, or inside a task its own cluster)")
+	fs.StringVar(&o.Role, "role", "",
+		"Check only the tasks of the IAM task role or service with this `name` (default: all, or inside a task its own "+
+			"role)")
+	fs.StringVar(&o.RolePath, "role-path", "/consul-ecs/", "The IAM `path` that task roles are expected to have")
+	fs.StringVar(&o.Partition, "partition", "",
+		"Check only this `partition` of the mesh (default: the task's partition, then CONSUL_PARTITION, then all)")
+	fs.StringVar(&o.ClientMethod, "client-method", aclsetup.DefaultClientMethod,
+		"The `name` of the auth method with which Consul client agents log in")
 	fs.StringVar(&o.ServiceMethod, "service-method", "",
-		"`name` of the auth method for service tokens; defaults to the task's method, or "+aclsetup.DefaultServiceMethod)
-	fs.Func("certificate", "`file` with certificates to check; can be repeated", func(file string) error {
+		"The `name` of the auth method with which services log in (default: the task's method, or "+
+			aclsetup.DefaultServiceMethod+")")
+	fs.Func("certificate", "Also check the certificates in this `file`. Can be repeated", func(file string) error {
 		o.Certificates = append(o.Certificates, file)
 		return nil
 	})
-	fs.DurationVar(&o.ExpiresWithin, "expires-within", 30*24*time.Hour, "warn about certificates that expire within this time")
-	fs.StringVar(&o.GossipKeyFile, "gossip-key-file", "", "`file` with the gossip key (default: the key in CONSUL_GOSSIP_ENCRYPTION_KEY)")
-	fs.BoolVar(&o.CompareGossip, "compare-gossip-key", false, "compare the gossip key with the cluster's keyring; needs keyring:read")
+	fs.DurationVar(&o.ExpiresWithin, "expires-within", 30*24*time.Hour, "Warn about certificates that expire within this time")
+	fs.StringVar(&o.GossipKeyFile, "gossip-key-file", "",
+		"Read the gossip key, which encrypts messages between Consul agents, from this `file` (default: the key in "+
+			"CONSUL_GOSSIP_ENCRYPTION_KEY)")
+	fs.BoolVar(&o.CompareGossip, "compare-gossip-key", false,
+		"Check that the servers have the same gossip key. Your token needs keyring:read")
 	fs.DurationVar(&o.MinStaleAge, "gone-for", time.Hour,
-		"report an ACL token that a stopped task left behind only if the token was created more than this `duration` ago")
+		"Report a token that a stopped task has left behind only if the token is older than this `duration`")
 }
+
+const details = `From outside the VPC, run lictor connect first.
+
+SERVICE is a name, NAMESPACE/NAME or PARTITION/NAMESPACE/NAME, and options may follow it. With SERVICE, the
+doctor reads only from the Lictor servers. It also shows the status codes of the last minute's requests.
+
+Without SERVICE, the doctor also reads tasks, task definitions and secrets from AWS. Inside a task's
+container, it checks that task. It skips a check if your token or your AWS credentials lack the permission.
+
+The exit code is 0 if all checks pass, 1 if there are errors, and 2 if there are only warnings. With -move,
+it is 2 until every service enforces its intentions, the rules that say who may call it. With -security, it
+is 1 if a requirement is not met, and otherwise 2 if a requirement could not be checked.
+
+-accept takes the code of a warning, which the doctor prints after "findings.md#". The code alone, as
+in -accept audit-mode, accepts the warning for all services. With -security, the report prints the value to
+use, such as -accept application-ports:web@7c0e91d2. The doctor still prints what you have accepted.`
 
 // Command returns lictor doctor.
 func Command() *command.Command {
 	var o options
 	return &command.Command{
-		Name: "doctor", Args: "[SERVICE]", Short: "Diagnose a service, a task or a cluster", LateFlags: true,
-		Long: "With SERVICE, prints the problems of that service, the statuses of its requests in the last minute, and the\n" +
-			"requests that fail. It reads only from the servers. The name can be NAMESPACE/NAME or PARTITION/NAMESPACE/NAME,\n" +
-			"and options may follow it.\n\n" +
-			"Otherwise, on a workstation, checks the ECS tasks of a role or service, with their task definitions and secrets,\n" +
-			"or all tasks without -role. Inside a task's container, checks that task, using its CONSUL_ECS variables and the\n" +
-			"task metadata. Nothing is changed. Checks for which the ACL token or the AWS credentials lack permission\n" +
-			"are skipped.\n\n" +
-			"The exit code is 0 if all checks pass, 1 if there are errors, 2 if there are only warnings.",
-		Flags: o.register,
+		Name: "doctor", Args: "[SERVICE]", Short: "Explain why calls fail, and check tasks and servers for problems", LateFlags: true,
+		Long: `With SERVICE, it shows which calls of that service fail, why they fail, and what to do. Without SERVICE, it
+checks the servers and your ECS tasks. It changes nothing.`,
+		Usual:   []string{"role", "all", "move", "security", "accept"},
+		Details: details,
+		Flags:   o.register,
 		Run: func(ctx context.Context, env *command.Env, args []string) error {
 			if len(args) > 1 {
 				return command.UsageErrorf("Too many arguments: name at most one service")

@@ -24,9 +24,9 @@ func Commands() []*command.Command {
 type source struct{ address, tokenFile, caFile string }
 
 func (s *source) register(fs *flag.FlagSet) {
-	fs.StringVar(&s.address, "from", "", "`URL` of an agent of the old cluster (required)")
-	fs.StringVar(&s.tokenFile, "from-token-file", "", "`file` with a management token of the old cluster")
-	fs.StringVar(&s.caFile, "from-ca-file", "", "`file` with the CA certificate of the old cluster's API")
+	fs.StringVar(&s.address, "from", "", "The `URL` of an agent or server of the old cluster (required)")
+	fs.StringVar(&s.tokenFile, "from-token-file", "", "Read the old cluster's management token from this `file`")
+	fs.StringVar(&s.caFile, "from-ca-file", "", "Verify the old cluster's HTTPS certificate with the CA certificate in this `file`")
 }
 
 func (s *source) open() (*cluster, error) {
@@ -43,28 +43,37 @@ type options struct {
 	ttl                        time.Duration
 }
 
+const consulDetails = `The command copies partitions, namespaces, ACLs with their secrets, config entries, intentions, prepared
+queries, keys and external nodes. They keep their IDs.
+
+You can run it again at any time, and it resumes an interrupted import. It changes the old cluster only
+with -mesh.`
+
 func importCommand() *command.Command {
 	var conn lictor.Conn
 	var from source
 	var o options
 	return &command.Command{
-		Name: "consul", Short: "Import a running Consul cluster, keeping its IDs",
-		Long: "Compares the old cluster with the new one, and applies the changes after confirmation: partitions, namespaces, ACLs\n" +
-			"with secrets, config entries, intentions, prepared queries, keys and external nodes. It is idempotent, and resumes\n" +
-			"an interrupted import. It needs a management token of the old cluster, and an admin's login to the new one.\n" +
-			"The old cluster is changed only with -mesh.",
+		Name: "consul", Short: "Copy the data of a running Consul cluster to Lictor",
+		Long: `It compares the old cluster with the new one, shows the differences, and asks before it copies. You need a
+management token of the old cluster, and an admin's login to the new one.`,
+		Usual:   []string{"from", "from-token-file", "from-ca-file", "plan", "watch", "mesh"},
+		Details: consulDetails,
 		Flags: func(fs *flag.FlagSet) {
 			conn.Register(fs)
 			from.register(fs)
-			fs.BoolVar(&o.planOnly, "plan", false, "only show the plan; exit with 2 if there are changes")
-			fs.BoolVar(&o.yes, "yes", false, "apply the plan without confirmation")
-			fs.BoolVar(&o.watch, "watch", false, "keep syncing changes and deletions from the old cluster until interrupted")
+			fs.BoolVar(&o.planOnly, "plan", false, "Only show what would change. Exit with 2 if there are changes")
+			fs.BoolVar(&o.yes, "yes", false, "Do not ask for confirmation")
+			fs.BoolVar(&o.watch, "watch", false, "Keep copying changes and deletions until you press Ctrl-C")
 			fs.BoolVar(&o.mesh, "mesh", false,
-				"also copy service instances and their health between the clusters, so that services can call each other; implies -watch")
+				"As -watch, but also copy service instances and their health in both directions, so that the services of the two "+
+					"clusters can call each other")
 			fs.DurationVar(&o.ttl, "mesh-ttl", 30*time.Second,
-				"`time` after which the service instances copied by -mesh become critical if the import stops")
-			fs.StringVar(&o.state, "state", "lictor-import.state", "optional `file` that also records the imported objects")
-			fs.BoolVar(&o.restored, "restored", false, "follow the old cluster's snapshot restore")
+				"If the import stops, the instances that -mesh has copied become unhealthy after this `time`")
+			fs.StringVar(&o.state, "state", "lictor-import.state",
+				"Keep a second record of what was imported in this `file`. The import also works without it")
+			fs.BoolVar(&o.restored, "restored", false,
+				"Copy the old cluster's data although a snapshot was restored there. This can bring revoked tokens back")
 		},
 		Run: func(ctx context.Context, env *command.Env, args []string) error {
 			switch {
@@ -92,10 +101,10 @@ func importCommand() *command.Command {
 func sharedCACommand() *command.Command {
 	var from source
 	return &command.Command{
-		Name: "shared-ca", Args: "FILE", Short: "Write a CA configuration for the old and the new cluster to share",
-		Long: "Writes the old cluster's CA settings with a new root and its private key to FILE, and changes nothing else.\n" +
-			"Apply FILE to both clusters with consul connect ca set-config before you run lictor import consul -mesh,\n" +
-			"so that the proxies of the two clusters trust each other.",
+		Name: "shared-ca", Args: "FILE", Short: "Create a certificate authority (CA) for Consul and Lictor to share",
+		Long: `Services of the two clusters can call each other only if they trust the same CA. This command only writes
+FILE, which has the old cluster's CA settings, a new root certificate and its private key. Apply FILE to
+both clusters with consul connect ca set-config, before you run lictor import consul -mesh.`,
 		Flags: from.register,
 		Run: func(ctx context.Context, env *command.Env, args []string) error {
 			if len(args) != 1 {

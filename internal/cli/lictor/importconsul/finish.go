@@ -21,24 +21,34 @@ import (
 
 const shownServices = 20
 
+const finishDetails = `Use the same -http-addr as for the import.
+
+The command refuses while instances of the old cluster can still get calls, or while their health is
+unknown. With -from, it checks these instances in the old cluster. Otherwise it checks their copies in the
+new cluster.
+
+As after any rotation of the CA, the shared root stays trusted for twice the lifetime of a service's
+certificate.`
+
 func finishCommand() *command.Command {
 	var conn lictor.Conn
 	var from source
 	var planOnly, yes, force bool
 	return &command.Command{
-		Name: "finish", Short: "Finish a migration: remove the mirrored instances and rotate the CA",
-		Long: "Run this command after you have moved all services and stopped lictor import consul -mesh.\n" +
-			"Use the same -http-addr as for the import.\n" +
-			"It refuses while instances of the old cluster can get calls, or while their health is unknown. Check with -plan before\n" +
-			"you stop the mirror. With -from it reads the old cluster's instances, otherwise their copies in the new cluster.\n" +
-			"The CA root that both clusters shared stays trusted for twice the leaf certificate TTL, as after any rotation.",
+		Name: "finish", Short: "Finish a migration from Consul",
+		Long: `Run it after you have moved all services and stopped lictor import consul -mesh. It removes the copied
+service instances, and gives the new cluster its own root certificate.`,
+		Usual:   []string{"from", "from-token-file", "from-ca-file", "plan"},
+		Details: finishDetails,
 		Flags: func(fs *flag.FlagSet) {
 			conn.Register(fs)
 			from.register(fs)
-			fs.Lookup("from").Usage = "`URL` of an agent of the old cluster, to check its instances there"
-			fs.BoolVar(&planOnly, "plan", false, "only check the old instances and show the changes; exit with 1 if the command would refuse")
-			fs.BoolVar(&yes, "yes", false, "apply the changes without confirmation")
-			fs.BoolVar(&force, "force", false, "finish although old instances can get calls or cannot be checked; such calls then fail")
+			fs.Lookup("from").Usage = "The `URL` of an agent or server of the old cluster, to check which instances still run there"
+			fs.BoolVar(&planOnly, "plan", false,
+				"Only check the old instances and show what would change. Exit with 1 if the command would refuse")
+			fs.BoolVar(&yes, "yes", false, "Do not ask for confirmation")
+			fs.BoolVar(&force, "force", false,
+				"Finish even if old instances can still get calls, or cannot be checked. Calls to them then fail")
 		},
 		Run: func(ctx context.Context, env *command.Env, args []string) error {
 			if len(args) > 0 {

@@ -37,38 +37,51 @@ var rejectedFlags = []string{
 	"service", "port", "named-port", "app", "task-role", "token-secret", "script", "follow-secrets", "transparent", "load-balancer-port",
 }
 
+const details = `The command writes these files:
+
+  README.md          the steps of the move, what each service needs, and how to replace your alarms
+  services/          the code that adds the sidecar to each service, written for your -tool
+  shared.*           the security group and the permissions that all services share
+  roles.hcl          the task roles that must be allowed to log in (also roles.json for CDK, CloudFormation)
+  mesh/, names/      the mesh's configuration and the services' host names, for lictor apply
+  task-definitions/  with -tool pipeline, the task definitions with the sidecar
+  check.sh           with -tool pipeline, a check that a service has not changed since the import
+  import.json        a record of what was imported, for -add
+
+Most of the other options are settings of lictor task-definition, and apply to all services.
+lictor task-definition -h shows a file for -config.`
+
 // Command returns lictor import ecs.
 func Command() *command.Command {
 	opts := options{serviceListen: map[string]string{}, renames: map[string]string{}}
 	var credentials awscreds.Options
 	var readSettings func() (*taskdefinition.Settings, error)
 	return &command.Command{
-		Name: "ecs", Short: "Prepare the migration of ECS services from Service Connect or Cloud Map",
-		Long: "Reads the services of a cluster, or the saved output of aws ecs describe-services and describe-task-definition, and\n" +
-			"changes nothing. It writes these files:\n\n" +
-			"  README.md          what each service needs, what replaces alarms on Service Connect, and the steps of the move\n" +
-			"  services/          the lines that add the sidecar to each service, for -tool\n" +
-			"  shared.*           what -tool needs once: one security group, and permissions\n" +
-			"  roles.hcl          the existing task roles, for the servers' list; also roles.json for cdk and cloudformation\n" +
-			"  mesh/, names/      config entries and the services' host names, for lictor apply\n" +
-			"  task-definitions/  for -tool pipeline, the task definitions with the sidecar\n" +
-			"  check.sh           for -tool pipeline, stops a script in services/ if its service has changed since the import\n" +
-			"  import.json        what was imported, for -add\n\n" +
-			"For a pilot, select services with -only. Later, repeat the command with -add, which keeps your edits in these files.\n" +
-			"The other flags and the -config file are settings of lictor task-definition, applied to all services.",
+		Name: "ecs", Short: "Prepare the move of ECS services from Service Connect or Cloud Map",
+		Long: `It reads the services of an ECS cluster, and writes the files that add them to the mesh. It changes nothing
+in AWS. Afterwards, follow the steps in the README.md that it writes.`,
+		Usual:   []string{"cluster", "config", "tool", "o", "security-group", "only", "add"},
+		Details: details,
 		Flags: func(fs *flag.FlagSet) {
-			fs.StringVar(&opts.cluster, "cluster", "", "`name` or ARN of the ECS cluster to read, or to select in -from")
-			fs.StringVar(&opts.from, "from", "", "`directory` with saved AWS CLI output; file names do not matter")
-			fs.StringVar(&opts.out, "o", "", "output `directory`; must be new or empty, except with -add")
-			fs.Func("only", "import only the ECS services with these `names`, separated by commas; can be repeated", opts.addOnly)
-			fs.BoolVar(&opts.add, "add", false, "add services to the earlier import in -o, whose other flags have to be repeated")
-			fs.StringVar(&opts.namespace, "discovery-namespace", "", "import only the services in this `namespace` of Service Connect or Cloud Map")
-			fs.StringVar(&opts.tool, "tool", pipeline, "`name` of the tool that deploys the services: "+join(toolNames()))
+			fs.StringVar(&opts.cluster, "cluster", "", "The `name` or ARN of the ECS cluster whose services you want to move")
+			fs.StringVar(&opts.from, "from", "",
+				"Read the services from this `directory` in place of AWS. It holds the saved output of aws ecs describe-services "+
+					"and describe-task-definition, under any file names")
+			fs.StringVar(&opts.out, "o", "", "Write the files to this `directory`. It must be new or empty, except with -add")
+			fs.Func("only", "Import only the ECS services with these `names`, separated by commas. Can be repeated", opts.addOnly)
+			fs.BoolVar(&opts.add, "add", false,
+				"Add services to the earlier import in -o, and keep your edits there. Repeat that import's other options")
+			fs.StringVar(&opts.namespace, "discovery-namespace", "",
+				"Import only the services in this Service Connect or Cloud Map `namespace`")
+			fs.StringVar(&opts.tool, "tool", pipeline, "The `name` of the tool that deploys your services: "+join(toolNames()))
 			fs.StringVar(&opts.securityGroup, "security-group", "",
-				"`ID` of the group that all tasks share, such as task_security_group of the module control-plane (default: a new group)")
+				"The `ID` of the security group that all tasks of the mesh share, such as task_security_group of the Terraform "+
+					"module control-plane (default: a new group)")
 			fs.StringVar(&opts.boundary, "permissions-boundary", "",
-				"`ARN` of the IAM policy that is the permissions boundary of the new role for a service that has no task role")
-			fs.Func("rename", "`SERVICE=NAME` gives a service another name in the mesh, and leaves its host names; can be repeated", opts.addRename)
+				"A service without a task role gets a new role. Give that role the permissions boundary with this `ARN`")
+			fs.Func("rename",
+				"Give a service another name in the mesh, as `SERVICE=NAME`. Its host names stay the same. Can be "+
+					"repeated. Example: -rename stock=inventory", opts.addRename)
 			readSettings = taskdefinition.SettingsFlags(fs)
 			credentials.RegisterProfile(fs, "profile")
 			for _, name := range rejectedFlags {
@@ -76,9 +89,11 @@ func Command() *command.Command {
 			}
 			listen := fs.Lookup("listen")
 			listen.Value, listen.Usage = listenFlag{listen.Value, opts.serviceListen}, listenUsage
-			fs.Lookup("kind").Usage = "`kind` of task: sidecar or dataplane (default: sidecar, or dataplane with -envoy-image)"
-			fs.Lookup("region").Usage = "AWS `region` of the cluster and of -log-group (default: AWS_REGION)"
-			fs.Lookup("role-path").Usage = "IAM `path` of the new role for a service that has no task role (default: /)"
+			fs.Lookup("kind").Usage = "The `kind` of task: sidecar runs the mesh's proxy in one container, and dataplane uses " +
+				"several (default: sidecar, or dataplane with -envoy-image)"
+			fs.Lookup("region").Usage = "The AWS `region` of the cluster and of -log-group (default: AWS_REGION)"
+			fs.Lookup("role-path").Usage = "A service without a task role gets a new role. Create that role at this IAM `path` " +
+				"(default: /)"
 		},
 		Run: func(ctx context.Context, env *command.Env, args []string) error {
 			switch {

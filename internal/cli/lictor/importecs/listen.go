@@ -15,9 +15,10 @@ import (
 // listenUnchanged is the mode for a service that calls no other service at its own ports.
 const listenUnchanged = "unchanged"
 
-const listenUsage = "give the first deployment name ports, with this `mode` for the applications whose port another service's name " +
-	"needs: loopback, port:N or trace. SERVICE=MODE does so for one service, and SERVICE=unchanged is for one that calls no name at " +
-	"that port; can be repeated (default: lictor doctor -move shows later who needs them)"
+const listenUsage = "Set up calls by host name in the first deployment. If an application listens on a port at which it also calls " +
+	"other services, this `mode` frees the port for the proxy: loopback, port:N or trace, as in lictor task-definition. " +
+	"Use SERVICE=MODE for one service, and SERVICE=unchanged if it calls no service at its own port. Can be repeated. " +
+	"Example: -listen web=loopback (default: lictor doctor -move tells you later which services need it)"
 
 // listenFlag extends -listen of lictor task-definition by SERVICE=MODE.
 type listenFlag struct {

@@ -27,30 +27,39 @@ type options struct {
 // Command returns lictor leave.
 func Command() *command.Command { return newCommand(3 * time.Second) }
 
+const details = `The command starts from the task definitions that the services run now. It protects the old tasks from
+scale-in until all new tasks are healthy. Then it lets the old tasks stop, callers first. If the command is
+interrupted, run it again.
+
+Each DIR holds your files for lictor apply, or the output of lictor export. From these files the command
+learns which service calls which, and checks that each host name will still reach the same service. Without
+DIR, all services that both make and receive calls stop their old tasks at the same time.`
+
 func newCommand(pollInterval time.Duration) *command.Command {
 	o := options{pollInterval: pollInterval}
 	return &command.Command{
-		Name: "leave", Args: "[DIR...]", Short: "Deploy all services of an ECS cluster without the mesh",
-		Long: "The command needs no servers. It removes the mesh's containers from the task definitions that the services run now,\n" +
-			"shows its plan, and asks for confirmation. It protects the old tasks from scale-in, deploys the services, and\n" +
-			"releases the old tasks when all new ones are healthy, callers first. If it is interrupted, run it again.\n\n" +
-			"Each DIR has config entries, as for lictor apply or from lictor export. Their intentions and names give the order,\n" +
-			"and the plan checks that each name leads to the same service afterwards.\n" +
-			"Without them, all services that both call and serve stop their old tasks together.\n\n" +
-			"First let the tasks reach each other's application ports: the command does not read or change security groups.",
+		Name: "leave", Args: "[DIR...]", Short: "Take all services of an ECS cluster out of the mesh",
+		Long: `It shows a plan, asks, and then deploys each service without the mesh's containers. It works even if the
+Lictor servers are down. First let the tasks reach each other's application ports, because the command
+neither checks nor changes security groups.`,
+		Usual:   []string{"cluster", "plan", "service-connect", "now"},
+		Details: details,
 		Flags: func(fs *flag.FlagSet) {
-			fs.Var(&o.clusters, "cluster", "`name` of the ECS cluster; repeat it for all clusters whose services call each other")
+			fs.Var(&o.clusters, "cluster", "The `name` of the ECS cluster. Repeat it for all clusters whose services call each other")
 			o.aws.Register(fs)
-			fs.StringVar(&o.dir, "o", "leave", "`directory` for the new task definitions; a file that you have edited there is used as it is")
+			fs.StringVar(&o.dir, "o", "leave",
+				"Write the new task definitions to this `directory`. If you edit a file there, the command uses your version")
 			fs.StringVar(&o.namespace, "service-connect", "",
-				"give Service Connect in this `namespace` to services without it, with the names in DIR")
+				"Turn on Service Connect in this `namespace` for the services that lack it, with the host names from DIR")
 			fs.Var(&o.revisions, "revision",
-				"`family:number` of the task definition that a service with an unfinished deployment leaves with; can be repeated")
-			fs.BoolVar(&o.now, "now", false, "do not keep the old tasks, because their calls fail already")
-			fs.BoolVar(&o.force, "force", false, "deploy although the plan has problems")
-			fs.BoolVar(&o.planOnly, "plan", false, "only write the task definitions and show the plan")
-			fs.BoolVar(&o.yes, "yes", false, "apply the plan without confirmation")
-			fs.DurationVar(&o.timeout, "timeout", 30*time.Minute, "how long to wait for new tasks to be healthy, or for old ones to stop")
+				"If a service is in the middle of a deployment, start from this task definition, given as `family:number`. Can be "+
+					"repeated. Example: -revision api:7")
+			fs.BoolVar(&o.now, "now", false, "Do not keep the old tasks running. Use it when their calls already fail")
+			fs.BoolVar(&o.force, "force", false, "Deploy even if the plan reports problems")
+			fs.BoolVar(&o.planOnly, "plan", false, "Only write the task definitions and show the plan")
+			fs.BoolVar(&o.yes, "yes", false, "Do not ask for confirmation")
+			fs.DurationVar(&o.timeout, "timeout", 30*time.Minute,
+				"Wait at most this long for new tasks to become healthy, or for old tasks to stop")
 		},
 		Run: o.run,
 	}

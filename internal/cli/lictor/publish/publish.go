@@ -19,20 +19,6 @@ import (
 	"github.com/lictor/lictor/internal/lib/version"
 )
 
-const help = `Without DIRECTORY, it compiles the clone that it runs in, and assembles the images consul, consul-ecs, consul-ecs-envoy and
-lictor for amd64 and arm64. That needs Go, and no container engine. Missing repositories are created in ECR, and layers
-that a registry has are skipped. The names of the images go to standard output, the progress to standard error.
-
-The tag is VERSION-COMMIT-HASH, and the first images of a version also get the tag VERSION. No tag is ever moved to
-other images. The same commit gives the same digests.
-
-The system in the images comes from public images that are pinned by digest. The options that end in -image replace
-them with a mirror or your own. BusyBox, curl and jq are read only if the base lacks their commands.
-
-DIRECTORY contains consul.oci, consul-ecs.oci, consul-ecs-envoy.oci and lictor.oci, and needs neither a clone nor Go.
-It is the unpacked lictor-images_VERSION.tar of a release, whose tag is VERSION, or comes from -output or "make dist".
-The images of "make dist" get the tag VERSION or -tag, even if other images have it.`
-
 // timeout ends a transfer that hangs, and leaves a slow machine time to compile.
 const timeout = 3 * time.Hour
 
@@ -71,34 +57,52 @@ type image struct {
 	content remote.Taggable // an index or an image
 }
 
+const details = `The images are consul, consul-ecs, consul-ecs-envoy and lictor. Their names go to standard output, and the
+progress goes to standard error. Layers that the registry already has are not pushed again.
+
+The tag is VERSION-COMMIT-HASH. The first images of a version also get the tag VERSION. The command does not
+move these tags to other images, and the same commit always gives the same digests.
+
+The operating system in the images comes from public images that are pinned by digest. To use a mirror or
+your own images, set the options that end in -image.
+
+With DIRECTORY, the command pushes images that are already built, and needs neither a clone nor Go.
+DIRECTORY holds consul.oci, consul-ecs.oci, consul-ecs-envoy.oci and lictor.oci. It comes from -output, from
+"make dist", or from unpacking lictor-images_VERSION.tar of a release, whose tag is VERSION. Images from
+"make dist" get the tag VERSION or -tag, even if other images already have that tag.`
+
 // Command returns lictor publish.
 func Command() *command.Command {
 	var o options
 	return &command.Command{
 		Name:  "publish",
 		Args:  "[DIRECTORY]",
-		Short: "Build the images and push them to ECR",
-		Long:  help,
-		Flags: o.register,
-		Run:   o.run,
+		Short: "Build Lictor's container images and push them to your ECR",
+		Long: `Run it in a clone of Lictor, before you deploy or upgrade the servers. It creates missing repositories, and
+prints the names of the images. You need Go, but not Docker.`,
+		Usual:   []string{"profile", "region", "prefix"},
+		Details: details,
+		Flags:   o.register,
+		Run:     o.run,
 	}
 }
 
 func (o *options) register(fs *flag.FlagSet) {
 	o.flags = fs
 	o.aws.Register(fs)
-	fs.StringVar(&o.registry, "registry", "", "push to this `registry` instead of your account's ECR, such as ghcr.io/acme, with the "+
-		"credentials of docker login, or AWS's for an ECR. No repositories are created")
-	fs.StringVar(&o.prefix, "prefix", "", "`prefix` of the repository names, such as mesh/")
-	fs.StringVar(&o.tag, "tag", "", "the only `tag` of the images")
-	fs.StringVar(&o.output, "output", "", "write the images to this `directory` as OCI layouts, and push nothing")
+	fs.StringVar(&o.registry, "registry", "",
+		"Push to this `registry` in place of your account's ECR, and create no repositories. It uses the credentials of "+
+			"docker login, or your AWS credentials for an ECR. Example: -registry ghcr.io/acme")
+	fs.StringVar(&o.prefix, "prefix", "", "Begin the name of each repository with this `prefix`")
+	fs.StringVar(&o.tag, "tag", "", "Give the images this `tag` and no other")
+	fs.StringVar(&o.output, "output", "", "Push nothing, and write the images to this `directory` as OCI layouts")
 	fs.StringVar(&o.platforms, "platform", "linux/amd64,linux/arm64",
-		"`platforms` of the images, separated by commas. Servers on ECS need amd64")
-	fs.StringVar(&o.base, "base-image", "", "base `image` of all images, with CA certificates, time zones and iptables")
-	fs.StringVar(&o.busybox, "busybox-image", "", "`image` to take BusyBox from")
-	fs.StringVar(&o.curl, "curl-image", "", "`image` to take curl from")
-	fs.StringVar(&o.jq, "jq-image", "", "`image` to take jq from")
-	fs.StringVar(&o.envoy, "envoy-image", "", "`image` to take Envoy from")
+		"Build for these `platforms`, separated by commas. The servers on ECS need amd64")
+	fs.StringVar(&o.base, "base-image", "", "Build on this base `image`. It must have CA certificates, time zones and iptables")
+	fs.StringVar(&o.busybox, "busybox-image", "", "Copy BusyBox from this `image`, if the base image lacks its commands")
+	fs.StringVar(&o.curl, "curl-image", "", "Copy curl from this `image`, if the base image lacks it")
+	fs.StringVar(&o.jq, "jq-image", "", "Copy jq from this `image`, if the base image lacks it")
+	fs.StringVar(&o.envoy, "envoy-image", "", "Copy Envoy from this `image`")
 }
 
 func (o *options) run(ctx context.Context, env *command.Env, args []string) error {

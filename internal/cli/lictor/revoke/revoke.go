@@ -26,33 +26,46 @@ type options struct {
 	undo                bool
 }
 
+const details = `With -task or -service, proxies and gateways reject the certificates that were issued so far, and close the
+connections that use them. A revoked task also loses its tokens and registrations, and cannot log in again.
+The running tasks of a revoked service get new certificates first. You need the role operator, or the
+permission operator:write.
+
+With -person, the command deletes the tokens from that person's logins, and denies new logins until you
+use -undo. It lists the static tokens and snapshots that the person still has, and the certificates and
+other secrets that they could have obtained. You need the role admin, or the permission acl:write.
+
+Exit code 2 means that the revocation is stored, but may be incomplete. Either the listed proxies have not
+confirmed it, or it is not yet in the S3 bucket from which the servers recover.
+
+From outside the VPC, run lictor connect first.`
+
 // Command returns lictor revoke.
 func Command() *command.Command {
 	var o options
 	return &command.Command{
 		Name: "revoke", Short: "Revoke the certificates of a task or service, or the logins of a person",
-		Long: "Proxies and gateways refuse the certificates issued so far, and close their connections. A task also loses its tokens\n" +
-			"and registrations, and cannot log in again. The running tasks of a service get new certificates first.\n" +
-			"The command shows its plan and asks for confirmation. It cannot be undone.\n" +
-			"It needs the role operator, or operator:write.\n\n" +
-			"With -person it deletes the tokens of a person's logins, refuses further logins until -undo, and lists the static tokens\n" +
-			"and snapshots that the person still has, and the certificates and other secrets that they could have obtained. That needs\n" +
-			"the role admin, or acl:write.\n\n" +
-			"The exit code is 2 if the revocation is stored, but the listed proxies are not known to enforce it, or it has not\n" +
-			"reached the bucket from which the servers recover.",
+		Long: `Use it when credentials may have been stolen. It shows a plan, and asks before it revokes anything. You
+cannot undo the revocation of a certificate.`,
+		Usual:   []string{"task", "service", "person", "plan", "list"},
+		Details: details,
 		Flags: func(fs *flag.FlagSet) {
 			o.conn.Client(fs)
 			o.conn.Tenancy(fs)
-			fs.Func("task", "`ID`, ARN or instance ID of the ECS task; the first 8 digits suffice while it runs", o.addTarget("/task/"))
-			fs.Func("service", "`name` of the service", o.addTarget("/service/"))
-			fs.Func("person", "`name` of the person as in the audit log, such as alice@example.com", o.addTarget(personPrefix))
-			fs.BoolVar(&o.undo, "undo", false, "let the person log in again")
-			fs.BoolVar(&o.Now, "now", false, "do not wait for the service's tasks to get new certificates; their calls fail until then")
-			fs.BoolVar(&o.Force, "force", false, "revoke what the servers do not know, such as a stopped task or a person who is not logged in, "+
-				"or a service while no server can sign")
-			fs.BoolVar(&o.list, "list", false, "list the revocations, and the proxies that are not known to enforce them")
-			fs.BoolVar(&o.planOnly, "plan", false, "only show the plan")
-			fs.BoolVar(&o.yes, "yes", false, "apply the plan without confirmation")
+			fs.Func("task",
+				"Revoke the ECS task with this `ID`, ARN or instance ID. For a running task, the first 8 digits "+
+					"are enough", o.addTarget("/task/"))
+			fs.Func("service", "Revoke all current certificates of the service with this `name`", o.addTarget("/service/"))
+			fs.Func("person", "Revoke the logins of the person who has this `name` in the audit log", o.addTarget(personPrefix))
+			fs.BoolVar(&o.undo, "undo", false, "With -person, let the person log in again")
+			fs.BoolVar(&o.Now, "now", false,
+				"With -service, do not wait until its tasks have new certificates. Their calls fail until they do")
+			fs.BoolVar(&o.Force, "force", false,
+				"Revoke even what the servers do not know, such as a stopped task or a person who is not logged in. Also revoke a "+
+					"service while no server can issue new certificates")
+			fs.BoolVar(&o.list, "list", false, "List the revocations, and the proxies that have not confirmed them")
+			fs.BoolVar(&o.planOnly, "plan", false, "Only show what would be revoked")
+			fs.BoolVar(&o.yes, "yes", false, "Do not ask for confirmation")
 		},
 		Run: func(ctx context.Context, env *command.Env, args []string) error {
 			person := len(o.targets) == 1 && strings.HasPrefix(o.targets[0], personPrefix)

@@ -21,6 +21,31 @@ import (
 	"github.com/lictor/lictor/internal/task/aclsetup"
 )
 
+const details = `FILE is in HCL or JSON. Set only what you need:
+
+  accounts      = ["123456789012"]    # trust task roles of these AWS accounts, by their path or tags
+  region        = "eu-central-1"      # region of the secrets; also selects the AWS partition, such as GovCloud
+  role_path     = "/consul-ecs/"      # trust the roles at this IAM path
+  cluster       = "prod"              # also trust roles with the tag lictor.cluster=prod, at any path
+  roles         = { "ARN" = ["web"] } # also trust these roles as they are, for the listed services
+  partition     = "team-a"            # put the tasks in this partition of the mesh
+  namespaces    = true                # let a tag on the role select the task's namespace
+  client_policy = "own-node"          # "any-node" (formerly "documents") lets a client agent write every node
+  strict        = true                # a login works once and only at these servers, and tokens expire
+  token_ttl     = "1h"                # lifetime of the tokens, which tasks renew
+  issuers       = ["https://…"]       # token issuers, from aws iam enable-outbound-web-identity-federation
+  admins        = ["ARN"]             # IAM roles for lictor login; also viewers, operators, namespace_operators
+  server_id     = "consul.acme.com"   # the ID of these servers, which each login must name
+  controllers   = [{ role = "ARN", cluster = "ARN" }] # controllers that may log in; needs server_id
+  secrets {                           # store these files in Secrets Manager for the tasks
+    prefix          = "my-consul"
+    ca_file         = "consul-agent-ca.pem"
+    gossip_key_file = "gossip.key"
+  }
+
+From these settings, the command creates auth methods, a policy, a role, binding rules, a namespace rule,
+the partition and the secrets. From outside the VPC, run lictor connect first.`
+
 // Command returns lictor setup.
 func Command() *command.Command {
 	var c lictor.Conn
@@ -29,40 +54,26 @@ func Command() *command.Command {
 	var credentials awscreds.Options
 	var accepted review.Acceptances
 	return &command.Command{
-		Name: "setup", Args: "FILE", Short: "Prepare a cluster for ECS tasks",
-		Long: "FILE, in HCL or JSON, defines which AWS accounts to trust and how. lictor setup compares it with the cluster,\n" +
-			"shows a plan, and applies it after confirmation: auth methods, policy, role, binding rules, namespace rule,\n" +
-			"partition, and the secrets that tasks need. The command is idempotent.\n\n" +
-			"  accounts      = [\"123456789012\"]   # AWS accounts whose task roles are trusted by path or by tags\n" +
-			"  region        = \"eu-central-1\"     # region of the secrets; also selects the AWS partition, such as GovCloud\n" +
-			"  role_path     = \"/consul-ecs/\"     # IAM path of the trusted roles\n" +
-			"  cluster       = \"prod\"             # also trust roles with the tag lictor.cluster=prod, at any path\n" +
-			"  roles         = { \"ARN\" = [\"web\"] } # roles that need no change, with their services\n" +
-			"  partition     = \"team-a\"           # admin partition of the tasks\n" +
-			"  namespaces    = true               # a tag on the role selects the task's namespace\n" +
-			"  client_policy = \"own-node\"         # or \"any-node\" (formerly \"documents\"): a client token can write every node\n" +
-			"  strict        = true               # a login works once and only at this cluster; tokens expire\n" +
-			"  token_ttl     = \"1h\"               # lifetime of login tokens; tasks renew them\n" +
-			"  issuers       = [\"https://…\"]      # token issuers, from aws iam enable-outbound-web-identity-federation\n" +
-			"  admins        = [\"ARN\"]            # IAM roles for lictor login; also viewers, operators, namespace_operators\n" +
-			"  server_id     = \"consul.acme.com\"  # what logins are bound to\n" +
-			"  controllers   = [{ role = \"ARN\", cluster = \"ARN\" }] # controllers that log in; needs server_id\n" +
-			"  secrets {\n" +
-			"    prefix          = \"my-consul\"\n" +
-			"    ca_file         = \"consul-agent-ca.pem\"\n" +
-			"    gossip_key_file = \"gossip.key\"\n" +
-			"  }",
+		Name: "setup", Args: "FILE", Short: "Let ECS tasks and people log in to Lictor with their IAM roles",
+		Long: `FILE says which AWS accounts and roles the Lictor servers trust. The command compares FILE with the servers'
+settings, shows what would change, and asks before it writes. You can run it again at any time.`,
+		Usual:   []string{"plan", "yes", "terraform"},
+		Details: details,
 		Flags: func(fs *flag.FlagSet) {
 			c.Register(fs)
 			credentials.Register(fs)
-			fs.Lookup("region").Usage = "AWS `region`, in place of the one in FILE (env: AWS_REGION)"
-			fs.BoolVar(&planOnly, "plan", false, "only show the plan; exit with 2 if there are changes, or access that setup has not granted")
-			fs.Func("accept", "accept access that setup has not granted, as `ID[:SUBJECT]` of lictor doctor -security; can be repeated",
+			fs.Lookup("region").Usage = "Use this AWS `region` in place of the region in FILE (env: AWS_REGION)"
+			fs.BoolVar(&planOnly, "plan", false,
+				"Only show what would change. Exit with 2 if there are changes, or if someone has access that lictor setup has not "+
+					"granted")
+			fs.Func("accept",
+				"Do not fail -plan on this access, which was granted in another way. Copy the `ID[:SUBJECT]` from the report of "+
+					"lictor doctor -security. Can be repeated",
 				accepted.Add)
-			fs.BoolVar(&yes, "yes", false, "apply the plan without confirmation")
-			fs.BoolVar(&destroy, "destroy", false, "delete the resources that FILE describes, except the partition")
+			fs.BoolVar(&yes, "yes", false, "Do not ask for confirmation")
+			fs.BoolVar(&destroy, "destroy", false, "Delete everything that FILE describes, except the partition")
 			fs.StringVar(&terraform, "terraform", "",
-				"write the resources as Terraform to a `file` (- for standard output) instead of applying them")
+				"Change nothing, and write the resources as Terraform code to this `file`. Use - for standard output")
 		},
 		Run: func(ctx context.Context, env *command.Env, args []string) error {
 			if len(args) != 1 {

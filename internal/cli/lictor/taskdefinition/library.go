@@ -12,7 +12,8 @@ type Settings = taskSettings
 // SettingsFlags registers -config and a flag for each setting. After parsing, the result returns the settings.
 func SettingsFlags(fs *flag.FlagSet) func() (*Settings, error) {
 	flags := flagValues{}
-	config := fs.String("config", "", "`file` with the settings of lictor task-definition")
+	config := fs.String("config", "",
+		"Read the settings that all tasks share, such as the servers' address, from this HCL or JSON `file`")
 	flags.register(fs)
 	return func() (*Settings, error) { return flags.settings(*config) }
 }

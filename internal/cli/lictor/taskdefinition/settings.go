@@ -99,93 +99,122 @@ type setting struct {
 }
 
 var taskSettingFlags = []setting{
-	{"kind", "kind", textSetting, "`kind` of task: sidecar (recommended) connects to the servers from one container; dataplane does " +
-		"the same from several; client (default) runs a client agent; controller is needed once per ECS cluster with sidecar or " +
-		"dataplane tasks, and needs no FILE"},
-	{"proxy", "proxy", textSetting, "`name` of the proxy, for -kind sidecar or dataplane: builtin suits HTTP, gRPC and TCP; envoy adds " +
-		"routes, sticky sessions, retries and L7 intentions (default: builtin, or envoy with -envoy-image)"},
-	{"drain", "drain", boolSetting, "add consul-ecs-drain, which delays the application's SIGTERM until callers have removed the task; " +
-		"use -drain=false to leave it out"},
-	{"rollback", "rollback", boolSetting, "during a deployment, give this revision a tenth of the calls at first, and withdraw it if it " +
-		"fails more often than the old one; for -kind sidecar. Use -rollback=false to remove it from FILE"},
-	{"load-balancer-port", "load_balancer_port", numberSetting, "`port` at which the sidecar relays and measures the calls of a load " +
-		"balancer, such as 20080, or with -listen the service's own; for -kind sidecar. Use 0 to remove it from FILE"},
-	{"harden", "harden", boolSetting, "make consul-ecs-drain, and a sidecar without names or -transparent, read-only and not root; " +
-		"the default for -kind sidecar. Use -harden=false for writable containers, and root for ports below 1024"},
-	{"agents-wait", "agents_wait", boolSetting, "with names or -transparent, start FireLens and known monitoring agents after the sidecar; " +
-		"the default for -kind sidecar. Use -agents-wait=false to start them first, and to keep the sidecar's log in FireLens"},
-	{"start-timeout", "start_timeout", numberSetting, "`seconds` after which a starting task stops if it cannot reach the servers " +
-		"or is denied; with 0 it keeps waiting (default: 180)"},
-	{"reset", "reset", boolSetting, "ignore the settings of the mesh's containers in FILE, so that only flags and -config apply"},
-	{"service", "service", textSetting, "`name` of the service (default: the task family in lower case)"},
-	{"port", "port", numberSetting, "`port` of the service (default: the application's only TCP port mapping)"},
-	{"named-port", "ports", listSetting, "name and number of one of the service's ports, as `name:port`, for -kind sidecar or dataplane; " +
-		"the first one is the service's default port unless -port is set; can be repeated"},
-	{"tag", "tags", listSetting, "`tag` of the service; can be repeated"},
-	{"meta", "meta", listSetting, "`key=value` of the service's metadata; can be repeated"},
-	{"upstream", "upstreams", listSetting, "service that the application calls at localhost:port, as " +
-		"`name[.namespace[.partition]]:port[:datacenter]`. For a service of a peer, use name[.namespace].PEER.peer:port. " +
-		"For a named port, append its name, as in api:9191/grpc. Use none for no upstreams; can be repeated"},
-	{"name-port", "name_ports", listSetting, "`port` at which the application calls mesh services by host name, " +
-		"such as 8080 for http://api:8080 (see Names in proxy-defaults), " +
-		"for -kind sidecar or dataplane; can be repeated"},
+	{"kind", "kind", textSetting, "The `kind` of task: sidecar (recommended), dataplane, client (default) or controller"},
+	{"proxy", "proxy", textSetting,
+		"The `name` of the proxy, for -kind sidecar or dataplane. builtin carries HTTP, gRPC and TCP. envoy adds routes, " +
+			"sticky sessions, retries, and access rules by HTTP path or header (default: builtin, or envoy with -envoy-image)"},
+	{"drain", "drain", boolSetting,
+		"Add the container consul-ecs-drain. When the task stops, it delays the application's SIGTERM until callers no " +
+			"longer use the task. Use -drain=false to leave it out"},
+	{"rollback", "rollback", boolSetting,
+		"Give a new revision a tenth of the calls at first, and withdraw it if it fails more often than the old revision. " +
+			"Needs -kind sidecar. Use -rollback=false to turn it off again"},
+	{"load-balancer-port", "load_balancer_port", numberSetting,
+		"Let the sidecar receive a load balancer's calls on this `port`, so that it can measure them. With -listen, this " +
+			"can be the service's own port. Needs -kind sidecar. Use 0 to turn it off again. Example: -load-balancer-port 20080"},
+	{"harden", "harden", boolSetting,
+		"Run consul-ecs-drain and the sidecar without root and with a read-only file system. This is the default for -kind " +
+			"sidecar, but does not apply to a sidecar with -name-port or -transparent. Use -harden=false if they need to write " +
+			"files, or to open ports below 1024"},
+	{"agents-wait", "agents_wait", boolSetting,
+		"With -name-port or -transparent, start FireLens and known monitoring agents after the sidecar. This is the default " +
+			"for -kind sidecar. Use -agents-wait=false to start them first, and to keep the sidecar's log in FireLens"},
+	{"start-timeout", "start_timeout", numberSetting,
+		"Stop a starting task if it cannot reach the servers, or is denied, for this many `seconds`. With 0, the task keeps " +
+			"waiting (default: 180)"},
+	{"reset", "reset", boolSetting,
+		"Ignore the mesh settings that the task definition already has, and use only the options and -config"},
+	{"service", "service", textSetting, "The `name` of the service in the mesh (default: the task family in lower case)"},
+	{"port", "port", numberSetting, "The `port` on which the application listens (default: its only TCP port mapping)"},
+	{"named-port", "ports", listSetting,
+		"Name one of the service's several ports, as `name:port`. The first is the default port, unless you set -port. " +
+			"Needs -kind sidecar or dataplane. Can be repeated. Example: -named-port grpc:9090"},
+	{"tag", "tags", listSetting, "Register the service in the mesh with this `tag`. Can be repeated. Example: -tag v2"},
+	{"meta", "meta", listSetting,
+		"Register the service in the mesh with this metadata, as `key=value`. Can be repeated. Example: -meta team=shop"},
+	{"upstream", "upstreams", listSetting,
+		"Let the application call another service at a port of localhost. The full form is " +
+			"`name[.namespace[.partition]]:port[:datacenter]`. Can be repeated. Example: -upstream api:9191"},
+	{"name-port", "name_ports", listSetting,
+		"Let the application call services by host name at this `port`, such as 8080 for http://api:8080. You list the host " +
+			"names in the config entry proxy-defaults. Needs -kind sidecar or dataplane. Can be repeated"},
 	{"listen", "listen", textSetting,
-		"`mode` that resolves the conflict if the application listens on a -name-port, which the proxy also needs: loopback (you bind " +
-			"the application to 127.0.0.1), port:N (you move it to port N), or trace (consul-ecs binds it to 127.0.0.1 for you)"},
-	{"outside", "outside", textSetting, "with -listen, whether clients outside the mesh, such as load balancers, can reach the " +
-		"application's port: the `state` is open or closed (default: open)"},
-	{"app", "apps", listSetting, "name of a `container` that starts only after the proxy is ready " +
-		"(default: all but log routers and known monitoring " +
-		"agents); can be repeated"},
+		"If the application itself listens on a -name-port, this `mode` frees the port for the proxy. With loopback, you " +
+			"make the application listen on 127.0.0.1. With port:N, you move it to port N. With trace, Lictor makes it listen " +
+			"on 127.0.0.1 for you"},
+	{"outside", "outside", textSetting,
+		"With -listen, the `state` of the application's port for clients outside the mesh, such as load balancers: open or " +
+			"closed (default: open)"},
+	{"app", "apps", listSetting,
+		"Start this `container` only after the proxy is ready. Can be repeated (default: all containers but log routers and " +
+			"known monitoring agents)"},
 	{"health-sync", "health_sync", listSetting,
-		"`container` whose health is reported to Consul, or none (default: essential containers with a health check); can be repeated"},
-	{"public-listener-port", "public_listener_port", numberSetting, "`port` on which the sidecar proxy accepts mesh traffic (default: 20000)"},
-	{"log-level", "log_level", textSetting, "log `level`: TRACE, DEBUG, INFO, WARN or ERROR"},
-	{"log-group", "log_group", textSetting, "`name` of the CloudWatch log group for containers without a logConfiguration"},
-	{"sidecar-log-group", "sidecar_log_group", textSetting, "`name` of an existing CloudWatch log group for the mesh's containers, so that " +
-		"their metrics reach CloudWatch wherever the application logs; the execution role must be able to write to it. " +
-		"With none they log as the application does, without a note"},
-	{"region", "region", textSetting, "AWS `region` of the log groups (default: AWS_REGION)"},
-	{"server-addr", "server_addr", textSetting, "`URL` of the servers' API, for logins"},
+		"Send calls to the task only while this `container` is healthy. Use none to ignore all containers. Can be repeated " +
+			"(default: the essential containers that have a health check)"},
+	{"public-listener-port", "public_listener_port", numberSetting,
+		"The `port` on which the proxy receives calls from other tasks of the mesh (default: 20000)"},
+	{"log-level", "log_level", textSetting, "The log `level` of the mesh's containers: TRACE, DEBUG, INFO, WARN or ERROR"},
+	{"log-group", "log_group", textSetting, "The `name` of the CloudWatch log group for containers that have no logConfiguration"},
+	{"sidecar-log-group", "sidecar_log_group", textSetting,
+		"Send the logs of the mesh's containers to the existing CloudWatch log group with this `name`. Their metrics then " +
+			"reach CloudWatch even if the application logs elsewhere. The execution role must be able to write to the group. " +
+			"Use none to log as the application does, and to get no note about it"},
+	{"region", "region", textSetting, "The AWS `region` of the log groups (default: AWS_REGION)"},
+	{"server-addr", "server_addr", textSetting,
+		"The `URL` at which tasks log in to the Lictor servers. Example: -server-addr https://server.lictor.internal:8501"},
 	{"grpc-port", "grpc_port", numberSetting,
-		"gRPC `port` of the servers, for -kind sidecar or dataplane (default: 8503, or 8502 if -server-addr uses http)"},
-	{"retry-join", "retry_join", listSetting, "`address` of servers that the agent joins, or provider=aws …; can be repeated"},
-	{"datacenter", "datacenter", textSetting, "`name` of the datacenter (default: dc1)"},
-	{"partition", "partition", textSetting, "admin `partition` of the task"},
-	{"namespace", "namespace", textSetting, "`namespace` of the service"},
-	{"login", "login", boolSetting, "log in with the task role; use -login=false for clusters without ACLs"},
+		"The gRPC `port` of the servers, for -kind sidecar or dataplane (default: 8503, or 8502 if -server-addr uses http)"},
+	{"retry-join", "retry_join", listSetting,
+		"For -kind client, the `address` of a server that the agent joins, or a query that begins with provider=aws. Can be " +
+			"repeated"},
+	{"datacenter", "datacenter", textSetting, "The datacenter `name` that the servers are configured with (default: dc1)"},
+	{"partition", "partition", textSetting, "Put the task in this `partition` of the mesh. Partitions keep teams or environments apart"},
+	{"namespace", "namespace", textSetting, "Put the service in this `namespace` of the mesh. This is not a Cloud Map namespace"},
+	{"login", "login", boolSetting,
+		"Log in to the servers with the task role. Use -login=false if the servers run without access control (ACLs)"},
 	{"client-method", "client_method", textSetting,
-		"`name` of the auth method for the client agent (default: " + aclsetup.DefaultClientMethod + ")"},
+		"For -kind client, the `name` of the auth method with which the agent logs in " +
+			"(default: " + aclsetup.DefaultClientMethod + ")"},
 	{"service-method", "service_method", textSetting,
-		"`name` of the auth method for service tokens (default: " + aclsetup.DefaultServiceMethod + ")"},
-	{"server-id", "server_id", textSetting, "`value` of the auth method's ServerIDHeaderValue"},
-	{"ca-secret", "ca_secret", textSetting, "`ARN` of the secret with the CA certificate of the agents"},
+		"The `name` of the auth method with which the service logs in (default: " +
+			aclsetup.DefaultServiceMethod + ")"},
+	{"server-id", "server_id", textSetting,
+		"The server ID that the servers expect in a login. Use the `value` of server_id from their Terraform module or from " +
+			"lictor setup"},
+	{"ca-secret", "ca_secret", textSetting, "The `ARN` of the secret with the CA certificate that Consul agents use among themselves"},
 	{"https-ca-secret", "https_ca_secret", textSetting,
-		"`ARN` of the secret with the CA certificate of -server-addr (default: trust public CAs)"},
-	{"gossip-key-secret", "gossip_key_secret", textSetting, "`ARN` of the secret with the gossip key"},
-	{"token-secret", "token_secret", textSetting, "`ARN` of the secret with a management token, for a controller that does not log in"},
-	{"role-path", "role_path", textSetting, "IAM `path` of the roles that may log in, with -token-secret (default: /consul-ecs/)"},
+		"The `ARN` of the secret with the CA certificate that verifies -server-addr (default: trust public CAs)"},
+	{"gossip-key-secret", "gossip_key_secret", textSetting,
+		"For -kind client, the `ARN` of the secret with the gossip key, which encrypts messages between agents"},
+	{"token-secret", "token_secret", textSetting,
+		"For a controller that does not log in with its task role, the `ARN` of the secret with a management token"},
+	{"role-path", "role_path", textSetting, "With -token-secret, let the roles at this IAM `path` log in (default: /consul-ecs/)"},
 	{"follow-secrets", "follow_secrets", boolSetting,
-		"read the secrets inside the task, with the task role, and reload the CA certificate when it changes"},
-	{"shutdown-delay", "shutdown_delay", textSetting, "`duration` for which the application keeps serving after ECS sends SIGTERM; " +
-		"wraps its entryPoint (default: a separate container, consul-ecs-drain, delays the shutdown)"},
+		"Let the task read the secrets with its task role, and reload the CA certificate when it changes"},
+	{"shutdown-delay", "shutdown_delay", textSetting,
+		"Keep the application running for this `duration` after ECS sends SIGTERM. This wraps its entryPoint. Example: " +
+			"-shutdown-delay 10s (default: the container consul-ecs-drain delays the shutdown)"},
 	{"launch-type", "launch_type", textSetting,
-		"launch `type`: FARGATE, EC2 or MANAGED_INSTANCES (default: the value in FILE, or FARGATE if the task can run there)"},
-	{"transparent", "transparent", boolSetting, "redirect all of the task's traffic to its proxy, so that the application calls " +
-		"http://NAME.virtual.consul; for -kind sidecar or dataplane on EC2"},
-	{"arch", "arch", textSetting, "CPU `architecture` of the task: amd64 or arm64 (default: the value in FILE)"},
-	{"task-role", "task_role", textSetting, "`ARN` of the task role, with which the task logs in"},
-	{"execution-role", "execution_role", textSetting, "`ARN` of the execution role, with which ECS reads secrets"},
-	{"cpu", "cpu", textSetting, "CPU `units` of the task"},
-	{"memory", "memory", textSetting, "memory of the task in `MiB`"},
-	{"consul-image", "consul_image", textSetting, "Lictor's consul `image`, which contains the consul and consul-ecs binaries"},
-	{"consul-ecs-image", "consul_ecs_image", textSetting, "Lictor's consul-ecs `image`"},
+		"The launch `type`: FARGATE, EC2 or MANAGED_INSTANCES (default: as in the task definition, or FARGATE if the task " +
+			"can run there)"},
+	{"transparent", "transparent", boolSetting,
+		"Redirect all of the task's traffic to its proxy. The application then calls http://NAME.virtual.consul. Needs EC2, " +
+			"and -kind sidecar or dataplane"},
+	{"arch", "arch", textSetting, "The CPU `architecture` of the task: amd64 or arm64 (default: as in the task definition)"},
+	{"task-role", "task_role", textSetting, "The `ARN` of the task role. The task logs in to the mesh with this role"},
+	{"execution-role", "execution_role", textSetting, "The `ARN` of the execution role. ECS reads the secrets with this role"},
+	{"cpu", "cpu", textSetting, "The CPU `units` of the whole task. Example: -cpu 512"},
+	{"memory", "memory", textSetting, "The memory of the whole task in `MiB`. Example: -memory 1024"},
+	{"consul-image", "consul_image", textSetting,
+		"The consul `image` that lictor publish has pushed. It has the programs consul and consul-ecs"},
+	{"consul-ecs-image", "consul_ecs_image", textSetting,
+		"The consul-ecs `image` that lictor publish has pushed. The sidecar runs this image"},
 	{"consul-ecs-envoy-image", "consul_ecs_envoy_image", textSetting,
-		"`image` of a sidecar with -proxy envoy (default: -consul-ecs-image with -envoy after the repository)"},
+		"The sidecar's `image` with -proxy envoy (default: -consul-ecs-image with -envoy added to the repository's name)"},
 	{"envoy-image", "envoy_image", textSetting,
-		"Envoy `image`, for -kind client or dataplane (default: " + defaultEnvoyImage + ")"},
+		"The Envoy `image`, for -kind client or dataplane (default: " + defaultEnvoyImage + ")"},
 	{"script", "script", boolSetting,
-		"start the client agent with the shell script from Consul's guide for ECS, instead of the command consul-ecs client"},
+		"Start the client agent with the shell script from Consul's guide for ECS, in place of consul-ecs client"},
 }
 
 const (

@@ -24,27 +24,46 @@ const maxTaskDefinition = 1 << 20
 // Command returns lictor task-definition.
 func Command() *command.Command { return newCommand(containerimage.ReadConfig) }
 
+const details = `FILE is the input of aws ecs register-task-definition, or the output of describe-task-definition. Use - to
+read standard input.
+
+You can pass settings as options, or in a file for -config such as this one. Options override the file.
+
+  kind             = "sidecar"
+  server_addr      = "https://server.lictor.internal:8501"
+  server_id        = "SERVER-ID"
+  https_ca_secret  = "arn:aws:secretsmanager:…:secret:lictor-ca-cert"
+  consul_ecs_image = "123456789012.dkr.ecr.us-east-1.amazonaws.com/consul-ecs:VERSION"
+
+These are the values of -kind:
+
+  sidecar     adds consul-ecs-sidecar and consul-ecs-drain, and makes the application wait for the sidecar
+  dataplane   does the same work with several containers
+  client      runs a Consul client agent in the task, as in Consul's guide for ECS
+  controller  needs no FILE, and defines the task that cleans up after stopped sidecar or dataplane tasks.
+              Each ECS cluster needs one, unless Lictor's control plane does that work
+
+If FILE already has the mesh's containers, the command replaces them. It keeps their settings,
+except -harden and -agents-wait. It also removes App Mesh. Notes on standard error tell you what else was
+removed, changed or assumed.
+
+For a service in a peered cluster, write -upstream name[.namespace].PEER.peer:port. To call a named port,
+append its name, as in -upstream api:9191/grpc. To remove all upstreams, write -upstream none.`
+
 func newCommand(readImage imageReader) *command.Command {
 	flags := flagValues{}
 	var config, out string
 	var credentials awscreds.Options
 	return &command.Command{
 		Name: "task-definition", Args: "FILE|-", Short: "Add the mesh to an ECS task definition",
-		Long: "FILE is the input of aws ecs register-task-definition or the output of describe-task-definition; - reads\n" +
-			"standard input. With -kind sidecar, the result has the containers consul-ecs-sidecar and consul-ecs-drain,\n" +
-			"and the application waits for the sidecar. The other kinds add up to five containers, a volume and task tags.\n" +
-			"Mesh containers in FILE are replaced, and App Mesh is removed. The settings of a sidecar or of consul-ecs\n" +
-			"are kept, except -harden and -agents-wait. Notes on standard error list what else was removed, changed or assumed.\n\n" +
-			"Pass settings as flags or in an HCL or JSON file with -config. Flags override the file:\n\n" +
-			"  kind             = \"sidecar\"\n" +
-			"  service          = \"shop\"\n" +
-			"  upstreams        = [\"stock:1234\"]\n" +
-			"  server_addr      = \"https://consul.internal:8501\"\n" +
-			"  https_ca_secret  = \"arn:aws:secretsmanager:…:secret:consul-ca-cert\"\n" +
-			"  consul_ecs_image = \"123456789012.dkr.ecr.us-east-1.amazonaws.com/consul-ecs:VERSION\"",
+		Long: `It reads a task definition in JSON, and adds the sidecar: a container with a proxy that carries the task's
+calls. It changes nothing in AWS, so you register and deploy the result as usual.`,
+		Usual:   []string{"kind", "config", "o", "service", "name-port", "upstream", "rollback"},
+		Details: details,
 		Flags: func(fs *flag.FlagSet) {
-			fs.StringVar(&config, "config", "", "settings `file`, in HCL or JSON")
-			fs.StringVar(&out, "o", "-", "output `file`; - for standard output")
+			fs.StringVar(&config, "config", "",
+				"Read settings, such as the servers' address, from this HCL or JSON `file`. The details below show one")
+			fs.StringVar(&out, "o", "-", "Write the result to this `file`. Use - for standard output")
 			flags.register(fs)
 			credentials.RegisterProfile(fs, "profile")
 		},
