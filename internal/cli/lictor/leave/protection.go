@@ -79,18 +79,21 @@ func (a *account) readProtection(ctx context.Context, s *service, dir string) er
 	p.unreadable = err != nil
 
 	// A run in another directory has left no record here. It has protected only services with a port, and for longer than a job takes.
-	beganElsewhere := record == nil && !s.deploysMesh() && s.mesh.Service.Port != 0
+	// If it has ended before the deployment, its only trace is that all tasks of a called service have such a protection.
+	isLong := func(arn string) bool { return time.Until(awsapi.Time(present[arn])) > protectionTime/2 }
+	serving := arnsOf(s.servingOldTasks())
+	allProtected := len(s.callers) > 0 && len(serving) > 0 && len(filter(serving, isLong)) == len(serving)
+	beganElsewhere := record == nil && s.mesh.Service.Port != 0 && (!s.deploysMesh() || allProtected)
 	for _, arn := range arns {
 		expiry, protected := present[arn]
 		recorded, inRecord := record[arn]
 		unchanged := inRecord && awsapi.Time(expiry).Sub(awsapi.Time(recorded)).Abs() < expiryTolerance
 		unconfirmed := beganElsewhere || inRecord && recorded == 0
-		long := time.Until(awsapi.Time(expiry)) > protectionTime/2
 		switch {
 		case p.unreadable && (inRecord || beganElsewhere):
 			p.own[arn] = recorded
 		case !protected:
-		case unchanged, unconfirmed && long:
+		case unchanged, unconfirmed && isLong(arn):
 			p.own[arn] = expiry
 		default:
 			p.foreign[arn] = expiry

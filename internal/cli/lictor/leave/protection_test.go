@@ -80,6 +80,22 @@ func TestLeave_ResumesBlockedDeployment(t *testing.T) {
 	}
 }
 
+// The first run protects the old tasks but may not deploy, so a colleague with more permissions takes over.
+func TestLeave_ResumesElsewhereBeforeDeployment(t *testing.T) {
+	s := newSite(t)
+	s.chain()
+	s.aws.SetFault("ecs:RegisterTaskDefinition", awslocal.Fault{Status: 400, Code: "AccessDenied"})
+	s.leave("", "-yes mesh", 1, "Protected from scale-in: 4 old tasks", "AccessDenied")
+
+	s.aws.SetFault("ecs:RegisterTaskDefinition", awslocal.Fault{})
+	s.must(os.RemoveAll("leave"))
+	if output := s.leave("", "-plan mesh", 0); strings.Contains(output, "something else has protected") {
+		t.Fatalf("the plan waits for the protection of the first run:\n%s", output)
+	}
+	s.leave("", "-yes mesh", 0)
+	s.expectStopped("web web api api db db")
+}
+
 // The command is interrupted after AWS has carried out a request, and before the response. api and db call each other, and have no
 // Service Connect.
 func TestLeave_InterruptedAtEachRequest(t *testing.T) {
