@@ -141,7 +141,13 @@ func (c caller) stalePorts(port int, d destination) []word {
 func (c caller) checkUpstream(u ecsconfig.Upstream) {
 	d := c.plan.files.destinationOf(target{u.DestinationName, cmp.Or(u.DestinationNamespace, c.mesh.Service.Namespace)}, u.DestinationPort)
 	isOld := func(w word) bool { return w.isLoopback() && w.port == u.LocalBindPort }
-	remaining := slices.Concat(filter(c.settings.after, isOld), c.stalePorts(u.LocalBindPort, d))
+	remaining := filter(c.settings.after, isOld)
+
+	// If the definition has had only complete addresses, the number alone is probably something else, such as a timeout.
+	hostApart := slices.ContainsFunc(c.settings.before, func(w word) bool { return w.isLoopback() && w.port == 0 })
+	if hostApart || !slices.ContainsFunc(c.settings.before, isOld) {
+		remaining = append(remaining, c.stalePorts(u.LocalBindPort, d)...)
+	}
 	if len(remaining) == 0 && c.isReplaced(d, isOld) {
 		return
 	}

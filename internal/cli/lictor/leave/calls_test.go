@@ -134,6 +134,14 @@ func TestLeave_Edits(t *testing.T) {
 			edits: []string{"localhost>api", "9191>9090"},
 		},
 		{
+			name: "number that equals the port", flags: "-upstream=api:5000", variables: "API=http://localhost:5000 TIMEOUT_MS=5000",
+			edits: []string{"localhost:5000>api:9090"},
+		},
+		{
+			name: "both forms of an address", flags: "-upstream=api:9191", variables: "API=localhost:9191 H=localhost P=9191",
+			edits: []string{"localhost:9191>api:9090", "localhost>api", "9191>9090"},
+		},
+		{
 			name: "load balancer for an upstream", flags: "-upstream=api:9191", variables: "API=http://localhost:9191",
 			edits: []string{"localhost:9191>api.example.com"}, want: "not checked: whether the application reaches api",
 		},
