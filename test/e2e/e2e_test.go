@@ -99,6 +99,7 @@ func runScripts(t *testing.T, dir string) {
 			"paste":       cmdPaste,
 			"page":        cmdPage,
 			"commands":    cmdCommands,
+			"example":     cmdExample,
 		},
 	})
 }
