@@ -136,8 +136,10 @@ func (c *Command) manualOptions(w io.Writer) (common []*flag.Flag) {
 		manualFlags(w, group.Flags)
 	}
 	if c.Details != "" {
-		fmt.Fprint(w, ".SS Details\n")
-		manualText(w, c.Details)
+		var details strings.Builder
+		manualText(&details, c.Details)
+		// A heading begins a paragraph by itself, and mandoc warns about a second beginning.
+		fmt.Fprint(w, ".SS Details\n", strings.TrimPrefix(details.String(), ".PP\n"))
 	}
 	return common
 }
