@@ -50,6 +50,25 @@ func TestSuccesses_EveryCustomerGets401(t *testing.T) {
 	scenario(t, "load balancer", busyPublic, func(w *world) { w.checkNotWell(w.respondWith(401, "running"), "status 401") })
 }
 
+// No successes vanish in these outages: a quarter of them remain, or there have never been any.
+func TestSuccesses_DenialsBehindGateway(t *testing.T) {
+	denied := flow{from: gateway, to: "orders", calls: 3, interval: time.Second, status: 401}
+	scenario(t, "from the first call", []flow{denied}, func(w *world) {
+		w.oracle = nil
+		w.checkNotWell(w.service("orders"), "status 401")
+	})
+
+	scenario(t, "apart from a login page", busyGateway, func(w *world) {
+		w.oracle = nil
+		w.addBot(200, 1)
+		s := w.service("orders")
+		w.plant(s.name, wrongStatus)
+		s.status = 401
+		w.run(2 * time.Minute)
+		w.checkNotWell(s, "status 401")
+	})
+}
+
 func TestSuccesses_NoRollbackToRevisionWithout(t *testing.T) {
 	for name, c := range map[string]struct {
 		flows    []flow
@@ -180,6 +199,9 @@ func TestSuccesses_Harmless(t *testing.T) {
 	}
 	for way, flows := range map[string][]flow{"load balancer": busyPublic, "12 calls a minute": slowPublic, "gateway": busyGateway} {
 		for _, status := range []int{302, 401, 404} {
+			if way == "gateway" && status == 401 { // See TestSuccesses_DenialsBehindGateway.
+				continue
+			}
 			for name, story := range stories {
 				t.Run(fmt.Sprint(way, " ", status, " ", name), func(t *testing.T) {
 					simulate(t, tier.Seed(t), flows, func(w *world) {

@@ -1,6 +1,8 @@
 package calldiag
 
 import (
+	"slices"
+
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -21,6 +23,10 @@ func (p *problem) failedOutside() uint64 {
 	return 0
 }
 
+// denialStatuses stay errors behind a gateway, although a bot can cause them. Customers are also locked out if no successes vanish: when
+// a credential expires at night, or while the pages without a login still work.
+var denialStatuses = []string{"401", "403", "429", "gRPC PermissionDenied", "gRPC Unauthenticated"}
+
 // rateClientErrors makes client errors a warning if they have not replaced the usual successes, and may be harmless. Proxies report
 // them by their share, which also rises when a scanner calls a gateway, or when a caller with successes ends.
 func (p *problem) rateClientErrors() {
@@ -31,7 +37,8 @@ func (p *problem) rateClientErrors() {
 	if !p.is(callstats.ClientErrors) || !c.service.WatchesSuccesses || tasksDiffer {
 		return
 	}
-	if p.failedOutside() == 0 && !p.isUsualForCallers() {
+	mayBeScanner := p.failedOutside() > 0 && !slices.Contains(denialStatuses, p.mainClientError())
+	if !mayBeScanner && !p.isUsualForCallers() {
 		return
 	}
 
