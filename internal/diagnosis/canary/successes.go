@@ -12,6 +12,7 @@ import (
 // successCheck notices a target that responds with client errors or redirects where its sources have succeeded. That may be intended,
 // so it changes only the reported verdict, and neither weights nor withdrawals.
 type successCheck struct {
+	before   judge.Responses // the last minute of the sources before the target had calls
 	baseline judge.Responses // the latest minute of the sources before their calls ran out
 	peak     float64         // their most successes in a minute, since the target's first calls
 	proven   bool            // the target has had a comparable number
@@ -22,14 +23,15 @@ type successCheck struct {
 
 // LacksSuccesses reports whether the failed calls of a verdict include client errors or redirects.
 func LacksSuccesses(v deployment.Verdict) bool {
-	return strings.HasPrefix(v.Reason, ReasonNoSuccesses) || isNotRestored(v)
+	return strings.HasPrefix(v.Reason, ReasonNoSuccesses) || IsNotRestored(v)
 }
 
-func isNotRestored(v deployment.Verdict) bool { return strings.HasPrefix(v.Reason, ReasonNotRestored) }
+// IsNotRestored reports whether a verdict has ReasonNotRestored.
+func IsNotRestored(v deployment.Verdict) bool { return strings.HasPrefix(v.Reason, ReasonNotRestored) }
 
 // forStorage omits the sources' client errors and redirects. A leader of 0.5.0 would take them for an outage, which affects rollbacks.
 func forStorage(v deployment.Verdict) deployment.Verdict {
-	if isNotRestored(v) {
+	if IsNotRestored(v) {
 		v.Source = deployment.Counts{}
 	}
 	return v
@@ -44,7 +46,7 @@ func verdictOnSuccesses(now time.Time, reason string, target, source judge.Sampl
 }
 
 func (c *successCheck) resume(stored deployment.Verdict) {
-	if isNotRestored(stored) {
+	if IsNotRestored(stored) {
 		c.notRestored = stored
 		return
 	}
@@ -57,7 +59,7 @@ func (c *successCheck) resume(stored deployment.Verdict) {
 func (c *successCheck) update(now time.Time, targetCalls, sourceCalls *callstats.Traffic, vanished *judge.Replacement) {
 	target, source := judge.ResponsesOf(*targetCalls), judge.ResponsesOf(*sourceCalls)
 	if targetCalls.Requests == 0 && sourceCalls.Requests > 0 && c.failure.Result == "" {
-		*c = successCheck{notRestored: c.notRestored}
+		*c = successCheck{before: source, notRestored: c.notRestored}
 	}
 	c.updateNotRestored(now, target, source, vanished)
 	if n := source.Successes(source); 2*n >= c.peak {
@@ -71,8 +73,11 @@ func (c *successCheck) update(now time.Time, targetCalls, sourceCalls *callstats
 	lacks := !c.proven && !vanished.Affects(c.baseline) && judge.LacksSuccesses(target, c.baseline)
 	// The first report of a small canary can have a scanner's calls, of which the sources' whole minute still has few.
 	refuted := !lacks && successes > 0 && got.Calls >= c.failure.Target.Calls
+	// When customers leave during a deployment, the target gets only what the sources had beside them, such as a monitor's redirects.
+	both := source
+	both.Add(target)
 	switch {
-	case lacks && got.Failed >= c.failure.Target.Failed:
+	case lacks && got.Failed >= c.failure.Target.Failed && judge.OthersRose(both, c.before):
 		c.failure = verdictOnSuccesses(now, ReasonNoSuccesses, got, want)
 	case c.proven, refuted, 2*successes >= c.failure.Target.Calls:
 		c.failure = deployment.Verdict{}

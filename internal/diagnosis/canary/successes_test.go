@@ -22,6 +22,7 @@ type statusStory struct {
 	scanner    uint64 // further 404 at each task with calls, from the new revision's start on
 	oldSidecar bool   // the old task does not count redirects
 	vanished   bool   // the service had status 200 before the old revision
+	takesOver  bool   // the new task gets all calls at once, also in a rolling deployment
 	wantFails  bool
 }
 
@@ -62,7 +63,7 @@ func (c statusStory) run(t *testing.T, strategy deployment.Strategy, from caller
 	var judge Judge
 	for round := range 40 {
 		now := time.Unix(1e9+10*int64(round), 0)
-		called := []bool{round < start || strategy == deployment.Rolling, round >= start && round < callsEnd}
+		called := []bool{round < start || strategy == deployment.Rolling && !c.takesOver, round >= start && round < callsEnd}
 		for n, responses := range []statuses{c.old, c.new} {
 			respond := func(status int, count uint64) {
 				calls := callstats.Traffic{Requests: count}
@@ -141,6 +142,9 @@ func TestJudge_RevisionWithoutSuccesses(t *testing.T) {
 		{name: "always 401", old: statuses{401: 100}, new: statuses{401: 100}},
 		{name: "a scanner", old: ok, new: ok, scanner: 10000},
 		{name: "a scanner at a small canary", old: ok, new: statuses{200: 15}, scanner: 1000},
+		{name: "customers leave, and an uptime check stays", old: statuses{200: 4, 302: 3}, new: statuses{302: 3}, takesOver: true},
+		{name: "a job ends, and a poller stays", old: statuses{200: 10, 404: 3}, new: statuses{404: 3}, takesOver: true},
+		{name: "404 after some usual ones", old: statuses{200: 70, 404: 30}, new: statuses{404: 100}, takesOver: true, wantFails: true},
 		{name: "a scanner at night", scanner: 100},
 	} {
 		for _, strategy := range []deployment.Strategy{deployment.Rolling, deployment.BlueGreen} {

@@ -1,6 +1,10 @@
 package judge
 
-import "github.com/lictor/lictor/internal/mesh/callstats"
+import (
+	"math"
+
+	"github.com/lictor/lictor/internal/mesh/callstats"
+)
 
 // The classes of responses that are no errors, but can take the place of successes. They are counted apart, so that a scanner's 404
 // does not hide the 401 of customers.
@@ -66,6 +70,15 @@ func (r Responses) Successes(usual Responses) float64 {
 func (r Responses) Sample(usual Responses) Sample {
 	calls := r.Accepted + r.others[classNotFound] + r.others[classRejected] + r.errors
 	return Sample{Calls: uint64(calls), Failed: less(uint64(calls), uint64(r.Successes(usual)))}
+}
+
+// OthersRose reports whether a minute has more client errors or redirects than an earlier one, beyond chance.
+func OthersRose(minute, earlier Responses) bool {
+	var extra float64
+	for class, before := range earlier.others {
+		extra += max(0, minute.others[class]-1.25*before-2*math.Sqrt(before))
+	}
+	return extra >= minReplaced
 }
 
 // LacksSuccesses reports whether a candidate, such as a new revision, has client errors or redirects where a baseline has successes.

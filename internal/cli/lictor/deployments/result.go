@@ -84,7 +84,11 @@ func (f *followed) outcome() outcome {
 	return outcome{notJudged, strings.Join(append(sentences, canary.Remarks(&f.View)...), " ")}
 }
 
-func (f *followed) showsFailure() bool { return canary.ShowsFailure(f.Verdict) }
+// showsFailure is false if the service has lost its successes apart from this revision. It may redirect on purpose, or its fix may have
+// had only a monitor's calls, and its pipeline would then fail for up to a day.
+func (f *followed) showsFailure() bool {
+	return canary.ShowsFailure(f.Verdict) && !canary.IsNotRestored(f.Verdict)
+}
 
 const (
 	otherCause      = "The mesh has not caused that: see the events of the ECS service."
