@@ -127,7 +127,9 @@ func (s *State) advanceProblems(round *Round) map[string]Problem {
 func (p *Problem) weigh(errors []Record, round *Round) bool {
 	var failed float64
 	for _, r := range errors {
-		if r.Item.FailedOutside == 0 {
+		// A bot's single calls leave gaps between their findings. Those of an uptime check at a dead service do not.
+		unbroken := round.Now.Sub(r.Began) >= longPause
+		if r.Item.FailedOutside == 0 || unbroken {
 			p.Surplus = maxSurplus
 			return true
 		}

@@ -67,8 +67,8 @@ func TestAlarms_Phases(t *testing.T) {
 			name:   "a bot every two minutes",
 			rounds: strings.Repeat("1111--", 20),
 		}, {
-			name:   "a bot every minute",
-			rounds: strings.Repeat("111112", 20),
+			name:   "a bot every minute, for four minutes",
+			rounds: strings.Repeat("111112111112---", 8),
 		}, {
 			name:   "a bot with two requests",
 			rounds: strings.Repeat("222---", 20),
@@ -79,6 +79,10 @@ func TestAlarms_Phases(t *testing.T) {
 			name:   "two customers a minute",
 			rounds: "12222222222222",
 			want:   "............AA",
+		}, {
+			name:   "an uptime check fails every minute",
+			rounds: "1111111111111111111111111111",
+			want:   "..........................AA",
 		}, {
 			name:   "a bot after a repair",
 			rounds: "999999999999+111---111---",
