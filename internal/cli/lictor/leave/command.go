@@ -29,7 +29,7 @@ func Command() *command.Command { return newCommand(3 * time.Second) }
 
 const details = `The command starts from the task definitions that the services run now. It protects the old tasks from
 scale-in until all new tasks are healthy. Then it lets the old tasks stop, callers first. If the command is
-interrupted, run it again.
+interrupted, run it again in the same directory.
 
 Each DIR holds your files for lictor apply, or the output of lictor export. From these files the command
 learns which service calls which, and checks that each host name will still reach the same service. Without
@@ -100,7 +100,7 @@ func (o *options) run(ctx context.Context, env *command.Env, dirs []string) erro
 	p.print(env.Out)
 	switch {
 	case p.hasProblems() && !o.force:
-		return errors.New("nothing was changed: the plan has problems, which are marked with !")
+		return errors.New("nothing was changed: the plan has problems, which are marked with ! (-force ignores them, but calls can then fail)")
 	case o.planOnly:
 		return nil
 	case !o.yes && !lictor.Confirmed(env):
