@@ -25,7 +25,7 @@ const (
 
 // StatusesText returns the table of statuses with its notes, for a terminal.
 func (t *Tables) StatusesText() string {
-	const title = "Statuses in the last minute"
+	const title = "Statuses in the last minute, for all callers"
 	if len(t.Statuses) == 0 {
 		return section(title, nil, notesOr(t.StatusesNotes, "No request was counted."))
 	}

@@ -23,7 +23,7 @@ func TestText_Layout(t *testing.T) {
 			{Status: "404", Count: 1000, From: "load balancer", Last: now.Add(-7 * time.Hour)},
 		},
 	}
-	const want = `Statuses in the last minute:
+	const want = `Statuses in the last minute, for all callers:
                   Requests  By status
    from web       300       200: 288   502: 12
    to revision 7  40        gRPC Unavailable: 10   gRPC Unavailable: 10   gRPC Unavailable: 10
