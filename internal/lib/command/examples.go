@@ -83,12 +83,12 @@ lictor import consul -from https://old.internal:8501 -from-token-file old.token 
 # Copy it, after you confirm.
 lictor import consul -from https://old.internal:8501 -from-token-file old.token`,
 
-	"lictor import ecs": `# Prepare all services of the cluster prod, which Terraform deploys.
-lictor import ecs -cluster prod -config mesh.hcl -tool terraform -o move
+	"lictor import ecs": `# Prepare all services of prod. lictor.json has the output pipeline_settings of the servers' module.
+lictor import ecs -cluster prod -config lictor.json -tool terraform -security-group sg-0a1b2c3d -o move
 # Or begin with two services.
-lictor import ecs -cluster prod -config mesh.hcl -tool terraform -only web,stock -o pilot
+lictor import ecs -cluster prod -config lictor.json -tool terraform -security-group sg-0a1b2c3d -only web,stock -o pilot
 # Add the remaining services later.
-lictor import ecs -cluster prod -config mesh.hcl -tool terraform -add -o pilot`,
+lictor import ecs -cluster prod -config lictor.json -tool terraform -security-group sg-0a1b2c3d -add -o pilot`,
 
 	"lictor import finish": `# Before you stop lictor import consul -mesh, check that no old instance can still get calls.
 lictor import finish -from https://old.internal:8501 -from-token-file old.token -plan
@@ -143,12 +143,12 @@ lictor setup cluster.hcl
 # Write the same resources as Terraform, and change nothing.
 lictor setup -terraform lictor.tf cluster.hcl`,
 
-	"lictor task-definition": `# Add the sidecar to web.json.
-lictor task-definition -kind sidecar -config mesh.hcl -o web-mesh.json web.json
+	"lictor task-definition": `# Add the sidecar to web.json. lictor.json has the output pipeline_settings of the servers' module.
+lictor task-definition -config lictor.json -o web-mesh.json web.json
 # Also let web call the service api at localhost:9191.
-lictor task-definition -kind sidecar -config mesh.hcl -upstream api:9191 -o web-mesh.json web.json
+lictor task-definition -config lictor.json -upstream api:9191 -o web-mesh.json web.json
 # Or let web call host names at port 9090, and have a failing revision withdrawn.
-lictor task-definition -kind sidecar -config mesh.hcl -name-port 9090 -rollback -o web-mesh.json web.json`,
+lictor task-definition -config lictor.json -name-port 9090 -rollback -o web-mesh.json web.json`,
 
 	"lictor version": `# Show the version of Lictor, and the version of Consul that it is compatible with.
 lictor version
