@@ -16,15 +16,22 @@ func (x *explanation) answer() string {
 		return x.meshAnswer() + "; " + x.Source + " bypasses the mesh"
 	case x.Bypass != nil && !x.Arrives:
 		return x.meshAnswer() + "; " + x.Source + " has no sidecar, and may bypass the mesh"
+	case x.lacksAddress():
+		return x.meshAnswer() + "; " + x.Source + " may bypass the mesh"
 	}
 	return x.meshAnswer()
+}
+
+// lacksAddress reports whether the source's calls miss its proxy. During a move, they still work through Service Connect or Cloud Map.
+func (x *explanation) lacksAddress() bool {
+	return x.Code == finding.ExplainNoAddress || x.Code == finding.ExplainNamePortMissing || x.Code == finding.ExplainNamePortCollision
 }
 
 func (x *explanation) meshAnswer() string {
 	switch {
 	case x.Unknown:
 		return "not known"
-	case !x.Arrives && x.Bypass != nil:
+	case !x.Arrives && (x.Bypass != nil || x.lacksAddress()):
 		return "does not arrive through the mesh"
 	case !x.Arrives:
 		return "does not arrive"

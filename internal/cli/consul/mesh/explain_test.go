@@ -93,6 +93,9 @@ func TestConnectExplain_Answers(t *testing.T) {
 		{fields: good + `,"Measured":{"Connections":3}`, want: "Answer:       allowed, but only connections are measured\n"},
 		{fields: `"Bypass":{}`, want: "does not arrive through the mesh; web has no sidecar, and may bypass the mesh\n", code: 1},
 		{fields: `"Bypass":{"Runs":true}`, want: "does not arrive through the mesh; web bypasses the mesh\n", code: 1},
+		{fields: `"Code":"explain-no-address"`, want: "does not arrive through the mesh; web may bypass the mesh\n", code: 1},
+		{fields: `"Code":"explain-name-port-missing"`, want: "does not arrive through the mesh; web may bypass the mesh\n", code: 1},
+		{fields: `"Code":"explain-name-port-collision"`, want: "does not arrive through the mesh; web may bypass the mesh\n", code: 1},
 	} {
 		got := clitest.NewAPI(t, clitest.Answers{explainWebAPI: `{"Source":"web",` + c.fields + `}`}).Run(t, "connect", "explain", "web", "api")
 		if got.Code != c.code || !strings.Contains(got.Out, c.want) {
