@@ -73,7 +73,8 @@ PATH.`,
 					"(default: any server that works)")
 			fs.IntVar(&o.port, "port", 8500, "The local `port` for the servers' API and web UI")
 			fs.StringVar(&o.service, "service", "",
-				"Also forward a local port to the service with this `name`. These calls bypass the mesh")
+				"Also forward a local port to the service with this `name`. These calls bypass the mesh and come from a Lictor "+
+					"server, so they hang unless the service's security group admits the servers")
 			fs.IntVar(&o.servicePort, "service-port", 8080, "The local `port` for -service")
 		},
 		Run: o.run,
