@@ -93,7 +93,7 @@ func pathsOf(f *facts.Facts, n *inspect.Network) (paths []*groupPath, unknown []
 func securityGroups(r report, n *inspect.Network, p *groupPath) {
 	r.affects = p.joining
 	blocked := func(code finding.Code, own, peer *inspect.NetworkInterface) {
-		group, peerGroup := groupsForRule(own.Groups, peer.Groups)
+		group, peerGroup := groupsForRule(n, own, peer, p.target.Port)
 		f := r.aboutThe(finding.AboutSecurityGroup, group).finding(code, values{
 			"task": p.first.Name(), "target": p.target, "port": p.target.Port,
 			"groups": strings.Join(own.Groups, ", "), "group": group, "peer_group": peerGroup,
@@ -119,13 +119,20 @@ func securityGroups(r report, n *inspect.Network, p *groupPath) {
 	}
 }
 
-// groupsForRule prefers a group that both ends have, since one rule in the mesh's group repairs the calls of all services. The tools
-// append that group to a service's own.
-func groupsForRule(own, peer []string) (group, peerGroup string) {
-	for _, id := range slices.Backward(own) {
-		if slices.Contains(peer, id) {
+// groupsForRule prefers a group that both ends have, since one rule in the mesh's group repairs the calls of all services.
+func groupsForRule(n *inspect.Network, own, peer *inspect.NetworkInterface, port int) (group, peerGroup string) {
+	// The mesh's group opens just this port to itself in both directions, so the remaining rule tells it from a team's shared group.
+	for _, rule := range slices.Concat(n.Rules(own, inspect.Ingress), n.Rules(own, inspect.Egress)) {
+		if rule.From == port && rule.To == port && rule.Peer == rule.Group && slices.Contains(peer.Groups, rule.Group) {
+			return rule.Group, rule.Group
+		}
+	}
+
+	// Most tools append the mesh's group to a service's own, but Terraform keeps no order.
+	for _, id := range slices.Backward(own.Groups) {
+		if slices.Contains(peer.Groups, id) {
 			return id, id
 		}
 	}
-	return own[0], peer[0]
+	return own.Groups[0], peer.Groups[0]
 }
