@@ -399,6 +399,20 @@ func TestLeave_RestoresServiceConnect(t *testing.T) {
 	}
 }
 
+// A new task of api could not call db until db has a new task too, whereas a new task of db can call the old ones of api.
+func TestLeave_NewNamesFirstInCycle(t *testing.T) {
+	s := newSite(t)
+	s.createWith("api", application(), alias("api"), calls)
+	s.create("db", nil, calls)
+	s.allow("db", "api")
+	s.allow("api", "db")
+	s.writeNames(entry("api", 9090, "api"), entry("db", 9090, "db"))
+	output := s.leave("", "-yes -service-connect shop mesh", 0, "1. api, db", "Deploying api", "Deploying db")
+	if strings.Index(output, "Deploying api") < strings.Index(output, "Deploying db") {
+		t.Errorf("api is deployed before db has its name:\n%s", output)
+	}
+}
+
 // The oracle is the transitive closure of the calls, by Warshall's algorithm.
 func TestInWaves_RandomCalls(t *testing.T) {
 	const size = 12

@@ -105,16 +105,25 @@ func (r *rollout) protectService(ctx context.Context, s *service) error {
 	return nil
 }
 
-// deploy returns when the new tasks are healthy. If the old tasks are in Service Connect or Cloud Map, new callers can use them, so all
-// services are deployed together. Otherwise a service has to be ready before its callers.
+// batches returns the services in the order of their deployment. If the old tasks are in Service Connect or Cloud Map, new callers can
+// use them, so all services are deployed together. Otherwise a service has to be ready before its callers.
+func (r *rollout) batches() (batches [][]*service) {
+	joins := func(s *service) bool { return s.changesServiceConnect() || s.gainsNames() }
+	if !slices.ContainsFunc(r.services, joins) {
+		return [][]*service{r.services}
+	}
+
+	// Services whose callers are unknown look like a cycle. Within one, those that join Service Connect go first.
+	for _, wave := range slices.Backward(r.waves) {
+		batches = append(batches, filter(wave, joins), slices.DeleteFunc(slices.Clone(wave), joins))
+	}
+	return slices.DeleteFunc(batches, func(batch []*service) bool { return len(batch) == 0 })
+}
+
+// deploy returns when the new tasks are healthy.
 func (r *rollout) deploy(ctx context.Context) error {
 	outdated := filter(r.services, r.lacksNames) // this needs the deployments as they are before this run
-	batches := [][]*service{r.services}
-	if slices.ContainsFunc(r.services, func(s *service) bool { return s.changesServiceConnect() || s.gainsNames() }) {
-		batches = slices.Clone(r.waves)
-		slices.Reverse(batches)
-	}
-	for _, batch := range batches {
+	for _, batch := range r.batches() {
 		for _, s := range batch {
 			if err := r.deployService(ctx, s); err != nil {
 				return fmt.Errorf("cannot deploy %s: %w", s.name, err)
