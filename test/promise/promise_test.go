@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -105,6 +106,14 @@ func (b build) source(t *testing.T, name string) string {
 	dir, err := releaseSource()
 	must(t, err)
 	return filepath.Join(dir, name)
+}
+
+var versionLine = regexp.MustCompile(`\bLictor = "(.+)"`)
+
+// version returns the number of the build, such as 0.6.0.
+func (b build) version(t *testing.T) string {
+	t.Helper()
+	return versionLine.FindStringSubmatch(readFile(t, b.source(t, "internal/lib/version/version.go")))[1]
 }
 
 // command returns a command of the build that sees no settings or credentials of this machine. The words of line precede args.

@@ -29,6 +29,9 @@ func terraformVariables(t *testing.T, b build) object {
 				if value, optional := attributes["default"]; optional { // so that the first default of a required variable is a new value
 					variable["default"] = value
 				}
+				if variable["default"] == b.version(t) { // The images follow the module's release.
+					variable["default"] = "the release"
+				}
 				declared[module+"/"+name] = variable
 			case strings.HasPrefix(name, "output."):
 				declared[module+"/"+name] = "an output"

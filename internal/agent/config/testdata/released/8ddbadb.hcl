@@ -1,0 +1,1 @@
+# No setting came with 8ddbadb.
