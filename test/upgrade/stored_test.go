@@ -51,6 +51,7 @@ func testArchive(t *testing.T, network, archive string) {
 		if s.has("authors.json") {
 			testAuthors(t, s, server)
 		}
+		testOpenVerdicts(t, server)
 	})
 	t.Run("snapshot restore", func(t *testing.T) {
 		s := newSite(t, currentBinary(), network, archive)
@@ -64,6 +65,7 @@ func testArchive(t *testing.T, network, archive string) {
 		if s.has(serverRows) {
 			testDecodedRows(t, s, "all.snap", serverRows)
 		}
+		testOpenVerdicts(t, server)
 	})
 }
 
@@ -92,6 +94,7 @@ func testDataDirectories(t *testing.T, s *site) {
 	testDeployments(t, s, server)
 	testStoppingTasks(t, s, server)
 	testDigests(t, s, server)
+	testOpenVerdicts(t, server)
 	testTokens(t, s, server)
 	testLockHeld(t, server)
 	must(t, server.get("agent/connect/ca/leaf/web", new(any)))

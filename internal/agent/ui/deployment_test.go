@@ -27,7 +27,7 @@ func (s *site) deploy() deployment.View {
 			{ID: "ecs-svc/1", TaskDefinition: "payments:41"}, {ID: "ecs-svc/2", TaskDefinition: "payments:42", Weight: 100},
 		},
 	}
-	v.Verdict = deployment.Verdict{Result: deployment.NotJudged, Reason: canary.ReasonFewCalls}
+	v.Verdict = canary.WithReasonText(deployment.Verdict{Result: deployment.NotJudged, ReasonCode: canary.ReasonFewCalls})
 	v.Traffic = []deployment.Traffic{
 		{
 			Revision: "ecs-svc/1", Healthy: 2, Share: 90,
@@ -78,13 +78,13 @@ func TestService_Deployment(t *testing.T) {
 			end(v, deployment.Successful)
 		}, []string{"deploy the earlier revision again"}},
 		"finished without rollback": {func(v *deployment.View) {
-			v.Verdict = deployment.Verdict{Result: deployment.NotJudged, Reason: canary.ReasonNoSetting}
+			v.Verdict = canary.WithReasonText(deployment.Verdict{Result: deployment.NotJudged, ReasonCode: canary.ReasonNoSetting})
 			v.Rollback = false
 			end(v, deployment.Successful)
-		}, []string{"Not judged Reason: " + canary.ReasonNoSetting}},
+		}, []string{"Not judged Reason: the new tasks do not have rollback"}},
 		"fails customers": {func(v *deployment.View) {
 			condemn(v)
-			v.Verdict.Reason = canary.ReasonLoadBalancer
+			v.Verdict.Reason = "the counts are the load balancer's calls" // as servers of 0.6.0 send it, without OfLoadBalancer
 			v.Traffic[1].LoadBalancer = new(v.Traffic[1].Figures)
 			v.Traffic[1].Figures = deployment.Figures{}
 		}, []string{
@@ -96,7 +96,8 @@ func TestService_Deployment(t *testing.T) {
 			v.LoadBalancerNotMeasured = true
 		}, []string{"No worse so far", "Note: the load balancer's calls are not measured."}},
 		"fails more often": {func(v *deployment.View) {
-			v.Verdict.Reason = canary.ReasonMoreFailures
+			v.Verdict.ReasonCode = canary.ReasonMoreFailures
+			v.Verdict = canary.WithReasonText(v.Verdict)
 			v.Verdict.Target, v.Verdict.Source = deployment.Counts{Calls: 475, Failed: 18}, deployment.Counts{Calls: 1464}
 		}, []string{"not enough for a rollback. 18 of 475 calls to the new revision failed, and 0 of 1464"}},
 		"without a controller": {func(v *deployment.View) { v.Stale = true }, []string{"has stopped reporting"}},

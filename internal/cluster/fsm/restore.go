@@ -90,7 +90,7 @@ func rowVersion(row any) uint64 {
 	case *revocation.Record:
 		return Revoke{Records: []revocation.Record{*r}}.minVersion()
 	case *state.Deployment:
-		return state.VersionDeployments
+		return DeploymentsSet{Put: []state.Deployment{*r}}.minVersion()
 	case *state.StoppingInstance:
 		return state.VersionStopping
 	case *people.Record:

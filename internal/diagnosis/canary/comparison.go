@@ -23,8 +23,8 @@ const (
 // calls are those of one caller, the mesh or a load balancer, in the last minute.
 type calls struct {
 	target, source callstats.Traffic
-	share          float64 // of the target
-	obstacle       string  // why they cannot be judged whatever their results
+	share          float64               // of the target
+	obstacle       deployment.ReasonCode // why they cannot be judged whatever their results
 
 	switched  bool // the target got all calls at once, so source has those before
 	unrelated bool // after such a switch: the target's failures may have another cause
@@ -53,16 +53,16 @@ func (c *comparison) verdict(now time.Time, in calls) deployment.Verdict {
 	if judge.HasManyLongPolls(&in.source) { // until its first response, a new task with long polls looks like one that hangs
 		in.target.Waiting = 0
 	}
-	v := deployment.Verdict{Result: deployment.NotJudged, Reason: in.obstacle, At: now}
+	v := deployment.Verdict{Result: deployment.NotJudged, ReasonCode: in.obstacle, At: now}
 	v.Target = countsOf(&in.target)
 	v.Source = countsOf(&in.source)
 	c.sources.Update(now, sampleOf(v.Source))
 	if in.obstacle == "" {
-		v.Result, v.Reason = c.compare(now, &in)
+		v.Result, v.ReasonCode = c.compare(now, &in)
 	}
 	c.compareSources(&in, v)
 	if c.sourcesWorse {
-		v.Result, v.Reason = deployment.NoWorse, ""
+		v.Result, v.ReasonCode = deployment.NoWorse, ""
 	}
 
 	switch v.Result {
@@ -82,24 +82,24 @@ func (c *comparison) verdict(now time.Time, in calls) deployment.Verdict {
 func (c *comparison) withEarlierSources(v deployment.Verdict) deployment.Verdict {
 	minute := c.sources.Minute()
 	v.Source = deployment.Counts{Calls: minute.Calls, Failed: minute.Failed}
-	lacksSources := v.Reason == ReasonFirst || v.Reason == ReasonFewCalls
+	lacksSources := v.ReasonCode == ReasonFirst || v.ReasonCode == ReasonFewCalls
 	// The last minute of the sources can have successes from before the outage.
 	failedAlike := manyFail(v.Source) && judge.Compare(sampleOf(v.Target), minute) == judge.NoWorse
 	sourcesFailed := mostFail(v.Source) || failedAlike
 	if lacksSources && manyFail(v.Target) && mostFail(v.Target) && sourcesFailed {
-		v.Reason = ReasonOutage
+		v.ReasonCode = ReasonOutage
 	}
 	return v
 }
 
 // withEarlierResult lets "no worse" outlast the old tasks' calls, unless the target begins to fail. v is not judged.
 func (c *comparison) withEarlierResult(v deployment.Verdict) deployment.Verdict {
-	compared := v.Reason == ReasonUnsure || v.Reason == ReasonOutage || v.Reason == ReasonMoreFailures
+	compared := v.ReasonCode == ReasonUnsure || v.ReasonCode == ReasonOutage || v.ReasonCode == ReasonMoreFailures
 	if compared || c.noWorse.Result == "" {
 		return v
 	}
 	if suspect(v.Target, c.noWorse.Source) || failsMore(v.Target, c.noWorse.Source) || mostFail(v.Target) {
-		v.Reason = cmp.Or(c.failure.Reason, ReasonLate) // the failures may have begun while they could be compared
+		v.ReasonCode = cmp.Or(c.failure.ReasonCode, ReasonLate) // the failures may have begun while they could be compared
 		return v
 	}
 	return c.noWorse
@@ -120,7 +120,7 @@ func (c *comparison) withEarlierFailure(v deployment.Verdict, target *callstats.
 	return v
 }
 
-func (c *comparison) compare(now time.Time, in *calls) (result deployment.Result, reason string) {
+func (c *comparison) compare(now time.Time, in *calls) (result deployment.Result, reason deployment.ReasonCode) {
 	target, source := &in.target, &in.source
 	candidate, baseline := countsOf(target), countsOf(source)
 	blind := source.Requests == 0 && target.Requests > 0 // errors of requests are unknown for the old tasks

@@ -4,7 +4,6 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -177,13 +176,13 @@ func TestJudge_ReasonOutlastsTheOldTasks(t *testing.T) {
 	var judge Judge
 	for round, c := range []struct {
 		old, calls, failed uint64
-		want               string
+		want               deployment.ReasonCode
 	}{{1500, 50, 1, ""}, {750, 745, 25, ReasonMoreFailures}, {0, 745, 25, ReasonMoreFailures}} {
 		tasks[0].Inbound = callstats.Traffic{Requests: c.old}
 		tasks[1].Inbound = callstats.Traffic{Requests: c.calls, Errors: c.failed}
 		var view deployment.View
 		*d, view = judge.Round(time.Unix(int64(1+10*round), 0), *d, tasks)
-		if view.Verdict.Reason != c.want {
+		if view.Verdict.ReasonCode != c.want {
 			t.Errorf("the verdict on %+v is %+v", c, view.Verdict)
 		}
 	}
@@ -218,7 +217,7 @@ func TestJudge_OutageOutlastsTheOldTasks(t *testing.T) {
 				now = now.Add(2 * time.Minute)
 				*d, view = leader.Round(now, *d, tasks[1:])
 				got := view.Verdict
-				if got.Source != (deployment.Counts{Calls: 141, Failed: 141}) || !strings.HasPrefix(got.Reason, ReasonOutage) {
+				if got.Source != (deployment.Counts{Calls: 141, Failed: 141}) || got.ReasonCode != ReasonOutage {
 					t.Errorf("%s, with a load balancer: %t: the verdict is %+v, want an outage with 141 of 141", strategy, balanced, got)
 				}
 			}
@@ -227,7 +226,7 @@ func TestJudge_OutageOutlastsTheOldTasks(t *testing.T) {
 }
 
 func TestJudge_OldTasksStopEarlyInAnOutage(t *testing.T) {
-	for failed, want := range map[uint64]string{30: ReasonOutage, 6: ReasonFirst} {
+	for failed, want := range map[uint64]deployment.ReasonCode{30: ReasonOutage, 6: ReasonFirst} {
 		d := newDeployment(deployment.Rolling, 1, 0)
 		tasks := []Task{
 			{Instance: addTasks(d, blue, 1, false)[0], Inbound: callstats.Traffic{Requests: 88, Errors: failed}},
@@ -236,7 +235,7 @@ func TestJudge_OldTasksStopEarlyInAnOutage(t *testing.T) {
 		var judge Judge
 		*d, _ = judge.Round(time.Unix(1, 0), *d, tasks)
 		_, view := judge.Round(time.Unix(11, 0), *d, tasks[1:])
-		if got := view.Verdict; got.Result != deployment.NotJudged || got.Reason != want || !ShowsFailure(got) {
+		if got := view.Verdict; got.Result != deployment.NotJudged || got.ReasonCode != want || !ShowsFailure(got) {
 			t.Errorf("%d of 88 old calls failed: the verdict is %+v, want failures that are not judged, with %q", failed, got, want)
 		}
 	}

@@ -1,8 +1,6 @@
 package canary
 
 import (
-	"strings"
-
 	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/deployment"
@@ -24,7 +22,7 @@ func ShowsFailure(v deployment.Verdict) bool {
 	switch {
 	case v.Result == deployment.NoWorse:
 		return false
-	case failing(v.Target), failsMore(v.Target, v.Source), strings.HasPrefix(v.Reason, ReasonLate):
+	case failing(v.Target), failsMore(v.Target, v.Source), v.ReasonCode == ReasonLate:
 		return true
 	}
 	degraded := v.Target.Failed >= minFailed && judge.HealthOf(v.Target.Failed, v.Target.Calls) == callstats.Degraded

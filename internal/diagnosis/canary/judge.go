@@ -2,47 +2,15 @@ package canary
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
-	"github.com/lictor/lictor/internal/mesh/loadbalancer"
 	"github.com/lictor/lictor/internal/model/deployment"
 )
 
 // Interval is the time between two rounds of a judge.
 const Interval = 2 * time.Second
-
-// The reasons for deployment.NotJudged.
-const (
-	ReasonNoSetting    = "the new tasks do not have rollback"
-	ReasonNoTasks      = "no new task is registered"
-	ReasonFirst        = "no earlier revision runs"
-	ReasonRollingBack  = "the deployment was stopped"
-	ReasonServices     = "its tasks belong to several mesh services"
-	ReasonProtocol     = "the proxies see connections, but no requests"
-	ReasonFewCalls     = "too few calls"
-	ReasonOutage       = "both revisions fail many calls"
-	ReasonLate         = "the new revision has begun to fail since the old one last had enough calls to compare with"
-	ReasonUnsure       = "the new revision fails more often, but that may be chance or a short burst"
-	ReasonMoreFailures = "the new revision fails more often, though not enough for a rollback"
-	ReasonNoSuccesses  = "the new revision responds with client errors or redirects where the old one succeeded"
-	ReasonNotRestored  = "the service's usual successes have vanished, and the new revision responds with client errors or redirects"
-	ReasonNotMeasured  = loadbalancer.NotMeasured
-	ReasonNoBaseline   = "the old tasks do not measure the load balancer's calls"
-)
-
-// ReasonLoadBalancer ends the reason of a verdict whose counts are the load balancer's calls, unless it only lacks evidence.
-const ReasonLoadBalancer = "the counts are the load balancer's calls"
-
-// reasonMesh is the reason of "no worse" if its counts omit the calls of a load balancer.
-const reasonMesh = "the counts are the mesh's calls, and the load balancer's are no worse either"
-
-// OfLoadBalancer reports whether the reason of a verdict has ReasonLoadBalancer.
-func OfLoadBalancer(v deployment.Verdict) bool {
-	return strings.HasSuffix(v.Reason, ReasonLoadBalancer)
-}
 
 // Task is an instance with its calls of the last minute. Waiting calls count as failed.
 type Task struct {
@@ -73,8 +41,9 @@ func (j *Judge) Round(now time.Time, d deployment.Deployment, tasks []Task) (dep
 	if d.Status.Final() || d.Verdict.Result == deployment.Worse {
 		return d, s.view(d.Verdict)
 	}
+	stored := FromLegacy(d.Verdict)
 	if !j.started {
-		j.resume(d.Verdict)
+		j.resume(stored)
 	}
 
 	if j.suspended {
@@ -91,8 +60,8 @@ func (j *Judge) Round(now time.Time, d deployment.Deployment, tasks []Task) (dep
 
 	meshCalls := s.meshCalls()
 	verdict := combine(j.mesh.verdict(now, meshCalls), j.loadBalancer.verdict(now, s, meshCalls))
-	reported := j.reportedVerdict(now, s, verdict)
-	if needsStoring(reported, d.Verdict) {
+	reported := WithReasonText(j.reportedVerdict(now, s, verdict))
+	if needsStoring(reported, stored) {
 		d.Verdict = forStorage(reported)
 	}
 	switch {
@@ -112,16 +81,17 @@ func (j *Judge) Round(now time.Time, d deployment.Deployment, tasks []Task) (dep
 func (j *Judge) resume(stored deployment.Verdict) {
 	j.started = true
 	c, successes := &j.mesh, &j.meshSuccesses
-	if OfLoadBalancer(stored) {
+	if stored.OfLoadBalancer {
 		c, successes = &j.loadBalancer.comparison, &j.balancerSuccesses
 	}
-	stored.Reason = strings.TrimSuffix(stored.Reason, "; "+ReasonLoadBalancer)
+	stored.OfLoadBalancer = false // Each round sets it anew.
 	if LacksSuccesses(stored) {
 		successes.resume(stored)
 		return
 	}
 	if stored.Result == deployment.NoWorse {
 		stored.Reason = ""
+		stored.ReasonCode = ""
 		c.noWorse = stored
 	} else if ShowsFailure(stored) {
 		c.failure = stored
@@ -134,7 +104,8 @@ func (j *Judge) resume(stored deployment.Verdict) {
 // needsStoring reports whether the next leader has to know a verdict: it has another result, failures have begun or ended,
 // or they have turned out to be an outage of both revisions.
 func needsStoring(v, stored deployment.Verdict) bool {
-	if (LacksSuccesses(v) || LacksSuccesses(stored)) && v.Reason != stored.Reason {
+	sameReason := v.ReasonCode == stored.ReasonCode && v.OfLoadBalancer == stored.OfLoadBalancer
+	if (LacksSuccesses(v) || LacksSuccesses(stored)) && !sameReason {
 		return true
 	}
 	if ShowsFailure(v) && mostFail(v.Source) && !mostFail(stored.Source) {
@@ -160,9 +131,9 @@ func combine(mesh, balancer deployment.Verdict) deployment.Verdict {
 		return namingLoadBalancer(balancer)
 	case mesh.Result == deployment.NoWorse:
 		if balancer.Result == deployment.NotJudged && balancerCalls > 0 {
-			mesh.Reason = reservation(balancer.Reason)
+			mesh.ReasonCode = balancer.ReasonCode
 		} else if balancerCalls > 0 {
-			mesh.Reason = reasonMesh
+			mesh.ReasonCode = reasonMesh
 		}
 		return mesh
 	case balancerCalls > mesh.Target.Calls+mesh.Source.Calls:
@@ -172,19 +143,8 @@ func combine(mesh, balancer deployment.Verdict) deployment.Verdict {
 }
 
 func namingLoadBalancer(v deployment.Verdict) deployment.Verdict {
-	if v.Reason != "" {
-		v.Reason += "; "
-	}
-	v.Reason += ReasonLoadBalancer
+	v.OfLoadBalancer = true
 	return v
-}
-
-// reservation returns what "no worse" leaves out if the load balancer's calls are not judged for a reason.
-func reservation(reason string) string {
-	if reason == ReasonNotMeasured || reason == ReasonNoBaseline {
-		return reason
-	}
-	return "the load balancer's calls are not judged: " + reason
 }
 
 // preferTarget ends the probation of a target whose sources are worse, and withdraws those if they are broken. Otherwise they keep
@@ -197,7 +157,7 @@ func (s *survey) preferTarget(verdict deployment.Verdict, sourcesBroken bool) {
 	if !sourcesBroken || s.Shifts() {
 		return
 	}
-	s.Verdict = verdict // with the counts for the audit log
+	s.Verdict = WithReasonText(verdict) // with the counts for the audit log
 	for _, r := range s.revisions {
 		if s.isBaseline(r) {
 			s.Withdrawn = append(slices.Clip(s.Withdrawn), r.ID)

@@ -176,6 +176,8 @@ func withoutMeasuring(hits func(*simulatedTask) bool) func(*simulation) {
 
 func TestJudge_LoadBalancerVerdicts(t *testing.T) {
 	const rolling, blueGreen = deployment.Rolling, deployment.BlueGreen
+	texts := currentWording.reasons
+	ofLoadBalancer := currentWording.ofLoadBalancer
 	turnOn, turnOff := withoutMeasuring(oldTask), withoutMeasuring(newTask)
 	abandon := func(s *simulation) { s.abandoned = 0.15 }
 	for _, c := range []struct {
@@ -186,20 +188,26 @@ func TestJudge_LoadBalancerVerdicts(t *testing.T) {
 		want          deployment.Result
 		reason        string
 	}{
-		{name: "good", strategy: rolling, want: deployment.NoWorse, reason: ReasonLoadBalancer},
-		{name: "good switch", strategy: blueGreen, want: deployment.NoWorse, reason: ReasonLoadBalancer},
-		{name: "abandoned calls", strategy: rolling, change: abandon, want: deployment.NoWorse, reason: ReasonLoadBalancer},
-		{name: "abandoned calls at a switch", strategy: blueGreen, change: abandon, want: deployment.NoWorse, reason: ReasonLoadBalancer},
-		{name: "some customers", strategy: rolling, mesh: 400, failing: 0.02, want: deployment.NotJudged, reason: ReasonMoreFailures},
-		{name: "turned on", strategy: rolling, change: turnOn, want: deployment.NotJudged, reason: ReasonNoBaseline},
-		{name: "turned on, mesh calls", strategy: rolling, mesh: 40, change: turnOn, want: deployment.NoWorse, reason: ReasonNoBaseline},
-		{name: "on, failing", strategy: rolling, mesh: 40, failing: 1, change: turnOn, want: deployment.NotJudged, reason: ReasonNoBaseline},
+		{name: "good", strategy: rolling, want: deployment.NoWorse, reason: ofLoadBalancer},
+		{name: "good switch", strategy: blueGreen, want: deployment.NoWorse, reason: ofLoadBalancer},
+		{name: "abandoned calls", strategy: rolling, change: abandon, want: deployment.NoWorse, reason: ofLoadBalancer},
+		{name: "abandoned calls at a switch", strategy: blueGreen, change: abandon, want: deployment.NoWorse, reason: ofLoadBalancer},
+		{name: "some customers", strategy: rolling, mesh: 400, failing: 0.02, want: deployment.NotJudged, reason: texts[ReasonMoreFailures]},
+		{name: "turned on", strategy: rolling, change: turnOn, want: deployment.NotJudged, reason: texts[ReasonNoBaseline]},
+		{name: "turned on, mesh calls", strategy: rolling, mesh: 40, change: turnOn, want: deployment.NoWorse, reason: texts[ReasonNoBaseline]},
+		{
+			name: "on, failing", strategy: rolling, mesh: 40, failing: 1, change: turnOn,
+			want: deployment.NotJudged, reason: texts[ReasonNoBaseline],
+		},
 		{name: "turned on, some fail", strategy: blueGreen, mesh: 40, failing: 0.03, change: turnOn, want: deployment.NotJudged},
 		{name: "turned off", strategy: rolling, change: turnOff, want: deployment.NotJudged},
-		{name: "turned off, mesh calls", strategy: rolling, mesh: 40, change: turnOff, want: deployment.NoWorse, reason: ReasonNotMeasured},
+		{
+			name: "turned off, mesh calls", strategy: rolling, mesh: 40, change: turnOff,
+			want: deployment.NoWorse, reason: texts[ReasonNotMeasured],
+		},
 		{
 			name: "weights that the mesh ignores", strategy: blueGreen, failing: 1, change: func(s *simulation) { s.stored.Ignored = true },
-			want: deployment.Worse, reason: ReasonLoadBalancer,
+			want: deployment.Worse, reason: ofLoadBalancer,
 		},
 	} {
 		s := newSimulation(rand.New(rand.NewPCG(8, 0)), c.strategy, 2, c.mesh)
@@ -217,6 +225,8 @@ func TestJudge_LoadBalancerVerdicts(t *testing.T) {
 }
 
 func TestJudge_WhatLoadBalancerPortsSee(t *testing.T) {
+	texts := currentWording.reasons
+	ofLoadBalancer := currentWording.ofLoadBalancer
 	requests, connections := callstats.Traffic{Requests: 2000}, callstats.Traffic{Connections: 50}
 	abandoned := func(n, of uint64) callstats.Traffic {
 		t := callstats.Traffic{Requests: of}
@@ -229,17 +239,17 @@ func TestJudge_WhatLoadBalancerPortsSee(t *testing.T) {
 		want           deployment.Result
 		reason         string
 	}{
-		{"a hang", requests, callstats.Traffic{Waiting: 300}, deployment.Worse, ReasonLoadBalancer},
-		{"a hang of few customers", requests, callstats.Traffic{Waiting: 4}, deployment.Worse, ReasonLoadBalancer},
-		{"a hang that customers give up", abandoned(200, 2000), abandoned(400, 400), deployment.Worse, ReasonLoadBalancer},
-		{"a hang of some calls", abandoned(20, 2000), abandoned(300, 400), deployment.Worse, ReasonLoadBalancer},
+		{"a hang", requests, callstats.Traffic{Waiting: 300}, deployment.Worse, ofLoadBalancer},
+		{"a hang of few customers", requests, callstats.Traffic{Waiting: 4}, deployment.Worse, ofLoadBalancer},
+		{"a hang that customers give up", abandoned(200, 2000), abandoned(400, 400), deployment.Worse, ofLoadBalancer},
+		{"a hang of some calls", abandoned(20, 2000), abandoned(300, 400), deployment.Worse, ofLoadBalancer},
 		{
 			"a hang of few customers at both", callstats.Traffic{Requests: 2000, Waiting: 4}, callstats.Traffic{Waiting: 4},
-			deployment.NotJudged, ReasonFewCalls + "; " + ReasonLoadBalancer,
+			deployment.NotJudged, texts[ReasonFewCalls] + "; " + ofLoadBalancer,
 		},
-		{"a hang of both", abandoned(2000, 2000), abandoned(400, 400), deployment.NotJudged, ReasonOutage + "; " + ReasonLoadBalancer},
-		{"TLS", connections, connections, deployment.NotJudged, ReasonProtocol},
-		{"TLS, refused", connections, callstats.Traffic{Connections: 50, Errors: 50}, deployment.Worse, ReasonLoadBalancer},
+		{"a hang of both", abandoned(2000, 2000), abandoned(400, 400), deployment.NotJudged, texts[ReasonOutage] + "; " + ofLoadBalancer},
+		{"TLS", connections, connections, deployment.NotJudged, texts[ReasonProtocol]},
+		{"TLS, refused", connections, callstats.Traffic{Connections: 50, Errors: 50}, deployment.Worse, ofLoadBalancer},
 	} {
 		for _, strategy := range []deployment.Strategy{deployment.Rolling, deployment.BlueGreen} {
 			d := newDeployment(strategy, 1, 100)

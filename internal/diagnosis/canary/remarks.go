@@ -1,6 +1,9 @@
 package canary
 
-import "github.com/lictor/lictor/internal/model/deployment"
+import (
+	"github.com/lictor/lictor/internal/mesh/loadbalancer"
+	"github.com/lictor/lictor/internal/model/deployment"
+)
 
 // Remarks returns the sentences that belong after the counts of a view's verdict, or after the reason why it is not judged.
 func Remarks(view *deployment.View) (remarks []string) {
@@ -11,8 +14,8 @@ func Remarks(view *deployment.View) (remarks []string) {
 	if v.Result != deployment.NotJudged && v.Reason != "" {
 		remarks = append(remarks, "Note: "+v.Reason+".")
 	}
-	if view.LoadBalancerNotMeasured && v.Result != deployment.Worse && v.Reason != ReasonNotMeasured {
-		remarks = append(remarks, "Note: "+ReasonNotMeasured+".")
+	if view.LoadBalancerNotMeasured && v.Result != deployment.Worse && v.ReasonCode != ReasonNotMeasured {
+		remarks = append(remarks, "Note: "+loadbalancer.NotMeasured+".")
 	}
 	return remarks
 }

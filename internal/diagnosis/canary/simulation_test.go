@@ -292,7 +292,7 @@ func TestJudge_Verdicts(t *testing.T) {
 		bad    bool
 		change func(*simulation)
 		want   deployment.Result
-		reason string
+		reason deployment.ReasonCode
 	}{
 		{"a good revision", 40, false, func(*simulation) {}, deployment.NoWorse, ""},
 		{"no calls", 0, true, func(*simulation) {}, deployment.NotJudged, ReasonFewCalls},
@@ -310,7 +310,7 @@ func TestJudge_Verdicts(t *testing.T) {
 		if c.change(s); c.bad {
 			s.addFault(0, s.length, 1, newTask)
 		}
-		if got, _, _ := s.run(); got.Result != c.want || got.Reason != c.reason {
+		if got, _, _ := s.run(); got.Result != c.want || got.ReasonCode != c.reason {
 			t.Errorf("%s: the verdict is %+v, want %q with the reason %q", c.name, got, c.want, c.reason)
 		}
 	}
@@ -334,7 +334,7 @@ func TestJudge_WhatProxiesSee(t *testing.T) {
 		name           string
 		source, target callstats.Traffic
 		want           deployment.Result
-		reason         string
+		reason         deployment.ReasonCode
 	}{
 		{"a hang without a deadline", requests, callstats.Traffic{Waiting: 20}, deployment.Worse, ""},
 		{"a hang of two connections", requests, callstats.Traffic{Waiting: 2}, deployment.Worse, ""},
@@ -360,7 +360,7 @@ func TestJudge_WhatProxiesSee(t *testing.T) {
 		for second := int64(0); second <= 30; second += 2 {
 			*d, view = judge.Round(time.Unix(second, 0), *d, tasks)
 		}
-		if got := view.Verdict; got.Result != c.want || got.Reason != c.reason || d.NeedsStop() != (c.want == deployment.Worse) {
+		if got := view.Verdict; got.Result != c.want || got.ReasonCode != c.reason || d.NeedsStop() != (c.want == deployment.Worse) {
 			t.Errorf("%s: the verdict is %+v, want %q with the reason %q", c.name, got, c.want, c.reason)
 		}
 	}

@@ -1,7 +1,6 @@
 package canary
 
 import (
-	"strings"
 	"time"
 
 	"github.com/lictor/lictor/internal/diagnosis/judge"
@@ -23,11 +22,11 @@ type successCheck struct {
 
 // LacksSuccesses reports whether the failed calls of a verdict include client errors or redirects.
 func LacksSuccesses(v deployment.Verdict) bool {
-	return strings.HasPrefix(v.Reason, ReasonNoSuccesses) || IsNotRestored(v)
+	return v.ReasonCode == ReasonNoSuccesses || IsNotRestored(v)
 }
 
 // IsNotRestored reports whether a verdict has ReasonNotRestored.
-func IsNotRestored(v deployment.Verdict) bool { return strings.HasPrefix(v.Reason, ReasonNotRestored) }
+func IsNotRestored(v deployment.Verdict) bool { return v.ReasonCode == ReasonNotRestored }
 
 // forStorage omits the sources' client errors and redirects. A leader of 0.5.0 would take them for an outage, which affects rollbacks.
 func forStorage(v deployment.Verdict) deployment.Verdict {
@@ -37,9 +36,9 @@ func forStorage(v deployment.Verdict) deployment.Verdict {
 	return v
 }
 
-func verdictOnSuccesses(now time.Time, reason string, target, source judge.Sample) deployment.Verdict {
+func verdictOnSuccesses(now time.Time, reason deployment.ReasonCode, target, source judge.Sample) deployment.Verdict {
 	return deployment.Verdict{
-		Result: deployment.NotJudged, Reason: reason, At: now,
+		Result: deployment.NotJudged, ReasonCode: reason, At: now,
 		Target: deployment.Counts{Calls: target.Calls, Failed: target.Failed},
 		Source: deployment.Counts{Calls: source.Calls, Failed: source.Failed},
 	}

@@ -3,7 +3,6 @@ package canary
 import (
 	"fmt"
 	"reflect"
-	"strings"
 	"testing"
 	"time"
 
@@ -43,7 +42,7 @@ func checkRows(t *testing.T, view deployment.View) {
 			continue
 		}
 		counts := row.Counts
-		if OfLoadBalancer(view.Verdict) {
+		if view.Verdict.OfLoadBalancer {
 			counts = row.LoadBalancer.Counts
 		}
 		if counts != view.Verdict.Target {
@@ -105,7 +104,7 @@ func (c statusStory) run(t *testing.T, strategy deployment.Strategy, from caller
 		next, view := judge.Round(now, *d, registered)
 		*d = next
 		v = view.Verdict
-		if strings.Contains(v.Reason, "client errors") && v.At.Equal(now) {
+		if LacksSuccesses(v) && v.At.Equal(now) {
 			checkRows(t, view)
 		}
 
@@ -154,7 +153,7 @@ func TestJudge_RevisionWithoutSuccesses(t *testing.T) {
 				if ShowsFailure(verdict) != c.wantFails {
 					t.Errorf("%s: the verdict is %+v, want it to show a failure: %t", name, verdict, c.wantFails)
 				}
-				if c.vanished && strings.HasPrefix(verdict.Reason, ReasonNoSuccesses) {
+				if c.vanished && verdict.ReasonCode == ReasonNoSuccesses {
 					t.Errorf("%s: the reason is %q, but the old revision has not succeeded", name, verdict.Reason)
 				}
 

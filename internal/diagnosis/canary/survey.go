@@ -105,7 +105,7 @@ func (s *survey) meshCalls() calls {
 }
 
 // obstacle returns why the target cannot be judged whatever its calls, or "".
-func (s *survey) obstacle() string {
+func (s *survey) obstacle() deployment.ReasonCode {
 	switch {
 	case s.Status == deployment.RollingBack:
 		return ReasonRollingBack
@@ -123,7 +123,7 @@ func (s *survey) obstacle() string {
 
 func (s *survey) view(verdict deployment.Verdict) deployment.View {
 	v := deployment.View{Deployment: *s.Deployment, Rollback: !s.FirstCalls.IsZero()}
-	v.Verdict = verdict
+	v.Verdict = FromLegacy(verdict)
 	if target := s.target(); target != nil {
 		v.Rollback = v.Rollback || target.rollback
 		v.Probation = target.standing == onProbation && target.share < 1

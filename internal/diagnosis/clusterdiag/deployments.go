@@ -43,7 +43,7 @@ func deploymentFinding(code finding.Code, d *deployment.View) finding.Finding {
 		progress[d.Status] = "CodeDeploy has stopped the deployment: check there whether it rolls back"
 	}
 	v, kind := d.Verdict, "calls"
-	if canary.OfLoadBalancer(v) {
+	if v.OfLoadBalancer {
 		kind = "calls of the load balancer"
 		if d.Status == deployment.InProgress {
 			progress[d.Status] += ". Until then the load balancer goes on calling it"
@@ -105,7 +105,7 @@ func deploymentCode(d *deployment.View, now time.Time) finding.Code {
 // for the first deployment of a service, which has nothing to return to, unless its calls fail.
 func missedVerdict(d *deployment.View) bool {
 	passed := d.Status == deployment.Successful || d.Status == deployment.InProgress && (d.ProbationOver || canary.LacksSuccesses(d.Verdict))
-	excused := d.Verdict.Reason == canary.ReasonFirst && !canary.ShowsFailure(d.Verdict)
+	excused := d.Verdict.ReasonCode == canary.ReasonFirst && !canary.ShowsFailure(d.Verdict)
 	return passed && d.Rollback && d.Verdict.Result == deployment.NotJudged && !excused
 }
 

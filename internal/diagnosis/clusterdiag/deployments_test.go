@@ -22,7 +22,8 @@ func deploymentWith(changes deploymentChanges) deployment.View {
 		Revisions: []deployment.Revision{{ID: "a", TaskDefinition: "api:7"}, {ID: "b", TaskDefinition: "api:8"}},
 	}
 	d.Verdict = deployment.Verdict{
-		Result: deployment.NotJudged, Reason: canary.ReasonFewCalls, Target: deployment.Counts{Calls: 9, Failed: 8},
+		Result: deployment.NotJudged, ReasonCode: canary.ReasonFewCalls, Reason: "too few calls",
+		Target: deployment.Counts{Calls: 9, Failed: 8},
 	}
 	for _, change := range changes {
 		change(&d)
@@ -38,7 +39,11 @@ func TestFind_Deployments(t *testing.T) {
 	}
 	stale := func(d *deployment.View) { d.Stale = true }
 	denied := func(d *deployment.View) { d.StopError = "denied" }
-	first := func(d *deployment.View) { d.Verdict.Reason = canary.ReasonFirst }
+	noSuccesses := func(d *deployment.View) {
+		d.Verdict.ReasonCode = canary.ReasonNoSuccesses
+		d.Verdict = canary.WithReasonText(d.Verdict)
+	}
+	first := func(d *deployment.View) { d.Verdict.ReasonCode = canary.ReasonFirst }
 	finished := ended(deployment.Successful, time.Minute)
 	for _, c := range []struct {
 		name       string
@@ -46,7 +51,7 @@ func TestFind_Deployments(t *testing.T) {
 		want, text string
 	}{
 		{"on probation", nil, "", ""},
-		{"on probation without successes", deploymentChanges{func(d *deployment.View) { d.Verdict.Reason = canary.ReasonNoSuccesses }},
+		{"on probation without successes", deploymentChanges{noSuccesses},
 			"warning deployment-not-judged", "client errors or redirects"},
 		{"withdrawn", deploymentChanges{worse}, "error revision-withdrawn", "8 of 9 calls"},
 		{"rolled back", deploymentChanges{worse, denied, ended(deployment.RolledBack, 10*time.Minute)},
@@ -67,7 +72,7 @@ func TestFind_Deployments(t *testing.T) {
 		{"without rollback", deploymentChanges{finished, func(d *deployment.View) { d.Rollback = false }}, "", ""},
 		{"the first", deploymentChanges{finished, first, func(d *deployment.View) { d.Verdict.Target.Failed = 0 }}, "", ""},
 		{"the first fails", deploymentChanges{finished, first}, "warning deployment-not-judged", "8 of its 9 calls"},
-		{"customers", deploymentChanges{worse, func(d *deployment.View) { d.Verdict.Reason = canary.ReasonLoadBalancer }},
+		{"customers", deploymentChanges{worse, func(d *deployment.View) { d.Verdict.OfLoadBalancer = true }},
 			"error revision-withdrawn", "8 of 9 calls of the load balancer failed"},
 		{"outside the mesh", deploymentChanges{stale, func(d *deployment.View) { d.Services = nil }}, "", ""},
 	} {

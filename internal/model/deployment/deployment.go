@@ -36,6 +36,9 @@ const (
 	Worse     Result = "worse"
 )
 
+// ReasonCode identifies the reason of a verdict, whatever its wording.
+type ReasonCode string
+
 // Verdict is a result with the counts behind it.
 type Verdict struct {
 	Result Result    // not judged, no worse or worse
@@ -43,7 +46,13 @@ type Verdict struct {
 	At     time.Time `json:",omitzero"`  // of the counts
 	Target Counts    // calls to the new revision in the minute before
 	Source Counts    // calls to the earlier ones; if it is not judged and they have few, those of their busiest minute
+
+	ReasonCode     ReasonCode `json:",omitempty" codec:",omitempty"` // identifies `Reason` for programs; servers up to 0.6.0 send none
+	OfLoadBalancer bool       `json:",omitempty" codec:",omitempty"` // the counts are a load balancer's calls, and show a result or failures
 }
+
+// HasCodes reports whether v has a field that releases up to 0.6.0 express only in the words of Reason.
+func (v Verdict) HasCodes() bool { return v.ReasonCode != "" || v.OfLoadBalancer }
 
 // Counts are the calls to some tasks.
 type Counts struct {

@@ -32,6 +32,9 @@ func readRollouts(r *frame.Request, service string) (all []rollout, err error) {
 	if frame.StatusOf(err) == http.StatusNotFound {
 		return nil, nil
 	}
+	for i := range all {
+		all[i].Verdict = canary.FromLegacy(all[i].Verdict)
+	}
 	return all, err
 }
 
@@ -206,7 +209,7 @@ func (p servicePage) RevisionRows() (rows []revisionRow) {
 
 // rows returns the row of a revision with the mesh's calls, and one for those of a load balancer.
 func (d rollout) rows(r *deployment.Revision, t deployment.Traffic, withService bool) []revisionRow {
-	failsCustomers := d.isWorse() && canary.OfLoadBalancer(d.Verdict)
+	failsCustomers := d.isWorse() && d.Verdict.OfLoadBalancer
 	row := revisionRow{Name: r.Name(), Tags: []string{"old"}, Weight: formatWeight(t.Share), Healthy: t.Healthy}
 	if r.ID == d.Target {
 		row.Tags = []string{"new"}

@@ -37,7 +37,7 @@ func TestRound_CallsOfLoadBalancer(t *testing.T) {
 			}
 		})
 		stop := w.report(shifting(10))[0].Stop
-		if got := w.view().Verdict; got.Result != c.want || !canary.OfLoadBalancer(got) || stop != (c.want == deployment.Worse) {
+		if got := w.view().Verdict; got.Result != c.want || !got.OfLoadBalancer || stop != (c.want == deployment.Worse) {
 			t.Errorf("%s: the verdict is %+v, and Stop is %t; want %s", c.name, got, stop, c.want)
 		}
 	}
@@ -70,7 +70,7 @@ func TestRound_SuccessesNotRestored(t *testing.T) {
 		t.Errorf("the rows are %+v, want a failed call", rows)
 	}
 	w.report(withStatus(deployment.Successful))
-	if got := w.view().Verdict; !canary.ShowsFailure(got) || got.Reason != canary.ReasonNotRestored {
+	if got := w.view().Verdict; !canary.ShowsFailure(got) || got.ReasonCode != canary.ReasonNotRestored {
 		t.Errorf("the verdict at the end is %+v, want a failure with the reason %q", got, canary.ReasonNotRestored)
 	}
 }

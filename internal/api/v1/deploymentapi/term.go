@@ -61,11 +61,9 @@ func (t *term) verdictsOf(row *state.Deployment) (latest, closing deployment.Ver
 	case row.Verdict.Result != "":
 		return row.Verdict, row.Verdict
 	}
-	unseen := deployment.Verdict{Result: deployment.NotJudged, Reason: reasonUnseen}
+	unseen := canary.WithReasonText(deployment.Verdict{Result: deployment.NotJudged, ReasonCode: canary.ReasonNotCompared})
 	return unseen, unseen
 }
-
-const reasonUnseen = "the leader has not compared the revisions"
 
 // keep forgets all deployments but some. t.mu must be held.
 func (t *term) keep(unfinished []*state.Deployment) {
@@ -87,5 +85,8 @@ func (p *progress) remember(v deployment.Verdict) {
 }
 
 func lacksRevision(v deployment.Verdict) bool {
-	return v.Reason == canary.ReasonFirst || v.Reason == canary.ReasonNoTasks || v.Reason == canary.ReasonRollingBack
+	if v.Result != deployment.NotJudged {
+		return false
+	}
+	return v.ReasonCode == canary.ReasonFirst || v.ReasonCode == canary.ReasonNoTasks || v.ReasonCode == canary.ReasonRollingBack
 }

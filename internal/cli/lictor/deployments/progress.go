@@ -11,6 +11,7 @@ import (
 	"github.com/lictor/lictor/internal/diagnosis/canary"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/plural"
+	"github.com/lictor/lictor/internal/mesh/loadbalancer"
 	"github.com/lictor/lictor/internal/model/deployment"
 )
 
@@ -77,8 +78,8 @@ func (f *followed) statusLine() string {
 	default:
 		parts = append(parts, string(f.Verdict.Result)+" so far")
 	}
-	if f.LoadBalancerNotMeasured && f.Verdict.Reason != canary.ReasonNotMeasured {
-		parts = append(parts, canary.ReasonNotMeasured)
+	if f.LoadBalancerNotMeasured && f.Verdict.ReasonCode != canary.ReasonNotMeasured {
+		parts = append(parts, loadbalancer.NotMeasured)
 	}
 	return strings.Join(parts, ", ")
 }

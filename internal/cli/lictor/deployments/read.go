@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/cli/apiconn"
+	"github.com/lictor/lictor/internal/diagnosis/canary"
 	"github.com/lictor/lictor/internal/model/deployment"
 	"github.com/lictor/lictor/internal/model/reason"
 )
@@ -32,6 +33,9 @@ func (w *waiter) get(ctx context.Context, path string, out any) (http.Header, er
 func (w *waiter) read(ctx context.Context) (views []deployment.View, err error) {
 	_, err = w.get(ctx, "/v1/connect/deployments/"+w.service, &views)
 	if err == nil {
+		for i := range views {
+			views[i].Verdict = canary.FromLegacy(views[i].Verdict)
+		}
 		return views, nil
 	}
 	response, _ := errors.AsType[api.StatusError](err)

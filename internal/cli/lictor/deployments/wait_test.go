@@ -46,8 +46,8 @@ func started(n, definition string, second int) row {
 	return row{v}
 }
 
-func (r row) judged(result deployment.Result, reason string, second int) row {
-	r.Verdict = deployment.Verdict{Result: result, Reason: reason, At: at(second)}
+func (r row) judged(result deployment.Result, reason deployment.ReasonCode, second int) row {
+	r.Verdict = canary.WithReasonText(deployment.Verdict{Result: result, ReasonCode: reason, At: at(second)})
 	r.Verdict.Target = deployment.Counts{Calls: 100}
 	r.Verdict.Source = deployment.Counts{Calls: 900, Failed: 1}
 	if result == deployment.Worse {
@@ -162,7 +162,7 @@ func TestWait_Results(t *testing.T) {
 			0, 100, "No worse: ECS has finished api:8 in shop/api. In a minute, 0 of 100 calls to it failed, and 1 of 900 to earlier"},
 		{"no worse becomes worse", "api", []phase{from(0, good), from(40, bad)}, 3, 40, "Worse: api:8 in shop/api. In a minute, 60 of 100"},
 		{"no worse becomes unsure", "api", []phase{from(0, good), from(50, unsure), from(60, unsure.ended(deployment.Successful, 60))},
-			2, 60, "but " + canary.ReasonUnsure},
+			2, 60, "but the new revision fails more often, but that may be chance"},
 		{"no verdict at all", "api", []phase{from(0, ours), from(60, ours.ended(deployment.Successful, 60))}, 2, 60, "have no verdict"},
 		{"worse, but ECS finished first", "api", []phase{from(0, ours), from(40, bad.ended(deployment.Successful, 40))},
 			3, 40, "deploy the earlier revision again"},
@@ -182,15 +182,15 @@ func TestWait_Results(t *testing.T) {
 }
 
 func TestWait_ObservedFailure(t *testing.T) {
-	finished := func(reason string, target, source deployment.Counts) row {
+	finished := func(reason deployment.ReasonCode, target, source deployment.Counts) row {
 		return ours.with(func(r *row) {
-			r.Verdict = deployment.Verdict{Result: deployment.NotJudged, Reason: reason, Target: target, Source: source}
+			r.Verdict = deployment.Verdict{Result: deployment.NotJudged, ReasonCode: reason, Reason: "in any words", Target: target, Source: source}
 		}).ended(deployment.Successful, 60)
 	}
 	of := func(failed, calls uint64) deployment.Counts { return deployment.Counts{Failed: failed, Calls: calls} }
 	var cases []waitCase
 	for _, c := range []struct {
-		reason         string
+		reason         deployment.ReasonCode
 		target, source deployment.Counts
 		code           int
 	}{
@@ -205,6 +205,7 @@ func TestWait_ObservedFailure(t *testing.T) {
 		{canary.ReasonNoSuccesses, of(60, 60), of(0, 60), 2},
 		{canary.ReasonNotRestored, of(1, 1), of(60, 60), 0},
 		{canary.ReasonNotRestored, of(60, 60), of(60, 60), 0},
+		{canary.ReasonLate, of(1, 4), of(0, 17), 2},
 		{canary.ReasonFewCalls, of(1, 4), of(0, 17), 0},
 		{canary.ReasonFirst, of(3, 2000), of(0, 0), 0},
 		{canary.ReasonNoSetting, of(20, 1000), of(19, 1000), 0},
@@ -213,8 +214,12 @@ func TestWait_ObservedFailure(t *testing.T) {
 		if c.code != 0 {
 			text = fmt.Sprintf("In a minute, %d of %d calls to it failed", c.target.Failed, c.target.Calls)
 		}
-		phases := []phase{from(0, ours), from(60, finished(c.reason, c.target, c.source))}
-		cases = append(cases, waitCase{fmt.Sprint(c.reason, c.target), "-allow-not-judged api", phases, c.code, 60, text})
+		current := finished(c.reason, c.target, c.source)
+		legacy := current.with(func(r *row) { r.Verdict = canary.ToLegacy(r.Verdict) })
+		for servers, last := range map[string]row{"current": current, "0.6.0": legacy} {
+			name := fmt.Sprintf("%s %s %v", servers, c.reason, c.target)
+			cases = append(cases, waitCase{name, "-allow-not-judged api", []phase{from(0, ours), from(60, last)}, c.code, 60, text})
+		}
 	}
 	quiet := finished(canary.ReasonFewCalls, of(0, 1), of(0, 9)).with(func(r *row) { r.ECSService, r.ID = "api-arm", "d5" })
 	both := []phase{from(60, quiet, finished(canary.ReasonFewCalls, of(2, 2), of(0, 9)))}
@@ -225,7 +230,9 @@ func TestWait_Remarks(t *testing.T) {
 	finishing := func(r row) []phase { return []phase{from(0, r), from(60, r.ended(deployment.Successful, 60))} }
 	unmeasured := func(r *row) { r.LoadBalancerNotMeasured = true }
 	few := ours.judged(deployment.NotJudged, canary.ReasonFewCalls, 50)
-	customers := ours.judged(deployment.Worse, canary.ReasonLoadBalancer, 20).with(func(r *row) {
+	customers := ours.judged(deployment.Worse, "", 20).with(func(r *row) {
+		r.Verdict.OfLoadBalancer = true
+		r.Verdict = canary.WithReasonText(r.Verdict)
 		r.Traffic = slices.Clone(r.Traffic)
 		r.Traffic[1].LoadBalancer = &deployment.Figures{Measured: true, Counts: r.Verdict.Target, P95: 3}
 	})

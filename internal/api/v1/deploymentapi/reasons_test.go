@@ -1,0 +1,70 @@
+package deploymentapi_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/lictor/lictor/internal/api/apitest"
+	"github.com/lictor/lictor/internal/cluster/fsm"
+	"github.com/lictor/lictor/internal/diagnosis/canary"
+	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/model/deployment"
+)
+
+// callingFromLoadBalancer is like calling, for the calls of a load balancer.
+func (w *world) callingFromLoadBalancer(target callstats.Traffic) func() {
+	return func() {
+		good := callstats.Traffic{Requests: 900}
+		for id, traffic := range map[string]callstats.Traffic{"1": good, "2": good, "3": target} {
+			calls := &callstats.LoadBalancerCalls{Traffic: traffic}
+			w.api.History.SetStatus(apiService, &callstats.Status{ID: id, Node: prod, LoadBalancer: calls})
+		}
+	}
+}
+
+func (w *world) storedVerdict() deployment.Verdict {
+	return apitest.Must(w.State.Read().AllDeployments(nil))(w.T)[0].Verdict
+}
+
+func TestRound_StoresCodesOnlyAfterTheUpgrade(t *testing.T) {
+	notFound := callstats.Traffic{Requests: 200}
+	notFound.AddGRPCStatus(5, 200)
+	for _, c := range []struct {
+		name       string
+		target     callstats.Traffic
+		oldServers bool
+		wantCode   deployment.ReasonCode
+		wantStop   bool
+	}{
+		{name: "errors", target: failing.Inbound, wantStop: true},
+		{name: "errors beside old servers", target: failing.Inbound, oldServers: true, wantStop: true},
+		{name: "client errors", target: notFound, wantCode: canary.ReasonNoSuccesses},
+		{name: "client errors beside old servers", target: notFound, oldServers: true, wantCode: canary.ReasonNoSuccesses},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := newWorld(t)
+			w.Backend.CheckFormatVersion = func(version uint64) error {
+				if c.oldServers && version >= fsm.VersionReasonCodes {
+					return fsm.ErrOldServers
+				}
+				return nil
+			}
+			w.report(shifting(10))
+			w.pass(30*time.Second, w.callingFromLoadBalancer(c.target))
+
+			stored := w.storedVerdict()
+			if stored.Reason == "" || stored.HasCodes() == c.oldServers {
+				t.Errorf("the stored verdict is %+v, want a reason, and codes only without old servers", stored)
+			}
+
+			w.elect()
+			w.pass(10*time.Second, nil)
+			if stop := w.report(shifting(10))[0].Stop; stop != c.wantStop {
+				t.Errorf("SAFETY: Stop = %t, want %t", stop, c.wantStop)
+			}
+			if got := w.view().Verdict; got.ReasonCode != c.wantCode || !got.OfLoadBalancer || got.Target.Failed != 200 {
+				t.Errorf("the next leader's verdict is %+v, want the code %q and the load balancer's failed calls", got, c.wantCode)
+			}
+		})
+	}
+}
