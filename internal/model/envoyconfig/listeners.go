@@ -8,6 +8,9 @@ const (
 	backendCluster = "prometheus_backend"
 )
 
+// prometheusPath is where the admin API has the metrics in the Prometheus format.
+const prometheusPath = "/stats/prometheus"
+
 // staticResources returns the clusters, starting with xdsCluster, and the listeners of the bootstrap.
 func (b Bootstrap) staticResources(c config) (clusters, listeners []any) {
 	clusters = []any{b.xdsCluster()}
@@ -21,8 +24,8 @@ func (b Bootstrap) staticResources(c config) (clusters, listeners []any) {
 		} else {
 			admin = true
 		}
-		r := pathListener{name: "envoy_prometheus_metrics", path: orDefault(b.Prometheus.Path, "/metrics"), exact: true, to: backend, rewrite: "/stats/prometheus"}
-		l := r.listener(c.prometheus)
+		metrics := pathRoute{path: orDefault(b.Prometheus.Path, "/metrics"), cluster: backend, rewrite: prometheusPath}
+		l := pathListener("envoy_prometheus_metrics", c.prometheus, metrics)
 		if b.Prometheus.CertFile != "" {
 			l["filter_chains"].([]any)[0].(object)["transport_socket"] = b.Prometheus.tls()
 		}
@@ -30,11 +33,11 @@ func (b Bootstrap) staticResources(c config) (clusters, listeners []any) {
 	}
 	if c.stats.IsValid() {
 		admin = true
-		listeners = append(listeners, pathListener{name: "envoy_metrics", path: "/stats", to: adminCluster, rewrite: "/stats"}.listener(c.stats))
+		listeners = append(listeners, pathListener("envoy_metrics", c.stats, adminRoute("/stats"), adminRoute(prometheusPath)))
 	}
 	if b.Ready.IsValid() {
 		admin = true
-		listeners = append(listeners, pathListener{name: "envoy_ready", path: "/ready", exact: true, to: adminCluster, rewrite: "/ready"}.listener(b.Ready))
+		listeners = append(listeners, pathListener("envoy_ready", b.Ready, adminRoute("/ready")))
 	}
 	if admin {
 		clusters = append(clusters, localCluster(adminCluster, b.Admin))
@@ -49,28 +52,27 @@ func localCluster(name string, at netip.AddrPort) object {
 	}
 }
 
-// pathListener is a listener that forwards requests for a single path to a cluster.
-type pathListener struct {
-	name, path string
-	exact      bool // otherwise path is a prefix
-	to         string
-	rewrite    string
+// pathRoute forwards the requests for one path, with any query, to a cluster.
+type pathRoute struct{ path, cluster, rewrite string }
+
+func adminRoute(path string) pathRoute {
+	return pathRoute{path: path, cluster: adminCluster, rewrite: path}
 }
 
-func (r pathListener) listener(at netip.AddrPort) object {
-	match := object{"prefix": r.path}
-	if r.exact {
-		match = object{"path": r.path}
+// pathListener returns a listener that responds with 404 to all paths but those of its routes. It matches no prefix: the admin API
+// resolves "/stats/../config_dump", and has handlers below /stats that change its state.
+func pathListener(name string, at netip.AddrPort, paths ...pathRoute) object {
+	var routes []any
+	for _, r := range paths {
+		routes = append(routes, object{"match": object{"path": r.path}, "route": object{"cluster": r.cluster, "prefix_rewrite": r.rewrite}})
 	}
+	routes = append(routes, object{"match": object{"prefix": "/"}, "direct_response": object{"status": 404}})
+
 	manager := object{
 		"@type":       typeURL + "envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager",
-		"stat_prefix": r.name, "codec_type": "HTTP1",
+		"stat_prefix": name, "codec_type": "HTTP1",
 		"route_config": object{"name": "self_admin_route", "virtual_hosts": []any{object{
-			"name": "self_admin", "domains": []any{"*"},
-			"routes": []any{
-				object{"match": match, "route": object{"cluster": r.to, "prefix_rewrite": r.rewrite}},
-				object{"match": object{"prefix": "/"}, "direct_response": object{"status": 404}},
-			},
+			"name": "self_admin", "domains": []any{"*"}, "routes": routes,
 		}}},
 		"http_filters": []any{object{
 			"name":         "envoy.filters.http.router",
@@ -78,7 +80,7 @@ func (r pathListener) listener(at netip.AddrPort) object {
 		}},
 	}
 	return object{
-		"name": r.name + "_listener", "address": address(at),
+		"name": name + "_listener", "address": address(at),
 		"filter_chains": []any{object{"filters": []any{
 			object{"name": "envoy.filters.network.http_connection_manager", "typed_config": manager},
 		}}},
