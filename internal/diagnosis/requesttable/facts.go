@@ -19,6 +19,9 @@ type Facts struct {
 	PathsOn      bool // the setting
 	LongPolls    bool // the judge takes the service's abandoned calls for usual ones
 
+	// PathsOnByDefault is the setting in proxy-defaults, which a sidecar can override.
+	PathsOnByDefault bool
+
 	// Reports has the latest report of each proxy of the service and of its callers. Their Outbound has only this service.
 	Reports  []requeststats.Known
 	Complete bool // all servers have sent their reports

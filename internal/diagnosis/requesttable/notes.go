@@ -41,6 +41,9 @@ func (f *Facts) statusesNotes(rows []StatusRow) (notes []string) {
 }
 
 func (f *Facts) failingNotes(t *Tables) (notes []string) {
+	if t.Paths == PathsOff && f.PathsOnByDefault {
+		return []string{fmt.Sprintf("Paths are not recorded, because the sidecars of %s turn %s off.", f.Service, envoyconfig.RequestPathsKey)}
+	}
 	if t.Paths == PathsOff {
 		return []string{"Paths are not recorded. To see which requests fail, add " + envoyconfig.RequestPathsKey +
 			" = true to the Config of proxy-defaults."}

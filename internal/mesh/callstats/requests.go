@@ -19,7 +19,9 @@ func (b *History) SetKnownRequests(k requeststats.Known) { b.requests.Set(b.now(
 func (b *History) Requests() []requeststats.Known { return b.requests.All(b.now()) }
 
 // DeletePaths deletes the failing requests of the services for which isOff is true.
-func (b *History) DeletePaths(isOff func(configentry.Service) bool) { b.requests.DeleteFailures(isOff) }
+func (b *History) DeletePaths(isOff func(configentry.Service) bool) {
+	b.requests.DeleteFailures(b.now(), isOff)
+}
 
 // ForServer returns what the client agent of a node sends to a server.
 func (b *History) ForServer(node string) AgentCounts {

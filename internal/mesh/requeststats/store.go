@@ -67,6 +67,7 @@ type stored struct {
 	known    Known
 	received time.Time
 	size     int
+	deleted  time.Time // when DeleteFailures last deleted the proxy's paths
 }
 
 // Set replaces the report of a proxy. It folds the paths again, so that they are harmless whatever has sent them.
@@ -86,12 +87,17 @@ func (s *Store) Set(now time.Time, k Known) {
 	if now.Sub(s.cleared).Abs() > time.Minute {
 		s.expire(now)
 	}
+	var deleted time.Time
 	if old := s.latest[k.key()]; old != nil {
+		deleted = old.deleted
 		k.Task = cmp.Or(k.Task, old.known.Task) // The last report can follow the deregistration.
 		k.Revision = cmp.Or(k.Revision, old.known.Revision)
 		s.remove(old)
 	}
-	added := &stored{k, received, k.size()}
+	if received.Before(deleted) { // A client agent repeats the last report of a stopped proxy.
+		k.Failures = nil
+	}
+	added := &stored{known: k, received: received, size: k.size(), deleted: deleted}
 	s.latest[k.key()] = added
 	s.size += added.size
 	if s.size > maxStoredBytes {
@@ -184,12 +190,13 @@ func (s *Store) All(now time.Time) []Known {
 }
 
 // DeleteFailures deletes the paths of the services for which isOff is true.
-func (s *Store) DeleteFailures(isOff func(configentry.Service) bool) {
+func (s *Store) DeleteFailures(now time.Time, isOff func(configentry.Service) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, r := range s.latest {
 		if len(r.known.Failures) > 0 && isOff(r.known.Service) {
 			r.known.Failures = nil // Its size counts until it is replaced or expires.
+			r.deleted = now
 		}
 	}
 }

@@ -27,6 +27,28 @@ func TestStore_KeepsFailuresForADay(t *testing.T) {
 	}
 }
 
+// A client agent sends the last report of a stopped proxy again and again.
+func TestStore_DeletedFailuresStayDeleted(t *testing.T) {
+	var s Store
+	report := failingTask("web", "stopped")
+	s.Set(start, report)
+	now := start.Add(time.Minute)
+	s.DeleteFailures(now, func(configentry.Service) bool { return true })
+
+	for range 2 {
+		now = now.Add(time.Minute)
+		report.Age = now.Sub(start)
+		s.Set(now, report)
+		if got := s.All(now)[0].Failures; len(got) > 0 {
+			t.Errorf("a report from before the deletion has restored %+v", got)
+		}
+	}
+	s.Set(now, failingTask("web", "stopped"))
+	if got := s.All(now)[0].Failures; len(got) != 1 {
+		t.Errorf("after a new report the store has %+v, want its failure", got)
+	}
+}
+
 // The oracle is the same proxy if it keeps running without requests.
 func TestStore_StoppedTaskCountsForItsMinute(t *testing.T) {
 	var running Recorder

@@ -1,6 +1,7 @@
 package trafficapi
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/diagnosis/requesttable"
 	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/mesh/requeststats"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
@@ -69,6 +71,7 @@ func (e Graph) requestFacts(ctx context.Context, tx *state.Tx, caller acl.Caller
 		k.Outbound = slices.DeleteFunc(k.Outbound, func(u requeststats.Upstream) bool { return r.withoutSubset(u.Service) != service })
 	}
 	f.PathsOn = r.pathsOn(service)
+	f.PathsOnByDefault = r.recordsPaths(plainSidecar(service))
 	addSidecars(f, called.Sidecars)
 	pairs, err := withoutSubsets(tx, mergeFigures(responses))
 	r.check(err)
@@ -107,16 +110,37 @@ func (a *API) Requests(ctx context.Context, caller acl.Caller, service configent
 	return tables, err
 }
 
-// pathsOn reports whether the setting for paths is on for the partition of a service, or for one of its sidecars.
+// pathsOn reports whether the setting for paths is on for one of a service's sidecars. Without any, the default decides.
 func (r *factReader) pathsOn(service configentry.Service) bool {
-	root := tenancy.Scope{Partition: service.Partition, Namespace: tenancy.DefaultName}
-	defaults := r.entry(configentry.KindProxyDefaults, configentry.Service{Name: configentry.GlobalName, Scope: root})
-	if defaults != nil && envoyconfig.RequestPathsEnabled(defaults.ProxyDefaults.Config) {
-		return true
-	}
-	sidecars, err := r.tx.ConnectInstances(nil, service.Scope, service.Name)
+	instances, err := r.tx.ConnectInstances(nil, service.Scope, service.Name)
 	r.check(err)
-	return slices.ContainsFunc(sidecars, func(i *catalog.Instance) bool { return envoyconfig.RequestPathsEnabled(i.Proxy.Config) })
+
+	hasSidecar := false
+	for _, i := range instances {
+		if i.Kind != catalog.KindConnectProxy {
+			continue
+		}
+		if r.recordsPaths(i.Service) {
+			return true
+		}
+		hasSidecar = true
+	}
+	return !hasSidecar && r.recordsPaths(plainSidecar(service))
+}
+
+// plainSidecar returns a sidecar of a service without settings of its own.
+func plainSidecar(service configentry.Service) catalog.Service {
+	return catalog.Service{Kind: catalog.KindConnectProxy, Scope: service.Scope, Proxy: catalog.Proxy{DestinationServiceName: service.Name}}
+}
+
+// recordsPaths reports whether the setting for paths is on in the configuration that a sidecar gets.
+func (r *factReader) recordsPaths(sidecar catalog.Service) bool {
+	entries := func(kind configentry.Kind, scope tenancy.Scope, name string) (*configentry.Entry, error) {
+		return cmp.Or(r.entry(kind, configentry.Service{Name: name, Scope: scope}), &configentry.Entry{}), nil
+	}
+	merged, err := proxycfg.WithDefaults(sidecar, entries, func(configentry.Service) bool { return false })
+	r.check(err)
+	return envoyconfig.RequestPathsEnabled(merged.Proxy.Config)
 }
 
 // deleteUnwantedPaths deletes the paths of stopped tasks once the setting is off. Running tasks delete their own.

@@ -13,11 +13,14 @@ import (
 
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
 	"github.com/lictor/lictor/internal/api/apitest"
+	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/cluster/serverport"
 	"github.com/lictor/lictor/internal/diagnosis/requesttable"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/requeststats"
 	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -117,6 +120,86 @@ func TestRequests_DeletedWithoutTheSetting(t *testing.T) {
 			if got := w.Calls.History.Requests()[0].Failures; len(got) != want {
 				t.Errorf("with request_paths = %t the server keeps %+v, want %d paths", on, got, want)
 			}
+		})
+	}
+}
+
+// registerSidecar registers a sidecar of a service on the node tasks.
+func (w balanced) registerSidecar(service, id string, config map[string]any) {
+	sidecar := registered("tasks", id)
+	sidecar.Instance.Kind = catalog.KindConnectProxy
+	sidecar.Instance.Proxy = catalog.Proxy{DestinationServiceName: service, Config: config}
+	w.Propose(sidecar)
+}
+
+func (w balanced) setProxyDefaults(t *testing.T, config map[string]any) {
+	entry := map[string]any{"Kind": "proxy-defaults", "Name": "global", "Config": config}
+	apitest.WithEntries(w.World).Set(tenancy.Default, apitest.AsJSON(t, entry))
+}
+
+// expectPaths returns the notes of the failing requests.
+func (w balanced) expectPaths(t *testing.T, service string, want bool) string {
+	t.Helper()
+	tables, err := w.Requests(t.Context(), w.Root, named(service), operation.Read{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := len(tables.Failing) > 0; got != want {
+		t.Errorf("the failing requests of %s are %+v, want some: %t", service, tables.Failing, want)
+	}
+	return strings.Join(tables.FailingNotes, " ")
+}
+
+// The paths are those of a task that has stopped. Its successors decide whether they are shown and kept.
+func TestRequests_SettingOfOneService(t *testing.T) {
+	type config = map[string]any
+	on, off := config{"request_paths": true}, config{"request_paths": false}
+	for _, tc := range []struct {
+		name     string
+		defaults config
+		sidecars []config
+		native   bool
+		wantNote string // "" if the paths stay
+	}{
+		{name: "off for the service", defaults: on, sidecars: []config{off, off}, wantNote: "sidecars of shop"},
+		{name: "in another spelling", defaults: on, sidecars: []config{{"RequestPaths": "false"}}, wantNote: "sidecars of shop"},
+		{name: "beside an instance without a proxy", defaults: on, sidecars: []config{off}, native: true, wantNote: "sidecars of shop"},
+		{name: "off for the mesh", defaults: off, sidecars: []config{nil}, wantNote: "Config of proxy-defaults"},
+		{name: "removed from the mesh", wantNote: "Config of proxy-defaults"},
+		{name: "a task still records", defaults: on, sidecars: []config{off, nil}},
+		{name: "on for the service", defaults: off, sidecars: []config{on}},
+		{name: "no task runs", defaults: on},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newBalanced(t, "", nil)
+				w.Now = time.Now
+				w.Calls.History.SetRequests(named("shop"), uploadFails())
+				w.Calls.History.SetRequests(named("cart"), uploadFails())
+				w.registerSidecar("cart", "cart", on)
+
+				w.setProxyDefaults(t, tc.defaults)
+				for i, config := range tc.sidecars {
+					w.registerSidecar("Shop", strconv.Itoa(i), config)
+				}
+				if tc.native {
+					native := registered("tasks", "shop")
+					native.Instance.Connect.Native = true
+					w.Propose(native)
+				}
+				kept := tc.wantNote == ""
+				if notes := w.expectPaths(t, "shop", kept); !strings.Contains(notes, tc.wantNote) {
+					t.Errorf("the notes are %q, want %q", notes, tc.wantNote)
+				}
+
+				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+				defer cancel()
+				w.Graph.RecordTraffic(ctx, w.Calls, func(context.Context) bool { return true })
+				w.setProxyDefaults(t, on)
+				w.Propose(fsm.Deregister{Scope: tenancy.Default, Node: "tasks"})
+				w.expectPaths(t, "shop", kept)
+				w.expectPaths(t, "cart", true)
+			})
 		})
 	}
 }
