@@ -76,7 +76,7 @@ func runSidecar(ctx context.Context, env *command.Env, task *taskenv.Env, envoyA
 	if err != nil {
 		return err
 	}
-	defer proxy.Relays.Close()
+	defer proxy.Close(ctx)
 	health := taskhealth.New(task, taskhealth.Config{
 		Proxy:                proxy,
 		NamedPorts:           task.Config.Service.Ports,

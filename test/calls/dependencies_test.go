@@ -154,10 +154,11 @@ func TestDependencies_ExpiredCertificates(t *testing.T) {
 	d.awaitCalls(t, "web", time.Now())
 }
 
+const restartPeriod = time.Minute // the minimum of ECS
+
 func TestDependencies_RestartWithoutServers(t *testing.T) {
 	tier.In(t, "release:dependencies")
 	t.Parallel()
-	const restartPeriod = time.Minute // the minimum of ECS
 	shapes := map[string][]string{"sidecar": nil, "sidecar-envoy": taskShapes["sidecar-envoy"]}
 	d := startDependents(t, shapes, func(c *types.ContainerDefinition) {
 		failFast(c)

@@ -58,7 +58,7 @@ func (c *cluster) run(first *server, change func(*Config)) *running {
 	config.Envoy.GracefulPort, config.Envoy.ReadyBindPort, config.Envoy.DrainTimeSeconds = ports[0], ports[1], 0
 	change(config)
 	log, text := logTo(c.t)
-	d, err := newStandalone(config, envWith(nil), log)
+	d, err := newStandalone(config, envWith(c.variables), log)
 	if err != nil {
 		c.t.Fatal(err)
 	}

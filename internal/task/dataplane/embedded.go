@@ -19,16 +19,17 @@ import (
 // noPort disables the lifecycle port.
 const noPort = -1
 
-// Embedded implements lifecycle.Proxy with the built-in proxy or an Envoy that this process runs. Set its fields before Run.
+// Embedded implements lifecycle.Proxy with the built-in proxy or an Envoy that this process runs. Set its fields before Run,
+// and call Close at the end, even without Run.
 type Embedded struct {
 	Config  *Config          // based on Defaults, without credentials; the DP_ variables override it
 	Link    *serverlink.Link // of the task
 	Token   *tasktoken.Owner // the caller logs it out
 	CA      string           // PEM certificates for gRPC; "" for those in Config
-	Hosts   *hostsfile.File  // nil without names; Run closes it
-	Relays  *Relays          // the caller closes them
-	Handler http.Handler     // serves the other paths of the ready port
-	Args    []string         // of Envoy
+	Hosts   *hostsfile.File  // nil without names
+	Relays  *Relays
+	Handler http.Handler // serves the other paths of the ready port
+	Args    []string     // of Envoy
 	Env     *command.Env
 	Log     *slog.Logger
 
@@ -60,6 +61,14 @@ func (e *Embedded) Run(ctx context.Context, changed func()) error {
 	}
 	e.running.Store(d)
 	return d.runBeside(ctx, e.Relays, e.Args)
+}
+
+// Close closes Relays, and Hosts unless Run has taken it. The end of ctx stands for SIGTERM.
+func (e *Embedded) Close(ctx context.Context) {
+	if e.Hosts != nil && e.running.Load() == nil { // it has the names from before a restart
+		closeHosts(ctx, e.Hosts, ctx.Err() != nil, e.Env.Getenv, e.Log)
+	}
+	e.Relays.Close()
 }
 
 // Status reports the proxy as healthy while its ready port is open.

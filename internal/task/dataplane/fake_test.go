@@ -50,7 +50,8 @@ const (
 // cluster is the shared state of fake servers. They use the gRPC library of real servers.
 type cluster struct {
 	t            *testing.T
-	recoveryTime time.Duration // of the dataplanes that run starts
+	recoveryTime time.Duration     // of the dataplanes that run starts
+	variables    map[string]string // their environment
 	started      []*server
 
 	mu      sync.Mutex // guards the fields below
@@ -68,6 +69,8 @@ type cluster struct {
 	life    time.Duration  // validity of leaf certificates
 	names   string         // the response to all DNS queries; "" returns the query
 	delayed string         // the method whose open streams ignore changes
+
+	table []proxycfg.Name // nil for servers of a release without names
 }
 
 // server is a fake server.
@@ -207,6 +210,10 @@ func (s *server) answer(_ any, stream grpc.ServerStream) error {
 			return status.Error(codes.InvalidArgument, "unknown node")
 		}
 		return s.repeat(stream, method, func() any { return s.snapshot(r.ID, r.CSR) })
+	case namesMethod:
+		if s.nameTable() != nil {
+			return s.repeat(stream, method, func() any { return s.nameTable() })
+		}
 	case queryMethod:
 		return unary(stream, s.query)
 	case xdsMethod:
@@ -251,6 +258,12 @@ func (s *server) list() any {
 		list.Servers = append(list.Servers, &pbserverdiscovery.Server{Address: ip})
 	}
 	return list
+}
+
+func (s *server) nameTable() []proxycfg.Name {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.table
 }
 
 func (s *server) query(r *pbdns.QueryRequest) any {

@@ -92,7 +92,7 @@ func (d *dataplane) serve(proxyCtx, linkCtx context.Context, stopProxy func(erro
 	if err != nil {
 		return err
 	}
-	defer closeNames()
+	defer func() { closeNames(proxyCtx.Err() != nil && failure(proxyCtx) == nil) }()
 
 	return d.runProxy(proxyCtx, sync.OnceFunc(func() {
 		select {

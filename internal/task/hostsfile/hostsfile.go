@@ -85,7 +85,8 @@ var (
 	hiddenLine = regexp.MustCompile(`(?m)^` + hiddenNote + `(\d{1,9}) (\w)$`)
 )
 
-// Open opens a file that is marked for the same task. Names of an earlier process are withdrawn, and keep their addresses.
+// Open opens a file that is marked for the same task. The names of an earlier process keep their addresses, and those that it has
+// published stay published: their calls must not leave the mesh while no server can confirm them.
 func Open(path, task string) (*File, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -101,31 +102,38 @@ func Open(path, task string) (*File, error) {
 		return nil, fmt.Errorf("%w: run this container with group 0 (for example, user 65532:0) and without readonlyRootFilesystem", err)
 	}
 	f := &File{file: file, last: FirstAddress, entries: map[string]*entry{}}
-	if err := f.withdrawEarlier(string(text), begin); err != nil {
+	if err := f.adopt(text, begin); err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
 	return f, nil
 }
 
-// withdrawEarlier withdraws the names of an earlier process. begin is the offset of the mark in text.
-func (f *File) withdrawEarlier(text string, begin int) (failed error) {
-	own := text[begin:]
+// adopt reads the names of an earlier process. begin is the offset of the mark in text.
+func (f *File) adopt(text []byte, begin int) error {
+	own := string(text[begin:])
+	var published []string
+	for _, m := range ownLine.FindAllStringSubmatchIndex(own, -1) {
+		addr, err := netip.ParseAddr("1" + own[m[2]:m[3]])
+		if err != nil {
+			continue
+		}
+		name := own[m[4]:m[5]]
+		f.entries[name] = &entry{addr: addr, line: int64(begin + m[0])}
+		if f.last.Less(addr) {
+			f.last = addr
+		}
+		if own[m[0]] != disabled {
+			published = append(published, name)
+		}
+	}
+
+	// Publishing again finds the earlier addresses, and completes a change that a crash has interrupted.
 	for _, m := range hiddenLine.FindAllStringSubmatch(own, -1) {
 		if offset, _ := strconv.Atoi(m[1]); offset < len(text) && text[offset] == hidden {
-			failed = errors.Join(failed, f.put(int64(offset), m[2][0]))
+			text[offset] = m[2][0]
 		}
 	}
-	for _, m := range ownLine.FindAllStringSubmatchIndex(own, -1) {
-		line := int64(begin + m[0])
-		if addr, err := netip.ParseAddr("1" + own[m[2]:m[3]]); err == nil {
-			f.entries[own[m[4]:m[5]]] = &entry{addr: addr, line: line}
-			if f.last.Less(addr) {
-				f.last = addr
-			}
-		}
-		failed = errors.Join(failed, f.put(line, disabled))
-	}
-	return failed
+	return f.publishAll(string(text), published)
 }
 
 // Address returns the address of a name. It is the same for the life of the task, and no other name gets it.
@@ -153,6 +161,11 @@ func (f *File) Publish(names ...string) error {
 	if err != nil {
 		return err
 	}
+	return f.publishAll(text, names)
+}
+
+// publishAll is Publish with the file's text, in which these names are not hidden.
+func (f *File) publishAll(text string, names []string) error {
 	others := occurrences(text)
 	for _, name := range names {
 		if _, err := f.Address(name); err != nil {
@@ -243,6 +256,16 @@ func (f *File) Names() (names []string) {
 	return names
 }
 
+// Withdrawn returns the names that have an Address and are not published, unordered.
+func (f *File) Withdrawn() (names []string) {
+	for name, e := range f.entries {
+		if !e.published {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // Others returns the addresses that the lines of others have for a name, also while they are hidden.
 func (f *File) Others(name string) (addrs []netip.Addr, err error) {
 	var others []occurrence
@@ -274,13 +297,16 @@ func NamesByAddress(path string) (map[netip.Addr][]string, error) {
 	return names, err
 }
 
-// Close withdraws all names.
-func (f *File) Close() (err error) {
+// WithdrawAll withdraws all names.
+func (f *File) WithdrawAll() (err error) {
 	for name := range f.entries {
 		err = errors.Join(err, f.Withdraw(name))
 	}
-	return errors.Join(err, f.file.Close())
+	return err
 }
+
+// Close leaves the names as they are, for the next process.
+func (f *File) Close() error { return f.file.Close() }
 
 func (f *File) put(offset int64, b byte) error {
 	_, err := f.file.WriteAt([]byte{b}, offset)

@@ -1,6 +1,7 @@
 package hostsfile
 
 import (
+	"errors"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -73,37 +74,60 @@ func TestFile_PublishAndWithdraw(t *testing.T) {
 	}
 }
 
-func TestOpen_AfterCrash(t *testing.T) {
-	f, path := prepared(t)
-	if err := f.Publish("redis"); err != nil {
-		t.Fatal(err)
-	}
-	next, err := Open(path, "task")
+func reopen(t *testing.T, path string) *File {
+	t.Helper()
+	f, err := Open(path, "task")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer next.Close()
-	if addr, err := next.Address("other"); err != nil || addr.String() != "127.77.0.3" || resolve(t, path, "redis") != nil {
-		t.Errorf("Address(other) = %v, %v and redis is %v, want a new address and no redis", addr, err, resolve(t, path, "redis"))
+	t.Cleanup(func() { _ = f.Close() })
+	return f
+}
+
+func TestOpen_AfterCrash(t *testing.T) {
+	killed, path := prepared(t)
+	if err := errors.Join(killed.Publish("redis", "api", "apis"), killed.Withdraw("apis")); err != nil {
+		t.Fatal(err)
+	}
+	before, _ := os.ReadFile(path)
+	reopen(t, path)
+	next := reopen(t, path)
+	if after, _ := os.ReadFile(path); string(after) != string(before) {
+		t.Errorf("Open() has changed the file from\n%s\nto\n%s", before, after)
+	}
+	if got := slices.Sorted(slices.Values(next.Names())); !slices.Equal(got, []string{"api", "redis"}) {
+		t.Errorf("Names() = %q, want api and redis", got)
+	}
+	for name, want := range map[string]string{"api": "127.77.0.3", "apis": "127.77.0.4", "other": "127.77.0.5"} {
+		if addr, err := next.Address(name); err != nil || addr.String() != want {
+			t.Errorf("Address(%s) = %v, %v, want %s", name, addr, err, want)
+		}
 	}
 }
 
-// After a restart, cached addresses work again, and a name can return to the lines that the killed process has hidden.
+// After a restart, a name can return to the lines that the killed process has hidden.
 func TestOpen_RestoresHiddenNames(t *testing.T) {
 	killed, path := prepared(t)
 	if err := killed.Publish("redis", "api"); err != nil {
 		t.Fatal(err)
 	}
-	next, err := Open(path, "task")
-	if err != nil {
+	// The process was killed before it had hidden the last line.
+	if err := killed.put(int64(strings.Index(original, "api\n10.")), 'a'); err != nil {
 		t.Fatal(err)
 	}
-	defer next.Close()
+
+	next := reopen(t, path)
+	if got := resolve(t, path, "api"); !slices.Equal(got, []string{"127.77.0.3"}) {
+		t.Errorf("api resolves to %v, want only its address from before", got)
+	}
+	if others, err := next.Others("api"); err != nil || len(others) != 2 {
+		t.Errorf("Others(api) = %v, %v, want both earlier addresses", others, err)
+	}
+	if err := next.Withdraw("api"); err != nil {
+		t.Fatal(err)
+	}
 	if text, _ := os.ReadFile(path); !strings.HasPrefix(string(text), original) {
 		t.Errorf("the lines of others are not restored:\n%s", text)
-	}
-	if err := next.Publish("api"); err != nil || !slices.Equal(resolve(t, path, "api"), []string{"127.77.0.3"}) {
-		t.Errorf("Publish(api) = %v, and it resolves to %v, want its address from before", err, resolve(t, path, "api"))
 	}
 }
 

@@ -13,7 +13,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/task/hostsfile"
@@ -24,7 +23,7 @@ import (
 
 // Config configures a Server.
 type Config struct {
-	// Hosts is the task's hosts file. Run closes it.
+	// Hosts is the task's hosts file. The caller closes it after Run.
 	Hosts *hostsfile.File
 	// Ports are the ports at which the task serves names.
 	Ports []int
@@ -64,6 +63,7 @@ type Server struct {
 	table     map[nameKey]proxycfg.Name // of the published names
 	fallbacks map[string]*fallback      // by socket
 	problems  map[string]string         // why names or some of their ports are not published, as logged
+	hasTable  bool                      // publish has run
 	logged    time.Time                 // when a failed connection was last logged
 }
 
@@ -92,7 +92,7 @@ func New(config Config) *Server {
 	}
 }
 
-// Run serves the names until ctx is done. Then it closes their connections, and withdraws them.
+// Run serves the names until ctx is done. Then it closes their connections, and leaves the names in the hosts file.
 func (s *Server) Run(ctx context.Context, servers Servers) {
 	oldPaths := &oldPathReporter{names: s, readSockets: sockets.TCP}
 	var tasks sync.WaitGroup
@@ -105,13 +105,5 @@ func (s *Server) Run(ctx context.Context, servers Servers) {
 		oldPaths.setTable(table)
 	})
 	tasks.Wait()
-	s.close()
-}
-
-// close withdraws all names, for containers that stop after this one. The context of update has ended.
-func (s *Server) close() {
 	s.listeners.Close()
-	if err := s.hosts.Close(); err != nil {
-		s.log.Warn("failed to remove the host names of mesh services from the hosts file at shutdown", logging.Err, err)
-	}
 }

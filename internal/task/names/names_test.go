@@ -64,7 +64,10 @@ func testNameServer(t *testing.T, hosts string, ports ...int) (*Server, string) 
 	}
 	s := New(Config{Hosts: file, Ports: ports, Log: slog.New(slog.DiscardHandler)})
 	s.lookup = func(context.Context, string) ([]netip.Addr, error) { return nil, os.ErrNotExist }
-	t.Cleanup(s.close)
+	t.Cleanup(func() {
+		s.listeners.Close()
+		_ = file.Close()
+	})
 	return s, path
 }
 

@@ -38,6 +38,26 @@ func (s *Server) publish(ctx context.Context, table []proxycfg.Name) {
 	}
 	s.writeHosts(served)
 	s.logNewProblems(problems, served)
+
+	if !s.hasTable {
+		s.hasTable = true
+		s.listenForWithdrawn(ctx)
+	}
+}
+
+// listenForWithdrawn serves the addresses that an earlier process has handed out for names that are not published any more.
+// Applications may have cached them. The hosts file has no ports, so each gets all. s.mu is held.
+func (s *Server) listenForWithdrawn(ctx context.Context) {
+	for _, name := range s.hosts.Withdrawn() {
+		for _, port := range s.config.Ports {
+			if s.checkPort(port) != nil {
+				continue
+			}
+			if err := s.listen(ctx, nameKey{name: name, port: port}); err != nil {
+				s.log.Warn("failed to listen at the address of a removed host name", "name", name, "port", port, logging.Err, err)
+			}
+		}
+	}
 }
 
 // openEntries returns the entries of a table that the task serves, and a problem for each name with other entries. s.mu is held.

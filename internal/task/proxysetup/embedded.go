@@ -23,7 +23,7 @@ const (
 )
 
 // PrepareEmbedded is the first step for a proxy in this process. It drops root before the first request to a server, except in a
-// transparent task, whose rules come from the servers. The caller closes the proxy's Relays.
+// transparent task, whose rules come from the servers. The caller closes the proxy.
 func (s *Setup) PrepareEmbedded(ctx context.Context, env *command.Env, link *serverlink.Link, args []string) (*dataplane.Embedded, error) {
 	if err := cmp.Or(s.canRedirect(), s.findEnvoy()); err != nil {
 		return nil, err

@@ -57,6 +57,8 @@ const (
 const (
 	// Flush is the time in which Envoy and the relays deliver their last data.
 	Flush = Total - Removal
+	// DesiredStatus is for the read of the metadata after Flush, which decides whether the names are withdrawn.
+	DesiredStatus = time.Second
 	// DataplaneLogout follows Flush in a dataplane with a token of its own.
 	DataplaneLogout = Update
 	// Drain limits the wait of consul-ecs drain for the servers. It is longer than a leader election.
