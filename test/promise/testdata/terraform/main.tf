@@ -20,6 +20,19 @@ module "control_plane" {
   consul_ecs_image = "consul-ecs:1"
 }
 
+module "control_plane_options" {
+  source                 = "./modules/control-plane"
+  name                   = "options"
+  cluster                = local.cluster
+  vpc                    = "vpc-1"
+  subnets                = local.subnets
+  image_registry         = "registry.example.com/mesh"
+  image_tag              = "1"
+  audit_reports          = false
+  execution_roles        = ["execution"]
+  service_load_balancers = { shop = "sg-2" }
+}
+
 module "servers" {
   source           = "./modules/servers"
   cluster          = local.cluster
@@ -92,6 +105,6 @@ module "options" {
 }
 
 output "outputs" {
-  value     = { mesh = module.control_plane.mesh, sidecar = module.sidecar, names = module.names, options = module.options }
+  value     = { mesh = module.control_plane.mesh, sidecar = module.sidecar, names = module.names, options = module.options, pipeline = module.control_plane_options.pipeline_settings }
   sensitive = true
 }
