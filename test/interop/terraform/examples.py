@@ -13,7 +13,8 @@ import flow
 
 # The commit, the example, and its variables. The releases share an account, so only one keeps the defaults.
 RELEASED = [
-    ("d40a413", "example", {"name": "last", "cluster": "last"}),
+    ("8ddbadb", "example", {"name": "last", "cluster": "last"}),
+    ("d40a413", "example", {"name": "before", "cluster": "before"}),
     ("c313940", "example", {}),
     ("c313940", "example-private", {}),
     ("da3bcf4", "example", {"name": "older", "cluster": "older"}),
