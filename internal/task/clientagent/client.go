@@ -67,7 +67,7 @@ func Command() *command.Command {
 			fs.BoolVar(&check, "check", false, "only check whether the task's agent is ready: exit with 0 if it reports a leader")
 			fs.StringVar(&c.method, "method", aclsetup.DefaultClientMethod, "`name` of the auth method to log in to")
 			fs.StringVar(&c.datacenter, "datacenter", "", "`datacenter` of the agent; the default is CONSUL_DATACENTER, then dc1")
-			fs.StringVar(&c.partition, "partition", "", "admin `partition` of the agent")
+			fs.StringVar(&c.partition, "partition", "", "admin `partition` of the agent; the default is that of the task's service or gateway")
 			fs.DurationVar(&c.interval, "secrets-interval", 5*time.Minute, "how often to reload secrets from Secrets Manager or SSM Parameter Store")
 			fs.Func("retry-join", "`address` of a server to join, or provider=aws …; can be repeated", list(&c.retryJoin))
 			fs.Func("config-file", "additional agent configuration `file`, which overrides the generated configuration; can be repeated",
@@ -146,7 +146,8 @@ func (c *clientRun) prepare(ctx context.Context, env *command.Env) error {
 		return err
 	}
 	if err = token.Acquire(ctx); err == nil {
-		c.token, c.partition = token.Secret(), cmp.Or(c.partition, token.Partition())
+		ofService, _ := c.Config.Scope()
+		c.token, c.partition = token.Secret(), cmp.Or(c.partition, ofService, token.Partition())
 		err = atomicfile.Write(c.File(agentDefaults), 0o600, false, strings.NewReader(c.agentConfig()))
 	}
 	if err = cmp.Or(err, ctx.Err()); err != nil && token.Secret() != "" {

@@ -73,6 +73,23 @@ func TestAgent_Configuration(t *testing.T) {
 	tasktest.Golden(t, "agent_least.hcl", []byte(newClientRun(w, nil).agentConfig()))
 }
 
+func TestAgent_PartitionOfTask(t *testing.T) {
+	w := tasktest.New(t)
+	for _, tc := range []struct{ registration, flag, want string }{
+		{registration: `"service":{"port":80,"partition":"team"}`, want: "team"},
+		{registration: `"gateway":{"kind":"mesh-gateway","partition":"team"}`, want: "team"},
+		{registration: `"service":{"port":80,"partition":"team"}`, flag: "other", want: "other"},
+	} {
+		c := &clientRun{secrets: &secretReader{}, partition: tc.flag}
+		if err := c.prepare(t.Context(), w.Env(fmt.Sprintf(`{"bootstrapDir":%q,%s}`, w.Dir, tc.registration), nil)); err != nil {
+			t.Fatal(err)
+		}
+		if got := c.agentConfig(); !strings.Contains(got, fmt.Sprintf("partition = %q", tc.want)) {
+			t.Errorf("%+v: agentConfig() =\n%s", tc, got)
+		}
+	}
+}
+
 func TestSecrets_ARNForms(t *testing.T) {
 	const objectARN = "arn:aws:secretsmanager:us-west-2:123456789012:secret:object"
 	secretsOf(t, func(arn string) string { return map[string]string{caARN: "PEM", objectARN: `{"key":"PEM","n":1}`}[arn] })

@@ -51,7 +51,6 @@ func ForService(env *taskenv.Env) *IAM {
 		t.Owner = New(iamIssuer{t}, env.Log)
 	}
 	t.request = newRequest(env)
-	t.request.partition, _ = env.Config.Scope()
 	return t
 }
 
@@ -75,7 +74,8 @@ func ForAgent(env *taskenv.Env, method, partition string) (*IAM, error) {
 	t, err := forServiceInFile(env)
 	if r := &t.request; t.issuer != nil {
 		r.file, r.mode = env.File(taskenv.ClientTokenFile), 0o644 // readable for health-sync, which logs out
-		r.method, r.partition = method, cmp.Or(partition, r.partition)
+		r.method = method
+		r.setPartition(partition)
 	}
 	return t, err
 }
@@ -242,6 +242,19 @@ func (t iamIssuer) Login(ctx context.Context) (logging.Secret, error) {
 	if err != nil {
 		return "", err
 	}
+
+	var firstDenial error // the task's own partition has the better explanation
+	for _, attempt := range r.attempts(ctx, servers, t.env) {
+		secret, err := t.logIn(ctx, attempt, servers, link)
+		if errs.KindOf(err) != errs.Denied {
+			return secret, err
+		}
+		firstDenial = cmp.Or(firstDenial, err)
+	}
+	return "", firstDenial
+}
+
+func (t iamIssuer) logIn(ctx context.Context, r loginRequest, servers *api.Client, link *serverlink.Link) (logging.Secret, error) {
 	wanted, unread := r.wanted(ctx, servers)
 	token, err := r.withServerID(wanted.ServerID).send(ctx, servers, wanted)
 	if unread != nil && reason.Is(err, reason.IAMServerIDMissing) { // not permanent: the next attempt may get the ID

@@ -1,7 +1,6 @@
 package tasktoken
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -99,7 +98,10 @@ func (t *IAM) renewIfDue(ctx context.Context) error {
 		return err
 	}
 	t.state.Lock()
-	t.request.method = cmp.Or(token.AuthMethod, t.request.method) // a flag of the agent's container may have set it
+	if token.AuthMethod != "" { // flags of the agent's container may have set the method and the partition
+		t.request.method = token.AuthMethod
+		t.request.setPartition(token.Partition)
+	}
 	t.state.Unlock()
 	if wait := t.untilDue(link, token); wait > 0 {
 		t.schedule(wait)

@@ -40,6 +40,9 @@ type loginRequest struct {
 	mode                 os.FileMode // mode of file
 	servers              servers     // servers in extraLoginFlags
 	log                  *slog.Logger
+
+	mayFallBack bool                                       // to the default partition; see attempts
+	verify      func(context.Context, *api.ACLToken) error // rejects a new token; may be nil
 }
 
 // servers is the address, CA file and TLS server name of the servers. Empty fields use the configuration.
@@ -70,6 +73,7 @@ func newRequest(env *taskenv.Env) loginRequest {
 		},
 	}
 	maps.Copy(r.meta, l.Meta)
+	r.partition, _ = env.Config.Scope()
 	return r
 }
 
@@ -77,6 +81,7 @@ func newRequest(env *taskenv.Env) loginRequest {
 func newFileRequest(env *taskenv.Env) (loginRequest, error) {
 	r := newRequest(env)
 	r.file, r.mode = env.File(taskenv.ServiceTokenFile), 0o600
+	r.mayFallBack = true
 	err := r.extra(env.Config.ConsulLogin.ExtraLoginFlags)
 	r.servers.use(env.Config)
 	return r, err
@@ -103,7 +108,7 @@ func (r *loginRequest) extra(args []string) error {
 	fs := flag.NewFlagSet("consulLogin.extraLoginFlags", flag.ContinueOnError)
 	fs.SetOutput(io.Discard)
 	fs.StringVar(&r.method, "method", r.method, "")
-	fs.StringVar(&r.partition, "partition", r.partition, "")
+	fs.Func("partition", "", func(name string) error { r.setPartition(name); return nil })
 	fs.StringVar(&r.namespace, "namespace", r.namespace, "")
 	fs.StringVar(&r.datacenter, "datacenter", r.datacenter, "")
 	fs.StringVar(&r.file, "token-sink-file", r.file, "")
@@ -196,13 +201,31 @@ func (r loginRequest) send(ctx context.Context, servers *api.Client, wanted auth
 	case status.Code == http.StatusUnsupportedMediaType:
 		return nil, fmt.Errorf("%w: the servers' address seems to have their gRPC port; use that of the HTTP API, normally 8501", err)
 	}
-	if err != nil || r.file == "" {
-		return token, err
+	if err != nil {
+		return nil, err
 	}
-	if err := atomicfile.Write(r.file, r.mode, false, strings.NewReader(token.SecretID)); err != nil {
+	if err := r.keep(ctx, token); err != nil {
 		undo := &api.WriteOptions{Token: token.SecretID}
-		_, err2 := servers.ACL().Logout(undo.WithContext(context.WithoutCancel(ctx)))
-		return nil, errs.Errorf(errs.Invalid, "failed to write the ACL token file: %w", errors.Join(err, err2))
+		if _, logoutErr := servers.ACL().Logout(undo.WithContext(context.WithoutCancel(ctx))); logoutErr != nil {
+			r.log.Warn("failed to log out", logging.Err, logoutErr)
+		}
+		return nil, err
 	}
 	return token, nil
+}
+
+// keep verifies a new token, and writes its secret to r.file.
+func (r loginRequest) keep(ctx context.Context, token *api.ACLToken) error {
+	if r.verify != nil {
+		if err := r.verify(ctx, token); err != nil {
+			return err
+		}
+	}
+	if r.file == "" {
+		return nil
+	}
+	if err := atomicfile.Write(r.file, r.mode, false, strings.NewReader(token.SecretID)); err != nil {
+		return errs.Errorf(errs.Invalid, "failed to write the ACL token file: %w", err)
+	}
+	return nil
 }

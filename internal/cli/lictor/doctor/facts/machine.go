@@ -64,15 +64,12 @@ func (o *Own) configuredPartition() string {
 	if o.Config == nil {
 		return ""
 	}
-	if o.Config.Dataplane {
-		partition, _ := o.Config.Scope()
-		return partition
-	}
 	flags := o.Config.ConsulLogin.ExtraLoginFlags
 	if i := slices.Index(flags, "-partition"); i >= 0 && i+1 < len(flags) {
 		return flags[i+1]
 	}
-	return ""
+	partition, _ := o.Config.Scope()
+	return partition
 }
 
 // AWS has the credentials of this machine.
