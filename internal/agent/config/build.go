@@ -18,7 +18,7 @@ import (
 func build(explicit values, s Sources) (Config, []string, error) {
 	all := values{}
 	if s.Dev {
-		dev, _, err := parse("-dev", "hcl", []byte(devSettings))
+		dev, err := devDefaults(explicit)
 		if err != nil {
 			return Config{}, nil, err
 		}

@@ -26,20 +26,6 @@ type Sources struct {
 	flags values // from Flags
 }
 
-// devSettings are the defaults with -dev.
-const devSettings = `
-bind_addr = "127.0.0.1"
-bootstrap = true
-connect { enabled = true }
-disable_anonymous_signature = true
-disable_keyring_file = true
-enable_debug = true
-log_level = "DEBUG"
-ports { grpc = 8502 grpc_tls = 8503 }
-server = true
-ui_config { enabled = true }
-`
-
 // Load reads and merges all sources, validates the result, and returns it with warnings for the operator. Errors have
 // Consul's texts; none includes a secret.
 func Load(s Sources) (Config, []string, error) {

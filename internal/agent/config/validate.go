@@ -22,7 +22,9 @@ import (
 // first error. It returns warnings for doubtful settings, and applies bootstrap_expect = 1.
 func validate(c *Config, explicit values, host Host) (warnings []string, err error) {
 	for _, check := range []func(*Config) error{
-		checkNode, checkACL, checkBootstrap, checkRole, checkAudit, checkTLS, checkHTTP, checkLimits, checkTelemetry, checkAutopilot, checkRaft, checkGossip, checkServices,
+		checkNode, checkACL, checkBootstrap,
+		func(c *Config) error { return explainDevRole(checkRole(c), c, explicit) },
+		checkAudit, checkTLS, checkHTTP, checkLimits, checkTelemetry, checkAutopilot, checkRaft, checkGossip, checkServices,
 		func(c *Config) error { return advertise(c, host) }, checkAddresses, // last: their errors may have other causes than the files
 	} {
 		if err := check(c); err != nil {
@@ -30,6 +32,7 @@ func validate(c *Config, explicit values, host Host) (warnings []string, err err
 		}
 	}
 	warnings = append(warnings, bootstrapWarnings(c)...)
+	warnings = append(warnings, devWarnings(c, explicit)...)
 	if c.PrimaryDatacenter != c.Datacenter {
 		warnings = append(warnings,
 			fmt.Sprintf("primary_datacenter = %q has no effect: datacenter %q has its own ACLs and CA", c.PrimaryDatacenter, c.Datacenter))
