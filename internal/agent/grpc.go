@@ -52,7 +52,11 @@ func (b *base) openGRPC(api *httpserver.API, proxies *connect.Proxies, rows ...g
 	}
 	forPeers := secure && !b.grpcTLS.loaded() && b.peeringCert != nil
 	if secure && !b.grpcTLS.loaded() && !forPeers {
-		b.log.Info("gRPC with TLS is disabled; to enable it, set tls.grpc.cert_file and key_file")
+		remedy := "tls.grpc.cert_file and key_file"
+		if b.cfg.AutoEncrypt.TLS {
+			remedy = "tls.grpc.use_auto_cert = true, or " + remedy
+		}
+		b.log.Info("gRPC with TLS is disabled; to enable it, set " + remedy)
 		secure = false
 	}
 	if !plain && !secure {

@@ -70,7 +70,7 @@ func (b *base) openListeners(handler http.Handler) error {
 			return fmt.Errorf("tls.https: %w", err)
 		}
 	}
-	if b.cfg.TLS.HTTPS.CertFile == "" {
+	if len(b.https.current.Load().Certificates) == 0 { // auto_encrypt has set one by now
 		b.log.Warn("HTTPS has no certificate: set tls.https.cert_file and key_file and reload")
 	}
 	return b.openProtocol("https", addresses(b.cfg.Addresses.HTTPS, b.cfg.ClientAddrs), b.cfg.Ports.HTTPS, handler, limits)

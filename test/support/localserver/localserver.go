@@ -30,6 +30,8 @@ type Server struct {
 	GossipKey logging.Secret
 	HTTPS     int // port
 	GRPC      int // port, with TLS
+	RPC       int // the server port
+	Gossip    int // port
 }
 
 // Start starts a server, which ends with the test. more has further configuration files.
@@ -40,7 +42,7 @@ func Start(t *testing.T, more ...string) *Server {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	s := &Server{GossipKey: agentproc.NewGossipKey(), HTTPS: ports[0], GRPC: ports[1]}
+	s := &Server{GossipKey: agentproc.NewGossipKey(), HTTPS: ports[0], GRPC: ports[1], RPC: ports[2], Gossip: ports[3]}
 	file := func(name string) string { return filepath.Join(dir, name) }
 	s.Files = agentproc.Files{Config: file("server.hcl"), Data: file("data"), CA: file("ca.pem"), Cert: file("cert.pem"), Key: file("key.pem")}
 	if s.Authority, err = ca.NewAgentCA(time.Now(), 90*24*time.Hour); err == nil {
@@ -65,7 +67,14 @@ func Start(t *testing.T, more ...string) *Server {
 
 func (s *Server) run(t *testing.T, more ...string) {
 	t.Helper()
-	cfg, _, err := config.Load(config.Sources{Paths: append([]string{s.Files.Config}, more...)})
+	awaitReady := RunAgent(t, config.Sources{Paths: append([]string{s.Files.Config}, more...)}, slog.DiscardHandler)
+	awaitReady()
+}
+
+// RunAgent starts any agent, which ends with the test.
+func RunAgent(t *testing.T, sources config.Sources, log slog.Handler) (awaitReady func()) {
+	t.Helper()
+	cfg, _, err := config.Load(sources)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,18 +82,21 @@ func (s *Server) run(t *testing.T, more ...string) {
 	ready, ended := make(chan struct{}), make(chan error, 1)
 	go func() {
 		ended <- agent.Run(ctx, cfg, agent.Options{
-			Log: slog.New(slog.DiscardHandler), Ready: func() { close(ready) }, NoDrain: true, RegistrationTimeout: time.Second,
+			Log: slog.New(log), Ready: func() { close(ready) }, NoDrain: true, RegistrationTimeout: time.Second,
 		})
 	}()
 	t.Cleanup(func() {
 		cancel()
 		<-ended
 	})
-	select {
-	case <-ready:
-	case err := <-ended:
-		ended <- nil
-		t.Fatalf("the server ended: %v", err)
+	return func() {
+		t.Helper()
+		select {
+		case <-ready:
+		case err := <-ended:
+			ended <- nil
+			t.Fatalf("the agent ended: %v", err)
+		}
 	}
 }
 
