@@ -28,6 +28,8 @@ func (s *server) attention(backend *operation.Backend, all *loginapi.Logins) att
 		MeshCA:  s.rotations.Last,
 		Imports: &attentionapi.ImportReports{Term: func() uint64 { return s.raft.LogStats().LastTerm }},
 		History: &attentionapi.History{},
+
+		CertificateFaults: s.certificateFaults,
 	}
 }
 

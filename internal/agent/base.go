@@ -116,7 +116,7 @@ func newBase(cfg config.Config, opts Options) (*base, error) {
 	if b.tokens, err = agentTokens(cfg); err != nil {
 		return nil, err
 	}
-	rpc, err := rpcTLS(cfg)
+	rpc, err := config.RPCTLS(cfg)
 	if err != nil {
 		return nil, err
 	}

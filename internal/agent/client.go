@@ -143,7 +143,7 @@ func (c *client) requestCertificate(ctx context.Context, known func() []string) 
 	if !c.cfg.AutoEncrypt.TLS {
 		return nil
 	}
-	rpc, err := rpcTLS(c.cfg)
+	rpc, err := config.RPCTLS(c.cfg)
 	if err != nil {
 		return err
 	}
@@ -195,7 +195,7 @@ func (c *client) requestCertificate(ctx context.Context, known func() []string) 
 // HTTPS.
 func (c *client) useCertificate(o connect.Certificates) error {
 	c.verifyServerName.Store(o.VerifyServerHostname)
-	rpc, err := rpcTLS(*c.current.Load())
+	rpc, err := config.RPCTLS(*c.current.Load())
 	if err != nil {
 		return err
 	}

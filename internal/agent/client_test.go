@@ -55,7 +55,7 @@ func TestReload_CAForRenewals(t *testing.T) {
 		t.Error("a server of an unknown CA was asked")
 	}
 	write(next)
-	rpc, err := rpcTLS(cfg)
+	rpc, err := config.RPCTLS(cfg)
 	if err == nil {
 		err = c.reloaded(cfg, rpc)
 	}

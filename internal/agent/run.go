@@ -250,7 +250,7 @@ func (b *base) reloadLocked(automatic bool) (needRestart []string, err error) {
 	if err := b.local.Check(next.Services, next.Checks); err != nil {
 		return nil, err
 	}
-	rpc, err := rpcTLS(next)
+	rpc, err := config.RPCTLS(next)
 	if err != nil {
 		return nil, err
 	}

@@ -65,6 +65,8 @@ type server struct {
 	initialized    chan struct{} // closed after this server has created the initial objects as the leader
 	usable         chan struct{} // closed once requests can be served
 	hasLeft        atomic.Bool   // is leaving or has left the cluster, and other servers answer all requests
+
+	certificateProbe certificateProbe
 }
 
 // newServer opens all parts that can fail: data directory, server port, raft log, gossip, listeners. Only raft is

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/go-memdb"
 
+	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/agent/localapi"
 	"github.com/lictor/lictor/internal/agent/routes"
 	"github.com/lictor/lictor/internal/api/grpcserver"
@@ -302,7 +303,7 @@ func (s *server) autoEncrypts(backend *operation.Backend) *caapi.AutoEncrypts {
 		Signers: s.signers,
 		TLS: func() (roots []string, verifyServerHostname bool) {
 			cfg := s.current.Load()
-			rpc, err := rpcTLS(*cfg)
+			rpc, err := config.RPCTLS(*cfg)
 			if err != nil {
 				s.log.Error("failed to read the CA certificates of tls.internal_rpc; auto_encrypt clients may not receive them", logging.Err, err)
 			}

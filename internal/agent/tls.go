@@ -11,7 +11,6 @@ import (
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/cluster/serverport"
 	"github.com/lictor/lictor/internal/lib/admission"
-	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/textfile"
 	"github.com/lictor/lictor/internal/model/ca"
 )
@@ -154,49 +153,12 @@ func loadRoots(c config.TLSListener) (*x509.CertPool, error) {
 	return roots, nil
 }
 
-// rpcTLS reads the files of tls.internal_rpc.
-func rpcTLS(c config.Config) (serverport.TLSConfig, error) {
-	rpc := c.TLS.InternalRPC
-	cfg := serverport.TLSConfig{
-		VerifyIncoming: rpc.VerifyIncoming, VerifyOutgoing: rpc.VerifyOutgoing, VerifyServerHostname: rpc.VerifyServerHostname,
-		Datacenter: c.Datacenter, Domain: c.Domain, MinVersion: rpc.MinVersion, CipherSuites: rpc.CipherSuites,
-	}
-	files, err := config.CAFiles(rpc)
-	if err != nil {
-		return cfg, err
-	}
-	for _, file := range files {
-		pem, err := textfile.ReadPEM(file)
-		if err != nil {
-			return cfg, fmt.Errorf("Error loading from %s: %w", file, err)
-		}
-		cfg.CAs = append(cfg.CAs, pem)
-	}
-	if rpc.CertFile == "" && rpc.KeyFile == "" {
-		return cfg, nil
-	}
-	if cfg.Cert, err = textfile.ReadPEM(rpc.CertFile); err != nil {
-		return cfg, fmt.Errorf("cert_file: %w", err)
-	}
-	key, err := textfile.ReadPEM(rpc.KeyFile)
-	cfg.Key = logging.Secret(key)
-	if err != nil {
-		return cfg, fmt.Errorf("key_file: %w", err)
-	}
-	return cfg, nil
-}
-
-// warnServerPort logs what the TLS settings of the server port leave unprotected, or what others will refuse.
+// warnServerPort logs what the TLS settings of the server port leave unprotected.
 func (s *server) warnServerPort() {
 	if s.acceptsPlaintext() {
 		s.log.Warn("the server port accepts plaintext, so anyone who can reach it can act as a server: once all agents use TLS, "+
 			"set tls.internal_rpc.verify_incoming",
 			slog.Int("port", s.cfg.Ports.Server))
-	}
-	if s.tls.AcceptsTLS() && !s.tls.IsServerCertificate() {
-		s.log.Warn("other servers will reject the tls.internal_rpc certificate: "+
-			"it must be valid for server.<datacenter>.<domain> and be signed by a CA in ca_file",
-			slog.String("name", "server."+s.cfg.Datacenter+"."+s.cfg.Domain))
 	}
 }
 

@@ -479,6 +479,12 @@ var extensions = []extension{
 		description: "Contacts every server and reports its raft state. It works without a leader.", response: attentionapi.Quorum{},
 	},
 	{
+		methods: "GET", path: "/v1/operator/certificate-faults", summary: "Check the servers' certificates",
+		description: "Lists the living servers whose certificate for the server port the responding server rejects, including its own. " +
+			"It works without a leader, and is empty if that port accepts plaintext, or if the leader is the only server.",
+		response: []attentionapi.CertificateFault{},
+	},
+	{
 		methods: "POST", path: "/v1/operator/raft/verify", summary: "Compare the state of servers",
 		description: "Compares the servers' state hashes, and starts the repair of servers in the minority.", response: statecheck.Report{},
 	},

@@ -92,6 +92,7 @@ func TestServer_MatchesReference(t *testing.T) {
 	c.useACLs()
 	for _, route := range []string{
 		"operator/attention", "operator/expirations", "operator/lasting-errors", "operator/quorum", "status/ready",
+		"operator/certificate-faults",
 	} {
 		c.check("GET", "/v1/"+route, nil)
 	}

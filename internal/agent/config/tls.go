@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
@@ -9,6 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lictor/lictor/internal/cluster/serverport"
+	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/textfile"
 )
 
@@ -78,6 +81,66 @@ func loadCAs(l TLSListener) error {
 		}
 	}
 	return nil
+}
+
+// RPCTLS reads the files of tls.internal_rpc.
+func RPCTLS(c Config) (serverport.TLSConfig, error) {
+	rpc := c.TLS.InternalRPC
+	cfg := serverport.TLSConfig{
+		VerifyIncoming: rpc.VerifyIncoming, VerifyOutgoing: rpc.VerifyOutgoing, VerifyServerHostname: rpc.VerifyServerHostname,
+		Datacenter: c.Datacenter, Domain: c.Domain, MinVersion: rpc.MinVersion, CipherSuites: rpc.CipherSuites,
+	}
+	files, err := CAFiles(rpc)
+	if err != nil {
+		return cfg, err
+	}
+	for _, file := range files {
+		pem, err := textfile.ReadPEM(file)
+		if err != nil {
+			return cfg, fmt.Errorf("Error loading from %s: %w", file, err)
+		}
+		cfg.CAs = append(cfg.CAs, pem)
+	}
+	if rpc.CertFile == "" && rpc.KeyFile == "" {
+		return cfg, nil
+	}
+	if cfg.Cert, err = textfile.ReadPEM(rpc.CertFile); err != nil {
+		return cfg, fmt.Errorf("cert_file: %w", err)
+	}
+	key, err := textfile.ReadPEM(rpc.KeyFile)
+	cfg.Key = logging.Secret(key)
+	if err != nil {
+		return cfg, fmt.Errorf("key_file: %w", err)
+	}
+	return cfg, nil
+}
+
+// rejectedCertificate returns a warning if servers will reject the certificate of tls.internal_rpc. It is no error, since a single
+// server works with any certificate.
+func rejectedCertificate(c *Config) []string {
+	files, err := RPCTLS(*c)
+	if err != nil {
+		return nil // checkTLS has returned it
+	}
+	port, err := serverport.NewTLS(files)
+	if err != nil {
+		return []string{"tls.internal_rpc: " + err.Error()}
+	}
+
+	kind, peers, command := serverport.Agent, "servers", "consul tls cert create -client"
+	if c.Server {
+		kind, peers, command = serverport.Server, "other servers", "consul tls cert create -server"
+	}
+	fault := port.CertificateFault(kind)
+	if fault == "" || port.AcceptsPlaintext() && !c.Server { // such a client has its certificate for HTTPS
+		return nil
+	}
+	when := ""
+	if port.AcceptsPlaintext() {
+		when = " once TLS is required"
+	}
+	return []string{fmt.Sprintf("%s will reject the tls.internal_rpc certificate%s: %s %s. Create one that they accept with %s",
+		peers, when, cmp.Or(c.TLS.InternalRPC.CertFile, "cert_file"), fault, command)}
 }
 
 // expired returns the files with expired certificates at now: the agent's own certificate, or all trusted certificates.

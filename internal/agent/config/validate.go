@@ -53,6 +53,7 @@ func validate(c *Config, explicit values, host Host) (warnings []string, err err
 			"use enable_local_script_checks instead.")
 	}
 	warnings = append(warnings, expired(c, time.Now())...)
+	warnings = append(warnings, rejectedCertificate(c)...)
 	for _, entry := range c.RetryJoin {
 		if !strings.Contains(entry, "provider=") {
 			continue

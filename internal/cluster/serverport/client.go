@@ -90,9 +90,10 @@ func (c *Client) Do(ctx context.Context, addr string, req *http.Request) (*http.
 		conn, err := c.conn(ctx, addr)
 		if err != nil {
 			closeBody(req)
-			return nil, notSent(addr, err)
+			return nil, notSent(addr, c.explainAlert(err))
 		}
 		res, err := conn.send(ctx, addr, req)
+		err = c.explainAlert(err)
 		if err == nil || !errors.Is(err, ErrNotSent) {
 			return res, err
 		}

@@ -120,21 +120,6 @@ func (t *TLS) AcceptsTLS() bool { return t.load().cert != nil }
 // AcceptsPlaintext reports whether the port accepts plaintext.
 func (t *TLS) AcceptsPlaintext() bool { return !t.load().required() }
 
-// IsServerCertificate reports whether others can verify the certificate of this agent as that of a server.
-func (t *TLS) IsServerCertificate() bool {
-	m := t.load()
-	if m.cert == nil || m.outgoing == nil {
-		return false
-	}
-	chain := tls.ConnectionState{PeerCertificates: []*x509.Certificate{m.cert.Leaf}}
-	for _, der := range m.cert.Certificate[1:] {
-		if cert, err := x509.ParseCertificate(der); err == nil {
-			chain.PeerCertificates = append(chain.PeerCertificates, cert)
-		}
-	}
-	return hasName(m.cert.Leaf, m.certName("server")) && verifyChain(chain, m.outgoing, m.now()) == nil
-}
-
 // await waits until TLS is required, or no longer required. It returns false if ctx ends first.
 func (t *TLS) await(ctx context.Context, required bool) bool {
 	for m := t.load(); m.required() != required; m = t.load() {

@@ -11,6 +11,8 @@ var (
 			"or make them reachable at these addresses. " +
 			"If their data is lost, follow docs/operate/data.md#when-most-servers-are-lost-for-good",
 		Command: "consul operator raft list-peers -stale",
+
+		ExplainedBy: anywhere(ServerCertificateRejected),
 	})
 	ServersDown = define(Definition{
 		Code: "servers-down", Group: "servers", Severity: Error, Permission: ReadOperator,
@@ -18,6 +20,8 @@ var (
 		What:     "{down} of {all} servers are not responding: {servers}. The others still have a quorum",
 		Remedy:   "restart these servers, and remove those that will not return",
 		Command:  "consul operator raft list-peers -stale",
+
+		ExplainedBy: anywhere(ServerCertificateRejected),
 	})
 	ServerTrouble = define(Definition{
 		Code: "server-trouble", Group: "servers", Severity: Error, Cause: "server-trouble", Permission: ReadOperator,

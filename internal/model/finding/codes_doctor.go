@@ -98,6 +98,12 @@ var (
 		What:     "{request}: {error}",
 		Remedy:   "connect to a name in the certificate, or set -tls-server-name",
 	})
+	CertificateLacksUsage = defineLocal(Definition{
+		Code: "certificate-lacks-usage", Severity: Error,
+		Headline: "The certificate is not for a server",
+		What:     "{request}: the certificate lacks the extended key usage serverAuth",
+		Remedy:   "replace it with one that has serverAuth, and also clientAuth if the agent uses it for tls.internal_rpc",
+	})
 	PortWithoutTLS = defineLocal(Definition{
 		Code: "port-without-tls", Severity: Error,
 		What:   "{request}: no TLS on this port",
@@ -215,6 +221,15 @@ var (
 		Code: "leader-missing", Severity: Error,
 		What:   "{address} responds, but there is no leader",
 		Remedy: "check the server logs: a majority of the servers must be able to reach each other",
+
+		ExplainedBy: anywhere(ServerCertificateRejected),
+	})
+	ServerCertificateRejected = defineLocal(Definition{
+		Code: "server-certificate-rejected", Severity: Error,
+		Headline: "The servers reject the certificate of {address}",
+		What:     "the servers cannot work with {address}: its certificate (tls.internal_rpc) {fault}",
+		Remedy: "give that server a certificate like those of consul tls cert create -server, from a CA that all servers trust, " +
+			"and run consul reload there: see docs/operate/cluster.md#1-certificates-and-keys",
 	})
 	TokenSentUnencrypted = defineLocal(Definition{
 		Code: "token-sent-unencrypted", Severity: Warning,

@@ -240,6 +240,8 @@ func NewEmptyWorld(t testing.TB, change ...func(*Served)) *World {
 				PeeringStatus:    noStreams{}.Status,
 				History:          &attentionapi.History{},
 				Imports:          &attentionapi.ImportReports{Term: func() uint64 { return 1 }},
+
+				CertificateFaults: func(context.Context) []attentionapi.CertificateFault { return nil },
 			},
 			Node: localapi.API{
 				Events: newEvents(),

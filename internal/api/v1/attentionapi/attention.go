@@ -79,6 +79,8 @@ type API struct {
 
 	ProbeServers func(context.Context) []clusterdiag.ServerState // contacts every Raft peer; works on any server
 
+	CertificateFaults func(context.Context) []CertificateFault // of this server and the living others; works on any server
+
 	AcceptsPlaintext func() bool // whether the server port accepts plaintext
 
 	PeeringStatus func(id string) (peering.Status, bool) // of the stream of a peering
@@ -113,6 +115,9 @@ func (a *API) Subject() httpserver.Subject {
 			"operator.attention", a.attention, httpserver.NoNamespace),
 		httpserver.Get("/v1/operator/lasting-errors", httpserver.OnLeader, "operator:read", "operator.lasting_errors", a.lastingErrors),
 		httpserver.Get("/v1/operator/quorum", httpserver.OnServer, "operator:read", "operator.quorum", a.quorum),
+		httpserver.Get("/v1/operator/certificate-faults", httpserver.OnServer,
+			"none: no ACL permission is needed; servers that reject each other cannot verify tokens",
+			"operator.certificate_faults", a.certificateFaults, httpserver.NoNamespace),
 		httpserver.Get("/v1/operator/expirations", httpserver.OnLeader,
 			"token: any valid token is enough; the response lists the expiries that it may read and the permissions that it lacks",
 			"operator.expirations", a.expirations, httpserver.NoNamespace),

@@ -49,6 +49,8 @@ func healthyAPI(w *apitest.World) *attentionapi.API {
 		StreamEnds:       func() []proxycfg.StreamEnd { return nil },
 		History:          &attentionapi.History{},
 		Streams:          func(context.Context) ([]proxycfg.SyncStatus, bool) { return nil, true },
+
+		CertificateFaults: func(context.Context) []attentionapi.CertificateFault { return nil },
 	}
 }
 

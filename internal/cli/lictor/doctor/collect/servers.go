@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
@@ -22,14 +23,30 @@ func (c *Collector) readServers(ctx context.Context) {
 		return
 	}
 	s.Quorum = facts.Of(get[attentionapi.Quorum](ctx, c.Servers, "/v1/operator/quorum", url.Values{"stale": {""}}))
-	if s.LostQuorum() {
-		return
+	if !s.LostQuorum() {
+		s.Leader = facts.Of(c.leader(ctx))
 	}
-	trace := &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { s.Private = isPrivate(got.Conn.RemoteAddr()) }}
-	s.Leader = facts.Of(c.Servers.Client.Status().LeaderWithQueryOptions(queryOptions(httptrace.WithClientTrace(ctx, trace), "", "")))
+	if s.LostQuorum() || s.Responds() {
+		const path = "/v1/operator/certificate-faults"
+		s.CertificateFaults = facts.Of(get[[]attentionapi.CertificateFault](ctx, c.Servers, path, url.Values{"stale": {""}}))
+	}
 	if s.Up() {
 		s.Token = facts.Of(c.ownToken(ctx))
 	}
+}
+
+func (c *Collector) leader(ctx context.Context) (string, error) {
+	s := &c.Facts.Servers
+	trace := &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { s.Private = isPrivate(got.Conn.RemoteAddr()) }}
+	leader, err := c.Servers.Client.Status().LeaderWithQueryOptions(queryOptions(httptrace.WithClientTrace(ctx, trace), "", ""))
+
+	// A client agent that cannot reach the servers holds each request for seconds. So this one times out, and only the request for
+	// the quorum has the cause.
+	status, _ := errors.AsType[api.StatusError](s.Quorum.Err())
+	if status.Code >= http.StatusInternalServerError && errors.Is(err, context.DeadlineExceeded) {
+		return "", s.Quorum.Err()
+	}
+	return leader, err
 }
 
 func (c *Collector) ownToken(ctx context.Context) (facts.Token, error) {

@@ -26,6 +26,8 @@ type Servers struct {
 	TrustDomain Read[string]
 	Health      Read[*api.OperatorHealthReply]
 
+	CertificateFaults Read[[]attentionapi.CertificateFault]
+
 	GRPCPort           Read[int]  // with TLS; 0 if it is disabled
 	DemandsCertificate Read[bool] // at that port
 }

@@ -72,6 +72,8 @@ func Classify(err error) (finding.Code, finding.Values) {
 			return finding.PresentedCertificateExpired, finding.Values{"time": invalid.Cert.NotAfter.UTC().Format(time.RFC3339)}
 		}
 		return finding.PresentedCertificateEarly, finding.Values{"time": invalid.Cert.NotBefore.UTC().Format(time.RFC3339)}
+	case errors.As(err, &invalid) && invalid.Reason == x509.IncompatibleUsage:
+		return finding.CertificateLacksUsage, finding.Values{}
 	case errors.As(err, new(x509.HostnameError)):
 		return finding.CertificateForOtherName, values
 	case errors.As(err, new(tls.RecordHeaderError)), errors.Is(err, http.ErrSchemeMismatch):
