@@ -13,6 +13,9 @@ import (
 	"github.com/lictor/lictor/internal/model/taskrole"
 )
 
+// TokenOwner returns the owner of what consul-ecs controller stores for an ECS cluster when it has a management token.
+func TokenOwner(clusterARN string) string { return "controller of " + clusterARN }
+
 // planRemovals plans the removal of the owner's controllers that are no longer listed.
 func (c Controllers) planRemovals(ctx context.Context, p *planner) error {
 	partitions, _, err := p.client.Partitions().List(ctx, p.consistentRead(ctx))
@@ -50,7 +53,16 @@ func (c Controllers) planRemoval(ctx context.Context, p *planner, entry Controll
 	edit := func(m api.ACLAuthMethod) api.ACLAuthMethod { return c.withoutTrust(m, entry) }
 	if services != nil && asJSON(normalizeConfig(edit(*services).Config)) != asJSON(normalizeConfig(services.Config)) {
 		p.add(Update, "auth method", services.Name, []string{"ends the trust in task roles that came with " + entry.ClusterARN},
-			func(ctx context.Context) error { return p.rewriteMethod(ctx, *services, nil, edit) })
+			func(ctx context.Context) error {
+				if err := p.rewriteMethod(ctx, *services, nil, edit); err != nil {
+					return err
+				}
+				// No admin has removed this trust, so settings that have it may grant it again.
+				before, after := GrantsIn(*services, c.Owner), GrantsIn(edit(*services), c.Owner)
+				return forget(ctx, p.client, entry.Partition, func(g grant) bool {
+					return g.Owner == TokenOwner(entry.ClusterARN) || g.Owner == c.Owner && before[g] && !after[g]
+				})
+			})
 	}
 	deletions, err := c.resources(entry).PlanDestroy(ctx, p.client)
 	for _, change := range slices.Backward(deletions) {
@@ -65,7 +77,7 @@ func (c Controllers) planRemoval(ctx context.Context, p *planner, entry Controll
 // withoutTrust returns the auth method of tasks without what was stored for a removed controller: by itself while it had a
 // management token, and by the owner.
 func (c Controllers) withoutTrust(m api.ACLAuthMethod, removed Controller) api.ACLAuthMethod {
-	m = TaskRoles{Owner: "controller of " + removed.ClusterARN}.store(m)
+	m = TaskRoles{Owner: TokenOwner(removed.ClusterARN)}.store(m)
 	cluster, _ := ecsstatus.ParseCluster(removed.ClusterARN)
 	if c.RolePath == "" || cluster.Account == c.OwnAccount || slices.ContainsFunc(c.List, func(entry Controller) bool {
 		other, _ := ecsstatus.ParseCluster(entry.ClusterARN)

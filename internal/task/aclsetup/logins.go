@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/model/people"
+	"github.com/lictor/lictor/internal/model/setuprecord"
 	"github.com/lictor/lictor/internal/model/taskrole"
 )
 
@@ -32,6 +33,9 @@ type Logins struct {
 	StrictIfNew        bool     // without Strict
 	ServerID           string   // of the control plane, also for an auth method that is not strict
 	PublishedConsulECS []string // the owner's taskrole.WeakerRoles
+
+	// Record has the grants that are not added again. It may be nil.
+	Record setuprecord.Record `json:"-"`
 
 	// The settings of lictor setup.
 	StrictID      string // the server ID of strict auth methods; "" is the stored one, or else the trust domain
@@ -133,12 +137,15 @@ func (l Logins) Plan(ctx context.Context, client *api.Client, want api.ACLAuthMe
 			return nil, nil, err
 		}
 	}
-	edit := func(m api.ACLAuthMethod) api.ACLAuthMethod { return p.want.Logins.edit(strictnessOf(m), l.prepare(m)) }
-	if blocking, err = p.deniedTasks(ctx, l.prepare(*have), edit(*have)); err != nil {
+	prepare := func(m api.ACLAuthMethod) api.ACLAuthMethod { return l.remaining(m).prepare(m) }
+	edit := func(m api.ACLAuthMethod) api.ACLAuthMethod {
+		return p.want.Logins.remaining(m).edit(strictnessOf(m), prepare(m))
+	}
+	if blocking, err = p.deniedTasks(ctx, prepare(*have), edit(*have)); err != nil {
 		return nil, nil, err
 	}
 	if len(blocking) > 0 {
-		edit = l.prepare
+		edit = prepare
 	}
 	p.updateMethod(want, have, edit)
 	return p.list, blocking, nil
@@ -146,7 +153,7 @@ func (l Logins) Plan(ctx context.Context, client *api.Client, want api.ACLAuthMe
 
 // resolveLogins sets the default server ID. A new auth method beside a strict one is strict too: it admits the same roles.
 func (p *planner) resolveLogins(ctx context.Context) error {
-	if p.want.Logins == nil {
+	if p.want.Logins == nil || len(p.want.Methods) == 0 {
 		return nil
 	}
 	l, missing := *p.want.Logins, []string{}
@@ -180,6 +187,15 @@ func (p *planner) resolveLogins(ctx context.Context) error {
 		return nil
 	}
 	return p.resolveServerID(ctx, &l)
+}
+
+// ReadMethod returns the stored auth method, nil if there is none.
+func ReadMethod(ctx context.Context, client *api.Client, want api.ACLAuthMethod) (*api.ACLAuthMethod, error) {
+	have, err := (&planner{client: client}).readMethod(ctx, want)
+	if isMissingScope(err) {
+		return nil, nil
+	}
+	return have, err
 }
 
 // readMethod returns the stored auth method, nil if there is none.

@@ -33,6 +33,7 @@ const (
 const PlaceholderRole = "arn:aws:iam::000000000000:role/nobody"
 
 func (p *planner) methods(ctx context.Context) error {
+	rules := slices.Concat(p.want.Rules, p.want.MoreRules)
 	for _, want := range p.want.Methods {
 		have, err := p.readMethod(ctx, want)
 		if err != nil {
@@ -41,15 +42,14 @@ func (p *planner) methods(ctx context.Context) error {
 		if have == nil && p.want.OnlyLogins {
 			continue
 		}
-		rulesFirst := p.want.ShareMethods && slices.ContainsFunc(p.want.Rules, func(r api.ACLBindingRule) bool { return r.AuthMethod == want.Name })
+		rulesFirst := p.want.ShareMethods && slices.ContainsFunc(rules, func(r api.ACLBindingRule) bool { return r.AuthMethod == want.Name })
 		if have == nil {
 			if l := p.want.Logins; l != nil {
-				want = l.NewMethod(want)
+				want = l.remaining(want).NewMethod(want)
 			}
 			first := want
 			if rulesFirst {
 				first = withTrusted(want, []string{PlaceholderRole})
-				p.untrusted[want.Name] = true
 				p.trust = append(p.trust, func() { p.addTrusted(want, &first, want) })
 			}
 			p.addCreate("auth method", want.Name, func(ctx context.Context) error {
@@ -64,9 +64,6 @@ func (p *planner) methods(ctx context.Context) error {
 			})
 			continue
 		}
-		if p.onlyMissing {
-			continue
-		}
 		if !p.want.ShareMethods {
 			p.updateMethod(want, have, p.merge(want))
 			continue
@@ -74,7 +71,6 @@ func (p *planner) methods(ctx context.Context) error {
 		next := shareMethod(*have, want)
 		if rulesFirst {
 			_, trusted := configList(have.Config, boundARNs)
-			p.untrusted[want.Name] = slices.Contains(trusted, PlaceholderRole)
 			first := withTrusted(next, trusted)
 			p.updateMethod(want, have, func(now api.ACLAuthMethod) api.ACLAuthMethod { return withTrustedOf(shareMethod(now, want), now) })
 			p.trust = append(p.trust, func() { p.addTrusted(want, &first, next) })
@@ -197,7 +193,7 @@ func shareMethod(have, want api.ACLAuthMethod) api.ACLAuthMethod {
 		_, more := configList(want.Config, name)
 		union := slices.Compact(slices.Sorted(slices.Values(slices.Concat(there, more))))
 		union = slices.DeleteFunc(union, func(text string) bool { return text == PlaceholderRole })
-		if !slices.Equal(union, slices.Sorted(slices.Values(there))) {
+		if len(union) > 0 && !slices.Equal(union, slices.Sorted(slices.Values(there))) {
 			have.Config[key] = union
 		}
 	}

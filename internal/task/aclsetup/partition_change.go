@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/model/setuprecord"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -75,12 +76,26 @@ func (names PlanePartitions) Plan(ctx context.Context, client *api.Client) ([]Ch
 		if err != nil {
 			return nil, err
 		}
-		if have == nil {
-			continue
+		if have != nil {
+			p.updateMethod(want, have, func(m api.ACLAuthMethod) api.ACLAuthMethod {
+				return Logins{Owner: moduleOwner}.withWeakerRoles(strictnessOf(m).WeakerRoles, TaskRoles{Owner: moduleOwner}.store(m))
+			})
 		}
-		p.updateMethod(want, have, func(m api.ACLAuthMethod) api.ACLAuthMethod {
-			return Logins{Owner: moduleOwner}.withWeakerRoles(strictnessOf(m).WeakerRoles, TaskRoles{Owner: moduleOwner}.store(m))
-		})
+		if err := p.forgetModule(ctx, partition.Name); err != nil {
+			return nil, err
+		}
 	}
 	return p.list, nil
+}
+
+// forgetModule plans that the control plane grants its trust again if its settings return to a partition.
+func (p *planner) forgetModule(ctx context.Context, partition string) error {
+	record, err := ReadRecord(ctx, p.client, partition)
+	ofModule := func(g grant) bool { return g.Owner == moduleOwner && g.Kind != setuprecord.Started }
+	if record.Contains(ofModule) {
+		p.add(Update, "policy", setuprecord.PolicyName(partition), nil, func(ctx context.Context) error {
+			return forget(ctx, p.client, partition, ofModule)
+		})
+	}
+	return err
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/model/reason"
+	"github.com/lictor/lictor/internal/model/setuprecord"
 )
 
 // Resources are the wanted objects. Objects are identified by name, and binding rules by auth method, bind type and
@@ -42,6 +43,8 @@ type Resources struct {
 	// can share an auth method. Existing binding rules of the method are kept. New ARNs are trusted after all binding
 	// rules were created: an earlier login would get a token without some permissions.
 	ShareMethods bool
+
+	record setuprecord.Record // see Remaining
 }
 
 // Action is the kind of a change.
@@ -77,26 +80,19 @@ func (c Change) Apply(ctx context.Context) error {
 
 // planner builds the plan for a cluster.
 type planner struct {
-	client    *api.Client
-	want      Resources
-	list      []Change
-	untrusted map[string]bool // auth methods without an existing trusted role
-	trust     []func()        // functions that plan the trusted ARNs of auth methods
-
-	onlyMissing bool // see PlanMissing
+	client *api.Client
+	want   Resources
+	list   []Change
+	trust  []func() // functions that plan the trusted ARNs of auth methods
 }
 
 // Plan returns the necessary changes, in the order to apply them; empty if there are none.
 func (r Resources) Plan(ctx context.Context, client *api.Client) ([]Change, error) {
-	p := &planner{client: client, want: r, untrusted: map[string]bool{}}
-	return p.run(ctx,
+	p := &planner{client: client, want: r}
+	for _, step := range []func(context.Context) error{
 		p.partition, p.policies, p.roles, p.resolveLogins, p.methods, p.bindingRules,
 		p.trustRoles, p.deleteObsolete, p.taskRoles, p.anonymous,
-	)
-}
-
-func (p *planner) run(ctx context.Context, steps ...func(context.Context) error) ([]Change, error) {
-	for _, step := range steps {
+	} {
 		if err := step(ctx); err != nil {
 			return nil, err
 		}
@@ -147,6 +143,8 @@ func IsMissing(err error) bool {
 	var status api.StatusError
 	return errors.As(err, &status) && status.Code == http.StatusNotFound || reason.Is(err, reason.ACLObjectNotFound)
 }
+
+func isMissingScope(err error) bool { return reason.Is(err, reason.ScopeNotFound) }
 
 func (p *planner) partition(ctx context.Context) error {
 	want := p.want.Partition
@@ -213,11 +211,7 @@ func (p *planner) policy(ctx context.Context, want api.ACLPolicy) error {
 
 // partitionIsNew reports whether the plan creates the partition, so that reads in it fail.
 func (p *planner) partitionIsNew(name string) bool {
-	return name != "" && p.creates("partition", name)
-}
-
-func (p *planner) creates(kind, name string) bool {
-	return slices.ContainsFunc(p.list, func(c Change) bool { return c.Action == Create && c.Kind == kind && c.Name == name })
+	return name != "" && slices.ContainsFunc(p.list, func(c Change) bool { return c.Action == Create && c.Kind == "partition" && c.Name == name })
 }
 
 func (p *planner) roles(ctx context.Context) error {
@@ -237,15 +231,14 @@ func (p *planner) roles(ctx context.Context) error {
 			})
 			continue
 		}
-		if p.want.KeepPolicies && len(have.Policies) > 0 {
+		// A recorded role has links left to plan only if an admin has asked for them.
+		restoresLinks := p.want.record[setuprecord.RoleIn(want.Namespace, want.Name)]
+		if p.want.KeepPolicies && len(have.Policies) > 0 && !restoresLinks {
 			continue
 		}
 		var d details
 		for _, link := range want.Policies {
-			if p.onlyMissing && !p.creates("policy", link.Name) {
-				continue // an operator has detached it
-			}
-			if !slices.ContainsFunc(have.Policies, func(l *api.ACLLink) bool { return l.Name == link.Name }) {
+			if !hasLink(have.Policies, link.Name) {
 				d = append(d, fmt.Sprintf("policy %q will be attached", link.Name))
 				have.Policies = append(have.Policies, link)
 			}
@@ -268,8 +261,11 @@ func (p *planner) bindingRules(ctx context.Context) error {
 			return fmt.Errorf("failed to list binding rules of %q: %w", want.AuthMethod, err)
 		}
 		list = p.removeDuplicates(list, want)
-		keep := p.want.ShareMethods || p.want.KeepRulesOf == want.AuthMethod
-		if keep && len(list) > 0 && n < len(p.want.Rules) && !p.untrusted[want.AuthMethod] {
+		if p.want.ShareMethods {
+			p.shareRule(want, list)
+			continue
+		}
+		if p.want.KeepRulesOf == want.AuthMethod && len(list) > 0 && n < len(p.want.Rules) {
 			continue // an operator has decided what logins grant, which may be less
 		}
 		i := slices.IndexFunc(list, func(r *api.ACLBindingRule) bool { return sameRule(r, want) && r.Selector == want.Selector })
@@ -382,7 +378,7 @@ func (p *planner) anonymous(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("failed to read the anonymous token: %w", err)
 	}
-	if slices.ContainsFunc(token.Policies, func(l *api.ACLLink) bool { return l.Name == want.Name }) {
+	if hasLink(token.Policies, want.Name) {
 		return nil
 	}
 	keep := p.want.KeepPolicies

@@ -11,6 +11,7 @@ import (
 
 	"github.com/lictor/lictor/internal/model/authmethod"
 	"github.com/lictor/lictor/internal/model/people"
+	"github.com/lictor/lictor/internal/model/setuprecord"
 	"github.com/lictor/lictor/internal/model/taskrole"
 )
 
@@ -23,6 +24,8 @@ type TaskRoles struct {
 	OnlyList bool
 	// KeepList leaves the stored Roles.
 	KeepList bool
+	// Record has the grants that are not added again. It may be nil.
+	Record setuprecord.Record
 }
 
 // next returns the trust that replaces the owner's stored one.
@@ -79,15 +82,18 @@ func (p *planner) taskRoles(ctx context.Context) error {
 			return err
 		}
 		var owners map[string]taskrole.Trust
+		next := *t
 		if have != nil {
+			next = t.remaining(*have)
 			if owners, err = ownersOf(have.Config); err != nil {
 				return fmt.Errorf("auth method %q: %w", want.Name, err)
 			}
 		} else if !slices.ContainsFunc(p.list, func(c Change) bool { return c.Kind == "auth method" && c.Name == want.Name }) {
 			continue
 		}
-		if d := t.details(owners); len(d) > 0 {
-			p.add(Update, "auth method", want.Name, d, func(ctx context.Context) error { return p.rewriteMethod(ctx, want, nil, t.store) })
+		if d := next.details(owners); len(d) > 0 {
+			edit := func(m api.ACLAuthMethod) api.ACLAuthMethod { return t.remaining(m).store(m) }
+			p.add(Update, "auth method", want.Name, d, func(ctx context.Context) error { return p.rewriteMethod(ctx, want, nil, edit) })
 		}
 	}
 	return nil
@@ -223,7 +229,7 @@ func (p *planner) lostTrust(m *api.ACLAuthMethod) (d details) {
 	owners, _ := ownersOf(m.Config) // an unreadable method can be deleted too
 	for _, owner := range slices.Sorted(maps.Keys(owners)) {
 		if p.want.TaskRoles == nil || owner != p.want.TaskRoles.Owner {
-			d = append(d, "also ends the logins of the roles that "+owner+" admits, until that restarts")
+			d = append(d, "also ends the logins of the roles that "+owner+" admits, until you run lictor setup -repair")
 		}
 	}
 	return d

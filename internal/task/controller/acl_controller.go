@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"flag"
-	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -47,11 +45,9 @@ type controller struct {
 	clusterARN string
 	rolePath   string // path of the trusted IAM roles, without leading and trailing slash; "" trusts all
 	partition  string // "" without partitions
-	repaired   bool   // nothing left to repair; see repairConflicts
-	domain     string // trust domain of the servers; "" if unknown or without a mesh CA
 
-	// methodsCreated is the highest CreateIndex that detectNewMethods has seen.
-	methodsCreated uint64
+	// removed describes the grants that an admin has removed, as they were last logged.
+	removed []string
 
 	nodeAddress string           // of the ECS cluster's node in the catalog
 	logins      *aclsetup.Logins // nil unless embedded
@@ -118,7 +114,7 @@ func (c *controller) control(ctx context.Context, env *command.Env) error {
 	if c.logsIn() {
 		return c.runLoggedIn(ctx)
 	}
-	c.taskRoles = aclsetup.TaskRoles{Owner: "controller of " + c.clusterARN, Trust: withCluster(trust, c.clusterARN, c.rolePath)}
+	c.taskRoles = aclsetup.TaskRoles{Owner: aclsetup.TokenOwner(c.clusterARN), Trust: withCluster(trust, c.clusterARN, c.rolePath)}
 	if c.Config == nil { // both commands can run in one ECS cluster
 		c.taskRoles.Owner = "acl-" + c.taskRoles.Owner
 	}
@@ -129,11 +125,27 @@ func (c *controller) setUpAndRun(ctx context.Context) error {
 	if err := c.setUpFirst(ctx); err != nil && ctx.Err() == nil {
 		return err
 	}
-	if err := c.applied(errors.Join(c.syncTaskRoles(ctx), c.syncLogins(ctx))); err != nil && ctx.Err() == nil {
+	c.warnOfNamespaceRule(ctx)
+	if err := c.applied(c.syncMethods(ctx)); err != nil && ctx.Err() == nil {
 		c.Log.Error("the auth method is not up to date; retrying", logging.Err, err)
 	}
 	c.run(ctx)
 	return nil
+}
+
+// syncMethods applies the settings that follow setUp, and checks that tasks can log in. An error of the check comes first, since it
+// has a repair and a report is cut short.
+func (c *controller) syncMethods(ctx context.Context) error {
+	err := errors.Join(c.syncTaskRoles(ctx), c.syncLogins(ctx))
+	return errors.Join(c.checkRemoved(ctx), err)
+}
+
+// command returns the name of the command that c runs, or that it stands for.
+func (c *controller) command() string {
+	if c.Config == nil {
+		return "acl-controller"
+	}
+	return "controller"
 }
 
 // applied passes the result of applying the settings to onApply, and returns it.
@@ -151,6 +163,9 @@ func (c *controller) setUpFirst(ctx context.Context) error {
 	var since time.Time
 	return retry.Do(ctx, c.Log, "failed to set up ACLs", func(ctx context.Context) error {
 		err := c.setUp(ctx)
+		if err == nil && c.Config != nil {
+			err = c.registerNode(ctx)
+		}
 		if err != nil {
 			err = c.applied(err)
 		}
@@ -197,81 +212,8 @@ func (c *controller) connect(ctx context.Context) error {
 	return err
 }
 
-// setUp creates missing objects for logins.
-func (c *controller) setUp(ctx context.Context) error {
-	var self map[string]map[string]any
-	if _, err := c.consul.Raw().Query("/v1/agent/self", &self, (&api.QueryOptions{}).WithContext(ctx)); err != nil {
-		return fmt.Errorf("failed to read the configuration of the servers: %w", err)
-	}
-	want := c.resources()
-	if !isPrimary(self) {
-		want.AnonymousReads = nil
-	}
-	plan, err := want.Plan(ctx, c.consul)
-	if err != nil {
-		return err
-	}
-	if err := c.apply(ctx, plan); err != nil {
-		return err
-	}
-	if err := c.enableNamespaces(ctx); err != nil || c.Config == nil {
-		return err
-	}
-	return c.registerNode(ctx)
-}
-
-// checkTrustDomain runs setUp again if the trust domain has changed: the servers were rebuilt without data, so all objects for
-// logins are missing.
-func (c *controller) checkTrustDomain(ctx context.Context) error {
-	roots, _, err := c.consul.Agent().ConnectCARoots((&api.QueryOptions{}).WithContext(ctx))
-	if err != nil || roots.TrustDomain == c.domain {
-		return nil // there is no trust domain without a mesh CA
-	}
-	if c.domain != "" {
-		c.Log.Warn("the servers lost their data; recreating the ACL resources that tasks need")
-		if err := c.setUp(ctx); err != nil {
-			return err
-		}
-		c.methodsCreated = 0
-		c.repaired = false
-	}
-	c.domain = roots.TrustDomain
-	return nil
-}
-
-// repairConflicts repairs conflicts between controllers that start at the same time. It adds this account again to
-// overwritten auth methods, and removes duplicate binding rules. The repair ends after a run without changes: a later
-// removal of the account was made by an operator.
-func (c *controller) repairConflicts(ctx context.Context) error {
-	if c.repaired {
-		return nil
-	}
-	want := c.resources()
-	plan, err := aclsetup.Resources{Methods: want.Methods, ShareMethods: true}.Plan(ctx, c.consul)
-	if err != nil {
-		return err
-	}
-	duplicates, err := want.Duplicates(ctx, c.consul)
-	if err != nil {
-		return err
-	}
-	plan = append(plan, duplicates...)
-	c.repaired = len(plan) == 0
-	return c.apply(ctx, slices.DeleteFunc(plan, func(change aclsetup.Change) bool { return change.Action == aclsetup.Create }))
-}
-
 func (c *controller) apply(ctx context.Context, plan []aclsetup.Change) error {
 	return aclsetup.Apply(ctx, plan, func(change aclsetup.Change) { c.Log.Info("applied ACL change", "change", change.String()) })
-}
-
-// isPrimary reports whether the servers belong to the primary datacenter, where ACLs are written.
-func isPrimary(self map[string]map[string]any) bool {
-	own := self["Config"]["Datacenter"]
-	primary := self["Config"]["PrimaryDatacenter"]
-	if primary == nil {
-		primary = self["DebugConfig"]["PrimaryDatacenter"]
-	}
-	return primary == nil || primary == "" || own == primary
 }
 
 // run deletes tokens and services of stopped tasks and maintains the objects for logins, until ctx is done.
@@ -298,7 +240,8 @@ func (c *controller) run(ctx context.Context) {
 // round does the controller's work once, and logs its error.
 func (c *controller) round(ctx context.Context) (err error) {
 	if c.login == nil {
-		err = c.applied(errors.Join(c.checkTrustDomain(ctx), c.restoreACLs(ctx), c.restoreNode(ctx), c.syncTaskRoles(ctx), c.syncLogins(ctx)))
+		err = errors.Join(c.setUp(ctx), c.restoreNode(ctx))
+		err = c.applied(errors.Join(c.syncMethods(ctx), err))
 	}
 	if c.tasks != nil {
 		err = errors.Join(err, c.reconcile(ctx))

@@ -8,7 +8,9 @@ import (
 
 // resources returns the ACL objects for logins of tasks.
 func (c *controller) resources() aclsetup.Resources {
-	t := aclsetup.Tasks{Names: aclsetup.Names{}.OrDefault(), Partition: c.partition, Trusted: []string{pathARN(c.clusterARN, c.rolePath)}}
+	// The controllers of the control plane are one owner, so each has to want the paths of all.
+	paths := withCluster(c.taskRoles.Trust, c.clusterARN, c.rolePath).KeepBound
+	t := aclsetup.Tasks{Names: aclsetup.Names{}.OrDefault(), Partition: c.partition, Trusted: paths}
 	services := t.ServiceMethod()
 	services.Config["IAMEntityTags"] = []string{aclsetup.TagServiceName, aclsetup.TagNamespace}
 	if c.partition != "" {
@@ -17,7 +19,7 @@ func (c *controller) resources() aclsetup.Resources {
 	r := aclsetup.Resources{
 		Methods:        []api.ACLAuthMethod{services},
 		Rules:          []api.ACLBindingRule{t.ServiceRule()},
-		AnonymousReads: &api.ACLPolicy{Name: "anonymous-token-policy", Description: "Anonymous token Policy", Rules: c.anonymousRules()},
+		AnonymousReads: new(c.anonymousPolicy()),
 		Logins:         c.logins,
 		KeepPolicies:   true,
 		ShareMethods:   true,
@@ -40,6 +42,15 @@ func (c *controller) resources() aclsetup.Resources {
 		}
 	}
 	return r
+}
+
+// withoutPartition returns a controller for the objects that c has without the setting partition.
+func (c *controller) withoutPartition() *controller {
+	return &controller{Env: c.Env, clusterARN: c.clusterARN, rolePath: c.rolePath, taskRoles: c.taskRoles, logins: c.logins}
+}
+
+func (c *controller) anonymousPolicy() api.ACLPolicy {
+	return api.ACLPolicy{Name: "anonymous-token-policy", Description: "Anonymous token Policy", Rules: c.anonymousRules()}
 }
 
 func (c *controller) anonymousRules() string {

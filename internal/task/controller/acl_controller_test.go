@@ -18,7 +18,6 @@ import (
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/ecsstatus"
 	"github.com/lictor/lictor/internal/model/tenancy"
-	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 	"github.com/lictor/lictor/internal/task/serverlink"
 	"github.com/lictor/lictor/internal/task/taskenv"
@@ -133,72 +132,6 @@ func TestController_Flags(t *testing.T) {
 		code := command.Run(t.Context(), w.Env("", nil), root(), append([]string{"acl-controller"}, strings.Fields(tc.args)...))
 		if code != 1 || !strings.Contains(w.Log.String(), tc.want) {
 			t.Errorf("%s: exit code %d, %s", tc.args, code, w.Log)
-		}
-	}
-}
-
-// Accounts share the auth methods. A controller with an outdated copy removes the account of another controller.
-func TestController_ConcurrentStart(t *testing.T) {
-	w := tasktest.New(t)
-	methods := map[string]any{}
-	w.Answer = func(r *http.Request, body string) (int, any) {
-		name := r.URL.Path[strings.LastIndexByte(r.URL.Path, '/')+1:]
-		if r.Method == http.MethodPut {
-			var method map[string]any
-			if err := json.Unmarshal([]byte(body), &method); err != nil {
-				t.Error(err)
-			}
-			name = method["Name"].(string)
-			methods[name] = method
-		}
-		if methods[name] == nil {
-			return 404, "ACL not found"
-		}
-		return 200, methods[name]
-	}
-	consul, err := serverlink.NewClient(api.DefaultConfig())
-	if err != nil {
-		t.Fatal(err)
-	}
-	var both []*controller
-	var plans [][]aclsetup.Change
-	for _, account := range []string{"111111111111", "222222222222"} {
-		c := &controller{Env: taskenv.Env{Log: w.Logger()}, consul: consul, clusterARN: strings.Replace(clusterARN, "123456789012", account, 1)}
-		if err := c.repairConflicts(t.Context()); err != nil || len(methods) != 0 {
-			t.Fatalf("methods that nobody has made: %v, %v", methods, err)
-		}
-		plan, err := aclsetup.Resources{Methods: c.resources().Methods, ShareMethods: true}.Plan(t.Context(), consul)
-		if err != nil {
-			t.Fatal(err)
-		}
-		both, plans = append(both, c), append(plans, plan)
-	}
-	for i, c := range both {
-		if err := c.apply(t.Context(), plans[i]); err != nil {
-			t.Fatal(err)
-		}
-	}
-	pass := func() {
-		for _, c := range both {
-			if err := c.repairConflicts(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	pass()
-	for name, method := range methods {
-		if text := fmt.Sprint(method); !strings.Contains(text, "111111111111") || !strings.Contains(text, "222222222222") {
-			t.Errorf("%s: %s", name, text)
-		}
-	}
-	pass() // both have read the methods again
-	for _, method := range methods {
-		method.(map[string]any)["Config"].(map[string]any)["BoundIAMPrincipalARNs"] = []any{"arn:aws:iam::222222222222:role/*"}
-	}
-	pass()
-	for name, method := range methods {
-		if text := fmt.Sprint(method); strings.Contains(text, "111111111111") {
-			t.Errorf("%s trusts an account again that an operator has taken away: %s", name, text)
 		}
 	}
 }

@@ -65,27 +65,3 @@ func (c *controller) namespaces(ctx context.Context) ([]string, error) {
 	}
 	return names, nil
 }
-
-// ensureNamespaces creates the namespaces in the tags of running tasks, with a policy for reading the services of other
-// namespaces. Tags are used only with partitions.
-func (c *controller) ensureNamespaces(ctx context.Context, have []string) error {
-	if c.partition == "" {
-		return nil
-	}
-	var failed []error
-	for _, namespace := range have {
-		failed = append(failed, c.ensureGatewayRole(ctx, namespace))
-	}
-	err := c.createNamespaces(ctx, have, func(name string) error {
-		defaults := &api.NamespaceACLConfig{PolicyDefaults: []api.ACLLink{{Name: ecsstatus.CrossNamespacePolicy}}}
-		ns := &api.Namespace{Name: name, Partition: c.partition, ACLs: defaults}
-		if _, _, err := c.consul.Namespaces().Create(ns, (&api.WriteOptions{Partition: c.partition}).WithContext(ctx)); err != nil {
-			return err
-		}
-		return c.ensureGatewayRole(ctx, name)
-	})
-	if c.logins == nil { // the embedded controller has a binding rule instead
-		failed = append(failed, aclsetup.LinkCrossNamespacePolicy(ctx, c.consul, c.partition))
-	}
-	return errors.Join(append(failed, err)...)
-}

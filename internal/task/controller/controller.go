@@ -6,13 +6,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/errs"
-	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/internal/task/taskenv"
 )
@@ -106,26 +104,6 @@ func (c *controller) gatewayRoles() []api.ACLRole {
 		all = append(all, role)
 	}
 	return all
-}
-
-// ensureGatewayRole creates the role for terminating gateways in a namespace. A login grants only roles in the
-// namespace of the token, and a terminating gateway needs service:write and intentions:read for its linked services.
-// Operators add these permissions to the role. Other gateways only read services, which the policy
-// cross-namespace-read permits.
-func (c *controller) ensureGatewayRole(ctx context.Context, namespace string) error {
-	if c.Config == nil || namespace == tenancy.DefaultName {
-		return nil
-	}
-	role := c.gatewayRoles()[slices.IndexFunc(c.gateways(), func(g gatewayKind) bool { return g.kind == terminatingGateway })]
-	role.Namespace = namespace
-	plan, err := aclsetup.Resources{Roles: []api.ACLRole{role}, KeepPolicies: true}.Plan(ctx, c.consul)
-	if err == nil {
-		err = c.apply(ctx, plan)
-	}
-	if err != nil {
-		return fmt.Errorf("failed to set up the ACL role for terminating gateways in namespace %q: %w", namespace, err)
-	}
-	return nil
 }
 
 func gatewayRole(kind string) string { return "consul-ecs-" + kind + "-role" }

@@ -2,9 +2,13 @@ package controller
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/model/setuprecord"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 )
 
@@ -15,10 +19,7 @@ func (c *controller) syncLogins(ctx context.Context) error {
 	if c.logins == nil {
 		return nil
 	}
-	plan, blocking, err := c.logins.Plan(ctx, c.consul, c.resources().Methods[0])
-	if err == nil {
-		err = c.apply(ctx, plan)
-	}
+	blocking, err := c.storeLogins(ctx)
 	if err != nil {
 		return fmt.Errorf("failed to apply strict, server_id and published_consul_ecs: %w", err)
 	}
@@ -27,4 +28,33 @@ func (c *controller) syncLogins(ctx context.Context) error {
 			len(blocking), strings.Join(blocking[:min(len(blocking), maxNamedTasks)], "; "), aclsetup.DeniedAdvice)
 	}
 	return nil
+}
+
+// storeLogins returns the running tasks that keep the auth method from becoming strict.
+func (c *controller) storeLogins(ctx context.Context) (blocking []string, err error) {
+	logins := *c.logins
+	logins.Record, err = c.openRecord(ctx)
+	if err != nil {
+		return nil, err
+	}
+	want := c.resources().Methods[0]
+	have, err := aclsetup.ReadMethod(ctx, c.consul, want)
+	if err != nil {
+		return nil, err
+	}
+	plan, blocking, err := logins.Plan(ctx, c.consul, want)
+	if err != nil {
+		return nil, err
+	}
+
+	err = c.apply(ctx, plan)
+	wanted := c.loginGrants(have)
+	return blocking, errors.Join(err, c.recordInPlace(ctx, logins.Record, wanted, setuprecord.Weaker, setuprecord.ServerID, setuprecord.NotStrict))
+}
+
+func (c *controller) loginGrants(have *api.ACLAuthMethod) []setuprecord.Grant {
+	if c.logins == nil {
+		return nil
+	}
+	return c.logins.Grants(aclsetup.DefaultServiceMethod, have)
 }

@@ -75,7 +75,7 @@ func (c *controller) createNamespaces(ctx context.Context, have []string, create
 			if err := create(name); err != nil {
 				failed = append(failed, fmt.Errorf("failed to create namespace %q: %w", name, err))
 			} else {
-				c.Log.Info("namespace created", "namespace", name)
+				c.Log.Info("namespace created or recorded", "namespace", name)
 			}
 		}
 	}

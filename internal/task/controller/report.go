@@ -41,11 +41,8 @@ func (c *controller) report(ctx context.Context, roundErr error) {
 	}
 	loops := ecsstatus.CrashLoops(c.failures, time.Now())
 	report := ecsstatus.Report{
-		Cluster: c.clusterARN, Command: "controller",
+		Cluster: c.clusterARN, Command: c.command(),
 		CrashLoops: loops[:min(len(loops), ecsstatus.MaxCrashLoops)], Failures: ecsstatus.Latest(c.failures),
-	}
-	if c.Config == nil {
-		report.Command = "acl-controller"
 	}
 	if roundErr != nil {
 		report.Error = ecsstatus.Shorten(roundErr.Error())

@@ -2,12 +2,14 @@ package controller
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws/arn"
 
+	"github.com/lictor/lictor/internal/model/setuprecord"
 	"github.com/lictor/lictor/internal/model/taskrole"
 )
 
@@ -33,16 +35,33 @@ func withCluster(t taskrole.Trust, clusterARN, path string) taskrole.Trust {
 	return t
 }
 
-// syncTaskRoles stores the controller's trust by tags and by list. It runs in every round, so that a removed role does not return
-// with a restored snapshot or the late write of a former controller. It is not part of setUp: servers reject it during an
-// upgrade, which must not delay the cleanup.
+// syncTaskRoles stores the controller's trust by tags and by list. It adds each entry once, but removes in every round, so that a
+// removed role does not return with a restored snapshot or the late write of a former controller. It is not part of setUp: servers
+// reject it during an upgrade, which must not delay the cleanup.
 func (c *controller) syncTaskRoles(ctx context.Context) error {
-	plan, err := c.taskRoles.Plan(ctx, c.consul, c.resources().Methods)
-	if err == nil {
-		err = c.apply(ctx, plan)
-	}
-	if err != nil {
+	if err := c.storeTaskRoles(ctx); err != nil {
 		return fmt.Errorf("failed to apply %s and %s: %w", taskrole.ClusterVariable, taskrole.RolesVariable, err)
 	}
 	return nil
+}
+
+func (c *controller) storeTaskRoles(ctx context.Context) (err error) {
+	roles := c.taskRoles
+	roles.Record, err = c.openRecord(ctx)
+	if err != nil {
+		return err
+	}
+	plan, err := roles.Plan(ctx, c.consul, c.resources().Methods)
+	if err != nil {
+		return err
+	}
+	err = c.apply(ctx, plan)
+	return errors.Join(err, c.recordInPlace(ctx, roles.Record, c.taskRoleGrants(), setuprecord.Tagged, setuprecord.Listed))
+}
+
+func (c *controller) taskRoleGrants() (grants []setuprecord.Grant) {
+	for _, method := range c.resources().Methods {
+		grants = append(grants, c.taskRoles.Grants(method.Name)...)
+	}
+	return grants
 }

@@ -127,3 +127,31 @@ func TestCreateNamespace_FixedDefaults(t *testing.T) {
 		}
 	}
 }
+
+func TestCreateNamespace_DeletedStaysDeleted(t *testing.T) {
+	w, a := newAPI(t)
+	caller, admin := controllerOf(w, own), acl.Caller{Authorizer: acl.AllowAll()}
+	w.Policy(tenancy.Default, ecsstatus.CrossNamespacePolicy, "")
+	shop := w.In("default", "shop") // from before there was a record
+	role := func() *acl.Role {
+		return apitest.Must(w.State.Read().RoleByName(nil, shop, ecsstatus.TerminatingGatewayRole))(t)
+	}
+	if err := a.CreateNamespace(t.Context(), caller, own, "shop"); err != nil {
+		t.Fatal(err)
+	}
+
+	if err := w.Roles.Delete(t.Context(), admin, shop, role().ID); err != nil {
+		t.Fatal(err)
+	}
+	if err := a.CreateNamespace(t.Context(), caller, own, "shop"); err != nil || role() != nil {
+		t.Errorf("SAFETY: CreateNamespace() = %v, and the deleted role is %v, want neither", err, role())
+	}
+
+	if err := w.Spaces.Delete(t.Context(), admin, "default", "shop"); err != nil {
+		t.Fatal(err)
+	}
+	err := a.CreateNamespace(t.Context(), caller, own, "shop")
+	if !strings.Contains(fmt.Sprint(err), "lictor setup -repair") || w.State.Read().CheckScope(shop) == nil {
+		t.Errorf("SAFETY: CreateNamespace() = %v for a deleted namespace, want the repair and no namespace", err)
+	}
+}

@@ -1,14 +1,20 @@
 package controllerapi
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/uuid"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/ecsstatus"
+	"github.com/lictor/lictor/internal/model/setuprecord"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -16,14 +22,15 @@ const maxNamespaces = 256 // that one controller has created
 
 // readyNamespaces returns the namespaces for which CreateNamespace has nothing to do.
 func (c Cluster) readyNamespaces(tx *state.Tx) ([]string, error) {
+	_, record, err := c.record(tx)
+	if err != nil {
+		return nil, err
+	}
 	all, err := tx.Namespaces(nil, c.Partition)
 	names := []string{}
 	for _, n := range all {
-		role, err := tx.RoleByName(nil, n.Scope(), ecsstatus.TerminatingGatewayRole)
-		if err != nil {
-			return nil, err
-		}
-		if role != nil && n.DeletedAt == nil {
+		namespace, role := setuprecord.OfNamespace(n.Name)
+		if record[namespace] && record[role] && n.DeletedAt == nil {
 			names = append(names, n.Name)
 		}
 	}
@@ -31,7 +38,7 @@ func (c Cluster) readyNamespaces(tx *state.Tx) ([]string, error) {
 }
 
 // CreateNamespace creates a namespace with the default policy ecsstatus.CrossNamespacePolicy, and in it the empty role for
-// terminating gateways. What exists is not changed.
+// terminating gateways. What exists is not changed, and what an admin has deleted since an earlier call stays deleted.
 func (a *API) CreateNamespace(ctx context.Context, caller acl.Caller, c Cluster, name string) error {
 	if err := a.authorize(caller, c); err != nil {
 		return err
@@ -43,6 +50,15 @@ func (a *API) CreateNamespace(ctx context.Context, caller acl.Caller, c Cluster,
 	a.creating.Lock()
 	defer a.creating.Unlock()
 	tx, server := a.Store.Read(), acl.Caller{Authorizer: acl.AllowAll()}
+	_, record, err := c.record(tx)
+	if err != nil {
+		return err
+	}
+	namespaceGrant, roleGrant := setuprecord.OfNamespace(name)
+	if record[namespaceGrant] && tx.CheckScope(c.in(name)) != nil {
+		return errs.New(errs.Invalid, setuprecord.NamespaceDeleted(c.Partition, name))
+	}
+
 	n, err := c.newNamespace(tx, name)
 	if n != nil {
 		_, err = a.Namespaces.Set(ctx, server, "", *n, new(uint64))
@@ -50,11 +66,48 @@ func (a *API) CreateNamespace(ctx context.Context, caller acl.Caller, c Cluster,
 	if err != nil {
 		return err
 	}
-	if role, err := tx.RoleByName(nil, c.in(name), ecsstatus.TerminatingGatewayRole); role != nil || err != nil {
+	role, err := tx.RoleByName(nil, c.in(name), ecsstatus.TerminatingGatewayRole)
+	if err == nil && role == nil && !record[roleGrant] {
+		_, err = a.Roles.Create(ctx, server, acl.Role{
+			Name: ecsstatus.TerminatingGatewayRole, Description: "Tasks on ECS that are Terminating gateways", Scope: c.in(name),
+		})
+	}
+	if err != nil {
 		return err
 	}
-	_, err = a.Roles.Create(ctx, server, acl.Role{
-		Name: ecsstatus.TerminatingGatewayRole, Description: "Tasks on ECS that are Terminating gateways", Scope: c.in(name),
+	return a.addToRecord(ctx, c, namespaceGrant, roleGrant)
+}
+
+// record returns what controllers have granted in the partition, and the policy for it, which may not be stored yet.
+func (c Cluster) record(tx *state.Tx) (acl.Policy, setuprecord.Record, error) {
+	name := setuprecord.PolicyName(c.Partition)
+	stored, err := tx.PolicyByName(nil, tenancy.Default, name)
+	if stored == nil {
+		return acl.Policy{Name: name, Description: setuprecord.Description, Scope: tenancy.Default}, setuprecord.Record{}, err
+	}
+	return *stored, setuprecord.Parse(stored.Rules), err
+}
+
+func (a *API) addToRecord(ctx context.Context, c Cluster, grants ...setuprecord.Grant) error {
+	_, err := operation.RetryOnConflict(func() (*acl.Policy, error) {
+		policy, record, err := c.record(a.Store.Read())
+		if err != nil {
+			return nil, err
+		}
+		recorded := len(record)
+		record.Add(grants...)
+		if len(record) == recorded {
+			return &policy, nil
+		}
+
+		policy.ID = cmp.Or(policy.ID, uuid.New())
+		policy.Rules = record.Rules()
+		if _, err := policy.Validate(); err != nil {
+			return nil, fmt.Errorf("policy %s: %w", policy.Name, err)
+		}
+		policy.SetHash()
+		_, err = a.Raft.Propose(ctx, fsm.PolicySet{Policy: policy, IfIndex: policy.ModifyIndex})
+		return &policy, err
 	})
 	return err
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/lictor/lictor/internal/model/acl"
 	catalogmodel "github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/setuprecord"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -235,6 +236,9 @@ func (r *reader) aclList(ctx context.Context, l aclList, list location) error {
 	unread := map[string]error{} // by ID
 	err = forEach(ctx, slices.Collect(maps.Values(all)), func(ctx context.Context, f fields) error {
 		o := newObject(l.kind, list, f.text(l.id), l.route)
+		if l.kind == kindPolicy && setuprecord.IsPolicy(f.text("Name")) { // each cluster's controllers have their own
+			return nil
+		}
 		if l.kind == kindPolicy && strings.HasPrefix(o.id, builtinPrefix) ||
 			l.kind == kindToken && f.text("AuthMethod") != "" { // a copy of a login's token would survive the logout
 			return nil

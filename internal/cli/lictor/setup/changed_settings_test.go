@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/model/setuprecord"
 	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/internal/task/controller"
@@ -58,6 +59,9 @@ func (s *site) grants(partition string) string {
 	policies, _, err := acl.PolicyList(opts)
 	s.must(err)
 	for _, entry := range policies {
+		if setuprecord.IsPolicy(entry.Name) { // It has only comments.
+			continue
+		}
 		p, _, err := acl.PolicyRead(entry.ID, opts)
 		s.must(err)
 		add(p.Name, p.Rules)

@@ -1,0 +1,90 @@
+package aclsetup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/lib/apiclient"
+	"github.com/lictor/lictor/internal/model/setuprecord"
+	"github.com/lictor/lictor/internal/model/tenancy"
+)
+
+// ReadRecord returns what controllers have granted in a partition. It is empty if none has started.
+func ReadRecord(ctx context.Context, client *api.Client, partition string) (setuprecord.Record, error) {
+	policy, err := readRecordPolicy(ctx, client, partition)
+	if err != nil {
+		return nil, err
+	}
+	return setuprecord.Parse(policy.Rules), nil
+}
+
+// readRecordPolicy returns the policy with a partition's record. It has no ID if it is not stored yet.
+func readRecordPolicy(ctx context.Context, client *api.Client, partition string) (*api.ACLPolicy, error) {
+	policy := &api.ACLPolicy{Name: setuprecord.PolicyName(partition), Description: setuprecord.Description}
+	if partition != "" { // Servers without partitions reject the parameter.
+		policy.Partition = tenancy.DefaultName
+	}
+	stored, _, err := client.ACL().PolicyReadByName(policy.Name, new(planner).queryOptions(ctx, policy.Partition, ""))
+	if err != nil && !IsMissing(err) {
+		return nil, fmt.Errorf("failed to read policy %q: %w", policy.Name, err)
+	}
+	if stored != nil {
+		policy.ID = stored.ID
+		policy.Rules = stored.Rules
+		policy.ModifyIndex = stored.ModifyIndex
+	}
+	return policy, nil
+}
+
+// UpdateRecord edits the record of a partition with check-and-set, and returns the result. It calls edit again if another process was
+// first, and writes nothing if edit changes nothing.
+func UpdateRecord(ctx context.Context, client *api.Client, partition string, edit func(setuprecord.Record) error) (setuprecord.Record, error) {
+	for attempt := 1; ; attempt++ {
+		policy, err := readRecordPolicy(ctx, client, partition)
+		if err != nil {
+			return nil, err
+		}
+		before := setuprecord.Parse(policy.Rules)
+		record := maps.Clone(before)
+		if err := edit(record); err != nil {
+			return nil, err
+		}
+		if maps.Equal(record, before) {
+			return record, nil
+		}
+
+		policy.Rules = record.Rules()
+		conflict, err := writeRecordPolicy(ctx, client, policy)
+		if err == nil {
+			return record, nil
+		}
+		if !conflict || attempt == maxRewrites {
+			return nil, fmt.Errorf("failed to write policy %q: %w", policy.Name, err)
+		}
+	}
+}
+
+func writeRecordPolicy(ctx context.Context, client *api.Client, policy *api.ACLPolicy) (conflict bool, err error) {
+	var status api.StatusError
+	if policy.ID == "" {
+		_, _, err = client.ACL().PolicyCreate(policy, writeOptions(ctx, policy.Partition, ""))
+		// A name that is taken has no status of its own.
+		return errors.As(err, &status) && status.Code != http.StatusForbidden, err
+	}
+	_, _, err = client.ACL().PolicyUpdate(policy, writeOptions(apiclient.WithCAS(ctx, policy.ModifyIndex), policy.Partition, ""))
+	return errors.As(err, &status) && status.Code == http.StatusConflict, err
+}
+
+// forget removes the grants that match from the record of a partition.
+func forget(ctx context.Context, client *api.Client, partition string, matches func(setuprecord.Grant) bool) error {
+	_, err := UpdateRecord(ctx, client, partition, func(record setuprecord.Record) error {
+		record.Forget(matches)
+		return nil
+	})
+	return err
+}

@@ -1,0 +1,49 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/lictor/lictor/internal/model/setuprecord"
+	"github.com/lictor/lictor/internal/task/aclsetup"
+)
+
+// checkRemoved logs the controller's grants that an admin has removed, whenever they change. It returns an error with the repair if
+// no task can log in.
+func (c *controller) checkRemoved(ctx context.Context) error {
+	record, err := aclsetup.ReadRecord(ctx, c.consul, c.partition)
+	if err != nil {
+		return err
+	}
+	want := c.resources()
+	grants := slices.Concat(want.Grants(c.taskRoles.Owner), c.taskRoleGrants(), c.loginGrants(nil))
+	grants = slices.DeleteFunc(grants, func(g setuprecord.Grant) bool { return !record[g] })
+	removed, err := aclsetup.Removed(ctx, c.consul, c.partition, grants)
+	if err != nil {
+		return err
+	}
+
+	if texts := removed.Describe(); !slices.Equal(texts, c.removed) {
+		c.removed = texts
+		if len(texts) > 0 {
+			c.Log.Warn("somebody has removed grants of the controller; they stay removed",
+				"removed", texts, "undo", setuprecord.RepairCommand(c.partition, ""))
+		}
+	}
+
+	var failed []error
+	for _, method := range want.Methods {
+		command := setuprecord.RepairCommand(c.partition, method.Name)
+		switch {
+		case removed[setuprecord.Grant{Kind: setuprecord.Method, Name: method.Name}]:
+			failed = append(failed, fmt.Errorf("auth method %s was deleted, so tasks cannot log in; if you had restricted it, "+
+				"create it again as it was, such as with your file of lictor setup; then, or otherwise, run %s", method.Name, command))
+		case removed[setuprecord.Grant{Kind: setuprecord.MainRule, Name: method.Name}]:
+			failed = append(failed, fmt.Errorf("the binding rule that gives tasks their identity was deleted from auth method %s; "+
+				"create yours again, or run %s", method.Name, command))
+		}
+	}
+	return errors.Join(failed...)
+}
