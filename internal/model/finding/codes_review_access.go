@@ -238,7 +238,7 @@ var (
 	DriftRuleSelector = defineReview(Definition{
 		Code: "drift-rule-selector", Severity: Error,
 		What:    "a binding rule of {method} gives {bound} to every login{selection} (principals: {principals}){permissions}",
-		Remedy:  "setup writes this rule with another selector: apply the file of lictor setup, or restore the selector",
+		Remedy:  "setup writes this rule with another selector: accept it if yours is meant to admit fewer logins; otherwise restore that one",
 		Command: "consul acl binding-rule update -id {id} -selector {selector} -partition {partition} -namespace {namespace}",
 	})
 	DriftRuleReplaced = defineReview(Definition{
@@ -252,6 +252,14 @@ var (
 		What: "a binding rule of {method} gives {bound} to every login{selection} (principals: {principals}){permissions}",
 		Remedy: "if you have edited a rule of setup, restore it; otherwise delete it, " +
 			"after which login-tokens lists the tokens that keep it",
+		Command: "consul acl binding-rule delete -id {id} -partition {partition} -namespace {namespace}",
+	})
+	DriftRuleWide = defineReview(Definition{
+		Code: "drift-rule-wide", Severity: Error,
+		What: "a binding rule of {method} gives {bound} to every login{selection}, so the rule {other} beside it, " +
+			"with {restriction}, restricts nothing",
+		Remedy: "if only the other rule should apply, delete this one, after which login-tokens lists the tokens that keep it; " +
+			"if both should, accept this",
 		Command: "consul acl binding-rule delete -id {id} -partition {partition} -namespace {namespace}",
 	})
 	DriftPolicy = defineReview(Definition{
