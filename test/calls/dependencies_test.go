@@ -212,7 +212,8 @@ func TestDependencies_DeletionsAndBlockedLogs(t *testing.T) {
 	d.awaitRecovery(t, "the node")
 	_, err = d.API.ACL().AuthMethodDelete(aclsetup.DefaultServiceMethod, nil)
 	harness.Must(t, err)
-	d.awaitRecovery(t, "the auth method")
+	d.repair(t)
+	d.awaitRecovery(t, "the auth method and its repair")
 
 	for _, task := range d.tasks {
 		task.Stop("the test is over")

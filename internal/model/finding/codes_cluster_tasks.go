@@ -21,7 +21,8 @@ var (
 		Headline: "The auth method of {name} was deleted",
 		What: "{count} of {all} proxies of {name} get no configuration and deny all calls, " +
 			"because the auth method of their tokens was deleted",
-		Remedy:  "create the auth method and its binding rules again, as with 'lictor setup'. Running tasks then log in by themselves",
+		Remedy: "create the auth method and its binding rules again: with 'lictor setup', or 'lictor setup -repair' for a controller's. " +
+			"Running tasks then log in by themselves",
 		Command: "consul acl auth-method list",
 	})
 	ProxyTokenInvalid = define(Definition{
@@ -189,7 +190,7 @@ var (
 		Code: "controller-fails", Group: "controllers", Severity: Error, Permission: ReadACL, Delay: controllerDelay,
 		Headline: "The {controller} of ECS cluster {cluster} fails",
 		What:     "The {controller} of ECS cluster {cluster} cannot complete its rounds: {error}",
-		Remedy:   "read its log, and check the permissions of its task role and its token",
+		Remedy:   "follow the error if it names a repair; otherwise read its log, and check the permissions of its task role and its token",
 		Command:  "lictor doctor -cluster {cluster}",
 	})
 	CrashLoop = define(Definition{

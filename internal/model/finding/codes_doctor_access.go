@@ -2,6 +2,8 @@ package finding
 
 import "slices"
 
+const setupAgain = "run lictor setup with your file, or lictor setup -repair if a controller had set that up"
+
 // Findings about AWS credentials and task roles.
 var (
 	TaskWithoutCredentials = defineLocal(Definition{
@@ -163,7 +165,7 @@ var (
 		Code: "auth-method-ignores-tag", Severity: Error,
 		What: "auth method {method} does not list the tag consul.hashicorp.com.service-name in IAMEntityTags, " +
 			"so logins cannot get the service name from the role",
-		Remedy:   "run lictor setup",
+		Remedy:   setupAgain,
 		Explains: preventsAllLogins,
 	})
 	AuthMethodDistrustsRole = defineLocal(Definition{
@@ -182,13 +184,13 @@ var (
 	BindingRuleMissing = defineLocal(Definition{
 		Code: "binding-rule-missing", Severity: Error,
 		What:     "auth method {method} has no binding rule, so every login is denied",
-		Remedy:   "run lictor setup",
+		Remedy:   setupAgain,
 		Explains: preventsAllLogins,
 	})
 	BindingRuleRoleMissing = defineLocal(Definition{
 		Code: "binding-rule-role-missing", Severity: Error,
 		What:     "a binding rule of {method} grants the role {role}, which does not exist",
-		Remedy:   "run lictor setup",
+		Remedy:   setupAgain,
 		Explains: preventsAllLogins,
 	})
 	OutboundFederationDisabled = defineLocal(Definition{
@@ -226,13 +228,13 @@ var (
 	AuthMethodMissing = defineLocal(Definition{
 		Code: "auth-method-missing", Severity: Error,
 		What:     "auth method {method} does not exist",
-		Remedy:   "run lictor setup",
+		Remedy:   setupAgain,
 		Explains: preventsAllLogins,
 	})
 	AuthMethodNotInPartition = defineLocal(Definition{
 		Code: "auth-method-not-in-partition", Severity: Error,
 		What:     "auth method {method} does not exist",
-		Remedy:   "run lictor setup, or set the partition of the tasks with -partition",
+		Remedy:   setupAgain + "; or set the partition of the tasks with -partition",
 		Explains: preventsAllLogins,
 	})
 	TestLoginDenied = defineLocal(Definition{

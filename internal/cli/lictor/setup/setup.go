@@ -53,8 +53,9 @@ func Command() *command.Command {
 	var terraform string
 	var credentials awscreds.Options
 	var accepted review.Acceptances
+	var repairing repair
 	return &command.Command{
-		Name: "setup", Args: "FILE", Short: "Let ECS tasks and people log in to Lictor with their IAM roles",
+		Name: "setup", Args: "[FILE]", Short: "Let ECS tasks and people log in to Lictor with their IAM roles",
 		Long: `FILE says which AWS accounts and roles the Lictor servers trust. The command compares FILE with the servers'
 settings, shows what would change, and asks before it writes. You can run it again at any time.`,
 		Usual:   []string{"plan", "yes", "terraform"},
@@ -62,6 +63,7 @@ settings, shows what would change, and asks before it writes. You can run it aga
 		Flags: func(fs *flag.FlagSet) {
 			c.Register(fs)
 			credentials.Register(fs)
+			repairing.register(fs)
 			fs.Lookup("region").Usage = "Use this AWS `region` in place of the region in FILE (env: AWS_REGION)"
 			fs.BoolVar(&planOnly, "plan", false,
 				"Only show what would change. Exit with 2 if there are changes, or if someone has access that lictor setup has not "+
@@ -76,6 +78,14 @@ settings, shows what would change, and asks before it writes. You can run it aga
 				"Change nothing, and write the resources as Terraform code to this `file`. Use - for standard output")
 		},
 		Run: func(ctx context.Context, env *command.Env, args []string) error {
+			switch {
+			case repairing.enabled && (len(args) > 0 || destroy || terraform != ""):
+				return command.UsageErrorf("-repair cannot be combined with FILE, -destroy or -terraform")
+			case repairing.enabled:
+				return repairing.run(ctx, env, &c, planOnly, yes)
+			case repairing.hasOptions():
+				return command.UsageErrorf("-partition, -only and -except need -repair; FILE has its own setting partition")
+			}
 			if len(args) != 1 {
 				return command.UsageErrorf("exactly one FILE is required")
 			}
