@@ -242,14 +242,14 @@ func (r *Request) hasNoPermissions() bool {
 }
 
 // ParseBody reads the body and calls parse. Long bodies of unauthenticated senders wait in a queue, even if another
-// agent has forwarded them.
+// agent has forwarded them. After an error parse may be called a second time, see Route.Ignoring.
 func (r *Request) ParseBody(parse func(text []byte) error) error {
 	text, err := r.ReadBody()
 	if err != nil {
 		return err
 	}
 	if len(text) < queuedBytes || r.authenticated() || r.row.options&FromAgent != 0 {
-		return withBodyHint(text, parse(text))
+		return r.parse(text, parse)
 	}
 	if !r.row.needsPermissionCheck() && bytes.Count(text, []byte{','})+bytes.Count(text, []byte{':'}) > maxPublicValues {
 		return errManyValues
@@ -261,7 +261,7 @@ func (r *Request) ParseBody(parse func(text []byte) error) error {
 		}
 		defer leave()
 	}
-	return withBodyHint(text, parse(text))
+	return r.parse(text, parse)
 }
 
 // isCut reports whether the rest of a body was rejected.

@@ -38,9 +38,10 @@ type Route struct {
 
 	handle      Handler
 	options     options
-	missingText string // error text for an empty path parameter
-	metric      string // metrics of the operation on the server that runs it, separated by spaces
-	counter     string // name of the requests in the counters of the agent that received them, "" for none
+	ignored     []string // see Ignoring
+	missingText string   // error text for an empty path parameter
+	metric      string   // metrics of the operation on the server that runs it, separated by spaces
+	counter     string   // name of the requests in the counters of the agent that received them, "" for none
 }
 
 // options are the special properties of a route.

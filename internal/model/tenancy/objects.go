@@ -65,16 +65,30 @@ func (a NamespaceACLs) MarshalJSON() ([]byte, error) {
 // UnmarshalJSON also accepts the keys policy_defaults and role_defaults. All other keys are errors.
 func (a *NamespaceACLs) UnmarshalJSON(data []byte) error {
 	var in struct {
-		PolicyDefaults, RoleDefaults []Link
-		PolicyAlias                  []Link `json:"policy_defaults"`
-		RoleAlias                    []Link `json:"role_defaults"`
+		PolicyDefaults, RoleDefaults []sentLink
+		PolicyAlias                  []sentLink `json:"policy_defaults"`
+		RoleAlias                    []sentLink `json:"role_defaults"`
 	}
 	if err := strict.Decode(data, &in); err != nil {
 		return err
 	}
 	*a = NamespaceACLs{
-		PolicyDefaults: append(in.PolicyDefaults, in.PolicyAlias...),
-		RoleDefaults:   append(in.RoleDefaults, in.RoleAlias...),
+		PolicyDefaults: linksOf(append(in.PolicyDefaults, in.PolicyAlias...)),
+		RoleDefaults:   linksOf(append(in.RoleDefaults, in.RoleAlias...)),
 	}
 	return nil
+}
+
+// sentLink is a link in a request. The client for .NET sends its links with "Type": null, which is ignored.
+type sentLink struct {
+	Link
+	Type any
+}
+
+func linksOf(sent []sentLink) []Link {
+	var links []Link
+	for _, l := range sent {
+		links = append(links, l.Link)
+	}
+	return links
 }

@@ -10,9 +10,11 @@ import (
 
 func (a *API) policyRoutes() []httpserver.Route {
 	return []httpserver.Route{
-		httpserver.Put("/v1/acl/policy", httpserver.OnLeader, "acl:write", "acl.policy.create", a.policyCreate),
+		httpserver.Put("/v1/acl/policy", httpserver.OnLeader, "acl:write", "acl.policy.create", a.policyCreate).
+			Ignoring(httpserver.Indexes("", "Hash")),
 		httpserver.Get("/v1/acl/policy/{policy_id}", httpserver.OnServer, "acl:read", "acl.policy.read", a.policyRead),
-		httpserver.Put("/v1/acl/policy/{policy_id}", httpserver.OnLeader, "acl:write", "acl.policy.update", a.policyUpdate),
+		httpserver.Put("/v1/acl/policy/{policy_id}", httpserver.OnLeader, "acl:write", "acl.policy.update", a.policyUpdate).
+			Ignoring(httpserver.Indexes("", "Hash")),
 		httpserver.Delete("/v1/acl/policy/{policy_id}", httpserver.OnLeader, "acl:write", "acl.policy.delete", a.policyDelete),
 		httpserver.Get("/v1/acl/policy/name/{policy_name...}", httpserver.OnServer, "acl:read", "acl.policy.read", a.policyRead),
 		httpserver.Get("/v1/acl/policies", httpserver.OnServer, "acl:read", "acl.policy.list", a.policyList, httpserver.AnyNamespace),

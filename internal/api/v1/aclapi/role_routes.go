@@ -8,9 +8,11 @@ import (
 
 func (a *API) roleRoutes() []httpserver.Route {
 	return []httpserver.Route{
-		httpserver.Put("/v1/acl/role", httpserver.OnLeader, "acl:write", "acl.role.create", a.roleCreate),
+		httpserver.Put("/v1/acl/role", httpserver.OnLeader, "acl:write", "acl.role.create", a.roleCreate).
+			Ignoring(httpserver.Indexes("", "Hash")),
 		httpserver.Get("/v1/acl/role/{role_id}", httpserver.OnServer, "acl:read", "acl.role.read", a.roleRead),
-		httpserver.Put("/v1/acl/role/{role_id}", httpserver.OnLeader, "acl:write", "acl.role.update", a.roleUpdate),
+		httpserver.Put("/v1/acl/role/{role_id}", httpserver.OnLeader, "acl:write", "acl.role.update", a.roleUpdate).
+			Ignoring(httpserver.Indexes("", "Hash")),
 		httpserver.Delete("/v1/acl/role/{role_id}", httpserver.OnLeader, "acl:write", "acl.role.delete", a.roleDelete),
 		httpserver.Get("/v1/acl/role/name/{role_name}", httpserver.OnServer, "acl:read", "acl.role.read", a.roleRead),
 		httpserver.Get("/v1/acl/roles", httpserver.OnServer, "acl:read", "acl.role.list", a.roleList, httpserver.AnyNamespace),

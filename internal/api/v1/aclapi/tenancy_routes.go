@@ -9,14 +9,18 @@ import (
 
 func (a *API) tenancyRoutes() []httpserver.Route {
 	return []httpserver.Route{
-		httpserver.Put("/v1/partition", httpserver.OnLeader, "operator:write", "partition.set", a.partitionSet),
+		httpserver.Put("/v1/partition", httpserver.OnLeader, "operator:write", "partition.set", a.partitionSet).
+			Ignoring(ignoredOfTenancy),
 		httpserver.Get("/v1/partition/{partition}", httpserver.OnServer, "operator:read", "partition.read", a.partitionRead),
-		httpserver.Put("/v1/partition/{partition}", httpserver.OnLeader, "operator:write", "partition.set", a.partitionSet),
+		httpserver.Put("/v1/partition/{partition}", httpserver.OnLeader, "operator:write", "partition.set", a.partitionSet).
+			Ignoring(ignoredOfTenancy),
 		httpserver.Delete("/v1/partition/{partition}", httpserver.OnLeader, "operator:write", "partition.delete", a.partitionDelete),
 		httpserver.Get("/v1/partitions", httpserver.OnServer, "operator:read", "partition.list", a.partitionList),
-		httpserver.Put("/v1/namespace", httpserver.OnLeader, "operator:write", "namespace.set", a.namespaceSet),
+		httpserver.Put("/v1/namespace", httpserver.OnLeader, "operator:write", "namespace.set", a.namespaceSet).
+			Ignoring(ignoredOfTenancy),
 		httpserver.Get("/v1/namespace/{namespace}", httpserver.OnServer, "operator:read", "namespace.read", a.namespaceRead),
-		httpserver.Put("/v1/namespace/{namespace}", httpserver.OnLeader, "operator:write", "namespace.set", a.namespaceSet),
+		httpserver.Put("/v1/namespace/{namespace}", httpserver.OnLeader, "operator:write", "namespace.set", a.namespaceSet).
+			Ignoring(ignoredOfTenancy),
 		httpserver.Delete("/v1/namespace/{namespace}", httpserver.OnLeader, "operator:write", "namespace.delete", a.namespaceDelete),
 		httpserver.Get("/v1/namespaces", httpserver.OnServer, "operator:read", "namespace.list", a.namespaceList),
 	}
@@ -27,6 +31,8 @@ func (a *API) tenancyRoutes() []httpserver.Route {
 type deletion struct {
 	DeletedAtOld *time.Time `json:"deleted_at"`
 }
+
+var ignoredOfTenancy = httpserver.Indexes("", "DeletedAt") // also in its second spelling
 
 // partitionBody is a partition in a request.
 type partitionBody struct {

@@ -4,12 +4,14 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/api/httpserver"
+	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/model/acl"
 )
 
 func (a *API) tokenRoutes() []httpserver.Route {
 	return []httpserver.Route{
-		httpserver.Put("/v1/acl/token", httpserver.OnLeader, "acl:write", "acl.token.create", a.tokenCreate, httpserver.Primary),
+		httpserver.Put("/v1/acl/token", httpserver.OnLeader, "acl:write", "acl.token.create", a.tokenCreate, httpserver.Primary).
+			Ignoring(ignoredOfToken),
 		httpserver.Get("/v1/acl/token/self", httpserver.OnServer, "none: no permission is needed to read your own token",
 			"acl.token.self", a.tokenSelf,
 			httpserver.NoDefaultToken|httpserver.NoNamespace),
@@ -20,9 +22,11 @@ func (a *API) tokenRoutes() []httpserver.Route {
 			"acl.token.renew", a.tokenRenew,
 			httpserver.NoDefaultToken|httpserver.NoNamespace), // the published client cannot POST
 		httpserver.Get("/v1/acl/token/{accessor}", httpserver.OnServer, "acl:read", "acl.token.read", a.tokenRead),
-		httpserver.Put("/v1/acl/token/{accessor}", httpserver.OnLeader, "acl:write", "acl.token.update", a.tokenUpdate, httpserver.Primary),
+		httpserver.Put("/v1/acl/token/{accessor}", httpserver.OnLeader, "acl:write", "acl.token.update", a.tokenUpdate, httpserver.Primary).
+			Ignoring(ignoredOfToken, httpserver.Fields("", "AuthMethodNamespace")),
 		httpserver.Delete("/v1/acl/token/{accessor}", httpserver.OnLeader, "acl:write", "acl.token.delete", a.tokenDelete),
-		httpserver.Put("/v1/acl/token/{accessor}/clone", httpserver.OnLeader, "acl:write", "acl.token.clone", a.tokenClone),
+		httpserver.Put("/v1/acl/token/{accessor}/clone", httpserver.OnLeader, "acl:write", "acl.token.clone", a.tokenClone).
+			Ignoring(ignoredOfToken, ignoredOfClone),
 		httpserver.Get("/v1/acl/tokens", httpserver.OnServer, "acl:read", "acl.token.list", a.tokenList, httpserver.AnyNamespace),
 	}
 }
@@ -80,17 +84,31 @@ func (a *API) tokenRead(r *httpserver.Request) (any, error) {
 	return r.Answer(t, meta, err)
 }
 
+// tokenBody is a token in a request. A client may send back what it has read with ?expanded.
+type tokenBody struct {
+	TokenWrite
+	operation.Expansion
+}
+
+var (
+	ignoredOfToken = httpserver.Indexes("", "Hash", "CreateTime", "Principal", "ExpandedPolicies", "ExpandedRoles",
+		"NamespaceDefaultPolicyIDs", "NamespaceDefaultRoleIDs", "AgentACLDefaultPolicy", "AgentACLDownPolicy", "ResolvedByAgent")
+	// A clone takes these fields from the original.
+	ignoredOfClone = httpserver.Fields("", "AccessorID", "SecretID", "Policies", "Roles", "ServiceIdentities", "NodeIdentities",
+		"TemplatedPolicies", "Local", "AuthMethod", "AuthMethodNamespace", "ExpirationTime", "ExpirationTTL")
+)
+
 // tokenToWrite decodes a token. A global token is written in the primary datacenter, a local token in the requested
 // datacenter.
 func tokenToWrite(r *httpserver.Request) (TokenWrite, error) {
-	var req TokenWrite
+	var req tokenBody
 	if err := r.DecodeScoped("Token decoding failed", &req, &req.Scope); err != nil {
-		return req, err
+		return req.TokenWrite, err
 	}
 	if req.Local && r.OtherDC {
-		return req, httpserver.ErrNoPath
+		return req.TokenWrite, httpserver.ErrNoPath
 	}
-	return req, nil
+	return req.TokenWrite, nil
 }
 
 // tokenUpdate handles PUT /v1/acl/token/:accessor.
@@ -110,11 +128,11 @@ func (a *API) tokenUpdate(r *httpserver.Request) (any, error) {
 
 // tokenClone handles PUT /v1/acl/token/:accessor/clone.
 func (a *API) tokenClone(r *httpserver.Request) (any, error) {
-	var req TokenWrite
+	var req tokenBody
 	if err := r.DecodeScoped("Token decoding failed", &req, &req.Scope); err != nil {
 		return nil, err
 	}
-	return a.Tokens.Clone(r.Context(), r.Caller, r.PathValue("accessor"), req)
+	return a.Tokens.Clone(r.Context(), r.Caller, r.PathValue("accessor"), req.TokenWrite)
 }
 
 // tokenDelete handles DELETE /v1/acl/token/:accessor.

@@ -12,7 +12,8 @@ func (a *API) usesRoutes() []httpserver.Route {
 	return []httpserver.Route{
 		httpserver.Get("/v1/acl/uses", httpserver.OnServer, "acl:read", "acl.uses", a.localUses),
 		httpserver.Get("/v1/acl/token/{accessor}/suggestion", httpserver.OnServer, "acl:read", "acl.token.suggestion", a.suggestion),
-		httpserver.Post("/v1/acl/policy-preview/{policy_id}", httpserver.OnServer, "acl:write", "acl.policy.preview", a.policyPreview),
+		httpserver.Post("/v1/acl/policy-preview/{policy_id}", httpserver.OnServer, "acl:write", "acl.policy.preview", a.policyPreview).
+			Ignoring(httpserver.Indexes("", "Hash", "ID", "Name", "Description")),
 	}
 }
 

@@ -47,7 +47,8 @@ func (a *API) Subject() httpserver.Subject {
 		Routes: []httpserver.Route{
 			httpserver.Get("/v1/connect/ca/roots", httpserver.OnServer, noRootsPermission, "connect.ca.roots", a.caRoots, httpserver.NoNamespace),
 			httpserver.Get("/v1/connect/ca/configuration", httpserver.OnServer, "operator:write", "connect.ca.configuration.read", a.caConfigRead),
-			httpserver.Put("/v1/connect/ca/configuration", httpserver.OnLeader, "operator:write", "connect.ca.configuration.set", a.caConfigSet),
+			httpserver.Put("/v1/connect/ca/configuration", httpserver.OnLeader, "operator:write", "connect.ca.configuration.set", a.caConfigSet).
+				Ignoring(httpserver.Indexes("")),
 			httpserver.Get("/v1/connect/ca/rotation", httpserver.OnLeader, "operator:write", "connect.ca.rotation.read", a.rotationRead),
 			httpserver.Put("/v1/connect/ca/rotation", httpserver.OnLeader, "operator:write", "connect.ca.rotation.change", a.rotationChange),
 			httpserver.Get("/v1/agent/connect/ca/roots", httpserver.Local, noRootsPermission, "agent.connect.ca.roots", a.agentCARoots, httpserver.LocalRead|httpserver.NoPartition),

@@ -28,6 +28,13 @@ type registerBody struct {
 	tenancy.Scope
 }
 
+var ignoredOfRegistration = [][]string{
+	httpserver.Fields("", "WriteRequest"),
+	httpserver.Indexes("Service", "PeerName", "ContentHash", "Datacenter"),
+	httpserver.Indexes("Check", "PeerName", "ServiceName", "ServiceTags", "Definition.SessionName"),
+	httpserver.Indexes("Checks", "PeerName", "ServiceName", "ServiceTags", "Definition.SessionName"),
+}
+
 // writeRequest has the token that old clients send in the body. It is ignored: the token of a request is in the header
 // or query.
 type writeRequest struct{ Token logging.Secret }

@@ -14,8 +14,10 @@ const (
 
 func (a *API) catalogRoutes() []httpserver.Route {
 	return []httpserver.Route{
-		httpserver.Put("/v1/catalog/register", httpserver.OnLeader, writesServices, "catalog.register", a.catalogRegister, httpserver.EntryBody),
-		httpserver.Put("/v1/catalog/deregister", httpserver.OnLeader, writesServices, "catalog.deregister", a.catalogDeregister),
+		httpserver.Put("/v1/catalog/register", httpserver.OnLeader, writesServices, "catalog.register", a.catalogRegister, httpserver.EntryBody).
+			Ignoring(ignoredOfRegistration...),
+		httpserver.Put("/v1/catalog/deregister", httpserver.OnLeader, writesServices, "catalog.deregister", a.catalogDeregister).
+			Ignoring(httpserver.Fields("", "Address", "WriteRequest")),
 		httpserver.Get("/v1/catalog/nodes", httpserver.OnServer, "node:read", "catalog.nodes", a.catalogNodes, httpserver.FromNode),
 		httpserver.Get("/v1/catalog/services", httpserver.OnServer, "service:read", "catalog.services", a.catalogServices, httpserver.RefreshedCache),
 		httpserver.Get("/v1/catalog/service/{service...}", httpserver.OnServer, readsServices, "catalog.service", a.catalogService, httpserver.FromNode, httpserver.RefreshedCache),

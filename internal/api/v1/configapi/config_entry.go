@@ -200,6 +200,11 @@ func (e *ConfigEntries) prepare(caller acl.Caller, entry *configentry.Entry, lin
 	if err := entry.CheckPatternCost(); err != nil {
 		return err
 	}
+	if x := entry.ServiceIntentions; x != nil {
+		for i := range x.Sources {
+			x.Sources[i].LegacyMeta = nil // the stored value stays, so this one need not be valid
+		}
+	}
 	if err := entry.Normalize(); err != nil {
 		return err
 	}

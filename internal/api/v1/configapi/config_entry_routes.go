@@ -18,16 +18,24 @@ const (
 
 func (a *API) configEntryRoutes() []httpserver.Route {
 	return []httpserver.Route{
-		httpserver.Put("/v1/config", httpserver.OnLeader, writesEntries, "config.write", a.configPut, httpserver.AnyNamespace|httpserver.EntryBody),
+		httpserver.Put("/v1/config", httpserver.OnLeader, writesEntries, "config.write", a.configPut, httpserver.AnyNamespace|httpserver.EntryBody).
+			Ignoring(ignoredOfEntry("")),
 		httpserver.Get("/v1/config/{entry_kind}", httpserver.OnServer, readsEntries, "config.list", a.configList, httpserver.AnyNamespace),
 		httpserver.Delete("/v1/config/{entry_kind}", httpserver.OnLeader,
 			"token: any valid ACL token is accepted; the request always fails, since its path has no config entry name", "config.delete",
 			a.configDelete, httpserver.AnyNamespace),
 		httpserver.Get("/v1/config/{entry_kind}/{entry_name...}", httpserver.OnServer, readsEntries, "config.read", a.configGet, httpserver.AnyNamespace),
 		httpserver.Delete("/v1/config/{entry_kind}/{entry_name...}", httpserver.OnLeader, writesEntries, "config.delete", a.configDelete, httpserver.AnyNamespace),
-		httpserver.Put("/v1/config-txn", httpserver.OnLeader, writesEntries, "config.txn", a.configTxn, httpserver.EntriesBody),
+		httpserver.Put("/v1/config-txn", httpserver.OnLeader, writesEntries, "config.txn", a.configTxn, httpserver.EntriesBody).
+			Ignoring(ignoredOfEntry("Entry")),
 		httpserver.Get("/v1/exported-services", httpserver.OnServer, "mesh:read", "config.exported_services", a.exportedServices),
 	}
+}
+
+// ignoredOfEntry returns the read-only fields of the config entry at a path of the body.
+func ignoredOfEntry(path string) []string {
+	return httpserver.Indexes(path, "Hash", "Status", "Sources.Precedence", "Sources.LegacyID", "Sources.LegacyMeta",
+		"Sources.LegacyCreateTime", "Sources.LegacyUpdateTime")
 }
 
 // configPut handles PUT /v1/config.

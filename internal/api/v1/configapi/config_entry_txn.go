@@ -26,19 +26,29 @@ func (a *API) configTxn(r *httpserver.Request) (any, error) {
 	if err := cmp.Or(errDryRun, errAuthorize, errSteps); err != nil {
 		return nil, err
 	}
-	var ops []configentry.TxnOp
-	if err := r.ParseBody(func(text []byte) error {
-		// Not r.Decode, which rejects keys of Meta that differ only in case.
-		err := strict.JSON{Depth: 34}.Check(text)
-		if err == nil {
-			err = strict.TypeError(strict.Decode(text, &ops))
-		}
-		if err != nil {
-			return errs.Errorf(errs.Invalid, "%s: %w", httpserver.DecodeFailed, err)
-		}
-		return nil
+	var changes []entryChange
+	if err := r.ParseBody(func(text []byte) (err error) {
+		changes, err = decodeChanges(r, text)
+		return err
 	}); err != nil {
 		return nil, err
+	}
+	result, err := a.txn(r.Context(), r.Caller, changes, txnMode{dryRun: dryRun, review: dryRun && !authorize, steps: steps})
+	if err == nil && len(result.Errors) > 0 {
+		return httpserver.WithStatus{Code: http.StatusConflict, Body: result}, nil
+	}
+	return result, err
+}
+
+// decodeChanges decodes the body of a transaction. r.Decode would reject keys of Meta that differ only in case.
+func decodeChanges(r *httpserver.Request, body []byte) ([]entryChange, error) {
+	var ops []configentry.TxnOp
+	err := strict.JSON{Depth: 34}.Check(body)
+	if err == nil {
+		err = strict.TypeError(strict.Decode(body, &ops))
+	}
+	if err != nil {
+		return nil, errs.Errorf(errs.Invalid, "%s: %w", httpserver.DecodeFailed, err)
 	}
 	if len(ops) > configentry.MaxTxnOps {
 		return nil, errs.Errorf(errs.Invalid, "the transaction has %d operations, the limit is %d", len(ops), configentry.MaxTxnOps)
@@ -57,11 +67,7 @@ func (a *API) configTxn(r *httpserver.Request) (any, error) {
 		}
 		changes[i] = entryChange{verb: op.Verb, entry: entry.Entry, index: op.Index, converted: entry.Converted}
 	}
-	result, err := a.txn(r.Context(), r.Caller, changes, txnMode{dryRun: dryRun, review: dryRun && !authorize, steps: steps})
-	if err == nil && len(result.Errors) > 0 {
-		return httpserver.WithStatus{Code: http.StatusConflict, Body: result}, nil
-	}
-	return result, err
+	return changes, nil
 }
 
 // entryChange is a decoded configentry.TxnOp.

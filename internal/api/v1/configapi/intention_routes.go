@@ -16,9 +16,11 @@ import (
 func (a *API) intentionRoutes() []httpserver.Route {
 	return []httpserver.Route{
 		httpserver.Get("/v1/connect/intentions", httpserver.OnServer, "intention:read", "intention.list", a.intentionList, httpserver.AnyNamespace),
-		httpserver.Post("/v1/connect/intentions", httpserver.OnLeader, "intention:write", "intention.create", a.intentionCreate),
+		httpserver.Post("/v1/connect/intentions", httpserver.OnLeader, "intention:write", "intention.create", a.intentionCreate).
+			Ignoring(ignoredOfIntention),
 		httpserver.Get("/v1/connect/intentions/exact", httpserver.OnServer, "intention:read", "intention.read", a.intentionGet),
-		httpserver.Put("/v1/connect/intentions/exact", httpserver.OnLeader, "intention:write", "intention.write", a.intentionPut),
+		httpserver.Put("/v1/connect/intentions/exact", httpserver.OnLeader, "intention:write", "intention.write", a.intentionPut).
+			Ignoring(ignoredOfIntention, ignoredByName),
 		httpserver.Delete("/v1/connect/intentions/exact", httpserver.OnLeader, "intention:write", "intention.delete", a.intentionDelete),
 		httpserver.Get("/v1/connect/intentions/match", httpserver.OnServer, "intention:read", "intention.match", a.intentionMatch, httpserver.RefreshedCache),
 		httpserver.Get("/v1/connect/intentions/check", httpserver.OnServer, "service:read", "intention.check", a.intentionCheck),
@@ -29,7 +31,8 @@ func (a *API) intentionRoutes() []httpserver.Route {
 		httpserver.Get("/v1/connect/intentions/default-deny", httpserver.OnServer, "intention:read", "intention.default_deny",
 			a.intentionDefaultDeny, httpserver.AnyNamespace),
 		httpserver.Get("/v1/connect/intentions/{intention}", httpserver.OnServer, "intention:read", "intention.read", a.intentionByID),
-		httpserver.Put("/v1/connect/intentions/{intention}", httpserver.OnLeader, "intention:write", "intention.update", a.intentionUpdate),
+		httpserver.Put("/v1/connect/intentions/{intention}", httpserver.OnLeader, "intention:write", "intention.update", a.intentionUpdate).
+			Ignoring(ignoredOfIntention, httpserver.Fields("", "ID")),
 		httpserver.Delete("/v1/connect/intentions/{intention}", httpserver.OnLeader, "intention:write", "intention.delete", a.intentionDeleteByID),
 	}
 }
@@ -58,6 +61,12 @@ type intentionBody struct {
 	Hash                                                 []byte
 	CreateIndex, ModifyIndex                             uint64
 }
+
+var (
+	ignoredOfIntention = httpserver.Indexes("", "Hash", "CreatedAt", "UpdatedAt", "Precedence", "DefaultAddr", "DefaultPort")
+	// A write by name takes the source and the destination from the query.
+	ignoredByName = httpserver.Fields("", "ID", "SourceName", "SourceNS", "DestinationName", "DestinationNS", "DestinationPartition")
+)
 
 // decodeIntention reads the body.
 func decodeIntention(r *httpserver.Request) (intentionBody, error) {

@@ -16,7 +16,8 @@ import (
 
 func (a *API) sessionRoutes() []httpserver.Route {
 	return []httpserver.Route{
-		httpserver.Put("/v1/session/create", httpserver.OnLeader, "session:write", "session.create", a.sessionCreate, httpserver.FromNode),
+		httpserver.Put("/v1/session/create", httpserver.OnLeader, "session:write", "session.create", a.sessionCreate, httpserver.FromNode).
+			Ignoring(httpserver.Indexes("", "ID")),
 		httpserver.Put("/v1/session/destroy/{session}", httpserver.OnLeader, "session:write", "session.destroy", a.sessionDestroy),
 		httpserver.Put("/v1/session/renew/{session}", httpserver.OnLeader, "session:write", "session.renew", a.sessionRenew),
 		httpserver.Get("/v1/session/info/{session}", httpserver.OnServer, "session:read", "session.read", a.sessionRead),

@@ -26,7 +26,14 @@ const parseFailed = "Failed to parse body"
 
 func (a *API) txnRoutes() []httpserver.Route {
 	const permission = "key:write, node:write, service:write, session:write"
-	route := httpserver.Put("/v1/txn", httpserver.OnLeader, permission, "txn", a.txn, httpserver.TxnBody)
+	route := httpserver.Put("/v1/txn", httpserver.OnLeader, permission, "txn", a.txn, httpserver.TxnBody).Ignoring(
+		// The verbs with cas use ModifyIndex.
+		httpserver.Fields("Node.Node", "CreateIndex", "PeerName"),
+		httpserver.Fields("Service.Service", "CreateIndex", "PeerName", "ContentHash", "Datacenter"),
+		httpserver.Fields("Check.Check", "CreateIndex", "PeerName", "ServiceName", "ServiceTags", "Definition.SessionName"),
+		httpserver.Indexes("Session.Session", "Name", "Node", "LockDelay", "Behavior", "TTL", "Checks", "NodeChecks", "ServiceChecks",
+			"Datacenter"),
+	)
 	route.ReadOnly = readsOnly
 	return []httpserver.Route{route}
 }

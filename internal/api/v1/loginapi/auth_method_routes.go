@@ -7,10 +7,12 @@ import (
 
 func (a *API) authMethodRoutes() []httpserver.Route {
 	return []httpserver.Route{
-		httpserver.Put("/v1/acl/auth-method", httpserver.OnLeader, "acl:write", "acl.auth_method.set", a.authMethodSet, httpserver.EntryBody),
+		httpserver.Put("/v1/acl/auth-method", httpserver.OnLeader, "acl:write", "acl.auth_method.set", a.authMethodSet, httpserver.EntryBody).
+			Ignoring(httpserver.Indexes("")),
 		httpserver.Get("/v1/acl/auth-method/{auth_method}", httpserver.OnServer, "acl:read", "acl.auth_method.read", a.authMethodRead),
 		httpserver.Put("/v1/acl/auth-method/{auth_method}", httpserver.OnLeader, "acl:write", "acl.auth_method.set", a.authMethodSet,
-			httpserver.EntryBody),
+			httpserver.EntryBody).
+			Ignoring(httpserver.Indexes("")),
 		httpserver.Delete("/v1/acl/auth-method/{auth_method}", httpserver.OnLeader, "acl:write", "acl.auth_method.delete", a.authMethodDelete),
 		httpserver.Get("/v1/acl/auth-methods", httpserver.OnServer, "acl:read", "acl.auth_method.list", a.authMethodList, httpserver.AnyNamespace),
 	}

@@ -8,9 +8,11 @@ import (
 
 func (a *API) bindingRuleRoutes() []httpserver.Route {
 	return []httpserver.Route{
-		httpserver.Put("/v1/acl/binding-rule", httpserver.OnLeader, "acl:write", "acl.binding_rule.create", a.bindingRuleCreate),
+		httpserver.Put("/v1/acl/binding-rule", httpserver.OnLeader, "acl:write", "acl.binding_rule.create", a.bindingRuleCreate).
+			Ignoring(httpserver.Indexes("")),
 		httpserver.Get("/v1/acl/binding-rule/{binding_rule}", httpserver.OnServer, "acl:read", "acl.binding_rule.read", a.bindingRuleRead),
-		httpserver.Put("/v1/acl/binding-rule/{binding_rule}", httpserver.OnLeader, "acl:write", "acl.binding_rule.update", a.bindingRuleUpdate),
+		httpserver.Put("/v1/acl/binding-rule/{binding_rule}", httpserver.OnLeader, "acl:write", "acl.binding_rule.update", a.bindingRuleUpdate).
+			Ignoring(httpserver.Indexes("")),
 		httpserver.Delete("/v1/acl/binding-rule/{binding_rule}", httpserver.OnLeader, "acl:write", "acl.binding_rule.delete", a.bindingRuleDelete),
 		httpserver.Get("/v1/acl/binding-rules", httpserver.OnServer, "acl:read", "acl.binding_rule.list", a.bindingRuleList, httpserver.AnyNamespace),
 	}

@@ -14,7 +14,8 @@ func (a *API) operatorRoutes() []httpserver.Route {
 		httpserver.Post("/v1/operator/raft/transfer-leader", httpserver.OnLeader, "operator:write", "operator.raft.transfer_leader", a.raftTransferLeader),
 		httpserver.Post("/v1/operator/raft/verify", httpserver.OnLeader, "operator:write", "operator.raft.verify", a.raftVerify),
 		httpserver.Get("/v1/operator/autopilot/configuration", httpserver.OnServer, "operator:read", "operator.autopilot.read", a.autopilotRead),
-		httpserver.Put("/v1/operator/autopilot/configuration", httpserver.OnLeader, "operator:write", "operator.autopilot.set", a.autopilotSet),
+		httpserver.Put("/v1/operator/autopilot/configuration", httpserver.OnLeader, "operator:write", "operator.autopilot.set", a.autopilotSet).
+			Ignoring(httpserver.Indexes("")),
 		httpserver.Get("/v1/operator/autopilot/health", httpserver.OnLeader, "operator:read", "operator.autopilot.health", a.autopilotHealth),
 		httpserver.Get("/v1/operator/autopilot/state", httpserver.OnLeader, "operator:read", "operator.autopilot.state", a.autopilotState),
 	}

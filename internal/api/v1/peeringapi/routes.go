@@ -21,8 +21,10 @@ type API struct {
 func (a *API) Subject() httpserver.Subject {
 	return httpserver.Subject{
 		Routes: []httpserver.Route{
-			httpserver.Post("/v1/peering/token", httpserver.OnLeader, "peering:write", "peering.generate_token", a.generateToken, httpserver.NoNamespace),
-			httpserver.Post("/v1/peering/establish", httpserver.OnLeader, "peering:write", "peering.establish", a.establish, httpserver.NoNamespace),
+			httpserver.Post("/v1/peering/token", httpserver.OnLeader, "peering:write", "peering.generate_token", a.generateToken, httpserver.NoNamespace).
+				Ignoring(httpserver.Fields("", "Token")),
+			httpserver.Post("/v1/peering/establish", httpserver.OnLeader, "peering:write", "peering.establish", a.establish, httpserver.NoNamespace).
+				Ignoring(httpserver.Fields("", "Token")),
 			httpserver.Get("/v1/peerings", httpserver.OnLeader, "peering:read", "peering.list", a.list, httpserver.NoNamespace),
 			httpserver.Get("/v1/peering/{peering}", httpserver.OnLeader, "peering:read", "peering.read", a.read, httpserver.NoNamespace),
 			httpserver.Delete("/v1/peering/{peering}", httpserver.OnLeader, "peering:write", "peering.delete", a.delete, httpserver.NoNamespace),

@@ -32,10 +32,12 @@ type API struct {
 func (a *API) Subject() httpserver.Subject {
 	return httpserver.Subject{
 		Routes: []httpserver.Route{
-			httpserver.Post("/v1/query", httpserver.OnLeader, "query:write", "query.create", a.create, httpserver.NoNamespace),
+			httpserver.Post("/v1/query", httpserver.OnLeader, "query:write", "query.create", a.create, httpserver.NoNamespace).
+				Ignoring(httpserver.Indexes("")),
 			httpserver.Get("/v1/query", httpserver.OnServer, "query:read", "query.list", a.list, httpserver.NoNamespace),
 			httpserver.Get("/v1/query/{query}", httpserver.OnServer, "query:read", "query.read", a.read, httpserver.NoNamespace),
-			httpserver.Put("/v1/query/{query}", httpserver.OnLeader, "query:write", "query.update", a.update, httpserver.NoNamespace),
+			httpserver.Put("/v1/query/{query}", httpserver.OnLeader, "query:write", "query.update", a.update, httpserver.NoNamespace).
+				Ignoring(httpserver.Indexes("", "ID")),
 			httpserver.Delete("/v1/query/{query}", httpserver.OnLeader, "query:write", "query.delete", a.delete, httpserver.NoNamespace),
 			httpserver.Get("/v1/query/{query}/execute", httpserver.OnServer,
 				"token: any valid ACL token is accepted; a token stored in the query replaces it for filtering the results", "query.execute", a.execute,
