@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/lictor/lictor/internal/cluster/fsm"
+	"github.com/lictor/lictor/internal/model/people"
 	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/internal/model/taskrole"
 )
@@ -15,6 +16,12 @@ func (p *loginPlan) singleUse() bool {
 
 // proofUsedError is returned for a reused bearer token.
 func (p *loginPlan) proofUsedError() error {
+	if p.method.HasConfigKey(people.ConfigKey) {
+		// A signature of AWS has the time in seconds, so a client that adds no nonce signs the same request again.
+		p.steps.Change = "in place of Terraform's auth_login_aws, or another client that sends one twice, " +
+			"set CONSUL_HTTP_TOKEN to the output of lictor login -print-token"
+		return fmt.Errorf("%w, and is valid for one login only: %s", fsm.ErrProofUsed, p.steps.Change)
+	}
 	if p.id.SingleUse || !p.singleUse() {
 		return fsm.ErrProofUsed
 	}

@@ -120,7 +120,7 @@ func TestWebIdentity_SingleUse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.login(token, "t1"); err == nil || !strings.Contains(err.Error(), "bearer token was used before") {
+	if _, err := s.login(token, "t1"); err == nil || !strings.HasSuffix(err.Error(), "bearer token was used before") {
 		t.Errorf("the second time: %v", err)
 	}
 	if again, err := s.login(s.token(t), "t1"); err != nil || again == first {

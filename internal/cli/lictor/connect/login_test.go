@@ -181,6 +181,8 @@ func (s *site) checkToken() {
 	s.must(err)
 	if _, _, err := s.client.ACL().Login(params, nil); err == nil {
 		s.Error("a replayed login succeeded")
+	} else if !strings.Contains(err.Error(), "bearer token was used before") || !strings.Contains(err.Error(), "lictor login -print-token") {
+		s.Errorf("replayed login = %v, want the advice for people", err)
 	}
 	_, err = s.client.Raw().Write("/v1/acl/token/renew", nil, nil, &api.WriteOptions{Token: token.SecretID})
 	if err == nil || !strings.Contains(err.Error(), "cannot be renewed") {
