@@ -16,7 +16,8 @@ const (
 func (a *API) agentCheckRoutes() []httpserver.Route {
 	return []httpserver.Route{
 		httpserver.Get("/v1/agent/checks", httpserver.Local, readsCheck, "agent.checks", a.agentChecks, httpserver.LocalNamespace|httpserver.AnyNamespace|httpserver.LocalRead),
-		httpserver.Put("/v1/agent/check/register", httpserver.Local, writesCheck, "agent.check.register", a.agentCheckRegister, httpserver.LocalNamespace).
+		httpserver.Put("/v1/agent/check/register", httpserver.Local, writesCheck, "agent.check.register", a.agentCheckRegister,
+			httpserver.LocalNamespace).
 			Ignoring(httpserver.Fields("", "Shell")),
 		httpserver.Put("/v1/agent/check/deregister/{agent_check...}", httpserver.Local, writesCheck, "agent.check.deregister", a.agentCheckDeregister, httpserver.LocalNamespace),
 		httpserver.Put("/v1/agent/check/pass/{agent_check...}", httpserver.Local, writesCheck, "agent.check.pass", a.reports(checks.Passing), httpserver.LocalNamespace),

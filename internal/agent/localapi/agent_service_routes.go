@@ -26,7 +26,8 @@ func (a *API) agentServiceRoutes() []httpserver.Route {
 	return []httpserver.Route{
 		httpserver.Get("/v1/agent/services", httpserver.Local, "service:read", "agent.services", a.agentServices, httpserver.LocalNamespace|httpserver.AnyNamespace|httpserver.LocalRead),
 		httpserver.Get("/v1/agent/service/{agent_service...}", httpserver.Local, "service:read", "agent.service", a.agentService, httpserver.LocalNamespace|httpserver.LocalRead),
-		httpserver.Put("/v1/agent/service/register", httpserver.Local, "service:write", "agent.service.register", a.agentServiceRegister, httpserver.LocalNamespace).
+		httpserver.Put("/v1/agent/service/register", httpserver.Local, "service:write", "agent.service.register", a.agentServiceRegister,
+			httpserver.LocalNamespace).
 			Ignoring(httpserver.Fields("", "Token", "Check.Shell", "Checks.Shell")),
 		httpserver.Put("/v1/agent/service/deregister/{agent_service...}", httpserver.Local, "service:write", "agent.service.deregister", a.agentServiceDeregister, httpserver.LocalNamespace),
 		httpserver.Put("/v1/agent/service/maintenance/{agent_service...}", httpserver.Local, "service:write", "agent.service.maintenance", a.agentServiceMaintenance, httpserver.LocalNamespace),

@@ -10,23 +10,15 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// ConfigEntries returns an interface to the config entries in tx. Reads add their watch channels to ws and pass the index
-// of each entry to read, which may be nil.
-func ConfigEntries(tx *state.Tx, ws memdb.WatchSet, read func(index uint64)) gateway.Entries {
+// ConfigEntries returns an interface to the config entries in tx. Reads add their watch channels to ws.
+func ConfigEntries(tx *state.Tx, ws memdb.WatchSet) gateway.Entries {
 	return gateway.Entries{
 		Find: func(k configentry.Kind, s tenancy.Scope, name string) (*configentry.Entry, error) {
-			e, index, err := tx.ConfigEntry(ws, k, s, name)
-			if read != nil {
-				read(index)
-			}
+			e, _, err := tx.ConfigEntry(ws, k, s, name)
 			return e, err
 		},
 		RoutesTo: func(to configentry.Service) ([]*configentry.Entry, error) {
-			all, index, err := tx.RoutesTo(ws, to)
-			if read != nil {
-				read(index)
-			}
-			return all, err
+			return tx.RoutesTo(ws, to)
 		},
 		Services: func(of tenancy.Scope) ([]configentry.Service, error) {
 			names, err := tx.ServiceNames(ws, of)

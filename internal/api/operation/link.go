@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hashicorp/go-memdb"
+
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/acl"
@@ -177,6 +179,13 @@ func ShowRoles(tx *state.Tx, s tenancy.Scope, links []acl.Link) ([]acl.Link, err
 		}
 	}
 	return out, nil
+}
+
+// WatchLinks returns the index of a response with rows of a table that link to policies and roles. The response has the names of these
+// objects, or their content, so it also changes with them. It watches them; the caller watches the rows.
+func WatchLinks(tx *state.Tx, ws memdb.WatchSet, table *state.Table) (uint64, error) {
+	index, err := tx.WatchTables(ws, rightsTables...)
+	return max(index, tx.LastIndex(table)), err
 }
 
 // ShowRole returns a stored role with the names of its links.

@@ -16,7 +16,7 @@ func (v *View) gatewayListeners(s *proxycfg.Snapshot, k configentry.Kind) error 
 	if err != nil || e == nil {
 		return err
 	}
-	entries := operation.ConfigEntries(v.tx, v.ws, nil)
+	entries := operation.ConfigEntries(v.tx, v.ws)
 	if s.Ports, err = entries.Ports(e); err != nil {
 		return err
 	}

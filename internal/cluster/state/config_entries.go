@@ -100,14 +100,28 @@ func (tx *Tx) ChainedTo(s configentry.Service) ([]configentry.Service, error) {
 	return all, err
 }
 
-// RoutesTo returns the routes that bind to an api-gateway, and the index of the response.
-func (tx *Tx) RoutesTo(ws memdb.WatchSet, gateway configentry.Service) (all []*configentry.Entry, index uint64, err error) {
-	all, err = configEntries.rows.By(tx.db, ws, configEntriesByParent, gateway.Scope, gateway.Name)
-	index = max(1, tx.meta().entryDeleted)
-	for _, e := range all {
-		index = max(index, e.ModifyIndex)
+// RoutesTo returns the routes that bind to an api-gateway.
+func (tx *Tx) RoutesTo(ws memdb.WatchSet, gateway configentry.Service) ([]*configentry.Entry, error) {
+	return configEntries.rows.By(tx.db, ws, configEntriesByParent, gateway.Scope, gateway.Name)
+}
+
+// RoutesIndex returns the index for a result of RoutesTo. It is that of all routes, since a route that has moved to another gateway
+// changes the result without being in it.
+func (tx *Tx) RoutesIndex() (uint64, error) {
+	partitions, err := tx.Partitions(nil)
+	index := max(tx.meta().entryDeleted, tx.LastIndex(TablePartitions, TableNamespaces))
+	for _, p := range partitions {
+		for _, k := range []configentry.Kind{configentry.KindHTTPRoute, configentry.KindTCPRoute} {
+			routes, err := tx.ConfigEntries(nil, k, tenancy.Scope{Partition: p.Name, Namespace: tenancy.Wildcard})
+			if err != nil {
+				return 0, err
+			}
+			for _, e := range routes {
+				index = max(index, e.ModifyIndex)
+			}
+		}
 	}
-	return all, index, err
+	return index, err
 }
 
 // ChainedServices returns the services with an entry that defines a discovery chain.

@@ -55,6 +55,24 @@ func (tx *Tx) namesService(n *catalog.ServiceName) (bool, error) {
 	return instances.rows.Has(tx.db, instancesByConnect, n.Scope, fold(n.Name))
 }
 
+// WatchSidecarNames completes the watches and the index of Exports for a client with blocking queries. The name of a sidecar counts as
+// a service while sidecars serve that name, which can change without a change of the table of names.
+func (tx *Tx) WatchSidecarNames(ws memdb.WatchSet, partition string) (uint64, error) {
+	names, err := tx.ServiceNames(nil, tenancy.Scope{Partition: partition, Namespace: tenancy.Wildcard})
+	var last uint64
+	for i := range names {
+		if names[i].Kind == catalog.KindTypical {
+			continue
+		}
+		index, err := tx.WatchConnect(ws, names[i].Scope, names[i].Name)
+		if err != nil {
+			return 0, err
+		}
+		last = max(last, index)
+	}
+	return last, err
+}
+
 // ExportRules returns the exported-services of a partition, with the members of sameness groups as consumers, nil if
 // there are none, and the index of the last change.
 func (tx *Tx) ExportRules(ws memdb.WatchSet, partition string) (*configentry.ExportedServices, uint64, error) {

@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/hashicorp/go-memdb"
+
 	"github.com/lictor/lictor/internal/cluster/state/store"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -27,6 +29,7 @@ type anyTable interface {
 	store.Schema
 	Rows(tx *store.Txn) iter.Seq[any]
 	Load() *store.Loader
+	Watch(tx *store.Txn, ws memdb.WatchSet) error
 }
 
 var (
@@ -73,3 +76,14 @@ func searchTable(number uint64) (int, bool) {
 
 // Rows yields the rows of a table, each a pointer.
 func (tx *Tx) Rows(t *Table) (iter.Seq[any], error) { return t.rows.Rows(tx.db), nil }
+
+// WatchTables watches every row of the tables, and returns their LastIndex. It is for a response that depends on rows which it does not
+// watch itself. Tasks write to the catalog and to the tokens all the time, so a route with many clients needs narrower watches there.
+func (tx *Tx) WatchTables(ws memdb.WatchSet, of ...*Table) (uint64, error) {
+	for _, t := range of {
+		if err := t.rows.Watch(tx.db, ws); err != nil {
+			return 0, err
+		}
+	}
+	return tx.LastIndex(of...), nil
+}

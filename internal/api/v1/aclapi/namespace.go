@@ -201,8 +201,10 @@ func (e *Namespaces) Read(ctx context.Context, caller acl.Caller, partition, nam
 		if row == nil {
 			return 0, errs.New(errs.NotFound, "Namespace not found")
 		}
-		out, err = showNamespace(tx, row)
-		return tx.LastIndex(state.TableNamespaces), err
+		if out, err = showNamespace(tx, row); err != nil {
+			return 0, err
+		}
+		return operation.WatchLinks(tx, ws, state.TableNamespaces)
 	})
 	return out, meta, err
 }
@@ -236,7 +238,7 @@ func (e *Namespaces) List(ctx context.Context, caller acl.Caller, partition stri
 			out = append(out, n)
 		}
 		filtered = len(out) < len(rows) && !caller.Anonymous()
-		return tx.LastIndex(state.TableNamespaces), nil
+		return operation.WatchLinks(tx, ws, state.TableNamespaces)
 	})
 	meta.FilteredByACLs = filtered
 	return out, meta, err

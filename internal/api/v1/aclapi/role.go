@@ -176,8 +176,10 @@ func (e *Roles) Read(ctx context.Context, caller acl.Caller, req RoleRead) (*acl
 		if row == nil {
 			return 0, errNoRole
 		}
-		out, err = operation.ShowRole(tx, row)
-		return tx.LastIndex(state.TableRoles), err
+		if out, err = operation.ShowRole(tx, row); err != nil {
+			return 0, err
+		}
+		return operation.WatchLinks(tx, ws, state.TableRoles)
 	})
 	return out, meta, err
 }
@@ -213,7 +215,7 @@ func (e *Roles) List(ctx context.Context, caller acl.Caller, req RoleList) ([]ac
 			}
 			out = append(out, *r)
 		}
-		return tx.LastIndex(state.TableRoles), nil
+		return operation.WatchLinks(tx, ws, state.TableRoles)
 	})
 	meta.FilteredByACLs = filtered
 	return out, meta, err

@@ -231,8 +231,10 @@ func (e *Tokens) Read(ctx context.Context, caller acl.Caller, req TokenRead) (*T
 		if err != nil {
 			return 0, err
 		}
-		out, err = e.readResult(tx, caller, t, req.Expanded)
-		return tx.LastIndex(state.TableTokens), err
+		if out, err = e.readResult(tx, caller, t, req.Expanded); err != nil {
+			return 0, err
+		}
+		return operation.WatchLinks(tx, ws, state.TableTokens)
 	})
 	if err == nil {
 		err = e.disclose(ctx, caller, req.Redact, &out.Token)
@@ -281,8 +283,10 @@ func (e *Tokens) Self(ctx context.Context, secret logging.Secret, r operation.Re
 			return 0, errNoSelf
 		}
 		e.Resolver.NoteUse(t)
-		out, err = showToken(tx, t)
-		return tx.LastIndex(state.TableTokens), err
+		if out, err = showToken(tx, t); err != nil {
+			return 0, err
+		}
+		return operation.WatchLinks(tx, ws, state.TableTokens)
 	})
 	if err != nil {
 		return nil, operation.Meta{}, err

@@ -41,8 +41,10 @@ func (e *Tokens) List(ctx context.Context, caller acl.Caller, req TokenList) ([]
 		if err != nil {
 			return 0, err
 		}
-		out, err = e.entries(tx, caller, rows)
-		return tx.LastIndex(state.TableTokens), err
+		if out, err = e.entries(tx, caller, rows); err != nil {
+			return 0, err
+		}
+		return operation.WatchLinks(tx, ws, state.TableTokens)
 	})
 	meta.FilteredByACLs, meta.NextPage = filtered, next
 	if err != nil {

@@ -162,7 +162,10 @@ func (a *API) Attention(ctx context.Context, caller acl.Caller, partition string
 			c.Count = len(c.Items)
 			c.Items = c.Items[:min(c.Count, maxItems)]
 		}
-		return tx.LastIndex(state.TableChecks, state.TableConfigEntries, state.TableCARoots, state.TablePeerings), nil
+		index, err := tx.WatchTables(ws, state.TableChecks, state.TableInstances, state.TableConfigEntries, state.TableCARoots,
+			state.TablePeerings, state.TableNamespaces, state.TablePartitions)
+		// Tokens are not watched: each login and renewal of a task would compute the findings again.
+		return max(index, tx.LastIndex(state.TableTokens)), err
 	})
 	return out, meta, err
 }

@@ -81,7 +81,7 @@ func (a *API) Expirations(ctx context.Context, caller acl.Caller, partition stri
 		}
 		slices.SortStableFunc(out.Next, func(a, b Expiration) int { return a.Ends.Compare(b.Ends) })
 		out.Next = out.Next[:min(len(out.Next), maxExpirations)]
-		return tx.LastIndex(state.TableCARoots, state.TableConfigEntries), nil
+		return tx.WatchTables(ws, state.TableCARoots, state.TableConfigEntries, state.TableTokens)
 	})
 	return out, meta, err
 }

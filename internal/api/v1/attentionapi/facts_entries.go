@@ -57,7 +57,7 @@ func (l *request) gateways(*Concern) error {
 	if err != nil {
 		return err
 	}
-	bound := operation.ConfigEntries(l.tx, l.ws, nil)
+	bound := operation.ConfigEntries(l.tx, l.ws)
 	for _, e := range entries {
 		status, err := bound.Status(e)
 		if err != nil {

@@ -20,7 +20,7 @@ func (v *view) boundToIngress(ws memdb.WatchSet, s tenancy.Scope) (out []Gateway
 	if err != nil || e == nil {
 		return nil, v.entriesIndex(), err
 	}
-	entries := operation.ConfigEntries(v.tx, ws, nil)
+	entries := operation.ConfigEntries(v.tx, ws)
 	for i := range e.IngressGateway.Listeners {
 		l := &e.IngressGateway.Listeners[i]
 		exposed, err := entries.ExposedServices(e, l)
@@ -41,7 +41,7 @@ func (v *view) boundToAPI(ws memdb.WatchSet, s tenancy.Scope) (out []GatewayServ
 	if err != nil || e == nil {
 		return nil, v.entriesIndex(), err
 	}
-	entries := operation.ConfigEntries(v.tx, ws, nil)
+	entries := operation.ConfigEntries(v.tx, ws)
 	ports, err := entries.Ports(e)
 	for i := range ports {
 		for _, to := range gateway.DestinationServices(ports[i : i+1]) {
@@ -77,7 +77,7 @@ func (e *Catalog) IngressHealth(ctx context.Context, caller acl.Caller, f Find) 
 			return 0, err
 		}
 		index = max(index, v.entriesIndex()) // where the last gateway has gone too
-		entries := operation.ConfigEntries(v.tx, ws, nil)
+		entries := operation.ConfigEntries(v.tx, ws)
 		for _, g := range all {
 			leads, err := leadsTo(&entries, g, configentry.Service{Name: tenancy.Fold(f.Name), Scope: f.Scope})
 			if err != nil {

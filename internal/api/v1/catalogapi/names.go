@@ -151,7 +151,7 @@ func (e *Catalog) ServicesAt(ctx context.Context, caller acl.Caller, f Find, add
 				out = append(out, s)
 			}
 		}
-		return v.unknownIndex(), err
+		return v.tx.LastIndex(state.TableInstances), err
 	})
 	return out, meta, err
 }

@@ -66,8 +66,11 @@ func (e *ConfigEntries) Get(ctx context.Context, caller acl.Caller, req ConfigEn
 			return 0, err
 		}
 		shown := viewFor(caller, tx, ws)
-		out, err = shown.entry(out)
-		return max(index, shown.index), err
+		if out, err = shown.entry(out); err != nil || !req.Kind.HasStatus() {
+			return index, err
+		}
+		routes, err := tx.RoutesIndex()
+		return max(index, shown.index, routes), err
 	})
 	return out, meta, err
 }
@@ -281,6 +284,10 @@ func (e *ConfigEntries) Exported(ctx context.Context, caller acl.Caller, s tenan
 			return 0, err
 		}
 		out = []ExportedService{}
+		sidecars, err := tx.WatchSidecarNames(ws, s.Partition)
+		if err != nil {
+			return 0, err
+		}
 		exports, index, err := tx.Exports(ws, s.Partition)
 		for _, x := range exports {
 			shown := ExportedService{Service: x.Name, Partition: tenancy.OmitDefault(x.Partition), Namespace: tenancy.OmitDefault(x.Namespace)}
@@ -294,7 +301,7 @@ func (e *ConfigEntries) Exported(ctx context.Context, caller acl.Caller, s tenan
 			}
 			out = append(out, shown)
 		}
-		return index, err
+		return max(index, sidecars), err
 	})
 	return out, meta, err
 }

@@ -18,7 +18,8 @@ const (
 
 func (a *API) configEntryRoutes() []httpserver.Route {
 	return []httpserver.Route{
-		httpserver.Put("/v1/config", httpserver.OnLeader, writesEntries, "config.write", a.configPut, httpserver.AnyNamespace|httpserver.EntryBody).
+		httpserver.Put("/v1/config", httpserver.OnLeader, writesEntries, "config.write", a.configPut,
+			httpserver.AnyNamespace|httpserver.EntryBody).
 			Ignoring(ignoredOfEntry("")),
 		httpserver.Get("/v1/config/{entry_kind}", httpserver.OnServer, readsEntries, "config.list", a.configList, httpserver.AnyNamespace),
 		httpserver.Delete("/v1/config/{entry_kind}", httpserver.OnLeader,

@@ -71,7 +71,7 @@ func (e *ConfigEntries) Chain(ctx context.Context, caller acl.Caller, req discov
 			found, _, err := tx.ConfigEntry(ws, k, s, name)
 			return found, err
 		}, req)
-		return max(1, tx.LastIndex(state.TableConfigEntries)), err
+		return tx.LastIndex(state.TableConfigEntries, state.TableCARoots), err // the names of targets have the trust domain
 	})
 	return out, meta, err
 }

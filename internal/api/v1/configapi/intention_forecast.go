@@ -41,7 +41,7 @@ func (e *Intentions) RulesOf(tx *state.Tx, destination configentry.Service) (*De
 	if err != nil {
 		return nil, err
 	}
-	parsing, err := requestParsing(operation.ConfigEntries(tx, nil, nil).Find, destination)
+	parsing, err := requestParsing(operation.ConfigEntries(tx, nil).Find, destination)
 	r := &DestinationRules{
 		Audit: configentry.Audits(entries, destination), destination: destination, intentions: intention.All(entries...),
 		defaultAllow: e.DefaultAllow(), providers: providers, parsing: parsing,
@@ -54,7 +54,7 @@ func (e *Intentions) RulesOf(tx *state.Tx, destination configentry.Service) (*De
 
 // onlyTCP reports whether neither config entries nor the registration of a proxy give a port of a service an HTTP protocol.
 func onlyTCP(tx *state.Tx, s configentry.Service) (bool, error) {
-	find := operation.ConfigEntries(tx, nil, nil).Find
+	find := operation.ConfigEntries(tx, nil).Find
 	protocol, err := configentry.ProtocolOf(find, s)
 	if err != nil || proxycfg.ProtocolOf(protocol) != proxycfg.TCP {
 		return false, err

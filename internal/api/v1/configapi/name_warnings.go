@@ -320,7 +320,7 @@ func (p *namePlan) backend(n configentry.Name) *nameBackend {
 		return known
 	}
 	b, services := &nameBackend{}, []configentry.Service{n.Destination("")}
-	chain, err := discoverychain.Compile(operation.ConfigEntries(p.after, nil, nil).Find, discoverychain.Request{Service: services[0]})
+	chain, err := discoverychain.Compile(operation.ConfigEntries(p.after, nil).Find, discoverychain.Request{Service: services[0]})
 	if err == nil && n.ServicePort == "" { // proxies ignore an invalid chain
 		services = nil
 		for _, t := range chain.Targets {

@@ -29,7 +29,7 @@ func (c *change) pathWarnings(caller acl.Caller, kind configentry.Kind, name con
 		warnings = append(warnings, c.pathWarnings(caller, configentry.KindAPIGateway, parent.Of(e.Scope))...)
 	}
 
-	entries := operation.ConfigEntries(c.after, nil, nil)
+	entries := operation.ConfigEntries(c.after, nil)
 	found, err := pathrules.Check(e, c.intentions.DefaultAllow(), &entries)
 	c.err = cmp.Or(c.err, err)
 	for _, f := range found {

@@ -189,7 +189,7 @@ func (r *rerouter) withDefaults(tx *state.Tx, s catalog.Service, upstreams ...ca
 func (r *rerouter) targets(tx *state.Tx, s sidecar, u catalog.Upstream) (primary, failover []configentry.Service) {
 	req := discoverychain.Request{Service: proxycfg.Destination(&u, s.Scope)}
 	req.Protocol, _ = r.withDefaults(tx, s.Service, u).Upstreams[0].Config["protocol"].(string)
-	chain, err := discoverychain.Compile(operation.ConfigEntries(tx, nil, nil).Find, req)
+	chain, err := discoverychain.Compile(operation.ConfigEntries(tx, nil).Find, req)
 	if err != nil { // an invalid stored chain must not block the change that fixes it
 		return []configentry.Service{{Name: tenancy.Fold(req.Name), Scope: req.Scope}}, nil
 	}

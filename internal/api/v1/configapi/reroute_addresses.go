@@ -226,8 +226,8 @@ func (p *addressPlan) compareProtocols(call observed.Call, a address, to confige
 	if !a.repointed || a.old.DestinationPort+a.next.DestinationPort != "" {
 		return
 	}
-	old, oldErr := configentry.ProtocolOf(operation.ConfigEntries(p.before, nil, nil).Find, call.Destination)
-	next, nextErr := configentry.ProtocolOf(operation.ConfigEntries(p.after, nil, nil).Find, to)
+	old, oldErr := configentry.ProtocolOf(operation.ConfigEntries(p.before, nil).Find, call.Destination)
+	next, nextErr := configentry.ProtocolOf(operation.ConfigEntries(p.after, nil).Find, to)
 	p.err = cmp.Or(p.err, oldErr, nextErr)
 	if old != next {
 		p.add(call.Source, a, nameEffect{

@@ -189,30 +189,36 @@ func (a *API) Imported(ctx context.Context, caller acl.Caller, s tenancy.Scope, 
 				out = append(out, ImportedService{Service: i.Name, Partition: tenancy.OmitDefault(s.Partition), Namespace: tenancy.OmitDefault(i.Namespace), SourcePeer: p.Name})
 			}
 		}
-		others, err := fromPartitions(tx, ws, s.Partition)
+		others, index, err := fromPartitions(tx, ws, s.Partition)
 		out = append(out, others...)
 		slices.SortFunc(out, func(a, b ImportedService) int {
 			return cmp.Or(cmp.Compare(a.Service, b.Service), cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.SourcePeer, b.SourcePeer), cmp.Compare(a.SourcePartition, b.SourcePartition))
 		})
-		return tx.LastIndex(state.TablePeerings, state.TableImports, state.TableConfigEntries, state.TableServiceNames), err
+		return max(index, tx.LastIndex(state.TablePeerings, state.TableImports)), err
 	})
 	return out, meta, err
 }
 
-// fromPartitions returns the services that other partitions export to one.
-func fromPartitions(tx *state.Tx, ws memdb.WatchSet, to string) ([]ImportedService, error) {
+// fromPartitions returns the services that other partitions export to one, and the index of the response.
+func fromPartitions(tx *state.Tx, ws memdb.WatchSet, to string) ([]ImportedService, uint64, error) {
 	partitions, err := tx.Partitions(ws)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	var out []ImportedService
+	index := tx.LastIndex(state.TablePartitions, state.TableConfigEntries, state.TableServiceNames)
 	for _, p := range partitions {
 		if p.Name == to {
 			continue
 		}
+		sidecars, err := tx.WatchSidecarNames(ws, p.Name)
+		if err != nil {
+			return nil, 0, err
+		}
+		index = max(index, sidecars)
 		exports, _, err := tx.Exports(ws, p.Name)
 		if err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 		for _, x := range exports {
 			if slices.ContainsFunc(x.Consumers, func(c configentry.Consumer) bool { return c.Partition == to }) {
@@ -220,5 +226,5 @@ func fromPartitions(tx *state.Tx, ws memdb.WatchSet, to string) ([]ImportedServi
 			}
 		}
 	}
-	return out, nil
+	return out, index, nil
 }

@@ -21,7 +21,8 @@ type API struct {
 func (a *API) Subject() httpserver.Subject {
 	return httpserver.Subject{
 		Routes: []httpserver.Route{
-			httpserver.Post("/v1/peering/token", httpserver.OnLeader, "peering:write", "peering.generate_token", a.generateToken, httpserver.NoNamespace).
+			httpserver.Post("/v1/peering/token", httpserver.OnLeader, "peering:write", "peering.generate_token", a.generateToken,
+				httpserver.NoNamespace).
 				Ignoring(httpserver.Fields("", "Token")),
 			httpserver.Post("/v1/peering/establish", httpserver.OnLeader, "peering:write", "peering.establish", a.establish, httpserver.NoNamespace).
 				Ignoring(httpserver.Fields("", "Token")),

@@ -117,7 +117,7 @@ type TargetExplanation struct {
 // proxies report. It needs service:read on both services, and intention:read on all possible targets.
 func (a *API) Explain(ctx context.Context, caller acl.Caller, req Explain) (*Explanation, operation.Meta, error) {
 	var x *explainer
-	meta, err := a.Proxies.Block(ctx, caller, req.Read, func(caller acl.Caller, tx *state.Tx, ws memdb.WatchSet) (index uint64, err error) {
+	meta, err := a.Proxies.Block(ctx, caller, req.Read, func(caller acl.Caller, tx *state.Tx, ws memdb.WatchSet) (_ uint64, err error) {
 		for _, s := range []configentry.Service{req.Destination, req.Source} {
 			if s.Peer != "" {
 				continue
@@ -140,8 +140,12 @@ func (a *API) Explain(ctx context.Context, caller acl.Caller, req Explain) (*Exp
 		if err := x.explain(); err != nil {
 			return 0, err
 		}
-		err = x.checkVersions()
-		return max(x.index, tx.LastIndex(state.TableConfigEntries, state.TableCARoots)), err
+		if err := x.checkVersions(); err != nil {
+			return 0, err
+		}
+		// The problems and the advice also depend on services that the request does not reach.
+		return tx.WatchTables(ws, state.TableConfigEntries, state.TableCARoots, state.TableNodes, state.TableInstances, state.TableChecks,
+			state.TableNamespaces, state.TablePartitions, state.TablePeerings, state.TableImports)
 	})
 	if err == nil && a.Observed != nil {
 		err = a.addObservations(ctx, x)
@@ -162,7 +166,6 @@ type explainer struct {
 	ws     memdb.WatchSet
 	caller acl.Caller
 	view   *proxyfeed.View // of the proxy that the request passes
-	index  uint64          // of the instances
 	mode   string          // of mesh gateways, for the source's upstream
 	called *proxycfg.Upstream
 	out    *Explanation

@@ -80,7 +80,7 @@ func (x *explainer) followGateway(e *configentry.Entry) (Stage, error) {
 }
 
 func (x *explainer) followListeners(e *configentry.Entry) (Stage, error) {
-	routes, _, err := x.tx.RoutesTo(x.ws, configentry.Service{Name: strings.ToLower(e.Name), Scope: e.Scope})
+	routes, err := x.tx.RoutesTo(x.ws, configentry.Service{Name: strings.ToLower(e.Name), Scope: e.Scope})
 	if err != nil {
 		return Stage{}, err
 	}
@@ -88,7 +88,7 @@ func (x *explainer) followListeners(e *configentry.Entry) (Stage, error) {
 	if hidden(e) || slices.ContainsFunc(routes, hidden) {
 		return stageOf(x.problem(finding.ExplainGatewayHidden, nil)), nil
 	}
-	entries := operation.ConfigEntries(x.tx, x.ws, nil)
+	entries := operation.ConfigEntries(x.tx, x.ws)
 	ports, err := entries.Ports(e)
 	if err != nil {
 		return Stage{}, err

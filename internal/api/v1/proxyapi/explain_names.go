@@ -71,11 +71,6 @@ func (x *explainer) findUnregistered() error {
 		ends = ends[1:]
 	}
 	for _, s := range ends {
-		index, err := x.tx.WatchService(x.ws, s.Scope, s.Name)
-		if err != nil {
-			return err
-		}
-		x.index = max(x.index, index)
 		if name, err := x.tx.ServiceName(s.Scope, s.Name); err != nil {
 			return err
 		} else if name == nil {

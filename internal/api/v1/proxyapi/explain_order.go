@@ -107,7 +107,6 @@ func (x *explainer) sourceLocalities() ([]catalog.Location, error) {
 		if err != nil {
 			return nil, err
 		}
-		x.index = max(x.index, found.Index)
 		for _, e := range found.List {
 			all = append(all, e.Locality)
 		}

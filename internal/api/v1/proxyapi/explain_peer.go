@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/lictor/lictor/internal/api/proxyfeed"
-	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/lib/shellquote"
 	"github.com/lictor/lictor/internal/mesh/discoverychain"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
@@ -19,7 +18,6 @@ import (
 // usablePeering returns a peering that carries calls, or why there is none.
 func (x *explainer) usablePeering(partition, name string) (*peering.Peering, *finding.Finding, error) {
 	p, err := x.tx.Peering(x.ws, partition, name)
-	x.index = max(x.index, x.tx.LastIndex(state.TablePeerings))
 	switch {
 	case err != nil:
 		return nil, nil, err
@@ -40,7 +38,6 @@ func (x *explainer) checkMeshGateways(partition string) (*finding.Finding, error
 	if err != nil {
 		return nil, err
 	}
-	x.index = max(x.index, found.Index)
 	switch {
 	case proxyfeed.AcceptsCalls(found.List):
 		return nil, nil
@@ -83,11 +80,6 @@ func (x *explainer) checkExport() (*finding.Finding, error) {
 	if err != nil {
 		return nil, err
 	}
-	index, err := x.tx.WatchService(x.ws, to.Scope, to.Name)
-	if err != nil {
-		return nil, err
-	}
-	x.index = max(x.index, index)
 	hasInstances, err := x.tx.ServiceHasInstances(to)
 	if err != nil {
 		return nil, err
@@ -158,7 +150,6 @@ func (x *explainer) checkImport(to configentry.Service) (*finding.Finding, *prox
 	if err != nil {
 		return nil, nil, err
 	}
-	x.index = max(x.index, found.Index, x.tx.LastIndex(state.TableImports))
 	imported, err := x.tx.Import(x.ws, to.Imported(to.Peer), to.Name)
 	if err != nil {
 		return nil, nil, err

@@ -117,7 +117,6 @@ func (x *explainer) selectTargets() (Stage, error) {
 
 // target returns a target with its instances.
 func (x *explainer) target(t *discoverychain.Target, found proxycfg.Endpoints) (*TargetExplanation, error) {
-	x.index = max(x.index, found.Index)
 	out := &TargetExplanation{
 		ID: t.ID, Service: targetName(t), Subset: t.ServiceSubset, Filter: t.Subset.Filter,
 		Instances: append([]proxycfg.Endpoint{}, found.List...), Hidden: found.Hidden,

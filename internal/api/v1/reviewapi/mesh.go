@@ -57,7 +57,7 @@ func (r *request) checkIntentions() error {
 func (r *request) checkPathRules() error {
 	r.report.Advice = []review.Advice{}
 	defaultAllow := slices.ContainsFunc(r.servers, func(s Server) bool { return !s.Settings.IntentionsDeny })
-	related := operation.ConfigEntries(r.tx, nil, nil)
+	related := operation.ConfigEntries(r.tx, nil)
 	for _, kind := range pathrules.Kinds {
 		entries, err := r.entries(kind)
 		if err != nil {

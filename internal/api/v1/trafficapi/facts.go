@@ -147,7 +147,7 @@ func (r *factReader) addEntries(name configentry.Service, s *calldiag.Service) {
 func (r *factReader) addRouting(name configentry.Service, s *calldiag.Service) {
 	entries := []*configentry.Entry{s.Router, s.Splitter}
 	if len(s.Gateways) > 0 {
-		routes, _, err := r.tx.RoutesTo(nil, name)
+		routes, err := r.tx.RoutesTo(nil, name)
 		r.check(err)
 		entries = slices.Concat(entries, routes, []*configentry.Entry{r.entry(configentry.KindIngressGateway, name)})
 	}

@@ -93,7 +93,11 @@ func (e Graph) Map(ctx context.Context, caller acl.Caller, known *Calls, req Map
 		if err != nil {
 			return 0, err
 		}
-		index := tx.LastIndex(state.TableConfigEntries, state.TableNamespaces, state.TableServiceNames)
+		index, err := tx.WatchTables(ws, state.TableConfigEntries, state.TableNamespaces, state.TableServiceNames, state.TableInstances,
+			state.TableChecks)
+		if err != nil {
+			return 0, err
+		}
 		if ws != nil && index <= req.MinIndex {
 			return index, nil
 		}
