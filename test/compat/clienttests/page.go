@@ -36,6 +36,8 @@ const pageTail = `
 | Terraform's provider ` + "`hashicorp/consul`" + ` 2.23.0 | every resource and data source but those for other datacenters, licenses, network segments and the experimental resource API: applied, without a difference afterwards, changed, destroyed, in ` + "`.ci/terraform`" + ` | passes |
 | the server of Consul 1.7.3 | its data and its services [move to ours](../start/from-consul.md#the-move), under calls | passes |
 
+Terraform's provider [drops the fields that it does not know](../mesh/mesh.md#with-terraform).
+
 The Python client dates from 2017. It updates checks and deregisters services with GET, which gets a 405 from Lictor, as from Consul
 since 1.0. It also repeats its token in the bodies of catalog writes, where Lictor ignores it.
 
