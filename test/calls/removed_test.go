@@ -31,7 +31,7 @@ func TestRemoved_OnManagedServers(t *testing.T) {
 	d.wantSameRules(t, "the upgrade", d.Upgrade)
 	d.limitRule(t, "consul-ecs-mesh-gateway-role")
 	d.wantSameRules(t, "the replacement of the servers", d.ReplaceServers)
-	if alarms := d.Alarms(); slices.Contains(alarms, "lasting-error") || slices.Contains(alarms, "settings-fail") {
+	if alarms := d.Alarms(); slices.Contains(alarms, "lictor-lasting-error") || slices.Contains(alarms, "lictor-settings-fail") {
 		t.Errorf("Alarms() = %q before the deletion", alarms)
 	}
 
@@ -40,7 +40,7 @@ func TestRemoved_OnManagedServers(t *testing.T) {
 	deleted := time.Now()
 	d.ReplaceServers(t)
 	harness.Await(t, "the alarm fires", func() error {
-		if alarms := d.Alarms(); !slices.Contains(alarms, "lasting-error") {
+		if alarms := d.Alarms(); !slices.Contains(alarms, "lictor-lasting-error") {
 			return fmt.Errorf("the alarms are %q", alarms)
 		}
 		return nil
