@@ -43,7 +43,9 @@ func readRecordPolicy(ctx context.Context, client *api.Client, partition string)
 
 // UpdateRecord edits the record of a partition with check-and-set, and returns the result. It calls edit again if another process was
 // first, and writes nothing if edit changes nothing.
-func UpdateRecord(ctx context.Context, client *api.Client, partition string, edit func(setuprecord.Record) error) (setuprecord.Record, error) {
+func UpdateRecord(
+	ctx context.Context, client *api.Client, partition string, edit func(setuprecord.Record) error,
+) (setuprecord.Record, error) {
 	for attempt := 1; ; attempt++ {
 		policy, err := readRecordPolicy(ctx, client, partition)
 		if err != nil {

@@ -211,7 +211,8 @@ func (p *planner) policy(ctx context.Context, want api.ACLPolicy) error {
 
 // partitionIsNew reports whether the plan creates the partition, so that reads in it fail.
 func (p *planner) partitionIsNew(name string) bool {
-	return name != "" && slices.ContainsFunc(p.list, func(c Change) bool { return c.Action == Create && c.Kind == "partition" && c.Name == name })
+	creates := func(c Change) bool { return c.Action == Create && c.Kind == "partition" && c.Name == name }
+	return name != "" && slices.ContainsFunc(p.list, creates)
 }
 
 func (p *planner) roles(ctx context.Context) error {

@@ -49,7 +49,8 @@ func (c *controller) storeLogins(ctx context.Context) (blocking []string, err er
 
 	err = c.apply(ctx, plan)
 	wanted := c.loginGrants(have)
-	return blocking, errors.Join(err, c.recordInPlace(ctx, logins.Record, wanted, setuprecord.Weaker, setuprecord.ServerID, setuprecord.NotStrict))
+	recordErr := c.recordInPlace(ctx, logins.Record, wanted, setuprecord.Weaker, setuprecord.ServerID, setuprecord.NotStrict)
+	return blocking, errors.Join(err, recordErr)
 }
 
 func (c *controller) loginGrants(have *api.ACLAuthMethod) []setuprecord.Grant {

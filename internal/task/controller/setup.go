@@ -75,7 +75,9 @@ func isPrimary(self map[string]map[string]any) bool {
 }
 
 // recordInPlace is record for those of wanted that the servers have now.
-func (c *controller) recordInPlace(ctx context.Context, before setuprecord.Record, wanted []setuprecord.Grant, kinds ...setuprecord.Kind) error {
+func (c *controller) recordInPlace(
+	ctx context.Context, before setuprecord.Record, wanted []setuprecord.Grant, kinds ...setuprecord.Kind,
+) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
 	defer cancel()
 	pending := slices.DeleteFunc(slices.Clone(wanted), func(g setuprecord.Grant) bool { return before[g] })
@@ -91,7 +93,9 @@ func (c *controller) recordInPlace(ctx context.Context, before setuprecord.Recor
 //
 // It outlasts ctx. Otherwise a controller that is stopped after it has removed a role would leave the role in the record, and its
 // successor, whose settings list the role, would take the removal for an admin's.
-func (c *controller) record(ctx context.Context, before setuprecord.Record, wanted, settled []setuprecord.Grant, kinds ...setuprecord.Kind) error {
+func (c *controller) record(
+	ctx context.Context, before setuprecord.Record, wanted, settled []setuprecord.Grant, kinds ...setuprecord.Kind,
+) error {
 	isWanted := setuprecord.Record{}
 	isWanted.Add(wanted...)
 	isObsolete := func(g setuprecord.Grant) bool {
