@@ -79,7 +79,7 @@ func TestRunbooks_Theft(t *testing.T) {
 }
 
 // shell runs commands as the operator, and returns their output.
-func (w theftWorld) shell(t *testing.T, commands string, env ...string) string {
+func (w *dataplaneWorld) shell(t *testing.T, commands string, env ...string) string {
 	t.Helper()
 	cmd, start := exec.CommandContext(w.ctx, "bash", "-euo", "pipefail", "-c", commands), time.Now()
 	cmd.Dir, cmd.Env = t.TempDir(), slices.Concat(env, []string{
