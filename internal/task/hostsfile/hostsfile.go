@@ -40,13 +40,15 @@ func Prepare(path, task string) error {
 	return os.Chmod(path, 0o664) //nolint:gosec // the dataplane writes as a member of the group
 }
 
-// Mark marks the file as that of a task.
+// Mark marks the file as that of a task, unless an earlier process has. It fails if the file cannot be written.
 func Mark(path, task string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
 		return err
 	}
-	_, err = f.WriteString("\n" + mark + task + "\n")
+	if !IsMarked(path, task) {
+		_, err = f.WriteString("\n" + mark + task + "\n")
+	}
 	return errors.Join(err, f.Close())
 }
 

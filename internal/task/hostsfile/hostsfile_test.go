@@ -164,3 +164,13 @@ func FuzzPublish(f *testing.F) {
 		}
 	})
 }
+
+func TestMark_AfterRestart(t *testing.T) {
+	_, path := prepared(t)
+	if err := Mark(path, "task"); err != nil {
+		t.Fatal(err)
+	}
+	if text, err := os.ReadFile(path); err != nil || strings.Count(string(text), mark) != 1 {
+		t.Errorf("the file is %q, %v, want one mark", text, err)
+	}
+}
