@@ -11,6 +11,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/shellquote"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/authmethod"
+	"github.com/lictor/lictor/internal/model/ecsstatus"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -69,6 +70,9 @@ func (d *deriver) methodDrift(m *method, logins []*login) []finding.Finding {
 		if narrow := m.narrowerRule(rule); narrow != nil {
 			all = append(all, m.wideRuleDrift(rule, narrow))
 		}
+		if rule.BindName == ecsstatus.CrossNamespacePolicy {
+			all = append(all, m.catalogRuleDrift(rule)...)
+		}
 		for _, ns := range d.Namespaces {
 			for _, l := range d.stored[ns.Scope()] {
 				named := l.kind == rule.BindType && strings.EqualFold(l.name, rule.BindName)
@@ -109,7 +113,12 @@ func (d *deriver) ruleDrift(m *method, rule *authmethod.BindingRule, who []strin
 	} else if len(permissions) > 0 {
 		values["permissions"] = ": " + describe(permissions)
 	}
-	return newDrift(code, subject(rule.Scope, "binding-rule/"+rule.ID, bound, rule.Selector, permissions), values)
+	drift := newDrift(code, subject(rule.Scope, "binding-rule/"+rule.ID, bound, rule.Selector, permissions), values)
+	isWider := func(r *authmethod.BindingRule) bool { return m.narrowerRule(r) == rule }
+	if code == finding.DriftRuleAdded && slices.ContainsFunc(m.rules, isWider) {
+		drift.Command = "" // Another finding deletes the wide rule, and logins need one of the two.
+	}
+	return drift
 }
 
 // ruleCode returns the finding for a rule that setup does not write, and the selector to restore. No command deletes a rule that
@@ -133,39 +142,6 @@ func (m *method) ruleCode(rule *authmethod.BindingRule) (code finding.Code, sele
 		return finding.DriftRuleReplaced, ""
 	}
 	return finding.DriftRuleAdded, ""
-}
-
-// narrowerRule returns an admin's rule that may be meant to replace a rule for tasks, or nil. It binds the same, or another name that
-// is made of the same values, such as a service's name with a prefix.
-func (m *method) narrowerRule(standard *authmethod.BindingRule) *authmethod.BindingRule {
-	if use := purposeOf(m.Method); use != forServices && use != forClients {
-		return nil
-	}
-	hasVariables := len(authmethod.Variables(standard.BindName)) > 0
-	for _, r := range m.rules {
-		sameName := r.BindName == standard.BindName || hasVariables && strings.Contains(r.BindName, standard.BindName)
-		// Without a selector, a rule for the same name is the wider one.
-		isWider := r.Selector == "" && r.BindName == standard.BindName
-		if _, isStandard := m.standardRule(r); !isStandard && r.BindType == standard.BindType && sameName && !isWider {
-			return r
-		}
-	}
-	return nil
-}
-
-// wideRuleDrift reports a rule of setup beside a narrower one. The controller of 0.6.0 added it while an admin replaced it.
-func (m *method) wideRuleDrift(wide, narrow *authmethod.BindingRule) finding.Finding {
-	values := finding.Values{
-		"method": m, "bound": link{kind: wide.BindType, name: wide.BindName}, "id": wide.ID, "other": narrow.ID,
-		"selection": "", "restriction": narrow.BindName,
-	}
-	if wide.Selector != "" {
-		values["selection"] = " with " + wide.Selector
-	}
-	if narrow.Selector != "" {
-		values["restriction"] = narrow.Selector
-	}
-	return newDrift(finding.DriftRuleWide, subject(wide.Scope, "binding-rule/"+wide.ID, narrow.BindName, narrow.Selector), values)
 }
 
 // objectDrift compares a role or policy that a standard rule binds with its limit.

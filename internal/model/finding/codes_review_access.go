@@ -250,7 +250,7 @@ var (
 	DriftRuleAdded = defineReview(Definition{
 		Code: "drift-rule-added", Severity: Error,
 		What: "a binding rule of {method} gives {bound} to every login{selection} (principals: {principals}){permissions}",
-		Remedy: "if you have edited a rule of setup, restore it; otherwise delete it, " +
+		Remedy: "if you have edited a rule of setup, restore it; if this one is to replace it, accept it; otherwise delete it, " +
 			"after which login-tokens lists the tokens that keep it",
 		Command: "consul acl binding-rule delete -id {id} -partition {partition} -namespace {namespace}",
 	})
@@ -261,6 +261,13 @@ var (
 		Remedy: "if only the other rule should apply, delete this one, after which login-tokens lists the tokens that keep it; " +
 			"if both should, accept this",
 		Command: "consul acl binding-rule delete -id {id} -partition {partition} -namespace {namespace}",
+	})
+	DriftRuleWideReads = defineReview(Definition{
+		Code: "drift-rule-wide-reads", Severity: Error,
+		What: "{method} gives a service only to logins with {admitted}, but all other tagged roles still log in and read the catalog, " +
+			"by the binding rule for cross-namespace-read",
+		Remedy:  "give that rule the same restriction, and accept the finding about its new selector",
+		Command: "consul acl binding-rule update -id {id} -selector {selector} -partition {partition} -namespace {namespace}",
 	})
 	DriftPolicy = defineReview(Definition{
 		Code: "drift-policy", Severity: Error,
