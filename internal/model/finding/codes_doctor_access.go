@@ -2,7 +2,7 @@ package finding
 
 import "slices"
 
-const setupAgain = "run lictor setup with your file, or lictor setup -repair if a controller had set that up"
+const setupAgain = "run lictor setup with your file, or lictor setup -repair -partition {partition} if a controller had set that up"
 
 // Findings about AWS credentials and task roles.
 var (

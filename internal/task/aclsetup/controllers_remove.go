@@ -54,14 +54,12 @@ func (c Controllers) planRemoval(ctx context.Context, p *planner, entry Controll
 	if services != nil && asJSON(normalizeConfig(edit(*services).Config)) != asJSON(normalizeConfig(services.Config)) {
 		p.add(Update, "auth method", services.Name, []string{"ends the trust in task roles that came with " + entry.ClusterARN},
 			func(ctx context.Context) error {
-				if err := p.rewriteMethod(ctx, *services, nil, edit); err != nil {
+				// No admin has removed this trust, so settings that have it may grant it again.
+				grants := withdrawn(*services, edit(*services), c.Owner, TokenOwner(entry.ClusterARN))
+				if err := Forget(ctx, p.client, entry.Partition, grants); err != nil {
 					return err
 				}
-				// No admin has removed this trust, so settings that have it may grant it again.
-				before, after := GrantsIn(*services, c.Owner), GrantsIn(edit(*services), c.Owner)
-				return forget(ctx, p.client, entry.Partition, func(g grant) bool {
-					return g.Owner == TokenOwner(entry.ClusterARN) || g.Owner == c.Owner && before[g] && !after[g]
-				})
+				return p.rewriteMethod(ctx, *services, nil, edit)
 			})
 	}
 	deletions, err := c.resources(entry).PlanDestroy(ctx, p.client)

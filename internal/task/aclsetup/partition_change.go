@@ -76,26 +76,19 @@ func (names PlanePartitions) Plan(ctx context.Context, client *api.Client) ([]Ch
 		if err != nil {
 			return nil, err
 		}
-		if have != nil {
-			p.updateMethod(want, have, func(m api.ACLAuthMethod) api.ACLAuthMethod {
-				return Logins{Owner: moduleOwner}.withWeakerRoles(strictnessOf(m).WeakerRoles, TaskRoles{Owner: moduleOwner}.store(m))
+		if have == nil {
+			continue
+		}
+		edit := func(m api.ACLAuthMethod) api.ACLAuthMethod {
+			return Logins{Owner: moduleOwner}.withWeakerRoles(strictnessOf(m).WeakerRoles, TaskRoles{Owner: moduleOwner}.store(m))
+		}
+		// The record changes first. After the edit, a plan could not tell these grants from those that an admin has removed.
+		if grants := withdrawn(*have, edit(*have), moduleOwner); len(grants) > 0 {
+			p.add(Update, "policy", setuprecord.PolicyName(partition.Name), nil, func(ctx context.Context) error {
+				return Forget(ctx, client, partition.Name, grants)
 			})
 		}
-		if err := p.forgetModule(ctx, partition.Name); err != nil {
-			return nil, err
-		}
+		p.updateMethod(want, have, edit)
 	}
 	return p.list, nil
-}
-
-// forgetModule plans that the control plane grants its trust again if its settings return to a partition.
-func (p *planner) forgetModule(ctx context.Context, partition string) error {
-	record, err := ReadRecord(ctx, p.client, partition)
-	ofModule := func(g grant) bool { return g.Owner == moduleOwner && g.Kind != setuprecord.Started }
-	if record.Contains(ofModule) {
-		p.add(Update, "policy", setuprecord.PolicyName(partition), nil, func(ctx context.Context) error {
-			return forget(ctx, p.client, partition, ofModule)
-		})
-	}
-	return err
 }

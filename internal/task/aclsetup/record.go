@@ -82,11 +82,46 @@ func writeRecordPolicy(ctx context.Context, client *api.Client, policy *api.ACLP
 	return errors.As(err, &status) && status.Code == http.StatusConflict, err
 }
 
-// forget removes the grants that match from the record of a partition.
-func forget(ctx context.Context, client *api.Client, partition string, matches func(setuprecord.Grant) bool) error {
+// withdrawn returns the grants of some owners that an edit takes out of an auth method. What an admin has removed is not among them.
+func withdrawn(before, after api.ACLAuthMethod, owners ...string) setuprecord.Record {
+	grants := setuprecord.Record{}
+	for _, owner := range owners {
+		kept := GrantsIn(after, owner)
+		for g := range GrantsIn(before, owner) {
+			if g.Owner == owner && !kept[g] {
+				grants.Add(g)
+			}
+		}
+	}
+	return grants
+}
+
+// Forget removes grants from the record of a partition, so that a controller whose settings have them makes them again.
+func Forget(ctx context.Context, client *api.Client, partition string, grants setuprecord.Record) error {
 	_, err := UpdateRecord(ctx, client, partition, func(record setuprecord.Record) error {
-		record.Forget(matches)
+		record.Forget(func(g grant) bool { return grants[g] })
 		return nil
 	})
 	return err
+}
+
+// AnyRecordHas reports whether the record of some partition has a grant.
+func AnyRecordHas(ctx context.Context, client *api.Client, g grant) (bool, error) {
+	policies, _, err := client.ACL().PolicyList(new(planner).consistentRead(ctx))
+	if err != nil {
+		return false, fmt.Errorf("failed to list policies: %w", err)
+	}
+	for _, policy := range policies {
+		if !setuprecord.IsPolicy(policy.Name) {
+			continue
+		}
+		stored, _, err := client.ACL().PolicyRead(policy.ID, new(planner).consistentRead(ctx))
+		if err != nil {
+			return false, fmt.Errorf("failed to read policy %q: %w", policy.Name, err)
+		}
+		if stored != nil && setuprecord.Parse(stored.Rules)[g] {
+			return true, nil
+		}
+	}
+	return false, nil
 }

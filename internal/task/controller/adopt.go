@@ -24,16 +24,23 @@ func (c *controller) openRecord(ctx context.Context) (setuprecord.Record, error)
 		if c.isKnown(record) {
 			return nil
 		}
-		earlier, err := c.earlierGrants(ctx, record)
+		t, err := c.readTraces(ctx, record)
+		if err != nil {
+			return fmt.Errorf("failed to find what other controllers have set up: %w", err)
+		}
+		earlier, err := c.earlierGrants(ctx, t)
 		if err != nil {
 			return fmt.Errorf("failed to find what an earlier release has set up: %w", err)
+		}
+		if err := c.adoptAnonymousGrant(ctx, t, record); err != nil {
+			return err
 		}
 
 		if len(earlier) == 0 {
 			record.Add(c.started(""))
 			return nil
 		}
-		c.Log.Info("an earlier controller has set up this partition; adding nothing that it would have added")
+		c.Log.Info("an earlier controller has set up this partition; its auth methods, rules, roles and policies stay as they are")
 		record.Add(c.started(setuprecord.Adopted))
 		record.Add(earlier...)
 		return nil
@@ -49,10 +56,9 @@ func (c *controller) started(value string) setuprecord.Grant {
 }
 
 // earlierGrants returns the grants of the settings that a controller without a record has made.
-func (c *controller) earlierGrants(ctx context.Context, record setuprecord.Record) ([]setuprecord.Grant, error) {
-	t, err := c.readTraces(ctx, record)
-	if err != nil || !t.hasObjects {
-		return nil, err
+func (c *controller) earlierGrants(ctx context.Context, t traces) ([]setuprecord.Grant, error) {
+	if !t.hasObjects {
+		return nil, nil
 	}
 	ranBefore, err := c.ranBefore(ctx, t)
 	if err != nil {
@@ -87,6 +93,21 @@ func (c *controller) earlierGrants(ctx context.Context, record setuprecord.Recor
 	return slices.DeleteFunc(grants, func(g setuprecord.Grant) bool {
 		return g.Kind == setuprecord.Path && len(noted) > 0 && !slices.Contains(noted, g.Value)
 	}), nil
+}
+
+// adoptAnonymousGrant records the policy of the anonymous token if it was granted for another partition. All partitions share that token.
+func (c *controller) adoptAnonymousGrant(ctx context.Context, t traces, record setuprecord.Record) error {
+	policy := c.resources().AnonymousReads
+	if policy == nil {
+		return nil
+	}
+	grant := setuprecord.Grant{Kind: setuprecord.AnonymousPolicy, Name: policy.Name}
+	isRecorded, err := aclsetup.AnyRecordHas(ctx, c.consul, grant)
+	// A controller that has started in this partition may have created the policy, and not yet attached it.
+	if isRecorded || t.hasAnonymousPolicy && !t.recorded {
+		record.Add(grant)
+	}
+	return err
 }
 
 // ranBefore reports whether the traces are those of this controller, and not only of another ECS cluster's.

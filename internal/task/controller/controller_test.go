@@ -93,6 +93,8 @@ func TestController_RulesBeforeTrustedAccounts(t *testing.T) {
 					}
 				case r.URL.Path == "/v1/acl/binding-rules":
 					return 200, slices.DeleteFunc(slices.Clone(rules), func(rule map[string]any) bool { return rule["AuthMethod"] != r.URL.Query().Get("authmethod") })
+				case r.URL.Path == "/v1/acl/policies":
+					return 200, []any{}
 				case isMethod && methods[of] != nil:
 					return 200, methods[of]
 				case r.Method == http.MethodGet && (isMethod || strings.HasPrefix(r.URL.Path, "/v1/acl/role/") || strings.HasPrefix(r.URL.Path, "/v1/acl/policy/")):

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/lictor/lictor/internal/model/setuprecord"
 	"github.com/lictor/lictor/internal/task/aclsetup"
@@ -29,13 +30,18 @@ func (c *controller) checkRemoved(ctx context.Context) error {
 		c.removed = texts
 		if len(texts) > 0 {
 			c.Log.Warn("somebody has removed grants of the controller; they stay removed",
-				"removed", texts, "undo", setuprecord.RepairCommand(c.partition, ""))
+				"removed", strings.Join(texts, "; "), "undo", setuprecord.RepairCommand(c.partition, ""))
 		}
 	}
 
+	// The repair is limited to the auth method, unless the policies are gone too, as after the deletion of the partition.
+	hasPolicy := slices.ContainsFunc(grants, func(g setuprecord.Grant) bool { return g.Kind == setuprecord.Policy && !removed[g] })
 	var failed []error
 	for _, method := range want.Methods {
-		command := setuprecord.RepairCommand(c.partition, method.Name)
+		command := setuprecord.RepairCommand(c.partition, "")
+		if hasPolicy {
+			command = setuprecord.RepairCommand(c.partition, method.Name)
+		}
 		switch {
 		case removed[setuprecord.Grant{Kind: setuprecord.Method, Name: method.Name}]:
 			failed = append(failed, fmt.Errorf("auth method %s was deleted, so tasks cannot log in; if you had restricted it, "+

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/model/ecsstatus"
+	"github.com/lictor/lictor/internal/model/setuprecord"
 	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/test/support/testkit"
@@ -217,4 +218,32 @@ func TestRound_DeletedPartitionReturnsEmpty(t *testing.T) {
 		t.Errorf("the round reports %q, and has restored the node: %t; want a repair and the node", report, s.hasNode(set))
 	}
 	s.wantLogin("prod-web", "")
+}
+
+// The controllers of all partitions share the anonymous token.
+func TestSetUp_AnonymousTokenInNewPartition(t *testing.T) {
+	tier.In(t, "ci:long")
+	for name, remove := range map[string]func(s *site, token *api.ACLToken){
+		"deleted policy": func(s *site, token *api.ACLToken) { s.must(s.admin.ACL().PolicyDelete(token.Policies[0].ID, nil)) },
+		"detached policy, without a record": func(s *site, token *api.ACLToken) {
+			token.Policies = nil
+			s.must(s.admin.ACL().TokenUpdate(token, nil))
+			record, _, err := s.admin.ACL().PolicyReadByName(setuprecord.PolicyName(""), nil)
+			s.must(err)
+			s.must(s.admin.ACL().PolicyDelete(record.ID, nil))
+		},
+	} {
+		s := newSite(t, "")
+		s.must(s.restart(firstAccount(withToken), runningTasks{}))
+		token, _, err := s.admin.ACL().TokenReadSelf(&api.QueryOptions{Token: "anonymous"})
+		s.must(err)
+		remove(s, token)
+
+		s.partition = "team"
+		s.must(s.restart(firstAccount(withToken), runningTasks{}))
+		s.wantLogin("prod-web", "token, service prod-web")
+		if s.anonymousReads() {
+			t.Errorf("SAFETY: %s: the anonymous token reads the catalog again", name)
+		}
+	}
 }

@@ -1,12 +1,15 @@
 package setup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/lib/command"
@@ -34,7 +37,7 @@ func (r *repair) register(fs *flag.FlagSet) {
 	}
 	fs.BoolVar(&r.enabled, "repair", false,
 		"Read no FILE. Let the controllers add again what somebody has removed of their setup, such as the auth method of tasks")
-	fs.StringVar(&r.partition, "partition", "", "With -repair, use this admin `partition` in place of the default one")
+	fs.StringVar(&r.partition, "partition", "", "With -repair, use this admin `partition` in place of the default one (env: CONSUL_PARTITION)")
 	fs.Func("only", "With -repair, restore only the lines of the plan that contain this `text`. Can be repeated", appendTo(&r.only))
 	fs.Func("except", "With -repair, leave out the lines of the plan that contain this `text`. Can be repeated", appendTo(&r.except))
 }
@@ -48,6 +51,7 @@ func (r *repair) selects(g setuprecord.Grant) bool {
 }
 
 func (r *repair) run(ctx context.Context, env *command.Env, c *lictor.Conn, planOnly, yes bool) error {
+	r.partition = cmp.Or(r.partition, env.Getenv(api.HTTPPartitionEnvName))
 	if r.partition != "" {
 		if err := tenancy.ValidatePartition(strings.ToLower(r.partition)); err != nil {
 			return fmt.Errorf("-partition: %w", err)
@@ -72,7 +76,7 @@ func (r *repair) run(ctx context.Context, env *command.Env, c *lictor.Conn, plan
 
 	total := len(removed.Describe())
 	removed.Forget(func(g setuprecord.Grant) bool { return !r.selects(g) })
-	showRepair(env, removed.Describe(), total)
+	showRepair(env, cmp.Or(r.partition, tenancy.DefaultName), removed.Describe(), total)
 	switch {
 	case len(removed) == 0:
 		return nil
@@ -82,10 +86,7 @@ func (r *repair) run(ctx context.Context, env *command.Env, c *lictor.Conn, plan
 		return errors.New("nothing was changed")
 	}
 
-	_, err = aclsetup.UpdateRecord(ctx, client, r.partition, func(record setuprecord.Record) error {
-		record.Forget(func(g setuprecord.Grant) bool { return removed[g] })
-		return nil
-	})
+	err = aclsetup.Forget(ctx, client, r.partition, removed)
 	if err == nil {
 		fmt.Fprintln(env.Out, "A running controller adds these in its next round, in about 10 s. Check the result with lictor doctor.")
 	}
@@ -93,14 +94,15 @@ func (r *repair) run(ctx context.Context, env *command.Env, c *lictor.Conn, plan
 }
 
 // showRepair prints the selected of total lines.
-func showRepair(env *command.Env, lines []string, total int) {
+func showRepair(env *command.Env, partition string, lines []string, total int) {
 	if total == 0 {
-		fmt.Fprintln(env.Out, "Nothing was removed.")
+		command.Fprintf(env.Out, "Nothing that a controller has set up in the partition %s was removed.\n", partition)
 		return
 	}
 	if len(lines) > 0 {
-		fmt.Fprintln(env.Out, "The controllers would add this again, as their settings have it and WITHOUT your earlier edits.")
-		fmt.Fprintln(env.Out, "To keep a restriction, such as a selector or the strict of a setup file, first create that object again yourself.")
+		command.Fprintf(env.Out, "The controllers would add this to the partition %s again, WITHOUT your earlier edits.\n", partition)
+		fmt.Fprintln(env.Out, "To keep a selector or the strict of a setup file, first create that object again yourself.")
+		fmt.Fprintln(env.Out, "To keep a removal, leave out its line with -except or -only.")
 	}
 	for _, line := range lines {
 		command.Fprintf(env.Out, "+ %s\n", line)

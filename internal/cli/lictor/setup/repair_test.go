@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/internal/task/controller"
+	"github.com/lictor/lictor/test/support/testkit"
 	"github.com/lictor/lictor/test/support/tier"
 )
 
@@ -36,13 +38,32 @@ func (s *site) serviceRule() *api.ACLBindingRule {
 	return nil
 }
 
+// followError runs the command in the error of a round, and then another round.
+func (s *site) followError(plane controller.Embedded) {
+	_, flags, _ := strings.Cut(fmt.Sprint(s.lead(plane)), "run lictor setup ")
+	if code, out := s.repair(append(strings.Fields(strings.ReplaceAll(flags, "'", "")), "-yes")...); code != 0 {
+		s.t.Fatalf("lictor setup %s = %d:\n%s", flags, code, out)
+	}
+	s.must(s.lead(plane))
+}
+
+// driftCommands returns the commands of the review's findings that contain a text.
+func (s *site) driftCommands(text string) (commands []string) {
+	for _, f := range s.review().Lines.Find(review.SetupDrift).Findings {
+		if strings.Contains(f.What, text) && f.Command != "" {
+			commands = append(commands, f.Command)
+		}
+	}
+	return commands
+}
+
 func TestRepair_CommandOfTheError(t *testing.T) {
 	tier.In(t, "ci:long")
 	s := newSite(t, awslocal.Demo())
 	plane := controller.Embedded{ServerID: "a.lictor", Trust: taskrole.Trust{Cluster: "prod", Roles: roleList{demoRoles + "outsider": {"a"}}}}
 	s.must(s.lead(plane))
 	want := s.grants("default")
-	if code, out := s.repair("-repair", "-plan"); code != 0 || out != "Nothing was removed.\n" {
+	if code, out := s.repair("-repair", "-plan"); code != 0 || !strings.HasPrefix(out, "Nothing ") {
 		t.Errorf("-repair -plan = %d, %q before any deletion", code, out)
 	}
 
@@ -55,11 +76,7 @@ func TestRepair_CommandOfTheError(t *testing.T) {
 		}
 	}
 
-	_, flags, _ := strings.Cut(fmt.Sprint(s.lead(plane)), "run lictor setup ")
-	if code, out := s.repair(append(strings.Fields(strings.ReplaceAll(flags, "'", "")), "-yes")...); code != 0 {
-		t.Fatalf("lictor setup %s = %d:\n%s", flags, code, out)
-	}
-	s.must(s.lead(plane))
+	s.followError(plane)
 	if got := s.grants("default"); got != want {
 		t.Errorf("after the repair:\n%s\nwant:\n%s", got, want)
 	}
@@ -139,14 +156,7 @@ func TestReview_WideRuleBesideNarrowOne(t *testing.T) {
 	tier.In(t, "ci:long")
 	s := newPlaneSite(t, awslocal.Demo())
 	s.must(s.lead(controller.Embedded{ServerID: "a.lictor"}))
-	wideRules := func() (commands []string) {
-		for _, f := range s.review().Lines.Find(review.SetupDrift).Findings {
-			if strings.Contains(f.What, "restricts nothing") {
-				commands = append(commands, f.Command)
-			}
-		}
-		return commands
-	}
+	wideRules := func() []string { return s.driftCommands("restricts nothing") }
 	wide := s.serviceRule()
 	s.put("acl/binding-rule", object{"AuthMethod": serviceMethod, "BindType": "service", "BindName": "db", "Selector": `entity_name == "x"`})
 	if commands := wideRules(); len(commands) > 0 {
@@ -166,5 +176,91 @@ func TestReview_WideRuleBesideNarrowOne(t *testing.T) {
 	s.wantLogin("shop", "403")
 	if commands := wideRules(); len(commands) > 0 {
 		t.Errorf("after the repair, the review advises %q", commands)
+	}
+}
+
+func TestReview_WideRuleBesideTemplatedPolicy(t *testing.T) {
+	tier.In(t, "ci:long")
+	s := newPlaneSite(t, awslocal.Demo())
+	s.must(s.lead(controller.Embedded{ServerID: "a.lictor"}))
+	wide := s.serviceRule()
+	s.put("acl/binding-rule", object{
+		"AuthMethod": serviceMethod, "BindType": "templated-policy", "BindName": "builtin/service", "BindVars": object{"Name": wide.BindName},
+		"Selector": `entity_name == "api"`,
+	})
+	// The deletion of both rules would leave the tasks without a login.
+	if commands := s.driftCommands("binding rule"); len(commands) != 1 || !strings.Contains(commands[0], wide.ID) {
+		t.Errorf("the review advises %q, want only the deletion of %s", commands, wide.ID)
+	}
+}
+
+func TestReview_CatalogRuleBesideNarrowOne(t *testing.T) {
+	tier.In(t, "ci:long")
+	s := newPlaneSite(t, awslocal.Demo())
+	s.must(s.lead(controller.Embedded{ServerID: "a.lictor", Partition: "default"}))
+	const what = "still log in and read the catalog"
+	if commands := s.driftCommands(what); len(commands) > 0 {
+		t.Errorf("before the edit, the review advises %q", commands)
+	}
+	rule := s.serviceRule()
+	rule.Selector = `entity_name == "api"`
+	_, _, err := s.client.ACL().BindingRuleUpdate(rule, nil)
+	s.must(err)
+
+	commands := s.driftCommands(what)
+	if len(commands) != 1 {
+		t.Fatalf("the review advises %q, want one command", commands)
+	}
+	parts := strings.Split(commands[0], "'") // Only the selector is quoted.
+	s.exec(slices.Concat(strings.Fields(parts[0])[1:], parts[1:2], strings.Fields(parts[2]))...)
+	s.wantLogin("api", "default: api")
+	s.wantLogin("shop", "403")
+	if commands := s.driftCommands(what); len(commands) > 0 {
+		t.Errorf("after the repair, the review advises %q", commands)
+	}
+}
+
+// A deployment that changes the partition may be rolled back.
+func TestPlane_ReturningSettingsKeepRemovals(t *testing.T) {
+	tier.In(t, "ci:long")
+	s := newSite(t, awslocal.Demo())
+	plane := controller.Embedded{ServerID: "a.lictor", Trust: taskrole.Trust{Roles: roleList{demoRoles + "outsider": {"a"}}}}
+	s.must(s.lead(plane))
+	method, _, err := s.client.ACL().AuthMethodRead(serviceMethod, nil)
+	s.must(err)
+	delete(method.Config, taskrole.ConfigKey)
+	method.Config["BoundIAMPrincipalARNs"] = []string{demoRoles + "nobody"}
+	_, _, err = s.client.ACL().AuthMethodUpdate(method, nil)
+	s.must(err)
+
+	plan, err := aclsetup.PlanePartitions{}.Plan(t.Context(), s.client)
+	s.must(err)
+	s.must(aclsetup.Apply(t.Context(), plan, nil))
+	s.must(s.lead(plane))
+	s.wantLogin("outsider", "is not trusted")
+	s.wantLogin("api", "is not trusted")
+}
+
+func TestRepair_DeletedPartition(t *testing.T) {
+	tier.In(t, "ci:long")
+	s := newSite(t, awslocal.Demo())
+	plane := controller.Embedded{ServerID: "a.lictor", Partition: "team"}
+	s.must(s.lead(plane))
+	want := s.grants("team")
+	_, err := s.client.Partitions().Delete(t.Context(), "team", nil)
+	s.must(err)
+	testkit.Eventually(t, "the partition is deleted", func() bool {
+		partition, _, _ := s.client.Partitions().Read(t.Context(), "team", nil)
+		return partition == nil
+	})
+
+	t.Setenv("CONSUL_PARTITION", "team")
+	if code, out := s.repair("-repair", "-plan"); code != 2 || !strings.Contains(out, "partition team") {
+		t.Errorf("-repair -plan with CONSUL_PARTITION = %d:\n%s", code, out)
+	}
+	t.Setenv("CONSUL_PARTITION", "")
+	s.followError(plane)
+	if got := s.grants("team"); got != want {
+		t.Errorf("after the repair:\n%s\nwant:\n%s", got, want)
 	}
 }

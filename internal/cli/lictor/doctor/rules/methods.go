@@ -72,6 +72,8 @@ func unreadMethod(r report, f *facts.Facts, name string, err error) {
 	}
 }
 
+func loginPartition(f *facts.Facts) string { return cmp.Or(f.Partitions.Login, tenancy.DefaultName) }
+
 func missingMethod(r report, f *facts.Facts, name string) {
 	if f.IsUnusedMethod(name) {
 		r.skip(finding.SkippedAsUnneeded, "auth method %s does not exist; only tasks with a client agent need it", name)
@@ -82,7 +84,7 @@ func missingMethod(r report, f *facts.Facts, name string) {
 		code = finding.AuthMethodNotInPartition
 	}
 	hasLoggedIn := f.Own.Task != nil && f.Own.Login().Enabled || len(loggingIn(f, (*facts.Deployment).HasStarted)) > 0
-	r.addMissing(code, hasLoggedIn, values{"method": name})
+	r.addMissing(code, hasLoggedIn, values{"method": name, "partition": loginPartition(f)})
 }
 
 func methodConfig(r report, f *facts.Facts, m *facts.Method) {
@@ -95,7 +97,7 @@ func methodConfig(r report, f *facts.Facts, m *facts.Method) {
 		r.add(finding.AuthMethodInvalid, values{"method": m.Name, "error": err})
 		return
 	case m.Name == f.ServiceMethod() && !slices.Contains(config.IAMEntityTags, aclsetup.TagServiceName):
-		r.add(finding.AuthMethodIgnoresTag, values{"method": m.Name})
+		r.add(finding.AuthMethodIgnoresTag, values{"method": m.Name, "partition": loginPartition(f)})
 	}
 
 	lasts := "until deleted"
@@ -139,7 +141,7 @@ func bindingRules(r report, f *facts.Facts, method string) {
 		return
 	}
 	if len(bindings) == 0 {
-		r.add(finding.BindingRuleMissing, values{"method": method})
+		r.add(finding.BindingRuleMissing, values{"method": method, "partition": loginPartition(f)})
 		return
 	}
 	for _, name := range facts.GrantedRoles(bindings) {
@@ -147,7 +149,7 @@ func bindingRules(r report, f *facts.Facts, method string) {
 		case err != nil:
 			r.skipUnread(err, "cannot read the role %q of a binding rule", name)
 		case !found:
-			r.add(finding.BindingRuleRoleMissing, values{"method": method, "role": strconv.Quote(name)})
+			r.add(finding.BindingRuleRoleMissing, values{"method": method, "role": strconv.Quote(name), "partition": loginPartition(f)})
 			return
 		}
 	}
