@@ -18,7 +18,7 @@ func TokenOwner(clusterARN string) string { return "controller of " + clusterARN
 
 // planRemovals plans the removal of the owner's controllers that are no longer listed.
 func (c Controllers) planRemovals(ctx context.Context, p *planner) error {
-	partitions, _, err := p.client.Partitions().List(ctx, p.consistentRead(ctx))
+	partitions, _, err := p.client.Partitions().List(ctx, consistentRead(ctx))
 	if err != nil {
 		return fmt.Errorf("failed to list partitions: %w", err)
 	}
@@ -26,7 +26,7 @@ func (c Controllers) planRemovals(ctx context.Context, p *planner) error {
 		if partition.DeletedAt != nil || c.OnlyPartition != "" && partition.Name != c.OnlyPartition {
 			continue
 		}
-		methods, _, err := p.client.ACL().AuthMethodList(p.queryOptions(ctx, partition.Name, ""))
+		methods, _, err := p.client.ACL().AuthMethodList(queryOptions(ctx, partition.Name, ""))
 		if err != nil {
 			return fmt.Errorf("failed to list the auth methods of partition %q: %w", partition.Name, err)
 		}
@@ -46,7 +46,7 @@ func (c Controllers) planRemovals(ctx context.Context, p *planner) error {
 
 // planRemoval deletes the auth method last, so that the next plan completes an interrupted removal.
 func (c Controllers) planRemoval(ctx context.Context, p *planner, entry Controller) error {
-	services, _, err := p.client.ACL().AuthMethodRead(DefaultServiceMethod, p.queryOptions(ctx, entry.Partition, ""))
+	services, _, err := p.client.ACL().AuthMethodRead(DefaultServiceMethod, queryOptions(ctx, entry.Partition, ""))
 	if err != nil && !IsMissing(err) {
 		return fmt.Errorf("failed to read auth method %q: %w", DefaultServiceMethod, err)
 	}

@@ -59,7 +59,7 @@ func (p *planner) deniedTasks(ctx context.Context, have, next api.ACLAuthMethod)
 		return nil, nil
 	}
 	var tokens []loginToken
-	if _, err := p.client.Raw().Query("/v1/acl/tokens", &tokens, p.queryOptions(ctx, have.Partition, "*")); err != nil {
+	if _, err := p.client.Raw().Query("/v1/acl/tokens", &tokens, queryOptions(ctx, have.Partition, "*")); err != nil {
 		return nil, fmt.Errorf("failed to list the tokens of running tasks: %w", err)
 	}
 	var lines []string

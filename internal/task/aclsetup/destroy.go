@@ -13,7 +13,7 @@ import (
 func (r Resources) PlanDestroy(ctx context.Context, client *api.Client) ([]Change, error) {
 	p := &planner{client: client, want: r}
 	for _, m := range r.Methods {
-		have, _, err := client.ACL().AuthMethodRead(m.Name, p.queryOptions(ctx, m.Partition, m.Namespace))
+		have, _, err := client.ACL().AuthMethodRead(m.Name, queryOptions(ctx, m.Partition, m.Namespace))
 		var details []string
 		if err == nil && have != nil {
 			if details, err = p.endedTokens(ctx, m); err != nil {
@@ -29,7 +29,7 @@ func (r Resources) PlanDestroy(ctx context.Context, client *api.Client) ([]Chang
 		}
 	}
 	for _, role := range r.Roles {
-		have, _, err := client.ACL().RoleReadByName(role.Name, p.queryOptions(ctx, role.Partition, role.Namespace))
+		have, _, err := client.ACL().RoleReadByName(role.Name, queryOptions(ctx, role.Partition, role.Namespace))
 		if err := p.addDelete(err, have != nil, "role", role.Name, nil, func(ctx context.Context) error {
 			_, err := client.ACL().RoleDelete(have.ID, writeOptions(ctx, role.Partition, role.Namespace))
 			return err
@@ -38,7 +38,7 @@ func (r Resources) PlanDestroy(ctx context.Context, client *api.Client) ([]Chang
 		}
 	}
 	for _, policy := range r.Policies {
-		have, _, err := client.ACL().PolicyReadByName(policy.Name, p.queryOptions(ctx, policy.Partition, policy.Namespace))
+		have, _, err := client.ACL().PolicyReadByName(policy.Name, queryOptions(ctx, policy.Partition, policy.Namespace))
 		if err := p.addDelete(err, have != nil, "policy", policy.Name, nil, func(ctx context.Context) error {
 			_, err := client.ACL().PolicyDelete(have.ID, writeOptions(ctx, policy.Partition, policy.Namespace))
 			return err
@@ -51,7 +51,7 @@ func (r Resources) PlanDestroy(ctx context.Context, client *api.Client) ([]Chang
 
 // endedTokens describes the tokens deleted together with an auth method.
 func (p *planner) endedTokens(ctx context.Context, m api.ACLAuthMethod) ([]string, error) {
-	opts := p.queryOptions(ctx, m.Partition, "*") // a namespace rule may choose the namespace of a token
+	opts := queryOptions(ctx, m.Partition, "*") // a namespace rule may choose the namespace of a token
 	tokens, _, err := p.client.ACL().TokenListFiltered(api.ACLTokenFilterOptions{AuthMethod: m.Name}, opts)
 	if err != nil {
 		return nil, fmt.Errorf("failed to list tokens of auth method %q: %w", m.Name, err)
@@ -72,8 +72,8 @@ func (p *planner) addDelete(err error, there bool, kind, name string, details []
 	return nil
 }
 
-func (p *planner) queryOptions(ctx context.Context, partition, namespace string) *api.QueryOptions {
-	opts := p.consistentRead(ctx)
+func queryOptions(ctx context.Context, partition, namespace string) *api.QueryOptions {
+	opts := consistentRead(ctx)
 	opts.Partition, opts.Namespace = partition, namespace
 	return opts
 }

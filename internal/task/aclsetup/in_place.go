@@ -28,10 +28,9 @@ func InPlace(ctx context.Context, client *api.Client, partition string, grants [
 		objects[g] = true
 	}
 
-	p := &planner{client: client}
 	stored := setuprecord.Record{}
 	for object := range objects {
-		err := p.readGrants(ctx, partition, object, stored)
+		err := readGrants(ctx, client, partition, object, stored)
 		if err != nil && !IsMissing(err) && !isMissingScope(err) {
 			return nil, fmt.Errorf("failed to read %s %q: %w", object.Kind, object.Name, err)
 		}
@@ -47,28 +46,28 @@ func InPlace(ctx context.Context, client *api.Client, partition string, grants [
 }
 
 // readGrants adds the grants of one object to stored.
-func (p *planner) readGrants(ctx context.Context, partition string, object grant, stored setuprecord.Record) error {
-	acl := p.client.ACL()
-	opts := p.queryOptions(ctx, partition, "")
+func readGrants(ctx context.Context, client *api.Client, partition string, object grant, stored setuprecord.Record) error {
+	acl := client.ACL()
+	opts := queryOptions(ctx, partition, "")
 	switch object.Kind {
 	case setuprecord.Policy:
 		policy, _, err := acl.PolicyReadByName(object.Name, opts)
 		stored[object] = policy != nil
 		return err
 	case setuprecord.AnonymousPolicy:
-		token, _, err := acl.TokenRead(anonymousAccessor, p.consistentRead(ctx))
+		token, _, err := acl.TokenRead(anonymousAccessor, consistentRead(ctx))
 		stored[object] = token != nil && hasLink(token.Policies, object.Name)
 		return err
 	case setuprecord.DefaultPolicy:
-		ns, _, err := p.client.Namespaces().Read(tenancy.DefaultName, opts)
+		ns, _, err := client.Namespaces().Read(tenancy.DefaultName, opts)
 		stored[object] = ns != nil && readsAcross(ns)
 		return err
 	case setuprecord.Namespace:
-		ns, _, err := p.client.Namespaces().Read(object.Name, opts)
+		ns, _, err := client.Namespaces().Read(object.Name, opts)
 		stored[object] = ns != nil && ns.DeletedAt == nil
 		return err
 	case setuprecord.Role:
-		role, _, err := acl.RoleReadByName(object.Name, p.queryOptions(ctx, partition, object.Value))
+		role, _, err := acl.RoleReadByName(object.Name, queryOptions(ctx, partition, object.Value))
 		if role != nil {
 			stored.Add(roleGrants(*role)...)
 		}
@@ -111,7 +110,7 @@ func Removed(ctx context.Context, client *api.Client, partition string, grants [
 // AnyExists reports whether a partition has one of some policies and roles. The description has to match too, since other programs use
 // the same names.
 func AnyExists(ctx context.Context, client *api.Client, partition string, policies []api.ACLPolicy, roles []api.ACLRole) (bool, error) {
-	opts := new(planner).queryOptions(ctx, partition, "")
+	opts := queryOptions(ctx, partition, "")
 	for _, want := range policies {
 		have, _, err := client.ACL().PolicyReadByName(want.Name, opts)
 		if err != nil && !IsMissing(err) && !isMissingScope(err) {

@@ -200,7 +200,7 @@ func ReadMethod(ctx context.Context, client *api.Client, want api.ACLAuthMethod)
 
 // readMethod returns the stored auth method, nil if there is none.
 func (p *planner) readMethod(ctx context.Context, want api.ACLAuthMethod) (*api.ACLAuthMethod, error) {
-	have, _, err := p.client.ACL().AuthMethodRead(want.Name, p.queryOptions(ctx, want.Partition, want.Namespace))
+	have, _, err := p.client.ACL().AuthMethodRead(want.Name, queryOptions(ctx, want.Partition, want.Namespace))
 	if err != nil && !IsMissing(err) && !p.partitionIsNew(want.Partition) {
 		return nil, fmt.Errorf("failed to read auth method %q: %w", want.Name, err)
 	}

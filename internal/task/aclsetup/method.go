@@ -56,7 +56,7 @@ func (p *planner) methods(ctx context.Context) error {
 				_, _, err := p.client.ACL().AuthMethodCreate(&first, writeOptions(apiclient.WithCAS(ctx, 0), want.Partition, want.Namespace))
 				return err
 			}, func(ctx context.Context) (bool, error) {
-				have, _, err := p.client.ACL().AuthMethodRead(want.Name, p.queryOptions(ctx, want.Partition, want.Namespace))
+				have, _, err := p.client.ACL().AuthMethodRead(want.Name, queryOptions(ctx, want.Partition, want.Namespace))
 				if have != nil && !p.want.ShareMethods && len(methodDetails(have, new(p.merge(want)(*have)))) > 0 { // another process was first
 					err = p.rewriteMethod(ctx, want, have, p.merge(want))
 				}
@@ -132,7 +132,7 @@ const maxRewrites = 8
 func (p *planner) rewriteMethod(ctx context.Context, want api.ACLAuthMethod, have *api.ACLAuthMethod, edit methodEdit) (err error) {
 	for range maxRewrites {
 		if have == nil {
-			have, _, err = p.client.ACL().AuthMethodRead(want.Name, p.queryOptions(ctx, want.Partition, want.Namespace))
+			have, _, err = p.client.ACL().AuthMethodRead(want.Name, queryOptions(ctx, want.Partition, want.Namespace))
 			if err != nil || have == nil {
 				return cmp.Or(err, errors.New("the auth method was deleted during the update; run the command again"))
 			}

@@ -18,7 +18,7 @@ import (
 // setting is not new, and the rule would change the identity of tasks at a move to the control plane.
 func (r Resources) PlanNamespaces(ctx context.Context, client *api.Client, before Resources) ([]Change, error) {
 	p := &planner{client: client}
-	opts := p.queryOptions(ctx, tenancy.DefaultName, "")
+	opts := queryOptions(ctx, tenancy.DefaultName, "")
 	ns, _, err := client.Namespaces().Read(tenancy.DefaultName, opts)
 	if err != nil {
 		return nil, fmt.Errorf("failed to read the default namespace: %w", err)
@@ -63,7 +63,7 @@ type PlanePartitions []string
 // stays: it has no owner, and a separate controller may depend on it.
 func (names PlanePartitions) Plan(ctx context.Context, client *api.Client) ([]Change, error) {
 	p := &planner{client: client}
-	partitions, _, err := client.Partitions().List(ctx, p.consistentRead(ctx))
+	partitions, _, err := client.Partitions().List(ctx, consistentRead(ctx))
 	if err != nil {
 		return nil, fmt.Errorf("failed to list partitions: %w", err)
 	}

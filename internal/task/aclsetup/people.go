@@ -167,7 +167,7 @@ func (w People) Plan(ctx context.Context, client *api.Client) ([]Change, error) 
 		return nil, err
 	}
 	p := &planner{client: client}
-	have, _, err := client.ACL().AuthMethodRead(PeopleMethod, p.consistentRead(ctx))
+	have, _, err := client.ACL().AuthMethodRead(PeopleMethod, consistentRead(ctx))
 	if err != nil && !IsMissing(err) {
 		return nil, fmt.Errorf("failed to read auth method %q: %w", PeopleMethod, err)
 	}
@@ -209,7 +209,7 @@ func (w People) Plan(ctx context.Context, client *api.Client) ([]Change, error) 
 // deletePeopleMethod completes a plan. The role of admins stays if the caller has logged in with the method: each of the two
 // deletions would end its permission for the other.
 func (p *planner) deletePeopleMethod(ctx context.Context, d details) ([]Change, error) {
-	caller, _, err := p.client.ACL().TokenReadSelf(p.consistentRead(ctx))
+	caller, _, err := p.client.ACL().TokenReadSelf(consistentRead(ctx))
 	if err != nil {
 		return nil, fmt.Errorf("failed to read the caller's token: %w", err)
 	}

@@ -29,7 +29,7 @@ func readRecordPolicy(ctx context.Context, client *api.Client, partition string)
 	if partition != "" { // Servers without partitions reject the parameter.
 		policy.Partition = tenancy.DefaultName
 	}
-	stored, _, err := client.ACL().PolicyReadByName(policy.Name, new(planner).queryOptions(ctx, policy.Partition, ""))
+	stored, _, err := client.ACL().PolicyReadByName(policy.Name, queryOptions(ctx, policy.Partition, ""))
 	if err != nil && !IsMissing(err) {
 		return nil, fmt.Errorf("failed to read policy %q: %w", policy.Name, err)
 	}
@@ -107,7 +107,7 @@ func Forget(ctx context.Context, client *api.Client, partition string, grants se
 
 // AnyRecordHas reports whether the record of some partition has a grant.
 func AnyRecordHas(ctx context.Context, client *api.Client, g grant) (bool, error) {
-	policies, _, err := client.ACL().PolicyList(new(planner).consistentRead(ctx))
+	policies, _, err := client.ACL().PolicyList(consistentRead(ctx))
 	if err != nil {
 		return false, fmt.Errorf("failed to list policies: %w", err)
 	}
@@ -115,7 +115,7 @@ func AnyRecordHas(ctx context.Context, client *api.Client, g grant) (bool, error
 		if !setuprecord.IsPolicy(policy.Name) {
 			continue
 		}
-		stored, _, err := client.ACL().PolicyRead(policy.ID, new(planner).consistentRead(ctx))
+		stored, _, err := client.ACL().PolicyRead(policy.ID, consistentRead(ctx))
 		if err != nil {
 			return false, fmt.Errorf("failed to read policy %q: %w", policy.Name, err)
 		}

@@ -132,7 +132,7 @@ func (p *planner) addCreate(kind, name string, create func(context.Context) erro
 	})
 }
 
-func (p *planner) consistentRead(ctx context.Context) *api.QueryOptions {
+func consistentRead(ctx context.Context) *api.QueryOptions {
 	return (&api.QueryOptions{RequireConsistent: true}).WithContext(ctx)
 }
 
@@ -152,7 +152,7 @@ func (p *planner) partition(ctx context.Context) error {
 		return nil
 	}
 	exists := func(ctx context.Context) (bool, error) {
-		have, _, err := p.client.Partitions().Read(ctx, want.Name, p.consistentRead(ctx))
+		have, _, err := p.client.Partitions().Read(ctx, want.Name, consistentRead(ctx))
 		return have != nil, err
 	}
 	found, err := exists(ctx)
@@ -178,7 +178,7 @@ func (p *planner) policies(ctx context.Context) error {
 }
 
 func (p *planner) policy(ctx context.Context, want api.ACLPolicy) error {
-	opts := p.queryOptions(ctx, want.Partition, want.Namespace)
+	opts := queryOptions(ctx, want.Partition, want.Namespace)
 	have, _, err := p.client.ACL().PolicyReadByName(want.Name, opts)
 	if err != nil && !IsMissing(err) && !p.partitionIsNew(want.Partition) {
 		return fmt.Errorf("failed to read policy %q: %w", want.Name, err)
@@ -188,7 +188,7 @@ func (p *planner) policy(ctx context.Context, want api.ACLPolicy) error {
 			_, _, err := p.client.ACL().PolicyCreate(&want, writeOptions(ctx, want.Partition, want.Namespace))
 			return err
 		}, func(ctx context.Context) (bool, error) {
-			have, _, err := p.client.ACL().PolicyReadByName(want.Name, p.queryOptions(ctx, want.Partition, want.Namespace))
+			have, _, err := p.client.ACL().PolicyReadByName(want.Name, queryOptions(ctx, want.Partition, want.Namespace))
 			return have != nil, err
 		})
 		return nil
@@ -217,7 +217,7 @@ func (p *planner) partitionIsNew(name string) bool {
 
 func (p *planner) roles(ctx context.Context) error {
 	for _, want := range p.want.Roles {
-		opts := p.queryOptions(ctx, want.Partition, want.Namespace)
+		opts := queryOptions(ctx, want.Partition, want.Namespace)
 		have, _, err := p.client.ACL().RoleReadByName(want.Name, opts)
 		if err != nil && !IsMissing(err) && !p.partitionIsNew(want.Partition) {
 			return fmt.Errorf("failed to read role %q: %w", want.Name, err)
@@ -227,7 +227,7 @@ func (p *planner) roles(ctx context.Context) error {
 				_, _, err := p.client.ACL().RoleCreate(&want, writeOptions(ctx, want.Partition, want.Namespace))
 				return err
 			}, func(ctx context.Context) (bool, error) {
-				have, _, err := p.client.ACL().RoleReadByName(want.Name, p.queryOptions(ctx, want.Partition, want.Namespace))
+				have, _, err := p.client.ACL().RoleReadByName(want.Name, queryOptions(ctx, want.Partition, want.Namespace))
 				return have != nil, err
 			})
 			continue
@@ -256,7 +256,7 @@ func (p *planner) roles(ctx context.Context) error {
 
 func (p *planner) bindingRules(ctx context.Context) error {
 	for n, want := range slices.Concat(p.want.Rules, p.want.MoreRules) {
-		opts := p.queryOptions(ctx, want.Partition, want.Namespace)
+		opts := queryOptions(ctx, want.Partition, want.Namespace)
 		list, _, err := p.client.ACL().BindingRuleList(want.AuthMethod, opts)
 		if err != nil && !IsMissing(err) && !p.partitionIsNew(want.Partition) {
 			return fmt.Errorf("failed to list binding rules of %q: %w", want.AuthMethod, err)
@@ -305,7 +305,7 @@ func (p *planner) createRule(want api.ACLBindingRule) {
 func (r Resources) Duplicates(ctx context.Context, client *api.Client) ([]Change, error) {
 	p := &planner{client: client, want: r}
 	for _, want := range slices.Concat(r.Rules, r.MoreRules) {
-		list, _, err := client.ACL().BindingRuleList(want.AuthMethod, p.queryOptions(ctx, want.Partition, want.Namespace))
+		list, _, err := client.ACL().BindingRuleList(want.AuthMethod, queryOptions(ctx, want.Partition, want.Namespace))
 		if err != nil && !IsMissing(err) {
 			return nil, fmt.Errorf("failed to list binding rules of %q: %w", want.AuthMethod, err)
 		}
@@ -342,7 +342,7 @@ func (p *planner) removeDuplicates(list []*api.ACLBindingRule, want api.ACLBindi
 
 func (p *planner) deleteObsolete(ctx context.Context) error {
 	for _, rule := range p.want.Obsolete {
-		list, _, err := p.client.ACL().BindingRuleList(rule.AuthMethod, p.queryOptions(ctx, rule.Partition, rule.Namespace))
+		list, _, err := p.client.ACL().BindingRuleList(rule.AuthMethod, queryOptions(ctx, rule.Partition, rule.Namespace))
 		if err != nil && !IsMissing(err) && !p.partitionIsNew(rule.Partition) {
 			return fmt.Errorf("failed to list binding rules of %q: %w", rule.AuthMethod, err)
 		}
@@ -375,7 +375,7 @@ func (p *planner) anonymous(ctx context.Context) error {
 	if want == nil {
 		return nil
 	}
-	token, _, err := p.client.ACL().TokenRead(anonymousAccessor, p.consistentRead(ctx))
+	token, _, err := p.client.ACL().TokenRead(anonymousAccessor, consistentRead(ctx))
 	if err != nil {
 		return fmt.Errorf("failed to read the anonymous token: %w", err)
 	}

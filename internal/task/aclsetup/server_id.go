@@ -30,7 +30,7 @@ func StoredIDs(ctx context.Context, client *api.Client, partition string) (ids [
 	if err := p.partition(ctx); err != nil {
 		return nil, err
 	}
-	list, _, err := client.ACL().AuthMethodList(p.queryOptions(ctx, partition, ""))
+	list, _, err := client.ACL().AuthMethodList(queryOptions(ctx, partition, ""))
 	if err != nil && !p.partitionIsNew(partition) {
 		return nil, fmt.Errorf("failed to list auth methods: %w", err)
 	}
@@ -76,7 +76,7 @@ func (p *planner) resolveServerID(ctx context.Context, l *Logins) error {
 	if awsiam.IsGeneratedServerID(cmp.Or(l.StrictID, l.defaultID)) {
 		return nil
 	}
-	roots, _, err := p.client.Connect().CARoots(p.consistentRead(ctx))
+	roots, _, err := p.client.Connect().CARoots(consistentRead(ctx))
 	if err == nil && roots.TrustDomain == "" {
 		err = errors.New("the cluster has no mesh CA")
 	}

@@ -26,7 +26,7 @@ func (r Resources) UntrustedTasks(ctx context.Context, client *api.Client, destr
 		return nil, err
 	}
 	var tasks []taskrole.RunningTask
-	_, err := client.Raw().Query("/v1/acl/login-tasks", &tasks, p.queryOptions(ctx, partition, "*"))
+	_, err := client.Raw().Query("/v1/acl/login-tasks", &tasks, queryOptions(ctx, partition, "*"))
 	if err != nil && !IsMissing(err) {
 		return nil, fmt.Errorf("failed to list the running tasks: %w", err)
 	}
