@@ -470,3 +470,8 @@ func (c *Config) setDefaults() {
 		c.setServerDefaults()
 	}
 }
+
+// ServiceName returns the configured name of the service, or the task's family in lower case.
+func (c *Config) ServiceName(family string) string {
+	return cmp.Or(c.Service.Name, strings.ToLower(family))
+}

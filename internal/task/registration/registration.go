@@ -7,7 +7,6 @@ import (
 	"maps"
 	"net"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/hashicorp/consul/api"
@@ -71,15 +70,9 @@ func meta(t *taskmeta.Task, own map[string]string) map[string]string {
 	return m
 }
 
-// serviceName returns the configured name, or the task family in lower case.
-func serviceName(c *ecsconfig.Config, t *taskmeta.Task) string {
-	if c.Service.Name != "" {
-		return c.Service.Name
-	}
-	return strings.ToLower(t.Family)
+func serviceID(c *ecsconfig.Config, t *taskmeta.Task) string {
+	return c.ServiceName(t.Family) + "-" + t.ID()
 }
-
-func serviceID(c *ecsconfig.Config, t *taskmeta.Task) string { return serviceName(c, t) + "-" + t.ID() }
 
 // syncCheckID returns the ID of the check for the health of a container.
 func syncCheckID(serviceID, container string) string {
@@ -89,7 +82,7 @@ func syncCheckID(serviceID, container string) string {
 func service(c *ecsconfig.Config, t *taskmeta.Task) (*api.AgentServiceRegistration, error) {
 	s := c.Service
 	r := &api.AgentServiceRegistration{
-		ID: serviceID(c, t), Name: serviceName(c, t), Tags: s.Tags, Port: s.Port, EnableTagOverride: s.EnableTagOverride,
+		ID: serviceID(c, t), Name: c.ServiceName(t.Family), Tags: s.Tags, Port: s.Port, EnableTagOverride: s.EnableTagOverride,
 		Meta: meta(t, s.Meta), Namespace: s.Namespace, Partition: s.Partition,
 	}
 	if c.Rollback { // the configuration has left room for it

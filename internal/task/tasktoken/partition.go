@@ -58,7 +58,7 @@ func (r loginRequest) lacksMethod(ctx context.Context, servers *api.Client) bool
 // verifyFallback returns errs.Denied for a token that cannot read the task's service. Most tokens of the default partition cannot, and
 // a task that kept one would not log in again after its own partition is set up.
 func (r loginRequest) verifyFallback(ctx context.Context, servers *api.Client, env *taskenv.Env, token *api.ACLToken) error {
-	service := cmp.Or(env.Config.Service.Name, strings.ToLower(env.Task.Family))
+	service := env.Config.ServiceName(env.Task.Family)
 	if gateway := env.Config.Gateway; gateway != nil {
 		service = cmp.Or(gateway.Name, env.Task.Family)
 	}

@@ -50,7 +50,7 @@ func authMethods(r report, f *facts.Facts) {
 
 // loggingIn returns the services of the matching deployments that log in to the checked partition of this cluster.
 func loggingIn(f *facts.Facts, matches func(*facts.Deployment) bool) (found []configentry.Service) {
-	partition := tenancy.Fold(cmp.Or(f.Partitions.Login, tenancy.DefaultName))
+	partition := tenancy.Fold(loginPartition(f))
 	for _, d := range f.ECS.Deployments {
 		if d.Config.ConsulLogin.Enabled && d.Subject().Partition == partition && !f.IsForeign(d) && matches(d) {
 			found = append(found, d.Subject())
