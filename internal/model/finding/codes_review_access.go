@@ -266,7 +266,8 @@ var (
 		Code: "drift-rule-wide-reads", Severity: Error,
 		What: "{method} gives a service only to logins with {admitted}, but all other tagged roles still log in and read the catalog, " +
 			"by the binding rule for cross-namespace-read",
-		Remedy:  "give that rule the same restriction, and accept the finding about its new selector",
+		Remedy: "give that rule the same restriction, and accept the finding about its new selector. " +
+			"If tasks get their service from a role or policy of another rule, add that rule's selector, or they lose these reads",
 		Command: "consul acl binding-rule update -id {id} -selector {selector} -partition {partition} -namespace {namespace}",
 	})
 	DriftPolicy = defineReview(Definition{
