@@ -45,7 +45,7 @@ func (c *controller) checkRemoved(ctx context.Context) error {
 		switch {
 		case removed[setuprecord.Grant{Kind: setuprecord.Method, Name: method.Name}]:
 			failed = append(failed, fmt.Errorf("auth method %s was deleted, so tasks cannot log in; if you had restricted it, "+
-				"create it again as it was, such as with your file of lictor setup; then, or otherwise, run %s", method.Name, command))
+				"follow docs/ecs/controller.md#undo-a-removal; otherwise run %s", method.Name, command))
 		case removed[setuprecord.Grant{Kind: setuprecord.MainRule, Name: method.Name}]:
 			failed = append(failed, fmt.Errorf("the binding rule that gives tasks their identity was deleted from auth method %s; "+
 				"create yours again, or run %s", method.Name, command))

@@ -101,7 +101,7 @@ func showRepair(env *command.Env, partition string, lines []string, total int) {
 	}
 	if len(lines) > 0 {
 		command.Fprintf(env.Out, "The controllers would add this to the partition %s again, WITHOUT your earlier edits.\n", partition)
-		fmt.Fprintln(env.Out, "To keep a selector or the strict of a setup file, first create that object again yourself.")
+		fmt.Fprintln(env.Out, "To keep a selector, leave out that rule and create it yourself: see docs/ecs/controller.md#undo-a-removal.")
 		fmt.Fprintln(env.Out, "To keep a removal, leave out its line with -except or -only.")
 	}
 	for _, line := range lines {

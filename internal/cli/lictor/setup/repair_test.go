@@ -264,3 +264,32 @@ func TestRepair_DeletedPartition(t *testing.T) {
 		t.Errorf("after the repair:\n%s\nwant:\n%s", got, want)
 	}
 }
+
+// These are the manual's steps that keep a selector. The excluded role cannot log in at any of them.
+func TestRepair_KeepsASelector(t *testing.T) {
+	tier.In(t, "ci:long")
+	s := newSite(t, awslocal.Demo())
+	plane := controller.Embedded{ServerID: "a.lictor", Partition: "default"}
+	s.must(s.lead(plane))
+	rule := s.serviceRule()
+	_, err := s.client.ACL().AuthMethodDelete(serviceMethod, nil)
+	s.must(err)
+
+	if code, out := s.repair("-repair", "-yes", "-except", "all trusted roles"); code != 0 {
+		t.Fatalf("-repair -except = %d:\n%s", code, out)
+	}
+	if s.lead(plane) == nil {
+		t.Error("the round reports no error without a rule for services")
+	}
+	s.wantLogin("shop", "403")
+
+	s.put("acl/binding-rule", object{
+		"AuthMethod": serviceMethod, "BindType": "service", "BindName": rule.BindName, "Selector": `entity_name == "api"`,
+	})
+	if code, out := s.repair("-repair", "-yes"); code != 0 || !strings.Contains(out, "cross-namespace-read") {
+		t.Fatalf("-repair = %d:\n%s", code, out)
+	}
+	s.must(s.lead(plane))
+	s.wantLogin("api", "default: api")
+	s.wantLogin("shop", "403")
+}
