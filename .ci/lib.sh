@@ -228,9 +228,6 @@ use_libraries() {
 
 testrun() { go run ./test/support/testrun "$@"; }
 
-# declared_jobs prints the names of the jobs of a tier that tests declare.
-declared_jobs() { testrun -list | cut -f4 | tr ' ' '\n' | sed -n "s/^$1://p" | sort -u; } # TIER
-
 # go_test runs the tests that declare one of the jobs, and fails unless each of them passes.
 go_test() { # [-short] JOB[,JOB...] [PACKAGE...] [-- FLAG...]
 	section go test "$@"
