@@ -30,8 +30,9 @@ type dayTwo struct {
 
 // The steps of docs/ecs/day-two.md under constant calls.
 func TestDayTwo(t *testing.T) {
-	tier.In(t, "release:move-daytwo")
+	tier.In(t, "release:migration")
 	harness.Need(t, "socat")
+	t.Parallel()
 	d := &dayTwo{
 		System: harness.New(t, harness.Config{SecurityGroups: true}),
 		page:   openPage(t, "ecs/day-two.md", "lictor apply -prune", "lictor apply -yes -prune"),

@@ -36,8 +36,9 @@ const (
 
 // The three ways of docs/ecs/outside-callers.md, each with a caller that is allowed and one that is not.
 func TestOutsideCallers(t *testing.T) {
-	tier.In(t, "release:move-callers")
+	tier.In(t, "release:migration")
 	harness.Need(t, "socat", "aws", "curl", "openssl")
+	t.Parallel()
 	s := harness.New(t, harness.Config{SecurityGroups: true})
 	called := moved("api", 8080)
 	called.ServiceConnect = false

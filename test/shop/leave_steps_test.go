@@ -29,13 +29,9 @@ const cycleAllowance = 20
 type stage int
 
 const (
-	deployed stage = iota
-	reconnected
-	portsClosed
+	portsClosed stage = iota // step 7
 	cleanedUp
 )
-
-func (s stage) String() string { return [...]string{"step 2", "step 5", "step 7", "clean-up"}[s] }
 
 // withEnvoy are the services with Envoy and their protocol. The others have the built-in proxy.
 var withEnvoy = map[string]string{"web": "http", "api": "http", "stock": "http", "payments": "grpc"}
@@ -51,8 +47,6 @@ type exit struct {
 
 // openExit starts services in the state that a move leaves at a stage.
 func openExit(t *testing.T, from stage, specs []harness.ServiceSpec) *exit {
-	harness.Need(t, "/usr/bin/gunicorn", "redis-server", "haproxy", "socat", "nft", "aws", "jq")
-	t.Parallel()
 	e := &exit{from: from}
 	e.pairs = pairsOf(specs)
 	e.mesh = harness.New(t, harness.Config{Servers: 3, QuarterCore: true, SecurityGroups: true, Files: containerFiles(t)})
@@ -68,24 +62,17 @@ func openExit(t *testing.T, from stage, specs []harness.ServiceSpec) *exit {
 	e.mesh.Start(t, specs...)
 	startOutsideCallers(t, e.mesh, specs)
 	for _, spec := range specs {
-		switch {
-		case spec.NoSidecar || spec.Port == 0:
-		case from < portsClosed:
-			e.writeNoIntentions(t, spec.Name, "audit")
-		case spec.Name == "web": // the import also writes an entry for a service without callers
-			e.writeNoIntentions(t, spec.Name, "enforce")
-			fallthrough
-		default:
-			e.mesh.Service(spec.Name).ClosePort()
+		if spec.NoSidecar || spec.Port == 0 {
+			continue
 		}
+		if spec.Name == "web" { // the import also writes an entry for a service without callers
+			const entry = `{"Kind": "service-intentions", "Name": "web", "Mode": "enforce", "Sources": []}`
+			e.mustRun(t, e.operator.Run, "consul config write - <<<'"+entry+"'")
+		}
+		e.mesh.Service(spec.Name).ClosePort()
 	}
 	e.begin(t)
 	return e
-}
-
-func (e *exit) writeNoIntentions(t *testing.T, service, mode string) {
-	entry := fmt.Sprintf(`{"Kind": "service-intentions", "Name": %q, "Mode": %q, "Sources": []}`, service, mode)
-	e.mustRun(t, e.operator.Run, "consul config write - <<<'"+entry+"'")
 }
 
 // configure gives a service of the mesh the settings of the stage.
@@ -94,12 +81,7 @@ func (e *exit) configure(t *testing.T, spec *harness.ServiceSpec) {
 		spec.Flags = append(spec.Flags, "-proxy=envoy")
 		e.mesh.Write(t, &api.ServiceConfigEntry{Kind: api.ServiceDefaults, Name: spec.Name, Protocol: protocol})
 	}
-	switch e.from {
-	case deployed: // no task has name_ports
-		spec.ConfigFile = e.operator.Dir + "/sidecar.hcl"
-		harness.Must(t, os.WriteFile(spec.ConfigFile, []byte(`kind = "sidecar"`), 0o600))
-		spec.Flags = slices.Concat(spec.Flags, e.mesh.ServerFlags(), []string{fmt.Sprint("-port=", spec.Port)})
-	case cleanedUp:
+	if e.from == cleanedUp {
 		cleanUp(spec)
 	}
 }
@@ -125,9 +107,7 @@ func (e *exit) begin(t *testing.T) {
 	e.mustRun(t, e.operator.Run, "rm -rf mesh names; mkdir mesh names; lictor export mesh; "+
 		"find mesh -path '*proxy-defaults*' -type f -exec mv {} names ';'")
 	harness.Await(t, "all calls succeed", func() error { return e.recentFailure(e.mesh) })
-	if e.from != deployed {
-		e.checkPathsByName(t)
-	}
+	e.checkPathsByName(t)
 	e.delay = harness.WatchScheduler(t.Context())
 	e.began = time.Now()
 }
@@ -143,14 +123,6 @@ func (e *exit) checkPathsByName(t *testing.T) {
 func (e *exit) lastCall(pair workload.Pair) workload.Call {
 	calls := e.mesh.Calls().Of(pair)
 	return calls[len(calls)-1]
-}
-
-// allowance returns how many calls may fail. In audit mode web and api count as a cycle.
-func (e *exit) allowance() int {
-	if e.from == reconnected {
-		return cycleAllowance
-	}
-	return 0
 }
 
 // stopServers starts the clock again, since the operator has done nothing yet.
@@ -246,11 +218,8 @@ func (e *exit) solveProblem(t *testing.T, problem, service, from, to string) {
 	e.mustRun(t, e.operator.RunLocal, fmt.Sprintf("sed -i s/%s/%s/ leave/*/%s/*.json", from, to, service))
 }
 
-// removeSidecars is the page's last step, in the shop. After the clean-up web has no name, so only its load balancer calls it.
+// removeSidecars is the page's last step.
 func (e *exit) removeSidecars(t *testing.T) {
-	if e.from == cleanedUp {
-		e.solveProblem(t, "the application listens on 127.0.0.1", "web", "127.0.0.1", "0.0.0.0")
-	}
 	e.mustRun(t, e.operator.RunLocal, e.leaveScript(t))
 }
 

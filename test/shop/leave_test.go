@@ -12,42 +12,39 @@ import (
 	"github.com/lictor/lictor/test/support/workload"
 )
 
-// Step 3 has the tasks and rules of step 2, since no task has name_ports yet, and step 4 has those of step 5. Step 6 is step 7 with open
-// ports, which the page's first command restores.
-var stages = []stage{deployed, reconnected, portsClosed, cleanedUp}
-
-func TestLeave_WithServers(t *testing.T) {
-	tier.In(t, "release:leave-with-servers")
-	for _, from := range stages {
-		t.Run(from.String(), func(t *testing.T) {
-			e := openExit(t, from, services(shortDraining))
-			e.openOldPath(t)
-			if from == reconnected || from == portsClosed {
-				e.emptyNameTable(t)
-			}
-			e.removeSidecars(t)
-			e.finish(t, e.allowance())
-		})
-	}
+// The exits run one after the other, beside TestMoveIn. TestWholeWay in test/advice leaves from the earlier steps of the move too.
+func TestLeave(t *testing.T) {
+	tier.In(t, "release:move")
+	harness.Need(t, "/usr/bin/gunicorn", "redis-server", "haproxy", "socat", "nft", "aws", "jq")
+	t.Parallel()
+	t.Run("with servers", leaveWithServers)
+	t.Run("without servers", leaveWithoutServers)
+	t.Run("cycle", leaveWithCycle)
+	t.Run("failing calls", leaveWithFailingCalls)
 }
 
-func TestLeave_WithoutServers(t *testing.T) {
-	tier.In(t, "release:leave-without-servers")
-	for _, from := range stages {
-		t.Run(from.String(), func(t *testing.T) {
-			e := openExit(t, from, services(shortDraining))
-			e.stopServers(t)
-			e.openOldPath(t)
-			e.removeSidecars(t)
-			e.finish(t, e.allowance())
-		})
-	}
+// Only this exit takes the page's optional step, which needs the servers and the old path's names.
+func leaveWithServers(t *testing.T) {
+	e := openExit(t, portsClosed, services(shortDraining))
+	e.openOldPath(t)
+	e.emptyNameTable(t)
+	e.removeSidecars(t)
+	e.finish(t, 0)
+}
+
+// After the clean-up web has no name, so only its load balancer calls it, and its application has to listen on all addresses again.
+func leaveWithoutServers(t *testing.T) {
+	e := openExit(t, cleanedUp, services(shortDraining))
+	e.stopServers(t)
+	e.openOldPath(t)
+	e.solveProblem(t, "the application listens on 127.0.0.1", "web", "127.0.0.1", "0.0.0.0")
+	e.removeSidecars(t)
+	e.finish(t, 0)
 }
 
 // The hardest case: no servers and no Service Connect, two services that call each other, of which one drains for a load balancer, and
 // a caller whose application has to change.
-func TestLeave_HardCycle(t *testing.T) {
-	tier.In(t, "release:leave-hard")
+func leaveWithCycle(t *testing.T) {
 	specs := threeServices()
 	specs[0].Calls[0].Addr = "localhost:9191"
 	specs[0].Flags = []string{"-upstream=api:9191"}
@@ -61,13 +58,12 @@ func TestLeave_HardCycle(t *testing.T) {
 	e.stopServers(t)
 	e.openOldPath(t)
 	e.solveProblem(t, "the application calls api at localhost:9191", "worker", "localhost:9191", "api:8080")
-	e.mustRun(t, e.operator.RunLocal, e.leaveScript(t))
+	e.removeSidecars(t)
 	e.finish(t, cycleAllowance)
 }
 
 // A task that crashes without servers has no replacement, so calls to it fail as they do with an expired certificate.
-func TestLeave_HardFailingCalls(t *testing.T) {
-	tier.In(t, "release:leave-hard")
+func leaveWithFailingCalls(t *testing.T) {
 	e := openExit(t, portsClosed, threeServices())
 	e.stopServers(t)
 	for _, task := range e.mesh.Service("stock").Tasks() {

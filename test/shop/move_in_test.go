@@ -4,7 +4,6 @@ package shop
 
 import (
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/lictor/lictor/test/support/harness"
@@ -18,7 +17,7 @@ const closed = 7
 
 // The operator does only what lictor doctor -move says. The oracle stays on Service Connect.
 func TestMoveIn(t *testing.T) {
-	tier.In(t, "release:stories-move-in")
+	tier.In(t, "release:move")
 	s := openShop(t, onServiceConnect())
 	move := mover.New(t, s.mesh)
 	s.play(t,
@@ -36,8 +35,6 @@ func TestMoveIn(t *testing.T) {
 				move.Import(t, "-add")
 				move.Admit(t)
 				s.followMove(t, move, 7)
-				t.Logf("REPORT: the move takes %d deployments, %d commands and %d changes of rules", move.Deployments, move.Commands, move.RuleChanges)
-				t.Logf("REPORT: its commands print %d lines, and README.md has %d", move.Lines, strings.Count(move.Read(t, "README.md"), "\n"))
 
 				clear(s.standing)
 				if found := s.doctor(t); len(found) > 0 {

@@ -7,7 +7,6 @@ import (
 	"iter"
 	"regexp"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/lictor/lictor/test/support/harness"
@@ -73,7 +72,6 @@ func (m *Move) Advice(t testing.TB) iter.Seq[Action] {
 		seen := map[string]bool{}
 		for {
 			action, found := m.Settled(t).nextAction(seen)
-			m.Lines += strings.Count(m.system.Laptop("operator").Run("lictor doctor -move").Stdout, "\n")
 			if !found || !yield(action) {
 				return
 			}
@@ -137,6 +135,5 @@ func (m *Move) ChangeRules(t testing.TB, report Report) {
 			t.Fatalf("%s: %s", line, result)
 		}
 		t.Log(line)
-		m.RuleChanges++
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/lictor/lictor/internal/lib/shellquote"
@@ -27,11 +26,7 @@ type Move struct {
 	Dir      string
 	Parallel int // deployments whose tasks start at a time
 
-	Changed     map[string]Settings // the last ones that Reconnect has given to each service
-	Deployments int
-	Commands    int // of lictor and consul, apart from the doctor and the deployments
-	RuleChanges int // of security groups
-	Lines       int // that those commands have printed, and one run of the doctor for each step
+	Changed map[string]Settings // the last ones that Reconnect has given to each service
 
 	system *harness.System
 }
@@ -55,8 +50,6 @@ func (m *Move) runAs(t testing.TB, role, command string) string {
 	if result.Exit != 0 {
 		t.Fatalf("%s: %s", command, result)
 	}
-	m.Commands++
-	m.Lines += strings.Count(result.Stdout, "\n")
 	t.Logf("%s\n%.2000s", command, result.Stdout)
 	return result.Stdout
 }
@@ -124,11 +117,4 @@ func (m *Move) Enforce(t testing.TB, services ...string) string {
 		m.Edit(t, "mesh/service-intentions/"+name+".hcl", `"audit"`, `"enforce"`)
 	}
 	return m.Run(t, applyMesh)
-}
-
-// RemoveFallback is the end of the clean-up.
-func (m *Move) RemoveFallback(t testing.TB, services ...string) {
-	t.Helper()
-	m.Edit(t, namesFile, `(Service = "(`+strings.Join(services, "|")+`)".*), Fallback = true`, "$1")
-	m.Run(t, applyNames)
 }
