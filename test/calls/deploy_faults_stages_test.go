@@ -52,14 +52,14 @@ type stagedService struct {
 	deployed int
 }
 
-// runOutages returns the calls of a commit during each outage.
-func runOutages(t *testing.T, commit string) (results []outageCalls) {
+// startStagedServices returns a service under load for each stage, those of rollingStages first. The first one is deployed already.
+func startStagedServices(t *testing.T) (*harness.System, []*stagedService) {
 	stages := slices.Concat(rollingStages, shiftStages)
 	var names []string
 	for _, held := range stages {
 		names = append(names, held.name)
 	}
-	system := newSystem(t, harness.Config{Commit: commit, Servers: 3, AllowRollback: true})
+	system := newSystem(t, harness.Config{Servers: 3, AllowRollback: true})
 	startCallers(t, system, names...)
 	services := make([]*stagedService, len(stages))
 	create := func(i int) {
@@ -75,22 +75,17 @@ func runOutages(t *testing.T, commit string) (results []outageCalls) {
 	}
 	creating.Wait()
 	if t.Failed() {
-		return nil
+		t.FailNow()
 	}
 	for _, s := range services {
 		s.load = startLoad(t, system, s.Service, loadSpec{ways: allWays, rate: outageWayRate * len(allWays)})
 	}
-
-	late, early := services[0], services[1]
-	for _, o := range outages {
-		results = append(results, o.run(t, system, late, early, services[len(rollingStages):]))
-		late, early = early, late
-	}
-	return results
+	return system, services
 }
 
-// run brings the deployments to their stages, begins the outage, and lets ECS go on. late is deployed already.
-func (o outage) run(t *testing.T, system *harness.System, late, early *stagedService, shifting []*stagedService) outageCalls {
+// run brings the deployments to their stages, begins the outage, and lets ECS go on. late is deployed already. It returns the
+// calls of the whole round.
+func (o outage) run(t *testing.T, system *harness.System, late, early *stagedService, shifting []*stagedService) deployCalls {
 	began := time.Now()
 	fresh := append(slices.Clone(shifting), early)
 	for _, s := range fresh {
@@ -128,15 +123,17 @@ func (o outage) run(t *testing.T, system *harness.System, late, early *stagedSer
 	}
 	length := time.Since(began) + outageTail
 	t.Logf("%s: %s: the outage lasts %.0f s, and its round %.0f s", hit.Format(time.StampMilli), o.name, lasted.Seconds(), length.Seconds())
-	calls := outageCalls{"rolling-early": early.load.measure(t, began, length), "rolling-late": late.load.measure(t, began, length)}
-	for _, s := range shifting {
-		calls[s.Name] = s.load.measure(t, began, length)
-	}
-	for stage, ofStage := range calls {
-		failed := ofStage.failed()
-		for _, c := range failed[:min(len(failed), 10)] {
-			t.Logf("%s: a call to %s fails %s: %v", c.began.Format(time.StampMilli), stage, c.way, c.err)
+	var calls deployCalls
+	for _, s := range append(slices.Clone(shifting), early, late) {
+		ofService := s.load.measure(t, began, length)
+		if len(ofService) == 0 {
+			t.Errorf("%s: %s has no calls", o.name, s.Name)
 		}
+		failed := ofService.failed()
+		for _, c := range failed[:min(len(failed), 10)] {
+			t.Logf("%s: a call to %s fails %s: %v", c.began.Format(time.StampMilli), s.Name, c.way, c.err)
+		}
+		calls = append(calls, ofService...)
 	}
 	for _, s := range ending {
 		s.expectLatest(t, began.Add(length-settleTime))

@@ -19,18 +19,18 @@ type outage struct {
 
 	blocksStarts bool // no task can become healthy during it
 	redeploys    bool // each service gets a second deployment
-	chance       int  // the failures that luck can add in either build
+	allowance    int  // how many calls may fail
 }
 
-// unannouncedStops is the number of tasks that ECS stops while no server can tell their callers. With both builds, a call that
-// arrives as such a task ends can fail.
+// unannouncedStops is the number of tasks that ECS stops while no server can tell their callers. A call that arrives as such a
+// task ends can fail.
 const unannouncedStops = 5
 
 var (
 	leaderOutage     = outage{name: "the leader", begin: killLeader}
 	controllerOutage = outage{name: "the controller", begin: stopController}
 	ecsOutage        = outage{name: "ECS's API", begin: breakECS}
-	serversOutage    = outage{name: "all servers", begin: killServers, blocksStarts: true, chance: unannouncedStops}
+	serversOutage    = outage{name: "all servers", begin: killServers, blocksStarts: true, allowance: unannouncedStops}
 	secondDeployment = outage{name: "a second deployment", begin: noOutage, redeploys: true}
 
 	// The second deployment is last, since it leaves no rolling deployment unfinished for the next.
@@ -92,56 +92,16 @@ func breakECS(_ *testing.T, system *harness.System) func() {
 	return func() { system.AWS.SetFault("ecs", awslocal.Fault{}) }
 }
 
-// outageCalls has the calls during an outage, by the stage that it has hit.
-type outageCalls map[string]deployCalls
-
-func (o outageCalls) all() (calls deployCalls) {
-	for _, ofStage := range o {
-		calls = append(calls, ofStage...)
-	}
-	return calls
-}
-
-func TestDeploymentFaults_NoWorseThanRelease(t *testing.T) {
+func TestDeploymentFaults_OutageAtEachStage(t *testing.T) {
 	tier.In(t, "release:deployment-faults")
-	harness.Need(t)
-	var before, now []outageCalls // by outage
-	runs := map[string]func(*testing.T){
-		"release": func(t *testing.T) { before = runOutages(t, releaseCommit) },
-		"current": func(t *testing.T) { now = runOutages(t, "") },
-	}
-	together(t, []string{"release", "current"}, func(name string) string { return name }, func(t *testing.T, name string) { runs[name](t) })
-	if t.Failed() {
-		return
-	}
-	if before == nil || now == nil {
-		t.Fatal("the comparison needs both runs")
-	}
-
-	for i, o := range outages {
-		compareOutage(t, o, before[i], now[i])
-	}
-}
-
-// compareOutage compares the number of all failures, and tests those of each stage and of each way.
-func compareOutage(t *testing.T, o outage, before, now outageCalls) {
-	compare := func(name string, before, now deployCalls) string {
-		text := fmt.Sprintf("%s, %s: %s calls fail, and %s with the release", o.name, name, now.count(), before.count())
-		if len(now) == 0 || len(before) == 0 || now.count().WorseThan(before.count()) {
-			t.Error(text)
+	system, services := startStagedServices(t)
+	late, early := services[0], services[1]
+	for _, o := range outages {
+		calls := o.run(t, system, late, early, services[len(rollingStages):])
+		t.Logf("REPORT: %s: %s calls fail", o.name, calls.count())
+		if len(calls.failed()) > o.allowance {
+			t.Errorf("%s: %s calls fail, want at most %d", o.name, calls.count(), o.allowance)
 		}
-		return text
-	}
-	for stage := range now {
-		compare(stage, before[stage], now[stage])
-	}
-	for _, w := range allWays {
-		compare(w.String(), before.all().on(w), now.all().on(w))
-	}
-
-	text := compare("in all", before.all(), now.all())
-	t.Log("REPORT:", text)
-	if len(now.all().failed()) > len(before.all().failed())+o.chance {
-		t.Errorf("%s; want at most %d more", text, o.chance)
+		late, early = early, late
 	}
 }

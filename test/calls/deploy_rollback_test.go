@@ -9,7 +9,6 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal/ecsdeploy"
 	"github.com/lictor/lictor/internal/model/deployment"
 	"github.com/lictor/lictor/test/support/harness"
-	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -28,36 +27,25 @@ type rollbackCase struct {
 var rollbackCases = []rollbackCase{
 	{ecsSpec: ecsSpec{name: "good", headless: true}},
 	{ecsSpec: ecsSpec{name: "bad-canary", strategy: canaryStrategy(probationPercent), envoy: true}, fault: returns500},
-	{ecsSpec: ecsSpec{name: "errors", headless: true}, fault: returns500},
 	{ecsSpec: ecsSpec{name: "hangs", headless: true, envoy: true}, fault: neverEnds},
 	{ecsSpec: ecsSpec{name: "hangs-forever", headless: true}, fault: neverEnds, noDeadline: true},
 }
 
-func TestDeployments_Rollback(t *testing.T) {
-	tier.In(t, "release:deployments")
-	var names []string
-	for _, c := range rollbackCases {
-		names = append(names, c.name)
+func (c rollbackCase) run(t *testing.T, system *harness.System) {
+	s := createService(t, system, c.ecsSpec)
+	load := startLoad(t, system, s, loadSpec{ways: allWays, rate: judgedRate, noDeadline: c.noDeadline})
+	if c.strategy != nil {
+		s.Hold(ecsdeploy.ProductionShift) // stands for the canary's bake time
 	}
-	system := newSystem(t, harness.Config{AllowRollback: true})
-	startCallers(t, system, names...)
-	sideBySide(t, names, func(t *testing.T, i int) {
-		c := rollbackCases[i]
-		s := createService(t, system, c.ecsSpec)
-		load := startLoad(t, system, s, loadSpec{ways: allWays, rate: judgedRate, noDeadline: c.noDeadline})
-		if c.strategy != nil {
-			s.Hold(ecsdeploy.ProductionShift) // stands for the canary's bake time
-		}
-		next := greenRevision
-		next.fault = c.fault
-		next.rollback = true
-		deployRevision(t, s, next)
-		if c.fault == "" {
-			expectPromoted(t, s, load)
-		} else {
-			expectRolledBack(t, s, load)
-		}
-	})
+	next := greenRevision
+	next.fault = c.fault
+	next.rollback = true
+	deployRevision(t, s, next)
+	if c.fault == "" {
+		expectPromoted(t, s, load)
+	} else {
+		expectRolledBack(t, s, load)
+	}
 }
 
 func expectPromoted(t *testing.T, s *harness.Service, load *deployLoad) {

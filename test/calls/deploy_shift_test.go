@@ -52,17 +52,22 @@ var (
 	frozenWeights = ecsdeploy.Behavior{Minute: 30 * time.Second, FrozenWeights: true}
 )
 
-func TestDeployments_CallsFollowECS(t *testing.T) {
+// The scenarios share the servers and the callers. Those with a deadline for the rollback come first, while few tasks run.
+func TestDeployments_ShiftAndRollback(t *testing.T) {
 	tier.In(t, "release:deployments")
 	var names []string
 	var scenarios []func(*testing.T, *harness.System)
+	for _, c := range rollbackCases {
+		names = append(names, c.name)
+		scenarios = append(scenarios, c.run)
+	}
 	for _, c := range shiftCases {
 		names = append(names, c.name)
 		scenarios = append(scenarios, c.run)
 	}
 	names = append(names, "splitter", "odd-weights", "no-bake-time")
 	scenarios = append(scenarios, deployBehindSplitter, deployWithOddWeights, deployWithoutBakeTime)
-	system := newSystem(t, harness.Config{})
+	system := newSystem(t, harness.Config{AllowRollback: true})
 	startCallers(t, system, append(slices.Clone(names), "ignored")...)
 	sideBySide(t, names, func(t *testing.T, i int) { scenarios[i](t, system) })
 	t.Run("ignored", func(t *testing.T) { deployWithoutFollowing(t, system) })
@@ -99,6 +104,9 @@ func (c shiftCase) run(t *testing.T, system *harness.System) {
 		s.Hold(ecsdeploy.CleanUp)
 		s.AwaitStage(t, ecsdeploy.CleanUp, 0)
 		expectFollowed(t, s, load, 0)
+		if c.codeDeploy == "" && !c.headless {
+			s.AwaitView(t, deployment.RollingBack)
+		}
 	}
 	s.Hold()
 	s.AwaitStatus(t, status)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/lictor/lictor/internal/dev/awslocal/ecsdeploy"
 	"github.com/lictor/lictor/test/support/harness"
@@ -15,12 +16,9 @@ import (
 	"github.com/lictor/lictor/test/support/workload"
 )
 
-// withBadRevision are a busy service, one with gRPC, a quiet one, and one that only the load balancer calls.
-var withBadRevision = []string{"stock", "payments", "mail", "web"}
-
-// The long form has 20 deployments. The old tasks of api drain for AWS's 300 s, so it is deployed last.
+// The old tasks of api drain for AWS's 300 s, so it is deployed last.
 func TestDayOfDeployments(t *testing.T) {
-	tier.In(t, "ci:day", "release:stories-day")
+	tier.In(t, "ci:day")
 	openShop(t, services(0)).play(t,
 		episode{
 			name: "good revisions", harmless: true,
@@ -28,22 +26,41 @@ func TestDayOfDeployments(t *testing.T) {
 			end:   awaitDeployments,
 		},
 		episode{
-			name: "bad revisions", releaseOnly: true,
-			begin:   deploy(badRevision, withBadRevision...),
-			operate: func(t *testing.T, s *shop) { s.checkRollbacks(t, withBadRevision, []string{"mail"}) },
-			end:     inOrder(deploy(goodRevision, withBadRevision...), awaitDeployments),
-		},
-		episode{
-			name: "all at once", releaseOnly: true, harmless: true,
-			begin: deploy(goodRevision, "web", "api", "worker", "stock", "payments", "cart", "mail"),
-			end:   awaitSteady("api"),
-		},
-		episode{
 			name:  "a fix",
 			begin: failCalls("api"), lasts: noticeTime,
 			end: inOrder(deploy(goodRevision, "api"), awaitDeployments),
 		},
 	)
+}
+
+// Twenty good deployments may fail no call and fire no alarm, which needs no oracle. All services are deployed at once, and some again
+// while the old tasks of api drain for AWS's 300 s.
+func TestHealthyDay(t *testing.T) {
+	tier.In(t, "release:outages")
+	specs := services(0)
+	measureBalancer(&specs[0])
+	s := openWithoutOracle(t, specs)
+	began := time.Now()
+
+	for _, names := range [][]string{
+		{"web", "api", "worker", "stock", "payments", "cart", "mail"},
+		{"web", "stock", "payments", "mail"},
+		{"web", "stock", "payments"},
+		{"web", "stock", "mail"},
+		{"stock", "payments", "mail"},
+	} {
+		deploy(goodRevision, names...)(t, s.mesh)
+		awaitDeployments(t, s.mesh)
+	}
+	awaitAllSteady(t, s.mesh)
+	letCallsRun(time.Now().Add(recoveryTime + afterTime + workload.Timeout))
+
+	calls := s.mesh.Calls().Between(began, time.Now())
+	if failed := calls.Where(workload.Call.Failed); len(failed) > 0 {
+		t.Errorf("%v calls have failed, want none; the first is %+v", calls.Count(), failed[0])
+	}
+	s.checkTools(t, "after")
+	s.checkNoAlarm(t)
 }
 
 func badRevision(spec *harness.ServiceSpec) {

@@ -74,13 +74,11 @@ func kindServices() []harness.ServiceSpec {
 
 // TestKinds has the stories about deployments for HTTP and gRPC, busy and quiet, behind a load balancer and in the mesh.
 func TestKinds(t *testing.T) {
-	tier.In(t, "release:stories-kinds")
+	tier.In(t, "release:deployment-faults")
 	all, balanced := kindNames(anyKind), kindNames(isBalanced)
-	openShop(t, kindServices()).play(t,
-		episode{
-			name: "not measured", harmless: true,
-			operate: func(t *testing.T, s *shop) { s.checkNotMeasured(t, balanced) },
-		},
+	s := openShop(t, kindServices())
+	s.checkNotMeasured(t, balanced)
+	s.play(t,
 		episode{
 			name: "turn it on", harmless: true,
 			begin: inOrder(deploy(measureBalancer, balanced...), awaitAllSteady),

@@ -80,24 +80,6 @@ func TestOutage_WakesSomebody(t *testing.T) {
 	}
 }
 
-func TestOutage_HealthyDay(t *testing.T) {
-	tier.In(t, "release:healthy-day")
-	s := openWithoutOracle(t, measuredServices())
-	all := []string{"web", "api", "worker", "stock", "payments", "cart", "mail"}
-	began := time.Now()
-
-	for i := range 20 {
-		deploy(goodRevision, all[i%len(all)])(t, s.mesh)
-		if i%2 == 1 {
-			awaitDeployments(t, s.mesh)
-		}
-	}
-
-	count := s.mesh.Calls().Between(began, time.Now()).Count()
-	t.Logf("%v calls have failed in %v", count, time.Since(began).Round(time.Second))
-	s.checkNoAlarm(t)
-}
-
 func (s *shop) checkNoAlarm(t *testing.T) {
 	if fired := s.mesh.Alarms(); len(fired) > 0 {
 		t.Fatalf("the alarms %q have fired without an outage; the doctor: %s", fired, s.operator.Run("lictor doctor -all").Stdout)
