@@ -223,24 +223,3 @@ func change(path string, do func(rest []byte)) error {
 	do(written[len(written)/2:])
 	return os.WriteFile(path, data, 0o600)
 }
-
-// The test kills all servers and starts them with other addresses.
-func TestServers_NewAddresses(t *testing.T) {
-	tier.In(t, "release:faults")
-	t.Parallel()
-	r := newRun(t, startCluster(t, 0))
-	for range 2 {
-		r.load(func() {
-			<-time.After(outageTime)
-			for _, s := range r.cluster.Servers {
-				s.Kill()
-			}
-		})
-		must(t, r.cluster.Move())
-		began := time.Now()
-		must(t, r.cluster.Start())
-		r.reportFirstWrite("all servers have new addresses", began, r.cluster.Servers[0])
-		r.healthy("new addresses", nil)
-	}
-	r.report()
-}

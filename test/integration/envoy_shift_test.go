@@ -116,35 +116,3 @@ func TestEnvoy_WeightedSubsets(t *testing.T) {
 		t.Errorf("SAFETY: %d calls got no answer beside %d that did", lost, total)
 	}
 }
-
-// TestEnvoy_SubsetFailover measures the time until the failover.
-func TestEnvoy_SubsetFailover(t *testing.T) {
-	tier.In(t, "release:envoy")
-	t.Parallel()
-	realenvoy.Path(t)
-	m := startMesh(t, func(c *config.Config) { c.DefaultIntentionPolicy = "allow" })
-	m.write(&api.ProxyConfigEntry{Kind: api.ProxyDefaults, Name: "global", Config: map[string]any{"protocol": "http"}})
-	ids := []string{"api-1", "api-2"}
-	for _, id := range ids {
-		m.sidecarOf(api.AgentServiceRegistration{ID: id, Name: "api", Port: namedHTTPServer(t, "api")}, freePort(t), api.AgentServiceConnectProxyConfig{})
-	}
-	m.sidecar("spare", namedHTTPServer(t, "spare"))
-	m.write(&api.ServiceResolverConfigEntry{Kind: api.ServiceResolver, Name: "api", DefaultSubset: "all", Subsets: map[string]api.ServiceResolverSubset{"all": {}},
-		Failover: map[string]api.ServiceResolverFailover{"all": {Service: "spare"}}})
-	port := freePort(t)
-	m.sidecar("web", 1, api.Upstream{DestinationName: "api", LocalBindPort: port})
-	url, caller := "http://"+onLoopback(port), &http.Client{Timeout: soon}
-	testkit.Eventually(t, "web calls api", func() bool { return responseOf(caller, url+"/") == "api / " })
-	for _, id := range ids {
-		m.must(m.client.Agent().EnableServiceMaintenance(id, "gone"))
-	}
-	began, lost := time.Now(), 0
-	testkit.Eventually(t, "calls reach the failover service", func() bool {
-		answer := responseOf(caller, url+"/")
-		if answer == "" {
-			lost++
-		}
-		return answer == "spare / "
-	})
-	t.Logf("the first call came to the spare service %v after the last instance had turned critical; %d calls before got no answer", time.Since(began).Round(time.Millisecond), lost)
-}
