@@ -4,6 +4,7 @@ package shop
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/lictor/lictor/test/support/harness"
@@ -35,6 +36,8 @@ func TestMoveIn(t *testing.T) {
 				move.Import(t, "-add")
 				move.Admit(t)
 				s.followMove(t, move, 7)
+				t.Logf("REPORT: the move takes %d deployments, %d commands and %d changes of rules", move.Deployments, move.Commands, move.RuleChanges)
+				t.Logf("REPORT: its commands print %d lines, and README.md has %d", move.Lines, strings.Count(move.Read(t, "README.md"), "\n"))
 
 				clear(s.standing)
 				if found := s.doctor(t); len(found) > 0 {

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/lictor/lictor/test/support/harness"
@@ -72,6 +73,7 @@ func (m *Move) Advice(t testing.TB) iter.Seq[Action] {
 		seen := map[string]bool{}
 		for {
 			action, found := m.Settled(t).nextAction(seen)
+			m.Lines += strings.Count(m.system.Laptop("operator").Run("lictor doctor -move").Stdout, "\n")
 			if !found || !yield(action) {
 				return
 			}
@@ -135,5 +137,6 @@ func (m *Move) ChangeRules(t testing.TB, report Report) {
 			t.Fatalf("%s: %s", line, result)
 		}
 		t.Log(line)
+		m.RuleChanges++
 	}
 }

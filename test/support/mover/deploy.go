@@ -20,6 +20,7 @@ func (m *Move) Deploy(t testing.TB, change func(*harness.ServiceSpec), services 
 	for batch := range slices.Chunk(services, m.Parallel) {
 		for _, name := range batch {
 			m.system.Service(name).Deploy(t, change)
+			m.Deployments++
 		}
 		for _, name := range batch {
 			harness.Await(t, "the new tasks of "+name+" are healthy", func() error {

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/lictor/lictor/internal/lib/shellquote"
@@ -26,7 +27,11 @@ type Move struct {
 	Dir      string
 	Parallel int // deployments whose tasks start at a time
 
-	Changed map[string]Settings // the last ones that Reconnect has given to each service
+	Changed     map[string]Settings // the last ones that Reconnect has given to each service
+	Deployments int
+	Commands    int // of lictor and consul, apart from the doctor and the deployments
+	RuleChanges int // of security groups
+	Lines       int // that those commands have printed, and one run of the doctor for each step
 
 	system *harness.System
 }
@@ -50,6 +55,8 @@ func (m *Move) runAs(t testing.TB, role, command string) string {
 	if result.Exit != 0 {
 		t.Fatalf("%s: %s", command, result)
 	}
+	m.Commands++
+	m.Lines += strings.Count(result.Stdout, "\n")
 	t.Logf("%s\n%.2000s", command, result.Stdout)
 	return result.Stdout
 }
