@@ -30,7 +30,7 @@ test-race: ## the same with the race detector
 test-repeat: ## tests again and again in random order, to find those that fail by chance: make test-repeat PKG=./internal/cluster/gossip
 	go test -count=$(COUNT) -shuffle=on -timeout 60m $(PKG)
 
-test-release: ## the parts of the tier release that have not passed at this commit; takes hours
+test-release: ## the parts of the release gate that are due; all take up to three hours
 	.ci/release
 
 compat: ## clients that others have published against our consul; needs the network for what they consist of

@@ -7,7 +7,7 @@ on:
   workflow_dispatch:
     inputs:
       release:
-        description: Also run the tier release, which takes hours
+        description: Also run the release gate and the extra parts, each on a machine of its own
         type: boolean
         default: true
   workflow_call:
@@ -29,11 +29,6 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - uses: actions/setup-go@v5
-        if: inputs.release
-        with:
-          go-version-file: go.mod
-          cache: false
       - id: list
         shell: bash
         env:
@@ -42,7 +37,7 @@ jobs:
           {
             find .ci/jobs -type f ! -name build -printf '%f\n'
             if [ "$RELEASE" = true ]; then
-              .ci/parts -list | sed 's/^/release:/'
+              .ci/parts -list | sed 's/ .*//; s/^/release:/'
             elif [ "$GITHUB_REF_TYPE" != tag ]; then
               echo release:vuln # Its database changes daily, and whether a tag is published must depend only on its commit.
             fi

@@ -35,7 +35,7 @@ func TestMain(m *testing.M) { controlplane.Main(m) }
 
 // TestMove moves a cluster under load, with setbacks and the deployment of step 3.
 func TestMove(t *testing.T) {
-	tier.In(t, "release:older-formats")
+	tier.In(t, "release:mixed-releases")
 	m := startMove(t)
 	m.setbacks()
 	m.removeOld("1 2 3")

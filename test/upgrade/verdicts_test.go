@@ -101,7 +101,7 @@ func checkOpenVerdicts(t *testing.T, server agent, status deployment.Status) {
 
 // While a server of 8ddbadb remains, a leader of either release withdraws a revision, and takes over the verdicts of the other.
 func TestVerdicts_DuringTheUpgrade(t *testing.T) {
-	tier.In(t, "release:older-formats")
+	tier.In(t, "release:mixed-releases")
 	t.Parallel()
 	servers := startServers(t, "8ddbadb")
 	upgraded, last := servers[0], servers[2]
