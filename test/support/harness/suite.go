@@ -3,11 +3,13 @@
 package harness
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
+	"os/signal"
 	"runtime"
 	"strconv"
 	"syscall"
@@ -61,8 +63,11 @@ func (s Suite) runIsolated() error {
 		}
 	}
 
+	// This process outlives an interrupt, so that it can end the callers that the tests have started.
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	defer stop()
 	runtime.LockOSThread() // Pdeathsig follows the thread
-	cmd := exec.Command("sh", append([]string{"-ec", `ip link set lo up; exec "$@"`, "-"}, os.Args...)...)
+	cmd := exec.CommandContext(ctx, "sh", append([]string{"-ec", `ip link set lo up; exec "$@"`, "-"}, os.Args...)...)
 	cmd.Env = append(os.Environ(), controlplane.IsolatedVariable+"=1")
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	// With a session of their own, raisePriority affects only these tests.
@@ -70,7 +75,7 @@ func (s Suite) runIsolated() error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	defer func() { _ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }() // what a panic or a timeout has left
+	defer func() { _ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }() // what a panic, a timeout or an interrupt has left
 	return cmd.Wait()
 }
 
