@@ -85,8 +85,7 @@ func (m *method) principals() (all []principal) {
 	for _, owner := range slices.Sorted(maps.Keys(m.TaskRoles)) {
 		t := m.TaskRoles[owner]
 		for _, account := range t.Accounts {
-			tagged := fmt.Sprintf("%srole/* tagged %s=%s", strings.TrimSuffix(account, "root"), taskrole.TagCluster, t.Cluster)
-			classes = union(classes, []string{tagged})
+			classes = union(classes, []string{taggedPattern(account, t.Cluster)})
 		}
 	}
 	for _, arn := range union(classes, m.BoundIAMPrincipalARNs) {
@@ -95,6 +94,11 @@ func (m *method) principals() (all []principal) {
 		}
 	}
 	return all
+}
+
+// taggedPattern returns the principal for the roles that are tagged for a cluster, in the account of an ARN.
+func taggedPattern(arn, cluster string) string {
+	return fmt.Sprintf("%s tagged %s=%s", roleIn(arn, "*"), taskrole.TagCluster, cluster)
 }
 
 // noAccount is in the ARN with which an auth method trusts nobody.

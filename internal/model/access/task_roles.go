@@ -17,6 +17,11 @@ type taskRole struct {
 	services []service // that it is listed for, tagged with, or registered as
 	gateway  string
 	reported []service // in a finding about its token
+
+	// patterns are the principals that include the role although its ARN does not show that.
+	patterns []string
+	// hasResponse is set if the servers have a response of IAM with the role's path and tags.
+	hasResponse bool
 }
 
 var taggedService = unknown("entity_tags." + taskrole.TagServiceName)
@@ -113,6 +118,10 @@ func (q *taskQuery) addTrusted(roles roleSet, m *method) {
 			continue
 		}
 		role := roles.add(e.ARN)
+		role.hasResponse = true
+		if way == taskrole.ByTags {
+			role.patterns = union(role.patterns, []string{taggedPattern(e.ARN, e.Tags[taskrole.TagCluster])})
+		}
 		readsTag := way != taskrole.ByList && slices.Contains(m.IAMEntityTags, taskrole.TagServiceName)
 		if name := e.Tags[taskrole.TagServiceName]; name != "" && readsTag {
 			role.services = addServices(role.services, service{name: strings.ToLower(name)})
@@ -137,6 +146,10 @@ func (q *taskQuery) addHolder(roles roleSet, t *acl.Token) {
 			continue
 		}
 		role := roles.add(roleIn(l.principal.who, entityOf(t)))
+		// A token can outlast the response of IAM, and a web identity token needs none. Then any pattern can have admitted the role.
+		if _, listed := l.method.trust.Listed(role.arn); !listed && !role.hasResponse {
+			role.patterns = union(role.patterns, []string{l.principal.who})
+		}
 		tagged := slices.Contains(l.method.IAMEntityTags, taskrole.TagServiceName)
 		if tagged && len(role.services) == 0 && len(t.ServiceIdentities) == 1 {
 			role.services = []service{{t.ServiceIdentities[0].ServiceName, t.Namespace}}
@@ -156,7 +169,7 @@ func (q *taskQuery) checkRoles(roles []*taskRole) {
 	for _, l := range q.all {
 		who := l.principal.who
 		samePattern := func(other *login) bool { return other.method == l.method && other.principal.who == who }
-		if !strings.HasSuffix(who, "*") {
+		if !strings.Contains(who, "*") {
 			byRole[roleKey(who)] = append(byRole[roleKey(who)], l)
 		} else if !slices.ContainsFunc(patterns, samePattern) {
 			patterns = append(patterns, l)
@@ -173,7 +186,7 @@ func (q *taskQuery) checkRoles(roles []*taskRole) {
 
 // loginsByPattern returns the logins that role has because it matches a pattern of m.
 func (q *taskQuery) loginsByPattern(m *method, pattern principal, role *taskRole) []*login {
-	if !standsFor(pattern.who, role.arn) {
+	if !standsFor(pattern.who, role.arn) && !slices.Contains(role.patterns, pattern.who) {
 		return nil
 	}
 	if _, listed := m.trust.Listed(role.arn); listed {
