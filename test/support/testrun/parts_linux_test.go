@@ -15,7 +15,7 @@ func TestParts_Listed(t *testing.T) {
 	listed := map[string]bool{}
 	for line := range strings.Lines(outputAtRoot(t, ".ci/parts", "-list")) {
 		fields := strings.Fields(line)
-		if listed[fields[0]] || !regexp.MustCompile(`^\S+ (gate|extra) (story|any|alone)\s`).MatchString(line) {
+		if listed[fields[0]] || !regexp.MustCompile(`^\S+ (gate|extra) (shop|calls|any|alone)\s`).MatchString(line) {
 			t.Errorf("the part %q is listed twice, or has an unknown group or lane", line)
 		}
 		listed[fields[0]] = true
