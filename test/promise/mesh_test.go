@@ -59,6 +59,9 @@ func observeMesh(t *testing.T, b build) object {
 			t.Errorf("%s exits with %d in the release, but commands.txt has %d", path, result.Exit, c.releasedExit)
 		}
 	}
+
+	// The story comes last, since its failed calls and deleted rules would change the commands' results.
+	t.Run("story", func(t *testing.T) { observed["story"] = playStory(t, s) })
 	return observed
 }
 
@@ -142,14 +145,19 @@ func registrations(t *testing.T, s *harness.System) object {
 		"Zone", "availability-zone-id", "task-id", "task-arn", "task-started")
 }
 
-// shellInVPC runs scripts as an admin who reaches the servers directly, as a pipeline may.
-// It borrows the network of a task, but hides that task's metadata.
-func shellInVPC(t *testing.T, s *harness.System) shell {
+func adminToken(t *testing.T, s *harness.System) string {
 	var token struct{ SecretID string }
 	harness.Await(t, "the admin's token is read", func() error {
 		_, err := s.API.Raw().Query("/v1/acl/token/self", &token, nil)
 		return err
 	})
+	return token.SecretID
+}
+
+// shellInVPC runs scripts as an admin who reaches the servers directly, as a pipeline may.
+// It borrows the network of a task, but hides that task's metadata.
+func shellInVPC(t *testing.T, s *harness.System) shell {
+	token := adminToken(t, s)
 	keys, err := s.VPC.Operator.Credentials.Retrieve(t.Context())
 	must(t, err)
 	request := &secretsmanager.GetSecretValueInput{SecretId: &s.Plane.Config.Secrets.CACert}
@@ -166,7 +174,7 @@ func shellInVPC(t *testing.T, s *harness.System) shell {
 	preamble := fmt.Sprintf(`cd '%s'; set +e; unset ECS_CONTAINER_METADATA_URI ECS_CONTAINER_METADATA_URI_V4
 		export CONSUL_HTTP_ADDR=https://%s:8501 CONSUL_CACERT=ca.pem CONSUL_HTTP_TOKEN=%s AWS_ACCESS_KEY_ID=%s AWS_SECRET_ACCESS_KEY=%s
 		DEPLOYMENT=%s`,
-		dir, s.Plane.Config.DNSName, token.SecretID, keys.AccessKeyID, keys.SecretAccessKey, *front.Services[0].Deployments[0].Id)
+		dir, s.Plane.Config.DNSName, token, keys.AccessKeyID, keys.SecretAccessKey, *front.Services[0].Deployments[0].Id)
 
 	return func(script string) (result harness.Result) {
 		const marker = "exit code of the script:"
