@@ -20,6 +20,8 @@ const (
 	noticeTime = 35 * time.Second
 	// forgetTime is how long the tools may show a failure: their figures cover a minute.
 	forgetTime = 90 * time.Second
+	// relapseTime is how much longer an error that has returned stays listed as past, by docs/reference/thresholds.md.
+	relapseTime = 2 * time.Minute
 )
 
 // condition is how a pair does by its callers' counts.
@@ -99,11 +101,14 @@ func (s *shop) checkTools(t *testing.T, when string) {
 	exitCodes := s.explain(t)
 	calls := s.mesh.Calls()
 
-	var affected []string
+	var affected, affectedEarlier []string
 	for _, pair := range s.pairs {
 		actual := conditionOf(calls.Of(pair), asked)
 		if actual != well {
 			affected = append(affected, pair.From, pair.To)
+		}
+		if calls.Of(pair).Between(asked.Add(-forgetTime-relapseTime), asked).Count().Failed > 0 {
+			affectedEarlier = append(affectedEarlier, pair.From, pair.To)
 		}
 		counts := fmt.Sprintf("%v calls have failed in %v", calls.Of(pair).Between(asked.Add(-noticeTime), asked).Count(), noticeTime)
 
@@ -126,7 +131,8 @@ func (s *shop) checkTools(t *testing.T, when string) {
 	for _, f := range found {
 		// After a fault, an error about a server or a task can be right although no call fails.
 		needsFailedCalls := f.Check == "calls" || !s.hadFault
-		if needsFailedCalls && !slices.ContainsFunc(affected, f.names) {
+		wasRight := strings.HasPrefix(f.What, "Last found at ") && slices.ContainsFunc(affectedEarlier, f.names)
+		if needsFailedCalls && !wasRight && !slices.ContainsFunc(affected, f.names) {
 			unfounded = errors.Join(unfounded, fmt.Errorf("no such call has failed: %s: %s", f.Code, f.What))
 		}
 	}
