@@ -21,8 +21,11 @@ import (
 const evidenceRule = `A correction shows what was broken, with one of these as its EVIDENCE:
 	manual PAGE: A WHOLE SENTENCE OF THE RELEASED PAGE
 	protocol RFC NUMBER section NUMBER, or a URL: ITS SENTENCE
-	test FILE TEST fails a call, loses data, or reports something untrue: WORDS OF THE TEST'S FAILURE WITH THE RELEASE
+	test FILE TEST fails a call, loses data, reports something untrue, or allows what was denied: WORDS OF ITS FAILURE WITH THE RELEASE
 Anything else is a setting: keep the released behaviour as the default, also if the new one is better.`
+
+// harms are those for which the upgrade page allows a correction.
+const harms = `fails a call|loses data|reports something untrue|allows what was denied`
 
 // A quotation has at least three words, since fewer are found anywhere.
 const quotation = `: (\S+ \S+ .+)$`
@@ -30,7 +33,7 @@ const quotation = `: (\S+ \S+ .+)$`
 var (
 	manualEvidence   = regexp.MustCompile(`^manual (README\.md|docs/\S+\.md)` + quotation)
 	protocolEvidence = regexp.MustCompile(`^protocol (?:RFC \d+ section \d[\d.]*|https://\S+)` + quotation)
-	testEvidence     = regexp.MustCompile(`^test (\S+_test\.go) (Test\w+) (?:fails a call|loses data|reports something untrue)` + quotation)
+	testEvidence     = regexp.MustCompile(`^test (\S+_test\.go) (Test\w+) (?:` + harms + `)` + quotation)
 )
 
 // trees has the files of the release and of the working tree.
