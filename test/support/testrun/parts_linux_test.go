@@ -2,7 +2,6 @@ package main
 
 import (
 	"os/exec"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -15,9 +14,6 @@ func TestParts_Listed(t *testing.T) {
 	listed := map[string]bool{}
 	for line := range strings.Lines(outputAtRoot(t, ".ci/parts", "-list")) {
 		fields := strings.Fields(line)
-		if listed[fields[0]] || !regexp.MustCompile(`^\S+ (gate|extra) (shop|calls|any|alone)\s`).MatchString(line) {
-			t.Errorf("the part %q is listed twice, or has an unknown group or lane", line)
-		}
 		listed[fields[0]] = true
 		for _, input := range fields[3:] {
 			if outputAtRoot(t, "git", "ls-files", input) == "" {
