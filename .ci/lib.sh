@@ -226,13 +226,11 @@ use_libraries() {
 	provide libraries-rust "$tool/debug/driver"
 }
 
-testrun() { go run ./test/support/testrun "$@"; }
-
 # go_test runs the tests that declare one of the jobs, and fails unless each of them passes.
 go_test() { # [-short] JOB[,JOB...] [PACKAGE...] [-- FLAG...]
 	section go test "$@"
 	# The job lint runs vet, which go test would repeat for every dependency.
-	GOFLAGS="$GOFLAGS -vet=off -timeout=40m" testrun -record "${LICTOR_CI_RECORD:-/dev/null}" "$@"
+	GOFLAGS="$GOFLAGS -vet=off -timeout=40m" go run ./test/support/testrun -record "${LICTOR_CI_RECORD:-/dev/null}" "$@"
 }
 
 # Everything is compiled again for the race detector, and a third faster without inlining. The standard library keeps it for its crypto.

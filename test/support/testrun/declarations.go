@@ -21,7 +21,6 @@ import (
 type declaredTest struct {
 	testID
 	jobs []string
-	tier tier.Tier
 }
 
 func (t declaredTest) inAny(jobs []string) bool {
@@ -82,7 +81,7 @@ func readFile(pkg, path string) ([]declaredTest, error) {
 		test := declaredTest{testID: testID{pkg, fn.Name.Name}}
 		test.jobs, err = readJobs(fn.Body)
 		if err == nil {
-			test.tier, err = tier.Of(test.jobs...)
+			_, err = tier.Of(test.jobs...)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %s: %w", path, test.name, err)

@@ -1,15 +1,12 @@
 // Command testrun runs the tests that declare a job with tier.In.
 //
 //	testrun [-record FILE] [-short] JOB[,JOB...] [PACKAGE...] [-- flags of go test]
-//	testrun -list
 //
 // The run fails unless each of those tests has run and passed, and no test is retried. A skip is a failure too, except in the job
 // unit for a test that has another job.
 //
 // The file of -record gets a line for each test, with tabs between its result, package, name and seconds. Each message that a test
 // logs after "REPORT: " has a line with "report" and the text. The first and last messages of a failed test have lines with "message".
-//
-// -list prints a line for each test, with tabs between its tier, package, name and jobs.
 package main
 
 import (
@@ -42,14 +39,10 @@ func main() {
 }
 
 func runCommand() error {
-	list := flag.Bool("list", false, "print each test with its tier and its jobs")
 	recordFile := flag.String("record", os.DevNull, "append the result of each test to this `file`")
 	short := flag.Bool("short", false, "run the tests of a release part in their short form")
 	flag.Parse()
 	r := runner{out: os.Stdout, short: *short}
-	if *list {
-		return r.list()
-	}
 	if flag.NArg() == 0 {
 		return errors.New("name a job, such as unit")
 	}
@@ -67,17 +60,6 @@ func runCommand() error {
 	}
 	r.record = record
 	return errors.Join(r.run(strings.Split(flag.Arg(0), ","), packages), record.Close())
-}
-
-func (r runner) list() error {
-	tests, err := readTests(r.dir, []string{"./..."})
-	if err != nil {
-		return err
-	}
-	for _, test := range tests {
-		fmt.Fprintf(r.out, "%s\t%s\t%s\t%s\n", test.tier, test.pkg, test.name, strings.Join(test.jobs, " "))
-	}
-	return nil
 }
 
 // run runs those tests of the packages that have one of the jobs, in the tier of the last job.

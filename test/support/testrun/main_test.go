@@ -123,20 +123,7 @@ func TestRun(t *testing.T) {
 	}
 }
 
-func TestList(t *testing.T) {
-	var out strings.Builder
-	err := runner{dir: writeModule(t, allTiers, ""), out: &out}.list()
-	const want = "unit\tfixture\tTestOK\tunit\n" +
-		"ci\tfixture\tTestCI\tci:a\n" +
-		"ci\tfixture\tTestCIToo\tci:b\n" +
-		"release\tfixture\tTestRelease\trelease:a\n" +
-		"unit\tfixture\tTestBoth\tunit release:a\n"
-	if err != nil || out.String() != want {
-		t.Errorf("list() = %v, and prints %q, want %q", err, &out, want)
-	}
-}
-
-func TestList_InvalidDeclarations(t *testing.T) {
+func TestReadTests_InvalidDeclarations(t *testing.T) {
 	for code, want := range map[string]string{
 		`func TestA(t *testing.T) { t.Parallel(); tier.In(t, "ci:a") }`:                     "first statement",
 		`func TestA(t *testing.T) { tier.In(t, "ci:a"); tier.In(t, "release:a") }`:          "first statement",
@@ -152,7 +139,7 @@ func TestList_InvalidDeclarations(t *testing.T) {
 	}
 }
 
-func TestList_UnknownBuildTag(t *testing.T) {
+func TestReadTests_UnknownBuildTag(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("the jobs run on Linux")
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/lictor/lictor/test/support/tier"
 )
 
-// The scripts run the commands of .ci that record and summarize results, with stand-ins for the jobs.
+// The script runs .ci/release, with a stand-in for the parts.
 func TestCIScripts(t *testing.T) {
 	tier.In(t, "ci:long")
 	testscript.Run(t, testscript.Params{
