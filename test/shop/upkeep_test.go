@@ -30,8 +30,8 @@ func TestUpkeep(t *testing.T) {
 			begin: onlyInMesh(func(_ *testing.T, system *harness.System) { system.Upgrade(t) }), // the programs outlast the episode
 		},
 		episode{
-			name: "upgrade of the tasks", harmless: true,
-			begin: deployInTurn("web", "api", "worker", "stock", "mail"),
+			name: "upgrade of the tasks", harmless: true, // In this order, each release calls the other.
+			begin: deployInTurn("api", "stock", "web", "worker", "mail"),
 		},
 		episode{
 			name: "new root", harmless: true, // payments and cart still have the old sidecar
