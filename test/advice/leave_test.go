@@ -25,6 +25,7 @@ var leaveAdvice = []advice{
 	}),
 	on(`^(\w+) .*: suspend its scale-in$`, func(w *world, m []string) { w.service(m[1]).scaleInSuspended = true }),
 	on(`: no name is known that takes its calls to \w+$`, nil),
+	on(`which a name in Service Connect hides afterwards`, nil),
 	on(`pass -service-connect NAMESPACE`, func(w *world, _ []string) { w.leaveFlags = " -service-connect " + namespace }),
 }
 

@@ -23,9 +23,16 @@ func (p *plan) checkCalls(s *service) {
 		c.checkUpstream(u)
 	}
 	table := configentry.ProxyDefaults{Names: p.files.names}
+	var inMesh []address
 	for _, n := range table.NamesFor(cmp.Or(s.mesh.Service.Namespace, "default")) {
 		if slices.Contains(s.mesh.Names.Ports, n.Port) {
 			c.checkName(n)
+			inMesh = append(inMesh, address{foldHost(n.Name), n.Port})
+		}
+	}
+	for _, w := range c.settings.after {
+		if w.isComplete() && !slices.Contains(inMesh, w.address) {
+			c.checkCloudMapName(w)
 		}
 	}
 	if len(table.Names) == 0 && len(s.mesh.Names.Ports) > 0 {
@@ -192,6 +199,20 @@ func (c caller) checkName(n configentry.Name) {
 	case slices.ContainsFunc(c.receivers(d), func(s *service) bool { return s.lacksOldPath }): // that service has the problem
 	default:
 		c.problem("it may call %s (%s), which %s: %s", name, where(remaining), failure, c.remedy(d))
+	}
+}
+
+// checkCloudMapName finds a call past the mesh whose name in Cloud Map is hidden once the exit adds it to Service Connect.
+func (c caller) checkCloudMapName(w word) {
+	named := filter(c.visible, func(e endpoint) bool { return !e.partial && e.host == w.host })
+	called := slices.IndexFunc(named, func(e endpoint) bool { return e.cloudMap })
+	hiding := slices.IndexFunc(named, func(e endpoint) bool { return !e.cloudMap && (e.service.gainsNames() || c.changesServiceConnect()) })
+	if called < 0 || hiding < 0 {
+		return
+	}
+	if !slices.ContainsFunc(resolve(named, w.address), func(e endpoint) bool { return e.service == named[called].service }) {
+		c.problem("it may call %s (in %s) in Cloud Map, which a name in Service Connect hides afterwards: change that name for %s",
+			w, w.setting, named[hiding].service.name)
 	}
 }
 

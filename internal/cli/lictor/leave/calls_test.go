@@ -111,6 +111,37 @@ func TestLeave_CloudMap(t *testing.T) {
 	expect("store.shop.local", 8080, 1, "so that it calls stock.shop.local:8080")
 }
 
+// web calls a name of Cloud Map past the mesh. A name in Service Connect would hide it from the new tasks.
+func TestLeave_HiddenCloudMapName(t *testing.T) {
+	for _, test := range []struct {
+		name, calls, owner string // the owner has the name stock.shop.local in the mesh
+		wantExit           int
+	}{
+		{name: "another service gets the name", calls: "stock.shop.local:8080", owner: "depot", wantExit: 1},
+		{name: "another port", calls: "stock.shop.local:9100", owner: "stock", wantExit: 1},
+		{name: "the same service and port", calls: "stock.shop.local:8080", owner: "stock"},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			s := newSite(t)
+			s.create("stock", nil)
+			s.create("depot", nil)
+			s.createWith("web", application("URL=http://"+test.calls), nil)
+			s.respond(map[string]object{
+				"GetService":   {"Service": object{"Name": "stock", "NamespaceId": "ns-1"}},
+				"GetNamespace": {"Namespace": object{"Name": "shop.local"}},
+			}, "stock", func(described object) {
+				described["serviceRegistries"] = []object{{"registryArn": "arn:aws:servicediscovery:us-west-2:123456789012:service/srv-1"}}
+			})
+			s.writeNames(entry("stock.shop.local", 8080, test.owner))
+
+			output := s.leave("", "-plan -service-connect shop.local mesh", test.wantExit, "")
+			if hidden := strings.Contains(output, "in Cloud Map, which"); hidden != (test.wantExit == 1) {
+				t.Errorf("the plan reports a hidden name: %t\n%s", hidden, output)
+			}
+		})
+	}
+}
+
 // Each case stops the command until its last edit.
 func TestLeave_Edits(t *testing.T) {
 	const twoPorts = "-named-port=http:8080 -named-port=admin:8090 -name-port=8080 -name-port=8090 -listen=loopback"
