@@ -55,7 +55,7 @@ func TestHealthyDay(t *testing.T) {
 	awaitAllSteady(t, s.mesh)
 	letCallsRun(time.Now().Add(recoveryTime + afterTime + workload.Timeout))
 
-	calls := s.mesh.Calls().Between(began, time.Now())
+	calls := withoutExitOfRedis(s.mesh.Calls().Between(began, time.Now()))
 	if failed := calls.Where(workload.Call.Failed); len(failed) > 0 {
 		t.Errorf("%v calls have failed, want none; the first is %+v", calls.Count(), failed[0])
 	}

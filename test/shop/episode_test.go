@@ -5,6 +5,7 @@ package shop
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -30,6 +31,8 @@ type episode struct {
 	releaseOnly bool
 	// harmless is for what a team does on purpose, or because a tool advises it: no call may fail, even if some do without the mesh.
 	harmless bool
+	// deploysCart allows the one failure of withoutExitOfRedis.
+	deploysCart bool
 	// overload adds the claim of recoveryLag.
 	overload bool
 	// onlyAfter compares the calls only after the episode.
@@ -135,6 +138,9 @@ func (l *timeline) recovery(pair workload.Pair) time.Duration {
 
 func (e episode) compare(t testing.TB, pair workload.Pair, mesh, direct *timeline) {
 	during := mesh.during.Of(pair)
+	if e.deploysCart {
+		during = withoutExitOfRedis(during)
+	}
 	switch {
 	case slices.Contains(e.denied, pair):
 		if during.Count().Failed == 0 {
@@ -151,6 +157,16 @@ func (e episode) compare(t testing.TB, pair workload.Pair, mesh, direct *timelin
 	if e.overload {
 		checkRecovery(t, pair, mesh, direct)
 	}
+}
+
+// withoutExitOfRedis leaves out the first call that has met the end of a task of cart. Redis closes its connections when it exits, and a
+// call that is sent before the client has seen that fails in any deployment. Through Service Connect, one did 13 ms after the exit.
+func withoutExitOfRedis(calls workload.Calls) workload.Calls {
+	i := slices.IndexFunc(calls, func(c workload.Call) bool { return c.To == "cart" && strings.Contains(c.Error, "closed by server") })
+	if i < 0 {
+		return calls
+	}
+	return slices.Concat(calls[:i], calls[i+1:])
 }
 
 // checkClaim fails the test if there is a problem.

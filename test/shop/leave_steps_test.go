@@ -167,21 +167,17 @@ func (e *exit) openOldPath(t *testing.T) {
 	e.mustRun(t, e.operator.RunLocal, e.script(t, "authorize-security-group-ingress"))
 }
 
+// leaveTime is the page's 30 s in which Envoy closes its connections, and the time that a write needs to reach it.
+const leaveTime = 35 * time.Second
+
 // emptyNameTable checks what the page says of open connections.
 func (e *exit) emptyNameTable(t *testing.T) {
 	e.mustRun(t, e.operator.RunLocal, e.script(t, "leave -plan"))
-	// grpc-go resolves a name at most every 30 s. A younger channel reconnects to the sidecar's address, which hides the path from InMesh.
-	harness.Await(t, "the gRPC channels can resolve their name again", func() error {
-		if age := time.Since(e.began); age < 30*time.Second {
-			return fmt.Errorf("they may be only %v old", age)
-		}
-		return nil
-	})
 	e.mustRun(t, e.operator.Run, e.script(t, ".Names = []"))
 
 	written := time.Now()
-	leaving := []workload.Pair{{From: "web", To: "api"}, {From: "api", To: "mail"}, {From: "api", To: "payments"}}
-	harness.Await(t, "new connections and those of Envoy have left the mesh", func() error {
+	leaving := []workload.Pair{{From: "web", To: "api"}, {From: "api", To: "mail"}}
+	harness.Await(t, "new connections have left the mesh", func() error {
 		recent := e.mesh.Calls().Between(time.Now().Add(-calmTime), time.Now()).Where(workload.Call.InMesh)
 		if i := slices.IndexFunc(recent, func(c workload.Call) bool { return slices.Contains(leaving, c.Pair()) }); i >= 0 {
 			return fmt.Errorf("%+v", recent[i])
@@ -192,13 +188,20 @@ func (e *exit) emptyNameTable(t *testing.T) {
 		inMesh := e.mesh.Calls().Of(pair).Where(workload.Call.InMesh)
 		took := max(0, inMesh[len(inMesh)-1].Began.Sub(written)).Round(time.Second)
 		t.Logf("REPORT: %s: %s has left the mesh %v after the write", t.Name(), pair, took)
-		if took > 35*time.Second {
+		if took > leaveTime {
 			t.Errorf("%s has left the mesh after %v, want 30 s at most", pair, took)
 		}
 	}
 	if pooled := e.lastCall(workload.Pair{From: "worker", To: "stock"}); !pooled.InMesh() {
 		t.Errorf("the open connection of the built-in proxy has left the mesh, unlike the page says: %+v", pooled)
 	}
+
+	// A gRPC channel can reconnect to the cached address of the sidecar, which passes it to the old path. InMesh cannot tell, so the mesh
+	// denies these calls from now on. None may fail.
+	letCallsRun(written.Add(leaveTime))
+	_, err := e.mesh.API.Connect().IntentionDeleteExact("api", "payments", nil)
+	harness.Must(t, err)
+	letCallsRun(time.Now().Add(calmTime))
 }
 
 // leaveScript returns the page's command for the stage.

@@ -31,7 +31,7 @@ func TestMoveIn(t *testing.T) {
 			},
 		},
 		episode{
-			name: "all services", harmless: true,
+			name: "all services", harmless: true, deploysCart: true,
 			operate: func(t *testing.T, s *shop) {
 				move.Import(t, "-add")
 				move.Admit(t)
@@ -46,7 +46,7 @@ func TestMoveIn(t *testing.T) {
 			},
 		},
 		episode{
-			name: "clean up", harmless: true,
+			name: "clean up", harmless: true, deploysCart: true,
 			operate: func(t *testing.T, _ *shop) {
 				// api calls the other team's service, and that calls mail.
 				got := move.CleanUp(t).Advises(mover.RemoveServiceConnect)
