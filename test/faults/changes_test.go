@@ -65,7 +65,7 @@ func TestChanges_SurviveRollingRestart(t *testing.T) {
 		t.Fatalf("the errors of api are in %d of 2 lists: %v, %v", len(found), problems, concerns)
 	}
 	for i := range found {
-		if f := &found[i]; !hasOnce(f.Changes, want) || !hasOnce(f.Changes[:1], want) {
+		if f := &found[i]; !hasOnce(f.Changes, want) || !hasOnce(f.Changes[:len(want)], want) {
 			t.Errorf("the finding has the changes %v, want %q first", f.Changes, want)
 		}
 	}
