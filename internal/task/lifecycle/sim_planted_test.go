@@ -62,6 +62,10 @@ var plantedFaults = []struct {
 	{name: "no backoff", want: fewMetadataReads, plant: func(s *State, _ *Event) { s.pause = 0 }},
 }
 
+// plantedSeeds does not shrink under the race detector. One seed in 150 finds the rarest fault, and only with some orders of goroutines.
+// The search ends at the first, so the others cost nothing.
+const plantedSeeds uint64 = 2000
+
 func TestSimulation_FindsPlantedFaults(t *testing.T) {
 	useOneThread(t)
 	for _, planted := range plantedFaults {
@@ -70,13 +74,13 @@ func TestSimulation_FindsPlantedFaults(t *testing.T) {
 				planted.plant(&state, &event)
 				return Decide(state, event)
 			}
-			for seed := range *runs {
+			for seed := range plantedSeeds {
 				if slices.Contains(simulate(t, seed, faulty).violated, planted.want) {
 					t.Logf("found with seed %d", seed)
 					return
 				}
 			}
-			t.Errorf("none of %d runs violates %q", *runs, planted.want)
+			t.Errorf("none of %d runs violates %q", plantedSeeds, planted.want)
 		})
 	}
 }
