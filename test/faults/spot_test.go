@@ -26,18 +26,19 @@ import (
 // the new tasks yet. Then half of the tasks lose their machines, some with SIGTERM and the others without. No data of
 // stopped tasks remains in the cluster.
 func TestSpotInterruption(t *testing.T) {
-	tier.In(t, "release:faults")
-	t.Parallel()
-	tasks, limit := 12, awslocal.Limit{Rate: 5, Burst: 5}
-	if tier.Release.Enabled() {
-		tasks, limit = 200, awslocal.Limit{Rate: 20, Burst: 50} // request limit of ECS
-	}
+	tier.In(t, "release:spot")
+	const (
+		tasks = 200
+		// Each health check starts a process. With a shorter interval than ECS's default, those of all tasks need both cores.
+		healthInterval = 30 * time.Second
+	)
+	limit := awslocal.Limit{Rate: 20, Burst: 50} // request limit of ECS
 	aws := startAWS(t)
 	for _, api := range []string{"sts", "iam", "ecs"} {
 		aws.Throttle(api, limit)
 	}
 	c := startStableCluster(t, 0, awsEnv(aws)...)
-	ecs, err := ecstask.New(t.TempDir(), aws, c, tasks, 5*time.Second)
+	ecs, err := ecstask.New(t.TempDir(), aws, c, tasks, healthInterval)
 	must(t, err)
 	t.Cleanup(func() { must(t, ecs.Close()) })
 	f := &fleet{t: t, servers: c.Servers}
