@@ -45,6 +45,12 @@ func TestLibraries_NoWorseThanDirect(t *testing.T) {
 	system := newSystem(t, harness.Config{})
 	table := &libraryTable{cells: map[libraryCell]tally{}}
 
+	// One Python process drives several clients. With the deployments of all servers at once it falls behind, and direct calls fail too.
+	deploying := map[string]*sync.Mutex{}
+	for _, a := range servers {
+		deploying[a.protocol] = &sync.Mutex{}
+	}
+
 	for _, p := range proxies {
 		t.Run(p.name, func(t *testing.T) {
 			spec := callerSpec(t, system, p, servers)
@@ -54,6 +60,9 @@ func TestLibraries_NoWorseThanDirect(t *testing.T) {
 				run := &libraryRun{service: newService(t, system, p, a, caller), table: table, seed: seed}
 				tasks := []*harness.Task{run.start(t), run.start(t)}
 				run.callAtRest(t, tasks)
+
+				deploying[a.protocol].Lock()
+				defer deploying[a.protocol].Unlock()
 				run.callInDeployment(t, tasks)
 				run.checkLedger(t, run.loads)
 			})
