@@ -64,7 +64,8 @@ var plants = []plant{
 	{name: "no-files", deadline: 3 * time.Second, inject: limitFiles},
 	{name: "bad-task", place: inTask, behaviour: behaviour{status: 500}},
 	{name: "bad-revision", place: inRevision, behaviour: behaviour{status: 500}},
-	{name: "slow-revision", place: inRevision, behaviour: behaviour{delay: 2 * time.Second}},
+	// Proxies count 2 s among the requests of over 1 s, which are not slow once the old revision's 95th percentile exceeds 333 ms.
+	{name: "slow-revision", place: inRevision, behaviour: behaviour{delay: 6 * time.Second}},
 	{name: "bad-zone", place: inZone, behaviour: behaviour{status: 503}},
 	{name: "long-polls", behaviour: behaviour{delay: 20 * time.Second}, healthy: true},
 }
@@ -130,6 +131,7 @@ func checkCauses(t *testing.T, seed uint64, attempt int) bool {
 	for _, g := range graphs {
 		t.Run(g.name, func(t *testing.T) {
 			t.Log(g)
+			g.logRevisions(t, system)
 			g.checkNoError(t, before)
 			if g.healthy {
 				g.checkNoError(t, after)
@@ -238,6 +240,24 @@ func (g *graph) findingsIn(all []finding.Finding) []finding.Finding {
 	return slices.DeleteFunc(slices.Clone(all), func(f finding.Finding) bool {
 		return !slices.ContainsFunc(g.nodes(), func(n *node) bool { return f.Name == n.name || strings.Contains(f.What, n.name) })
 	})
+}
+
+// logRevisions logs the latencies that a finding about a revision depends on.
+func (g *graph) logRevisions(t *testing.T, system *harness.System) {
+	if g.place != inRevision {
+		return
+	}
+	var figures struct {
+		Revisions []struct {
+			Name    string
+			Traffic callstats.Traffic
+		}
+	}
+	_, err := system.API.Raw().Query("/v1/connect/instances/"+g.victim.name, &figures, nil)
+	harness.Must(t, err)
+	for _, r := range figures.Revisions {
+		t.Logf("REPORT: 95%% of the calls to revision %s of %s take up to %.0f ms", r.Name, g.victim.name, judge.SampleOf(&r.Traffic).P95())
+	}
 }
 
 func (g *graph) checkNoError(t *testing.T, lists [][]finding.Finding) {
