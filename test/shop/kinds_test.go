@@ -74,7 +74,7 @@ func kindServices() []harness.ServiceSpec {
 
 // TestKinds has the stories about deployments for HTTP and gRPC, busy and quiet, behind a load balancer and in the mesh.
 func TestKinds(t *testing.T) {
-	tier.In(t, "release:deployment-faults")
+	tier.In(t, "release:stories-kinds")
 	all, balanced := kindNames(anyKind), kindNames(isBalanced)
 	s := openShop(t, kindServices())
 	s.checkNotMeasured(t, balanced)
