@@ -13,10 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/aws/aws-sdk-go-v2/service/ecs"
 	"github.com/hashicorp/consul/api"
 
-	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/dev/awslocal/ecsdeploy"
 	"github.com/lictor/lictor/test/support/harness"
 )
@@ -119,9 +117,9 @@ func (g *graph) create(t *testing.T, system *harness.System) {
 		system.Write(t, &api.ServiceConfigEntry{Kind: api.ServiceDefaults, Name: n.name, Protocol: "http"})
 		setIntention(t, system, n.name, api.IntentionActionAllow)
 	}
-	subnets := awslocal.DefaultSubnets()[:1]
+	zones := 1
 	if g.place == inZone {
-		subnets = awslocal.DefaultSubnets()[:2] // ECS places the second task of a service in badZone
+		zones = 2 // ECS places the second task of a service in badZone
 	}
 
 	for _, n := range g.nodes() {
@@ -133,8 +131,7 @@ func (g *graph) create(t *testing.T, system *harness.System) {
 		if g.place == inRevision {
 			spec.Tasks = 1
 		}
-		spec.EditService = func(in *ecs.CreateServiceInput) { in.NetworkConfiguration.AwsvpcConfiguration.Subnets = subnets }
-		system.Create(t, spec)
+		system.Create(t, inZones(spec, zones))
 	}
 }
 

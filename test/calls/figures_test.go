@@ -184,7 +184,8 @@ func startPairs(t *testing.T, pairs []*pair) *harness.System {
 	for _, p := range pairs {
 		upstreams[p.proxy.name] = append(upstreams[p.proxy.name], p.service)
 		p.writeEntries(t, system)
-		system.Create(t, idleService(p.service, p.proxy, p.instances))
+		// With several zones, the first tasks of all services would share one, and their faults would become one finding about it.
+		system.Create(t, inZones(idleService(p.service, p.proxy, p.instances), 1))
 	}
 	for _, p := range pairs {
 		p.tasks = system.Service(p.service).AwaitTasks(t, p.instances)

@@ -11,8 +11,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/aws/aws-sdk-go-v2/service/ecs"
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/test/support/harness"
 )
 
@@ -32,6 +34,14 @@ func idleService(name string, via proxy, tasks int, upstreams ...string) harness
 	spec := idleCaller(name, via, upstreams...)
 	spec.Port = appPort
 	spec.Tasks = int32(tasks)
+	return spec
+}
+
+// inZones returns a service whose tasks ECS places in the first n zones.
+func inZones(spec harness.ServiceSpec, n int) harness.ServiceSpec {
+	spec.EditService = func(in *ecs.CreateServiceInput) {
+		in.NetworkConfiguration.AwsvpcConfiguration.Subnets = awslocal.DefaultSubnets()[:n]
+	}
 	return spec
 }
 
