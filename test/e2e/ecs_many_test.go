@@ -59,8 +59,7 @@ func chosenMany() manyTasks {
 // Many tasks start at once while AWS throttles, and half of them are killed without a signal. In a long run some are
 // killed before the ACL controller starts.
 func TestManyTasks(t *testing.T) {
-	tier.In(t, "release:load")
-	t.Parallel()
+	tier.In(t, "release:many-agents")
 	run := chosenMany()
 	w := newECS(t, run.gossip, taskrun.Options{HealthInterval: run.health})
 	m := &manyTasksRun{ecsWorld: w, manyTasks: run, t: t, api: w.servers[1].api()}
