@@ -4,6 +4,7 @@ package integration
 
 import (
 	"fmt"
+	"math"
 	"net/http"
 	"net/http/cookiejar"
 	"net/url"
@@ -66,12 +67,16 @@ func TestDiagnosis_ManyTasks(t *testing.T) {
 		}
 		return nil
 	})
+	// A round of the leader holds more memory for about a second, so only the lowest of many samples is what the server keeps.
 	heap := func() float64 {
-		var stats runtime.MemStats
-		runtime.GC()
-		runtime.GC()
-		runtime.ReadMemStats(&stats)
-		return float64(stats.HeapAlloc) / (1 << 20)
+		lowest := uint64(math.MaxUint64)
+		for range 40 {
+			var stats runtime.MemStats
+			runtime.GC()
+			runtime.ReadMemStats(&stats)
+			lowest = min(lowest, stats.HeapAlloc)
+		}
+		return float64(lowest) / (1 << 20)
 	}
 	before := heap()
 	each(func(n int) error {
