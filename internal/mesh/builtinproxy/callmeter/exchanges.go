@@ -23,7 +23,19 @@ type exchanges struct {
 	pendingLines      lineQueue     // of the same requests; responded removes them
 	keptAlive         bool          // there was a response
 	pinned            bool          // the connection is closing, or is more than plain requests and responses in turn
+
+	closing    closeState
+	afterClose int // counts the requests that have followed the first one that asked for a close
 }
+
+// closeState is what has become of a client's wish to close the connection, as with "Connection: close" or HTTP/1.0.
+type closeState byte
+
+const (
+	closeNotRequested closeState = iota
+	closeRequested
+	closeIgnored // the server has begun to respond to a later request
+)
 
 // requestKind is what a request means for the length of its response.
 type requestKind byte
@@ -39,6 +51,12 @@ func (e *exchanges) idle() bool { return e.keptAlive && !e.pinned && !e.busy() &
 
 // busy reports whether a response is missing or incomplete.
 func (e *exchanges) busy() bool { return len(e.pending) > 0 || e.response.begun() }
+
+// closeIsDue reports whether the server has responded to a request that asked for a close, and to none after it. The server then must
+// not process the pending requests (RFC 9112, section 9.6).
+func (e *exchanges) closeIsDue() bool {
+	return e.closing == closeRequested && len(e.pending) == e.afterClose
+}
 
 // stop gives up, and releases all resources.
 func (e *exchanges) stop() {
@@ -89,6 +107,9 @@ func (e *exchanges) readRequest(data []byte) (rest []byte, err error) {
 	}
 	h, err := m.endHead(parseRequest)
 	e.pinned = e.pinned || h.closes || string(line) == "\n" // servers differ on a line end without CR
+	if h.closes && e.closing == closeNotRequested {
+		e.closing = closeRequested
+	}
 	m.beginBody(h)
 	return rest, err
 }
@@ -110,6 +131,9 @@ func (e *exchanges) beginRequest(line []byte) error {
 		kind = headRequest
 	case http.MethodConnect:
 		kind = tunnelRequest
+	}
+	if e.closing == closeRequested {
+		e.afterClose++
 	}
 	e.pending = append(e.pending, kind)
 	e.pendingLines.push(line[:len(line)-len(version)])
@@ -160,6 +184,9 @@ func (e *exchanges) readResponse(data []byte) (rest []byte, err error) {
 	}
 	if len(e.pending) == 0 {
 		return nil, errNotFollowed
+	}
+	if e.closeIsDue() {
+		e.closing = closeIgnored
 	}
 	line, rest, err := m.cutLine(data)
 	switch {

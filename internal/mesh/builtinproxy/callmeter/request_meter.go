@@ -29,6 +29,7 @@ type Meter struct {
 	succeeded    time.Time          // when the last response began; zero if it is an error
 	answered     bool               // the server has sent data
 	clientClosed bool               // the client has closed its side
+	serverClosed bool               // the server's side has ended
 	decodes      bool               // the request lines of HTTP/2 are followed too
 	streams      *streamMeter       // only for HTTP/2
 	opaque       callstats.Activity // of another protocol, since the last call of Activity
@@ -222,10 +223,11 @@ func (m *Meter) frames(client bool, data []byte) {
 	}
 }
 
-// end is called when a side has closed the connection. Requests without a response have failed.
+// end is called when a side has closed the connection. Requests without a response have failed, unless they follow a requested close.
 func (m *Meter) end(client bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.serverClosed = m.serverClosed || !client
 	code, began := callstats.CodeNoResponse, m.sent
 	if m.clientClosed = m.clientClosed || client; m.clientClosed {
 		code = callstats.CodeAbandoned
@@ -243,6 +245,9 @@ func (m *Meter) end(client bool) {
 			m.streams.reset(id, code)
 		}
 	case client && m.now().Sub(began) < halfClose:
+	case len(m.http.pending) > 0 && m.serverClosed && m.http.closeIsDue():
+		// Java reuses the connection unless the response announces the close too, and then retries on a new one.
+		m.http.stop()
 	case len(m.http.pending) > 0:
 		for range m.http.pending {
 			m.result.setUnanswered(code, m.now().Sub(began))

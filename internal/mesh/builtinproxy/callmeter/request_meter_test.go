@@ -1,6 +1,7 @@
 package callmeter
 
 import (
+	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -83,5 +84,62 @@ func TestRequestMeter_StatusOfPipelinedRequest(t *testing.T) {
 	m.ServerData([]byte("restHTTP/1.1 502 Bad Gateway\r\n\r\n"))
 	if !slices.Equal(got, []int{404, 502}) {
 		t.Errorf("got %v", got)
+	}
+}
+
+// Java's HttpURLConnection reuses a connection unless the response announces its close, and retries the request that gets lost.
+// The steps are written as for TestRequestMeter.
+func TestRequestMeter_RequestedClose(t *testing.T) {
+	const get, ok = "> GET /plain HTTP/1.1\r\n\r\n", "< HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"
+	const closing = "> GET /close HTTP/1.1\r\nConnection: close\r\n\r\n"
+	const served = "GET /close 200"
+	for _, c := range []struct {
+		name  string
+		steps []string
+		want  string
+	}{
+		{name: "the next request crosses the close", steps: []string{closing, ok, closing, "<", ">"}, want: served},
+		{name: "the next request follows the close", steps: []string{closing, ok, "<", closing, ">"}, want: served},
+		{name: "the client notices the close late", steps: []string{closing, ok, "<", closing, "", ">"}, want: served},
+		{name: "the write of the next request fails", steps: []string{closing, ok, closing}, want: served},
+		{name: "pipelined requests", steps: []string{get, closing, get, get, ok, ok, "<"}, want: "GET /plain 200, " + served},
+		{name: "HTTP/1.0", steps: []string{"> GET /close HTTP/1.0\r\n\r\n", ok, get, "<"}, want: served},
+		{name: "another case", steps: []string{"> GET /close HTTP/1.1\r\nconnection: CLOSE\r\n\r\n", ok, get, "<"}, want: served},
+		{name: "a list", steps: []string{"> GET /close HTTP/1.1\r\nConnection: close, TE\r\n\r\n", ok, get, "<"}, want: served},
+		{name: "an interim response", steps: []string{closing, "< HTTP/1.1 100 Continue\r\n\r\n", ok, get, "<"}, want: served},
+
+		{name: "no close is requested", steps: []string{get, ok, get, "<"}, want: "GET /plain 200, GET /plain no response"},
+		{
+			name: "HTTP/1.0 with keep-alive", steps: []string{"> GET /plain HTTP/1.0\r\nConnection: Keep-Alive\r\n\r\n", ok, get, "<"},
+			want: "GET /plain 200, GET /plain no response",
+		},
+		{name: "the request itself gets no response", steps: []string{get, ok, closing, "<"}, want: "GET /plain 200, GET /close no response"},
+		{name: "the server stays and hangs", steps: []string{closing, ok, closing, "", ">", "<"}, want: served + ", GET /close abandoned"},
+		{
+			name: "the server stays and dies later", steps: []string{closing, ok, closing, ok, closing, "<"},
+			want: served + ", " + served + ", GET /close no response",
+		},
+		{
+			name: "the server dies in its next response", steps: []string{closing, ok, closing, "< HTTP/1.1 2", "<"},
+			want: served + ", GET /close no response",
+		},
+	} {
+		var log callLog
+		now := time.Unix(1, 0)
+		m := log.newMeter(func() time.Time { return now })
+		for _, step := range c.steps {
+			switch step {
+			case "":
+				now = now.Add(time.Second)
+			case "<", ">":
+				m.Observe(step == ">", nil, io.EOF)
+			default:
+				m.Observe(step[0] == '>', []byte(step[2:]), nil)
+			}
+		}
+		m.Close()
+		if got := strings.Join(log.lines, ", "); got != c.want {
+			t.Errorf("%s: the results are %q, want %q", c.name, got, c.want)
+		}
 	}
 }
