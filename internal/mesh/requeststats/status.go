@@ -18,7 +18,7 @@ const (
 	Abandoned                  // the caller gave up before the response began
 	NoResponse                 // the connection or stream ended without a valid response
 	NoConnection               // no instance or application accepted the connection
-	Truncated                  // the end of a successful HTTP/1 response is missing; only in a Failure, since its status has been counted
+	Truncated                  // the end of a successful response is missing; only in a Failure, since its status has been counted
 )
 
 var resultNames = []string{"unknown", "abandoned", "no response", "no connection", "truncated"}

@@ -44,11 +44,10 @@ const (
 
 // follow receives each frame of a side.
 func (open openStreams) follow(from side, h http2.FrameHeader) {
-	hasEnd := h.Type == http2.FrameHeaders || h.Type == http2.FrameData
 	switch {
 	case h.Type == http2.FrameRSTStream:
 		delete(open, h.StreamID)
-	case hasEnd && h.Flags.Has(http2.FlagDataEndStream):
+	case endsStream(h):
 		open[h.StreamID] &^= from
 		if open[h.StreamID] == 0 {
 			delete(open, h.StreamID)

@@ -16,6 +16,12 @@ func frameHeader(data []byte) http2.FrameHeader {
 	}
 }
 
+// endsStream reports whether a frame has the flag END_STREAM.
+func endsStream(h http2.FrameHeader) bool {
+	hasFlag := h.Type == http2.FrameHeaders || h.Type == http2.FrameData
+	return hasFlag && h.Flags.Has(http2.FlagDataEndStream)
+}
+
 // headerFragment returns the part of a header block that is in a frame.
 func headerFragment(h http2.FrameHeader, payload []byte) (fragment []byte, valid bool) {
 	begin, end := 0, len(payload)

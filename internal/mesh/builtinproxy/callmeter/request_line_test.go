@@ -2,6 +2,7 @@ package callmeter
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -78,7 +79,8 @@ func FuzzRequestLines(f *testing.F) {
 				if bytes.ContainsAny(target, "?#") || len(target) > requeststats.MaxTarget {
 					t.Errorf("the target is %q", target)
 				}
-				if (r.Requests == 0) != (r.Exact == requeststats.Unknown) {
+				uncounted := r.Exact == requeststats.Unknown || r.Exact == requeststats.Truncated
+				if (r.Requests == 0) != uncounted {
 					t.Errorf("%d requests have the status %v", r.Requests, r.Exact)
 				}
 			})
@@ -289,6 +291,55 @@ func TestLoadBalancerMeter_ListsTruncatedResponses(t *testing.T) {
 	}
 	if calls := m.EndPeriod(time.Now()).Traffic; calls.Requests != 3 || calls.Errors != 0 || got.LoadBalancer[200] != 3 {
 		t.Errorf("the counts are %+v and %v, want three of 200", calls, got.LoadBalancer)
+	}
+}
+
+func TestMeter_ListsTruncatedResponsesOfHTTP2(t *testing.T) {
+	const ok, listed = ":status=200", "200, /a truncated"
+	for _, tc := range []struct{ name, method, headers, steps, want string }{
+		{name: "the server resets the stream", headers: ok, steps: "reset", want: listed},
+		{name: "the server closes the connection", headers: ok, steps: "close", want: listed},
+		{name: "the server does both", headers: ok, steps: "reset close", want: listed},
+		{name: "a reset after the body", headers: ok, steps: "end reset close", want: "200"},
+		{name: "a reset after the trailers", headers: ok, steps: "trailers reset close", want: "200"},
+		{name: "the client cancels", headers: ok, steps: "cancel reset close", want: "200"},
+		{name: "the client leaves", headers: ok, steps: "leave reset close", want: "200"},
+		{name: "a long stream", headers: ok, steps: "wait reset close", want: "200"},
+		{name: "a tunnel", method: "CONNECT", headers: ok, steps: "reset close", want: "200"},
+		{name: "an error is listed once", headers: ":status=500", steps: "reset close", want: "500"},
+		{name: "gRPC is listed once", headers: ok + " content-type=application/grpc", steps: "reset close", want: "no response"},
+	} {
+		var results []string
+		now := time.Unix(1, 0)
+		m := New(func() time.Time { return now }, now, func(r *Result) {
+			if r.Traffic == (callstats.Traffic{}) {
+				results = append(results, fmt.Sprintf("%s %v", r.Request.Target, r.Exact))
+			} else {
+				results = append(results, r.Exact.String())
+			}
+		})
+		m.FollowRequestLines(true, 1)
+		client, server := openChannel(m.Observe)
+		client.headers(1, false, ":path=/a :method="+cmp.Or(tc.method, "POST"))
+		server.headers(1, false, tc.headers)
+		_ = server.WriteData(1, false, []byte("start"))
+
+		steps := map[string]func(){
+			"end":      func() { _ = server.WriteData(1, true, nil) },
+			"trailers": func() { server.headers(1, true, "a=b") },
+			"reset":    func() { _ = server.WriteRSTStream(1, http2.ErrCodeInternal) },
+			"close":    func() { m.Observe(false, nil, io.EOF) },
+			"cancel":   func() { _ = client.WriteRSTStream(1, http2.ErrCodeCancel) },
+			"leave":    func() { m.Observe(true, nil, io.EOF) },
+			"wait":     func() { now = now.Add(streamAge) },
+		}
+		for step := range strings.FieldsSeq(tc.steps) {
+			steps[step]()
+		}
+		m.Close()
+		if got := strings.Join(results, ", "); got != tc.want || m.streams.pendingLines != 0 {
+			t.Errorf("%s: the results are %q with %d bytes left, want %q", tc.name, got, m.streams.pendingLines, tc.want)
+		}
 	}
 }
 

@@ -244,6 +244,9 @@ func (m *Meter) end(client bool) {
 		for id := range m.streams.streams {
 			m.streams.reset(id, code)
 		}
+		for id := range m.streams.bodies {
+			m.streams.removeBody(id)
+		}
 	case client && m.now().Sub(began) < halfClose:
 	case len(m.http.pending) > 0 && m.serverClosed && m.http.closeIsDue():
 		// Java reuses the connection unless the response announces the close too, and then retries on a new one.
@@ -279,13 +282,18 @@ func (m *Meter) Truncate() {
 	}
 }
 
-// listTruncated reports the request of the last response if its end is missing. That adds to no count, so no verdict depends on it.
+// listTruncated reports the requests whose responses have lost their ends. That adds to no count, so no verdict depends on it.
 func (m *Meter) listTruncated() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if lines := &m.http.pendingLines; len(lines.popped) > 0 && m.isTruncated() {
 		m.report(&Result{Exact: requeststats.Truncated, Request: firstLine(lines.popped)})
 		lines.popped = nil
+	}
+	if m.protocol == framed {
+		for id := range m.streams.bodies {
+			m.streams.listTruncated(id)
+		}
 	}
 }
 

@@ -44,8 +44,10 @@ type streamMeter struct {
 	largestRequest int  // in bytes of a body before its response
 	failed         bool // the data is invalid or exceeds a limit
 
-	requests     *requestDecoder // is nil unless request lines are followed
-	pendingLines int             // the size of the lines in streams
+	requests *requestDecoder // is nil unless request lines are followed
+	// bodies has the streams that are counted as successes while their responses continue. It is empty unless request lines are followed.
+	bodies       map[uint32]meteredStream
+	pendingLines int // the size of the lines in streams and bodies
 
 	// What the data has contained since the caller has reset these fields.
 	begun int // streams
@@ -146,6 +148,7 @@ func (m *streamMeter) clientFrame(h http2.FrameHeader, payload []byte) {
 		m.settings = settingIDs(payload)
 	case h.Type == http2.FrameRSTStream:
 		m.cancelled = true
+		m.removeBody(h.StreamID)
 		m.reset(h.StreamID, callstats.CodeAbandoned)
 	}
 
@@ -174,6 +177,7 @@ func (m *streamMeter) dropRequestLines() {
 		return
 	}
 	m.requests = nil
+	m.bodies = nil
 	m.pendingLines = 0
 	for id, s := range m.streams {
 		s.request = RequestLine{}
@@ -215,6 +219,10 @@ func (m *streamMeter) readFirstRequest(block []byte) {
 
 func (m *streamMeter) serverFrame(h http2.FrameHeader, payload []byte) {
 	m.open.follow(serverSide, h)
+	if endsStream(h) {
+		m.removeBody(h.StreamID)
+	}
+
 	switch {
 	case h.Type == http2.FrameHeaders, h.Type == http2.FrameContinuation:
 		m.headers(h, payload)
@@ -231,6 +239,7 @@ func (m *streamMeter) serverFrame(h http2.FrameHeader, payload []byte) {
 			}
 		}
 	case h.Type == http2.FrameRSTStream:
+		m.listTruncated(h.StreamID)
 		switch http2.ErrCode(binary.BigEndian.Uint32(payload)) {
 		case http2.ErrCodeRefusedStream:
 			m.remove(h.StreamID)
@@ -265,6 +274,38 @@ func (m *streamMeter) headers(h http2.FrameHeader, payload []byte) {
 		m.streams[h.StreamID] = s
 	default:
 		m.finish(h.StreamID, m.block)
+		if !m.block.endsStream && m.block.status < http.StatusBadRequest {
+			m.followBody(h.StreamID, s)
+		}
+	}
+}
+
+// followBody keeps the request of a response that has begun, for listTruncated. A tunnel has no body that could be incomplete.
+func (m *streamMeter) followBody(id uint32, s meteredStream) {
+	if m.requests == nil || string(s.request.Method) == http.MethodConnect {
+		return
+	}
+	if m.bodies == nil {
+		m.bodies = map[uint32]meteredStream{}
+	}
+	s.responded = m.now()
+	m.bodies[id] = s
+	m.pendingLines += s.request.size()
+}
+
+func (m *streamMeter) removeBody(id uint32) {
+	m.pendingLines -= m.bodies[id].request.size()
+	delete(m.bodies, id)
+}
+
+// listTruncated reports the request of a stream that the server has ended, if the end of its response is missing. As with HTTP/1, that
+// adds to no count, and a long stream may end suddenly.
+func (m *streamMeter) listTruncated(id uint32) {
+	s, inBody := m.bodies[id]
+	m.removeBody(id)
+	if inBody && m.now().Sub(s.responded) < streamAge {
+		m.result = Result{Exact: requeststats.Truncated, Request: s.request}
+		m.report(&m.result)
 	}
 }
 
