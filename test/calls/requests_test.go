@@ -32,7 +32,7 @@ import (
 type counted struct {
 	via      proxy
 	protocol string
-	cut      chan struct{} // makes the application end the response with the status 206, once its client has the headers
+	cut      chan struct{} // makes the application cut its response off, once its client has the headers
 }
 
 func (c counted) name() string { return c.via.name + "-" + c.protocol }
@@ -52,7 +52,7 @@ func TestRequests_AsClientsCount(t *testing.T) {
 	var services []counted
 	var names []string
 	for _, via := range both {
-		for _, protocol := range []string{"http", "grpc"} {
+		for _, protocol := range []string{"http", "http2", "grpc"} {
 			c := counted{via, protocol, make(chan struct{})}
 			c.start(t, system)
 			services = append(services, c)
@@ -97,16 +97,29 @@ func (c counted) start(t *testing.T, system *harness.System) {
 }
 
 func (c counted) serveAskedStatuses(t *testing.T, k *harness.Task) {
+	type connKey struct{}
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		asked, _ := strconv.Atoi(r.URL.Query().Get("status"))
 		w.Header().Set("Task", k.ID)
 		w.WriteHeader(max(asked, http.StatusOK))
-		if asked == http.StatusPartialContent {
-			http.NewResponseController(w).Flush()
-			<-c.cut
-			panic(http.ErrAbortHandler)
+		cut := r.URL.Query().Get("cut")
+		if cut == "" {
+			return
 		}
+
+		http.NewResponseController(w).Flush()
+		<-c.cut
+		if cut == "connection" {
+			r.Context().Value(connKey{}).(net.Conn).Close()
+		}
+		panic(http.ErrAbortHandler)
 	})}
+	server.ConnContext = func(ctx context.Context, conn net.Conn) context.Context {
+		return context.WithValue(ctx, connKey{}, conn)
+	}
+	server.Protocols = new(http.Protocols)
+	server.Protocols.SetHTTP1(true)
+	server.Protocols.SetUnencryptedHTTP2(true)
 	go server.Serve(listenIn(t, k))
 	t.Cleanup(func() { server.Close() })
 }
@@ -130,7 +143,8 @@ func serveAskedCodes(t *testing.T, k *harness.Task) {
 func (c counted) callFromAll(t *testing.T, dials map[string]dialFunc) map[string]uint64 {
 	want := map[string]uint64{}
 	for caller, dial := range dials {
-		call := c.askStatuses(t, dial)
+		useHTTP2 := c.protocol == "http2" && caller != "load balancer"
+		call := c.askStatuses(t, dial, useHTTP2)
 		if c.protocol == "grpc" {
 			call = askCodes(t, dial)
 		}
@@ -150,21 +164,41 @@ func (c counted) callFromAll(t *testing.T, dials map[string]dialFunc) map[string
 	return want
 }
 
-func (c counted) askStatuses(t *testing.T, dial dialFunc) func(n int) ownCount {
+// cutResponse is a response that ends after its headers.
+type cutResponse struct {
+	status int
+	ends   string // "stream" or "connection"
+}
+
+func (c counted) askStatuses(t *testing.T, dial dialFunc, useHTTP2 bool) func(n int) ownCount {
 	statuses := []int{200, 201, 204, 301, 304, 401, 404, 418, 500, 502, 507}
 	clients := []*http.Client{dial.httpClient(t, true), dial.httpClient(t, false)}
+	// With HTTP/1 only one response is cut off, since Envoy then takes 10 s to close the connection.
+	cuts := []cutResponse{{status: 206, ends: "connection"}}
+	if useHTTP2 {
+		cuts = append(cuts, []cutResponse{{status: 200, ends: "connection"}, {status: 200, ends: "stream"}, {status: 202, ends: "stream"}}...)
+		for _, client := range clients {
+			transport := client.Transport.(*http.Transport)
+			transport.Protocols = new(http.Protocols)
+			transport.Protocols.SetUnencryptedHTTP2(true)
+		}
+	}
+
 	return func(n int) ownCount {
 		asked := statuses[n%len(statuses)]
-		if n == 0 { // Only one response is cut off, since Envoy then takes 10 s to close the connection.
-			asked = http.StatusPartialContent
+		cut := ""
+		if n < len(cuts) {
+			asked = cuts[n].status
+			cut = cuts[n].ends
 		}
 		method := []string{http.MethodHead, http.MethodPost, http.MethodGet}[asked%3]
-		request, _ := http.NewRequestWithContext(t.Context(), method, fmt.Sprintf("http://shop/orders/%d/items?status=%d", n, asked), nil)
+		target := fmt.Sprintf("http://shop/orders/%d/items?status=%d&cut=%s", n, asked, cut)
+		request, _ := http.NewRequestWithContext(t.Context(), method, target, nil)
 		response, err := clients[n%2].Transport.RoundTrip(request)
 		harness.Must(t, err)
 		defer response.Body.Close()
 		own := ownCount{request: method + " /orders/{id}/items", status: strconv.Itoa(response.StatusCode), task: response.Header.Get("Task")}
-		if response.StatusCode == http.StatusPartialContent {
+		if cut != "" {
 			c.cut <- struct{}{}
 		}
 		if _, err := io.Copy(io.Discard, response.Body); err != nil {

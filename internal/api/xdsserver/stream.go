@@ -50,7 +50,7 @@ type stream struct {
 	wasm              bool                            // see xds.Builder.Wasm
 	direct            netip.AddrPort                  // see xds.Builder.Direct
 	unwritableLog     string                          // see xds.Builder.UnwritableLog
-	failureLog        bool                            // see xds.Builder.FailureLog
+	failureLog        xds.FailureLog                  // see xds.Builder.FailureLog
 	wantsCloudWatch   bool                            // see envoyconfig.CloudWatchHeader
 	current           atomic.Pointer[catalog.Service] // the current registration; nil at first
 	loginExpiry       atomic.Pointer[time.Time]       // see trackExpiry; nil for other tokens
@@ -252,7 +252,7 @@ func (s *stream) identify(n *core.Node) error {
 	s.forAudit = fields[envoyconfig.AuditKey].GetBoolValue()
 	s.rtoMax = fields[envoyconfig.RTOMaxKey].GetBoolValue()
 	s.unwritableLog = fields[envoyconfig.UnwritableLogKey].GetStringValue()
-	s.failureLog = xds.AcceptsFailureLog(n)
+	s.failureLog = xds.FailureLogOf(n)
 	s.wasm = xds.HasWasm(n)
 	s.wantsCloudWatch = s.Header(envoyconfig.CloudWatchHeader) != ""
 	s.direct, _ = netip.ParseAddrPort(fields[envoyconfig.DirectKey].GetStringValue()) // optional

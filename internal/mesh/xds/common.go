@@ -25,7 +25,7 @@ type commonKey struct {
 	direct    netip.AddrPort
 
 	unwritableLog string
-	failureLog    bool
+	failureLog    FailureLog
 }
 
 // commonResources are the resources of all sidecars with the same proxycfg.Common: all except the leaf certificate and

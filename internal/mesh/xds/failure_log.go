@@ -9,6 +9,7 @@ import (
 	grpclog "github.com/envoyproxy/go-control-plane/envoy/extensions/access_loggers/grpc/v3"
 	manager "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
 	matcher "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
+	tracing "github.com/envoyproxy/go-control-plane/envoy/type/tracing/v3"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/lictor/lictor/internal/model/envoyconfig"
@@ -17,22 +18,47 @@ import (
 // failureBatch is the size at which Envoy sends its entries before a second has passed. With a last entry they fit into one HTTP/2 frame.
 const failureBatch = 8 << 10
 
-// AcceptsFailureLog reports whether a proxy can get the log of its failing requests.
-func AcceptsFailureLog(n *core.Node) bool {
-	return n.GetMetadata().GetFields()[envoyconfig.FailureLogKey].GetBoolValue() && !VersionOf(n).Before(failureLog)
+// FailureLog is a form of the log of failing requests. A proxy asks for one when it starts, since a change would close its connections.
+type FailureLog int
+
+// The values of FailureLog.
+const (
+	NoFailureLog         FailureLog = iota
+	FailureLog060                   // of release 0.6.0
+	FailureLogWithResets            // also has the HTTP/2 responses that the application cuts off
+)
+
+// FailureLogOf returns the log that a proxy asks for and can get.
+func FailureLogOf(n *core.Node) FailureLog {
+	fields := n.GetMetadata().GetFields()
+	switch {
+	case !fields[envoyconfig.FailureLogKey].GetBoolValue(), VersionOf(n).Before(failureLog):
+		return NoFailureLog
+	case fields[envoyconfig.LogResetsKey].GetBoolValue():
+		return FailureLogWithResets
+	}
+	return FailureLog060
 }
 
 // addFailureLog makes a manager send its failing requests to the dataplane. The log is there whatever request_paths is, since a change
 // of the listener would close connections. The dataplane switches it through Envoy's runtime.
 func (b *Part) addFailureLog(m *manager.HttpConnectionManager) error {
-	if !b.parent.FailureLog {
+	if b.parent.FailureLog == NoFailureLog {
 		return nil
 	}
+	failures := failureFilters()
+	var tags []*tracing.CustomTag
+	if b.parent.FailureLog == FailureLogWithResets {
+		failures = append(failures, logIfReset())
+		tags = append(tags, contentTypeTag())
+	}
+
 	dataplane := &core.GrpcService_EnvoyGrpc{ClusterName: envoyconfig.FailureLogCluster}
 	config, err := Pack(&grpclog.HttpGrpcAccessLogConfig{
 		CommonConfig: &grpclog.CommonGrpcAccessLogConfig{
 			LogName: "failures", TransportApiVersion: core.ApiVersion_V3, BufferSizeBytes: wrapperspb.UInt32(failureBatch),
 			GrpcService: &core.GrpcService{TargetSpecifier: &core.GrpcService_EnvoyGrpc_{EnvoyGrpc: dataplane}},
+			CustomTags:  tags,
 		},
 		AdditionalRequestHeadersToLog:   []string{headerMethod}, // The entry's own field has only the common methods.
 		AdditionalResponseHeadersToLog:  []string{headerGRPCStatus},
@@ -43,13 +69,14 @@ func (b *Part) addFailureLog(m *manager.HttpConnectionManager) error {
 	}}
 	m.AccessLog = append(m.AccessLog, &accesslog.AccessLog{
 		Name: "envoy.access_loggers.http_grpc", ConfigType: &accesslog.AccessLog_TypedConfig{TypedConfig: config},
-		Filter: logIfAll(enabled, logIfFailed()),
+		Filter: logIfAll(enabled, logIfAny(failures...)),
 	})
 	return err
 }
 
-// logIfFailed matches all failing requests. It also matches the gRPC streams that their callers cancel, which the dataplane ignores.
-func logIfFailed() *accesslog.AccessLogFilter {
+// failureFilters returns the filters of FailureLog060. They also match the gRPC streams that their callers cancel, which the dataplane
+// ignores.
+func failureFilters() []*accesslog.AccessLogFilter {
 	// Envoy derives a gRPC status for every response without one, and that for 200 is UNKNOWN.
 	grpcType := &matcher.StringMatcher{MatchPattern: &matcher.StringMatcher_Prefix{Prefix: "application/grpc"}}
 	isGRPC := &accesslog.AccessLogFilter{FilterSpecifier: &accesslog.AccessLogFilter_HeaderFilter{HeaderFilter: &accesslog.HeaderFilter{
@@ -61,12 +88,31 @@ func logIfFailed() *accesslog.AccessLogFilter {
 	}}
 	errorStatus := logIfStatus(accesslog.ComparisonFilter_GE, http.StatusBadRequest)
 	noStatus := logIfStatus(accesslog.ComparisonFilter_EQ, 0)
-	truncated := &accesslog.AccessLogFilter{FilterSpecifier: &accesslog.AccessLogFilter_ResponseFlagFilter{
-		ResponseFlagFilter: &accesslog.ResponseFlagFilter{Flags: []string{"UPE"}},
+	truncated := logIfFlag("UPE")
+	return []*accesslog.AccessLogFilter{errorStatus, noStatus, truncated, logIfAll(isGRPC, notOK)}
+}
+
+// logIfReset matches the responses whose stream the application has reset (UR), or whose connection it has closed (UC). It leaves out the
+// status 101, since a WebSocket that the application closes normally has UC too.
+func logIfReset() *accesslog.AccessLogFilter {
+	return logIfAll(logIfFlag("UR", "UC"), logIfStatus(accesslog.ComparisonFilter_GE, http.StatusOK))
+}
+
+// contentTypeTag lets the dataplane distinguish a truncated response from a gRPC call without a status. Its default distinguishes a
+// request without the header from an entry of FailureLog060.
+func contentTypeTag() *tracing.CustomTag {
+	header := &tracing.CustomTag_Header{Name: "content-type", DefaultValue: "none"}
+	return &tracing.CustomTag{Tag: "content-type", Type: &tracing.CustomTag_RequestHeader{RequestHeader: header}}
+}
+
+func logIfFlag(flags ...string) *accesslog.AccessLogFilter {
+	return &accesslog.AccessLogFilter{FilterSpecifier: &accesslog.AccessLogFilter_ResponseFlagFilter{
+		ResponseFlagFilter: &accesslog.ResponseFlagFilter{Flags: flags},
 	}}
-	return &accesslog.AccessLogFilter{FilterSpecifier: &accesslog.AccessLogFilter_OrFilter{
-		OrFilter: &accesslog.OrFilter{Filters: []*accesslog.AccessLogFilter{errorStatus, noStatus, truncated, logIfAll(isGRPC, notOK)}},
-	}}
+}
+
+func logIfAny(filters ...*accesslog.AccessLogFilter) *accesslog.AccessLogFilter {
+	return &accesslog.AccessLogFilter{FilterSpecifier: &accesslog.AccessLogFilter_OrFilter{OrFilter: &accesslog.OrFilter{Filters: filters}}}
 }
 
 func logIfAll(filters ...*accesslog.AccessLogFilter) *accesslog.AccessLogFilter {

@@ -16,12 +16,13 @@ import (
 // The files have the hashes of what a release builds: each for itself, and 0.3.0 also for older proxies. A difference closes connections
 // during an upgrade, so they are never rewritten.
 func TestListenerGeneration_ReleasedListenersStay(t *testing.T) {
-	compareListeners(t, "testdata/released_listeners.txt", Listeners030, LegacyListeners)
-	compareListeners(t, "testdata/released_listeners_040.txt", CurrentListeners)
-	compareListeners(t, "testdata/released_listeners_050.txt", Listeners050)
+	compareListeners(t, "testdata/released_listeners.txt", NoFailureLog, Listeners030, LegacyListeners)
+	compareListeners(t, "testdata/released_listeners_040.txt", NoFailureLog, CurrentListeners)
+	compareListeners(t, "testdata/released_listeners_050.txt", NoFailureLog, Listeners050)
+	compareListeners(t, "testdata/released_listeners_060.txt", FailureLog060, CurrentListeners)
 }
 
-func compareListeners(t *testing.T, file string, generations ...ListenerGeneration) {
+func compareListeners(t *testing.T, file string, log FailureLog, generations ...ListenerGeneration) {
 	t.Helper()
 	snapshots := map[string]*proxycfg.Snapshot{
 		"an API gateway": apiGateway(ports.VirtualHost{Domains: []string{"*"}, Routes: []ports.Route{toStock("/", nil)}}),
@@ -35,13 +36,13 @@ func compareListeners(t *testing.T, file string, generations ...ListenerGenerati
 	}
 	for line := range strings.Lines(string(recorded)) {
 		want, name, _ := strings.Cut(strings.TrimSpace(line), " ")
-		if got := hashReleasedListeners(t, snapshots[name], generations); got != want {
+		if got := hashReleasedListeners(t, snapshots[name], log, generations); got != want {
 			t.Errorf("%s, %s: the hash of the listeners is %s, want %s", file, name, got, want)
 		}
 	}
 }
 
-func hashReleasedListeners(t *testing.T, s *proxycfg.Snapshot, generations []ListenerGeneration) string {
+func hashReleasedListeners(t *testing.T, s *proxycfg.Snapshot, log FailureLog, generations []ListenerGeneration) string {
 	t.Helper()
 	var versions []byte
 	for _, generation := range generations {
@@ -51,6 +52,7 @@ func hashReleasedListeners(t *testing.T, s *proxycfg.Snapshot, generations []Lis
 			{Version: Version{Major: 1, Minor: 30}, Internal: true},
 		} {
 			m.Listeners, m.Gateway = generation, BuildGateway
+			m.FailureLog = log
 			all, err := m.Build(s)
 			if err != nil {
 				t.Fatal(err)

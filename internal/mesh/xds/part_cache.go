@@ -47,8 +47,8 @@ type inputs struct {
 	Common    *catalog.Service   // for the settings in builder
 	Input     proxycfg.Snapshot
 
-	UnwritableLog string // see Builder.UnwritableLog
-	FailureLog    bool   // see Builder.FailureLog
+	UnwritableLog string     // see Builder.UnwritableLog
+	FailureLog    FailureLog // see Builder.FailureLog
 }
 
 // cachedPart is a part with its inputs.

@@ -87,8 +87,8 @@ type Builder struct {
 	Direct netip.AddrPort
 	// UnwritableLog is a file that the proxy cannot write. An access log with that path goes to stdout.
 	UnwritableLog string
-	// FailureLog is the result of AcceptsFailureLog.
-	FailureLog bool
+	// FailureLog is the result of FailureLogOf.
+	FailureLog FailureLog
 	// Gateway adds the resources of all kinds of proxies except sidecars. It is xdsgateway.Build, which imports this package.
 	Gateway func(*Part)
 	// Cache shares resources with other proxies; nil disables that. With a Cache the Builder has to be closed.

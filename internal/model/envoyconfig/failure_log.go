@@ -7,6 +7,10 @@ const (
 	FailureLogHeader = "x-lictor-failure-log"
 	// FailureLogKey is the key of the node metadata with which a proxy asks for the log.
 	FailureLogKey = "lictor_failure_log"
+	// LogResetsHeader and LogResetsKey do the same for a log that also has the HTTP/2 responses that the application cuts off. Servers and
+	// proxies of release 0.6.0 have neither.
+	LogResetsHeader = "x-lictor-log-resets"
+	LogResetsKey    = "lictor_log_resets"
 	// FailureLogCluster leads to the dataplane.
 	FailureLogCluster = "local_failure_log"
 	// FailureLogPercent is the runtime key for the share of failures that are logged. The dataplane sets it to 0 or 100.

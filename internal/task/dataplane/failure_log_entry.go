@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"bytes"
 	"iter"
 	"net/http"
 	"strconv"
@@ -23,6 +24,7 @@ const (
 
 	commonTLS          = 4
 	commonFlags        = 16
+	commonCustomTags   = 22
 	tlsPeerCertificate = 5
 	certificateAltName = 1
 	altNameURI         = 1
@@ -49,7 +51,8 @@ type loggedRequest struct {
 	status         requeststats.Status
 }
 
-// readLogEntry reads an HTTPAccessLogEntry. Each of its maps of headers has at most one key: ":method" or "grpc-status".
+// readLogEntry reads an HTTPAccessLogEntry. Each of its maps of headers has at most one key: ":method" or "grpc-status". Its only
+// custom tag is the request's content type.
 func readLogEntry(entry wireMessage) loggedRequest {
 	common := entry.get(entryCommon)
 	request := entry.get(entryRequest)
@@ -58,11 +61,11 @@ func readLogEntry(entry wireMessage) loggedRequest {
 		peer:   common.get(commonTLS).get(tlsPeerCertificate).get(certificateAltName).get(altNameURI),
 		method: request.get(requestHeaders).get(mapValue),
 		target: target[:min(len(target), requeststats.MaxTarget)],
-		status: loggedStatus(entry.get(entryResponse), common.get(commonFlags)),
+		status: loggedStatus(entry.get(entryResponse), common),
 	}
 }
 
-func loggedStatus(response, flags wireMessage) requeststats.Status {
+func loggedStatus(response, common wireMessage) requeststats.Status {
 	for _, field := range []protowire.Number{responseTrailers, responseHeaders} {
 		if text := response.get(field).get(mapValue); len(text) > 0 {
 			status, err := strconv.Atoi(string(text))
@@ -74,6 +77,7 @@ func loggedStatus(response, flags wireMessage) requeststats.Status {
 	}
 
 	status := response.get(responseCode).number(wrapperValue)
+	flags := common.get(commonFlags)
 	endedByApplication := flags.number(flagUpstreamReset)+flags.number(flagUpstreamClosed) > 0
 	switch {
 	case status == 0 && flags.number(flagDownstreamProtocolError) > 0:
@@ -82,10 +86,19 @@ func loggedStatus(response, flags wireMessage) requeststats.Status {
 		return requeststats.Abandoned
 	case status < http.StatusBadRequest && flags.number(flagUpstreamProtocolError) > 0:
 		return requeststats.Truncated
-	case status == http.StatusOK && endedByApplication:
+	case status == http.StatusOK && endedByApplication && isGRPC(common):
 		return requeststats.NoResponse
+	case status < http.StatusBadRequest && endedByApplication:
+		return requeststats.Truncated
 	}
 	return requeststats.HTTP(int(status))
+}
+
+// isGRPC reports whether an entry with the status 200 and a reset is of gRPC. The log of release 0.6.0 has no content type, and no other
+// such entries.
+func isGRPC(common wireMessage) bool {
+	contentType := common.get(commonCustomTags).get(mapValue)
+	return len(contentType) == 0 || bytes.HasPrefix(contentType, []byte("application/grpc"))
 }
 
 // callerCache has callers by the URI in their certificates, since parsing one would allocate more than the rest of an entry.

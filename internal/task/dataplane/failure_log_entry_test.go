@@ -11,10 +11,10 @@ import (
 )
 
 // encodeLogEntry encodes a request of web with Envoy's own types.
-func encodeLogEntry(t testing.TB, response, flags string) []byte {
+func encodeLogEntry(t testing.TB, response, flags, tags string) []byte {
 	var entry entries.HTTPAccessLogEntry
 	err := protojson.Unmarshal([]byte(`{
-		"common_properties": {"sample_rate": 1, "response_flags": {`+flags+`}, "tls_properties": {
+		"common_properties": {"sample_rate": 1, "response_flags": {`+flags+`}, "custom_tags": {`+tags+`}, "tls_properties": {
 			"local_certificate_properties": {"subject_alt_name": [{"uri": "spiffe://td.consul/ns/default/dc/dc1/svc/api"}]},
 			"peer_certificate_properties": {"subject_alt_name": [{"uri": "spiffe://td.consul/ns/default/dc/dc1/svc/web"}]}}},
 		"request": {"path": "/files?a=b", "request_headers": {":method": "PROPFIND"}},
@@ -31,7 +31,9 @@ func encodeLogEntry(t testing.TB, response, flags string) []byte {
 
 func TestReadLogEntry(t *testing.T) {
 	const ok = `"response_code": 200`
-	for _, c := range []struct{ response, flags, want string }{
+	const reset, closed = `"upstream_remote_reset": true`, `"upstream_connection_termination": true`
+	const plain, grpcCall = `"content-type": "none"`, `"content-type": "application/grpc+proto"`
+	for _, c := range []struct{ response, flags, tags, want string }{
 		{response: `"response_code": 503`, flags: `"upstream_remote_reset": true`, want: "503"},
 		{response: ok + `, "response_headers": {"grpc-status": "7"}`, want: "gRPC PermissionDenied"},
 		{response: ok + `, "response_trailers": {"grpc-status": "13"}`, want: "gRPC Internal"},
@@ -40,12 +42,16 @@ func TestReadLogEntry(t *testing.T) {
 		{response: ok, flags: `"upstream_remote_reset": true`, want: "no response"},
 		{response: ok, flags: `"upstream_connection_termination": true`, want: "no response"},
 		{response: ok, flags: `"upstream_protocol_error": true`, want: "truncated"},
+		{response: ok, flags: reset, tags: plain, want: "truncated"},
+		{response: `"response_code": 206`, flags: closed, tags: plain, want: "truncated"},
+		{response: `"response_code": 404`, flags: closed, tags: plain, want: "404"},
+		{response: ok, flags: reset, tags: grpcCall, want: "no response"},
 		{flags: `"downstream_protocol_error": true`, want: "no response"},
 		{want: "abandoned"},
 	} {
-		got := readLogEntry(encodeLogEntry(t, c.response, c.flags))
+		got := readLogEntry(encodeLogEntry(t, c.response, c.flags, c.tags))
 		if got.status.String() != c.want {
-			t.Errorf("the status of {%s} with the flags {%s} is %s, want %s", c.response, c.flags, got.status, c.want)
+			t.Errorf("the status of {%s} with the flags {%s} and the tags {%s} is %s, want %s", c.response, c.flags, c.tags, got.status, c.want)
 		}
 		caller := callerCache{}.get(got.peer).Service.Name
 		if caller != "web" || string(got.method) != "PROPFIND" || string(got.target) != "/files?a=b" {
@@ -56,7 +62,7 @@ func TestReadLogEntry(t *testing.T) {
 
 // Garbage would make the sidecar grow while all calls fail.
 func TestReadLogEntry_AllocatesNothing(t *testing.T) {
-	entry := encodeLogEntry(t, `"response_code": 200, "response_trailers": {"grpc-status": "13"}`, "")
+	entry := encodeLogEntry(t, `"response_code": 200, "response_trailers": {"grpc-status": "13"}`, "", "")
 	callers := callerCache{}
 	if got := testing.AllocsPerRun(1000, func() { callers.get(readLogEntry(entry).peer) }); got > 0 {
 		t.Errorf("an entry takes %v allocations, want none", got)
@@ -64,7 +70,7 @@ func TestReadLogEntry_AllocatesNothing(t *testing.T) {
 }
 
 func FuzzReadLogEntry(f *testing.F) {
-	entry := encodeLogEntry(f, `"response_code": 503`, "")
+	entry := encodeLogEntry(f, `"response_code": 503`, "", "")
 	f.Add(entry)
 	f.Add(entry[:len(entry)/2])
 	f.Fuzz(func(t *testing.T, entry []byte) {

@@ -77,7 +77,8 @@ func (a *API) dataplaneBootstrap(c *grpcserver.Call, q *pbdataplane.GetEnvoyBoot
 		return nil, err
 	}
 	out.AccessLogs = envoyconfig.AdminLogs(i.Proxy.AccessLogs)
-	if err := c.SetHeader(metadata.Pairs(envoyconfig.KindHeader, string(i.Kind), envoyconfig.FailureLogHeader, "true")); err != nil {
+	header := metadata.Pairs(envoyconfig.KindHeader, string(i.Kind), envoyconfig.FailureLogHeader, "true", envoyconfig.LogResetsHeader, "true")
+	if err := c.SetHeader(header); err != nil {
 		return nil, err
 	}
 	return out, a.offerDirectCluster(c, &i.Service)
