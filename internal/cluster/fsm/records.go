@@ -174,7 +174,7 @@ var (
 )
 
 func asTruncated(err error) error {
-	if errors.Is(err, io.EOF) {
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return errTruncatedSnapshot
 	}
 	return err
