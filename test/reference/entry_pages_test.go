@@ -33,6 +33,7 @@ var guides = map[configentry.Kind]string{
 	configentry.KindMesh:                  "[proxies](../../mesh/proxies.md)",
 	configentry.KindProxyDefaults:         "[proxy settings](../proxy-settings.md) for the keys of `Config`, and [names](../../ecs/names.md)",
 	configentry.KindSamenessGroup:         "[sameness groups](../../mesh/sameness-groups.md)",
+	configentry.KindServiceAlarm:          "[alarms](../../operate/alarms.md)",
 	configentry.KindServiceDefaults:       "[proxy settings](../proxy-settings.md)",
 	configentry.KindServiceIntentions:     "[intentions](../../mesh/intentions.md)",
 	configentry.KindServiceResolver:       "[routes](../../mesh/routes.md) and [locality](../../mesh/locality.md)",
@@ -49,6 +50,7 @@ var permissions = map[configentry.Needs][2]string{
 	configentry.NeedsService:    {"`service:read`", "`service:write`"},
 	configentry.NeedsIntentions: {"`intention:read`", "`intention:write`"},
 	configentry.NeedsGateway:    {"`service:read`", "`mesh:write`"},
+	configentry.NeedsRouting:    {"`service:read`", "`routing:write` or `operator:write`"},
 }
 
 // unsupportedObjects are described as a whole, by the field that has them.

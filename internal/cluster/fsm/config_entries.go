@@ -65,6 +65,7 @@ var entryKinds = map[configentry.Kind]uint64{
 	configentry.KindServiceResolver:   118,
 	configentry.KindJWTProvider:       121,
 	configentry.KindSamenessGroup:     138,
+	configentry.KindServiceAlarm:      163,
 
 	configentry.KindTerminatingGateway:    120,
 	configentry.KindIngressGateway:        122,

@@ -14,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/model/peering"
 	"github.com/lictor/lictor/internal/model/people"
 	"github.com/lictor/lictor/internal/model/revocation"
+	"github.com/lictor/lictor/internal/model/silence"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -93,6 +94,8 @@ func rowVersion(row any) uint64 {
 		return DeploymentsSet{Put: []state.Deployment{*r}}.minVersion()
 	case *state.StoppingInstance:
 		return state.VersionStopping
+	case *silence.Silence:
+		return state.VersionSilences
 	case *people.Record:
 		return state.VersionPeople
 	case *peering.Peering:

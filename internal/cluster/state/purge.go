@@ -40,7 +40,7 @@ func (tx *Tx) PurgeNamespace(s tenancy.Scope, limit int) error {
 		removeSome(tx, tokens), removeSome(tx, bindingRules), removeSome(tx, roles), removeSome(tx, policies), tx.removeMethods,
 		tx.removeInstances, tx.removeChecks, tx.removeNodes, tx.removePeerings,
 		tx.removeSessions, tx.removePairs, removeSome(tx, lockDelays), tx.removeTombstones, tx.removeEntries,
-		removeSome(tx, observedCalls), removeSome(tx, observedLinks), removeSome(tx, deployments),
+		removeSome(tx, observedCalls), removeSome(tx, observedLinks), removeSome(tx, deployments), removeSome(tx, silences),
 		removeSome(tx, virtualIPs), // set by KeepVirtualIP: all others were removed with the last instance
 	} {
 		removed, err := remove(s, limit)

@@ -61,7 +61,7 @@ func TestTable_HasEveryField(t *testing.T) {
 
 func TestTable_HasEveryKind(t *testing.T) {
 	others := fields(`service-defaults proxy-defaults exported-services sameness-group jwt-provider terminating-gateway ingress-gateway
-		api-gateway http-route tcp-route inline-certificate file-system-certificate`)
+		api-gateway http-route tcp-route inline-certificate file-system-certificate service-alarm`)
 	for _, kind := range configentry.Kinds() {
 		if Table[Place(kind)] == nil && !slices.Contains(others, string(kind)) {
 			t.Errorf("%s has no rows: add them if sidecars apply it", kind)

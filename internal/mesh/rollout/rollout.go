@@ -96,7 +96,8 @@ func (p *planner) placeRoutes() (found bool) {
 			continue
 		}
 		switch c.Entry.Kind {
-		case configentry.KindServiceIntentions, configentry.KindExportedServices, configentry.KindTerminatingGateway:
+		case configentry.KindServiceIntentions, configentry.KindExportedServices, configentry.KindTerminatingGateway,
+			configentry.KindServiceAlarm:
 			continue
 		case configentry.KindJWTProvider:
 			if old == nil || next == nil {

@@ -82,6 +82,18 @@ func (c Caller) Require(s tenancy.Scope, p Permission, segment string) error {
 	return c.Denial(s, p, segment)
 }
 
+// RequireRouting requires routing:write in a scope, which may have the wildcard namespace, or else operator:write. The denial does not
+// advise the latter, which controls the CA.
+func (c Caller) RequireRouting(s tenancy.Scope) error {
+	if c.Authorizer.Allowed(s.PartitionRoot(), OperatorWrite, "") {
+		return c.Require(s.PartitionRoot(), OperatorWrite, "")
+	}
+	if s.Namespace == tenancy.Wildcard {
+		return c.Require(s, RoutingWriteAll, "")
+	}
+	return c.Require(s, RoutingWrite, "")
+}
+
 // RequireSecrets returns errs.Denied if secrets are hidden from c. It guards responses that cannot be redacted, in addition to
 // their permission.
 func (c Caller) RequireSecrets() error {

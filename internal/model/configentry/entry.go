@@ -37,6 +37,7 @@ type Entry struct {
 	ServiceResolver   *ServiceResolver `codec:",omitempty"`
 	JWTProvider       *JWTProvider     `codec:",omitempty"`
 	SamenessGroup     *SamenessGroup   `codec:",omitempty"`
+	ServiceAlarm      *ServiceAlarm    `codec:",omitempty"`
 
 	TerminatingGateway    *TerminatingGateway    `codec:",omitempty"`
 	IngressGateway        *IngressGateway        `codec:",omitempty"`

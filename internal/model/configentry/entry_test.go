@@ -81,6 +81,8 @@ var full = map[Kind]string{
 		"ConnectTimeout":"5s","RequestTimeout":"10s","PrioritizeByLocality":{"Mode":"failover"},"LoadBalancer":{"Policy":"ring_hash","RingHashConfig":{"MinimumRingSize":3,"MaximumRingSize":7},
 		"HashPolicies":[{"Field":"cookie","FieldValue":"c","CookieConfig":{"TTL":3600000000000,"Path":"/"}},{"SourceIP":true,"Terminal":true}]}}`,
 	KindSamenessGroup: `{"Kind":"sameness-group","Name":"Shops","DefaultForFailover":true,"IncludeLocal":true,"Members":[{"Partition":"east"},{"Peer":"west"}],"Meta":{"a":"b"}}`,
+	KindServiceAlarm: `{"Kind":"service-alarm","Name":"web","ExpectedStatuses":["3xx"],"FailedStatuses":["gRPC NotFound"],"AbandonedCalls":"failed",
+		"SlowAfter":"1s","FailedPercent":0.5,"FailedCalls":2,"For":"10m0s","LearnedFindings":"warning"}`,
 	KindTerminatingGateway: `{"Kind":"terminating-gateway","Name":"out","Services":[{"Name":"billing","CAFile":"ca.pem","CertFile":"cert.pem","KeyFile":"key.pem",
 		"SNI":"billing.example","DisableAutoHostRewrite":true},{"Name":"*","Namespace":"team","CAFile":"/ca.pem"}],"Meta":{"a":"b"}}`,
 }

@@ -27,6 +27,7 @@ const (
 	KindServiceResolver   Kind = "service-resolver"
 	KindJWTProvider       Kind = "jwt-provider"
 	KindSamenessGroup     Kind = "sameness-group"
+	KindServiceAlarm      Kind = "service-alarm"
 
 	KindTerminatingGateway    Kind = "terminating-gateway"
 	KindIngressGateway        Kind = "ingress-gateway"
@@ -48,6 +49,7 @@ const (
 	NeedsService               // service:read and service:write on the entry's name
 	NeedsIntentions
 	NeedsGateway // service:read on the entry's name, and mesh:write
+	NeedsRouting // service:read on the entry's name, and routing:write or operator:write
 )
 
 // kindInfo are the properties of a kind.
@@ -71,6 +73,7 @@ var kinds = []kindInfo{
 	{kind: KindMesh, content: func(e *Entry) content { return orNew(&e.Mesh) }},
 	{kind: KindProxyDefaults, content: func(e *Entry) content { return orNew(&e.ProxyDefaults) }},
 	{kind: KindSamenessGroup, content: func(e *Entry) content { return orNew(&e.SamenessGroup) }, needs: NeedsMeshRead},
+	{kind: KindServiceAlarm, content: func(e *Entry) content { return orNew(&e.ServiceAlarm) }, namespaced: true, needs: NeedsRouting},
 	{kind: KindServiceDefaults, content: func(e *Entry) content { return orNew(&e.ServiceDefaults) }, namespaced: true, needs: NeedsService},
 	{kind: KindServiceIntentions, content: func(e *Entry) content { return orNew(&e.ServiceIntentions) }, namespaced: true, needs: NeedsIntentions},
 	{kind: KindServiceResolver, content: func(e *Entry) content { return orNew(&e.ServiceResolver) }, namespaced: true, needs: NeedsService},

@@ -11,6 +11,9 @@ import (
 // The published client, and so Terraform, drops exactly the fields that it does not have.
 func TestOwnFields_AreThoseThatThePublishedClientLacks(t *testing.T) {
 	for _, kind := range Kinds() {
+		if kind == KindServiceAlarm { // The client lacks the whole kind.
+			continue
+		}
 		published, err := api.MakeConfigEntry(string(kind), "name")
 		if err != nil {
 			t.Fatal(err)

@@ -36,7 +36,12 @@ func mayEntry(caller acl.Caller, k configentry.Kind, s tenancy.Scope, name strin
 	s = k.ScopeFor(s)
 	p := acl.Permission{Access: access}
 	switch needs := k.Needs(); {
-	case needs == configentry.NeedsService, needs == configentry.NeedsGateway && access == acl.Read:
+	case needs == configentry.NeedsRouting && access == acl.Write:
+		return caller.RequireRouting(configentry.AlarmScope(s, name))
+	case needs == configentry.NeedsRouting && name == tenancy.Wildcard:
+		caller.SkipCheck() // the findings of every service quote it
+		return nil
+	case needs == configentry.NeedsService, needs == configentry.NeedsRouting, needs == configentry.NeedsGateway && access == acl.Read:
 		p.Resource = acl.Service
 	case needs == configentry.NeedsIntentions:
 		p.Resource = acl.Intention

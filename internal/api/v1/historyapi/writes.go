@@ -56,7 +56,7 @@ func (c *Change) setEntry(before, after any) {
 // affectedBy returns the services whose calls an entry configures. Certificates are omitted, since they are renewed all the time.
 func affectedBy(e *configentry.Entry) (all []configentry.Service) {
 	switch {
-	case e.InlineCertificate != nil, e.FileSystemCertificate != nil:
+	case e.InlineCertificate != nil, e.FileSystemCertificate != nil, e.ServiceAlarm != nil:
 		return nil
 	case e.ProxyDefaults != nil, e.Mesh != nil, e.JWTProvider != nil, e.SamenessGroup != nil, e.ExportedServices != nil:
 		return allServicesOf(e.Partition)

@@ -16,6 +16,7 @@ import (
 	"github.com/lictor/lictor/internal/cli/apiconn"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -148,6 +149,9 @@ func (s *servers) list(ctx context.Context, kind configentry.Kind, scope tenancy
 	var objects []map[string]any
 	query := url.Values{"partition": {scope.Partition}, "ns": {scope.Namespace}}
 	header, err := s.conn.Raw(ctx, s.env, apiconn.Call{Method: http.MethodGet, Path: "/v1/config/" + string(kind), Query: query}, &objects)
+	if kind == configentry.KindServiceAlarm && reason.Is(err, reason.Unsupported) { // Servers up to 0.6.0 lack the kind.
+		return nil, false, nil
+	}
 	if err != nil {
 		return nil, false, err
 	}
