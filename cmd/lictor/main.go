@@ -22,6 +22,7 @@ import (
 	"github.com/lictor/lictor/internal/cli/lictor/publish"
 	"github.com/lictor/lictor/internal/cli/lictor/revoke"
 	"github.com/lictor/lictor/internal/cli/lictor/setup"
+	"github.com/lictor/lictor/internal/cli/lictor/silence"
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
 	"github.com/lictor/lictor/internal/dev"
 	"github.com/lictor/lictor/internal/lib/command"
@@ -94,6 +95,7 @@ only the calls that you permit, and show why calls fail. Begin with one of these
 				doctor.Command(),
 				mesh.Explain(),
 				deployments.Command(),
+				silence.Command(),
 				revoke.Command(),
 				leave.Command(),
 				consul.Root(),

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"math"
 	"strings"
 	"sync"
 
@@ -14,9 +13,7 @@ import (
 	"github.com/lictor/lictor/internal/cluster/gossip"
 	"github.com/lictor/lictor/internal/cluster/raftnode"
 	"github.com/lictor/lictor/internal/diagnosis/clusterdiag"
-	"github.com/lictor/lictor/internal/lib/telemetry"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
-	"github.com/lictor/lictor/internal/model/finding"
 )
 
 // attention returns the API for problems that need attention, with the sources outside of the state.
@@ -54,21 +51,6 @@ func (s *server) otherStreamEnds(ctx context.Context) (all []proxycfg.StreamEnd)
 		all = append(all, ends...)
 	})
 	return all
-}
-
-// observeFindings updates the gauge of current findings, which only the leader has.
-func (s *server) observeFindings() {
-	counts, leads := s.problems.API.History.Counts(), s.raft.IsLeader()
-	for _, d := range finding.Definitions() {
-		for _, severity := range []finding.Severity{finding.Warning, finding.Error} {
-			value := math.NaN()
-			if n := counts[d.Code][severity]; leads && n > 0 {
-				value = float64(n)
-			}
-			s.metrics.Gauge("findings", value,
-				telemetry.Label{Name: "code", Value: string(d.Code)}, telemetry.Label{Name: "severity", Value: string(severity)})
-		}
-	}
 }
 
 // probeServers returns the Raft peers, and whether each responds before ctx ends.

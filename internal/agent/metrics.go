@@ -220,8 +220,7 @@ func (s *server) observeServer(backend *operation.Backend) {
 	m.Gauge("autopilot.healthy", healthy)
 	m.Gauge("autopilot.failure_tolerance", tolerance)
 	s.observePeerings()
-	s.observeFindings()
-	s.observeLastingErrors()
+	s.observeProblems()
 	s.observeState()
 }
 

@@ -55,7 +55,7 @@ type server struct {
 	autopilot      *leader.Autopilot
 	peerings       *peerstream.Streams // nil without peering
 	peerGauges     peerGauges
-	lastingGauges  lastingGauges
+	problemGauges  problemGauges
 	leader         *leader.Leader
 	api            serverAPI
 	members        chan struct{} // receives a value after a change of a member, for autopilot

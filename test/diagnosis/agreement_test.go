@@ -3,7 +3,6 @@ package diagnosis
 import (
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
 	"github.com/lictor/lictor/internal/model/finding"
@@ -58,15 +57,15 @@ func (o *oracle) afterCopy(follower *server) {
 
 // checkGauges accepts the overview of this round and that of the last, since one of the two has looked at calls.
 func (o *oracle) checkGauges(r *reading) {
-	history := o.leader.API.Attention.History
-	if gauges := toJSON(history.Lasting(time.Now())); gauges != toJSON(r.alarm) {
+	all := o.leader.API.Attention.Gauges()
+	if gauges := toJSON(all.Report); gauges != toJSON(r.alarm) {
 		o.violate(gaugesAgree, "the gauges of lasting errors have %s%v", gauges, r)
 	}
 	if o.previous == nil {
 		return
 	}
 
-	gauges := history.Counts()
+	gauges := all.Findings
 	check := func(code finding.Code) {
 		hasCode := func(f finding.Finding) bool { return f.Code == code }
 		got := gauges[code][finding.Error]

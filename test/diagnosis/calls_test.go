@@ -42,7 +42,8 @@ type flow struct {
 	calls    int           // in each interval
 	interval time.Duration // 0 if the caller makes one for each call that it receives, and fails with it
 
-	status int // if set, each call gets it, whatever the state of the service
+	status int    // if set, each call gets it, whatever the state of the service
+	habit  *habit // what some calls get while the service has no fault
 
 	backoff time.Duration // of a gRPC client without a connection
 	resume  time.Time     // before which it makes no calls
@@ -205,6 +206,8 @@ func (w *world) respond(f *flow, t *task) callmeter.Result {
 		return abandoned(callDeadline)
 	case fault == serverErrors, t.broken:
 		return f.response(http.StatusInternalServerError, took)
+	case f.habit.applies(t):
+		return f.habit.result(f, took)
 	case fault == notFound, f.kind == scan:
 		return f.response(http.StatusNotFound, took)
 	case f.kind == botCall:

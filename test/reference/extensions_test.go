@@ -36,6 +36,7 @@ import (
 	"github.com/lictor/lictor/internal/model/recovery"
 	"github.com/lictor/lictor/internal/model/review"
 	"github.com/lictor/lictor/internal/model/revocation"
+	"github.com/lictor/lictor/internal/model/silence"
 	"github.com/lictor/lictor/internal/model/taskrole"
 )
 
@@ -245,6 +246,20 @@ var extensions = []extension{
 		description: "Returns the servers' part of `lictor doctor -security`. A partition in which the token cannot read all ACLs, " +
 			"nodes, services and intentions is reported as not checked.",
 		response: review.Report{},
+	},
+	{
+		methods: "GET", path: silence.Path, summary: "List silences",
+		description: "Returns the silences that have not expired, of a namespace or with `ns=*` of the partition.",
+		response:    []silence.Silence{},
+	},
+	{
+		methods: "PUT", path: silence.Path + "/{service...}", summary: "Silence a service",
+		description: "Keeps the service's problems from raising an alarm, as `lictor silence` does. It replaces an earlier silence.",
+		request:     silence.Request{}, response: silence.Silence{},
+	},
+	{
+		methods: "DELETE", path: silence.Path + "/{service...}", summary: "End a silence",
+		description: "Fails with 400 if the service has none.", response: true,
 	},
 	{
 		methods: "GET", path: "/v1/connect/revocations", summary: "List revocations",

@@ -129,6 +129,7 @@ var tableRequests = map[string][]string{
 		`PUT /v1/config {"Kind":"service-resolver","Name":"c"}`,
 		`PUT /v1/config {"Kind":"proxy-defaults","Name":"global","Names":[{"Name":"db","Port":1,"Service":"db"}]}`,
 	},
+	"[`lictor silence`]": {`PUT /v1/connect/silences/web {"Reason":"maintenance","Duration":"1h"}`},
 	"`lictor revoke` for": {
 		`PUT /v1/connect/revocations/service/old {"Force":true,"Now":true}`,
 		`PUT /v1/connect/revocations/task/0123456789abcdef0123456789abcdef {"Force":true}`,

@@ -40,6 +40,7 @@ var bodies = map[string]string{
 	"/v1/connect/revocations/task/{task...}":       `{"Force":true}`,
 	"/v1/connect/revocations/service/{service...}": `{"Force":true}`,
 	"/v1/connect/revocations/person/{person...}":   `{"Force":true}`,
+	"/v1/connect/silences/{service...}":            `{"Reason":"maintenance","Duration":"1h"}`,
 	"/v1/controller/cleanup/{cluster...}":          `{"Task":"` + taskID + `"}`,
 	"/v1/controller/node/{cluster...}":             `{"Address":"127.0.0.1"}`,
 	"/v1/controller/namespace/{cluster...}":        `{"Name":"team"}`,

@@ -24,6 +24,7 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/queryapi"
 	"github.com/lictor/lictor/internal/api/v1/reviewapi"
 	"github.com/lictor/lictor/internal/api/v1/revocationapi"
+	"github.com/lictor/lictor/internal/api/v1/silenceapi"
 	"github.com/lictor/lictor/internal/api/v1/trafficapi"
 	"github.com/lictor/lictor/internal/diagnosis/servicehistory"
 	"github.com/lictor/lictor/internal/mesh/loadbalancer"
@@ -85,9 +86,11 @@ func (a *All) Subjects() []httpserver.Subject {
 	a.Attention.Succeeding = a.Traffic.Succeeding
 	a.Traffic.Graph.LoadBalancers = &a.loadBalancers
 	a.Attention.StreamEnds = a.Proxies.Proxies.StreamEnds
+	a.Attention.Declarations = configapi.Declarations
+	a.Deployments.Declarations = configapi.Declarations
 	a.Deployments.Usual = a.Traffic.Usual
 	if a.Traffic.Calls != nil {
-		a.Traffic.Calls.Usual = a.Traffic.Usual
+		a.Traffic.Calls.Judge = a.Traffic.Judge
 	}
 	var owners *taskowner.Owners
 	if a.Traffic.Observer != nil { // a client agent has none, and forwards the reports
@@ -102,6 +105,6 @@ func (a *All) Subjects() []httpserver.Subject {
 			LoadBalancers: &a.loadBalancers, Owners: owners, Services: &a.Attention,
 		}).Subject(),
 		(&queryapi.API{Backend: a.Backend, Catalog: a.Discovery.Catalog}).Subject(), a.Review.Subject(), a.Revocations.PeopleSubject(),
-		a.Deployments.Subject(),
+		a.Deployments.Subject(), (&silenceapi.API{Backend: a.Backend}).Subject(),
 	}
 }

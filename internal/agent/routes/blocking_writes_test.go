@@ -117,6 +117,8 @@ var otherWrites = []string{
 	`DELETE /v1/query/{query}`,
 	`PUT /v1/agent/service/deregister/web`,
 	`PUT /v1/connect/revocations/service/<cache|queue> {"Force":true}`,
+	`PUT /v1/connect/silences/<web|db> {"Reason":"<a|b>","Duration":"24h"}`,
+	`DELETE /v1/connect/silences/<web|db>`,
 }
 
 var (

@@ -58,6 +58,8 @@ func TestBrowser(t *testing.T) {
 		{"opens the map of 40 services readable and whole", testMapOfShop},
 		{"follows a deployment", testDeployment},
 		{"shows failing requests, and an outage of last night", testOutagePages},
+		{"shows eight problems on the first screen", testEightProblems},
+		{"silences a service", testSilence},
 		{"draws the load balancer", testLoadBalancerOnMap},
 		{"searches and completes names", testSearch},
 		{"shows the calls that a form would deny", testPreview},

@@ -96,8 +96,8 @@ func TestOverview_HeadlinesAndResolved(t *testing.T) {
 			"Resolved":[{"Headline":"db is slow","Since":"2030-01-02T08:00:00Z","Resolved":"2030-01-02T08:30:00Z"}]},
 			{"Kind":"checks","Count":1,"Items":[{"What":"The disk is full","Remedy":"empty it"}]}]`)
 	}
-	expectText(t, s.get("/ui/"), "Calls 1 api hangs since 11:48 UTC (12 min) 75 callers gave up Solution: restart it",
-		"Problems with checks 1 The disk is full Solution: empty it", "Resolved in the last day 3 hours ago db is slow lasted 30 min")
+	expectText(t, s.get("/ui/"), "api hangs since 11:48 UTC (12 min) Calls 75 callers gave up Solution: restart it",
+		"The disk is full Problems with checks Solution: empty it", "Resolved in the last day 3 hours ago db is slow lasted 30 min")
 }
 
 func TestOverview_AdviceIsNoProblem(t *testing.T) {
@@ -119,7 +119,7 @@ func TestOverview_CausesFirstWithCodes(t *testing.T) {
 			"Items":[{"Code":"proxy-hangs","Severity":"error","Blocks":true,"What":"cause"}]}]`)
 	}
 	page := s.get("/ui/")
-	expectText(t, page, "Proxies 1 cause Code: proxy-hangs Calls 1 symptom Code: calls-fail")
+	expectText(t, page, "cause Proxies Code: proxy-hangs symptom Calls Code: calls-fail")
 	expectPage(t, page, 200, `href="finding?code=proxy-hangs"`)
 
 	s.failure = nil
@@ -153,5 +153,5 @@ func TestOverview_FindingsShowChanges(t *testing.T) {
 			"Resolved":[{"Headline":"api is slow","Since":"2030-01-02T08:00:00Z","Resolved":"2030-01-02T08:30:00Z",`+changes+`}]}]`)
 	}
 	const shown = " 07:59:10 UTC api: 4 tasks became 1 web: no change since then"
-	expectText(t, s.get("/ui/"), "api hangs"+shown, "api is slow lasted 30 min"+shown)
+	expectText(t, s.get("/ui/"), "api hangs Calls"+shown, "api is slow lasted 30 min"+shown)
 }

@@ -37,7 +37,7 @@ func testRefusedLogin(s *site, w *browser.Window, ui string) {
 	login(403)
 	enter(w, ui, routestest.Management)
 	w.WaitForText("Refused logins")
-	w.Click("#logins a")
+	w.Click("#row-logins-0 a")
 	w.WaitForText("add a binding rule to the auth method")
 	w.Click("//button[.='Add the binding rule']")
 	w.WaitForText("This login would succeed now")

@@ -39,8 +39,7 @@ func TestStartPage_Problems(t *testing.T) {
 		s.Call("POST", "/v1/acl/login", `{"AuthMethod":"m","BearerToken":"web:secret"}`)
 	}
 	page := s.get("/ui/")
-	expectPage(t, page, 200, `Health checks <span class="count critical">1</span>`, "&lt;script&gt;",
-		`Refused logins <span class="count note">1</span>`, "3 times",
+	expectPage(t, page, 200, "Health checks</summary>", "&lt;script&gt;", "Refused logins</summary>", "3 times",
 		"add a binding rule to the auth method", "consul acl binding-rule create -method m ")
 	if strings.Contains(page.Body.String(), "<script>alert") {
 		t.Error("a name is markup")

@@ -23,7 +23,7 @@ func TestPeerings(t *testing.T) {
 	expectPage(t, s.get("/ui/peerings"), 200, `<a href="/ui/peering?name=dc2">dc2</a>`, `<span class="status critical">FAILING</span>`)
 	expectPage(t, s.get("/ui/peering?name=dc2"), 200, "east", "The peer exports no service to this cluster.")
 	expectPage(t, s.get("/ui/peering?name=dc3"), 404)
-	expectPage(t, s.get("/ui/"), 200, "<h2>Peers ", "Peer dc2 does not respond")
+	expectPage(t, s.get("/ui/"), 200, "Peers</summary>", "Peer dc2 does not respond")
 }
 
 // Sources of one name in this cluster, a peer and a sameness group have their own labels, links and lines on the map.

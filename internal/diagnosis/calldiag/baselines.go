@@ -12,10 +12,13 @@ import (
 
 // missingPaths finds a revision that responds with 404 far more often than the previous one did.
 func missingPaths(c *calls) []*problem {
-	revision := c.service.NotFound
+	revision := c.service.NotFound.Difference
 	proxies := slices.DeleteFunc(c.service.healthyProxies(), func(p *Proxy) bool { return p.Revision() != revision.Name })
 	// A proxy that reports client errors has seen its own task succeed, or they are no 404.
 	if !revision.Verdict.Worse() || len(proxies) == 0 || len(c.inbound[callstats.ClientErrors]) > 0 {
+		return nil
+	}
+	if c.service.Declared.Expected&callstats.CodesOf("404") != 0 {
 		return nil
 	}
 
@@ -24,7 +27,7 @@ func missingPaths(c *calls) []*problem {
 	p.What = fmt.Sprintf("Calls to %s fail: the application responds with status 404 in %s. Failed calls: %s",
 		c.to, tasks, failedCalls(revision.Group))
 	p.Remedy = "check in its log which path the callers request, and restore that path"
-	mayHaveEnded := c.Now.Sub(c.service.NotFoundAt) > time.Minute // the figures of a quiet service keep a burst for long
+	mayHaveEnded := c.Now.Sub(c.service.NotFound.Last) > time.Minute // the figures of a quiet service keep a burst for long
 	if mayHaveEnded || 4*revision.Group.Failed < revision.Group.Calls {
 		p.Severity = finding.Warning
 	}
@@ -42,6 +45,7 @@ func risingRejections(c *calls) (found []*problem) {
 			continue
 		}
 		values := finding.Values{"figures": all.figures(0), "usual": fmt.Sprintf("%.0f%%", 100*c.service.Rejected[source])}
+		values["usual_cause"] = usualCause(mainClientError(traffic))
 		found = append(found, c.callerProblem(source, finding.ClientErrorsRise, values))
 	}
 	return found

@@ -29,8 +29,8 @@ func TestFindings_MissingPaths(t *testing.T) {
 		m := shop()
 		m.upstreams["api"] = nil
 		m.addTask("api", c.running, "a", works)
-		m.Service(named("api")).NotFoundAt = m.Now.Add(-c.age)
-		m.Service(named("api")).NotFound = judge.Difference{
+		m.Service(named("api")).NotFound.Last = m.Now.Add(-c.age)
+		m.Service(named("api")).NotFound.Difference = judge.Difference{
 			Verdict: judge.MoreErrors, Name: "7", Group: judge.Sample{Calls: 240, Failed: c.notFound},
 			Others: judge.Baseline{Revision: "6", Sample: judge.Sample{Calls: 600}},
 		}
@@ -91,8 +91,8 @@ func TestFindings_CallerOfMissingPathFails(t *testing.T) {
 	m := shop()
 	m.addTask("api", "1", "a", fails)
 	m.addTask("store", "7", "a", works)
-	m.Service(named("store")).NotFoundAt = m.Now
-	m.Service(named("store")).NotFound = judge.Difference{
+	m.Service(named("store")).NotFound.Last = m.Now
+	m.Service(named("store")).NotFound.Difference = judge.Difference{
 		Verdict: judge.MoreErrors, Name: "7", Group: judge.Sample{Calls: 600, Failed: 240},
 		Others: judge.Baseline{Revision: "6", Sample: judge.Sample{Calls: 600}},
 	}

@@ -54,7 +54,10 @@ func (c *calls) trendProblem(source configentry.Service) (worst *problem) {
 		if code == finding.CallsStalled && health == callstats.Degraded {
 			code = finding.ResponsesPending
 		}
-		worst = c.callerProblem(source, code, finding.Values{"figures": all.figures(total), "usual": fmt.Sprintf("%.0f ms", all[0].UsualMs)})
+		worst = c.callerProblem(source, code, finding.Values{
+			"figures": all.figures(total), "usual": fmt.Sprintf("%.0f ms", all[0].UsualMs),
+			"usual_cause": usualCause(mainClientError(c.traffic(source))),
+		})
 		worst.rate(health)
 		mayBeHealthy := code == finding.CallsSlow || code == finding.ResponsesPending
 		worst.Blocks = !mayBeHealthy && all.complete(len(c.Service(source).healthyProxies()))
@@ -73,15 +76,21 @@ func (c *calls) totalOf(source configentry.Service, failed failures) uint64 {
 	return 0
 }
 
-// mainError returns the code for the main cause of the failed calls of source, and all these calls. ok is false if they are too few.
-func (c *calls) mainError(source configentry.Service) (code finding.Code, failed failures, ok bool) {
-	all := c.callers[source]
-	failed = all[callstats.Errors]
+// errors returns the failed calls of a caller, whatever their cause.
+func (all failuresByCause) errors() failures {
+	failed := all[callstats.Errors]
 	for _, code := range errorCodes { // earlier releases do not count every cause in Errors
 		if all[causeOf(code)].failed() > failed.failed() {
 			failed = all[causeOf(code)]
 		}
 	}
+	return failed
+}
+
+// mainError returns the code for the main cause of the failed calls of source, and all these calls. ok is false if they are too few.
+func (c *calls) mainError(source configentry.Service) (code finding.Code, failed failures, ok bool) {
+	all := c.callers[source]
+	failed = all.errors()
 	if failed.health(c.totalOf(source, failed)) == callstats.Healthy {
 		return "", nil, false
 	}
@@ -115,7 +124,7 @@ func (c *calls) errorProblem(source configentry.Service) *problem {
 // reportedProblem returns the problem for a cause that the proxies of source report, with the instances that do not respond.
 func (c *calls) reportedProblem(source configentry.Service, code finding.Code, figures string) *problem {
 	values, traffic := finding.Values{"figures": figures}, c.traffic(source)
-	switch results := traffic.Codes.Sorted(); {
+	switch results := traffic.Codes.Only(^traffic.Declared.Expected).Sorted(); {
 	case code == finding.ProxyHasNoInstance && len(c.callers[source][unreadable]) > 0:
 		code = finding.ProxyMayNotRead
 	case code == finding.CallerGivesUp && c.suspectsIdleTimeout(source):

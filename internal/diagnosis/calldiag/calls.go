@@ -23,7 +23,11 @@ type calls struct {
 	callers map[configentry.Service]failuresByCause
 	recent  map[configentry.Service]*callstats.Counts // by source
 
-	copies map[*Proxy]*Proxy // of the proxies in Facts, only for the calls of a load balancer; see fromLoadBalancer
+	// measured has the traffic of each caller, also of one that is not recent because all its calls still wait.
+	measured map[configentry.Service]*callstats.Traffic
+
+	balanced *calls            // the calls of the service's load balancer, or nil
+	copies   map[*Proxy]*Proxy // of the proxies in Facts, only for the calls of a load balancer; see fromLoadBalancer
 }
 
 // callsByService sorts the reports by called service.
@@ -35,6 +39,7 @@ func (f *Facts) callsByService() map[configentry.Service]*calls {
 			all[to] = &calls{
 				Facts: f, to: to, service: f.Service(to), inbound: failuresByCause{},
 				callers: map[configentry.Service]failuresByCause{}, recent: map[configentry.Service]*callstats.Counts{},
+				measured: map[configentry.Service]*callstats.Traffic{},
 			}
 		}
 		return all[to]
@@ -61,9 +66,16 @@ func (f *Facts) callsByService() map[configentry.Service]*calls {
 		}
 	}
 	for i := range f.Pairs {
-		if p := &f.Pairs[i]; f.IsRecent(p) {
+		p := &f.Pairs[i]
+		if f.IsRecent(p) {
 			about(p.Destination).addPair(p)
 		}
+		if c := all[p.Destination.Folded()]; c != nil && (f.IsRecent(p) || p.Traffic.Waiting > 0) {
+			c.measured[p.Source.Folded()] = &p.Traffic
+		}
+	}
+	for _, c := range all {
+		c.balanced = c.fromLoadBalancer()
 	}
 	return all
 }

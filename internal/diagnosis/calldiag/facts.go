@@ -44,6 +44,7 @@ type Service struct {
 	Reported   bool     // one of its proxies has reported recently, even if it has stopped
 	LongPolls  bool     // see judge.HasLongPolls
 	servicehistory.Baselines
+	Declared judge.Declaration
 
 	TerminatingGateways []configentry.Service // those whose entries have the service, even without instances
 	HasHealthyGateway   bool

@@ -94,6 +94,9 @@ func (all failures) figures(total uint64) string {
 	if all[0].Cause == callstats.Stalled {
 		return fmt.Sprintf("%d still waiting", failed)
 	}
-	calls = max(calls, total, 1)
+	return describeShare(failed, max(calls, total, 1))
+}
+
+func describeShare(failed, calls uint64) string {
 	return fmt.Sprintf("%d of %d (%d%%) in the last minute", failed, calls, 100*failed/calls)
 }

@@ -53,7 +53,7 @@ func (c *calls) inboundProblem(code finding.Code, all failures) *problem {
 	tasks, ids := c.describe(worst.proxies())
 	proxy := &worst[0].proxy.Proxy
 	values := finding.Values{
-		"tasks": tasks, "figures": worst.figures(0), "status": worst.status(),
+		"tasks": tasks, "figures": worst.figures(0), "status": worst.status(), "usual_cause": usualCause(mainClientError(worst.inbound())),
 		"app": Address(proxy.LocalServiceAddress, proxy.LocalServicePort, proxy.LocalServiceSocketPath),
 	}
 	p := c.problem(c.inboundSetting(code, all, values), values)
@@ -70,15 +70,21 @@ func (c *calls) inboundProblem(code finding.Code, all failures) *problem {
 	return p
 }
 
-// status names the most frequent status of the failures. Only their own tasks count, since others may fail in another way.
-func (all failures) status() string {
+// inbound returns the calls to the tasks with the failures. Other tasks may fail in another way.
+func (all failures) inbound() *callstats.Traffic {
 	var t callstats.Traffic
 	for _, f := range all {
 		t.Add(&f.proxy.Status.Inbound)
 	}
-	codes := resolvedCodes(t)
+	return &t
+}
+
+// status names the most frequent status of the failures.
+func (all failures) status() string {
+	t := all.inbound()
+	codes := resolvedCodes(*t)
 	if all[0].Cause == callstats.ClientErrors {
-		return all.describeAmong(cmp.Or(mainClientError(&t), "4xx"), codes.ClientErrors())
+		return all.describeAmong(cmp.Or(mainClientError(t), "4xx"), codes.ClientErrors())
 	}
 	for _, part := range []string{"gRPC", "5"} { // Beside gRPC, a status of HTTP is usually the proxy's own.
 		matching := slices.DeleteFunc(codes.Sorted(), func(code callstats.CodeCount) bool { return !strings.Contains(code.Name, part) })

@@ -35,7 +35,8 @@ func (p *Proxy) forLoadBalancer() *Proxy {
 // fromLoadBalancer returns the calls of the load balancer to the service, or nil if no sidecar reports any. The rules for inbound
 // calls apply to them apart from those of the mesh, so that neither caller's successes hide the other's failures.
 func (c *calls) fromLoadBalancer() *calls {
-	service := &Service{Registered: true, Reported: true, LongPolls: c.service.LongPolls}
+	service := &Service{Registered: true, Reported: true, LongPolls: c.service.LongPolls, Declared: c.service.Declared}
+	service.NotFound = c.service.NotFoundAtLoadBalancer
 	service.Previous = c.service.PreviousAtLoadBalancer
 	service.Unfit = c.service.Unfit
 	balanced := &calls{Facts: c.Facts, to: c.to, service: service, inbound: failuresByCause{}, copies: map[*Proxy]*Proxy{}}
@@ -73,15 +74,15 @@ func (c *calls) own(p *Proxy) *Proxy {
 
 // loadBalancerProblems finds the problems of the calls of the service's load balancer.
 func (c *calls) loadBalancerProblems() []*problem {
-	balanced := c.fromLoadBalancer()
+	balanced := c.balanced
 	if balanced == nil {
 		return nil
 	}
-	slow := slowTasks(balanced)
-	if len(slow) == 0 {
-		slow = slowerThanUsual(balanced)
+	found := balanced.apply(inboundRules)
+	if !slices.ContainsFunc(found, func(p *problem) bool { return p.Code == finding.TasksSlow }) {
+		found = append(found, slowerThanUsual(balanced)...)
 	}
-	return append(inboundFailures(balanced), slow...)
+	return found
 }
 
 // slowerThanUsual finds a rise of the latency. In the mesh, that is a problem of each caller.

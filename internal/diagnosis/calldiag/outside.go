@@ -13,8 +13,8 @@ import (
 func (p *problem) failedOutside() uint64 {
 	c := p.calls
 	switch {
-	case c == nil: // It is about a zone.
-		return 0
+	case p.counted.Failed > 0 && (p.LoadBalancer || c.isEntrance(p.Source)):
+		return p.counted.Failed
 	case p.Source.Name != "" && c.isEntrance(p.Source):
 		return p.callerFailures().failed()
 	case p.LoadBalancer, p.Source.Name == "" && c.failsOnlyEntrances():
@@ -46,12 +46,8 @@ func (p *problem) rateClientErrors() {
 	for _, pair := range c.recent {
 		replaced += pair.Traffic.Replaced
 	}
-	if replaced > 0 {
-		return
-	}
-	p.Severity = finding.Warning
-	for i := range p.Effects {
-		p.Effects[i].Severity = finding.Warning
+	if replaced == 0 {
+		p.warn()
 	}
 }
 

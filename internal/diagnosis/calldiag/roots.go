@@ -1,6 +1,7 @@
 package calldiag
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/lictor/lictor/internal/mesh/callstats"
@@ -24,7 +25,10 @@ func (g *graph) withoutEffects(all []*problem) (roots []*problem) {
 
 	for _, group := range finding.Group(findings) {
 		root := byID[group.Cause.ID()]
-		root.Severity = group.Cause.Severity
+		if root.Severity != group.Cause.Severity {
+			root.Severity = group.Cause.Severity
+			root.raisedBy = byID[group.Effects[slices.IndexFunc(group.Effects, isError)].ID()]
+		}
 		roots = append(roots, root)
 		for n := range group.Effects {
 			if effect := &group.Effects[n]; group.SharedWith(effect) {
@@ -36,6 +40,8 @@ func (g *graph) withoutEffects(all []*problem) (roots []*problem) {
 	}
 	return roots
 }
+
+func isError(f finding.Finding) bool { return f.Severity == finding.Error }
 
 // withConsequences returns the finding of a root, and those of its consequences, which name it.
 func (p *problem) withConsequences() []finding.Finding {
@@ -53,7 +59,13 @@ func (p *problem) withConsequences() []finding.Finding {
 // named returns the finding of a problem with its final texts.
 func (p *problem) named() finding.Finding {
 	f := p.Finding
-	f.FailedOutside = p.failedOutside()
+	if p.calls != nil && !p.calls.service.Declared.CountsStrayCalls() {
+		f.FailedOutside = p.failedOutside()
+	}
+	if decisive := cmp.Or(p.raisedBy, p); f.Severity == finding.Error && decisive.calls != nil {
+		f.Rule = decisive.describeRule()
+		f.AlarmAfter = decisive.calls.service.Declared.For
+	}
 	if f.LoadBalancer {
 		f.NameLoadBalancer()
 	}

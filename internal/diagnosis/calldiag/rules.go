@@ -12,17 +12,25 @@ import (
 	"github.com/lictor/lictor/internal/model/finding"
 )
 
-// rules find the problems of the calls to one service. A caller's first error hides its findings of later rules.
-var rules = []func(*calls) []*problem{
-	exhaustedProxies,
-	unroutedRequests,
-	inboundFailures,
-	missingPaths,
-	slowTasks,
-	settingsThatNeedEnvoy,
-	denials,
-	callerFailures,
-	risingRejections,
+// rule finds problems of the calls to one service.
+type rule func(*calls) []*problem
+
+var (
+	// inboundRules need only the reports of the called proxies, so they apply to the calls of a load balancer too.
+	inboundRules = []rule{inboundFailures, missingPaths, slowTasks}
+	// rules are those for the calls of the mesh. A caller's first error hides its findings of later rules.
+	rules = slices.Concat(
+		[]rule{exhaustedProxies, unroutedRequests},
+		inboundRules,
+		[]rule{settingsThatNeedEnvoy, denials, callerFailures, risingRejections},
+	)
+)
+
+func (c *calls) apply(rules []rule) (all []*problem) {
+	for _, rule := range rules {
+		all = append(all, rule(c)...)
+	}
+	return all
 }
 
 // Findings returns the problems that the reader may read, in the order of finding.Compare. Each that follows from another one is a
@@ -34,11 +42,8 @@ func Findings(f *Facts) []finding.Finding {
 		if !f.mayReadCalls(to) {
 			continue
 		}
-		var all []*problem
-		for _, rule := range rules {
-			all = append(all, rule(c)...)
-		}
-		g.problems[to] = slices.DeleteFunc(c.visible(all), func(p *problem) bool { return p.Source.Name != "" && !f.mayRead(p.Source) })
+		all := c.visible(c.apply(rules))
+		g.problems[to] = slices.DeleteFunc(all, func(p *problem) bool { return p.Source.Name != "" && !f.mayRead(p.Source) })
 		g.problems[to] = append(g.problems[to], c.loadBalancerProblems()...)
 	}
 
@@ -47,9 +52,13 @@ func Findings(f *Facts) []finding.Finding {
 		for _, p := range problems {
 			p.compareTasks()
 			p.rateClientErrors()
+			p.rateAsDeclared()
 		}
 	}
 	g.findStarvedCallers()
+	for to, problems := range g.problems {
+		g.problems[to] = append(problems, g.calls[to].declaredProblems(problems)...)
+	}
 	var all []*problem
 	for _, to := range sources(g.problems) {
 		all = append(all, mergeLoadBalancers(g.problems[to])...)
@@ -82,6 +91,10 @@ type problem struct {
 	unexplained  int64                 // failures beyond the failed calls to upstreams
 	starved      []*problem            // of the caller, if only its calls fail, as those to its other upstreams do
 	consequences []*problem
+
+	counted  judge.Sample // of a finding.DeclaredFailures
+	causes   []*problem   // the same: the warnings that explain it
+	raisedBy *problem     // the effect for whose sake a warning has become an error
 }
 
 func (p *problem) is(causes ...callstats.Cause) bool {
@@ -92,6 +105,14 @@ func (p *problem) is(causes ...callstats.Cause) bool {
 func (p *problem) rate(health callstats.Health) {
 	if health == callstats.Degraded {
 		p.Severity = finding.Warning
+	}
+}
+
+// warn makes a problem and the effects that it lists warnings.
+func (p *problem) warn() {
+	p.Severity = finding.Warning
+	for i := range p.Effects {
+		p.Effects[i].Severity = finding.Warning
 	}
 }
 

@@ -72,6 +72,7 @@ func (g *graph) suspectRoutes(p *problem) {
 	}
 	if p.Code == finding.ClientErrorsRise { // a route usually applies to only some of the requests
 		p.Severity = finding.Error
+		p.rateAsDeclared()
 	}
 	p.Finding = p.Recast(code, finding.Values{"service": p.calls.to, "changes": listFirst(texts, len(texts), ", and ")})
 }
@@ -98,10 +99,25 @@ func mainClientError(traffic *callstats.Traffic) string {
 	return most.Name
 }
 
-// resolvedCodes returns the codes of some traffic with those such as 401 among the client errors.
+// resolvedCodes returns the undeclared codes of some traffic, with those such as 401 among the client errors.
 func resolvedCodes(t callstats.Traffic) callstats.Codes {
 	t.ResolveRejections(nil)
-	return t.Codes
+	return t.Undeclared()
+}
+
+// usualCause returns what to check for the name of a client error or redirect.
+func usualCause(status string) string {
+	switch status {
+	case "401", "403", "gRPC Unauthenticated", "gRPC PermissionDenied":
+		return "whether a credential has expired or was rotated"
+	case "404", "gRPC NotFound":
+		return "whether a path or a resource has changed"
+	case "429", "gRPC ResourceExhausted":
+		return "the application's rate limits and quotas"
+	case "3xx":
+		return "where the redirect leads"
+	}
+	return "in the application's log why it rejects the requests"
 }
 
 func (c *requestChange) mayCause(p *problem, status string) bool {

@@ -169,6 +169,9 @@ func isTolerated(p *problem, failed map[*Proxy]uint64) bool {
 
 // causesOf returns the problems from which a problem follows.
 func (g *graph) causesOf(p *problem) (causes []*problem) {
+	if p.Code == finding.DeclaredFailures {
+		return p.causes
+	}
 	if p.is(exhaustion...) || p.is(callstats.Denied, callstats.NeedsEnvoy) {
 		return nil
 	}

@@ -17,8 +17,9 @@ type Task struct {
 	Instance
 	Inbound      callstats.Traffic // from the mesh
 	LoadBalancer callstats.Traffic
-	Usual        judge.UsualPolls // of its service
-	Vanished     judge.Vanished   // the same
+	Usual        judge.UsualPolls  // of its service
+	Vanished     judge.Vanished    // the same
+	Expected     callstats.CodeSet // the statuses that its service-alarm expects; they never affect a rollback
 }
 
 // Judge compares the target of one deployment with its sources. The zero value has seen no round.

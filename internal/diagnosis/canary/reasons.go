@@ -24,6 +24,7 @@ const (
 	ReasonMoreFailures deployment.ReasonCode = "more-failures"
 	ReasonNoSuccesses  deployment.ReasonCode = "no-successes"
 	ReasonNotRestored  deployment.ReasonCode = "successes-not-restored"
+	ReasonExpected     deployment.ReasonCode = "expected-statuses"
 	ReasonNotMeasured  deployment.ReasonCode = "load-balancer-not-measured"
 	ReasonNoBaseline   deployment.ReasonCode = "no-load-balancer-baseline"
 	ReasonNotCompared  deployment.ReasonCode = "not-compared"
@@ -56,6 +57,7 @@ var currentWording = wording{
 		ReasonMoreFailures: "the new revision fails more often, though not enough for a rollback",
 		ReasonNoSuccesses:  "the new revision responds with client errors or redirects where the old one succeeded",
 		ReasonNotRestored:  "the service's usual successes have vanished, and the new revision responds with client errors or redirects",
+		ReasonExpected:     "the new revision responds with other statuses than the old one, which its service-alarm expects",
 		ReasonNotMeasured:  loadbalancer.NotMeasured,
 		ReasonNoBaseline:   "the old tasks do not measure the load balancer's calls",
 		ReasonNotCompared:  "the leader has not compared the revisions",

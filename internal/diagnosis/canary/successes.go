@@ -18,6 +18,7 @@ type successCheck struct {
 
 	failure     deployment.Verdict // the one with the most such responses, until successes outweigh them
 	notRestored deployment.Verdict // the same for ReasonNotRestored
+	expected    bool               // nearly all of the target's latest client errors and redirects are declared as expected
 }
 
 // LacksSuccesses reports whether the failed calls of a verdict include client errors or redirects.
@@ -83,6 +84,25 @@ func (c *successCheck) update(now time.Time, targetCalls, sourceCalls *callstats
 	}
 }
 
+// updateExpected takes the target's calls of the last minute, and the statuses that its service-alarm expects.
+func (c *successCheck) updateExpected(target callstats.Traffic, statuses callstats.CodeSet) {
+	target.ResolveRejections(nil)
+	if others := target.Rejected() + target.Redirects(); others > 0 {
+		c.expected = float64(target.Codes.ClientErrorsIn(statuses)) >= (1-judge.VanishedShare)*float64(others)
+	}
+}
+
+// report returns one of the check's verdicts as users get it. With expected statuses it has no failed calls, and stays not judged:
+// a declaration for all services must not pass a revision that has lost its successes as no worse.
+func (c *successCheck) report(v deployment.Verdict) deployment.Verdict {
+	if c.expected {
+		v.ReasonCode = ReasonExpected
+		v.Target.Failed = 0
+		v.Source.Failed = 0
+	}
+	return v
+}
+
 // updateNotRestored compares the target with the service's usual successes, since the sources may lack them too. Few calls are enough:
 // the outage is known, and a deployment without a probation ends within seconds.
 func (c *successCheck) updateNotRestored(now time.Time, target, source judge.Responses, vanished *judge.Replacement) {
@@ -116,17 +136,23 @@ func (j *Judge) reportedVerdict(now time.Time, s *survey, onErrors deployment.Ve
 		target, source := s.sides()
 		j.meshSuccesses.update(now, &target.mesh, &source.mesh, s.vanished.Mesh)
 		j.balancerSuccesses.update(now, &target.loadBalancer, &source.loadBalancer, s.vanished.LoadBalancer)
+		j.meshSuccesses.updateExpected(target.mesh, s.expected)
+		j.balancerSuccesses.updateExpected(target.loadBalancer, s.expected)
 	}
+	mesh, balancer := &j.meshSuccesses, &j.balancerSuccesses
+	meshFails := mesh.failure.Result != "" && !mesh.expected
 	switch {
 	case onErrors.Result == deployment.Worse, ShowsFailure(onErrors):
-	case j.balancerSuccesses.failure.Result != "":
-		return namingLoadBalancer(j.balancerSuccesses.failure)
-	case j.meshSuccesses.failure.Result != "":
-		return j.meshSuccesses.failure
-	case j.balancerSuccesses.notRestored.Result != "":
-		return namingLoadBalancer(j.balancerSuccesses.notRestored)
-	case j.meshSuccesses.notRestored.Result != "":
-		return j.meshSuccesses.notRestored
+	case balancer.expected && meshFails:
+		return mesh.failure
+	case balancer.failure.Result != "":
+		return namingLoadBalancer(balancer.report(balancer.failure))
+	case mesh.failure.Result != "":
+		return mesh.report(mesh.failure)
+	case balancer.notRestored.Result != "":
+		return namingLoadBalancer(balancer.report(balancer.notRestored))
+	case mesh.notRestored.Result != "":
+		return mesh.report(mesh.notRestored)
 	}
 	return onErrors
 }

@@ -22,6 +22,7 @@ type statusStory struct {
 	oldSidecar bool   // the old task does not count redirects
 	vanished   bool   // the service had status 200 before the old revision
 	takesOver  bool   // the new task gets all calls at once, also in a rolling deployment
+	expected   string // a status in the service-alarm
 	wantFails  bool
 }
 
@@ -83,6 +84,9 @@ func (c statusStory) run(t *testing.T, strategy deployment.Strategy, from caller
 			minute := monitors[n].LoadBalancerCalls(now).Traffic
 			if n == 0 && c.oldSidecar {
 				minute.Codes = callstats.Codes{}
+			}
+			if !hidden {
+				tasks[n].Expected = callstats.CodesOf(c.expected)
 			}
 			if c.vanished && !hidden {
 				tasks[n].Vanished = vanishedAt(from)
@@ -164,6 +168,31 @@ func TestJudge_RevisionWithoutSuccesses(t *testing.T) {
 				}
 				if !c.wantFails && verdict.Result != releasedVerdict.Result {
 					t.Errorf("%s: the verdict is %+v, want %+v", name, verdict, releasedVerdict)
+				}
+			}
+		}
+	}
+}
+
+func TestJudge_ExpectedStatuses(t *testing.T) {
+	ok := statuses{200: 100}
+	for _, c := range []statusStory{
+		{name: "an intended redirect", old: ok, new: statuses{302: 100}, expected: "3xx"},
+		{name: "the next revision", old: statuses{302: 100}, new: statuses{302: 100}, vanished: true, expected: "3xx"},
+		{name: "401", old: ok, new: statuses{401: 100}, expected: "4xx"},
+		{name: "another status", old: ok, new: statuses{404: 100}, expected: "3xx", wantFails: true},
+		{name: "half of them", old: ok, new: statuses{302: 50, 404: 50}, expected: "3xx", wantFails: true},
+		{name: "a server error", old: ok, new: statuses{503: 100}, expected: "503", wantFails: true},
+	} {
+		for _, strategy := range []deployment.Strategy{deployment.Rolling, deployment.BlueGreen} {
+			for _, from := range []caller{meshCaller, customer} {
+				name := fmt.Sprintf("%s, %s, load balancer %t", c.name, strategy, from == customer)
+				rounds, verdict := c.run(t, strategy, from, false)
+				if ShowsFailure(verdict) != c.wantFails {
+					t.Errorf("%s: the verdict is %+v, want it to show a failure: %t", name, verdict, c.wantFails)
+				}
+				if undeclared, _ := c.run(t, strategy, from, true); !reflect.DeepEqual(rounds, undeclared) {
+					t.Errorf("SAFETY: %s: the declaration has changed the deployment:\n%+v\nwant\n%+v", name, rounds, undeclared)
 				}
 			}
 		}

@@ -17,6 +17,7 @@ type survey struct {
 	reported callstats.Traffic
 
 	vanished judge.Vanished
+	expected callstats.CodeSet
 }
 
 // revisionCalls are the calls to the instances of a revision.
@@ -57,6 +58,7 @@ func newSurvey(d *deployment.Deployment, tasks []Task) *survey {
 	if len(tasks) > 0 {
 		s.omitUsual(tasks[0].Usual)
 		s.vanished = tasks[0].Vanished
+		s.expected = tasks[0].Expected
 	}
 	return s
 }

@@ -75,6 +75,7 @@ func failedTasks(facts *Facts) (found []finding.Finding) {
 			if !listed[f.Key] {
 				listed[f.Key] = true
 				f.Affects, f.Tasks = facts.ofRevision(strings.TrimPrefix(f.Key, c.Cluster+" "))
+				f.TasksOf = f.Affects
 				found = append(found, f)
 			}
 		}

@@ -102,10 +102,11 @@ func deploymentCode(d *deployment.View, now time.Time) finding.Code {
 }
 
 // missedVerdict is false during the probation, unless the target lacks successes, for which no withdrawal follows. It is also false
-// for the first deployment of a service, which has nothing to return to, unless its calls fail.
+// for the first deployment of a service, which has nothing to return to, unless its calls fail, and for expected statuses.
 func missedVerdict(d *deployment.View) bool {
 	passed := d.Status == deployment.Successful || d.Status == deployment.InProgress && (d.ProbationOver || canary.LacksSuccesses(d.Verdict))
-	excused := d.Verdict.ReasonCode == canary.ReasonFirst && !canary.ShowsFailure(d.Verdict)
+	intended := d.Verdict.ReasonCode == canary.ReasonFirst || d.Verdict.ReasonCode == canary.ReasonExpected
+	excused := intended && !canary.ShowsFailure(d.Verdict)
 	return passed && d.Rollback && d.Verdict.Result == deployment.NotJudged && !excused
 }
 

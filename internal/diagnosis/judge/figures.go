@@ -106,8 +106,10 @@ func AddStatuses(figures []callstats.Counts, statuses Statuses) {
 			t.AddCode(callstats.CodeNoResponse, failed-min(failed, t.Errors))
 		}
 		either := func(cause callstats.Cause) uint64 { return max(caller[cause], share(called[cause])) }
+		plain := t.Errors
 		t.Errors += min(either(callstats.ClientErrors), t.Rejected())
 		t.Errors = max(t.Errors, withReplaced)
+		t.Learned = t.Errors - plain
 		t.Waiting, t.Slow = either(callstats.Silent), 0
 		if caller[callstats.Slow] >= MinSlow {
 			t.Slow = caller[callstats.Slow]

@@ -1,9 +1,11 @@
 // Package judge decides what counts as a failed call, and what is usual for a service. Verdicts, findings and figures all use it, for
 // the calls of the mesh and of a load balancer. It has no I/O and no clock.
 //
-// Usual.Apply removes the calls from the proxies' reports that are no failures, and adds the responses that have replaced the usual
-// Successes. AddStatuses adds the failures that a caller's counters lack. Health rates the result, and Compare sets it against other tasks,
-// or against the Record of an earlier revision.
+// Declarations.Apply makes the proxies' reports count as the team has declared. Where it has not, that removes the abandoned calls that are
+// Usual, and adds the responses that have replaced the usual Successes.
+//
+// AddStatuses adds the failures that a caller's counters lack. Health or a Declaration rates the result, and Compare sets it against other
+// tasks, or against the Record of an earlier revision.
 package judge
 
 import "github.com/lictor/lictor/internal/mesh/callstats"

@@ -43,6 +43,7 @@ func (r *Replacement) addErrors(t *callstats.Traffic) {
 	}
 	if 2*failed >= t.Requests {
 		t.Replaced = min(failed, less(t.Requests+t.Connections, t.Errors))
+		t.Learned = t.Replaced
 		t.Errors += t.Replaced
 	}
 }

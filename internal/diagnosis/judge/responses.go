@@ -38,8 +38,9 @@ type Responses struct {
 func ResponsesOf(t callstats.Traffic) Responses {
 	t.ResolveRejections(nil)
 	r := Responses{Accepted: float64(Succeeded(&t)), Confirmed: float64(t.Confirmed()), errors: float64(t.Errors)}
-	r.others[classNotFound] = float64(t.Codes.NotFound())
-	r.others[classRejected] = float64(t.Rejected() - t.Codes.NotFound())
+	notFound := t.Undeclared().NotFound()
+	r.others[classNotFound] = float64(notFound)
+	r.others[classRejected] = float64(t.Rejected() - notFound)
 	r.others[classRedirect] = float64(t.Redirects())
 	return r
 }

@@ -2,6 +2,7 @@ package judge
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -59,6 +60,11 @@ type Revisions struct {
 	Regressed        time.Time      `json:",omitzero"` // when Newest was last worse, if it was so at the changeover
 	NotFoundAt       time.Time      `json:",omitzero"` // the last time that a minute of Newest had a 404
 	Changeover       time.Time      `json:",omitzero"` // when the revision before Newest last had calls
+
+	// Calls and CallsBefore are the calls to all revisions in the last minute, and in the one before Newest had any.
+	Calls, CallsBefore uint64 `json:",omitempty"`
+	// Scanned is set if the 404s of the changeover have come on top of those calls, as a scanner's do.
+	Scanned bool `json:",omitempty"`
 }
 
 type revisionRecord struct {
@@ -88,9 +94,12 @@ func (r *Revisions) Record(now time.Time, tasks []Task) {
 	if isRegistered && CompareRevisions(r.Newest.Revision, newest) > 0 { // in a quiet minute only old tasks may get calls
 		newest = r.Newest.Revision
 	}
+	all := sum(tasks)
 	if newest != r.Newest.Revision {
 		r.replaceNewest(newest)
+		r.CallsBefore = r.Calls
 	}
+	r.Calls = all.Calls
 	if group := groups[newest]; group != nil {
 		minute := sum(group)
 		r.Newest.update(now, minute)
@@ -110,7 +119,19 @@ func (r *Revisions) Record(now time.Time, tasks []Task) {
 		r.Previous.update(now, sum(group))
 		r.Changeover = now
 	}
+	r.Scanned = r.Scanned || r.inChangeover(now) && r.addsCalls(all)
 	r.judge(now)
+}
+
+// addsCalls reports whether the calls have risen by at least half of a minute's 404s, and beyond chance.
+func (r *Revisions) addsCalls(minute Sample) bool {
+	added := float64(less(minute.Calls, r.CallsBefore))
+	explains := minute.NotFound > 0 && 2*added >= float64(minute.NotFound) && added <= 2*float64(minute.NotFound)
+	return explains && added > minZScore*math.Sqrt(float64(r.CallsBefore))
+}
+
+func (r *Revisions) inChangeover(now time.Time) bool {
+	return now.Sub(r.Changeover) <= changeoverTime || r.Newest.observedCalls() < 2*EnoughCalls
 }
 
 func (r *Revisions) replaceNewest(revision string) {
@@ -127,13 +148,14 @@ func (r *Revisions) replaceNewest(revision string) {
 	}
 	r.Newest = next
 	r.Recent = Window{}
+	r.Scanned = false
 	r.Regressed = time.Time{}
 }
 
 // judge forgets the previous revision once the newest one has proved to be no worse.
 func (r *Revisions) judge(now time.Time) {
 	worse := Compare(r.Recent.Sample, r.Previous.sample()).Worse() || r.findsLess()
-	inChangeover := now.Sub(r.Changeover) <= changeoverTime || r.Newest.observedCalls() < 2*EnoughCalls
+	inChangeover := r.inChangeover(now)
 	switch {
 	case worse && (inChangeover || !r.Regressed.IsZero()):
 		r.Regressed = now
@@ -161,14 +183,21 @@ func (r *Revisions) findsLess() bool {
 	return many && Compare(recent, r.Previous.Calls.notFound()) == MoreErrors
 }
 
-// NotFound returns the newest revision if it responds with 404 far more often than the previous one did, with these responses as
-// the failed calls. Tasks is not set. No proxy can notice that: an old task never sees them, and a new one nothing else.
-func (r *Revisions) NotFound(now time.Time) Difference {
+// MissingPaths is a revision that responds with 404 far more often than the previous one did. The zero value is none.
+type MissingPaths struct {
+	Difference           // with these responses as the failed calls; Tasks is not set
+	Last       time.Time // when a minute has last had such a response
+}
+
+// NotFound returns the newest revision if it lacks paths. No proxy can notice that: an old task never sees these responses, and a new one
+// nothing else.
+func (r *Revisions) NotFound(now time.Time) MissingPaths {
 	if !r.findsLess() || now.Sub(r.NotFoundAt) > recoveryTime {
-		return Difference{}
+		return MissingPaths{}
 	}
 	previous := Baseline{Revision: r.Previous.Revision, Sample: r.Previous.Calls.notFound()}
-	return Difference{Verdict: MoreErrors, Name: r.Newest.Revision, Group: r.Recent.notFound(), Others: previous}
+	found := Difference{Verdict: MoreErrors, Name: r.Newest.Revision, Group: r.Recent.notFound(), Others: previous}
+	return MissingPaths{Difference: found, Last: r.NotFoundAt}
 }
 
 func (s Sample) notFound() Sample { return Sample{Calls: s.Calls, Failed: s.NotFound} }

@@ -145,9 +145,8 @@ func isTooLong(s configentry.Service) bool {
 
 // Baselines is what the calls to a service are compared with.
 type Baselines struct {
-	Previous, PreviousAtLoadBalancer judge.Baseline   // see judge.ByRevision
-	NotFound                         judge.Difference // see judge.Revisions.NotFound
-	NotFoundAt                       time.Time        // when the last minute has last had such a response
+	Previous, PreviousAtLoadBalancer judge.Baseline // see judge.ByRevision
+	NotFound, NotFoundAtLoadBalancer judge.MissingPaths
 
 	// Slowed has the callers whose calls have become slow, with their earlier 95th percentile in milliseconds. The zero service is the
 	// load balancer.
@@ -172,13 +171,15 @@ func (h *History) Baselines(now time.Time, name configentry.Service) Baselines {
 		return Baselines{}
 	}
 
-	b := Baselines{Previous: s.Revisions.Baseline(), PreviousAtLoadBalancer: s.LoadBalanced.Baseline(), NotFound: s.Revisions.NotFound(now)}
+	b := Baselines{Previous: s.Revisions.Baseline(), PreviousAtLoadBalancer: s.LoadBalanced.Baseline()}
 	b.Unfit = slices.AppendSeq(slices.Collect(maps.Keys(s.Unfit)), maps.Keys(s.BalancedUnfit))
-	if slices.Contains(b.Unfit, b.NotFound.Others.Revision) {
-		b.NotFound = judge.Difference{}
+	if found := s.Revisions.NotFound(now); !slices.Contains(b.Unfit, found.Others.Revision) {
+		b.NotFound = found
+	}
+	if found := s.LoadBalanced.NotFound(now); !slices.Contains(b.Unfit, found.Others.Revision) && !s.LoadBalanced.Scanned {
+		b.NotFoundAtLoadBalancer = found
 	}
 	b.WatchesSuccesses = true
-	b.NotFoundAt = s.Revisions.NotFoundAt
 	b.Slowed, b.Rejected = map[configentry.Service]float64{}, map[configentry.Service]float64{}
 	for _, c := range s.Callers {
 		if c.Latency.hasSlowed(now) {

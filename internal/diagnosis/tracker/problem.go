@@ -35,7 +35,7 @@ type Phase string
 
 // The phases.
 const (
-	// Failing is the phase until the errors have gone on for lasting.After.
+	// Failing is the phase until the errors have gone on for lasting.After, or for the declared time.
 	Failing Phase = "failing"
 	// Lasting is the only phase with an alarm. The last errors stay listed while no others are found.
 	Lasting Phase = "lasting"
@@ -71,6 +71,8 @@ type Problem struct {
 func (r *Record) IsActiveError(now time.Time) bool {
 	return r.Item.Severity == finding.Error && now.Sub(r.occurred()) < r.pause()
 }
+
+func (r *Record) alarmAfter() time.Duration { return cmp.Or(r.Item.AlarmAfter, lasting.After) }
 
 // isStray reports whether a record is of a single failed call from outside.
 func (r *Record) isStray() bool { return r.Item.FailedOutside == 1 }
@@ -155,7 +157,9 @@ func (p *Problem) fail(key string, errors []Record, now time.Time) {
 	p.Errors = errors
 	p.Pause = 0
 	p.Called = configentry.Service{}
+	after := errors[0].alarmAfter()
 	for _, r := range errors {
+		after = min(after, r.alarmAfter())
 		p.Pause = max(p.Pause, r.pause())
 		p.Called = cmp.Or(p.Called, calledService(&r.Item, key))
 		if r.occurred().After(p.Last) {
@@ -163,7 +167,7 @@ func (p *Problem) fail(key string, errors []Record, now time.Time) {
 		}
 	}
 
-	if p.Last.Sub(p.First) >= lasting.After && p.Surplus >= minSurplus {
+	if p.Last.Sub(p.First) >= after && p.Surplus >= minSurplus {
 		p.Phase = Lasting
 		p.Lasting = cmp.Or(p.Lasting, now)
 	}

@@ -26,6 +26,8 @@ type Record struct {
 	Explained  time.Time      `json:",omitzero"`  // the last time that Item was the effect of another finding
 	CauseNeeds []finding.Need `json:",omitempty"` // to read that finding
 
+	CauseSubject finding.Subject `json:",omitzero"` // the subject of that finding
+
 	Repaired        bool `json:",omitempty"` // its cause is gone, while the proxies still count its failed calls
 	EndedByElection bool `json:",omitempty"` // it is resolved, and only an earlier leader has found it
 
@@ -36,6 +38,15 @@ type Record struct {
 }
 
 func (r *Record) isResolved() bool { return !r.Item.Resolved.IsZero() }
+
+// RecentCause returns the subject of the finding whose effect a record is, or was a moment ago: callers report their failed calls for a
+// minute longer than the service that has caused them. It is zero if there is none.
+func (r *Record) RecentCause(now time.Time) finding.Subject {
+	if now.Sub(r.Explained) >= changeTime {
+		return finding.Subject{}
+	}
+	return r.CauseSubject
+}
 
 // match returns the state with the timers and the records that the findings of a round lead to.
 func (s *State) match(round *Round) State {
@@ -147,6 +158,7 @@ func (s *State) linkEffects(round *Round) {
 			if effect := ofRound[group.Effects[n].ID()]; effect != nil {
 				effect.Explained = round.Now
 				effect.CauseNeeds = needs
+				effect.CauseSubject = group.Cause.Subject
 			}
 		}
 	}

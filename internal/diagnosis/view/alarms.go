@@ -31,17 +31,30 @@ func (v *View) lastRound() (groups []finding.Problem, records map[finding.ID]tra
 	return finding.Group(all), records
 }
 
-// Counts returns the number of listed findings of all partitions that follow from no other one, by code and severity.
-func (v *View) Counts() map[finding.Code]map[finding.Severity]int {
-	counts := map[finding.Code]map[finding.Severity]int{}
-	groups, _ := v.lastRound()
-	for _, g := range groups {
-		if counts[g.Cause.Code] == nil {
-			counts[g.Cause.Code] = map[finding.Severity]int{}
-		}
-		counts[g.Cause.Code][g.Cause.Severity]++
+// Counts is a number of findings by code and severity.
+type Counts map[finding.Code]map[finding.Severity]int
+
+func (c Counts) add(f *finding.Finding) {
+	if c[f.Code] == nil {
+		c[f.Code] = map[finding.Severity]int{}
 	}
-	return counts
+	c[f.Code][f.Severity]++
+}
+
+// Counts returns the listed findings of all partitions that follow from no other one. muted is the part of them that is silenced, or has
+// not lasted for its declared time.
+func (v *View) Counts() (all, muted Counts) {
+	all, muted = Counts{}, Counts{}
+	groups, records := v.lastRound()
+	for _, g := range groups {
+		all.add(&g.Cause)
+		cause := records[g.Cause.ID()]
+		waits := g.Cause.AlarmAfter > 0 && len(v.lastingProblems(&g, records)) == 0
+		if waits || v.silenceOf(&cause) != nil {
+			muted.add(&g.Cause)
+		}
+	}
+	return all, muted
 }
 
 // alarm is a listed error that is part of a lasting problem, or its cause.
@@ -77,6 +90,9 @@ func (v *View) alarms() []*alarm {
 	for rank, group := range groups {
 		cause := records[group.Cause.ID()]
 		subject := cause.Subject()
+		if v.silenceOf(&cause) != nil {
+			continue
+		}
 		for _, key := range v.lastingProblems(&group, records) {
 			if described[key] {
 				continue
@@ -84,6 +100,9 @@ func (v *View) alarms() []*alarm {
 			described[key] = true
 
 			began := v.State.Problems[key].Lasting
+			if ended := v.Silences[cause.Item.Service().Folded()]; ended != nil && ended.Expires.After(began) {
+				began = ended.Expires
+			}
 			if a := bySubject[subject]; a == nil {
 				bySubject[subject] = &alarm{Error: v.lastingError(group.Summary(), subject), began: began, rank: rank}
 			} else if began.Before(a.began) {
@@ -98,16 +117,24 @@ func (v *View) alarms() []*alarm {
 func (v *View) lastingProblems(group *finding.Problem, records map[finding.ID]tracker.Record) (keys []string) {
 	for _, f := range slices.Concat([]finding.Finding{group.Cause}, group.Effects) {
 		r := records[f.ID()]
-		isRecord := func(last tracker.Record) bool { return last.Key == r.Key }
-		for _, key := range r.ProblemKeys() {
-			p := v.State.Problems[key]
-			if p.Phase == tracker.Lasting && (r.IsActiveError(v.Now) || slices.ContainsFunc(p.Errors, isRecord)) {
-				keys = append(keys, key)
-			}
+		keys = append(keys, v.alarmKeys(&r)...)
+	}
+	return keys
+}
+
+// alarmKeys returns the keys of the lasting problems that have the error of a record, unless it is silenced.
+func (v *View) alarmKeys(r *tracker.Record) (keys []string) {
+	isRecord := func(last tracker.Record) bool { return last.Key == r.Key }
+	for _, key := range r.ProblemKeys() {
+		p := v.State.Problems[key]
+		if p.Phase == tracker.Lasting && (r.IsActiveError(v.Now) || slices.ContainsFunc(p.Errors, isRecord)) && v.silenceOf(r) == nil {
+			keys = append(keys, key)
 		}
 	}
 	return keys
 }
+
+func (v *View) raisesAlarm(r *tracker.Record) bool { return len(v.alarmKeys(r)) > 0 }
 
 func (v *View) lastingError(f finding.Finding, subject string) lasting.Error {
 	if !v.ReadsCatalog {

@@ -14,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
+	"github.com/lictor/lictor/internal/model/silence"
 )
 
 // View is the problems at one time, as one reader may see them.
@@ -24,6 +25,11 @@ type View struct {
 	// ReadsCatalog is set if the reader may read all services and nodes. The leader's details about calls may name any of them.
 	ReadsCatalog bool
 	Changes      *servicehistory.History // may be nil
+
+	// Silences has the silences by service, with those that have just expired.
+	Silences map[configentry.Service]*silence.Silence
+	// routes has the routers, splitters and resolvers that send calls to a service, by that service in lower case.
+	routes map[configentry.Service][]*configentry.Entry
 }
 
 // Unrestricted returns the view for the leader's own gauges.
@@ -50,7 +56,13 @@ func (v *View) Allowed(needs ...finding.Need) bool {
 func (v *View) Current(found tracker.Findings) tracker.Findings {
 	current := tracker.Findings{}
 	for _, r := range v.listed(v.State.Lookup(found, v.Now)) {
-		current[r.List] = append(current[r.List], v.WithChanges(r.Item))
+		f := v.WithChanges(r.Item)
+		f.RoutedFrom = v.routedFrom(&f)
+		f.Alarm = v.raisesAlarm(&r)
+		if s := v.silenceOf(&r); s != nil {
+			f.Silence = s.ShownTo(v.Reader.Caller)
+		}
+		current[r.List] = append(current[r.List], f)
 	}
 	return current
 }
@@ -153,6 +165,7 @@ func (v *View) recorded(r *tracker.Record) finding.Finding {
 		f.Command = ""
 		f.Instances = nil
 		f.Effects = nil
+		f.Rule = ""
 	}
 	return f
 }

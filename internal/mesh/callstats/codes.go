@@ -150,8 +150,9 @@ func (c Codes) GRPCErrors() (sum uint64) {
 // NotFound returns the number of responses with the status 404.
 func (c Codes) NotFound() uint64 { return uint64(c[http404]) }
 
-// Redirects returns the number of responses with a status 3xx other than 304. Proxies of 0.5.0 and earlier do not count them.
-func (t *Traffic) Redirects() uint64 { return uint64(t.Codes[httpRedirect]) }
+// Redirects returns the number of responses with a status 3xx other than 304, unless they are declared. Proxies of 0.5.0 and earlier do
+// not count them.
+func (t *Traffic) Redirects() uint64 { return uint64(t.Undeclared()[httpRedirect]) }
 
 // Confirmed returns the number of successes that are known not to be redirects. Only the inbound traffic in a Status has it. It is 0 if
 // the proxy, or an agent on the way, is of a release that does not count redirects.
@@ -227,6 +228,9 @@ func (t *Traffic) ResolveRejections(rejected map[Cause]uint64) {
 		}
 		own := app401 + code - http401 // Both ranges have the same order.
 		t.Codes[own] += t.Codes[code] - uint32(n)
-		t.Codes[code], t.Errors = uint32(n), t.Errors+n
+		t.Codes[code] = uint32(n)
+		if !t.Declared.Failed.Has(code) { // Those are in Errors already.
+			t.Errors += n
+		}
 	}
 }

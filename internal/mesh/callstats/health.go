@@ -19,9 +19,9 @@ func (h Health) Worse(other Health) Health {
 	return order[max(0, slices.Index(order, h), slices.Index(order, other))]
 }
 
-// Rejected returns the number of the application's client errors, such as 404.
+// Rejected returns the number of the application's client errors, such as 404, without the declared ones.
 func (t *Traffic) Rejected() (n uint64) {
-	for _, code := range t.Codes.ClientErrors() {
+	for _, code := range t.Undeclared().ClientErrors() {
 		n += uint64(code.Count)
 	}
 	return n

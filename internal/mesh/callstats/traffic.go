@@ -19,6 +19,10 @@ type Traffic struct {
 
 	// Replaced is the part of Errors that a server has added: client errors and redirects in place of the usual successes.
 	Replaced uint64 `json:"-"`
+	// Learned is the part of Errors that counts only because it is unusual. It includes Replaced.
+	Learned uint64 `json:"-"`
+	// Declared is set once a server has applied a service-alarm entry to Errors. Codes stays as the proxies have counted.
+	Declared Declared `json:"-"`
 }
 
 // Latencies counts requests by latency. LatencyBounds has the upper bounds in milliseconds; the last element counts the
@@ -64,6 +68,9 @@ func (t *Traffic) Add(o *Traffic) {
 	t.Waiting += o.Waiting
 	t.Slow += o.Slow
 	t.Replaced += o.Replaced
+	t.Learned += o.Learned
+	t.Declared.Expected |= o.Declared.Expected
+	t.Declared.Failed |= o.Declared.Failed
 	for i, n := range o.Codes {
 		t.Codes[i] += n
 	}

@@ -26,8 +26,7 @@ const (
 		`max_headers_count in proxy-defaults. Otherwise call it without TLS, or set Protocol = "tcp" for it if it does not use HTTP`
 	protocolRemedy = "if responses have large or many headers, raise max_response_headers_kb or max_headers_count in proxy-defaults. " +
 		"Otherwise check the service's port and the Protocol in its service-defaults. The application must accept plaintext, not TLS"
-	clientErrorsRemedy = "for 401 or 403 check whether a credential has expired or was rotated, for 404 whether a path has changed, " +
-		"and for a redirect where it leads. The command lictor doctor {service} lists the statuses and the failing requests"
+	clientErrorsRemedy = "check {usual_cause}. The command lictor doctor {service} lists the statuses and the failing requests"
 
 	mayBeSlow  = "The responses may only be slow, as those of long polls are"
 	unlessSlow = "unless responses usually take that long, "
@@ -151,6 +150,13 @@ var (
 		Explains: atTask(ProxyHangs, ProxyUnhealthy, ProxyDisconnected, ApplicationPortClosed),
 	})
 )
+
+// DeclaredFailures is the error for calls that would otherwise be no problem, or a warning.
+var DeclaredFailures = defineCalls(Definition{
+	Code: "declared-failures", Cause: "declared", Symptom: true, Headline: "Calls{from} to {service} {failure}",
+	What:   "Calls{from} to {service} {failure}. By its service-alarm, too many have failed: {figures}",
+	Remedy: clientErrorsRemedy, Plural: "Too many calls from several services to {service} fail",
+})
 
 // CallerStarved is inferred from the calls, since no proxy reports its CPU time.
 var CallerStarved = defineCalls(Definition{

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/shellquote"
 	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/silence"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -109,6 +110,13 @@ type Finding struct {
 	Family  string   `json:",omitempty"` // of the task definition, for a problem of tasks that only ECS reports
 	Changes []Change `json:",omitempty"` // the last changes of the service and its callers, the most relevant first
 
+	Rule    string           `json:",omitempty"` // for an error about calls: when it raises an alarm, and how to change that
+	Alarm   bool             `json:",omitempty"` // the problem has lasted, and raises an alarm
+	Silence *silence.Silence `json:",omitempty"` // that of the service, or of its cause, which keeps it from raising an alarm
+
+	TasksOf    []configentry.Service `json:",omitempty"` // the services with tasks of `Family`, or else the one with its name
+	RoutedFrom []configentry.Service `json:",omitempty"` // other services whose routes send calls to the subject, or to that of an effect
+
 	Effects     []Effect `json:",omitempty"` // the first findings that follow from this one, and are not listed by themselves
 	MoreEffects int      `json:",omitempty"` // the number of further ones
 
@@ -117,6 +125,8 @@ type Finding struct {
 	Key   string        `json:"-"` // distinguishes the findings with the same code, subject and source
 	Delay time.Duration `json:"-"` // how long the problem has to last before it is reported
 
+	// AlarmAfter is how long an error has to last until it raises an alarm, if that is declared.
+	AlarmAfter time.Duration `json:"-"`
 	// FailedOutside is the number of failed calls in the last minute, if only a load balancer or a gateway has made them.
 	FailedOutside uint64 `json:"-"`
 

@@ -62,6 +62,8 @@ func (p *Problem) add(effect *Finding) {
 	if effect.Blocks && effect.Subject == p.Cause.Subject && effect.Source == p.Cause.Source {
 		p.Cause.Blocks = true
 	}
+	p.Cause.Alarm = p.Cause.Silence == nil && (p.Cause.Alarm || effect.Alarm)
+	p.Cause.Rule = cmp.Or(p.Cause.Rule, effect.Rule)
 }
 
 // withOutline returns the cause with what CompareUrgency needs of Summary.

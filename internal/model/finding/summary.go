@@ -48,6 +48,11 @@ func (p *Problem) Summary() Finding {
 		e := &p.Effects[n]
 		f.Effects = append(append(f.Effects, e.outline()), e.Effects...)
 		f.MoreEffects += e.MoreEffects
+		for _, from := range e.RoutedFrom {
+			if !slices.Contains(f.RoutedFrom, from) {
+				f.RoutedFrom = append(slices.Clip(f.RoutedFrom), from)
+			}
+		}
 		if len(f.Changes) == 0 {
 			f.Changes = p.changesOf(e)
 		}

@@ -7,12 +7,14 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/lasting"
 )
 
@@ -55,6 +57,7 @@ func (a *agent) printStatus(ctx context.Context, interval time.Duration, complet
 			var report lasting.Report
 			err := a.get(ctx, "/v1/operator/lasting-errors", "", &report)
 			headlines = errorLog.add(&line, report, err, time.Now())
+			line.FailedCallsPercent = failedPercent(a.readCalls(ctx), report.Exempt)
 		}
 		if ctx.Err() != nil {
 			return
@@ -87,22 +90,49 @@ func (a *agent) status(ctx context.Context, refused *float64) (line status, lead
 		return line, false
 	}
 	line.HasLeader, line.HealthyServers = 1, new(healthyVoters(health))
-	if !a.isLeader(health) {
-		return line, false
-	}
+	return line, a.isLeader(health)
+}
+
+// serviceCalls are the calls to a service in the last minute.
+type serviceCalls struct {
+	configentry.Service
+	Requests, Connections, Errors float64
+}
+
+// readCalls returns the calls in the partitions that can be read.
+func (a *agent) readCalls(ctx context.Context) (all []serviceCalls) {
+	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
+	defer cancel()
 	var partitions []struct{ Name string }
 	_ = a.get(ctx, "/v1/partitions", "", &partitions) // without them the value is left out
-	var calls, failed float64
 	for _, p := range partitions {
-		var traffic struct{ Requests, Connections, Errors float64 }
-		if a.get(ctx, "/v1/connect/traffic", p.Name, &traffic) == nil {
-			calls, failed = calls+traffic.Requests+traffic.Connections, failed+traffic.Errors
+		var traffic struct{ Services []serviceCalls }
+		decode := func(body io.Reader) error { return json.NewDecoder(body).Decode(&traffic) }
+		if a.read(ctx, "/v1/connect/traffic?services&partition="+url.QueryEscape(p.Name), decode) == nil {
+			all = append(all, traffic.Services...)
 		}
 	}
-	if calls >= minCalls {
-		line.FailedCallsPercent = new(100 * failed / calls)
+	return all
+}
+
+// failedPercent returns the share of failed calls, or nil for few calls. Those of a silenced service, or of one with its own limit, count
+// as successes: leaving them out would raise the share of the others.
+func failedPercent(all []serviceCalls, exempt []lasting.Exemption) *float64 {
+	skipped := map[configentry.Service]bool{}
+	for _, e := range exempt {
+		skipped[e.Service] = e.Reason != lasting.Expected
 	}
-	return line, true
+	var calls, failed float64
+	for _, s := range all {
+		calls += s.Requests + s.Connections
+		if !skipped[s.Folded()] {
+			failed += s.Errors
+		}
+	}
+	if calls < minCalls {
+		return nil
+	}
+	return new(100 * failed / calls)
 }
 
 // certificateDays returns the days until this server's certificate, its CA or the mesh's active root expires.
@@ -132,21 +162,30 @@ type totals struct {
 	withdrawnRevisions float64 // current findings
 }
 
-func (a *agent) metricTotals(ctx context.Context) (totals, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, localAPI+"/v1/agent/metrics?format=prometheus", nil)
+func (a *agent) metricTotals(ctx context.Context) (all totals, err error) {
+	err = a.read(ctx, "/v1/agent/metrics?format=prometheus", func(body io.Reader) (err error) {
+		all, err = sumMetrics(body)
+		return err
+	})
+	return all, err
+}
+
+// read is get for a path with a query, which the client cannot send.
+func (a *agent) read(ctx context.Context, target string, parse func(body io.Reader) error) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, localAPI+target, nil)
 	if err != nil {
-		return totals{}, err
+		return err
 	}
 	req.Header = a.client.Headers()
 	res, err := http.DefaultClient.Do(req)
 	if err != nil {
-		return totals{}, err
+		return err
 	}
 	defer res.Body.Close()
 	if res.StatusCode != http.StatusOK {
-		return totals{}, errors.New(res.Status)
+		return errors.New(res.Status)
 	}
-	return sumMetrics(res.Body)
+	return parse(res.Body)
 }
 
 func sumMetrics(metrics io.Reader) (all totals, err error) {

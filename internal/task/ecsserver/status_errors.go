@@ -15,6 +15,7 @@ type headline struct {
 	Subject       string
 	Since         time.Time
 	What          string
+	Rule          string `json:",omitempty"`
 }
 
 // relapseTime is how long the status line keeps the count of errors that have ended. One that returns within that time lasts again at once,
@@ -55,7 +56,7 @@ func (l *lastingErrorLog) add(line *status, report lasting.Report, err error, no
 	line.AnotherError = new(report.Another)
 	for _, e := range report.Errors {
 		since := e.Since.UTC().Truncate(time.Second)
-		headlines = append(headlines, headline{ErrorHeadline: e.Headline, Code: e.Code, Subject: e.Subject, Since: since, What: e.What})
+		headlines = append(headlines, headline{ErrorHeadline: e.Headline, Code: e.Code, Subject: e.Subject, Since: since, What: e.What, Rule: e.Rule})
 	}
 	return headlines
 }

@@ -19,6 +19,7 @@ func pages() []frame.Page {
 		{Path: "services", Title: "Services", Group: "Mesh", Show: showServices, Shared: true},
 		{Path: "service", Title: "Service", Parent: "services", Show: showService, Shared: true},
 		{Path: "instance", Title: "Instance", Parent: "services", Show: showInstance, Shared: true},
+		{Path: "silence", Title: "Silence", Parent: "services", Show: showSilence, Do: changeSilence},
 		{Path: "search", Title: "Search", Show: showSearch},
 		{Path: "service-names", Title: "Names of services", Show: showServiceNames},
 	}

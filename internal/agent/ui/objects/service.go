@@ -15,6 +15,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/ui/traffic"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/silence"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -71,9 +72,11 @@ type servicePage struct {
 	Traffic    *traffic.History // of the calls to the service
 	Past       *ChangeHistory
 	Problems   []string // errors of reads
+	Silence    *silence.Silence
 
-	r       *frame.Request
-	healthy map[string]int // instances by revision
+	r        *frame.Request
+	overview traffic.Problems
+	healthy  map[string]int // instances by revision
 }
 
 func showService(r *frame.Request) (any, error) {
@@ -155,6 +158,8 @@ func (p *servicePage) readCalls() (err error) {
 	var reads sync.WaitGroup
 	reads.Go(func() { p.Details, err = readDetails(p.r, p.Name) })
 	reads.Go(func() { p.Requests = traffic.ReadRequests(p.r, service) })
+	reads.Go(func() { p.overview, _ = traffic.ReadProblems(p.r) }) // Without a leader, the page has only the findings about calls.
+	reads.Go(func() { p.Silence, _ = readSilence(p.r, p.Name) })   // Servers up to 0.6.0 have none.
 	all, figuresErr := traffic.ReadFigures(p.r)
 	reads.Wait()
 	p.Figures = all[p.key()]
@@ -166,7 +171,16 @@ func (p servicePage) key() configentry.Service {
 }
 
 // Findings returns the problems of this service, without those of the services that it calls.
-func (p servicePage) Findings() traffic.Findings { return p.Details.Problems.About(p.key()) }
+func (p servicePage) Findings() traffic.Findings {
+	return p.overview.Complete(p.Details.Problems.About(p.key()), p.key())
+}
+
+// AllFindings returns one finding for each problem of this service, or of the calls that it makes.
+func (p servicePage) AllFindings() traffic.Findings {
+	all := p.overview.Complete(p.Details.Problems, p.key())
+	all.AddPeriods(p.r)
+	return all.Folded()
+}
 
 // serviceRules returns ACL rules that suffice for the pages of a service and its instances.
 func serviceRules(name string) string {

@@ -70,10 +70,12 @@ func addCalls(r *frame.Request, all []*ServiceSummary) {
 	var reads sync.WaitGroup
 	var findings traffic.Findings
 	reads.Go(func() { findings, _ = traffic.ReadFindings(r) })
+	var problems traffic.Problems
+	reads.Go(func() { problems, _ = traffic.ReadProblems(r) })
 	figures, _ := traffic.ReadFigures(r)
 	modes, _ := traffic.ReadModes(r, r.Once())
 	reads.Wait()
-	AddFindings(all, findings)
+	AddFindings(all, findings, problems)
 	for _, s := range all {
 		key := traffic.Key(s.Partition, s.Namespace, s.Name)
 		s.Figures, s.Audit = figures[key], modes.Audits(key)

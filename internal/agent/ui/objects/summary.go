@@ -31,7 +31,7 @@ func (s *ServiceSummary) counts() map[string]int {
 	return map[string]int{api.HealthMaint: s.Maintenance, api.HealthCritical: s.Critical, api.HealthWarning: s.Warning, api.HealthPassing: s.Passing}
 }
 
-// Status returns the worst status of the instances and of the calls.
+// Status returns the worst status of the instances and of the findings.
 func (s *ServiceSummary) Status() string {
 	counts := s.counts()
 	for _, status := range statuses {
@@ -64,9 +64,10 @@ func SumHealth(all []*ServiceSummary) (instances, services Health) {
 }
 
 // AddFindings adds to each service the findings about it.
-func AddFindings(all []*ServiceSummary, findings traffic.Findings) {
+func AddFindings(all []*ServiceSummary, calls traffic.Findings, problems traffic.Problems) {
 	for _, s := range all {
-		s.Findings = findings.About(traffic.Key(s.Partition, s.Namespace, s.Name))
+		key := traffic.Key(s.Partition, s.Namespace, s.Name)
+		s.Findings = problems.Complete(calls.About(key), key)
 	}
 }
 

@@ -204,6 +204,7 @@ func showMap(r *frame.Request) (any, error) {
 	m := &mapPage{Group: r.Get("group"), Grouped: len(found.Groups) > 0, Silent: found.Silent, Find: strings.TrimSpace(r.Get("find")), boxes: map[string]*box{}}
 	m.findings, _ = traffic.ReadFindings(r) // the map works without them, as with servers of an earlier release
 	m.findings.AddPeriods(r)
+	problems, _ := traffic.ReadProblems(r)
 	if r.Get("removed") == "" {
 		m.Removed = m.dropRemoved(r, &found)
 	}
@@ -230,7 +231,7 @@ func showMap(r *frame.Request) (any, error) {
 		if b := m.boxes[serviceID(found.Services[i].Service)]; b != nil {
 			b.setHealth(found.Services[i].InstanceCounts)
 			b.Audit = found.Services[i].Audit
-			b.addFindings(m.findings.About(found.Services[i].Service))
+			b.addFindings(problems.Complete(m.findings.About(found.Services[i].Service), found.Services[i].Service))
 		}
 	}
 	var onMap traffic.Findings

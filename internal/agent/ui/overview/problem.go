@@ -10,6 +10,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/ui/frame"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/finding"
+	"github.com/lictor/lictor/internal/model/lasting"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -71,6 +72,9 @@ func (f *findingView) Status() string {
 	return "critical"
 }
 
+// AlarmRule returns by which rule the finding raises an alarm.
+func (f *findingView) AlarmRule() string { return lasting.RuleOf(&f.Finding) }
+
 // problems is all problems of one kind.
 type problems struct {
 	Kind, Title     string
@@ -84,14 +88,6 @@ type problems struct {
 // Heading returns the title of the kind. Servers of an earlier release send none.
 func (c *problems) Heading() string { return cmp.Or(c.Title, "Problems with "+c.Kind) }
 
-// Status returns the worst status of the items.
-func (c *problems) Status() string {
-	if slices.ContainsFunc(c.Items, func(f *findingView) bool { return f.Status() == "critical" }) {
-		return "critical"
-	}
-	return "warning"
-}
-
 // ofCluster reports whether the problems are the same in every partition.
 func (c *problems) ofCluster() bool {
 	return c.Cluster || c.Title == "" && slices.Contains([]string{"servers", "recoveries", "certificates", "versions"}, c.Kind)
@@ -102,23 +98,14 @@ func (c *problems) compare(other *problems) int {
 	return finding.CompareUrgency(c.Items[0].Finding, other.Items[0].Finding)
 }
 
-// visibleItems is the number of items of a kind that are visible before the user opens the rest.
-const visibleItems = 5
-
-// First returns the visible items.
-func (c *problems) First() []*findingView { return c.Items[:min(visibleItems, len(c.Items))] }
-
-// Rest returns the remaining items in the response.
-func (c *problems) Rest() []*findingView { return c.Items[min(visibleItems, len(c.Items)):] }
-
-// Omitted returns the number of items that are not in the response.
-func (c *problems) Omitted() int { return c.Count - len(c.Items) }
-
 // linkTo returns the page with details about an item, in the namespace of the item.
 func linkTo(r *frame.Request, i *findingView) string {
 	in := []any{"ns", i.Namespace, "partition", i.Partition}
 	if i.Cause == string(callstats.NoService) && i.Source.Name != "" { // the called service has no page
 		return r.Link("service", "name", i.Source.Name, "ns", i.Source.Namespace, "partition", i.Source.Partition)
+	}
+	if len(i.TasksOf) > 0 {
+		return r.Link("service", "name", i.TasksOf[0].Name, "ns", i.TasksOf[0].Namespace, "partition", i.TasksOf[0].Partition)
 	}
 	switch i.About {
 	case finding.AboutLogin:

@@ -14,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/ui/objects"
 	"github.com/lictor/lictor/internal/agent/ui/traffic"
 	"github.com/lictor/lictor/internal/model/reason"
+	"github.com/lictor/lictor/internal/model/silence"
 )
 
 // startPage is the data of start.html. Each part has its own error, so that the page also works without a leader.
@@ -40,6 +41,9 @@ type startPage struct {
 	Recovering bool           // problems with calls have ended, and are still in the figures of the last minute
 	Others     []otherPartition
 	NoProblems string // reason why Problems are missing
+	Silences   []*silence.Silence
+
+	rows []*problemRow
 }
 
 // servers is the state of the servers.
@@ -240,6 +244,7 @@ func showStart(r *frame.Request) (any, error) {
 			return err
 		},
 		func() error { p.Audited = readAudited(r); return nil },
+		func() (err error) { p.Silences, err = objects.ReadSilences(r, "*"); return err },
 		func() error { p.Fault = readFault(r); return nil },
 		func() error { p.Others = findOthers(r); return nil },
 	}
@@ -254,7 +259,7 @@ func showStart(r *frame.Request) (any, error) {
 			return nil, err
 		}
 	}
-	objects.AddFindings(p.Services.all, findings)
+	objects.AddFindings(p.Services.all, findings, p.allProblems())
 	p.Services.Instances, p.Services.Services = objects.SumHealth(p.Services.all)
 	p.Measured = measure(p.Services.all, p.Requests.Services)
 	if len(p.Requests.Silent) == 0 {
@@ -263,6 +268,8 @@ func showStart(r *frame.Request) (any, error) {
 	if p.NoProblems != "" {
 		p.addStaleProblems(r, findings)
 	}
+	p.rows = newRows(p.Problems, p.Requests.Services)
+	addPaths(r, p.rows)
 	switch {
 	case len(p.Requests.Silent) > 0:
 		p.addUnknown(&problems{Title: "Calls between services", Unknown: "some agents have not reported their calls in time"})
@@ -298,6 +305,15 @@ func (p *startPage) Status() string {
 		}
 	}
 	return status
+}
+
+func (p *startPage) allProblems() (all traffic.Problems) {
+	for _, kind := range p.Problems {
+		for _, item := range kind.Items {
+			all = append(all, item.Finding)
+		}
+	}
+	return all
 }
 
 func (p *startPage) addUnknown(c *problems) {

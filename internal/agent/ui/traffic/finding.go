@@ -11,9 +11,10 @@ import (
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
+	"github.com/lictor/lictor/internal/model/lasting"
 )
 
-// Finding is a cause of failing calls, as returned by /v1/connect/problems.
+// Finding is a cause of failing calls, as returned by /v1/connect/problems, or another problem of a service.
 type Finding struct {
 	finding.CallProblem
 	Period string `json:"-"` // since when it exists; see AddPeriods
@@ -48,7 +49,19 @@ type Findings []*Finding
 // ReadFindings returns the findings of the page's partition, also those that follow from others, since each marks a service or a call.
 func ReadFindings(r *frame.Request) (all Findings, err error) {
 	_, err = r.Client.Raw().Query("/v1/connect/problems", &all, frame.WithQuery(r.Once(), url.Values{"effects": {""}}))
-	return slices.Concat(all.where(func(f *Finding) bool { return !f.Warning }), all.where(func(f *Finding) bool { return f.Warning })), err
+	return all.errorsFirst(), err
+}
+
+func (all Findings) errorsFirst() Findings {
+	return slices.Concat(all.where(func(f *Finding) bool { return !f.Warning }), all.where(func(f *Finding) bool { return f.Warning }))
+}
+
+// AlarmRule returns by which rule the finding raises an alarm, or "" for a warning.
+func (f *Finding) AlarmRule() string {
+	if f.Warning {
+		return ""
+	}
+	return lasting.RuleOf(&f.Finding)
 }
 
 // AddPeriods adds since when the leader knows each finding. Servers up to 0.5.0 do not send that.
@@ -125,6 +138,10 @@ func (all Findings) Summary() string {
 		return ""
 	case len(all.where(func(f *Finding) bool { return f.Cause != string(callstats.Denied) })) == 0:
 		return "denies calls"
+	case !IsAboutCalls(&all[0].Finding) && all[0].Warning:
+		return "has a warning"
+	case !IsAboutCalls(&all[0].Finding):
+		return "has an error"
 	case all.Status() == api.HealthWarning:
 		return "degraded"
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/cluster/statecheck"
 	"github.com/lictor/lictor/internal/diagnosis/clusterdiag"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/diagnosis/servicehistory"
 	"github.com/lictor/lictor/internal/diagnosis/tracker"
 	"github.com/lictor/lictor/internal/diagnosis/view"
@@ -76,6 +77,8 @@ type API struct {
 	Findings func(ctx context.Context, caller acl.Caller, tx *state.Tx, partition string) ([]finding.Finding, error) // about calls
 
 	Succeeding func(context.Context) map[configentry.Service]bool // services with a successful call in the last minute
+
+	Declarations func(*state.Tx) (judge.Declarations, error) // the service-alarm entries; may be nil
 
 	ProbeServers func(context.Context) []clusterdiag.ServerState // contacts every Raft peer; works on any server
 
@@ -163,7 +166,7 @@ func (a *API) Attention(ctx context.Context, caller acl.Caller, partition string
 			c.Items = c.Items[:min(c.Count, maxItems)]
 		}
 		index, err := tx.WatchTables(ws, state.TableChecks, state.TableInstances, state.TableConfigEntries, state.TableCARoots,
-			state.TablePeerings, state.TableNamespaces, state.TablePartitions)
+			state.TablePeerings, state.TableNamespaces, state.TablePartitions, state.TableSilences)
 		// Tokens are not watched: each login and renewal of a task would compute the findings again.
 		return max(index, tx.LastIndex(state.TableTokens)), err
 	})

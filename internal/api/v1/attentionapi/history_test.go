@@ -312,7 +312,7 @@ func TestHistory_FromEarlierRelease(t *testing.T) {
 	if _, resolved := l.read(l.Caller(tenancy.Default, `operator = "read"`)); len(resolved) > 0 {
 		t.Errorf("a token without service:read gets %+v, want nothing", resolved)
 	}
-	if got := l.watcher.API.History.Counts(); len(got) != 1 || got[finding.InstanceUnhealthy][finding.Error] != 1 {
+	if got := l.watcher.API.Gauges().Findings; len(got) != 1 || got[finding.InstanceUnhealthy][finding.Error] != 1 {
 		t.Errorf("Counts() = %v, want one unhealthy instance", got)
 	}
 }

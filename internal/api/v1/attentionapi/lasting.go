@@ -2,16 +2,19 @@ package attentionapi
 
 import (
 	"context"
-	"time"
+	"maps"
+	"slices"
 
 	"github.com/hashicorp/go-memdb"
 
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/diagnosis/view"
 	"github.com/lictor/lictor/internal/model/acl"
-	"github.com/lictor/lictor/internal/model/finding"
+	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/lasting"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -28,19 +31,78 @@ func (a *API) LastingErrors(ctx context.Context, caller acl.Caller) (lasting.Rep
 		if err := caller.Require(tenancy.Default, acl.OperatorRead, ""); err != nil {
 			return 0, err
 		}
-		report = a.viewOf(caller, tx).Alarms()
-		return 1, nil
+		v := a.viewOf(caller, tx)
+		report = v.Alarms()
+		exempt, err := a.exemptions(tx, v)
+		report.Exempt = exempt
+		return 1, err
 	})
 	return report, meta, err
 }
 
-// Lasting returns all lasting errors, for the metrics.
-func (h *History) Lasting(now time.Time) lasting.Report {
-	return view.Unrestricted(h.state(), now).Alarms()
+// exemptions returns the services that the reader may read, and for which the team has replaced the default rule.
+func (a *API) exemptions(tx *state.Tx, v *view.View) (all []lasting.Exemption, err error) {
+	var declared judge.Declarations
+	if a.Declarations != nil {
+		if declared, err = a.Declarations(tx); err != nil {
+			return nil, err
+		}
+	}
+	services, err := declaredServices(tx, declared)
+	reasons := map[configentry.Service]lasting.Reason{}
+	for _, service := range services {
+		switch d := declared.Of(service); {
+		case d.HasLimit(), d.For > 0:
+			reasons[service] = lasting.Limit
+		case d.ExcusesErrors():
+			reasons[service] = lasting.Expected
+		}
+	}
+	for _, service := range v.Silenced() {
+		reasons[service] = lasting.Silenced
+	}
+
+	for _, service := range slices.SortedFunc(maps.Keys(reasons), configentry.Service.Compare) {
+		if v.Reader.Caller.Allowed(service.Scope, acl.ServiceRead, service.Name) {
+			all = append(all, lasting.Exemption{Service: service, Reason: reasons[service]})
+		}
+	}
+	return all, err
 }
 
-// Counts returns the number of current problems of all partitions, by the code and severity of their causes.
-func (h *History) Counts() map[finding.Code]map[finding.Severity]int {
-	tracked := h.state()
-	return view.Unrestricted(tracked, tracked.Time).Counts()
+// declaredServices returns the services that some entries name, and for a wildcard the registered ones.
+func declaredServices(tx *state.Tx, declared judge.Declarations) (all []configentry.Service, err error) {
+	for entry := range declared {
+		if entry.Name != tenancy.Wildcard {
+			all = append(all, entry)
+			continue
+		}
+		names, err := tx.ServiceNames(nil, configentry.AlarmScope(entry.Scope, entry.Name))
+		if err != nil {
+			return nil, err
+		}
+		for _, n := range names {
+			if n.Kind == catalog.KindTypical {
+				all = append(all, configentry.Service{Name: n.Name, Scope: n.Scope}.Folded())
+			}
+		}
+	}
+	return all, nil
+}
+
+// Gauges is what the leader's metrics have.
+type Gauges struct {
+	lasting.Report
+	Findings, Muted view.Counts // see view.View.Counts
+}
+
+// Gauges returns the problems of all partitions.
+func (a *API) Gauges() Gauges {
+	tx := a.Store.Read()
+	v := view.Unrestricted(a.History.state(), a.Time())
+	addIntent(v, tx)
+	g := Gauges{Report: v.Alarms()}
+	g.Exempt, _ = a.exemptions(tx, v) // Without them, the alerts skip no service.
+	g.Findings, g.Muted = v.Counts()
+	return g
 }

@@ -140,7 +140,7 @@ func (l *leader) only(code finding.Code) finding.Finding {
 	if len(current) != 1 || current[0].Code != code {
 		l.t.Fatalf("Attention() = %q, want only %s", outline(current), code)
 	}
-	if counts := l.watcher.API.History.Counts(); len(counts) != 1 || counts[code][finding.Error] != 1 {
+	if counts := l.watcher.API.Gauges().Findings; len(counts) != 1 || counts[code][finding.Error] != 1 {
 		l.t.Errorf("Counts() = %v, want one error %s", counts, code)
 	}
 	return current[0]

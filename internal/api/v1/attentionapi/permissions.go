@@ -5,14 +5,35 @@ import (
 	"github.com/lictor/lictor/internal/diagnosis/servicehistory"
 	"github.com/lictor/lictor/internal/diagnosis/view"
 	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/silence"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
 // viewOf returns the problems as a caller may see them.
 func (a *API) viewOf(caller acl.Caller, tx *state.Tx) *view.View {
-	return &view.View{
+	v := &view.View{
 		State: a.History.state(), Now: a.Time(), Changes: a.Changes,
 		Reader: servicehistory.Reader{Caller: caller, ReadsEntry: a.CanRead}, ReadsCatalog: readsCatalog(caller, tx),
+	}
+	addIntent(v, tx)
+	return v
+}
+
+// addIntent gives a view the silences and the routes. A table that cannot be read silences nothing, and hides no finding.
+func addIntent(v *view.View, tx *state.Tx) {
+	v.Silences = map[configentry.Service]*silence.Silence{}
+	partitions, _ := tx.Partitions(nil)
+	for _, p := range partitions {
+		scope := tenancy.Scope{Partition: p.Name, Namespace: tenancy.Wildcard}
+		silences, _ := tx.Silences(nil, scope)
+		for _, s := range silences {
+			v.Silences[s.Of()] = s
+		}
+		for _, kind := range configentry.ChainKinds {
+			entries, _ := tx.ConfigEntries(nil, kind, scope)
+			v.AddRoutes(entries)
+		}
 	}
 }
 

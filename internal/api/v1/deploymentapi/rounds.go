@@ -98,11 +98,18 @@ func (a *API) updateStatuses(ctx context.Context, withAgents bool) error {
 	if a.Usual != nil {
 		usual = a.Usual()
 	}
+	var declared judge.Declarations
+	if a.Declarations != nil {
+		if declared, err = a.Declarations(tx); err != nil {
+			return err
+		}
+	}
 
 	a.term.mu.Lock()
 	defer a.term.mu.Unlock()
 	a.term.statuses = a.term.statuses.merge(received, a.Time())
 	a.term.usual = usual
+	a.term.declared = declared
 	return nil
 }
 

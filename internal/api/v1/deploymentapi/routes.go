@@ -10,6 +10,7 @@ import (
 	"github.com/lictor/lictor/internal/api/audit"
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/loadbalancer"
@@ -27,6 +28,8 @@ type API struct {
 
 	LoadBalancers *loadbalancer.Targets // may be nil
 	Usual         func() judge.Usual    // may be nil
+
+	Declarations func(*state.Tx) (judge.Declarations, error) // may be nil
 
 	term term
 }

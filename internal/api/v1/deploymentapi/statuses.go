@@ -125,6 +125,7 @@ func (t *term) tasksOf(members []member) []canary.Task {
 		usual := t.usual[m.proxy.service]
 		tasks[n] = canary.Task{
 			Instance: m.Instance, Inbound: calls.inbound, LoadBalancer: calls.loadBalancer, Usual: usual.UsualPolls, Vanished: usual.Vanished,
+			Expected: t.declared.Of(m.proxy.service).Expected,
 		}
 	}
 	return tasks

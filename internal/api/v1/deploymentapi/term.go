@@ -17,6 +17,7 @@ type term struct {
 	running  map[state.DeploymentKey]*progress
 	statuses statuses
 	usual    judge.Usual
+	declared judge.Declarations
 	problems map[clusterKey]problemReport
 }
 

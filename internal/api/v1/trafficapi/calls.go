@@ -27,7 +27,8 @@ type Calls struct {
 	Others    func(ctx context.Context) []callstats.AgentCounts // counters of the other servers and their client agents
 	Members   func() []gossip.Member                            // all agents
 	Recorded  *callstats.Series                                 // traffic of the last hour
-	Usual     func() judge.Usual                                // may be nil
+	// Judge returns reports with the failures as they are declared or usual. It may be nil.
+	Judge func([]callstats.AgentCounts) []callstats.AgentCounts
 
 	// OtherRequests requests GET /internal/connect/requests from the other servers, and reports whether all have responded. It may be nil.
 	OtherRequests func(ctx context.Context, query url.Values) (reports []requeststats.Known, complete bool)
@@ -79,10 +80,10 @@ func (c *Calls) Local(ctx context.Context) []callstats.AgentCounts {
 // OfAgents returns the counters of each agent that responds in time, as the judge counts them.
 func (c *Calls) OfAgents(ctx context.Context) []callstats.AgentCounts {
 	reports := callstats.WithoutConfirmed(c.reported(ctx))
-	if c.Usual == nil {
+	if c.Judge == nil {
 		return reports
 	}
-	return c.Usual().Apply(reports)
+	return c.Judge(reports)
 }
 
 // reported returns the counters as the proxies have reported them. Only the history, which learns what is usual, reads these.

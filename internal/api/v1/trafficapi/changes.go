@@ -3,10 +3,12 @@ package trafficapi
 import (
 	"context"
 
+	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/diagnosis/calldiag"
 	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/diagnosis/servicehistory"
+	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
 )
@@ -32,6 +34,12 @@ func (a *API) RecordChanges(ctx context.Context) error {
 
 // Usual returns what RecordChanges has found to be usual for the calls to each service.
 func (a *API) Usual() judge.Usual { return a.Graph.Changes.Usual(a.Graph.Time()) }
+
+// Judge implements Calls.Judge.
+func (a *API) Judge(reports []callstats.AgentCounts) []callstats.AgentCounts {
+	declared, _ := configapi.Declarations(a.Graph.Store.Read()) // Without them, the default rule still finds an outage.
+	return declared.Apply(reports, a.Usual())
+}
 
 // readTasks returns the proxies of each service, or its instances if it has none.
 func readTasks(tx *state.Tx, statuses judge.Statuses) (map[configentry.Service][]servicehistory.Task, error) {

@@ -24,6 +24,7 @@ type factReader struct {
 	*calldiag.Facts
 	tx       *state.Tx
 	statuses judge.Statuses
+	declared judge.Declarations
 	history  *servicehistory.History // may be nil
 	err      error                   // the first error of the state
 }
@@ -38,6 +39,9 @@ func (e Graph) readFacts(tx *state.Tx, caller acl.Caller, responses []callstats.
 	r.ReadsEntry = configapi.Reads
 	r.Pairs, r.err = withoutSubsets(tx, mergeFigures(responses))
 	judge.AddStatuses(r.Pairs, r.statuses)
+	declared, err := configapi.Declarations(tx)
+	r.check(err)
+	r.declared = declared
 
 	for _, service := range more {
 		r.add(service)
@@ -94,6 +98,7 @@ func (r *factReader) add(name configentry.Service) *calldiag.Service {
 	}
 	s := &calldiag.Service{Reported: len(r.statuses[name]) > 0, LongPolls: judge.HasLongPolls(r.statuses[name])}
 	s.Baselines = r.history.Baselines(r.Now, name)
+	s.Declared = r.declared.Of(name)
 	r.Services[name] = s
 	if name.Peer != "" {
 		return s

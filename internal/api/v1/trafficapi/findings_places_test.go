@@ -31,7 +31,7 @@ func newFleet(t *testing.T) *fleet {
 	graph := trafficapi.Graph{Intentions: &configapi.Intentions{Backend: w.Backend}, Changes: &servicehistory.History{}}
 	f := &fleet{World: w, t: t, api: &trafficapi.API{Graph: graph, Calls: heard()}}
 	f.api.Calls.History.Now = graph.Time
-	f.api.Calls.Usual = f.api.Usual
+	f.api.Calls.Judge = f.api.Judge
 	writes := &historyapi.History{}
 	w.State.Observe(writes.Observe)
 	f.api.Writes = writes.Writes

@@ -61,8 +61,8 @@ func (e Graph) requestFacts(ctx context.Context, tx *state.Tx, caller acl.Caller
 	r.addProxies(service, called)
 
 	f := &requesttable.Facts{Now: e.Time(), Service: service, Reader: caller, MayReadPaths: mayReadPaths(caller, service)}
-	if known.Usual != nil {
-		polls := known.Usual()[service].UsualPolls
+	if e.Changes != nil {
+		polls := e.Changes.Usual(f.Now)[service].UsualPolls
 		f.LongPolls = polls.Mesh || polls.LoadBalancer || len(polls.Callers) > 0
 	}
 	f.Reports, f.Complete = known.requestsTo(ctx, service)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/api/v1/attentionapi"
+	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/lib/shellquote"
@@ -77,11 +78,29 @@ func (r *result) write(w io.Writer, label string, withDetail bool) {
 	for _, c := range r.Changes {
 		add("changes: ", c.String())
 	}
+	if len(r.RoutedFrom) > 0 {
+		add("routes of other services lead here: ", inspect.FirstItems(namesOf(r.RoutedFrom)))
+	}
 	add("→ ", r.Remedy)
+	switch {
+	case r.Silence != nil:
+		add("no alarm: ", r.Silence.Of().String()+" is "+r.Silence.String())
+	case r.Alarm:
+		add("ALARM, by the rule ", r.Rule)
+	case withDetail:
+		add("no alarm yet, by the rule ", r.Rule)
+	}
 	if withDetail {
 		add("AWS: ", r.Detail)
 	}
 	add("see ", r.Code.Reference())
+}
+
+func namesOf(services []configentry.Service) (names []string) {
+	for _, s := range services {
+		names = append(names, s.String())
+	}
+	return names
 }
 
 // writeServiceCommand names the command that shows the requests of a problem with calls, unless its service is the one that is shown.

@@ -12,6 +12,8 @@ import (
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/rules"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
+	"github.com/lictor/lictor/internal/model/lasting"
+	"github.com/lictor/lictor/internal/model/silence"
 )
 
 // output is what a run prints. Scripts know its fields.
@@ -47,6 +49,11 @@ type result struct {
 	Changes     []finding.Change    `json:",omitempty"`
 	Effects     []finding.Effect    `json:",omitempty"`
 	MoreEffects int                 `json:",omitempty"`
+
+	Rule       string                `json:",omitempty"`
+	Alarm      bool                  `json:",omitempty"`
+	Silence    *silence.Silence      `json:",omitempty"`
+	RoutedFrom []configentry.Service `json:",omitempty"`
 }
 
 var oneLine = strings.NewReplacer("\n", " ", "\r", " ", "\t", " ")
@@ -67,7 +74,18 @@ func newResult(r *rules.Result, now time.Time) result {
 		Check: string(r.Check), Code: f.Code, Severity: r.Level, What: oneLine.Replace(what), Remedy: oneLine.Replace(r.Remedy),
 		Detail: r.Detail, Headline: headline, Since: f.Since, CauseSince: f.CauseSince, Partition: r.Partition,
 		Subject: r.Subject, Source: f.Source, Origin: f.Origin, Changes: f.Changes, Effects: f.Effects, MoreEffects: f.MoreEffects,
+	}.withAlarm(f)
+}
+
+// withAlarm adds whether a finding of the servers raises an alarm, and by which rule.
+func (r result) withAlarm(f *finding.Finding) result {
+	r.Alarm = f.Alarm
+	r.Silence = f.Silence
+	r.RoutedFrom = f.RoutedFrom
+	if f.Alarm || f.Rule != "" {
+		r.Rule = lasting.RuleOf(f)
 	}
+	return r
 }
 
 func newOutput(f *facts.Facts, report *rules.Report) *output {
@@ -83,6 +101,9 @@ func newOutput(f *facts.Facts, report *rules.Report) *output {
 	}
 	for _, p := range report.Problems() {
 		problem := newResult(&p.Result, f.Now)
+		if reported := p.OfServers(); reported != nil {
+			problem = problem.withAlarm(reported)
+		}
 		problem.Changes = p.Changes
 		problem.Effects = p.Effects
 		problem.MoreEffects = p.More

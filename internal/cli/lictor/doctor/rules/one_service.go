@@ -9,6 +9,7 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/attentionapi"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/facts"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
+	"github.com/lictor/lictor/internal/diagnosis/view"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -113,10 +114,10 @@ func skipUnreadOfService(r report, s *facts.OneService) {
 	}
 }
 
-// concernsService reports whether a finding or one of its effects is about the service, its tasks, or calls that it makes.
+// concernsService reports whether a finding or one of its effects is one of the service, or is about calls that it makes.
 func concernsService(s *facts.OneService, item *finding.Finding) bool {
 	isService := func(other configentry.Service) bool { return other.Folded() == s.ID }
-	if slices.ContainsFunc(slices.Concat(servicesIn(item), item.Services), isService) || hasFamily(s, item.Family) {
+	if view.Concerns(item, s.ID) || slices.ContainsFunc(servicesIn(item), isService) || hasFamily(s, item.Family) {
 		return true
 	}
 	cause := finding.Effect{Code: item.Code, Subject: item.Subject, Source: item.Source, LoadBalancer: item.LoadBalancer}
@@ -139,6 +140,7 @@ func isNearService(s *facts.OneService, e finding.Effect) bool {
 }
 
 // hasFamily reports whether the service's tasks are of a family. Without any task, the family is the default name of its service.
+// Servers up to 0.6.0 do not send Finding.TasksOf.
 func hasFamily(s *facts.OneService, family string) bool {
 	instances := s.Instances.Value()
 	if len(instances) == 0 {

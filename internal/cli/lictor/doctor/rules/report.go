@@ -40,6 +40,14 @@ type Result struct {
 	repeat       *finding.Finding // the same from another origin, or nil. That of the servers has changes and effects
 }
 
+// OfServers returns the finding as the servers have reported it, or nil if only the doctor has found it.
+func (r *Result) OfServers() *finding.Finding {
+	if r.fromServers {
+		return &r.Finding
+	}
+	return r.repeat
+}
+
 // withCommand returns a remedy with its command, which may apply the remedy or only show details.
 func withCommand(remedy, command string) string {
 	if remedy == "" || command == "" {

@@ -4,19 +4,20 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/lictor/lictor/internal/api/v1/attentionapi"
 	"github.com/lictor/lictor/internal/lib/telemetry"
 	"github.com/lictor/lictor/internal/model/lasting"
 )
 
-func TestLastingGauges(t *testing.T) {
+func TestProblemGauges(t *testing.T) {
 	metrics := telemetry.New(telemetry.Config{})
-	var gauges lastingGauges
+	var gauges problemGauges
 	for _, want := range [][]string{{"a", "b"}, {"b", "c"}, nil} {
 		var current []lasting.Error
 		for _, headline := range want {
 			current = append(current, lasting.Error{Subject: "service api", Code: "app-errors", Headline: headline})
 		}
-		gauges.set(metrics, current)
+		gauges.set(metrics, &attentionapi.Gauges{Report: lasting.Report{Errors: current}})
 
 		var got []string
 		for _, g := range metrics.Summary().Gauges {

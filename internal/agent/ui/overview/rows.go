@@ -1,0 +1,132 @@
+package overview
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+
+	"github.com/lictor/lictor/internal/agent/ui/frame"
+	"github.com/lictor/lictor/internal/agent/ui/traffic"
+	"github.com/lictor/lictor/internal/diagnosis/requesttable"
+	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/mesh/requeststats"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/finding"
+)
+
+const (
+	// visibleRows is the number of problems that are visible before the user opens the rest. Only these get a failing path.
+	visibleRows = 12
+	// openRows is the number of problems up to which their details fit the first screen.
+	openRows = 2
+)
+
+// problemRow is a problem of any kind on the overview.
+type problemRow struct {
+	*findingView
+	Kind   string // its heading
+	Failed uint64 // calls in the last minute, at its service or at the one of its effects with the most
+	Path   *requesttable.FailingRequest
+	Open   bool
+
+	service configentry.Service // that has these calls
+}
+
+// newRows returns a row for each problem: alarms first, then errors before warnings, and then by size. Equal ones keep their order.
+func newRows(kinds []*problems, calls []callstats.ServiceTraffic) (rows []*problemRow) {
+	failed := map[configentry.Service]uint64{}
+	for i := range calls {
+		failed[calls[i].Folded()] = calls[i].Errors + calls[i].Waiting
+	}
+	for _, kind := range kinds {
+		for _, item := range kind.Items {
+			row := &problemRow{findingView: item, Kind: kind.Heading()}
+			for _, service := range calledServices(&item.Finding) {
+				if n := failed[service.Folded()]; row.service.Name == "" || n > row.Failed {
+					row.service = service
+					row.Failed = n
+				}
+			}
+			rows = append(rows, row)
+		}
+	}
+
+	slices.SortStableFunc(rows, func(a, b *problemRow) int { return cmp.Or(a.rank()-b.rank(), cmp.Compare(b.Failed, a.Failed)) })
+	for _, row := range rows {
+		row.Open = len(rows) <= openRows
+	}
+	return rows
+}
+
+// calledServices returns the services whose calls fail because of a problem.
+func calledServices(f *finding.Finding) (all []configentry.Service) {
+	if traffic.IsAboutCalls(f) {
+		all = f.Called()
+	}
+	for _, e := range f.Effects {
+		if e.About == finding.AboutService && e.Code.Definition().Group == "calls" {
+			all = append(slices.Clip(all), e.Service())
+		}
+	}
+	return all
+}
+
+func (row *problemRow) rank() int {
+	switch {
+	case row.Code.Definition().Precedes && row.Severity == finding.Error: // The remedies of the others may do harm while it lasts.
+		return 0
+	case row.Alarm:
+		return 1
+	case row.Severity == finding.Warning:
+		return 4
+	case row.Silence != nil:
+		return 3
+	}
+	return 2
+}
+
+// addPaths adds the main failing request to the visible rows. That of a problem's own service shows the cause better than an effect's.
+func addPaths(r *frame.Request, rows []*problemRow) {
+	var reads sync.WaitGroup
+	for _, row := range rows[:min(len(rows), visibleRows)] {
+		service := row.service
+		if row.About == finding.AboutService && traffic.IsAboutCalls(&row.Finding) {
+			service = row.Service()
+		}
+		if service.Name != "" && service.Peer == "" && row.Cause != string(callstats.Slow) {
+			reads.Go(func() { row.Path = mainFailure(traffic.ReadRequests(r, service).Failing, &row.Finding) })
+		}
+	}
+	reads.Wait()
+}
+
+// mainFailure returns the path with the most failures in the last minute that fit a finding, or nil. A scanner's 404s may outnumber
+// the errors.
+func mainFailure(all []requesttable.FailingRequest, f *finding.Finding) (main *requesttable.FailingRequest) {
+	for i := range all {
+		r := &all[i]
+		isClientError := r.Class == requeststats.ClientError
+		fits := f.Code == finding.DeclaredFailures || isClientError == slices.Contains(rejectionCauses, callstats.Cause(f.Cause))
+		if r.Path != "" && r.Recent > 0 && fits && (main == nil || r.Recent > main.Recent) {
+			main = r
+		}
+	}
+	return main
+}
+
+// rejectionCauses are those whose calls get a client error.
+var rejectionCauses = []callstats.Cause{callstats.ClientErrors, callstats.Denied, callstats.BadJWT, callstats.RateLimit, callstats.NoRoute}
+
+// FirstRows returns the visible problems.
+func (p *startPage) FirstRows() []*problemRow { return p.rows[:min(visibleRows, len(p.rows))] }
+
+// OtherRows returns the remaining problems in the response.
+func (p *startPage) OtherRows() []*problemRow { return p.rows[len(p.FirstRows()):] }
+
+// Omitted returns the number of problems that are not in the response.
+func (p *startPage) Omitted() (n int) {
+	for _, kind := range p.Problems {
+		n += kind.Count - len(kind.Items)
+	}
+	return n
+}
