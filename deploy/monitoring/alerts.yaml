@@ -149,17 +149,22 @@ groups:
             {{ $labels.subject }} in {{ $labels.job }}:
             {{- range printf "max by (code, headline) (max_over_time(consul_lasting_error{job=%q, subject=%q}[2m]))" $labels.job $labels.subject
             | query | sortByLabel "code" }} {{ .Labels.headline }} ({{ .Labels.code }}).{{ end }}
-          description: "lictor doctor and the web UI show the details. See docs/operate/runbooks.md#an-error-lasts"
+          description: >-
+            {{- range printf "max by (rule) (max_over_time(consul_lasting_error_rule{job=%q, subject=%q}[2m]))" $labels.job $labels.subject
+            | query | sortByLabel "rule" }}Rule {{ .Labels.rule }}. {{ end -}}
+            lictor doctor and the web UI show the details. See docs/operate/runbooks.md#an-error-lasts
+      - record: lictor:unmuted_findings
+        expr: consul_findings - (consul_muted_findings or 0 * consul_findings)
       - alert: LictorErrorFound
         # The findings of the overview and the doctor. Not critical, since a denied login or call of any client is an error.
-        expr: max by (job, code) (consul_findings{severity="error", code!~"revision-withdrawn.*"}) > 0
+        expr: max by (job, code) (lictor:unmuted_findings{severity="error", code!~"revision-withdrawn.*"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} has errors with the code {{ $labels.code }}"
           description: "lictor doctor and the web UI show the details. See docs/reference/findings.md#{{ $labels.code }}"
       - alert: LictorWarningFound
-        expr: max by (job, code) (consul_findings{severity="warning"}) > 0
+        expr: max by (job, code) (lictor:unmuted_findings{severity="warning"}) > 0
         for: 30m
         labels: {severity: info}
         annotations:
@@ -191,21 +196,30 @@ groups:
       - record: lictor:failed:5m
         # Envoy's own responses to gRPC are errors of both kinds.
         expr: lictor:abandoned:5m + (lictor:grpc_errors:5m > lictor:http_errors:5m or lictor:http_errors:5m)
-      - alert: LictorCallsFail
-        # The rule of the findings: docs/reference/thresholds.md.
+      - record: lictor:exempt_services
+        # The range bridges a change of the leader.
         expr: >-
-          (lictor:failed:5m >= 3) / (lictor:responses:5m + lictor:abandoned:5m) >= 0.05
-          or lictor:failed:5m / (lictor:responses:5m + lictor:abandoned:5m) >= 0.25
+          max by (consul_destination_service, reason)
+          (label_replace(max_over_time(consul_exempt_service[2m]), "consul_destination_service", "$1", "service", "(.+)"))
+      - alert: LictorCallsFail
+        # The default rule of the findings. LictorLastingError has the rule of an exempt service: docs/operate/alarms.md.
+        expr: >-
+          ((lictor:failed:5m >= 3) / (lictor:responses:5m + lictor:abandoned:5m) >= 0.05
+          or lictor:failed:5m / (lictor:responses:5m + lictor:abandoned:5m) >= 0.25)
+          unless on (consul_destination_service) lictor:exempt_services
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanizePercentage }} of the requests from {{ $labels.consul_source_service }} to {{ $labels.consul_destination_service }} fail"
+          description: "This is the default rule. A service-alarm entry or lictor silence changes it. See docs/operate/alarms.md"
       - alert: LictorNoHealthyInstance
         # A service without any instance was scaled to zero.
         expr: >-
           max by (consul_destination_service) (envoy_cluster_membership_healthy{consul_destination_service!=""}) == 0
           and max by (consul_destination_service) (envoy_cluster_membership_total{consul_destination_service!=""}) > 0
+          unless on (consul_destination_service) lictor:exempt_services{reason="silenced"}
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: "services call {{ $labels.consul_destination_service }}, whose instances are all unhealthy"
+          description: "For planned maintenance, run lictor silence. See docs/operate/alarms.md"

@@ -148,7 +148,9 @@ tests:
         eval_time: 1h
         exp_alerts:
           - exp_labels: {severity: warning, consul_source_service: web, consul_destination_service: api}
-            exp_annotations: {summary: 10% of the requests from web to api fail}
+            exp_annotations:
+              summary: 10% of the requests from web to api fail
+              description: This is the default rule. A service-alarm entry or lictor silence changes it. See docs/operate/alarms.md
       - alertname: LictorNoLeader
         eval_time: 30s # too early
         exp_alerts: []
@@ -225,6 +227,40 @@ tests:
           - exp_labels: {job: c, subject: entry "a", severity: critical}
             exp_annotations: {summary: 'entry "a" in c: a is invalid (entry-invalid).', description: *runbook}
       - {alertname: LictorLastingError, eval_time: 13m}
+  - name: silences and declarations
+    interval: 1m
+    input_series:
+      - {series: 'envoy_cluster_upstream_rq_total{consul_source_service="web", consul_destination_service="api"}', values: 0+600x60}
+      - {series: 'envoy_cluster_upstream_rq_xx{consul_source_service="web", consul_destination_service="api", envoy_response_code_class="5"}', values: 0+600x60}
+      - {series: 'envoy_cluster_upstream_rq_total{consul_source_service="web", consul_destination_service="db"}', values: 0+600x60}
+      - {series: 'envoy_cluster_upstream_rq_xx{consul_source_service="web", consul_destination_service="db", envoy_response_code_class="5"}', values: 0+600x60}
+      - {series: 'envoy_cluster_membership_healthy{consul_source_service="web", consul_destination_service="api"}', values: 0x60}
+      - {series: 'envoy_cluster_membership_total{consul_source_service="web", consul_destination_service="api"}', values: 2x60}
+      - {series: 'consul_exempt_service{job="c", instance="a", service="api", reason="silenced"}', values: 1x10 stale}
+      - {series: 'consul_exempt_service{job="c", instance="b", service="api", reason="silenced"}', values: _x12 1x18 stale}
+      - {series: 'consul_exempt_service{job="c", instance="b", service="db", reason="limit"}', values: 1x60}
+      - {series: 'consul_findings{job="c", instance="b", code="app-errors", severity="error"}', values: 1x60}
+      - {series: 'consul_muted_findings{job="c", instance="b", code="app-errors", severity="error"}', values: 1x30 stale}
+      - {series: 'consul_lasting_error{job="c", instance="b", subject="service api", code="app-errors", headline="api fails"}', values: _x31 1x29}
+      - {series: 'consul_lasting_error_rule{job="c", instance="b", subject="service api", rule="default: 5%"}', values: _x31 1x29}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 17m}
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 30m}
+      - expr: count by (alertname, consul_destination_service) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="LictorCallsFail", consul_destination_service="api"}', value: 1}
+          - {labels: '{alertname="LictorNoHealthyInstance", consul_destination_service="api"}', value: 1}
+          - {labels: '{alertname="LictorErrorFound"}', value: 1}
+          - {labels: '{alertname="LictorLastingError"}', value: 1}
+    alert_rule_test:
+      - alertname: LictorLastingError
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {job: c, subject: service api, severity: critical}
+            exp_annotations:
+              summary: "service api in c: api fails (app-errors)."
+              description: "Rule default: 5%. lictor doctor and the web UI show the details. See docs/operate/runbooks.md#an-error-lasts"
   - name: findings, across a change of the leader
     interval: 1m
     input_series:

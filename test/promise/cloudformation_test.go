@@ -84,6 +84,10 @@ func (c template) withDefaults() object {
 			delete(declaration.(object), "ConstraintDescription")
 		}
 	}
+	for _, resource := range c.section("Resources") {
+		properties, _ := resource.(object)["Properties"].(object)
+		delete(properties, "AlarmDescription")
+	}
 	sections := object{}
 	for _, name := range []string{"Parameters", "Mappings", "Conditions", "Resources", "Outputs"} {
 		sections[name] = c.resolve(c.section(name))

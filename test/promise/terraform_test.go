@@ -118,6 +118,7 @@ func readStates(t *testing.T, messages string) map[string]object {
 func (m moduleState) addResources(state object) {
 	for _, resource := range m.Resources {
 		if resource.Mode == "managed" {
+			delete(resource.Values, "alarm_description") // It is for people, like a help text.
 			state[resource.Address] = resource.Values
 		}
 	}
