@@ -52,6 +52,9 @@ const versionSlowStart = 149
 // versionMove is the minimum format version of servers to store a name with Fallback, or service-defaults with LocalSource.
 const versionMove = 151
 
+// versionServiceAlarm is the minimum format version of servers to store a service-alarm, and its row kind in an envelope.
+const versionServiceAlarm = 163
+
 // entryKinds maps each kind of config entry to the format version that a server needs to store the kind; 0 for the
 // kinds of the first release.
 var entryKinds = map[configentry.Kind]uint64{
@@ -65,7 +68,7 @@ var entryKinds = map[configentry.Kind]uint64{
 	configentry.KindServiceResolver:   118,
 	configentry.KindJWTProvider:       121,
 	configentry.KindSamenessGroup:     138,
-	configentry.KindServiceAlarm:      163,
+	configentry.KindServiceAlarm:      versionServiceAlarm,
 
 	configentry.KindTerminatingGateway:    120,
 	configentry.KindIngressGateway:        122,

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/model/configentry"
 )
 
 // versionEnvelopes is the format version of servers that read an envelope.
@@ -34,4 +35,21 @@ func needsEnvelope(kind, format uint64) bool {
 		return format >= versionEnvelopes // until then a server of 0.3.0 may have to restore the snapshot
 	}
 	return !slices.Contains(kindsOf020, kind)
+}
+
+// rowKindOf returns the kind under which a row of a table is written. A service-alarm has one of its own: the `consul snapshot decode` of
+// releases up to 0.6.0 shows a row of an unknown kind, but crashes at a config entry of one.
+func rowKindOf(table uint64, row any) uint64 {
+	if e, isEntry := row.(*configentry.Entry); isEntry && e.Kind == configentry.KindServiceAlarm {
+		return versionServiceAlarm
+	}
+	return table
+}
+
+// tableOf is the reverse of rowKindOf.
+func tableOf(rowKind uint64) uint64 {
+	if rowKind == versionServiceAlarm {
+		return state.TableConfigEntries.Number
+	}
+	return rowKind
 }

@@ -40,7 +40,7 @@ func appendRecord(out []byte, r *rowRecord) ([]byte, error) {
 	kind := r.kind
 	body, err := marshal(r.row)
 	if err == nil && len(body) > maxNesting {
-		_, err = readRow(kind, body)
+		_, err = readRow(tableOf(kind), body)
 	}
 	if err == nil && r.inEnvelope {
 		kind = envelopeKind
@@ -78,6 +78,7 @@ func (o *recordWriter) record(kind uint64, row any) {
 	if o.next == nil {
 		o.next = o.newBatch()
 	}
+	kind = rowKindOf(kind, row)
 	o.next.rows = append(o.next.rows, rowRecord{kind: kind, row: row, inEnvelope: needsEnvelope(kind, o.format)})
 	o.count++
 	if len(o.next.rows) == batchRows {

@@ -33,7 +33,7 @@ func (r *rowRecord) decode(body []byte) (err error) {
 			return fmt.Errorf("record of kind %d: %w", r.kind, err)
 		}
 		if e.RowKind != 0 {
-			r.kind, body = e.RowKind, e.Row
+			r.kind, body = tableOf(e.RowKind), e.Row
 			r.inEnvelope = true
 		}
 	}

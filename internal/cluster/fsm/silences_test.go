@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"io"
 	"testing"
 	"time"
 
@@ -27,6 +28,23 @@ func init() {
 	extraSamples = append(extraSamples, func() ([]Command, []sample) {
 		return nil, []sample{{state.VersionSilences, silenced(tenancy.Default, "db", maintenanceEnd), false}}
 	})
+}
+
+// A zero that is set overrides the entry for all services.
+func TestServiceAlarm_InASnapshot(t *testing.T) {
+	m := newMachine()
+	alarm := entry(tenancy.Default, `{"Kind": "service-alarm", "Name": "api", "SlowAfter": "0s", "FailedPercent": 0}`)
+	if err := m.apply(t, ConfigEntrySet{Entry: alarm})[0]; err != nil {
+		t.Fatal(err)
+	}
+	restored := newMachine()
+	if err := restored.Restore(io.NopCloser(m.snapshot(t))); err != nil {
+		t.Fatal(err)
+	}
+	got, _, err := restored.Read().ConfigEntry(nil, alarm.Kind, alarm.Scope, alarm.Name)
+	if err != nil || got == nil || got.Hash() != alarm.Hash() {
+		t.Errorf("the restored entry is %+v, %v, want %+v", got, err, alarm)
+	}
 }
 
 func TestSilenceSet_Limit(t *testing.T) {
