@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/lictor/lictor/internal/diagnosis/tracker"
-	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/silence"
@@ -34,7 +33,7 @@ func (v *View) silenceOf(r *tracker.Record) *silence.Silence {
 
 func (v *View) activeSilence(service configentry.Service) *silence.Silence {
 	s := v.Silences[service]
-	if !s.IsActive(v.Now) || !v.Reader.Caller.Allowed(s.Scope, acl.ServiceRead, s.Service) {
+	if !s.IsActive(v.Now) || !v.reads(service) {
 		return nil
 	}
 	return s

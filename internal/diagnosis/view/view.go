@@ -51,12 +51,21 @@ func (v *View) Allowed(needs ...finding.Need) bool {
 	})
 }
 
+func (v *View) reads(s configentry.Service) bool {
+	return v.Reader.Caller.Allowed(s.Scope, acl.ServiceRead, s.Name)
+}
+
+func (v *View) readable(services []configentry.Service) []configentry.Service {
+	return slices.DeleteFunc(slices.Clone(services), func(s configentry.Service) bool { return !v.reads(s) })
+}
+
 // Current returns what is listed for some findings, which the rules have just made for this reader: those that have lasted for their delay,
 // and the last errors of each lasting problem that has none among them.
 func (v *View) Current(found tracker.Findings) tracker.Findings {
 	current := tracker.Findings{}
 	for _, r := range v.listed(v.State.Lookup(found, v.Now)) {
 		f := v.WithChanges(r.Item)
+		f.TasksOf = v.readable(f.TasksOf)
 		f.RoutedFrom = v.routedFrom(&f)
 		f.Alarm = v.raisesAlarm(&r)
 		if s := v.silenceOf(&r); s != nil {
@@ -167,6 +176,7 @@ func (v *View) recorded(r *tracker.Record) finding.Finding {
 		f.Effects = nil
 		f.Rule = ""
 	}
+	f.TasksOf = v.readable(f.TasksOf)
 	return f
 }
 
