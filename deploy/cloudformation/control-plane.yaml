@@ -967,7 +967,7 @@ Resources:
   DependsOn: [Service, CallsFailFilter]
   Properties: {
    AlarmName: !Sub "${Name}-calls-fail", Namespace: !Sub "Lictor/${Name}", MetricName: FailedCallsPercent, Statistic: Average,
-   AlarmDescription: "More than 5 % of the calls in the mesh fail. The overview of the web UI names the services. To exempt one, use lictor silence or a service-alarm entry.",
+   AlarmDescription: "Over 5 % of all calls fail. The web UI names the services. lictor silence or a service-alarm exempts one.",
    ComparisonOperator: GreaterThanThreshold, Threshold: 5, Period: 60, EvaluationPeriods: 5, TreatMissingData: notBreaching,
    AlarmActions: !If [Notifies, !Ref AlarmActions, []], OKActions: !If [Notifies, !Ref AlarmActions, []]}
  RevisionWithdrawnFilter:

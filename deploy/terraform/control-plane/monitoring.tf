@@ -87,7 +87,7 @@ locals {
     }
     calls-fail = {
       metric = "FailedCallsPercent", statistic = "Average", below = false, limit = 5, minutes = 5, missing = false
-      text   = "More than 5 % of the calls in the mesh fail. The overview of the web UI names the services. To exempt one, use lictor silence or a service-alarm entry."
+      text   = "Over 5 % of all calls fail. The web UI names the services. lictor silence or a service-alarm exempts one."
     }
     revision-withdrawn = {
       metric = "WithdrawnRevisions", statistic = "Maximum", below = false, limit = 0, minutes = 1, missing = false
