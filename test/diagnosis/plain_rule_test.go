@@ -26,7 +26,10 @@ type ruleStory struct {
 	after            time.Duration
 }
 
-const storyTime = 25 * time.Minute
+const (
+	storyTime  = 25 * time.Minute
+	defaultFor = 210 * time.Second
+)
 
 func (s *ruleStory) fields() string {
 	fields := []string{`"LearnedFindings": "warning"`}
@@ -75,13 +78,17 @@ func (s *ruleStory) predict(lingers time.Duration, share float64) time.Duration 
 
 	var first, last, affectedAt time.Duration
 	for now := time.Second; now < storyTime; now += time.Second {
-		var failed float64
+		var affected time.Duration
 		for at := now - time.Minute; at < now; at += time.Second {
 			if s.isAffected(at) {
-				failed += share * float64(s.perMin*s.percent) / 100 / 60
+				affected += time.Second
 				affectedAt = at
 			}
 		}
+		if s.abandons && s.expectsAbandoned && affected < time.Minute {
+			continue
+		}
+		failed := share * affected.Minutes() * float64(s.perMin*s.percent) / 100
 		percent := 100 * failed / float64(s.perMin)
 		enough := failed >= float64(s.limitCalls) && (s.limitCalls > 0 || failed >= 3 || percent >= 25)
 		if !enough || percent < float64(cmp.Or(s.limitPercent, 5)) || now-affectedAt > lingers {
@@ -91,17 +98,19 @@ func (s *ruleStory) predict(lingers time.Duration, share float64) time.Duration 
 			first = now
 		}
 		last = now
-		if now-first >= cmp.Or(s.after, 210*time.Second) {
+		if now-first >= cmp.Or(s.after, defaultFor) {
 			return now
 		}
 	}
 	return 0
 }
 
-// isClear reports whether the result does not depend on the last minute of an error, or on one call more or less.
+// isClear reports whether the result does not depend on the last minute of an error, the phase of the rounds, or a few calls.
 func (s *ruleStory) isClear() bool {
-	earliest, latest := s.predict(90*time.Second, 1.3), s.predict(time.Second, 0.75)
-	return earliest == 0 && latest == 0 || earliest > 0 && latest > 0 && latest-earliest <= 40*time.Second
+	later := *s
+	later.after = cmp.Or(s.after, defaultFor) + callsInterval
+	earliest, latest := s.predict(90*time.Second, 1.3), later.predict(time.Second, 0.75)
+	return earliest == 0 || latest > 0 && latest-earliest <= 2*callsInterval
 }
 
 func generateStory(random *rand.Rand) *ruleStory {
