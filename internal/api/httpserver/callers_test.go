@@ -307,6 +307,10 @@ var expectations = []expectation{
 		`200 {"DefaultAllow":false,"Services":[{"Name":"web"`}},
 	{row: "GET /v1/agent/connect/proxy", query: "service=web&csr=x", rules: writeWebRule, lacks: writeWeb, answers: only("400 Invalid CSR")},
 	{row: "PUT /v1/agent/connect/proxy/ack", body: `{"Service":"web"}`, rules: writeWebRule, lacks: writeWeb, answers: only("200 false$")},
+	{row: "GET /v1/connect/silences", rules: readServices, answers: filtered(`200 [{"Service":"web"`)},
+	{row: "PUT /v1/connect/silences/{service...}", body: `{"Reason":"a move","Duration":"1h"}`, rules: `routing = "write"`,
+		lacks: "'routing:write'", answers: only(`200 {"Service":"web"`)},
+	{row: "DELETE /v1/connect/silences/{service...}", rules: `routing = "write"`, lacks: "'routing:write'", answers: only("200 true$")},
 	{row: "GET /v1/connect/revocations", answers: only(`200 {"Records":[`)},
 	{row: "GET /v1/connect/revocations/task/{task...}", rules: `operator = "write"`,
 		lacks: "'revocation:write'", answers: only(`200 {"Task":"aaaa`)},
@@ -466,6 +470,7 @@ func (c *fixture) fill() {
 	c.Must("PUT", "/v1/kv/k1", "x", nil)
 	c.Must("PUT", "/v1/event/fire/seen", "", nil)
 	c.Must("PUT", "/v1/config", `{"Kind":"service-defaults","Name":"web"}`, nil)
+	c.Must("PUT", "/v1/connect/silences/web", `{"Reason":"a move","Duration":"1h"}`, nil)
 	var intention struct{ ID string }
 	c.Must("POST", "/v1/connect/intentions", `{"SourceName":"db","DestinationName":"web","Action":"allow"}`, &intention)
 	session := create("/v1/session/create", `{"Node":"web1","Checks":[]}`)

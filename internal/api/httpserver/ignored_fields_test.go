@@ -89,6 +89,7 @@ var usesWholeBody = []string{
 	"acl.authorize", "acl.bootstrap", "acl.explain", "acl.login", "acl.login.auth_url", "acl.login.explain", "acl.template.preview",
 	"agent.check.update", "agent.connect.authorize", "agent.connect.calls", "agent.connect.proxy.ack", "agent.token.set",
 	"connect.ca.rotation.change", "connect.revocation.person", "connect.revocation.service", "connect.revocation.task",
+	"connect.silence.set",
 	"controller.addresses.report", "controller.deployments.report", "controller.load_balancers.report", "controller.namespace.create",
 	"controller.node.create", "controller.services.report", "controller.task.delete", "coordinate.update", "discovery_chain.read",
 	"intention.mode.write", "keyring.install", "keyring.remove", "keyring.use", "operator.audit_hash", "operator.backup.report",
