@@ -258,6 +258,20 @@ func TestSilence_PlannedMaintenance(t *testing.T) {
 	}
 }
 
+// The time for which a caller has failed with the silenced service does not count for its own alarm.
+func TestSilence_CallerRestarts(t *testing.T) {
+	tier.In(t, "unit", "release:simulation")
+	scenario(t, "for a minute", chain, func(w *world) {
+		w.oracle = nil
+		w.silence("stock", time.Hour)
+		w.plant("stock", serverErrors)
+		w.run(6 * time.Minute)
+		w.plant("orders", notListening)
+		w.after(time.Minute, func() { w.repair("orders") })
+		w.expectNoAlarm(6 * time.Minute)
+	})
+}
+
 func TestSilence_CoversNothingElse(t *testing.T) {
 	tier.In(t, "unit", "release:simulation")
 	scenario(t, "an outage that outlasts it", busyMesh, func(w *world) {

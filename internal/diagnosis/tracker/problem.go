@@ -103,7 +103,7 @@ func (s *State) advanceProblems(round *Round) map[string]Problem {
 	for _, list := range SortedLists(current) {
 		for _, r := range current[list] {
 			if r.IsActiveError(round.Now) {
-				for _, key := range r.ProblemKeys() {
+				for _, key := range round.problemKeys(&r) {
 					errors[key] = append(errors[key], r)
 				}
 			}
@@ -123,6 +123,18 @@ func (s *State) advanceProblems(round *Round) map[string]Problem {
 		}
 	}
 	return next
+}
+
+// problemKeys returns the keys of the problems that an error keeps going. What a silenced service causes counts for no other subject:
+// otherwise a caller's first error of its own would have lasted for as long as the maintenance.
+func (r *Round) problemKeys(record *Record) []string {
+	keys := record.ProblemKeys()
+	for _, cause := range record.CausingServices(r.Now) {
+		if r.Silenced[cause] {
+			return slices.DeleteFunc(keys, func(key string) bool { return key != keyOfSubject(finding.OfService(cause)) })
+		}
+	}
+	return keys
 }
 
 // weigh updates the surplus, and reports whether some errors are more than stray calls from outside.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
 )
 
@@ -39,13 +40,19 @@ type Record struct {
 
 func (r *Record) isResolved() bool { return !r.Item.Resolved.IsZero() }
 
-// RecentCause returns the subject of the finding whose effect a record is, or was a moment ago: callers report their failed calls for a
-// minute longer than the service that has caused them. It is zero if there is none.
-func (r *Record) RecentCause(now time.Time) finding.Subject {
-	if now.Sub(r.Explained) >= changeTime {
-		return finding.Subject{}
+// CausingServices returns the services whose effect a record is, or was a moment ago: callers report their failed calls for a minute
+// longer than the service that has caused them. They are in lower case.
+func (r *Record) CausingServices(now time.Time) (services []configentry.Service) {
+	causes := []finding.Subject{r.Item.Origin}
+	if now.Sub(r.Explained) < changeTime {
+		causes = append(causes, r.CauseSubject)
 	}
-	return r.CauseSubject
+	for _, cause := range causes {
+		if cause.About == finding.AboutService {
+			services = append(services, cause.Service().Folded())
+		}
+	}
+	return services
 }
 
 // match returns the state with the timers and the records that the findings of a round lead to.

@@ -43,6 +43,8 @@ type Round struct {
 	// Succeeding has the services with a successful call in the last minute, by their names in lower case. It matters only if Found
 	// has the list Calls, and the state has problems.
 	Succeeding map[configentry.Service]bool
+	// Silenced has the services with an active silence, by their names in lower case.
+	Silenced map[configentry.Service]bool
 	// Partitions has the names of all partitions, or is nil if they are not known.
 	Partitions []string
 }

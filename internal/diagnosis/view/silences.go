@@ -16,8 +16,8 @@ func (v *View) silenceOf(r *tracker.Record) *silence.Silence {
 	if len(v.Silences) == 0 || r.List.Kind == "deployments" { // A rollback goes on, and may need somebody.
 		return nil
 	}
-	for _, cause := range []finding.Subject{r.Item.Origin, r.RecentCause(v.Now)} {
-		if s := v.activeSilence(cause.Service().Folded()); s != nil && cause.About == finding.AboutService {
+	for _, cause := range r.CausingServices(v.Now) {
+		if s := v.activeSilence(cause); s != nil {
 			return s
 		}
 	}
