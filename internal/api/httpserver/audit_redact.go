@@ -37,14 +37,15 @@ var auditedParams = wordSet(`acquire after ap by destination source source-type 
 var namedByID = wordSet("acquire after id policy release role")
 
 // auditedKeys are the lower-case keys of bodies with non-secret values. All other strings are hashed, so a new key is
-// safe by default.
+// safe by default. A key with a dot counts only in the object before it, or at the top.
 var auditedKeys = wordSet(`accessorid action address authmethod authmethodnamespace behavior bindname bindtype boundiamprincipalarns
 	checkid clientcerturi createdat datacenter datacenters description destinationname destinationns destinationpartition displayname entitytags
 	expirationtime expirationttl iamentitytags id intermediatecertttl
 	interval kind kv.key leafcertttl lockdelay maxtokenttl method mode name namespace node nodeid nodename partition peername policyid protocol provider resource
 	rootcertttl rules selector segment service
 	serviceid servicename sourcename sourcens sourcepartition sourcetype status tags target templateid templatename timeout tokenlocality ttl type
-	peer phase samenessgroup sourcepeer sourcesamenessgroup updatedat verb`)
+	peer phase samenessgroup sourcepeer sourcesamenessgroup updatedat verb
+	.duration .reason .for entry.for abandonedcalls expectedstatuses failedstatuses learnedfindings slowafter`)
 
 // auditedCASettings are like auditedKeys, with the enclosing key and without underscores, which the mesh CA ignores.
 var auditedCASettings = wordSet(`authmethod.mountpath config.existingarn config.intermediatecertttl config.intermediatepkinamespace

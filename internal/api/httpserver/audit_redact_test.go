@@ -10,6 +10,8 @@ func TestRedactor_Bodies(t *testing.T) {
 		{` {"Config":{"People":{"o":{"arn":["lictor-admin"]}}}}`, `{"Config":{"People":{"o":{"arn":["lictor-admin"]}}}}`},
 		{`{"Config":{"TaskRoles":{"o":{"Roles":{"arn":["web"]}}}}}`, `{"Config":{"TaskRoles":{"o":{"Roles":{"arn":["web"]}}}}}`},
 		{`{"Meta":{"Config":{"People":"p"}}}`, `{"Meta":{"Config":{"People":"#"}}}`},
+		{`{"Duration":"2h","Reason":"a move","a":{"Reason":"b"}}`, `{"Duration":"2h","Reason":"a move","a":{"Reason":"#"}}`},
+		{`[{"Entry":{"ExpectedStatuses":["5xx"],"For":"1h"}}]`, `[{"Entry":{"ExpectedStatuses":["5xx"],"For":"1h"}}]`},
 		{`{"Address":"https://vault:8200/a"}`, `{"Address":"https://vault:8200/a"}`},
 		{`{"Address":"http://u:pw@vault"}`, `{"Address":"http://#@vault"}`},
 		{`{"Address":"http://u:p w@vault"}`, `{"Address":"http://#@vault"}`},
