@@ -141,6 +141,9 @@ func configRead() *command.Command {
 				entry, err = readIntentions(client, name, b.Conn.Read(ctx))
 			case api.ProxyDefaults, api.ServiceDefaults:
 				entry, err = readDefaults(client, kind, name, b.Conn.Read(ctx))
+			case string(configentry.KindServiceAlarm): // the published client does not know the kind
+				entry = new(json.RawMessage)
+				_, err = client.Raw().Query("/v1/config/"+kind+"/"+name, entry, b.Conn.Read(ctx))
 			default:
 				entry, _, err = client.ConfigEntries().Get(kind, name, b.Conn.Read(ctx))
 				if _, unknown := api.MakeConfigEntry(kind, name); unknown != nil { // the client's error suggests no kind
@@ -182,12 +185,12 @@ func configList() *command.Command {
 			}
 			q := b.Conn.Read(ctx)
 			q.Filter = filter
-			list, _, err := client.ConfigEntries().List(kind, q)
-			if err != nil {
+			var list []struct{ Name string } // the published client does not know all kinds
+			if _, err := client.Raw().Query("/v1/config/"+kind, &list, q); err != nil {
 				return command.Errorf("Error listing config entries for kind %q: %w", kind, err)
 			}
 			for _, entry := range list {
-				command.Fprintf(env.Out, "%s\n", entry.GetName())
+				command.Fprintf(env.Out, "%s\n", entry.Name)
 			}
 			return nil
 		},

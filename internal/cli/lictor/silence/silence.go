@@ -80,7 +80,7 @@ func (o *options) run(ctx context.Context, env *command.Env, args []string) erro
 	case o.end && sets:
 		return command.UsageErrorf("-end accepts neither -for nor -reason")
 	case !o.end && (o.duration == 0 || strings.TrimSpace(o.reason) == ""):
-		return command.UsageErrorf("-for and -reason are required, such as -for 2h -reason 'database upgrade'")
+		return command.UsageErrorf("-for with a duration above 0, and -reason, are required, such as -for 2h -reason 'database upgrade'")
 	}
 
 	parts := strings.Split(strings.TrimSpace(args[0]), "/")
@@ -100,7 +100,7 @@ func (o *options) set(ctx context.Context, env *command.Env, name string) error 
 	var s silence.Silence
 	body := silence.Request{Reason: o.reason, Duration: jsontype.Duration(o.duration)}
 	if err := o.call(ctx, env, apiconn.Call{Method: http.MethodPut, Path: silence.Path + "/" + name, Body: body}, &s); err != nil {
-		return fmt.Errorf("%s is not silenced: %w", name, err)
+		return fmt.Errorf("cannot silence %s: %w", name, err)
 	}
 	command.Fprintf(env.Out, "%s is %s\nTo end that sooner: %s\n", s.Of(), &s, shellquote.Command("lictor", "silence", "-end", s.Of().String()))
 	o.warnIfUnknown(ctx, env, s.Of())
@@ -124,7 +124,7 @@ func (o *options) warnIfUnknown(ctx context.Context, env *command.Env, service c
 }
 
 func (o *options) endSilence(ctx context.Context, env *command.Env, name string) error {
-	if err := o.call(ctx, env, apiconn.Call{Method: http.MethodDelete, Path: silence.Path + "/" + name}, nil); err != nil {
+	if err := o.call(ctx, env, apiconn.Call{Method: http.MethodDelete, Path: silence.Path + "/" + name}, new(bool)); err != nil {
 		return err
 	}
 	command.Fprintf(env.Out, "The silence of %s has ended.\n", name)
