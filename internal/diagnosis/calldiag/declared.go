@@ -167,7 +167,7 @@ func (p *problem) describeRule() string {
 	d, entry := &p.calls.service.Declared, "the service-alarm "+p.calls.to.String()
 	origin := "default"
 	if len(d.Entries) > 0 {
-		origin = "service-alarm " + d.Entries[len(d.Entries)-1].String()
+		origin = "service-alarm " + d.EntryNames()
 	}
 
 	var condition, fields string
@@ -189,8 +189,12 @@ func (p *problem) describeRule() string {
 }
 
 func describeLimit(d *judge.Declaration) string {
-	if d.Calls == nil {
-		return fmt.Sprintf("%g%% of a caller's calls fail", d.LimitPercent())
+	calls := fmt.Sprintf("%g%% of a caller's calls", d.LimitPercent())
+	if d.Calls != nil {
+		calls += fmt.Sprintf(", and at least %d in a minute,", *d.Calls)
 	}
-	return fmt.Sprintf("%g%% of a caller's calls, and at least %d in a minute, fail", d.LimitPercent(), *d.Calls)
+	if d.SlowAfter > 0 {
+		return fmt.Sprintf("%s fail or take over %v", calls, d.SlowAfter)
+	}
+	return calls + " fail"
 }

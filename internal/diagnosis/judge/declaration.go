@@ -3,6 +3,7 @@ package judge
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/lictor/lictor/internal/mesh/callstats"
@@ -68,6 +69,15 @@ func (d *Declaration) override(entry *configentry.ServiceAlarm) {
 	if entry.LearnedFindings != "" {
 		d.PlainOnly = entry.LearnedFindings == configentry.LearnedAsWarning
 	}
+}
+
+// EntryNames returns the names of the entries for a message, the service's own first.
+func (d *Declaration) EntryNames() string {
+	var names []string
+	for _, entry := range slices.Backward(d.Entries) {
+		names = append(names, entry.String())
+	}
+	return strings.Join(names, " with ")
 }
 
 // HasLimit reports whether the plain rule decides how many failed calls are an error, in place of Health.

@@ -80,6 +80,10 @@ func TestBuild_SaysWhatIsMissing(t *testing.T) {
 		"Only requests that reach a task":   func(f *Facts) { f.Reports[0].Inbound[503] = 1 },
 		"Redirects are not listed":          func(f *Facts) { f.Reports[0].Inbound[308] = 1 },
 		"No proxy has counted a finished r": func(f *Facts) { f.Reports[0].Age = time.Minute },
+		"service-alarm * declares some": func(f *Facts) {
+			f.ExpectedBy = "*"
+			f.Reports[0].Inbound[503] = 1
+		},
 	} {
 		f := factsOf(taskWith("a", "7"))
 		f.Reports[0].Inbound = requeststats.Counts{200: 5}

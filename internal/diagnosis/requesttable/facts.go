@@ -19,6 +19,8 @@ type Facts struct {
 	PathsOn      bool // the setting
 	LongPolls    bool // the judge takes the service's abandoned calls for usual ones
 
+	// ExpectedBy has the names of the service-alarm entries if they declare some failures as expected.
+	ExpectedBy string
 	// PathsOnByDefault is the setting in proxy-defaults, which a sidecar can override.
 	PathsOnByDefault bool
 

@@ -34,6 +34,9 @@ func (f *Facts) statusesNotes(rows []StatusRow) (notes []string) {
 	if f.LongPolls && hasStatus(rows, func(c StatusCount) bool { return c.Status == requeststats.Abandoned.String() }) {
 		notes = append(notes, "Callers usually abandon some long polls of this service. Those do not count as a problem.")
 	}
+	if f.ExpectedBy != "" && hasStatus(rows, StatusCount.Failed) {
+		notes = append(notes, "The service-alarm "+f.ExpectedBy+" declares some failures as expected. Those are listed here, but are no problem.")
+	}
 	if len(rows) == 0 && len(notes) == 0 {
 		notes = append(notes, "No proxy has counted a finished request to this service in the last minute.")
 	}

@@ -20,7 +20,7 @@ func TestServiceAlarm_Fields(t *testing.T) {
 		{fields: `"FailedStatuses": ["404", "409"]`, want: `FailedStatuses[1]: proxies do not count the status "409": use "other 4xx"`},
 		{fields: `"FailedStatuses": ["204"]`, want: "it is always a success"},
 		{fields: `"ExpectedStatuses": ["DEADLINE_EXCEEDED"]`, want: "set AbandonedCalls"},
-		{fields: `"ExpectedStatuses": ["404"], "FailedStatuses": [404]`, want: `FailedStatuses[0]: the status "404" is listed twice`},
+		{fields: `"ExpectedStatuses": ["404"], "FailedStatuses": [404]`, want: `FailedStatuses[0]: the status "404" is already in`},
 		{fields: `"AbandonedCalls": "ignore"`, want: `invalid AbandonedCalls: "ignore": must be one of expected, failed`},
 		{fields: `"SlowAfter": "2s"`, want: "SlowAfter: proxies do not count requests by 2s: use one of 1ms"},
 		{fields: `"FailedPercent": 101`, want: "FailedPercent must be from 0 to 100"},

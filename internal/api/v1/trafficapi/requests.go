@@ -9,6 +9,7 @@ import (
 
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/diagnosis/calldiag"
 	"github.com/lictor/lictor/internal/diagnosis/judge"
@@ -64,6 +65,11 @@ func (e Graph) requestFacts(ctx context.Context, tx *state.Tx, caller acl.Caller
 	if e.Changes != nil {
 		polls := e.Changes.Usual(f.Now)[service].UsualPolls
 		f.LongPolls = polls.Mesh || polls.LoadBalancer || len(polls.Callers) > 0
+	}
+	declared, err := configapi.Declarations(tx)
+	r.check(err)
+	if d := declared.Of(service); d.Expected != 0 || d.ExcusesErrors() {
+		f.ExpectedBy = d.EntryNames()
 	}
 	f.Reports, f.Complete = known.requestsTo(ctx, service)
 	for i := range f.Reports {
