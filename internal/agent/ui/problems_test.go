@@ -47,7 +47,8 @@ func (s *site) crashTasks(service string) {
 func (s *site) addEightProblems() []string {
 	s.stopTrafficClock()
 	s.API.Mesh.Intentions.DefaultPolicy = "allow"
-	for service, failed := range map[string]uint64{"ads": 20, "cart": 60, "mail": 900, "payments": 100, "search": 300, "stock": 1000, "tax": 40} {
+	failures := map[string]uint64{"ads": 20, "cart": 60, "mail": 900, "payments": 100, "search": 300, "stock": 1000, "tax": 40}
+	for service, failed := range failures {
 		s.failCalls(service, failed)
 	}
 	s.crashTasks("export")
@@ -130,7 +131,7 @@ func testEightProblems(s *site, w *browser.Window, ui string) {
 	s.addEightProblems()
 	enter(w, ui, routestest.Management)
 	w.WaitForText("payments responds with errors")
-	const visible = `return [...document.querySelectorAll("#problems li[id]")].filter((row) => row.getBoundingClientRect().bottom <= %d).length`
+	const visible = `return [...document.querySelectorAll("#problems li[id]")].filter((li) => li.getBoundingClientRect().bottom <= %d).length`
 	if n := w.Script(fmt.Sprintf(visible, 720)); n != 8.0 {
 		s.t.Errorf("%v rows are within the first 720 pixels, want 8", n)
 	}

@@ -15,7 +15,8 @@ import (
 var maintenanceEnd = time.Date(2027, 1, 3, 4, 0, 0, 0, time.UTC)
 
 func silenced(scope tenancy.Scope, service string, prune time.Time) SilenceSet {
-	return SilenceSet{Silence: silence.Silence{Service: service, Scope: scope, Reason: "a move", By: "ops", Expires: maintenanceEnd}, Prune: prune}
+	s := silence.Silence{Service: service, Scope: scope, Reason: "a move", By: "ops", Expires: maintenanceEnd}
+	return SilenceSet{Silence: s, Prune: prune}
 }
 
 func init() {

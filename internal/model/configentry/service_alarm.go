@@ -28,7 +28,8 @@ type ServiceAlarm struct {
 	// A request that takes longer has failed: `1ms`, `5ms`, `10ms`, `25ms`, `50ms`, `100ms`, `250ms`, `500ms`, `1s`, `2.5s`, `5s` or
 	// `10s`. Default: `0s`, which is no limit.
 	SlowAfter *jsontype.Duration `json:",omitempty"`
-	// The share of a caller's calls in the last minute whose failure is an error, from 0 to 100. With 0, only `FailedCalls` decides. Default: 5.
+	// The share of a caller's calls in the last minute whose failure is an error, from 0 to 100. With 0, only `FailedCalls` decides.
+	// Default: 5.
 	FailedPercent *float64 `json:",omitempty"`
 	// The number of them that has to fail too, at least 1. Default: 3, or fewer if they are a quarter of the calls.
 	FailedCalls *int `json:",omitempty"`

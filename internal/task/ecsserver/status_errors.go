@@ -56,7 +56,9 @@ func (l *lastingErrorLog) add(line *status, report lasting.Report, err error, no
 	line.AnotherError = new(report.Another)
 	for _, e := range report.Errors {
 		since := e.Since.UTC().Truncate(time.Second)
-		headlines = append(headlines, headline{ErrorHeadline: e.Headline, Code: e.Code, Subject: e.Subject, Since: since, What: e.What, Rule: e.Rule})
+		headlines = append(headlines, headline{
+			ErrorHeadline: e.Headline, Code: e.Code, Subject: e.Subject, Since: since, What: e.What, Rule: e.Rule,
+		})
 	}
 	return headlines
 }

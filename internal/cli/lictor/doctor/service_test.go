@@ -77,7 +77,7 @@ func TestService_SelectsProblems(t *testing.T) {
 		{name: "its calls", item: item{Code: ofCalls, Subject: about("db"), Source: serviceNamed("api")}, selected: true, command: "db"},
 		{name: "all calls to its upstream", item: item{Code: ofCalls, Subject: about("db")}, selected: true, command: "db"},
 		{name: "a distant cause", item: item{Subject: about("disk"), Effects: []finding.Effect{{Subject: about("api")}}}, selected: true},
-		{name: "a target of its routes", item: item{Subject: about("v2"), RoutedFrom: []configentry.Service{serviceNamed("api")}}, selected: true},
+		{name: "its route's target", item: item{Subject: about("v2"), RoutedFrom: []configentry.Service{serviceNamed("api")}}, selected: true},
 		{name: "its family", item: item{Family: "prod-api"}, selected: true},
 		{name: "its node", item: item{Subject: finding.Subject{About: finding.AboutNode, Name: "n1"}}, selected: true},
 		{name: "its zone", item: item{Services: []configentry.Service{serviceNamed("api")}}, selected: true},

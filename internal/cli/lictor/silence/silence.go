@@ -102,7 +102,8 @@ func (o *options) set(ctx context.Context, env *command.Env, name string) error 
 	if err := o.call(ctx, env, apiconn.Call{Method: http.MethodPut, Path: silence.Path + "/" + name, Body: body}, &s); err != nil {
 		return fmt.Errorf("cannot silence %s: %w", name, err)
 	}
-	command.Fprintf(env.Out, "%s is %s\nTo end that sooner: %s\n", s.Of(), &s, shellquote.Command("lictor", "silence", "-end", s.Of().String()))
+	end := shellquote.Command("lictor", "silence", "-end", s.Of().String())
+	command.Fprintf(env.Out, "%s is %s\nTo end that sooner: %s\n", s.Of(), &s, end)
 	o.warnIfUnknown(ctx, env, s.Of())
 	return nil
 }
