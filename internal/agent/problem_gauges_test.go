@@ -5,7 +5,9 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/internal/api/v1/attentionapi"
+	"github.com/lictor/lictor/internal/diagnosis/view"
 	"github.com/lictor/lictor/internal/lib/telemetry"
+	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/lasting"
 )
 
@@ -28,5 +30,22 @@ func TestProblemGauges(t *testing.T) {
 		if !slices.Equal(got, want) {
 			t.Errorf("the series have the headlines %q, want %q", got, want)
 		}
+	}
+}
+
+// The alerts use these names.
+func TestProblemGauges_Names(t *testing.T) {
+	metrics := telemetry.New(telemetry.Config{})
+	new(problemGauges).set(metrics, &attentionapi.Gauges{
+		Report: lasting.Report{Errors: []lasting.Error{{Subject: "service api", Rule: "default"}}},
+		Muted:  view.Counts{"app-errors": {finding.Error: 1}},
+	})
+	var got []string
+	for _, g := range metrics.Summary().Gauges {
+		got = append(got, g.Name)
+	}
+	slices.Sort(got)
+	if want := []string{"consul.lasting_error", "consul.lasting_error_rule", "consul.muted_findings"}; !slices.Equal(got, want) {
+		t.Errorf("the gauges are %q, want %q", got, want)
 	}
 }

@@ -116,6 +116,9 @@ func (b *loadedServer) load() {
 	if err == nil {
 		_, _, err = client.Session().CreateNoChecks(&api.SessionEntry{Node: "n"}, nil)
 	}
+	if err == nil {
+		_, err = client.Raw().Write("/v1/connect/silences/s", map[string]string{"Reason": "a move", "Duration": "1h"}, nil, nil)
+	}
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -206,7 +209,9 @@ func TestMetrics_UsedByDashboardsAndAlerts(t *testing.T) {
 		asked[name] = true
 	}
 	delete(asked, "consul_acl_management_token_last_use") // only managed servers have it: see TestModule_PermissionsAndLogs
-	delete(asked, "consul_lasting_error")                 // only during an outage: see TestLastingGauges
+	for _, name := range []string{"consul_lasting_error", "consul_lasting_error_rule", "consul_muted_findings"} {
+		delete(asked, name) // only during an outage: see TestProblemGauges
+	}
 	if len(asked) < 50 {
 		t.Fatalf("only %d metrics are asked for", len(asked))
 	}
