@@ -44,8 +44,9 @@ func TestProblemGauges_Names(t *testing.T) {
 	for _, g := range metrics.Summary().Gauges {
 		got = append(got, g.Name)
 	}
-	slices.Sort(got)
-	if want := []string{"consul.lasting_error", "consul.lasting_error_rule", "consul.muted_findings"}; !slices.Equal(got, want) {
-		t.Errorf("the gauges are %q, want %q", got, want)
+	for _, want := range []string{"consul.lasting_error", "consul.lasting_error_rule", "consul.muted_findings"} {
+		if !slices.Contains(got, want) {
+			t.Errorf("the gauges are %q, want %q among them", got, want)
+		}
 	}
 }

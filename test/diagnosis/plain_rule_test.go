@@ -106,11 +106,12 @@ func (s *ruleStory) predict(lingers time.Duration, share float64) time.Duration 
 }
 
 // isClear reports whether the result does not depend on the last minute of an error, the phase of the rounds, or a few calls.
+// Between two rounds the leader can miss the last seconds of an error, so the time must not end in a pause.
 func (s *ruleStory) isClear() bool {
 	later := *s
 	later.after = cmp.Or(s.after, defaultFor) + callsInterval
 	earliest, latest := s.predict(90*time.Second, 1.3), later.predict(time.Second, 0.75)
-	return earliest == 0 || latest > 0 && latest-earliest <= 2*callsInterval
+	return earliest == 0 || s.isAffected(earliest) && latest > 0 && latest-earliest <= 2*callsInterval
 }
 
 func generateStory(random *rand.Rand) *ruleStory {
