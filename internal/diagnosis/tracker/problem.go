@@ -130,7 +130,7 @@ func (s *State) advanceProblems(round *Round) map[string]Problem {
 func (r *Round) problemKeys(record *Record) []string {
 	keys := record.ProblemKeys()
 	for _, cause := range record.CausingServices(r.Now) {
-		if r.Silenced[cause] {
+		if r.Silences[cause].IsActive(r.Now) {
 			return slices.DeleteFunc(keys, func(key string) bool { return key != keyOfSubject(finding.OfService(cause)) })
 		}
 	}

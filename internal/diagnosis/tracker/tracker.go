@@ -10,6 +10,7 @@ import (
 
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
+	"github.com/lictor/lictor/internal/model/silence"
 )
 
 // List names the findings of one kind in a partition. Those about the cluster and about calls have no partition.
@@ -43,8 +44,8 @@ type Round struct {
 	// Succeeding has the services with a successful call in the last minute, by their names in lower case. It matters only if Found
 	// has the list Calls, and the state has problems.
 	Succeeding map[configentry.Service]bool
-	// Silenced has the services with an active silence, by their names in lower case.
-	Silenced map[configentry.Service]bool
+	// Silences has the silences by service. Some may have expired.
+	Silences map[configentry.Service]*silence.Silence
 	// Partitions has the names of all partitions, or is nil if they are not known.
 	Partitions []string
 }

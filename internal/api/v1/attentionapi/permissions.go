@@ -20,16 +20,25 @@ func (a *API) viewOf(caller acl.Caller, tx *state.Tx) *view.View {
 	return v
 }
 
-// addIntent gives a view the silences and the routes. A table that cannot be read silences nothing, and hides no finding.
+// storedSilences returns the silences of all partitions, with those that have just expired. A table that cannot be read silences nothing.
+func storedSilences(tx *state.Tx) map[configentry.Service]*silence.Silence {
+	all := map[configentry.Service]*silence.Silence{}
+	partitions, _ := tx.Partitions(nil)
+	for _, p := range partitions {
+		silences, _ := tx.Silences(nil, tenancy.Scope{Partition: p.Name, Namespace: tenancy.Wildcard})
+		for _, s := range silences {
+			all[s.Of()] = s
+		}
+	}
+	return all
+}
+
+// addIntent gives a view the silences and the routes. A route that cannot be read hides no finding.
 func addIntent(v *view.View, tx *state.Tx) {
-	v.Silences = map[configentry.Service]*silence.Silence{}
+	v.Silences = storedSilences(tx)
 	partitions, _ := tx.Partitions(nil)
 	for _, p := range partitions {
 		scope := tenancy.Scope{Partition: p.Name, Namespace: tenancy.Wildcard}
-		silences, _ := tx.Silences(nil, scope)
-		for _, s := range silences {
-			v.Silences[s.Of()] = s
-		}
 		for _, kind := range configentry.ChainKinds {
 			entries, _ := tx.ConfigEntries(nil, kind, scope)
 			v.AddRoutes(entries)

@@ -11,7 +11,6 @@ import (
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/acl"
-	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -81,16 +80,8 @@ func (w *Watcher) collect(ctx context.Context, round *tracker.Round) error {
 		return err
 	}
 	open := a.newStreams(ctx)
-	round.Silenced = map[configentry.Service]bool{}
+	round.Silences = storedSilences(tx)
 	for _, p := range partitions {
-		silences, err := tx.Silences(nil, tenancy.Scope{Partition: p.Name, Namespace: tenancy.Wildcard})
-		if err != nil {
-			return err
-		}
-		for _, s := range silences {
-			round.Silenced[s.Of()] = s.IsActive(a.Time())
-		}
-
 		round.Partitions = append(round.Partitions, p.Name)
 		if err := a.newRequest(ctx, caller, tx, p.Name, open).addTo(round); err != nil {
 			return err
