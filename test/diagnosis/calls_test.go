@@ -222,6 +222,9 @@ func (w *world) respond(f *flow, t *task) callmeter.Result {
 		if next.from != f.to || next.interval > 0 {
 			continue
 		}
+		if time.Now().Before(next.resume) {
+			return f.response(http.StatusBadGateway, took)
+		}
 		result := w.call(next, t)
 		took += result.Took
 		if result.Errors > 0 {

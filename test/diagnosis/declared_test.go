@@ -272,6 +272,38 @@ func TestSilence_CallerRestarts(t *testing.T) {
 	})
 }
 
+// No proxy sees the calls of a client that waits to connect again, so the caller needs a silence of its own.
+func TestSilence_GRPCClientBacksOff(t *testing.T) {
+	tier.In(t, "unit", "release:simulation")
+	flows := []flow{{from: loadBalancer, to: "orders", calls: 2, interval: time.Second}, {from: "orders", to: "payments", kind: grpcCall}}
+	for _, f := range []fault{notListening, scaledToZero} {
+		scenario(t, string(f), flows, func(w *world) {
+			w.oracle = nil
+			w.silence("payments", time.Hour)
+			w.silence("orders", 25*time.Minute)
+			w.plant("payments", f)
+			w.expectNoAlarm(20 * time.Minute)
+
+			w.repair("payments")
+			w.expectNoAlarm(10 * time.Minute)
+			w.plant("orders", serverErrors)
+			w.expectAlarm("orders", alarmTime)
+		})
+	}
+}
+
+func TestDeclared_GRPCClientBacksOff(t *testing.T) {
+	tier.In(t, "unit", "release:simulation")
+	for _, f := range []fault{notListening, scaledToZero} {
+		scenario(t, string(f), grpcMesh, func(w *world) {
+			w.declare("payments", `"FailedCalls": 10`)
+			w.plant("payments", f)
+			w.run(20 * time.Minute)
+			w.expectAlarm("payments", roundInterval)
+		})
+	}
+}
+
 func TestSilence_CoversNothingElse(t *testing.T) {
 	tier.In(t, "unit", "release:simulation")
 	scenario(t, "an outage that outlasts it", busyMesh, func(w *world) {

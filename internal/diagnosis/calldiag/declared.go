@@ -23,6 +23,12 @@ type tally struct {
 	ongoing uint64
 }
 
+// cannotConnect reports whether a caller has only failed connections. Their number says nothing about its calls: a gRPC client fails
+// these itself, and tries to connect ever more rarely.
+func (t *tally) cannotConnect() bool {
+	return t.traffic.Requests == 0 && t.traffic.Connections > 0 && t.Failed >= t.Calls
+}
+
 // tallies returns the calls of each caller. A status is more recent than the traffic of a pair, which has what only the servers count.
 func (c *calls) tallies() (all []tally) {
 	if c.isFromLoadBalancer() {
@@ -84,7 +90,7 @@ func (p *problem) rateAsDeclared() {
 		if isLearned {
 			t.Failed += max(t.traffic.Learned, t.traffic.Rejected())
 		}
-		return (p.Source.Name == "" || p.Source == t.source) && d.IsError(t.Sample)
+		return (p.Source.Name == "" || p.Source == t.source) && (d.IsError(t.Sample) || t.cannotConnect())
 	}
 	if isLearned && d.PlainOnly || !slices.ContainsFunc(p.calls.tallies(), exceeds) {
 		p.warn()
