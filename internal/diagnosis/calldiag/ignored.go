@@ -49,6 +49,7 @@ type settingsCheck struct {
 	layers   map[*configentry.Entry]layer
 	observed map[configentry.Service][]configentry.Service // by source
 	called   map[configentry.Service]bool                  // the services with a known caller
+	running  proxysupport.Needs                            // the kinds of all proxies
 	found    []Ignored
 }
 
@@ -58,6 +59,7 @@ func IgnoredSettings(f *Facts, assumed ...Call) []Ignored {
 	c := &settingsCheck{Facts: f, layers: map[*configentry.Entry]layer{}, called: map[configentry.Service]bool{}}
 	groups := c.groupsWithCalls(assumed)
 	for _, g := range groups {
+		c.running |= g.kind
 		for _, u := range g.upstreams {
 			if c.mayReadCalls(u.to) {
 				c.called[u.to] = true
@@ -177,6 +179,9 @@ func (c *settingsCheck) check(g *proxyGroup, u *groupUpstream, layers ...layer) 
 	for n, l := range layers {
 		for _, s := range l.settings {
 			if s.Needs == 0 || s.Reviewed || l.hidden || overrides(layers[:n], &s) {
+				continue
+			}
+			if l.broad && s.OnlySavesCPU && s.Unmet(c.running) == 0 {
 				continue
 			}
 			call := u

@@ -14,7 +14,7 @@ type Conn struct {
 	TLS *tls.Conn
 
 	socket *socket
-	buffer pooledBuffer
+	buffer Buffer
 
 	mu          sync.Mutex // guards the socket's linger option, and resetAtExit
 	resetAtExit bool

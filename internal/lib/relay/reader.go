@@ -7,20 +7,26 @@ import (
 	"sync"
 )
 
-// bufferSize is the size of the largest TLS record.
-const bufferSize = 16 << 10
+const (
+	// BufferSize is the size of the largest TLS record.
+	BufferSize = 16 << 10
+	// MaxRead is the most that Next returns without TLS. It leaves room for the header of a frame in the record that forwards it.
+	MaxRead = BufferSize - 2
+)
 
-var buffers = sync.Pool{New: func() any { return new([bufferSize]byte) }}
+var buffers = sync.Pool{New: func() any { return new([BufferSize]byte) }}
 
-// pooledBuffer is held only while there is data: most connections of a proxy are idle.
-type pooledBuffer struct{ held *[bufferSize]byte }
+// Buffer is held only while there is data: most connections of a proxy are idle. The zero value holds none.
+type Buffer struct{ held *[BufferSize]byte }
 
-func (b *pooledBuffer) take() []byte {
-	b.held = buffers.Get().(*[bufferSize]byte)
+// Take returns BufferSize bytes, which are valid until Release.
+func (b *Buffer) Take() []byte {
+	b.held = buffers.Get().(*[BufferSize]byte)
 	return b.held[:]
 }
 
-func (b *pooledBuffer) release() {
+// Release returns the bytes to the pool, if there are any.
+func (b *Buffer) Release() {
 	if b.held != nil {
 		buffers.Put(b.held)
 		b.held = nil
@@ -44,7 +50,7 @@ func (c *Conn) Next() ([]byte, error) {
 }
 
 // Release implements Side.
-func (c *Conn) Release() { c.buffer.release() }
+func (c *Conn) Release() { c.buffer.Release() }
 
 // errPaused looks like a read deadline, after which a TLS connection stays usable.
 var errPaused error = &net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}
@@ -56,7 +62,7 @@ func (c *Conn) readRecord() (int, error) {
 	if n == 0 {
 		return 0, err
 	}
-	buffer := c.buffer.take()
+	buffer := c.buffer.Take()
 	buffer[0] = first[0]
 	if err != nil {
 		return 1, err

@@ -75,7 +75,7 @@ func TestNext_Messages(t *testing.T) {
 }
 
 func TestNext_UntilHalfClose(t *testing.T) {
-	for _, size := range []int{0, 1, 2, bufferSize - 1, bufferSize, bufferSize + 1, 1 << 20} {
+	for _, size := range []int{0, 1, 2, BufferSize - 1, BufferSize, BufferSize + 1, 1 << 20} {
 		want := make([]byte, size)
 		_, _ = rand.Read(want)
 		forEachKind(t, func(t *testing.T, writer, r *Conn) {

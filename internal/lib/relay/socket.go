@@ -34,9 +34,9 @@ type socket struct {
 
 	// Only the reader uses these fields.
 	in     transfer
-	pooled *pooledBuffer // provides in.data; may be nil
-	paused bool          // Read must not wait
-	ended  bool          // a read has returned io.EOF
+	pooled *Buffer // provides in.data; may be nil
+	paused bool    // Read must not wait
+	ended  bool    // a read has returned io.EOF
 
 	writing  sync.Mutex // is held during a write, and guards the fields below
 	out      transfer
@@ -71,7 +71,7 @@ func (s *socket) Read(b []byte) (int, error) {
 }
 
 // read reads into b or into pooled.
-func (s *socket) read(b []byte, pooled *pooledBuffer) (int, error) {
+func (s *socket) read(b []byte, pooled *Buffer) (int, error) {
 	s.in.data, s.pooled = b, pooled
 	switch err := s.raw.Read(s.in.try); {
 	case err != nil:
@@ -88,13 +88,13 @@ func (s *socket) read(b []byte, pooled *pooledBuffer) (int, error) {
 func (s *socket) tryRead(fd uintptr) (done bool) {
 	buffer := s.in.data
 	if s.pooled != nil {
-		buffer = s.pooled.take()
+		buffer = s.pooled.Take()[:MaxRead]
 	}
 	for s.in.err = syscall.EINTR; errors.Is(s.in.err, syscall.EINTR); {
 		s.in.n, s.in.err = readNow(fd, buffer)
 	}
 	if s.in.err != nil && s.pooled != nil {
-		s.pooled.release()
+		s.pooled.Release()
 	}
 	return !errors.Is(s.in.err, syscall.EAGAIN)
 }

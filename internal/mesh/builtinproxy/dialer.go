@@ -12,6 +12,8 @@ import (
 	"github.com/lictor/lictor/internal/lib/ownstack"
 	"github.com/lictor/lictor/internal/lib/relay"
 	"github.com/lictor/lictor/internal/mesh/balancer"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/meshtls"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/reuse"
 	"github.com/lictor/lictor/internal/mesh/builtinproxy/sockets"
 )
 
@@ -91,7 +93,7 @@ type attemptResult struct {
 	index   int // of the candidate
 	pending bool
 	began   time.Time
-	conn    *relay.Conn
+	conn    *reuse.Conn
 	err     error
 }
 
@@ -123,7 +125,7 @@ func nextCandidate(all []candidate, attempts []progress) int {
 
 // connect returns the first connection that is established. It tries the next candidate when an attempt has failed or is
 // overdue; an overdue attempt continues. There must be a candidate.
-func (d *dialer) connect(ctx context.Context, all []candidate) (*relay.Conn, candidate, error) {
+func (d *dialer) connect(ctx context.Context, all []candidate) (*reuse.Conn, candidate, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	results := make(chan attemptResult)
@@ -170,7 +172,7 @@ func (d *dialer) connect(ctx context.Context, all []candidate) (*relay.Conn, can
 				}
 			case r.err == nil:
 				d.addSuccess(c, r.began)
-				d.proxy.peers.Watch(r.conn.Raw(), func() { d.instances.observe(c.Key, balancer.Failed) })
+				d.proxy.peers.Watch(r.conn.Socket.Raw(), func() { d.instances.observe(c.Key, balancer.Failed) })
 				return r.conn, c, nil
 			case ctx.Err() == nil:
 				attempts[r.index] = givenUp
@@ -187,7 +189,7 @@ func (d *dialer) connect(ctx context.Context, all []candidate) (*relay.Conn, can
 }
 
 // connectBriefly is connect for a connection that has a working link. It tries one candidate, for briefWait unless that is far away.
-func (d *dialer) connectBriefly(ctx context.Context, all []candidate) (*relay.Conn, candidate, error) {
+func (d *dialer) connectBriefly(ctx context.Context, all []candidate) (*reuse.Conn, candidate, error) {
 	if all[0].to.far {
 		return d.connect(ctx, all)
 	}
@@ -202,7 +204,6 @@ func (d *dialer) connectBriefly(ctx context.Context, all []candidate) (*relay.Co
 
 // report makes an attempt and sends its results, unless ctx ends.
 func (d *dialer) report(ctx context.Context, index int, c candidate, socket *sockets.DialSocket, results chan<- attemptResult) {
-	ownstack.Grow()
 	send := func(r attemptResult) bool {
 		select {
 		case results <- r:
@@ -220,22 +221,48 @@ func (d *dialer) report(ctx context.Context, index int, c candidate, socket *soc
 
 // attempt connects to a candidate. It calls accepted before each handshake. Envoy as a mesh gateway does not retry a handshake
 // that an instance closes, but chooses again for the next connection.
-func (d *dialer) attempt(ctx context.Context, c candidate, socket *sockets.DialSocket, accepted func()) (*relay.Conn, error) {
+func (d *dialer) attempt(ctx context.Context, c candidate, socket *sockets.DialSocket, accepted func()) (*reuse.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.timeout)
 	defer cancel()
+	if conn := d.reopen(ctx, c, socket, accepted); conn != nil {
+		return conn, nil
+	}
+	ownstack.Grow()
 	for n := 1; ; n++ {
 		conn, err := d.dial(ctx, c, socket, accepted)
 		closed := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
-		if !closed || !c.to.remote || n == balancer.MaxAttempts {
+		retry := closed && c.to.remote || errors.Is(err, meshtls.ErrLinkRejected)
+		if !retry || n == balancer.MaxAttempts {
 			return conn, err
 		}
 	}
 }
 
+// reopen returns a connection on an idle link, or nil. The cause of a failure is left to the dial that follows.
+func (d *dialer) reopen(ctx context.Context, c candidate, socket *sockets.DialSocket, accepted func()) *reuse.Conn {
+	if c.to.tls == nil || ctx.Err() != nil {
+		return nil
+	}
+	conn := d.proxy.links.Take(c.linkKey(), c.to.tls.VerifyConnection)
+	if conn == nil {
+		return nil
+	}
+	socket.SetReused(conn.Socket.Raw())
+	if d.proxy.links.Open(ctx, conn, attemptDelay(d.timeout), accepted) != nil {
+		return nil
+	}
+	c.to.traffic.Reused.Add(1)
+	return conn
+}
+
 // dial opens one connection, with its handshake.
-func (d *dialer) dial(ctx context.Context, c candidate, socket *sockets.DialSocket, accepted func()) (*relay.Conn, error) {
+func (d *dialer) dial(ctx context.Context, c candidate, socket *sockets.DialSocket, accepted func()) (*reuse.Conn, error) {
 	if c.to.fallback {
-		return sockets.Dial(ctx, "unix", c.Address, d.timeout)
+		conn, err := sockets.Dial(ctx, "unix", c.Address, d.timeout)
+		if err != nil {
+			return nil, err
+		}
+		return reuse.NewConn(conn), nil
 	}
 	tcp := net.Dialer{Control: socket.Set, KeepAlive: -1} // peers.Watch sets the keepalive
 	raw, err := tcp.DialContext(ctx, "tcp", c.Address)
@@ -243,10 +270,14 @@ func (d *dialer) dial(ctx context.Context, c candidate, socket *sockets.DialSock
 		return nil, err
 	}
 	accepted()
-	conn := relay.NewConn(raw)
-	if err := d.handshake(ctx, c.to, conn); err != nil {
+	conn := reuse.NewConn(relay.NewConn(raw))
+	unchanged := d.proxy.identity.Unchanged()
+	if err := d.handshake(ctx, c.to, conn.Socket); err != nil {
 		_ = raw.Close()
 		return nil, fmt.Errorf("%w: %w", errHandshake, err)
+	}
+	if meshtls.IsLink(conn.Socket) {
+		d.proxy.links.Adopt(conn, c.linkKey(), unchanged)
 	}
 	return conn, nil
 }

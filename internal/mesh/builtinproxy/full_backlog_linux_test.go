@@ -57,7 +57,10 @@ func newFreezingApp(t *testing.T) *freezingApp {
 
 // callerOf returns the upstream of a caller with default timeouts that has called each application.
 func callerOf(t *testing.T, apps ...*freezingApp) (address string) {
-	a := newAgent(t)
+	return newAgent(t).callerOf(t, apps...).at["api"]
+}
+
+func (a *fakeAgent) callerOf(t *testing.T, apps ...*freezingApp) *runningProxy {
 	for _, app := range apps {
 		app.sidecar = a.start(Config{Settings: publicFor("api", app.address)})
 		instance := app.sidecar.at[PublicListener]
@@ -68,16 +71,16 @@ func callerOf(t *testing.T, apps ...*freezingApp) (address string) {
 	}
 	settings := upstreamTo("web", "api")
 	settings.Upstreams[0].ConnectTimeout = defaultConnect
-	address = a.start(Config{Settings: settings}).at["api"]
+	web := a.start(Config{Settings: settings})
 	for _, app := range apps {
 		for app.calls.Load() == 0 {
-			mustCall(t, address, "x", "x")
+			mustCall(t, web.at["api"], "x", "x")
 		}
 	}
 	for _, app := range apps {
 		app.calls.Store(0)
 	}
-	return address
+	return web
 }
 
 func checkEcho(t *testing.T, address, text string) {

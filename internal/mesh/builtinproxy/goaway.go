@@ -125,12 +125,12 @@ func goAwayFrames(lastStream uint32, first bool) []byte {
 
 // interruptRead makes the reader call readInterrupted after a delay, in place of an earlier request. TLS stays usable after a deadline.
 func (l *link) interruptRead(after time.Duration) {
-	_ = l.Raw().SetReadDeadline(time.Now().Add(after)) // fails if the link has ended
+	l.SetReadDeadline(time.Now().Add(after))
 }
 
 // readInterrupted does what an HTTP/2 connection was waiting for.
 func (c *upstreamConn) readInterrupted(l *link) {
-	_ = l.Raw().SetReadDeadline(time.Time{})
+	l.SetReadDeadline(time.Time{})
 	switch {
 	case c.goAway.step == goAwaySent:
 		c.goAway.step = goAwayChecking
@@ -154,7 +154,7 @@ func (c *upstreamConn) awaitSettings(l *link) {
 // client's data has caused no call.
 func (c *upstreamConn) settingsOverdue(l *link) {
 	c.awaitSettings(l)
-	if l.Readable() { // it is this proxy that is late
+	if l.Socket.Readable() { // it is this proxy that is late
 		return
 	}
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/mesh/balancer"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/reuse"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 )
 
@@ -27,6 +28,8 @@ type candidate struct {
 	balancer.Attempt
 	to *target
 }
+
+func (c candidate) linkKey() reuse.Key { return reuse.Key{Address: c.Address, ServerName: c.to.name} }
 
 func (p *Proxy) newInstanceSet() *instanceSet {
 	return &instanceSet{now: p.cfg.Now, balancer: balancer.New(p.cfg.Seed())}

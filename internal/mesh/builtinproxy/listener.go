@@ -12,15 +12,17 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/backoff"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/reuse"
 )
 
 // listener accepts connections until closed. Fields other than done are used only by the goroutine of Proxy.Run.
 type listener struct {
 	net.Listener
-	done     chan struct{} // closed when no more connections are accepted
-	settings any           // a Public or an Upstream; nil for other listeners
-	update   func(any)     // applies changed settings without closing the listener
-	ipv6     *listener     // the same port at ::1; may be nil
+	done     chan struct{}   // closed when no more connections are accepted
+	settings any             // a Public or an Upstream; nil for other listeners
+	update   func(any)       // applies changed settings without closing the listener
+	ipv6     *listener       // the same port at ::1; may be nil
+	links    *reuse.Listener // bring connections too; may be nil
 }
 
 // listen opens an address and calls serve for each connection in a new goroutine.
@@ -101,6 +103,9 @@ func (l *listener) accept(serve func(net.Conn), failed func(error)) {
 func (l *listener) close() {
 	_ = l.Close()
 	<-l.done
+	if l.links != nil {
+		l.links.Close()
+	}
 	if l.ipv6 != nil {
 		l.ipv6.close()
 	}

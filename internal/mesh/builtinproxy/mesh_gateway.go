@@ -107,7 +107,10 @@ func (g *meshGateway) connect(ctx context.Context, conn *relay.Conn) (*relay.Con
 		return nil, fmt.Errorf("%w for %q", errNoInstance, name)
 	}
 	server, _, err := d.connect(ctx, all)
-	return server, err
+	if err != nil {
+		return nil, err
+	}
+	return server.Socket, nil
 }
 
 func (g *meshGateway) instancesFor(serverName string) *instanceSet {

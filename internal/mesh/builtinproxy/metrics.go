@@ -34,6 +34,7 @@ func (p *Proxy) listenMetrics(at string) *listener {
 		snapshot, _ := p.state.current()
 		p.metrics.Expose(w, proxymetrics.State{
 			Snapshot: snapshot, Service: p.identity.ID(), Uptime: p.cfg.Now().Sub(p.started), Draining: p.state.draining(),
+			IdleLinks: p.links.Idle(),
 		})
 	})
 	server := &http.Server{Handler: mux, ReadTimeout: metricsTimeout, WriteTimeout: metricsTimeout, MaxHeaderBytes: 16 << 10}

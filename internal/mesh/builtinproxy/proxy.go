@@ -21,6 +21,7 @@ import (
 	"github.com/lictor/lictor/internal/mesh/builtinproxy/callmeter"
 	"github.com/lictor/lictor/internal/mesh/builtinproxy/meshtls"
 	"github.com/lictor/lictor/internal/mesh/builtinproxy/proxymetrics"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/reuse"
 	"github.com/lictor/lictor/internal/mesh/builtinproxy/sockets"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
@@ -88,6 +89,7 @@ type Proxy struct {
 	named           namedUpstreams
 	noLocality      sync.Once // for the warning that the proxy has no locality
 	peers           sockets.Peers
+	links           reuse.Pool
 	replayed        atomic.Int64  // see replay
 	stopped         chan struct{} // closed when Run ends
 }
@@ -177,6 +179,7 @@ func (p *Proxy) Run(ctx context.Context) error {
 		p.drain()
 	}
 	p.connections.closeAll()
+	p.links.Close()
 	return failed
 }
 

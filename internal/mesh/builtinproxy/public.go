@@ -22,6 +22,7 @@ import (
 	"github.com/lictor/lictor/internal/mesh/builtinproxy/meshtls"
 	"github.com/lictor/lictor/internal/mesh/builtinproxy/pacing"
 	"github.com/lictor/lictor/internal/mesh/builtinproxy/proxymetrics"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/reuse"
 	"github.com/lictor/lictor/internal/mesh/builtinproxy/sockets"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
@@ -34,6 +35,7 @@ type public struct {
 	proxy      *Proxy
 	tls        *tls.Config
 	handshakes *pacing.HandshakeQueue
+	links      reuse.Listener
 	backlogs   appport.Backlogs
 	closed     appport.ClosedPorts
 	watchPort  func(Address) // adds to closed
@@ -53,16 +55,20 @@ func (p *Proxy) listenPublic(ctx context.Context, s Public) (*listener, error) {
 	about := p.authorizer.destination()
 	in.traffic = p.metrics.Get(proxymetrics.InboundKey(about.Name, about.Scope))
 	l, err := p.listen(s.Bind, func(conn net.Conn) {
-		if !in.limit.admit(in.settings.Load().MaxConnections, conn) {
+		remote := reuse.NewConn(relay.NewConn(conn))
+		if !in.serve(ctx, remote) {
 			p.monitor.Rejected(callstats.Overload, 1)
 			return
 		}
-		defer in.limit.release()
-		in.serve(ctx, conn)
+		// If a later connection is rejected, its caller dials, and it is counted then.
+		for remote = in.links.Next(remote); remote != nil && in.serve(ctx, remote); {
+			remote = in.links.Next(remote)
+		}
 	})
 	if err != nil {
 		return nil, listenError(PublicListener, err)
 	}
+	l.links = &in.links
 	l.update = func(next any) {
 		s := next.(Public)
 		in.settings.Store(&s)
@@ -71,41 +77,43 @@ func (p *Proxy) listenPublic(ctx context.Context, s Public) (*listener, error) {
 	return l, nil
 }
 
-// serve handles a connection until the end.
-func (in *public) serve(ctx context.Context, raw net.Conn) {
+// serve handles a connection until the end. At the limit of connections, it closes the socket and returns false.
+func (in *public) serve(ctx context.Context, remote *reuse.Conn) (admitted bool) {
+	if !in.limit.admit(in.settings.Load().MaxConnections, remote.Socket.Raw()) {
+		return false
+	}
+	defer in.limit.release()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	remote := relay.NewConn(raw)
 	conn := &connection{abort: func() {
 		cancel()
 		remote.Abort()
 	}}
 	defer in.proxy.connections.add(conn)()
 	in.proxy.relayOpened(ctx, func() *openConn { return in.open(ctx, remote, conn) })
+	return true
 }
 
 // open authenticates and authorizes a client, and connects to the local service. If that fails, it closes the connection
 // and returns nil.
-func (in *public) open(ctx context.Context, remote *relay.Conn, conn *connection) *openConn {
-	ownstack.Grow()
-	raw := remote.Raw()
-	source, err := in.handshake(ctx, remote)
+func (in *public) open(ctx context.Context, remote *reuse.Conn, conn *connection) *openConn {
+	raw := remote.Socket.Raw()
+	source, err := in.authenticate(ctx, remote)
 	if err != nil {
 		_ = raw.Close()
-		in.logHandshakeError(raw, err)
 		return nil
 	}
 	// This precedes the decisions, so that a change during them closes the connection.
-	in.proxy.connections.setSource(conn, source, meshtls.PeerMark(remote))
+	in.proxy.connections.setSource(conn, source, meshtls.PeerMark(remote.Socket))
 	if source.Revoked(in.proxy.identity.Revocations(), conn.mark) {
 		remote.Abort()
 		return nil
 	}
-	local, err := in.connect(ctx, source, remote)
+	local, err := in.connect(ctx, source, remote.Socket)
 	if err != nil {
 		in.log.Info("connection refused", "source", source.URI(), "address", raw.RemoteAddr(), logging.Err, err)
 		if errors.Is(err, errNotDelivered) {
-			meshtls.Refuse(remote, meshtls.RefusalLabel)
+			meshtls.Refuse(remote.Socket, meshtls.RefusalLabel)
 		} else {
 			_ = remote.Close()
 		}
@@ -122,6 +130,42 @@ func (in *public) open(ctx context.Context, remote *relay.Conn, conn *connection
 		c.meter.FollowRequestLines(in.proxy.cfg.Requests.Paths(), in.limit.open.Load())
 	}
 	return c
+}
+
+// authenticate returns the client of a new socket, or of the next connection on a link.
+func (in *public) authenticate(ctx context.Context, remote *reuse.Conn) (meshtls.Source, error) {
+	if remote.Socket.TLS != nil {
+		return in.reopen(ctx, remote)
+	}
+	ownstack.Grow()
+	unchanged := in.proxy.identity.Unchanged()
+	source, err := in.handshake(ctx, remote.Socket)
+	if err != nil {
+		in.logHandshakeError(remote.Socket.Raw(), err)
+	} else if meshtls.IsLink(remote.Socket) {
+		in.links.Adopt(remote, unchanged)
+	}
+	return source, err
+}
+
+// reopen decides about the next connection on a link as a handshake would. After an error the caller makes one, which counts and logs it.
+func (in *public) reopen(ctx context.Context, remote *reuse.Conn) (meshtls.Source, error) {
+	state := remote.Socket.TLS.ConnectionState()
+	s := in.settings.Load()
+	if to, err := in.localAddress(s, state.ServerName); err == nil {
+		if in.closed.IsClosed(to.appPort()) {
+			return meshtls.Source{}, errNotDelivered
+		}
+		in.backlogs.At(to.appPort()).Hold(ctx, s.HandshakeTimeout/2)
+	}
+	source, err := in.proxy.identity.Client(state)
+	if err == nil {
+		err = remote.Ready()
+	}
+	if err == nil {
+		in.traffic.Reused.Add(1)
+	}
+	return source, err
 }
 
 // handshake performs the TLS handshake within limits of time and bytes, and returns the client.

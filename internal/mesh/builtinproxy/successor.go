@@ -36,7 +36,7 @@ func (s *instanceSet) open() (*balancer.Conn, *link) {
 	next := s.successors[0]
 	s.successors[0] = successor{}
 	s.successors = s.successors[1:]
-	if s.balancer.Withdrawn(next.link.Key) || sockets.PeerClosed(next.link.Raw()) || !next.expiry.Stop() {
+	if s.balancer.Withdrawn(next.link.Key) || sockets.PeerClosed(next.link.Socket.Raw()) || !next.expiry.Stop() {
 		return next.place, nil
 	}
 	return next.place, next.link

@@ -188,7 +188,7 @@ func (u *upstream) connect(ctx context.Context, place *balancer.Conn, mode conne
 		if l.Conn, l.candidate, err = connect(ctx, all); err == nil {
 			u.instances.settle(place, l.Key)
 			u.established.Add(1)
-			l.mark = meshtls.PeerMark(l.Conn)
+			l.mark = meshtls.PeerMark(l.Socket)
 			l.ResetAtExit()
 			return &l, nil
 		}
@@ -232,5 +232,8 @@ func (u *upstream) dialer() *dialer {
 
 // handshake verifies the identity of an instance.
 func (u *upstream) handshake(ctx context.Context, to *target, conn *relay.Conn) error {
-	return u.proxy.identity.Connect(ctx, conn, to.tls)
+	if to.remote { // a link through a mesh gateway would tie all calls to one instance
+		return u.proxy.identity.Connect(ctx, conn, to.tls)
+	}
+	return u.proxy.identity.ConnectLink(ctx, conn, to.tls)
 }

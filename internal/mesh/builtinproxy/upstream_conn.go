@@ -15,6 +15,7 @@ import (
 	"github.com/lictor/lictor/internal/mesh/balancer"
 	"github.com/lictor/lictor/internal/mesh/builtinproxy/callmeter"
 	"github.com/lictor/lictor/internal/mesh/builtinproxy/meshtls"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/reuse"
 	"github.com/lictor/lictor/internal/model/ca"
 )
 
@@ -71,7 +72,7 @@ const (
 
 // link is a connection to an instance.
 type link struct {
-	*relay.Conn
+	*reuse.Conn
 	candidate
 	established time.Time // the end of the TLS handshake, and then the first data of the instance
 	answered    bool      // the instance has sent data
@@ -84,7 +85,7 @@ type link struct {
 
 // hasProof reports whether the instance has ended the link with a proof that it has delivered nothing.
 func (l *link) hasProof(label string) bool {
-	return !l.answered && !l.to.fallback && meshtls.IsRefused(l.Conn, label)
+	return !l.answered && !l.to.fallback && !l.Ended() && meshtls.IsRefused(l.Socket, label)
 }
 
 func (c *upstreamConn) instances() *instanceSet { return c.latest().instances }
@@ -326,7 +327,7 @@ func (c *upstreamConn) linkEnded(l *link, err error) error {
 		c.enter(stateEnding)
 	}
 	switch {
-	case closed && l.Truncated(): // the other proxy has died, with data in it
+	case closed && l.Socket.Truncated(): // the other proxy has died, with data in it
 		return io.ErrUnexpectedEOF
 	case closed && !l.answered && l.writeErr != nil:
 		return l.writeErr
@@ -348,15 +349,15 @@ func (c *upstreamConn) Queues() relay.Queues {
 }
 
 // Abort implements relay.Side.
-func (c *upstreamConn) Abort() { c.end((*relay.Conn).Abort) }
+func (c *upstreamConn) Abort() { c.end((*reuse.Conn).Abort) }
 
 // Close implements relay.Side.
 func (c *upstreamConn) Close() (err error) {
-	c.end(func(conn *relay.Conn) { err = conn.Close() })
+	c.end(func(conn *reuse.Conn) { err = conn.Close() })
 	return err
 }
 
-func (c *upstreamConn) end(closeLink func(*relay.Conn)) {
+func (c *upstreamConn) end(closeLink func(*reuse.Conn)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.enter(stateClosed)

@@ -160,7 +160,8 @@ func (c *collector) declared(n *node, v reflect.Value) Setting {
 		row = n.byValue[value]
 	}
 
-	s := Setting{Path: path, Side: row.Side, Needs: row.Needs, Note: row.Note, OnlyMattersForHTTP: row.OnlyMattersForHTTP}
+	s := Setting{Path: path, Side: row.Side, Needs: row.Needs, Note: row.Note}
+	s.OnlyMattersForHTTP, s.OnlySavesCPU = row.OnlyMattersForHTTP, row.OnlySavesCPU
 	if row.Only != "" && row.Only != c.kind {
 		s.Needs = Unsupported
 	}

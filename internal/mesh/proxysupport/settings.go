@@ -17,6 +17,8 @@ type Setting struct {
 
 	// OnlyMattersForHTTP is set if the proxies that ignore the value do the equivalent for other protocols.
 	OnlyMattersForHTTP bool
+	// OnlySavesCPU is set if calls are the same without the value. As a default for many services, it is meant for those that apply it.
+	OnlySavesCPU bool
 	// Reviewed is set if configentry.Entry.Warnings reports that the setting has no effect.
 	Reviewed bool
 }

@@ -52,7 +52,7 @@ type Row struct {
 	Needs Needs
 	Note  string // what a user notices if the setting is ignored
 
-	OnlyMattersForHTTP bool // see Setting
+	OnlyMattersForHTTP, OnlySavesCPU bool // see Setting
 
 	Only   configentry.Kind // the setting is unsupported elsewhere in its place
 	Anyway bool             // a proxy that does not read these values behaves that way without them
@@ -83,6 +83,7 @@ var Table = map[Place][]Row{
 			LocalServiceAddress LocalServicePort LocalServiceSocketPath LocalServicePorts.Name LocalServicePorts.Port`)},
 		{Side: Callee, Paths: keys("bind_address bind_port local_source local_connect_timeout_ms handshake_timeout_ms max_inbound_connections")},
 
+		{Side: Both, Needs: BuiltIn, Paths: keys("reuse_connections"), OnlySavesCPU: true},
 		{Side: Callee, Needs: BuiltIn, Paths: keys("local_service_address")},
 		{Side: Caller, Needs: BuiltIn, Paths: keys("rebalance_connections rebalance_connections=false"), OnlyMattersForHTTP: true},
 

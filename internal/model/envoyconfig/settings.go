@@ -46,6 +46,7 @@ type Settings struct {
 	Tracing    `mapstructure:",squash"`
 	CloudWatch `mapstructure:",squash"`
 	Requests   `mapstructure:",squash"`
+	Reuse      `mapstructure:",squash"`
 
 	// From separate fields of config entries.
 	LocalSource   string     `mapstructure:"local_source"`

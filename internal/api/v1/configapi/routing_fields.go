@@ -34,7 +34,7 @@ var PrivilegedFields = []string{
 // routingKeys are the keys of Config in proxy-defaults that are not privileged.
 var routingKeys = []string{
 	"protocol", "local_source", "prefer_ipv6", "balance_inbound_connections", "otel_sampling_percent", "follow_deployments",
-	"cloudwatch_metrics", "rebalance_connections", "request_paths",
+	"cloudwatch_metrics", "rebalance_connections", "request_paths", "reuse_connections",
 	"connect_timeout_ms", "handshake_timeout_ms", "http_pool_idle_timeout_ms", "http_request_buffer_kb", "http2_stream_window_kb",
 	"http_retry_buffer_kb", "http2_retry_buffer_kb",
 	"http2_max_concurrent_streams", "local_connect_timeout_ms", "local_idle_timeout_ms", "local_request_timeout_ms",

@@ -88,6 +88,7 @@ func wantOne[T finding.Finding | string](t *testing.T, call string, found []T, e
 func TestAdvice_OverviewAndExplain(t *testing.T) {
 	const sticky = "No effect on calls from web to api: LoadBalancer.HashPolicies, LoadBalancer.Policy=ring_hash " +
 		"in the service-resolver of api"
+	const reusing = `proxy-defaults global "Config":{"reuse_connections":true}`
 	const logs = `proxy-defaults global "AccessLogs":{"Enabled":true,"TextFormat":"a"}`
 	for _, c := range []struct {
 		name            string
@@ -129,6 +130,8 @@ func TestAdvice_OverviewAndExplain(t *testing.T) {
 		{name: "a setting of the callee", entries: []string{apiHTTP + `,"LocalRequestTimeoutMs":1`}, web: "envoy", want: "for api: LocalRequest"},
 		{name: "an unknown key", registration: `{"Config":{"typo":1}}`, want: "Config.typo in the registration of web"},
 		{name: "a key with a warning of its entry", entries: []string{`proxy-defaults global "Config":{"typo":1}`}},
+		{name: "reuse beside Envoy", web: "envoy", entries: []string{apiTCP, reusing}},
+		{name: "reuse with only Envoy", web: "envoy", api: "envoy", entries: []string{apiTCP, reusing}, want: "Config.reuse_connections"},
 		{name: "only built-in", entries: []string{apiTCP, `proxy-defaults global "Config":{"local_service_address":"127.0.0.1:1"}`},
 			api: "envoy", want: "setting-needs-built-in-proxy"},
 

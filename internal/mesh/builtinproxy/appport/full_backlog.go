@@ -80,13 +80,13 @@ func (b *Backlog) endStall(next time.Time) {
 
 // Admit delays or rejects a handshake during a stall. It waits at most for limit.
 func (b *Backlog) Admit(ctx context.Context, hello *tls.ClientHelloInfo, limit time.Duration) error {
+	if meshtls.MayBeBuiltin(hello) {
+		b.Hold(ctx, limit)
+		return nil
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.waiting == 0 {
-		return nil
-	}
-	if meshtls.MayBeBuiltin(hello) {
-		b.staysStalled(ctx, min(HandshakeHold, limit))
 		return nil
 	}
 
@@ -104,6 +104,15 @@ func (b *Backlog) Admit(ctx context.Context, hello *tls.ClientHelloInfo, limit t
 	}
 	b.rejected[host] = rejections{count: b.rejected[host].count + 1, last: time.Now()}
 	return errFrozen
+}
+
+// Hold is Admit for a built-in caller, which is never rejected.
+func (b *Backlog) Hold(ctx context.Context, limit time.Duration) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.waiting > 0 {
+		b.staysStalled(ctx, min(HandshakeHold, limit))
+	}
 }
 
 // staysStalled waits for a time without b.mu, which must be held. It returns false as soon as the stall or ctx ends.

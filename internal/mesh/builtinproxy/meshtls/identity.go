@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -17,6 +18,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/ca"
+	"github.com/lictor/lictor/internal/model/envoyconfig"
 )
 
 // Identity holds the proxy's leaf certificate, the CA roots and the TLS settings. Each handshake uses the current
@@ -26,9 +28,9 @@ type Identity struct {
 	roots       atomic.Pointer[roots]
 	revocations atomic.Pointer[ca.Revocations]
 	importers   atomic.Pointer[map[string]importer]
-	tlsSettings atomic.Pointer[Settings] // of the mesh config entry
-	ready       chan struct{}            // closed once leaf, roots and tlsSettings are set
-	revoked     atomic.Bool              // the proxy's token is no longer allowed to use the leaf
+	tlsSettings atomic.Pointer[Settings]
+	ready       chan struct{} // closed once leaf, roots and tlsSettings are set
+	revoked     atomic.Bool   // the proxy's token is no longer allowed to use the leaf
 	once        sync.Once
 	now         func() time.Time
 	log         *slog.Logger
@@ -90,11 +92,13 @@ func (i *Identity) Update(s *proxycfg.Snapshot) {
 	if old := i.leaf.Load(); s.Leaf.Chain != "" && (old == nil || s.Leaf != old.received || i.revoked.Load()) {
 		i.setLeaf(s.Leaf)
 	}
-	b := &Settings{}
+	b := &Settings{links: envoyconfig.ReuseEnabled(s.Proxy.Proxy.Config)}
 	if s.Mesh != nil && s.Mesh.TLS != nil {
 		b.incoming, b.outgoing = s.Mesh.TLS.Incoming, s.Mesh.TLS.Outgoing
 	}
-	i.tlsSettings.Store(b)
+	if !reflect.DeepEqual(b, i.Settings()) { // see Unchanged
+		i.tlsSettings.Store(b)
+	}
 }
 
 // setLeaf replaces the leaf, unless the new one cannot be parsed.
@@ -202,7 +206,7 @@ func (i *Identity) ServerTLS() *tls.Config {
 			return &i.leaf.Load().cert, nil
 		},
 		VerifyConnection: func(s tls.ConnectionState) error {
-			_, err := i.client(s)
+			_, err := i.Client(s)
 			return err
 		},
 		SessionTicketsDisabled:      true, // see ResumingTLS

@@ -63,9 +63,9 @@ func (i *Identity) updateImporters(s *proxycfg.Snapshot) {
 	i.importers.Store(&next)
 }
 
-// client returns the client of a connection to the service. The server name tells the cluster, and only that cluster's
+// Client verifies the client of a connection to the service, and returns it. The server name tells the cluster, and only that cluster's
 // roots count for the certificate.
-func (i *Identity) client(s tls.ConnectionState) (Source, error) {
+func (i *Identity) Client(s tls.ConnectionState) (Source, error) {
 	if all := i.importers.Load(); all != nil {
 		if p, ok := (*all)[strings.ToLower(s.ServerName)]; ok {
 			id, err := i.verify(p.roots, s.PeerCertificates, x509.ExtKeyUsageClientAuth)

@@ -38,9 +38,14 @@ func MayBeBuiltin(hello *tls.ClientHelloInfo) bool {
 
 // Connect performs the handshake of a caller, with a configuration from outgoingTLS.
 func (i *Identity) Connect(ctx context.Context, conn *relay.Conn, config *tls.Config) error {
+	return handshake(ctx, conn, asClient, i.withSessions(conn, config))
+}
+
+// withSessions returns a copy of a caller's configuration with the current settings, and with the sessions for the address of conn.
+func (i *Identity) withSessions(conn *relay.Conn, config *tls.Config) *tls.Config {
 	config = restrictTLS(config, i.Settings().outgoing).Clone()
 	config.ClientSessionCache = &instanceSessions{all: i.leaf.Load().sessions, address: conn.Raw().RemoteAddr().String()}
-	return handshake(ctx, conn, asClient, config)
+	return config
 }
 
 // Accept performs the handshake of a listener, with a configuration from ServerTLS, and returns the client.
@@ -48,7 +53,7 @@ func (i *Identity) Accept(ctx context.Context, conn *relay.Conn, config *tls.Con
 	if err := handshake(ctx, conn, asServer, restrictTLS(config, i.Settings().incoming)); err != nil {
 		return Source{}, err
 	}
-	return i.client(conn.TLS.ConnectionState()) // again, and cached: VerifyConnection returns only an error
+	return i.Client(conn.TLS.ConnectionState()) // again, and cached: VerifyConnection returns only an error
 }
 
 // instanceSessions is the session cache for one address. The instances of a service share their server name, but no ticket key.
@@ -57,9 +62,11 @@ type instanceSessions struct {
 	address string
 }
 
+func (s *instanceSessions) key(serverName string) string { return s.address + " " + serverName }
+
 // Get implements tls.ClientSessionCache.
 func (s *instanceSessions) Get(serverName string) (*tls.ClientSessionState, bool) {
-	return s.all.Get(s.address + " " + serverName)
+	return s.all.Get(s.key(serverName))
 }
 
 // Put implements tls.ClientSessionCache.
@@ -73,7 +80,7 @@ func (s *instanceSessions) Put(serverName string, session *tls.ClientSessionStat
 		return
 	}
 	if offer, err := tls.NewResumptionState(append([]byte(offeredPrefix), sealed...), state); err == nil {
-		s.all.Put(s.address+" "+serverName, offer)
+		s.all.Put(s.key(serverName), offer)
 	}
 }
 
@@ -82,29 +89,37 @@ type ticketIssuer struct {
 	mu      sync.Mutex // guards the fields below
 	config  *tls.Config
 	expires time.Time
+	links   bool // the tickets announce them
 }
 
 // ResumingTLS returns the listener's configuration for a client that may be a built-in proxy, and otherwise nil. Others get no
 // ticket: it would cost CPU time, and turn the close of a client that never reads into a reset.
 func (i *Identity) ResumingTLS(hello *tls.ClientHelloInfo) *tls.Config {
-	if !MayBeBuiltin(hello) || len(hello.SupportedProtos) > 0 {
+	if !MayBeBuiltin(hello) || len(hello.SupportedProtos) > 0 && !slices.Contains(hello.SupportedProtos, linkProtocol) {
 		return nil
 	}
-	own := i.leaf.Load()
+	own, settings := i.leaf.Load(), i.Settings()
 	issuer := &own.tickets
 	issuer.mu.Lock()
 	defer issuer.mu.Unlock()
-	if now := i.now(); !now.Before(issuer.expires) {
+	// A caller that resumes keeps its ticket, so only a new key tells it of another setting.
+	if now := i.now(); !now.Before(issuer.expires) || issuer.links != settings.links {
 		issuer.config = i.ServerTLS()
 		issuer.config.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &own.cert, nil }
-		enableTickets(issuer.config)
+		enableTickets(issuer.config, settings.links)
+		issuer.links = settings.links
 		issuer.expires = now.Add(TicketKeyLifetime)
 	}
-	return restrictTLS(issuer.config, i.Settings().incoming)
+	return restrictTLS(issuer.config, settings.incoming)
 }
 
-// enableTickets gives a server's configuration a new ticket key.
-func enableTickets(config *tls.Config) {
+// enableTickets gives a server's configuration a new ticket key. With links, it accepts them, and its tickets announce that.
+func enableTickets(config *tls.Config, links bool) {
+	announcement := ""
+	if links {
+		announcement = linkProtocol
+		config.NextProtos = []string{linkProtocol}
+	}
 	var key [32]byte
 	_, _ = rand.Read(key[:]) // never fails
 	config.SessionTicketsDisabled = false
@@ -116,10 +131,10 @@ func enableTickets(config *tls.Config) {
 			return []byte(noTicket), nil
 		}
 		sealed, err := config.EncryptTicket(conn, session)
-		return append([]byte(issuedPrefix), sealed...), err
+		return append([]byte(issuedPrefix+announcement), sealed...), err
 	}
 	config.UnwrapSession = func(ticket []byte, conn tls.ConnectionState) (*tls.SessionState, error) {
-		sealed, offered := bytes.CutPrefix(ticket, []byte(offeredPrefix))
+		sealed, offered := bytes.CutPrefix(ticket, []byte(offeredPrefix+announcement))
 		if !offered {
 			return nil, nil
 		}

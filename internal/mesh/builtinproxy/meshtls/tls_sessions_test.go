@@ -30,7 +30,7 @@ func newEnds(t *testing.T) (own *Identity, client, server *tls.Config) {
 	own.Update(&proxycfg.Snapshot{TrustDomain: id.TrustDomain, Roots: []string{chain}, Leaf: leaf})
 
 	server = own.ServerTLS()
-	enableTickets(server)
+	enableTickets(server, false)
 	return own, own.ClientTLS(id, "", ""), server
 }
 

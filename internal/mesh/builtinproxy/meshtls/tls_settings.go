@@ -8,8 +8,11 @@ import (
 	"github.com/lictor/lictor/internal/model/envoyconfig"
 )
 
-// Settings are the TLS settings of the mesh config entry for each direction. They are immutable.
-type Settings struct{ incoming, outgoing *configentry.DirectionalTLS }
+// Settings are what a handshake depends on besides the certificates. They are immutable.
+type Settings struct {
+	incoming, outgoing *configentry.DirectionalTLS // of the mesh config entry
+	links              bool                        // reuse_connections
+}
 
 // tlsVersions maps the version names of the mesh config entry to those of crypto/tls.
 var tlsVersions = map[string]uint16{

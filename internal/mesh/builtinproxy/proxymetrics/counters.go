@@ -39,6 +39,7 @@ type Traffic struct {
 	Received, Sent                  atomic.Int64
 	Requests                        RequestCounts
 
+	Reused                  atomic.Int64 // connections that needed no handshake
 	Unreachable, NoInstance atomic.Int64 // failed attempts to connect, also if another one succeeds, and connections without any
 }
 

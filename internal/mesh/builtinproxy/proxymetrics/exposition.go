@@ -17,12 +17,16 @@ type State struct {
 	Service  ca.ServiceID // the zero value for a mesh gateway
 	Uptime   time.Duration
 	Draining bool
+
+	IdleLinks int // to upstreams
 }
 
 // Expose writes all metrics in the Prometheus text format.
 func (m *Counters) Expose(w io.Writer, proxy State) {
 	e := &exposition{w, m.countersWithUnused(proxy.Snapshot)}
 	e.writeOwn()
+	e.describe("lictor_proxy_idle_tls_connections", "gauge", "TLS connections to upstreams that wait for the next connection.")
+	fmt.Fprintln(e, "lictor_proxy_idle_tls_connections", proxy.IdleLinks)
 	proxy.writeEnvoyMetrics(e)
 }
 
@@ -63,6 +67,8 @@ func (e *exposition) writeOwn() {
 		of               func(*Traffic) int64
 	}{
 		{"connections_total", "counter", "Connections forwarded.", func(t *Traffic) int64 { return t.Forwarded.Load() }},
+		{"connections_reused_total", "counter", "Connections opened on an idle TLS connection, without a handshake.",
+			func(t *Traffic) int64 { return t.Reused.Load() }},
 		{"connections_refused_total", "counter", "Connections denied by intentions.", func(t *Traffic) int64 { return t.Denied.Load() }},
 		{"connections_failed_total", "counter", "Connections that failed to connect or to authenticate.",
 			func(t *Traffic) int64 { return t.Failed.Load() }},

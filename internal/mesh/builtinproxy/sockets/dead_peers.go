@@ -32,13 +32,16 @@ func (p *Peers) Watch(conn net.Conn, stalled func()) {
 	if !ok {
 		return
 	}
-	_ = tcp.SetKeepAliveConfig(peerKeepAlive) // fails if the connection has ended
 	p.mu.Lock()
-	defer p.mu.Unlock()
 	if p.conns == nil {
 		p.conns = map[*net.TCPConn]func(){}
 	}
+	_, reused := p.conns[tcp]
 	p.conns[tcp] = stalled
+	p.mu.Unlock()
+	if !reused {
+		_ = tcp.SetKeepAliveConfig(peerKeepAlive) // fails if the connection has ended
+	}
 }
 
 // Run checks the connections until ctx ends.

@@ -38,6 +38,12 @@ func peerSilence(conn *net.TCPConn) (time.Duration, error) {
 	return 0, nil
 }
 
+// Acknowledged reports whether the peer's kernel has acknowledged all that was written to a TCP connection.
+func Acknowledged(conn net.Conn) bool {
+	info, err := tcpInfo(conn.(syscall.Conn))
+	return err == nil && info.Unacked == 0 && info.Notsent_bytes == 0
+}
+
 // PeerClosed reports whether the peer has closed its side of a connection, even if its data has not been read.
 func PeerClosed(conn net.Conn) (closed bool) {
 	socket, ok := conn.(syscall.Conn)

@@ -16,6 +16,9 @@ func peerSilence(conn *net.TCPConn) (time.Duration, error) {
 	return 0, socket.Control(func(uintptr) {})
 }
 
+// Acknowledged is not known on this system.
+func Acknowledged(net.Conn) bool { return false }
+
 // PeerClosed is not known on this system.
 func PeerClosed(net.Conn) bool { return false }
 

@@ -1,6 +1,7 @@
 package sockets
 
 import (
+	"net"
 	"sync/atomic"
 	"syscall"
 )
@@ -8,21 +9,27 @@ import (
 // DialSocket shows how far the kernel has come with a dial. In a proxy that is short of CPU, the dial returns much later, and
 // the instance must not be blamed for that.
 type DialSocket struct {
-	raw atomic.Pointer[syscall.RawConn]
+	connected atomic.Pointer[func() bool]
 }
 
 // Set is a net.Dialer.Control.
 func (s *DialSocket) Set(_, _ string, raw syscall.RawConn) error {
-	s.raw.Store(&raw)
+	s.connected.Store(new(func() (connected bool) {
+		_ = raw.Control(func(fd uintptr) { connected = hasPeer(fd) }) // fails if the socket is closed
+		return connected
+	}))
 	return nil
 }
 
+// SetReused is Set for an open connection, which counts as accepted once the peer has acknowledged what was written.
+func (s *DialSocket) SetReused(conn net.Conn) {
+	s.connected.Store(new(func() bool { return Acknowledged(conn) }))
+}
+
 // Connected reports whether the peer has accepted the connection.
-func (s *DialSocket) Connected() (connected bool) {
-	if raw := s.raw.Load(); raw != nil {
-		_ = (*raw).Control(func(fd uintptr) { connected = hasPeer(fd) }) // fails if the socket is closed
-	}
-	return connected
+func (s *DialSocket) Connected() bool {
+	connected := s.connected.Load()
+	return connected != nil && (*connected)()
 }
 
 func hasPeer(fd uintptr) bool {

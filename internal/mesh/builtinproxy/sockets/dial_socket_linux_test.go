@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"sync"
+	"syscall"
 	"testing"
 
 	"github.com/lictor/lictor/internal/mesh/builtinproxy/sockettest"
@@ -30,11 +31,14 @@ func TestDialSocket_ConnectedOnceAccepted(t *testing.T) {
 	defer dialing.Wait()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	dialing.Go(func() { _, _ = (&net.Dialer{Control: second.Set}).DialContext(ctx, "tcp", address) }) // ends with ctx
-	testkit.Eventually(t, "the second SYN", func() bool {
-		raw := second.raw.Load()
-		return raw != nil && IsConnecting(*raw)
-	})
+	socket := make(chan syscall.RawConn, 1)
+	control := func(network, address string, raw syscall.RawConn) error {
+		socket <- raw
+		return second.Set(network, address, raw)
+	}
+	dialing.Go(func() { _, _ = (&net.Dialer{Control: control}).DialContext(ctx, "tcp", address) }) // ends with ctx
+	raw := <-socket
+	testkit.Eventually(t, "the second SYN", func() bool { return IsConnecting(raw) })
 	if second.Connected() {
 		t.Error("connected() = true without a response to the SYN, want false")
 	}

@@ -1,0 +1,69 @@
+package meshtls
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+
+	"github.com/lictor/lictor/internal/lib/relay"
+)
+
+// linkProtocol is the ALPN protocol of a TLS connection that carries one connection after another (decision 144). A listener announces it
+// after the prefix of its tickets, where callers of 0.6.0 take it for a part of the ticket.
+const linkProtocol = "lictor-link/1"
+
+// ErrLinkRejected means that another program may have the instance's address by now. The next handshake offers no link.
+var ErrLinkRejected = errors.New("the instance has rejected the offer to reuse the connection")
+
+// ConnectLink is Connect, and offers a link if the settings ask for that and the instance has announced it.
+func (i *Identity) ConnectLink(ctx context.Context, conn *relay.Conn, config *tls.Config) error {
+	config = i.withSessions(conn, config)
+	sessions := config.ClientSessionCache.(*instanceSessions)
+	if !i.Settings().links || !sessions.announceLinks(config.ServerName) {
+		return handshake(ctx, conn, asClient, config)
+	}
+
+	config.NextProtos = []string{linkProtocol}
+	err := handshake(ctx, conn, asClient, config)
+	if isAlert(err) { // as from a server in Go that has other protocols
+		sessions.forget(config.ServerName)
+		return fmt.Errorf("%w: %w", ErrLinkRejected, err)
+	}
+	if err == nil && !IsLink(conn) { // a listener of 0.6.0 issues no ticket to a client with a protocol
+		sessions.forget(config.ServerName)
+	}
+	return err
+}
+
+// isAlert reports whether the peer has ended a handshake with an alert, for which crypto/tls exports no type.
+func isAlert(err error) bool {
+	op, ok := errors.AsType[*net.OpError](err)
+	return ok && op.Op == "remote error"
+}
+
+func (s *instanceSessions) announceLinks(serverName string) bool {
+	session, _ := s.Get(serverName)
+	if session == nil {
+		return false
+	}
+	ticket, _, err := session.ResumptionState()
+	return err == nil && bytes.HasPrefix(ticket, []byte(offeredPrefix+linkProtocol))
+}
+
+func (s *instanceSessions) forget(serverName string) { s.all.Put(s.key(serverName), nil) }
+
+// IsLink reports whether both ends have agreed on a link.
+func IsLink(conn *relay.Conn) bool {
+	return conn.TLS != nil && conn.TLS.ConnectionState().NegotiatedProtocol == linkProtocol
+}
+
+// Unchanged returns a function that reports whether a handshake that begins now still stands for a new one, apart from the
+// verification of the peer.
+func (i *Identity) Unchanged() func() bool {
+	own, settings := i.leaf.Load(), i.Settings()
+	until := i.now().Add(TicketKeyLifetime)
+	return func() bool { return i.leaf.Load() == own && i.Settings() == settings && i.now().Before(until) }
+}
