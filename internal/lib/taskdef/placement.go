@@ -125,7 +125,7 @@ var fargateMemory = map[int64][3]int64{
 
 // FargateSizeError returns an error unless Fargate has tasks with the definition's CPU and memory.
 func (d *Definition) FargateSizeError() error {
-	cpu, memory := d.cpuUnits(), d.MemoryMiB()
+	cpu, memory := d.CPUUnits(), d.MemoryMiB()
 	gib, known := fargateMemory[cpu]
 	switch {
 	case d.CPU == "" || d.Memory == "":
@@ -143,8 +143,8 @@ func (d *Definition) FargateSizeError() error {
 // MemoryMiB returns the memory of the task in MiB, 0 without one. ECS accepts "512" and "0.5 GB".
 func (d *Definition) MemoryMiB() int64 { return quantity(d.Memory, "GB") }
 
-// cpuUnits returns the CPU units of the task, 0 without them. ECS accepts "512" and "0.5 vCPU".
-func (d *Definition) cpuUnits() int64 { return quantity(d.CPU, "VCPU") }
+// CPUUnits returns the CPU units of the task, 0 without them. ECS accepts "512" and "0.5 vCPU".
+func (d *Definition) CPUUnits() int64 { return quantity(d.CPU, "VCPU") }
 
 // quantity parses a number with an optional unit that stands for 1024. It returns 0 for invalid text.
 func quantity(text, unit string) int64 {
@@ -198,7 +198,7 @@ func (d *Definition) validateFargate() error {
 
 // validateSize checks that the containers fit into the task.
 func (d *Definition) validateSize() error {
-	cpu, memory := d.cpuUnits(), d.MemoryMiB()
+	cpu, memory := d.CPUUnits(), d.MemoryMiB()
 	switch {
 	case d.CPU != "" && cpu <= 0:
 		return fmt.Errorf("cpu %q must be a number of CPU units, such as 256 or 1 vCPU", d.CPU)

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 )
 
 // Launch types.
@@ -96,6 +97,7 @@ type Container struct {
 	SystemControls []SystemControl `json:"systemControls"`
 
 	// The fields below apply to containers of a Docker engine only.
+	CPU                    int             `json:"cpu"`
 	Memory                 int             `json:"memory"`            // limit in MiB
 	MemoryReservation      int             `json:"memoryReservation"` // in MiB
 	ReadonlyRootFilesystem bool            `json:"readonlyRootFilesystem"`
@@ -104,7 +106,6 @@ type Container struct {
 	Ulimits                []Ulimit        `json:"ulimits"`
 
 	// The fields below are validated, and have no effect here.
-	CPU                   int                                `json:"cpu"`
 	PortMappings          []PortMapping                      `json:"portMappings"`
 	Links                 []string                           `json:"links"`
 	Hostname              string                             `json:"hostname"`
@@ -247,3 +248,11 @@ func (d *Definition) Volume(name string) Volume {
 
 // IsEssential reports whether the task stops when the container exits.
 func (c *Container) IsEssential() bool { return c.Essential == nil || *c.Essential }
+
+// RunsToCompletion reports whether one of a task's containers waits for the end of the container with a name.
+func RunsToCompletion(name string, task []Container) bool {
+	return slices.ContainsFunc(task, func(c Container) bool {
+		return slices.Contains(c.DependsOn, Dependency{name, ConditionSuccess}) ||
+			slices.Contains(c.DependsOn, Dependency{name, ConditionComplete})
+	})
+}

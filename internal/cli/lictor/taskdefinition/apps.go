@@ -158,10 +158,7 @@ func (d *decorator) decorateApps() error {
 
 // runsToCompletion reports whether another container waits for the end of this one.
 func (d *decorator) runsToCompletion(name string) bool {
-	return slices.ContainsFunc(d.original.Containers, func(c taskdef.Container) bool {
-		return slices.Contains(c.DependsOn, taskdef.Dependency{Container: name, Condition: taskdef.ConditionSuccess}) ||
-			slices.Contains(c.DependsOn, taskdef.Dependency{Container: name, Condition: taskdef.ConditionComplete})
-	})
+	return taskdef.RunsToCompletion(name, d.original.Containers)
 }
 
 // unknownProgram returns an error if only its image has the program of a container. app-entrypoint replaces that.

@@ -20,6 +20,7 @@ type container struct {
 	ReadOnly          bool                    `json:"readonlyRootFilesystem,omitempty"`
 	EntryPoint        []string                `json:"entryPoint,omitempty"`
 	Command           []string                `json:"command,omitempty"`
+	CPU               int                     `json:"cpu,omitempty"`
 	MemoryReservation int                     `json:"memoryReservation,omitempty"`
 	PortMappings      []portMapping           `json:"portMappings,omitempty"`
 	Environment       []variable              `json:"environment,omitempty"`
@@ -131,6 +132,7 @@ func (d *decorator) addContainers() error {
 	if err != nil {
 		return err
 	}
+	d.divideMeshCPU(added)
 	all := make([]any, 0, len(d.containers)+len(added))
 	for _, c := range d.containers {
 		all = append(all, c)

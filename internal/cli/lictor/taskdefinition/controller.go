@@ -36,6 +36,9 @@ func controller(s taskSettings) (out []byte, notes []string, err error) {
 	if s.StartTimeout != nil && *s.StartTimeout != 0 {
 		return nil, nil, errors.New("start_timeout: the controller always keeps waiting for the servers: set it for the services")
 	}
+	if s.MeshCPU != 0 {
+		return nil, nil, errors.New("mesh_cpu: the controller has only one container: set it for the services")
+	}
 	s.Kind = dataplaneKind // the controller connects to the servers like a task without a client agent
 	s.CPU, s.Memory = cmp.Or(s.CPU, "256"), cmp.Or(s.Memory, "512")
 	d := decorator{taskSettings: s}

@@ -26,6 +26,7 @@ type taskSettings struct {
 	Harden       *bool `json:"harden"`
 	AgentsWait   *bool `json:"agents_wait"`
 	StartTimeout *int  `json:"start_timeout"`
+	MeshCPU      int   `json:"mesh_cpu"`
 
 	Service    string   `json:"service"`
 	Port       *int     `json:"port"`
@@ -204,6 +205,9 @@ var taskSettingFlags = []setting{
 	{"task-role", "task_role", textSetting, "The `ARN` of the task role. The task logs in to the mesh with this role"},
 	{"execution-role", "execution_role", textSetting, "The `ARN` of the execution role. ECS reads the secrets with this role"},
 	{"cpu", "cpu", textSetting, "The CPU `units` of the whole task. Example: -cpu 512"},
+	{"mesh-cpu", "mesh_cpu", numberSetting,
+		"The CPU `units` that the mesh's containers divide among themselves. Set it only if the application's container has cpu " +
+			"too, since a busy proxy would otherwise starve the application. Example: -mesh-cpu 128"},
 	{"memory", "memory", textSetting, "The memory of the whole task in `MiB`. Example: -memory 1024"},
 	{"consul-image", "consul_image", textSetting,
 		"The consul `image` that lictor publish has pushed. It has the programs consul and consul-ecs"},

@@ -44,8 +44,8 @@ These are the values of -kind:
               Each ECS cluster needs one, unless Lictor's control plane does that work
 
 If FILE already has the mesh's containers, the command replaces them. It keeps their settings,
-except -harden and -agents-wait. It also removes App Mesh. Notes on standard error tell you what else was
-removed, changed or assumed.
+except -harden, -agents-wait and -mesh-cpu. It also removes App Mesh. Notes on standard error tell you
+what else was removed, changed or assumed.
 
 For a service in a peered cluster, write -upstream name[.namespace].PEER.peer:port. To call a named port,
 append its name, as in -upstream api:9191/grpc. To remove all upstreams, write -upstream none.`
@@ -132,7 +132,7 @@ func decorate(text []byte, s taskSettings) (out []byte, notes []string, err erro
 	for _, step := range []func() error{
 		d.normalize, d.undecorate, d.inherit, d.fill, d.check, d.allowLowPorts, d.addLogs, d.decorateTask, d.completeContainers,
 		d.pinCommands, d.decorateAgents, d.decorateApps, d.traceContainers, d.addContainers, d.checkLimits, d.noteReadiness, d.noteLoadBalancer,
-		d.noteMetrics,
+		d.noteMetrics, d.noteCPUShares,
 	} {
 		if err := step(); err != nil {
 			return nil, nil, err
