@@ -33,6 +33,18 @@ var functions = map[string]function.Function{
 	"format": stdlib.FormatFunc, "sort": stdlib.SortFunc, "ceil": stdlib.CeilFunc, "jsondecode": stdlib.JSONDecodeFunc,
 	"regexall": stdlib.RegexAllFunc, "sensitive": stdlib.MakeToFunc(cty.String), "nonsensitive": stdlib.MakeToFunc(cty.String),
 	"trimsuffix": stdlib.TrimSuffixFunc, "toset": stdlib.MakeToFunc(cty.Set(cty.String)),
+	"floor": stdlib.FloorFunc,
+	"sum": function.New(&function.Spec{
+		Params: []function.Parameter{{Type: cty.List(cty.Number)}},
+		Type:   function.StaticReturnType(cty.Number),
+		Impl: func(args []cty.Value, _ cty.Type) (cty.Value, error) {
+			total := cty.Zero
+			for _, number := range args[0].AsValueSlice() {
+				total = total.Add(number)
+			}
+			return total, nil
+		},
+	}),
 	"plantimestamp": function.New(&function.Spec{
 		Type: function.StaticReturnType(cty.String),
 		Impl: func([]cty.Value, cty.Type) (cty.Value, error) { return cty.StringVal(planTime), nil },

@@ -154,7 +154,7 @@ func TestSidecar_MapEqualsList(t *testing.T) {
 		for _, settings := range []string{
 			traced, `"transparent": true, "reserve_memory": true`, `"port": 80`, `"port": 0`, `"upstreams": ["a:80"]`,
 			`"rollback": true`, `"load_balancer_port": 20080`, `"name_ports": [80], "agents_wait": false, "start_timeout": 0`,
-			`"upstreams": ["a:80"], "harden": false`,
+			`"upstreams": ["a:80"], "harden": false`, `"mesh_cpu": 128`,
 		} {
 			p := validSidecar(t, settings, `"container_map": `+string(must(json.Marshal(input))))
 			got, list := p.value("output.container_map", "value").(map[string]any), sidecarContainers(t, containers, settings)

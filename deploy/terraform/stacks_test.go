@@ -72,12 +72,16 @@ var refusedStacks = []struct{ containers, settings, cause string }{
 	{simple, `{"start_timeout": -1}`, "from 0 to 86400 seconds"},
 	{simple, `{"start_timeout": 86401}`, "from 0 to 86400 seconds"},
 	{simple, `{"start_timeout": 0.5}`, "start.?timeout"},
+	{simple, `{"mesh_cpu": -1}`, "from 0 to 196608 CPU units"},
+	{simple, `{"mesh_cpu": 196609}`, "from 0 to 196608 CPU units"},
+	{simple, `{"mesh_cpu": 0.5}`, "mesh.?cpu"},
 	{several, `{"drain": true}`, "port"},
 	{several, `{"port": 80, "apps": ["shop", "log"]}`, `"log"`},
 }
 
 var cdkNames = strings.NewReplacer(
 	"name_ports", "namePorts", "load_balancer_port", "loadBalancerPort", "agents_wait", "agentsWait", "start_timeout", "startTimeout",
+	"mesh_cpu", "meshCpu",
 )
 
 // The command is the reference. The tests of deploy/cdk compare with its results in a file, so that these need only Go.
@@ -97,6 +101,10 @@ func TestStacks_SameContainers(t *testing.T) {
 	checked := func(settings string) string {
 		return webWith(`"healthCheck": {"command": ["CMD", "true"], ` + settings + `}`)
 	}
+	const (
+		busyRouter = `{"name": "log", "image": "l", "cpu": 64, "firelensConfiguration": {"type": "fluentbit"}}`
+		migrates   = `"dependsOn": [{"containerName": "migrate", "condition": "SUCCESS"}]`
+	)
 	var results bytes.Buffer
 	for _, c := range []stackCase{
 		{"defaults", simple, `{}`, false},
@@ -150,6 +158,19 @@ func TestStacks_SameContainers(t *testing.T) {
 		{"a log router without a log that does not wait", unlogged, `{"agents_wait": false, "transparent": true}`, false},
 		{"no start timeout", simple, `{"start_timeout": 0}`, false},
 		{"the longest start timeout", simple, `{"start_timeout": 86400, "harden": true, "agents_wait": true}`, false},
+		{"cpu for the application", webWith(`"cpu": 256`), `{}`, false},
+		{"cpu of 0", webWith(`"cpu": 0`), `{}`, false},
+		{"little cpu", webWith(`"cpu": 16`), `{}`, false},
+		{"an odd cpu", webWith(`"cpu": 17`), `{}`, false},
+		{"cpu for several", webWith(`"cpu": 1023`, `{"name": "b", "image": "b", "cpu": 1023}, {"name": "c", "image": "c"}`), `{}`, false},
+		{"cpu for a log router too", webWith(`"cpu": 512`, busyRouter), `{}`, false},
+		{"cpu only for a log router", webWith(program, busyRouter), `{}`, false},
+		{"cpu only for a migration", webWith(migrates, `{"name": "migrate", "image": "m", "essential": false, "cpu": 256}`), `{}`, false},
+		{"cpu for a collector", `[{"name": "otel", "image": "otel/opentelemetry-collector:1", "cpu": 256}]`, `{}`, false},
+		{"cpu for the mesh too", webWith(`"cpu": 128`), `{"mesh_cpu": 127}`, false},
+		{"cpu for the mesh without drain", webWith(`"cpu": 128`), `{"mesh_cpu": 128, "drain": false}`, false},
+		{"cpu only for the mesh", simple, `{"mesh_cpu": 3}`, false},
+		{"cpu for the mesh and a log router", webWith(program, busyRouter), `{"mesh_cpu": 128}`, false},
 	} {
 		want, notes := c.generate(t)
 		module := c.plan(t)
@@ -160,10 +181,15 @@ func TestStacks_SameContainers(t *testing.T) {
 		for check, warns := range warnings {
 			module.want(!warns, "check."+check, "assert", "condition")
 		}
+		_, cpuWarning, _ := strings.Cut(notes, taskdefinition.CPUSharesNote)
+		cpuWarning, _, _ = strings.Cut(cpuWarning, "\n")
+		if got := cpuWarnings(module); !slices.Contains(got, cpuWarning) {
+			t.Errorf("Terraform with %s warns %q, want %q", c.name, got, cpuWarning)
+		}
 		sameContainers(t, "Terraform with "+c.name, decoded(module.value("output.container_definitions", "value").(string)), want)
 		results.Write(must(json.Marshal(map[string]any{
 			"case": c.name, "containers": decoded(c.containers), "hasMemory": !c.noMemory, "warnings": warnings,
-			"options":  decoded(cdkNames.Replace(c.settings)),
+			"options": decoded(cdkNames.Replace(c.settings)), "cpuWarning": cpuWarning,
 			"roleTags": module.value("output.role_tags", "value"), "taskTags": module.value("output.task_tags", "value"),
 			"want": map[string]any{"containerDefinitions": want["containerDefinitions"], "volumes": want["volumes"]},
 		})))
@@ -192,6 +218,23 @@ func TestStacks_SameContainers(t *testing.T) {
 	if !bytes.Equal(results.Bytes(), must(os.ReadFile(file))) {
 		t.Errorf("%s is out of date: run go test -tags ci ./deploy/terraform -run %s -update, and then .ci/cdk", file, t.Name())
 	}
+}
+
+// cpuWarnings returns what the module sidecar reports about CPU shares, once with each of the message's remedies.
+func cpuWarnings(module plan) []string {
+	message := ""
+	for _, check := range []string{"check.mesh_without_cpu", "check.application_without_cpu"} {
+		if module.value(check, "assert", "condition") == false {
+			message += module.value(check, "assert", "error_message").(string)
+		}
+	}
+	message = strings.TrimSuffix(strings.TrimPrefix(message, "web: "), ".")
+	first, remedy, found := strings.Cut(message, ". If the application has cpu and the task itself has none, instead ")
+	if !found {
+		return []string{message}
+	}
+	problem, _, _ := strings.Cut(first, ": ")
+	return []string{first, problem + ": " + remedy}
 }
 
 func TestStacks_CloudFormationSnippet(t *testing.T) {

@@ -144,6 +144,10 @@ func TestTaskDefinitions_EqualLictorCommand(t *testing.T) {
 			"no start timeout", "task", secure + `, "family": "web", "start_timeout": 0`, "web", simple,
 			append(secured, "-kind=dataplane", "-start-timeout=0"),
 		},
+		{
+			"cpu for the mesh", "task", secure + `, "family": "web", "mesh_cpu": 127`, "web", webWith(`"cpu": 129`),
+			append(secured, "-kind=dataplane", "-mesh-cpu=127"),
+		},
 		{"ten containers", "task", secure + `, "family": "web"`, "web", crowded, append(secured, "-kind=dataplane")},
 		{"the controller", "controller", secure + `, "token_secret": "` + arn + `t"`, "", "", append(secured, "-kind=controller", "-token-secret="+arn+"t")},
 		{
@@ -187,6 +191,18 @@ func TestTaskDefinitions_EqualLictorCommand(t *testing.T) {
 				same(t, plain(t, locals["tags"]), tags)
 			}
 		})
+	}
+}
+
+func TestTask_MeshCPUWithinTask(t *testing.T) {
+	tier.In(t, "ci:long")
+	m := read(t, "task")
+	for settings, wantError := range map[string]bool{`"mesh_cpu": 32`: false, `"mesh_cpu": 33`: true, `"mesh_cpu": 33, "cpu": 512`: false} {
+		variables := "{" + secure + `, "family": "web", "containers": ` + webWith(`"cpu": 224`) + ", " + settings + "}"
+		failed := m.failedPreconditions(variables, m.locals(variables))
+		if strings.Contains(failed, "more than the task's cpu") != wantError {
+			t.Errorf("with %s the errors are %q, want one about the sum: %t", settings, failed, wantError)
+		}
 	}
 }
 
@@ -403,7 +419,7 @@ func TestVariables_Validation(t *testing.T) {
 		"published_consul_ecs": `["web"]`, "namespace_operators": `{"a": []}`,
 		"controllers": `[{"cluster": "b"}, {"cluster": "b"}, {"partition": "1", "x": ""}]`,
 
-		"sidecar_log_group": `"arn:aws:logs"`, "alarm_emails": `["oncall"]`, "start_timeout": `-1`,
+		"sidecar_log_group": `"arn:aws:logs"`, "alarm_emails": `["oncall"]`, "start_timeout": `-1`, "mesh_cpu": `-1`,
 
 		"architecture": `"amd64"`,
 		"launch_type":  `"EXTERNAL"`,

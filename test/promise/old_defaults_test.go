@@ -50,7 +50,7 @@ type sidecarCase struct {
 
 // oldSidecarCases returns the cases that 0.3.0 can express, without the one whose result docs/older/upgrades.md lists as corrected.
 func oldSidecarCases(t *testing.T) (cases []sidecarCase) {
-	laterOptions := []string{"rollback", "loadBalancerPort", "harden", "agentsWait", "startTimeout"}
+	laterOptions := []string{"rollback", "loadBalancerPort", "harden", "agentsWait", "startTimeout", "meshCpu"}
 	for line := range strings.Lines(readFile(t, workingTree.source(t, "deploy/cdk/test/definitions.jsonl"))) {
 		var c sidecarCase
 		must(t, json.Unmarshal([]byte(strings.ReplaceAll(line, "namePorts", "name_ports")), &c))

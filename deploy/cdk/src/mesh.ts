@@ -170,7 +170,8 @@ export class Mesh extends Construct {
     this.ownContainers.set(definition, resource.containerDefinitions);
     resource.containerDefinitions = changed(definition, resource.containerDefinitions, (containers: Container[] = []) => {
       const { region } = definition.stack;
-      const task = { containers, hasMemory: resource.memory !== undefined, balancedPorts: this.balancedPorts(definition), region, warn };
+      const size = { cpu: resource.cpu, hasMemory: resource.memory !== undefined };
+      const task = { containers, ...size, balancedPorts: this.balancedPorts(definition), region, warn };
       return withSidecar(task, this.props, options);
     });
     const hasAppVariables = Object.keys(options.environment ?? {}).length > 0;

@@ -1,4 +1,5 @@
 import { Token } from 'aws-cdk-lib';
+import { validateMeshCpu } from './cpu-shares';
 import type { List } from './list';
 
 /** The settings that a ControlPlane and a Mesh have in common. */
@@ -105,6 +106,14 @@ export interface ServiceOptions {
   readonly agentsWait?: boolean;
   /** Seconds after which a starting task stops if it cannot reach the servers or is denied; with 0 it keeps waiting. @default 180 */
   readonly startTimeout?: number;
+  /**
+   * CPU units that the mesh's containers divide among themselves.
+   *
+   * Set it only if the application's container has `cpu` too, since a busy proxy would otherwise starve the application.
+   *
+   * @default none
+   */
+  readonly meshCpu?: number;
   /** Whether to tag the task role and grant it iam:GetRole. Set it to false for a role that the servers list. @default true */
   readonly tagRole?: boolean;
   /** Whether to let the execution role pull the sidecar's image, read the CA certificate and write to sidecarLogGroup. @default true */
@@ -145,6 +154,7 @@ export function validateOptions(options: ServiceOptions): void {
   if (!Token.isUnresolved(startTimeout) && !(Number.isInteger(startTimeout) && startTimeout >= 0 && startTimeout <= 86400)) {
     throw new Error(`startTimeout: ${startTimeout} must be from 0 to 86400 seconds, without a fraction`);
   }
+  validateMeshCpu(options.meshCpu);
   if (options.transparent && (options.listen || options.namePorts?.length)) {
     throw new Error('transparent: it cannot be combined with namePorts or listen');
   }

@@ -1,6 +1,7 @@
 import { Token, Tokenization } from 'aws-cdk-lib';
 import { type AgentOrder, orderAgents } from './agents';
 import { applications, type Container, finishes, maps, reportsHealth } from './application';
+import { cpuSharesWarning, withMeshCpu } from './cpu-shares';
 import { ownLogGroup, sidecarLogs } from './logs';
 import { isDoubtfulUpstream, type MeshProps, type ServiceOptions, sidecarImage } from './options';
 import { portOf, type Ports, taskPorts } from './ports';
@@ -21,6 +22,8 @@ export interface Task {
   readonly containers: Container[];
   /** Without memory for the task, ECS requires it of each container. */
   readonly hasMemory: boolean;
+  /** The cpu of the task itself, which can be a token. */
+  readonly cpu?: string;
   /** The ports to which load balancers send requests. */
   readonly balancedPorts: (number | undefined)[];
   readonly region: string;
@@ -96,7 +99,10 @@ export function withSidecar(task: Task, mesh: MeshProps, options: ServiceOptions
     if (apps.includes(c) || order.waiting.includes(c)) awaited.push({ containerName: sidecar.name, condition: 'HEALTHY' });
     return awaited.length > 0 ? { ...c, ...traced.get(c), dependsOn: [...(c.dependsOn ?? []), ...awaited] } : c;
   });
-  return [...own, ...added];
+  const { meshCpu = 0 } = options;
+  const cpuWarning = cpuSharesWarning(containers, meshCpu, task.cpu !== undefined);
+  if (cpuWarning) task.warn('cpuShares', `${cpuWarning}.`);
+  return [...own, ...withMeshCpu(added, containers, meshCpu, task.cpu)];
 }
 
 function hardening(options: ServiceOptions): { user?: string; readonlyRootFilesystem?: boolean } {

@@ -86,6 +86,8 @@ for (const line of readFileSync('test/definitions.jsonl', 'utf8').trim().split('
     assert.equal(warnings.includes('lictor:upstreams'), c.warnings.upstreams);
     assert.equal(warnings.includes('lictor:logRouter'), c.warnings.log_router);
     assert.equal(warnings.includes('lictor:readiness'), c.warnings.readiness);
+    const cpuWarning = /(cpu is set for .*?)[.] \[ack: lictor:cpuShares/.exec(warnings)?.[1] ?? '';
+    assert.equal(cpuWarning, c.cpuWarning.replace('mesh_cpu', 'meshCpu'));
     assert.deepEqual(stack.resolve(resource.volumes) ?? [], c.want.volumes ?? []);
     assert.deepEqual(resource.tags.tagValues(), c.taskTags);
     assert.deepEqual((task.taskRole.node.defaultChild as iam.CfnRole).tags.tagValues(), c.roleTags);
@@ -166,6 +168,20 @@ test("a scheduled task's rule gets the group, and may pass a new execution role"
   const network = resources(template, 'Events::Rule')[0].Targets[0].EcsParameters.NetworkConfiguration;
   assert.equal(network.AwsVpcConfiguration.SecurityGroups[1], settings.taskSecurityGroup);
   allows(template, 'EventsRole', { Action: 'iam:PassRole', Resource: arnOf('ExecutionRole') });
+});
+
+test('a task with cpu gets the advice to remove that of its container, and bounds meshCpu', () => {
+  const { stack, mesh } = setUp();
+  const cpu = new CfnParameter(stack, 'Cpu', { type: 'Number' }).valueAsNumber;
+  mesh.add(definition(stack, 'Starved', { cpu: 256 }, { cpu: 256 }), { name: 'starved' });
+  mesh.add(definition(stack, 'Full', { cpu: 256 }, { cpu: 128 }), { name: 'full', meshCpu: 128 });
+  mesh.add(definition(stack, 'Unknown', { cpu: 256 }, { cpu }), { name: 'unknown', meshCpu: 128 });
+  assert.deepEqual(warned(stack, 'cpu is set for'), ['/Shop/Starved']);
+  assert.deepEqual(warned(stack, 'remove cpu from app'), ['/Shop/Starved']);
+
+  const over = setUp();
+  over.mesh.add(definition(over.stack, 'Web', { cpu: 256 }, { cpu: 256 }), { name: 'web', meshCpu: 32 });
+  assert.throws(() => Template.fromStack(over.stack), /32 and the 256 of your containers are more than the task's cpu of 256/);
 });
 
 test('startTimeout can be a parameter, excludes its variable, and warns of the image of 0.3.0', () => {

@@ -79,6 +79,7 @@ locals {
     healthCheck       = { command = ["CMD", "consul-ecs", "health"], interval = 5, retries = 10, startPeriod = 60 }
     mountPoints       = [for m in [local.volume] : merge(m, { readOnly = false }) if local.trace]
     linuxParameters   = var.transparent ? { capabilities = { add = ["NET_ADMIN"] } } : null
+    cpu               = var.mesh_cpu > 0 ? var.mesh_cpu - local.drain_cpu : null
     memoryReservation = var.reserve_memory ? { builtin = 48, envoy = 144 }[var.proxy] : null
 
     readonlyRootFilesystem = local.intercepts ? null : local.read_only
@@ -97,6 +98,7 @@ locals {
     healthCheck       = var.rollback ? local.rollback_check : local.check_port ? local.port_check : null
     mountPoints       = []
     linuxParameters   = null
+    cpu               = local.drain_cpu > 0 ? local.drain_cpu : null
     memoryReservation = var.reserve_memory ? 16 : null
 
     readonlyRootFilesystem = local.read_only

@@ -10,7 +10,7 @@ locals {
     name      = "", image = "", essential = true, entrypoint = [], command = [], portmappings = [], mountpoints = []
     dependson = [], dependencies = [], healthcheck = {}, logconfiguration = {}, firelensconfiguration = {}, links = []
 
-    systemcontrols = [], enablecloudwatchlogging = true
+    systemcontrols = [], enablecloudwatchlogging = true, cpu = 0
   }
 
   # The provider accepts keys in any case. Version 5 of terraform-aws-modules/ecs has underscores in them.

@@ -25,7 +25,7 @@ locals {
     startTimeout  = 120, start_timeout = 120 # Fargate's maximum; after 30 s a throttled login would stop the task
     restartPolicy = { enabled = false }
 
-    cpu = null, memory = null, environment_files = [], volumes_from = [], working_directory = null
+    memory = null, environment_files = [], volumes_from = [], working_directory = null
   }
 
   # To Docker an empty entry point is not the image's. Version 5 drops an empty list and refuses null; later ones drop only null.

@@ -247,6 +247,18 @@ variable "start_timeout" {
   }
 }
 
+variable "mesh_cpu" {
+  description = "CPU units that the mesh's containers divide among themselves. Set it only if the application's container has cpu too, since a busy proxy would otherwise starve the application. ECS rejects a task whose containers together have more than its cpu."
+  type        = number
+  default     = 0
+  nullable    = false
+
+  validation {
+    condition     = var.mesh_cpu >= 0 && var.mesh_cpu <= 196608 && var.mesh_cpu % 1 == 0
+    error_message = "mesh_cpu must be from 0 to 196608 CPU units, without a fraction."
+  }
+}
+
 variable "reserve_memory" {
   description = "Whether the added containers get a memoryReservation. ECS requires one if the task definition has no memory."
   type        = bool

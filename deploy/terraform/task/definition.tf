@@ -91,16 +91,21 @@ locals {
     startPeriod = 300
   } } : key => value if local.port != 0 && length(local.unchecked) > 0 && length(local.port_checked) == 0 }
 
+  # As divideMeshCPU in internal/cli/lictor/taskdefinition.
+  health_sync_cpu = { for units in [floor(var.mesh_cpu / 4)] : "cpu" => units if units > 0 }
+  proxy_cpu       = { for units in [var.mesh_cpu - floor(var.mesh_cpu / 4)] : "cpu" => units if units > 0 }
+  own_cpu         = sum([for c in local.given : try(tonumber(c.cpu), 0)])
+
   helpers = [
     merge(module.mesh.init, local.init_user, { environment = concat(local.environment, local.start_timeout) }),
-    merge(module.mesh.proxy, local.low_ports, local.proxy_user, {
+    merge(module.mesh.proxy, local.low_ports, local.proxy_user, local.proxy_cpu, {
       image       = coalesce(var.envoy_image, module.mesh.settings.consul_ecs_image)
       command     = concat(["-config-file", "/consul/consul-dataplane.json"], var.envoy_image == null ? [] : ["-envoy-executable-path", "envoy"])
       environment = concat([{ name = "CONSUL_ECS_APP_CONTAINERS", value = join(",", local.apps) }], local.start_timeout)
       stopTimeout = min(local.stop + 10, local.most)
     }),
     # It logs out once the proxy has stopped.
-    merge(module.mesh.health_sync, local.port_check, { environment = local.environment, stopTimeout = min(local.stop + 40, local.most) }),
+    merge(module.mesh.health_sync, local.port_check, local.health_sync_cpu, { environment = local.environment, stopTimeout = min(local.stop + 40, local.most) }),
   ]
 
   # ECS stops it before the application, so that callers have removed the instance by then. A task has at most 10 containers.

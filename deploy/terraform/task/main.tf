@@ -126,6 +126,11 @@ resource "aws_ecs_task_definition" "task" {
     }
 
     precondition {
+      condition     = var.mesh_cpu == 0 || var.cpu == null ? true : local.own_cpu + var.mesh_cpu <= var.cpu
+      error_message = "mesh_cpu and the cpu of your containers are more than the task's cpu, which ECS rejects: lower them, or remove both."
+    }
+
+    precondition {
       condition     = length(local.name_errors) == 0
       error_message = join("\n", local.name_errors)
     }

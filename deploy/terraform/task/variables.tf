@@ -166,6 +166,18 @@ variable "cpu" {
   default     = 256
 }
 
+variable "mesh_cpu" {
+  description = "CPU units that the mesh's containers divide among themselves. Set it only if the application's container has cpu too, since a busy proxy would otherwise starve the application."
+  type        = number
+  default     = 0
+  nullable    = false
+
+  validation {
+    condition     = var.mesh_cpu >= 0 && var.mesh_cpu <= 196608 && var.mesh_cpu % 1 == 0
+    error_message = "mesh_cpu must be from 0 to 196608 CPU units, without a fraction."
+  }
+}
+
 variable "memory" {
   description = "Memory of the task, in MiB."
   type        = number

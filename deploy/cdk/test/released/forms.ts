@@ -20,7 +20,7 @@ const people = {
   parameters: { Servers: '5', Partition: 'default' },
 } as const satisfies Partial<ControlPlaneProps>;
 
-type AddedSinceRelease = 'rollback' | 'loadBalancerPort' | 'sidecarLogGroup' | 'harden' | 'agentsWait' | 'startTimeout';
+type AddedSinceRelease = 'rollback' | 'loadBalancerPort' | 'sidecarLogGroup' | 'harden' | 'agentsWait' | 'startTimeout' | 'meshCpu';
 
 const everything = {
   name: 'api',

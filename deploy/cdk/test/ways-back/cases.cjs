@@ -4,7 +4,7 @@ const ecs = require('aws-cdk-lib/aws-ecs');
 const { Mesh } = require('lictor-cdk');
 const { readFileSync } = require('node:fs');
 
-const laterOptions = new Set(['rollback', 'loadBalancerPort', 'harden', 'agentsWait', 'startTimeout']);
+const laterOptions = new Set(['rollback', 'loadBalancerPort', 'harden', 'agentsWait', 'startTimeout', 'meshCpu']);
 const corrected = new Set(['multiline logs', 'a moved low port']); // docs/older/upgrades.md lists them
 
 const app = new App();
