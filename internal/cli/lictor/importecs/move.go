@@ -45,6 +45,9 @@ func checkSettings(s taskdefinition.Settings) error {
 	case s.LoadBalancerPort != nil && *s.LoadBalancerPort != 0:
 		return errors.New("remove the setting load_balancer_port: it changes the ECS service and its security group too, " +
 			"so add it to each service after the import")
+	case s.MeshCPU != 0:
+		return errors.New("remove the setting mesh_cpu: it would starve each application whose container has no cpu, " +
+			"so add it after the import to the services that the report names")
 	}
 	const probe = `{"family": "probe", "cpu": "256", "memory": "512", "taskRoleArn": "arn:aws:iam::123456789012:role/probe",
 		"executionRoleArn": "arn:aws:iam::123456789012:role/probe", "containerDefinitions": [{"name": "app", "image": "app",
@@ -249,6 +252,7 @@ func (m *move) reportTask(s *service) {
 	if s.generatedName {
 		s.warn("", generatedName)
 	}
+	m.reportCPUShares(s)
 	for _, c := range s.definition.containers() {
 		if len(c.PortMappings) == 0 && len(s.settings.NamePorts) > 0 && !taskdefinition.IsHelper(c) {
 			s.open(c.Name, "**Only mapped ports were checked**, and the container maps none. It cannot start if it listens on a name's port ("+
