@@ -76,6 +76,14 @@ var (
 	})
 )
 
+// CPUSharesUneven has the problem and the remedy of taskdef.CheckCPUShares.
+var CPUSharesUneven = define(Definition{
+	Code: "cpu-shares-uneven", Group: adviceGroup, Severity: Warning, Permission: Local,
+	Headline: "The application and the mesh can starve each other of CPU time in {task}",
+	What:     "in {task}, {problem}",
+	Remedy:   "{remedy}; docs/reference/sidecar.md explains the CPU shares",
+})
+
 // Rules about paths that a request can bypass. Writes and the security review report them.
 var (
 	PathRuleBypassable = define(Definition{

@@ -23,6 +23,7 @@ type Definition struct {
 	TaskDefinitionARN, Family     string
 	Revision                      int
 	TaskRoleARN, ExecutionRoleARN string
+	CPU                           string
 	ContainerDefinitions          []taskdef.Container
 	Tags                          []awsapi.Tag `json:"-"`
 }

@@ -54,6 +54,7 @@ func ecsTasks(r report, f *facts.Facts) {
 			continue
 		}
 		sidecarDefinition(r.aboutDefinition(d), d)
+		cpuShares(r.aboutDefinition(d), d)
 		taskState(r.aboutService(d), f, d)
 		if d.Config != nil && d.Config.Dataplane && !checked[d.Cluster] {
 			checked[d.Cluster] = true
