@@ -66,7 +66,8 @@ func (w *world) openDocker(ctx context.Context, host string) error {
 	dir := w.file("containers")
 	if err = os.MkdirAll(dir, 0o700); err == nil {
 		w.containers, err = taskrun.New(w.aws, taskrun.Options{
-			Dir: dir, Engine: engine, Network: network, Images: images, Forward: forward, HealthInterval: time.Second,
+			Dir: dir, Engine: engine, Network: network, Images: images, Forward: forward, LimitCPU: true,
+			HealthInterval: time.Second, HealthBackoff: true, // a check each second would use up the CPU time of a small task
 		})
 	}
 	if err != nil {

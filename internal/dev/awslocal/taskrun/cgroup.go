@@ -10,6 +10,9 @@ import (
 const (
 	cgroupLabel  = "lictor.cgroup" // label of a pause container with the cgroup of its task
 	cgroupPrefix = "lictor-"
+
+	cpuPeriod    = 100_000 // the kernel's default period of a CPU quota, in microseconds
+	unitsPerCore = 1024
 )
 
 // newCgroup returns the cgroup for the containers of a task, as the engine's setting CgroupParent. The engine creates it with
@@ -31,11 +34,22 @@ func cgroupPaths(parent, file string) (paths []string) {
 	return paths
 }
 
-// limitMemory limits the memory of all containers in a cgroup together. Like the limit of a container, it has no effect on
-// machines whose kernel does not support it.
-func limitMemory(parent string, limit int64) error {
-	for _, file := range []string{"memory.max", "memory.limit_in_bytes"} {
-		for _, path := range cgroupPaths(parent, file) {
+// setLimits limits the memory and the CPU time of all containers of the task together. Like the limit of a container, it has no
+// effect on machines whose kernel does not support it.
+func (t *Task) setLimits() error {
+	limits := map[string]int64{} // by the names of the files in both versions of cgroups
+	if memory := t.definition.MemoryMiB() << 20; memory > 0 {
+		limits["memory.max"] = memory
+		limits["memory.limit_in_bytes"] = memory
+	}
+	if units := t.definition.CPUUnits(); units > 0 && t.runner.options.LimitCPU {
+		quota := units * cpuPeriod / unitsPerCore
+		limits["cpu.max"] = quota
+		limits["cpu.cfs_quota_us"] = quota
+	}
+
+	for file, limit := range limits {
+		for _, path := range cgroupPaths(t.cgroup, file) {
 			if err := os.WriteFile(path, []byte(strconv.FormatInt(limit, 10)), 0); err != nil {
 				return err
 			}

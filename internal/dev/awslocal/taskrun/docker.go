@@ -40,6 +40,7 @@ type hostConfig struct {
 	ExtraHosts        []string       `json:",omitempty"`
 	Mounts            []mountConfig  `json:",omitempty"`
 	ReadonlyRootfs    bool           `json:",omitempty"`
+	CPUShares         int            `json:",omitempty"`
 	Memory            int64          `json:",omitempty"` // in bytes, as are all sizes of the engine
 	MemoryReservation int64          `json:",omitempty"`
 	Init              bool           `json:",omitempty"`
@@ -112,7 +113,7 @@ func (t *Task) containerConfig(c *container) containerConfig {
 		},
 		HostConfig: hostConfig{
 			NetworkMode: "container:" + t.pause, ReadonlyRootfs: d.ReadonlyRootFilesystem, Privileged: d.Privileged,
-			CgroupParent: t.cgroup, Memory: int64(d.Memory) << 20, MemoryReservation: int64(d.MemoryReservation) << 20,
+			CgroupParent: t.cgroup, CPUShares: d.CPUShares(), Memory: int64(d.Memory) << 20, MemoryReservation: int64(d.MemoryReservation) << 20,
 			Init: d.LinuxParameters.InitProcessEnabled, CapAdd: d.LinuxParameters.Capabilities.Add, CapDrop: d.LinuxParameters.Capabilities.Drop,
 		},
 	}

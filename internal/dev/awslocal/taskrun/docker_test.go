@@ -3,10 +3,13 @@ package taskrun
 import (
 	"debug/elf"
 	"fmt"
+	"os"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/test/support/tier"
 )
 
@@ -67,6 +70,43 @@ func TestDocker_TaskMemory(t *testing.T) {
 	}
 	if left := cgroupPaths(task.cgroup, ""); len(left) > 0 {
 		t.Errorf("left %v", left)
+	}
+}
+
+// Only the ratio of the weights is checked, since a runtime converts shares to the weights of version 2 in its own way.
+func TestDocker_CPU(t *testing.T) {
+	tier.In(t, "release:containers")
+	t.Parallel()
+	w := newDockerWorld(t, Options{LimitCPU: true})
+	const container = `{"name":"%s","image":"sh",%s"command":["sleep infinity"]}`
+	containers := fmt.Sprintf(container, "app", `"cpu":256,`) + "," + fmt.Sprintf(container, "side", "")
+	task, err := w.runner.Run(Spec{Definition: w.parse(`"cpu":"0.25 vCPU","containerDefinitions":[` + containers + `]`)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"app", "side"} {
+		if err := task.Await(w.ctx, name, taskdef.ConditionStart); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	numbers := func(files ...string) (found []int) {
+		for _, file := range files {
+			for _, path := range cgroupPaths(task.cgroup, file) {
+				text, _ := os.ReadFile(path)
+				var number int
+				if _, err := fmt.Sscan(string(text), &number); err == nil {
+					found = append(found, number)
+				}
+			}
+		}
+		return slices.Compact(slices.Sorted(slices.Values(found)))
+	}
+	if got := numbers("cpu.cfs_quota_us", "cpu.max"); !slices.Equal(got, []int{25000}) {
+		t.Errorf("the task's quota is %v, want 25000", got)
+	}
+	if got := numbers("*/cpu.shares", "*/cpu.weight"); len(got) != 3 || got[0] > 2 || got[1] < 10*got[0] {
+		t.Errorf("the weights are %v, want the lowest, at least ten times that, and that of the pause container", got)
 	}
 }
 

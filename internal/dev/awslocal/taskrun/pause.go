@@ -100,10 +100,7 @@ func (t *Task) startPause(h *host) (*os.File, error) {
 	id := rand.Text()
 	e, ctx := t.runner.options.Engine, context.Background()
 	var err error
-	limit := t.definition.MemoryMiB() << 20
-	if limit > 0 {
-		t.cgroup = e.newCgroup(id)
-	}
+	t.cgroup = e.newCgroup(id) // also without limits, so that the containers' shares count only against each other
 	if t.pause, err = e.create(ctx, namePrefix+t.definition.Family+"-pause-"+id, containerConfig{
 		Image: pauseImage, Entrypoint: []string{"/pause"}, Hostname: h.name, Labels: map[string]string{cgroupLabel: t.cgroup},
 		HostConfig: hostConfig{NetworkMode: "none", CgroupParent: t.cgroup, ExtraHosts: []string{h.name + ":" + h.addr}},
@@ -132,11 +129,9 @@ func (t *Task) startPause(h *host) (*os.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open the network of a container: %w", err)
 	}
-	if limit > 0 {
-		if err := limitMemory(t.cgroup, limit); err != nil {
-			_ = ns.Close()
-			return nil, fmt.Errorf("limit the memory of a task: %w", err)
-		}
+	if err := t.setLimits(); err != nil {
+		_ = ns.Close()
+		return nil, fmt.Errorf("limit the size of a task: %w", err)
 	}
 	return ns, nil
 }

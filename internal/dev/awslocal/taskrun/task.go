@@ -28,7 +28,7 @@ type Task struct {
 	region     string
 	dir        string
 	host       *host  // nil without isolation
-	cgroup     string // cgroup of all containers; empty without an Engine, or without a memory limit of the task
+	cgroup     string // cgroup of all containers; empty without an Engine
 	pause      string // ID of the container that holds the network; empty without an Engine
 	listeners  []net.Listener
 	containers []*container

@@ -41,6 +41,9 @@ type Options struct {
 	Environment []string         // NAME=value for all containers; task definitions override it
 	Forward     []string         // TCP addresses of this machine, such as 127.0.0.1:8501, available at the same address in the Network of each task
 
+	// LimitCPU limits the containers of an Engine to the cpu of their task. Their shares apply without it too. Tests that check the
+	// health of many containers each second leave it off, since those checks would use up the CPU time of a small task.
+	LimitCPU bool
 	// RestartPeriod replaces the restartAttemptPeriod of every restart policy unless it is 0.
 	RestartPeriod time.Duration
 	// HealthInterval replaces the interval of every health check unless it is 0.
