@@ -48,7 +48,7 @@ type transfer struct {
 	try  func(fd uintptr) (done bool)
 	data []byte
 	n    int
-	err  error
+	err  syscall.Errno // is compared directly, since errors.Is would take a hundredth of a call's CPU time
 }
 
 func newSocket(conn stream) *socket {
@@ -76,7 +76,7 @@ func (s *socket) read(b []byte, pooled *Buffer) (int, error) {
 	switch err := s.raw.Read(s.in.try); {
 	case err != nil:
 		return 0, err
-	case s.in.err != nil:
+	case s.in.err != 0:
 		return 0, os.NewSyscallError("read", s.in.err)
 	case s.in.n == 0:
 		s.ended = true
@@ -90,13 +90,13 @@ func (s *socket) tryRead(fd uintptr) (done bool) {
 	if s.pooled != nil {
 		buffer = s.pooled.Take()[:MaxRead]
 	}
-	for s.in.err = syscall.EINTR; errors.Is(s.in.err, syscall.EINTR); {
+	for s.in.err = syscall.EINTR; s.in.err == syscall.EINTR; {
 		s.in.n, s.in.err = readNow(fd, buffer)
 	}
-	if s.in.err != nil && s.pooled != nil {
+	if s.in.err != 0 && s.pooled != nil {
 		s.pooled.Release()
 	}
-	return !errors.Is(s.in.err, syscall.EAGAIN)
+	return s.in.err != syscall.EAGAIN
 }
 
 // consumedError returns the error that a write has received in place of the reader.
@@ -137,9 +137,9 @@ func (s *socket) writeOnce(b []byte) (int, error) {
 	switch {
 	case err != nil:
 		return 0, err
-	case errors.Is(s.out.err, syscall.EAGAIN), errors.Is(s.out.err, syscall.EINTR):
+	case s.out.err == syscall.EAGAIN, s.out.err == syscall.EINTR:
 		return 0, nil
-	case s.out.err != nil:
+	case s.out.err != 0:
 		return 0, os.NewSyscallError("write", s.out.err)
 	}
 	return s.out.n, nil

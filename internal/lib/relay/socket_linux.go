@@ -6,21 +6,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func readNow(fd uintptr, b []byte) (int, error) { return transferNow(unix.SYS_RECVFROM, fd, b, 0) }
+func readNow(fd uintptr, b []byte) (int, unix.Errno) { return transferNow(unix.SYS_RECVFROM, fd, b, 0) }
 
-func writeNow(fd uintptr, b []byte) (int, error) {
+func writeNow(fd uintptr, b []byte) (int, unix.Errno) {
 	return transferNow(unix.SYS_SENDTO, fd, b, unix.MSG_NOSIGNAL)
 }
 
 // transferNow makes a system call that cannot block, without telling the scheduler. That would wake its monitor thread for each
 // message of an otherwise idle proxy, and hand the processor to another thread when the receiver runs first.
-func transferNow(call, fd uintptr, b []byte, flags uintptr) (int, error) {
+func transferNow(call, fd uintptr, b []byte, flags uintptr) (int, unix.Errno) {
 	//nolint:gosec // the pointer is converted in the call, as package unsafe demands
 	n, _, errno := unix.RawSyscall6(call, fd, uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)), flags|unix.MSG_DONTWAIT, 0, 0)
 	if errno != 0 {
 		return 0, errno
 	}
-	return int(n), nil //nolint:gosec // at most len(b)
+	return int(n), 0 //nolint:gosec // at most len(b)
 }
 
 func queuesOf(fd uintptr) Queues {
