@@ -204,6 +204,7 @@ func (d *dialer) connectBriefly(ctx context.Context, all []candidate) (*reuse.Co
 
 // report makes an attempt and sends its results, unless ctx ends.
 func (d *dialer) report(ctx context.Context, index int, c candidate, socket *sockets.DialSocket, results chan<- attemptResult) {
+	ownstack.Grow()
 	send := func(r attemptResult) bool {
 		select {
 		case results <- r:
@@ -227,7 +228,6 @@ func (d *dialer) attempt(ctx context.Context, c candidate, socket *sockets.DialS
 	if conn := d.reopen(ctx, c, socket, accepted); conn != nil {
 		return conn, nil
 	}
-	ownstack.Grow()
 	for n := 1; ; n++ {
 		conn, err := d.dial(ctx, c, socket, accepted)
 		closed := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)

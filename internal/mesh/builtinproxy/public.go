@@ -97,6 +97,7 @@ func (in *public) serve(ctx context.Context, remote *reuse.Conn) (admitted bool)
 // open authenticates and authorizes a client, and connects to the local service. If that fails, it closes the connection
 // and returns nil.
 func (in *public) open(ctx context.Context, remote *reuse.Conn, conn *connection) *openConn {
+	ownstack.Grow()
 	raw := remote.Socket.Raw()
 	source, err := in.authenticate(ctx, remote)
 	if err != nil {
@@ -137,7 +138,6 @@ func (in *public) authenticate(ctx context.Context, remote *reuse.Conn) (meshtls
 	if remote.Socket.TLS != nil {
 		return in.reopen(ctx, remote)
 	}
-	ownstack.Grow()
 	unchanged := in.proxy.identity.Unchanged()
 	source, err := in.handshake(ctx, remote.Socket)
 	if err != nil {

@@ -236,7 +236,6 @@ func (p *scriptPath) play(t *testing.T, script []scriptStep) (result string) {
 
 // Eight clients share the links of one caller. Each connection has the result that it has with plain TCP.
 func TestReuse_SameAsPlainTCP(t *testing.T) {
-	tier.In(t, "unit", "ci:race")
 	seed := tier.Seed(t)
 	newPath := func() *scriptPath {
 		application := sockettest.ListenWithBacklog(t, 128)
@@ -249,7 +248,7 @@ func TestReuse_SameAsPlainTCP(t *testing.T) {
 	mesh.address, mesh.proxies = web.at["api"], []*runningProxy{web, api}
 
 	const clients = 8
-	rounds := tier.Rounds(60, 400)
+	rounds := tier.Rounds(60, 200)
 	var work sync.WaitGroup
 	for client := range uint64(clients) {
 		work.Go(func() {

@@ -147,20 +147,37 @@ func TestReuse_AnotherProgramAtTheAddress(t *testing.T) {
 	}
 }
 
+// The kernel closes the link of a proxy that dies as it would any other socket.
 func TestReuse_DeadProxyIsNoEndOfData(t *testing.T) {
-	a := newReusingAgent(t)
-	api := a.start(Config{Settings: publicFor("api", echo(t, ""))})
-	h := newHost(t, api.at[PublicListener])
-	web := a.caller(Config{}, h.address)
-	web.awaitIdleLinks(t, 1)
+	for _, dies := range []string{"web", "api"} {
+		t.Run(dies, func(t *testing.T) {
+			ends := make(chan error, 1)
+			application, _ := sockettest.ServeAt(t, "127.0.0.1:0", func(conn net.Conn) {
+				if n, err := io.Copy(conn, struct{ io.Reader }{conn}); n > 0 {
+					ends <- err
+				}
+			})
+			a := newReusingAgent(t)
+			h := newHost(t, a.sidecar(application))
+			web := a.caller(Config{}, h.address)
+			web.awaitIdleLinks(t, 1)
+			client := sockettest.Dial(t, web.at["api"])
+			if _, err := io.WriteString(client, "x"); err != nil || sockettest.ReadByte(client) != nil {
+				t.Fatal("the call has failed")
+			}
 
-	conn := sockettest.Dial(t, web.at["api"])
-	if _, err := io.WriteString(conn, "x"); err != nil || sockettest.ReadByte(conn) != nil {
-		t.Fatal("the call has failed")
-	}
-	h.each(func(conn net.Conn) { _ = conn.(*net.TCPConn).CloseWrite() })
-	if _, err := io.ReadAll(conn); err == nil {
-		t.Error("SAFETY: the client got a normal end")
+			var err error
+			if dies == "web" {
+				h.each(func(conn net.Conn) { _ = conn.(*net.TCPConn).CloseRead() })
+				err = <-ends
+			} else {
+				h.each(func(conn net.Conn) { _ = conn.(*net.TCPConn).CloseWrite() })
+				_, err = io.ReadAll(client)
+			}
+			if err == nil {
+				t.Error("SAFETY: the other application got a normal end")
+			}
+		})
 	}
 }
 

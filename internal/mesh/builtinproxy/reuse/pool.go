@@ -115,9 +115,9 @@ func (p *Pool) takeNewest(key Key) *pooled {
 	return nil
 }
 
-// Open asks the listener to take a connection from Take. Like a handshake, it sends no data of a call. If the listener's kernel has
-// acknowledged the request after ackTimeout, Open calls delayed and waits until ctx ends: a handshake would only add to the listener's load.
-// After an error the connection is closed.
+// Open asks the listener to take a connection from Take. Like a handshake, it sends no data of a call. If after ackTimeout only the
+// listener's kernel has responded, Open calls delayed and waits until ctx ends: a handshake would add to the listener's load. After an
+// error the connection is closed.
 func (p *Pool) Open(ctx context.Context, c *Conn, ackTimeout time.Duration, delayed func()) error {
 	stop := context.AfterFunc(ctx, c.Abort)
 	c.SetReadDeadline(time.Now().Add(ackTimeout))
