@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/dev/freeport"
+	"github.com/lictor/lictor/internal/model/envoyconfig"
 )
 
 // The paths of a call that are not through the mesh.
@@ -20,6 +21,7 @@ const (
 	bareTCP     = "bare Envoy, tcp"
 	bareHTTP    = "bare Envoy, http"
 	byName      = ", by name"
+	oneThread   = ", one thread"
 )
 
 // meshPair is a caller and a callee with the same proxy and protocol.
@@ -28,6 +30,7 @@ type meshPair struct {
 	protocol  string
 	envoy     bool
 	baseline  bool   // see realSpec
+	reuse     bool   // both have reuse_connections
 	reference string // the path to compare with
 }
 
@@ -115,12 +118,15 @@ func (f *fleet) measurePaths(paths []callPath, name figureName) error {
 }
 
 func (f *fleet) getSmallFile(address string) error {
+	return f.getSmallFileWith(&http.Transport{DisableKeepAlives: true}, address)
+}
+
+func (f *fleet) getSmallFileWith(transport *http.Transport, address string) error {
 	request, err := http.NewRequestWithContext(f.ctx, http.MethodGet, "http://"+address+"/"+smallFile, nil)
 	if err != nil {
 		return err
 	}
-	request.Close = true
-	response, err := http.DefaultClient.Do(request)
+	response, err := transport.RoundTrip(request)
 	if err != nil {
 		return err
 	}
@@ -163,9 +169,12 @@ func (f *fleet) measureLoad(script string, path callPath, load callLoad, name fi
 // figureName returns the name under which a phase records the result of a load.
 type figureName func(path string, load callLoad) string
 
-// cost returns a figure of a path. A latency is that above the direct call.
+// cost returns a figure of a path, and for a reference that of its cheaper setting. A latency is that above the direct call.
 func (name figureName) cost(b *build, path string, load callLoad) float64 {
 	v := b.results.get(name(path, load), smallFleet)
+	if single := b.results.get(name(path+oneThread, load), smallFleet); isFinite(single) {
+		v = min(v, single)
+	}
 	if load.name == latency {
 		v -= b.results.get(name(direct, load), smallFleet)
 	}
@@ -207,13 +216,17 @@ func (f *fleet) startMeshPair(p meshPair, app, namePort int) (paths []callPath, 
 			return nil, err
 		}
 	}
-	callee, err := f.runReal(realSpec{service: p.callee(), envoy: envoy, app: app, baseline: p.baseline})
+	var config object
+	if p.reuse {
+		config = object{envoyconfig.ReuseKey: true}
+	}
+	callee, err := f.runReal(realSpec{service: p.callee(), envoy: envoy, app: app, baseline: p.baseline, proxyConfig: config})
 	if err != nil {
 		return nil, err
 	}
 	caller, err := f.runReal(realSpec{
 		service: p.caller(), upstreams: []string{p.callee()}, envoy: envoy, flags: []string{"-name-port", fmt.Sprint(namePort)},
-		baseline: p.baseline,
+		baseline: p.baseline, proxyConfig: config,
 	})
 	if err != nil {
 		return nil, err

@@ -2,13 +2,21 @@ package main
 
 import (
 	"fmt"
+	"net/http"
 	"slices"
+	"strings"
 )
 
-const baselineImage = "baseline/" + image
+const (
+	baselineImage   = "baseline/" + image
+	openConnections = 1000
+)
+
+var openMemory = callLoad{name: "memory"}
 
 var (
 	builtinPair = meshPairs[0]
+	reusePair   = meshPair{label: "built-in, reuse_connections", id: "reuse", protocol: "tcp", reuse: true}
 	// baselinePair uses the servers of the measured build.
 	baselinePair    = meshPair{label: "the baseline", id: "baseline", protocol: "tcp", baseline: true}
 	proxyReferences = []string{haproxyPair, bareTCP, baselinePair.label}
@@ -18,7 +26,7 @@ func proxyFigure(path string, load callLoad) string { return "proxy." + path + "
 
 // measureProxy measures the built-in proxy in the same turns as all that it is compared with.
 func (f *fleet) measureProxy() error {
-	pairs := []meshPair{builtinPair}
+	pairs := []meshPair{builtinPair, reusePair}
 	if f.build.against != nil {
 		pairs = append(pairs, baselinePair)
 	}
@@ -26,13 +34,48 @@ func (f *fleet) measureProxy() error {
 	if err != nil {
 		return err
 	}
-	wanted := append([]string{direct, builtinPair.label}, proxyReferences...)
-	paths = slices.DeleteFunc(paths, func(p callPath) bool { return !slices.Contains(wanted, p.label) })
+	wanted := append([]string{direct, builtinPair.label, reusePair.label}, proxyReferences...)
+	paths = slices.DeleteFunc(paths, func(p callPath) bool { return !slices.Contains(wanted, strings.TrimSuffix(p.label, oneThread)) })
+	for _, path := range paths[len(paths)-len(pairs):] {
+		if err := f.measureOpenConnections(path); err != nil {
+			return fmt.Errorf("%s: %w", path.label, err)
+		}
+	}
 	return f.measurePaths(paths, proxyFigure)
 }
 
-func proxyTable(b *build) string {
-	return comparisonTable(b, proxyFigure, builtinPair.label, proxyReferences)
+// measureOpenConnections records the memory of both tasks with openConnections, each of which has had a call.
+func (f *fleet) measureOpenConnections(path callPath) error {
+	for range openConnections {
+		transport := new(http.Transport)
+		defer transport.CloseIdleConnections()
+		if err := f.getSmallFileWith(transport, path.address); err != nil {
+			return err
+		}
+	}
+	err := f.sleep(3 * f.pace) // for the sidecar to return its garbage
+	var bytes int64
+	for _, pid := range path.processes {
+		bytes += privateMemory(pid)
+	}
+	f.record(proxyFigure(path.label, openMemory), float64(bytes)/mebibyte)
+	return err
+}
+
+func proxyTable(b *build) (text string) {
+	var memory []string
+	for _, p := range []meshPair{builtinPair, reusePair, baselinePair} {
+		if !p.baseline {
+			text += comparisonTable(b, proxyFigure, p.label, proxyReferences)
+		}
+		if size := b.results.get(proxyFigure(p.label, openMemory), smallFleet); isFinite(size) {
+			memory = append(memory, fmt.Sprintf("%s: %s MiB", p.label, number(size)))
+		}
+	}
+	if memory != nil {
+		text += fmt.Sprintf("\nBoth tasks with %d connections. %s.\n", openConnections, strings.Join(memory, "; "))
+	}
+	return text
 }
 
 // comparisonTable returns the figures of a path and its ratios to others in Markdown, "" if there are none.

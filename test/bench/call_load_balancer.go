@@ -15,7 +15,7 @@ const (
 )
 
 const httpProxyConfig = `global
-  nbthread 2
+  nbthread %d
   maxconn 1000
 defaults
   mode http
@@ -31,31 +31,33 @@ func loadBalancerFigure(path string, load callLoad) string { return "alb." + pat
 
 // measureLoadBalancer measures what a sidecar adds to the calls of a load balancer, in turns with a proxy that could count them too.
 func (f *fleet) measureLoadBalancer() error {
-	ports, err := freeport.Take(3)
+	ports, err := freeport.Take(4)
 	if err != nil {
 		return err
 	}
-	app, reference, relayed := ports[0], ports[1], ports[2]
+	app, relayed, references := ports[0], ports[1], ports[2:]
 	if err := f.startNginx(app); err != nil {
 		return err
 	}
-	file, err := f.writeFile("haproxy-http", fmt.Sprintf(httpProxyConfig, loopback(reference), loopback(app)))
-	if err != nil {
-		return err
-	}
-	haproxy, err := f.startProgram("haproxy", "-db", "-f", file)
-	if err != nil {
-		return err
+	paths := []callPath{{label: direct, address: loopback(app)}}
+	for i, label := range []string{oneHAProxy + oneThread, oneHAProxy} {
+		address := loopback(references[i])
+		file, err := f.writeFile(fmt.Sprint("haproxy-http-", i), fmt.Sprintf(httpProxyConfig, i+1, address, loopback(app)))
+		if err != nil {
+			return err
+		}
+		haproxy, err := f.startProgram("haproxy", "-db", "-f", file)
+		if err != nil {
+			return err
+		}
+		paths = append(paths, callPath{label, address, []int{haproxy}})
 	}
 	task, err := f.runReal(realSpec{service: calleeName, app: app, sidecar: true, loadBalancerPort: relayed})
 	if err != nil {
 		return err
 	}
-	return f.measurePaths([]callPath{
-		{label: direct, address: loopback(app)},
-		{oneHAProxy, loopback(reference), []int{haproxy}},
-		{sidecarRelay, net.JoinHostPort(task.IPv4, strconv.Itoa(relayed)), task.processes()},
-	}, loadBalancerFigure)
+	paths = append(paths, callPath{sidecarRelay, net.JoinHostPort(task.IPv4, strconv.Itoa(relayed)), task.processes()})
+	return f.measurePaths(paths, loadBalancerFigure)
 }
 
 func loadBalancerTable(b *build) string {

@@ -23,7 +23,7 @@ const (
 const nginxConfig = `daemon off;
 master_process off;
 pid nginx.pid;
-events {}
+events { worker_connections 4096; }
 http {
   access_log off;
   keepalive_requests 1000000000;
@@ -32,9 +32,8 @@ http {
 }
 `
 
-// The references have two threads, as a task's Envoy.
 const haproxyConfig = `global
-  nbthread 2
+  nbthread %d
   maxconn 1000
 defaults
   mode tcp
@@ -51,6 +50,7 @@ type hop struct {
 	listen, next int
 	inbound      bool
 	pair, roots  string // files: the certificate with its key, and the CA
+	threads      int
 }
 
 // startReferences starts nginx, and the pairs of proxies that the mesh is compared with. They have certificates of the mesh.
@@ -71,21 +71,36 @@ func (f *fleet) startReferences(app int) ([]callPath, error) {
 	}
 	paths := []callPath{{label: direct, address: loopback(app)}}
 	for _, p := range meshPairs {
-		ports, err := freeport.Take(2)
-		if err != nil {
-			return nil, err
-		}
-		path := callPath{label: p.reference, address: loopback(ports[0])}
-		for _, h := range []hop{{ports[0], ports[1], false, pair, roots}, {ports[1], app, true, pair, roots}} {
-			pid, err := f.startReference(p, h)
+		for i, label := range []string{p.reference + oneThread, p.reference} { // a task's Envoy has two
+			path, err := f.startReferencePair(p, hop{next: app, inbound: true, pair: pair, roots: roots, threads: i + 1})
 			if err != nil {
 				return nil, err
 			}
-			path.processes = append(path.processes, pid)
+			path.label = label
+			paths = append(paths, path)
 		}
-		paths = append(paths, path)
 	}
 	return paths, nil
+}
+
+// startReferencePair starts the called proxy, which has yet to get its port, and one that calls it.
+func (f *fleet) startReferencePair(p meshPair, called hop) (path callPath, err error) {
+	ports, err := freeport.Take(2)
+	if err != nil {
+		return path, err
+	}
+	caller := called
+	caller.listen, caller.next, caller.inbound = ports[0], ports[1], false
+	called.listen = ports[1]
+	for _, h := range []hop{caller, called} {
+		pid, err := f.startReference(p, h)
+		if err != nil {
+			return path, err
+		}
+		path.processes = append(path.processes, pid)
+	}
+	path.address = loopback(caller.listen)
+	return path, nil
 }
 
 func (f *fleet) startNginx(port int) error {
@@ -110,13 +125,14 @@ func (f *fleet) startReference(p meshPair, h hop) (pid int, err error) {
 		if err != nil {
 			return 0, err
 		}
-		return f.startProgram(f.envoy, "--config-yaml", string(config), "--concurrency", "2", "--disable-hot-restart", "-l", "error")
+		return f.startProgram(f.envoy, "--config-yaml", string(config), "--concurrency", fmt.Sprint(h.threads),
+			"--disable-hot-restart", "-l", "error")
 	}
 	accept, connect := "", fmt.Sprintf("ssl crt %q ca-file %q verify required", h.pair, h.roots)
 	if h.inbound {
 		accept, connect = connect, accept
 	}
-	config := fmt.Sprintf(haproxyConfig, loopback(h.listen), accept, loopback(h.next), connect)
+	config := fmt.Sprintf(haproxyConfig, h.threads, loopback(h.listen), accept, loopback(h.next), connect)
 	file, err := f.writeFile(fmt.Sprint("haproxy-", h.listen), config)
 	if err != nil {
 		return 0, err

@@ -99,7 +99,8 @@ func TestCallTable_AddedLatencyAndRatios(t *testing.T) {
 func TestProxyTable_Ratios(t *testing.T) {
 	tier.In(t, "release:benchmarks")
 	b := &build{name: "new", results: results{}}
-	for path, micros := range map[string]float64{direct: 40, haproxyPair: 140, "built-in": 120, baselinePair.label: 240} {
+	figures := map[string]float64{direct: 40, haproxyPair: 160, haproxyPair + oneThread: 140, "built-in": 120, baselinePair.label: 240}
+	for path, micros := range figures {
 		for _, load := range callLoads {
 			b.results[figure{proxyFigure(path, load), smallFleet}] = []float64{micros}
 		}
