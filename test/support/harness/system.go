@@ -92,6 +92,7 @@ func New(t testing.TB, c Config) *System {
 
 	if !c.WithoutMesh {
 		s.startPlane(t)
+		s.followReuseVariable(t)
 	}
 	return s
 }
