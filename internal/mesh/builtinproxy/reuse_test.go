@@ -173,6 +173,18 @@ func TestReuse_DenialAppliesToNextConnection(t *testing.T) {
 	}
 }
 
+func TestReuse_RevokedTaskLosesItsLinks(t *testing.T) {
+	p := newLinkedPair(t)
+	for task, wantLinks := range map[string]bool{"other": true, "api": false} {
+		p.web.awaitIdleLinks(t, 3)
+		p.web.proxy.setRevocations(&ca.Revocations{Tasks: []uint64{ca.TaskKey(task)}})
+		if n := p.web.proxy.links.Idle(); n > 0 != wantLinks {
+			t.Errorf("%d links are idle after the revocation of %s", n, task)
+		}
+		p.web.proxy.setRevocations(nil)
+	}
+}
+
 func TestReuse_NeedsBothEnds(t *testing.T) {
 	for _, first := range []string{"web", "api"} {
 		p := newLinkedPair(t)

@@ -1,6 +1,8 @@
 package builtinproxy
 
 import (
+	"github.com/lictor/lictor/internal/lib/relay"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy/meshtls"
 	"github.com/lictor/lictor/internal/model/ca"
 )
 
@@ -19,6 +21,7 @@ func (p *Proxy) setRevocations(r *ca.Revocations) {
 		c.abortRevoked()
 		c.mu.Unlock()
 	}
+	p.links.CloseIf(func(idle *relay.Conn) bool { return r.CoversTask(meshtls.PeerMark(idle)) })
 }
 
 // abortRevoked resets the link if it leads to a revoked task. c.mu must be held.

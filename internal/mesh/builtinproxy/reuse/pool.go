@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lictor/lictor/internal/lib/relay"
 	"github.com/lictor/lictor/internal/mesh/builtinproxy/sockets"
 )
 
@@ -155,6 +156,11 @@ func (p *Pool) Idle() (n int) {
 		}
 	}
 	return n
+}
+
+// CloseIf closes the links that a function selects by their sockets.
+func (p *Pool) CloseIf(is func(*relay.Conn) bool) {
+	p.dropIf(func(l *pooled) bool { return is(l.last.Socket) })
 }
 
 // Close closes the links, and those that come later.
