@@ -103,6 +103,7 @@ func TestStacks_SameContainers(t *testing.T) {
 	}
 	const (
 		busyRouter = `{"name": "log", "image": "l", "cpu": 64, "firelensConfiguration": {"type": "fluentbit"}}`
+		busyWorker = `{"name": "worker", "image": "w", "cpu": 512}`
 		migrates   = `"dependsOn": [{"containerName": "migrate", "condition": "SUCCESS"}]`
 	)
 	var results bytes.Buffer
@@ -169,6 +170,8 @@ func TestStacks_SameContainers(t *testing.T) {
 		{"cpu for a collector", `[{"name": "otel", "image": "otel/opentelemetry-collector:1", "cpu": 256}]`, `{}`, false},
 		{"cpu for the mesh too", webWith(`"cpu": 128`), `{"mesh_cpu": 127}`, false},
 		{"cpu for the mesh without drain", webWith(`"cpu": 128`), `{"mesh_cpu": 128, "drain": false}`, false},
+		{"cpu only for a worker", webWith(program, busyWorker), `{}`, false},
+		{"cpu for the mesh and a worker", webWith(program, busyWorker), `{"mesh_cpu": 128}`, false},
 		{"cpu only for the mesh", simple, `{"mesh_cpu": 3}`, false},
 		{"cpu for the mesh and a log router", webWith(program, busyRouter), `{"mesh_cpu": 128}`, false},
 	} {

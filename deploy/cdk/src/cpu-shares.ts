@@ -39,7 +39,9 @@ export function cpuSharesWarning(own: Container[], meshCpu: number, taskHasCpu: 
   if (Number.isNaN(totalCpu(own))) return undefined;
   const running = own.filter((c) => !finishes(c, own));
   const withCpu = running.filter((c) => cpuOf(c) > minShares);
-  const applicationHasCpu = withCpu.some((c) => !isAgent(c) || running.every(isAgent));
+  const others = running.filter((c) => !isAgent(c));
+  const application = [others.filter((c) => c.portMappings?.length), others].find((found) => found.length > 0) ?? running;
+  const applicationHasCpu = application.some((c) => withCpu.includes(c));
   if (meshCpu > minShares) {
     const problem = "cpu is set for the mesh's containers but not for the application, which gets almost no CPU time while they are busy";
     return applicationHasCpu ? undefined : `${problem}: remove meshCpu`;

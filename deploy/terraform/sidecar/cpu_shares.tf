@@ -9,7 +9,9 @@ locals {
   most_cpu = max(0, [for c in local.with_cpu : c.cpu]...)
 
   not_agents  = [for c in local.running : c.name if length(c.firelensconfiguration) == 0 && !can(regex(local.agent_image, c.image))]
-  app_has_cpu = length([for c in local.with_cpu : c.name if contains(local.not_agents, c.name) || length(local.not_agents) == 0]) > 0
+  with_ports  = [for c in local.running : c.name if contains(local.not_agents, c.name) && length(c.portmappings) > 0]
+  serving     = length(local.with_ports) > 0 ? local.with_ports : local.not_agents
+  app_has_cpu = length([for c in local.with_cpu : c.name if contains(local.serving, c.name) || length(local.serving) == 0]) > 0
 
   # The remedy covers all cases: the module does not know the task's cpu, and a plan shows no message that depends on an unknown image.
   cpu_list    = join(", ", [for c in local.with_cpu : c.name])

@@ -41,14 +41,24 @@ type CPUShareWarning struct {
 // String returns the problem and its remedy as one sentence.
 func (w *CPUShareWarning) String() string { return w.Problem + ": " + w.Remedy }
 
+// application returns the containers that serve the task's calls, as far as a definition tells.
+func application(running []Container) []Container {
+	others := slices.DeleteFunc(slices.Clone(running), IsAgent)
+	if len(others) == 0 { // a collector that is a service
+		return running
+	}
+	if withPorts := slices.DeleteFunc(slices.Clone(others), func(c Container) bool { return len(c.PortMappings) == 0 }); len(withPorts) > 0 {
+		return withPorts
+	}
+	return others
+}
+
 // CheckCPUShares compares the cpu of the mesh's containers with that of the task's own. It returns nil if neither starves the other.
 // The Terraform module sidecar and the CDK library have copies of this rule, which TestStacks_SameContainers compares with it.
 func CheckCPUShares(own []Container, meshCPU int, taskHasCPU bool) *CPUShareWarning {
 	running := slices.DeleteFunc(slices.Clone(own), func(c Container) bool { return RunsToCompletion(c.Name, own) })
 	withCPU := slices.DeleteFunc(slices.Clone(running), func(c Container) bool { return c.CPU <= MinCPUShares })
-	isApplication := func(c Container) bool { return !IsAgent(c) }
-	onlyAgents := !slices.ContainsFunc(running, isApplication) // a collector that is a service
-	applicationHasCPU := slices.ContainsFunc(withCPU, isApplication) || onlyAgents && len(withCPU) > 0
+	applicationHasCPU := slices.ContainsFunc(application(running), func(c Container) bool { return c.CPU > MinCPUShares })
 
 	if meshCPU > MinCPUShares {
 		if applicationHasCPU {

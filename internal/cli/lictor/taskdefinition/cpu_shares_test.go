@@ -9,6 +9,7 @@ import (
 func TestCPUShares_Note(t *testing.T) {
 	const (
 		onEC2  = `"networkMode":"awsvpc","memory":"512","requiresCompatibilities":["EC2"]`
+		worker = `{"name":"worker","image":"w","cpu":512}`
 		router = `{"name":"log","image":"l","cpu":64,"firelensConfiguration":{"type":"fluentbit"}}`
 	)
 	for _, c := range []struct{ name, in, args, want string }{
@@ -23,6 +24,8 @@ func TestCPUShares_Note(t *testing.T) {
 		{name: "only a small agent", in: task(onEC2, web(), `{"name":"dd","image":"datadog/agent","cpu":10}`)},
 		{name: "the advised numbers", in: task(onEC2, web(`"cpu":128`)), args: "-mesh-cpu=128"},
 		{name: "only the mesh", in: task(onEC2, web(), router), args: "-mesh-cpu=128", want: "remove mesh_cpu\n"},
+		{name: "only a worker", in: task(onEC2, web(), worker), want: "remove cpu from worker\n"},
+		{name: "a worker and the mesh", in: task(onEC2, web(), worker), args: "-mesh-cpu=128", want: "remove mesh_cpu\n"},
 		{name: "a placeholder", in: task(onFargate, web(`"cpu":"${CPU}"`)), args: "-mesh-cpu=128"},
 		{
 			name: "a second run without the setting", want: "set mesh_cpu to 128, as in the input\n",
