@@ -5,8 +5,6 @@ package calls
 import (
 	"math/rand/v2"
 	"time"
-
-	"github.com/lictor/lictor/test/support/tier"
 )
 
 const (
@@ -22,6 +20,8 @@ type shape struct {
 	calls int
 	plan  func(i int, r *rand.Rand) plan
 
+	quarterCalls int // replaces calls if the called task has a quarter of a core; docs/reference/http.md states that bound
+
 	grpc       bool
 	maxStreams uint32        // of a gRPC connection; 0 is no limit
 	busy       time.Duration // for which the application accepts no connection, with a small backlog
@@ -29,7 +29,10 @@ type shape struct {
 	oneTarget  bool          // at a time, since the load of all would add up in the callers
 }
 
-func (s shape) generate(r *rand.Rand) []plan {
+func (s shape) generate(r *rand.Rand, quarterCore bool) []plan {
+	if quarterCore && s.quarterCalls > 0 {
+		s.calls = s.quarterCalls
+	}
 	plans := make([]plan, s.calls)
 	for i := range plans {
 		plans[i] = s.plan(i, r)
@@ -44,13 +47,6 @@ func eachFraming(i int) framing { return []framing{withLength, chunked, untilClo
 
 // largeSize spreads three downloads, so that the end of one is in a proxy while the reader is slow, whatever the kernels buffer.
 func largeSize(i int, r *rand.Rand) int { return i*6*mib + between(r, 8*mib, 12*mib) }
-
-func burstSize() int {
-	if tier.Release.Enabled() {
-		return 1000
-	}
-	return 500
-}
 
 // stages run in order, and the shapes of one stage together. A stage has at most one shape with gRPC, which gets a new server.
 var stages = [][]shape{
@@ -116,7 +112,7 @@ var stages = [][]shape{
 		}},
 	},
 	{
-		{name: "burst", oneTarget: true, calls: burstSize(), plan: func(_ int, r *rand.Rand) plan {
+		{name: "burst", oneTarget: true, calls: 1000, quarterCalls: 500, plan: func(_ int, r *rand.Rand) plan {
 			return plan{Upload: r.IntN(kib), Download: r.IntN(kib), Work: workTime, Burst: true}
 		}},
 	},

@@ -46,7 +46,7 @@ func TestShapes_SameAsDirect(t *testing.T) {
 			for _, stage := range r.stages {
 				together(t, stage, func(s shape) string { return s.name }, func(t *testing.T, s shape) {
 					random := rand.New(rand.NewChaCha8(sha256.Sum256(fmt.Append(nil, seed, t.Name()))))
-					compareShape(t, s, s.generate(random), targets)
+					compareShape(t, s, s.generate(random, r.limitTasks), targets)
 				})
 			}
 		})
