@@ -15,7 +15,7 @@ import (
 
 // Limits of the idle links at each end.
 const (
-	IdleTimeout = 30 * time.Second
+	idleTimeout = 30 * time.Second
 	MaxIdle     = 256
 )
 
@@ -43,7 +43,6 @@ type Conn struct {
 
 	mu     sync.Mutex // orders the changes of the socket with that of closed
 	closed atomic.Bool
-	freed  bool // a listener's connection has ended so that its link can stay
 }
 
 // NewConn returns the first connection on a socket.
@@ -54,8 +53,8 @@ func (c *Conn) useFrames(l *link) {
 	c.link = l
 }
 
-// successor returns the handle for the next connection on the link.
-func (c *Conn) successor() *Conn { return &Conn{Socket: c.Socket, link: c.link} }
+// nextOnLink returns the handle for the next connection on the link.
+func (c *Conn) nextOnLink() *Conn { return &Conn{Socket: c.Socket, link: c.link} }
 
 // Next implements relay.Side.
 func (c *Conn) Next() ([]byte, error) {
@@ -88,6 +87,9 @@ func (c *Conn) Next() ([]byte, error) {
 
 // Ended reports whether the peer has ended its data, and left the link open.
 func (c *Conn) Ended() bool { return c.gotEnd.Load() }
+
+// complete reports whether both ends have ended their data on a link.
+func (c *Conn) complete() bool { return c.gotEnd.Load() && c.sentEnd.Load() }
 
 // Release implements relay.Side.
 func (c *Conn) Release() {
@@ -146,9 +148,7 @@ func (c *Conn) Close() error {
 		return net.ErrClosed
 	case c.link.pool != nil:
 		c.link.pool.put(c)
-	case c.gotEnd.Load() && c.sentEnd.Load():
-		c.freed = true
-	default:
+	case !c.complete():
 		return c.Socket.Close()
 	}
 	return nil

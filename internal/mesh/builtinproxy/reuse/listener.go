@@ -19,10 +19,7 @@ func (*Listener) Adopt(c *Conn, current func() bool) { c.useFrames(&link{current
 // Next waits for the connection that follows a closed one on its link. It returns nil if there is none; the link is then closed. The caller
 // sends no data before Ready.
 func (l *Listener) Next(last *Conn) *Conn {
-	last.mu.Lock()
-	freed := last.freed
-	last.mu.Unlock()
-	if !freed {
+	if !last.complete() {
 		return nil
 	}
 
@@ -31,7 +28,7 @@ func (l *Listener) Next(last *Conn) *Conn {
 		_ = raw.Close() // no reset, since the kernel may still have data of the last connection
 		return nil
 	}
-	return last.successor()
+	return last.nextOnLink()
 }
 
 // awaitOpen reports whether the caller has asked for another connection. It waits longer than the caller keeps the link.
@@ -41,7 +38,7 @@ func (l *Listener) awaitOpen(last *Conn) bool {
 		return false
 	}
 	defer l.remove(raw)
-	return raw.SetDeadline(time.Now().Add(2*IdleTimeout)) == nil &&
+	return raw.SetDeadline(time.Now().Add(2*idleTimeout)) == nil &&
 		writeSignal(last.Socket.TLS, signalIdle) == nil &&
 		last.link.frames.expect(signalOpen) == nil &&
 		raw.SetDeadline(time.Time{}) == nil

@@ -44,7 +44,7 @@ func (p *Pool) put(c *Conn) {
 	l := &pooled{last: c}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	l.expiry = time.AfterFunc(IdleTimeout, func() { p.drop(l) })
+	l.expiry = time.AfterFunc(idleTimeout, func() { p.drop(l) })
 	p.links = append(p.links, l)
 	if len(p.links) > MaxIdle || p.closed {
 		p.remove(0).close()
@@ -99,7 +99,7 @@ func (p *Pool) Take(key Key, verify func(tls.ConnectionState) error) *Conn {
 			return nil
 		}
 		if l.last.link.current() && verify(l.last.Socket.TLS.ConnectionState()) == nil {
-			return l.last.successor()
+			return l.last.nextOnLink()
 		}
 		l.close()
 	}
