@@ -74,7 +74,8 @@ func (a *All) Subjects() []httpserver.Subject {
 	a.Attention.Changes = &a.changes
 	a.Attention.RecordChanges = a.Traffic.RecordChanges
 	a.Mesh.ProxyKinds = a.Traffic.ProxyKinds
-	a.Mesh.CallWarnings = a.Proxies.CallWarnings
+	a.Mesh.ReadWorld = a.Proxies.ReadWorld
+	a.Mesh.SourceWarnings = a.Proxies.SourceWarnings
 	a.Proxies.ObservedCalls = a.Mesh.Observed
 	a.Proxies.Requests = a.Traffic.Requests
 	a.Proxies.Sockets = a.Traffic.Sockets

@@ -80,8 +80,8 @@ func (v *View) addChain(u *proxycfg.Upstream, s configentry.Service) error {
 		case t.Peer != "" && t.Partition != v.Partition: // that peer does not accept the proxy's certificate
 		case t.Peer != "":
 			here, err = v.peerTarget(u, id, &spare)
-		case t.Datacenter == v.Datacenter:
-			here, err = v.reachableEndpoints(configentry.Service{Name: t.Service, Scope: t.Scope()}, t.Subset, u.MeshGateway.Mode)
+		default:
+			here, err = v.LocalTarget(t, u.MeshGateway.Mode)
 		}
 		if err != nil {
 			return err
@@ -90,6 +90,14 @@ func (v *View) addChain(u *proxycfg.Upstream, s configentry.Service) error {
 	}
 	addLastResort(u, spare)
 	return nil
+}
+
+// LocalTarget returns the endpoints of a target for a mode of mesh gateways. One in a peer or in another datacenter has none.
+func (v *View) LocalTarget(t *discoverychain.Target, gatewayMode string) (*proxycfg.Endpoints, error) {
+	if t.Peer != "" || t.Datacenter != v.Datacenter {
+		return &proxycfg.Endpoints{}, nil
+	}
+	return v.reachableEndpoints(configentry.Service{Name: t.Service, Scope: t.Scope()}, t.Subset, gatewayMode)
 }
 
 // defaultGroup returns the default sameness group of a partition, nil if there is none or the proxy is a mesh gateway.

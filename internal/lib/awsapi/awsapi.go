@@ -62,6 +62,24 @@ func New(ctx context.Context, cfg aws.Config, name, endpoint string) (*Service, 
 	return s, err
 }
 
+// Call is Service.JSON, or a wrapper that decides which errors its caller can do without.
+type Call func(ctx context.Context, target string, input, output any) error
+
+// CallTo returns the calls to a service, which return the errors of New too. They are not safe for concurrent use.
+func CallTo(cfg aws.Config, name string) Call {
+	var s *Service
+	return func(ctx context.Context, target string, input, output any) error {
+		if s == nil {
+			created, err := New(ctx, cfg, name, "")
+			if err != nil {
+				return err
+			}
+			s = created
+		}
+		return s.JSON(ctx, target, input, output)
+	}
+}
+
 // Endpoint returns the URL of the service.
 func (s *Service) Endpoint() string { return s.endpoint }
 

@@ -118,7 +118,7 @@ func (c ECSClient) DescribeTasks(ctx context.Context, cluster string, ids []stri
 		}
 		var output struct {
 			Tasks    []*Task
-			Failures []struct{ ARN, Reason string }
+			Failures []Failure
 		}
 		if err := c.JSON(ctx, ECS+"DescribeTasks", input, &output); err != nil {
 			return nil, nil, err

@@ -1,48 +1,15 @@
 package awsapi
 
-import "context"
+import (
+	"context"
+	"slices"
+)
 
 // The most resources in one request.
 const (
 	ServiceBatch           = 10
 	ServiceDeploymentBatch = 20
 )
-
-// ECSService is a service in the format of the ECS API.
-type ECSService struct {
-	ServiceName, Status, TaskDefinition string
-	SchedulingStrategy                  string
-	DesiredCount                        int
-	RunningCount, PendingCount          int
-	DeploymentController                struct{ Type string }
-	DeploymentConfiguration             struct{ Strategy string }
-	CurrentServiceDeployment            string    // ARN
-	Deployments                         []TaskSet // with the deployment controller ECS
-	TaskSets                            []TaskSet // with the others
-
-	LoadBalancers []ServiceLoadBalancer // of the primary deployment
-
-	ServiceRegistries []struct{ RegistryARN string } // of Cloud Map
-	Events            []ServiceEvent                 // the newest first
-}
-
-// ServiceEvent is a message of the scheduler about a service.
-type ServiceEvent struct{ Message string }
-
-// ServiceLoadBalancer is the registration of tasks with a target group.
-type ServiceLoadBalancer struct{ ContainerPort int }
-
-// TaskSet is the tasks of a service that have ID in their startedBy: a Deployment or a TaskSet of the ECS API.
-type TaskSet struct {
-	ID, Status, TaskDefinition string
-	RolloutState               string  // of a Deployment
-	ExternalID                 string  // of a TaskSet: the deployment of CodeDeploy that has created it
-	CreatedAt                  float64 // seconds since 1970
-
-	LoadBalancers []ServiceLoadBalancer // of a TaskSet
-
-	ServiceConnectConfiguration struct{ Enabled bool } // of a Deployment
-}
 
 // ServiceDeployment is the move of a service from some revisions to another.
 type ServiceDeployment struct {
@@ -60,11 +27,23 @@ type ServiceRevision struct {
 	RequestedProductionTrafficWeight float64 // in percent; 0 if ECS omits it
 }
 
-// DescribeServices returns those of at most ServiceBatch services that ECS knows.
-func (c ECSClient) DescribeServices(ctx context.Context, cluster string, names []string) ([]ECSService, error) {
-	var output struct{ Services []ECSService }
-	err := c.JSON(ctx, ECS+"DescribeServices", map[string]any{"cluster": cluster, "services": names}, &output)
-	return output.Services, err
+// Failure is a resource that ECS has not described.
+type Failure struct{ ARN, Reason string }
+
+// DescribeServices returns any number of services by name or ARN, with one request for each ServiceBatch.
+func (c ECSClient) DescribeServices(ctx context.Context, cluster string, names []string) (all []ECSService, failures []Failure, _ error) {
+	for batch := range slices.Chunk(names, ServiceBatch) {
+		var output struct {
+			Services []ECSService
+			Failures []Failure
+		}
+		if err := c.JSON(ctx, ECS+"DescribeServices", map[string]any{"cluster": cluster, "services": batch}, &output); err != nil {
+			return nil, nil, err
+		}
+		all = append(all, output.Services...)
+		failures = append(failures, output.Failures...)
+	}
+	return all, failures, nil
 }
 
 // UnfinishedDeployment returns the ARN of the newest unfinished deployment of a service, or "".

@@ -24,15 +24,14 @@ type Advice struct {
 // Advise returns what the caller lacks. The settings include what the new entries need.
 func (c *Caller) Advise(targets []Target) Advice {
 	next := *c
-	next.Table = slices.Clone(c.Table)
 	for _, t := range targets {
 		if len(next.Entries(t.Service)) == 0 {
-			next.Table = append(next.Table, next.newEntry(t))
+			next.Names = configentry.IndexNames(append(slices.Clip(next.Names.Table), next.newEntry(t)), c.Service.Partition)
 		}
 	}
 
 	var lacking []configentry.Service
-	added := slices.Clone(next.Table[len(c.Table):])
+	added := slices.Clone(next.Names.Table[len(c.Names.Table):])
 	for _, t := range targets {
 		if !next.LacksName(t.Service) {
 			continue
@@ -57,8 +56,7 @@ func (c *Caller) newEntry(t Target) configentry.Name {
 	}
 	for _, suffix := range []string{"", "." + to.Namespace, "." + to.Namespace + "." + to.Partition + ".mesh"} {
 		n.Name = tenancy.Fold(to.Name) + suffix
-		taken := slices.ContainsFunc(c.Table, func(other configentry.Name) bool { return other.Name == n.Name })
-		if !taken && configentry.CheckHostname(n.Name) == nil {
+		if len(c.Names.Entries(n.Name)) == 0 && configentry.CheckHostname(n.Name) == nil {
 			break
 		}
 	}

@@ -1,12 +1,11 @@
-// Package tasknames decides which settings the tasks of a service need to call other services by their host names. Explain, the plan
-// of lictor apply and the doctor all give this advice.
+// Package tasknames decides which settings the tasks of a service need to call other services by their host names. Package arrival
+// checks what they do to other calls.
 package tasknames
 
 import (
 	"cmp"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/catalog"
@@ -19,8 +18,8 @@ import (
 type Caller struct {
 	Service configentry.Service
 	Tasks   []Task
-	Table   []configentry.Name // the entries for its namespace
-	Sockets observed.Sockets   // zero unless its tasks have reported
+	Names   *configentry.NameIndex // the entries for its namespace
+	Sockets observed.Sockets       // zero unless its tasks have reported
 }
 
 // Task is a registered sidecar.
@@ -36,39 +35,46 @@ func NewTask(scope tenancy.Scope, p *catalog.Proxy) Task {
 	return Task{NameTask: proxycfg.NewNameTask(scope, p), Upstreams: p.Upstreams}
 }
 
-// HasUpstream reports whether the application can call a service at a local port or socket.
-func (t *Task) HasUpstream(to configentry.Service) bool {
-	return slices.ContainsFunc(t.Upstreams, func(u catalog.Upstream) bool {
-		s := proxycfg.Destination(&u, t.Service.Scope)
+// Upstream returns the first upstream with which the application can call a service at a local port or socket, or nil.
+func (t *Task) Upstream(to configentry.Service) *catalog.Upstream {
+	for i := range t.Upstreams {
+		u := &t.Upstreams[i]
+		s := proxycfg.Destination(u, t.Service.Scope)
 		bound := u.LocalBindPort != 0 || u.LocalBindSocketPath != ""
-		return bound && s.Scope == to.Scope && s.Peer == to.Peer && tenancy.SameName(s.Name, to.Name)
-	})
+		if bound && s.Scope == to.Scope && s.Peer == to.Peer && tenancy.SameName(s.Name, to.Name) {
+			return u
+		}
+	}
+	return nil
+}
+
+// With returns the task as it is deployed with some settings, apart from their upstreams. s may be nil.
+func (t Task) With(s *Settings) Task {
+	if s != nil {
+		t.NamePorts = s.NamePorts
+		t.OwnPorts = slices.DeleteFunc(slices.Clone(t.OwnPorts), func(port int) bool { return slices.Contains(s.Loopback, port) })
+	}
+	return t
 }
 
 // HasUpstream reports whether all tasks have an upstream for a service, so that they need none of its names.
 func (c *Caller) HasUpstream(to configentry.Service) bool {
-	return len(c.Tasks) > 0 && !slices.ContainsFunc(c.Tasks, func(t Task) bool { return !t.HasUpstream(to) })
+	return len(c.Tasks) > 0 && !slices.ContainsFunc(c.Tasks, func(t Task) bool { return t.Upstream(to) == nil })
 }
 
 // LeadsTo reports whether an entry of the table is one of a service.
 func (c *Caller) LeadsTo(n *configentry.Name, to configentry.Service) bool {
-	return strings.EqualFold(n.Service, to.Name) && n.Destination(c.Service.Partition).Scope == to.Scope && to.Peer == ""
+	return n.Destination(c.Service.Partition) == to.Folded()
+}
+
+// EntriesTo returns those of Entries that lead to the service.
+func (c *Caller) EntriesTo(to configentry.Service) []configentry.Name {
+	return slices.DeleteFunc(c.Entries(to), func(n configentry.Name) bool { return !c.LeadsTo(&n, to) })
 }
 
 // Entries returns the entries that the caller needs for a service: those of its names, also where they lead to other services.
-func (c *Caller) Entries(to configentry.Service) (entries []configentry.Name) {
-	var hosts []string
-	for i := range c.Table {
-		if c.LeadsTo(&c.Table[i], to) {
-			hosts = append(hosts, c.Table[i].Name)
-		}
-	}
-	for i := range c.Table {
-		if slices.Contains(hosts, c.Table[i].Name) {
-			entries = append(entries, c.Table[i])
-		}
-	}
-	return entries
+func (c *Caller) Entries(to configentry.Service) []configentry.Name {
+	return c.Names.Entries(c.Names.Hosts(to)...)
 }
 
 // LacksName reports whether a task cannot send all calls to the names of a service through the mesh.
@@ -82,7 +88,7 @@ func (c *Caller) LacksName(to configentry.Service) bool {
 // CallsPeers reports whether the tasks were seen to call each other past the mesh. They may be a cluster that finds its members by
 // its own name, which in the mesh has one address.
 func (c *Caller) CallsPeers() bool {
-	_, byName := c.Sockets.Uses(c.Table, func(configentry.Service) []int { return nil })[c.Service]
+	_, byName := c.Sockets.Uses(c.Entries(c.Service), func(configentry.Service) []int { return nil })[c.Service]
 	return byName || slices.ContainsFunc(c.Sockets.Calls, func(call observed.DirectCall) bool { return call.Service == c.Service })
 }
 

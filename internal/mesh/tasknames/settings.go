@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/model/configentry"
-	"github.com/lictor/lictor/internal/model/observed"
 )
 
 const (
@@ -82,37 +81,16 @@ func (c *Caller) freePorts(s *Settings, needed []int) {
 // unusedPort returns the first port from a given one that neither the caller nor a name has. namePorts are the caller's next ones.
 func (c *Caller) unusedPort(port int, namePorts []int) int {
 	taken := slices.Concat(namePorts, c.CalledPorts())
-	for _, n := range c.Table {
-		taken = append(taken, n.Port)
-	}
 	for _, t := range c.Tasks {
 		for _, u := range t.Upstreams {
 			taken = append(taken, u.LocalBindPort)
 		}
 	}
-	for slices.Contains(taken, port) || c.Sockets.Listens(port) {
+	hasPort := func(n configentry.Name) bool { return n.Port == port }
+	for slices.Contains(taken, port) || c.Sockets.Listens(port) || slices.ContainsFunc(c.Names.Table, hasPort) {
 		port++
 	}
 	return port
-}
-
-// RiskAtOtherPorts describes the observed calls to a service that new name ports could cut, or returns "". unlisted are the called
-// ports that the table lacks.
-func (c *Caller) RiskAtOtherPorts(to configentry.Service, unlisted, namePorts []int) string {
-	if len(unlisted) == 0 || to == c.Service || !c.LacksName(to) {
-		return ""
-	}
-	mayUse := func(n configentry.Name) bool {
-		// All calls to a name of /etc/hosts are reported with that name. Those to a name of DNS look like calls by address.
-		byHost := slices.DeleteFunc(slices.Clone(c.Sockets.Calls), func(call observed.DirectCall) bool { return call.Host != n.Name })
-		atUnlisted := slices.ContainsFunc(byHost, func(call observed.DirectCall) bool { return slices.Contains(unlisted, call.Port) })
-		return slices.Contains(namePorts, n.Port) && (len(byHost) == 0 || atUnlisted)
-	}
-	if !slices.ContainsFunc(c.Entries(to), mayUse) {
-		return ""
-	}
-	return fmt.Sprintf("%s also calls %s at port %s, which the name table lacks: if it uses a name for that, name_ports = [%s] would cut "+
-		"those calls", c.Service, to, JoinPorts(unlisted), JoinPorts(namePorts))
 }
 
 // RisksPeers reports whether the settings for the names of a service could take the caller's own name from its peers.
@@ -121,10 +99,8 @@ func (c *Caller) RisksPeers(to configentry.Service) bool {
 		return false
 	}
 	own := c.AppPorts()
-	for i := range c.Table {
-		if c.LeadsTo(&c.Table[i], c.Service) {
-			own = append(own, c.Table[i].Port)
-		}
+	for _, n := range c.EntriesTo(c.Service) {
+		own = append(own, n.Port)
 	}
 	return slices.ContainsFunc(c.Entries(to), func(n configentry.Name) bool { return slices.Contains(own, n.Port) })
 }
@@ -149,10 +125,8 @@ func (c *Caller) upstreamsFor(services []configentry.Service, namePorts []int) (
 
 // servicePorts returns the named ports of a service that its entries lead to, with "" for the default port.
 func (c *Caller) servicePorts(to configentry.Service) (names []string) {
-	for i := range c.Table {
-		if c.LeadsTo(&c.Table[i], to) {
-			names = append(names, c.Table[i].ServicePort)
-		}
+	for _, n := range c.EntriesTo(to) {
+		names = append(names, n.ServicePort)
 	}
 	slices.Sort(names)
 	return slices.Compact(names)

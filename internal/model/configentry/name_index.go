@@ -1,10 +1,6 @@
 package configentry
 
-import (
-	"slices"
-
-	"github.com/lictor/lictor/internal/model/tenancy"
-)
+import "slices"
 
 // NameIndex finds entries in the name table of one namespace, for code that would otherwise scan the table for each service.
 type NameIndex struct {
@@ -14,11 +10,11 @@ type NameIndex struct {
 	hosts     map[Service][]string
 }
 
-// IndexNames returns the index of the entries for callers in a scope. d may be nil.
-func (d *ProxyDefaults) IndexNames(scope tenancy.Scope) *NameIndex {
-	x := &NameIndex{Table: d.NamesFor(scope.Namespace), positions: map[string][]int{}, hosts: map[Service][]string{}}
+// IndexNames returns the index of a table of NamesFor, for callers in a partition.
+func IndexNames(table []Name, partition string) *NameIndex {
+	x := &NameIndex{Table: table, positions: map[string][]int{}, hosts: map[Service][]string{}}
 	for i, n := range x.Table {
-		to := n.Destination(scope.Partition)
+		to := n.Destination(partition)
 		x.positions[n.Name] = append(x.positions[n.Name], i)
 		x.hosts[to] = append(x.hosts[to], n.Name)
 	}

@@ -19,7 +19,9 @@ func atCalled(what string) string {
 }
 
 const (
-	hangRemedy      = "check the application's log, its CPU and the services that it calls, and replace the task if it hangs"
+	hangRemedy = "check the application's log, its CPU and the services that it calls, and replace the task if it hangs"
+	// No proxy sees such a call, and tasks report their sockets only during a move.
+	newCallRemedy   = ". If it has a new call, name_ports may lack that port, so that the call hangs at a security group: see lictor explain"
 	listenRemedy    = "make the application listen on that address, or register the service with the port that it uses"
 	truncatedRemedy = "check the called application's log for crashes while it responds, and that its Content-Length is correct"
 	notHTTPRemedy   = "if callers get status 431, raise MaxRequestHeadersKB in the service-defaults of the called service, or " +
@@ -73,7 +75,7 @@ var (
 	AppErrors = defineCalls(Definition{
 		Code: "app-errors", Cause: "app-errors", Symptom: true, Headline: "{service} responds with errors",
 		What:   atCalled("the application responds with {status}"),
-		Remedy: "check the application's log, and what it depends on, such as a database",
+		Remedy: "check the application's log, and what it depends on, such as a database" + newCallRemedy,
 	})
 	AppClientErrors = defineCalls(Definition{
 		Code: "app-client-errors", Cause: "client-errors", Symptom: true, Headline: "{service} rejects most requests",
@@ -82,7 +84,8 @@ var (
 	})
 	AppTooLate = defineCalls(Definition{
 		Code: "app-too-late", Cause: "abandoned", Headline: "{service} does not respond in time",
-		What: atCalled("callers give up before the application responds"), Remedy: hangRemedy + "; or raise the caller's deadline",
+		What:   atCalled("callers give up before the application responds"),
+		Remedy: hangRemedy + "; or raise the caller's deadline" + newCallRemedy,
 	})
 	// The called proxy cannot see who has ended a call.
 	EndedByCallingProxy = defineCalls(Definition{
@@ -93,12 +96,12 @@ var (
 	})
 	AppStalled = defineCalls(Definition{
 		Code: "app-stalled", Cause: "stalled", Headline: "{service} has stopped responding",
-		What: atCalled("the application has not responded to any request for over 10 s"), Remedy: hangRemedy,
+		What: atCalled("the application has not responded to any request for over 10 s"), Remedy: hangRemedy + newCallRemedy,
 	})
 	AppResponsesPending = defineCalls(Definition{
 		Code: "app-responses-pending", Cause: "stalled", Severity: Warning, Headline: "Requests to {service} wait for responses",
 		What:   "Calls to {service} have had no response for over 10 s in {tasks}: {figures}. " + mayBeSlow,
-		Remedy: unlessSlow + hangRemedy,
+		Remedy: unlessSlow + hangRemedy + newCallRemedy,
 	})
 	AppSilent = defineCalls(Definition{
 		Code: "app-silent", Cause: "silent", Headline: "{service} has stopped responding",

@@ -58,7 +58,7 @@ func (s *ecsService) scale(count int32) {
 func (s *ecsService) awaitEvent(text string) {
 	s.t.Helper()
 	testkit.Eventually(s.t, "the event "+text, func() bool {
-		described, err := s.watcher.ECS.DescribeServices(s.t.Context(), clusterARN, []string{s.name})
+		described, _, err := s.watcher.ECS.DescribeServices(s.t.Context(), clusterARN, []string{s.name})
 		return err == nil && strings.Contains(described[0].Events[0].Message, text)
 	})
 }

@@ -103,7 +103,7 @@ func (r *round) describeServices(ctx context.Context) (readings []reading) {
 		for _, s := range batch {
 			names = append(names, s.name)
 		}
-		described, err := r.ECS.DescribeServices(ctx, r.Cluster, names)
+		described, _, err := r.ECS.DescribeServices(ctx, r.Cluster, names)
 		if err != nil {
 			r.fail(actionDescribeServices, err)
 			break

@@ -8,6 +8,7 @@ import (
 
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/diagnosis/arrival"
 	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -18,7 +19,7 @@ import (
 type change struct {
 	before, after *state.Tx
 	intentions    *Intentions
-	rules         map[serviceInState]*DestinationRules
+	rules         map[serviceInState]*arrival.Rules
 	pathsChecked  []*configentry.Entry
 	err           error // the first error of a read
 }
@@ -29,14 +30,14 @@ type serviceInState struct {
 }
 
 func (a *API) newChange(before, after *state.Tx) *change {
-	return &change{before: before, after: after, intentions: a.Intentions, rules: map[serviceInState]*DestinationRules{}}
+	return &change{before: before, after: after, intentions: a.Intentions, rules: map[serviceInState]*arrival.Rules{}}
 }
 
-func (c *change) rulesOf(tx *state.Tx, to configentry.Service) *DestinationRules {
+func (c *change) rulesOf(tx *state.Tx, to configentry.Service) *arrival.Rules {
 	key := serviceInState{tx, to}
 	if c.rules[key] == nil {
 		rules, err := c.intentions.RulesOf(tx, to)
-		c.rules[key], c.err = cmp.Or(rules, &DestinationRules{}), cmp.Or(c.err, err)
+		c.rules[key], c.err = cmp.Or(rules, &arrival.Rules{}), cmp.Or(c.err, err)
 	}
 	return c.rules[key]
 }
@@ -95,7 +96,7 @@ func (c *change) warnings(caller acl.Caller, kind configentry.Kind, name confige
 		name.Name, name.Namespace = tenancy.Wildcard, tenancy.Wildcard
 		fallthrough
 	case configentry.KindServiceDefaults:
-		return c.protocolWarnings(caller, name, func(s configentry.Service) bool { return !c.rulesOf(c.before, s).unparsed })
+		return c.protocolWarnings(caller, name, func(s configentry.Service) bool { return !c.rulesOf(c.before, s).Unparsed })
 	case configentry.KindServiceIntentions:
 		old, next := c.entry(c.before, kind, name), c.entry(c.after, kind, name)
 		written := differing(next, old)
@@ -137,7 +138,7 @@ func (c *change) jwtWarnings(to configentry.Service, old, next *configentry.Entr
 	if old != nil && old.ServiceIntentions.JWT != nil {
 		return []string{fmt.Sprintf("this removes the JWT requirement of %s, also for intentions that are created later", to)}
 	}
-	for _, wider := range c.rulesOf(c.after, to).intentions {
+	for _, wider := range c.rulesOf(c.after, to).Intentions {
 		if wider.JWT == nil || !wider.ByRequest() {
 			continue
 		}
@@ -169,10 +170,10 @@ func (c *change) auditWarnings(to configentry.Service, written, removed []intent
 func (c *change) protocolWarnings(caller acl.Caller, to configentry.Service, selected func(configentry.Service) bool) (all []string) {
 	for _, s := range c.servicesOf(to) {
 		rules := c.rulesOf(c.after, s)
-		if !rules.unparsed || !selected(s) || !caller.Allowed(s.Scope, acl.IntentionRead, s.Name) {
+		if !rules.Unparsed || !selected(s) || !caller.Allowed(s.Scope, acl.IntentionRead, s.Name) {
 			continue
 		}
-		n := slices.IndexFunc(rules.intentions, func(i intention.Intention) bool { return i.ByRequest() && rules.Decide(i.Source()).ByRequest() })
+		n := slices.IndexFunc(rules.Intentions, func(i intention.Intention) bool { return i.ByRequest() && rules.Decide(i.Source()).ByRequest() })
 		if n < 0 {
 			continue
 		}
@@ -181,7 +182,7 @@ func (c *change) protocolWarnings(caller acl.Caller, to configentry.Service, sel
 			effect += " once audit mode ends"
 		}
 		all = append(all, fmt.Sprintf("%s has the protocol tcp, so the intention %s %s: rules for requests need an HTTP protocol",
-			s, rules.intentions[n].Summary(), effect))
+			s, rules.Intentions[n].Summary(), effect))
 	}
 	return all
 }

@@ -8,90 +8,131 @@ import (
 
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/diagnosis/arrival"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/observed"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// DryRun is a transaction that has been tried.
-type DryRun struct {
-	Before, After *state.Tx
-	Entries       []EntryName // by operation; zero for one that changes nothing
-	Observed      *observed.List
-}
+// ReadWorld is Intentions.World with what only the configuration of proxies shows. The world reports the errors of its own reads in the
+// second result.
+type ReadWorld func(*state.Tx, acl.Caller, *observed.List) (_ *arrival.World, readErr func() error, _ error)
 
-// CallWarnings returns warnings for the allowed and observed calls that would not arrive after a transaction, or would arrive differently.
-type CallWarnings func(acl.Caller, DryRun) ([]configentry.TxnMessage, error)
+// SourceWarnings returns warnings about the source address of calls, after a change of some entries. They are by operation.
+type SourceWarnings func(before, after *state.Tx, w *arrival.World, entries []EntryName) ([]configentry.TxnMessage, error)
 
-// tryTxn validates a transaction. It adds the observed calls that it would deny to result, as far as the caller may read them, and
-// a warning for each reason why there may be more.
+// tryTxn validates a transaction. It adds what the transaction does to calls to result, as far as the caller may read that.
 func (a *API) tryTxn(ctx context.Context, caller acl.Caller, cmd fsm.ConfigEntryTxn, result *configentry.TxnResult) error {
 	before := a.Entries.Store.Read()
 	after, err := cmd.Try(before)
 	if err != nil {
 		return err
 	}
-	result.Warnings = append(result.Warnings, a.newChange(before, after).txnPathWarnings(caller, cmd.Ops)...)
+	c := a.newChange(before, after)
+	result.Warnings = append(result.Warnings, c.txnPathWarnings(caller, cmd.Ops)...)
 	if !slices.ContainsFunc(cmd.Ops, changesIntentions) {
 		return nil
 	}
+	var entries []EntryName
+	for i, op := range cmd.Ops {
+		kind, name := target(op)
+		entries = append(entries, EntryName{Kind: kind, Service: name})
+		texts := c.warnings(caller, kind, name)
+		if kind == configentry.KindServiceIntentions {
+			for _, call := range c.openedCalls(name) {
+				texts = append(texts, call.String())
+			}
+		}
+		for _, text := range texts {
+			result.Warnings = append(result.Warnings, configentry.TxnMessage{OpIndex: i, What: text})
+		}
+	}
+
 	list, err := a.Observed(ctx)
 	if err != nil {
 		return err
 	}
-	r := rerouter{
-		change: a.newChange(before, after), sidecars: map[configentry.Service][]sidecar{},
-		kinds: sync.OnceValue(func() ProxyKinds { return a.ProxyKinds(ctx) }),
+	old, oldErr, err := a.ReadWorld(before, caller, list)
+	if err != nil {
+		return err
 	}
-	run := DryRun{Before: before, After: after, Observed: list}
-	for i, op := range cmd.Ops {
-		kind, name := target(op)
-		run.Entries = append(run.Entries, EntryName{Kind: kind, Service: name})
-		for _, text := range r.warnings(caller, kind, name) {
-			result.Warnings = append(result.Warnings, configentry.TxnMessage{OpIndex: i, What: text})
-		}
-		if kind == configentry.KindServiceIntentions {
-			for _, call := range r.openedCalls(name) {
-				result.Warnings = append(result.Warnings, configentry.TxnMessage{OpIndex: i, What: call.String()})
-			}
-		}
-		if kind == configentry.KindProxyDefaults {
-			result.Warnings = append(result.Warnings, r.nameWarnings(caller, name.Partition, list, i)...)
-		}
+	next, nextErr, err := a.ReadWorld(after, caller, list)
+	if err != nil {
+		return err
 	}
-	denials, deniedCalls := r.addressDenials(caller, run)
-	result.Warnings = append(result.Warnings, denials...)
-	result.Denied = deniedCalls
-	if a.CallWarnings != nil {
-		calls, err := a.CallWarnings(caller, run)
-		if err != nil {
-			return err
+	old.ProxyKinds = a.proxyKindsIn(ctx, c)
+	next.ProxyKinds = old.ProxyKinds
+	addCalls(result, old, next, list, cmd.Ops)
+
+	sources, err := a.SourceWarnings(before, after, next, entries)
+	result.Warnings = append(result.Warnings, sources...)
+	return cmp.Or(err, c.err, oldErr(), nextErr())
+}
+
+// proxyKindsIn implements arrival.Facts.ProxyKinds. It sends requests to the other agents when it is first called.
+func (a *API) proxyKindsIn(ctx context.Context, c *change) func(configentry.Service) []string {
+	kinds := sync.OnceValue(func() ProxyKinds { return a.ProxyKinds(ctx) })
+	return func(s configentry.Service) (all []string) {
+		sidecars, err := c.before.ConnectInstances(nil, s.Scope, s.Name)
+		c.err = cmp.Or(c.err, err)
+		for _, i := range sidecars {
+			all = append(all, kinds()(i))
 		}
-		result.Warnings = append(result.Warnings, calls...)
+		return all
+	}
+}
+
+// addCalls adds the difference of two worlds to result, and a warning for each reason why it may be incomplete.
+func addCalls(result *configentry.TxnResult, before, after *arrival.World, list *observed.List, ops []fsm.ConfigEntryOp) {
+	changes := arrival.Diff(before, after)
+	denied, hidden := arrival.DeniedCalls(before, after)
+	result.Denied = latestByPair(denied)
+	bypasses := bypassWarnings(before, after, list, ops)
+
+	list.KeepGaps(func(to configentry.Service) bool {
+		isChanged := slices.ContainsFunc(ops, func(op fsm.ConfigEntryOp) bool { return changesIntentionsOf(op, to) })
+		return isChanged && after.Allowed(to.Scope, acl.IntentionRead, to.Name)
+	})
+	list.OldPaths = slices.DeleteFunc(list.OldPaths, func(p observed.OldPath) bool {
+		fellBack := func(c arrival.Change) bool {
+			return c.Effect == arrival.LosesFallback && c.Destination == p.Destination
+		}
+		return after.Rules(p.Destination).Audit || slices.ContainsFunc(changes, fellBack)
+	})
+	calls := arrival.Warnings(changes, func(key arrival.EntryKey) int { return opFor(ops, key) })
+	result.Warnings = slices.Concat(result.Warnings, calls, coverageWarnings(ops, list.Coverage, hidden), bypasses)
+}
+
+// bypassWarnings returns what passes the proxies of the services whose audit mode the operations end.
+func bypassWarnings(before, after *arrival.World, list *observed.List, ops []fsm.ConfigEntryOp) (all []configentry.TxnMessage) {
+	setsMode := func(op fsm.ConfigEntryOp) bool {
+		kind, to := target(op)
+		return kind == configentry.KindServiceIntentions && before.Rules(to).Audit != after.Rules(to).Audit
+	}
+	if !slices.ContainsFunc(ops, setsMode) {
+		return nil
+	}
+	enforced := func(to configentry.Service) bool { return before.Rules(to).Audit && !after.Rules(to).Audit }
+	found := after.Bypassing(list.OldPaths, enforced)
+	var sockets []observed.Sockets
+	for _, s := range list.Sockets {
+		if enforced(s.Service) {
+			sockets = append(sockets, after.Source(s.Service).Sockets)
+		}
 	}
 
-	readable := func(s configentry.Service) bool { return caller.Allowed(s.Scope, acl.IntentionRead, s.Name) }
-	hidden := false
-	for _, c := range list.Calls {
-		for _, denied := range r.denied(&c) {
-			if readable(c.Destination) && readable(denied.Destination) {
-				result.Denied = append(result.Denied, denied)
-			} else {
-				hidden = true
-			}
-		}
+	for _, b := range found.Bypasses {
+		all = append(all, configentry.TxnMessage{OpIndex: opAbout(ops, b.Destination), What: b.String()})
 	}
-	result.Denied = latestByPair(result.Denied)
-	bypasses := r.bypassWarnings(caller, list, cmd.Ops)
-	list.KeepGaps(func(to configentry.Service) bool {
-		return readable(to) && slices.ContainsFunc(cmd.Ops, func(op fsm.ConfigEntryOp) bool { return changesIntentionsOf(op, to) })
-	})
-	list.OldPaths = slices.DeleteFunc(list.OldPaths, func(p observed.OldPath) bool { return r.rulesOf(after, p.Destination).Audit })
-	lost, absent := r.fallbackWarnings(caller, func(to configentry.Service) int { return opAbout(cmd.Ops, to) })
-	list.OldPaths = slices.DeleteFunc(list.OldPaths, func(p observed.OldPath) bool { return slices.Contains(absent, p.Destination) })
-	result.Warnings = slices.Concat(result.Warnings, lost, coverageWarnings(cmd.Ops, list.Coverage, hidden), bypasses)
-	return r.err
+	first := slices.IndexFunc(ops, changesIntentions)
+	for _, text := range (observed.Bypassing{WithoutNames: found.WithoutNames}).PastMesh(sockets) {
+		all = append(all, configentry.TxnMessage{OpIndex: first, What: text})
+	}
+	if len(all) > 0 {
+		all = append(all, configentry.TxnMessage{OpIndex: first, What: observed.OnlyMeshCalls})
+	}
+	return all
 }
 
 // coverageWarnings returns the reasons why calls may be missing, each at the operation for its destination.
@@ -126,6 +167,15 @@ func coverageWarnings(ops []fsm.ConfigEntryOp, c observed.Coverage, hidden bool)
 	return all
 }
 
+// opFor returns the operation that changes an entry, or else one that may change the calls to its service.
+func opFor(ops []fsm.ConfigEntryOp, key arrival.EntryKey) int {
+	isEntry := func(op fsm.ConfigEntryOp) bool { return changesIntentions(op) && arrival.KeyOf(target(op)) == key }
+	if i := slices.IndexFunc(ops, isEntry); i >= 0 {
+		return i
+	}
+	return opAbout(ops, key.Service)
+}
+
 // opAbout returns the operation that a warning about a destination belongs to: preferably that of its most specific intentions.
 func opAbout(ops []fsm.ConfigEntryOp, to configentry.Service) int {
 	best, covered := -1, configentry.Service{}
@@ -146,24 +196,6 @@ func latestByPair(calls []configentry.DeniedCall) []configentry.DeniedCall {
 		return cmp.Or(a.Destination.Compare(b.Destination), a.Source.Compare(b.Source), b.Last.Compare(a.Last), cmp.Compare(b.Count, a.Count))
 	})
 	return slices.CompactFunc(calls, func(a, b configentry.DeniedCall) bool { return a.Source == b.Source && a.Destination == b.Destination })
-}
-
-// newlyDenied reports whether next denies calls of a pair that old lets through, or may do so.
-func newlyDenied(c *observed.Call, old, next *DestinationRules) (configentry.DeniedCall, bool) {
-	f := next.Forecast(c)
-	if next.Audit || f.Denies == observed.None {
-		return configentry.DeniedCall{}, false
-	}
-	if was := old.Decide(c.Source); !old.Audit && !was.Allowed {
-		allDenied := !was.ByRequest() || old.unparsed || c.ToBuiltInProxy() && c.Decision == observed.Denied
-		if allDenied || !next.unparsed && old.RequestRules(was) == next.RequestRules(next.Decide(c.Source)) {
-			return configentry.DeniedCall{}, false
-		}
-	}
-	return configentry.DeniedCall{
-		Source: c.Source, Destination: c.Destination, Count: c.Count, Last: c.Last,
-		Partly: f.Denies != observed.All, Unknown: f.Denies == observed.Unknown, Checked: f.Checked, Denied: f.Denied,
-	}, true
 }
 
 // target returns the kind and the name of the entry that op changes.

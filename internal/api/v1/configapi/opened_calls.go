@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/lictor/lictor/internal/diagnosis/arrival"
 	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/model/configentry"
 )
@@ -43,12 +44,12 @@ func (c *change) openedCalls(to configentry.Service) (all []openedCall) {
 	before, after := c.rulesOf(c.before, to), c.rulesOf(c.after, to)
 	own := func(i *intention.Intention) bool { return i != nil && to.Covers(i.Destination()) }
 	done := map[configentry.Service]bool{}
-	for _, i := range after.intentions {
+	for _, i := range after.Intentions {
 		if own(&i) {
 			done[i.Source()] = true
 		}
 	}
-	for _, i := range slices.Concat(before.intentions, after.intentions) {
+	for _, i := range slices.Concat(before.Intentions, after.Intentions) {
 		from := i.Source()
 		if done[from] {
 			continue
@@ -59,7 +60,7 @@ func (c *change) openedCalls(to configentry.Service) (all []openedCall) {
 			continue
 		}
 		edited := own(was.By) && own(now.By) && was.By.Source() == now.By.Source() // the entry shows that
-		if !edited && after.mayAllowMore(now, was.By) {
+		if !edited && mayAllowMore(after, now, was.By) {
 			all = append(all, openedCall{from, to, was.By, now})
 		}
 	}
@@ -67,11 +68,11 @@ func (c *change) openedCalls(to configentry.Service) (all []openedCall) {
 }
 
 // mayAllowMore reports whether a decision of r can allow a call that a restrictive intention denies.
-func (r *DestinationRules) mayAllowMore(now intention.Decision, was *intention.Intention) bool {
+func mayAllowMore(r *arrival.Rules, now intention.Decision, was *intention.Intention) bool {
 	if !now.ByRequest() {
 		return now.Allowed
 	}
 	source := configentry.Source{Action: now.By.Action, Permissions: now.By.Permissions}
 	same := was.ByRequest() && reflect.DeepEqual(was.JWT, now.By.JWT) && reflect.DeepEqual(was.Permissions, now.By.Permissions)
-	return !same && (source.AllowsSome() || r.defaultAllow && now.By.LeavesRequestsToDefault())
+	return !same && (source.AllowsSome() || r.DefaultAllow && now.By.LeavesRequestsToDefault())
 }

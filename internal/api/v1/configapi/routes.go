@@ -15,10 +15,13 @@ type API struct {
 	Intentions    *Intentions
 	Agent         ConnectionAuthorizer
 	Authorizes    *ConnectAuthorizes
-	ProxyWarnings ProxyWarnings                                 // may be nil
-	CallWarnings  CallWarnings                                  // may be nil
-	Observed      func(context.Context) (*observed.List, error) // all observed calls, for the dry run of a transaction
-	ProxyKinds    func(context.Context) ProxyKinds              // for the routes of these calls
+	ProxyWarnings ProxyWarnings // may be nil
+
+	// The dry run of a transaction needs these.
+	Observed       func(context.Context) (*observed.List, error) // all observed calls
+	ProxyKinds     func(context.Context) ProxyKinds
+	ReadWorld      ReadWorld
+	SourceWarnings SourceWarnings
 }
 
 // Subject returns the routes of config entries and intentions.

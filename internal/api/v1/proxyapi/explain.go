@@ -11,6 +11,7 @@ import (
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/api/proxyfeed"
 	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/diagnosis/arrival"
 	"github.com/lictor/lictor/internal/diagnosis/requesttable"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/discoverychain"
@@ -32,7 +33,6 @@ type Explain struct {
 	operation.Read
 
 	anyPath bool // the path is only a default
-	anyNode bool // the ports of tasks need no node:read
 }
 
 // Explanation is the answer.
@@ -133,10 +133,16 @@ func (a *API) Explain(ctx context.Context, caller acl.Caller, req Explain) (*Exp
 			}
 			return a.Sockets(ctx)
 		})
+		x.world = func() (*arrival.World, func() error, error) {
+			sockets, err := x.sockets()
+			if err != nil {
+				return nil, nil, err
+			}
+			return a.ReadWorld(tx, caller, &observed.List{Sockets: sockets})
+		}
 		if x.view, err = a.Proxies.NewView(caller, tx, ws); err != nil {
 			return 0, err
 		}
-		x.survey = a.surveyOf(caller, tx, x.view, x.sockets)
 		if err := x.explain(); err != nil {
 			return 0, err
 		}
@@ -170,8 +176,8 @@ type explainer struct {
 	called *proxycfg.Upstream
 	out    *Explanation
 
-	sockets func() ([]observed.Sockets, error) // of all services
-	survey  *survey                            // has what the explanations of one state share
+	sockets func() ([]observed.Sockets, error)           // of all services
+	world   func() (*arrival.World, func() error, error) // see ReadWorld
 
 	older       []string // the proxies that are assumed to run an Envoy before 1.40
 	differences []string // what such an Envoy would do differently with the request

@@ -2,8 +2,7 @@ package proxyapi
 
 import (
 	"context"
-	"maps"
-	"slices"
+	"time"
 
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/api/operation"
@@ -12,6 +11,9 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
 )
+
+// newCallWindow is how long a call past the mesh counts, if the intentions would deny it in the mesh.
+const newCallWindow = time.Hour
 
 // Unreachable is an allowed or observed call that does not arrive, because of the configuration.
 type Unreachable struct {
@@ -30,43 +32,20 @@ func (a *API) Unreachable(ctx context.Context, caller acl.Caller, partition stri
 	if err != nil {
 		return nil, false, err
 	}
-	s, err := a.newSurvey(caller, a.Proxies.Store.Read(), list)
+	w, readErr, err := a.ReadWorld(a.Proxies.Store.Read(), caller, list)
 	if err != nil {
 		return nil, false, err
 	}
-	pairs, err := s.expectedPairs()
-	if err != nil {
-		return nil, false, err
-	}
-	failing := map[pair]verdict{}
-	for p := range pairs {
-		if p.source.Partition != partition {
-			continue
-		}
-		v, err := s.judge(p)
-		if err != nil {
-			return nil, false, err
-		}
-		hidden = hidden || v.hidden
-		if v.problem != nil {
-			failing[p] = v
-		}
-	}
+	w.NeedsNodes = true
+	failures, hidden := w.Failures(partition, a.Proxies.Time().Add(-newCallWindow))
 
 	all = []Unreachable{}
-	remedies, err := s.remedies(failing)
-	if err != nil {
-		return nil, false, err
+	for _, f := range failures {
+		all = append(all, Unreachable{
+			Source: f.Source, Destination: f.Destination, Code: f.Problem.Code, Reason: f.Problem.What, Name: f.Name, Change: f.Remedy,
+		})
 	}
-	for _, p := range slices.SortedFunc(maps.Keys(failing), pair.compare) {
-		v := failing[p]
-		u := Unreachable{Source: p.source, Destination: p.destination, Code: v.problem.Code, Reason: v.problem.What, Change: remedies[p]}
-		if v.missing != nil {
-			u.Name = v.missing.hostPort()
-		}
-		all = append(all, u)
-	}
-	return all, hidden, nil
+	return all, hidden, readErr()
 }
 
 // unreachable handles GET /v1/connect/unreachable.

@@ -3,11 +3,10 @@ package proxyapi_test
 import (
 	"context"
 	"fmt"
-	"runtime/pprof"
 	"slices"
 	"testing"
+	"time"
 
-	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/observed"
@@ -55,63 +54,31 @@ func TestUnreachable_OnlyExpectedPairs(t *testing.T) {
 	expect(w.Caller(tenancy.Default, rules+` node_prefix "" { policy = "read" }`), true, "web api:81: deploy web with name_ports = [80, 81]")
 }
 
-// largeMesh registers services that each allow ten others by name, and returns their name table.
-func (w *proxied) largeMesh(services int) (table []configentry.Name) {
-	w.api.ObservedCalls = func(context.Context) (*observed.List, error) { return &observed.List{}, nil }
-	name := func(i int) string { return fmt.Sprint("service-", i%services) }
-	for i := range services {
-		w.runTask(name(i), newTaskSpec(9090, 80))
-		table = append(table, configentry.Name{Name: name(i), Port: 80, Service: name(i)})
-		var callers []string
-		for n := range 10 {
-			callers = append(callers, name(i+n+1))
-		}
-		w.allow(name(i), callers...)
-	}
-	w.setNames(table)
-	return table
-}
-
-// planNames returns a function that plans the change from one table to another, and expects a number of warnings.
-func (w *proxied) planNames(old, next []configentry.Name, want int) func() {
-	run := configapi.DryRun{Observed: &observed.List{}}
-	run.Entries = []configapi.EntryName{{Kind: configentry.KindProxyDefaults, Service: service(configentry.GlobalName)}}
-	w.setNames(old)
-	run.Before = w.Store.Read()
-	w.setNames(next)
-	run.After = w.Store.Read()
-	return func() {
-		if warnings, err := w.api.CallWarnings(w.Root, run); err != nil || len(warnings) != want {
-			w.T.Fatalf("CallWarnings() returns %d warnings, %v, want %d", len(warnings), err, want)
-		}
-	}
-}
-
-func TestCallWarnings_OnlyAffectedPairs(t *testing.T) {
+// A developer has added a call only to the code, so it passes the mesh and no intention names it.
+func TestUnreachable_NewCall(t *testing.T) {
 	w := newProxied(t)
-	table := w.largeMesh(60)
-	one := testing.AllocsPerRun(1, w.planNames(table, table[1:], 10))
-	all := testing.AllocsPerRun(1, w.planNames(table, nil, 51)) // the last one counts the rest
-	if one > all/10 {
-		t.Errorf("a plan allocates %.0f times to remove one name, and %.0f times to remove %d", one, all, len(table))
-	}
-}
+	w.runTask("web", newTaskSpec(8080, 80))
+	w.runTask("mail", newTaskSpec(9090))
+	w.setNames([]configentry.Name{{Name: "mail", Port: 9090, Service: "mail"}})
+	w.allow("mail", "job")
+	call := observed.DirectCall{Service: service("mail"), Port: 9090}
 
-func BenchmarkCallWarnings_500Services(b *testing.B) {
-	w := newProxied(b)
-	table := w.largeMesh(500)
-	measure := func(name string, run func()) {
-		b.Run(name, func(b *testing.B) {
-			for b.Loop() {
-				pprof.Do(b.Context(), pprof.Labels("case", name), func(context.Context) { run() })
-			}
-		})
-	}
-	measure("doctor", func() {
-		if all, _, err := w.api.Unreachable(b.Context(), w.Root, tenancy.DefaultName); err != nil || len(all) > 0 {
-			b.Fatalf("Unreachable() = %v, %v, want none", all, err)
+	for age, want := range map[time.Duration][]string{
+		time.Minute:    {"mail:9090: allow web in the intentions of mail; then deploy web with name_ports = [80, 9090]"},
+		24 * time.Hour: nil,
+	} {
+		report := observed.Sockets{Service: service("web"), Calls: []observed.DirectCall{call}}
+		report.CallTimes = []observed.CallTime{{DirectCall: call, Last: w.api.Proxies.Time().Add(-age)}}
+		w.api.ObservedCalls = func(context.Context) (*observed.List, error) {
+			return &observed.List{Sockets: []observed.Sockets{report}}, nil
 		}
-	})
-	measure("one name removed", w.planNames(table, table[1:], 10))
-	measure("all names removed", w.planNames(table, nil, 51))
+		all, _, err := w.api.Unreachable(t.Context(), w.Root, tenancy.DefaultName)
+		var got []string
+		for _, u := range all {
+			got = append(got, u.Name+": "+u.Change)
+		}
+		if err != nil || !slices.Equal(got, want) {
+			t.Errorf("Unreachable() = %q, %v for a call of %v ago, want %q", got, err, age, want)
+		}
+	}
 }

@@ -2,32 +2,34 @@ package proxyapi
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 
+	"github.com/lictor/lictor/internal/api/v1/configapi"
+	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/diagnosis/arrival"
 	"github.com/lictor/lictor/internal/mesh/loadbalancer"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/deployment"
 )
 
-// localSourceWarnings reports the services that get LocalSource, and may depend on X-Forwarded-Proto. The setting changes only calls
-// through the proxy: a load balancer's own calls keep their address, but not those that a gateway or another service forwards.
-func (plan *callPlan) localSourceWarnings(pairs map[pair]evidence, targets *loadbalancer.Targets) (
+// SourceWarnings implements configapi.SourceWarnings. It reports the services that get LocalSource, and may depend on X-Forwarded-Proto.
+// The setting changes only calls through the proxy: a load balancer's own calls keep their address, but not those that a gateway or
+// another service forwards.
+func (a *API) SourceWarnings(before, after *state.Tx, w *arrival.World, entries []configapi.EntryName) (
 	all []configentry.TxnMessage, err error,
 ) {
-	s := plan.after
-	for op, e := range plan.entries {
+	for op, e := range entries {
 		if e.Kind != configentry.KindServiceDefaults {
 			continue
 		}
 		service := e.Service.Folded()
-		if switches, err := plan.switchesSource(service); err != nil {
+		if switches, err := switchesSource(before, after, service); err != nil {
 			return nil, err
 		} else if !switches {
 			continue
 		}
-		exposure, err := s.describeExposure(service, pairs, targets)
+		exposure, err := a.describeExposure(after, w, service)
 		if err != nil {
 			return nil, err
 		}
@@ -43,41 +45,41 @@ func (plan *callPlan) localSourceWarnings(pairs map[pair]evidence, targets *load
 }
 
 // switchesSource reports whether the change gives LocalSource to a service whose proxies call it from 127.0.0.1 today.
-func (plan *callPlan) switchesSource(service configentry.Service) (bool, error) {
-	had, err := plan.before.hasLocalSource(service)
+func switchesSource(before, after *state.Tx, service configentry.Service) (bool, error) {
+	had, err := hasLocalSource(before, service)
 	if err != nil || had {
 		return false, err
 	}
-	has, err := plan.after.hasLocalSource(service)
+	has, err := hasLocalSource(after, service)
 	if err != nil || !has {
 		return false, err
 	}
-	sidecars, err := plan.after.tx.ConnectInstances(nil, service.Scope, service.Name)
+	sidecars, err := after.ConnectInstances(nil, service.Scope, service.Name)
 	return len(sidecars) > 0, err
 }
 
-func (s *survey) hasLocalSource(service configentry.Service) (bool, error) {
-	e, err := s.view.Entry(configentry.KindServiceDefaults, service.Scope, service.Name)
-	return e.ServiceDefaults != nil && e.ServiceDefaults.LocalSource == configentry.SourceInstance, err
+func hasLocalSource(tx *state.Tx, service configentry.Service) (bool, error) {
+	e, _, err := tx.ConfigEntry(nil, configentry.KindServiceDefaults, service.Scope, service.Name)
+	return e != nil && e.ServiceDefaults.LocalSource == configentry.SourceInstance, err
 }
 
 // describeExposure returns why a service may get requests with a load balancer's X-Forwarded-Proto, or "".
-func (s *survey) describeExposure(service configentry.Service, pairs map[pair]evidence, targets *loadbalancer.Targets) (string, error) {
+func (a *API) describeExposure(tx *state.Tx, w *arrival.World, service configentry.Service) (string, error) {
 	var forwarders []string
-	for _, p := range slices.SortedFunc(maps.Keys(pairs), pair.compare) {
-		if p.destination != service || !s.mayReadPair(p) {
+	for _, p := range w.Expected() {
+		if p.Destination != service || !w.ReadsPair(p) {
 			continue
 		}
-		if forwards, err := s.isAtEdge(p.source, targets); err != nil {
+		if forwards, err := a.isAtEdge(tx, p.Source); err != nil {
 			return "", err
 		} else if forwards {
-			forwarders = append(forwarders, p.source.String())
+			forwarders = append(forwarders, p.Source.String())
 		}
 	}
 	if len(forwarders) > 0 {
-		return listOf(forwarders) + " may forward a load balancer's requests to it", nil
+		return arrival.ListOf(forwarders) + " may forward a load balancer's requests to it", nil
 	}
-	balanced, err := s.isAtEdge(service, targets)
+	balanced, err := a.isAtEdge(tx, service)
 	if !balanced {
 		return "", err
 	}
@@ -85,23 +87,23 @@ func (s *survey) describeExposure(service configentry.Service, pairs map[pair]ev
 }
 
 // isAtEdge reports whether a service is an API or ingress gateway, or is behind a load balancer.
-func (s *survey) isAtEdge(service configentry.Service, targets *loadbalancer.Targets) (bool, error) {
-	name, err := s.tx.ServiceName(service.Scope, service.Name)
+func (a *API) isAtEdge(tx *state.Tx, service configentry.Service) (bool, error) {
+	name, err := tx.ServiceName(service.Scope, service.Name)
 	if err != nil {
 		return false, err
 	}
 	if name != nil && (name.Kind == catalog.KindAPIGateway || name.Kind == catalog.KindIngressGateway) {
 		return true, nil
 	}
-	defaults, err := s.view.Entry(configentry.KindServiceDefaults, service.Scope, service.Name)
+	defaults, _, err := tx.ConfigEntry(nil, configentry.KindServiceDefaults, service.Scope, service.Name)
 	if err != nil {
 		return false, err
 	}
-	if defaults.Meta[loadbalancer.ImportedKey] == "true" {
+	if defaults != nil && defaults.Meta[loadbalancer.ImportedKey] == "true" {
 		return true, nil
 	}
-	sidecars, err := s.tx.ConnectInstances(nil, service.Scope, service.Name)
+	sidecars, err := tx.ConnectInstances(nil, service.Scope, service.Name)
 	return slices.ContainsFunc(sidecars, func(i *catalog.Instance) bool {
-		return i.Meta[deployment.MetaLoadBalancerPort] != "" || len(targets.Ports(i)) > 0
+		return i.Meta[deployment.MetaLoadBalancerPort] != "" || len(a.LoadBalancers.Ports(i)) > 0
 	}), err
 }

@@ -22,9 +22,12 @@ func (o *Observer) Observed(ctx context.Context, caller acl.Caller, to configent
 	if list, err = o.Record(ctx); err != nil {
 		return nil, false, err
 	}
-	if list.Bypassing, err = o.Bypassing(o.Store.Read(), caller, list, to.Covers); err != nil {
+	w, err := o.World(o.Store.Read(), caller, list)
+	if err != nil {
 		return nil, false, err
 	}
+	list.Bypassing = w.Bypassing(list.OldPaths, to.Covers)
+	list.FallingBack = w.FallingBack()
 	list.Calls = slices.DeleteFunc(list.Calls, func(c observed.Call) bool {
 		if c.Destination.Partition != to.Partition {
 			return true
@@ -37,9 +40,6 @@ func (o *Observer) Observed(ctx context.Context, caller acl.Caller, to configent
 		return !wanted || !readable
 	})
 	slices.SortFunc(list.Calls, observed.Compare)
-	if list.FallingBack, err = o.FallingBack(o.Store.Read(), caller); err != nil {
-		return nil, false, err
-	}
 	list.KeepGaps(func(s configentry.Service) bool {
 		return to.Covers(s) && caller.Allowed(s.Scope, acl.IntentionRead, s.Name)
 	})

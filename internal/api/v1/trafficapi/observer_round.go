@@ -5,8 +5,8 @@ import (
 	"maps"
 	"time"
 
-	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/diagnosis/arrival"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -28,7 +28,7 @@ type round struct {
 	stored      map[callID]*observed.Call
 	calls       map[callID]*observed.Call // stored and pending
 	storedGaps  observed.Gaps
-	rules       map[configentry.Service]*configapi.DestinationRules
+	rules       map[configentry.Service]*arrival.Rules
 }
 
 func (o *Observer) newRound(now, oldest time.Time) (*round, error) {
@@ -47,7 +47,7 @@ func (o *Observer) newRound(now, oldest time.Time) (*round, error) {
 	rows, err := tx.ObservedCalls()
 	r := &round{
 		Observer: o, tx: tx, now: now, oldest: oldest, stored: make(map[callID]*observed.Call, len(rows)),
-		storedGaps: gaps.Since(oldest), rules: map[configentry.Service]*configapi.DestinationRules{},
+		storedGaps: gaps.Since(oldest), rules: map[configentry.Service]*arrival.Rules{},
 	}
 	for _, c := range rows {
 		if !c.Last.Before(oldest) {
@@ -192,7 +192,7 @@ func (r *round) update(c observed.Call, f *callstats.Counts) error {
 }
 
 // countRequests adds the requests that Envoy has checked against rules, the current ones for the pair. c has the calls before f.
-func (r *round) countRequests(c *observed.Call, f *callstats.Counts, to *configapi.DestinationRules, rules uint64) {
+func (r *round) countRequests(c *observed.Call, f *callstats.Counts, to *arrival.Rules, rules uint64) {
 	q := &c.Requests
 	q.Envoy = f.Allowed+f.Denied == 0 && (q.Envoy || f.Received() > 0)
 	if q.Rules != rules || !to.Audit {
@@ -268,7 +268,7 @@ func (r *round) count(c *observed.Call, f *callstats.Counts, d intention.Decisio
 	}
 }
 
-func (r *round) rulesOf(to configentry.Service) (rules *configapi.DestinationRules, err error) {
+func (r *round) rulesOf(to configentry.Service) (rules *arrival.Rules, err error) {
 	if r.rules[to] == nil {
 		r.rules[to], err = r.RulesOf(r.tx, to)
 	}

@@ -39,6 +39,7 @@ Without -force, the command refuses these changes:
 
   - Calls to a host name would fail, because its service has no proxy or denies its callers, or because
     the name would be withdrawn for a new port.
+  - A redirect or a split would send observed calls to a service that has no proxy or denies them.
   - A service that you have set to enforce its intentions would inherit audit mode, which denies no call.
   - -yes -prune would delete all entries, or all intentions.
 

@@ -34,7 +34,7 @@ func TestApply_NewIntentionDoesNotArrive(t *testing.T) {
 	c.write("defaults.hcl", defaults("api", "http"))
 	c.applyQuietly() // the change is not the cause
 	c.names("api:8080")
-	c.run("apply -plan", 2, "calls from web to api will not arrive", "To change it: "+settings)
+	c.run("apply -plan", 2, "calls from web to api need a deployment", settings)
 	c.ecsTask("web", `"name_ports":[8080]`, "")
 	c.applyQuietly()
 

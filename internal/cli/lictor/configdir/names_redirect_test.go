@@ -131,12 +131,6 @@ func TestApply_RedirectsThatDoNotStop(t *testing.T) {
 			after: []string{"r.hcl", `Kind = "service-router", Name = "stock",
 				Routes = [{ Match = { HTTP = { PathPrefix = "/jobs" } }, Destination = { Service = "depot" } }]`},
 		},
-		{
-			name: "split without instances", caller: "web", want: "calls from web to stock would no longer arrive",
-			before: []string{"all.hcl", allow("*", "web"), "r.hcl", `Kind = "service-splitter", Name = "depot",
-				Splits = [{ Weight = 50 }, { Weight = 50, Service = "later" }]`},
-			after: toDepot,
-		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c := newStockCluster(t, []string{tc.caller}, tc.before...)

@@ -36,7 +36,7 @@ func TestApply_NameWithoutProxy(t *testing.T) {
 	c.run("apply -yes", 1, problem, "-force", "nothing was changed")
 	c.run("apply -plan", 2, problem)
 	c.task("api", "")
-	c.run("apply -yes", 0, "api:9090 is not in the table, so a call to it would reach the caller itself (in the tasks of web)")
+	c.applyQuietly()
 	c.names("api:80", "alias:80")
 	c.write("alias.hcl", `{"Kind":"service-resolver","Name":"alias","Redirect":{"Service":"api"}}`)
 	c.run("apply -yes -wait 0", 0)
@@ -57,7 +57,7 @@ func TestApply_PortWithdrawsName(t *testing.T) {
 	c.names("web:80", "web:9090", "db:9090")
 	c.task("db", "")
 	c.write("db.hcl", allow("db", "web"))
-	c.run("apply -yes -wait 0", 0, "calls from web to db will not arrive", "port 9090 belongs to their application")
+	c.run("apply -yes -wait 0", 0, "calls from web to db need a deployment", `listen = "loopback"`)
 }
 
 func TestApply_EnforceNamesOldPaths(t *testing.T) {

@@ -51,6 +51,8 @@ func TestPlan_CostIsLinear(t *testing.T) {
 		runtime.ReadMemStats(&before)
 		c.Must("GET", "/v1/connect/unreachable", "", nil)
 		c.Must("PUT", "/v1/config-txn?dry-run", `[{"Verb":"set","Entry":`+tableJSON(table[1:])+`}]`, nil)
+		c.Must("PUT", "/v1/config", tableJSON(table[:0]), nil)
+		c.Must("PUT", "/v1/config-txn?dry-run", `[{"Verb":"set","Entry":`+tableJSON(table)+`}]`, nil)
 		runtime.ReadMemStats(&after)
 		return after.TotalAlloc - before.TotalAlloc
 	}
@@ -82,5 +84,7 @@ func BenchmarkPlan_BySize(b *testing.B) {
 		repointed[0].Service = table[1].Service
 		plan("one name", tableJSON(repointed))
 		plan("all names removed", tableJSON(table[:0]))
+		c.Must("PUT", "/v1/config", tableJSON(table[:0]), nil)
+		plan("all names added", tableJSON(table))
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/api/v1/attentionapi"
+	"github.com/lictor/lictor/internal/api/v1/proxyapi"
 	"github.com/lictor/lictor/internal/cli/clitest"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/facts"
 	"github.com/lictor/lictor/internal/diagnosis/requesttable"
@@ -21,10 +22,11 @@ import (
 )
 
 const (
-	requestsOfAPI  = "/v1/connect/requests/api"
-	instancesOfAPI = "/v1/catalog/service/api"
-	mapRoute       = "/v1/connect/map"
-	attentionRoute = "/v1/operator/attention"
+	requestsOfAPI    = "/v1/connect/requests/api"
+	instancesOfAPI   = "/v1/catalog/service/api"
+	unreachableRoute = "/v1/connect/unreachable"
+	mapRoute         = "/v1/connect/map"
+	attentionRoute   = "/v1/operator/attention"
 )
 
 // responses has the responses of fake servers by path.
@@ -54,6 +56,7 @@ func runForService(t *testing.T, changed responses, args string) clitest.Result 
 		mapRoute:             facts.ServiceMap{Calls: []facts.Call{measuredCall("web", "api", 9, 0), measuredCall("api", "db", 9, 0)}},
 		instancesOfAPI:       []api.CatalogService{{Node: "n1", ServiceMeta: map[string]string{"task-family": "prod-api"}}},
 		requestsOfAPI:        tablesWith(200),
+		unreachableRoute:     []proxyapi.Unreachable{},
 	}
 	maps.Copy(all, changed)
 	servers := httptest.NewServer(&testTask{answers: all})
@@ -142,6 +145,13 @@ func TestService_Output(t *testing.T) {
 		{name: "denied service", args: "api", changed: withoutTasks(responses{requestsOfAPI: denied}), code: 1, want: "needs service:read"},
 		{name: "cut list", args: "api", changed: listed(attentionapi.Concern{Count: 60}), want: "but some checks are incomplete"},
 		{name: "no findings", args: "api", changed: responses{attentionRoute: errorResponse{code: 500}}, code: 1, want: "servers' findings"},
+		{
+			name: "a call past the mesh", args: "api", code: 2, want: "deploy api with name_ports = [9090]",
+			changed: responses{unreachableRoute: []proxyapi.Unreachable{{
+				Source: configentry.Service{Name: "api", Scope: tenancy.Default}, Code: finding.ExplainNamePortMissing, Name: "mail:9090",
+				Change: "deploy api with name_ports = [9090]",
+			}}},
+		},
 		{name: "no leader", args: "api", changed: responses{"/v1/status/leader": ""}, code: 1, want: "200: 9"},
 		{name: "only failures are left", args: "api", changed: withoutTasks(responses{requestsOfAPI: failures}), want: "and 2 more rows"},
 		{name: "only a problem is left", args: "api", changed: withoutTasks(listed(attentionapi.Concern{Items: exits})), code: 2,

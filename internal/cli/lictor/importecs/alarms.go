@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
+	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/internal/task/embeddedmetrics"
 )
@@ -187,7 +188,7 @@ func (m *move) replacements(metrics []metricStat) (points []point) {
 func (m *move) calledServices(old metric) (called []*service, affected bool) {
 	cluster, name, endpoint := old.dimension("ClusterName"), old.dimension("ServiceName"), old.discoveryName()
 	ofCaller := old.dimension("TargetDiscoveryName") != ""
-	hasEndpoint := func(e connectService) bool {
+	hasEndpoint := func(e awsapi.ConnectService) bool {
 		return endpoint == "" || strings.EqualFold(cmp.Or(e.DiscoveryName, e.PortName), endpoint)
 	}
 

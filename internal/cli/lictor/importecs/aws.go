@@ -7,21 +7,19 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/errs"
 )
 
-const (
-	cloudMap      = "Route53AutoNaming_v20170314." // prefix of actions
-	describeBatch = 10                             // the most services in a request of DescribeServices
-)
-
 // reader reads a cluster with the APIs of ECS and Cloud Map.
 type reader struct {
 	input
-	env           *command.Env
-	ecs, cloudMap *awsapi.Service
+	env       *command.Env
+	ecs       awsapi.ECSClient
+	discovery awsapi.Call
 }
 
 func readCluster(ctx context.Context, env *command.Env, opts options) (*input, error) {
@@ -34,13 +32,8 @@ func readCluster(ctx context.Context, env *command.Env, opts options) (*input, e
 		return nil, err
 	}
 	config = awsapi.OutlastThrottling(config, func() { fmt.Fprintln(env.Err, "AWS is throttling requests; retrying") })
-	r := &reader{env: env}
-	ecs, err := awsapi.NewECS(ctx, config, "")
-	if err != nil {
-		return nil, err
-	}
-	r.ecs = ecs.Service
-	if r.cloudMap, err = awsapi.New(ctx, config, "servicediscovery", ""); err != nil {
+	r := &reader{env: env, discovery: awsapi.CallTo(config, "servicediscovery")}
+	if r.ecs, err = awsapi.NewECS(ctx, config, ""); err != nil {
 		return nil, err
 	}
 	if err := r.readServices(ctx, cluster); err != nil {
@@ -50,12 +43,13 @@ func readCluster(ctx context.Context, env *command.Env, opts options) (*input, e
 		return nil, fmt.Errorf("the cluster %s in %s has no services", cluster, config.Region)
 	}
 	var described struct{ Clusters []ecsCluster }
-	if err := r.optional(ctx, r.ecs, awsapi.ECS+"DescribeClusters", map[string]any{"clusters": []string{cluster}}, &described); err != nil {
+	request := map[string]any{"clusters": []string{cluster}}
+	if err := r.optional(r.ecs.JSON)(ctx, awsapi.ECS+"DescribeClusters", request, &described); err != nil {
 		return nil, err
 	}
 	r.clusters = described.Clusters
 	for i, s := range r.services {
-		if (i+1)%describeBatch == 0 || i+1 == len(r.services) {
+		if (i+1)%awsapi.ServiceBatch == 0 || i+1 == len(r.services) {
 			command.Fprintf(env.Err, "[%d/%d] %s\n", i+1, len(r.services), s.ServiceName)
 		}
 		if err := r.readDetails(ctx, s); err != nil {
@@ -66,50 +60,34 @@ func readCluster(ctx context.Context, env *command.Env, opts options) (*input, e
 	return &r.input, r.readMonitoring(ctx, config)
 }
 
-// optional sends a request for what the import can do without. If AWS rejects the request, the report says so.
-func (r *reader) optional(ctx context.Context, service *awsapi.Service, action string, request, response any) error {
-	err := service.JSON(ctx, action, request, response)
-	if errs.KindOf(err) != errs.Denied {
-		return err
+// optional returns the calls for what the import can do without. If AWS rejects a request, the report says so.
+func (r *reader) optional(call awsapi.Call) awsapi.Call {
+	return func(ctx context.Context, action string, request, response any) error {
+		err := call(ctx, action, request, response)
+		if errs.KindOf(err) != errs.Denied {
+			return err
+		}
+		if !slices.Contains(r.notes, err.Error()) {
+			r.notes = append(r.notes, err.Error())
+		}
+		return nil
 	}
-	if !slices.Contains(r.notes, err.Error()) {
-		r.notes = append(r.notes, err.Error())
-	}
-	return nil
 }
 
 func (r *reader) readServices(ctx context.Context, cluster string) error {
-	for request := map[string]any{"cluster": cluster, "maxResults": 100}; ; {
-		var page struct {
-			ServiceARNs []string
-			NextToken   string
-		}
-		if err := r.ecs.JSON(ctx, awsapi.ECS+"ListServices", request, &page); err != nil {
-			return err
-		}
-		for batch := range slices.Chunk(page.ServiceARNs, describeBatch) {
-			var described struct {
-				Services []json.RawMessage
-				Failures []struct{ ARN, Reason string }
-			}
-			describe := map[string]any{"cluster": cluster, "services": batch}
-			if err := r.ecs.JSON(ctx, awsapi.ECS+"DescribeServices", describe, &described); err != nil {
-				return err
-			}
-			for _, s := range described.Services {
-				if err := r.addService("", s); err != nil {
-					return err
-				}
-			}
-			for _, f := range described.Failures {
-				r.miss("AWS could not describe %s: %s", resourceID(f.ARN), f.Reason)
-			}
-		}
-		fmt.Fprintf(r.env.Err, "Services found: %d\n", len(r.services))
-		if request["nextToken"] = page.NextToken; page.NextToken == "" {
-			return nil
-		}
+	arns, err := r.ecs.ListServices(ctx, cluster)
+	if err != nil {
+		return err
 	}
+	fmt.Fprintf(r.env.Err, "Services found: %d\n", len(arns))
+	services, failures, err := r.ecs.DescribeServices(ctx, cluster, arns)
+	for _, s := range services {
+		r.keepService(&ecsService{ECSService: s})
+	}
+	for _, f := range failures {
+		r.miss("AWS could not describe %s: %s", awsapi.ResourceID(f.ARN), f.Reason)
+	}
+	return err
 }
 
 // readDetails reads the task definition of a service, and its objects in Cloud Map.
@@ -124,40 +102,28 @@ func (r *reader) readDetails(ctx context.Context, s *ecsService) error {
 			return err
 		}
 	}
-	var namespaces []string
-	if config := s.connect(); config != nil && strings.HasPrefix(r.connectNamespace(s, config), "arn:") {
-		namespaces = append(namespaces, r.connectNamespace(s, config))
+	namespace := ""
+	if config := s.connect(); config != nil {
+		namespace = r.connectNamespace(s, config)
 	}
-	for _, registry := range s.ServiceRegistries {
-		var got struct{ Service *cloudMapService }
-		if err := r.optional(ctx, r.cloudMap, cloudMap+"GetService", idOf(registry.RegistryARN, s), &got); err != nil {
-			return err
-		}
-		if got.Service != nil {
-			r.registries = append(r.registries, *got.Service)
-			namespaces = append(namespaces, strings.Replace(registry.RegistryARN,
-				"service/"+resourceID(registry.RegistryARN), "namespace/"+got.Service.namespaceID(), 1))
-		}
-	}
-	for _, arn := range namespaces {
-		if r.namespace(arn) != nil {
-			continue
-		}
-		var got struct{ Namespace *cloudMapNamespace }
-		if err := r.optional(ctx, r.cloudMap, cloudMap+"GetNamespace", idOf(arn, s), &got); err != nil {
-			return err
-		}
-		if got.Namespace != nil {
-			r.namespaces = append(r.namespaces, *got.Namespace)
-		}
-	}
-	return nil
+	return r.cloudMap.Read(ctx, r.optional(r.discovery), &s.ECSService, namespace)
 }
 
-// idOf returns the request for an object of Cloud Map. One that another account has shared is found only by its ARN.
-func idOf(arn string, s *ecsService) map[string]string {
-	if _, account := accountOf(arn); account != "" && !strings.Contains(s.ServiceARN, ":"+account+":") {
-		return map[string]string{"Id": arn}
+// readMonitoring reads the alarms and the scaling policies of the region. The import does without them, and says so.
+func (r *reader) readMonitoring(ctx context.Context, config aws.Config) error {
+	if !slices.ContainsFunc(r.services, func(s *ecsService) bool { return s.connect() != nil }) {
+		return nil
 	}
-	return map[string]string{"Id": resourceID(arn)}
+	const unchecked = "not all %s were checked for Service Connect's metrics, which needs %s: %s"
+	var err error
+	if r.alarms, err = awsapi.Alarms[alarm](ctx, awsapi.CallTo(config, "monitoring")); err != nil {
+		r.notes = append(r.notes, fmt.Sprintf(unchecked, "alarms", "cloudwatch:DescribeAlarms", oneLine(err.Error())))
+	}
+	if r.policies, err = awsapi.ScalingPolicies[scalingPolicy](ctx, awsapi.CallTo(config, "application-autoscaling")); err != nil {
+		const permission = "application-autoscaling:DescribeScalingPolicies"
+		r.notes = append(r.notes, fmt.Sprintf(unchecked, "scaling policies", permission, oneLine(err.Error())))
+	}
+	r.hasAlarms = true
+	r.hasPolicies = true
+	return ctx.Err()
 }

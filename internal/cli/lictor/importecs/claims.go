@@ -34,11 +34,11 @@ func (in *input) claims(ecs *ecsService) (claims []claim) {
 		}
 	}
 	for _, r := range ecs.ServiceRegistries {
-		registered := in.registry(r.RegistryARN)
+		registered := in.cloudMap.Service(r.RegistryARN)
 		if registered == nil || len(registered.DNSConfig.DNSRecords) == 0 {
 			continue
 		}
-		if namespace := in.namespace(registered.namespaceID()); namespace != nil {
+		if namespace := in.cloudMap.Namespace(registered.Namespace()); namespace != nil {
 			claims = append(claims, claim{host: canonicalHost(registered.Name + "." + namespace.Name), scope: r.RegistryARN})
 		}
 	}

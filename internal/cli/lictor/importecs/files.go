@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/lictor/lictor/internal/cli/lictor"
+	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/lib/strict"
 	"github.com/lictor/lictor/internal/lib/textfile"
@@ -63,13 +64,13 @@ func readFiles(dir string) (*input, error) {
 func (in *input) findUndescribed() {
 	described, used := map[string]bool{}, map[string]bool{}
 	for _, s := range in.services {
-		family, _, _ := strings.Cut(resourceID(s.definitionID()), ":")
+		family, _, _ := strings.Cut(awsapi.ResourceID(s.definitionID()), ":")
 		described[s.ServiceName], used[family] = true, true
 	}
 	var services, families []string
 	for _, arn := range in.listed {
-		if !described[resourceID(arn)] {
-			services = append(services, resourceID(arn))
+		if !described[awsapi.ResourceID(arn)] {
+			services = append(services, awsapi.ResourceID(arn))
 		}
 	}
 	for _, d := range in.definitions {
@@ -204,14 +205,14 @@ func (in *input) add(file string, value json.RawMessage, depth int) (found bool,
 	case has("arn") && has("reason"):
 		var failure struct{ ARN, Reason string }
 		err := json.Unmarshal(value, &failure)
-		in.miss("AWS could not describe %s: %s", resourceID(failure.ARN), failure.Reason)
+		in.miss("AWS could not describe %s: %s", awsapi.ResourceID(failure.ARN), failure.Reason)
 		return true, err
 	case has("clusterName") && has("clusterArn"):
 		return true, appendDecoded(&in.clusters, value)
 	case has("Name") && bytes.Contains(keys["Arn"], []byte(":namespace")):
-		return true, appendDecoded(&in.namespaces, value)
+		return true, appendDecoded(&in.cloudMap.Namespaces, value)
 	case has("Name") && bytes.Contains(keys["Arn"], []byte(":servicediscovery:")):
-		return true, appendDecoded(&in.registries, value)
+		return true, appendDecoded(&in.cloudMap.Services, value)
 	}
 	for _, key := range []string{
 		"services", "service", "clusters", "cluster", "failures", "Services", "Service", "Namespaces", "Namespace",
@@ -243,8 +244,14 @@ func (in *input) addService(file string, value json.RawMessage) error {
 	if err := json.Unmarshal(value, s); err != nil {
 		return err
 	}
+	in.keepService(s)
+	return nil
+}
+
+// keepService adds a service, unless it is deleted or known.
+func (in *input) keepService(s *ecsService) {
 	if s.ServiceName == "" {
-		s.ServiceName = resourceID(s.ServiceARN)
+		s.ServiceName = awsapi.ResourceID(s.ServiceARN)
 	}
 	i := slices.IndexFunc(in.services, func(o *ecsService) bool { return o.ServiceName == s.ServiceName && o.clusterID() == s.clusterID() })
 	switch {
@@ -252,11 +259,10 @@ func (in *input) addService(file string, value json.RawMessage) error {
 		in.notes = append(in.notes, fmt.Sprintf("the service %s was ignored: its ECS status is %s", s.ServiceName, s.Status))
 	case i >= 0:
 		in.notes = append(in.notes, fmt.Sprintf("the service %s is described in both %s and %s: the first file was used",
-			s.ServiceName, in.services[i].file, file))
+			s.ServiceName, in.services[i].file, s.file))
 	default:
 		in.services = append(in.services, s)
 	}
-	return nil
 }
 
 // addDefinition adds a task definition. text can have its tags around it.

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
+	"github.com/lictor/lictor/internal/lib/awsapi"
 )
 
 const maxSecurityGroups = 5 // of an ECS service
@@ -79,7 +80,7 @@ func (s *service) usesInstanceNetwork() bool {
 // hasOtherRevision reports whether a deployment has another task definition than the one that the import reads.
 func (s *ecsService) hasOtherRevision() bool {
 	for _, d := range s.Deployments {
-		if d.TaskDefinition != "" && resourceID(d.TaskDefinition) != resourceID(s.definitionID()) {
+		if d.TaskDefinition != "" && awsapi.ResourceID(d.TaskDefinition) != awsapi.ResourceID(s.definitionID()) {
 			return true
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/cli/lictor"
+	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/strict"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -78,7 +79,7 @@ func rolesText(roles *strict.Object, partition string) []byte {
 func (r *record) executionRoles() (names []string) {
 	for _, s := range r.Services {
 		if s.ExecutionRole != "" {
-			names = append(names, resourceID(s.ExecutionRole))
+			names = append(names, awsapi.ResourceID(s.ExecutionRole))
 		}
 	}
 	return unique(names)

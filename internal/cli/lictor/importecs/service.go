@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
+	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
 
@@ -110,7 +111,7 @@ func newService(in *input, ecs *ecsService) *service {
 	}
 	if s.definition == nil {
 		s.problem = "its task definition is missing: save the output of aws ecs describe-task-definition --task-definition " +
-			cmp.Or(resourceID(ecs.definitionID()), "FAMILY:REVISION") + " --include TAGS"
+			cmp.Or(awsapi.ResourceID(ecs.definitionID()), "FAMILY:REVISION") + " --include TAGS"
 		return s
 	}
 	if err := s.readDeployed(); err != nil {
@@ -183,7 +184,7 @@ func (s *service) port(number int) *port {
 	return p
 }
 
-func (s *service) addConnect(config *connectConfig) {
+func (s *service) addConnect(config *awsapi.ServiceConnect) {
 	for _, endpoint := range config.Services {
 		mappings := s.mappings()
 		m := slices.IndexFunc(mappings, func(m portMapping) bool { return m.Name == endpoint.PortName && m.tcpPort() != 0 })
@@ -211,7 +212,7 @@ func (s *service) addConnect(config *connectConfig) {
 	}
 }
 
-func (s *service) addAliases(endpoint connectService, p *port, namespace string) {
+func (s *service) addAliases(endpoint awsapi.ConnectService, p *port, namespace string) {
 	if len(endpoint.ClientAliases) == 0 {
 		s.leaveOut(endpoint.PortName, "The endpoint has no `clientAliases`.")
 	}
@@ -226,7 +227,7 @@ func (s *service) addAliases(endpoint connectService, p *port, namespace string)
 	}
 }
 
-func (s *service) reportEndpoint(endpoint connectService, p *port) {
+func (s *service) reportEndpoint(endpoint awsapi.ConnectService, p *port) {
 	switch idle := endpoint.Timeout.IdleTimeoutSeconds; {
 	case p.protocol == "tcp" && idle != nil && *idle > 0:
 		s.open(p.number, "`idleTimeoutSeconds` is not carried over for TCP.")
@@ -252,19 +253,19 @@ func seconds(value *int, otherwise time.Duration) time.Duration {
 	return time.Duration(*value) * time.Second
 }
 
-func (s *service) addRegistry(in *input, r registry) {
+func (s *service) addRegistry(in *input, r awsapi.ServiceRegistry) {
 	s.cloudMap = true
 	numbers := s.applicationPorts() // an address record stands for all ports
 	if number := cmp.Or(r.ContainerPort, r.Port); number != 0 {
 		numbers = slices.Insert(slices.DeleteFunc(numbers, func(n int) bool { return n == number }), 0, number)
 	}
-	var namespace *cloudMapNamespace
-	registered := in.registry(r.RegistryARN)
+	var namespace *awsapi.CloudMapNamespace
+	registered := in.cloudMap.Service(r.RegistryARN)
 	if registered != nil {
-		namespace = in.namespace(registered.namespaceID())
+		namespace = in.cloudMap.Namespace(registered.Namespace())
 	}
 	if namespace == nil {
-		s.leaveOut(resourceID(r.RegistryARN), "The name in Cloud Map is unknown: add the output of `aws servicediscovery list-services` "+
+		s.leaveOut(awsapi.ResourceID(r.RegistryARN), "The name in Cloud Map is unknown: add the output of `aws servicediscovery list-services` "+
 			"and `aws servicediscovery list-namespaces`.")
 		return
 	}

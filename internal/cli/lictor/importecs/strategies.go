@@ -1,6 +1,10 @@
 package importecs
 
-import "cmp"
+import (
+	"cmp"
+
+	"github.com/lictor/lictor/internal/lib/awsapi"
+)
 
 // defaultTestHeader is the header with which Service Connect sends calls to the new revision, unless an alias has testTrafficRules.
 const defaultTestHeader = "x-amzn-ecs-blue-green-test"
@@ -48,7 +52,7 @@ func (s *service) reportEarlyStops() {
 }
 
 // reportTestTraffic adds the header with which callers of an alias reach a new revision before the others.
-func (s *service) reportTestTraffic(rules testTrafficRules) {
+func (s *service) reportTestTraffic(rules awsapi.TestTrafficRules) {
 	header := rules.Header.Name
 	if header == "" && !s.shiftsTraffic() {
 		return

@@ -14,6 +14,7 @@ import (
 	"text/template"
 
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
+	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/shellquote"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
@@ -133,7 +134,7 @@ func (m *move) sharedView(r *record) *sharedView {
 	}
 	for _, s := range r.Services {
 		if s.NewRole {
-			v.NewRoles = append(v.NewRoles, resourceID(s.Role))
+			v.NewRoles = append(v.NewRoles, awsapi.ResourceID(s.Role))
 		}
 	}
 	return v

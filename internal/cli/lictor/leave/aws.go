@@ -8,7 +8,6 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -56,38 +55,10 @@ func decodeObject(text []byte) (decoded object, _ error) {
 	return decoded, err
 }
 
-// ecsService is a service in the format of the ECS API.
-type ecsService struct {
-	ServiceName, Status, TaskDefinition string
-	DesiredCount                        int
-	DeploymentController                struct{ Type string }
-	DeploymentConfiguration             deploymentConfiguration
-	LoadBalancers                       []object
-	ServiceRegistries                   []object
-	Deployments                         []ecsDeployment // the primary one first
-}
-
-type deploymentConfiguration struct {
-	MaximumPercent int
-	Strategy       string
-	Alarms         struct {
-		AlarmNames []string
-		Enable     bool
-	}
-}
-
-type ecsDeployment struct {
-	ID, RolloutState, TaskDefinition string
-	CreatedAt                        float64
-	FailedTasks                      int
-	ServiceConnectConfiguration      object
-	NetworkConfiguration             object
-}
-
-// serviceConnect returns the configuration of Service Connect, nil if that is not enabled.
-func (d ecsDeployment) serviceConnect() object {
-	if d.ServiceConnectConfiguration["enabled"] == true {
-		return d.ServiceConnectConfiguration
+// serviceConnectOf returns the configuration of Service Connect, nil if that is not enabled.
+func serviceConnectOf(d awsapi.TaskSet) object {
+	if d.ServiceConnectConfiguration.Enabled {
+		return d.ServiceConnectConfiguration.Document
 	}
 	return nil
 }
@@ -135,13 +106,13 @@ func (a *account) readCluster(ctx context.Context, cluster string) ([]*service, 
 	}
 	var services []*service
 	for _, arn := range slices.Sorted(slices.Values(arns)) {
-		services = append(services, &service{cluster: cluster, name: arn[strings.LastIndexByte(arn, '/')+1:]})
+		services = append(services, &service{cluster: cluster, name: awsapi.ResourceID(arn)})
 	}
 	if err := a.refreshCluster(ctx, cluster, services); err != nil {
 		return nil, err
 	}
 	for _, s := range services {
-		s.source = revision{ecsDeployment: s.ecs.primary(), definition: s.current}
+		s.source = revision{TaskSet: s.ecs.Primary(), definition: s.current}
 		s.source.TaskDefinition = s.ecs.TaskDefinition
 		switch serving := s.servingOldTasks(); {
 		case s.deploysMesh():
@@ -172,9 +143,13 @@ func (a *account) refresh(ctx context.Context, services []*service) error {
 }
 
 func (a *account) refreshCluster(ctx context.Context, cluster string, services []*service) error {
-	described, err := a.describeServices(ctx, cluster, services)
+	all, _, err := a.ecs.DescribeServices(ctx, cluster, namesOf(services))
 	if err != nil {
 		return err
+	}
+	described := map[string]awsapi.ECSService{}
+	for _, s := range all {
+		described[s.ServiceName] = s
 	}
 	tasks, err := a.liveTasks(ctx, cluster)
 	if err != nil {
@@ -187,20 +162,6 @@ func (a *account) refreshCluster(ctx context.Context, cluster string, services [
 		}
 	}
 	return nil
-}
-
-func (a *account) describeServices(ctx context.Context, cluster string, services []*service) (map[string]ecsService, error) {
-	described := map[string]ecsService{}
-	for batch := range slices.Chunk(services, awsapi.ServiceBatch) {
-		var output struct{ Services []ecsService }
-		if err := a.callECS(ctx, "DescribeServices", object{"cluster": cluster, "services": namesOf(batch)}, &output); err != nil {
-			return nil, err
-		}
-		for _, s := range output.Services {
-			described[s.ServiceName] = s
-		}
-	}
-	return described, nil
 }
 
 // liveTasks returns the tasks whose containers have not stopped, by their group. ECS lists a draining task among the stopped ones.
@@ -295,9 +256,9 @@ func (a *account) register(ctx context.Context, definition json.RawMessage) (arn
 func (a *account) update(ctx context.Context, s *service, input object) (deployment string, _ error) {
 	input["cluster"] = s.cluster
 	input["service"] = s.name
-	var output struct{ Service ecsService }
+	var output struct{ Service awsapi.ECSService }
 	err := a.callECS(ctx, "UpdateService", input, &output)
-	return output.Service.primary().ID, err
+	return output.Service.Primary().ID, err
 }
 
 // healthyTasks returns those tasks of a service that pass the health checks of their containers and of its load balancers.

@@ -24,7 +24,7 @@ func (p *plan) checkCalls(s *service) {
 	}
 	table := configentry.ProxyDefaults{Names: p.files.names}
 	var inMesh []address
-	for _, n := range table.NamesFor(cmp.Or(s.mesh.Service.Namespace, "default")) {
+	for _, n := range table.NamesFor(s.id().Namespace) {
 		if slices.Contains(s.mesh.Names.Ports, n.Port) {
 			c.checkName(n)
 			inMesh = append(inMesh, address{foldHost(n.Name), n.Port})
@@ -45,8 +45,7 @@ func (p *plan) checkCalls(s *service) {
 
 // receivers returns the services that get the calls to a destination now. It has none if they have left, or run elsewhere.
 func (c caller) receivers(d destination) []*service {
-	targets := slices.Concat(d.routes...)
-	return filter(c.plan.services, func(s *service) bool { return s.isAmong(targets) })
+	return filter(c.plan.services, func(s *service) bool { return s.isAmong(d.Services...) })
 }
 
 // failure returns why calls to an address do not reach a destination after the exit, or "".
@@ -58,7 +57,7 @@ func (c caller) failure(a address, d destination) string {
 		switch port := cmp.Or(e.targetPort, a.port); {
 		case !isRight(e):
 			return fmt.Sprintf("leads to %s in the mesh, but to the ECS service %s afterwards", d, e.service.name)
-		case d.rewrites:
+		case d.Rewrites:
 			return "has a route that rewrites its paths, which ends with the mesh"
 		case !outsideMesh && !e.service.servesAt(d.port, port):
 			return fmt.Sprintf("leads to port %d of %s afterwards, unlike in the mesh", port, e.service.name)
@@ -146,7 +145,7 @@ func (c caller) stalePorts(port int, d destination) []word {
 }
 
 func (c caller) checkUpstream(u ecsconfig.Upstream) {
-	d := c.plan.files.destinationOf(target{u.DestinationName, cmp.Or(u.DestinationNamespace, c.mesh.Service.Namespace)}, u.DestinationPort)
+	d := c.destinationOf(c.upstream(u), u.DestinationPort)
 	isOld := func(w word) bool { return w.isLoopback() && w.port == u.LocalBindPort }
 	remaining := filter(c.settings.after, isOld)
 
@@ -167,7 +166,7 @@ func (c caller) checkUpstream(u ecsconfig.Upstream) {
 
 func (c caller) checkName(n configentry.Name) {
 	name := address{foldHost(n.Name), n.Port}
-	d := c.plan.files.destinationOf(target{n.Service, cmp.Or(n.Namespace, n.CallerNamespace)}, n.ServicePort)
+	d := c.destinationOf(n.Destination(""), n.ServicePort)
 	isOld := func(w word) bool { return w.canMean(name) }
 	isName := func(w word) bool { return w.address == name }
 	if !c.mayCall(d, slices.ContainsFunc(c.settings.before, isName)) {

@@ -4,10 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/lictor/lictor/internal/lib/awsapi"
 )
 
 // endpoint is a name of Service Connect or Cloud Map, as it is after the exit.
@@ -27,8 +28,8 @@ func (e endpoint) hasHost(host string) bool {
 	return host == e.host
 }
 
-// cloudMap has the names of Cloud Map's namespaces and services by their ARN. It lacks those that could not be read.
-type cloudMap map[string]string
+// cloudMap lacks the namespaces and services that could not be read.
+type cloudMap struct{ awsapi.CloudMap }
 
 func isARN(text string) bool { return strings.HasPrefix(text, "arn:") }
 
@@ -43,40 +44,33 @@ func intAt(o object, key string) int {
 }
 
 // readCloudMap reads the names that some services use, and that of a further namespace.
-func (a *account) readCloudMap(ctx context.Context, services []*service, namespace string) cloudMap {
-	api := a.optionalAPI("servicediscovery", "Route53AutoNaming_v20170314.")
-	names := cloudMap{}
-	byID := map[string]string{}
-	namespaceName := func(id string) string {
-		if _, read := byID[id]; !read {
-			var output struct{ Namespace struct{ Name string } }
-			api.call(ctx, "GetNamespace", object{"Id": id}, &output)
-			byID[id] = output.Namespace.Name
-		}
-		return byID[id]
+func (a *account) readCloudMap(ctx context.Context, services []*service, namespace string) (m cloudMap) {
+	call := a.optional("servicediscovery")
+	tolerant := func(ctx context.Context, target string, input, output any) error {
+		_ = call(ctx, target, input, output) // the plan notes each name that it lacks
+		return nil
 	}
-
 	for _, s := range services {
-		if arn := cmp.Or(stringAt(s.source.serviceConnect(), "namespace"), namespace); isARN(arn) {
-			names[arn] = namespaceName(path.Base(arn))
-		}
-		for _, registry := range s.ecs.ServiceRegistries {
-			arn := stringAt(registry, "registryArn")
-			var output struct {
-				Service struct{ Name, NamespaceID string }
-			}
-			if api.call(ctx, "GetService", object{"Id": path.Base(arn)}, &output) && namespaceName(output.Service.NamespaceID) != "" {
-				names[arn] = output.Service.Name + "." + namespaceName(output.Service.NamespaceID)
-			}
-		}
+		_ = m.Read(ctx, tolerant, &s.ecs, cmp.Or(stringAt(serviceConnectOf(s.source.TaskSet), "namespace"), namespace))
 	}
-	return names
+	return m
 }
 
 // namespaceOf returns the name of a service's namespace in Service Connect, or else its ARN.
 func (m cloudMap) namespaceOf(s *service) string {
 	namespace := stringAt(s.nextServiceConnect(), "namespace")
-	return cmp.Or(m[namespace], namespace)
+	if found := m.Namespace(namespace); found != nil && isARN(namespace) {
+		return cmp.Or(found.Name, namespace)
+	}
+	return namespace
+}
+
+// hostOf returns the name of a registry in DNS, or "".
+func (m cloudMap) hostOf(registry awsapi.ServiceRegistry) string {
+	if s := m.Service(registry.RegistryARN); s != nil && m.Namespace(s.Namespace()) != nil {
+		return foldHost(s.Name + "." + m.Namespace(s.Namespace()).Name)
+	}
+	return ""
 }
 
 func (m cloudMap) endpointsOf(s *service) (endpoints []endpoint) {
@@ -99,7 +93,7 @@ func (m cloudMap) endpointsOf(s *service) (endpoints []endpoint) {
 		}
 	}
 	for _, registry := range s.ecs.ServiceRegistries {
-		host := foldHost(m[stringAt(registry, "registryArn")])
+		host := m.hostOf(registry)
 		endpoints = append(endpoints, endpoint{address: address{host: host}, service: s, cloudMap: true, partial: host == ""})
 	}
 	return endpoints

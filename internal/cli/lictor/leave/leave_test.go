@@ -385,15 +385,16 @@ func TestLeave_RestoresServiceConnect(t *testing.T) {
 	}})
 	s.leave("", "-yes -service-connect other mesh", 0, "it gets Service Connect, as db.shop:9090")
 
-	got, err := s.account.describeServices(t.Context(), "prod", []*service{{name: "api"}, {name: "db"}})
+	all, _, err := s.account.ecs.DescribeServices(t.Context(), "prod", []string{"api", "db"})
 	s.must(err)
+	got := map[string]awsapi.ECSService{"api": all[0], "db": all[1]}
 	for name, want := range map[string]string{
 		"api": `{"enabled":true,"namespace":"shop","services":[{"clientAliases":[{"dnsName":"api","port":80}],` +
 			`"discoveryName":"api","portName":"port-8080"}]}`,
 		"db": `{"enabled":true,"namespace":"other","services":[{"clientAliases":[{"dnsName":"db.shop","port":9090}],` +
 			`"discoveryName":"db","portName":"port-8080"}]}`,
 	} {
-		if text, _ := json.Marshal(got[name].primary().ServiceConnectConfiguration); string(text) != want {
+		if text, _ := json.Marshal(got[name].Primary().ServiceConnectConfiguration.Document); string(text) != want {
 			t.Errorf("%s has the configuration %s, want %s", name, text, want)
 		}
 	}

@@ -23,17 +23,15 @@ func readsMeshMetric(o object) bool {
 // checkMetrics finds the scaling policies and the deployment alarms that read the proxies' metrics. Old tasks write 0 once their calls
 // bypass the mesh, and new ones write nothing.
 func (a *account) checkMetrics(ctx context.Context, services []*service) {
-	scaling := a.optionalAPI("application-autoscaling", "AnyScaleFrontendService.")
-	policies, hasPolicies := scaling.list(ctx, "DescribeScalingPolicies", object{"ServiceNamespace": "ecs"}, "ScalingPolicies")
+	scaling := a.optional("application-autoscaling")
+	policies, policiesErr := awsapi.ScalingPolicies[object](ctx, scaling)
 	var targets, alarms []object
+	var alarmsErr error
 	if len(policies) > 0 {
-		targets, _ = scaling.list(ctx, "DescribeScalableTargets", object{"ServiceNamespace": "ecs"}, "ScalableTargets")
+		targets, _ = awsapi.ScalableTargets[object](ctx, scaling) // without them, no scale-in counts as suspended
 	}
-	hasAlarms := true
 	if len(policies) > 0 || slices.ContainsFunc(services, func(s *service) bool { return len(s.deploymentAlarms()) > 0 }) {
-		input := object{"AlarmTypes": []string{"MetricAlarm", "CompositeAlarm"}, "MaxRecords": 100}
-		cloudWatch := a.optionalAPI("monitoring", awsapi.CloudWatch)
-		alarms, hasAlarms = cloudWatch.list(ctx, "DescribeAlarms", input, "MetricAlarms", "CompositeAlarms")
+		alarms, alarmsErr = awsapi.Alarms[object](ctx, a.optional("monitoring"))
 	}
 
 	for _, s := range services {
@@ -43,10 +41,10 @@ func (a *account) checkMetrics(ctx context.Context, services []*service) {
 		s.checkAlarms(alarms)
 
 		const unchecked = "not checked: whether %s Lictor's metrics, which fall to 0; that needs %s"
-		if !hasPolicies {
+		if policiesErr != nil {
 			s.note(unchecked, "scaling follows", "application-autoscaling:DescribeScalingPolicies")
 		}
-		if !hasAlarms && len(own)+len(s.deploymentAlarms()) > 0 {
+		if alarmsErr != nil && len(own)+len(s.deploymentAlarms()) > 0 {
 			s.note(unchecked, "the alarms of scaling and deployments read", "cloudwatch:DescribeAlarms")
 		}
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
+	"github.com/lictor/lictor/internal/diagnosis/arrival"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/lib/taskdef"
@@ -28,8 +29,9 @@ import (
 type plan struct {
 	*options
 	files     *entries
-	services  []*service   // that leave
-	waves     [][]*service // callers first
+	world     *arrival.World // of files
+	services  []*service     // that leave
+	waves     [][]*service   // callers first
 	cloudMap  cloudMap
 	endpoints []endpoint // of all services of the clusters
 }
@@ -43,8 +45,9 @@ func newPlan(ctx context.Context, a *account, all []*service, files *entries, o 
 	if err := checkRevisions(all, o.revisions); err != nil {
 		return nil, err
 	}
+	p.world = newWorld(files, p.services)
 	for _, s := range p.services {
-		s.callers = filter(p.services, func(caller *service) bool { return files.mayCall(caller, s) })
+		s.callers = filter(p.services, func(caller *service) bool { return p.mayCall(caller, s) })
 	}
 	p.waves = inWaves(p.services)
 
@@ -116,7 +119,7 @@ func (p *plan) planService(s *service, names []configentry.Name) error {
 	s.checkFile(definition)
 
 	switch deployed := s.deploysResult(); {
-	case deployed && s.ecs.primary().RolloutState == rolloutFailed:
+	case deployed && s.ecs.Primary().RolloutState == rolloutFailed:
 		s.note("its deployment without the mesh has failed, and is repeated")
 	case deployed:
 		s.definition = nil
@@ -164,7 +167,8 @@ func (s *service) changedSettings() object {
 	default:
 		input["serviceConnectConfiguration"] = next
 	}
-	if network := s.source.NetworkConfiguration; network != nil && !reflect.DeepEqual(network, s.ecs.primary().NetworkConfiguration) {
+	network := s.source.NetworkConfiguration.Document
+	if network != nil && !reflect.DeepEqual(network, s.ecs.Primary().NetworkConfiguration.Document) {
 		input["networkConfiguration"] = network
 	}
 	return input
@@ -289,7 +293,7 @@ func (s *service) addServiceConnect(namespace string, names []configentry.Name, 
 // moveLoadBalancers undoes load_balancer_port.
 func (s *service) moveLoadBalancers(definition object) {
 	port := s.mesh.Service.Port
-	balancers := slices.Clone(s.ecs.LoadBalancers)
+	balancers := s.currentLoadBalancers()
 	for i, balancer := range balancers {
 		stays := slices.ContainsFunc(objects(definition, "containerDefinitions"), func(c object) bool {
 			return c["name"] == balancer["containerName"]
@@ -319,7 +323,7 @@ func (s *service) checkMappings() {
 	}
 	balancers := s.loadBalancers
 	if balancers == nil {
-		balancers = s.ecs.LoadBalancers
+		balancers = s.currentLoadBalancers()
 	}
 	for _, balancer := range balancers {
 		port := intAt(balancer, "containerPort")

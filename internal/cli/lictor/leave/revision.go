@@ -14,7 +14,7 @@ import (
 
 // revision is a deployment whose task definition and settings the new tasks can get.
 type revision struct {
-	ecsDeployment
+	awsapi.TaskSet
 	definition *definition
 	healthy    int // counts its tasks; it is read only while a service has several deployments
 }
@@ -26,8 +26,8 @@ func (r revision) name() string { return path.Base(r.TaskDefinition) }
 func (r revision) sameWithoutMesh(other revision) bool {
 	own, ownErr := r.definition.withoutMesh()
 	others, otherErr := other.definition.withoutMesh()
-	sameSettings := reflect.DeepEqual(r.serviceConnect(), other.serviceConnect()) &&
-		reflect.DeepEqual(r.NetworkConfiguration, other.NetworkConfiguration)
+	sameSettings := reflect.DeepEqual(serviceConnectOf(r.TaskSet), serviceConnectOf(other.TaskSet)) &&
+		reflect.DeepEqual(r.NetworkConfiguration.Document, other.NetworkConfiguration.Document)
 	return ownErr == nil && otherErr == nil && sameSettings && reflect.DeepEqual(own, others)
 }
 
@@ -42,7 +42,7 @@ func (a *account) chooseSources(ctx context.Context, services []*service, chosen
 			return fmt.Errorf("service %s: %w", s.name, err)
 		}
 		s.chooseSource(revisions, chosen)
-		if s.source.ID != s.ecs.primary().ID {
+		if s.source.ID != s.ecs.Primary().ID {
 			s.original = s.source.definition
 			s.mesh = cmp.Or(s.original.mesh, s.mesh)
 		}
@@ -61,7 +61,7 @@ func (a *account) readRevisions(ctx context.Context, s *service) (revisions []re
 			return nil, err
 		}
 		own := filter(healthy, func(t *awsapi.Task) bool { return t.StartedBy == deployment.ID })
-		revisions = append(revisions, revision{ecsDeployment: deployment, definition: d, healthy: len(own)})
+		revisions = append(revisions, revision{TaskSet: deployment, definition: d, healthy: len(own)})
 	}
 	return revisions, nil
 }

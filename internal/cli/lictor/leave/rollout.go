@@ -48,7 +48,7 @@ func (r *rollout) run(ctx context.Context) error {
 
 // checkUnchanged fails if the plan is outdated, since the operator may have taken long to confirm.
 func (r *rollout) checkUnchanged(ctx context.Context) error {
-	planned := map[*service]ecsService{}
+	planned := map[*service]awsapi.ECSService{}
 	for _, s := range r.services {
 		planned[s] = s.ecs
 	}
@@ -56,8 +56,8 @@ func (r *rollout) checkUnchanged(ctx context.Context) error {
 		return err
 	}
 	for _, s := range r.services {
-		replaced := s.ecs.TaskDefinition != planned[s].TaskDefinition || s.ecs.primary().ID != planned[s].primary().ID
-		sourceListed := slices.ContainsFunc(s.ecs.Deployments, func(d ecsDeployment) bool { return d.ID == s.source.ID })
+		replaced := s.ecs.TaskDefinition != planned[s].TaskDefinition || s.ecs.Primary().ID != planned[s].Primary().ID
+		sourceListed := slices.ContainsFunc(s.ecs.Deployments, func(d awsapi.TaskSet) bool { return d.ID == s.source.ID })
 		if replaced || s.source.ID != "" && !sourceListed {
 			return fmt.Errorf("the deployments of %s have changed since the plan", s.name)
 		}
@@ -141,7 +141,7 @@ func (r *rollout) deploy(ctx context.Context) error {
 
 func (r *rollout) deployService(ctx context.Context, s *service) error {
 	if s.definition == nil {
-		s.deployment = s.ecs.primary().ID
+		s.deployment = s.ecs.Primary().ID
 		return nil
 	}
 	arn, err := r.account.register(ctx, s.definition)
@@ -166,7 +166,7 @@ func (r *rollout) deployService(ctx context.Context, s *service) error {
 func (r *rollout) lacksNames(s *service) bool {
 	return s.definition == nil && slices.ContainsFunc(r.services, func(called *service) bool {
 		since, gainsNames := called.namedSince()
-		return gainsNames && slices.Contains(called.callers, s) && (since == 0 || since >= s.ecs.primary().CreatedAt)
+		return gainsNames && slices.Contains(called.callers, s) && (since == 0 || since >= s.ecs.Primary().CreatedAt)
 	})
 }
 
@@ -206,10 +206,10 @@ func (r *rollout) isReady(ctx context.Context, s *service) (bool, error) {
 // deploymentFailure returns an error if the deployment of this run has failed or was replaced. One that is not listed yet is neither,
 // since the API of ECS is eventually consistent.
 func (s *service) deploymentFailure() error {
-	i := slices.IndexFunc(s.ecs.Deployments, func(d ecsDeployment) bool { return d.ID == s.deployment })
+	i := slices.IndexFunc(s.ecs.Deployments, func(d awsapi.TaskSet) bool { return d.ID == s.deployment })
 	s.deploymentListed = s.deploymentListed || i >= 0
 	replaced := s.deploymentListed && i != 0
-	if replaced || i == 0 && s.ecs.primary().RolloutState == rolloutFailed {
+	if replaced || i == 0 && s.ecs.Primary().RolloutState == rolloutFailed {
 		return errors.New("its deployment has failed, or another has replaced it: see the service's events in ECS")
 	}
 	return nil

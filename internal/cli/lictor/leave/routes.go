@@ -2,112 +2,125 @@ package leave
 
 import (
 	"cmp"
-	"reflect"
+	"maps"
 	"slices"
 	"strings"
 
+	"github.com/lictor/lictor/internal/diagnosis/arrival"
+	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
 
-// target is a service of the mesh, as a file names it.
-type target struct{ name, namespace string }
+// id returns the service's name in the mesh.
+func (s *service) id() configentry.Service {
+	own := s.mesh.Service
+	scope := tenancy.Scope{Partition: cmp.Or(tenancy.Fold(own.Partition), tenancy.DefaultName), Namespace: tenancy.DefaultName}
+	return configentry.Service{Scope: scope}.Referenced(own.Name, own.Namespace, "")
+}
 
-// with returns the target of a route, whose empty fields keep their value.
-func (t target) with(name, namespace string) target {
-	return target{cmp.Or(name, t.name), cmp.Or(namespace, t.namespace)}
+// isAmong reports whether one of some services is s. Partitions do not count, since a task can get its own from its token.
+func (s *service) isAmong(services ...configentry.Service) bool {
+	return s.mesh != nil && slices.ContainsFunc(services, func(o configentry.Service) bool {
+		return o.Name == s.id().Name && o.Namespace == s.id().Namespace
+	})
+}
+
+// newWorld returns what the files say about the calls of some services. A file can get its scope from a flag or a token, so it counts in
+// all their partitions, and without a namespace in all their namespaces. In doubt a route applies, so all calls are HTTP through Envoy.
+func newWorld(files *entries, services []*service) *arrival.World {
+	scopes := map[tenancy.Scope]bool{}
+	for _, s := range services {
+		scopes[s.id().Scope] = true
+	}
+	placed := map[arrival.EntryKey]*configentry.Entry{}
+	for scope := range scopes {
+		defaults := arrival.TableEntry(scope.Partition, &configentry.ProxyDefaults{Config: object{"protocol": "http"}})
+		placed[arrival.KeyOf(defaults.Kind, defaults.Destination())] = defaults
+		for _, file := range files.rules {
+			e := *file
+			e.Scope = inScope(scope, e.Namespace)
+			key := arrival.KeyOf(e.Kind, e.Destination())
+			if e.ServiceIntentions != nil {
+				e.ServiceIntentions = withGrants(placed[key], e.ServiceIntentions, scopes)
+			}
+			placed[key] = &e
+		}
+	}
+	envoy := func(configentry.Service) []string { return []string{callstats.EnvoyProxy} }
+	return arrival.New(arrival.Facts{Entries: slices.Collect(maps.Values(placed)), ProxyKinds: envoy})
+}
+
+func inScope(scope tenancy.Scope, namespace string) tenancy.Scope {
+	return tenancy.Scope{Partition: scope.Partition, Namespace: cmp.Or(tenancy.Fold(namespace), scope.Namespace)}
+}
+
+// withGrants adds the grants and the mode of a file to those of another file for the same service, which may be nil. In doubt a call
+// passes, so denials are left out.
+func withGrants(other *configentry.Entry, file *configentry.ServiceIntentions, scopes map[tenancy.Scope]bool) (
+	merged *configentry.ServiceIntentions,
+) {
+	merged = &configentry.ServiceIntentions{}
+	if other != nil {
+		merged = other.ServiceIntentions
+	}
+	if merged.Mode != configentry.Audit {
+		merged.Mode = configentry.Mode(strings.ToLower(string(file.Mode)))
+	}
+	for _, source := range file.Sources {
+		if strings.EqualFold(string(source.Action), string(configentry.Deny)) {
+			continue
+		}
+		for scope := range scopes {
+			at := inScope(scope, source.Namespace)
+			grant := configentry.Source{Name: source.Name, Namespace: at.Namespace, Partition: at.Partition, Action: configentry.Allow}
+			merged.Sources = append(merged.Sources, grant)
+		}
+	}
+	return merged
+}
+
+// mayCall reports whether the old tasks of caller can have calls to those of called. They can unless it has intentions of its own that
+// deny them. Names do not rule a call out, since a route can lead from a name to any service.
+func (p *plan) mayCall(caller, called *service) bool {
+	settings := caller.mesh
+	hasProxyForCalls := len(settings.Names.Ports) > 0 || len(settings.Proxy.Upstreams) > 0 || settings.Transparent()
+	isUpstream := slices.ContainsFunc(settings.Proxy.Upstreams, func(u ecsconfig.Upstream) bool { return called.isAmong(caller.upstream(u)) })
+	isDenied := p.world.Entry(configentry.KindServiceIntentions, called.id()) != nil && p.world.Rules(called.id()).Denies(caller.id())
+	serves := called.mesh.Service.Port != 0
+	return caller != called && hasProxyForCalls && serves && (isUpstream || !isDenied)
+}
+
+// upstream returns the service of one of its upstreams.
+func (s *service) upstream(u ecsconfig.Upstream) configentry.Service {
+	return s.id().Referenced(u.DestinationName, u.DestinationNamespace, "")
 }
 
 // destination is where the mesh sends the calls to a name or an upstream.
 type destination struct {
-	target
-	port     string     // is the name of the service's port, "" for the default one
-	routes   [][]target // has for each route the services that share its calls
-	rewrites bool       // a route changes the path
+	*arrival.Route
+	port string // is the name of the service's port, "" for the default one
 }
 
-func (all *entries) destinationOf(t target, port string) destination {
-	d := destination{target: t, port: port}
-	if port != "" { // routes apply only to the default port
-		d.routes = [][]target{{t}}
-		return d
+func (c caller) destinationOf(to configentry.Service, port string) destination {
+	to.Partition = c.id().Partition
+	route := c.plan.world.Route(arrival.AnyTask(c.id()), to, port)
+	if route.Invalid != nil {
+		c.note("not checked: the routes of %s, since their files do not fit together: %v", to, route.Invalid)
 	}
-	for _, e := range all.routingOf(t) {
-		for _, route := range cmp.Or(e.ServiceRouter, &configentry.ServiceRouter{}).Routes {
-			to := cmp.Or(route.Destination, &configentry.RouteDestination{})
-			d.routes = append(d.routes, all.follow(t.with(to.Service, to.Namespace), map[target]bool{}))
-			d.rewrites = d.rewrites || to.PrefixRewrite != ""
-			if matchesAll(route.Match) {
-				return d
-			}
-		}
-	}
-	d.routes = append(d.routes, all.follow(t, map[target]bool{}))
-	return d
-}
-
-func matchesAll(match *configentry.RouteMatch) bool {
-	if match == nil || match.HTTP == nil {
-		return true
-	}
-	conditions := *match.HTTP
-	conditions.PathPrefix = strings.TrimPrefix(conditions.PathPrefix, "/")
-	return reflect.ValueOf(conditions).IsZero()
-}
-
-func (all *entries) routingOf(t target) []*configentry.Entry {
-	return filter(all.routing, func(e *configentry.Entry) bool {
-		inNamespace := e.Namespace == "" || strings.EqualFold(e.Namespace, cmp.Or(t.namespace, "default"))
-		return inNamespace && strings.EqualFold(e.Name, t.name)
-	})
-}
-
-// follow returns the services behind the splitter and the redirect of a target.
-func (all *entries) follow(t target, visited map[target]bool) (targets []target) {
-	if visited[t] {
-		return nil
-	}
-	visited[t] = true
-
-	next := []target{t}
-	redirected := t
-	for _, e := range all.routingOf(t) {
-		if e.ServiceResolver != nil && e.ServiceResolver.Redirect != nil {
-			redirected = t.with(e.ServiceResolver.Redirect.Service, e.ServiceResolver.Redirect.Namespace)
-		}
-		if e.ServiceSplitter != nil {
-			next = nil
-			for _, split := range filter(e.ServiceSplitter.Splits, func(s configentry.ServiceSplit) bool { return s.Weight > 0 }) {
-				next = append(next, t.with(split.Service, split.Namespace))
-			}
-		}
-	}
-	for _, to := range next {
-		switch {
-		case to != t:
-			targets = append(targets, all.follow(to, visited)...)
-		case redirected != t:
-			targets = append(targets, all.follow(redirected, visited)...)
-		default:
-			targets = append(targets, t)
-		}
-	}
-	return targets
-}
-
-func (s *service) isAmong(targets []target) bool {
-	return s.mesh != nil && slices.ContainsFunc(targets, func(t target) bool { return s.isNamed(t.name, t.namespace) })
+	return destination{Route: route, port: port}
 }
 
 // servedBy reports whether a service gets calls of every route.
 func (d destination) servedBy(s *service) bool {
-	return !slices.ContainsFunc(d.routes, func(targets []target) bool { return !s.isAmong(targets) })
+	return !slices.ContainsFunc(d.Branches, func(services []configentry.Service) bool { return !s.isAmong(services...) })
 }
 
 func (d destination) String() string {
 	var names []string
-	for _, t := range slices.Concat(d.routes...) {
-		names = append(names, t.name)
+	for _, s := range d.Services {
+		names = append(names, s.Name)
 	}
-	slices.Sort(names)
-	return strings.Join(slices.Compact(names), " and ")
+	return cmp.Or(strings.Join(names, " and "), "a service outside the cluster")
 }

@@ -36,7 +36,7 @@ type service struct {
 	drainTime     time.Duration // of its load balancers
 
 	// Each refresh sets these.
-	ecs                ecsService
+	ecs                awsapi.ECSService
 	current            *definition    // that it deploys; nil with the deployment controller EXTERNAL
 	oldTasks, newTasks []*awsapi.Task // with and without the mesh
 
@@ -86,13 +86,6 @@ func (s *service) problem(format string, args ...any) {
 	}
 }
 
-func (s ecsService) primary() ecsDeployment {
-	if len(s.Deployments) == 0 {
-		return ecsDeployment{}
-	}
-	return s.Deployments[0]
-}
-
 // directory returns where the service's files are, below root.
 func (s *service) directory(root string) string {
 	return filepath.Join(root, filepath.Base(s.cluster), s.name)
@@ -113,14 +106,14 @@ func (s *service) nextServiceConnect() object {
 	if s.serviceConnect != nil {
 		return s.serviceConnect
 	}
-	return s.source.serviceConnect()
+	return serviceConnectOf(s.source.TaskSet)
 }
 
 func (s *service) hasServiceConnect() bool { return s.nextServiceConnect() != nil }
 
 // changesServiceConnect reports whether the new tasks get another configuration than that of the primary deployment.
 func (s *service) changesServiceConnect() bool {
-	return !reflect.DeepEqual(s.nextServiceConnect(), s.ecs.primary().serviceConnect())
+	return !reflect.DeepEqual(s.nextServiceConnect(), serviceConnectOf(s.ecs.Primary()))
 }
 
 // connectPorts returns the ports that the new tasks serve in Service Connect.
@@ -128,9 +121,9 @@ func (s *service) connectPorts() []object { return objects(s.nextServiceConnect(
 
 // namedSince returns whether the old tasks lack the names that the new ones have in Service Connect, and when the first deployment
 // with these names began. That time is 0 if there is none yet.
-func (s *service) namedSince() (since float64, gainsNames bool) {
+func (s *service) namedSince() (since awsapi.Seconds, gainsNames bool) {
 	for _, d := range slices.Backward(s.ecs.Deployments) {
-		if len(objects(d.serviceConnect(), "services")) >= len(s.connectPorts()) {
+		if len(objects(serviceConnectOf(d), "services")) >= len(s.connectPorts()) {
 			return d.CreatedAt, gainsNames
 		}
 		gainsNames = true
@@ -191,11 +184,19 @@ func (s *service) receivesThroughServiceConnect(port int) bool {
 // targetGroups returns those that all new tasks join. A deployment that shifts traffic alternates between two, which are left out.
 func (s *service) targetGroups() (arns []string) {
 	for _, balancer := range s.ecs.LoadBalancers {
-		if arn, ok := balancer["targetGroupArn"].(string); ok && s.deployedByECS() && balancer["advancedConfiguration"] == nil {
-			arns = append(arns, arn)
+		if balancer.TargetGroupARN != "" && s.deployedByECS() && balancer.Document["advancedConfiguration"] == nil {
+			arns = append(arns, balancer.TargetGroupARN)
 		}
 	}
 	return arns
+}
+
+// currentLoadBalancers returns those of the primary deployment, as UpdateService takes them.
+func (s *service) currentLoadBalancers() (all []object) {
+	for _, balancer := range s.ecs.LoadBalancers {
+		all = append(all, balancer.Document)
+	}
+	return all
 }
 
 // servingOldTasks returns the old tasks that can have calls, but no more than ECS protects. Without servers the others never start.

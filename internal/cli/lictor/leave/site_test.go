@@ -55,7 +55,8 @@ func (s *site) read(name string) *service {
 func (s *site) expectDeployed(name string, want ...string) {
 	s.t.Helper()
 	read := s.read(name)
-	deployed, err := json.Marshal([]any{read.ecs.primary(), json.RawMessage(read.current.text)})
+	primary := read.ecs.Primary()
+	deployed, err := json.Marshal([]any{primary, primary.ServiceConnectConfiguration.Document, json.RawMessage(read.current.text)})
 	s.must(err)
 	for _, text := range want {
 		if !strings.Contains(string(deployed), text) {

@@ -46,7 +46,7 @@ func (c *Collector) imported(ctx context.Context) (m facts.Move, err error) {
 	return m, err
 }
 
-// moveEntries returns the service-defaults, service-intentions and proxy-defaults of the partition.
+// moveEntries returns the proxy-defaults, the service-intentions and the entries of facts.RouteKinds in the partition.
 func (c *Collector) moveEntries(ctx context.Context) (map[configentry.Kind][]*configentry.Entry, error) {
 	namespaces, err := completeList[[]api.Namespace](ctx, c, "/v1/namespaces", tenancy.DefaultName)
 	if err != nil {
@@ -58,7 +58,10 @@ func (c *Collector) moveEntries(ctx context.Context) (map[configentry.Kind][]*co
 	}
 	lists := []entryList{{configentry.KindProxyDefaults, tenancy.DefaultName}, {configentry.KindServiceIntentions, tenancy.Wildcard}}
 	for _, n := range namespaces {
-		lists = append(lists, entryList{configentry.KindServiceDefaults, n.Name}, entryList{configentry.KindServiceIntentions, n.Name})
+		lists = append(lists, entryList{configentry.KindServiceIntentions, n.Name})
+		for _, kind := range facts.RouteKinds {
+			lists = append(lists, entryList{kind, n.Name})
+		}
 	}
 	entries := map[configentry.Kind][]*configentry.Entry{}
 	for _, l := range lists {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/api/v1/proxyapi"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/facts"
 	"github.com/lictor/lictor/internal/diagnosis/requesttable"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -33,6 +34,9 @@ func (c *Collector) ReadOneService(ctx context.Context, name configentry.Service
 		requests.Go(func() { c.readConcerns(ctx, s.ID.Partition) })
 		requests.Go(func() {
 			s.Instances = facts.Of(list[[]*api.CatalogService](ctx, c, "/v1/catalog/service/"+escaped, query))
+		})
+		requests.Go(func() {
+			s.Unreachable = facts.Of(get[[]proxyapi.Unreachable](ctx, c.Servers, "/v1/connect/unreachable", queryOf(s.ID.Partition, "")))
 		})
 	} else {
 		query.Set("stale", "") // A server has the reports of proxies without a leader too.

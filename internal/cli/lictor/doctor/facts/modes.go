@@ -21,6 +21,9 @@ type Move struct {
 	Observed observed.List
 }
 
+// RouteKinds are the kinds of entries that decide where the calls to a service go.
+var RouteKinds = append([]configentry.Kind{configentry.KindServiceDefaults}, configentry.ChainKinds...)
+
 // ImportedService is a service of lictor import ecs.
 type ImportedService struct {
 	ID        configentry.Service

@@ -5,6 +5,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/lictor/lictor/internal/api/v1/proxyapi"
 	"github.com/lictor/lictor/internal/diagnosis/requesttable"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -16,6 +17,8 @@ type OneService struct {
 	Map       Read[ServiceMap]    // of the partitions that were searched for the name
 	Instances Read[[]*api.CatalogService]
 	Requests  Read[requesttable.Tables]
+	// Unreachable has the calls of its partition that do not arrive through the mesh, as far as the token may read them.
+	Unreachable Read[[]proxyapi.Unreachable]
 }
 
 // ServiceMap is a part of GET /v1/connect/map.

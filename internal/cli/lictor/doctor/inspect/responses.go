@@ -8,23 +8,28 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/jsontype"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
-	"github.com/lictor/lictor/internal/mesh/tasknames"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
 // NameTask returns the settings for names of a registered sidecar. It has no name ports if the registration is invalid.
-func NameTask(p *api.AgentService) proxycfg.NameTask { return CallerTask(p).NameTask }
-
-// CallerTask is NameTask with the upstreams.
-func CallerTask(p *api.AgentService) tasknames.Task {
-	var proxy catalog.Proxy
+func NameTask(p *api.AgentService) proxycfg.NameTask {
 	scope, err := tenancy.Parse(p.Partition, p.Namespace)
-	if err != nil || jsontype.Convert(p.Proxy, &proxy) != nil {
-		return tasknames.Task{}
+	if err != nil || p.Proxy == nil {
+		return proxycfg.NameTask{}
 	}
-	return tasknames.NewTask(scope, &proxy)
+	return proxycfg.NewNameTask(scope, &Sidecar(configentry.Service{Name: p.Proxy.DestinationServiceName, Scope: scope}, p).Proxy)
+}
+
+// Sidecar returns the sidecar of a service as the servers have it. It has no settings if the registration is invalid.
+func Sidecar(of configentry.Service, p *api.AgentService) *catalog.Instance {
+	i := &catalog.Instance{Service: catalog.Service{Kind: catalog.KindConnectProxy, Scope: of.Scope, Meta: p.Meta}}
+	if jsontype.Convert(p.Proxy, &i.Proxy) != nil {
+		i.Proxy = catalog.Proxy{}
+	}
+	i.Proxy.DestinationServiceName = of.Name
+	return i
 }
 
 // DecodeEntry decodes a config entry of a response, and restores the scopes that the servers omit.

@@ -32,7 +32,7 @@ func (m *moveState) cleanUp(s *movingService) moveProgress {
 
 // needsServiceConnect returns the calls that would fail without Service Connect in the tasks of s, or "".
 func (m *moveState) needsServiceConnect(s *movingService) string {
-	if hosts := m.hostsOutsideMesh(s); len(hosts) > 0 {
+	if hosts := s.hostsOutsideMesh(); len(hosts) > 0 {
 		return "it calls " + inspect.FirstItems(hosts) + " through it"
 	}
 	callers := m.outsideCallers(s)
@@ -50,13 +50,12 @@ func (m *moveState) needsServiceConnect(s *movingService) string {
 }
 
 // hostsOutsideMesh returns the names of /etc/hosts that s has called, and that its tasks do not send through the mesh.
-func (m *moveState) hostsOutsideMesh(s *movingService) (hosts []string) {
-	table := m.table.NamesFor(s.id.Namespace)
+func (s *movingService) hostsOutsideMesh() (hosts []string) {
 	for _, c := range s.sockets.Calls {
 		inMesh := false
-		for _, n := range table {
+		for _, n := range s.mesh.Names.Table {
 			if to := n.Destination(s.id.Partition); n.Name == c.Host && (n.Port == c.Port || c.Port == 0) {
-				inMesh = !m.lacksName(s, to) || s.hasUpstream(to)
+				inMesh = !s.mesh.LacksName(to) || s.mesh.HasUpstream(to)
 			}
 		}
 		if c.Host != "" && !inMesh {
@@ -68,7 +67,7 @@ func (m *moveState) hostsOutsideMesh(s *movingService) (hosts []string) {
 
 // loopbackOnlyPort returns a port of the application at which the task listens on no address but a loopback one, or 0.
 func (s *movingService) loopbackOnlyPort() int {
-	for _, port := range s.appPorts() {
+	for _, port := range s.mesh.AppPorts() {
 		public := slices.ContainsFunc(s.sockets.Listeners, func(at netip.AddrPort) bool {
 			return int(at.Port()) == port && !at.Addr().IsLoopback()
 		})
@@ -87,7 +86,7 @@ func (m *moveState) cleanUpRisks(s *movingService) (risks []string) {
 				"there, such as gunicorn, then takes them for HTTP, unless its forwarded_allow_ips has the VPC",
 			"risk: Service Connect no longer measures those calls, and the mesh does only with load_balancer_port")
 	}
-	if len(s.namePorts()) == 0 {
+	if len(s.mesh.NamePorts()) == 0 {
 		risks = append(risks, "risk: it has no name_ports, so a call to another service that was never observed would fail")
 	} else {
 		risks = append(risks, "risk: a call that was never observed fails, unless its name is in the table, and its port in name_ports")

@@ -55,7 +55,7 @@ func appendNew(list []string, elements ...string) []string {
 // hasApplicationPort reports whether anything but security groups keeps calls past the mesh from s.
 func (s *movingService) hasApplicationPort() bool {
 	if len(s.exposures) == 0 { // they could not be read
-		return len(s.appPorts()) > 0
+		return len(s.mesh.AppPorts()) > 0
 	}
 	return slices.ContainsFunc(s.exposures, func(e inspect.Exposure) bool { return len(e.Ports) > 0 })
 }

@@ -12,22 +12,22 @@ import (
 // outlastsRestart reports whether a restart cannot end a caller's connections to s on the old path: all its tasks have started with
 // the names, and no fallback can have opened the connections. Enforcing closes those of a fallback.
 func (m *moveState) outlastsRestart(path observed.OldPath, s *movingService) bool {
-	i := slices.IndexFunc(m.services, func(caller *movingService) bool { return caller.id == path.Source })
-	if i < 0 || path.Connections == 0 {
+	caller := m.service(path.Source)
+	if caller == nil || path.Connections == 0 {
 		return false
 	}
-	caller, since := m.services[i], m.tableIndex
+	since := m.tableIndex
 	if m.audits(s) {
 		since = max(since, s.healthySince)
 	}
 	older := slices.ContainsFunc(caller.proxies, func(p *api.AgentService) bool { return p.CreateIndex <= since })
-	return len(caller.proxies) > 0 && !older && !m.lacksName(caller, s.id)
+	return len(caller.proxies) > 0 && !older && !caller.mesh.LacksName(s.id)
 }
 
 // ignoringNames returns the callers that have the names of s, and still call its tasks past the mesh. They query DNS themselves, or
 // know addresses. The count of open connections misses short ones, so recent calls count too.
 func (m *moveState) ignoringNames(s *movingService) (callers []string) {
-	ports := s.asCaller().CalledPorts()
+	ports := s.mesh.CalledPorts()
 	for _, caller := range m.services {
 		open := slices.ContainsFunc(m.observed.OldPaths, func(p observed.OldPath) bool {
 			return p.Source == caller.id && p.Destination == s.id && m.outlastsRestart(p, s)
@@ -35,7 +35,7 @@ func (m *moveState) ignoringNames(s *movingService) (callers []string) {
 		recent := slices.ContainsFunc(caller.sockets.Recent, func(c observed.DirectCall) bool {
 			return c.Service == s.id && slices.Contains(ports, c.Port)
 		})
-		if open || recent && len(s.names) > 0 && (!m.lacksName(caller, s.id) || caller.hasUpstream(s.id)) {
+		if open || recent && len(s.names) > 0 && (!caller.mesh.LacksName(s.id) || caller.mesh.HasUpstream(s.id)) {
 			callers = append(callers, caller.id.String())
 		}
 	}

@@ -5,7 +5,6 @@ import (
 
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
 	"github.com/lictor/lictor/internal/lib/plural"
-	"github.com/lictor/lictor/internal/mesh/intention"
 )
 
 const (
@@ -37,15 +36,14 @@ func (m *moveState) missingCalls(s *movingService) (obstacle, next string) {
 // unobservedCallers returns the services that may call s on the old path, and whose sidecars have not all reported.
 // checkObserved covers those that lack the sidecar or a task.
 func (m *moveState) unobservedCallers(s *movingService) (callers []string) {
-	all := intention.All(m.intentions...)
 	for _, caller := range m.services {
 		deployed := len(caller.tasks) > 0 && caller.tasksWithoutMesh() == 0
 		if caller == s || caller.reported || !deployed {
 			continue
 		}
 		expected := m.table.HasFallback() || m.audits(caller) || m.audits(s)
-		mayLackName := len(caller.proxies) == 0 || m.lacksName(caller, s.id) && !caller.hasUpstream(s.id)
-		if expected && mayLackName && !deniesByName(all, caller.id, s.id) {
+		mayLackName := len(caller.proxies) == 0 || caller.mesh.LacksName(s.id) && !caller.mesh.HasUpstream(s.id)
+		if expected && mayLackName && !m.mesh.Rules(s.id).DeniesByName(caller.id) {
 			callers = append(callers, caller.id.String())
 		}
 	}

@@ -129,6 +129,7 @@ func TestMove_ShowsUnobservedCallers(t *testing.T) {
 		m.addClient("job")
 		m.loseReport(lost)
 		m.addSockets()
+		m.addMesh()
 		var out strings.Builder
 		Config{Env: &command.Env{Out: &out}}.showCallers([]moveProgress{m.progress(m.services[1]), m.progress(m.services[2])})
 		if !strings.Contains(out.String(), want) {

@@ -12,6 +12,7 @@ import (
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/facts"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
+	"github.com/lictor/lictor/internal/diagnosis/arrival"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -23,9 +24,11 @@ import (
 type moveState struct {
 	services   []*movingService
 	intentions []*configentry.Entry
+	routes     []*configentry.Entry // and the service-defaults, which have their protocols
 	table      configentry.ProxyDefaults
 	tableIndex uint64 // of the last change of table
 	observed   observed.List
+	mesh       *arrival.World // of all the above
 	network    network
 	now        time.Time
 	since      time.Time // what was last seen earlier does not count
@@ -44,6 +47,7 @@ type movingService struct {
 	healthySince uint64         // the index since which one of proxies has been healthy
 	servicePorts map[string]int // of its instances, by ID
 
+	mesh     *arrival.Source // the service as a caller
 	sockets  observed.Sockets
 	reported bool // all its tasks report their sockets
 	uses     map[configentry.Service]observed.DirectUse
@@ -93,6 +97,9 @@ func newState(f *facts.Facts) *moveState {
 	for _, e := range read.Entries[configentry.KindProxyDefaults] {
 		state.table, state.tableIndex = *e.ProxyDefaults, e.ModifyIndex
 	}
+	for _, kind := range facts.RouteKinds {
+		state.routes = append(state.routes, read.Entries[kind]...)
+	}
 	for _, imported := range read.Services {
 		state.services = append(state.services, newService(imported, state.table.Names))
 	}
@@ -100,6 +107,7 @@ func newState(f *facts.Facts) *moveState {
 		state.since = state.now.Add(-f.Options.Since)
 	}
 	state.addSockets()
+	state.addMesh()
 	state.network.err = state.addNetwork(f)
 	return state
 }

@@ -126,8 +126,8 @@ func (m *moveState) callerNotes(s *movingService) (notes []string) {
 // destinationNotes returns what s calls past the mesh.
 func (m *moveState) destinationNotes(s *movingService) (notes []string) {
 	called := s.calledAddresses()
-	if len(s.namePorts()) > 0 {
-		called = m.hostsOutsideMesh(s)
+	if len(s.mesh.NamePorts()) > 0 {
+		called = s.hostsOutsideMesh()
 	}
 	if len(called) > 0 {
 		notes = append(notes, "it calls "+inspect.FirstItems(called)+" on the old path")

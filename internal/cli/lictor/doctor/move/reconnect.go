@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
+	"github.com/lictor/lictor/internal/diagnosis/arrival"
 	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/mesh/tasknames"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -29,11 +30,11 @@ func (m *moveState) checkReconnected(s *movingService) (obstacle string, next []
 		if m.needsSettings(caller, s.id) {
 			callers = append(callers, caller.id.String())
 			settings := m.settings(caller)
-			add(m.redeploy(caller, settings.NamePorts, m.caller(caller).Steps(caller.origin.Service, settings)...))
+			add(m.redeploy(caller, settings, caller.mesh.Steps(caller.origin.Service, settings)...))
 		}
 	}
 	for _, path := range m.observed.OldPaths {
-		staysOnOldPath := path.Source == s.id && (m.lacksName(s, s.id) || s.callsPeers()) // see remainingCalls
+		staysOnOldPath := path.Source == s.id && (s.mesh.LacksName(s.id) || s.mesh.CallsPeers()) // see remainingCalls
 		if path.Destination != s.id || slices.Contains(callers, path.Source.String()) || staysOnOldPath || m.outlastsRestart(path, s) {
 			continue
 		}
@@ -42,11 +43,10 @@ func (m *moveState) checkReconnected(s *movingService) (obstacle string, next []
 			continue
 		}
 		facts = append(facts, fmt.Sprintf("%s has %s on the old path", path.Source, plural.Count(path.Connections, "connection")))
-		i := slices.IndexFunc(m.services, func(caller *movingService) bool { return caller.id == path.Source })
-		if i < 0 || m.lacksName(m.services[i], s.id) {
+		if caller := m.service(path.Source); caller == nil || caller.mesh.LacksName(s.id) {
 			next = append(next, s.explainCommand(path.Source.String()))
 		} else {
-			add(m.restart(m.services[i]))
+			add(m.restart(caller))
 		}
 	}
 	if missing, remedy := m.missingCalls(s); missing != "" {
@@ -66,17 +66,17 @@ func (m *moveState) checkReconnected(s *movingService) (obstacle string, next []
 // the deployment that adds an upstream, so with one only recent calls count.
 func (m *moveState) needsSettings(caller *movingService, to configentry.Service) bool {
 	use := caller.uses[to]
-	if to == caller.id || !use.Listed || !m.lacksName(caller, to) {
+	if to == caller.id || !use.Listed || !caller.mesh.LacksName(to) {
 		return false
 	}
 	atName := func(c observed.DirectCall) bool { return c.Service == to && !slices.Contains(use.Unlisted, c.Port) }
-	return !caller.hasUpstream(to) || slices.ContainsFunc(caller.sockets.Recent, atName) && !m.caller(caller).RisksPeers(to)
+	return !caller.mesh.HasUpstream(to) || slices.ContainsFunc(caller.sockets.Recent, atName) && !caller.mesh.RisksPeers(to)
 }
 
 // settings returns the settings for all observed calls of s, or nil if it has them.
 func (m *moveState) settings(s *movingService) *callerSettings {
 	called := slices.SortedFunc(maps.Keys(s.uses), configentry.Service.Compare)
-	return m.caller(s).Settings(slices.DeleteFunc(called, func(to configentry.Service) bool { return !m.needsSettings(s, to) }))
+	return s.mesh.Settings(slices.DeleteFunc(called, func(to configentry.Service) bool { return !m.needsSettings(s, to) }))
 }
 
 func (m *moveState) restart(s *movingService) hindrance {
@@ -84,31 +84,33 @@ func (m *moveState) restart(s *movingService) hindrance {
 }
 
 // redeploy returns the steps of a deployment with the intentions that have to precede it, or an obstacle if it could cut an observed
-// call. The new tasks move their calls to all services into the mesh, whichever of them the deployment is for. namePorts are nil if
+// call. The new tasks move their calls to all services into the mesh, whichever of them the deployment is for. settings are nil if
 // they stay.
-func (m *moveState) redeploy(s *movingService, namePorts []int, steps ...string) hindrance {
+func (m *moveState) redeploy(s *movingService, settings *callerSettings, steps ...string) hindrance {
 	if s.isDeploying() {
 		return hindrance{obstacle: s.id.String() + " has an unfinished deployment"}
 	}
+	advice := tasknames.Advice{Settings: settings}
+	moves := m.mesh.Moves(s.id, advice)
+	for _, to := range slices.SortedFunc(maps.Keys(s.uses), configentry.Service.Compare) {
+		isOpen := func(p observed.OldPath) bool { return p.Source == s.id && p.Destination == to && p.Connections > 0 }
+		if m.needsSettings(s, to) || to != s.id && slices.ContainsFunc(m.observed.OldPaths, isOpen) {
+			moves = append(moves, m.mesh.Enter(arrival.Pair{Source: s.id, Destination: to}))
+		}
+	}
+
 	var first []string
-	denying := m.mayDeny(s)
-	caller := m.caller(s)
-	for _, to := range m.services {
-		use, called := s.uses[to.id]
-		if !called || to == s {
-			continue
-		}
-		if risk := caller.RiskAtOtherPorts(to.id, use.Unlisted, namePorts); risk != "" {
-			return hindrance{obstacle: risk}
-		}
-		moves := m.needsSettings(s, to.id) || slices.ContainsFunc(m.observed.OldPaths, func(p observed.OldPath) bool {
-			return p.Source == s.id && p.Destination == to.id && p.Connections > 0
-		})
+	for _, move := range moves {
 		switch {
-		case moves && len(to.proxies) == 0:
-			return hindrance{obstacle: fmt.Sprintf("%s also calls %s, which has no healthy instance in the mesh", s.id, to.id)}
-		case moves && slices.Contains(denying, to):
-			first = append(first, allowFirst(s, to))
+		case move.Cause == arrival.UnlistedPort:
+			return hindrance{obstacle: move.DescribeRisk(advice)}
+		case move.Route.Unserved != "": // A fallback does not count, since it needs the servers.
+			return hindrance{obstacle: fmt.Sprintf("%s also calls %s, which has no healthy instance in the mesh", s.id, move.Route.Unserved)}
+		}
+		for _, to := range move.Route.Always {
+			if m.mayDeny(s, to) {
+				first = appendNew(first, allowFirst(s, to))
+			}
 		}
 	}
 	return hindrance{next: append(first, steps...)}
@@ -116,11 +118,11 @@ func (m *moveState) redeploy(s *movingService, namePorts []int, steps ...string)
 
 // isDeploying reports whether the tasks of s differ, so that its next settings are unknown. A draining task has only its proxy here.
 func (s *movingService) isDeploying() bool {
-	proxies := s.asCaller().Tasks
+	proxies := s.mesh.Tasks
 	return slices.ContainsFunc(s.tasks, func(t *inspect.Task) bool { return t.TaskDefinitionARN != s.tasks[0].TaskDefinitionARN }) ||
 		slices.ContainsFunc(proxies, func(t tasknames.Task) bool { return !slices.Equal(t.NamePorts, proxies[0].NamePorts) })
 }
 
-func allowFirst(caller, to *movingService) string {
-	return fmt.Sprintf(`first add %s to mesh/service-intentions/%s.hcl, with Action = "allow", and run %s`, caller.id, to.id.Name, applyMesh)
+func allowFirst(caller *movingService, to configentry.Service) string {
+	return fmt.Sprintf(`first add %s to mesh/service-intentions/%s.hcl, with Action = "allow", and run %s`, caller.id, to.Name, applyMesh)
 }

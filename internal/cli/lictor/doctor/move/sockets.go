@@ -3,6 +3,7 @@ package move
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
+	"github.com/lictor/lictor/internal/diagnosis/arrival"
 	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/mesh/tasknames"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -21,72 +23,69 @@ import (
 // callerSettings are what a service has to be deployed with, so that its observed calls go through the mesh.
 type callerSettings = tasknames.Settings
 
-// addSockets gives the services their reports. The table and the proxies have been read.
+// addSockets gives the services their reports.
 func (m *moveState) addSockets() {
-	byID := map[configentry.Service]*movingService{}
-	for _, s := range m.services {
-		byID[s.id] = s
-	}
-	appPorts := func(id configentry.Service) []int {
-		if s := byID[id]; s != nil {
-			return s.asCaller().CalledPorts()
-		}
-		return nil
-	}
 	for _, sockets := range m.observed.Sockets {
-		if s := byID[sockets.Service]; s != nil {
+		if s := m.service(sockets.Service); s != nil {
 			sockets.Calls = sockets.CallsSince(m.since)
 			sockets.Full = sockets.Full && !sockets.LastDropped.Before(m.since)
 			s.sockets, s.reported = sockets, sockets.Unreported == 0
-			s.uses = sockets.Uses(m.table.NamesFor(s.id.Namespace), appPorts)
-			s.addUnnamedUses(byID)
 		}
 	}
 }
 
+// service returns an imported service, or nil.
+func (m *moveState) service(id configentry.Service) *movingService {
+	if i := slices.IndexFunc(m.services, func(s *movingService) bool { return s.id == id }); i >= 0 {
+		return m.services[i]
+	}
+	return nil
+}
+
+// addMesh sets what decides about the calls between the services. The default policy is not known, and counts as deny.
+func (m *moveState) addMesh() {
+	f := arrival.Facts{Entries: slices.Concat(m.intentions, m.routes), Calls: m.observed.Calls}
+	f.ServedOtherwise = func(id configentry.Service) bool { return m.service(id) == nil } // its instances were not read
+	partitions := map[string]bool{}
+	for _, s := range m.services {
+		partitions[s.id.Partition] = true
+		s.sockets.Service = s.id
+		f.Sockets = append(f.Sockets, s.sockets)
+		for _, p := range s.proxies {
+			port := s.servicePorts[p.Proxy.DestinationServiceID]
+			f.Proxies = append(f.Proxies, arrival.Proxy{Instance: inspect.Sidecar(s.id, p), ServicePort: port})
+		}
+	}
+	for partition := range partitions {
+		f.Entries = append(f.Entries, arrival.TableEntry(partition, &m.table))
+	}
+
+	m.mesh = arrival.New(f)
+	for _, s := range m.services {
+		s.mesh = m.mesh.Source(s.id)
+	}
+	for _, s := range m.services {
+		s.uses = maps.Clone(m.mesh.Uses(s.id))
+		m.addUnnamedUses(s)
+	}
+}
+
 // addUnnamedUses adds the calls of s to services without a name in the table. Only an upstream can move them into the mesh.
-func (s *movingService) addUnnamedUses(services map[configentry.Service]*movingService) {
+func (m *moveState) addUnnamedUses(s *movingService) {
 	for _, c := range s.sockets.Calls {
-		to := services[c.Service]
-		if to == nil || len(to.names) > 0 || s.hasUpstream(to.id) && !slices.Contains(s.sockets.Recent, c) {
+		to := m.service(c.Service)
+		if to == nil || len(to.names) > 0 || s.mesh.HasUpstream(to.id) && !slices.Contains(s.sockets.Recent, c) {
 			continue
 		}
 		use := s.uses[to.id]
-		if port := cmp.Or(c.Port, to.asCaller().ServicePort()); !slices.Contains(use.Unlisted, port) {
+		if port := cmp.Or(c.Port, to.mesh.ServicePort()); !slices.Contains(use.Unlisted, port) {
 			use.Unlisted = append(use.Unlisted, port)
 		}
 		s.uses[to.id] = use
 	}
 }
 
-// asCaller returns s without a name table.
-func (s *movingService) asCaller() *tasknames.Caller {
-	c := &tasknames.Caller{Service: s.id, Sockets: s.sockets}
-	for _, p := range s.proxies {
-		task := inspect.CallerTask(p)
-		task.ServicePort = s.servicePorts[p.Proxy.DestinationServiceID]
-		c.Tasks = append(c.Tasks, task)
-	}
-	return c
-}
-
-func (m *moveState) caller(s *movingService) *tasknames.Caller {
-	c := s.asCaller()
-	c.Table = m.table.NamesFor(s.id.Namespace)
-	return c
-}
-
-// appPorts returns the ports of the application to which the proxies send calls.
-func (s *movingService) appPorts() []int { return s.asCaller().AppPorts() }
-
-func (s *movingService) namePorts() []int { return s.asCaller().NamePorts() }
-
 func joinPorts(ports []int) string { return tasknames.JoinPorts(ports) }
-
-// lacksName reports whether a task of caller cannot send all calls to the names of a service through the mesh.
-func (m *moveState) lacksName(caller *movingService, to configentry.Service) bool {
-	return m.caller(caller).LacksName(to)
-}
 
 // remainingCalls returns the observed calls to s that no setting moves into the mesh.
 func (m *moveState) remainingCalls(s *movingService) (all []string) {
@@ -112,7 +111,7 @@ func (m *moveState) notes(s *movingService) (all []string) {
 	if note := m.peersNote(s); note != "" {
 		all = append(all, note)
 	}
-	own := s.appPorts()
+	own := s.mesh.AppPorts()
 	for _, port := range own {
 		if s.reported && !s.sockets.Listens(port) {
 			all = append(all, fmt.Sprintf("nothing listens on its port %d", port))
@@ -122,7 +121,7 @@ func (m *moveState) notes(s *movingService) (all []string) {
 		}
 	}
 	var held []string
-	for _, n := range m.table.NamesFor(s.id.Namespace) {
+	for _, n := range s.mesh.Names.Table {
 		if s.sockets.Occupies(n.Port) && !slices.Contains(own, n.Port) && n.Destination(s.id.Partition) != s.id {
 			held = append(held, net.JoinHostPort(n.Name, strconv.Itoa(n.Port)))
 		}

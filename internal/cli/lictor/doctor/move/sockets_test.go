@@ -60,7 +60,7 @@ func (m *moveState) addOwnGroups() {
 			continue
 		}
 		group := inspect.SecurityGroup{ID: "sg-" + s.id.Name}
-		for _, port := range append(s.appPorts(), m.unlistedPorts(s)...) {
+		for _, port := range append(s.mesh.AppPorts(), m.unlistedPorts(s)...) {
 			group.Ingress = append(group.Ingress, inspect.GroupRule{Protocol: "tcp", From: port, To: port, Ranges: []string{vpcBlock}})
 		}
 		m.network.SetGroup(group)
@@ -84,13 +84,15 @@ func (m *moveState) addTask(s *movingService, addr string, groups ...string) {
 		m.network.services = map[string]*movingService{}
 	}
 	m.network.services[own.ID] = s
-	ports := s.appPorts()
+	m.addMesh()
+	ports := s.mesh.AppPorts()
 	s.exposures = append(s.exposures, inspect.Exposure{Interface: own, Ports: ports, ServiceConnect: s.hasServiceConnect() && len(ports) > 0})
 }
 
 // text returns what the doctor shows for all services.
 func (m *moveState) text() (text string) {
 	m.addSockets()
+	m.addMesh()
 	m.addOwnGroups()
 	for _, s := range m.services {
 		p := m.progress(s)
@@ -185,6 +187,7 @@ func TestMove_SharedPort(t *testing.T) {
 		}
 	}
 	m.addSockets()
+	m.addMesh()
 	for i, s := range m.services {
 		c := m.settings(s)
 		if (c != nil) != (i < 15) {

@@ -11,7 +11,6 @@ import (
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/lib/shellquote"
-	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/observed"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -83,8 +82,8 @@ func (m *moveState) progress(s *movingService) moveProgress {
 	p.Destinations = m.outsiders(s, s.sockets.Destinations)
 	p.reported = s.reported
 
-	if len(s.tasks) == 0 || s.tasksWithoutMesh() > 0 {
-		m.warnOfDenials(s, &p)
+	if s.lacksSidecar() {
+		m.preventDenials(s, &p)
 	}
 	if p.Step < enforceStep-1 && len(m.deniedCallers(s)) > 0 { // an earlier step must not hide calls that fail now
 		denial, next := m.checkEnforced(s)
@@ -103,38 +102,43 @@ func (m *moveState) progress(s *movingService) moveProgress {
 	return p
 }
 
-// warnOfDenials is for a service without the sidecar, whose first deployment may have name ports.
-func (m *moveState) warnOfDenials(s *movingService, p *moveProgress) {
-	var others []string
-	for _, to := range m.mayDeny(s) {
-		if slices.ContainsFunc(to.sockets.Callers, func(o observed.Outsider) bool {
-			return m.network.ownerOf(o) == s.owner() && !o.Last.Before(m.since)
-		}) {
-			p.Next = slices.Insert(p.Next, 0, allowFirst(s, to))
-		} else {
-			others = append(others, to.id.String())
+// preventDenials is for a service without the sidecar, whose first deployment may have name ports. Its calls to enforced services would
+// then need intentions.
+func (m *moveState) preventDenials(s *movingService, p *moveProgress) {
+	if m.mayLoseCalls(s) {
+		var services []string
+		for _, other := range m.services {
+			if m.mayLoseCalls(other) {
+				services = append(services, other.id.Name)
+			}
 		}
+		p.Next = slices.Insert(p.Next, 0, "first remove any name_ports from the files in services/ for "+strings.Join(services, ", ")+
+			": their calls are not observed yet, and enforced services would deny them")
+		return
 	}
-	if len(others) > 0 {
-		p.Notes = append(p.Notes, "once it has name_ports, any call of it to these enforced services is denied: "+strings.Join(others, ", "))
+	for _, to := range m.services {
+		isCaller := func(o observed.Outsider) bool { return m.network.ownerOf(o) == s.owner() && !o.Last.Before(m.since) }
+		if len(to.names) > 0 && m.mayDeny(s, to.id) && slices.ContainsFunc(to.sockets.Callers, isCaller) {
+			p.Next = slices.Insert(p.Next, 0, allowFirst(s, to.id))
+		}
 	}
 }
 
-func (m *moveState) audits(s *movingService) bool { return configentry.Audits(m.intentions, s.id) }
+// mayLoseCalls reports whether s has yet to make its first call through the mesh, and a named service would deny that.
+func (m *moveState) mayLoseCalls(s *movingService) bool {
+	wasInMesh := len(s.proxies) > 0 || slices.ContainsFunc(m.observed.Calls, func(c observed.Call) bool { return c.Source == s.id })
+	denies := func(to *movingService) bool { return len(to.names) > 0 && m.mayDeny(s, to.id) }
+	return !wasInMesh && s.lacksSidecar() && slices.ContainsFunc(m.services, denies)
+}
 
-// mayDeny returns the enforced services with names, unless an intention allows the caller or denies it by name.
-func (m *moveState) mayDeny(caller *movingService) (services []*movingService) {
-	all := intention.All(m.intentions...)
-	for _, s := range m.services {
-		if s == caller || len(s.names) == 0 || m.audits(s) {
-			continue
-		}
-		if by := intention.Evaluate(caller.id, s.id, all, false).By; by == nil ||
-			by.Action != configentry.Allow && by.SourceName == tenancy.Wildcard {
-			services = append(services, s)
-		}
-	}
-	return services
+func (s *movingService) lacksSidecar() bool { return len(s.tasks) == 0 || s.tasksWithoutMesh() > 0 }
+
+func (m *moveState) audits(s *movingService) bool { return m.mesh.Rules(s.id).Audit }
+
+// mayDeny reports whether an enforced service denies calls of another one, although no intention names that.
+func (m *moveState) mayDeny(caller *movingService, to configentry.Service) bool {
+	rules := m.mesh.Rules(to)
+	return to != caller.id && !rules.Audit && !rules.Decide(caller.id).Allowed && !rules.Names(caller.id)
 }
 
 func isSidecar(c awsapi.Container) bool {
@@ -212,7 +216,7 @@ func (m *moveState) checkDeployed(s *movingService) (string, []string) {
 
 func (m *moveState) checkSwitched(s *movingService) (string, []string) {
 	switched := len(s.names) >= s.origin.Names
-	onlyCalls := s.origin.Names == 0 && m.inProgress() && len(s.namePorts()) == 0
+	onlyCalls := s.origin.Names == 0 && m.inProgress() && len(s.mesh.NamePorts()) == 0
 	if !s.reported && (!switched || onlyCalls) {
 		return notObserved + "not all its tasks have reported their sockets", []string{awaitReports}
 	}
@@ -283,8 +287,7 @@ func (m *moveState) awaitedCalls(s *movingService) string {
 		if caller == s || !caller.uses[s.id].Listed || slices.ContainsFunc(m.observed.Calls, isPair) {
 			continue
 		}
-		by := intention.Evaluate(caller.id, s.id, intention.All(m.intentions...), false).By
-		if (by == nil || by.SourceName == tenancy.Wildcard) && !slices.Contains(m.ignoringNames(s), caller.id.String()) {
+		if !m.mesh.Rules(s.id).Names(caller.id) && !slices.Contains(m.ignoringNames(s), caller.id.String()) {
 			callers = append(callers, caller.id.String())
 		}
 	}
@@ -296,31 +299,21 @@ func (m *moveState) awaitedCalls(s *movingService) string {
 
 // withoutNames returns the other services that an intention allows by name, and that can call s only on the old path.
 func (m *moveState) withoutNames(s *movingService) (callers []string) {
-	all := intention.All(m.intentions...)
 	for _, caller := range m.services {
-		by := intention.Evaluate(caller.id, s.id, all, false).By
-		allowed := by != nil && by.Action != configentry.Deny && by.SourceName != tenancy.Wildcard
-		if allowed && caller != s && m.lacksName(caller, s.id) && !caller.hasUpstream(s.id) {
+		if m.mesh.Rules(s.id).AllowsByName(caller.id) && caller != s && caller.mesh.LacksName(s.id) && !caller.mesh.HasUpstream(s.id) {
 			callers = append(callers, caller.id.String())
 		}
 	}
 	return callers
 }
 
-// deniesByName reports whether the deciding intention is a denial that names the caller.
-func deniesByName(all []intention.Intention, caller, destination configentry.Service) bool {
-	by := intention.Evaluate(caller, destination, all, false).By
-	return by != nil && by.Action == configentry.Deny && by.SourceName != tenancy.Wildcard
-}
-
 // deniedCallers returns the observed callers that an enforced service denies, unless an intention names them: that is deliberate.
 func (m *moveState) deniedCallers(s *movingService) (callers []string) {
-	all := intention.All(m.intentions...)
 	for _, c := range m.observed.Calls {
 		if c.Destination != s.id || c.Forecast.Audit || c.Forecast.Denies != observed.All {
 			continue
 		}
-		if !deniesByName(all, c.Source, s.id) {
+		if !m.mesh.Rules(s.id).DeniesByName(c.Source) {
 			callers = append(callers, c.Source.String())
 		}
 	}

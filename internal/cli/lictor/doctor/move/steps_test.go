@@ -11,7 +11,6 @@ import (
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
 	"github.com/lictor/lictor/internal/lib/awsapi"
-	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/observed"
@@ -64,6 +63,7 @@ func TestMove_Steps(t *testing.T) {
 		{func() { m.network.SetGroup(inspect.SecurityGroup{ID: "sg-db"}) }, 7, ""},
 	} {
 		event.do()
+		m.addMesh()
 		if len(db.proxies) > 0 {
 			m.addOwnGroups()
 		}
@@ -109,6 +109,7 @@ func TestMove_CallerWithoutName(t *testing.T) {
 		m := &moveState{services: []*movingService{db, job}, intentions: c.intentions}
 		m.table.Names, db.names = c.table, c.table[:1]
 		m.observed.Calls = []observed.Call{{Source: db.id, Destination: db.id, Forecast: observed.Forecast{Denies: observed.None}}}
+		m.addMesh()
 		if p := m.progress(db); (p.Step < enforceStep) != c.held || strings.Contains(p.Obstacle, "calls of job") != c.held {
 			t.Errorf("%s: %+v, want held back: %t", name, p, c.held)
 		}
@@ -134,8 +135,9 @@ func TestMove_LateCaller(t *testing.T) {
 		for _, tasks := range [][]*inspect.Task{nil, {{TaskARN: "c/old"}}} {
 			job := &movingService{id: configentry.Service{Name: "job", Scope: tenancy.Default}, tasks: tasks}
 			m := &moveState{services: []*movingService{db, job}, intentions: []*configentry.Entry{e}}
-			if p := m.progress(job); strings.Contains(strings.Join(p.Notes, "\n"), "is denied: db") != want {
-				t.Errorf("with %s: %+v, want a warning: %t", fields, p, want)
+			m.addMesh()
+			if p := m.progress(job); strings.HasPrefix(p.Next[0], "first remove any name_ports from the files in services/ for job:") != want {
+				t.Errorf("with %s: %+v, want a first deployment without names: %t", fields, p, want)
 			}
 		}
 	}
@@ -147,8 +149,10 @@ func TestMove_StoredDenial(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !deniesByName(intention.All(e), configentry.Service{Name: "job", Scope: tenancy.Default}, e.Destination()) {
-		t.Errorf("deniesByName(job, db) = false with %+v, want true", e.ServiceIntentions.Sources)
+	m := &moveState{intentions: []*configentry.Entry{e}}
+	m.addMesh()
+	if !m.mesh.Rules(e.Destination()).DeniesByName(serviceID("job")) {
+		t.Errorf("DeniesByName(job, db) = false with %+v, want true", e.ServiceIntentions.Sources)
 	}
 }
 

@@ -27,7 +27,7 @@ func hostNames(r report, f *facts.Facts, p *facts.Partition) {
 		r.ok("proxy-defaults has no Names (optional host names for mesh services): nothing to check")
 		return
 	}
-	unusableNames(r, p)
+	unusableNames(r, p.Unreachable, nil)
 	bypasses(r, f, proxiesWithNames(table, p.Proxies.Value()))
 	if err := cmp.Or(p.Proxies.Err(), absentServices(r, p, table)); err != nil {
 		r.skipUnread(err, "cannot check the host names in proxy-defaults (Names) against the registered tasks")
@@ -58,8 +58,9 @@ func absentServices(r report, p *facts.Partition, table []configentry.Name) erro
 }
 
 // unusableNames reports the names that a service cannot use, although an intention allows its calls by name or they were observed.
-func unusableNames(r report, p *facts.Partition) {
-	calls, err := p.Unreachable.Get()
+// only is nil for all services.
+func unusableNames(r report, unreachable facts.Read[[]proxyapi.Unreachable], only *configentry.Service) {
+	calls, err := unreachable.Get()
 	if inspect.NoRoute(err) {
 		r.skip(finding.SkippedForOldServers, "servers before 0.5.0 do not report which tasks cannot use the host names that they call")
 	} else if err != nil {
@@ -68,7 +69,7 @@ func unusableNames(r report, p *facts.Partition) {
 
 	bySource := map[configentry.Service][]proxyapi.Unreachable{}
 	for _, c := range calls {
-		if c.Name != "" {
+		if c.Name != "" && (only == nil || c.Source == *only) {
 			bySource[c.Source] = append(bySource[c.Source], c)
 		}
 	}

@@ -34,9 +34,8 @@ func TestNames_UnusableNames(t *testing.T) {
 		{name: "hidden", err: facts.ErrFiltered, want: []finding.Code{finding.SkippedForToken}},
 		{name: "old servers", err: api.StatusError{Code: http.StatusNotFound}, want: []finding.Code{finding.SkippedForOldServers}},
 	} {
-		p := &facts.Partition{Unreachable: facts.Of(tc.calls, tc.err)}
 		var got []finding.Code
-		for _, r := range resultsOf(func(r report) { unusableNames(r, p) }) {
+		for _, r := range resultsOf(func(r report) { unusableNames(r, facts.Of(tc.calls, tc.err), nil) }) {
 			got = append(got, r.Finding.Code)
 			if r.Level == finding.Warning && !strings.HasPrefix(r.Remedy, change) {
 				t.Errorf("%s: %s has the remedy %q, want %q", tc.name, r.Finding.Code, r.Remedy, change)

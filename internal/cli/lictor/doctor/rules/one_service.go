@@ -27,7 +27,8 @@ var serviceKinds = []string{
 	attentionapi.Servers, attentionapi.Calls, attentionapi.Tasks, attentionapi.Proxies, attentionapi.Checks, attentionapi.Deployments,
 }
 
-// FindForService selects the servers' findings that concern one service. It judges nothing itself, so it agrees with the overview.
+// FindForService selects the servers' findings that concern one service. It judges nothing itself, so it agrees with the overview and
+// with explain.
 func FindForService(f *facts.Facts) *ServiceReport {
 	s := &f.OneService
 	out := &ServiceReport{Report: Find(f)}
@@ -49,6 +50,8 @@ func FindForService(f *facts.Facts) *ServiceReport {
 	}
 	if f.Servers.Up() && !hasFailed {
 		skipUnreadOfService(r, s)
+		r.check = facts.CheckNames
+		unusableNames(r, s.Unreachable, &s.ID)
 	}
 	return out
 }
