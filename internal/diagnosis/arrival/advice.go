@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/mesh/tasknames"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/observed"
@@ -137,7 +138,7 @@ func (w *World) Advise(source configentry.Service, targets []tasknames.Target) (
 	}
 	if len(cut) > 0 {
 		const text = "the missing name or name port would also take other observed calls into the mesh, where they would fail: "
-		return nil, text + ListOf(slices.Compact(cut))
+		return nil, text + plural.List(slices.Compact(cut), maxNamedServices)
 	}
 	return &advice, s.Describe(advice)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
 )
@@ -121,7 +122,7 @@ func Warnings(changes []Change, opOf func(EntryKey) int) (all []configentry.TxnM
 		if c.Effect.ofPair && ofPairs > maxPairWarnings {
 			continue
 		}
-		what := strings.Replace(text, "{services}", ListOf(slices.Sorted(maps.Keys(services[text]))), 1)
+		what := strings.Replace(text, "{services}", plural.List(slices.Sorted(maps.Keys(services[text])), maxNamedServices), 1)
 		all = append(all, configentry.TxnMessage{OpIndex: opOf(c.Entry), What: what, Breaks: c.Effect.Stops})
 	}
 	if more := ofPairs - maxPairWarnings; more > 0 {
@@ -151,12 +152,4 @@ func (c Change) rank() int {
 		return 2
 	}
 	return 0
-}
-
-// ListOf joins the first few names.
-func ListOf(names []string) string {
-	if more := len(names) - maxNamedServices; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamedServices], ", "), more)
-	}
-	return strings.Join(names, ", ")
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
 )
@@ -47,7 +48,7 @@ func (w *World) Failures(partition string, since time.Time) (all []Failure, hidd
 			f.Name = AddressOf(v.missing.Entry).String()
 		}
 		if denying := toAllow[p.Source]; remedies[p].advice != nil && len(denying) > 0 {
-			f.Remedy = fmt.Sprintf("allow %s in the intentions of %s; then %s", p.Source, ListOf(denying), f.Remedy)
+			f.Remedy = fmt.Sprintf("allow %s in the intentions of %s; then %s", p.Source, plural.List(denying, maxNamedServices), f.Remedy)
 		}
 		all = append(all, f)
 	}

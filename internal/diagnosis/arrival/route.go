@@ -179,7 +179,9 @@ func (w *World) checkTarget(r *Route, key routeKey, t *discoverychain.Target) *f
 	if w.Obstacle == nil || key.from.Name == "" || isNear && t.ServiceSubset == "" {
 		return nil
 	}
-	return w.Obstacle(key.from, key.gatewayMode, t)
+	problem, err := w.Obstacle(key.from, key.gatewayMode, t)
+	w.Err = cmp.Or(w.Err, err)
+	return problem
 }
 
 // hasProxy reports whether a proxy accepts the calls to a port of a service.

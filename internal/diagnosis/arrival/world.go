@@ -35,7 +35,7 @@ type Facts struct {
 	// ServedOtherwise reports whether a service gets calls without one of Proxies, as it does behind a terminating gateway.
 	ServedOtherwise func(configentry.Service) bool
 	// Obstacle returns what keeps a service's calls from a target with a subset, or from one beyond the service's partition.
-	Obstacle func(from configentry.Service, gatewayMode string, t *discoverychain.Target) *finding.Finding
+	Obstacle func(from configentry.Service, gatewayMode string, t *discoverychain.Target) (*finding.Finding, error)
 }
 
 // Kinds are those of the config entries that decide about calls, besides intentions.
@@ -74,6 +74,7 @@ func TableEntry(partition string, defaults *configentry.ProxyDefaults) *configen
 // World is Facts with their indexes. It computes results when they are first needed, so it is not safe for concurrent use.
 type World struct {
 	Facts
+	Err error // the first one of Obstacle; results are incomplete with it
 
 	entries       map[EntryKey]*configentry.Entry
 	referrers     map[configentry.Service][]configentry.Service // the services whose routes name the key

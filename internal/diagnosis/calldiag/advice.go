@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/mesh/proxysupport"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
@@ -134,9 +135,4 @@ func distinct(list []*Ignored, text func(*Ignored) string) []string {
 	return slices.Sorted(maps.Keys(texts))
 }
 
-func listAdvised(names []string) string {
-	if len(names) > maxAdvised {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxAdvised], ", "), len(names)-maxAdvised)
-	}
-	return strings.Join(names, ", ")
-}
+func listAdvised(names []string) string { return plural.List(names, maxAdvised) }

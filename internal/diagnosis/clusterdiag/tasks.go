@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
@@ -136,10 +137,7 @@ func mergeFindings(all []*finding.Finding) finding.Finding {
 	}
 
 	f.UsePlural()
-	names := strings.Join(labels[:min(len(labels), maxNamedTasks)], ", ")
-	if more := len(labels) - maxNamedTasks; more > 0 {
-		names += fmt.Sprintf(" and %d more", more)
-	}
+	names := plural.List(labels, maxNamedTasks)
 	f.What = fmt.Sprintf("%s. This affects %d instances: %s", strings.TrimSuffix(f.What, "."), len(labels), names)
 	return f
 }

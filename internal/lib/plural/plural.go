@@ -1,7 +1,10 @@
-// Package plural writes numbers with their nouns for people.
+// Package plural writes numbers with their nouns, and lists, for people.
 package plural
 
-import "fmt"
+import (
+	"fmt"
+	"strings"
+)
 
 // Count returns a number with a noun whose plural ends in s, such as "1 call" or "2 calls".
 func Count[N ~int | ~int64 | ~uint64](n N, noun string) string {
@@ -9,4 +12,12 @@ func Count[N ~int | ~int64 | ~uint64](n N, noun string) string {
 		return "1 " + noun
 	}
 	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+// List joins the first items up to a limit, and counts the others.
+func List(items []string, limit int) string {
+	if more := len(items) - limit; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(items[:limit], ", "), more)
+	}
+	return strings.Join(items, ", ")
 }

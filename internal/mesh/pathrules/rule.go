@@ -1,10 +1,10 @@
 package pathrules
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -62,13 +62,7 @@ func (c *checker) checkRules(call string, rules []rule, restricts func(first, la
 	return len(restrictions) > 0
 }
 
-func listOf(names []string) string {
-	const most = 5
-	if len(names) > most {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
-	}
-	return strings.Join(names, ", ")
-}
+func listOf(names []string) string { return plural.List(names, 5) }
 
 // isWider reports whether allow matches a request of restriction, and also gets one with another path despite the earlier rules.
 func (c *checker) isWider(allow, restriction *rule, earlier []rule) bool {

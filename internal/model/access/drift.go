@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/lib/shellquote"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/authmethod"
@@ -37,13 +38,7 @@ func newDrift(code finding.Code, about finding.Subject, values finding.Values) f
 // list returns the first of some texts.
 func list(texts []string) string {
 	const most = 4
-	switch {
-	case len(texts) == 0:
-		return "none"
-	case len(texts) > most:
-		return fmt.Sprintf("%s and %d more", strings.Join(texts[:most], ", "), len(texts)-most)
-	}
-	return strings.Join(texts, ", ")
+	return cmp.Or(plural.List(texts, most), "none")
 }
 
 func describe(permissions []Permission) string { return strings.Join(Describe(permissions), "; ") }

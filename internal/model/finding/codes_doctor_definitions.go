@@ -210,9 +210,8 @@ var (
 var (
 	HostNameWithoutService = defineLocal(Definition{
 		Code: "host-name-without-service", Severity: Warning,
-		What: "{host}:{port} points to {service}, which has no instance with a proxy",
-		Remedy: "deploy the service in the mesh, or remove this host name from Names in proxy-defaults; " +
-			"ignore this warning if a service-resolver redirects the service",
+		What:   "{host}:{port} points to {service}, which has no instance with a proxy",
+		Remedy: "deploy the service in the mesh, or remove this host name from Names in proxy-defaults",
 	})
 	HostNamePortMissing = defineLocal(Definition{
 		Code: "host-name-port-missing", Severity: Warning,

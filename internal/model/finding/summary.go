@@ -3,10 +3,9 @@ package finding
 import (
 	"cmp"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
+	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/model/configentry"
 )
 
@@ -142,8 +141,5 @@ func (f *Finding) Affected() string {
 		}
 		add(e.Source)
 	}
-	if more := len(names) - maxNamedServices; more > 0 {
-		return strings.Join(names[:maxNamedServices], ", ") + " and " + strconv.Itoa(more) + " more"
-	}
-	return strings.Join(names, ", ")
+	return plural.List(names, maxNamedServices)
 }

@@ -3,9 +3,9 @@ package observed
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/model/configentry"
 )
 
@@ -44,7 +44,7 @@ func (b Bypass) String() string {
 	if b.Change == "" {
 		return text + " Connections from before a switch can last some minutes; otherwise see 'lictor doctor -move'."
 	}
-	// Change can take other calls into the mesh too, which only the doctor and explain check.
+	// Only the doctor and explain also name the intentions that have to precede Change.
 	return text + " The caller lacks name_ports: see 'lictor doctor -move' or 'lictor explain'."
 }
 
@@ -73,11 +73,8 @@ func (b Bypassing) PastMesh(sockets []Sockets) (all []string) {
 
 func someNames(services []configentry.Service) string {
 	var names []string
-	for _, s := range services[:min(len(services), maxNamedCallers)] {
+	for _, s := range services {
 		names = append(names, s.String())
 	}
-	if more := len(services) - len(names); more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), more)
-	}
-	return strings.Join(names, ", ")
+	return plural.List(names, maxNamedCallers)
 }

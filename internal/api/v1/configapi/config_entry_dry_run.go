@@ -15,9 +15,8 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// ReadWorld is Intentions.World with what only the configuration of proxies shows. The world reports the errors of its own reads in the
-// second result.
-type ReadWorld func(*state.Tx, acl.Caller, *observed.List) (_ *arrival.World, readErr func() error, _ error)
+// ReadWorld is Intentions.World with what only the configuration of proxies shows.
+type ReadWorld func(*state.Tx, acl.Caller, *observed.List) (*arrival.World, error)
 
 // SourceWarnings returns warnings about the source address of calls, after a change of some entries. They are by operation.
 type SourceWarnings func(before, after *state.Tx, w *arrival.World, entries []EntryName) ([]configentry.TxnMessage, error)
@@ -53,11 +52,11 @@ func (a *API) tryTxn(ctx context.Context, caller acl.Caller, cmd fsm.ConfigEntry
 	if err != nil {
 		return err
 	}
-	old, oldErr, err := a.ReadWorld(before, caller, list)
+	old, err := a.ReadWorld(before, caller, list)
 	if err != nil {
 		return err
 	}
-	next, nextErr, err := a.ReadWorld(after, caller, list)
+	next, err := a.ReadWorld(after, caller, list)
 	if err != nil {
 		return err
 	}
@@ -67,7 +66,7 @@ func (a *API) tryTxn(ctx context.Context, caller acl.Caller, cmd fsm.ConfigEntry
 
 	sources, err := a.SourceWarnings(before, after, next, entries)
 	result.Warnings = append(result.Warnings, sources...)
-	return cmp.Or(err, c.err, oldErr(), nextErr())
+	return cmp.Or(err, c.err, old.Err, next.Err)
 }
 
 // proxyKindsIn implements arrival.Facts.ProxyKinds. It sends requests to the other agents when it is first called.

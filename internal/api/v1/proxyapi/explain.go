@@ -10,8 +10,8 @@ import (
 
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/api/proxyfeed"
+	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/cluster/state"
-	"github.com/lictor/lictor/internal/diagnosis/arrival"
 	"github.com/lictor/lictor/internal/diagnosis/requesttable"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/discoverychain"
@@ -133,13 +133,7 @@ func (a *API) Explain(ctx context.Context, caller acl.Caller, req Explain) (*Exp
 			}
 			return a.Sockets(ctx)
 		})
-		x.world = func() (*arrival.World, func() error, error) {
-			sockets, err := x.sockets()
-			if err != nil {
-				return nil, nil, err
-			}
-			return a.ReadWorld(tx, caller, &observed.List{Sockets: sockets})
-		}
+		x.readWorld = a.ReadWorld
 		if x.view, err = a.Proxies.NewView(caller, tx, ws); err != nil {
 			return 0, err
 		}
@@ -176,8 +170,8 @@ type explainer struct {
 	called *proxycfg.Upstream
 	out    *Explanation
 
-	sockets func() ([]observed.Sockets, error)           // of all services
-	world   func() (*arrival.World, func() error, error) // see ReadWorld
+	sockets   func() ([]observed.Sockets, error) // of all services
+	readWorld configapi.ReadWorld
 
 	older       []string // the proxies that are assumed to run an Envoy before 1.40
 	differences []string // what such an Envoy would do differently with the request

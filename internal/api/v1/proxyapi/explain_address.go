@@ -1,8 +1,6 @@
 package proxyapi
 
 import (
-	"cmp"
-
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/diagnosis/arrival"
 	"github.com/lictor/lictor/internal/mesh/discoverychain"
@@ -14,27 +12,24 @@ import (
 )
 
 // ReadWorld implements configapi.ReadWorld.
-func (a *API) ReadWorld(tx *state.Tx, caller acl.Caller, list *observed.List) (_ *arrival.World, readErr func() error, _ error) {
+func (a *API) ReadWorld(tx *state.Tx, caller acl.Caller, list *observed.List) (*arrival.World, error) {
 	view, err := a.Proxies.NewView(caller, tx, nil)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	w, err := a.Proxies.Intentions.World(tx, caller, list)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 
-	var failed error
 	w.Datacenter = a.Proxies.Datacenter
-	w.Obstacle = func(from configentry.Service, gatewayMode string, t *discoverychain.Target) *finding.Finding {
+	w.Obstacle = func(from configentry.Service, gatewayMode string, t *discoverychain.Target) (*finding.Finding, error) {
 		view.Partition = from.Partition
 		x := &explainer{Proxies: a.Proxies, tx: tx, caller: caller, view: view, mode: gatewayMode}
 		x.Explain = &Explain{Source: from, Destination: configentry.Service{Name: t.Service, Scope: t.Scope()}}
-		problem, err := x.obstacleBefore(t)
-		failed = cmp.Or(failed, err)
-		return problem
+		return x.obstacleBefore(t)
 	}
-	return w, func() error { return failed }, nil
+	return w, nil
 }
 
 // obstacleBefore runs the stages targets and between for one target, apart from what depends on the health of its instances.
@@ -63,7 +58,11 @@ func (x *explainer) checkAddress() (*finding.Finding, error) {
 	if err != nil || len(sidecars) == 0 {
 		return nil, err
 	}
-	w, readErr, err := x.world()
+	sockets, err := x.sockets()
+	if err != nil {
+		return nil, err
+	}
+	w, err := x.readWorld(x.tx, x.caller, &observed.List{Sockets: sockets})
 	if err != nil {
 		return nil, err
 	}
@@ -77,5 +76,5 @@ func (x *explainer) checkAddress() (*finding.Finding, error) {
 	f := x.problem(missing.Code, missing.Values())
 	x.out.lacksAddress = true
 	x.out.Missing, f.Remedy = w.Advise(p.Source, []tasknames.Target{w.Target(p)})
-	return f, readErr()
+	return f, w.Err
 }

@@ -32,7 +32,7 @@ func (a *API) Unreachable(ctx context.Context, caller acl.Caller, partition stri
 	if err != nil {
 		return nil, false, err
 	}
-	w, readErr, err := a.ReadWorld(a.Proxies.Store.Read(), caller, list)
+	w, err := a.ReadWorld(a.Proxies.Store.Read(), caller, list)
 	if err != nil {
 		return nil, false, err
 	}
@@ -45,7 +45,7 @@ func (a *API) Unreachable(ctx context.Context, caller acl.Caller, partition stri
 			Source: f.Source, Destination: f.Destination, Code: f.Problem.Code, Reason: f.Problem.What, Name: f.Name, Change: f.Remedy,
 		})
 	}
-	return all, hidden, readErr()
+	return all, hidden, w.Err
 }
 
 // unreachable handles GET /v1/connect/unreachable.

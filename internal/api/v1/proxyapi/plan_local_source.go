@@ -7,6 +7,7 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/diagnosis/arrival"
+	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/mesh/loadbalancer"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -77,7 +78,7 @@ func (a *API) describeExposure(tx *state.Tx, w *arrival.World, service configent
 		}
 	}
 	if len(forwarders) > 0 {
-		return arrival.ListOf(forwarders) + " may forward a load balancer's requests to it", nil
+		return plural.List(forwarders, 10) + " may forward a load balancer's requests to it", nil
 	}
 	balanced, err := a.isAtEdge(tx, service)
 	if !balanced {

@@ -15,6 +15,7 @@ import (
 	"github.com/lictor/lictor/internal/cli/apiconn"
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/model/configentry"
 )
 
@@ -172,10 +173,10 @@ func apply(ctx context.Context, env *command.Env, dir string, opts applyOptions)
 		return unchanged(errors.New("the change would break calls of running tasks: see the lines with !, or pass -force"))
 	case len(p.opening) > 0 && !opts.force:
 		return unchanged(fmt.Errorf(`enforced services would inherit audit mode, since there is no Mode in %s: add Mode = "enforce", `+
-			"or pass -force", someOf(p.opening)))
+			"or pass -force", plural.List(p.opening, maxNamed)))
 	case len(p.unenforced) > 0 && !opts.force:
 		return unchanged(fmt.Errorf(`enforced services would inherit audit mode, since -prune deletes %s: keep a file with Mode = "enforce", `+
-			"or pass -force", someOf(p.unenforced)))
+			"or pass -force", plural.List(p.unenforced, maxNamed)))
 	case p.missingFiles != "" && opts.yes && !opts.force:
 		return unchanged(fmt.Errorf("%s: check the path %s, or pass -force", p.missingFiles, dir))
 	case !opts.yes && !lictor.Confirmed(env):

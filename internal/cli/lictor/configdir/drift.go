@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
+	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -101,7 +101,7 @@ func (p *plan) compareModes(stored, files, unfiled []*entry, selected func(*entr
 func (p *plan) noteAudit(e *entry, files []string, ours bool) {
 	text := fmt.Sprintf("%s sets audit mode, and has no file in this directory", e)
 	if len(files) > 0 {
-		text += ": the denials of " + someOf(files) + " are not enforced"
+		text += ": the denials of " + plural.List(files, maxNamed) + " are not enforced"
 	}
 	switch {
 	case ours && len(files) > 0:
@@ -121,15 +121,6 @@ func (p *plan) noteOwners() {
 	}
 	if len(names) > 0 {
 		p.notes = append(p.notes, fmt.Sprintf("these entries do not have the owner %q, so -prune will not delete them; -adopt records it: %s",
-			p.owner, someOf(names)))
+			p.owner, plural.List(names, maxNamed)))
 	}
-}
-
-// someOf returns the first names of a list.
-func someOf(names []string) string {
-	const most = 10
-	if len(names) > most {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
-	}
-	return strings.Join(names, ", ")
 }

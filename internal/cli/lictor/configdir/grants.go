@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -16,10 +17,10 @@ func (p *plan) noteGrants(files, unfiled []*entry, selected func(*entry) bool) {
 		if len(grants) == 0 {
 			continue
 		}
-		text := fmt.Sprintf("%s allows %s, and has no file in this directory", e, someOf(grants))
+		text := fmt.Sprintf("%s allows %s, and has no file in this directory", e, plural.List(grants, maxNamed))
 		affected := filesAbout(files, destinationOf(e))
 		if len(affected) > 0 {
-			text += ": it also applies to the services of " + someOf(affected)
+			text += ": it also applies to the services of " + plural.List(affected, maxNamed)
 		}
 
 		byHand := e.owner == "" && selected(e)

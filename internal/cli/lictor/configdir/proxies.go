@@ -21,6 +21,7 @@ const (
 	reconnectTime  = 5 * time.Second  // for a proxy that is disconnected before the first step; most such proxies do not run
 	unknownTime    = 2 * time.Second  // after each step, for proxies that cannot acknowledge it
 	requestTimeout = 15 * time.Second // of one list of proxies
+	maxNamed       = 10               // other things in a message
 	maxListed      = 20               // proxies in a message
 )
 

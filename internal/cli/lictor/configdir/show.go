@@ -117,7 +117,7 @@ func (p printer) steps(changes []step, steps []configentry.TxnStep) {
 			}
 			names = append(names, name)
 		}
-		command.Fprintf(p.out, "  %d. %s: %s\n", n+1, s.Name, someOf(names))
+		command.Fprintf(p.out, "  %d. %s: %s\n", n+1, s.Name, plural.List(names, maxNamed))
 	}
 }
 

@@ -3,6 +3,7 @@ package collect
 import (
 	"cmp"
 	"context"
+	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/proxyapi"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/facts"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
+	"github.com/lictor/lictor/internal/mesh/discoverychain"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -146,6 +148,8 @@ func (c *Collector) nameTarget(ctx context.Context, service configentry.Service)
 		return facts.NameTarget{HasProxy: len(proxies) > 0}, err
 	case meta.ResultsFilteredByACLs:
 		return facts.NameTarget{}, facts.ErrFiltered
+	case c.routesToProxy(ctx, service):
+		return facts.NameTarget{HasProxy: true}, nil
 	}
 	_, _, err = c.Servers.Client.ConfigEntries().Get(api.ServiceIntentions, service.Name, q)
 	if hasIntentions := err == nil; !hasIntentions {
@@ -153,6 +157,16 @@ func (c *Collector) nameTarget(ctx context.Context, service configentry.Service)
 	}
 	instances, _, err := c.Servers.Client.Catalog().Service(service.Name, "", q)
 	return facts.NameTarget{ScaledToZero: err == nil && len(instances) == 0}, nil
+}
+
+// routesToProxy reports whether the routes of a service lead to a peer, or to a service with a proxy.
+func (c *Collector) routesToProxy(ctx context.Context, s configentry.Service) bool {
+	path := "/v1/discovery-chain/" + url.PathEscape(s.Name)
+	routes, err := get[struct{ Chain discoverychain.Chain }](ctx, c.Servers, path, queryOf(s.Partition, s.Namespace))
+	return err == nil && slices.ContainsFunc(slices.Collect(maps.Values(routes.Chain.Targets)), func(t *discoverychain.Target) bool {
+		proxies, _, _ := c.Servers.Client.Catalog().Connect(t.Service, "", queryOptions(ctx, t.Partition, t.Namespace))
+		return len(proxies) > 0 || t.Peer != ""
+	})
 }
 
 // readAttention reads the calls, and what makes the servers' findings more exact.

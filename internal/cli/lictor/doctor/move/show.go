@@ -124,7 +124,7 @@ func (c Config) showCallers(all []moveProgress) {
 
 // showHardening prints what name ports cost, if a service is to get some.
 func (c Config) showHardening(all []moveProgress) {
-	asksForPorts := func(p moveProgress) bool { return strings.Contains(strings.Join(p.Next, "\n"), "name_ports") }
+	asksForPorts := func(p moveProgress) bool { return strings.Contains(strings.Join(p.Next, "\n"), "name_ports = ") }
 	if slices.ContainsFunc(all, asksForPorts) {
 		command.Fprintf(c.Env.Out, "\nWith name_ports the sidecar starts as root, with a writable root file system. To keep a definition "+
 			"hardened,\ngive it upstreams = [\"SERVICE:9191\"] instead, and let the application call localhost:9191.\n")
