@@ -83,9 +83,10 @@ func (d *differ) compareName(c *comparison) {
 	if old.Route == nil || old.Cause == Denied || next.Entry.Name != "" {
 		return
 	}
+	isNamed := func(s configentry.Service) bool { return len(d.after.table(c.source.Scope).Hosts(s)) > 0 }
 	if next.Cause != NoAddress {
 		d.add(portRemoved, Pair{c.source, old.Called}, c.entry, c.at)
-	} else if len(d.after.table(c.source.Scope).Hosts(old.Called)) > 0 { // otherwise addPairs names those who call it
+	} else if slices.ContainsFunc(d.after.entrances(old.Called), isNamed) { // otherwise addPairs names those who call it
 		d.add(hostRemoved, Pair{c.source, old.Called}, c.entry, c.at.Host)
 	}
 }
@@ -224,7 +225,9 @@ func (d *differ) compareIntentions(c *comparison) {
 	}
 	for _, was := range c.old.Route.Services {
 		for _, to := range successors {
-			if !slices.Contains(c.old.Route.Services, to) || !slices.Contains(c.next.Route.Services, was) {
+			takesCalls := !slices.Contains(c.old.Route.Services, to) || !slices.Contains(c.next.Route.Services, was)
+			savesCalls := c.old.Cause == Unserved && slices.Contains(c.next.Route.Failover, to)
+			if takesCalls && !savesCalls {
 				d.checkSuccessor(c, was, to)
 			}
 		}

@@ -53,7 +53,9 @@ func (d *differ) addFailing(p Pair, v verdict, r remedy, entry EntryKey) {
 	switch {
 	case !isLost && v.missing != nil && d.isNewlyNamed(p) && d.after.isSeenOnOldPath(p):
 		d.add(keepsOldPath, p, entry, p.Source, r.text)
-	case !isLost && r.advice != nil && len(r.advice.Names) == 0:
+	case !isLost && r.advice != nil && len(r.advice.Names) > 0:
+		d.add(needsName, p, entry, p.Source, r.text)
+	case !isLost && r.advice != nil:
 		d.add(needsDeployment, p, entry, p.Source, r.text)
 	case isUnknown:
 		d.add(failsToArrive, p, entry, p.Source, "may not arrive", v.problem.What, r.text)
@@ -61,8 +63,5 @@ func (d *differ) addFailing(p Pair, v verdict, r remedy, entry EntryKey) {
 		d.add(failsToArrive, p, entry, p.Source, "would no longer arrive", v.problem.What, r.text)
 	default:
 		d.add(failsToArrive, p, entry, p.Source, "will not arrive", v.problem.What, r.text)
-	}
-	if !isLost && r.advice != nil && len(r.advice.Names) > 0 {
-		d.add(affectsOthers, Pair{}, entry)
 	}
 }

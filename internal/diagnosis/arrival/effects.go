@@ -9,7 +9,6 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/model/configentry"
-	"github.com/lictor/lictor/internal/model/finding"
 )
 
 // Limits of the warnings of a plan.
@@ -80,11 +79,11 @@ var (
 
 	earlyName = warnsOfPair("Names: no instance with a proxy serves the new names of {services}: " +
 		"calls to them fail if a caller gets its name_ports first")
+	needsName       = warnsOfPair("calls from %s to {services} need a name, which takes the calls of all tasks with its port into the mesh: %s")
 	needsDeployment = warnsOfPair("calls from %s to {services} need a deployment, which takes all its calls at a new port into the mesh: %s")
 	keepsOldPath    = warnsOfPair("Names: observed calls to {services} keep the old path (in the tasks of %s): %s")
 	leavesMesh      = warnsOfPair("calls from %s to {services} would leave the mesh, and fail unless their earlier address still works")
 	failsToArrive   = warnsOfPair("calls from %s to {services} %s: %s. To change it: %s")
-	affectsOthers   = &Effect{text: finding.AddressAffectsOthers}
 	hiddenPairs     = &Effect{text: "Some calls are not checked: the token cannot read their services or intentions."}
 )
 
@@ -143,12 +142,12 @@ func (c Change) subject() string {
 	return c.Source.String()
 }
 
-// rank orders the warnings: those about addresses, those about pairs, and the remarks on them.
+// rank orders the warnings: those about addresses, those about pairs, and the remark on them.
 func (c Change) rank() int {
 	switch {
 	case c.Effect.ofPair:
 		return 1
-	case c.Effect == affectsOthers, c.Effect == hiddenPairs:
+	case c.Effect == hiddenPairs:
 		return 2
 	}
 	return 0

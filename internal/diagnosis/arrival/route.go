@@ -149,6 +149,10 @@ func (w *World) addBranch(r *Route, key routeKey, chain *discoverychain.Chain, n
 				r.Failover = append(r.Failover, serviceOf(t))
 			}
 		}
+		// The first failover with instances gets all calls of a target without any.
+		if i := slices.Index(problems, nil); i > 0 && chain.Targets[resolver.TargetIDs()[i]].Peer == "" {
+			branch = append(branch, serviceOf(chain.Targets[resolver.TargetIDs()[i]]))
+		}
 		if !always || slices.Contains(problems, nil) || r.Unserved != "" {
 			continue
 		}

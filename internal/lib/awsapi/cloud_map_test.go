@@ -33,7 +33,8 @@ func TestCloudMap_SharedNamespace(t *testing.T) {
 }
 
 func TestSeconds_OfAPIAndCLI(t *testing.T) {
-	for text, want := range map[string]Seconds{`1700000000.5`: 1700000000.5, `"2023-11-14T23:13:20.500000+01:00"`: 1700000000.5, `"today"`: 0} {
+	const moment = 1700000000.5
+	for text, want := range map[string]Seconds{`1700000000.5`: moment, `"2023-11-14T23:13:20.500000+01:00"`: moment, `"today"`: 0} {
 		var got TaskSet
 		if err := json.Unmarshal([]byte(`{"createdAt": `+text+`}`), &got); err != nil || got.CreatedAt != want {
 			t.Errorf("createdAt %s = %v, %v, want %v", text, got.CreatedAt, err, want)

@@ -217,13 +217,13 @@ var (
 		Code: "host-name-port-missing", Severity: Warning,
 		What: "{host} cannot be called through the mesh from tasks of {services}: " +
 			"name_ports in their task definitions lacks this port",
-		Remedy: "{change}. If {services} does not make these calls, remove its intention or deny it by name",
+		Remedy: "{change}. If {services} does not make these calls, deny it by name, or remove any intention that allows it",
 	})
 	HostNamePortCollides = defineLocal(Definition{
 		Code: "host-name-port-collides", Severity: Warning,
 		What: "tasks of {service} cannot call these names through the mesh, " +
 			"because the port collides with the application's own: {hosts}",
-		Remedy: "{change}. If {service} does not make these calls, remove its intention or deny it by name",
+		Remedy: "{change}. If {service} does not make these calls, deny it by name, or remove any intention that allows it",
 	})
 	ServicesBypassIntentions = defineLocal(Definition{
 		Code: "services-bypass-intentions", Severity: Warning,

@@ -29,8 +29,8 @@ func TestApply_NewIntentionDoesNotArrive(t *testing.T) {
 	c.applyQuietly()
 
 	c.write("api.hcl", allow("api", "web"))
-	c.run("apply -yes -wait 0", 0, "api.hcl:2: calls from web to api will not arrive: web has neither a host name nor an upstream",
-		`To change it: add { Name = "api", Port = 8080, Service = "api" } to Names in the proxy-defaults; `+settings)
+	c.run("apply -yes -wait 0", 0, "api.hcl:2: calls from web to api need a name",
+		`add { Name = "api", Port = 8080, Service = "api" } to Names in the proxy-defaults; `+settings)
 	c.write("defaults.hcl", defaults("api", "http"))
 	c.applyQuietly() // the change is not the cause
 	c.names("api:8080")

@@ -138,3 +138,23 @@ func TestApply_HiddenFactsChangeNoPlan(t *testing.T) {
 		}
 	}
 }
+
+func TestApply_FailoverTakesAllCalls(t *testing.T) {
+	c := newStockCluster(t, []string{"web"}, "later.hcl", allow("later", "web"))
+	c.write("r.hcl", redirectOf("stock", "later"),
+		"f.hcl", `Kind = "service-resolver", Name = "later", Failover = { "*" = { Service = "depot" } }`)
+	c.run("apply -yes -wait 0", 1, "stock:80 would lead to depot, which denies calls that stock allows (in the tasks of web)")
+
+	// These calls fail already.
+	c.write("r.hcl", redirectOf("stock", "later"), "f.hcl", "")
+	c.run("apply -yes -wait 0 -force", 0)
+	c.write("f.hcl", `Kind = "service-resolver", Name = "later", Failover = { "*" = { Service = "depot" } }`)
+	c.run("apply -yes -wait 0", 0)
+}
+
+func TestApply_NameRemovedBesideRedirect(t *testing.T) {
+	c := newStockCluster(t, []string{"web"}, "r.hcl", redirectOf("front", "stock"),
+		"names.hcl", nameTable(nameEntry("stock", "stock"), nameEntry("front", "front")))
+	c.write("names.hcl", nameTable(nameEntry("front", "front")))
+	c.run("apply -plan", 2, "stock is removed, so calls to it leave the mesh")
+}

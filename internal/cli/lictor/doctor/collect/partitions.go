@@ -164,8 +164,11 @@ func (c *Collector) routesToProxy(ctx context.Context, s configentry.Service) bo
 	path := "/v1/discovery-chain/" + url.PathEscape(s.Name)
 	routes, err := get[struct{ Chain discoverychain.Chain }](ctx, c.Servers, path, queryOf(s.Partition, s.Namespace))
 	return err == nil && slices.ContainsFunc(slices.Collect(maps.Values(routes.Chain.Targets)), func(t *discoverychain.Target) bool {
+		if t.Peer != "" || t.Scope() == s.Scope && tenancy.SameName(t.Service, s.Name) {
+			return t.Peer != ""
+		}
 		proxies, _, _ := c.Servers.Client.Catalog().Connect(t.Service, "", queryOptions(ctx, t.Partition, t.Namespace))
-		return len(proxies) > 0 || t.Peer != ""
+		return len(proxies) > 0
 	})
 }
 
