@@ -1,7 +1,6 @@
 package arrival
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -99,21 +98,18 @@ type Change struct {
 
 // Warnings returns a message for the changes that share a text. opOf returns the operation that is responsible for an entry.
 func Warnings(changes []Change, opOf func(EntryKey) int) (all []configentry.TxnMessage) {
-	var order []string
 	first := map[string]Change{}
 	services := map[string]map[string]bool{}
 	for _, c := range changes {
 		if services[c.Text] == nil {
-			order = append(order, c.Text)
 			first[c.Text] = c
 			services[c.Text] = map[string]bool{}
 		}
 		services[c.Text][c.subject()] = true
 	}
-	slices.SortFunc(order, func(a, b string) int { return cmp.Or(cmp.Compare(first[a].rank(), first[b].rank()), cmp.Compare(a, b)) })
 
 	ofPairs := 0
-	for _, text := range order {
+	for _, text := range slices.Sorted(maps.Keys(first)) {
 		c := first[text]
 		if c.Effect.ofPair {
 			ofPairs++
@@ -140,15 +136,4 @@ func (c Change) subject() string {
 		return "services that the token cannot read"
 	}
 	return c.Source.String()
-}
-
-// rank orders the warnings: those about addresses, those about pairs, and the remark on them.
-func (c Change) rank() int {
-	switch {
-	case c.Effect.ofPair:
-		return 1
-	case c.Effect == hiddenPairs:
-		return 2
-	}
-	return 0
 }

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/lictor/lictor/internal/lib/awsapi"
+	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/model/authmethod"
 	"github.com/lictor/lictor/internal/model/catalog"
@@ -146,13 +146,10 @@ func untrustedRoles(facts *Facts) (found []finding.Finding) {
 
 func nameTasks(tasks []taskrole.RunningTask) string {
 	var names []string
-	for _, t := range tasks[:min(len(tasks), maxNamedTasks)] {
+	for _, t := range tasks {
 		names = append(names, "task "+catalog.ShortID(t.Task))
 	}
-	if more := len(tasks) - maxNamedTasks; more > 0 {
-		names = append(names, fmt.Sprintf("and %d more", more))
-	}
-	return strings.Join(names, ", ")
+	return plural.List(names, maxNamedTasks)
 }
 
 func describeExpiry(tasks []taskrole.RunningTask) string {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/people"
 	"github.com/lictor/lictor/internal/model/revocation"
@@ -146,10 +147,7 @@ func warnOfUnnamed(tx *state.Tx, p *revocation.PersonPlan, logins []*acl.Token) 
 func warnOf(p *revocation.PersonPlan, format string, names []string) {
 	slices.Sort(names)
 	names = slices.Compact(names)
-	if more := len(names) - maxListed; more > 0 {
-		names = append(names[:maxListed], fmt.Sprintf("and %d more", more))
-	}
 	if len(names) > 0 {
-		p.Warnings = append(p.Warnings, fmt.Sprintf(format, strings.Join(names, ", ")))
+		p.Warnings = append(p.Warnings, fmt.Sprintf(format, plural.List(names, maxListed)))
 	}
 }

@@ -2,17 +2,12 @@ package inspect
 
 import (
 	"slices"
-	"strings"
+
+	"github.com/lictor/lictor/internal/lib/plural"
 )
 
 // FirstItems returns the first items of a list as text.
-func FirstItems(list []string) string {
-	const most = 5
-	if len(list) > most {
-		return strings.Join(list[:most], ", ") + ", …"
-	}
-	return strings.Join(list, ", ")
-}
+func FirstItems(list []string) string { return plural.List(list, 5) }
 
 // Unique sorts a list, and returns it without repeated items.
 func Unique(list []string) []string {

@@ -85,8 +85,6 @@ func (m *moveState) addUnnamedUses(s *movingService) {
 	}
 }
 
-func joinPorts(ports []int) string { return tasknames.JoinPorts(ports) }
-
 // remainingCalls returns the observed calls to s that no setting moves into the mesh.
 func (m *moveState) remainingCalls(s *movingService) (all []string) {
 	if _, callsItself := s.uses[s.id]; callsItself {
@@ -97,7 +95,7 @@ func (m *moveState) remainingCalls(s *movingService) (all []string) {
 	}
 	for _, other := range m.services {
 		if ports := other.uses[s.id].Unlisted; len(ports) > 0 && other != s {
-			all = append(all, fmt.Sprintf("%s calls it at port %s", other.id, joinPorts(ports)))
+			all = append(all, fmt.Sprintf("%s calls it at port %s", other.id, tasknames.JoinPorts(ports)))
 		}
 	}
 	return all
