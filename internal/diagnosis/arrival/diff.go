@@ -67,7 +67,11 @@ func (d *differ) compareSource(service configentry.Service, addresses ...Address
 	tasks := s.callingTasks()
 	for i := range tasks {
 		for _, at := range addresses {
-			d.compare(call{&tasks[i], at})
+			// A gateway or a transparent proxy can call any service. A plan stops only for one that it is known to call.
+			_, isKnown := d.before.allEvidence()[Pair{service, at.Upstream}]
+			if at.Host != "" || isKnown || tasks[i].Upstream(at.Upstream) != nil {
+				d.compare(call{&tasks[i], at})
+			}
 		}
 	}
 }

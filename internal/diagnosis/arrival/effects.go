@@ -78,7 +78,7 @@ var (
 
 	earlyName = warnsOfPair("Names: no instance with a proxy serves the new names of {services}: " +
 		"calls to them fail if a caller gets its name_ports first")
-	needsName       = warnsOfPair("calls from %s to {services} need a name, which takes the calls of all tasks with its port into the mesh: %s")
+	needsName       = warnsOfPair("calls from %s to {services} need a name, which applies to all tasks with its port: %s")
 	needsDeployment = warnsOfPair("calls from %s to {services} need a deployment, which takes all its calls at a new port into the mesh: %s")
 	keepsOldPath    = warnsOfPair("Names: observed calls to {services} keep the old path (in the tasks of %s): %s")
 	leavesMesh      = warnsOfPair("calls from %s to {services} would leave the mesh, and fail unless their earlier address still works")

@@ -72,9 +72,11 @@ func (w *World) newRoute(key routeKey) *Route {
 	var takesFirst, takesLast bool
 	if len(start.Routes) > 0 {
 		kinds := w.proxyKinds(key.from)
-		isAPIGateway := slices.ContainsFunc(w.proxies[key.from], func(p Proxy) bool { return p.Kind == catalog.KindAPIGateway })
-		takesFirst = !isAPIGateway && !slices.Equal(kinds, []string{callstats.BuiltInProxy})
-		takesLast = !slices.Equal(kinds, []string{callstats.EnvoyProxy})
+		isKind := func(k catalog.Kind) bool {
+			return slices.ContainsFunc(w.proxies[key.from], func(p Proxy) bool { return p.Kind == k })
+		}
+		takesFirst = !isKind(catalog.KindAPIGateway) && !slices.Equal(kinds, []string{callstats.BuiltInProxy})
+		takesLast = !isKind(catalog.KindIngressGateway) && !slices.Equal(kinds, []string{callstats.EnvoyProxy})
 	}
 	for i, route := range start.Routes {
 		always := matchesAll(route.Definition.Match)

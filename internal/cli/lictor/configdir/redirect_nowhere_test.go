@@ -158,3 +158,12 @@ func TestApply_NameRemovedBesideRedirect(t *testing.T) {
 	c.write("names.hcl", nameTable(nameEntry("front", "front")))
 	c.run("apply -plan", 2, "stock is removed, so calls to it leave the mesh")
 }
+
+func TestApply_GatewayStopsOnlyItsOwnRoutes(t *testing.T) {
+	c := newStockCluster(t, []string{"edge"}, "stock.hcl", allow("stock", "edge"), "r.hcl", redirectOf("front", "stock"))
+	c.Must("PUT", "/v1/catalog/register", `{"Node":"tasks","Address":"127.0.0.1","Service":{"Kind":"ingress-gateway","Service":"edge"}}`, nil)
+	c.write("r.hcl", redirectOf("front", "later"))
+	c.run("apply -yes -wait 0", 0)
+	c.write("r.hcl", redirectOf("stock", "later"))
+	c.run("apply -yes -wait 0", 1, "the upstream stock would lead to later, which has no instance with a proxy (in the tasks of edge)")
+}
