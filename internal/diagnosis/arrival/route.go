@@ -139,7 +139,8 @@ func (w *World) addBranch(r *Route, key routeKey, chain *discoverychain.Chain, n
 	var branch []configentry.Service
 	for _, resolver := range resolvers {
 		var problems []*finding.Finding
-		for i, id := range resolver.TargetIDs() {
+		ids := resolver.TargetIDs()
+		for i, id := range ids {
 			t := chain.Targets[id]
 			problems = append(problems, w.checkTarget(r, key, t))
 			switch {
@@ -152,10 +153,11 @@ func (w *World) addBranch(r *Route, key routeKey, chain *discoverychain.Chain, n
 			}
 		}
 		// The first failover with instances gets all calls of a target without any.
-		if i := slices.Index(problems, nil); i > 0 && chain.Targets[resolver.TargetIDs()[i]].Peer == "" {
-			branch = append(branch, serviceOf(chain.Targets[resolver.TargetIDs()[i]]))
+		serving := slices.Index(problems, nil)
+		if serving > 0 && chain.Targets[ids[serving]].Peer == "" {
+			branch = append(branch, serviceOf(chain.Targets[ids[serving]]))
 		}
-		if !always || slices.Contains(problems, nil) || r.Unserved != "" {
+		if !always || serving >= 0 || r.Unserved != "" {
 			continue
 		}
 		r.Problem = problems[0]

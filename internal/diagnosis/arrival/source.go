@@ -109,13 +109,10 @@ func (w *World) readsTasks(s configentry.Service) bool {
 	return !slices.ContainsFunc(w.proxies[s], func(p Proxy) bool { return !w.readsTask(p) })
 }
 
-// proxyKinds returns the distinct results of ProxyKinds, at least one.
+// proxyKinds returns the distinct results of ProxyKinds.
 func (w *World) proxyKinds(s configentry.Service) (kinds []string) {
 	if w.ProxyKinds != nil {
 		kinds = slices.Compact(slices.Sorted(slices.Values(w.ProxyKinds(s))))
-	}
-	if len(kinds) == 0 {
-		return []string{""}
 	}
 	return kinds
 }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"strings"
+
+	"github.com/lictor/lictor/internal/lib/taskmeta"
 )
 
 const cloudMap = "Route53AutoNaming_v20170314."
@@ -30,13 +32,10 @@ func (s *CloudMapService) Namespace() string { return cmp.Or(s.NamespaceID, s.DN
 // CloudMapNamespace is a namespace in the format of the API of Cloud Map.
 type CloudMapNamespace struct{ ID, ARN, Name, Type string }
 
-// ResourceID returns the last part of an ARN, or a name unchanged.
-func ResourceID(arn string) string { return arn[strings.LastIndexByte(arn, '/')+1:] }
-
 // Service returns the one with an ID or ARN, nil if it is unknown.
 func (m *CloudMap) Service(id string) *CloudMapService {
 	for i, s := range m.Services {
-		if cmp.Or(s.ID, ResourceID(s.ARN)) == ResourceID(id) {
+		if cmp.Or(s.ID, taskmeta.ResourceName(s.ARN)) == taskmeta.ResourceName(id) {
 			return &m.Services[i]
 		}
 	}
@@ -46,7 +45,7 @@ func (m *CloudMap) Service(id string) *CloudMapService {
 // Namespace returns the one with an ID or ARN, nil if it is unknown.
 func (m *CloudMap) Namespace(id string) *CloudMapNamespace {
 	for i, n := range m.Namespaces {
-		if cmp.Or(n.ID, ResourceID(n.ARN)) == ResourceID(id) {
+		if cmp.Or(n.ID, taskmeta.ResourceName(n.ARN)) == taskmeta.ResourceName(id) {
 			return &m.Namespaces[i]
 		}
 	}
@@ -67,7 +66,7 @@ func (m *CloudMap) Read(ctx context.Context, call Call, s *ECSService, connectNa
 			return err
 		}
 		if found := output.Service; found != nil {
-			found.ID = ResourceID(arn)
+			found.ID = taskmeta.ResourceName(arn)
 			m.Services = append(m.Services, *found)
 			namespaces = append(namespaces, strings.Replace(arn, "service/"+found.ID, "namespace/"+found.Namespace(), 1))
 		}
@@ -82,7 +81,7 @@ func (m *CloudMap) Read(ctx context.Context, call Call, s *ECSService, connectNa
 			return err
 		}
 		if found := output.Namespace; found != nil {
-			found.ID = ResourceID(arn)
+			found.ID = taskmeta.ResourceName(arn)
 			m.Namespaces = append(m.Namespaces, *found)
 		}
 	}
@@ -94,5 +93,5 @@ func cloudMapID(arn string, s *ECSService) map[string]string {
 	if parts := strings.Split(arn, ":"); len(parts) == 6 && !strings.Contains(s.ServiceARN, ":"+parts[4]+":") {
 		return map[string]string{"Id": arn}
 	}
-	return map[string]string{"Id": ResourceID(arn)}
+	return map[string]string{"Id": taskmeta.ResourceName(arn)}
 }

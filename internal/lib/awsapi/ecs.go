@@ -21,7 +21,7 @@ func NewECS(ctx context.Context, cfg aws.Config, endpoint string) (ECSClient, er
 }
 
 // Time converts a time of the ECS API, in seconds since 1970, to UTC.
-func Time(seconds float64) time.Time { return time.UnixMilli(int64(seconds * 1000)).UTC() }
+func Time[S ~float64](seconds S) time.Time { return time.UnixMilli(int64(seconds * 1000)).UTC() }
 
 // Tag is a tag of a task or a task definition.
 type Tag struct{ Key, Value string }

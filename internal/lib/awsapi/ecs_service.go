@@ -2,6 +2,7 @@ package awsapi
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"time"
 )
@@ -90,14 +91,18 @@ func (s *Seconds) UnmarshalJSON(text []byte) error {
 // json.Number.
 type Document = map[string]any
 
-// decodeWithDocument decodes text into fields, which must have no UnmarshalJSON, and into a document.
-func decodeWithDocument(text []byte, fields any, document *Document) error {
-	if err := json.Unmarshal(text, fields); err != nil {
-		return err
-	}
+// DecodeDocument decodes a JSON object.
+func DecodeDocument(text []byte) (decoded Document, _ error) {
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.UseNumber()
-	return decoder.Decode(document)
+	err := decoder.Decode(&decoded)
+	return decoded, err
+}
+
+// decodeWithDocument decodes text into fields, which must have no UnmarshalJSON, and into a document.
+func decodeWithDocument(text []byte, fields any, document *Document) (err error) {
+	*document, err = DecodeDocument(text)
+	return cmp.Or(err, json.Unmarshal(text, fields))
 }
 
 // ServiceLoadBalancer is the registration of tasks with a target group.

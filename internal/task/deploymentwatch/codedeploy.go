@@ -25,7 +25,7 @@ func (r *round) readCodeDeploy(ctx context.Context, s reading) {
 		return
 	}
 	newest := slices.MaxFunc(sets, func(a, b awsapi.TaskSet) int { return cmp.Compare(a.CreatedAt, b.CreatedAt) })
-	if newest.ExternalID != "" && newest.ExternalID == s.finished || awsapi.Time(float64(newest.CreatedAt)).Before(s.newest) {
+	if newest.ExternalID != "" && newest.ExternalID == s.finished || awsapi.Time(newest.CreatedAt).Before(s.newest) {
 		r.observe(s.service, r.endOfCodeDeploy(ctx, s))
 		return
 	}
@@ -72,7 +72,7 @@ func (r *round) target(ctx context.Context, s reading, id string) (awsapi.ECSTar
 func (s reading) codeDeployObservation(newest awsapi.TaskSet, target awsapi.ECSTarget) *deployment.Observation {
 	o := &deployment.Observation{
 		ECSService: s.name, ID: newest.ExternalID, Strategy: deployment.CodeDeploy, Status: deployment.InProgress,
-		Started: awsapi.Time(float64(newest.CreatedAt)), Desired: s.described.DesiredCount, Target: newest.ID,
+		Started: awsapi.Time(newest.CreatedAt), Desired: s.described.DesiredCount, Target: newest.ID,
 	}
 	// Another deployment performs the rollback, so the weights of this one may stay as they were.
 	if (target.Status == "Failed" || target.Status == "Skipped") && newest.Status != "PRIMARY" {

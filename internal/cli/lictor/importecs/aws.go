@@ -12,6 +12,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/errs"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
 )
 
 // reader reads a cluster with the APIs of ECS and Cloud Map.
@@ -85,7 +86,7 @@ func (r *reader) readServices(ctx context.Context, cluster string) error {
 		r.keepService(&ecsService{ECSService: s})
 	}
 	for _, f := range failures {
-		r.miss("AWS could not describe %s: %s", awsapi.ResourceID(f.ARN), f.Reason)
+		r.miss("AWS could not describe %s: %s", taskmeta.ResourceName(f.ARN), f.Reason)
 	}
 	return err
 }

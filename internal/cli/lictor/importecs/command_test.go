@@ -18,8 +18,8 @@ import (
 
 	"github.com/lictor/lictor/internal/cli/clitest"
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
-	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/test/support/tier"
 )
 
@@ -485,7 +485,7 @@ func fakeAWS(t *testing.T) http.HandlerFunc {
 // simulatePolicy denies the role s1 explicitly, and s2 by its boundary. The caller may not simulate the last role.
 func simulatePolicy(w http.ResponseWriter, r *http.Request) {
 	decision, boundary := "implicitDeny", true
-	switch awsapi.ResourceID(r.FormValue("PolicySourceArn")) {
+	switch taskmeta.ResourceName(r.FormValue("PolicySourceArn")) {
 	case "s1":
 		decision = "explicitDeny"
 	case "s2":

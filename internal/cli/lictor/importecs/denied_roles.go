@@ -12,7 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/iam"
 	"github.com/aws/aws-sdk-go-v2/service/iam/types"
 
-	"github.com/lictor/lictor/internal/lib/awsapi"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
 )
 
 const simulationTimeout = 30 * time.Second
@@ -64,12 +64,12 @@ func (m *move) reportRole(s *service, denied []string) {
 	}
 	const consequence = " It logs in only through the list in `roles.hcl`, so keep it there: tags and a path cannot admit it."
 	if slices.Contains(denied, s.role) {
-		s.open(awsapi.ResourceID(s.role), "**The task role may not call `iam:GetRole`.**"+consequence)
+		s.open(taskmeta.ResourceName(s.role), "**The task role may not call `iam:GetRole`.**"+consequence)
 		return
 	}
 	for _, c := range s.definition.ContainerDefinitions {
 		if copilotVariable.Match(c.Environment) {
-			s.open(awsapi.ResourceID(s.role), "**A task role of Copilot may not call `iam:GetRole`.**"+consequence)
+			s.open(taskmeta.ResourceName(s.role), "**A task role of Copilot may not call `iam:GetRole`.**"+consequence)
 			return
 		}
 	}

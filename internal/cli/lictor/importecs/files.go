@@ -14,9 +14,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/lictor/lictor/internal/cli/lictor"
-	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/lib/strict"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/lib/textfile"
 )
 
@@ -64,13 +64,13 @@ func readFiles(dir string) (*input, error) {
 func (in *input) findUndescribed() {
 	described, used := map[string]bool{}, map[string]bool{}
 	for _, s := range in.services {
-		family, _, _ := strings.Cut(awsapi.ResourceID(s.definitionID()), ":")
+		family, _, _ := strings.Cut(taskmeta.ResourceName(s.definitionID()), ":")
 		described[s.ServiceName], used[family] = true, true
 	}
 	var services, families []string
 	for _, arn := range in.listed {
-		if !described[awsapi.ResourceID(arn)] {
-			services = append(services, awsapi.ResourceID(arn))
+		if !described[taskmeta.ResourceName(arn)] {
+			services = append(services, taskmeta.ResourceName(arn))
 		}
 	}
 	for _, d := range in.definitions {
@@ -205,7 +205,7 @@ func (in *input) add(file string, value json.RawMessage, depth int) (found bool,
 	case has("arn") && has("reason"):
 		var failure struct{ ARN, Reason string }
 		err := json.Unmarshal(value, &failure)
-		in.miss("AWS could not describe %s: %s", awsapi.ResourceID(failure.ARN), failure.Reason)
+		in.miss("AWS could not describe %s: %s", taskmeta.ResourceName(failure.ARN), failure.Reason)
 		return true, err
 	case has("clusterName") && has("clusterArn"):
 		return true, appendDecoded(&in.clusters, value)
@@ -251,7 +251,7 @@ func (in *input) addService(file string, value json.RawMessage) error {
 // keepService adds a service, unless it is deleted or known.
 func (in *input) keepService(s *ecsService) {
 	if s.ServiceName == "" {
-		s.ServiceName = awsapi.ResourceID(s.ServiceARN)
+		s.ServiceName = taskmeta.ResourceName(s.ServiceARN)
 	}
 	i := slices.IndexFunc(in.services, func(o *ecsService) bool { return o.ServiceName == s.ServiceName && o.clusterID() == s.clusterID() })
 	switch {

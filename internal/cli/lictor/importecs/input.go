@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/lib/awsapi"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
 )
 
 // The types have the fields of the API of ECS. encoding/json ignores the case of keys.
@@ -26,7 +27,7 @@ type ecsService struct {
 // clusterID returns the ARN or the name of the service's cluster.
 func (s *ecsService) clusterID() string { return cmp.Or(s.ClusterARN, s.Cluster, "default") }
 
-func (s *ecsService) clusterName() string { return awsapi.ResourceID(s.clusterID()) }
+func (s *ecsService) clusterName() string { return taskmeta.ResourceName(s.clusterID()) }
 
 // connect returns the settings of Service Connect, nil if it is off.
 func (s *ecsService) connect() *awsapi.ServiceConnect {
@@ -110,7 +111,7 @@ func (in *input) miss(format string, args ...any) {
 
 // definition returns the task definition with an ID, nil if there is none. One without a revision stands for all of its family.
 func (in *input) definition(id string) (found *definition) {
-	family, revision, exact := strings.Cut(awsapi.ResourceID(id), ":")
+	family, revision, exact := strings.Cut(taskmeta.ResourceName(id), ":")
 	for _, d := range in.definitions {
 		if d.TaskDefinitionARN == id && id != "" {
 			return d

@@ -9,9 +9,9 @@ import (
 
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
-	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/shellquote"
 	"github.com/lictor/lictor/internal/lib/strict"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
 )
 
 // settingsFile returns a file for lictor task-definition -config.
@@ -69,5 +69,5 @@ func (m *move) checkArguments(s *service) string {
 		settings = slices.Concat(network.Subnets, network.SecurityGroups, []string{cmp.Or(network.AssignPublicIP, "DISABLED")})
 		settings = slices.DeleteFunc(settings, func(id string) bool { return id == m.securityGroup })
 	}
-	return shellquote.Command(s.ecs.clusterID(), s.ecs.ServiceName, awsapi.ResourceID(s.ecs.definitionID()), join(settings))
+	return shellquote.Command(s.ecs.clusterID(), s.ecs.ServiceName, taskmeta.ResourceName(s.ecs.definitionID()), join(settings))
 }

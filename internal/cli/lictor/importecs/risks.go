@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
-	"github.com/lictor/lictor/internal/lib/awsapi"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
 )
 
 const maxSecurityGroups = 5 // of an ECS service
@@ -80,7 +80,7 @@ func (s *service) usesInstanceNetwork() bool {
 // hasOtherRevision reports whether a deployment has another task definition than the one that the import reads.
 func (s *ecsService) hasOtherRevision() bool {
 	for _, d := range s.Deployments {
-		if d.TaskDefinition != "" && awsapi.ResourceID(d.TaskDefinition) != awsapi.ResourceID(s.definitionID()) {
+		if d.TaskDefinition != "" && taskmeta.ResourceName(d.TaskDefinition) != taskmeta.ResourceName(s.definitionID()) {
 			return true
 		}
 	}

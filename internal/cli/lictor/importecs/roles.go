@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/cli/lictor"
-	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/strict"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -79,7 +79,7 @@ func rolesText(roles *strict.Object, partition string) []byte {
 func (r *record) executionRoles() (names []string) {
 	for _, s := range r.Services {
 		if s.ExecutionRole != "" {
-			names = append(names, awsapi.ResourceID(s.ExecutionRole))
+			names = append(names, taskmeta.ResourceName(s.ExecutionRole))
 		}
 	}
 	return unique(names)

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/lictor/lictor/internal/lib/awsapi"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/test/support/installed"
 	"github.com/lictor/lictor/test/support/tier"
 )
@@ -69,7 +69,7 @@ func (s *liveService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		fmt.Fprintf(w, `{"taskDefinition": {"taskDefinitionArn": "%sApi:%d"}}`, prefix, 40+s.updates)
 	case "UpdateService":
-		s.revisions = slices.Insert(s.revisions, 0, awsapi.ResourceID(request.TaskDefinition))
+		s.revisions = slices.Insert(s.revisions, 0, taskmeta.ResourceName(request.TaskDefinition))
 		s.network = request.NetworkConfiguration.AWSVPCConfiguration
 		s.updates++
 		fmt.Fprint(w, `{"service": {}}`)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
 	"github.com/lictor/lictor/internal/lib/awsapi"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
 
@@ -111,7 +112,7 @@ func newService(in *input, ecs *ecsService) *service {
 	}
 	if s.definition == nil {
 		s.problem = "its task definition is missing: save the output of aws ecs describe-task-definition --task-definition " +
-			cmp.Or(awsapi.ResourceID(ecs.definitionID()), "FAMILY:REVISION") + " --include TAGS"
+			cmp.Or(taskmeta.ResourceName(ecs.definitionID()), "FAMILY:REVISION") + " --include TAGS"
 		return s
 	}
 	if err := s.readDeployed(); err != nil {
@@ -265,8 +266,8 @@ func (s *service) addRegistry(in *input, r awsapi.ServiceRegistry) {
 		namespace = in.cloudMap.Namespace(registered.Namespace())
 	}
 	if namespace == nil {
-		s.leaveOut(awsapi.ResourceID(r.RegistryARN), "The name in Cloud Map is unknown: add the output of `aws servicediscovery list-services` "+
-			"and `aws servicediscovery list-namespaces`.")
+		s.leaveOut(taskmeta.ResourceName(r.RegistryARN), "The name in Cloud Map is unknown: add the output of "+
+			"`aws servicediscovery list-services` and `aws servicediscovery list-namespaces`.")
 		return
 	}
 	s.discovery, s.namespaces = cmp.Or(s.discovery, registered.Name), append(s.namespaces, namespace.Name)

@@ -14,9 +14,9 @@ import (
 	"text/template"
 
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
-	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/shellquote"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
 
@@ -134,7 +134,7 @@ func (m *move) sharedView(r *record) *sharedView {
 	}
 	for _, s := range r.Services {
 		if s.NewRole {
-			v.NewRoles = append(v.NewRoles, awsapi.ResourceID(s.Role))
+			v.NewRoles = append(v.NewRoles, taskmeta.ResourceName(s.Role))
 		}
 	}
 	return v

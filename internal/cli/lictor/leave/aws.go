@@ -1,7 +1,6 @@
 package leave
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
 	"github.com/lictor/lictor/internal/lib/awsapi"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
 
@@ -45,14 +45,7 @@ func (d *definition) withoutMesh() (object, error) {
 	if err != nil {
 		return nil, err
 	}
-	return decodeObject(text)
-}
-
-func decodeObject(text []byte) (decoded object, _ error) {
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.UseNumber()
-	err := decoder.Decode(&decoded)
-	return decoded, err
+	return awsapi.DecodeDocument(text)
 }
 
 // serviceConnectOf returns the configuration of Service Connect, nil if that is not enabled.
@@ -106,7 +99,7 @@ func (a *account) readCluster(ctx context.Context, cluster string) ([]*service, 
 	}
 	var services []*service
 	for _, arn := range slices.Sorted(slices.Values(arns)) {
-		services = append(services, &service{cluster: cluster, name: awsapi.ResourceID(arn)})
+		services = append(services, &service{cluster: cluster, name: taskmeta.ResourceName(arn)})
 	}
 	if err := a.refreshCluster(ctx, cluster, services); err != nil {
 		return nil, err

@@ -18,6 +18,7 @@ import (
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
 	"github.com/lictor/lictor/internal/diagnosis/arrival"
+	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/lib/taskdef"
@@ -225,7 +226,7 @@ func (p *plan) writeDefinition(s *service, definition object) error {
 	if err := json.Unmarshal(text, &s.definition); err != nil {
 		return fmt.Errorf("%s: %w", s.file, err)
 	}
-	s.result, err = decodeObject(text)
+	s.result, err = awsapi.DecodeDocument(text)
 	return err
 }
 

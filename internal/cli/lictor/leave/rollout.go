@@ -14,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/plural"
+	"github.com/lictor/lictor/internal/lib/taskmeta"
 )
 
 // progressInterval is the least time between two lines about one wait.
@@ -158,7 +159,7 @@ func (r *rollout) deployService(ctx context.Context, s *service) error {
 	if s.deployment, err = r.account.update(ctx, s, input); err != nil {
 		return err
 	}
-	r.logf("Deploying %s with %s.", s.name, arn[strings.LastIndexByte(arn, '/')+1:])
+	r.logf("Deploying %s with %s.", s.name, taskmeta.ResourceName(arn))
 	return nil
 }
 
