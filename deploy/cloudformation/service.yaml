@@ -16,6 +16,7 @@ Parameters:
   LictorImage: {Type: "AWS::SSM::Parameter::Value<String>", Default: /lictor/lictor/consul-ecs-image} # mesh
   Rollback: {Type: String, Default: "false", AllowedValues: ["true", "false"]} # mesh
   LoadBalancerPort: {Type: Number, Default: 0, MinValue: 0, MaxValue: 32767} # load balancer
+  LoadBalancerPortName: {Type: String, Default: "", AllowedPattern: "([a-z0-9_][a-z0-9_-]{0,63})?"} # load balancer
 Rules:
   LoadBalancerPort:
     RuleCondition: !Not [!Equals [!Ref LoadBalancerPort, "0"]]
@@ -24,9 +25,15 @@ Rules:
         AssertDescription: "LoadBalancerPort is already used in the task: choose another, such as 20080"
       - Assert: !And [!Not [!Equals [!Ref TargetGroup, ""]], !Not [!Equals [!Ref LoadBalancerSecurityGroup, ""]]]
         AssertDescription: LoadBalancerPort requires TargetGroup and LoadBalancerSecurityGroup
+  LoadBalancerPortName:
+    RuleCondition: !Not [!Equals [!Ref LoadBalancerPortName, ""]]
+    Assertions:
+      - Assert: !Not [!Equals [!Ref LoadBalancerPort, "0"]]
+        AssertDescription: LoadBalancerPortName requires LoadBalancerPort
 Conditions:
   RollsBack: !Equals [!Ref Rollback, "true"] # mesh
   Relays: !Not [!Equals [!Ref LoadBalancerPort, "0"]] # load balancer
+  NamesPort: !Not [!Equals [!Ref LoadBalancerPortName, ""]] # load balancer
   HasTargetGroup: !Not [!Equals [!Ref TargetGroup, ""]]
   HasBoundary: !Not [!Equals [!Ref PermissionsBoundary, ""]]
 Resources:
@@ -58,7 +65,7 @@ Resources:
             - {Name: CONSUL_ECS_NAME_PORTS, Value: "6379,9090"} # mesh
             - !If [RollsBack, {Name: CONSUL_ECS_ROLLBACK, Value: "true"}, !Ref "AWS::NoValue"] # mesh
             - !If [Relays, {Name: CONSUL_ECS_LOAD_BALANCER_PORT, Value: !Ref LoadBalancerPort}, !Ref "AWS::NoValue"] # load balancer
-          PortMappings: !If [Relays, [{ContainerPort: !Ref LoadBalancerPort, Protocol: tcp}], !Ref "AWS::NoValue"] # load balancer
+          PortMappings: !If [Relays, [{ContainerPort: !Ref LoadBalancerPort, Protocol: tcp, Name: !If [NamesPort, !Ref LoadBalancerPortName, !Ref "AWS::NoValue"]}], !Ref "AWS::NoValue"] # load balancer
           Secrets: [{Name: CONSUL_CACERT_PEM, ValueFrom: !ImportValue lictor-ca-secret}] # mesh
           HealthCheck: {Command: [CMD, consul-ecs, health], Interval: 5, Retries: 10, StartPeriod: 60} # mesh
           LogConfiguration: {LogDriver: awslogs, Options: {awslogs-group: !Ref Logs, awslogs-region: !Ref "AWS::Region", awslogs-stream-prefix: web}} # mesh

@@ -9,7 +9,7 @@ export interface Container {
   readonly command?: string[];
   readonly dependsOn?: { containerName: string; condition: string }[];
   readonly mountPoints?: { sourceVolume: string; containerPath: string; readOnly?: boolean }[];
-  readonly portMappings?: { containerPort?: number | object; containerPortRange?: string; protocol?: string }[];
+  readonly portMappings?: { name?: string; containerPort?: number | object; containerPortRange?: string; protocol?: string }[];
   readonly healthCheck?: Readonly<Record<string, unknown>>;
   readonly logConfiguration?: { logDriver?: string; options?: Readonly<Record<string, unknown>> };
   readonly systemControls?: { namespace?: string; value?: string }[];

@@ -17,12 +17,16 @@ const targetRule = 'Load balancer to target';
 type Rule = CfnSecurityGroupIngress | CfnSecurityGroupEgress;
 
 /** Makes the targets at the service's port lead to the sidecar's. servicePort is called at synthesis. */
-export function redirectTargets(service: CfnService, port: number, servicePort: () => number): void {
+export function redirectTargets(service: CfnService, port: number, servicePort: () => number, portName?: string): void {
   const warn = (message: string) => Annotations.of(service).addWarningV2('lictor:loadBalancerTarget', message);
   service.loadBalancers = changed(service, service.loadBalancers, (targets?: Target[]) => {
     const own = servicePort();
     const isOwn = (target: Target) => isDeepStrictEqual(target.containerPort, service.stack.resolve(own));
     if (own === port) return targets;
+    if (portName && !targets?.some(isOwn)) {
+      warn(`Select the port name ${portName} for VPC Lattice or ECS Service Gateway, and admit their calls at port ${port}.`);
+      return targets;
+    }
 
     // UpdateService rejects a change of the load balancers of these services.
     const controller = service.stack.resolve(service.deploymentController)?.type ?? 'ECS';

@@ -113,7 +113,7 @@ export class Mesh extends Construct {
     if (options.loadBalancerPort) {
       const containers = this.ownContainers.get(service.taskDefinition);
       const apps = () => applications(service.taskDefinition.stack.resolve(containers) ?? [], options.apps);
-      redirectTargets(resource, options.loadBalancerPort, () => servicePort(apps(), options));
+      redirectTargets(resource, options.loadBalancerPort, () => servicePort(apps(), options), options.loadBalancerPortName);
     }
     if (this.taskSecurityGroup) addToService(resource, this.taskSecurityGroup);
     for (const [key, value] of scopeTags(options)) {

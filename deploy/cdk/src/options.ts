@@ -81,6 +81,14 @@ export interface ServiceOptions {
    */
   readonly loadBalancerPort?: number;
   /**
+   * Name of the sidecar's mapping of loadBalancerPort, for VPC Lattice and ECS Service Gateway, which select a port by name.
+   *
+   * You select it in the service, and admit their calls at that port.
+   *
+   * @default none
+   */
+  readonly loadBalancerPortName?: string;
+  /**
    * Name of an existing log group for the mesh's containers, so that their metrics reach CloudWatch wherever the application logs.
    *
    * The servers have `/ecs/NAME/tasks` for this.
@@ -150,6 +158,8 @@ export function validateOptions(options: ServiceOptions): void {
   match('proxy', [options.proxy], /^(builtin|envoy)$/, 'builtin or envoy');
   match('sidecarLogGroup', [options.sidecarLogGroup], /^[\w./#-]{1,512}$/, "the name of a log group, not its ARN, or 'none'");
   if (Token.isUnresolved(options.loadBalancerPort)) throw new Error('loadBalancerPort: it must be known at synthesis: use a number');
+  const portNameRule = '1 to 64 lower-case letters, digits, underscores and hyphens, and not begin with a hyphen';
+  match('loadBalancerPortName', [options.loadBalancerPortName], /^([a-z0-9_][a-z0-9_-]{0,63})?$/, portNameRule);
   const { startTimeout = 0 } = options;
   if (!Token.isUnresolved(startTimeout) && !(Number.isInteger(startTimeout) && startTimeout >= 0 && startTimeout <= 86400)) {
     throw new Error(`startTimeout: ${startTimeout} must be from 0 to 86400 seconds, without a fraction`);

@@ -57,6 +57,7 @@ export function taskPorts(containers: Container[], apps: Container[], options: S
   if (blocked) throw new Error(`namePorts: a container listens on port ${blocked}: move it, or set listen to 'loopback' or 'trace'`);
   const used = [...proxy, ...upstreams, ...own, ...names, ...moved];
   const second = secondPort(service, options, (port) => used.includes(port) || containers.some((c) => maps(c, port)));
+  validatePortName(containers, second, options);
   const bound = [...upstreams, ...moved, ...(options.listen ? own : []), ...(second ? [second] : [])];
 
   return {
@@ -67,6 +68,17 @@ export function taskPorts(containers: Container[], apps: Container[], options: S
     second,
     low: bound.some((p) => Token.isUnresolved(p) || p < 1024),
   };
+}
+
+/** Throws if the sidecar has no mapping for loadBalancerPortName, or if another mapping has that name. */
+function validatePortName(containers: Container[], second: number, options: ServiceOptions): void {
+  const { loadBalancerPort: port, loadBalancerPortName: name } = options;
+  if (!name) return;
+  const invalid = (problem: string) => new Error(`loadBalancerPortName: ${problem}`);
+  if (!port) throw invalid('there is no port to name: set loadBalancerPort, or remove the name');
+  if (!second) throw invalid(`port ${port} is the application's own: name it in the application's portMappings instead`);
+  const owner = containers.find((c) => c.portMappings?.some((m) => m.name === name));
+  if (owner) throw invalid(`container "${owner.name}" already has a port named "${name}": choose another`);
 }
 
 function secondPort(service: number, options: ServiceOptions, isUsed: (port: number) => boolean): number {

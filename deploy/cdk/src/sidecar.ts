@@ -66,6 +66,7 @@ export function withSidecar(task: Task, mesh: MeshProps, options: ServiceOptions
   const lowPortsReserved = containers.some((c) => c.systemControls?.some((s) => s.namespace === portStart && s.value !== '0'));
   const root = intercepts || (ports.low && (lowPortsReserved || options.harden === false));
   const { user, readonlyRootFilesystem } = hardening(options);
+  const portName = options.loadBalancerPortName || undefined;
   const sidecar: Container = {
     name: 'consul-ecs-sidecar',
     image: sidecarImage(mesh, options),
@@ -74,7 +75,7 @@ export function withSidecar(task: Task, mesh: MeshProps, options: ServiceOptions
     user: root ? '0' : user,
     readonlyRootFilesystem: intercepts ? undefined : readonlyRootFilesystem,
     systemControls: ports.low && !root ? [{ namespace: portStart, value: '0' }] : undefined,
-    portMappings: ports.second ? [{ containerPort: ports.second, protocol: 'tcp' }] : undefined,
+    portMappings: ports.second ? [{ name: portName, containerPort: ports.second, protocol: 'tcp' }] : undefined,
     environment: environment(mesh, options, ports, containers.filter(reportsHealth)),
     secrets: mesh.caSecret ? [{ name: 'CONSUL_CACERT_PEM', valueFrom: mesh.caSecret }] : undefined,
     healthCheck: { command: ['CMD', 'consul-ecs', 'health'], interval: 5, retries: 10, startPeriod: 60 },

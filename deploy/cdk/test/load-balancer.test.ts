@@ -166,6 +166,16 @@ test('loadBalancerPort warns without a load balancer', () => {
   Annotations.fromStack(stack).hasWarning('*', Match.stringLikeRegexp('measures nothing'));
 });
 
+test('loadBalancerPortName names the port for VPC Lattice, which is no target of the service', () => {
+  const { stack, mesh, service } = setUp();
+  mesh.add(service('Web'), { ...measured, loadBalancerPortName: 'sidecar' });
+  const PortMappings = [{ Name: 'sidecar', ContainerPort: 20080, Protocol: 'tcp' }];
+  const ContainerDefinitions = Match.arrayWith([Match.objectLike({ Name: 'consul-ecs-sidecar', PortMappings })]);
+  Template.fromStack(stack).hasResourceProperties('AWS::ECS::TaskDefinition', { ContainerDefinitions });
+  Annotations.fromStack(stack).hasNoWarning('*', Match.stringLikeRegexp('measures nothing'));
+  Annotations.fromStack(stack).hasWarning('*', Match.stringLikeRegexp('port name sidecar .* admit their calls at port 20080'));
+});
+
 test('rollback warns if ECS may stop old tasks before the verdict', () => {
   const cases = [[undefined, true, true], [0, true, true], [100, true, false], [50, false, false]] as const;
   for (const [minHealthyPercent, rollback, want] of cases) {

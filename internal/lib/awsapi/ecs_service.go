@@ -66,6 +66,7 @@ type TaskSet struct {
 	RolloutState                string
 	FailedTasks                 int
 	ServiceConnectConfiguration ServiceConnect
+	VPCLatticeConfigurations    []struct{ PortName string }
 
 	// A TaskSet has these.
 	ExternalID    string // the deployment of CodeDeploy that has created it

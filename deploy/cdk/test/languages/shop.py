@@ -61,7 +61,15 @@ mesh = servers.mesh
 shop = Stack(app, "Shop", env=env)
 web_image = patterns.ApplicationLoadBalancedTaskImageOptions(image=image)
 web = patterns.ApplicationLoadBalancedFargateService(shop, "Web", cluster=cluster, task_image_options=web_image)
-mesh.add(web, name="web", rollback=True, load_balancer_port=20080, upstreams=["cache:6379"], environment={"CONSUL_ECS_LOG_LEVEL": "debug"})
+mesh.add(
+    web,
+    name="web",
+    rollback=True,
+    load_balancer_port=20080,
+    load_balancer_port_name="sidecar",
+    upstreams=["cache:6379"],
+    environment={"CONSUL_ECS_LOG_LEVEL": "debug"},
+)
 
 api = ecs.FargateService(shop, "Api", cluster=cluster, task_definition=definition(shop, "ApiTask"))
 mesh.add(

@@ -58,6 +58,7 @@ mesh.add(web, {
   name: 'web',
   rollback: true,
   loadBalancerPort: 20080,
+  loadBalancerPortName: 'sidecar',
   upstreams: ['cache:6379'],
   environment: { CONSUL_ECS_LOG_LEVEL: 'debug' },
 });

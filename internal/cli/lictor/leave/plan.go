@@ -322,6 +322,12 @@ func (s *service) checkMappings() {
 			s.problem("Service Connect calls its port %s, which the file does not map", served["portName"])
 		}
 	}
+	for _, lattice := range s.ecs.Primary().VPCLatticeConfigurations {
+		if s.containerPort(object{"portName": lattice.PortName}) == 0 {
+			s.problem("VPC Lattice calls its port %s, which the file does not map: give the application's port that name there, "+
+				"and admit Lattice at it", lattice.PortName)
+		}
+	}
 	balancers := s.loadBalancers
 	if balancers == nil {
 		balancers = s.currentLoadBalancers()

@@ -43,6 +43,7 @@ type restartPolicy struct {
 }
 
 type portMapping struct {
+	Name          string `json:"name,omitempty"`
 	ContainerPort int    `json:"containerPort"`
 	Protocol      string `json:"protocol"`
 }

@@ -33,6 +33,9 @@ func controller(s taskSettings) (out []byte, notes []string, err error) {
 	if s.LoadBalancerPort != nil && *s.LoadBalancerPort != 0 {
 		return nil, nil, errors.New("load_balancer_port: the controller gets no calls: set it for the services")
 	}
+	if s.LoadBalancerPortName != nil && *s.LoadBalancerPortName != "" {
+		return nil, nil, errors.New("load_balancer_port_name: the controller gets no calls: set it for the services")
+	}
 	if s.StartTimeout != nil && *s.StartTimeout != 0 {
 		return nil, nil, errors.New("start_timeout: the controller always keeps waiting for the servers: set it for the services")
 	}

@@ -43,8 +43,8 @@ type decorator struct {
 	inherited       *inherited // those of consul-ecs
 	keepServers     bool       // consulServers is inherited
 
-	earlierSecondPort int                 // the port that the input's sidecar maps for a load balancer, also with Reset
-	earlierHelpers    []taskdef.Container // the mesh's containers in the input, also with Reset
+	earlierMapping taskdef.PortMapping // of the input's sidecar for a load balancer, also with Reset
+	earlierHelpers []taskdef.Container // the mesh's containers in the input, also with Reset
 
 	delay         time.Duration
 	upstreams     []ecsconfig.Upstream

@@ -32,15 +32,20 @@ func (d *decorator) secondPort() int {
 	return d.loadBalancerPort()
 }
 
-// mappedSecondPort returns the second port of the sidecar among the mesh's containers of the input, or 0.
-func mappedSecondPort(helpers []taskdef.Container) int {
+// secondMapping returns the mapping of the second port among the mesh's containers of the input. It is zero if there is none.
+func secondMapping(helpers []taskdef.Container) taskdef.PortMapping {
 	for _, c := range helpers {
 		port, err := strconv.Atoi(strings.TrimSpace(c.Getenv(ecsconfig.LoadBalancerPortVariable)))
-		if err == nil && mapsPort(c, port) {
-			return port
+		if err != nil {
+			continue
+		}
+		for _, m := range c.PortMappings {
+			if first, last := m.Ports(); !m.UDP() && first <= port && port <= last {
+				return taskdef.PortMapping{Name: m.Name, ContainerPort: port}
+			}
 		}
 	}
-	return 0
+	return taskdef.PortMapping{}
 }
 
 // checkLoadBalancer returns an error if the sidecar cannot relay the load balancer's port. taken has the owners of the task's ports.
@@ -86,7 +91,7 @@ func (d *decorator) loadBalancerProblem(taken map[int]string) error {
 
 // noteLoadBalancer notes what has to change outside the task definition, if the load balancer gets another port than in the input.
 func (d *decorator) noteLoadBalancer() error {
-	port, earlier := d.secondPort(), d.earlierSecondPort
+	port, earlier := d.secondPort(), d.earlierMapping.ContainerPort
 	if port == earlier || *d.Port == 0 {
 		return nil
 	}

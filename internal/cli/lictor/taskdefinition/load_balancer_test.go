@@ -85,6 +85,56 @@ func TestLoadBalancer_Refused(t *testing.T) {
 	}
 }
 
+func TestLoadBalancer_PortName(t *testing.T) {
+	const named = "-load-balancer-port-name=sidecar "
+	plain := generate(t, balancedTask, sidecarArgs).text
+	unnamed := generate(t, balancedTask, sidecarArgs+balanced).text
+	with := generate(t, balancedTask, sidecarArgs+balanced+named)
+	with.wantText(t, `"portMappings":[{"name":"sidecar","containerPort":20080,"protocol":"tcp"}]`)
+	renamed := generate(t, unnamed, "-load-balancer-port-name=other").text
+	ownPort := generate(t, plain, "-listen=loopback -load-balancer-port=8080").text
+
+	const selects, lost = `select the port name "sidecar"`, `no longer has a port named "sidecar"`
+	for _, tc := range []struct{ name, in, args, want, note string }{
+		{name: "added later", in: unnamed, args: named, want: with.text, note: selects},
+		{name: "renamed", in: renamed, args: named, want: with.text, note: selects},
+		{name: "kept", in: with.text, want: with.text},
+		{name: "kept at another port", in: generate(t, with.text, "-load-balancer-port=81").text, args: balanced, want: with.text},
+		{name: "removed", in: with.text, args: "-load-balancer-port-name=", want: unnamed, note: lost},
+		{name: "removed with the port", in: with.text, args: "-load-balancer-port=0", want: plain, note: lost},
+		{name: "the application's port", in: with.text, args: "-listen=loopback -load-balancer-port=8080", want: ownPort, note: lost},
+		{name: "reset", in: with.text, args: sidecarArgs + balanced + "-reset", want: unnamed, note: lost},
+	} {
+		out, stderr, _ := decorateCommand(tc.in, strings.Fields(tc.args+" -")...)
+		if !reflect.DeepEqual(decoded(t, out), decoded(t, tc.want)) {
+			t.Errorf("%s: %q writes %s\nwant %s", tc.name, tc.args, out, tc.want)
+		}
+		if !strings.Contains(stderr, tc.note) || strings.Contains(stderr, "Lattice") != (tc.note != "") {
+			t.Errorf("%s: the notes are %s\nwant %q", tc.name, stderr, tc.note)
+		}
+	}
+}
+
+func TestLoadBalancer_PortNameRefused(t *testing.T) {
+	const flag = "-load-balancer-port-name="
+	in := strings.Replace(balancedTask, `{"containerPort": 8080}`, `{"containerPort": 8080, "name": "http"}`, 1)
+	for args, want := range map[string]string{
+		flag + "lb -":              "no port to name",
+		balanced + flag + "http -": `container "web" already has a port named "http"`,
+		balanced + flag + "-lb -":  "not begin with a hyphen",
+		balanced + flag + "LB -":   "lower-case",
+
+		balanced + flag + strings.Repeat("a", 65) + " -":            "1 to 64",
+		"-listen=loopback -load-balancer-port=8080 " + flag + "a -": "the application's own",
+		"-kind=controller " + flag + "lb":                           "the controller gets no calls",
+	} {
+		_, stderr, code := decorateCommand(in, strings.Fields(sidecarArgs+args)...)
+		if code != 1 || !strings.Contains(stderr, "load_balancer_port_name: ") || !strings.Contains(stderr, want) {
+			t.Errorf("%s: exit code %d with %q, want 1 with %q", args, code, stderr, want)
+		}
+	}
+}
+
 func TestReadiness_Note(t *testing.T) {
 	const check = `"healthCheck": {"command": ["CMD", "true"]}, "image": `
 	checked := strings.Replace(balancedTask, `"image": `, check, 1)

@@ -20,6 +20,7 @@ func TestWithoutMesh_UndoesEachKind(t *testing.T) {
 		{"-kind=sidecar"},
 		{"-kind=sidecar", "-proxy=envoy", "-name-port=8080", "-listen=trace", "-rollback", "-load-balancer-port=20080"},
 		{"-kind=sidecar", "-upstream=api:9191", "-shutdown-delay=5s"},
+		{"-kind=sidecar", "-load-balancer-port=20080", "-load-balancer-port-name=sidecar"},
 		{"-kind=dataplane"},
 	} {
 		decorated, complaint, code := decorateCommand(plainDefinition, append(append(flags, serverFlags...), "-")...)

@@ -20,8 +20,9 @@ type taskSettings struct {
 	Drain *bool  `json:"drain"`
 	Reset bool   `json:"reset"`
 
-	Rollback         *bool `json:"rollback"`
-	LoadBalancerPort *int  `json:"load_balancer_port"`
+	Rollback             *bool   `json:"rollback"`
+	LoadBalancerPort     *int    `json:"load_balancer_port"`
+	LoadBalancerPortName *string `json:"load_balancer_port_name"`
 
 	Harden       *bool `json:"harden"`
 	AgentsWait   *bool `json:"agents_wait"`
@@ -113,6 +114,9 @@ var taskSettingFlags = []setting{
 	{"load-balancer-port", "load_balancer_port", numberSetting,
 		"Let the sidecar receive a load balancer's calls on this `port`, so that it can measure them. With -listen, this " +
 			"can be the service's own port. Needs -kind sidecar. Use 0 to turn it off again. Example: -load-balancer-port 20080"},
+	{"load-balancer-port-name", "load_balancer_port_name", textSetting,
+		"Give the sidecar's mapping of -load-balancer-port this `name`, for VPC Lattice and ECS Service Gateway, which select " +
+			"a port by name. Use an empty name to remove it again. Example: -load-balancer-port-name sidecar"},
 	{"harden", "harden", boolSetting,
 		"Run consul-ecs-drain and the sidecar without root and with a read-only file system. This is the default for -kind " +
 			"sidecar, but does not apply to a sidecar with -name-port or -transparent. Use -harden=false if they need to write " +

@@ -127,7 +127,7 @@ func (d *decorator) sidecar(config string) (container, error) {
 		c.LinuxParameters = &linuxParameters{Capabilities: &capabilities{[]string{"NET_ADMIN"}}}
 	}
 	if port := d.secondPort(); port != 0 {
-		c.PortMappings = []portMapping{{ContainerPort: port, Protocol: "tcp"}}
+		c.PortMappings = []portMapping{{Name: d.secondPortName(), ContainerPort: port, Protocol: "tcp"}}
 	}
 	if d.needsDataVolume() {
 		c.MountPoints = []mount{{dataVolume, dataDir, false}}

@@ -132,7 +132,7 @@ func decorate(text []byte, s taskSettings) (out []byte, notes []string, err erro
 	for _, step := range []func() error{
 		d.normalize, d.undecorate, d.inherit, d.fill, d.check, d.allowLowPorts, d.addLogs, d.decorateTask, d.completeContainers,
 		d.pinCommands, d.decorateAgents, d.decorateApps, d.traceContainers, d.addContainers, d.checkLimits, d.noteReadiness, d.noteLoadBalancer,
-		d.noteMetrics, d.noteCPUShares,
+		d.notePortName, d.noteMetrics, d.noteCPUShares,
 	} {
 		if err := step(); err != nil {
 			return nil, nil, err

@@ -59,7 +59,7 @@ func (d *decorator) undecorate() error {
 	if inMesh {
 		d.note("replaced the containers %s with newly generated ones; manual changes to them are lost", strings.Join(names, ", "))
 	}
-	d.earlierSecondPort = mappedSecondPort(helpers)
+	d.earlierMapping = secondMapping(helpers)
 	d.earlierHelpers = helpers
 	d.inheritSidecarLogGroup(helpers)
 	if err := d.readEarlier(helpers); err != nil {
