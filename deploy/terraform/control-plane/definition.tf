@@ -4,7 +4,7 @@ locals {
   region    = split(":", var.cluster)[3]
   account   = split(":", var.cluster)[4]
   domain    = coalesce(var.domain, "${var.name}.internal")
-  address   = "server.${local.domain}"
+  address   = var.cloud_map_namespace == null ? "server.${local.domain}" : "${var.name}.${var.cloud_map_namespace.name}"
   url       = "https://${local.address}:8501"
   role_path = coalesce(var.role_path, "/${var.name}/")
   server_id = var.server_id == null ? "${var.name}.${local.region}.${local.account}.lictor" : var.server_id

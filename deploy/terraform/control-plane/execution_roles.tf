@@ -1,7 +1,7 @@
 # One policy with which execution roles start the sidecars. The module sidecar would add an inline policy for each service, and IAM allows
 # a role only 10,240 characters of those. A managed policy does not count there.
 variable "execution_roles" {
-  description = "Names or ARNs of the services' execution roles. They get one managed policy for the CA certificate, the sidecar's images and the log_group of the mesh output. For a role that the same apply creates, give its name."
+  description = "Names or ARNs of the services' execution roles. They get one managed policy for the CA certificate, the sidecar's images and the log_group of the mesh output. For a role that the same apply creates, give its name. A role with managed_policy_arns or a generated name needs the output execution_policy instead."
   type        = list(string)
   default     = []
   nullable    = false
@@ -31,17 +31,17 @@ locals {
       Resource = ["arn:${local.partition}:logs:*:${local.account}:log-group:${aws_cloudwatch_log_group.tasks.name}:*"]
     },
   ]
+  execution_policy = jsonencode({
+    Version   = "2012-10-17"
+    Statement = [for s in local.sidecar_statements : merge({ Effect = "Allow" }, s) if length(s.Resource) > 0]
+  })
 }
 
 resource "aws_iam_policy" "sidecar" {
   count       = length(var.execution_roles) > 0 ? 1 : 0
   name_prefix = "${var.name}-sidecar-"
   description = "Lets ECS start Lictor's sidecar"
-
-  policy = jsonencode({
-    Version   = "2012-10-17"
-    Statement = [for s in local.sidecar_statements : merge({ Effect = "Allow" }, s) if length(s.Resource) > 0]
-  })
+  policy      = local.execution_policy
 
   lifecycle {
     # IAM would attach the policy to this account's role of the same name.
@@ -54,7 +54,7 @@ resource "aws_iam_policy" "sidecar" {
 
 # The key is the role's name. With any other, a change of the list could attach the policy to a role and then detach it.
 resource "aws_iam_role_policy_attachment" "sidecar" {
-  for_each   = toset(local.execution_roles) # If a plan cannot know this, list a new role by its name, not by its ARN.
+  for_each   = toset(local.execution_roles) # If a plan cannot know a role's name, give that role the output execution_policy instead.
   role       = each.key
   policy_arn = aws_iam_policy.sidecar[0].arn
 }

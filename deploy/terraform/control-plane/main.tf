@@ -123,7 +123,20 @@ resource "terraform_data" "deletion_protection" {
 
 # A change would delete the servers' rules and DNS name. More triggers above would block every plan of an existing state.
 resource "terraform_data" "network" {
-  triggers_replace = [var.vpc, local.domain]
+  triggers_replace = concat([var.vpc, local.domain], var.cloud_map_namespace[*].id)
+
+  lifecycle {
+    precondition {
+      condition     = var.cloud_map_namespace == null || var.domain == null && var.move_from == null
+      error_message = "cloud_map_namespace determines the servers' name, so it cannot be combined with domain or move_from."
+    }
+
+    # The provider creates a service in a namespace that is shared through RAM, but then cannot read it.
+    precondition {
+      condition     = length([for arn in var.cloud_map_namespace[*].arn : arn if !can(regex(":${local.region}:${local.account}:namespace/", arn))]) == 0
+      error_message = "cloud_map_namespace must be in the account and region of cluster. Create one there, and associate its hosted zone with the VPC."
+    }
+  }
 }
 
 # The provider plans a new key while this one is pending deletion. The servers would lose their permission for the root's key.

@@ -32,8 +32,18 @@ check "zones" {
   }
 }
 
+# A subnet has the owner of its VPC, and reading it needs no further permission.
+check "shared_vpc" {
+  assert {
+    condition = var.cloud_map_namespace != null || var.move_from != null || length([
+      for subnet in data.aws_subnet.server : subnet.id if subnet.owner_id != data.aws_caller_identity.current.account_id
+    ]) == 0
+    error_message = "Another account owns ${var.vpc}, so Route 53 will refuse to create the zone ${local.domain} there. Set cloud_map_namespace: see \"A shared VPC\" in docs/ecs/terraform.md."
+  }
+}
+
 resource "aws_service_discovery_private_dns_namespace" "server" {
-  count = 1 - local.moving
+  count = var.cloud_map_namespace == null ? 1 - local.moving : 0
   name  = local.domain
   vpc   = var.vpc
 
@@ -44,11 +54,11 @@ resource "aws_service_discovery_private_dns_namespace" "server" {
 
 resource "aws_service_discovery_service" "server" {
   count         = 1 - local.moving
-  name          = "server"
+  name          = split(".", local.address)[0]
   force_destroy = true # stopping tasks may still be registered
 
   dns_config {
-    namespace_id   = aws_service_discovery_private_dns_namespace.server[0].id
+    namespace_id   = var.cloud_map_namespace == null ? aws_service_discovery_private_dns_namespace.server[0].id : var.cloud_map_namespace.id
     routing_policy = "MULTIVALUE"
 
     dns_records {

@@ -31,6 +31,27 @@ output "mesh" {
   ]
 }
 
+# The two policies are not part of mesh, which waits for the servers. So a role can have them although the servers' settings refer to it.
+output "execution_policy" {
+  description = "JSON text of the policy that execution_roles get, for an execution role that you leave out there. See docs/ecs/terraform.md."
+  value       = local.execution_policy
+}
+
+# A role's inline_policy cannot refer to the role's own ARN, so the tags select it, as in the template for CloudFormation.
+output "task_policy" {
+  description = "JSON text of a policy that lets a task role read its own two tags, for a role that you leave out of iam_roles of the module sidecar."
+  value = jsonencode({
+    Version = "2012-10-17"
+    Statement = [{
+      Effect = "Allow", Action = ["iam:GetRole"], Resource = ["arn:${data.aws_partition.current.partition}:iam::*:role/*"]
+      Condition = { StringEquals = {
+        "iam:ResourceTag/lictor.cluster"                    = var.name
+        "iam:ResourceTag/consul.hashicorp.com.service-name" = "$${aws:PrincipalTag/consul.hashicorp.com.service-name}"
+      } }
+    }]
+  })
+}
+
 output "pipeline_settings" {
   description = "Settings that all services share, for a pipeline: as JSON, they are the file of lictor task-definition -config."
   value = {
@@ -54,7 +75,7 @@ output "load_balancer" {
 
 output "hosted_zone" {
   description = "ID of the private hosted zone with the servers' name, to associate with other VPCs; null while move_from is set."
-  value       = one(aws_service_discovery_private_dns_namespace.server[*].hosted_zone)
+  value       = one(concat(aws_service_discovery_private_dns_namespace.server[*].hosted_zone, var.cloud_map_namespace[*].hosted_zone))
 }
 
 output "security_group" {

@@ -32,6 +32,12 @@ variable "domain" {
   default     = null
 }
 
+variable "cloud_map_namespace" {
+  description = "A private DNS namespace of this account to use in place of domain, as its resource or data source. Its zone must be associated with vpc. The servers are reachable at <name>.<namespace>. It cannot change later."
+  type        = object({ id = string, arn = string, name = string, hosted_zone = string }) # an HTTP namespace has no hosted_zone
+  default     = null
+}
+
 variable "name_ports" {
   description = "Ports at which services call each other by name, passed on in the mesh output as the default of the module sidecar."
   type        = list(number)

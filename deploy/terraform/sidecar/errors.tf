@@ -23,6 +23,7 @@ locals {
     ],
     local.rollback_errors,
     local.load_balancer_errors,
+    local.port_name_errors,
     [for name in local.names : "Container \"${name}\" is already part of the mesh: pass only your own containers." if can(regex("^consul-(ecs-.*|dataplane|client)$", name))],
     [for c in local.given : "Container \"${c.name}\" is the Envoy of App Mesh: remove it, the dependencies on it, and the task definition's proxy_configuration."
     if can(regex("(^|/)aws-appmesh-envoy(:|@|$)", c.image))],

@@ -27,7 +27,7 @@ locals {
     merge({ for key, value in d : lower(key) => value }, { container = c.name })
   ]])
   mappings = flatten([for c in local.given : [for m in c.portmappings :
-    merge({ protocol = null }, { for key, value in m : lower(key) => value }, { container = c.name })
+    merge({ protocol = null, name = null }, { for key, value in m : lower(key) => value }, { container = c.name })
   ]])
   tcp_mappings = [for m in local.mappings : {
     container = m.container

@@ -1,9 +1,11 @@
 # The log of the mesh's containers, as logs.go in internal/cli/lictor/taskdefinition. It has their metrics for CloudWatch.
 locals {
-  has_log_group = var.sidecar_log_group != null && var.sidecar_log_group != "none"
+  sidecar_log_group = var.sidecar_log_group != null ? var.sidecar_log_group : var.mesh.sidecar_log_group
+
+  has_log_group = local.sidecar_log_group != null && local.sidecar_log_group != "none"
   group_logs = {
     logDriver = "awslogs"
-    options   = { "awslogs-group" = var.sidecar_log_group, "awslogs-region" = var.mesh.region, "awslogs-stream-prefix" = "lictor/${var.service}" }
+    options   = { "awslogs-group" = local.sidecar_log_group, "awslogs-region" = var.mesh.region, "awslogs-stream-prefix" = "lictor/${var.service}" }
   }
 
   # The multiline options describe the lines of another container, and would merge the mesh's log and metric lines.
@@ -20,7 +22,7 @@ locals {
 
 check "metrics" {
   assert {
-    condition     = var.sidecar_log_group != null || local.log_driver == "awslogs" || local.forwards_metrics
+    condition     = local.sidecar_log_group != null || local.log_driver == "awslogs" || local.forwards_metrics
     error_message = nonsensitive(sensitive("${var.service}: the sidecar logs with ${local.log_driver}, so its metrics do not reach CloudWatch. Set sidecar_log_group to a log group, such as mesh.log_group, or to \"none\" if you do not use them."))
   }
 }

@@ -13,7 +13,7 @@ locals {
     "arn:${local.execution_arn[1]}:ecr:${m[1]}:${m[0]}:repository/${m[2]}"
   ]])
 
-  log_streams = [for group in [var.sidecar_log_group] : "arn:${local.execution_arn[1]}:logs:*:${local.execution_arn[4]}:log-group:${group}:*" if local.has_log_group]
+  log_streams = [for group in [local.sidecar_log_group] : "arn:${local.execution_arn[1]}:logs:*:${local.execution_arn[4]}:log-group:${group}:*" if local.has_log_group]
 
   statements = {
     task = [{ Action = ["iam:GetRole"], Resource = [try(var.iam_roles.task, "")] }]
@@ -39,7 +39,7 @@ resource "aws_iam_role_policy" "sidecar" {
 # A module cannot count the policies that others add to a role. It knows only whether its own repeats the control plane's.
 locals {
   execution_role    = regex("[^/]*$", try(var.iam_roles.execution, ""))
-  needs_own_policy  = local.has_log_group && var.sidecar_log_group != var.mesh.log_group || var.mesh.consul_ecs_envoy_image != null
+  needs_own_policy  = local.has_log_group && local.sidecar_log_group != var.mesh.log_group || var.mesh.consul_ecs_envoy_image != null
   has_shared_policy = contains(var.mesh.execution_roles, local.execution_role)
 }
 

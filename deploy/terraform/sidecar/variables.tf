@@ -1,5 +1,5 @@
 variable "mesh" {
-  description = "Settings that all services share. Usually the mesh output of the control-plane module."
+  description = "Settings that all services share. Usually the mesh output of the control-plane module, into which you can merge rollback and sidecar_log_group."
   type = object({
     server_addr            = string # URL of the servers' API
     consul_ecs_image       = string
@@ -10,6 +10,8 @@ variable "mesh" {
     grpc_port              = optional(number)           # 8503, or 8502 where server_addr has no TLS
     server_id              = optional(string)           # ServerIDHeaderValue of the auth method
     name_ports             = optional(list(number), []) # default of the variable name_ports
+    rollback               = optional(bool, false)      # default of the variable rollback, for a service with a port
+    sidecar_log_group      = optional(string)           # default of the variable sidecar_log_group
     allow_rollback         = optional(bool)             # whether the controller may stop deployments; only for a warning
     ecs_clusters           = optional(list(string), []) # ARNs of those that have a controller; for the variable cluster
     vpc                    = optional(string)           # of the servers; for the variable vpc
@@ -21,6 +23,11 @@ variable "mesh" {
   validation {
     condition     = can(regex("^https?://[^/:]+(:[0-9]+)?$", var.mesh.server_addr))
     error_message = "server_addr must be a URL without a path, such as https://server.lictor.internal:8501."
+  }
+
+  validation {
+    condition     = var.mesh.sidecar_log_group == null || can(regex("^[\\w./#-]{1,512}$", var.mesh.sidecar_log_group))
+    error_message = "sidecar_log_group must be the name of a log group, not its ARN, or none."
   }
 }
 
@@ -198,10 +205,9 @@ variable "drain" {
 }
 
 variable "rollback" {
-  description = "Whether a new revision gets a tenth of the calls at first, and is withdrawn if it fails more often than the old one. With allow_rollback in the module control-plane or controller, ECS then rolls back. See docs/mesh/canary.md."
+  description = "Whether a new revision gets a tenth of the calls at first, and is withdrawn if it fails more often than the old one. With allow_rollback in the module control-plane or controller, ECS then rolls back. Defaults to rollback of mesh if the service has a port, and otherwise to false. See docs/mesh/canary.md."
   type        = bool
-  default     = false
-  nullable    = false
+  default     = null
 }
 
 variable "load_balancer_port" {
@@ -211,8 +217,20 @@ variable "load_balancer_port" {
   nullable    = false
 }
 
+variable "load_balancer_port_name" {
+  description = "Name of the port mapping of load_balancer_port, for VPC Lattice and others that select a port by its name."
+  type        = string
+  default     = ""
+  nullable    = false
+
+  validation {
+    condition     = can(regex("^([a-z0-9_][a-z0-9_-]{0,63})?$", var.load_balancer_port_name))
+    error_message = "load_balancer_port_name must have at most 64 lower-case letters, digits, hyphens and underscores, and not begin with a hyphen."
+  }
+}
+
 variable "sidecar_log_group" {
-  description = "Name of an existing CloudWatch log group for the mesh's containers, such as log_group of the control plane's mesh, so that their metrics reach CloudWatch wherever the application logs. By default they log as the application does; none says so, and turns off the warning."
+  description = "Name of an existing CloudWatch log group for the mesh's containers, such as log_group of the control plane's mesh, so that their metrics reach CloudWatch wherever the application logs. Defaults to sidecar_log_group of mesh. Without either they log as the application does; none says so, and turns off the warning."
   type        = string
   default     = null
 
