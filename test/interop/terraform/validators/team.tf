@@ -45,12 +45,12 @@ resource "aws_iam_role" "execution" {
 resource "aws_iam_role" "api" {
   name               = "shop-api"
   assume_role_policy = local.trust
-  tags               = module.api_mesh.role_tags
+  tags               = { "lictor.cluster" = "lictor", "consul.hashicorp.com.service-name" = "api" }
 }
 
 resource "aws_ecs_task_definition" "api" {
   family                = "api"
-  container_definitions = module.api_mesh.container_definitions
+  container_definitions = module.mesh["api"].container_definitions
   task_role_arn         = aws_iam_role.api.arn
   execution_role_arn    = aws_iam_role.execution.arn
   network_mode          = "awsvpc"
@@ -60,12 +60,12 @@ resource "aws_ecs_task_definition" "api" {
 resource "aws_iam_role" "web" {
   name               = "shop-web"
   assume_role_policy = local.trust
-  tags               = module.web_mesh.role_tags
+  tags               = { "lictor.cluster" = "lictor", "consul.hashicorp.com.service-name" = "web" }
 }
 
 resource "aws_ecs_task_definition" "web" {
   family                = "web"
-  container_definitions = module.web_mesh.container_definitions
+  container_definitions = module.mesh["web"].container_definitions
   task_role_arn         = aws_iam_role.web.arn
   execution_role_arn    = aws_iam_role.execution.arn
   network_mode          = "awsvpc"
