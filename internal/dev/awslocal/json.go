@@ -54,10 +54,11 @@ var jsonServices = map[string]jsonService{
 		"StopDeployment":        with((*Server).stopDeployment),
 	}},
 	"secretsmanager": {"secretsmanager", map[string]jsonAction{
-		"GetSecretValue": with((*Server).getSecretValue),
-		"DescribeSecret": with((*Server).describeSecret),
-		"CreateSecret":   with((*Server).createSecret),
-		"PutSecretValue": with((*Server).putSecretValue),
+		"GetSecretValue":    with((*Server).getSecretValue),
+		"DescribeSecret":    with((*Server).describeSecret),
+		"GetResourcePolicy": with((*Server).getSecretPolicy),
+		"CreateSecret":      with((*Server).createSecret),
+		"PutSecretValue":    with((*Server).putSecretValue),
 	}},
 	"kms": {"TrentService", map[string]jsonAction{
 		"CreateKey":    with((*Server).createKey),

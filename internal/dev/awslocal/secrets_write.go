@@ -77,6 +77,17 @@ func (s *Server) describeSecret(who caller, in struct {
 	return struct{ ARN, Name string }{found.arn, found.name}, nil
 }
 
+// getSecretPolicy returns the response for a secret without a resource policy, which the local AWS does not have.
+func (s *Server) getSecretPolicy(who caller, in struct {
+	SecretID string `json:"SecretId"`
+}) (any, *apiError) {
+	found, err := s.knownSecret(who, "secretsmanager:GetResourcePolicy", in.SecretID)
+	if err != nil {
+		return nil, err
+	}
+	return struct{ ARN, Name string }{found.arn, found.name}, nil
+}
+
 // knownSecret returns the secret with a name or ARN if the caller may perform action on it.
 func (s *Server) knownSecret(who caller, action, id string) (*stored, *apiError) {
 	s.mu.RLock()

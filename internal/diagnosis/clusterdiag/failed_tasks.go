@@ -62,6 +62,7 @@ func (c *ECSCluster) crashLoops(loops []ecsstatus.CrashLoop) (found []finding.Fi
 		last := ecsstatus.Failure{Family: loop.Family, Revision: loop.Revision, Task: loop.Task, Stopped: loop.Last, Reason: loop.Reason}
 		f := c.finding(finding.CrashLoop, &last, finding.Values{"count": loop.Tasks})
 		f.Since = loop.First
+		f.Remedy = cmp.Or(executionRoleRemedy(loop.Reason), f.Remedy)
 		found = append(found, f)
 	}
 	return found

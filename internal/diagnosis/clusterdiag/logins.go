@@ -52,6 +52,9 @@ func deniedLogins(facts *Facts) []finding.Finding {
 			"principal": cmp.Or(l.Principal, "A login with an unknown identity"),
 		})
 		f.Remedy = cmp.Or(l.Change, f.Remedy)
+		if deniesGetRole(l.Change) {
+			f.Remedy = getRoleRemedy
+		}
 		f.Command = cmp.Or(l.Command, f.Command)
 		f.Key = l.AuthMethod + " " + l.Principal
 		attempts.found = append(attempts.found, f)
@@ -139,6 +142,9 @@ func untrustedRoles(facts *Facts) (found []finding.Finding) {
 		f := finding.New(finding.TaskRoleUntrusted, finding.Subject{About: finding.AboutService, Name: t.Service, Scope: t.Scope},
 			finding.Values{"role": t.Role, "tasks": nameTasks(tasks), "reason": t.Problem, "effect": describeExpiry(tasks)})
 		f.Key = t.Role
+		if deniesGetRole(t.Problem) {
+			f.Remedy = getRoleRemedy
+		}
 		found = append(found, f)
 	}
 	return found

@@ -4,6 +4,11 @@ import "slices"
 
 const setupAgain = "run lictor setup with your file, or lictor setup -repair -partition {partition} if a controller had set that up"
 
+// LostPolicy is the remedy for a role that lacks a permission which the Terraform modules grant.
+const LostPolicy = "if Terraform manages the role with managed_policy_arns, inline_policy or an aws_iam_role_*_exclusive resource, " +
+	"each apply removes Lictor's policy: add the modules' policy outputs there (see docs/ecs/terraform.md#roles). " +
+	"Otherwise grant the permission"
+
 // Findings about AWS credentials and task roles.
 var (
 	TaskWithoutCredentials = defineLocal(Definition{
@@ -57,6 +62,7 @@ var (
 	RoleCannotReadItself = defineLocal(Definition{
 		Code: "role-cannot-read-itself", Severity: Error,
 		What:     "role {role} is not allowed to call iam:GetRole on itself, so logins with a signed request fail",
+		Remedy:   LostPolicy,
 		Command:  "aws iam put-role-policy --role-name {role} --policy-name consul-login --policy-document {policy}",
 		Explains: slices.Concat(preventsLogin, atSubject(AuthMethodNeedsGetRole)),
 	})
@@ -178,6 +184,7 @@ var (
 		Code: "auth-method-needs-get-role", Severity: Error,
 		What: "auth method {method} requires task roles to have the iam:GetRole permission on themselves, " +
 			"but role {role} lacks it",
+		Remedy:   LostPolicy,
 		Command:  "aws iam put-role-policy --role-name {role} --policy-name consul-login --policy-document {policy}",
 		Explains: preventsLogin,
 	})
@@ -346,6 +353,13 @@ var (
 		What:     "the secret {secret} does not exist",
 		Remedy:   "run lictor setup",
 		Explains: preventsStart,
+	})
+	ExecutionRoleCannotReadSecret = defineLocal(Definition{
+		Code: "execution-role-cannot-read-secret", Severity: Error,
+		What:     "the execution role {role} lacks {action} on {secret}, so no new task with this role and secret can start",
+		Remedy:   LostPolicy,
+		Command:  "aws iam put-role-policy --role-name {role} --policy-name {policy_name} --policy-document {policy}",
+		Explains: slices.Concat(stopsTasks, atSubject(StartSecretDenied, StoppedForOtherReason)),
 	})
 	SecretNotGossipKey = defineLocal(Definition{
 		Code: "secret-not-gossip-key", Severity: Error,

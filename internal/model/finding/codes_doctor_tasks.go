@@ -84,7 +84,8 @@ var (
 	})
 	ImageDenied = defineLocal(Definition{
 		Code: "image-denied", Severity: Error,
-		What: "{stop}: the image {image} cannot be pulled: the execution role {role} may not read it",
+		What:   "{stop}: the image {image} cannot be pulled: the execution role {role} may not read it",
+		Remedy: LostPolicy,
 		Command: "aws iam attach-role-policy --role-name {role} --policy-arn " +
 			"arn:aws:iam::aws:policy/service-role/AmazonECSTaskExecutionRolePolicy",
 		Explains: stopsTasks,
@@ -147,12 +148,14 @@ var (
 	StartSecretDenied = defineLocal(Definition{
 		Code: "start-secret-denied", Severity: Error,
 		What:     "{stop}: the execution role {role} may not read the secret {secret}",
+		Remedy:   LostPolicy,
 		Command:  "aws iam put-role-policy --role-name {role} --policy-name {policy_name} --policy-document {policy}",
 		Explains: stopsTasks,
 	})
 	ExecutionRoleLacksPermission = defineLocal(Definition{
 		Code: "execution-role-lacks-permission", Severity: Error,
-		What: "{stop}: the execution role {role} lacks the permission {action}",
+		What:   "{stop}: the execution role {role} lacks the permission {action}",
+		Remedy: LostPolicy,
 		Command: "aws iam attach-role-policy --role-name {role} --policy-arn " +
 			"arn:aws:iam::aws:policy/service-role/AmazonECSTaskExecutionRolePolicy",
 		Explains: stopsTasks,

@@ -59,8 +59,9 @@ func TestDoctor_WaysOfTrust(t *testing.T) {
 						t.Errorf("%v: unexpected %+v", s.args, f)
 					}
 				}
-				if n := s.aws.Total(awslocal.Counter{Service: "iam"}).Calls; tc.listed != "" && len(s.args) > 0 && n > 0 {
-					t.Errorf("%v: %d calls to IAM for a listed role, want none", s.args, n)
+				reads := awslocal.Counter{Service: "iam", Action: "GetRole"}
+				if n := s.aws.Total(reads).Calls; tc.listed != "" && len(s.args) > 0 && n > 0 {
+					t.Errorf("%v: %d calls of iam:GetRole for a listed role, want none", s.args, n)
 				}
 			}
 		})

@@ -10,7 +10,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/awsapi"
 )
 
-// readSecrets reads the secrets of the mesh that ECS can pass to the tasks.
+// readSecrets reads the secrets of the mesh that ECS can pass to the tasks, and whether their execution roles allow that.
 func (c *Collector) readSecrets(ctx context.Context) {
 	for d := range c.deployments(ctx, facts.CheckSecrets) {
 		for _, s := range d.MeshSecrets() {
@@ -20,6 +20,9 @@ func (c *Collector) readSecrets(ctx context.Context) {
 			value := onceFor(&c.Facts.Secrets, s.ValueFrom, func() (string, error) { return c.secret(ctx, s.ValueFrom) }).Value()
 			if s.Name == inspect.GossipVariable && value != "" {
 				c.readKeyring(ctx)
+			}
+			if use := d.SecretUse(s.ValueFrom); use.Role != "" {
+				onceFor(&c.Facts.Roles.Secrets, use, func() (facts.SecretAccess, error) { return c.secretAccess(ctx, use) })
 			}
 		}
 	}

@@ -18,6 +18,8 @@ type Roles struct {
 	IAM         map[string]Read[Role]        // by name
 	Permissions map[string]Read[Permissions] // by name
 	Namespaces  map[Namespace]Read[bool]     // whether the namespace of a listed role exists
+
+	Secrets map[SecretUse]Read[SecretAccess] // of the execution roles
 }
 
 // Namespace is a namespace with the partition of a request, which may be "".

@@ -34,6 +34,7 @@ func secrets(r report, f *facts.Facts) {
 			}
 		}
 	})
+	executionRoles(r, f)
 	if r.isEmpty() {
 		r.ok("the tasks use no mesh secrets")
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/facts"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
+	"github.com/lictor/lictor/internal/diagnosis/clusterdiag"
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/shellquote"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
@@ -25,9 +26,6 @@ type stopCause struct {
 
 // secretARN matches the ARN of a secret or parameter in a text of ECS.
 var secretARN = regexp.MustCompile(`arn:[a-z-]+:(secretsmanager|ssm):[a-z0-9-]+:[0-9]{12}:[A-Za-z0-9/_+=.@:-]*[A-Za-z0-9/_+=.@-]`)
-
-// deniedAction matches the denied action in an error of AWS.
-var deniedAction = regexp.MustCompile(`perform: ([a-z0-9-]+:[A-Za-z]+)`)
 
 // lastStop returns why no task of a deployment runs.
 func lastStop(r report, f *facts.Facts, d *facts.Deployment) stopCause {
@@ -88,7 +86,7 @@ func withLog(r report, d *facts.Deployment, code finding.Code, container string,
 
 // stopValues returns the values for the findings about a stopped task, from the text of ECS and the definition.
 func stopValues(d *facts.Deployment, text, secret string) values {
-	var image, group, action string
+	var image, group string
 	for _, c := range d.Task.Containers {
 		if strings.Contains(c.Reason, facts.NoImage) {
 			image = d.Container(c.Name).Image
@@ -96,9 +94,6 @@ func stopValues(d *facts.Deployment, text, secret string) values {
 	}
 	for _, c := range d.Definition.ContainerDefinitions {
 		group = cmp.Or(group, c.Log.Options["awslogs-group"])
-	}
-	if found := deniedAction.FindStringSubmatch(text); found != nil {
-		action = found[1]
 	}
 	_, secretName, _ := strings.Cut(secret, ":secret:")
 	const longest = 128                                   // of a policy's name
@@ -108,7 +103,7 @@ func stopValues(d *facts.Deployment, text, secret string) values {
 		"image":       cmp.Or(image, "of a container"),
 		"group":       cmp.Or(group, "in the task definition"),
 		"role":        cmp.Or(taskmeta.ResourceName(d.Definition.ExecutionRoleARN), "(not set in the task definition)"),
-		"action":      action,
+		"action":      clusterdiag.DeniedAction(text),
 		"secret":      cmp.Or(secret, "that ECS reads"),
 		"secret_name": cmp.Or(secretName, "NAME"),
 		"policy_name": policyName[:min(len(policyName), longest)],
@@ -134,29 +129,21 @@ func secretsPolicy(d *facts.Deployment, named string) string {
 			names = append(names, s.ValueFrom)
 		}
 	}
-	var secrets, parameters []string
+	resources := map[string][]string{}
 	for _, name := range inspect.Unique(names) {
-		switch parts := strings.Split(name, ":"); {
-		case len(parts) >= 7 && parts[2] == "secretsmanager": // a JSON key, a stage and a version may follow
-			arn := strings.Join(parts[:7], ":")
-			secrets = append(secrets, arn, arn+"-??????") // ARNs without the six random characters are valid, too
-		case len(parts) >= 6:
-			parameters = append(parameters, name)
-		case name != "": // a parameter in the region of the task
-			task := strings.Split(d.Task.TaskARN+":::::", ":")
-			parts = []string{"arn", task[1], "ssm", task[3], task[4], "parameter/" + strings.TrimPrefix(name, "/")}
-			parameters = append(parameters, strings.Join(parts, ":"))
+		if name == "" {
+			continue
+		}
+		use := d.SecretUse(name)
+		resources[use.Action] = append(resources[use.Action], use.Resource)
+		if use.Action == facts.ReadSecret { // ARNs without the six random characters are valid, too
+			resources[use.Action] = append(resources[use.Action], use.Resource+"-??????")
 		}
 	}
 	var statements []string
-	for _, s := range []struct {
-		action string
-		arns   []string
-	}{{"secretsmanager:GetSecretValue", secrets}, {"ssm:GetParameters", parameters}} {
-		if len(s.arns) > 0 {
-			resources := strings.Join(inspect.Unique(s.arns), `","`)
-			statements = append(statements, `{"Effect":"Allow","Action":"`+s.action+`","Resource":["`+resources+`"]}`)
-		}
+	for _, action := range slices.Sorted(maps.Keys(resources)) {
+		arns := strings.Join(inspect.Unique(resources[action]), `","`)
+		statements = append(statements, `{"Effect":"Allow","Action":"`+action+`","Resource":["`+arns+`"]}`)
 	}
 	return policyDocument(statements...)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/facts"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
+	"github.com/lictor/lictor/internal/model/finding"
 )
 
 func TestStopCause(t *testing.T) {
@@ -31,7 +32,8 @@ func TestStopCause(t *testing.T) {
 	} {
 		definition := inspect.Definition{ExecutionRoleARN: "arn:aws:iam::123456789012:role/execution"}
 		d := facts.Deployment{Task: &inspect.Task{StoppedReason: c.text}, Definition: definition}
-		if got := stopCauseOf(report{}, &d, ""); !strings.Contains(got.Finding.What, c.what) || !strings.Contains(got.Remedy, c.remedy) {
+		got := stopCauseOf(report{}, &d, "")
+		if !strings.Contains(got.Finding.What, c.what) || !strings.Contains(got.Remedy, c.remedy) || got.Finding.Remedy != finding.LostPolicy {
 			t.Errorf("%s\n→ %+v", c.text, got)
 		}
 	}
@@ -56,7 +58,7 @@ func TestStopCause_AllSecrets(t *testing.T) {
 		`{"Effect":"Allow","Action":"secretsmanager:GetSecretValue","Resource":["` + prefix + `ca","` + prefix + `ca-??????","` +
 		prefix + `db-aB3dEf","` + prefix + `db-aB3dEf-??????"]},` +
 		`{"Effect":"Allow","Action":"ssm:GetParameters","Resource":["arn:aws:ssm:us-west-2:123456789012:parameter/web/key"]}]}'`
-	if got := stopCauseOf(report{}, &d, "").Remedy; got != want {
+	if got := stopCauseOf(report{}, &d, "").Finding.Command; got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }
