@@ -151,6 +151,12 @@ func (d *differ) add(e *Effect, p Pair, entry EntryKey, values ...any) {
 	d.changes = append(d.changes, Change{Effect: e, Pair: p, Text: fmt.Sprintf(e.text, values...), Entry: entry, hidden: hidden})
 }
 
+// addUndeployed is add for a new name whose service has no proxy. mayBeNew is false if the name is known to have led somewhere.
+func (d *differ) addUndeployed(mayBeNew bool, e *Effect, p Pair, entry EntryKey, values ...any) {
+	d.add(e, p, entry, values...)
+	d.changes[len(d.changes)-1].undeployed = mayBeNew && len(d.after.proxies[p.Destination]) == 0
+}
+
 // addFromSockets is add for an effect that shows what the source's tasks have reported.
 func (d *differ) addFromSockets(e *Effect, p Pair, entry EntryKey, values ...any) {
 	d.add(e, p, entry, values...)

@@ -49,6 +49,7 @@ func (d *differ) compare(at call) bool {
 	if c.next.Route != nil && (c.next.name != partial || c.task.PartialNames) {
 		d.compareInstances(c)
 		d.checkNewName(c)
+		d.checkRestart(c)
 	}
 	if c.old.Route != nil && c.next.Route != nil {
 		d.compareIntentions(c)
@@ -124,7 +125,7 @@ func (d *differ) compareInstances(c *comparison) {
 	case next.Route.Hidden && (c.isNew() || endsFallback):
 		d.add(hiddenProxy, c.pair(), c.entry, next.Called)
 	case next.Route.Absent && c.isNew():
-		d.add(noProxy, c.pair(), c.entry, c.at, describeAbsence(next))
+		d.addUndeployed(d.mayBeUnused(c), noProxy, c.pair(), c.entry, c.at, describeAbsence(next))
 	case next.Route.Absent && endsFallback:
 		d.add(LosesFallback, c.pair(), c.entry, c.at, describeAbsence(next))
 	case !arrived || old.Route.Hidden:
@@ -139,6 +140,23 @@ func (d *differ) compareInstances(c *comparison) {
 		d.add(mayLoseInstances, c.pair(), c.entry, c.at, describeAbsence(next))
 	default:
 		d.addLost(c)
+	}
+}
+
+// mayBeUnused reports whether nothing shows that the host name of a new entry leads somewhere today.
+func (d *differ) mayBeUnused(c *comparison) bool {
+	wasInTable := len(d.before.table(c.source.Scope).Entries(c.at.Host)) > 0
+	return !wasInTable && !c.next.Entry.Fallback && !d.hasCalledDirectly(c)
+}
+
+// checkRestart finds the callers that get a name while they run. The sidecar cannot tell whether their resolver notices that.
+func (d *differ) checkRestart(c *comparison) {
+	getsName := c.hostChanged && c.old.name != published && c.next.name == published
+	isCalled := func(to configentry.Service) bool {
+		return d.after.isExpected(Pair{c.source, to}) && d.after.readsAll(to)
+	}
+	if getsName && c.next.Route.Problem == nil && slices.ContainsFunc(c.next.Route.Services, isCalled) {
+		d.add(needsRestart, c.pair(), c.entry)
 	}
 }
 

@@ -53,7 +53,7 @@ func (d *differ) addNewEntries() {
 					d.checkListeners(to, n.ServicePort, table)
 					moved[n.Port] = append(moved[n.Port], n)
 				case !n.Fallback && !stopped[to] && d.after.Route(anyTask, to, n.ServicePort).Absent:
-					d.add(earlyName, Pair{Destination: to}, table) // A new mesh often has its table before its tasks.
+					d.addUndeployed(true, earlyName, Pair{Destination: to}, table) // A new mesh often has its table before its tasks.
 				}
 			}
 		}

@@ -39,6 +39,10 @@ const (
 	lostName    = "calls to it fail unless its earlier address still works"
 )
 
+// RestartAdvice is for callers whose tasks have started before they got a name.
+const RestartAdvice = "restart a caller that reads /etc/hosts only once, such as nginx, or Netty (Spring's WebClient) without " +
+	"io.netty.hostsFileRefreshInterval; see docs/ecs/names.md#callers-that-need-a-restart"
+
 // These effects stop a plan. docs/reference/names.md lists them.
 var (
 	noProxy            = stops("%s would lead to %s", deployFirst)
@@ -67,6 +71,7 @@ var (
 		"listens there", "check at which ports they call")
 	splitsPeers = warns("a service's own name would lead to one instance at a time, although its tasks call each other",
 		"if they find their peers by it, the cluster splits without an error")
+	needsRestart     = warns("running callers get new names", RestartAdvice)
 	keepsPeers       = warns("a service's own name keeps leading to its peers on the old path", "keep Cloud Map or Service Connect for them")
 	unobservedCalls  = warns("calls that keep the old path are not observed yet", seeMove)
 	unobservedListen = warns("where the application listens is not observed yet", seeMove)
@@ -93,19 +98,27 @@ type Change struct {
 	Text  string   // with {services}
 	Entry EntryKey // that is most likely responsible
 
-	hidden bool // the reader may not see the source
+	hidden     bool // the reader may not see the source
+	undeployed bool // the change is harmless if the destination is a new service; see configentry.TxnMessage
 }
 
 // Warnings returns a message for the changes that share a text. opOf returns the operation that is responsible for an entry.
 func Warnings(changes []Change, opOf func(EntryKey) int) (all []configentry.TxnMessage) {
 	first := map[string]Change{}
 	services := map[string]map[string]bool{}
+	undeployed := map[string][]configentry.Service{}
+	mayHarm := map[string]bool{}
 	for _, c := range changes {
 		if services[c.Text] == nil {
 			first[c.Text] = c
 			services[c.Text] = map[string]bool{}
 		}
 		services[c.Text][c.subject()] = true
+		if c.undeployed {
+			undeployed[c.Text] = append(undeployed[c.Text], c.Destination)
+		} else {
+			mayHarm[c.Text] = true
+		}
 	}
 
 	ofPairs := 0
@@ -118,7 +131,11 @@ func Warnings(changes []Change, opOf func(EntryKey) int) (all []configentry.TxnM
 			continue
 		}
 		what := strings.Replace(text, "{services}", plural.List(slices.Sorted(maps.Keys(services[text])), maxNamedServices), 1)
-		all = append(all, configentry.TxnMessage{OpIndex: opOf(c.Entry), What: what, Breaks: c.Effect.Stops})
+		message := configentry.TxnMessage{OpIndex: opOf(c.Entry), What: what, Breaks: c.Effect.Stops}
+		if !mayHarm[text] {
+			message.Undeployed = sorted(undeployed[text])
+		}
+		all = append(all, message)
 	}
 	if more := ofPairs - maxPairWarnings; more > 0 {
 		what := fmt.Sprintf("%d more warnings are about calls that would not arrive", more)

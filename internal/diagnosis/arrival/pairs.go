@@ -155,6 +155,15 @@ func (w *World) missingInTask(s *Source, task *tasknames.Task, to configentry.Se
 	return missing
 }
 
+// PredatesName reports whether a source calls a service by name, and has a task that is older than the last change of the name table.
+func (w *World) PredatesName(p Pair) bool {
+	s, table := w.Source(p.Source), w.entries[tableKey(p.Source.Scope)]
+	if len(s.Entries(p.Destination)) == 0 || s.HasUpstream(p.Destination) || !w.readsTasks(p.Source) {
+		return false
+	}
+	return slices.ContainsFunc(w.proxies[p.Source], func(proxy Proxy) bool { return proxy.CreateIndex < table.ModifyIndex })
+}
+
 // verdict is what the configuration does with the calls of a pair.
 type verdict struct {
 	called  Pair             // has the entrance at which the source has an address, or comes closest to one

@@ -37,8 +37,8 @@ type explanation struct {
 	Order  []callOrder // instances, in the order in which the calls reach them
 
 	Measured *struct { // nil from servers up to 0.4.0
-		Succeeded uint64
-		What      string
+		Succeeded  uint64
+		What, Note string
 	}
 }
 
@@ -50,6 +50,9 @@ func (e *explanation) markUnmeasured() {
 			continue
 		}
 		s.Note = e.Measured.What
+		if e.Measured.Note != "" {
+			s.Note += "; " + e.Measured.Note
+		}
 		if e.Measured.Succeeded == 0 {
 			s.Result = string(callstats.NotMeasured)
 		}

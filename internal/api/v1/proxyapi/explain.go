@@ -68,6 +68,7 @@ type Explanation struct {
 	Upstreams []callstats.Listener  `json:",omitempty"` // the addresses at which the source calls its upstreams
 
 	lacksAddress bool // also if no advice for it is safe, so that Missing is nil
+	predatesName bool // see arrival.World.PredatesName
 }
 
 // RouteExplanation is the result of matching the request with a route.

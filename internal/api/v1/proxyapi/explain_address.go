@@ -70,6 +70,7 @@ func (x *explainer) checkAddress() (*finding.Finding, error) {
 	p := arrival.Pair{Source: x.Source.Folded(), Destination: x.Destination.Folded()}
 	missing := w.Missing(p)
 	if missing == nil {
+		x.out.predatesName = w.PredatesName(p)
 		return nil, nil
 	}
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/api/v1/catalogapi"
+	"github.com/lictor/lictor/internal/diagnosis/calldiag"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/mesh/tasknames"
@@ -73,6 +74,25 @@ func (w *proxied) allow(destination string, sources ...string) {
 		all = append(all, fmt.Sprintf(`{"Name":%q,"Action":"allow"}`, s))
 	}
 	w.Set(tenancy.Default, fmt.Sprintf(`{"Kind":"service-intentions","Name":%q,"Sources":[%s]}`, destination, strings.Join(all, ",")))
+}
+
+func TestExplain_CallerOlderThanItsName(t *testing.T) {
+	for _, startsFirst := range []bool{true, false} {
+		w := newProxied(t)
+		w.observe(calldiag.Evidence{}, nil, nil)
+		w.runTask("api", newTaskSpec(9090))
+		w.allow("api", "web")
+		if startsFirst {
+			w.runTask("web", newTaskSpec(8080, 9090))
+		}
+		w.setNames([]configentry.Name{{Name: "api", Port: 9090, Service: "api"}})
+		w.runTask("web", newTaskSpec(8080, 9090))
+
+		x, err := w.explain(w.Root, "web", "api", "/", false)
+		if err != nil || !x.Arrives || strings.Contains(x.Measured.Note, "io.netty.hostsFileRefreshInterval") != startsFirst {
+			t.Errorf("explain() = %+v, %v with %+v, want a note about Netty: %v", x, err, x.Measured, startsFirst)
+		}
+	}
 }
 
 func TestExplain_AllChangesAtOnce(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/lictor/lictor/internal/api/operation"
+	"github.com/lictor/lictor/internal/diagnosis/arrival"
 	"github.com/lictor/lictor/internal/diagnosis/judge"
 	"github.com/lictor/lictor/internal/diagnosis/requesttable"
 	"github.com/lictor/lictor/internal/lib/plural"
@@ -20,6 +21,7 @@ type Measured struct {
 	Requests    uint64 // all requests
 	Connections uint64 // connections whose responses are not measured
 	What        string // the same in words
+	Note        string `json:",omitempty"` // why the source may make calls that its proxies do not get
 }
 
 func (e *Explanation) measure(t *callstats.Traffic) *Measured {
@@ -32,6 +34,9 @@ func (e *Explanation) measure(t *callstats.Traffic) *Measured {
 		m.What = plural.Count(m.Connections, "connection") + " in the last minute, but no responses"
 	default:
 		m.What = "no new call in the last minute"
+	}
+	if e.predatesName && m.Connections == 0 {
+		m.Note = "tasks of " + e.Source + " are older than the name table, and may keep the old path: " + arrival.RestartAdvice
 	}
 	if e.Protocol == proxycfg.TCP {
 		m.What += fmt.Sprintf(`; if %s has Envoy and %s speaks HTTP, set Protocol = "http" in its service-defaults: `+

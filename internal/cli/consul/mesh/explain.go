@@ -47,7 +47,7 @@ type explanation struct {
 	Changes  []finding.Change
 	Measured *struct {
 		Succeeded, Requests, Connections uint64
-		What                             string
+		What, Note                       string
 	}
 	Bypass *struct {
 		Runs bool

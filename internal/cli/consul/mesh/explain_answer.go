@@ -70,6 +70,7 @@ func (x *explanation) writeAnswer(w io.Writer) {
 		out.Line("Note", x.Bypass.What)
 	case x.Measured != nil:
 		out.Line("Measured", x.Measured.What)
+		out.LineIf("Note", x.Measured.Note)
 	}
 
 	if len(x.Unregistered) > 0 {

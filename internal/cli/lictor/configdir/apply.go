@@ -25,6 +25,7 @@ type applyOptions struct {
 	conn          apiconn.Conn
 	planOnly, yes bool
 	color, force  bool
+	added         newServices
 }
 
 const applyDetails = `From outside the VPC, run lictor connect first. The files have the same format as for consul config write.
@@ -39,7 +40,7 @@ Before each step, it waits until the proxies have confirmed the previous step.
 Without -force, the command refuses these changes:
 
   - Calls to a host name would fail, because its service has no proxy or denies its callers, or because
-    the name would be withdrawn for a new port.
+    the name would be withdrawn for a new port. For a service that you are about to create, pass -new.
   - A redirect or a split would send observed calls to a service that has no proxy or denies them.
   - A service that you have set to enforce its intentions would inherit audit mode, which denies no call.
   - -yes -prune would delete all entries, or all intentions.
@@ -55,7 +56,7 @@ func Apply() *command.Command {
 		Long: `Each .hcl or .json file in and below DIR holds one config entry, such as the intentions of a service, which
 say who may call it. The command shows what would change and which recent calls would be denied, and asks
 before it writes.`,
-		Usual:   []string{"plan", "yes", "prune", "owner"},
+		Usual:   []string{"plan", "yes", "prune", "owner", "new"},
 		Details: applyDetails,
 		Flags: func(fs *flag.FlagSet) {
 			flags = fs
@@ -68,6 +69,8 @@ before it writes.`,
 				"Delete the entries that were applied with the same -owner, but no longer have a file in DIR")
 			fs.StringVar(&opts.owner, "owner", "default",
 				"Mark the written entries with this `name`, for -prune. Give each directory its own name")
+			fs.Var((*command.ListFlag)(&opts.added), "new",
+				"This `service` is new, and nothing calls its host names yet, so add them before it runs. Can be repeated")
 			fs.BoolVar(&opts.adopt, "adopt", false,
 				"Mark every entry in DIR with -owner, even if the entry is unchanged or has another owner")
 			fs.DurationVar(&opts.wait, "wait", 30*time.Second,
@@ -153,11 +156,12 @@ func apply(ctx context.Context, env *command.Env, dir string, opts applyOptions)
 	if p.missingFiles != "" {
 		out.line("", '!', p.missingFiles)
 	}
-	breaks := false
+	var breaks []configentry.TxnMessage
 	for i, warning := range explain(changes, result.Warnings) {
 		switch message := result.Warnings[i]; {
+		case opts.added.excuse(message):
 		case message.Breaks:
-			breaks = true
+			breaks = append(breaks, message)
 			out.line("", '!', warning.Error())
 		case strings.HasPrefix(message.What, openedPrefix):
 			out.line("", '!', message.What)
@@ -165,11 +169,14 @@ func apply(ctx context.Context, env *command.Env, dir string, opts applyOptions)
 			command.Fprintf(env.Err, "Warning: %s\n", warning)
 		}
 	}
+	if hint := suggestNew(breaks); hint != "" && !opts.force {
+		command.Fprintf(env.Err, "Note: %s\n", hint)
+	}
 	s.showAdvice(ctx, p, result)
 	switch {
 	case opts.planOnly:
 		return lictor.ErrDrift
-	case breaks && !opts.force:
+	case len(breaks) > 0 && !opts.force:
 		return unchanged(errors.New("the change would break calls of running tasks: see the lines with !, or pass -force"))
 	case len(p.opening) > 0 && !opts.force:
 		return unchanged(fmt.Errorf(`enforced services would inherit audit mode, since there is no Mode in %s: add Mode = "enforce", `+

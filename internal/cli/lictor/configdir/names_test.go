@@ -44,6 +44,59 @@ func TestApply_NameWithoutProxy(t *testing.T) {
 	c.run("apply -yes -force", 0, "db:80 would lead to db", "Changes applied")
 }
 
+func TestApply_NewService(t *testing.T) {
+	c := newCluster(t)
+	c.task("web", `"name_ports":[80]`)
+	c.task("api", "")
+	c.names("api:80")
+	c.run("apply -yes", 0)
+
+	c.names("api:80", "mail:80", "jobs:80", "idle:81")
+	c.write("mail.hcl", allow("mail", "web"))
+	c.run("apply -yes", 1, "pass -new jobs -new mail")
+	c.run("apply -yes -new mail -new jbos", 1, "jobs:80 would lead to jobs", "pass -new jobs\n")
+	got := c.run("apply -yes -wait 0 -new Mail -new jobs -new idle", 0, "Changes applied")
+	if strings.Contains(got, "Warning") || strings.Contains(got, "!") {
+		t.Errorf("the plan for new services has warnings:\n%s", got)
+	}
+}
+
+// -new must not take a name from its calls.
+func TestApply_NewServiceWithUsedName(t *testing.T) {
+	for name, entry := range map[string]string{
+		"the name of another service": `{ Name = "api", Port = 80, Service = "mail" }`,
+		"a name with an old path":     `{ Name = "mail", Port = 80, Service = "mail", Fallback = true }`,
+		"a port that its tasks lack":  `{ Name = "admin", Port = 80, Service = "api", ServicePort = "admin" }`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t)
+			c.task("web", `"name_ports":[80]`)
+			c.task("api", "")
+			c.names("api:80")
+			c.run("apply -yes", 0)
+			c.write("names.hcl", `Kind = "proxy-defaults"  Name = "global"  Names = [`+entry+`]`)
+			if got := c.run("apply -yes -new mail -new api", 1, "no instance with a proxy"); strings.Contains(got, "pass -new") {
+				t.Errorf("the plan suggests -new:\n%s", got)
+			}
+		})
+	}
+}
+
+func TestApply_RunningCallerGetsName(t *testing.T) {
+	c := newCluster(t)
+	c.task("web", `"name_ports":[80]`)
+	c.task("other", `"name_ports":[80]`)
+	c.task("api", "")
+	c.names("api:80")
+	c.write("api.hcl", allow("api", "web"))
+	c.run("apply -yes -wait 0", 0, "running callers get new names (in the tasks of web): restart", "io.netty.hostsFileRefreshInterval")
+
+	c.write("api.hcl", allow("api", "other"))
+	if got := c.run("apply -yes -wait 0", 0); strings.Contains(got, "restart") {
+		t.Errorf("a plan without a new name prints\n%s", got)
+	}
+}
+
 func TestApply_PortWithdrawsName(t *testing.T) {
 	c := newCluster(t)
 	c.task("web", `"name_ports":[80,9090],"own_ports":[9090]`)

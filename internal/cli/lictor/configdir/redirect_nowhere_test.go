@@ -79,12 +79,12 @@ func TestApply_UpstreamLeadsNowhere(t *testing.T) {
 	c.run("apply -yes -wait 0", 0)
 }
 
-// These are steps 1 to 3 of "Add a call" in docs/ecs/day-two.md.
+// This is "Add a call" in docs/ecs/day-two.md, for a service without a name.
 func TestApply_NewNameHasOneLine(t *testing.T) {
 	for _, tc := range []struct{ port, want string }{
 		{port: "9090", want: "deploy web with name_ports = [80, 9090]"},
 		{port: "8080", want: `deploy web with name_ports = [80, 8080] and listen = "loopback"`},
-		{port: "80"},
+		{port: "80", want: "running callers get new names (in the tasks of web)"},
 	} {
 		c := newCluster(t)
 		c.names("stock:80")
@@ -97,7 +97,7 @@ func TestApply_NewNameHasOneLine(t *testing.T) {
 		c.names("stock:80", "mail:"+tc.port)
 		c.write("mail.hcl", allow("mail", "web"))
 		got := c.run("apply -yes -wait 0", 0, tc.want)
-		if count := strings.Count(got, "Warning"); count != min(len(tc.want), 1) || strings.Contains(got, "not arrive") {
+		if count := strings.Count(got, "Warning"); count != 1 || strings.Contains(got, "not arrive") {
 			t.Errorf("a name at port %s has %d warnings, want only %q:\n%s", tc.port, count, tc.want, got)
 		}
 	}
