@@ -11,6 +11,7 @@ import (
 	"github.com/lictor/lictor/internal/mesh/proxysupport"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
+	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
 // maxAdvised is the number of services or calls in a text. Finding.Services has all.
@@ -91,12 +92,30 @@ func (f *Facts) adviceFor(list []*Ignored) finding.Finding {
 		"called":   names(func(i *Ignored) string { return i.called().String() }),
 		"runs":     listAdvised(runs),
 		"tasks":    listAdvised(tasks),
+		"entry":    f.protocolEntry(first.called()),
 	})
 	for _, note := range distinct(list, func(i *Ignored) string { return i.note }) {
 		advice.What += ". " + note
 	}
 	advice.Services = sources(counts)
 	return advice
+}
+
+// protocolEntry returns a file that sets a protocol, on one line. For an existing entry it returns only the missing line, since the
+// file would replace the other fields.
+func (f *Facts) protocolEntry(s configentry.Service) string {
+	const protocol = `Protocol = "http"`
+	if f.Service(s).Defaults != nil {
+		return "add " + protocol + " to the entry of " + s.String()
+	}
+	fields := []string{fmt.Sprintf("Kind = %q", configentry.KindServiceDefaults), fmt.Sprintf("Name = %q", s.Name)}
+	if s.Namespace != tenancy.DefaultName {
+		fields = append(fields, fmt.Sprintf("Namespace = %q", s.Namespace))
+	}
+	if s.Partition != tenancy.DefaultName {
+		fields = append(fields, fmt.Sprintf("Partition = %q", s.Partition))
+	}
+	return strings.Join(append(fields, protocol), "  ")
 }
 
 // countSidecars returns the number of affected sidecars by service.

@@ -53,9 +53,10 @@ var (
 	})
 	EnvoyWithoutProtocol = defineAdvice(Definition{
 		Code: "envoy-without-protocol", Headline: "Envoy has no protocol for {called}",
-		What: "No protocol is set for {called}, so Envoy in {tasks} forwards the calls as TCP. It cannot move a kept-alive connection " +
-			"away from a stopping task, so a deployment can lose requests that clients do not retry, such as POSTs",
-		Remedy: `set Protocol in the service-defaults of {called}: "http", "http2" or "grpc", or "tcp" for any other protocol`,
+		What: "No protocol is set for {called}, so Envoy in {tasks} forwards the calls as TCP. Rollback needs the protocol to notice a " +
+			"bad revision, and without it a deployment can lose requests on kept-alive connections",
+		Remedy: `set Protocol in the service-defaults of {called}: "http" for HTTP/1, "http2", "grpc", or "tcp" for anything else. ` +
+			"For example: {entry}",
 	})
 )
 

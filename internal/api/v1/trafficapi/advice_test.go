@@ -181,6 +181,38 @@ func TestProxyWarnings_OfAChange(t *testing.T) {
 	}
 }
 
+func TestProxyWarnings_ProtocolOfANewService(t *testing.T) {
+	const (
+		allowed = `service-intentions mail "Sources":[{"Name":"web","Action":"allow"}]`
+		entry   = `For example: Kind = "service-defaults"  Name = "mail"  Protocol = "http"`
+	)
+	for _, c := range []struct {
+		name, proxy   string
+		before, added []string
+		want          string
+	}{
+		{name: "before it runs", proxy: "envoy", added: []string{allowed}, want: entry},
+		{name: "the consequence", proxy: "envoy", added: []string{allowed}, want: "Rollback needs the protocol"},
+		{name: "an entry without one", proxy: "envoy", added: []string{allowed, `service-defaults mail "Meta":{"a":"b"}`},
+			want: `add Protocol = "http" to the entry of mail`},
+		{name: "with a protocol", proxy: "envoy", added: []string{allowed, `service-defaults mail "Protocol":"tcp"`}},
+		{name: "the built-in proxy needs none", proxy: "built-in", added: []string{allowed}},
+		{name: "a service that has never come", proxy: "envoy", before: []string{allowed}},
+		{name: "only another name", proxy: "envoy", added: []string{allowed, `service-resolver mail "Redirect":{"Service":"post"}`}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := newAdviceWorld(t, false)
+			w.run("web", c.proxy, callsByName)
+			w.write(c.before...)
+			before := w.Backend.Store.Read()
+			w.write(c.added...)
+			entries := []configapi.EntryName{{Kind: configentry.KindServiceIntentions, Service: defaultService("mail")}}
+			found, err := w.api.ProxyWarnings(apitest.Ctx, w.Root, before, w.Backend.Store.Read(), entries)
+			wantOne(t, "ProxyWarnings", found, err, c.want)
+		})
+	}
+}
+
 // stickyMesh has 40 services with ring_hash, each of which calls the next.
 func stickyMesh(t testing.TB, tasks int) *adviceWorld {
 	w := newAdviceWorld(t, false)
