@@ -169,6 +169,9 @@ func TestManual_ServiceConnect(t *testing.T) {
 	m.run(names + "lictor apply -owner import mesh")
 	m.awaitPath("mesh")
 	m.next("lictor doctor")
+	m.nextPrints("mv names", "…\nChanges applied: 1.\n")
+	m.expect("lictor apply -plan -prune -owner import mesh", "…Nothing to change.\n")
+	m.awaitPath("mesh")
 	for _, b := range m.blocks {
 		t.Errorf("the test does not run %q", b.text)
 	}

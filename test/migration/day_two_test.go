@@ -15,10 +15,14 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/ecs"
 
+	"github.com/lictor/lictor/internal/dev/awslocal/ecsdeploy"
 	"github.com/lictor/lictor/test/support/harness"
 	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/workload"
 )
+
+// badRevision is what a broken application returns as its revision.
+const badRevision = "bad"
 
 // dayTwo is a mesh with its config entries in the operator's directory mesh.
 type dayTwo struct {
@@ -26,6 +30,7 @@ type dayTwo struct {
 	page    page
 	names   map[string]string   // services, by host name
 	sources map[string][]string // allowed callers, by service
+	speaks  map[string]string   // protocols, by service
 }
 
 // The steps of docs/ecs/day-two.md under constant calls.
@@ -34,20 +39,27 @@ func TestDayTwo(t *testing.T) {
 	harness.Need(t, "socat")
 	t.Parallel()
 	d := &dayTwo{
-		System: harness.New(t, harness.Config{SecurityGroups: true}),
-		page:   openPage(t, "ecs/day-two.md", "lictor apply -prune", "lictor apply -yes -prune"),
-		names:  map[string]string{"stock": "stock"}, sources: map[string][]string{"stock": {"web"}},
+		System: harness.New(t, harness.Config{SecurityGroups: true, AllowRollback: true}),
+		page: openPage(t, "ecs/day-two.md",
+			"lictor connect ", "", "lictor apply -prune", "lictor apply -yes -owner import -prune", "terraform apply\n", ""),
+		names: map[string]string{"stock": "stock"}, sources: map[string][]string{"stock": {"web"}},
+		speaks: map[string]string{"web": "http", "stock": "http"},
 	}
-	d.Start(t, moved("web", 8080, "stock"), moved("stock", 8080))
+	web := moved("web", 8080, "stock")
+	web.Flags = []string{"-proxy=envoy"}
+	d.Start(t, web, moved("stock", 8080))
 	d.Service("web").ClosePort()
 	d.Service("stock").ClosePort()
-	d.apply(t)
+	d.endMove(t)
 	runAs(t, d.System, "operator", "consul intention status")
 	d.awaitCalls(t, "web", "stock", "stock")
-	defer func() { checkNoFailure(t, d.Calls()) }()
+	defer func() {
+		checkNoFailure(t, d.Calls().Where(func(c workload.Call) bool { return c.Revision != badRevision }))
+	}()
 
 	d.addMail(t)
-	d.addCall(t, "web", "mail")
+	d.startCalling(t, "web", "mail")
+	d.rollBackMail(t)
 	d.addCall(t, "stock", "mail") // its first name port
 	d.renameStock(t)
 	d.removeStock(t)
@@ -55,6 +67,17 @@ func TestDayTwo(t *testing.T) {
 	if bypassing := d.Calls().Where(func(c workload.Call) bool { return !c.Failed() && !c.InMesh() }); len(bypassing) > 0 {
 		t.Errorf("%d calls bypass the mesh, want none; the first is %+v", len(bypassing), bypassing[0])
 	}
+}
+
+// endMove begins with the two directories and owners of a move, and types the last commands of its guide.
+func (d *dayTwo) endMove(t *testing.T) {
+	d.writeFiles(t)
+	runAs(t, d.System, "operator", `mkdir names && mv mesh/proxy-defaults.hcl names/
+		lictor apply -yes -adopt -owner import mesh
+		lictor apply -yes -adopt -owner names names`)
+	guide := openPage(t, "start/from-service-connect.md", "lictor apply -adopt", "lictor apply -yes -adopt")
+	runAs(t, d.System, "operator", guide.commands(t, "rmdir names"))
+	d.apply(t)
 }
 
 // moved describes a service at the end of a move, which still has Service Connect.
@@ -75,18 +98,48 @@ func (d *dayTwo) create(t *testing.T, spec harness.ServiceSpec) {
 
 func (d *dayTwo) addMail(t *testing.T) {
 	d.sources["stock"] = append(d.sources["stock"], "mail")
-	d.apply(t)
+	d.sources["mail"] = []string{"web"}
+	d.names["mail"] = "mail"
+	d.writeFiles(t)
+	const missing = `Kind = "service-defaults"  Name = "mail"  Protocol = "http"`
+	if plan := d.Laptop("operator").Run("lictor apply -plan -owner import -new mail mesh"); !strings.Contains(plan.Stderr, missing) {
+		t.Errorf("the plan without a protocol: %v\nwant a warning with %s", plan, missing)
+	}
+
+	d.speaks["mail"] = "http"
+	if result := d.typePage(t, "-new mail"); strings.Contains(result.Stderr, "Warning") {
+		t.Errorf("adding a service: %v\nwant no warning", result)
+	}
 	mail := moved("mail", 9090, "stock")
 	mail.Flags = []string{"-proxy=envoy"}
 	d.create(t, mail)
 	d.awaitCalls(t, "mail", "stock", "stock")
 }
 
+func (d *dayTwo) rollBackMail(t *testing.T) {
+	mail := d.Service("mail")
+	began := time.Now()
+	mail.Deploy(t, func(spec *harness.ServiceSpec) {
+		spec.Flags = append(spec.Flags, "-rollback")
+		spec.Environment["BROKEN"] = "1"
+		spec.Environment["REVISION"] = badRevision
+	})
+	mail.AwaitStatus(t, ecsdeploy.RollbackSuccessful)
+	mail.AwaitSteady(t)
+	t.Logf("REPORT: the bad revision of a new service is gone after %v, and has failed %d calls",
+		time.Since(began).Round(time.Second), len(d.Calls().Where(workload.Call.Failed)))
+}
+
 func (d *dayTwo) addCall(t *testing.T, from, to string) {
 	d.sources[to] = append(d.sources[to], from)
-	d.names[to] = to
 	d.apply(t)
-	d.Service(from).Deploy(t, func(spec *harness.ServiceSpec) { spec.Calls = append(spec.Calls, load(to)) })
+	d.startCalling(t, from, to)
+}
+
+func (d *dayTwo) startCalling(t *testing.T, from, to string) {
+	calls := load(to)
+	calls.Rate = 10 // a verdict needs some calls
+	d.Service(from).Deploy(t, func(spec *harness.ServiceSpec) { spec.Calls = append(spec.Calls, calls) })
 	d.Service(from).AwaitSteady(t)
 	d.awaitCalls(t, from, to, to)
 }
@@ -96,15 +149,15 @@ func (d *dayTwo) renameStock(t *testing.T) {
 	d.awaitLastCall(t, "advances, although web keeps its connection", now.Before)
 
 	d.sources["inventory"] = d.sources["stock"]
+	d.speaks["inventory"] = d.speaks["stock"]
 	d.sources["mail"] = append(d.sources["mail"], "inventory")
 	d.apply(t)
 	d.create(t, moved("inventory", 8080, "mail"))
 	d.awaitCalls(t, "inventory", "mail", "mail")
 
 	d.names["stock"] = "inventory"
-	d.writeFiles(t)
-	result := d.Laptop("operator").Run(d.page.commands(t, "lictor apply"))
-	if result.Exit != 0 || strings.Contains(result.Stdout, "\n! ") || strings.Contains(result.Stderr, "calls from") {
+	result := d.apply(t)
+	if strings.Contains(result.Stdout, "\n! ") || strings.Contains(result.Stderr, "calls from") {
 		t.Fatalf("the rename: %v\nwant no stop, and no warning about calls", result)
 	}
 
@@ -127,6 +180,7 @@ func (d *dayTwo) removeStock(t *testing.T) {
 	}
 
 	delete(d.sources, "stock")
+	delete(d.speaks, "stock")
 	d.sources["mail"] = slices.DeleteFunc(d.sources["mail"], func(caller string) bool { return caller == "stock" })
 	d.apply(t)
 	for _, caller := range d.sources["inventory"] {
@@ -164,11 +218,21 @@ func (d *dayTwo) awaitLastCall(t *testing.T, what string, match func(time.Time) 
 	})
 }
 
-// apply writes the files, and runs the page's command.
-func (d *dayTwo) apply(t *testing.T) {
+func (d *dayTwo) apply(t *testing.T) harness.Result {
+	t.Helper()
+	return d.typePage(t, "lictor apply")
+}
+
+// typePage writes the files, and runs the page's commands that contain a text.
+func (d *dayTwo) typePage(t *testing.T, with string) harness.Result {
 	t.Helper()
 	d.writeFiles(t)
-	runAs(t, d.System, "operator", d.page.commands(t, "lictor apply"))
+	result := d.Laptop("operator").Run(d.page.commands(t, with))
+	if result.Exit != 0 {
+		t.Fatalf("%s: %v", with, result)
+	}
+	t.Log(result)
+	return result
 }
 
 func (d *dayTwo) writeFiles(t *testing.T) {
@@ -176,25 +240,28 @@ func (d *dayTwo) writeFiles(t *testing.T) {
 	dir := filepath.Join(d.Laptop("operator").Dir, "mesh")
 	harness.Must(t, os.RemoveAll(dir))
 	harness.Must(t, os.Mkdir(dir, 0o700))
-	write := func(entry object) {
+	write := func(name string, entry object) {
 		text, err := json.Marshal(entry)
 		harness.Must(t, err)
-		harness.Must(t, os.WriteFile(filepath.Join(dir, fmt.Sprint(entry["Name"], ".json")), text, 0o600))
+		harness.Must(t, os.WriteFile(filepath.Join(dir, name), text, 0o600))
 	}
 
 	var names []object
-	for _, service := range d.Services() {
-		if target := d.names[service.Name]; target != "" {
-			names = append(names, object{"Name": service.Name, "Port": service.Spec().Port, "Service": target})
+	for host, port := range map[string]int{"stock": 8080, "mail": 9090} {
+		if target := d.names[host]; target != "" {
+			names = append(names, object{"Name": host, "Port": port, "Service": target})
 		}
 	}
-	write(object{"Kind": "proxy-defaults", "Name": "global", "Names": names, "Config": object{"protocol": "http"}})
+	write("proxy-defaults.hcl", object{"Kind": "proxy-defaults", "Name": "global", "Names": names})
+	for service, protocol := range d.speaks {
+		write(service+"-defaults.json", object{"Kind": "service-defaults", "Name": service, "Protocol": protocol})
+	}
 	for service, callers := range d.sources {
 		var sources []object
 		for _, caller := range callers {
 			sources = append(sources, object{"Name": caller, "Action": "allow"})
 		}
-		write(object{"Kind": "service-intentions", "Name": service, "Sources": sources})
+		write(service+".json", object{"Kind": "service-intentions", "Name": service, "Sources": sources})
 	}
 }
 

@@ -121,7 +121,8 @@ func decodeFields(file *strict.Object, target any) error {
 // addNames appends the new names to the table, unless the user has added them.
 func (a *addition) addNames(text []byte) ([]byte, error) {
 	if text == nil { // a table of only the new names would remove the others
-		return nil, errors.New("the file is missing: restore it, or copy the applied entry from lictor export")
+		return nil, errors.New("the file is missing: restore it, or copy the applied entry from lictor export. If it is in mesh/, take it " +
+			"out until these services have moved: mkdir -p names && mv mesh/proxy-defaults.hcl names/ && lictor apply -adopt -owner names names")
 	}
 	entry, err := strict.HCL(text)
 	if err != nil {
