@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/lib/atomicfile"
+	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/errs"
@@ -43,7 +44,7 @@ const (
 // dependencies shell, curl and jq.
 type clientRun struct {
 	taskenv.Env
-	secrets    *secretReader
+	secrets    *awsapi.SecretReader
 	ip         string
 	token      logging.Secret
 	gossipKey  logging.Secret
@@ -80,7 +81,7 @@ func Command() *command.Command {
 			if check {
 				return agentReady(ctx, env)
 			}
-			c.secrets = &secretReader{}
+			c.secrets = &awsapi.SecretReader{Open: taskenv.OpenAWS}
 			if err := c.prepare(ctx, env); err != nil {
 				return err
 			}
@@ -190,7 +191,7 @@ func (c *clientRun) readSecrets(ctx context.Context) (changed bool, err error) {
 
 func (c *clientRun) secret(ctx context.Context, variable, byARN string) (logging.Secret, error) {
 	if arn := c.Getenv(byARN); arn != "" {
-		secret, err := c.secrets.read(ctx, arn)
+		secret, err := c.secrets.Read(ctx, arn)
 		if err != nil {
 			return "", fmt.Errorf("%s: %w", byARN, err)
 		}

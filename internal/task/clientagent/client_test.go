@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/task/taskenv"
@@ -60,7 +61,7 @@ func newClientRun(w *tasktest.World, vars map[string]string) *clientRun {
 			Config: w.Config(fmt.Sprintf(`{"bootstrapDir":%q}`, w.Dir)), Log: w.Logger(), Getenv: getenv,
 			Task: &taskmeta.Task{Cluster: "prod", TaskARN: tasktest.TaskARN},
 		},
-		secrets: &secretReader{}, ip: "10.0.3.17", interval: time.Millisecond,
+		secrets: &awsapi.SecretReader{Open: taskenv.OpenAWS}, ip: "10.0.3.17", interval: time.Millisecond,
 	}
 }
 
@@ -80,7 +81,7 @@ func TestAgent_PartitionOfTask(t *testing.T) {
 		{registration: `"gateway":{"kind":"mesh-gateway","partition":"team"}`, want: "team"},
 		{registration: `"service":{"port":80,"partition":"team"}`, flag: "other", want: "other"},
 	} {
-		c := &clientRun{secrets: &secretReader{}, partition: tc.flag}
+		c := &clientRun{secrets: &awsapi.SecretReader{Open: taskenv.OpenAWS}, partition: tc.flag}
 		if err := c.prepare(t.Context(), w.Env(fmt.Sprintf(`{"bootstrapDir":%q,%s}`, w.Dir, tc.registration), nil)); err != nil {
 			t.Fatal(err)
 		}
@@ -93,14 +94,14 @@ func TestAgent_PartitionOfTask(t *testing.T) {
 func TestSecrets_ARNForms(t *testing.T) {
 	const objectARN = "arn:aws:secretsmanager:us-west-2:123456789012:secret:object"
 	secretsOf(t, func(arn string) string { return map[string]string{caARN: "PEM", objectARN: `{"key":"PEM","n":1}`}[arn] })
-	s := &secretReader{}
+	s := &awsapi.SecretReader{Open: taskenv.OpenAWS}
 	for arn, want := range map[string]string{
 		caARN: "", caARN + ":::": "", caARN + "::AWSPREVIOUS:": "", objectARN + ":key::": "", objectARN + ":key:AWSPREVIOUS:": "",
 		caARN + ":key::": "the secret is not a JSON object", objectARN + ":other::": `no string value for the JSON key "other"`, objectARN +
 			":n::": `no string value for the JSON key "n"`,
 		caARN + "::::x": "too many fields",
 	} {
-		got, err := s.read(t.Context(), arn)
+		got, err := s.Read(t.Context(), arn)
 		if want == "" && (err != nil || got.Reveal() != "PEM") || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%q: %v", arn, err)
 		}

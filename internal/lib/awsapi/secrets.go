@@ -1,24 +1,25 @@
-package clientagent
+package awsapi
 
 import (
 	"context"
 	"encoding/json"
 	"strings"
 
-	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
-	"github.com/lictor/lictor/internal/task/taskenv"
 )
 
-// secretReader reads secrets from Secrets Manager and SSM by ARN.
-type secretReader struct {
-	byARN map[string]*awsapi.Service // clients by ARN
+// SecretReader reads secrets from Secrets Manager and SSM by ARN.
+type SecretReader struct {
+	// Open returns the client of a service, such as ssm.
+	Open func(ctx context.Context, region, service string) (*Service, error)
+
+	clients map[string]*Service // by service and region
 }
 
-// read returns the value of a secret in Secrets Manager or of an SSM parameter. As in a task definition, the ARN of a
+// Read returns the value of a secret in Secrets Manager or of an SSM parameter. As in a task definition, the ARN of a
 // secret may end in :json-key:version-stage:version-id.
-func (s *secretReader) read(ctx context.Context, arn string) (logging.Secret, error) {
+func (s *SecretReader) Read(ctx context.Context, arn string) (logging.Secret, error) {
 	parts := strings.SplitN(arn, ":", 6)
 	if len(parts) != 6 || parts[0] != "arn" || parts[3] == "" {
 		return "", errs.Errorf(errs.Invalid, "%q is not the ARN of a Secrets Manager secret or an SSM parameter", arn)
@@ -32,7 +33,7 @@ func (s *secretReader) read(ctx context.Context, arn string) (logging.Secret, er
 	return "", errs.Errorf(errs.Invalid, "%q is not the ARN of a Secrets Manager secret or an SSM parameter", arn)
 }
 
-func (s *secretReader) secret(ctx context.Context, region, arn string) (logging.Secret, error) {
+func (s *SecretReader) secret(ctx context.Context, region, arn string) (logging.Secret, error) {
 	a, err := s.api(ctx, region, "secretsmanager")
 	if err != nil {
 		return "", err
@@ -74,7 +75,7 @@ func (s *secretReader) secret(ctx context.Context, region, arn string) (logging.
 	return logging.Secret(value), nil
 }
 
-func (s *secretReader) parameter(ctx context.Context, region, arn string) (logging.Secret, error) {
+func (s *SecretReader) parameter(ctx context.Context, region, arn string) (logging.Secret, error) {
 	a, err := s.api(ctx, region, "ssm")
 	if err != nil {
 		return "", err
@@ -82,7 +83,7 @@ func (s *secretReader) parameter(ctx context.Context, region, arn string) (loggi
 	var out struct {
 		Parameter struct{ Value string }
 	}
-	if err := a.JSON(ctx, awsapi.SSM+"GetParameter", map[string]any{"Name": arn, "WithDecryption": true}, &out); err != nil {
+	if err := a.JSON(ctx, SSM+"GetParameter", map[string]any{"Name": arn, "WithDecryption": true}, &out); err != nil {
 		return "", err
 	}
 	if out.Parameter.Value == "" {
@@ -91,18 +92,18 @@ func (s *secretReader) parameter(ctx context.Context, region, arn string) (loggi
 	return logging.Secret(out.Parameter.Value), nil
 }
 
-func (s *secretReader) api(ctx context.Context, region, service string) (*awsapi.Service, error) {
+func (s *SecretReader) api(ctx context.Context, region, service string) (*Service, error) {
 	key := service + " " + region
-	if a := s.byARN[key]; a != nil {
+	if a := s.clients[key]; a != nil {
 		return a, nil
 	}
-	a, err := taskenv.OpenAWS(ctx, region, service)
+	a, err := s.Open(ctx, region, service)
 	if err != nil {
 		return nil, err
 	}
-	if s.byARN == nil {
-		s.byARN = map[string]*awsapi.Service{}
+	if s.clients == nil {
+		s.clients = map[string]*Service{}
 	}
-	s.byARN[key] = a
+	s.clients[key] = a
 	return a, nil
 }
