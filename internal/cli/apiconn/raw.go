@@ -83,7 +83,7 @@ func (c *Conn) do(ctx context.Context, env *command.Env, in Call) (*http.Respons
 	if err != nil {
 		return nil, command.Errorf("Error connecting to Consul agent: %w", err)
 	}
-	req, err := in.request(ctx, config, c.Stale)
+	req, err := in.Request(ctx, config, c.Stale)
 	if err != nil {
 		return nil, err
 	}
@@ -92,7 +92,8 @@ func (c *Conn) do(ctx context.Context, env *command.Env, in Call) (*http.Respons
 	return config.HttpClient.Do(req)
 }
 
-func (in Call) request(ctx context.Context, config *api.Config, stale bool) (*http.Request, error) {
+// Request returns the HTTP request for a configuration that apiclient.Open has completed.
+func (in Call) Request(ctx context.Context, config *api.Config, stale bool) (*http.Request, error) {
 	body, isStream := in.Body.(io.Reader)
 	if in.Body != nil && !isStream {
 		var encoded bytes.Buffer

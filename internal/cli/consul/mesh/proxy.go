@@ -3,7 +3,6 @@ package mesh
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"flag"
 	"fmt"
@@ -14,7 +13,6 @@ import (
 	"net/http/pprof"
 	"os"
 	"os/signal"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -22,12 +20,10 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/cli/apiconn"
+	"github.com/lictor/lictor/internal/cli/proxyconn"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/mesh/builtinproxy"
-	"github.com/lictor/lictor/internal/mesh/callstats"
-	"github.com/lictor/lictor/internal/mesh/proxycfg"
-	"github.com/lictor/lictor/internal/mesh/requeststats"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -146,7 +142,7 @@ func (f *proxyFlags) fromFlags(env *command.Env) (builtinproxy.Settings, error) 
 		return s, errors.New("-register needs -listen")
 	}
 	for _, text := range f.upstreams {
-		u, err := parseUpstream(text, scope)
+		u, err := proxyconn.ParseUpstream(text, scope)
 		if err != nil {
 			return s, err
 		}
@@ -157,23 +153,6 @@ func (f *proxyFlags) fromFlags(env *command.Env) (builtinproxy.Settings, error) 
 		return s, errors.New("-service needs -listen or at least one -upstream")
 	}
 	return s, nil
-}
-
-// parseUpstream parses name:[ip:]port.
-func parseUpstream(text string, scope tenancy.Scope) (builtinproxy.Upstream, error) {
-	name, bind, _ := strings.Cut(text, ":")
-	if !strings.Contains(bind, ":") {
-		bind = "127.0.0.1:" + bind
-	}
-	host, port, err := net.SplitHostPort(bind)
-	if err != nil || name == "" {
-		return builtinproxy.Upstream{}, fmt.Errorf("-upstream must be name:[ip:]port, not %q", text)
-	}
-	number, err := parsePort(port)
-	if err != nil {
-		return builtinproxy.Upstream{}, fmt.Errorf("-upstream must be name:[ip:]port, not %q", text)
-	}
-	return builtinproxy.NewUpstream(name, scope, builtinproxy.TCP(cmp.Or(host, "127.0.0.1"), number)), nil
 }
 
 // run runs the proxy until ctx ends. With -register it keeps the proxy registered.
@@ -189,16 +168,9 @@ func (f *proxyFlags) run(ctx context.Context, env *command.Env, client *api.Clie
 		}
 		beside.Go(func() { serveProfiles(ctx, l) })
 	}
-	stream := rand.Text()
-	cfg := builtinproxy.Config{
-		Agent: f.agent(env, settings, stream), Acknowledge: f.acknowledge(env, stream), Report: f.report(env, settings),
-		Settings: settings, Fixed: f.proxyID == "", Log: logging.Named(log, "proxy"),
-	}
-	if f.proxyID != "" {
-		cfg.ReportStatus = f.reportStatus(env, settings)
-		cfg.Requests = &requeststats.Recorder{}
-		cfg.ReportRequests = f.reportRequests(env, settings)
-	}
+	send := func(ctx context.Context, call apiconn.Call) (io.ReadCloser, error) { return f.Stream(ctx, env, call) }
+	cfg := proxyconn.Conn{Send: send, ProxyID: f.proxyID, Settings: settings}.Config()
+	cfg.Log = logging.Named(log, "proxy")
 	if f.registers && f.proxyID == "" {
 		cfg.Listening = func(what, address string) {
 			if what == builtinproxy.PublicListener {
@@ -208,73 +180,6 @@ func (f *proxyFlags) run(ctx context.Context, env *command.Env, client *api.Clie
 		}
 	}
 	return builtinproxy.New(cfg).Run(ctx)
-}
-
-// agent returns the function that streams the proxy's configuration from the agent.
-func (f *proxyFlags) agent(
-	env *command.Env, settings builtinproxy.Settings, stream string,
-) func(context.Context, string) (io.ReadCloser, error) {
-	ask := proxycfg.Request{ID: f.proxyID}
-	if ask.ID == "" {
-		ask.Service = settings.Service
-		for _, u := range settings.Upstreams {
-			ask.Upstreams = append(ask.Upstreams, u.Service)
-		}
-	}
-	return func(ctx context.Context, csr string) (io.ReadCloser, error) {
-		ask := ask
-		ask.CSR = csr
-		query := ask.Query()
-		query.Set(proxycfg.AcksParameter, stream)
-		return f.Stream(ctx, env, apiconn.Call{Method: http.MethodGet, Path: "/v1/agent/connect/proxy", Query: query})
-	}
-}
-
-// acknowledge returns the function that acknowledges a snapshot of a stream.
-func (f *proxyFlags) acknowledge(env *command.Env, stream string) func(context.Context, proxycfg.Ack) error {
-	return func(ctx context.Context, ack proxycfg.Ack) error {
-		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-		defer cancel()
-		ack.Stream = stream
-		_, err := f.Raw(ctx, env, apiconn.Call{Method: http.MethodPut, Path: "/v1/agent/connect/proxy/ack", Body: ack}, new(any))
-		return err
-	}
-}
-
-// report returns the function to send call counts to the agent.
-func (f *proxyFlags) report(env *command.Env, settings builtinproxy.Settings) func(context.Context, []callstats.Counts) error {
-	return func(ctx context.Context, counts []callstats.Counts) error {
-		return f.sendReport(ctx, env, callstats.Report{Service: settings.Service, Scope: settings.Scope, Calls: counts})
-	}
-}
-
-// reportStatus returns the function to send the proxy's status to the agent.
-func (f *proxyFlags) reportStatus(env *command.Env, settings builtinproxy.Settings) func(context.Context, *callstats.Status) error {
-	return func(ctx context.Context, s *callstats.Status) error {
-		s.ID = f.proxyID
-		return f.sendReport(ctx, env, callstats.Report{Service: settings.Service, Scope: settings.Scope, Proxy: s})
-	}
-}
-
-// reportRequests returns the function to send the exact statuses and the failing requests to the agent.
-func (f *proxyFlags) reportRequests(env *command.Env, settings builtinproxy.Settings) requeststats.Send {
-	return func(ctx context.Context, r *requeststats.Report) error {
-		r.ID = f.proxyID
-		return f.sendReport(ctx, env, callstats.Report{Service: settings.Service, Scope: settings.Scope, Requests: r})
-	}
-}
-
-// sendReport sends a report in the latest form that the agent accepts. It is no error if an older agent accepts none.
-func (f *proxyFlags) sendReport(ctx context.Context, env *command.Env, report callstats.Report) error {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	for body := range report.Versions {
-		_, err := f.Raw(ctx, env, apiconn.Call{Method: http.MethodPut, Path: "/v1/agent/connect/calls", Body: body}, new(any))
-		if status := new(api.StatusError); !errors.As(err, status) || status.Code >= http.StatusInternalServerError {
-			return err
-		}
-	}
-	return nil
 }
 
 // serveProfiles serves pprof profiles until ctx ends.

@@ -170,24 +170,14 @@ func (o *options) runCommand(ctx context.Context, env *command.Env, args, variab
 	if o.ownStreams { // a shell needs the terminal itself
 		cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	}
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-
-	exited := make(chan error, 1)
-	go func() { exited <- cmd.Wait() }()
-	for {
-		select {
-		case received := <-signals:
-			if o.shell { // an interactive shell ignores SIGTERM
-				received = syscall.SIGHUP
-			}
-			_ = cmd.Process.Signal(received) // it may have exited
-		case err := <-exited:
-			if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-				return command.ExitCode(max(1, exit.ExitCode()))
-			}
-			return err
+	err := procgroup.Forward(cmd, signals, func(received os.Signal) os.Signal {
+		if o.shell { // an interactive shell ignores SIGTERM
+			return syscall.SIGHUP
 		}
+		return received
+	})
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		return command.ExitCode(max(1, exit.ExitCode()))
 	}
+	return err
 }
