@@ -221,7 +221,7 @@ var extensions = []extension{
 		description: "Sends the built-in proxy a line of JSON after each change. The content of the lines is internal.",
 		query: []parameter{
 			{name: "id", description: "The ID of a registered proxy. Either this or `service` is required."},
-			{name: "service", description: "The service of an unregistered proxy."},
+			{name: "service", description: "The service of an unregistered proxy. At a server, it can be in any partition."},
 			{name: "upstream", value: []string{}, description: "An upstream of an unregistered proxy. Repeatable."},
 			{name: "csr", required: true, description: "A certificate signing request in PEM."},
 			{name: "acks", description: "A random ID for the stream, if the proxy acknowledges its configuration."},

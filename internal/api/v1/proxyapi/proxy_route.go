@@ -8,6 +8,7 @@ import (
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
 // agentProxy handles GET /v1/agent/connect/proxy, the configuration stream for proxies without gRPC: a snapshot per
@@ -17,6 +18,12 @@ func (a *API) agentProxy(r *httpserver.Request) (any, error) {
 	request := proxycfg.ReadRequest(r.Query)
 	if request.ID == "" && request.Service == "" {
 		return nil, errs.New(errs.Invalid, `the query parameter "id" or "service" is required`)
+	}
+	// A server serves unregistered proxies of all partitions, but its own registrations are in the default one.
+	onServer := a.Proxies != nil
+	if onServer && request.ID != "" && r.Scope.Partition != tenancy.DefaultName {
+		return nil, errs.Errorf(errs.Invalid, "request targets partition %q which does not match agent partition %q",
+			r.Scope.Partition, tenancy.DefaultName)
 	}
 	ctx := limit.WithSource(r.Context(), r.Source()) // ends with the answer
 	snapshots, ended := make(chan *proxycfg.Snapshot), make(chan struct{})

@@ -46,9 +46,10 @@ type API struct {
 func (a *API) Subject() httpserver.Subject {
 	return httpserver.Subject{
 		Routes: append(a.explainRoutes(),
-			httpserver.Get("/v1/agent/connect/proxy", httpserver.Local, "service:write", "agent.connect.proxy", a.agentProxy, httpserver.LocalNamespace, httpserver.FromProxy),
+			httpserver.Get("/v1/agent/connect/proxy", httpserver.Local, "service:write", "agent.connect.proxy", a.agentProxy,
+				httpserver.LocalNamespace|httpserver.AnyPartition|httpserver.FromProxy),
 			httpserver.Put("/v1/agent/connect/proxy/ack", httpserver.Local, "service:write", "agent.connect.proxy.ack", a.acknowledge,
-				httpserver.LocalNamespace|httpserver.FromProxy),
+				httpserver.LocalNamespace|httpserver.AnyPartition|httpserver.FromProxy),
 			httpserver.Get("/v1/connect/proxies/unsynced", httpserver.OnServer, "service:read", "connect.proxies.unsynced",
 				a.unsyncedProxies, httpserver.NoNamespace),
 			httpserver.Get("/v1/connect/envoy/{service...}", httpserver.OnServer, "operator:read, service:read", "connect.envoy", a.envoy,
