@@ -14,8 +14,13 @@ var imageWithoutRollback = regexp.MustCompile(`:v?0[.][0-3]([^0-9/][^/]*)?$`)
 
 func (d *decorator) rollsBack() bool { return d.Rollback != nil && *d.Rollback }
 
-// checkRollback returns an error for a task that cannot keep the old tasks of a deployment running.
+// checkRollback returns an error for a task that cannot keep the old tasks of a deployment running. It turns a shared setting off
+// for a task without a port.
 func (d *decorator) checkRollback() error {
+	if d.sharedRollback && *d.Port == 0 {
+		d.Rollback = new(false)
+	}
+
 	const remedy = "or use -rollback=false"
 	switch {
 	case !d.rollsBack():

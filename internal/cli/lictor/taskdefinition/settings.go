@@ -80,6 +80,9 @@ type taskSettings struct {
 	EnvoyImage          string `json:"envoy_image"`
 	Script              bool   `json:"script"`
 
+	// sharedRollback means that Rollback is from a file that can serve all services, so it skips those without a port.
+	sharedRollback bool
+
 	readImage func(image, architecture string) (containerimage.Config, error) // may be nil
 }
 
@@ -110,7 +113,7 @@ var taskSettingFlags = []setting{
 			"longer use the task. Use -drain=false to leave it out"},
 	{"rollback", "rollback", boolSetting,
 		"Give a new revision a tenth of the calls at first, and withdraw it if it fails more often than the old revision. " +
-			"Needs -kind sidecar. Use -rollback=false to turn it off again"},
+			"Needs -kind sidecar. In the file of -config, it skips tasks without a port. Use -rollback=false to turn it off again"},
 	{"load-balancer-port", "load_balancer_port", numberSetting,
 		"Let the sidecar receive a load balancer's calls on this `port`, so that it can measure them. With -listen, this " +
 			"can be the service's own port. Needs -kind sidecar. Use 0 to turn it off again. Example: -load-balancer-port 20080"},
@@ -281,6 +284,7 @@ func (g flagValues) settings(file string) (*taskSettings, error) {
 			return nil, fmt.Errorf("%s: %w", file, err)
 		}
 	}
+	s.sharedRollback = s.Rollback != nil && s.Port == nil && g["rollback"] == nil
 	if wrong, _ := fields.Fill(g, maxTaskSettingsFile, &s); len(wrong) > 0 {
 		return nil, errors.New(wrong[0])
 	}
