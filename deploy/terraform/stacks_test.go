@@ -21,6 +21,7 @@ import (
 const (
 	stackAddress = "https://server.lictor.internal:8501"
 	stackImage   = "registry.example:5000/consul-ecs:1"
+	namedPort    = `[{"name": "web", "image": "w", "portMappings": [{"containerPort": 9090, "name": "http"}]}]`
 )
 
 // stackCase is a task with settings of the mesh, which are named as in the module sidecar.
@@ -69,6 +70,10 @@ var refusedStacks = []struct{ containers, settings, cause string }{
 	{simple, `{"load_balancer_port": 81, "listen": "port:81"}`, "81 is already used in the task"},
 	{simple, `{"load_balancer_port": 81, "ports": ["a:9090", "b:81"], "listen": "loopback"}`, "81 is already used in the task"},
 	{webWith(program, ranged), `{"load_balancer_port": 7005, "port": 9090}`, "7005 is already used in the task"},
+	{simple, `{"load_balancer_port_name": "lb"}`, "load.?balancer.?port.?name: .*load.?balancer.?port"},
+	{simple, `{"load_balancer_port": 20080, "load_balancer_port_name": "-lb"}`, "not begin with a hyphen"},
+	{simple, `{"load_balancer_port": 9090, "listen": "loopback", "load_balancer_port_name": "lb"}`, "9090 is the application's own"},
+	{namedPort, `{"load_balancer_port": 20080, "load_balancer_port_name": "http"}`, "already has a port named"},
 	{simple, `{"start_timeout": -1}`, "from 0 to 86400 seconds"},
 	{simple, `{"start_timeout": 86401}`, "from 0 to 86400 seconds"},
 	{simple, `{"start_timeout": 0.5}`, "start.?timeout"},
@@ -80,8 +85,8 @@ var refusedStacks = []struct{ containers, settings, cause string }{
 }
 
 var cdkNames = strings.NewReplacer(
-	"name_ports", "namePorts", "load_balancer_port", "loadBalancerPort", "agents_wait", "agentsWait", "start_timeout", "startTimeout",
-	"mesh_cpu", "meshCpu",
+	"name_ports", "namePorts", "load_balancer_port_name", "loadBalancerPortName", "load_balancer_port", "loadBalancerPort",
+	"agents_wait", "agentsWait", "start_timeout", "startTimeout", "mesh_cpu", "meshCpu",
 )
 
 // The command is the reference. The tests of deploy/cdk compare with its results in a file, so that these need only Go.
@@ -151,6 +156,7 @@ func TestStacks_SameContainers(t *testing.T) {
 		{"a load balancer's port and a moved one", simple, `{"load_balancer_port": 20080, "listen": "port:9091"}`, false},
 		{"a load balancer's port and a health check", checked(`"retries": 3`), `{"load_balancer_port": 20080, "rollback": true}`, false},
 		{"a load balancer at a high port", simple, `{"load_balancer_port": 50051, "port": 50051, "listen": "loopback"}`, false},
+		{"a load balancer's port with a name", namedPort, `{"load_balancer_port": 20080, "load_balancer_port_name": "_lb-1"}`, false},
 		{"not hardened", simple, `{"harden": false}`, false},
 		{"not hardened, with a low port", simple, `{"harden": false, "upstreams": ["api:80"]}`, false},
 		{"not hardened, with a load balancer's low port", simple, `{"harden": false, "load_balancer_port": 80}`, false},
@@ -295,6 +301,12 @@ func TestStacks_CloudFormationSnippet(t *testing.T) {
 			t.Errorf("LoadBalancerPort %s: the stack has the rule for that port: %t, want %t", port, got, want)
 		}
 	}
+
+	service.values["LoadBalancerPort"] = "20080"
+	service.values["LoadBalancerPortName"] = "sidecar"
+	c.settings = `{"name_ports": [6379, 9090], "rollback": true, "load_balancer_port": 20080, "load_balancer_port_name": "sidecar"}`
+	definition, _ = c.generate(t)
+	sameContainers(t, "CloudFormation with LoadBalancerPortName", service.properties("TaskDefinition")["ContainerDefinitions"], definition)
 }
 
 func TestStacks_SnippetInManual(t *testing.T) {

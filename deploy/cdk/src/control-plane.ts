@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import type { List } from './list';
 import { Mesh } from './mesh';
 import { match, type MeshProps, type ServiceOptions, type SharedProps } from './options';
-import { placeWarnings } from './place';
+import { placeWarnings, warnOfVpcOwner } from './place';
 import { createSharedPolicy, isSameRole } from './roles';
 import { suppressInTemplate, suppressInTopic } from './server-findings';
 import { withPath } from './synthesis';
@@ -92,12 +92,12 @@ class ControlPlaneMesh extends Mesh {
 
   protected override *serverWarnings(definition: TaskDefinition, options: ServiceOptions): Iterable<[string, string]> {
     const { name, namespace = 'default', partition = 'default' } = options;
-    const { roles = {}, parameters, allowRollback, controllers } = this.servers;
+    const { roles = {}, parameters, rollback, allowRollback, controllers } = this.servers;
     if ((namespace !== 'default' || partition !== 'default') && !parameters?.Partition) {
       yield ['partition', `For a namespace or partition, ControlPlane needs parameters: { Partition: '${partition}' }.`];
     }
     const mayStop = allowRollback || parameters?.AllowRollback === 'true' || controllers?.length; // others have their own roles
-    if (options.rollback && !mayStop) {
+    if ((options.rollback ?? rollback) && !mayStop) {
       yield ['allowRollback', 'The mesh can withdraw a bad revision, but may not stop its deployment. Set allowRollback in ControlPlane.'];
     }
     const arn = definition.taskRole.roleArn;
@@ -127,6 +127,7 @@ export class ControlPlane extends Construct {
       const message = 'The subnets span fewer than three availability zones. The loss of one can stop a majority of the servers.';
       Annotations.of(this).addWarningV2('lictor:zones', message);
     }
+    warnOfVpcOwner(this, props.cluster);
     if (props.uniqueAuditLog === undefined) {
       const remedy = 'Set uniqueAuditLog: true for new servers, or false for existing ones.';
       Annotations.of(this).addWarningV2('lictor:auditLog', `If a first deployment fails, /ecs/${name}/audit can block the next. ${remedy}`);
@@ -190,6 +191,8 @@ export class ControlPlane extends Construct {
       consulEcsImage: props.consulEcsImage,
       consulEcsEnvoyImage: props.consulEcsEnvoyImage,
       namePorts: props.namePorts,
+      rollback: props.rollback,
+      sidecarLogGroup: props.sidecarLogGroup,
       permissionsBoundaryArn: props.permissionsBoundaryArn ?? props.parameters?.PermissionsBoundary,
       suppressFindings: props.suppressFindings,
     });

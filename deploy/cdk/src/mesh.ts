@@ -6,11 +6,11 @@ import { Construct } from 'constructs';
 import { isDeepStrictEqual } from 'node:util';
 import { applications, type Container } from './application';
 import { admitLoadBalancers, redirectTargets, type Target, targetsToAdmit } from './load-balancer';
-import { type ExportedMeshProps, match, type MeshProps, type ServiceOptions, validateOptions } from './options';
+import { type ExportedMeshProps, match, type MeshProps, type ServiceOptions, validateLogGroup, validateOptions } from './options';
 import { declaredPlaceWarnings } from './place';
 import { configuredPort, servicePort } from './ports';
 import { grantExecutionRole, tagTaskRole, useSharedPolicy } from './roles';
-import { warnOfEarlyStops } from './rollback';
+import { rollsBack, warnOfEarlyStops } from './rollback';
 import { addToRule, addToService, warnOfSharedRules } from './security-group';
 import { withSidecar } from './sidecar';
 import { suppressVariables } from './suppressions';
@@ -49,6 +49,7 @@ export class Mesh extends Construct {
       match('consulEcsImage', [props.consulEcsImage ?? ''], /^\S+$/, 'the name of an image');
       match('taskSecurityGroup', [props.taskSecurityGroup], /^sg-\w+$/, 'the ID of a security group');
       match('permissionsBoundaryArn', [props.permissionsBoundaryArn], /^(arn:[^:]+:iam::\w+:policy\/\S+)?$/, 'the ARN of an IAM policy');
+      validateLogGroup(props.sidecarLogGroup);
     });
     this.taskSecurityGroup = props.taskSecurityGroup;
   }
@@ -61,7 +62,8 @@ export class Mesh extends Construct {
       throw new Error(`${options.name}: add() needs a task definition that this app creates, with the aws-cdk-lib that lictor-cdk loads`);
     }
     const namePorts = options.namePorts ?? (options.transparent ? [] : this.props.namePorts);
-    withPath(definition, () => this.addDefinition(definition, { ...options, namePorts }));
+    const sidecarLogGroup = options.sidecarLogGroup ?? this.props.sidecarLogGroup;
+    withPath(definition, () => this.addDefinition(definition, { ...options, namePorts, sidecarLogGroup }));
     if (runner instanceof BaseService) {
       this.addService(runner, options);
     } else if ('eventRule' in runner && this.taskSecurityGroup) {
@@ -125,7 +127,6 @@ export class Mesh extends Construct {
   /** Adds the rules and warnings that depend on what the app has added after add(). */
   private completeService(service: BaseService, options: ServiceOptions): void {
     if (this.taskSecurityGroup) warnOfSharedRules(service, this.taskSecurityGroup);
-    if (options.rollback) warnOfEarlyStops(service);
     const port = options.loadBalancerPort;
     if (!port) return;
     const targets = targetsToAdmit(this.targetsOf(service), port, configuredPort(options));
@@ -136,9 +137,12 @@ export class Mesh extends Construct {
     return service.stack.resolve(this.services.get(service)) ?? [];
   }
 
+  private servicesOf(definition: TaskDefinition): BaseService[] {
+    return [...this.services.keys()].filter((service) => service.taskDefinition === definition);
+  }
+
   private balancedPorts(definition: TaskDefinition): (number | undefined)[] {
-    return [...this.services.keys()]
-      .filter((service) => service.taskDefinition === definition)
+    return this.servicesOf(definition)
       .flatMap((service) => this.targetsOf(service))
       .map((balancer) => balancer.containerPort);
   }
@@ -172,7 +176,9 @@ export class Mesh extends Construct {
       const { region } = definition.stack;
       const size = { cpu: resource.cpu, hasMemory: resource.memory !== undefined };
       const task = { containers, ...size, balancedPorts: this.balancedPorts(definition), region, warn };
-      return withSidecar(task, this.props, options);
+      const rollback = rollsBack(containers, this.props, options);
+      if (rollback) this.servicesOf(definition).forEach(warnOfEarlyStops);
+      return withSidecar(task, this.props, { ...options, rollback });
     });
     const hasAppVariables = Object.keys(options.environment ?? {}).length > 0;
     if (this.props.suppressFindings && !hasAppVariables) suppressVariables(definition, this.ownContainers.get(definition));

@@ -10,6 +10,10 @@ export interface SharedProps {
   readonly consulEcsEnvoyImage?: string;
   /** The default of each service's namePorts. */
   readonly namePorts?: List<number>;
+  /** The default of each service's rollback. It skips those without a port. @default false */
+  readonly rollback?: boolean;
+  /** The default of each service's sidecarLogGroup. */
+  readonly sidecarLogGroup?: string;
   /**
    * ARN of the permissions boundary for the roles that this library creates.
    *
@@ -70,7 +74,11 @@ export interface ServiceOptions {
   readonly partition?: string;
   /** Whether a service with a port gets the container consul-ecs-drain. @default true */
   readonly drain?: boolean;
-  /** Whether a new revision gets a tenth of the calls at first, and is withdrawn if it fails more than the old one. @default false */
+  /**
+   * Whether a new revision gets a tenth of the calls at first, and is withdrawn if it fails more than the old one.
+   *
+   * @default that of the mesh if the service has a port, or else false
+   */
   readonly rollback?: boolean;
   /**
    * The port at which the sidecar relays and measures the calls of a load balancer, such as 20080, or with `listen` the service's own.
@@ -93,7 +101,7 @@ export interface ServiceOptions {
    *
    * The servers have `/ecs/NAME/tasks` for this.
    *
-   * @default they log as the application does; 'none' says so, and turns off the warning
+   * @default that of the mesh, or else they log as the application does; 'none' says so, and turns off the warning
    */
   readonly sidecarLogGroup?: string;
   /**
@@ -156,7 +164,7 @@ export function validateOptions(options: ServiceOptions): void {
   match('listen', [options.listen], /^(loopback|trace|port:\d+)$/, 'loopback, trace or port:N');
   match('outside', [options.outside], /^(open|closed)$/, 'open or closed');
   match('proxy', [options.proxy], /^(builtin|envoy)$/, 'builtin or envoy');
-  match('sidecarLogGroup', [options.sidecarLogGroup], /^[\w./#-]{1,512}$/, "the name of a log group, not its ARN, or 'none'");
+  validateLogGroup(options.sidecarLogGroup);
   if (Token.isUnresolved(options.loadBalancerPort)) throw new Error('loadBalancerPort: it must be known at synthesis: use a number');
   const portNameRule = '1 to 64 lower-case letters, digits, underscores and hyphens, and not begin with a hyphen';
   match('loadBalancerPortName', [options.loadBalancerPortName], /^([a-z0-9_][a-z0-9_-]{0,63})?$/, portNameRule);
@@ -171,6 +179,11 @@ export function validateOptions(options: ServiceOptions): void {
   if (options.outside === 'closed' && !options.listen) {
     throw new Error("outside: 'closed' requires an application that listens on 127.0.0.1: bind it there and set listen: 'loopback'");
   }
+}
+
+/** Throws if the sidecarLogGroup of a mesh or service is invalid. */
+export function validateLogGroup(name: string | undefined): void {
+  match('sidecarLogGroup', [name], /^[\w./#-]{1,512}$/, "the name of a log group, not its ARN, or 'none'");
 }
 
 /** Throws if a value does not match a pattern. The sidecar checks values that are known only at deployment. */

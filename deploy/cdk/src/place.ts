@@ -1,4 +1,6 @@
+import { Annotations, Stack, Token, TokenComparison } from 'aws-cdk-lib';
 import { CfnCluster, type ICluster } from 'aws-cdk-lib/aws-ecs';
+import type { Construct } from 'constructs';
 import type { ExportedMeshProps } from './options';
 
 /** Returns warnings, by ID, about an ECS cluster whose tasks the servers cannot serve. `listed` has the ARNs of their other clusters. */
@@ -23,6 +25,14 @@ export function* declaredPlaceWarnings(cluster: ICluster, { knownClusters, serve
     const remedy = "Give it a cluster in the servers' VPC, unless you have connected the two VPCs.";
     yield ['vpc', `The service is in the VPC ${cluster.vpc.node.path}, and cannot reach the servers in serverVpcId. ${remedy}`];
   }
+}
+
+/** Warns if another account owns the servers' VPC. Only Vpc.fromLookup knows the owner. */
+export function warnOfVpcOwner(servers: Construct, { vpc }: ICluster): void {
+  if (Token.compareStrings(vpc.env.account, Stack.of(servers).account) !== TokenComparison.DIFFERENT) return;
+  const remedy = "Run the servers with the Terraform module's cloud_map_namespace, and use new Mesh() in place of ControlPlane.";
+  const message = `The account ${vpc.env.account} owns the VPC, so Route 53 will refuse to create the servers' zone there. ${remedy}`;
+  Annotations.of(servers).addWarningV2('lictor:vpcOwner', message);
 }
 
 function isAmong(cluster: ICluster, namesOrArns: readonly string[]): boolean {

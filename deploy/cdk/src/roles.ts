@@ -13,7 +13,7 @@ export function tagTaskRole(role: IRole, mesh: MeshProps, options: ServiceOption
   const remedy = "add the role to the servers' list of roles, and set tagRole: false";
   const resource = role.node.defaultChild;
   if (!Role.isRole(role) || !(resource instanceof CfnRole)) {
-    throw new Error(`the task role ${role.node.path} is imported or immutable, so it cannot be tagged: ${remedy}`);
+    throw new Error(`the task role ${role.node.path} is imported or immutable, so it cannot be tagged: tag it yourself, or ${remedy}`);
   }
   const tags = Object.entries({
     [serviceTag]: options.name,

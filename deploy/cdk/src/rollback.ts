@@ -1,13 +1,22 @@
 import { Annotations } from 'aws-cdk-lib';
 import type { BaseService, CfnService } from 'aws-cdk-lib/aws-ecs';
-import { type Container, reportsHealth } from './application';
-import type { ServiceOptions } from './options';
+import { applications, type Container, reportsHealth } from './application';
+import type { MeshProps, ServiceOptions } from './options';
+import { servicePort } from './ports';
+
+/** Reports whether a task has rollback. The mesh's setting skips a task without a port, which gets no calls to judge it by. */
+export function rollsBack(containers: Container[], mesh: MeshProps, options: ServiceOptions): boolean {
+  if (options.rollback !== undefined) return options.rollback;
+  if (!mesh.rollback) return false;
+  return servicePort(applications(containers, options.apps), options) !== 0;
+}
 
 /** Throws if a task cannot keep the old tasks of a deployment running. */
 export function validateRollback(containers: Container[], port: number, options: ServiceOptions): void {
   if (port === 0) throw new Error('rollback: a task without a port gets no calls to judge it by: set port, or remove rollback');
   if (options.drain === false) {
-    throw new Error('rollback: the health check of consul-ecs-drain keeps the old tasks running: remove drain: false, or rollback');
+    const remedy = 'remove drain: false, or set rollback: false';
+    throw new Error(`rollback: the health check of consul-ecs-drain keeps the old tasks running: ${remedy}`);
   }
   const waiting = containers
     .filter(reportsHealth)

@@ -422,6 +422,74 @@ test('rollback warns unless the servers may stop deployments', () => {
   }
 });
 
+test("the mesh's rollback and sidecarLogGroup equal the service's own, which override them", () => {
+  const synthesize = (shared: Partial<MeshProps>, own: Partial<ServiceOptions>, container?: Partial<ecs.ContainerDefinitionOptions>) => {
+    const { stack, cluster, mesh } = setUp(shared);
+    const taskDefinition = definition(stack, 'Task', {}, container);
+    mesh.add(new ecs.FargateService(stack, 'Web', { cluster, taskDefinition }), { name: 'web', ...own });
+    return { template: Template.fromStack(stack).toJSON(), warnings: warned(stack, 'lictor:').sort() };
+  };
+  const both = { rollback: true, sidecarLogGroup: 'sidecars' };
+  const neither = { rollback: false, sidecarLogGroup: 'none' };
+  const logs = { sidecarLogGroup: 'sidecars' };
+  assert.deepEqual(synthesize(both, { rollback: undefined }), synthesize({}, both));
+  assert.deepEqual(synthesize(both, neither), synthesize({}, neither));
+  assert.deepEqual(synthesize(both, {}, { portMappings: [] }), synthesize({}, logs, { portMappings: [] }));
+  assert.deepEqual(synthesize(both, { port: 0 }), synthesize({}, { ...logs, port: 0 }));
+  assert.throws(() => synthesize(both, { port: 0, rollback: true }), /without a port/);
+  assert.throws(() => synthesize(both, { drain: false }), /set rollback: false/);
+  assert.throws(() => setUp({ sidecarLogGroup: 'arn:aws:logs:us-west-2:123456789012:log-group:a' }), /Shop.Mesh: sidecarLogGroup/);
+});
+
+test('a new service logs in by tags, and leaves the servers and the listed services as they are', () => {
+  const [before, after] = [false, true].map((added) => {
+    const { stack, cluster } = setUp();
+    const taskRole = new iam.Role(stack, 'Moved', { assumedBy });
+    const shared = { rollback: true, sidecarLogGroup: '/ecs/lictor/tasks' };
+    const lictor = new ControlPlane(stack, 'Lictor', { cluster, ...servers, ...shared, roles: { [taskRole.roleArn]: ['web'] } });
+    lictor.mesh.add(definition(stack, 'Web', { taskRole }), { name: 'web', tagRole: false, rollback: false });
+    if (added) lictor.mesh.add(definition(stack, 'Mail'), { name: 'mail' });
+    assert.deepEqual(warned(stack, 'allowRollback'), added ? ['/Shop/Mail'] : []);
+    return Template.fromStack(stack);
+  });
+  assert.ok(before && after);
+  const { Resources } = after.toJSON();
+  for (const [id, resource] of Object.entries(before.toJSON().Resources)) assert.deepEqual(Resources[id], resource);
+  after.hasResourceProperties('AWS::IAM::Role', { Tags: Match.arrayWith([{ Key: 'consul.hashicorp.com.service-name', Value: 'mail' }]) });
+  assert.match(JSON.stringify(Object.entries(Resources).filter(([id]) => id.startsWith('Mail'))), /ROLLBACK.*\/ecs\/lictor\/tasks/);
+});
+
+// Template.fromStack throws for a cycle.
+test('one role with a generated name can be both task and execution role', () => {
+  for (const way of ['tags', 'executionRoles', 'both lists']) {
+    const { stack, cluster } = setUp();
+    const role = new iam.Role(stack, 'Both', { assumedBy });
+    const executionRoles = way === 'tags' ? [] : [role];
+    const roles = way === 'both lists' ? { [role.roleArn]: ['web'] } : undefined;
+    const { mesh } = new ControlPlane(stack, 'Lictor', { cluster, ...servers, executionRoles, roles });
+    const taskDefinition = definition(stack, 'Task', { taskRole: role, executionRole: role });
+    mesh.add(new ecs.FargateService(stack, 'Web', { cluster, taskDefinition }), { name: 'web', tagRole: !roles });
+    const template = Template.fromStack(stack);
+    const policies = [...resources(template, 'IAM::Policy'), ...resources(template, 'IAM::ManagedPolicy')];
+    const granted = JSON.stringify(policies.filter((policy) => policy.Roles[0].Ref.startsWith('Both')));
+    assert.match(granted, /secretsmanager:GetSecretValue/, way);
+    assert.equal(granted.includes('iam:GetRole'), !roles, way);
+  }
+});
+
+test('ControlPlane warns of a VPC that another account owns', () => {
+  const env = { account: '123456789012', region: 'us-west-2' };
+  const key = `vpc-provider:account=${env.account}:filter.vpc-id=vpc-1:region=${env.region}:returnAsymmetricSubnets=true`;
+  const subnets = [{ subnetId: 'subnet-1', availabilityZone: 'us-west-2a', routeTableId: 'rtb-1' }];
+  for (const ownerAccountId of [env.account, '999999999999', undefined]) {
+    const found = { vpcId: 'vpc-1', ownerAccountId, availabilityZones: [], subnetGroups: [{ name: 'Private', type: 'Private', subnets }] };
+    const stack = new Stack(new App({ context: { [key]: found } }), 'Shop', { env });
+    const cluster = new ecs.Cluster(stack, 'Cluster', { vpc: ec2.Vpc.fromLookup(stack, 'Vpc', { vpcId: 'vpc-1' }) });
+    void new ControlPlane(stack, 'Lictor', { cluster, ...servers });
+    assert.deepEqual(warned(stack, 'lictor:vpcOwner'), ownerAccountId === '999999999999' ? ['/Shop/Lictor'] : []);
+  }
+});
+
 test('ControlPlane warns of a service in a cluster or VPC that it does not know', () => {
   const { stack, cluster } = setUp();
   const { vpc } = cluster;

@@ -124,6 +124,8 @@ existing = Mesh(
     task_security_group="sg-0123456789abcdef0",
     known_clusters=[cluster.cluster_arn],
     server_vpc_id=vpc.vpc_id,
+    rollback=True,
+    sidecar_log_group="/ecs/test/tasks",
 )
 existing.add(definition(other, "Batch"), name="batch")
 CfnOutput(other, "Group", value=existing.task_security_group or "")

@@ -111,6 +111,8 @@ const existing = new Mesh(other, 'Existing', {
   taskSecurityGroup: 'sg-0123456789abcdef0',
   knownClusters: [cluster.clusterArn],
   serverVpcId: vpc.vpcId,
+  rollback: true,
+  sidecarLogGroup: '/ecs/test/tasks',
 });
 existing.add(definition(other, 'Batch'), { name: 'batch' });
 void new CfnOutput(other, 'Group', { value: existing.taskSecurityGroup ?? '' });

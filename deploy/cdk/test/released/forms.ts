@@ -20,7 +20,8 @@ const people = {
   parameters: { Servers: '5', Partition: 'default' },
 } as const satisfies Partial<ControlPlaneProps>;
 
-type AddedSinceRelease = 'rollback' | 'loadBalancerPort' | 'sidecarLogGroup' | 'harden' | 'agentsWait' | 'startTimeout' | 'meshCpu';
+type AddedSinceRelease =
+  | 'rollback' | 'loadBalancerPort' | 'loadBalancerPortName' | 'sidecarLogGroup' | 'harden' | 'agentsWait' | 'startTimeout' | 'meshCpu';
 
 const everything = {
   name: 'api',
