@@ -386,7 +386,7 @@ func TestServers_Logs(t *testing.T) {
 func TestVariables_Validation(t *testing.T) {
 	tier.In(t, "ci:long")
 	wrong := map[string]string{
-		"mesh":       `{"server_addr": "consul.internal", "execution_role": "", "consul_ecs_image": ""}`,
+		"mesh":       `{"server_addr": "consul.internal", "execution_role": "", "consul_ecs_image": "", "sidecar_log_group": "arn:aws:logs"}`,
 		"family":     `"a b"`,
 		"containers": `[]`,
 		"upstreams":  `["api:1234", "api"]`,
@@ -420,6 +420,8 @@ func TestVariables_Validation(t *testing.T) {
 		"controllers": `[{"cluster": "b"}, {"cluster": "b"}, {"partition": "1", "x": ""}]`,
 
 		"sidecar_log_group": `"arn:aws:logs"`, "alarm_emails": `["oncall"]`, "start_timeout": `-1`, "mesh_cpu": `-1`,
+
+		"load_balancer_port_name": `"-lb"`,
 
 		"architecture": `"amd64"`,
 		"launch_type":  `"EXTERNAL"`,

@@ -1,7 +1,7 @@
 # The health check that keeps the old tasks during the probation, as rollbackHealthCheck in internal/cli/lictor/taskdefinition.
 locals {
   # A plan may not know local.port, so only the setting of mesh makes the result depend on it.
-  rollback = var.rollback != null ? var.rollback : var.mesh.rollback ? local.port != 0 : false
+  rollback = var.mesh.rollback && !var.rollback ? local.port != 0 : var.rollback
 
   check_settings = [for c in local.given : merge(
     { startperiod = 0, retries = 3, interval = 30, timeout = 5 },
@@ -20,7 +20,7 @@ locals {
   rollback_errors = local.rollback ? concat(
     [
       local.port == 0 ? "rollback: a task without a port gets no calls to judge it by: set port, or remove rollback." : "",
-      var.drain ? "" : "rollback: the health check of consul-ecs-drain keeps the old tasks running: remove drain = false, or set rollback = false.",
+      var.drain ? "" : "rollback: the health check of consul-ecs-drain keeps the old tasks running: remove drain = false, or rollback, which mesh can have too.",
     ],
     [for d in local.dependencies : "rollback: consul-ecs-drain becomes healthy only after the task has had calls, and those wait for container \"${d.container}\": remove its dependency."
     if d.containername == "consul-ecs-drain" && d.condition == "HEALTHY" && contains(local.synced, d.container)],

@@ -10,7 +10,7 @@ variable "mesh" {
     grpc_port              = optional(number)           # 8503, or 8502 where server_addr has no TLS
     server_id              = optional(string)           # ServerIDHeaderValue of the auth method
     name_ports             = optional(list(number), []) # default of the variable name_ports
-    rollback               = optional(bool, false)      # default of the variable rollback, for a service with a port
+    rollback               = optional(bool, false)      # turns on the variable rollback, for a service with a port
     sidecar_log_group      = optional(string)           # default of the variable sidecar_log_group
     allow_rollback         = optional(bool)             # whether the controller may stop deployments; only for a warning
     ecs_clusters           = optional(list(string), []) # ARNs of those that have a controller; for the variable cluster
@@ -205,9 +205,10 @@ variable "drain" {
 }
 
 variable "rollback" {
-  description = "Whether a new revision gets a tenth of the calls at first, and is withdrawn if it fails more often than the old one. With allow_rollback in the module control-plane or controller, ECS then rolls back. Defaults to rollback of mesh if the service has a port, and otherwise to false. See docs/mesh/canary.md."
+  description = "Whether a new revision gets a tenth of the calls at first, and is withdrawn if it fails more often than the old one. With allow_rollback in the module control-plane or controller, ECS then rolls back. rollback in mesh turns it on too, for a service with a port, even if this is false. See docs/mesh/canary.md."
   type        = bool
-  default     = null
+  default     = false
+  nullable    = false
 }
 
 variable "load_balancer_port" {
