@@ -21,6 +21,7 @@ import (
 	"github.com/lictor/lictor/internal/cli/lictor/leave"
 	"github.com/lictor/lictor/internal/cli/lictor/publish"
 	"github.com/lictor/lictor/internal/cli/lictor/revoke"
+	runcmd "github.com/lictor/lictor/internal/cli/lictor/run"
 	"github.com/lictor/lictor/internal/cli/lictor/setup"
 	"github.com/lictor/lictor/internal/cli/lictor/silence"
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
@@ -80,6 +81,7 @@ only the calls that you permit, and show why calls fail. Begin with one of these
 				connect.Command(),
 				connect.Login(),
 				connect.Logout(),
+				runcmd.Command(),
 			),
 			command.InSection("Add and configure services",
 				taskdefinition.Command(),

@@ -47,6 +47,16 @@ func peopleRoles() (roles []awslocal.Role) {
 	return roles
 }
 
+// machineService is the service, the role and the profile with which users try lictor run.
+const machineService = "reports"
+
+// machineRole returns the role of a caller that is no task. Unlike the roles of tasks, the user may assume it.
+func machineRole() awslocal.Role {
+	role := awslocal.DemoServiceRole(machineService, machineService)
+	role.Trust.Service = nil
+	return role
+}
+
 // setUpPeople maps the roles of the profiles, and writes an environment with them and without a token.
 func (w *world) setUpPeople(ctx context.Context) (string, error) {
 	config := fmt.Appendf(nil, "[profile user]\naws_access_key_id = %s\naws_secret_access_key = %s\n",
@@ -55,6 +65,7 @@ func (w *world) setUpPeople(ctx context.Context) (string, error) {
 		config = fmt.Appendf(config, "\n[profile %s]\nsource_profile = user\nrole_arn = %srole/%s\nrole_session_name = %s\n",
 			p.name, iamPrefix, p.role, p.session)
 	}
+	config = fmt.Appendf(config, "\n[profile %s]\nsource_profile = user\nrole_arn = %srole/consul-ecs/%[1]s\n", machineService, iamPrefix)
 	env := append(w.awsEndpoints(), "AWS_CONFIG_FILE="+w.file("aws-config"), "AWS_SHARED_CREDENTIALS_FILE="+os.DevNull, "AWS_PROFILE=viewer",
 		"AWS_ACCESS_KEY_ID=", "AWS_SECRET_ACCESS_KEY=", "AWS_SESSION_TOKEN=", "AWS_REGION="+region, "AWS_EC2_METADATA_DISABLED=true",
 		"AWS_DEFAULT_REGION="+region, // version 1 of the AWS CLI ignores AWS_REGION

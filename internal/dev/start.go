@@ -47,6 +47,7 @@ func (w *world) startAWS(ctx context.Context) (string, error) {
 	var err error
 	fixture := awslocal.Demo()
 	fixture.Accounts[0].Roles = append(fixture.Accounts[0].Roles, peopleRoles()...)
+	fixture.Accounts[0].Roles = append(fixture.Accounts[0].Roles, machineRole())
 	for _, t := range w.own {
 		fixture.Accounts[0].Roles = append(fixture.Accounts[0].Roles, awslocal.DemoServiceRole(t.role(), t.name))
 	}

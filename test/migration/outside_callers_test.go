@@ -21,6 +21,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
+	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/test/support/controlplane"
 	"github.com/lictor/lictor/test/support/harness"
 	"github.com/lictor/lictor/test/support/programs"
@@ -42,16 +43,16 @@ func TestOutsideCallers(t *testing.T) {
 	s := harness.New(t, harness.Config{SecurityGroups: true})
 	called := moved("api", 8080)
 	called.ServiceConnect = false
-	s.Start(t, called)
+	streaming := harness.ServiceSpec{Name: "stock", Port: 9090, Protocol: "grpc"}
+	echo := harness.ServiceSpec{Name: "echo", Port: 7000, Protocol: "tcp", Command: "exec socat TCP-LISTEN:$PORT,fork,reuseaddr PIPE"}
+	s.Start(t, called, streaming, echo)
 	s.Service("api").ClosePort()
 
 	reports := newMachine(t, s, "reports", s.MeshGroup)
 	intruder := newMachine(t, s, "intruder", s.MeshGroup)
 	function := newMachine(t, s, "thumbnails")
-	plane := s.Plane.Config
 	p := openPage(t, callersPage,
-		"111122223333", awslocal.DemoAccount, "HTTPS-CA-SECRET", plane.Secrets.CACert, "SERVER-ID", plane.Controller[0].ServerID,
-		"sleep 3600", "sleep 5", "https://"+gatewayHost, "https://"+gatewayHost+":8443",
+		"111122223333", awslocal.DemoAccount, "https://"+gatewayHost, "https://"+gatewayHost+":8443",
 		"sg-OF-THE-SERVICE", s.Service("api").Group, "sg-OF-THE-CALLER", function.group,
 	)
 	runAs(t, s, "admin", fmt.Sprintf(`echo 'roles = { %q = ["reports"], %q = ["intruder"], %q = ["api-gateway:edge"] }' > roles.hcl
@@ -59,25 +60,23 @@ func TestOutsideCallers(t *testing.T) {
 
 	checkGateway(t, s, p, function, intruder)
 	checkProxy(t, s, p, reports, intruder)
+	checkNoRoute(t, s, p)
 	checkDeployment(t, s, p, reports, function)
 	checkRule(t, s, p, function, intruder)
 }
 
 func checkProxy(t *testing.T, s *harness.System, p page, reports, intruder *machine) {
 	runAs(t, s, "operator", p.commands(t, "-allow reports api"))
-	script := p.commands(t, "cat > mesh-proxy")
-	step := p.commands(t, "./mesh-proxy")
-	reports.want(t, script+step, "Consul Connect proxy shutdown")
+	step := p.commands(t, "lictor run")
+	reports.want(t, "export AWS_DEFAULT_REGION=\n"+step, "") // the file has the region
 	checkLoggedOut(t, s, "reports")
 
-	// The calls wait for a line of the proxy's log, so that they do not fail just because they are early.
-	const denied = `./mesh-proxy -service %s -upstream api:1234 >log 2>&1 &
+	intruder.want(t, "! "+step, "may log in, but not as the service reports")
+	intruder.want(t, "! lictor run -timeout 5s -service intruder -upstream api:1234 true", "no intention allows intruder to call api")
+	intruder.want(t, `lictor run -timeout 5s -service intruder -upstream api:1234 2>log &
 		trap "kill $!; wait" EXIT
-		until grep -q '%s' log; do sleep 1; done
-		for i in 1 2 3; do curl -sS -m 30 http://127.0.0.1:1234/ && exit 1; sleep 1; done
-		cat log`
-	intruder.want(t, script+fmt.Sprintf(denied, "reports", "Permission denied"), "Permission denied")
-	intruder.want(t, fmt.Sprintf(denied, "intruder", "Starting listener"), "Upstream: api")
+		until grep -q Forwarding log; do sleep 1; done
+		! curl -sS -m 30 http://127.0.0.1:1234/`, "")
 	harness.Await(t, "api reports that it has denied intruder", func() error {
 		result := s.Laptop("operator").Run("consul intention observed api | grep -E '^intruder +api +denied'")
 		if result.Exit != 0 {
@@ -85,9 +84,18 @@ func checkProxy(t *testing.T, s *harness.System, p page, reports, intruder *mach
 		}
 		return nil
 	})
+	checkLoggedOut(t, s, "intruder")
 
-	unlisted := newMachine(t, s, "unlisted", s.MeshGroup)
-	unlisted.want(t, script+"! ./mesh-proxy -service reports -upstream api:1234", "Error logging in: Unexpected response code: 403")
+	newMachine(t, s, "unlisted", s.MeshGroup).want(t, "! "+step, "login denied")
+}
+
+// checkNoRoute runs the CI step where packets to the servers are dropped, and behind the tunnel.
+func checkNoRoute(t *testing.T, s *harness.System, p page) {
+	step := strings.Replace(p.commands(t, "lictor run"), "run", "run -timeout 5s", 1)
+	newMachine(t, s, "outside").want(t, "! "+step, "cannot reach the servers")
+	if result := s.Laptop("operator").Run(step); !strings.Contains(result.Stderr, "does not work inside lictor connect") {
+		t.Errorf("%s ends with %s\nwant an error about the tunnel", step, result)
+	}
 }
 
 func checkLoggedOut(t *testing.T, s *harness.System, service string) {
@@ -136,13 +144,30 @@ func checkGateway(t *testing.T, s *harness.System, p page, function, intruder *m
 	function.want(t, strings.NewReplacer("curl", "! curl", "--audience edge", "--audience other").Replace(call), "error: 403")
 }
 
-// checkDeployment deploys api under calls through the proxy and the gateway. The script replaces its token meanwhile.
+// shortenTokens gives new tokens the shortest life, with time for one renewal.
+func shortenTokens(t *testing.T, s *harness.System) {
+	method, _, err := s.API.ACL().AuthMethodRead(aclsetup.DefaultServiceMethod, nil)
+	harness.Must(t, err)
+	method.MaxTokenTTL = time.Minute
+	method.Config["MaxTokenLifetime"] = "70s"
+	_, _, err = s.API.ACL().AuthMethodUpdate(method, nil)
+	harness.Must(t, err)
+}
+
+// checkDeployment deploys api under calls through the proxy and the gateway. They go on until the proxy's first token would have
+// expired, and a gRPC stream and a TCP connection stay open all the time.
 func checkDeployment(t *testing.T, s *harness.System, p page, reports, function *machine) {
 	const loads = `[{"To": "kept", "Addr": "127.0.0.1:1234", "Protocol": "http", "Rate": 5, "Timeout": 60000000000},
-		{"To": "new", "Addr": "127.0.0.1:1234", "Protocol": "http", "Rate": 2, "Timeout": 60000000000, "NewConnections": true}]`
-	callThroughProxy := p.commands(t, "./mesh-proxy") + programs.Path("test/support/workload/app") +
-		" call '" + loads + `' > calls &
-		until [ -e stop ]; do sleep 1; done; kill $!; wait $!`
+		{"To": "new", "Addr": "127.0.0.1:1234", "Protocol": "http", "Rate": 2, "Timeout": 60000000000, "NewConnections": true},
+		{"To": "stock", "Addr": "127.0.0.1:1235", "Protocol": "grpc", "Rate": 2, "Timeout": 60000000000, "Stream": true}]`
+	runAs(t, s, "operator", "consul intention create reports stock; consul intention create reports echo")
+	shortenTokens(t, s)
+	program := programs.Path("test/support/workload/app") + " call '" + loads + `' > calls &
+		exec 3<>/dev/tcp/127.0.0.1/1236
+		until [ -e stop ]; do echo ping >&3; read -r -t 60 line <&3; [ "$line" = ping ]; sleep 0.5; done
+		kill $!; wait $!`
+	harness.Must(t, os.WriteFile(filepath.Join(reports.dir, "program"), []byte(program), 0o600))
+	const callThroughProxy = "lictor run -service reports -upstream api:1234 -upstream stock:1235 -upstream echo:1236 bash -e program"
 	getToken, curl, _ := strings.Cut(p.commands(t, "get-web-identity-token"), "curl")
 	callThroughGateway := getToken + "until [ -e stop ]; do curl -w '%{http_code}\\n' " + strings.TrimSpace(curl) +
 		" >> calls || true; sleep 0.5; done"
@@ -152,12 +177,20 @@ func checkDeployment(t *testing.T, s *harness.System, p page, reports, function 
 	go func() { ended <- function.try(callThroughGateway) }()
 	reports.awaitCall(t)
 	function.awaitCall(t)
-	first := tokensOf(t, s, "reports")
+	first, _, err := s.API.ACL().TokenRead(tokensOf(t, s, "reports")[0], nil)
+	harness.Must(t, err)
+	harness.Await(t, "the token is renewed", func() error {
+		token, _, err := s.API.ACL().TokenRead(first.AccessorID, nil)
+		if err == nil && !token.ExpirationTime.After(*first.ExpirationTime) {
+			return errors.New("its expiry is unchanged")
+		}
+		return err
+	})
 	s.Service("api").Deploy(t, func(spec *harness.ServiceSpec) { spec.Environment["REVISION"] = "new" })
 	s.Service("api").AwaitSteady(t)
-	harness.Await(t, "the script has replaced its token", func() error {
-		if slices.Contains(tokensOf(t, s, "reports"), first[0]) {
-			return errors.New("the first one is left")
+	harness.Await(t, "the first token is replaced, and past its renewed expiry", func() error {
+		if slices.Contains(tokensOf(t, s, "reports"), first.AccessorID) || time.Since(*first.ExpirationTime) < 15*time.Second {
+			return errors.New("not yet")
 		}
 		return nil
 	})
@@ -171,7 +204,13 @@ func checkDeployment(t *testing.T, s *harness.System, p page, reports, function 
 	if failed := calls.Where(workload.Call.Failed); len(failed) > 0 {
 		t.Errorf("%v calls through the proxy fail, want none; the first is %+v", calls.Count(), failed[0])
 	}
-	if last := calls[len(calls)-1]; last.Revision != "new" {
+	for _, to := range []string{"kept", "new", "stock"} {
+		if len(calls.Where(func(c workload.Call) bool { return c.To == to && c.Began.After(*first.ExpirationTime) })) == 0 {
+			t.Errorf("no call of the load %s began after the first token's expiry", to)
+		}
+	}
+	toAPI := calls.Where(func(c workload.Call) bool { return c.To != "stock" })
+	if last := toAPI[len(toAPI)-1]; last.Revision != "new" {
 		t.Errorf("the last call through the proxy is %+v, want one to the new revision", last)
 	}
 	checkLoggedOut(t, s, "reports")
@@ -227,6 +266,9 @@ func newMachine(t *testing.T, s *harness.System, role string, groups ...string) 
 	m.task = s.Run(t, s.Register(t, harness.ServiceSpec{Name: role, Command: harness.Idle, NoSidecar: true}), append(groups, m.group)...)
 	m.task.AwaitStarted(t, harness.AppContainer)
 	harness.Must(t, os.WriteFile(filepath.Join(m.dir, "resolv.conf"), []byte("nameserver "+s.VPC.Network.Addr()+"\n"), 0o600))
+	settings := fmt.Sprintf(`{"kind": "sidecar", "server_addr": %q, "server_id": %q, "https_ca_secret": %q, "region": %q, "name_ports": []}`,
+		"https://server.lictor.internal:8501", s.Plane.Config.Controller[0].ServerID, s.Plane.Config.Secrets.CACert, controlplane.Region)
+	harness.Must(t, os.WriteFile(filepath.Join(m.dir, "lictor.json"), []byte(settings), 0o600))
 	m.env = []string{
 		"HOME=" + m.dir, "TMPDIR=" + m.dir, "PATH=" + s.VPC.Programs + ":" + os.Getenv("PATH"), "CURL_CA_BUNDLE=" + m.dir + "/edge.pem",
 		"AWS_ACCESS_KEY_ID=" + keys.AccessKeyID, "AWS_SECRET_ACCESS_KEY=" + keys.SecretAccessKey, "AWS_SESSION_TOKEN=" + keys.SessionToken,

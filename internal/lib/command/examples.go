@@ -136,6 +136,11 @@ lictor revoke -service web
 # End the logins of a person, and deny new ones.
 lictor revoke -person alice@example.com`,
 
+	"lictor run": `# Run a smoke test that calls api at 127.0.0.1:1234. The servers are those of lictor.json.
+lictor run -service reports -upstream api:1234 curl -fsS http://127.0.0.1:1234/
+# Keep two upstreams open until SIGTERM.
+lictor run -config /etc/lictor.json -service reports -upstream api:1234 -upstream redis:6379`,
+
 	"lictor setup": `# Show what would change.
 lictor setup -plan cluster.hcl
 # Make the changes, after you confirm.

@@ -89,7 +89,7 @@ func (g *meshGateway) connect(ctx context.Context, conn *relay.Conn) (*relay.Con
 	last, version := g.proxy.state.current()
 	endpoints := gatewayRoute(last, name)
 	if len(endpoints) == 0 {
-		return nil, fmt.Errorf("%w for %q", errNoInstance, name)
+		return nil, fmt.Errorf("%w for %q", ErrNoInstance, name)
 	}
 	instances := g.instancesFor(name)
 	instances.update(version, func() routing {
@@ -104,7 +104,7 @@ func (g *meshGateway) connect(ctx context.Context, conn *relay.Conn) (*relay.Con
 	place, _ := instances.open() // a gateway sends no GOAWAY, so it has no link ready
 	all := d.candidates(place)
 	if len(all) == 0 {
-		return nil, fmt.Errorf("%w for %q", errNoInstance, name)
+		return nil, fmt.Errorf("%w for %q", ErrNoInstance, name)
 	}
 	server, _, err := d.connect(ctx, all)
 	if err != nil {

@@ -61,7 +61,7 @@ func connectCause(err error) callstats.Cause {
 	switch {
 	case exhaustedResource(err) != "": // not the fault of the instance
 		return callstats.Errors
-	case errors.Is(err, errNoInstance):
+	case errors.Is(err, ErrNoInstance):
 		return callstats.NoInstance
 	case errors.As(err, &op) && op.Op == "dial", errors.Is(err, context.DeadlineExceeded):
 		return callstats.Unreachable

@@ -134,10 +134,10 @@ func (u *upstream) open(local *relay.Conn, remote *upstreamConn) *openConn {
 	return c
 }
 
-var (
-	errNoInstance = errors.New("no healthy instance")
-	errQueueFull  = errors.New("other connections are waiting for their handshakes")
-)
+// ErrNoInstance is the error for an upstream without an instance that accepts calls.
+var ErrNoInstance = errors.New("no healthy instance")
+
+var errQueueFull = errors.New("other connections are waiting for their handshakes")
 
 // connectMode describes a connection that replaces another one.
 type connectMode struct {
@@ -182,7 +182,7 @@ func (u *upstream) connect(ctx context.Context, place *balancer.Conn, mode conne
 		connect = d.connectBriefly
 	}
 	all := mode.order(d.candidates(place))
-	err := errNoInstance
+	err := ErrNoInstance
 	if len(all) > 0 {
 		l := link{generation: u.proxy.identity.Generation()}
 		if l.Conn, l.candidate, err = connect(ctx, all); err == nil {

@@ -1,0 +1,121 @@
+package run
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/lictor/lictor/internal/cli/apiconn"
+	"github.com/lictor/lictor/internal/lib/backoff"
+	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/mesh/builtinproxy"
+	"github.com/lictor/lictor/internal/mesh/intention"
+	"github.com/lictor/lictor/internal/model/ca"
+	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/tenancy"
+	"github.com/lictor/lictor/internal/task/retry"
+)
+
+const maxRetryDelay = 2 * time.Second
+
+// await calls try until it succeeds, its error is final, or ctx ends. It logs each new error, and returns the last one that the end of
+// ctx has not caused.
+func await(ctx context.Context, log *slog.Logger, isFinal func(error) bool, try func() error) error {
+	delays := retry.Delays{Max: maxRetryDelay}
+	var previous error
+	for {
+		err := try()
+		switch {
+		case err == nil:
+			return nil
+		case ctx.Err() != nil && previous != nil:
+			return previous
+		case ctx.Err() != nil || isFinal(err):
+			return err
+		case previous == nil || previous.Error() != err.Error():
+			log.Warn("waiting", logging.Err, err)
+		}
+		previous = err
+		if !backoff.For(ctx, delays.Next(err)) {
+			return err
+		}
+	}
+}
+
+// awaitUpstreams waits until calls to each upstream can work. No error is final, since a deployment may be under way.
+func (s *session) awaitUpstreams(ctx context.Context) error {
+	for _, u := range s.upstreams {
+		err := await(ctx, s.log, func(error) bool { return false }, func() error { return s.checkUpstream(ctx, u) })
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *session) checkUpstream(ctx context.Context, u builtinproxy.Upstream) error {
+	err := builtinproxy.CheckUpstream(ctx, s.proxy, u, func(to ca.ServiceID) error {
+		return s.checkIntention(ctx, configentry.Service{Name: to.Service, Scope: to.Scope})
+	})
+	name := displayName(u.Service, u.Scope)
+	switch {
+	case errors.Is(err, builtinproxy.ErrNoInstance):
+		return fmt.Errorf("%s has no healthy instance: check the name, or run lictor doctor %s", name, u.Service)
+	case errors.Is(err, builtinproxy.ErrUnreachable):
+		return fmt.Errorf("%s is healthy, but %w. This machine needs a route to its tasks, and the task_security_group", name, err)
+	}
+	return err
+}
+
+// checkIntention returns an error if the intentions deny all calls to a service.
+func (s *session) checkIntention(ctx context.Context, to configentry.Service) error {
+	from := configentry.Service{Name: s.service, Scope: s.scope}
+	allowed, err := s.mayCall(ctx, from, to)
+	if err != nil {
+		return fmt.Errorf("cannot read the intentions of %s: %w", displayName(to.Name, to.Scope), err)
+	}
+	if !allowed {
+		return fmt.Errorf("no intention allows %s to call %s. To add one, run: consul intention create -allow %[1]s %[2]s",
+			displayName(from.Name, from.Scope), displayName(to.Name, to.Scope))
+	}
+	return nil
+}
+
+// mayCall also reports true for an intention that decides about each request, which the servers' check takes for a denial.
+func (s *session) mayCall(ctx context.Context, from, to configentry.Service) (bool, error) {
+	destination := fullName(to.Name, to.Scope)
+	var check struct{ Allowed bool }
+	pair := url.Values{"source": {fullName(from.Name, from.Scope)}, "destination": {destination}}
+	if err := s.get(ctx, "/v1/connect/intentions/check", pair, &check); err != nil || check.Allowed {
+		return check.Allowed, err
+	}
+
+	var matches map[string][]intention.Intention
+	err := s.get(ctx, "/v1/connect/intentions/match", url.Values{"by": {"destination"}, "name": {destination}}, &matches)
+	return intention.Evaluate(from, to, matches[destination], false).ByRequest(), err
+}
+
+func (s *session) get(ctx context.Context, path string, query url.Values, out any) error {
+	body, err := s.send(ctx, apiconn.Call{Method: http.MethodGet, Path: path, Query: query})
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	return json.NewDecoder(io.LimitReader(body, apiconn.MaxResponse)).Decode(out)
+}
+
+func fullName(name string, scope tenancy.Scope) string { return scope.String() + "/" + name }
+
+// displayName returns the name of a service as consul intention create accepts it.
+func displayName(name string, scope tenancy.Scope) string {
+	if scope.IsDefault() {
+		return name
+	}
+	return fullName(name, scope)
+}
