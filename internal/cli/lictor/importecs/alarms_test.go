@@ -94,6 +94,11 @@ func TestImport_Strategies(t *testing.T) {
 		result, files := imported(t, "-from", shopWith(t, strings.NewReplacer(tc.after, tc.after+tc.added).Replace))
 		clitest.Contains(t, tc.added+result.Err, files["README.md"], tc.want)
 	}
+
+	const primary = `"status": "PRIMARY",`
+	described := strings.NewReplacer(apiService, apiService+strategy("CANARY"), primary, primary+lattice)
+	result, files := imported(t, "-from", shopWith(t, described.Replace))
+	clitest.Contains(t, "Lattice in a deployment"+result.Err, files["README.md"], "api-service (CANARY), mailer (CODE_DEPLOY): Mesh calls")
 }
 
 // monitoringAWS has a service with Service Connect, and two pages each of alarms and of policies. It fails each request for a second

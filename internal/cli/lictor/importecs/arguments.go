@@ -89,6 +89,9 @@ func (m *move) serviceArguments(s *service) ([]argument, error) {
 	if take("load_balancer_port") != "" {
 		all = append(all, argument{"load_balancer_port", s.config.Application.LoadBalancerPort})
 	}
+	if t.LoadBalancerPortName != nil {
+		all = append(all, argument{"load_balancer_port_name", *t.LoadBalancerPortName})
+	}
 	all = append(all, argument{"sidecar_log_group", t.SidecarLogGroup})
 	if t.Harden != nil {
 		all = append(all, argument{"harden", *t.Harden})

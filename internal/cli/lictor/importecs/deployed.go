@@ -121,5 +121,20 @@ func (s *service) keepDeployed(t *taskdefinition.Settings) {
 	}
 	if port := old.Application.LoadBalancerPort; port != 0 { // the ECS service refers to it
 		t.LoadBalancerPort = &port
+		if name := s.definition.sidecarPortName(port); name != "" { // and Lattice to this
+			t.LoadBalancerPortName = &name
+		}
 	}
+}
+
+// sidecarPortName returns the name of the sidecar's mapping of a port, or "".
+func (d *definition) sidecarPortName(port int) string {
+	for _, c := range d.ContainerDefinitions {
+		for _, m := range c.PortMappings {
+			if c.Name == ecsconfig.SidecarContainer && m.tcpPort() == port {
+				return m.Name
+			}
+		}
+	}
+	return ""
 }

@@ -74,14 +74,15 @@ func TestImport_RejectsLoadBalancerPort(t *testing.T) {
 func TestReimport_KeepsLoadBalancerPort(t *testing.T) {
 	_, first := imported(t, "-from", shop, "-rollback")
 	const file = "task-definitions/redis.json"
-	first[file] = clitest.Environment{}.Run(t, "task-definition", "-load-balancer-port=20080", clitest.File(t, "d.json", first[file])).Out
+	input := clitest.File(t, "d.json", first[file])
+	first[file] = clitest.Environment{}.Run(t, "task-definition", "-load-balancer-port=20080", "-load-balancer-port-name=lb", input).Out
 	const redis = `"serviceName": "redis",`
 	dir := deployedShop(t, first, redis, redis+`"loadBalancers": [{"containerPort": 20080}],`)
 
 	for tool, want := range map[string][]string{
-		pipeline:  {"load_balancer_port = 20080", "rollback = true"},
-		terraform: {"load_balancer_port = 20080", "rollback = true"},
-		cdk:       {"loadBalancerPort: 20080", "rollback: true"},
+		pipeline:  {"load_balancer_port = 20080", `load_balancer_port_name = "lb"`, "rollback = true"},
+		terraform: {"load_balancer_port = 20080", `load_balancer_port_name = "lb"`, "rollback = true"},
+		cdk:       {"loadBalancerPort: 20080", `loadBalancerPortName: "lb"`, "rollback: true"},
 	} {
 		_, files := imported(t, "-from", dir, "-tool", tool)
 		lines := strings.Join(strings.Fields(files["services/cache."+extensions[tool]]+files["services/cache.hcl"]), " ")
