@@ -21,9 +21,7 @@ func TestGuide_FortyServices(t *testing.T) {
 	a.writePlatform(guide)
 	a.run("the servers start", "cd ../platform\n"+guide.block("terraform init"))
 
-	a.write("shop/keep_override.tf", `resource "aws_ecs_task_definition" "api" { skip_destroy = true }`)
-	a.run("skip_destroy is applied alone", "terraform -chdir=../shop apply; rm ../shop/keep_override.tf")
-
+	a.keepRevisions(guide)
 	guide.text = strings.ReplaceAll(guide.text, "module.control_plane.mesh", "local.mesh")
 	a.write("shop/lictor.tf", guide.block("terraform_remote_state"))
 	a.joinWebAndAPI(guide)
@@ -33,15 +31,15 @@ func TestGuide_FortyServices(t *testing.T) {
 		name := fmt.Sprint("service", i)
 		names = append(names, name)
 		a.write("shop/"+name+".json", strings.ReplaceAll(a.original("api.json"), "api", name))
-		a.joinLikeAPI(guide, name, idle.Replace(strings.ReplaceAll(a.original("api.tf"), "api", name)), guide.block("+  tags"))
+		a.write("shop/"+name+".tf", idle.Replace(strings.ReplaceAll(a.original("api.tf"), "api", name)))
+		a.joinLikeAPI(guide, name, guide.block("+  tags"))
 	}
 	a.run("the modules are installed", "cd ../shop; terraform init")
-	t.Log("REPORT: 40 modules on the disk:", a.run("measuring them", "du -sh .terraform/modules"))
+	t.Log("REPORT: the module of 40 services on the disk:", a.run("measuring them", "du -sh .terraform/modules"))
 
 	a.expectInlineLimit(names[:13])
 	a.expectNoWarning(a.run("40 services join", "terraform apply"))
 	a.firstCall(guide)
-	a.awaitOutput("aws ecs describe-task-definition --task-definition api:1 --query taskDefinition.status", `"ACTIVE"`)
 	a.awaitOutput(`echo "inline: $(aws iam list-role-policies --role-name shop-execution --query 'length(PolicyNames)')," \
 		"attached: $(aws iam list-attached-role-policies --role-name shop-execution --query 'length(AttachedPolicies)')."`,
 		"inline: 0, attached: 1.")
@@ -51,12 +49,11 @@ func TestGuide_FortyServices(t *testing.T) {
 
 // expectInlineLimit shows that the account enforces IAM's limit. The next apply removes the policies that did fit.
 func (a *account) expectInlineLimit(names []string) {
-	var overrides, targets strings.Builder
+	var targets strings.Builder
 	for _, name := range names {
-		fmt.Fprintf(&overrides, "module \"%s_mesh\" { iam_roles = { execution = aws_iam_role.execution.arn } }\n", name)
-		fmt.Fprintf(&targets, " -target module.%s_mesh", name)
+		fmt.Fprintf(&targets, " -target 'module.mesh[%q]'", name)
 	}
-	a.write("shop/inline_override.tf", overrides.String())
+	a.write("shop/inline_override.tf", `module "mesh" { iam_roles = { execution = aws_iam_role.execution.arn } }`)
 	plan := a.run("a plan with inline policies", "terraform plan") // with targets it would skip the checks
 	if !strings.Contains(strings.Join(strings.Fields(plan), " "), "remove execution from iam_roles") {
 		a.t.Errorf("the plan has no warning of the inline policies: %s", plan[max(0, len(plan)-2000):])

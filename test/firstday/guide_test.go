@@ -47,6 +47,7 @@ func TestGuide(t *testing.T) {
 
 	a.install(guide)
 	a.run("the team's repository", "cd ../shop; git init --quiet; printf '.terraform*\n*.tfstate*\n' >.gitignore; git add --all")
+	a.keepRevisions(guide)
 	a.write("shop/lictor.tf", guide.block(`module "control_plane"`))
 	a.joinWebAndAPI(guide)
 	t.Log("REPORT: lines:\n" + a.run("counting the lines", "git add --intent-to-add .; git diff --stat"))
@@ -76,6 +77,8 @@ func (a *account) firstCall(guide page) {
 	a.t.Log(a.run("commands 4 and 5", guide.block("lictor apply")+guide.block("lictor explain")))
 	a.awaitOutput("lictor connect -service web curl --silent http://127.0.0.1:8080/api", "Hello from api.") // only the mesh has that name
 	a.awaitOutput("lictor connect lictor explain web api | tr -s ' '", "observations good")
+	a.awaitOutput("lictor connect consul config read -kind service-defaults -name web", `"Protocol": "http"`)
+	a.awaitOutput("aws ecs describe-task-definition --task-definition api:1 --query taskDefinition.status", `"ACTIVE"`)
 	a.expectNoFailedCustomer()
 }
 
@@ -155,7 +158,7 @@ func (a *account) expectRefusal(script, want string) {
 
 // expectUnknownCluster starts api in a cluster that the servers do not know, first with Terraform and then without it.
 func (a *account) expectUnknownCluster() {
-	a.write("shop/batch_override.tf", `module "api_mesh" { cluster = "batch" }`)
+	a.write("shop/batch_override.tf", `module "mesh" { cluster = "batch" }`)
 	a.expectRefusal("terraform plan -refresh=false", "controller_clusters")
 	harness.Must(a.t, os.Remove(a.path("shop/batch_override.tf")))
 

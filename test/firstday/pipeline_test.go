@@ -2,19 +2,15 @@
 
 package firstday
 
-import (
-	"os"
-	"strings"
-
-	"github.com/lictor/lictor/test/support/harness"
-)
+import "strings"
 
 const awaitReports = "aws ecs wait services-stable --cluster prod --services reports"
 
 // joinPipelineService adds reports, whose pipeline registers a file of its own.
 func (a *account) joinPipelineService(guide page) {
 	changes := strings.Split(guide.block("+  tags"), "\n\n") // of the role, the task definition and the service
-	a.joinLikeAPI(guide, "reports", a.original("reports.tf")+guide.block(`output "pipeline_settings"`), changes[0]+"\n"+changes[2])
+	a.write("shop/reports.tf", a.original("reports.tf")+guide.block(`output "pipeline_settings"`))
+	a.joinLikeAPI(guide, "reports", changes[0]+"\n"+changes[2])
 	const intentions = "mesh/service-intentions/api.hcl"
 	a.write("shop/"+intentions, strings.Replace(guide.block("# "+intentions), "}]", `}, { Name = "reports", Action = "allow" }]`, 1))
 	a.run("Terraform prepares reports", guide.block("> lictor.json"))
@@ -24,10 +20,8 @@ func (a *account) joinPipelineService(guide page) {
 	a.run("the pipeline deploys reports", pipeline+awaitReports)
 	a.awaitOutput("lictor connect -service reports curl --silent http://127.0.0.1:8080/api", "Hello from api.")
 
-	resources, err := os.ReadFile(a.path("shop/reports.tf"))
-	harness.Must(a.t, err)
-	a.write("reports-with-own-target.tf", string(resources))
-	a.write("shop/reports.tf", a.patch(string(resources), guide.block(`"consul-ecs-sidecar"`)))
+	a.write("reports-with-own-target.tf", a.read("shop/reports.tf"))
+	a.patchService("reports", guide.block(`"consul-ecs-sidecar"`))
 	a.run("the load balancer calls the sidecar of reports", "terraform apply")
 	a.awaitMetrics("reports")
 

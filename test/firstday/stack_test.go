@@ -5,6 +5,7 @@ package firstday
 import (
 	"encoding/json"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -24,22 +25,53 @@ func (a *account) writePlatform(guide page) {
 	a.write("platform/lictor.tf", guide.block(`module "control_plane"`)+guide.block(`provider "aws"`))
 }
 
+// read returns a file on the laptop.
+func (a *account) read(name string) string {
+	text, err := os.ReadFile(a.path(name))
+	harness.Must(a.t, err)
+	return string(text)
+}
+
+// patchService applies one of the guide's diffs for api to the resources of a service.
+func (a *account) patchService(name, diff string) {
+	file := "shop/" + name + ".tf"
+	a.write(file, a.patch(a.read(file), strings.ReplaceAll(diff, "api", name)))
+}
+
+// keepRevisions takes the guide's first step, before the stack has anything of Lictor.
+func (a *account) keepRevisions(guide page) {
+	for _, name := range []string{"api", "web"} {
+		a.patchService(name, guide.block("+  skip_destroy"))
+	}
+	a.run("skip_destroy is applied alone", "terraform -chdir="+a.path("shop")+" apply")
+}
+
 // joinWebAndAPI edits the team's stack as the guide says.
 func (a *account) joinWebAndAPI(guide page) {
-	a.write("shop/mesh.tf", guide.block(`module "api_mesh"`))
-	diff := guide.block("+  tags")
-	a.write("shop/api.tf", a.patch(a.original("api.tf"), diff))
-	a.write("shop/web.tf", a.patch(a.original("web.tf"), strings.ReplaceAll(diff, "api", "web")+guide.block("load_balancer {")))
+	a.write("shop/mesh.tf", guide.block(`module "mesh"`))
+	for _, name := range []string{"api", "web"} {
+		a.patchService(name, guide.block("+  tags"))
+		a.writeProtocol(guide, name)
+	}
+	a.patchService("web", guide.block("load_balancer {"))
 	for _, name := range []string{"mesh/proxy-defaults/global.hcl", "mesh/service-intentions/api.hcl"} {
 		a.write("shop/"+name, guide.block("# "+name))
 	}
 }
 
-// joinLikeAPI writes the resources of a service, with the guide's block for api and a diff for api.
-func (a *account) joinLikeAPI(guide page, name, resources, diff string) {
-	block, _, _ := strings.Cut(guide.block(`module "api_mesh"`), `module "web_mesh"`)
-	rename := strings.NewReplacer("api", name).Replace
-	a.write("shop/"+name+".tf", rename(block)+a.patch(resources, rename(diff)))
+func (a *account) writeProtocol(guide page, name string) {
+	a.write("shop/mesh/service-defaults/"+name+".hcl", strings.ReplaceAll(guide.block("# mesh/service-defaults/api.hcl"), "api", name))
+}
+
+var entryOfAPI = regexp.MustCompile(`(?m)^ +api = .*\n`)
+
+// joinLikeAPI gives a service a copy of the entry and the protocol of api, and applies a diff for api to its resources.
+func (a *account) joinLikeAPI(guide page, name, diff string) {
+	a.write("shop/mesh.tf", entryOfAPI.ReplaceAllStringFunc(a.read("shop/mesh.tf"), func(entry string) string {
+		return entry + strings.ReplaceAll(entry, "api", name)
+	}))
+	a.patchService(name, diff)
+	a.writeProtocol(guide, name)
 }
 
 // patch applies a diff without line numbers, in which each added line follows the line before it, or replaces that.
