@@ -5,7 +5,6 @@ package terraform
 import (
 	"encoding/json"
 	"maps"
-	"strings"
 	"testing"
 
 	"github.com/lictor/lictor/test/support/tier"
@@ -18,37 +17,14 @@ func sharedMesh(t *testing.T, members string) string {
 	return `"mesh": ` + string(must(json.Marshal(mesh)))
 }
 
-func TestSidecar_SharedSettingsEqualArguments(t *testing.T) {
+func TestSidecar_SharedLogGroup(t *testing.T) {
 	tier.In(t, "ci:long")
-	const both = `"rollback": true, "sidecar_log_group": "/shop"`
-	for _, tc := range []struct{ name, containers, own, want string }{
-		{name: "a service", containers: simple, own: `"drain": true`, want: both},
-		{name: "no port", containers: `[{"name": "job", "image": "j"}]`, own: `"drain": true`, want: `"sidecar_log_group": "/shop"`},
-		{name: "port 0", containers: simple, own: `"port": 0`, want: `"port": 0, "sidecar_log_group": "/shop"`},
-		{name: "no log group", containers: simple, own: `"sidecar_log_group": "none"`, want: `"rollback": true`},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			got := sidecarContainers(t, tc.containers, sharedMesh(t, both), tc.own)
-			same(t, got, sidecarContainers(t, tc.containers, sharedMesh(t, ""), tc.want))
-		})
-	}
-}
-
-func TestSidecar_SharedSettingsAreChecked(t *testing.T) {
-	tier.In(t, "ci:long")
-	shared := sharedMesh(t, `"rollback": true, "sidecar_log_group": "/shop"`)
-	for settings, want := range map[string]string{
-		`"drain": false`:              "which mesh can have too",
-		`"rollback": true, "port": 0`: "a task without a port",
-	} {
-		if _, got := sidecarPlan(t, shared, `"container_definitions": `+simple, settings); !strings.Contains(got, want) {
-			t.Errorf("the module with %s reports %q, want %q", settings, got, want)
-		}
-	}
+	const group = `"sidecar_log_group": "/shop"`
+	shared, plain := sharedMesh(t, group), sharedMesh(t, "")
+	same(t, sidecarContainers(t, simple, shared), sidecarContainers(t, simple, plain, group))
+	same(t, sidecarContainers(t, simple, shared, `"sidecar_log_group": "none"`), sidecarContainers(t, simple, plain))
 
 	p := validSidecar(t, shared, `"container_definitions": `+simple, `"iam_roles": {"execution": "`+role+`e"}`)
-	p.want(false, "check.allow_rollback", "assert", "condition")
-	p.want(false, "check.readiness", "assert", "condition")
 	var streams []string
 	p.local("log_streams", &streams)
 	same(t, streams, []string{"arn:aws:logs:*:" + account + ":log-group:/shop:*"})

@@ -1,12 +1,9 @@
 # The health check that keeps the old tasks during the probation, as rollbackHealthCheck in internal/cli/lictor/taskdefinition.
 locals {
-  # A plan may not know local.port, so only the setting of mesh makes the result depend on it.
-  rollback = var.mesh.rollback && !var.rollback ? local.port != 0 : var.rollback
-
   check_settings = [for c in local.given : merge(
     { startperiod = 0, retries = 3, interval = 30, timeout = 5 },
     { for key, value in c.healthcheck : lower(replace(key, "_", "")) => value if value != null },
-  ) if local.rollback && length(c.healthcheck) > 0]
+  ) if var.rollback && length(c.healthcheck) > 0]
   slowest_start = max(0, [for h in local.check_settings : h.startperiod + h.retries * (h.interval + h.timeout)]...)
 
   # After the start period, nine intervals have to cover the rest of that start, and the 100 s of the probation.
@@ -17,10 +14,10 @@ locals {
     startPeriod = 300
   }
 
-  rollback_errors = local.rollback ? concat(
+  rollback_errors = var.rollback ? concat(
     [
-      local.port == 0 ? "rollback: a task without a port gets no calls to judge it by: set port, or remove rollback." : "",
-      var.drain ? "" : "rollback: the health check of consul-ecs-drain keeps the old tasks running: remove drain = false, or rollback, which mesh can have too.",
+      local.port == 0 ? "rollback: a task without a port gets no calls to judge it by: set port, or set rollback = false." : "",
+      var.drain ? "" : "rollback: the health check of consul-ecs-drain keeps the old tasks running: remove drain = false, or set rollback = false.",
     ],
     [for d in local.dependencies : "rollback: consul-ecs-drain becomes healthy only after the task has had calls, and those wait for container \"${d.container}\": remove its dependency."
     if d.containername == "consul-ecs-drain" && d.condition == "HEALTHY" && contains(local.synced, d.container)],
@@ -29,7 +26,7 @@ locals {
 
 check "allow_rollback" {
   assert {
-    condition     = !local.rollback || var.mesh.allow_rollback != false
+    condition     = !var.rollback || var.mesh.allow_rollback != false
     error_message = nonsensitive(sensitive("${var.service}: the mesh can withdraw a bad revision, but may not stop its deployment. Set allow_rollback = true in the module control-plane."))
   }
 }

@@ -1,5 +1,5 @@
 variable "mesh" {
-  description = "Settings that all services share. Usually the mesh output of the control-plane module, into which you can merge rollback and sidecar_log_group."
+  description = "Settings that all services share. Usually the mesh output of the control-plane module, into which you can merge sidecar_log_group."
   type = object({
     server_addr            = string # URL of the servers' API
     consul_ecs_image       = string
@@ -10,7 +10,6 @@ variable "mesh" {
     grpc_port              = optional(number)           # 8503, or 8502 where server_addr has no TLS
     server_id              = optional(string)           # ServerIDHeaderValue of the auth method
     name_ports             = optional(list(number), []) # default of the variable name_ports
-    rollback               = optional(bool, false)      # turns on the variable rollback, for a service with a port
     sidecar_log_group      = optional(string)           # default of the variable sidecar_log_group
     allow_rollback         = optional(bool)             # whether the controller may stop deployments; only for a warning
     ecs_clusters           = optional(list(string), []) # ARNs of those that have a controller; for the variable cluster
@@ -205,7 +204,7 @@ variable "drain" {
 }
 
 variable "rollback" {
-  description = "Whether a new revision gets a tenth of the calls at first, and is withdrawn if it fails more often than the old one. With allow_rollback in the module control-plane or controller, ECS then rolls back. rollback in mesh turns it on too, for a service with a port, even if this is false. See docs/mesh/canary.md."
+  description = "Whether a new revision gets a tenth of the calls at first, and is withdrawn if it fails more often than the old one. With allow_rollback in the module control-plane or controller, ECS then rolls back. See docs/mesh/canary.md."
   type        = bool
   default     = false
   nullable    = false

@@ -37,7 +37,7 @@ locals {
     web     = { containers = local.server, roles = { task = aws_iam_role.web.arn }, name_ports = [9090], load_balancer_port = 20080 }
     api     = { containers = local.server, roles = {} }
     stock   = { containers = local.server, roles = {} }
-    worker  = { containers = local.worker, roles = {} }
+    worker  = { containers = local.worker, roles = {}, rollback = false }
     reports = { containers = local.server, roles = { task = aws_iam_role.reports.arn } }
   })
 
@@ -64,11 +64,12 @@ resource "aws_ecs_task_definition" "service" {
   skip_destroy          = true
 }
 
-# terraform-aws-modules/ecs needs the keys of the map while it plans, although the shared rollback depends on an unknown image.
+# terraform-aws-modules/ecs needs the keys of the map while it plans, although the image is unknown.
 module "cart" {
   source        = "../modules/sidecar"
-  mesh          = merge(module.control_plane.mesh, { rollback = true, sidecar_log_group = module.control_plane.mesh.log_group })
+  mesh          = merge(module.control_plane.mesh, { sidecar_log_group = module.control_plane.mesh.log_group })
   service       = "cart"
+  rollback      = true
   container_map = { app = local.server[0] }
 }
 
