@@ -19,7 +19,9 @@ var ErrUnreachable = errors.New("no instance can be reached")
 //
 // It is no method, since the linker would keep that in consul-ecs.
 func CheckUpstream(ctx context.Context, p *Proxy, s Upstream, allowed func(ca.ServiceID) error) error {
-	d := p.newUpstream(s).refresh().dialer()
+	u := p.newUpstream(s)
+	u.routesWarning.Do(func() {}) // the upstream that serves the calls logs it, and a check may be repeated
+	d := u.refresh().dialer()
 	d.failed = nil // no call has failed
 	all := d.candidates(new(balancer.Conn))
 	if len(all) == 0 {

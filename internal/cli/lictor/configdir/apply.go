@@ -156,12 +156,12 @@ func apply(ctx context.Context, env *command.Env, dir string, opts applyOptions)
 	if p.missingFiles != "" {
 		out.line("", '!', p.missingFiles)
 	}
-	var breaks []configentry.TxnMessage
+	breaks := false
 	for i, warning := range explain(changes, result.Warnings) {
 		switch message := result.Warnings[i]; {
 		case opts.added.excuse(message):
 		case message.Breaks:
-			breaks = append(breaks, message)
+			breaks = true
 			out.line("", '!', warning.Error())
 		case strings.HasPrefix(message.What, openedPrefix):
 			out.line("", '!', message.What)
@@ -169,14 +169,17 @@ func apply(ctx context.Context, env *command.Env, dir string, opts applyOptions)
 			command.Fprintf(env.Err, "Warning: %s\n", warning)
 		}
 	}
-	if hint := suggestNew(breaks); hint != "" && !opts.force {
-		command.Fprintf(env.Err, "Note: %s\n", hint)
+	for _, note := range opts.added.notes(result.Warnings) {
+		command.Fprintf(env.Err, "Note: %s\n", note)
+	}
+	if breaks && opts.planOnly && !opts.force {
+		fmt.Fprintln(env.Err, "Note: lictor apply will refuse this change, since it would break calls of running tasks.")
 	}
 	s.showAdvice(ctx, p, result)
 	switch {
 	case opts.planOnly:
 		return lictor.ErrDrift
-	case len(breaks) > 0 && !opts.force:
+	case breaks && !opts.force:
 		return unchanged(errors.New("the change would break calls of running tasks: see the lines with !, or pass -force"))
 	case len(p.opening) > 0 && !opts.force:
 		return unchanged(fmt.Errorf(`enforced services would inherit audit mode, since there is no Mode in %s: add Mode = "enforce", `+

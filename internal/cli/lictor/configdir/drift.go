@@ -113,14 +113,18 @@ func (p *plan) noteAudit(e *entry, files []string, ours bool) {
 
 // noteOwners reports the entries that equal their files, but that -prune would leave.
 func (p *plan) noteOwners() {
-	var names []string
+	names := map[string][]string{} // by their owner
 	for _, s := range p.steps {
 		if s.verb == configentry.VerbCheck && s.stored.owner != p.owner && !s.wanted.shared {
-			names = append(names, s.stored.String())
+			names[s.stored.owner] = append(names[s.stored.owner], s.stored.String())
 		}
 	}
-	if len(names) > 0 {
-		p.notes = append(p.notes, fmt.Sprintf("these entries do not have the owner %q, so -prune will not delete them; -adopt records it: %s",
-			p.owner, plural.List(names, maxNamed)))
+	for _, owner := range slices.Sorted(maps.Keys(names)) {
+		remedy := "-adopt records it"
+		if owner != "" {
+			remedy = fmt.Sprintf("pass -owner %q, which they have, or take them over with -adopt", owner)
+		}
+		p.notes = append(p.notes, fmt.Sprintf("these entries do not have the owner %q, so -prune will not delete them; %s: %s",
+			p.owner, remedy, plural.List(names[owner], maxNamed)))
 	}
 }

@@ -53,10 +53,11 @@ func TestApply_NewService(t *testing.T) {
 
 	c.names("api:80", "mail:80", "jobs:80", "idle:81")
 	c.write("mail.hcl", allow("mail", "web"))
-	c.run("apply -yes", 1, "pass -new jobs -new mail")
-	c.run("apply -yes -new mail -new jbos", 1, "jobs:80 would lead to jobs", "pass -new jobs\n")
+	c.run("apply -yes", 1, "pass -new idle -new jobs -new mail")
+	c.run("apply -plan", 2, "will refuse this change")
+	c.run("apply -yes -new mail -new jbos", 1, "jobs:80 would lead to jobs", "pass -new idle -new jobs\n", "-new jbos has no effect")
 	got := c.run("apply -yes -wait 0 -new Mail -new jobs -new idle", 0, "Changes applied")
-	if strings.Contains(got, "Warning") || strings.Contains(got, "!") {
+	if strings.Contains(got, "!") || strings.Contains(got, "Warning") || strings.Contains(got, "Note") {
 		t.Errorf("the plan for new services has warnings:\n%s", got)
 	}
 }
@@ -80,6 +81,14 @@ func TestApply_NewServiceWithUsedName(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestApply_ForgottenOwnerIsNamed(t *testing.T) {
+	c := newCluster(t)
+	c.write("api.hcl", allow("api", "web"))
+	c.run("apply -yes -wait 0 -owner import", 0)
+	c.write("mail.hcl", allow("mail", "web"))
+	c.run("apply -plan", 2, `pass -owner "import", which they have`)
 }
 
 func TestApply_RunningCallerGetsName(t *testing.T) {

@@ -21,18 +21,27 @@ func (n newServices) has(s configentry.Service) bool {
 	return slices.ContainsFunc(n, func(name string) bool { return strings.EqualFold(name, s.Name) || strings.EqualFold(name, s.String()) })
 }
 
-// suggestNew returns a sentence with the flags that would excuse some of the warnings, or "".
-func suggestNew(warnings []configentry.TxnMessage) string {
-	var flags []string
+// notes returns a sentence for the values that the warnings of a plan call for, and one for each value that concerns none.
+func (n newServices) notes(warnings []configentry.TxnMessage) (notes []string) {
+	var undeployed []configentry.Service
+	var missing []string
 	for _, warning := range warnings {
-		for _, s := range warning.Undeployed {
-			flags = append(flags, "-new "+s.String())
+		undeployed = append(undeployed, warning.Undeployed...)
+	}
+	for _, s := range undeployed {
+		if !n.has(s) {
+			missing = append(missing, "-new "+s.String())
 		}
 	}
-	if len(flags) == 0 {
-		return ""
+	if len(missing) > 0 {
+		slices.Sort(missing)
+		notes = append(notes, "for a service that you are about to create, and whose host names nothing calls yet, pass "+
+			strings.Join(slices.Compact(missing), " "))
 	}
-	slices.Sort(flags)
-	return "for a service that you are about to create, and whose host names nothing calls yet, pass " +
-		strings.Join(slices.Compact(flags), " ")
+	for _, name := range n {
+		if !slices.ContainsFunc(undeployed, newServices{name}.has) {
+			notes = append(notes, "-new "+name+" has no effect: it applies only to an unused name that this change adds for a service without tasks")
+		}
+	}
+	return notes
 }
