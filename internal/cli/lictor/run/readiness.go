@@ -18,7 +18,6 @@ import (
 	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/configentry"
-	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/internal/task/retry"
 )
 
@@ -63,7 +62,7 @@ func (s *session) checkUpstream(ctx context.Context, u builtinproxy.Upstream) er
 	err := builtinproxy.CheckUpstream(ctx, s.proxy, u, func(to ca.ServiceID) error {
 		return s.checkIntention(ctx, configentry.Service{Name: to.Service, Scope: to.Scope})
 	})
-	name := displayName(u.Service, u.Scope)
+	name := configentry.Service{Name: u.Service, Scope: u.Scope}
 	switch {
 	case errors.Is(err, builtinproxy.ErrNoInstance):
 		return fmt.Errorf("%s has no healthy instance: check the name, or run lictor doctor %s", name, u.Service)
@@ -75,23 +74,22 @@ func (s *session) checkUpstream(ctx context.Context, u builtinproxy.Upstream) er
 
 // checkIntention returns an error if the intentions deny all calls to a service.
 func (s *session) checkIntention(ctx context.Context, to configentry.Service) error {
-	from := configentry.Service{Name: s.service, Scope: s.scope}
+	from := s.caller()
 	allowed, err := s.mayCall(ctx, from, to)
 	if err != nil {
-		return fmt.Errorf("cannot read the intentions of %s: %w", displayName(to.Name, to.Scope), err)
+		return fmt.Errorf("cannot read the intentions of %s: %w", to, err)
 	}
 	if !allowed {
-		return fmt.Errorf("no intention allows %s to call %s. To add one, run: consul intention create -allow %[1]s %[2]s",
-			displayName(from.Name, from.Scope), displayName(to.Name, to.Scope))
+		return fmt.Errorf("no intention allows %s to call %s. To add one, run: consul intention create -allow %[1]s %[2]s", from, to)
 	}
 	return nil
 }
 
 // mayCall also reports true for an intention that decides about each request, which the servers' check takes for a denial.
 func (s *session) mayCall(ctx context.Context, from, to configentry.Service) (bool, error) {
-	destination := fullName(to.Name, to.Scope)
+	destination := fullName(to)
 	var check struct{ Allowed bool }
-	pair := url.Values{"source": {fullName(from.Name, from.Scope)}, "destination": {destination}}
+	pair := url.Values{"source": {fullName(from)}, "destination": {destination}}
 	if err := s.get(ctx, "/v1/connect/intentions/check", pair, &check); err != nil || check.Allowed {
 		return check.Allowed, err
 	}
@@ -110,12 +108,5 @@ func (s *session) get(ctx context.Context, path string, query url.Values, out an
 	return json.NewDecoder(io.LimitReader(body, apiconn.MaxResponse)).Decode(out)
 }
 
-func fullName(name string, scope tenancy.Scope) string { return scope.String() + "/" + name }
-
-// displayName returns the name of a service as consul intention create accepts it.
-func displayName(name string, scope tenancy.Scope) string {
-	if scope.IsDefault() {
-		return name
-	}
-	return fullName(name, scope)
-}
+// fullName has the default parts too, which the servers would otherwise take from the scope of the request.
+func fullName(s configentry.Service) string { return s.Scope.String() + "/" + s.Name }

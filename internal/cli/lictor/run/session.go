@@ -22,6 +22,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/mesh/builtinproxy"
+	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/internal/task/retry"
@@ -45,6 +46,10 @@ type session struct {
 	// startProxy sets these fields.
 	proxy *builtinproxy.Proxy
 	stop  func() // ends the proxy and the renewal of the token, and waits for both
+}
+
+func (s *session) caller() configentry.Service {
+	return configentry.Service{Name: s.service, Scope: s.scope}
 }
 
 // logIn gets the token. It retries until ctx ends, unless the login is denied.
@@ -149,7 +154,7 @@ func (s *session) startProxy(ctx context.Context) error {
 		case err := <-streamErrors: // the proxy logs and retries the others
 			if reason.Is(err, reason.PermissionMissing) {
 				return fmt.Errorf("the IAM role may log in, but not as the service %s: correct -service, or list the role for that "+
-					"service in roles", displayName(s.service, s.scope))
+					"service in roles", s.caller())
 			}
 			if retry.ClassOf(err) == retry.Permanent {
 				return fmt.Errorf("the servers reject the proxy: %w", err)

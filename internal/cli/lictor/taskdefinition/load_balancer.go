@@ -36,13 +36,8 @@ func (d *decorator) secondPort() int {
 func secondMapping(helpers []taskdef.Container) taskdef.PortMapping {
 	for _, c := range helpers {
 		port, err := strconv.Atoi(strings.TrimSpace(c.Getenv(ecsconfig.LoadBalancerPortVariable)))
-		if err != nil {
-			continue
-		}
-		for _, m := range c.PortMappings {
-			if first, last := m.Ports(); !m.UDP() && first <= port && port <= last {
-				return taskdef.PortMapping{Name: m.Name, ContainerPort: port}
-			}
+		if i := mappingIndex(c, port); err == nil && i >= 0 {
+			return taskdef.PortMapping{Name: c.PortMappings[i].Name, ContainerPort: port}
 		}
 	}
 	return taskdef.PortMapping{}

@@ -132,8 +132,11 @@ func (d *decorator) checkPorts() error {
 }
 
 // mapsPort reports whether a container has a mapping for a TCP port.
-func mapsPort(c taskdef.Container, port int) bool {
-	return slices.ContainsFunc(c.PortMappings, func(m taskdef.PortMapping) bool {
+func mapsPort(c taskdef.Container, port int) bool { return mappingIndex(c, port) >= 0 }
+
+// mappingIndex returns the position of the container's first mapping with a TCP port, or -1.
+func mappingIndex(c taskdef.Container, port int) int {
+	return slices.IndexFunc(c.PortMappings, func(m taskdef.PortMapping) bool {
 		first, last := m.Ports()
 		return !m.UDP() && first <= port && port <= last
 	})
