@@ -46,7 +46,8 @@ func Service() *command.Command {
 			fs.StringVar(&s.faultFile, "fault-file", "",
 				"Read this `file` for each request. If it says \"errors\", every third request fails. If it says \"hang\", no request "+
 					"gets a response")
-			fs.BoolVar(&s.broken, "broken", false, "Respond with status 500 to the requests that it does not forward, but keep passing the health check")
+			fs.BoolVar(&s.broken, "broken", false,
+				"Respond with status 500 to the requests that it does not forward, but keep passing the health check")
 			fs.StringVar(&s.upstream, "upstream", "", "Forward the requests for /NAME to another service, given as `NAME=ADDRESS`")
 		},
 		Run: func(ctx context.Context, _ *command.Env, args []string) error {
