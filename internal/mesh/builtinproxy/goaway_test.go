@@ -331,6 +331,11 @@ func TestGoAway_OnlyForClientsThatReconnect(t *testing.T) {
 		if got := client.goAways != nil; got != test.want {
 			t.Errorf("%s with the setting %v gets a GOAWAY: %t, want %t", test.userAgent, test.setting, got, test.want)
 		}
+
+		p.clock.advance(stayingAge)
+		if got := p.web.proxy.staying(); (len(got) == 0) != test.want || len(got) > 0 && !got[0].HTTP2 {
+			t.Errorf("%s with the setting %v is reported as %+v, want an entry only for a connection that stays", test.userAgent, test.setting, got)
+		}
 	}
 }
 

@@ -121,14 +121,16 @@ func (s *instanceSet) move(c *balancer.Conn) balancer.Reason {
 func (s *instanceSet) goAway(c *balancer.Conn, l *link, reconnectsSafely bool) *balancer.Conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	evensOut := s.rebalance == proxycfg.RebalanceAll
-	if s.rebalance == proxycfg.RebalanceSafe {
-		evensOut = reconnectsSafely
-	}
-	if !evensOut && !s.balancer.Withdrawn(l.Key) {
+	if !s.rebalance.MovesHTTP2(reconnectsSafely) && !s.balancer.Withdrawn(l.Key) {
 		return nil
 	}
 	return s.balancer.GoAway(s.now(), c, l.established)
+}
+
+func (s *instanceSet) movesHTTP2(reconnectsSafely bool) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.rebalance.MovesHTTP2(reconnectsSafely)
 }
 
 func (s *instanceSet) stay(c, successor *balancer.Conn) {

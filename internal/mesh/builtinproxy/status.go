@@ -21,6 +21,7 @@ func (p *Proxy) reportStatus(ctx context.Context) {
 			for c := range p.metered.Range {
 				p.countActivity(c.(*openConn))
 			}
+			p.monitor.SetStaying(p.staying())
 		}, p.cfg.ReportStatus)
 	case <-ctx.Done():
 	}

@@ -30,6 +30,7 @@ type Monitor struct {
 	current  period
 	closed   []period // of the last minute, the oldest first
 	trends   map[configentry.Service]*trend
+	staying  []Staying
 	begin    time.Time
 	reported time.Time // of the last report; zero after a failed one
 	idle     bool      // the last report had no calls
@@ -184,6 +185,7 @@ func (m *Monitor) status(now time.Time, proxy string) *Status {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s.Inbound, s.Failures = m.endPeriod(now)
+	s.Staying = m.staying
 	idle := s.Inbound == Traffic{} && len(s.Failures) == 0 && s.LoadBalancer.idle()
 	if idle && m.idle && !m.reported.IsZero() && now.Sub(m.reported) < heartbeat {
 		return nil

@@ -24,6 +24,7 @@ type Status struct {
 	Proxy    string    // EnvoyProxy or BuiltInProxy
 	Inbound  Traffic   `json:",omitzero"`  // allowed calls to the application
 	Failures []Failure `json:",omitempty"` // failed calls by cause
+	Staying  []Staying `json:",omitempty"` // the called services whose calls miss a new revision; must not be changed
 
 	LoadBalancer *LoadBalancerCalls `json:",omitempty"` // nil unless the task has a port for a load balancer; must not be changed
 }
@@ -85,6 +86,7 @@ type storedStatus struct {
 	proxy    string
 	inbound  Traffic
 	failures []Failure
+	staying  []Staying
 	size     int    // bytes of failures
 	usage    *usage // of its service
 
@@ -97,6 +99,7 @@ func (s *Statuses) Set(now time.Time, service configentry.Service, status *Statu
 		return
 	}
 	stored := &storedStatus{received: now, proxy: status.Proxy, inbound: status.Inbound, loadBalancer: status.LoadBalancer.limited()}
+	stored.staying = limitStaying(status.Staying)
 	for _, f := range status.Failures {
 		names := (Pair{Destination: f.Upstream}).size() + len(f.Cause) + len(f.Address)
 		if len(stored.failures) < maxFailures && names <= maxNames {
@@ -158,7 +161,7 @@ func (s *Statuses) All(now time.Time) []KnownStatus {
 	for key, stored := range s.latest {
 		known := KnownStatus{
 			Service: configentry.Service{Name: key.service, Scope: key.scope},
-			Status:  Status{ID: key.id, Node: key.node, Proxy: stored.proxy}, Age: now.Sub(stored.received),
+			Status:  Status{ID: key.id, Node: key.node, Proxy: stored.proxy, Staying: stored.staying}, Age: now.Sub(stored.received),
 		}
 		if known.Age <= figuresTTL {
 			known.Inbound, known.Failures = stored.inbound, stored.failures

@@ -10,6 +10,13 @@ import (
 
 // Versions returns the report, and then its earlier forms.
 func (r Report) Versions(yield func(Report) bool) {
+	if r.Proxy != nil && len(r.Proxy.Staying) > 0 {
+		if !yield(r) {
+			return
+		}
+		r.Proxy = new(*r.Proxy)
+		r.Proxy.Staying = nil
+	}
 	if !yield(r) {
 		return
 	}
@@ -24,6 +31,15 @@ func (r Report) Versions(yield func(Report) bool) {
 
 // Versions returns the counts, and then their earlier forms.
 func (a AgentCounts) Versions(yield func(AgentCounts) bool) {
+	if slices.ContainsFunc(a.Proxies, func(s KnownStatus) bool { return len(s.Staying) > 0 }) {
+		if !yield(a) {
+			return
+		}
+		a.Proxies = slices.Clone(a.Proxies)
+		for i := range a.Proxies {
+			a.Proxies[i].Staying = nil
+		}
+	}
 	if len(a.Requests) > 0 && !yield(a) {
 		return
 	}

@@ -20,6 +20,11 @@ const (
 	RebalanceNone
 )
 
+// MovesHTTP2 reports whether the connection of a client moves away from a working instance.
+func (r Rebalance) MovesHTTP2(reconnectsSafely bool) bool {
+	return r == RebalanceAll || r == RebalanceSafe && reconnectsSafely
+}
+
 // Rebalance reads RebalanceKey. Like other settings it may be text.
 func (s *Snapshot) Rebalance() Rebalance {
 	all, err := strconv.ParseBool(fmt.Sprint(s.Proxy.Proxy.Config[RebalanceKey]))

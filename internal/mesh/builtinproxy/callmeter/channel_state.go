@@ -32,6 +32,13 @@ func (m *Meter) Channel() ChannelState {
 	}
 }
 
+// IsOpaque reports whether the connection has a protocol that the meter does not follow.
+func (m *Meter) IsOpaque() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.protocol == otherProtocol
+}
+
 // openStreams has the sides that still send, by stream.
 type openStreams map[uint32]side
 
