@@ -106,7 +106,7 @@ func (f *Facts) adviceFor(list []*Ignored) finding.Finding {
 func (f *Facts) protocolEntry(s configentry.Service) string {
 	const protocol = `Protocol = "http"`
 	if f.Service(s).Defaults != nil {
-		return "add " + protocol + " to the entry of " + s.String()
+		return "put " + protocol + " into the entry of " + s.String()
 	}
 	fields := []string{fmt.Sprintf("Kind = %q", configentry.KindServiceDefaults), fmt.Sprintf("Name = %q", s.Name)}
 	if s.Namespace != tenancy.DefaultName {

@@ -57,7 +57,9 @@ type settingsCheck struct {
 // Intentions are left to Findings: a proxy does not ignore what it cannot check, but denies the call.
 func IgnoredSettings(f *Facts, assumed ...Call) []Ignored {
 	c := &settingsCheck{Facts: f, layers: map[*configentry.Entry]layer{}, called: map[configentry.Service]bool{}}
-	groups := c.groupsWithCalls(assumed)
+	observed, allowed := c.callees()
+	c.observed = observed
+	groups := c.groupsWithCalls(observed, allowed, assumed)
 	for _, g := range groups {
 		c.running |= g.kind
 		for _, u := range g.upstreams {
@@ -74,29 +76,6 @@ func IgnoredSettings(f *Facts, assumed ...Call) []Ignored {
 		c.checkUnused(name)
 	}
 	return c.found
-}
-
-func (c *settingsCheck) groupsWithCalls(assumed []Call) (groups []*proxyGroup) {
-	observed, allowed := c.callees()
-	c.observed = observed
-	for _, name := range sources(c.Services) {
-		if c.mayRead(name) {
-			groups = append(groups, c.proxyGroups(name)...)
-		}
-	}
-	for _, g := range groups {
-		if g.callsUndeclared() {
-			for _, to := range slices.Concat(observed[g.service], allowed[g.service]) {
-				c.addUpstream(g, to, nil)
-			}
-		}
-		for _, call := range assumed {
-			if call.Source == g.service {
-				c.addUpstream(g, call.Destination, nil)
-			}
-		}
-	}
-	return groups
 }
 
 func (c *settingsCheck) layerOf(e *configentry.Entry) layer {

@@ -60,6 +60,28 @@ func (f *Facts) proxyGroups(name configentry.Service) (groups []*proxyGroup) {
 	return groups
 }
 
+// groupsWithCalls returns the groups that the reader may read, with the results of callees and some more calls as their upstreams.
+func (f *Facts) groupsWithCalls(observed, allowed map[configentry.Service][]configentry.Service, assumed []Call) (groups []*proxyGroup) {
+	for _, name := range sources(f.Services) {
+		if f.mayRead(name) {
+			groups = append(groups, f.proxyGroups(name)...)
+		}
+	}
+	for _, g := range groups {
+		if g.callsUndeclared() {
+			for _, to := range slices.Concat(observed[g.service], allowed[g.service]) {
+				f.addUpstream(g, to, nil)
+			}
+		}
+		for _, call := range assumed {
+			if call.Source == g.service {
+				f.addUpstream(g, call.Destination, nil)
+			}
+		}
+	}
+	return groups
+}
+
 func (f *Facts) central(name configentry.Service) proxycfg.Central {
 	global := cmp.Or(f.Partitions[name.Partition].ProxyDefaults, &configentry.Entry{})
 	return proxycfg.ResolveCentral(name.Scope, global.ProxyDefaults, f.serviceDefaults(name))

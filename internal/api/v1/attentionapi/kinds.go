@@ -68,7 +68,7 @@ func (l *request) calls(c *Concern) error {
 	for _, f := range found {
 		if !f.Code.IsAdvice() {
 			c.Items = append(c.Items, f)
-		} else if len(c.Advice) < maxItems {
+		} else if len(c.Advice) < maxItems || f.Code.IsAboutRollback() { // lictor doctor SERVICE needs that of each service
 			c.Advice = append(c.Advice, f)
 		}
 	}

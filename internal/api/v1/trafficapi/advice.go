@@ -20,7 +20,8 @@ func partitionAdvice(facts *calldiag.Facts, partition string, reported []finding
 	ignored := slices.DeleteFunc(calldiag.IgnoredSettings(facts), func(i calldiag.Ignored) bool {
 		return i.Code == finding.SettingMayNeedEnvoy || i.Owner.Partition != partition && i.Runs.Partition != partition
 	})
-	return calldiag.Advice(facts, ignored, reported)
+	rollback := calldiag.RollbackAdvice(facts, func(c calldiag.Call) bool { return c.Destination.Partition == partition })
+	return append(calldiag.Advice(facts, ignored, reported), rollback...)
 }
 
 // callAdvice returns the advice for the calls from source to the last of the targets, which the others serve.
@@ -38,7 +39,8 @@ func callAdvice(facts *calldiag.Facts, source configentry.Service, targets []con
 		return i.Runs == source || i.Side != proxysupport.Caller && isTarget(i.Runs)
 	}
 	ignored := slices.DeleteFunc(calldiag.IgnoredSettings(facts, call), func(i calldiag.Ignored) bool { return !onPath(i) })
-	return calldiag.Advice(facts, ignored, reported)
+	rollback := calldiag.RollbackAdvice(facts, func(c calldiag.Call) bool { return c.Source == source && isTarget(c.Destination) })
+	return append(calldiag.Advice(facts, ignored, reported), rollback...)
 }
 
 // ProxyWarnings returns warnings for the settings of some entries that the running proxies do not apply, and for the settings elsewhere

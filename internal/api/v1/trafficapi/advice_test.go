@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/api/apitest"
+	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/api/v1/trafficapi"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/deployment"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -33,6 +35,9 @@ type adviceWorld struct {
 	*apitest.EntryWorld
 	api      *trafficapi.API
 	sidecars int
+
+	rollback bool                // of the next sidecars
+	staying  []callstats.Staying // the same
 }
 
 // newAdviceWorld returns an empty mesh. With called, web has called api ten minutes ago.
@@ -66,9 +71,12 @@ func (w *adviceWorld) run(service, proxies, registration string) {
 		if err := json.Unmarshal([]byte(registration), &proxy.Instance.Proxy); err != nil {
 			w.T.Fatal(err)
 		}
+		if w.rollback {
+			proxy.Instance.Meta = map[string]string{deployment.MetaRollback: "true"}
+		}
 		w.Propose(proxy)
 		if kind != "silent" {
-			w.api.Calls.History.SetStatus(defaultService(service), &callstats.Status{ID: id, Node: "n1", Proxy: kind})
+			w.api.Calls.History.SetStatus(defaultService(service), &callstats.Status{ID: id, Node: "n1", Proxy: kind, Staying: w.staying})
 		}
 	}
 }
@@ -157,6 +165,49 @@ func TestAdvice_OverviewAndExplain(t *testing.T) {
 	}
 }
 
+func TestAdvice_Rollback(t *testing.T) {
+	http2 := []callstats.Staying{{Upstream: defaultService("api"), HTTP2: true}}
+	for _, c := range []struct {
+		name, web, api, entry string // the proxies are built-in by default
+		staying               []callstats.Staying
+		noRollback            bool
+		rules, want           string
+	}{
+		{name: "connections move"},
+		{name: "an unlisted library", staying: http2, want: "rollback-misses-callers: api has rollback, but a bad revision can pass it: " +
+			"the built-in proxy in web does not move"},
+		{name: "Redis", staying: []callstats.Staying{{Upstream: defaultService("api")}}, want: "rollback-cannot-read-calls"},
+		{name: "without rollback", staying: http2, noRollback: true},
+		{name: "to another service", staying: []callstats.Staying{{Upstream: defaultService("db"), HTTP2: true}}},
+		{name: "Envoy calls as tcp", web: "envoy", entry: apiTCP, want: "Envoy in web forwards the calls of web as TCP"},
+		{name: "Envoy receives as tcp", api: "envoy", entry: apiTCP, want: "Envoy in api forwards the calls of web as TCP"},
+		{name: "Envoy with a protocol", web: "envoy", api: "envoy"},
+		{name: "Envoy as tcp without rollback", web: "envoy", api: "envoy", entry: apiTCP, noRollback: true},
+		{name: "a token without the caller", staying: http2, rules: `service "api" { policy = "read" }`},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := newAdviceWorld(t, true)
+			w.staying = c.staying
+			w.run("web", cmp.Or(c.web, "built-in"), callsByName)
+			w.staying = nil
+			w.rollback = !c.noRollback
+			w.run("api", cmp.Or(c.api, "built-in"), "{}")
+			w.write(cmp.Or(c.entry, apiHTTP))
+			caller := w.Caller(tenancy.Default, cmp.Or(c.rules, `service_prefix "" { policy = "read" }`))
+
+			found, err := w.api.Findings(apitest.Ctx, caller, w.Backend.Store.Latest(), "default")
+			wantOne(t, "Findings", found, err, c.want)
+			if len(found) > 0 && (!found[0].Code.IsAdvice() || found[0].Service() != defaultService("api")) {
+				t.Errorf("Findings() = %+v, want advice about api", found)
+			}
+			found, _, err = w.api.Explain(apitest.Ctx, caller, defaultService("web"), []configentry.Service{defaultService("api")}, nil)
+			wantOne(t, "Explain", found, err, c.want)
+			figures, _, err := w.api.Graph.Instances(apitest.Ctx, caller, w.api.Calls, defaultService("api"), operation.Read{})
+			wantOne(t, "Instances", figures.Advice, err, c.want)
+		})
+	}
+}
+
 func TestProxyWarnings_OfAChange(t *testing.T) {
 	for _, c := range []struct{ name, proxy, change, want string }{
 		{name: "an unchanged entry", proxy: "built-in", change: stickyAPI, want: "Sessions are not sticky: deploy web with Envoy"},
@@ -194,7 +245,7 @@ func TestProxyWarnings_ProtocolOfANewService(t *testing.T) {
 		{name: "before it runs", proxy: "envoy", added: []string{allowed}, want: entry},
 		{name: "the consequence", proxy: "envoy", added: []string{allowed}, want: "Rollback needs the protocol"},
 		{name: "an entry without one", proxy: "envoy", added: []string{allowed, `service-defaults mail "Meta":{"a":"b"}`},
-			want: `add Protocol = "http" to the entry of mail`},
+			want: `put Protocol = "http" into the entry of mail`},
 		{name: "with a protocol", proxy: "envoy", added: []string{allowed, `service-defaults mail "Protocol":"tcp"`}},
 		{name: "the built-in proxy needs none", proxy: "built-in", added: []string{allowed}},
 		{name: "a service that has never come", proxy: "envoy", before: []string{allowed}},

@@ -33,7 +33,7 @@ type ServiceFigures struct {
 	Called  []PairFigures     // calls of the service by upstream
 
 	LoadBalancer *loadbalancer.Calls `json:",omitempty"` // missing unless it has one, or the setting for one
-	Advice       []finding.Finding   `json:",omitempty"` // why the calls of its load balancer are not measured
+	Advice       []finding.Finding   `json:",omitempty"` // why calls of its load balancer are not measured, or not judged for rollback
 }
 
 // PairFigures are the calls from or to another service.
@@ -91,6 +91,8 @@ func (e Graph) Instances(ctx context.Context, caller acl.Caller, known *Calls, s
 			out.Traffic.Add(&out.LoadBalancer.Traffic)
 			out.Advice = calldiag.LoadBalancerAdvice(balancers)
 		}
+		isCalled := func(c calldiag.Call) bool { return c.Destination == service.Folded() }
+		out.Advice = append(out.Advice, calldiag.RollbackAdvice(facts, isCalled)...)
 		return tx.LastIndex(state.TableChecks, state.TableConfigEntries), err
 	})
 	return out, meta, err

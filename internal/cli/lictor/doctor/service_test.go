@@ -126,6 +126,7 @@ func TestService_Output(t *testing.T) {
 	}
 	listed := func(c attentionapi.Concern) responses { return responses{attentionRoute: []attentionapi.Concern{c}} }
 	exits := []finding.Finding{{Severity: finding.Warning, Family: "API", What: "Tasks exit"}}
+	missed := finding.New(finding.RollbackMissesCallers, finding.OfService(serviceNamed("api")), finding.Values{"callers": "web"})
 
 	for _, c := range []struct {
 		name, args string
@@ -152,6 +153,7 @@ func TestService_Output(t *testing.T) {
 				Change: "deploy api with name_ports = [9090]",
 			}}},
 		},
+		{name: "its rollback", args: "api", changed: listed(attentionapi.Concern{Advice: []finding.Finding{missed}}), want: missed.What},
 		{name: "no leader", args: "api", changed: responses{"/v1/status/leader": ""}, code: 1, want: "200: 9"},
 		{name: "only failures are left", args: "api", changed: withoutTasks(responses{requestsOfAPI: failures}), want: "and 2 more rows"},
 		{name: "only a problem is left", args: "api", changed: withoutTasks(listed(attentionapi.Concern{Items: exits})), code: 2,

@@ -78,7 +78,8 @@ func (out *ServiceReport) addConcern(r report, f *facts.Facts, c *attentionapi.C
 		}
 	}
 	for _, item := range c.Advice {
-		if item.Code.IsUnmeasured() && item.Service().Folded() == s.ID {
+		limitsChecks := item.Code.IsUnmeasured() || item.Code.IsAboutRollback()
+		if limitsChecks && item.Service().Folded() == s.ID {
 			advice := r.ofServers(c.Kind, item)
 			advice.Check = facts.Check(c.Kind)
 			out.Advice = append(out.Advice, advice)
