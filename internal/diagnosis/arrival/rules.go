@@ -62,12 +62,24 @@ func NewRules(to configentry.Service, entries []*configentry.Entry, defaultAllow
 		http = mesh.Mesh.HTTP
 	}
 	r.parsing = []any{protocol, ports, http}
-	r.Unparsed = onlyTCP(slices.AppendSeq([]any{protocol}, maps.Values(ports)), proxies())
+	r.Unparsed = onlyTCP(protocol, ports, proxies())
 	return r, cmp.Or(err, defaultsErr, meshErr)
 }
 
+// IsOnlyTCP reports whether no port of a service has an HTTP protocol at one of its proxies.
+func IsOnlyTCP(find configentry.Lookup, s configentry.Service, proxy *catalog.Instance) (bool, error) {
+	protocol, err := configentry.ProtocolOf(find, s)
+	defaults, defaultsErr := find(configentry.KindServiceDefaults, s.Scope, s.Name)
+	var ports map[string]any
+	if defaults != nil {
+		ports = defaults.ServiceDefaults.PortProtocols()
+	}
+	return onlyTCP(protocol, ports, []*catalog.Instance{proxy}), cmp.Or(err, defaultsErr)
+}
+
 // onlyTCP reports whether neither the protocols from config entries nor the registration of a proxy give a port an HTTP protocol.
-func onlyTCP(protocols []any, proxies []*catalog.Instance) bool {
+func onlyTCP(protocol string, byPort map[string]any, proxies []*catalog.Instance) bool {
+	protocols := slices.AppendSeq([]any{protocol}, maps.Values(byPort))
 	for _, i := range proxies {
 		config := envoyconfig.NormalizeKeys(i.Proxy.Config)
 		ports, _ := config[proxycfg.PortProtocolsKey].(map[string]any)

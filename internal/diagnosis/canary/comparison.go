@@ -26,6 +26,7 @@ type calls struct {
 	share          float64               // of the target
 	obstacle       deployment.ReasonCode // why they cannot be judged whatever their results
 
+	unparsed  bool // the proxies see only connections, so they count nothing while those stay open
 	switched  bool // the target got all calls at once, so source has those before
 	unrelated bool // after such a switch: the target's failures may have another cause
 }
@@ -39,6 +40,7 @@ type comparison struct {
 
 	sourcesFail  time.Time // since when they fail much more often than the target; zero if they do not
 	sourcesWorse bool      // that is no outage which ended before the target's first calls
+	targetFixes  bool      // moreover they fail most calls, and the target hardly any
 }
 
 type round struct {
@@ -61,6 +63,7 @@ func (c *comparison) verdict(now time.Time, in calls) deployment.Verdict {
 		v.Result, v.ReasonCode = c.compare(now, &in)
 	}
 	c.compareSources(&in, v)
+	c.targetFixes = c.sourcesWorse && mostFail(v.Source) && failedShare(v.Target) < minFailedShare
 	if c.sourcesWorse {
 		v.Result, v.ReasonCode = deployment.NoWorse, ""
 	}
@@ -139,6 +142,8 @@ func (c *comparison) compare(now time.Time, in *calls) (result deployment.Result
 	case worse:
 		return deployment.NotJudged, ReasonUnsure
 	case target.Requests == 0 && target.Connections > 0, source.Requests == 0 && source.Connections > 0:
+		return deployment.NotJudged, ReasonProtocol
+	case in.unparsed && min(target.Requests, source.Requests) == 0:
 		return deployment.NotJudged, ReasonProtocol
 	case min(candidate.Calls, comparable) < judge.EnoughCalls:
 		return deployment.NotJudged, ReasonFewCalls

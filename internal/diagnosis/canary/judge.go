@@ -20,6 +20,7 @@ type Task struct {
 	Usual        judge.UsualPolls  // of its service
 	Vanished     judge.Vanished    // the same
 	Expected     callstats.CodeSet // the statuses that its service-alarm expects; they never affect a rollback
+	Unparsed     bool              // its proxy is Envoy without an HTTP protocol
 }
 
 // Judge compares the target of one deployment with its sources. The zero value has seen no round.
@@ -29,7 +30,9 @@ type Task struct {
 type Judge struct {
 	started      bool
 	suspended    bool // the probation is over only for as long as the sources fail all calls
+	isFix        bool // the target has succeeded while its sources failed, and has stayed no worse
 	mesh         comparison
+	meshShare    shareCheck
 	loadBalancer loadBalancerComparison
 
 	meshSuccesses, balancerSuccesses successCheck
@@ -40,7 +43,7 @@ type Judge struct {
 func (j *Judge) Round(now time.Time, d deployment.Deployment, tasks []Task) (deployment.Deployment, deployment.View) {
 	s := newSurvey(&d, tasks)
 	if d.Status.Final() || d.Verdict.Result == deployment.Worse {
-		return d, s.view(d.Verdict)
+		return d, s.view(d.Verdict, false)
 	}
 	stored := FromLegacy(d.Verdict)
 	if !j.started {
@@ -60,8 +63,10 @@ func (j *Judge) Round(now time.Time, d deployment.Deployment, tasks []Task) (dep
 	}
 
 	meshCalls := s.meshCalls()
-	verdict := combine(j.mesh.verdict(now, meshCalls), j.loadBalancer.verdict(now, s, meshCalls))
+	j.meshShare.update(now, &meshCalls)
+	verdict := combine(j.meshShare.explain(j.mesh.verdict(now, meshCalls)), j.loadBalancer.verdict(now, s, meshCalls))
 	reported := WithReasonText(j.reportedVerdict(now, s, verdict))
+	j.isFix = (j.isFix || j.mesh.targetFixes || j.loadBalancer.targetFixes) && reported.Result == deployment.NoWorse
 	if needsStoring(reported, stored) {
 		d.Verdict = forStorage(reported)
 	}

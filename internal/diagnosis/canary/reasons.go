@@ -18,6 +18,7 @@ const (
 	ReasonServices     deployment.ReasonCode = "several-services"
 	ReasonProtocol     deployment.ReasonCode = "no-requests"
 	ReasonFewCalls     deployment.ReasonCode = "few-calls"
+	ReasonCallsStay    deployment.ReasonCode = "calls-stay" // its text has figures, and comes from shareCheck
 	ReasonOutage       deployment.ReasonCode = "outage"
 	ReasonLate         deployment.ReasonCode = "late-failures"
 	ReasonUnsure       deployment.ReasonCode = "uncertain-failures"

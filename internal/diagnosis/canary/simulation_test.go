@@ -33,6 +33,10 @@ type simulation struct {
 
 	preferred int   // second in which the probation ended early, else 0
 	suspended []int // seconds in which it was suspended
+
+	cleared   int  // second in which the target was cleared, else 0
+	onlyTimer bool // the new tasks ignore that, as those of 0.6.0 do
+	pinned    bool // the mesh's calls stay with the old tasks while those run
 }
 
 type simulatedTask struct {
@@ -129,9 +133,25 @@ func (s *simulation) run() (verdict deployment.Verdict, seconds int, share float
 		} else if endedEarly && s.preferred == 0 {
 			s.preferred = second
 		}
+		if s.cleared == 0 && slices.Contains(view.Cleared, green) {
+			s.clear(second)
+		}
+		if s.pinned && slices.ContainsFunc(s.tasks, func(k *simulatedTask) bool { return !k.isNew && second < k.end }) {
+			instances = slices.Concat(instances[:s.stored.Desired], make([]Instance, s.stored.Desired))
+		}
 		shares = sharesOf(&s.stored, instances, instances)
 	}
 	return verdict, s.length, 0
+}
+
+// clear lets ECS stop the old tasks of a rolling deployment as soon as it could: a health check is due at once.
+func (s *simulation) clear(second int) {
+	s.cleared = second
+	for _, k := range s.tasks {
+		if !k.isNew && !s.onlyTimer && s.stored.Strategy == deployment.Rolling {
+			k.end = min(k.end, second+1)
+		}
+	}
 }
 
 // registered returns the tasks in the catalog, and an instance for every task.

@@ -18,6 +18,7 @@ type survey struct {
 
 	vanished judge.Vanished
 	expected callstats.CodeSet
+	unparsed bool // the proxy of an instance sees only connections
 }
 
 // revisionCalls are the calls to the instances of a revision.
@@ -54,6 +55,7 @@ func newSurvey(d *deployment.Deployment, tasks []Task) *survey {
 			s.traffic[r.ID] = &revisionCalls{}
 		}
 		s.traffic[r.ID].add(&tasks[n])
+		s.unparsed = s.unparsed || tasks[n].Unparsed
 	}
 	if len(tasks) > 0 {
 		s.omitUsual(tasks[0].Usual)
@@ -103,7 +105,7 @@ func (s *survey) sides() (target, source revisionCalls) {
 
 func (s *survey) meshCalls() calls {
 	target, source := s.sides()
-	return calls{target: target.mesh, source: source.mesh, share: s.target().share, obstacle: s.obstacle()}
+	return calls{target: target.mesh, source: source.mesh, share: s.target().share, obstacle: s.obstacle(), unparsed: s.unparsed}
 }
 
 // obstacle returns why the target cannot be judged whatever its calls, or "".
@@ -123,9 +125,10 @@ func (s *survey) obstacle() deployment.ReasonCode {
 	return ""
 }
 
-func (s *survey) view(verdict deployment.Verdict) deployment.View {
+func (s *survey) view(verdict deployment.Verdict, isFix bool) deployment.View {
 	v := deployment.View{Deployment: *s.Deployment, Rollback: !s.FirstCalls.IsZero()}
 	v.Verdict = FromLegacy(verdict)
+	v.Cleared = s.cleared(verdict, isFix)
 	if target := s.target(); target != nil {
 		v.Rollback = v.Rollback || target.rollback
 		v.Probation = target.standing == onProbation && target.share < 1
@@ -152,7 +155,7 @@ func figuresOf(t *callstats.Traffic) deployment.Figures {
 
 // ViewOf returns the view of a deployment that has no Judge.
 func ViewOf(d *deployment.Deployment, tasks []Task, verdict deployment.Verdict) deployment.View {
-	return newSurvey(d, tasks).view(verdict)
+	return newSurvey(d, tasks).view(verdict, false)
 }
 
 // View returns the view of a deployment with the verdict of the last round. Its rows count the same calls as failed.
@@ -164,5 +167,5 @@ func (j *Judge) View(d *deployment.Deployment, tasks []Task, verdict deployment.
 			j.balancerSuccesses.addErrors(&c.loadBalancer, s.vanished.LoadBalancer)
 		}
 	}
-	return s.view(verdict)
+	return s.view(verdict, j.isFix)
 }

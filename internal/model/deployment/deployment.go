@@ -68,6 +68,17 @@ type View struct {
 	Traffic   []Traffic // one for each of `Revisions`, in their order
 
 	LoadBalancerNotMeasured bool `json:",omitempty"` // a load balancer calls the target's tasks past their sidecars
+
+	// Cleared are the IDs of the revisions whose tasks need not wait for the end of a probation: no other revision runs, or they
+	// succeed while the other one fails.
+	Cleared []string `json:",omitempty"`
+}
+
+// IsCleared reports whether the controller has listed a task for one of the Cleared revisions.
+func (v *View) IsCleared(taskID string) bool {
+	return slices.ContainsFunc(v.Revisions, func(r Revision) bool {
+		return slices.Contains(v.Cleared, r.ID) && slices.Contains(r.Tasks, taskID)
+	})
 }
 
 // Traffic is the calls to a revision.

@@ -3,7 +3,9 @@ package deploymentapi
 import (
 	"slices"
 
+	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/diagnosis/arrival"
 	"github.com/lictor/lictor/internal/diagnosis/canary"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -73,6 +75,7 @@ type member struct {
 	proxy    proxyKey
 	revision string
 	hasAgent bool // its proxy reports to a client agent
+	onlyTCP  bool // it has no HTTP protocol
 }
 
 func membersOf(tx *state.Tx, d *deployment.Deployment) (members []member, err error) {
@@ -97,8 +100,15 @@ func membersOf(tx *state.Tx, d *deployment.Deployment) (members []member, err er
 			if err != nil {
 				return nil, err
 			}
+			onlyTCP, err := arrival.IsOnlyTCP(operation.ConfigEntries(tx, nil).Find, s, i)
+			if err != nil {
+				return nil, err
+			}
 			proxy := proxyKey{s, tenancy.Fold(i.Node), i.ID}
-			members = append(members, member{canary.InstanceOf(i, checks, stopping), proxy, revision, proxy.node != tenancy.Fold(d.Cluster)})
+			members = append(members, member{
+				Instance: canary.InstanceOf(i, checks, stopping), proxy: proxy, revision: revision,
+				hasAgent: proxy.node != tenancy.Fold(d.Cluster), onlyTCP: onlyTCP,
+			})
 		}
 	}
 	return members, nil

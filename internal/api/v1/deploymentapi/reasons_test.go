@@ -8,7 +8,9 @@ import (
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/diagnosis/canary"
 	"github.com/lictor/lictor/internal/mesh/callstats"
+	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/deployment"
+	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
 // callingFromLoadBalancer is like calling, for the calls of a load balancer.
@@ -66,5 +68,24 @@ func TestRound_StoresCodesOnlyAfterTheUpgrade(t *testing.T) {
 				t.Errorf("the next leader's verdict is %+v, want the code %q and the load balancer's failed calls", got, c.wantCode)
 			}
 		})
+	}
+}
+
+func TestRound_EnvoyWithoutProtocol(t *testing.T) {
+	w := newWorld(t)
+	w.report(shifting(10))
+	w.api.History.SetStatus(apiService, &callstats.Status{ID: "3", Node: prod, Proxy: callstats.EnvoyProxy})
+	w.pass(time.Minute, nil) // without new connections, Envoy has nothing to report
+	if got := w.view().Verdict; got.ReasonCode != canary.ReasonProtocol {
+		t.Errorf("the verdict is %+v, want the reason %q", got, canary.ReasonProtocol)
+	}
+
+	entry := configentry.Entry{
+		Kind: configentry.KindServiceDefaults, Name: "api", Scope: tenancy.Default, ServiceDefaults: &configentry.ServiceDefaults{Protocol: "http"},
+	}
+	w.Propose(fsm.ConfigEntrySet{Entry: entry})
+	w.pass(canary.Interval, nil)
+	if got := w.view().Verdict; got.ReasonCode != canary.ReasonFewCalls {
+		t.Errorf("with a protocol the verdict is %+v, want the reason %q", got, canary.ReasonFewCalls)
 	}
 }

@@ -108,6 +108,7 @@ func (a *API) updateStatuses(ctx context.Context, withAgents bool) error {
 	a.term.mu.Lock()
 	defer a.term.mu.Unlock()
 	a.term.statuses = a.term.statuses.merge(received, a.Time())
+	a.term.envoys = envoysAmong(received)
 	a.term.usual = usual
 	a.term.declared = declared
 	return nil

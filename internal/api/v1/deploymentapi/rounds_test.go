@@ -144,7 +144,7 @@ func TestRound_KeepsTheReasonAtTheEnd(t *testing.T) {
 	w.pass(time.Second, nil)
 	w.report(withStatus(deployment.Successful))
 	w.elect()
-	if v := w.view(); !v.Rollback || v.Verdict.ReasonCode != canary.ReasonFewCalls || v.Verdict.Target.Calls != 2 {
-		t.Errorf("the ended deployment is %+v, want too few calls, and their number", v)
+	if v := w.view(); !v.Rollback || v.Verdict.ReasonCode != canary.ReasonCallsStay || v.Verdict.Target.Calls != 2 {
+		t.Errorf("the ended deployment is %+v, want that its calls have stayed away, and their number", v)
 	}
 }

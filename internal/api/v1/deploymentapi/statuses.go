@@ -108,13 +108,26 @@ func (s statuses) merge(received []callstats.KnownStatus, now time.Time) statuse
 	}
 	for i := range received {
 		status := &received[i]
-		key, reported := proxyKey{status.Service, tenancy.Fold(status.Node), status.ID}, now.Add(-status.Age)
+		key, reported := keyOf(status), now.Add(-status.Age)
 		if reported.After(s[key].reported) {
 			s[key] = measurementOf(&status.Status, reported)
 		}
 	}
 	maps.DeleteFunc(s, func(_ proxyKey, m measurement) bool { return now.Sub(m.reported) > figuresTTL })
 	return s
+}
+
+func keyOf(status *callstats.KnownStatus) proxyKey {
+	return proxyKey{status.Service, tenancy.Fold(status.Node), status.ID}
+}
+
+// envoysAmong also takes the statuses that are too old for their figures, since a proxy without new connections seldom reports.
+func envoysAmong(received []callstats.KnownStatus) map[proxyKey]bool {
+	envoys := map[proxyKey]bool{}
+	for i := range received {
+		envoys[keyOf(&received[i])] = received[i].Proxy == callstats.EnvoyProxy
+	}
+	return envoys
 }
 
 // tasksOf returns the members with their calls. t.mu must be held.
@@ -125,7 +138,7 @@ func (t *term) tasksOf(members []member) []canary.Task {
 		usual := t.usual[m.proxy.service]
 		tasks[n] = canary.Task{
 			Instance: m.Instance, Inbound: calls.inbound, LoadBalancer: calls.loadBalancer, Usual: usual.UsualPolls, Vanished: usual.Vanished,
-			Expected: t.declared.Of(m.proxy.service).Expected,
+			Expected: t.declared.Of(m.proxy.service).Expected, Unparsed: m.onlyTCP && t.envoys[m.proxy],
 		}
 	}
 	return tasks

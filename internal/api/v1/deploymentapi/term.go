@@ -16,6 +16,7 @@ type term struct {
 	mu       sync.Mutex // guards the fields below
 	running  map[state.DeploymentKey]*progress
 	statuses statuses
+	envoys   map[proxyKey]bool
 	usual    judge.Usual
 	declared judge.Declarations
 	problems map[clusterKey]problemReport
