@@ -127,7 +127,7 @@ func healthCommand() *command.Command {
 		Flags: func(fs *flag.FlagSet) {
 			fs.BoolVar(&application, "application", false, "check that the application listens, and that this container has the mesh's names")
 			fs.BoolVar(&rollback, "rollback", false, "like -application, for a task with CONSUL_ECS_ROLLBACK: "+
-				"pass once the task has had calls for 100 s, and never fail afterwards")
+				"pass once the task has had calls for 100 s or the servers have cleared it, and never fail afterwards")
 		},
 		Run: func(ctx context.Context, env *command.Env, args []string) error {
 			if err := taskenv.NoArguments(args); err != nil {

@@ -138,6 +138,23 @@ func TestECS_KeepsStoppingTasks(t *testing.T) {
 	s.expect("in progress 1=2/100% 2=2/0%")
 }
 
+// With minimumHealthyPercent 0 the old tasks stop first, and the new ones have nothing to wait for.
+func TestECS_OmitsTasksThatHaveLeft(t *testing.T) {
+	c := newCluster(t)
+	s := c.create("api", deployment.BlueGreen)
+	s.deploy(ecsdeploy.PostScaleUp)
+	s.awaitStage(ecsdeploy.PostScaleUp, 0)
+	old := c.ServiceState(s.arn).Tasks[0].ID
+	c.registered = []string{old}
+	c.BeginStop(old, "", "UserInitiated")
+	s.awaitTasks(5)
+	s.expect("in progress 1=3/100% 2=2/0%")
+	c.ahead += registrationTime
+	s.expect("in progress 1=3/100% 2=2/0%")
+	c.registered = nil
+	s.expect("in progress 1=2/100% 2=2/0%")
+}
+
 func TestECS_LaggingTasks(t *testing.T) {
 	c := newCluster(t)
 	s := c.create("api", deployment.BlueGreen)

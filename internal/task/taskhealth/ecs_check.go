@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/lictor/lictor/internal/lib/logging"
 )
 
 // MarkHealthy implements lifecycle.Health.
@@ -13,13 +15,32 @@ func (o *Observer) MarkHealthy() {
 	o.probation.start()
 }
 
-// CheckApplication returns an error if the task must not replace another one in a deployment. It sends no request to the
-// servers, and is safe for concurrent use.
+// CheckApplication returns an error if the task must not replace another one in a deployment. The servers can only shorten
+// a probation, so no task needs them to become healthy. It is safe for concurrent use.
 func (o *Observer) CheckApplication(ctx context.Context) error {
 	if o.env.Config.Rollback {
-		return o.probation.check(func() error { return o.checkReady(ctx) })
+		return o.probation.check(func() error { return o.checkReady(ctx) }, func() bool { return o.isCleared(ctx) })
 	}
 	return o.checkReady(ctx)
+}
+
+// clearanceTimeout leaves a health check enough time for its other steps.
+const clearanceTimeout = time.Second
+
+func (o *Observer) isCleared(ctx context.Context) bool {
+	if o.config.IsCleared == nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, clearanceTimeout)
+	defer cancel()
+	cleared, err := o.config.IsCleared(ctx)
+	switch {
+	case err != nil:
+		o.env.Log.Debug("cannot read the deployment, so the probation takes its whole time", logging.Err, err)
+	case cleared:
+		o.env.Log.Info("the probation ends early: no other revision runs, or this one succeeds while the other fails")
+	}
+	return cleared
 }
 
 // checkReady returns an error unless the application listens, and the synced containers have been healthy.

@@ -25,6 +25,8 @@ type Config struct {
 	NamedPorts []ecsconfig.Port
 	// OtherTasks returns the healthy tasks of the service. Without it no port ever counts as unused.
 	OtherTasks func(context.Context) ([]registration.OtherTask, error)
+	// IsCleared reports whether the task may skip the rest of its probation. It may be nil.
+	IsCleared func(context.Context) (bool, error)
 	// IgnoresPorts reports whether a closed port leaves the task healthy. It may be nil.
 	IgnoresPorts func(*taskmeta.Task) bool
 	// WatchesPorts notices a port that closes at once, and not only at the next observation.

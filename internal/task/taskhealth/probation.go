@@ -22,8 +22,8 @@ type probation struct {
 // start starts the timer, unless it runs.
 func (p *probation) start() { p.started.CompareAndSwap(nil, new(time.Now())) }
 
-// check returns an error until the task has passed. It never does afterwards, and no longer calls checkApplication.
-func (p *probation) check(checkApplication func() error) error {
+// check returns an error until the task has passed. It never does afterwards, and no longer calls the functions.
+func (p *probation) check(checkApplication func() error, isCleared func() bool) error {
 	p.checked.Store(true)
 	if p.passed.Load() {
 		return nil
@@ -31,7 +31,7 @@ func (p *probation) check(checkApplication func() error) error {
 	if err := checkApplication(); err != nil {
 		return err
 	}
-	if left := p.left(); left > 0 {
+	if left := p.left(); left > 0 && (p.started.Load() == nil || !isCleared()) {
 		return fmt.Errorf("%s keeps the old tasks for another %v", ecsconfig.RollbackVariable, left.Round(time.Second))
 	}
 	p.passed.Store(true)

@@ -34,12 +34,33 @@ func TestProbation_Check(t *testing.T) {
 				p.start()
 			}
 			time.Sleep(step.wait)
-			err := p.check(func() error { return step.application })
+			err := p.check(func() error { return step.application }, never)
 			if (err == nil) != (step.want == "") || err != nil && !strings.Contains(err.Error(), step.want) {
 				t.Errorf("%s: check() = %v, want %q", step.name, err, step.want)
 			}
 		}
 	})
+}
+
+func never() bool { return false }
+
+func TestProbation_EndsEarly(t *testing.T) {
+	var p probation
+	closed := errors.New("the port is closed")
+	listens, always := func() error { return nil }, func() bool { return true }
+	if p.check(listens, always) == nil {
+		t.Error("a task passes before it is healthy in the mesh")
+	}
+	p.start()
+	if err := p.check(func() error { return closed }, always); !errors.Is(err, closed) {
+		t.Errorf("check() = %v for an application that does not listen, want %v", err, closed)
+	}
+	if p.check(listens, never) == nil {
+		t.Error("a task passes that is not cleared")
+	}
+	if err := errors.Join(p.check(listens, always), p.check(listens, never)); err != nil {
+		t.Errorf("check() = %v for a cleared task and afterwards, want nil", err)
+	}
 }
 
 func TestProbation_WarnsWithoutHealthCheck(t *testing.T) {
@@ -49,7 +70,7 @@ func TestProbation_WarnsWithoutHealthCheck(t *testing.T) {
 			var log strings.Builder
 			time.AfterFunc(5*time.Minute, p.start)
 			if checked { // the container with the check starts after the application
-				time.AfterFunc(6*time.Minute, func() { _ = p.check(func() error { return nil }) })
+				time.AfterFunc(6*time.Minute, func() { _ = p.check(func() error { return nil }, never) })
 			}
 			p.warnIfUnchecked(t.Context(), slog.New(slog.NewTextHandler(&log, nil)))
 			if warned := strings.Contains(log.String(), "consul-ecs health -rollback"); warned == checked {
