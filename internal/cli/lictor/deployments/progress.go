@@ -15,20 +15,11 @@ import (
 	"github.com/lictor/lictor/internal/model/deployment"
 )
 
-// figuresInterval is the minimum time between lines that differ only in their counts. Proxies report that often.
-const figuresInterval = 10 * time.Second
-
-// progress prints lines when a deployment has changed.
+// progress prints lines when the state of a deployment has changed. Counts and numbers of tasks only accompany those.
 type progress struct {
 	out     io.Writer
 	began   time.Time
-	printed map[string]printed // by ID of the deployment
-}
-
-// printed is the last output about a deployment.
-type printed struct {
-	at               time.Time
-	state, revisions string
+	printed map[string]string // the last state, by ID of the deployment
 }
 
 func (p *progress) printLine(now time.Time, text string) {
@@ -42,15 +33,13 @@ func (p *progress) print(now time.Time, f *followed) {
 	}
 
 	status := f.statusLine()
-	shares, revisions := f.revisionLines()
-	next := printed{at: now, state: status + shares, revisions: strings.Join(revisions, "\n")}
-	hasNewFigures := next.revisions != last.revisions && now.Sub(last.at) >= figuresInterval
-	if next.state == last.state && !hasNewFigures {
+	state := status + f.shifts()
+	if state == last {
 		return
 	}
-	p.printed[f.ID] = next
+	p.printed[f.ID] = state
 	p.printLine(now, status)
-	for _, line := range revisions {
+	for _, line := range f.revisionLines() {
 		_, _ = command.Fprintf(p.out, "           %s\n", line)
 	}
 }
@@ -84,10 +73,23 @@ func (f *followed) statusLine() string {
 	return strings.Join(parts, ", ")
 }
 
-// revisionLines returns the lines of each revision of a running deployment, the new one last, and their parts without counts.
-func (f *followed) revisionLines() (shares string, lines []string) {
+// shifts returns a text that changes with the weights of AWS, and when a revision begins or ceases to get calls.
+func (f *followed) shifts() (text string) {
 	if f.missing || f.Status.Final() {
-		return "", nil
+		return ""
+	}
+	for _, t := range f.Traffic {
+		if r := f.Revision(t.Revision); r != nil && t.Share > 0 {
+			text += fmt.Sprintln(r.ID, r.Weight)
+		}
+	}
+	return text
+}
+
+// revisionLines returns the lines of each revision of a running deployment, the new one last.
+func (f *followed) revisionLines() (lines []string) {
+	if f.missing || f.Status.Final() {
+		return nil
 	}
 	for _, t := range f.Traffic {
 		r := f.Revision(t.Revision)
@@ -98,15 +100,14 @@ func (f *followed) revisionLines() (shares string, lines []string) {
 		if r.ID == f.Target {
 			age, position = "new", len(lines)
 		}
-		share := fmt.Sprintf("%s %s: %g%% of calls, %d healthy", age, r.TaskDefinition, math.Round(10*t.Share)/10, t.Healthy)
-		shares += share
-		revision := []string{share + "; " + formatCalls(t.Figures)}
+		weight := fmt.Sprintf("%s %s: weight %g%%, %d healthy", age, r.TaskDefinition, math.Round(10*t.Share)/10, t.Healthy)
+		revision := []string{weight + "; " + formatCalls(t.Figures)}
 		if t.LoadBalancer != nil {
 			revision = append(revision, "    from the load balancer: "+formatCalls(*t.LoadBalancer))
 		}
 		lines = slices.Insert(lines, position, revision...)
 	}
-	return shares, lines
+	return lines
 }
 
 func formatCalls(t deployment.Figures) string {
