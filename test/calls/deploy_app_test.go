@@ -20,6 +20,9 @@ const (
 	neverEnds  = "hang"
 )
 
+// healthPath succeeds in a bad revision too.
+const healthPath = "/health"
+
 // appRevision is a revision of the application in deployments.
 type appRevision struct {
 	name     string        // in each response
@@ -58,6 +61,9 @@ func serveRevision() error {
 		return err
 	}
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == healthPath {
+			return
+		}
 		switch os.Getenv("FAULT") {
 		case returns500:
 			w.WriteHeader(http.StatusInternalServerError)

@@ -19,6 +19,9 @@ const (
 	viaGateway   = "from-gateway"
 )
 
+// viaLoadBalancer stands for the customers of a service with ecsSpec.balanced.
+const viaLoadBalancer = "from-load-balancer"
+
 // startCallers creates a caller for each way, which can reach each of the services. It does not wait for them.
 // The services get the protocol http; createService starts their tasks.
 func startCallers(t *testing.T, system *harness.System, services ...string) {
@@ -41,9 +44,9 @@ func startCallers(t *testing.T, system *harness.System, services ...string) {
 	system.Create(t, harness.IngressGateway(viaGateway, nil))
 }
 
-// sideBySide runs subtests in their order, three at a time. With more, the one built-in caller falls behind on a busy machine.
-func sideBySide(t *testing.T, names []string, test func(t *testing.T, index int)) {
-	slots := make(chan struct{}, 3)
+// sideBySide runs subtests in their order, some at a time.
+func sideBySide(t *testing.T, atOnce int, names []string, test func(t *testing.T, index int)) {
+	slots := make(chan struct{}, atOnce)
 	var running sync.WaitGroup
 	for i, name := range names {
 		slots <- struct{}{}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"slices"
 	"sync"
@@ -63,7 +64,7 @@ type deployLoad struct {
 // startLoad waits until calls succeed on each way, and begins to count them.
 func startLoad(t *testing.T, system *harness.System, s *harness.Service, spec loadSpec) *deployLoad {
 	t.Helper()
-	var clients []*http.Client
+	var senders []sender
 	url := "http://" + s.Name + "/"
 	for _, w := range spec.ways {
 		c := w.dial(t, system, s.Name).httpClient(t, w.keepAlive)
@@ -75,9 +76,20 @@ func startLoad(t *testing.T, system *harness.System, s *harness.Service, spec lo
 		if spec.noDeadline {
 			c.Timeout = 0
 		}
-		clients = append(clients, c)
+		senders = append(senders, sender{way: w, client: c, url: url})
 	}
+	return startSenders(t, spec, senders)
+}
 
+// sender makes the calls of one way.
+type sender struct {
+	way    way
+	client *http.Client
+	url    string
+}
+
+// startSenders begins a load whose senders take turns.
+func startSenders(t *testing.T, spec loadSpec, senders []sender) *deployLoad {
 	l := &deployLoad{loadSpec: spec}
 	sending, stopSending := context.WithCancel(t.Context())
 	waiting, stopWaiting := context.WithCancel(t.Context())
@@ -86,8 +98,7 @@ func startLoad(t *testing.T, system *harness.System, s *harness.Service, spec lo
 		tick := time.NewTicker(time.Second / time.Duration(spec.rate))
 		defer tick.Stop()
 		for n := 0; sending.Err() == nil; n++ {
-			i := n % len(clients)
-			running.Go(func() { l.call(waiting, spec.ways[i], clients[i], url) })
+			running.Go(func() { l.call(waiting, senders[n%len(senders)]) })
 			<-tick.C
 		}
 	})
@@ -96,17 +107,21 @@ func startLoad(t *testing.T, system *harness.System, s *harness.Service, spec lo
 		timer := time.AfterFunc(callTimeout, stopWaiting)
 		defer timer.Stop()
 		running.Wait()
-		for _, c := range clients {
-			c.CloseIdleConnections()
+		for _, s := range senders {
+			s.client.CloseIdleConnections()
 		}
 	})
 	t.Cleanup(l.stop)
 	return l
 }
 
-// dial connects to a service from the caller of startCallers.
+// dial connects to a service from the caller of startCallers, or through its load balancer.
 func (w way) dial(t *testing.T, system *harness.System, service string) dialFunc {
 	t.Helper()
+	if w.caller == viaLoadBalancer {
+		addr := system.Service(service).LoadBalancerAddr()
+		return func(ctx context.Context) (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "tcp", addr) }
+	}
 	caller := system.Service(w.caller)
 	k := caller.AwaitTasks(t, 1)[0]
 	k.AwaitHealthy(t)
@@ -117,12 +132,12 @@ func (w way) dial(t *testing.T, system *harness.System, service string) dialFunc
 }
 
 // call makes a POST, which no client or proxy may retry once it is sent.
-func (l *deployLoad) call(ctx context.Context, w way, c *http.Client, url string) {
+func (l *deployLoad) call(ctx context.Context, s sender) {
 	l.mu.Lock()
 	index := len(l.calls)
-	l.calls = append(l.calls, deployCall{way: w, began: time.Now(), err: errPending})
+	l.calls = append(l.calls, deployCall{way: s.way, began: time.Now(), err: errPending})
 	l.mu.Unlock()
-	revision, err := fetch(ctx, c, http.MethodPost, url, "order")
+	revision, err := fetch(ctx, s.client, http.MethodPost, s.url, "order")
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.calls[index].revision = revision

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/ecs"
@@ -23,6 +24,8 @@ type ecsSpec struct {
 	strategy   *types.DeploymentConfiguration // nil is rolling
 	codeDeploy string                         // the name of a deployment configuration, instead of a strategy
 	headless   bool                           // without a load balancer
+	balanced   bool                           // with a load balancer that forwards calls, and load_balancer_port
+	first      appRevision                    // default is blueRevision
 	behavior   ecsdeploy.Behavior
 }
 
@@ -46,27 +49,41 @@ func linearStrategy(percent float64) *types.DeploymentConfiguration {
 	}
 }
 
-// createService creates a service with blueRevision, and waits until its first deployment has succeeded.
+// createService creates a service, and waits until its first deployment has succeeded.
 func createService(t *testing.T, system *harness.System, c ecsSpec) *harness.Service {
 	t.Helper()
-	s := system.Create(t, harness.ServiceSpec{
-		Name: c.name, Port: appPort, Tasks: cmp.Or(c.tasks, 2), Command: blueRevision.command(),
+	first := cmp.Or(c.first, blueRevision)
+	spec := harness.ServiceSpec{
+		Name: c.name, Port: appPort, Tasks: cmp.Or(c.tasks, 2), Command: first.command(),
 		Flags: proxy{envoy: c.envoy}.flags(), CodeDeploy: c.codeDeploy,
 		EditService: func(in *ecs.CreateServiceInput) {
 			in.DeploymentConfiguration = c.strategy
-			if !c.headless { // the target group does not exist, and only makes ECS accept the strategy
+			if !c.headless && !c.balanced { // the target group does not exist, and only makes ECS accept the strategy
 				in.LoadBalancers = []types.LoadBalancer{{TargetGroupArn: &c.name, ContainerName: aws.String(harness.AppContainer)}}
 			}
 		},
-	})
+	}
+	if first.rollback {
+		spec.Flags = append(spec.Flags, "-rollback")
+	}
+	if c.balanced {
+		spec.LoadBalancer = &harness.LoadBalancer{HealthPath: healthPath, HealthInterval: 5 * time.Second, DeregistrationDelay: 5 * time.Second}
+		spec.LoadBalancerPort = 20080
+	}
+
+	s := system.Create(t, spec)
 	system.AWS.SetDeploymentBehavior(s.ARN, c.behavior)
+	logDeploymentsAtFailure(t, s)
+	s.AwaitStatus(t, ecsdeploy.Successful)
+	return s
+}
+
+func logDeploymentsAtFailure(t *testing.T, s *harness.Service) {
 	t.Cleanup(func() {
 		if t.Failed() {
 			s.LogDeployments(t)
 		}
 	})
-	s.AwaitStatus(t, ecsdeploy.Successful)
-	return s
 }
 
 // deployRevision begins the deployment of a revision.

@@ -69,7 +69,8 @@ func TestDeployments_ShiftAndRollback(t *testing.T) {
 	scenarios = append(scenarios, deployBehindSplitter, deployWithOddWeights, deployWithoutBakeTime)
 	system := newSystem(t, harness.Config{AllowRollback: true})
 	startCallers(t, system, append(slices.Clone(names), "ignored")...)
-	sideBySide(t, names, func(t *testing.T, i int) { scenarios[i](t, system) })
+	const atOnce = 3 // with more, the one built-in caller falls behind on a busy machine
+	sideBySide(t, atOnce, names, func(t *testing.T, i int) { scenarios[i](t, system) })
 	t.Run("ignored", func(t *testing.T) { deployWithoutFollowing(t, system) })
 }
 

@@ -3,6 +3,7 @@
 package calls
 
 import (
+	"cmp"
 	"fmt"
 	"os/exec"
 	"testing"
@@ -25,6 +26,14 @@ type clientLibrary struct {
 	rebalanced bool   // the built-in proxy moves its connections between healthy instances
 }
 
+// olderGrpcJS lacks the mark by which the built-in proxy recognizes later versions.
+var olderGrpcJS = clientLibrary{name: "grpc-js-1.12", port: nodeDriver}
+
+// client returns the library with connections that it keeps.
+func (l clientLibrary) client() client {
+	return client{library: library{name: l.name, port: l.port, path: cmp.Or(l.path, "/"+l.name)}, keepAlive: true}
+}
+
 // clientLibraries has the clients by protocol.
 var clientLibraries = map[string][]clientLibrary{
 	"http": {
@@ -44,6 +53,7 @@ var clientLibraries = map[string][]clientLibrary{
 		{name: "grpc-java", port: javaDriver, rebalanced: true},
 		{name: "grpc-js", port: nodeDriver, rebalanced: true},
 		{name: "grpcio", port: pythonDriver, rebalanced: true},
+		olderGrpcJS,
 		{name: "grpclib", port: pythonDriver},
 		{name: "tonic", port: rustDriver},
 		{name: "connect-node", port: nodeDriver},
@@ -80,7 +90,7 @@ func libraryServers(t *testing.T) []application {
 	}
 }
 
-// libraryDrivers returns the containers of the caller. Those from testdata/libraries keep each session until they exit.
+// libraryDrivers returns the caller's containers by their port. Those from testdata/libraries keep each session until they exit.
 func libraryDrivers(t *testing.T) map[string]string {
 	jars := installed.Tool(t, "grpc-java") + "/*"
 	classes := t.TempDir()
@@ -91,11 +101,11 @@ func libraryDrivers(t *testing.T) map[string]string {
 
 	modules := installed.Tool(t, "libraries-node") + "/node_modules"
 	return map[string]string{
-		"go":     drivers["go"],
-		"node":   drivers["node"],
-		"npm":    fmt.Sprintf("NODE_PATH=%s %s /srv/libraries/driver.js", modules, installed.Tool(t, "node")),
-		"python": installed.Tool(t, "libraries-python") + "/bin/python /srv/libraries/driver.py",
-		"java":   fmt.Sprintf("java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xmx128m -cp '%s:%s' Driver", classes, jars),
-		"rust":   installed.Tool(t, "libraries-rust"),
+		goHTTP.port:   drivers["go"],
+		nodeHTTP.port: drivers["node"],
+		nodeDriver:    fmt.Sprintf("NODE_PATH=%s %s /srv/libraries/driver.js", modules, installed.Tool(t, "node")),
+		pythonDriver:  installed.Tool(t, "libraries-python") + "/bin/python /srv/libraries/driver.py",
+		javaDriver:    fmt.Sprintf("java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xmx128m -cp '%s:%s' Driver", classes, jars),
+		rustDriver:    installed.Tool(t, "libraries-rust"),
 	}
 }

@@ -3,7 +3,6 @@
 package calls
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -159,7 +158,7 @@ func (r *libraryRun) callInDeployment(t *testing.T, old []*harness.Task) {
 
 // newLoad returns a load with one new session through the mesh.
 func (r *libraryRun) newLoad(l clientLibrary) *clientLoad {
-	c := client{library: library{name: l.name, port: l.port, path: cmp.Or(l.path, "/"+l.name)}, keepAlive: true}
+	c := l.client()
 	random := rand.New(rand.NewPCG(r.seed, uint64(len(r.loads))))
 	w := &clientLoad{
 		client: c, service: r.service, random: random, order: rand.New(rand.NewPCG(random.Uint64(), 0)),

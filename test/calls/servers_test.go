@@ -63,6 +63,9 @@ func serve(protocol string) error {
 func (a *goApplication) execute(id string) error {
 	_, err := fmt.Fprintln(a.ledger, id)
 	<-time.After(workTime)
+	if os.Getenv("FAULT") != "" {
+		return errors.New("this revision fails every call")
+	}
 	return err
 }
 

@@ -24,6 +24,7 @@ const (
 )
 
 // application is a server that listens on appPort, reports $HOSTNAME in each response, and records each call in a ledger.
+// Those of libraryServers fail every call if $FAULT is set.
 type application struct {
 	name       string
 	command    string

@@ -10,6 +10,7 @@ http.createServer((request, response) => {
   request.on("data", (chunk) => (id += chunk));
   request.on("end", () => {
     fs.writeSync(ledger, `${id}\n`);
+    if (process.env.FAULT) response.statusCode = 500;
     setTimeout(() => response.end(instance), 20);
   });
 }).listen(9090);

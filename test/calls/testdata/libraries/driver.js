@@ -10,7 +10,8 @@ const { create, fromBinary, toBinary } = require("@bufbuild/protobuf");
 const { StringValueSchema } = require("@bufbuild/protobuf/wkt");
 const { encodeEnvelope } = require("@connectrpc/connect/protocol");
 const { createGrpcTransport } = require("@connectrpc/connect-node");
-const grpc = require("@grpc/grpc-js");
+const grpcJS = require("@grpc/grpc-js");
+const olderGrpcJS = require("grpc-js-1.12");
 const undici = require("undici");
 
 const grpcPath = "/calls.Echo/Call";
@@ -18,7 +19,7 @@ const envelopeLength = 5;
 const encode = (value) => Buffer.from(toBinary(StringValueSchema, create(StringValueSchema, { value })));
 const decode = (bytes) => fromBinary(StringValueSchema, bytes).value;
 
-function openGrpcJS(addr, timeout) {
+function openGrpcJS(grpc, addr, timeout) {
   // Channels would otherwise share their connection with those of earlier sessions.
   const client = new grpc.Client(addr, grpc.credentials.createInsecure(), { "grpc.use_local_subchannel_pool": 1 });
   const unary = promisify(client.makeUnaryRequest.bind(client));
@@ -80,7 +81,8 @@ function openGrpcGateway(addr, timeout, userAgent) {
 }
 
 const libraries = {
-  "/grpc-js": openGrpcJS,
+  "/grpc-js": (addr, timeout) => openGrpcJS(grpcJS, addr, timeout),
+  "/grpc-js-1.12": (addr, timeout) => openGrpcJS(olderGrpcJS, addr, timeout),
   "/connect-node": openConnect,
   "/undici": openUndici,
   "/gateway-for-curl": (addr, timeout) => openGateway(addr, timeout, { ":path": "/call", "user-agent": "curl/8.5.0" }),

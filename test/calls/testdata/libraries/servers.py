@@ -17,6 +17,8 @@ Event = dict[str, Any]
 async def execute(call_id: str) -> str:
     os.write(LEDGER, f"{call_id}\n".encode())
     await asyncio.sleep(WORK_SECONDS)
+    if os.environ.get("FAULT"):
+        raise RuntimeError("this revision fails every call")
     return os.environ["HOSTNAME"]
 
 
