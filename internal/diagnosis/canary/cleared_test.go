@@ -116,7 +116,7 @@ func TestJudge_EarlyEndChangesNoRollback(t *testing.T) {
 	}
 }
 
-// withEndingOutage returns a rolling deployment that begins in an outage of all tasks or of the old ones, which ends before or in the trial.
+// withEndingOutage returns a rolling deployment in an outage of all tasks or of the old ones, which ends before or during the trial.
 func withEndingOutage(random *rand.Rand) *simulation {
 	s := newSimulation(random, deployment.Rolling, 1+random.IntN(6), math.Pow(400, random.Float64()))
 	if random.IntN(2) == 0 {

@@ -81,7 +81,8 @@ func TestRound_EnvoyWithoutProtocol(t *testing.T) {
 	}
 
 	entry := configentry.Entry{
-		Kind: configentry.KindServiceDefaults, Name: "api", Scope: tenancy.Default, ServiceDefaults: &configentry.ServiceDefaults{Protocol: "http"},
+		Kind: configentry.KindServiceDefaults, Name: "api", Scope: tenancy.Default,
+		ServiceDefaults: &configentry.ServiceDefaults{Protocol: "http"},
 	}
 	w.Propose(fsm.ConfigEntrySet{Entry: entry})
 	w.pass(canary.Interval, nil)
