@@ -100,7 +100,7 @@ func (e *exporter) all(tx *state.Tx) ([]configentry.Service, error) {
 		if err != nil {
 			return nil, err
 		}
-		exports = e.rules.Resolve(e.partition, known)
+		exports = configentry.ResolveExports(e.rules, e.partition, known)
 	}
 	e.routes = map[configentry.Service]map[configentry.Service]bool{}
 	services := maps.Clone(e.known)

@@ -18,7 +18,7 @@ func (tx *Tx) Exports(ws memdb.WatchSet, partition string) ([]configentry.Export
 	if err != nil {
 		return nil, 0, err
 	}
-	return rules.Resolve(partition, known), max(index, tx.LastIndex(TableServiceNames, TableConfigEntries)), nil
+	return configentry.ResolveExports(rules, partition, known), max(index, tx.LastIndex(TableServiceNames, TableConfigEntries)), nil
 }
 
 // ServicesWithInstances returns the services of a partition for which ServiceHasInstances is true.

@@ -21,9 +21,7 @@ func (m *Monitor) SetStaying(all []Staying) {
 	if m == nil {
 		return
 	}
-	rank := map[bool]int{true: 0, false: 1}
-	slices.SortFunc(all, func(a, b Staying) int { return cmp.Or(a.Upstream.Compare(b.Upstream), rank[a.HTTP2]-rank[b.HTTP2]) })
-	all = limitStaying(slices.Compact(all))
+	all = limitStaying(distinctStaying(all))
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -31,6 +29,18 @@ func (m *Monitor) SetStaying(all []Staying) {
 		m.staying = all
 		m.idle = false
 	}
+}
+
+// distinctStaying returns each entry once, in order. Many connections share few entries.
+func distinctStaying(all []Staying) (distinct []Staying) {
+	rank := map[bool]int{true: 0, false: 1}
+	compare := func(a, b Staying) int { return cmp.Or(a.Upstream.Compare(b.Upstream), rank[a.HTTP2]-rank[b.HTTP2]) }
+	for _, s := range all {
+		if i, found := slices.BinarySearchFunc(distinct, s, compare); !found {
+			distinct = slices.Insert(distinct, i, s)
+		}
+	}
+	return distinct
 }
 
 // limitStaying returns a copy of the first entries that a status may have.

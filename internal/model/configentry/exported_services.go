@@ -145,9 +145,9 @@ type Export struct {
 	Consumers []Consumer // each once
 }
 
-// Resolve returns the services exported by x, of a partition, by name: the named services, and for wildcards the
-// matching services in known, which have instances.
-func (x *ExportedServices) Resolve(partition string, known []Service) []Export {
+// ResolveExports returns the services exported by x, of a partition, by name: the named services, and for wildcards the
+// matching services in known, which have instances. As a method it would be linked into consul-ecs.
+func ResolveExports(x *ExportedServices, partition string, known []Service) []Export {
 	var all []Export
 	positions := map[Service]int{} // in all, by name in lower case
 	add := func(s Service, to []Consumer) {
