@@ -50,31 +50,31 @@ func NewRules(to configentry.Service, entries []*configentry.Entry, defaultAllow
 		}
 	}
 
-	protocol, err := configentry.ProtocolOf(find, to)
-	defaults, defaultsErr := find(configentry.KindServiceDefaults, to.Scope, to.Name)
+	protocol, ports, err := protocolsOf(find, to)
 	mesh, meshErr := find(configentry.KindMesh, to.Scope, configentry.MeshName)
-	var ports map[string]any
 	var http *configentry.MeshHTTP
-	if defaults != nil {
-		ports = defaults.ServiceDefaults.PortProtocols()
-	}
 	if mesh != nil {
 		http = mesh.Mesh.HTTP
 	}
 	r.parsing = []any{protocol, ports, http}
 	r.Unparsed = onlyTCP(protocol, ports, proxies())
-	return r, cmp.Or(err, defaultsErr, meshErr)
+	return r, cmp.Or(err, meshErr)
 }
 
 // IsOnlyTCP reports whether no port of a service has an HTTP protocol at one of its proxies.
 func IsOnlyTCP(find configentry.Lookup, s configentry.Service, proxy *catalog.Instance) (bool, error) {
-	protocol, err := configentry.ProtocolOf(find, s)
+	protocol, ports, err := protocolsOf(find, s)
+	return onlyTCP(protocol, ports, []*catalog.Instance{proxy}), err
+}
+
+// protocolsOf returns the protocols that config entries give a service and its named ports.
+func protocolsOf(find configentry.Lookup, s configentry.Service) (protocol string, byPort map[string]any, err error) {
+	protocol, err = configentry.ProtocolOf(find, s)
 	defaults, defaultsErr := find(configentry.KindServiceDefaults, s.Scope, s.Name)
-	var ports map[string]any
 	if defaults != nil {
-		ports = defaults.ServiceDefaults.PortProtocols()
+		byPort = defaults.ServiceDefaults.PortProtocols()
 	}
-	return onlyTCP(protocol, ports, []*catalog.Instance{proxy}), cmp.Or(err, defaultsErr)
+	return protocol, byPort, cmp.Or(err, defaultsErr)
 }
 
 // onlyTCP reports whether neither the protocols from config entries nor the registration of a proxy give a port an HTTP protocol.

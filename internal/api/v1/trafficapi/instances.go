@@ -91,7 +91,7 @@ func (e Graph) Instances(ctx context.Context, caller acl.Caller, known *Calls, s
 			out.Traffic.Add(&out.LoadBalancer.Traffic)
 			out.Advice = calldiag.LoadBalancerAdvice(balancers)
 		}
-		isCalled := func(c calldiag.Call) bool { return c.Destination == service.Folded() }
+		isCalled := func(c calldiag.Call) bool { return c.Destination == service }
 		out.Advice = append(out.Advice, calldiag.RollbackAdvice(facts, isCalled)...)
 		return tx.LastIndex(state.TableChecks, state.TableConfigEntries), err
 	})
