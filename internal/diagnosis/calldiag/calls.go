@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/diagnosis/judge"
+	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -229,10 +230,5 @@ func (f *Facts) describe(proxies []*Proxy) (text string, ids []string) {
 
 // listFirst joins the first names of a total.
 func listFirst(names []string, total int, separator string) string {
-	names = names[:min(len(names), maxNamed)]
-	text := strings.Join(names, separator)
-	if total > len(names) {
-		text += fmt.Sprintf(" and %d more", total-len(names))
-	}
-	return text
+	return plural.Join(names[:min(len(names), maxNamed)], total, separator)
 }

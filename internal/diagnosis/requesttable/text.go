@@ -11,6 +11,7 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/plural"
+	"github.com/lictor/lictor/internal/lib/textlines"
 )
 
 const (
@@ -36,10 +37,12 @@ func (t *Tables) StatusesText() string {
 		for _, c := range row.Counts {
 			counts = append(counts, fmt.Sprintf("%s: %d", c.Status, c.Count))
 		}
-		lines := wrap(counts, "   ", statusesWidth)
-		rows = append(rows, []string{row.Name, strconv.FormatUint(row.Requests, 10), lines[0]})
-		for _, line := range lines[1:] {
-			rows = append(rows, []string{"", "", line})
+		rows = append(rows, []string{row.Name, strconv.FormatUint(row.Requests, 10), ""})
+		for i, line := range textlines.Wrap(counts, "   ", statusesWidth) {
+			if i > 0 {
+				rows = append(rows, []string{"", "", ""})
+			}
+			rows[len(rows)-1][2] = line
 		}
 	}
 	return section(title, align(rows), t.StatusesNotes)
@@ -94,7 +97,7 @@ func notesOr(notes []string, fallback string) []string {
 // section joins a title, lines that are already escaped, and notes.
 func section(title string, lines, notes []string) string {
 	for _, note := range notes {
-		lines = append(lines, wrap(strings.Fields(logging.Escape(note)), " ", lineWidth-len(textIndent))...)
+		lines = append(lines, textlines.Wrap(strings.Fields(logging.Escape(note)), " ", lineWidth-len(textIndent))...)
 	}
 	return title + ":\n" + textIndent + strings.Join(lines, "\n"+textIndent) + "\n"
 }
@@ -115,23 +118,6 @@ func align(rows [][]string) (lines []string) {
 		lines = append(lines, strings.TrimRight(line, " \n"))
 	}
 	return lines
-}
-
-// wrap joins words into at least one line.
-func wrap(words []string, separator string, width int) (lines []string) {
-	line := ""
-	for _, word := range words {
-		switch {
-		case line == "":
-			line = word
-		case len(line)+len(separator)+len(word) <= width:
-			line += separator + word
-		default:
-			lines = append(lines, line)
-			line = word
-		}
-	}
-	return append(lines, line)
 }
 
 func formatAge(age time.Duration) string {

@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/lictor/lictor/internal/diagnosis/judge"
+	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/model/finding"
 )
 
@@ -131,10 +133,7 @@ func (s *service) recordFamilies(now time.Time, revisions map[string][]string) {
 }
 
 func nameFamilies(names []string) string {
-	if len(names) > 1 {
-		return fmt.Sprintf("the family %q and %d more", names[0], len(names)-1)
-	}
-	return fmt.Sprintf("the family %q", names[0])
+	return "the family " + plural.Join([]string{strconv.Quote(names[0])}, len(names), "")
 }
 
 // recordRevisions records the rollout of a family as one event, and reports whether one is under way or has just ended.

@@ -4,6 +4,8 @@ import (
 	"flag"
 	"regexp"
 	"slices"
+
+	"github.com/lictor/lictor/internal/lib/textlines"
 )
 
 // FlagGroup is a list of flags under one heading of the help.
@@ -32,16 +34,8 @@ func (c *Command) GroupFlags(flags []*flag.Flag) []FlagGroup {
 const descriptionWidth = 102
 
 // wrapDescription breaks the description of a flag into lines.
-func wrapDescription(text string) (lines []string) {
+func wrapDescription(text string) []string {
 	// An example stays on one line, so that it can be copied. No line begins with a flag, which would look like the next item.
 	unbroken := regexp.MustCompile(`(?:Example: \S+ |\(default:? )?(?:'[^']*'|\S+)(?: -\S+)*`)
-	for _, words := range unbroken.FindAllString(text, -1) {
-		last := len(lines) - 1
-		if last >= 0 && len(lines[last])+1+len(words) <= descriptionWidth {
-			lines[last] += " " + words
-		} else {
-			lines = append(lines, words)
-		}
-	}
-	return lines
+	return textlines.Wrap(unbroken.FindAllString(text, -1), " ", descriptionWidth)
 }

@@ -16,8 +16,17 @@ func Count[N ~int | ~int64 | ~uint64](n N, noun string) string {
 
 // List joins the first items up to a limit, and counts the others.
 func List(items []string, limit int) string {
-	if more := len(items) - limit; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(items[:limit], ", "), more)
-	}
-	return strings.Join(items, ", ")
+	return Join(items[:min(len(items), limit)], len(items), ", ")
 }
+
+// Join joins the shown items of a total, and counts the others.
+func Join(shown []string, total int, separator string) string {
+	text := strings.Join(shown, separator)
+	if total > len(shown) {
+		text += " " + More(total-len(shown))
+	}
+	return text
+}
+
+// More returns the words that end a list of which n items are left out.
+func More(n int) string { return fmt.Sprintf("and %d more", n) }

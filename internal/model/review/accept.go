@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/lib/shellquote"
 )
 
@@ -52,9 +53,9 @@ const shownFlags = 5
 
 // Message returns a warning or a note for the user, "" if the value is bound and current.
 func (o Outcome) Message() string {
-	flags := strings.Join(o.Flags[:min(len(o.Flags), shownFlags)], " ")
-	if more := len(o.Flags) - shownFlags; more > 0 {
-		flags += fmt.Sprintf(" and %d more, which -security -all prints without this value", more)
+	flags := plural.Join(o.Flags[:min(len(o.Flags), shownFlags)], len(o.Flags), " ")
+	if len(o.Flags) > shownFlags {
+		flags += ", which -security -all prints without this value"
 	}
 	switch {
 	case o.Matched && flags == "":

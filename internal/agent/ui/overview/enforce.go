@@ -12,6 +12,7 @@ import (
 	"github.com/lictor/lictor/internal/agent/ui/frame"
 	"github.com/lictor/lictor/internal/agent/ui/objects"
 	"github.com/lictor/lictor/internal/agent/ui/traffic"
+	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/observed"
@@ -208,8 +209,6 @@ func readAudited(r *frame.Request) (names []string) {
 	for _, m := range modes {
 		switch {
 		case m.Mode != configentry.Audit:
-		case len(names) == maxAudited:
-			return append(names, "and more")
 		case m.Namespace == tenancy.Wildcard:
 			names = append(names, "all services")
 		case m.Name == tenancy.Wildcard:
@@ -217,6 +216,9 @@ func readAudited(r *frame.Request) (names []string) {
 		default:
 			names = append(names, shortName(r, m.Service))
 		}
+	}
+	if len(names) > maxAudited {
+		return append(names[:maxAudited], plural.More(len(names)-maxAudited))
 	}
 	return names
 }

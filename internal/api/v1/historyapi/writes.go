@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/diagnosis/servicehistory"
+	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -105,7 +106,7 @@ func (c *Change) describe() string {
 		return object
 	}
 	if more := len(fields) - len(texts) + c.Difference.More; more > 0 {
-		texts = append(texts, fmt.Sprintf("and %d more", more))
+		texts = append(texts, plural.More(more))
 	}
 	return object + ": " + strings.Join(texts, ", ")
 }

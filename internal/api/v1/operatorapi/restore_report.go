@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/cluster/state"
+	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/authmethod"
@@ -167,11 +168,7 @@ func (c *comparison) tokens(now time.Time) {
 	})
 	for _, name := range slices.Sorted(maps.Keys(ofWorkloads)) {
 		accessors := ofWorkloads[name]
-		named := strings.Join(accessors[:min(len(accessors), maxAccessors)], ", ")
-		if len(accessors) > maxAccessors {
-			named += ", and others"
-		}
-		c.addf("tokens of ended logins of %s are valid again: %d (%s)", name, len(accessors), named)
+		c.addf("tokens of ended logins of %s are valid again: %d (%s)", name, len(accessors), plural.List(accessors, maxAccessors))
 	}
 }
 

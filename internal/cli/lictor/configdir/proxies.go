@@ -13,6 +13,7 @@ import (
 	"github.com/lictor/lictor/internal/cli/apiconn"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/configentry"
 )
@@ -43,7 +44,7 @@ func (p proxyStates) String() string {
 		fmt.Fprintf(&text, "\n  %s: %s", name, stateTexts[p[name]])
 	}
 	if len(p) > maxListed {
-		fmt.Fprintf(&text, "\n  and %d more", len(p)-maxListed)
+		text.WriteString("\n  " + plural.More(len(p)-maxListed))
 	}
 	return text.String()
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"io"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -127,7 +126,7 @@ func (r *result) describeEffects() string {
 		}
 	}
 	if more > 0 {
-		named = append(named, "and "+strconv.Itoa(more)+" more")
+		named = append(named, plural.More(more))
 	}
 	return strings.Join(named, "; ")
 }
@@ -170,7 +169,7 @@ func (o *output) writeLatestResolved(w io.Writer, limit int) {
 	latestFirst := func(a, b finding.Finding) int { return b.Resolved.Compare(a.Resolved) }
 	for i, f := range slices.SortedStableFunc(slices.Values(o.Resolved), latestFirst) {
 		if i == limit {
-			command.Fprintf(w, "and %d more (see -all)\n", len(o.Resolved)-limit)
+			command.Fprintf(w, "%s (see -all)\n", plural.More(len(o.Resolved)-limit))
 			return
 		}
 		lasted := f.Resolved.Sub(f.Since).Round(time.Second)

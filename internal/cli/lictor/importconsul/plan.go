@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/lib/uuid"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -226,7 +227,7 @@ const shownDoubts = 20
 func joinDoubts(items []string, separator string) string {
 	slices.Sort(items)
 	if more := len(items) - shownDoubts; more > 0 {
-		items = append(items[:shownDoubts:shownDoubts], fmt.Sprintf("and %d more", more))
+		items = append(items[:shownDoubts:shownDoubts], plural.More(more))
 	}
 	return strings.Join(items, separator)
 }

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -111,7 +112,7 @@ func (in *input) readFile(path, name string) error {
 	case len(values) == 0:
 		in.miss("%s was ignored: it is not JSON; save it with --output json", name)
 	case len(skipped) > 0:
-		in.miss("%s: ignored what is not JSON: line %d and %d more", name, skipped[0], len(skipped)-1)
+		in.miss("%s: ignored what is not JSON: line %s", name, plural.Join([]string{strconv.Itoa(skipped[0])}, len(skipped), ""))
 	}
 	before, unknown := len(in.definitions), 0
 	for _, value := range values {

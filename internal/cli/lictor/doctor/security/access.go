@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/model/access"
 	"github.com/lictor/lictor/internal/model/people"
 	"github.com/lictor/lictor/internal/model/review"
@@ -38,7 +39,7 @@ func (c Config) showAccess(report *review.Report) {
 		if c.All || e.Method == people.Method || seen[e.Method] <= shownEntries {
 			c.showEntry(e)
 		} else if seen[e.Method] == total[e.Method] {
-			command.Fprintf(out, "  and %d more, which -all prints\n", total[e.Method]-shownEntries)
+			command.Fprintf(out, "  %s, which -all prints\n", plural.More(total[e.Method]-shownEntries))
 		}
 	}
 	command.Fprintf(out, "\n")

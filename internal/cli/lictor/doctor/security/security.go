@@ -13,6 +13,7 @@ import (
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/facts"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/review"
 )
@@ -152,7 +153,7 @@ func (c Config) showReview(report *review.Report) {
 			}
 		}
 		if more := len(l.Findings) - len(shown); more > 0 {
-			command.Fprintf(out, "    and %d more, which -all prints\n", more)
+			command.Fprintf(out, "    %s, which -all prints\n", plural.More(more))
 		}
 	}
 	c.showAdvice(report.Advice)
