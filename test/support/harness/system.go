@@ -60,7 +60,9 @@ type System struct {
 	MeshGroup     string // ID of the module's group for tasks
 	balancerGroup string
 
-	upgraded      bool
+	upgraded         bool
+	releasedPrograms string // VPC.Programs before the upgrade
+
 	config        Config
 	laptops       map[string]*Laptop // by role
 	serverLog     logGroup

@@ -18,12 +18,23 @@ func (s *System) Upgrade(t testing.TB) {
 	if !s.config.Upgradable {
 		t.Fatal("Upgrade needs Config.Upgradable")
 	}
-	s.upgraded = true
+	s.releasedPrograms = s.VPC.Programs
 	s.VPC.Programs = testedPrograms(t)
+	s.selectImages(true)
+	s.ReplaceServers(t)
+}
+
+// SelectRelease returns to the programs and images from before Upgrade, for later deployments.
+func (s *System) SelectRelease() {
+	s.VPC.Programs = s.releasedPrograms
+	s.selectImages(false)
+}
+
+func (s *System) selectImages(upgraded bool) {
+	s.upgraded = upgraded
 	for i := range s.Plane.Definition.ContainerDefinitions {
 		s.Plane.Definition.ContainerDefinitions[i].Image = new(s.image(controlplane.Image))
 	}
-	s.ReplaceServers(t)
 }
 
 // ReplaceServers deploys the control plane, and waits until the old servers have stopped.
