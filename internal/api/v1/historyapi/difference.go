@@ -53,7 +53,7 @@ func compare(before, after any) (d Difference) {
 	return d
 }
 
-// flatten returns the JSON values of an object by their paths, without zero values and derived fields.
+// flatten returns the JSON values of an object by their paths, without derived fields and the zero values that mean "not set".
 func flatten(object any) map[string]string {
 	var tree map[string]any
 	data, _ := json.Marshal(object) // the API returns the same objects as JSON
@@ -74,6 +74,7 @@ func addValues(values map[string]string, path string, value any) {
 		values[path] = string(data)
 		return
 	}
+	isSetting := strings.HasPrefix(path, "Config.") // a proxy's settings are there only if somebody has written them
 	switch v := value.(type) {
 	case map[string]any:
 		for name, child := range v {
@@ -88,12 +89,12 @@ func addValues(values map[string]string, path string, value any) {
 			values[path] = strconv.Quote(v)
 		}
 	case json.Number:
-		if v != "0" {
+		if v != "0" || isSetting {
 			values[path] = v.String()
 		}
 	case bool:
-		if v {
-			values[path] = "true"
+		if v || isSetting {
+			values[path] = strconv.FormatBool(v)
 		}
 	}
 }

@@ -82,3 +82,22 @@ func TestChanges_LongKeyIsOneField(t *testing.T) {
 		t.Errorf("values of the long key = %q, want the list as one value", values)
 	}
 }
+
+// A proxy's setting can be on by default, so false and 0 are values there.
+func TestChanges_SettingThatIsTurnedOff(t *testing.T) {
+	w, a := newAPI(t)
+	for _, config := range []map[string]any{{}, {"rebalance_connections": false, "local_request_timeout_ms": 0}} {
+		w.Propose(fsm.ConfigEntrySet{Entry: configentry.Entry{
+			Kind: configentry.KindProxyDefaults, Name: "global", Scope: tenancy.Default, ProxyDefaults: &configentry.ProxyDefaults{Config: config},
+		}})
+	}
+	response, _, err := a.AllChanges(apitest.Ctx, w.Root, tenancy.Default, operation.Read{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, _ := json.Marshal(response.Changes[0].Difference)
+	const want = `{"Fields":[{"Field":"Config.local_request_timeout_ms","After":"0"},{"Field":"Config.rebalance_connections","After":"false"}]}`
+	if string(got) != want {
+		t.Errorf("difference = %s, want %s", got, want)
+	}
+}

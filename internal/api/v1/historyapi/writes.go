@@ -134,7 +134,7 @@ func (f *FieldChange) describe() string {
 }
 
 func (f *FieldChange) isPlain(value string) bool {
-	if value == "" || value == "true" || strings.Trim(value, "-.0123456789") == "" {
+	if value == "" || value == "true" || value == "false" || strings.Trim(value, "-.0123456789") == "" {
 		return true
 	}
 	if strings.Contains(f.Field, "Header") { // its users name the fields
