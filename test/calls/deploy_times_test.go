@@ -4,6 +4,7 @@ package calls
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -39,7 +40,7 @@ func (c timedCase) revision() appRevision {
 	return r
 }
 
-// The wait of a task with rollback ends early only if no earlier revision runs, or if that fails while the new one succeeds.
+// The wait of a task with rollback ends early only if it replaces no earlier revision, or if that fails while the new one succeeds.
 func TestDeployments_Times(t *testing.T) {
 	tier.In(t, "release:rollback-times")
 	harness.Need(t, "haproxy")
@@ -47,7 +48,7 @@ func TestDeployments_Times(t *testing.T) {
 		{name: "first", deploy: timedCase.deployFirst},
 		{name: "first-rollback", deploy: timedCase.deployFirst, rollback: true},
 		{name: "stop-first", deploy: timedCase.deployAfterStop},
-		{name: "stop-first-rollback", deploy: timedCase.deployAfterStop, rollback: true},
+		{name: "stop-first-rollback", deploy: timedCase.deployAfterStop, rollback: true, waits: true},
 		{name: "mesh-fix", deploy: timedCase.fixMeshCalls},
 		{name: "mesh-fix-rollback", deploy: timedCase.fixMeshCalls, rollback: true},
 		{name: "balancer-fix", deploy: timedCase.fixBalancerCalls},
@@ -73,6 +74,25 @@ func TestDeployments_Times(t *testing.T) {
 	})
 }
 
+// The wait also protects a service whose old task stops first, although the mesh has nothing to compare there.
+func TestDeployments_CrashAfterTheOldTaskHasStopped(t *testing.T) {
+	tier.In(t, "release:rollback-times")
+	strategy := stopFirstStrategy()
+	strategy.DeploymentCircuitBreaker = &types.DeploymentCircuitBreaker{Enable: true, Rollback: true}
+	system := newSystem(t, harness.Config{AllowRollback: true})
+	s := createService(t, system, ecsSpec{name: "api", tasks: 1, headless: true, strategy: strategy})
+	s.Deploy(t, func(spec *harness.ServiceSpec) {
+		spec.Command = strings.Replace(greenRevision.command(), "exec ", "exec timeout --signal KILL 30 ", 1)
+		spec.Flags = append(spec.Flags, "-rollback")
+	})
+	s.AwaitStatus(t, ecsdeploy.RollbackSuccessful)
+}
+
+// stopFirstStrategy has ECS stop the old task before it starts the new one.
+func stopFirstStrategy() *types.DeploymentConfiguration {
+	return &types.DeploymentConfiguration{MinimumHealthyPercent: new(int32(0)), MaximumPercent: new(int32(100))}
+}
+
 // newCalledSystem starts a system in which viaBuiltin can reach the services.
 func newCalledSystem(t *testing.T, services ...string) *harness.System {
 	system := newSystem(t, harness.Config{AllowRollback: true})
@@ -88,10 +108,8 @@ func (c timedCase) deployFirst(t *testing.T, system *harness.System) time.Durati
 	return history.Last().At.Sub(history[0].At)
 }
 
-// deployAfterStop has ECS stop the old task before it starts the new one.
 func (c timedCase) deployAfterStop(t *testing.T, system *harness.System) time.Duration {
-	strategy := &types.DeploymentConfiguration{MinimumHealthyPercent: new(int32(0)), MaximumPercent: new(int32(100))}
-	return c.update(t, createService(t, system, ecsSpec{name: c.name, tasks: 1, headless: true, strategy: strategy}))
+	return c.update(t, createService(t, system, ecsSpec{name: c.name, tasks: 1, headless: true, strategy: stopFirstStrategy()}))
 }
 
 func (c timedCase) deployWithFewCalls(t *testing.T, system *harness.System) time.Duration {

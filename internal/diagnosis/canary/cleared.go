@@ -24,7 +24,8 @@ func (s *survey) cleared(verdict deployment.Verdict, isFix bool) (ids []string) 
 	return ids
 }
 
-// runsBesideTarget reports whether a revision is another than the target, and has a task in ECS or in the catalog.
+// runsBesideTarget reports whether a revision is another than the target, and has a task in ECS or in the catalog. The controller still
+// lists a task that this deployment has stopped, because ECS's circuit breaker can roll back to its revision during the probation.
 func (s *survey) runsBesideTarget(r *revision) bool {
 	return r.ID != s.Target && (len(r.Tasks) > 0 || s.traffic[r.ID] != nil)
 }

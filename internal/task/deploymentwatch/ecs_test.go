@@ -138,8 +138,9 @@ func TestECS_KeepsStoppingTasks(t *testing.T) {
 	s.expect("in progress 1=2/100% 2=2/0%")
 }
 
-// With minimumHealthyPercent 0 the old tasks stop first, and the new ones have nothing to wait for.
-func TestECS_OmitsTasksThatHaveLeft(t *testing.T) {
+// With minimumHealthyPercent 0 the old tasks stop first. Without them the new ones would skip their probation, in which ECS's circuit
+// breaker rolls back a revision that crashes.
+func TestECS_KeepsTasksThatHaveLeft(t *testing.T) {
 	c := newCluster(t)
 	s := c.create("api", deployment.BlueGreen)
 	s.deploy(ecsdeploy.PostScaleUp)
@@ -150,9 +151,8 @@ func TestECS_OmitsTasksThatHaveLeft(t *testing.T) {
 	s.awaitTasks(5)
 	s.expect("in progress 1=3/100% 2=2/0%")
 	c.ahead += registrationTime
-	s.expect("in progress 1=3/100% 2=2/0%")
 	c.registered = nil
-	s.expect("in progress 1=2/100% 2=2/0%")
+	s.expect("in progress 1=3/100% 2=2/0%")
 }
 
 func TestECS_LaggingTasks(t *testing.T) {

@@ -85,12 +85,8 @@ func (w *Watcher) due() []*service {
 func (s *service) revision(id string, sets []awsapi.TaskSet) deployment.Revision {
 	r := deployment.Revision{ID: id}
 	for _, t := range s.tasks {
-		if t.revision != id {
-			continue
-		}
-		r.TaskDefinition = t.definition
-		if !t.gone { // a revision without tasks lets the new one skip its probation
-			r.Tasks = append(r.Tasks, t.id)
+		if t.revision == id {
+			r.Tasks, r.TaskDefinition = append(r.Tasks, t.id), t.definition
 		}
 	}
 	slices.Sort(r.Tasks)

@@ -29,7 +29,6 @@ type task struct {
 	hasSidecar bool
 
 	running  bool      // it was in the last list: ECS has not begun to stop it
-	gone     bool      // ECS is stopping it or has stopped it, and the servers do not know it
 	listed   time.Time // when it was last in a list
 	unlisted time.Time // of the first list that has omitted it
 	stopping time.Time // since when ECS is known to stop it; zero before
@@ -140,7 +139,6 @@ func (w *Watcher) addTask(t *awsapi.Task) {
 func (w *Watcher) assignTasks() {
 	byService, inMesh := map[string][]*task{}, map[string]bool{}
 	for _, t := range w.tasks.byID {
-		t.gone = t.isStopping() && w.now().Sub(t.stopping) >= registrationTime && !w.Registered(t.id)
 		if t.service != "" {
 			byService[t.service] = append(byService[t.service], t)
 			inMesh[t.service] = inMesh[t.service] || t.hasSidecar || w.Registered(t.id)
