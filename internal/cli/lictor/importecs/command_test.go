@@ -370,6 +370,18 @@ func TestImport_FormsOfFiles(t *testing.T) {
 	}
 }
 
+func TestImport_Placeholders(t *testing.T) {
+	importWith := func(fields string) clitest.Result {
+		result, _ := imported(t, "-from", shopWith(t, strings.NewReplacer(`"serviceName": "web",`, `"serviceName": "web", `+fields+`,`).Replace))
+		return result
+	}
+	if got := importWith(`"desiredCount": "${COUNT}", "deploymentConfiguration": {"maximumPercent": "${MAX}"}`); got.Code != 0 {
+		t.Errorf("with placeholders for unused numbers the import exits with %d: %s", got.Code, got.Err)
+	}
+	got := importWith(`"deploymentConfiguration": {"minimumHealthyPercent": "${MIN}"}`)
+	clitest.Contains(t, "a used number", got.Err, ": deploymentConfiguration.minimumHealthyPercent must be a number")
+}
+
 func TestImport_NamesLeftOut(t *testing.T) {
 	tier.In(t, "ci:long")
 	for _, tc := range []struct{ name, old, new, absent, want string }{

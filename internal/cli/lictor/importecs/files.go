@@ -241,7 +241,12 @@ func appendDecoded[T any](list *[]T, value json.RawMessage) error {
 }
 
 func (in *input) addService(file string, value json.RawMessage) error {
+	// A template can have placeholders for the numbers that the import does not need.
+	value, _ = strict.JSON{Depth: 32}.NullFields(value, []string{"desiredCount", "deploymentConfiguration.maximumPercent"})
 	s := &ecsService{file: file}
+	if err := json.Unmarshal(value, &s.ECSService); err != nil { // an error for s would have the embedded type in its path
+		return err
+	}
 	if err := json.Unmarshal(value, s); err != nil {
 		return err
 	}

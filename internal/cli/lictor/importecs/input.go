@@ -17,11 +17,8 @@ import (
 type ecsService struct {
 	awsapi.ECSService
 
-	// Only the input has these.
-	Cluster      string
-	DesiredCount json.RawMessage // is not needed, and can be a placeholder in a template
-
-	file string // "" for the API
+	Cluster string // only the input has it
+	file    string // "" for the API
 }
 
 // clusterID returns the ARN or the name of the service's cluster.
