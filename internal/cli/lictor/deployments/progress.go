@@ -15,11 +15,21 @@ import (
 	"github.com/lictor/lictor/internal/model/deployment"
 )
 
+// repeatInterval is the time after which an unchanged state is printed again. CircleCI and Travis CI end a job that prints nothing for
+// 10 minutes, and a bake time can be longer.
+const repeatInterval = 5 * time.Minute
+
 // progress prints lines when the state of a deployment has changed. Counts and numbers of tasks only accompany those.
 type progress struct {
 	out     io.Writer
 	began   time.Time
-	printed map[string]string // the last state, by ID of the deployment
+	printed map[string]printed // by ID of the deployment
+}
+
+// printed is the last output about a deployment.
+type printed struct {
+	at    time.Time
+	state string
 }
 
 func (p *progress) printLine(now time.Time, text string) {
@@ -34,10 +44,10 @@ func (p *progress) print(now time.Time, f *followed) {
 
 	status := f.statusLine()
 	state := status + f.shifts()
-	if state == last {
+	if state == last.state && now.Sub(last.at) < repeatInterval {
 		return
 	}
-	p.printed[f.ID] = state
+	p.printed[f.ID] = printed{at: now, state: state}
 	p.printLine(now, status)
 	for _, line := range f.revisionLines() {
 		_, _ = command.Fprintf(p.out, "           %s\n", line)

@@ -39,7 +39,7 @@ type report struct {
 func (o *options) run(ctx context.Context, env *command.Env, service string) error {
 	began := o.now()
 	w := &waiter{options: o, env: env, service: service, tracker: tracker{selection: o.selection, began: began}}
-	w.progress = progress{out: env.Out, began: began, printed: map[string]string{}}
+	w.progress = progress{out: env.Out, began: began, printed: map[string]printed{}}
 	if o.JSON() {
 		w.progress.out = env.Err
 	}

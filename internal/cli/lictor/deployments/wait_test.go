@@ -333,6 +333,13 @@ func TestWait_Progress(t *testing.T) {
 	clitest.Golden(t, "progress", got.Out)
 }
 
+func TestWait_RepeatsLongState(t *testing.T) {
+	got, _ := runWait(t, []string{"api"}, from(0, good), from(12*60, ours.succeeded(12*60)))
+	if n := strings.Count(got.Out, "no worse so far"); n != 3 {
+		t.Errorf("a state of 12 minutes is printed %d times, want 3:\n%s", n, got.Out)
+	}
+}
+
 func TestWait_JSON(t *testing.T) {
 	for want, phases := range map[result][]phase{worse: {from(0, bad)}, unknown: {from(0, good), {from: 4, status: 403}}} {
 		got, _ := runWait(t, []string{"-format", "json", "api"}, phases...)
