@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package advice
 
 import (
@@ -135,7 +137,7 @@ func (w *world) goWholeWay(outcomes map[string]int) {
 }
 
 func TestWholeWay(t *testing.T) {
-	tier.In(t, "unit", "release:advice")
+	tier.In(t, "ci:long", "release:advice")
 	const few, many = 20, 1000
 	teams := uint64(few)
 	if tier.Release.Enabled() {

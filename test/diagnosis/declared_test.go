@@ -132,7 +132,7 @@ var harmlessCases = []intentCase{
 }
 
 func TestDeclared_EndsAnAlarm(t *testing.T) {
-	tier.In(t, "unit", "release:simulation")
+	tier.In(t, "ci:long", "release:simulation")
 	for _, c := range harmlessCases {
 		outages := []fault{hanging, serverErrors, notListening}
 		for _, outage := range outages[:tier.Rounds(1, len(outages))] {
@@ -205,7 +205,7 @@ func TestDeclared_RaisesAnAlarm(t *testing.T) {
 
 // Whatever else an entry says, the oracle finds the alarms that it finds without one.
 func TestDeclared_KeepsOtherAlarms(t *testing.T) {
-	tier.In(t, "unit", "release:simulation")
+	tier.In(t, "ci:long", "release:simulation")
 	all := []string{
 		`"LearnedFindings": "warning", "AbandonedCalls": "expected"`, `"ExpectedStatuses": ["3xx", "404", "503"], "SlowAfter": "10s"`,
 		`"FailedPercent": 20`,
@@ -232,7 +232,7 @@ func TestDeclared_KeepsOtherAlarms(t *testing.T) {
 }
 
 func TestSilence_PlannedMaintenance(t *testing.T) {
-	tier.In(t, "unit", "release:simulation")
+	tier.In(t, "ci:long", "release:simulation")
 	for _, f := range []fault{serverErrors, scaledToZero, hanging} {
 		scenario(t, string(f), chain, func(w *world) {
 			w.oracle = nil
@@ -274,7 +274,7 @@ func TestSilence_CallerRestarts(t *testing.T) {
 
 // No proxy sees the calls of a client that waits to connect again, so the caller needs a silence of its own.
 func TestSilence_GRPCClientBacksOff(t *testing.T) {
-	tier.In(t, "unit", "release:simulation")
+	tier.In(t, "ci:long", "release:simulation")
 	flows := []flow{{from: loadBalancer, to: "orders", calls: 2, interval: time.Second}, {from: "orders", to: "payments", kind: grpcCall}}
 	for _, f := range []fault{notListening, scaledToZero} {
 		scenario(t, string(f), flows, func(w *world) {
@@ -293,7 +293,7 @@ func TestSilence_GRPCClientBacksOff(t *testing.T) {
 }
 
 func TestDeclared_GRPCClientBacksOff(t *testing.T) {
-	tier.In(t, "unit", "release:simulation")
+	tier.In(t, "ci:long", "release:simulation")
 	for _, f := range []fault{notListening, scaledToZero} {
 		scenario(t, string(f), grpcMesh, func(w *world) {
 			w.declare("payments", `"FailedCalls": 10`)
@@ -305,7 +305,7 @@ func TestDeclared_GRPCClientBacksOff(t *testing.T) {
 }
 
 func TestSilence_CoversNothingElse(t *testing.T) {
-	tier.In(t, "unit", "release:simulation")
+	tier.In(t, "ci:long", "release:simulation")
 	scenario(t, "an outage that outlasts it", busyMesh, func(w *world) {
 		w.oracle = nil
 		w.silence("orders", 6*time.Minute)
@@ -329,7 +329,7 @@ func TestSilence_CoversNothingElse(t *testing.T) {
 }
 
 func TestRevision_LacksPaths(t *testing.T) {
-	tier.In(t, "unit", "release:simulation")
+	tier.In(t, "ci:long", "release:simulation")
 	story := func(w *world) {
 		w.oracle = nil
 		s := w.service(w.flows[0].to)

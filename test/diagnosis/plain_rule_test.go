@@ -137,7 +137,7 @@ func generateStory(random *rand.Rand) *ruleStory {
 
 // Half of the stories raise an alarm.
 func TestPlainRule_PredictsTheAlarm(t *testing.T) {
-	tier.In(t, "unit", "release:simulation")
+	tier.In(t, "ci:long", "release:simulation")
 	random := rand.New(rand.NewPCG(tier.Seed(t), 2))
 	for n := range tier.Rounds(20, 200) {
 		s, alarms := generateStory(random), random.IntN(2) == 0

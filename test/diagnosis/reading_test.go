@@ -13,7 +13,7 @@ import (
 )
 
 func TestReading_ChangesNothing(t *testing.T) {
-	tier.In(t, "unit", "release:simulation")
+	tier.In(t, "ci:long", "release:simulation")
 	eachSeed(t, 5, func(t *testing.T, seed uint64) {
 		unread := map[string]string{}
 		simulate(t, seed, wholeSystem, func(w *world) {

@@ -21,7 +21,7 @@ var blamesRevision = regexp.MustCompile(`roll back|\b0 of \d+`)
 
 // Both revisions fail all calls, so the old one must not look healthy once its tasks have stopped.
 func TestScenario_DatabaseFailsDuringDeployment(t *testing.T) {
-	tier.In(t, "unit", "release:simulation")
+	tier.In(t, "ci:long", "release:simulation")
 	for _, delay := range []time.Duration{5 * time.Second, time.Minute} {
 		story := func(w *world) {
 			name := w.flows[0].to
@@ -68,7 +68,7 @@ func TestScenario_BotAtIdleService(t *testing.T) {
 }
 
 func TestScenario_GRPCClientBacksOff(t *testing.T) {
-	tier.In(t, "unit", "release:simulation")
+	tier.In(t, "ci:long", "release:simulation")
 	for _, f := range []fault{notListening, scaledToZero} {
 		scenario(t, string(f), grpcMesh, func(w *world) {
 			w.plant("payments", f)
@@ -81,7 +81,7 @@ func TestScenario_GRPCClientBacksOff(t *testing.T) {
 
 // No call shows the repair of mailer for a while, and the outage of payments continues.
 func TestScenario_Repair(t *testing.T) {
-	tier.In(t, "unit", "release:simulation")
+	tier.In(t, "ci:long", "release:simulation")
 	scenario(t, "beside a live outage", slices.Concat(quietMesh, grpcMesh), func(w *world) {
 		w.plant("mailer", scaledToZero)
 		w.run(4 * time.Minute)

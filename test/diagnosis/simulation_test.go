@@ -26,7 +26,7 @@ var (
 )
 
 func TestFaults_TwoCallsAMinute(t *testing.T) {
-	tier.In(t, "unit", "release:simulation")
+	tier.In(t, "ci:long", "release:simulation")
 	testEachFault(t, quietPlaces, 5)
 }
 

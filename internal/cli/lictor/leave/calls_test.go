@@ -6,11 +6,14 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/lictor/lictor/test/support/tier"
 )
 
 const webFile = "leave/prod/web/web.1.json"
 
 func TestLeave_Names(t *testing.T) {
+	tier.In(t, "ci:long")
 	toDepot := object{"Service": "depot"}
 	router := func(prefix string, destination object) object {
 		route := object{"Match": object{"HTTP": object{"PathPrefix": prefix}}, "Destination": destination}
@@ -144,6 +147,7 @@ func TestLeave_HiddenCloudMapName(t *testing.T) {
 
 // Each case stops the command until its last edit.
 func TestLeave_Edits(t *testing.T) {
+	tier.In(t, "ci:long")
 	const twoPorts = "-named-port=http:8080 -named-port=admin:8090 -name-port=8080 -name-port=8090 -listen=loopback"
 	for _, test := range []struct {
 		name, flags, variables string
