@@ -21,7 +21,8 @@ func (f *Facts) statusesNotes(rows []StatusRow) (notes []string) {
 		notes = append(notes, "The calls from "+names+" are counted only as connections, which have no status.")
 	}
 	if names := f.callersWithoutRow(rows, f.hasNewRequests); names != "" {
-		notes = append(notes, "No statuses were reported for the calls from "+names+". That needs running sidecars of 0.6.0 or later.")
+		notes = append(notes, "No statuses were reported for the calls from "+names+". Only running sidecars of 0.6.0 or later "+
+			"report them; lictor run does not.")
 	}
 	if n := f.countSidecars(Sidecar.lacksReport); n > 0 {
 		notes = append(notes, "The requests to "+f.someTasks(n)+" are missing from the revisions, and from the row of any load balancer. "+

@@ -35,7 +35,8 @@ type options struct {
 
 const details = `A silence covers the service's calls, tasks and checks, and the errors that they cause in other services. Its
 problems stay in the overview and in lictor doctor, and a bad revision is still rolled back. An error that
-outlasts the silence raises its alarm at once. A second silence of a service replaces the first.
+outlasts the silence raises its alarm at once, and an error stays for about a minute after the last failed
+call. A second silence of a service replaces the first.
 
 You need the role operator, or the permission routing:write. To change for good what counts as a failure,
 write a config entry of the kind service-alarm.
@@ -103,7 +104,7 @@ func (o *options) set(ctx context.Context, env *command.Env, name string) error 
 		return fmt.Errorf("cannot silence %s: %w", name, err)
 	}
 	end := shellquote.Command("lictor", "silence", "-end", s.Of().String())
-	command.Fprintf(env.Out, "%s is %s\nTo end that sooner: %s\n", s.Of(), &s, end)
+	command.Fprintf(env.Out, "%s is %s\nTo end that sooner, once lictor doctor has no error for it: %s\n", s.Of(), &s, end)
 	o.warnIfUnknown(ctx, env, s.Of())
 	return nil
 }
