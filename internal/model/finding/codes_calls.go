@@ -19,7 +19,8 @@ func atCalled(what string) string {
 }
 
 const (
-	hangRemedy = "check the application's log, its CPU and the services that it calls; add tasks if it is overloaded, and replace one that hangs"
+	hangRemedy = "check the application's log, its CPU and the services that it calls; " +
+		"add tasks if it is overloaded, and replace one that hangs"
 	// No proxy sees such a call, and tasks report their sockets only during a move.
 	newCallRemedy   = ". If it has a new call, name_ports may lack that port, so that the call hangs at a security group: see lictor explain"
 	listenRemedy    = "make the application listen on that address, or register the service with the port that it uses"

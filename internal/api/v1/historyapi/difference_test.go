@@ -96,7 +96,8 @@ func TestChanges_SettingThatIsTurnedOff(t *testing.T) {
 		t.Fatal(err)
 	}
 	got, _ := json.Marshal(response.Changes[0].Difference)
-	const want = `{"Fields":[{"Field":"Config.local_request_timeout_ms","After":"0"},{"Field":"Config.rebalance_connections","After":"false"}]}`
+	const want = `{"Fields":[{"Field":"Config.local_request_timeout_ms","After":"0"},` +
+		`{"Field":"Config.rebalance_connections","After":"false"}]}`
 	if string(got) != want {
 		t.Errorf("difference = %s, want %s", got, want)
 	}
