@@ -2,7 +2,7 @@ module github.com/lictor/lictor
 
 go 1.26.8
 
-toolchain go1.26.10
+toolchain go1.26.12
 
 // Parameters of a query are understood before anybody has said who they are.
 godebug urlmaxqueryparams=257
