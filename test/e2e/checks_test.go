@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"encoding/binary"
+	"errors"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -9,12 +10,14 @@ import (
 	"path/filepath"
 	"strconv"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/dev/freeport"
+	"github.com/lictor/lictor/test/support/testkit"
 	"github.com/lictor/lictor/test/support/tier"
 )
 
@@ -227,9 +230,15 @@ func lasting(t *testing.T) string {
 	return net.JoinHostPort("127.0.0.1", strconv.Itoa(ports[0]))
 }
 
+// listenOn waits for a port that was just closed: a process that another test is starting has a copy of each socket until its exec.
 func listenOn(t *testing.T, addr string) net.Listener {
 	t.Helper()
-	l, err := net.Listen("tcp", addr)
+	var l net.Listener
+	var err error
+	testkit.Eventually(t, addr+" to be free", func() bool {
+		l, err = net.Listen("tcp", addr)
+		return !errors.Is(err, syscall.EADDRINUSE)
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
