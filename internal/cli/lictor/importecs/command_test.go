@@ -292,7 +292,7 @@ func TestImport_NamesWhatIsNotImported(t *testing.T) {
 	for _, tc := range []struct{ name, text, want, totals string }{
 		{"Windows-1252 in an event", strings.Replace(service, "EVENT", "\xe4", 1) + definition, "Imported", "6 of 8"},
 		{"Windows-1252 in a value", service + strings.Replace(definition, "ARG", "\xe4", 1), "extra: not imported: x: line 3", "5 of 8"},
-		{"warning", "Warning: \"old\n" + service + definition, "x: ignored what is not JSON: line 1 ", six},
+		{"warning", "Warning: \"old\n" + service + definition, "x: ignored what is not JSON: line 1\n", six},
 		{"prompt", "[me@shell ~]$ aws\n" + service + "[WARNING] a\n" + definition + "$", "line 1 and 2 more", six},
 		{"comments", "# a\n/* b\nc */" + service + strings.Replace(definition, "]}]}", "],}]} // d", 1), "Imported", "6 of 8"},
 		{"truncated after a warning", "Warning\n" + service[:30], "x was ignored", five},
