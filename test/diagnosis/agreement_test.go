@@ -121,12 +121,27 @@ func (o *oracle) checkRestricted(r *reading) {
 		response = toJSON(listed) // without the upstreams, which are in the service's registration
 	}
 
-	o.checkHas(tokenSeesSubset, overviewPath, r.overview.withEffects(), listed.withEffects(), byCalls)
+	o.checkHas(tokenSeesSubset, overviewPath, withRaisedCauses(r.overview.withEffects(), listed), listed.withEffects(), byCalls)
 	for _, s := range o.services {
 		if !isReadable(s.name) && strings.Contains(response, s.name) {
 			o.violate(namesStayHidden, "GET %s names %s: %s", path, s.name, response)
 		}
 	}
+}
+
+// withRaisedCauses adds the causes of a restricted reader that are warnings for the admin. A cause is as severe as its effects, and the
+// admin can have both as effects of a service that the reader cannot see.
+func withRaisedCauses(ofAdmin, restricted findings) findings {
+	for _, cause := range restricted {
+		warning := cause
+		warning.Severity = finding.Warning
+		isKnown := len(findings{warning}.without(ofAdmin, byCalls)) == 0
+		unfolded := restricted.where(func(f finding.Finding) bool { return f.Origin == cause.Subject })
+		if effects := slices.Concat(findings{cause}.effects(), unfolded); isKnown && len(effects.errors()) > 0 {
+			ofAdmin = append(ofAdmin, cause)
+		}
+	}
+	return ofAdmin
 }
 
 func isReadable(service string) bool { return slices.Contains(readable, service) }
