@@ -32,7 +32,7 @@ func entryTables(t *testing.T) (kinds, fields *table) {
 		for name := range strings.FieldsSeq(line[1]) {
 			fields.add(kind+" "+name, slices.ContainsFunc(fieldValues, func(value string) bool {
 				e, err := configentry.DecodeJSON([]byte(entryText(kind, name, value)))
-				return err == nil && !slices.ContainsFunc(e.Warnings(), func(w string) bool { return !needsOtherField.MatchString(w) })
+				return err == nil && !slices.ContainsFunc(configentry.Warnings(e), func(w string) bool { return !needsOtherField.MatchString(w) })
 			}))
 		}
 	}

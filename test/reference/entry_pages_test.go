@@ -215,8 +215,8 @@ func TestExamples_ValidWithoutWarnings(t *testing.T) {
 			t.Fatalf("the example of %s: %v", kind, err)
 		}
 		entry.Scope = tenancy.Scope{Partition: tenancy.DefaultName, Namespace: cmp.Or(entry.Namespace, tenancy.DefaultName)}
-		if err := entry.Normalize(); err != nil || entry.Kind != kind || len(entry.Warnings()) > 0 {
-			t.Errorf("the example of %s: kind %s, error %v, warnings %q", kind, entry.Kind, err, entry.Warnings())
+		if err := entry.Normalize(); err != nil || entry.Kind != kind || len(configentry.Warnings(entry)) > 0 {
+			t.Errorf("the example of %s: kind %s, error %v, warnings %q", kind, entry.Kind, err, configentry.Warnings(entry))
 		}
 	}
 }

@@ -44,7 +44,7 @@ func entrySettings(facts *Facts) (found []finding.Finding) {
 		if e.Invalid != nil {
 			found = append(found, entryFinding(finding.EntryInvalid, e.Entry, finding.Values{"error": e.Invalid}))
 		}
-		for _, warning := range e.Warnings() {
+		for _, warning := range configentry.Warnings(e.Entry) {
 			f := entryFinding(finding.EntryToReview, e.Entry, finding.Values{"warning": warning})
 			f.Key = warning
 			found = append(found, f)

@@ -87,7 +87,7 @@ func (x *Entries) gatewayStatus(e *configentry.Entry, s *status) error {
 
 // acceptedMessage returns the message for an accepted entry, with its settings that have no effect.
 func acceptedMessage(what string, e *configentry.Entry) string {
-	if warnings := e.Warnings(); len(warnings) > 0 {
+	if warnings := configentry.Warnings(e); len(warnings) > 0 {
 		return "the " + what + " is accepted with warnings: " + strings.Join(warnings, "; ")
 	}
 	return "the " + what + " is valid"

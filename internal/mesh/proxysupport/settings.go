@@ -19,7 +19,7 @@ type Setting struct {
 	OnlyMattersForHTTP bool
 	// OnlySavesCPU is set if calls are the same without the value. As a default for many services, it is meant for those that apply it.
 	OnlySavesCPU bool
-	// Reviewed is set if configentry.Entry.Warnings reports that the setting has no effect.
+	// Reviewed is set if configentry.Warnings reports that the setting has no effect.
 	Reviewed bool
 }
 

@@ -236,7 +236,7 @@ func TestConfigEntries_EveryFieldHasAnEffect(t *testing.T) {
 			return e
 		}
 		e := entry("," + c.text)
-		if heard := len(e.Warnings()) > 0; heard == (resourcesWith(t, e) != resourcesWith(t, entry(""))) {
+		if heard := len(configentry.Warnings(e)) > 0; heard == (resourcesWith(t, e) != resourcesWith(t, entry(""))) {
 			t.Errorf("%s of %s: warning about a missing effect: %v", c.text, c.kind, heard)
 		}
 	}

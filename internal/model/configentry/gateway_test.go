@@ -193,7 +193,7 @@ func TestGateways_Warnings(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got := e.Warnings()
+		got := Warnings(e)
 		if !slices.EqualFunc(got, want, func(said, field string) bool { return strings.HasPrefix(said, field+" ") }) {
 			t.Errorf("%s: %q", kind, got)
 		}

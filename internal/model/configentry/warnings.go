@@ -39,8 +39,8 @@ func (f *warnings) addPartition(at, name string) {
 }
 
 // Warnings returns a warning, with the reason, for each field of an entry that has no effect. Writes return these warnings
-// to the client.
-func (e *Entry) Warnings() []string {
+// to the client. It is no method, because consul-ecs would link it.
+func Warnings(e *Entry) []string {
 	f := &warnings{}
 	if strings.HasPrefix(string(e.Kind), "service-") {
 		f.addService("Name", e.Name)

@@ -40,7 +40,7 @@ func TestWarnings_GatewaySecurity(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, e := range []*Entry{written, must(t, tenancy.Default, c.entry)} {
-			got := e.Warnings()
+			got := Warnings(e)
 			if field, _, _ := strings.Cut(strings.Join(got, ""), " has no effect"); field != c.field || len(got) > 1 {
 				t.Errorf("%s: Warnings() = %q, want only %q", c.entry, got, c.field)
 			}

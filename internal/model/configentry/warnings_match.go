@@ -131,7 +131,7 @@ func (m ruleMatch) shadowing(earlier []ruleMatch) int {
 
 const shadowed = "%s[%d] matches all its requests, and the first match decides; put the more specific one first"
 
-// Warnings returns the warnings of Entry.Warnings for one intention.
+// Warnings returns the warnings of the function Warnings for one intention.
 func (s *Source) Warnings(destination string) []string {
 	f := &warnings{}
 	f.addService("the destination", destination)

@@ -12,7 +12,7 @@ import (
 // wantWarning checks that an entry has one warning that contains want, or none for "".
 func wantWarning(t *testing.T, entry, want string) {
 	t.Helper()
-	got := must(t, tenancy.Default, entry).Warnings()
+	got := Warnings(must(t, tenancy.Default, entry))
 	if len(got) != count(want) || !strings.Contains(strings.Join(got, ""), want) {
 		t.Errorf("%s: Warnings() = %q, want %q", entry, got, want)
 	}
@@ -96,7 +96,7 @@ func TestWarnings_ShadowedRoute(t *testing.T) {
 		for _, b := range matches {
 			reached := slices.ContainsFunc(requests, func(r *Request) bool { return a.Mismatch(r) != "" && b.Mismatch(r) == "" })
 			e := Entry{ServiceRouter: &ServiceRouter{Routes: []ServiceRoute{{Match: a}, {Match: b}}}}
-			if got := e.Warnings(); reached != (len(got) == 0) {
+			if got := Warnings(&e); reached != (len(got) == 0) {
 				t.Errorf("%+v, then %+v: Warnings() = %q, but reached = %t", a.ruleMatch(), b.ruleMatch(), got, reached)
 			}
 		}

@@ -22,12 +22,12 @@ func TestWarnings_ImpossiblePartition(t *testing.T) {
 	} {
 		with := func(partition string) string { return fmt.Sprintf(format, fmt.Sprintf(`"Partition":%q`, partition)) }
 		for _, name := range []string{"team_a", "1team", "team.a", "team-", "téam", strings.Repeat("a", 64)} {
-			got := must(t, tenancy.Default, with(name)).Warnings()
+			got := Warnings(must(t, tenancy.Default, with(name)))
 			if len(got) != 1 || !strings.HasPrefix(got[0], field+".Partition matches nothing") {
 				t.Errorf("%s: Warnings() = %q, want one about %s.Partition", with(name), got, field)
 			}
 		}
-		if got := must(t, tenancy.Default, with("Team-A")).Warnings(); len(got) > 0 {
+		if got := Warnings(must(t, tenancy.Default, with("Team-A"))); len(got) > 0 {
 			t.Errorf("%s: Warnings() = %q, want none", with("Team-A"), got)
 		}
 		if _, err := decodeNormalized(tenancy.Default, with("default@peer")); err == nil {
@@ -44,7 +44,7 @@ func TestWarnings_ImpossiblePath(t *testing.T) {
 	)
 	check := func(format, path, want string) {
 		t.Helper()
-		got := strings.Join(must(t, tenancy.Default, fmt.Sprintf(format, path)).Warnings(), "\n")
+		got := strings.Join(Warnings(must(t, tenancy.Default, fmt.Sprintf(format, path))), "\n")
 		if !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("%s: Warnings() = %q, want %q", fmt.Sprintf(format, path), got, want)
 		}

@@ -25,7 +25,7 @@ func TestValueWarnings_CipherSuites(t *testing.T) {
 		if field, _, _ := strings.Cut(got, " "); field != tc.wantField {
 			t.Errorf("%s: ValueWarnings() = %q, want a warning for the field %q", tc.name, got, tc.wantField)
 		}
-		if got := entry.Warnings(); len(got) > 0 {
+		if got := Warnings(entry); len(got) > 0 {
 			t.Errorf("%s: Warnings() = %q, want none, since they change the doctor's exit code", tc.name, got)
 		}
 	}

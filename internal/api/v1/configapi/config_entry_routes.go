@@ -57,7 +57,7 @@ func (a *API) configPut(r *httpserver.Request) (any, error) {
 	if err := r.BodyScopeBy(scopeParser(entry.Kind), &entry.Scope); err != nil {
 		return nil, err
 	}
-	idle := slices.Concat(entry.Warnings(), entry.ValueWarnings(), entry.Converted)
+	idle := slices.Concat(configentry.Warnings(entry.Entry), entry.ValueWarnings(), entry.Converted)
 	before := a.Entries.Store.Read()
 	unknownPeer, err := peerWarnings(before, r.Caller, entry.Entry)
 	if err != nil {

@@ -187,7 +187,7 @@ func (e *ConfigEntries) txnOp(caller acl.Caller, c entryChange, review bool) (op
 		if review {
 			linked = acl.MeshRead
 		}
-		warnings = slices.Concat(entry.Warnings(), entry.ValueWarnings(), c.converted)
+		warnings = slices.Concat(configentry.Warnings(entry), entry.ValueWarnings(), c.converted)
 		if err := e.prepare(caller, entry, linked); err != nil {
 			return op, nil, err
 		}
