@@ -103,6 +103,7 @@ func TestExplain_DotParameters(t *testing.T) {
 
 func TestExplain_DependsOnEnvoyVersion(t *testing.T) {
 	w := withOrders(t, "http", `{"PathPrefix":"/admin"}`)
+	w.catalog.Sidecar("n2", "127.0.0.1", "web", catalog.Passing) // so that each version also checks the caller's addresses
 	w.Set(tenancy.Default, `{"Kind":"service-intentions","Name":"orders","Sources":[{"Name":"web","Permissions":[
 		{"Action":"deny","HTTP":{"Header":[{"Name":"x-role","Exact":"guest"}]}},{"Action":"allow","HTTP":{"PathPrefix":"/public/"}}]}]}`)
 	const unknown = "unknown explain-envoy-version"

@@ -43,6 +43,7 @@ func (x *explainer) checkVersions() error {
 		}
 		other := &explainer{Proxies: x.Proxies, Explain: x.Explain, tx: x.tx, ws: x.ws, caller: x.caller, view: view, older: older}
 		other.sockets = x.sockets
+		other.readWorld = x.readWorld
 		if err := other.explain(); err != nil {
 			return err
 		}
