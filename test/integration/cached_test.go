@@ -246,9 +246,11 @@ func TestCached_RebuiltServers(t *testing.T) {
 	} else if got.err == nil && !slices.Equal(got.names, []string{"web-new"}) {
 		t.Errorf("the blocking query returned %q", got.names)
 	}
-	if again := c.reads("web-new"); again.LastIndex >= meta.LastIndex || again.CacheAge != 0 {
-		t.Errorf("index %d after %d, age %v", again.LastIndex, meta.LastIndex, again.CacheAge)
+	if again := c.reads("web-new"); again.LastIndex >= meta.LastIndex {
+		t.Errorf("index %d after %d", again.LastIndex, meta.LastIndex)
 	}
+	// Gossip can declare the old server failed just after the new one has responded. Until the agent joins again, the age rightly grows.
+	testkit.Eventually(t, "a response without an age", func() bool { return c.reads("web-new").CacheAge == 0 })
 }
 
 // together reads the instances of service in many requests at once, and returns the results as they arrive.
