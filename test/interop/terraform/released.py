@@ -100,9 +100,10 @@ class Released(flow.Directory):
         def given(subnets):
             return "-var=subnets=" + json.dumps(subnets)
 
-        # Later releases have added two alarms.
+        # Later releases have added two alarms, and changed the description of one.
         kinds, alarms = ("aws_cloudwatch_log_metric_filter", "aws_cloudwatch_metric_alarm"), ("another-lasting-error", "lasting-error")
         changes = self.changes("the upgrade")
+        assert changes.pop('module.servers.aws_cloudwatch_metric_alarm.status["calls-fail"]') == ["update"]
         assert changes == {f'module.servers.{kind}.status["{alarm}"]': ["create"] for kind in kinds for alarm in alarms}, changes
         self.terraform("released: upgraded", "apply", "plan")
         self.terraform("released: no change", "plan", "-detailed-exitcode")
