@@ -51,17 +51,11 @@ func TestWayBack_OnManagedServers(t *testing.T) {
 
 	// The controller removes the task of the snapshot, and the running one registers again.
 	s.Service("api").AwaitPassing(t, 1)
+	if releaseCommit == "da3bcf4" { // 0.3.0 does not identify its data, so a task whose token is lost keeps its configuration for 30 s.
+		awaitCallsAfter(t, s, began.Add(took+30*time.Second))
+	}
 	redeploy(t, s, "api", "web")
-	finished := time.Now()
-	harness.Await(t, "both callers reach the last task", func() (err error) {
-		for _, from := range []string{"web", "job"} {
-			later := s.Calls().Where(func(c workload.Call) bool { return c.From == from && c.Began.After(finished) && !c.Failed() })
-			if len(later) < 10 {
-				err = errors.Join(err, fmt.Errorf("%s has made %d calls", from, len(later)))
-			}
-		}
-		return err
-	})
+	awaitCallsAfter(t, s, time.Now())
 
 	calls := s.Calls().Where(func(c workload.Call) bool { return c.Began.After(began) })
 	failed := calls.Where(workload.Call.Failed)
@@ -69,6 +63,18 @@ func TestWayBack_OnManagedServers(t *testing.T) {
 	if len(failed) > 0 {
 		t.Errorf("calls have failed from %v to %v after the start", failed[0].Began.Sub(began), failed[len(failed)-1].Began.Sub(began))
 	}
+}
+
+func awaitCallsAfter(t *testing.T, s *harness.System, moment time.Time) {
+	harness.Await(t, "both callers reach api", func() (err error) {
+		for _, from := range []string{"web", "job"} {
+			later := s.Calls().Where(func(c workload.Call) bool { return c.From == from && c.Began.After(moment) && !c.Failed() })
+			if len(later) < 10 {
+				err = errors.Join(err, fmt.Errorf("%s has made %d calls", from, len(later)))
+			}
+		}
+		return err
+	})
 }
 
 // startOver follows that runbook, with the release from before the upgrade.
