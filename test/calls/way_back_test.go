@@ -51,9 +51,7 @@ func TestWayBack_OnManagedServers(t *testing.T) {
 
 	// The controller removes the task of the snapshot, and the running one registers again.
 	s.Service("api").AwaitPassing(t, 1)
-	if releaseCommit == "da3bcf4" { // 0.3.0 does not identify its data, so a task whose token is lost keeps its configuration for 30 s.
-		awaitCallsAfter(t, s, began.Add(took+30*time.Second))
-	}
+	awaitCallsAfter(t, s, began.Add(took+30*time.Second)) // callers can keep their old instances that long
 	redeploy(t, s, "api", "web")
 	awaitCallsAfter(t, s, time.Now())
 
