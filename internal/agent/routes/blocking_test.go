@@ -271,6 +271,30 @@ func followWrites(t *testing.T, random *rand.Rand) []*watcher {
 	return watchers
 }
 
+// The findings in these responses name the silence of their service.
+func TestBlockingQueries_Silence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &writer{World: routestest.NewWorld(t)}
+		w.Must("PUT", "/v1/catalog/register", `{"Node":"n1","Address":"10.0.0.1","Service":{"Service":"web"},
+			"Check":{"CheckID":"c","ServiceID":"web","Status":"critical"}}`, nil)
+		var watchers []*watcher
+		for _, target := range []string{"/v1/connect/explain?source=db&destination=web", "/v1/operator/attention?"} {
+			c := &watcher{route: &httpserver.Route{}, target: target, token: routestest.Management}
+			c.check(w, "")
+			watchers = append(watchers, c)
+		}
+		synctest.Wait()
+
+		w.Must("PUT", "/v1/connect/silences/web", `{"Reason":"maintenance","Duration":"1h"}`, nil)
+		settle()
+		for _, c := range watchers {
+			if problem := c.check(w, ""); problem != "" || c.changes != 1 {
+				t.Errorf("GET %s has changed %d times, want once: %s", c.target, c.changes, problem)
+			}
+		}
+	})
+}
+
 // Many clients follow these targets, so what tasks write about other objects must not wake them.
 func TestBlockingQueries_UnrelatedWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -146,7 +146,7 @@ func (a *API) Explain(ctx context.Context, caller acl.Caller, req Explain) (*Exp
 		}
 		// The problems and the advice also depend on services that the request does not reach.
 		return tx.WatchTables(ws, state.TableConfigEntries, state.TableCARoots, state.TableNodes, state.TableInstances, state.TableChecks,
-			state.TableNamespaces, state.TablePartitions, state.TablePeerings, state.TableImports)
+			state.TableNamespaces, state.TablePartitions, state.TablePeerings, state.TableImports, state.TableSilences)
 	})
 	if err == nil && a.Observed != nil {
 		err = a.addObservations(ctx, x)
