@@ -57,6 +57,11 @@ var exceptions = map[string]string{
 
 	"codedeploy:GetDeploymentTarget *": "has no resources that a policy can name",
 
+	"ec2:DescribeVpcs": "Terraform does it", "ec2:DescribeVpcAttribute": "Terraform does it",
+	"iam:ResourceTag": "a condition key",
+
+	"secretsmanager:GetResourcePolicy": deniedSecret, "secretsmanager:GetResourcePolicy *": deniedSecret,
+
 	"ecs:ListServiceDeployments": deployments, "ecs:DescribeServiceDeployments": deployments, "ecs:StopServiceDeployment": deployments,
 
 	"ecs:UpdateService":                 "for lictor leave, which test/shop runs as an operator",
@@ -92,6 +97,8 @@ var exceptions = map[string]string{
 
 const (
 	deployments = "for the deployments of ECS services; the tasks of this test belong to none"
+
+	deniedSecret = "lictor doctor does it only if IAM denies an execution role its secret"
 
 	page     = "TestFirstCluster uses it"
 	sessions = "for Session Manager, which the local AWS does not have"
