@@ -77,7 +77,8 @@ func checkAnnouncements(t *testing.T, seeds int, envoy bool) {
 			m.awaitProbe(true)
 			m.replay(func(now map[string]int) (problems []string) {
 				for pair, n := range now {
-					if failed[pair] == 0 && !s.skips(pair) {
+					announced := s.needsToken(pair) && n == countWithoutToken(m.calls[pair])
+					if failed[pair] == 0 && !s.skips(pair) && !announced {
 						problems = append(problems, fmt.Sprintf("%s: %d calls fail with the suggested intentions", pair, n))
 					}
 				}
@@ -424,7 +425,10 @@ func (m *auditedMesh) compare(failed map[string]int, listed, planned map[string]
 }
 
 type auditSuggestion struct {
-	Entries []struct{ Added []observed.Call }
+	Entries []struct {
+		Entry object
+		Added []observed.Call
+	}
 	Skipped []struct{ Call observed.Call }
 }
 
@@ -432,6 +436,26 @@ func (s *auditSuggestion) skips(pair string) bool {
 	return slices.ContainsFunc(s.Skipped, func(c struct{ Call observed.Call }) bool {
 		return pairName(c.Call.Source.String(), c.Call.Destination.String()) == pair
 	})
+}
+
+// needsToken reports whether the caller is added to an entry that requires a JWT, as the command says beside that caller.
+func (s *auditSuggestion) needsToken(pair string) bool {
+	isPair := func(c observed.Call) bool { return pairName(c.Source.String(), c.Destination.String()) == pair }
+	for _, e := range s.Entries {
+		if slices.ContainsFunc(e.Added, isPair) {
+			return e.Entry["JWT"] != nil
+		}
+	}
+	return false
+}
+
+func countWithoutToken(calls []auditedCall) (n int) {
+	for _, c := range calls {
+		if !c.withToken {
+			n++
+		}
+	}
+	return n
 }
 
 // replaceWildcards adds the suggested sources, and turns every wildcard that allows into one that denies.
