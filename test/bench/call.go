@@ -159,6 +159,9 @@ func (f *fleet) measureLoad(script string, path callPath, load callLoad, name fi
 	if err != nil || failed > 0 || responses == 0 {
 		return errors.Join(fmt.Errorf("%s, %s: wrk printed:\n%s", path.label, load.name, output), err)
 	}
+	if used == 0 && path.label != direct {
+		return fmt.Errorf("%s: its processes %v have used no CPU time", path.label, path.processes)
+	}
 	if load.name != latency {
 		value = float64(used.Microseconds()) / responses
 	}

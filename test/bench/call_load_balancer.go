@@ -56,7 +56,11 @@ func (f *fleet) measureLoadBalancer() error {
 	if err != nil {
 		return err
 	}
-	paths = append(paths, callPath{sidecarRelay, net.JoinHostPort(task.IPv4, strconv.Itoa(relayed)), task.processes()})
+	address := net.JoinHostPort(task.IPv4, strconv.Itoa(relayed))
+	if err := poll(f.ctx, "the start of the sidecar", func() error { return f.getSmallFile(address) }); err != nil {
+		return err
+	}
+	paths = append(paths, callPath{sidecarRelay, address, task.processes()})
 	return f.measurePaths(paths, loadBalancerFigure)
 }
 
