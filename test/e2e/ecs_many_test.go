@@ -101,7 +101,8 @@ func (m *manyTasksRun) start() {
 	if err := os.WriteFile(extra, fmt.Appendf(nil, "advertise_reconnect_timeout = %q\n%s", reconnectTime, m.gossip), 0o644); err != nil {
 		m.t.Fatal(err)
 	}
-	definition := m.decorated(m.t)
+	// All tasks share the cores of one machine, where the last agent can need longer than the default timeout to start.
+	definition := m.decorated(m.t, "-start-timeout", fmt.Sprint(m.patience.Seconds()))
 	for i := range definition.Containers {
 		if c := &definition.Containers[i]; c.Name == "consul-client" {
 			c.Command = append(c.Command, "-config-file", extra)
@@ -132,7 +133,8 @@ func (m *manyTasksRun) start() {
 	}
 	inECS := time.Since(began)
 	m.await(ctx, "all are healthy", func() error { return m.allPassing(ctx) })
-	m.t.Logf("%d tasks that start at once are healthy in ECS after %v, in Consul after %v", m.tasks, roundly(inECS), roundly(time.Since(began)))
+	m.t.Logf("REPORT: %d tasks that start at once are healthy in ECS after %v, in Consul after %v",
+		m.tasks, roundly(inECS), roundly(time.Since(began)))
 }
 
 func roundly(d time.Duration) time.Duration { return d.Round(100 * time.Millisecond) }
