@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package diagnosis
 
 import (
@@ -178,7 +180,7 @@ var missedCases = []intentCase{
 }
 
 func TestDeclared_RaisesAnAlarm(t *testing.T) {
-	tier.In(t, "unit", "release:simulation")
+	tier.In(t, "ci:long", "release:simulation")
 	for _, c := range missedCases {
 		scenario(t, c.name, c.flows, func(w *world) {
 			w.oracle = nil
@@ -260,7 +262,7 @@ func TestSilence_PlannedMaintenance(t *testing.T) {
 
 // The time for which a caller has failed with the silenced service does not count for its own alarm.
 func TestSilence_CallerRestarts(t *testing.T) {
-	tier.In(t, "unit", "release:simulation")
+	tier.In(t, "ci:long", "release:simulation")
 	scenario(t, "for a minute", chain, func(w *world) {
 		w.oracle = nil
 		w.silence("stock", time.Hour)

@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package diagnosis
 
 import "time"

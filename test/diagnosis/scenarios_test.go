@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package diagnosis
 
 import (
@@ -42,7 +44,7 @@ func TestScenario_DatabaseFailsDuringDeployment(t *testing.T) {
 }
 
 func TestScenario_BadRevision(t *testing.T) {
-	tier.In(t, "unit", "release:simulation")
+	tier.In(t, "ci:long", "release:simulation")
 	story := func(w *world) {
 		name := w.flows[0].to
 		w.plant(name, badRevision)
@@ -56,14 +58,14 @@ func TestScenario_BadRevision(t *testing.T) {
 }
 
 func TestScenario_AbandonedLongPolls(t *testing.T) {
-	tier.In(t, "unit", "release:simulation")
+	tier.In(t, "ci:long", "release:simulation")
 	story := func(w *world) { w.run(10 * time.Minute) }
 	scenario(t, "mesh", pollsMesh, story)
 	scenario(t, "load balancer", pollsPublic, story)
 }
 
 func TestScenario_BotAtIdleService(t *testing.T) {
-	tier.In(t, "unit", "release:simulation")
+	tier.In(t, "ci:long", "release:simulation")
 	scenario(t, "501", idlePublic, func(w *world) { w.run(30 * time.Minute) })
 }
 

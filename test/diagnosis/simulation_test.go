@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package diagnosis
 
 import (
@@ -55,7 +57,7 @@ func testEachFault(t *testing.T, places []place, seeds uint64) {
 }
 
 func TestFaults_Random(t *testing.T) {
-	tier.In(t, "unit", "release:simulation")
+	tier.In(t, "ci:long", "release:simulation")
 	eachSeed(t, 15, func(t *testing.T, seed uint64) {
 		simulate(t, seed, wholeSystem, func(w *world) {
 			for range tier.Rounds(1, 2) {
@@ -111,7 +113,7 @@ func TestHarmless_Week(t *testing.T) {
 }
 
 func TestHarmless_WithReaders(t *testing.T) {
-	tier.In(t, "unit", "release:simulation")
+	tier.In(t, "ci:long", "release:simulation")
 	eachSeed(t, 5, func(t *testing.T, seed uint64) {
 		simulate(t, seed, wholeSystem, func(w *world) {
 			for range tier.Rounds(1, 6) {

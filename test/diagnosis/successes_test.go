@@ -1,3 +1,5 @@
+//go:build ci || release
+
 package diagnosis
 
 import (
@@ -47,11 +49,13 @@ func (w *world) checkNotWell(s *service, words string) {
 }
 
 func TestSuccesses_EveryCustomerGets401(t *testing.T) {
+	tier.In(t, "ci:long")
 	scenario(t, "load balancer", busyPublic, func(w *world) { w.checkNotWell(w.respondWith(401, "running"), "status 401") })
 }
 
 // No successes vanish in these outages: a quarter of them remain, or there have never been any.
 func TestSuccesses_DenialsBehindGateway(t *testing.T) {
+	tier.In(t, "ci:long")
 	denied := flow{from: gateway, to: "orders", calls: 3, interval: time.Second, status: 401}
 	scenario(t, "from the first call", []flow{denied}, func(w *world) {
 		w.oracle = nil
@@ -70,6 +74,7 @@ func TestSuccesses_DenialsBehindGateway(t *testing.T) {
 }
 
 func TestSuccesses_NoRollbackToRevisionWithout(t *testing.T) {
+	tier.In(t, "ci:long")
 	for name, c := range map[string]struct {
 		flows    []flow
 		overlap  time.Duration

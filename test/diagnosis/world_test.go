@@ -1,4 +1,5 @@
-// Package diagnosis simulates calls, faults and elections on a virtual clock, and checks what users read about them. See README.md.
+//go:build ci || release
+
 package diagnosis
 
 import (

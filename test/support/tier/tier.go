@@ -74,6 +74,13 @@ var current = func() Tier {
 	return Unit
 }()
 
+// Unit tests have small heaps, so at the default they spend a seventh of their CPU time on collections. Later tiers measure memory.
+func init() {
+	if current == Unit && os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(400)
+	}
+}
+
 // Enabled reports whether tests take the form that they have in the tier.
 func (t Tier) Enabled() bool {
 	if t == Release && slices.Contains(tags, "short") {
