@@ -12,6 +12,10 @@ import (
 // firstRelease is the format version of the first release, whose servers do not report a version.
 const firstRelease = 111
 
+// FormatFloor is the format version of the release version.Oldest. Every server of a cluster supports it, so only a later format
+// needs a check before it is proposed.
+const FormatFloor = 164
+
 // ErrOldServers rejects a command that an older server would apply differently.
 var ErrOldServers = reason.With(reason.UpgradeRequired, errs.New(errs.Unavailable, "not every server can apply this yet"))
 
