@@ -18,7 +18,7 @@ import (
 )
 
 // releases has the released commits, oldest first.
-var releases = []string{"ea99f54", "1353c8e", "033c1a6", "d7b552c", "da3bcf4", "c313940", "d40a413", "8ddbadb"}
+var releases = []string{"ea99f54", "1353c8e", "033c1a6", "d7b552c", "da3bcf4", "c313940", "d40a413", "8ddbadb", "72fe93b"}
 
 // since reports whether a release is first or a later one.
 func since(release, first string) bool {
@@ -26,7 +26,7 @@ func since(release, first string) bool {
 }
 
 // formats has the highest data format of the releases that record the format in use (decision 40).
-var formats = map[string]uint64{"d7b552c": 145, "da3bcf4": 154, "c313940": 159, "d40a413": 161, "8ddbadb": 161}
+var formats = map[string]uint64{"d7b552c": 145, "da3bcf4": 154, "c313940": 159, "d40a413": 161, "8ddbadb": 161, "72fe93b": 164}
 
 func currentBinary() string { return programs.Path("cmd/consul") }
 

@@ -1,0 +1,1 @@
+# No setting came with 72fe93b.
