@@ -67,6 +67,7 @@ type server struct {
 	hasLeft        atomic.Bool   // is leaving or has left the cluster, and other servers answer all requests
 
 	certificateProbe certificateProbe
+	oldServers       oldServerCheck
 }
 
 // newServer opens all parts that can fail: data directory, server port, raft log, gossip, listeners. Only raft is
@@ -127,7 +128,8 @@ func (s *server) open() error {
 		Owned:             kept == s.nodeID,
 		Logger:            log,
 		Bootstrap:         s.isSingleServer() && len(cfg.RetryJoin) == 0,
-		Transport:         raftnode.Network(s.port.Raft(s.advertise()), s.finder(), log),
+		Transport:         raftnode.Network(checkedLayer{s.port.Raft(s.advertise()), s.checkOldServers}, s.finder(), log),
+		CheckStored:       s.checkStoredServers,
 		HeartbeatTimeout:  heartbeat,
 		SnapshotThreshold: cfg.SnapshotThreshold,
 		SnapshotInterval:  cfg.SnapshotInterval,
@@ -197,6 +199,7 @@ func (s *server) tasks() []task {
 		{"state repair", s.states.Run},
 		{"gossip", s.gossip.Run},
 		{"members", s.watchMembers},
+		{"old servers", s.watchOldServers},
 		{"local", s.local.Run},
 		{"join", s.joinLeader},
 		{"raft", s.raft.Watch},

@@ -1,14 +1,11 @@
 package autopilot
 
-import (
-	"cmp"
-	"fmt"
-)
+import "fmt"
 
 // IsBelowFormat reports whether s runs a release that is too old for the format in use, as after a rollback. Its gossip tag can be
-// outdated, so the server must have responded without a sufficient version of its own.
+// outdated, so only its response counts.
 func (s *Server) IsBelowFormat(inUse uint64) bool {
-	return s.Answered && cmp.Or(s.Log.FormatVersion, s.FormatVersion) < inUse
+	return s.Answered && s.Log.FormatVersion < inUse
 }
 
 // removeOldFormat returns a peer below the format in use: it drops parts of the state, and as the leader it would serve what is

@@ -7,7 +7,7 @@ import (
 
 func TestNext_ServerBelowTheFormatInUse(t *testing.T) {
 	current := func(s *Server) { s.FormatVersion, s.Log.FormatVersion = 140, 140 }
-	old := func(s *Server) { s.FormatVersion = 129 }
+	old := func(s *Server) { s.FormatVersion, s.Log.FormatVersion = 129, 129 }
 	staleTag := func(s *Server) { s.FormatVersion, s.Log.FormatVersion = 139, 140 }
 	silent := func(s *Server) { s.Answered, s.Healthy = false, false }
 	nonvoter := func(s *Server) { s.Voter = false }

@@ -112,7 +112,7 @@ type State struct {
 	Leader  string   // its ID
 	Servers []Server // peers and living members, sorted by ID
 
-	FormatInUse uint64 // see fsm.FormatInUse
+	FormatInUse uint64 // the format version below which a server cannot keep the same state as the others
 }
 
 // Server returns the server with an ID, or nil.

@@ -63,20 +63,24 @@ func Join(parts ...[]byte) []byte {
 }
 
 // IsEntry reports whether data has the format of a log entry. The commands are not decoded.
-func IsEntry(data []byte) bool {
+func IsEntry(data []byte) bool { return eachCommand(data, func(uint64, []byte) {}) }
+
+// eachCommand calls do with the kind and the encoded fields of each command, and reports whether data is a complete log entry.
+func eachCommand(data []byte, do func(kind uint64, body []byte)) bool {
 	if len(data) == 0 || data[0] != entryVersion {
 		return false
 	}
 	count, rest, err := uvarint(data[1:])
 	for ; err == nil && count > 0; count-- {
-		var size uint64
-		if _, rest, err = uvarint(rest); err == nil {
+		var kind, size uint64
+		if kind, rest, err = uvarint(rest); err == nil {
 			size, rest, err = uvarint(rest)
 		}
 		if err == nil && size > uint64(len(rest)) {
 			err = errTruncated
 		}
 		if err == nil {
+			do(kind, rest[:size])
 			rest = rest[size:]
 		}
 	}

@@ -108,7 +108,7 @@ func (l *Leader) checkServers(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		state.FormatInUse = fsm.FormatInUse(l.Store.Read())
+		state.FormatInUse = max(l.Store.Read().Format(), fsm.FormatFloor) // commands up to the floor are proposed without a check
 		a.state.Store(&state)
 		l.logRejected(state, peers)
 		step, due := config.Next(state, peers)

@@ -113,12 +113,15 @@ func startAutopilot(t *testing.T) (*server, *cluster) {
 	s.Autopilot = &Autopilot{
 		Peers: c, Members: c.Members, Changed: c.changed,
 		StatsCollector: &autopilot.StatsCollector{
-			Self:  "s1",
-			Local: func() autopilot.Stats { return autopilot.Stats{ID: "s1", LastTerm: 2, LastIndex: 100} },
+			Self: "s1",
+			Local: func() autopilot.Stats {
+				return autopilot.Stats{ID: "s1", LastTerm: 2, LastIndex: 100, FormatVersion: fsm.FormatVersion()}
+			},
 			Remote: func(_ context.Context, addr string) (autopilot.Stats, error) {
 				for _, m := range c.Members() {
 					if m.ServerAddr == addr {
-						return autopilot.Stats{ID: m.ID, LastTerm: 2, LastIndex: 100, LastContact: time.Duration(c.contact.Load())}, nil
+						contact := time.Duration(c.contact.Load())
+						return autopilot.Stats{ID: m.ID, LastTerm: 2, LastIndex: 100, LastContact: contact, FormatVersion: m.FormatVersion}, nil
 					}
 				}
 				return autopilot.Stats{}, errors.New("connection refused")
@@ -296,6 +299,20 @@ type nothing struct{}
 func (nothing) Close() error { return nil }
 
 // A new leader writes before its first check of the servers.
+// Such a server was stopped while the others were upgraded, so the format in use may not have been raised.
+func TestAutopilot_RemovesServerBelowTheFloor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, c := startAutopilot(t)
+		defer s.stop()
+		c.want(t, "at first", "s1 s2 s3")
+		c.mu.Lock()
+		c.members[2].FormatVersion = fsm.FormatFloor - 1
+		c.mu.Unlock()
+		c.gossip("s2", gossip.Alive)
+		c.want(t, "after the next check", "s1 s2")
+	})
+}
+
 func TestCheckFormatVersion_BeforeFirstCheck(t *testing.T) {
 	c := &cluster{changed: make(chan struct{}, 1)}
 	for _, id := range []string{"s1", "s2"} {

@@ -22,10 +22,14 @@ type Server struct {
 // configuration, 0 if unknown.
 func (n *Node) Configuration() (servers []Server, index uint64) {
 	f := n.raft.GetConfiguration()
-	for _, s := range f.Configuration().Servers {
+	return serversOf(f.Configuration()), f.Index()
+}
+
+func serversOf(c raft.Configuration) (servers []Server) {
+	for _, s := range c.Servers {
 		servers = append(servers, Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
 	}
-	return servers, f.Index()
+	return servers
 }
 
 // HasState reports whether this server is or was part of a cluster.

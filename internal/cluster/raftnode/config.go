@@ -26,6 +26,10 @@ type Config struct {
 	// possible.
 	Transport raft.Transport
 
+	// CheckStored is called with the latest configuration and the highest format version in use of the data on disk, before
+	// the log is opened or repaired. Open returns its error. It may be nil.
+	CheckStored func(servers []Server, format uint64) error
+
 	// HeartbeatTimeout is the time without a message of the leader before a server starts an election, which takes at
 	// most about as long again. 0 is DefaultHeartbeat. Use a lower value only if all servers of the cluster have the
 	// same.

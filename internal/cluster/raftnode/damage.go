@@ -20,6 +20,7 @@ import (
 type inspection struct {
 	last, term uint64              // last entry in the log or a snapshot
 	servers    *raft.Configuration // latest readable configuration; nil if there is none
+	format     uint64              // highest format version in use, see fsm.FormatRaise
 	voteKnown  bool                // the last vote is readable
 	tail       *segmentContent     // segment for the next entries; nil if its file does not exist
 	damage     error               // names the damaged file; nil if all data up to the marker is present
@@ -39,6 +40,7 @@ func inspect(dir string, p markerState, snapshots snapshotFiles) inspection {
 	}
 	if len(kept) > 0 {
 		all.last, all.term, all.servers = kept[0].Index, kept[0].Term, &kept[0].Configuration
+		all.format = snapshots.format(kept[0].ID)
 		var reading sync.WaitGroup // while this goroutine reads the log
 		reading.Go(func() { snapshots.readable(kept[0].ID) })
 		defer reading.Wait()
@@ -79,6 +81,7 @@ func inspect(dir string, p markerState, snapshots snapshotFiles) inspection {
 		if sealed {
 			end = s.MaxIndex // later entries were truncated
 		}
+		all.format = max(all.format, c.format)
 		if c.entries > 0 {
 			all.last, all.term = max(all.last, end), max(all.term, c.term)
 		}

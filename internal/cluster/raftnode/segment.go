@@ -34,6 +34,7 @@ type segmentContent struct {
 	term            uint64              // of the last entry
 	indexStart      uint64              // position of the index in a full segment, else 0
 	servers         *raft.Configuration // latest configuration; nil if there is none
+	format          uint64              // highest format version that an entry raises the cluster to
 	commands        bool                // there are commands
 	fromThisProgram bool                // the first command was written by this program
 	gap             bool                // a complete write follows a damaged one, which a crash cannot cause
@@ -153,8 +154,10 @@ func (c *segmentContent) add(data []byte) (err error) {
 			err = errNoEntry
 		}
 	}()
-	if term, command := commandTerm(data); command && c.commands {
-		c.term = term
+	if term, entry, isCommand := parseCommand(data); isCommand {
+		c.term, c.format = term, max(c.format, fsm.EntryFormat(entry))
+		c.fromThisProgram = c.fromThisProgram || !c.commands && fsm.IsEntry(entry)
+		c.commands = true
 		return nil
 	}
 	var l raft.Log
@@ -162,27 +165,26 @@ func (c *segmentContent) add(data []byte) (err error) {
 		return err
 	}
 	c.term = l.Term
-	switch l.Type {
-	case raft.LogConfiguration:
+	if l.Type == raft.LogConfiguration {
 		servers := raft.DecodeConfiguration(l.Data)
 		c.servers = &servers
-	case raft.LogCommand:
-		c.fromThisProgram = c.fromThisProgram || !c.commands && fsm.IsEntry(l.Data)
-		c.commands = true
 	}
 	return nil
 }
 
-// commandTerm returns the term of an entry and whether it is a command. Unlike the codec of raft-wal it copies no data, which
-// is all that most entries are read for.
-func commandTerm(data []byte) (term uint64, command bool) {
-	var head [3]uint64 // index, term and type
+// parseCommand returns the term and the data of an entry that is a command, as most are. Unlike the codec of raft-wal it copies
+// no data.
+func parseCommand(data []byte) (term uint64, entry []byte, isCommand bool) {
+	var head [4]uint64 // index, term, type and the length of the data
 	for i := range head {
 		value, n := binary.Uvarint(data)
 		if n <= 0 {
-			return 0, false
+			return 0, nil, false
 		}
 		head[i], data = value, data[n:]
 	}
-	return head[1], raft.LogType(head[2]) == raft.LogCommand
+	if raft.LogType(head[2]) != raft.LogCommand || head[3] > uint64(len(data)) {
+		return 0, nil, false
+	}
+	return head[1], data[:head[3]], true
 }

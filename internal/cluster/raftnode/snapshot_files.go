@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/lib/atomicfile"
 )
 
@@ -39,6 +40,16 @@ func (s snapshotFiles) readable(id string) bool {
 	return check.(func() bool)()
 }
 
+// format returns the format version in use of a snapshot, 0 if it is unreadable.
+func (s snapshotFiles) format(id string) uint64 {
+	f, err := os.Open(s.state(id))
+	if err != nil {
+		return 0
+	}
+	defer f.Close()
+	return fsm.SnapshotFormat(f)
+}
+
 // Open implements raft.SnapshotStore. The library reads the whole snapshot to compare its checksum. A start has just done this
 // through readable, so the first Open after that does not.
 func (s snapshotFiles) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
@@ -54,7 +65,7 @@ func (s snapshotFiles) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error
 	if i < 0 {
 		return nil, nil, fmt.Errorf("snapshot %s: %w", id, os.ErrNotExist)
 	}
-	f, err := os.Open(filepath.Join(s.dir, id, "state.bin"))
+	f, err := os.Open(s.state(id))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -101,6 +112,8 @@ func (s snapshotFiles) verify(id string) bool {
 	}
 	return true
 }
+
+func (s snapshotFiles) state(id string) string { return filepath.Join(s.dir, id, "state.bin") }
 
 func (s snapshotFiles) meta(id string) string { return filepath.Join(s.dir, id, "meta.json") }
 

@@ -73,6 +73,11 @@ func (s *storage) open(cfg *Config, dir string) error {
 	if err := checkRecoverable(dir, state.damage, w.recoverTo); err != nil {
 		return errors.Join(err, w.close())
 	}
+	if cfg.CheckStored != nil && state.servers != nil {
+		if err := cfg.CheckStored(serversOf(*state.servers), state.format); err != nil {
+			return errors.Join(err, w.close())
+		}
+	}
 	if state.damage != nil {
 		if err := w.startRecovery(cfg, dir, state, known); err != nil {
 			return errors.Join(err, w.close())
