@@ -290,8 +290,8 @@ func TestImport_NamesWhatIsNotImported(t *testing.T) {
 		"containerDefinitions": [{"name": "a", "image": "a", "command": ["http://ARG#"]}]}` + "\n"
 	const five, six = "can be missing. Imported: 5,", "can be missing. Imported: 6,"
 	for _, tc := range []struct{ name, text, want, totals string }{
-		{"Windows-1252 in an event", strings.Replace(service, "EVENT", "\xe4", 1) + definition, "Imported", "6 of 8"},
-		{"Windows-1252 in a value", service + strings.Replace(definition, "ARG", "\xe4", 1), "extra: not imported: x: line 3", "5 of 8"},
+		{"Windows-1252 in an event", strings.Replace(service, "EVENT", "\xe4", 1) + definition, "x was ignored: line 1 is not in UTF-8", five},
+		{"Windows-1252 in a value", service + strings.Replace(definition, "ARG", "\xe4", 1), "x was ignored: line 3 is not in UTF-8", five},
 		{"warning", "Warning: \"old\n" + service + definition, "x: ignored what is not JSON: line 1\n", six},
 		{"prompt", "[me@shell ~]$ aws\n" + service + "[WARNING] a\n" + definition + "$", "line 1 and 2 more", six},
 		{"comments", "# a\n/* b\nc */" + service + strings.Replace(definition, "]}]}", "],}]} // d", 1), "Imported", "6 of 8"},

@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/lib/plural"
@@ -87,18 +86,16 @@ func (in *input) findUndescribed() {
 	}
 }
 
-// readFile adds the objects in a file. In an unknown encoding, such as a code page of Windows, it reads the ASCII characters.
+// readFile adds the objects in a file.
 func (in *input) readFile(path, name string) error {
 	raw, err := lictor.ReadBounded(path, maxFileBytes)
 	if err != nil {
 		return err
 	}
-	text, encodingErr := textfile.Decode(raw)
-	if encodingErr != nil {
-		if text, err = textfile.Decode(bytes.ToValidUTF8(raw, []byte(string(utf8.RuneError)))); err != nil {
-			in.miss("%s was ignored: %v", name, err)
-			return nil
-		}
+	text, err := textfile.Decode(raw)
+	if err != nil {
+		in.miss("%s was ignored: %v", name, err)
+		return nil
 	}
 	values, skipped, err := splitJSON(text)
 	switch {
@@ -114,7 +111,7 @@ func (in *input) readFile(path, name string) error {
 	case len(skipped) > 0:
 		in.miss("%s: ignored what is not JSON: line %s", name, plural.Join([]string{strconv.Itoa(skipped[0])}, len(skipped), ""))
 	}
-	before, unknown := len(in.definitions), 0
+	unknown := 0
 	for _, value := range values {
 		if found, err := in.add(name, value, 0); err != nil {
 			return strict.TypeError(err)
@@ -125,11 +122,6 @@ func (in *input) readFile(path, name string) error {
 	if unknown > 0 {
 		in.miss("%s: ignored %d of %s without a service, task definition, cluster or namespace",
 			name, unknown, plural.Count(len(values), "JSON value"))
-	}
-	for _, d := range in.definitions[before:] {
-		if encodingErr != nil && bytes.ContainsRune(d.text, utf8.RuneError) {
-			d.err = fmt.Errorf("%s: %w", name, encodingErr)
-		}
 	}
 	return nil
 }

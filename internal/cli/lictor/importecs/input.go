@@ -64,7 +64,6 @@ type definition struct {
 	}
 
 	text []byte // as lictor task-definition takes it
-	err  error  // why text is unusable
 }
 
 type portMapping struct {

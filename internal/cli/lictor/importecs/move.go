@@ -226,8 +226,8 @@ func (m *move) decorate(s *service) error {
 
 // definitionText returns the task definition with the service's family.
 func (s *service) definitionText() ([]byte, error) {
-	if s.family == s.definition.Family || s.definition.err != nil {
-		return s.definition.text, s.definition.err
+	if s.family == s.definition.Family {
+		return s.definition.text, nil
 	}
 	var outer map[string]any
 	if err := json.Unmarshal(s.definition.text, &outer); err != nil {
