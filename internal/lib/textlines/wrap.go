@@ -1,4 +1,4 @@
-// Package textlines breaks text into lines, and compares lines.
+// Package textlines breaks text into lines.
 package textlines
 
 // Wrap joins words into lines of at most width bytes. A longer word gets a line of its own.

@@ -1,6 +1,6 @@
 package configdir
 
-import "github.com/lictor/lictor/internal/lib/textlines"
+import "github.com/lictor/lictor/internal/lib/linediff"
 
 // diffLine is a line of a difference. sign is '-', '+' or ' '.
 type diffLine struct {
@@ -16,7 +16,7 @@ func diff(before, after []string) (lines []diffLine) {
 		}
 	}
 	next := 0
-	for _, h := range textlines.Diff(before, after, func(a, b string) bool { return a == b }) {
+	for _, h := range linediff.Diff(before, after) {
 		add(' ', before[next:h.From])
 		add('-', before[h.From:h.To])
 		add('+', h.Lines)
