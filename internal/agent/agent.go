@@ -13,7 +13,6 @@ import (
 	"github.com/lictor/lictor/internal/cluster/peerstream"
 	"github.com/lictor/lictor/internal/cluster/raftnode"
 	"github.com/lictor/lictor/internal/cluster/state"
-	"github.com/lictor/lictor/internal/lib/systemd"
 )
 
 // Options are the parameters of an agent besides its configuration.
@@ -25,7 +24,6 @@ type Options struct {
 	Signals  <-chan os.Signal              // SIGHUP reloads, SIGINT and SIGTERM stop; may be nil
 	Ready    func()                        // called once all listeners serve requests; may be nil
 	Inspect  func(ServerParts)             // called before a server runs, by tests that play another cluster; may be nil
-	Service  systemd.Service               // notified when the agent is ready, reloads and stops
 
 	// NoDrain closes the connections of the HTTP API as soon as the agent stops, for tests whose requests have ended. A drain
 	// keeps an idle HTTP/2 connection for a second after GOAWAY, since a request or a response can be in transit.

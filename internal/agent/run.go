@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/coreos/go-systemd/v22/daemon"
+
 	"github.com/lictor/lictor/internal/agent/config"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -35,7 +37,7 @@ type task struct {
 func (b *base) run(ctx context.Context, r role) error {
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
-	tasks := append(r.tasks(), task{"watches", b.runWatches}, task{"watchdog", b.opts.Service.Run}, task{"names", b.names.Run}, task{"metrics", b.sendMetrics}, task{"certificates", b.warnExpiring}, task{"files", b.reloadChangedFiles})
+	tasks := append(r.tasks(), task{"watches", b.runWatches}, task{"watchdog", runWatchdog}, task{"names", b.names.Run}, task{"metrics", b.sendMetrics}, task{"certificates", b.warnExpiring}, task{"files", b.reloadChangedFiles})
 	for _, l := range b.listeners {
 		tasks = append(tasks, task{l.protocol, l.serve})
 	}
@@ -49,7 +51,7 @@ func (b *base) run(ctx context.Context, r role) error {
 	failed := runAll(life, tasks)
 	go b.announce(life, r.ready())
 	err := b.wait(ctx, failed, r)
-	b.notify(b.opts.Service.Stopping)
+	b.notify(daemon.SdNotifyStopping)
 	b.log.Info("Requesting shutdown")
 	r.transferLeadership()
 	b.drain() // requests waiting for a new leader are forwarded
@@ -100,16 +102,9 @@ func (b *base) announce(ctx context.Context, ready <-chan struct{}) {
 		return
 	}
 	b.log.Info("Consul agent running!")
-	b.notify(b.opts.Service.Ready)
+	b.notify(daemon.SdNotifyReady)
 	if b.opts.Ready != nil {
 		b.opts.Ready()
-	}
-}
-
-// notify sends a status change to the service manager.
-func (b *base) notify(change func() error) {
-	if err := change(); err != nil {
-		b.log.Warn("failed to report the agent's status to the service manager (systemd)", slog.Any(logging.Err, err))
 	}
 }
 
@@ -158,7 +153,7 @@ func (b *base) leavesOn(sig os.Signal) bool {
 func (b *base) leaveGracefully(r role, goodbye func()) error {
 	b.log.Info("Gracefully shutting down agent...")
 	close(b.leaving)
-	b.notify(b.opts.Service.Stopping)
+	b.notify(daemon.SdNotifyStopping)
 	left := make(chan error, 1)
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -237,8 +232,8 @@ func (b *base) reloadLocked(automatic bool) (needRestart []string, err error) {
 		return nil, nil
 	}
 	b.loadedFiles = b.fileState()
-	b.notify(b.opts.Service.Reloading)
-	defer b.notify(b.opts.Service.Ready)
+	b.notify(daemon.SdNotifyReloading + "\n" + daemon.SdNotifyMonotonicUsec())
+	defer b.notify(daemon.SdNotifyReady)
 	next, err := b.opts.Reload()
 	if err != nil {
 		return nil, err

@@ -13,14 +13,13 @@ import (
 
 	"github.com/lictor/lictor/internal/agent"
 	"github.com/lictor/lictor/internal/agent/config"
-	"github.com/lictor/lictor/internal/lib/systemd"
 	"github.com/lictor/lictor/test/support/tier"
 )
 
-// TestSystemd_Notifications runs one as a unit with Type=notify does.
+// TestSystemd_Notifications runs an agent as a unit with Type=notify does. It is not parallel, since other agents would send to
+// the same socket.
 func TestSystemd_Notifications(t *testing.T) {
 	tier.In(t, "ci:race")
-	t.Parallel()
 	socket := filepath.Join(t.TempDir(), "notify")
 	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket, Net: "unixgram"})
 	if err != nil {
@@ -37,15 +36,11 @@ func TestSystemd_Notifications(t *testing.T) {
 		}
 	}
 	cfg := testConfig(t)
-	r := launch(t, cfg, agent.Options{
-		Reload: func() (config.Config, error) { return cfg, nil },
-		Service: systemd.FromEnv(func(name string) string {
-			return map[string]string{"NOTIFY_SOCKET": socket}[name]
-		}),
-	})
+	t.Setenv("NOTIFY_SOCKET", socket)
+	r := launch(t, cfg, agent.Options{Reload: func() (config.Config, error) { return cfg, nil }})
 	heard("READY=1")
 	r.signals <- syscall.SIGHUP
-	heard("RELOADING=1")
+	heard("RELOADING=1\nMONOTONIC_USEC=")
 	heard("READY=1")
 	r.signals <- os.Interrupt
 	heard("STOPPING=1")

@@ -28,6 +28,7 @@ type source struct {
 // libraries are modules whose metrics and variables are those of the program.
 var libraries = []string{
 	"github.com/hashicorp/consul/api", "github.com/hashicorp/raft", "github.com/hashicorp/raft-wal", "github.com/hashicorp/serf", "github.com/hashicorp/memberlist",
+	"github.com/coreos/go-systemd/v22",
 }
 
 // parsedSource saves later tests the time to parse it. They do not run in parallel.

@@ -20,7 +20,6 @@ import (
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/memlimit"
-	"github.com/lictor/lictor/internal/lib/systemd"
 	release "github.com/lictor/lictor/internal/lib/version"
 )
 
@@ -78,8 +77,7 @@ func runAgent(ctx context.Context, env *command.Env, from config.Sources, run ru
 	}
 	code := runLogged(ctx, run, log, cfg, agent.Options{
 		Log: base, SetLevel: level.Set, Signals: signals, Reload: func() (config.Config, error) { return reloadConfig(from, log) },
-		Files:   from.Files,
-		Service: systemd.FromEnv(env.Getenv),
+		Files: from.Files,
 	})
 	if err := errors.Join(removePid(), closer.Close()); err != nil {
 		return command.Errorf("==> %w", err)

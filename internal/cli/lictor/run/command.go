@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/coreos/go-systemd/v22/daemon"
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/cli/awscreds"
@@ -20,7 +21,6 @@ import (
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/procgroup"
-	"github.com/lictor/lictor/internal/lib/systemd"
 	"github.com/lictor/lictor/internal/mesh/builtinproxy"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
@@ -177,8 +177,8 @@ func (o *options) start(ctx context.Context, env *command.Env, s *session, hasPr
 // serve reports that the ports are open, and waits for the end of ctx.
 func (o *options) serve(ctx context.Context, env *command.Env) error {
 	command.Fprintf(env.Err, "Forwarding calls as %s until SIGTERM.\n", o.service)
-	if err := systemd.FromEnv(env.Getenv).Ready(); err != nil {
-		return err
+	if _, err := daemon.SdNotify(false, daemon.SdNotifyReady); err != nil {
+		return fmt.Errorf("failed to notify systemd: %w", err)
 	}
 	<-ctx.Done()
 	return nil
