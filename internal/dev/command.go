@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"syscall"
 
-	"golang.org/x/sys/unix"
+	"golang.org/x/term"
 
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/procgroup"
@@ -134,9 +134,6 @@ func terminal(out any) (columns int, is bool) {
 	if !ok {
 		return 0, false
 	}
-	size, err := unix.IoctlGetWinsize(int(file.Fd()), unix.TIOCGWINSZ)
-	if err != nil {
-		return 0, false
-	}
-	return int(size.Col), true
+	columns, _, err := term.GetSize(int(file.Fd()))
+	return columns, err == nil
 }

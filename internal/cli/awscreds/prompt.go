@@ -10,6 +10,8 @@ import (
 	"regexp"
 	"strings"
 
+	"golang.org/x/term"
+
 	"github.com/lictor/lictor/internal/lib/command"
 )
 
@@ -23,7 +25,7 @@ var (
 
 // pipedCode returns the code that is the first line of standard input, or "". Other input is the command's, and stays in env.In.
 func pipedCode(env *command.Env) (string, error) {
-	if env.In == nil || isDevice(env.In) {
+	if env.In == nil || isTerminal(env.In) {
 		return "", nil
 	}
 	fmt.Fprintln(env.Err, "Looking for the MFA code on standard input.") // the read can block
@@ -40,13 +42,9 @@ func pipedCode(env *command.Env) (string, error) {
 	return "", unread(env, line)
 }
 
-func isDevice(in io.Reader) bool {
+func isTerminal(in io.Reader) bool {
 	file, ok := in.(*os.File)
-	if !ok {
-		return false
-	}
-	info, err := file.Stat()
-	return err == nil && info.Mode()&os.ModeCharDevice != 0
+	return ok && term.IsTerminal(int(file.Fd()))
 }
 
 // unread puts data back in front of env.In. A file stays a file: os/exec would wait for the end of any other reader, even after its

@@ -5,6 +5,8 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
+
+	"golang.org/x/term"
 )
 
 // output stores the first write error, because most commands print with functions whose errors are not checked.
@@ -47,7 +49,7 @@ func readTogether(out, err io.Writer) bool {
 	}
 	first, failed := a.Stat()
 	second, failed2 := b.Stat()
-	return failed == nil && failed2 == nil && first.Mode()&os.ModeCharDevice == 0 && os.SameFile(first, second)
+	return failed == nil && failed2 == nil && os.SameFile(first, second) && !term.IsTerminal(int(a.Fd()))
 }
 
 // result returns the note and the first write error.
