@@ -39,7 +39,7 @@ func TestOpen_InvalidConfig(t *testing.T) {
 		{"a bad IAM endpoint", map[string]any{"BoundIAMPrincipalARNs": role, "IAMEndpoint": "bad"}, `IAMEndpoint is invalid: url is invalid: "bad"`},
 		{"an endpoint of a file", map[string]any{"BoundIAMPrincipalARNs": role, "STSEndpoint": "file:///etc/passwd"}, `STSEndpoint is invalid: url is invalid: "file:///etc/passwd"`},
 		{"an unknown key", map[string]any{"BoundIAMPrincipalARNs": role, "Bogus": 1},
-			"error decoding config: 1 error(s) decoding:\n\n* '' has invalid keys: Bogus"},
+			"error decoding config: decoding failed due to the following error(s):\n\n'Config' has invalid keys: Bogus"},
 		{"a key twice", map[string]any{"BoundIAMPrincipalARNs": role, "boundiamprincipalarns": role},
 			`error decoding config: "BoundIAMPrincipalARNs" and "boundiamprincipalarns" are the same key, because keys are case-insensitive`},
 		{"an empty account is accepted", map[string]any{"BoundIAMPrincipalARNs": "arn:aws:iam:::role/x"}, ""},

@@ -6,7 +6,7 @@ import (
 	"sort"
 	"strings"
 
-	"github.com/mitchellh/mapstructure"
+	"github.com/go-viper/mapstructure/v2"
 
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -21,6 +21,7 @@ func DecodeConfig(config map[string]any, into any) error {
 	}
 	dec, err := mapstructure.NewDecoder(&mapstructure.DecoderConfig{
 		Result:           into,
+		RootName:         "Config", // errors would name the Go type
 		DecodeHook:       plainSecret,
 		WeaklyTypedInput: true,
 		ErrorUnused:      true,
@@ -34,7 +35,7 @@ func DecodeConfig(config map[string]any, into any) error {
 	return nil
 }
 
-// plainSecret rejects secrets other than strings, since the error of the decoder would contain the value.
+// plainSecret rejects secrets other than strings, which the decoder would convert.
 func plainSecret(from, to reflect.Type, value any) (any, error) {
 	if to == reflect.TypeFor[logging.Secret]() && from.Kind() != reflect.String {
 		return nil, errors.New("a secret must be a string")

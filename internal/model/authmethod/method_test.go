@@ -125,7 +125,7 @@ func TestValidateMethod(t *testing.T) {
 		{"a short TTL", func(m *Method) { m.MaxTokenTTL = 30 * time.Second }, "MaxTokenTTL 30s cannot be less than 1m0s"},
 		{"a negative TTL", func(m *Method) { m.MaxTokenTTL = -time.Hour }, "MaxTokenTTL -1h0m0s cannot be less than 1m0s"},
 		{"an unknown key", func(m *Method) { m.Config = map[string]any{"Bogus": 1} },
-			"Invalid Auth Method: error decoding config: 1 error(s) decoding:\n\n* '' has invalid keys: Bogus"},
+			"Invalid Auth Method: error decoding config: decoding failed due to the following error(s):\n\n'Config' has invalid keys: Bogus"},
 		{"a namespace rule", func(m *Method) { m.NamespaceRules = []NamespaceRule{{`entity_name != ""`, "${entity_tags.team}"}} }, ""},
 		{"a namespace rule with an unknown variable", func(m *Method) { m.NamespaceRules = []NamespaceRule{{"", "${value.foo}"}} },
 			"Invalid Auth Method: invalid NamespaceRules[0].BindNamespace: 1:3: unknown variable accessed: value.foo"},

@@ -127,7 +127,7 @@ func TestDecodeConfig(t *testing.T) {
 		{"nothing", nil, settings{}, ""},
 		{"keys in any case", map[string]any{"LIST": []any{"a"}, "n": 1.0, "on": true}, settings{[]string{"a"}, 1, true}, ""},
 		{"text for a number, a single value for a list", map[string]any{"N": "3", "List": "a"}, settings{[]string{"a"}, 3, false}, ""},
-		{"an unknown key", map[string]any{"Bogus": 1}, settings{}, "error decoding config: 1 error(s) decoding:\n\n* '' has invalid keys: Bogus"},
+		{"an unknown key", map[string]any{"Bogus": 1}, settings{}, "error decoding config: decoding failed due to the following error(s):\n\n'Config' has invalid keys: Bogus"},
 		{"a key twice", map[string]any{"N": 1, "n": 2}, settings{},
 			`error decoding config: "N" and "n" are the same key, because keys are case-insensitive`},
 		{"a key twice, spelled with a long s", map[string]any{"List": "a", "Li\u017ft": "b"}, settings{},

@@ -3,12 +3,12 @@ package envoyconfig
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
-	"github.com/mitchellh/mapstructure"
+	"github.com/go-viper/mapstructure/v2"
 )
 
 // ExactBalance distributes connections evenly over Envoy's worker threads.
@@ -140,29 +140,39 @@ func decode(value, out any) error {
 	if err != nil {
 		return err
 	}
-	err = d.Decode(value)
-	if invalid, ok := errors.AsType[*mapstructure.Error](err); ok {
-		return describeInvalid(invalid.Errors)
+	if err := d.Decode(value); err != nil {
+		messages := describeInvalid(err)
+		slices.Sort(messages)
+		return errors.New(strings.Join(messages, "; "))
 	}
-	return err
+	return nil
 }
 
-// unparsable matches the decoder's message for a text that is not a value of the key's type. The decoder has no typed errors.
-var unparsable = regexp.MustCompile(`^cannot parse '(.*)' as (bool|int|uint): strconv\.\w+: parsing (".*"): invalid syntax$`)
-
-var typeNames = map[string]string{"bool": "true or false", "int": "an integer", "uint": "an integer of at least 0"}
-
-// describeInvalid returns the decoder's messages as one line.
-func describeInvalid(messages []string) error {
-	var out []string
-	for _, message := range messages {
-		if parts := unparsable.FindStringSubmatch(message); parts != nil {
-			message = fmt.Sprintf("%s must be %s, not %s", parts[1], typeNames[parts[2]], parts[3])
+// describeInvalid returns a message for each key in an error of the decoder, which joins the errors of each object and list.
+func describeInvalid(err error) (messages []string) {
+	var joined interface{ Unwrap() []error }
+	if errors.As(err, &joined) {
+		for _, inner := range joined.Unwrap() {
+			messages = append(messages, describeInvalid(inner)...)
 		}
-		out = append(out, message)
+		return messages
 	}
-	slices.Sort(out)
-	return errors.New(strings.Join(out, "; "))
+
+	key, hasKey := errors.AsType[*mapstructure.DecodeError](err)
+	unparsable, isText := errors.AsType[*mapstructure.ParseError](err)
+	if !hasKey || !isText || !errors.Is(unparsable.Err, strconv.ErrSyntax) {
+		return []string{err.Error()}
+	}
+	want := "true or false"
+	switch {
+	case unparsable.Expected.CanInt():
+		want = "an integer"
+	case unparsable.Expected.CanUint():
+		want = "an integer of at least 0"
+	case unparsable.Expected.CanFloat():
+		want = "a number"
+	}
+	return []string{fmt.Sprintf("%s must be %s, not %q", key.Name(), want, unparsable.Value)}
 }
 
 // normalizeKey returns a key in lower case without underscores, so that MaxConnections equals max_connections.

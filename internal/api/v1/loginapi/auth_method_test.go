@@ -36,7 +36,7 @@ func TestAuthMethodSet(t *testing.T) {
 		{"another type", "", authmethod.Method{Name: "m1", Type: "jwt"}, "the Type field of an Auth Method is immutable"},
 		{"another name in the URL", "a", authmethod.Method{Name: "b", Type: "aws-iam"}, "AuthMethod Name in URL and payload do not match"},
 		{"an unknown key in Config", "", authmethod.Method{Name: "a", Type: "aws-iam", Config: map[string]any{"Bogus": 1}},
-			"Invalid Auth Method: error decoding config: 1 error(s) decoding:\n\n* '' has invalid keys: Bogus"},
+			"Invalid Auth Method: error decoding config: decoding failed due to the following error(s):\n\n'Config' has invalid keys: Bogus"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.m.Scope = tenancy.Default
