@@ -20,7 +20,7 @@ import (
 // expiryHorizon is after the end of all tests. What expires before it counts as expired.
 var expiryHorizon = time.Now().Add(2 * time.Hour)
 
-// isExpired reports whether a JSON value is a token, a revocation or an ended deployment that expires before a time.
+// isExpired reports whether a JSON value is a token, a revocation, a silence or an ended deployment that expires before a time.
 func isExpired(value any, horizon time.Time) bool {
 	const deploymentRetention = 24 * time.Hour
 	return hasTimeBefore(value, "ExpirationTime", horizon) || hasTimeBefore(value, "Expires", horizon) ||

@@ -80,8 +80,11 @@ func (c client) response(path string) (response any, err error) {
 	return response, err
 }
 
+// overridesDefault matches the paths below which a false or 0 differs from an omitted field.
+var overridesDefault = regexp.MustCompile(`^/config/(service-alarm|proxy-defaults.*/Config)`)
+
 // missing lists the values of want that got lacks or has changed. got may have more fields and longer lists, and may omit
-// empty fields.
+// empty fields that override no default.
 func missing(want, got any, path string) (lost []string) {
 	switch want := want.(type) {
 	case map[string]any:
@@ -89,7 +92,7 @@ func missing(want, got any, path string) (lost []string) {
 			for _, key := range slices.Sorted(maps.Keys(want)) {
 				if value, ok := got[key]; ok {
 					lost = append(lost, missing(want[key], value, path+"/"+key)...)
-				} else if !isEmpty(want[key]) && !reflect.ValueOf(want[key]).IsZero() {
+				} else if !mayBeOmitted(want[key], path) {
 					lost = append(lost, path+"/"+key+" is missing")
 				}
 			}
@@ -107,6 +110,14 @@ func missing(want, got any, path string) (lost []string) {
 		return nil
 	}
 	return []string{fmt.Sprintf("%s: got %.200s, want %.200s", path, fmt.Sprint(got), fmt.Sprint(want))}
+}
+
+// mayBeOmitted reports whether a response means the same without a field of the object at path.
+func mayBeOmitted(value any, path string) bool {
+	if isEmpty(value) || value == "" {
+		return true
+	}
+	return reflect.ValueOf(value).IsZero() && !overridesDefault.MatchString(path)
 }
 
 // isEmpty reports whether a JSON value is null, [] or {}.
@@ -131,6 +142,8 @@ func TestMissing(t *testing.T) {
 		{`{"a": false}`, `{"a": true}`, 1},
 		{`{"a": {"b": 1}}`, `{"a": null}`, 1},
 		{`[1, 2]`, `[1]`, 1},
+		{`{"config/service-alarm": [{"FailedPercent": 0}]}`, `{"config/service-alarm": [{}]}`, 1},
+		{`{"config/proxy-defaults": [{"Config": {"a": false}, "b": false}]}`, `{"config/proxy-defaults": [{"Config": {}}]}`, 1},
 	} {
 		var want, got any
 		must(t, json.Unmarshal([]byte(tc.want), &want))

@@ -16,8 +16,8 @@ var volatileFields = strings.Fields(`Address Coord CreateIndex Datacenters Defin
 	Output PrimaryKeys RaftIndex SegmentIP StreamStatus TaggedAddresses consul-version`)
 
 var entryKinds = strings.Fields(`api-gateway exported-services file-system-certificate http-route ingress-gateway inline-certificate
-	jwt-provider mesh proxy-defaults sameness-group service-defaults service-intentions service-resolver service-router service-splitter
-	tcp-route terminating-gateway`)
+	jwt-provider mesh proxy-defaults sameness-group service-alarm service-defaults service-intentions service-resolver service-router
+	service-splitter tcp-route terminating-gateway`)
 
 // aclLists are the routes that list ACL resources, with the route and the key of one resource.
 var aclLists = []struct{ list, read, key string }{
@@ -52,6 +52,7 @@ func (c client) dump(t *testing.T) map[string]any {
 		add("kv/?recurse&"+scope, "CreateIndex", "ModifyIndex")
 		add("session/list?" + scope)
 		add("connect/intentions/mode?" + scope)
+		add("connect/silences?" + scope)
 		addServices(scope)
 		for _, kind := range entryKinds {
 			add("config/" + kind + "?" + scope)

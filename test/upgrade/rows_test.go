@@ -27,7 +27,7 @@ func testKeptRows(t *testing.T, s *site, server agent, file string) {
 	saved := s.rows(s.path("now.snap"))
 	recorded := s.recorded(file)
 
-	for _, table := range []string{"tokens", "people", "iam-entities", "deployments", "restored", "stopping-instances", "observed-links"} {
+	for _, table := range strings.Fields("tokens people iam-entities deployments restored stopping-instances observed-links silences") {
 		if recorded[table] == nil {
 			continue
 		}

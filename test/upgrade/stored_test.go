@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/lictor/lictor/test/support/tier"
 )
@@ -52,6 +53,8 @@ func testArchive(t *testing.T, network, archive string) {
 			testAuthors(t, s, server)
 		}
 		testOpenVerdicts(t, server)
+		testSilencesEnd(t, server)
+		testSetupRecord(t, s, server)
 	})
 	t.Run("snapshot restore", func(t *testing.T) {
 		s := newSite(t, currentBinary(), network, archive)
@@ -66,6 +69,8 @@ func testArchive(t *testing.T, network, archive string) {
 			testDecodedRows(t, s, "all.snap", serverRows)
 		}
 		testOpenVerdicts(t, server)
+		testSilencesEnd(t, server)
+		testSetupRecord(t, s, server)
 	})
 }
 
@@ -95,6 +100,7 @@ func testDataDirectories(t *testing.T, s *site) {
 	testStoppingTasks(t, s, server)
 	testDigests(t, s, server)
 	testOpenVerdicts(t, server)
+	testSilencesEnd(t, server)
 	testTokens(t, s, server)
 	testLockHeld(t, server)
 	must(t, server.get("agent/connect/ca/leaf/web", new(any)))
@@ -103,6 +109,7 @@ func testDataDirectories(t *testing.T, s *site) {
 		testPeering(t, s, server, peer)
 	}
 	testVirtualAddress(t, server)
+	testSetupRecord(t, s, server)
 }
 
 func testTokens(t *testing.T, s *site, server agent) {
@@ -186,6 +193,19 @@ func testDigests(t *testing.T, s *site, server agent) {
 	}
 	if lost := missing(s.recorded("digests.json"), values, ""); len(lost) > 0 {
 		t.Errorf("the review has the values %q for -accept, but:\n%s", slices.Sorted(maps.Keys(values)), strings.Join(lost, "\n"))
+	}
+}
+
+// testSilencesEnd tests that no silence is listed that has expired or was ended. The comparisons with the archive ignore those.
+func testSilencesEnd(t *testing.T, server agent) {
+	now := time.Now()
+	for _, partition := range []string{"default", "part1"} {
+		silences, _ := server.mustGet(t, "connect/silences?ns=*&partition="+partition).([]any)
+		for _, silence := range silences {
+			if isExpired(silence, now) {
+				t.Errorf("SAFETY: the silence %v has outlasted its end", silence)
+			}
+		}
 	}
 }
 

@@ -17,7 +17,7 @@ import (
 	"github.com/lictor/lictor/test/support/tier"
 )
 
-// openVerdicts are those of the archive of 8ddbadb, by ECS service. It stores their reasons only in words.
+// openVerdicts are those of the archives since 8ddbadb, by ECS service. That release stores their reasons only in words.
 var openVerdicts = map[string]deployment.Verdict{
 	"rejecting":   {ReasonCode: "no-successes", Source: deployment.Counts{Calls: 900}},
 	"redirecting": {ReasonCode: "no-successes", Source: deployment.Counts{Calls: 900}, OfLoadBalancer: true},
