@@ -240,13 +240,6 @@ race_test() { # [-short] JOB[,JOB...] [PACKAGE...]
 		-gcflags={std,./internal/mesh/requeststats,./internal/task/dataplane}=-dwarf=false
 }
 
-# upgrade_tests runs tests of released programs. These would dial the addresses in stored data, so they get no network.
-upgrade_tests() { # JOB TEST that builds the releases, while it can download their modules
-	use_test_tools
-	step go test -tags release -vet=off -count 1 -timeout 40m -run "^$2\$" ./test/upgrade
-	go_test "$1" -- -parallel 3 -exec "'$ci/isolated'"
-}
-
 # directories prints the directories of the files on its input, as go expects packages.
 directories() { xargs --no-run-if-empty dirname | sort -u | sed 's|^|./|'; }
 

@@ -3,7 +3,6 @@
 package calls
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"os"
@@ -18,14 +17,11 @@ import (
 // serveVariable makes the test binary an application: "http", "grpc", "revision" or "clients".
 const serveVariable = "LICTOR_TEST_SERVE"
 
-// releaseCommit is the release from which tests upgrade, and with which they compare.
-var releaseCommit = cmp.Or(os.Getenv("LICTOR_TEST_RELEASE_COMMIT"), programs.LastRelease)
-
 func TestMain(m *testing.M) {
 	var err error
 	switch role := os.Getenv(serveVariable); role {
 	case "":
-		harness.Suite{Commits: []string{releaseCommit}, RealTime: true}.Main(m)
+		harness.Suite{Commits: []string{programs.LastRelease}, RealTime: true}.Main(m)
 	case "clients":
 		err = serveClients()
 	case "revision":

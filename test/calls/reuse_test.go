@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/test/support/harness"
+	"github.com/lictor/lictor/test/support/programs"
 	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/workload"
 )
@@ -96,7 +97,7 @@ func TestReuse_Stall(t *testing.T) {
 	tier.In(t, "release:reuse")
 	released, pooled := stallPair{name: "released", pool: true}, stallPair{name: "pooled", pool: true}
 	direct, unpooled := stallPair{name: "direct", direct: true}, stallPair{name: "unpooled"}
-	system := newSystem(t, harness.Config{QuarterCore: true, Commit: releaseCommit, Upgradable: true})
+	system := newSystem(t, harness.Config{QuarterCore: true, Commit: programs.LastRelease, Upgradable: true})
 	released.start(t, system)
 	system.Upgrade(t)
 	for _, p := range []stallPair{pooled, direct, unpooled} {
@@ -117,6 +118,6 @@ func TestReuse_Stall(t *testing.T) {
 	}
 	// Reuse does not help a pool, so the margin is for the differences between runs.
 	if failed[pooled] > failed[released]*11/10 {
-		t.Errorf("with a pool %d calls have failed, and %d with %s; want no more", failed[pooled], failed[released], releaseCommit)
+		t.Errorf("with a pool %d calls have failed, and %d with the last release; want no more", failed[pooled], failed[released])
 	}
 }

@@ -38,12 +38,12 @@ type generation struct {
 // Streams stay open through an upgrade from the last release in the order of the manual, and through an hour without a message. The
 // hour is real in a release run. Otherwise only Envoy has it, on a fake clock.
 func TestStreams_UpgradeAndSilence(t *testing.T) {
-	tier.In(t, "ci:calls", "release:silence", "release:older-streams")
+	tier.In(t, "ci:calls", "release:silence")
 	harness.Need(t, "redis-server", "gcc")
 	t.Parallel()
 	clock := newEnvoyClock(t)
-	config := harness.Config{Commit: releaseCommit, Upgradable: true, Files: map[string]string{"/clock": clock.dir}}
-	if tier.Release.Enabled() || releaseCommit != programs.LastRelease { // each deployment then takes a minute
+	config := harness.Config{Commit: programs.LastRelease, Upgradable: true, Files: map[string]string{"/clock": clock.dir}}
+	if tier.Release.Enabled() { // each deployment then takes a minute
 		config.Servers = 3
 	}
 	system := newSystem(t, config)

@@ -3,63 +3,87 @@
 package calls
 
 import (
-	"bytes"
+	"context"
 	"errors"
 	"fmt"
-	"io"
-	"strings"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
-	"github.com/aws/aws-sdk-go-v2/service/iam"
-	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/ecs"
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/test/support/harness"
+	"github.com/lictor/lictor/test/support/programs"
 	"github.com/lictor/lictor/test/support/tier"
 	"github.com/lictor/lictor/test/support/workload"
 )
 
-// The managed servers return to the last release as docs/operate/upgrades.md says. Since the snapshot, api and its caller web have got
-// the new sidecar, while the caller job has kept its task.
+// Under calls and writes, managed servers are upgraded, and return to the last release by a deployment, since it has their format.
+// In between, api and its caller web get the new sidecar, while the caller job keeps its task.
 func TestWayBack_OnManagedServers(t *testing.T) {
-	tier.In(t, "release:mixed-releases", "release:older-streams")
+	tier.In(t, "release:mixed-releases")
 	t.Parallel()
-	s := newSystem(t, harness.Config{Commit: releaseCommit, Upgradable: true, Servers: 3})
+	s := newSystem(t, harness.Config{Commit: programs.LastRelease, Upgradable: true, Servers: 3})
 	loads := []workload.Load{{To: "api", Rate: 5, NewConnections: true}}
 	s.Start(t, harness.ServiceSpec{Name: "api", Port: appPort},
-		harness.ServiceSpec{Name: "web", Calls: loads}, harness.ServiceSpec{Name: "job", Calls: loads})
-	released := serverReleases(t, s)
-	putKey(t, s, "before")
-	snapshot := saveSnapshot(t, s)
+		harness.ServiceSpec{Name: "web", Calls: loads, Flags: []string{"-proxy=envoy"}}, harness.ServiceSpec{Name: "job", Calls: loads})
+	awaitCallsAfter(t, s, time.Now())
+	began := time.Now()
+	stopWriter := startWriter(t, s)
 
 	s.Upgrade(t)
-	putKey(t, s, "after")
-	redeploy(t, s, "api", "web")
-
-	began := time.Now()
-	startOver(t, s, snapshot)
-	took := time.Since(began).Round(time.Second)
-	if got := serverReleases(t, s); got != released {
-		t.Errorf("the servers run %s, want %s", got, released)
-	}
-	for key, want := range map[string]bool{"before": true, "after": false} {
-		if pair, _, err := s.API.KV().Get(key, nil); err != nil || (pair != nil) != want {
-			t.Errorf("the key %q is %v, %v; want it stored = %t", key, pair, err, want)
-		}
-	}
-
-	// The controller removes the task of the snapshot, and the running one registers again.
-	s.Service("api").AwaitPassing(t, 1)
-	awaitCallsAfter(t, s, began.Add(took+30*time.Second)) // callers can keep their old instances that long
 	redeploy(t, s, "api", "web")
 	awaitCallsAfter(t, s, time.Now())
 
+	s.SelectRelease()
+	s.ReplaceServers(t)
+	for _, name := range []string{"api", "web"} { // New tasks of the same definition, whose sidecars register with the last release.
+		old := s.Service(name).Tasks()[0]
+		s.Service(name).Update(t, &ecs.UpdateServiceInput{ForceNewDeployment: true})
+		old.AwaitStopped(t)
+		s.Service(name).AwaitSteady(t)
+		s.Service(name).AwaitPassing(t, 1)
+	}
+	awaitCallsAfter(t, s, time.Now())
+
+	acknowledged := stopWriter()
+	stored, _, err := s.API.KV().Keys("written/", "", &api.QueryOptions{RequireConsistent: true})
+	harness.Must(t, err)
+	lost := slices.DeleteFunc(slices.Clone(acknowledged), func(key string) bool { return slices.Contains(stored, key) })
+	if len(acknowledged) == 0 || len(lost) > 0 {
+		t.Errorf("SAFETY: of %d acknowledged writes, these are lost: %q", len(acknowledged), lost)
+	}
+
 	calls := s.Calls().Where(func(c workload.Call) bool { return c.Began.After(began) })
 	failed := calls.Where(workload.Call.Failed)
-	t.Logf("REPORT: the way back took %v, and %d of %d calls failed", took, len(failed), len(calls))
+	t.Logf("REPORT: %d of %d calls failed, and %d of %d writes are lost", len(failed), len(calls), len(lost), len(acknowledged))
 	if len(failed) > 0 {
 		t.Errorf("calls have failed from %v to %v after the start", failed[0].Began.Sub(began), failed[len(failed)-1].Began.Sub(began))
+	}
+}
+
+// startWriter writes five new keys a second. stop returns those that the servers have acknowledged.
+func startWriter(t *testing.T, s *harness.System) (stop func() []string) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var acknowledged []string
+	var writer sync.WaitGroup
+	writer.Go(func() {
+		tick := time.Tick(200 * time.Millisecond)
+		for n := 0; ctx.Err() == nil; n++ {
+			key := fmt.Sprint("written/", n)
+			if _, err := s.API.KV().Put(&api.KVPair{Key: key}, new(api.WriteOptions).WithContext(ctx)); err == nil {
+				acknowledged = append(acknowledged, key)
+			}
+			<-tick
+		}
+	})
+	t.Cleanup(writer.Wait)
+	return func() []string {
+		cancel()
+		writer.Wait()
+		return acknowledged
 	}
 }
 
@@ -75,39 +99,6 @@ func awaitCallsAfter(t *testing.T, s *harness.System, moment time.Time) {
 	})
 }
 
-// startOver follows that runbook, with the release from before the upgrade.
-func startOver(t *testing.T, s *harness.System, snapshot []byte) {
-	const key = "before.snap"
-	bucket, objects := &s.Plane.Config.Bucket, s3.NewFromConfig(s.VPC.Operator)
-	_, err := objects.PutObject(t.Context(), &s3.PutObjectInput{Bucket: bucket, Key: new(key), Body: bytes.NewReader(snapshot)})
-	harness.Must(t, err)
-
-	// The module adds this statement for restore_from.
-	policy := fmt.Sprintf(`{"Version": "2012-10-17", "Statement": [
-		{"Effect": "Allow", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::%s/%s"}]}`, *bucket, key)
-	_, err = iam.NewFromConfig(s.VPC.Operator).PutRolePolicy(t.Context(), &iam.PutRolePolicyInput{
-		RoleName: &s.Plane.Name, PolicyName: new("restore"), PolicyDocument: &policy,
-	})
-	harness.Must(t, err)
-	s.Plane.Config.RestoreFrom = key
-	s.ReplaceServers(t)
-
-	s.Plane.Scale(0)
-	s.Plane.AwaitSteady()
-	stored, _ := s.AWS.Objects(*bucket)
-	for name := range stored {
-		if strings.HasPrefix(name, "snapshots/") || name == "cluster.json" {
-			_, err = objects.DeleteObject(t.Context(), &s3.DeleteObjectInput{Bucket: bucket, Key: &name})
-			harness.Must(t, err)
-		}
-	}
-
-	s.SelectRelease()
-	s.Plane.Deploy(nil)
-	s.Plane.Scale(3)
-	s.Plane.AwaitSteady()
-}
-
 func redeploy(t *testing.T, s *harness.System, names ...string) {
 	for _, name := range names {
 		old := s.Service(name).Tasks()[0]
@@ -115,35 +106,4 @@ func redeploy(t *testing.T, s *harness.System, names ...string) {
 		old.AwaitStopped(t)
 		s.Service(name).AwaitSteady(t)
 	}
-}
-
-func putKey(t *testing.T, s *harness.System, key string) {
-	harness.Await(t, "a key is written", func() error {
-		_, err := s.API.KV().Put(&api.KVPair{Key: key}, nil)
-		return err
-	})
-}
-
-func saveSnapshot(t *testing.T, s *harness.System) []byte {
-	archive, _, err := s.API.Snapshot().Save(nil)
-	harness.Must(t, err)
-	defer archive.Close()
-	snapshot, err := io.ReadAll(archive)
-	harness.Must(t, err)
-	return snapshot
-}
-
-// serverReleases returns what step 1 of the upgrade counts: the releases of the servers that are alive.
-func serverReleases(t *testing.T, s *harness.System) string {
-	counts := map[string]int{}
-	harness.Await(t, "the members are read", func() error {
-		members, err := s.API.Agent().Members(false)
-		for _, m := range members {
-			if m.Status == 1 {
-				counts[m.Tags["lictor"]]++
-			}
-		}
-		return err
-	})
-	return fmt.Sprint(counts)
 }

@@ -18,7 +18,6 @@ import (
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/ecstask"
-	"github.com/lictor/lictor/test/support/programs"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/tier"
 )
@@ -102,11 +101,7 @@ func TestStrict_TokensEnd(t *testing.T) {
 	c := startStableCluster(t, 0, awsEnv(aws)...)
 	f := &strictFleet{}
 	f.mesh, f.ecs = prepareTasks(t, c, aws)
-	release := programs.LastRelease
-	if tier.Release.Enabled() {
-		release = "d7b552c"
-	}
-	must(t, f.ecs.AddRelease(release))
+	must(t, f.ecs.AddRelease())
 	method, _, err := f.client.ACL().AuthMethodRead(ecstask.Method, nil)
 	must(t, err)
 	method.MaxTokenTTL, method.Config["MaxTokenLifetime"] = time.Minute, "80s"

@@ -75,8 +75,8 @@ func (c template) section(name string) object {
 	return section
 }
 
-// withDefaults returns what a stack gets that sets only the required parameters. A new parameter whose default keeps a value is
-// therefore only an addition.
+// withDefaults returns what a stack gets that sets only the required parameters. A new parameter whose default keeps a value
+// therefore changes no resource.
 func (c template) withDefaults() object {
 	for _, name := range []string{"Parameters", "Outputs"} {
 		for _, declaration := range c.section(name) {

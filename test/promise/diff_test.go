@@ -93,11 +93,9 @@ func countValues(value any) int {
 }
 
 // difference is a value that is added, changed or removed.
-type difference struct {
-	path        string
-	added       bool
-	description string
-}
+type difference struct{ path, description string }
+
+func (d difference) String() string { return d.path + " " + d.description }
 
 // diff compares normalized values. A new or removed object is one difference.
 func diff(path string, released, current any) []difference {
@@ -106,8 +104,6 @@ func diff(path string, released, current any) []difference {
 	switch {
 	case reflect.DeepEqual(released, current):
 		return nil
-	case released == nil && isObject: // but a single value in place of null replaces a default
-		return []difference{added(path, current)}
 	case !wasObject || !isObject:
 		return []difference{{path: path, description: fmt.Sprintf("changed from %s to %s", abbreviate(released), abbreviate(current))}}
 	}
@@ -120,7 +116,7 @@ func diff(path string, released, current any) []difference {
 		after, exists := currentFields[key]
 		switch {
 		case !existed:
-			found = append(found, added(path+"/"+key, after))
+			found = append(found, difference{path: path + "/" + key, description: "is new: " + abbreviate(after)})
 		case !exists:
 			found = append(found, difference{path: path + "/" + key, description: "is removed, and was " + abbreviate(before)})
 		default:
@@ -128,10 +124,6 @@ func diff(path string, released, current any) []difference {
 		}
 	}
 	return found
-}
-
-func added(path string, value any) difference {
-	return difference{path: path, added: true, description: "is new: " + abbreviate(value)}
 }
 
 func abbreviate(value any) string {
@@ -148,14 +140,13 @@ func TestDiff(t *testing.T) {
 		{name: "changed", released: `{"a": 1}`, current: `{"a": 2}`, want: "/a changed from 1 to 2"},
 		{name: "removed", released: `{"a": false}`, current: `{}`, want: "/a is removed, and was false"},
 		{name: "value for null", released: `{"a": null}`, current: `{"a": 1}`, want: "/a changed from <nil> to 1"},
-		{name: "object for null", released: `{"a": null}`, current: `{"a": {"b": 1}}`, want: "/a is new: map[b:1]"},
 		{name: "inserted", released: `[{"name": "b"}]`, current: `[{"name": "a"}, {"name": "b"}]`, want: "/a is new: map[name:a]"},
 		{name: "repeated", released: `["a", "a"]`, current: `["a"]`, want: `/a#1 is removed, and was "a"`},
 		{name: "JSON in a string", released: `{"a": "[1]"}`, current: `{"a": "[2]"}`, want: "/a/0 changed from 1 to 2"},
 	} {
 		var got []string
 		for _, d := range diff("", normalize(tc.released), normalize(tc.current)) {
-			got = append(got, d.path+" "+d.description)
+			got = append(got, d.String())
 		}
 		if strings.Join(got, "\n") != tc.want {
 			t.Errorf("%s: diff() = %q, want %q", tc.name, got, tc.want)

@@ -1,3 +1,3 @@
-// Package promise compares the defaults, exit codes and generated files of the working tree with those of the last release. Each
-// difference needs an entry in differences.txt. See README.md.
+// Package promise compares the defaults, exit codes and generated files of the working tree with those of the last release. It
+// prints the differences, and fails for one that the changelog lacks. See README.md.
 package promise

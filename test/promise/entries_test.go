@@ -4,132 +4,88 @@ package promise
 
 import (
 	"fmt"
-	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/lictor/lictor/test/support/tier"
 )
 
-const (
-	entriesFile = "test/promise/differences.txt"
-	upgradePage = "docs/operate/upgrades.md"
-)
+const entriesFile = "test/promise/differences.txt"
 
-// The kinds of entries.
-const (
-	addition  = "addition"
-	corrected = "corrected"
-)
+// entry is a line of entriesFile: the path of a difference, and words with which the changelog describes it.
+type entry struct{ path, words string }
 
-// entry is a line of entriesFile.
-type entry struct {
-	kind     string
-	subject  string
-	path     string
-	pattern  *regexp.Regexp // of path
-	text     string         // the reason for an addition; for a corrected result, a quotation from upgradePage
-	evidence string         // what a corrected result has fixed, in a form of evidenceRule
+func (e entry) subject() string {
+	subject, _, _ := strings.Cut(e.path, "/")
+	return subject
+}
+
+// covers reports whether the entry has a path. Only a whole element before the last one is a wildcard, so that an entry always
+// names its value.
+func (e entry) covers(path string) bool {
+	return regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(e.path), `/\*/`, "/.+/") + "$").MatchString(path)
 }
 
 // Only a path can contain "|", as a script with a pipe does.
-var (
-	additionLine  = regexp.MustCompile(`^` + addition + ` +\| (.+?) +\| ([^|]+)$`)
-	correctedLine = regexp.MustCompile(`^` + corrected + ` +\| (.+?) +\| ([^|]+?) +\| ([^|]+)$`)
-)
-
-func parseEntry(line string) (entry, error) {
-	var e entry
-	if match := additionLine.FindStringSubmatch(line); match != nil {
-		e = entry{kind: addition, path: match[1], text: match[2]}
-	} else if match := correctedLine.FindStringSubmatch(line); match != nil {
-		e = entry{kind: corrected, path: match[1], text: match[2], evidence: match[3]}
-	} else {
-		return entry{}, fmt.Errorf("want %q or %q\n%s", "addition | PATH | REASON", "corrected | PATH | WORDS | EVIDENCE", evidenceRule)
-	}
-	e.subject, _, _ = strings.Cut(e.path, "/")
-
-	// Only a whole element before the last one is a wildcard, so that an entry always names its value.
-	e.pattern = regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(e.path), `/\*/`, "/.+/") + "$")
-	return e, nil
-}
+var entryLine = regexp.MustCompile(`^(.+) \| ([^|]+)$`)
 
 func readEntries(t *testing.T) (entries []entry) {
 	t.Helper()
-	for line := range strings.Lines(readFile(t, workingTree.source(t, entriesFile))) {
-		line = strings.TrimSpace(line)
-		if line == "" || strings.HasPrefix(line, "#") {
-			continue
+	for _, line := range codeLines(readFile(t, workingTree.source(t, entriesFile))) {
+		match := entryLine.FindStringSubmatch(line.(string))
+		if match == nil {
+			t.Fatalf("%s has the line %q, want PATH | WORDS", entriesFile, line)
 		}
-		e, err := parseEntry(line)
-		if err != nil {
-			t.Fatalf("%s: %s: %v", entriesFile, line, err)
-		}
-		entries = append(entries, e)
+		entries = append(entries, entry{path: match[1], words: match[2]})
 	}
 	return entries
 }
 
-func (e entry) covers(d difference) bool {
-	if e.kind == addition && !d.added {
-		return false
-	}
-	return e.pattern.MatchString(d.path)
-}
-
 // review returns a message for each difference of a subject without an entry, and for each of its entries without a difference.
 func review(subject string, differences []difference, entries []entry) (problems []string) {
-	used := map[entry]bool{}
 	for _, d := range differences {
-		covered := false
-		for _, e := range entries {
-			if e.covers(d) {
-				covered = true
-				used[e] = true
-			}
-		}
-		if !covered {
-			problems = append(problems, d.path+" "+d.description+"\n"+remedy(d))
+		if !slices.ContainsFunc(entries, func(e entry) bool { return e.covers(d.path) }) {
+			problems = append(problems, fmt.Sprintf("%s\nRestore it, or describe it under Unreleased in CHANGELOG.md and add to %s:\n"+
+				"\t%s | SOME OF THOSE WORDS", d, entriesFile, d.path))
 		}
 	}
-
 	for _, e := range entries {
-		if e.subject == subject && !used[e] {
-			problems = append(problems, fmt.Sprintf(`"%s | %s" covers no difference: delete it from %s`, e.kind, e.path, entriesFile))
+		if e.subject() == subject && !slices.ContainsFunc(differences, func(d difference) bool { return e.covers(d.path) }) {
+			problems = append(problems, fmt.Sprintf("%s covers no difference: delete it from %s", e.path, entriesFile))
 		}
 	}
 	return problems
 }
 
-func remedy(d difference) string {
-	if d.added {
-		return fmt.Sprintf("If it changes what unchanged input does, make it opt-in. Otherwise add to %s:\n\t%s | %s | WHY NOTHING ELSE CHANGES",
-			entriesFile, addition, d.path)
-	}
-	return fmt.Sprintf("Restore it. Only if the released result was wrong, list it in %s, and add to %s:\n"+
-		"\t%s | %s | SOME OF THE NEW WORDS ON THAT PAGE | EVIDENCE\n%s", upgradePage, entriesFile, corrected, d.path, evidenceRule)
+// unreleased returns the section Unreleased of a changelog in one line, or "" if there is none.
+func unreleased(changelog string) string {
+	_, section, _ := strings.Cut(changelog, "\n## Unreleased")
+	section, _, _ = strings.Cut(section, "\n## ")
+	return strings.Join(strings.Fields(section), " ")
 }
 
-func TestEntries_HaveSubjects(t *testing.T) {
+func TestEntries_QuoteChangelog(t *testing.T) {
 	tier.In(t, "ci:upgrade")
 	for _, e := range readEntries(t) {
-		if subjects[e.subject] == nil && e.subject != cdkSubject {
-			t.Errorf("%s: %q is no subject", entriesFile, e.subject)
+		if subjects[e.subject()] == nil && e.subject() != cdkSubject {
+			t.Errorf("%s: %q is no subject", entriesFile, e.subject())
+		}
+		if !strings.Contains(unreleased(readFile(t, workingTree.source(t, "CHANGELOG.md"))), e.words) {
+			t.Errorf("%s: the section Unreleased of CHANGELOG.md lacks %q", e.path, e.words)
 		}
 	}
 }
 
-func TestEntries_CorrectionsHaveEvidence(t *testing.T) {
+func TestUnreleased(t *testing.T) {
 	tier.In(t, "ci:upgrade")
-	tr := trees{released: os.DirFS(release.source(t, ".")), current: os.DirFS(workingTree.source(t, "."))}
-
-	for _, e := range readEntries(t) {
-		if e.kind != corrected {
-			continue
-		}
-		if err := tr.checkCorrection(e); err != nil {
-			t.Errorf("%s: %s: %v", entriesFile, e.path, err)
+	for changelog, want := range map[string]string{
+		"# Changelog\n\n## Unreleased\n\n### Breaks\n\nA flag\n  is removed.\n\n## 0.7.0\n\nOlder.\n": "### Breaks A flag is removed.",
+		"# Changelog\n\n## 0.7.0\n\nOlder.\n": "",
+	} {
+		if got := unreleased(changelog); got != want {
+			t.Errorf("unreleased(%q) = %q, want %q", changelog, got, want)
 		}
 	}
 }
@@ -139,23 +95,18 @@ func TestReview(t *testing.T) {
 	const (
 		released = `{"a": {"b": 1}}`
 		changed  = `{"a": {"b": 2}}`
-		extended = `{"a": {"b": 1, "c": 1}}`
 	)
 	for _, tc := range []struct {
-		name, current, entry string
-		wantProblems         int
+		name, current, path string
+		wantProblems        int
 	}{
-		{name: "addition", current: extended, entry: "addition | agent/a/c | why"},
-		{name: "corrected result", current: changed, entry: "corrected | agent/*/b | words | evidence"},
-		{name: "entry of another subject", current: extended, entry: "addition | flags/a/c | why", wantProblems: 1},
-		{name: "stale entry", current: released, entry: "addition | agent/a/c | why", wantProblems: 1},
-		{name: "addition for a change", current: changed, entry: "addition | agent/a/b | why", wantProblems: 2},
-		{name: "addition for a removal", current: `{"a": {}}`, entry: "addition | agent/a/b | why", wantProblems: 2},
-		{name: "wildcard at the end", current: changed, entry: "corrected | agent/a/* | words | evidence", wantProblems: 2},
+		{name: "covered", current: changed, path: "agent/a/b"},
+		{name: "wildcard", current: changed, path: "agent/*/b"},
+		{name: "entry of another subject", current: changed, path: "flags/a/b", wantProblems: 1},
+		{name: "stale entry", current: released, path: "agent/a/b", wantProblems: 1},
+		{name: "wildcard at the end", current: changed, path: "agent/a/*", wantProblems: 2},
 	} {
-		e, err := parseEntry(tc.entry)
-		must(t, err)
-		problems := review("agent", diff("agent", normalize(released), normalize(tc.current)), []entry{e})
+		problems := review("agent", diff("agent", normalize(released), normalize(tc.current)), []entry{{path: tc.path}})
 		if len(problems) != tc.wantProblems {
 			t.Errorf("%s: review() = %q, want %d problems", tc.name, problems, tc.wantProblems)
 		}

@@ -23,22 +23,22 @@ const (
 func taskDefinitions(t *testing.T, b build) object {
 	definitions := object{}
 	for name, args := range map[string]string{
-		"client":          clientFlags + "-upstream=api:1234 web.json",
-		"script":          clientFlags + "-script web.json",
-		"dataplane":       "-kind=dataplane -upstream=api:1234 web.json",
-		"dataplane-envoy": "-kind=dataplane -proxy=envoy web.json",
-		"controller":      "-kind=controller -token-secret=" + secretARN + "token" + roleFlags,
-		"sidecar":         "-kind=sidecar -upstream=api:80 web.json",
-		"envoy":           "-kind=sidecar -proxy=envoy web.json",
-		"rollback":        "-kind=sidecar -rollback web.json",
-		"delay":           "-kind=sidecar -shutdown-delay=10s web.json",
-		"trace":           "-kind=sidecar -name-port=8080 -listen=trace web.json",
-		"transparent":     "-kind=sidecar -transparent -launch-type=EC2 web.json",
-		"agents":          "-kind=sidecar agents.json",
-		"agents-names":    "-kind=sidecar -name-port=6379 agents.json",
-		"load-balancer":   "-kind=sidecar -load-balancer-port=20080 web.json",
-		"log-group":       "-kind=sidecar -sidecar-log-group=mesh -region=us-west-2 web.json",
-		"ways-back":       "-kind=sidecar -name-port=6379 -harden=false -agents-wait=false -start-timeout=0 agents.json",
+		"client":        clientFlags + "-upstream=api:1234 web.json",
+		"script":        clientFlags + "-script web.json",
+		"controller":    "-kind=controller -token-secret=" + secretARN + "token" + roleFlags,
+		"sidecar":       "-kind=sidecar -upstream=api:80 web.json",
+		"envoy":         "-kind=sidecar -proxy=envoy web.json",
+		"rollback":      "-kind=sidecar -rollback web.json",
+		"delay":         "-kind=sidecar -shutdown-delay=10s web.json",
+		"trace":         "-kind=sidecar -name-port=8080 -listen=trace web.json",
+		"transparent":   "-kind=sidecar -transparent -launch-type=EC2 web.json",
+		"agents":        "-kind=sidecar agents.json",
+		"agents-names":  "-kind=sidecar -name-port=6379 agents.json",
+		"load-balancer": "-kind=sidecar -load-balancer-port=20080 web.json",
+		"log-group":     "-kind=sidecar -sidecar-log-group=mesh -region=us-west-2 web.json",
+		"unhardened":    "-kind=sidecar -name-port=6379 -harden=false -agents-wait=false -start-timeout=0 agents.json",
+		"mesh-cpu":      "-kind=sidecar -mesh-cpu=128 web.json",
+		"port-name":     "-kind=sidecar -load-balancer-port=20080 -load-balancer-port-name=sidecar web.json",
 	} {
 		cmd := b.command(t, "lictor task-definition"+meshFlags+args)
 		cmd.Dir = "testdata"

@@ -37,7 +37,7 @@ func (s hclSource) body(body *hclsyntax.Body) object {
 	return fields
 }
 
-// expression descends into objects, lists and calls, so that a new field in one of them is an addition.
+// expression descends into objects, lists and calls, so that a new field in one of them is a difference of its own.
 func (s hclSource) expression(expression hclsyntax.Expression) any {
 	switch expression := expression.(type) {
 	case *hclsyntax.ObjectConsExpr:

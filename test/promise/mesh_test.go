@@ -42,9 +42,9 @@ func observeMesh(t *testing.T, b build) object {
 	timeout := 2 * time.Minute
 	for _, c := range readCommands(t) {
 		path := c.place + "/" + c.script
-		isCorrected := slices.ContainsFunc(entries, func(e entry) bool { return e.covers(difference{path: "mesh/" + path}) })
+		isChanged := slices.ContainsFunc(entries, func(e entry) bool { return e.covers("mesh/" + path) })
 		isExpected := func(exit int) bool { return exit == c.releasedExit }
-		if isCorrected && b == workingTree {
+		if isChanged && b == workingTree {
 			isExpected = func(exit int) bool { return exit != c.releasedExit }
 		}
 
@@ -97,21 +97,12 @@ func (run shell) retry(t *testing.T, script string, timeout time.Duration, isExp
 	return result
 }
 
-// The programs of both builds are also in the containers of every mesh.
-const (
-	releasedLictor = "/released/lictor"
-	currentLictor  = "/current/lictor"
-)
-
 // startMesh returns a mesh about which the doctor has no warning, after a deployment.
 func startMesh(t *testing.T, b build) *harness.System {
 	lictor := b.program(t, "lictor")
 	s := harness.New(t, harness.Config{
 		Commit: string(b), Servers: 3, SecurityGroups: true,
-		Files: map[string]string{
-			"/usr/local/bin/lictor": lictor, "/usr/local/bin/consul": lictor,
-			releasedLictor: release.program(t, "lictor"), currentLictor: workingTree.program(t, "lictor"),
-		},
+		Files: map[string]string{"/usr/local/bin/lictor": lictor, "/usr/local/bin/consul": lictor},
 	})
 	closePort := []string{"-listen=loopback", "-outside=closed"}
 	loopback := map[string]string{"HOST": "127.0.0.1"}

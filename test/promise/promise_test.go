@@ -4,7 +4,6 @@ package promise
 
 import (
 	"bytes"
-	"cmp"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -66,7 +65,11 @@ func checkSubject(t *testing.T, name string, observe func(*testing.T) (released,
 	}
 	t.Logf("compared %d values", count)
 
-	for _, problem := range review(name, diff(name, released, current), readEntries(t)) {
+	differences := diff(name, released, current)
+	for _, d := range differences {
+		t.Log("REPORT:", d)
+	}
+	for _, problem := range review(name, differences, readEntries(t)) {
 		t.Error(problem)
 	}
 }
@@ -74,9 +77,10 @@ func checkSubject(t *testing.T, name string, observe func(*testing.T) (released,
 // build is a released commit, or workingTree.
 type build string
 
-const workingTree build = ""
-
-var release = build(cmp.Or(os.Getenv("LICTOR_TEST_RELEASE_COMMIT"), programs.LastRelease))
+const (
+	workingTree build = ""
+	release     build = programs.LastRelease
+)
 
 func withBoth(observe func(*testing.T, build) object) func(*testing.T) (released, current any) {
 	return func(t *testing.T) (released, current any) { return observe(t, release), observe(t, workingTree) }
@@ -110,7 +114,7 @@ func (b build) source(t *testing.T, name string) string {
 
 var versionLine = regexp.MustCompile(`\bLictor = "(.+)"`)
 
-// version returns the number of the build, such as 0.6.0.
+// version returns the number of the build, such as 0.7.0.
 func (b build) version(t *testing.T) string {
 	t.Helper()
 	return versionLine.FindStringSubmatch(readFile(t, b.source(t, "internal/lib/version/version.go")))[1]

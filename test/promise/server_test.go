@@ -115,7 +115,7 @@ func (s server) envoyConfig(t *testing.T, proxy string) object {
 	}
 }
 
-// resourcesJSON includes unset fields: a value in place of Envoy's own default is a change, and no addition.
+// resourcesJSON includes unset fields, so that a value in place of Envoy's own default shows as a change.
 func resourcesJSON[M proto.Message](t *testing.T, resources map[string]M) object {
 	encoded := object{}
 	for name, resource := range resources {

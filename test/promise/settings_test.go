@@ -3,7 +3,6 @@
 package promise
 
 import (
-	"os"
 	"os/exec"
 	"path/filepath"
 	"sync"
@@ -15,7 +14,7 @@ import (
 // settingsBuild keeps parallel tests from writing the same files.
 var settingsBuild sync.Mutex
 
-// settingsProgram builds the command settings. A release has its own, which suits its packages, unless it is older than that command.
+// settingsProgram builds the command settings. A release has its own, which suits its packages.
 func settingsProgram(t *testing.T, b build) string {
 	const pkg = "test/promise/settings"
 	if b == workingTree {
@@ -25,9 +24,6 @@ func settingsProgram(t *testing.T, b build) string {
 	defer settingsBuild.Unlock()
 
 	dir := b.source(t, pkg)
-	if _, err := os.Stat(dir); err != nil {
-		must(t, os.CopyFS(dir, os.DirFS(workingTree.source(t, pkg))))
-	}
 	output(t, exec.Command("go", "-C", dir, "build", "-buildvcs=false"))
 	return filepath.Join(dir, "settings")
 }

@@ -15,12 +15,16 @@ import (
 
 // terraformVariables returns the variables and the names of the outputs of each module. A type has the defaults of optional attributes.
 func terraformVariables(t *testing.T, b build) object {
-	declared := object{}
+	modules := object{}
 	for _, file := range glob(t, b.source(t, "deploy/terraform/*/*.tf")) {
 		module := filepath.Base(filepath.Dir(file))
 		if strings.HasPrefix(module, "example") {
 			continue // users copy these
 		}
+		if modules[module] == nil {
+			modules[module] = object{}
+		}
+		declared := modules[module].(object)
 		for name, block := range parseHCL(t, file, readFile(t, file)) {
 			attributes := block.(object)
 			switch {
@@ -32,13 +36,13 @@ func terraformVariables(t *testing.T, b build) object {
 				if variable["default"] == b.version(t) { // The images follow the module's release.
 					variable["default"] = "the release"
 				}
-				declared[module+"/"+name] = variable
+				declared[name] = variable
 			case strings.HasPrefix(name, "output."):
-				declared[module+"/"+name] = "an output"
+				declared[name] = "an output"
 			}
 		}
 	}
-	return declared
+	return modules
 }
 
 // terraformResources does what a user does who changes only the source of the modules, with Terraform's mock of the provider. It returns
@@ -48,25 +52,11 @@ func terraformResources(t *testing.T) (released, current any) {
 	must(t, os.WriteFile(filepath.Join(dir, "upgrade.tftest.hcl"), []byte(readFile(t, "testdata/upgrade.tftest.hcl")), 0o600))
 	for name, b := range map[string]build{"released": release, "current": workingTree} {
 		must(t, os.CopyFS(filepath.Join(dir, name), os.DirFS("testdata/terraform")))
-		b.linkModules(t, filepath.Join(dir, name))
+		modules, err := filepath.Abs(b.source(t, "deploy/terraform"))
+		must(t, err)
+		must(t, os.Symlink(modules, filepath.Join(dir, name, "modules")))
 	}
 
-	terraform := initTerraform(t, dir)
-	messages, err := terraform("test", "-json", "-verbose").Output()
-	states := readStates(t, string(messages))
-	must(t, err)
-	return states["released"], states["current"]
-}
-
-// linkModules makes the build's modules those of a configuration, below ./modules.
-func (b build) linkModules(t *testing.T, dir string) {
-	modules, err := filepath.Abs(b.source(t, "deploy/terraform"))
-	must(t, err)
-	must(t, os.Symlink(modules, filepath.Join(dir, "modules")))
-}
-
-// initTerraform initializes a configuration, and returns a function for its further commands.
-func initTerraform(t *testing.T, dir string) func(args ...string) *exec.Cmd {
 	installation := installed.Tool(t, "terraform")
 	terraform := func(args ...string) *exec.Cmd {
 		cmd := exec.Command(filepath.Join(installation, "bin", "terraform"), args...)
@@ -74,9 +64,12 @@ func initTerraform(t *testing.T, dir string) func(args ...string) *exec.Cmd {
 		cmd.Env = []string{"HOME=" + dir, "PATH=" + os.Getenv("PATH"), "CHECKPOINT_DISABLE=1", "AWS_EC2_METADATA_DISABLED=true"}
 		return cmd
 	}
-
 	output(t, terraform("init", "-no-color", "-plugin-dir="+filepath.Join(installation, "plugins")))
-	return terraform
+
+	messages, err := terraform("test", "-json", "-verbose").Output()
+	states := readStates(t, string(messages))
+	must(t, err)
+	return states["released"], states["current"]
 }
 
 // terraformMessage is a line that terraform test prints.

@@ -30,7 +30,6 @@ import (
 )
 
 const (
-	release  = "d7b552c"
 	loopback = "127.0.0.1"
 	timeout  = 100 * time.Second
 	response = "the application's response"
@@ -154,7 +153,7 @@ func (m *mesh) addCall(name, address string) {
 	}
 }
 
-// startTasks starts a ring of ECS tasks: both proxies, of this commit and of the release.
+// startTasks starts a ring of ECS tasks: both proxies, of this commit and of the last release.
 func (m *mesh) startTasks(aws *awslocal.Server) {
 	dir, err := os.MkdirTemp("", "lictor-rotation-")
 	m.must(err)
@@ -164,7 +163,7 @@ func (m *mesh) startTasks(aws *awslocal.Server) {
 	ecs, err := ecstask.New(dir, aws, m.west, 4, 5*time.Second)
 	m.must(err)
 	m.Cleanup(func() { ecs.Close() })
-	m.must(ecs.AddRelease(release))
+	m.must(ecs.AddRelease())
 	for name, s := range map[string]ecstask.Service{
 		"built-in → Envoy":                   {Name: "web", Upstream: "api", Sidecar: true},
 		"Envoy → released built-in":          {Name: "api", Upstream: "shop", Sidecar: true, Envoy: realenvoy.Path(m)},

@@ -27,6 +27,9 @@ import (
 
 type object = map[string]any
 
+// stoppedProxy is registered but does not run. So a rotation stays in each phase until the test has made calls, and continues it.
+const stoppedProxy = "stopped-proxy"
+
 // Each rotation ends the trust in the old root, so the calls after it succeed only with the new chains.
 func TestRotation_AllProviders(t *testing.T) {
 	tier.In(t, "release:rotation")
@@ -36,6 +39,14 @@ func TestRotation_AllProviders(t *testing.T) {
 	t.Setenv("VAULT_ADDR", vault.Address)
 	m := startMesh(t, aws)
 	defer m.callConstantly()()
+	_, err := m.client(m.west.Servers[0]).Catalog().Register(&api.CatalogRegistration{
+		Node: "stopped", Address: loopback,
+		Service: &api.AgentService{
+			Kind: api.ServiceKindConnectProxy, Service: stoppedProxy, Port: 20000,
+			Proxy: &api.AgentServiceConnectProxyConfig{DestinationServiceName: "stopped"},
+		},
+	}, nil)
+	m.must(err)
 
 	m.rotate("aws-kms", object{"KeyID": aws.CreateSigningKey(awslocal.DemoAccount, ecstask.Region)})
 	m.rotate("aws-pca", object{"ExistingARN": aws.CreateRootCA(awslocal.DemoAccount, ecstask.Region)})
@@ -158,7 +169,7 @@ func (m *mesh) ca(args ...string) {
 	}
 }
 
-// awaitPhase waits until only shop is behind: the release's built-in proxy acknowledges nothing, so the operator has to continue.
+// awaitPhase waits until only stoppedProxy is behind.
 func (m *mesh) awaitPhase(phase string) {
 	client := m.client(m.west.Servers[0])
 	m.await(phase, func() error {
@@ -167,7 +178,7 @@ func (m *mesh) awaitPhase(phase string) {
 			Behind []struct{ Name, Reason string }
 		}
 		_, err := client.Raw().Query("/v1/connect/ca/rotation", &status, nil)
-		if err == nil && (status.Phase != phase || len(status.Behind) != 1 || !strings.HasPrefix(status.Behind[0].Name, "shop-")) {
+		if err == nil && (status.Phase != phase || len(status.Behind) != 1 || !strings.HasPrefix(status.Behind[0].Name, stoppedProxy)) {
 			err = fmt.Errorf("the rotation is %+v", status)
 		}
 		return err

@@ -4,8 +4,6 @@ package upgrade
 
 import (
 	"fmt"
-	"net/http"
-	"strings"
 	"testing"
 
 	"github.com/lictor/lictor/internal/model/observed"
@@ -13,33 +11,11 @@ import (
 	"github.com/lictor/lictor/test/support/tier"
 )
 
-// Audit mode and observed calls need upgraded servers. After that, pairs survive a killed leader, a restored snapshot and the
-// loss of all memory.
+// Observed pairs survive a killed leader, a restored snapshot and the loss of all memory.
 func TestObservedCalls_UpgradeAndFaults(t *testing.T) {
-	tier.In(t, "release:older-formats")
+	tier.In(t, "release:mixed-releases")
 	t.Parallel()
-	servers := startServers(t, "033c1a6")
-	for _, server := range servers[:2] {
-		upgrade(t, server)
-		awaitHealthy(t, server)
-	}
-	must(t, servers[2].Stop()) // an upgraded server leads from now on
-	for _, r := range [][3]string{
-		{http.MethodPut, "connect/intentions/mode?destination=api", `{"Mode": "audit"}`},
-		{http.MethodPut, "config", `{"Kind": "service-intentions", "Name": "api", "Mode": "audit"}`},
-		{http.MethodGet, "connect/intentions/observed"},
-		{http.MethodGet, "connect/intentions/suggest"},
-	} {
-		await(t, "SAFETY: a refusal of "+r[1], func() error {
-			if _, err := clientOf(servers[0]).do(r[0], r[1], r[2]); err == nil || !strings.Contains(err.Error(), "upgrade server") {
-				return fmt.Errorf("the result is %w", err)
-			}
-			return nil
-		})
-	}
-	must(t, servers[2].Start())
-	upgrade(t, servers[2])
-
+	servers := startUpgradedServers(t)
 	reportCall(t, servers[0], "nightly")
 	awaitObserved(t, servers[0], 1)
 	archive := takeSnapshot(t, servers[0])

@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -26,41 +25,25 @@ import (
 	"github.com/lictor/lictor/test/support/tier"
 )
 
-// firstWithLaterSnapshots is the first release that saves the snapshots of later servers (decision 117).
-const firstWithLaterSnapshots = "d7b552c"
-
 // The command line of the last release works with a server of this commit that has rows in every table.
-func TestCommandLine_OfReleases(t *testing.T) {
+func TestCommandLine_OfLastRelease(t *testing.T) {
 	tier.In(t, "ci:upgrade")
 	t.Parallel()
-	testCommandLines(t, programs.LastRelease)
-}
-
-func testCommandLines(t *testing.T, commits ...string) {
 	full := newSite(t, currentBinary(), freeNetwork(t), "")
 	server := fillEveryTable(t, full)
-	for _, release := range commits {
-		t.Run(release, func(t *testing.T) {
-			s := newSite(t, releasedConsul(t, release), full.network, "")
-			if since(release, firstWithLaterSnapshots) {
-				testSave(t, s, server)
-			} else {
-				testSaveFails(t, s, server)
-			}
-			testCommands(t, s, server, release)
-			if format, ok := formats[release]; ok && format < fsm.FormatVersion() {
-				testRewriteFails(t, s, server)
-			}
-
-			// That also removes the writes, which the next release repeats.
-			s.run(s.command(server, "snapshot", "restore", s.path("all.snap")))
-			server.awaitWritable(t)
-			if _, err := server.do(http.MethodGet, "kv/written", ""); err == nil {
-				t.Error("SAFETY: a key that was written after the snapshot is there after its restore")
-			}
-			s.awaitEveryTable(server, func() string { return s.download(server) })
-		})
+	s := newSite(t, lastBinary(t), full.network, "")
+	testSave(t, s, server)
+	testCommands(t, s, server)
+	if fsm.FormatVersion() > fsm.FormatFloor {
+		testRewriteFails(t, s, server)
 	}
+
+	s.run(s.command(server, "snapshot", "restore", s.path("all.snap")))
+	server.awaitWritable(t)
+	if _, err := server.do(http.MethodGet, "kv/written", ""); err == nil {
+		t.Error("SAFETY: a key that was written after the snapshot is there after its restore")
+	}
+	s.awaitEveryTable(server, func() string { return s.download(server) })
 }
 
 // fillEveryTable returns a server with the data of the next archive, and with the rows that expire or take long to appear.
@@ -143,18 +126,6 @@ func testSave(t *testing.T, s *site, server agent) {
 	})
 }
 
-// testSaveFails tests the limit that docs/older/upgrades.md has for 0.1.0, and then downloads all.snap.
-func testSaveFails(t *testing.T, s *site, server agent) {
-	output, err := s.command(server, "snapshot", "save", s.path("all.snap")).CombinedOutput()
-	if err == nil || !strings.Contains(string(output), "unknown record kind 140") {
-		t.Errorf("snapshot save = %v, %s, want an error for the record kind 140", err, output)
-	}
-	if _, err := os.Stat(s.path("all.snap")); err == nil {
-		t.Error("a failed snapshot save has left its file")
-	}
-	s.download(server)
-}
-
 // testRewriteFails tests that a command line does not rewrite all.snap, whose format is newer than its own.
 func testRewriteFails(t *testing.T, s *site, server agent) {
 	output, err := s.command(server, "snapshot", "restore", "-without-peerings", s.path("all.snap")).CombinedOutput()
@@ -163,27 +134,18 @@ func testRewriteFails(t *testing.T, s *site, server agent) {
 	}
 }
 
-// testCommands runs the commands in testdata/commands.txtar that a release has.
-func testCommands(t *testing.T, s *site, server agent, release string) {
+// testCommands runs testdata/commands.txtar with the programs of the last release.
+func testCommands(t *testing.T, s *site, server agent) {
 	archive, err := txtar.ParseFile("testdata/commands.txtar")
 	must(t, err)
-	var script string
 	for _, file := range archive.Files {
-		if !slices.Contains(releases, file.Name) {
-			must(t, os.WriteFile(s.path(file.Name), file.Data, 0o600))
-		} else if since(release, file.Name) {
-			script += string(file.Data)
-		}
+		must(t, os.WriteFile(s.path(file.Name), file.Data, 0o600))
 	}
-	for line := range strings.Lines(script) {
+	for line := range strings.Lines(string(s.read("commands"))) {
 		command, want, _ := strings.Cut(strings.TrimSpace(line), " => ")
 		command, fails := strings.CutPrefix(command, "! ")
 		args := strings.Fields(command)
-		program := s.binary
-		if args[0] != "consul" {
-			program = releasedProgram(t, args[0], release)
-		}
-		cmd := exec.Command(program, args[1:]...)
+		cmd := exec.Command(releasedProgram(t, args[0], programs.LastRelease), args[1:]...)
 		cmd.Dir = s.dir
 		cmd.Env = s.environment(server.client)
 		output, err := cmd.CombinedOutput()

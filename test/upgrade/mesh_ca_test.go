@@ -15,7 +15,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -160,12 +159,12 @@ func TestMeshCA_ProviderAway(t *testing.T) {
 	}
 }
 
-// The data of a release moves to aws-kms, across a change of the leader. Its client agent is not upgraded.
+// The data of the last release moves to aws-kms, across a change of the leader. Its client agent is not upgraded.
 func TestMeshCA_RotationFromRelease(t *testing.T) {
-	tier.In(t, "release:older-formats")
+	tier.In(t, "release:mixed-releases")
 	t.Parallel()
 	kms := startKMS(t)
-	c := startCACluster(t, cluster.Config{Binary: releasedConsul(t, "d7b552c"), Clients: 1, Env: kms.env})
+	c := startCACluster(t, cluster.Config{Binary: lastBinary(t), Clients: 1, Env: kms.env})
 	server, old := c.Servers[0], c.Clients[0]
 	if !snapshotHasKey(t, server) || !dataHasKey(t, server) {
 		t.Fatal("the search does not find the key of the provider consul")
@@ -173,36 +172,32 @@ func TestMeshCA_RotationFromRelease(t *testing.T) {
 	rotate := func() error {
 		return clientOf(server).put("connect/ca/configuration", `{"Provider":"aws-kms","EndTrust":true,"Config":{"KeyID":"`+kms.key+`"}}`)
 	}
-	restart := func(servers ...*cluster.Agent) {
+	restart := func() {
 		for _, s := range c.Servers {
 			s.Kill()
 			s.Use(currentBinary())
 		}
-		for _, s := range servers {
+		for _, s := range c.Servers {
 			must(t, s.Start())
 		}
 		clientOf(server).awaitWritable(t)
 	}
-	restart(c.Servers[:2]...)
-	if err := rotate(); err == nil || !strings.Contains(err.Error(), "not every server") || kms.calls.Load() > 0 {
-		t.Fatalf("with an old server: %v, and %d calls to KMS; want a refusal without calls", err, kms.calls.Load())
-	}
-	must(t, c.Servers[2].Start())
-	const straggler = `"Behind":[{"Kind":"client agent","Name":"task1"`
-	awaitText(t, server, "agent/members", "task1")
+	restart()
+	registerProxy(t, clientOf(server), "web", "stopped", 20000, "[]") // The rotation waits for it.
+	const straggler = `"Behind":[{"Kind":"proxy","Name":"stopped of web`
 	await(t, "the rotation", rotate)
 	awaitText(t, server, rotationPath, straggler)
 	must(t, clientOf(server).put(rotationPath, `{"Action":"cancel"}`))
 	awaitText(t, server, "connect/ca/configuration", `"Provider":"consul"`)
 
 	must(t, rotate())
-	restart(c.Servers...)
+	restart()
 	awaitText(t, server, rotationPath, straggler)
 	must(t, clientOf(server).put(rotationPath, `{"Action":"continue","Phase":"publishing"}`))
 	old.Kill()
 	must(t, old.Start()) // needs a certificate with the new chain
 	awaitText(t, old, "agent/connect/ca/leaf/web", "CertPEM")
-	upgrade(t, old)
+	must(t, clientOf(server).put("catalog/deregister", `{"Node": "tasks"}`))
 	if status := awaitText(t, server, rotationPath, `"Phase":"none"`); bytes.Contains(status, []byte("OldRoots")) {
 		t.Errorf("the old root is still trusted: %s", status)
 	}

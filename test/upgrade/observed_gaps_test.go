@@ -11,11 +11,11 @@ import (
 	"github.com/lictor/lictor/test/support/tier"
 )
 
-// A server without gaps accepts the counts of a client agent that has some. Its pairs stay after the upgrade, and the gap is stored.
+// A server of the last release stores the pairs and gaps that a client agent of this commit reports. They stay after its upgrade.
 func TestObservedGaps_WithRelease(t *testing.T) {
-	tier.In(t, "release:older-formats")
+	tier.In(t, "release:mixed-releases")
 	t.Parallel()
-	c, err := cluster.New(cluster.Config{Dir: t.TempDir(), Binary: releasedConsul(t, "d7b552c"), Servers: 1, Clients: 1})
+	c, err := cluster.New(cluster.Config{Dir: t.TempDir(), Binary: lastBinary(t), Servers: 1, Clients: 1})
 	must(t, err)
 	t.Cleanup(c.Close)
 	server, agent := c.Servers[0], c.Clients[0]
@@ -38,6 +38,7 @@ func TestObservedGaps_WithRelease(t *testing.T) {
 			return fmt.Errorf("the list is %+v", list)
 		})
 	}
+	awaitGap()
 	upgrade(t, server)
 	awaitGap()
 	agent.Kill()

@@ -17,15 +17,12 @@ import (
 	"github.com/lictor/lictor/test/support/tier"
 )
 
-// firstWithPeering is the first release that has cluster peering.
-const firstWithPeering = "033c1a6"
-
-// TestPeering_WithRelease peers a cluster of the release with one of this commit, each as the dialer. Each runs the built-in
+// TestPeering_WithRelease peers a cluster of the last release with one of this commit, each as the dialer. Each runs the built-in
 // proxies of its own release, and calls the other one.
 func TestPeering_WithRelease(t *testing.T) {
-	tier.In(t, "release:older-formats")
+	tier.In(t, "release:mixed-releases")
 	t.Parallel()
-	old := releasedConsul(t, firstWithPeering)
+	old := lastBinary(t)
 	for _, tc := range []struct{ name, dials, accepts string }{
 		{"the release dials", old, currentBinary()},
 		{"the release accepts", currentBinary(), old},

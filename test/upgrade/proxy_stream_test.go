@@ -18,24 +18,13 @@ import (
 	"github.com/lictor/lictor/test/support/tier"
 )
 
-// Servers send differences only to proxies and client agents that request them, and those also accept whole snapshots.
+// Proxies follow their upstreams with a server of the last release and a client agent of this commit, and the reverse.
 func TestProxyStream_WithRelease(t *testing.T) {
-	tier.In(t, "ci:upgrade", "release:older-releases")
+	tier.In(t, "ci:upgrade")
 	t.Parallel()
-	testProxyStream(t, programs.LastRelease)
-}
-
-func testProxyStream(t *testing.T, release string) {
-	var oldECS, newECS string
-	if tier.Release.Enabled() { // needs two more programs
-		var err error
-		oldECS, err = programs.Release("consul-ecs", release)
-		must(t, err)
-		newECS = programs.Path("cmd/consul-ecs")
-	}
 	for _, tc := range []struct{ name, server, client, ecs string }{
-		{"old server", releasedConsul(t, release), currentBinary(), newECS},
-		{"old client", currentBinary(), releasedConsul(t, release), oldECS},
+		{name: "old server", server: lastBinary(t), client: currentBinary(), ecs: programs.Path("cmd/consul-ecs")},
+		{name: "old client", server: currentBinary(), client: lastBinary(t), ecs: releasedProgram(t, "consul-ecs", programs.LastRelease)},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c, err := cluster.New(cluster.Config{Dir: t.TempDir(), Binary: tc.server, Servers: 1, Clients: 1})
@@ -47,21 +36,17 @@ func testProxyStream(t *testing.T, release string) {
 			server.awaitWritable(t)
 			ports, err := freeport.Take(4)
 			must(t, err)
-			upstreams := ports[:1]
 			startProxy(t, tc.client, "connect", "proxy", "-http-addr", c.Clients[0].HTTP, "-token", cluster.Management,
 				"-service", "web", "-upstream", fmt.Sprint("api:", ports[0]))
-			if tc.ecs != "" {
-				upstreams = ports[:2]
-				registerProxy(t, server, "web", "web", ports[2], fmt.Sprintf(`[{"DestinationName": "api", "LocalBindPort": %d}]`, ports[1]))
-				startProxy(t, tc.ecs, "dataplane", "-addresses", c.Hosts(), "-grpc-port", strconv.Itoa(c.Ports.GRPC), "-tls-disabled",
-					"-credential-type", "static", "-static-token", cluster.Management, "-proxy-node-name", "tasks", "-proxy-id", "web",
-					"-graceful-port", strconv.Itoa(ports[3]))
-			}
+			registerProxy(t, server, "web", "web", ports[2], fmt.Sprintf(`[{"DestinationName": "api", "LocalBindPort": %d}]`, ports[1]))
+			startProxy(t, tc.ecs, "dataplane", "-addresses", c.Hosts(), "-grpc-port", strconv.Itoa(c.Ports.GRPC), "-tls-disabled",
+				"-credential-type", "static", "-static-token", cluster.Management, "-proxy-node-name", "tasks", "-proxy-id", "web",
+				"-graceful-port", strconv.Itoa(ports[3]))
 			for i := range 3 {
 				instance, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 				must(t, err)
 				registerProxy(t, server, "api", fmt.Sprint("api-", i), instance.Addr().(*net.TCPAddr).Port, "[]")
-				for _, port := range upstreams {
+				for _, port := range ports[:2] {
 					await(t, fmt.Sprintf("a connection to instance %d", i), func() error { return reaches(port, instance) })
 				}
 				must(t, instance.Close())

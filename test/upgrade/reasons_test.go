@@ -4,7 +4,6 @@ package upgrade
 
 import (
 	"bufio"
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -26,7 +25,6 @@ import (
 	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/installed"
-	"github.com/lictor/lictor/test/support/programs"
 	"github.com/lictor/lictor/test/support/tier"
 )
 
@@ -41,28 +39,17 @@ var misleadingNames = []string{
 	"Throttling", "rate limit exceeded", "enterprise", `Namespace "x" does not exist`,
 }
 
-// The last release's errors have the reason that this commit sends as a code.
+// The errors of the last release and of this commit have the same codes.
 func TestReasons_WithRelease(t *testing.T) {
 	tier.In(t, "ci:upgrade")
 	t.Parallel()
-	testReleasedReasons(t, programs.LastRelease)
-	t.Run("current", func(t *testing.T) {
-		t.Parallel()
-		c := startPair(t, currentBinary(), currentBinary())
-		checkSameCauses(t, clientOf(c.Clients[0]))
-		checkReasons(t, c, func(string) bool { return true })
-		checkDisabledFeatures(t, currentBinary())
-	})
-}
-
-func testReleasedReasons(t *testing.T, commits ...string) {
-	for _, release := range commits {
-		t.Run(release, func(t *testing.T) {
+	for name, binary := range map[string]string{"current": currentBinary(), "released": lastBinary(t)} {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			since := func(first string) bool { return since(release, first) }
-			checkReasons(t, startPair(t, releasedConsul(t, release), releasedConsul(t, release)), since)
-			checkDisabledFeatures(t, releasedConsul(t, release))
-			checkFaultTexts(t, releasedConsul(t, release), since)
+			c := startPair(t, binary, binary)
+			checkSameCauses(t, clientOf(c.Clients[0]))
+			checkReasons(t, c)
+			checkDisabledFeatures(t, binary)
 		})
 	}
 }
@@ -192,9 +179,8 @@ func checkSameCauses(t *testing.T, admin client) {
 	}
 }
 
-// checkReasons checks the errors of a server and of the client agent that forwards them, and kills the server. since reports
-// whether they have the features of a release.
-func checkReasons(t *testing.T, c *cluster.Cluster, since func(release string) bool) {
+// checkReasons checks the errors of a server and of the client agent that forwards them, and kills the server.
+func checkReasons(t *testing.T, c *cluster.Cluster) {
 	t.Helper()
 	admin := clientOf(c.Clients[0])
 	checkCommonReasons(t, admin)
@@ -203,31 +189,25 @@ func checkReasons(t *testing.T, c *cluster.Cluster, since func(release string) b
 	admin.wantReason(t, reason.ScopeNotFound, "PUT", "catalog/register?ns=later",
 		`{"Node": "n", "Address": "127.0.0.1", "Service": {"Service": "web"}}`)
 	admin.wantReason(t, reason.InvalidID, "GET", "connect/intentions/a-later-route", "")
-	if !since("d7b552c") {
-		if err := admin.put("connect/intentions/mode", `{"Mode": "audit"}`); !reason.Is(err, reason.InvalidID, reason.Unsupported) {
-			t.Errorf("the change of a mode has the reason %s: %v", reason.Of(err), err)
-		}
-	}
 	if err := hasReason(sendHalfBody(t, c.Servers[0].HTTP), reason.BodyUnreadable); err != nil {
 		t.Errorf("an incomplete body: %v", err)
 	}
 
-	if since("033c1a6") {
-		snapshot, err := admin.do("GET", "snapshot", "")
-		must(t, err)
-		await(t, "a lost token", func() error { // it counts as deleted if the agent has not subscribed to ACL changes yet
-			lost, _ := admin.newToken(t, `{"ServiceIdentities": [{"ServiceName": "web"}]}`)
-			must(t, lost.get("agent/services", new(any)))
-			must(t, admin.put("snapshot", string(snapshot)))
-			await(t, "an unknown token", func() error {
-				if err = lost.get("agent/services", new(any)); !reason.TokenUnknown(err) {
-					return errors.Join(errors.New("the agent still knows it"), err)
-				}
-				return nil
-			})
-			return hasReason(err, reason.TokenLost)
+	snapshot, err := admin.do("GET", "snapshot", "")
+	must(t, err)
+	await(t, "a lost token", func() error { // it counts as deleted if the agent has not subscribed to ACL changes yet
+		lost, _ := admin.newToken(t, `{"ServiceIdentities": [{"ServiceName": "web"}]}`)
+		must(t, lost.get("agent/services", new(any)))
+		must(t, admin.put("snapshot", string(snapshot)))
+		await(t, "an unknown token", func() error {
+			if err = lost.get("agent/services", new(any)); !reason.TokenUnknown(err) {
+				return errors.Join(errors.New("the agent still knows it"), err)
+			}
+			return nil
 		})
-	}
+		return hasReason(err, reason.TokenLost)
+	})
+
 	c.Servers[0].Kill()
 	unverified := client{addr: admin.addr, token: "7e57ab1e-0000-4000-8000-000000000002"}
 	await(t, "a token without servers", func() error { return hasReason(unverified.get("agent/self", new(any)), reason.TokenUnverified) })
@@ -288,30 +268,4 @@ func checkDisabledFeatures(t *testing.T, binary string) {
 	admin := startDev(t, binary, map[string]any{"enabled": false})
 	await(t, "ACLs are disabled", func() error { return hasReason(admin.get("acl/tokens", new(any)), reason.ACLsDisabled) })
 	await(t, "the mesh is disabled", func() error { return hasReason(admin.get("connect/ca/roots", new(any)), reason.Unsupported) })
-}
-
-// checkFaultTexts checks the texts that need a full disk, several servers or an issuer: a release contains them, and they have
-// their reason.
-func checkFaultTexts(t *testing.T, binary string, since func(release string) bool) {
-	t.Helper()
-	program, err := os.ReadFile(binary)
-	must(t, err)
-	inField := func(text string) reason.Code { return reason.OfField("", text) }
-	inResponse := func(text string) reason.Code {
-		return reason.Of(api.StatusError{Code: http.StatusServiceUnavailable, Body: text})
-	}
-	for _, tc := range []struct {
-		first, text string
-		of          func(string) reason.Code
-		want        reason.Code
-	}{
-		{"1353c8e", "not every server can apply this yet", inResponse, reason.UpgradeRequired},
-		{"1353c8e", "the disk of the data directory is full", inField, reason.DiskFull},
-		{"033c1a6", "this server is not the leader of its cluster: call another one", inField, reason.NotLeader},
-		{"d7b552c", "the auth method's rules use entity_id or session_name, which", inField, reason.IAMRequestRequired},
-	} {
-		if found := bytes.Contains(program, []byte(tc.text)); found != since(tc.first) || tc.of(tc.text) != tc.want {
-			t.Errorf("%q: in the release %t with the reason %q, want %t and %s", tc.text, found, tc.of(tc.text), since(tc.first), tc.want)
-		}
-	}
 }

@@ -61,7 +61,7 @@ func TestRewording(t *testing.T) {
 		}
 		checkGRPCReasons(t, c.Servers[0].GRPC)
 		checkDeletedServiceToken(t, c)
-		checkReasons(t, c, func(string) bool { return true })
+		checkReasons(t, c)
 	})
 	t.Run("proxies", func(t *testing.T) {
 		t.Parallel()

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -15,10 +17,6 @@ import (
 	"github.com/lictor/lictor/test/support/programs"
 	"github.com/lictor/lictor/test/support/tier"
 )
-
-// 1353c8e mixes up these failovers, so its snapshot differs from its log.
-const resolver = `{"Kind": "service-resolver", "Name": "api", "Subsets": {"v1": {}, "v2": {}},
-	"Failover": {"v1": {"Datacenters": ["dc2"]}, "v2": {"Datacenters": ["dc3"]}}}`
 
 // startServers starts three servers of a release, which take no snapshots by themselves.
 func startServers(t *testing.T, release string, env ...string) []*cluster.Agent {
@@ -74,16 +72,9 @@ func logged(servers []*cluster.Agent, text string) bool {
 	return slices.ContainsFunc(servers, func(a *cluster.Agent) bool { return strings.Contains(a.Log(), text) })
 }
 
-func TestRollback_AfterTheUpgrade(t *testing.T) {
-	tier.In(t, "ci:upgrade")
-	t.Parallel()
-	testRollbacks(t, startUpgradedServers(t, programs.LastRelease), programs.LastRelease)
-}
-
-// startUpgradedServers returns servers of this commit whose data a release has written.
-func startUpgradedServers(t *testing.T, release string) []*cluster.Agent {
-	servers := startServers(t, release)
-	await(t, "the resolver", func() error { return clientOf(servers[0]).put("config", resolver) })
+// startUpgradedServers returns servers of this commit whose data the last release has written.
+func startUpgradedServers(t *testing.T, env ...string) []*cluster.Agent {
+	servers := startServers(t, programs.LastRelease, env...)
 	takeSnapshot(t, servers[0])
 	for _, server := range servers {
 		upgrade(t, server)
@@ -93,93 +84,63 @@ func startUpgradedServers(t *testing.T, release string) []*cluster.Agent {
 	return servers
 }
 
-// testRollbacks starts releases on the data of an upgraded server. Each has to refuse it, unless it has the format of this commit.
-func testRollbacks(t *testing.T, servers []*cluster.Agent, commits ...string) {
+// The last release runs on the data of upgraded servers if it has their format. Otherwise it has to refuse the data.
+func TestRollback_AfterTheUpgrade(t *testing.T) {
+	tier.In(t, "ci:upgrade")
+	t.Parallel()
+	servers := startUpgradedServers(t)
 	last := servers[2]
 	takeSnapshot(t, last)
-	must(t, last.Stop())
-	for _, release := range commits {
-		last.Use(releasedConsul(t, release))
-		if formats[release] == fsm.FormatVersion() {
-			must(t, last.Start())
-			awaitEqualStates(t, servers)
-			must(t, last.Stop())
-			continue
-		}
 
-		refusal := "unknown record kind 140"
-		if format, ok := formats[release]; ok {
-			refusal = fmt.Sprintf("uses data format %d, and this release supports at most %d", fsm.FormatVersion(), format)
-		}
-		refusals := strings.Count(last.Log(), refusal)
+	if fsm.FormatVersion() > fsm.FormatFloor {
+		must(t, last.Stop())
+		last.Use(lastBinary(t))
 		must(t, last.Launch())
-		await(t, "SAFETY: "+release+" runs on the data of this release", func() error {
-			if last.PID() != 0 || strings.Count(last.Log(), refusal) == refusals {
+		refusal := fmt.Sprintf("uses data format %d, and this release supports at most %d", fsm.FormatVersion(), fsm.FormatFloor)
+		await(t, "SAFETY: the last release runs on the data of this one", func() error {
+			if last.PID() != 0 || !strings.Contains(last.Log(), refusal) {
 				return errors.New("it has not refused the snapshot and exited")
 			}
 			return nil
 		})
+		return
 	}
-	last.Use(currentBinary())
-	must(t, last.Start())
-	awaitEqualStates(t, servers)
+
+	must(t, clientOf(last).put("kv/up/1", "1"))
+	for _, server := range servers {
+		must(t, server.Stop())
+		server.Use(lastBinary(t))
+		must(t, server.Start())
+		awaitHealthy(t, server)
+		awaitEqualStates(t, servers)
+	}
+	must(t, findWrites(clientOf(last), []string{"1"}))
 }
 
-// While a server of 033c1a6 remains, snapshots have to be readable for it, and so are for 1353c8e.
-func TestRollback_DuringTheUpgrade(t *testing.T) {
-	tier.In(t, "release:older-formats")
+// The leader removes a server that returns with a release below the format in use.
+func TestRollback_OldServerIsRemoved(t *testing.T) {
+	tier.In(t, "ci:upgrade")
 	t.Parallel()
-	servers := startServers(t, "033c1a6")
+	servers := startUpgradedServers(t)
 	upgraded, last := servers[:2], servers[2]
-	for _, server := range upgraded {
-		upgrade(t, server)
-		awaitHealthy(t, server)
-	}
-	must(t, last.Stop()) // an upgraded server leads from now on
-	archive := takeSnapshot(t, upgraded[0])
-	must(t, last.Start())
-	awaitHealthy(t, upgraded[0])
-	await(t, "a restore, which sends the snapshot to all followers", func() error {
-		return clientOf(upgraded[0]).put("snapshot", string(archive))
-	})
-	must(t, last.Await("Installed remote snapshot", 1))
-
-	takeSnapshot(t, last)
 	must(t, last.Stop())
-	last.Use(releasedConsul(t, "1353c8e"))
-	must(t, last.Launch())
-	await(t, "SAFETY: a server of 1353c8e stays a voter", func() error {
-		if !logged(upgraded, "server "+last.Name+" is too old for data format 130") {
+	clientOf(upgraded[0]).awaitWritable(t)
+
+	// The old release exits once it reads the format in use. So it starts without a log, and again as under a service manager.
+	last.Use(releasedConsul(t, oldRelease))
+	await(t, "SAFETY: an old server stays a voter", func() error {
+		if last.PID() == 0 {
+			must(t, os.RemoveAll(filepath.Join(last.Dir, "data", "raft")))
+			must(t, last.Launch())
+		}
+		if !logged(upgraded, fmt.Sprintf("server %s is too old for data format %d", last.Name, fsm.FormatVersion())) {
 			return errors.New("no leader has named it")
 		}
 		return clientOf(upgraded[0]).count("status/peers", 2)
 	})
-	upgrade(t, last)
-	awaitEqualStates(t, servers)
-}
 
-// While a server of da3bcf4 remains, the tables that came with it have to be in snapshots as it reads them. Afterwards they are in
-// envelopes, so that the command line of d7b552c saves again.
-func TestSnapshots_DuringTheUpgrade(t *testing.T) {
-	tier.In(t, "release:older-formats")
-	t.Parallel()
-	servers := startServers(t, "da3bcf4")
-	first, last := servers[0], servers[2]
-	await(t, "a revocation", func() error { return clientOf(first).put("connect/revocations/service/stolen", `{"Force": true}`) })
-	for _, server := range servers[:2] {
-		upgrade(t, server)
-		awaitHealthy(t, server)
-	}
-	must(t, last.Stop()) // an upgraded server leads from now on
-	archive := takeSnapshot(t, first)
-	await(t, "snapshot save of da3bcf4", func() error { return saveWith(t, releasedConsul(t, "da3bcf4"), first) })
+	last.Kill()
+	last.Use(currentBinary())
 	must(t, last.Start())
-	awaitHealthy(t, first)
-	await(t, "a restore, which sends the snapshot to all followers", func() error { return clientOf(first).put("snapshot", string(archive)) })
-	must(t, last.Await("Installed remote snapshot", 1))
-	awaitText(t, last, "connect/revocations?stale", "stolen")
-
-	upgrade(t, last)
 	awaitEqualStates(t, servers)
-	await(t, "snapshot save of d7b552c", func() error { return saveWith(t, releasedConsul(t, "d7b552c"), first) })
 }

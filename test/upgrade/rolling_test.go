@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
@@ -21,61 +20,48 @@ import (
 	"github.com/lictor/lictor/internal/lib/uuid"
 	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/test/support/cluster"
-	"github.com/lictor/lictor/test/support/programs"
 	"github.com/lictor/lictor/test/support/tier"
 )
 
 // settingsDir has the configuration files with every documented setting of the releases.
 const settingsDir = "../../internal/agent/config/testdata/released"
 
-// Servers are upgraded one at a time while a client agent of the release writes. Then the client agent is upgraded.
+// Servers are upgraded one at a time while a client agent of the last release writes. Then the client agent is upgraded.
 func TestRollingUpgrade(t *testing.T) {
 	tier.In(t, "ci:upgrade")
 	t.Parallel()
-	testRollingUpgrades(t, programs.LastRelease)
-}
+	c := startWithEverySetting(t)
+	await(t, "a snapshot with the command line of this commit", func() error {
+		return run(t.TempDir(), currentBinary(), "snapshot", "save", "-http-addr", c.Servers[0].HTTP, "-token", cluster.Management, "backup.snap")
+	})
+	w := startWriter(t, clientOf(c.Clients[0]))
+	w.awaitMore(t)
+	for _, server := range c.Servers {
+		upgrade(t, server)
+		awaitHealthy(t, server)
+		w.awaitMore(t)
+	}
+	acknowledged, failures := w.stop()
+	upgrade(t, c.Clients[0])
+	awaitEqualStates(t, c.Servers)
 
-func testRollingUpgrades(t *testing.T, commits ...string) {
-	for _, release := range commits {
-		t.Run(release, func(t *testing.T) {
-			t.Parallel()
-			c := startRelease(t, release)
-			await(t, "a snapshot with the command line of this commit", func() error { return saveWith(t, currentBinary(), c.Servers[0]) })
-			w := startWriter(t, clientOf(c.Clients[0]))
-			w.awaitMore(t)
-			for _, server := range c.Servers {
-				upgrade(t, server)
-				awaitHealthy(t, server)
-				w.awaitMore(t)
-			}
-			acknowledged, failures := w.stop()
-			upgrade(t, c.Clients[0])
-			awaitEqualStates(t, c.Servers)
-
-			for _, server := range c.Servers {
-				await(t, "SAFETY: "+server.Name+" has lost acknowledged writes", func() error {
-					return findWrites(clientOf(server), acknowledged)
-				})
-			}
-			if limit := 2 * len(c.Servers); len(failures) > limit {
-				t.Errorf("%d writes failed, want at most %d: %v", len(failures), limit, errors.Join(failures...))
-			}
-			t.Logf("%d writes acknowledged, %d failed", len(acknowledged), len(failures))
+	for _, server := range c.Servers {
+		await(t, "SAFETY: "+server.Name+" has lost acknowledged writes", func() error {
+			return findWrites(clientOf(server), acknowledged)
 		})
 	}
+	if limit := 2 * len(c.Servers); len(failures) > limit {
+		t.Errorf("%d writes failed, want at most %d: %v", len(failures), limit, errors.Join(failures...))
+	}
+	t.Logf("%d writes acknowledged, %d failed", len(acknowledged), len(failures))
 }
 
 func clientOf(a *cluster.Agent) client { return client{addr: a.HTTP, token: cluster.Management} }
 
-// saveWith runs snapshot save of a binary.
-func saveWith(t *testing.T, binary string, server *cluster.Agent) error {
-	return run(t.TempDir(), binary, "snapshot", "save", "-http-addr", server.HTTP, "-token", cluster.Management, "backup.snap")
-}
-
-// startRelease starts three servers and a client agent of a release, with every setting that it documents.
-func startRelease(t *testing.T, release string) *cluster.Cluster {
+// startWithEverySetting starts three servers and a client agent of the last release, with every setting that it documents.
+func startWithEverySetting(t *testing.T) *cluster.Cluster {
 	t.Helper()
-	c, err := cluster.New(cluster.Config{Dir: t.TempDir(), Binary: releasedConsul(t, release), Servers: 3, Clients: 1})
+	c, err := cluster.New(cluster.Config{Dir: t.TempDir(), Binary: lastBinary(t), Servers: 3, Clients: 1})
 	must(t, err)
 	agents := slices.Concat(c.Servers, c.Clients)
 	t.Cleanup(func() {
@@ -90,7 +76,7 @@ func startRelease(t *testing.T, release string) *cluster.Cluster {
 		// The agent's own file has its addresses and keys, and turns DNS off. The cluster waits for a log line at INFO.
 		last := filepath.Join(a.Dir, "last.hcl")
 		must(t, os.WriteFile(last, []byte(`ports { dns = 8600 } log_level = "INFO"`), 0o600))
-		a.ConfigFiles = slices.Concat(writeSettings(t, c, a, release), a.ConfigFiles, []string{last})
+		a.ConfigFiles = slices.Concat(writeSettings(t, c, a), a.ConfigFiles, []string{last})
 	}
 	must(t, c.Start())
 	clientOf(c.Clients[0]).awaitWritable(t)
@@ -98,8 +84,8 @@ func startRelease(t *testing.T, release string) *cluster.Cluster {
 	return c
 }
 
-// writeSettings writes the files of settingsDir that apply to an agent of a release, and returns their paths.
-func writeSettings(t *testing.T, c *cluster.Cluster, a *cluster.Agent, release string) (paths []string) {
+// writeSettings writes the files of settingsDir that apply to an agent, and returns their paths.
+func writeSettings(t *testing.T, c *cluster.Cluster, a *cluster.Agent) (paths []string) {
 	t.Helper()
 	caDir := filepath.Join(a.Dir, "cas")
 	files := agentproc.Files{CA: filepath.Join(caDir, "ca.pem"), Cert: filepath.Join(a.Dir, "c.pem"), Key: filepath.Join(a.Dir, "k.pem")}
@@ -115,11 +101,8 @@ func writeSettings(t *testing.T, c *cluster.Cluster, a *cluster.Agent, release s
 	if a.Server {
 		names[1] = "server"
 	}
-	for _, name := range append(names, releases[:slices.Index(releases, release)+1]...) {
+	for _, name := range append(names, releases[1:]...) { // The first two files have the settings of the first release.
 		text, err := os.ReadFile(filepath.Join(settingsDir, name+".hcl"))
-		if errors.Is(err, fs.ErrNotExist) && name == releases[0] {
-			continue // its settings are in the first two files
-		}
 		must(t, err)
 		path := filepath.Join(a.Dir, "released-"+name+".hcl")
 		must(t, os.WriteFile(path, []byte(values.Replace(string(text))), 0o600))
@@ -131,16 +114,7 @@ func writeSettings(t *testing.T, c *cluster.Cluster, a *cluster.Agent, release s
 // upgrade restarts an agent with the binary of this commit, and the same configuration and data.
 func upgrade(t *testing.T, a *cluster.Agent) {
 	t.Helper()
-	// A server of 0.1.0 can hang at its stop. A service manager then kills it, and the upgrade has to work all the same.
-	if err := a.Stop(); err != nil {
-		program, _ := os.Readlink(fmt.Sprintf("/proc/%d/exe", a.PID())) // it is empty if the agent has exited
-		release := strings.TrimPrefix(filepath.Base(program), "consul-")
-		if !slices.Contains(releases, release) || since(release, "d7b552c") {
-			t.Fatal(err)
-		}
-		t.Logf("REPORT: the released agent is killed: %v", err)
-		a.Kill()
-	}
+	must(t, a.Stop())
 	a.Use(currentBinary())
 	must(t, a.Start())
 	clientOf(a).awaitWritable(t)

@@ -20,26 +20,18 @@ import (
 	"github.com/lictor/lictor/test/support/tier"
 )
 
-// A controller trusts roles by tags and by list once all servers are upgraded. Tasks of a release then log in with them, and the
-// controller cleans up after the one that stops, though no task has tags.
+// A controller trusts roles by tags and by list. Tasks of the last release log in with them, and the controller cleans up after the
+// one that stops, though no task has tags.
 func TestTaskRoles_WithRelease(t *testing.T) {
-	tier.In(t, "release:older-formats")
+	tier.In(t, "release:mixed-releases")
 	t.Parallel()
 	const roles = "arn:aws:iam::" + awslocal.DemoAccount + ":role/"
 	tagged, listed := awslocal.DemoServiceRole("tagged", "web"), awslocal.DemoServiceRole("listed", "other")
 	tagged.Path, tagged.Tags[taskrole.TagCluster], tagged.Permissions[0].Resource = "/", "prod", []string{roles + "tagged"}
 	listed.Path, listed.Permissions = "/team/", nil
-	// Building can take longer than autopilot waits before it removes the stopped server.
-	current := programs.Path("cmd/consul-ecs")
-	released, err := programs.Release("consul-ecs", "d7b552c")
-	must(t, err)
+	released := releasedProgram(t, "consul-ecs", programs.LastRelease)
 	aws := startAWS(t, tagged, listed)
-	servers := startServers(t, "d7b552c", awsEnv(aws)...)
-	for _, server := range servers[:2] {
-		upgrade(t, server)
-		awaitHealthy(t, server)
-	}
-	must(t, servers[2].Stop()) // an upgraded server leads from now on
+	servers := startUpgradedServers(t, awsEnv(aws)...)
 
 	host, port, _ := net.SplitHostPort(servers[0].HTTP)
 	dirs := t.TempDir()
@@ -58,23 +50,10 @@ func TestTaskRoles_WithRelease(t *testing.T) {
 		must(t, err)
 		return task
 	}
-	awaitLog := func(task *taskrun.Task, text string) {
-		await(t, text, func() error {
-			if log := task.Log("mesh"); !strings.Contains(log, text) {
-				return fmt.Errorf("the log is %s", log)
-			}
-			return nil
-		})
-	}
-	controller := run("controller", `"controller": {}`, []string{current, "controller"},
+	run("controller", `"controller": {}`, []string{programs.Path("cmd/consul-ecs"), "controller"},
 		"CONSUL_HTTP_TOKEN="+cluster.Management, "LICTOR_CLUSTER=prod", `LICTOR_ROLES={"`+roles+`team/listed": ["web"]}`)
-	awaitLog(controller, "upgrade server")
 	const service = `"consulLogin": {"enabled": true}, "service": {"port": 8080}`
 	byTags := run("tagged", service, []string{released, "mesh-init"})
-	awaitLog(byTags, "is not trusted: to admit this role")
-
-	must(t, servers[2].Start())
-	upgrade(t, servers[2])
 	awaitRegistered(t, servers[0], byTags)
 	byList := run("team/listed", service, []string{released, "mesh-init"})
 	awaitRegistered(t, servers[0], byTags, byList)

@@ -18,21 +18,16 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/test/support/cluster"
 	"github.com/lictor/lictor/test/support/ecstask"
-	"github.com/lictor/lictor/test/support/programs"
 	"github.com/lictor/lictor/test/support/tier"
 )
 
 // TestTasks_OneToken runs tasks of this commit with servers of the last release and of this commit. A task has one
 // token, and leaves none: after a normal stop, after the deletion of its token, and after health-sync was killed.
 func TestTasks_OneToken(t *testing.T) {
-	tier.In(t, "ci:upgrade", "release:older-releases")
+	tier.In(t, "ci:upgrade", "release:mixed-releases")
 	t.Parallel()
-	testOneToken(t, map[string]string{"current": currentBinary(), programs.LastRelease: releasedConsul(t, programs.LastRelease)})
-}
-
-func testOneToken(t *testing.T, binaries map[string]string) {
 	aws := startAWS(t)
-	for name, binary := range binaries {
+	for name, binary := range map[string]string{"current": currentBinary(), "released": lastBinary(t)} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newTaskSite(t, aws, binary)

@@ -1,7 +1,7 @@
 //go:build ci || release
 
 // Package upgrade tests the guarantees of docs/operate/upgrades.md: this commit opens the data that each release has stored, and
-// replaces the agents of each release in a running cluster. See README.md.
+// replaces the agents of the last release in a running cluster. See README.md.
 package upgrade
 
 import (
@@ -17,7 +17,7 @@ import (
 	"github.com/lictor/lictor/test/support/tier"
 )
 
-// releases has the released commits, oldest first.
+// releases has the commits of the archives, oldest first.
 var releases = []string{"ea99f54", "1353c8e", "033c1a6", "d7b552c", "da3bcf4", "c313940", "d40a413", "8ddbadb", "72fe93b"}
 
 // since reports whether a release is first or a later one.
@@ -25,8 +25,8 @@ func since(release, first string) bool {
 	return slices.Index(releases, release) >= slices.Index(releases, first)
 }
 
-// formats has the highest data format of the releases that record the format in use (decision 40).
-var formats = map[string]uint64{"d7b552c": 145, "da3bcf4": 154, "c313940": 159, "d40a413": 161, "8ddbadb": 161, "72fe93b": 164}
+// oldRelease is 0.5.0, whose servers are too old to be members of a cluster.
+const oldRelease = "d40a413"
 
 func currentBinary() string { return programs.Path("cmd/consul") }
 
@@ -47,13 +47,20 @@ func releasedConsul(t *testing.T, release string) string {
 	return releasedProgram(t, "consul", release)
 }
 
+func lastBinary(t *testing.T) string {
+	t.Helper()
+	return releasedConsul(t, programs.LastRelease)
+}
+
 func TestMain(m *testing.M) { os.Exit(programs.Run(m)) }
 
-// CI runs this test first, while it can still download the modules of the last release.
+// CI runs this test first, while it can still download the modules of the releases.
 func TestReleases_Build(t *testing.T) {
 	tier.In(t, "ci:upgrade")
-	releasedConsul(t, programs.LastRelease)
-	releasedProgram(t, "lictor", programs.LastRelease)
+	for _, name := range []string{"consul", "consul-ecs", "lictor"} {
+		releasedProgram(t, name, programs.LastRelease)
+	}
+	releasedConsul(t, oldRelease)
 }
 
 func run(dir, name string, args ...string) error {

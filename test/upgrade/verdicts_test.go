@@ -14,6 +14,7 @@ import (
 
 	"github.com/lictor/lictor/internal/model/deployment"
 	"github.com/lictor/lictor/test/support/cluster"
+	"github.com/lictor/lictor/test/support/programs"
 	"github.com/lictor/lictor/test/support/tier"
 )
 
@@ -99,11 +100,11 @@ func checkOpenVerdicts(t *testing.T, server agent, status deployment.Status) {
 	}
 }
 
-// While a server of 8ddbadb remains, a leader of either release withdraws a revision, and takes over the verdicts of the other.
+// While a server of the last release remains, a leader of either release withdraws a revision, and takes over the verdicts of the other.
 func TestVerdicts_DuringTheUpgrade(t *testing.T) {
 	tier.In(t, "release:mixed-releases")
 	t.Parallel()
-	servers := startServers(t, "8ddbadb")
+	servers := startServers(t, programs.LastRelease)
 	upgraded, last := servers[0], servers[2]
 	for _, server := range servers[:2] {
 		upgrade(t, server)
@@ -132,7 +133,7 @@ func TestVerdicts_DuringTheUpgrade(t *testing.T) {
 		}
 	}
 
-	err = run(t.TempDir(), releasedProgram(t, "lictor", "8ddbadb"), "deployment", "wait",
+	err = run(t.TempDir(), releasedProgram(t, "lictor", programs.LastRelease), "deployment", "wait",
 		"-http-addr", last.HTTP, "-token", cluster.Management, "-deployment", "d1", "-timeout", "1m", "failing0")
 	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != 3 {
 		t.Errorf("the released lictor deployment wait = %v, want the exit code 3", err)

@@ -94,9 +94,9 @@ func (e *ECS) open(aws *awslocal.Server, tasks int, interval time.Duration) (err
 
 const releasedImage = "released"
 
-// AddRelease builds the consul-ecs of a commit, for Service.Released.
-func (e *ECS) AddRelease(commit string) error {
-	program, err := programs.Release("consul-ecs", commit)
+// AddRelease builds the consul-ecs of the last release, for Service.Released.
+func (e *ECS) AddRelease() error {
+	program, err := programs.Release("consul-ecs", programs.LastRelease)
 	if err != nil {
 		return err
 	}

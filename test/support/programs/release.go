@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 )
 
-// LastRelease is the commit of the last release, 0.6.0.
-const LastRelease = "8ddbadb"
+// LastRelease is the commit of the last release, 0.7.0.
+const LastRelease = "72fe93b"
 
 // Release returns the path of a command as of a commit. It builds it from the git history once, and keeps it in the
 // user's cache directory. It sets no flag for the compiler, so that it shares the packages that the tests have compiled.

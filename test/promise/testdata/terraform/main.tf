@@ -33,16 +33,6 @@ module "control_plane_options" {
   service_load_balancers = { shop = "sg-2" }
 }
 
-module "servers" {
-  source           = "./modules/servers"
-  cluster          = local.cluster
-  vpc              = "vpc-1"
-  subnets          = local.subnets
-  clients          = ["10.0.0.0/16"]
-  consul_image     = "consul:1"
-  consul_ecs_image = "consul-ecs:1"
-}
-
 module "controller" {
   source          = "./modules/controller"
   mesh            = module.control_plane.mesh
@@ -63,16 +53,6 @@ module "gateway" {
   load_balancer   = { vpc = "vpc-1", subnets = local.subnets, clients = ["10.0.0.0/16"], listeners = [{ port = 8443 }] }
 }
 
-module "task" {
-  source          = "./modules/task"
-  mesh            = module.control_plane.mesh
-  family          = "web"
-  containers      = local.containers
-  cluster         = local.cluster
-  subnets         = local.subnets
-  security_groups = ["sg-1"]
-}
-
 module "sidecar" {
   source                = "./modules/sidecar"
   mesh                  = module.control_plane.mesh
@@ -91,17 +71,19 @@ module "names" {
 }
 
 module "options" {
-  source                = "./modules/sidecar"
-  mesh                  = module.control_plane.mesh
-  service               = "web"
-  container_definitions = [merge(local.containers[0], { healthCheck = { command = ["CMD", "/web", "-check"] } })]
-  cluster               = local.cluster
-  vpc                   = "vpc-1"
-  load_balancer_port    = 20080
-  sidecar_log_group     = "mesh"
-  harden                = false
-  agents_wait           = false
-  start_timeout         = 0
+  source                  = "./modules/sidecar"
+  mesh                    = module.control_plane.mesh
+  service                 = "web"
+  container_definitions   = [merge(local.containers[0], { healthCheck = { command = ["CMD", "/web", "-check"] } })]
+  cluster                 = local.cluster
+  vpc                     = "vpc-1"
+  load_balancer_port      = 20080
+  load_balancer_port_name = "sidecar"
+  mesh_cpu                = 128
+  sidecar_log_group       = "mesh"
+  harden                  = false
+  agents_wait             = false
+  start_timeout           = 0
 }
 
 output "outputs" {
