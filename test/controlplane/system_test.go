@@ -45,9 +45,11 @@ type system struct {
 }
 
 // newSystem returns a system whose service does not exist yet.
-func newSystem(t *testing.T) *system {
+func newSystem(t *testing.T) *system { return newSystemIn(t, controlplane.Options{}) }
+
+func newSystemIn(t *testing.T, o controlplane.Options) *system {
 	t.Parallel()
-	s := &system{Service: controlplane.New(t, controlplane.Options{}).NewService("mesh"), t: t, began: time.Now(), kind: "dataplane"}
+	s := &system{Service: controlplane.New(t, o).NewService("mesh"), t: t, began: time.Now(), kind: "dataplane"}
 	var cancel context.CancelFunc
 	s.load, cancel = context.WithCancel(t.Context())
 	s.stopLoad = func() {
