@@ -9,7 +9,6 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/strict"
-	"github.com/lictor/lictor/internal/lib/textfile"
 )
 
 // shape limits the structure of bodies. Real requests are far below this depth.
@@ -19,10 +18,7 @@ var shape = strict.JSON{Depth: 32, AnyCase: true}
 // differently: unknown fields, duplicate keys (ignoring case, as field names do), and data after the value. The error
 // is errs.Invalid with the text "<what>: <reason>"; the reason is "EOF" for an empty body.
 func DecodeJSON(what string, data []byte, v any) error {
-	data, err := textfile.Decode(data)
-	if err == nil {
-		err = shape.Check(data)
-	}
+	err := shape.Check(data)
 	if err == nil {
 		err = withJSONTypes(strict.Decode(data, v))
 	}

@@ -5,14 +5,15 @@ package httpserver_test
 import (
 	"encoding/json"
 	"errors"
+	"net/http"
 	"strings"
 	"testing"
 
 	"github.com/lictor/lictor/internal/agent/local"
+	"github.com/lictor/lictor/internal/agent/routes/routestest"
 	"github.com/lictor/lictor/internal/api/httpserver"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/strict"
-	"github.com/lictor/lictor/internal/lib/textfile"
 	"github.com/lictor/lictor/test/support/tier"
 )
 
@@ -31,10 +32,6 @@ func TestDecodeJSON(t *testing.T) {
 		{name: "field names in any capitals", body: `{"name":"a","COUNT":1}`},
 		{name: "space around the value", body: " \n{} \t\r\n"},
 		{name: "null", body: `null`},
-		{name: "a byte order mark", body: "\uFEFF{}"},
-		{name: "UTF-16, as Windows saves it", body: "\xFF\xFE{\x00}\x00"},
-		{name: "Windows-1252", body: "{\"Name\":\"Zo\xEB\"}",
-			err: "Token decoding failed: line 1 is not in UTF-8 but in another encoding, such as Windows-1252: save the file as UTF-8"},
 		{name: "nested objects with the same keys", body: `{"Name":"a","List":[{"Name":"b"},{"Name":"c"}]}`},
 		{name: "an empty body", body: ``, err: "Token decoding failed: EOF"},
 		{name: "only space", body: `  `, err: "Token decoding failed: EOF"},
@@ -100,7 +97,7 @@ func FuzzDecodeJSON(f *testing.F) {
 			}
 			return
 		}
-		if text, err := textfile.Decode(data); err != nil || !json.Valid(text) { // such as UTF-16
+		if !json.Valid(data) {
 			t.Fatal("accepted what is no JSON")
 		}
 		if depth(free) > httpserver.MaxDepth {
@@ -169,4 +166,32 @@ func FuzzCamelCase(f *testing.F) {
 			t.Errorf("%s becomes %s, then %s (%v)", data, once, again, err)
 		}
 	})
+}
+
+// The routes have different parsers, and none may see another encoding.
+func TestParseBody_Encodings(t *testing.T) {
+	tier.In(t, "ci:long")
+	w := routestest.NewWorld(t)
+	for path, body := range map[string]string{
+		"/v1/acl/policy":       `{"Name":"NAME","Description":"Zoe"}`,
+		"/v1/catalog/register": `{"Node":"NAME","Address":"127.0.0.1","NodeMeta":{"a":"Zoe"}}`,
+		"/v1/config":           `{"Kind":"service-defaults","Name":"NAME","Meta":{"a":"Zoe"}}`,
+	} {
+		wide := strings.Join(strings.Split(strings.Replace(body, "NAME", "wide", 1), ""), "\x00") + "\x00"
+		for _, c := range []struct {
+			name, body string
+			status     int
+			text       string
+		}{
+			{name: "a byte order mark", body: "\uFEFF" + body + "\r\n", status: http.StatusOK},
+			{name: "from PowerShell", body: "\xFF\xFE" + wide, status: http.StatusOK},
+			{name: "UTF-16 without a mark", body: wide, status: http.StatusBadRequest, text: "save the file as UTF-8"},
+			{name: "Windows-1252", body: strings.Replace(body, "Zoe", "Zo\xEB", 1), status: http.StatusBadRequest, text: "line 1 is not in UTF-8"},
+		} {
+			got := w.Call("PUT", path, strings.Replace(c.body, "NAME", "web", 1), routestest.AsManagement)
+			if got.Code != c.status || !strings.Contains(got.Body.String(), c.text) {
+				t.Errorf("%s: PUT %s = %d %s, want %d %s", c.name, path, got.Code, got.Body, c.status, c.text)
+			}
+		}
+	}
 }

@@ -3,6 +3,7 @@ package httpserver
 import (
 	"slices"
 
+	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/strict"
 	"github.com/lictor/lictor/internal/lib/textfile"
 )
@@ -35,19 +36,20 @@ func Indexes(object string, names ...string) []string {
 	return Fields(object, append(names, "CreateIndex", "ModifyIndex")...)
 }
 
-// parse calls parseText with a body, and after an error once more without the values of ignored fields. Most bodies are valid
-// as they are, and are parsed only once.
-func (r *Request) parse(text []byte, parseText func([]byte) error) error {
-	err := parseText(text)
+// parse calls parseText with the text of a body, and after an error once more without the values of ignored fields. Most bodies are
+// valid as they are, and are parsed only once.
+func (r *Request) parse(body []byte, parseText func([]byte) error) error {
+	text, err := textfile.Decode(body) // encoding/json would replace invalid UTF-8 silently
+	if err != nil {
+		return errs.Errorf(errs.Invalid, "%s: %w", DecodeFailed, err)
+	}
+
+	err = parseText(text)
 	if err == nil || len(r.row.ignored) == 0 {
 		return withBodyHint(text, err)
 	}
 
-	plain, encodingErr := textfile.Decode(text)
-	if encodingErr != nil {
-		return err
-	}
-	if rest, changed := anyBody.NullFields(plain, r.row.ignored); changed {
+	if rest, changed := anyBody.NullFields(text, r.row.ignored); changed {
 		return parseText(rest)
 	}
 	return withBodyHint(text, err)

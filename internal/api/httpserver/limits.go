@@ -241,8 +241,8 @@ func (r *Request) hasNoPermissions() bool {
 	return r.Caller.Authorizer != nil && !r.Caller.Authorizer.Any()
 }
 
-// ParseBody reads the body and calls parse. Long bodies of unauthenticated senders wait in a queue, even if another
-// agent has forwarded them. After an error parse may be called a second time, see Route.Ignoring.
+// ParseBody reads the body and calls parse with its text in UTF-8. Long bodies of unauthenticated senders wait in a queue, even if
+// another agent has forwarded them. After an error parse may be called a second time, see Route.Ignoring.
 func (r *Request) ParseBody(parse func(text []byte) error) error {
 	text, err := r.ReadBody()
 	if err != nil {
