@@ -251,7 +251,9 @@ func TestLeave_ResumesAfterBrokenDeployment(t *testing.T) {
 	s.leave("", "-yes -timeout 500ms mesh", 1, "Deploying api with api:3", "timeout")
 	s.expectStopped("")
 
-	s.edit("leave/prod/web/web.2.json", `"image": "app"`, `"image": "fixed"`)
+	s.edit("leave/prod/web/web.2.json", `"image": "app"`, "\"image\": \"fix\xE9d\"")
+	s.leave("", "-yes mesh", 1, "is not in UTF-8")
+	s.edit("leave/prod/web/web.2.json", "\xE9", "e")
 	s.leave("", "-yes mesh", 0)
 	s.expectStopped("web web api api db db")
 }

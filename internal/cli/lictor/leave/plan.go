@@ -22,6 +22,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/lib/taskdef"
+	"github.com/lictor/lictor/internal/lib/textfile"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
@@ -223,7 +224,11 @@ func (p *plan) writeDefinition(s *service, definition object) error {
 	if err != nil {
 		return err
 	}
-	if err := json.Unmarshal(text, &s.definition); err != nil {
+	text, err = textfile.Decode(text) // the user may have edited it
+	if err == nil {
+		err = json.Unmarshal(text, &s.definition)
+	}
+	if err != nil {
 		return fmt.Errorf("%s: %w", s.file, err)
 	}
 	s.result, err = awsapi.DecodeDocument(text)
