@@ -1,6 +1,7 @@
 package caprovider
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
@@ -8,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/lictor/lictor/internal/lib/textfile"
 )
 
 // secretDirs are the directories from which settings may read credentials.
@@ -26,8 +29,8 @@ func (v *vault) requireTrustedAddress(key string) error {
 	return nil
 }
 
-// readSecret returns the content of the file in a setting, "" if that is empty. Links cannot leave its directory of secretDirs.
-func (v *vault) readSecret(key, path string) (string, error) {
+// readSecret returns the decoded text of the file in a setting, "" if that is empty. Links cannot leave its directory of secretDirs.
+func (v *vault) readSecret(key, path string, decode func([]byte) ([]byte, error)) (string, error) {
 	if path == "" {
 		return "", nil
 	}
@@ -36,8 +39,12 @@ func (v *vault) readSecret(key, path string) (string, error) {
 	}
 	for _, dir := range secretDirs {
 		if name, ok := strings.CutPrefix(filepath.Clean(path), dir); ok {
-			if text := readInRoot(dir, name); text != "" {
-				return text, nil
+			text, err := decode(readInRoot(dir, name))
+			if err != nil { // its text would describe the file
+				return "", invalid("%s: cannot decode %s: save it as UTF-8, and PEM with complete blocks and line breaks", key, path)
+			}
+			if secret := strings.TrimSpace(string(text)); secret != "" {
+				return secret, nil
 			}
 			return "", invalid("%s: %s is missing, empty, too large or unreadable on the server, or links outside %s", key, path, dir)
 		}
@@ -45,13 +52,13 @@ func (v *vault) readSecret(key, path string) (string, error) {
 	return "", invalid("%s must be a file below %s", key, strings.Join(secretDirs, " or "))
 }
 
-func readInRoot(dir, name string) string {
+func readInRoot(dir, name string) []byte {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
-		return ""
+		return nil
 	}
 	defer root.Close()
-	return strings.TrimSpace(string(readFile(root.FS(), name)))
+	return readFile(root.FS(), name)
 }
 
 // readFile returns a small regular file, or nil. It has no error, which would describe the server's files to the caller of the API.
@@ -67,8 +74,8 @@ const maxFile = 1 << 20
 
 func (v *vault) tlsConfig() (*tls.Config, error) {
 	roots, rootsErr := v.tls.roots()
-	cert, certErr := v.readSecret("CertFile", v.tls.certFile)
-	key, keyErr := v.readSecret("KeyFile", v.tls.keyFile)
+	cert, certErr := v.readSecret("CertFile", v.tls.certFile, textfile.PEM)
+	key, keyErr := v.readSecret("KeyFile", v.tls.keyFile, textfile.PEM)
 	config := &tls.Config{RootCAs: roots, ServerName: v.tls.serverName, InsecureSkipVerify: v.tls.skipVerify} //nolint:gosec // a setting
 	if err := cmp.Or(rootsErr, certErr, keyErr); err != nil || cert == "" {
 		return config, err
@@ -90,13 +97,20 @@ func (t vaultTLS) roots() (*x509.CertPool, error) {
 	if t.caCert != "" && !pool.AppendCertsFromPEM([]byte(t.caCert)) {
 		return nil, invalid("CACert must be a certificate in PEM; for a file use CAFile")
 	}
-	if t.caFile != "" && !pool.AppendCertsFromPEM(readFile(os.DirFS(filepath.Dir(t.caFile)), filepath.Base(t.caFile))) {
-		return nil, invalid("CAFile: the server cannot read a certificate in PEM from %s", t.caFile)
+	text, _ := textfile.PEM(readFile(os.DirFS(filepath.Dir(t.caFile)), filepath.Base(t.caFile))) // its error would describe the file
+	if t.caFile != "" && !pool.AppendCertsFromPEM(text) {
+		return nil, invalid("CAFile: the server cannot read a certificate in PEM from %s, or one of its blocks is damaged", t.caFile)
 	}
+
 	entries, _ := os.ReadDir(t.caPath)
 	found := false
 	for _, entry := range entries {
-		found = pool.AppendCertsFromPEM(readFile(os.DirFS(t.caPath), entry.Name())) || found
+		raw := readFile(os.DirFS(t.caPath), entry.Name())
+		text, err := textfile.PEM(raw)
+		if err != nil && bytes.Contains(raw, []byte("-----BEGIN CERTIFICATE")) { // the directory may have other files
+			return nil, invalid("CAPath: the server cannot read a certificate in PEM from the directory %s: a block is damaged", t.caPath)
+		}
+		found = pool.AppendCertsFromPEM(text) || found
 	}
 	if t.caPath != "" && !found {
 		return nil, invalid("CAPath: the server cannot read a certificate in PEM from the directory %s", t.caPath)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/lictor/lictor/internal/auth/awsiam"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/textfile"
 )
 
 // Unless configured otherwise, Vault verifies logins at the global endpoint of STS.
@@ -56,8 +57,8 @@ func (v *vault) login(ctx context.Context, c vaultClient) (logging.Secret, error
 
 func (v *vault) appRoleCredentials(context.Context) (object, error) {
 	m := v.method
-	roleID, roleErr := v.readSecret("role_id_file_path", m.roleIDFile)
-	secretID, secretErr := v.readSecret("secret_id_file_path", m.secretIDFile)
+	roleID, roleErr := v.readSecret("role_id_file_path", m.roleIDFile, textfile.Decode)
+	secretID, secretErr := v.readSecret("secret_id_file_path", m.secretIDFile, textfile.Decode)
 	return object{"role_id": cmp.Or(roleID, m.roleID), "secret_id": cmp.Or(secretID, m.secretID.Reveal())}, cmp.Or(roleErr, secretErr)
 }
 

@@ -185,10 +185,22 @@ func TestVault_NamespacesAndClientCertificate(t *testing.T) {
 	cert, key := testkit.PEM(t, &server.TLS.Certificates[0])
 	try(t, ca.VaultProvider, object{
 		"Address": server.URL, "RootPKIPath": "pki", "Namespace": "team", "RootPKINamespace": "team/ca",
-		"CACert": cert, "CertFile": secretFile(t, cert), "KeyFile": secretFile(t, key),
+		"CACert": cert, "CertFile": secretFile(t, "\uFEFF"+cert), "KeyFile": secretFile(t, key),
 		"AuthMethod": object{"Type": "approle", "MountPath": "auth/apps", "Params": object{"role_id": "mesh"}},
 	}).fails(t, errs.Unavailable, "502")
 	if want := "/v1/auth/apps/login team\n/v1/pki/cert/ca team/ca\n/v1/auth/token/revoke-self team\n"; requests.String() != want {
 		t.Errorf("requests:\n%swant:\n%s", &requests, want)
 	}
+
+	with := func(key, path string) trial {
+		settings := object{"Address": server.URL, "RootPKIPath": "pki", "Token": "t", key: path}
+		if key == "CertFile" {
+			settings["KeyFile"] = path
+		}
+		return try(t, ca.VaultProvider, settings)
+	}
+	damaged := secretFile(t, cert+cert[:100])
+	with("CAFile", damaged).fails(t, errs.Invalid, "damaged")
+	with("CAPath", filepath.Dir(damaged)).fails(t, errs.Invalid, "damaged")
+	with("CertFile", damaged).fails(t, errs.Invalid, "complete blocks")
 }

@@ -53,7 +53,7 @@ func Read(config *api.Config) error {
 	} else if len(tls.CAPem) > 0 {
 		var err error
 		if tls.CAPem, err = textfile.PEM(tls.CAPem); err != nil {
-			return err
+			return fmt.Errorf("the CA certificate for HTTPS: %w", err)
 		}
 	}
 	if tls.CertFile != "" && tls.KeyFile != "" {

@@ -2,7 +2,10 @@ package authmethod
 
 import (
 	"errors"
+	"fmt"
+	"maps"
 	"reflect"
+	"slices"
 	"sort"
 	"strings"
 
@@ -10,6 +13,7 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/textfile"
 )
 
 // DecodeConfig decodes a method's Config into the struct that into points to. Keys match field names in any case,
@@ -41,6 +45,30 @@ func plainSecret(from, to reflect.Type, value any) (any, error) {
 		return nil, errors.New("a secret must be a string")
 	}
 	return value, nil
+}
+
+// checkPEM returns an error if a string in value has a PEM block that would be skipped. Stored methods are not checked: their other
+// blocks keep working.
+func checkPEM(path string, value any) error {
+	switch value := value.(type) {
+	case string:
+		if err := textfile.CheckPEM([]byte(value)); err != nil {
+			return fmt.Errorf("%.200s: %w", path, err)
+		}
+	case []any:
+		for i, element := range value {
+			if err := checkPEM(fmt.Sprintf("%s[%d]", path, i), element); err != nil {
+				return err
+			}
+		}
+	case map[string]any:
+		for _, key := range slices.Sorted(maps.Keys(value)) {
+			if err := checkPEM(fmt.Sprintf("%s.%.64s", path, key), value[key]); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func checkRepeats(config map[string]any) error {

@@ -108,6 +108,9 @@ func ValidateMethod(m *Method, types []Type) (Verifier, error) {
 	if m.MaxTokenTTL == 0 && m.Type == TypeOIDC {
 		return nil, errs.New(errs.Invalid, `Invalid Auth Method: MaxTokenTTL must be set for type "oidc"`)
 	}
+	if err := checkPEM("Config", m.Config); err != nil {
+		return nil, errs.Errorf(errs.Invalid, "Invalid Auth Method: %w", err)
+	}
 	v, err := open(m, typ)
 	if err != nil {
 		return nil, errs.Errorf(errs.Invalid, "Invalid Auth Method: %w", err)

@@ -126,6 +126,8 @@ func TestValidateMethod(t *testing.T) {
 		{"a negative TTL", func(m *Method) { m.MaxTokenTTL = -time.Hour }, "MaxTokenTTL -1h0m0s cannot be less than 1m0s"},
 		{"an unknown key", func(m *Method) { m.Config = map[string]any{"Bogus": 1} },
 			"Invalid Auth Method: error decoding config: decoding failed due to the following error(s):\n\n'Config' has invalid keys: Bogus"},
+		{"a key in one line", func(m *Method) { m.Config = map[string]any{"Keys": []any{"-----BEGIN A----- AAAA -----END A-----"}} },
+			`Invalid Auth Method: Config.Keys[0]: the PEM text is in one line: restore its line breaks, which neither \n nor a space can replace`},
 		{"a namespace rule", func(m *Method) { m.NamespaceRules = []NamespaceRule{{`entity_name != ""`, "${entity_tags.team}"}} }, ""},
 		{"a namespace rule with an unknown variable", func(m *Method) { m.NamespaceRules = []NamespaceRule{{"", "${value.foo}"}} },
 			"Invalid Auth Method: invalid NamespaceRules[0].BindNamespace: 1:3: unknown variable accessed: value.foo"},

@@ -11,6 +11,7 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/jsontype"
 	"github.com/lictor/lictor/internal/lib/logging"
+	"github.com/lictor/lictor/internal/lib/textfile"
 )
 
 // maxPEM limits a certificate or key from an operator, in bytes.
@@ -31,6 +32,11 @@ func ParseSettings(provider string, raw map[string]any) (Settings, error) {
 			return s, invalidConfig("duplicate key %s", key)
 		}
 		seen[name] = true
+
+		text, _ := raw[key].(string)
+		if err := textfile.CheckPEM([]byte(text)); err != nil {
+			return s, invalidConfig("%s: %w", key, err)
+		}
 		if err := s.set(name, key, raw[key]); err != nil {
 			return s, err
 		}

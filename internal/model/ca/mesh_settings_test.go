@@ -78,6 +78,7 @@ func TestParseSettings_Invalid(t *testing.T) {
 		{map[string]any{"PrivateKeyBits": 255.0}, head + "an EC private key must have"},
 		{map[string]any{"PrivateKeyType": "rsa", "PrivateKeyBits": 1024.0}, head + "an RSA private key must have"},
 		{map[string]any{"PrivateKeyBits": 256.5}, head + "PrivateKeyBits must be an integer"},
+		{map[string]any{"PrivateKey": "-----BEGIN A-----\n" + keyText(t, "ec", 256)}, head + "PrivateKey: cannot read 1 of 2 PEM blocks"},
 		{map[string]any{"PrivateKey": "hello"}, head + "private key: expected exactly one PEM block"},
 		{map[string]any{"PrivateKey": keyText(t, "ec", 384), "PrivateKeyBits": 256.0}, head + `the private key has type "ec" and 384 bits`},
 		{map[string]any{"PrivateKey": strings.Repeat("a", maxPEM+1)}, head + "PrivateKey must be a string of at most"},

@@ -22,6 +22,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/lib/textfile"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/internal/task/entrypoint"
 	"github.com/lictor/lictor/internal/task/registration"
@@ -176,7 +177,11 @@ func (c *clientRun) readSecrets(ctx context.Context) (changed bool, err error) {
 		if pem == "" {
 			continue
 		}
-		content := strings.TrimRight(pem.Reveal(), "\n") + "\n"
+		text, err := textfile.PEM([]byte(textfile.Trim(pem.Reveal())))
+		if err != nil { // a running agent keeps its file
+			return changed, errs.Errorf(errs.Invalid, "the secret for %s: %w", ca.variable, err)
+		}
+		content := string(text) + "\n"
 		if old, err := os.ReadFile(c.File(ca.file)); err == nil && string(old) == content {
 			continue
 		}

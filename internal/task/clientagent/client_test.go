@@ -138,6 +138,22 @@ func TestSecrets_Sources(t *testing.T) {
 	}
 }
 
+func TestSecrets_PEMInOneLine(t *testing.T) {
+	w := tasktest.New(t)
+	if _, err := newClientRun(w, map[string]string{"CONSUL_CACERT_PEM": "CERT"}).readSecrets(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+
+	c := newClientRun(w, map[string]string{"CONSUL_CACERT_PEM": `-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----`})
+	const want = "the secret for CONSUL_CACERT_PEM: the PEM text is in one line"
+	if changed, err := c.readSecrets(t.Context()); changed || err == nil || !strings.HasPrefix(err.Error(), want) {
+		t.Errorf("readSecrets() = %v, %v, want false, %s", changed, err, want)
+	}
+	if got, err := os.ReadFile(filepath.Join(w.Dir, rpcCAFile)); err != nil || string(got) != "CERT\n" {
+		t.Errorf("the agent's file has %q, %v, want the earlier certificate", got, err)
+	}
+}
+
 // The running agent reloads a changed CA certificate.
 func TestClient_ReloadsChangedCA(t *testing.T) {
 	w := tasktest.New(t)

@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"io/fs"
@@ -22,7 +23,11 @@ func (t TLS) client(name string) (*tls.Config, error) {
 	}
 	if t.caPEM != "" {
 		text, err := textfile.PEM([]byte(t.caPEM))
-		if c.RootCAs = x509.NewCertPool(); err != nil || !c.RootCAs.AppendCertsFromPEM(text) {
+		if err != nil {
+			return nil, errs.Errorf(errs.Invalid, "the CA certificate for gRPC: %w", err)
+		}
+		c.RootCAs = x509.NewCertPool()
+		if !c.RootCAs.AppendCertsFromPEM(text) {
 			return nil, errs.New(errs.Invalid, "the CA certificate for gRPC contains no PEM certificate")
 		}
 	} else if t.CACertsPath != "" {
@@ -32,13 +37,22 @@ func (t TLS) client(name string) (*tls.Config, error) {
 		}
 	}
 	if t.CertFile != "" {
-		pair, err := tls.LoadX509KeyPair(t.CertFile, t.KeyFile)
+		pair, err := readKeyPair(t.CertFile, t.KeyFile)
 		if err != nil {
 			return nil, err
 		}
 		c.Certificates = []tls.Certificate{pair}
 	}
 	return c, nil
+}
+
+func readKeyPair(certFile, keyFile string) (tls.Certificate, error) {
+	cert, certErr := textfile.ReadPEM(certFile)
+	key, keyErr := textfile.ReadPEM(keyFile)
+	if err := cmp.Or(certErr, keyErr); err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(cert, key)
 }
 
 // readCAs reads the certificates of a file, or of all files in a directory.

@@ -5,9 +5,9 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"strings"
 
 	"github.com/lictor/lictor/internal/lib/atomicfile"
+	"github.com/lictor/lictor/internal/lib/textfile"
 	"github.com/lictor/lictor/internal/task/dataplane"
 	"github.com/lictor/lictor/internal/task/hostsfile"
 	"github.com/lictor/lictor/internal/task/retry"
@@ -61,9 +61,13 @@ func (s *Setup) writeDataplane(ctx context.Context) error {
 	}
 	config := s.dataplaneConfig()
 	if s.Config.GRPCCA != "" {
+		text, err := textfile.PEM([]byte(s.Config.GRPCCA))
+		if err != nil {
+			return fmt.Errorf("the CA certificate for gRPC: %w", err)
+		}
 		caFile := s.File(grpcCAFile)
 		config.Consul.TLS.CACertsPath = caFile
-		if err := atomicfile.Write(caFile, 0o444, false, strings.NewReader(s.Config.GRPCCA)); err != nil {
+		if err := atomicfile.Write(caFile, 0o444, false, bytes.NewReader(text)); err != nil {
 			return err
 		}
 	}

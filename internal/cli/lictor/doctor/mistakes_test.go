@@ -384,6 +384,9 @@ func TestDoctor_Misconfigurations(t *testing.T) {
 		},
 			check: "settings", what: "did not sign the certificate of the servers",
 			remedy: "aws secretsmanager put-secret-value --secret-id " + secretOf(ecsRegion, caSecretName)},
+		{name: "a certificate in one line", define: []string{"-https-ca-secret", secretOf(ecsRegion, "one-line")}, then: func(s *testSite) {
+			s.secret("one-line", "-----BEGIN CERTIFICATE----- AAAA -----END CERTIFICATE-----")
+		}, check: "secrets", what: "the PEM text is in one line", remedy: "replace the certificate"},
 		{name: "a secret without a value", define: []string{"-https-ca-secret", secretOf(ecsRegion, "empty")}, then: func(s *testSite) {
 			s.call("secretsmanager", "secretsmanager.CreateSecret", map[string]string{"Name": "empty"}, new(struct{}))
 		}, check: "secrets", what: "the secret " + secretOf(ecsRegion, "empty") + " has no value", remedy: "aws secretsmanager put-secret-value --secret-id"},

@@ -27,6 +27,13 @@ func (s *Secrets) list() []secret {
 	return slices.DeleteFunc(all, func(one secret) bool { return one.file == "" })
 }
 
+func (s secret) read() ([]byte, error) {
+	if s.suffix == gossipKey {
+		return textfile.Read(s.file)
+	}
+	return textfile.ReadPEM(s.file)
+}
+
 // check returns an error if the file has the wrong kind of content, for example a private key: every task can read the
 // secret.
 func (s secret) check(content []byte) error {
@@ -54,7 +61,7 @@ func (f *SetupFile) checkSecrets() error {
 		return nil
 	}
 	for _, one := range f.Secrets.list() {
-		content, err := textfile.ReadPEM(one.file)
+		content, err := one.read()
 		if errors.Is(err, os.ErrNotExist) {
 			continue
 		}
@@ -130,7 +137,7 @@ func (f *SetupFile) planSecrets(ctx context.Context, destroy bool) ([]change, er
 			}
 			continue
 		}
-		content, err := textfile.ReadPEM(one.file)
+		content, err := one.read()
 		if err != nil {
 			return nil, err
 		}

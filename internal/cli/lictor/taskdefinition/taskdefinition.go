@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"errors"
 	"flag"
+	"fmt"
 	"os"
 
 	"github.com/lictor/lictor/internal/cli/awscreds"
@@ -113,14 +114,19 @@ func readInput(env *command.Env, name string) ([]byte, error) {
 	var raw []byte
 	var err error
 	if name == "-" {
-		raw, err = lictor.ReadAtMost(env.In, "the standard input", maxTaskDefinition)
+		name = "the standard input"
+		raw, err = lictor.ReadAtMost(env.In, name, maxTaskDefinition)
 	} else {
 		raw, err = lictor.ReadBounded(name, maxTaskDefinition)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return textfile.Decode(raw)
+	text, err := textfile.Decode(raw)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return text, nil
 }
 
 // decorate adds the mesh's containers and settings to a task definition. Notes are for the operator.

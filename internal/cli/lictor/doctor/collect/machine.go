@@ -204,7 +204,9 @@ func (c *Collector) readGossipKey(ctx context.Context) {
 	if c.config.GossipKeyFile != "" {
 		text, err = lictor.ReadBounded(c.config.GossipKeyFile, maxFile)
 		if err == nil {
-			text, err = textfile.Decode(text)
+			if text, err = textfile.Decode(text); err != nil {
+				err = fmt.Errorf("%s: %w", c.config.GossipKeyFile, err)
+			}
 		}
 	}
 	key := logging.Secret(strings.TrimSpace(string(text)))

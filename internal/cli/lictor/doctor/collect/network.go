@@ -20,6 +20,7 @@ import (
 
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/facts"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
+	"github.com/lictor/lictor/internal/lib/textfile"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -268,8 +269,9 @@ func (c *Collector) dialPorts(ctx context.Context, ports []facts.Port) {
 func tlsConfig(p facts.Port) *tls.Config {
 	config := &tls.Config{ServerName: cmp.Or(p.ServerName, p.Host), NextProtos: []string{"h2", "http/1.1"}}
 	if p.CA != "" {
+		text, _ := textfile.PEM([]byte(textfile.Trim(p.CA))) // after an error no server is trusted, as in the task
 		config.RootCAs = x509.NewCertPool()
-		config.RootCAs.AppendCertsFromPEM([]byte(p.CA))
+		config.RootCAs.AppendCertsFromPEM(text)
 	}
 	return config
 }

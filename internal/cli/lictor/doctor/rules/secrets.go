@@ -8,6 +8,7 @@ import (
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/taskdef"
+	"github.com/lictor/lictor/internal/lib/textfile"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
 )
@@ -66,6 +67,16 @@ func secret(r report, f *facts.Facts, d *facts.Deployment, s taskdef.Secret) {
 	case s.Name == inspect.TokenVariable:
 		r.ok("the secret %s has a value", from)
 	default:
-		certificatesInPEM(r, f, "the secret "+from, []byte(value), true)
+		certificateSecret(r, f, "the secret "+from, value)
 	}
+}
+
+// certificateSecret checks a secret with CA certificates, which it reads as tasks do.
+func certificateSecret(r report, f *facts.Facts, source, value string) {
+	text, err := textfile.PEM([]byte(textfile.Trim(value)))
+	if err != nil {
+		r.add(finding.CertificateMalformed, values{"source": source, "error": err})
+		return
+	}
+	certificatesInPEM(r, f, source, text, true)
 }
