@@ -17,11 +17,7 @@ import (
 	"github.com/lictor/lictor/test/support/tier"
 )
 
-const (
-	// oldRelease is 0.5.0, whose servers are too old for this commit.
-	oldRelease = "d40a413"
-	remedy     = "upgrade all servers to 0.7.0 first, or stop all servers before you start this release"
-)
+const remedy = "upgrade all servers to 0.7.0 first, or stop all servers before you start this release"
 
 // startThreeOfFour starts three servers of a program. The fourth has the program of this commit, and is not started.
 func startThreeOfFour(t *testing.T, program string) *cluster.Cluster {

@@ -74,7 +74,7 @@ module "options" {
   source                  = "./modules/sidecar"
   mesh                    = module.control_plane.mesh
   service                 = "web"
-  container_definitions   = [merge(local.containers[0], { healthCheck = { command = ["CMD", "/web", "-check"] } })]
+  container_definitions   = [merge(local.containers[0], { cpu = 256, healthCheck = { command = ["CMD", "/web", "-check"] } })]
   cluster                 = local.cluster
   vpc                     = "vpc-1"
   load_balancer_port      = 20080
