@@ -54,7 +54,7 @@ type Backend struct {
 	Contact func() (knownLeader bool, last time.Duration)
 	// CheckState is Consistency.CheckState.
 	CheckState func() error
-	// CheckFormatVersion is fsm.FSM.Others. nil: all servers support every version.
+	// CheckFormatVersion is fsm.FSM.CheckFormatVersion. nil: all servers support every version.
 	CheckFormatVersion func(number uint64) error
 	// IsEmergencyToken reports whether t is a management token of the configuration or of the control plane. nil: none is.
 	IsEmergencyToken func(t *acl.Token) bool

@@ -72,16 +72,5 @@ func (g *CheckedState) IsCreated(s fsm.OwnerCheck) bool {
 	return g.created[s]
 }
 
-// Preconditions returns the recorded owners for the Seen field of the command: none while the cluster has servers too old to
-// check them.
-func (b *Backend) Preconditions(g *CheckedState) []fsm.OwnerCheck {
-	if !b.SupportsFormatVersion(fsm.VersionOwnerChecks) {
-		return nil
-	}
-	return g.owners
-}
-
-// SupportsFormatVersion reports whether every server can apply commands of a format version.
-func (b *Backend) SupportsFormatVersion(version uint64) bool {
-	return b.CheckFormatVersion == nil || b.CheckFormatVersion(version) == nil
-}
+// Preconditions returns the recorded owners for the Seen field of the command.
+func (g *CheckedState) Preconditions() []fsm.OwnerCheck { return g.owners }

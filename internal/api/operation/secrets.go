@@ -70,9 +70,6 @@ func (b *Backend) recordPerson(ctx context.Context, caller acl.Caller, r people.
 	if r.Name == "" {
 		return nil
 	}
-	if b.Store.Read().Format() < state.VersionPeople && !b.SupportsFormatVersion(state.VersionPeople) {
-		return nil
-	}
 	if b.SendPerson != nil {
 		err = b.SendPerson(ctx, r)
 	} else {

@@ -4,7 +4,6 @@ import (
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/authmethod"
-	"github.com/lictor/lictor/internal/model/taskrole"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -15,40 +14,13 @@ func init() {
 		13: BindingRuleSet{},
 		14: BindingRuleDelete{},
 	})
-	reserve(versionAuthMethods, "auth methods other than aws-iam, and aws-iam with web identity tokens")
-	reserve(versionTaskRoles, "aws-iam auth methods with TaskRoles")
 }
-
-// versionTaskRoles is the minimum format version of servers for trust in IAM roles by tags and by list.
-const versionTaskRoles = 150
-
-// versionAuthMethods is the minimum format version of servers for auth methods of types besides aws-iam, and for
-// aws-iam methods with web identity tokens.
-const versionAuthMethods = 115
 
 // AuthMethodSet creates an auth method or replaces the method of the same name, ignoring case. With IfIndex > 0 the
 // stored method must still have that ModifyIndex.
 type AuthMethodSet struct {
 	Method  authmethod.Method
 	IfIndex uint64
-}
-
-// minVersion implements versioned: servers of the first release deny all logins through a method with unknown type or
-// settings.
-func (c AuthMethodSet) minVersion() uint64 {
-	if c.Method.HasConfigKey(taskrole.WeakerRolesKey) || c.Method.HasConfigKey(taskrole.OtherServerIDsKey) {
-		return VersionStrictLogins
-	}
-	if c.Method.HasConfigKey(taskrole.ConfigKey) {
-		return versionTaskRoles
-	}
-	if c.Method.TokenNameFormat != "" {
-		return VersionTokenNames
-	}
-	if c.Method.Type == "aws-iam" && !c.Method.HasConfigKey("WebIdentityIssuers") {
-		return 0
-	}
-	return versionAuthMethods
 }
 
 // Apply implements Command and returns errs.Invalid if the type would change.

@@ -104,13 +104,3 @@ func (c CAStateSet) Apply(tx *state.Tx) error {
 	}
 	return tx.PutCAState(c.State)
 }
-
-func (c CARootSet) minVersion() uint64 { return rootVersion(&c.Root) }
-
-// rootVersion returns the format version that a server needs for a root, which may be nil.
-func rootVersion(r *ca.Root) uint64 {
-	if r != nil && (r.ProviderSettings != "" || r.ProviderState != nil) {
-		return state.VersionExternalCA
-	}
-	return 0
-}

@@ -14,7 +14,6 @@ func init() {
 		60: Register{},
 		61: Deregister{},
 	})
-	reserve(versionInstancePorts, "instances with several ports")
 }
 
 // Register creates or replaces a node, at most one instance on this node, and checks of the node and its instances. The
@@ -26,22 +25,6 @@ type Register struct {
 	Checks         []catalog.Check
 	SkipNodeUpdate bool
 	Seen           []OwnerCheck `codec:",omitempty"`
-}
-
-// versionInstancePorts is the minimum format version of servers to store all ports of an instance.
-const versionInstancePorts = 129
-
-func (c Register) minVersion() uint64 {
-	if c.Instance != nil && c.Instance.ProvenTask != "" {
-		return state.VersionStopping
-	}
-	if c.Instance != nil && c.Instance.Proxy.UsesPorts() {
-		return versionNames
-	}
-	if c.Instance != nil && len(c.Instance.Ports) > 0 {
-		return versionInstancePorts
-	}
-	return 0
 }
 
 // Apply implements Command. Storing identical content changes nothing. It returns errs.Invalid if a scope does not

@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/lictor/lictor/internal/cluster/state"
@@ -20,63 +19,6 @@ func init() {
 		102: IntentionSet{},
 		103: IntentionDelete{},
 	})
-	for kind, number := range entryKinds {
-		if number > 0 {
-			reserve(number, string(kind))
-		}
-	}
-	reserve(versionSecretKeys, "jwt-providers with secret keys")
-	reserve(versionServiceLocality, "service-defaults with PrioritizeByLocality")
-	reserve(versionProportional, "PrioritizeByLocality with the mode proportional")
-	reserve(versionNames, "host names in proxy-defaults (Names), and named service ports")
-	reserve(versionSlowStart, "service-resolver with SlowStart")
-	reserve(versionMove, "names with Fallback, and service-defaults with LocalSource")
-}
-
-// versionSecretKeys is the minimum format version of servers to store a jwt-provider with secret (symmetric) keys.
-// Older servers return these keys to every reader.
-const versionSecretKeys = 128
-
-// versionServiceLocality is the minimum format version of servers to store service-defaults with PrioritizeByLocality.
-const versionServiceLocality = 137
-
-// versionProportional is the minimum format version of servers to store the mode proportional, which older ones read as none.
-const versionProportional = 141
-
-// versionNames is the minimum format version of servers to store the name table, and to serve named ports in the mesh.
-const versionNames = 145
-
-// versionSlowStart is the minimum format version of servers to store a service-resolver with SlowStart.
-const versionSlowStart = 149
-
-// versionMove is the minimum format version of servers to store a name with Fallback, or service-defaults with LocalSource.
-const versionMove = 151
-
-// versionServiceAlarm is the minimum format version of servers to store a service-alarm, and its row kind in an envelope.
-const versionServiceAlarm = 163
-
-// entryKinds maps each kind of config entry to the format version that a server needs to store the kind; 0 for the
-// kinds of the first release.
-var entryKinds = map[configentry.Kind]uint64{
-	configentry.KindServiceDefaults:   0,
-	configentry.KindProxyDefaults:     0,
-	configentry.KindServiceIntentions: 0,
-	configentry.KindMesh:              0,
-	configentry.KindExportedServices:  0,
-	configentry.KindServiceRouter:     116,
-	configentry.KindServiceSplitter:   117,
-	configentry.KindServiceResolver:   118,
-	configentry.KindJWTProvider:       121,
-	configentry.KindSamenessGroup:     138,
-	configentry.KindServiceAlarm:      versionServiceAlarm,
-
-	configentry.KindTerminatingGateway:    120,
-	configentry.KindIngressGateway:        122,
-	configentry.KindAPIGateway:            123,
-	configentry.KindHTTPRoute:             124,
-	configentry.KindTCPRoute:              125,
-	configentry.KindInlineCertificate:     126,
-	configentry.KindFileSystemCertificate: 127,
 }
 
 // ConfigEntrySet creates or replaces an entry, which must be normalised (configentry.Entry.Normalize). With Compare the
@@ -87,7 +29,7 @@ type ConfigEntrySet struct {
 	IfIndex uint64
 	// ClearMode lets service-intentions without a Mode replace the mode enforce, even if they then inherit audit mode.
 	ClearMode bool        `codec:",omitempty"`
-	Author    *acl.Author `codec:",omitempty"` // does not affect the state, so older servers may drop it
+	Author    *acl.Author `codec:",omitempty"` // does not affect the state
 }
 
 // Apply implements Command. If the comparison fails and the content differs from the stored entry, Apply returns
@@ -138,44 +80,6 @@ func (c ConfigEntrySet) check(tx, after *state.Tx) error {
 		return err
 	}
 	return checkEntryName(tx, &c.Entry)
-}
-
-func (c ConfigEntrySet) minVersion() uint64 {
-	if hasOnlyJWT(&c.Entry) {
-		return VersionKeptJWT
-	}
-	if p := c.Entry.ProxyDefaults; p != nil && slices.ContainsFunc(p.Names, func(n configentry.Name) bool { return n.Fallback }) {
-		return versionMove
-	}
-	if d := c.Entry.ServiceDefaults; d != nil && d.LocalSource != "" {
-		return versionMove
-	}
-	if r := c.Entry.ServiceResolver; r != nil && r.SlowStart != 0 {
-		return versionSlowStart
-	}
-	if c.ClearMode {
-		return VersionExplicitModes
-	}
-	if p, s := c.Entry.ProxyDefaults, c.Entry.ServiceDefaults; p != nil && len(p.Names) > 0 || s != nil && len(s.Ports) > 0 {
-		return versionNames
-	}
-	if c.Entry.HasProportionalLocality() {
-		return versionProportional
-	}
-	if c.Entry.SecretKeys() {
-		return versionSecretKeys
-	}
-	if d := c.Entry.ServiceDefaults; d != nil && d.AccessLogs != nil {
-		return versionFormatInUse
-	}
-	if d := c.Entry.ServiceDefaults; d != nil && d.PrioritizeByLocality != nil {
-		return versionServiceLocality
-	}
-	groups := requiredGroups(&c.Entry)
-	if c.Entry.Written != nil {
-		groups = append(groups, c.Entry.Written.Groups...)
-	}
-	return max(entryKinds[c.Entry.Kind], providersVersion(c.Entry.JWTProviders()), groupsVersion(groups...), modeVersion(&c.Entry))
 }
 
 func indexOf(e *configentry.Entry) uint64 {
@@ -282,10 +186,6 @@ type IntentionSet struct {
 	Author      *acl.Author `codec:",omitempty"`
 }
 
-func (c IntentionSet) minVersion() uint64 {
-	return max(providersVersion(c.Source.JWTProviders()), groupsVersion(c.Source.SamenessGroup))
-}
-
 // Apply implements Command and returns errs.Invalid if the source exists already, is not valid, or has an unknown
 // scope, and ErrChanged if the destination has no source with the ID IfID.
 func (c IntentionSet) Apply(tx *state.Tx) error {
@@ -349,13 +249,6 @@ type IntentionDelete struct {
 	KeepJWT     bool        `codec:",omitempty"` // an entry remains for its JWT requirement alone
 }
 
-func (c IntentionDelete) minVersion() uint64 {
-	if c.KeepJWT {
-		return VersionKeptJWT
-	}
-	return 0
-}
-
 // Apply implements Command. Deleting a missing source is no error.
 func (c IntentionDelete) Apply(tx *state.Tx) error {
 	d := c.Destination
@@ -370,4 +263,11 @@ func (c IntentionDelete) Apply(tx *state.Tx) error {
 		return tx.DeleteConfigEntry(configentry.KindServiceIntentions, d.Scope, d.Name)
 	}
 	return tx.PutConfigEntry(*e)
+}
+
+// hasOnlyJWT reports whether e is a service-intentions entry with nothing but a JWT requirement. Commands without KeepJWT, as in the
+// logs of earlier releases, delete it.
+func hasOnlyJWT(e *configentry.Entry) bool {
+	x := e.ServiceIntentions
+	return x != nil && x.JWT != nil && len(x.Sources) == 0 && x.Mode == ""
 }

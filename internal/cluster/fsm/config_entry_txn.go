@@ -11,26 +11,17 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// VersionConfigEntryTxn is the format version of ConfigEntryTxn.
-const VersionConfigEntryTxn = 144
-
-// VersionGroupRename is the format version of ConfigEntryTxn.RenamesGroup.
-const VersionGroupRename = 148
-
-func init() {
-	register(commands{VersionConfigEntryTxn: ConfigEntryTxn{}})
-	reserve(VersionGroupRename, "a sameness group that replaces another in one transaction")
-}
+func init() { register(commands{144: ConfigEntryTxn{}}) }
 
 // ConfigEntryTxn changes several config entries at one index, or none. An entry occurs at most once. The order of Ops does not
 // matter, and discovery chains only have to be valid after the last one.
 type ConfigEntryTxn struct {
 	Ops []ConfigEntryOp
-	// RenamesGroup deletes sameness groups first, so that another one can take their place. Earlier releases delete them last.
+	// RenamesGroup deletes sameness groups first, so that another one can take their place. Otherwise they are deleted last.
 	RenamesGroup bool `codec:",omitempty"`
 }
 
-// NewConfigEntryTxn returns the command for operations. It needs VersionGroupRename only if they replace a sameness group.
+// NewConfigEntryTxn returns the command for operations. It sets RenamesGroup if they replace a sameness group.
 func NewConfigEntryTxn(ops []ConfigEntryOp) ConfigEntryTxn {
 	written := map[string]bool{} // partitions
 	for _, op := range ops {
@@ -147,21 +138,6 @@ func (op ConfigEntryOp) apply(tx *state.Tx) error {
 		err = ErrChanged
 	}
 	return err
-}
-
-func (c ConfigEntryTxn) minVersion() (version uint64) {
-	if c.RenamesGroup {
-		version = VersionGroupRename
-	}
-	for _, op := range c.Ops {
-		if op.Set != nil {
-			version = max(version, minVersion(*op.Set))
-		}
-		if op.Delete != nil {
-			version = max(version, minVersion(*op.Delete))
-		}
-	}
-	return version
 }
 
 func (c ConfigEntryTxn) precheck(tx *state.Tx) error {

@@ -7,27 +7,13 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// VersionReasonCodes is the format version of the ReasonCode and OfLoadBalancer of a verdict, which older servers drop.
-const VersionReasonCodes = 162
-
-func init() {
-	register(commands{state.VersionDeployments: DeploymentsSet{}})
-	reserve(VersionReasonCodes, "codes for the reasons of verdicts")
-}
+func init() { register(commands{state.VersionDeployments: DeploymentsSet{}}) }
 
 // DeploymentsSet stores and deletes the rows of ECS services, all or none. Each has the ModifyIndex that the proposer has read, which is
 // 0 for a new row.
 type DeploymentsSet struct {
 	Put    []state.Deployment
 	Delete []state.Deployment // only the key and ModifyIndex count
-}
-
-func (c DeploymentsSet) minVersion() uint64 {
-	hasCodes := func(d state.Deployment) bool { return d.Verdict.HasCodes() }
-	if slices.ContainsFunc(c.Put, hasCodes) || slices.ContainsFunc(c.Delete, hasCodes) {
-		return VersionReasonCodes
-	}
-	return state.VersionDeployments
 }
 
 // Apply implements Command. It returns ErrChanged if a row has another index.

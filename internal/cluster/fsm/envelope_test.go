@@ -14,17 +14,13 @@ import (
 	"github.com/lictor/lictor/internal/cluster/state"
 )
 
-// The record kinds that the released binaries accept. No change here can teach them another.
-var (
-	acceptedBy020 = []uint64{
-		1, 2, 3, 4, 5, 6, 7, 9, 10, 11, 40, 60, 61, 62, 63, 64, 65, 66, 70, 71, 72, 73, 100, 110, 113, 133, 134, 140, 142,
-	}
-	acceptedBy030 = append([]uint64{147, 152, 153, 154}, acceptedBy020...)
-)
+// storedPlainKinds are the record kinds outside envelopes in the snapshots of 0.7.0.
+var storedPlainKinds = []uint64{
+	1, 2, 3, 4, 5, 6, 7, 9, 10, 11, 40, 60, 61, 62, 63, 64, 65, 66, 70, 71, 72, 73, 100, 110, 113, 133, 134, 140, 142,
+}
 
-// readAsRelease verifies a snapshot like `consul snapshot save` of a release that accepts these kinds. It returns the format that a
-// server of that release has to support. TestCommandLine_OfReleases in test/upgrade runs the binaries themselves.
-func readAsRelease(t *testing.T, snapshot []byte, accepted []uint64) (format uint64) {
+// checkLayout verifies, without the package's reader, that a snapshot has the layout of 0.7.0.
+func checkLayout(t *testing.T, snapshot []byte) {
 	t.Helper()
 	rest, ok := bytes.CutPrefix(snapshot, []byte("lictor snapshot\n\x01"))
 	if !ok {
@@ -37,17 +33,10 @@ func readAsRelease(t *testing.T, snapshot []byte, accepted []uint64) (format uin
 	}
 	var count uint64
 	for kind := next(); kind != 0; kind = next() {
-		if !slices.Contains(accepted, kind) {
-			t.Fatalf("a released consul snapshot save fails with the record kind %d: it needs an envelope", kind)
+		if !slices.Contains(storedPlainKinds, kind) {
+			t.Fatalf("the record kind %d needs an envelope", kind)
 		}
 		size := next()
-		if kind == 9 || kind == 140 {
-			var meta state.Meta
-			if err := unmarshal(rest[:size], &meta); err != nil {
-				t.Fatal(err)
-			}
-			format = max(format, meta.Format)
-		}
 		rest = rest[size:]
 		count++
 	}
@@ -55,14 +44,13 @@ func readAsRelease(t *testing.T, snapshot []byte, accepted []uint64) (format uin
 	if next() != count || !bytes.Equal(rest, sum[:]) {
 		t.Fatal("the snapshot does not end with its number of records and its checksum")
 	}
-	return format
 }
 
-func TestEnvelope_AfterTheUpgrade(t *testing.T) {
+func TestEnvelope_AllTables(t *testing.T) {
 	m := full(t)
 	m.apply(t, FormatRaise{Version: versionEnvelopes})
 	data := m.snapshot(t).Bytes()
-	readAsRelease(t, data, acceptedBy020)
+	checkLayout(t, data)
 
 	restored := newMachine()
 	if err := restored.Restore(io.NopCloser(bytes.NewReader(data))); err != nil {
@@ -76,7 +64,7 @@ func TestEnvelope_AfterTheUpgrade(t *testing.T) {
 	if err := CopyWithoutPeerings(&copied, bytes.NewReader(data), sampleTime); err != nil {
 		t.Fatal(err)
 	}
-	readAsRelease(t, copied.Bytes(), acceptedBy020)
+	checkLayout(t, copied.Bytes())
 	contents, err := Inspect(&copied, nil)
 	for _, table := range state.Tables() {
 		if !slices.ContainsFunc(contents, func(c Content) bool { return c.Table == table.Name }) {
@@ -85,12 +73,12 @@ func TestEnvelope_AfterTheUpgrade(t *testing.T) {
 	}
 }
 
-// snapshotWith returns a snapshot with a format in use and one row.
-func snapshotWith(t *testing.T, format, kind uint64, row any) []byte {
+// snapshotWith returns a snapshot with one row.
+func snapshotWith(t *testing.T, kind uint64, row any) []byte {
 	t.Helper()
 	var data bytes.Buffer
 	err := writeRecords(&data, func(out *recordWriter) error {
-		out.record(versionFormatInUse, &state.Meta{Format: format})
+		out.record(versionFormatInUse, &state.Meta{Format: FormatFloor})
 		out.record(kind, row)
 		return nil
 	})
@@ -100,15 +88,10 @@ func snapshotWith(t *testing.T, format, kind uint64, row any) []byte {
 	return data.Bytes()
 }
 
-// A table can have any free number, and can get rows before the leader has raised the format.
+// A table can have any free number.
 func TestEnvelope_AnyKind(t *testing.T) {
-	const formatOf030 = 154
 	for kind := uint64(1); kind < 300; kind++ {
-		readAsRelease(t, snapshotWith(t, versionEnvelopes, kind, struct{}{}), acceptedBy020)
-		format := readAsRelease(t, snapshotWith(t, formatOf030, kind, struct{}{}), acceptedBy030)
-		if restores, want := format <= formatOf030, slices.Contains(acceptedBy030, kind); restores != want {
-			t.Errorf("SAFETY: a server of 0.3.0 restores a row of kind %d during an upgrade: %t, want %t", kind, restores, want)
-		}
+		checkLayout(t, snapshotWith(t, kind, struct{}{}))
 	}
 }
 
@@ -121,7 +104,7 @@ func TestEnvelope_LaterTable(t *testing.T) {
 		{struct{ Name string }{"web"}, `{"Name":"web"}`},
 		{map[int]int{1: 2}, `"gQEC"`},
 	} {
-		data := snapshotWith(t, versionEnvelopes, 9999, tc.row)
+		data := snapshotWith(t, 9999, tc.row)
 		if err := VerifyChecksum(bytes.NewReader(data)); err != nil {
 			t.Errorf("VerifyChecksum() = %v", err)
 		}
@@ -146,18 +129,6 @@ func TestEnvelope_LaterTable(t *testing.T) {
 				t.Errorf("SAFETY: %s() = %v, want an error for the kind", name, err)
 			}
 		}
-	}
-}
-
-// A leader must not send an envelope to an older follower, whatever the first record has.
-func TestEnvelope_NeedsItsFormat(t *testing.T) {
-	row, err := marshal(state.TokenUse{AccessorID: state.RecordingStart})
-	if err != nil {
-		t.Fatal(err)
-	}
-	data := snapshotWith(t, versionFormatInUse, envelopeKind, envelope{versionEnvelopes, state.VersionTokenUses, row})
-	if got, err := Verify(bytes.NewReader(data)); got != versionEnvelopes || err != nil {
-		t.Errorf("SAFETY: Verify() = %d, %v, want %d", got, err, versionEnvelopes)
 	}
 }
 

@@ -14,9 +14,9 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 )
 
-// fieldsFile lists the encoded fields of all commands and rows: "type.field its-type". Fields newer than the last
-// release also have their format version (see FormatVersion). An older server drops the field, and from then on has a
-// different state. The Author of a command has no version, since it never reaches the state, and neither has
+// fieldsFile lists the encoded fields of all commands and rows: "type.field its-type". A field that was added later also
+// has its format version (see FormatVersion). Above FormatFloor it needs a gate: an older server drops the field, and from
+// then on has a different state. The Author of a command has no version, since it never reaches the state, and neither has
 // state.Restored, which no command reads.
 const fieldsFile = "testdata/fields.txt"
 
@@ -30,8 +30,8 @@ func TestReplicatedFields_AreListed(t *testing.T) {
 		switch typ := listed[name].typ; typ {
 		case fields[name]:
 		case "":
-			t.Errorf("%s %s is new, and older servers drop it: reserve a format version, return it from needs() of each command "+
-				"that can have the field, and add the line to %s, with the version", name, fields[name], fieldsFile)
+			t.Errorf("%s %s is new, and older servers drop it: reserve a format version, return it from minVersion of each command "+
+				"and from rowVersion for each row that can have the field, and add the line to %s, with the version", name, fields[name], fieldsFile)
 		default:
 			t.Errorf("%s is a %s and was a %s, which stored values have", name, fields[name], typ)
 		}
@@ -44,7 +44,7 @@ func TestReplicatedFields_AreListed(t *testing.T) {
 
 func TestReplicatedFields_FormatVersion(t *testing.T) {
 	for name, f := range readFields(t) {
-		if f.version == 0 {
+		if f.version <= FormatFloor {
 			continue
 		}
 		for _, v := range replicated() {
@@ -53,14 +53,24 @@ func TestReplicatedFields_FormatVersion(t *testing.T) {
 				if c, ok := v.Interface().(Command); ok {
 					got = minVersion(c)
 				} else {
-					got = rowVersion(v.Addr().Interface())
+					got = rowVersion(tableNumberOf(v.Type()), v.Addr().Interface())
 				}
 				if got < f.version {
-					t.Errorf("%s with %s: needs() returns %d, want at least %d, since older servers drop the field", v.Type(), name, got, f.version)
+					t.Errorf("%s with %s: the minimum version is %d, want at least %d, since older servers drop the field", v.Type(), name, got, f.version)
 				}
 			})
 		}
 	}
+}
+
+// tableNumberOf returns the number of the table with a type of rows, 0 for state.Meta.
+func tableNumberOf(row reflect.Type) uint64 {
+	for _, table := range state.Tables() {
+		if reflect.TypeOf(table.NewRow()).Elem() == row {
+			return table.Number
+		}
+	}
+	return 0
 }
 
 type listedField struct {

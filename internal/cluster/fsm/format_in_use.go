@@ -7,11 +7,8 @@ import (
 )
 
 // versionFormatInUse is the first format version that the state records. It is also the kind of a snapshot's state.Meta from then
-// on, so that earlier releases refuse the snapshot.
+// on.
 const versionFormatInUse = 140
-
-// VersionDirectCluster is the format of servers that keep the rules of Envoy's direct cluster current.
-const VersionDirectCluster = versionFormatInUse
 
 func init() { register(commands{versionFormatInUse: FormatRaise{}}) }
 
@@ -25,6 +22,7 @@ type FormatRaise struct {
 // Apply implements Command.
 func (c FormatRaise) Apply(tx *state.Tx) error { return tx.RaiseFormat(c.Version) }
 
+// minVersion implements versioned, also up to FormatFloor: a stopped server of any release can still be in the raft configuration.
 func (c FormatRaise) minVersion() uint64 { return c.Version }
 
 // FormatInUse returns the format version below which a server cannot keep the same state as the others, 0 if there is none.

@@ -17,7 +17,6 @@ func init() {
 	})
 }
 
-// Older releases refuse a record of an unknown kind. They have to read the snapshots of a leader until all servers are upgraded.
 func TestFormatRaise_KindOfTheFirstRecord(t *testing.T) {
 	m := newMachine()
 	for _, step := range []struct {
@@ -33,7 +32,7 @@ func TestFormatRaise_KindOfTheFirstRecord(t *testing.T) {
 		data := m.snapshot(t).Bytes()
 		kind, _ := binary.Uvarint(data[len(snapshotMagic)+1:])
 		needed, err := Verify(bytes.NewReader(data))
-		if inUse := FormatInUse(m.Read()); kind != step.kind || inUse != step.inUse || needed != step.inUse || err != nil {
+		if inUse := FormatInUse(m.Read()); kind != step.kind || inUse != step.inUse || needed != m.Read().Format() || err != nil {
 			t.Errorf("after %T: kind %d, format %d in use, %d to restore, %v; want kind %d and format %d",
 				step.cmd, kind, inUse, needed, err, step.kind, step.inUse)
 		}

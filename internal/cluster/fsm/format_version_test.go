@@ -1,17 +1,17 @@
 package fsm
 
 import (
-	"encoding/base64"
 	"errors"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/lictor/lictor/internal/cluster/state"
-	"github.com/lictor/lictor/internal/lib/logging"
-	"github.com/lictor/lictor/internal/model/authmethod"
-	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
-	"github.com/lictor/lictor/internal/model/tenancy"
 )
+
+// firstRelease is the format version of the first release. Only the numbers above it are consecutive.
+const firstRelease = 111
 
 // Servers report only their highest number, which implies all lower numbers.
 func TestFormatVersion_ConsecutiveNumbers(t *testing.T) {
@@ -34,90 +34,77 @@ func TestFormatVersion_ConsecutiveNumbers(t *testing.T) {
 }
 
 func TestFormatVersion_ConfigEntryKinds(t *testing.T) {
+	ofFloor := strings.Fields(`api-gateway exported-services file-system-certificate http-route ingress-gateway inline-certificate
+		jwt-provider mesh proxy-defaults sameness-group service-alarm service-defaults service-intentions service-resolver
+		service-router service-splitter tcp-route terminating-gateway`)
 	for _, kind := range configentry.Kinds() {
-		if _, ok := entryKinds[kind]; !ok {
-			t.Errorf("%s: servers of an older release cannot store it, so it needs a new number", kind)
+		if slices.Contains(ofFloor, string(kind)) {
+			continue
+		}
+		set := ConfigEntrySet{Entry: configentry.Entry{Kind: kind}}
+		txn := ConfigEntryTxn{Ops: []ConfigEntryOp{{Set: &set}}}
+		if min(minVersion(set), minVersion(txn), rowVersion(state.TableConfigEntries.Number, &set.Entry)) <= FormatFloor {
+			t.Errorf("%s: servers of an older release cannot store it, so it needs a new number in minVersion and rowVersion", kind)
 		}
 	}
+}
+
+// extendedCommand is a command with a field of the next format.
+type extendedCommand struct {
+	PolicyDelete
+	Later bool
+}
+
+func (c extendedCommand) minVersion() uint64 {
+	if c.Later {
+		return FormatFloor + 1
+	}
+	return 0
 }
 
 func TestPrecheck_OlderServer(t *testing.T) {
 	m := setUp(t)
-	asked := uint64(0)
+	checked := uint64(0)
 	m.CheckFormatVersion = func(number uint64) error {
-		asked = number
+		checked = number
 		return ErrOldServers
 	}
-	const later configentry.Kind = "later"
-	entryKinds[later] = failingKind + 1
-	defer delete(entryKinds, later)
-	entry := func(k configentry.Kind) Command {
-		return ConfigEntrySet{Entry: configentry.Entry{Kind: k, Name: "x", Scope: tenancy.Default}}
-	}
-	several := catalog.Instance{Service: catalog.Service{Ports: []catalog.ServicePort{{Name: "http", Port: 80, Default: true}}}}
 	for _, tc := range []struct {
-		name   string
-		cmd    Command
-		number uint64 // 0 if Others is not called
+		name string
+		cmd  Command
+		want uint64 // 0 if nothing is checked
 	}{
-		{"a command of the first release", PolicyDelete{Scope: team, ID: "p0"}, 0},
-		{"a later command", failingCommand{}, failingKind},
-		{"an auth method of the first release", AuthMethodSet{Method: authmethod.Method{Type: "aws-iam"}}, 0},
-		{"an auth method of a later type", AuthMethodSet{Method: authmethod.Method{Type: "jwt"}}, versionAuthMethods},
-		{"an auth method that takes tokens of AWS", AuthMethodSet{Method: authmethod.Method{Type: "aws-iam", Config: map[string]any{"webidentityissuers": ""}}}, versionAuthMethods},
-		{"a service", Register{Instance: &catalog.Instance{}}, 0},
-		{"a service with several ports", Register{Instance: &several}, versionInstancePorts},
-		{"one in a transaction", Txn{Ops: []TxnOp{{Service: &ServiceOp{Service: several}}}}, versionInstancePorts},
-		{"a config entry of the first release", entry(configentry.KindMesh), 0},
-		{"an upstream with a named port", Register{Instance: &catalog.Instance{
-			Service: catalog.Service{Proxy: catalog.Proxy{Upstreams: []catalog.Upstream{{DestinationPort: "grpc"}}}},
-		}}, versionNames},
-		{"a name table", ConfigEntrySet{Entry: configentry.Entry{
-			Kind: configentry.KindProxyDefaults, Scope: tenancy.Default, ProxyDefaults: &configentry.ProxyDefaults{Names: []configentry.Name{{}}},
-		}}, versionNames},
-		{"a later config entry", entry(later), failingKind + 1},
+		{name: "a command of the first release", cmd: PolicyDelete{Scope: team, ID: "p0"}},
+		{name: "a command of the floor", cmd: SilenceSet{}},
+		{name: "a later command", cmd: failingCommand{}, want: failingKind},
+		{name: "without a later field", cmd: extendedCommand{}},
+		{name: "with a later field", cmd: extendedCommand{Later: true}, want: FormatFloor + 1},
+		{name: "a raise to the floor", cmd: FormatRaise{Version: FormatFloor}, want: FormatFloor},
 	} {
-		asked = 0
-		if err := m.Precheck(tc.cmd); asked != tc.number || errors.Is(err, ErrOldServers) != (tc.number > 0) {
-			t.Errorf("%s: asked about %d, %v", tc.name, asked, err)
+		checked = 0
+		err := m.Precheck(tc.cmd)
+		if checked != tc.want || errors.Is(err, ErrOldServers) != (tc.want > 0) {
+			t.Errorf("%s: Precheck() = %v after a check of format %d, want a check of %d", tc.name, err, checked, tc.want)
 		}
 	}
 }
 
-// A snapshot needs the same format version as the commands that created its content.
 func TestVerify_FormatVersion(t *testing.T) {
-	provider := func(keys string) Command {
-		local := &configentry.LocalJWKS{JWKS: logging.Secret(base64.StdEncoding.EncodeToString([]byte(keys)))}
-		return ConfigEntrySet{Entry: configentry.Entry{Kind: configentry.KindJWTProvider, Name: "okta", Scope: tenancy.Default,
-			JWTProvider: &configentry.JWTProvider{JSONWebKeySet: &configentry.JSONWebKeySet{Local: local}}}}
-	}
-	several := service(tenancy.Default, "web1", "web")
-	several.Ports = []catalog.ServicePort{{Name: "http", Port: 8080, Default: true}}
-	for _, tc := range []struct {
-		name   string
-		cmd    Command
-		number uint64
-	}{
-		{"a service", Register{Node: node(tenancy.Default, "n1", firstNode), Instance: service(tenancy.Default, "web1", "web")}, 0},
-		{"a service with several ports", Register{Node: node(tenancy.Default, "n1", firstNode), Instance: several}, versionInstancePorts},
-		{"keys that verify", provider(`{"keys": [{"kty": "RSA"}]}`), entryKinds[configentry.KindJWTProvider]},
-		{"keys that sign", provider(`{"keys": [{"kty": "oct", "k": "c2VjcmV0"}]}`), versionSecretKeys},
-		{"an auth method of the first release", AuthMethodSet{Method: authmethod.Method{Name: "tasks", Type: "aws-iam", Scope: tenancy.Default}}, 0},
-		{"an auth method of a later type", AuthMethodSet{Method: authmethod.Method{Name: "ci", Type: "jwt", Scope: tenancy.Default}}, versionAuthMethods},
-	} {
-		m := newMachine()
-		if err := m.apply(t, tc.cmd)[0]; err != nil {
-			t.Fatalf("%s: %v", tc.name, err)
-		}
-		if number, err := Verify(m.snapshot(t)); err != nil || number != tc.number {
-			t.Errorf("%s: number %d, not %d, %v", tc.name, number, tc.number, err)
+	m := newMachine()
+	m.apply(t, revokePerson("eve", sampleTime))
+	for _, want := range []uint64{0, FormatFloor, FormatFloor + 1} { // failingKind makes the last one a supported format
+		m.apply(t, FormatRaise{Version: want})
+		if got, err := Verify(m.snapshot(t)); err != nil || got != want {
+			t.Errorf("Verify() = %d, %v, want %d", got, err, want)
 		}
 	}
 }
 
-// Agents of earlier releases match this text as the prefix of a response, so it must not be reworded.
-func TestErrOldServers_ReleasedText(t *testing.T) {
-	if got, want := ErrOldServers.Error(), "not every server can apply this yet"; got != want {
-		t.Errorf("got %q, want %q", got, want)
+// A table can get rows before the leader has raised the format.
+func TestRowVersion_LaterTable(t *testing.T) {
+	for kind, want := range map[uint64]uint64{FormatFloor: 0, FormatFloor + 1: FormatFloor + 1} {
+		if got := rowVersion(kind, &struct{}{}); got != want {
+			t.Errorf("rowVersion(%d) = %d, want %d", kind, got, want)
+		}
 	}
 }

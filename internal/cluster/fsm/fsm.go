@@ -34,7 +34,7 @@ type Applied struct {
 
 // FSM applies the log to a store. It implements raft.FSM.
 type FSM struct {
-	// CheckFormatVersion returns an error unless all servers support a format version (see FormatVersion). With a nil Others all
+	// CheckFormatVersion returns an error unless all servers support a format version (see FormatVersion). If it is nil, all
 	// servers are assumed to support all versions.
 	CheckFormatVersion func(number uint64) error
 	Metrics            *telemetry.Metrics // may be nil

@@ -14,16 +14,13 @@ import (
 	"github.com/lictor/lictor/internal/model/kv"
 )
 
-// Verify reads a whole snapshot and returns the error of a restore. number is the minimum format version of servers
-// (see FormatVersion) to restore the snapshot, 0 if every release can.
+// Verify reads a whole snapshot and returns the error of a restore. number is the format version (see FormatVersion) that every
+// server needs before the snapshot is restored, 0 if there is nothing to check.
 func Verify(r io.Reader) (number uint64, err error) { return Load(state.New(), r) }
 
 // Load is Verify, and replaces the content of store by the snapshot.
 func Load(store *state.Store, r io.Reader) (number uint64, err error) {
-	if number, err = New(store).restore(r); number <= firstRelease {
-		number = 0
-	}
-	return number, err
+	return New(store).restore(r)
 }
 
 // VerifyChecksum reads a whole snapshot and returns an error unless it is complete and unchanged. It decodes nothing, so it accepts

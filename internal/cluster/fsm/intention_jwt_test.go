@@ -26,8 +26,5 @@ func TestIntentionDelete_KeepJWT(t *testing.T) {
 		if err != nil || (left != nil) != keep {
 			t.Fatalf("with KeepJWT = %t the entry is %+v, %v", keep, left, err)
 		}
-		if keep && (ConfigEntrySet{Entry: *left}).minVersion() != VersionKeptJWT {
-			t.Error("older servers would get an entry that they refuse")
-		}
 	}
 }

@@ -7,16 +7,7 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// versionIntentionMode is the minimum format version of servers to store service-intentions with a Mode.
-const versionIntentionMode = 143
-
-// VersionExplicitModes is the format version of IntentionModeSet.Explicit and ConfigEntrySet.ClearMode.
-const VersionExplicitModes = 146
-
-func init() {
-	register(commands{versionIntentionMode: IntentionModeSet{}})
-	reserve(VersionExplicitModes, "the mode enforce, stored and cleared whatever a wildcard has")
-}
+func init() { register(commands{143: IntentionModeSet{}}) }
 
 // IntentionModeSet switches a destination to audit mode or back. Enforcing a wildcard also ends audit mode for all services that it
 // covers.
@@ -28,16 +19,6 @@ type IntentionModeSet struct {
 	Explicit bool        `codec:",omitempty"`
 	Author   *acl.Author `codec:",omitempty"`
 	KeepJWT  bool        `codec:",omitempty"` // as in IntentionDelete
-}
-
-func (c IntentionModeSet) minVersion() uint64 {
-	if c.KeepJWT {
-		return VersionKeptJWT
-	}
-	if c.Explicit {
-		return VersionExplicitModes
-	}
-	return 0
 }
 
 func (c IntentionModeSet) precheck(tx *state.Tx) error {
@@ -108,11 +89,4 @@ func keepEnforce(tx *state.Tx, e, old *configentry.Entry) error {
 		*e = *e.WithMode(e.Destination(), configentry.Enforce)
 	}
 	return err
-}
-
-func modeVersion(e *configentry.Entry) uint64 {
-	if e.ServiceIntentions != nil && e.ServiceIntentions.Mode != "" {
-		return versionIntentionMode
-	}
-	return 0
 }

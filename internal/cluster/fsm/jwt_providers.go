@@ -38,11 +38,3 @@ func checkProviderUnused(tx *state.Tx, s tenancy.Scope, name string) error {
 	}
 	return nil
 }
-
-// providersVersion returns the minimum format version of servers to store references to jwt-providers.
-func providersVersion(providers []string) uint64 {
-	if len(providers) == 0 {
-		return 0
-	}
-	return entryKinds[configentry.KindJWTProvider]
-}

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"errors"
 	"testing"
 
 	"github.com/lictor/lictor/internal/lib/errs"
@@ -42,12 +41,5 @@ func TestJWTProvider_DeleteWhileInUse(t *testing.T) {
 	m.apply(t, ConfigEntryDelete{Kind: configentry.KindServiceIntentions, Scope: tenancy.Default, Name: "api"})
 	if err := m.Precheck(gone); err != nil {
 		t.Error(err)
-	}
-
-	m.CheckFormatVersion = func(uint64) error { return ErrOldServers }
-	for _, c := range []Command{single, ConfigEntrySet{Entry: entry(tenancy.Default, needsOkta)}} {
-		if err := m.Precheck(c); !errors.Is(err, ErrOldServers) {
-			t.Errorf("%T: servers that would let everybody in: %v", c, err)
-		}
 	}
 }

@@ -44,19 +44,6 @@ type Login struct {
 	IAMEntity *authmethod.IAMEntity `codec:",omitempty"` // stored as by IAMEntitySet; may be nil
 }
 
-// VersionStrictLogins is the format version of Login.Final, and of auth methods with weaker roles or several server IDs.
-const VersionStrictLogins = 154
-
-func (c Login) minVersion() uint64 {
-	if c.IAMEntity != nil {
-		return max(state.VersionIAMEntities, tokensVersion(c.Token))
-	}
-	if c.Final {
-		return max(VersionStrictLogins, tokensVersion(c.Token))
-	}
-	return tokensVersion(c.Token)
-}
-
 // Apply implements Command and returns ErrProofUsed, the errs.Invalid errors of TokenSet, and an error that wraps
 // acl.ErrNoSuch if the method was deleted.
 func (c Login) Apply(tx *state.Tx) error {

@@ -36,15 +36,6 @@ func (c CallsObserve) Apply(tx *state.Tx) error {
 	return nil
 }
 
-func (c CallsObserve) minVersion() uint64 {
-	for i := range c.Calls {
-		if c.Calls[i].Requests != (observed.Requests{}) || c.Calls[i].Reporter != (observed.Reporter{}) {
-			return state.VersionObservedGaps
-		}
-	}
-	return 0
-}
-
 func expireCalls(tx *state.Tx, oldest time.Time) error {
 	all, err := tx.ObservedCalls()
 	for _, call := range all {

@@ -20,7 +20,7 @@ func gapAt(to configentry.Service, now time.Time) CallGapsSet {
 func init() {
 	extraSamples = append(extraSamples, func() ([]Command, []sample) {
 		return nil, []sample{
-			{versionIntentionMode, IntentionModeSet{Destination: meshService("audited"), Audit: true}, false},
+			{143, IntentionModeSet{Destination: meshService("audited"), Audit: true}, false},
 			{state.VersionObservedCalls, observe(meshService("web"), meshService("api"), sampleTime), false},
 			{state.VersionObservedGaps, gapAt(meshService("api"), sampleTime), false},
 		}

@@ -5,14 +5,6 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// VersionOwnerChecks is the format version of the Seen fields of commands. Older servers ignore these fields and would apply
-// commands rejected by newer servers, so the fields are set only once all servers support them.
-const VersionOwnerChecks = 112
-
-func init() {
-	reserve(VersionOwnerChecks, "rejection of catalog writes whose target changed owner after the ACL check")
-}
-
 // OwnerCheck records the owner of a node, instance or check at the time of the permission check. A command with Seen is
 // rejected if the owner has changed since.
 type OwnerCheck struct {

@@ -10,22 +10,12 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// VersionPeerings is the format version that stores peerings.
-const VersionPeerings = 133
-
-// VersionImportDifferences is the format version that stores differences of imported services, services without
-// instances, and the health of a peer's gateways and sidecars.
-const VersionImportDifferences = versionFormatInUse
-
-// VersionDialerServers is the format version that stores the servers of a peering's dialer.
-const VersionDialerServers = versionFormatInUse
-
 func init() {
 	register(commands{
-		VersionPeerings: PeeringSet{},
-		134:             PeeringDelete{},
-		135:             ImportSet{},
-		136:             ImportFail{},
+		133: PeeringSet{},
+		134: PeeringDelete{},
+		135: ImportSet{},
+		136: ImportFail{},
 	})
 }
 
@@ -45,16 +35,6 @@ func (c PeeringSet) Apply(tx *state.Tx) error {
 		return err
 	}
 	return tx.PutPeering(c.Peering)
-}
-
-func (c PeeringSet) minVersion() uint64 {
-	if c.Peering.Remote.GatewaysCritical {
-		return VersionImportDifferences
-	}
-	if len(c.Peering.DialerServers)+len(c.Peering.CopyServers) > 0 {
-		return VersionDialerServers
-	}
-	return 0
 }
 
 // PeeringDelete removes a peering that has no imported services any more.
@@ -103,16 +83,6 @@ type ImportSet struct {
 
 	// With a Difference the other instances stay, and so does a service without instances.
 	Difference *peering.Difference `codec:",omitempty"`
-}
-
-func (c ImportSet) minVersion() uint64 {
-	if slices.ContainsFunc(c.Instances, func(i catalog.Instance) bool { return i.ProvenTask != "" }) {
-		return state.VersionStopping
-	}
-	if c.Difference != nil || c.Import.Routed || c.Import.Unreachable {
-		return VersionImportDifferences
-	}
-	return 0
 }
 
 // Apply implements Command. It returns errs.NotFound, with nothing changed, if the peering does not exist any more, or

@@ -53,6 +53,3 @@ type PolicyDelete struct {
 
 // Apply implements Command.
 func (c PolicyDelete) Apply(tx *state.Tx) error { return tx.DeletePolicy(c.Scope, c.ID) }
-
-// VersionRepeatedRules is the first format version whose servers parse policies that have an identical rule twice.
-const VersionRepeatedRules = versionFormatInUse

@@ -21,11 +21,11 @@ type prechecked interface {
 }
 
 // Precheck validates a command before it is proposed. It returns errs.Invalid if a shared row would become too large or
-// a stored object would be unusable, and the error of Others if a server of the cluster is too old to apply the
-// command, which would stop that server or make its state differ. These checks are no part of Apply, which must give
-// the same result on servers of all versions.
+// a stored object would be unusable, and the error of CheckFormatVersion if a server of the cluster is too old to
+// apply the command, which would stop that server or make its state differ. These checks are no part of Apply, which
+// must give the same result on servers of all versions.
 func (f *FSM) Precheck(c Command) error {
-	if n := minVersion(c); n > firstRelease && f.CheckFormatVersion != nil {
+	if n := minVersion(c); n > 0 && f.CheckFormatVersion != nil {
 		if err := f.CheckFormatVersion(n); err != nil {
 			return err
 		}

@@ -19,8 +19,6 @@ type QuerySet struct {
 	IfIndex uint64
 }
 
-func (c QuerySet) minVersion() uint64 { return groupsVersion(c.Query.Service.SamenessGroup) }
-
 // Apply implements Command and returns ErrChanged if the comparison fails, and errs.Invalid if another query has the
 // name or the session does not exist.
 func (c QuerySet) Apply(tx *state.Tx) error {

@@ -117,7 +117,7 @@ var generators = map[uint64]func(*random) Command{
 	60: func(r *random) Command { return r.register() },
 	61: func(r *random) Command { return r.deregister() },
 	62: func(r *random) Command { return coordinate(r.scope().PartitionRoot(), r.name(), r.Float64()) },
-	versionIntentionMode: func(r *random) Command {
+	143: func(r *random) Command {
 		to := configentry.Service{Name: []string{r.name(), "*"}[r.IntN(2)], Scope: r.scope()}
 		return IntentionModeSet{Destination: to, Audit: r.IntN(3) > 0, Explicit: r.IntN(2) > 0}
 	},
@@ -140,7 +140,7 @@ var generators = map[uint64]func(*random) Command{
 	74: func(r *random) Command {
 		return SessionsExpire{Sessions: []SessionDestroy{{r.scope(), r.id("e")}, {r.scope(), r.id("e")}}}
 	},
-	VersionConfigEntryTxn: func(r *random) Command { return r.entryTxn() },
+	144: func(r *random) Command { return r.entryTxn() },
 
 	100: func(r *random) Command { return r.setEntry() },
 	101: func(r *random) Command { return r.deleteEntry() },

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"io"
 	"runtime"
-
-	"github.com/lictor/lictor/internal/cluster/state"
 )
 
 const (
@@ -42,7 +40,7 @@ func appendRecord(out []byte, r *rowRecord) ([]byte, error) {
 	if err == nil && len(body) > maxNesting {
 		_, err = readRow(tableOf(kind), body)
 	}
-	if err == nil && r.inEnvelope {
+	if err == nil && needsEnvelope(kind) {
 		kind = envelopeKind
 		body, err = marshal(envelope{Format: versionEnvelopes, RowKind: r.kind, Row: body})
 	}
@@ -56,7 +54,6 @@ func appendRecord(out []byte, r *rowRecord) ([]byte, error) {
 // recordWriter writes records and keeps the first error.
 type recordWriter struct {
 	w       io.Writer
-	format  uint64 // in use, from the state.Meta, which is the first record
 	count   uint64
 	err     error
 	next    *batch   // is being filled; nil without rows
@@ -72,14 +69,10 @@ func (o *recordWriter) bytes(b []byte) {
 
 // record adds a row to the current batch.
 func (o *recordWriter) record(kind uint64, row any) {
-	if meta, ok := row.(*state.Meta); ok {
-		o.format = meta.Format
-	}
 	if o.next == nil {
 		o.next = o.newBatch()
 	}
-	kind = rowKindOf(kind, row)
-	o.next.rows = append(o.next.rows, rowRecord{kind: kind, row: row, inEnvelope: needsEnvelope(kind, o.format)})
+	o.next.rows = append(o.next.rows, rowRecord{kind: rowKindOf(kind, row), row: row})
 	o.count++
 	if len(o.next.rows) == batchRows {
 		o.encode()

@@ -19,7 +19,6 @@ type rowRecord struct {
 	kind       uint64
 	begin, end int // of the encoded row, in chunk.raw
 	row        any
-	inEnvelope bool // kind and row are the content of an envelope
 }
 
 // unknownRow is an encoded row of a table of a later release.
@@ -34,7 +33,6 @@ func (r *rowRecord) decode(body []byte) (err error) {
 		}
 		if e.RowKind != 0 {
 			r.kind, body = tableOf(e.RowKind), e.Row
-			r.inEnvelope = true
 		}
 	}
 	r.row, err = readRow(r.kind, body)

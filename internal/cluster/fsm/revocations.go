@@ -43,13 +43,6 @@ func (c Revoke) Apply(tx *state.Tx) error {
 	return deleteTasks(tx, tasks)
 }
 
-func (c Revoke) minVersion() uint64 {
-	if slices.ContainsFunc(c.Records, func(r revocation.Record) bool { return r.Principal != "" }) {
-		return VersionRoles
-	}
-	return state.VersionRevocations
-}
-
 func deleteTasks(tx *state.Tx, tasks []string) error {
 	tokens, err := tx.TokensWhere(func(t *acl.Token) bool { return slices.Contains(tasks, t.Task()) })
 	for _, t := range tokens {

@@ -11,7 +11,7 @@ import (
 
 // checkGroups returns errs.Invalid if e names a sameness group that does not exist in its partition, or is a second group
 // there, or if an intention would have too many sources. Unlike most rules it is part of Apply, so that it holds for
-// commands of one batch too: older servers never apply entries with groups.
+// commands of one batch too.
 func checkGroups(tx *state.Tx, e *configentry.Entry) error {
 	if e.SamenessGroup != nil {
 		return checkGroup(tx, e)
@@ -100,18 +100,10 @@ func dropGroup(tx *state.Tx, c *ConfigEntryDelete) error {
 }
 
 // requiredGroups returns the sameness groups that have to exist before e. Exported services may be written before the
-// group, as before a peering; older servers store them too, without effect.
+// group, as before a peering.
 func requiredGroups(e *configentry.Entry) []string {
 	if e.Kind == configentry.KindExportedServices {
 		return nil
 	}
 	return e.SamenessGroups()
-}
-
-// groupsVersion returns the minimum format version of servers to apply a command that names sameness groups.
-func groupsVersion(names ...string) uint64 {
-	if slices.ContainsFunc(names, func(name string) bool { return name != "" }) {
-		return entryKinds[configentry.KindSamenessGroup]
-	}
-	return 0
 }

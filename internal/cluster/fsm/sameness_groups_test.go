@@ -53,13 +53,6 @@ func TestSamenessGroup_References(t *testing.T) {
 			t.Error(err)
 		}
 	}
-
-	m.CheckFormatVersion = func(uint64) error { return ErrOldServers }
-	for text, refused := range map[string]bool{group: true, redirect: true, failover: true, source: true, exports: false} {
-		if err := m.Precheck(ConfigEntrySet{Entry: entry(tenancy.Default, text)}); errors.Is(err, ErrOldServers) != refused {
-			t.Errorf("beside older servers: %s: %v", text, err)
-		}
-	}
 }
 
 // Commands of one batch do not see each other when they are checked before the log.

@@ -57,7 +57,7 @@ func entrySamples() []sample {
 		{100, ConfigEntrySet{Entry: entry(tenancy.Default, `{"Kind":"proxy-defaults","Name":"global","Config":{"protocol":"http","n":1,"deep":{"list":["a",1.5,true]}},
 			"MeshGateway":{"Mode":"local"},"AccessLogs":{"Enabled":true},"EnvoyExtensions":[{"Name":"builtin/lua","Arguments":{"Script":"x"}}],"Meta":{"k":"v"}}`), Compare: true}, false},
 		{101, ConfigEntryDelete{Kind: configentry.KindServiceDefaults, Scope: tenancy.Default, Name: "Gone"}, false},
-		{VersionConfigEntryTxn, ConfigEntryTxn{Ops: []ConfigEntryOp{
+		{144, ConfigEntryTxn{Ops: []ConfigEntryOp{
 			{Set: &ConfigEntrySet{Entry: entry(tenancy.Default, `{"Kind":"service-defaults","Name":"together"}`), Compare: true}},
 			{Delete: &ConfigEntryDelete{Kind: configentry.KindServiceDefaults, Scope: team, Name: "web"}},
 			{Check: &ConfigEntryCheck{Kind: configentry.KindServiceRouter, Scope: tenancy.Default, Name: "together"}},

@@ -70,15 +70,6 @@ func (o *TxnOp) Gets() bool {
 	return o.Reads()
 }
 
-func (c Txn) minVersion() (version uint64) {
-	for _, op := range c.Ops {
-		if op.Service != nil {
-			version = max(version, Register{Instance: &op.Service.Service}.minVersion())
-		}
-	}
-	return version
-}
-
 // Apply implements Command.
 func (c Txn) Apply(tx *state.Tx) error {
 	_, err := c.ApplyWithResult(tx)

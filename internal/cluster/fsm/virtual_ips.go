@@ -7,8 +7,7 @@ import (
 
 func init() { register(commands{119: VirtualIPsKeep{}, versionDerivedIPs: VirtualIPsDerive{}}) }
 
-// versionDerivedIPs is the minimum format version of servers to assign the same virtual IPs as newer servers after
-// VirtualIPsDerive.
+// versionDerivedIPs is the number of VirtualIPsDerive.
 const versionDerivedIPs = 130
 
 // VirtualIPsDerive switches the assignment of new virtual IPs to addresses derived from service names. Existing

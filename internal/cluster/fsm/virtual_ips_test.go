@@ -46,10 +46,6 @@ func TestVirtualIPsKeep_WithoutInstances(t *testing.T) {
 func TestVirtualIPs_DerivedAfterRestore(t *testing.T) {
 	m := newMachine()
 	m.apply(t, VirtualIPsDerive{})
-	number, err := Verify(m.snapshot(t))
-	if err != nil || number != versionDerivedIPs {
-		t.Errorf("a server needs number %d for it, %v", number, err)
-	}
 	next := newMachine()
 	if err := next.Restore(io.NopCloser(m.snapshot(t))); err != nil {
 		t.Fatal(err)

@@ -14,7 +14,6 @@ import (
 )
 
 // deriveVirtualIPs switches to virtual IPs derived from service names, so that a rebuilt cluster assigns the same ones.
-// It returns fsm.ErrOldServers while a server is too old.
 func (l *Leader) deriveVirtualIPs(ctx context.Context) error {
 	if l.Store.Read().DerivesVirtualIPs() {
 		return nil

@@ -1,8 +1,8 @@
 package leader
 
 import (
+	"errors"
 	"fmt"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -43,29 +43,30 @@ func (s *server) virtual(service string) string {
 	return v.Address
 }
 
-func TestVirtualIPs_DerivedAfterUpgrade(t *testing.T) {
+// The first attempt can fail. A state from before derived addresses needs the switch all the same.
+func TestVirtualIPs_DerivedAfterRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newServer(t)
-		older := true
+		failing := true
 		s.raft.refuse = func(c fsm.Command) error {
-			if _, ok := c.(fsm.VirtualIPsDerive); ok && older {
-				return fsm.ErrOldServers
+			if _, ok := c.(fsm.VirtualIPsDerive); ok && failing {
+				return errors.New("the disk is full")
 			}
 			return nil
 		}
 		s.run()
 		defer s.stop()
 		synctest.Wait()
-		if log := s.take(); s.state.Read().DerivesVirtualIPs() || strings.Contains(log, "derived") {
-			t.Errorf("with an older server it logs %s", log)
+		if s.state.Read().DerivesVirtualIPs() {
+			t.Error("virtual IPs are derived from names although the command failed")
 		}
 		s.raft.mu.Lock()
-		older = false
+		failing = false
 		s.raft.mu.Unlock()
 		time.Sleep(lastRetry)
 		synctest.Wait()
 		if !s.state.Read().DerivesVirtualIPs() {
-			t.Error("virtual IPs are not derived from names after the upgrade")
+			t.Error("virtual IPs are not derived from names after a retry")
 		}
 	})
 }
@@ -158,35 +159,6 @@ func TestVirtualIPs_ReplacedService(t *testing.T) {
 		propose(fsm.ConfigEntryDelete{Kind: called.Kind, Scope: called.Scope, Name: called.Name})
 		if got := s.virtual("api"); got != "" {
 			t.Errorf("nobody speaks of the service any more, and it has %s", got)
-		}
-	})
-}
-
-func TestVirtualIPs_OlderServer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newServer(t)
-		s.entry(`{"Kind":"service-router","Name":"web"}`)
-		older := true
-		s.raft.refuse = func(c fsm.Command) error {
-			if _, ok := c.(fsm.VirtualIPsKeep); ok && older {
-				return fsm.ErrOldServers
-			}
-			return nil
-		}
-		s.run()
-		defer s.stop()
-		if s.virtual("web") != "" {
-			t.Error("another server could not apply it")
-		}
-		s.raft.mu.Lock()
-		older = false
-		s.raft.mu.Unlock()
-		time.Sleep(lastRetry)
-		if s.virtual("web") == "" {
-			t.Error("it has none after the upgrade")
-		}
-		if log := s.take(); strings.Contains(log, "virtual") {
-			t.Error(log)
 		}
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/peering"
 )
@@ -50,10 +49,10 @@ func (l *link) admit(ctx context.Context, p *peering.Peering, servers []string, 
 	}
 	l.mu.Unlock()
 
-	// The first dialer is stored at a refusal too: it may have connected before all servers had the format.
+	// The first dialer is stored at a refusal too: its own update may have failed.
 	err := l.update(ctx, l.id, func(next *peering.Peering) {
 		replaced := !usedToken && !slices.Equal(next.ConnectedHash, p.ConnectedHash) // by a token, meanwhile
-		if replaced || l.Store.Read().Format() < fsm.VersionDialerServers {
+		if replaced {
 			return
 		}
 		next.DialerServers = first

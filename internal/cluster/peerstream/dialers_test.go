@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/peering"
 )
@@ -102,7 +101,6 @@ func TestAccept_TwoDialers(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newCluster(t, "dc1")
 				defer func() { c.stop() }()
-				c.propose(fsm.FormatRaise{Version: fsm.VersionDialerServers})
 				id := c.peer("dc2")
 				dialWith := func(token, secret logging.Secret) dial {
 					return func(admitted bool, servers ...string) func() {

@@ -15,9 +15,6 @@ import (
 	"github.com/lictor/lictor/test/support/tier"
 )
 
-// upgrade records that all servers are of this release.
-func (c *cluster) upgrade() { c.propose(fsm.FormatRaise{Version: fsm.VersionImportDifferences}) }
-
 // entry stores a config entry.
 func (c *cluster) entry(text string) {
 	c.t.Helper()
@@ -66,7 +63,6 @@ func exporting(t *testing.T, prepare func(b *cluster), test func(a, b *cluster))
 	synctest.Test(t, func(t *testing.T) {
 		a, b := newCluster(t, "dc1"), newCluster(t, "dc2")
 		defer func() { a.stop(); b.stop() }()
-		a.upgrade()
 		prepare(b)
 		a.export("dc2", "*")
 		defer connect(a, a.peer("dc2"), b, b.peer("dc1"))()
@@ -75,7 +71,7 @@ func exporting(t *testing.T, prepare func(b *cluster), test func(a, b *cluster))
 }
 
 func TestDifferences_OneCheck(t *testing.T) {
-	exporting(t, (*cluster).upgrade, func(a, b *cluster) {
+	exporting(t, func(*cluster) {}, func(a, b *cluster) {
 		for i := range 1000 {
 			a.registerService(catalog.Service{ID: fmt.Sprint("web", i), Service: "web"}, catalog.Passing)
 		}
@@ -110,7 +106,7 @@ func TestDifferences_OneCheck(t *testing.T) {
 // A service that is larger than a command is stored in parts. Beyond the limit it is critical, until it is smaller again.
 func TestDifferences_LargeService(t *testing.T) {
 	tier.In(t, "ci:long")
-	exporting(t, (*cluster).upgrade, func(a, b *cluster) {
+	exporting(t, func(*cluster) {}, func(a, b *cluster) {
 		a.registerLarge(9)
 		waitSent()
 		b.want("9 MiB", b.imported("dc1"), "web:"+strings.Repeat("passing,", 8)+"passing")
@@ -125,7 +121,7 @@ func TestDifferences_LargeService(t *testing.T) {
 	})
 }
 
-// While a cluster has older servers it stores whole services, and one that it cannot store is not served as healthy.
+// A service that cannot be stored is not served as healthy.
 func TestImport_CommandTooLarge(t *testing.T) {
 	exporting(t, func(b *cluster) { b.maxCommand = 16 << 10 }, func(a, b *cluster) {
 		a.registerService(catalog.Service{ID: "web", Service: "web"}, catalog.Passing)
@@ -140,7 +136,6 @@ func TestImport_CommandTooLarge(t *testing.T) {
 
 func TestImport_Limits(t *testing.T) {
 	exporting(t, func(b *cluster) {
-		b.upgrade()
 		b.limits = limits{services: 2, instances: 3, serviceInstances: 2}
 	}, func(a, b *cluster) {
 		for _, step := range []struct{ add, remove, want, errors string }{
@@ -168,7 +163,7 @@ func TestImport_Limits(t *testing.T) {
 
 // The name, the protocol and the health of the path are exported for a service whose requests go to others.
 func TestExport_WithoutInstances(t *testing.T) {
-	exporting(t, (*cluster).upgrade, func(a, b *cluster) {
+	exporting(t, func(*cluster) {}, func(a, b *cluster) {
 		describe := func(name string) string {
 			waitSent()
 			i, err := b.store.Read().Import(nil, from("dc1"), name)
@@ -205,7 +200,7 @@ func TestExport_WithoutInstances(t *testing.T) {
 }
 
 func TestExport_GatewayHealth(t *testing.T) {
-	exporting(t, (*cluster).upgrade, func(a, b *cluster) {
+	exporting(t, func(*cluster) {}, func(a, b *cluster) {
 		for _, status := range []string{catalog.Passing, catalog.Critical, catalog.Warning} {
 			a.registerService(catalog.Service{ID: "gateway", Service: "gateway", Kind: catalog.KindMeshGateway}, status)
 			waitSent()
@@ -217,28 +212,26 @@ func TestExport_GatewayHealth(t *testing.T) {
 	})
 }
 
-// The stream is replaced after the last server is upgraded, since its first messages decide what is exchanged.
-func TestDifferences_AfterUpgrade(t *testing.T) {
-	exporting(t, func(*cluster) {}, func(a, b *cluster) {
-		a.entry(`{"Kind":"service-resolver","Name":"api","Redirect":{"Service":"web"}}`)
-		a.export("dc2", "api")
-		waitSent()
-		b.want("with older servers", b.imported("dc1"), "")
-		b.upgrade()
-		time.Sleep(peering.Heartbeat)
-		synctest.Wait()
-		if !strings.Contains(b.log.String(), errUpgraded.Error()) {
-			t.Errorf("the stream continues:\n%s", b.log.String())
+// A peer that does not announce differences would take one for the whole service, and remove the other instances.
+func TestDifferences_OnlyIfAnnounced(t *testing.T) {
+	exporting(t, func(*cluster) {}, func(a, _ *cluster) {
+		e := newExporter(a.Log, "default", "dc2", &Imported{})
+		if _, err := e.all(a.store.Read()); err != nil {
+			t.Fatal(err)
 		}
-		defer connect(a, "dc1-dc2", b, "dc2-dc1")()
-		waitSent()
-		b.want("after the upgrade", b.imported("dc1"), "api:")
+		for i := range 2 {
+			a.registerService(catalog.Service{ID: fmt.Sprint("web", i), Service: "web"}, catalog.Passing)
+			s, err := e.update(a.store.Read(), configentry.Service{Name: "web", Scope: tenancy.Default})
+			if err != nil || s == nil || s.Difference != nil || len(s.Instances) != i+1 {
+				t.Errorf("update() = %+v, %v, want all %d instances", s, err, i+1)
+			}
+		}
 	})
 }
 
 // An instance can arrive in the difference of another service before its own service has removed it.
 func TestDifferences_InstanceChangesService(t *testing.T) {
-	exporting(t, (*cluster).upgrade, func(_, b *cluster) {
+	exporting(t, func(*cluster) {}, func(_, b *cluster) {
 		waitSent()
 		store := func(service, check string) {
 			b.propose(fsm.ImportSet{

@@ -24,7 +24,6 @@ var (
 	errDeletedThere = errs.New(errs.NotFound, "the other cluster has deleted the peering")
 	errSilent       = errs.New(errs.Unavailable, "timeout: no message from the other cluster")
 	errReplaced     = errs.New(errs.Unavailable, "a newer connection to the same peer has replaced this connection")
-	errUpgraded     = errs.New(errs.Unavailable, "the peering reconnects once after the server upgrade; no action is needed")
 )
 
 // exchange is an open stream of a peering. Both clusters run the same code.
@@ -145,7 +144,6 @@ func (x *exchange) handle(ctx context.Context, in *importer, m *Message) error {
 		}
 		return x.update(ctx, x.id, func(p *peering.Peering) {
 			p.Remote = *m.Remote
-			p.Remote.GatewaysCritical = m.Remote.GatewaysCritical && x.catalog.differences
 			if !owns {
 				p.Remote.TrustDomain, p.Remote.Roots = "", nil
 			}
@@ -192,7 +190,7 @@ func (x *exchange) send(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := x.sendMessage(&Message{Imported: &Imported{Revisions: revisions, Differences: x.catalog.differences}}); err != nil {
+	if err := x.sendMessage(&Message{Imported: &Imported{Revisions: revisions, Differences: true}}); err != nil {
 		return err
 	}
 	s := sender{exchange: x}
@@ -223,9 +221,6 @@ func (x *exchange) send(ctx context.Context) error {
 				return err
 			}
 		case <-heartbeat.C:
-			if !x.catalog.differences && storesDifferences(x.Store.Read()) {
-				return errUpgraded
-			}
 			if err := x.sendMessage(&Message{}); err != nil {
 				return err
 			}

@@ -14,11 +14,8 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// Maximum sizes of an exported service as JSON, in bytes.
-const (
-	maxService      = 24 << 20
-	maxWholeService = 8 << 20 // for a peer that stores it with one command
-)
+// maxService is the maximum size of an exported service as JSON, in bytes.
+const maxService = 24 << 20
 
 // tooLarge is the revision of a service over the maximum size.
 const tooLarge = "too large"
@@ -126,21 +123,15 @@ func (e *exporter) update(tx *state.Tx, s configentry.Service) (*Service, error)
 	if err != nil {
 		return nil, err
 	}
-	next, limit := sent{revision: list.revision(out), hashes: list.hashes()}, maxWholeService
-	if e.differences {
-		limit = maxService
-	}
-	if list.size <= limit {
+	next := sent{revision: list.revision(out), hashes: list.hashes()}
+	if list.size <= maxService {
 		delete(e.large, s)
 	} else {
 		if !e.large[s] {
 			e.log.Warn("cannot export a service to the peer: its instances and checks exceed the size limit",
-				logging.Service, s.Name, logging.Namespace, s.Namespace, "bytes", list.size, "max", limit)
+				logging.Service, s.Name, logging.Namespace, s.Namespace, "bytes", list.size, "max", maxService)
 		}
 		e.large[s] = true
-		if !e.differences {
-			return e.withdraw(s), nil
-		}
 		out, next = &Service{Name: s.Name, Namespace: s.Namespace, TooLarge: true}, sent{revision: tooLarge}
 	}
 	last, known := e.known[s]
@@ -178,11 +169,11 @@ func (e *exporter) content(tx *state.Tx, s configentry.Service) (*Service, error
 		return nil, err
 	}
 	chained, err := hasChain(tx, s)
-	if err != nil || len(out.Instances) == 0 && (!chained || !e.differences || !e.rules.ExportsToPeer(s.Scope, s.Name, false, e.peer)) {
+	if err != nil || len(out.Instances) == 0 && (!chained || !e.rules.ExportsToPeer(s.Scope, s.Name, false, e.peer)) {
 		return nil, err
 	}
-	if out.Protocol, err = configentry.ProtocolOf(entriesOf(tx), s); err != nil || !e.differences {
-		return out, err
+	if out.Protocol, err = configentry.ProtocolOf(entriesOf(tx), s); err != nil {
+		return nil, err
 	}
 	return out, e.addPath(tx, out, s, chained)
 }

@@ -29,16 +29,12 @@ const (
 	incomplete = "incomplete" // the revision between the commands of an update
 )
 
-// storesDifferences reports whether every server can apply fsm.ImportSet.Difference.
-func storesDifferences(tx *state.Tx) bool { return tx.Format() >= fsm.VersionImportDifferences }
-
 // importedCatalog turns the services that a stream receives into commands, within the limits.
 type importedCatalog struct {
-	link        *link
-	peering     *peering.Peering
-	limits      limits
-	differences bool          // storesDifferences at the start of the stream
-	wake        chan struct{} // receives a value after an addition to missing
+	link    *link
+	peering *peering.Peering
+	limits  limits
+	wake    chan struct{} // receives a value after an addition to missing
 
 	mu        sync.Mutex
 	counts    map[string]int  // of instances, by importKey
@@ -49,7 +45,7 @@ type importedCatalog struct {
 func newImportedCatalog(l *link, p *peering.Peering) (*importedCatalog, error) {
 	tx := l.Store.Read()
 	c := &importedCatalog{
-		link: l, peering: p, limits: cmp.Or(l.limits, defaultLimits), differences: storesDifferences(tx),
+		link: l, peering: p, limits: cmp.Or(l.limits, defaultLimits),
 		wake: make(chan struct{}, 1), counts: map[string]int{}, missing: map[string]bool{},
 	}
 	l.clearRejected() // these services have no revision, so the peer sends them again
@@ -106,17 +102,10 @@ func (c *importedCatalog) store(ctx context.Context, scope tenancy.Scope, s *Ser
 func (c *importedCatalog) commands(tx *state.Tx, scope tenancy.Scope, s *Service) ([]fsm.ImportSet, error) {
 	key := importKey(s.Namespace, s.Name)
 	cmd := fsm.ImportSet{Peering: c.peering.ID, Import: peering.Import{Name: s.Name, Scope: tenancy.Scope{Namespace: s.Namespace}}}
-	if len(s.Instances) == 0 && s.Difference == nil && (s.Revision == "" || !c.differences) {
+	if len(s.Instances) == 0 && s.Difference == nil && s.Revision == "" {
 		return []fsm.ImportSet{cmd}, nil
 	}
 	cmd.Import.Protocol, cmd.Import.Revision = s.Protocol, s.Revision
-	if !c.differences {
-		if s.Difference != nil {
-			return nil, errs.New(errs.Invalid, "the peer sent only the changes to the service, but this cluster expected all of its instances")
-		}
-		cmd.Nodes, cmd.Instances, cmd.Checks = s.Nodes, s.Instances, s.Checks
-		return []fsm.ImportSet{cmd}, c.reserve(key, len(s.Instances))
-	}
 	cmd.Import.Routed, cmd.Import.Unreachable = s.Routed, s.Unreachable
 	stored, err := tx.Import(nil, scope, s.Name)
 	if err != nil {

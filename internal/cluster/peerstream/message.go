@@ -26,14 +26,15 @@ type Hello struct {
 	PeeringID   string         `json:",omitempty"` // the receiver's ID of the peering
 	TokenSecret logging.Secret `json:",omitempty"` // see peering.Dialer
 	Secret      logging.Secret `json:",omitempty"`
-	ServerIDs   []string       `json:",omitempty"` // see Streams.ServerIDs; 033c1a6 sends none
+	ServerIDs   []string       `json:",omitempty"` // see Streams.ServerIDs
 }
 
 // Imported has the revision of each service that the sender has imported, by "namespace/name" in lower case. The receiver
 // sends only services that differ, and removes those that it does not export any more.
 type Imported struct {
 	Revisions map[string]string
-	// Differences is set if the sender accepts the optional fields of Service, and services without instances.
+	// Differences is always set: 0.7.0 requires it to send the optional fields of Service, and services without instances. A peer
+	// that does not set it gets no Difference, which it would store as the whole service.
 	Differences bool `json:",omitempty"`
 }
 

@@ -387,9 +387,6 @@ func TestExchange_RandomChanges(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 40))
 			a, b := newCluster(t, "dc1"), newCluster(t, "dc2")
 			defer func() { a.stop(); b.stop() }()
-			if b.upgrade(); seed%2 == 0 { // otherwise a gets whole services
-				a.upgrade()
-			}
 			aID, bID := a.peer("dc2"), b.peer("dc1")
 			cut := connect(a, aID, b, bID)
 			for range 80 {
@@ -421,7 +418,7 @@ func TestExchange_RandomChanges(t *testing.T) {
 	}
 }
 
-// A service over the limit is not exported, and is removed if it grows over it.
+// A service over the limit is sent without its instances, and logged once.
 func TestExporter_LargeService(t *testing.T) {
 	c := &cluster{t: t, store: state.New(), index: 10, Streams: &Streams{Datacenter: "dc1"}}
 	c.fsm = fsm.New(c.store)
@@ -435,7 +432,7 @@ func TestExporter_LargeService(t *testing.T) {
 	if s, err := e.update(c.store.Read(), web); err != nil || len(s.Instances) != 1 {
 		t.Errorf("at first: %+v, %v", s, err)
 	}
-	for i := range 9 {
+	for i := range maxService>>20 + 1 {
 		c.propose(fsm.Register{Node: catalog.Node{Node: "n1", Scope: tenancy.Default}, SkipNodeUpdate: true, Instance: &catalog.Instance{Node: "n1", Service: catalog.Service{
 			ID: fmt.Sprint("large", i), Service: "web", Scope: tenancy.Default, Meta: map[string]string{"text": strings.Repeat("x", 1<<20)},
 		}}})
@@ -478,7 +475,7 @@ func randomChange(r *rand.Rand, c *cluster, peer string) {
 func compare(exporter *cluster, peer string, importer *cluster, home string) {
 	exporter.t.Helper()
 	there, here := exporter.store.Read(), importer.store.Read()
-	e := newExporter(exporter.Log, "default", peer, &Imported{Differences: storesDifferences(here)})
+	e := newExporter(exporter.Log, "default", peer, &Imported{Differences: true})
 	names, err := e.all(there)
 	if err != nil {
 		exporter.t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// VersionExternalCA is the format version of staged rotations and of roots with an external provider.
+// VersionExternalCA is the format version of staged rotations, and the number of their table.
 const VersionExternalCA = 153
 
 func caRotationAt(*ca.Rotation) (tenancy.Scope, string) { return tenancy.Default, "" }

@@ -224,7 +224,7 @@ func (tx *Tx) IntentionByID(ws memdb.WatchSet, id string) (*configentry.Entry, *
 }
 
 // PutConfigEntry creates or replaces the entry at its scope, kind and name. If the new entry differs only in spelling
-// (see configentry.Written), the stored indexes remain, as on older servers, which do not store the spelling.
+// (see configentry.Written), the stored indexes remain.
 func (tx *Tx) PutConfigEntry(e configentry.Entry) error {
 	old, _, err := tx.ConfigEntry(nil, e.Kind, e.Scope, e.Name)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// VersionIAMEntities is the format version of the responses of IAM and of acl.Token.Listed, and the number of the responses' table.
+// VersionIAMEntities is the format version of the responses of IAM, and the number of their table.
 const VersionIAMEntities = 158
 
 // Responses count across all scopes, so that a denial at one auth method applies to the others.

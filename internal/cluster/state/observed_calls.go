@@ -49,7 +49,7 @@ func (tx *Tx) DeleteObservedCall(c *observed.Call) error {
 	return observedCalls.remove(tx, c.Destination.Scope, c.Key())
 }
 
-// VersionObservedGaps is the format version of gaps and of a call's Requests and Reporter, and the number of the table of gaps.
+// VersionObservedGaps is the format version of gaps, and the number of their table.
 const VersionObservedGaps = 147
 
 func observedGapAt(g *observed.Gap) (tenancy.Scope, string) {

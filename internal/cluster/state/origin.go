@@ -6,8 +6,7 @@ import (
 	"github.com/lictor/lictor/internal/model/acl"
 )
 
-// Restored is when an operator or a recovery last replaced the data by a snapshot. No command reads it and no hash covers it, so
-// that a server of an earlier release may drop it.
+// Restored is when an operator or a recovery last replaced the data by a snapshot. No command reads it and no hash covers it.
 type Restored struct {
 	Index uint64 // above all indexes of the snapshot and of the replaced data
 	Time  time.Time

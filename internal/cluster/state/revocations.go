@@ -12,7 +12,7 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// VersionRevocations is the format version of revocations and of acl.Token.ProvenTask, and the number of the table of revocations.
+// VersionRevocations is the format version of revocations, and the number of their table.
 const VersionRevocations = 152
 
 // generationKey is the key of the row without a subject, which keeps the highest generation after its record has expired.

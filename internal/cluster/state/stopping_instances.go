@@ -6,7 +6,7 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// VersionStopping is the format version of stopping instances and of catalog.Instance.ProvenTask, and the number of the table.
+// VersionStopping is the format version of stopping instances, and the number of their table.
 const VersionStopping = 160
 
 // StoppingInstance names an instance whose task ECS is stopping. The row is deleted with the instance, so the table needs no

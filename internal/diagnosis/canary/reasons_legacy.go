@@ -49,11 +49,3 @@ func FromLegacy(v deployment.Verdict) deployment.Verdict {
 	}
 	return v
 }
-
-// ToLegacy returns a verdict as a release up to 0.6.0 would have stored it.
-func ToLegacy(v deployment.Verdict) deployment.Verdict {
-	v.Reason = legacyWording.text(v)
-	v.ReasonCode = ""
-	v.OfLoadBalancer = false
-	return v
-}

@@ -25,17 +25,13 @@ func TestLegacy_ReleasedReasons(t *testing.T) {
 		if got := FromLegacy(stored); got != want {
 			t.Errorf("FromLegacy(%+v) = %+v, want %+v", stored, got, want)
 		}
-		want.Reason = "in other words"
-		if got := ToLegacy(want); got != stored {
-			t.Errorf("ToLegacy(%+v) = %+v, want %+v", want, got, stored)
-		}
 	}
 }
 
 func TestLegacy_UnknownReasonStays(t *testing.T) {
 	const lateOf040 = "the new revision has begun to fail, and the old one has too few calls to compare with"
 	stored := deployment.Verdict{Result: deployment.NotJudged, Reason: lateOf040}
-	if got := ToLegacy(WithReasonText(FromLegacy(stored))); got != stored {
+	if got := WithReasonText(FromLegacy(stored)); got != stored {
 		t.Errorf("the verdict %+v becomes %+v", stored, got)
 	}
 }
@@ -63,8 +59,12 @@ func TestJudge_ResumesInAnyWording(t *testing.T) {
 		want = WithReasonText(want)
 		reworded := want
 		reworded.Reason = "in other words"
+		legacy := want
+		legacy.Reason = legacyWording.text(want)
+		legacy.ReasonCode = ""
+		legacy.OfLoadBalancer = false
 
-		for _, stored := range []deployment.Verdict{reworded, ToLegacy(want)} {
+		for _, stored := range []deployment.Verdict{reworded, legacy} {
 			d := newDeployment(deployment.Rolling, 1, 0)
 			d.Verdict = stored
 			tasks := []Task{{Instance: addTasks(d, blue, 1, false)[0]}, {Instance: addTasks(d, green, 1, true)[0]}}

@@ -30,8 +30,8 @@ func TestJudge_CallsStayWithOldTasks(t *testing.T) {
 			if got.ReasonCode != ReasonCallsStay || !strings.Contains(got.Reason, "got 0% of the calls instead of 10%") || ShowsFailure(got) != bad {
 				t.Errorf("at %v calls a second, bad: %v: the verdict is %+v, want %q with both shares", rate, bad, got, ReasonCallsStay)
 			}
-			if legacy := ToLegacy(got); legacy.Reason != got.Reason || WithReasonText(got).Reason != got.Reason {
-				t.Errorf("the figures of %q are lost in %+v", got.Reason, legacy)
+			if again := WithReasonText(got); again.Reason != got.Reason {
+				t.Errorf("the figures of %q are lost in %+v", got.Reason, again)
 			}
 		}
 	}

@@ -72,8 +72,7 @@ var keywords = map[string]grammar{
 
 // reader turns the entries of a document into rules.
 type reader struct {
-	rules   []rule
-	repeats bool // an entry was skipped because it repeats another
+	rules []rule
 }
 
 // seenKeys has the entries of an object by keyword and label.
@@ -94,8 +93,6 @@ func (r *reader) repeated(seen seenKeys, at position, word, label, shown string,
 		seen[k] = seenEntry{at, v}
 	case first.value.canonical() != v.canonical():
 		return false, syntaxError(at, "%s is already set at %d:%d", shown, first.at.line, first.at.col)
-	default:
-		r.repeats = true
 	}
 	return found, nil
 }
@@ -169,7 +166,7 @@ func (r *reader) unlabelled(it item, base rule) error {
 		return syntaxError(it.keys[1].at, "%s does not accept a label", base.keyword)
 	}
 	text, err := it.value.str("root." + base.keyword)
-	if err != nil || text == "" && !base.resource.narrow() { // HasNarrow has to see every use of the keyword
+	if err != nil || text == "" && !base.resource.narrow() { // an empty narrow rule is an error, as in 0.7.0
 		return err
 	}
 	base.access = disposition(text, false)

@@ -255,8 +255,8 @@ func TestParseRules_IdenticalRepeats(t *testing.T) {
 		`{"key":[{"a":{"policy":"deny"}},{"a":{"policy":"deny"}}],"acl":"read","acl":"read"}`:                        2,
 	} {
 		r, err := ParseRules(text)
-		if err != nil || len(r.rules) != want || !r.HasRepeats() {
-			t.Errorf("ParseRules(%s) = %+v, %v, want %d rules and repeats", text, r, err, want)
+		if err != nil || len(r.rules) != want {
+			t.Errorf("ParseRules(%s) = %+v, %v, want %d rules", text, r, err, want)
 		}
 	}
 	for _, text := range []string{

@@ -1,25 +1,13 @@
 package acl
 
 import (
-	"slices"
-
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
 // Rules is a parsed rule document. It is immutable; the zero value has no rules.
 type Rules struct {
-	rules   []rule
-	repeats bool
-}
-
-// HasRepeats reports whether the document has an entry twice, which releases up to 033c1a6 cannot parse.
-func (r *Rules) HasRepeats() bool { return r.repeats }
-
-// HasNarrow reports whether the document has a controller, revocation, routing or secrets rule, which releases up to d7b552c8
-// cannot parse.
-func (r *Rules) HasNarrow() bool {
-	return slices.ContainsFunc(r.rules, func(one rule) bool { return one.resource.narrow() })
+	rules []rule
 }
 
 // rule is a statement of a document. It applies to partitions and namespaces, as far as the document names them, and to
@@ -73,7 +61,7 @@ func ParseRules(text string) (*Rules, error) {
 	if err := r.body(items, place{level: atTop}); err != nil {
 		return nil, likelyCause(text, err)
 	}
-	return &Rules{rules: r.rules, repeats: r.repeats}, nil
+	return &Rules{rules: r.rules}, nil
 }
 
 // selectors returns the partitions and namespaces to which the rule applies in a policy of s. Inside a partition block,

@@ -64,11 +64,6 @@ func (s *Service) checkPorts() error {
 // MaxProxyPorts limits the named ports of a sidecar. Each has a filter chain and a cluster in Envoy.
 const MaxProxyPorts = 32
 
-// UsesPorts reports whether a proxy serves or calls a named port.
-func (p *Proxy) UsesPorts() bool {
-	return len(p.LocalServicePorts) > 0 || slices.ContainsFunc(p.Upstreams, func(u Upstream) bool { return u.DestinationPort != "" })
-}
-
 func (p *Proxy) checkPorts() error {
 	for i, u := range p.Upstreams {
 		if u.DestinationPort == "" {

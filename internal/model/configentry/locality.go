@@ -43,13 +43,6 @@ func (p *PrioritizeByLocality) check(wrong *problems) {
 // IsProportional reports whether p, which may be nil, has the mode Proportional.
 func (p *PrioritizeByLocality) IsProportional() bool { return p != nil && p.Mode == Proportional }
 
-// HasProportionalLocality reports whether e sets the mode Proportional.
-func (e *Entry) HasProportionalLocality() bool {
-	return e.ProxyDefaults != nil && e.ProxyDefaults.PrioritizeByLocality.IsProportional() ||
-		e.ServiceDefaults != nil && e.ServiceDefaults.PrioritizeByLocality.IsProportional() ||
-		e.ServiceResolver != nil && e.ServiceResolver.PrioritizeByLocality.IsProportional()
-}
-
 // LocalityPriority returns the setting for calls of a service: from its service-resolver, then its service-defaults, then
 // proxy-defaults. It returns nil if calls prefer no instances.
 func LocalityPriority(find Lookup, s Service) (*PrioritizeByLocality, error) {

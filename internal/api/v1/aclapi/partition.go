@@ -32,7 +32,6 @@ func (e *Partitions) Set(ctx context.Context, caller acl.Caller, name string, p 
 		p.Name = name
 	}
 	p.Name, p.DeletedAt = strings.ToLower(p.Name), nil
-	p.DisableGossip = p.DisableGossip && e.SupportsFormatVersion(fsm.VersionAsWritten)
 	if name != "" && !strings.EqualFold(name, p.Name) {
 		return nil, errs.New(errs.Invalid, "Partition name in URL and payload do not match")
 	}

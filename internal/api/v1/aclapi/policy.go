@@ -92,14 +92,6 @@ func (e *Policies) create(ctx context.Context, p acl.Policy) (*acl.Policy, error
 // save stores p and returns the stored policy.
 func (e *Policies) save(ctx context.Context, p acl.Policy, ifIndex uint64) (*acl.Policy, error) {
 	p.SetHash()
-	if e.CheckFormatVersion != nil {
-		if old := e.CheckFormatVersion(fsm.VersionRepeatedRules); old != nil {
-			if rules, err := acl.ParseRules(p.Rules); err == nil && rules.HasRepeats() {
-				return nil, errs.Errorf(errs.Unavailable,
-					"the policy repeats a rule, which older servers cannot parse: remove the duplicate, or retry after the upgrade: %w", old)
-			}
-		}
-	}
 	if _, err := e.Raft.Propose(ctx, fsm.PolicySet{Policy: p, IfIndex: ifIndex}); err != nil {
 		return nil, err
 	}

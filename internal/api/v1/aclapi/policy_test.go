@@ -1,13 +1,11 @@
 package aclapi_test
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/lictor/lictor/internal/api/apitest"
 	"github.com/lictor/lictor/internal/api/v1/aclapi"
-	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/uuid"
 	"github.com/lictor/lictor/internal/model/acl"
@@ -45,33 +43,16 @@ func TestPolicy_CreateInvalid(t *testing.T) {
 	apitest.Must(w.Policies.Create(apitest.Ctx, w.Root, acl.Policy{Name: strings.Repeat("a", 128), Scope: tenancy.Default}))(t)
 }
 
-// An older server cannot parse such a policy, and would fail the requests of its tokens.
-func TestPolicy_RepeatedRuleDuringUpgrade(t *testing.T) {
+func TestPolicy_RepeatedRule(t *testing.T) {
 	const rule = `node_prefix "" { policy = "read" } `
 	w := apitest.NewWorld(t)
-	old := fmt.Errorf("%w: upgrade server-2", fsm.ErrOldServers)
-	w.CheckFormatVersion = func(version uint64) error {
-		if version >= fsm.VersionRepeatedRules {
-			return old
-		}
-		return nil
-	}
 	changed := *apitest.Must(w.Policies.Create(apitest.Ctx, w.Root, acl.Policy{Name: "once", Rules: rule, Scope: tenancy.Default}))(t)
 	changed.Rules = rule + rule
-	write := func() []error {
-		_, create := w.Policies.Create(apitest.Ctx, w.Root, acl.Policy{Name: "twice", Rules: rule + rule, Scope: tenancy.Default})
-		_, update := w.Policies.Update(apitest.Ctx, w.Root, changed.ID, changed, nil)
-		return []error{create, update}
+	if _, err := w.Policies.Create(apitest.Ctx, w.Root, acl.Policy{Name: "twice", Rules: rule + rule, Scope: tenancy.Default}); err != nil {
+		t.Errorf("Create() = %v", err)
 	}
-	for _, err := range write() {
-		apitest.WantError(t, err, errs.Unavailable,
-			"the policy repeats a rule, which older servers cannot parse: remove the duplicate, or retry after the upgrade: "+old.Error())
-	}
-	old = nil
-	for _, err := range write() {
-		if err != nil {
-			t.Errorf("after the upgrade: %v", err)
-		}
+	if _, err := w.Policies.Update(apitest.Ctx, w.Root, changed.ID, changed, nil); err != nil {
+		t.Errorf("Update() = %v", err)
 	}
 }
 

@@ -83,9 +83,6 @@ func (e *Tokens) Create(ctx context.Context, caller acl.Caller, req TokenWrite) 
 	if err := setExpiration(&t, time.Duration(req.ExpirationTTL)); err != nil {
 		return nil, err
 	}
-	if !e.SupportsFormatVersion(fsm.VersionAsWritten) {
-		t.ExpirationOffset = 0
-	}
 	return e.save(ctx, caller, tx, fsm.TokenSet{Token: t, Create: true})
 }
 
@@ -169,9 +166,6 @@ func (e *Tokens) save(ctx context.Context, caller acl.Caller, tx *state.Tx, cmd 
 		return nil, err
 	}
 	t.Policies, t.Roles = operation.IDsOnly(policies), operation.IDsOnly(roles)
-	if !e.SupportsFormatVersion(fsm.VersionTokenNames) {
-		t.Name = ""
-	}
 	t.SetHash()
 	if cmd.Create { // first, since the caller may have chosen the secret, and then needs no response
 		if err := e.RecordCreation(ctx, caller, t.AccessorID); err != nil {

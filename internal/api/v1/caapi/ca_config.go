@@ -75,9 +75,7 @@ func (e *CAConfigs) setWithWarnings(ctx context.Context, caller acl.Caller, c CA
 		return nil, err
 	}
 	settings.ForceWithoutCrossSigning = c.ForceWithoutCrossSigning
-	if e.SupportsFormatVersion(fsm.VersionAsWritten) {
-		settings.Written = ca.WithoutKey(c.Config)
-	}
+	settings.Written = ca.WithoutKey(c.Config)
 	_, err = operation.RetryOnConflict(func() (_ *struct{}, err error) {
 		warnings, err = e.set(ctx, settings, &c)
 		return nil, err

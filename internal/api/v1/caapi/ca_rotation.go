@@ -66,11 +66,6 @@ func (e *CAConfigs) checkNewRoot(ctx context.Context, tx *state.Tx) error {
 
 // stage proposes settings for the state at index. A new root is only published: the leader activates it later.
 func (e *CAConfigs) stage(ctx context.Context, stored ca.State, index uint64, s ca.Settings, endTrust bool) (warnings []string, err error) {
-	if e.CheckFormatVersion != nil { // before the provider bills a certificate
-		if err := e.CheckFormatVersion(state.VersionExternalCA); err != nil {
-			return nil, err
-		}
-	}
 	spec := ca.RootSpec{Settings: s, Now: e.Time().UTC(), Known: stored.Roots}
 	if active := stored.Active(); active != nil {
 		spec.TrustDomain = active.TrustDomain

@@ -79,7 +79,7 @@ func (a *API) catalogRegister(r *httpserver.Request) (any, error) {
 		if err := envoyvalidate.Registration(&body.Service.Service); err != nil {
 			r.Warn([]string{err.Error()})
 		}
-		if proven := a.Catalog.provenTask(r.Caller, &body.Service.Service); proven != "" && proven != body.Service.Task() {
+		if proven := provenTask(r.Caller, &body.Service.Service); proven != "" && proven != body.Service.Task() {
 			r.Warn([]string{"the task-id in Meta is not " + proven + ", whose login created the token: the instance has no part in deployments"})
 		}
 	}

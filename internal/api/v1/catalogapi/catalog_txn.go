@@ -69,7 +69,7 @@ func (e *Catalog) prepareService(g *operation.CheckedState, caller acl.Caller, o
 			return err
 		}
 		s.Service = service
-		s.ProvenTask = e.provenTask(caller, &service)
+		s.ProvenTask = provenTask(caller, &service)
 		g.AddCreated(fsm.OwnerCheck{Scope: s.Scope, Node: s.Node, ServiceID: s.ID})
 		return nil
 	}

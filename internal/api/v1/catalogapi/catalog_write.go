@@ -8,7 +8,6 @@ import (
 
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/cluster/fsm"
-	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/uuid"
 	"github.com/lictor/lictor/internal/model/acl"
@@ -66,20 +65,17 @@ func (e *Catalog) register(ctx context.Context, caller acl.Caller, r *Registrati
 	if err := e.rejectDuplicateID(r); err != nil {
 		return err
 	}
-	cmd := fsm.Register{Node: r.Node, Checks: r.Checks, SkipNodeUpdate: r.SkipNodeUpdate || r.sameNode, Seen: e.Preconditions(g)}
+	cmd := fsm.Register{Node: r.Node, Checks: r.Checks, SkipNodeUpdate: r.SkipNodeUpdate || r.sameNode, Seen: g.Preconditions()}
 	if r.Service != nil {
-		cmd.Instance = &catalog.Instance{Node: r.Node.Node, Service: *r.Service, ProvenTask: e.provenTask(caller, r.Service)}
+		cmd.Instance = &catalog.Instance{Node: r.Node.Node, Service: *r.Service, ProvenTask: provenTask(caller, r.Service)}
 	}
 	_, err := e.Raft.Propose(ctx, cmd)
 	return err
 }
 
-// provenTask returns catalog.Instance.ProvenTask for a registration. Older servers would drop it.
-func (e *Catalog) provenTask(caller acl.Caller, s *catalog.Service) string {
+// provenTask returns catalog.Instance.ProvenTask for a registration.
+func provenTask(caller acl.Caller, s *catalog.Service) string {
 	if s.Task() == "" || caller.Token == nil {
-		return ""
-	}
-	if e.Store.Read().Format() < state.VersionStopping && !e.SupportsFormatVersion(state.VersionStopping) {
 		return ""
 	}
 	return caller.Token.ProvenTask
@@ -302,7 +298,7 @@ func (e *Catalog) Deregister(ctx context.Context, caller acl.Caller, d Deregistr
 			return nil, err
 		}
 		_, err := e.Raft.Propose(ctx, fsm.Deregister{
-			Scope: d.Scope, Node: d.Node, ServiceID: d.ServiceID, CheckID: d.CheckID, Seen: e.Preconditions(g),
+			Scope: d.Scope, Node: d.Node, ServiceID: d.ServiceID, CheckID: d.CheckID, Seen: g.Preconditions(),
 		})
 		return nil, err
 	})

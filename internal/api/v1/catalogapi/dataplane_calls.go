@@ -10,7 +10,6 @@ import (
 
 	"github.com/lictor/lictor/internal/api/dnsserver"
 	"github.com/lictor/lictor/internal/api/grpcserver"
-	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/lib/serverchoice"
 	"github.com/lictor/lictor/internal/mesh/envoyvalidate"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
@@ -81,16 +80,14 @@ func (a *API) dataplaneBootstrap(c *grpcserver.Call, q *pbdataplane.GetEnvoyBoot
 	if err := c.SetHeader(header); err != nil {
 		return nil, err
 	}
-	return out, a.offerDirectCluster(c, &i.Service)
+	return out, offerDirectCluster(c, &i.Service)
 }
 
-// offerDirectCluster sends the address of a TCP service, once no server of an earlier release can serve its proxy: that would
-// remove the cluster, and denials would not reach its open connections.
-func (a *API) offerDirectCluster(c *grpcserver.Call, s *catalog.Service) error {
+// offerDirectCluster sends the address of a TCP service.
+func offerDirectCluster(c *grpcserver.Call, s *catalog.Service) error {
 	protocol, _ := s.Proxy.Config["protocol"].(string)
 	address := proxycfg.LocalAddress(&s.Proxy)
-	if s.Kind != catalog.KindConnectProxy || proxycfg.ProtocolOf(protocol) != proxycfg.TCP || !address.IsValid() ||
-		fsm.FormatInUse(a.Catalog.Store.Latest()) < fsm.VersionDirectCluster {
+	if s.Kind != catalog.KindConnectProxy || proxycfg.ProtocolOf(protocol) != proxycfg.TCP || !address.IsValid() {
 		return nil
 	}
 	return c.SetHeader(metadata.Pairs(proxycfg.LocalAddressHeader, address.String()))

@@ -147,18 +147,6 @@ func TestRegister_ConcurrentNodeChange(t *testing.T) {
 	}
 }
 
-// With older servers in the cluster, commands have no preconditions, since these servers would ignore them.
-func TestPreconditions_OlderServers(t *testing.T) {
-	w := apitest.NewFilledCatalogWorld(t)
-	w.CheckFormatVersion = func(uint64) error { return fsm.ErrOldServers }
-	w.Raft.Before = func(cmd fsm.Command) {
-		if r, ok := cmd.(fsm.Register); !ok || len(r.Seen) > 0 {
-			t.Errorf("proposed %+v", cmd)
-		}
-	}
-	w.Register(catalogapi.Registration{Node: catalog.Node{Node: "new", Address: "10.0.0.5"}, Service: &catalog.Service{Service: "web"}})
-}
-
 // Reads in a transaction were authorized before it applied, when another row may have been there.
 func TestAttack_TransactionReadsHiddenRow(t *testing.T) {
 	for name, get := range map[string]fsm.TxnOp{"service": apitest.ServiceOp(kv.Get, catalog.Service{ID: "x"}), "check": apitest.CheckOp(kv.Get, "c", "")} {

@@ -141,19 +141,19 @@ func (e *ConfigEntries) Set(ctx context.Context, caller acl.Caller, entry config
 			}
 			switched, err := modeSwitch(tx, stored, &merged)
 			out.Warnings = append(switched, keptWarnings(&merged, kept)...)
-			return e.setCommand(caller, merged, &index), err
+			return setCommand(caller, merged, &index), err
 		})
 	return out, err
 }
 
 // setCommand returns the command that stores exactly this entry.
-func (e *ConfigEntries) setCommand(caller acl.Caller, entry configentry.Entry, cas *uint64) fsm.ConfigEntrySet {
+func setCommand(caller acl.Caller, entry configentry.Entry, cas *uint64) fsm.ConfigEntrySet {
 	cmd := fsm.ConfigEntrySet{Entry: entry, Compare: cas != nil, Author: caller.Author()}
 	if cas != nil {
 		cmd.IfIndex = *cas
 	}
 	x := entry.ServiceIntentions
-	cmd.ClearMode = x != nil && x.Mode == "" && e.SupportsFormatVersion(fsm.VersionExplicitModes)
+	cmd.ClearMode = x != nil && x.Mode == ""
 	return cmd
 }
 
@@ -256,7 +256,7 @@ func (e *ConfigEntries) Delete(ctx context.Context, caller acl.Caller, req Confi
 		}
 		var remains *configentry.Entry
 		if remains, out.Warnings, err = modeAfterDelete(tx, stored); remains != nil {
-			return e.setCommand(caller, *remains, &index), err
+			return setCommand(caller, *remains, &index), err
 		}
 		if stored == nil {
 			out.Warnings = []string{fmt.Sprintf("there was no %s entry for %s, so nothing has changed", req.Kind, at)}

@@ -93,11 +93,6 @@ func (a *API) txn(ctx context.Context, caller acl.Caller, changes []entryChange,
 	if err := authorizeChanges(caller, changes, mode.review); err != nil {
 		return nil, err
 	}
-	if e.CheckFormatVersion != nil {
-		if err := e.CheckFormatVersion(fsm.VersionConfigEntryTxn); err != nil {
-			return nil, err
-		}
-	}
 	result, failed, seen := &configentry.TxnResult{}, fsm.ConfigEntryErrors{}, map[string]bool{}
 	ops := make([]fsm.ConfigEntryOp, len(changes))
 	for i, c := range changes {
@@ -119,11 +114,6 @@ func (a *API) txn(ctx context.Context, caller acl.Caller, changes []entryChange,
 		}
 	}
 	cmd := fsm.NewConfigEntryTxn(ops)
-	if cmd.RenamesGroup && e.CheckFormatVersion != nil { // also in a dry run: the rename may be a later step
-		if err := e.CheckFormatVersion(fsm.VersionGroupRename); err != nil {
-			return nil, err
-		}
-	}
 	var err error
 	switch {
 	case len(failed) > 0:
@@ -202,7 +192,7 @@ func (e *ConfigEntries) txnOp(caller acl.Caller, c entryChange, review bool) (op
 			return op, nil, err
 		}
 		warnings = append(warnings, unknownPeer...)
-		op.Set = new(e.setCommand(caller, *entry, c.index))
+		op.Set = new(setCommand(caller, *entry, c.index))
 	case c.verb != configentry.VerbDelete && c.verb != configentry.VerbCheck:
 		err = errs.Errorf(errs.Invalid, "unknown Verb %.40q: use set, delete or check", c.verb)
 	case entry.Name == "":

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/internal/agent/routes/routestest"
-	"github.com/lictor/lictor/internal/cluster/fsm"
 )
 
 func TestConfigTxn_HTTP(t *testing.T) {
@@ -40,9 +39,5 @@ func TestConfigTxn_HTTP(t *testing.T) {
 	}
 	if rec := w.Call("PUT", "/v1/config-txn?dry-run", `[{"Verb":"set","Entry":{"Kind":"mesh"}}]`); rec.Code != 403 {
 		t.Errorf("a dry run without a token has the status %d, want 403", rec.Code)
-	}
-	w.API.Mesh.Entries.CheckFormatVersion = func(uint64) error { return fsm.ErrOldServers }
-	if rec := w.Call("PUT", "/v1/config-txn?dry-run", "[]", routestest.AsManagement); rec.Code != 503 {
-		t.Errorf("a dry run with old servers has the status %d, want 503", rec.Code)
 	}
 }

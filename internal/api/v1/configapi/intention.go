@@ -353,14 +353,9 @@ func (e *Intentions) Delete(ctx context.Context, caller acl.Caller, source, dest
 }
 
 func (e *Intentions) proposeDelete(ctx context.Context, cmd fsm.IntentionDelete) error {
-	cmd.KeepJWT = e.keepsJWT()
+	cmd.KeepJWT = true
 	_, err := e.Raft.Propose(ctx, cmd)
 	return err
-}
-
-// keepsJWT reports whether the servers can store an entry for its JWT requirement alone. If not, its removal causes a warning.
-func (e *Intentions) keepsJWT() bool {
-	return e.Store.Read().Format() >= fsm.VersionKeptJWT || e.SupportsFormatVersion(fsm.VersionKeptJWT)
 }
 
 // DeleteByID removes the intention with an ID.

@@ -59,9 +59,8 @@ func (e *Intentions) SetMode(ctx context.Context, caller acl.Caller, to configen
 		return err
 	}
 	audit := alone.ServiceIntentions.Mode == configentry.Audit
-	explicit := !audit && e.SupportsFormatVersion(fsm.VersionExplicitModes)
 	_, err := e.Raft.Propose(ctx, fsm.IntentionModeSet{
-		Destination: to, Audit: audit, Explicit: explicit, KeepJWT: e.keepsJWT(), Author: caller.Author(),
+		Destination: to, Audit: audit, Explicit: !audit, KeepJWT: true, Author: caller.Author(),
 	})
 	return err
 }
@@ -158,9 +157,6 @@ func (a *API) intentionSetMode(r *httpserver.Request) (any, error) {
 	}
 	if err := a.Intentions.SetMode(r.Context(), r.Caller, to, body.Mode); err != nil {
 		return nil, err
-	}
-	if !a.Intentions.SupportsFormatVersion(fsm.VersionExplicitModes) {
-		r.Warn([]string{"until all servers are upgraded, the mode enforce is stored only under a wildcard in audit mode"})
 	}
 	return true, nil
 }

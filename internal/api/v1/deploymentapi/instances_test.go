@@ -121,12 +121,3 @@ func TestInstances_RenamedService(t *testing.T) {
 		}
 	}
 }
-
-func TestInstances_NoProofBesideOlderServers(t *testing.T) {
-	w := newWorld(t)
-	w.Backend.CheckFormatVersion = func(uint64) error { return fsm.ErrOldServers }
-	w.registerAs(w.loginOf("3"), claim(apiService, 3, "3"))
-	if i := apitest.Must(w.State.Read().Instance(nil, tenancy.Default, prod, "3"))(t); i.ProvenTask != "" {
-		t.Errorf("ProvenTask = %q, which an older server would drop", i.ProvenTask)
-	}
-}

@@ -28,35 +28,26 @@ func (w *world) storedVerdict() deployment.Verdict {
 	return apitest.Must(w.State.Read().AllDeployments(nil))(w.T)[0].Verdict
 }
 
-func TestRound_StoresCodesOnlyAfterTheUpgrade(t *testing.T) {
+func TestRound_StoresCodes(t *testing.T) {
 	notFound := callstats.Traffic{Requests: 200}
 	notFound.AddGRPCStatus(5, 200)
 	for _, c := range []struct {
-		name       string
-		target     callstats.Traffic
-		oldServers bool
-		wantCode   deployment.ReasonCode
-		wantStop   bool
+		name     string
+		target   callstats.Traffic
+		wantCode deployment.ReasonCode
+		wantStop bool
 	}{
 		{name: "errors", target: failing.Inbound, wantStop: true},
-		{name: "errors beside old servers", target: failing.Inbound, oldServers: true, wantStop: true},
 		{name: "client errors", target: notFound, wantCode: canary.ReasonNoSuccesses},
-		{name: "client errors beside old servers", target: notFound, oldServers: true, wantCode: canary.ReasonNoSuccesses},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := newWorld(t)
-			w.Backend.CheckFormatVersion = func(version uint64) error {
-				if c.oldServers && version >= fsm.VersionReasonCodes {
-					return fsm.ErrOldServers
-				}
-				return nil
-			}
 			w.report(shifting(10))
 			w.pass(30*time.Second, w.callingFromLoadBalancer(c.target))
 
 			stored := w.storedVerdict()
-			if stored.Reason == "" || stored.HasCodes() == c.oldServers {
-				t.Errorf("the stored verdict is %+v, want a reason, and codes only without old servers", stored)
+			if stored.Reason == "" || !stored.HasCodes() {
+				t.Errorf("the stored verdict is %+v, want a reason and codes", stored)
 			}
 
 			w.elect()

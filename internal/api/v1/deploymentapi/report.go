@@ -2,7 +2,6 @@ package deploymentapi
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -17,15 +16,14 @@ import (
 )
 
 // Record stores what a controller's report changes, with at most one command for stopping tasks and one for deployments. The caller
-// has checked the permission. What older servers cannot apply is not stored while they remain.
+// has checked the permission.
 func (a *API) Record(ctx context.Context, partition, cluster string, report *deployment.Report) (*deployment.Orders, error) {
 	if err := validate(report); err != nil {
 		return nil, err
 	}
 	key, now := clusterKey{partition, cluster}, a.Time().UTC()
 	// First, since the end of a deployment would otherwise give the stopping tasks of a withdrawn revision calls for a moment.
-	err := a.recordStopping(ctx, key, report)
-	if err != nil && !errors.Is(err, fsm.ErrOldServers) {
+	if err := a.recordStopping(ctx, key, report); err != nil {
 		return nil, err
 	}
 	changes, err := operation.RetryOnConflict(func() (*changes, error) {
@@ -35,7 +33,7 @@ func (a *API) Record(ctx context.Context, partition, cluster string, report *dep
 		}
 		return c, a.write(ctx, c.DeploymentsSet)
 	})
-	if err != nil && !errors.Is(err, fsm.ErrOldServers) {
+	if err != nil {
 		return nil, err
 	}
 	a.term.setProblems(key, slices.Concat(report.Problems, changes.problems), now)

@@ -1,7 +1,6 @@
 package deploymentapi_test
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,7 +9,6 @@ import (
 
 	"github.com/lictor/lictor/internal/api/apitest"
 	"github.com/lictor/lictor/internal/api/operation"
-	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
@@ -126,19 +124,6 @@ func TestRecord_OnlyOwnTasks(t *testing.T) {
 		w.wantShares("SAFETY: after a report from "+from[0]+" "+from[1], "33, 33, 33")
 	}
 }
-
-func TestRecord_OlderServers(t *testing.T) {
-	w := newWorld(t)
-	w.api.Backend = &operation.Backend{Store: w.State, Resolver: w.Resolver, Raft: rejecting{}}
-	if open := w.report(shifting(0)); len(open) != 0 {
-		t.Errorf("the orders are %+v, want none", open)
-	}
-	w.wantShares("with an older server", "33, 33, 33")
-}
-
-type rejecting struct{}
-
-func (rejecting) Propose(context.Context, fsm.Command) (uint64, error) { return 0, fsm.ErrOldServers }
 
 func TestRecord_Limits(t *testing.T) {
 	w := newWorld(t)

@@ -36,7 +36,7 @@ func (a *API) Run(ctx context.Context) {
 		if err == nil {
 			err = a.Round(ctx, n%agentRounds == 0)
 		}
-		if err != nil && ctx.Err() == nil && !errors.Is(err, fsm.ErrOldServers) {
+		if err != nil && ctx.Err() == nil {
 			a.log().Warn("failed to update the deployments of ECS services", logging.Err, err)
 		}
 		if slices.ContainsFunc(rows, isUnfinished) {

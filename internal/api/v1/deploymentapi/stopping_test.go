@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/lictor/lictor/internal/api/apitest"
-	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/model/catalog"
@@ -117,14 +116,6 @@ func TestStopping_OnlyOwnTasks(t *testing.T) {
 			t.Errorf("SAFETY: the controller of %v learns of the tasks %q", from, got)
 		}
 		w.wantShares("SAFETY: after a report from "+from[0]+" "+from[1], "0 standby, 50, 50")
-	}
-}
-
-func TestStopping_OlderServers(t *testing.T) {
-	w := newWorld(t)
-	w.api.Backend = &operation.Backend{Store: w.State, Resolver: w.Resolver, Raft: rejecting{}}
-	if got := w.stop("1"); len(got) != 0 {
-		t.Errorf("the stored tasks are %q, want none", got)
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"github.com/lictor/lictor/internal/api/audit"
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/cluster/state"
-	"github.com/lictor/lictor/internal/diagnosis/canary"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/deployment"
 )
@@ -26,11 +25,6 @@ var (
 func (a *API) write(ctx context.Context, cmd fsm.DeploymentsSet) error {
 	if len(cmd.Put)+len(cmd.Delete) == 0 {
 		return nil
-	}
-	if !a.SupportsFormatVersion(fsm.VersionReasonCodes) { // A withdrawal cannot wait for the end of an upgrade.
-		for i := range cmd.Put {
-			cmd.Put[i].Verdict = canary.ToLegacy(cmd.Put[i].Verdict)
-		}
 	}
 
 	before := a.Store.Read() // has the rows that the command replaces, if that succeeds

@@ -123,7 +123,7 @@ func (e *Txns) propose(ctx context.Context, caller acl.Caller, ops []fsm.TxnOp) 
 	if err != nil {
 		return nil, err
 	}
-	answer, index, err := e.ResultProposer.ProposeWithResult(ctx, fsm.Txn{Ops: permitted.ops, Seen: e.Preconditions(g)})
+	answer, index, err := e.ResultProposer.ProposeWithResult(ctx, fsm.Txn{Ops: permitted.ops, Seen: g.Preconditions()})
 	if err != nil {
 		return nil, permitted.failure(err)
 	}

@@ -107,9 +107,6 @@ func (e *AuthMethods) Set(ctx context.Context, caller acl.Caller, name string, m
 		}
 	}
 	cmd.Method = m
-	if !e.SupportsFormatVersion(fsm.VersionTokenNames) {
-		cmd.Method.TokenNameFormat = ""
-	}
 	if err := e.propose(ctx, old, cmd); err != nil {
 		return nil, err
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/cluster/fsm"
-	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/authmethod"
 )
@@ -63,7 +62,7 @@ func (e *IAMEntities) LastFallback() time.Time {
 
 // entityToStore returns the response of IAM that a login stores with its token, or nil.
 func (e *Logins) entityToStore(response *authmethod.IAMEntity) *authmethod.IAMEntity {
-	if response == nil || !e.storesEntities() {
+	if response == nil {
 		return nil
 	}
 	last, _ := e.Store.Read().IAMEntity(response.Key) // nil after an error
@@ -72,5 +71,3 @@ func (e *Logins) entityToStore(response *authmethod.IAMEntity) *authmethod.IAMEn
 	}
 	return response
 }
-
-func (e *Logins) storesEntities() bool { return e.SupportsFormatVersion(state.VersionIAMEntities) }

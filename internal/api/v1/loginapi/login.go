@@ -180,9 +180,9 @@ func (e *Logins) plan(ctx context.Context, req LoginRequest, givenIdentity func(
 	}
 	p.steps.bound = true
 	p.token.Description = req.describe()
-	e.namePrincipal(p)
+	p.namePrincipal()
 	p.token.SetHash()
-	if err := e.bindTask(tx, p); err != nil {
+	if err := p.bindTask(tx); err != nil {
 		return p, err
 	}
 	if err := fsm.CheckPerson(tx, &p.token); err != nil {
@@ -266,15 +266,13 @@ func (e *Logins) bind(tx *state.Tx, p *loginPlan) error {
 		AuthMethodNamespace: m.Namespace,
 		CreateTime:          e.Time().UTC(),
 		Scope:               m.Scope,
-		Listed:              p.id.Listed && e.storesEntities(),
+		Listed:              p.id.Listed,
 	}
 	if m.MaxTokenTTL > 0 && !p.id.Weaker {
 		end := t.CreateTime.Add(m.MaxTokenTTL)
 		t.ExpirationTime = &end
 	}
-	if e.SupportsFormatVersion(fsm.VersionTokenNames) {
-		t.Name, _ = m.TokenName() // the response to the write of m had a warning
-	}
+	t.Name, _ = m.TokenName() // the response to the write of m had a warning
 	rules, err := e.rules.of(tx, m, p.id)
 	if err != nil {
 		return err

@@ -73,7 +73,7 @@ func (c *LoginChecks) Round(ctx context.Context) error {
 		return err
 	}
 	c.tasks.keep(tasks)
-	if len(tasks) == 0 || !c.storesEntities() { // a leader of an earlier release would never remove a check
+	if len(tasks) == 0 {
 		return nil
 	}
 

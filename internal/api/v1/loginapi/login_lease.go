@@ -55,7 +55,7 @@ func (e *Logins) propose(ctx context.Context, p *loginPlan, stored *acl.Token) (
 		index, err = e.Raft.Propose(ctx, fsm.Login{
 			Token: *stored, Method: p.method.Scope, MethodIndex: p.method.CreateIndex, Lease: replaces,
 			Proof: p.id.Proof, ProofEnds: p.id.ProofEnds, SingleUse: p.singleUse(),
-			Final:     p.singleUse() && e.SupportsFormatVersion(fsm.VersionStrictLogins),
+			Final:     p.singleUse(),
 			IAMEntity: e.entityToStore(p.id.IAMEntity),
 		})
 		if replaces && !p.lease.replaces {

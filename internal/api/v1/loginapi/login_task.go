@@ -14,9 +14,8 @@ import (
 
 // bindTask records in the plan's token the task that AWS has proved: ECS names a role's session by the task's ID. It returns
 // errs.Denied if the login is from a revoked task, or could be.
-func (e *Logins) bindTask(tx *state.Tx, p *loginPlan) error {
-	if session := strings.ToLower(p.id.Variables["session_name"]); revocation.IsTaskID(session) &&
-		(tx.Format() >= state.VersionRevocations || e.SupportsFormatVersion(state.VersionRevocations)) {
+func (p *loginPlan) bindTask(tx *state.Tx) error {
+	if session := strings.ToLower(p.id.Variables["session_name"]); revocation.IsTaskID(session) {
 		p.token.ProvenTask = session
 	}
 	if err := fsm.CheckTask(tx, p.token.Task()); err != nil {

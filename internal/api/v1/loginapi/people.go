@@ -17,9 +17,9 @@ import (
 )
 
 // namePrincipal records in the plan's token whom AWS or an identity provider has identified.
-func (e *Logins) namePrincipal(p *loginPlan) {
+func (p *loginPlan) namePrincipal() {
 	if p.method.Type != awsiam.TypeName {
-		e.nameSubject(p)
+		p.nameSubject()
 		return
 	}
 	caller, err := people.ParseARN(p.id.Principal)
@@ -27,19 +27,17 @@ func (e *Logins) namePrincipal(p *loginPlan) {
 		return
 	}
 	caller.Session = p.id.Variables["session_name"]
-	if e.SupportsFormatVersion(fsm.VersionRoles) {
-		p.token.Principal = caller.Principal()
-	}
+	p.token.Principal = caller.Principal()
 	if roles, ok := p.id.Attributes[people.Attribute].([]string); ok {
 		p.token.Description = people.Describe(caller, roles)
 	}
 }
 
 // nameSubject names a login with a browser or with a built-in role, so that the person can be revoked. Other logins are of workloads.
-func (e *Logins) nameSubject(p *loginPlan) {
+func (p *loginPlan) nameSubject() {
 	isPerson := p.method.Type == "oidc" || slices.ContainsFunc(p.token.Roles, func(role acl.Link) bool { return people.Rank(role.Name) > 0 })
 	name := cmp.Or(p.id.Variables["value.email"], p.id.Principal)
-	if isPerson && name != "" && e.SupportsFormatVersion(fsm.VersionRoles) {
+	if isPerson && name != "" {
 		p.token.Principal = name + " (" + p.method.Name + ")"
 	}
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/api/v1/loginapi"
 	"github.com/lictor/lictor/internal/cluster/fsm"
-	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/snapshot"
 	"github.com/lictor/lictor/internal/model/acl"
@@ -219,14 +218,14 @@ func TestSnapshot_NoTempDir(t *testing.T) {
 func TestRestore_OlderServer(t *testing.T) {
 	old := apitest.NewWorld(t)
 	plain := old.Archive()
-	if _, err := old.Raft.Propose(apitest.Ctx, fsm.QuerySet{Query: state.Query{ID: "q", Name: "q"}}); err != nil {
+	if _, err := old.Raft.Propose(apitest.Ctx, fsm.FormatRaise{Version: fsm.FormatVersion()}); err != nil {
 		t.Fatal(err)
 	}
 	w := apitest.NewWorld(t)
 	w.CheckFormatVersion = func(uint64) error { return fsm.ErrOldServers }
 	e, node := w.Snapshots()
 	if _, err := e.Restore(apitest.Ctx, w.Root, bytes.NewReader(old.Archive())); !errors.Is(err, fsm.ErrOldServers) || node.Restores != 0 {
-		t.Errorf("with a prepared query: %v, restored %d times", err, node.Restores)
+		t.Errorf("with a format in use: %v, restored %d times", err, node.Restores)
 	}
 	if _, err := e.Restore(apitest.Ctx, w.Root, bytes.NewReader(plain)); err != nil || node.Restores != 1 {
 		t.Errorf("without one: %v", err)

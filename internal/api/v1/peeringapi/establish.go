@@ -9,7 +9,6 @@ import (
 
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/cluster/fsm"
-	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/uuid"
@@ -64,7 +63,7 @@ func (a *API) Establish(ctx context.Context, caller acl.Caller, req EstablishReq
 	if err != nil {
 		return "", err
 	}
-	if err := a.checkStorable(tx, next); err != nil {
+	if err := tx.CheckScope(next.PartitionRoot()); err != nil { // before the first connection uses up the token
 		return "", err
 	}
 	limited, cancel := context.WithTimeout(ctx, dialTimeout)
@@ -142,15 +141,6 @@ func keepConnection(old, next *peering.Peering, token *peering.Token, noAnswer e
 // union returns a, and then the values of b that a lacks.
 func union(a, b []string) []string {
 	return slices.Concat(a, slices.DeleteFunc(slices.Clone(b), func(v string) bool { return slices.Contains(a, v) }))
-}
-
-// checkStorable returns the error with which p would not be stored. The first connection uses up the token, so it may not
-// begin then.
-func (a *API) checkStorable(tx *state.Tx, p *peering.Peering) error {
-	if err := tx.CheckScope(p.PartitionRoot()); err != nil || a.CheckFormatVersion == nil {
-		return err
-	}
-	return a.CheckFormatVersion(fsm.VersionPeerings)
 }
 
 // dialing returns the peering for a token of another cluster. old is the stored one, or nil.

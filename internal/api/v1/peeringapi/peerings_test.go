@@ -238,12 +238,6 @@ func TestEstablish_KeepsTokenIfNotStorable(t *testing.T) {
 	if _, err := one.api.Establish(apitest.Ctx, one.Root, req); errs.KindOf(err) != errs.Invalid {
 		t.Errorf("in an unknown partition: %v", err)
 	}
-	one.api.CheckFormatVersion = func(number uint64) error {
-		return errs.Errorf(errs.Unavailable, "upgrade server s2 for %d", number)
-	}
-	if err := one.establish("dc2", token); errs.KindOf(err) != errs.Unavailable || !strings.Contains(err.Error(), "upgrade server s2 for 133") {
-		t.Errorf("with an older server: %v", err)
-	}
 	if one.streams.dialed != nil {
 		t.Error("the other cluster was called")
 	}

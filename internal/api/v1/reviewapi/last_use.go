@@ -55,7 +55,7 @@ func (r *Recorder) recent() map[string]time.Time {
 }
 
 // Flush sends the uses that are due, and starts the recording. A use stays in memory until this server has applied it, so a
-// later call repeats what has failed. While a server is too old the error is fsm.ErrOldServers.
+// later call repeats what has failed.
 func (r *Recorder) Flush(ctx context.Context) error {
 	tx := r.Store.Read()
 	var due []state.TokenUse

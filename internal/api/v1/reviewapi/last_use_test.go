@@ -3,6 +3,7 @@ package reviewapi
 import (
 	"context"
 	"errors"
+	"io"
 	"testing"
 	"time"
 
@@ -66,14 +67,14 @@ func TestRecorder_RetriesAndPrunes(t *testing.T) {
 	token := w.Token(tenancy.Default, acl.Token{})
 	w.Clock = w.Clock.Add(2 * day)
 	w.Resolve(token.SecretID)
-	r.Send = func(context.Context, []state.TokenUse) error { return fsm.ErrOldServers }
-	if err := r.Flush(t.Context()); !errors.Is(err, fsm.ErrOldServers) {
-		t.Fatalf("Flush() = %v, want %v", err, fsm.ErrOldServers)
+	r.Send = func(context.Context, []state.TokenUse) error { return io.ErrUnexpectedEOF }
+	if err := r.Flush(t.Context()); !errors.Is(err, io.ErrUnexpectedEOF) {
+		t.Fatalf("Flush() = %v, want %v", err, io.ErrUnexpectedEOF)
 	}
 	r.Send = r.Record
 	err := r.Flush(t.Context())
 	if got := apitest.Must(w.State.Read().LastUse(token.AccessorID))(t); err != nil || !got.Equal(w.Clock) {
-		t.Errorf("LastUse() after the upgrade = %v, %v, want %v", got, err, w.Clock)
+		t.Errorf("LastUse() after the retry = %v, %v, want %v", got, err, w.Clock)
 	}
 	w.Propose(fsm.TokenDelete{Scope: token.Scope, AccessorID: token.AccessorID})
 	w.Propose(fsm.TokenUsesRecord{})

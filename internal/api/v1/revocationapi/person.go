@@ -26,11 +26,6 @@ func (a *API) PreviewPerson(caller acl.Caller, text string) (*revocation.PersonP
 	if err != nil {
 		return nil, errs.Errorf(errs.Invalid, "%w", err)
 	}
-	if a.CheckFormatVersion != nil {
-		if err := a.CheckFormatVersion(state.VersionPeople); err != nil {
-			return nil, err
-		}
-	}
 	return a.planPerson(caller, text, name)
 }
 

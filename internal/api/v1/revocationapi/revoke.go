@@ -50,11 +50,6 @@ func (a *API) plan(ctx context.Context, caller acl.Caller, target Target) (*plan
 	if a.Off {
 		return nil, ca.ErrNoMesh
 	}
-	if a.CheckFormatVersion != nil {
-		if err := a.CheckFormatVersion(state.VersionRevocations); err != nil {
-			return nil, err
-		}
-	}
 	lifetime, err := leafLifetime(tx)
 	if err != nil {
 		return nil, err

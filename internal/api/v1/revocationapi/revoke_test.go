@@ -210,12 +210,11 @@ func TestRevoke_NameOfProxy(t *testing.T) {
 func TestRevoke_UnmarkedCertificates(t *testing.T) {
 	for name, prepare := range map[string]func(*world){
 		"login before the upgrade": func(w *world) {
-			w.CheckFormatVersion = func(uint64) error { return fsm.ErrOldServers }
-			w.start(stolen)
-			if _, err := w.api.Preview(t.Context(), w.Root, Target{Task: stolen}); errs.KindOf(err) != errs.Unavailable {
-				t.Errorf("Preview() with an older server = %v, want ErrOldServers", err)
-			}
-			w.CheckFormatVersion = nil
+			token := *apitest.Must(w.login(stolen, stolen))(t)
+			w.Propose(fsm.TokenDelete{Scope: token.Scope, AccessorID: token.AccessorID})
+			token.ProvenTask = ""
+			w.Propose(fsm.TokenSet{Token: token, Create: true})
+			w.Propose(registration("web", stolen))
 		},
 		"static token": func(w *world) { w.Propose(registration("web", stolen)) },
 		"second login, and a foreign instance with its ID": func(w *world) {

@@ -3,7 +3,6 @@ package trafficapi
 import (
 	"cmp"
 	"context"
-	"errors"
 	"hash/maphash"
 	"log/slog"
 	"maps"
@@ -69,7 +68,7 @@ func (o *Observer) Run(ctx context.Context, leads func() bool) {
 			o.mu.Unlock()
 			continue
 		}
-		if _, err := o.Record(ctx); err != nil && !errors.Is(err, fsm.ErrOldServers) && ctx.Err() == nil {
+		if _, err := o.Record(ctx); err != nil && ctx.Err() == nil {
 			o.log().Warn("failed to store which services call each other, so intention suggestions may miss recent calls",
 				logging.Err, err)
 		}
@@ -81,11 +80,6 @@ func (o *Observer) log() *slog.Logger { return cmp.Or(o.Log, slog.New(slog.Disca
 // Record adds the calls since the last collection, and returns all calls that have not expired, unordered. It writes
 // if there is a new pair or gap, and otherwise at most once in writeInterval.
 func (o *Observer) Record(ctx context.Context) (*observed.List, error) {
-	if o.CheckFormatVersion != nil {
-		if err := o.CheckFormatVersion(state.VersionObservedCalls); err != nil {
-			return nil, err
-		}
-	}
 	agents := o.Collect(ctx)
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -120,23 +114,13 @@ func (o *Observer) Record(ctx context.Context) (*observed.List, error) {
 	return list, err
 }
 
-// oldServers reports whether a server cannot store gaps, and the Requests and the Reporter of a call.
-func (o *Observer) oldServers() bool {
-	return o.CheckFormatVersion != nil && o.CheckFormatVersion(state.VersionObservedGaps) != nil
-}
-
 // write stores the pending calls. Expired pairs are removed only here, so that an idle cluster writes nothing.
 func (o *Observer) write(ctx context.Context, oldest time.Time) error {
 	defer func() { o.index = o.Store.Read().LastIndex(state.TableObservedCalls) }()
-	oldServers := o.oldServers()
 	for ids := range slices.Chunk(slices.Collect(maps.Keys(o.pending)), callsPerCommand) {
 		cmd := fsm.CallsObserve{Oldest: oldest}
 		for _, id := range ids {
-			c := *o.pending[id]
-			if oldServers {
-				c.Requests, c.Reporter = observed.Requests{}, observed.Reporter{}
-			}
-			cmd.Calls = append(cmd.Calls, c)
+			cmd.Calls = append(cmd.Calls, *o.pending[id])
 		}
 		if _, err := o.Raft.Propose(ctx, cmd); err != nil {
 			return err

@@ -74,7 +74,7 @@ func (r *round) writeGaps(ctx context.Context) error {
 		}
 		return g.Last.Sub(stored) >= writeInterval
 	})
-	if !due || r.oldServers() {
+	if !due {
 		return nil
 	}
 	if _, err := r.Raft.Propose(ctx, fsm.CallGapsSet{Gaps: all}); err != nil {

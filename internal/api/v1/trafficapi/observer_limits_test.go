@@ -9,9 +9,7 @@ import (
 
 	"github.com/lictor/lictor/internal/api/apitest"
 	"github.com/lictor/lictor/internal/api/v1/trafficapi"
-	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/cluster/gossip"
-	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -137,17 +135,9 @@ func TestObserver_AnnouncesMissingCalls(t *testing.T) {
 			t.Errorf("%s: warnings for %s = %q, %v; want %d, also in the suggestion", step, to, got, err, warnings)
 		}
 	}
-	w.CheckFormatVersion = func(version uint64) error {
-		return map[bool]error{true: fsm.ErrOldServers}[version >= state.VersionObservedGaps]
-	}
 	w.mustReport(w.token("api"), "api", "web", "api", callstats.Counts{Allowed: 1})
 	w.agent.Add(callstats.Counts{Pair: callstats.Pair{Source: callstats.Unidentified, Destination: named("api")}, Allowed: 1})
-	want("during an upgrade", "api", 1)
-	rows, _ := w.State.Read().ObservedCalls()
-	if gaps, _ := w.State.Read().ObservedGaps(); len(gaps) > 0 || len(rows) != 1 || rows[0].Reporter != (observed.Reporter{}) {
-		t.Errorf("stored %+v and %+v beside old servers, want only the pair", gaps, rows)
-	}
-	w.CheckFormatVersion = nil
+	want("an unidentified caller", "api", 1)
 	want("another service", "db", 0)
 	w.agent = &callstats.History{Now: w.Time}
 	w.elect()

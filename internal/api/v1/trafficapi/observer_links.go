@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/lictor/lictor/internal/cluster/fsm"
-	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/observed"
@@ -165,8 +164,7 @@ func (r *linkRound) removeOwnCalls() {
 	}
 }
 
-// writeLinks writes if a link was added or removed, and otherwise at most once in writeInterval. Until all servers can store links,
-// they stay in the leader's memory.
+// writeLinks writes if a link was added or removed, and otherwise at most once in writeInterval.
 func (r *linkRound) writeLinks(ctx context.Context, stored []*observed.Link) error {
 	var removed []observed.Link
 	unchanged := map[observed.LinkID]bool{}
@@ -188,7 +186,7 @@ func (r *linkRound) writeLinks(ctx context.Context, stored []*observed.Link) err
 
 	sameLinks := len(removed) == 0 && len(r.links) == len(stored)
 	due := !sameLinks || len(r.pendingLinks) > 0 && r.now.Sub(r.linksWritten).Abs() >= writeInterval
-	if !due || r.CheckFormatVersion != nil && r.CheckFormatVersion(state.VersionObservedLinks) != nil {
+	if !due {
 		return nil
 	}
 

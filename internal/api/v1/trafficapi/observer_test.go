@@ -2,7 +2,6 @@ package trafficapi_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -144,10 +143,6 @@ func TestObserver_Reports(t *testing.T) {
 	list, hidden, err := w.observer.Observed(apitest.Ctx, w.Caller(tenancy.Default, `service "api" { policy = "read" }`), named("*"))
 	if err != nil || !hidden || !list.Full || len(list.Calls) != observed.MaxSources {
 		t.Fatalf("Observed() hides = %v, %v; want the %d calls to api only, and Full", hidden, err, observed.MaxSources)
-	}
-	w.CheckFormatVersion = func(uint64) error { return fsm.ErrOldServers }
-	if _, err := w.observer.Record(apitest.Ctx); !errors.Is(err, fsm.ErrOldServers) {
-		t.Errorf("Record() with old servers = %v", err)
 	}
 }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/trafficapi"
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/cluster/gossip"
-	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/taskowner"
 	"github.com/lictor/lictor/internal/model/catalog"
@@ -225,25 +224,6 @@ func TestSockets_OutliveTasksAndServers(t *testing.T) {
 	if rows, _ := w.State.Read().ObservedLinks(); len(rows) > 0 {
 		t.Errorf("ObservedLinks() = %+v after the retention, want none", rows)
 	}
-}
-
-func TestSockets_OldServers(t *testing.T) {
-	w := newMoving(t)
-	w.CheckFormatVersion = func(version uint64) error {
-		return map[bool]error{true: fsm.ErrOldServers}[version >= state.VersionObservedLinks]
-	}
-	index := w.Raft.Index
-	w.send("127.0.1.1", `"Inbound":["10.0.0.1:8080"]`)
-	w.list("*")
-	w.wait(time.Hour)
-	w.expect("during the upgrade", "api < 10.0.0.1:8080")
-	if w.Raft.Index != index {
-		t.Errorf("%d writes beside old servers, want none", w.Raft.Index-index)
-	}
-	w.CheckFormatVersion = nil
-	w.list("*")
-	w.restart()
-	w.expect("after it", "api < 10.0.0.1:8080")
 }
 
 func TestSockets_Scanner(t *testing.T) {

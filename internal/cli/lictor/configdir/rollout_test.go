@@ -8,7 +8,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/tier"
@@ -196,15 +195,6 @@ func TestApply_RenameSamenessGroup(t *testing.T) {
 	c.Must("PUT", "/v1/config", `{"Kind":"service-resolver","Name":"x","Failover":{"*":{"SamenessGroup":"shops"}}}`, nil)
 	c.run("apply -yes -prune", 1, `the service-resolver entry "x" refers to it`, "nothing was changed")
 	c.Must("DELETE", "/v1/config/service-resolver/x", "", nil)
-
-	c.API.Mesh.Entries.CheckFormatVersion = func(version uint64) error {
-		if version >= fsm.VersionGroupRename {
-			return fsm.ErrOldServers
-		}
-		return nil
-	}
-	c.run("apply -yes -prune", 1, "nothing was changed")
-	c.API.Mesh.Entries.CheckFormatVersion = nil
 
 	c.run("apply -yes -prune", 0, "1 to create, 3 to change, 1 to delete")
 	if group := c.index("sameness-group/stores"); group != c.index("service-intentions/db") || c.index("sameness-group/shops") != 0 {

@@ -214,12 +214,9 @@ func TestWait_ObservedFailure(t *testing.T) {
 		if c.code != 0 {
 			text = fmt.Sprintf("In a minute, %d of %d calls to it failed", c.target.Failed, c.target.Calls)
 		}
-		current := finished(c.reason, c.target, c.source)
-		legacy := current.with(func(r *row) { r.Verdict = canary.ToLegacy(r.Verdict) })
-		for servers, last := range map[string]row{"current": current, "0.6.0": legacy} {
-			name := fmt.Sprintf("%s %s %v", servers, c.reason, c.target)
-			cases = append(cases, waitCase{name, "-allow-not-judged api", []phase{from(0, ours), from(60, last)}, c.code, 60, text})
-		}
+		last := finished(c.reason, c.target, c.source)
+		name := fmt.Sprintf("%s %v", c.reason, c.target)
+		cases = append(cases, waitCase{name, "-allow-not-judged api", []phase{from(0, ours), from(60, last)}, c.code, 60, text})
 	}
 	quiet := finished(canary.ReasonFewCalls, of(0, 1), of(0, 9)).with(func(r *row) { r.ECSService, r.ID = "api-arm", "d5" })
 	both := []phase{from(60, quiet, finished(canary.ReasonFewCalls, of(2, 2), of(0, 9)))}
