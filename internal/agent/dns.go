@@ -44,8 +44,7 @@ func (b *base) dnsConfig(d config.DNS) dnsserver.Config {
 	return cfg
 }
 
-// openDNS opens the DNS listeners. Errors are only logged: ports.dns had no effect in the first release, and an upgrade
-// must not fail.
+// openDNS opens the DNS listeners. Errors are only logged: an agent also starts if another program has the port.
 func (b *base) openDNS() {
 	if b.cfg.Ports.DNS <= 0 {
 		return

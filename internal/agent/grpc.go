@@ -88,8 +88,8 @@ func (b *base) openGRPCTLS(served *grpcserver.API) error {
 }
 
 // openPeeringPort opens the port for gRPC with TLS for other clusters alone, if it has no certificate. It is called after
-// all other listeners are open, and an error is only logged: releases without peering left the port free, so it may belong
-// to another program, or to another protocol of this agent.
+// all other listeners are open, and an error is only logged: the port may belong to another program, or to another
+// protocol of this agent.
 func (b *base) openPeeringPort() {
 	if b.peeringCert == nil || b.cfg.Ports.GRPCTLS <= 0 || b.grpcTLS.loaded() {
 		return

@@ -152,7 +152,7 @@ func (b *base) listen(addr string, port int, protocol string) (net.Listener, err
 		return nil, fmt.Errorf("failed to start the %s listener: %w", protocol, err)
 	}
 	if path, ok := strings.CutPrefix(addr, "unix://"); ok {
-		if err := setSocketPermissions(b.cfg.UnixSockets, path); err != nil { // unix_sockets had no effect in the first release, so errors are only logged
+		if err := setSocketPermissions(b.cfg.UnixSockets, path); err != nil { // the agent starts all the same
 			b.log.Error("failed to set the socket's owner or mode from the unix_sockets setting",
 				slog.String("path", path), slog.Any(logging.Err, err))
 		}

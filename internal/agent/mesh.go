@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"sync"
 	"time"
@@ -14,7 +13,6 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/caapi"
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/api/v1/trafficapi"
-	"github.com/lictor/lictor/internal/cluster/forward"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/acl"
@@ -60,17 +58,17 @@ func (s *server) openMesh(backend *operation.Backend, intentions *configapi.Inte
 const streamsTimeout = 5 * time.Second
 
 // otherStreams implements proxyfeed.Proxies.OtherStreams.
-func (s *server) otherStreams(ctx context.Context) (all []proxycfg.SyncStatus, oldServers bool) {
+func (s *server) otherStreams(ctx context.Context) (all []proxycfg.SyncStatus) {
 	ctx, cancel := context.WithTimeout(ctx, streamsTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	s.eachOtherServer(func(address string) {
-		streams, err := s.forward.SyncStatuses(ctx, address) // after another error, its proxies count as disconnected
+		streams, _ := s.forward.SyncStatuses(ctx, address) // after an error, its proxies count as disconnected
 		mu.Lock()
 		defer mu.Unlock()
-		all, oldServers = append(all, streams...), oldServers || errors.Is(err, forward.ErrNoRoute)
+		all = append(all, streams...)
 	})
-	return all, oldServers
+	return all
 }
 
 // openProxies creates the source of proxy configurations.

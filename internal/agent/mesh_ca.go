@@ -40,8 +40,6 @@ func (s *server) openMeshCA() *leader.MeshCA {
 	return &leader.MeshCA{Initial: initial, Rotate: s.rotations.Run}
 }
 
-const olderRelease = "; if that lasts, it may be of an older release, which never does"
-
 // behindRoots implements meshca.Rotations.Behind.
 func (s *server) behindRoots(ctx context.Context, tx *state.Tx) ([]meshca.Straggler, error) {
 	stored, err := tx.CAState(nil)
@@ -64,15 +62,11 @@ func (s *server) behindRoots(ctx context.Context, tx *state.Tx) ([]meshca.Stragg
 		if m.Server || m.Status != gossip.Alive || m.HasRenewed(stored.Active().ID, ids) || stored.Phase() != ca.Renewing && m.HasRoots(ids) {
 			continue
 		}
-		agent := meshca.Straggler{Kind: meshca.KindAgent, Name: m.Name, Reason: missing}
-		if !m.AcksRoots() {
-			agent.Reason += olderRelease
-		}
-		all = append(all, agent)
+		all = append(all, meshca.Straggler{Kind: meshca.KindAgent, Name: m.Name, Reason: missing})
 	}
 	reasons := map[proxycfg.SyncState]string{
 		proxycfg.Stale: missing, proxycfg.Disconnected: "is registered, but not connected to a server",
-		proxycfg.Unknown: "sends no acknowledgements: it or its client agent is of an older release",
+		proxycfg.Unknown: "sends no acknowledgements",
 	}
 	proxies, err := s.mesh.proxies.AllUnsynced(ctx)
 	for _, p := range proxies {
@@ -107,8 +101,6 @@ func (s *server) peersBehind(tx *state.Tx, ids []string) (all []meshca.Straggler
 			peer.Reason = fmt.Sprintf("waits for %d of its proxies: consul connect ca rotation in that cluster lists them", ack.Behind)
 		case p.State != peering.Active:
 			peer.Reason = "is not connected"
-		case ack == nil:
-			peer.Reason = "has not acknowledged the current roots" + olderRelease
 		default:
 			peer.Reason = "has not acknowledged the current roots"
 		}

@@ -59,9 +59,8 @@ func (s *server) reviewedSettings() reviewapi.Settings {
 			settings.OwnTokens = append(settings.OwnTokens, t.AccessorID)
 		}
 	}
-	settings.ManagementToken = new("")
 	if t, _ := s.store.Read().TokenBySecret(nil, s.cfg.ACL.Tokens.InitialManagement); t != nil {
-		settings.ManagementToken = &t.AccessorID
+		settings.ManagementToken = t.AccessorID
 	}
 	if s.cfg.ACL.Tokens.ControlPlane != "" {
 		settings.OwnTokens = append(settings.OwnTokens, leader.ControlPlaneAccessor)

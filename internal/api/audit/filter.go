@@ -58,8 +58,7 @@ func (p pattern) isMethodOnly() bool { return p.method != "" && p.text == "" }
 // application may poll it.
 const leafAction = "agent.connect.ca.leaf"
 
-// AcceptedReports in Sink.Exclude omits the status reports that succeed. It has the form of an operation's name, so that an older
-// release starts with the same configuration, as after a rollback of the image.
+// AcceptedReports in Sink.Exclude omits the status reports that succeed.
 const AcceptedReports = "accepted-reports"
 
 // statusReports are the periodic requests that only carry observations. A controller's report of deployments is not among them,

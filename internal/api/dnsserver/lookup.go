@@ -188,11 +188,6 @@ func (s *Server) requestCatalog(w lookupKey, q *api.QueryOptions) (*lookupResult
 func (s *Server) requestVirtualIP(w lookupKey, q *api.QueryOptions) (*lookupResult, *api.QueryMeta, error) {
 	var reply *struct{ Address string }
 	meta, err := s.Client.Raw().Query("/v1/internal/service-virtual-ip/"+w.name, &reply, q)
-	var status api.StatusError
-	if errors.As(err, &status) && status.Code == http.StatusNotFound { // servers of the first release only know the virtual IPs of proxies
-		w.kind = connect
-		return s.requestCatalog(w, q)
-	}
 	out := &lookupResult{}
 	if reply != nil {
 		out.instances = []instance{{virtual: reply.Address}}
@@ -249,7 +244,6 @@ func instancesOf(entries []*api.ServiceEntry) *lookupResult {
 		if at := cmp.Or(e.Service.Locality, e.Node.Locality); at != nil {
 			i.locality = catalog.Locate((*catalog.Locality)(at), e.Service.Meta)
 		}
-		i.virtual = e.Service.TaggedAddresses[catalog.VirtualTag].Address
 		i.status, i.weight = e.Checks.AggregatedStatus(), e.Service.Weights.Passing
 		if i.status == api.HealthWarning {
 			i.weight = e.Service.Weights.Warning

@@ -78,8 +78,7 @@ func entry(node, nodeAddress, address string) string {
 }
 
 func TestVirtualNames(t *testing.T) {
-	proxy := strings.Replace(entry("n", "10.0.0.1", ""), `"Port"`, `"TaggedAddresses":{"consul-virtual":{"Address":"240.0.0.7"}},"Port"`, 1)
-	const path, proxies = "/v1/internal/service-virtual-ip/web", "/v1/health/connect/web"
+	const path = "/v1/internal/service-virtual-ip/web"
 	for _, tc := range []struct {
 		name    string
 		catalog map[string]string
@@ -90,8 +89,6 @@ func TestVirtualNames(t *testing.T) {
 		{"a service without one", map[string]string{path: `{"Service":"web"}`}, dns.RcodeSuccess, ""},
 		{"no service", map[string]string{path: "null"}, dns.RcodeNameError, ""},
 		{"silence", nil, dns.RcodeServerFailure, ""},
-		{"an older server", map[string]string{path: "", proxies: "[" + proxy + "]"}, dns.RcodeSuccess, "240.0.0.7"},
-		{"an older server that falls silent", map[string]string{path: ""}, dns.RcodeServerFailure, ""},
 	} {
 		s := serverOf(t, tc.catalog, Config{})
 		m := s.queryResponse(t, "web.virtual.consul.", dns.TypeA)

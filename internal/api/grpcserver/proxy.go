@@ -23,7 +23,7 @@ type ProxyRequest struct {
 	// CSR is a certificate signing request in PEM, for an EC P-256 key of the proxy. Names in it are ignored: the
 	// server sets the service in the leaf.
 	CSR string
-	// Differences allows messages with changes only. Servers of earlier releases ignore it.
+	// Differences allows messages with changes only.
 	Differences bool
 	// Acks announces a proxycfg.Ack, as a further message of the call, for each Snapshot.ConfigIndex.
 	Acks bool

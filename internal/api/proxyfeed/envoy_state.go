@@ -10,14 +10,14 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// AllStreams returns Streams of all servers. They are not complete if a server is too old for that, or too slow for ctx.
+// AllStreams returns Streams of all servers. They are not complete if a server is too slow for ctx.
 func (e *Proxies) AllStreams(ctx context.Context) (all []proxycfg.SyncStatus, complete bool) {
 	all, err := e.Streams(ctx)
 	if e.OtherStreams == nil {
 		return all, err == nil
 	}
-	others, oldServers := e.OtherStreams(ctx)
-	return append(all, others...), err == nil && !oldServers && ctx.Err() == nil
+	others := e.OtherStreams(ctx)
+	return append(all, others...), err == nil && ctx.Err() == nil
 }
 
 // EnvoyState requests the state of a proxy's Envoy from its task. It returns nil if this server has no stream that allows it.

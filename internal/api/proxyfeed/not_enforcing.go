@@ -15,8 +15,7 @@ func (e *Proxies) NotEnforcing(ctx context.Context) ([]proxycfg.SyncStatus, erro
 		return nil, err
 	}
 	if e.OtherStreams != nil {
-		others, _ := e.OtherStreams(ctx) // nothing can be revoked while there are older servers
-		streams = append(streams, others...)
+		streams = append(streams, e.OtherStreams(ctx)...)
 	}
 	for i := range streams {
 		if streams[i].OldLeaf { // its own certificate has no effect on whom it refuses
@@ -26,6 +25,6 @@ func (e *Proxies) NotEnforcing(ctx context.Context) ([]proxycfg.SyncStatus, erro
 	unsupported := slices.DeleteFunc(slices.Clone(streams), func(s proxycfg.SyncStatus) bool {
 		return s.Revocations || s.State != proxycfg.Synced
 	})
-	behind, err := unsynced(e.Store.Read(), streams, proxycfg.Disconnected)
+	behind, err := unsynced(e.Store.Read(), streams)
 	return append(behind, unsupported...), err
 }

@@ -47,8 +47,8 @@ type Proxies struct {
 
 	PeeringOff bool // stored peerings have no effect
 
-	// OtherStreams returns Streams of the other servers that respond, and whether any is too old for that. It may be nil.
-	OtherStreams func(context.Context) (streams []proxycfg.SyncStatus, oldServers bool)
+	// OtherStreams returns Streams of the other servers that respond. It may be nil.
+	OtherStreams func(context.Context) []proxycfg.SyncStatus
 
 	feeds sync.Map // has the *Feed of each open stream of a proxy as a key
 	ends  streamEnds

@@ -88,14 +88,10 @@ func (e *Proxies) AllUnsynced(ctx context.Context) ([]proxycfg.SyncStatus, error
 	if err != nil {
 		return nil, err
 	}
-	missing := proxycfg.Disconnected
 	if e.OtherStreams != nil {
-		others, oldServers := e.OtherStreams(ctx)
-		if streams = append(streams, others...); oldServers {
-			missing = proxycfg.Unknown
-		}
+		streams = append(streams, e.OtherStreams(ctx)...)
 	}
-	return unsynced(e.Store.Read(), streams, missing)
+	return unsynced(e.Store.Read(), streams)
 }
 
 // Unsynced is AllUnsynced for a caller. Proxies whose service it may not read have no names.
@@ -112,8 +108,8 @@ func (e *Proxies) Unsynced(ctx context.Context, caller acl.Caller) ([]proxycfg.S
 	return all, err
 }
 
-// unsynced joins streams with the catalog. Proxies without a stream get the state missing, unless they are critical.
-func unsynced(tx *state.Tx, streams []proxycfg.SyncStatus, missing proxycfg.SyncState) ([]proxycfg.SyncStatus, error) {
+// unsynced joins streams with the catalog. Proxies without a stream are disconnected, unless they are critical.
+func unsynced(tx *state.Tx, streams []proxycfg.SyncStatus) ([]proxycfg.SyncStatus, error) {
 	type proxyKey struct {
 		scope    tenancy.Scope
 		node, id string
@@ -147,7 +143,7 @@ func unsynced(tx *state.Tx, streams []proxycfg.SyncStatus, missing proxycfg.Sync
 				return nil, err
 			}
 			if !slices.ContainsFunc(checks, func(c *catalog.Check) bool { return c.Status == catalog.Critical }) {
-				all = append(all, proxycfg.SyncStatus{Service: i.Identity(), Scope: i.Scope, ID: i.ID, Node: i.Node, State: missing})
+				all = append(all, proxycfg.SyncStatus{Service: i.Identity(), Scope: i.Scope, ID: i.ID, Node: i.Node, State: proxycfg.Disconnected})
 			}
 		}
 	}

@@ -31,13 +31,11 @@ func TestUnsynced_States(t *testing.T) {
 	want("without streams", webRules, "web-proxy@n1 disconnected")
 	want("without node:read", `service "web" { policy = "read" }`, "web-proxy@ disconnected")
 	want("without service:read", `service "db" { policy = "read" }`, "@ disconnected")
-	w.proxies.OtherStreams = func(context.Context) ([]proxycfg.SyncStatus, bool) { return nil, true }
-	want("beside an old server", webRules, "web-proxy@n1 unknown")
-	w.proxies.OtherStreams = func(context.Context) ([]proxycfg.SyncStatus, bool) {
+	w.proxies.OtherStreams = func(context.Context) []proxycfg.SyncStatus {
 		return []proxycfg.SyncStatus{
 			{Service: "web", Scope: tenancy.Default, ID: "web-proxy", State: proxycfg.Unknown},
 			{Service: "web", Scope: tenancy.Default, ID: "web-proxy", Node: "n2", State: proxycfg.Synced},
-		}, false
+		}
 	}
 	want("at an old client agent", webRules, "web-proxy@n1 unknown")
 	w.proxies.OtherStreams = nil

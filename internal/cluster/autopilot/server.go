@@ -213,7 +213,7 @@ func (s *Stats) UnmarshalJSON(data []byte) error {
 		return err
 	}
 	*s = Stats{ID: in.ID, LastContact: Never, LastTerm: in.LastTerm, LastIndex: in.LastIndex, Peers: in.Peers, Trouble: in.Trouble}
-	s.FormatVersion, s.DiskFull = in.FormatVersion, reason.OfField(in.Reason, in.Trouble) == reason.DiskFull
+	s.FormatVersion, s.DiskFull = in.FormatVersion, in.Reason == reason.DiskFull
 	if in.LastContact == "never" {
 		return nil
 	}

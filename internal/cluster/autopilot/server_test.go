@@ -6,7 +6,6 @@ import (
 )
 
 func TestStats_DiskFull(t *testing.T) {
-	const released = "the disk of the data directory is full"
 	encode := func(s Stats) string {
 		data, err := json.Marshal(s)
 		if err != nil {
@@ -15,9 +14,8 @@ func TestStats_DiskFull(t *testing.T) {
 		return string(data)
 	}
 	for data, want := range map[string]bool{
-		encode(Stats{Trouble: "no space", DiskFull: true}):        true,
-		encode(Stats{Trouble: released}):                          false,
-		`{"LastContact": "never", "Trouble": "` + released + `"}`: true,
+		encode(Stats{Trouble: "no space", DiskFull: true}): true,
+		encode(Stats{Trouble: "the disk has failed"}):      false,
 	} {
 		var got Stats
 		if err := json.Unmarshal([]byte(data), &got); err != nil || got.DiskFull != want {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -54,9 +53,6 @@ func (f *Forwarder) HasCapacity(ctx context.Context, addr string) (has bool, err
 	err = f.get(ctx, addr, &url.URL{Path: "/internal/room"}, &has)
 	return has, err
 }
-
-// ErrNoRoute is the response of a server whose release does not have the requested route.
-var ErrNoRoute = errs.New(errs.Unavailable, "404 Not Found")
 
 // ProxyStreams requests the number of proxies that the server at addr configures. It is nil if the server does not serve
 // proxies.
@@ -118,13 +114,10 @@ func (f *Forwarder) RecordedTraffic(ctx context.Context, addr string) (minutes [
 	return minutes, err
 }
 
-// RecordedDay requests the traffic of the last day from the server at addr. It is empty for a server up to 0.5.0.
+// RecordedDay requests the traffic of the last day from the server at addr.
 func (f *Forwarder) RecordedDay(ctx context.Context, addr string) (*callstats.Day, error) {
 	day := &callstats.Day{}
 	err := f.getWith(ctx, addr, &url.URL{Path: "/internal/connect/traffic/day"}, http.Header{}, day, maxCallsResponse)
-	if errors.Is(err, ErrNoRoute) {
-		return day, nil
-	}
 	return day, err
 }
 
@@ -173,8 +166,6 @@ func (f *Forwarder) request(ctx context.Context, addr string, req *http.Request,
 		return errs.Errorf(errs.Unavailable, "%w", err)
 	case res.Header.Get(serverport.NotAppliedHeader) != "":
 		return raftnode.ErrNoLeader
-	case res.StatusCode == http.StatusNotFound:
-		return errs.Errorf(errs.Unavailable, "%w: %s", ErrNoRoute, body)
 	case res.StatusCode != http.StatusOK:
 		return errs.Errorf(errs.Unavailable, "%s: %s", res.Status, body)
 	}

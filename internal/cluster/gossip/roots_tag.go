@@ -31,9 +31,6 @@ func (g *Gossip) AckRoots(active string, all []string) error {
 	return g.serf.SetTags(tags)
 }
 
-// AcksRoots reports whether the member is known to call AckRoots, which earlier releases do not.
-func (m Member) AcksRoots() bool { return m.Tags[rootsTag] != "" }
-
 // HasRoots reports whether the member has these roots, whichever of them has signed its certificate.
 func (m Member) HasRoots(all []string) bool {
 	return m.HasRenewed("", all) || slices.ContainsFunc(all, func(id string) bool { return m.HasRenewed(id, all) })

@@ -23,7 +23,7 @@ var (
 // differ in the IDs of their servers.
 type dialers struct {
 	admitted bool                 // a dialer since this server became the leader
-	servers  []string             // of the admitted dialer; none if its release sends none
+	servers  []string             // of the admitted dialer
 	refused  map[string]time.Time // the first refusal of other dialers since then, by their first server
 	copySeen time.Time            // the last refusal of a cluster that runs beside the admitted one
 }

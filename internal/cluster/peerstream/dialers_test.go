@@ -141,10 +141,3 @@ func TestRenewOnNewServers(t *testing.T) {
 		}
 	})
 }
-
-// Dialers of every release compare this text exactly, so it must not be reworded.
-func TestErrNotLeader_ReleasedText(t *testing.T) {
-	if got, want := errNotLeader.Error(), "this server is not the leader of its cluster: call another one"; got != want {
-		t.Errorf("got %q, want %q", got, want)
-	}
-}

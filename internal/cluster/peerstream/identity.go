@@ -34,7 +34,7 @@ func (x *exchange) claimIdentity(r *peering.Remote) (bool, error) {
 }
 
 // checkWithheld returns an error, which ends the stream, once the peer's identity is free. With the next stream both
-// clusters decide again, also one of 033c1a6, which does so at no other time.
+// clusters decide again.
 func (x *exchange) checkWithheld() error {
 	x.identity.Lock()
 	defer x.identity.Unlock()

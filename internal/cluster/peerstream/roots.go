@@ -11,7 +11,7 @@ import (
 	"github.com/lictor/lictor/internal/model/ca"
 )
 
-// RootsAck acknowledges the receiver's roots, for its staged rotations. d7b552c8 sends none.
+// RootsAck acknowledges the receiver's roots, for its staged rotations.
 type RootsAck struct {
 	IDs    []string // of the roots that the sender has stored
 	Behind int      `json:",omitempty"` // the number of its proxies that may lack them

@@ -50,7 +50,7 @@ type Streams struct {
 	tasks *sync.WaitGroup  // of the links
 }
 
-// errNotLeader makes the dialer call another server. Dialers of every release compare its text.
+// errNotLeader makes the dialer call another server.
 var errNotLeader = reason.With(reason.NotLeader,
 	errs.New(errs.Unavailable, "this server is not the leader of its cluster: call another one"))
 

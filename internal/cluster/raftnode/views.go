@@ -22,7 +22,7 @@ const checkpointTime = 10 * time.Second
 // ErrIndexPassed is returned for a view at an index that is neither the last applied one nor a recent checkpoint.
 var ErrIndexPassed = errs.New(errs.Conflict, "this server no longer has its data as of the requested Raft index; try again")
 
-// emptyEntry is a log entry without commands, which every release can apply. Each is a checkpoint.
+// emptyEntry is a log entry without commands. Each is a checkpoint.
 var emptyEntry = fsm.Join()
 
 // views relates the content of the store to log indexes.

@@ -90,7 +90,7 @@ func TestHash_EveryField(t *testing.T) {
 			encoded := string(encodeForHash(row))
 			if m, ok := row.(*Meta); ok && m.Restored != nil {
 				if seen[encoded] != "an empty row" {
-					t.Errorf("%s changes the hash, but older servers drop it", name)
+					t.Errorf("%s changes the hash, which servers of 0.7.0 compare with theirs", name)
 				}
 				return
 			}

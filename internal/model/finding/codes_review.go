@@ -27,11 +27,6 @@ var (
 		What:   "its sink {sink} {problem}",
 		Remedy: "repair the sink's file or syslog server; then restart the server",
 	})
-	AuditSinksUnreported = defineReview(Definition{
-		Code: "audit-sinks-unreported", Severity: Skipped, Unknown: true,
-		What:   "the server does not report whether its sinks work",
-		Remedy: "upgrade it",
-	})
 	AuditSinksUnconfirmed = defineReview(Definition{
 		Code: "audit-sinks-unconfirmed", Severity: Skipped, Unknown: true,
 		What:   "sends events only by UDP, which confirms none",

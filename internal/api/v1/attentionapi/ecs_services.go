@@ -72,7 +72,7 @@ func (l *request) tasks(c *Concern) error {
 
 	lacksCounts := func(r controllerReport) bool { return l.hasTasks(&r) && !slices.Contains(contacted, r.Cluster) }
 	if c.Unknown == "" && slices.ContainsFunc(l.controllerReports(), lacksCounts) {
-		c.Unknown = "a controller does not report the desired counts of its ECS services, as those up to 0.4.0 do not"
+		c.Unknown = "a controller does not report the desired counts of its ECS services"
 	}
 	return l.markIntentions()
 }

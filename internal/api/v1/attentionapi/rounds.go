@@ -46,7 +46,7 @@ func (w *Watcher) Round(ctx context.Context) error {
 	defer cancel()
 	if !w.Leads() {
 		latest := historyCopy{Changes: w.API.Changes}                   // which the response replaces
-		if w.FromLeader(ctx, &latest) == nil && latest.Records != nil { // there may be no leader, or one of an earlier release
+		if w.FromLeader(ctx, &latest) == nil && latest.Records != nil { // there may be no leader
 			w.API.History.replace(latest)
 			w.API.LoadBalancers.Replace(latest.LoadBalancers)
 		}

@@ -1,7 +1,6 @@
 package attentionapi
 
 import (
-	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -68,15 +67,13 @@ func (a *API) readStreamEnds(ctx context.Context, complete bool) map[streamKey]*
 }
 
 // of returns the stream of a proxy, or nil.
-func (s *streams) of(i *catalog.Instance) *proxycfg.SyncStatus { return ofProxy(s.byProxy, i) }
+func (s *streams) of(i *catalog.Instance) *proxycfg.SyncStatus { return s.byProxy[streamKeyOf(i)] }
 
 // endOf returns the end of a proxy's last stream, or nil.
-func (s *streams) endOf(i *catalog.Instance) *proxycfg.StreamEnd { return ofProxy(s.ends(), i) }
+func (s *streams) endOf(i *catalog.Instance) *proxycfg.StreamEnd { return s.ends()[streamKeyOf(i)] }
 
-// ofProxy also finds the values from client agents of earlier releases, which do not name their node.
-func ofProxy[V any](values map[streamKey]*V, i *catalog.Instance) *V {
-	service := tenancy.Fold(i.Identity())
-	return cmp.Or(values[streamKey{keyOf(i), service}], values[streamKey{instanceKey{i.Scope, "", i.ID}, service}])
+func streamKeyOf(i *catalog.Instance) streamKey {
+	return streamKey{keyOf(i), tenancy.Fold(i.Identity())}
 }
 
 // localStreamEnds handles GET /internal/attention/streams, a request from another server.

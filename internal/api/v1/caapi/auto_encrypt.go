@@ -2,7 +2,6 @@ package caapi
 
 import (
 	"context"
-	"encoding/pem"
 	"net"
 	"net/netip"
 	"slices"
@@ -37,11 +36,11 @@ type SignRequest struct {
 	DNSSAN     []string `json:",omitempty"` // beside localhost
 	IPSAN      []net.IP `json:",omitempty"` // beside 127.0.0.1 and ::1
 	tenancy.Scope
-	From          netip.Addr `json:"-"` // remote address of the connection with the request
-	VerifiesChain bool       `json:"-"` // the request has ChainHeader
+	From netip.Addr `json:"-"` // remote address of the connection with the request
 }
 
-// ChainHeader marks the request of an agent that verifies its certificate with the intermediates in the chain.
+// ChainHeader marks the request of an agent that verifies its certificate with the intermediates in the chain. 0.7.0
+// requires it: without it, its servers list the intermediates among the roots.
 const ChainHeader = "X-Lictor-Verifies-Chain"
 
 // SignAnswer has the certificate of a client agent, and the CA certificates for verifying servers.
@@ -103,10 +102,6 @@ func (e *AutoEncrypts) Sign(ctx context.Context, caller acl.Caller, req SignRequ
 	a := &SignAnswer{Certificate: cert.Chain}
 	if a.Mesh, err = ListCARoots(tx); err != nil {
 		return nil, err
-	}
-	if signer.Root.IsExternal() && !req.VerifiesChain { // agents up to d7b552c8 look for the issuer among the roots only
-		_, intermediates := pem.Decode([]byte(cert.Chain))
-		a.Mesh.Roots = append(a.Mesh.Roots, CARoot{ID: ca.RootID(string(intermediates)), Name: "Intermediate", RootCert: string(intermediates)})
 	}
 	if e.TLS != nil {
 		a.ManualCARoots, a.VerifyServerHostname = e.TLS()

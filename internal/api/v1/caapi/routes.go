@@ -162,7 +162,6 @@ func (a *API) signAgent(r *httpserver.Request) (any, error) {
 	if from, err := netip.ParseAddrPort(httpserver.ConnectionOf(r.Request)); err == nil {
 		req.From = from.Addr()
 	}
-	req.VerifiesChain = r.Header.Get(ChainHeader) != ""
 	return a.AutoEncrypts.Sign(r.Context(), r.Caller, req)
 }
 

@@ -187,17 +187,15 @@ func (e *ConfigEntries) replace(ctx context.Context, kind configentry.Kind, at c
 }
 
 func keptWarnings(e *configentry.Entry, kept []string) (warnings []string) {
-	const withCurrentCLI = " with the consul of Lictor 0.3.0 or later" // older ones drop an empty value
 	for _, name := range kept {
 		switch name {
 		case configentry.OwnerKey:
 			warnings = append(warnings, fmt.Sprintf("the entry stays with the owner %q, so lictor apply may overwrite or prune it; "+
 				`to take it over, set %q to "" in Meta`, e.Meta[name], name))
 		case "Mode":
-			warnings = append(warnings, fmt.Sprintf(`the stored Mode %q is kept; to clear it, write Mode = ""`+withCurrentCLI,
-				e.ServiceIntentions.Mode))
+			warnings = append(warnings, fmt.Sprintf(`the stored Mode %q is kept; to clear it, write Mode = ""`, e.ServiceIntentions.Mode))
 		default:
-			warnings = append(warnings, fmt.Sprintf(`the stored value of %s is kept; to clear it, write %[1]s = ""`+withCurrentCLI, name))
+			warnings = append(warnings, fmt.Sprintf(`the stored value of %s is kept; to clear it, write %[1]s = ""`, name))
 		}
 	}
 	return warnings

@@ -139,7 +139,7 @@ func (c *LoginChecks) lostPermission(tx *state.Tx, t registeredTask) bool {
 	return len(t.tokens) > 0
 }
 
-// proxyKey has no node, which older client agents do not send. The ID of a task's proxy contains that of the task.
+// proxyKey needs no node, since the ID of a task's proxy contains that of the task.
 type proxyKey struct {
 	scope       tenancy.Scope
 	service, id string

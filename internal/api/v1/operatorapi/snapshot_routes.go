@@ -60,7 +60,7 @@ func (a *API) snapshotRestore(r *httpserver.Request) (any, error) {
 	return httpserver.Empty{}, nil
 }
 
-// snapshotPlan handles PUT /v1/snapshot/plan. Older servers would ignore a parameter, and restore the snapshot.
+// snapshotPlan handles PUT /v1/snapshot/plan.
 func (a *API) snapshotPlan(r *httpserver.Request) (any, error) {
 	return a.Snapshots.Plan(r.Context(), r.Caller, archiveOf(r))
 }

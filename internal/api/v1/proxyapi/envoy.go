@@ -66,7 +66,7 @@ func (a *API) Envoy(ctx context.Context, caller acl.Caller, scope tenancy.Scope,
 	switch state := a.envoyState(ctx, i); {
 	case state == nil:
 		return nil, errs.Errorf(errs.NotFound, "no server can read an Envoy in %s of %s: it runs the built-in proxy, has lost the servers, "+
-			"has a client agent, or runs an earlier release. Inside the task, use consul troubleshoot envoy without arguments", i.Label(), service)
+			"or has a client agent. Inside the task, use consul troubleshoot envoy without arguments", i.Label(), service)
 	case state.Error != "":
 		return nil, errs.Errorf(errs.Unavailable, "cannot read Envoy in %s of %s: %s", i.Label(), service, state.Error)
 	default:

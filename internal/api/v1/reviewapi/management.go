@@ -13,11 +13,9 @@ import (
 // acl:write can copy their description: such a token is reported, or returned as unconfirmed if it may be the real one.
 func (r *request) identifyManagement(tokens []*acl.Token) (confirmed, unconfirmed []*acl.Token) {
 	var configured []string
-	allReport := !r.lacksServers
 	for _, s := range r.servers {
-		allReport = allReport && s.Settings.ManagementToken != nil
-		if accessor := s.Settings.ManagementToken; accessor != nil && *accessor != "" {
-			configured = append(configured, *accessor)
+		if accessor := s.Settings.ManagementToken; accessor != "" {
+			configured = append(configured, accessor)
 		}
 	}
 
@@ -39,7 +37,7 @@ func (r *request) identifyManagement(tokens []*acl.Token) (confirmed, unconfirme
 		r.Report(finding.ManagementTokensDiffer, "servers", finding.Values{"accessors": current}, review.EmergencyToken)
 	}
 
-	if allReport && len(confirmed) > 0 {
+	if !r.lacksServers && len(confirmed) > 0 {
 		for _, t := range described {
 			r.failToken(finding.OtherManagementToken, t, finding.Values{"current": current}, review.EmergencyToken)
 		}

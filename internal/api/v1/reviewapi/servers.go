@@ -23,9 +23,9 @@ type Settings struct {
 
 	OwnTokens []string // accessors of acl.tokens.agent, dns and control_plane
 
-	ManagementToken *string // accessor of acl.tokens.initial_management, "" without one; earlier releases report nil
+	ManagementToken string // accessor of acl.tokens.initial_management, "" without one; 0.7.0 requires the empty value
 
-	AuditSinks map[string]audit.Health // those for all writes, by name; earlier releases report none
+	AuditSinks map[string]audit.Health // those for all writes, by name
 }
 
 // Server is the response of a server at ServerPath.
@@ -96,11 +96,7 @@ func (r *request) checkSinks(server string, s Settings) {
 			}, review.AuditLog)
 		}
 	}
-	switch {
-	case known || !s.AuditsWrites:
-	case len(s.AuditSinks) == 0:
-		r.Report(finding.AuditSinksUnreported, server, nil, review.AuditLog)
-	default:
+	if s.AuditsWrites && !known {
 		r.Report(finding.AuditSinksUnconfirmed, server, nil, review.AuditLog)
 	}
 }

@@ -117,7 +117,7 @@ func (a *API) Preview(ctx context.Context, caller acl.Caller, target Target) (*r
 	p.Proxies = slices.DeleteFunc(proxies, func(proxy revocation.Proxy) bool { return slices.Contains(p.Instances, proxy.ID) })
 	for _, s := range p.Services {
 		if slices.ContainsFunc(p.Proxies, func(proxy revocation.Proxy) bool { return proxy.Service == s }) {
-			p.warnf("Proxies of %s that are disconnected or use an older client agent get no new certificate, and their calls will fail.", s)
+			p.warnf("Proxies of %s that are disconnected or do not acknowledge revocations get no new certificate, and their calls will fail.", s)
 		}
 	}
 	return &p.Plan, err

@@ -93,7 +93,7 @@ func newSecureSite(t *testing.T) *secureSite {
 	s.put("/v1/namespace?partition=east", object{"Name": "shop"})
 	s.propose(fsm.TokenUsesRecord{Now: time.Now().Add(-200 * day)})
 	s.emergency = s.managementToken(200 * day)
-	s.settings.ManagementToken = new(s.emergency.AccessorID)
+	s.settings.ManagementToken = s.emergency.AccessorID
 	s.root(ca.KMSProvider, `{"key_id":"alias/mesh"}`)
 	s.method("1h", nil)
 	s.entry("service-intentions", "web", object{"Sources": []object{{"Name": "api", "Action": "allow"}, {"Name": "*", "Action": "deny"}}})

@@ -424,7 +424,6 @@ func TestSecurity_NotChecked(t *testing.T) {
 		"audit by UDP": {[]review.ID{review.AuditLog}, func(s *secureSite) {
 			s.settings.AuditSinks["file"] = audit.Health{Unconfirmed: true}
 		}},
-		"older sinks":     {[]review.ID{review.AuditLog}, func(s *secureSite) { s.settings.AuditSinks = nil }},
 		"another account": {ofTasks, registers(awslocal.DemoAccount, "999999999999")},
 		"unknown task":    {ofTasks, registers("/prod/", "/prod/0")},
 		"outside ECS":     {ofTasks, registers("arn:", "")},
@@ -502,8 +501,10 @@ func TestSecurity_ManagementTokenIsTheConfiguredOne(t *testing.T) {
 
 func TestSecurity_ManagementTokenOfAnotherServer(t *testing.T) {
 	s := newSecureSite(t)
-	other, settings := s.managementToken(200*day), s.settings
-	s.API.Review.Others = func(context.Context) []reviewapi.Server { return []reviewapi.Server{{Name: "n2", Settings: settings}} }
+	other := s.managementToken(200 * day)
+	server := reviewapi.Server{Name: "n2", Settings: s.settings}
+	server.Settings.ManagementToken = other.AccessorID
+	s.API.Review.Others = func(context.Context) []reviewapi.Server { return []reviewapi.Server{server} }
 	wantNoCommand := func(lines review.Lines) {
 		t.Helper()
 		for _, l := range lines {
@@ -515,8 +516,11 @@ func TestSecurity_ManagementTokenOfAnotherServer(t *testing.T) {
 		}
 	}
 
-	settings.ManagementToken = nil
-	wantNoCommand(s.want(review.NotChecked, []review.ID{review.EmergencyToken, review.AdminTokens}))
-	settings.ManagementToken = &other.AccessorID
+	server.Err = context.DeadlineExceeded
+	wantNoCommand(s.want(review.NotChecked, []review.ID{
+		review.EmergencyToken, review.AdminTokens, review.AnonymousToken, review.ACLs, review.AgentTLS, review.APITLS,
+		review.GossipEncryption, review.AuditLog, review.DefaultDeny,
+	}))
+	server.Err = nil
 	wantNoCommand(s.want(review.NotMet, []review.ID{review.EmergencyToken}))
 }
