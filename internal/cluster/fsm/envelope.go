@@ -30,8 +30,7 @@ var plainKinds = []uint64{1, 2, 3, 4, 5, 6, 7, 9, 10, 11, 40, 60, 61, 62, 63, 64
 // needsEnvelope reports whether the rows of a kind are written in envelopes.
 func needsEnvelope(kind uint64) bool { return !slices.Contains(plainKinds, kind) }
 
-// rowKindOf returns the kind under which a row of a table is written. A service-alarm has one of its own. A new kind of config entry
-// needs one too: the `consul snapshot decode` of 0.7.0 shows a row of an unknown kind, but cannot decode a config entry of one.
+// rowKindOf returns the kind under which a row of a table is written. A service-alarm has one of its own.
 func rowKindOf(table uint64, row any) uint64 {
 	if e, isEntry := row.(*configentry.Entry); isEntry && e.Kind == configentry.KindServiceAlarm {
 		return serviceAlarmKind
