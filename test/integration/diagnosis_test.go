@@ -29,6 +29,7 @@ import (
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/finding"
+	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/internal/task/dataplane"
 	"github.com/lictor/lictor/test/support/realenvoy"
 	"github.com/lictor/lictor/test/support/testkit"
@@ -460,7 +461,7 @@ func TestDiagnosis_ExplainShowsThePath(t *testing.T) {
 	if got := m.command(mesh.Explain(), "web", "db"); strings.Contains(got.Out, "the gateway is broken") {
 		t.Errorf("got %+v, want no warning about a gateway that is not on the path", got)
 	}
-	register(web.registration(1, 1), "the proxy is not ready: it hangs or has not started")
+	register(web.registration(1, 1), reason.CheckOutput(reason.ProxyHangs, "the proxy is not ready: it hangs or has not started"))
 	expect(1, "it hangs")
 	register(web.registration(2, 1), "")
 	expect(2, "it hangs") // the calls of that task fail

@@ -37,8 +37,8 @@ func TestObjects_UpdateWithIndex(t *testing.T) {
 			expectPage(t, page, 200)
 			version := versionOf(t, page)
 			cas := ""
-			s.earlier = func(q url.Values) { cas += q.Get("cas") }
-			defer func() { s.earlier = nil }()
+			s.onQuery = func(q url.Values) { cas += q.Get("cas") }
+			defer func() { s.onQuery = nil }()
 			sent := url.Values{"description": {"changed"}, "index": {version}}
 			maps.Copy(sent, form)
 			if got := s.post("/ui/"+address, sent); got.Code != 303 || cas != version {

@@ -84,7 +84,8 @@ func TestService_Deployment(t *testing.T) {
 		}, []string{"Not judged Reason: the new tasks do not have rollback"}},
 		"fails customers": {func(v *deployment.View) {
 			condemn(v)
-			v.Verdict.Reason = "the counts are the load balancer's calls" // as servers of 0.6.0 send it, without OfLoadBalancer
+			v.Verdict.OfLoadBalancer = true
+			v.Verdict = canary.WithReasonText(v.Verdict)
 			v.Traffic[1].LoadBalancer = new(v.Traffic[1].Figures)
 			v.Traffic[1].Figures = deployment.Figures{}
 		}, []string{
@@ -113,18 +114,6 @@ func TestService_Deployment(t *testing.T) {
 				t.Errorf("the page has %d comparisons by revision, want 1", got)
 			}
 		})
-	}
-}
-
-func TestService_DeploymentOnEarlierServers(t *testing.T) {
-	s := newSite(t)
-	s.logIn(routestest.Management)
-	s.deploy()
-	s.missing = func(path string) bool { return strings.Contains(path, "/deployments") }
-	page := s.get("/ui/" + paymentsPage)
-	expectPage(t, page, 200, "By revision")
-	if strings.Contains(page.Body.String(), "Not shown") {
-		t.Errorf("the page reports a missing part: %s", page.Body)
 	}
 }
 

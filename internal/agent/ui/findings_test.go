@@ -90,14 +90,14 @@ func TestOverview_HeadlinesAndResolved(t *testing.T) {
 	s := newSite(t)
 	s.now = time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC)
 	s.logIn(routestest.Management)
-	s.failure = func(w http.ResponseWriter) { // the second kind is as an earlier release sends it
+	s.failure = func(w http.ResponseWriter) {
 		fmt.Fprint(w, `[{"Kind":"calls","Title":"Calls","Count":1,
 			"Items":[{"Headline":"api hangs","What":"75 callers gave up","Remedy":"restart it","Since":"2030-01-02T11:48:00Z"}],
 			"Resolved":[{"Headline":"db is slow","Since":"2030-01-02T08:00:00Z","Resolved":"2030-01-02T08:30:00Z"}]},
-			{"Kind":"checks","Count":1,"Items":[{"What":"The disk is full","Remedy":"empty it"}]}]`)
+			{"Kind":"checks","Title":"Checks","Count":1,"Items":[{"What":"The disk is full","Remedy":"empty it"}]}]`)
 	}
 	expectText(t, s.get("/ui/"), "api hangs since 11:48 UTC (12 min) Calls 75 callers gave up Solution: restart it",
-		"The disk is full Problems with checks Solution: empty it", "Resolved in the last day 3 hours ago db is slow lasted 30 min")
+		"The disk is full Checks Solution: empty it", "Resolved in the last day 3 hours ago db is slow lasted 30 min")
 }
 
 func TestOverview_AdviceIsNoProblem(t *testing.T) {

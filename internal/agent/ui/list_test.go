@@ -106,25 +106,6 @@ func TestKeys_Pagination(t *testing.T) {
 	}
 }
 
-// During an upgrade, servers of an earlier release ignore the limit parameter.
-func TestKeys_PaginationWithEarlierServer(t *testing.T) {
-	s := newSite(t)
-	s.earlier = func(q url.Values) { q.Del("limit"); q.Del("after") }
-	for i := range 130 {
-		s.Must("PUT", fmt.Sprintf("/v1/kv/a/%03d", i), "x", nil)
-	}
-	s.logIn(routestest.Management)
-	seen := 0
-	for address := "/ui/keys?prefix=a%2F"; address != ""; {
-		page := s.get(address)
-		seen += strings.Count(page.Body.String(), "<tr><td>")
-		address = nextPart(page)
-	}
-	if seen != 130 {
-		t.Errorf("%d keys", seen)
-	}
-}
-
 // nextPart returns the address of the next part of a list, "" at the end.
 func nextPart(page *httptest.ResponseRecorder) string {
 	next := regexp.MustCompile(`<a href="([^"]*)" rel="next">`).FindStringSubmatch(page.Body.String())
@@ -272,7 +253,7 @@ func TestSearch_BlocksOnce(t *testing.T) {
 	}
 	s.logIn(routestest.Management)
 	waits, reads := 0, 0
-	s.earlier = func(q url.Values) {
+	s.onQuery = func(q url.Values) {
 		reads++
 		if q.Has("index") {
 			waits++

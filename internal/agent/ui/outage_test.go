@@ -3,7 +3,6 @@ package ui_test
 import (
 	"fmt"
 	"math"
-	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -89,9 +88,6 @@ func TestTraffic_LastDay(t *testing.T) {
 	if body := s.Call("GET", "/v1/connect/traffic/history/api", "", routestest.AsManagement).Body.String(); strings.Contains(body, "Step") {
 		t.Errorf("the history of the hour has a new field: %s", body)
 	}
-
-	s.earlier = func(q url.Values) { q.Del("day") }
-	expectText(t, s.get("/ui/?period=day"), "Requests in the last hour", "keeps only the last hour")
 }
 
 func TestServicePage_FailingRequests(t *testing.T) {
@@ -119,7 +115,6 @@ func TestServicePage_ManyCallers(t *testing.T) {
 		"from c 1 from g 1 500 ×\u00a01 to all instances 7 3 more Calls Requests Statuses from d 1 from e 1 from f 1")
 }
 
-// Sidecars and servers up to 0.5.0 have no exact statuses.
 func TestServicePage_WithoutStatuses(t *testing.T) {
 	s := newSite(t)
 	s.logIn(routestest.Management)
@@ -132,8 +127,8 @@ func TestServicePage_WithoutStatuses(t *testing.T) {
 	expectText(t, s.get("/ui/service?name=api"), codes, "request_paths = true")
 
 	s.missing = func(path string) bool { return strings.HasPrefix(path, "/v1/connect/requests/") }
-	expectText(t, s.get("/ui/service?name=api"), codes, "The servers run an earlier release")
-	expectText(t, s.get("/ui/"+webToAPI), "Stages of a call", "The servers run an earlier release")
+	expectText(t, s.get("/ui/service?name=api"), codes, "Not available")
+	expectText(t, s.get("/ui/"+webToAPI), "Stages of a call", "Not available")
 }
 
 func TestServicePage_FewSuccesses(t *testing.T) {

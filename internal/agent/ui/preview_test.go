@@ -87,5 +87,5 @@ func TestForms_ConfirmationCoversOnlyShownCalls(t *testing.T) {
 
 	s.missing = func(path string) bool { return path == "/v1/connect/intentions/preview" }
 	form = url.Values{"source": {"web"}, "destination": {"api"}, "action": {"deny"}}
-	expectPage(t, s.post("/ui/intention", form), 409, "cannot determine whether", "earlier release", "Continue anyway")
+	expectPage(t, s.post("/ui/intention", form), 409, "cannot determine whether", "Not available", "Continue anyway")
 }

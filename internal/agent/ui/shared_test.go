@@ -123,8 +123,8 @@ func TestSharedPages_PermissionsChangeWhileOpen(t *testing.T) {
 	}
 }
 
-// Servers of an earlier release do not report which tokens have the same permissions.
-func TestSharedPages_EarlierServers(t *testing.T) {
+// Without the header, it is unknown which tokens have the same permissions.
+func TestSharedPages_UnknownPermissions(t *testing.T) {
 	s := newTeamSite(t, 3)
 	s.hidden = "X-Lictor-Permissions"
 	s.cookie = ""

@@ -117,7 +117,7 @@ func TestLeaderless_LostBetweenReads(t *testing.T) {
 	t.Parallel()
 	s := newTeamSite(t, 3)
 	index := s.get("/ui/nodes").Header().Get("Lictor-Index")
-	s.earlier = func(q url.Values) {
+	s.onQuery = func(q url.Values) {
 		if q.Has("stale") && q.Has("index") {
 			t.Errorf("a read blocks after the loss of the leader: %s", q.Encode())
 			q.Del("index")

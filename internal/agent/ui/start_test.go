@@ -48,18 +48,17 @@ func TestStartPage_MissingPermission(t *testing.T) {
 	expectPage(t, s.get("/ui/"), 200, `<p class="figure">1</p>`, "Your token is not allowed to view all services.")
 }
 
-// Servers of an earlier release do not have all routes.
-func TestStartPage_ServersOfEarlierRelease(t *testing.T) {
+func TestStartPage_MissingRoutes(t *testing.T) {
 	s := newTeamSite(t, 3)
 	s.missing = func(path string) bool {
 		return path == "/v1/health/services" || path == "/v1/catalog/changes" || path == "/v1/operator/expirations"
 	}
 	page := s.get("/ui/")
 	expectPage(t, page, 200, "check", "Leader node-s1")
-	if got := strings.Count(page.Body.String(), "The servers run an earlier release"); got != 4 {
+	if got := strings.Count(page.Body.String(), "Not available"); got != 4 {
 		t.Errorf("%d parts say that they are missing: %s", got, page.Body)
 	}
-	expectPage(t, s.get("/ui/services"), 200, "checkout")
+	expectPage(t, s.get("/ui/services"), 404)
 }
 
 // Without a leader no part of the page can be read, and the page has an error.

@@ -32,10 +32,9 @@ type site struct {
 	deployments atomic.Pointer[[]deployment.View]   // of every service, in place of the servers' own
 	requests    atomic.Pointer[requesttable.Tables] // likewise
 
-	// All fields may be nil. earlier changes queries to the API to the interpretation of an earlier release, missing
-	// reports routes, and hidden is a header, that the release does not have, and failure is the response to every
-	// request.
-	earlier func(url.Values)
+	// All fields may be nil. onQuery gets the parameters of each request to the API, missing reports the routes that get a 404, hidden
+	// is a header that is removed, and failure is the response to every request.
+	onQuery func(url.Values)
 	missing func(path string) bool
 	hidden  string
 	failure func(http.ResponseWriter)
@@ -50,9 +49,9 @@ func newSite(t testing.TB, change ...func(*routestest.Served)) *site {
 		}
 		a.UI = httpserver.UI{Path: "/ui/", Serve: func(api http.Handler) http.Handler {
 			asked := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				if s.earlier != nil {
+				if s.onQuery != nil {
 					q := r.URL.Query()
-					s.earlier(q)
+					s.onQuery(q)
 					r.URL.RawQuery = q.Encode()
 				}
 				switch {

@@ -118,7 +118,7 @@ func (s settings) addressHint(err error) string {
 		return source + " must be http://HOST:PORT, https://HOST:PORT or unix:///PATH, without quotes or spaces."
 	case (path == "ui" || path == "v1") && (webPage || strings.HasPrefix(response.Body, "Invalid URL path")):
 		return "Remove /" + path + " and what follows it from " + source + "."
-	case strings.HasPrefix(response.Body, "Invalid URL path: not a recognized"), strings.Contains(response.Body, `unknown field "EndTrust"`):
+	case strings.HasPrefix(response.Body, "Invalid URL path: not a recognized"):
 		return "An agent or server is probably too old for this command: upgrade all servers, and the agent that the command connects to."
 	case reason.Is(err, reason.Invalid) && strings.Contains(response.Body, "HTTP request") && strings.Contains(response.Body, "HTTPS"):
 		return "The port needs TLS: begin " + source + " with https://."

@@ -120,7 +120,6 @@ func TestMistakes_Connection(t *testing.T) {
 		{secure.URL, "-token=", "Set CONSUL_CACERT"},
 		{silent.URL, "-token=", "sent no HTTP response"},
 		{responds("404 Invalid URL path: not a recognized HTTP API endpoint"), "-token=", "upgrade all servers"},
-		{responds(`400 Request decode failed: json: unknown field "EndTrust"`), "-token=", "upgrade all servers"},
 		{page, "-token=", "a web page"},
 		{login.URL + "/ui/", "-token=", "401 (<title>Log in</title>)\nRemove /ui"},
 		{page + "/ui/", "-token=", "Remove /ui"},

@@ -111,7 +111,7 @@ func (s *Server) Knows(ctx context.Context, l *Login) (bool, error) {
 		nonce, got := rand.Text(), people.TokenProof{}
 		err := s.Call(ctx, "/v1/acl/login-proof/"+url.PathEscape(l.AccessorID)+"?nonce="+nonce+mode, "", nil, &got)
 		if status, _ := errors.AsType[api.StatusError](err); status.Code == http.StatusNotFound || status.Code == http.StatusUnauthorized {
-			return false, nil // an older cluster, or one without ACLs
+			return false, nil // Consul, or a cluster without ACLs
 		}
 		if err != nil || hmac.Equal([]byte(got.Proof), []byte(people.Prove(l.SecretID, nonce).Proof)) {
 			return err == nil, err

@@ -76,21 +76,10 @@ func (c *calls) totalOf(source configentry.Service, failed failures) uint64 {
 	return 0
 }
 
-// errors returns the failed calls of a caller, whatever their cause.
-func (all failuresByCause) errors() failures {
-	failed := all[callstats.Errors]
-	for _, code := range errorCodes { // earlier releases do not count every cause in Errors
-		if all[causeOf(code)].failed() > failed.failed() {
-			failed = all[causeOf(code)]
-		}
-	}
-	return failed
-}
-
 // mainError returns the code for the main cause of the failed calls of source, and all these calls. ok is false if they are too few.
 func (c *calls) mainError(source configentry.Service) (code finding.Code, failed failures, ok bool) {
 	all := c.callers[source]
-	failed = all.errors()
+	failed = all[callstats.Errors]
 	if failed.health(c.totalOf(source, failed)) == callstats.Healthy {
 		return "", nil, false
 	}

@@ -103,7 +103,7 @@ func (c *calls) of(source configentry.Service) failuresByCause {
 	return c.callers[source]
 }
 
-// addPair adds a recent pair, with its errors if the source has no status: a job that has ended, or an earlier release.
+// addPair adds a recent pair, with its errors if the source has no status: a job that has ended, or a proxy without a registration.
 func (c *calls) addPair(p *callstats.Counts) {
 	t, source := &p.Traffic, p.Source.Folded()
 	c.recent[source] = p

@@ -11,7 +11,7 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// settingCodes are the ignored settings that count as problems, as exit codes and alerts of earlier releases did. All others are Advice.
+// settingCodes are the ignored settings that count as problems, and so for exit codes and alerts. All others are Advice.
 var settingCodes = map[string]finding.Code{
 	proxysupport.Routes:     finding.RoutesNeedEnvoy,
 	proxysupport.SlowStart:  finding.SlowStartNeedsEnvoy,

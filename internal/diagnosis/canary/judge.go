@@ -68,7 +68,7 @@ func (j *Judge) Round(now time.Time, d deployment.Deployment, tasks []Task) (dep
 	reported := WithReasonText(j.reportedVerdict(now, s, verdict))
 	j.isFix = (j.isFix || j.mesh.targetFixes || j.loadBalancer.targetFixes) && reported.Result == deployment.NoWorse
 	if needsStoring(reported, stored) {
-		d.Verdict = forStorage(reported)
+		d.Verdict = reported
 	}
 	switch {
 	case verdict.Result == deployment.Worse:

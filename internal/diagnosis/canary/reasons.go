@@ -41,8 +41,7 @@ type wording struct {
 	ofLoadBalancer string // ends the text of a verdict with OfLoadBalancer
 }
 
-// currentWording is what users read, and this release decides nothing by it. The lictor of 0.6.0 still takes its exit code from the
-// texts of ReasonLate and ReasonNotRestored, so those have to begin as they do.
+// currentWording is what users read. No program decides anything by it.
 var currentWording = wording{
 	reasons: map[deployment.ReasonCode]string{
 		ReasonNoSetting:    "the new tasks do not have rollback",

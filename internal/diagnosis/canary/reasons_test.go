@@ -36,16 +36,6 @@ func TestLegacy_UnknownReasonStays(t *testing.T) {
 	}
 }
 
-// The lictor of 0.6.0 runs in pipelines with later servers, and its exit code depends on these texts.
-func TestReasonText_MatchedByReleasedClients(t *testing.T) {
-	for _, code := range []deployment.ReasonCode{ReasonLate, ReasonNotRestored} {
-		got := WithReasonText(deployment.Verdict{Result: deployment.NotJudged, ReasonCode: code}).Reason
-		if want := legacyWording.reasons[code]; !strings.HasPrefix(got, want) {
-			t.Errorf("the text of %s is %q, want the prefix %q", code, got, want)
-		}
-	}
-}
-
 func TestJudge_ResumesInAnyWording(t *testing.T) {
 	allFail := deployment.Counts{Calls: 100, Failed: 100}
 	for _, want := range []deployment.Verdict{

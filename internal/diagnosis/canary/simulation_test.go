@@ -35,7 +35,7 @@ type simulation struct {
 	suspended []int // seconds in which it was suspended
 
 	cleared   int  // second in which the target was cleared, else 0
-	onlyTimer bool // the new tasks ignore that, as those of 0.6.0 do
+	onlyTimer bool // the new tasks ignore that, as if they could not reach the servers
 	pinned    bool // the mesh's calls stay with the old tasks while those run
 }
 

@@ -29,14 +29,6 @@ func LacksSuccesses(v deployment.Verdict) bool {
 // IsNotRestored reports whether a verdict has ReasonNotRestored.
 func IsNotRestored(v deployment.Verdict) bool { return v.ReasonCode == ReasonNotRestored }
 
-// forStorage omits the sources' client errors and redirects. A leader of 0.5.0 would take them for an outage, which affects rollbacks.
-func forStorage(v deployment.Verdict) deployment.Verdict {
-	if IsNotRestored(v) {
-		v.Source = deployment.Counts{}
-	}
-	return v
-}
-
 func verdictOnSuccesses(now time.Time, reason deployment.ReasonCode, target, source judge.Sample) deployment.Verdict {
 	return deployment.Verdict{
 		Result: deployment.NotJudged, ReasonCode: reason, At: now,

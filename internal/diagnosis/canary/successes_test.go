@@ -161,7 +161,7 @@ func TestJudge_RevisionWithoutSuccesses(t *testing.T) {
 					t.Errorf("%s: the reason is %q, but the old revision has not succeeded", name, verdict.Reason)
 				}
 
-				// To 0.5.0 these statuses are like 200. Weights and rollbacks follow from the stored deployment.
+				// For weights and rollbacks, which follow from the stored deployment, these statuses are like 200.
 				released, releasedVerdict := c.run(t, strategy, from, true)
 				if !reflect.DeepEqual(rounds, released) {
 					t.Errorf("%s: the statuses have changed the deployment:\n%+v\nwant\n%+v", name, rounds, released)

@@ -67,11 +67,7 @@ func failedTasks(facts *Facts) (found []finding.Finding) {
 			continue
 		}
 		cluster := ECSCluster{Name: c.Cluster, Partition: facts.Partition, Failures: c.Failures}
-		all := FailedTasks(cluster, facts.Now)
-		if len(c.Failures) == 0 { // a controller up to 0.3.0 finds its crash loops itself
-			all = cluster.crashLoops(c.CrashLoops)
-		}
-		for _, f := range all {
+		for _, f := range FailedTasks(cluster, facts.Now) {
 			if !listed[f.Key] {
 				listed[f.Key] = true
 				f.Affects, f.Tasks = facts.ofRevision(strings.TrimPrefix(f.Key, c.Cluster+" "))

@@ -15,18 +15,17 @@ import (
 // statusesNotes names the calls that the other counters have, and the rows lack.
 func (f *Facts) statusesNotes(rows []StatusRow) (notes []string) {
 	if !f.Complete {
-		notes = append(notes, "Some requests may be missing: a server did not respond, or is older than 0.6.0.")
+		notes = append(notes, "Some requests may be missing: a server did not respond.")
 	}
 	if names := f.callersWithoutRow(rows, hasOnlyConnections); names != "" {
 		notes = append(notes, "The calls from "+names+" are counted only as connections, which have no status.")
 	}
 	if names := f.callersWithoutRow(rows, f.hasNewRequests); names != "" {
-		notes = append(notes, "No statuses were reported for the calls from "+names+". Only running sidecars of 0.6.0 or later "+
+		notes = append(notes, "No statuses were reported for the calls from "+names+". Only running sidecars "+
 			"report them; lictor run does not.")
 	}
 	if n := f.countSidecars(Sidecar.lacksReport); n > 0 {
-		notes = append(notes, "The requests to "+f.someTasks(n)+" are missing from the revisions, and from the row of any load balancer. "+
-			"That needs sidecars of 0.6.0 or later.")
+		notes = append(notes, "The requests to "+f.someTasks(n)+" are missing from the revisions, and from the row of any load balancer.")
 	}
 	if f.countSidecars(Sidecar.isEnvoyWithTCP) > 0 {
 		notes = append(notes, fmt.Sprintf(`Envoy reads no requests with the protocol tcp. If %s speaks HTTP or gRPC, set Protocol in its `+

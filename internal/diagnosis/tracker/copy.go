@@ -6,31 +6,22 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/lictor/lictor/internal/model/finding"
-	"github.com/lictor/lictor/internal/model/lasting"
 )
 
 // timersPrefix starts the name of a list in a Copy whose records only count delays.
 const timersPrefix = "tasks/"
 
-// Copy is a state as the other servers get it from the leader. Servers of 0.5.0 read and write it too, without its newer fields.
+// Copy is a state as the other servers get it from the leader.
 type Copy struct {
 	Records map[string][]copiedRecord // by the name of their list
-	Outages map[string]copiedProblem  `json:",omitempty"`
+	Outages map[string]Problem        `json:",omitempty"`
 }
 
 type copiedRecord struct {
 	Record
 	Pending bool // the finding has not lasted for its delay yet
-}
-
-// copiedProblem adds the fields from which a server of 0.5.0 makes an alarm.
-type copiedProblem struct {
-	Problem
-	Error lasting.Error // its Since is Problem.First
-	Needs []finding.Need
 }
 
 func (l List) name() string { return path.Join(l.Kind, l.Partition) }
@@ -45,7 +36,7 @@ func parseList(name string) List {
 
 // Copy returns the state for another server.
 func (s *State) Copy() Copy {
-	c := Copy{Records: map[string][]copiedRecord{}, Outages: map[string]copiedProblem{}}
+	c := Copy{Records: map[string][]copiedRecord{}, Outages: maps.Clone(s.Problems)}
 	for list, records := range s.Records {
 		for _, r := range records {
 			for _, name := range listNames(list, &r.Item) {
@@ -55,10 +46,6 @@ func (s *State) Copy() Copy {
 	}
 	for list, timers := range s.timers {
 		c.addTimers(list, timers)
-	}
-	for key, p := range s.Problems {
-		first := slices.MinFunc(p.Errors, func(a, b Record) int { return finding.CompareUrgency(a.Item, b.Item) })
-		c.Outages[key] = copiedProblem{Problem: p, Error: lasting.NewError(&first.Item, key, p.First), Needs: first.Needs}
 	}
 	return c
 }
@@ -84,7 +71,7 @@ func (c *Copy) addTimers(list List, all timers) {
 	}
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		if t := all[key]; list.isByTask() || !t.due {
-			r := Record{Key: key, Item: finding.Finding{Code: t.code, Since: t.since}}
+			r := Record{Key: key, Item: finding.Finding{Since: t.since}}
 			c.Records[name] = append(c.Records[name], copiedRecord{Record: r, Pending: !t.due})
 		}
 	}
@@ -101,11 +88,8 @@ func (c *Copy) State() State {
 		for n := range p.Errors {
 			p.Errors[n].restoreID()
 		}
-		if p.Phase == "" {
-			p.upgrade(key, &s)
-		}
 		if len(p.Errors) > 0 {
-			s.Problems[key] = p.Problem
+			s.Problems[key] = p
 		}
 	}
 	return s
@@ -123,40 +107,15 @@ func (s *State) addCopied(name string, records []copiedRecord) {
 	}
 
 	for _, r := range records {
-		if r.List != list { // A leader of 0.5.0 sends neither field.
-			r.List = list
-			r.Closed = r.isResolved()
-		}
-		r.Began = cmp.Or(r.Began, r.Item.CauseSince, r.Item.Since)
 		r.restoreID()
 		if !r.isResolved() && onlyTimers == list.isByTask() {
-			s.timers[list][r.Key] = timer{code: r.Item.Code, since: r.Began, due: !r.Pending}
+			s.timers[list][r.Key] = timer{since: cmp.Or(r.Began, r.Item.Since), due: !r.Pending}
 		}
 		inOtherList := len(listNames(list, &r.Item)) > 1 && slices.ContainsFunc(s.Records[list], func(other Record) bool {
 			return other.Key == r.Key && other.Item.Resolved.Equal(r.Item.Resolved)
 		})
 		if !onlyTimers && !r.Pending && !inOtherList {
 			s.Records[list] = append(s.Records[list], r.Record)
-		}
-	}
-}
-
-// upgrade derives the fields that a leader of 0.5.0 does not send.
-func (p *copiedProblem) upgrade(key string, s *State) {
-	p.Phase = Failing
-	if !p.Lasting.IsZero() {
-		p.Phase = Lasting
-	}
-	p.Since = p.Error.Since
-	p.First = p.Error.Since
-	p.Surplus = maxSurplus
-	for _, list := range SortedLists(s.Records) {
-		for _, r := range s.Records[list] {
-			isLatest := !r.isResolved() || r.Item.Resolved.After(p.Last)
-			if isLatest && r.Item.Severity == finding.Error && slices.Contains(r.ProblemKeys(), key) {
-				r.Item.Resolved = time.Time{}
-				p.Errors = append(p.Errors, r)
-			}
 		}
 	}
 }

@@ -11,7 +11,6 @@ import (
 
 // timer counts the delay of a finding.
 type timer struct {
-	code  finding.Code // servers of 0.5.0 need it in a Copy
 	since time.Time
 	due   bool // the finding has lasted for its delay, which may become longer afterwards
 }
@@ -29,7 +28,7 @@ func (s *State) due(list List, round *Round) (due []finding.Finding, next timers
 		key := recordKey(&f)
 		t, known := s.timers[list][key]
 		if !known {
-			t = timer{code: f.Code, since: cmp.Or(f.Since, round.Now).UTC()}
+			t = timer{since: cmp.Or(f.Since, round.Now).UTC()}
 		}
 		t.due = t.due || f.Delay == 0 || round.Now.Sub(t.since) >= f.Delay
 		next[key] = t

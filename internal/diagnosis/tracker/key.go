@@ -58,7 +58,7 @@ func subjectOf(f *finding.Finding) finding.Subject {
 	return s
 }
 
-// recordKey returns the ID of a finding in the form that servers of 0.5.0 compare with theirs.
+// recordKey returns the ID of a finding in the form that servers compare with the keys of a Copy.
 func recordKey(f *finding.Finding) string {
 	s := subjectOf(f)
 	subject := fmt.Sprintf("%q", []string{s.Partition, s.Namespace, s.About, s.Name, s.Peer, f.Source.String()})
@@ -68,8 +68,8 @@ func recordKey(f *finding.Finding) string {
 // restoreID sets the parts of a finding's ID that only the record's key has in JSON.
 func (r *Record) restoreID() {
 	var code, subject, detail string
-	if _, err := fmt.Sscanf(r.Key, "[%q %q %q]", &code, &subject, &detail); err != nil || r.Item.Code == "" {
-		return // Releases without codes have other keys.
+	if _, err := fmt.Sscanf(r.Key, "[%q %q %q]", &code, &subject, &detail); err != nil {
+		return
 	}
 	r.Item.Key = detail
 	if r.Item.Code == finding.Consequence {

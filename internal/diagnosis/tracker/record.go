@@ -15,10 +15,10 @@ const changeTime = 90 * time.Second
 
 // Record is one finding from its start to its end. Servers of different releases copy it from each other.
 type Record struct {
-	Item  finding.Finding // without a code if a release before 0.4.0 has found it
-	List  List            `json:",omitzero"`
-	Key   string          // the ID of the finding as text
-	Needs []finding.Need  // to read Item, whose object may be gone by then
+	Item  finding.Finding
+	List  List           `json:",omitzero"`
+	Key   string         // the ID of the finding as text
+	Needs []finding.Need // to read Item, whose object may be gone by then
 
 	Began     time.Time `json:",omitzero"` // the start of this finding, while Item.Since may be that of an earlier one
 	Found     time.Time // the last time that it was found
@@ -32,7 +32,7 @@ type Record struct {
 	Repaired        bool `json:",omitempty"` // its cause is gone, while the proxies still count its failed calls
 	EndedByElection bool `json:",omitempty"` // it is resolved, and only an earlier leader has found it
 
-	// Dated is set once Item.Since is final. A leader of 0.5.0 has moved it to the start of the effects for each request.
+	// Dated is set once Item.Since is final.
 	Dated bool `json:",omitempty"`
 	// Closed is set once a new finding no longer continues it. A round decides that, so that readers before the next one agree with it.
 	Closed bool `json:",omitempty"`

@@ -228,21 +228,6 @@ func TestCalls_RepairIsNoCause(t *testing.T) {
 	}
 }
 
-// A leader of 0.5.0 stores the start of a cause, and shows that of its earlier effects.
-func TestAlarms_CauseFromRelease(t *testing.T) {
-	cause, effect := errorOf(finding.AppErrors, "db"), errorOf(finding.CallsFail, "api")
-	effect.Follows = []finding.ID{cause.ID()}
-	state, now := lasted(cause, effect)
-	state.Records[tracker.Calls][0].Item.Since = now
-	state.Records[tracker.Calls][0].Dated = false
-	delete(state.Problems, "service db")
-
-	state = step(copyOf(t, state), now.Add(roundTime), false, cause, effect)
-	if got := Unrestricted(state, state.Time).Alarms(); got.Count != 1 || !got.Errors[0].Since.Equal(start) {
-		t.Errorf("Alarms() = %+v, want one since %v", got, start)
-	}
-}
-
 func TestResolved_CallsBetweenPartitions(t *testing.T) {
 	f := withCaller(errorOf(finding.CallsFail, "api"), "web")
 	f.Partition = "shop"

@@ -14,7 +14,6 @@ import (
 const (
 	ReasonHeader   = "X-Lictor-Reason"
 	MetadataHeader = "X-Lictor-Reason-Metadata"
-	NotFoundHeader = "X-Lictor-Not-Found" // the predecessor of ReasonHeader, which released clients read
 )
 
 const maxErrorText = 64 << 10 // bytes
@@ -58,7 +57,7 @@ func (t Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 		req.URL.RawQuery = query.Encode()
 	}
 	res, err := t.RoundTripper.RoundTrip(req)
-	if err != nil || res.Header.Get(ReasonHeader) == "" && res.Header.Get(NotFoundHeader) == "" {
+	if err != nil || res.Header.Get(ReasonHeader) == "" {
 		return res, err
 	}
 	switch res.StatusCode {

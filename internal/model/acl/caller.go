@@ -48,7 +48,7 @@ func (c Caller) Allowed(s tenancy.Scope, p Permission, segment string) bool {
 		c.PermissionChecked.Store(true)
 	}
 	allowed := c.Authorizer.Allowed(s, p, segment)
-	// Without a narrow permission the broad one is checked and recorded. Older servers cannot read a use of a narrow one.
+	// Without a narrow permission the broad one is checked and recorded.
 	if c.Uses != nil && (allowed || !p.Resource.narrow()) {
 		c.Uses.note(s, p, segment, allowed)
 	}

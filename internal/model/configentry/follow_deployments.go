@@ -1,7 +1,6 @@
 package configentry
 
-// followKey is the key in the Meta of service-defaults that overrides the setting of that name in proxy-defaults. Unlike a field, it
-// can be written before an upgrade from 0.3.0.
+// followKey is the key in the Meta of service-defaults that overrides the setting of that name in proxy-defaults.
 const followKey = "follow_deployments"
 
 // FollowsDeployments returns whether calls to the service of a service-defaults entry follow the traffic shift of ECS. e may be nil.

@@ -25,8 +25,7 @@ type ProxyDefaults struct {
 	// Whether callers prefer instances in their own zone. `service-defaults` and `service-resolver` override it.
 	PrioritizeByLocality *PrioritizeByLocality `json:",omitempty"`
 	// The name table: host names at which applications call services through the mesh. At most 2,000 entries, one for each name, port
-	// and `CallerNamespace`. All servers must be upgraded before it can be written. A write without the field keeps it, and an
-	// empty value clears it.
+	// and `CallerNamespace`. A write without the field keeps it, and an empty value clears it.
 	Names []Name `json:",omitempty" codec:",omitempty"`
 }
 

@@ -26,7 +26,7 @@ type TxnResult struct {
 	Denied   []DeniedCall `json:",omitempty"` // of a dry run
 	Advice   []string     `json:",omitempty"` // of a dry run: settings that the running proxies do not apply
 	// Of a dry run with `?steps`: the transactions in which the operations fail no call, if each is sent once the proxies have the one
-	// before. Empty if one transaction is enough; servers of earlier releases leave it out.
+	// before. Empty if one transaction is enough.
 	Steps     []TxnStep `json:",omitzero"`
 	Unordered string    `json:",omitempty"` // why there are no Steps, although calls may fail without them
 	Indexes   []uint64  `json:",omitempty"` // of a write with `?steps`: the ModifyIndex of each operation's entry, 0 if there is none

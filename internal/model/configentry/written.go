@@ -9,7 +9,7 @@ import (
 
 // Written has the names and scopes of an entry as they were written in the request. Reads return the same spelling:
 // tools such as Terraform compare the two and would otherwise write the entry again and again. Written has no effect on
-// the mesh, and older servers, which drop it, apply the entry in the same way.
+// the mesh.
 type Written struct {
 	tenancy.Scope           // of the entry; "" if it was given in another way, such as a query parameter
 	Services      []Service // the sources or the exported services, in order

@@ -47,7 +47,7 @@ type Verdict struct {
 	Target Counts    // calls to the new revision in the minute before
 	Source Counts    // calls to the earlier ones; if it is not judged and they have few, those of their busiest minute
 
-	ReasonCode     ReasonCode `json:",omitempty" codec:",omitempty"` // identifies `Reason` for programs; servers up to 0.6.0 send none
+	ReasonCode     ReasonCode `json:",omitempty" codec:",omitempty"` // identifies `Reason` for programs
 	OfLoadBalancer bool       `json:",omitempty" codec:",omitempty"` // the counts are a load balancer's calls, and show a result or failures
 }
 

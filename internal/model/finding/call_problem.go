@@ -1,10 +1,6 @@
 package finding
 
-import (
-	"encoding/json"
-
-	"github.com/lictor/lictor/internal/model/configentry"
-)
+import "github.com/lictor/lictor/internal/model/configentry"
 
 // CallProblem is a finding about calls, with the fields that responses had before `Code`.
 type CallProblem struct {
@@ -39,20 +35,4 @@ func FoldCallProblems(all []CallProblem) []CallProblem {
 		findings[i] = all[i].Finding
 	}
 	return CallProblems(Summaries(Group(findings)))
-}
-
-// UnmarshalJSON derives the subject and the severity if a server of an earlier release has sent none. Code stays empty then.
-func (p *CallProblem) UnmarshalJSON(data []byte) error {
-	type plain CallProblem
-	if err := json.Unmarshal(data, (*plain)(p)); err != nil {
-		return err
-	}
-	if p.Severity == "" {
-		p.Subject = OfService(p.Service)
-		p.Severity = Error
-		if p.Warning {
-			p.Severity = Warning
-		}
-	}
-	return nil
 }

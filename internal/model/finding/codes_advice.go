@@ -47,9 +47,8 @@ var (
 	})
 	SettingMayNeedEnvoy = defineAdvice(Definition{
 		Code: "setting-may-need-envoy", Headline: "A setting in {origin} may have no effect",
-		What: "Possibly no effect {where}: {settings} in {origin}. Only Envoy applies this, and it is unknown which proxy runs in {tasks}, " +
-			"since an earlier release may not report that",
-		Remedy: "check that Envoy runs in {runs}, or upgrade the sidecar",
+		What:   "Possibly no effect {where}: {settings} in {origin}. Only Envoy applies this, and it is unknown which proxy runs in {tasks}",
+		Remedy: "check that Envoy runs in {runs}",
 	})
 	EnvoyWithoutProtocol = defineAdvice(Definition{
 		Code: "envoy-without-protocol", Headline: "Envoy has no protocol for {called}",

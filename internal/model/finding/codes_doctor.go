@@ -24,11 +24,6 @@ var (
 		What:   "The servers do not respond, or have no leader",
 		Remedy: "solve the error of the check servers",
 	})
-	SkippedForOldServers = defineLocal(Definition{
-		Code: "skipped-for-old-servers", Severity: Skipped, Unknown: true,
-		What:   "The servers' release does not support the check",
-		Remedy: "upgrade the servers",
-	})
 	SkippedByServers = defineLocal(Definition{
 		Code: "skipped-by-servers", Severity: Skipped, Unknown: true,
 		What: "The servers report that their findings may be incomplete",

@@ -144,7 +144,7 @@ var (
 	ApplicationStartedEarly = defineLocal(Definition{
 		Code: "application-started-early", Severity: Warning,
 		What:   "the application of task {id} may have started before its proxy: container {container} exited with code {code}",
-		Remedy: "use an image of consul-ecs 0.2.0 or later in {task}",
+		Remedy: "read the log of {container}, and check that {task} has the current image of consul-ecs",
 	})
 	UpstreamWithoutIntention = defineLocal(Definition{
 		Code: "upstream-without-intention", Severity: Error,

@@ -108,7 +108,7 @@ var (
 		Code: "server-without-audit-sink", Severity: Error,
 		What: "has no sink for all writes",
 		Remedy: "in the server's configuration (extra_config of the module), set audit.enabled = true, " +
-			`with a sink that excludes at most "GET" and, since 0.6.0, "accepted-reports"; then restart it`,
+			`with a sink that excludes at most "GET" and "accepted-reports"; then restart it`,
 	})
 	ServerAllowsCallsByDefault = defineReview(Definition{
 		Code: "server-allows-calls-by-default", Severity: Error,

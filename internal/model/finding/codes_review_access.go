@@ -24,12 +24,6 @@ var (
 		Remedy:  "give the server a token with its node identity, or with builtin/dns; then delete this one",
 		Command: "consul acl token delete -accessor-id {accessor} -partition {partition} -namespace {namespace}",
 	})
-	// TemplateNotReviewed is sent by servers up to 0.4.0.
-	TemplateNotReviewed = defineReview(Definition{
-		Code: "template-not-reviewed", Severity: Skipped, Unknown: true,
-		What:   "cannot tell which template this binding rule grants",
-		Remedy: "review it yourself",
-	})
 	TokenUnused = defineReview(Definition{
 		Code: "token-unused", Severity: Error,
 		What:    "has no recorded use after {date}{description}",
@@ -39,7 +33,7 @@ var (
 	TokenUsesUnknown = defineReview(Definition{
 		Code: "token-uses-unknown", Severity: Skipped, Unknown: true,
 		What:   "no use of {tokens} is known, but uses are recorded only since {since}",
-		Remedy: "review again after {date}; the recording starts once all servers are upgraded",
+		Remedy: "review again after {date}",
 	})
 	OtherManagementToken = defineReview(Definition{
 		Code: "other-management-token", Severity: Error,
@@ -50,7 +44,7 @@ var (
 	ManagementTokenUnconfirmed = defineReview(Definition{
 		Code: "management-token-unconfirmed", Severity: Skipped, Unknown: true,
 		What:   "has the description of the management token, but is not known to be that of a server or of the bootstrap",
-		Remedy: "review again when all servers are upgraded and respond; if it is your management token, set it as initial_management",
+		Remedy: "review again when all servers respond; if it is your management token, set it as initial_management",
 	})
 	ManagementTokensDiffer = defineReview(Definition{
 		Code: "management-tokens-differ", Severity: Error,
@@ -65,7 +59,7 @@ var (
 	ManagementTokenUsesUnknown = defineReview(Definition{
 		Code: "management-token-uses-unknown", Severity: Skipped, Unknown: true,
 		What:   "uses are recorded only since {since}",
-		Remedy: "review again after {date}; the recording starts once all servers are upgraded",
+		Remedy: "review again after {date}",
 	})
 	TokensNotReviewed = defineReview(Definition{
 		Code: "tokens-not-reviewed", Severity: Skipped, Unknown: true,

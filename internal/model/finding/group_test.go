@@ -144,7 +144,7 @@ func TestGroup_LinearCost(t *testing.T) {
 	}
 }
 
-// The doctor groups its own findings with those that servers of this and of an earlier release have grouped.
+// The doctor groups its own findings with those that the servers have grouped.
 func TestGroup_AfterJSON(t *testing.T) {
 	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	check := New(InstanceUnhealthy, OfService(service("API")), nil)

@@ -3,7 +3,7 @@ package reason
 import "strings"
 
 // checkLine starts the last line of a check's output. A check has no field for a code, and a client agent accepts only a status and an
-// output. Servers of earlier releases show the first line.
+// output.
 const checkLine = "\nreason: "
 
 // CheckOutput returns the output of a health check with a code.
@@ -14,5 +14,5 @@ func OfCheck(output string) Code {
 	if i := strings.LastIndex(output, checkLine); i >= 0 {
 		return Code(output[i+len(checkLine):])
 	}
-	return ofLegacyCheck(output)
+	return ""
 }

@@ -56,7 +56,7 @@ func Of(err error) Code { return infoOf(err).code }
 // MetadataOf returns the metadata that belongs to the code of err. It is read-only.
 func MetadataOf(err error) Metadata { return infoOf(err).metadata }
 
-// Is reports whether err has one of the codes. An ambiguous response of Consul or of the first release has two.
+// Is reports whether err has one of the codes. An ambiguous response of Consul has two.
 func Is(err error, codes ...Code) bool {
 	i := infoOf(err)
 	return slices.Contains(codes, i.code) || slices.Contains(codes, i.alternative)

@@ -72,21 +72,18 @@ func TestOf_IgnoresTextOfResponseWithCode(t *testing.T) {
 func TestSetHeaders(t *testing.T) {
 	received := overHTTP(t, http.StatusForbidden, "x", acl.ErrNotFound)
 	for _, tc := range []struct {
-		name           string
-		err            error
-		code, notFound string
+		name string
+		err  error
+		code string
 	}{
-		{"an unknown token", acl.ErrNotFound, "TOKEN_NOT_FOUND", "token"},
-		{"a lost token", acl.ErrLost, "TOKEN_LOST", "token"},
-		{"a missing object", acl.ErrNoSuch, "ACL_OBJECT_NOT_FOUND", "object"},
-		{"a name that is too long for a header", denial(strings.Repeat("n", 1<<20)), "PERMISSION_MISSING", ""},
-		{"the response to another request", fmt.Errorf("sync: %w", received), "DENIED", ""},
-		{"a relayed response", reason.Relay(errors.New("x"), received), "TOKEN_NOT_FOUND", "token"},
+		{"an unknown token", acl.ErrNotFound, "TOKEN_NOT_FOUND"},
+		{"a lost token", acl.ErrLost, "TOKEN_LOST"},
+		{"a missing object", acl.ErrNoSuch, "ACL_OBJECT_NOT_FOUND"},
+		{"a name that is too long for a header", denial(strings.Repeat("n", 1<<20)), "PERMISSION_MISSING"},
+		{"the response to another request", fmt.Errorf("sync: %w", received), "DENIED"},
+		{"a relayed response", reason.Relay(errors.New("x"), received), "TOKEN_NOT_FOUND"},
 	} {
 		want := http.Header{"X-Lictor-Reason": {tc.code}}
-		if tc.notFound != "" {
-			want.Set("X-Lictor-Not-Found", tc.notFound)
-		}
 		got := http.Header{}
 		if reason.SetHeaders(got, http.StatusForbidden, tc.err); fmt.Sprint(got) != fmt.Sprint(want) {
 			t.Errorf("%s: headers = %.200v, want %v", tc.name, got, want)
@@ -94,45 +91,28 @@ func TestSetHeaders(t *testing.T) {
 	}
 }
 
-// released are texts that test/upgrade cannot get from a running server: they need Consul's later versions or a fault.
-var released = []struct {
+// consulTexts are texts that test/upgrade cannot get from a running server: they need Consul's later versions or a fault.
+var consulTexts = []struct {
 	status int
 	text   string
 	want   reason.Code
 }{
 	{403, "rpc error making call: ACL not found", reason.TokenNotFound},
 	{403, "ACL system must be bootstrapped before making any requests that require authorization: ACL not found", reason.TokenNotFound},
-	{403, "ACL not found: servers came back without this token", reason.TokenLost},
 	{403, "Permission denied: token with AccessorID 'primary-dc-down' lacks permission 'service:write'", reason.TokenUnverified},
 	{500, "ACL not found", reason.Internal},
-	{400, "Failed to read request body", reason.BodyUnreadable},
-	{503, "not every server can apply this yet: upgrade server s1, or remove it if it is gone", reason.UpgradeRequired},
 	{500, "rpc error making call: Unknown service ID 'shop' for check ID 'c'", reason.ServiceNotRegistered},
 	{500, "failed inserting check: Missing service registration", reason.ServiceNotRegistered},
 	{500, "received error code 400: <ErrorResponse>\n<Error><Code>Throttling</Code></Error></ErrorResponse>", reason.Throttled},
 	{503, "rate limit exceeded for operation that can only be performed by the leader, try again later", reason.Throttled},
 	{400, `Bad request: Invalid query parameter: "partition" - Partitions are a Consul Enterprise feature`, reason.Unsupported},
 	{500, "Connect must be enabled in order to use this endpoint", reason.Unsupported},
-	{400, `config entry kind "x" is not supported: why`, reason.Unsupported},
 }
 
 func TestOf_TextsWithoutCode(t *testing.T) {
-	for _, tc := range released {
+	for _, tc := range consulTexts {
 		if got := reason.Of(api.StatusError{Code: tc.status, Body: tc.text}); got != tc.want {
 			t.Errorf("Of(%d %q) = %s, want %s", tc.status, tc.text, got, tc.want)
-		}
-	}
-	follower := status.Error(codes.Unavailable, followerText)
-	if got := reason.Of(follower); got != reason.NotLeader {
-		t.Errorf("Of(%v) = %s, want %s", follower, got, reason.NotLeader)
-	}
-	for text, want := range map[string]reason.Code{
-		"the disk of the data directory is full":                                                          reason.DiskFull,
-		"the auth method's rules use entity_id or session_name, which web identity tokens do not contain": reason.IAMRequestRequired,
-		"the log was damaged and is not restored yet":                                                     "",
-	} {
-		if got := reason.OfField("", text); got != want || reason.OfField(reason.Unavailable, text) != reason.Unavailable {
-			t.Errorf("OfField(%q) = %s, want %s without a code, and the code otherwise", text, got, want)
 		}
 	}
 	if err := errors.New("ACL not found"); reason.Of(err) != "" || reason.Of(nil) != "" {
@@ -142,7 +122,7 @@ func TestOf_TextsWithoutCode(t *testing.T) {
 
 func TestOf_NamesNeverMatch(t *testing.T) {
 	names := []string{"ACL not found", "primary-dc-down", "enterprise", "Throttling", "does not exist", `" does not exist`}
-	for _, tc := range released {
+	for _, tc := range consulTexts {
 		names = append(names, tc.text, "x: "+tc.text, "x\n"+tc.text)
 	}
 	for _, name := range names {

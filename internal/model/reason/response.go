@@ -18,12 +18,6 @@ const domain = "lictor"
 // maxValue limits each value of the metadata, in bytes. Names come from requests, and clients limit the size of headers.
 const maxValue = 512
 
-// Values of apiclient.NotFoundHeader.
-const (
-	tokenNotFound  = "token"
-	objectNotFound = "object"
-)
-
 // toSend returns the reason for the response to err. Every response has a code, so that no client falls back to its text.
 func toSend(httpStatus int, err error) info {
 	coded, ok := errors.AsType[*codedError](err)
@@ -49,18 +43,12 @@ func SetHeaders(h http.Header, httpStatus int, err error) {
 		}
 		h.Set(apiclient.MetadataHeader, values.Encode())
 	}
-	switch i.code {
-	case TokenNotFound, TokenLost:
-		h.Set(apiclient.NotFoundHeader, tokenNotFound)
-	case ACLObjectNotFound:
-		h.Set(apiclient.NotFoundHeader, objectNotFound)
-	}
 }
 
 func fromHTTP(httpStatus int, h http.Header, body string) info {
 	code := Code(h.Get(apiclient.ReasonHeader))
 	if code == "" {
-		return fromLegacyResponse(httpStatus, h.Get(apiclient.NotFoundHeader), body)
+		return fromText(httpStatus, body)
 	}
 	values, _ := url.ParseQuery(h.Get(apiclient.MetadataHeader)) // the code is valid without them
 	metadata := Metadata{}
@@ -96,7 +84,7 @@ func fromGRPC(s *status.Status) info {
 	if details := detailsOf(s); details != nil {
 		return info{code: Code(details.Reason), metadata: details.Metadata}
 	}
-	return fromText(noStatus, s.Message())
+	return info{}
 }
 
 func detailsOf(s *status.Status) *errdetails.ErrorInfo {

@@ -27,7 +27,7 @@ var digestSuffix = regexp.MustCompile(`(?i)@[0-9a-f]{8}$`)
 
 func hasDigest(subject string) bool { return digestSuffix.MatchString(subject) }
 
-// BoundSubject returns the subject that accepts this finding and no later change. Servers up to 0.4.0 send a digest only for drift.
+// BoundSubject returns the subject that accepts this finding and no later change.
 func (r Result) BoundSubject() string {
 	if r.Digest == "" {
 		return r.Subject

@@ -20,7 +20,7 @@ type Report struct {
 	Partitions []string  // those that were reviewed, with all their namespaces
 	Lines      Lines     // one for each requirement; those for auth methods and tasks are not checked
 	Proxies    []Proxy   // registered sidecars and gateways, for the lines that need AWS
-	Advice     []Advice  // rules about paths that a request can bypass; servers up to 0.5.0 send none
+	Advice     []Advice  // rules about paths that a request can bypass
 
 	Access        []access.Entry     `json:",omitempty"` // who can obtain which access
 	Privileges    []access.Privilege `json:",omitempty"` // what a task would get with a role that the servers do not know as a task's

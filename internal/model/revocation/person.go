@@ -32,7 +32,7 @@ type PersonPlan struct {
 
 	// What the person's access has allowed them to obtain. It outlasts the revocation, and the servers do not record it.
 	Exposures []Exposure `json:",omitempty"`
-	// Where the access behind `Exposures` is from: logins, record or assumed. Servers of 0.4.0 omit both fields.
+	// Where the access behind `Exposures` is from: logins, record or assumed.
 	Access AccessSource `json:",omitempty"`
 	// Set if the name is probably a list or a decorated address. The revocation then fails, even with `Force`.
 	NotSingle string `json:",omitempty"`

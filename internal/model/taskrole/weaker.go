@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Keys in the Config of an auth method that older servers reject.
+// Keys in the Config of an auth method.
 const (
 	WeakerRolesKey    = "WeakerRoles"
 	OtherServerIDsKey = "OtherServerIDs"

@@ -2,7 +2,6 @@ package frame
 
 import (
 	"context"
-	"net/http"
 	"time"
 
 	"github.com/hashicorp/consul/api"
@@ -10,20 +9,14 @@ import (
 	"github.com/lictor/lictor/internal/model/reason"
 )
 
-// EarlierRelease is the reason for data that older servers do not have.
-const EarlierRelease = "The servers run an earlier release, which does not report this. Upgrade them to see it."
-
 // Missing explains why a part of a page has no data, "" for no error.
 func Missing(err error) string {
 	if err == nil {
 		return ""
 	}
-	code, text := parseError(err)
+	_, text := parseError(err)
 	if e := explain(err, false); e.Permission != "" {
 		return "Your token lacks " + e.Permission + "."
-	}
-	if code == http.StatusNotFound {
-		return EarlierRelease
 	}
 	return "Not available: " + text
 }

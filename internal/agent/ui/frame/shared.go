@@ -63,7 +63,7 @@ func (r *Request) permissions() (permissions, error) {
 	if err != nil {
 		return permissions{}, err
 	}
-	return permissions{header.Get(permissionsHeader), self.ModifyIndex}, nil // servers of earlier releases send no key
+	return permissions{header.Get(permissionsHeader), self.ModifyIndex}, nil
 }
 
 // update returns the content of page after a change since the content in the browser. It returns nil if the request has to

@@ -215,7 +215,7 @@ func (s storage[T]) save(r *frame.Request, id string, change func(*T) error) (*T
 		if found == nil {
 			return nil, frame.NotFound(s.kind, id)
 		}
-		if r.PostForm.Get("index") != strconv.FormatUint(s.index(found), 10) { // servers of earlier releases ignore IfIndex
+		if r.PostForm.Get("index") != strconv.FormatUint(s.index(found), 10) {
 			return nil, errChanged
 		}
 		one, put, options = found, s.update, frame.IfIndex(s.index(found))

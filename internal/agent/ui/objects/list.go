@@ -85,15 +85,6 @@ func paginate[T any](r *frame.Request, all []T, text func(T) string, pairs ...an
 	return l
 }
 
-// mapRows converts the rows of a list.
-func mapRows[T, R any](l *list[T], row func(T) R) *list[R] {
-	out := &list[R]{Find: l.Find, All: l.All, Found: l.Found, From: l.From, First: l.First, Before: l.Before, After: l.After}
-	for _, one := range l.Rows {
-		out.Rows = append(out.Rows, row(one))
-	}
-	return out
-}
-
 // Limits of one search in a list that the API returns in parts. The user can continue the search.
 const (
 	searchStep  = 500
@@ -119,10 +110,6 @@ func paginateQuery[T, R any](r *frame.Request, path string, query url.Values, ro
 		var found []T
 		if _, err := r.Client.Raw().Query(path, &found, frame.WithQuery(q, query)); err != nil && !frame.IsNotFound(err) {
 			return nil, err
-		}
-		if len(found) > step { // servers of earlier releases ignore the limit
-			part := paginate(r, found, func(one T) string { _, text := row(one); return text }, pairs...)
-			return mapRows(part, func(one T) R { shown, _ := row(one); return shown }), nil
 		}
 		seen += len(found)
 		for _, one := range found {

@@ -116,7 +116,7 @@ func showService(r *frame.Request) (any, error) {
 	said(p.readCalls())
 	p.Rollouts, err = readRollouts(r, name)
 	said(err)
-	modes, _ := traffic.ReadModes(r, r.Once()) // servers of an earlier release have no audit mode
+	modes, _ := traffic.ReadModes(r, r.Once())
 	p.Audit = modes.Audits(p.key())
 	all := instancesOf(r, name, instances, p.Details)
 	p.Failing = p.failingTable(all)
@@ -159,7 +159,7 @@ func (p *servicePage) readCalls() (err error) {
 	reads.Go(func() { p.Details, err = readDetails(p.r, p.Name) })
 	reads.Go(func() { p.Requests = traffic.ReadRequests(p.r, service) })
 	reads.Go(func() { p.overview, _ = traffic.ReadProblems(p.r) }) // Without a leader, the page has only the findings about calls.
-	reads.Go(func() { p.Silence, _ = readSilence(p.r, p.Name) })   // Servers up to 0.6.0 have none.
+	reads.Go(func() { p.Silence, _ = readSilence(p.r, p.Name) })
 	all, figuresErr := traffic.ReadFigures(p.r)
 	reads.Wait()
 	p.Figures = all[p.key()]

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,15 +25,8 @@ const rolloutRefresh = 4 * time.Second
 // rollout is a running or recent deployment of the page's service.
 type rollout struct{ deployment.View }
 
-// readRollouts returns no error for servers of an earlier release, which do not follow deployments.
 func readRollouts(r *frame.Request, service string) (all []rollout, err error) {
 	_, err = r.Client.Raw().Query("/v1/connect/deployments/"+frame.Segment(service), &all, r.Once())
-	if frame.StatusOf(err) == http.StatusNotFound {
-		return nil, nil
-	}
-	for i := range all {
-		all[i].Verdict = canary.FromLegacy(all[i].Verdict)
-	}
 	return all, err
 }
 

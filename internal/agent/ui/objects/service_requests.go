@@ -53,7 +53,7 @@ func (p servicePage) failingTable(instances []*instance) failingTable {
 	return failingTable{First: rows[:first], Rest: rows[first:]}
 }
 
-// CountedErrors returns the errors and client errors that proxies of every release count, if the table of statuses may lack some.
+// CountedErrors returns the errors and client errors that the figures have, if the table of statuses may lack some.
 func (p servicePage) CountedErrors() []errorCount {
 	if len(p.Requests.StatusesNotes) == 0 {
 		return nil

@@ -19,7 +19,6 @@ type serviceList struct {
 	AllNamespaces     bool
 	Tags              []string // for the filter
 	Hidden            bool     // the token may not read all
-	NoHealth          bool     // servers of an earlier release do not report the health
 }
 
 // Statuses returns the options for the filter by health.
@@ -35,14 +34,11 @@ func showServices(r *frame.Request) (any, error) {
 		namespace = "*"
 	}
 	all, complete, err := ReadServices(r, namespace, r.Follow())
-	if frame.IsNotFound(err) {
-		l.NoHealth = true
-		all, err = readServiceNames(r)
-	}
 	if err != nil {
 		return nil, err
 	}
-	if l.Hidden = !complete && !l.NoHealth; l.Hidden {
+	l.Hidden = !complete
+	if l.Hidden {
 		r.Rules = ReadRules
 	}
 	addCalls(r, all)
@@ -65,7 +61,7 @@ func showServices(r *frame.Request) (any, error) {
 	return l, nil
 }
 
-// addCalls adds figures, findings and modes to services. The list works without them, as with servers of an earlier release.
+// addCalls adds figures, findings and modes to services. The list works without them.
 func addCalls(r *frame.Request, all []*ServiceSummary) {
 	var reads sync.WaitGroup
 	var findings traffic.Findings
@@ -91,14 +87,4 @@ func (s *ServiceSummary) rank() int {
 		return -1
 	}
 	return slices.Index(statuses, s.Status())
-}
-
-// readServiceNames returns the services of the page's namespace without their health.
-func readServiceNames(r *frame.Request) ([]*ServiceSummary, error) {
-	services, _, err := r.Client.Catalog().Services(r.Follow())
-	var all []*ServiceSummary
-	for _, name := range slices.Sorted(maps.Keys(services)) {
-		all = append(all, &ServiceSummary{Name: name, Namespace: cmp.Or(r.Get("ns"), "default"), Tags: services[name]})
-	}
-	return all, err
 }

@@ -36,7 +36,7 @@ type explanation struct {
 	Stages []callStage
 	Order  []callOrder // instances, in the order in which the calls reach them
 
-	Measured *struct { // nil from servers up to 0.4.0
+	Measured *struct {
 		Succeeded  uint64
 		What, Note string
 	}
@@ -160,7 +160,7 @@ func showCall(r *frame.Request) (_ any, err error) {
 			found := &callPage{call: c, To: shortName(r, destination), Changes: changes(c), Ago: "not in the last hour"}
 			found.explanation = explained
 			found.markUnmeasured()
-			findings, _ := traffic.ReadFindings(r) // the page works without them, as with servers of an earlier release
+			findings, _ := traffic.ReadFindings(r) // the page works without them
 			if found.Findings = findings.Between(source, destination); found.NoService() && c.Intention == "" {
 				found.Changes = nil
 			}

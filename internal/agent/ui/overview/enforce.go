@@ -157,7 +157,7 @@ func showEnforcement(r *frame.Request) (any, error) {
 			p.Review++
 		}
 	}
-	// A hint only, which servers of an earlier release do not have.
+	// A hint only, so the page works without it.
 	_, _ = r.Client.Raw().Query("/v1/connect/intentions/default-deny", &p.DefaultDeny, r.Once())
 	p.Audit = p.modes.Audits(pageService(r, tenancy.Wildcard))
 	return p, nil
@@ -205,7 +205,7 @@ const maxAudited = 8
 
 // readAudited returns the names of the destinations that were switched to audit mode.
 func readAudited(r *frame.Request) (names []string) {
-	modes, _ := traffic.ReadModes(r, r.Once()) // servers of an earlier release have no audit mode
+	modes, _ := traffic.ReadModes(r, r.Once())
 	for _, m := range modes {
 		switch {
 		case m.Mode != configentry.Audit:

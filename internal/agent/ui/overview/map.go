@@ -202,7 +202,7 @@ func showMap(r *frame.Request) (any, error) {
 		return nil, err
 	}
 	m := &mapPage{Group: r.Get("group"), Grouped: len(found.Groups) > 0, Silent: found.Silent, Find: strings.TrimSpace(r.Get("find")), boxes: map[string]*box{}}
-	m.findings, _ = traffic.ReadFindings(r) // the map works without them, as with servers of an earlier release
+	m.findings, _ = traffic.ReadFindings(r) // the map works without them
 	m.findings.AddPeriods(r)
 	problems, _ := traffic.ReadProblems(r)
 	if r.Get("removed") == "" {

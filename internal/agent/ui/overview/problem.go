@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"html/template"
 	"net/url"
-	"slices"
 	"time"
 
 	"github.com/lictor/lictor/internal/agent/ui/frame"
@@ -27,7 +26,7 @@ func (f *findingView) ID() string { return f.id }
 // Link returns the address of the page with details, "" for none.
 func (f *findingView) Link() string { return f.link }
 
-// Text returns the headline. Servers of an earlier release send only the details.
+// Text returns the headline, or the details of a finding without one.
 func (f *findingView) Text() template.HTML { return frame.EscapeText(cmp.Or(f.Headline, f.What)) }
 
 // Details returns the text below the headline, "" for none.
@@ -85,15 +84,7 @@ type problems struct {
 	Needs, Unknown  string
 }
 
-// Heading returns the title of the kind. Servers of an earlier release send none.
-func (c *problems) Heading() string { return cmp.Or(c.Title, "Problems with "+c.Kind) }
-
-// ofCluster reports whether the problems are the same in every partition.
-func (c *problems) ofCluster() bool {
-	return c.Cluster || c.Title == "" && slices.Contains([]string{"servers", "recoveries", "certificates", "versions"}, c.Kind)
-}
-
-// compare orders kinds by their first findings, which servers of an earlier release do not.
+// compare orders kinds by their first findings.
 func (c *problems) compare(other *problems) int {
 	return finding.CompareUrgency(c.Items[0].Finding, other.Items[0].Finding)
 }
@@ -142,7 +133,7 @@ func findOthers(r *frame.Request) (found []otherPartition) {
 		}
 		one := otherPartition{Name: p.Name, Link: r.Link("", "partition", p.Name, "ns", "")}
 		for _, c := range concerns {
-			if !c.ofCluster() {
+			if !c.Cluster {
 				one.Count += c.Count
 			}
 		}

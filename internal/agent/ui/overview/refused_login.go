@@ -8,7 +8,6 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/agent/ui/frame"
-	"github.com/lictor/lictor/internal/lib/awsapi"
 )
 
 // refusedLogin is a refused login with the evaluation of each rule, as returned by /v1/acl/login/.
@@ -47,7 +46,6 @@ func showRefused(r *frame.Request) (any, error) {
 	if _, err := r.Client.Raw().Query("/v1/acl/login/"+frame.Segment(r.Get("id")), &found, r.Once()); err != nil {
 		return nil, err
 	}
-	found.Reason = awsapi.ErrorMessage(found.Reason) // servers of earlier releases return the whole response
 	if found.Identity == nil {
 		return &found, nil
 	}

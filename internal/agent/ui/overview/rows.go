@@ -40,7 +40,7 @@ func newRows(kinds []*problems, calls []callstats.ServiceTraffic) (rows []*probl
 	}
 	for _, kind := range kinds {
 		for _, item := range kind.Items {
-			row := &problemRow{findingView: item, Kind: kind.Heading()}
+			row := &problemRow{findingView: item, Kind: kind.Title}
 			for _, service := range calledServices(&item.Finding) {
 				if n := failed[service.Folded()]; row.service.Name == "" || n > row.Failed {
 					row.service = service

@@ -99,7 +99,7 @@ func (s *servers) read(r *frame.Request) error {
 	s.All, s.Tolerance = len(state.Servers), state.FailureTolerance
 	s.Versions = map[string]int{}
 	for id, one := range state.Servers {
-		if version := one.Meta["lictor-version"]; version != "" { // a leader before 0.2.0 sends none
+		if version := one.Meta["lictor-version"]; version != "" {
 			s.Versions[version]++
 		}
 		if id == state.Leader {
@@ -322,9 +322,9 @@ func (p *startPage) addUnknown(c *problems) {
 	}
 	n := slices.IndexFunc(p.Unknown, func(other *problems) bool { return other.Unknown == c.Unknown })
 	if n < 0 {
-		p.Unknown = append(p.Unknown, &problems{Title: c.Heading(), Unknown: c.Unknown})
+		p.Unknown = append(p.Unknown, &problems{Title: c.Title, Unknown: c.Unknown})
 	} else {
-		p.Unknown[n].Title += ", " + c.Heading()
+		p.Unknown[n].Title += ", " + c.Title
 	}
 }
 

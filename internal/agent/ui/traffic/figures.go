@@ -75,7 +75,7 @@ func StatusOf(h callstats.Health) string {
 	}[h], "none")
 }
 
-// Rated returns the figures with the health that the servers have determined. Those of an earlier release send none.
+// Rated returns the figures with the health that the servers have determined.
 func (f Figures) Rated(h callstats.Health) Figures {
 	if h != "" {
 		f.Status = StatusOf(h)

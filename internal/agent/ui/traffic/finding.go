@@ -20,7 +20,7 @@ type Finding struct {
 	Period string `json:"-"` // since when it exists; see AddPeriods
 }
 
-// Title returns the headline. Servers of an earlier release send only the details.
+// Title returns the headline, or the details of a finding without one.
 func (f *Finding) Title() string { return cmp.Or(f.Headline, f.What) }
 
 // Status returns the severity as the status of a check.
@@ -64,7 +64,7 @@ func (f *Finding) AlarmRule() string {
 	return lasting.RuleOf(&f.Finding)
 }
 
-// AddPeriods adds since when the leader knows each finding. Servers up to 0.5.0 do not send that.
+// AddPeriods adds since when the leader knows each finding.
 func (all Findings) AddPeriods(r *frame.Request) {
 	for _, f := range all {
 		if !f.Since.IsZero() {

@@ -25,7 +25,6 @@ type History struct {
 	ChangesSince time.Time
 
 	HourLink, DayLink string `json:"-"` // addresses of the page with each period
-	NoDay             bool   `json:"-"` // the day was requested from servers up to 0.5.0, which return the hour
 
 	current *callstats.Traffic // of the last 60 seconds; may be nil
 }
@@ -38,8 +37,7 @@ func ReadHistory(r *frame.Request, service string) (*History, error) {
 		path += "/" + frame.Segment(service)
 	}
 	query := r.Once()
-	wantsDay := r.Get("period") == "day"
-	if wantsDay {
+	if r.Get("period") == "day" {
 		query = frame.WithQuery(query, url.Values{"day": {""}})
 	}
 	found := History{HourLink: periodLink(r, "hour"), DayLink: periodLink(r, "day")}
@@ -48,7 +46,6 @@ func ReadHistory(r *frame.Request, service string) (*History, error) {
 		return nil, err
 	}
 
-	found.NoDay = wantsDay && !found.IsDay()
 	for len(found.Minutes) > 0 && found.Minutes[0] == nil { // the graphs of a new cluster would be almost empty
 		found.Start, found.Minutes = found.timeOf(1), found.Minutes[1:]
 	}
@@ -163,8 +160,7 @@ func (h *History) Note() string {
 	complete := len(h.Gaps()) == 0
 	switch {
 	case known == 0:
-		return "There are no metrics for the last " + h.Period() + " yet. The servers record them every minute. " +
-			"Proxies of an earlier release report none."
+		return "There are no metrics for the last " + h.Period() + " yet. The servers record them every minute."
 	case !used && complete && h.IsDay():
 		return "No calls " + h.span(0, len(h.Minutes)) + "."
 	case !used && complete:

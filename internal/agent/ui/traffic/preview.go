@@ -11,7 +11,6 @@ import (
 	"github.com/lictor/lictor/internal/mesh/callstats"
 	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/model/observed"
-	"github.com/lictor/lictor/internal/model/reason"
 )
 
 // Preview has the live calls that a form would deny, as returned by /v1/connect/intentions/preview.
@@ -70,14 +69,10 @@ func ReadDenials(r *frame.Request, destination string) (*Preview, error) {
 
 // orUnknown returns p with the reason why it could not be read, or an error that the change itself would get too.
 func (p *Preview) orUnknown(err error) (*Preview, error) {
-	switch code := frame.StatusOf(err); {
-	case reason.Is(err, reason.InvalidID): // older servers read the end of the path as an ID
-		p.Unknown = frame.EarlierRelease
-	case code == http.StatusBadRequest || code == http.StatusForbidden:
+	if code := frame.StatusOf(err); code == http.StatusBadRequest || code == http.StatusForbidden {
 		return nil, err
-	default:
-		p.Unknown = frame.Missing(err)
 	}
+	p.Unknown = frame.Missing(err)
 	return p, nil
 }
 

@@ -38,7 +38,7 @@ func (all Problems) Complete(calls Findings, s configentry.Service) Findings {
 	return found.errorsFirst()
 }
 
-// IsAboutCalls reports whether a finding is one of /v1/connect/problems. Servers of earlier releases send those without a code.
+// IsAboutCalls reports whether a finding is one of /v1/connect/problems.
 func IsAboutCalls(f *finding.Finding) bool {
-	return f.Code == "" || f.Code.Definition().Group == "calls"
+	return f.Code.Definition().Group == "calls"
 }

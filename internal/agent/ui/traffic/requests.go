@@ -12,7 +12,7 @@ import (
 // Requests has the statuses and the failing requests of a service, as returned by /v1/connect/requests.
 type Requests struct{ requesttable.Tables }
 
-// ReadRequests returns the tables of a service. If they cannot be read, as from servers up to 0.5.0, their only note is the reason.
+// ReadRequests returns the tables of a service. If they cannot be read, their only note is the reason.
 func ReadRequests(r *frame.Request, service configentry.Service) *Requests {
 	query := r.Once()
 	query.Partition = service.Partition

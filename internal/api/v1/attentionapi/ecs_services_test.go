@@ -186,7 +186,7 @@ func TestTasks_NewController(t *testing.T) {
 	}
 }
 
-func TestTasks_OlderController(t *testing.T) {
+func TestTasks_ControllerWithoutCounts(t *testing.T) {
 	w := newCounted(t)
 	for _, age := range []time.Duration{0, 2 * time.Minute} {
 		w.Clock = w.Clock.Add(age)

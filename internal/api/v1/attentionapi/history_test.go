@@ -22,6 +22,7 @@ import (
 	"github.com/lictor/lictor/internal/model/ecsstatus"
 	"github.com/lictor/lictor/internal/model/finding"
 	"github.com/lictor/lictor/internal/model/peering"
+	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -203,7 +204,7 @@ func TestControllers_Rounds(t *testing.T) {
 	report(ecsstatus.Report{Error: "AccessDenied"})
 	report(ecsstatus.Report{Error: "AccessDenied"})
 	l.want(0, "cannot complete its rounds: AccessDenied")
-	report(ecsstatus.Report{CrashLoops: []ecsstatus.CrashLoop{{Family: "web", Revision: "7", Tasks: 3}}})
+	report(ecsstatus.Report{Failures: crashes("web", l.Clock)})
 	l.want(1, "web:7 is in a crash loop")
 	l.elect()
 	l.pass(80 * time.Second)
@@ -284,35 +285,7 @@ func TestHistory_DetailsOfCalls(t *testing.T) {
 
 func TestProxies_ClosedPortOfApplication(t *testing.T) {
 	l := newLeader(t)
-	l.task(catalog.Critical, "the application does not accept connections on port 7004")
+	l.task(catalog.Critical, reason.CheckOutput(reason.PortClosed, "the application does not accept connections on port 7004"))
 	l.pass(140 * time.Second)
 	l.want(0, "in task 1a2b3c4d gets no calls: the application does not accept")
-}
-
-func TestHistory_FromEarlierRelease(t *testing.T) {
-	l := newLeader(t)
-	since, leads := l.Clock.Add(-time.Hour), false
-	const scope = `"Partition":"default","Namespace":"default"`
-	l.watcher.Leads = func() bool { return leads }
-	l.watcher.FromLeader = func(_ context.Context, response any) error {
-		needs, _ := json.Marshal([]finding.Need{{Scope: tenancy.Default, Permission: acl.ServiceRead, Name: "db"}})
-		return json.Unmarshal(fmt.Appendf(nil, `{"Records":{"checks/default":[
-			{"Item":{"Severity":"error","About":"service","Name":"db",%[1]s,"Since":%[2]q},"Key":"a","Needs":%[3]s},
-			{"Item":{"Severity":"error","What":"earlier",%[1]s,"Resolved":%[2]q},"Key":"b","Needs":%[3]s},
-			{"Item":{"Severity":"error","What":"without permissions",%[1]s,"Resolved":%[2]q},"Key":"c"}]}}`,
-			scope, since.Format(time.RFC3339Nano), needs), response)
-	}
-	l.pass(10 * time.Second)
-	leads = true
-	l.Propose(critical("db", "n2"))
-	l.pass(20 * time.Second)
-	if got := l.want(1, "db on n2")[0]; !got.Since.Equal(since) || got.Code != finding.InstanceUnhealthy {
-		t.Errorf("problem = %+v, want the one since %v with a code", got, since)
-	}
-	if _, resolved := l.read(l.Caller(tenancy.Default, `operator = "read"`)); len(resolved) > 0 {
-		t.Errorf("a token without service:read gets %+v, want nothing", resolved)
-	}
-	if got := l.watcher.API.Gauges().Findings; len(got) != 1 || got[finding.InstanceUnhealthy][finding.Error] != 1 {
-		t.Errorf("Counts() = %v, want one unhealthy instance", got)
-	}
 }

@@ -3,6 +3,7 @@ package attentionapi_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -218,7 +219,7 @@ func TestAttention_CrashLoopExplainsCallers(t *testing.T) {
 	}
 
 	report := ecsstatus.Report{Cluster: clusterARN, Command: "controller"}
-	report.CrashLoops = []ecsstatus.CrashLoop{{Family: "API", Revision: "7", Tasks: 3, First: l.Clock, Last: l.Clock}}
+	report.Failures = crashes("API", l.Clock)
 	if err := l.watcher.API.SetControllerStatus(l.Root, tenancy.DefaultName, &report); err != nil {
 		t.Fatal(err)
 	}
@@ -226,4 +227,10 @@ func TestAttention_CrashLoopExplainsCallers(t *testing.T) {
 	if got := l.only(finding.CrashLoop); got.Affected() != "api, job, web" {
 		t.Errorf("Affected() = %q, want api and its callers", got.Affected())
 	}
+}
+
+// crashes returns the failures of a crash loop in revision 7.
+func crashes(family string, stopped time.Time) []ecsstatus.Failure {
+	failure := ecsstatus.Failure{Family: family, Revision: "7", Created: stopped, Stopped: stopped, Cause: ecsstatus.NotStarted}
+	return slices.Repeat([]ecsstatus.Failure{failure}, 3)
 }

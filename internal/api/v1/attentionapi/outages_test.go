@@ -14,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
+	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -98,7 +99,7 @@ func TestOutage_HangingProxy(t *testing.T) {
 	l := newLeader(t)
 	l.task(catalog.Passing, "")
 	l.pass(time.Hour)
-	l.task(catalog.Critical, "the proxy is not ready: it hangs")
+	l.task(catalog.Critical, reason.CheckOutput(reason.ProxyHangs, "the proxy is not ready: it hangs"))
 	l.pass(time.Minute)
 	if got := l.want(0, "it hangs")[0]; got.Severity != finding.Error || got.Cause != "hanging" {
 		t.Errorf("problem = %+v, want an error with the cause hanging", got)

@@ -82,7 +82,7 @@ func TestOnPath_CrashLoop(t *testing.T) {
 			l.Propose(fsm.Register{Node: catalog.Node{Node: clusterARN, Scope: web.Scope}, Instance: i})
 		}
 		report := ecsstatus.Report{Cluster: clusterARN, Command: "controller"}
-		report.CrashLoops = []ecsstatus.CrashLoop{{Family: c.crashing, Revision: "7", Tasks: 3, First: l.Clock, Last: l.Clock}}
+		report.Failures = crashes(c.crashing, l.Clock)
 		if err := l.watcher.API.SetControllerStatus(l.Root, tenancy.DefaultName, &report); err != nil {
 			t.Fatal(err)
 		}

@@ -195,8 +195,8 @@ func (a *awsFlags) check(bearerFile string) error {
 	return nil
 }
 
-// bearerToken creates the bearer token for a login. It requests the server's supported token types first, which older servers
-// do not report.
+// bearerToken creates the bearer token for a login. It requests the server's supported token types first, which Consul
+// does not report.
 func (a *awsFlags) bearerToken(ctx context.Context, env *command.Env, b *apiconn.Base, method string, newBearer BearerFunc) (
 	logging.Secret, error,
 ) {

@@ -110,7 +110,7 @@ func (r rotation) poll(ctx context.Context) (*meshca.Status, error) {
 func (r rotation) await(ctx context.Context) error {
 	status, err := r.poll(ctx)
 	if response := (api.StatusError{}); errors.As(err, &response) && response.Code == http.StatusNotFound {
-		return nil // Consul and earlier releases have no staged rotations
+		return nil // Consul has no staged rotations
 	}
 	if err != nil || status.NewRootID == "" {
 		return err

@@ -25,7 +25,7 @@ type explanation struct {
 	Source, Destination, Protocol string
 	Arrives, Unknown              bool
 	Unregistered, SameName        []string
-	Result, Reason, Change        string // servers of earlier releases send no result, code or stages
+	Result, Reason, Change        string
 	Code                          finding.Code
 	Stages                        []explanationStage
 	Routes                        []struct {
@@ -42,7 +42,6 @@ type explanation struct {
 	Advice    []finding.Finding
 	Upstreams []callstats.Listener
 
-	// Servers up to 0.4.0 send none of these.
 	Missing  *struct{} // Change has advice about an address
 	Changes  []finding.Change
 	Measured *struct {
@@ -54,7 +53,6 @@ type explanation struct {
 		What string
 	}
 
-	// Servers up to 0.5.0 send neither.
 	Statuses      []requesttable.StatusRow
 	StatusesNotes []string
 }
@@ -167,7 +165,7 @@ matches, which tasks can get the request, and which intention (access rule) allo
 			if peer != "" {
 				asked["source-peer"] = []string{peer}
 			}
-			asked.Set("destination", meshintention.Origin{Peer: destinationPeer}.Join(args[1])) // older servers would ignore a parameter
+			asked.Set("destination", meshintention.Origin{Peer: destinationPeer}.Join(args[1]))
 			if jwt {
 				asked["jwt"] = []string{""}
 			}

@@ -82,7 +82,7 @@ func (x *explanation) writeAnswer(w io.Writer) {
 	}
 	for _, f := range x.Problems {
 		if f.What != x.Reason {
-			out.Line("Warning", f.What+": "+f.Remedy+strings.TrimSuffix(" ["+string(f.Code)+"]", " []"))
+			out.Line("Warning", f.What+": "+f.Remedy+" ["+string(f.Code)+"]")
 		}
 	}
 	for _, f := range x.Advice {

@@ -2,7 +2,6 @@ package mesh
 
 import (
 	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"net/http"
@@ -18,7 +17,6 @@ import (
 	meshintention "github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/observed"
-	"github.com/lictor/lictor/internal/model/reason"
 )
 
 func intentionAudit() *command.Command {
@@ -65,20 +63,20 @@ func (m modeCommand) command() *command.Command {
 			fmt.Fprint(env.Out, m.caveat)
 			switch {
 			case plan && err != nil:
-				return command.Errorf("Error listing the effects: %w", upgradeNeeded(err))
+				return command.Errorf("Error listing the effects: %w", err)
 			case plan && affects:
 				return command.ExitCode(exitFindings)
 			case plan:
 				return nil
-			case err != nil: // the mode has to be changeable in an outage, and with servers of an earlier release
-				command.Fprintf(env.Err, "Warning: the effects could not be listed: %v\n", upgradeNeeded(err))
+			case err != nil: // the mode has to be changeable in an outage
+				command.Fprintf(env.Err, "Warning: the effects could not be listed: %v\n", err)
 			}
 			_, err = c.Raw(ctx, env, apiconn.Call{
 				Method: http.MethodPut, Path: "/v1/connect/intentions/mode", Query: url.Values{"destination": args},
 				Body: struct{ Mode configentry.Mode }{m.mode},
 			}, new(bool))
 			if err != nil {
-				return command.Errorf("Error switching between audit and enforce mode: %w", upgradeNeeded(err))
+				return command.Errorf("Error switching between audit and enforce mode: %w", err)
 			}
 			command.Fprintf(env.Out, m.done, args[0])
 			return nil
@@ -129,14 +127,6 @@ func printCallsAtRisk(ctx context.Context, env *command.Env, c *apiconn.Base, de
 			plural.Count(c.Count, "call"), c.Last.Format(time.RFC3339))
 	}
 	return len(calls) > 0 || hidden || len(list.Warnings()) > 0, nil
-}
-
-// upgradeNeeded explains the response of an earlier release, which takes the last part of the path for the ID of an intention.
-func upgradeNeeded(err error) error {
-	if reason.Is(err, reason.InvalidID, reason.Unsupported) {
-		return errors.New("an agent or server is too old for this command: upgrade all servers, and the agent that this command connects to")
-	}
-	return err
 }
 
 // readIntentions returns a service-intentions entry with its mode, which the published client does not know.

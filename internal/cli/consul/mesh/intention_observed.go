@@ -59,7 +59,7 @@ func readObserved(ctx context.Context, env *command.Env, b *apiconn.Base, route 
 	query["destination"] = args
 	header, err := b.Raw(ctx, env, apiconn.Call{Method: http.MethodGet, Path: "/v1/connect/intentions/" + route, Query: query}, &raw)
 	if err != nil {
-		return nil, false, command.Errorf("Error reading the observed calls: %w", upgradeNeeded(err))
+		return nil, false, command.Errorf("Error reading the observed calls: %w", err)
 	}
 	if hidden = header.Get("X-Consul-Results-Filtered-By-ACLs") == "true"; hidden {
 		fmt.Fprintln(env.Err, "Some calls are hidden: the token cannot read the intentions of their destinations.")

@@ -32,7 +32,7 @@ func intentionStatus() *command.Command {
 			}
 			var status meshintention.DefaultDeny
 			if _, err := c.Raw(ctx, env, apiconn.Call{Method: http.MethodGet, Path: "/v1/connect/intentions/default-deny"}, &status); err != nil {
-				return command.Errorf("Error checking default deny: %w", upgradeNeeded(err))
+				return command.Errorf("Error checking default deny: %w", err)
 			}
 			if !c.JSON() {
 				printStatus(env, &status)

@@ -177,8 +177,7 @@ func snapshotRestore() *command.Command {
 	}
 }
 
-// withoutPeerings returns an archive whose peerings are deleted. The client changes it, since servers of an older release
-// would ignore a parameter, and connect to the peers.
+// withoutPeerings returns an archive whose peerings are deleted.
 func withoutPeerings(archive io.Reader) (*bytes.Buffer, error) {
 	var before, after, out bytes.Buffer
 	meta, err := snapshot.Read(archive, &before)

@@ -25,7 +25,7 @@ func restore(ctx context.Context, env *command.Env, b *apiconn.Base, archive io.
 
 	var report recovery.RestoreReport
 	err = json.NewDecoder(io.LimitReader(body, apiconn.MaxResponse)).Decode(&report)
-	if err != nil && !errors.Is(err, io.EOF) { // the response of older servers is empty
+	if err != nil && !errors.Is(err, io.EOF) { // Consul's response is empty
 		command.Fprintf(env.Err, "Warning: cannot read whom the snapshot admits again; the leader's log has the list: %v\n", err)
 	}
 	printRestoreReport(env.Err, "Warning: the snapshot may give access again. Remove what was taken away on purpose:", report)

@@ -76,7 +76,7 @@ type report struct {
 		Result           string
 		Reason, Change   string
 		Problems         []finding.CallProblem
-		Measured         *struct{ Succeeded uint64 } // nil from servers up to 0.4.0
+		Measured         *struct{ Succeeded uint64 }
 	}
 	explainErr error
 }

@@ -150,8 +150,9 @@ func apply(ctx context.Context, env *command.Env, dir string, opts applyOptions)
 	if inSteps {
 		out.steps(changes, result.Steps)
 	}
-	if warning := orderWarning(changes, result); warning != "" && opts.wait > 0 {
-		command.Fprintf(env.Err, "Warning: %s\n", warning)
+	if result.Unordered != "" && opts.wait > 0 {
+		command.Fprintf(env.Err, "Warning: all changes are written in one transaction, and calls may fail while the proxies get it: %s\n",
+			result.Unordered)
 	}
 	if p.missingFiles != "" {
 		out.line("", '!', p.missingFiles)

@@ -248,7 +248,7 @@ func TestApply_Permissions(t *testing.T) {
 	c.run("apply -yes", 0, "1 to create")
 }
 
-func TestApply_OldServers(t *testing.T) {
+func TestApply_MissingRoute(t *testing.T) {
 	c := newCluster(t)
 	current := c.Handler
 	c.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -258,7 +258,7 @@ func TestApply_OldServers(t *testing.T) {
 		current.ServeHTTP(w, r)
 	})
 	c.write("a.hcl", defaults("api", "http"))
-	c.run("apply -yes", 1, "upgrade the servers")
+	c.run("apply -yes", 1, "404")
 }
 
 func TestApply_ObservedCalls(t *testing.T) {

@@ -44,7 +44,7 @@ type plan struct {
 	notes []string
 	drift []string // differences from the files that apply does not remove
 
-	// opening has the files that open an explicitly enforced service only because they lack a Mode. With 0.2.0 they kept the stored one.
+	// opening has the files that open an explicitly enforced service only because they lack a Mode.
 	opening []string
 	// unenforced has the entries whose deletion opens an explicitly enforced service.
 	unenforced []string

@@ -34,7 +34,7 @@ type proxyStates map[string]proxycfg.SyncState
 var stateTexts = map[proxycfg.SyncState]string{
 	proxycfg.Stale:        "has not accepted its configuration",
 	proxycfg.Disconnected: "is not connected",
-	proxycfg.Unknown:      "it, its client agent or a server is of an earlier release",
+	proxycfg.Unknown:      "does not acknowledge its configuration",
 }
 
 // String returns an indented line for each proxy.
@@ -55,9 +55,6 @@ func (s *servers) unsynced(ctx context.Context) (proxyStates, error) {
 	defer cancel()
 	var list []proxycfg.SyncStatus
 	_, err := s.conn.Raw(ctx, s.env, apiconn.Call{Method: http.MethodGet, Path: "/v1/connect/proxies/unsynced"}, &list)
-	if status(err) == http.StatusNotFound {
-		return proxyStates{"every proxy": proxycfg.Unknown}, nil
-	}
 	states, count := proxyStates{}, map[string]int{}
 	for _, p := range list {
 		name := fmt.Sprintf("a %s proxy of a service that the token cannot read", p.State)

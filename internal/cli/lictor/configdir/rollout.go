@@ -22,21 +22,6 @@ type rolloutOptions struct {
 var routeKinds = append([]configentry.Kind{configentry.KindIngressGateway, configentry.KindHTTPRoute, configentry.KindTCPRoute},
 	configentry.ChainKinds...)
 
-// orderWarning returns why changes that may need several steps are written in one transaction, "" if they need none.
-func orderWarning(changes []step, dryRun *configentry.TxnResult) string {
-	const consequence = "all changes are written in one transaction, and calls may fail while the proxies get it: "
-	has := func(kinds ...configentry.Kind) bool {
-		return slices.ContainsFunc(changes, func(s step) bool { return slices.Contains(kinds, s.entry().Kind) })
-	}
-	switch {
-	case dryRun.Unordered != "":
-		return consequence + dryRun.Unordered
-	case dryRun.Steps == nil && has(configentry.KindServiceIntentions) && has(routeKinds...):
-		return consequence + "upgrade the servers, so that grants, routes and revocations are written in this order"
-	}
-	return ""
-}
-
 // write makes the changes of a plan, in steps if its dry run had any.
 func (s *servers) write(ctx context.Context, p *plan, inSteps bool, opts rolloutOptions) error {
 	if inSteps {
@@ -155,7 +140,7 @@ func (s *servers) rollOut(ctx context.Context, p *plan, steps []configentry.TxnS
 // the step counts, and indexes the ModifyIndex that each entry has.
 func stepOperations(step configentry.TxnStep, final []configentry.TxnOp, changes []int, indexes []uint64) ([]configentry.TxnOp, error) {
 	if len(indexes) != len(final) {
-		return nil, errors.New("the leader is now a server of an earlier release")
+		return nil, errors.New("the leader's response lacks the indexes of the entries")
 	}
 	ops := make([]configentry.TxnOp, len(final))
 	for i, op := range final {

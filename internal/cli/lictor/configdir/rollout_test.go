@@ -112,24 +112,12 @@ func TestApply_ResumesBeforeRevocation(t *testing.T) {
 	c.run("apply -yes -prune -wait 10ms -drain 0", 0, "continuing without these proxies", `"web-1"`, "Changes applied: 1.")
 }
 
-func TestApply_OldProxies(t *testing.T) {
+func TestApply_ProxiesWithoutAcks(t *testing.T) {
 	tier.In(t, "ci:long")
 	t.Parallel()
 	c := startMove(t)
 	c.proxyOfWeb(func() proxycfg.SyncState { return proxycfg.Unknown })
 	c.run("apply -yes", 0, "cannot confirm a step", `"web-1" of web on n2`, "Step 2 of 2 (route)")
-}
-
-func TestApply_StepsOfOldServers(t *testing.T) {
-	tier.In(t, "ci:long")
-	t.Parallel()
-	c := startMove(t)
-	current := c.Handler
-	c.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		r.URL.RawQuery = strings.ReplaceAll(r.URL.RawQuery, "steps=true", "")
-		current.ServeHTTP(w, r)
-	})
-	c.run("apply -yes -prune", 0, "written in one transaction", "upgrade the servers", "Changes applied: 3.")
 }
 
 func TestApply_OneTransaction(t *testing.T) {

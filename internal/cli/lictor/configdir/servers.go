@@ -16,7 +16,6 @@ import (
 	"github.com/lictor/lictor/internal/cli/apiconn"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/model/configentry"
-	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -149,9 +148,6 @@ func (s *servers) list(ctx context.Context, kind configentry.Kind, scope tenancy
 	var objects []map[string]any
 	query := url.Values{"partition": {scope.Partition}, "ns": {scope.Namespace}}
 	header, err := s.conn.Raw(ctx, s.env, apiconn.Call{Method: http.MethodGet, Path: "/v1/config/" + string(kind), Query: query}, &objects)
-	if kind == configentry.KindServiceAlarm && reason.Is(err, reason.Unsupported) { // Servers up to 0.6.0 lack the kind.
-		return nil, false, nil
-	}
 	if err != nil {
 		return nil, false, err
 	}
@@ -170,8 +166,6 @@ func (s *servers) list(ctx context.Context, kind configentry.Kind, scope tenancy
 	return all, header.Get("X-Consul-Results-Filtered-By-ACLs") == "true", nil
 }
 
-var errUpgrade = errors.New("upgrade the servers: their version does not support config entry transactions")
-
 // txn sends a transaction with flags such as dry-run. Errors of its operations are in the result.
 func (s *servers) txn(ctx context.Context, ops []configentry.TxnOp, flags ...string) (*configentry.TxnResult, error) {
 	call := apiconn.Call{Method: http.MethodPut, Path: "/v1/config-txn", Query: url.Values{"steps": {"true"}}, Body: ops}
@@ -183,8 +177,6 @@ func (s *servers) txn(ctx context.Context, ops []configentry.TxnOp, flags ...str
 	var response api.StatusError
 	errors.As(err, &response)
 	switch response.Code {
-	case http.StatusNotFound:
-		return nil, errUpgrade
 	case http.StatusRequestEntityTooLarge:
 		return nil, fmt.Errorf("the changes are too large for one transaction; apply a part of the files first: %w", err)
 	case http.StatusConflict:

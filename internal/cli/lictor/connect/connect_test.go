@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/lictor/lictor/internal/lib/command"
+	"github.com/lictor/lictor/internal/model/acl"
+	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/test/support/testkit"
 )
 
@@ -68,7 +70,10 @@ func fakeECS(t *testing.T, upstream string) (net.Listener, string) {
 }
 
 func TestConnect_ManagementToken(t *testing.T) {
-	old := httptest.NewServer(http.NotFoundHandler())
+	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { // it has no auth method for people
+		reason.SetHeaders(w.Header(), http.StatusForbidden, acl.ErrNoSuch)
+		w.WriteHeader(http.StatusForbidden)
+	}))
 	defer old.Close()
 	listener, port := fakeECS(t, old.URL)
 	run := func(wantCode int, want string, flags ...string) {

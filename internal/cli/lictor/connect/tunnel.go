@@ -139,9 +139,9 @@ func (t *tunnel) withoutLogins(ctx context.Context) string {
 	}
 	err := t.Call(ctx, "/v1/acl/login-audience/"+people.Method, "", nil, new(any))
 	switch response, _ := errors.AsType[api.StatusError](err); {
-	case lacksMethod(err), response.Code == http.StatusNotFound:
+	case lacksMethod(err):
 		return fmt.Sprintf("this cluster has no logins for people. To add them, run lictor setup with admins and server_id = %q", t.serverID)
-	case response.Code >= http.StatusInternalServerError, err != nil && response.Code == 0: // older servers send no reason code
+	case response.Code >= http.StatusInternalServerError, err != nil && response.Code == 0:
 		return "the server has no leader or does not respond, so nobody can log in"
 	}
 	return ""

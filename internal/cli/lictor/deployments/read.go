@@ -13,7 +13,6 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/cli/apiconn"
-	"github.com/lictor/lictor/internal/diagnosis/canary"
 	"github.com/lictor/lictor/internal/model/deployment"
 	"github.com/lictor/lictor/internal/model/reason"
 )
@@ -32,17 +31,10 @@ func (w *waiter) get(ctx context.Context, path string, out any) (http.Header, er
 
 func (w *waiter) read(ctx context.Context) (views []deployment.View, err error) {
 	_, err = w.get(ctx, "/v1/connect/deployments/"+w.service, &views)
-	if err == nil {
-		for i := range views {
-			views[i].Verdict = canary.FromLegacy(views[i].Verdict)
-		}
-		return views, nil
+	if err != nil {
+		return nil, fmt.Errorf("failed to read the deployments of %s: %w", w.service, err)
 	}
-	response, _ := errors.AsType[api.StatusError](err)
-	if response.Code == http.StatusNotFound && !reason.Is(err, reason.ScopeNotFound) {
-		return nil, fmt.Errorf("the servers do not report deployments, as those up to release 0.3.0 do not: %w", err)
-	}
-	return nil, fmt.Errorf("failed to read the deployments of %s: %w", w.service, err)
+	return views, nil
 }
 
 // isTemporary reports whether a retry can fix the error of read. Once a read has worked, only the token can be wrong: during a

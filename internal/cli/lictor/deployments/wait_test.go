@@ -292,7 +292,7 @@ func TestWait_ServersAway(t *testing.T) {
 		{"back from a snapshot before the report", "api", []phase{from(10, yesterday), from(60, bad)}, 3, 60, "Worse"},
 		{"until the timeout", "-timeout 1m api", []phase{from(0, good), {from: 40, status: 503}}, 1, 60, "Timed out after 1m0s: failed to read"},
 		{"a wrong address", "api", []phase{{status: hangUp}}, 1, 30, "failed to read the deployments of api"},
-		{"too old", "api", []phase{{status: 404}}, 1, 0, "up to release 0.3.0"},
+		{"no route", "api", []phase{{status: 404}}, 1, 0, "failed to read the deployments"},
 		{"denied", "api", []phase{{status: 403}}, 1, 0, "403"},
 		{"the token expires", "api", []phase{from(0, good), {from: 40, status: 403}}, 1, 40, "403"},
 	})

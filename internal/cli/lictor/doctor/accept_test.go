@@ -19,7 +19,6 @@ func TestDoctor_AcceptAuditMode(t *testing.T) {
 	for _, c := range []struct {
 		name, accept  string
 		audited, more int // more are other findings beyond the listed ones
-		withoutCodes  bool
 		want          error
 		hint          string
 	}{
@@ -28,7 +27,6 @@ func TestDoctor_AcceptAuditMode(t *testing.T) {
 		{name: "its service", accept: "audit-mode:team/s0", audited: 1},
 		{name: "one of two", accept: "audit-mode:team/s0", audited: 2, want: command.ExitCode(2)},
 		{name: "another namespace", accept: "audit-mode:s0", audited: 1, want: command.ExitCode(2), hint: "audit-mode:team/s0 would"},
-		{name: "servers of 0.3.0", accept: "audit-mode", audited: 2, withoutCodes: true},
 		{name: "more than are listed", accept: "audit-mode", audited: 60},
 		{name: "and another finding", accept: "audit-mode", audited: 60, more: 1, want: command.ExitCode(2)},
 	} {
@@ -38,9 +36,6 @@ func TestDoctor_AcceptAuditMode(t *testing.T) {
 			to := configentry.Service{Name: fmt.Sprint("s", i), Scope: tenancy.Scope{Partition: "default", Namespace: "team"}}
 			entries = append(entries, map[string]any{"Name": to.Name, "Namespace": to.Namespace, "Mode": "audit"})
 			f := clusterdiag.AuditMode(to)
-			if c.withoutCodes {
-				f.Code = ""
-			}
 			if i < listed {
 				concern.Items = append(concern.Items, f)
 			}

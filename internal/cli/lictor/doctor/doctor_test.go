@@ -372,7 +372,7 @@ func TestDoctor_ClusterProblems(t *testing.T) {
 			c.answers["/v1/operator/autopilot/health"] = map[string]any{"Servers": []any{server}}
 		}, finding.Skipped, "autopilot", "the health of s2 is not known yet", ""},
 		{"a server that was removed", "", serversReport("servers", finding.Finding{
-			Severity: finding.Error, Cause: "server-removed", What: "Server s2 has failed", Remedy: "restart",
+			Code: finding.ServerRemoved, Severity: finding.Error, What: "Server s2 has failed", Remedy: "restart",
 		}), finding.Error, "attention", "Server s2 has failed", "restart"},
 		{"findings that may be incomplete", "",
 			respondWith("/v1/operator/attention", []any{map[string]any{"Kind": "proxies", "Unknown": "why"}}),

@@ -80,23 +80,6 @@ func TestDoctor_EntriesInAllNamespaces(t *testing.T) {
 	}
 }
 
-// Servers of 0.3.0 list all kinds of findings but the last, and do not find a redirect without a peering.
-func TestDoctor_OlderServersAreNotOK(t *testing.T) {
-	server := localserver.Start(t)
-	setUpACLs(t, server)
-	s := newSite(t, server, &misconfiguration{})
-	s.replaceResponses(map[string]any{
-		"/v1/operator/attention": json.RawMessage(`[{"Kind":"servers","Count":0},{"Kind":"settings","Count":0},{"Kind":"security","Count":0}]`),
-	})
-
-	list, printed := s.runDoctor()
-	for _, check := range []string{"config entries", "attention"} {
-		if reports(list, check, finding.OK, "") || !reports(list, check, finding.Skipped, "servers before 0.4.0") {
-			t.Errorf("the doctor prints %s, want %s only as skipped", printed, check)
-		}
-	}
-}
-
 // replaceResponses puts a proxy before the server that responds to some paths itself.
 func (s *testSite) replaceResponses(byPath map[string]any) {
 	target, err := url.Parse(s.server.URL())

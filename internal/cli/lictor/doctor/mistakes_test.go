@@ -450,7 +450,7 @@ func TestDoctor_Misconfigurations(t *testing.T) {
 			if err := s.aws.SetContainer(s.tasks["web"].ID, failed); err != nil {
 				s.t.Fatal(err)
 			}
-		}, check: "services", what: "may have started before its proxy", remedy: "consul-ecs 0.2.0"},
+		}, check: "services", what: "may have started before its proxy", remedy: "current image of consul-ecs"},
 		{name: "a controller that stopped", then: stops("consul-ecs-controller", "EssentialContainerExited", "Essential container in task exited", "consul-ecs-controller", ""),
 			check: "ECS", what: "the controller of ECS cluster prod stopped at ", remedy: "consul-ecs-controller"},
 		{name: "a controller that was never started", absent: "consul-ecs-controller",

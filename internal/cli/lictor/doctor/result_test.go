@@ -21,7 +21,7 @@ import (
 func checkCodes(t *testing.T, list []result) {
 	t.Helper()
 	for _, r := range list {
-		ofServers := slices.Contains([]string{"attention", "autopilot", "calls"}, r.Check) // fake ones are of a release without codes
+		ofServers := slices.Contains([]string{"attention", "autopilot", "calls"}, r.Check) // fake ones may lack a code
 		row := r.Code.Definition()
 		if r.Severity != finding.OK && row.Severity == "" && !ofServers {
 			t.Errorf("%v has no row", r)

@@ -62,13 +62,6 @@ func (c *cluster) settings(ctx context.Context) (s settings, err error) {
 		err = nil
 	}
 	c.noteEdition(self, s.lictor)
-	if s.lictor && debug["DefaultIntentionPolicy"] == nil { // earlier releases do not show the setting
-		var decision fields
-		err = c.get(ctx, "connect/intentions/check?source="+uuid.New()+"&destination="+uuid.New(), tenancy.Default, &decision)
-		if s.intentionPolicy = "deny"; decision["Allowed"] == true {
-			s.intentionPolicy = "allow"
-		}
-	}
 	return s, err
 }
 

@@ -232,7 +232,7 @@ func (r remaining) countCopies(ctx context.Context, to *cluster, s settings) err
 			case !strings.HasPrefix(check.text("ServiceID"), mirrorPrefix):
 			case check.text("Status") != api.HealthCritical:
 				r.healthy[service]++
-			case output != mirroredOutput && !strings.HasSuffix(output, drainedOutput): // earlier releases had only the first
+			case output != mirroredOutput && !strings.HasSuffix(output, drainedOutput):
 				r.unknown[service]++
 			}
 		}
@@ -273,7 +273,7 @@ func finish(ctx context.Context, to *cluster, s settings) error {
 	err := c.eachScope(ctx, s, func(scope tenancy.Scope) error {
 		if scope.Namespace == tenancy.DefaultName {
 			err := to.do(ctx, request{method: http.MethodDelete, path: statusPath, scope: scope}, nil)
-			if err != nil && !unsupported(err) { // earlier releases lack the route
+			if err != nil {
 				return err
 			}
 		}

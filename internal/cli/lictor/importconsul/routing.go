@@ -43,7 +43,7 @@ func (c *cluster) checkResponder(ctx context.Context, id string) error {
 	return nil
 }
 
-// checkDistinct returns an error if both addresses lead to one cluster. Unlike checkResponder, it works with earlier releases.
+// checkDistinct returns an error if both addresses lead to one cluster. Unlike checkResponder, it needs no header of the responses.
 func checkDistinct(ctx context.Context, from, to *cluster) error {
 	seen := map[string]bool{}
 	for _, c := range []*cluster{from, to} {

@@ -19,7 +19,7 @@ import (
 // backupTimeout covers several attempts to upload a snapshot.
 const backupTimeout = 45 * time.Second
 
-// backupResult is the zero value for servers without a bucket, and for those of a release that does not report it.
+// backupResult is the zero value for servers without a bucket.
 type backupResult struct {
 	saved bool
 	err   error
@@ -31,11 +31,12 @@ func (o *options) awaitBackup(ctx context.Context, env *command.Env) backupResul
 		var status recovery.Backup
 		_, err := o.conn.Raw(ctx, env, apiconn.Call{Method: http.MethodGet, Path: recovery.BackupPath}, &status)
 		switch failure, _ := errors.AsType[api.StatusError](err); {
-		case failure.Code == http.StatusNotFound, err == nil && !status.Enabled:
+		case err == nil && !status.Enabled:
 			return backupResult{}
 		case err == nil && status.SavedIndex >= status.RevocationIndex:
 			return backupResult{saved: true}
-		case failure.Code == http.StatusForbidden, time.Now().After(deadline), !backoff.For(ctx, pollInterval):
+		case failure.Code == http.StatusForbidden, failure.Code == http.StatusNotFound, time.Now().After(deadline),
+			!backoff.For(ctx, pollInterval):
 			return backupResult{err: cmp.Or(err, errors.New("the leader has not saved a snapshot yet; its log has the reason"))}
 		}
 	}

@@ -32,8 +32,8 @@ func (o *options) revokePerson(ctx context.Context, env *command.Env, path strin
 	if err != nil {
 		return err
 	}
-	if err := checkSingleName(plan, strings.TrimPrefix(path, revocation.Path+personPrefix)); err != nil {
-		return fmt.Errorf("nothing was revoked: %w", err)
+	if plan.NotSingle != "" {
+		return errors.New("nothing was revoked: " + plan.NotSingle)
 	}
 	if !plan.Known && !o.Force {
 		printWarnings(env, plan.Warnings)
@@ -68,17 +68,6 @@ func (o *options) revokePerson(ctx context.Context, env *command.Env, path strin
 		printRemaining(env, &done)
 	}
 	return o.awaitBackup(ctx, env).print(env)
-}
-
-// checkSingleName returns an error if the text of -person is probably a list.
-func checkSingleName(plan *revocation.PersonPlan, text string) error {
-	if plan.NotSingle != "" {
-		return errors.New(plan.NotSingle)
-	}
-	if plan.Access == "" && !plan.Known { // servers of 0.4.0 accept any text
-		return people.CheckSingleName(text, nil)
-	}
-	return nil
 }
 
 func (o *options) admitPerson(ctx context.Context, env *command.Env, path string) error {

@@ -38,7 +38,6 @@ func TestCommand_Outcomes(t *testing.T) {
 		{args: "-yes -service unsigned", want: "add -now or -force", code: 1},
 		{args: "-yes -now -service unsigned", want: "Revoked", writes: true},
 		{args: "-yes -force -service unsigned", want: "Revoked", writes: true},
-		{args: "-yes -force -person a@example.com,b@example.com", want: "not the name of one person", code: 1}, // as with servers of 0.4.0
 		{args: "-list", want: "task known"},
 	} {
 		var written atomic.Bool

@@ -36,7 +36,7 @@ func (f *SetupFile) showDrift(ctx context.Context, env *command.Env, c *lictor.C
 		return false, err
 	}
 	if lines == nil {
-		command.Fprintf(env.Err, "Note: access that was added by hand is not checked: that needs current servers, and operator:read\n")
+		command.Fprintf(env.Err, "Note: access that was added by hand is not checked: that needs operator:read\n")
 		return false, nil
 	}
 	outcomes, err := accepted.Apply(lines)
@@ -74,17 +74,17 @@ func (f *SetupFile) concerns(partition string) bool {
 	return partition == "" || partition == cmp.Or(f.Partition, tenancy.DefaultName) || partition == tenancy.DefaultName && f.hasPeople()
 }
 
-// readReview returns the lines of the security review, nil if the servers are too old or deny it.
+// readReview returns the lines of the security review, nil if the servers deny it.
 func readReview(ctx context.Context, client *api.Client) (review.Lines, error) {
 	var report review.Report
 	_, err := client.Raw().Query(review.Path, &report, (&api.QueryOptions{}).WithContext(ctx))
 	switch status, _ := errors.AsType[api.StatusError](err); {
-	case status.Code == http.StatusNotFound || status.Code == http.StatusForbidden:
+	case status.Code == http.StatusForbidden:
 		return nil, nil
 	case err != nil:
 		return nil, fmt.Errorf("failed to review the access that was added by hand: %w", err)
 	case slices.Contains(report.Lines, nil) || report.Lines.Find(review.SetupDrift) == nil:
-		return nil, nil
+		return nil, errors.New("failed to review the access that was added by hand: the response is not a review")
 	}
 	return report.Lines, nil
 }

@@ -5,15 +5,12 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"flag"
 	"fmt"
 	"net/http"
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/cli/apiconn"
 	"github.com/lictor/lictor/internal/lib/command"
@@ -100,7 +97,7 @@ func (o *options) run(ctx context.Context, env *command.Env, args []string) erro
 func (o *options) set(ctx context.Context, env *command.Env, name string) error {
 	var s silence.Silence
 	body := silence.Request{Reason: o.reason, Duration: jsontype.Duration(o.duration)}
-	if err := o.call(ctx, env, apiconn.Call{Method: http.MethodPut, Path: silence.Path + "/" + name, Body: body}, &s); err != nil {
+	if _, err := o.conn.Raw(ctx, env, apiconn.Call{Method: http.MethodPut, Path: silence.Path + "/" + name, Body: body}, &s); err != nil {
 		return fmt.Errorf("cannot silence %s: %w", name, err)
 	}
 	end := shellquote.Command("lictor", "silence", "-end", s.Of().String())
@@ -126,7 +123,7 @@ func (o *options) warnIfUnknown(ctx context.Context, env *command.Env, service c
 }
 
 func (o *options) endSilence(ctx context.Context, env *command.Env, name string) error {
-	if err := o.call(ctx, env, apiconn.Call{Method: http.MethodDelete, Path: silence.Path + "/" + name}, new(bool)); err != nil {
+	if _, err := o.conn.Raw(ctx, env, apiconn.Call{Method: http.MethodDelete, Path: silence.Path + "/" + name}, new(bool)); err != nil {
 		return err
 	}
 	command.Fprintf(env.Out, "The silence of %s has ended.\n", name)
@@ -136,7 +133,7 @@ func (o *options) endSilence(ctx context.Context, env *command.Env, name string)
 func (o *options) printList(ctx context.Context, env *command.Env) error {
 	o.conn.Namespace = cmp.Or(o.conn.Namespace, tenancy.Wildcard)
 	var all []silence.Silence
-	if err := o.call(ctx, env, apiconn.Call{Method: http.MethodGet, Path: silence.Path}, &all); err != nil {
+	if _, err := o.conn.Raw(ctx, env, apiconn.Call{Method: http.MethodGet, Path: silence.Path}, &all); err != nil {
 		return err
 	}
 	if o.json {
@@ -149,15 +146,4 @@ func (o *options) printList(ctx context.Context, env *command.Env) error {
 		command.Fprintf(env.Out, "%s is %s\n", all[i].Of(), &all[i])
 	}
 	return nil
-}
-
-var errUpgrade = errors.New("upgrade the servers, and a client agent in between: releases up to 0.6.0 have no silences")
-
-func (o *options) call(ctx context.Context, env *command.Env, call apiconn.Call, response any) error {
-	_, err := o.conn.Raw(ctx, env, call, response)
-	var status api.StatusError
-	if errors.As(err, &status) && status.Code == http.StatusNotFound {
-		return errUpgrade
-	}
-	return err
 }

@@ -139,9 +139,7 @@ func (c *Collector) unreachableFrom(ctx context.Context, caller configentry.Serv
 		query.Set("effects", "")
 		return get[[]finding.Finding](ctx, c.Servers, "/v1/connect/problems", query)
 	}).Get()
-	if !inspect.NoRoute(err) {
-		n.Unread = cmp.Or(n.Unread, err)
-	}
+	n.Unread = cmp.Or(n.Unread, err)
 
 	for _, f := range problems {
 		if f.Code == finding.ProxyUnreachable && f.Source == caller && f.Peer == "" {

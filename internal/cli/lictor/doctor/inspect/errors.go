@@ -26,12 +26,6 @@ func Denied(err error) bool {
 	return errors.As(err, &status) && status.Code == http.StatusForbidden
 }
 
-// NoRoute reports whether the servers are of a release that lacks the route of a request.
-func NoRoute(err error) bool {
-	var status api.StatusError
-	return errors.As(err, &status) && status.Code == http.StatusNotFound
-}
-
 // ACLsOff reports whether a request has failed because ACLs are disabled.
 func ACLsOff(err error) bool { return reason.Is(err, reason.ACLsDisabled) }
 

@@ -10,8 +10,7 @@ import (
 const (
 	notObserved  = "not observed yet: "
 	runAgain     = "run lictor doctor -move again"
-	awaitReports = "wait a minute; tasks report while their service is in audit mode or a name has Fallback, " +
-		"if both they and the servers are newer than 0.3.0"
+	awaitReports = "wait a minute; tasks report while their service is in audit mode or a name has Fallback"
 )
 
 // inProgress reports whether a move is under way. After it tasks stop reporting, so a missing report is no obstacle.

@@ -33,7 +33,7 @@ type ownedTask struct {
 	owner observed.Owner
 }
 
-// ownerOf returns the owner of a reported address. Without a controller of this release, only the tasks that ECS still lists show it.
+// ownerOf returns the owner of a reported address. Without a controller, only the tasks that ECS still lists show it.
 func (n *network) ownerOf(o observed.Outsider) observed.Owner {
 	if o.Owner != (observed.Owner{}) {
 		return o.Owner

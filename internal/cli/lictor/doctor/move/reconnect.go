@@ -14,7 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/model/observed"
 )
 
-const awaitConnections = "wait a minute; a task cannot report its connections without a server, with an old sidecar, " +
+const awaitConnections = "wait a minute; a task cannot report its connections without a server, " +
 	"or while it keeps one to an address that DNS does not show"
 
 // checkReconnected is step 4.

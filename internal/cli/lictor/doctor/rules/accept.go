@@ -57,7 +57,7 @@ func (r *Result) acceptedName() string {
 }
 
 // withAuditModes returns the servers' findings about settings with one for each entry in audit mode, so that all can be accepted.
-// Servers list only 50 findings of a kind, and those of 0.3.0 send no code.
+// Servers list only 50 findings of a kind.
 func withAuditModes(c attentionapi.Concern, p *facts.Partition) *attentionapi.Concern {
 	c.Items = slices.Clone(c.Items)
 	for _, e := range p.Entries[configentry.KindServiceIntentions].Value() {
@@ -66,10 +66,8 @@ func withAuditModes(c attentionapi.Concern, p *facts.Partition) *attentionapi.Co
 		}
 		scope := tenancy.Scope{Partition: p.Name, Namespace: cmp.Or(e.Namespace, tenancy.DefaultName)}
 		f := clusterdiag.AuditMode(configentry.Service{Name: e.Name, Scope: scope})
-		i := slices.IndexFunc(c.Items, func(item finding.Finding) bool { return item.Subject == f.Subject && item.Command == f.Command })
-		if i >= 0 {
-			c.Items[i].Code = f.Code
-		} else if len(c.Items) < c.Count {
+		isSame := func(item finding.Finding) bool { return item.Subject == f.Subject && item.Code == f.Code }
+		if !slices.ContainsFunc(c.Items, isSame) && len(c.Items) < c.Count {
 			c.Items = append(c.Items, f)
 		}
 	}

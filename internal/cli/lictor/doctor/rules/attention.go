@@ -24,7 +24,6 @@ func entries(r report, f *facts.Facts, p *facts.Partition) {
 	for _, c := range concernsOfKind(r, f, p.Query, attentionapi.Settings) {
 		concern(r, f, withAuditModes(c, p))
 	}
-	skipForOldServers(r, f, p, "redirects to a missing peering")
 	var filtered []string
 	for _, kind := range facts.EntryKinds {
 		if err := p.Entries[kind].Err(); errors.Is(err, facts.ErrFiltered) {
@@ -46,11 +45,7 @@ func entries(r report, f *facts.Facts, p *facts.Partition) {
 // attention reports the servers' findings, except those of the checks autopilot and config entries.
 func attention(r report, f *facts.Facts, p *facts.Partition) {
 	concerns, err := f.Partitions.Concerns[p.Query].Get()
-	switch {
-	case inspect.NoRoute(err):
-		r.skip(finding.SkippedForOldServers, "the servers' version does not support this check")
-		return
-	case err != nil:
+	if err != nil {
 		r.fail(err, "cannot read the servers' findings")
 		return
 	}
@@ -64,9 +59,8 @@ func attention(r report, f *facts.Facts, p *facts.Partition) {
 		}
 	}
 	slices.SortStableFunc(r.out.Results[r.start:], byUrgency)
-	skipForOldServers(r, f, p, "denied proxies, bad revisions and running tasks that can no longer log in")
 
-	// Servers omit a finding if the token cannot read its subject, and earlier releases give no notice of that.
+	// Servers omit a finding if the token cannot read its subject.
 	hidden := p.Entries[configentry.KindServiceIntentions].Err()
 	if p.Tasks.Err() != nil {
 		hidden = facts.ErrFiltered
@@ -81,15 +75,6 @@ func attention(r report, f *facts.Facts, p *facts.Partition) {
 }
 
 func byUrgency(a, b Result) int { return finding.CompareUrgency(a.weighed(), b.weighed()) }
-
-// skipForOldServers names what servers before 0.4.0 do not find, if the partition's findings have come from those. Servers list each
-// kind that they know, also without a finding, and 0.4.0 has added TaskRoles.
-func skipForOldServers(r report, f *facts.Facts, p *facts.Partition, missing string) {
-	concerns, err := f.Partitions.Concerns[p.Query].Get()
-	if err == nil && !slices.ContainsFunc(concerns, func(c attentionapi.Concern) bool { return c.Kind == attentionapi.TaskRoles }) {
-		r.skip(finding.SkippedForOldServers, "servers before 0.4.0 do not report %s", missing)
-	}
-}
 
 // concernsOfKind returns the servers' findings of a kind that has its own check. The check attention reports the error of the request.
 func concernsOfKind(r report, f *facts.Facts, partition, kind string) []attentionapi.Concern {
@@ -222,8 +207,7 @@ func checkOf(kind string, item *finding.Finding) facts.Check {
 			return facts.Check(kind)
 		}
 	case attentionapi.Servers:
-		removed := item.Cause == finding.ServerRemoved.Definition().Cause // earlier releases send no code
-		if !removed && item.Code != finding.ServerDataDiffers && item.Code != finding.ServerDataRepaired {
+		if !slices.Contains([]finding.Code{finding.ServerRemoved, finding.ServerDataDiffers, finding.ServerDataRepaired}, item.Code) {
 			return facts.CheckAutopilot
 		}
 	}

@@ -85,7 +85,7 @@ func TestAttention_CauseBeforeSymptom(t *testing.T) {
 
 func TestAttention_RepeatedProblem(t *testing.T) {
 	instance := aboutService(finding.InstanceUnhealthy, "api", "")
-	loop := finding.Finding{Severity: finding.Error, Last: time.Unix(1e9, 0)} // as earlier releases report it
+	loop := finding.Finding{Severity: finding.Error, Last: time.Unix(1e9, 0)}
 	found := Find(withConcerns(
 		attentionapi.Concern{Kind: attentionapi.Checks, Items: []finding.Finding{instance, instance}},
 		attentionapi.Concern{Kind: attentionapi.Deployments, Items: []finding.Finding{loop}},

@@ -35,7 +35,7 @@ func unmeasuredCalls(r report, f *facts.Facts, p *facts.Partition) {
 		}
 	}
 
-	if unread != nil && !inspect.NoRoute(unread) {
+	if unread != nil {
 		r.skipUnread(unread, "cannot check which calls are measured")
 	}
 	if len(names) > 0 {
@@ -65,8 +65,6 @@ func successfulCalls(r report, f *facts.Facts) {
 		switch {
 		case slices.ContainsFunc(succeeded, func(p callstats.Pair) bool { return selection.HasAny(p.Source, p.Destination) }):
 			r.ok("the proxies have measured successful calls %s in the last minute", calls)
-		case inspect.NoRoute(unread):
-			r.skip(finding.SkippedForOldServers, "the servers do not report whether calls %s succeed", calls)
 		case unread != nil:
 			r.skipUnread(unread, "cannot read whether calls %s succeed", calls)
 		default:

@@ -163,7 +163,7 @@ func webIdentity(r report, f *facts.Facts, m *facts.Method) {
 		r.fail(err, "cannot read the token audience of auth method %s", m.Name)
 	case wanted.Audience == "":
 		code := finding.WebIdentityUnavailable
-		if reason.OfField(wanted.ReasonCode, wanted.Reason) == reason.IAMRequestRequired {
+		if wanted.ReasonCode == reason.IAMRequestRequired {
 			code = finding.WebIdentityBlockedByRules
 		}
 		why := cmp.Or(wanted.Reason, "the servers report no reason")

@@ -61,9 +61,7 @@ func absentServices(r report, p *facts.Partition, table []configentry.Name) erro
 // only is nil for all services.
 func unusableNames(r report, unreachable facts.Read[[]proxyapi.Unreachable], only *configentry.Service) {
 	calls, err := unreachable.Get()
-	if inspect.NoRoute(err) {
-		r.skip(finding.SkippedForOldServers, "servers before 0.5.0 do not report which tasks cannot use the host names that they call")
-	} else if err != nil {
+	if err != nil {
 		r.skipUnread(err, "cannot check that the tasks can use the host names that they call")
 	}
 

@@ -32,7 +32,7 @@ func TestNames_UnusableNames(t *testing.T) {
 		{name: "healthy"},
 		{name: "ports", calls: calls, want: []finding.Code{finding.HostNamePortMissing, finding.HostNamePortCollides}},
 		{name: "hidden", err: facts.ErrFiltered, want: []finding.Code{finding.SkippedForToken}},
-		{name: "old servers", err: api.StatusError{Code: http.StatusNotFound}, want: []finding.Code{finding.SkippedForOldServers}},
+		{name: "no route", err: api.StatusError{Code: http.StatusNotFound}, want: []finding.Code{finding.SkippedAfterFailure}},
 	} {
 		var got []finding.Code
 		for _, r := range resultsOf(func(r report) { unusableNames(r, facts.Of(tc.calls, tc.err), nil) }) {

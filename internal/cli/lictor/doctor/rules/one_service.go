@@ -8,7 +8,6 @@ import (
 
 	"github.com/lictor/lictor/internal/api/v1/attentionapi"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor/facts"
-	"github.com/lictor/lictor/internal/cli/lictor/doctor/inspect"
 	"github.com/lictor/lictor/internal/diagnosis/view"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
@@ -39,7 +38,7 @@ func FindForService(f *facts.Facts) *ServiceReport {
 	switch {
 	case !f.Servers.Up():
 		r.skipWithoutServers(f)
-	case err != nil && (hasFailed || inspect.NoRoute(err)):
+	case err != nil && hasFailed:
 		r.skipUnread(err, "cannot read the servers' findings")
 	case err != nil:
 		r.fail(err, "cannot read the servers' findings")
@@ -104,9 +103,7 @@ func skipUnlisted(r report, c *attentionapi.Concern) {
 func skipUnreadOfService(r report, s *facts.OneService) {
 	r = r.about(finding.OfService(s.ID))
 	r.check = attentionapi.Calls
-	if err := s.Requests.Err(); inspect.NoRoute(err) {
-		r.skip(finding.SkippedForOldServers, "servers up to 0.5.0 keep no exact statuses and no failing requests: upgrade them to see both")
-	} else if err != nil {
+	if err := s.Requests.Err(); err != nil {
 		r.skipUnread(err, "cannot read the statuses and the failing requests")
 	}
 	if err := s.Map.Err(); err != nil {
@@ -121,7 +118,11 @@ func skipUnreadOfService(r report, s *facts.OneService) {
 // concernsService reports whether a finding or one of its effects is one of the service, or is about calls that it makes.
 func concernsService(s *facts.OneService, item *finding.Finding) bool {
 	isService := func(other configentry.Service) bool { return other.Folded() == s.ID }
-	if view.Concerns(item, s.ID) || slices.ContainsFunc(servicesIn(item), isService) || hasFamily(s, item.Family) {
+	if view.Concerns(item, s.ID) || slices.ContainsFunc(servicesIn(item), isService) {
+		return true
+	}
+	// Without a registered task, the servers cannot know the namespace of the service that a family is named for.
+	if len(s.Instances.Value()) == 0 && tenancy.SameName(item.Family, s.ID.Name) {
 		return true
 	}
 	cause := finding.Effect{Code: item.Code, Subject: item.Subject, Source: item.Source, LoadBalancer: item.LoadBalancer}
@@ -141,14 +142,4 @@ func isNearService(s *facts.OneService, e finding.Effect) bool {
 		return ofAllCallers && e.Code.Definition().Group == attentionapi.Calls && s.Calls(e.Service())
 	}
 	return false
-}
-
-// hasFamily reports whether the service's tasks are of a family. Without any task, the family is the default name of its service.
-// Servers up to 0.6.0 do not send Finding.TasksOf.
-func hasFamily(s *facts.OneService, family string) bool {
-	instances := s.Instances.Value()
-	if len(instances) == 0 {
-		return tenancy.SameName(family, s.ID.Name)
-	}
-	return family != "" && slices.ContainsFunc(instances, func(i *api.CatalogService) bool { return i.ServiceMeta["task-family"] == family })
 }

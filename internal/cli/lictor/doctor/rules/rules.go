@@ -114,7 +114,7 @@ func withoutRepeats(results []Result) (kept []Result) {
 // identity is what a problem has in common wherever it is found.
 type identity struct {
 	finding.ID
-	kind, cause string              // for the findings of releases without codes
+	kind, cause string              // they tell apart findings whose ID.Key is not in the JSON
 	firstCaller configentry.Service // of advice
 	lastStop    int64
 	family      string
@@ -128,7 +128,7 @@ func (r *Result) identities() []identity {
 		return nil
 	case r.kind == attentionapi.Deployments && !f.Last.IsZero(): // an ECS service belongs to no partition
 		ids := []identity{{kind: r.kind, lastStop: f.Last.UnixMilli()}}
-		if f.Family != "" { // ECS may know of later stops than the controller's report. Earlier releases send no family
+		if f.Family != "" { // ECS may know of later stops than the controller's report
 			ids = append(ids, identity{ID: finding.ID{Code: f.Code}, kind: r.kind, family: f.Family})
 		}
 		return ids

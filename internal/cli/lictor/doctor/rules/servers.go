@@ -16,7 +16,7 @@ import (
 // servers checks that the servers respond, have a leader, and know the token.
 func servers(r report, f *facts.Facts) {
 	s := &f.Servers
-	for _, c := range s.CertificateFaults.Value() { // servers before 0.7.0 return an error
+	for _, c := range s.CertificateFaults.Value() {
 		r.aboutThe(finding.AboutServer, c.Address).add(finding.ServerCertificateRejected, values{"address": c.Address, "fault": c.Fault})
 	}
 	switch leader, err := s.Leader.Get(); {

@@ -4,7 +4,6 @@ package security
 import (
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -71,8 +70,6 @@ func Show(f *facts.Facts, c Config) error {
 func complete(f *facts.Facts) (*review.Report, error) {
 	report := f.Review.Report.Value()
 	switch err := cmp.Or(f.Servers.Invalid, f.Review.Report.Err()); {
-	case inspect.NoRoute(err):
-		return nil, errors.New("nothing was reviewed: this agent or the leader is too old for -security; upgrade it")
 	case inspect.Denied(err):
 		return nil, fmt.Errorf("nothing was reviewed: log in as a viewer, or use a token with operator:read: %w", err)
 	case err != nil:
@@ -105,12 +102,9 @@ func complete(f *facts.Facts) (*review.Report, error) {
 	return &report, nil
 }
 
-// showAdvice prints the rules about paths that a request can bypass. Servers that have found none send an empty list.
+// showAdvice prints the rules about paths that a request can bypass.
 func (c Config) showAdvice(advice []review.Advice) {
 	out := c.Env.Out
-	if advice == nil {
-		command.Fprintf(out, "\nRules about paths were not reviewed, since the servers are of an earlier release.\n")
-	}
 	if len(advice) > 0 {
 		command.Fprintf(out, "\nRules about paths that a request can bypass; these change no exit code:\n")
 	}

@@ -60,7 +60,7 @@ func reviewCluster(f *facts.Facts, lines review.Lines, c facts.ECSCluster) (task
 			lines.Report(finding.RegisteredTaskUnknown, t.Service, finding.Values{"arn": t.TaskARN}, proxyLines(t.Proxy)...)
 			continue
 		}
-		if len(t.Ports) == 0 && t.task.HasServiceConnect() { // a sidecar of 0.4.0 registers as closed all the same
+		if len(t.Ports) == 0 && t.task.HasServiceConnect() { // its ports are open, whatever the task has registered
 			t.Ports = inspect.ApplicationPorts(t.task, nil, t.config)
 		}
 		tasks = append(tasks, t)

@@ -10,11 +10,9 @@ import (
 	"sync"
 )
 
-// This file has all matches of error texts: those of Consul, and of our releases up to d7b552c, which send no code. The texts are
-// literals, because they do not follow a rewording. Each pattern matches from the start of the text, where no name can be.
-
-// noStatus is the status of a text outside of an HTTP error: a gRPC message, or a field of a successful response.
-const noStatus = 0
+// This file has all matches of error texts. Consul sends no code, and the published client drops that of our responses unless
+// apiclient.Transport keeps it. The texts are literals, because they do not follow a rewording. Each pattern matches from the start of
+// the text, where no name can be.
 
 const (
 	// forwarded is what Consul puts before an error, once for each server that passes it on.
@@ -30,16 +28,16 @@ const (
 	anonymousAccessor = "00000000-0000-0000-0000-000000000002"
 )
 
-// legacyText maps the errors that have one of the statuses and match the pattern to a reason.
-type legacyText struct {
+// knownText maps the errors that have one of the statuses and match the pattern to a reason.
+type knownText struct {
 	statuses []int
 	pattern  string
 	info
 }
 
-// legacyTexts are tried in order.
-var legacyTexts = []legacyText{
-	// Consul and all releases.
+// knownTexts are tried in order.
+var knownTexts = []knownText{
+	// Consul and Lictor.
 	{[]int{403}, `(?:token does not exist: )?ACL not found$`, info{code: TokenNotFound, alternative: ACLObjectNotFound}},
 	{[]int{403}, `ACL system must be bootstrapped before [a-z ]+: ACL not found$`, info{code: TokenNotFound}},
 	{[]int{403}, `ACL not found: auth method `, info{code: ACLObjectNotFound}},
@@ -65,80 +63,37 @@ var legacyTexts = []legacyText{
 	{[]int{500}, `(?:failed inserting check: )?Missing service registration$`, info{code: ServiceNotRegistered}},
 	{[]int{400, 500}, `(?:Invalid (?:query parameter|header): "[\w-]+" - )?` +
 		`(?i:[a-z -]+ (?:is|are) an? (?:consul )?enterprise(?:.only)? feature)$`, info{code: Unsupported}},
-
-	// Only our releases.
-	{[]int{403}, `ACL not found: servers came back without this token`, info{code: TokenLost}},
-	{[]int{400}, `Failed to read request body$`, info{code: BodyUnreadable}},
-	{[]int{400}, `failed config entry lookup: index error: UUID must be 36 characters`, info{code: InvalidID}},
-	{[]int{400}, decoding + `config entry kind ` + quoted + ` is not supported`, info{code: Unsupported}},
-	{[]int{400}, decoding + `json: unknown field "Mode"`, info{code: Unsupported}},
-	{[]int{500, 503}, `not every server can apply this yet`, info{code: UpgradeRequired}},
-	{[]int{noStatus}, `this server is not the leader of its cluster: call another one$`, info{code: NotLeader}},
-	{[]int{noStatus}, `the disk of the data directory is full$`, info{code: DiskFull}},
-	{[]int{noStatus}, `the auth method's rules use entity_id or session_name`, info{code: IAMRequestRequired}},
 }
 
-// legacyPatterns compiles the patterns of legacyTexts on first use, which most processes never reach.
-var legacyPatterns = sync.OnceValue(func() (patterns []*regexp.Regexp) {
-	for _, legacy := range legacyTexts {
-		patterns = append(patterns, regexp.MustCompile(`^`+forwarded+legacy.pattern))
+// knownPatterns compiles the patterns of knownTexts on first use, which most processes never reach.
+var knownPatterns = sync.OnceValue(func() (patterns []*regexp.Regexp) {
+	for _, known := range knownTexts {
+		patterns = append(patterns, regexp.MustCompile(`^`+forwarded+known.pattern))
 	}
 	return patterns
 })
 
-// ofLegacyCheck returns the code for the output of a check whose task is of a release up to 0.3.0.
-func ofLegacyCheck(output string) Code {
-	switch {
-	case strings.HasPrefix(output, "the application does not accept connections on port"):
-		return PortClosed
-	case strings.HasPrefix(output, "the proxy is not ready: it hangs"):
-		return ProxyHangs
-	}
-	return ""
-}
-
-// OfField returns the code for a field of a response that describes a failure. Releases send the text without a code.
-func OfField(code Code, text string) Code {
-	if code != "" || text == "" {
-		return code
-	}
-	return fromText(noStatus, text).code
-}
-
-// fromLegacyResponse returns the reason of an HTTP response without a code. Releases since 1353c8e send the header notFound, which
-// resolves the ambiguous text.
-func fromLegacyResponse(status int, notFound, text string) info {
-	i := fromText(status, text)
-	switch {
-	case notFound == objectNotFound:
-		return info{code: ACLObjectNotFound}
-	case notFound == tokenNotFound && i.code != TokenLost:
-		return info{code: TokenNotFound}
-	}
-	i.code = cmp.Or(i.code, ForStatus(status))
-	return i
-}
-
+// fromText returns the reason of an HTTP response without a code.
 func fromText(status int, text string) info {
 	text = strings.TrimSpace(text)
-	for n, legacy := range legacyTexts {
-		if !slices.Contains(legacy.statuses, status) {
+	for n, known := range knownTexts {
+		if !slices.Contains(known.statuses, status) {
 			continue
 		}
-		pattern := legacyPatterns()[n]
+		pattern := knownPatterns()[n]
 		groups := pattern.FindStringSubmatch(text)
 		if groups == nil {
 			continue
 		}
 		metadata := Metadata{}
-		maps.Copy(metadata, legacy.metadata)
+		maps.Copy(metadata, known.metadata)
 		for i, key := range pattern.SubexpNames() {
 			if key != "" && groups[i] != "" {
 				unquoted, _ := strconv.Unquote(groups[i]) // "" for a value without quotes
 				metadata[key] = cmp.Or(unquoted, groups[i])
 			}
 		}
-		return info{legacy.code, legacy.alternative, metadata}
+		return info{known.code, known.alternative, metadata}
 	}
-	return info{}
+	return info{code: ForStatus(status)}
 }
