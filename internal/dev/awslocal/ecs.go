@@ -345,6 +345,7 @@ type containerDetail struct {
 	ARN          string               `json:"containerArn"`
 	TaskARN      string               `json:"taskArn"`
 	Name         string               `json:"name"`
+	Image        string               `json:"image,omitempty"`
 	RuntimeID    string               `json:"runtimeId,omitempty"`
 	LastStatus   string               `json:"lastStatus"`
 	ExitCode     *int                 `json:"exitCode,omitempty"`
@@ -387,7 +388,7 @@ func (t *task) detail() taskDetail {
 	}
 	for i, c := range t.containers {
 		state := containerDetail{
-			ARN: t.containerARN(i), TaskARN: t.ARN, Name: c.Name, RuntimeID: t.runtimeID(i),
+			ARN: t.containerARN(i), TaskARN: t.ARN, Name: c.Name, Image: t.spec.Images[c.Name], RuntimeID: t.runtimeID(i),
 			LastStatus: c.Known, Reason: c.Reason, HealthStatus: c.Health,
 			Interfaces: []containerInterface{{t.attachmentID(), t.spec.IPv4}},
 		}

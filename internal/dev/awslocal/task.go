@@ -59,6 +59,7 @@ type TaskSpec struct {
 	LaunchType string            // default is "FARGATE"; with "EC2" the metadata has the name of the cluster instead of its ARN
 	IPv4       string            // address of the network interface; default is 127.0.0.1
 	Containers []string          // names; default is one container with the name of the family
+	Images     map[string]string // of the containers, by name; optional
 	Tags       map[string]string // of the task
 	Group      string            // default is "family:" with the family
 	StartedBy  string

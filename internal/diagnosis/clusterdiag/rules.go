@@ -23,7 +23,7 @@ var rules = []func(*Facts) []finding.Finding{
 	brokenPeerings,
 	auditModes, entrySettings, redirectsWithoutPeering,
 	importProblems,
-	silentControllers, failingControllers, failedTasks, taskCounts,
+	silentControllers, failingControllers, failedTasks, taskCounts, oldSidecars,
 	deploymentProblems, unreadDeployments,
 }
 

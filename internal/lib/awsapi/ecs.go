@@ -44,8 +44,8 @@ type Task struct {
 
 // Container is a container of a Task.
 type Container struct {
-	Name, LastStatus, HealthStatus, Reason string
-	ExitCode                               *int
+	Name, Image, LastStatus, HealthStatus, Reason string
+	ExitCode                                      *int
 }
 
 // Attachment returns a detail of the task's network interface, such as privateIPv4Address; "" for none.

@@ -3,6 +3,8 @@ package version
 
 import (
 	"runtime/debug"
+	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -52,6 +54,28 @@ func Full() string {
 		return Lictor + "+" + revision
 	}
 	return Lictor
+}
+
+// IsTooOld reports whether release is a version such as 0.5.0 that precedes Oldest. It is false for any other text.
+func IsTooOld(release string) bool {
+	got := numbersOf(release)
+	return got != nil && slices.Compare(got, numbersOf(Oldest)) < 0
+}
+
+// numbersOf returns the three numbers of a version, or nil.
+func numbersOf(release string) []uint64 {
+	var numbers []uint64
+	for part := range strings.SplitSeq(release, ".") {
+		n, err := strconv.ParseUint(part, 10, 16)
+		if err != nil || len(part) > 5 {
+			return nil
+		}
+		numbers = append(numbers, n)
+	}
+	if len(numbers) != 3 {
+		return nil
+	}
+	return numbers
 }
 
 // revisionOf returns the commit in a pseudo-version such as v0.0.0-20260102030405-0123456789ab.

@@ -47,3 +47,14 @@ func TestLictor_ImageTagsInExamples(t *testing.T) {
 		t.Error("found no image in the examples")
 	}
 }
+
+func TestIsTooOld(t *testing.T) {
+	for release, want := range map[string]bool{
+		"0.2.0": true, "0.6.10": true, Oldest: false, "0.100.0": false, "1.0.0": false,
+		"": false, "latest": false, "0.5": false, "0.5.0.1": false, "-1.0.0": false,
+	} {
+		if got := IsTooOld(release); got != want {
+			t.Errorf("IsTooOld(%q) = %t, want %t", release, got, want)
+		}
+	}
+}

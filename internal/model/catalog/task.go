@@ -6,8 +6,10 @@ import (
 )
 
 const (
-	// MetaTaskStarted is the key in an instance's Meta for the start of its ECS task, in RFC 3339.
+	// MetaTaskStarted is the key in an instance's Meta for the start of its ECS task, in RFC 3339. HashiCorp's consul-ecs sets none.
 	MetaTaskStarted = "task-started"
+	// MetaVersion is the key in an instance's Meta for the release of the consul-ecs that has registered it. 0.7.0 sets none.
+	MetaVersion = "lictor-version"
 	// MetaController is the key in the Meta of an ECS cluster's node. With the value NoController, lictor doctor does not
 	// look for a controller.
 	MetaController = "controller"

@@ -11,6 +11,7 @@ const (
 	MaxServices     = 5000
 	MaxServiceTasks = 20000 // of all its Services
 	maxServiceName  = 255   // bytes
+	maxRelease      = 32    // bytes
 )
 
 // ServiceReport has the counts of the ECS services in the mesh. Each replaces the previous one of its cluster, unless it is empty.
@@ -29,6 +30,9 @@ type Service struct {
 
 	Tasks    []string `json:",omitempty"` // IDs of the tasks that ECS is not stopping, sorted
 	Sidecars int      `json:",omitempty"` // how many of them have the containers or the tag of the mesh
+
+	// The releases of the tasks whose image of consul-ecs has the tag of one that is too old, by task ID.
+	OldSidecars map[string]string `json:",omitempty"`
 
 	Event     string `json:",omitempty"` // the latest event about a failure to start or keep tasks, unless the service was steady since
 	Discovery bool   `json:",omitempty"` // the service has Service Connect or Cloud Map, so its calls may not need the mesh
@@ -57,6 +61,8 @@ func (r *ServiceReport) Validate() error {
 			return errs.Errorf(errs.Invalid, "Services[%d]: no text may be longer than %d bytes", i, maxText)
 		case slices.ContainsFunc(s.Tasks, isInvalidTaskID):
 			return errs.Errorf(errs.Invalid, "Services[%d]: Tasks needs task IDs of 1 to %d bytes", i, maxTaskID)
+		case !s.hasValidOldSidecars():
+			return errs.Errorf(errs.Invalid, "Services[%d]: OldSidecars needs IDs of Tasks, with releases of at most %d bytes", i, maxRelease)
 		}
 		tasks += len(s.Tasks)
 	}
@@ -64,6 +70,15 @@ func (r *ServiceReport) Validate() error {
 		return errs.Errorf(errs.Invalid, "a report has at most %d tasks", MaxServiceTasks)
 	}
 	return nil
+}
+
+func (s *Service) hasValidOldSidecars() bool {
+	for task, release := range s.OldSidecars {
+		if _, listed := slices.BinarySearch(s.Tasks, task); !listed || len(release) > maxRelease {
+			return false
+		}
+	}
+	return true
 }
 
 func isInvalidTaskID(id string) bool { return id == "" || len(id) > maxTaskID }

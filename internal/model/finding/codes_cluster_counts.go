@@ -51,3 +51,12 @@ var (
 			"on purpose, delete the intentions that name it: this is then a warning, and ends after a day",
 	})
 )
+
+// SidecarTooOld is for a service with tasks of a release before version.Oldest.
+var SidecarTooOld = define(Definition{
+	Code: "sidecar-too-old", Group: "tasks", Severity: Warning, Permission: ReadService,
+	Headline: "{name} runs a sidecar that is too old",
+	What: "{count} of {all} tasks of {name} run the sidecar of {releases}. The servers support {oldest} and later, so figures and " +
+		"findings about these tasks may be missing",
+	Remedy: "deploy {name} with the current sidecar's image",
+})

@@ -7,6 +7,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/model/deployment"
 	"github.com/lictor/lictor/internal/model/ecsstatus"
+	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/internal/task/deploymentwatch"
 	"github.com/lictor/lictor/internal/task/taskenv"
 )
@@ -42,6 +43,14 @@ func (c *controller) sendLoadBalancers(ctx context.Context, report ecsstatus.Loa
 
 func (c *controller) sendServices(ctx context.Context, report ecsstatus.ServiceReport) (known ecsstatus.KnownServices, err error) {
 	err = c.put(ctx, "services", report, &known)
+	hasOld := slices.ContainsFunc(report.Services, func(s ecsstatus.Service) bool { return len(s.OldSidecars) > 0 })
+	if hasOld && reason.Is(err, reason.Invalid) { // 0.7.0 requires a report without OldSidecars
+		report.Services = slices.Clone(report.Services)
+		for n := range report.Services {
+			report.Services[n].OldSidecars = nil
+		}
+		err = c.put(ctx, "services", report, &known)
+	}
 	return known, err
 }
 

@@ -70,7 +70,7 @@ func newCluster(t *testing.T) *cluster {
 	c.OnRunTask(func(r awslocal.RunRequest) (string, error) {
 		task, err := c.StartTask(awslocal.TaskSpec{
 			Role: "web", Region: r.Region, Zone: r.Zone, Family: r.Definition.Family, Revision: r.Revision, Group: r.Group,
-			StartedBy: r.StartedBy,
+			StartedBy: r.StartedBy, Images: map[string]string{r.Definition.Family: "consul-ecs:0.5.0"},
 		})
 		return task.ID, err
 	})

@@ -141,6 +141,7 @@ func (w *Watcher) serviceReport() (report ecsstatus.ServiceReport) {
 			}
 		}
 		slices.Sort(counts.Tasks)
+		counts.OldSidecars = oldSidecars(tasks)
 		listed += len(tasks)
 		report.Services = append(report.Services, counts)
 	}

@@ -27,6 +27,7 @@ type task struct {
 	revision   string // its startedBy
 	definition string // family and revision
 	hasSidecar bool
+	oldSidecar string // see oldRelease
 
 	running  bool      // it was in the last list: ECS has not begun to stop it
 	listed   time.Time // when it was last in a list
@@ -124,7 +125,7 @@ func (w *Watcher) addTask(t *awsapi.Task) {
 	}
 	added := &task{
 		id: taskmeta.ResourceName(t.TaskARN), revision: t.StartedBy, definition: taskmeta.ResourceName(t.TaskDefinitionARN),
-		hasSidecar: w.HasSidecar(t), listed: w.now(),
+		hasSidecar: w.HasSidecar(t), oldSidecar: oldRelease(t), listed: w.now(),
 	}
 	if name, ok := strings.CutPrefix(t.Group, "service:"); ok && serviceName.MatchString(name) {
 		added.service = name

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/jsontype"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/lib/version"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/deployment"
@@ -61,7 +62,7 @@ func meta(t *taskmeta.Task, own map[string]string) map[string]string {
 	if started := t.Started(); !started.IsZero() {
 		optional = append(optional, [2]string{catalog.MetaTaskStarted, started.UTC().Format(time.RFC3339)})
 	}
-	optional = append(optional, [2]string{deployment.MetaECSService, t.ServiceName})
+	optional = append(optional, [2]string{deployment.MetaECSService, t.ServiceName}, [2]string{catalog.MetaVersion, version.Lictor})
 	for _, pair := range optional {
 		if _, set := m[pair[0]]; !set && pair[1] != "" && len(m) < maxMeta {
 			m[pair[0]] = pair[1]

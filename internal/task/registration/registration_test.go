@@ -1,6 +1,7 @@
 package registration
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"log/slog"
@@ -13,6 +14,7 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/lib/taskmeta"
+	"github.com/lictor/lictor/internal/lib/version"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 	"github.com/lictor/lictor/internal/task/taskenv"
 	"github.com/lictor/lictor/internal/task/tasktest"
@@ -53,7 +55,7 @@ func TestRegistrations(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			tasktest.Golden(t, "registration_"+tc.name+".json", append(got, '\n'))
+			tasktest.Golden(t, "registration_"+tc.name+".json", goldenText(got))
 		})
 	}
 }
@@ -182,7 +184,7 @@ func TestMeshInit_RegistrationWithoutAgent(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			tasktest.Golden(t, "catalog_"+tc.name+".json", append(got, '\n'))
+			tasktest.Golden(t, "catalog_"+tc.name+".json", goldenText(got))
 		})
 	}
 }
@@ -201,4 +203,9 @@ func TestMeshInit_PortCheck(t *testing.T) {
 			}
 		}
 	}
+}
+
+// goldenText returns registrations in a form that does not change with each release.
+func goldenText(registrations []byte) []byte {
+	return append(bytes.ReplaceAll(registrations, []byte(`"`+version.Lictor+`"`), []byte(`"VERSION"`)), '\n')
 }

@@ -183,7 +183,7 @@ func (r *Runner) newTask(spec Spec) (*Task, error) {
 	started := awslocal.TaskSpec{
 		Role: d.TaskRoleARN, Cluster: spec.Cluster, Family: d.Family, Revision: spec.Revision, Region: cmp.Or(spec.Region, "us-east-1"),
 		Zone: spec.Zone, LaunchType: spec.LaunchType, Group: spec.Group, StartedBy: spec.StartedBy, Tags: map[string]string{},
-		Access: spec.Access, Pending: true, Stop: func(reason string) { t.Stop(reason) },
+		Images: map[string]string{}, Access: spec.Access, Pending: true, Stop: func(reason string) { t.Stop(reason) },
 	}
 	for _, tag := range d.Tags {
 		started.Tags[tag.Key] = tag.Value
@@ -196,6 +196,7 @@ func (r *Runner) newTask(spec Spec) (*Task, error) {
 		}
 		t.containers = append(t.containers, c)
 		started.Containers = append(started.Containers, c.definition.Name)
+		started.Images[c.definition.Name] = c.definition.Image
 	}
 	if r.options.Network != nil {
 		namespace := newHostNamespace
