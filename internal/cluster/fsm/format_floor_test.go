@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -46,7 +45,7 @@ func TestFormatFloor_FindsPlantedGates(t *testing.T) {
 		`func write() error { return e.CheckFormatVersion(fsm.versionAlias) }`: true,
 		`func write() error { return e.CheckFormatVersion(NUMBER) }`:           true,
 		`func write() bool { return tx.Format() >= versionNew }`:               true,
-		`func write() bool { return versionNew > fsm.FormatInUse(tx) }`:        true,
+		`func write() bool { return versionNew > tx.Format() }`:                true,
 		`func (c Register) Apply() bool { return tx.Format() < versionNew }`:   false,
 		`func init() { register(commands{versionNew: Register{}}) }`:           false,
 	} {
@@ -100,7 +99,7 @@ func oldGates(files []*ast.File) (found []gotoken.Pos) {
 func isGate(n ast.Node) bool {
 	readsFormat := func(e ast.Expr) bool {
 		call, ok := e.(*ast.CallExpr)
-		return ok && slices.Contains([]string{"Format", "FormatInUse"}, nameOf(call.Fun))
+		return ok && nameOf(call.Fun) == "Format"
 	}
 	switch n := n.(type) {
 	case *ast.FuncDecl:

@@ -25,14 +25,6 @@ func (c FormatRaise) Apply(tx *state.Tx) error { return tx.RaiseFormat(c.Version
 // minVersion implements versioned, also up to FormatFloor: a stopped server of any release can still be in the raft configuration.
 func (c FormatRaise) minVersion() uint64 { return c.Version }
 
-// FormatInUse returns the format version below which a server cannot keep the same state as the others, 0 if there is none.
-func FormatInUse(tx *state.Tx) uint64 {
-	if tx.DerivesVirtualIPs() {
-		return max(tx.Format(), versionDerivedIPs)
-	}
-	return tx.Format()
-}
-
 // checkFormat returns an error for a format version of a later release.
 func checkFormat(version uint64) error {
 	if version > FormatVersion() {

@@ -24,7 +24,6 @@ func TestFormatRaise_KindOfTheFirstRecord(t *testing.T) {
 		kind, inUse uint64
 	}{
 		{Register{Node: node(team.PartitionRoot(), "n1", firstNode)}, metaKind, 0},
-		{VirtualIPsDerive{}, metaKind, versionDerivedIPs},
 		{FormatRaise{Version: versionFormatInUse}, versionFormatInUse, versionFormatInUse},
 		{FormatRaise{Version: firstRelease}, versionFormatInUse, versionFormatInUse},
 	} {
@@ -32,7 +31,7 @@ func TestFormatRaise_KindOfTheFirstRecord(t *testing.T) {
 		data := m.snapshot(t).Bytes()
 		kind, _ := binary.Uvarint(data[len(snapshotMagic)+1:])
 		needed, err := Verify(bytes.NewReader(data))
-		if inUse := FormatInUse(m.Read()); kind != step.kind || inUse != step.inUse || needed != m.Read().Format() || err != nil {
+		if inUse := m.Read().Format(); kind != step.kind || inUse != step.inUse || needed != step.inUse || err != nil {
 			t.Errorf("after %T: kind %d, format %d in use, %d to restore, %v; want kind %d and format %d",
 				step.cmd, kind, inUse, needed, err, step.kind, step.inUse)
 		}

@@ -5,10 +5,7 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 )
 
-func init() { register(commands{119: VirtualIPsKeep{}, versionDerivedIPs: VirtualIPsDerive{}}) }
-
-// versionDerivedIPs is the number of VirtualIPsDerive.
-const versionDerivedIPs = 130
+func init() { register(commands{119: VirtualIPsKeep{}, 130: VirtualIPsDerive{}}) }
 
 // VirtualIPsDerive switches the assignment of new virtual IPs to addresses derived from service names. Existing
 // assignments are kept.

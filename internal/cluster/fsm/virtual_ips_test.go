@@ -18,11 +18,11 @@ func init() {
 		}
 		return c
 	}
-	generators[versionDerivedIPs] = func(*random) Command { return VirtualIPsDerive{} }
+	generators[130] = func(*random) Command { return VirtualIPsDerive{} }
 	extraSamples = append(extraSamples, func() ([]Command, []sample) {
 		return []Command{VirtualIPsKeep{Keep: []configentry.Service{meshService("lonely")}}}, []sample{
 			{119, VirtualIPsKeep{Keep: []configentry.Service{meshService("legacy")}, Drop: []configentry.Service{meshService("Lonely")}}, false},
-			{versionDerivedIPs, VirtualIPsDerive{}, false},
+			{130, VirtualIPsDerive{}, false},
 		}
 	})
 }
