@@ -167,7 +167,7 @@ class Flow:
         assert "not a CA certificate" in out, out
 
     def set_up(self):
-        self.write("ca.pem", "-----BEGIN CERTIFICATE-----\n" + "x" * 5000)
+        self.write("ca.pem", "-----BEGIN CERTIFICATE-----\n" + "x" * 5000 + "\n-----END CERTIFICATE-----")
         self.write("gossip.key", "MDEyMzQ1Njc4OWFiY2RlZg==")
         for store in "secretsmanager", "ssm":
             self.write("setup.hcl", 'accounts = ["%s"] token_ttl = "1h" secrets { store = "%s" ca_file = "ca.pem" gossip_key_file = "gossip.key" }' % (ACCOUNT, store))

@@ -354,7 +354,7 @@ provider "aws" {
 """)
 
     def set_ups(self):
-        self.write("ca.pem", "-----BEGIN CERTIFICATE-----\n")
+        self.write("ca.pem", "-----BEGIN CERTIFICATE-----\nAA==\n-----END CERTIFICATE-----\n")
         self.write("gossip ${key}", "MDEyMzQ1Njc4OWFiY2RlZg==\n")
         for name, text in SETUPS.items():
             self.write(name + "/setup.hcl", text)

@@ -109,7 +109,8 @@ func newStores(t *testing.T, store string, bytesOfCA int) (*SetupFile, *fakeStor
 		t.Setenv(name, value)
 	}
 	ca, key := filepath.Join(t.TempDir(), "ca.pem"), filepath.Join(t.TempDir(), "gossip.key")
-	for file, content := range map[string]string{ca: "-----BEGIN CERTIFICATE-----\n" + strings.Repeat("c", bytesOfCA), key: "MDEyMzQ1Njc4OWFiY2RlZg==\n"} {
+	certificate := strings.Repeat("c", bytesOfCA) + "\n-----BEGIN CERTIFICATE-----\nAA==\n-----END CERTIFICATE-----"
+	for file, content := range map[string]string{ca: certificate, key: "MDEyMzQ1Njc4OWFiY2RlZg==\n"} {
 		if err := os.WriteFile(file, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
