@@ -110,7 +110,6 @@ only the calls that you permit, and show why calls fail. Begin with one of these
 			command.InSection("Run by tasks and the demo",
 				task.Root(),
 				ecsserver.PlaneCommand(),
-				ecsserver.Command(),
 				dev.Service(),
 				dev.Proxy(),
 			),

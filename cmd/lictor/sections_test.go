@@ -20,7 +20,7 @@ func TestHelp_Sections(t *testing.T) {
 	}
 	_, last, _ := strings.Cut(out.String(), "\nRun by tasks and the demo:\n")
 	got := regexp.MustCompile(`(?m)^ *\S+`).FindAllString(last, -1)
-	want := []string{"  consul-ecs", "  ecs-control-plane", "  ecs-server", "  demo-service", "  demo-proxy"}
+	want := []string{"  consul-ecs", "  ecs-control-plane", "  demo-service", "  demo-proxy"}
 	if !slices.Equal(got, want) {
 		t.Errorf("lictor -h ends with %q, want %q", got, want)
 	}

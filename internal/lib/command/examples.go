@@ -63,11 +63,6 @@ lictor ecs-control-plane
 # Check the server, as the container's health check.
 lictor ecs-control-plane -check`,
 
-	"lictor ecs-server": `# Run the server, as the container's command.
-lictor ecs-server
-# Check the server, as the container's health check.
-lictor ecs-server -check`,
-
 	"lictor explain": `# Can web call api?
 lictor explain web api
 # Check one particular request.

@@ -2,7 +2,6 @@ package ecsserver
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -25,7 +24,12 @@ import (
 	"github.com/lictor/lictor/internal/lib/logging"
 )
 
-// agent is what both commands need to run the server agent of a task: its secrets, its files and its API.
+const (
+	localAPI = "http://127.0.0.1:8500"
+	stopTime = 15 * time.Second // after it an agent that does not stop is killed
+)
+
+// agent is what the command needs to run the server agent of a task: its secrets, its files and its API.
 type agent struct {
 	node     string
 	filesDir string
@@ -33,7 +37,7 @@ type agent struct {
 	secrets  *secrets
 	out      io.Writer
 	log      *slog.Logger
-	ownToken logging.Secret // for requests; "" uses the management token
+	ownToken logging.Secret // for requests
 
 	client      *api.Client // of the local agent
 	credentials atomic.Pointer[credentials]
@@ -55,27 +59,22 @@ func (a *agent) configure(ctx context.Context, createSecrets bool) ([]string, er
 	if err := a.consul(ctx, append([]string{"validate"}, configs...)...).Run(); err != nil {
 		return nil, fmt.Errorf("%w (%w)", errInvalidConfig, err)
 	}
-	a.use(c)
+	a.credentials.Store(c)
 	return configs, nil
 }
 
 var errInvalidConfig = errors.New("the agent's configuration is invalid; consul validate printed the reason above")
 
-// openClient sets client. It has no token before configure.
+// openClient sets client.
 func (a *agent) openClient() (err error) {
 	config := api.DefaultConfig()
 	config.Address, config.Token, config.TokenFile = localAPI, "", ""
 	a.client, err = apiclient.Open(config)
-	return err
-}
-
-func (a *agent) use(c *credentials) {
-	a.credentials.Store(c)
-	a.setToken(cmp.Or(a.ownToken, c.token))
-}
-
-func (a *agent) setToken(token logging.Secret) {
-	a.client.SetHeaders(http.Header{"X-Consul-Token": {token.Reveal()}})
+	if err != nil {
+		return err
+	}
+	a.client.SetHeaders(http.Header{"X-Consul-Token": {a.ownToken.Reveal()}})
+	return nil
 }
 
 // update changes the credentials and their files.
@@ -87,7 +86,7 @@ func (a *agent) update(change func(*credentials)) error {
 	if _, err := a.writeFiles(&c); err != nil {
 		return err
 	}
-	a.use(&c)
+	a.credentials.Store(&c)
 	return nil
 }
 
@@ -170,4 +169,19 @@ func (a *agent) get(ctx context.Context, path, partition string, out any) error 
 	defer cancel()
 	_, err := a.client.Raw().Query(path, out, (&api.QueryOptions{Partition: partition}).WithContext(ctx))
 	return err
+}
+
+// agentResponds returns nil for any response of the local agent, with or without a leader.
+func agentResponds(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, 4*time.Second)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, localAPI+"/v1/status/ready", nil)
+	if err != nil {
+		return err
+	}
+	res, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return err
+	}
+	return res.Body.Close()
 }

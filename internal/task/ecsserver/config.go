@@ -1,28 +1,5 @@
+// Package ecsserver has lictor ecs-control-plane, the first process of a server's task in deploy/terraform/control-plane (decision 96).
 package ecsserver
-
-// ConfigVariable is the environment variable with the Config of a task, as JSON.
-const ConfigVariable = "LICTOR_SERVER"
-
-// Config is what deploy/terraform/servers passes to lictor ecs-server. It has no secret values.
-type Config struct {
-	Node, Datacenter string
-	DNSName          string // in certificates
-	Servers          int
-
-	DataDir   string // of this server; its old and new task both mount it
-	SharedDir string // all servers mount it
-	FilesDir  string // of this task, for certificates and configuration
-
-	Secrets SecretARNs
-	// CreateSecrets makes the first server fill the secrets that have no value.
-	CreateSecrets bool
-
-	Bucket         string
-	BackupMinutes  int
-	RestoreFrom    string // "", "none", "latest", a key in Bucket, or s3://BUCKET/KEY
-	SettleSeconds  int    // how long DNS needs to list a healthy server
-	Agent, Overlay map[string]any
-}
 
 // SecretARNs name the secrets of a cluster in Secrets Manager. It has either CAKey, or ServerCert and ServerKey.
 type SecretARNs struct{ CACert, CAKey, ServerCert, ServerKey, GossipKey, ManagementToken string }
@@ -47,7 +24,7 @@ type PlaneConfig struct {
 	Bucket      string
 	BackupDays  int    // how long one snapshot a day is kept; 0 is 30
 	RestoreFrom string // for a bucket without a cluster: "", a key in Bucket, or s3://BUCKET/KEY
-	// Join has addresses of a running cluster. While the bucket has no cluster, tasks join that one and never start their own.
+	// Join must be empty. 0.7.0's templates set it, and fill it while servers move from the module servers.
 	Join []string
 
 	// Controller has the ECS clusters for which the leader does the controller's work.

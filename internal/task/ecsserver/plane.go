@@ -207,7 +207,7 @@ func (p *plane) resetEmpty(epoch uint64) error {
 
 func (p *plane) self() membership.Self {
 	self := membership.Self{
-		Task: p.tasks.self, Cluster: p.tasks.cluster, Address: p.address, Joins: len(p.config.Join) > 0,
+		Task: p.tasks.self, Cluster: p.tasks.cluster, Address: p.address,
 		Epoch: p.disk.Epoch, ID: p.disk.ID, Phase: p.disk.Phase,
 	}
 	if p.prepared != nil {
@@ -236,7 +236,7 @@ func (p *plane) createRecord(ctx context.Context) error {
 		return err
 	}
 	self := membership.Member{Task: p.tasks.self, Cluster: p.tasks.cluster, Added: time.Now().UTC()}
-	r := membership.Record{Epoch: p.disk.Epoch, Members: append([]membership.Member{self}, others...), External: len(p.config.Join) > 0}
+	r := membership.Record{Epoch: p.disk.Epoch, Members: append([]membership.Member{self}, others...)}
 	if len(all) > 0 {
 		r.Epoch = max(r.Epoch, all[0].epoch)
 	}
@@ -253,7 +253,7 @@ func (p *plane) loadSecrets(ctx context.Context, create bool) (err error) {
 		return err
 	}
 	interval := seconds(p.config.Timers.StatusSeconds, statusInterval)
-	p.background.Go(func() { p.printStatus(ctx, interval, p.completeStatus) })
+	p.background.Go(func() { p.printStatus(ctx, interval) })
 	p.background.Go(func() { p.renewCertificates(ctx) })
 	p.background.Go(func() { p.followToken(ctx, interval) })
 	return nil

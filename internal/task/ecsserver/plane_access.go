@@ -34,7 +34,7 @@ func parseAccess(text string) (a Access, err error) {
 	if text == "" {
 		return a, nil
 	}
-	if err := decodeConfig(text, "control-plane", &a); err != nil {
+	if err := decodeConfig(text, &a); err != nil {
 		return a, fmt.Errorf("%s: %w", AccessVariable, err)
 	}
 	return a, nil

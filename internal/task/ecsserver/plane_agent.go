@@ -222,7 +222,7 @@ func (p *plane) join(ctx context.Context, warned *time.Time, signing *signingChe
 			p.log.Warn(message, "err", err)
 		}
 	}
-	if err := p.storeManagementToken(ctx, p.credentials.Load().token); err != nil && !p.hasOlderLeader(ctx) {
+	if err := p.storeManagementToken(ctx, p.credentials.Load().token); err != nil {
 		warn("this server is not healthy until the value in the management token's secret works", err)
 		return false
 	}
@@ -248,9 +248,6 @@ func (p *plane) joinMembers(ctx context.Context) {
 			continue
 		}
 		var addresses []string
-		if record.External {
-			addresses = slices.Clone(p.config.Join)
-		}
 		for _, m := range record.Members {
 			if m.Task != p.tasks.self && m.Address != "" && !m.Halted {
 				addresses = append(addresses, m.Address)

@@ -3,12 +3,14 @@ package ecsserver
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
 	"log/slog"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 	"time"
 
@@ -78,10 +80,29 @@ yourself.`,
 	}
 }
 
+// decodeConfig decodes an environment variable that the Terraform module has set.
+func decodeConfig(text string, config any) error {
+	if text == "" {
+		return errors.New("the environment variable is not set: run this command only in ECS tasks created by " +
+			"the Terraform module deploy/terraform/control-plane")
+	}
+	decoder := json.NewDecoder(strings.NewReader(text))
+	decoder.DisallowUnknownFields()
+	decoder.UseNumber()
+	if err := decoder.Decode(config); err != nil {
+		return fmt.Errorf("%w; use an image and a Terraform module from the same release", err)
+	}
+	return nil
+}
+
 func parsePlaneConfig(text string) (*PlaneConfig, error) {
 	var c PlaneConfig
-	if err := decodeConfig(text, "control-plane", &c); err != nil {
+	if err := decodeConfig(text, &c); err != nil {
 		return nil, err
+	}
+	if len(c.Join) > 0 { // ignoring it could start a second, empty cluster under the same DNS name
+		return nil, errors.New("move_from is set: finish the move from the module servers with the modules and images of 0.7.0, " +
+			"and then upgrade")
 	}
 	if c.DataDir == "" || c.FilesDir == "" || c.Bucket == "" || c.Secrets.ManagementToken == "" {
 		return nil, errors.New("a required field is missing (DataDir, FilesDir, Bucket or Secrets); " +
@@ -92,8 +113,7 @@ func parsePlaneConfig(text string) (*PlaneConfig, error) {
 	}
 	for _, setting := range []string{"bootstrap", "bootstrap_expect", "retry_join", "start_join"} {
 		if c.Agent[setting] != nil || c.Overlay[setting] != nil {
-			return nil, fmt.Errorf("remove %s from the agent's configuration: the bucket records the cluster, and the variable join "+
-				"names other servers", setting)
+			return nil, fmt.Errorf("remove %s from the agent's configuration: the bucket records the cluster", setting)
 		}
 	}
 	c.BackupDays = cmp.Or(c.BackupDays, 30)

@@ -30,12 +30,7 @@ func (p *plane) leave(ctx context.Context) error {
 	kind := survivor
 	if p.process != nil {
 		p.process.stopWork()
-		if p.hasOlderLeader(ctx) { // as in a rollback; a voter that is not removed could cost the quorum
-			p.log.Warn("using the management token to leave, since the leader does not create the control plane's token")
-			p.setToken(p.credentials.Load().token)
-		}
 		o, removed := p.leaveRaft(ctx)
-		p.setToken(p.ownToken)
 		if slices.Equal(o.log.Voters, []string{p.disk.ID}) {
 			kind = final
 		} else if removed || o.hasLeader { // the leader also removes a server that has left the gossip pool

@@ -43,8 +43,7 @@ func (p *plane) addSigning(ctx context.Context, line *status) {
 	}
 }
 
-// maxSigningErrors is how often a new task repeats a failed request for the status. There is none if the mesh is off, or the leader
-// is of an older release.
+// maxSigningErrors is how often a new task repeats a failed request for the status. There is none if the mesh is off.
 const maxSigningErrors = 3
 
 // signingCheck is what checkSigning keeps between calls.

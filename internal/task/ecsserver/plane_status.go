@@ -39,9 +39,5 @@ func (p *plane) completeStatus(ctx context.Context, line *status, leader bool) {
 			line.HasLeader, line.WriteFailed = 1, new(0)
 			return
 		}
-		if isDenied(err) && p.isFollower() { // an older leader, which reports its own writes
-			line.HasLeader, line.WriteFailed = 1, nil
-			return
-		}
 	}
 }

@@ -158,3 +158,15 @@ func TestParsePlaneConfig_OwnBootstrap(t *testing.T) {
 		}
 	}
 }
+
+// 0.7.0's templates always set Join, and fill it during a move.
+func TestParsePlaneConfig_Join(t *testing.T) {
+	const config = `{"DataDir": "d", "FilesDir": "f", "Bucket": "b", "Secrets": {"ManagementToken": "t"}, "Join": [ADDRESS]}`
+	if _, err := parsePlaneConfig(strings.Replace(config, "ADDRESS", "", 1)); err != nil {
+		t.Errorf("parsePlaneConfig() after a move = %v, want no error", err)
+	}
+	_, err := parsePlaneConfig(strings.Replace(config, "ADDRESS", `"server.consul.internal"`, 1))
+	if err == nil || !strings.Contains(err.Error(), "finish the move") {
+		t.Errorf("SAFETY: parsePlaneConfig() during a move = %v, want the advice to finish it", err)
+	}
+}

@@ -102,22 +102,6 @@ func retryDenied(ctx context.Context, request func() error) (err error) {
 	return cmp.Or(canceled, err)
 }
 
-func (p *plane) isFollower() bool {
-	o := p.observed.Load()
-	return o != nil && o.hasLeader && !o.isLeader
-}
-
-// hasOlderLeader reports whether the leader does not create the control plane's token: it runs an earlier release, or belongs to the
-// module servers. This server can vote without the token.
-func (p *plane) hasOlderLeader(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, 2*replacementTime)
-	defer cancel()
-	return p.isFollower() && isDenied(retryDenied(ctx, func() error {
-		_, _, err := p.client.ACL().TokenReadSelf(new(api.QueryOptions).WithContext(ctx))
-		return err
-	}))
-}
-
 // writeAuditKey gives all servers the same key for the hashes in the audit log, which outlives their disks.
 func (p *plane) writeAuditKey(dataDir string) error {
 	mac := hmac.New(sha256.New, []byte(p.credentials.Load().token))

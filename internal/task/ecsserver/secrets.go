@@ -33,8 +33,7 @@ const (
 // secrets are the cluster's secrets in Secrets Manager.
 type secrets struct {
 	arns    SecretARNs
-	managed bool   // the servers create and renew the values
-	lock    string // a file that orders the writers; "" if the caller does
+	managed bool // the servers create and renew the values
 	names   ca.ServerNames
 	client  *secretsmanager.Client
 	now     func() time.Time
@@ -58,13 +57,6 @@ type credentials struct {
 func (s *secrets) load(ctx context.Context, create bool) (*credentials, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
-	if s.managed && s.lock != "" {
-		lock := fileLock{path: s.lock}
-		if err := poll(ctx, lock.try); err != nil {
-			return nil, err
-		}
-		defer lock.release()
-	}
 	arns := s.arns
 	values := map[string]string{"": ""}
 	for _, arn := range []string{arns.CACert, arns.CAKey, arns.ServerCert, arns.ServerKey, arns.GossipKey, arns.ManagementToken} {

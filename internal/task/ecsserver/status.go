@@ -18,7 +18,7 @@ import (
 	"github.com/lictor/lictor/internal/model/lasting"
 )
 
-// status is the log line from which the metric filters in the modules' alarms.tf take their values. A value that
+// status is the log line from which the metric filters in the module's monitoring.tf take their values. A value that
 // is unknown is left out.
 type status struct {
 	Node               string
@@ -27,10 +27,10 @@ type status struct {
 	CertificateDays    int
 	RefusedLogins      float64  // since the last line
 	WithdrawnRevisions float64  // only the leader has any
-	WriteFailed        *int     `json:",omitempty"` // from ecs-control-plane
-	Recovered          *int     `json:",omitempty"` // from ecs-control-plane
-	CAProviderFailed   *int     `json:",omitempty"` // from the leader of ecs-control-plane
-	SettingsFailed     *int     `json:",omitempty"` // from the leader of ecs-control-plane
+	WriteFailed        *int     `json:",omitempty"`
+	Recovered          *int     `json:",omitempty"`
+	CAProviderFailed   *int     `json:",omitempty"` // from the leader
+	SettingsFailed     *int     `json:",omitempty"` // from the leader
 	BackupAgeMinutes   *int     `json:",omitempty"` // from the leader
 	FailedCallsPercent *float64 `json:",omitempty"` // from the leader
 	LastingErrors      *int     `json:",omitempty"` // from the leader
@@ -43,29 +43,29 @@ const minCalls = 10
 // statusInterval gives each minute of an alarm a line.
 const statusInterval = 30 * time.Second
 
-// printStatus prints a line at each interval. complete adds the values that only one of the commands has.
-func (a *agent) printStatus(ctx context.Context, interval time.Duration, complete func(ctx context.Context, line *status, leader bool)) {
+// printStatus prints a line at each interval.
+func (p *plane) printStatus(ctx context.Context, interval time.Duration) {
 	var refused float64
 	var errorLog lastingErrorLog
 	for pause(ctx, interval) {
-		line, leader := a.status(ctx, &refused)
+		line, leader := p.status(ctx, &refused)
 		limited, cancel := context.WithTimeout(ctx, 10*time.Second)
-		complete(limited, &line, leader)
+		p.completeStatus(limited, &line, leader)
 		cancel()
 		var headlines []headline
 		if leader {
 			var report lasting.Report
-			err := a.get(ctx, "/v1/operator/lasting-errors", "", &report)
+			err := p.get(ctx, "/v1/operator/lasting-errors", "", &report)
 			headlines = errorLog.add(&line, report, err, time.Now())
-			line.FailedCallsPercent = failedPercent(a.readCalls(ctx), report.Exempt)
+			line.FailedCallsPercent = failedPercent(p.readCalls(ctx), report.Exempt)
 		}
 		if ctx.Err() != nil {
 			return
 		}
 
-		a.printJSON(map[string]status{"lictor": line})
+		p.printJSON(map[string]status{"lictor": line})
 		for _, h := range headlines {
-			a.printJSON(h)
+			p.printJSON(h)
 		}
 	}
 }
@@ -152,6 +152,15 @@ func (a *agent) certificateDays(ctx context.Context) int {
 		}
 	}
 	return days
+}
+
+func healthyVoters(health *api.OperatorHealthReply) (n int) {
+	for _, s := range health.Servers {
+		if s.Healthy && s.Voter {
+			n++
+		}
+	}
+	return n
 }
 
 func daysUntil(expiry time.Time) int { return int(time.Until(expiry) / day) }

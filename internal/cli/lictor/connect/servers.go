@@ -57,7 +57,8 @@ type family struct {
 	controlPlane bool   // the module control-plane has one for all servers, and the module servers one for each
 }
 
-// modules returns the families of each module that the options select. Two modules may be two clusters.
+// modules returns the families of each module that the options select. Two modules may be two clusters. 0.7.0 requires the numbered
+// ones, for its module servers.
 func (o *options) modules() [][]family {
 	var numbered []family
 	for n := 1; n <= maxServers; n++ {

@@ -68,7 +68,7 @@ func (a *account) managementToken(ctx context.Context, task *serverTask) (string
 			var config struct {
 				Secrets struct{ ManagementToken string }
 			}
-			known := variable.Name == ecsserver.PlaneVariable || variable.Name == ecsserver.ConfigVariable
+			known := variable.Name == ecsserver.PlaneVariable || variable.Name == "LICTOR_SERVER" // of 0.7.0's module servers
 			if !known || json.Unmarshal([]byte(variable.Value), &config) != nil {
 				continue
 			}

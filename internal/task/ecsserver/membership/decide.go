@@ -18,7 +18,6 @@ const (
 // Self is what a task knows of itself. It must have been observed before the record was read.
 type Self struct {
 	Task, Cluster, Address string
-	Joins                  bool // its configuration names a running cluster
 
 	Epoch uint64 // of its data
 	ID    string
@@ -68,9 +67,6 @@ func Decide(stored Record, self Self, ended []string, now time.Time) (Record, Ac
 	r.Epoch = self.Epoch // higher only if the record was deleted or replaced
 	r.report(me, self)
 	switch {
-	case r.Epoch == 0 && self.Joins:
-		r.Epoch, r.External = 1, true
-		return r, None
 	case r.isStuck():
 		return r.restart(self, now)
 	case self.Phase == Running || r.Epoch == 0:

@@ -31,19 +31,10 @@ func TestDecide_WithoutLeader(t *testing.T) {
 	}
 }
 
-func TestDecide_Join(t *testing.T) {
-	self := Self{Task: "a", ID: "a", Joins: true, Phase: Halted, Log: &Log{}}
-	var r Record
-	var action Action
-	for range 3 {
-		if r, action = Decide(r, self, nil, time.Time{}); action == Reset {
-			self.Epoch = r.Epoch
-		}
-	}
-	if action != Run || !r.External {
-		t.Fatalf("SAFETY: the first task that joins a cluster has action %d with External = %t, want Run and true", action, r.External)
-	}
-	self.Phase, self.HasLeader = Running, true
+// Only a leader without external servers clears the mark, which a move from the module servers has left in the record.
+func TestDecide_External(t *testing.T) {
+	self := Self{Task: "a", ID: "a", Epoch: 1, Phase: Running, HasLeader: true, Log: &Log{}}
+	r := Record{Epoch: 1, External: true}
 	for _, step := range []struct{ leads, hasExternal, want bool }{{true, true, true}, {false, false, true}, {true, false, false}} {
 		self.IsLeader, self.HasExternalServers = step.leads, step.hasExternal
 		if r, _ = Decide(r, self, nil, time.Time{}); r.External != step.want {
