@@ -16,6 +16,7 @@ import (
 	elbtypes "github.com/aws/aws-sdk-go-v2/service/elasticloadbalancingv2/types"
 
 	"github.com/lictor/lictor/internal/lib/shellquote"
+	"github.com/lictor/lictor/test/support/dataplanetask"
 )
 
 // checkPrefix begins the names of the ECS services of checks. Their families begin with the servers' name and this.
@@ -120,9 +121,12 @@ func (s *service) register(d definition) string {
 }
 
 func (t *trial) addSidecar(definition string, flags ...string) string {
-	out, err := t.shell(t.ctx, "printf %s "+shellquote.Quote(definition)+" | lictor task-definition "+shellquote.Command(flags...)+" -")
+	out, err := dataplanetask.Generate(append(flags, "-"), func(args []string) ([]byte, error) {
+		out, err := t.shell(t.ctx, "printf %s "+shellquote.Quote(definition)+" | lictor task-definition "+shellquote.Command(args...))
+		return []byte(out), err
+	})
 	t.must(err)
-	return out
+	return string(out)
 }
 
 func withTasks(n int32) option { return func(in *ecs.CreateServiceInput) { in.DesiredCount = &n } }

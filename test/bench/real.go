@@ -24,6 +24,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
+	"github.com/lictor/lictor/test/support/dataplanetask"
 )
 
 const (
@@ -175,12 +176,18 @@ func (f *fleet) taskDefinition(spec realSpec, port int) (*taskdef.Definition, er
 		b, taskImage = f.build.against, baselineImage
 	}
 	args := []string{"task-definition", "-kind", "dataplane", "-consul-ecs-image", taskImage, "-server-addr", f.servers.url(serverIPs[0], "")}
-	var stderr strings.Builder
-	cmd := exec.CommandContext(f.ctx, b.program("lictor"), append(append(args, spec.flags...), "-")...)
-	cmd.Stdin, cmd.Stderr = bytes.NewReader(input), &stderr
-	output, err := cmd.Output()
+	output, err := dataplanetask.Generate(append(append(args, spec.flags...), "-"), func(args []string) ([]byte, error) {
+		var stderr strings.Builder
+		cmd := exec.CommandContext(f.ctx, b.program("lictor"), args...)
+		cmd.Stdin, cmd.Stderr = bytes.NewReader(input), &stderr
+		output, err := cmd.Output()
+		if err != nil {
+			return nil, fmt.Errorf("lictor task-definition: %w: %s", err, &stderr)
+		}
+		return output, nil
+	})
 	if err != nil {
-		return nil, fmt.Errorf("lictor task-definition: %w: %s", err, &stderr)
+		return nil, err
 	}
 	return taskdef.Decode(output)
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/test/support/controlplane"
+	"github.com/lictor/lictor/test/support/dataplanetask"
 	"github.com/lictor/lictor/test/support/ecstask"
 )
 
@@ -71,11 +72,14 @@ func (s *system) runTask(service, name string, flags ...string) *taskrun.Task {
 		"-ca-secret", s.Config.Secrets.CACert, "-https-ca-secret", s.Config.Secrets.CACert,
 		"-task-role", roles + "consul-ecs/" + s.rolePrefix + service, "-execution-role", roles + "execution",
 	}, flags...)
-	cmd := exec.CommandContext(s.t.Context(), filepath.Join(s.Programs, "lictor"), append(args, "-")...)
-	cmd.Stdin = strings.NewReader(fmt.Sprintf(`{"family": %q, "cpu": "256", "memory": "512", "containerDefinitions": [
+	in := fmt.Sprintf(`{"family": %q, "cpu": "256", "memory": "512", "containerDefinitions": [
 		{"name": "app", "image": %q, "command": ["lictor", "demo-service", "-name", %q, "127.0.0.1:8080"]}]}`,
-		service, controlplane.Image, name))
-	text, err := cmd.Output()
+		service, controlplane.Image, name)
+	text, err := dataplanetask.Generate(append(args, "-"), func(args []string) ([]byte, error) {
+		cmd := exec.CommandContext(s.t.Context(), filepath.Join(s.Programs, "lictor"), args...)
+		cmd.Stdin = strings.NewReader(in)
+		return cmd.Output()
+	})
 	s.must(err)
 	var registration ecs.RegisterTaskDefinitionInput // lictor doctor reads it
 	s.must(json.Unmarshal(text, &registration))

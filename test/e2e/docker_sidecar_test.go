@@ -100,7 +100,7 @@ func (w *namesWorld) stopSidecars(t *testing.T, tasks ...*taskrun.Task) {
 // idleMiB is what the README says that the mesh adds to an idle task, by proxy.
 var idleMiB = map[string]float64{"builtin": 9, "envoy": 30}
 
-// The containers of -kind sidecar need no more private memory than those of -kind dataplane, and at most a fifth more than idleMiB.
+// The containers of -kind sidecar need no more private memory than those of a dataplane task, and at most a fifth more than idleMiB.
 func (w *namesWorld) idleMemory(t *testing.T) {
 	for _, proxy := range []string{"builtin", "envoy"} {
 		definitions := map[*taskrun.Task]*taskdef.Definition{}
@@ -122,7 +122,7 @@ func (w *namesWorld) idleMemory(t *testing.T) {
 				dataplane.Await(w.ctx, ecsconfig.DrainContainer, taskdef.ConditionStart))
 		})
 		got, limit := meshMemory(t, sidecar, definitions[sidecar]), meshMemory(t, dataplane, definitions[dataplane])
-		t.Logf("REPORT: %s: %.1f MiB with -kind sidecar, %.1f MiB with -kind dataplane", proxy, got, limit)
+		t.Logf("REPORT: %s: %.1f MiB with -kind sidecar, %.1f MiB with a dataplane", proxy, got, limit)
 		limit = min(limit, idleMiB[proxy]*6/5)
 		if got == 0 || got > limit {
 			t.Errorf("%s: the sidecar needs %.1f MiB, want at most %.1f", proxy, got, limit)

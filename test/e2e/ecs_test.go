@@ -16,6 +16,7 @@ import (
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/dev/awslocal/taskrun"
 	"github.com/lictor/lictor/internal/lib/taskdef"
+	"github.com/lictor/lictor/test/support/dataplanetask"
 	"github.com/lictor/lictor/test/support/installed"
 	"github.com/lictor/lictor/test/support/programs"
 	"github.com/lictor/lictor/test/support/tier"
@@ -220,7 +221,13 @@ func (w *ecsWorld) decoratedFile(t *testing.T, file string, args ...string) *tas
 	for _, h := range w.servers {
 		args = append(args, "-retry-join", h.addr())
 	}
-	return parseTask(t, w.lictor(t, append(args, filepath.Join("testdata", "ecs", file))...))
+	text, err := dataplanetask.Generate(append(args, filepath.Join("testdata", "ecs", file)), func(args []string) ([]byte, error) {
+		return w.lictor(t, args...), nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return parseTask(t, text)
 }
 
 func parseTask(t *testing.T, text []byte) *taskdef.Definition {

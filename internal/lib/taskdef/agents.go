@@ -2,7 +2,7 @@ package taskdef
 
 import "regexp"
 
-// agentImage matches the images of agents for logs, metrics, traces and security. The Terraform module task has the
+// agentImage matches the images of agents for logs, metrics, traces and security. The Terraform module sidecar has the
 // same pattern.
 var agentImage = regexp.MustCompile(`(^|/)(datadog/agent|datadoghq/agent|datadoghq[.]com/agent|datadog-agent|cws-instrumentation|` +
 	`aws-xray-daemon|aws-otel-collector|opentelemetry-collector(-contrib)?|splunk-otel-collector|cloudwatch-agent|aws-for-fluent-bit|` +

@@ -15,7 +15,7 @@ import (
 )
 
 // upstreamForms returns the ways to write an upstream; the first match applies. The first one is a service's DNS name, and the last
-// one has the labels of Consul on Kubernetes. The Terraform module task has the same patterns.
+// one has the labels of Consul on Kubernetes.
 var upstreamForms = sync.OnceValue(func() []*regexp.Regexp {
 	return []*regexp.Regexp{
 		upstreamForm(`[.](?:service|connect|virtual)[.]consul`),

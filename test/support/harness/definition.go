@@ -20,6 +20,7 @@ import (
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/test/support/controlplane"
+	"github.com/lictor/lictor/test/support/dataplanetask"
 )
 
 const rolePrefix = "arn:aws:iam::" + awslocal.DemoAccount + ":role/"
@@ -120,13 +121,17 @@ func (s *System) addSidecar(t testing.TB, spec ServiceSpec, definition []byte) [
 		args = []string{"task-definition", "-config=" + spec.ConfigFile}
 	}
 
-	cmd := exec.CommandContext(t.Context(), filepath.Join(s.VPC.Programs, "lictor"), slices.Concat(args, spec.Flags, []string{"-"})...)
-	var stderr bytes.Buffer
-	cmd.Stdin, cmd.Stderr = bytes.NewReader(definition), &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("%s: %v: %s", cmd, err, &stderr)
-	}
+	out, err := dataplanetask.Generate(slices.Concat(args, spec.Flags, []string{"-"}), func(args []string) ([]byte, error) {
+		cmd := exec.CommandContext(t.Context(), filepath.Join(s.VPC.Programs, "lictor"), args...)
+		var stderr bytes.Buffer
+		cmd.Stdin, cmd.Stderr = bytes.NewReader(definition), &stderr
+		out, err := cmd.Output()
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w: %s", cmd, err, &stderr)
+		}
+		return out, nil
+	})
+	Must(t, err)
 	return out
 }
 

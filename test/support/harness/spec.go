@@ -59,7 +59,7 @@ type ServiceSpec struct {
 	LoadBalancerPort int
 
 	NoSidecar bool
-	// Flags are further flags of lictor task-definition.
+	// Flags are further flags of lictor task-definition. -kind=dataplane gives a task of dataplanetask.
 	Flags []string
 	// ConfigFile is the path of a file for lictor task-definition -config. It replaces the flags that the harness derives, and HOST is
 	// then left to Environment.

@@ -36,6 +36,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
+	"github.com/lictor/lictor/test/support/dataplanetask"
 	"github.com/lictor/lictor/test/support/localserver"
 	"github.com/lictor/lictor/test/support/testkit"
 	"github.com/lictor/lictor/test/support/tier"
@@ -205,7 +206,13 @@ func (s *testSite) start(m *misconfiguration) {
 			}
 			args = append(args, app)
 		}
-		text := run(s.t, taskdefinition.Command(), args...)
+		generated, err := dataplanetask.Generate(args, func(args []string) ([]byte, error) {
+			return []byte(run(s.t, taskdefinition.Command(), args...)), nil
+		})
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		text := string(generated)
 		if family == "web" && m.edit != nil {
 			text = m.edit(text)
 		}

@@ -35,6 +35,7 @@ type options struct {
 // rejectedFlags are the flags of lictor task-definition whose settings checkSettings rejects.
 var rejectedFlags = []string{
 	"service", "port", "named-port", "app", "task-role", "token-secret", "script", "follow-secrets", "transparent", "load-balancer-port",
+	"kind", "envoy-image",
 }
 
 const details = `The command writes these files:
@@ -89,8 +90,6 @@ in AWS. Afterwards, follow the steps in the README.md that it writes.`,
 			}
 			listen := fs.Lookup("listen")
 			listen.Value, listen.Usage = listenFlag{listen.Value, opts.serviceListen}, listenUsage
-			fs.Lookup("kind").Usage = "The `kind` of task: sidecar runs the mesh's proxy in one container, and dataplane uses " +
-				"several (default: sidecar, or dataplane with -envoy-image)"
 			fs.Lookup("region").Usage = "The AWS `region` of the cluster and of -log-group (default: AWS_REGION)"
 			fs.Lookup("role-path").Usage = "A service without a task role gets a new role. Create that role at this IAM `path` " +
 				"(default: /)"
@@ -111,9 +110,6 @@ in AWS. Afterwards, follow the steps in the README.md that it writes.`,
 			settings, err := readSettings()
 			if err != nil {
 				return err
-			}
-			if settings.EnvoyImage != "" { // only this kind runs Envoy's own image
-				settings.Kind = cmp.Or(settings.Kind, dataplaneKind)
 			}
 			settings.Kind = cmp.Or(settings.Kind, sidecarKind)
 			settings.Region = cmp.Or(settings.Region, env.Getenv("AWS_REGION"), env.Getenv("AWS_DEFAULT_REGION"))

@@ -98,7 +98,7 @@ func TestImport_Shop(t *testing.T) {
 func TestImport_PipelineStep(t *testing.T) {
 	definitions := strings.Split(shopFile(t, "definitions.txt"), "\n")
 	for _, flags := range []string{
-		"", "-listen loopback", "-login=false -drain=false -tag ${x}", "-kind dataplane -role-path /mesh/ -namespace shop",
+		"", "-listen loopback", "-login=false -drain=false -tag ${x}", "-role-path /mesh/ -namespace shop",
 	} {
 		_, files := imported(t, append(strings.Fields(flags), "-from", shop)...)
 		for i, s := range []struct{ name, family string }{{"mailer", "web"}, {"api", "Api"}, {"stock", "stock"}, {"cache", "redis"}} {
@@ -124,9 +124,6 @@ func TestImport_Decisions(t *testing.T) {
 		{"listen of one", stock80, stock8080, "-listen port:7 -listen API-Service=port:8", "services/api.hcl", `listen = "port:8"`},
 		{"listen of the others", stock80, stock8080, "-listen port:7 -listen web=port:8", "services/api.hcl", `listen = "port:7"`},
 		{"listen unchanged", stock80, stock8080, "-listen api=unchanged", "services/api.hcl", "name_ports = [6379, 9090]\n"},
-		{"dataplane", "", "", "-kind dataplane", "task-definitions/Api.json", `\"listen\":\"loopback\"`},
-		{"dataplane with HTTP", "", "", "-kind dataplane", "task-definitions/Api.json", "envoyproxy/envoy"},
-		{"envoy_image", "", "", "-envoy-image my-envoy", "task-definitions/redis.json", `"image": "my-envoy"`},
 		{"role_path", "", "", "-role-path mesh", "roles.hcl", ":role/mesh/mesh-shop-cache-"},
 		{"roles in a partition", "", "", "-partition demo", "roles.hcl", "\npartition = \"demo\"\n"},
 		{"a service without a port reports", redis + "}]", `{"containerPort": 6379, "protocol": "udp"}]`, "",
@@ -414,7 +411,8 @@ func TestImport_Errors(t *testing.T) {
 		"-cluster or -from is required":    nil,
 		"is not one of cdk,":               {"-from", shop, "-tool", "pulumi"},
 		"settings shutdown_delay":          {"-from", shop, "-tool", "CDK", "-shutdown-delay", "1s"},
-		"adds only the sidecar":            {"-from", shop, "-tool", "terraform", "-kind", "dataplane"},
+		"remove the settings kind":         {"-from", shop, "-kind", "dataplane"},
+		"-proxy envoy gives them Envoy":    {"-from", shop, "-envoy-image", "envoy"},
 		`there is no service "x"`:          {"-from", shop, "-listen", "x=trace"},
 		`-rename: there is no service "y"`: {"-from", shop, "-rename", "y=a"},
 		"is not SERVICE=NAME":              {"-from", shop, "-rename", "api"},

@@ -67,7 +67,7 @@ func (m *move) collisions(s *service) []int {
 	needed := slices.Concat(m.settings.NamePorts, m.earlier.namePorts(s.earlier))
 	for _, callee := range m.services {
 		for _, a := range callee.aliases {
-			if callee != s || a.to.number != a.number || m.settings.Kind == dataplaneKind {
+			if callee != s || a.to.number != a.number {
 				needed = append(needed, a.number)
 			}
 		}
@@ -81,7 +81,7 @@ func (m *move) collisions(s *service) []int {
 // allGetNames reports whether the user wants name ports in all services without an observation. See decision 123.
 func (m *move) allGetNames() bool {
 	t := m.settings
-	return len(t.NamePorts) > 0 || t.Listen != "" || t.Outside == ecsconfig.OutsideClosed || t.Kind == dataplaneKind
+	return len(t.NamePorts) > 0 || t.Listen != "" || t.Outside == ecsconfig.OutsideClosed
 }
 
 // sharedNamePorts returns the name ports that all services get. -add keeps them, since another one can be a port of an earlier service.

@@ -8,15 +8,13 @@ import (
 )
 
 // reportLoadBalancers adds what the mesh does not do for the calls of the service's load balancers.
-func (m *move) reportLoadBalancers(s *service) {
+func (s *service) reportLoadBalancers() {
 	const unmeasured = "**The load balancer's calls are not measured**, so the map, alarms and `rollback` miss their failures. "
 	measured := s.config.Application.LoadBalancerPort
 	for _, balancer := range s.ecs.LoadBalancers {
 		s.open("", "Calls of a load balancer bypass intentions, so its port stays open.")
 		switch port := balancer.ContainerPort; {
 		case measured != 0 && port == measured:
-		case m.settings.Kind != sidecarKind:
-			s.open(port, unmeasured+"That requires `-kind sidecar`, and then `load_balancer_port`.")
 		case port != s.config.Service.Port:
 			s.open(port, unmeasured+"`load_balancer_port` leads only to a service's default port.")
 		case measured != 0:

@@ -12,11 +12,8 @@ import (
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
 
-// The kinds of task that can call by name.
-const (
-	sidecarKind   = "sidecar"
-	dataplaneKind = "dataplane"
-)
+// sidecarKind is the only kind of task that can call by name.
+const sidecarKind = "sidecar"
 
 // move has all services that move into the mesh together.
 type move struct {
@@ -37,8 +34,10 @@ type move struct {
 // checkSettings returns an error for settings that cannot apply to all services, or that would fail with each.
 func checkSettings(s taskdefinition.Settings) error {
 	switch {
-	case s.Kind != sidecarKind && s.Kind != dataplaneKind || s.Transparent != nil && *s.Transparent:
-		return errors.New("the import requires -kind sidecar or dataplane, without -transparent: remove the settings kind and transparent")
+	case s.EnvoyImage != "":
+		return errors.New("remove the setting envoy_image: the import adds only sidecars, and -proxy envoy gives them Envoy")
+	case s.Kind != sidecarKind || s.Transparent != nil && *s.Transparent:
+		return errors.New("the import adds only sidecars, without -transparent: remove the settings kind and transparent")
 	case s.Service != "" || s.Port != nil || s.TaskRole != "" || s.TokenSecret != "" || len(s.Ports)+len(s.Apps) > 0:
 		return errors.New("remove the settings service, port, ports, apps, task_role and token_secret: they would apply to all " +
 			"imported services, but differ for each task")
@@ -90,7 +89,7 @@ func newMove(in *input, opts options) (*move, error) {
 	for _, s := range m.imported() {
 		m.reportRisks(s)
 		m.reportTask(s)
-		m.reportLoadBalancers(s)
+		s.reportLoadBalancers()
 		s.reportLocalCalls()
 		s.reportReadiness()
 		s.reportEarlyStops()
@@ -262,7 +261,7 @@ func (m *move) reportTask(s *service) {
 	if s.role != "" && slices.ContainsFunc(m.imported(), func(o *service) bool { return o != s && o.role == s.role }) {
 		s.open("", "Services that share a task role can log in as each other.")
 	}
-	if s.settings.EnvoyImage == "" && !strings.EqualFold(s.settings.Proxy, ecsconfig.ProxyEnvoy) && s.connects && m.hasHTTP() {
+	if !strings.EqualFold(s.settings.Proxy, ecsconfig.ProxyEnvoy) && s.connects && m.hasHTTP() {
 		s.open("", "Calls from the built-in proxy get no HTTP timeouts or retries. `-proxy envoy` gives all tasks Envoy.")
 	}
 }

@@ -51,7 +51,7 @@ func readRecord(dir string) (*record, error) {
 	text, err := textfile.Read(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		if _, err := os.Stat(filepath.Join(dir, reportFile)); err == nil {
-			return nil, fmt.Errorf("-add: %s is missing, as after an import by version 0.4: import into a new directory with -only", path)
+			return nil, fmt.Errorf("-add: %s is missing: restore it, or import into a new directory with -only", path)
 		}
 		return nil, fmt.Errorf("-add: %s has no earlier import: pass its directory as -o, or leave out -add", dir)
 	}
@@ -137,7 +137,7 @@ func withoutVariable(t taskdefinition.Settings) taskdefinition.Settings {
 			*scope = ""
 		}
 	}
-	for _, image := range []*string{&t.ConsulECSImage, &t.ConsulECSEnvoyImage, &t.EnvoyImage} { // upgrades change the tag
+	for _, image := range []*string{&t.ConsulECSImage, &t.ConsulECSEnvoyImage} { // upgrades change the tag
 		name := strings.LastIndexByte(*image, '/') + 1
 		if tag := strings.IndexAny((*image)[name:], ":@"); tag >= 0 {
 			*image = (*image)[:name+tag]
@@ -148,6 +148,11 @@ func withoutVariable(t taskdefinition.Settings) taskdefinition.Settings {
 
 // checkFixedSettings returns an error if the settings differ from those of the earlier import.
 func (m *move) checkFixedSettings() error {
+	if m.earlier.Settings["kind"] == "dataplane" || m.earlier.Settings["envoy_image"] != "" { // written by 0.7.0 and earlier
+		return fmt.Errorf("-add: the import in %s has -kind dataplane or -envoy-image, which no longer exist: import into a new "+
+			"directory, with -proxy envoy for Envoy. That converts the services that are already in the mesh", m.out)
+	}
+
 	var differences []string
 	for _, key := range unique(slices.Concat(slices.Collect(maps.Keys(m.fixed)), slices.Collect(maps.Keys(m.earlier.Settings)))) {
 		if old := m.earlier.Settings[key]; old != m.fixed[key] {

@@ -119,7 +119,7 @@ func (m *move) executionPolicy() policy {
 	}
 	var repositories []string
 	for _, image := range []struct{ name, suffix string }{
-		{t.ConsulECSImage, ""}, {t.ConsulECSImage, "-envoy"}, {t.ConsulECSEnvoyImage, ""}, {t.EnvoyImage, ""},
+		{t.ConsulECSImage, ""}, {t.ConsulECSImage, "-envoy"}, {t.ConsulECSEnvoyImage, ""},
 	} {
 		if match := imageInECR.FindStringSubmatch(image.name); match != nil {
 			repositories = append(repositories, fmt.Sprintf("%s:ecr:%s:%s:repository/%s%s", prefix, match[2], match[1], match[3], image.suffix))

@@ -45,15 +45,6 @@ func TestReport_OffersSettings(t *testing.T) {
 	}
 }
 
-func TestReport_DataplaneHasNoSidecarSettings(t *testing.T) {
-	result, files := imported(t, "-from", shop, "-envoy-image", "envoy")
-	_, offered, _ := strings.Cut(files[reportFile], settingsHeading)
-	clitest.Contains(t, result.Err, offered, "audit_reports")
-	if strings.Contains(offered, "rollback") || strings.Contains(offered, "load_balancer_port") {
-		t.Errorf("the report offers settings that require -kind sidecar:\n%s", offered)
-	}
-}
-
 // deploySources returns the text of all files in deploy that match a pattern.
 func deploySources(t *testing.T, pattern string) string {
 	t.Helper()

@@ -41,8 +41,6 @@ func checkTool(tool string, s taskdefinition.Settings) error {
 		return fmt.Errorf("-tool: %q is not one of %s", tool, join(toolNames()))
 	case tool == pipeline || tool == cloudFormation:
 		return nil
-	case s.Kind != sidecarKind:
-		return fmt.Errorf("-tool %s adds only the sidecar: remove the settings kind and envoy_image; -proxy envoy selects Envoy", tool)
 	case s.PublicPort != 0 && s.PublicPort != ecsconfig.DefaultPublicPort:
 		return fmt.Errorf("-tool %s reserves port %d for the sidecar, so no application can listen there: -public-listener-port "+
 			"requires -tool pipeline or cloudformation", tool, ecsconfig.DefaultPublicPort)

@@ -42,17 +42,13 @@ func buildDirectory(ctx context.Context, b *builder, dir string, out io.Writer) 
 }
 
 // readDirectory opens the images that -output or make dist wrote.
-func readDirectory(dir string, progress *progress) (*release, error) {
+func readDirectory(dir string) (*release, error) {
 	if _, err := os.Stat(filepath.Join(dir, "consul.oci")); errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("%s has no consul.oci: name the directory that has the images, or none to build them in a clone", dir)
 	}
 	var result release
 	for _, name := range images.Names() {
 		image, tag, err := readLayout(filepath.Join(dir, name+".oci"))
-		if name == images.Envoy && errors.Is(err, os.ErrNotExist) { // as in older releases
-			progress.warn(fmt.Sprintf("%s has no %s.oci, which tasks with proxy = \"envoy\" need", dir, name))
-			continue
-		}
 		if err != nil {
 			return nil, fmt.Errorf("%w; in a clone, lictor publish without a directory builds the images", err)
 		}

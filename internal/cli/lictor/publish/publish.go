@@ -117,7 +117,7 @@ func (o *options) run(ctx context.Context, env *command.Env, args []string) erro
 		progress.warn(fmt.Sprintf("-prefix %[1]s gives names such as %[1]sconsul; for %[1]s/consul pass -prefix %[1]s/", o.prefix))
 	}
 	if len(args) > 0 {
-		built, err := readDirectory(args[0], progress)
+		built, err := readDirectory(args[0])
 		if err != nil {
 			return err
 		}

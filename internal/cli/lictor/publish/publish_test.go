@@ -254,17 +254,15 @@ func TestPublish_Dist(t *testing.T) {
 	writeDist("second")
 	publish(t, 0, "Warning: the tag v1 is moved", "-tag=v1", dir)
 	if ecr.digest("consul:v1") == first {
-		t.Error("consul:v1 is unchanged, want it moved, as released versions do")
+		t.Error("consul:v1 is unchanged, want it moved")
 	}
 
 	publish(t, 0, "Warning: -prefix mesh gives names such as meshconsul", "-prefix=mesh", dir)
 	publish(t, 0, "only for linux/amd64", dir)
+	publish(t, 0, "Created the repository mesh/lictor", "-prefix=mesh/", dir)
 
 	check(t, os.RemoveAll(filepath.Join(dir, images.Envoy+".oci")))
-	publish(t, 0, "has no consul-ecs-envoy.oci", "-prefix=mesh/", dir)
-	if ecr.digest("mesh/lictor:"+version.Lictor) == "" {
-		t.Errorf("an older release was not pushed as mesh/lictor:%s", version.Lictor)
-	}
+	publish(t, 1, "consul-ecs-envoy.oci", dir)
 }
 
 // writeRelease writes images of a version, with their tag as -output and build/dist record it.

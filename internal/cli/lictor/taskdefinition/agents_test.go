@@ -59,7 +59,7 @@ func TestAgents_StartOrder(t *testing.T) {
 func TestLogs_MultilineOptionsStayWithTheApplication(t *testing.T) {
 	for _, option := range []string{"awslogs-multiline-pattern", "awslogs-datetime-format"} {
 		logs := `"logConfiguration":{"logDriver":"awslogs","options":{"awslogs-group":"g","awslogs-region":"r","` + option + `":"x"}}`
-		for _, kind := range []string{"sidecar", "dataplane"} {
+		for _, kind := range []string{"sidecar", "client -retry-join=s -consul-image=c"} {
 			for _, c := range generate(t, task(onFargate, web(logs)), sidecarArgs+"-kind="+kind).Containers {
 				_, has := c.Log.Options[option]
 				if want := c.Name == "web"; has != want || c.Log.Options["awslogs-group"] != "g" {

@@ -123,7 +123,10 @@ type dependency struct {
 // decorateApps makes the application's containers start after the proxy. With a delay they also ignore SIGTERM for that
 // time.
 func (d *decorator) decorateApps() error {
-	dependencies := d.planStart()
+	dependencies := []any{dependency{meshInit, "SUCCESS"}, dependency{sidecarProxy, "HEALTHY"}}
+	if d.Kind == sidecarKind {
+		dependencies = []any{dependency{sidecar, "HEALTHY"}}
+	}
 	var delayed bool
 	var skipped error
 	for i, original := range d.original.Containers {

@@ -45,10 +45,13 @@ func (d *decorator) fill() error {
 	}
 	switch d.Kind {
 	case "", clientKind:
-	case dataplaneKind, sidecarKind:
+	case sidecarKind, controllerKind:
 		set(&d.CASecret, d.HTTPSCASecret)
+	case dataplaneKind:
+		return errors.New("kind: this command no longer writes dataplane tasks: use -kind sidecar, which also converts an existing " +
+			"definition and keeps its settings, and -proxy envoy in place of -envoy-image")
 	default:
-		return fmt.Errorf("kind: %q must be %s, %s or %s", d.Kind, sidecarKind, clientKind, dataplaneKind)
+		return fmt.Errorf("kind: %q must be %s, %s or %s", d.Kind, sidecarKind, clientKind, controllerKind)
 	}
 	if err := d.chooseProxy(); err != nil {
 		return err
@@ -105,9 +108,9 @@ func (d *decorator) checkTask() error {
 		return errors.New("transparent: Fargate does not grant NET_ADMIN, which traffic redirection needs: list the services that the " +
 			"application calls in upstreams, or use EC2")
 	case d.ServerID != "" && (!d.withoutAgent() || !d.loggingIn()):
-		return errors.New("server_id: requires -kind sidecar or dataplane and a login")
+		return errors.New("server_id: requires -kind sidecar and a login")
 	case d.transparent() && !d.withoutAgent():
-		return errors.New("transparent: requires -kind sidecar or dataplane")
+		return errors.New("transparent: requires -kind sidecar")
 	}
 	for _, r := range []struct{ key, setting, value string }{
 		{"taskRoleArn", "task_role", d.TaskRole}, {"executionRoleArn", "execution_role", d.ExecutionRole},
@@ -202,7 +205,7 @@ func (d *decorator) checkServerAddr() error {
 		d.ServerAddr = address.String()
 	case !isURL:
 		return fmt.Errorf("server_addr: %q is not a URL such as https://consul.internal:8501", d.ServerAddr)
-	case problem != nil && d.Kind == dataplaneKind: // earlier releases accepted it
+	case problem != nil && d.Kind == controllerKind:
 		s := d.servers()
 		d.note("server_addr: %s. This task uses only the host %s, with the ports %d and %d", problem, s.Hosts, s.HTTP.Port, s.GRPC.Port)
 	}

@@ -151,20 +151,13 @@ func (d *decorator) addContainers() error {
 }
 
 // meshContainers returns the containers for the kind of task.
-func (d *decorator) meshContainers(config string) (added []container, err error) {
-	switch d.Kind {
-	case sidecarKind:
+func (d *decorator) meshContainers(config string) ([]container, error) {
+	if d.Kind == sidecarKind {
 		return d.sidecarContainers(config)
-	case dataplaneKind:
-		added = d.dataplaneContainers(config)
-	default:
-		added, err = d.agentContainers(config)
 	}
+	added, err := d.agentContainers(config)
 	if d.drains() {
 		added = d.addIfRoom(added, d.drain(), withoutDrain)
-	}
-	if d.startsEarly {
-		added = append(added, d.ready())
 	}
 	return added, err
 }
@@ -301,9 +294,8 @@ func (d *decorator) proxy() container {
 	}
 }
 
-// healthSync returns the container that syncs health checks. It writes renewed tokens to the volume. In a task without
-// an agent it deregisters the service and logs out after the proxy has stopped. It carries no calls, so a restart
-// is enough after a failure. After the exit code 0 it has logged out, and the task has to end.
+// healthSync returns the container that syncs health checks. It writes renewed tokens to the volume. It carries no calls, so a
+// restart is enough after a failure. After the exit code 0 it has logged out, and the task has to end.
 func (d *decorator) healthSync(config string) container {
 	return container{
 		Name: healthSync, Image: d.ConsulECSImage, Command: []string{"health-sync"}, MemoryReservation: helperMemory,

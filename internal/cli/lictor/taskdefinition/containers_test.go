@@ -31,10 +31,10 @@ func generated(t *testing.T, more string, args ...string) (map[string]taskdef.Co
 }
 
 func TestContainers_HelpersAreEssential(t *testing.T) {
-	for _, args := range [][]string{{"-kind=client"}, {"-script"}, {"-login=false"}, {"-kind=dataplane"}} {
+	for _, args := range [][]string{{"-kind=client"}, {"-script"}, {"-login=false"}} {
 		all, _ := generated(t, "", append(args, "-port=80")...)
 		for name, c := range all {
-			if want := name != meshInit && name != drain && name != ready; c.IsEssential() != want {
+			if want := name != meshInit && name != drain; c.IsEssential() != want {
 				t.Errorf("%q: %s is essential: %v, want %v", args, name, c.IsEssential(), want)
 			}
 		}
@@ -51,12 +51,10 @@ func TestContainers_HelpersAreEssential(t *testing.T) {
 
 func TestContainers_ProxyKnowsTheApplication(t *testing.T) {
 	const more = `,{"name":"cron","image":"c"},{"name":"firelens_log_router","image":"private/r","firelensConfiguration":{"type":"fluentbit"}}`
-	for kind, proxy := range map[string]string{"client": sidecarProxy, "dataplane": dataplane} {
-		all, _ := generated(t, more, "-kind="+kind, "-app=web", "-app=cron")
-		want := taskdef.NameValue{Name: ecsconfig.ApplicationVariable, Value: "web,cron"}
-		if got := all[proxy].Environment; !slices.Contains(got, want) {
-			t.Errorf("environment of %s = %v, want %v", proxy, got, want)
-		}
+	all, _ := generated(t, more, "-app=web", "-app=cron")
+	want := taskdef.NameValue{Name: ecsconfig.ApplicationVariable, Value: "web,cron"}
+	if got := all[sidecarProxy].Environment; !slices.Contains(got, want) {
+		t.Errorf("environment of %s = %v, want %v", sidecarProxy, got, want)
 	}
 }
 
@@ -70,10 +68,10 @@ func TestContainers_Drain(t *testing.T) {
 		added, noted     bool
 	}{
 		{"a service", "", "-port=80", true, false},
-		{"without an agent", "", "-port=80 -kind=dataplane", true, false},
+		{"without an agent", "", "-port=80 -kind=sidecar", true, false},
 		{"a worker gets no calls", "", "-port=0", false, false},
 		{"the user has chosen a delay", "", "-port=80 -shutdown-delay=0s", false, false},
-		{"ten containers without it", six, "-port=80 -kind=dataplane", false, true},
+		{"ten containers without it", six[:strings.LastIndex(six, ",{")], "-port=80", false, true},
 		{"ten containers without it and health-sync", six, "-port=80 -login=false", false, true},
 	} {
 		all, notes := generated(t, tc.more, append(strings.Fields(tc.args), "-app=web")...)
@@ -90,11 +88,10 @@ func TestContainers_Drain(t *testing.T) {
 func TestContainers_TaskIsHealthyOnceThePortIsOpen(t *testing.T) {
 	const checked = `,{"name":"checked","image":"c","healthCheck":{"command":["CMD","true"]}}`
 	for args, want := range map[string]bool{
-		"-port=80 -app=web":                 true,
-		"-port=80 -app=web -kind=dataplane": true,
-		"-port=80 -app=web -app=checked":    true,
-		"-port=80 -app=checked":             false,
-		"-port=0 -app=web":                  false,
+		"-port=80 -app=web":              true,
+		"-port=80 -app=web -app=checked": true,
+		"-port=80 -app=checked":          false,
+		"-port=0 -app=web":               false,
 	} {
 		all, _ := generated(t, checked, strings.Fields(args)...)
 		h := all[healthSync].HealthCheck
@@ -126,42 +123,7 @@ func TestContainers_OwnHealthCheckReplacesThatOfThePort(t *testing.T) {
 
 func TestContainers_BuiltInProxySuitsHTTP(t *testing.T) {
 	const app = `,{"name":"api","image":"a","portMappings":[{"containerPort":81,"name":"api","appProtocol":"grpc"}]}`
-	if _, notes := generated(t, app, "-kind=dataplane", "-port=81"); strings.Contains(fmt.Sprint(notes), "Envoy") {
+	if _, notes := generated(t, app, "-kind=sidecar", "-port=81"); strings.Contains(fmt.Sprint(notes), "Envoy") {
 		t.Errorf("notes = %q, want none about Envoy", notes)
-	}
-}
-
-func TestContainers_ApplicationWaitsForReadyProxy(t *testing.T) {
-	sidecars := func(n int) (more string) {
-		for i := range n {
-			more += fmt.Sprintf(`,{"name":"side%d","image":"s"}`, i)
-		}
-		return more
-	}
-	for _, tc := range []struct {
-		name, more, args string
-		early            bool
-	}{
-		{"a service", "", "-port=80", true},
-		{"the tenth container", sidecars(4), "-port=80", true},
-		{"consul-ecs-drain is the tenth", sidecars(5), "-port=80", false},
-		{"a worker needs no drain", sidecars(5), "-port=0", true},
-		{"an image of 0.1.0", "", "-port=80 -consul-ecs-image=example.com/consul-ecs:0.1.0", false},
-		{"that image with a digest", "", "-port=80 -consul-ecs-image=example.com/consul-ecs:v0.1.0@sha256:ab", false},
-		{"a later image", "", "-port=80 -consul-ecs-image=example.com/consul-ecs:0.10.0", true},
-	} {
-		all, notes := generated(t, tc.more, append(strings.Fields(tc.args), "-kind=dataplane", "-app=web")...)
-		want := []taskdef.Dependency{{Container: dataplane, Condition: taskdef.ConditionHealthy}}
-		if tc.early {
-			want = []taskdef.Dependency{
-				{Container: dataplane, Condition: taskdef.ConditionStart}, {Container: ready, Condition: taskdef.ConditionComplete},
-			}
-		}
-		if got := all["web"].DependsOn[1:]; !slices.Equal(got, want) {
-			t.Errorf("%s: dependsOn = %v, want %v", tc.name, got, want)
-		}
-		if _, added := all[ready]; added != tc.early || strings.Contains(notes, `left out container "`+ready) == tc.early {
-			t.Errorf("%s: added = %v, want %v; notes: %s", tc.name, added, tc.early, notes)
-		}
 	}
 }

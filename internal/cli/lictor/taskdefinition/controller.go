@@ -42,7 +42,6 @@ func controller(s taskSettings) (out []byte, notes []string, err error) {
 	if s.MeshCPU != 0 {
 		return nil, nil, errors.New("mesh_cpu: the controller has only one container: set it for the services")
 	}
-	s.Kind = dataplaneKind // the controller connects to the servers like a task without a client agent
 	s.CPU, s.Memory = cmp.Or(s.CPU, "256"), cmp.Or(s.Memory, "512")
 	d := decorator{taskSettings: s}
 	d.def.set("family", "consul-ecs-controller")

@@ -45,14 +45,13 @@ func (d *decorator) divideMeshCPU(added []container) {
 		}
 	}
 	for i, c := range added {
-		if c.Name == sidecar || c.Name == dataplane || c.Name == sidecarProxy {
+		if c.Name == sidecar || c.Name == sidecarProxy {
 			added[i].CPU = rest
 		}
 	}
 }
 
-// noteCPUShares notes shares with which the application or the proxy starves. A run does not inherit mesh_cpu: earlier releases
-// dropped a cpu that was added by hand, and the same input has to give the same definition.
+// noteCPUShares notes shares with which the application or the proxy starves. A run does not inherit mesh_cpu.
 func (d *decorator) noteCPUShares() error {
 	if slices.ContainsFunc(d.containers, func(c object) bool { return isPlaceholder(c.text("cpu")) }) {
 		return nil

@@ -43,7 +43,6 @@ func TestMeshCPU_Division(t *testing.T) {
 	for args, want := range map[string]map[string]int{
 		"-kind=sidecar":              {sidecar: 96, drain: 32},
 		"-kind=sidecar -drain=false": {sidecar: 128},
-		"-kind=dataplane":            {dataplane: 96, healthSync: 32},
 		"-kind=client":               {sidecarProxy: 64, healthSync: 32, consulClient: 32},
 	} {
 		all, _ := generated(t, "", strings.Fields(args+" -port=80 -mesh-cpu=128")...)

@@ -50,7 +50,6 @@ type decorator struct {
 	upstreams     []ecsconfig.Upstream
 	ports         []ecsconfig.Port
 	readyPort     int
-	startsEarly   bool     // the application waits for the container consul-ecs-ready
 	pinned        []string // containers whose command is from their image
 	proxyControls []taskdef.SystemControl
 }

@@ -22,7 +22,7 @@ func (d *decorator) checkHarden() error {
 }
 
 // noteNewlyReadOnly notes the containers that were writable in the input. A run cannot inherit harden = false, since that leaves no
-// mark: the definition looks like one of 0.3.0, which is hardened by default.
+// mark.
 func (d *decorator) noteNewlyReadOnly(added []container) {
 	var names []string
 	for _, c := range added {

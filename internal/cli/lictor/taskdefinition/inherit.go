@@ -114,6 +114,9 @@ func (old *inherited) readClient(script string) {
 
 // inherit sets the settings that neither flags nor the file have from those of consul-ecs.
 func (d *decorator) inherit() error {
+	if d.Kind == "" && len(d.RetryJoin) == 0 && d.earlier != nil && d.earlier.Kind == dataplaneKind {
+		return errors.New("the input is a dataplane task, which this command no longer writes: add -kind sidecar to convert it")
+	}
 	old := d.inherited
 	if old == nil {
 		return nil

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
 
 const (
@@ -46,10 +48,9 @@ func withoutAgent(helper, more string) string {
 
 func TestInherit_KeepsSettings(t *testing.T) {
 	common := []string{
-		`\"name\":\"checkout\",\"port\":9000,\"tags\":[\"v1\"],\"meta\":{\"team\":\"a\"},\"weights\":{\"passing\":3`,
-		`\"publicListenerPort\":21000,\"upstreams\"`,
-		`\"localBindPort\":1234,\"meshGateway\":{\"mode\":\"local\"}}],\"config\":{\"protocol\":\"http\"}`,
-		`\"method\":\"tasks\",\"includeEntity\":false`,
+		`\"name\":\"checkout\"`, `\"port\":9000`, `\"tags\":[\"v1\"]`, `\"meta\":{\"team\":\"a\"}`, `\"weights\":{\"passing\":3`,
+		`\"publicListenerPort\":21000`, `\"localBindPort\":1234,\"meshGateway\":{\"mode\":\"local\"}}]`, `\"config\":{\"protocol\":\"http\"}`,
+		`\"method\":\"tasks\"`, `\"includeEntity\":false`,
 	}
 	for _, c := range []struct {
 		name, in, args string
@@ -61,20 +62,20 @@ func TestInherit_KeepsSettings(t *testing.T) {
 			`"-method","agents","-retry-join","a.example","-retry-join","b.example"`, `"value":"west"`, `"valueFrom":"old-ca"`,
 			`"-shutdown-delay","5s"]`, `\"checks\":[`, "https://old.example:8501",
 		}, "kept these consul-ecs settings from the input task definition (-kind client)"},
-		{"0.5 to a dataplane", withAgent(), "-kind=dataplane", 5,
+		{"0.5 to a sidecar", withAgent(), "-kind=sidecar", 3,
 			[]string{`\"hosts\":\"old.example\"`, `healthSyncContainers\":[\"web\"]`}, "service.checks from the existing task definition"},
-		{"0.7", withoutAgent(controlPlane, ""), "", 6,
-			[]string{"127.0.0.1:23000", "exec=servers", `\"tlsServerName\":\"old\"`, `"valueFrom":"old-ca"`},
+		{"0.7", withoutAgent(controlPlane, ""), "-kind=sidecar", 3,
+			[]string{`"23000"`, "exec=servers", `\"tlsServerName\":\"old\"`, `"valueFrom":"old-ca"`},
 			"replaced the containers consul-ecs-control-plane, consul-dataplane"},
-		{"0.7 with other servers", withoutAgent(controlPlane, ""), "-server-addr=https://new.example", 6, []string{"new.example"},
+		{"0.7 with other servers", withoutAgent(controlPlane, ""), "-kind=sidecar -server-addr=https://new.example", 3, []string{"new.example"},
 			"secret CONSUL_GRPC_CACERT_PEM"},
 		{"0.7 to an agent", withoutAgent(controlPlane, ""), "-server-addr=https://new.example -retry-join=new.example", 6, nil,
 			"healthCheckPort from 23000"},
-		{"written by hand", withoutAgent("init", ""), "", 6, nil, "replaced the containers init"},
+		{"written by hand", withoutAgent("init", ""), "-kind=sidecar", 3, nil, "replaced the containers init"},
 		{"0.9, transparent", withoutAgent(meshInit,
 			`,"transparentProxy":{"enabled":true,"excludeOutboundPorts":[5432],"consulDNS":{"enabled":false}}`),
-			"-launch-type=EC2", 6, []string{"NET_ADMIN", `\"enabled\":true,\"consulDNS\":{\"enabled\":false},\"excludeOutboundPorts\":[5432]`}, ""},
-		{"0.9, no longer transparent", withoutAgent(meshInit, `,"transparentProxy":{"enabled":true}`), "-transparent=false", 6, nil,
+			"-kind=sidecar -launch-type=EC2", 3, []string{"NET_ADMIN", `\"consulDNS\":{\"enabled\":false}`, `\"excludeOutboundPorts\":[5432]`}, ""},
+		{"0.9, no longer transparent", withoutAgent(meshInit, `,"transparentProxy":{"enabled":true}`), "-kind=sidecar -transparent=false", 3, nil,
 			"transparentProxy.enabled was true"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -82,8 +83,13 @@ func TestInherit_KeepsSettings(t *testing.T) {
 			if len(r.Containers) != c.containers {
 				t.Errorf("%d containers, want %d", len(r.Containers), c.containers)
 			}
-			// The stored copy of the old settings must not satisfy the test.
-			text := strings.Replace(r.text, string(rawJSON(r.container(meshInit).Environment[1].Value)), "", 1)
+			var text string
+			if c := r.container(sidecar); c.Name != "" {
+				config, _ := ecsconfig.SidecarJSON(c.Getenv) // succeed has parsed it
+				text = r.text + string(rawJSON(string(config)))
+			} else { // The stored copy of the old settings must not satisfy the test.
+				text = strings.Replace(r.text, string(rawJSON(r.container(meshInit).Environment[1].Value)), "", 1)
+			}
 			for _, want := range slices.Concat(common, c.has) {
 				if !strings.Contains(text, want) {
 					t.Errorf("no %s in %s", want, text)
@@ -107,8 +113,8 @@ func TestInherit_SettingsOverride(t *testing.T) {
 
 // The flags of an earlier run are not defaults, or a setting could not be removed from a pipeline.
 func TestInherit_NotFromOwnOutput(t *testing.T) {
-	first := succeed(t, task(onFargate, web()), dataplaneArgs("-upstream=stock:1234")...)
-	second := succeed(t, first.text, dataplaneArgs("")...)
+	first := succeed(t, task(onFargate, web()), realArgs("-kind=client -retry-join=s -upstream=stock:1234")...)
+	second := succeed(t, first.text, realArgs("-kind=client -retry-join=s")...)
 	if got := second.config.Proxy.Upstreams; len(got) != 0 {
 		t.Errorf("upstreams = %v, want none", got)
 	}

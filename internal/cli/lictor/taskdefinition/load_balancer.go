@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,9 +11,6 @@ import (
 	"github.com/lictor/lictor/internal/lib/taskdef"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
-
-// imageWithoutLoadBalancerPort matches the tags of releases that reject CONSUL_ECS_LOAD_BALANCER_PORT.
-var imageWithoutLoadBalancerPort = regexp.MustCompile(`:v?0[.][0-4]([^0-9/][^/]*)?$`)
 
 // loadBalancerPort returns the port at which the sidecar measures the calls of a load balancer, or 0.
 func (d *decorator) loadBalancerPort() int {
@@ -50,10 +46,6 @@ func (d *decorator) checkLoadBalancer(taken map[int]string) error {
 	}
 	if err := d.loadBalancerProblem(taken); err != nil {
 		return fmt.Errorf("load_balancer_port: %w", err)
-	}
-	if imageWithoutLoadBalancerPort.MatchString(d.ConsulECSImage) {
-		d.note("the task cannot start if the tag of %s is Lictor's version: load_balancer_port needs consul-ecs 0.5.0 or later",
-			d.ConsulECSImage)
 	}
 	return nil
 }

@@ -25,10 +25,10 @@ func TestLoadBalancer_DecorateAgain(t *testing.T) {
 	}
 
 	const toSidecar, toApplication = "containerName=consul-ecs-sidecar,containerPort=20080", "containerName=web,containerPort=8080"
-	dataplaneTask := generate(t, balancedTask, sidecarArgs+"-kind=dataplane")
+	dataplaneTask := asDataplane(t, balancedTask, strings.Fields(sidecarArgs+"-")...)
 	for _, tc := range []struct{ name, in, args, want, target string }{
 		{name: "added later", in: plain.text, args: balanced, want: with.text, target: toSidecar},
-		{name: "added in a conversion", in: dataplaneTask.text, args: sidecarArgs + balanced, want: with.text, target: toSidecar},
+		{name: "added in a conversion", in: dataplaneTask, args: sidecarArgs + balanced, want: with.text, target: toSidecar},
 		{name: "moved", in: generate(t, plain.text, "-load-balancer-port=81").text, args: balanced, want: with.text, target: toSidecar},
 		{name: "kept", in: with.text, want: with.text},
 		{name: "removed", in: with.text, args: "-load-balancer-port=0", want: plain.text, target: toApplication},
@@ -63,7 +63,6 @@ func TestLoadBalancer_OwnPort(t *testing.T) {
 func TestLoadBalancer_Refused(t *testing.T) {
 	with := generate(t, balancedTask, sidecarArgs+balanced).text
 	for args, want := range map[string]string{
-		"-kind=dataplane":                  "use -kind sidecar, or use -load-balancer-port=0",
 		"-port=0":                          "no port",
 		"-listen=loopback -outside=closed": "remove one of them",
 		"-load-balancer-port=8080":         "the application itself listens",
@@ -77,6 +76,7 @@ func TestLoadBalancer_Refused(t *testing.T) {
 		"-listen=port:20080":               "already used",
 
 		"-named-port=http:8080 -named-port=admin:20080": "already used",
+		"-kind=client -retry-join=s -consul-image=c":    "use -kind sidecar, or use -load-balancer-port=0",
 	} {
 		_, stderr, code := decorateCommand(with, strings.Fields(args+" -")...)
 		if code != 1 || !strings.Contains(stderr, "load_balancer_port: ") || !strings.Contains(stderr, want) {

@@ -11,7 +11,7 @@ import (
 // parsePorts parses the named ports. Without the setting port, the first one is the default.
 func (d *decorator) parsePorts() error {
 	if len(d.Ports) > 0 && !d.withoutAgent() {
-		return errors.New("ports: named ports require -kind sidecar or dataplane")
+		return errors.New("ports: named ports require -kind sidecar")
 	}
 	var err error
 	if d.ports, err = ecsconfig.ParseNamedPorts(d.Ports); err != nil {

@@ -14,21 +14,6 @@ import (
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
 
-// listenChoices explains the values of listen, for a port.
-const listenChoices = `, so its calls to other services on that port would reach itself. Choose how to free the port:
-  listen = "loopback"   you configure it to listen on 127.0.0.1:%[1]d
-  listen = "port:%[2]d"  you configure it to listen on another port
-  listen = "trace"      consul-ecs moves it to 127.0.0.1:%[1]d
-Load balancers and other callers still reach it at port %[1]d. Common settings:
-  Spring Boot   SERVER_ADDRESS=127.0.0.1 or SERVER_PORT=%[2]d
-  ASP.NET Core  ASPNETCORE_URLS=http://127.0.0.1:%[1]d
-  gunicorn      --bind 127.0.0.1:%[1]d
-  uvicorn       UVICORN_HOST=127.0.0.1 or UVICORN_PORT=%[2]d
-  Node, Go      often PORT=%[2]d or HOST=127.0.0.1
-  Rails         BINDING=127.0.0.1 or PORT=%[2]d
-  nginx         listen 127.0.0.1:%[1]d;
-  Redis         --bind 127.0.0.1`
-
 func (d *decorator) application() ecsconfig.Application {
 	a := ecsconfig.Application{Listen: d.Listen, Outside: d.Outside}
 	for _, port := range d.NamePorts {
@@ -61,7 +46,7 @@ func (d *decorator) checkNames(taken map[int]string) error {
 	onLoopback := d.Listen != "" && moved == 0
 	switch {
 	case !d.withoutAgent():
-		return errors.New("name_ports, listen: these settings require -kind sidecar or dataplane")
+		return errors.New("name_ports, listen: these settings require -kind sidecar")
 	case d.transparent():
 		return errors.New("name_ports and listen cannot be combined with -transparent: remove them and call NAME.virtual.consul, " +
 			"or remove -transparent")
@@ -74,12 +59,9 @@ func (d *decorator) checkNames(taken map[int]string) error {
 		switch other := d.mappedBy(port); {
 		case port < 1 || port > math.MaxUint16:
 			return fmt.Errorf("name_ports: %d is not a port from 1 to 65535", port)
-		case d.Kind == sidecarKind && d.Listen == "" && (port == *d.Port || d.hasNamedPort(port)):
+		case d.Listen == "" && (port == *d.Port || d.hasNamedPort(port)):
 			d.note("port %d is in name_ports, but stays the application's: the task cannot call other services by name on it. "+
 				"If it has to, set -listen", port)
-		case port == *d.Port && d.Listen == "":
-			return fmt.Errorf("listen must be set: the application listens on port %[1]d, which is also in name_ports"+listenChoices, port,
-				sparePort(port))
 		case port == *d.Port:
 		case d.hasNamedPort(port) && !onLoopback:
 			return fmt.Errorf(`listen: the application and the proxy (name_ports) both need port %d: set listen to `+
@@ -204,6 +186,3 @@ func (d *decorator) traceContainers() error {
 }
 
 const loopbackPortsFlag = "-loopback-ports="
-
-// sparePort suggests a port for an application that has to leave one.
-func sparePort(port int) int { return 10000 + (port+1)%9000 }

@@ -8,7 +8,7 @@ import (
 )
 
 func decorateWithNames(in, flags string) (out, complaint string, code int) {
-	args := append([]string{"-config", filepath.Join(definitions, "web.hcl"), "-kind=dataplane"}, strings.Fields(flags)...)
+	args := append([]string{"-config", filepath.Join(definitions, "web.hcl"), "-kind=sidecar"}, strings.Fields(flags)...)
 	return decorateCommand(in, append(args, "-")...)
 }
 
@@ -21,8 +21,7 @@ func TestNames_Definition(t *testing.T) {
 		t.Fatal(complaint)
 	}
 	for _, want := range []string{
-		`\"names\":{\"ports\":[80,9090]},\"application\":{\"listen\":\"port:9091\"}`, `"user": "0"`, `"user": "65532:0"`,
-		"ip_unprivileged_port_start", `"127.0.0.1:9091"`,
+		`"value": "80,9090"`, `"value": "port:9091"`, `"user": "0"`, `"-application"`,
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the definition lacks %s:\n%s", want, out)
@@ -36,28 +35,28 @@ func TestNames_Definition(t *testing.T) {
 func TestNames_Invalid(t *testing.T) {
 	in := read(t, filepath.Join(definitions, "web.json"))
 	for flags, want := range map[string]string{
-		"-name-port 9090":                                 "SERVER_ADDRESS=127.0.0.1",
-		"-name-port 0":                                    "0 is not a port",
-		"-name-port http":                                 "name_ports[0]",
-		"-name-port 20000":                                "belongs to the proxy's public listener",
-		"-name-port 19000":                                "belongs to the dataplane",
-		"-name-port 1234":                                 "belongs to upstream stock",
-		"-name-port 9090 -port 9000":                      `container "web" listens on port 9090`,
-		"-name-port 80 -kind client":                      "require -kind sidecar or dataplane",
-		"-name-port 80 -transparent -launch-type EC2":     "cannot be combined with -transparent",
-		"-name-port 80 -listen port:80":                   "port 80 belongs to name_ports",
-		"-name-port 9090 -listen port:9090":               "belongs to the application",
-		"-name-port 9090 -listen port:70000":              "is not a valid mode: use loopback, trace or port:N",
-		"-name-port 9090 -listen loopback -outside shut":  `neither "open" nor "closed"`,
-		"-named-port grpc":                                "not name:port",
-		"-named-port a.b:80":                              "not a valid port name",
-		"-named-port a:80 -named-port A:81":               "given twice",
-		"-named-port a:80 -port 9090":                     "not among ports",
-		"-named-port a:80 -named-port b:19000":            "belongs to the dataplane",
-		"-named-port a:80 -named-port b:81 -name-port 81": "both need port 81",
-		"-upstream api:9191/":                             "not a valid port name",
-		"-outside closed":                                 "requires an application that listens on 127.0.0.1",
-		"-listen loopback -port 0":                        "the service has no port",
+		"-name-port 0":                                   "0 is not a port",
+		"-name-port http":                                "name_ports[0]",
+		"-name-port 20000":                               "belongs to the proxy's public listener",
+		"-name-port 19000":                               "belongs to the sidecar",
+		"-name-port 1234":                                "belongs to upstream stock",
+		"-name-port 9090 -port 9000":                     `container "web" listens on port 9090`,
+		"-name-port 80 -kind client":                     "require -kind sidecar",
+		"-name-port 80 -transparent -launch-type EC2":    "cannot be combined with -transparent",
+		"-name-port 80 -listen port:80":                  "port 80 belongs to name_ports",
+		"-name-port 9090 -listen port:9090":              "belongs to the application",
+		"-name-port 9090 -listen port:70000":             "is not a valid mode: use loopback, trace or port:N",
+		"-name-port 9090 -listen loopback -outside shut": `neither "open" nor "closed"`,
+		"-named-port grpc":                               "not name:port",
+		"-named-port a.b:80":                             "not a valid port name",
+		"-named-port a:80 -named-port A:81":              "given twice",
+		"-named-port a:80 -port 9090":                    "not among ports",
+		"-named-port a:80 -named-port b:19000":           "belongs to the sidecar",
+		"-upstream api:9191/":                            "not a valid port name",
+		"-outside closed":                                "requires an application that listens on 127.0.0.1",
+		"-listen loopback -port 0":                       "the service has no port",
+
+		"-named-port a:80 -named-port b:81 -name-port 81 -listen port:82": "both need port 81",
 	} {
 		if _, complaint, code := decorateWithNames(in, flags); code != 1 || !strings.Contains(complaint, want) {
 			t.Errorf("%s: exit code %d and %q, want %q", flags, code, complaint, want)
@@ -70,7 +69,7 @@ func TestNames_TraceAndPorts(t *testing.T) {
 	for _, delay := range []string{"", " -shutdown-delay 5s"} {
 		flags := "-named-port http:9090 -named-port grpc:9091 -name-port 9090 -name-port 9091 -listen trace -upstream api:9191/grpc" + delay
 		out, complaint, _ := decorateWithNames(in, flags)
-		for _, want := range []string{`"-loopback-ports=9091,9090"`, `{\"name\":\"grpc\",\"port\":9091}`, `\"destinationPort\":\"grpc\"`} {
+		for _, want := range []string{`"-loopback-ports=9091,9090"`, `grpc:9091`, `api:9191/grpc`} {
 			if !strings.Contains(out, want) {
 				t.Errorf("the definition lacks %s: %s\n%s", want, complaint, out)
 			}

@@ -64,7 +64,7 @@ func (d *decorator) findPort() error {
 func (d *decorator) checkPorts() error {
 	owner, tcp, udp := "the agent and Envoy", reservedPorts, reservedUDPPorts
 	if d.withoutAgent() {
-		owner, tcp, udp = "the "+d.Kind, append([]int{d.readyPort}, dataplanePorts...), nil
+		owner, tcp, udp = "the sidecar", append([]int{d.readyPort}, dataplanePorts...), nil
 	}
 	taken := map[int]string{}
 	for _, port := range tcp {

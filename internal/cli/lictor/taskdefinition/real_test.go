@@ -54,7 +54,12 @@ func succeed(t *testing.T, in string, args ...string) result {
 		t.Errorf("a second run wrote %s%s\nwant %s", stderr, again, out)
 	}
 	r := result{Definition: d, text: compact(t, out), notes: notes}
-	if r.config, err = ecsconfig.Parse([]byte(r.container(meshInit).Environment[0].Value)); err != nil {
+	if c := r.container(sidecar); c.Name != "" {
+		r.config, err = ecsconfig.FromSidecarEnv(c.Getenv)
+	} else {
+		r.config, err = ecsconfig.Parse([]byte(r.container(meshInit).Environment[0].Value))
+	}
+	if err != nil {
 		t.Fatal(err)
 	}
 	return r
@@ -78,8 +83,8 @@ func (r result) wantNotes(t *testing.T, notes ...string) {
 	}
 }
 
-func dataplaneArgs(args string) []string {
-	return append([]string{"-kind=dataplane", "-server-addr=https://consul.example:8501"}, strings.Fields(args)...)
+func realArgs(args string) []string {
+	return append([]string{"-kind=sidecar", "-server-addr=https://consul.example:8501"}, strings.Fields(args)...)
 }
 
 func TestRealDefinitions_Port(t *testing.T) {
@@ -107,7 +112,7 @@ func TestRealDefinitions_Port(t *testing.T) {
 			`{"name":"media","image":"m","portMappings":[{"containerPortRange":"19000-22000","protocol":"udp"}]}`), "", 8080, "19000-22000/udp"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r := succeed(t, c.in, dataplaneArgs(c.args)...)
+			r := succeed(t, c.in, realArgs(c.args)...)
 			if r.config.Service.Port != c.port {
 				t.Errorf("port = %d, want %d", r.config.Service.Port, c.port)
 			}
@@ -125,7 +130,7 @@ func TestRealDefinitions_ContainersLeftAlone(t *testing.T) {
 		"an empty entry point": `{"name":"other","image":"example.com/collector","entryPoint":[],"command":["-v"]}`,
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := succeed(t, task(onFargate, web(`"entryPoint":["/web"]`), other), dataplaneArgs("-shutdown-delay=10s")...)
+			r := succeed(t, task(onFargate, web(`"entryPoint":["/web"]`), other), realArgs("-shutdown-delay=10s")...)
 			if c := r.container("other"); len(c.EntryPoint)+len(c.MountPoints) > 0 {
 				t.Errorf("entryPoint = %q, mountPoints = %v, want none", c.EntryPoint, c.MountPoints)
 			}
@@ -145,9 +150,9 @@ func TestRealDefinitions_InitContainers(t *testing.T) {
 		`{"name":"migrate","image":"web:1","essential":false,"command":["/migrate"]}`,
 		`{"name":"fetch","image":"cli","essential":false}`,
 		`{"name":"logs","image":"l","firelensConfiguration":{"type":"fluentbit"},"dependsOn":[{"containerName":"fetch","condition":"COMPLETE"}]}`,
-	), dataplaneArgs("-shutdown-delay=10s")...)
-	if c := r.container("migrate"); len(c.DependsOn) != 3 || c.EntryPoint != nil {
-		t.Errorf("migrate has dependsOn %v and entryPoint %q, want the mesh's three and none", c.DependsOn, c.EntryPoint)
+	), realArgs("-shutdown-delay=10s")...)
+	if c := r.container("migrate"); len(c.DependsOn) != 1 || c.EntryPoint != nil {
+		t.Errorf("migrate has dependsOn %v and entryPoint %q, want the sidecar and none", c.DependsOn, c.EntryPoint)
 	}
 	if got := r.container("fetch").DependsOn; got != nil {
 		t.Errorf("fetch depends on %v, want nothing", got)
@@ -165,15 +170,15 @@ func TestRealDefinitions_Changes(t *testing.T) {
 		lowPorts = `"systemControls":[{"namespace":"net.ipv4.ip_unprivileged_port_start","value":"0"}]`
 	)
 	for _, c := range []struct{ name, in, args, has, hasNot, note string }{
-		{"App Mesh", task(onFargate+appMesh, web(forEnvoy), envoy), "", `\"port\":8080`, `"envoy"`, `removed App Mesh's Envoy container "envoy"`},
+		{"App Mesh", task(onFargate+appMesh, web(forEnvoy), envoy), "", `"CONSUL_ECS_PORT","value":"8080"`, `"envoy"`, `removed App Mesh's Envoy container "envoy"`},
 		{"App Mesh's redirect", task(onFargate+appMesh, web(), envoy), "", "", "proxyConfiguration", "removed the proxyConfiguration"},
 		{"App Mesh's Envoy alone", task(onFargate, web(forEnvoy), strings.Replace(envoy, "mirror", "aws-appmesh-envoy", 1)), "", "",
 			`"envoy"`, "App Mesh"},
-		{"an empty volume", task(onFargate+`,"volumes":[{"name":"consul_data","host":{ }}]`, web()), "",
+		{"an empty volume", task(onFargate+`,"volumes":[{"name":"consul_data","host":{ }}]`, web()), "-kind=client -retry-join=s",
 			`"volumes":[{"name":"consul_data"}]`, "", ""},
 		{"an empty volume of the console",
 			task(onFargate+`,"volumes":[{"name":"consul_data","host":{"sourcePath":null},"configuredAtLaunch":false}]`, web()),
-			"", `"volumes":[{"name":"consul_data"}]`, "", "null"},
+			"-kind=client -retry-join=s", `"volumes":[{"name":"consul_data"}]`, "", "null"},
 		{"compatibilities", task(size+`,"compatibilities":["EXTERNAL","EC2"]`, web()), "", ec2Only, `"compatibilities"`,
 			"compatible only with EXTERNAL, EC2"},
 		{"privileged", task(size, web(`"privileged":true`)), "", ec2Only, "", `"web": privileged`},
@@ -220,15 +225,15 @@ func TestRealDefinitions_Changes(t *testing.T) {
 		{"the first high port", task(onFargate, web()), "-upstream=api:1024", "", "systemControls", ""},
 		{"a low port with an agent", task(onFargate, web()), "-kind=client -retry-join=s -upstream=api:1023", lowPorts, "", "port 1023"},
 		{"a long family with a name", strings.Replace(task(onFargate, web()), "shop", strings.Repeat("a", 72), 1), "-service=shop",
-			`\"shop\"`, "", ""},
+			`"CONSUL_ECS_SERVICE","value":"shop"`, "", ""},
 		{"a DNS name as upstream", task(onFargate, web()), "-upstream=api.shop.local:1234", "", "",
 			`namespace "shop" of the partition "local"`},
-		{"Consul's DNS name as upstream", task(onFargate, web()), "-upstream=api.service.consul:1234", `\"api\",\"localBindPort`,
+		{"Consul's DNS name as upstream", task(onFargate, web()), "-upstream=api.service.consul:1234", `"CONSUL_ECS_UPSTREAMS","value":"api:1234"`,
 			"destinationNamespace", ""},
 		{"two ports in an upstream", task(onFargate, web()), "-upstream=api:8081:9191", "", "", `the datacenter "9191"`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r := succeed(t, c.in, dataplaneArgs(c.args)...)
+			r := succeed(t, c.in, realArgs(c.args)...)
 			if !strings.Contains(r.text, c.has) || c.hasNot != "" && strings.Contains(r.text, c.hasNot) {
 				t.Errorf("output = %s, want it with %s and without %s", r.text, c.has, c.hasNot)
 			}
@@ -238,7 +243,7 @@ func TestRealDefinitions_Changes(t *testing.T) {
 }
 
 func TestRealDefinitions_NoNotesWithoutAssumptions(t *testing.T) {
-	if r := succeed(t, task(onFargate, web()), dataplaneArgs("-upstream=api:1234")...); r.notes != "" {
+	if r := succeed(t, task(onFargate, web()), realArgs("-upstream=api:1234")...); r.notes != "" {
 		t.Errorf("notes = %s, want none", r.notes)
 	}
 }
@@ -265,7 +270,7 @@ func TestRealDefinitions_Refused(t *testing.T) {
 		{"a family that is no name", family("shop-"), "", "set one with -service"},
 		{"a family that ECS rejects", family("a.b"), "-service=a", `family "a.b" must be`},
 		{"a range over the mesh's ports", ranged("19000-22000"), "",
-			`"ftp": containerPortRange 19000-22000: port 22000 belongs to the dataplane`},
+			`"ftp": containerPortRange 19000-22000: port 22000 belongs to the sidecar`},
 		{"a range over the public port", ranged("19500-20100"), "", `port 20000 belongs to the application, in container "ftp"`},
 		{"a range over an upstream", ranged("1200-1300"), "-upstream=api:1234", "upstreams: port 1234 belongs"},
 		{"an invalid range", ranged("1300"), "", `containerPortRange "1300" must be a range`},
@@ -280,7 +285,7 @@ func TestRealDefinitions_Refused(t *testing.T) {
 		{"a delay for arguments", task(onFargate, web(`"command":["--port=8080"]`)), "-shutdown-delay=5s", "only arguments, not a program"},
 		{"a contrary kernel parameter",
 			task(onFargate, web(`"systemControls":[{"namespace":"net.ipv4.ip_unprivileged_port_start","value":"443"}]`)),
-			"-upstream=api:80", "cannot listen on port 80"},
+			"-kind=client -retry-join=s -consul-image=c -upstream=api:80", "cannot listen on port 80"},
 		{"a proxy of the user", task(onFargate, web(), `{"name":"sidecar-proxy","image":"nginx"}`), "", "rename the container"},
 		{"a gateway of App Mesh", task(onFargate, `{"name":"envoy","image":"aws-appmesh-envoy"}`, datadog), "", "no application container found"},
 		{"the proxy's user", task(size, web(`"user":"5995"`)), "-launch-type=EC2 -transparent", "does not redirect"},
@@ -297,7 +302,7 @@ func TestRealDefinitions_Refused(t *testing.T) {
 		{"a template", task(onFargate, web(`"cpu":${cpu}`)), "", "if ${cpu} is a template placeholder"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			out, stderr, code := decorateCommand(c.in, append(dataplaneArgs(c.args), "-consul-ecs-image=e", "-")...)
+			out, stderr, code := decorateCommand(c.in, append(realArgs(c.args), "-consul-ecs-image=e", "-")...)
 			if code != 1 || out != "" || !strings.Contains(stderr, c.want) {
 				t.Errorf("exit code %d: %s%s, want %q", code, stderr, out, c.want)
 			}

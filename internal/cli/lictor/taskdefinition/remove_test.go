@@ -3,6 +3,8 @@ package taskdefinition
 import (
 	"reflect"
 	"testing"
+
+	"github.com/lictor/lictor/test/support/dataplanetask"
 )
 
 const plainDefinition = `{"family": "Web", "cpu": "512", "memory": "1024", "networkMode": "awsvpc", "requiresCompatibilities": ["FARGATE"],
@@ -23,10 +25,17 @@ func TestWithoutMesh_UndoesEachKind(t *testing.T) {
 		{"-kind=sidecar", "-load-balancer-port=20080", "-load-balancer-port-name=sidecar"},
 		{"-kind=dataplane"},
 	} {
-		decorated, complaint, code := decorateCommand(plainDefinition, append(append(flags, serverFlags...), "-")...)
-		if code != 0 {
-			t.Fatalf("%v: %s", flags, complaint)
+		out, err := dataplanetask.Generate(append(append(flags, serverFlags...), "-"), func(args []string) ([]byte, error) {
+			out, complaint, code := decorateCommand(plainDefinition, args...)
+			if code != 0 {
+				t.Fatalf("%v: %s", flags, complaint)
+			}
+			return []byte(out), nil
+		})
+		if err != nil {
+			t.Fatal(err)
 		}
+		decorated := string(out)
 		settings, err := ServiceSettings(described(decorated))
 		if err != nil || settings == nil || settings.Service.Name != "web" || settings.Service.Port != 8080 {
 			t.Errorf("%v: ServiceSettings() = %+v, %v, want web at port 8080", flags, settings, err)

@@ -4,13 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
-
-// imageWithoutRollback matches the tags of releases that reject CONSUL_ECS_ROLLBACK.
-var imageWithoutRollback = regexp.MustCompile(`:v?0[.][0-3]([^0-9/][^/]*)?$`)
 
 func (d *decorator) rollsBack() bool { return d.Rollback != nil && *d.Rollback }
 
@@ -33,9 +29,6 @@ func (d *decorator) checkRollback() error {
 		return fmt.Errorf("rollback: the health check of %s keeps the old tasks running: use -drain, %s", drain, remedy)
 	case len(d.containers)+len([]string{sidecar, drain}) > maxContainers:
 		return fmt.Errorf("rollback: needs the container %s, and ECS allows only %d: move one to another task, %s", drain, maxContainers, remedy)
-	}
-	if imageWithoutRollback.MatchString(d.ConsulECSImage) {
-		d.note("the task cannot start if the tag of %s is Lictor's version: rollback needs consul-ecs 0.4.0 or later", d.ConsulECSImage)
 	}
 	if d.portHealthCheck() != nil {
 		d.note("with rollback, ECS does not replace a task whose port closes later: give the application a healthCheck for that")

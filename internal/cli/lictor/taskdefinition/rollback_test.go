@@ -40,7 +40,7 @@ func TestRollback_OutlastsSlowStart(t *testing.T) {
 
 func TestRollback_Unsupported(t *testing.T) {
 	for args, want := range map[string]string{
-		"-kind=dataplane": "use -kind sidecar", "-port=0": "without a port", "-drain=false": "use -drain",
+		"-kind=client -retry-join=s -consul-image=c": "use -kind sidecar", "-port=0": "without a port", "-drain=false": "use -drain",
 	} {
 		_, stderr, code := decorateCommand(task(onFargate, web(awslogs)), strings.Fields(sidecarArgs+"-rollback "+args+" -")...)
 		if code != 1 || !strings.Contains(stderr, want) {

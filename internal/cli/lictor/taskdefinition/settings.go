@@ -13,6 +13,13 @@ import (
 	"github.com/lictor/lictor/internal/task/aclsetup"
 )
 
+// Kinds of tasks.
+const (
+	clientKind    = "client"
+	sidecarKind   = "sidecar"
+	dataplaneKind = "dataplane" // only that of an input
+)
+
 // taskSettings are the settings of lictor task-definition. Each is a flag, and a key of the file of -config.
 type taskSettings struct {
 	Kind  string `json:"kind"` // "" is clientKind
@@ -86,6 +93,8 @@ type taskSettings struct {
 	readImage func(image, architecture string) (containerimage.Config, error) // may be nil
 }
 
+func (s *taskSettings) withoutAgent() bool { return s.Kind == sidecarKind || s.Kind == controllerKind }
+
 // Types of settings.
 type settingKind uint8
 
@@ -104,9 +113,9 @@ type setting struct {
 }
 
 var taskSettingFlags = []setting{
-	{"kind", "kind", textSetting, "The `kind` of task: sidecar (recommended), dataplane, client (default) or controller"},
+	{"kind", "kind", textSetting, "The `kind` of task: sidecar (recommended), client (default) or controller"},
 	{"proxy", "proxy", textSetting,
-		"The `name` of the proxy, for -kind sidecar or dataplane. builtin carries HTTP, gRPC and TCP. envoy adds routes, " +
+		"The `name` of the proxy, for -kind sidecar. builtin carries HTTP, gRPC and TCP. envoy adds routes, " +
 			"sticky sessions, retries, and access rules by HTTP path or header (default: builtin, or envoy with -envoy-image)"},
 	{"drain", "drain", boolSetting,
 		"Add the container consul-ecs-drain. When the task stops, it delays the application's SIGTERM until callers no " +
@@ -136,7 +145,7 @@ var taskSettingFlags = []setting{
 	{"port", "port", numberSetting, "The `port` on which the application listens (default: its only TCP port mapping)"},
 	{"named-port", "ports", listSetting,
 		"Name one of the service's several ports, as `name:port`. The first is the default port, unless you set -port. " +
-			"Needs -kind sidecar or dataplane. Can be repeated. Example: -named-port grpc:9090"},
+			"Needs -kind sidecar. Can be repeated. Example: -named-port grpc:9090"},
 	{"tag", "tags", listSetting, "Register the service in the mesh with this `tag`. Can be repeated. Example: -tag v2"},
 	{"meta", "meta", listSetting,
 		"Register the service in the mesh with this metadata, as `key=value`. Can be repeated. Example: -meta team=shop"},
@@ -145,7 +154,7 @@ var taskSettingFlags = []setting{
 			"`name[.namespace[.partition]]:port[:datacenter]`. Can be repeated. Example: -upstream api:9191"},
 	{"name-port", "name_ports", listSetting,
 		"Let the application call services by host name at this `port`, such as 8080 for http://api:8080. You list the host " +
-			"names in the config entry proxy-defaults. Needs -kind sidecar or dataplane. Can be repeated"},
+			"names in the config entry proxy-defaults. Needs -kind sidecar. Can be repeated"},
 	{"listen", "listen", textSetting,
 		"If the application itself listens on a -name-port, this `mode` frees the port for the proxy. With loopback, you " +
 			"make the application listen on 127.0.0.1. With port:N, you move it to port N. With trace, Lictor makes it listen " +
@@ -171,7 +180,7 @@ var taskSettingFlags = []setting{
 	{"server-addr", "server_addr", textSetting,
 		"The `URL` at which tasks log in to the Lictor servers. Example: -server-addr https://server.lictor.internal:8501"},
 	{"grpc-port", "grpc_port", numberSetting,
-		"The gRPC `port` of the servers, for -kind sidecar or dataplane (default: 8503, or 8502 if -server-addr uses http)"},
+		"The gRPC `port` of the servers, for -kind sidecar or controller (default: 8503, or 8502 if -server-addr uses http)"},
 	{"retry-join", "retry_join", listSetting,
 		"For -kind client, the `address` of a server that the agent joins, or a query that begins with provider=aws. Can be " +
 			"repeated"},
@@ -206,8 +215,8 @@ var taskSettingFlags = []setting{
 		"The launch `type`: FARGATE, EC2 or MANAGED_INSTANCES (default: as in the task definition, or FARGATE if the task " +
 			"can run there)"},
 	{"transparent", "transparent", boolSetting,
-		"Redirect all of the task's traffic to its proxy. The application then calls http://NAME.virtual.consul. Needs EC2, " +
-			"and -kind sidecar or dataplane"},
+		"Redirect all of the task's traffic to its proxy. The application then calls http://NAME.virtual.consul. Needs EC2 " +
+			"and -kind sidecar"},
 	{"arch", "arch", textSetting, "The CPU `architecture` of the task: amd64 or arm64 (default: as in the task definition)"},
 	{"task-role", "task_role", textSetting, "The `ARN` of the task role. The task logs in to the mesh with this role"},
 	{"execution-role", "execution_role", textSetting, "The `ARN` of the execution role. ECS reads the secrets with this role"},
@@ -223,7 +232,7 @@ var taskSettingFlags = []setting{
 	{"consul-ecs-envoy-image", "consul_ecs_envoy_image", textSetting,
 		"The sidecar's `image` with -proxy envoy (default: -consul-ecs-image with -envoy added to the repository's name)"},
 	{"envoy-image", "envoy_image", textSetting,
-		"The Envoy `image`, for -kind client or dataplane (default: " + defaultEnvoyImage + ")"},
+		"The Envoy `image`, for -kind client (default: " + defaultEnvoyImage + ")"},
 	{"script", "script", boolSetting,
 		"Start the client agent with the shell script from Consul's guide for ECS, in place of consul-ecs client"},
 }

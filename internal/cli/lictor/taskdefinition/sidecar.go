@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,9 +14,6 @@ import (
 
 // envoySuffix ends the repository of the consul-ecs image that contains Envoy.
 const envoySuffix = "-envoy"
-
-// imageWithoutSidecar matches the tags of releases without consul-ecs sidecar.
-var imageWithoutSidecar = regexp.MustCompile(`:v?0[.][0-2]([^0-9/][^/]*)?$`)
 
 func containsEnvoy(image string) bool { return strings.HasSuffix(imageName(image), envoySuffix) }
 
@@ -33,7 +29,7 @@ func (d *decorator) chooseProxy() error {
 	case d.Proxy == ecsconfig.ProxyBuiltin && d.withoutAgent():
 		d.EnvoyImage = ""
 	case d.Proxy == ecsconfig.ProxyBuiltin:
-		return errors.New("proxy: builtin requires -kind sidecar or dataplane")
+		return errors.New("proxy: builtin requires -kind sidecar")
 	case d.Proxy != ecsconfig.ProxyEnvoy:
 		return fmt.Errorf("proxy: %q must be builtin or envoy", d.Proxy)
 	case d.Kind == sidecarKind:
@@ -66,10 +62,6 @@ func (d *decorator) sidecarContainers(config string) ([]container, error) {
 	c, err := d.sidecar(config)
 	if err != nil {
 		return nil, err
-	}
-	if imageWithoutSidecar.MatchString(c.Image) {
-		d.note("the task cannot start if the tag of %s is Lictor's version: the command sidecar needs consul-ecs 0.3.0 or later; "+
-			"use a newer image, or -kind dataplane", c.Image)
 	}
 	added := []container{c}
 	if d.drains() {

@@ -92,10 +92,9 @@ func TestSidecar_Settings(t *testing.T) {
 		"-consul-ecs-image=consul-ecs-envoy -proxy=builtin": `"value":"builtin"`,
 		"-consul-ecs-image=a@sha256:1 -proxy=envoy":         "consul_ecs_envoy_image: required",
 		"-consul-ecs-envoy-image=b@sha256:1 -proxy=envoy":   `"image":"b@sha256:1"`,
-		"-proxy=nginx":                                      "must be builtin or envoy",
-		"-kind=client -proxy=builtin":                       "builtin requires -kind",
-		"-server-addr=https://tools/consul":                 `server_addr: "https://tools/consul" has a path`,
-		"-server-addr=https://tools/consul -kind=dataplane": "only the host tools, with the ports 8501 and 8503",
+		"-proxy=nginx":                      "must be builtin or envoy",
+		"-kind=client -proxy=builtin":       "builtin requires -kind",
+		"-server-addr=https://tools/consul": `server_addr: "https://tools/consul" has a path`,
 	} {
 		out, stderr, code := decorateCommand(task(onFargate, web(`"command":["/web"]`)), strings.Fields(sidecarArgs+args+" -")...)
 		if code == 0 {
@@ -123,9 +122,11 @@ func TestSidecar_RandomConversions(t *testing.T) {
 		web(`"entryPoint":["/web"]`, `"healthCheck":{"command":["CMD","a"]}`), worker)
 	random := rand.New(rand.NewPCG(1, 2))
 	for i := range 15 {
-		other, choices, args := " -kind=dataplane", slices.Concat(common, withoutAgent), sidecarArgs+exclusive[i%len(exclusive)]
-		if i%3 == 0 {
-			other, choices, args = " -kind=client -retry-join=s -consul-image=c", common, sidecarArgs+"-proxy=envoy"
+		const client = " -kind=client -retry-join=s -consul-image=c"
+		hasAgent := i%3 == 0
+		choices, args := slices.Concat(common, withoutAgent), sidecarArgs+exclusive[i%len(exclusive)]
+		if hasAgent {
+			choices, args = common, sidecarArgs+"-proxy=envoy"
 		}
 		for _, choice := range choices {
 			if random.IntN(2) == 0 {
@@ -133,11 +134,15 @@ func TestSidecar_RandomConversions(t *testing.T) {
 			}
 		}
 		want := generate(t, in, args)
-		for route, got := range map[string]result{
-			"from its output":             generate(t, want.text, ""),
-			"from" + other:                generate(t, generate(t, in, args+other).text, "-kind=sidecar"+sidecarImage),
-			"there and back from" + other: generate(t, generate(t, want.text, other+sidecarImage).text, "-kind=sidecar"+sidecarImage),
-		} {
+		convert := func(definition string) result { return generate(t, definition, "-kind=sidecar"+sidecarImage) }
+		routes := map[string]result{"from its output": generate(t, want.text, "")}
+		if hasAgent {
+			routes["from a client"] = convert(generate(t, in, args+client).text)
+			routes["to a client and back"] = convert(generate(t, want.text, client+sidecarImage).text)
+		} else {
+			routes["from a dataplane"] = convert(asDataplane(t, in, strings.Fields(args+" -")...))
+		}
+		for route, got := range routes {
 			if !reflect.DeepEqual(decoded(t, got.text), decoded(t, want.text)) {
 				t.Fatalf("%s, %s = %s\n%s\nwant %s", args, route, got.text, got.notes, want.text)
 			}
@@ -168,7 +173,6 @@ func TestSidecar_Handwritten(t *testing.T) {
 		`"mirror@sha256:1","essential":true,"user":"65532","readonlyRootFilesystem":true,"command":["drain"],`+
 			`"environment":[{"name":"CONSUL_ECS_HEALTH_PORT","value":"23000"}]`)
 	r.wantNotes(t, "did you mean CONSUL_ECS_UPSTREAMS?")
-	generate(t, in, "-kind=dataplane").wantText(t, defaultEnvoyImage, `"DP_ENVOY_CONCURRENCY"`)
 	generate(t, in, "-server-addr=other -proxy=builtin").wantNotes(t, "replaced Envoy", "CONSUL_HTTP_TOKEN is no longer used",
 		"removed the variable CONSUL_GRPC_CACERT_PEM")
 	if r := generate(t, in, sidecarArgs+"-reset"); r.config.Envoy || r.Volumes != nil || strings.Contains(r.text, "DP_") {
@@ -217,19 +221,5 @@ func TestSidecar_EditedHealthChecks(t *testing.T) {
 				t.Errorf("notes with -health-sync=none = %s, want no advice", notes)
 			}
 		})
-	}
-}
-
-func TestSidecar_ImageTooOld(t *testing.T) {
-	const in = `{"family":"web","taskRoleArn":"arn:aws:iam::123456789012:role/t","executionRoleArn":"arn:aws:iam::123456789012:role/e",
-		"containerDefinitions":[{"name":"app","image":"app:0.1.0"}]}`
-	for image, want := range map[string]bool{
-		"e:0.2.0": true, "r:5000/e:v0.1.3": true, "e:0.2": true, "e:0.2.1-arm64": true, "e:0.2.0@sha256:00": true,
-		"e:0.2.0 -proxy=envoy": true, "e:0.3.0 -proxy=envoy -consul-ecs-envoy-image=v:0.2.0": true,
-		"e:0.3.0": false, "e:0.20.0": false, "e:10.2.0": false, "e:1.0.2": false, "e": false, "e:0.2.0 -kind=dataplane": false,
-	} {
-		if r := generate(t, in, sidecarArgs+"-consul-ecs-image="+image); strings.Contains(r.notes, "0.3.0 or later") != want {
-			t.Errorf("%s: the notes are %q, want a warning: %t", image, r.notes, want)
-		}
 	}
 }

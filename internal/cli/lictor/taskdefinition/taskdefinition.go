@@ -39,9 +39,8 @@ You can pass settings as options, or in a file for -config such as this one. Opt
 These are the values of -kind:
 
   sidecar     adds consul-ecs-sidecar and consul-ecs-drain, and makes the application wait for the sidecar
-  dataplane   does the same work with several containers
   client      runs a Consul client agent in the task, as in Consul's guide for ECS
-  controller  needs no FILE, and defines the task that cleans up after stopped sidecar or dataplane tasks.
+  controller  needs no FILE, and defines the task that cleans up after stopped tasks without a client agent.
               Each ECS cluster needs one, unless Lictor's control plane does that work
 
 If FILE already has the mesh's containers, the command replaces them. It keeps their settings,

@@ -48,15 +48,8 @@ var testCases = []struct {
 		[]string{"-shutdown-delay=10s", "-arch=arm64", "-service=shop", "-public-listener-port=21000", "-follow-secrets", "-log-level=debug"},
 		"which replaces its image's ENTRYPOINT",
 	},
-	{"dataplane", "web.json", []string{"-kind=dataplane"}, ""},
-	{
-		"dataplane_envoy", "web.json",
-		[]string{"-kind=dataplane", "-envoy-image=example.com/envoy:1", "-server-addr=http://10.0.0.7", "-grpc-port=9502", "-partition=team-a", "-namespace=art", "-shutdown-delay=10s", "-https-ca-secret="},
-		"which replaces its image's ENTRYPOINT",
-	},
-	{"logs", "described.json", []string{"-kind=dataplane", "-log-group=/ecs/mesh", "-region=us-west-2", "-execution-role=arn:aws:iam::123456789012:role/execution", "-app=stock"}, ""},
+	{"logs", "described.json", []string{"-log-group=/ecs/mesh", "-region=us-west-2", "-execution-role=arn:aws:iam::123456789012:role/execution", "-app=stock"}, ""},
 	{"ec2", "described.json", []string{"-execution-role=arn:aws:iam::123456789012:role/execution", "-shutdown-delay=45s", "-app=stock"}, ""},
-	{"transparent", "described.json", []string{"-kind=dataplane", "-transparent", "-execution-role=arn:aws:iam::123456789012:role/execution", "-shutdown-delay=45s", "-app=stock"}, ""},
 	{
 		"plain", "web.json",
 		[]string{"-login=false", "-server-addr=", "-ca-secret=", "-https-ca-secret=", "-gossip-key-secret=", "-health-sync=none"},
@@ -91,7 +84,7 @@ func TestTaskDefinition_Controller(t *testing.T) {
 		{append(args, "-token-secret=a b"), `token_secret: "a b" is neither`},
 		{append(args, "-server-addr="), "server_addr: required"},
 		{append(args, "-consul-ecs-image="), "consul_ecs_image: required"},
-		{append(args, "-kind=dataplane", "-"), "-token-secret and -role-path require -kind controller"},
+		{append(args, "-kind=sidecar", "-"), "-token-secret and -role-path require -kind controller"},
 	} {
 		if out, complaint, code := decorateCommand("{}", wrong.args...); code != 1 || out != "" || !strings.Contains(complaint, wrong.want) {
 			t.Errorf("exit code %d: %s, want %s", code, complaint, wrong.want)
@@ -236,7 +229,7 @@ func TestTaskDefinition_KeepsLaunchType(t *testing.T) {
 		{`["MANAGED_INSTANCES"]`, "", `["MANAGED_INSTANCES"]`},
 		{`["EC2","MANAGED_INSTANCES"]`, "", `["EC2","MANAGED_INSTANCES"]`},
 		{`["EC2"]`, "-launch-type=managed_instances", `["MANAGED_INSTANCES"]`},
-		{`["MANAGED_INSTANCES"]`, "-kind=dataplane -transparent", `["MANAGED_INSTANCES"]`},
+		{`["MANAGED_INSTANCES"]`, "-kind=sidecar -transparent", `["MANAGED_INSTANCES"]`},
 	} {
 		in := `{"family":"a","requiresCompatibilities":` + c.in + `,"containerDefinitions":[{"name":"a","image":"a","stopTimeout":600,"memory":64}]}`
 		args := append([]string{"-login=false", "-execution-role=arn:aws:iam::123456789012:role/e"}, strings.Fields(c.args)...)
@@ -257,25 +250,23 @@ func TestTaskDefinition_KeepsLaunchType(t *testing.T) {
 
 func TestTaskDefinition_HelpersStopAfterTheApplication(t *testing.T) {
 	for stop, want := range map[int][2]int{10: {40, 70}, 70: {80, 110}, 100: {110, 120}, 120: {120, 120}} {
-		for _, kind := range []string{"client", "dataplane"} {
-			in := fmt.Sprintf(`{"family":"a","cpu":"256","memory":"512","containerDefinitions":[{"name":"a","image":"a","stopTimeout":%d}]}`, stop)
-			out, complaint, code := decorateCommand(in, kindArgs{"-task-role=arn:aws:iam::123456789012:role/t", "-execution-role=arn:aws:iam::123456789012:role/e", "-kind=" + kind}.list()...)
-			if code != 0 {
-				t.Fatal(complaint)
+		in := fmt.Sprintf(`{"family":"a","cpu":"256","memory":"512","containerDefinitions":[{"name":"a","image":"a","stopTimeout":%d}]}`, stop)
+		out, complaint, code := decorateCommand(in, kindArgs{"-task-role=arn:aws:iam::123456789012:role/t", "-execution-role=arn:aws:iam::123456789012:role/e"}.list()...)
+		if code != 0 {
+			t.Fatal(complaint)
+		}
+		d, err := taskdef.Parse([]byte(out))
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := map[string]int{}
+		for _, c := range d.Containers {
+			if c.StopTimeout != nil {
+				got[c.Name] = *c.StopTimeout
 			}
-			d, err := taskdef.Parse([]byte(out))
-			if err != nil {
-				t.Fatal(err)
-			}
-			got := map[string]int{}
-			for _, c := range d.Containers {
-				if c.StopTimeout != nil {
-					got[c.Name] = *c.StopTimeout
-				}
-			}
-			if proxy := got[sidecarProxy] + got[dataplane]; proxy != want[0] || got[healthSync] != want[1] {
-				t.Errorf("%s, an application with %d s: %v", kind, stop, got)
-			}
+		}
+		if got[sidecarProxy] != want[0] || got[healthSync] != want[1] {
+			t.Errorf("an application with %d s: %v", stop, got)
 		}
 	}
 }
@@ -283,7 +274,7 @@ func TestTaskDefinition_HelpersStopAfterTheApplication(t *testing.T) {
 func TestTaskDefinition_ValidForLocalECS(t *testing.T) {
 	for _, k := range testCases {
 		d, err := taskdef.Parse([]byte(read(t, filepath.Join(definitions, k.name+".golden.json"))))
-		if err != nil || !slices.ContainsFunc(d.Containers, func(c taskdef.Container) bool { return c.Name == sidecarProxy || c.Name == dataplane }) {
+		if err != nil || !slices.ContainsFunc(d.Containers, func(c taskdef.Container) bool { return c.Name == sidecarProxy }) {
 			t.Errorf("%s: %v", k.name, err)
 		}
 	}
@@ -395,14 +386,14 @@ func TestTaskDefinition_Invalid(t *testing.T) {
 		{"an invalid launch type", web, []string{"-launch-type=lambda"}, `launch_type: "LAMBDA" must be FARGATE, EC2 or MANAGED_INSTANCES`},
 		{"ECS Anywhere", with(`"cpu"`, `"requiresCompatibilities":["EXTERNAL"],"networkMode":"bridge","cpu"`), nil, "external instances (ECS Anywhere) do not have the network mode awsvpc"},
 		{"ECS Anywhere beside EC2", with(`"cpu"`, `"requiresCompatibilities":["EC2","EXTERNAL"],"cpu"`), nil, "ECS Anywhere"},
-		{"transparent on Fargate", web, []string{"-kind=dataplane", "-transparent"}, "transparent: Fargate does not grant NET_ADMIN"},
-		{"transparent with an agent", web, []string{"-transparent", "-launch-type=EC2"}, "transparent: requires -kind sidecar or dataplane"},
+		{"transparent on Fargate", web, []string{"-kind=sidecar", "-transparent"}, "transparent: Fargate does not grant NET_ADMIN"},
+		{"transparent with an agent", web, []string{"-transparent", "-launch-type=EC2"}, "transparent: requires -kind sidecar"},
 		{"an invalid architecture", web, []string{"-arch=mips"}, `arch: "mips" must be amd64 or arm64`},
-		{"an invalid kind", web, []string{"-kind=agentless"}, `kind: "agentless" must be sidecar, client or dataplane`},
-		{"a dataplane without servers", web, []string{"-kind=dataplane", "-login=false", "-server-addr="}, "server_addr: required"},
-		{"a dataplane that follows secrets", web, []string{"-kind=dataplane", "-follow-secrets"},
-			"-follow-secrets and -script configure the client agent, and -kind dataplane has none"},
-		{"a port of the dataplane", app(`"portMappings":[{"containerPort":22000}]`), []string{"-kind=dataplane"}, "port: port 22000 belongs to the dataplane"},
+		{"an invalid kind", web, []string{"-kind=agentless"}, `kind: "agentless" must be sidecar, client or controller`},
+		{"a sidecar without servers", web, []string{"-kind=sidecar", "-login=false", "-server-addr="}, "server_addr: required"},
+		{"a sidecar that follows secrets", web, []string{"-kind=sidecar", "-follow-secrets"},
+			"-follow-secrets and -script configure the client agent, and -kind sidecar has none"},
+		{"a port of the sidecar", app(`"portMappings":[{"containerPort":22000}]`), []string{"-kind=sidecar"}, "port: port 22000 belongs to the sidecar"},
 		{"no image", web, []string{"-consul-image="}, "consul_image: required"},
 		{"no server", web, []string{"-server-addr="}, "server_addr: required"},
 		{"a server that is no URL", web, []string{"-server-addr=consul:8501"}, `server_addr: "consul:8501" is not a URL`},

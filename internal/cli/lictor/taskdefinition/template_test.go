@@ -33,7 +33,7 @@ func TestPlaceholders_ReplacedAfterwards(t *testing.T) {
 		{"a list", task(onFargate, web(`"secrets":"@@"`)), "<JSON>", "[]"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			args := dataplaneArgs("-service=shop -consul-image=c:1 -consul-ecs-image=e:1 -")
+			args := realArgs("-service=shop -consul-image=c:1 -consul-ecs-image=e:1 -")
 			in := strings.ReplaceAll(c.in, "@@", c.placeholder)
 			out, notes, code := decorateCommand(in, args...)
 			if want := "before registering: " + c.placeholder + "\n"; code != 0 || !strings.Contains(notes, want) {
@@ -59,7 +59,7 @@ func TestPlaceholders_OtherErrorsStay(t *testing.T) {
 		{task(onFargate, web(`"stopTimeout":"NONE"`)), "-service=a", `not the string "NONE"`},
 	} {
 		in := strings.Replace(c.in, "shop", "${FAMILY}", 1)
-		_, stderr, code := decorateCommand(in, append(dataplaneArgs(c.args), "-consul-ecs-image=e", "-")...)
+		_, stderr, code := decorateCommand(in, append(realArgs(c.args), "-consul-ecs-image=e", "-")...)
 		if code != 1 || !strings.Contains(stderr, c.want) {
 			t.Errorf("exit code %d: %s, want %q", code, stderr, c.want)
 		}
@@ -68,7 +68,7 @@ func TestPlaceholders_OtherErrorsStay(t *testing.T) {
 
 func TestPlaceholders_ImageSetAfterwards(t *testing.T) {
 	for _, container := range []string{`{"name":"a"}`, `{"name":"a","image":""}`, `{"name":"a","image":null}`} {
-		_, notes, code := decorateCommand(task(onFargate, container), dataplaneArgs("-consul-ecs-image=e -")...)
+		_, notes, code := decorateCommand(task(onFargate, container), realArgs("-consul-ecs-image=e -")...)
 		if code != 0 || !strings.Contains(notes, `container "a" has no image`) {
 			t.Errorf("%s: exit code %d: %s, want a note", container, code, notes)
 		}

@@ -59,8 +59,7 @@ func TestAgentsWait_OnOwnTransparentOutput(t *testing.T) {
 
 func TestStartTimeout_Containers(t *testing.T) {
 	for kind, want := range map[string]string{
-		"sidecar":   "consul-ecs-sidecar=0",
-		"dataplane": "consul-ecs-mesh-init=0 consul-dataplane=0",
+		"sidecar": "consul-ecs-sidecar=0",
 		"client -consul-image=consul:1 -retry-join=127.0.0.1 -ca-secret=ca -gossip-key-secret=key": "consul-ecs-mesh-init=0",
 	} {
 		if got := startTimeouts(generate(t, task(onFargate, web()), sidecarArgs+"-start-timeout=0 -kind="+kind).Definition); got != want {
@@ -78,20 +77,12 @@ func TestStartTimeout_Inherited(t *testing.T) {
 	}
 }
 
-func TestStartTimeout_OldImage(t *testing.T) {
-	for image, want := range map[string]bool{"consul-ecs:0.3.0": true, "consul-ecs:0.4.0": false, "consul-ecs:0.30": false} {
-		notes := generate(t, task(onFargate, web()), sidecarArgs+"-start-timeout=0 -consul-ecs-image="+image).notes
-		if strings.Contains(notes, "cannot start") != want {
-			t.Errorf("%s: notes = %q, want one about the image: %t", image, notes, want)
-		}
-	}
-}
-
 func TestWaysBack_Refused(t *testing.T) {
+	const client = "-kind=client -retry-join=s -consul-image=c "
 	const controller = "-kind=controller -token-secret=token "
 	for args, cause := range map[string]string{
-		"-kind=dataplane -harden -":      "harden: only a sidecar",
-		"-kind=dataplane -agents-wait -": "agents_wait: only a sidecar",
+		client + "-harden -":             "harden: only a sidecar",
+		client + "-agents-wait -":        "agents_wait: only a sidecar",
 		controller + "-start-timeout=60": "start_timeout: the controller",
 	} {
 		_, stderr, code := decorateCommand(task(onFargate, web()), strings.Fields(sidecarArgs+args)...)
