@@ -94,7 +94,7 @@ func TestBoundary_FromMesh(t *testing.T) {
 	settings := read(t, "mesh").variables(string(must(json.Marshal(map[string]any{"mesh": mesh}))))
 	shared := settings.GetAttr("mesh").GetAttr("permissions_boundary")
 	cases := map[cty.Value]string{cty.NullVal(cty.String): boundary, cty.StringVal("arn:own"): "arn:own", cty.StringVal(""): ""}
-	for _, name := range []string{"task", "gateway", "controller"} {
+	for _, name := range []string{"gateway", "controller"} {
 		for own, want := range cases {
 			context := withBoundary(read(t, name), own, shared)
 			if got := plain(t, context.Variables["local"].GetAttr("permissions_boundary")); got != want {

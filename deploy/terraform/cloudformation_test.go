@@ -118,7 +118,7 @@ func TestCloudFormation_Parameters(t *testing.T) {
 	tier.In(t, "ci:long")
 	documented := []string{ // in docs/ecs/cloudformation.md
 		"controller_clusters", "load_balancer", "client_security_groups", "agent_clients", "deletion_protection",
-		"name_ports", "secrets", "role_path", "server_id", "move_from", "alarm_emails",
+		"name_ports", "secrets", "role_path", "server_id", "alarm_emails",
 		"image_registry", "image_tag", "check_vpc", "execution_roles", "service_load_balancers", "cloud_map_namespace",
 	}
 	template := readTemplate(t, "control-plane.yaml", nil)

@@ -363,24 +363,22 @@ func TestControlPlane_TwoClusters(t *testing.T) {
 			}
 		}
 	}
-	for _, module := range []string{"task", "gateway"} {
-		for name, p := range map[string]plan{"lictor": a, "lictor-b": b} {
-			var server struct {
-				Controller []struct{ RolePath, ServerID string }
-			}
-			p.local("config", &server)
-			task := read(t, module).plan(fmt.Sprintf(`{%s"mesh": %s, "family": "web", "kind": "api-gateway", "containers": %s}`,
-				place, must(json.Marshal(p.value("output.mesh", "value"))), simple))
-			var environment []struct{ Value string }
-			task.local("environment", &environment)
-			login := must(ecsconfig.Parse([]byte(environment[0].Value))).ConsulLogin
-			id := name + ".us-west-2." + account + ".lictor"
-			if trust := server.Controller[0]; trust.RolePath != "/"+name+"/" || trust.ServerID != id || login.ServerIDHeaderValue != id {
-				t.Errorf("%s trusts %+v, and its %s signs %q", name, trust, module, login.ServerIDHeaderValue)
-			}
-			task.want("/"+name+"/", "resource.aws_iam_role.task", "path")
-			task.want(name+"-web-task", "resource.aws_iam_role.task", "name")
+	for name, p := range map[string]plan{"lictor": a, "lictor-b": b} {
+		var server struct {
+			Controller []struct{ RolePath, ServerID string }
 		}
+		p.local("config", &server)
+		task := read(t, "gateway").plan(fmt.Sprintf(`{%s"mesh": %s, "family": "web", "kind": "api-gateway"}`,
+			place, must(json.Marshal(p.value("output.mesh", "value")))))
+		var environment []struct{ Value string }
+		task.local("environment", &environment)
+		login := must(ecsconfig.Parse([]byte(environment[0].Value))).ConsulLogin
+		id := name + ".us-west-2." + account + ".lictor"
+		if trust := server.Controller[0]; trust.RolePath != "/"+name+"/" || trust.ServerID != id || login.ServerIDHeaderValue != id {
+			t.Errorf("%s trusts %+v, and its gateway signs %q", name, trust, login.ServerIDHeaderValue)
+		}
+		task.want("/"+name+"/", "resource.aws_iam_role.task", "path")
+		task.want(name+"-web-task", "resource.aws_iam_role.task", "name")
 	}
 }
 

@@ -15,8 +15,6 @@ import (
 // test/interop/terraform/provider5.py runs these resources with Terraform.
 func TestControlPlane_FirstDeployment(t *testing.T) {
 	tier.In(t, "ci:long")
-	const moveFrom = `"move_from": {"name": "a", "datacenter": "dc1", "domain": "d", "registry": "r",
-		"security_group": "g", "secrets": null}`
 	var (
 		provider5, provider6 = object("name", cty.True), object("deployment_configuration", cty.True)
 		newState, oldState   = cty.StringVal("set"), cty.NullVal(cty.String)
@@ -25,16 +23,14 @@ func TestControlPlane_FirstDeployment(t *testing.T) {
 	for _, tc := range []struct {
 		name                      string
 		service, state, snapshots cty.Value
-		settings                  []string
 		waits, fails              bool
 	}{
-		{"unhealthy servers", provider5, newState, none, nil, true, true},
-		{"healthy servers", provider5, newState, one, nil, true, false},
-		{"a provider that waits itself", provider6, newState, none, nil, false, false},
-		{"an upgrade", provider5, oldState, none, nil, false, false},
-		{"a move", provider5, newState, none, []string{moveFrom}, false, false},
+		{"unhealthy servers", provider5, newState, none, true, true},
+		{"healthy servers", provider5, newState, one, true, false},
+		{"a provider that waits itself", provider6, newState, none, false, false},
+		{"an upgrade", provider5, oldState, none, false, false},
 	} {
-		p := controlPlane(t, tc.settings...)
+		p := controlPlane(t)
 		values := p.context.Variables
 		values["aws_ecs_service"] = object("server", tc.service)
 		values["terraform_data"] = object("first_applier", object("triggers_replace", tc.state))

@@ -3,7 +3,6 @@
 package terraform
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/lictor/lictor/test/support/tier"
@@ -29,12 +28,4 @@ func TestLoadBalancer_WarnsOfUnsyncedCheck(t *testing.T) {
 	checked := `"load_balancer_port": 20080, "container_definitions": ` + webWith(`"healthCheck": {"command": ["CMD", "true"]}`)
 	validSidecar(t, checked).want(true, "check.readiness", "assert", "condition")
 	validSidecar(t, checked, `"environment": {"CONSUL_ECS_HEALTH_SYNC": ""}`).want(false, "check.readiness", "assert", "condition")
-}
-
-func TestLoadBalancer_RefusedByModuleTask(t *testing.T) {
-	tier.In(t, "ci:long")
-	variables := "{" + place + `"mesh": {}, "family": "web", "load_balancer_port": 20080, "containers": ` + simple + "}"
-	if got := read(t, "task").failedValidations(variables); !strings.Contains(got, "load_balancer_port requires the module sidecar") {
-		t.Errorf("the module task with load_balancer_port: %q, want an error that names the module sidecar", got)
-	}
 }

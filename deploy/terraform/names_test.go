@@ -33,7 +33,7 @@ const (
 		{"name": "web", "image": "w", "command": ["/web"], "dependsOn": [{"containerName": "migrate", "condition": "SUCCESS"}]}]`
 )
 
-// acceptedNames has settings that are also variables, for TestTaskDefinitions_EqualLictorCommand.
+// acceptedNames has settings that are also variables, for TestSidecar_EqualsLictorCommand.
 var acceptedNames = []struct{ containers, settings string }{
 	{simple, `"name_ports": [10000, 6379, 8080, 6379]`},
 	{simple, `"name_ports": [80], "outside": "open"`},
@@ -65,11 +65,10 @@ func settingsFile(t *testing.T, settings string) string {
 	return file
 }
 
-// TestTaskDefinitions_RefusedLikeLictorCommand expects an error with the same cause from the module and from the command.
-func TestTaskDefinitions_RefusedLikeLictorCommand(t *testing.T) {
+// TestSidecar_RefusedLikeLictorCommand expects an error from the module wherever the command has one.
+func TestSidecar_RefusedLikeLictorCommand(t *testing.T) {
 	tier.In(t, "ci:long")
 	for _, tc := range []struct{ containers, settings, cause string }{
-		{simple, `"name_ports": [9090]`, "listen must be set"},
 		{simple, `"name_ports": [0]`, "name_ports"},
 		{simple, `"name_ports": [65536]`, "name_ports"},
 		{simple, `"name_ports": [80.5]`, "name_ports"},
@@ -97,7 +96,6 @@ func TestTaskDefinitions_RefusedLikeLictorCommand(t *testing.T) {
 		{simple, `"ports": ["a:80", "b:81"], "upstreams": ["api:81"]`, "upstreams"},
 		{simple, `"ports": ["a:80", "b:81"], "name_ports": [81], "listen": "port:82"`, "both need port 81"},
 		{webWith(program, ranged), `"name_ports": [7005]`, "listens on"},
-		{webWith(portStart), `"name_ports": [80]`, "cannot listen on port 80"},
 		{simple, traced, "set entryPoint"},
 		{webWith(`"command": ["-v"]`), traced, "set entryPoint"},
 		{webWith(`"command": ["web.jar"]`), traced, "set entryPoint"},
@@ -110,31 +108,15 @@ func TestTaskDefinitions_RefusedLikeLictorCommand(t *testing.T) {
 				tc.containers)
 			env := &command.Env{In: strings.NewReader(in), Out: io.Discard, Err: &stderr, Getenv: func(string) string { return "" }}
 			code := command.Run(t.Context(), env, taskdefinition.Command(), []string{
-				"-kind=dataplane", "-task-role=" + role + "t", "-execution-role=" + role + "e", "-consul-ecs-image=helper:1",
+				"-kind=sidecar", "-task-role=" + role + "t", "-execution-role=" + role + "e", "-consul-ecs-image=helper:1",
 				"-server-addr=http://127.0.0.1", "-config=" + settingsFile(t, tc.settings), "-",
 			})
 			if code != 1 || !strings.Contains(stderr.String(), tc.cause) {
 				t.Errorf("the command: exit code %d and %q, want 1 and %q", code, &stderr, tc.cause)
 			}
-			m, variables := read(t, "task"), "{"+open+`, "family": "web", "containers": `+tc.containers+", "+tc.settings+"}"
-			failed := m.failedValidations(variables)
-			if failed == "" {
-				failed = m.failedPreconditions(variables, m.locals(variables))
-			}
-			if !strings.Contains(failed, tc.cause) {
-				t.Errorf("the module: %q, want %q", failed, tc.cause)
+			if _, failed := sidecarPlan(t, `"container_definitions": `+tc.containers, tc.settings); failed == "" {
+				t.Error("the module accepts it")
 			}
 		})
 	}
-}
-
-// The module has no shutdown_delay, so a container that needs one has app-entrypoint and its volume already.
-func TestTask_TraceWithShutdownDelay(t *testing.T) {
-	tier.In(t, "ci:long")
-	containers := webWith(`"entryPoint": ["/consul/consul-ecs", "app-entrypoint", "-shutdown-delay", "5s", "/web"],
-		"mountPoints": [{"sourceVolume": "consul_data", "containerPath": "/consul"}]`)
-	locals := read(t, "task").locals("{" + open + `, "family": "web", "containers": ` + containers + ", " + traced + "}")
-	web := plain(t, locals["containers"]).([]any)[0].(map[string]any)
-	same(t, web["entryPoint"], []any{"/consul/consul-ecs", "app-entrypoint", "-loopback-ports=9090", "-shutdown-delay", "5s", "/web"})
-	same(t, web["mountPoints"], []any{map[string]any{"sourceVolume": "consul_data", "containerPath": "/consul"}})
 }

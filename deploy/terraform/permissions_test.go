@@ -23,10 +23,12 @@ import (
 
 	"github.com/lictor/lictor/internal/cli/lictor"
 	"github.com/lictor/lictor/internal/cli/lictor/doctor"
+	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/task"
+	"github.com/lictor/lictor/test/support/dataplanetask"
 	"github.com/lictor/lictor/test/support/localserver"
 	"github.com/lictor/lictor/test/support/tier"
 )
@@ -77,7 +79,7 @@ var exceptions = map[string]string{
 	"ecs:DescribeClusters": importer, "ecs:DescribeServices": importer, "ecs:ListServices": importer,
 	"iam:CreateServiceLinkedRole": "the local AWS has no roles of services",
 	"ecs:TagResource":             page, "logs:FilterLogEvents": "for aws logs tail; the local AWS keeps logs in files",
-	"secretsmanager:PutSecretValue": "TestDocker_ManagedServers uses it", "sts:GetCallerIdentity": "fills an empty policy",
+	"secretsmanager:PutSecretValue": "TestModule_PermissionsAndLogs uses it", "sts:GetCallerIdentity": "fills an empty policy",
 	"ssmmessages:CreateDataChannel": sessions, "ssmmessages:OpenControlChannel": sessions, "ssmmessages:OpenDataChannel": sessions,
 	"ssm:StartSession": sessions, "ssm:ResumeSession": sessions, "ssm:TerminateSession": sessions,
 	"kms:EncryptionContext":            "a condition key, not an action",
@@ -160,7 +162,7 @@ func TestPermissions_AllNeeded(t *testing.T) {
 	controller := func(secret string) string {
 		return "{" + mesh + `, "token_secret": "` + secret + `", "partition": "default"}`
 	}
-	web := "{" + mesh + `, "family": "web", "containers": ` + simple + "}"
+	web := p.dataplaneContainers()
 	edge := "{" + mesh + `, "family": "edge", "kind": "api-gateway"}`
 	documented := pagePolicies(t)
 
@@ -183,25 +185,22 @@ func TestPermissions_AllNeeded(t *testing.T) {
 		{"module-controller", p.execution("module-controller-execution", "controller", controller(parameter)), controller(parameter), read(t, "controller").policies(controller(parameter), "")},
 		{"consul-controller", p.role("execution", "/", "", documented["execution"]...), controller(tokenSecret), documented["consul-controller"]},
 	} {
-		ended = append(ended, p.start(ctx, p.role(c.role, "/", "", c.policies...), c.execution, "controller", c.variables, "controller"))
+		ended = append(ended, p.start(ctx, p.role(c.role, "/", "", c.policies...), c.execution, moduleContainers(t, "controller", c.variables), "controller"))
 		awaitCall(c.role, "ListTasks") // the AWS SDK has read its variables, which the next container replaces
 	}
-	module := func(name string) func(string) []string {
-		return func(role string) []string {
-			return read(t, name).policies(map[string]string{"task": web, "gateway": edge}[name], role)
-		}
-	}
 	for _, task := range []struct {
-		role, module, variables, execution string
-		policies                           func(role string) []string
+		role, execution string
+		containers      []any
+		policies        []string
 	}{
-		{"web-task", "task", web, p.execution("web-execution", "task", web), module("task")},
-		{"edge-task", "gateway", edge, p.execution("edge-execution", "gateway", edge), module("gateway")},
-		{"web", "task", web, p.role("execution", "/", ""), func(string) []string { return documented["web"] }},
+		{
+			"edge-task", p.execution("edge-execution", "gateway", edge), moduleContainers(t, "gateway", edge),
+			read(t, "gateway").policies(edge, role+"consul-ecs/edge-task"),
+		},
+		{"web", p.role("execution", "/", ""), web, documented["web"]},
 	} {
-		arn := role + "consul-ecs/" + task.role
-		p.role(task.role, "/consul-ecs/", strings.TrimSuffix(task.role, "-task"), task.policies(arn)...)
-		if code := <-p.start(t.Context(), arn, task.execution, task.module, task.variables, "mesh-init"); code != 0 {
+		arn := p.role(task.role, "/consul-ecs/", strings.TrimSuffix(task.role, "-task"), task.policies...)
+		if code := <-p.start(t.Context(), arn, task.execution, task.containers, "mesh-init"); code != 0 {
 			t.Fatalf("%s: exit code %d", task.role, code)
 		}
 	}
@@ -245,8 +244,24 @@ func TestPermissions_AllNeeded(t *testing.T) {
 	}
 }
 
+func moduleContainers(t *testing.T, module, variables string) []any {
+	t.Helper()
+	return plain(t, read(t, module).locals(variables)["containers"]).([]any)
+}
+
+// dataplaneContainers returns the containers of the service web. Its mesh-init logs in as a sidecar does, and then ends.
+func (p *permissionsTest) dataplaneContainers() []any {
+	p.Helper()
+	in := `{"family": "web", "cpu": "256", "memory": "512", "containerDefinitions": ` + simple + "}"
+	sidecar := runCommand(p.T, in, taskdefinition.Command(), "-kind=sidecar", "-server-addr="+p.server.URL(),
+		fmt.Sprint("-grpc-port=", p.server.GRPC), "-https-ca-secret="+caSecret, "-consul-ecs-image=consul-ecs:1",
+		"-task-role="+role+"t", "-execution-role="+role+"e", "-")
+	definition := must(dataplanetask.FromSidecar([]byte(sidecar), dataplanetask.Options{}))
+	return fromJSON[struct{ ContainerDefinitions []any }](string(definition)).ContainerDefinitions
+}
+
 // signedLogin logs in a task with permission for sts:GetWebIdentityToken only.
-func (p *permissionsTest) signedLogin(web string) {
+func (p *permissionsTest) signedLogin(web []any) {
 	p.Helper()
 	issuer, err := p.roles.EnableOutboundWebIdentityFederation(p.Context(), &iam.EnableOutboundWebIdentityFederationInput{})
 	if err != nil {
@@ -263,7 +278,7 @@ func (p *permissionsTest) signedLogin(web string) {
 		p.Fatal(err)
 	}
 	role := p.role("signed", "/consul-ecs/", "web", `{"Version": "2012-10-17", "Statement": [`+lictor.TokenStatement+`]}`)
-	if code := <-p.start(p.Context(), role, "arn:aws:iam::"+account+":role/execution", "task", web, "mesh-init"); code != 0 {
+	if code := <-p.start(p.Context(), role, "arn:aws:iam::"+account+":role/execution", web, "mesh-init"); code != 0 {
 		p.Fatalf("signed: exit code %d", code)
 	}
 }
@@ -335,9 +350,8 @@ func (p *permissionsTest) execution(name, module, variables string) string {
 }
 
 // start runs a container of a task with a command of consul-ecs, and returns its exit code.
-func (p *permissionsTest) start(ctx context.Context, role, execution, module, variables, subcommand string) <-chan int {
+func (p *permissionsTest) start(ctx context.Context, role, execution string, containers []any, subcommand string) <-chan int {
 	p.Helper()
-	containers := plain(p.T, read(p.T, module).locals(variables)["containers"]).([]any)
 	i := slices.IndexFunc(containers, func(c any) bool {
 		words, _ := c.(map[string]any)["command"].([]any)
 		return slices.Contains(words, any(subcommand))

@@ -72,7 +72,7 @@ func TestSidecar_Place(t *testing.T) {
 	}
 }
 
-func TestTaskAndGateway_Place(t *testing.T) {
+func TestGateway_Place(t *testing.T) {
 	tier.In(t, "ci:long")
 	const shop = `"cluster": "arn:aws:ecs:us-west-2:` + account + `:cluster/shop"`
 	mesh := meshOf(t)
@@ -82,15 +82,13 @@ func TestTaskAndGateway_Place(t *testing.T) {
 		{service: shop + `, "check_cluster": true`, want: "controller_clusters"},
 		{service: place + `"vpc": "vpc-2"`, want: `in vpc-2, but mesh.vpc is "vpc-1"`},
 	} {
-		for _, name := range []string{"task", "gateway"} {
-			m := read(t, name)
-			variables := m.variables(`{"family": "web", ` + mesh + ", " + tc.service + "}")
-			arguments := m.callArguments(m.named("module")["mesh"], &hcl.EvalContext{Variables: map[string]cty.Value{"var": variables}})
-			shared := read(t, "mesh")
-			failed := shared.failedPreconditions(arguments, shared.locals(arguments))
-			if !strings.Contains(failed, tc.want) || tc.want == "" && failed != "" {
-				t.Errorf("%s with %s: the plan reports %q, want %q", name, tc.service, failed, tc.want)
-			}
+		m := read(t, "gateway")
+		variables := m.variables(`{"family": "web", ` + mesh + ", " + tc.service + "}")
+		arguments := m.callArguments(m.named("module")["mesh"], &hcl.EvalContext{Variables: map[string]cty.Value{"var": variables}})
+		shared := read(t, "mesh")
+		failed := shared.failedPreconditions(arguments, shared.locals(arguments))
+		if !strings.Contains(failed, tc.want) || tc.want == "" && failed != "" {
+			t.Errorf("with %s the plan reports %q, want %q", tc.service, failed, tc.want)
 		}
 	}
 }

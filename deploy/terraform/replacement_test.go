@@ -34,7 +34,7 @@ func (m *module) readsData(expr hcl.Expression) bool {
 func TestReplacement_NotByDataSources(t *testing.T) {
 	tier.In(t, "ci:long")
 	updatedInPlace := []string{"aws_iam_role_policy.policy", "aws_kms_key.policy", "aws_s3_bucket_policy.policy", "aws_lb.subnets"}
-	for _, name := range []string{"control-plane", "controller", "execution", "gateway", "servers", "sidecar", "task"} {
+	for _, name := range []string{"control-plane", "controller", "execution", "gateway", "sidecar"} {
 		m := read(t, name)
 		var check func(resource *hclsyntax.Block, body *hclsyntax.Body)
 		check = func(resource *hclsyntax.Block, body *hclsyntax.Body) {

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/lictor/lictor/test/support/tier"
@@ -54,12 +53,4 @@ func TestRollback_WarnsWithoutPermission(t *testing.T) {
 		validSidecar(t, service, `"mesh": `+string(mesh)).want(quiet, "check.allow_rollback", "assert", "condition")
 	}
 	validSidecar(t, service).want(true, "check.allow_rollback", "assert", "condition") // a mesh without the attribute
-}
-
-func TestRollback_RefusedByModuleTask(t *testing.T) {
-	tier.In(t, "ci:long")
-	variables := "{" + place + `"mesh": {}, "family": "web", "rollback": true, "containers": ` + simple + "}"
-	if got := read(t, "task").failedValidations(variables); !strings.Contains(got, "requires the module sidecar") {
-		t.Errorf("the module task with rollback: %q, want an error that names the module sidecar", got)
-	}
 }

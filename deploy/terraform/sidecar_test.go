@@ -207,17 +207,6 @@ func TestSidecar_WarnsOfReplacedEntryPoint(t *testing.T) {
 	}
 }
 
-func TestSidecar_WarnsOfStartTimeoutWithOldImage(t *testing.T) {
-	tier.In(t, "ci:long")
-	for settings, quiet := range map[string]bool{
-		`"a:0.3.0"}, "start_timeout": 0`: false, `"a:0.3.0"}`: true,
-		`"a:0.4.0"}, "start_timeout": 0`: true, `"a:0.30"}, "start_timeout": 0`: true,
-	} {
-		p := validSidecar(t, `"container_definitions": `+simple, `"mesh": {"server_addr": "http://a", "consul_ecs_image": `+settings)
-		p.want(quiet, "check.start_timeout", "assert", "condition")
-	}
-}
-
 func TestSidecar_EnvoyImage(t *testing.T) {
 	tier.In(t, "ci:long")
 	for images, want := range map[string]string{

@@ -15,24 +15,20 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/zclconf/go-cty/cty"
 
-	"github.com/lictor/lictor/internal/cli/consul"
 	"github.com/lictor/lictor/internal/cli/lictor/taskdefinition"
-	"github.com/lictor/lictor/internal/dev/agentproc"
 	"github.com/lictor/lictor/internal/lib/command"
-	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 	"github.com/lictor/lictor/test/support/tier"
 )
 
 var modules = []string{
-	"control-plane", "servers", "controller", "task", "gateway", "execution", "mesh", "example", "example/services", "example-private",
+	"control-plane", "controller", "gateway", "execution", "mesh", "example", "example/services", "example-private",
 	"sidecar", "example/service", "example/cluster",
 }
 
@@ -51,6 +47,13 @@ func TestFilesAreFormatted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
 }
 
 // runCommand runs one of our commands.
@@ -72,7 +75,6 @@ const (
 	secure = place + `"mesh": {"log_group": "/ecs/mesh", "server_addr": "https://consul.internal:8501", "https_ca_secret": "` + arn + `ca", "execution_role": "` + role + `e", "consul_ecs_image": "helper:1"}`
 	open   = place + `"mesh": {"server_addr": "http://10.0.0.7", "grpc_port": 9502, "execution_role": "` + role + `e", "consul_ecs_image": "helper:1"}`
 	simple = `[{"name": "web", "image": "web:1", "portMappings": [{"containerPort": 9090}]}]`
-	slow   = `[{"name": "web", "image": "web:1", "stopTimeout": 300, "portMappings": [{"containerPort": 9090}]}]`
 	nulls  = `[{"name": "web", "image": "web:1", "essential": null, "healthCheck": null, "firelensConfiguration": null, "logConfiguration": null, "dependsOn": null, "portMappings": [{"containerPort": 9090}]},
 		{"name": "cron", "image": "c", "essential": false, "portMappings": null}]`
 	agents = `[{"name": "dd", "image": "public.ecr.aws/datadog/agent:7", "portMappings": [{"containerPort": 8126}]},
@@ -99,110 +101,35 @@ const (
 		{"name": "cron", "image": "c", "essential": false, "healthCheck": {"command": ["CMD", "true"]}}]`
 )
 
-// TestTaskDefinitions_EqualLictorCommand compares the task definitions of the modules and of the command.
-func TestTaskDefinitions_EqualLictorCommand(t *testing.T) {
+// TestController_EqualsLictorCommand compares the task definitions of the module and of the command.
+func TestController_EqualsLictorCommand(t *testing.T) {
 	tier.In(t, "ci:long")
 	secured := []string{"-log-group=/ecs/mesh", "-region=us-west-2", "-server-addr=https://consul.internal:8501", "-https-ca-secret=" + arn + "ca"}
-	type comparison struct {
-		name, module, variables, family, containers string
-		args                                        []string
-	}
-	comparisons := []comparison{
-		{"a service", "task", secure + `, "family": "web"`, "web", simple, append(secured, "-kind=dataplane")},
+	for _, tc := range []struct {
+		name, variables string
+		args            []string
+	}{
+		{"with a token", secure + `, "token_secret": "` + arn + `t"`, append(secured, "-token-secret="+arn+"t")},
 		{
-			"everything", "task",
-			secure + `, "family": "Shop", "service": "store", "port": 80, "upstreams": ["stock:1234", "paint.art.team-a:1235:dc2"], "service_tags": ["v1"],
-				"service_meta": {"team": "shop"}, "partition": "team-a", "namespace": "art", "envoy_image": "envoy:1"`,
-			"Shop", several,
-			append(secured, "-kind=dataplane", "-service=store", "-port=80", "-upstream=stock:1234", "-upstream=paint.art.team-a:1235:dc2", "-tag=v1",
-				"-meta=team=shop", "-partition=team-a", "-namespace=art", "-envoy-image=envoy:1"),
+			"with a login", strings.Replace(secure, `"log_group"`, `"server_id": "a", "cluster": "b", "log_group"`, 1),
+			append(secured, "-server-id=a"),
 		},
 		{
-			"peers, a low port and agents", "task",
-			secure + `, "family": "web", "upstreams": ["z.service.consul:1299", "a.east.peer:80", "b.art.east.peer:1235", "c.svc.east.peer:1236",` +
-				` "d.svc.art.ns.peer.ap:1237"]`,
-			"web", agents,
-			append(secured, "-kind=dataplane", "-upstream=z.service.consul:1299", "-upstream=a.east.peer:80", "-upstream=b.art.east.peer:1235",
-				"-upstream=c.svc.east.peer:1236", "-upstream=d.svc.art.ns.peer.ap:1237"),
+			"of a partition", open + `, "token_secret": "` + arn + `t", "partition": "team-a"`,
+			[]string{"-token-secret=" + arn + "t", "-partition=team-a", "-server-addr=http://10.0.0.7", "-grpc-port=9502"},
 		},
-		{"without TLS, in a namespace", "task", open + `, "family": "Web", "namespace": "art"`, "Web", simple, []string{"-kind=dataplane", "-server-addr=http://10.0.0.7", "-grpc-port=9502", "-namespace=art"}},
-		{"a collector with an init container", "task", secure + `, "family": "web"`, "web", collector, append(secured, "-kind=dataplane")},
-		{"on EC2", "task", secure + `, "family": "web", "launch_type": "EC2"`, "web", slow, append(secured, "-kind=dataplane", "-launch-type=EC2")},
-		{"what typed variables leave null", "task", secure + `, "family": "web"`, "web", nulls, append(secured, "-kind=dataplane")},
-		{"multiline logs", "task", secure + `, "family": "web"`, "web", multiline, append(secured, "-kind=dataplane")},
-		{"beside a worker", "task", secure + `, "family": "web"`, "web", worker, append(secured, "-kind=dataplane")},
-		{"after a migration", "task", secure + `, "family": "web", "port": 80`, "web", migration, append(secured, "-kind=dataplane", "-port=80")},
-		{
-			"an image of 0.1.0", "task", strings.Replace(secure, "helper:1", "helper:0.1.0", 1) + `, "family": "web"`, "web", simple,
-			append(secured, "-kind=dataplane", "-consul-ecs-image=helper:0.1.0"),
-		},
-		{
-			"a server ID", "task", strings.Replace(secure, `"log_group"`, `"server_id": "prod", "log_group"`, 1) + `, "family": "web"`,
-			"web", simple, append(secured, "-kind=dataplane", "-server-id=prod"),
-		},
-		{
-			"no start timeout", "task", secure + `, "family": "web", "start_timeout": 0`, "web", simple,
-			append(secured, "-kind=dataplane", "-start-timeout=0"),
-		},
-		{
-			"cpu for the mesh", "task", secure + `, "family": "web", "mesh_cpu": 127`, "web", webWith(`"cpu": 129`),
-			append(secured, "-kind=dataplane", "-mesh-cpu=127"),
-		},
-		{"ten containers", "task", secure + `, "family": "web"`, "web", crowded, append(secured, "-kind=dataplane")},
-		{"the controller", "controller", secure + `, "token_secret": "` + arn + `t"`, "", "", append(secured, "-kind=controller", "-token-secret="+arn+"t")},
-		{
-			"a controller that logs in", "controller", strings.Replace(secure, `"log_group"`, `"server_id": "a", "cluster": "b", "log_group"`, 1),
-			"", "", append(secured, "-kind=controller", "-server-id=a"),
-		},
-		{"the controller of a partition", "controller", open + `, "token_secret": "` + arn + `t", "partition": "team-a"`, "", "", []string{"-kind=controller", "-token-secret=" + arn + "t", "-partition=team-a", "-server-addr=http://10.0.0.7", "-grpc-port=9502"}},
-	}
-	for _, tc := range acceptedNames {
-		comparisons = append(comparisons, comparison{
-			tc.settings, "task", secure + `, "family": "web", ` + tc.settings, "web", tc.containers,
-			append(secured, "-kind=dataplane", "-config="+settingsFile(t, tc.settings)),
-		})
-	}
-	for _, tc := range comparisons {
+	} {
 		t.Run(tc.name, func(t *testing.T) {
-			args := append([]string{"-task-role=" + role + "t", "-execution-role=" + role + "e", "-consul-ecs-image=helper:1"}, tc.args...)
-			variables := "{" + tc.variables
-			if tc.containers != "" {
-				args, variables = append(args, "-"), variables+`, "containers": `+tc.containers
-			}
-			in := fmt.Sprintf(`{"family": %q, "cpu": "256", "memory": "512", "containerDefinitions": %s}`, tc.family, tc.containers)
-			var want struct {
-				ContainerDefinitions any
-				Tags                 []struct{ Key, Value string }
-			}
-			if err := json.Unmarshal([]byte(runCommand(t, in, taskdefinition.Command(), args...)), &want); err != nil {
-				t.Fatal(err)
-			}
-			m := read(t, tc.module)
-			locals := m.locals(variables + "}")
-			if failed := m.failedPreconditions(variables+"}", locals); failed != "" {
+			args := []string{"-kind=controller", "-task-role=" + role + "t", "-execution-role=" + role + "e", "-consul-ecs-image=helper:1"}
+			want := fromJSON[struct{ ContainerDefinitions any }](runCommand(t, "", taskdefinition.Command(), append(args, tc.args...)...))
+
+			m, variables := read(t, "controller"), "{"+tc.variables+"}"
+			locals := m.locals(variables)
+			if failed := m.failedPreconditions(variables, locals); failed != "" {
 				t.Errorf("the module refuses what the command accepts: %s", failed)
 			}
 			same(t, readConfig(t, plain(t, locals["containers"])), readConfig(t, want.ContainerDefinitions))
-			if tc.containers != "" {
-				tags := map[string]any{}
-				for _, tag := range want.Tags {
-					tags[tag.Key] = tag.Value
-				}
-				same(t, plain(t, locals["tags"]), tags)
-			}
 		})
-	}
-}
-
-func TestTask_MeshCPUWithinTask(t *testing.T) {
-	tier.In(t, "ci:long")
-	m := read(t, "task")
-	for settings, wantError := range map[string]bool{`"mesh_cpu": 32`: false, `"mesh_cpu": 33`: true, `"mesh_cpu": 33, "cpu": 512`: false} {
-		variables := "{" + secure + `, "family": "web", "containers": ` + webWith(`"cpu": 224`) + ", " + settings + "}"
-		failed := m.failedPreconditions(variables, m.locals(variables))
-		if strings.Contains(failed, "more than the task's cpu") != wantError {
-			t.Errorf("with %s the errors are %q, want one about the sum: %t", settings, failed, wantError)
-		}
 	}
 }
 
@@ -295,14 +222,8 @@ func readConfig(t *testing.T, containers any) any {
 	return containers
 }
 
-func TestTask_ExecutionRoleReads(t *testing.T) {
+func TestExecution_ReadsEnvironmentFiles(t *testing.T) {
 	tier.In(t, "ci:long")
-	locals := read(t, "task").locals("{" + open + `, "family": "web", "containers": [{"name": "web", "image": "w",
-		"secrets": [{"name": "A", "valueFrom": "secret"}], "repositoryCredentials": {"credentialsParameter": "registry"},
-		"logConfiguration": {"logDriver": "splunk", "secretOptions": [{"name": "splunk-token", "valueFrom": "log"}]},
-		"environmentFiles": [{"type": "s3", "value": "arn:aws:s3:::settings/web.env"}]}]}`)
-	same(t, plain(t, locals["secrets"]), []any{"secret", "log", "registry"})
-	same(t, plain(t, locals["environment_files"]), []any{"arn:aws:s3:::settings/web.env"})
 	policy := read(t, "execution").policies(`{"name": "web", "secrets": [], "objects": ["arn:aws:s3:::settings/web.env"]}`, "")[0]
 	for _, want := range []string{
 		`"s3:GetObject","Effect":"Allow","Resource":["arn:aws:s3:::settings/web.env"]`,
@@ -314,94 +235,25 @@ func TestTask_ExecutionRoleReads(t *testing.T) {
 	}
 }
 
-const serverVariables = `"consul_image": "consul:1", "clients": ["10.0.0.0/16"],
-	"secrets": {"ca_cert": "a", "server_cert": "b", "server_key": "c", "gossip_key": "d", "management_token": "e"}`
-
-// TestServers_Configuration runs consul validate on the servers' configuration.
-func TestServers_Configuration(t *testing.T) {
-	tier.In(t, "ci:long")
-	locals := read(t, "servers").locals("{" + place + serverVariables + "}")
-	containers := plain(t, locals["containers"]).([]any)
-	if len(containers) != 3 {
-		t.Fatalf("%d servers", len(containers))
-	}
-	variable := containers[0].(map[string]any)["environment"].([]any)[0].(map[string]any)
-	dir := t.TempDir()
-	authority, err := ca.NewAgentCA(time.Now(), time.Hour)
-	if err != nil {
-		t.Fatal(err)
-	}
-	files := agentproc.Files{CA: filepath.Join(dir, "ca.pem"), Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem")}
-	if err := files.WriteCertificate(authority, ca.ServerNames{Node: "server-1"}, time.Hour); err != nil {
-		t.Fatal(err)
-	}
-	server, secrets := filepath.Join(dir, "server.json"), filepath.Join(dir, "secrets.json")
-	for file, text := range map[string]string{
-		files.CA: string(authority.Cert),
-		server:   strings.ReplaceAll(variable["value"].(string), plain(t, locals["files"]).(string), dir),
-		secrets:  `{"node_name": "server-1", "advertise_addr": "127.0.0.1", "encrypt": "qDOPBEr+/oUVeOFQOnVypxwDaHzLrD+lvjo5vCEBbZ0=", "acl": {"tokens": {"initial_management": "e"}}}`,
-	} {
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if out := runCommand(t, "", consul.Root(), "validate", server, secrets); out != "Configuration is valid!\n" {
-		t.Error(out)
-	}
-}
-
-// A change of the servers' task definitions replaces all servers at once, so no upgrade of the module may cause one.
-func TestServers_Logs(t *testing.T) {
-	tier.In(t, "ci:long")
-	created := cty.MapVal(map[string]cty.Value{"lictor:logs": cty.StringVal("optional")})
-	for _, tc := range []struct {
-		name, variable string
-		groupTags      cty.Value
-		want           bool
-	}{
-		{"a new cluster, or one from before the log group", "", created, false},
-		{"a cluster from when servers always used awslogs", "", cty.NullVal(cty.Map(cty.String)), true},
-		{"the same after a refresh", "", cty.MapValEmpty(cty.String), true},
-		{"switched on", `"cloudwatch_logs": true, `, created, true},
-		{"switched off", `"cloudwatch_logs": false, `, cty.MapValEmpty(cty.String), false},
-	} {
-		m := read(t, "servers")
-		group := cty.ObjectVal(map[string]cty.Value{"name": cty.StringVal("/ecs/consul-server"), "tags": tc.groupTags})
-		m.state = map[string]cty.Value{"aws_cloudwatch_log_group": object("consul", group)}
-		variables := "{" + place + tc.variable + serverVariables + "}"
-		locals := m.locals(variables)
-		for _, container := range plain(t, locals["containers"]).([]any) {
-			if _, got := container.(map[string]any)["logConfiguration"]; got != tc.want {
-				t.Errorf("%s: a server has a logConfiguration: %v, want %v", tc.name, got, tc.want)
-			}
-		}
-		mesh, problems := m.named("output")["mesh"].Attributes["value"].Expr.Value(m.evaluation(m.variables(variables), locals))
-		if problems.HasErrors() || mesh.GetAttr("log_group").IsNull() == tc.want {
-			t.Errorf("%s: mesh = %#v, %v; want a log_group: %v", tc.name, mesh, problems, tc.want)
-		}
-	}
-}
-
 // TestVariables_Validation has an invalid value for each validation.
 func TestVariables_Validation(t *testing.T) {
 	tier.In(t, "ci:long")
 	wrong := map[string]string{
-		"mesh":       `{"server_addr": "consul.internal", "execution_role": "", "consul_ecs_image": "", "sidecar_log_group": "arn:aws:logs"}`,
-		"family":     `"a b"`,
-		"containers": `[]`,
-		"upstreams":  `["api:1234", "api"]`,
-		"servers":    `2`,
-		"secrets":    `{"ca_cert": "ca.pem", "gossip_key": "", "management_token": "", "x": ""}`,
-		"partition":  `"Team A"`,
-		"namespace":  `"art-"`,
-		"role_path":  `"consul-ecs"`,
-		"subnets":    `[]`,
-		"clients":    `["10.0.0.0/16", "2001:db8::/32"]`,
+		"mesh":      `{"server_addr": "consul.internal", "execution_role": "", "consul_ecs_image": "", "sidecar_log_group": "arn:aws:logs"}`,
+		"family":    `"a b"`,
+		"upstreams": `["api:1234", "api"]`,
+		"servers":   `2`,
+		"secrets":   `{"ca_cert": "ca.pem", "gossip_key": "", "management_token": "", "x": ""}`,
+		"partition": `"Team A"`,
+		"namespace": `"art-"`,
+		"role_path": `"consul-ecs"`,
+		"subnets":   `[]`,
+		"clients":   `["10.0.0.0/16", "2001:db8::/32"]`,
 
 		"kind":          `"gateway"`,
 		"load_balancer": `{"vpc": "vpc-1", "subnets": [], "clients": [], "listeners": []}`,
 
-		"extra_config": `"log_level = 1"`, "backup_minutes": `0.5`, "generation": `0`,
+		"extra_config": `"log_level = 1"`,
 
 		"ports": `["grpc"]`, "name_ports": `[0]`, "listen": `"port:0"`, "outside": `"shut"`,
 
@@ -425,7 +277,6 @@ func TestVariables_Validation(t *testing.T) {
 
 		"architecture": `"amd64"`,
 		"launch_type":  `"EXTERNAL"`,
-		"volumes":      `[{"name": "data", "host_path": "/data", "efs": {"file_system": "fs-1"}}]`,
 	}
 	for _, name := range modules {
 		m := read(t, name)
@@ -454,51 +305,6 @@ func TestController_LoginPreconditions(t *testing.T) {
 		m, given := read(t, "controller"), "{"+variables+"}"
 		if failed := m.failedPreconditions(given, m.locals(given)); (failed == "") != holds {
 			t.Errorf("failed preconditions of %s = %q, want success = %t", given, failed, holds)
-		}
-	}
-}
-
-// TestPorts_Preconditions tries the preconditions of a task definition.
-func TestPorts_Preconditions(t *testing.T) {
-	tier.In(t, "ci:long")
-	for _, tc := range []struct {
-		name, containers, variables string
-		holds                       bool
-	}{
-		{"one port", simple, `"upstreams": ["api:1234"]`, true},
-		{"two ports", several, `"port": 80`, true},
-		{"two ports, neither the service's", several, `"upstreams": []`, false},
-		{"an upstream where the application is", simple, `"upstreams": ["api:9090"]`, false},
-		{"two upstreams", simple, `"upstreams": ["api:1234", "stock:1234"]`, false},
-		{"the mesh's own", simple, `"port": 20000`, false},
-	} {
-		m, given := read(t, "task"), "{"+secure+`, "family": "web", "containers": `+tc.containers+", "+tc.variables+"}"
-		if holds := m.failedPreconditions(given, m.locals(given)) == ""; holds != tc.holds {
-			t.Errorf("%s: %v", tc.name, holds)
-		}
-	}
-}
-
-func TestServers_SecretsPreconditions(t *testing.T) {
-	tier.In(t, "ci:long")
-	const caKey, cert, key = `"ca_key": "` + arn + `k"`, `"server_cert": "` + arn + `c"`, `"server_key": "` + arn + `s"`
-	for _, tc := range []struct {
-		secrets, managed string
-		holds            bool
-	}{
-		{cert + "," + key, "", true},
-		{cert + "," + key + "," + caKey, "", true},
-		{caKey, `"managed": true,`, true},
-		{caKey, "", false},
-		{caKey, `"managed": false,`, false},
-		{caKey + "," + cert, "", false},
-	} {
-		given := fmt.Sprintf(`{%s"consul_image": "consul:1", "clients": [], "subnets": ["a"], %s
-			"secrets": {"ca_cert": %[3]q, "gossip_key": %[3]q, "management_token": %[3]q, %[4]s}}`, place, tc.managed, arn+"a", tc.secrets)
-		m := read(t, "servers")
-		m.state = map[string]cty.Value{"aws_efs_mount_target": object("data", cty.ListVal([]cty.Value{object("subnet_id", cty.StringVal("a"))}))}
-		if holds := m.failedPreconditions(given, m.locals(given)) == ""; holds != tc.holds {
-			t.Errorf("secrets %s, %s accepted = %t, want %t", tc.secrets, tc.managed, holds, tc.holds)
 		}
 	}
 }
@@ -561,19 +367,6 @@ func (m *module) checkCall(call *hclsyntax.Block) {
 	for _, name := range slices.Sorted(maps.Keys(variables)) {
 		if variables[name].Attributes["default"] == nil && call.Body.Attributes[name] == nil {
 			m.t.Errorf("module %s needs the variable %s", call.Labels[0], name)
-		}
-	}
-}
-
-// The mount targets keep the subnets of the state, in the order of the first apply.
-func TestServers_SubnetsPrecondition(t *testing.T) {
-	tier.In(t, "ci:long")
-	for subnets, holds := range map[string]bool{`"b", "a"`: true, `"a", "b"`: true, `"b", "c"`: false} {
-		m, given := read(t, "servers"), "{"+place+`"consul_image": "consul:1", "clients": [], "subnets": [`+subnets+"]}"
-		targets := []cty.Value{object("subnet_id", cty.StringVal("b")), object("subnet_id", cty.StringVal("a"))}
-		m.state = map[string]cty.Value{"aws_efs_mount_target": object("data", cty.ListVal(targets))}
-		if failed := m.failedPreconditions(given, m.locals(given)); (failed == "") != holds {
-			t.Errorf("subnets %s with mount targets in b and a: %q, want accepted: %t", subnets, failed, holds)
 		}
 	}
 }

@@ -50,12 +50,6 @@ var notTyped = map[string]string{
 	"ecs/day-two.md: a control plane":         "TestDayTwo in test/migration types them",
 	"ecs/outside-callers.md: a control plane": "TestOutsideCallers in test/migration types them",
 
-	"older/move-servers.md: servers of both modules":                 "TestMove in test/move types it",
-	"older/servers-module.md: managed servers without data":          "TestDocker_ManagedServers types it",
-	"older/servers-module.md: a connection to a server that is left": "TestDocker_ManagedServers types it",
-	"older/servers-module.md: a connection to managed servers":       "TestDocker_ManagedServers types it",
-	"older/servers-module.md: a new connection":                      "TestDocker_ManagedServers types it",
-
 	"test/promise/README.md: a clone with its history, and Go": "the job upgrade runs these tests",
 	"test/upgrade/README.md: a clone with its history, and Go": "the first is a job of CI, and the second one of its tests",
 

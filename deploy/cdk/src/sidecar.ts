@@ -84,9 +84,6 @@ export function withSidecar(task: Task, mesh: MeshProps, options: ServiceOptions
     memoryReservation: task.hasMemory ? undefined : { builtin: 48, envoy: 144 }[options.proxy ?? 'builtin'],
     logConfiguration: sidecarLogs(task, order.logSource, options),
   };
-  if (options.startTimeout !== undefined && /:v?0[.]3([^0-9/][^/]*)?$/.test(sidecarImage(mesh, options))) {
-    task.warn('startTimeout', "startTimeout needs an image of 0.4.0 or later. The task cannot start if the tag is Lictor's version.");
-  }
   const added = ports.service !== 0 && options.drain !== false ? [sidecar, drain(task, apps, sidecar, ports, options)] : [sidecar];
   if (containers.length + added.length > 10) throw new Error('ECS allows ten containers, and the mesh adds two, or one with drain: false');
 

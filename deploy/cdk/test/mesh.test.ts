@@ -184,14 +184,13 @@ test('a task with cpu gets the advice to remove that of its container, and bound
   assert.throws(() => Template.fromStack(over.stack), /32 and the 256 of your containers are more than the task's cpu of 256/);
 });
 
-test('startTimeout can be a parameter, excludes its variable, and warns of the image of 0.3.0', () => {
-  const { stack, mesh } = setUp({ consulEcsImage: 'consul-ecs:0.3.0' });
+test('startTimeout can be a parameter, and excludes its variable', () => {
+  const { stack, mesh } = setUp();
   const environment = { CONSUL_ECS_START_TIMEOUT: '10m' };
   mesh.add(definition(stack, 'Web'), { name: 'web', startTimeout: new CfnParameter(stack, 'Seconds', { type: 'Number' }).valueAsNumber });
   mesh.add(definition(stack, 'Api'), { name: 'api', environment });
   const values = resources(Template.fromStack(stack), 'ECS::TaskDefinition').map((task) => task.ContainerDefinitions[1].Environment.at(-1));
   assert.deepEqual(values.map((variable) => variable.Value), [{ Ref: 'Seconds' }, '10m']);
-  assert.deepEqual(warned(stack, 'startTimeout needs'), ['/Shop/Web']);
 
   const both = setUp();
   both.mesh.add(definition(both.stack, 'Web'), { name: 'web', startTimeout: 0, environment });

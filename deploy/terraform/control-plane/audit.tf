@@ -11,8 +11,6 @@ locals {
     format             = "json"
     path               = "/dev/stdout"
     delivery_guarantee = "best-effort"
-
-    # For an image of 0.5.0 or earlier, accepted-reports matches no operation: the servers start, and record all reports.
-    exclude = concat(var.audit_reads ? [] : ["GET"], var.audit_reports ? [] : ["accepted-reports"])
+    exclude            = concat(var.audit_reads ? [] : ["GET"], var.audit_reports ? [] : ["accepted-reports"])
   }
 }

@@ -52,7 +52,7 @@ locals {
     Bucket        = aws_s3_bucket.state.id
     BackupDays    = var.backup_days
     RestoreFrom   = var.restore_from
-    Join          = [for address in [local.address] : address if var.move_from != null]
+    Join          = [] # as in 0.7.0, so that the task definition stays the same
     Controller    = [for c in local.controlled : { ARN = c.arn, Partition = try(c.partition, null), RolePath = local.role_path, ServerID = local.server_id }]
     Agent         = local.agent
     Overlay       = var.extra_config

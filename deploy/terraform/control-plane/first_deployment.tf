@@ -5,11 +5,10 @@
 # Provisioners run only when their resource is created, and these come after the service. So unlike a condition, they cannot block a
 # plan, a destroy, or the change that repairs the servers.
 resource "terraform_data" "first_deployment" {
-  # Whether to check. Version 6.4 added deployment_configuration. While servers move, the leader is an old one with another bucket.
+  # Whether to check. Version 6.4 added deployment_configuration.
   input = (
     !contains(keys(aws_ecs_service.server), "deployment_configuration") &&
-    terraform_data.first_applier.triggers_replace != null &&
-    var.move_from == null
+    terraform_data.first_applier.triggers_replace != null
   )
 
   provisioner "local-exec" {

@@ -68,7 +68,7 @@ resource "aws_ecs_service" "server" {
   }
 
   service_registries {
-    registry_arn = try(var.move_from.registry, aws_service_discovery_service.server[0].arn)
+    registry_arn = aws_service_discovery_service.server[0].arn
   }
 
   dynamic "load_balancer" {
@@ -93,7 +93,6 @@ resource "aws_ecs_service" "server" {
     aws_s3_bucket_server_side_encryption_configuration.state, aws_s3_bucket_versioning.state, aws_s3_bucket_policy.state,
     aws_vpc_security_group_ingress_rule.servers, aws_vpc_security_group_egress_rule.all, aws_lb_listener.api,
     aws_vpc_security_group_ingress_rule.from_load_balancer, aws_vpc_security_group_egress_rule.to_servers,
-    aws_vpc_security_group_ingress_rule.from_old_servers, aws_vpc_security_group_ingress_rule.to_old_servers,
     aws_vpc_security_group_ingress_rule.from_proxies, aws_vpc_security_group_egress_rule.to_proxies,
     aws_vpc_security_group_ingress_rule.tasks, aws_vpc_security_group_egress_rule.tasks,
   ]
@@ -127,8 +126,8 @@ resource "terraform_data" "network" {
 
   lifecycle {
     precondition {
-      condition     = var.cloud_map_namespace == null || var.domain == null && var.move_from == null
-      error_message = "cloud_map_namespace determines the servers' name, so it cannot be combined with domain or move_from."
+      condition     = var.cloud_map_namespace == null || var.domain == null
+      error_message = "cloud_map_namespace determines the servers' name, so it cannot be combined with domain."
     }
 
     # The provider creates a service in a namespace that is shared through RAM, but then cannot read it.

@@ -35,7 +35,7 @@ check "zones" {
 # A subnet has the owner of its VPC, and reading it needs no further permission.
 check "shared_vpc" {
   assert {
-    condition = var.cloud_map_namespace != null || var.move_from != null || length([
+    condition = var.cloud_map_namespace != null || length([
       for subnet in data.aws_subnet.server : subnet.id if subnet.owner_id != data.aws_caller_identity.current.account_id
     ]) == 0
     error_message = "Another account owns ${var.vpc}, so Route 53 will refuse to create the zone ${local.domain} there. Set cloud_map_namespace: see \"A shared VPC\" in docs/ecs/terraform.md."
@@ -43,7 +43,7 @@ check "shared_vpc" {
 }
 
 resource "aws_service_discovery_private_dns_namespace" "server" {
-  count = var.cloud_map_namespace == null ? 1 - local.moving : 0
+  count = var.cloud_map_namespace == null ? 1 : 0
   name  = local.domain
   vpc   = var.vpc
 
@@ -53,7 +53,7 @@ resource "aws_service_discovery_private_dns_namespace" "server" {
 }
 
 resource "aws_service_discovery_service" "server" {
-  count         = 1 - local.moving
+  count         = 1 # states have it at the index 0
   name          = split(".", local.address)[0]
   force_destroy = true # stopping tasks may still be registered
 

@@ -4,7 +4,7 @@ output "address" {
 }
 
 output "mesh" {
-  description = "Value for the mesh variable of the sidecar, task, gateway and controller modules. Tasks join its task_security_group."
+  description = "Value for the mesh variable of the sidecar, gateway and controller modules. Tasks join its task_security_group."
   value = {
     server_addr           = local.url
     https_ca_secret       = local.secrets.ca_cert
@@ -74,7 +74,7 @@ output "load_balancer" {
 }
 
 output "hosted_zone" {
-  description = "ID of the private hosted zone with the servers' name, to associate with other VPCs; null while move_from is set."
+  description = "ID of the private hosted zone with the servers' name, to associate with other VPCs."
   value       = one(concat(aws_service_discovery_private_dns_namespace.server[*].hosted_zone, var.cloud_map_namespace[*].hosted_zone))
 }
 

@@ -6,7 +6,7 @@
 resource "aws_secretsmanager_secret" "generated" {
   #checkov:skip=CKV_AWS_149:Reading a value needs its own permission. With another key each execution role would need that key for the CA's certificate.
   #checkov:skip=CKV2_AWS_57:The servers renew certificates themselves, and the token's rotation needs a deployment: docs/operate/runbooks.md.
-  for_each    = var.secrets == null && var.move_from == null ? { ca_cert = "ca-cert", ca_key = "ca-key", gossip_key = "gossip-key", management_token = "management-token" } : {}
+  for_each    = var.secrets == null ? { ca_cert = "ca-cert", ca_key = "ca-key", gossip_key = "gossip-key", management_token = "management-token" } : {}
   name_prefix = "${var.name}-${each.value}-"
 
   lifecycle {
@@ -15,7 +15,7 @@ resource "aws_secretsmanager_secret" "generated" {
 }
 
 locals {
-  secrets = { for name in ["ca_cert", "ca_key", "server_cert", "server_key", "gossip_key", "management_token"] : name => try(var.secrets[name], var.move_from.secrets[name], aws_secretsmanager_secret.generated[name].arn, null) }
+  secrets = { for name in ["ca_cert", "ca_key", "server_cert", "server_key", "gossip_key", "management_token"] : name => try(var.secrets[name], aws_secretsmanager_secret.generated[name].arn, null) }
 
   account_root = "arn:${data.aws_partition.current.partition}:iam::${data.aws_caller_identity.current.account_id}:root"
   bucket       = aws_s3_bucket.state.arn

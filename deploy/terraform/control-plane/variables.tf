@@ -96,7 +96,7 @@ variable "role_path" {
 }
 
 variable "trust_tags" {
-  description = "Whether task roles at any path may log in if they have a service's tag and the tag lictor.cluster = <name>. Defaults to true; with move_from it must be set."
+  description = "Whether task roles at any path may log in if they have a service's tag and the tag lictor.cluster = <name>. Defaults to true."
   type        = bool
   default     = null
 }
@@ -445,12 +445,6 @@ variable "deletion_protection" {
   description = "Whether Terraform refuses any plan that deletes the cluster's data. To lift it, also run terraform state rm on this module's terraform_data.deletion_protection."
   type        = bool
   default     = true
-}
-
-variable "move_from" {
-  description = "The move_from output of the servers module, while its cluster moves to this one: see docs/older/move-servers.md."
-  type        = object({ name = string, datacenter = string, domain = string, registry = string, security_group = string, secrets = map(string) })
-  default     = null
 }
 
 variable "permissions_boundary" {

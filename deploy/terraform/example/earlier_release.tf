@@ -6,7 +6,7 @@ moved {
   to   = aws_efs_file_system.data_of_module_servers[0]
 }
 
-resource "aws_efs_file_system" "data_of_module_servers" { # keep your main.tf without this file; see docs/older/move-servers.md
+resource "aws_efs_file_system" "data_of_module_servers" { # keep your main.tf without this file; move with 0.7.0 first, see CHANGELOG.md
   count = 0
 
   lifecycle {

@@ -1,4 +1,4 @@
-# The containers of a gateway: those of the module task without an application.
+# The containers of a gateway: mesh-init, the dataplane and health-sync.
 locals {
   service    = coalesce(var.service, lower(var.family))
   partitions = var.partition != null || var.namespace != null

@@ -1,4 +1,4 @@
-# What the modules task, gateway and controller share: the variable mesh, and the containers of the mesh.
+# What the modules gateway and controller share: the variable mesh, and the containers of the mesh.
 locals {
   server = regex("^(https?)://([^/:]+)(?::([0-9]+))?$", var.mesh.server_addr)
   tls    = local.server[0] == "https"

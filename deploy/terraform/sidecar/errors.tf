@@ -81,10 +81,3 @@ check "upstreams" {
     error_message = nonsensitive(sensitive("${var.service}: an upstream is name[.namespace[.partition]]:LOCAL_PORT[:datacenter], and has no host name, second port or protocol. Check ${join(", ", local.doubtful_upstreams)}."))
   }
 }
-
-check "start_timeout" {
-  assert {
-    condition     = var.start_timeout == null ? true : !can(regex(":v?0[.]3([^0-9/][^/]*)?$", local.sidecar.image))
-    error_message = nonsensitive(sensitive("${var.service}: start_timeout needs consul-ecs 0.4.0 or later. The task cannot start if the tag of its image is Lictor's version."))
-  }
-}

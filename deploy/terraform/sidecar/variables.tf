@@ -255,7 +255,7 @@ variable "agents_wait" {
 }
 
 variable "start_timeout" {
-  description = "Seconds after which a starting task stops if it cannot reach the servers or is denied; with 0 it keeps waiting. Defaults to 180. It needs an image of 0.4.0 or later."
+  description = "Seconds after which a starting task stops if it cannot reach the servers or is denied; with 0 it keeps waiting. Defaults to 180."
   type        = number
   default     = null
 

@@ -1,4 +1,4 @@
-"""States of the released examples under today's, and the mistakes that a plan reports in an account that is in use. Its arguments are
+"""States of the last release's examples under today's, and the mistakes that a plan reports in an account that is in use. Its arguments are
 those of flow.py. It needs a clone with its history."""
 
 import concurrent.futures
@@ -11,23 +11,15 @@ import tempfile
 
 import flow
 
-# The commit, the example, and its variables. The releases share an account, so only one keeps the defaults.
-RELEASED = [
-    ("8ddbadb", "example", {"name": "last", "cluster": "last"}),
-    ("d40a413", "example", {"name": "before", "cluster": "before"}),
-    ("c313940", "example", {}),
-    ("c313940", "example-private", {}),
-    ("da3bcf4", "example", {"name": "older", "cluster": "older"}),
-]
+RELEASE = "72fe93b2"
 
 
 class Released(flow.Example):
-    def __init__(self, directory: str, moto: str, commit: str, name: str, variables: dict[str, str]) -> None:
-        self.root, self.label = os.path.join(directory, commit + name), commit + " " + name
+    def __init__(self, directory: str, moto: str, name: str) -> None:
+        self.root, self.label = os.path.join(directory, name), name
         flow.Directory.__init__(self, os.path.join(self.root, name), moto)
-        self.env.update({"TF_VAR_" + key: value for key, value in variables.items()})
         os.mkdir(self.root)
-        archive = subprocess.run(["git", "archive", commit + ":deploy/terraform"], capture_output=True, check=True).stdout
+        archive = subprocess.run(["git", "archive", RELEASE + ":deploy/terraform"], capture_output=True, check=True).stdout
         subprocess.run(["tar", "-x", "-C", self.root], input=archive, check=True)
         self.network()
 
@@ -46,7 +38,7 @@ class Released(flow.Example):
         self.terraform(self.label + ": no change", "plan", "-detailed-exitcode")
 
         state = self.run("terraform", "state", "pull")
-        assert len(names) == 2 and self.mesh_names() == names and '"family": "web"' not in state, state
+        assert len(names) == 2 and self.mesh_names() == names, state
         assert json.loads(state)["outputs"]["mesh"]["value"]["ecs_clusters"], state
 
     def mesh_names(self) -> set[str]:
@@ -75,7 +67,7 @@ class Mistakes(flow.Example):
 def main() -> None:
     moto, endpoint = flow.start_moto()
     with tempfile.TemporaryDirectory() as directory, concurrent.futures.ThreadPoolExecutor() as pool:  # they mostly wait
-        for done in [pool.submit(Released(directory, endpoint, *release).upgrade) for release in RELEASED]:
+        for done in [pool.submit(Released(directory, endpoint, name).upgrade) for name in ("example", "example-private")]:
             done.result()
         Mistakes(os.path.join(directory, "new"), endpoint).check()
     moto.stop()

@@ -1,4 +1,4 @@
-# A task with all that a service may already have, beside the example.
+# A role that a service already has, beside the example.
 resource "aws_iam_role" "stock" {
   name = "stock"
   path = "/lictor/"
@@ -7,38 +7,6 @@ resource "aws_iam_role" "stock" {
     Version   = "2012-10-17"
     Statement = [{ Effect = "Allow", Principal = { Service = "ecs-tasks.amazonaws.com" }, Action = "sts:AssumeRole" }]
   })
-}
-
-resource "aws_efs_file_system" "stock" {}
-
-resource "aws_lb_target_group" "stock" {
-  name        = "stock"
-  port        = 9090
-  protocol    = "HTTP"
-  target_type = "ip"
-  vpc_id      = local.vpc
-}
-
-module "stock" {
-  source           = "../task"
-  mesh             = merge(module.control_plane.mesh, { execution_role = aws_iam_role.stock.arn, create_execution_role = false })
-  family           = "stock"
-  create_task_role = false
-  task_role        = aws_iam_role.stock.arn
-  role_policy      = jsonencode({ Version = "2012-10-17", Statement = [{ Effect = "Allow", Action = "s3:GetObject", Resource = "*" }] })
-  launch_type      = "EC2"
-  cluster          = module.cluster.arn
-  subnets          = local.subnets
-  security_groups  = module.services.security_groups
-  load_balancer    = { target_group = aws_lb_target_group.stock.arn }
-  volumes          = [{ name = "cache", host_path = "/var/cache" }, { name = "files", efs = { file_system = aws_efs_file_system.stock.id } }, { name = "empty" }]
-  containers = [{
-    name         = "stock"
-    image        = "stock:1"
-    essential    = true
-    portMappings = [{ containerPort = 9090 }]
-    mountPoints  = [{ sourceVolume = "files", containerPath = "/files" }]
-  }]
 }
 
 # Gateways of all kinds: with a load balancer of its own, with a target group that exists, and without.

@@ -1,4 +1,4 @@
-# A second cluster in the example's account, VPC and ECS cluster, with a service of the same name. It has two zones, and a separate controller.
+# A second cluster in the example's account, VPC and ECS cluster, with a gateway of the same name. It has two zones, and a separate controller.
 resource "aws_acm_certificate" "second" {
   domain_name       = "lictor.example.com"
   validation_method = "DNS"
@@ -22,14 +22,14 @@ resource "aws_ecs_cluster" "second" {
   name = "second"
 }
 
-module "second_api" {
-  source          = "../task"
+module "second_ingress" {
+  source          = "../gateway"
   mesh            = module.second.mesh
-  family          = "api"
+  kind            = "ingress-gateway"
+  family          = "front"
   cluster         = aws_ecs_cluster.second.arn
   subnets         = local.subnets
   security_groups = module.services.security_groups
-  containers      = [{ name = "api", image = "api:1" }]
 }
 
 module "controller" {

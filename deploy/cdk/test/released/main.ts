@@ -1,4 +1,4 @@
-// Programs that were written for the library of 0.3.0. Do not adapt them to a change of the library.
+// Programs that were written for the last release's library. Do not adapt them to a change of the library.
 import { App, Stack } from 'aws-cdk-lib';
 import { forms } from './forms';
 import { Imported } from './imported';

@@ -19,14 +19,14 @@ export class Manual extends Stack {
     const { mesh } = new ControlPlane(this, 'Lictor', {
       cluster,
       admins: [`arn:aws:iam::${this.account}:role/Admin`],
-      consulImage: `${registry}/consul:0.3.0`,
-      consulEcsImage: `${registry}/consul-ecs:0.3.0`,
+      consulImage: `${registry}/consul:0.7.0`,
+      consulEcsImage: `${registry}/consul-ecs:0.7.0`,
       namePorts: [9090],
     });
     mesh.add(web, { name: 'web' });
     mesh.add(api, { name: 'api', proxy: 'envoy' });
 
-    const consulEcsImage = `${registry}/consul-ecs:0.3.0`;
+    const consulEcsImage = `${registry}/consul-ecs:0.7.0`;
     const namePorts = [9090];
     const exported = Mesh.fromExports(this, 'Mesh', { name: 'lictor', consulEcsImage, namePorts });
     exported.add(service('Stock', 9090), { name: 'stock', listen: 'loopback' });
