@@ -82,13 +82,13 @@ func (w *world) countsOfOthers(s *server) (all []callstats.AgentCounts) {
 	return all
 }
 
-func (w *world) streams(context.Context) (all []proxycfg.SyncStatus, oldServers bool) {
+func (w *world) streams(context.Context) (all []proxycfg.SyncStatus) {
 	for _, s := range w.services {
 		for _, t := range slices.Concat(s.tasks, s.stopping) {
 			all = append(all, proxycfg.SyncStatus{Service: s.name, Scope: tenancy.Default, ID: t.proxyID(), Node: cluster, State: proxycfg.Synced})
 		}
 	}
-	return all, false
+	return all
 }
 
 func (w *world) copyFromLeader(s *server, response any) error {

@@ -116,7 +116,7 @@ func registerService(client *api.Client, s local.ServiceDefinition, q *api.Write
 	return err
 }
 
-// bodyOf returns the JSON object of v without empty fields, because older agents reject unknown fields.
+// bodyOf returns the JSON object of v without empty fields, because older Consul agents reject unknown fields.
 func bodyOf(v any) (map[string]any, error) {
 	text, err := json.Marshal(v)
 	if err != nil {
