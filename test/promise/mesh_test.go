@@ -35,7 +35,7 @@ func healthyMeshes(t *testing.T) (released, current any) {
 
 func observeMesh(t *testing.T, b build) object {
 	s := startMesh(t, b)
-	observed := object{"registrations": registrations(t, s)}
+	observed := object{"registrations": registrations(t, s, b)}
 	shells := map[string]shell{"vpc": shellInVPC(t, s), "viewer": s.Laptop("viewer").Run, "admin": s.Laptop("admin").Run}
 	entries := readEntries(t)
 
@@ -119,7 +119,7 @@ func startMesh(t *testing.T, b build) *harness.System {
 }
 
 // registrations returns what the sidecars have registered, without what identifies their tasks.
-func registrations(t *testing.T, s *harness.System) object {
+func registrations(t *testing.T, s *harness.System, b build) object {
 	registered := object{}
 	for _, name := range []string{"front", "front-sidecar-proxy", "web", "web-sidecar-proxy"} {
 		harness.Await(t, name+" has one instance", func() error {
@@ -127,6 +127,9 @@ func registrations(t *testing.T, s *harness.System) object {
 			_, err := s.API.Raw().Query("/v1/health/service/"+name, &instances, nil)
 			if err != nil || len(instances) != 1 {
 				return errors.Join(err, fmt.Errorf("it has %d", len(instances)))
+			}
+			if meta, _ := instances[0].Service["Meta"].(object); meta["lictor-version"] == b.version(t) {
+				meta["lictor-version"] = "the release"
 			}
 			registered[name] = instances[0].Service
 			return nil
