@@ -57,7 +57,7 @@ func TestDocs_MissingNames(t *testing.T) {
 	for span, exists := range map[string]bool{
 		"internal/lib/errs": true, "internal/errs": false, "go test ./internal/rest": false, "go test ./internal/...": true,
 		"cluster/fsm": true, "cluster/nothing": false, "lib/errs/errs.go": true, "errs.go": true, "nothing.go": false,
-		"errs.New": true, "errs.Nothing": false, "daemon.Config": false, "http.Server": true,
+		"errs.New": true, "errs.Nothing": false, "nothing.Config": false, "http.Server": true,
 		"state.Tx.Version": true, "state.Tx.Nothing": false, "TestDocs_MissingNames": true, "TestNothing": false,
 	} {
 		if name := tree.missing("docs/contributing/architecture.md", span); (name == "") != exists {
