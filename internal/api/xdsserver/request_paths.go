@@ -1,13 +1,12 @@
 package xdsserver
 
 import (
-	"github.com/lictor/lictor/internal/mesh/xds"
 	"github.com/lictor/lictor/internal/model/envoyconfig"
 )
 
 // sendRequestPaths sends the setting for paths when it has changed, if a dataplane collects the failure log. s.mu must be held.
 func (s *stream) sendRequestPaths() error {
-	if s.failureLog == xds.NoFailureLog {
+	if !s.failureLog {
 		return nil
 	}
 	setting := envoyconfig.RequestPathsOff

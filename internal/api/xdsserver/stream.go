@@ -50,7 +50,7 @@ type stream struct {
 	wasm              bool                            // see xds.Builder.Wasm
 	direct            netip.AddrPort                  // see xds.Builder.Direct
 	unwritableLog     string                          // see xds.Builder.UnwritableLog
-	failureLog        xds.FailureLog                  // see xds.Builder.FailureLog
+	failureLog        bool                            // see xds.Builder.FailureLog
 	wantsCloudWatch   bool                            // see envoyconfig.CloudWatchHeader
 	current           atomic.Pointer[catalog.Service] // the current registration; nil at first
 	loginExpiry       atomic.Pointer[time.Time]       // see trackExpiry; nil for other tokens
@@ -84,7 +84,11 @@ func (s *stream) serve(first *discovery.DeltaDiscoveryRequest) error {
 	if err := s.identify(first.Node); err != nil {
 		return err
 	}
-	s.builder = s.newBuilder(xds.CurrentListeners)
+	s.builder = xds.Builder{
+		Version: s.version, Internal: s.internalListeners, ForPeers: s.forPeers, ForAudit: s.forAudit, Direct: s.direct,
+		RTOMax: s.rtoMax, Wasm: s.wasm, UnwritableLog: s.unwritableLog, FailureLog: s.failureLog,
+		Gateway: xdsgateway.Build, Cache: &s.api.cache,
+	}
 	context.AfterFunc(s.Context(), s.closeBuilder) // not deferred: a blocked send holds s.mu until the call has ended
 	s.retryWait, s.retry = firstRetry, time.AfterFunc(lastRetry, s.sendRejected)
 	s.retry.Stop()
@@ -107,26 +111,6 @@ func (s *stream) serve(first *discovery.DeltaDiscoveryRequest) error {
 		s.revoke(err)
 	}
 	return err
-}
-
-func (s *stream) newBuilder(listeners xds.ListenerGeneration) xds.Builder {
-	return xds.Builder{
-		Version: s.version, Internal: s.internalListeners, ForPeers: s.forPeers, ForAudit: s.forAudit, Direct: s.direct,
-		Listeners: listeners, RTOMax: s.rtoMax, Wasm: s.wasm, UnwritableLog: s.unwritableLog, FailureLog: s.failureLog,
-		Gateway: xdsgateway.Build, Cache: &s.api.cache,
-	}
-}
-
-// keepListeners builds the resources again if the proxy has the listeners of an older release.
-func (s *stream) keepListeners(generation xds.ListenerGeneration) {
-	if generation <= s.builder.Listeners {
-		return
-	}
-	s.builder.Close()
-	s.builder = s.newBuilder(generation)
-	if s.snapshot != nil {
-		s.build()
-	}
 }
 
 func (s *stream) closeBuilder() {
@@ -252,7 +236,7 @@ func (s *stream) identify(n *core.Node) error {
 	s.forAudit = fields[envoyconfig.AuditKey].GetBoolValue()
 	s.rtoMax = fields[envoyconfig.RTOMaxKey].GetBoolValue()
 	s.unwritableLog = fields[envoyconfig.UnwritableLogKey].GetStringValue()
-	s.failureLog = xds.FailureLogOf(n)
+	s.failureLog = xds.HasFailureLog(n)
 	s.wasm = xds.HasWasm(n)
 	s.wantsCloudWatch = s.Header(envoyconfig.CloudWatchHeader) != ""
 	s.direct, _ = netip.ParseAddrPort(fields[envoyconfig.DirectKey].GetStringValue()) // optional
@@ -420,9 +404,6 @@ func (s *stream) request(r *discovery.DeltaDiscoveryRequest) error {
 		return nil
 	}
 	err := s.delta.request(t, r)
-	if t == xds.Listener {
-		s.keepListeners(xds.ListenerGenerationOf(r.InitialResourceVersions))
-	}
 	if t == xds.Secret && s.snapshot != nil && s.delta.resources == nil {
 		s.build() // the request names the leaves that Envoy has
 	}

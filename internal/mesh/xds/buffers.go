@@ -45,14 +45,8 @@ func (b *Part) bufferLimit(protocol string) *wrapperspb.UInt32Value {
 
 // LimitBuffers limits what Envoy and the kernel keep for a slow client. protocol is "" for a listener with several.
 func (b *Part) LimitBuffers(l *listener.Listener, protocol string) {
-	current := b.listenersSince040(RequestBufferLimit)
-	if current || b.atEdge() {
-		l.PerConnectionBufferLimitBytes = b.bufferLimit(protocol)
-	}
-	if b.hasFilter050(protocol) && !b.atEdge() {
-		l.PerConnectionBufferLimitBytes = wrapperspb.UInt32(64 << 10)
-	}
-	if current && onLinux && l.Address.GetPipe() == nil {
+	l.PerConnectionBufferLimitBytes = b.bufferLimit(protocol)
+	if !b.Version.Before(RequestBufferLimit) && onLinux && l.Address.GetPipe() == nil {
 		l.SocketOptions = append(l.SocketOptions, xdstransport.UnsentLimit(unsentLimit))
 	}
 }
@@ -105,10 +99,10 @@ func (b *Part) AddRequestBuffer(c *HTTPFilters, protocol string) {
 	if b.Config.RequestBufferKB != nil {
 		kb = min(*b.Config.RequestBufferKB, maxRequestBufferKB)
 	}
-	if kb <= 0 || protocol != proxycfg.HTTP || !b.listenersSince040(RequestBufferLimit) {
+	if kb <= 0 || protocol != proxycfg.HTTP || b.Version.Before(RequestBufferLimit) {
 		return
 	}
-	filter, err := xdstransport.RequestBuffer(uint32(kb)<<10, b.hasFilter050(protocol))
+	filter, err := xdstransport.RequestBuffer(uint32(kb) << 10)
 	if err != nil {
 		c.Err = cmp.Or(c.Err, err)
 		return

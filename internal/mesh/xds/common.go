@@ -14,18 +14,17 @@ import (
 
 // commonKey identifies the common resources of a snapshot for a kind of Envoy.
 type commonKey struct {
-	revision  proxycfg.Revision
-	version   Version
-	internal  bool
-	forPeers  bool
-	forAudit  bool
-	listeners ListenerGeneration
-	rtoMax    bool
-	wasm      bool
-	direct    netip.AddrPort
+	revision proxycfg.Revision
+	version  Version
+	internal bool
+	forPeers bool
+	forAudit bool
+	rtoMax   bool
+	wasm     bool
+	direct   netip.AddrPort
 
 	unwritableLog string
-	failureLog    FailureLog
+	failureLog    bool
 }
 
 // commonResources are the resources of all sidecars with the same proxycfg.Common: all except the leaf certificate and
@@ -119,13 +118,13 @@ func (m *Builder) shareCommon(s *proxycfg.Snapshot) *commonResources {
 		return nil
 	}
 	key := commonKey{
-		s.Common.Revision, m.Version, m.Internal, m.ForPeers, m.ForAudit, m.Listeners, m.RTOMax, m.Wasm, m.Direct, m.UnwritableLog,
+		s.Common.Revision, m.Version, m.Internal, m.ForPeers, m.ForAudit, m.RTOMax, m.Wasm, m.Direct, m.UnwritableLog,
 		m.FailureLog,
 	}
 	m.common, _ = m.Cache.common.Get(m.refs, key, func(parts *refcache.Refs) (c *commonResources, _ error) {
 		group := &Builder{
 			Version: m.Version, Internal: m.Internal, ForPeers: m.ForPeers, ForAudit: m.ForAudit, Direct: m.Direct,
-			Listeners: m.Listeners, RTOMax: m.RTOMax, Wasm: m.Wasm, UnwritableLog: m.UnwritableLog, FailureLog: m.FailureLog,
+			RTOMax: m.RTOMax, Wasm: m.Wasm, UnwritableLog: m.UnwritableLog, FailureLog: m.FailureLog,
 			Cache: m.Cache, refs: parts, commonOnly: true,
 		}
 		ownstack.Run(func() {

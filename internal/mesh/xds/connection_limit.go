@@ -15,7 +15,7 @@ const inboundLimit = "inbound_connection_limit"
 
 // separateLimit reports whether the limit is a resource of its own, so that a change does not replace the listener.
 func (b *Part) separateLimit() bool {
-	return b.checksRequests() && !b.legacyListeners() && !b.Version.Before(filterDiscovery)
+	return b.checksRequests() && !b.Version.Before(filterDiscovery)
 }
 
 // limitFilters returns the filters for max_inbound_connections.

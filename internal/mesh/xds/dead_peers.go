@@ -66,7 +66,7 @@ func (b *Part) detectDeadInstances(c *cluster.Cluster, d *destination, customTim
 
 // DetectDeadCallers makes a listener close the connections of hosts that have vanished. Accepted sockets inherit the options.
 func (b *Part) DetectDeadCallers(l *listener.Listener) {
-	if b.legacyListeners() || !onLinux {
+	if !onLinux {
 		if !b.Version.Before(listenerKeepalive) {
 			l.TcpKeepalive = longKeepalive()
 		}

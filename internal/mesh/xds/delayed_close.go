@@ -14,7 +14,7 @@ const SlowClientTimeout = 10 * time.Second
 // response. The default of 1 s truncates slow downloads. The timeout also delays the end of an aborted response or a WebSocket;
 // with 0 there is neither a limit nor a delay. See decision 0095.
 func (b *Part) SetCloseTimeout(m *manager.HttpConnectionManager, timeout time.Duration) {
-	if !b.legacyListeners() && !b.Version.Before(customMethods) { // older releases can delay the end of every HTTP/1.0 response
+	if !b.Version.Before(customMethods) { // older releases can delay the end of every HTTP/1.0 response
 		m.DelayedCloseTimeout = durationpb.New(timeout)
 	}
 }
@@ -22,7 +22,5 @@ func (b *Part) SetCloseTimeout(m *manager.HttpConnectionManager, timeout time.Du
 // WaitForSlowProxies sets the close timeout of a listener for other proxies, which read as slowly as their applications. With 0,
 // a calling Envoy would turn an early response into 503.
 func (b *Part) WaitForSlowProxies(m *manager.HttpConnectionManager) {
-	if b.listenersSince040(Oldest) {
-		b.SetCloseTimeout(m, SlowClientTimeout)
-	}
+	b.SetCloseTimeout(m, SlowClientTimeout)
 }

@@ -18,39 +18,17 @@ import (
 // failureBatch is the size at which Envoy sends its entries before a second has passed. With a last entry they fit into one HTTP/2 frame.
 const failureBatch = 8 << 10
 
-// FailureLog is a form of the log of failing requests. A proxy asks for one when it starts, since a change would close its connections.
-type FailureLog int
-
-// The values of FailureLog.
-const (
-	NoFailureLog         FailureLog = iota
-	FailureLog060                   // of release 0.6.0
-	FailureLogWithResets            // also has the HTTP/2 responses that the application cuts off
-)
-
-// FailureLogOf returns the log that a proxy asks for and can get.
-func FailureLogOf(n *core.Node) FailureLog {
-	fields := n.GetMetadata().GetFields()
-	switch {
-	case !fields[envoyconfig.FailureLogKey].GetBoolValue(), VersionOf(n).Before(failureLog):
-		return NoFailureLog
-	case fields[envoyconfig.LogResetsKey].GetBoolValue():
-		return FailureLogWithResets
-	}
-	return FailureLog060
+// HasFailureLog reports whether a proxy requests the log of failing requests and can get it. It decides that when it starts, since a
+// change would close its connections.
+func HasFailureLog(n *core.Node) bool {
+	return n.GetMetadata().GetFields()[envoyconfig.FailureLogKey].GetBoolValue() && !VersionOf(n).Before(failureLog)
 }
 
 // addFailureLog makes a manager send its failing requests to the dataplane. The log is there whatever request_paths is, since a change
 // of the listener would close connections. The dataplane switches it through Envoy's runtime.
 func (b *Part) addFailureLog(m *manager.HttpConnectionManager) error {
-	if b.parent.FailureLog == NoFailureLog {
+	if !b.parent.FailureLog {
 		return nil
-	}
-	failures := failureFilters()
-	var tags []*tracing.CustomTag
-	if b.parent.FailureLog == FailureLogWithResets {
-		failures = append(failures, logIfReset())
-		tags = append(tags, contentTypeTag())
 	}
 
 	dataplane := &core.GrpcService_EnvoyGrpc{ClusterName: envoyconfig.FailureLogCluster}
@@ -58,7 +36,7 @@ func (b *Part) addFailureLog(m *manager.HttpConnectionManager) error {
 		CommonConfig: &grpclog.CommonGrpcAccessLogConfig{
 			LogName: "failures", TransportApiVersion: core.ApiVersion_V3, BufferSizeBytes: wrapperspb.UInt32(failureBatch),
 			GrpcService: &core.GrpcService{TargetSpecifier: &core.GrpcService_EnvoyGrpc_{EnvoyGrpc: dataplane}},
-			CustomTags:  tags,
+			CustomTags:  []*tracing.CustomTag{contentTypeTag()},
 		},
 		AdditionalRequestHeadersToLog:   []string{headerMethod}, // The entry's own field has only the common methods.
 		AdditionalResponseHeadersToLog:  []string{headerGRPCStatus},
@@ -69,13 +47,12 @@ func (b *Part) addFailureLog(m *manager.HttpConnectionManager) error {
 	}}
 	m.AccessLog = append(m.AccessLog, &accesslog.AccessLog{
 		Name: "envoy.access_loggers.http_grpc", ConfigType: &accesslog.AccessLog_TypedConfig{TypedConfig: config},
-		Filter: logIfAll(enabled, logIfAny(failures...)),
+		Filter: logIfAll(enabled, logIfAny(failureFilters()...)),
 	})
 	return err
 }
 
-// failureFilters returns the filters of FailureLog060. They also match the gRPC streams that their callers cancel, which the dataplane
-// ignores.
+// failureFilters match failing requests, and also the gRPC streams that their callers cancel, which the dataplane ignores.
 func failureFilters() []*accesslog.AccessLogFilter {
 	// Envoy derives a gRPC status for every response without one, and that for 200 is UNKNOWN.
 	grpcType := &matcher.StringMatcher{MatchPattern: &matcher.StringMatcher_Prefix{Prefix: "application/grpc"}}
@@ -89,7 +66,7 @@ func failureFilters() []*accesslog.AccessLogFilter {
 	errorStatus := logIfStatus(accesslog.ComparisonFilter_GE, http.StatusBadRequest)
 	noStatus := logIfStatus(accesslog.ComparisonFilter_EQ, 0)
 	truncated := logIfFlag("UPE")
-	return []*accesslog.AccessLogFilter{errorStatus, noStatus, truncated, logIfAll(isGRPC, notOK)}
+	return []*accesslog.AccessLogFilter{errorStatus, noStatus, truncated, logIfAll(isGRPC, notOK), logIfReset()}
 }
 
 // logIfReset matches the responses whose stream the application has reset (UR), or whose connection it has closed (UC). It leaves out the
@@ -98,8 +75,8 @@ func logIfReset() *accesslog.AccessLogFilter {
 	return logIfAll(logIfFlag("UR", "UC"), logIfStatus(accesslog.ComparisonFilter_GE, http.StatusOK))
 }
 
-// contentTypeTag lets the dataplane distinguish a truncated response from a gRPC call without a status. Its default distinguishes a
-// request without the header from an entry of FailureLog060.
+// contentTypeTag lets the dataplane distinguish a truncated response from a gRPC call without a status. 0.7.0 requires the default:
+// its dataplane takes an entry without the tag for gRPC.
 func contentTypeTag() *tracing.CustomTag {
 	header := &tracing.CustomTag_Header{Name: "content-type", DefaultValue: "none"}
 	return &tracing.CustomTag{Tag: "content-type", Type: &tracing.CustomTag_RequestHeader{RequestHeader: header}}

@@ -9,21 +9,21 @@ import (
 	"github.com/lictor/lictor/internal/model/envoyconfig"
 )
 
-func TestFailureLogOf(t *testing.T) {
+func TestHasFailureLog(t *testing.T) {
 	for _, c := range []struct {
 		keys []string
-		want FailureLog
+		want bool
 	}{
-		{want: NoFailureLog},
-		{keys: []string{envoyconfig.FailureLogKey}, want: FailureLog060},
-		{keys: []string{envoyconfig.FailureLogKey, envoyconfig.LogResetsKey}, want: FailureLogWithResets},
+		{want: false},
+		{keys: []string{envoyconfig.FailureLogKey}, want: true},
+		{keys: []string{envoyconfig.FailureLogKey, envoyconfig.LogResetsKey}, want: true},
 	} {
 		fields := map[string]*structpb.Value{}
 		for _, key := range c.keys {
 			fields[key] = structpb.NewBoolValue(true)
 		}
-		if got := FailureLogOf(&core.Node{Metadata: &structpb.Struct{Fields: fields}}); got != c.want {
-			t.Errorf("FailureLogOf() with the keys %q = %d, want %d", c.keys, got, c.want)
+		if got := HasFailureLog(&core.Node{Metadata: &structpb.Struct{Fields: fields}}); got != c.want {
+			t.Errorf("HasFailureLog() with the keys %q = %t, want %t", c.keys, got, c.want)
 		}
 	}
 }

@@ -64,7 +64,7 @@ func (b *Part) addFirstAttemptCluster(local *cluster.Cluster) error {
 // routeFirstAttempts leads to that cluster if the caller is sure to have kept the request for a retry. It copies only the last route:
 // a second one for a path would double its rate limit.
 func (b *Part) routeFirstAttempts(host *route.VirtualHost, local string) {
-	if !b.limitsFirstAttempts() || b.legacyListeners() { // those set no headerUnreached
+	if !b.limitsFirstAttempts() {
 		return
 	}
 	first := headerInRange(headerAttempt, 1, 1)

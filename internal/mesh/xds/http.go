@@ -128,9 +128,6 @@ func (b *Part) publicRoutes(local string) error {
 			return err
 		}
 	}
-	if err := b.DisableFilter050(routes, b.protocol()); err != nil {
-		return err
-	}
 	b.nameAuditRoutes(routes.VirtualHosts[0])
 	return b.Add(Route, routes.Name, routes)
 }
@@ -165,7 +162,6 @@ func (b *Part) NormalizePaths(m *manager.HttpConnectionManager) {
 // upstreamManager returns the HTTP connection manager for requests of the local service to an upstream.
 func (b *Part) upstreamManager(u *proxycfg.Upstream) (*manager.HttpConnectionManager, error) {
 	c := &HTTPFilters{}
-	b.KeepFilter050(c, u.Protocol)
 	b.AddGRPCFor(c, u.Protocol, true)
 	b.AddRequestBuffer(c, u.Protocol)
 	c.Add("envoy.filters.http.router", &router.Router{})
@@ -228,12 +224,11 @@ func (b *Part) publicFilters() ([]*manager.HttpFilter, error) {
 	b.AddJWTFilter(c)
 	c.Add(FilterHTTPRBAC, &httprbac.RBAC{Rules: &rbac.RBAC{}})         // denies all requests; routes override the rules
 	c.Add(filterRate, &ratelimit.LocalRateLimit{StatPrefix: statRate}) // no limit; routes override the settings
-	if b.listenersSince040(filterDiscovery) {
+	if !b.Version.Before(filterDiscovery) {
 		for _, f := range c.Filters { // the others have no effect without settings in a route, which also enable them
 			f.Disabled = f.Name != FilterHTTPRBAC
 		}
 	}
-	b.KeepFilter050(c, b.protocol())
 	b.AddGRPCFor(c, b.protocol(), false)
 	b.addCallerFilter(c)
 	b.AddRequestBuffer(c, b.protocol())
@@ -267,7 +262,7 @@ func (c *HTTPFilters) AddGRPC(methods bool) {
 func (b *Part) AddGRPCFor(c *HTTPFilters, protocol string, methods bool) {
 	if protocol == proxycfg.GRPC {
 		c.AddGRPC(methods)
-	} else if protocol == proxycfg.HTTP2 && !b.legacyListeners() {
+	} else if protocol == proxycfg.HTTP2 {
 		c.addGRPCStats(false)
 	}
 }

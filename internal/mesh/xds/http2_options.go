@@ -22,17 +22,12 @@ func (b *Part) streamWindow(fallback uint32) uint32 {
 // guardedHTTP2 returns the options of a listener for clients outside the cluster, with Envoy's guards against floods.
 func (b *Part) guardedHTTP2() *core.Http2ProtocolOptions {
 	options := xdstransport.HTTP2(xdstransport.UnlimitedStreams)
-	if b.listenersSince040(Oldest) {
-		xdstransport.SetWindow(options, b.streamWindow(xdstransport.MeshWindow))
-	}
+	xdstransport.SetWindow(options, b.streamWindow(xdstransport.MeshWindow))
 	return options
 }
 
 // trustHTTP2Clients sets the options of a listener for the local application or for other proxies.
 func (b *Part) trustHTTP2Clients(m *manager.HttpConnectionManager, window uint32) {
-	if !b.listenersSince040(Oldest) {
-		return
-	}
 	if b.Version.Before(RequestBufferLimit) { // the window also limits retries
 		window = max(window, retryBuffer)
 	}

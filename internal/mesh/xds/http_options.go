@@ -31,14 +31,12 @@ func (b *Part) setHTTPOptions(m *manager.HttpConnectionManager) (err error) {
 	if m.Http2ProtocolOptions == nil {
 		m.Http2ProtocolOptions = b.guardedHTTP2()
 	}
-	if b.listenersSince040(codecLimits) {
+	if !b.Version.Before(codecLimits) {
 		xdstransport.RaiseFieldLimit(m.Http2ProtocolOptions, m.MaxRequestHeadersKb.GetValue())
 	}
-	if !b.legacyListeners() || b.Config.MaxHeadersCount > 0 {
-		m.CommonHttpProtocolOptions.MaxHeadersCount = b.headersCount()
-	}
+	m.CommonHttpProtocolOptions.MaxHeadersCount = b.headersCount()
 	options := &core.Http1ProtocolOptions{}
-	if !b.legacyListeners() && !b.Version.Before(customMethods) {
+	if !b.Version.Before(customMethods) {
 		options, err = xdstransport.PreservingHTTP1()
 		options.AllowCustomMethods = true // see RejectLowerCaseMethods
 		m.ServerHeaderTransformation, m.Proxy_100Continue = manager.HttpConnectionManager_PASS_THROUGH, true
@@ -51,14 +49,8 @@ func (b *Part) setHTTPOptions(m *manager.HttpConnectionManager) (err error) {
 // ignoredUpgrades returns the protocols whose offer is removed from a request, which Envoy would otherwise reject. They are
 // not forwarded, since intentions cannot check the requests inside a protocol such as SPDY.
 func (b *Part) ignoredUpgrades() []*matcher.StringMatcher {
-	switch {
-	case b.Version.Before(ignoredUpgrades):
+	if b.Version.Before(ignoredUpgrades) {
 		return nil
-	case b.legacyListeners():
-		return []*matcher.StringMatcher{
-			{MatchPattern: &matcher.StringMatcher_Prefix{Prefix: "TLS/"}, IgnoreCase: true},
-			{MatchPattern: &matcher.StringMatcher_Prefix{Prefix: "HTTP/"}, IgnoreCase: true},
-		}
 	}
 	return []*matcher.StringMatcher{RegexMatcher(notWebSocket)}
 }

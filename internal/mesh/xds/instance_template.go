@@ -42,7 +42,7 @@ func (m *Builder) fillTemplate(t *instanceTemplate, s *proxycfg.Snapshot, from i
 		return false
 	}
 	body.Value = append(body.Value, t.rest...) // in the order of the fields, as if encoded at once
-	public, err := newResource(l.Name, versionPrefix(Listener, m.Listeners), body)
+	public, err := newResource(l.Name, body)
 	if err != nil {
 		return false
 	}
@@ -65,7 +65,7 @@ func (m *Builder) shareLeaf(leaf *proxycfg.Leaf) *resourcePart {
 		body, err := Pack(newLeafSecret(SecretLeaf, leaf))
 		if err == nil {
 			var r Resource
-			r, err = newResource(SecretLeaf, "", body)
+			r, err = newResource(SecretLeaf, body)
 			out.put(Secret, r)
 		}
 		return &resourcePart{out: out, err: err}

@@ -27,7 +27,7 @@ func localBindAddress(u *proxycfg.Upstream) string {
 
 // addIPv6Loopback makes the listener of an upstream at localhost listen on ::1 too.
 func (b *Part) addIPv6Loopback(l *listener.Listener, u *proxycfg.Upstream) {
-	if u.LocalBindPort <= 0 || localBindAddress(u) != ipv4Loopback || b.legacyListeners() || b.Version.Before(additionalAddresses) {
+	if u.LocalBindPort <= 0 || localBindAddress(u) != ipv4Loopback || b.Version.Before(additionalAddresses) {
 		return
 	}
 	l.AdditionalAddresses = []*listener.AdditionalAddress{{Address: SocketAddress(ipv6Loopback, u.LocalBindPort)}}
@@ -73,7 +73,7 @@ func (m *Builder) withoutIPv6Loopback(all Resources, names []string) Resources {
 	if len(names) == 0 || len(all[Listener]) == 0 {
 		return all
 	}
-	b := &Part{Version: m.Version, listeners: m.Listeners, out: maps.Clone(all)}
+	b := &Part{Version: m.Version, out: maps.Clone(all)}
 	b.out[Listener] = maps.Clone(all[Listener]) // other proxies share it
 	for _, name := range names {
 		l := &listener.Listener{}

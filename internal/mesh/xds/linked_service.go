@@ -34,7 +34,7 @@ func (b *Part) LinkedChain(l *proxycfg.LinkedService) (*listener.FilterChain, er
 		MaxHeadersCount: b.Config.MaxHeadersCount, MaxResponseHeadersKB: b.Config.MaxResponseHeadersKB,
 		HTTP1RetryBufferKB: b.Config.HTTP1RetryBufferKB,
 	}
-	if n := max(b.Config.MaxRequestHeadersKB, l.MaxHeadersKB); n > DefaultHeadersKB && !b.legacyListeners() {
+	if n := max(b.Config.MaxRequestHeadersKB, l.MaxHeadersKB); n > DefaultHeadersKB {
 		own.Config.MaxRequestHeadersKB = n
 	}
 	own.Config.Tracing = b.Config.Tracing

@@ -10,7 +10,7 @@ import (
 // addNameListener adds a copy of an upstream's listener at its NameAddress. An additional address would do, but Envoy cannot
 // add or remove one beside a Unix socket, as a change of the protocol needs.
 func (b *Part) addNameListener(atSocket *listener.Listener, u *proxycfg.Upstream) error {
-	if !u.NameAddress.IsValid() || b.listeners >= Listeners030 {
+	if !u.NameAddress.IsValid() {
 		return nil
 	}
 	bound := *u

@@ -34,21 +34,20 @@ type partKey [sha256.Size]byte
 
 // inputs are all values that affect a part.
 type inputs struct {
-	Name      string
-	Version   Version
-	Plain     bool
-	Internal  bool               // see Builder.Internal
-	ForPeers  bool               // see Builder.ForPeers
-	ForAudit  bool               // see Builder.ForAudit
-	Listeners ListenerGeneration // see Builder.Listeners
-	RTOMax    bool               // see Builder.RTOMax
-	Wasm      bool               // see Builder.Wasm
-	Direct    netip.AddrPort     // see Builder.Direct
-	Common    *catalog.Service   // for the settings in builder
-	Input     proxycfg.Snapshot
+	Name     string
+	Version  Version
+	Plain    bool
+	Internal bool             // see Builder.Internal
+	ForPeers bool             // see Builder.ForPeers
+	ForAudit bool             // see Builder.ForAudit
+	RTOMax   bool             // see Builder.RTOMax
+	Wasm     bool             // see Builder.Wasm
+	Direct   netip.AddrPort   // see Builder.Direct
+	Common   *catalog.Service // for the settings in builder
+	Input    proxycfg.Snapshot
 
-	UnwritableLog string     // see Builder.UnwritableLog
-	FailureLog    FailureLog // see Builder.FailureLog
+	UnwritableLog string // see Builder.UnwritableLog
+	FailureLog    bool   // see Builder.FailureLog
 }
 
 // cachedPart is a part with its inputs.
@@ -62,7 +61,7 @@ type cachedPart struct {
 func (b *Part) cached(name string, input proxycfg.Snapshot, make func(*Part) error) error {
 	m := b.parent
 	now := &cachedPart{inputs: inputs{
-		name, b.Version, b.withoutCustom, m.Internal, m.ForPeers, m.ForAudit, m.Listeners, m.RTOMax, m.Wasm, m.Direct, b.common, input,
+		name, b.Version, b.withoutCustom, m.Internal, m.ForPeers, m.ForAudit, m.RTOMax, m.Wasm, m.Direct, b.common, input,
 		m.UnwritableLog, m.FailureLog,
 	}}
 	if last := b.parent.previous[name]; last != nil && reflect.DeepEqual(&last.inputs, &now.inputs) {

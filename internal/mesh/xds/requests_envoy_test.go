@@ -50,14 +50,6 @@ func raw(t *testing.T, address, request string) string {
 // all with the same server. The upstream may have more instances. It returns the addresses of the listeners.
 func serveAll(t *testing.T, protocol string, server proxycfg.Endpoint, others ...proxycfg.Endpoint) (Resources, map[string]string) {
 	t.Helper()
-	return serveGeneration(t, CurrentListeners, protocol, server, others...)
-}
-
-// serveGeneration is serveAll with the listeners of a generation.
-func serveGeneration(
-	t *testing.T, generation ListenerGeneration, protocol string, server proxycfg.Endpoint, others ...proxycfg.Endpoint,
-) (Resources, map[string]string) {
-	t.Helper()
 	at := takePorts(t, 4)
 	d := &configentry.RouteDestination{RequestHeaders: &configentry.HeaderModifier{Set: map[string]string{"x-way": ""}}, RetryOnStatusCodes: []int{503}}
 	upstream := stock(func(u *proxycfg.Upstream) {
@@ -71,7 +63,7 @@ func serveGeneration(
 	calls(upstream)(gateway)
 	all := Resources{}
 	for _, s := range []*proxycfg.Snapshot{sidecar, gateway} {
-		some, err := (&Builder{Internal: true, Listeners: generation, Gateway: BuildGateway}).Build(s)
+		some, err := (&Builder{Internal: true, Gateway: BuildGateway}).Build(s)
 		if err != nil {
 			t.Fatal(err)
 		}

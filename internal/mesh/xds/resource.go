@@ -73,12 +73,10 @@ type Builder struct {
 	Version  Version // of Envoy
 	Internal bool    // the proxy supports internal listeners
 	// ForPeers prepares the public listener for peers while there are none, so that they come and go without a new listener.
-	// Proxies that an older release has started keep the listener that they have, with its connections.
+	// A proxy requests it in its bootstrap.
 	ForPeers bool
 	// ForAudit prepares the public listener in the same way for counting requests in audit mode.
 	ForAudit bool
-	// Listeners keeps the options of listeners as an older release has set them.
-	Listeners ListenerGeneration
 	// RTOMax is true if the kernel of the proxy has the socket option TCP_RTO_MAX_MS.
 	RTOMax bool
 	// Wasm is the result of HasWasm.
@@ -87,8 +85,8 @@ type Builder struct {
 	Direct netip.AddrPort
 	// UnwritableLog is a file that the proxy cannot write. An access log with that path goes to stdout.
 	UnwritableLog string
-	// FailureLog is the result of FailureLogOf.
-	FailureLog FailureLog
+	// FailureLog is the result of HasFailureLog.
+	FailureLog bool
 	// Gateway adds the resources of all kinds of proxies except sidecars. It is xdsgateway.Build, which imports this package.
 	Gateway func(*Part)
 	// Cache shares resources with other proxies; nil disables that. With a Cache the Builder has to be closed.
@@ -130,8 +128,6 @@ type Part struct {
 	jsonTracer    *trace.Tracing_Http                    // of envoy_tracing_json; may be nil
 	out           Resources
 	errs          []error
-
-	listeners ListenerGeneration // see Builder.Listeners
 }
 
 // Build returns the resources for s. Invalid parts keep the last valid state, or are left out, and are reported in the
@@ -177,7 +173,6 @@ func (m *Builder) build(s *proxycfg.Snapshot) (Resources, error) {
 // newBuilder returns a builder for s with the settings of the proxy.
 func (m *Builder) newBuilder(s *proxycfg.Snapshot) *Part {
 	b := (&Part{Snapshot: s, parent: m, common: anyInstance(&s.Proxy), Version: m.Version, expectPeers: m.ForPeers}).NewPart()
-	b.listeners = m.Listeners
 	var err error
 	if b.Config, err = b.settings(s.Proxy.Proxy.Config); err != nil {
 		b.errs = append(b.errs, fmt.Errorf("invalid proxy config: %w", err))
@@ -275,16 +270,23 @@ func (b *Part) Add(t Type, name string, m message) error {
 	if body.TypeUrl != string(t) {
 		return fmt.Errorf("the Envoy resource has type %s, expected %s", body.TypeUrl, t)
 	}
-	r, err := newResource(name, versionPrefix(t, b.listeners), body)
+	r, err := newResource(name, body)
 	if err == nil {
 		b.out.put(t, r)
 	}
 	return err
 }
 
-func newResource(name, versionPrefix string, body *anypb.Any) (Resource, error) {
+// listenerPrefix starts the version of each listener. 0.7.0 requires it: its servers replace the listeners of a proxy that reconnects
+// with other versions, which closes their connections. See decision 0095.
+const listenerPrefix = "2-3-"
+
+func newResource(name string, body *anypb.Any) (Resource, error) {
 	sum := sha256.Sum256(body.Value)
-	r := Resource{Name: name, Version: versionPrefix + hex.EncodeToString(sum[:]), Body: body}
+	r := Resource{Name: name, Version: hex.EncodeToString(sum[:]), Body: body}
+	if Type(body.TypeUrl) == Listener {
+		r.Version = listenerPrefix + r.Version
+	}
 	var err error
 	r.Element, err = element(r)
 	return r, err

@@ -42,7 +42,7 @@ func HasWasm(n *core.Node) bool {
 
 // EnforcesRevocations reports whether a proxy of a kind accepts no connection with a revoked leaf.
 func (m *Builder) EnforcesRevocations(kind catalog.Kind) bool {
-	return !acceptsLeaves(kind) || m.hasRevocationFilter()
+	return !acceptsLeaves(kind) || m.Wasm
 }
 
 // acceptsLeaves reports whether a kind of proxy ends the TLS connections of callers in this cluster.
@@ -50,13 +50,10 @@ func acceptsLeaves(kind catalog.Kind) bool {
 	return kind == catalog.KindConnectProxy || kind == catalog.KindTerminatingGateway
 }
 
-// hasRevocationFilter is false for the listeners of an older release: another filter would close their connections.
-func (m *Builder) hasRevocationFilter() bool { return m.Wasm && m.Listeners != LegacyListeners }
-
 // addRevocationFilter adds the filter to a chain with mutual TLS. It is there before any revocation, since it has to know the
 // connections that are open by then.
 func (b *Part) addRevocationFilter(chain *listener.FilterChain) {
-	if !b.parent.hasRevocationFilter() || b.peer != nil {
+	if !b.parent.Wasm || b.peer != nil {
 		return
 	}
 	source := &core.ExtensionConfigSource{
@@ -68,7 +65,7 @@ func (b *Part) addRevocationFilter(chain *listener.FilterChain) {
 
 // addRevocations adds the configuration of the filter.
 func (b *Part) addRevocations() error {
-	if !b.parent.hasRevocationFilter() || !acceptsLeaves(b.Proxy.Kind) {
+	if !b.parent.Wasm || !acceptsLeaves(b.Proxy.Kind) {
 		return nil
 	}
 	return b.cached(filterRevocations, proxycfg.Snapshot{Revocations: b.Revocations}, func(b *Part) error {

@@ -64,16 +64,16 @@ func revokingSidecar(t *testing.T, m *Builder, r *ca.Revocations) Resources {
 // Other resources than filters can affect open connections.
 func TestRevocations_ChangeOnlyFilter(t *testing.T) {
 	some := &ca.Revocations{Tasks: []uint64{1}, Services: map[uint64]uint64{2: 3}}
-	for _, m := range []*Builder{{Wasm: true}, {}, {Wasm: true, Listeners: LegacyListeners}} {
+	for _, m := range []*Builder{{Wasm: true}, {}} {
 		before, after := revokingSidecar(t, m, &ca.Revocations{}), revokingSidecar(t, m, some)
-		without := revokingSidecar(t, &Builder{Listeners: m.Listeners}, nil)
+		without := revokingSidecar(t, &Builder{}, nil)
 		enforces := m.EnforcesRevocations(catalog.KindConnectProxy)
-		if want := m.Wasm && m.Listeners != LegacyListeners; enforces != want || EqualVersions(without[Listener], before[Listener]) == want {
-			t.Errorf("Wasm %t, generation %d: enforces = %t, want %t and other listeners only then", m.Wasm, m.Listeners, enforces, want)
+		if want := m.Wasm; enforces != want || EqualVersions(without[Listener], before[Listener]) == want {
+			t.Errorf("Wasm %t: enforces = %t, want %t and other listeners only then", m.Wasm, enforces, want)
 		}
 		for _, kind := range Types() {
 			if changed := !EqualVersions(before[kind], after[kind]); changed != (enforces && kind == Filter) {
-				t.Errorf("Wasm %t, generation %d: %s changed = %t", m.Wasm, m.Listeners, kind, changed)
+				t.Errorf("Wasm %t: %s changed = %t", m.Wasm, kind, changed)
 			}
 		}
 	}

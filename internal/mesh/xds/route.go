@@ -49,9 +49,6 @@ func (b *Part) upstreamRoutes(u *proxycfg.Upstream) error {
 	if err := b.HideGRPCStatus(routes, *u); err != nil {
 		return err
 	}
-	if err := b.DisableFilter050(routes, u.Protocol); err != nil {
-		return err
-	}
 	return b.Add(Route, name, routes)
 }
 

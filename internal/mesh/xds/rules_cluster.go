@@ -52,7 +52,7 @@ func (b *Part) forwardFilter(name, to string) (*listener.Filter, error) {
 		proxy = b.TCPToInstances(name, to)
 	}
 	proxy.AccessLog = nil // the first listener already logs the connection
-	if b.linked != nil || !b.listenersSince040(filterDiscovery) {
+	if b.linked != nil || b.Version.Before(filterDiscovery) {
 		return NetworkFilter(filterTCP, proxy)
 	}
 	b.waitForBacklog(proxy)

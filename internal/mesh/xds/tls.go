@@ -152,10 +152,8 @@ func (b *Part) publicTLS(protocol string) (*core.TransportSocket, error) {
 // session Envoy would accept one that has expired.
 func (b *Part) MutualTLS(common *tls.CommonTlsContext) (*core.TransportSocket, error) {
 	settings := &tls.DownstreamTlsContext{CommonTlsContext: common, RequireClientCertificate: wrapperspb.Bool(true)}
-	if b.listenersSince040(Oldest) {
-		settings.SessionTicketKeysType = &tls.DownstreamTlsContext_DisableStatelessSessionResumption{DisableStatelessSessionResumption: true}
-		settings.DisableStatefulSessionResumption = !b.Version.Before(optionalSessionCache)
-	}
+	settings.SessionTicketKeysType = &tls.DownstreamTlsContext_DisableStatelessSessionResumption{DisableStatelessSessionResumption: true}
+	settings.DisableStatefulSessionResumption = !b.Version.Before(optionalSessionCache)
 	return TransportSocket(settings)
 }
 

@@ -26,9 +26,6 @@ const headerUnreached = "x-lictor-unreached"
 
 // markUnreached makes a public listener set headerUnreached.
 func (b *Part) markUnreached(m *manager.HttpConnectionManager) {
-	if b.legacyListeners() {
-		return
-	}
 	m.LocalReplyConfig = &manager.LocalReplyConfig{Mappers: []*manager.ResponseMapper{{
 		Filter: &accesslog.AccessLogFilter{FilterSpecifier: &accesslog.AccessLogFilter_ResponseFlagFilter{
 			ResponseFlagFilter: &accesslog.ResponseFlagFilter{Flags: []string{"UF", "UH"}}, // connection failure, no healthy upstream

@@ -109,7 +109,7 @@ func uploadApp(t *testing.T, received chan<- int64) http.Handler {
 	return app
 }
 
-// Other uploads have no effect on an upload, also in an Envoy that still has the listeners of 0.5.0.
+// Other uploads have no effect on an upload.
 func TestEnvoyUploads_BesideSlowOnes(t *testing.T) {
 	tier.In(t, "ci:envoy")
 	realenvoy.Path(t)
@@ -117,44 +117,40 @@ func TestEnvoyUploads_BesideSlowOnes(t *testing.T) {
 	const chunked = "POST %s HTTP/1.1\r\nHost: shop\r\nTransfer-Encoding: chunked\r\n\r\n"
 	received := make(chan int64, 1)
 	app := httpInstance(t, uploadApp(t, received).ServeHTTP)
-	for name, generation := range map[string]ListenerGeneration{"current": CurrentListeners, "0.5.0": Listeners050} {
-		t.Run(name, func(t *testing.T) {
-			all, addresses := serveGeneration(t, generation, proxycfg.HTTP, app)
-			delete(addresses, "an exposed path") // It streams all requests.
-			envoy := startStatic(t, all, nil)
-			gateway := addresses["an API gateway"]
+	all, addresses := serveAll(t, proxycfg.HTTP, app)
+	delete(addresses, "an exposed path") // It streams all requests.
+	envoy := startStatic(t, all, nil)
+	gateway := addresses["an API gateway"]
 
-			slow, _ := upload("/slow", 1<<20)
-			for _, address := range addresses {
-				envoy.startRequests(t, address, slow, slowUploads)
-			}
-			envoy.startRequests(t, gateway, fmt.Sprintf(chunked, "/slow"), slowUploads)
+	slow, _ := upload("/slow", 1<<20)
+	for _, address := range addresses {
+		envoy.startRequests(t, address, slow, slowUploads)
+	}
+	envoy.startRequests(t, gateway, fmt.Sprintf(chunked, "/slow"), slowUploads)
 
-			for name, address := range addresses {
-				for _, size := range []int{1000, 64<<10 + 1, uploadSize, 1 << 20} {
-					head, body := upload("/early", size)
-					conn := envoy.startRequests(t, address, head, 1)[0]
-					_, _ = io.WriteString(conn, body) // A failed write shows in what the application reads.
-					if got := responseOn(conn); got != "200 " {
-						t.Fatalf("%s, %d bytes: response = %q, want 200", name, size, got)
-					}
-					if got := <-received; got != int64(size) {
-						t.Errorf("%s: an acknowledged upload is truncated to %d bytes, want %d", name, got, size)
-					}
-				}
+	for name, address := range addresses {
+		for _, size := range []int{1000, 64<<10 + 1, uploadSize, 1 << 20} {
+			head, body := upload("/early", size)
+			conn := envoy.startRequests(t, address, head, 1)[0]
+			_, _ = io.WriteString(conn, body) // A failed write shows in what the application reads.
+			if got := responseOn(conn); got != "200 " {
+				t.Fatalf("%s, %d bytes: response = %q, want 200", name, size, got)
 			}
+			if got := <-received; got != int64(size) {
+				t.Errorf("%s: an acknowledged upload is truncated to %d bytes, want %d", name, got, size)
+			}
+		}
+	}
 
-			head, body := upload("/retried", 500_000) // Envoy 1.36 does not retry one of uploadSize that it has received whole.
-			chunk := strings.Repeat("a", uploadSize)
-			for size, request := range map[int]string{
-				len(body):  head + body,
-				len(chunk): fmt.Sprintf(chunked+"%x\r\n%s\r\n0\r\n\r\n", "/retried", len(chunk), chunk),
-			} {
-				if got, want := raw(t, gateway, request), fmt.Sprint("200 ", size); got != want {
-					t.Errorf("response of a route that retries 503 = %q, want %q", got, want)
-				}
-			}
-		})
+	head, body := upload("/retried", 500_000) // Envoy 1.36 does not retry one of uploadSize that it has received whole.
+	chunk := strings.Repeat("a", uploadSize)
+	for size, request := range map[int]string{
+		len(body):  head + body,
+		len(chunk): fmt.Sprintf(chunked+"%x\r\n%s\r\n0\r\n\r\n", "/retried", len(chunk), chunk),
+	} {
+		if got, want := raw(t, gateway, request), fmt.Sprint("200 ", size); got != want {
+			t.Errorf("response of a route that retries 503 = %q, want %q", got, want)
+		}
 	}
 }
 

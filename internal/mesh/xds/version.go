@@ -92,9 +92,6 @@ var otelTracer = Version{Major: 1, Minor: 29}
 // codecLimits is the oldest tested release with settings for the rate of HTTP/2 resets and for the size of one header.
 var codecLimits = Version{Major: 1, Minor: 40}
 
-// sharedLua is the oldest tested release whose listeners can share the state of a Lua script.
-var sharedLua = Version{Major: 1, Minor: 40}
-
 // optionalSessionCache is the oldest tested release that can turn off its cache of TLS 1.2 sessions.
 var optionalSessionCache = Version{Major: 1, Minor: 36}
 

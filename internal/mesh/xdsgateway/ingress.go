@@ -105,7 +105,6 @@ func (b builder) ingressFilter(p *ports.Port, w *ports.FilterChain) (*listener.F
 		return nil, err
 	}
 	c := &xds.HTTPFilters{}
-	b.KeepFilter050(c, p.Protocol)
 	b.AddJWTFilter(c)
 	if err := errors.Join(b.AddJWTConfig(), b.AddJWKSClusters()); err != nil {
 		return nil, err
@@ -231,9 +230,6 @@ func (b builder) ingressRoutes(name, protocol string, w *ports.FilterChain) erro
 	}
 	b.RetryUnreached(out, nil)
 	if err := b.HideGRPCStatus(out, b.Upstreams...); err != nil {
-		return err
-	}
-	if err := b.DisableFilter050(out, protocol); err != nil {
 		return err
 	}
 	return b.Add(xds.Route, name, out)

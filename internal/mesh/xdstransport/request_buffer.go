@@ -22,20 +22,14 @@ type predicate = match.Matcher_MatcherList_Predicate
 
 // RequestBuffer returns the filter that receives a whole request before it is forwarded: once an HTTP/1 response is complete, Envoy
 // discards the rest of the request. It skips requests that are longer than limit or of unknown length, to which it could respond
-// with 413, and those whose client waits for 100 Continue. After Filter050 it keeps a condition on that filter's header.
-func RequestBuffer(limit uint32, afterFilter050 bool) (*matching.ExtensionWithMatcher, error) {
+// with 413, and those whose client waits for 100 Continue.
+func RequestBuffer(limit uint32) (*matching.ExtensionWithMatcher, error) {
 	fits, fitsErr := headerMatches("content-length", numbersUpTo(limit))
 	waits, waitsErr := headerMatches("expect", ".+")
-	marked, markedErr := headerMatches(header050, "streamed")
-	if err := errors.Join(fitsErr, waitsErr, markedErr); err != nil {
+	if err := errors.Join(fitsErr, waitsErr); err != nil {
 		return nil, err
 	}
-
-	streamed := []*predicate{not(fits), waits}
-	if afterFilter050 {
-		streamed = append(streamed, marked)
-	}
-	return skipIfAny("buffer", &buffer.Buffer{MaxRequestBytes: wrapperspb.UInt32(limit)}, streamed...)
+	return skipIfAny("buffer", &buffer.Buffer{MaxRequestBytes: wrapperspb.UInt32(limit)}, not(fits), waits)
 }
 
 // skipIfAny returns a filter that runs only for requests that meet none of two or more conditions.
@@ -61,12 +55,6 @@ func skipIfAny(name string, filter proto.Message, conditions ...*predicate) (*ma
 
 func not(p *predicate) *predicate {
 	return &predicate{MatchType: &match.Matcher_MatcherList_Predicate_NotMatcher{NotMatcher: p}}
-}
-
-func allOf(conditions ...*predicate) *predicate {
-	return &predicate{MatchType: &match.Matcher_MatcherList_Predicate_AndMatcher{
-		AndMatcher: &match.Matcher_MatcherList_Predicate_PredicateList{Predicate: conditions},
-	}}
 }
 
 func headerMatches(name, pattern string) (*predicate, error) {

@@ -47,8 +47,6 @@ type Bootstrap struct {
 	UnwritableLog string
 	// FailureLog is true if Agent also receives the failure log. A custom template gets nothing of it.
 	FailureLog bool
-	// LogResets adds LogResetsKey to a request for the failure log.
-	LogResets bool
 	// Config is the proxy's Proxy.Config; only keys for the bootstrap are used. References "$NAME" and "${NAME}" are
 	// resolved by Getenv.
 	Config   map[string]any
@@ -197,8 +195,6 @@ func (b Bootstrap) metadata() object {
 	}
 	if b.FailureLog {
 		m[FailureLogKey] = true
-	}
-	if b.FailureLog && b.LogResets {
 		m[LogResetsKey] = true
 	}
 	if b.RTOMax {

@@ -2,13 +2,12 @@ package envoyconfig
 
 // The failure log is an access log of the public listener. It sends failing requests to the dataplane that runs Envoy. See decision 141.
 const (
-	// FailureLogHeader is a header of the bootstrap parameters from servers that configure the log. A proxy that starts with an earlier
-	// server does not ask for the log, since an upgrade of the servers would then change its listener.
+	// FailureLogHeader is a header of the bootstrap parameters from servers that configure the log.
 	FailureLogHeader = "x-lictor-failure-log"
 	// FailureLogKey is the key of the node metadata with which a proxy asks for the log.
 	FailureLogKey = "lictor_failure_log"
-	// LogResetsHeader and LogResetsKey do the same for a log that also has the HTTP/2 responses that the application cuts off. Servers and
-	// proxies of release 0.6.0 have neither.
+	// LogResetsHeader and LogResetsKey accompany them. 0.7.0 requires both: without them its log lacks the HTTP/2 responses that the
+	// application cuts off, and the listener would differ between its servers and later ones.
 	LogResetsHeader = "x-lictor-log-resets"
 	LogResetsKey    = "lictor_log_resets"
 	// FailureLogCluster leads to the dataplane.

@@ -21,7 +21,7 @@ func (c *envoyProcess) unwritableLog(adminLogs []string) string {
 	if err == nil {
 		return ""
 	}
-	c.log.Warn("Envoy cannot write the file of its access log, and logs to stdout instead, which needs servers of 0.4.0 or later: "+
+	c.log.Warn("Envoy cannot write the file of its access log, and logs to stdout instead: "+
 		`mount a writable volume there, or set Type = "stdout" in AccessLogs`, "path", file, logging.Err, err)
 	return file
 }

@@ -277,9 +277,8 @@ func (c *envoyProcess) bootstrap(ctx context.Context, at netip.AddrPort) ([]byte
 		b.Kind = kind
 	}
 	b.FailureLog = catalog.Kind(b.Kind) == catalog.KindConnectProxy && len(header.Get(envoyconfig.FailureLogHeader)) > 0
-	b.LogResets = len(header.Get(envoyconfig.LogResetsHeader)) > 0
 	c.metrics.Identify(callstats.TargetOf(c.service, p.Datacenter), catalog.Kind(b.Kind))
-	c.metrics.SetEnabled(envoyconfig.CloudWatchEnabled(b.Config)) // servers of earlier releases send no changes
+	c.metrics.SetEnabled(envoyconfig.CloudWatchEnabled(b.Config))
 	for _, address := range header.Get(proxycfg.LocalAddressHeader) {
 		b.Direct, _ = netip.ParseAddrPort(address) // Envoy works without it
 	}

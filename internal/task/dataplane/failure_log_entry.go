@@ -94,11 +94,10 @@ func loggedStatus(response, common wireMessage) requeststats.Status {
 	return requeststats.HTTP(int(status))
 }
 
-// isGRPC reports whether an entry with the status 200 and a reset is of gRPC. The log of release 0.6.0 has no content type, and no other
-// such entries.
+// isGRPC reports whether an entry with the status 200 and a reset is of gRPC.
 func isGRPC(common wireMessage) bool {
 	contentType := common.get(commonCustomTags).get(mapValue)
-	return len(contentType) == 0 || bytes.HasPrefix(contentType, []byte("application/grpc"))
+	return bytes.HasPrefix(contentType, []byte("application/grpc"))
 }
 
 // callerCache has callers by the URI in their certificates, since parsing one would allocate more than the rest of an entry.
