@@ -63,7 +63,11 @@ func TestServiceMap_Dataplanes(t *testing.T) {
 		Source:      configentry.Service{Name: "web", Scope: tenancy.Default},
 		Destination: configentry.Service{Name: "api", Scope: tenancy.Default},
 	}
-	report := callstats.Report{Service: "api", Scope: tenancy.Default, Calls: []callstats.Counts{{Pair: pair, Denied: 2, Last: time.Now().UTC()}}}
+	calls := []callstats.Counts{{Pair: pair, Denied: 2, Last: time.Now().UTC()}}
+	report := struct {
+		callstats.Report
+		Added int // a field of a later release
+	}{Report: callstats.Report{Service: "api", Scope: tenancy.Default, Calls: calls}}
 	for _, c := range []struct {
 		name, token string
 		code        codes.Code

@@ -1,6 +1,7 @@
 package httpserver
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,9 +19,20 @@ var shape = strict.JSON{Depth: 32, AnyCase: true}
 // differently: unknown fields, duplicate keys (ignoring case, as field names do), and data after the value. The error
 // is errs.Invalid with the text "<what>: <reason>"; the reason is "EOF" for an empty body.
 func DecodeJSON(what string, data []byte, v any) error {
+	return decodeWith(strict.Decode, what, data, v)
+}
+
+// DecodeReport is Decode for the report of a proxy, a controller or an agent. It ignores unknown fields, since the sender can be of a
+// later release. It is not for users' input, nor for a request whose effect an ignored field could change.
+func (r *Request) DecodeReport(v any) error {
+	decode := func(text []byte, v any) error { return json.NewDecoder(bytes.NewReader(text)).Decode(v) }
+	return r.ParseBody(func(text []byte) error { return decodeWith(decode, DecodeFailed, text, v) })
+}
+
+func decodeWith(decode func([]byte, any) error, what string, data []byte, v any) error {
 	err := shape.Check(data)
 	if err == nil {
-		err = withJSONTypes(strict.Decode(data, v))
+		err = withJSONTypes(decode(data, v))
 	}
 	if err != nil {
 		return errs.Errorf(errs.Invalid, "%s: %w", what, err)

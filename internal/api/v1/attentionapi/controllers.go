@@ -65,7 +65,7 @@ func (a *API) RunningControllers() (running []access.Controller) {
 // putControllerStatus handles PUT /v1/operator/controller-status.
 func (a *API) putControllerStatus(r *httpserver.Request) (any, error) {
 	var report ecsstatus.Report
-	if err := r.Decode(httpserver.DecodeFailed, &report); err != nil {
+	if err := r.DecodeReport(&report); err != nil {
 		return nil, err
 	}
 	return true, a.SetControllerStatus(r.Caller, r.Scope.Partition, &report)

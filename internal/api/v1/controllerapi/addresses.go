@@ -25,7 +25,7 @@ func (a *API) ReportAddresses(caller acl.Caller, c Cluster, report *taskowner.Re
 // addresses handles PUT /v1/controller/addresses/:cluster.
 func (a *API) addresses(r *httpserver.Request) (any, error) {
 	var report taskowner.Report
-	if err := r.Decode(httpserver.DecodeFailed, &report); err != nil {
+	if err := r.DecodeReport(&report); err != nil {
 		return nil, err
 	}
 	return a.ReportAddresses(r.Caller, clusterOf(r), &report)

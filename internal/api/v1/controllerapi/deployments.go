@@ -24,7 +24,7 @@ func (a *API) ReportDeployments(ctx context.Context, caller acl.Caller, c Cluste
 // deployments handles PUT /v1/controller/deployments/:cluster.
 func (a *API) deployments(r *httpserver.Request) (any, error) {
 	var report deployment.Report
-	if err := r.Decode(httpserver.DecodeFailed, &report); err != nil {
+	if err := r.DecodeReport(&report); err != nil {
 		return nil, err
 	}
 	return a.ReportDeployments(r.Context(), r.Caller, clusterOf(r), &report)

@@ -21,7 +21,7 @@ func (a *API) ReportLoadBalancers(caller acl.Caller, c Cluster, report *ecsstatu
 // loadBalancers handles PUT /v1/controller/load-balancers/:cluster.
 func (a *API) loadBalancers(r *httpserver.Request) (any, error) {
 	var report ecsstatus.LoadBalancerReport
-	if err := r.Decode(httpserver.DecodeFailed, &report); err != nil {
+	if err := r.DecodeReport(&report); err != nil {
 		return nil, err
 	}
 	return true, a.ReportLoadBalancers(r.Caller, clusterOf(r), &report)

@@ -25,7 +25,7 @@ func (a *API) ReportServices(caller acl.Caller, c Cluster, report *ecsstatus.Ser
 // services handles PUT /v1/controller/services/:cluster.
 func (a *API) services(r *httpserver.Request) (any, error) {
 	var report ecsstatus.ServiceReport
-	if err := r.Decode(httpserver.DecodeFailed, &report); err != nil {
+	if err := r.DecodeReport(&report); err != nil {
 		return nil, err
 	}
 	return a.ReportServices(r.Caller, clusterOf(r), &report)

@@ -38,7 +38,10 @@ func (a *API) acceptAcks(r *httpserver.Request, s *catalog.Service, acks *proxyc
 // acknowledge handles PUT /v1/agent/connect/proxy/ack, and the same from client agents. It responds false if the stream has ended.
 func (a *API) acknowledge(r *httpserver.Request) (any, error) {
 	var ack proxycfg.Ack
-	if err := r.DecodeScoped(httpserver.DecodeFailed, &ack, &ack.Scope); err != nil {
+	if err := r.DecodeReport(&ack); err != nil {
+		return nil, err
+	}
+	if err := r.BodyScope(&ack.Scope); err != nil {
 		return nil, err
 	}
 	if err := r.Caller.Require(ack.Scope, acl.ServiceWrite, ack.Service); err != nil {

@@ -58,7 +58,7 @@ func (a *API) server(*httpserver.Request) (any, error) { return a.self(), nil }
 // record handles POST /internal/acl/last-uses.
 func (a *API) record(r *httpserver.Request) (any, error) {
 	var uses []state.TokenUse
-	if err := r.Decode(httpserver.DecodeFailed, &uses); err != nil {
+	if err := r.DecodeReport(&uses); err != nil {
 		return nil, err
 	}
 	return true, a.Recorder.Record(r.Context(), uses)

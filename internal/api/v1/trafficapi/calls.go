@@ -141,7 +141,7 @@ func (c *Calls) mergeFor(caller acl.Caller, partition string, responses []callst
 // reportCalls handles PUT /v1/agent/connect/calls.
 func (a *API) reportCalls(r *httpserver.Request) (any, error) {
 	var body callstats.Report
-	if err := r.Decode(httpserver.DecodeFailed, &body); err != nil {
+	if err := r.DecodeReport(&body); err != nil {
 		return nil, err
 	}
 	if err := r.LocalScope(&body.Scope); err != nil {
@@ -163,7 +163,7 @@ func (a *API) reportCalls(r *httpserver.Request) (any, error) {
 // takeCalls handles POST /internal/connect/calls: a client agent sends the counters that this server requested.
 func (a *API) takeCalls(r *httpserver.Request) (any, error) {
 	var body callstats.AgentCounts
-	if err := r.Decode(httpserver.DecodeFailed, &body); err != nil {
+	if err := r.DecodeReport(&body); err != nil {
 		return nil, err
 	}
 	for _, k := range body.Requests {
