@@ -218,7 +218,7 @@ func (l *Leafs) sign(ctx context.Context, id leafKey, token logging.Secret) (*ca
 			return nil, nil, err
 		}
 		if req.CSR, key = string(csr), made; !id.MeshGateway {
-			req.For = ca.ServiceID{} // the request has the name, also for servers of earlier releases
+			req.For = ca.ServiceID{} // the request has the name
 		}
 	}
 	answer, err := l.Sign(ctx, token, req)

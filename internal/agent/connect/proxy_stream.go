@@ -16,7 +16,6 @@ import (
 	"github.com/lictor/lictor/internal/agent/servers"
 	"github.com/lictor/lictor/internal/api/proxystream"
 	"github.com/lictor/lictor/internal/api/v1/proxyapi"
-	"github.com/lictor/lictor/internal/lib/apiclient"
 	"github.com/lictor/lictor/internal/lib/backoff"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -170,12 +169,8 @@ func (a *ProxyStreams) forwardAcks(ctx context.Context, addr string, header http
 		defer cancel()
 		ack := ack
 		ack.ConfigIndex, ack.Rejection = index, rejection
-		ack.Revocations = acks.Revocations() // false once the proxy has a snapshot of an older server, which rejects the field
+		ack.Revocations = acks.Revocations()
 		_, err := servers.Call(ctx, a.Servers.Client, addr, http.MethodPost, "/internal/connect/proxy/ack", header, ack, new(bool))
-		response, responded := errors.AsType[*apiclient.ResponseError](err)
-		if responded && (response.Code == http.StatusNotFound || rejection != nil && response.Code == http.StatusBadRequest) {
-			return nil // the server is of an earlier release
-		}
 		return err
 	}
 	var rejections sync.WaitGroup

@@ -200,10 +200,5 @@ func WithKind(err error) error {
 func (s Pool) ReportCalls(ctx context.Context, addr string, counts callstats.AgentCounts) {
 	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
 	defer cancel()
-	for body := range counts.Limited().Versions {
-		_, err := Call(ctx, s.Client, addr, http.MethodPost, "/internal/connect/calls", http.Header{}, body, new(any))
-		if rejected, ok := errors.AsType[*apiclient.ResponseError](err); !ok || rejected.Code != http.StatusBadRequest {
-			return
-		}
-	}
+	_, _ = Call(ctx, s.Client, addr, http.MethodPost, "/internal/connect/calls", http.Header{}, counts.Limited(), new(any))
 }

@@ -30,7 +30,7 @@ type Feed struct {
 	token      *acl.Token // of the stream, also after its deletion; nil without ACLs
 	registered registration
 	authorize  func(catalog.Service) error
-	node       string                     // of the registration; "" behind a client agent of an earlier release
+	node       string                     // of the registration
 	acks       *proxycfg.Acks             // nil if the proxy sends none
 	source     atomic.Pointer[feedSource] // nil before the registration
 

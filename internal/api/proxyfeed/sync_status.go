@@ -122,7 +122,6 @@ func unsynced(tx *state.Tx, streams []proxycfg.SyncStatus) ([]proxycfg.SyncStatu
 	all := slices.DeleteFunc(streams, func(s proxycfg.SyncStatus) bool {
 		return s.State == proxycfg.Synced || synced[proxyKey{s.Scope, tenancy.Fold(s.Node), s.ID}]
 	})
-	nodes := map[proxyKey][]string{} // the candidates for streams of older client agents, which do not send their node
 	partitions, err := tx.Partitions(nil)
 	for _, p := range partitions {
 		instances, err := tx.Instances(nil, tenancy.Scope{Partition: p.Name, Namespace: tenancy.Wildcard})
@@ -131,11 +130,7 @@ func unsynced(tx *state.Tx, streams []proxycfg.SyncStatus) ([]proxycfg.SyncStatu
 		}
 		for _, i := range instances {
 			_, connected := synced[proxyKey{i.Scope, tenancy.Fold(i.Node), i.ID}]
-			_, atOldAgent := synced[proxyKey{i.Scope, "", i.ID}]
-			if key := (proxyKey{i.Scope, "", i.ID}); atOldAgent && !connected {
-				nodes[key] = append(nodes[key], i.Node)
-			}
-			if i.Identity() == "" || connected || atOldAgent {
+			if i.Identity() == "" || connected {
 				continue
 			}
 			checks, err := tx.InstanceChecks(nil, i)
@@ -145,11 +140,6 @@ func unsynced(tx *state.Tx, streams []proxycfg.SyncStatus) ([]proxycfg.SyncStatu
 			if !slices.ContainsFunc(checks, func(c *catalog.Check) bool { return c.Status == catalog.Critical }) {
 				all = append(all, proxycfg.SyncStatus{Service: i.Identity(), Scope: i.Scope, ID: i.ID, Node: i.Node, State: proxycfg.Disconnected})
 			}
-		}
-	}
-	for i, s := range all {
-		if found := nodes[proxyKey{s.Scope, s.Node, s.ID}]; len(found) == 1 {
-			all[i].Node = found[0]
 		}
 	}
 	slices.SortFunc(all, func(a, b proxycfg.SyncStatus) int {

@@ -33,11 +33,11 @@ func TestUnsynced_States(t *testing.T) {
 	want("without service:read", `service "db" { policy = "read" }`, "@ disconnected")
 	w.proxies.OtherStreams = func(context.Context) []proxycfg.SyncStatus {
 		return []proxycfg.SyncStatus{
-			{Service: "web", Scope: tenancy.Default, ID: "web-proxy", State: proxycfg.Unknown},
+			{Service: "web", Scope: tenancy.Default, ID: "web-proxy", Node: "n1", State: proxycfg.Unknown},
 			{Service: "web", Scope: tenancy.Default, ID: "web-proxy", Node: "n2", State: proxycfg.Synced},
 		}
 	}
-	want("at an old client agent", webRules, "web-proxy@n1 unknown")
+	want("at another server", webRules, "web-proxy@n1 unknown")
 	w.proxies.OtherStreams = nil
 
 	// The stream blocks until the test takes a snapshot, so the status must not depend on what was sent.

@@ -52,7 +52,7 @@ func TestEncoder_WholeSnapshots(t *testing.T) {
 	}{
 		{"endpoints", true, func(*proxycfg.Snapshot) {}, false},
 		{"retained endpoints", true, func(s *proxycfg.Snapshot) { s.Common = nil }, false},
-		{"a client of an earlier release", false, func(*proxycfg.Snapshot) {}, true},
+		{"a client without differences", false, func(*proxycfg.Snapshot) {}, true},
 		{"leaf", true, func(s *proxycfg.Snapshot) { s.Leaf.Chain = "new" }, true},
 		{"port", true, func(s *proxycfg.Snapshot) { s.Proxy.Port = 1 }, true},
 		{"service ID", true, func(s *proxycfg.Snapshot) { s.Proxy.Proxy.DestinationServiceID = "new" }, true},

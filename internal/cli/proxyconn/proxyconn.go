@@ -76,19 +76,15 @@ func (c Conn) openStream(ctx context.Context, stream, csr string) (io.ReadCloser
 	return c.Send(ctx, apiconn.Call{Method: http.MethodGet, Path: "/v1/agent/connect/proxy", Query: query})
 }
 
-// report sends a report in the latest form that the agent accepts. It is no error if an older agent accepts none.
+// report sends a report. It is no error if the agent rejects it, since a retry would be rejected too.
 func (c Conn) report(ctx context.Context, report callstats.Report) error {
-	ctx, cancel := context.WithTimeout(ctx, putTimeout)
-	defer cancel()
 	report.Service = c.Settings.Service
 	report.Scope = c.Settings.Scope
-	for body := range report.Versions {
-		err := c.put(ctx, "/v1/agent/connect/calls", body)
-		if status := new(api.StatusError); !errors.As(err, status) || status.Code >= http.StatusInternalServerError {
-			return err
-		}
+	err := c.put(ctx, "/v1/agent/connect/calls", report)
+	if status, ok := errors.AsType[api.StatusError](err); ok && status.Code < http.StatusInternalServerError {
+		return nil
 	}
-	return nil
+	return err
 }
 
 func (c Conn) put(ctx context.Context, path string, body any) error {

@@ -99,7 +99,7 @@ func (p *Proxy) readSnapshots(ctx context.Context, received func()) error {
 			ack := proxycfg.Ack{Service: snapshot.Proxy.Identity(), Scope: snapshot.Proxy.Scope}
 			acknowledging.Go(func() { p.sendAcks(ctx, acks, ack) })
 		}
-		acks.SetRevocations(snapshot.Revocations != nil) // older agents reject the field
+		acks.SetRevocations(snapshot.Revocations != nil)
 		acks.Set(snapshot.ConfigIndex)
 	}
 }

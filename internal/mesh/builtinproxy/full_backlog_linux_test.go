@@ -12,7 +12,6 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/relay"
 	"github.com/lictor/lictor/internal/mesh/builtinproxy/appport"
-	"github.com/lictor/lictor/internal/mesh/builtinproxy/meshtls"
 	"github.com/lictor/lictor/internal/mesh/builtinproxy/sockettest"
 	"github.com/lictor/lictor/test/support/testkit"
 	"github.com/lictor/lictor/test/support/tier"
@@ -174,27 +173,6 @@ func (app *freezingApp) fillBacklog(t *testing.T) {
 		}
 	}
 	testkit.Eventually(t, "a full backlog", func() bool { return strings.Contains(app.sidecar.log.String(), "backlog may be full") })
-}
-
-// A sidecar of 0.5.0 hands back the connections that wait for a full backlog, also if it is the only instance.
-func TestFullBacklog_HandedBackCallIsSentAgain(t *testing.T) {
-	a := newAgent(t)
-	api := newSessionEnd(t, a, "api")
-	var handedBack atomic.Bool
-	instance, _ := sockettest.ServeAt(t, "127.0.0.1:0", func(raw net.Conn) {
-		conn := relay.NewConn(raw)
-		defer conn.Close()
-		if _, err := api.Accept(t.Context(), conn, api.ServerTLS()); err != nil {
-			return
-		}
-		data, _ := io.ReadAll(conn.TLS)
-		if handedBack.Swap(true) {
-			_, _ = conn.Write(data)
-		} else {
-			meshtls.Refuse(conn, meshtls.HandBackLabel)
-		}
-	})
-	checkEcho(t, a.caller(Config{}, instance).at["api"], "x")
 }
 
 func TestFullBacklog_OnlyInstanceLosesNoCall(t *testing.T) {

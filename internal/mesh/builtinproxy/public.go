@@ -114,7 +114,7 @@ func (in *public) open(ctx context.Context, remote *reuse.Conn, conn *connection
 	if err != nil {
 		in.log.Info("connection refused", "source", source.URI(), "address", raw.RemoteAddr(), logging.Err, err)
 		if errors.Is(err, errNotDelivered) {
-			meshtls.Refuse(remote.Socket, meshtls.RefusalLabel)
+			meshtls.Refuse(remote.Socket)
 		} else {
 			_ = remote.Close()
 		}

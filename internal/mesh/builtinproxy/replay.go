@@ -75,14 +75,10 @@ func (c *upstreamConn) resend(refused *link) bool {
 		c.instances().settle(c.place, refused.Key)
 		return false
 	}
-	return c.sendAgain(refused, connectMode{optional: true, refusals: slices.Clone(c.replay.refusals)})
-}
 
-// sendAgain is resend to the instances of a mode.
-func (c *upstreamConn) sendAgain(refused *link, mode connectMode) bool {
 	c.link = nil
 	c.enter(stateResending)
-	next, err := c.reconnect(mode)
+	next, err := c.reconnect(connectMode{optional: true, refusals: slices.Clone(c.replay.refusals)})
 	if err != nil {
 		c.link = refused
 		c.instances().settle(c.place, refused.Key)

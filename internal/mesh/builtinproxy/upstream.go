@@ -145,15 +145,11 @@ type connectMode struct {
 	brief    bool           // see connectBriefly
 	refusals []balancer.Key // the instances that have refused the call
 	client   net.Conn       // see awaitTurn
-	first    *candidate     // has handed the call back, and is tried first even if it is withdrawn by now; may be nil
 }
 
 // order returns the instances in the order in which they are tried. It changes all.
 func (m *connectMode) order(all []candidate) []candidate {
-	if m.first != nil {
-		all = slices.DeleteFunc(all, func(c candidate) bool { return c.Key == m.first.Key })
-		all = slices.Insert(all, 0, *m.first)
-	} else if m.optional && m.refusals == nil { // an open connection is better than a failed instance
+	if m.optional && m.refusals == nil { // an open connection is better than a failed instance
 		return slices.DeleteFunc(all, func(c candidate) bool { return c.Failed })
 	}
 	all = slices.DeleteFunc(all, func(c candidate) bool { return !c.to.remote && slices.Contains(m.refusals, c.Key) })

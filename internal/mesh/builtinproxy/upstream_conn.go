@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -84,8 +83,8 @@ type link struct {
 }
 
 // hasProof reports whether the instance has ended the link with a proof that it has delivered nothing.
-func (l *link) hasProof(label string) bool {
-	return !l.answered && !l.to.fallback && !l.Ended() && meshtls.IsRefused(l.Socket, label)
+func (l *link) hasProof() bool {
+	return !l.answered && !l.to.fallback && !l.Ended() && meshtls.IsRefused(l.Socket)
 }
 
 func (c *upstreamConn) instances() *instanceSet { return c.latest().instances }
@@ -303,12 +302,7 @@ func (c *upstreamConn) linkEnded(l *link, err error) error {
 	case c.endedBetweenRequests(l, closed):
 		c.detach(l, err)
 		return nil
-	case closed && l.hasProof(meshtls.HandBackLabel):
-		if c.hasAllData() && c.sendAgain(l, connectMode{optional: true, first: &l.candidate, refusals: slices.Clone(c.replay.refusals)}) {
-			return nil
-		}
-		err = errNotDelivered
-	case closed && l.hasProof(meshtls.RefusalLabel):
+	case closed && l.hasProof():
 		c.instances().observe(l.Key, balancer.Failed)
 		l.to.traffic.Unreachable.Add(1)
 		if c.hasAllData() && c.resend(l) {

@@ -27,7 +27,7 @@ func (t *Traffic) Classes() Classes {
 			coded.ClientErrors += n
 		}
 	}
-	withoutCode := less(t.Errors, allCodes) // from proxies of earlier releases
+	withoutCode := less(t.Errors, allCodes)
 	if t.Requests > 0 {
 		coded.ServerErrors += withoutCode
 	} else {

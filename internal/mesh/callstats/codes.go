@@ -58,7 +58,7 @@ var codeNames = [...]string{
 	"400", "401", "403", "429", "gRPC PermissionDenied", "gRPC Unauthenticated", "3xx", "ok",
 }
 
-// classOf has the codes that 0.5.0 counts only as a part of another one. In JSON that one still includes them.
+// classOf has the codes that are a part of another one in JSON. 0.7.0 requires that: it subtracts them from that one.
 var classOf = map[Code]Code{
 	app400: http4xx, app401: http4xx, app403: http4xx, app429: http4xx, appPermissionDenied: grpcOther, appUnauthenticated: grpcOther,
 }
@@ -150,12 +150,10 @@ func (c Codes) GRPCErrors() (sum uint64) {
 // NotFound returns the number of responses with the status 404.
 func (c Codes) NotFound() uint64 { return uint64(c[http404]) }
 
-// Redirects returns the number of responses with a status 3xx other than 304, unless they are declared. Proxies of 0.5.0 and earlier do
-// not count them.
+// Redirects returns the number of responses with a status 3xx other than 304, unless they are declared.
 func (t *Traffic) Redirects() uint64 { return uint64(t.Undeclared()[httpRedirect]) }
 
-// Confirmed returns the number of successes that are known not to be redirects. Only the inbound traffic in a Status has it. It is 0 if
-// the proxy, or an agent on the way, is of a release that does not count redirects.
+// Confirmed returns the number of successes that are known not to be redirects. Only the inbound traffic in a Status has it.
 func (t *Traffic) Confirmed() uint64 { return uint64(t.Codes[codeOK]) }
 
 // WithoutConfirmed returns the reports of agents without the code for Traffic.Confirmed, since programs that read the API take the codes

@@ -19,7 +19,7 @@ func TestCodes_RedirectsAndOwnClientErrors(t *testing.T) {
 		t.Errorf("ClientErrors() = %v, want %v", got, want)
 	}
 
-	// A receiver of 0.5.0 knows only "other 4xx", and would take "401" for a rejection by the proxy.
+	// In JSON "401" is a rejection by the proxy, and the application's own is a part of "other 4xx".
 	const want = `{"3xx":3,"other 4xx":16,"other 4xx: 400":5,"other 4xx: 401":7}`
 	text, err := json.Marshal(calls.Codes)
 	if err != nil || string(text) != want {

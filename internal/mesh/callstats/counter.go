@@ -24,7 +24,7 @@ type Report struct {
 	Service string // the service represented by the proxy
 	tenancy.Scope
 	Calls []Counts // since the last report
-	// Proxy is sent in a report of its own, since agents of earlier releases reject the field.
+	// Proxy is sent in a report of its own.
 	Proxy *Status `json:",omitempty"`
 	// OldPaths is sent in a report of its own too, and only to servers.
 	OldPaths *OldPaths `json:",omitempty"`

@@ -59,22 +59,6 @@ func TestCollector_TooManyAgentsLeaveAGap(t *testing.T) {
 	}
 }
 
-// The second form is for servers that know totals, but neither checks, reporters nor gaps.
-func TestVersions_OmitNewFields(t *testing.T) {
-	var h History
-	c := call("web", "api", 1, 0)
-	c.Checks = Checks{{Rules: 1, Requests: 1}}
-	h.AddReport(&Report{Calls: []Counts{c, {Pair: Pair{Unidentified, c.Destination}}}}, "token")
-	versions := slices.Collect(h.AgentCounts("n1").Versions)
-	for field, want := range map[string][2]bool{"Checks": {true}, "Reporter": {true}, "Gaps": {true}, "Total": {true, true}} {
-		for i := range want {
-			if text, _ := json.Marshal(versions[i]); strings.Contains(string(text), field) != want[i] {
-				t.Errorf("form %d = %s, want %s: %v", i, text, field, want[i])
-			}
-		}
-	}
-}
-
 func TestChecks_CallersOfEnvoy(t *testing.T) {
 	const prefix = auditPrefix + "rules.7.result."
 	const web, gateway = ".caller.spiffe://a.consul/ns/team/dc/dc1/svc/v1.web", ".caller.spiffe://a.consul/gateway/mesh/dc/dc1"

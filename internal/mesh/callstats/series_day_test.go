@@ -107,7 +107,6 @@ func TestSeries_DayEqualsMinutes(t *testing.T) {
 	}
 }
 
-// Servers up to 0.5.0 have only the hour.
 func TestSeries_DayFromMinutes(t *testing.T) {
 	old, s, now := &Series{}, &Series{}, time.Unix(1_800_000_005, 0)
 	for range 65 {

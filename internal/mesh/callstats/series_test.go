@@ -61,7 +61,7 @@ func TestSeries_UnknownMinutes(t *testing.T) {
 	}
 }
 
-// Proxies of earlier releases report calls without traffic. A minute with such calls is unknown, not without calls.
+// Calls can be reported without traffic. A minute with such calls is unknown, not without calls.
 func TestSeries_UnmeasuredCalls(t *testing.T) {
 	s, now := &Series{}, time.Unix(1_800_000_005, 0)
 	unmeasured := call("web", "db", 1, 0)

@@ -27,11 +27,11 @@ type Sockets struct {
 	Inbound   []netip.AddrPort      `json:",omitempty"` // the same for clients, each with the port that it has called
 	// RecentCalls and RecentCallers are what the server has identified in Outbound and in Inbound. Tasks do not send them.
 	RecentCalls, RecentCallers []observed.DirectCall `json:",omitempty"`
-	// Details is sent only to a server that has requested it, since those of 0.4.0 do not know it.
+	// Details is what the task has seen since its last report. Without it, no connection is known to have ended.
 	Details *SocketDetails `json:",omitempty"`
 }
 
-// SocketDetails is the part of a report that sidecars of 0.4.0 lack.
+// SocketDetails tells current connections from earlier ones.
 type SocketDetails struct {
 	Open           []netip.AddrPort      `json:",omitempty"` // the elements of Outbound and Inbound with an established connection
 	Undirected     []netip.Addr          `json:",omitempty"` // peers that have closed a connection which no sample has shown
@@ -51,7 +51,7 @@ func (s *Sockets) Longest() int {
 // SocketsResult is the response to a report with Sockets.
 type SocketsResult struct {
 	Observe        bool                  // a move is in progress, so the task reports every OldPathInterval
-	Details        bool                  // the next report may have them
+	Details        bool                  // always true. 0.7.0 requires it: its sidecars omit Sockets.Details otherwise
 	Calls, Callers []observed.DirectCall // identified in Outbound and in Inbound
 }
 

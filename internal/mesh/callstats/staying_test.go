@@ -50,15 +50,3 @@ func TestStatuses_KeepLimitedStayingUntilTheHeartbeat(t *testing.T) {
 		}
 	}
 }
-
-// An agent of 0.6.0 rejects the field, and must still get the details of failures.
-func TestVersions_OmitOnlyStaying(t *testing.T) {
-	status := Status{Staying: []Staying{stayingWith("api")}, Failures: []Failure{{Cause: Attempt, Address: "127.0.0.1:1"}}}
-	report := slices.Collect(Report{Proxy: &status}.Versions)[1].Proxy
-	counts := slices.Collect(AgentCounts{Proxies: []KnownStatus{{Status: status}}}.Versions)[1].Proxies[0]
-	for _, got := range []Status{*report, counts.Status} {
-		if len(got.Staying) > 0 || !slices.Equal(got.Failures, status.Failures) || len(status.Staying) == 0 {
-			t.Errorf("the second form is %+v, want %+v without Staying", got, status)
-		}
-	}
-}

@@ -7,7 +7,7 @@ import (
 )
 
 // Total has all calls of a pair since an agent began to count them. Unlike the sums of the last hour it only grows, so the
-// difference between two readings is the number of calls between them. Agents of earlier releases send none.
+// difference between two readings is the number of calls between them.
 type Total struct {
 	Since                 time.Time         // when the agent began to count
 	Allowed, Denied, Made uint64            // calls that the destination allowed or denied, and that the source made

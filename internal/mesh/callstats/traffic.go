@@ -79,15 +79,6 @@ func (t *Traffic) Add(o *Traffic) {
 	}
 }
 
-// WithoutTraffic returns counts for receivers of earlier releases, which reject the fields Traffic, Total and Checks.
-func WithoutTraffic(all []Counts) []Counts {
-	out := slices.Clone(all)
-	for i := range out {
-		out[i].Traffic, out[i].Total, out[i].Checks = Traffic{}, Total{}, Checks{}
-	}
-	return out
-}
-
 // until returns the traffic in the first part of the period, if it was constant. A part of 1 returns exactly t.
 func (t *Traffic) until(part float64) Traffic {
 	scale := func(n uint64) uint64 { return uint64(float64(n) * part) }

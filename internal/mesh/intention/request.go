@@ -49,12 +49,11 @@ func AllowWithoutJWT(enforced []Intention) bool {
 }
 
 // Enforced returns intentions in the form for proxies: the JWT requirement of an entry is moved into the permissions of
-// each source. A request without the required token is denied, also if the default policy is allow. Proxies of older
-// releases, which do not support tokens, deny all requests with a JWT requirement.
+// each source. A request without the required token is denied, also if the default policy is allow.
 func Enforced(all []Intention, defaultAllow bool) []Intention {
 	out := slices.Clone(all)
 	for n := range out {
-		out[n].SourceSamenessGroup = "" // the source is a member; proxies of older releases ignore intentions with a group
+		out[n].SourceSamenessGroup = "" // the source is a member
 		out[n].enforce(defaultAllow)
 	}
 	return out

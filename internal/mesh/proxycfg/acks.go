@@ -13,7 +13,7 @@ import (
 const AcksParameter = "acks"
 
 // OldLeaf is set in the Snapshot.ConfigIndex for a proxy that may still use a leaf of an inactive root. Its acknowledgement then
-// confirms the revocations, but equals no index, so that servers of any release keep that root.
+// confirms the revocations, but equals no index, so that the servers keep that root.
 const OldLeaf uint64 = 1 << 63
 
 // Ack is the acknowledgement of a snapshot.
@@ -63,7 +63,7 @@ const (
 	Synced       SyncState = "synced"       // it has acknowledged its current configuration
 	Stale        SyncState = "stale"        // it has not, or has rejected a part
 	Disconnected SyncState = "disconnected" // it is registered and not critical, but no server has a stream of it
-	Unknown      SyncState = "unknown"      // the proxy, its client agent or a server is of a release without acknowledgements
+	Unknown      SyncState = "unknown"      // the proxy sends no acknowledgements
 )
 
 // SyncStatus is the SyncState of a proxy.
@@ -71,7 +71,7 @@ type SyncStatus struct {
 	Service string `json:",omitempty"` // the service that the proxy represents; empty, like the other names, without service:read
 	tenancy.Scope
 	ID    string    `json:",omitempty"` // of the proxy's registration, if it has one
-	Node  string    `json:",omitempty"` // of the registration; empty without node:read, and behind an older client agent
+	Node  string    `json:",omitempty"` // of the registration; empty without node:read
 	State SyncState // stale, disconnected or unknown
 
 	Revocations bool `json:",omitempty"` // the proxy can refuse revoked certificates

@@ -19,7 +19,8 @@ const (
 	NamePortsKey = "name_ports" // the ports at which the task serves the name table
 	OwnPortsKey  = "own_ports"  // the ports at which the application keeps the wildcard address
 	OutsideKey   = "outside"    // "closed" if the application is not reachable past the proxy
-	// PartialNamesKey is true if a published name that gains a port keeps its other ones. Tasks of 0.3.0 withdraw it.
+	// PartialNamesKey is true if a published name that gains a port keeps its other ones. Plans assume that a task without
+	// it withdraws the name. 0.7.0 requires it.
 	PartialNamesKey = "partial_names"
 )
 

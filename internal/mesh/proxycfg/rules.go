@@ -9,7 +9,7 @@ import (
 type Rules struct {
 	Intentions   []intention.Intention // in order of precedence, as returned by intention.Enforced
 	DefaultAllow bool                  // applies without a matching intention
-	// Audit lets through what the other fields deny. Proxies and agents of earlier releases ignore it, and deny.
+	// Audit lets through what the other fields deny.
 	Audit bool `json:",omitempty"`
 	// JWTProviders are the providers required by intentions, by name.
 	JWTProviders map[string]*configentry.JWTProvider `json:",omitempty"`

@@ -30,7 +30,7 @@ type Snapshot struct {
 	Mesh      *configentry.Mesh // nil if not configured
 	// Virtual are the services that a transparent proxy can reach by virtual IP.
 	Virtual []Upstream `json:",omitempty"`
-	// VirtualIndex is the state index of Virtual, see Retention. Servers of earlier releases do not set it.
+	// VirtualIndex is the state index of Virtual, see Retention.
 	VirtualIndex uint64 `json:",omitempty"`
 	// Names is the name table of a sidecar with name ports. Its dataplane receives it apart from the rest.
 	Names []Name `json:"-"`
@@ -50,7 +50,7 @@ type Snapshot struct {
 	// PeerServers are the destinations of control traffic between clusters, for a mesh gateway.
 	PeerServers []PeerServers `json:",omitempty"`
 
-	// Revocations is nil from servers and through agents of earlier releases.
+	// Revocations has the certificates that the proxy must reject; may be nil.
 	Revocations *ca.Revocations `json:",omitempty"`
 	// Generation is that of the revocation of the proxy's own service, once Leaf is renewed; otherwise 0.
 	Generation uint64 `json:",omitempty"`
@@ -60,7 +60,7 @@ type Snapshot struct {
 	Recovery uint64 `json:",omitempty"`
 
 	// ConfigIndex is the index of the config entries when more than the endpoints of upstreams last changed. The proxy
-	// acknowledges it, unless it is 0, as from servers of earlier releases.
+	// acknowledges it, unless it is 0.
 	ConfigIndex uint64 `json:",omitempty"`
 
 	// State identifies the state of this server that the snapshot is from: until the state is replaced, its indexes do not
@@ -158,8 +158,7 @@ type Endpoint struct {
 	// Overflow is set while calls leave the proxy's zone or have parts, on all endpoints that get calls: their weights.
 	// See WithOverflow and NearestOfParts.
 	Overflow int `json:",omitempty"`
-	// Standby is the weight of a healthy instance that a deployment holds back, or whose task ECS is stopping. Its Weight is 0, which
-	// earlier releases understand.
+	// Standby is the weight of a healthy instance that a deployment holds back, or whose task ECS is stopping. Its Weight is 0.
 	// It gets calls only while no other instance does, as when ECS stops those and no server can say so.
 	Standby int `json:",omitempty"`
 	// Part is the revision whose instances together have a set share of the calls during a deployment.

@@ -9,18 +9,16 @@ import (
 
 // Limits of a report.
 const (
-	MaxCrashLoops = 50
-	MaxFailures   = 400
-	maxText       = 500 // bytes
+	MaxFailures = 400
+	maxText     = 500 // bytes
 )
 
 // Report is the result of a controller's round. Each replaces the previous one of its cluster and command.
 type Report struct {
-	Cluster    string      // ARN of the ECS cluster
-	Command    string      // controller or acl-controller
-	Error      string      `json:",omitempty"` // why the round failed
-	CrashLoops []CrashLoop `json:",omitempty"` // for servers up to 0.3.0; later ones ignore it if there are `Failures`
-	Failures   []Failure   `json:",omitempty"` // the tasks that have failed in about the last hour, the oldest first
+	Cluster  string    // ARN of the ECS cluster
+	Command  string    // controller or acl-controller
+	Error    string    `json:",omitempty"` // why the round failed
+	Failures []Failure `json:",omitempty"` // the tasks that have failed in about the last hour, the oldest first
 }
 
 // Validate returns errs.Invalid for a report that no controller sends.
@@ -32,19 +30,12 @@ func (r *Report) Validate() error {
 		return errs.Errorf(errs.Invalid, "Command: %q is neither controller nor acl-controller", Shorten(r.Command))
 	case len(r.Error) > maxText:
 		return errs.Errorf(errs.Invalid, "Error is longer than %d bytes", maxText)
-	case len(r.CrashLoops) > MaxCrashLoops:
-		return errs.Errorf(errs.Invalid, "CrashLoops has more than %d entries", MaxCrashLoops)
 	case len(r.Failures) > MaxFailures:
 		return errs.Errorf(errs.Invalid, "Failures has more than %d entries", MaxFailures)
 	}
 	for i, f := range r.Failures {
 		if f.Family == "" || max(len(f.Family), len(f.Revision), len(f.Task), len(f.Cause), len(f.Reason)) > maxText {
 			return errs.Errorf(errs.Invalid, "Failures[%d]: Family is required, and no text may be longer than %d bytes", i, maxText)
-		}
-	}
-	for i, c := range r.CrashLoops {
-		if c.Family == "" || max(len(c.Family), len(c.Revision), len(c.Task), len(c.Reason)) > maxText {
-			return errs.Errorf(errs.Invalid, "CrashLoops[%d]: Family is required, and no text may be longer than %d bytes", i, maxText)
 		}
 	}
 	return nil

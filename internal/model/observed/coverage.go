@@ -32,7 +32,7 @@ func (c *Coverage) KeepGaps(match func(destination configentry.Service) bool) {
 // Warnings returns a sentence for each reason why calls may be missing.
 func (c Coverage) Warnings() (all []string) {
 	const limit = "the limit on recorded source-destination pairs was reached"
-	if c.Full && len(c.Gaps) == 0 { // from a server of an earlier release
+	if c.Full && len(c.Gaps) == 0 {
 		all = append(all, "Some calls may be missing: "+limit+".")
 	}
 	for _, g := range c.Gaps {

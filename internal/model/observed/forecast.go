@@ -46,7 +46,7 @@ func (f Forecast) String() string {
 
 // AtRisk reports whether the end of audit mode denies calls of the pair, or may do so. Forecast.String tells which.
 func (c *Call) AtRisk() bool {
-	if c.Forecast.Denies == "" { // from a server of an earlier release
+	if c.Forecast.Denies == "" { // a missing forecast must not hide a risk
 		return c.Decision == WouldDeny || c.Decision == ByRequest
 	}
 	return c.Forecast.Audit && c.Forecast.Denies != None

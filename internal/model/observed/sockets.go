@@ -38,7 +38,7 @@ type CallTime struct {
 	Last time.Time // of the last report
 }
 
-// CallsSince returns the calls that were reported at or after a time. Those from a server of 0.4.0 have no time, and are all returned.
+// CallsSince returns the calls that were reported at or after a time. Those without a time are all returned.
 func (s *Sockets) CallsSince(oldest time.Time) []DirectCall {
 	return slices.DeleteFunc(slices.Clone(s.Calls), func(c DirectCall) bool {
 		return slices.ContainsFunc(s.CallTimes, func(t CallTime) bool { return t.DirectCall == c && t.Last.Before(oldest) })

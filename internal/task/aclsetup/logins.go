@@ -96,7 +96,7 @@ func (l Logins) edit(have strictness, m api.ACLAuthMethod) api.ACLAuthMethod {
 	return l.withWeakerRoles(have.WeakerRoles, m)
 }
 
-// withWeakerRoles replaces the owner's list. Without any role the key is left out, since older servers reject it.
+// withWeakerRoles replaces the owner's list. Without any role the key is left out.
 func (l Logins) withWeakerRoles(have taskrole.WeakerRoles, m api.ACLAuthMethod) api.ACLAuthMethod {
 	if l.KeepPublished {
 		return m

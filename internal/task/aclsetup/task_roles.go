@@ -99,7 +99,7 @@ func (p *planner) taskRoles(ctx context.Context) error {
 	return nil
 }
 
-// store returns m with t. Without any trust the key is left out, since older servers reject it.
+// store returns m with t. Without any trust the key is left out.
 func (t TaskRoles) store(m api.ACLAuthMethod) api.ACLAuthMethod {
 	have, _ := ownersOf(m.Config) // taskRoles returns the error
 	next, owners := t.next(have), map[string]any{}

@@ -15,7 +15,7 @@ import (
 )
 
 // UntrustedTasks describes the running tasks whose roles might not be trusted after the plan of r, one line each. With destroy it is
-// the plan of PlanDestroy. Servers of earlier releases name no tasks.
+// the plan of PlanDestroy.
 func (r Resources) UntrustedTasks(ctx context.Context, client *api.Client, destroy bool) ([]string, error) {
 	if len(r.Methods) == 0 {
 		return nil, nil
@@ -27,7 +27,7 @@ func (r Resources) UntrustedTasks(ctx context.Context, client *api.Client, destr
 	}
 	var tasks []taskrole.RunningTask
 	_, err := client.Raw().Query("/v1/acl/login-tasks", &tasks, queryOptions(ctx, partition, "*"))
-	if err != nil && !IsMissing(err) {
+	if err != nil {
 		return nil, fmt.Errorf("failed to list the running tasks: %w", err)
 	}
 

@@ -55,7 +55,7 @@ type controller struct {
 	onApply     func(error) // see Embedded
 
 	reported  time.Time           // of the last report
-	noReports bool                // the servers are of a release without reports
+	noReports bool                // the servers are Consul's, which have no route for reports
 	failures  []ecsstatus.Failure // the last that were read
 
 	addresses       addressLister // nil for Embedded.OnlySetUp

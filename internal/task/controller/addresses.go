@@ -11,7 +11,6 @@ import (
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/mesh/taskowner"
-	"github.com/lictor/lictor/internal/task/aclsetup"
 )
 
 // addressLister lists the addresses of the cluster's tasks.
@@ -39,9 +38,6 @@ func (c *controller) sendAddresses(ctx context.Context, tasks []taskowner.Task) 
 	var result taskowner.Result
 	err := c.put(ctx, "addresses", taskowner.Report{Tasks: tasks}, &result)
 	c.addressesWanted = result.Wanted
-	if aclsetup.IsMissing(err) { // servers up to 0.4.0
-		return nil
-	}
 	return err
 }
 

@@ -32,13 +32,11 @@ func TestAddresses_OnlyWhenWanted(t *testing.T) {
 	const want = `{"Address":"127.0.0.9","Group":"family:job","Created":"1970-01-01T00:01:00Z","Stopped":"1970-01-01T00:02:00Z"}`
 	for _, tc := range []struct {
 		name      string
-		status    int
 		wanted    bool
 		wantReads int
 	}{
-		{name: "older servers", status: http.StatusNotFound},
-		{name: "no move", status: http.StatusOK},
-		{name: "a move", status: http.StatusOK, wanted: true, wantReads: 1},
+		{name: "no move"},
+		{name: "a move", wanted: true, wantReads: 1},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			w := tasktest.New(t)
@@ -47,7 +45,7 @@ func TestAddresses_OnlyWhenWanted(t *testing.T) {
 				if r.URL.Path == "/v1/controller/addresses/"+clusterARN && strings.Contains(body, want) {
 					received <- body
 				}
-				return tc.status, taskowner.Result{Wanted: tc.wanted}
+				return http.StatusOK, taskowner.Result{Wanted: tc.wanted}
 			}
 			consul, err := serverlink.NewClient(api.DefaultConfig())
 			if err != nil {

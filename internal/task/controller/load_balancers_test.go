@@ -8,7 +8,6 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/model/ecsstatus"
-	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/internal/task/serverlink"
 	"github.com/lictor/lictor/internal/task/taskenv"
 	"github.com/lictor/lictor/internal/task/tasktest"
@@ -20,7 +19,7 @@ func TestLoadBalancers_Request(t *testing.T) {
 		if r.URL.Path == "/v1/controller/load-balancers/"+clusterARN && strings.Contains(body, `"Ports":[8080]`) {
 			return http.StatusOK, true
 		}
-		return http.StatusNotFound, "" // as older servers respond
+		return http.StatusNotFound, ""
 	}
 	consul, err := serverlink.NewClient(api.DefaultConfig())
 	if err != nil {
@@ -31,8 +30,5 @@ func TestLoadBalancers_Request(t *testing.T) {
 	report := ecsstatus.LoadBalancerReport{Targets: []ecsstatus.Targets{{Ports: []int{8080}, Tasks: []string{"a"}}}}
 	if err := c.sendLoadBalancers(t.Context(), report); err != nil {
 		t.Errorf("sendLoadBalancers() = %v, with the requests %q", err, w.RequestList())
-	}
-	if err := c.sendLoadBalancers(t.Context(), ecsstatus.LoadBalancerReport{}); !aclsetup.IsMissing(err) {
-		t.Errorf("sendLoadBalancers() without the route = %v, want the error that the watcher ignores", err)
 	}
 }

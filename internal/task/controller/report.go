@@ -15,7 +15,6 @@ import (
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/model/ecsstatus"
-	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/internal/task/aclsetup"
 	"github.com/lictor/lictor/internal/task/ecsconfig"
 )
@@ -39,11 +38,7 @@ func (c *controller) report(ctx context.Context, roundErr error) {
 			c.failures = failures
 		}
 	}
-	loops := ecsstatus.CrashLoops(c.failures, time.Now())
-	report := ecsstatus.Report{
-		Cluster: c.clusterARN, Command: c.command(),
-		CrashLoops: loops[:min(len(loops), ecsstatus.MaxCrashLoops)], Failures: ecsstatus.Latest(c.failures),
-	}
+	report := ecsstatus.Report{Cluster: c.clusterARN, Command: c.command(), Failures: ecsstatus.Latest(c.failures)}
 	if roundErr != nil {
 		report.Error = ecsstatus.Shorten(roundErr.Error())
 	}
@@ -52,10 +47,6 @@ func (c *controller) report(ctx context.Context, roundErr error) {
 	opts := (&api.WriteOptions{Partition: c.partition}).WithContext(bounded)
 	err := c.call(bounded, func(servers *api.Client) error {
 		_, err := servers.Raw().Write("/v1/operator/controller-status", report, nil, opts)
-		if reason.Is(err, reason.Invalid) && len(report.Failures) > 0 { // servers up to 0.3.0 reject the field
-			report.Failures = nil
-			_, err = servers.Raw().Write("/v1/operator/controller-status", report, nil, opts)
-		}
 		return err
 	})
 	if c.noReports = aclsetup.IsMissing(err); err != nil && !c.noReports && roundErr == nil && ctx.Err() == nil {

@@ -1,12 +1,12 @@
 package controller
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/consul/api"
 
@@ -33,7 +33,7 @@ func TestReport_RoundAndCrashLoop(t *testing.T) {
 	}
 	w.Answer = func(_ *http.Request, body string) (int, any) {
 		reports <- body
-		return http.StatusNotFound, "" // as servers of earlier releases
+		return http.StatusNotFound, "" // as Consul's servers
 	}
 	consul, err := serverlink.NewClient(api.DefaultConfig())
 	if err != nil {
@@ -47,34 +47,8 @@ func TestReport_RoundAndCrashLoop(t *testing.T) {
 	}
 	var got ecsstatus.Report
 	json.Unmarshal([]byte(<-reports), &got)
-	if got.Validate() != nil || got.Error == "" || len(got.CrashLoops) != 1 || got.CrashLoops[0].Family != "web" || len(got.Failures) != 3 {
+	loops := ecsstatus.CrashLoops(got.Failures, time.Now())
+	if got.Validate() != nil || got.Error == "" || len(loops) != 1 || loops[0].Family != "web" || len(got.Failures) != 3 {
 		t.Errorf("report = %+v, %v, want an error and the loop of web:7", got, got.Validate())
-	}
-}
-
-// failedTask is a cluster with one failed task.
-type failedTask struct{ runningTasks }
-
-func (failedTask) failures(context.Context) ([]ecsstatus.Failure, error) {
-	return []ecsstatus.Failure{{Family: "web"}}, nil
-}
-
-func TestReport_ServersWithoutFailures(t *testing.T) {
-	w, accepted := tasktest.New(t), make(chan string, 2)
-	w.Answer = func(_ *http.Request, body string) (int, any) {
-		if strings.Contains(body, "Failures") {
-			return http.StatusBadRequest, `Request decode failed: json: unknown field "Failures"`
-		}
-		accepted <- body
-		return http.StatusOK, true
-	}
-	consul, err := serverlink.NewClient(api.DefaultConfig())
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := &controller{Env: taskenv.Env{Log: w.Logger()}, consul: consul, tasks: failedTask{}, clusterARN: clusterARN}
-	c.report(t.Context(), nil)
-	if len(accepted) != 1 {
-		t.Errorf("servers of 0.3.0 accepted %d reports, want 1", len(accepted))
 	}
 }

@@ -46,8 +46,7 @@ func (s *nameSource) FollowTable(ctx context.Context, apply func([]proxycfg.Name
 		}
 		received, err := serverlink.Receive(ctx, session, proxyServiceCall(namesMethod, token, request), handle)
 		if errs.KindOf(err) == errs.Invalid {
-			// A server of an older release has no such method. No table can be written while it is in the cluster, so the task starts
-			// without one. The other kind keeps the session open, which the proxy needs.
+			// Consul's servers have no such method, so the task starts without a table. The other kind keeps the session open, which the proxy needs.
 			s.markPublished()
 			return received, errs.Errorf(errs.NotFound, "%w", err)
 		}
@@ -111,7 +110,7 @@ func (s *nameSource) ReportCalls(ctx context.Context, calls []callstats.Counts) 
 	return s.dataplane.report(ctx, sender.service, sender.node, calls)
 }
 
-// reportSockets is a names.SendSockets. It returns the zero result for a server of an earlier release.
+// reportSockets is a names.SendSockets.
 func (s *nameSource) reportSockets(ctx context.Context, sample *callstats.Sockets) (result callstats.SocketsResult, err error) {
 	sender, err := s.identify(ctx)
 	if err != nil {

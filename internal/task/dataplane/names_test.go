@@ -19,8 +19,8 @@ import (
 	"github.com/lictor/lictor/test/support/testkit"
 )
 
-// The fake servers have no name table, like those of older releases.
-func TestNames_OlderServerKeepsSession(t *testing.T) {
+// The fake servers have no name table, like Consul's.
+func TestNames_ServerWithoutTableKeepsSession(t *testing.T) {
 	hosts := filepath.Join(t.TempDir(), "hosts")
 	if err := errors.Join(os.WriteFile(hosts, nil, 0o600), hostsfile.Prepare(hosts, "task")); err != nil {
 		t.Fatal(err)

@@ -10,19 +10,18 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 )
 
-// report sends a server the call counters of a service's proxy. On servers of older versions the method is missing,
-// which is no error.
+// report sends a server the call counters of a service's proxy.
 func (d *dataplane) report(ctx context.Context, own configentry.Service, node string, counters []callstats.Counts) error {
 	return d.sendWithRequests(ctx, node, callstats.Report{Service: own.Name, Scope: own.Scope, Calls: counters})
 }
 
-// reportStatus sends a server the status of a service's proxy. Servers of older versions ignore it.
+// reportStatus sends a server the status of a service's proxy.
 func (d *dataplane) reportStatus(ctx context.Context, own configentry.Service, node string, status *callstats.Status) error {
 	status.ID, status.Node = d.config.Proxy.ID, node
 	return d.sendWithRequests(ctx, node, callstats.Report{Service: own.Name, Scope: own.Scope, Proxy: status})
 }
 
-// requestSender returns the function that sends a server the reports of d.requests. Servers of older versions ignore them.
+// requestSender returns the function that sends a server the reports of d.requests.
 func (d *dataplane) requestSender(own configentry.Service, node string) requeststats.Send {
 	return d.senderWith(node, callstats.Report{Service: own.Name, Scope: own.Scope})
 }
@@ -48,6 +47,7 @@ func (d *dataplane) sendReport(ctx context.Context, report callstats.Report) err
 	return d.exchangeReport(ctx, report, new(any))
 }
 
+// exchangeReport returns no error for a report that is rejected, as by Consul's servers, which lack the method.
 func (d *dataplane) exchangeReport(ctx context.Context, report callstats.Report, response any) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

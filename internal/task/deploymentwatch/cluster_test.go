@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -15,7 +14,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/ecs"
 	"github.com/aws/aws-sdk-go-v2/service/ecs/types"
-	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/dev/awslocal/ecsdeploy"
@@ -50,7 +48,6 @@ type cluster struct {
 	rows       map[string]deployment.Deployment
 	problems   []deployment.Problem
 	stopping   map[string]bool // IDs of registered tasks
-	noStopping bool            // the servers are those of 0.4.0
 	reports    int
 
 	targets targetServers
@@ -118,9 +115,6 @@ func (c *cluster) receive(_ context.Context, report deployment.Report) (orders d
 		c.t.Errorf("the report %+v is invalid: %v", report, err)
 	}
 	c.reports++
-	if c.noStopping && len(report.Stopping)+len(report.Running) > 0 {
-		return orders, api.StatusError{Code: http.StatusBadRequest, Body: `Request decode failed: json: unknown field "Stopping"`}
-	}
 	for _, id := range report.Running {
 		delete(c.stopping, id)
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/model/ecsstatus"
-	"github.com/lictor/lictor/internal/task/aclsetup"
 )
 
 // countsValidity is how long a service's counts are reported after they were read. The turn of one among 1,000 comes every 200 s.
@@ -91,7 +90,7 @@ func (w *Watcher) reportCounts(ctx context.Context) {
 	}
 	age := w.now().Sub(state.sent)
 	switch {
-	case state.failed && age < oldServersPause:
+	case state.failed && age < retryInterval:
 		return
 	case age < idleInterval && reflect.DeepEqual(report, state.last):
 		return
@@ -105,7 +104,7 @@ func (w *Watcher) reportCounts(ctx context.Context) {
 		state.last = report
 		state.accepted = true
 		w.storeKnown(known.Names)
-	case !state.failed && !aclsetup.IsMissing(err) && ctx.Err() == nil: // older servers lack the route
+	case !state.failed && ctx.Err() == nil:
 		w.Log.Warn("failed to report the desired and running counts to the servers; retrying", logging.Err, err)
 	}
 	state.sent = w.now()

@@ -99,13 +99,13 @@ func TestCounts_KnownServiceWithoutSidecar(t *testing.T) {
 }
 
 func TestCounts_Repeated(t *testing.T) {
-	for want, err := range map[int]error{5: nil, 3: api.StatusError{Code: http.StatusNotFound}} {
+	for want, err := range map[int]error{5: nil, 3: api.StatusError{Code: http.StatusInternalServerError}} {
 		t.Run(fmt.Sprint(err), func(t *testing.T) {
 			s := newCluster(t).create("web", deployment.Rolling)
 			s.counts.err = err
 			s.rounds(int(2*time.Minute/interval) + 1)
-			if s.counts.attempts != want || strings.Contains(s.log.String(), "counts") {
-				t.Errorf("%d reports in two minutes, and the log %q; want %d, and no line", s.counts.attempts, s.log.String(), want)
+			if s.counts.attempts != want || strings.Contains(s.log.String(), "counts") != (err != nil) {
+				t.Errorf("%d reports in two minutes, and the log %q; want %d, and a line only for an error", s.counts.attempts, s.log.String(), want)
 			}
 		})
 	}

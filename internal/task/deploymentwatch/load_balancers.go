@@ -11,7 +11,6 @@ import (
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/ecsstatus"
-	"github.com/lictor/lictor/internal/task/aclsetup"
 )
 
 // targetsInterval is the time after which an unchanged report of load balancers is repeated, since the servers have it only in memory.
@@ -91,7 +90,7 @@ func (w *Watcher) reportLoadBalancers(ctx context.Context) {
 	switch {
 	case err == nil:
 		state.last = report
-	case !state.failed && !aclsetup.IsMissing(err) && ctx.Err() == nil: // older servers lack the route
+	case !state.failed && ctx.Err() == nil:
 		w.Log.Warn("failed to report load balancers to the servers; retrying", logging.Err, err)
 	}
 	state.sent = w.now()

@@ -89,13 +89,13 @@ func TestLoadBalancers_Removed(t *testing.T) {
 }
 
 func TestLoadBalancers_RepeatedEachMinute(t *testing.T) {
-	for name, err := range map[string]error{"accepted": nil, "older servers": api.StatusError{Code: http.StatusNotFound}} {
-		t.Run(name, func(t *testing.T) {
+	for wantLines, err := range []error{nil, api.StatusError{Code: http.StatusInternalServerError}} {
+		t.Run(fmt.Sprint(err), func(t *testing.T) {
 			s := newCluster(t).create("web", deployment.Rolling)
 			s.targets.err = err
 			s.rounds(int(2*targetsInterval/interval) + 1)
-			if s.targets.attempts != 3 || strings.Contains(s.log.String(), "load balancers") {
-				t.Errorf("%d reports in two minutes, and the log %q; want 3, and no line", s.targets.attempts, s.log.String())
+			if s.targets.attempts != 3 || strings.Count(s.log.String(), "load balancers") != wantLines {
+				t.Errorf("%d reports in two minutes, and the log %q; want 3, and %d lines", s.targets.attempts, s.log.String(), wantLines)
 			}
 		})
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/lictor/lictor/internal/lib/awsapi"
 	"github.com/lictor/lictor/internal/lib/taskmeta"
 	"github.com/lictor/lictor/internal/model/deployment"
-	"github.com/lictor/lictor/internal/model/reason"
 )
 
 // A task behind a load balancer runs for minutes after ECS has begun to stop it, and only ECS's API shows that. A task counts as
@@ -133,27 +132,10 @@ func (r *round) readEnded(ctx context.Context) {
 
 // needsTaskReport reports whether the servers may have an instance that is on standby and should not be, or the reverse.
 func (w *Watcher) needsTaskReport(report *deployment.Report) bool {
-	if w.now().Before(w.noStopping) {
-		return false
-	}
 	unstored := w.meshTasks(func(t *task) bool {
 		return t.isStopping() && !w.isStored(t) && (w.now().Sub(t.stopping) < registrationTime || w.Registered(t.id))
 	})
 	return len(unstored)+len(report.Running) > 0
-}
-
-// sendWithStopping adds the stopping tasks to a report. Servers of 0.4.0 reject the fields, and get it again without them.
-func (w *Watcher) sendWithStopping(ctx context.Context, report deployment.Report) (deployment.Orders, error) {
-	if !w.now().Before(w.noStopping) {
-		report.Stopping = w.takeStopping()
-		orders, err := w.Send(ctx, report)
-		if len(report.Stopping)+len(report.Running) == 0 || !reason.Is(err, reason.Invalid) {
-			return orders, err
-		}
-		w.noStopping = w.now().Add(oldServersPause)
-	}
-	report.Stopping, report.Running = nil, nil
-	return w.Send(ctx, report)
 }
 
 // takeStopping returns the IDs of the stopping tasks for a report. If they are too many, they take turns, with new ones first.

@@ -166,26 +166,6 @@ func TestStopping_WithTheEndOfADeployment(t *testing.T) {
 	c.expectStopping("with the final status", old...)
 }
 
-func TestStopping_OlderServers(t *testing.T) {
-	c := newCluster(t)
-	c.noStopping = true
-	ids := c.startTasks(2)
-	s := c.heldDeployment("api")
-	c.beginStop(ids[0])
-	s.expect(held)
-	before := c.reports
-	c.rounds(3)
-	if got := c.reports - before; got != 3 {
-		t.Errorf("%d reports in three rounds, want 3", got)
-	}
-	c.expectLogged("\n", 0)
-
-	c.noStopping = false
-	c.ahead += oldServersPause
-	c.round()
-	c.expectStopping("after the upgrade", ids[0])
-}
-
 func TestStopping_BetweenSlowRounds(t *testing.T) {
 	c := newCluster(t)
 	ids := c.startTasks(2)

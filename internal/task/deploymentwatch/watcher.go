@@ -13,14 +13,13 @@ import (
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/deployment"
 	"github.com/lictor/lictor/internal/model/ecsstatus"
-	"github.com/lictor/lictor/internal/task/aclsetup"
 )
 
 const (
 	interval         = 4 * time.Second  // between the starts of two rounds
 	idleInterval     = 30 * time.Second // between two reports without a deployment, each of which is audited
 	deniedInterval   = 30 * time.Second // between two requests that the role may not send
-	oldServersPause  = time.Minute      // between two reports to servers without the route or a field
+	retryInterval    = time.Minute      // after a report of counts has failed
 	readTimeout      = 20 * time.Second // of all requests that read in a round
 	requestTimeout   = 5 * time.Second  // of a report, a stop, and a request to CodeDeploy
 	singleRequestGap = 200 * time.Millisecond
@@ -62,8 +61,7 @@ type Watcher struct {
 	targets targetsState
 	counts  countsState
 
-	storedStopping []string  // from the servers' last response
-	noStopping     time.Time // until when reports omit stopping tasks, since the servers have rejected them
+	storedStopping []string // from the servers' last response
 }
 
 // New returns a watcher that has read nothing yet.
@@ -112,9 +110,6 @@ func (w *Watcher) runTaskRound(ctx context.Context) {
 func (w *Watcher) runRound(ctx context.Context) time.Duration {
 	if !w.accepted { // an empty report returns the open deployments, and shows whether AWS is worth asking
 		err := w.send(ctx, deployment.Report{})
-		if aclsetup.IsMissing(err) {
-			return oldServersPause
-		}
 		if err != nil {
 			return interval
 		}
@@ -149,18 +144,14 @@ func (w *Watcher) runRound(ctx context.Context) time.Duration {
 func (w *Watcher) send(ctx context.Context, report deployment.Report) error {
 	bounded, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	orders, err := w.sendWithStopping(bounded, report)
+	report.Stopping = w.takeStopping()
+	orders, err := w.Send(bounded, report)
 	failedBefore := w.sendFailed
 	w.sendFailed = err != nil
 	switch {
 	case err == nil:
 		w.accepted, w.sent = true, w.now()
 		w.storeOrders(orders)
-	case aclsetup.IsMissing(err):
-		w.accepted = false
-		if !failedBefore {
-			w.Log.Info("deployments are not followed until the servers are upgraded")
-		}
 	case !failedBefore && ctx.Err() == nil:
 		w.Log.Warn("failed to report deployments to the servers; retrying", logging.Err, err)
 	}

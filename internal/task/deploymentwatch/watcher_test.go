@@ -3,11 +3,8 @@ package deploymentwatch
 import (
 	"errors"
 	"fmt"
-	"net/http"
 	"strings"
 	"testing"
-
-	"github.com/hashicorp/consul/api"
 
 	"github.com/lictor/lictor/internal/dev/awslocal"
 	"github.com/lictor/lictor/internal/dev/awslocal/ecsdeploy"
@@ -29,20 +26,6 @@ func (c *cluster) expectLogged(text string, want int) {
 	if got := strings.Count(c.log.String(), text); got != want {
 		c.t.Errorf("the log has %q %d times, want %d:\n%s", text, got, want, c.log.String())
 	}
-}
-
-func TestWatcher_OlderServers(t *testing.T) {
-	c := newCluster(t)
-	s := c.heldDeployment("api")
-	c.sendErr = api.StatusError{Code: http.StatusNotFound}
-	before := c.calls("")
-	c.rounds(3)
-	if got := c.calls("") - before; got != 0 {
-		t.Errorf("three rounds sent %d requests to AWS, want none", got)
-	}
-	c.expectLogged("\n", 1)
-	c.sendErr = nil
-	s.expect(held)
 }
 
 func TestWatcher_DeniedActions(t *testing.T) {

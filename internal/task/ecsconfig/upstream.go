@@ -69,8 +69,8 @@ var domainLabels = []string{"consul", "local", "internal", "com", "net", "org", 
 // protocols are more often meant as such than as a datacenter. The module sidecar and the CDK have the same list.
 var protocols = []string{"tcp", "udp", "tls", "http", "https", "http2", "h2c", "grpc"}
 
-// UpstreamWarning returns how a valid upstream is interpreted if it was probably meant otherwise, or "". Earlier releases have
-// accepted these, so they are no errors.
+// UpstreamWarning returns how a valid upstream is interpreted if it was probably meant otherwise, or "". Task definitions
+// have these, so they are no errors.
 func UpstreamWarning(text string) string {
 	u, err := ParseUpstream(text)
 	switch {

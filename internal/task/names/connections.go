@@ -77,7 +77,7 @@ func dialProxy(ctx context.Context, n *proxycfg.Name) (net.Conn, error) {
 
 // countDenied counts a call as made: only the destination's proxy may report Denied. Servers derive the result from the intentions.
 func (s *Server) countDenied(n *proxycfg.Name) {
-	if n.Denied.Name == "" { // from a server of an earlier release
+	if n.Denied.Name == "" { // it may call the service, but does not have the port
 		return
 	}
 	now := time.Now().UTC()

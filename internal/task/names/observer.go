@@ -40,7 +40,7 @@ type socketSampler interface {
 }
 
 // socketReporter reports where the task listens and what it calls past the mesh, while the servers request that. It keeps what they
-// have identified, because those of 0.4.0 do not. See docs/decisions/0123-sidecar-observes-first.md.
+// have identified, and repeats it in each report. See docs/decisions/0123-sidecar-observes-first.md.
 type socketReporter struct {
 	hostsFile  string
 	serverPort int
@@ -49,7 +49,6 @@ type socketReporter struct {
 	log        *slog.Logger
 
 	observing      bool
-	sendsDetails   bool
 	listeners      boundedSet[netip.AddrPort]
 	serviceConnect boundedSet[int]        // the ports of its proxy
 	servers        boundedSet[netip.Addr] // or their load balancer
@@ -121,9 +120,6 @@ func (r *socketReporter) report(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if !r.sendsDetails {
-		report.Details = nil
-	}
 	result, err := r.send(ctx, report)
 	if err != nil {
 		return err
@@ -131,7 +127,6 @@ func (r *socketReporter) report(ctx context.Context) (err error) {
 
 	r.unsent = connections{}
 	r.observing = result.Observe
-	r.sendsDetails = result.Details
 	r.calls.add(result.Calls...)
 	r.callers.add(result.Callers...)
 	return nil

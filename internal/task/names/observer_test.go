@@ -100,10 +100,10 @@ func TestSockets_Details(t *testing.T) {
 	var sent *callstats.Sockets
 	var outage error
 	r := &socketReporter{
-		hostsFile: filepath.Join(t.TempDir(), "hosts"), serverPort: 8502, sampler: current, observing: true, sendsDetails: true,
+		hostsFile: filepath.Join(t.TempDir(), "hosts"), serverPort: 8502, sampler: current, observing: true,
 		send: func(_ context.Context, s *callstats.Sockets) (callstats.SocketsResult, error) {
 			sent = s
-			return callstats.SocketsResult{Observe: true}, outage // as a server of 0.4.0 responds
+			return callstats.SocketsResult{Observe: true}, outage
 		},
 	}
 	if err := os.WriteFile(r.hostsFile, []byte("127.255.0.1 payments\n"), 0o600); err != nil {
@@ -118,7 +118,7 @@ func TestSockets_Details(t *testing.T) {
 	}{
 		{name: "without servers", outage: io.EOF, want: fmt.Sprint(connections, "&{[192.0.2.2:31002] [192.0.2.4] ", hosts, " [31002]}")},
 		{name: "after the sockets have gone", want: fmt.Sprint(connections, "&{[] [192.0.2.4] ", hosts, " [31002]}")},
-		{name: "after it was accepted", want: "[] [] <nil>"},
+		{name: "after it was accepted", want: "[] [] &{[] [] [] [31002]}"},
 	} {
 		outage = step.outage
 		if err := r.report(t.Context()); !errors.Is(err, outage) {

@@ -9,7 +9,7 @@ import (
 	"github.com/lictor/lictor/internal/model/deployment"
 )
 
-// IsCleared reports whether the servers let this task skip the rest of its probation. Servers up to 0.6.0 never do.
+// IsCleared reports whether the servers let this task skip the rest of its probation.
 func (t *Catalog) IsCleared(ctx context.Context) (bool, error) {
 	own := t.entries[0].Service
 	var views []deployment.View

@@ -91,7 +91,7 @@ func readFeatures(ctx context.Context, conn *conn, token logging.Secret) (featur
 
 // wereRebuilt reports whether the servers have started without their data between two sessions.
 //
-// Servers up to 0.3.0 send no origin, and their only sign is another token. A rejection of the old one is no reliable sign, since an
+// Consul's servers send no origin, and their only sign is another token. A rejection of the old one is no reliable sign, since an
 // HTTP request may have met it first, and replaced the token.
 func wereRebuilt(before, after acceptance) bool {
 	if before.origin != "" && after.origin != "" {

@@ -48,7 +48,7 @@ func TestWereRebuilt(t *testing.T) {
 		{name: "another login", before: acceptance{token: "old", origin: "a"}, after: acceptance{token: "new", origin: "a"}},
 		{name: "other data", before: acceptance{origin: "a"}, after: acceptance{origin: "b"}, want: true},
 		{name: "an upgrade", before: acceptance{token: "old"}, after: acceptance{token: "old", origin: "a"}},
-		{name: "an older server", before: acceptance{token: "old", origin: "a"}, after: acceptance{token: "new"}, want: true},
+		{name: "a server without an origin", before: acceptance{token: "old", origin: "a"}, after: acceptance{token: "new"}, want: true},
 	} {
 		if got := wereRebuilt(tc.before, tc.after); got != tc.want {
 			t.Errorf("%s: wereRebuilt() = %t, want %t", tc.name, got, tc.want)

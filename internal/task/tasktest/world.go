@@ -81,7 +81,7 @@ func (w *World) ServeHTTP(res http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if strings.HasPrefix(r.URL.Path, "/v1/acl/login-audience/") {
-		if w.Wanted == "" { // response of older servers
+		if w.Wanted == "" { // as Consul's servers respond
 			res.WriteHeader(http.StatusNotFound)
 		}
 		_, _ = io.WriteString(res, w.Wanted)

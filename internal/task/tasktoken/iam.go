@@ -217,7 +217,7 @@ func (t *IAM) DataplaneLogin(ctx context.Context) (map[string]any, error) {
 		if err != nil {
 			return nil, err
 		}
-		wanted, _ := r.wanted(ctx, servers) // older servers have none
+		wanted, _ := r.wanted(ctx, servers) // Consul's servers have none
 		t.wanted = &wanted
 	}
 	r = r.withServerID(t.wanted.ServerID)

@@ -154,7 +154,7 @@ func (r loginRequest) bearerToken(ctx context.Context, wanted authmethod.Require
 	return bearer, err
 }
 
-// wanted returns the servers' requirements for bearer tokens. After an error there are none, as with older servers.
+// wanted returns the servers' requirements for bearer tokens. After an error there are none, as with Consul's servers.
 func (r loginRequest) wanted(ctx context.Context, servers *api.Client) (w authmethod.RequiredAudience, err error) {
 	opts := &api.QueryOptions{Namespace: r.namespace, Partition: r.partition, Datacenter: r.datacenter}
 	if _, err := servers.Raw().Query("/v1/acl/login-audience/"+url.PathEscape(r.method), &w, opts.WithContext(ctx)); err != nil {

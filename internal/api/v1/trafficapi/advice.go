@@ -15,7 +15,7 @@ import (
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
-// partitionAdvice returns the advice for the overview. That has no doubts about older proxies, which would stay until their upgrade.
+// partitionAdvice returns the advice for the overview. That has no doubts about proxies that have not reported their kind.
 func partitionAdvice(facts *calldiag.Facts, partition string, reported []finding.Finding) []finding.Finding {
 	ignored := slices.DeleteFunc(calldiag.IgnoredSettings(facts), func(i calldiag.Ignored) bool {
 		return i.Code == finding.SettingMayNeedEnvoy || i.Owner.Partition != partition && i.Runs.Partition != partition

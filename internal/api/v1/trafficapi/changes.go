@@ -21,11 +21,8 @@ func (a *API) RecordChanges(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	calls, err := withoutSubsets(tx, mergeFigures(responses))
-	if err != nil {
-		return err
-	}
 
+	calls := mergeFigures(responses)
 	o := &servicehistory.Observation{Now: a.Graph.Time(), Tasks: tasks, Calls: append(calls, judge.LoadBalancerCounts(statuses)...)}
 	o.Writes, o.WritesSince = a.Writes(a.Graph.Changes.Index())
 	a.Graph.Changes.Record(o)

@@ -37,7 +37,7 @@ func (e Graph) readFacts(tx *state.Tx, caller acl.Caller, responses []callstats.
 		Services: map[configentry.Service]*calldiag.Service{}, Partitions: map[string]calldiag.Partition{},
 	}}
 	r.ReadsEntry = configapi.Reads
-	r.Pairs, r.err = withoutSubsets(tx, mergeFigures(responses))
+	r.Pairs = mergeFigures(responses)
 	judge.AddStatuses(r.Pairs, r.statuses)
 	declared, err := configapi.Declarations(tx)
 	r.check(err)

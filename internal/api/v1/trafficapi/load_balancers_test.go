@@ -97,7 +97,7 @@ func TestLoadBalancer_SuccessesHaveNoCode(t *testing.T) {
 	w := newBalanced(t, "20080", monitor.LoadBalancerCalls(time.Now()))
 	f, _, err := w.Graph.Instances(apitest.Ctx, w.Root, w.Calls, named("web"), operation.Read{})
 	if err != nil || f.Traffic.Requests != 50 || f.Traffic.Codes != (callstats.Codes{}) {
-		t.Errorf("Instances() = %+v, %v, want 50 requests without codes, as in 0.5.0", f, err)
+		t.Errorf("Instances() = %+v, %v, want 50 requests without codes", f, err)
 	}
 }
 

@@ -39,7 +39,7 @@ func (r *round) limit(calls []*observed.Call, n int) {
 		r.gaps.Add(c.Destination, r.now)
 		delete(r.calls, id)
 		delete(r.pending, id)
-		if r.stored[id] != nil { // a row without a time has expired, for servers of all releases
+		if r.stored[id] != nil { // a row without a time has expired
 			r.pending[id] = &observed.Call{Source: c.Source, Destination: c.Destination}
 		}
 	}

@@ -70,12 +70,11 @@ func TestObserver_ReportsCountOnlyForPermittedNames(t *testing.T) {
 	}
 }
 
-func TestObserver_CallsToSubsetsAndPeers(t *testing.T) {
+func TestObserver_CallsToUnknownServicesAndPeers(t *testing.T) {
 	w := newObserving(t)
 	w.mode("*", configentry.Audit)
 	w.Propose(registered("n1", "api"))
-	w.Set(tenancy.Default, `{"Kind": "service-resolver", "Name": "api", "Subsets": {"v1": {}}}`)
-	w.call("web", "v1.api", callstats.Counts{Made: 1})
+	w.call("web", "api", callstats.Counts{Made: 1})
 	w.call("web", "deregistered.api", callstats.Counts{Made: 10})
 	w.want("web>api would-deny 1/1/0;")
 	inPeer := named("api")

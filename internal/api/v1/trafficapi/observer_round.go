@@ -99,26 +99,23 @@ func callOf(p callstats.Pair) observed.Call {
 // change returns the calls of a pair at an agent since the last reading.
 func (r *round) change(node string, f *callstats.Counts) callstats.Counts {
 	total, pair := f.Total, callOf(f.Pair)
-	if total.Since.IsZero() { // an agent of an earlier release has only the sums of the last hour
-		total.Allowed, total.Denied, total.Made = f.Allowed, f.Denied, f.Made
-	}
 	id := idOf(&pair)
 	key := maphash.Comparable(r.seed, [3]configentry.Service{{Name: node}, pair.Source, pair.Destination})
 	next := reading{total.Since.UnixNano(), r.now.UnixNano(), total.Allowed, total.Denied, total.Made, total.Checks}
 	last, known := r.readings[key]
 	switch c := r.calls[id]; {
-	case known && !total.Since.IsZero() && next.since < last.since: // the final counts of the agent before its restart
+	case known && next.since < last.since: // the final counts of the agent before its restart
 		next = last
 	case known && last.since != next.since: // the agent has restarted
 		last = reading{}
-	case known && !total.Since.IsZero(): // two servers can return responses of one agent, the older one last
+	case known: // two servers can return responses of one agent, the older one last
 		next.allowed, next.denied, next.made = max(next.allowed, last.allowed), max(next.denied, last.denied), max(next.made, last.made)
 		for i, c := range next.checks {
 			if before := last.checks.Of(c.Rules); before.Requests > c.Requests {
 				next.checks[i] = before
 			}
 		}
-	case !known && c != nil && !total.Since.After(c.Last.Add(reportLag)) && r.inherited(c):
+	case c != nil && !total.Since.After(c.Last.Add(reportLag)) && r.inherited(c):
 		last = next                                           // an earlier leader has counted an unknown part
 		if c.WouldDeny == 0 && next.checks.Sum().Denied > 0 { // but none of these, which matter more than a double count
 			last.checks = callstats.Checks{}
@@ -145,11 +142,8 @@ func (r *round) inherited(c *observed.Call) bool {
 	return c.ModifyIndex != 0 && c.ModifyIndex <= r.firstIndex
 }
 
-// pairOf returns the pair to which f adds something, or nil. It corrects the time and the destination of f, and creates a new pair.
-func (r *round) pairOf(f *callstats.Counts, reporter observed.Reporter) (_ *observed.Call, err error) {
-	if f.Destination.Name, err = calledService(r.tx, f); err != nil {
-		return nil, err
-	}
+// pairOf returns the pair to which f adds something, or nil. It corrects the time of f, and creates a new pair.
+func (r *round) pairOf(f *callstats.Counts, reporter observed.Reporter) (*observed.Call, error) {
 	c, counted := callOf(f.Pair), f.Received()+f.Made > 0
 	if f.Last = f.Last.UTC(); f.Last.After(r.now) || f.Last.IsZero() { // the clock of a proxy may be wrong
 		if f.Last = r.now; !counted {

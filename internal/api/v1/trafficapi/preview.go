@@ -132,9 +132,6 @@ func (a *API) oldestCall() time.Time {
 
 // liveCalls returns the pairs in figures and the observed pairs that call a destination, by destination and source.
 func (a *API) liveCalls(tx *state.Tx, figures []callstats.Counts, to configentry.Service) (calls []DeniedCall, err error) {
-	if figures, err = withoutSubsets(tx, figures); err != nil {
-		return nil, err
-	}
 	stored, err := tx.ObservedCalls()
 	if err != nil {
 		return nil, err

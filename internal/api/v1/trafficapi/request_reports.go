@@ -41,13 +41,13 @@ func (c *Calls) requestsTo(ctx context.Context, service configentry.Service) (re
 	return requeststats.Latest(append(reports, c.localRequestsTo(service)...)), complete
 }
 
-// localRequestsTo returns the reports of a service's own proxies, and the part of its callers' reports that may be about it.
+// localRequestsTo returns the reports of a service's own proxies, and the part of its callers' reports that is about it.
 func (c *Calls) localRequestsTo(service configentry.Service) []requeststats.Known {
 	found := []requeststats.Known{}
 	for _, k := range c.History.Requests() {
 		var outbound []requeststats.Upstream
 		for _, u := range k.Outbound {
-			if k.Current() && mayBe(u.Service.Folded(), service) {
+			if k.Current() && u.Service.Folded() == service {
 				outbound = append(outbound, u)
 			}
 		}
@@ -62,13 +62,6 @@ func (c *Calls) localRequestsTo(service configentry.Service) []requeststats.Know
 		}
 	}
 	return found
-}
-
-// mayBe reports whether an upstream is a service, or has the name that Envoy would give one of its subsets.
-func mayBe(upstream, service configentry.Service) bool {
-	withoutSubset := upstream
-	_, withoutSubset.Name, _ = strings.Cut(upstream.Name, ".")
-	return upstream == service || withoutSubset == service
 }
 
 // localRequests handles GET /internal/connect/requests, a request from another server.

@@ -72,24 +72,15 @@ func (e Graph) requestFacts(ctx context.Context, tx *state.Tx, caller acl.Caller
 		f.ExpectedBy = d.EntryNames()
 	}
 	f.Reports, f.Complete = known.requestsTo(ctx, service)
-	for i := range f.Reports {
+	for i := range f.Reports { // 0.7.0 requires this: its servers also return the calls to services such as v1.api for api
 		k := &f.Reports[i]
-		k.Outbound = slices.DeleteFunc(k.Outbound, func(u requeststats.Upstream) bool { return r.withoutSubset(u.Service) != service })
+		k.Outbound = slices.DeleteFunc(k.Outbound, func(u requeststats.Upstream) bool { return u.Service.Folded() != service })
 	}
 	f.PathsOn = r.pathsOn(service)
 	f.PathsOnByDefault = r.recordsPaths(plainSidecar(service))
 	addSidecars(f, called.Sidecars)
-	pairs, err := withoutSubsets(tx, mergeFigures(responses))
-	r.check(err)
-	f.Callers = slices.DeleteFunc(pairs, func(c callstats.Counts) bool { return c.Destination.Folded() != service })
+	f.Callers = slices.DeleteFunc(mergeFigures(responses), func(c callstats.Counts) bool { return c.Destination.Folded() != service })
 	return f, r.err
-}
-
-func (r *factReader) withoutSubset(upstream configentry.Service) configentry.Service {
-	name, err := calledService(r.tx, &callstats.Counts{Pair: callstats.Pair{Destination: upstream}, Made: 1})
-	r.check(err)
-	upstream.Name = name
-	return upstream.Folded()
 }
 
 // addSidecars adds the registered sidecars with their reports.

@@ -76,13 +76,12 @@ func TestRequests_WhoReadsPaths(t *testing.T) {
 func TestRequests_OutliveTheirTask(t *testing.T) {
 	w := routestest.NewWorld(t)
 	w.Must("PUT", "/v1/config", pathsOn, nil)
-	w.Must("PUT", "/v1/config", `{"Kind":"service-resolver","Name":"shop","Subsets":{"v1":{}}}`, nil)
 	w.Must("PUT", "/v1/catalog/register", shopSidecar, nil)
 	reportRequests(t, w, "Shop", uploadFails())
 	w.Must("PUT", "/v1/catalog/deregister", `{"Node":"tasks"}`, nil)
 	reportRequests(t, w, "Shop", uploadFails())
 	caller := uploadFails() // Its own failures are not those of shop.
-	for _, upstream := range []string{"SHOP", "v1.shop", "other.shop", "cart"} {
+	for _, upstream := range []string{"SHOP", "shop", "other.shop", "cart"} {
 		caller.Outbound = append(caller.Outbound, requeststats.Upstream{Service: named(upstream), Counts: requeststats.Counts{200: 6}})
 	}
 	reportRequests(t, w, "web", caller)

@@ -103,9 +103,6 @@ func (e Graph) Map(ctx context.Context, caller acl.Caller, known *Calls, req Map
 		}
 		responses := known.OfAgents(ctx)
 		figures, silent := known.mergeFor(caller, req.Partition, responses)
-		if figures, err = withoutSubsets(tx, figures); err != nil {
-			return 0, err
-		}
 		m := &mapBuilder{tx: tx, caller: caller, req: req, rules: map[configentry.Service]*destinationRules{}, wildcards: map[callstats.Pair]*callstats.Counts{}}
 		out = &m.ServiceMap
 		out.DefaultAllow, out.Silent, out.Calls = e.DefaultAllow(), silent, []MapCall{}
@@ -128,44 +125,6 @@ func (e Graph) Map(ctx context.Context, caller acl.Caller, known *Calls, req Map
 		return index, nil
 	})
 	return out, meta, err
-}
-
-// withoutSubsets removes the subset prefix that agents of older releases report in the names of called services.
-func withoutSubsets(tx *state.Tx, figures []callstats.Counts) ([]callstats.Counts, error) {
-	changed := false
-	for i := range figures {
-		name, err := calledService(tx, &figures[i])
-		if err != nil {
-			return nil, err
-		}
-		changed = changed || name != figures[i].Destination.Name
-		figures[i].Destination.Name = name
-	}
-	if !changed {
-		return figures, nil
-	}
-	return callstats.Merge(figures), nil
-}
-
-// calledService returns the name of the destination without a subset. Only what the source has reported may count for another
-// name: the permission of a destination was checked for the name in its report.
-func calledService(tx *state.Tx, f *callstats.Counts) (string, error) {
-	to := f.Destination
-	subset, name, dotted := strings.Cut(to.Name, ".")
-	if !dotted || to.Peer != "" || f.Received() > 0 || f.Made == 0 && f.Traffic.Seconds == 0 {
-		return to.Name, nil
-	}
-	if whole, err := tx.ServiceName(to.Scope, to.Name); err != nil || whole != nil {
-		return to.Name, err
-	}
-	resolver, _, err := tx.ConfigEntry(nil, configentry.KindServiceResolver, to.Scope, name)
-	if err != nil || resolver == nil {
-		return to.Name, err
-	}
-	if _, defined := resolver.ServiceResolver.Subsets[subset]; !defined {
-		return to.Name, nil
-	}
-	return name, nil
 }
 
 // mapBuilder builds a ServiceMap.

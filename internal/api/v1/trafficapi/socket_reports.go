@@ -112,15 +112,10 @@ func (r *socketReport) calledPort(local int) int {
 	return local
 }
 
-// cleanCalls removes the calls that cannot be stored, and corrects those that a server of 0.4.0 has identified.
+// cleanCalls removes the calls that cannot be stored.
 func (r *socketReport) cleanCalls() {
 	r.Calls = slices.DeleteFunc(r.Calls, r.isInvalid)
-	r.Callers = slices.DeleteFunc(r.Callers, func(c observed.DirectCall) bool {
-		return r.isInvalid(c) || c.Host != "" || slices.Contains(r.own.ownPorts, c.Port)
-	})
-	for i := range r.Callers {
-		r.Callers[i].Port = r.calledPort(r.Callers[i].Port)
-	}
+	r.Callers = slices.DeleteFunc(r.Callers, func(c observed.DirectCall) bool { return r.isInvalid(c) || c.Host != "" })
 }
 
 func (r *socketReport) isInvalid(c observed.DirectCall) bool {
@@ -136,7 +131,7 @@ func (r *socketReport) isInvalid(c observed.DirectCall) bool {
 // currentLinks returns the connections past the mesh since the last report.
 func (r *socketReport) currentLinks() observed.Links {
 	details := r.Details
-	if details == nil { // a sidecar of 0.4.0 does not report which calls have ended
+	if details == nil { // no call is known to have ended
 		details = &callstats.SocketDetails{Open: slices.Concat(r.Inbound, r.Outbound), Hosts: r.Calls}
 	}
 	links := observed.Links{}

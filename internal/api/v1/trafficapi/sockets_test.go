@@ -109,11 +109,7 @@ func TestSockets_ServiceConnect(t *testing.T) {
 		want           observed.DirectUse
 	}{
 		{name: "by its user", api: `"Inbound":["127.0.2.1:31002"],"Details":{"ServiceConnect":[31002]}`, want: listed},
-		{name: "a sidecar of 0.4.0", api: agentPorts + `"Inbound":["127.0.2.1:40001"]`, want: listed},
-		{
-			name: "identified by a server of 0.4.0", want: listed,
-			api: agentPorts + `"Callers":[{"Service":{"Name":"web","Namespace":"default","Partition":"default"},"Port":40001}]`,
-		},
+		{name: "by the agent's range of ports", api: agentPorts + `"Inbound":["127.0.2.1:40001"]`, want: listed},
 		{name: "not recognized, but called by its host", api: `"Inbound":["127.0.2.1:31002"]`, web: byHost, want: listed},
 		{name: "ingressPortOverride", api: `"Details":{"ServiceConnect":[15000]}`, web: `"Outbound":["127.0.1.1:15000"]`, want: listed},
 		{

@@ -49,14 +49,11 @@ func (e Graph) Traffic(ctx context.Context, caller acl.Caller, known *Calls, par
 	meta, err := e.Block(ctx, caller, r, func(caller acl.Caller, tx *state.Tx, _ memdb.WatchSet) (uint64, error) {
 		responses := known.OfAgents(ctx)
 		figures, silent := known.mergeFor(caller, partition, responses)
-		figures, err := withoutSubsets(tx, figures)
-		if err != nil {
-			return 0, err
-		}
 		statuses := latestStatuses(responses)
 		figures = append(figures, judge.LoadBalancerCounts(statuses)...)
 		out = sumTraffic(figures, partition, func(s configentry.Service) bool { return mayReadCalls(caller, s) })
 		out.Silent = silent
+		var err error
 		out.LoadBalancers, err = e.loadBalancersIn(tx, caller, allNamespaces(partition), statuses)
 		return tx.LastIndex(state.TableConfigEntries), err
 	})

@@ -115,10 +115,8 @@ func (e Graph) RecordTraffic(ctx context.Context, known *Calls, copyOthers func(
 		e.deleteUnwantedPaths(known)
 		responses := known.OfAgents(ctx)
 		figures, silent := known.merge(responses)
-		if figures, err := withoutSubsets(e.Store.Read(), figures); err == nil { // otherwise the minute stays unknown
-			figures = append(figures, judge.LoadBalancerCounts(latestStatuses(responses))...)
-			known.Recorded.Add(now, figures, len(silent) == 0)
-		}
+		figures = append(figures, judge.LoadBalancerCounts(latestStatuses(responses))...)
+		known.Recorded.Add(now, figures, len(silent) == 0)
 	}
 }
 

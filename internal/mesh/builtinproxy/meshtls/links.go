@@ -12,7 +12,7 @@ import (
 )
 
 // linkProtocol is the ALPN protocol of a TLS connection that carries one connection after another (decision 144). A listener announces it
-// after the prefix of its tickets, where callers of 0.6.0 take it for a part of the ticket.
+// after the prefix of its tickets.
 const linkProtocol = "lictor-link/1"
 
 // ErrLinkRejected means that another program may have the instance's address by now. The next handshake offers no link.
@@ -32,7 +32,7 @@ func (i *Identity) ConnectLink(ctx context.Context, conn *relay.Conn, config *tl
 		sessions.forget(config.ServerName)
 		return fmt.Errorf("%w: %w", ErrLinkRejected, err)
 	}
-	if err == nil && !IsLink(conn) { // a listener of 0.6.0 issues no ticket to a client with a protocol
+	if err == nil && !IsLink(conn) { // another program has the address, and may issue no ticket that replaces this one
 		sessions.forget(config.ServerName)
 	}
 	return err

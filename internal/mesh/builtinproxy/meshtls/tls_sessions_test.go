@@ -75,7 +75,7 @@ func TestSessions_RefusalAfterTicket(t *testing.T) {
 	own, client, config := newEnds(t)
 	address, _ := sockettest.ServeAt(t, "127.0.0.1:0", func(raw net.Conn) {
 		if conn := relay.NewConn(raw); acceptTLS(t, conn, config) {
-			Refuse(conn, RefusalLabel)
+			Refuse(conn)
 		}
 	})
 	for size := 1; size < 3*refusalSize; size++ {
@@ -85,7 +85,7 @@ func TestSessions_RefusalAfterTicket(t *testing.T) {
 		}
 		transport := conn.TLS.NetConn().(*tlsTransport)
 		transport.Conn = shortReads{Conn: transport.Conn, size: size}
-		if _, err := conn.Next(); !errors.Is(err, io.EOF) || !IsRefused(conn, RefusalLabel) {
+		if _, err := conn.Next(); !errors.Is(err, io.EOF) || !IsRefused(conn) {
 			t.Errorf("with reads of %d bytes: Next() = %v, want a proven refusal", size, err)
 		}
 	}
