@@ -76,10 +76,21 @@ func (c *calls) totalOf(source configentry.Service, failed failures) uint64 {
 	return 0
 }
 
+// errors returns the failed calls of a caller, whatever their cause.
+func (all failuresByCause) errors() failures {
+	failed := all[callstats.Errors]
+	for _, code := range errorCodes { // not every cause counts in Errors: calls can wait at a limit without ending
+		if all[causeOf(code)].failed() > failed.failed() {
+			failed = all[causeOf(code)]
+		}
+	}
+	return failed
+}
+
 // mainError returns the code for the main cause of the failed calls of source, and all these calls. ok is false if they are too few.
 func (c *calls) mainError(source configentry.Service) (code finding.Code, failed failures, ok bool) {
 	all := c.callers[source]
-	failed = all[callstats.Errors]
+	failed = all.errors()
 	if failed.health(c.totalOf(source, failed)) == callstats.Healthy {
 		return "", nil, false
 	}

@@ -41,7 +41,7 @@ func (c *calls) tallies() (all []tally) {
 		if measured := c.measured[source]; measured != nil {
 			t.traffic = measured
 		}
-		failed, calls := c.callers[source][callstats.Errors].sum()
+		failed, calls := c.callers[source].errors().sum()
 		t.Sample = judge.PlainSample(t.traffic)
 		t.Failed = max(t.Failed, failed)
 		t.Calls = max(t.Calls, calls)
