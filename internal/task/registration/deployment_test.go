@@ -32,6 +32,9 @@ func TestRegistration_DeploymentMeta(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		if tc.rollback && len(r.service.Meta) == maxMeta {
+			t.Errorf("%s: registered %d keys, which leaves no room for %s", tc.name, maxMeta, metaUnusedPorts)
+		}
 		for _, meta := range []map[string]string{r.service.Meta, r.proxy.Meta} {
 			if got := meta[deployment.MetaECSService] + "/" + meta[deployment.MetaRollback]; got != tc.want || len(meta) > maxMeta {
 				t.Errorf("%s: registered %q among %d keys, want %q among at most %d", tc.name, got, len(meta), tc.want, maxMeta)

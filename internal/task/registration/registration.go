@@ -28,6 +28,7 @@ const (
 	proxyInterval   = "10s"
 	proxyDeregister = "10m"
 	maxMeta         = 64 // pairs in the metadata of a registration
+	laterMeta       = 3  // pairs that must still fit: the rollback, the load balancer's port and the unused ports
 )
 
 // registration has the registrations of a task. A gateway has no service.
@@ -62,11 +63,14 @@ func meta(t *taskmeta.Task, own map[string]string) map[string]string {
 	if started := t.Started(); !started.IsZero() {
 		optional = append(optional, [2]string{catalog.MetaTaskStarted, started.UTC().Format(time.RFC3339)})
 	}
-	optional = append(optional, [2]string{deployment.MetaECSService, t.ServiceName}, [2]string{catalog.MetaVersion, version.Lictor})
+	optional = append(optional, [2]string{deployment.MetaECSService, t.ServiceName})
 	for _, pair := range optional {
 		if _, set := m[pair[0]]; !set && pair[1] != "" && len(m) < maxMeta {
 			m[pair[0]] = pair[1]
 		}
+	}
+	if _, set := m[catalog.MetaVersion]; !set && len(m)+laterMeta < maxMeta {
+		m[catalog.MetaVersion] = version.Lictor
 	}
 	return m
 }
