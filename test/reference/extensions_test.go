@@ -453,7 +453,7 @@ var extensions = []extension{
 	{
 		methods: "PUT", path: "/v1/controller/deployments/{cluster...}", summary: "Report the deployments of an ECS cluster",
 		description: "Stores the deployments that have changed, and returns the unfinished ones. They set the weights of this cluster's " +
-			"tasks. While a server of 0.3.0 remains, nothing is stored.",
+			"tasks.",
 		request: deployment.Report{}, response: deployment.Orders{},
 	},
 	{

@@ -3,11 +3,9 @@ package proxyfeed
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
-	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -60,9 +58,6 @@ func (v *View) exported(s configentry.Service) (proxycfg.Upstream, error) {
 	}
 	u.Endpoints, u.Index, u.Hidden = found.List, found.Index, found.Hidden
 	u.Targets = map[string]proxycfg.Endpoints{}
-	if strings.Contains(s.Name, ".") {
-		u.Targets[ca.NoSubset] = *found // agents of older releases use only the cluster with the plain name
-	}
 	resolver, err := v.Entry(configentry.KindServiceResolver, s.Scope, s.Name)
 	if err != nil || resolver.ServiceResolver == nil {
 		return u, err

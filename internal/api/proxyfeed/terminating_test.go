@@ -8,7 +8,6 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/cluster/fsm"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
-	"github.com/lictor/lictor/internal/model/ca"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -52,14 +51,6 @@ func TestGateways_ServiceNamedLikeASubset(t *testing.T) {
 	w.Set(tenancy.Default, `{"Kind":"service-resolver","Name":"db","Subsets":{"v1":{}}}`)
 	if s := next(t, f); s.Linked[0].NameOfSubset || !s.Linked[1].NameOfSubset {
 		t.Errorf("with one: %+v", s.Linked)
-	}
-	w.In("east", tenancy.DefaultName)
-	w.Set(tenancy.Default, `{"Kind":"exported-services","Name":"default","Services":[{"Name":"v1.db","Consumers":[{"Partition":"east"}]}]}`)
-	s := next(
-		t, w.feed(w.Root, catalog.Service{Kind: catalog.KindMeshGateway, ID: "mesh", Service: "mesh", Scope: tenancy.Default, Port: 8443}),
-	)
-	if _, found := s.Upstreams[0].Targets[ca.NoSubset]; !found {
-		t.Errorf("older agents make no cluster for it: %+v", s.Upstreams)
 	}
 }
 

@@ -67,7 +67,7 @@ type Stats struct {
 	Trouble     string        // a problem, such as a full disk; "" for none
 	DiskFull    bool          // is the Trouble
 
-	FormatVersion uint64 // see fsm.FormatVersion; 0 from releases that report it only in gossip
+	FormatVersion uint64 // see fsm.FormatVersion
 }
 
 // Server is the combined information about a server.

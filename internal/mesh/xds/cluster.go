@@ -68,9 +68,7 @@ func (b *Part) localCluster() (*cluster.Cluster, error) {
 		resolveByDNS(c, cluster.Cluster_STRICT_DNS)
 	} else if !b.checksRequests() {
 		assignment, rules := c.LoadAssignment, b.ruleMetadata()
-		if b.separateRules() {
-			b.addLegacyRules(rules)
-		} else {
+		if !b.separateRules() {
 			c.CommonLbConfig = disablePanic()
 		}
 		if err := attachRules(assignment, rules); err != nil {
@@ -89,7 +87,7 @@ func (b *Part) localCluster() (*cluster.Cluster, error) {
 	}
 	c.CircuitBreakers = circuitBreakers(limits)
 	if b.separateRules() && c.GetType() == cluster.Cluster_EDS {
-		c.CircuitBreakers.Thresholds[0].MaxRetries = nil // Envoy's default, as in older releases: see addLegacyRules. TCP connections are not retried
+		c.CircuitBreakers.Thresholds[0].MaxRetries = nil // 0.7.0 requires Envoy's default, or the cluster is replaced. TCP connections are not retried
 	}
 	return c, b.setLocalProtocol(c)
 }

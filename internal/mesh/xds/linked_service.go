@@ -3,6 +3,7 @@ package xds
 import (
 	"errors"
 	"strings"
+	"time"
 
 	cluster "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
 	core "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
@@ -63,8 +64,8 @@ func (b *Part) LinkedChain(l *proxycfg.LinkedService) (*listener.FilterChain, er
 	return chain, nil
 }
 
-// LinkedServerNames returns the SNI names of a linked service and all subsets, which the gateway does not distinguish. Older
-// proxies do not use ca.NoSubset: for them v1.api and subset v1 of api have the same name.
+// LinkedServerNames returns the SNI names of a linked service and all subsets, which the gateway does not distinguish. The
+// name without ca.NoSubset is left out if it is also that of a subset, as v1.api is of api.
 func LinkedServerNames(name string, ofSubset bool) []string {
 	own := strings.TrimPrefix(strings.ToLower(name), ca.NoSubset+".")
 	if ofSubset {
@@ -96,7 +97,7 @@ func (b *Part) linkedCluster() error {
 	endpoints, invalid := loadAssignment(d)
 	if hasRules {
 		invalid = errors.Join(invalid, attachRules(endpoints, b.ruleMetadata()))
-		keepLegacyCluster(c, settings)
+		pinRulesCluster(c, settings)
 	}
 	if invalid != nil {
 		b.errs = append(b.errs, invalid)
@@ -153,4 +154,17 @@ func LinkedLeafName(s *proxycfg.Snapshot, l *proxycfg.LinkedService) string {
 		return SecretLeaf
 	}
 	return (&Part{linked: l, linkedName: clusterName(s, &l.Upstream)}).Qualified(SecretLeaf)
+}
+
+// pinRulesCluster gives the cluster of a linked service with rules in its endpoints the same settings as in 0.7.0, whatever the
+// health of its instances. Open connections would keep the rules of a cluster that is replaced.
+func pinRulesCluster(c *cluster.Cluster, settings *envoyconfig.UpstreamSettings) {
+	if settings.Cluster != "" {
+		return
+	}
+	c.CommonLbConfig, c.UpstreamBindConfig = disablePanic(), nil
+	c.UpstreamConnectionOptions.TcpKeepalive = longKeepalive()
+	if settings.PassiveHealthCheck == nil {
+		c.OutlierDetection = localOriginDetection(ejectHalf, time.Second, 10*time.Second)
+	}
 }

@@ -113,12 +113,11 @@ func TestMeshGateway_ServiceNamedLikeASubset(t *testing.T) {
 			}
 			return l.Endpoints[0].LbEndpoints[0].GetEndpoint().Address.GetSocketAddress().Address
 		}
-		want := service.Address
-		if withSubset {
-			want = subset.Address
+		if got := at("_.v1.db"); got != service.Address {
+			t.Errorf("with such a subset %v: the service v1.db is at %s, want %s", withSubset, got, service.Address)
 		}
-		if at("_.v1.db") != service.Address || at("v1.db") != want {
-			t.Errorf("with such a subset %v: v1.db is at %s, its former name at %s", withSubset, at("_.v1.db"), at("v1.db"))
+		if withSubset && at("v1.db") != subset.Address {
+			t.Errorf("the subset v1 of db is at %s, want %s", at("v1.db"), subset.Address)
 		}
 	}
 }

@@ -40,11 +40,6 @@ func (b builder) meshGatewayListeners() error {
 			}
 		}
 	}
-	for i := range b.Upstreams {
-		if err := b.addLegacyName(&b.Upstreams[i]); err != nil {
-			return err
-		}
-	}
 	sniFilter, err := xds.NetworkFilter("envoy.filters.network.sni_cluster", &byname.SniCluster{})
 	if err != nil {
 		return err
@@ -86,21 +81,4 @@ func (b builder) meshGatewayListeners() error {
 func (b builder) partitionMatch(name string) *listener.FilterChainMatch {
 	any := ca.ServiceID{TrustDomain: b.TrustDomain, Datacenter: b.Datacenter, Service: "*", Scope: tenancy.Scope{Partition: name, Namespace: "*"}}.ServerName("")
 	return &listener.FilterChainMatch{ServerNames: []string{strings.ToLower(strings.TrimPrefix(any, "*."))}}
-}
-
-// addLegacyName adds a cluster for proxies older than ca.NoSubset, which use the same name for the service v1.api and
-// for subset v1 of api. An existing subset takes precedence.
-func (b builder) addLegacyName(u *proxycfg.Upstream) error {
-	id := xds.UpstreamID(b.Snapshot, u)
-	first, rest, dotted := strings.Cut(tenancy.Fold(id.Service), ".")
-	if !dotted {
-		return nil
-	}
-	stat := xds.StatName(id, "")
-	id.Service = rest
-	name := id.ServerName(first)
-	if b.Has(xds.Cluster, name) {
-		return nil
-	}
-	return b.AddPassthroughCluster(name, stat, u.Endpoints)
 }
