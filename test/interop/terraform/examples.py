@@ -47,14 +47,15 @@ class Released(flow.Example):
 
 class Mistakes(flow.Example):
     def check(self) -> None:
-        """The account has the cluster prod and the servers lictor, of another state."""
+        """The account has a team's cluster, and the servers lictor of another state."""
+        self.aws("ecs").create_cluster(clusterName="team")
         ec2 = self.aws("ec2")
         vpc = ec2.create_vpc(CidrBlock="10.7.0.0/16")["Vpc"]["VpcId"]
         own = ec2.create_subnet(VpcId=vpc, CidrBlock="10.7.0.0/24")["Subnet"]["SubnetId"]
         default = ec2.describe_subnets(Filters=[{"Name": "default-for-az", "Values": ["true"]}])["Subnets"][0]["SubnetId"]
         self.init()
         for variables, wanted in [
-            ([], ["Set existing_cluster = true"]),
+            (["cluster=team"], ["Set existing_cluster = true"]),
             (["existing_cluster=true"], ["the name lictor is taken"]),
             (["existing_cluster=true", "cluster=typo", "subnets=" + json.dumps([own, default])], ["no ECS cluster typo", "all be in one VPC"]),
             (["cluster=new", "subnets=" + json.dumps([own])], ["DNS hostnames in " + vpc]),
