@@ -18,6 +18,7 @@ import (
 	"github.com/lictor/lictor/internal/lib/logging"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/reason"
 	"github.com/lictor/lictor/internal/model/tenancy"
 	"github.com/lictor/lictor/test/support/testkit"
 )
@@ -99,6 +100,7 @@ func (f *fakeCatalog) admit(w http.ResponseWriter, r *http.Request) bool {
 		status := http.StatusForbidden
 		if strings.HasPrefix(text, fsm.ErrOldServers.Error()) {
 			status = http.StatusServiceUnavailable
+			reason.SetHeaders(w.Header(), status, fsm.ErrOldServers)
 		}
 		http.Error(w, text, status)
 		return false

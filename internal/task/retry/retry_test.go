@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/internal/model/reason"
 )
 
 func TestLogin_RetriedErrors(t *testing.T) {
@@ -22,7 +24,7 @@ func TestLogin_RetriedErrors(t *testing.T) {
 		{"a registration that is invalid", status(400, "upstreams: two have the local_bind_port 1234"), Permanent},
 		{"too large request", status(413, "Request body too large"), Permanent},
 		{"a namespace that the controller has not created yet", status(400, `Namespace "team-1" does not exist`), Refused},
-		{"a slow connection", status(400, "Failed to read request body"), Temporary},
+		{"a slow connection", reason.With(reason.BodyUnreadable, status(400, "Failed to read request body")), Temporary},
 	}
 	for _, tc := range tests {
 		if got := ClassOf(tc.err); got != tc.want {
