@@ -185,7 +185,8 @@ func TestPermissions_AllNeeded(t *testing.T) {
 		{"module-controller", p.execution("module-controller-execution", "controller", controller(parameter)), controller(parameter), read(t, "controller").policies(controller(parameter), "")},
 		{"consul-controller", p.role("execution", "/", "", documented["execution"]...), controller(tokenSecret), documented["consul-controller"]},
 	} {
-		ended = append(ended, p.start(ctx, p.role(c.role, "/", "", c.policies...), c.execution, moduleContainers(t, "controller", c.variables), "controller"))
+		ended = append(ended, p.start(ctx, p.role(c.role, "/", "", c.policies...), c.execution,
+			moduleContainers(t, "controller", c.variables), "controller"))
 		awaitCall(c.role, "ListTasks") // the AWS SDK has read its variables, which the next container replaces
 	}
 	for _, task := range []struct {

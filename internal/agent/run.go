@@ -37,7 +37,8 @@ type task struct {
 func (b *base) run(ctx context.Context, r role) error {
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
-	tasks := append(r.tasks(), task{"watches", b.runWatches}, task{"watchdog", runWatchdog}, task{"names", b.names.Run}, task{"metrics", b.sendMetrics}, task{"certificates", b.warnExpiring}, task{"files", b.reloadChangedFiles})
+	tasks := append(r.tasks(), task{"watches", b.runWatches}, task{"watchdog", runWatchdog}, task{"names", b.names.Run},
+		task{"metrics", b.sendMetrics}, task{"certificates", b.warnExpiring}, task{"files", b.reloadChangedFiles})
 	for _, l := range b.listeners {
 		tasks = append(tasks, task{l.protocol, l.serve})
 	}

@@ -14,7 +14,8 @@ const introduction = `# Settings
 
 An agent reads its settings from files, directories and flags. ~consul validate~ checks files without starting an agent.
 
-- Files are HCL or JSON, chosen by their extension or by ~-config-format~. They are UTF-8, or UTF-16 with a byte order mark, at most 1 MiB, and may have comments.
+- Files are HCL or JSON, chosen by their extension or by ~-config-format~. They are UTF-8, or UTF-16 with a byte order mark,
+  at most 1 MiB, and may have comments.
 - From a directory, the ~.hcl~ and ~.json~ files are read in alphabetical order. Subdirectories are skipped.
 - The order of sources is: the defaults of ~-dev~, files and directories in command-line order, flags, ~-hcl~ fragments.
 - For a string, number, bool or duration, the last value wins. Lists are appended, with values of flags first. Maps and blocks are

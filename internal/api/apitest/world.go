@@ -253,7 +253,8 @@ func (f *fakeType) Open(config map[string]any) (authmethod.Verifier, error) {
 	f.Config = config
 	for key := range config {
 		if key != "Trusted" {
-			return nil, errs.Errorf(errs.Invalid, "error decoding config: decoding failed due to the following error(s):\n\n'Config' has invalid keys: %s", key)
+			return nil, errs.Errorf(errs.Invalid,
+				"error decoding config: decoding failed due to the following error(s):\n\n'Config' has invalid keys: %s", key)
 		}
 	}
 	return fakeVerifier{f}, nil

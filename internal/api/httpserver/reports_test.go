@@ -23,7 +23,8 @@ func TestReports_UnknownFields(t *testing.T) {
 	}
 
 	for route, report := range map[string]string{ // @ is the place of a field
-		"PUT /v1/agent/connect/calls": `{@,"Service":"web","Proxy":{@,"Inbound":{@,"Codes":{"later":1}},"Failures":[{@,"Cause":"later","Failed":9,"Calls":9}]},
+		"PUT /v1/agent/connect/calls": `{@,"Service":"web","Proxy":{@,"Inbound":{@,"Codes":{"later":1}},
+			"Failures":[{@,"Cause":"later","Failed":9,"Calls":9}]},
 			"OldPaths":{@},"Sockets":{@,"Details":{@}},"Requests":{@,"Inbound":{"later":1}}}`,
 		"PUT /v1/agent/connect/proxy/ack":              `{@,"Service":"web"}`,
 		"POST /internal/connect/proxy/ack":             `{@,"Service":"web"}`,

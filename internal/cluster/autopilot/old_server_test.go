@@ -19,7 +19,8 @@ func TestOldServer(t *testing.T) {
 		{name: "one reports no format", stats: map[string]Stats{"s3": {}}, want: "s3"},
 		{name: "an unfinished upgrade", stats: map[string]Stats{"s1": {FormatVersion: floor, Peers: all}, "s2": old}, want: "s2"},
 		{name: "the cluster has removed it", stats: map[string]Stats{"s1": {FormatVersion: floor, Peers: []string{"s1", "s3"}}, "s2": old}},
-		{name: "only an old server has removed it", stats: map[string]Stats{"s1": {Peers: []string{"s3"}}, "s2": {Peers: []string{"s3"}}}, want: "s1"},
+		{name: "only an old server has removed it",
+			stats: map[string]Stats{"s1": {Peers: []string{"s3"}}, "s2": {Peers: []string{"s3"}}}, want: "s1"},
 		{name: "beside another new server", stats: map[string]Stats{"s1": {FormatVersion: floor, LastContact: Never}, "s2": old}, want: "s2"},
 		{
 			name:  "beside an outdated configuration",

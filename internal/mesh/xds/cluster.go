@@ -87,7 +87,8 @@ func (b *Part) localCluster() (*cluster.Cluster, error) {
 	}
 	c.CircuitBreakers = circuitBreakers(limits)
 	if b.separateRules() && c.GetType() == cluster.Cluster_EDS {
-		c.CircuitBreakers.Thresholds[0].MaxRetries = nil // 0.7.0 requires Envoy's default, or the cluster is replaced. TCP connections are not retried
+		// 0.7.0 requires Envoy's default, or the cluster is replaced. TCP connections are not retried.
+		c.CircuitBreakers.Thresholds[0].MaxRetries = nil
 	}
 	return c, b.setLocalProtocol(c)
 }

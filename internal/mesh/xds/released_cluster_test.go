@@ -9,7 +9,8 @@ import (
 )
 
 // releasedCluster is the cluster of a TCP service in 0.7.0.
-const releasedCluster = `{"name":"local_app","type":"EDS","edsClusterConfig":{"edsConfig":{"ads":{},"resourceApiVersion":"V3"}},"connectTimeout":"5s",
+const releasedCluster = `{"name":"local_app","type":"EDS","edsClusterConfig":{"edsConfig":{"ads":{},"resourceApiVersion":"V3"}},
+	"connectTimeout":"5s",
 	"circuitBreakers":{"thresholds":[{"maxConnections":4294967295,"maxPendingRequests":4294967295,"maxRequests":4294967295}]}}`
 
 // Connections from before an upgrade of the agent are closed when the caller is denied after the upgrade.

@@ -46,7 +46,8 @@ func (s *nameSource) FollowTable(ctx context.Context, apply func([]proxycfg.Name
 		}
 		received, err := serverlink.Receive(ctx, session, proxyServiceCall(namesMethod, token, request), handle)
 		if errs.KindOf(err) == errs.Invalid {
-			// Consul's servers have no such method, so the task starts without a table. The other kind keeps the session open, which the proxy needs.
+			// Consul's servers have no such method, so the task starts without a table. The other kind keeps the session open, which the
+			// proxy needs.
 			s.markPublished()
 			return received, errs.Errorf(errs.NotFound, "%w", err)
 		}

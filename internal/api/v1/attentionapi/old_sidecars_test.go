@@ -27,7 +27,8 @@ func TestTasks_OldSidecars(t *testing.T) {
 		want       string
 	}{
 		{name: "one task", meta: unmarked, tags: byKey{"t1": "0.6.0"}, want: "1 of 2 tasks of api run the sidecar of 0.6.0."},
-		{name: "two releases", meta: unmarked, tags: byKey{"t0": "0.6.0", "t1": "0.5.0"}, want: "2 of 2 tasks of api run the sidecar of 0.5.0 and 0.6.0."},
+		{name: "two releases", meta: unmarked, tags: byKey{"t0": "0.6.0", "t1": "0.5.0"},
+			want: "2 of 2 tasks of api run the sidecar of 0.5.0 and 0.6.0."},
 		{name: "an old mark", meta: marked("0.6.0"), want: "2 of 2 tasks of api run the sidecar of 0.6.0."},
 		{name: "0.7.0, or an unknown tag", meta: unmarked},
 		{name: "this release under an old tag", meta: marked(version.Lictor), tags: byKey{"t0": "0.5.0"}},

@@ -127,7 +127,8 @@ func TestAdvice_OverviewAndExplain(t *testing.T) {
 		{name: "by name without calls", entries: []string{apiHTTP, stickyAPI}, registration: callsByName, explained: sticky},
 		{name: "routes stay a problem", entries: []string{apiHTTP, routedAPI}, want: "routes-need-envoy"},
 		{name: "routes by name", entries: []string{apiHTTP, routedAPI}, registration: callsByName, called: true, want: "setting-needs-envoy"},
-		{name: "a proxy without a report", entries: []string{apiHTTP, stickyAPI}, web: "silent", called: true, explained: "setting-may-need-envoy"},
+		{name: "a proxy without a report", entries: []string{apiHTTP, stickyAPI}, web: "silent", called: true,
+			explained: "setting-may-need-envoy"},
 
 		{name: "inherited", entries: []string{logs}, want: "for api, web: AccessLogs.TextFormat in the proxy-defaults entry"},
 		{name: "overridden", entries: []string{logs, `service-defaults api "AccessLogs":{"Enabled":false}`}, want: "No effect for web:"},

@@ -170,7 +170,8 @@ func TestRealDefinitions_Changes(t *testing.T) {
 		lowPorts = `"systemControls":[{"namespace":"net.ipv4.ip_unprivileged_port_start","value":"0"}]`
 	)
 	for _, c := range []struct{ name, in, args, has, hasNot, note string }{
-		{"App Mesh", task(onFargate+appMesh, web(forEnvoy), envoy), "", `"CONSUL_ECS_PORT","value":"8080"`, `"envoy"`, `removed App Mesh's Envoy container "envoy"`},
+		{"App Mesh", task(onFargate+appMesh, web(forEnvoy), envoy), "", `"CONSUL_ECS_PORT","value":"8080"`, `"envoy"`,
+			`removed App Mesh's Envoy container "envoy"`},
 		{"App Mesh's redirect", task(onFargate+appMesh, web(), envoy), "", "", "proxyConfiguration", "removed the proxyConfiguration"},
 		{"App Mesh's Envoy alone", task(onFargate, web(forEnvoy), strings.Replace(envoy, "mirror", "aws-appmesh-envoy", 1)), "", "",
 			`"envoy"`, "App Mesh"},
@@ -228,7 +229,8 @@ func TestRealDefinitions_Changes(t *testing.T) {
 			`"CONSUL_ECS_SERVICE","value":"shop"`, "", ""},
 		{"a DNS name as upstream", task(onFargate, web()), "-upstream=api.shop.local:1234", "", "",
 			`namespace "shop" of the partition "local"`},
-		{"Consul's DNS name as upstream", task(onFargate, web()), "-upstream=api.service.consul:1234", `"CONSUL_ECS_UPSTREAMS","value":"api:1234"`,
+		{"Consul's DNS name as upstream", task(onFargate, web()), "-upstream=api.service.consul:1234",
+			`"CONSUL_ECS_UPSTREAMS","value":"api:1234"`,
 			"destinationNamespace", ""},
 		{"two ports in an upstream", task(onFargate, web()), "-upstream=api:8081:9191", "", "", `the datacenter "9191"`},
 	} {

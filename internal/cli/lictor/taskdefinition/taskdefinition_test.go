@@ -48,7 +48,8 @@ var testCases = []struct {
 		[]string{"-shutdown-delay=10s", "-arch=arm64", "-service=shop", "-public-listener-port=21000", "-follow-secrets", "-log-level=debug"},
 		"which replaces its image's ENTRYPOINT",
 	},
-	{"logs", "described.json", []string{"-log-group=/ecs/mesh", "-region=us-west-2", "-execution-role=arn:aws:iam::123456789012:role/execution", "-app=stock"}, ""},
+	{"logs", "described.json", []string{"-log-group=/ecs/mesh", "-region=us-west-2",
+		"-execution-role=arn:aws:iam::123456789012:role/execution", "-app=stock"}, ""},
 	{"ec2", "described.json", []string{"-execution-role=arn:aws:iam::123456789012:role/execution", "-shutdown-delay=45s", "-app=stock"}, ""},
 	{
 		"plain", "web.json",
@@ -251,7 +252,8 @@ func TestTaskDefinition_KeepsLaunchType(t *testing.T) {
 func TestTaskDefinition_HelpersStopAfterTheApplication(t *testing.T) {
 	for stop, want := range map[int][2]int{10: {40, 70}, 70: {80, 110}, 100: {110, 120}, 120: {120, 120}} {
 		in := fmt.Sprintf(`{"family":"a","cpu":"256","memory":"512","containerDefinitions":[{"name":"a","image":"a","stopTimeout":%d}]}`, stop)
-		out, complaint, code := decorateCommand(in, kindArgs{"-task-role=arn:aws:iam::123456789012:role/t", "-execution-role=arn:aws:iam::123456789012:role/e"}.list()...)
+		out, complaint, code := decorateCommand(in, kindArgs{"-task-role=arn:aws:iam::123456789012:role/t",
+			"-execution-role=arn:aws:iam::123456789012:role/e"}.list()...)
 		if code != 0 {
 			t.Fatal(complaint)
 		}
@@ -393,7 +395,8 @@ func TestTaskDefinition_Invalid(t *testing.T) {
 		{"a sidecar without servers", web, []string{"-kind=sidecar", "-login=false", "-server-addr="}, "server_addr: required"},
 		{"a sidecar that follows secrets", web, []string{"-kind=sidecar", "-follow-secrets"},
 			"-follow-secrets and -script configure the client agent, and -kind sidecar has none"},
-		{"a port of the sidecar", app(`"portMappings":[{"containerPort":22000}]`), []string{"-kind=sidecar"}, "port: port 22000 belongs to the sidecar"},
+		{"a port of the sidecar", app(`"portMappings":[{"containerPort":22000}]`), []string{"-kind=sidecar"},
+			"port: port 22000 belongs to the sidecar"},
 		{"no image", web, []string{"-consul-image="}, "consul_image: required"},
 		{"no server", web, []string{"-server-addr="}, "server_addr: required"},
 		{"a server that is no URL", web, []string{"-server-addr=consul:8501"}, `server_addr: "consul:8501" is not a URL`},
