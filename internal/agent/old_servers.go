@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"slices"
 	"sync"
@@ -84,8 +85,8 @@ func (s *server) checkOldServers(ctx context.Context) error {
 	if !found {
 		return nil
 	}
-	return fmt.Errorf("server %s at %s runs a release older than %[3]s, so this server has not joined its cluster: "+
-		"upgrade all servers to %[3]s first, or stop all servers before you start this release",
+	return fmt.Errorf("server %s at %s runs a release older than %[3]s, so this server has not joined its cluster, and has changed no data: "+
+		"start the earlier release again and upgrade all servers to %[3]s first, or stop all older servers before you start this release",
 		cmp.Or(old.Name, old.ID), old.Address, version.Oldest)
 }
 
@@ -136,8 +137,8 @@ type checkedConn struct {
 }
 
 func (c checkedConn) Read(p []byte) (int, error) {
-	if err := c.check(); err != nil {
-		return 0, err
+	if c.check() != nil {
+		return 0, io.EOF // raft would log any other error as a damaged message, and watchOldServers reports it
 	}
 	return c.Conn.Read(p)
 }

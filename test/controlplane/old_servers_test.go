@@ -24,7 +24,7 @@ func TestOldServers_Deployment(t *testing.T) {
 	const (
 		oldRelease = "d40a413" // 0.5.0
 		oldImage   = "old"
-		remedy     = "upgrade all servers to 0.7.0 first, or stop all servers"
+		remedy     = "upgrade all servers to 0.7.0 first, or stop all older servers"
 	)
 	old, err := programs.Release("lictor", oldRelease)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/lictor/lictor/test/support/tier"
 )
 
-const remedy = "upgrade all servers to 0.7.0 first, or stop all servers before you start this release"
+const remedy = "upgrade all servers to 0.7.0 first, or stop all older servers before you start this release"
 
 // startThreeOfFour starts three servers of a program. The fourth has the program of this commit, and is not started.
 func startThreeOfFour(t *testing.T, program string) *cluster.Cluster {
