@@ -88,6 +88,8 @@ in AWS. Afterwards, follow the steps in the README.md that it writes.`,
 			for _, name := range rejectedFlags {
 				fs.Lookup(name).Usage = "" // hidden: it can only clear the setting of -config
 			}
+			proxy := fs.Lookup("proxy")
+			proxy.Usage = strings.Replace(proxy.Usage, ", or envoy with -envoy-image", "", 1)
 			listen := fs.Lookup("listen")
 			listen.Value, listen.Usage = listenFlag{listen.Value, opts.serviceListen}, listenUsage
 			fs.Lookup("region").Usage = "The AWS `region` of the cluster and of -log-group (default: AWS_REGION)"

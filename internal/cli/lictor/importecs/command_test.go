@@ -411,7 +411,7 @@ func TestImport_Errors(t *testing.T) {
 		"-cluster or -from is required":    nil,
 		"is not one of cdk,":               {"-from", shop, "-tool", "pulumi"},
 		"settings shutdown_delay":          {"-from", shop, "-tool", "CDK", "-shutdown-delay", "1s"},
-		"remove the settings kind":         {"-from", shop, "-kind", "dataplane"},
+		"remove the setting kind":          {"-from", shop, "-kind", "dataplane"},
 		"-proxy envoy gives them Envoy":    {"-from", shop, "-envoy-image", "envoy"},
 		`there is no service "x"`:          {"-from", shop, "-listen", "x=trace"},
 		`-rename: there is no service "y"`: {"-from", shop, "-rename", "y=a"},

@@ -36,8 +36,10 @@ func checkSettings(s taskdefinition.Settings) error {
 	switch {
 	case s.EnvoyImage != "":
 		return errors.New("remove the setting envoy_image: the import adds only sidecars, and -proxy envoy gives them Envoy")
-	case s.Kind != sidecarKind || s.Transparent != nil && *s.Transparent:
-		return errors.New("the import adds only sidecars, without -transparent: remove the settings kind and transparent")
+	case s.Kind != sidecarKind:
+		return errors.New("remove the setting kind: the import adds only sidecars")
+	case s.Transparent != nil && *s.Transparent:
+		return errors.New("remove the setting transparent: the import adds only sidecars without it")
 	case s.Service != "" || s.Port != nil || s.TaskRole != "" || s.TokenSecret != "" || len(s.Ports)+len(s.Apps) > 0:
 		return errors.New("remove the settings service, port, ports, apps, task_role and token_secret: they would apply to all " +
 			"imported services, but differ for each task")
