@@ -285,7 +285,7 @@ var (
 		Code: "certificate-malformed", Severity: Error,
 		Headline: "A certificate is malformed",
 		What:     "{source}: {error}",
-		Remedy:   "replace the certificate",
+		Remedy:   "store the certificate as plain PEM with its line breaks, or replace it if it is damaged",
 		Explains: preventsJoin,
 	})
 	CertificateNotCA = defineLocal(Definition{

@@ -393,7 +393,7 @@ func TestDoctor_Misconfigurations(t *testing.T) {
 			remedy: "aws secretsmanager put-secret-value --secret-id " + secretOf(ecsRegion, caSecretName)},
 		{name: "a certificate in one line", define: []string{"-https-ca-secret", secretOf(ecsRegion, "one-line")}, then: func(s *testSite) {
 			s.secret("one-line", "-----BEGIN CERTIFICATE----- AAAA -----END CERTIFICATE-----")
-		}, check: "secrets", what: "the PEM text is in one line", remedy: "replace the certificate"},
+		}, check: "secrets", what: "the PEM text is in one line", remedy: "as plain PEM"},
 		{name: "a secret without a value", define: []string{"-https-ca-secret", secretOf(ecsRegion, "empty")}, then: func(s *testSite) {
 			s.call("secretsmanager", "secretsmanager.CreateSecret", map[string]string{"Name": "empty"}, new(struct{}))
 		}, check: "secrets", what: "the secret " + secretOf(ecsRegion, "empty") + " has no value", remedy: "aws secretsmanager put-secret-value --secret-id"},
