@@ -121,6 +121,8 @@ func (a *fakeAgent) snapshotLine(s Settings, csr string) ([]byte, <-chan struct{
 	switch {
 	case a.down:
 		return nil, nil, errors.New("connection refused")
+	case a.refuses[s.Service] == acl.ErrLost.Error(): // unlike Consul's errors, it is known only by its code
+		return nil, nil, reason.With(reason.TokenLost, api.StatusError{Code: http.StatusForbidden, Body: acl.ErrLost.Error()})
 	case a.refuses[s.Service] != "":
 		return nil, nil, api.StatusError{Code: http.StatusForbidden, Body: a.refuses[s.Service]}
 	}
