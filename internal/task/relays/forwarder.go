@@ -177,7 +177,7 @@ func (f *forwarder) forward(ctx context.Context, conn net.Conn) {
 // dial returns a connection to the application, or nil.
 func (f *forwarder) dial(ctx context.Context) net.Conn {
 	// No timeout: a full listen queue delays the client for as long as it would without the relay. No keep-alive within the task.
-	dialer := net.Dialer{KeepAlive: -1, Control: delayPortChoice}
+	dialer := net.Dialer{KeepAlive: -1, Control: relay.DelayPortChoice}
 	to := f.target.Load()
 	var source netip.AddrPort
 	if to.source.IsValid() {
