@@ -61,6 +61,9 @@ type ServiceDefaults struct {
 // SourceInstance is the LocalSource with which a proxy connects to its application from the address of the instance.
 const SourceInstance = "instance"
 
+// SourceLoopback is the LocalSource with which a proxy connects to its application from 127.0.0.1.
+const SourceLoopback = "loopback"
+
 // UpstreamConfiguration configures the upstreams of a service: defaults, and overrides for some upstreams.
 type UpstreamConfiguration struct {
 	// Settings for single upstreams. They override `Defaults`.

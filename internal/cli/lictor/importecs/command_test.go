@@ -321,10 +321,10 @@ func TestImport_FortyServices(t *testing.T) {
 		flags, want string
 		words       int
 	}{
-		{0, "", "40 of 40 services, 40 of them can be deployed", 480},
-		{1, "", "40 of 40 services, 40 of them can be deployed", 480},
-		{0, "-listen loopback", "40 of 40 services, 0 of them can be deployed", 550},
-		{1, "-listen loopback", "40 of 40 services, 40 of them can be deployed", 480},
+		{0, "", "40 of 40 services, 40 of them can be deployed", 520},
+		{1, "", "40 of 40 services, 40 of them can be deployed", 520},
+		{0, "-listen loopback", "40 of 40 services, 0 of them can be deployed", 580},
+		{1, "-listen loopback", "40 of 40 services, 40 of them can be deployed", 520},
 	} {
 		var saved strings.Builder
 		for i := range 40 {

@@ -95,9 +95,7 @@ func (s *service) entries() []*configentry.Entry {
 	}
 	first := s.ports[0]
 	defaults.Protocol = first.protocol
-	if s.cloudMap { // the application may trust 127.0.0.1, from which none of these calls came
-		defaults.LocalSource = configentry.SourceInstance
-	}
+	defaults.LocalSource = s.localSource()
 	for _, p := range s.ports[1:] {
 		defaults.Ports = append(defaults.Ports, configentry.PortDefaults{Name: p.name, Protocol: p.protocol})
 	}

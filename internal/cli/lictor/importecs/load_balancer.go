@@ -31,17 +31,13 @@ func (s *service) reportLoadBalancers() {
 const trustLocalhost = " By default gunicorn and uvicorn trust `X-Forwarded-Proto` only from localhost, so redirects and links would " +
 	"change to `http://`. Their list of trusted proxies is `FORWARDED_ALLOW_IPS`, in which gunicorn before 24.1 accepts no range."
 
-// reportLocalCalls adds the calls that Service Connect's proxy delivers from 127.0.0.1, and that will come from another address.
+// reportLocalCalls adds the load balancers' calls that Service Connect's proxy delivers from 127.0.0.1, and that will come from another address.
 func (s *service) reportLocalCalls() {
 	for _, balancer := range s.ecs.LoadBalancers {
 		if slices.ContainsFunc(s.ports, func(p *port) bool { return p.intercepted && p.number == balancer.ContainerPort }) {
 			s.open(balancer.ContainerPort, "**The load balancer's calls come from 127.0.0.1 only through Service Connect.** That ends "+
 				"with `load_balancer_port`, or at the clean-up."+trustLocalhost)
 		}
-	}
-	if s.cloudMap && s.servesConnect() {
-		s.open("", "**Calls through the mesh come from the task's own address**, and not from 127.0.0.1 as with Service Connect: the "+
-			"service is in Cloud Map too, so it gets `LocalSource`. That matters if a caller forwards a load balancer's headers."+trustLocalhost)
 	}
 }
 

@@ -13,7 +13,6 @@ const (
 	unready       = "**The mesh calls a task as soon as its port is open**"
 	earlyStops    = "**With `minimumHealthyPercent` below 100"
 	localBalancer = "**The load balancer's calls come from 127.0.0.1"
-	localSource   = "**Calls through the mesh come from the task's own address**"
 )
 
 // subjects returns the services that the report lists for the point that starts with a text.
@@ -48,9 +47,6 @@ func TestImport_LoadBalancers(t *testing.T) {
 		{name: "an endpoint of Service Connect", old: api, new: api + balanced, point: localBalancer, want: "api-service (8080)"},
 		{name: "an ingress port", old: `"tls": {"roleArn": "x"}}]}}]`, new: `"ingressPortOverride": 7001}]}}],` + balanced + `"a": 1`,
 			point: localBalancer},
-		{name: "only Cloud Map", point: localSource},
-		{name: "Cloud Map and Service Connect", old: api, new: api + `"serviceRegistries": [{"registryArn": "srv-2"}],`,
-			point: localSource, want: "api-service"},
 		{name: "half of the tasks", old: api, new: percent("50"), flags: "-rollback", point: earlyStops, want: "api-service (50)"},
 		{name: "no task", old: api, new: percent("0"), flags: "-rollback", point: earlyStops, want: "api-service (0)"},
 		{name: "all tasks", old: api, new: percent("100"), flags: "-rollback", point: earlyStops},

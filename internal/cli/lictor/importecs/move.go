@@ -93,6 +93,7 @@ func newMove(in *input, opts options) (*move, error) {
 		m.reportTask(s)
 		s.reportLoadBalancers()
 		s.reportLocalCalls()
+		m.reportLocalSource(s)
 		s.reportReadiness()
 		s.reportEarlyStops()
 		m.reportRole(s, in.deniedRoles)
