@@ -27,7 +27,7 @@ var moveAdvice = slices.Concat(settingsAdvice, []advice{
 		w.addSource(m[1], m[2])
 		w.mustApply("mesh")
 	}),
-	on(`^first remove any name_ports from the files in services/ for ([\w, ]+):`, (*world).removeNamePorts),
+	on(`^first set name_ports to \[\] in the files in services/ for ([\w, ]+):`, (*world).removeNamePorts),
 	on(`^aws ecs update-service --cluster prod --service (\w+) --force-new-deployment$`, func(w *world, m []string) {
 		s := w.service(m[1])
 		w.update(s, *s.deployments[0])
@@ -227,7 +227,7 @@ func (w *world) readSettings(s *service) {
 // removeNamePorts leaves listen, which only moves the application.
 func (w *world) removeNamePorts(m []string) {
 	for name := range strings.SplitSeq(m[1], ", ") {
-		w.edit("services/"+name+".hcl", `(?m)^name_ports[^\]]*\]`, "")
+		w.edit("services/"+name+".hcl", `(?m)^name_ports[^\]]*\]`, "name_ports = []")
 	}
 }
 

@@ -47,8 +47,27 @@ func (c *Caller) Settings(services []configentry.Service) *Settings {
 
 	s := &Settings{NamePorts: unique(slices.Concat(needed, c.NamePorts()))}
 	c.freePorts(s, needed)
+	if s.Listen == "" {
+		s.NamePorts = slices.DeleteFunc(s.NamePorts, c.holdsNamePort)
+	}
 	s.Upstreams = c.upstreamsFor(withoutNames, s.NamePorts)
 	return s
+}
+
+// holdsNamePort reports whether the application holds a port in all tasks that have it in name_ports. The sidecar accepts that, but
+// the tools that write task definitions refuse it.
+func (c *Caller) holdsNamePort(port int) bool {
+	held := false
+	for _, t := range c.Tasks {
+		if !slices.Contains(t.NamePorts, port) {
+			continue
+		}
+		if !slices.Contains(t.OwnPorts, port) {
+			return false
+		}
+		held = true
+	}
+	return held
 }
 
 // freePorts adds to s what makes the task's containers leave the needed ports to the sidecar.

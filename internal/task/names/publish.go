@@ -100,8 +100,8 @@ func (s *Server) checkPort(port int) error {
 			"move the application with listen (CONSUL_ECS_LISTEN)", port)
 	}
 	if !slices.Contains(s.config.Ports, port) {
-		return fmt.Errorf("port %d is not in this task's name_ports %v: add it to call mesh services by host name on that port",
-			port, s.config.Ports)
+		return fmt.Errorf("port %d is not in this task's name_ports %v: add it to call mesh services by host name on that port, "+
+			"and set listen if the application listens there", port, s.config.Ports)
 	}
 	return nil
 }

@@ -215,6 +215,17 @@ func TestMove_ListenMovesEarlierNamePorts(t *testing.T) {
 	}
 }
 
+// A definition of 0.7.0 can have the application's port in name_ports without listen, which the tools refuse.
+func TestMove_AdviceOmitsKeptPort(t *testing.T) {
+	m := &moveState{}
+	m.add("otel", 4317)
+	m.add("web", 8080, callTo("otel", 4317))
+	m.services[1].proxies[0].Proxy.Config = map[string]any{proxycfg.NamePortsKey: []int{80, 8080}, proxycfg.OwnPortsKey: []int{8080}}
+	if got, want := m.text(), "deploy web with name_ports = [80, 4317]\n"; !strings.Contains(got, want) {
+		t.Errorf("the doctor shows\n%swant %q", got, want)
+	}
+}
+
 func TestMove_ShowsCostOfNamePorts(t *testing.T) {
 	for next, want := range map[string]bool{"deploy web with name_ports = [80]": true, applyMesh: false} {
 		var out strings.Builder

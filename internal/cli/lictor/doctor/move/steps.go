@@ -112,7 +112,7 @@ func (m *moveState) preventDenials(s *movingService, p *moveProgress) {
 				services = append(services, other.id.Name)
 			}
 		}
-		p.Next = slices.Insert(p.Next, 0, "first remove any name_ports from the files in services/ for "+strings.Join(services, ", ")+
+		p.Next = slices.Insert(p.Next, 0, "first set name_ports to [] in the files in services/ for "+strings.Join(services, ", ")+
 			": their calls are not observed yet, and enforced services would deny them")
 		return
 	}

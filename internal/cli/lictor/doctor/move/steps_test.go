@@ -136,7 +136,7 @@ func TestMove_LateCaller(t *testing.T) {
 			job := &movingService{id: configentry.Service{Name: "job", Scope: tenancy.Default}, tasks: tasks}
 			m := &moveState{services: []*movingService{db, job}, intentions: []*configentry.Entry{e}}
 			m.addMesh()
-			if p := m.progress(job); strings.HasPrefix(p.Next[0], "first remove any name_ports from the files in services/ for job:") != want {
+			if p := m.progress(job); strings.HasPrefix(p.Next[0], "first set name_ports to [] in the files in services/ for job:") != want {
 				t.Errorf("with %s: %+v, want a first deployment without names: %t", fields, p, want)
 			}
 		}
