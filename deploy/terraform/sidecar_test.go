@@ -68,8 +68,8 @@ func TestSidecar_EqualsLictorCommand(t *testing.T) {
 			`"port": 80, "name_ports": [90], "sidecar_log_group": "m"`,
 		},
 		{simple, `"partition": "team-a"`},
-		{simple, `"name_ports": [9090], "drain": false`},
-		{simple, `"ports": ["a:9090", "b:81"], "name_ports": [81]`},
+		{simple, `"name_ports": [8080], "drain": false`},
+		{simple, `"ports": ["a:9090", "b:81"], "name_ports": [82]`},
 		{webWith(`"memory": 64`), `"transparent": true`},
 		{webWith(`"memory": 64`), `"transparent": true, "proxy": "envoy"`},
 	}, acceptedNames...) {
@@ -243,12 +243,38 @@ func TestSidecar_MeshOfControlPlane(t *testing.T) {
 	tier.In(t, "ci:long")
 	mesh := must(json.Marshal(controlPlane(t, `"name": "prod", "name_ports": [9090, 80]`).value("output.mesh", "value")))
 	settings := `"container_definitions": ` + simple + `, "mesh": ` + string(mesh)
-	p := validSidecar(t, settings, `"namespace": "art"`)
+	p := validSidecar(t, settings, `"namespace": "art", "listen": "loopback"`)
 	p.want("map[consul.hashicorp.com.namespace:art consul.hashicorp.com.service-name:web lictor.cluster:prod]", "output.role_tags", "value")
 	p.want("map[consul.hashicorp.com/namespace:art consul.hashicorp.com/partition:default]", "output.task_tags", "value")
-	p.want(false, "check.own_port", "assert", "condition")
-	for _, remedy := range []string{`"name_ports": []`, `"listen": "loopback"`} {
-		validSidecar(t, settings, remedy).want(true, "check.own_port", "assert", "condition")
+}
+
+func TestSidecar_OwnPortInNamePorts(t *testing.T) {
+	tier.In(t, "ci:long")
+	mesh := `"mesh": ` + string(must(json.Marshal(controlPlane(t, `"name_ports": [9090, 80]`).value("output.mesh", "value"))))
+	list := `"container_definitions": ` + simple
+	for _, settings := range []string{
+		list,
+		`"container_map": {"web": {"image": "w", "portMappings": [{"containerPort": 9090}]}}`,
+		list + `, "name_ports": [], "environment": {"CONSUL_ECS_NAME_PORTS": "80, 9090"}`,
+		list + `, "listen": "loopback", "environment": {"CONSUL_ECS_LISTEN": ""}`,
+	} {
+		_, failed := sidecarPlan(t, mesh, settings)
+		for _, want := range []string{"port 9090", `listen = "loopback"`, "name_ports = [80]", "upstreams"} {
+			if !strings.Contains(failed, want) {
+				t.Errorf("SAFETY: %s: the error is %q, want %q", settings, failed, want)
+			}
+		}
+	}
+
+	for wayOut, want := range map[string]string{
+		`"listen": "loopback"`: "80,9090", `"listen": "port:18080"`: "80,9090", `"environment": {"CONSUL_ECS_LISTEN": "loopback"}`: "80,9090",
+		`"name_ports": [80]`: "80", `"name_ports": []`: "", `"name_ports": [], "upstreams": ["api:9191"]`: "", `"transparent": true`: "",
+	} {
+		var variables map[string]string
+		validSidecar(t, mesh, list, wayOut).local("variables", &variables)
+		if got := variables["CONSUL_ECS_NAME_PORTS"]; got != want {
+			t.Errorf("%s: the name ports are %q, want %q", wayOut, got, want)
+		}
 	}
 }
 

@@ -30,12 +30,21 @@ type stackCase struct {
 	noMemory                   bool
 }
 
+// ownPort matches the error for a service's port among its name ports, with the three ways out.
+const ownPort = `would bypass the mesh[^$]*listen[^$]*list of its own[^$]*upstream`
+
 // refusedStacks is input that every tool refuses, with a pattern for the cause in each tool's words.
 var refusedStacks = []struct{ containers, settings, cause string }{
 	{simple, `{"port": 70000}`, "70000"},
 	{simple, `{"port": 20000}`, "20000"},
 	{simple, `{"name_ports": [0]}`, "name_?ports"},
 	{simple, `{"name_ports": [22000]}`, "22000"},
+	{simple, `{"name_ports": [10000, 9090, 80]}`, ownPort},
+	{simple, `{"name_ports": [81], "ports": ["a:9090", "b:81"]}`, ownPort},
+	{simple, `{"name_ports": [9090], "load_balancer_port": 20080}`, ownPort},
+	{webWith(program, ranged), `{"name_ports": [7005], "port": 7005}`, ownPort},
+	{simple, `{"name_ports": [9090], "listen": "0.0.0.0"}`, "listen"},
+	{simple, `{"name_ports": [9090], "listen": "::"}`, "listen"},
 	{simple, `{"name_ports": [80], "transparent": true}`, "cannot be combined"},
 	{simple, `{"name_ports": [1234], "upstreams": ["api:1234"]}`, "1234"},
 	{simple, `{"upstreams": ["a:1234", "b:1234"]}`, "1234"},
@@ -114,7 +123,8 @@ func TestStacks_SameContainers(t *testing.T) {
 	var results bytes.Buffer
 	for _, c := range []stackCase{
 		{"defaults", simple, `{}`, false},
-		{"its own port in the name ports", simple, `{"name_ports": [10000, 9090, 80]}`, false},
+		{"its own port in the name ports", simple, `{"name_ports": [10000, 9090, 80], "listen": "loopback"}`, false},
+		{"a name port that the task maps for UDP", agents, `{"name_ports": [2000]}`, false},
 		{"Envoy without drain", simple, `{"proxy": "envoy", "drain": false}`, false},
 		{"upstreams", simple, `{"upstreams": ["db:5432", "api.shop:81"]}`, false},
 		{"a namespace", simple, `{"namespace": "shop"}`, false},

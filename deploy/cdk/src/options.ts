@@ -8,7 +8,7 @@ export interface SharedProps {
   readonly consulEcsImage: string;
   /** The image for `proxy: 'envoy'`. @default consulEcsImage with `-envoy` appended to its repository */
   readonly consulEcsEnvoyImage?: string;
-  /** The default of each service's namePorts. */
+  /** The default of each service's namePorts. A service that listens on one of them needs `listen`, or a list of its own. */
   readonly namePorts?: List<number>;
   /** The default of each service's rollback. It skips those without a port. @default false */
   readonly rollback?: boolean;
@@ -54,7 +54,7 @@ export interface ServiceOptions {
   readonly port?: number;
   /** Named ports, such as `['http:8080', 'grpc:9090']`. */
   readonly ports?: List<string>;
-  /** Ports at which the application calls other services by name. @default those of the mesh */
+  /** Ports at which the application calls other services by name. Its own port requires `listen`. @default those of the mesh */
   readonly namePorts?: List<number>;
   /** Where the application listens if another service's name needs its port: `loopback`, `trace` or `port:N`. */
   readonly listen?: 'loopback' | 'trace' | `port:${number}`;

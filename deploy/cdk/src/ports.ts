@@ -52,8 +52,9 @@ export function taskPorts(containers: Container[], apps: Container[], options: S
   requireFree('namePorts', names, [...proxy, ...upstreams]);
   const moved = options.listen?.startsWith('port:') ? [portOf(options.listen)] : [];
   requireFree('listen', moved, [...proxy, ...upstreams, ...own, ...names]);
+  if (!options.listen) validateOwnPorts(names, own);
   const shared = names.filter((p) => p !== service && (numbers.includes(p) || containers.some((c) => maps(c, p))));
-  const blocked = shared.find((p) => (options.listen ? options.listen.startsWith('port:') : !own.includes(p)));
+  const blocked = !options.listen || moved.length > 0 ? shared[0] : undefined;
   if (blocked) throw new Error(`namePorts: a container listens on port ${blocked}: move it, or set listen to 'loopback' or 'trace'`);
   const used = [...proxy, ...upstreams, ...own, ...names, ...moved];
   const second = secondPort(service, options, (port) => used.includes(port) || containers.some((c) => maps(c, port)));
@@ -68,6 +69,20 @@ export function taskPorts(containers: Container[], apps: Container[], options: S
     second,
     low: bound.some((p) => Token.isUnresolved(p) || p < 1024),
   };
+}
+
+/** Throws if an application without listen holds a name port. */
+function validateOwnPorts(names: number[], own: number[]): void {
+  const held = new Set(own.filter((port) => names.includes(port)));
+  if (held.size === 0) return;
+  const others = names.filter((port) => !held.has(port));
+  throw new Error([
+    `namePorts: the service itself listens on port ${[...held].join(', ')}, so its calls by name at that port would bypass the mesh. ` +
+      'Choose one:',
+    "- If it calls names at that port, bind it to 127.0.0.1 and set listen: 'loopback', or move it to port N and set listen: 'port:N'.",
+    `- If not, give it a list of its own, which overrides that of the mesh: namePorts: [${others.join(', ')}].`,
+    "- A cluster that finds its peers by name needs that list too, and calls other services at localhost, with upstreams: ['SERVICE:9191'].",
+  ].join('\n'));
 }
 
 /** Throws if the sidecar has no mapping for loadBalancerPortName, or if another mapping has that name. */

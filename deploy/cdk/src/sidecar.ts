@@ -46,11 +46,6 @@ export function withSidecar(task: Task, mesh: MeshProps, options: ServiceOptions
     throw new Error(`outside: with 'closed' the load balancer cannot reach port ${balanced}: remove outside, or the load balancer`);
   }
   if ((options.rollback || options.loadBalancerPort || balanced) && !apps.some(reportsHealth)) task.warn('readiness', unknownReadiness);
-  const kept = ports.names.filter((port) => port === ports.service || ports.shared.includes(port));
-  if (kept.length > 0 && !options.listen) {
-    const remedy = "To call other services by name at that port, bind it to 127.0.0.1 and set listen to 'loopback'.";
-    task.warn('ownPort', `${options.name} listens on port ${kept.join(', ')}. ${remedy}`);
-  }
   for (const upstream of options.upstreams?.filter(isDoubtfulUpstream) ?? []) {
     const form = 'name[.namespace[.partition]]:LOCAL_PORT[:datacenter]';
     task.warn('upstreams', `An upstream is ${form}, without a host name or protocol: check ${upstream}.`);

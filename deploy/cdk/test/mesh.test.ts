@@ -228,15 +228,28 @@ test('a service in another stack imports from the servers, but not its image', (
   const team = new Stack(app, 'Team');
   const logging = ecs.LogDrivers.awsLogs({ streamPrefix: 'web', logGroup: new LogGroup(stack, 'Logs') });
   const taskDefinition = definition(team, 'Task', { taskRole }, { logging });
-  mesh.add(new ecs.FargateService(team, 'Web', { cluster, taskDefinition }), { name: 'web', tagRole: false });
+  mesh.add(new ecs.FargateService(team, 'Web', { cluster, taskDefinition }), { name: 'web', tagRole: false, listen: 'loopback' });
   const [own, sidecar] = containers(team);
   assert.equal(sidecar.Image, images.consulEcsImage);
   assert.match(sidecar.Environment[0].Value['Fn::ImportValue'], /Address/);
+  assert.deepEqual(sidecar.Environment[3], { Name: 'CONSUL_ECS_NAME_PORTS', Value: '8080' });
   for (const c of [own, sidecar]) assert.match(c.LogConfiguration.Options['awslogs-group']['Fn::ImportValue'], /Logs/);
   Template.fromStack(stack).hasResourceProperties('AWS::CloudFormation::Stack', {
     Parameters: { Roles: { 'Fn::Join': ['', ['{"', arnOf('Listed'), '":["web"]}']] } },
   });
-  Annotations.fromStack(team).hasWarning('/Team/Task', Match.stringLikeRegexp('listens on port 8080'));
+});
+
+test("the service's own port among the mesh's name ports is refused, and each way out works", () => {
+  const namePortsWith = (options: Partial<ServiceOptions>) => {
+    const { stack, mesh } = setUp({ namePorts: [8080, 6379] });
+    mesh.add(definition(stack, 'Task'), { name: 'web', ...options });
+    return containers(stack)[1].Environment.find((v: { Name: string }) => v.Name === 'CONSUL_ECS_NAME_PORTS')?.Value;
+  };
+  assert.throws(() => namePortsWith({}), /port 8080.*listen: 'loopback'.*namePorts: \[6379\].*upstreams/s, 'SAFETY: it is accepted');
+  assert.equal(namePortsWith({ listen: 'loopback' }), '6379,8080');
+  assert.equal(namePortsWith({ namePorts: [6379] }), '6379');
+  assert.equal(namePortsWith({ namePorts: [] }), undefined);
+  assert.equal(namePortsWith({ namePorts: [], upstreams: ['api:9191'] }), undefined);
 });
 
 test('the exports of the servers stay when the last service leaves', () => {

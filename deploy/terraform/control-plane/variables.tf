@@ -39,7 +39,7 @@ variable "cloud_map_namespace" {
 }
 
 variable "name_ports" {
-  description = "Ports at which services call each other by name, passed on in the mesh output as the default of the module sidecar."
+  description = "Ports at which services call each other by name, passed on in the mesh output as the default of the module sidecar. A service that listens on one of them needs listen, or a list of its own."
   type        = list(number)
   default     = []
 }

@@ -58,14 +58,16 @@ locals {
     can(regex("^[^:]*[.](consul|local|internal|com|net|org|dc|ns|ap):", u)) && !can(regex("[.]svc[.]|^[^.]+[.](service|connect|virtual)[.]consul:", u))
   )]
 
-  kept_ports = var.listen == "" ? [for port in local.name_ports : port if contains(local.own_ports, port)] : []
-}
-
-check "own_port" {
-  assert {
-    condition     = length(local.kept_ports) == 0
-    error_message = nonsensitive(sensitive("${var.service} listens on port ${join(", ", local.kept_ports)}, which is in name_ports, so it cannot call other services by name at that port. If it needs to, set listen: see docs/ecs/names.md."))
-  }
+  # The name ports that the application holds; environment can replace both settings. This is no part of errors, so that a plan
+  # reports it even if the containers are known only at apply.
+  sidecar_name_ports = [for port in regexall("[0-9]+", local.variables.CONSUL_ECS_NAME_PORTS) : tonumber(port)]
+  held_ports         = local.variables.CONSUL_ECS_LISTEN == "" ? [for port in local.sidecar_name_ports : port if contains(local.own_ports, port)] : []
+  own_port_error     = <<-TEXT
+    ${var.service}: name_ports: the service itself listens on port ${join(", ", local.held_ports)}, so its calls by name at that port would bypass the mesh. Choose one:
+    - If it calls names at that port, bind it to 127.0.0.1 and set listen = "loopback", or move it to port N and set listen = "port:N".
+    - If not, give it a list of its own, which overrides that of mesh: name_ports = [${join(", ", [for port in local.sidecar_name_ports : port if !contains(local.held_ports, port)])}].
+    - A cluster that finds its peers by name needs that list too, and calls other services at localhost, with upstreams = ["SERVICE:9191"].
+  TEXT
 }
 
 check "entry_point" {

@@ -8,6 +8,11 @@ output "container_definitions" {
   }
 
   precondition {
+    condition     = length(local.given_map) > 0 || length(local.held_ports) == 0
+    error_message = nonsensitive(sensitive(local.own_port_error))
+  }
+
+  precondition {
     condition     = length(local.given_map) > 0 || length(local.place_errors) == 0
     error_message = nonsensitive(sensitive("${var.service}: ${join("\n", local.place_errors)}"))
   }
@@ -23,6 +28,11 @@ output "container_map" {
   precondition {
     condition     = length(local.given_map) == 0 || length(local.errors) == 0
     error_message = nonsensitive(sensitive("${var.service}: ${join("\n", local.errors)}"))
+  }
+
+  precondition {
+    condition     = length(local.given_map) == 0 || length(local.held_ports) == 0
+    error_message = nonsensitive(sensitive(local.own_port_error))
   }
 
   precondition {

@@ -114,7 +114,7 @@ variable "ports" {
 }
 
 variable "name_ports" {
-  description = "Ports at which the application calls services by name. Defaults to those of mesh. See docs/ecs/names.md."
+  description = "Ports at which the application calls services by name. Defaults to those of mesh; any list replaces them, also an empty one. The service's own port requires listen. See docs/ecs/names.md."
   type        = list(number)
   default     = null
 }

@@ -24,7 +24,7 @@ export class Manual extends Stack {
       namePorts: [9090],
     });
     mesh.add(web, { name: 'web' });
-    mesh.add(api, { name: 'api', proxy: 'envoy' });
+    mesh.add(api, { name: 'api', proxy: 'envoy', namePorts: [] }); // the changelog's step for a service that listens on a name port
 
     const consulEcsImage = `${registry}/consul-ecs:0.7.0`;
     const namePorts = [9090];

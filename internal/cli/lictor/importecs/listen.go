@@ -73,8 +73,7 @@ func (m *move) collisions(s *service) []int {
 		}
 	}
 	return slices.DeleteFunc(unique(needed), func(number int) bool {
-		return !slices.ContainsFunc(s.mappings(), func(m portMapping) bool { return m.tcpPort() == number }) &&
-			!slices.ContainsFunc(s.ports, func(p *port) bool { return p.number == number })
+		return !slices.ContainsFunc(s.mappings(), func(m portMapping) bool { return m.tcpPort() == number }) && !s.hasPort(number)
 	})
 }
 
@@ -119,6 +118,22 @@ func (m *move) setNames(s *service, t *taskdefinition.Settings) {
 	default:
 		t.Listen, t.Outside = "", ""
 	}
+}
+
+// omitOwnPorts removes the ports of a service without listen from the name ports in t. If another service has a name at such a port,
+// which a sidecar of 0.7.0 can have been deployed with, only the user knows whether s calls it. -add changes no file of an earlier service.
+func (m *move) omitOwnPorts(s *service, t *taskdefinition.Settings) error {
+	if t.Listen != "" {
+		return nil
+	}
+	for _, port := range m.collisions(s) {
+		if s.earlier == nil && s.hasPort(port) && slices.Contains(t.NamePorts, port) {
+			return fmt.Errorf("its calls to other services at its own port %d bypass the mesh, since its sidecar has that name port without "+
+				"listen: import with -listen %[2]s=loopback, or with -listen %[2]s=%s if it makes none", port, s.name, listenUnchanged)
+		}
+	}
+	t.NamePorts = slices.DeleteFunc(t.NamePorts, s.hasPort)
+	return nil
 }
 
 // ingressCollisions returns the ports at which Service Connect's proxy listens, and which the new task definition needs.

@@ -197,6 +197,9 @@ func (m *move) decorate(s *service) error {
 	}
 	s.keepDeployed(&t)
 	m.setNames(s, &t)
+	if err := m.omitOwnPorts(s, &t); err != nil {
+		return err
+	}
 	if ports := m.collisions(s); len(s.ports) == 0 && len(ports) > 0 && t.Listen != "" {
 		return fmt.Errorf("a container maps port %s, which the proxy needs for names: import with -listen %s=%s if the service calls "+
 			"no name at that port", join(ports), s.name, listenUnchanged)

@@ -95,6 +95,10 @@ func (s *service) leaveOut(name, reason string) {
 
 func (s *service) imported() bool { return s.output != nil }
 
+func (s *service) hasPort(number int) bool {
+	return slices.ContainsFunc(s.ports, func(p *port) bool { return p.number == number })
+}
+
 func (s *service) servesHTTP() bool {
 	return slices.ContainsFunc(s.ports, func(p *port) bool { return p.protocol != "tcp" })
 }

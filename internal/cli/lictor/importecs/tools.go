@@ -180,8 +180,7 @@ func (m *move) toolFiles(r *record) (files map[string][]byte, err error) {
 // relevantNotes returns what lictor task-definition has changed or assumed, without what the import knows better.
 func (s *service) relevantNotes() []string {
 	return slices.DeleteFunc(slices.Clone(s.notes), func(note string) bool {
-		return strings.HasPrefix(note, taskdefinition.ReadOnlyFieldsNote) || strings.Contains(note, "stays the application's") ||
-			strings.HasPrefix(note, taskdefinition.HardeningNote) || strings.HasPrefix(note, taskdefinition.ReadinessNote) ||
-			strings.HasPrefix(note, taskdefinition.CPUSharesNote)
+		return strings.HasPrefix(note, taskdefinition.ReadOnlyFieldsNote) || strings.HasPrefix(note, taskdefinition.HardeningNote) ||
+			strings.HasPrefix(note, taskdefinition.ReadinessNote) || strings.HasPrefix(note, taskdefinition.CPUSharesNote)
 	})
 }

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	none          = "none" // value of health_sync and upstreams
+	none          = "none" // value of health_sync, upstreams and -name-port
 	maxContainers = 10     // limits of a task definition: containers, and size in bytes
 	maxRegistered = 64 << 10
 )

@@ -2,6 +2,7 @@ package taskdefinition
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -54,6 +55,8 @@ func TestNames_Invalid(t *testing.T) {
 		"-named-port a:80 -named-port b:19000":           "belongs to the sidecar",
 		"-upstream api:9191/":                            "not a valid port name",
 		"-outside closed":                                "requires an application that listens on 127.0.0.1",
+		"-name-port 9090 -listen 0.0.0.0":                "is not a valid mode",
+		"-name-port 9090 -listen ::":                     "is not a valid mode",
 		"-listen loopback -port 0":                       "the service has no port",
 
 		"-named-port a:80 -named-port b:81 -name-port 81 -listen port:82": "both need port 81",
@@ -61,6 +64,52 @@ func TestNames_Invalid(t *testing.T) {
 		if _, complaint, code := decorateWithNames(in, flags); code != 1 || !strings.Contains(complaint, want) {
 			t.Errorf("%s: exit code %d and %q, want %q", flags, code, complaint, want)
 		}
+	}
+}
+
+// The port can come from a flag, from the file that all services share, or from a definition that 0.7.0 wrote.
+func TestNames_OwnPort(t *testing.T) {
+	shared := filepath.Join(t.TempDir(), "lictor.hcl")
+	if err := os.WriteFile(shared, []byte("name_ports = [6379, 8080]"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	run := func(in, flags string) (string, string, int) {
+		return decorateCommand(in, strings.Fields(sidecarArgs+flags+" -")...)
+	}
+	plain := task(onFargate, web(`"command":["/web"]`))
+	stored, _, _ := run(plain, "-name-port=6379")
+	stored = strings.Replace(stored, `"value": "6379"`, `"value": "6379,8080"`, 1)
+
+	for _, tc := range []struct{ name, in, flags string }{
+		{name: "a flag", in: plain, flags: "-name-port=6379 -name-port=8080"},
+		{name: "a further port", in: plain, flags: "-named-port=a:81 -named-port=b:8080 -name-port=8080"},
+		{name: "a load balancer's port", in: plain, flags: "-name-port=8080 -load-balancer-port=20080"},
+		{name: "the shared file", in: plain, flags: "-config=" + shared},
+		{name: "a stored definition", in: stored},
+	} {
+		_, stderr, code := run(tc.in, tc.flags)
+		for _, want := range []string{"port 8080", "-listen loopback", "-name-port none", "-upstream"} {
+			if code != 1 || !strings.Contains(stderr, want) {
+				t.Errorf("SAFETY: %s: exit code %d and %q, want 1 and %q", tc.name, code, stderr, want)
+			}
+		}
+	}
+
+	for wayOut, want := range map[string]string{
+		"-listen loopback": "6379,8080", "-listen port:18080": "6379,8080", "-listen trace": "6379,8080",
+		"-name-port 6379": "6379", "-name-port none": "", "-name-port none -upstream api:9191": "",
+	} {
+		for in, flags := range map[string]string{plain: "-config=" + shared, stored: ""} {
+			out, stderr, code := run(in, flags+" "+wayOut)
+			_, ports, _ := strings.Cut(strings.Join(strings.Fields(out), ""), `"CONSUL_ECS_NAME_PORTS","value":"`)
+			if ports, _, _ = strings.Cut(ports, `"`); code != 0 || ports != want {
+				t.Errorf("%s %s: exit code %d and the name ports %q, want 0 and %q: %s", flags, wayOut, code, ports, want, stderr)
+			}
+		}
+	}
+
+	if _, err := WithoutMesh([]byte(stored)); err != nil {
+		t.Errorf("WithoutMesh() of a stored definition = %v, want no error", err)
 	}
 }
 
@@ -97,7 +146,6 @@ func TestNames_Notes(t *testing.T) {
 		{collector, "-app web -name-port 4317 -listen loopback", `container "otel" to listen on 127.0.0.1:4317`, "and 127.0.0.1"},
 		{"", "-name-port 4222 -listen loopback", "one instance at a time", "/etc/hosts"},
 		{"", "-name-port 4222 -listen port:4223", "one instance at a time", "127.0.0.1"},
-		{"", "-name-port 4222", "stays the application's", "one instance"},
 		{`, "user": "1000"`, "-name-port 8080", "no longer hardened", "one instance"},
 		{`, "readonlyRootFilesystem": true`, "-name-port 8080", "-upstream", "one instance"},
 		{`, "user": "0:1000"`, "-name-port 8080", "", "hardened"},

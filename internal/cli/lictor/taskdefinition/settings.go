@@ -4,6 +4,8 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 
 	"github.com/lictor/lictor/internal/cli/lictor"
@@ -154,7 +156,8 @@ var taskSettingFlags = []setting{
 			"`name[.namespace[.partition]]:port[:datacenter]`. Can be repeated. Example: -upstream api:9191"},
 	{"name-port", "name_ports", listSetting,
 		"Let the application call services by host name at this `port`, such as 8080 for http://api:8080. You list the host " +
-			"names in the config entry proxy-defaults. Needs -kind sidecar. Can be repeated"},
+			"names in the config entry proxy-defaults. The service's own port needs -listen. Needs -kind sidecar. Can be repeated. " +
+			"Use -name-port none to drop the ports of -config and of the task definition"},
 	{"listen", "listen", textSetting,
 		"If the application itself listens on a -name-port, this `mode` frees the port for the proxy. With loopback, you " +
 			"make the application listen on 127.0.0.1. With port:N, you move it to port N. With trace, Lictor makes it listen " +
@@ -294,6 +297,11 @@ func (g flagValues) settings(file string) (*taskSettings, error) {
 		}
 	}
 	s.sharedRollback = s.Rollback != nil && s.Port == nil && g["rollback"] == nil
+	if ports, _ := g["name_ports"].([]any); slices.Equal(ports, []any{none}) {
+		g = maps.Clone(g)
+		delete(g, "name_ports")
+		s.NamePorts = []int{} // nil would inherit those of the input
+	}
 	if wrong, _ := fields.Fill(g, maxTaskSettingsFile, &s); len(wrong) > 0 {
 		return nil, errors.New(wrong[0])
 	}

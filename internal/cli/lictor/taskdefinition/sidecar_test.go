@@ -85,7 +85,7 @@ func TestSidecar_Settings(t *testing.T) {
 		"-server-addr=Servers:443/":     `"https://servers:443"`,
 		"-shutdown-delay=5s":            `{"name":"CONSUL_ECS_BINARY_DIR","value":"/consul"}`,
 		"-namespace=art":                `{"key":"consul.hashicorp.com/namespace","value":"art"}`,
-		"-name-port=8080":               "stays the application's",
+		"-name-port=8080":               "would bypass the mesh",
 		"-drain=false":                  "give the application a healthCheck",
 		"-transparent -launch-type=EC2": `{"capabilities":{"add":["NET_ADMIN"]}}`,
 
