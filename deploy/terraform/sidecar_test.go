@@ -267,8 +267,9 @@ func TestSidecar_OwnPortInNamePorts(t *testing.T) {
 	}
 
 	for wayOut, want := range map[string]string{
-		`"listen": "loopback"`: "80,9090", `"listen": "port:18080"`: "80,9090", `"environment": {"CONSUL_ECS_LISTEN": "loopback"}`: "80,9090",
-		`"name_ports": [80]`: "80", `"name_ports": []`: "", `"name_ports": [], "upstreams": ["api:9191"]`: "", `"transparent": true`: "",
+		`"listen": "loopback"`: "80,9090", `"listen": "port:18080"`: "80,9090",
+		`"environment": {"CONSUL_ECS_LISTEN": "loopback"}`: "80,9090", `"transparent": true`: "",
+		`"name_ports": [80]`: "80", `"name_ports": []`: "", `"name_ports": [], "upstreams": ["api:9191"]`: "",
 	} {
 		var variables map[string]string
 		validSidecar(t, mesh, list, wayOut).local("variables", &variables)

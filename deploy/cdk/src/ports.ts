@@ -81,7 +81,7 @@ function validateOwnPorts(names: number[], own: number[]): void {
       'Choose one:',
     "- If it calls names at that port, bind it to 127.0.0.1 and set listen: 'loopback', or move it to port N and set listen: 'port:N'.",
     `- If not, give it a list of its own, which overrides that of the mesh: namePorts: [${others.join(', ')}].`,
-    "- A cluster that finds its peers by name needs that list too, and calls other services at localhost, with upstreams: ['SERVICE:9191'].",
+    "- A cluster that finds its peers by name needs that list too, and calls others at localhost, with upstreams: ['SERVICE:9191'].",
   ].join('\n'));
 }
 

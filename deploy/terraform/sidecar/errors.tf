@@ -66,7 +66,7 @@ locals {
     ${var.service}: name_ports: the service itself listens on port ${join(", ", local.held_ports)}, so its calls by name at that port would bypass the mesh. Choose one:
     - If it calls names at that port, bind it to 127.0.0.1 and set listen = "loopback", or move it to port N and set listen = "port:N".
     - If not, give it a list of its own, which overrides that of mesh: name_ports = [${join(", ", [for port in local.sidecar_name_ports : port if !contains(local.held_ports, port)])}].
-    - A cluster that finds its peers by name needs that list too, and calls other services at localhost, with upstreams = ["SERVICE:9191"].
+    - A cluster that finds its peers by name needs that list too, and calls others at localhost, with upstreams = ["SERVICE:9191"].
   TEXT
 }
 

@@ -128,8 +128,9 @@ func (m *move) omitOwnPorts(s *service, t *taskdefinition.Settings) error {
 	}
 	for _, port := range m.collisions(s) {
 		if s.earlier == nil && s.hasPort(port) && slices.Contains(t.NamePorts, port) {
-			return fmt.Errorf("its calls to other services at its own port %d bypass the mesh, since its sidecar has that name port without "+
-				"listen: import with -listen %[2]s=loopback, or with -listen %[2]s=%s if it makes none", port, s.name, listenUnchanged)
+			return fmt.Errorf("its calls to other services at its own port %d bypass the mesh, since its sidecar has that name port "+
+				"without listen: import with -listen %[2]s=loopback, or with -listen %[2]s=%s if it makes none",
+				port, s.name, listenUnchanged)
 		}
 	}
 	t.NamePorts = slices.DeleteFunc(t.NamePorts, s.hasPort)

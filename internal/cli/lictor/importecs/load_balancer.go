@@ -31,7 +31,7 @@ func (s *service) reportLoadBalancers() {
 const trustLocalhost = " By default gunicorn and uvicorn trust `X-Forwarded-Proto` only from localhost, so redirects and links would " +
 	"change to `http://`. Their list of trusted proxies is `FORWARDED_ALLOW_IPS`, in which gunicorn before 24.1 accepts no range."
 
-// reportLocalCalls adds the load balancers' calls that Service Connect's proxy delivers from 127.0.0.1, and that will come from another address.
+// reportLocalCalls adds the load balancers' calls that Service Connect's proxy delivers from 127.0.0.1 only until the clean-up.
 func (s *service) reportLocalCalls() {
 	for _, balancer := range s.ecs.LoadBalancers {
 		if slices.ContainsFunc(s.ports, func(p *port) bool { return p.intercepted && p.number == balancer.ContainerPort }) {

@@ -33,7 +33,8 @@ func TestImport_LocalSource(t *testing.T) {
 		}
 		local, own := subjects(files[reportFile], fromLocalhost), subjects(files[reportFile], fromTaskAddress)
 		if local != tc.local || own != tc.own {
-			t.Errorf("%s: the report has 127.0.0.1 for %q and the task's address for %q, want %q and %q", tc.name, local, own, tc.local, tc.own)
+			t.Errorf("%s: the report has 127.0.0.1 for %q and the task's address for %q, want %q and %q",
+				tc.name, local, own, tc.local, tc.own)
 		}
 	}
 }
@@ -58,7 +59,8 @@ func TestAdd_KeepsLocalSource(t *testing.T) {
 		}
 		local, own := subjects(files[reportFile], fromLocalhost), subjects(files[reportFile], fromTaskAddress)
 		if local != tc.local || own != tc.own {
-			t.Errorf("with %q the report has 127.0.0.1 for %q and the task's address for %q, want %q and %q", tc.line, local, own, tc.local, tc.own)
+			t.Errorf("with %q the report has 127.0.0.1 for %q and the task's address for %q, want %q and %q",
+				tc.line, local, own, tc.local, tc.own)
 		}
 	}
 }

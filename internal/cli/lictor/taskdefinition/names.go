@@ -36,10 +36,11 @@ func (d *decorator) mappedBy(port int) string {
 }
 
 // ownPortError is for a name port that the application holds. The module sidecar and the CDK library have the same text.
-const ownPortError = `name_ports: the service itself listens on port %[1]d, so its calls by name at that port would bypass the mesh. Choose one:
+const ownPortError = `name_ports: the service itself listens on port %[1]d, so its calls by name at that port would bypass the mesh.
+Choose one:
   - If it calls names at that port, bind it to 127.0.0.1 and set -listen loopback, or move it to port N and set -listen port:N.
   - If not, give it a list of its own without %[1]d: -name-port overrides the file and the input, and -name-port none is the empty list.
-  - A cluster that finds its peers by name needs that list too, and calls other services at localhost, with -upstream SERVICE:9191`
+  - A cluster that finds its peers by name needs that list too, and calls others at localhost, with -upstream SERVICE:9191`
 
 // checkNames checks name_ports, listen and outside. taken has the owners of the task's ports.
 func (d *decorator) checkNames(taken map[int]string) error {
