@@ -95,7 +95,8 @@ func (r *oldPathReporter) countConnections() (map[netip.AddrPort]int, error) {
 	open := map[netip.AddrPort]int{}
 	for _, socket := range all {
 		withinTask := hostsfile.Network.Contains(socket.Remote.Addr()) || socket.Remote.Addr() == localhost
-		if socket.State == sockets.Established && !withinTask {
+		toOwnAddress := socket.Remote.Addr() == socket.Local.Addr() // as from a relay to the application
+		if socket.State == sockets.Established && !withinTask && !toOwnAddress {
 			open[socket.Remote]++
 		}
 	}

@@ -36,7 +36,10 @@ func TestOldPaths_Attribution(t *testing.T) {
 		lookups := 0
 		s.lookup = func(context.Context, string) ([]netip.Addr, error) { lookups++; return tc.dns, tc.err }
 		r := &oldPathReporter{names: s, readSockets: func() ([]sockets.Socket, error) {
-			return slices.Repeat([]sockets.Socket{{Remote: netip.MustParseAddrPort(tc.remote), State: sockets.Established}}, 3), nil
+			call := sockets.Socket{Remote: netip.MustParseAddrPort(tc.remote), State: sockets.Established}
+			relayed := call
+			relayed.Local = netip.AddrPortFrom(call.Remote.Addr(), 61000)
+			return []sockets.Socket{call, call, call, relayed}, nil
 		}}
 		for range 2 {
 			if got, err := r.measure(t.Context(), table); err != nil || fmt.Sprint(got.Connections) != tc.want {

@@ -64,17 +64,23 @@ func (a Application) Serve(ctx context.Context, namePorts []int, log *slog.Logge
 			"ports", bound, "remedy", "move that container to 127.0.0.1, or "+namePortRemedy)
 	}
 
+	all := &forwarders{
+		byAddress: map[netip.AddrPort]*forwarder{}, balancer: &loadBalancer{meter: a.Meter, limit: connectionLimit(), log: log}, log: log,
+	}
+	for _, r := range a.Relays {
+		all.byAddress[r.From] = &forwarder{Relay: r, forwarders: all, targets: relayTargets(r, a.Relays), recheck: make(chan struct{}, 1)}
+	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	var forwarding sync.WaitGroup
-	balancer := &loadBalancer{meter: a.Meter, limit: connectionLimit(), log: log}
-	for _, r := range a.Relays {
-		f := &forwarder{Relay: r, targets: relayTargets(r, a.Relays), balancer: balancer, log: log, refused: make(chan struct{}, 1)}
+	for _, f := range all.byAddress {
 		forwarding.Go(func() { f.run(ctx) })
 	}
 	return func() {
 		cancel()
 		reservations.Close()
 		forwarding.Wait()
+		all.lookup.Close()
 	}, nil
 }
 

@@ -88,7 +88,7 @@ func TestRelay_FollowsTheAddress(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer closing()
-	for _, host := range []string{"127.0.0.2", "::1", "127.0.0.1"} {
+	for _, host := range []string{"::1", "127.0.0.1", "127.0.0.2"} {
 		app, err := net.Listen("tcp", netip.AddrPortFrom(netip.MustParseAddr(host), to.Port()).String())
 		if err != nil && host == "::1" {
 			continue

@@ -31,82 +31,90 @@ const (
 // would without the relay.
 type forwarder struct {
 	Relay
-	targets  []target      // the preferred one first
-	balancer *loadBalancer // used if Relay.LoadBalancer is set
-	log      *slog.Logger
-	refused  chan struct{} // signals that the application has refused a connection
+	*forwarders
+	targets []target      // the preferred one first
+	recheck chan struct{} // signals that the application no longer listens at target, or at a better one
 
-	target      atomic.Pointer[target] // where the application last listened
-	listeners   Listeners              // has none while the application does not listen
-	logged      bool                   // the failure to listen
-	loggedLocal bool                   // a target without a source
+	target atomic.Pointer[target] // where the application last listened
+	// hadPublicServer is set once the application has listened at an address of the task. It stays set, so that clients do not reach a
+	// private server on localhost while the public one restarts.
+	hadPublicServer    atomic.Bool
+	resetFallbackConns context.CancelFunc
+	displaced          atomic.Bool // the application itself listens at From, and the forwarder has ended
+
+	listeners   Listeners // has none while the application does not listen
+	logged      bool      // the failure to listen
+	loggedLocal bool      // a target without a source
 }
 
-// target is an address at which the application may listen.
-type target struct {
-	netip.AddrPort
-	// source is the relay's address for connections to it: clients outside the task must not look local. It is invalid if the task has
-	// no address of the target's IP version.
-	source netip.Addr
-}
-
-// relayTargets returns where the application behind one of all relays may listen: "localhost" can be ::1, and an application that
-// has moved to another port can keep the task's address.
-func relayTargets(r Relay, all []Relay) (targets []target) {
-	addresses := []netip.AddrPort{r.To}
-	for _, other := range all {
-		at := netip.AddrPortFrom(other.From.Addr(), r.To.Port())
-		isRelay := slices.ContainsFunc(all, func(r Relay) bool { return r.From == at })
-		if other.To == r.To && !isRelay && !slices.Contains(addresses, at) {
-			addresses = append(addresses, at)
-		}
-	}
-	for _, at := range append(addresses, netip.AddrPortFrom(netip.IPv6Loopback(), r.To.Port())) {
-		targets = append(targets, target{at, sourceFor(r.From.Addr(), at.Addr(), all)})
-	}
-	return targets
-}
-
-// sourceFor returns from, or else the task's address of the other IP version. Clients on localhost stay there.
-func sourceFor(from, to netip.Addr, all []Relay) netip.Addr {
-	if from.Is4() == to.Is4() {
-		return from
-	}
-	for _, r := range all {
-		if other := r.From.Addr(); other.Is4() == to.Is4() && other.IsLoopback() == from.IsLoopback() {
-			return other
-		}
-	}
-	return netip.Addr{}
+// forwarders is what the forwarders of an application share.
+type forwarders struct {
+	byAddress map[netip.AddrPort]*forwarder // by From; read-only once one runs
+	balancer  *loadBalancer                 // used if Relay.LoadBalancer is set
+	ports     sourcePorts
+	lookup    sockets.Lookup
+	log       *slog.Logger
 }
 
 // run follows the application's port until ctx ends. Connections outlive the listener.
 func (f *forwarder) run(ctx context.Context) {
+	fallbackCtx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	f.resetFallbackConns = cancel
 	defer f.listeners.Close()
-	open := false
-	for {
+
+	for open := false; !f.checkDisplaced(); {
 		var wait time.Duration
 		open, wait = f.checkApplication(ctx, open)
 		if !open {
 			f.listeners.stopListening()
 		} else if !f.listeners.listening() {
-			f.listen(ctx)
+			f.listen(func(conn net.Conn) { f.forward(ctx, fallbackCtx, conn) })
 		}
 
 		select {
 		case <-ctx.Done():
 			return
-		case <-f.refused:
+		case <-f.recheck:
 			open = false // the next check connects
 		case <-time.After(wait):
 		}
 	}
 }
 
+// checkDisplaced reports whether the application has kept the address that it should have left to the relay. The relay must then never
+// listen there: it would take the address when that server restarts, and send its clients to localhost.
+func (f *forwarder) checkDisplaced() bool {
+	if f.From.Port() != f.To.Port() || f.listeners.listening() || !f.lookup.HasListener(f.From) {
+		return false
+	}
+	f.log.Warn("not relaying an address, since the application itself listens there", "address", f.From)
+	f.displaced.Store(true)
+	f.resetFallbackConns()
+	return true
+}
+
+// mayCall reports whether a listener at a target would be the application's server for the relay's clients.
+func (f *forwarder) mayCall(t target) bool {
+	if other := f.byAddress[t.AddrPort]; other != nil {
+		return other.displaced.Load()
+	}
+	return !t.fallback || !f.hadPublicServer.Load()
+}
+
+// endFallback also resets the connections to localhost, on which a load balancer would keep sending requests.
+func (f *forwarder) endFallback() {
+	f.hadPublicServer.Store(true)
+	f.resetFallbackConns()
+}
+
 // checkApplication reports whether the application listens, and when to check again.
 func (f *forwarder) checkApplication(ctx context.Context, wasOpen bool) (open bool, wait time.Duration) {
 	wait = openInterval
 	for _, target := range f.targets {
+		if !f.mayCall(target) {
+			continue
+		}
 		if wasOpen && target == *f.target.Load() {
 			found, err := sockets.HasListener(target.AddrPort)
 			if found {
@@ -124,10 +132,11 @@ func (f *forwarder) checkApplication(ctx context.Context, wasOpen bool) (open bo
 			continue
 		}
 
-		conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", target.String())
+		err := f.tryTarget(ctx, target)
+		if err == nil && target.fallback && !wasOpen {
+			return f.checkApplication(ctx, true) // it may have begun to listen on 0.0.0.0 after the attempt at the task's address
+		}
 		if err == nil {
-			_ = conn.Close()
-			f.target.Store(&target)
 			return true, wait
 		}
 		impossibleTarget := target.AddrPort != f.To && lacksAddress(err)
@@ -138,14 +147,31 @@ func (f *forwarder) checkApplication(ctx context.Context, wasOpen bool) (open bo
 	return false, closedInterval
 }
 
+// tryTarget makes t the target of the next connections, if it accepts one.
+func (f *forwarder) tryTarget(ctx context.Context, t target) error {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	conn, err := f.ports.dial(ctx, t)
+	if err != nil {
+		return err
+	}
+	_ = conn.Close()
+
+	f.target.Store(&t)
+	if !t.fallback {
+		f.endFallback()
+	}
+	return nil
+}
+
 // lacksAddress reports whether a connection has failed because the task lacks the address.
 func lacksAddress(err error) bool {
 	causes := []error{syscall.EADDRNOTAVAIL, syscall.ENETUNREACH, syscall.EAFNOSUPPORT}
 	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
 
-func (f *forwarder) listen(ctx context.Context) {
-	err := f.listeners.ServeTCP(f.From, func(conn net.Conn) { f.forward(ctx, conn) })
+func (f *forwarder) listen(handle func(net.Conn)) {
+	err := f.listeners.ServeTCP(f.From, handle)
 	if err != nil && !f.logged {
 		f.log.Warn("failed to relay an address to the application; retrying", "address", f.From, logging.Err, err)
 	}
@@ -164,36 +190,55 @@ func (f *forwarder) logLocalTarget(t target) {
 	}
 }
 
-func (f *forwarder) forward(ctx context.Context, conn net.Conn) {
+// forward relays a connection until ctx ends, or fallbackCtx if it leads to a fallback.
+func (f *forwarder) forward(ctx, fallbackCtx context.Context, conn net.Conn) {
+	to := f.chooseTarget()
+	if to.fallback {
+		ctx = fallbackCtx
+	}
+
 	if f.LoadBalancer {
-		f.balancer.serve(ctx, conn, func() net.Conn { return f.dial(ctx) })
-	} else if app := f.dial(ctx); app != nil {
+		f.balancer.serve(ctx, conn, func() net.Conn { return f.dial(ctx, to) })
+	} else if app := f.dial(ctx, to); app != nil {
 		Copy(ctx, conn, app)
 	} else {
 		relay.Reset(conn)
 	}
 }
 
-// dial returns a connection to the application, or nil.
-func (f *forwarder) dial(ctx context.Context) net.Conn {
-	// No timeout: a full listen queue delays the client for as long as it would without the relay. No keep-alive within the task.
-	dialer := net.Dialer{KeepAlive: -1, Control: relay.DelayPortChoice}
-	to := f.target.Load()
-	var source netip.AddrPort
-	if to.source.IsValid() {
-		source = netip.AddrPortFrom(to.source, 0)
+// chooseTarget returns the target of a new connection. It does not wait for the next check to notice a public server.
+func (f *forwarder) chooseTarget() target {
+	last := *f.target.Load()
+	if !last.fallback {
+		return last
 	}
-	app, err := dialer.DialTCP(ctx, "tcp", source, to.AddrPort)
+	for _, t := range f.targets {
+		if !t.fallback && f.mayCall(t) && f.lookup.HasListener(t.AddrPort) {
+			f.endFallback()
+			f.requestCheck()
+			return t
+		}
+	}
+	return last
+}
+
+// dial returns a connection to the application, or nil.
+func (f *forwarder) dial(ctx context.Context, to target) net.Conn {
+	app, err := f.ports.dial(ctx, to)
 	if err == nil {
 		return app
 	}
 
 	f.log.Debug("failed to connect to the application", "address", to.AddrPort, logging.Err, err)
 	if errors.Is(err, syscall.ECONNREFUSED) {
-		select {
-		case f.refused <- struct{}{}:
-		default: // a check is pending
-		}
+		f.requestCheck()
 	}
 	return nil
+}
+
+func (f *forwarder) requestCheck() {
+	select {
+	case f.recheck <- struct{}{}:
+	default: // a check is pending
+	}
 }

@@ -1,7 +1,7 @@
 // Package sockets reads the sockets of a task from Linux. All containers of a task share them.
 //
-// Most comes from the tables in /proc/net, which every kernel has: see proc_net(5). HasListener and Peers use netlink requests that a
-// kernel may lack.
+// Most comes from the tables in /proc/net, which every kernel has: see proc_net(5). HasListener, Lookup and Peers use netlink requests
+// that a kernel may lack.
 package sockets
 
 import (
