@@ -4,10 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-
-	"github.com/hashicorp/consul/api"
-
-	"github.com/lictor/lictor/internal/model/envoyconfig"
 )
 
 // clientPolicy is the policy for client tokens in the guide, for one partition.
@@ -65,7 +61,7 @@ func (w *world) setUp(ctx context.Context) error {
 	if w.client != nil {
 		scopes = scopes[1:] // it runs in that partition
 	}
-	err := w.report.do(ctx,
+	return w.report.do(ctx,
 		w.commandStep("partitions "+demoPartition+" and "+emptyPartition, "namespace "+demoNamespace+" in each", scopes...),
 		w.commandStep("auth method "+clientMethod, "trusts role/consul-ecs/*", []string{
 			"acl", "auth-method", "create",
@@ -125,25 +121,6 @@ func (w *world) setUp(ctx context.Context) error {
 			"-default-policy-name", crossNamespace,
 		}),
 	)
-	if err != nil {
-		return err
-	}
-	return w.enableRequestPaths(ctx)
-}
-
-// enableRequestPaths creates proxy-defaults, so that the proxies record failing requests. It keeps an entry that the user has written.
-func (w *world) enableRequestPaths(ctx context.Context) error {
-	client, err := w.consulAPI()
-	if err != nil {
-		return err
-	}
-	defaults := &api.ProxyConfigEntry{
-		Kind: api.ProxyDefaults, Name: api.ProxyConfigGlobal, Config: map[string]any{envoyconfig.RequestPathsKey: true},
-	}
-	if _, _, err := client.ConfigEntries().CAS(defaults, 0, new(api.WriteOptions).WithContext(ctx)); err != nil {
-		return fmt.Errorf("write proxy-defaults: %w", err)
-	}
-	return nil
 }
 
 // commandStep returns a step that runs commands with the operator's environment.

@@ -171,6 +171,20 @@ func commandsWithNeeds(page, needs string) (commands string, err error) {
 	return commands, nil
 }
 
+// Paths can have personal data, which every viewer would see. So a reader has to choose that setting.
+func TestManual_GuidesLeavePathsOff(t *testing.T) {
+	t.Parallel()
+	guides, err := filepath.Glob(manual + "/start/*.md")
+	if err != nil || len(guides) == 0 {
+		t.Fatalf("found no guides: %v", err)
+	}
+	for _, guide := range guides {
+		if strings.Contains(read(t, guide), "request_paths = true") {
+			t.Errorf("%s turns on request_paths", guide)
+		}
+	}
+}
+
 // Each command on a page is run by a test, or is in notTyped with the reason.
 func TestManual_TestedCommands(t *testing.T) {
 	tier.In(t, "ci:e2e")
