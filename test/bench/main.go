@@ -5,6 +5,7 @@
 //	go run ./test/bench -against OTHER/consul     # in turns with another build
 //	go run ./test/bench -only calls -envoy ENVOY
 //	go run ./test/bench -only proxy -envoy ENVOY -against COMMIT
+//	go run ./test/bench -only against -envoy ENVOY -against COMMIT
 //	go run ./test/bench -only paths -envoy ENVOY -against COMMIT
 //	go run ./test/bench -only large,failover      # fails after an election or a failed call
 //	go run ./test/bench -only all -n 200 -plot cost.svg
@@ -85,7 +86,7 @@ func parseFlags(args []string, stderr io.Writer) (*options, error) {
 	flags.IntVar(&o.large, "large", 4000, "number of simulated tasks in the phases large and failover")
 	flags.IntVar(&o.replace, "replace", 10, "number of tasks that a measured deployment replaces in each service")
 	flags.IntVar(&o.rounds, "rounds", 1, "number of runs of each phase; the table has the medians, and the most elections and failed calls")
-	flags.IntVar(&o.turns, "turns", 5, "number of seconds that each load takes each path in calls, proxy and paths; tables have medians")
+	flags.IntVar(&o.turns, "turns", 5, "number of seconds that each load takes each path in the phases for calls; tables have medians")
 	flags.DurationVar(&o.idle, "idle", 15*time.Second, "duration of the idle measurement, and of each one of memory in paths")
 	flags.DurationVar(&o.pace, "pace", time.Second, "interval between the new tasks of a service in a measured deployment")
 	flags.DurationVar(&o.timeout, "timeout", 30*time.Minute, "timeout of each phase")
@@ -93,7 +94,7 @@ func parseFlags(args []string, stderr io.Writer) (*options, error) {
 	flags.IntVar(&o.raftMultiplier, "raft-multiplier", 0, "performance.raft_multiplier of the servers; 0 is the default")
 	flags.StringVar(&o.binary, "binary", "", "consul `binary` to measure, with consul-ecs and lictor beside it; default is a new build")
 	flags.StringVar(&o.against, "against", "", "consul `binary` to compare with, as for -binary, or its directory, or a commit")
-	flags.StringVar(&o.envoy, "envoy", "", "Envoy `binary` for the phases memory, calls, proxy and paths")
+	flags.StringVar(&o.envoy, "envoy", "", "Envoy `binary` for the phases memory, calls, proxy, against and paths")
 	flags.StringVar(&o.plot, "plot", "", "SVG `file` for the plot of cost against the number of tasks")
 	flags.StringVar(&o.keep, "keep", "", "`directory` for logs, data and profiles; profiling adds to the leader's memory")
 	if err := flags.Parse(args); err != nil {
@@ -156,7 +157,7 @@ func (o *options) run(ctx context.Context, stdout, stderr io.Writer) error {
 	}
 	fmt.Fprint(stdout, table(o.rows(), builds))
 	for _, b := range builds {
-		fmt.Fprint(stdout, callTable(b), proxyTable(b), loadBalancerTable(b), requestPathsTable(b))
+		fmt.Fprint(stdout, callTable(b), proxyTable(b), loadBalancerTable(b), againstTable(b), requestPathsTable(b))
 	}
 	if o.plot != "" {
 		failures = append(failures, os.WriteFile(o.plot, []byte(plot(o.sizes(), builds)), 0o644))

@@ -24,6 +24,7 @@ var phases = []phase{
 	{name: "calls", help: "the cost of a call; needs -envoy, wrk, nginx and haproxy", size: smallSize, run: (*fleet).measureCalls},
 	{name: "proxy", help: "the same for the built-in proxy, in turns with -against", size: smallSize, once: true, run: (*fleet).measureProxy},
 	{name: "alb", help: "the cost of a load balancer's call", size: smallSize, once: true, run: (*fleet).measureLoadBalancer},
+	{name: "against", help: "a call through sidecars, in turns with -against", size: smallSize, once: true, run: (*fleet).measureAgainst},
 	{name: "paths", help: "the cost of request_paths, against its limits", size: smallSize, once: true, run: (*fleet).measureRequestPaths},
 	{name: "fleet", help: "deployments and real tasks among -n tasks", size: fleetSize, run: (*fleet).measureAll},
 	{name: "sidecars", help: "start and replace -n real sidecars; 100 need a core", size: fleetSize, run: (*fleet).checkSidecars},

@@ -96,15 +96,23 @@ func (f *fleet) measurePathsCase(c pathsCase) error {
 	return errors.Join(f.measurePathsCPU(c, variants, pairs), f.measurePathsMemory(c, app, pairs[pathsOn]))
 }
 
-func (f *fleet) startPathsPair(c pathsCase, variant string, app int) (pair *pathsPair, err error) {
-	names := c.services(variant)
+// allowCalls writes the protocol of a pair's callee, and the intention for its caller.
+func (f *fleet) allowCalls(names meshPair, protocol string) error {
 	for _, entry := range []object{
-		{"Kind": "service-defaults", "Name": names.callee(), "Protocol": c.protocol},
+		{"Kind": "service-defaults", "Name": names.callee(), "Protocol": protocol},
 		{"Kind": "service-intentions", "Name": names.callee(), "Sources": []object{{"Name": names.caller(), "Action": "allow"}}},
 	} {
 		if err := f.servers.operator(f.ctx, "PUT", "/v1/config", entry, nil); err != nil {
-			return nil, err
+			return err
 		}
+	}
+	return nil
+}
+
+func (f *fleet) startPathsPair(c pathsCase, variant string, app int) (pair *pathsPair, err error) {
+	names := c.services(variant)
+	if err := f.allowCalls(names, c.protocol); err != nil {
+		return nil, err
 	}
 
 	spec := realSpec{service: names.callee(), app: app, sidecar: true, baseline: variant == pathsBaseline}
