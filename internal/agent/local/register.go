@@ -11,6 +11,7 @@ import (
 	"github.com/lictor/lictor/internal/mesh/envoyvalidate"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -58,6 +59,9 @@ func (s *State) addService(caller acl.Caller, r Registration) ([]*validated, err
 		if err := s.mayReplace(caller, p); err != nil {
 			return nil, err
 		}
+		if err := s.checkExtensions(p.service); err != nil {
+			return nil, err
+		}
 	}
 	if err := s.save(list); err != nil {
 		return nil, err
@@ -67,6 +71,18 @@ func (s *State) addService(caller acl.Caller, r Registration) ([]*validated, err
 		dropped = append(dropped, s.put(p, r.ReplaceChecks)...)
 	}
 	return list, s.forgetChecks(dropped)
+}
+
+// checkExtensions rejects a check of access that a proxy would skip, unless it is registered already. The servers would reject it
+// too, but only after the agent has stored the service.
+func (s *State) checkExtensions(item *serviceItem) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var stored []configentry.SkippedCheck
+	if old := s.services[item.key()]; old != nil {
+		stored = configentry.SkippedProxyChecks(old.Proxy.EnvoyExtensions)
+	}
+	return configentry.RefuseAddedChecks(configentry.SkippedProxyChecks(item.Proxy.EnvoyExtensions), stored)
 }
 
 // mayRegister checks the permissions for the services in the definition.

@@ -56,8 +56,7 @@ func (l *Leader) initEntries(ctx context.Context) error {
 		var refused []configentry.Entry
 		var reasons []error
 		for _, e := range left {
-			_, err := l.Raft.Propose(ctx, fsm.ConfigEntrySet{Entry: e, Compare: true})
-			switch {
+			switch err := l.createEntry(ctx, e); {
 			case err == nil || errors.Is(err, fsm.ErrChanged):
 			case errs.KindOf(err) == errs.Invalid, errors.Is(err, fsm.ErrOldServers): // after an upgrade the next leader creates the entry
 				refused, reasons = append(refused, e), append(reasons, err)
@@ -74,4 +73,17 @@ func (l *Leader) initEntries(ctx context.Context) error {
 		}
 		return nil
 	}
+}
+
+// createEntry creates an entry unless it exists, or has a check of access that proxies would skip.
+func (l *Leader) createEntry(ctx context.Context, e configentry.Entry) error {
+	if refused := configentry.RefuseAddedChecks(configentry.SkippedChecks(&e), nil); refused != nil {
+		stored, _, err := l.Store.Read().ConfigEntry(nil, e.Kind, e.Scope, e.Name)
+		if err != nil || stored != nil {
+			return err
+		}
+		return refused
+	}
+	_, err := l.Raft.Propose(ctx, fsm.ConfigEntrySet{Entry: e, Compare: true})
+	return err
 }

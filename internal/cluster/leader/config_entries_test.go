@@ -31,6 +31,7 @@ func TestConfiguredEntries_Missing(t *testing.T) {
 		s.Entries = NewEntries([]configentry.Entry{
 			entryOf(t, `{"Kind":"service-defaults","Name":"web","MutualTLSMode":"permissive"}`),
 			entryOf(t, `{"Kind":"service-defaults","Name":"kept","Protocol":"http"}`),
+			entryOf(t, `{"Kind":"service-defaults","Name":"unchecked","EnvoyExtensions":[{"Name":"builtin/ext-authz"}]}`),
 			entryOf(t, `{"Kind":"mesh","AllowEnablingPermissiveMutualTLS":true}`),
 			{Kind: configentry.KindServiceDefaults, Name: "lost", Scope: tenancy.Scope{Partition: "default", Namespace: "nowhere"}},
 		})

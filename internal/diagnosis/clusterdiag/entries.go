@@ -1,6 +1,8 @@
 package clusterdiag
 
 import (
+	"slices"
+
 	"github.com/lictor/lictor/internal/lib/shellquote"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -44,7 +46,14 @@ func entrySettings(facts *Facts) (found []finding.Finding) {
 		if e.Invalid != nil {
 			found = append(found, entryFinding(finding.EntryInvalid, e.Entry, finding.Values{"error": e.Invalid}))
 		}
-		for _, warning := range configentry.Warnings(e.Entry) {
+		warnings := configentry.Warnings(e.Entry)
+		for _, c := range configentry.SkippedChecks(e.Entry) {
+			f := entryFinding(finding.EntryCheckSkipped, e.Entry, skippedValues(c))
+			f.Key = c.Field
+			found = append(found, f)
+			warnings = slices.DeleteFunc(warnings, func(warning string) bool { return warning == c.String() })
+		}
+		for _, warning := range warnings {
 			f := entryFinding(finding.EntryToReview, e.Entry, finding.Values{"warning": warning})
 			f.Key = warning
 			found = append(found, f)
@@ -54,6 +63,26 @@ func entrySettings(facts *Facts) (found []finding.Finding) {
 			f.Key = warning
 			found = append(found, f)
 		}
+	}
+	return found
+}
+
+func skippedValues(c configentry.SkippedCheck) finding.Values {
+	return finding.Values{"field": c.Field, "cause": c.Cause, "remedy": c.Remedy}
+}
+
+// skippedProxyChecks reports a check of access that an earlier release has accepted in a registration, once for each service.
+func skippedProxyChecks(facts *Facts) (found []finding.Finding) {
+	reported := map[configentry.Service]bool{}
+	for _, i := range runningProxies(facts) {
+		checks := configentry.SkippedProxyChecks(i.Proxy.EnvoyExtensions)
+		if len(checks) == 0 || reported[i.service()] {
+			continue
+		}
+		reported[i.service()] = true
+		values := skippedValues(checks[0])
+		values["instance"] = i.Label()
+		found = append(found, finding.New(finding.ProxyCheckSkipped, i.subject(), values))
 	}
 	return found
 }

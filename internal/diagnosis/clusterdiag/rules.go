@@ -21,7 +21,7 @@ var rules = []func(*Facts) []finding.Finding{
 	gatewayConditions, gatewayCertificates,
 	deniedProxies, proxyStreams, staleMirrors, unhealthyInstances, unhealthyNodes,
 	brokenPeerings,
-	auditModes, entrySettings, redirectsWithoutPeering,
+	auditModes, entrySettings, skippedProxyChecks, redirectsWithoutPeering,
 	importProblems,
 	silentControllers, failingControllers, failedTasks, taskCounts, oldSidecars,
 	deploymentProblems, unreadDeployments,

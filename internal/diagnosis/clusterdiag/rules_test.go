@@ -126,6 +126,20 @@ func TestFind_Entries(t *testing.T) {
 	}
 }
 
+func TestFind_SkippedChecks(t *testing.T) {
+	entry, err := configentry.DecodeJSON([]byte(`{"Kind":"service-defaults","Name":"web","EnvoyExtensions":[{"Name":"builtin/ext-authz"}]}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	proxy := Instance{Instance: &catalog.Instance{Service: catalog.Service{Kind: catalog.KindConnectProxy, ID: "p", Proxy: catalog.Proxy{
+		DestinationServiceName: "api", EnvoyExtensions: []map[string]any{{"name": "builtin/ext-authz"}},
+	}}}}
+	facts := &Facts{Now: now, Entries: []Entry{{Entry: entry}}, Instances: []Instance{proxy, proxy}}
+	if got, want := describe(t, Find(facts)), "error entry-check-skipped, error proxy-check-skipped"; got != want {
+		t.Errorf("Find() = %q, want %q", got, want)
+	}
+}
+
 func TestFind_FailedTasks(t *testing.T) {
 	const exited, scheduler = "EssentialContainerExited", "ServiceSchedulerInitiated"
 	stop := func(group, code, text string, exit int, containerText string) awsapi.Task {

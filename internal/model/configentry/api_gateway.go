@@ -18,7 +18,7 @@ type APIGateway struct {
 	Listeners []APIListener
 	// Circuit breaker limits for each service behind the gateway.
 	Defaults *UpstreamLimits `json:",omitempty"`
-	// Not supported: stored with a warning, and not applied.
+	// Not supported: a write that enables it is refused.
 	ExtAuthz *ExternalAuthz `json:",omitempty"`
 	// Read-only: whether the gateway and its listeners work.
 	Status Status
@@ -61,13 +61,13 @@ type APIListenerTLS struct {
 
 // APIPolicy has the requirements for requests to a listener.
 type APIPolicy struct {
-	// The JSON web token that requests must have. On a `tcp` listener it has no effect, with a warning.
+	// The JSON web token that requests must have. A write that adds it to a `tcp` listener is refused.
 	JWT *JWTRequirement `json:",omitempty"`
 }
 
 // ExternalAuthz enables the extension builtin/ext-authz.
 type ExternalAuthz struct {
-	// No effect.
+	// `true` is refused, and `false` has no effect.
 	Enabled bool
 }
 

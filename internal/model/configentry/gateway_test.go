@@ -186,7 +186,7 @@ func TestInlineCertificate_KeyMismatch(t *testing.T) {
 
 func TestGateways_Warnings(t *testing.T) {
 	for kind, want := range map[Kind][]string{
-		KindAPIGateway: {"TLS.Enabled", "ExtAuthz", "Listeners[0].TLS.SDS"},
+		KindAPIGateway: {"ExtAuthz", "TLS.Enabled", "Listeners[0].TLS.SDS"},
 		KindHTTPRoute:  {"Rules[0].Filters.ExtProc", "Rules[0].Filters.ExtAuthz", "Rules[0].Services[1].Weight"},
 	} {
 		e, err := DecodeJSON([]byte(full[kind]))

@@ -46,9 +46,9 @@ type HTTPFilters struct {
 	TimeoutFilter *TimeoutFilter `json:",omitempty"`
 	// The JSON web token that requests must have, unless the listener has an `Override`. Only on a rule.
 	JWT *JWTRequirement `json:",omitempty"`
-	// Not supported: stored with a warning, and not applied.
+	// Not supported: a write that adds one is refused, unless its `Mode` is `disabled`.
 	ExtProc []ExternalFilter `json:",omitempty"`
-	// Not supported: stored with a warning, and not applied.
+	// Not supported: a write that enables it is refused.
 	ExtAuthz *ExternalAuthz `json:",omitempty"`
 }
 

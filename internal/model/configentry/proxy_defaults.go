@@ -18,7 +18,8 @@ type ProxyDefaults struct {
 	Expose Expose
 	// Access logs of all proxies.
 	AccessLogs *AccessLogs `json:",omitempty"`
-	// Not supported: stored with a warning, and not applied.
+	// Not supported. A write that adds one that can deny calls, such as `builtin/ext-authz`, is refused. Others are stored with a
+	// warning, and not applied.
 	EnvoyExtensions []EnvoyExtension `json:",omitempty"`
 	// The order of failover targets, for resolvers without a `Policy`.
 	FailoverPolicy *FailoverPolicy `json:",omitempty"`

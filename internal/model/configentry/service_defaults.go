@@ -42,7 +42,8 @@ type ServiceDefaults struct {
 	MaxRequestHeadersKB *int `json:",omitempty"`
 	// Rate limits for HTTP requests; excess requests get status 429. No effect with `tcp`.
 	RateLimits *RateLimits `json:",omitempty"`
-	// Not supported: stored with a warning, and not applied.
+	// Not supported. A write that adds one that can deny calls, such as `builtin/ext-authz`, is refused. Others are stored with a
+	// warning, and not applied.
 	EnvoyExtensions []EnvoyExtension `json:",omitempty"`
 	// Whether callers prefer instances in their own zone. The `service-resolver` overrides it. A write without the field keeps it,
 	// and `""` clears it.

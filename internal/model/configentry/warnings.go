@@ -47,6 +47,9 @@ func Warnings(e *Entry) []string {
 	} else {
 		f.add(strings.Contains(e.Name, "${"), "${…} in Name", "variables are not replaced")
 	}
+	for _, c := range SkippedChecks(e) {
+		*f = append(*f, c.String())
+	}
 	switch {
 	case e.ServiceDefaults != nil:
 		e.ServiceDefaults.warn(f)
@@ -113,7 +116,8 @@ func (d *ProxyDefaults) warn(f *warnings) {
 
 func warnModes(f *warnings, x Expose, extensions []EnvoyExtension) {
 	f.add(x.Checks, "Expose.Checks", "set it in the proxy's registration instead")
-	f.add(len(extensions) > 0, "EnvoyExtensions", noExtensions)
+	harmless := slices.ContainsFunc(extensions, func(x EnvoyExtension) bool { return !mayCheckAccess(&x) })
+	f.add(harmless, "EnvoyExtensions", noExtensions)
 }
 
 func (m *Mesh) warn(f *warnings) {
@@ -231,8 +235,8 @@ func (x *ExportedServices) warn(f *warnings) {
 }
 
 func (x *HTTPFilters) warn(f *warnings, at string) {
-	f.add(len(x.ExtProc) > 0, at+".Filters.ExtProc", noExtensions)
-	f.add(x.ExtAuthz != nil, at+".Filters.ExtAuthz", noExtensions)
+	f.add(len(x.ExtProc) > 0 && !x.runsExtProc(), at+".Filters.ExtProc", noExtensions)
+	f.add(x.ExtAuthz != nil && !x.ExtAuthz.Enabled, at+".Filters.ExtAuthz", noExtensions)
 }
 
 // versionAbove reports whether a minimum version is higher than a maximum version. An empty version or TLS_AUTO is never

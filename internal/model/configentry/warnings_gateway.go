@@ -2,19 +2,15 @@ package configentry
 
 import (
 	"fmt"
-	"strings"
 )
 
 func (g *APIGateway) warn(f *warnings) {
-	const noToken = "the listener's protocol is tcp, so it accepts connections without a token: use Protocol http and an http-route"
 	f.add(g.TLS.Enabled, "TLS.Enabled", "remove it, and give a certificate to each listener that should use TLS")
-	f.add(g.ExtAuthz != nil, "ExtAuthz", noExtensions)
+	f.add(g.ExtAuthz != nil && !g.ExtAuthz.Enabled, "ExtAuthz", noExtensions)
 	plain := len(g.Listeners) > 0
 	for i := range g.Listeners {
 		l, at := &g.Listeners[i], fmt.Sprintf("Listeners[%d]", i)
-		if l.Protocol == "" || strings.EqualFold(l.Protocol, "tcp") {
-			f.add(l.Override.hasJWT(), at+".Override.JWT", noToken)
-			f.add(l.Default.hasJWT(), at+".Default.JWT", noToken)
+		if l.isTCP() {
 			f.add(l.MaxRequestHeadersKB != nil, at+".MaxRequestHeadersKB", "the listener's protocol is tcp")
 		} else {
 			f.add(l.Override.hasJWT() && l.Default.hasJWT(), at+".Default.JWT", "Override.JWT replaces it")

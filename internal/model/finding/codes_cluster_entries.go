@@ -11,6 +11,19 @@ var (
 		Remedy:   "correct the setting: proxies cannot apply it",
 		Command:  readEntryCommand,
 	})
+	EntryCheckSkipped = define(Definition{
+		Code: "entry-check-skipped", Group: "settings", Severity: Error, Permission: ReadEntry,
+		Headline: "{name} has a check of access that is not enforced",
+		What:     "{name}: {field} is not enforced: {cause}",
+		Remedy:   "{remedy}",
+		Command:  readEntryCommand,
+	})
+	ProxyCheckSkipped = define(Definition{
+		Code: "proxy-check-skipped", Group: "settings", Severity: Error, Permission: ReadService,
+		Headline: "A proxy of {name} has a check of access that is not enforced",
+		What:     "the registration of {instance}: {field} is not enforced: {cause}",
+		Remedy:   "{remedy}",
+	})
 	EntryToReview = define(Definition{
 		Code: "entry-to-review", Group: "settings", Severity: Warning, Permission: ReadEntry,
 		Headline: "{name} has a setting to review",

@@ -143,5 +143,5 @@ func (r *Registration) prepare(g *operation.CheckedState, caller acl.Caller) err
 	if err := r.authorize(g, caller); err != nil {
 		return err
 	}
-	return r.validate()
+	return r.validate(g.Tx)
 }

@@ -8,10 +8,12 @@ import (
 
 	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/cluster/fsm"
+	"github.com/lictor/lictor/internal/cluster/state"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/uuid"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/tenancy"
 )
 
@@ -56,7 +58,7 @@ func (e *Catalog) register(ctx context.Context, caller acl.Caller, r *Registrati
 	if err := r.authorize(g, caller); err != nil {
 		return err
 	}
-	if err := r.validate(); err != nil {
+	if err := r.validate(g.Tx); err != nil {
 		return err
 	}
 	if err := g.Tx.CheckScope(r.Scope); err != nil {
@@ -254,7 +256,7 @@ func requireCheck(caller acl.Caller, c *catalog.Check) error {
 }
 
 // validate runs the checks that do not need the state.
-func (r *Registration) validate() error {
+func (r *Registration) validate(tx *state.Tx) error {
 	n := &r.Node
 	switch {
 	case n.Address == "" && !r.SkipNodeUpdate:
@@ -271,7 +273,7 @@ func (r *Registration) validate() error {
 		case s.Kind == catalog.KindConnectProxy && s.Proxy.DestinationServiceName == "":
 			return errs.New(errs.Invalid, "Proxy.DestinationServiceName must be non-empty for Connect proxy services")
 		}
-		if err := s.CheckAddresses(); err != nil {
+		if err := cmp.Or(s.CheckAddresses(), r.checkExtensions(tx)); err != nil {
 			return err
 		}
 	}
@@ -284,6 +286,23 @@ func (r *Registration) validate() error {
 		}
 	}
 	return nil
+}
+
+// checkExtensions rejects a check of access that the proxy would skip, unless the stored instance has it.
+func (r *Registration) checkExtensions(tx *state.Tx) error {
+	written := configentry.SkippedProxyChecks(r.Service.Proxy.EnvoyExtensions)
+	if len(written) == 0 {
+		return nil
+	}
+	old, err := tx.Instance(nil, r.Scope, r.Node.Node, r.Service.ID)
+	if err != nil {
+		return err
+	}
+	var stored []configentry.SkippedCheck
+	if old != nil {
+		stored = configentry.SkippedProxyChecks(old.Proxy.EnvoyExtensions)
+	}
+	return configentry.RefuseAddedChecks(written, stored)
 }
 
 // Deregister removes the node, service or check in d. A missing object is no error. It needs node:write on the node;

@@ -221,21 +221,20 @@ func (e *ConfigEntries) prepare(caller acl.Caller, entry *configentry.Entry, lin
 			}
 		}
 	}
-	return e.checkHeaders(entry)
+	return e.checkAdditions(entry)
 }
 
-// checkHeaders rejects a header that makes calls fail, unless an earlier release has stored the same entry. It is not
-// part of Normalize, which also runs for the entries in an agent's configuration, and would stop an upgrade.
-func (e *ConfigEntries) checkHeaders(entry *configentry.Entry) error {
-	invalid := entry.CheckHeaderValues()
-	if invalid == nil {
-		return nil
-	}
+// checkAdditions rejects what only an earlier release may have stored: a check of access that proxies skip, and a header that makes
+// calls fail. It is not part of Normalize, which also runs for the entries in an agent's configuration, and would stop an upgrade.
+func (e *ConfigEntries) checkAdditions(entry *configentry.Entry) error {
 	old, _, err := e.Store.Read().ConfigEntry(nil, entry.Kind, entry.Scope, entry.Name)
-	if err != nil || old != nil && old.Hash() == entry.Hash() {
+	if err != nil {
 		return err
 	}
-	return invalid
+	if invalid := entry.CheckHeaderValues(); invalid != nil && (old == nil || old.Hash() != entry.Hash()) {
+		return invalid
+	}
+	return configentry.RefuseAddedChecks(configentry.SkippedChecks(entry), configentry.SkippedChecks(old))
 }
 
 // Delete removes an entry. With cas, it does so only if the entry has this ModifyIndex. Deleting the intentions of an enforced

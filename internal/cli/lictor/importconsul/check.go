@@ -131,6 +131,8 @@ func (p *plan) check(o *object, content fields) verdict {
 		return p.checkToken(o, content)
 	case kindEntry, kindIntention:
 		return p.checkEntry(o, content)
+	case kindService:
+		return p.checkSkipped(o, content, skippedOfService)
 	case kindQuery:
 		if content.text("Session") != "" {
 			return verdict{skip: "it is bound to a session: its client has to create it again"}
@@ -248,6 +250,9 @@ func (p *plan) checkToken(o *object, token fields) verdict {
 }
 
 func (p *plan) checkEntry(o *object, entry fields) verdict {
+	if v := p.checkSkipped(o, entry, skippedOfEntry); v.stop != "" {
+		return v
+	}
 	entryKind := entry.text("Kind")
 	if !p.from.lictor { // these have no effect in a Lictor cluster either
 		if entryKind == "api-gateway" && entry.object("TLS")["Enabled"] == true {
@@ -270,6 +275,34 @@ func (p *plan) checkEntry(o *object, entry fields) verdict {
 		return verdict{skip: fmt.Sprintf("%v: correct the entry in the old cluster, or create it in the new cluster yourself", err)}
 	}
 	return verdict{}
+}
+
+// checkSkipped stops at a check of access that the new servers would refuse, after other objects have been written.
+func (p *plan) checkSkipped(o *object, content fields, checksOf func(fields) []configentry.SkippedCheck) verdict {
+	var stored []configentry.SkippedCheck
+	if existing := p.existing[o.ref]; existing != nil {
+		stored = checksOf(existing.content)
+	}
+	if err := configentry.RefuseAddedChecks(checksOf(content), stored); err != nil {
+		return verdict{stop: fmt.Sprintf("in the new cluster, %v. Make that change in the old cluster", err)}
+	}
+	return verdict{}
+}
+
+func skippedOfEntry(content fields) []configentry.SkippedCheck {
+	e, err := configentry.DecodeJSON(encode(content))
+	if err != nil { // checkEntry reports it
+		return nil
+	}
+	return configentry.SkippedChecks(e)
+}
+
+func skippedOfService(content fields) []configentry.SkippedCheck {
+	var extensions []map[string]any
+	for _, x := range content.object("Proxy").objects("EnvoyExtensions") {
+		extensions = append(extensions, x)
+	}
+	return configentry.SkippedProxyChecks(extensions)
 }
 
 // scoped returns content with the object's scope, for the bodies that are decoded without the request's.
