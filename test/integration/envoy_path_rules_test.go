@@ -64,7 +64,7 @@ func TestEnvoy_JWTExample(t *testing.T) {
 		Local: &api.LocalJWKS{JWKS: base64.StdEncoding.EncodeToString([]byte(keysOf(t, okta)))},
 	}})
 	m.setIntention("web", "*", api.IntentionActionAllow)
-	m.writeWithWarning(releasedJWTExample, "Permissions[0] (prefix /admin), Permissions[1] (prefix /admin) can be bypassed")
+	m.writeWithWarning(releasedJWTExample, "")
 	port := freePort(t)
 	m.sidecar("api", namedHTTPServer(t, "api"))
 	m.sidecar("web", freePort(t), api.Upstream{DestinationName: "api", LocalBindPort: port})
@@ -74,11 +74,11 @@ func TestEnvoy_JWTExample(t *testing.T) {
 		return literalGet(port, nil, "api", path+"?access_token="+token)
 	}
 	arrives := func(role, path string) bool { return strings.HasPrefix(get(role, path), "200 ") }
-	spellings := []string{"//admin", "//admin/a", "///admin/a", "/%2fadmin/a", "/%5Cadmin/a", `/\admin/a`, "/;a/admin/a", "/ADMIN/a"}
+	spellings := []string{"//admin", "//admin/a", "///admin/a", "/%2fadmin/a", "/%5Cadmin/a", `/\admin/a`}
 	testkit.Eventually(t, "the released example", func() bool { return arrives("admin", "/admin/a") && get("guest", "/admin/a") == "403" })
 	for _, path := range spellings {
-		if !arrives("guest", path) {
-			t.Errorf("GET %s with the released example = %s, want the bypass that the warning names", path, get("guest", path))
+		if got := get("guest", path); got != "403" {
+			t.Errorf("SAFETY: GET %s of a guest with the released example = %s, want 403", path, got)
 		}
 	}
 
@@ -87,7 +87,7 @@ func TestEnvoy_JWTExample(t *testing.T) {
 	if !arrives("guest", "/orders/7") || !arrives("admin", "/admin/a") {
 		t.Error("SAFETY: the example denies a request that it lists")
 	}
-	spellings = append(spellings, "/admin", "/admin/a", "/%61dmin/a",
+	spellings = append(spellings, "/admin", "/admin/a", "/%61dmin/a", "/;a/admin/a", "/ADMIN/a",
 		"/orders/../admin/a", "/orders/..;/admin/a", "/orders/%2e%2e;/admin/a", "/orders/..%2fadmin/a", `/orders/..\admin/a`)
 	for _, path := range spellings {
 		if got := get("guest", path); got != "403" && got != "400" {

@@ -49,10 +49,12 @@ func patternBelow(m *configentry.RouteHTTPMatch, dir string) string {
 		return "[^/]"
 	case !below || rest == "" || rest[0] == '/':
 		return ""
-	case m.PathExact != "":
-		return regexp.QuoteMeta(rest) + "$"
 	}
-	return regexp.QuoteMeta(rest)
+	pattern := "(?:" + configentry.LiteralSpellings("./") + ")?" + configentry.LiteralSpellings(rest)
+	if m.PathExact != "" {
+		return pattern + "$"
+	}
+	return pattern
 }
 
 // NamesPaths reports whether one of the host's own routes depends on the path of a request.

@@ -8,6 +8,15 @@ import (
 	"github.com/lictor/lictor/internal/model/configentry"
 )
 
+func TestSlashGuards_OtherSpellings(t *testing.T) {
+	pattern := regexp.MustCompile("^" + patternBelow(&configentry.RouteHTTPMatch{PathPrefix: "/api/admin/keys"}, "/api/"))
+	for rest, want := range map[string]bool{"admin//keys": true, "admin%2Fkeys": true, ".%2fadmin/keys": true, "admin//a": false} {
+		if got := pattern.MatchString(rest); got != want {
+			t.Errorf("/api%s rejected = %t, want %t", rest, got, want)
+		}
+	}
+}
+
 func TestSlashGuards_OnlyProtectedPaths(t *testing.T) {
 	for _, m := range []configentry.RouteHTTPMatch{
 		{PathPrefix: "/api/admin"},

@@ -1,24 +1,21 @@
-// Package pathrules finds rules about paths that a request can bypass. It knows no spellings of a path, since each application accepts
-// others. It looks for the order of rules that makes a spelling matter: a restriction, and then a wider allow.
+// Package pathrules finds the order of rules in which the spelling of a path matters: a restriction, and then a wider allow. It
+// returns the rules with which proxies reject other spellings there, and findings about what only the author of the rules can correct.
 package pathrules
 
 import (
 	"cmp"
 	"fmt"
-	"slices"
 
-	"github.com/lictor/lictor/internal/mesh/gateway"
 	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
 )
 
 // Kinds are the kinds of entries that can have findings.
-var Kinds = []configentry.Kind{configentry.KindMesh, configentry.KindServiceIntentions, configentry.KindAPIGateway}
+var Kinds = []configentry.Kind{configentry.KindMesh, configentry.KindServiceIntentions}
 
-// Check returns the findings about a stored entry: at most one for each intention, and for each service behind a gateway.
-// defaultAllow is the servers' default for intentions, and entries has the routes of a gateway.
-func Check(e *configentry.Entry, defaultAllow bool, entries *gateway.Entries) ([]finding.Finding, error) {
+// Check returns the findings about a stored entry: at most one for each intention. defaultAllow is the servers' default for intentions.
+func Check(e *configentry.Entry, defaultAllow bool) []finding.Finding {
 	c := &checker{entry: e}
 	switch {
 	case e.Mesh != nil:
@@ -27,17 +24,11 @@ func Check(e *configentry.Entry, defaultAllow bool, entries *gateway.Entries) ([
 		for n := range e.ServiceIntentions.Sources {
 			c.checkIntention(intention.Of(e, &e.ServiceIntentions.Sources[n]), defaultAllow)
 		}
-	case e.APIGateway != nil:
-		ports, err := entries.Ports(e)
-		if err != nil {
-			return nil, err
-		}
-		c.checkGateway(ports)
 	}
 	if c.work > maxWork {
 		c.report(finding.PathRulesNotCompared, finding.Values{"entry": c.subject()})
 	}
-	return c.found, nil
+	return c.found
 }
 
 type checker struct {
@@ -66,74 +57,26 @@ func (c *checker) checkNormalization() {
 
 // checkIntention needs no other intention: a request that no permission matches is left to the default, and never to a wildcard.
 func (c *checker) checkIntention(i intention.Intention, defaultAllow bool) {
-	var rules []rule
-	for n, p := range i.Permissions {
+	rules := c.permissionRules(&intention.Enforced([]intention.Intention{i}, defaultAllow)[0])
+	for n := range rules {
+		rules[n].name = "the servers' default policy" // Enforced appends what it allows with the JWT of the entry
+		if n < len(i.Permissions) {
+			rules[n].name = fmt.Sprintf("Permissions[%d] (%s)", n, rules[n].paths)
+		}
+	}
+	c.checkRules(fmt.Sprintf("%s => %s", i.Origin().Label(i.Source().String()), i.Destination()), rules)
+}
+
+// permissionRules returns a rule without a name for each permission of a result of intention.Enforced.
+func (c *checker) permissionRules(i *intention.Intention) (rules []rule) {
+	for _, p := range i.Permissions {
 		match := cmp.Or(p.HTTP, &configentry.HTTPPermission{})
-		r := rule{
+		deny := p.Action == configentry.Deny
+		ownJWT := p.JWT != nil && (deny || p.JWT != i.JWT)
+		rules = append(rules, rule{
 			paths: c.newPaths(match.PathExact, match.PathPrefix, match.PathRegex), methods: match.Methods,
-			deny: p.Action == configentry.Deny, tokens: i.Tokens(&p), conditional: len(match.Header) > 0 || p.JWT != nil,
-		}
-		r.name = fmt.Sprintf("Permissions[%d] (%s)", n, r.paths)
-		rules = append(rules, r)
-
-		// What only a token would have allowed is not left to the default, unless the entry has its own requirement.
-		decides := p.JWT == nil || !r.deny && i.JWT == nil
-		if decides && r.paths.all && len(match.Methods)+len(match.Header) == 0 {
-			defaultAllow = false
-		}
+			deny: deny, tokens: i.Tokens(&p), conditional: len(match.Header) > 0 || ownJWT,
+		})
 	}
-	if defaultAllow {
-		rules = append(rules, rule{name: "the servers' default policy", paths: c.newPaths("", "", ""), isDefault: true})
-	}
-
-	// Permissions with unrelated tokens, such as one for each role, are separate grants.
-	restricts := func(first, later *rule) bool {
-		return first.deny || later.isDefault || c.implies(first.tokens, later.tokens) && !c.implies(later.tokens, first.tokens)
-	}
-	c.checkRules(fmt.Sprintf("%s => %s", i.Origin().Label(i.Source().String()), i.Destination()), rules, restricts)
-}
-
-func (c *checker) checkGateway(ports []gateway.Port) {
-	reported := map[configentry.Service]bool{}
-	for _, port := range ports {
-		for _, chain := range port.FilterChains {
-			for _, host := range chain.Hosts {
-				c.checkRoutes(host.Routes, reported)
-			}
-		}
-	}
-}
-
-// checkRoutes compares the routes of each service, since a request that another service gets does not reach the protected path.
-func (c *checker) checkRoutes(routes []gateway.Route, reported map[configentry.Service]bool) {
-	if !slices.ContainsFunc(routes, func(r gateway.Route) bool { return r.JWT != nil }) {
-		return
-	}
-	var services []configentry.Service
-	rules := map[configentry.Service][]rule{}
-	for _, route := range routes {
-		match := route.Match.HTTP
-		r := rule{
-			paths: c.newPaths(match.PathExact, match.PathPrefix, match.PathRegex), methods: match.Methods,
-			conditional: len(match.Header)+len(match.QueryParam) > 0,
-		}
-		r.name = fmt.Sprintf("the route for %s", r.paths)
-		if route.JWT != nil {
-			r.tokens = append(r.tokens, *route.JWT)
-			r.name += " with its JWT"
-		}
-		for _, s := range route.Services {
-			if rules[s.Service] == nil {
-				services = append(services, s.Service)
-			}
-			rules[s.Service] = append(rules[s.Service], r)
-		}
-	}
-
-	restricts := func(first, later *rule) bool { return !c.implies(later.tokens, first.tokens) }
-	for _, s := range services {
-		if !reported[s] {
-			reported[s] = c.checkRules(fmt.Sprintf("%s => %s", c.subject(), s), rules[s], restricts)
-		}
-	}
+	return rules
 }

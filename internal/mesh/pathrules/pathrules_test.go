@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lictor/lictor/internal/mesh/gateway"
 	"github.com/lictor/lictor/internal/mesh/intention"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/finding"
@@ -52,13 +53,8 @@ func entryOf(rules string, entryJWT bool) *configentry.Entry {
 	return &configentry.Entry{Kind: configentry.KindServiceIntentions, Name: "api", Scope: tenancy.Default, ServiceIntentions: content}
 }
 
-func check(t *testing.T, e *configentry.Entry, defaultAllow bool) (codes []finding.Code) {
-	t.Helper()
-	found, err := Check(e, defaultAllow, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, f := range found {
+func check(e *configentry.Entry, defaultAllow bool) (codes []finding.Code) {
+	for _, f := range Check(e, defaultAllow) {
 		codes = append(codes, f.Code)
 	}
 	return codes
@@ -69,23 +65,19 @@ func TestCheck_Intentions(t *testing.T) {
 		rules                        string
 		entryJWT, defaultAllow, want bool
 	}{
-		{rules: "allow /admin @admin, deny /admin, allow /", entryJWT: true, want: true},
 		{rules: "allow /admin @admin, allow /", entryJWT: true, want: true},
 		{rules: "allow /admin @, allow GET", want: true},
-		{rules: "deny /admin @guest, allow /", want: true},
-		{rules: "deny /api/admin, allow /api/, deny /", want: true},
-		{rules: "deny =/admin, allow /admin", want: true},
-		{rules: "deny /admin, deny / +x-test, allow /", want: true},
-		{rules: "deny ~(?i)/api/+admin.*, allow /api/", want: true},
-		{rules: `deny ~.*\.php, allow /public/`, want: true},
-		{rules: "deny ~^/(users|teams)/[^/]+/keys$, allow /teams/", want: true},
-		{rules: "deny ~/api/[^/]+/admin, allow /api/v1/", want: true},
-		{rules: "deny /v1/admin, allow ~/v[0-9]/.+", want: true},
-		{rules: `deny /private/, allow ~/.*\.png`, want: true},
-		{rules: "deny /admin", defaultAllow: true, want: true},
-		{rules: "allow /admin @admin", defaultAllow: true, want: true},
-		{rules: "allow /orders/", defaultAllow: true, want: true},
+		{rules: "allow /admin @, deny /admin +x-test, allow /", want: true},
+		{rules: "allow ~(?i)/api/+admin.* @, allow /api/", want: true},
+		{rules: `allow ~.*\.php @, allow /public/`, want: true},
+		{rules: "allow ~^/(users|teams)/[^/]+/keys$ @, allow /teams/", want: true},
+		{rules: "allow ~/api/[^/]+/admin @, allow /api/v1/", want: true},
+		{rules: "allow /v1/admin @, allow ~/v[0-9]/.+", want: true},
+		{rules: "allow /admin @admin", entryJWT: true, defaultAllow: true, want: true},
 
+		{rules: "allow /admin @admin, deny /admin, allow /", entryJWT: true},
+		{rules: "deny /admin, allow /"},
+		{rules: "allow /admin @admin", defaultAllow: true},
 		{rules: "allow /orders/"},
 		{rules: "allow /admin/ @admin, allow /orders/, deny /", entryJWT: true, defaultAllow: true},
 		{rules: "allow /orders/, deny ~.*", defaultAllow: true},
@@ -102,82 +94,111 @@ func TestCheck_Intentions(t *testing.T) {
 		{rules: "allow POST /orders @, deny POST, allow /"},
 		{rules: "deny ~(, allow /"},
 	} {
-		got := check(t, entryOf(tc.rules, tc.entryJWT), tc.defaultAllow)
+		got := check(entryOf(tc.rules, tc.entryJWT), tc.defaultAllow)
 		if (len(got) > 0) != tc.want {
 			t.Errorf("Check(%+v) = %v", tc, got)
 		}
 	}
 }
 
-// hasBypass is the oracle: a request is denied, and allowed with a repeated slash or in upper case.
-func hasBypass(e *configentry.Entry, defaultAllow bool) bool {
-	all := intention.All(e)
-	for _, role := range []string{"none", "guest", "admin"} {
-		has := func(r *configentry.JWTRequirement) bool {
-			return role == "admin" || role == "guest" && len(r.Providers[0].VerifyClaims) == 0
-		}
-		for _, method := range []string{"GET", "POST"} {
-			allowed := func(path string) bool {
-				request := &configentry.Request{Method: method, Path: path}
-				return intention.EvaluateRequest(all[0].Source(), e.Destination(), all, defaultAllow, request, has).Allowed
-			}
-			for _, path := range []string{"/a", "/a/b", "/a/b/c", "/c"} {
-				spellings := []string{"/" + path, strings.ToUpper(path), strings.Replace(path, "/b", "//b", 1)}
-				if !allowed(path) && slices.ContainsFunc(spellings, allowed) {
-					return true
-				}
-			}
-		}
+// allows returns the decision about a request of a guest, an admin, or somebody without a token.
+func allows(all []intention.Intention, defaultAllow bool, role, method, path string) bool {
+	has := func(r *configentry.JWTRequirement) bool {
+		return role == "admin" || role == "guest" && len(r.Providers[0].VerifyClaims) == 0
 	}
-	return false
+	request := &configentry.Request{Method: method, Path: path}
+	return intention.EvaluateRequest(all[0].Source(), all[0].Destination(), all, defaultAllow, request, has).Allowed
 }
 
-func TestCheck_FindsEveryBypass(t *testing.T) {
+// The oracle is the decision of the rules as written about the usual spelling. Where it allows, no rule may be new; where a
+// permission denies, no spelling may pass.
+func TestGuarded_RandomRules(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	pick := func(words ...string) string { return words[random.IntN(len(words))] + " " }
-	bypasses := 0
-	for range 2000 {
+	closed := 0
+	for range 300 {
 		var rules []string
 		for range 1 + random.IntN(4) {
-			path := pick("/", "/a", "/a/", "/a/b", "=/a", "=/a/b", "/c")
+			path := pick("/", "/a", "/a/", "/a/b", "=/a", "=/a/b", "/c", "~/[ac]/b")
 			rules = append(rules, pick("allow", "deny")+path+pick("", "", "GET", "POST")+pick("", "", "@", "@admin"))
 		}
 		entryJWT := random.IntN(2) == 0
 		defaultAllow := random.IntN(2) == 0
-		e := entryOf(strings.Join(rules, ", "), entryJWT)
-		if !hasBypass(e, defaultAllow) {
-			continue
-		}
-		bypasses++
-		if len(check(t, e, defaultAllow)) == 0 {
-			t.Errorf("Check(%q) finds nothing; JWT of the entry: %t, default allow: %t", rules, entryJWT, defaultAllow)
+		written := intention.All(entryOf(strings.Join(rules, ", "), entryJWT))
+		guarded := Guarded(intention.Enforced(written, defaultAllow), defaultAllow)
+		role := strings.TrimSpace(pick("none", "guest", "admin"))
+		for _, path := range []string{"/a", "/a/b", "/a/b/c", "/c"} {
+			want := allows(written, defaultAllow, role, "GET", path)
+			if got := allows(guarded, defaultAllow, role, "GET", path); got != want {
+				t.Errorf("SAFETY: %q: %s as %s = %t, want %t", rules, path, role, got, want)
+			}
+			for _, other := range []string{"/" + path, strings.Replace(path, "/b", "//b", 1), strings.Replace(path, "/b", "%2Fb", 1)} {
+				before, after := allows(written, defaultAllow, role, "GET", other), allows(guarded, defaultAllow, role, "GET", other)
+				if after && (!before || !want) {
+					t.Errorf("SAFETY: %q allows %s as %s; JWT of the entry: %t, default allow: %t", rules, other, role, entryJWT, defaultAllow)
+				}
+				if before && !after {
+					closed++
+				}
+			}
 		}
 	}
-	t.Logf("%d lists have a bypass", bypasses)
-	if bypasses == 0 {
+	if closed == 0 {
 		t.Error("no list has a bypass")
+	}
+}
+
+func TestGuarded_OnlyBeforeWiderAllow(t *testing.T) {
+	for _, rules := range []string{"allow /", "allow /a/, deny /", "deny /a/b, allow /a%2Fb", "deny POST, allow /", "allow /a @, allow /"} {
+		written := intention.All(entryOf(rules, false))
+		if got := Guarded(written, false); len(got[0].Permissions) != len(written[0].Permissions) {
+			t.Errorf("Guarded(%q) = %+v, want no guard", rules, got[0].Permissions)
+		}
+	}
+}
+
+func TestRouteGuards(t *testing.T) {
+	route := func(prefix, service string, jwt *configentry.JWTRequirement) (r gateway.Route) {
+		r.Match, r.JWT = &configentry.RouteMatch{HTTP: &configentry.RouteHTTPMatch{PathPrefix: prefix}}, jwt
+		r.Services = []gateway.WeightedService{{Service: configentry.Service{Name: service}}}
+		return r
+	}
+	for _, tc := range []struct {
+		name  string
+		later gateway.Route
+		want  int
+	}{
+		{name: "open", later: route("/", "api", nil), want: 1},
+		{name: "any token", later: route("/", "api", token("")), want: 1},
+		{name: "same token", later: route("/", "api", token("admin"))},
+		{name: "other service", later: route("/", "web", nil)},
+		{name: "other paths", later: route("/orders", "api", nil)},
+	} {
+		if got := RouteGuards([]gateway.Route{route("/admin", "api", token("admin")), tc.later}); len(got[1]) != tc.want {
+			t.Errorf("%s: RouteGuards() = %v, want %d before the second route", tc.name, got, tc.want)
+		}
 	}
 }
 
 func TestCheck_LongLists(t *testing.T) {
 	for pattern, want := range map[string][]finding.Code{
 		"allow /a%d/ @admin, allow ~^/b%[1]d/[0-9]+, ": nil,
-		"deny ~.*/a%d, allow ~.*/b%[1]d, ":             {finding.PathRulesNotCompared},
+		"allow ~.*/a%d @, allow ~.*/b%[1]d, ":          {finding.PathRulesNotCompared},
 	} {
 		var rules strings.Builder
 		for i := range 500 {
 			fmt.Fprintf(&rules, pattern, i)
 		}
-		if got := check(t, entryOf(rules.String()+"deny /", false), true); !slices.Equal(got, want) {
+		if got := check(entryOf(rules.String()+"deny /", false), true); !slices.Equal(got, want) {
 			t.Errorf("Check(500 times %q) = %v, want %v", pattern, got, want)
 		}
 	}
 }
 
 func TestCheck_NamesEachRestriction(t *testing.T) {
-	found, err := Check(entryOf("deny /admin, deny /debug, allow /", false), false, nil)
-	const want = "Permissions[0] (prefix /admin), Permissions[1] (prefix /debug) can be bypassed"
-	if err != nil || len(found) != 1 || !strings.Contains(found[0].What, want) {
-		t.Errorf("Check() = %+v, %v, want one finding with %q", found, err, want)
+	found := Check(entryOf("allow /admin @, allow /debug @, allow /", false), false)
+	const want = "Permissions[0] (prefix /admin), Permissions[1] (prefix /debug) is not required"
+	if len(found) != 1 || !strings.Contains(found[0].What, want) {
+		t.Errorf("Check() = %+v, want one finding with %q", found, want)
 	}
 }

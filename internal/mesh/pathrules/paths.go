@@ -24,6 +24,8 @@ type paths struct {
 	examples    []string
 }
 
+var allPaths = &paths{description: "all paths", all: true, start: "/", examples: []string{"/"}}
+
 func (p *paths) String() string { return p.description }
 
 func (c *checker) newPaths(exact, prefix, regex string) *paths {
@@ -35,12 +37,12 @@ func (c *checker) newPaths(exact, prefix, regex string) *paths {
 	case len(prefix) > len("/"):
 		return &paths{description: "prefix " + prefix, start: prefix, examples: []string{prefix}}
 	}
-	return &paths{description: "all paths", all: true, start: "/", examples: []string{"/"}}
+	return allPaths
 }
 
 func (c *checker) newRegexPaths(regex string) *paths {
 	if slices.Contains([]string{".*", ".+", "/.*"}, strings.Trim(regex, "^$")) {
-		return c.newPaths("", "/", "")
+		return allPaths
 	}
 	none := &paths{exact: true} // earlier releases have stored invalid patterns
 	if !c.spend(compileWork * len(regex)) {

@@ -13,14 +13,13 @@ import (
 // maxWork bounds the time for an entry, whose rules are compared in pairs. A unit is about one comparison of short strings.
 const maxWork = 10_000_000
 
-// rule is a permission of an intention, a route of a gateway, or the default after them.
+// rule is a permission of an intention, or a route of a gateway.
 type rule struct {
 	name        string
 	paths       *paths
 	methods     []string // empty for all
 	conditional bool     // some requests with such a path and method are left to later rules
 	deny        bool
-	isDefault   bool
 	tokens      []configentry.JWTRequirement // all are required
 }
 
@@ -34,17 +33,18 @@ func (c *checker) spend(work int) bool {
 	return c.work <= maxWork
 }
 
-// checkRules reports the restrictions that have a wider allow after them in one finding, and returns whether there are any.
-func (c *checker) checkRules(call string, rules []rule, restricts func(first, later *rule) bool) bool {
+// checkRules reports the allows whose JWT a wider allow after them does not need, in one finding. No guard helps there: a request
+// without the token passes in any spelling.
+func (c *checker) checkRules(call string, rules []rule) {
 	var restrictions, allows []string
 	for i := range rules {
 		first := &rules[i]
-		if first.paths.all {
+		if first.deny || first.paths.all {
 			continue
 		}
 		for j := i + 1; j < len(rules) && c.spend(1); j++ {
 			later := &rules[j]
-			if later.deny || !first.paths.mayOverlap(later.paths) || !restricts(first, later) {
+			if later.deny || !first.paths.mayOverlap(later.paths) || !c.needsLess(later, first) {
 				continue
 			}
 			if c.isWider(later, first, rules[:j]) && c.work <= maxWork {
@@ -59,26 +59,30 @@ func (c *checker) checkRules(call string, rules []rule, restricts func(first, la
 	if len(restrictions) > 0 {
 		c.report(finding.PathRuleBypassable, finding.Values{"call": call, "restriction": listOf(restrictions), "allow": listOf(allows)})
 	}
-	return len(restrictions) > 0
+}
+
+// needsLess reports whether a needs only a part of the tokens and claims of b. Unrelated ones, such as two roles, are separate grants.
+func (c *checker) needsLess(a, b *rule) bool {
+	return c.implies(b.tokens, a.tokens) && !c.implies(a.tokens, b.tokens)
 }
 
 func listOf(names []string) string { return plural.List(names, 5) }
 
-// isWider reports whether allow matches a request of restriction, and also gets one with another path despite the earlier rules.
+// isWider reports whether allow matches other paths than restriction, and also gets a request of it despite the earlier rules.
 func (c *checker) isWider(allow, restriction *rule, earlier []rule) bool {
-	var others []string
-	overlaps := false
+	var shared []string
+	hasOthers := false
 	for _, path := range candidates(allow.paths, restriction.paths) {
 		if !c.matches(allow.paths, path) {
 			continue
 		}
 		if c.matches(restriction.paths, path) {
-			overlaps = true
+			shared = append(shared, path)
 		} else {
-			others = append(others, path)
+			hasOthers = true
 		}
 	}
-	if !overlaps {
+	if !hasOthers {
 		return false
 	}
 
@@ -87,7 +91,7 @@ func (c *checker) isWider(allow, restriction *rule, earlier []rule) bool {
 		if !c.spend(len(restriction.methods)+len(allow.methods)) || !restriction.hasMethod(method) || !allow.hasMethod(method) {
 			continue
 		}
-		if slices.ContainsFunc(others, func(path string) bool { return !c.decided(earlier, method, path) }) {
+		if slices.ContainsFunc(shared, func(path string) bool { return !c.decided(earlier, method, path) }) {
 			return true
 		}
 	}

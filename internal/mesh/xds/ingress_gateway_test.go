@@ -98,7 +98,8 @@ func TestGateway_InvalidRoute(t *testing.T) {
 		if err == nil {
 			t.Errorf("%s: no error", name)
 		}
-		if len(got) != 2 || got[0].Match.GetPrefix() != cmp.Or(r.Match.HTTP.PathPrefix, "/") ||
+		// The route in the middle rejects other spellings of the path.
+		if len(got) != 3 || got[0].Match.GetPrefix() != cmp.Or(r.Match.HTTP.PathPrefix, "/") ||
 			len(got[0].Match.Headers) != len(r.Match.HTTP.Header) || got[0].GetDirectResponse().GetStatus() != 500 {
 			t.Errorf("%s is odd, and its requests reach another route: %.500v", name, got)
 		}

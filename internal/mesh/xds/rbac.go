@@ -10,6 +10,7 @@ import (
 	matcher "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 
 	"github.com/lictor/lictor/internal/mesh/intention"
+	"github.com/lictor/lictor/internal/mesh/pathrules"
 	"github.com/lictor/lictor/internal/model/configentry"
 	"github.com/lictor/lictor/internal/model/envoyconfig"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -32,7 +33,7 @@ func (b *Part) rules() *rbac.RBAC {
 	policies := map[string]*rbac.Policy{}
 	var layer4 []*rbac.Principal
 	add := func(all []intention.Intention, identify func(configentry.Service) *rbac.Principal) {
-		for _, a := range effectiveIntentions(all) {
+		for _, a := range effectiveIntentions(pathrules.Guarded(all, b.DefaultAllow)) {
 			source := principal(identify, a)
 			if len(a.Permissions) > 0 {
 				if permissions := b.permissions(a.Intention, exception); len(permissions) > 0 {
@@ -154,7 +155,10 @@ func (b *Part) permissions(of *intention.Intention, action configentry.Action) [
 		if p.Action == action {
 			out = append(out, andRules(append([]*rbac.Permission{match}, before...)))
 		}
-		before = append(before, notRule(match))
+		// A denial need not exclude earlier ones, and Envoy would compile the patterns of pathrules.Guarded again for each.
+		if p.Action != configentry.Deny || action != configentry.Deny {
+			before = append(before, notRule(match))
+		}
 	}
 	return out
 }

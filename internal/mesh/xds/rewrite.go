@@ -39,11 +39,16 @@ func GuardRewrite(r *route.Route, d *configentry.RouteDestination) []*route.Rout
 // RejectAfterPrefix returns a route that responds with 400 to the requests of m whose path continues with the pattern rest.
 func RejectAfterPrefix(m *route.RouteMatch, rest, reason string) *route.Route {
 	start := rewriteOf(m, "").AfterPrefix(rest)
+	return Reject(&route.RouteMatch{
+		PathSpecifier: &route.RouteMatch_SafeRegex{SafeRegex: regex(start + `\C*`)}, // "." does not match invalid UTF-8
+		Headers:       m.Headers, QueryParameters: m.QueryParameters,
+	}, reason)
+}
+
+// Reject returns a route that responds with 400 to the requests of m.
+func Reject(m *route.RouteMatch, reason string) *route.Route {
 	return &route.Route{
-		Match: &route.RouteMatch{
-			PathSpecifier: &route.RouteMatch_SafeRegex{SafeRegex: regex(start + `\C*`)}, // "." does not match invalid UTF-8
-			Headers:       m.Headers, QueryParameters: m.QueryParameters,
-		},
+		Match:  m,
 		Action: &route.Route_DirectResponse{DirectResponse: &route.DirectResponseAction{Status: 400, Body: inlineString(reason + "\n")}},
 	}
 }

@@ -73,12 +73,17 @@ func (b *Part) chainRoutes(u *proxycfg.Upstream) (out []*route.Route) {
 // ErrorRoute returns status 500 in place of an invalid route, so that no other route receives the requests. Invalid
 // parts of the match are removed.
 func ErrorRoute(m *route.RouteMatch) *route.Route {
+	return &route.Route{Match: ValidMatch(m), Action: ErrorResponse()}
+}
+
+// ValidMatch removes the conditions that Envoy would reject from m, which then matches more requests, and returns it.
+func ValidMatch(m *route.RouteMatch) *route.RouteMatch {
 	m.Headers = slices.DeleteFunc(m.Headers, func(h *route.HeaderMatcher) bool { return h.ValidateAll() != nil })
 	m.QueryParameters = slices.DeleteFunc(m.QueryParameters, func(q *route.QueryParameterMatcher) bool { return q.ValidateAll() != nil })
 	if m.ValidateAll() != nil {
 		m.PathSpecifier = &route.RouteMatch_Prefix{Prefix: "/"}
 	}
-	return &route.Route{Match: m, Action: ErrorResponse()}
+	return m
 }
 
 // ErrorResponse returns the action of a route that responds with status 500.

@@ -23,6 +23,7 @@ import (
 
 	"github.com/lictor/lictor/internal/mesh/discoverychain"
 	ports "github.com/lictor/lictor/internal/mesh/gateway"
+	"github.com/lictor/lictor/internal/mesh/pathrules"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/mesh/xds"
 	"github.com/lictor/lictor/internal/model/tenancy"
@@ -200,7 +201,12 @@ func (b builder) ingressRoutes(name, protocol string, w *ports.FilterChain) erro
 		if w.Misdirected(&h) {
 			host.Routes = []*route.Route{misdirectedRoute()}
 		}
+		guards := pathrules.RouteGuards(h.Routes)
 		for i := range h.Routes {
+			for _, m := range guards[i] {
+				match := xds.ValidMatch(xds.RouteMatch(m.HTTP))
+				host.Routes = append(host.Routes, xds.Reject(match, "the path is another spelling of one that needs a JWT"))
+			}
 			one := b.ingressRoute(&h.Routes[i])
 			err := b.RequireJWT(one, h.Routes[i].JWT)
 			if err == nil {

@@ -117,9 +117,8 @@ var CPUSharesUneven = define(Definition{
 var (
 	PathRuleBypassable = define(Definition{
 		Code: "path-rule-bypassable", Group: adviceGroup, Severity: Warning, Permission: ReadEntry,
-		What: "{call}: {restriction} can be bypassed, because requests that it does not match, " +
-			"such as other spellings of the path, are allowed by {allow}",
-		Remedy: "list all paths that callers need, and deny the rest",
+		What:   "{call}: the JWT of {restriction} is not required, because {allow} also allows these requests without it",
+		Remedy: "add a deny for the same paths after each permission with a JWT",
 	})
 	NormalizationWeakened = define(Definition{
 		Code: "normalization-weakened", Group: adviceGroup, Severity: Warning, Permission: ReadEntry,
@@ -129,6 +128,6 @@ var (
 	PathRulesNotCompared = define(Definition{
 		Code: "path-rules-not-compared", Group: adviceGroup, Severity: Warning, Permission: ReadEntry,
 		What:   "{entry} has too many rules about paths to compare them all",
-		Remedy: "check that no restriction comes before a wider allow",
+		Remedy: "check that a deny follows each permission with a JWT that comes before a wider allow",
 	})
 )

@@ -149,6 +149,11 @@ var (
 		Code: "explain-hidden-dot-segment", Headline: "The path could bypass a rule",
 		What: "{proxy} responds with 400 to {segment} in the path, because its rules name paths", Remedy: "send the path without dot segments",
 	})
+	ExplainPathSpelling = defineExplain(Definition{
+		Code: "explain-path-spelling", Headline: "The path is another spelling of a restricted one",
+		What:   "{proxy} rejects {path}, because an application can read it as a path that {restriction}",
+		Remedy: "send the path without repeated slashes and escapes",
+	})
 	ExplainEscapedSlash = defineExplain(Definition{
 		Code: "explain-escaped-slash", Headline: "The mesh entry rejects escaped slashes",
 		What:   "Envoy responds with 400 to %2F or %5C in the path" + becauseOfSlashes + `"REJECT_REQUEST"`,

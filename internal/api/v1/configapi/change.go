@@ -20,7 +20,6 @@ type change struct {
 	before, after *state.Tx
 	intentions    *Intentions
 	rules         map[serviceInState]*arrival.Rules
-	pathsChecked  []*configentry.Entry
 	err           error // the first error of a read
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/lictor/lictor/internal/api/v1/configapi"
 	"github.com/lictor/lictor/internal/mesh/discoverychain"
 	"github.com/lictor/lictor/internal/mesh/gateway"
+	"github.com/lictor/lictor/internal/mesh/pathrules"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/catalog"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -258,7 +259,16 @@ func (x *explainer) followHost(h *gateway.VirtualHost) (all []entrance, why stri
 	if problem := x.hiddenDotSegment(atGateway, x.request); problem != nil && h.NamesPaths() {
 		return []entrance{{problem: problem}}, ""
 	}
+	guards := pathrules.RouteGuards(h.Routes)
 	for i, r := range h.Routes {
+		for _, m := range guards[i] {
+			if header := x.request.undecidedRoute(m); header != "" {
+				return []entrance{{problem: x.undecidedRoute("a route of the gateway", header).Finding}}, ""
+			}
+			if m.Mismatch(&x.request.Request) == "" {
+				return []entrance{{problem: x.pathSpelling(atGateway, x.request, "needs a JWT")}}, ""
+			}
+		}
 		if header := x.request.undecidedRoute(r.Match); header != "" {
 			return []entrance{{problem: x.undecidedRoute("a route of the gateway", header).Finding}}, ""
 		}

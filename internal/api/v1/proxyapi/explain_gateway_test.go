@@ -103,6 +103,8 @@ func TestExplain_APIGateway(t *testing.T) {
 		{"Path":{"Match":"prefix","Value":"/o/staff"}},{"Path":{"Match":"prefix","Value":"/o/edit"},"Method":"POST"}],
 		"Services":[{"Name":"orders"}],"Filters":{"JWT":{"Providers":[{"Name":"okta"}]}}}]}`)
 	w.expect("door", "", "/ostaff", "no", "needs a slash")
+	w.expect("door", "", "/o//staff", "no", "a path that needs a JWT")
+	w.expect("door", "", "/o//docs", "yes", "")
 	w.expect("door", "", "/o-docs", "yes", "")
 	w.expect("door", "", "/oedit", "yes", "")
 	w.Clock = w.Clock.Add(2 * time.Hour)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/lictor/lictor/internal/lib/shellquote"
 	"github.com/lictor/lictor/internal/mesh/intention"
+	"github.com/lictor/lictor/internal/mesh/pathrules"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
 	"github.com/lictor/lictor/internal/model/acl"
 	"github.com/lictor/lictor/internal/model/configentry"
@@ -115,18 +116,25 @@ func allowCommand(source, destination configentry.Service, flags ...string) stri
 
 // evaluateRequest is evaluateIntentions for an intention with request conditions, which decision describes.
 func (x *explainer) evaluateRequest(t *TargetExplanation, intentions []intention.Intention, decision string) Stage {
-	evaluate := func(tokens bool) intention.RequestDecision {
-		return intention.EvaluateRequest(x.Source, t.service, intentions, x.Intentions.DefaultAllow(), &t.request.Request,
+	evaluate := func(all []intention.Intention, tokens bool) intention.RequestDecision {
+		return intention.EvaluateRequest(x.Source, t.service, all, x.Intentions.DefaultAllow(), &t.request.Request,
 			func(*configentry.JWTRequirement) bool { return tokens })
 	}
-	d, withTokens := evaluate(x.JWT), evaluate(true)
-	for i, p := range d.By.Permissions {
-		if header := t.request.undecidedPermission(p.HTTP); header != "" {
-			rule := fmt.Sprintf("rule %d of the intention %s", i+1, intentionName(d.By))
+	d, withTokens := evaluate(intentions, x.JWT), evaluate(intentions, true)
+	if i, header := t.request.firstUndecided(d); header != "" {
+		rule := fmt.Sprintf("rule %d of the intention %s", i+1, intentionName(d.By))
+		return stageOf(x.problem(finding.ExplainHeaderUnknown, finding.Values{"rule": rule, "header": header}))
+	}
+
+	if d.Allowed || withTokens.Allowed {
+		guarded := pathrules.Guarded(intention.Enforced(intentions, x.Intentions.DefaultAllow()), x.Intentions.DefaultAllow())
+		final := evaluate(guarded, x.JWT || !d.Allowed)
+		rule := "the intention " + intentionName(d.By)
+		if _, header := t.request.firstUndecided(final); header != "" {
 			return stageOf(x.problem(finding.ExplainHeaderUnknown, finding.Values{"rule": rule, "header": header}))
 		}
-		if i == d.Permission {
-			break
+		if !final.Allowed {
+			return stageOf(x.pathSpelling(atTarget, t.request, rule+" denies"))
 		}
 	}
 
@@ -151,6 +159,19 @@ func (x *explainer) evaluateRequest(t *TargetExplanation, intentions []intention
 		f.Remedy = "the rules of the intention " + intentionName(d.By) + " also apply to other services, so a change affects their calls too"
 	}
 	return stageOf(f)
+}
+
+// firstUndecided returns the first permission up to the deciding one that depends on a header with an unknown value, and that header.
+func (r *request) firstUndecided(d intention.RequestDecision) (index int, header string) {
+	for i, p := range d.By.Permissions {
+		if header := r.undecidedPermission(p.HTTP); header != "" {
+			return i, header
+		}
+		if i == d.Permission {
+			break
+		}
+	}
+	return 0, ""
 }
 
 func intentionName(i *intention.Intention) string {

@@ -111,6 +111,11 @@ func (x *explainer) hiddenDotSegment(proxy string, r request) *finding.Finding {
 	return x.problem(finding.ExplainHiddenDotSegment, finding.Values{"proxy": proxy, "segment": strconv.Quote(segment)})
 }
 
+// pathSpelling returns the finding for a request that a guard of pathrules rejects.
+func (x *explainer) pathSpelling(proxy string, r request, restriction string) *finding.Finding {
+	return x.problem(finding.ExplainPathSpelling, finding.Values{"proxy": proxy, "path": strconv.Quote(r.Path), "restriction": restriction})
+}
+
 // enterTarget is the stage in which the called proxy receives the request.
 func (x *explainer) enterTarget(t *TargetExplanation) (Stage, error) {
 	if t.remote != nil || t.protocol == proxycfg.TCP {

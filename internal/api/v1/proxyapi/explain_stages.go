@@ -74,6 +74,7 @@ var statuses = map[finding.Code]int{
 	finding.ExplainNullInPath:             http.StatusBadRequest,
 	finding.ExplainQueryWithoutType:       http.StatusBadRequest,
 	finding.ExplainHiddenDotSegment:       http.StatusBadRequest,
+	finding.ExplainPathSpelling:           http.StatusBadRequest, // of a gateway
 	finding.ExplainLowerCaseMethod:        http.StatusBadRequest,
 	finding.ExplainEscapedSlash:           http.StatusBadRequest,
 	finding.ExplainUnderscoreHeader:       http.StatusBadRequest,

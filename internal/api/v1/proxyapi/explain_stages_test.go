@@ -50,10 +50,13 @@ func TestExplain_Normalization(t *testing.T) {
 		settings, method, path, header string
 		want                           string // the code, or the path that arrives
 	}{
-		{path: "/v1//admin", want: "/v1//admin"},
+		{path: "/v1//admin", want: "explain-path-spelling"},
+		{path: "/v1//admin", header: "x_staff", want: "/v1//admin"},
+		{path: "/v1//a", want: "/v1//a"},
 		{settings: merge, path: "/v1//admin", want: "explain-request-denied"},
 		{settings: merge, path: "/v1//a//", want: "/v1/a/"},
-		{path: "/v1%2Fadmin", want: "/v1%2Fadmin"},
+		{path: "/v1%2Fadmin", want: "explain-path-spelling"},
+		{path: "/v1%2Fa", want: "/v1%2Fa"},
 		{settings: unescape, path: "/v1%5cadmin", want: "explain-request-denied"},
 		{path: "/v1/%61dmin", want: "explain-request-denied"},
 		{path: "/v1/public/..;/admin", want: "explain-request-denied"},

@@ -10,7 +10,6 @@ import (
 
 	"github.com/hashicorp/go-memdb"
 
-	"github.com/lictor/lictor/internal/api/operation"
 	"github.com/lictor/lictor/internal/lib/plural"
 	"github.com/lictor/lictor/internal/mesh/pathrules"
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
@@ -57,18 +56,13 @@ func (r *request) checkIntentions() error {
 func (r *request) checkPathRules() error {
 	r.report.Advice = []review.Advice{}
 	defaultAllow := slices.ContainsFunc(r.servers, func(s Server) bool { return !s.Settings.IntentionsDeny })
-	related := operation.ConfigEntries(r.tx, nil)
 	for _, kind := range pathrules.Kinds {
 		entries, err := r.entries(kind)
 		if err != nil {
 			return err
 		}
 		for _, e := range entries {
-			found, err := pathrules.Check(e, defaultAllow, &related)
-			if err != nil {
-				return err
-			}
-			for _, f := range found {
+			for _, f := range pathrules.Check(e, defaultAllow) {
 				r.report.Advice = append(r.report.Advice, review.Advice{Code: f.Code, Subject: f.Name, What: f.What, Fix: f.Remedy})
 			}
 		}

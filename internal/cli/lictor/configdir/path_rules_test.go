@@ -11,20 +11,20 @@ import (
 func TestApply_WarnsOfPathRules(t *testing.T) {
 	const (
 		intentions = `{"Kind": "service-intentions", "Name": "API", "Sources": [{"Name": "web", "Permissions": [
-			{"Action": "deny", "HTTP": {"PathPrefix": "/admin"}}, {"Action": "allow", "HTTP": {"PathPrefix": %q}}]}]}`
+			{"Action": %q, "HTTP": {"PathPrefix": "/admin"}, "JWT": {"Providers": [{"Name": "okta"}]}},
+			{"Action": "allow", "HTTP": {"PathPrefix": %q}}]}]}`
 		mesh  = `{"Kind": "mesh", "HTTP": {"Incoming": {"RequestNormalization": {%s}}}}`
 		route = `{"Kind": "http-route", "Name": "public", "Parents": [{"Name": "edge"}], "Rules": [
 			{"Matches": [{"Path": {"Match": "prefix", "Value": %q}}], "Services": [{"Name": %q}]}]}`
 	)
 	for _, tc := range []struct{ entry, want string }{
-		{fmt.Sprintf(intentions, "/"), "web => API: Permissions[0] (prefix /admin) can be bypassed"},
-		{fmt.Sprintf(intentions, "/orders/"), ""},
+		{fmt.Sprintf(intentions, "allow", "/"), "web => API: the JWT of Permissions[0] (prefix /admin) is not required"},
+		{fmt.Sprintf(intentions, "allow", "/orders/"), ""},
+		{fmt.Sprintf(intentions, "deny", "/"), ""},
 		{fmt.Sprintf(mesh, `"InsecureDisablePathNormalization": true`), "InsecureDisablePathNormalization weakens"},
 		{fmt.Sprintf(mesh, `"PathWithEscapedSlashesAction": "KEEP_UNCHANGED"`), "KEEP_UNCHANGED weakens"},
 		{fmt.Sprintf(mesh, `"MergeSlashes": true, "PathWithEscapedSlashesAction": "REJECT_REQUEST"`), ""},
-		{fmt.Sprintf(route, "/", "api"), "api-gateway edge => api: the route for prefix /admin with its JWT can be bypassed"},
-		{fmt.Sprintf(route, "/", "web"), ""},
-		{fmt.Sprintf(route, "/orders/", "api"), ""},
+		{fmt.Sprintf(route, "/", "api"), ""},
 	} {
 		c := newCluster(t)
 		for _, entry := range []string{
@@ -44,7 +44,7 @@ func TestApply_WarnsOfPathRules(t *testing.T) {
 		outputs["the write"] = strings.Join(written.Header().Values("Warning"), "\n")
 
 		for name, output := range outputs {
-			warnings := strings.Count(output, "bypassed") + strings.Count(output, "weakens")
+			warnings := strings.Count(output, "is not required") + strings.Count(output, "weakens")
 			if !strings.Contains(output, tc.want) || warnings != min(1, len(tc.want)) {
 				t.Errorf("%s of %s reports\n%s\nwant only %q", name, tc.entry, output, tc.want)
 			}

@@ -19,18 +19,19 @@ func TestSecurity_PathRules(t *testing.T) {
 	}
 	s.entry("service-defaults", "files", object{"Protocol": "http"})
 	deny := object{"Action": "deny", "HTTP": object{"PathPrefix": "/admin"}}
+	keys := object{"Remote": object{"URI": "https://okta.test/keys"}}
+	s.entry("jwt-provider", "okta", object{"Issuer": "okta", "JSONWebKeySet": keys})
+	withJWT := object{"Action": "allow", "HTTP": deny["HTTP"], "JWT": object{"Providers": []object{{"Name": "okta"}}}}
+	everything := object{"Action": "allow", "HTTP": object{"PathPrefix": "/"}}
 
-	permit(deny, object{"Action": "allow", "HTTP": object{"PathPrefix": "/"}})
-	wantOutput(0, "web => east/shop/files: Permissions[0] (prefix /admin) can be bypassed")
+	permit(withJWT, everything)
+	wantOutput(0, "web => east/shop/files: the JWT of Permissions[0] (prefix /admin) is not required")
 
-	permit(deny, object{"Action": "allow", "HTTP": object{"PathPrefix": "/public/"}})
+	permit(withJWT, deny, everything)
 	wantOutput(0, `"Advice": []`, "-format", "json")
 
 	s.entry("mesh", "mesh", object{"HTTP": object{"Incoming": object{
 		"RequestNormalization": object{"InsecureDisablePathNormalization": true},
 	}}})
 	wantOutput(0, `"Code": "normalization-weakened"`, "-format", "json")
-
-	s.settings.IntentionsDeny = false
-	wantOutput(1, "allowed by the servers' default policy")
 }
