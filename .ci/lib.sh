@@ -224,6 +224,9 @@ use_libraries() {
 	provide libraries-python "$tool"
 	cached libraries-rust from_cargo $libraries "$(cat $libraries/{Cargo.*,driver.rs} | cksum)"
 	provide libraries-rust "$tool/debug/driver"
+	need psql:postgresql-client-15 xmllint:libxml2-utils # with the libraries of the server, whose package would start a service
+	cached postgresql-15 from_deb postgresql-15
+	provide postgres "$tool/usr"
 }
 
 # go_test runs the tests that declare one of the jobs, and fails unless each of them passes.

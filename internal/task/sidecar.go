@@ -70,6 +70,7 @@ func runSidecar(ctx context.Context, env *command.Env, task *taskenv.Env, envoyA
 		return err
 	}
 	catalog.RequestPartialNames()
+	catalog.RequestTaskSource()
 
 	setup := proxysetup.New(task, token, catalog.Proxy())
 	proxy, err := setup.PrepareEmbedded(ctx, env, link, envoyArgs)

@@ -49,6 +49,7 @@ type stream struct {
 	rtoMax            bool                            // see xds.Builder.RTOMax
 	wasm              bool                            // see xds.Builder.Wasm
 	direct            netip.AddrPort                  // see xds.Builder.Direct
+	directSource      netip.Addr                      // see xds.Builder.DirectSource
 	unwritableLog     string                          // see xds.Builder.UnwritableLog
 	failureLog        bool                            // see xds.Builder.FailureLog
 	wantsCloudWatch   bool                            // see envoyconfig.CloudWatchHeader
@@ -87,7 +88,7 @@ func (s *stream) serve(first *discovery.DeltaDiscoveryRequest) error {
 	s.builder = xds.Builder{
 		Version: s.version, Internal: s.internalListeners, ForPeers: s.forPeers, ForAudit: s.forAudit, Direct: s.direct,
 		RTOMax: s.rtoMax, Wasm: s.wasm, UnwritableLog: s.unwritableLog, FailureLog: s.failureLog,
-		Gateway: xdsgateway.Build, Cache: &s.api.cache,
+		DirectSource: s.directSource, Gateway: xdsgateway.Build, Cache: &s.api.cache,
 	}
 	context.AfterFunc(s.Context(), s.closeBuilder) // not deferred: a blocked send holds s.mu until the call has ended
 	s.retryWait, s.retry = firstRetry, time.AfterFunc(lastRetry, s.sendRejected)
@@ -240,6 +241,7 @@ func (s *stream) identify(n *core.Node) error {
 	s.wasm = xds.HasWasm(n)
 	s.wantsCloudWatch = s.Header(envoyconfig.CloudWatchHeader) != ""
 	s.direct, _ = netip.ParseAddrPort(fields[envoyconfig.DirectKey].GetStringValue()) // optional
+	s.directSource, _ = netip.ParseAddr(fields[envoyconfig.DirectSourceKey].GetStringValue())
 	own := cmp.Or(s.api.Partition, tenancy.DefaultName)
 	scope, err := tenancy.Parse(cmp.Or(fields["partition"].GetStringValue(), own), fields["namespace"].GetStringValue())
 	if err != nil {

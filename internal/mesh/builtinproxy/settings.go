@@ -39,7 +39,7 @@ type Settings struct {
 type Public struct {
 	Bind             Address
 	Local            Address       // of the service
-	Source           netip.Addr    // of connections to the service; invalid for the default
+	Source           netip.Addr    // of connections to the service; invalid if the kernel chooses
 	ConnectTimeout   time.Duration // to the service
 	HandshakeTimeout time.Duration // of the client
 	MaxConnections   int           // concurrent connections; 0 is unlimited
@@ -195,7 +195,7 @@ func parsePublic(s *api.AgentService) (*Public, error) {
 		p.Local = Address{Network: "tcp", Addr: address}
 	}
 	host, _, _ := net.SplitHostPort(p.Local.Addr)
-	p.Source = proxycfg.LocalSource(s.Proxy.Config, s.Address, host)
+	p.Source = proxycfg.LocalSource(s.Proxy.Config, s.Address, s.TaggedAddresses, host)
 	return p, c.err
 }
 

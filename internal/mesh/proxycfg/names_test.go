@@ -20,14 +20,3 @@ func TestFallsBack_OnlyWithoutInstances(t *testing.T) {
 		}
 	}
 }
-
-func TestLocalSource_NeverLocalhost(t *testing.T) {
-	for _, tc := range [][3]string{
-		{"10.0.0.7", "", "10.0.0.7"}, {"10.0.0.7", "localhost", "10.0.0.7"}, {"fd00::7", "::1", "fd00::7"}, {"fd00::7", "", "127.0.0.2"},
-		{"", "", "127.0.0.2"}, {"127.0.0.1", "", "127.0.0.2"}, {"0.0.0.0", "", "127.0.0.2"}, {"::1", "::1", "127.0.0.2"},
-	} {
-		if got := LocalSource(map[string]any{LocalSourceKey: "instance"}, tc[0], tc[1]); got.String() != tc[2] {
-			t.Errorf("LocalSource(%q, %q) = %v, want %s", tc[0], tc[1], got, tc[2])
-		}
-	}
-}

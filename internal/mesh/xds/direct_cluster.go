@@ -2,11 +2,10 @@ package xds
 
 import (
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
-	"github.com/lictor/lictor/internal/model/configentry"
+	"github.com/lictor/lictor/internal/model/envoyconfig"
 )
 
-// directClusterName has no rulesPrefix, which is followed by names that users choose for their clusters.
-const directClusterName = "direct~" + localApp
+const directClusterName = envoyconfig.DirectCluster
 
 // hasDirectCluster reports whether the proxy has the cluster of directCluster. Without discovered filters, a change of the
 // cluster for new connections would replace the listener.
@@ -16,7 +15,8 @@ func (b *Part) hasDirectCluster() bool {
 
 // directCluster adds a cluster with the rules that leads straight to the local service: the internal listener of rulesCluster
 // doubles Envoy's memory for each connection. Its address is fixed for the life of the proxy, and it stays when new
-// connections take the other way, so that denials reach those that are open. See decision 0077.
+// connections take the other way, so that denials reach those that are open. A proxy with Builder.DirectSource
+// has the cluster in its bootstrap, and uses only the endpoints. See decision 0077.
 func (b *Part) directCluster() error {
 	if !b.hasDirectCluster() {
 		return nil
@@ -29,5 +29,5 @@ func (b *Part) directCluster() error {
 func (b *Part) connectsDirectly() bool {
 	return b.hasDirectCluster() && proxycfg.LocalAddress(&b.Proxy.Proxy) == b.parent.Direct && b.Config.LocalCluster == "" &&
 		b.Config.MaxInboundConnections <= 0 && milliseconds(b.Config.LocalConnectTimeoutMs, connectTimeout) == connectTimeout &&
-		b.Config.LocalSource != configentry.SourceInstance
+		!b.parent.sourceChanged
 }

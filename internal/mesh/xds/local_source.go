@@ -2,32 +2,61 @@ package xds
 
 import (
 	"maps"
+	"net/netip"
 	"strings"
 
 	cluster "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
 	core "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 
 	"github.com/lictor/lictor/internal/mesh/proxycfg"
+	"github.com/lictor/lictor/internal/mesh/xdstransport"
 	"github.com/lictor/lictor/internal/model/catalog"
+	"github.com/lictor/lictor/internal/model/configentry"
 )
 
-// withLocalSource returns resources in which the clusters of the application connect from proxycfg.LocalSource. That address differs
-// between the instances that share all other settings of these clusters.
-func (m *Builder) withLocalSource(all Resources, proxy *catalog.Service) Resources {
-	from := proxycfg.LocalSource(proxy.Proxy.Config, proxy.Address, proxy.Proxy.LocalServiceAddress)
+// noteSource records whether the proxy's source address is no longer that of its direct cluster. Shared resources depend only on that,
+// and not on the address.
+func (m *Builder) noteSource(source netip.Addr) {
+	changed := m.Direct.IsValid() && source != m.DirectSource
+	if changed != m.sourceChanged {
+		m.sourceChanged = changed
+		m.common = nil // more differs from them than the snapshots show
+	}
+}
+
+// withLocalSource returns resources in which the clusters of the application connect from an address, if it is valid. That address
+// differs between the instances that share all other settings of these clusters.
+func (m *Builder) withLocalSource(all Resources, proxy *catalog.Proxy, from netip.Addr) Resources {
 	if !from.IsValid() {
 		return all
 	}
+	explicit := proxy.Config[proxycfg.LocalSourceKey] == configentry.SourceInstance
+	mayBeSocket := proxy.LocalServiceSocketPath != "" || hasCustomLocalCluster(proxy)
+
 	b := &Part{Version: m.Version, out: maps.Clone(all)}
 	b.out[Cluster] = maps.Clone(all[Cluster])
 	for name, r := range all[Cluster] {
 		local := name == localApp || strings.HasPrefix(name, localApp+"~") || strings.HasPrefix(name, exposedPrefix)
-		if c := new(cluster.Cluster); local && r.Body.UnmarshalTo(c) == nil && c.UpstreamBindConfig == nil {
-			c.UpstreamBindConfig = &core.BindConfig{SourceAddress: &core.SocketAddress{
-				Address: from.String(), PortSpecifier: &core.SocketAddress_PortValue{},
-			}}
-			_ = b.Add(Cluster, name, c) // it was valid without the address
+		unsuited := mayBeSocket && (name == localApp || name == localApp+firstAttemptSuffix)
+		c := new(cluster.Cluster)
+		if !local || unsuited && !explicit || r.Body.UnmarshalTo(c) != nil || c.UpstreamBindConfig != nil {
+			continue
 		}
+
+		c.UpstreamBindConfig = &core.BindConfig{SourceAddress: &core.SocketAddress{
+			Address: from.String(), PortSpecifier: &core.SocketAddress_PortValue{},
+		}}
+		// 0.7.0 requires that a cluster with the rules of open connections stays as it has served it.
+		released := explicit && c.GetType() == cluster.Cluster_EDS && !b.Has(Cluster, rulesPrefix+name)
+		if onLinux && !unsuited && !released {
+			c.UpstreamBindConfig.SocketOptions = []*core.SocketOption{xdstransport.DelayPortChoice()}
+		}
+		_ = b.Add(Cluster, name, c) // it was valid without the address
 	}
 	return b.out
+}
+
+func hasCustomLocalCluster(proxy *catalog.Proxy) bool {
+	text, _ := proxy.Config["envoy_local_cluster_json"].(string)
+	return text != ""
 }

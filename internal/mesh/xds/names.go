@@ -16,7 +16,7 @@ import (
 
 // Names in Envoy's statistics.
 const (
-	localApp       = "local_app"
+	localApp       = envoyconfig.LocalCluster
 	publicListener = "public_listener"
 	exposedPrefix  = "exposed_cluster_"
 	rulesPrefix    = "intentions~" // prefix of the cluster with the rules for another cluster

@@ -83,6 +83,8 @@ type Builder struct {
 	Wasm bool
 	// Direct is the address of the local service when the proxy started; it may be invalid. See directCluster.
 	Direct netip.AddrPort
+	// DirectSource is the source address in the proxy's own direct cluster; it may be invalid.
+	DirectSource netip.Addr
 	// UnwritableLog is a file that the proxy cannot write. An access log with that path goes to stdout.
 	UnwritableLog string
 	// FailureLog is the result of HasFailureLog.
@@ -103,6 +105,7 @@ type Builder struct {
 	custom            map[string]customConfig // by resource name
 	customText        bool                    // there was custom configuration, valid or not
 	rejected          map[string]string       // rejected custom configuration by part
+	sourceChanged     bool                    // see noteSource
 	onlyIPv4          []string                // see rejectedIPv6
 }
 
@@ -135,12 +138,14 @@ type Part struct {
 func (m *Builder) Build(s *proxycfg.Snapshot) (Resources, error) {
 	defer m.refs.Release() // last, so that unchanged parts stay in the cache
 	m.refs = &refcache.Refs{}
+	source := proxycfg.LocalSourceOf(&s.Proxy)
+	m.noteSource(source)
 	var err error
 	out := m.buildShared(s)
 	if out == nil {
 		ownstack.Run(func() { out, err = m.build(s) })
 	}
-	return m.withLocalSource(m.withoutIPv6Loopback(out, m.onlyIPv4), &s.Proxy), err
+	return m.withLocalSource(m.withoutIPv6Loopback(out, m.onlyIPv4), &s.Proxy.Proxy, source), err
 }
 
 // Close releases the Builder's resources in the cache. A later Build shares nothing.

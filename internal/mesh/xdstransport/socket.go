@@ -5,6 +5,8 @@ import (
 
 	core "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/lictor/lictor/internal/model/envoyconfig"
 )
 
 // Socket options of Linux, see socket(7) and tcp(7). Envoy closes a socket if the kernel does not know an option.
@@ -53,6 +55,14 @@ func RTOMax(d time.Duration) *core.SocketOption { return tcpOption(tcpRTOMaxMs, 
 // UnsentLimit limits the bytes that wait in a socket, but not those in flight. Without it, a full socket accepts more only after
 // the client has read over 1 MB.
 func UnsentLimit(bytes int64) *core.SocketOption { return tcpOption(tcpNotSentLowat, bytes) }
+
+// DelayPortChoice is relay.DelayPortChoice for a cluster with a source address.
+func DelayPortChoice() *core.SocketOption {
+	return &core.SocketOption{
+		Level: envoyconfig.SolIP, Name: envoyconfig.IPBindAddressNoPort, Value: &core.SocketOption_IntValue{IntValue: 1},
+		State: core.SocketOption_STATE_PREBIND,
+	}
+}
 
 func tcpOption(name, value int64) *core.SocketOption {
 	return &core.SocketOption{Level: solTCP, Name: name, Value: &core.SocketOption_IntValue{IntValue: value}}

@@ -54,13 +54,17 @@ type ServiceDefaults struct {
 	// Access logs of the service's proxies. Replaces the whole block of `proxy-defaults`. A write without the field keeps it, and `""`
 	// clears it.
 	AccessLogs *AccessLogs `json:",omitempty" codec:",omitempty"`
-	// The client address that the application sees for calls through the mesh: `loopback` (default), or `instance` for the instance's
-	// own address, if the application trusts 127.0.0.1. A write without the field keeps it, and `""` clears it.
+	// The client address that the application sees for calls through the mesh: `instance` for the instance's own address, which is the
+	// default in tasks of the kind `sidecar`, or `loopback` for 127.0.0.1, which is the default elsewhere. A write without the field
+	// keeps it, and `""` clears it.
 	LocalSource string `json:",omitempty" codec:",omitempty"`
 }
 
-// SourceInstance is the LocalSource with which a proxy connects to its application from the address of the instance.
-const SourceInstance = "instance"
+// The values of LocalSource.
+const (
+	SourceInstance = "instance" // a proxy connects to its application from the address of the instance
+	SourceLoopback = "loopback" // the kernel chooses, so an application at 127.0.0.1 sees that address
+)
 
 // SourceLoopback is the LocalSource with which a proxy connects to its application from 127.0.0.1.
 const SourceLoopback = "loopback"
@@ -145,7 +149,7 @@ func (d *ServiceDefaults) check(e *Entry, wrong *problems) {
 	wrong.inRange("LocalRequestTimeoutMs", d.LocalRequestTimeoutMs, 0, math.MaxInt32)
 	wrong.oneOf("BalanceInboundConnections", d.BalanceInboundConnections, "", balanced)
 	wrong.optionalInRange("MaxRequestHeadersKB", d.MaxRequestHeadersKB, 1, 8192)
-	wrong.oneOf("LocalSource", d.LocalSource, "", "loopback", SourceInstance)
+	wrong.oneOf("LocalSource", d.LocalSource, "", SourceLoopback, SourceInstance)
 	d.RateLimits.check(wrong)
 	d.AccessLogs.check(wrong)
 	checkExtensions(d.EnvoyExtensions, wrong)

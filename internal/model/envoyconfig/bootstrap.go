@@ -43,6 +43,8 @@ type Bootstrap struct {
 	RTOMax bool
 	// Direct is the address of the local service, if TCP connections may bypass the internal listener. See decision 0077.
 	Direct netip.AddrPort
+	// DirectSource is the address from which those connections come; it is invalid if the kernel chooses.
+	DirectSource netip.Addr
 	// UnwritableLog is the file of the access log if Envoy cannot write it. The servers then configure stdout in its place.
 	UnwritableLog string
 	// FailureLog is true if Agent also receives the failure log. A custom template gets nothing of it.
@@ -127,6 +129,9 @@ func (b Bootstrap) document(c config) object {
 		clusters = append(clusters, b.failureLogCluster())
 		layers = append(layers, object{"name": "admin", "admin_layer": object{}}) // for FailureLogPercent
 	}
+	if b.hasDirectSource() {
+		clusters = append(clusters, b.directCluster())
+	}
 	static := object{"clusters": clusters}
 	if len(listeners) > 0 {
 		static["listeners"] = listeners
@@ -185,6 +190,7 @@ const (
 	AuditKey    = "lictor_listeners_for_audit" // the public listener can count requests in audit mode from the start
 	RTOMaxKey   = "lictor_tcp_rto_max"         // see Bootstrap.RTOMax
 
+	DirectSourceKey  = "lictor_local_source"   // see Bootstrap.DirectSource
 	UnwritableLogKey = "lictor_unwritable_log" // see Bootstrap.UnwritableLog
 )
 
@@ -202,6 +208,9 @@ func (b Bootstrap) metadata() object {
 	}
 	if b.Direct.IsValid() {
 		m[DirectKey] = b.Direct.String()
+	}
+	if b.hasDirectSource() {
+		m[DirectSourceKey] = b.DirectSource.String()
 	}
 	if b.UnwritableLog != "" {
 		m[UnwritableLogKey] = b.UnwritableLog

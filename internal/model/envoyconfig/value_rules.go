@@ -96,7 +96,7 @@ var integerKeys = map[string]bounds{
 var textKeys = map[string]func(string) string{
 	"protocol":                 protocolEffect,
 	"port_protocols":           protocolEffect,
-	"local_source":             oneOf("loopback", "instance"),
+	"local_source":             localSourceEffect,
 	"envoy_dns_discovery_type": oneOf("LOGICAL_DNS", "STRICT_DNS"),
 	"outside":                  oneOf("open", "closed", "service-connect"),
 	"bind_address":             bindAddressEffect,
@@ -114,6 +114,13 @@ func oneOf(values ...string) func(string) string {
 
 func protocolEffect(text string) string {
 	return oneOf("tcp", "http", "http2", "grpc")(strings.ToLower(strings.TrimSpace(text)))
+}
+
+func localSourceEffect(text string) string {
+	if text == "loopback" || text == "instance" {
+		return ""
+	}
+	return "is not one of loopback, instance, and " + usesDefault
 }
 
 func bindAddressEffect(text string) string {

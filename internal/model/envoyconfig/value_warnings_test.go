@@ -30,7 +30,7 @@ func TestValueWarnings_Messages(t *testing.T) {
 		`{"envoy_gateway_trusted_hops":4294967296}`: `overflows`,
 		`{"otel_sampling_percent":""}`:              `is treated as 0`,
 		`{"otel_endpoint":false}`:                   `is not a string`,
-		`{"local_source":"Instance"}`:               `is treated as loopback`,
+		`{"local_source":"Instance"}`:               `so the default applies`,
 		`{"port_protocols":[{"a":"h2"}]}`:           `port_protocols["a"] = "h2" is not one of`,
 		`{"bind_address":"localhost"}`:              `listens at all addresses`,
 		`{"BindPort":1,"bind_port":2}`:              `are the same key`,

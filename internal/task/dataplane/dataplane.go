@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"sync/atomic"
 
+	"github.com/hashicorp/consul/api"
 	"github.com/hashicorp/consul/proto-public/pbdataplane"
 	"google.golang.org/grpc"
 
@@ -47,6 +48,8 @@ type dataplane struct {
 	traps     *TrapDetector // reads the log of Envoy
 	recursors []string      // host:port of the name servers for names that are not Consul's
 	ready     chan struct{} // closed once the proxy serves
+
+	registration *api.AgentService // see Embedded.Registration; nil in a container of its own
 
 	closeReadyPort func() // set by serveReadiness
 	readyPortOpen  atomic.Bool

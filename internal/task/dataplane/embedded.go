@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"sync/atomic"
 
+	"github.com/hashicorp/consul/api"
+
 	"github.com/lictor/lictor/internal/lib/command"
 	"github.com/lictor/lictor/internal/lib/errs"
 	"github.com/lictor/lictor/internal/lib/logging"
@@ -33,6 +35,9 @@ type Embedded struct {
 	Env     *command.Env
 	Log     *slog.Logger
 
+	// Registration is that of the proxy. Only its addresses are read, which never change.
+	Registration *api.AgentService
+
 	running atomic.Pointer[dataplane] // nil until Run has built it
 }
 
@@ -50,6 +55,7 @@ func (e *Embedded) Run(ctx context.Context, changed func()) error {
 	}
 
 	d := newDataplane(config, e.Env, logging.Named(e.Log, "dataplane"))
+	d.registration = e.Registration
 	d.hooks = hooks{
 		addRoutes:        func(mux *http.ServeMux) { mux.Handle("/", e.Handler) },
 		readinessChanged: changed,

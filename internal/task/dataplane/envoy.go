@@ -282,6 +282,12 @@ func (c *envoyProcess) bootstrap(ctx context.Context, at netip.AddrPort) ([]byte
 	for _, address := range header.Get(proxycfg.LocalAddressHeader) {
 		b.Direct, _ = netip.ParseAddrPort(address) // Envoy works without it
 	}
+	for _, address := range header.Get(proxycfg.LocalSourceHeader) {
+		b.DirectSource, _ = netip.ParseAddr(address) // without it the servers use the internal listener
+	}
+	if own := c.registration; own != nil && !b.DirectSource.IsValid() { // 0.7.0 requires it: its servers send no source
+		b.DirectSource = proxycfg.LocalSource(b.Config, own.Address, own.TaggedAddresses, b.Direct.Addr().String())
+	}
 	if !c.config.Telemetry.UseCentralConfig {
 		b.Config = nil
 	}

@@ -30,6 +30,7 @@ const (
 )
 
 var (
+	localhost           = netip.MustParseAddr("127.0.0.1")
 	serviceConnectNames = netip.MustParsePrefix("127.255.0.0/16")
 	hostServices        = netip.MustParsePrefix("fd00:ec2::/32") // metadata, DNS and time
 )
@@ -196,6 +197,7 @@ func (r *socketReporter) addConnection(socket sockets.Socket, accepted bool, hos
 	peer := socket.Remote.Addr()
 	switch {
 	case socket.State == sockets.Listening, peer == socket.Local.Addr():
+	case peer == localhost, peer == netip.IPv6Loopback(): // the proxy's calls to the application, whatever names these addresses have
 	case !accepted && hosts[peer] != nil:
 		for _, host := range hosts[peer] {
 			call := observed.DirectCall{Host: host, Port: int(socket.Remote.Port())}
@@ -228,8 +230,8 @@ func (r *socketReporter) addUnseen(peer sockets.Peer, hosts []string) {
 	}
 }
 
-// isWithinTask reports whether a connection has no other task at its end. The remote address does not always show that: with LocalSource
-// or listen, the sidecar calls the application from the task's address. The endpoints for metadata and credentials are link-local in IPv4.
+// isWithinTask reports whether a connection has no other task at its end. The remote address does not always show that: the
+// sidecar calls the application from the task's address. The endpoints for metadata and credentials are link-local in IPv4.
 func isWithinTask(local, remote netip.Addr) bool {
 	return !remote.IsGlobalUnicast() || local.IsLoopback() || hostServices.Contains(remote)
 }

@@ -39,6 +39,8 @@ func TestSockets_Reports(t *testing.T) {
 		socket("192.0.2.1:40004", "192.0.2.1:4317", sockets.Established),
 		socket("127.0.0.1:40005", "127.77.0.2:80", sockets.Established),
 		socket("127.0.0.1:4317", "192.0.2.1:40006", sockets.Established), // of the sidecar
+		socket("192.0.2.1:40006", "127.0.0.1:4317", sockets.Established),
+		socket("[2001:db8::1]:40007", "[::1]:4317", sockets.TimeWait),
 	}}
 	var sent *callstats.Sockets
 	identified := observed.DirectCall{Service: configentry.Service{Name: "nats"}, Port: 6222}
@@ -50,7 +52,7 @@ func TestSockets_Reports(t *testing.T) {
 			return callstats.SocketsResult{Observe: true, Calls: slices.Repeat([]observed.DirectCall{identified}, len(s.Outbound))}, nil
 		},
 	}
-	const hosts = "127.255.0.1 api\n127.255.0.2 -idden\n192.0.2.1 task\n127.77.0.2 hidden\n"
+	const hosts = "127.255.0.1 api\n127.255.0.2 -idden\n192.0.2.1 task\n127.77.0.2 hidden\n127.0.0.1 app\n::1 app6\n"
 	if err := os.WriteFile(r.hostsFile, []byte(hosts), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -39,7 +39,7 @@ func (p *Port) possibleHosts(t *taskenv.Env) []string {
 	case p.relayed:
 		hosts = slices.Concat([]string{loopback, ipv6Loopback}, own)
 	default:
-		hosts = slices.Concat([]string{loopback}, own, []string{ipv6Loopback}) // LocalSource does not work with ::1
+		hosts = slices.Concat([]string{loopback}, own, []string{ipv6Loopback}) // in an IPv4 task, calls to ::1 come from localhost
 	}
 
 	for _, u := range c.Proxy.Upstreams { // there the proxy would accept the connection

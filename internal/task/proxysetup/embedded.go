@@ -57,6 +57,8 @@ func (s *Setup) PrepareEmbedded(ctx context.Context, env *command.Env, link *ser
 		Relays: relays,
 		Env:    env,
 		Log:    s.Log,
+
+		Registration: s.proxy.Service,
 	}, nil
 }
 

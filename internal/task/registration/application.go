@@ -20,9 +20,6 @@ func (h Health) moved(registered string) bool {
 
 func logMove(log *slog.Logger, host string) {
 	log.Info("the proxy now connects to the address at which the application listens", "address", host)
-	if host == "::1" {
-		log.Warn("calls cannot reach ::1 from an IPv4 task if its service-defaults has LocalSource: in that case listen on 127.0.0.1")
-	}
 }
 
 // followApplication registers where the application listens. It does nothing while the checks are about to be critical, so that

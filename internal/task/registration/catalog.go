@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"runtime"
 	"strings"
 	"time"
 
@@ -48,6 +49,20 @@ func (t *Catalog) RequestPartialNames() {
 	if len(t.Config.Names.Ports) > 0 && t.Config.Gateway == nil {
 		t.Proxy().Service.Proxy.Config[proxycfg.PartialNamesKey] = true
 	}
+}
+
+// RequestTaskSource makes the task's address the default source of calls to its application, which may trust localhost. Call it
+// before Register.
+func (t *Catalog) RequestTaskSource() {
+	proxy := t.Proxy().Service
+	hasOnlyLocalhost := runtime.GOOS != "linux" && proxy.Address == loopback // lictor dev on macOS, which lacks 127.0.0.2
+	if t.Config.Gateway != nil || hasOnlyLocalhost {
+		return
+	}
+	if proxy.TaggedAddresses == nil {
+		proxy.TaggedAddresses = map[string]api.ServiceAddress{}
+	}
+	proxy.TaggedAddresses[proxycfg.LocalSourceTag] = api.ServiceAddress{Address: proxy.Address}
 }
 
 // Register registers the task with critical checks. It retries until ctx is done.

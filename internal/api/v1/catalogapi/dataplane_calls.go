@@ -83,14 +83,18 @@ func (a *API) dataplaneBootstrap(c *grpcserver.Call, q *pbdataplane.GetEnvoyBoot
 	return out, offerDirectCluster(c, &i.Service)
 }
 
-// offerDirectCluster sends the address of a TCP service.
+// offerDirectCluster sends the address of a TCP service, and that from which it is called.
 func offerDirectCluster(c *grpcserver.Call, s *catalog.Service) error {
 	protocol, _ := s.Proxy.Config["protocol"].(string)
 	address := proxycfg.LocalAddress(&s.Proxy)
 	if s.Kind != catalog.KindConnectProxy || proxycfg.ProtocolOf(protocol) != proxycfg.TCP || !address.IsValid() {
 		return nil
 	}
-	return c.SetHeader(metadata.Pairs(proxycfg.LocalAddressHeader, address.String()))
+	header := metadata.Pairs(proxycfg.LocalAddressHeader, address.String())
+	if source := proxycfg.LocalSourceOf(s); source.IsValid() {
+		header.Set(proxycfg.LocalSourceHeader, source.String())
+	}
+	return c.SetHeader(header)
 }
 
 // dnsQuery returns errors as DNS responses, since DNS clients do not see gRPC errors.

@@ -43,6 +43,34 @@ func TestApply_NewIntentionDoesNotArrive(t *testing.T) {
 	c.run("apply -yes -wait 0", 0, "calls from web to api would no longer arrive")
 }
 
+// A sidecar's own default applies when nothing overrides it.
+func TestApply_DefaultSource(t *testing.T) {
+	const (
+		service = `Kind = "service-defaults", Name = "api"`
+		global  = `Kind = "proxy-defaults", Name = "global"`
+		warning = "web may forward a load balancer's requests to it"
+	)
+	c := newCluster(t)
+	c.ecsTask("web", "", `,"ecs-load-balancer-port":"8081"`)
+	c.Must("PUT", "/v1/catalog/register", `{"Node":"tasks","Address":"127.0.0.1","Service":{"Kind":"connect-proxy","Service":"api-proxy",
+		"Port":20000,"Meta":{"task-id":"api"},"TaggedAddresses":{"local_source":{"Address":"127.0.0.9"}},
+		"Proxy":{"DestinationServiceName":"api","LocalServicePort":8080}}}`, nil)
+	c.write("api.hcl", allow("api", "web"))
+	c.run("apply -yes -wait 0", 0)
+
+	c.write("defaults.hcl", service+`, LocalSource = "instance"`)
+	c.applyQuietly()
+	c.write("defaults.hcl", service+`, LocalSource = "loopback"`)
+	c.applyQuietly()
+	c.write("defaults.hcl", service+`, LocalSource = ""`)
+	c.run("apply -yes -wait 0", 0, warning)
+
+	c.write("global.hcl", global+`, Config = { local_source = "loopback" }`)
+	c.applyQuietly()
+	c.write("global.hcl", global+`, Config = { local_source = "instance" }`)
+	c.run("apply -yes -wait 0", 0, warning)
+}
+
 func TestApply_LocalSource(t *testing.T) {
 	const (
 		instance = `Kind = "service-defaults", Name = "api", LocalSource = "instance"`

@@ -45,7 +45,7 @@ func (b *Backlogs) Dial(ctx context.Context, from netip.Addr, to Address, timeou
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	conn, err := dialOneSYN(ctx, from, to)
+	conn, err := dialHost(ctx, from, to)
 	queue := b.At(to)
 	if errors.Is(err, errBacklogFull) {
 		defer queue.wait()()
@@ -57,12 +57,27 @@ func (b *Backlogs) Dial(ctx context.Context, from netip.Addr, to Address, timeou
 		}
 	}
 	for errors.Is(err, errBacklogFull) {
-		conn, err = dialOneSYN(ctx, from, to)
+		conn, err = dialHost(ctx, from, to)
 	}
 	if err == nil {
 		queue.accepted()
 	}
 	return conn, err
+}
+
+// dialHost is dialOneSYN that also tries the IPv6 addresses of a host name, which Go leaves out for an IPv4 source.
+func dialHost(ctx context.Context, from netip.Addr, to Address) (*relay.Conn, error) {
+	conn, err := dialOneSYN(ctx, from, to)
+	_, lacksIPv4 := errors.AsType[*net.AddrError](err)
+	if !from.Is4() || !lacksIPv4 && !errors.Is(err, syscall.ECONNREFUSED) {
+		return conn, err
+	}
+
+	conn, ipv6Err := dialOneSYN(ctx, netip.Addr{}, Address{Network: "tcp6", Addr: to.Addr})
+	if ipv6Err == nil || errors.Is(ipv6Err, errBacklogFull) {
+		return conn, ipv6Err
+	}
+	return nil, err
 }
 
 // dialOneSYN returns errBacklogFull instead of repeating a SYN. from is the source address, unless it is invalid.
@@ -74,13 +89,16 @@ func dialOneSYN(ctx context.Context, from netip.Addr, to Address) (*relay.Conn, 
 		d.LocalAddr = &net.TCPAddr{IP: from.AsSlice()}
 	}
 	var timer *time.Timer
-	d.Control = func(_, address string, socket syscall.RawConn) error {
+	d.Control = func(network, address string, socket syscall.RawConn) error {
 		timer = time.AfterFunc(synTimeout(address), func() {
 			if sockets.IsConnecting(socket) { // after a stall of the proxy, the application may already have the connection
 				cancel(errBacklogFull)
 			}
 		})
-		return nil
+		if !from.IsValid() {
+			return nil
+		}
+		return relay.DelayPortChoice(network, address, socket)
 	}
 	conn, err := d.DialContext(ctx, to.Network, to.Addr)
 	if timer != nil {

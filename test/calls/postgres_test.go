@@ -1,0 +1,67 @@
+//go:build linux && (ci || release)
+
+package calls
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/consul/api"
+
+	"github.com/lictor/lictor/test/support/harness"
+	"github.com/lictor/lictor/test/support/installed"
+	"github.com/lictor/lictor/test/support/tier"
+)
+
+const (
+	postgresPort = 5432
+	postgresBin  = "/lib/postgresql/15/bin"
+	// As in the official image, initdb trusts the Unix socket, 127.0.0.1/32 and ::1/128, and a last line requires a password of all others.
+	postgresCommand = `set -e; PATH=/postgres` + postgresBin + `:$PATH; echo right >/tmp/password
+		nobody='setpriv --clear-groups --regid 65534 --reuid 65534'
+		$nobody initdb --no-sync --username postgres --pwfile /tmp/password --auth trust /tmp/db
+		echo 'host all all all scram-sha-256' >>/tmp/db/pg_hba.conf
+		exec $nobody postgres -D /tmp/db -k /tmp -c fsync=off -c 'listen_addresses=*'`
+)
+
+func TestPostgres_SameLoginsAsDirect(t *testing.T) {
+	tier.In(t, "release:libraries")
+	harness.Need(t, "/usr"+postgresBin+"/psql")
+	system := newSystem(t, harness.Config{Files: map[string]string{"/postgres": installed.Tool(t, "postgres")}})
+	together(t, bothProxies, func(p proxy) string { return p.name }, func(t *testing.T, p proxy) {
+		name, client := "db-"+p.name, "web-"+p.name
+		sources := []*api.SourceIntention{{Name: client, Action: api.IntentionActionAllow}}
+		system.Write(t, &api.ServiceIntentionsConfigEntry{Kind: api.ServiceIntentions, Name: name, Sources: sources})
+		spec := harness.ServiceSpec{Name: name, Port: postgresPort, Command: postgresCommand, Flags: p.flags()}
+		db := system.Run(t, system.Register(t, spec))
+		caller := system.Run(t, system.Register(t, idleCaller(client, p, name)))
+		caller.AwaitStarted(t, harness.AppContainer)
+
+		logIn := func(host string, port int, password string) string {
+			login := fmt.Sprintf("host=%s port=%d user=postgres password=%s sslmode=disable", host, port, password)
+			out, _ := caller.Exec(t.Context(), harness.AppContainer, "/usr"+postgresBin+"/psql", login, "-wAtc", "select current_user")
+			if _, reason, failed := strings.Cut(out, "FATAL:"); failed { // the text before it has the address
+				out = reason
+			}
+			return strings.TrimSpace(out)
+		}
+		harness.Await(t, "PostgreSQL responds through the mesh", func() error {
+			if got := logIn("127.0.0.1", firstUpstream, "right"); got != "postgres" {
+				if db.Reason() != "" {
+					return fmt.Errorf("%w: %s", harness.ErrNever, db.Log(harness.AppContainer))
+				}
+				return errors.New(got)
+			}
+			return nil
+		})
+
+		for password, want := range map[string]string{"right": "postgres", "wrong": `password authentication failed for user "postgres"`} {
+			direct, mesh := logIn(db.IPv4, postgresPort, password), logIn("127.0.0.1", firstUpstream, password)
+			if direct != want || mesh != direct {
+				t.Errorf("SAFETY: the %s password results in %q through the mesh and in %q directly, want %q", password, mesh, direct, want)
+			}
+		}
+	})
+}
