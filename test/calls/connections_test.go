@@ -81,7 +81,8 @@ func startConnectionLoads(t *testing.T, system *harness.System, p proxy, closer 
 	const port = 20080
 	flags := proxy{envoy: closer == applicationCloses}.flags()
 	balanced := startClosingApp(t, system, harness.ServiceSpec{Name: "balanced-" + closer, Flags: flags, LoadBalancerPort: port})
-	return append(loads, connectionLoad{name: "load_balancer_port", callers: callers, addr: fmt.Sprint(balanced.IPv4, ":", port), closer: closer})
+	addr := fmt.Sprint(balanced.IPv4, ":", port)
+	return append(loads, connectionLoad{name: "load_balancer_port", callers: callers, addr: addr, closer: closer})
 }
 
 // startClosingApp starts an application that accepts only calls from the task's address, since those from localhost have more ports.
