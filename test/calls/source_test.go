@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"regexp"
 	"testing"
 	"time"
 
@@ -95,12 +96,8 @@ func (s *sourceService) listen(t *testing.T, host string) {
 	t.Cleanup(func() { _ = app.Close() })
 }
 
-func (s *sourceService) dial() (conn net.Conn, err error) {
-	err = s.caller.InNetwork(func() error {
-		conn, err = net.Dial("tcp", fmt.Sprint("127.0.0.1:", s.upstream))
-		return err
-	})
-	return conn, err
+func (s *sourceService) dial() (net.Conn, error) {
+	return s.caller.DialContext(context.Background(), "tcp", fmt.Sprint("127.0.0.1:", s.upstream))
 }
 
 // expectSource sends a request, and returns an error unless the application sees it come from want.
@@ -185,26 +182,49 @@ func TestSource_TaskAddress(t *testing.T) {
 	system := newSystem(t, harness.Config{})
 	forEachSourceService(t, startSourceServices(t, system, ""), func(t *testing.T, s *sourceService) {
 		own := s.task.IPv4
-		open := map[net.Conn]string{s.awaitFirstSource(t, own): own}
-		s.setSource(t, "loopback")
-		open[s.awaitSource(t, "127.0.0.1")] = "127.0.0.1"
-		s.setSource(t, "")
-		open[s.awaitSource(t, own)] = own
-		s.deny(t, open)
-
-		for _, at := range []struct{ host, source string }{{"::1", "::1"}, {own, own}, {"127.0.0.1", own}} {
-			s.listen(t, at.host)
-			s.awaitSource(t, at.source)
-		}
+		t.Run("changes", func(t *testing.T) {
+			open := map[net.Conn]string{s.awaitFirstSource(t, own): own}
+			if s.proxy.envoy && !s.proxy.layer7 {
+				s.expectDirectCluster(t)
+			}
+			s.setSource(t, "loopback")
+			open[s.awaitSource(t, "127.0.0.1")] = "127.0.0.1"
+			s.setSource(t, "")
+			open[s.awaitSource(t, own)] = own
+			s.deny(t, open)
+		})
+		t.Run("listeners", func(t *testing.T) {
+			for _, at := range []struct{ host, source string }{{"::1", "::1"}, {own, own}, {"127.0.0.1", own}} {
+				s.listen(t, at.host)
+				s.awaitSource(t, at.source)
+			}
+		})
 		if !s.proxy.layer7 {
-			s.outlastPorts(t)
+			t.Run("ports", s.outlastPorts)
 		}
 	})
+}
+
+// expectDirectCluster checks that no connection has used Envoy's internal listener, which doubles its memory.
+func (s *sourceService) expectDirectCluster(t *testing.T) {
+	client := &http.Client{Transport: &http.Transport{DialContext: s.task.DialContext, DisableKeepAlives: true}}
+	response, err := client.Get("http://127.0.0.1:19000/clusters")
+	harness.Must(t, err)
+	defer response.Body.Close()
+	clusters, err := io.ReadAll(response.Body)
+	harness.Must(t, err)
+
+	used := regexp.MustCompile(`(?m)^(\S*local_app)::.*::cx_total::[1-9]`).FindAllStringSubmatch(string(clusters), -1)
+	if len(used) != 1 || used[0][1] != "direct~local_app" {
+		t.Errorf("the clusters with connections are %q, want only the direct one", used)
+	}
 }
 
 // outlastPorts makes more calls than the task has ports. The caller closes first, so the proxy's sockets wait for a minute. Linux reuses
 // them after a second, unless they were bound to a port.
 func (s *sourceService) outlastPorts(t *testing.T) {
+	s.setSource(t, "instance")
+	s.awaitSource(t, s.task.IPv4)
 	tick := time.Tick(4 * time.Second / fewPorts)
 	for i := range fewPorts * 3 / 2 {
 		if err := s.call(s.task.IPv4); err != nil {

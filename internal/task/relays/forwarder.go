@@ -196,6 +196,12 @@ func (f *forwarder) forward(ctx, fallbackCtx context.Context, conn net.Conn) {
 	if to.fallback {
 		ctx = fallbackCtx
 	}
+	if isLocalhost(f.From.Addr()) { // the proxy calls this relay for an exposed path, and must not become localhost
+		client, err := netip.ParseAddrPort(conn.RemoteAddr().String())
+		if err == nil && client.Addr().Is4() == to.Addr().Is4() {
+			to.source = client.Addr()
+		}
+	}
 
 	if f.LoadBalancer {
 		f.balancer.serve(ctx, conn, func() net.Conn { return f.dial(ctx, to) })

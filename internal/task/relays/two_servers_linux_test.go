@@ -102,6 +102,29 @@ func (s *twoServers) awaitClosed() {
 	})
 }
 
+func TestRelay_KeepsSourceOfProxy(t *testing.T) {
+	var local netip.AddrPort
+	s := startTwoServers(t, func(from, to netip.AddrPort) []Relay {
+		local = netip.AddrPortFrom(to.Addr(), from.Port())
+		return []Relay{{From: local, To: to}}
+	})
+	s.listen(s.private)
+	for _, source := range []netip.Addr{taskAddress, local.Addr()} {
+		var got string
+		testkit.Eventually(t, "a call reaches the application", func() bool {
+			conn, err := new(net.Dialer).DialTCP(t.Context(), "tcp", netip.AddrPortFrom(source, 0), local)
+			if err == nil {
+				defer conn.Close()
+				got, err = bufio.NewReader(conn).ReadString('\n')
+			}
+			return err == nil
+		})
+		if want := fmt.Sprintln(source, "calls", s.private); got != want {
+			t.Errorf("the application sees %q, want %q", got, want)
+		}
+	}
+}
+
 func TestRelay_PublicServerRestarts(t *testing.T) {
 	forEachRelay(t, func(_ *testing.T, s *twoServers) {
 		public := s.listen(s.public)
