@@ -66,9 +66,6 @@ const (
 	SourceLoopback = "loopback" // the kernel chooses, so an application at 127.0.0.1 sees that address
 )
 
-// SourceLoopback is the LocalSource with which a proxy connects to its application from 127.0.0.1.
-const SourceLoopback = "loopback"
-
 // UpstreamConfiguration configures the upstreams of a service: defaults, and overrides for some upstreams.
 type UpstreamConfiguration struct {
 	// Settings for single upstreams. They override `Defaults`.
